@@ -11,19 +11,17 @@ import (
 	"cairn/server/status"
 )
 
-var _ admin.Accountant = (*Server)(nil)
-
-// Usage implements admin.Accountant.
+// Usage implements admin.Backend.
 func (s *Server) Usage(ctx context.Context, bucket string, fn func(*status.BucketUsage) error) (status.UsageTotal, error) {
 	return s.core.Usage(ctx, bucket, fn)
 }
 
-// Inventory implements admin.Accountant.
+// Inventory implements admin.Backend.
 func (s *Server) Inventory(ctx context.Context, q admin.InventoryQuery, w io.Writer, ready func()) (int64, error) {
 	return s.core.Inventory(ctx, core.InventoryQuery(q), w, ready)
 }
 
-// Simulate implements admin.Accountant.
+// Simulate implements admin.Backend.
 func (s *Server) Simulate(ctx context.Context, q admin.SimulateQuery, progress func(status.SimulationProgress)) (status.Simulation, error) {
 	var others *metapb.LifecycleConfig
 	if len(q.Rules) > 0 {

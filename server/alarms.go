@@ -8,15 +8,9 @@ import (
 	"cairn/cluster"
 	"cairn/cluster/sysstate"
 	"cairn/proto/metapb"
-	"cairn/server/admin"
 	"cairn/server/alarms"
 	"cairn/server/status"
 	"cairn/storage/errs"
-)
-
-var (
-	_ admin.Alarmer  = (*Server)(nil)
-	_ admin.Recaller = (*Server)(nil)
 )
 
 // recent is the status as last read.
@@ -26,7 +20,7 @@ type recent struct {
 	status status.Status
 }
 
-// RecentStatus implements admin.Recaller.
+// RecentStatus implements admin.Backend.
 func (s *Server) RecentStatus(ctx context.Context, age time.Duration) (status.Status, error) {
 	s.recent.mu.Lock()
 	defer s.recent.mu.Unlock()
@@ -51,10 +45,10 @@ func (s *Server) makeAlarms() *alarms.Alarms {
 	})
 }
 
-// Alarms implements admin.Alarmer.
+// Alarms implements admin.Backend.
 func (s *Server) Alarms(ctx context.Context) (status.Alarms, error) { return s.alarms.Alarms(ctx) }
 
-// ConfigureAlarms implements admin.Alarmer.
+// ConfigureAlarms implements admin.Backend.
 func (s *Server) ConfigureAlarms(ctx context.Context, in status.Alarms) error {
 	known, err := s.core.Events.ListTargets(ctx)
 	if err != nil {
@@ -72,12 +66,12 @@ func (s *Server) ConfigureAlarms(ctx context.Context, in status.Alarms) error {
 	return s.alarms.Configure(ctx, in)
 }
 
-// AcknowledgeAlarm implements admin.Alarmer.
+// AcknowledgeAlarm implements admin.Backend.
 func (s *Server) AcknowledgeAlarm(ctx context.Context, id, who string) error {
 	return s.alarms.Acknowledge(ctx, id, who)
 }
 
-// SilenceAlarm implements admin.Alarmer.
+// SilenceAlarm implements admin.Backend.
 func (s *Server) SilenceAlarm(ctx context.Context, id string, lasts time.Duration) error {
 	return s.alarms.Silence(ctx, id, lasts)
 }

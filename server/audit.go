@@ -15,22 +15,20 @@ import (
 	"cairn/server/status"
 )
 
-var _ admin.Auditor = (*Server)(nil)
-
-// AuditStatus implements admin.Auditor.
+// AuditStatus implements admin.Backend.
 func (s *Server) AuditStatus(ctx context.Context) (status.Audit, error) {
 	return s.core.AuditStatus(ctx)
 }
 
-// SetTrail implements admin.Auditor.
+// SetTrail implements admin.Backend.
 func (s *Server) SetTrail(ctx context.Context, t status.Trail) error {
 	return s.core.Audit.SetTrail(ctx, t)
 }
 
-// EndTrail implements admin.Auditor.
+// EndTrail implements admin.Backend.
 func (s *Server) EndTrail(ctx context.Context) error { return s.core.Audit.EndTrail(ctx) }
 
-// FindRecords implements admin.Auditor.
+// FindRecords implements admin.Backend.
 func (s *Server) FindRecords(ctx context.Context, q *status.AuditQuery) (out admin.AuditAnswer, err error) {
 	out.Records, out.Missing, err = s.core.Audit.Find(ctx, q)
 	return out, err

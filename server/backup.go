@@ -4,15 +4,12 @@ import (
 	"context"
 	"io"
 
-	"cairn/server/admin"
 	"cairn/server/backup"
 	"cairn/server/config"
 	"cairn/server/core"
 )
 
-var _ admin.Backuper = (*Server)(nil)
-
-// BackupRows implements admin.Backuper.
+// BackupRows implements admin.Backend.
 func (s *Server) BackupRows(ctx context.Context, from *backup.Pos, w io.Writer, ready func()) (backup.Answer, error) {
 	return s.core.BackupRows(ctx, from, w, ready)
 }
@@ -22,5 +19,5 @@ func RestoreMetadata(ctx context.Context, cfg config.Config, env Env, from *back
 	return core.RestoreMetadata(ctx, cfg, env, from, wish, progress)
 }
 
-// ReleaseUnnamed implements admin.Backuper.
+// ReleaseUnnamed implements admin.Backend.
 func (s *Server) ReleaseUnnamed(ctx context.Context) (bool, error) { return s.core.ReleaseUnnamed(ctx) }

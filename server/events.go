@@ -11,14 +11,12 @@ import (
 	"cairn/storage/errs"
 )
 
-var _ admin.Eventer = (*Server)(nil)
-
-// EventTargets implements admin.Eventer.
+// EventTargets implements admin.Backend.
 func (s *Server) EventTargets(ctx context.Context) ([]status.EventTarget, error) {
 	return s.core.Events.ListTargets(ctx)
 }
 
-// PutEventTarget implements admin.Eventer.
+// PutEventTarget implements admin.Backend.
 func (s *Server) PutEventTarget(ctx context.Context, spec *admin.TargetSpec) error {
 	t := &metapb.SysTarget{Name: spec.Name, Kind: spec.Kind, QueueMax: spec.QueueMax, CloudEvents: spec.CloudEvents}
 	bad := func(format string, args ...any) error {
@@ -44,32 +42,32 @@ func (s *Server) PutEventTarget(ctx context.Context, spec *admin.TargetSpec) err
 	return s.core.Events.AddTarget(ctx, t, spec.Secrets, spec.Replace)
 }
 
-// RemoveEventTarget implements admin.Eventer.
+// RemoveEventTarget implements admin.Backend.
 func (s *Server) RemoveEventTarget(ctx context.Context, name string, force bool) error {
 	return s.core.Events.RemoveTarget(ctx, name, force)
 }
 
-// TestEventTarget implements admin.Eventer.
+// TestEventTarget implements admin.Backend.
 func (s *Server) TestEventTarget(ctx context.Context, name string) error {
 	return s.core.Events.TestTarget(ctx, name)
 }
 
-// EventsStatus implements admin.Eventer.
+// EventsStatus implements admin.Backend.
 func (s *Server) EventsStatus(ctx context.Context) (status.Events, error) {
 	return s.core.Events.Status(ctx)
 }
 
-// StreamEvents implements admin.Eventer.
+// StreamEvents implements admin.Backend.
 func (s *Server) StreamEvents(ctx context.Context, q admin.StreamQuery, fn func(*status.EventLine) error) error {
 	return s.core.Events.Tail(ctx, events.TailQuery(q), fn)
 }
 
-// ReplayEvents implements admin.Eventer.
+// ReplayEvents implements admin.Backend.
 func (s *Server) ReplayEvents(ctx context.Context, q admin.ReplayQuery, progress func(status.ReplayProgress)) (status.ReplayProgress, error) {
 	return s.core.Events.Replay(ctx, events.ReplayQuery(q), progress)
 }
 
-// DeadEvents implements admin.Eventer.
+// DeadEvents implements admin.Backend.
 func (s *Server) DeadEvents(ctx context.Context, target string, max int, fn func(*status.DeadEvent) error) error {
 	return s.core.Events.DeadEvents(ctx, target, max, fn)
 }

@@ -18,9 +18,7 @@ import (
 	"cairn/storage/errs"
 )
 
-var _ admin.Explainer = (*Server)(nil)
-
-// Explain implements admin.Explainer.
+// Explain implements admin.Backend.
 func (s *Server) Explain(ctx context.Context, q admin.ExplainQuery) (status.Explanation, error) {
 	if q.Request != "" {
 		return s.explainRefusal(q.Request)

@@ -16,8 +16,6 @@ import (
 	"cairn/storage/errs"
 )
 
-var _ admin.KeyKeeper = (*Server)(nil)
-
 // keysShownMax limits the number of listed keys.
 const keysShownMax = 100_000
 
@@ -66,7 +64,7 @@ func (s *Server) keyState(k *kms.Key) admin.KeyState {
 	return out
 }
 
-// Keys implements admin.KeyKeeper.
+// Keys implements admin.Backend.
 func (s *Server) Keys(ctx context.Context) (*admin.KeyList, error) {
 	seal, err := s.core.Keys.Root(ctx)
 	if err != nil {
@@ -110,7 +108,7 @@ func (s *Server) Keys(ctx context.Context) (*admin.KeyList, error) {
 	return out, err
 }
 
-// Key implements admin.KeyKeeper.
+// Key implements admin.Backend.
 func (s *Server) Key(ctx context.Context, name string) (*admin.KeyState, error) {
 	k, err := s.findKey(ctx, name)
 	if err != nil {
@@ -152,7 +150,7 @@ func (s *Server) bucketName(ctx context.Context, id storage.BucketID) (name stri
 	return name, err
 }
 
-// AddKey implements admin.KeyKeeper.
+// AddKey implements admin.Backend.
 func (s *Server) AddKey(ctx context.Context, spec *admin.KeySpec) (*admin.KeyState, error) {
 	account := ""
 	for _, a := range core.Accounts(&s.cfg) {
@@ -178,7 +176,7 @@ func (s *Server) AddKey(ctx context.Context, spec *admin.KeySpec) (*admin.KeySta
 	return &out, nil
 }
 
-// ChangeKey implements admin.KeyKeeper.
+// ChangeKey implements admin.Backend.
 func (s *Server) ChangeKey(ctx context.Context, name, change string, days int) (*admin.KeyChanged, error) {
 	out := &admin.KeyChanged{}
 	if name == admin.MetadataName && change == admin.KeyRotate {
@@ -216,7 +214,7 @@ func (s *Server) ChangeKey(ctx context.Context, name, change string, days int) (
 	return out, err
 }
 
-// ExportKeys implements admin.KeyKeeper.
+// ExportKeys implements admin.Backend.
 func (s *Server) ExportKeys(ctx context.Context, names []string) ([]byte, error) {
 	var ids []string
 	for _, name := range names {
@@ -245,7 +243,7 @@ func (s *Server) ExportKeys(ctx context.Context, names []string) ([]byte, error)
 	return text, err
 }
 
-// ImportKeys implements admin.KeyKeeper.
+// ImportKeys implements admin.Backend.
 func (s *Server) ImportKeys(ctx context.Context, backup []byte) (*admin.KeysImported, error) {
 	out, err := s.core.Keys.Import(ctx, backup)
 	if err != nil {
@@ -254,13 +252,13 @@ func (s *Server) ImportKeys(ctx context.Context, backup []byte) (*admin.KeysImpo
 	return &admin.KeysImported{Ring: out.Ring, Added: out.Added, There: out.There, Refused: out.Refused}, nil
 }
 
-// PutKeyService implements admin.KeyKeeper.
+// PutKeyService implements admin.Backend.
 func (s *Server) PutKeyService(ctx context.Context, spec *admin.KeyServiceSpec) error {
 	o := &kms.Outside{Name: spec.Name, Kind: spec.Kind, URL: spec.URL, Mount: spec.Mount, Namespace: spec.Namespace, Region: spec.Region, CA: spec.CA, Secrets: spec.Secrets}
 	return s.core.Keys.PutService(ctx, o, spec.Probe)
 }
 
-// RemoveKeyService implements admin.KeyKeeper.
+// RemoveKeyService implements admin.Backend.
 func (s *Server) RemoveKeyService(ctx context.Context, name string) error {
 	return s.core.Keys.RemoveService(ctx, name)
 }

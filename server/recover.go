@@ -8,12 +8,12 @@ import (
 	"cairn/server/status"
 )
 
-// PlanRecover implements admin.Recoverer.
+// PlanRecover implements admin.Backend.
 func (s *Server) PlanRecover(ctx context.Context) (status.RecoverPlan, error) {
 	return s.core.PlanRecover(ctx)
 }
 
-// Recover implements admin.Recoverer.
+// Recover implements admin.Backend.
 func (s *Server) Recover(ctx context.Context, lost []string) (status.RecoverPlan, error) {
 	return s.core.Recover(ctx, lost)
 }

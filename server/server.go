@@ -407,12 +407,12 @@ func (s *Server) NewToken(ctx context.Context, valid time.Duration) (string, err
 	return s.core.NewToken(ctx, valid)
 }
 
-// EncryptAll implements admin.Encrypter.
+// EncryptAll implements admin.Backend.
 func (s *Server) EncryptAll(ctx context.Context, bucket string, off bool) (int, error) {
 	return s.core.EncryptAll(ctx, bucket, off)
 }
 
-// Encrypting implements admin.Encrypter.
+// Encrypting implements admin.Backend.
 func (s *Server) Encrypting(ctx context.Context) []status.Encrypting { return s.core.Encrypting(ctx) }
 
 // LifecycleStatus returns the status of the lifecycle workers of all nodes.

@@ -4,13 +4,10 @@ import (
 	"context"
 	"time"
 
-	"cairn/server/admin"
 	"cairn/server/status"
 )
 
-var _ admin.Historian = (*Server)(nil)
-
-// Traffic implements admin.Historian.
+// Traffic implements admin.Backend.
 func (s *Server) Traffic(ctx context.Context, span time.Duration) status.Traffic {
 	return s.core.Traffic(ctx, span)
 }

@@ -12,12 +12,10 @@ import (
 	"cairn/storage/errs"
 )
 
-var _ admin.UserKeeper = (*Server)(nil)
-
 // usersPage is how many users are read in one step for a list.
 const usersPage = 1000
 
-// AddUser implements admin.UserKeeper. The user belongs to the account of the bucket, because it would have no
+// AddUser implements admin.Backend. The user belongs to the account of the bucket, because it would have no
 // permissions in buckets of other accounts.
 func (s *Server) AddUser(ctx context.Context, u *admin.UserSpec) (k admin.UserKey, err error) {
 	if _, _, err := s.findUser(ctx, u.Name); !errs.Is(err, errs.NotFound) {
@@ -109,7 +107,7 @@ func (s *Server) findUser(ctx context.Context, name string, actions ...string) (
 	return d, u, nil
 }
 
-// User implements admin.UserKeeper. It reveals no secret, so that cairn:GetUsers is enough.
+// User implements admin.Backend. It reveals no secret, so that cairn:GetUsers is enough.
 func (s *Server) User(ctx context.Context, name string) (*admin.User, error) {
 	d, u, err := s.findUser(ctx, name)
 	if err != nil {
@@ -145,7 +143,7 @@ func keysOf(ctx context.Context, d *iam.Directory, user string) (out []admin.Use
 	return out, nil
 }
 
-// Users implements admin.UserKeeper.
+// Users implements admin.Backend.
 func (s *Server) Users(ctx context.Context, fn func(*admin.User) error) error {
 	all, names, err := s.directories()
 	if err != nil {
@@ -174,7 +172,7 @@ func (s *Server) Users(ctx context.Context, fn func(*admin.User) error) error {
 	return nil
 }
 
-// NewUserKey implements admin.UserKeeper.
+// NewUserKey implements admin.Backend.
 func (s *Server) NewUserKey(ctx context.Context, name string) (k admin.UserKey, err error) {
 	d, _, err := s.findUser(ctx, name, "iam:CreateAccessKey")
 	if err != nil {
@@ -188,7 +186,7 @@ func (s *Server) NewUserKey(ctx context.Context, name string) (k admin.UserKey, 
 	return k, err
 }
 
-// NewUserPassword implements admin.UserKeeper.
+// NewUserPassword implements admin.Backend.
 func (s *Server) NewUserPassword(ctx context.Context, name string) (string, error) {
 	d, _, err := s.findUser(ctx, name, "iam:CreateLoginProfile", "iam:UpdateLoginProfile")
 	if err != nil {
@@ -226,7 +224,7 @@ func (s *Server) ownKeys(ctx context.Context, name, accessKey string, actions ..
 	return d, []string{accessKey}, nil
 }
 
-// SetUserKeys implements admin.UserKeeper.
+// SetUserKeys implements admin.Backend.
 func (s *Server) SetUserKeys(ctx context.Context, name, accessKey string, enabled bool) error {
 	d, keys, err := s.ownKeys(ctx, name, accessKey, "iam:UpdateAccessKey")
 	if err != nil {
@@ -240,7 +238,7 @@ func (s *Server) SetUserKeys(ctx context.Context, name, accessKey string, enable
 	return nil
 }
 
-// RemoveUser implements admin.UserKeeper.
+// RemoveUser implements admin.Backend.
 func (s *Server) RemoveUser(ctx context.Context, name, accessKey string) error {
 	actions := []string{"iam:DeleteAccessKey"}
 	if accessKey == "" {

@@ -5,7 +5,6 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"io"
 	"net/http"
@@ -15,22 +14,7 @@ import (
 	"time"
 
 	"cairn/server/status"
-	"cairn/storage/errs"
 )
-
-// Accountant is the optional interface of a Backend that reports storage usage and simulates lifecycle rules. The calls
-// may take long. They end when ctx ends.
-type Accountant interface {
-	// Usage calls fn with the usage of each bucket, or of one bucket only, and returns the totals. An error from fn ends
-	// it. Errors: NoSuchBucket.
-	Usage(ctx context.Context, bucket string, fn func(*status.BucketUsage) error) (status.UsageTotal, error)
-	// Inventory writes a bucket's inventory. It calls ready before the first byte. Errors before that: NoSuchBucket,
-	// InvalidArgument.
-	Inventory(ctx context.Context, q InventoryQuery, w io.Writer, ready func()) (rows int64, err error)
-	// Simulate returns the effect that lifecycle rules would have. Errors: NoSuchBucket; NotFound: the bucket has no
-	// rules; *RulesError.
-	Simulate(ctx context.Context, q SimulateQuery, progress func(status.SimulationProgress)) (status.Simulation, error)
-}
 
 // InventoryQuery selects the contents of an inventory, see core.InventoryQuery.
 type InventoryQuery struct {
@@ -86,30 +70,6 @@ const (
 // lineTimeout limits the time that a client may take to read one line or block of a stream.
 const lineTimeout = 30 * time.Second
 
-// refuse responds with an error that occurred before the first byte of the response.
-func refuse(w http.ResponseWriter, err error) {
-	code := http.StatusServiceUnavailable
-	var rules *RulesError
-	switch errs.KindOf(err) {
-	case errs.NoSuchBucket, errs.NotFound:
-		code = http.StatusNotFound
-	case errs.InvalidArgument:
-		code = http.StatusBadRequest
-	}
-	if errors.As(err, &rules) {
-		code = http.StatusBadRequest
-	}
-	http.Error(w, err.Error(), code)
-}
-
-func (h *handler) accountant(w http.ResponseWriter) (Accountant, bool) {
-	a, ok := h.backend.(Accountant)
-	if !ok {
-		http.Error(w, "this server does not account for what it stores", http.StatusNotImplemented)
-	}
-	return a, ok
-}
-
 // lines sends lines of JSON, each with its own write deadline.
 type lines struct {
 	w     http.ResponseWriter
@@ -134,15 +94,11 @@ func (l *lines) write(v any) error {
 }
 
 func (h *handler) usage(w http.ResponseWriter, r *http.Request) {
-	a, ok := h.accountant(w)
-	if !ok {
-		return
-	}
 	out := lines{w: w}
-	total, err := a.Usage(r.Context(), r.FormValue("bucket"), func(b *status.BucketUsage) error { return out.send(UsageLine{Bucket: b}) })
+	total, err := h.backend.Usage(r.Context(), r.FormValue("bucket"), func(b *status.BucketUsage) error { return out.send(UsageLine{Bucket: b}) })
 	switch {
 	case err != nil && !out.begun:
-		refuse(w, err)
+		lookupCodes().refuse(w, err)
 		return
 	case err != nil:
 		err = out.send(UsageLine{Error: err.Error()})
@@ -155,10 +111,6 @@ func (h *handler) usage(w http.ResponseWriter, r *http.Request) {
 }
 
 func (h *handler) simulate(w http.ResponseWriter, r *http.Request) {
-	a, ok := h.accountant(w)
-	if !ok {
-		return
-	}
 	form := r.URL.Query()
 	q := SimulateQuery{Bucket: form.Get("bucket"), MinimumSize: form.Get("minimum-size")}
 	var err error
@@ -178,7 +130,7 @@ func (h *handler) simulate(w http.ResponseWriter, r *http.Request) {
 	ctx, cancel := context.WithCancel(r.Context())
 	defer cancel()
 	last := time.Now()
-	report, err := a.Simulate(ctx, q, func(p status.SimulationProgress) {
+	report, err := h.backend.Simulate(ctx, q, func(p status.SimulationProgress) {
 		if now := time.Now(); now.Sub(last) >= time.Second {
 			last = now
 			if out.send(SimulateLine{Progress: &p}) != nil {
@@ -188,7 +140,7 @@ func (h *handler) simulate(w http.ResponseWriter, r *http.Request) {
 	})
 	switch {
 	case err != nil && !out.begun:
-		refuse(w, err)
+		lookupCodes().refuse(w, err)
 		return
 	case err != nil:
 		err = out.send(SimulateLine{Error: err.Error()})
@@ -209,10 +161,6 @@ func (s slowly) Write(p []byte) (int, error) {
 }
 
 func (h *handler) inventory(w http.ResponseWriter, r *http.Request) {
-	a, ok := h.accountant(w)
-	if !ok {
-		return
-	}
 	form := r.URL.Query()
 	q := InventoryQuery{Bucket: form.Get("bucket"), Prefix: form.Get("prefix"), Header: form.Get("header") == "true"}
 	switch v := form.Get("versions"); v {
@@ -227,14 +175,14 @@ func (h *handler) inventory(w http.ResponseWriter, r *http.Request) {
 		q.Fields = strings.Split(text, ",")
 	}
 	begun := false
-	rows, err := a.Inventory(r.Context(), q, slowly{w}, func() {
+	rows, err := h.backend.Inventory(r.Context(), q, slowly{w}, func() {
 		begun = true
 		w.Header().Set("Content-Type", "text/csv; charset=utf-8")
 		w.Header().Set("Trailer", rowsTrailer+", "+errorTrailer)
 	})
 	switch {
 	case err != nil && !begun:
-		refuse(w, err)
+		lookupCodes().refuse(w, err)
 	case err != nil:
 		w.Header().Set(errorTrailer, url.QueryEscape(err.Error()))
 	default:

@@ -102,9 +102,6 @@ func TestUsageStreams(t *testing.T) {
 	if _, err = c.Usage(t.Context(), "", func(*status.BucketUsage) error { return stop }); !errors.Is(err, stop) {
 		t.Error(err)
 	}
-	_, single := start(t, &fake{})
-	_, err = single.Usage(t.Context(), "", count)
-	refusal(t, err, http.StatusNotImplemented, "")
 }
 
 func TestInventoryIsWholeOrAnError(t *testing.T) {

@@ -74,35 +74,6 @@ import (
 	"cairn/server/status"
 )
 
-// Backend is the process that the API represents. All methods may be called concurrently.
-type Backend interface {
-	// Ready returns nil if the process serves reads and writes, and otherwise the reason why it does not. It is fast.
-	Ready() error
-	// Status examines the whole store. It reads no object data and takes at most a second or two.
-	Status(ctx context.Context) (status.Status, error)
-	// Verify checks all data and metadata. It calls progress about once per second, never concurrently. An error means
-	// that the check could not be completed. Problems that it found are in the report.
-	Verify(ctx context.Context, progress func(status.Progress)) (status.Report, error)
-}
-
-// Recaller is the optional interface of a Backend that caches its status.
-type Recaller interface {
-	// RecentStatus returns a Status that is no older than age, so frequent calls cost little.
-	RecentStatus(ctx context.Context, age time.Duration) (status.Status, error)
-}
-
-// Mender is the optional interface of a Backend that can repair data.
-type Mender interface {
-	// VerifyAndMend is like Verify, but also repairs missing and corrupt shards.
-	VerifyAndMend(ctx context.Context, progress func(status.Progress)) (status.Report, error)
-}
-
-// Tokens is the optional interface of a Backend that is a node of a cluster.
-type Tokens interface {
-	// NewToken creates a join token that can be used once and expires after valid.
-	NewToken(ctx context.Context, valid time.Duration) (string, error)
-}
-
 // Limits for the lifetime of a join token.
 const (
 	TokenValidDefault = time.Hour
@@ -202,14 +173,11 @@ func (h *handler) status(w http.ResponseWriter, r *http.Request) {
 	look := h.backend.Status
 	if text := r.URL.Query().Get("age"); text != "" {
 		age, err := time.ParseDuration(text)
-		recaller, ok := h.backend.(Recaller)
 		if err != nil || age < 0 {
 			http.Error(w, "age is "+strconv.Quote(text)+": want a duration like 3s", http.StatusBadRequest)
 			return
 		}
-		if ok {
-			look = func(ctx context.Context) (status.Status, error) { return recaller.RecentStatus(ctx, age) }
-		}
+		look = func(ctx context.Context) (status.Status, error) { return h.backend.RecentStatus(ctx, age) }
 	}
 	s, err := look(r.Context())
 	if err != nil {
@@ -225,11 +193,6 @@ func (h *handler) status(w http.ResponseWriter, r *http.Request) {
 }
 
 func (h *handler) token(w http.ResponseWriter, r *http.Request) {
-	tokens, ok := h.backend.(Tokens)
-	if !ok {
-		http.Error(w, "this server is not a node of a cluster: one begins with --node, --zone and --cluster-init", http.StatusNotImplemented)
-		return
-	}
 	valid := TokenValidDefault
 	if text := r.FormValue("valid"); text != "" {
 		var err error
@@ -238,7 +201,7 @@ func (h *handler) token(w http.ResponseWriter, r *http.Request) {
 			return
 		}
 	}
-	token, err := tokens.NewToken(r.Context(), valid)
+	token, err := h.backend.NewToken(r.Context(), valid)
 	if err != nil {
 		http.Error(w, err.Error(), http.StatusServiceUnavailable)
 		return
@@ -255,13 +218,12 @@ func (h *handler) verify(w http.ResponseWriter, r *http.Request) {
 	verify := h.backend.Verify
 	if text := r.URL.Query().Get("repair"); text != "" {
 		repair, err := strconv.ParseBool(text)
-		mender, ok := h.backend.(Mender)
-		if err != nil || repair && !ok {
+		if err != nil {
 			http.Error(w, "repair is "+strconv.Quote(text)+": want true or false", http.StatusBadRequest)
 			return
 		}
 		if repair {
-			verify = mender.VerifyAndMend
+			verify = h.backend.VerifyAndMend
 		}
 	}
 	if !h.verifying.TryLock() {

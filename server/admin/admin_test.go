@@ -13,7 +13,9 @@ import (
 	"cairn/server/status"
 )
 
+// fake is a Backend that panics in the methods that a test does not define.
 type fake struct {
+	Backend
 	ready  error
 	verify func(ctx context.Context, progress func(status.Progress)) (status.Report, error)
 }
@@ -168,10 +170,6 @@ func (m *member) NewToken(_ context.Context, valid time.Duration) (string, error
 }
 
 func TestJoinToken(t *testing.T) {
-	_, single := start(t, &fake{})
-	if _, err := single.NewToken(t.Context(), time.Hour); err == nil || !strings.Contains(err.Error(), "--cluster-init") {
-		t.Errorf("without a cluster: %v", err)
-	}
 	m := &member{fake: &fake{}}
 	s := httptest.NewServer(New(m, Config{AccessKey: "AK", SecretKey: "SK"}))
 	t.Cleanup(s.Close)

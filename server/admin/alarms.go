@@ -13,23 +13,6 @@ import (
 	"cairn/storage/errs"
 )
 
-// Alarmer is the optional interface of a Backend that monitors its store.
-type Alarmer interface {
-	Alarms(ctx context.Context) (status.Alarms, error)
-	// ConfigureAlarms applies the settings of a, which choose who is notified. Errors: InvalidArgument, Conflict.
-	ConfigureAlarms(ctx context.Context, a status.Alarms) error
-	// AcknowledgeAlarm errors: NotFound.
-	AcknowledgeAlarm(ctx context.Context, id, who string) error
-	// SilenceAlarm errors: NotFound, InvalidArgument.
-	SilenceAlarm(ctx context.Context, id string, lasts time.Duration) error
-}
-
-// Historian is the optional interface of a Backend that keeps a history of its traffic.
-type Historian interface {
-	// Traffic returns the traffic of all nodes during the last span.
-	Traffic(ctx context.Context, span time.Duration) status.Traffic
-}
-
 // Silence is the body of /v1/alarms/silence.
 type Silence struct {
 	Hours float64 `json:"hours"` // 0 ends a silence
@@ -38,49 +21,29 @@ type Silence struct {
 const trafficSpanMax = 24 * time.Hour
 
 func (h *handler) handleAlarms(mux *http.ServeMux) {
-	with := func(action string, fn func(Alarmer, *http.Request) (any, error)) http.HandlerFunc {
-		return h.may(action, func(w http.ResponseWriter, r *http.Request) {
-			a, ok := h.backend.(Alarmer)
-			if !ok {
-				http.Error(w, "this server has no alarms", http.StatusNotImplemented)
-				return
-			}
-			r.Body = http.MaxBytesReader(w, r.Body, userBytesMax)
-			out, err := fn(a, r)
-			if err != nil {
-				refuseEvent(w, err)
-				return
-			}
-			h.answer(w, out)
-		})
-	}
-	mux.HandleFunc("GET /v1/alarms", with("cairn:GetAlarms", func(a Alarmer, r *http.Request) (any, error) { return a.Alarms(r.Context()) }))
-	mux.HandleFunc("PUT /v1/alarms", with("cairn:ChangeAlarms", func(a Alarmer, r *http.Request) (any, error) {
+	with := h.jsonRoutes(userBytesMax, eventCodes())
+	mux.HandleFunc("GET /v1/alarms", with("cairn:GetAlarms", func(r *http.Request) (any, error) { return h.backend.Alarms(r.Context()) }))
+	mux.HandleFunc("PUT /v1/alarms", with("cairn:ChangeAlarms", func(r *http.Request) (any, error) {
 		var in status.Alarms
 		if err := json.NewDecoder(r.Body).Decode(&in); err != nil {
 			return nil, errs.Wrap(errs.InvalidArgument, "alarms", "the settings", err)
 		}
-		return struct{}{}, a.ConfigureAlarms(r.Context(), in)
+		return struct{}{}, h.backend.ConfigureAlarms(r.Context(), in)
 	}))
-	mux.HandleFunc("POST /v1/alarms/acknowledge", with("cairn:AcknowledgeAlarms", func(a Alarmer, r *http.Request) (any, error) {
-		return struct{}{}, a.AcknowledgeAlarm(r.Context(), r.URL.Query().Get("id"), nameOf(r))
+	mux.HandleFunc("POST /v1/alarms/acknowledge", with("cairn:AcknowledgeAlarms", func(r *http.Request) (any, error) {
+		return struct{}{}, h.backend.AcknowledgeAlarm(r.Context(), r.URL.Query().Get("id"), nameOf(r))
 	}))
-	mux.HandleFunc("POST /v1/alarms/silence", with("cairn:AcknowledgeAlarms", func(a Alarmer, r *http.Request) (any, error) {
+	mux.HandleFunc("POST /v1/alarms/silence", with("cairn:AcknowledgeAlarms", func(r *http.Request) (any, error) {
 		var in Silence
 		if err := json.NewDecoder(r.Body).Decode(&in); err != nil || in.Hours < 0 || in.Hours > 1e5 {
 			return nil, errs.New(errs.InvalidArgument, "alarms", "the body", `want JSON like {"hours": 24}`)
 		}
-		return struct{}{}, a.SilenceAlarm(r.Context(), r.URL.Query().Get("id"), time.Duration(in.Hours*float64(time.Hour)))
+		return struct{}{}, h.backend.SilenceAlarm(r.Context(), r.URL.Query().Get("id"), time.Duration(in.Hours*float64(time.Hour)))
 	}))
 	mux.HandleFunc("GET /v1/traffic", h.may("cairn:GetStatus", h.traffic))
 }
 
 func (h *handler) traffic(w http.ResponseWriter, r *http.Request) {
-	t, ok := h.backend.(Historian)
-	if !ok {
-		http.Error(w, "this server remembers no traffic", http.StatusNotImplemented)
-		return
-	}
 	span := time.Hour
 	if text := r.URL.Query().Get("span"); text != "" {
 		var err error
@@ -89,7 +52,7 @@ func (h *handler) traffic(w http.ResponseWriter, r *http.Request) {
 			return
 		}
 	}
-	h.answer(w, t.Traffic(r.Context(), span))
+	h.answer(w, h.backend.Traffic(r.Context(), span))
 }
 
 // ---- the client ----

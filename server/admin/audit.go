@@ -9,17 +9,6 @@ import (
 	"cairn/server/status"
 )
 
-// Auditor is the optional interface of a Backend that records requests. Errors: InvalidArgument; NotFound: nothing is
-// recorded.
-type Auditor interface {
-	AuditStatus(ctx context.Context) (status.Audit, error)
-	// SetTrail enables or changes the audit trail. When it returns, every node records requests.
-	SetTrail(ctx context.Context, t status.Trail) error
-	EndTrail(ctx context.Context) error
-	// FindRecords returns the newest records and lists the nodes that could not be queried.
-	FindRecords(ctx context.Context, q *status.AuditQuery) (AuditAnswer, error)
-}
-
 // AuditAnswer is the response to /v1/audit/records.
 type AuditAnswer struct {
 	Records []status.AuditRecord `json:"records"`           // newest first
@@ -29,17 +18,12 @@ type AuditAnswer struct {
 const auditBytesMax = 64 << 10
 
 func (h *handler) handleAudit(mux *http.ServeMux) {
-	with := func(action string, fn func(Auditor, http.ResponseWriter, *http.Request) (any, error)) http.HandlerFunc {
+	with := func(action string, fn func(http.ResponseWriter, *http.Request) (any, error)) http.HandlerFunc {
 		return h.may(action, func(w http.ResponseWriter, r *http.Request) {
-			a, ok := h.backend.(Auditor)
-			if !ok {
-				http.Error(w, "this server records no requests", http.StatusNotImplemented)
-				return
-			}
 			r.Body = http.MaxBytesReader(w, r.Body, auditBytesMax)
-			out, err := fn(a, w, r)
+			out, err := fn(w, r)
 			if err != nil {
-				refuse(w, err)
+				lookupCodes().refuse(w, err)
 				return
 			}
 			if out != nil {
@@ -47,25 +31,25 @@ func (h *handler) handleAudit(mux *http.ServeMux) {
 			}
 		})
 	}
-	mux.HandleFunc("GET /v1/audit", with("cairn:GetAudit", func(a Auditor, _ http.ResponseWriter, r *http.Request) (any, error) {
-		return a.AuditStatus(r.Context())
+	mux.HandleFunc("GET /v1/audit", with("cairn:GetAudit", func(_ http.ResponseWriter, r *http.Request) (any, error) {
+		return h.backend.AuditStatus(r.Context())
 	}))
-	mux.HandleFunc("PUT /v1/audit", with("cairn:ChangeAudit", func(a Auditor, w http.ResponseWriter, r *http.Request) (any, error) {
+	mux.HandleFunc("PUT /v1/audit", with("cairn:ChangeAudit", func(w http.ResponseWriter, r *http.Request) (any, error) {
 		var t status.Trail
 		if !readJSON(w, r, "the trail", &t) {
 			return nil, nil
 		}
-		return struct{}{}, a.SetTrail(r.Context(), t)
+		return struct{}{}, h.backend.SetTrail(r.Context(), t)
 	}))
-	mux.HandleFunc("DELETE /v1/audit", with("cairn:ChangeAudit", func(a Auditor, _ http.ResponseWriter, r *http.Request) (any, error) {
-		return struct{}{}, a.EndTrail(r.Context())
+	mux.HandleFunc("DELETE /v1/audit", with("cairn:ChangeAudit", func(_ http.ResponseWriter, r *http.Request) (any, error) {
+		return struct{}{}, h.backend.EndTrail(r.Context())
 	}))
-	mux.HandleFunc("POST /v1/audit/records", with("cairn:FindRecords", func(a Auditor, w http.ResponseWriter, r *http.Request) (any, error) {
+	mux.HandleFunc("POST /v1/audit/records", with("cairn:FindRecords", func(w http.ResponseWriter, r *http.Request) (any, error) {
 		var q status.AuditQuery
 		if !readJSON(w, r, "the query", &q) {
 			return nil, nil
 		}
-		return a.FindRecords(r.Context(), &q)
+		return h.backend.FindRecords(r.Context(), &q)
 	}))
 }
 

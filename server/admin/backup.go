@@ -13,15 +13,6 @@ import (
 	"cairn/storage/errs"
 )
 
-// Backuper is the optional interface of a Backend that can back up its metadata.
-type Backuper interface {
-	// BackupRows writes the rows of the range that begins at from, or of the system group if from is nil. It calls ready
-	// before the first byte.
-	BackupRows(ctx context.Context, from *backup.Pos, w io.Writer, ready func()) (backup.Answer, error)
-	// ReleaseUnnamed stops keeping data that no restored metadata names. It returns false if no such data was kept.
-	ReleaseUnnamed(ctx context.Context) (bool, error)
-}
-
 // backupTrailer contains the backup.Answer as JSON. Without it, the rows are incomplete.
 const backupTrailer = "X-Cairn-Backup"
 
@@ -36,11 +27,6 @@ func (h *handler) handleBackup(mux *http.ServeMux) {
 }
 
 func (h *handler) backup(w http.ResponseWriter, r *http.Request) {
-	b, ok := h.backend.(Backuper)
-	if !ok {
-		http.Error(w, "this server does not back up its metadata", http.StatusNotImplemented)
-		return
-	}
 	form := r.URL.Query()
 	var from *backup.Pos
 	if form.Get("system") != "true" {
@@ -52,7 +38,7 @@ func (h *handler) backup(w http.ResponseWriter, r *http.Request) {
 		from = &backup.Pos{Bucket: bucket, Key: []byte(form.Get("key"))}
 	}
 	begun := false
-	ans, err := b.BackupRows(r.Context(), from, slowly{w}, func() {
+	ans, err := h.backend.BackupRows(r.Context(), from, slowly{w}, func() {
 		begun = true
 		w.Header().Set("Content-Type", "application/octet-stream")
 		w.Header().Set("Trailer", backupTrailer+", "+errorTrailer)
@@ -65,21 +51,16 @@ func (h *handler) backup(w http.ResponseWriter, r *http.Request) {
 		}
 	}
 	if !begun {
-		refuse(w, err)
+		lookupCodes().refuse(w, err)
 		return
 	}
 	w.Header().Set(errorTrailer, url.QueryEscape(err.Error()))
 }
 
 func (h *handler) release(w http.ResponseWriter, r *http.Request) {
-	b, ok := h.backend.(Backuper)
-	if !ok {
-		http.Error(w, "this server does not back up its metadata", http.StatusNotImplemented)
-		return
-	}
-	released, err := b.ReleaseUnnamed(r.Context())
+	released, err := h.backend.ReleaseUnnamed(r.Context())
 	if err != nil {
-		refuse(w, err)
+		lookupCodes().refuse(w, err)
 		return
 	}
 	w.Header().Set("Content-Type", "application/json")

@@ -13,26 +13,12 @@ import (
 	"cairn/storage/errs"
 )
 
-// Encrypter is the optional interface of a Backend that can encrypt existing objects.
-type Encrypter interface {
-	// EncryptAll starts to encrypt all existing objects in a bucket, or in all buckets if bucket is "". If off is true, it
-	// stops that instead. It returns the number of buckets concerned.
-	EncryptAll(ctx context.Context, bucket string, off bool) (buckets int, err error)
-	// Encrypting returns the progress.
-	Encrypting(ctx context.Context) []status.Encrypting
-}
-
 // EncryptAnswer is the response to POST /v1/encrypt.
 type EncryptAnswer struct {
 	Buckets int `json:"buckets"`
 }
 
 func (h *handler) encrypt(w http.ResponseWriter, r *http.Request) {
-	e, ok := h.backend.(Encrypter)
-	if !ok {
-		http.Error(w, "this server encrypts nothing", http.StatusNotImplemented)
-		return
-	}
 	var answer any
 	if r.Method == http.MethodPost {
 		bucket, off := r.FormValue("bucket"), r.FormValue("off") == "true"
@@ -40,21 +26,14 @@ func (h *handler) encrypt(w http.ResponseWriter, r *http.Request) {
 			http.Error(w, "name a bucket, or say all=true", http.StatusBadRequest)
 			return
 		}
-		n, err := e.EncryptAll(r.Context(), bucket, off)
+		n, err := h.backend.EncryptAll(r.Context(), bucket, off)
 		if err != nil {
-			code := http.StatusServiceUnavailable
-			switch errs.KindOf(err) {
-			case errs.NoSuchBucket:
-				code = http.StatusNotFound
-			case errs.NotImplemented:
-				code = http.StatusConflict
-			}
-			http.Error(w, err.Error(), code)
+			codes{errs.NoSuchBucket: http.StatusNotFound, errs.NotImplemented: http.StatusConflict}.refuse(w, err)
 			return
 		}
 		answer = EncryptAnswer{n}
 	} else {
-		answer = append([]status.Encrypting{}, e.Encrypting(r.Context())...)
+		answer = append([]status.Encrypting{}, h.backend.Encrypting(r.Context())...)
 	}
 	w.Header().Set("Content-Type", "application/json")
 	if err := json.NewEncoder(w).Encode(answer); err != nil {

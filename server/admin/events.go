@@ -10,31 +10,7 @@ import (
 	"time"
 
 	"cairn/server/status"
-	"cairn/storage/errs"
 )
-
-// Eventer is the optional interface of a Backend that sends events. Calls with fn may take long. They end when ctx ends
-// or fn returns an error.
-type Eventer interface {
-	EventTargets(ctx context.Context) ([]status.EventTarget, error)
-	// PutEventTarget adds or replaces a target. Errors: InvalidArgument; Conflict: a target of that name exists and
-	// Replace is not set.
-	PutEventTarget(ctx context.Context, t *TargetSpec) error
-	// RemoveEventTarget removes a target. With force, it also removes the target's dead letters, even if they are all that
-	// is left of the target. Errors: NotFound; Conflict: the target is needed and force is not set.
-	RemoveEventTarget(ctx context.Context, name string, force bool) error
-	// TestEventTarget sends a target a test message. Errors: NotFound; InvalidRequest: the target fails, and why.
-	TestEventTarget(ctx context.Context, name string) error
-	EventsStatus(ctx context.Context) (status.Events, error)
-	// StreamEvents calls fn with events. The events of each key are in order. Errors: NoSuchBucket, InvalidArgument.
-	StreamEvents(ctx context.Context, q StreamQuery, fn func(*status.EventLine) error) error
-	// ReplayEvents sends retained events or dead letters again and returns its progress, even with an error. Errors:
-	// NotFound, NoSuchBucket, InvalidArgument; InvalidRequest: the target fails, and why.
-	ReplayEvents(ctx context.Context, q ReplayQuery, progress func(status.ReplayProgress)) (status.ReplayProgress, error)
-	// DeadEvents calls fn with at most max dead letters of a target, or of all targets if target is empty. Removed targets
-	// are included. Errors: NotFound.
-	DeadEvents(ctx context.Context, target string, max int, fn func(*status.DeadEvent) error) error
-}
 
 // TargetSpec is the configuration of a target.
 type TargetSpec struct {
@@ -88,60 +64,26 @@ type StreamLine struct {
 }
 
 func (h *handler) handleEvents(mux *http.ServeMux) {
-	with := func(action string, fn func(Eventer, http.ResponseWriter, *http.Request)) http.HandlerFunc {
-		return h.may(action, func(w http.ResponseWriter, r *http.Request) {
-			e, ok := h.backend.(Eventer)
-			if !ok {
-				http.Error(w, "this server sends no events", http.StatusNotImplemented)
-				return
-			}
-			fn(e, w, r)
-		})
-	}
-	mux.HandleFunc("GET /v1/events/targets", with("cairn:GetEvents", h.eventTargets))
-	mux.HandleFunc("PUT /v1/events/targets", with("cairn:ChangeEventTargets", h.putEventTarget))
-	mux.HandleFunc("DELETE /v1/events/targets/{name}", with("cairn:ChangeEventTargets", h.removeEventTarget))
-	mux.HandleFunc("POST /v1/events/targets/{name}/test", with("cairn:TestEventTarget", h.testEventTarget))
-	mux.HandleFunc("GET /v1/events/status", with("cairn:GetEvents", h.eventsStatus))
-	mux.HandleFunc("GET /v1/events/stream", with("cairn:ReadEvents", h.streamEvents))
-	mux.HandleFunc("GET /v1/events/dead", with("cairn:ReadDeadEvents", h.deadEvents))
-	mux.HandleFunc("POST /v1/events/replay", with("cairn:ReplayEvents", h.replayEvents))
+	mux.HandleFunc("GET /v1/events/targets", h.may("cairn:GetEvents", h.eventTargets))
+	mux.HandleFunc("PUT /v1/events/targets", h.may("cairn:ChangeEventTargets", h.putEventTarget))
+	mux.HandleFunc("DELETE /v1/events/targets/{name}", h.may("cairn:ChangeEventTargets", h.removeEventTarget))
+	mux.HandleFunc("POST /v1/events/targets/{name}/test", h.may("cairn:TestEventTarget", h.testEventTarget))
+	mux.HandleFunc("GET /v1/events/status", h.may("cairn:GetEvents", h.eventsStatus))
+	mux.HandleFunc("GET /v1/events/stream", h.may("cairn:ReadEvents", h.streamEvents))
+	mux.HandleFunc("GET /v1/events/dead", h.may("cairn:ReadDeadEvents", h.deadEvents))
+	mux.HandleFunc("POST /v1/events/replay", h.may("cairn:ReplayEvents", h.replayEvents))
 }
 
-// refuseEvent is like refuse, but also handles the errors of targets.
-func refuseEvent(w http.ResponseWriter, err error) {
-	switch errs.KindOf(err) {
-	case errs.Conflict:
-		http.Error(w, err.Error(), http.StatusConflict)
-	case errs.InvalidRequest:
-		http.Error(w, err.Error(), http.StatusBadGateway)
-	case errs.EntityTooLarge:
-		http.Error(w, err.Error(), http.StatusBadRequest)
-	default:
-		refuse(w, err)
-	}
-}
-
-// answer sends v as JSON.
-func (h *handler) answer(w http.ResponseWriter, v any) {
-	w.Header().Set("Content-Type", "application/json")
-	enc := json.NewEncoder(w)
-	enc.SetIndent("", "  ")
-	if err := enc.Encode(v); err != nil {
-		h.cfg.Logger.Debug("answer not sent", "error", err)
-	}
-}
-
-func (h *handler) eventTargets(e Eventer, w http.ResponseWriter, r *http.Request) {
-	all, err := e.EventTargets(r.Context())
+func (h *handler) eventTargets(w http.ResponseWriter, r *http.Request) {
+	all, err := h.backend.EventTargets(r.Context())
 	if err != nil {
-		refuseEvent(w, err)
+		eventCodes().refuse(w, err)
 		return
 	}
 	h.answer(w, all)
 }
 
-func (h *handler) putEventTarget(e Eventer, w http.ResponseWriter, r *http.Request) {
+func (h *handler) putEventTarget(w http.ResponseWriter, r *http.Request) {
 	spec := &TargetSpec{}
 	dec := json.NewDecoder(http.MaxBytesReader(w, r.Body, targetBytesMax))
 	dec.DisallowUnknownFields()
@@ -149,20 +91,20 @@ func (h *handler) putEventTarget(e Eventer, w http.ResponseWriter, r *http.Reque
 		http.Error(w, "the target: "+err.Error(), http.StatusBadRequest)
 		return
 	}
-	if err := e.PutEventTarget(r.Context(), spec); err != nil {
-		refuseEvent(w, err)
+	if err := h.backend.PutEventTarget(r.Context(), spec); err != nil {
+		eventCodes().refuse(w, err)
 		return
 	}
 	h.answer(w, struct{}{})
 }
 
-func (h *handler) removeEventTarget(e Eventer, w http.ResponseWriter, r *http.Request) {
+func (h *handler) removeEventTarget(w http.ResponseWriter, r *http.Request) {
 	force, ok := flag(w, r, "force")
 	if !ok {
 		return
 	}
-	if err := e.RemoveEventTarget(r.Context(), r.PathValue("name"), force); err != nil {
-		refuseEvent(w, err)
+	if err := h.backend.RemoveEventTarget(r.Context(), r.PathValue("name"), force); err != nil {
+		eventCodes().refuse(w, err)
 		return
 	}
 	h.answer(w, struct{}{})
@@ -182,18 +124,18 @@ func flag(w http.ResponseWriter, r *http.Request, name string) (v, ok bool) {
 	return v, err == nil
 }
 
-func (h *handler) testEventTarget(e Eventer, w http.ResponseWriter, r *http.Request) {
-	if err := e.TestEventTarget(r.Context(), r.PathValue("name")); err != nil {
-		refuseEvent(w, err)
+func (h *handler) testEventTarget(w http.ResponseWriter, r *http.Request) {
+	if err := h.backend.TestEventTarget(r.Context(), r.PathValue("name")); err != nil {
+		eventCodes().refuse(w, err)
 		return
 	}
 	h.answer(w, struct{}{})
 }
 
-func (h *handler) eventsStatus(e Eventer, w http.ResponseWriter, r *http.Request) {
-	s, err := e.EventsStatus(r.Context())
+func (h *handler) eventsStatus(w http.ResponseWriter, r *http.Request) {
+	s, err := h.backend.EventsStatus(r.Context())
 	if err != nil {
-		refuseEvent(w, err)
+		eventCodes().refuse(w, err)
 		return
 	}
 	h.answer(w, s)
@@ -201,7 +143,7 @@ func (h *handler) eventsStatus(e Eventer, w http.ResponseWriter, r *http.Request
 
 // streamEvents streams events up to the newest one or, with follow, until the client disconnects. It flushes lines at
 // the latest when there is a short pause.
-func (h *handler) streamEvents(e Eventer, w http.ResponseWriter, r *http.Request) {
+func (h *handler) streamEvents(w http.ResponseWriter, r *http.Request) {
 	form := r.URL.Query()
 	follow, ok := flag(w, r, "follow")
 	if !ok {
@@ -209,13 +151,13 @@ func (h *handler) streamEvents(e Eventer, w http.ResponseWriter, r *http.Request
 	}
 	out := &batchedLines{out: lines{w: w}}
 	defer out.stop()
-	err := e.StreamEvents(r.Context(), StreamQuery{Bucket: form.Get("bucket"), From: form.Get("from"), Follow: follow}, func(l *status.EventLine) error {
+	err := h.backend.StreamEvents(r.Context(), StreamQuery{Bucket: form.Get("bucket"), From: form.Get("from"), Follow: follow}, func(l *status.EventLine) error {
 		return out.send(StreamLine{EventLine: l})
 	})
 	h.endStream(out, w, err)
 }
 
-func (h *handler) deadEvents(e Eventer, w http.ResponseWriter, r *http.Request) {
+func (h *handler) deadEvents(w http.ResponseWriter, r *http.Request) {
 	form := r.URL.Query()
 	limit := deadDefault
 	if text := form.Get("limit"); text != "" {
@@ -227,7 +169,7 @@ func (h *handler) deadEvents(e Eventer, w http.ResponseWriter, r *http.Request) 
 	}
 	out := &batchedLines{out: lines{w: w}}
 	defer out.stop()
-	err := e.DeadEvents(r.Context(), form.Get("target"), limit, func(d *status.DeadEvent) error { return out.send(StreamLine{Dead: d}) })
+	err := h.backend.DeadEvents(r.Context(), form.Get("target"), limit, func(d *status.DeadEvent) error { return out.send(StreamLine{Dead: d}) })
 	h.endStream(out, w, err)
 }
 
@@ -235,7 +177,7 @@ func (h *handler) deadEvents(e Eventer, w http.ResponseWriter, r *http.Request) 
 func (h *handler) endStream(out *batchedLines, w http.ResponseWriter, err error) {
 	switch {
 	case err != nil && !out.begun():
-		refuseEvent(w, err)
+		eventCodes().refuse(w, err)
 		return
 	case err != nil:
 		err = out.send(StreamLine{Error: err.Error()})
@@ -247,7 +189,7 @@ func (h *handler) endStream(out *batchedLines, w http.ResponseWriter, err error)
 	}
 }
 
-func (h *handler) replayEvents(e Eventer, w http.ResponseWriter, r *http.Request) {
+func (h *handler) replayEvents(w http.ResponseWriter, r *http.Request) {
 	form := r.URL.Query()
 	dead, ok := flag(w, r, "dead")
 	if !ok {
@@ -261,7 +203,7 @@ func (h *handler) replayEvents(e Eventer, w http.ResponseWriter, r *http.Request
 	ctx, cancel := context.WithCancel(r.Context())
 	defer cancel()
 	last := time.Now()
-	p, err := e.ReplayEvents(ctx, ReplayQuery{Target: form.Get("target"), From: form.Get("from"), Bucket: form.Get("bucket"), Dead: dead}, func(p status.ReplayProgress) {
+	p, err := h.backend.ReplayEvents(ctx, ReplayQuery{Target: form.Get("target"), From: form.Get("from"), Bucket: form.Get("bucket"), Dead: dead}, func(p status.ReplayProgress) {
 		if now := time.Now(); now.Sub(last) >= time.Second {
 			last = now
 			if out.send(ReplayLine{Progress: &p}) != nil {
@@ -271,7 +213,7 @@ func (h *handler) replayEvents(e Eventer, w http.ResponseWriter, r *http.Request
 	})
 	switch {
 	case err != nil && !out.begun && p == (status.ReplayProgress{}):
-		refuseEvent(w, err)
+		eventCodes().refuse(w, err)
 		return
 	case err != nil:
 		err = out.send(ReplayLine{Done: &p, Error: err.Error()})

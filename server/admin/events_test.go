@@ -120,21 +120,18 @@ func TestEventTargets(t *testing.T) {
 	}
 }
 
-// TestEventsNeedRoot: every route for events requires credentials, and a backend without events reports that.
+// TestEventsNeedRoot: every route for events requires credentials.
 func TestEventsNeedRoot(t *testing.T) {
 	_, c := startSender(t)
-	_, plain := start(t, &fake{})
 	for _, way := range []string{
 		"GET /v1/events/targets", "PUT /v1/events/targets", "DELETE /v1/events/targets/t", "POST /v1/events/targets/t/test", "GET /v1/events/status",
 		"GET /v1/events/stream", "GET /v1/events/dead", "POST /v1/events/replay",
 	} {
 		method, path, _ := strings.Cut(way, " ")
-		for want, client := range map[int]*Client{http.StatusUnauthorized: {Base: c.Base, AccessKey: "AK", SecretKey: "no"}, http.StatusNotImplemented: plain} {
-			_, err := client.call(t.Context(), method, path)
-			var refused *RefusedError
-			if !errors.As(err, &refused) || refused.Status != want {
-				t.Errorf("%s: %v, want %d", way, err, want)
-			}
+		_, err := (&Client{Base: c.Base, AccessKey: "AK", SecretKey: "no"}).call(t.Context(), method, path)
+		var refused *RefusedError
+		if !errors.As(err, &refused) || refused.Status != http.StatusUnauthorized {
+			t.Errorf("%s: %v, want 401", way, err)
 		}
 	}
 	for _, way := range []string{"GET /v1/events/stream?follow=perhaps", "POST /v1/events/replay?dead=x", "POST /v1/events/replay?dead=true&from=begin", "GET /v1/events/dead?limit=0", "DELETE /v1/events/targets/t?force=2"} {

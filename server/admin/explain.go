@@ -9,12 +9,6 @@ import (
 	"cairn/server/status"
 )
 
-// Explainer is the optional interface of a Backend that explains permissions.
-type Explainer interface {
-	// Explain errors: NotFound, InvalidArgument, NoSuchBucket.
-	Explain(ctx context.Context, q ExplainQuery) (status.Explanation, error)
-}
-
 // ExplainQuery asks about a request that this node denied, or about the permissions of a principal.
 type ExplainQuery struct {
 	Request string // its ID; the other fields are empty then
@@ -26,15 +20,10 @@ type ExplainQuery struct {
 }
 
 func (h *handler) explain(w http.ResponseWriter, r *http.Request) {
-	e, ok := h.backend.(Explainer)
-	if !ok {
-		http.Error(w, "this server does not say who may do what", http.StatusNotImplemented)
-		return
-	}
 	q := r.URL.Query()
-	out, err := e.Explain(r.Context(), ExplainQuery{Request: q.Get("request"), As: q.Get("as"), Action: q.Get("action"), Resource: q.Get("resource"), Context: q["context"]})
+	out, err := h.backend.Explain(r.Context(), ExplainQuery{Request: q.Get("request"), As: q.Get("as"), Action: q.Get("action"), Resource: q.Get("resource"), Context: q["context"]})
 	if err != nil {
-		refuse(w, err)
+		lookupCodes().refuse(w, err)
 		return
 	}
 	w.Header().Set("Content-Type", "application/json")

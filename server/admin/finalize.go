@@ -8,31 +8,15 @@ import (
 	"cairn/storage/errs"
 )
 
-// Finalizer is the optional interface of a Backend whose store has a format that newer cairn versions raise.
-type Finalizer interface {
-	// Finalize raises the store's format to the newest one that all nodes know, and returns it. Errors: Conflict names the
-	// obstacle; Unavailable.
-	Finalize(ctx context.Context) (uint32, error)
-}
-
 // FinalizeAnswer is the response to /v1/cluster/finalize.
 type FinalizeAnswer struct {
 	Format uint32 `json:"format"` // the store's format now
 }
 
 func (h *handler) finalize(w http.ResponseWriter, r *http.Request) {
-	f, ok := h.backend.(Finalizer)
-	if !ok {
-		http.Error(w, "this server has no store", http.StatusNotImplemented)
-		return
-	}
-	format, err := f.Finalize(r.Context())
+	format, err := h.backend.Finalize(r.Context())
 	if err != nil {
-		status := http.StatusServiceUnavailable
-		if errs.Is(err, errs.Conflict) {
-			status = http.StatusConflict
-		}
-		http.Error(w, err.Error(), status)
+		codes{errs.Conflict: http.StatusConflict}.refuse(w, err)
 		return
 	}
 	w.Header().Set("Content-Type", "application/json")

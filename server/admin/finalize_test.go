@@ -28,8 +28,4 @@ func TestFinalize(t *testing.T) {
 	if _, err := c.Finalize(t.Context()); err == nil || !strings.Contains(err.Error(), "n3 runs") {
 		t.Error(err)
 	}
-	_, c = start(t, &fake{})
-	if _, err := c.Finalize(t.Context()); err == nil {
-		t.Error("a backend without a store")
-	}
 }

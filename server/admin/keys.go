@@ -14,23 +14,6 @@ import (
 	"cairn/storage/errs"
 )
 
-// KeyKeeper is the optional interface of a Backend with encryption keys. A key is named by its ID, its ARN or an alias
-// of the root account. "store" names the store's own key. Errors: NotFound, InvalidArgument; InvalidState: the current
-// state does not allow it.
-type KeyKeeper interface {
-	Keys(ctx context.Context) (*KeyList, error)
-	// Key returns one key, with the buckets that depend on it.
-	Key(ctx context.Context, name string) (*KeyState, error)
-	AddKey(ctx context.Context, spec *KeySpec) (*KeyState, error)
-	// ChangeKey applies one of KeyChanges. days is the number of days after which a key is deleted.
-	ChangeKey(ctx context.Context, name, change string, days int) (*KeyChanged, error)
-	// ExportKeys returns some keys, or all of them, unencrypted.
-	ExportKeys(ctx context.Context, names []string) ([]byte, error)
-	ImportKeys(ctx context.Context, backup []byte) (*KeysImported, error)
-	PutKeyService(ctx context.Context, spec *KeyServiceSpec) error
-	RemoveKeyService(ctx context.Context, name string) error
-}
-
 // Changes to a key.
 const (
 	KeyRotate  = "rotate"
@@ -149,40 +132,25 @@ func openFrom(own hpke.PrivateKey, sealed []byte) ([]byte, error) {
 }
 
 func (h *handler) handleKeys(mux *http.ServeMux) {
-	with := func(action string, fn func(KeyKeeper, *http.Request) (any, error)) http.HandlerFunc {
-		return h.may(action, func(w http.ResponseWriter, r *http.Request) {
-			k, ok := h.backend.(KeyKeeper)
-			if !ok {
-				http.Error(w, "this server keeps no keys", http.StatusNotImplemented)
-				return
-			}
-			r.Body = http.MaxBytesReader(w, r.Body, keysBytesMax)
-			out, err := fn(k, r)
-			if err != nil {
-				refuseUser(w, err)
-				return
-			}
-			h.answer(w, out)
-		})
-	}
-	mux.HandleFunc("GET /v1/keys", with("cairn:GetKeys", func(k KeyKeeper, r *http.Request) (any, error) { return k.Keys(r.Context()) }))
-	mux.HandleFunc("POST /v1/keys", with("cairn:ChangeKeys", func(k KeyKeeper, r *http.Request) (any, error) {
-		return decoded(r, "the key", func(spec *KeySpec) (any, error) { return k.AddKey(r.Context(), spec) })
+	with := h.jsonRoutes(keysBytesMax, userCodes())
+	mux.HandleFunc("GET /v1/keys", with("cairn:GetKeys", func(r *http.Request) (any, error) { return h.backend.Keys(r.Context()) }))
+	mux.HandleFunc("POST /v1/keys", with("cairn:ChangeKeys", func(r *http.Request) (any, error) {
+		return decoded(r, "the key", func(spec *KeySpec) (any, error) { return h.backend.AddKey(r.Context(), spec) })
 	}))
-	mux.HandleFunc("GET /v1/keys/{name}", with("cairn:GetKeys", func(k KeyKeeper, r *http.Request) (any, error) { return k.Key(r.Context(), r.PathValue("name")) }))
-	mux.HandleFunc("POST /v1/keys/{name}/{change}", with("cairn:ChangeKeys", func(k KeyKeeper, r *http.Request) (any, error) {
+	mux.HandleFunc("GET /v1/keys/{name}", with("cairn:GetKeys", func(r *http.Request) (any, error) { return h.backend.Key(r.Context(), r.PathValue("name")) }))
+	mux.HandleFunc("POST /v1/keys/{name}/{change}", with("cairn:ChangeKeys", func(r *http.Request) (any, error) {
 		days, _ := strconv.Atoi(r.URL.Query().Get("days"))
-		return k.ChangeKey(r.Context(), r.PathValue("name"), r.PathValue("change"), days)
+		return h.backend.ChangeKey(r.Context(), r.PathValue("name"), r.PathValue("change"), days)
 	}))
-	mux.HandleFunc("PUT /v1/keyservices", with("cairn:ChangeKeys", func(k KeyKeeper, r *http.Request) (any, error) {
-		return decoded(r, "the key service", func(spec *KeyServiceSpec) (any, error) { return struct{}{}, k.PutKeyService(r.Context(), spec) })
+	mux.HandleFunc("PUT /v1/keyservices", with("cairn:ChangeKeys", func(r *http.Request) (any, error) {
+		return decoded(r, "the key service", func(spec *KeyServiceSpec) (any, error) { return struct{}{}, h.backend.PutKeyService(r.Context(), spec) })
 	}))
-	mux.HandleFunc("DELETE /v1/keyservices/{name}", with("cairn:ChangeKeys", func(k KeyKeeper, r *http.Request) (any, error) {
-		return struct{}{}, k.RemoveKeyService(r.Context(), r.PathValue("name"))
+	mux.HandleFunc("DELETE /v1/keyservices/{name}", with("cairn:ChangeKeys", func(r *http.Request) (any, error) {
+		return struct{}{}, h.backend.RemoveKeyService(r.Context(), r.PathValue("name"))
 	}))
-	mux.HandleFunc("POST /v1/keysbackup", with("cairn:ExportKeys", func(k KeyKeeper, r *http.Request) (any, error) {
+	mux.HandleFunc("POST /v1/keysbackup", with("cairn:ExportKeys", func(r *http.Request) (any, error) {
 		return decoded(r, "what is asked for", func(in *sealedDocument) (any, error) {
-			text, err := k.ExportKeys(r.Context(), in.Keys)
+			text, err := h.backend.ExportKeys(r.Context(), in.Keys)
 			if err != nil {
 				return nil, err
 			}
@@ -191,13 +159,13 @@ func (h *handler) handleKeys(mux *http.ServeMux) {
 		})
 	}))
 	own, drawn := hpke.DHKEM(ecdh.X25519()).GenerateKey()
-	mux.HandleFunc("GET /v1/keysbackup", with("cairn:ChangeKeys", func(KeyKeeper, *http.Request) (any, error) {
+	mux.HandleFunc("GET /v1/keysbackup", with("cairn:ChangeKeys", func(*http.Request) (any, error) {
 		if drawn != nil {
 			return nil, drawn
 		}
 		return sealedDocument{To: own.PublicKey().Bytes()}, nil
 	}))
-	mux.HandleFunc("PUT /v1/keysbackup", with("cairn:ChangeKeys", func(k KeyKeeper, r *http.Request) (any, error) {
+	mux.HandleFunc("PUT /v1/keysbackup", with("cairn:ChangeKeys", func(r *http.Request) (any, error) {
 		return decoded(r, "the backup", func(in *sealedDocument) (any, error) {
 			if drawn != nil {
 				return nil, drawn
@@ -206,7 +174,7 @@ func (h *handler) handleKeys(mux *http.ServeMux) {
 			if err != nil {
 				return nil, err
 			}
-			return k.ImportKeys(r.Context(), text)
+			return h.backend.ImportKeys(r.Context(), text)
 		})
 	}))
 }

@@ -13,20 +13,6 @@ import (
 	"cairn/storage/errs"
 )
 
-// Leaver is the optional interface of a Backend whose drives or nodes can be removed. Errors: NotFound (no party of
-// that name), InvalidRequest (not a cluster), Conflict, Unavailable.
-type Leaver interface {
-	// PlanLeave returns the effect of a removal now. It changes nothing.
-	PlanLeave(ctx context.Context, who status.Party) (status.LeavePlan, error)
-	// Leave starts the removal of drives or nodes, or cancels it if leaving is false. It returns when this is recorded.
-	// The data is then moved in the background, and the status shows the progress. Conflict: the remaining drives cannot
-	// hold the data. With force, Leave continues anyway unless data would be lost.
-	Leave(ctx context.Context, who status.Party, leaving, force bool) (status.LeavePlan, error)
-	// GiveUp ends the wait for drives or nodes that are being removed and are permanently lost. It gives up the data that
-	// existed only on them. Conflict: they are not down.
-	GiveUp(ctx context.Context, who status.Party) error
-}
-
 // leave removes nodes and zones, and retire removes drives.
 func (h *handler) leave(w http.ResponseWriter, r *http.Request) {
 	h.letLeave(w, r, status.Party{Node: r.FormValue("node"), Zone: r.FormValue("zone")})
@@ -43,31 +29,24 @@ func (h *handler) retire(w http.ResponseWriter, r *http.Request) {
 func (h *handler) letLeave(w http.ResponseWriter, r *http.Request, who status.Party) {
 	leaving, err := strconv.ParseBool(r.FormValue("leaving"))
 	lost, planned, force := r.FormValue("lost") == "true", r.FormValue("plan") == "true", r.FormValue("force") == "true"
-	leaver, ok := h.backend.(Leaver)
-	if who == (status.Party{}) || who.Zone != "" && who.Node != "" || err != nil && !lost && !planned || !ok {
+	if who == (status.Party{}) || who.Zone != "" && who.Node != "" || err != nil && !lost && !planned {
 		http.Error(w, "node must be a node's name, or zone a zone's, and leaving true or false", http.StatusBadRequest)
 		return
 	}
 	var plan status.LeavePlan
 	switch {
 	case planned:
-		plan, err = leaver.PlanLeave(r.Context(), who)
+		plan, err = h.backend.PlanLeave(r.Context(), who)
 	case lost:
-		err = leaver.GiveUp(r.Context(), who)
+		err = h.backend.GiveUp(r.Context(), who)
 	default:
-		plan, err = leaver.Leave(r.Context(), who, leaving, force)
+		plan, err = h.backend.Leave(r.Context(), who, leaving, force)
 	}
 	if err != nil {
-		code := http.StatusServiceUnavailable
-		switch errs.KindOf(err) {
-		case errs.NotFound:
-			code = http.StatusNotFound
-		case errs.Conflict:
-			code = http.StatusConflict
-		case errs.InvalidArgument, errs.InvalidRequest:
-			code = http.StatusBadRequest
-		}
-		http.Error(w, err.Error(), code)
+		codes{
+			errs.NotFound: http.StatusNotFound, errs.Conflict: http.StatusConflict,
+			errs.InvalidArgument: http.StatusBadRequest, errs.InvalidRequest: http.StatusBadRequest,
+		}.refuse(w, err)
 		return
 	}
 	w.Header().Set("Content-Type", "application/json")

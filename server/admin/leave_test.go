@@ -70,8 +70,4 @@ func TestLeave(t *testing.T) {
 	if _, err := c.Leave(t.Context(), node, true, false); err == nil {
 		t.Error("without the root keys")
 	}
-	_, plain := start(t, &fake{})
-	if _, err := plain.Leave(t.Context(), node, true, false); err == nil {
-		t.Error("a backend without nodes")
-	}
 }

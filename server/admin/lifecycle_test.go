@@ -26,8 +26,4 @@ func TestLifecycle(t *testing.T) {
 	if _, err := c.Lifecycle(t.Context()); err == nil {
 		t.Error("without the root keys")
 	}
-	_, plain := start(t, &fake{})
-	if _, err := plain.Lifecycle(t.Context()); err == nil {
-		t.Error("a backend without a worker")
-	}
 }

@@ -13,38 +13,16 @@ import (
 	"cairn/storage/errs"
 )
 
-// Recoverer is the optional interface of a Backend with metadata on several nodes. Errors: InvalidRequest, Conflict,
-// Unavailable.
-type Recoverer interface {
-	// PlanRecover lists the metadata groups without a quorum and their remaining replicas. It changes nothing.
-	PlanRecover(ctx context.Context) (status.RecoverPlan, error)
-	// Recover makes these groups continue with their newest remaining replicas. lost names all lost nodes or drives, as
-	// the plan does.
-	Recover(ctx context.Context, lost []string) (status.RecoverPlan, error)
-}
-
 func (h *handler) recover(w http.ResponseWriter, r *http.Request) {
-	b, ok := h.backend.(Recoverer)
-	if !ok {
-		http.Error(w, "this server cannot do that", http.StatusBadRequest)
-		return
-	}
 	var plan status.RecoverPlan
 	var err error
 	if r.FormValue("plan") == "true" {
-		plan, err = b.PlanRecover(r.Context())
+		plan, err = h.backend.PlanRecover(r.Context())
 	} else {
-		plan, err = b.Recover(r.Context(), strings.FieldsFunc(r.FormValue("lost"), func(c rune) bool { return c == ',' }))
+		plan, err = h.backend.Recover(r.Context(), strings.FieldsFunc(r.FormValue("lost"), func(c rune) bool { return c == ',' }))
 	}
 	if err != nil {
-		code := http.StatusServiceUnavailable
-		switch errs.KindOf(err) {
-		case errs.Conflict:
-			code = http.StatusConflict
-		case errs.InvalidRequest, errs.InvalidArgument:
-			code = http.StatusBadRequest
-		}
-		http.Error(w, err.Error(), code)
+		codes{errs.Conflict: http.StatusConflict, errs.InvalidRequest: http.StatusBadRequest, errs.InvalidArgument: http.StatusBadRequest}.refuse(w, err)
 		return
 	}
 	w.Header().Set("Content-Type", "application/json")

@@ -37,8 +37,4 @@ func TestRotateCA(t *testing.T) {
 	if err := (&Client{Base: s.URL, AccessKey: "AK", SecretKey: "wrong"}).RotateCA(t.Context()); err == nil || b.calls != 4 {
 		t.Error("without the root keys", b.calls, err)
 	}
-	_, c = start(t, &fake{})
-	if err := c.RotateCA(t.Context()); err == nil || !strings.Contains(err.Error(), "not a node") {
-		t.Error(err)
-	}
 }

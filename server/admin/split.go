@@ -13,13 +13,6 @@ import (
 	"cairn/storage/errs"
 )
 
-// Splitter is the optional interface of a Backend with ranges of the metadata.
-type Splitter interface {
-	// SplitRange splits a range in the middle and returns the group of the new range. The leader of the range must be in
-	// this process. Errors: NotLeader, InvalidArgument (fewer than two keys), Conflict (the range is changing: try again).
-	SplitRange(ctx context.Context, group uint64) (child uint64, err error)
-}
-
 // SplitAnswer is the response to /v1/ranges/split.
 type SplitAnswer struct {
 	Group uint64 `json:"group"` // of the new range
@@ -27,21 +20,13 @@ type SplitAnswer struct {
 
 func (h *handler) split(w http.ResponseWriter, r *http.Request) {
 	group, err := strconv.ParseUint(r.FormValue("group"), 10, 64)
-	splitter, ok := h.backend.(Splitter)
-	if err != nil || !ok {
+	if err != nil {
 		http.Error(w, "group must be the number of a range, see status", http.StatusBadRequest)
 		return
 	}
-	child, err := splitter.SplitRange(r.Context(), group)
+	child, err := h.backend.SplitRange(r.Context(), group)
 	if err != nil {
-		status := http.StatusServiceUnavailable
-		switch errs.KindOf(err) {
-		case errs.InvalidArgument:
-			status = http.StatusBadRequest
-		case errs.NotLeader, errs.Conflict:
-			status = http.StatusConflict // ask the node that leads the range, or try again
-		}
-		http.Error(w, err.Error(), status)
+		codes{errs.InvalidArgument: http.StatusBadRequest, errs.NotLeader: http.StatusConflict, errs.Conflict: http.StatusConflict}.refuse(w, err)
 		return
 	}
 	w.Header().Set("Content-Type", "application/json")

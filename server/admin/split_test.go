@@ -32,8 +32,4 @@ func TestSplit(t *testing.T) {
 	if _, err := c.Split(t.Context(), 2); err == nil {
 		t.Error("without the root keys")
 	}
-	_, plain := start(t, &fake{})
-	if _, err := plain.Split(t.Context(), 2); err == nil {
-		t.Error("a backend without ranges")
-	}
 }

@@ -11,25 +11,6 @@ import (
 	"cairn/storage/errs"
 )
 
-// UserKeeper is the optional interface of a Backend with users. Names are those of users of any account. Errors:
-// NotFound, InvalidArgument; InvalidState: the current state does not allow it.
-type UserKeeper interface {
-	// AddUser creates a user that is allowed to use one bucket, with a first key. NoSuchBucket: the bucket does not exist.
-	AddUser(ctx context.Context, u *UserSpec) (UserKey, error)
-	// Users calls fn with every user, account by account and sorted by name, without the users' policies.
-	Users(ctx context.Context, fn func(*User) error) error
-	User(ctx context.Context, name string) (*User, error)
-	// NewUserKey creates another key. The existing one remains valid.
-	NewUserKey(ctx context.Context, name string) (UserKey, error)
-	// NewUserPassword sets a password for one sign-in, which replaces any existing one. The user must then choose a new
-	// password.
-	NewUserPassword(ctx context.Context, name string) (password string, err error)
-	// SetUserKeys enables or disables a key of a user, or all if accessKey is "".
-	SetUserKeys(ctx context.Context, name, accessKey string, enabled bool) error
-	// RemoveUser removes a key of a user, or, if accessKey is "", the user with all keys and policies.
-	RemoveUser(ctx context.Context, name, accessKey string) error
-}
-
 // UserSpec describes the user to create.
 type UserSpec struct {
 	Name   string `json:"name"`
@@ -84,82 +65,43 @@ type UserLine struct {
 const userBytesMax = 64 << 10
 
 func (h *handler) handleUsers(mux *http.ServeMux) {
-	with := func(action string, fn func(UserKeeper, *http.Request) (any, error)) http.HandlerFunc {
-		return h.may(action, func(w http.ResponseWriter, r *http.Request) {
-			k, ok := h.userKeeper(w)
-			if !ok {
-				return
-			}
-			r.Body = http.MaxBytesReader(w, r.Body, userBytesMax)
-			out, err := fn(k, r)
-			if err != nil {
-				refuseUser(w, err)
-				return
-			}
-			h.answer(w, out)
-		})
-	}
+	with := h.jsonRoutes(userBytesMax, userCodes())
 	mux.HandleFunc("GET /v1/users", h.may("cairn:GetUsers", h.users))
-	mux.HandleFunc("POST /v1/users", with("cairn:ChangeUsers", addUser))
-	mux.HandleFunc("GET /v1/users/{name}", with("cairn:GetUsers", func(k UserKeeper, r *http.Request) (any, error) { return k.User(r.Context(), r.PathValue("name")) }))
-	mux.HandleFunc("DELETE /v1/users/{name}", with("cairn:ChangeUsers", func(k UserKeeper, r *http.Request) (any, error) {
-		return struct{}{}, k.RemoveUser(r.Context(), r.PathValue("name"), r.URL.Query().Get("key"))
+	mux.HandleFunc("POST /v1/users", with("cairn:ChangeUsers", h.addUser))
+	mux.HandleFunc("GET /v1/users/{name}", with("cairn:GetUsers", func(r *http.Request) (any, error) { return h.backend.User(r.Context(), r.PathValue("name")) }))
+	mux.HandleFunc("DELETE /v1/users/{name}", with("cairn:ChangeUsers", func(r *http.Request) (any, error) {
+		return struct{}{}, h.backend.RemoveUser(r.Context(), r.PathValue("name"), r.URL.Query().Get("key"))
 	}))
-	mux.HandleFunc("POST /v1/users/{name}/keys", with("cairn:ChangeUsers", func(k UserKeeper, r *http.Request) (any, error) {
-		return k.NewUserKey(r.Context(), r.PathValue("name"))
+	mux.HandleFunc("POST /v1/users/{name}/keys", with("cairn:ChangeUsers", func(r *http.Request) (any, error) {
+		return h.backend.NewUserKey(r.Context(), r.PathValue("name"))
 	}))
-	mux.HandleFunc("POST /v1/users/{name}/password", with("cairn:ChangeUsers", func(k UserKeeper, r *http.Request) (any, error) {
-		password, err := k.NewUserPassword(r.Context(), r.PathValue("name"))
+	mux.HandleFunc("POST /v1/users/{name}/password", with("cairn:ChangeUsers", func(r *http.Request) (any, error) {
+		password, err := h.backend.NewUserPassword(r.Context(), r.PathValue("name"))
 		return UserPassword{r.PathValue("name"), password}, err
 	}))
 	for what, enabled := range map[string]bool{"enable": true, "disable": false} {
-		mux.HandleFunc("POST /v1/users/{name}/"+what, with("cairn:ChangeUsers", func(k UserKeeper, r *http.Request) (any, error) {
-			return struct{}{}, k.SetUserKeys(r.Context(), r.PathValue("name"), r.URL.Query().Get("key"), enabled)
+		mux.HandleFunc("POST /v1/users/{name}/"+what, with("cairn:ChangeUsers", func(r *http.Request) (any, error) {
+			return struct{}{}, h.backend.SetUserKeys(r.Context(), r.PathValue("name"), r.URL.Query().Get("key"), enabled)
 		}))
 	}
 }
 
-func (h *handler) userKeeper(w http.ResponseWriter) (UserKeeper, bool) {
-	k, ok := h.backend.(UserKeeper)
-	if !ok {
-		http.Error(w, "this server keeps no users", http.StatusNotImplemented)
-	}
-	return k, ok
-}
-
-func refuseUser(w http.ResponseWriter, err error) {
-	switch errs.KindOf(err) {
-	case errs.AccessDenied:
-		http.Error(w, err.Error(), http.StatusForbidden)
-	case errs.InvalidState:
-		http.Error(w, err.Error(), http.StatusConflict)
-	case errs.NotImplemented:
-		http.Error(w, err.Error(), http.StatusNotImplemented)
-	default:
-		refuse(w, err)
-	}
-}
-
-func addUser(k UserKeeper, r *http.Request) (any, error) {
+func (h *handler) addUser(r *http.Request) (any, error) {
 	spec := &UserSpec{}
 	dec := json.NewDecoder(r.Body)
 	dec.DisallowUnknownFields()
 	if err := dec.Decode(spec); err != nil {
 		return nil, errs.Wrap(errs.InvalidArgument, "", "the user", err)
 	}
-	return k.AddUser(r.Context(), spec)
+	return h.backend.AddUser(r.Context(), spec)
 }
 
 func (h *handler) users(w http.ResponseWriter, r *http.Request) {
-	k, ok := h.userKeeper(w)
-	if !ok {
-		return
-	}
 	out := lines{w: w}
-	err := k.Users(r.Context(), func(u *User) error { return out.write(UserLine{User: u}) })
+	err := h.backend.Users(r.Context(), func(u *User) error { return out.write(UserLine{User: u}) })
 	switch {
 	case err != nil && !out.begun:
-		refuseUser(w, err)
+		userCodes().refuse(w, err)
 		return
 	case err != nil:
 		err = out.send(UserLine{Error: err.Error()})

@@ -31,7 +31,11 @@ func run(t *testing.T, d Deps, args ...string) (code int, stdout, stderr string)
 	return code, out.String(), errOut.String()
 }
 
-type backend struct{ report status.Report }
+// backend is a server that panics in the methods that a test does not define.
+type backend struct {
+	admin.Backend
+	report status.Report
+}
 
 func (b *backend) Ready() error { return nil }
 func (b *backend) Status(context.Context) (status.Status, error) {

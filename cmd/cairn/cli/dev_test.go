@@ -252,6 +252,13 @@ func TestPrefixedLines(t *testing.T) {
 	}
 }
 
+// fakeSingle is a server that is not a node of a cluster.
+type fakeSingle struct{ backend }
+
+func (*fakeSingle) NewToken(context.Context, time.Duration) (string, error) {
+	return "", errors.New("this server is not a node of a cluster")
+}
+
 func TestClusterToken(t *testing.T) {
 	member := &fakeMember{}
 	dir, addr := runningAs(t, member)
@@ -285,7 +292,7 @@ func TestClusterToken(t *testing.T) {
 	if _, err := os.Stat(c); err == nil {
 		t.Error("--count with --out made a token")
 	}
-	dir, addr = running(t, &backend{})
+	dir, addr = runningAs(t, &fakeSingle{})
 	if code, _, errOut := run(t, Deps{}, "cluster", "token", "--data-dir", dir, "--admin-listen", addr); code != ExitFailed || !strings.Contains(errOut, "not a node of a cluster") {
 		t.Errorf("a single process: exit %d %s", code, errOut)
 	}
