@@ -134,8 +134,8 @@ func (c *Core) AuditStatus(ctx context.Context) (status.Audit, error) {
 	for id, l := range c.looks(ctx, c.Controller.Topology()) {
 		row := status.AuditNode{Trouble: "it runs a release that records nothing"}
 		switch {
-		case l.lost != "":
-			row.Trouble = "no answer: " + l.lost
+		case l.Lost != "":
+			row.Trouble = "no answer: " + l.Lost
 		case l.Audit != nil:
 			row = *l.Audit
 		}

@@ -1,12 +1,6 @@
 package core
 
 import (
-	"cmp"
-	"fmt"
-	"slices"
-	"strings"
-
-	"cairn/cluster"
 	"cairn/server/status"
 )
 
@@ -25,30 +19,4 @@ func (c *Core) certificatesHere() (out []status.Certificate) {
 			status.NewCertificate(status.CertificateAuthority, "", id.CANotAfter(), now))
 	}
 	return out
-}
-
-// addCertificates adds the certificates of all nodes, the progress of a CA replacement, and what to do about nodes that
-// it waits for.
-func (c *Core) addCertificates(t *cluster.Topology, looks map[cluster.NodeID]*look, s *status.Status) {
-	for _, l := range looks {
-		s.Certificates = append(s.Certificates, l.Certificates...)
-	}
-	slices.SortFunc(s.Certificates, func(a, b status.Certificate) int {
-		return cmp.Or(strings.Compare(a.Of, b.Of), strings.Compare(a.Node, b.Node), -a.NotAfter.Compare(b.NotAfter))
-	})
-	// All nodes report the certificate of the CA. While the CA is being replaced, the new one is kept.
-	s.Certificates = slices.CompactFunc(s.Certificates, func(a, b status.Certificate) bool { return a.Of == b.Of && a.Node == b.Node })
-	a := t.Authority
-	if a == nil || len(a.Before) == 0 {
-		return
-	}
-	s.NewAuthority = "the old one is forgotten in a moment"
-	if n := len(a.Waiting); n > 0 {
-		s.NewAuthority = fmt.Sprintf("%d of %d nodes have no certificate of it yet", n, len(t.SortedNodes()))
-	}
-	if a.OnlyRenews {
-		for _, id := range a.Waiting {
-			s.Warnings = append(s.Warnings, fmt.Sprintf("node %s was away when the cluster got its new certificate authority, and the old one is kept for it: start the node, or let it leave ('cairn cluster leave %s')", id, id))
-		}
-	}
 }

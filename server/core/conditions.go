@@ -12,6 +12,7 @@ import (
 	"cairn/s3api/kms"
 	"cairn/server/conditions"
 	"cairn/server/config"
+	"cairn/server/overview"
 	"cairn/server/status"
 )
 
@@ -91,31 +92,13 @@ func (c *Core) served() error {
 }
 
 // addConditions adds the conditions. It needs the rest of the status.
-func (c *Core) addConditions(looks map[cluster.NodeID]*look, s *status.Status) {
+func (c *Core) addConditions(looks map[cluster.NodeID]*overview.Look, s *status.Status) {
 	for _, id := range slices.Sorted(maps.Keys(looks)) {
 		s.Troubles = append(s.Troubles, looks[id].Troubles...)
 	}
-	s.Troubles = append(s.Troubles, strangers(looks)...)
+	s.Troubles = append(s.Troubles, overview.Strangers(looks)...)
 	s.Conditions = conditions.Of(conditions.View{Status: s, Now: c.env.Now()})
 	s.Warnings = append(conditions.Warnings(s.Conditions), s.Warnings...)
-}
-
-// strangers returns the nodes whose root credentials differ from those of most nodes.
-func strangers(looks map[cluster.NodeID]*look) (all []status.Trouble) {
-	count, usual := map[string]int{}, ""
-	for _, id := range slices.Sorted(maps.Keys(looks)) {
-		if root := looks[id].Root; root != "" {
-			if count[root]++; count[root] > count[usual] {
-				usual = root
-			}
-		}
-	}
-	for _, id := range slices.Sorted(maps.Keys(looks)) {
-		if root := looks[id].Root; root != "" && root != usual {
-			all = append(all, status.Trouble{Name: "credentials", Node: string(id)})
-		}
-	}
-	return all
 }
 
 // keysStatus returns KeysSafety for status, or nil if there are no keys or their state cannot be determined now.
@@ -126,7 +109,7 @@ func (c *Core) keysStatus(ctx context.Context) *status.Keys {
 	if err != nil || !k.Made {
 		return nil
 	}
-	out := &status.Keys{Missing: k.Missing, Exposed: k.Exposed, Exported: timeOf(k.Exported), Unsaved: k.Unsaved}
+	out := &status.Keys{Missing: k.Missing, Exposed: k.Exposed, Exported: overview.TimeOf(k.Exported), Unsaved: k.Unsaved}
 	for _, r := range k.Risks {
 		out.Risks = append(out.Risks, status.KeyRisk(r))
 	}

@@ -5,7 +5,6 @@ import (
 	"testing"
 	"time"
 
-	"cairn/cluster"
 	"cairn/s3api/kms"
 )
 
@@ -24,14 +23,5 @@ func TestKeyServiceTrouble(t *testing.T) {
 		if got := keyServiceTrouble(&x.state, now); !strings.Contains(got, x.want) || (got == "") != (x.want == "") {
 			t.Errorf("%+v: %q", x.state, got)
 		}
-	}
-}
-
-// TestStrangers: the root credentials of most nodes are the correct ones, and a node that does not report its
-// credentials is no stranger.
-func TestStrangers(t *testing.T) {
-	got := strangers(map[cluster.NodeID]*look{"a": {Root: "x"}, "b": {Root: "y"}, "c": {Root: "x"}, "old": {}})
-	if len(got) != 1 || got[0].Node != "b" {
-		t.Errorf("%+v", got)
 	}
 }

@@ -1,15 +1,5 @@
 // Package core is a running store without its network interfaces: both planes, the meaning of S3
 // and the background workers, created from a configuration.
-//
-// # How long data movement takes
-//
-// The node that leads the system group asks the drives every five seconds how much data their
-// placement groups take (movesWatch). So the remaining bytes are known. A chunk counts as 192 KiB
-// more than its size, because small chunks take time, too. The estimate uses the last third of the
-// time: a drive that became slower shows soon, and changing load from clients has little effect. No
-// time is shown before half a minute has been observed or a quarter of the data has moved. Each
-// node estimates by itself when the store will be full. For that, it stores the usage of all drives
-// for a week (room.json).
 package core
 
 import (
@@ -40,6 +30,7 @@ import (
 	"cairn/server/encrypt"
 	"cairn/server/events"
 	"cairn/server/lifecycle"
+	"cairn/server/overview"
 	"cairn/server/status"
 	"cairn/server/target"
 	"cairn/server/target/catalog"
@@ -149,13 +140,13 @@ type Core struct {
 	Audit      *audit.Audit
 	Keys       *kms.Service
 
-	moves       *movesWatch
-	room        *roomWatch
+	moves       *overview.MovesWatch
+	room        *overview.RoomWatch
 	dataDir     dirWatch
-	disks       diskHealth
-	found       findings
-	figures     figures
-	proofs      proofs
+	disks       overview.DiskHealth
+	found       overview.Findings
+	figures     overview.Figures
+	proofs      overview.Proofs
 	able        atomic.Pointer[able]
 	cfg         config.Config
 	env         Env
@@ -430,7 +421,7 @@ func (c *Core) unlisted(dir string, slots []controller.Slot) ([]controller.Slot,
 // each target. So there are four times two schemes (large and small data), and at most 512 groups for any number of
 // drives.
 func placed() (out []storage.StorageClass) {
-	for _, class := range planned {
+	for _, class := range overview.Classes() {
 		if placement.SameTarget(class) == class {
 			out = append(out, class)
 		}
@@ -480,8 +471,8 @@ func (c *Core) makeWorkers(tune *Tuning) error {
 	}})
 	lc, lcOptions := c.makeLifecycle(m)
 	enc, encOptions := c.makeEncrypt(m)
-	c.Lifecycle, c.moves, c.Encrypt = lc, newMovesWatch(c), enc
-	c.room = &roomWatch{topology: c.Controller.Topology, spaces: c.Controller.Spaces, now: c.env.Now, file: progressFile{c.env.FS, filepath.Join(c.cfg.DataDir, roomName), takenBytes}}
+	c.Lifecycle, c.moves, c.Encrypt = lc, c.makeMovesWatch(), enc
+	c.room = &overview.RoomWatch{Topology: c.Controller.Topology, Spaces: c.Controller.Spaces, Now: c.env.Now, File: progressFile{c.env.FS, filepath.Join(c.cfg.DataDir, roomName), overview.RoomBytes}}
 	c.dataDir.c = c
 	if err := c.makeAudit(tune.OpenTarget); err != nil {
 		return err
@@ -502,10 +493,10 @@ func (c *Core) makeWorkers(tune *Tuning) error {
 		{c.Repair.Relink, worker.Options{Interval: 2 * time.Second, BackoffMax: time.Minute}},
 		{c.Repair.Lift, worker.Options{Interval: 3 * time.Second, BackoffMax: time.Minute}},
 		{c.moves, worker.Options{Interval: 5 * time.Second}},
-		{c.room, worker.Options{Interval: takenEvery}},
+		{c.room, worker.Options{Interval: overview.RoomEvery}},
 		{c.clock, worker.Options{Interval: clockEvery}},
 		{&c.dataDir, worker.Options{Interval: 10 * time.Second}},
-		{&c.disks, worker.Options{Interval: disksEvery}},
+		{&c.disks, worker.Options{Interval: overview.DisksEvery}},
 		{&metadataCheck{c: c}, worker.Options{Interval: 5 * time.Minute, BackoffMax: time.Hour}},
 		{c.Repair.Known, worker.Options{Interval: 10 * time.Second}},
 		{c.Repair.Census, worker.Options{Interval: 5 * time.Second, BackoffMax: time.Minute, Rate: censusRate}},

@@ -12,6 +12,7 @@ import (
 	"cairn/proto/metapb"
 	"cairn/s3api/objects"
 	"cairn/server/encrypt"
+	"cairn/server/overview"
 	"cairn/server/status"
 	"cairn/storage"
 	"cairn/storage/errs"
@@ -123,14 +124,5 @@ func (c *Core) encryptingHere() (out []status.Encrypting) {
 
 // Encrypting returns the progress of all nodes with the buckets that are to be encrypted completely.
 func (c *Core) Encrypting(ctx context.Context) []status.Encrypting {
-	return encrypting(c.looks(ctx, c.Controller.Topology()))
-}
-
-// encrypting sums up what the nodes report.
-func encrypting(looks map[cluster.NodeID]*look) []status.Encrypting {
-	var all []status.Encrypting
-	for _, l := range looks {
-		all = append(all, l.Encrypting...)
-	}
-	return status.SumEncrypting(all)
+	return overview.Encrypting(c.looks(ctx, c.Controller.Topology()))
 }

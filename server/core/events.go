@@ -30,8 +30,8 @@ func (c *Core) makeEvents(open func(*metapb.SysTarget) (target.Target, error)) *
 // eventWorkers returns what all nodes have done for event targets.
 func (c *Core) eventWorkers(ctx context.Context) (out []status.EventWorker) {
 	for id, l := range c.looks(ctx, c.Controller.Topology()) {
-		if l.lost != "" {
-			out = append(out, status.EventWorker{Node: string(id), Error: "no answer: " + l.lost})
+		if l.Lost != "" {
+			out = append(out, status.EventWorker{Node: string(id), Error: "no answer: " + l.Lost})
 		}
 		out = append(out, l.Events...)
 	}

@@ -302,8 +302,8 @@ func (c *Core) LifecycleStatus(ctx context.Context) []status.Lifecycle {
 		switch {
 		case l.Lifecycle != nil:
 			out = append(out, *l.Lifecycle)
-		case l.lost != "":
-			out = append(out, status.Lifecycle{Node: string(id), Error: "no answer: " + l.lost})
+		case l.Lost != "":
+			out = append(out, status.Lifecycle{Node: string(id), Error: "no answer: " + l.Lost})
 		default:
 			out = append(out, status.Lifecycle{Node: string(id), Error: "it does not tell of lifecycle rules: is it of an older version?"})
 		}

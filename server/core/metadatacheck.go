@@ -8,6 +8,7 @@ import (
 	"cairn/cluster"
 	"cairn/cluster/rangestate"
 	"cairn/s3api/kms"
+	"cairn/server/overview"
 	"cairn/server/status"
 	"cairn/server/verify"
 	"cairn/storage/chunkio"
@@ -63,7 +64,7 @@ func (w *metadataCheck) Step(ctx context.Context) (int64, bool, error) {
 		return 0, false, err
 	}
 	known := slices.DeleteFunc(last.Problems, func(p status.Problem) bool { return !beyondRows(p.Kind) })
-	c.found.set(now, append(known, found...))
+	c.found.Set(now, append(known, found...))
 	return int64(len(found)), false, nil
 }
 
@@ -98,8 +99,8 @@ func (s slowly) Walk(ctx context.Context, at cluster.Pos, fn func(*rangestate.It
 }
 
 // lastFound returns the findings of the latest check of any node.
-func (c *Core) lastFound(ctx context.Context) foundLook {
-	var last foundLook
+func (c *Core) lastFound(ctx context.Context) overview.FoundLook {
+	var last overview.FoundLook
 	for _, l := range c.looks(ctx, c.Controller.Topology()) {
 		if l.Found != nil && l.Found.At.After(last.At) {
 			last = *l.Found

@@ -1,11 +1,13 @@
 package core
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 
 	"cairn/cluster"
 	"cairn/storage"
+	"cairn/storage/placement"
 )
 
 // TestNotReady: a node is not ready if its clients would get status 503. This is the case if a metadata group has no
@@ -22,7 +24,7 @@ func TestNotReady(t *testing.T) {
 		}
 	}
 	top := func() *cluster.Topology {
-		top, _ := yard(t, 1<<30, 2, 2, 2)
+		top := sixNodes(t)
 		g := cluster.Group{ID: 7}
 		for i, node := range []string{"a1", "b1", "c1"} {
 			for id, d := range top.Drives {
@@ -57,4 +59,22 @@ func TestNotReady(t *testing.T) {
 	if err := writable(&cluster.Topology{PGs: map[storage.PGID]cluster.PG{}}); err != nil {
 		t.Error("a new store makes its groups first:", err)
 	}
+}
+
+// sixNodes returns a topology with the nodes a1, a2, b1, b2, c1 and c2 in three zones, each with one drive.
+func sixNodes(t *testing.T) *cluster.Topology {
+	top := &cluster.Topology{Drives: map[storage.DriveID]cluster.Drive{}, PGs: map[storage.PGID]cluster.PG{}}
+	for i := range 6 {
+		id, zone := storage.DriveID{byte(i + 1)}, cluster.Zone(rune('a'+i/2))
+		top.Drives[id] = cluster.Drive{ID: id, Node: cluster.NodeID(fmt.Sprint(zone, i%2+1)), Zone: zone, State: cluster.DriveActive}
+	}
+	plan, err := placement.PlanFor(storage.Standard, top.SortedDrives(), false)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for i, pg := range placement.BuildPGs(plan, top.SortedDrives(), 100) {
+		pg.ID = storage.PGID(i + 1)
+		top.PGs[pg.ID] = pg
+	}
+	return top
 }

@@ -3,12 +3,11 @@ package core
 import (
 	"context"
 	"fmt"
-	"strings"
 	"time"
 
 	"cairn/cluster"
+	"cairn/server/overview"
 	"cairn/server/status"
-	"cairn/storage"
 	"cairn/storage/garbage"
 	"cairn/storage/repair"
 	"cairn/storage/worker"
@@ -46,63 +45,26 @@ func (c *Core) redundancy(ctx context.Context, t *cluster.Topology) status.Redun
 	return r
 }
 
-// stuckLook describes the data that the workers of a node could not repair yet.
-type stuckLook struct {
-	Count int       `json:"count"`
-	What  string    `json:"what"` // the item that has been waiting for the longest time
-	Since time.Time `json:"since"`
-	Why   string    `json:"why"`
-}
-
-// add adds the results of another worker or node.
-func (s *stuckLook) add(o *stuckLook) {
-	if o == nil || o.Count == 0 {
-		return
-	}
-	count := s.Count + o.Count
-	if s.Count == 0 || o.Since.Before(s.Since) {
-		*s = *o
-	}
-	s.Count = count
-}
-
 // repairing returns how many shards the local workers have repaired since the start of the process, and what they could
 // not repair yet.
-func (c *Core) repairing() (done int64, stuck *stuckLook) {
+func (c *Core) repairing() (done int64, stuck *overview.StuckLook) {
 	for _, w := range c.Workers.Status() {
 		switch w.Name {
 		case c.Repair.Rows.Name(), c.Repair.Healer.Name(), c.Repair.Resync.Name():
 			done += w.Done
 		}
 	}
-	stuck = &stuckLook{}
+	stuck = &overview.StuckLook{}
 	for _, w := range []interface {
 		worker.Worker
 		Problems() []repair.Problem
 	}{c.Repair.Rows, c.Repair.Healer, c.Repair.Resync, c.Repair.Scrub} {
 		if all := w.Problems(); len(all) > 0 {
-			stuck.add(&stuckLook{len(all), all[0].What, all[0].Since, all[0].Err})
+			stuck.Add(&overview.StuckLook{Count: len(all), What: all[0].What, Since: all[0].Since, Why: all[0].Err})
 		}
 	}
 	if stuck.Count == 0 {
 		return done, nil
 	}
 	return done, stuck
-}
-
-// text returns a description for people. names returns the names of buckets.
-func (s *stuckLook) text(names func(storage.BucketID) string) string {
-	if s.Count == 0 {
-		return ""
-	}
-	what, id, rest := s.What, uint64(0), ""
-	if n, _ := fmt.Sscanf(what, "bucket %d key ", &id); n == 1 { // package repair uses this format for objects
-		_, rest, _ = strings.Cut(what, " key ")
-		what = names(storage.BucketID(id)) + "/" + rest
-	}
-	count := "one chunk waits"
-	if s.Count > 1 {
-		count = fmt.Sprintf("%d chunks wait", s.Count)
-	}
-	return fmt.Sprintf("%s to be repaired, %s since %s: %s", count, what, s.Since.UTC().Format(time.RFC3339), s.Why)
 }

@@ -36,7 +36,7 @@ func (c *Core) drivesComplete(ctx context.Context) bool {
 	t := c.Controller.Topology()
 	all := c.looks(ctx, t)
 	for id, n := range t.Nodes {
-		if l := all[id]; n.State != cluster.NodeRemoved && (l == nil || l.lost != "") {
+		if l := all[id]; n.State != cluster.NodeRemoved && (l == nil || l.Lost != "") {
 			return false
 		}
 	}

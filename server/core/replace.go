@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"cairn/cluster"
+	"cairn/server/overview"
 	"cairn/server/status"
 )
 
@@ -21,7 +22,7 @@ func (c *Core) PlanReplace(ctx context.Context, node cluster.NodeID, path string
 	}
 	t := c.Controller.Topology()
 	for _, d := range c.driveStatus(t, c.looks(ctx, t), false) {
-		if d.BytesLive == 0 || t.Drives[driveID(t, d.ID)].Node != node || d.Path != path && !strings.HasSuffix(path, "/"+d.Path) {
+		if d.BytesLive == 0 || t.Drives[overview.DriveID(t, d.ID)].Node != node || d.Path != path && !strings.HasSuffix(path, "/"+d.Path) {
 			continue
 		}
 		took := time.Duration(max(1, float64(d.BytesLive)/status.RepairRate) * float64(time.Second)).Round(time.Second)

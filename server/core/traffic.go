@@ -8,6 +8,7 @@ import (
 
 	"cairn/cluster"
 	"cairn/proto/nodepb"
+	"cairn/server/overview"
 	"cairn/server/status"
 )
 
@@ -26,7 +27,7 @@ func (c *Core) Traffic(ctx context.Context, span time.Duration) status.Traffic {
 		out = *own
 	}
 	if c.node != nil {
-		ctx, cancel := context.WithTimeout(ctx, lookTimeout)
+		ctx, cancel := context.WithTimeout(ctx, overview.LookTimeout)
 		defer cancel()
 		c.addTraffic(ctx, span, &out)
 	}

@@ -11,6 +11,7 @@ import (
 	"cairn/cluster/rangestate"
 	"cairn/cluster/sysstate"
 	"cairn/proto/metapb"
+	"cairn/server/overview"
 	"cairn/server/status"
 	"cairn/storage"
 )
@@ -174,10 +175,10 @@ func (c *Core) classUsage(class storage.StorageClass, row *metapb.CounterRow, dr
 
 func byClass(a, b status.ClassUsage) int {
 	rank := func(c string) int {
-		if i := slices.Index(planned[:], storage.StorageClass(c)); i >= 0 {
+		if i := slices.Index(overview.Classes(), storage.StorageClass(c)); i >= 0 {
 			return i
 		}
-		return len(planned)
+		return len(overview.Classes())
 	}
 	return cmp.Or(cmp.Compare(rank(a.Class), rank(b.Class)), cmp.Compare(a.Class, b.Class))
 }

@@ -61,7 +61,7 @@ func (c *Core) Verify(ctx context.Context, mend bool, progress func(status.Progr
 	}
 	known.Save(true)
 	if err == nil {
-		c.found.set(began, report.Problems)
+		c.found.Set(began, report.Problems)
 	}
 	return *report, err
 }

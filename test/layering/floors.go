@@ -109,6 +109,7 @@ func floors() map[string]string {
 		// 8: where all is put together.
 		"server/target/catalog": "8a", // destinations of events, by kind
 		"server/target/kinds":   "8b", // all of them, with their client libraries
+		"server/overview":       "8a",
 		"server/events":         "8b",
 		"server/audit":          "8b",
 		"server/core":           "8c",

@@ -1,4 +1,4 @@
-package core
+package overview
 
 import (
 	"testing"
@@ -10,7 +10,7 @@ import (
 // TestZoneRuleWhileAZoneJoins: the old placement groups do not violate the zone rule while better ones are being
 // created, but they do later.
 func TestZoneRuleWhileAZoneJoins(t *testing.T) {
-	var p proofs
+	var p Proofs
 	now := time.Unix(1000, 0)
 	bad := &placement.Report{Summary: "zone proof FAILS", Violations: []string{"placement group 1"}}
 	for _, x := range []struct {
@@ -19,7 +19,7 @@ func TestZoneRuleWhileAZoneJoins(t *testing.T) {
 		violated bool
 	}{{0, bad, false}, {time.Minute, bad, false}, {10 * time.Second, &placement.Report{OK: true}, false}, {time.Hour, bad, false}, {proofSettles, bad, true}, {time.Second, bad, true}} {
 		now = now.Add(x.after)
-		if got := p.status(x.report, now); (len(got.Violations) > 0) != x.violated || got.OK != x.report.OK {
+		if got := p.Status(x.report, now); (len(got.Violations) > 0) != x.violated || got.OK != x.report.OK {
 			t.Errorf("after %v: %+v", x.after, got)
 		}
 	}

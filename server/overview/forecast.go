@@ -1,6 +1,8 @@
-package core
+package overview
 
-import "time"
+import (
+	"time"
+)
 
 // forecast estimates how long the remaining work will take, from the amounts that were left at several times. It uses
 // the last third of the time so far, or half a minute. This is long enough to be stable while the load from clients

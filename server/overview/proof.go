@@ -1,10 +1,9 @@
-package core
+package overview
 
 import (
 	"sync"
 	"time"
 
-	"cairn/cluster"
 	"cairn/server/status"
 	"cairn/storage/placement"
 )
@@ -13,14 +12,14 @@ import (
 // zone rule. When a zone or drive joins, this is the case until better groups are created.
 const proofSettles = 2 * time.Minute
 
-// proofs remembers since when the zone rule has been violated. The zero value is ready to use.
-type proofs struct {
+// Proofs remembers since when the zone rule has been violated. The zero value is ready to use.
+type Proofs struct {
 	sync.Mutex
 	since time.Time
 }
 
-// status returns a report for operators.
-func (p *proofs) status(r *placement.Report, now time.Time) status.Proof {
+// Status returns a report for operators.
+func (p *Proofs) Status(r *placement.Report, now time.Time) status.Proof {
 	p.Lock()
 	defer p.Unlock()
 	out := status.Proof{OK: r.OK, Line: r.Summary, Violations: r.Violations}
@@ -35,10 +34,4 @@ func (p *proofs) status(r *placement.Report, now time.Time) status.Proof {
 		out.Violations, out.Line = nil, "better placement groups are being made for the present drives"
 	}
 	return out
-}
-
-// proof audits the placement groups.
-func (c *Core) proof(t *cluster.Topology, empty func(*cluster.PG) bool) status.Proof {
-	r := placement.AuditExcept(t, empty)
-	return c.proofs.status(&r, c.env.Now())
 }

@@ -1,4 +1,4 @@
-package core
+package overview
 
 import (
 	"strings"
@@ -21,31 +21,31 @@ func TestDamageOfAllNodes(t *testing.T) {
 	}
 	now := time.Unix(5000, 0)
 	earlier := now.Add(-time.Hour)
-	node := func(name string, d damageLook) *look {
+	node := func(name string, d DamageLook) *Look {
 		d.Drives, d.Scrub.Node, d.Scrub.Ended = repair.DrivesOf(top), name, &now
-		return &look{Damage: &d}
+		return &Look{Damage: &d}
 	}
-	see := func(looks map[cluster.NodeID]*look) (status.Redundancy, status.Drive) {
+	see := func(looks map[cluster.NodeID]*Look) (status.Redundancy, status.Drive) {
 		s := status.Status{Drives: []status.Drive{{ID: drive.String()}}}
-		(&Core{}).addDamage(t.Context(), top, looks, &s)
+		AddDamage(top, looks, nil, &s)
 		return s.Redundancy, s.Drives[0]
 	}
-	a := node("a", damageLook{Counted: earlier})
-	if r, _ := see(map[cluster.NodeID]*look{"a": a, "b": node("b", damageLook{})}); !r.Whole || !r.Checked.Equal(earlier) || len(r.Scrub) != 2 {
+	a := node("a", DamageLook{Counted: earlier})
+	if r, _ := see(map[cluster.NodeID]*Look{"a": a, "b": node("b", DamageLook{})}); !r.Whole || !r.Checked.Equal(earlier) || len(r.Scrub) != 2 {
 		t.Errorf("all looked: %+v", r)
 	}
-	for name, b := range map[string]*look{"no answer": {lost: "timeout"}, "an older release": {}, "more than it remembers": node("b", damageLook{More: true})} {
-		if r, _ := see(map[cluster.NodeID]*look{"a": a, "b": b}); r.Whole || len(r.NotKnown) != 1 {
+	for name, b := range map[string]*Look{"no answer": {Lost: "timeout"}, "an older release": {}, "more than it remembers": node("b", DamageLook{More: true})} {
+		if r, _ := see(map[cluster.NodeID]*Look{"a": a, "b": b}); r.Whole || len(r.NotKnown) != 1 {
 			t.Errorf("%s: %+v", name, r)
 		}
 	}
-	if r, _ := see(map[cluster.NodeID]*look{"b": node("b", damageLook{})}); r.Whole || len(r.NotKnown) != 1 {
+	if r, _ := see(map[cluster.NodeID]*Look{"b": node("b", DamageLook{})}); r.Whole || len(r.NotKnown) != 1 {
 		t.Errorf("nobody has counted: %+v", r)
 	}
 	rot := func(places ...uint32) map[string][]uint32 { return map[string][]uint32{drive.String(): places} }
-	r, d := see(map[cluster.NodeID]*look{
-		"a": node("a", damageLook{Counted: now, Shards: []uint64{1, 2}, Rot: rot(1, 2, 3, 4, 5, 6)}),
-		"b": node("b", damageLook{Shards: []uint64{2, 3}, Rot: rot(5, 6, 7, 8, 9, 10)}),
+	r, d := see(map[cluster.NodeID]*Look{
+		"a": node("a", DamageLook{Counted: now, Shards: []uint64{1, 2}, Rot: rot(1, 2, 3, 4, 5, 6)}),
+		"b": node("b", DamageLook{Shards: []uint64{2, 3}, Rot: rot(5, 6, 7, 8, 9, 10)}),
 	})
 	if r.Whole || r.DamagedShards != 3 || d.Rotten != 10 || !strings.HasPrefix(d.Trouble, "10 corrupt shards found") {
 		t.Errorf("two have found something: %+v, %+v", r, d)

@@ -1,4 +1,4 @@
-package core
+package overview
 
 import (
 	"context"
@@ -12,24 +12,25 @@ import (
 	"cairn/server/status"
 )
 
-const (
-	disksEvery = 30 * time.Second // how soon disks of new drives are queried for their health
-	disksAgain = 10 * time.Minute // how soon all disks are queried again
-)
+// DisksEvery is how soon disks of new drives are queried for their health.
+const DisksEvery = 30 * time.Second
 
-// diskHealth is the worker that remembers what the disks of this node's drives report about themselves. A disk may
+// disksAgain is how soon all disks are queried again.
+const disksAgain = 10 * time.Minute
+
+// DiskHealth is the worker that remembers what the disks of this node's drives report about themselves. A disk may
 // respond late, so status never waits for one. The zero value is ready to use.
-type diskHealth struct {
+type DiskHealth struct {
 	reader smart.Reader
 	asked  time.Time                                // when all disks were queried
 	known  atomic.Pointer[map[string][]status.Disk] // by the file systems of drives that status has shown; nil: not queried yet
 }
 
 // Name implements worker.Worker.
-func (*diskHealth) Name() string { return "disks" }
+func (*DiskHealth) Name() string { return "disks" }
 
 // Step implements worker.Worker.
-func (h *diskHealth) Step(ctx context.Context) (int64, bool, error) {
+func (h *DiskHealth) Step(ctx context.Context) (int64, bool, error) {
 	if h.reader.Sys == nil {
 		h.reader = smart.Reader{Sys: os.DirFS("/sys"), Smartctl: smart.Smartctl}
 	}
@@ -57,8 +58,8 @@ func (h *diskHealth) Step(ctx context.Context) (int64, bool, error) {
 	return asked, false, nil
 }
 
-// dying returns which disk expects to fail soon, and what to do, or "" if none does.
-func dying(disks []status.Disk) string {
+// Dying returns which disk expects to fail soon, and what to do, or "" if none does.
+func Dying(disks []status.Disk) string {
 	for _, d := range disks {
 		if d.Health == status.DiskFailing {
 			return "disk " + d.Device + " reports that it is failing (SMART): replace it"
@@ -67,9 +68,9 @@ func dying(disks []status.Disk) string {
 	return ""
 }
 
-// of returns the disks of a file system, see figures.fileSystem. The disks of a new file system are queried in the next
+// Of returns the disks of a file system, see Figures.FileSystem. The disks of a new file system are queried in the next
 // step.
-func (h *diskHealth) of(fileSystem string) []status.Disk {
+func (h *DiskHealth) Of(fileSystem string) []status.Disk {
 	known := h.known.Load()
 	if known != nil {
 		if disks, ok := (*known)[fileSystem]; ok {

@@ -1,4 +1,4 @@
-package core
+package overview
 
 import (
 	"testing"
@@ -10,13 +10,13 @@ import (
 func TestStuckText(t *testing.T) {
 	names := func(id storage.BucketID) string { return map[storage.BucketID]string{1: "photos"}[id] }
 	since := time.Date(2026, 3, 4, 5, 6, 7, 0, time.UTC)
-	var all stuckLook
-	all.add(nil)
+	var all StuckLook
+	all.Add(nil)
 	if s := all.text(names); s != "" {
 		t.Error(s)
 	}
-	all.add(&stuckLook{1, "chunk 17", since.Add(time.Hour), "later"})
-	all.add(&stuckLook{2, `bucket 1 key "a key" version seq 9`, since, "drive /mnt/disk1 is down"})
+	all.Add(&StuckLook{1, "chunk 17", since.Add(time.Hour), "later"})
+	all.Add(&StuckLook{2, `bucket 1 key "a key" version seq 9`, since, "drive /mnt/disk1 is down"})
 	want := `3 chunks wait to be repaired, photos/"a key" version seq 9 since 2026-03-04T05:06:07Z: drive /mnt/disk1 is down`
 	if got := all.text(names); got != want {
 		t.Errorf("got  %s\nwant %s", got, want)

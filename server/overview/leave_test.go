@@ -1,4 +1,4 @@
-package core
+package overview
 
 import (
 	"fmt"
@@ -83,7 +83,7 @@ func TestPlanLeave(t *testing.T) {
 			for _, n := range c.who {
 				all = append(all, plan.NodeLeaver(top, n))
 			}
-			p := planLeave(top, rows, all)
+			p := PlanLeave(top, rows, all)
 			if (c.refused == "") != (len(p.Refused) == 0) || !strings.HasPrefix(strings.Join(p.Refused, "; "), c.refused) || (len(p.Weaker) > 0) != c.weaker || c.check != nil && !c.check(&p) {
 				t.Errorf("%+v", p)
 			}
@@ -96,7 +96,7 @@ func TestPlanLeave(t *testing.T) {
 	}
 	top, rows := yard(t, plenty, 3, 2, 2)
 	top.Format = cluster.Format1
-	if p := planLeave(top, rows, []plan.Leaver{plan.DriveLeaver(top.Drives[storage.DriveID{1, 1}])}); !p.Final || len(p.Refused) != 1 {
+	if p := PlanLeave(top, rows, []plan.Leaver{plan.DriveLeaver(top.Drives[storage.DriveID{1, 1}])}); !p.Final || len(p.Refused) != 1 {
 		t.Errorf("nodes of an earlier release would not know of it: %+v", p)
 	}
 }
@@ -105,7 +105,6 @@ func TestPlanLeave(t *testing.T) {
 func TestLeavers(t *testing.T) {
 	top, rows := yard(t, 1<<30, 2, 1)
 	rows = append(rows, status.Drive{Path: "/mnt/strange", Trouble: "holds a drive of another store"})
-	c := &Core{node: &node{self: "a1"}}
 	for _, k := range []struct {
 		who  status.Party
 		want string // of the drives and nodes to remove, or of the error
@@ -122,7 +121,7 @@ func TestLeavers(t *testing.T) {
 		{status.Party{Drive: "/x"}, `node a1 has no drive at "/x": there are /mnt/a1`},
 		{status.Party{Drive: "/mnt/strange"}, "no drive of this store is at /mnt/strange: holds a drive of another store"},
 	} {
-		all, err := c.leavers(top, rows, k.who)
+		all, err := Leavers(top, "a1", true, rows, k.who)
 		var names []string
 		for _, l := range all {
 			names = append(names, l.Name)
@@ -132,7 +131,7 @@ func TestLeavers(t *testing.T) {
 		}
 	}
 	for who, want := range map[status.Party]string{{Node: "a1"}: "cairn drive retire", {Node: "b7", Drive: "/x"}: "name the drive's folder alone"} {
-		if _, err := (&Core{}).leavers(top, rows, who); err == nil || !strings.Contains(err.Error(), want) {
+		if _, err := Leavers(top, "node-1", false, rows, who); err == nil || !strings.Contains(err.Error(), want) {
 			t.Error(who, err)
 		}
 	}
@@ -146,12 +145,12 @@ func TestPlanRetireToTwoDrives(t *testing.T) {
 		d.Node = "node-1"
 		top.Drives[id] = d
 	}
-	p := planLeave(top, rows, []plan.Leaver{plan.DriveLeaver(top.Drives[storage.DriveID{1, 1}])})
+	p := PlanLeave(top, rows, []plan.Leaver{plan.DriveLeaver(top.Drives[storage.DriveID{1, 1}])})
 	if strings.Contains(strings.Join(p.Weaker, "\n"), "STANDARD survives nothing") || len(p.Refused) > 0 {
 		t.Errorf("%+v", p)
 	}
 	top.Format = cluster.Format2 // has one replica
-	if p := planLeave(top, rows, []plan.Leaver{plan.DriveLeaver(top.Drives[storage.DriveID{1, 1}])}); !strings.Contains(strings.Join(p.Weaker, "\n"), "STANDARD survives nothing") {
+	if p := PlanLeave(top, rows, []plan.Leaver{plan.DriveLeaver(top.Drives[storage.DriveID{1, 1}])}); !strings.Contains(strings.Join(p.Weaker, "\n"), "STANDARD survives nothing") {
 		t.Errorf("%+v", p)
 	}
 }

@@ -1,4 +1,4 @@
-package core
+package overview
 
 import (
 	"strconv"
@@ -11,17 +11,17 @@ import (
 	"cairn/storage/vfsx"
 )
 
-// figures keeps the last known numbers of drives, so that a drive that is down does not appear to be empty. The zero
+// Figures keeps the last known numbers of drives, so that a drive that is down does not appear to be empty. The zero
 // value is ready for use.
-type figures struct {
+type Figures struct {
 	sync.Mutex
 	last map[string]status.Drive    // by drive ID; Seen is the time of the numbers
-	on   map[storage.DriveID]string // see fileSystem
+	on   map[storage.DriveID]string // see FileSystem
 }
 
 // complete saves the numbers of the drives that have reported theirs, and sets those of the others to their last known
 // ones. rows contains all drives.
-func (f *figures) complete(rows []status.Drive, now time.Time) {
+func (f *Figures) complete(rows []status.Drive, now time.Time) {
 	f.Lock()
 	defer f.Unlock()
 	next := make(map[string]status.Drive, len(rows))
@@ -48,9 +48,9 @@ func (f *figures) complete(rows []status.Drive, now time.Time) {
 	f.last = next
 }
 
-// fileSystem identifies the file system that contains the directory of an open drive. Drives of one node with the same
+// FileSystem identifies the file system that contains the directory of an open drive. Drives of one node with the same
 // file system share its space. "" means that it is unknown.
-func (f *figures) fileSystem(fsys vfsx.FS, d *cluster.Drive, path string) string {
+func (f *Figures) FileSystem(fsys vfsx.FS, d *cluster.Drive, path string) string {
 	f.Lock()
 	defer f.Unlock()
 	if on, ok := f.on[d.ID]; ok {

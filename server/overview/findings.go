@@ -1,4 +1,4 @@
-package core
+package overview
 
 import (
 	"encoding/json"
@@ -8,30 +8,31 @@ import (
 
 	"cairn/server/status"
 	"cairn/server/verify"
+	"cairn/storage/repair"
 )
 
-// findings are the problems that the latest check found and that nothing else keeps track of: those of metadata, keys
+// Findings are the problems that the latest check found and that nothing else keeps track of: those of metadata, keys
 // and contents. They survive restarts, until a check does not find them any longer.
-type findings struct {
-	file progressFile
+type Findings struct {
+	File repair.Progress // up to FindingsBytes
 	mu   struct {
 		sync.Mutex
 		loaded bool
-		is     foundLook
+		is     FoundLook
 	}
 }
 
-// foundLook is what the latest check of a node found.
-type foundLook struct {
+// FoundLook is what the latest check of a node found.
+type FoundLook struct {
 	At       time.Time        `json:"at,omitzero"` // when it began
 	Problems []status.Problem `json:"problems,omitempty"`
 	More     int64            `json:"more,omitempty"` // not listed
 }
 
-const (
-	findingsMax   = 50
-	findingsBytes = 1 << 20 // of the file
-)
+// FindingsBytes limits the file with the problems.
+const FindingsBytes = 1 << 20
+
+const findingsMax = 50
 
 // tracked reports whether status knows about a kind of problem without the checks: package repair remembers damaged
 // shards, and the state of drives and placement groups is in the topology.
@@ -43,9 +44,9 @@ func tracked(kind string) bool {
 	return false
 }
 
-// set replaces the known problems with those of a check that began at the given time.
-func (f *findings) set(began time.Time, problems []status.Problem) {
-	now := foundLook{At: began}
+// Set replaces the known problems with those of a check that began at the given time.
+func (f *Findings) Set(began time.Time, problems []status.Problem) {
+	now := FoundLook{At: began}
 	for _, p := range problems {
 		if p.Mended || tracked(p.Kind) {
 			continue
@@ -60,17 +61,18 @@ func (f *findings) set(began time.Time, problems []status.Problem) {
 	defer f.mu.Unlock()
 	f.mu.loaded, f.mu.is = true, now
 	if b, err := json.Marshal(now); err == nil {
-		_ = f.file.Save(b) // if this fails, a restart forgets the problems
+		_ = f.File.Save(b) // if this fails, a restart forgets the problems
 	}
 }
 
-func (f *findings) look() *foundLook {
+// Latest returns the known problems.
+func (f *Findings) Latest() *FoundLook {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if !f.mu.loaded {
 		f.mu.loaded = true
-		if b, err := f.file.Load(); err != nil || json.Unmarshal(b, &f.mu.is) != nil {
-			f.mu.is = foundLook{}
+		if b, err := f.File.Load(); err != nil || json.Unmarshal(b, &f.mu.is) != nil {
+			f.mu.is = FoundLook{}
 		}
 	}
 	out := f.mu.is
@@ -79,8 +81,8 @@ func (f *findings) look() *foundLook {
 }
 
 // addFound adds the problems of the latest check of all nodes. Each check covers the whole store.
-func addFound(looks []*foundLook, r *status.Redundancy) {
-	var last *foundLook
+func addFound(looks []*FoundLook, r *status.Redundancy) {
+	var last *FoundLook
 	for _, l := range looks {
 		if l != nil && (last == nil || l.At.After(last.At)) {
 			last = l

@@ -1,4 +1,4 @@
-package core
+package overview
 
 import (
 	"cmp"
@@ -13,12 +13,12 @@ import (
 	"cairn/storage"
 )
 
-// movesWatch is the worker that determines which data is moved, why and for how long, and what is at risk meanwhile. It
+// MovesWatch is the worker that determines which data is moved, why and for how long, and what is at risk meanwhile. It
 // changes nothing. In a cluster, only the node that leads the system group does this, so that there is one result. It
 // uses the sizes of placement groups that drives report. It counts their objects or, in large groups, estimates the
 // number from the first ones.
-type movesWatch struct {
-	c      *Core
+type MovesWatch struct {
+	cfg    MovesConfig
 	grains map[storage.PGID]grain
 	by     map[string]*forecast // by status.Move's Kind and Who
 	even   struct {             // the last result of BytesToEven
@@ -27,12 +27,12 @@ type movesWatch struct {
 	}
 	mu struct {
 		sync.Mutex
-		told *movesLook
+		told *MovesLook
 	}
 }
 
-// movesLook is what the node that leads the system group reports about all moves.
-type movesLook struct {
+// MovesLook is what the node that leads the system group reports about all moves.
+type MovesLook struct {
 	Moves []status.Move `json:"moves,omitempty"`
 	Risk  status.Risk   `json:"risk"`
 }
@@ -52,37 +52,47 @@ const (
 	evenShare   = 20 // planning how to balance drives takes one part in this many of the time
 )
 
-func newMovesWatch(c *Core) *movesWatch {
-	return &movesWatch{c: c, grains: map[storage.PGID]grain{}, by: map[string]*forecast{}}
+// MovesConfig is what a MovesWatch reads from the store.
+type MovesConfig struct {
+	Here        func() bool // whether this node reports the moves
+	Topology    func() *cluster.Topology
+	Looks       func(context.Context, *cluster.Topology) map[cluster.NodeID]*Look
+	Stores      func(storage.DriveID) storage.ShardStore // nil if a drive cannot be reached
+	BytesToEven func(context.Context) int64
+}
+
+// NewMovesWatch returns the worker.
+func NewMovesWatch(cfg MovesConfig) *MovesWatch {
+	return &MovesWatch{cfg: cfg, grains: map[storage.PGID]grain{}, by: map[string]*forecast{}}
 }
 
 // Name implements worker.Worker.
-func (*movesWatch) Name() string { return "moves" }
+func (*MovesWatch) Name() string { return "moves" }
 
 // Step implements worker.Worker.
-func (w *movesWatch) Step(ctx context.Context) (int64, bool, error) {
-	if w.c.node != nil && !w.c.leadsSystem() {
+func (w *MovesWatch) Step(ctx context.Context) (int64, bool, error) {
+	if !w.cfg.Here() {
 		clear(w.by)
 		clear(w.grains)
 		w.tell(nil)
 		return 0, false, nil
 	}
-	l := &movesLook{}
-	n := w.see(ctx, w.c.Controller.Topology(), l)
+	l := &MovesLook{}
+	n := w.see(ctx, w.cfg.Topology(), l)
 	if ctx.Err() == nil {
 		w.tell(l)
 	}
 	return n, false, nil
 }
 
-func (w *movesWatch) tell(l *movesLook) {
+func (w *MovesWatch) tell(l *MovesLook) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.mu.told = l
 }
 
-// here returns what this node reports, or nil if another node does.
-func (w *movesWatch) here() *movesLook {
+// Here returns what this node reports, or nil if another node does.
+func (w *MovesWatch) Here() *MovesLook {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.mu.told
@@ -95,7 +105,7 @@ type work struct {
 }
 
 // see examines all placement groups whose data is to be moved, repaired or rewritten. It returns their number.
-func (w *movesWatch) see(ctx context.Context, t *cluster.Topology, l *movesLook) int64 {
+func (w *MovesWatch) see(ctx context.Context, t *cluster.Topology, l *MovesLook) int64 {
 	old := plan.Outgrown(t)
 	done := w.lifted(ctx, t, old)
 	var busy []cluster.PG
@@ -155,12 +165,12 @@ func (w *movesWatch) see(ctx context.Context, t *cluster.Topology, l *movesLook)
 
 // lifted returns the outgrown placement groups whose data has all been rewritten. Shards that are left there belong to
 // nothing, and scrub removes them: they are neither degraded nor being moved.
-func (w *movesWatch) lifted(ctx context.Context, t *cluster.Topology, old []storage.PGID) map[storage.PGID]bool {
+func (w *MovesWatch) lifted(ctx context.Context, t *cluster.Topology, old []storage.PGID) map[storage.PGID]bool {
 	if len(old) == 0 {
 		return nil
 	}
 	done := map[storage.PGID]bool{}
-	for _, l := range w.c.looks(ctx, t) {
+	for _, l := range w.cfg.Looks(ctx, t) {
 		if l.Lift == nil {
 			continue
 		}
@@ -182,7 +192,7 @@ func stirs(t *cluster.Topology, pg *cluster.PG) bool {
 }
 
 // sizes asks drives for the sizes of their placement groups. Drives that do not report them are left out.
-func (w *movesWatch) sizes(ctx context.Context, t *cluster.Topology, drives map[storage.DriveID]bool) map[storage.DriveID]map[storage.PGID]int64 {
+func (w *MovesWatch) sizes(ctx context.Context, t *cluster.Topology, drives map[storage.DriveID]bool) map[storage.DriveID]map[storage.PGID]int64 {
 	ctx, cancel := context.WithTimeout(ctx, movesWait)
 	defer cancel()
 	var (
@@ -195,7 +205,7 @@ func (w *movesWatch) sizes(ctx context.Context, t *cluster.Topology, drives map[
 		if t.Drives[id].State != cluster.DriveActive {
 			continue
 		}
-		sizer, ok := w.c.store(id).(storage.Sizer)
+		sizer, ok := w.cfg.Stores(id).(storage.Sizer)
 		if !ok {
 			continue
 		}
@@ -214,14 +224,14 @@ func (w *movesWatch) sizes(ctx context.Context, t *cluster.Topology, drives map[
 }
 
 // count determines the grain of a group, and reports whether it could.
-func (w *movesWatch) count(ctx context.Context, pg *cluster.PG, sizes map[storage.DriveID]map[storage.PGID]int64, whole int64) bool {
-	ctx, cancel := context.WithTimeout(ctx, lookTimeout)
+func (w *MovesWatch) count(ctx context.Context, pg *cluster.PG, sizes map[storage.DriveID]map[storage.PGID]int64, whole int64) bool {
+	ctx, cancel := context.WithTimeout(ctx, LookTimeout)
 	defer cancel()
 	for i, id := range pg.Drives {
 		if sizes[id][pg.ID] < whole {
 			id = pg.Previous[i]
 		}
-		store := w.c.store(id)
+		store := w.cfg.Stores(id)
 		if sizes[id][pg.ID] < whole || store == nil {
 			continue
 		}
@@ -250,7 +260,7 @@ func (w *movesWatch) count(ctx context.Context, pg *cluster.PG, sizes map[storag
 }
 
 // mean returns the average grain of the groups that were counted so far, for groups that have not been counted yet.
-func (w *movesWatch) mean() (all grain) {
+func (w *MovesWatch) mean() (all grain) {
 	for _, g := range w.grains {
 		all.chunks, all.bytes = all.chunks+g.chunks, all.bytes+g.bytes
 	}
@@ -267,7 +277,7 @@ func (g grain) of(bytes int64) int64 {
 
 // addPlaces adds the data that the positions of a group lack, or have to give to other drives. It reports whether a
 // position is on a drive that is being removed.
-func (w *movesWatch) addPlaces(t *cluster.Topology, pg *cluster.PG, leavers []plan.Leaver, sizes map[storage.DriveID]map[storage.PGID]int64, whole int64,
+func (w *MovesWatch) addPlaces(t *cluster.Topology, pg *cluster.PG, leavers []plan.Leaver, sizes map[storage.DriveID]map[storage.PGID]int64, whole int64,
 	add func(kind, who string, bytes int64)) (onLeaver bool) {
 	who := func(id storage.DriveID) string {
 		i := slices.IndexFunc(leavers, func(l plan.Leaver) bool { return slices.Contains(l.Drives, id) })
@@ -321,18 +331,18 @@ func addRisk(r *status.Risk, t *cluster.Topology, pg *cluster.PG, sizes map[stor
 
 // toEven returns how much data has to be moved until drives are evenly full, in addition to what is being moved. known
 // reports whether that is the current state.
-func (w *movesWatch) toEven(ctx context.Context) (bytes int64, known bool) {
+func (w *MovesWatch) toEven(ctx context.Context) (bytes int64, known bool) {
 	start := time.Now()
 	if start.Before(w.even.next) {
 		return w.even.bytes, false
 	}
-	w.even.bytes = w.c.Controller.BytesToEven(ctx)
+	w.even.bytes = w.cfg.BytesToEven(ctx)
 	w.even.next = time.Now().Add(evenShare * time.Since(start))
 	return w.even.bytes, true
 }
 
 // judge estimates how long each move will take. sure: the remaining data is known as of now.
-func (w *movesWatch) judge(all map[string]*work, sure bool, l *movesLook) {
+func (w *MovesWatch) judge(all map[string]*work, sure bool, l *MovesLook) {
 	for key := range w.by {
 		if all[key] == nil {
 			delete(w.by, key)
@@ -359,10 +369,21 @@ func (w *movesWatch) judge(all map[string]*work, sure bool, l *movesLook) {
 		return cmp.Or(cmp.Compare(slices.Index(order, a.Kind), slices.Index(order, b.Kind)), cmp.Compare(a.Who, b.Who))
 	})
 	for i := range l.Moves {
-		if m := &l.Moves[i]; m.Kind != status.MoveRepair && w.c.Controller.Topology().Paused {
+		if m := &l.Moves[i]; m.Kind != status.MoveRepair && w.cfg.Topology().Paused {
 			m.WaitsFor = "moves are paused"
 		} else if i > 0 && m.Rate == 0 && l.Moves[0].Kind == status.MoveRepair {
 			m.WaitsFor = "what lacks shards goes first"
+		}
+	}
+}
+
+// AddMoves adds the repairs of all nodes, and the moves that the leader of the system group reports.
+func AddMoves(looks map[cluster.NodeID]*Look, s *status.Status) {
+	for _, l := range looks {
+		s.Redundancy.Repaired += l.Repaired
+		s.Redundancy.LeftoverBytes += l.Leftover
+		if l.Moves != nil {
+			s.Moves, s.Redundancy.AtRisk = l.Moves.Moves, &l.Moves.Risk
 		}
 	}
 }

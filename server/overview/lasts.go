@@ -1,4 +1,4 @@
-package core
+package overview
 
 import (
 	"context"
@@ -13,16 +13,17 @@ import (
 	"cairn/server/status"
 	"cairn/storage"
 	"cairn/storage/placement"
+	"cairn/storage/repair"
 )
 
-// roomWatch is the worker that records for a week how much space of the drives was used, to estimate when they will be
+// RoomWatch is the worker that records for a week how much space of the drives was used, to estimate when they will be
 // full. Every node does this with what it learns about all drives, so that any of them can report it, no matter which
 // one leads.
-type roomWatch struct {
-	topology func() *cluster.Topology
-	spaces   func() *placement.Spaces
-	now      func() time.Time
-	file     progressFile
+type RoomWatch struct {
+	Topology func() *cluster.Topology
+	Spaces   func() *placement.Spaces
+	Now      func() time.Time
+	File     repair.Progress // up to RoomBytes
 	mu       struct {
 		sync.Mutex
 		loaded bool
@@ -38,47 +39,51 @@ type taken struct {
 	Used   map[string]int64 `json:"used"`             // bytes, by zone
 }
 
+// Limits of a RoomWatch.
 const (
-	takenEvery = 10 * time.Minute
+	RoomEvery = 10 * time.Minute // between its steps
+	RoomBytes = 1 << 20          // of its file; some 300 records with a hundred zones are smaller
+)
+
+const (
 	takenDay   = 24 * time.Hour // of older records, one an hour is kept
 	takenFor   = 7 * takenDay
 	takenLeast = time.Hour // no estimate before that
-	takenBytes = 1 << 20   // of the file; some 300 records with a hundred zones are smaller
 )
 
 // Name implements worker.Worker.
-func (*roomWatch) Name() string { return "room" }
+func (*RoomWatch) Name() string { return "room" }
 
 // Step implements worker.Worker.
-func (w *roomWatch) Step(context.Context) (int64, bool, error) {
-	t, spaces := w.topology(), w.spaces()
+func (w *RoomWatch) Step(context.Context) (int64, bool, error) {
+	t, spaces := w.Topology(), w.Spaces()
 	if spaces == nil {
 		return 0, false, nil
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.load()
-	now := w.now()
-	if n := len(w.mu.taken); n > 0 && cluster.Ago(time.Unix(w.mu.taken[n-1].At, 0), now) < takenEvery/2 {
+	now := w.Now()
+	if n := len(w.mu.taken); n > 0 && cluster.Ago(time.Unix(w.mu.taken[n-1].At, 0), now) < RoomEvery/2 {
 		return 0, false, nil
 	}
 	w.mu.taken = thin(append(w.mu.taken, takenNow(t, *spaces, now)), now)
 	b, err := json.Marshal(w.mu.taken)
 	if err == nil {
-		err = w.file.Save(b)
+		err = w.File.Save(b)
 	}
 	return 1, false, err
 }
 
-func (w *roomWatch) load() {
+func (w *RoomWatch) load() {
 	if w.mu.loaded {
 		return
 	}
 	w.mu.loaded = true
-	if b, err := w.file.Load(); err != nil || json.Unmarshal(b, &w.mu.taken) != nil {
+	if b, err := w.File.Load(); err != nil || json.Unmarshal(b, &w.mu.taken) != nil {
 		w.mu.taken = nil // start over
 	}
-	w.mu.taken = slices.DeleteFunc(w.mu.taken, func(s taken) bool { return s.At > w.now().Unix() })
+	w.mu.taken = slices.DeleteFunc(w.mu.taken, func(s taken) bool { return s.At > w.Now().Unix() })
 }
 
 func takenNow(t *cluster.Topology, spaces placement.Spaces, now time.Time) taken {
@@ -102,7 +107,7 @@ func thin(all []taken, now time.Time) []taken {
 	last := int64(0)
 	return slices.DeleteFunc(all, func(s taken) bool {
 		age := now.Sub(time.Unix(s.At, 0))
-		if age > takenFor || age > takenDay && s.At-last < int64((time.Hour-takenEvery/2).Seconds()) {
+		if age > takenFor || age > takenDay && s.At-last < int64((time.Hour-RoomEvery/2).Seconds()) {
 			return true
 		}
 		last = s.At
@@ -110,10 +115,10 @@ func thin(all []taken, now time.Time) []taken {
 	})
 }
 
-// lasts returns when the zone that will be full first has no free space left, at the rate of the last day or week,
+// Lasts returns when the zone that will be full first has no free space left, at the rate of the last day or week,
 // whichever is faster. It returns nil if that is not known or nothing was added.
-func (w *roomWatch) lasts() *status.Room {
-	t, spaces := w.topology(), w.spaces()
+func (w *RoomWatch) Lasts() *status.Room {
+	t, spaces := w.Topology(), w.Spaces()
 	if spaces == nil {
 		return nil
 	}
@@ -127,7 +132,7 @@ func (w *roomWatch) lasts() *status.Room {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.load()
-	now := w.now()
+	now := w.Now()
 	var first *status.Room
 	for zone, bytes := range free {
 		for _, window := range []time.Duration{takenDay, takenFor} {

@@ -1,4 +1,4 @@
-package core
+package overview
 
 import (
 	"testing"
@@ -9,7 +9,6 @@ import (
 	"cairn/server/status"
 	"cairn/storage"
 	"cairn/storage/placement"
-	"cairn/storage/vfsx"
 	"cairn/test/bubble"
 )
 
@@ -33,26 +32,26 @@ func TestRoomLasts(t *testing.T) {
 			}
 			return &out
 		}
-		fs := vfsx.NewMem()
-		fresh := func() *roomWatch {
-			return &roomWatch{topology: func() *cluster.Topology { return top }, spaces: spaces, now: time.Now, file: progressFile{fs, "/room.json", takenBytes}}
+		file := &memFile{}
+		fresh := func() *RoomWatch {
+			return &RoomWatch{Topology: func() *cluster.Topology { return top }, Spaces: spaces, Now: time.Now, File: file}
 		}
 		w := fresh()
 		pass := func(d time.Duration, aDay int64) {
-			for end := time.Now().Add(d); time.Now().Before(end); time.Sleep(takenEvery) {
+			for end := time.Now().Add(d); time.Now().Before(end); time.Sleep(RoomEvery) {
 				if _, _, err := w.Step(t.Context()); err != nil {
 					t.Fatal(err)
 				}
-				used[1] += aDay / int64(24*time.Hour/takenEvery)
+				used[1] += aDay / int64(24*time.Hour/RoomEvery)
 			}
 		}
 		pass(3*24*time.Hour, 0)
-		if r := w.lasts(); r != nil {
+		if r := w.Lasts(); r != nil {
 			t.Errorf("nothing is added: %+v", r)
 		}
 		pass(2*24*time.Hour, total/20)
 		w = fresh()
-		r := w.lasts()
+		r := w.Lasts()
 		if r == nil || r.Zone != "a" {
 			t.Fatalf("%+v", r)
 		}
@@ -62,11 +61,11 @@ func TestRoomLasts(t *testing.T) {
 		used[3] = total * 9 / 10
 		add(3, "a")
 		pass(2*time.Hour, 0)
-		if r := w.lasts(); r == nil || r.PerDay > total/15 {
+		if r := w.Lasts(); r == nil || r.PerDay > total/15 {
 			t.Errorf("a drive more is no growth: %+v", r)
 		}
 		pass(9*24*time.Hour, 0)
-		if r := w.lasts(); r != nil || len(w.mu.taken) > 350 {
+		if r := w.Lasts(); r != nil || len(w.mu.taken) > 350 {
 			t.Errorf("nothing is added any more: %+v, %d times are kept", r, len(w.mu.taken))
 		}
 	})
@@ -75,7 +74,7 @@ func TestRoomLasts(t *testing.T) {
 // TestFiguresAreKept: a drive that is down keeps its last known numbers, and a drive that has never reported any is
 // unknown, not empty.
 func TestFiguresAreKept(t *testing.T) {
-	var f figures
+	var f Figures
 	rows := rowsOf("active", 1<<30)
 	f.complete(rows, time.Unix(1000, 0))
 	if rows[0].Seen != nil || rows[0].Unknown {
@@ -107,17 +106,23 @@ func TestSharedFileSystemCountsOnce(t *testing.T) {
 	for i := range rows {
 		rows[i].FileSystem = "1"
 	}
-	if z := zoneStatus(top, rows); z[0].BytesTotal != 3<<30 || z[1].BytesTotal != 1<<30 {
+	if z := Zones(top, rows); z[0].BytesTotal != 3<<30 || z[1].BytesTotal != 1<<30 {
 		t.Errorf("of three nodes: %+v", z)
 	}
 	for i := range rows {
 		rows[i].Node = "node-1"
 	}
-	if z := zoneStatus(top, rows); z[0].BytesTotal != 1<<30 || z[0].Drives != 3 || z[1].BytesTotal != 1<<30 {
+	if z := Zones(top, rows); z[0].BytesTotal != 1<<30 || z[0].Drives != 3 || z[1].BytesTotal != 1<<30 {
 		t.Errorf("of one: %+v", z)
 	}
-	p := planLeave(top, rows, []plan.Leaver{plan.DriveLeaver(top.Drives[storage.DriveID{1, 1}])})
+	p := PlanLeave(top, rows, []plan.Leaver{plan.DriveLeaver(top.Drives[storage.DriveID{1, 1}])})
 	if len(p.Refused) > 0 || p.Free != 100<<20 {
 		t.Errorf("a plan: %+v", p)
 	}
 }
+
+// memFile is a repair.Progress in memory.
+type memFile struct{ b []byte }
+
+func (f *memFile) Load() ([]byte, error) { return f.b, nil }
+func (f *memFile) Save(b []byte) error   { f.b = b; return nil }

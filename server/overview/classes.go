@@ -1,0 +1,147 @@
+package overview
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"cairn/cluster"
+	"cairn/server/status"
+	"cairn/storage"
+	"cairn/storage/placement"
+)
+
+// PGs counts the placement groups of each class and scheme by their health.
+func PGs(t *cluster.Topology) (out []status.PGs) {
+	at := map[string]int{}
+	for _, pg := range t.PGs {
+		name := string(pg.Class) + " " + pg.Scheme.String()
+		i, ok := at[name]
+		if !ok {
+			i = len(out)
+			at[name] = i
+			out = append(out, status.PGs{Class: string(pg.Class), Scheme: pg.Scheme.String()})
+		}
+		out[i].Count++
+		down, dirty := uint64(0), false
+		for n, id := range pg.Drives {
+			if t.Drives[id].State != cluster.DriveActive {
+				down |= 1 << n
+			}
+			dirty = dirty || pg.DirtySince[n] != 0
+		}
+		switch {
+		case !placement.Durable(t, &pg, down):
+			out[i].Refused++
+		case down != 0 || dirty:
+			out[i].Degraded++
+		default:
+			out[i].Healthy++
+		}
+	}
+	slices.SortFunc(out, func(a, b status.PGs) int { return strings.Compare(a.Class+a.Scheme, b.Class+b.Scheme) })
+	return out
+}
+
+// Classes returns the classes that objects can be put in.
+func Classes() []storage.StorageClass {
+	return []storage.StorageClass{storage.Standard, storage.StandardIA, storage.OnezoneIA, storage.GlacierIR, storage.Glacier, storage.DeepArchive}
+}
+
+// Plans returns which failures the classes survive: only those that shards, metadata and encryption keys all
+// survive. keysLimit is false if no failure affects the keys.
+func Plans(t *cluster.Topology, keys placement.Survival, keysLimit bool) (out []status.Plan) {
+	drives, others := t.SortedDrives(), metadataSurvives(t)
+	if keysLimit {
+		others = others.And(keys)
+	}
+	for _, class := range Classes() {
+		large, err := placement.PlanFor(class, drives, false)
+		if err != nil {
+			continue
+		}
+		p := status.Plan{Class: string(class), Scheme: large.Scheme.String(), Overhead: float64(large.Scheme.Shards()) / float64(large.Scheme.K)}
+		if promise, err := placement.PromiseOf(class, drives, others); err == nil {
+			p.Survives, p.ShardsSurvive = promise.All.String(), promise.Shards.String()
+			p.Met, p.Why = promise.Reached, promise.Why
+		}
+		if target, ok := placement.TargetOf(class); ok {
+			p.Target = targetText(target)
+		}
+		if small, err := placement.PlanFor(class, drives, true); err == nil {
+			p.Small = small.Scheme.String()
+		}
+		out = append(out, p)
+	}
+	return out
+}
+
+// metadataSurvives returns which failures all groups survive while all their voters are up. Like the plan of a class,
+// that does not change during an outage.
+func metadataSurvives(t *cluster.Topology) placement.Survival {
+	var least *placement.Survival
+	for _, g := range t.Groups {
+		var voters []cluster.Drive
+		for _, r := range g.Replicas {
+			if r.Voter {
+				d := t.Drives[r.Drive]
+				d.State = cluster.DriveActive
+				voters = append(voters, d)
+			}
+		}
+		s := placement.VotersSurvive(voters)
+		if least != nil {
+			s = least.And(s)
+		}
+		least = &s
+	}
+	if least == nil {
+		return placement.VotersSurvive(nil)
+	}
+	return *least
+}
+
+// targetText returns the failures that a target requires a class to survive.
+func targetText(t placement.Target) string {
+	var parts []string
+	if t.Zones > 0 {
+		parts = append(parts, "any zone")
+	}
+	if t.Drives > 0 {
+		more := "one more drive"
+		if t.Drives > 1 {
+			more = fmt.Sprintf("%d more drives", t.Drives)
+		}
+		parts = append(parts, more)
+	}
+	if t.InZone {
+		parts = append(parts, "inside one zone")
+	}
+	return strings.Join(parts, " and ")
+}
+
+// Matters reports whether a class that misses its fault tolerance target is worth a warning: the default class, or one
+// that contains something.
+func Matters(p *status.Plan, u *status.Usage) bool {
+	class := storage.StorageClass(p.Class)
+	if class == storage.Standard {
+		return true
+	}
+	for _, k := range u.Classes {
+		if k.Class == p.Class && k.Objects+k.Versions+k.Uploads > 0 {
+			return class == placement.SameTarget(class) || !shares(placement.SameTarget(class), u)
+		}
+	}
+	return false
+}
+
+// shares reports whether a class contains something, so that a warning about it covers the classes with the same
+// target.
+func shares(class storage.StorageClass, u *status.Usage) bool {
+	for _, k := range u.Classes {
+		if k.Class == string(class) && k.Objects+k.Versions+k.Uploads > 0 {
+			return true
+		}
+	}
+	return false
+}

@@ -1,0 +1,108 @@
+package overview
+
+import (
+	"slices"
+	"strings"
+	"time"
+
+	"cairn/cluster"
+	"cairn/server/status"
+	"cairn/storage"
+)
+
+// Drives combines what all nodes report about their drives with what is recorded and remembered about the others.
+// unsure: recorded states may be outdated.
+func (f *Figures) Drives(t *cluster.Topology, looks map[cluster.NodeID]*Look, unsure bool, now time.Time) (out []status.Drive) {
+	told := map[string]bool{}
+	for id, l := range looks {
+		for _, d := range l.Drives {
+			if d.ID != "" && t.Drives[DriveID(t, d.ID)].Node != id && len(t.Nodes) > 1 {
+				continue // it is recorded as another node's
+			}
+			if d.Node == "" {
+				d.Node = string(id) // older releases leave it out where there is no drive
+			}
+			if l.Format < cluster.Format3 && !d.Slow {
+				d.Fault = d.Trouble // older releases don't tell them apart
+			}
+			told[d.ID] = true
+			out = append(out, d)
+		}
+	}
+	for _, d := range t.SortedDrives() {
+		if !told[d.ID.String()] {
+			row := status.Drive{ID: d.ID.String(), Node: string(d.Node), Zone: string(d.Zone), Path: d.Path, State: d.State.String()}
+			if l := looks[d.Node]; unsure && d.State != cluster.DriveRemoved || l != nil && l.Lost != "" && d.State == cluster.DriveActive {
+				row.State = status.Unknown
+			}
+			if d.DownSinceMS != 0 && row.State != status.Unknown {
+				since := time.UnixMilli(d.DownSinceMS).UTC()
+				row.DownSince = &since
+			}
+			out = append(out, row)
+		}
+	}
+	f.complete(out, now)
+	slices.SortStableFunc(out, func(a, b status.Drive) int {
+		return strings.Compare(a.Zone+"\x00"+a.Node+"\x00"+a.Path, b.Zone+"\x00"+b.Node+"\x00"+b.Path)
+	})
+	return out
+}
+
+// DriveID returns the ID of the drive whose status row has this ID, or zero.
+func DriveID(t *cluster.Topology, text string) (id storage.DriveID) {
+	for id := range t.Drives {
+		if id.String() == text {
+			return id
+		}
+	}
+	return id
+}
+
+// Zones sums up the drives of each zone. The space of drives in a zone that share a file system counts once.
+func Zones(t *cluster.Topology, drives []status.Drive) (out []status.Zone) {
+	counted := map[string]bool{}
+	for _, name := range t.Zones() {
+		z, unknown := status.Zone{Name: string(name), State: "up"}, 0
+		for i := range drives {
+			d := &drives[i]
+			if d.Zone != z.Name || d.State == cluster.DriveRemoved.String() {
+				continue
+			}
+			z.Drives++
+			if firstOn(counted, d.Zone, d) {
+				z.BytesTotal += d.BytesTotal
+				z.BytesFree += d.BytesFree
+			}
+			switch d.State {
+			case cluster.DriveActive.String():
+				z.Active++
+			case status.Unknown:
+				unknown++
+			}
+		}
+		switch {
+		case z.Active == 0 && unknown > 0:
+			z.State = status.Unknown
+		case z.Active == 0:
+			z.State = "down"
+		case z.Active < z.Drives:
+			z.State = "degraded"
+		}
+		out = append(out, z)
+	}
+	return out
+}
+
+// firstOn reports whether a drive is the first one counted in a scope that is on its file system.
+func firstOn(counted map[string]bool, scope string, d *status.Drive) bool {
+	if d.FileSystem == "" {
+		return true
+	}
+	key := scope + " " + d.Node + " " + d.FileSystem
+	if counted[key] {
+		return false
+	}
+	counted[key] = true
+	return true
+}

@@ -1,0 +1,132 @@
+package overview
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"cairn/cluster"
+	"cairn/cluster/multiraft"
+	"cairn/server/status"
+	"cairn/storage/placement"
+)
+
+// groupLooks combines what all nodes report about the groups: each replica as its own node reports it, and leader and
+// term from the newest term.
+func groupLooks(t *cluster.Topology, looks map[cluster.NodeID]*Look) []GroupLook {
+	all := map[cluster.GroupID]*GroupLook{}
+	for id, g := range t.Groups {
+		row := &GroupLook{ID: id}
+		for _, r := range g.Replicas {
+			row.Replicas = append(row.Replicas, ReplicaLook{ID: r.ID, Drive: r.Drive.String(), Voter: r.Voter, State: string(multiraft.ReplicaAway)})
+		}
+		all[id] = row
+	}
+	for _, l := range looks {
+		for _, g := range l.Groups {
+			row := all[g.ID]
+			if row == nil {
+				row = &GroupLook{ID: g.ID}
+				all[g.ID] = row
+			}
+			row.add(&g)
+		}
+	}
+	out := make([]GroupLook, 0, len(all))
+	for _, g := range all {
+		slices.SortFunc(g.Replicas, func(a, b ReplicaLook) int { return strings.Compare(string(a.ID), string(b.ID)) })
+		out = append(out, *g)
+	}
+	slices.SortFunc(out, func(a, b GroupLook) int { return int(a.ID) - int(b.ID) })
+	return out
+}
+
+// add merges what one node reports about the group.
+func (g *GroupLook) add(seen *GroupLook) {
+	if seen.Term > g.Term || seen.Term == g.Term && (seen.Leads || g.Leader == "") {
+		g.Term, g.Leader = seen.Term, seen.Leader
+		g.Leads = seen.Leads || g.Leads && seen.Term == g.Term
+	}
+	for _, r := range seen.Replicas {
+		if r.State == string(multiraft.ReplicaAway) {
+			continue
+		}
+		i := slices.IndexFunc(g.Replicas, func(o ReplicaLook) bool { return o.ID == r.ID })
+		if i < 0 {
+			g.Replicas = append(g.Replicas, r)
+			continue
+		}
+		g.Replicas[i] = r
+	}
+}
+
+// Groups returns the status of all Raft groups.
+func Groups(t *cluster.Topology, looks map[cluster.NodeID]*Look) (out []status.Group) {
+	byID := map[string]cluster.Drive{}
+	for id, d := range t.Drives {
+		byID[id.String()] = d
+	}
+	for _, g := range groupLooks(t, looks) {
+		row := status.Group{ID: uint64(g.ID), Role: "range", Leader: string(g.Leader), Term: g.Term}
+		if g.ID == cluster.SystemGroup {
+			row.Role = "system"
+		}
+		var drives []cluster.Drive
+		for _, r := range g.Replicas {
+			d := byID[r.Drive]
+			row.Replicas = append(row.Replicas, replicaStatus(&g, &r, d))
+			if r.Voter {
+				row.Voters++
+				drives = append(drives, d)
+			}
+			if r.Err != "" {
+				row.Trouble = fmt.Sprintf("its replica on %s has stopped: %s", place(string(d.Node), r.Drive), r.Err)
+			}
+		}
+		if g.Leader == "" {
+			row.Trouble = "it has no leader, " + leaderless(&row)
+		}
+		row.Survives = placement.VotersText(drives)
+		out = append(out, row)
+	}
+	return out
+}
+
+// leaderless returns why a group may have no leader, and what to do.
+func leaderless(g *status.Group) string {
+	var away []string
+	for _, r := range g.Replicas {
+		if r.Voter && r.State == "not reached" {
+			away = append(away, place(r.Node, r.Drive))
+		}
+	}
+	if 2*len(away) < g.Voters {
+		return "but a majority of its voters is there: they elect one within seconds"
+	}
+	return fmt.Sprintf("since %d of its %d voters are not reached: bring back %s; if they are lost for good, 'cairn recover' says how to go on without them", len(away), g.Voters, strings.Join(away, ", "))
+}
+
+// place returns where a replica is, for operators.
+func place(node, drive string) string {
+	if node == "" || node == "node-1" {
+		return "drive " + drive[:min(len(drive), 8)]
+	}
+	return "node " + node
+}
+
+func replicaStatus(g *GroupLook, r *ReplicaLook, d cluster.Drive) status.Replica {
+	row := status.Replica{ID: string(r.ID), Drive: r.Drive, Node: string(d.Node), Zone: string(d.Zone), Voter: r.Voter, State: "follower", Applied: r.Applied}
+	switch multiraft.ReplicaState(r.State) {
+	case multiraft.ReplicaRunning:
+		if r.ID == g.Leader {
+			row.State = "leader"
+		}
+	case multiraft.ReplicaEmpty:
+		row.State = "catching up"
+	case multiraft.ReplicaAway:
+		row.State = "not reached"
+	default:
+		row.State = "stopped"
+	}
+	return row
+}

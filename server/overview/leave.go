@@ -1,0 +1,237 @@
+package overview
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"cairn/cluster"
+	"cairn/cluster/plan"
+	"cairn/server/config"
+	"cairn/server/status"
+	"cairn/storage"
+	"cairn/storage/errs"
+	"cairn/storage/placement"
+)
+
+// Leavers returns the drives and nodes that an operator means. self is the node that received the request.
+func Leavers(t *cluster.Topology, self cluster.NodeID, inCluster bool, drives []status.Drive, who status.Party) (all []plan.Leaver, err error) {
+	bad := func(kind errs.Kind, format string, args ...any) ([]plan.Leaver, error) {
+		return nil, errs.Newf(kind, "leave", "", format, args...)
+	}
+	if !inCluster && who.Drive == "" {
+		return bad(errs.InvalidRequest, "this server is not a node of a cluster: its drives leave one by one, see 'cairn drive retire DRIVE'")
+	}
+	if who.Zone != "" {
+		var zones []string
+		for _, n := range t.SortedNodes() {
+			zones = append(zones, string(n.Zone))
+			if string(n.Zone) == who.Zone {
+				all = append(all, plan.NodeLeaver(t, n.ID))
+			}
+		}
+		if len(all) == 0 {
+			return bad(errs.NotFound, "no node stands in zone %q%s", who.Zone, others(who.Zone, zones))
+		}
+		return all, nil
+	}
+	node := self
+	if who.Node != "" {
+		node = cluster.NodeID(who.Node)
+	}
+	if n := t.Nodes[node]; inCluster && (n.ID == "" || n.State == cluster.NodeRemoved) {
+		var names []string
+		for _, n := range t.SortedNodes() {
+			names = append(names, string(n.ID))
+		}
+		return bad(errs.NotFound, "node %q is not of this cluster%s", node, others(string(node), names))
+	}
+	if !inCluster && node != self {
+		return bad(errs.NotFound, "this server is not a node of a cluster and knows no node %q: name the drive's folder alone", node)
+	}
+	if who.Drive == "" {
+		return []plan.Leaver{plan.NodeLeaver(t, node)}, nil
+	}
+	var paths []string
+	for _, row := range drives {
+		d := t.Drives[DriveID(t, row.ID)]
+		switch {
+		case row.ID == "" && row.Path == who.Drive && node == self:
+			return bad(errs.NotFound, "no drive of this store is at %s: %s", who.Drive, row.Trouble)
+		case row.ID == "" || d.Node != node:
+		case row.Path == who.Drive, strings.HasSuffix(who.Drive, "/"+row.Path), strings.HasSuffix(row.Path, "/"+who.Drive) && alone(drives, &row, who.Drive), len(who.Drive) >= 8 && strings.HasPrefix(row.ID, who.Drive):
+			d.Path = row.Path
+			return []plan.Leaver{plan.DriveLeaver(d)}, nil
+		default:
+			paths = append(paths, row.Path)
+		}
+	}
+	return bad(errs.NotFound, "node %s has no drive at %q%s", node, who.Drive, others(who.Drive, paths))
+}
+
+// alone reports whether no other drive of the node has a path with this end.
+func alone(drives []status.Drive, row *status.Drive, end string) bool {
+	return !slices.ContainsFunc(drives, func(o status.Drive) bool {
+		return o.Node == row.Node && o.ID != row.ID && strings.HasSuffix(o.Path, "/"+end)
+	})
+}
+
+// othersMax is the maximum number of existing names that an error lists if a name is unknown.
+const othersMax = 12
+
+// others suggests the name that was probably meant, or lists the existing names.
+func others(name string, known []string) string {
+	if s := config.Suggest(name, known); s != "" {
+		return s
+	}
+	slices.Sort(known)
+	known = slices.Compact(known)
+	if len(known) > othersMax {
+		known = append(known[:othersMax], "...")
+	}
+	if len(known) == 0 {
+		return ""
+	}
+	return ": there are " + strings.Join(known, ", ")
+}
+
+// PlanLeave determines the consequences of a removal. drives is what is known about all drives now.
+func PlanLeave(t *cluster.Topology, drives []status.Drive, all []plan.Leaver) (p status.LeavePlan) {
+	after, gone := *t, map[storage.DriveID]bool{}
+	after.Drives = maps.Clone(t.Drives)
+	for _, l := range all {
+		p.Who = append(p.Who, l.Name)
+		if err := plan.MayRetire(t); err != nil && !l.Drive.IsZero() {
+			p.Refused, p.Final = []string{err.Error()}, true
+		}
+		for _, id := range l.Drives {
+			d := after.Drives[id]
+			d.Leaving, gone[id] = true, true
+			after.Drives[id] = d
+		}
+	}
+	stay := staying(&after)
+	if len(stay) == 0 {
+		p.Refused, p.Final = []string{"no drive would be left to hold anything: add another one first"}, true
+		return p
+	}
+	weigh(&after, gone, stay, drives, &p)
+	p.Seconds = float64(p.Bytes) / status.RepairRate
+	was, is := staying(t), metadataOn(t, stay)
+	for _, class := range Classes() {
+		before, err1 := placement.PromiseOf(class, was, metadataOn(t, was))
+		next, err2 := placement.PromiseOf(class, stay, is)
+		if err1 == nil && err2 == nil && placement.SameTarget(class) == class && before.All != next.All {
+			p.Weaker = append(p.Weaker, fmt.Sprintf("%s survives %s; now it is %s", class, next.All, before.All))
+		}
+	}
+	for _, l := range all {
+		if r := plan.RemainsOn(&after, l.Drives); r.Last > 0 {
+			p.Risks = append(p.Risks, l.Text(r))
+		} else if slices.ContainsFunc(l.Drives, func(id storage.DriveID) bool { return t.Drives[id].State != cluster.DriveActive }) {
+			p.Risks = append(p.Risks, l.Name+" is down: what lay there has a shard less until that is made again from the others")
+		}
+	}
+	return p
+}
+
+// staying returns the drives that are not being removed.
+func staying(t *cluster.Topology) []cluster.Drive {
+	return slices.DeleteFunc(t.SortedDrives(), func(d cluster.Drive) bool { return plan.Leaves(t, d.ID) })
+}
+
+// metadataOn returns which failures the metadata survives with its voters on these drives.
+func metadataOn(t *cluster.Topology, drives []cluster.Drive) placement.Survival {
+	choose := placement.Voters
+	if len(t.Nodes) == 0 && t.Format >= cluster.Format3 { // a single-node store
+		choose = placement.LocalVoters
+	}
+	ids, _ := choose(drives, 0)
+	return placement.VotersSurvive(slices.DeleteFunc(slices.Clone(drives), func(d cluster.Drive) bool { return !slices.Contains(ids, d.ID) }))
+}
+
+// spare determines the part of a drive that plans keep free: one part in this many.
+const spare = 20
+
+// weigh adds how much data has to be written, and whether the remaining drives have the free space for it.
+func weigh(t *cluster.Topology, gone map[storage.DriveID]bool, stay []cluster.Drive, drives []status.Drive, p *status.LeavePlan) {
+	free, blind := map[cluster.Zone]int64{}, map[cluster.Zone]bool{}
+	held, places := map[storage.DriveID]int64{}, map[storage.DriveID]int64{}
+	counted := map[string]bool{}
+	for _, row := range drives {
+		d := t.Drives[DriveID(t, row.ID)]
+		known := row.BytesTotal > 0
+		switch {
+		case gone[d.ID] && known:
+			held[d.ID] = row.BytesLive
+		case gone[d.ID]:
+			p.Unknown = append(p.Unknown, fmt.Sprintf("%s:%s", d.Node, row.Path))
+		case !slices.ContainsFunc(stay, func(s cluster.Drive) bool { return s.ID == d.ID }):
+		case !known || row.Seen != nil:
+			blind[d.Zone] = true
+		case !row.BelowReserve:
+			room := max(0, row.BytesFree-row.BytesTotal/spare)
+			if firstOn(counted, row.Zone, &row) {
+				free[d.Zone] += room
+			}
+			if firstOn(counted, "", &row) {
+				p.Free += room
+			}
+		}
+	}
+	for _, pg := range t.PGs {
+		for _, id := range pg.Drives {
+			places[id]++
+		}
+	}
+	need, anew := map[cluster.Zone]int64{}, int64(0)
+	overheads := map[string]float64{}
+	for _, pg := range t.PGs {
+		shard, n := int64(0), 0
+		for _, id := range pg.Drives {
+			if gone[id] {
+				shard, n = max(shard, held[id]/places[id]), n+1
+			}
+		}
+		switch {
+		case n == 0:
+		case plan.Cramped(t, &pg):
+			p.Rewritten++
+			whole := int64(float64(shard) * float64(pg.Scheme.K) * overhead(overheads, &pg, stay))
+			p.Bytes += whole
+			anew += whole - shard*int64(len(pg.Drives)-n) // the other drives reclaim what they have of it now
+		default:
+			p.Moved += n
+			for _, id := range pg.Drives {
+				if gone[id] {
+					p.Bytes += held[id] / places[id]
+					need[t.Drives[id].Zone] += held[id] / places[id]
+				}
+			}
+		}
+	}
+	all, unseen := anew, len(blind) > 0
+	for zone, n := range need {
+		all += n
+		if n > free[zone] && !blind[zone] {
+			p.Refused = append(p.Refused, fmt.Sprintf("the other drives of zone %s have room for %s, and %s go there: add drives in that zone first, or delete objects", zone, status.Bytes(free[zone]), status.Bytes(n)))
+		}
+	}
+	if all > p.Free && !unseen && len(p.Refused) == 0 {
+		p.Refused = append(p.Refused, fmt.Sprintf("the drives that stay have room for %s, and %s more are needed there: add drives first, or delete objects", status.Bytes(p.Free), status.Bytes(all)))
+	}
+}
+
+// overhead returns the number of bytes on drives for each byte of a group's data, if it is rewritten on these drives.
+func overhead(known map[string]float64, pg *cluster.PG, on []cluster.Drive) float64 {
+	small := pg.Scheme.K == 1
+	key := fmt.Sprint(pg.Class, small)
+	if _, ok := known[key]; !ok {
+		known[key] = 1
+		if plan, err := placement.PlanFor(pg.Class, on, small); err == nil {
+			known[key] = float64(plan.Scheme.Shards()) / float64(plan.Scheme.K)
+		}
+	}
+	return known[key]
+}

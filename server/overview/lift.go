@@ -1,0 +1,69 @@
+package overview
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+
+	"cairn/cluster"
+	"cairn/cluster/plan"
+	"cairn/server/status"
+	"cairn/storage"
+	"cairn/storage/placement"
+	"cairn/storage/repair"
+)
+
+// LiftLook is what one node knows about data that is not rewritten yet.
+type LiftLook struct {
+	Groups  []repair.LiftGroup `json:"groups,omitempty"`
+	Seconds float64            `json:"seconds,omitempty"` // estimated time that is left; 0: not known
+}
+
+// Outgrown returns the topology without the placement groups that the store has outgrown, and the IDs of these groups.
+// Their data is stored in another way than new data, but that is not an error.
+func Outgrown(t *cluster.Topology) (fit *cluster.Topology, old []storage.PGID) {
+	old = plan.Outgrown(t)
+	if len(old) == 0 {
+		return t, nil
+	}
+	rest := *t
+	rest.PGs = maps.Clone(t.PGs)
+	maps.DeleteFunc(rest.PGs, func(id storage.PGID, _ cluster.PG) bool { return slices.Contains(old, id) })
+	return &rest, old
+}
+
+// AddLift adds the data that is not stored as its class requires now. A class with such data does not meet its target.
+// empty reports whether a placement group holds no shard.
+func AddLift(t *cluster.Topology, old []storage.PGID, looks map[cluster.NodeID]*Look, empty func(*cluster.PG) bool, s *status.Status) {
+	known := map[storage.PGID]repair.LiftGroup{}
+	for _, l := range looks {
+		if l.Lift == nil {
+			continue
+		}
+		s.Redundancy.LiftSeconds = max(s.Redundancy.LiftSeconds, l.Lift.Seconds)
+		for _, g := range l.Lift.Groups {
+			known[g.PG] = g
+		}
+	}
+	groups := 0
+	for _, id := range old {
+		pg := t.PGs[id]
+		left, counted := known[id]
+		if counted && left.Chunks == 0 || !counted && empty(&pg) {
+			continue
+		}
+		groups++
+		s.Redundancy.LiftObjects += left.Chunks
+		s.Redundancy.LiftBytes += left.Bytes
+		for i := range s.Plans {
+			if p := &s.Plans[i]; placement.SameTarget(storage.StorageClass(p.Class)) == placement.SameTarget(pg.Class) {
+				p.Met = false
+				p.LiftObjects, p.LiftBytes = p.LiftObjects+left.Chunks, p.LiftBytes+left.Bytes
+			}
+		}
+	}
+	if groups > 0 {
+		s.Proof.OK = false
+		s.Proof.Line += fmt.Sprintf("; %d more hold what was stored with other drives, until it is written anew", groups)
+	}
+}

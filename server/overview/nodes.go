@@ -1,0 +1,107 @@
+package overview
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"cairn/cluster"
+	"cairn/cluster/plan"
+	"cairn/server/status"
+)
+
+// Nodes returns the status of all nodes of a cluster. unsure: recorded states may be outdated.
+func Nodes(t *cluster.Topology, looks map[cluster.NodeID]*Look, unsure bool) (out []status.Node) {
+	for id, n := range t.Nodes {
+		if n.State == cluster.NodeRemoved {
+			continue
+		}
+		row := status.Node{Name: string(id), Zone: string(n.Zone), State: n.State.String(), Addresses: n.Addresses, Version: n.Version}
+		if l := looks[id]; l != nil {
+			row.Trouble, row.NotReady, row.Format = l.NotReady, l.NotReady, uint32(max(cluster.Format1, l.Format))
+			if l.Lost != "" {
+				row.Trouble, row.Format, row.Silent = "no answer: "+l.Lost, 0, true
+				if unsure || n.State == cluster.NodeActive {
+					row.State = status.Unknown
+				}
+			}
+		}
+		if row.Leaving = n.Leaving; n.Leaving {
+			l := plan.NodeLeaver(t, id)
+			row.Trouble = strings.TrimPrefix(row.Trouble+"; leaving: "+l.Text(plan.RemainsOn(t, l.Drives)), "; ")
+		}
+		if n.DownSinceMS != 0 && row.State != status.Unknown {
+			since := time.UnixMilli(n.DownSinceMS).UTC()
+			row.DownSince = &since
+		}
+		out = append(out, row)
+	}
+	slices.SortFunc(out, func(a, b status.Node) int { return strings.Compare(a.Zone+"\x00"+a.Name, b.Zone+"\x00"+b.Name) })
+	return out
+}
+
+// ClockWarnings returns a warning for each node whose clock is wrong.
+func ClockWarnings(looks map[cluster.NodeID]*Look) (out []string) {
+	for _, id := range slices.Sorted(maps.Keys(looks)) {
+		if text := looks[id].Clock; text != "" {
+			out = append(out, fmt.Sprintf("node %s: %s", id, text))
+		}
+	}
+	return out
+}
+
+// Strangers returns the nodes whose root credentials differ from those of most nodes.
+func Strangers(looks map[cluster.NodeID]*Look) (all []status.Trouble) {
+	count, usual := map[string]int{}, ""
+	for _, id := range slices.Sorted(maps.Keys(looks)) {
+		if root := looks[id].Root; root != "" {
+			if count[root]++; count[root] > count[usual] {
+				usual = root
+			}
+		}
+	}
+	for _, id := range slices.Sorted(maps.Keys(looks)) {
+		if root := looks[id].Root; root != "" && root != usual {
+			all = append(all, status.Trouble{Name: "credentials", Node: string(id)})
+		}
+	}
+	return all
+}
+
+// Encrypting sums up what the nodes report.
+func Encrypting(looks map[cluster.NodeID]*Look) []status.Encrypting {
+	var all []status.Encrypting
+	for _, l := range looks {
+		all = append(all, l.Encrypting...)
+	}
+	return status.SumEncrypting(all)
+}
+
+// AddCertificates adds the certificates of all nodes, the progress of a CA replacement, and what to do about nodes that
+// it waits for.
+func AddCertificates(t *cluster.Topology, looks map[cluster.NodeID]*Look, s *status.Status) {
+	for _, l := range looks {
+		s.Certificates = append(s.Certificates, l.Certificates...)
+	}
+	slices.SortFunc(s.Certificates, func(a, b status.Certificate) int {
+		return cmp.Or(strings.Compare(a.Of, b.Of), strings.Compare(a.Node, b.Node), -a.NotAfter.Compare(b.NotAfter))
+	})
+	// All nodes report the certificate of the CA. While the CA is being replaced, the new one is kept.
+	s.Certificates = slices.CompactFunc(s.Certificates, func(a, b status.Certificate) bool { return a.Of == b.Of && a.Node == b.Node })
+	a := t.Authority
+	if a == nil || len(a.Before) == 0 {
+		return
+	}
+	s.NewAuthority = "the old one is forgotten in a moment"
+	if n := len(a.Waiting); n > 0 {
+		s.NewAuthority = fmt.Sprintf("%d of %d nodes have no certificate of it yet", n, len(t.SortedNodes()))
+	}
+	if a.OnlyRenews {
+		for _, id := range a.Waiting {
+			s.Warnings = append(s.Warnings, fmt.Sprintf("node %s was away when the cluster got its new certificate authority, and the old one is kept for it: start the node, or let it leave ('cairn cluster leave %s')", id, id))
+		}
+	}
+}
