@@ -11,8 +11,13 @@ import (
 // Exim is a mail server. It takes mail for ops@mail.test and ann@mail.test, over TLS and after a login as cairn with the password secret. It offers LOGIN only.
 type Exim struct {
 	Address string // 127.0.0.1:port
-	box     string
+
+	t       testing.TB
+	dir     string
+	process *process
 }
+
+const eximPath = "/usr/sbin/exim4"
 
 // EximBytesMax is how large a mail may be there.
 const EximBytesMax = 20_000
@@ -20,8 +25,7 @@ const EximBytesMax = 20_000
 // StartExim starts a mail server with a certificate and its key, as PEM. Debian has one mail server at a time: where it is another one, the test fails and says so.
 func StartExim(t testing.TB, cert, key string) *Exim {
 	t.Helper()
-	const path = "/usr/sbin/exim4"
-	if _, err := os.Stat(path); err != nil {
+	if _, err := os.Stat(eximPath); err != nil {
 		if _, err := os.Stat("/usr/sbin/sendmail"); err == nil {
 			t.Fatal("this test needs Exim, and the machine has another mail server: run it on a machine without one (test/tools.sh brokers installs Exim)")
 		}
@@ -33,8 +37,7 @@ func StartExim(t testing.TB, cert, key string) *Exim {
 	if c := credential(t); c != nil {
 		uid, gid = c.Uid, c.Gid
 	}
-	conf := filepath.Join(dir, "exim.conf")
-	write(t, conf, fmt.Sprintf(`primary_hostname = mail.test
+	write(t, filepath.Join(dir, "exim.conf"), fmt.Sprintf(`primary_hostname = mail.test
 exim_user = %[4]d
 exim_group = %[5]d
 keep_environment =
@@ -74,15 +77,25 @@ LOGIN:
   server_condition = ${if and{{eq{$auth1}{cairn}}{eq{$auth2}{secret}}}}
   server_set_id = $auth1
 `, dir, port, EximBytesMax, uid, gid))
-	e := &Exim{Address: "127.0.0.1:" + port, box: filepath.Join(dir, "box")}
-	start(t, command(t, dir, nil, program(t, path), "-bdf", "-C", conf), filepath.Join(dir, "log"), syscall.SIGKILL, func() error { return listens(e.Address) })
+	e := &Exim{Address: "127.0.0.1:" + port, t: t, dir: dir}
+	e.Start()
 	return e
 }
+
+// Start starts the server again, with the same address and mailbox.
+func (e *Exim) Start() {
+	e.t.Helper()
+	cmd := command(e.t, e.dir, nil, program(e.t, eximPath), "-bdf", "-C", filepath.Join(e.dir, "exim.conf"))
+	e.process = start(e.t, cmd, filepath.Join(e.dir, "log"), syscall.SIGKILL, func() error { return listens(e.Address) })
+}
+
+// Stop kills the server.
+func (e *Exim) Stop() { e.process.stop(syscall.SIGKILL) }
 
 // Box is all mail that was delivered, or nothing.
 func (e *Exim) Box(t testing.TB) string {
 	t.Helper()
-	text, err := os.ReadFile(e.box)
+	text, err := os.ReadFile(filepath.Join(e.dir, "box"))
 	if err != nil && !os.IsNotExist(err) {
 		t.Fatal(err)
 	}
