@@ -6,6 +6,7 @@ import (
 	"bufio"
 	"context"
 	"encoding/json"
+	"io"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -78,7 +79,33 @@ func TestAccessAsTold(t *testing.T) {
 }
 
 // identityProvider is a running provider of OpenID Connect, with a token of its one user.
-type identityProvider struct{ URL, Thumbprint, Token string }
+type identityProvider struct {
+	URL, Thumbprint, Token string
+
+	in  io.Writer
+	out *bufio.Reader
+}
+
+// do sends Dex one of the commands of scripts/dex, and waits until it is done.
+func (p *identityProvider) do(t *testing.T, command string) {
+	t.Helper()
+	if _, err := io.WriteString(p.in, command+"\n"); err != nil {
+		t.Fatal(err)
+	}
+	p.await(t, command)
+}
+
+// await reads the state that Dex prints at its start and after each command.
+func (p *identityProvider) await(t *testing.T, what string) {
+	t.Helper()
+	line, err := p.out.ReadBytes('\n')
+	if err == nil {
+		err = json.Unmarshal(line, p)
+	}
+	if err != nil {
+		t.Fatalf("Dex does not %s: %v", what, err)
+	}
+}
 
 // startDex builds and starts Dex, which runs until the test ends. Browsers may come back with a code to the URLs.
 func startDex(t *testing.T, back ...string) (p identityProvider) {
@@ -107,12 +134,7 @@ func startDex(t *testing.T, back ...string) (p identityProvider) {
 			t.Logf("Dex's log:\n%.5000s", log.String())
 		}
 	})
-	line, err := bufio.NewReader(out).ReadBytes('\n')
-	if err == nil {
-		err = json.Unmarshal(line, &p)
-	}
-	if err != nil {
-		t.Fatalf("Dex does not start: %v", err)
-	}
+	p.in, p.out = in, bufio.NewReader(out)
+	p.await(t, "start")
 	return p
 }

@@ -2,9 +2,12 @@
 //
 // usage: dex HOST:PORT WEB [URL], where WEB is the folder web of Dex's module, and URL is where browsers come back to with a code. What it prints first is JSON: where it is, the thumbprint of its certificate, and
 // a token for its user.
+//
+// It prints the same after each line of its standard input: "rotate" replaces its signing keys and the token, "stop" closes its port, and "start" opens it again.
 package main
 
 import (
+	"bufio"
 	"context"
 	"crypto/ecdsa"
 	"crypto/elliptic"
@@ -16,12 +19,12 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"math/big"
 	"net"
 	"net/http"
 	"net/url"
 	"os"
+	"sync/atomic"
 	"time"
 
 	"github.com/dexidp/dex/server"
@@ -46,34 +49,70 @@ func run(address, web string, back []string) error {
 	if err != nil {
 		return err
 	}
-	issuer := "https://" + address
+	p := &provider{address: address, web: web, back: back, cert: cert}
+	if err := errors.Join(p.start(), p.rotate()); err != nil {
+		return err
+	}
+	sum := sha1.Sum(cert.Certificate[0])
+	commands := map[string]func() error{"rotate": p.rotate, "stop": p.stop, "start": p.start}
+	for lines := bufio.NewScanner(os.Stdin); ; {
+		if err := json.NewEncoder(os.Stdout).Encode(map[string]string{"url": p.issuer(), "thumbprint": hex.EncodeToString(sum[:]), "token": p.token}); err != nil {
+			return err
+		}
+		if !lines.Scan() {
+			return lines.Err()
+		}
+		command := commands[lines.Text()]
+		if command == nil {
+			return fmt.Errorf("unknown command %q", lines.Text())
+		}
+		if err := command(); err != nil {
+			return err
+		}
+	}
+}
+
+// provider is Dex at an address.
+type provider struct {
+	address, web string
+	back         []string
+	cert         tls.Certificate
+	dex          atomic.Pointer[server.Server]
+	http         *http.Server
+	token        string
+}
+
+func (p *provider) issuer() string { return "https://" + p.address }
+
+func (p *provider) start() error {
+	l, err := tls.Listen("tcp", p.address, &tls.Config{Certificates: []tls.Certificate{p.cert}})
+	if err != nil {
+		return err
+	}
+	p.http = &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { p.dex.Load().ServeHTTP(w, r) })}
+	go p.http.Serve(l)
+	return nil
+}
+
+func (p *provider) stop() error { return p.http.Close() }
+
+// rotate starts Dex with an empty storage, in which it generates new keys, and signs in.
+func (p *provider) rotate() error {
 	logger := logrus.New()
 	store := memory.New(logger)
 	if err := errors.Join(
-		store.CreateClient(storage.Client{ID: "cairn", Secret: "the secret", RedirectURIs: append(back, landing)}),
+		store.CreateClient(storage.Client{ID: "cairn", Secret: "the secret", RedirectURIs: append(p.back, landing)}),
 		store.CreateConnector(storage.Connector{ID: "mock", Type: "mockCallback", Name: "mock"}),
 	); err != nil {
 		return err
 	}
-	dex, err := server.NewServer(context.Background(), server.Config{Issuer: issuer, Storage: store, SupportedResponseTypes: []string{"code", "id_token"}, SkipApprovalScreen: true,
-		Web: server.WebConfig{Dir: web}, Logger: logger, PrometheusRegistry: prometheus.NewRegistry()})
+	dex, err := server.NewServer(context.Background(), server.Config{Issuer: p.issuer(), Storage: store, SupportedResponseTypes: []string{"code", "id_token"}, SkipApprovalScreen: true,
+		Web: server.WebConfig{Dir: p.web}, Logger: logger, PrometheusRegistry: prometheus.NewRegistry()})
 	if err != nil {
 		return err
 	}
-	l, err := tls.Listen("tcp", address, &tls.Config{Certificates: []tls.Certificate{cert}})
-	if err != nil {
-		return err
-	}
-	go http.Serve(l, dex)
-	token, err := login(issuer)
-	if err != nil {
-		return err
-	}
-	sum := sha1.Sum(cert.Certificate[0])
-	if err := json.NewEncoder(os.Stdout).Encode(map[string]string{"url": issuer, "thumbprint": hex.EncodeToString(sum[:]), "token": token}); err != nil {
-		return err
-	}
-	_, err = io.Copy(io.Discard, os.Stdin)
+	p.dex.Store(dex)
+	p.token, err = login(p.issuer())
 	return err
 }
 
