@@ -91,9 +91,9 @@ type Audit struct {
 	records *records
 	access  accessLogs
 	trail   atomic.Pointer[knownTrail]
-	looking sync.Mutex // held while the trail is read
-	failed  time.Time  // time of the last failure to do that; protected by looking
-	texts   sync.Pool  // *[]byte
+	looking chan struct{} // full while the trail is read; waiting for a mutex would stop simulated time
+	failed  time.Time     // time of the last failure to do that; protected by looking
+	texts   sync.Pool     // *[]byte
 
 	shipping shipping
 	stop     context.CancelFunc
@@ -116,7 +116,7 @@ func New(cfg Config) (*Audit, error) {
 	}
 	// Until the trail is known, it may be one whose records must not be dropped.
 	j.Set(journal.Limits{Wait: true, Hold: true, BytesMax: SpaceDefault, Keep: KeepDefault})
-	a := &Audit{cfg: cfg, journal: j, records: newRecords(cfg.Region)}
+	a := &Audit{looking: make(chan struct{}, 1), cfg: cfg, journal: j, records: newRecords(cfg.Region)}
 	a.texts.New = func() any { return new([]byte) }
 	return a, nil
 }

@@ -51,8 +51,8 @@ const (
 // look reads the trail. While it cannot be read, the last known trail applies. A node that has never known it records
 // requests, so that no records are missing if there is a trail.
 func (a *Audit) look(mark uint64) *knownTrail {
-	a.looking.Lock()
-	defer a.looking.Unlock()
+	a.looking <- struct{}{}
+	defer func() { <-a.looking }()
 	old := a.trail.Load()
 	if old == nil {
 		old = &knownTrail{moment: s3api.BeforeAnswer}
