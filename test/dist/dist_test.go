@@ -167,10 +167,12 @@ func (m *machine) up() {
 	}
 }
 
-// sh runs a line as root.
+// sh runs a line as root. In it, "not COMMAND" fails if the command succeeds: set -e ignores "! COMMAND".
 func (m *machine) sh(line string) string {
 	m.t.Helper()
-	return run(m.t, "docker", "exec", m.id, "bash", "-c", "set -euo pipefail\n"+line)
+	return run(m.t, "docker", "exec", m.id, "bash", "-c", `set -euo pipefail
+not() { if "$@"; then echo "should have failed: $*"; return 1; fi; }
+`+line)
 }
 
 // binaryBytesMax is what everybody downloads for each upgrade. A library that is worth more room says so here.
@@ -253,7 +255,7 @@ func debian(t *testing.T, image, first, next string) {
 	if out := m.sh("apt-get purge -y cairn"); !strings.Contains(out, "/var/lib/cairn") {
 		t.Errorf("purge does not say what it leaves:\n%s", out)
 	}
-	m.sh("! systemctl is-active cairn; ! command -v cairn; ! test -e /etc/cairn; test -e /var/lib/cairn/credentials.json")
+	m.sh("not systemctl is-active cairn; not command -v cairn; not test -e /etc/cairn; test -e /var/lib/cairn/credentials.json")
 	m.install(next)
 	m.sh("sed -i 's/^#listen:/listen:/' /etc/cairn/cairn.yaml; systemctl restart cairn")
 	there("removing and installing again")

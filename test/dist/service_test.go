@@ -24,7 +24,7 @@ func documented(t *testing.T, page, mark string) string {
 // asTold runs what a page has under a mark, word for word but for what stands in pairs in replace.
 func (m *machine) asTold(page, mark string, replace ...string) string {
 	m.t.Helper()
-	return m.sh("sudo() { printf 'y\\n' | \"$@\"; }\ncd /srv\n" + strings.NewReplacer(replace...).Replace(documented(m.t, page, mark)))
+	return m.sh("sudo() { printf 'y\\n' | \"$@\"; }\nexport CAIRN_YES=true\ncd /srv\n" + strings.NewReplacer(replace...).Replace(documented(m.t, page, mark)))
 }
 
 // configure writes what a page has under a mark into the service's configuration file.
@@ -113,14 +113,21 @@ exit 1`)
 
 	// On both nodes the command needs a name, whatever zone their files have.
 	for _, m := range []*machine{a, b} {
-		m.sh("! cairn cluster leave; cairn cluster leave b1 --plan")
+		m.sh("not cairn cluster leave --yes; cairn cluster leave b1 --plan")
+	}
+	// With a name, it needs a confirmation: at a terminal, and in a script.
+	if out := a.sh("echo n | script -qec 'cairn cluster leave b1' /dev/null || true"); !strings.Contains(out, "Continue? [y/N]") || !strings.Contains(out, "nothing was changed") {
+		t.Errorf("at a terminal, answered with no:\n%s", out)
+	}
+	if out := a.sh("not cairn cluster leave b1"); !strings.Contains(out, "add --yes") {
+		t.Errorf("in a script:\n%s", out)
 	}
 	if out := a.sh("cairn status --all"); strings.Contains(out, "removing node") {
-		t.Errorf("a node leaves that nobody has named:\n%s", out)
+		t.Errorf("a node leaves without a name or a confirmation:\n%s", out)
 	}
 	if out := a.asTold(page, "leave"); !strings.Contains(out, "removing node") {
 		t.Errorf("a node that was told to leave stays:\n%s", out)
 	}
 	b.asTold("install.md", "remove")
-	b.sh("! command -v cairn; ! test -e /var/lib/cairn")
+	b.sh("not command -v cairn; not test -e /var/lib/cairn")
 }

@@ -598,7 +598,7 @@ func (y *years) events(first, next string) []event {
 					}
 				}
 				y.until("the server in its place has joined", time.Minute, nodes(4))
-				a.sh("cairn cluster leave c1")
+				a.sh("cairn cluster leave c1 --yes")
 				y.until("the server has left", 4*time.Minute, nodes(3))
 				y.traffic.Lock()
 				defer y.traffic.Unlock()
@@ -630,7 +630,7 @@ func (y *years) events(first, next string) []event {
 				}
 				y.until("after the restore", time.Minute, y.serves)
 			},
-			repaired: func() { a.sh("cairn salvage release") }, // what no object names keeps old placement groups
+			repaired: func() { a.sh("cairn salvage release --yes") }, // what no object names keeps old placement groups
 		},
 	}
 }

@@ -69,6 +69,10 @@ func TestMain(m *testing.M) {
 	if socket := os.Getenv(readySocket); socket != "" {
 		os.Exit(askReadyAWS(socket))
 	}
+	// The tests are scripts, and the manual's commands are for a terminal. TestConfirm and TestInstall cover the question.
+	if err := os.Setenv("CAIRN_YES", "true"); err != nil {
+		panic(err)
+	}
 	code := m.Run()
 	if dir := binDir.Load(); dir != nil {
 		os.RemoveAll(*dir)
@@ -116,7 +120,7 @@ func (e endpoint) env() []string {
 		}
 	}
 	return append(env, "AWS_ACCESS_KEY_ID="+e.access, "AWS_SECRET_ACCESS_KEY="+e.secret, "AWS_ENDPOINT_URL="+e.url(),
-		"AWS_DEFAULT_REGION="+region, "AWS_EC2_METADATA_DISABLED=true", "AWS_CONFIG_FILE=/dev/null", "AWS_SHARED_CREDENTIALS_FILE=/dev/null", "NO_PROXY=127.0.0.1")
+		"AWS_DEFAULT_REGION="+region, "AWS_EC2_METADATA_DISABLED=true", "AWS_CONFIG_FILE=/dev/null", "AWS_SHARED_CREDENTIALS_FILE=/dev/null", "NO_PROXY=127.0.0.1", "CAIRN_YES=true")
 }
 
 // process is one cairn server in a folder of its own.

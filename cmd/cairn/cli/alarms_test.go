@@ -53,7 +53,7 @@ func TestAlarms(t *testing.T) {
 		{[]string{"alarms", "acknowledge", "other"}, "no open alarm", ExitFailed},
 		{[]string{"alarms", "silence", "node-away:b1", "--for", "2h"}, "for 2h0m0s", ExitOK},
 		{[]string{"alarms", "tell", "ops", "--room-days", "7"}, "targets that receive alarms: ops", ExitOK},
-		{[]string{"alarms", "tell"}, "notifications are disabled", ExitOK},
+		{[]string{"alarms", "tell", "--yes"}, "notifications are disabled", ExitOK},
 	} {
 		code, out, errOut := run(t, Deps{}, append(c.args, "--data-dir", dir, "--admin", addr)...)
 		if code != c.code || !strings.Contains(out+errOut, c.want) {

@@ -54,14 +54,15 @@ type remover interface {
 
 // yesFlag is in every remover.
 type yesFlag struct {
-	Yes bool `name:"yes" short:"y" help:"Do not ask for confirmation."`
+	Yes bool `name:"yes" short:"y" env:"CAIRN_YES" help:"Do not ask for confirmation. Required in scripts."`
 }
 
-// confirm asks the person at the terminal before a remover does its work. Scripts are not asked: what the command names is what they mean, and those of earlier releases must go on working.
-// So a remover needs a name or a flag for everything it removes, and never takes it from a configuration file.
+// confirm asks the person at the terminal before a remover does its work. Without a terminal, it requires --yes or
+// CAIRN_YES. Earlier releases reject the flag but ignore the variable, so a script can serve both during an upgrade.
+// A remover needs a name or a flag for everything it removes, and never takes it from a configuration file.
 func confirm(parsed *kong.Context, d Deps) error {
 	selected := parsed.Selected()
-	if selected == nil || d.Ask == nil {
+	if selected == nil {
 		return nil
 	}
 	r, ok := selected.Target.Addr().Interface().(remover)
@@ -71,6 +72,10 @@ func confirm(parsed *kong.Context, d Deps) error {
 	text := r.removal()
 	if text == "" || slices.ContainsFunc(selected.Flags, func(f *kong.Flag) bool { return f.Name == "yes" && parsed.FlagValue(f) == true }) {
 		return nil
+	}
+	if d.Ask == nil {
+		fmt.Fprintln(d.Stderr, text)
+		return usage(errors.New("cannot ask for confirmation without a terminal, so nothing was changed: add --yes, or set CAIRN_YES=true"))
 	}
 	fmt.Fprintf(d.Stderr, "%s\nContinue? [y/N] ", text)
 	answer, err := bufio.NewReader(d.Ask).ReadString('\n')

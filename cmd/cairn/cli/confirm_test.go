@@ -41,7 +41,7 @@ func TestEffects(t *testing.T) {
 	}
 }
 
-// TestConfirm: on a terminal each remover tells what it does and does it only after a yes; in a script, or with --yes, it does not ask. What changes nothing never asks.
+// TestConfirm: on a terminal each remover tells what it does and does it only after a yes; a script needs --yes or CAIRN_YES, with which it does not ask. What changes nothing never asks.
 func TestConfirm(t *testing.T) {
 	removing := map[string][]string{
 		"cluster leave": {"cluster leave b1", "cluster leave --zone b", "cluster leave b1 --lost"}, "cluster finalize": {"cluster finalize"}, "drive retire": {"drive retire b1:/mnt/disk1"},
@@ -88,6 +88,9 @@ func TestConfirm(t *testing.T) {
 					t.Errorf("%s, answered %q: done %v\n%s", line, no, did, errOut)
 				}
 			}
+			if did, errOut := try(line, "", false); did || !strings.Contains(errOut, "This ") || !strings.Contains(errOut, "add --yes") {
+				t.Errorf("%s in a script: done %v\n%s", line, did, errOut)
+			}
 			if strings.HasPrefix(line, "restore") { // needs a real backup from here on
 				continue
 			}
@@ -95,19 +98,24 @@ func TestConfirm(t *testing.T) {
 				t.Errorf("%s, confirmed: not done\n%s", line, errOut)
 			}
 			for _, how := range []bool{true, false} {
-				flags := []string{"--yes"}
-				if !how {
-					flags = nil
-				}
-				if did, errOut := try(line, "", how, flags...); !did || strings.Contains(errOut, "[y/N]") {
-					t.Errorf("%s %q, at a terminal %v: done %v\n%s", line, flags, how, did, errOut)
+				if did, errOut := try(line, "", how, "--yes"); !did || strings.Contains(errOut, "[y/N]") {
+					t.Errorf("%s --yes, at a terminal %v: done %v\n%s", line, how, did, errOut)
 				}
 			}
+			t.Run("variable", func(t *testing.T) {
+				t.Setenv("CAIRN_YES", "true")
+				if did, errOut := try(line, "", false); !did {
+					t.Errorf("%s with CAIRN_YES: not done\n%s", line, errOut)
+				}
+			})
 		}
 	}
 	for _, line := range []string{"cluster leave b1 --plan", "cluster leave b1 --stay", "cluster leave", "drive retire /d --plan", "drive replace /d --plan", "recover", "recover --lost b1 --plan", "events target add ops log", "alarms tell ops", "status"} {
 		if _, errOut := try(line, "", true); strings.Contains(errOut, "[y/N]") {
 			t.Errorf("%s asks for confirmation:\n%s", line, errOut)
+		}
+		if _, errOut := try(line, "", false); strings.Contains(errOut, "--yes") {
+			t.Errorf("%s requires --yes:\n%s", line, errOut)
 		}
 	}
 }

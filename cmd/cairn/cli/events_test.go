@@ -90,7 +90,7 @@ func TestTargetAdd(t *testing.T) {
 	}
 	t.Setenv("HOOK_AUTH", "Bearer x")
 	code, out, errOut := ask("events", "target", "add", "hooks", "webhook", "--set", "url=http://h/?a=b,c", "--set", "batch=5", "--secret", "secret=@"+file,
-		"--secret", "authorization=env:HOOK_AUTH", "--when-full", "hold", "--queue-max", "100", "--max-age", "2h", "--cloudevents", "--replace")
+		"--secret", "authorization=env:HOOK_AUTH", "--when-full", "hold", "--queue-max", "100", "--max-age", "2h", "--cloudevents", "--replace", "--yes")
 	want := &admin.TargetSpec{
 		Name: "hooks", Kind: "webhook", Settings: map[string]string{"url": "http://h/?a=b,c", "batch": "5"}, Secrets: map[string]string{"secret": "from=a,file", "authorization": "Bearer x"},
 		WhenFull: "hold", QueueMax: 100, MaxAge: "2h0m0s", CloudEvents: true, Replace: true,
@@ -180,7 +180,7 @@ func TestTargets(t *testing.T) {
 	if code, out, _ := ask("events", "target", "test", "kept"); code != ExitOK || !strings.Contains(out, "which sends nothing") || strings.Contains(out, "accepted") {
 		t.Errorf("exit %d\n%s", code, out)
 	}
-	if code, _, _ := ask("events", "target", "remove", "hooks", "--force"); code != ExitOK || !s.forced {
+	if code, _, _ := ask("events", "target", "remove", "hooks", "--force", "--yes"); code != ExitOK || !s.forced {
 		t.Errorf("exit %d", code)
 	}
 	s.fail = errs.New(errs.InvalidRequest, "events", "hooks", "connection refused")

@@ -125,6 +125,7 @@ func (*all) SilenceAlarm(context.Context, string, time.Duration) error { return 
 
 // TestFullDisk: what every command prints is looked at. Into a full disk it ends with a message and as failed, also if a verification found problems.
 func TestFullDisk(t *testing.T) {
+	t.Setenv("CAIRN_YES", "true")
 	dir, addr := runningAs(t, &all{sending: sending{backend: backend{report: status.Report{Found: 1}}}})
 	full, err := os.OpenFile("/dev/full", os.O_WRONLY, 0)
 	if err != nil {

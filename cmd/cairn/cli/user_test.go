@@ -121,9 +121,9 @@ func TestUser(t *testing.T) {
 	}
 	cairn(ExitOK, "disable", "backup")
 	cairn(ExitOK, "enable", "backup", "--key", "AKIAB")
-	cairn(ExitOK, "remove", "backup", "--key", "AKIAB")
-	cairn(ExitOK, "remove", "backup")
-	cairn(ExitFailed, "remove", "a/b")
+	cairn(ExitOK, "remove", "backup", "--key", "AKIAB", "--yes")
+	cairn(ExitOK, "remove", "backup", "--yes")
+	cairn(ExitFailed, "remove", "a/b", "--yes")
 	want := []string{`add {"name":"backup","bucket":"photos","prefix":"a b/","write":true}`, `add {"name":"backup","bucket":"photos"}`, "rotate backup", "password backup", "set backup  off", "set backup AKIAB on", "remove backup AKIAB", "remove backup "}
 	if got := strings.Join(k.asked, "\n"); got != strings.Join(want, "\n") {
 		t.Errorf("asked for\n%s", got)
