@@ -5,13 +5,13 @@ import (
 	"cairn/storage/placement"
 )
 
-// fullDrive reports whether a drive accepts no more data: according to its last known space or, if that is unknown, to
-// its last response.
+// fullDrive reports whether a drive rejects uploads: according to its last known space or, if that is unknown, to its
+// last response.
 func fullDrive(s placement.Space, refused bool) bool {
 	if s.Total == 0 {
 		return refused
 	}
-	return s.Full()
+	return s.Refuses()
 }
 
 // scarceFrom is the used part of a drive from which on the space of data that was moved away is reclaimed immediately.

@@ -26,6 +26,12 @@ func (s Space) ForClients() int64 { return max(0, s.Free-s.spare()) }
 // Full reports whether a drive accepts no more client data.
 func (s Space) Full() bool { return s.Total > 0 && s.ForClients() == 0 }
 
+// Refuses reports whether a drive lacks the space for a large shard of a client. Writes that do not fit leave the rest
+// unused, so a drive that rejects every upload may never become Full.
+func (s Space) Refuses() bool {
+	return s.Total > 0 && s.ForClients() < max(1, min(s.spare(), storage.ChunkBytesMax))
+}
+
 // Out reports whether a drive accepts no more data at all.
 func (s Space) Out() bool { return s.Total > 0 && s.Free <= 0 }
 
