@@ -158,6 +158,20 @@ func (c *Controller) Renew(ctx context.Context) error {
 	return err
 }
 
+// Latest returns the topology with every change that was recorded before the call, for answers to operators. Topology
+// lags by up to a session's interval on a node without a copy of the system group, so it may lack a node that is ready
+// already. If the leader does not respond within a second, Latest returns the same as Topology.
+func (c *Controller) Latest(ctx context.Context) *cluster.Topology {
+	if c.cfg.Cluster != nil && c.connected() {
+		ctx, cancel := context.WithTimeout(ctx, callTimeout)
+		defer cancel()
+		if t, err := c.sharedTopology(ctx); err == nil && t.Version > c.Topology().Version {
+			c.publish(t)
+		}
+	}
+	return c.Topology()
+}
+
 // publish makes a topology the one that everybody works with, if it is newer. The
 // drives are told the epochs first, all at the same time, since they take appends under exactly the
 // epoch they were told: in between, writers are refused and look for the new topology. So a drive that takes

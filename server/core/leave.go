@@ -20,7 +20,7 @@ func (c *Core) PlanLeave(ctx context.Context, who status.Party) (status.LeavePla
 	if why := c.unsure(); why != "" {
 		return status.LeavePlan{}, errs.New(errs.Unavailable, "leave", "", "nothing can be planned now: "+why)
 	}
-	t := c.Controller.Topology()
+	t := c.Controller.Latest(ctx)
 	drives := c.driveStatus(t, c.looks(ctx, t), false)
 	all, err := c.leavers(t, drives, who)
 	if err != nil {
@@ -33,7 +33,7 @@ func (c *Core) PlanLeave(ctx context.Context, who status.Party) (status.LeavePla
 // cancels the removal. It returns when that is recorded. Errors, in addition to those of PlanLeave: Conflict (the
 // remaining drives cannot hold the data, and force is not set or does not help: nothing is changed), Unavailable.
 func (c *Core) Leave(ctx context.Context, who status.Party, leaving, force bool) (plan status.LeavePlan, err error) {
-	t := c.Controller.Topology()
+	t := c.Controller.Latest(ctx)
 	drives := c.driveStatus(t, c.looks(ctx, t), false)
 	all, err := c.leavers(t, drives, who)
 	if err != nil {
@@ -64,7 +64,7 @@ func (c *Core) Leave(ctx context.Context, who status.Party, leaving, force bool)
 // GiveUp drops the data that existed only on drives or nodes that are being removed and are permanently lost; see
 // Controller.GiveUp. Errors, in addition to those of Controller.GiveUp: those of PlanLeave.
 func (c *Core) GiveUp(ctx context.Context, who status.Party) error {
-	t := c.Controller.Topology()
+	t := c.Controller.Latest(ctx)
 	all, err := c.leavers(t, c.driveStatus(t, c.looks(ctx, t), false), who)
 	for _, l := range all {
 		if err == nil {

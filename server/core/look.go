@@ -76,6 +76,9 @@ func (c *Core) drivesHere() (out []status.Drive) {
 		}
 		if d.Drive.ID.IsZero() {
 			row.ID, row.State, row.Node, row.Zone = "", "none", string(c.nodeID()), string(d.Zone)
+			if d.Trouble == "" { // the controller reports whatever keeps it from creating or opening a drive there
+				row.State = status.Joining
+			}
 		}
 		if d.Drive.DownSinceMS != 0 {
 			since := time.UnixMilli(d.Drive.DownSinceMS).UTC()

@@ -19,7 +19,7 @@ import (
 // Status returns the state of the whole store. The caller adds the state of its network interfaces. What cannot be read
 // now (no leader) is reported as unknown.
 func (c *Core) Status(ctx context.Context) status.Status {
-	t := c.Controller.Topology()
+	t := c.Controller.Latest(ctx)
 	s := status.Status{StoreID: c.Controller.StoreID(), Node: string(c.nodeID()), Topology: t.Version, Version: c.env.Version, Unsure: c.unsure(), Paused: t.Paused}
 	part := statusPart
 	if s.Unsure != "" {

@@ -110,7 +110,7 @@ func (c *statusCollector) Collect(ch chan<- prometheus.Metric) {
 	c.audit.collect(ch, s.Audit)
 	for _, d := range s.Drives {
 		node := nodeLabel(&d)
-		if d.State != status.Unknown {
+		if d.State != status.Unknown && d.State != status.Joining {
 			gauge(c.driveUp, yes(d.State == "active"), d.ID, node, d.Zone, d.Path)
 		}
 		if d.Unknown {

@@ -104,7 +104,7 @@ type Drive struct {
 	Zone         string     `json:"zone"`
 	Path         string     `json:"path"`
 	Label        string     `json:"label,omitempty"`
-	State        string     `json:"state"`             // "active", "down" or "removed", as the system group recorded it, or Unknown
+	State        string     `json:"state"`             // "active", "down" or "removed", as the system group recorded it; "none" if the directory has no drive; Joining or Unknown
 	Trouble      string     `json:"trouble,omitempty"` // what is wrong and what to do next
 	Fault        string     `json:"fault,omitempty"`   // the same if the drive does not work; empty if it works, even if it is slow or damages data
 	Retired      bool       `json:"retired,omitempty"` // the drive in this directory was retired: nothing is wrong
@@ -145,6 +145,9 @@ type Disk struct {
 	Reallocated int64  `json:"reallocated_sectors,omitempty"` // replaced by spare ones
 	Errors      int64  `json:"media_errors,omitempty"`        // sectors, or requests, that could not be read
 }
+
+// Joining is the state of a new drive while cairn creates it and the system group records it.
+const Joining = "joining"
 
 // Fails reports whether the drive does not work.
 func (d *Drive) Fails() bool {

@@ -134,6 +134,23 @@ func (p *pod) ready(ctx context.Context) error {
 	}
 }
 
+// wantStatus checks that the pod with a name counts six nodes in three zones immediately, and reaches all of them. On a
+// busy machine, a node may miss the second that status waits for it, so only that part is repeated.
+func (p *pod) wantStatus(name string) {
+	p.t.Helper()
+	for end := time.Now().Add(time.Minute); ; time.Sleep(500 * time.Millisecond) {
+		out := run(p.t, "docker", "exec", p.run+"-"+name, "/cairn", "status", "--all")
+		up := regexp.MustCompile(`nodes +(\d) of 6 up`).FindStringSubmatch(out)
+		zones := strings.Contains(out, "zone zone-0") && strings.Contains(out, "zone zone-1") && strings.Contains(out, "zone zone-2")
+		if up == nil || !zones || up[1] != "6" && time.Now().After(end) {
+			p.t.Fatalf("want six nodes up in three zones:\n%s", out)
+		}
+		if up[1] == "6" {
+			return
+		}
+	}
+}
+
 // kubernetes runs the pods of the release's manifests, with their arguments, variables and volumes, in three zones: a first start, and one after
 // all were stopped.
 func kubernetes(t *testing.T, release string) {
@@ -200,9 +217,7 @@ func kubernetes(t *testing.T, release string) {
 	if out := run(t, "docker", "exec", id+"-cairn-first-0", "/cairn", "try"); !strings.Contains(out, "works") {
 		t.Error(out)
 	}
-	if out := run(t, "docker", "exec", id+"-cairn-4", "/cairn", "status", "--all"); strings.Count(out, "zone-") < 3 || !strings.Contains(out, "6 of 6 up") {
-		t.Error(out)
-	}
+	pods[0].wantStatus("cairn-4")
 	all(func(p *pod, ctx context.Context) error {
 		_, err := command(ctx, "", nil, "docker", "rm", "-f", id+"-"+p.name)
 		return err
