@@ -93,6 +93,8 @@ type Tuning struct {
 	Workers    bool          // run background workers
 	// OpenTarget opens event targets; nil: as they are configured.
 	OpenTarget func(*metapb.SysTarget) (target.Target, error)
+	// OpenKeyService opens the clients of key services; nil: as they are configured.
+	OpenKeyService func(*kms.Outside) (kms.Wrapper, error)
 	// Keys are the keys that objects are encrypted with; nil: the store's own.
 	Keys objects.Keys
 	// RelinkHeld is HeldMax of repair.RelinkConfig.
@@ -304,7 +306,7 @@ func (c *Core) openPlanes(ctx context.Context, tune *Tuning) (err error) {
 	if err := c.makeIdentities(); err != nil {
 		return err
 	}
-	c.makeKeys()
+	c.makeKeys(tune.OpenKeyService)
 	share := int64(c.cfg.BufferBytes) / 4
 	if c.Bodies, err = compress.New(compress.Config{Chunks: c.Chunks, Topology: c.Controller.Topology, WriteBytesMax: share, ReadBytesMax: share}); err != nil {
 		return err

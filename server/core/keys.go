@@ -7,8 +7,11 @@ import (
 	"cairn/server/keyservice"
 )
 
-func (c *Core) makeKeys() {
-	c.Keys = kms.New(kms.Config{Meta: c.Meta, Root: c.cfg.SealKeys, Seal: c.identityKeys, Open: keyservice.Open, Region: c.cfg.Region, Now: c.env.Now, Time: c.Groups.Time, Logger: c.env.Logger, Made: c.sayWhereKeysLie, Kept: c.keptSpares})
+func (c *Core) makeKeys(open func(*kms.Outside) (kms.Wrapper, error)) {
+	if open == nil {
+		open = keyservice.Open
+	}
+	c.Keys = kms.New(kms.Config{Meta: c.Meta, Root: c.cfg.SealKeys, Seal: c.identityKeys, Open: open, Region: c.cfg.Region, Now: c.env.Now, Time: c.Groups.Time, Logger: c.env.Logger, Made: c.sayWhereKeysLie, Kept: c.keptSpares})
 }
 
 // sayWhereKeysLie logs, once in the life of a store, what protects the keys and what must not be lost.

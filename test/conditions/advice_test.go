@@ -50,6 +50,7 @@ type advised struct {
 	id    string // of the condition that has the advice; "": text returns it
 	text  func(*advisedStore) string
 	from  string              // a part of the text in the source, unless that is in the table of conditions
+	says  string              // a part of the text that first or last follows
 	words bool                // it recommends no command: last does what it says
 	first func(*advisedStore) // does what the text asks for before the command
 	last  func(*advisedStore) // does what it asks for afterwards
@@ -272,7 +273,7 @@ func advisedStates() []advised {
 	failing := func(name string, cause func(*advisedStore)) advised {
 		return advised{name: name, settings: three, id: "drive-failing:DRIVE", cause: func(s *advisedStore) { s.halt(); cause(s); s.start() }}
 	}
-	return []advised{
+	return slices.Concat(keyServiceStates(), spaceStates(), lossStates(), []advised{
 		{name: "paused", id: "paused", cause: func(s *advisedStore) { s.do("cairn cluster pause") }},
 		failing("strange files", func(s *advisedStore) {
 			s.exchange(drive1(s), nil, "")
@@ -521,7 +522,7 @@ func advisedStates() []advised {
 				m.must(err)
 			}
 		}},
-	}
+	})
 }
 
 // logged waits until the service logs something, and returns the line.
@@ -583,6 +584,9 @@ func (a *advised) run(t *testing.T) {
 	commands := advice(said)
 	if a.words && len(commands) > 0 || !a.words && len(commands) != 1 {
 		t.Fatalf("%d commands are recommended: %s", len(commands), said)
+	}
+	if !strings.Contains(said, a.says) {
+		t.Fatalf("it does not say %q: %s", a.says, said)
 	}
 	t.Logf("%s\n-> %s", said, commands)
 	if a.first != nil {

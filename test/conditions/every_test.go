@@ -23,16 +23,11 @@ func unadvised() map[string]string {
 	const (
 		prometheus = "no server answers, or only Prometheus knows of it"
 		mended     = "its text asks for something outside of cairn, which the state in TestConditions does"
-		drives     = "it asks for drives that are away, or for more of them: 'cairn status' names them"
 		itself     = "cairn does all that can be done"
 	)
 	return map[string]string{
 		"down": prometheus, "errors": prometheus, "not-ready": mended, "data-directory-full": mended,
-		"lost-objects": drives, "drive-full": drives, "zone-full": drives, "room": drives,
 		"redundancy-low": itself, "repair-stuck": itself, "zone-rule": itself, "metadata-copy": itself,
-		"key-service": "it needs a key service: TestVault",
-		"leave-stuck": "TestLastCopiesAreGivenUpOnWord has the state, and does what the text says",
-		"drive-slow":  "it needs a drive that is slow for an hour: TestSlowDrive. The command is that of drive-rotten",
 	}
 }
 
@@ -84,7 +79,6 @@ func untold() map[string]string {
 		": add the key service again": service, "cannot be decrypted: add it again": service, " is missing: add it again": service,
 		"metadata group %d cannot start": "the command is that of the state 'majority of the metadata lost'", "has no majority: bring back its copies": "the command is that of the state 'majority of the nodes lost'",
 		"is being replaced already, and waits for": "the command is that of the state 'node away while the authority is replaced'",
-		"slow: %s. It keeps its data":              "it needs a drive that is slow for an hour. The command is that of the state 'drive damages data'",
 	}
 }
 

@@ -49,6 +49,7 @@ type machine struct {
 	env     func(*core.Env)    // changes the environment of the service; may be nil
 	ahead   atomic.Int64       // how far the clock is ahead, in ns
 	away    atomic.Bool        // event targets do not respond
+	keys    keyService         // behind all addresses of key services
 	stop    context.CancelFunc // nil: the service does not run
 	ended   chan struct{}
 	log     *text
@@ -142,6 +143,7 @@ func (m *machine) environment() core.Env {
 	env := core.Env{FS: m.fs, Now: m.now, Kinds: kinds.All(), Version: "v1.2.3", Listen: listen, Faces: listen, Dial: m.host.Dial, Tune: func(t *core.Tuning) {
 		t.Workers = true
 		t.OpenTarget = func(*metapb.SysTarget) (target.Target, error) { return receiver{m}, nil } // nothing leaves this process
+		t.OpenKeyService = m.keys.open
 		harness.Small(t)
 		if m.name != "" {
 			t.Raft.HeartbeatTimeout, t.Raft.CommitTimeout = 0, 0
@@ -156,6 +158,7 @@ func (m *machine) environment() core.Env {
 func (m *machine) deps(stdout, stderr io.Writer) cli.Deps {
 	return cli.Deps{
 		Version: "v1.2.3", Stdout: stdout, Stderr: stderr, Now: m.now, Installed: m.file,
+		Ask:  strings.NewReader("y\n"), // the operator confirms
 		Dial: func(ctx context.Context, _, addr string) (net.Conn, error) { return m.host.Dial(ctx, addr) },
 		Serve: func(ctx context.Context, cfg config.Config, logger *slog.Logger) error {
 			env := m.environment()
@@ -365,10 +368,16 @@ func (m *machine) fill() {
 	m.Helper()
 	_, err := m.s3("PUT", "/photos", nil)
 	m.must(err)
-	for i, size := range sizes() {
-		_, err := m.s3("PUT", fmt.Sprintf("/photos/%d", i), bytes.Repeat([]byte{byte(i)}, size))
-		m.must(err)
+	for i := range sizes() {
+		m.store(i)
 	}
+}
+
+// store writes one of the objects of fill.
+func (m *machine) store(i int) {
+	m.Helper()
+	_, err := m.s3("PUT", fmt.Sprintf("/photos/%d", i), bytes.Repeat([]byte{byte(i)}, sizes()[i]))
+	m.must(err)
 }
 
 func sizes() []int { return []int{100, 30_000, 400_000, 2_000_000} }
