@@ -522,37 +522,20 @@ func (w *writer) recode(s *stripe, old *erasure.Codec) error {
 	return nil
 }
 
-// refs returns the references to the chunks. Shards whose position was assigned to another drive in the meantime count
-// as missing. The remaining shards must still make the chunk durable.
+// refs returns the references to the chunks, which are durable in the current topology.
 func (w *writer) refs() ([]*metapb.ChunkRef, error) {
 	v := w.plane.view()
 	refs := make([]*metapb.ChunkRef, 0, len(w.chunks))
 	for _, c := range w.chunks {
-		if g := v.groups[c.group.pg.ID]; g != c.group && (g == nil || !c.stillDurable(g)) {
-			if err := w.complete(c); err != nil {
-				return nil, &errs.Error{Kind: errs.Unavailable, Op: "chunkio.write", Subject: string(w.req.Owner.Key), Detail: "the placement group changed during the write", Err: err}
+		ref := c.ref()
+		if v.groups[c.group.pg.ID] != c.group {
+			if _, err := KeepDurable(w.ctx, w.plane, w.req.Owner, ref, &c.group.pg, v.topology); err != nil {
+				return nil, err
 			}
 		}
-		refs = append(refs, c.ref())
+		refs = append(refs, ref)
 	}
 	return refs, nil
-}
-
-// complete rebuilds the missing shards of a chunk. The chunk was durable enough when it was written. But since then, a
-// zone that counted as down has returned, and the stricter rule applies again.
-func (w *writer) complete(c *chunk) error {
-	ref := c.ref()
-	var lacking []int
-	for i := range c.layout.Scheme.Shards() {
-		if ref.Missing&(1<<i) != 0 {
-			lacking = append(lacking, i)
-		}
-	}
-	if err := w.plane.Rebuild(w.ctx, w.req.Owner, ref, lacking); err != nil {
-		return err
-	}
-	c.durable = c.group.all
-	return nil
 }
 
 // ref returns the reference to the chunk for its row.
@@ -563,21 +546,6 @@ func (c *chunk) ref() *metapb.ChunkRef {
 		StripeBytes: uint32(c.layout.StripeBytes), Length: uint64(c.layout.Length),
 		Missing: c.group.all &^ c.durable,
 	}
-}
-
-// stillDurable removes the shards that now belong to other drives, and applies the current rule. The fact that previous
-// drives are still read does not count: the rebuild of a new drive skips writes in progress, and after it, the previous
-// drive is forgotten.
-func (c *chunk) stillDurable(now *group) bool {
-	if now.pg.Scheme != c.group.pg.Scheme {
-		return false
-	}
-	for i, id := range c.group.pg.Drives {
-		if id != now.pg.Drives[i] {
-			c.durable &^= 1 << i
-		}
-	}
-	return now.quorum.Holds(c.durable)
 }
 
 // close releases everything. Drives that have not responded keep their references to the buffers. After a successful

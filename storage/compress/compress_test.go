@@ -427,8 +427,9 @@ func TestPlacesChange(t *testing.T) {
 		now.PGs = map[storage.PGID]cluster.PG{}
 		pg := f.topo.PGs[group]
 		pg.Drives, pg.Epoch = slices.Clone(pg.Drives), pg.Epoch+1
+		pg.Previous = make([]storage.DriveID, len(pg.Drives)) // still read, but forgotten when the move ends
 		for _, s := range slots {
-			pg.Drives[s] = storage.DriveID{4}
+			pg.Drives[s], pg.Previous[s] = storage.DriveID{4}, pg.Drives[s]
 		}
 		now.PGs[group] = pg
 		f.topo = &now

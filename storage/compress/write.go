@@ -4,14 +4,12 @@ import (
 	"bytes"
 	"context"
 	"io"
-	"math/bits"
 
 	"cairn/cluster"
 	"cairn/proto/metapb"
 	"cairn/storage"
 	"cairn/storage/chunkio"
 	"cairn/storage/errs"
-	"cairn/storage/placement"
 )
 
 // Write stores a body durably, with the same guarantees and errors as chunkio.Plane.Write. It compresses the data if
@@ -104,38 +102,19 @@ func (w *writer) done() ([]*metapb.ChunkRef, error) {
 // Topology returns the newest topology.
 func (p *Plane) Topology() *cluster.Topology { return p.topology() }
 
-// Still verifies chunks that no row refers to yet. Each was durable when it was written, which may be long ago; since
-// is a topology from before that. Like chunkio for the chunks of one write, Still treats shards as missing if their
-// position was assigned to another drive in the meantime. The remaining shards must still suffice, or Still rebuilds
-// the missing ones. Error: Unavailable.
+// Still calls chunkio.KeepDurable for chunks that may have been written long ago. since is a topology from before that.
 func (p *Plane) Still(ctx context.Context, owner storage.Owner, refs []*metapb.ChunkRef, since *cluster.Topology) error {
 	now := p.topology()
 	if since == now {
 		return nil
 	}
 	for _, ref := range refs {
-		moved, ok := placement.Displaced(since, now, storage.PGID(ref.Pg))
-		if !ok {
-			return errs.Newf(errs.Unavailable, "compress.write", string(owner.Key), "placement group %d changed during the write", ref.Pg)
+		was := since.PGs[storage.PGID(ref.Pg)]
+		if _, err := chunkio.KeepDurable(ctx, p.chunks, owner, ref, &was, now); err != nil {
+			return err
 		}
-		pg := now.PGs[storage.PGID(ref.Pg)]
-		if ref.Missing |= moved; placement.Durable(now, &pg, ref.Missing) {
-			continue
-		}
-		if err := p.chunks.Rebuild(ctx, owner, ref, indexesOf(ref.Missing)); err != nil {
-			return &errs.Error{Kind: errs.Unavailable, Op: "compress.write", Subject: string(owner.Key), Detail: "the placement group changed during the write", Err: err}
-		}
-		ref.Missing = 0
 	}
 	return nil
-}
-
-// indexesOf returns the set bits, in order.
-func indexesOf(set uint64) (out []int) {
-	for ; set != 0; set &= set - 1 {
-		out = append(out, bits.TrailingZeros64(set))
-	}
-	return out
 }
 
 // mayCut reports whether the rest of the body fits into the chunks that a row may contain if another piece is cut from

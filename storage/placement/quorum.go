@@ -109,20 +109,23 @@ func DriveAt(pg *cluster.PG, i int) (now, before storage.DriveID) {
 	return now, before
 }
 
-// Displaced returns the shards of a chunk that may be lost although they were written, because their positions were
-// assigned to other drives between the two topologies. The rebuild of such a drive skips chunks without references. ok
-// is false if the group no longer exists or has another scheme.
-func Displaced(was, now *cluster.Topology, id storage.PGID) (shards uint64, ok bool) {
-	old, known := was.PGs[id]
+// Recheck decides whether a chunk that no row refers to yet is still durable in the topology now. The chunk was written
+// to the group id, except for the shards in missing. was is that group before the write, or zero if it is newer.
+//
+// Shards whose positions were assigned to other drives in the meantime count as missing, even while the previous drive
+// is still read: the rebuild of the new drive skips chunks without references, and then the previous drive is
+// forgotten. Recheck returns all missing shards. ok is false if the group no longer exists or has another scheme.
+func Recheck(was *cluster.PG, now *cluster.Topology, id storage.PGID, missing uint64) (lacks uint64, durable, ok bool) {
 	pg, ok := now.PGs[id]
-	if !ok || known && pg.Scheme != old.Scheme {
-		return 0, false
+	known := len(was.Drives) > 0
+	if !ok || known && pg.Scheme != was.Scheme {
+		return missing, false, false
 	}
 	for i := range pg.Drives {
-		drive, _ := DriveAt(&old, i) // zero if the group is newer than was: then every shard is where it was written
-		if at, before := DriveAt(&pg, i); drive != at && drive != before {
-			shards |= 1 << i
+		written, _ := DriveAt(was, i)
+		if at, before := DriveAt(&pg, i); known && written != at || !known && !before.IsZero() {
+			missing |= 1 << i
 		}
 	}
-	return shards, true
+	return missing, Durable(now, &pg, missing), true
 }

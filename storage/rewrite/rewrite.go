@@ -20,7 +20,6 @@ import (
 	"hash"
 	"io"
 	"log/slog"
-	"math/bits"
 	"sync"
 
 	"cairn/cluster"
@@ -28,7 +27,6 @@ import (
 	"cairn/storage"
 	"cairn/storage/chunkio"
 	"cairn/storage/errs"
-	"cairn/storage/placement"
 )
 
 // Plane is the data plane as used by this package: compress.Plane.
@@ -140,15 +138,12 @@ func (w *Rewriter) proveMoved(ctx context.Context, owner storage.Owner, all []wr
 			continue
 		}
 		for _, ref := range all[i].refs {
-			moved, ok := placement.Displaced(all[i].since, now, storage.PGID(ref.Pg))
-			if !ok {
-				return errs.Newf(errs.Unavailable, "rewrite", string(owner.Key), "placement group %d changed during the copy", ref.Pg)
+			was := all[i].since.PGs[storage.PGID(ref.Pg)]
+			changed, err := chunkio.KeepDurable(ctx, w.Plane, owner, ref, &was, now)
+			if err == nil && changed {
+				err = w.complete(ctx, owner, ref)
 			}
-			if pg := now.PGs[storage.PGID(ref.Pg)]; moved == 0 && placement.Durable(now, &pg, 0) {
-				continue
-			}
-			ref.Missing |= moved
-			if err := w.complete(ctx, owner, ref); err != nil {
+			if err != nil {
 				return err
 			}
 		}
@@ -286,16 +281,10 @@ func (w *Rewriter) write(ctx context.Context, j *Job, p *pass, sum hash.Hash) ([
 // complete rebuilds the missing shards of a chunk. Then it recomputes all parity and compares it with the shards on the
 // drives, which also reads every data shard. So it verifies every shard.
 func (w *Rewriter) complete(ctx context.Context, owner storage.Owner, ref *metapb.ChunkRef) error {
-	var lacking, parity []int
-	for set := ref.Missing; set != 0; set &= set - 1 {
-		lacking = append(lacking, bits.TrailingZeros64(set))
+	if err := chunkio.RebuildMissing(ctx, w.Plane, owner, ref); err != nil {
+		return err
 	}
-	if len(lacking) > 0 {
-		if err := w.Plane.Rebuild(ctx, owner, ref, lacking); err != nil {
-			return err
-		}
-		ref.Missing = 0
-	}
+	var parity []int
 	for i := range int(ref.M) {
 		parity = append(parity, int(ref.K)+i)
 	}
