@@ -14,7 +14,6 @@ import (
 	"cairn/cluster/rangestate"
 	"cairn/cluster/rpc"
 	"cairn/cluster/sysstate"
-	"cairn/proto/metapb"
 	"cairn/proto/nodepb"
 	"cairn/storage/errs"
 )
@@ -113,9 +112,9 @@ func (r *Router) System(ctx context.Context, notLeader error) sysstate.Reader {
 	return &sysReader{ctx: ctx, r: r}
 }
 
-// Propose commits a command in a group, wherever its leader is. The command must contain an ID by which the state
-// machine recognizes a repetition, because it may be sent to several nodes. Errors as in multiraft.Host. OutcomeUnknown
-// is also returned after a transport failure, unless it is certain that nothing was sent.
+// Propose commits a command in a group, wherever its leader is. Errors as in multiraft.Host. OutcomeUnknown is also
+// returned after a transport failure, unless it is certain that nothing was sent. Propose tries another node only if
+// the command was certainly not accepted. Package metaclient alone repeats commands that may have been applied.
 func (r *Router) Propose(ctx context.Context, g cluster.GroupID, data []byte) ([]byte, error) {
 	res, err := r.cfg.Host.Propose(ctx, g, data)
 	if !errs.Is(err, errs.NotLeader) {
@@ -123,7 +122,7 @@ func (r *Router) Propose(ctx context.Context, g cluster.GroupID, data []byte) ([
 	}
 	r.hint(g, err)
 	unknown := false
-	err = r.atLeader(ctx, g, 1, func(ctx context.Context, m nodepb.MetaClient) error {
+	err = r.atLeaderUntil(ctx, g, 1, func() bool { return unknown }, func(ctx context.Context, m nodepb.MetaClient) error {
 		ans, err := m.Propose(ctx, &nodepb.ProposeRequest{Group: uint64(g), Data: data})
 		if err == nil {
 			res = ans.Result
@@ -133,27 +132,12 @@ func (r *Router) Propose(ctx context.Context, g cluster.GroupID, data []byte) ([
 		return err
 	})
 	switch {
-	case err == nil && unknown && tooLate(g, res):
-		return nil, errs.New(errs.OutcomeUnknown, "metarpc.propose", "", "a try before may have been taken, and its outcome forgotten")
 	case err == nil:
 		return res, nil
 	case unknown && !errs.Is(err, errs.OutcomeUnknown):
-		// A rejection says nothing about earlier attempts, unless it comes from the state machine; but that is returned as a
-		// result.
 		return nil, errs.Wrap(errs.OutcomeUnknown, "metarpc.propose", "", err)
 	}
 	return nil, err
-}
-
-// tooLate reports whether the group's state machine rejected a command as TooLate. Then nothing is known about earlier
-// attempts.
-func tooLate(g cluster.GroupID, result []byte) bool {
-	if g == cluster.SystemGroup {
-		var res metapb.SysResult
-		return res.UnmarshalVT(result) == nil && errs.Kind(res.Kind) == errs.TooLate
-	}
-	var res metapb.RangeResult
-	return res.UnmarshalVT(result) == nil && errs.Kind(res.Kind) == errs.TooLate
 }
 
 // answered reports whether err is a response of a peer, and not the lack of one. Too many calls in progress to the peer
@@ -173,8 +157,13 @@ func refused(err error) bool {
 // fn again with another one. Each call gets a context that ends after factor times AnswerTimeout, or only with ctx if
 // factor is 0. The error is that of the last call.
 func (r *Router) atLeader(ctx context.Context, g cluster.GroupID, factor int, fn func(context.Context, nodepb.MetaClient) error) error {
+	return r.atLeaderUntil(ctx, g, factor, func() bool { return false }, fn)
+}
+
+// atLeaderUntil is atLeader, but calls no further node once stop returns true.
+func (r *Router) atLeaderUntil(ctx context.Context, g cluster.GroupID, factor int, stop func() bool, fn func(context.Context, nodepb.MetaClient) error) error {
 	var err error
-	for range hopsMax {
+	for hop := 0; hop < hopsMax && !stop(); hop++ {
 		node, slow := r.leaderOf(ctx, g)
 		if node == "" {
 			if err == nil {

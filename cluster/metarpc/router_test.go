@@ -126,6 +126,11 @@ func TestSlowLeader(t *testing.T) {
 		s.set("n1", script{propose: refuses(0), leader: names(0)})
 		s.set("n2", script{propose: refuses(0), leader: names(0)})
 		began := time.Now()
+		for range 2 { // the command may have been applied, so only the caller repeats it
+			if _, err := r.Propose(t.Context(), cluster.FirstRange, nil); !errs.Is(err, errs.OutcomeUnknown) {
+				t.Fatal(err)
+			}
+		}
 		res, err := r.Propose(t.Context(), cluster.FirstRange, nil)
 		if err != nil || string(res) != "done" {
 			t.Fatal(err)
