@@ -60,7 +60,7 @@ func (s *Server) ConfigureAlarms(ctx context.Context, in status.Alarms) error {
 	}
 	for _, name := range in.Targets {
 		if !there[name] {
-			return errs.New(errs.InvalidArgument, "alarms", name, "there is no target of that name: 'cairn events target list' says which there are")
+			return errs.New(errs.InvalidArgument, "alarms", name, "there is no target of that name: 'cairn events target list' shows all targets")
 		}
 	}
 	return s.alarms.Configure(ctx, in)

@@ -65,13 +65,13 @@ func doubts(list []*policy.Policy) (says string) {
 func (s *Server) explainRefusal(id string) (status.Explanation, error) {
 	r, ok := s.refusals.Find(id)
 	if !ok {
-		return status.Explanation{}, errs.New(errs.NotFound, "explain", id, "this node has refused no such request, or a thousand since: ask the node that answered it")
+		return status.Explanation{}, errs.New(errs.NotFound, "explain", id, "this node has denied no such request, or has denied a thousand since: ask the node that handled it")
 	}
 	resource := r.Bucket
 	if r.Key != "" {
 		resource += "/" + r.Key
 	}
-	return status.Explanation{Who: cmp.Or(r.Who, r.Account, "somebody who is not known"), Action: r.Action, Resource: resource, Why: r.Why,
+	return status.Explanation{Who: cmp.Or(r.Who, r.Account, "an unknown caller"), Action: r.Action, Resource: resource, Why: r.Why,
 		Request: &status.RefusedRequest{ID: r.ID, Time: r.Time, Operation: r.Operation, Client: r.Address}}, nil
 }
 

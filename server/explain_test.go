@@ -37,7 +37,7 @@ func TestExplain(t *testing.T) {
 		{admin.ExplainQuery{As: "nobody", Action: "s3:GetObject", Resource: "photos/a"}, false, "!nobody"},
 		{admin.ExplainQuery{As: "viewer", Action: "s3:GetObject", Resource: "other/a"}, false, "!no such bucket"},
 		{admin.ExplainQuery{As: "viewer", Action: "s3:GetObject", Resource: "photos/a", Context: []string{"x"}}, false, "!KEY=VALUE"},
-		{admin.ExplainQuery{Request: "0123456789ABCDEF"}, false, "!ask the node that answered"},
+		{admin.ExplainQuery{Request: "0123456789ABCDEF"}, false, "!ask the node that handled"},
 	} {
 		out, err := r.admin.Explain(t.Context(), c.q)
 		if want, is := strings.CutPrefix(c.why, "!"); is {

@@ -76,7 +76,7 @@ func (s *Server) Keys(ctx context.Context) (*admin.KeyList, error) {
 		return nil, err
 	}
 	for _, r := range safety.Risks {
-		out.Seal.Risks = append(out.Seal.Risks, fmt.Sprintf("If %s is lost, nobody can read %s: %s.", r.Failure, r.Loses, r.Do))
+		out.Seal.Risks = append(out.Seal.Risks, fmt.Sprintf("If %s is lost, cairn cannot read %s: %s.", r.Failure, r.Loses, r.Do))
 	}
 	if safety.Exposed != "" {
 		out.Seal.Risks = append(out.Seal.Risks, strings.ToUpper(safety.Exposed[:1])+safety.Exposed[1:]+".")
@@ -169,7 +169,7 @@ func (s *Server) AddKey(ctx context.Context, spec *admin.KeySpec) (*admin.KeySta
 	if spec.Alias != "" {
 		name := "alias/" + strings.TrimPrefix(spec.Alias, "alias/")
 		if err := s.core.Keys.SetAlias(ctx, account, name, k.ID, false); err != nil {
-			return nil, errs.Newf(errs.KindOf(err), "", k.ID, "the key is made, but it has no alias: %s", err)
+			return nil, errs.Newf(errs.KindOf(err), "", k.ID, "the key was created, but it has no alias: %s", err)
 		}
 		out.Aliases = []string{name}
 	}

@@ -312,7 +312,7 @@ func (s *Server) serveClients(srv *http.Server, l net.Listener) error {
 // The current state of a server, for people. "" means that it serves requests.
 const (
 	serving  = ""
-	stopping = "it is stopping: requests under way end, no others are taken"
+	stopping = "it is stopping: it finishes requests in progress and accepts no new ones"
 )
 
 func (s *Server) setState(s3, admin net.Addr, now string) {
@@ -371,7 +371,7 @@ func (s *Server) sayWhatWasNotReached(ctx context.Context) {
 		}
 	}
 	if len(below) > 0 {
-		s.env.Logger.Warn("with these drives storage classes survive less than they promise: 'cairn status' says what", "classes", strings.Join(below, " "),
+		s.env.Logger.Warn("storage classes miss their fault tolerance targets with these drives: see 'cairn status'", "classes", strings.Join(below, " "),
 			"read", "docs/drives.md, Fault tolerance")
 	}
 }
@@ -387,7 +387,7 @@ func (s *Server) Ready() error {
 	case now != serving:
 		return errors.New(now)
 	case s.busy != nil && s.busy():
-		return fmt.Errorf("all places for requests are taken (--max-requests %d), others are answered 503 SlowDown: add nodes or raise it", s.cfg.MaxRequests)
+		return fmt.Errorf("the request limit is reached (--max-requests %d), and further requests get 503 SlowDown: add nodes or raise it", s.cfg.MaxRequests)
 	}
 	return s.core.Ready()
 }

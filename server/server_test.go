@@ -37,7 +37,7 @@ func TestOneWarning(t *testing.T) {
 	cfg.RootAccessKey, cfg.RootSecretKey = "KEY", "a-long-secret"
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
-	log := &lines{until: "survive less", then: cancel}
+	log := &lines{until: "miss their fault tolerance targets", then: cancel}
 	s, err := New(cfg, Env{FS: vfsx.NewMem(), Logger: slog.New(slog.NewTextHandler(log, &slog.HandlerOptions{Level: slog.LevelWarn}))})
 	if err != nil {
 		t.Fatal(err)

@@ -31,7 +31,7 @@ func (s *Server) AddUser(ctx context.Context, u *admin.UserSpec) (k admin.UserKe
 		return err
 	})
 	if errs.Is(err, errs.NoSuchBucket) {
-		return k, errs.Newf(errs.NoSuchBucket, "", u.Bucket, "there is no such bucket: make it first, as with 'aws s3 mb s3://%s'", u.Bucket)
+		return k, errs.Newf(errs.NoSuchBucket, "", u.Bucket, "there is no such bucket: create it first, for example with 'aws s3 mb s3://%s'", u.Bucket)
 	}
 	if err != nil {
 		return k, err
@@ -181,7 +181,7 @@ func (s *Server) NewUserKey(ctx context.Context, name string) (k admin.UserKey, 
 	k, err = s.newUserKey(ctx, d, name)
 	var refusal *iam.Refusal
 	if errors.As(err, &refusal) && refusal.Code == iam.LimitExceeded {
-		err = errs.Newf(errs.InvalidState, "", name, "it has %d keys already: remove the old one with 'cairn user remove %s --key KEY'; 'cairn user show %s' says which they are", iam.KeysMax, name, name)
+		err = errs.Newf(errs.InvalidState, "", name, "it has %d keys already: remove the old one with 'cairn user remove %s --key KEY'; 'cairn user show %s' lists them", iam.KeysMax, name, name)
 	}
 	return k, err
 }
@@ -219,7 +219,7 @@ func (s *Server) ownKeys(ctx context.Context, name, accessKey string, actions ..
 		return d, keys, nil
 	}
 	if !slices.Contains(keys, accessKey) {
-		return nil, nil, errs.Newf(errs.NotFound, "", name, "it has no key %s: 'cairn user show %s' says which it has", accessKey, name)
+		return nil, nil, errs.Newf(errs.NotFound, "", name, "it has no key %s: 'cairn user show %s' lists its keys", accessKey, name)
 	}
 	return d, []string{accessKey}, nil
 }

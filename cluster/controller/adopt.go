@@ -54,7 +54,7 @@ func readSole(fsys vfsx.FS, dir string) (*registry, error) {
 	}
 	reg, err := readRegistry(fsys, dir)
 	if errs.Is(err, errs.Corrupt) {
-		return nil, errs.Newf(errs.Corrupt, "start", filepath.Join(dir, registryName), "it cannot be read (%v): start the store once without cluster settings, which writes it anew", err)
+		return nil, errs.Newf(errs.Corrupt, "start", filepath.Join(dir, registryName), "it cannot be read (%v): start the store once without cluster settings to write it again", err)
 	}
 	return reg, errs.Wrap(errs.KindOf(err), "start", filepath.Join(dir, registryName), err)
 }
@@ -65,18 +65,18 @@ func checkSole(cfg *Config, reg *registry) error {
 		return errs.Newf(errs.InvalidArgument, "start", cfg.DataDir, format, args...)
 	}
 	if !cfg.Cluster.Init {
-		return refuse("there is a store of one process in this folder: it becomes the first node of a cluster with --cluster-init, and keeps all that it has. It cannot join a cluster that is there: for that choose an empty data folder and empty drives for node %s", cfg.Node)
+		return refuse("this directory contains a single-node store. With --cluster-init, it becomes the first node of a cluster and keeps its data. It cannot join an existing cluster: to join one, choose an empty data directory and empty drives for node %s", cfg.Node)
 	}
 	configured := map[string]bool{}
 	for _, s := range cfg.Slots {
 		configured[cfg.slotName(s.Path)] = true
 		st, ident, err := drive.Inspect(cfg.FS, s.Path)
 		if err == nil && st == drive.Formatted && ident.StoreID == reg.StoreID && ident.Node != string(soleNode) {
-			return refuse("the folder belongs to node %s (zone %s) of the cluster %s, but has no %s: restore that from a backup, or write store_id, node and zone into it again, with format 1", ident.Node, ident.Zone, ident.StoreID, nodeName)
+			return refuse("the directory belongs to node %s (zone %s) of the cluster %s, but has no %s: restore that from a backup, or write store_id, node and zone into it again, with format 1", ident.Node, ident.Zone, ident.StoreID, nodeName)
 		}
 		if err == nil && st == drive.Empty && !reg.names(cfg.slotName(s.Path)) {
 			if why := bare(cfg.FS, s.Path); why != "" { // the disk may have the store that this machine is to go on with
-				return errs.Newf(errs.Unavailable, "start", s.Path, "%s: mount the disk before this node begins a cluster", why)
+				return errs.Newf(errs.Unavailable, "start", s.Path, "%s: mount the disk before this node creates a cluster", why)
 			}
 		}
 	}
@@ -90,7 +90,7 @@ func checkSole(cfg *Config, reg *registry) error {
 	}
 	if !all {
 		slices.Sort(flags)
-		return refuse("there is a store of one process in this folder, and not all of its drives are configured: to make it the first node of a cluster, name them all (%s)", strings.Join(flags, " "))
+		return refuse("this directory contains a single-node store, and not all of its drives are configured: to make it the first node of a cluster, configure all of them (%s)", strings.Join(flags, " "))
 	}
 	return nil
 }
@@ -109,7 +109,7 @@ func Adopt(ctx context.Context, cfg Config, reseal func([]*metapb.SysTarget) ([]
 	reg, err := readSole(cfg.FS, cfg.DataDir)
 	if err != nil || reg == nil {
 		cfg.Groups.Close()
-		return errors.Join(err, errs.New(errs.InvalidArgument, "start", cfg.DataDir, "there is no store of one process"))
+		return errors.Join(err, errs.New(errs.InvalidArgument, "start", cfg.DataDir, "there is no single-node store"))
 	}
 	cfg.Slots = soleZones(&cfg, reg)
 	c, err := New(cfg)
@@ -195,7 +195,7 @@ func (c *Controller) recordFirst(ctx context.Context, node *metapb.SysNode, seal
 		zones[d.Zone] = true
 	}
 	if len(zones) > 1 {
-		c.log.Warn("the drives stood in several zones, and stand in that of their node now: until nodes in others have joined, no data survives the loss of a zone", "zones", slices.Sorted(maps.Keys(zones)), "zone", node.Zone)
+		c.log.Warn("drives moved from several zones to the zone of their node: no data survives the loss of a zone until nodes in other zones join", "zones", slices.Sorted(maps.Keys(zones)), "zone", node.Zone)
 	}
 	return nil
 }
@@ -203,7 +203,7 @@ func (c *Controller) recordFirst(ctx context.Context, node *metapb.SysNode, seal
 // checkStillSole refuses to run as a store of one process what was made the first node of a cluster.
 func checkStillSole(t *cluster.Topology) error {
 	for _, n := range t.SortedNodes() {
-		return errs.Newf(errs.InvalidArgument, "start", "", "the store was made node %s of a cluster, in a start that was cut off: go on with that (--node %s --zone %s --cluster-init)", n.ID, n.ID, n.Zone)
+		return errs.Newf(errs.InvalidArgument, "start", "", "an interrupted start was converting the store to node %s of a cluster: continue that (--node %s --zone %s --cluster-init)", n.ID, n.ID, n.Zone)
 	}
 	return nil
 }

@@ -290,7 +290,7 @@ func (c *Controller) openRoom(ctx context.Context, t *cluster.Topology, spaces p
 	}
 	if _, err := c.sys(ctx, &metapb.SysCommand{Op: &metapb.SysCommand_PutPgs{PutPgs: &metapb.PutPGsOp{Pgs: rows}}}); err != nil {
 		if ctx.Err() == nil {
-			c.note("room", slog.LevelWarn, "cannot make placement groups without the drives that are full: "+err.Error())
+			c.note("room", slog.LevelWarn, "cannot create placement groups without the drives that are full: "+err.Error())
 		}
 		return
 	}

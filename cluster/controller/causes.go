@@ -27,7 +27,7 @@ type cause struct {
 // causes are in the order in which they are checked: an error can match several rows.
 var causes = [...]cause{
 	{"other copy", func(err error) bool { return hasKind(err, errs.Foreign) }, 0, 0, func(cfg *Config, path string) string {
-		return "If it cannot be brought back as it was last, " + replaceCommand(cfg, path) + " puts it aside and has a new drive filled there"
+		return "If you cannot restore its latest state, " + replaceCommand(cfg, path) + " sets it aside and rebuilds the drive there"
 	}},
 	{"files gone", isGone, 0, 60, says("cairn uses the drive again when its files are back")},
 	{"no space", vfsx.IsNoSpace, 1, 60, says("cairn uses the drive again when the file system has free space: delete what other programs have stored there, or raise the quota")},

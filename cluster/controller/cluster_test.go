@@ -801,7 +801,7 @@ func TestNodeRefusals(t *testing.T) {
 		twin := &member1{m: m, id: "b1", zone: "b", addr: "twin:9002", fs: vfsx.NewMem(), log: &lines{}}
 		twin.cfg.Slots = m.n("b1").cfg.Slots
 		refused("a known name", m.join(twin, m.n("a1")), "already")
-		refused("no token", twin.start(), "join one with a token")
+		refused("no token", twin.start(), "join one with a join token")
 
 		b1 := m.n("b1")
 		b1.stop()
@@ -853,7 +853,7 @@ func TestNodeRefusals(t *testing.T) {
 		over := &member1{m: m, id: "d1", zone: "d", addr: "d1:9002", fs: alone.fs, log: &lines{}}
 		over.cfg.Slots = []Slot{{Path: "/data/e1", Zone: "d"}}
 		over.cfg.Cluster = &Cluster{Init: true}
-		refused("a store of one process is there", over.start(), "store of one process")
+		refused("a store of one process is there", over.start(), "single-node store")
 		single := newNode(t, 1)
 		single.fs = m.n("c1").fs
 		m.n("c1").stop()

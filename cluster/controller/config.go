@@ -130,7 +130,7 @@ func (c *Config) complete() error {
 		return errs.Newf(errs.InvalidArgument, "start", "", format, args...)
 	}
 	if !filepath.IsAbs(c.DataDir) {
-		return bad("the data folder %q is not an absolute path", c.DataDir)
+		return bad("the data directory %q is not an absolute path", c.DataDir)
 	}
 	c.DataDir = filepath.Clean(c.DataDir)
 	if len(c.Slots) == 0 {
@@ -148,14 +148,14 @@ func (c *Config) complete() error {
 		s.Path = filepath.Clean(s.Path)
 		for _, o := range c.Slots[:i] {
 			if s.Path == o.Path {
-				return bad("the folder %s is configured twice: every drive needs a folder of its own", s.Path)
+				return bad("the directory %s is configured twice: every drive needs its own directory", s.Path)
 			}
 			if within(s.Path, o.Path) || within(o.Path, s.Path) {
-				return bad("the folders %s and %s lie within each other: every drive needs a folder of its own", o.Path, s.Path)
+				return bad("the directories %s and %s are nested: every drive needs its own directory", o.Path, s.Path)
 			}
 		}
 		if s.Path == c.DataDir || within(c.DataDir, s.Path) {
-			return bad("the data folder %s cannot be a drive or lie in one: choose a folder below it, as in %s", c.DataDir, filepath.Join(c.DataDir, "drive-1"))
+			return bad("the data directory %s cannot be a drive or be inside one: choose a directory below it, as in %s", c.DataDir, filepath.Join(c.DataDir, "drive-1"))
 		}
 	}
 	return nil

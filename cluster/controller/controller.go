@@ -351,7 +351,7 @@ func (c *Controller) dropIntent(sit *Situation) {
 		return
 	}
 	if err := removeFile(c.cfg.FS, c.intentPath()); err != nil {
-		c.noteErr("intent", fmt.Sprintf("%s in the data folder is left over and cannot be removed: remove it (%v)", intentName, err))
+		c.noteErr("intent", fmt.Sprintf("%s in the data directory is left over and cannot be removed: remove it (%v)", intentName, err))
 	}
 }
 

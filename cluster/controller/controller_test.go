@@ -689,7 +689,7 @@ func TestOldImageIsReplaced(t *testing.T) {
 		if _, err := n.ctl.ReplaceDrive(t.Context(), "", "/nowhere", false); !errs.Is(err, errs.NotFound) || !strings.Contains(err.Error(), n.path(2)) {
 			t.Error(err)
 		}
-		if told, err := n.ctl.PlanReplace(t.Context(), "", n.path(2)); err != nil || !strings.Contains(told, "is made at "+n.path(2)) || n.ctl.DriveStatus()[1].Open {
+		if told, err := n.ctl.PlanReplace(t.Context(), "", n.path(2)); err != nil || !strings.Contains(told, "creates a new, empty drive at "+n.path(2)) || n.ctl.DriveStatus()[1].Open {
 			t.Errorf("the plan: %q, %v", told, err)
 		}
 		told, err := n.ctl.ReplaceDrive(t.Context(), "node-1", n.path(2), false)

@@ -132,7 +132,7 @@ func readJSON(fsys vfsx.FS, path string, v any) (bool, error) {
 		return true, errs.Wrap(errs.Corrupt, "read", path, err)
 	}
 	if head.Format > fileFormat {
-		return true, errs.Newf(errs.NotImplemented, "read", path, "the file has format %d, this release knows up to %d: run the newer release", head.Format, fileFormat)
+		return true, errs.Newf(errs.NotImplemented, "read", path, "the file has format %d, this version supports up to %d: run the newer version", head.Format, fileFormat)
 	}
 	if err := json.Unmarshal(data, v); err != nil {
 		return true, errs.Wrap(errs.Corrupt, "read", path, err)
@@ -203,7 +203,7 @@ func lockDir(fsys vfsx.FS, dir string) (io.Closer, error) {
 	lock, err := fsys.Lock(filepath.Join(dir, lockName))
 	if err != nil {
 		if held(err) {
-			return nil, errs.Newf(errs.Busy, "start", dir, "%s uses it: stop that one first, or choose another folder", lockOwner(fsys, dir))
+			return nil, errs.Newf(errs.Busy, "start", dir, "%s uses it: stop that one first, or choose another directory", lockOwner(fsys, dir))
 		}
 		if isPermission(err) {
 			return nil, errs.Newf(errs.AccessDenied, "start", dir, "no permission to write in it: check owner and mode, and the user that cairn runs as (%v)", err)

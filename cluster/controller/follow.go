@@ -67,7 +67,7 @@ func (c *Controller) notReadyNode() string {
 	case refusal != "":
 		return refusal
 	case !c.connected():
-		return "no contact with the leader of the system group: a majority of its voters, or the way to it, is missing"
+		return "no contact with the leader of the system group: it has no quorum, or is unreachable"
 	case !c.isReady():
 		return "the topology is not known yet"
 	}

@@ -128,7 +128,7 @@ func (c *Controller) askFinal(ctx context.Context) (waits string, err error) {
 	case !resp.Granted:
 		return "", errs.New(errs.Unavailable, "finalize", string(to), "another node leads the system group now")
 	case resp.Newest == 0:
-		return fmt.Sprintf("node %s leads the system group and runs a release that knows format 1 only: start this release there", to), nil
+		return fmt.Sprintf("node %s leads the system group and runs a version that supports only format 1: upgrade that node", to), nil
 	}
 	return resp.FormatWaits, nil
 }
@@ -185,11 +185,11 @@ func (c *Controller) raiseFormat(ctx context.Context) {
 	_, err := c.sys(ctx, &metapb.SysCommand{Version: uint32(to), Op: &metapb.SysCommand_RaiseFormat{RaiseFormat: &metapb.RaiseFormatOp{Format: uint32(to), IfVersion: t.Version}}})
 	if err != nil {
 		if ctx.Err() == nil && !errs.Is(err, errs.Conflict) { // a node may have joined meanwhile
-			c.note("format", slog.LevelWarn, fmt.Sprintf("cannot make format %d final: %v", to, err))
+			c.note("format", slog.LevelWarn, fmt.Sprintf("cannot finalize format %d: %v", to, err))
 		}
 		return
 	}
-	c.log.Info("the store has a new format: releases that do not know it cannot be started on it any more", "format", to)
+	c.log.Info("store format raised: older versions can no longer start", "format", to)
 	c.refresh(ctx)
 }
 
@@ -241,11 +241,11 @@ func (c *Controller) nextFormat(t *cluster.Topology, now bool) (to cluster.Forma
 	slices.Sort(old)
 	switch left := (c.cfg.FinalizeAfter - tried).Round(time.Minute); {
 	case len(old) > 0:
-		return to, fmt.Sprintf("these nodes know format %d only: %s. Start the newer release there", t.Format, strings.Join(old, ", "))
+		return to, fmt.Sprintf("these nodes support only format %d: %s. Upgrade them", t.Format, strings.Join(old, ", "))
 	case len(away) > 0:
-		return to, fmt.Sprintf("these nodes are not there, and what they run is not known: %s. Start them, or let them leave", strings.Join(away, ", "))
+		return to, fmt.Sprintf("these nodes are down, and their versions are unknown: %s. Start them, or remove them", strings.Join(away, ", "))
 	case !now && tried < c.cfg.FinalizeAfter && sealed < to: // a node whose files name it already cannot go back
-		return to, fmt.Sprintf("every node can go back to the release before for %s more; 'cairn cluster finalize' ends that now", max(left, time.Minute))
+		return to, fmt.Sprintf("every node can roll back to the previous version for another %s; 'cairn cluster finalize' ends that now", max(left, time.Minute))
 	}
 	return to, ""
 }
@@ -314,7 +314,7 @@ func (c *Controller) seal(f cluster.Format) {
 // fares is how a replica fares for the planner: one that met a command of a newer release has lost nothing, and goes on under that.
 func (c *Controller) fares(r *multiraft.ReplicaStatus) multiraft.ReplicaState {
 	if r.State == multiraft.ReplicaFailed && errs.Is(r.Err, errs.NotImplemented) {
-		c.noteErr("replica "+string(r.ID), fmt.Sprintf("a copy of the metadata stopped, and is as good as it was: %v", r.Err))
+		c.noteErr("replica "+string(r.ID), fmt.Sprintf("a metadata replica stopped, but is intact: %v", r.Err))
 		return multiraft.ReplicaWaiting
 	}
 	return r.State

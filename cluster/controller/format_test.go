@@ -150,9 +150,9 @@ func TestNewerCommandLosesNoReplica(t *testing.T) {
 			}
 			for _, st := range p.host.Status() {
 				for _, r := range st.Replicas {
-					if r.State == multiraft.ReplicaFailed && strings.Contains(r.Err.Error(), "run the newer release") {
+					if r.State == multiraft.ReplicaFailed && strings.Contains(r.Err.Error(), "run the newer version") {
 						stopped++
-						if !strings.Contains(p.n.log.String(), "run the newer release") {
+						if !strings.Contains(p.n.log.String(), "run the newer version") {
 							t.Errorf("%s does not say what to do", p.n.id)
 						}
 					}
@@ -203,7 +203,7 @@ func TestNewerStoreIsRefused(t *testing.T) {
 		t.Fatal(err)
 	}
 	err = n.start()
-	if !errs.Is(err, errs.NotImplemented) || !strings.Contains(err.Error(), "run the newer release") {
+	if !errs.Is(err, errs.NotImplemented) || !strings.Contains(err.Error(), "run the newer version") {
 		t.Fatalf("an older release on a newer store: %v", err)
 	}
 	if now, err := drive.ReadIdentity(n.fs, n.path(1)); err != nil || now != was {

@@ -215,7 +215,7 @@ func (c *Controller) runMove(ctx context.Context, rec cluster.Group, members []c
 			c.record(ctx, rec, resolve(rec.Replicas, members), subject)
 		}
 	} else if ctx.Err() == nil {
-		c.note(subject, slog.LevelWarn, fmt.Sprintf("cannot replace a copy of the metadata of group %d: %v", rec.ID, err))
+		c.note(subject, slog.LevelWarn, fmt.Sprintf("cannot replace a metadata replica of group %d: %v", rec.ID, err))
 	}
 	c.groups.moved <- moved{rec.ID, next.Add, err != nil, aside} // has room for all moves
 }
@@ -260,7 +260,7 @@ func (c *Controller) doMove(ctx context.Context, rec cluster.Group, members []cl
 		if replica.ID, err = c.newReplicaID(rec.ID); err != nil {
 			return false, err
 		}
-		c.log.Info("making a copy of the metadata", "group", rec.ID, "replica", replica.ID, "drive", m.Add.Short(), "why", m.Why)
+		c.log.Info("creating metadata replica", "group", rec.ID, "replica", replica.ID, "drive", m.Add.Short(), "why", m.Why)
 		// Recorded first: only the topology says on which drive a replica lies.
 		if err := c.putReplicas(ctx, rec, append(slices.Clone(members), cluster.Replica{ID: replica.ID, Drive: m.Add})); err != nil {
 			return false, err
@@ -302,7 +302,7 @@ func (c *Controller) record(ctx context.Context, rec cluster.Group, members []cl
 		return
 	}
 	if err := c.putReplicas(ctx, rec, members); err != nil && ctx.Err() == nil && !errs.Is(err, errs.Conflict) {
-		c.note(subject, slog.LevelWarn, fmt.Sprintf("cannot record the copies of the metadata of group %d: %v", rec.ID, err))
+		c.note(subject, slog.LevelWarn, fmt.Sprintf("cannot record the metadata replicas of group %d: %v", rec.ID, err))
 	}
 }
 

@@ -88,16 +88,16 @@ func (s *Situation) MustExist() error {
 		for _, f := range s.Slots {
 			where = append(where, f.Path)
 		}
-		return bad("there is no store here: none of the drives exists (%s). Give the data folder and the drives that the server is started with", strings.Join(where, ", "))
+		return bad("there is no store here: none of the drives exists (%s). Specify the server's data directory and drives", strings.Join(where, ", "))
 	case ResumeStore:
-		return bad("the making of store %s was interrupted, nothing is stored yet: start the server to go on with it", s.StoreID)
+		return bad("the creation of store %s was interrupted, and nothing is stored yet: start the server to continue", s.StoreID)
 	}
 	for _, f := range s.Slots {
 		if f.Hold != "" {
 			return bad("drive %s: %s", f.Path, f.Hold)
 		}
 		if f.Err == nil && (f.State == drive.Empty || f.State == drive.Missing && !s.recorded(f.name)) {
-			return bad("drive %s: the folder is empty, or none of this store has been there: opening it would make a new drive. Give the drives that the server is started with, or move the empty folder away", f.Path)
+			return bad("drive %s: the directory is empty, or has never held a drive of this store: opening it would create a new drive. Specify the server's drives, or move the empty directory away", f.Path)
 		}
 	}
 	return nil
@@ -270,7 +270,7 @@ func (s *Situation) checkSlots(cfg *Config) {
 		switch f.State {
 		case drive.Missing:
 			if s.Kind == NewStore && f.Unmount {
-				s.refuse("drive %s: %s: mount the disk, or the drive fills the file system that the folder lies on", f.Path, f.why)
+				s.refuse("drive %s: %s: mount the disk, or the drive fills the file system that contains the directory", f.Path, f.why)
 			} else if s.Kind == NewStore {
 				s.checkParent(cfg, f)
 			}
@@ -279,7 +279,7 @@ func (s *Situation) checkSlots(cfg *Config) {
 				f.Hold = foreignFiles(cfg, f.Path)
 				continue
 			}
-			s.refuse("drive %s: the folder holds files that are not cairn's: choose an empty folder", f.Path)
+			s.refuse("drive %s: the directory holds files that are not cairn's: choose an empty directory", f.Path)
 		case drive.Formatted:
 			if first := where[f.Identity.DriveID]; first != nil {
 				s.checkCopy(cfg, first, f)
@@ -315,7 +315,7 @@ func (s *Situation) checkIdentity(cfg *Config, f *Found) {
 	id := f.Identity
 	if s.Kind != ExistingStore {
 		if id.StoreID != s.StoreID {
-			s.refuse("drive %s belongs to another store (%s, this one is %s): configure the right folder, or empty this one to use it here", f.Path, id.StoreID, s.StoreID)
+			s.refuse("drive %s belongs to another store (%s, this one is %s): configure the right directory, or empty this one to use it here", f.Path, id.StoreID, s.StoreID)
 		} else if why := driveNode(cfg, f.Path, id); why != "" {
 			s.refuse("drive %s %s", f.Path, why)
 		}
@@ -349,21 +349,21 @@ func replaceCommand(cfg *Config, path string, flags ...string) string {
 }
 
 func foreignFiles(cfg *Config, path string) string {
-	return fmt.Sprintf("the folder holds files but no %s: bring the drive back. If it is lost, %s puts the files aside and has a new drive filled there", identityFile, replaceCommand(cfg, path))
+	return fmt.Sprintf("the directory holds files but no %s: bring the drive back. If it is lost, %s sets the files aside and rebuilds the drive there", identityFile, replaceCommand(cfg, path))
 }
 
 func foreignStore(cfg *Config, path, store string) string {
-	return fmt.Sprintf("holds a drive of another store (%s): bring back the right one. If that is lost, %s puts this one aside and has a new drive filled there", store, replaceCommand(cfg, path))
+	return fmt.Sprintf("holds a drive of another store (%s): bring back the right one. If that is lost, %s sets this one aside and rebuilds the drive there", store, replaceCommand(cfg, path))
 }
 
 func oldImage(cfg *Config, path string, id drive.Identity, starts uint64) string {
-	return fmt.Sprintf("holds an old image or a copy of drive %s (it counts %d starts, the store knows of %d), so what it says cannot be trusted: bring back the drive as it was last. If that is lost, %s puts the image aside and has a new drive filled there",
+	return fmt.Sprintf("holds an old image or a copy of drive %s (it counts %d starts, the store knows of %d), so its contents cannot be trusted: bring back the drive in its latest state. If that is lost, %s sets the image aside and rebuilds the drive there",
 		id.DriveID.Short(), id.Starts, starts, replaceCommand(cfg, path))
 }
 
 // missingFolder says what to do about the folder of a drive that somebody named and that is not there.
 func missingFolder(path string) string {
-	return fmt.Sprintf("there is no such folder. If a disk belongs there, mount it; if the folder itself is meant, make it (mkdir -p '%s'); else correct the configuration", path)
+	return fmt.Sprintf("directory does not exist. Mount the missing disk, create the directory (mkdir -p '%s'), or correct the configuration", path)
 }
 
 // checkParent refuses a missing folder that may not be made.
@@ -376,13 +376,13 @@ func (s *Situation) checkParent(cfg *Config, f *Found) {
 		return
 	}
 	if _, err := cfg.FS.Stat(filepath.Dir(f.Path)); errors.Is(err, fs.ErrNotExist) {
-		s.refuse("drive %s: neither the folder nor its parent exists: is the disk mounted? Make the folder, or correct the path", f.Path)
+		s.refuse("drive %s: neither the directory nor its parent exists: mount the disk, create the directory, or correct the path", f.Path)
 	}
 }
 
 // checkIntent refuses to go on with the making of a store under another configuration.
 func (s *Situation) checkIntent(cfg *Config) {
-	giveUp := fmt.Sprintf("Nothing was stored yet: to begin anew, remove %s and empty the drives", filepath.Join(cfg.DataDir, intentName))
+	giveUp := fmt.Sprintf("Nothing was stored yet: to start over, remove %s and empty the drives", filepath.Join(cfg.DataDir, intentName))
 	byPath := map[string]intentDrive{}
 	for _, d := range s.intent.Drives {
 		byPath[cfg.slotPath(d.Path)] = d
@@ -392,19 +392,19 @@ func (s *Situation) checkIntent(cfg *Config) {
 		delete(byPath, f.Path)
 		switch {
 		case !ok:
-			s.refuse("drive %s: the making of store %s was interrupted, and this drive was not configured then: start with the same drives. %s", f.Path, s.StoreID, giveUp)
+			s.refuse("drive %s: the creation of store %s was interrupted, and this drive was not configured then: start with the same drives. %s", f.Path, s.StoreID, giveUp)
 		case d.Zone != f.Zone:
-			s.refuse("drive %s: the making of store %s was interrupted, and the drive was in zone %q then, not %q. %s", f.Path, s.StoreID, d.Zone, f.Zone, giveUp)
+			s.refuse("drive %s: the creation of store %s was interrupted, and the drive was in zone %q then, not %q. %s", f.Path, s.StoreID, d.Zone, f.Zone, giveUp)
 		case f.Err != nil:
 			s.refuse("drive %s: cannot be read: %v", f.Path, f.Err)
 		case f.State == drive.Formatted && f.Identity.DriveID.String() != d.ID:
-			s.refuse("drive %s: holds another drive than the one that was being made there. %s", f.Path, giveUp)
+			s.refuse("drive %s: holds a different drive from the one that was being created there. %s", f.Path, giveUp)
 		case f.State != drive.Formatted && s.intent.Formatted:
-			s.refuse("drive %s: has lost its data while the store was being made. %s", f.Path, giveUp)
+			s.refuse("drive %s: has lost its data while the store was being created. %s", f.Path, giveUp)
 		}
 	}
 	for path := range byPath {
-		s.refuse("drive %s: the making of store %s was interrupted and needs this drive: configure it. %s", path, s.StoreID, giveUp)
+		s.refuse("drive %s: the creation of store %s was interrupted and needs this drive: configure it. %s", path, s.StoreID, giveUp)
 	}
 	slices.Sort(s.Refusals)
 }
@@ -450,7 +450,7 @@ func (r *record) hold(cfg *Config, path string, found drive.Identity) string {
 	case r.Retired:
 		return retiredText(found.DriveID)
 	case r.State == cluster.DriveRemoved:
-		return fmt.Sprintf("holds drive %s, which was replaced by another one: it is let in again once the system group has a leader", found.DriveID.Short())
+		return fmt.Sprintf("holds drive %s, which was replaced by another one: it is readmitted once the system group has a leader", found.DriveID.Short())
 	case found.Starts < r.Starts:
 		return oldImage(cfg, path, found, r.Starts)
 	}

@@ -126,7 +126,7 @@ func TestInspect(t *testing.T) {
 		"nothing anywhere": {[]int{1}, nil, NewStore, nil},
 		"empty folders":    {[]int{1, 1, 1}, func(s *scene) { s.must(s.fs.MkdirAll("/data/zone-a/drive-1/lost+found", 0o755)) }, NewStore, nil},
 		"a folder with foreign files": {[]int{1}, func(s *scene) { s.file("/data/zone-a/drive-1/holiday.jpg") }, NewStore,
-			[]string{"/data/zone-a/drive-1", "not cairn's", "empty folder"}},
+			[]string{"/data/zone-a/drive-1", "not cairn's", "empty directory"}},
 		"explicit paths without parent": {[]int{1}, func(s *scene) { s.cfg.Slots[0].Path = "/mnt/disk1/cairn" }, NewStore,
 			[]string{"/mnt/disk1/cairn", "nor its parent", "mounted"}},
 		"explicit path with a parent": {[]int{1}, func(s *scene) {
@@ -136,7 +136,7 @@ func TestInspect(t *testing.T) {
 		"a folder that somebody named and nobody made": {[]int{1}, func(s *scene) {
 			s.cfg.Slots[0] = Slot{Path: "/mnt/disk1", Zone: "a", Named: true}
 			s.must(s.fs.MkdirAll("/mnt", 0o755))
-		}, NewStore, []string{"/mnt/disk1", "mount it", "mkdir -p '/mnt/disk1'"}},
+		}, NewStore, []string{"/mnt/disk1", "Mount the missing disk", "mkdir -p '/mnt/disk1'"}},
 		"the same below the data folder": {[]int{1}, func(s *scene) { s.cfg.Slots[0].Named = true }, NewStore, []string{"mkdir -p"}},
 		"a folder that somebody named and made": {[]int{1}, func(s *scene) {
 			s.cfg.Slots[0].Named = true
@@ -239,7 +239,7 @@ func TestInspect(t *testing.T) {
 		"a store half made, a stranger in a slot": {[]int{1, 1}, func(s *scene) {
 			s.intent(false)
 			s.drive("/data/zone-b/drive-1", 7, "b", testStore, 5)
-		}, ResumeStore, []string{"/data/zone-b/drive-1", "another drive"}},
+		}, ResumeStore, []string{"/data/zone-b/drive-1", "a different drive"}},
 		"a store made, its intent still there, drives.json damaged": {[]int{1, 1}, func(s *scene) {
 			s.intent(true)
 			s.format(1, 2)
@@ -297,7 +297,7 @@ func TestInspectHolds(t *testing.T) {
 			s.record([]int{1, 2}, 1, 2, 3)
 			s.reg.Drives[2].State = cluster.DriveRemoved
 			s.write()
-		}, []string{"was replaced", "let in again"}},
+		}, []string{"was replaced", "readmitted"}},
 		"an old image of a drive": {func(s *scene) {
 			s.format(1, 2, 3)
 			s.record([]int{1, 2, 3}, 1, 2, 3)
@@ -484,9 +484,9 @@ func TestConfigRefusals(t *testing.T) {
 		"no drive":           {DataDir: "/data"},
 		"not an absolute":    {DataDir: "data", Slots: []Slot{{Path: "/a", Zone: "a"}}},
 		"configured twice":   {DataDir: "/data", Slots: []Slot{{Path: "/a", Zone: "a"}, {Path: "/a/", Zone: "b"}}},
-		"within each other":  {DataDir: "/data", Slots: []Slot{{Path: "/a", Zone: "a"}, {Path: "/a/b", Zone: "b"}}},
+		"are nested":         {DataDir: "/data", Slots: []Slot{{Path: "/a", Zone: "a"}, {Path: "/a/b", Zone: "b"}}},
 		"cannot be a drive":  {DataDir: "/data", Slots: []Slot{{Path: "/data", Zone: "a"}}},
-		"or lie in one":      {DataDir: "/mnt/data", Slots: []Slot{{Path: "/mnt", Zone: "a"}}},
+		"or be inside one":   {DataDir: "/mnt/data", Slots: []Slot{{Path: "/mnt", Zone: "a"}}},
 		"no zone":            {DataDir: "/data", Slots: []Slot{{Path: "/a"}}},
 		`"b": not an absolu`: {DataDir: "/data", Slots: []Slot{{Path: "b", Zone: "a"}}},
 	} {
@@ -526,7 +526,7 @@ func TestNewerFiles(t *testing.T) {
 		s.must(writeJSON(s.fs, "/data/"+name, map[string]any{"format": fileFormat + 1, "drives": "elsewhere"}))
 		s.cfg.Node, s.cfg.Cluster = "n", &Cluster{Zone: "a"}
 		s.cfg.Slots = s.cfg.Slots[:1]
-		if _, err := Inspect(s.cfg); !errs.Is(err, errs.NotImplemented) || !strings.Contains(err.Error(), "newer release") || !strings.Contains(err.Error(), name) {
+		if _, err := Inspect(s.cfg); !errs.Is(err, errs.NotImplemented) || !strings.Contains(err.Error(), "newer version") || !strings.Contains(err.Error(), name) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}

@@ -60,7 +60,7 @@ func (s joinServer) Join(ctx context.Context, req *nodepb.JoinRequest) (*nodepb.
 		return nil, err
 	}
 	if off := time.UnixMilli(req.TimeMs).Sub(now).Abs(); off > joinSkewMax {
-		return nil, errs.Newf(errs.InvalidArgument, "join", string(node), "the clocks of node %s and of this one are %s apart, at most %s is allowed: set the time, best by NTP", node, off.Round(time.Second), joinSkewMax)
+		return nil, errs.Newf(errs.InvalidArgument, "join", string(node), "the clocks of node %s and of this one are %s apart, at most %s is allowed: correct the time, preferably with NTP", node, off.Round(time.Second), joinSkewMax)
 	}
 	// All that may fail comes before the token is spent.
 	ca, err := s.authority()
@@ -140,7 +140,7 @@ func (c *Controller) Member(id cluster.NodeID) error {
 	}
 	// One that this node does not know yet may have joined a moment ago.
 	if n, ok := t.Nodes[id]; ok && n.State == cluster.NodeRemoved {
-		return errs.Newf(errs.Foreign, "member", string(id), "node %s was removed from this cluster: empty its data folder and its drives and let it join anew", id)
+		return errs.Newf(errs.Foreign, "member", string(id), "node %s was removed from this cluster: empty its data directory and its drives and let it join again", id)
 	}
 	return nil
 }

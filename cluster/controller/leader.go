@@ -47,7 +47,7 @@ func (s *sessions) lead(term uint64) {
 	if s.term != term || s.since.IsZero() {
 		s.term, s.since = term, time.Now()
 		s.nodes, s.acked = map[cluster.NodeID]*session{}, map[cluster.NodeID]uint64{}
-		s.format = raising{waits: "the node that leads the system group does not know yet what the others run"}
+		s.format = raising{waits: "the node that leads the system group does not know the versions of the other nodes yet"}
 	}
 }
 
@@ -100,7 +100,7 @@ func (s memberServer) from(ctx context.Context, h *nodepb.Hello) error {
 	case err != nil:
 		return err
 	case h.GetNode() == "" || string(who) != h.Node:
-		return errs.Newf(errs.AccessDenied, "member", h.GetNode(), "the certificate is that of node %q", who)
+		return errs.Newf(errs.AccessDenied, "member", h.GetNode(), "the certificate belongs to node %q", who)
 	case h.StoreId != s.c.StoreID():
 		return errs.Newf(errs.Foreign, "member", h.Node, "it belongs to store %s, this is store %s: the address of another cluster is configured", h.StoreId, s.c.StoreID())
 	case s.c.StoreID() == "":
@@ -190,7 +190,7 @@ func (c *Controller) session(ctx context.Context, req *nodepb.SessionRequest) (*
 		return elsewhere, c.nodesDown(ctx, []*metapb.NodeRef{{Node: h.Node, Incarnation: h.Incarnation}})
 	}
 	if newest := abilityOf(h).newest; uint32(newest) < st.StoreFormat {
-		return nil, errs.Newf(errs.Conflict, "session", h.Node, "the store has format %d, and the release on node %s only knows formats up to %d: start the newer release there", st.StoreFormat, h.Node, newest)
+		return nil, errs.Newf(errs.Conflict, "session", h.Node, "the store has format %d, and the version on node %s only supports formats up to %d: upgrade that node", st.StoreFormat, h.Node, newest)
 	}
 	if err := c.checkSession(ctx, row, h); err != nil {
 		return nil, err
@@ -202,7 +202,7 @@ func (c *Controller) session(ctx context.Context, req *nodepb.SessionRequest) (*
 		if err != nil {
 			return nil, err
 		}
-		c.log.Info("a node is there", "node", h.Node, "zone", h.Zone, "addresses", h.Addresses)
+		c.log.Info("node is up", "node", h.Node, "zone", h.Zone, "addresses", h.Addresses)
 		if row, st, err = c.nodeRow(ctx, h.Node); err != nil {
 			return nil, err
 		}
@@ -235,7 +235,7 @@ func (c *Controller) nodeRow(ctx context.Context, node string) (row *metapb.SysN
 func (c *Controller) checkSession(ctx context.Context, row *metapb.SysNode, h *nodepb.Hello) error {
 	switch {
 	case row.State == uint32(cluster.NodeRemoved):
-		return errs.Newf(errs.Foreign, "session", h.Node, "node %s was removed from this cluster: empty its data folder and its drives and let it join anew", h.Node)
+		return errs.Newf(errs.Foreign, "session", h.Node, "node %s was removed from this cluster: empty its data directory and its drives and let it join again", h.Node)
 	case row.Zone != h.Zone:
 		return errs.Newf(errs.Conflict, "session", h.Node, "node %s belongs to zone %s, not to zone %s: correct the zone", h.Node, row.Zone, h.Zone)
 	case len(row.Incarnation) == 0 || bytes.Equal(row.Incarnation, h.Incarnation) || row.State != uint32(cluster.NodeActive):

@@ -78,11 +78,11 @@ func (c *Config) completeCluster() error {
 	case cl.Zone == "":
 		return bad("node %s needs a zone", c.Node)
 	case c.Groups != nil && (cl.Conn == nil || cl.Caller == nil || cl.Proposer == nil || cl.Replicas == nil):
-		return bad("node %s has no way to the others", c.Node)
+		return bad("node %s has no connection to the other nodes", c.Node)
 	}
 	for _, s := range c.Slots {
 		if s.Zone != cl.Zone {
-			return bad("drive %s stands in zone %q, but its node %s in zone %q: all drives of a node stand in its zone", s.Path, s.Zone, c.Node, cl.Zone)
+			return bad("drive %s is in zone %q, but its node %s is in zone %q: all drives of a node must be in its zone", s.Path, s.Zone, c.Node, cl.Zone)
 		}
 	}
 	setDefault(&cl.SessionEvery, time.Second)
@@ -113,7 +113,7 @@ func readNode(fsys vfsx.FS, dir string) (*NodeIdentity, error) {
 		return nil, errs.Wrap(errs.KindOf(err), "start", filepath.Join(dir, nodeName), err)
 	}
 	if id.Format != 1 || id.StoreID == "" || id.Node == "" || id.Zone == "" {
-		return nil, errs.Newf(errs.Corrupt, "start", filepath.Join(dir, nodeName), "it does not name a node; restore it from a backup of the data folder, or write store_id, node and zone again")
+		return nil, errs.Newf(errs.Corrupt, "start", filepath.Join(dir, nodeName), "it does not name a node; restore it from a backup of the data directory, or write store_id, node and zone again")
 	}
 	return id, nil
 }
@@ -158,16 +158,16 @@ func inspectNode(cfg *Config) (*NodeIdentity, error) {
 	}
 	if cfg.Cluster == nil {
 		if id != nil {
-			return refuse("the folder belongs to node %s (zone %s) of the cluster %s: start it with --node %s --zone %s", id.Node, id.Zone, id.StoreID, id.Node, id.Zone)
+			return refuse("the directory belongs to node %s (zone %s) of the cluster %s: start it with --node %s --zone %s", id.Node, id.Zone, id.StoreID, id.Node, id.Zone)
 		}
 		return nil, nil
 	}
 	if id != nil {
 		switch {
 		case id.Node != cfg.Node:
-			return refuse("the folder belongs to node %q, not to %q: start it with --node %s, or choose another data folder", id.Node, cfg.Node, id.Node)
+			return refuse("the directory belongs to node %q, not to %q: start it with --node %s, or choose another data directory", id.Node, cfg.Node, id.Node)
 		case id.Zone != cfg.Cluster.Zone:
-			return refuse("node %s belongs to zone %q, where its data was placed, not to zone %q: start it with --zone %s. To move it, let it leave and join under another name with empty drives", id.Node, id.Zone, cfg.Cluster.Zone, id.Zone)
+			return refuse("node %s belongs to zone %q, where its data was placed, not to zone %q: start it with --zone %s. To move it, remove it from the cluster and let it join under another name with empty drives", id.Node, id.Zone, cfg.Cluster.Zone, id.Zone)
 		}
 		return id, nil
 	}
@@ -182,7 +182,7 @@ func inspectNode(cfg *Config) (*NodeIdentity, error) {
 	}
 	if in != nil {
 		if in.Node != cfg.Node || !cfg.Cluster.Init {
-			return refuse("the making of store %s by node %q was interrupted here: go on with it (--cluster-init --node %s), or remove %s and empty the drives", in.StoreID, in.Node, in.Node, intentName)
+			return refuse("the creation of store %s by node %q was interrupted here: continue it (--cluster-init --node %s), or remove %s and empty the drives", in.StoreID, in.Node, in.Node, intentName)
 		}
 		return nil, nil
 	}
@@ -207,7 +207,7 @@ func (c *Controller) startNode(ctx context.Context) error {
 	}
 	if id == nil {
 		if !c.cfg.Cluster.Init {
-			return errs.Newf(errs.InvalidArgument, "start", c.cfg.DataDir, "node %s belongs to no cluster yet: let it join one with a token of that (--join with --join-token), or make a new one (--cluster-init)", c.cfg.Node)
+			return errs.Newf(errs.InvalidArgument, "start", c.cfg.DataDir, "node %s belongs to no cluster yet: join one with a join token (--join with --join-token), or create a new one (--cluster-init)", c.cfg.Node)
 		}
 		return c.startStore(ctx)
 	}
@@ -262,7 +262,7 @@ func (c *Controller) saveNode() {
 	next := c.cl.identity
 	next.Peers = peers
 	if err := WriteNode(c.cfg.FS, c.cfg.DataDir, next); err != nil {
-		c.noteErr("node", fmt.Sprintf("%s in the data folder cannot be written: %v", nodeName, err))
+		c.noteErr("node", fmt.Sprintf("%s in the data directory cannot be written: %v", nodeName, err))
 		return
 	}
 	c.cl.identity = next

@@ -38,7 +38,7 @@ func recall(cfg *Config, found []Found) (m cluster.Memory, err error) {
 	for _, f := range found {
 		epochs, bornMS, derr := recallOne(cfg, &f)
 		if derr != nil {
-			cfg.Logger.Warn("cannot ask the drive what it remembers", "path", f.Path, "err", derr)
+			cfg.Logger.Warn("cannot read the epochs of the drive", "path", f.Path, "err", derr)
 			err = derr
 			continue
 		}
@@ -90,7 +90,7 @@ func (c *Controller) enterEra(fsys vfsx.FS, s *slot, ident *drive.Identity) erro
 		return errs.Wrap(errs.DriveFailed, "open", s.Path, err)
 	}
 	if aside != "" {
-		c.log.Warn("metadata put aside: it was restored from a backup while this drive was away", "drive", ident.DriveID.Short(), "path", s.Path, "directory", aside)
+		c.log.Warn("metadata set aside: a backup was restored while this drive was down", "drive", ident.DriveID.Short(), "path", s.Path, "directory", aside)
 	}
 	ident.Era = era
 	return nil
@@ -180,7 +180,7 @@ func (c *Controller) outdoDrive(ctx context.Context, t *cluster.Topology, d *dri
 	if _, err := c.sys(ctx, &metapb.SysCommand{Op: &metapb.SysCommand_OutdoEpochs{OutdoEpochs: op}}); err != nil {
 		return err
 	}
-	c.note("outdo "+d.Dir(), slog.LevelWarn, fmt.Sprintf("%d placement groups went on beyond the epochs that the drive at %s remembers from before the restore", len(op.Pgs), d.Dir()))
+	c.note("outdo "+d.Dir(), slog.LevelWarn, fmt.Sprintf("%d placement groups were advanced beyond the epochs that the drive at %s remembers from before the restore", len(op.Pgs), d.Dir()))
 	c.refresh(ctx)
 	return nil
 }

@@ -99,7 +99,7 @@ func (r *record) unmounted(cfg *Config, dir string) (why string, known bool) {
 	case at != "/" && !isMount(cfg.FS, at):
 		return "nothing is mounted at " + at, true
 	case r.Apart && !isApart(cfg, dir): // in a container, the folder itself may always be a mount point
-		return "it lies on the disk of the data folder, where the drive did not", true
+		return "it is on the disk of the data directory, and the drive was not", true
 	}
 	return "", false
 }

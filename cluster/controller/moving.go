@@ -13,7 +13,7 @@ import (
 // into other placement groups. It holds until it is taken back, whoever starts or leads. Errors: Conflict (an earlier release would not know what it means), Unavailable.
 func (c *Controller) PauseMoves(ctx context.Context, paused bool) error {
 	if c.Topology().Format < cluster.Format2 {
-		return errs.New(errs.Conflict, "pause", "", "moves cannot be paused before all nodes run this release and the store's format is raised: 'cairn status' says what that waits for")
+		return errs.New(errs.Conflict, "pause", "", "data movement cannot be paused until the upgrade is finalized: 'cairn status' shows what it waits for")
 	}
 	_, err := c.sys(ctx, &metapb.SysCommand{Op: &metapb.SysCommand_PauseMoves{PauseMoves: &metapb.PauseMovesOp{Paused: paused}}})
 	return err

@@ -125,9 +125,9 @@ func (c *Controller) leaderless(g cluster.GroupID, why string, err error) error 
 			bad = append(bad, s.Path)
 		}
 	}
-	what := "all configured drives are there"
+	what := "all configured drives are present"
 	if len(bad) > 0 {
-		what = "these drives are not there: " + strings.Join(bad, ", ")
+		what = "these drives are missing: " + strings.Join(bad, ", ")
 	}
 	text := fmt.Sprintf("group %d of the metadata finds no leader, because too few of its copies can be reached; %s", g, what)
 	if why != "" && len(bad) > 0 {

@@ -20,11 +20,11 @@ import (
 // copies of the metadata are other groups' members no more, and are removed as all such are.
 func (c *Controller) takeBack(ctx context.Context, s *slot, t *cluster.Topology, ident drive.Identity) {
 	if t.Format < cluster.Format2 {
-		c.setTrouble(s, nil, "holds drive %s, which was replaced by another one: leave it there, it is let in again once all nodes run this release and the store's format is raised ('cairn status')", ident.DriveID.Short())
+		c.setTrouble(s, nil, "holds drive %s, which was replaced by another one: leave it there, it is readmitted once the upgrade is finalized ('cairn status')", ident.DriveID.Short())
 		return
 	}
 	if was := t.Drives[ident.DriveID].Path; was != s.name {
-		c.setTrouble(s, nil, "holds drive %s, which was replaced by another one: put it back in its place, %s, so that what it has is compared with the others", ident.DriveID.Short(), c.cfg.slotPath(was))
+		c.setTrouble(s, nil, "holds drive %s, which was replaced by another one: put it back in its place, %s, so that cairn can compare its data with the other drives", ident.DriveID.Short(), c.cfg.slotPath(was))
 		return
 	}
 	op := &metapb.ReturnDriveOp{Drive: ident.DriveID[:], Path: s.name}
@@ -36,10 +36,10 @@ func (c *Controller) takeBack(ctx context.Context, s *slot, t *cluster.Topology,
 		op.Instead = other.ID[:]
 	}
 	if _, err := c.sys(ctx, &metapb.SysCommand{Op: &metapb.SysCommand_ReturnDrive{ReturnDrive: op}}); err != nil {
-		c.failOpen(s, fmt.Sprintf("holds drive %s, which was replaced, and it cannot be let in again yet", ident.DriveID.Short()), err)
+		c.failOpen(s, fmt.Sprintf("holds drive %s, which was replaced, and it cannot be readmitted yet", ident.DriveID.Short()), err)
 		return
 	}
-	c.log.Warn("a drive that was replaced is back: what it holds is compared with the others", "drive", ident.DriveID.Short(), "path", s.Path)
+	c.log.Warn("replaced drive is back, comparing its data with other drives", "drive", ident.DriveID.Short(), "path", s.Path)
 	c.mu.Lock()
 	s.fail = nil
 	c.mu.Unlock()
@@ -89,7 +89,7 @@ func (c *Controller) replaceDrive(ctx context.Context, node cluster.NodeID, path
 		}
 		resp, err := nodepb.NewMemberClient(conn).ReplaceDrive(ctx, &nodepb.ReplaceDriveRequest{Hello: c.hello(), Path: path, Force: r.force, Plan: r.plan})
 		if kind := errs.KindOf(err); resp == nil && (kind == errs.Timeout || kind == errs.Unavailable) && !c.up(node) {
-			return "", errs.Newf(errs.Unavailable, "replace", "", "node %s does not answer, and only it can make a drive there: start it first. If the node is lost for good: 'cairn cluster leave %s'", node, node)
+			return "", errs.Newf(errs.Unavailable, "replace", "", "node %s is unreachable, and only it can create a drive there: start it first. If the node is permanently lost, run 'cairn cluster leave %s'", node, node)
 		}
 		return resp.GetTold(), err
 	}
@@ -171,7 +171,7 @@ func (c *Controller) replaceHere(ctx context.Context, s *slot, r replaceRequest)
 		return bad(errs.Busy, "the drive that was there is not recorded as down yet")
 	}
 	if replaces && old.Zone != s.Zone {
-		return bad(errs.Conflict, "the drive recorded there stands in zone %q, not %q: correct the configuration", old.Zone, s.Zone)
+		return bad(errs.Conflict, "the drive recorded there is in zone %q, not %q: correct the configuration", old.Zone, s.Zone)
 	}
 	if replaces && !r.force && !c.knowsOthers() {
 		return bad(errs.Busy, "the node has only just found the cluster, and others that failed together with it may not be recorded as down yet")
@@ -179,16 +179,16 @@ func (c *Controller) replaceHere(ctx context.Context, s *slot, r replaceRequest)
 	found, _, err := drive.Inspect(c.cfg.FS, s.Path)
 	switch {
 	case err != nil && !errs.Is(err, errs.Corrupt) && !errs.Is(err, errs.InvalidArgument):
-		return bad(errs.DriveFailed, "the folder cannot be read, so no drive can be made there: put another disk there first (%v)", err)
+		return bad(errs.DriveFailed, "the directory cannot be read, so no drive can be created there: put another disk there first (%v)", err)
 	case found == drive.Missing && err == nil:
-		return bad(errs.NotFound, "there is no such folder: mount a disk there, or make the folder")
+		return bad(errs.NotFound, "directory does not exist: mount a disk there, or create the directory")
 	}
 	why := c.loss(t, s, old, found)
 	if r.plan {
 		return planText(t, s, old, why), nil
 	}
 	if why != "" && !r.force {
-		return bad(errs.Conflict, "%s; --force does it all the same", why)
+		return bad(errs.Conflict, "%s; --force does it anyway", why)
 	}
 	aside, err := drive.PutAside(c.cfg.FS, s.Path, c.cfg.Now().UTC().Format("20060102T150405Z"))
 	if err != nil {
@@ -202,9 +202,9 @@ func (c *Controller) replaceHere(ctx context.Context, s *slot, r replaceRequest)
 	if !made {
 		return bad(errs.DriveFailed, "%s", trouble)
 	}
-	told := fmt.Sprintf("a new drive, %s, is being filled at %s: 'cairn status' says how far that is", id.Short(), s.Path)
+	told := fmt.Sprintf("a new drive, %s, is being rebuilt at %s: 'cairn status' shows the progress", id.Short(), s.Path)
 	if aside != "" {
-		told += fmt.Sprintf(". What was there lies in %s: remove that when status says that all is whole", filepath.Join(s.Path, aside))
+		told += fmt.Sprintf(". The previous files are in %s: delete them when 'cairn status' reports the data as healthy", filepath.Join(s.Path, aside))
 	}
 	return told, nil
 }
@@ -219,9 +219,9 @@ func planText(t *cluster.Topology, s *slot, old cluster.Drive, inTheWay string) 
 			}
 		}
 	}
-	text := fmt.Sprintf("a new, empty drive is made at %s, and what lies in the folder now is put aside there", s.Path)
+	text := fmt.Sprintf("cairn creates a new, empty drive at %s and moves the existing files to a subdirectory", s.Path)
 	if places > 0 {
-		text += fmt.Sprintf("\nit takes the %d places in placement groups that drive %s had, and is filled from the other drives; until then what lies there has a shard less", places, old.ID.Short())
+		text += fmt.Sprintf("\nit takes the %d positions in placement groups that drive %s had, and is rebuilt from the other drives; until then, their data is degraded", places, old.ID.Short())
 	}
 	if inTheWay != "" {
 		text += "\nIN THE WAY: " + inTheWay
@@ -236,9 +236,9 @@ func (c *Controller) loss(t *cluster.Topology, s *slot, old cluster.Drive, found
 		pgs += plan.AloneOn(t, old.ID)
 	}
 	if pgs+groups > 0 {
-		then := "bring back what is down, and wait until what is being filled is full"
+		then := "bring back the drives that are down, and wait until all rebuilds have finished"
 		if plan.Awaited(t, old.ID) {
-			then = "other drives are being filled and wait for this very one: bring it back as it was last"
+			then = "other drives are being rebuilt and need this one: bring it back in its latest state"
 		}
 		return fmt.Sprintf("drive %s, which was there, may have the last copies of something (placement groups: %d, groups of metadata: %d): %s", old.ID.Short(), pgs, groups, then)
 	}
@@ -246,7 +246,7 @@ func (c *Controller) loss(t *cluster.Topology, s *slot, old cluster.Drive, found
 	reg := registry{Drives: append([]record(nil), c.mu.reg.Drives...)}
 	c.mu.Unlock()
 	if why, known := reg.unmounted(&c.cfg, s.name, s.Path); known {
-		return why + ": mount the new disk first, or the drive fills the file system that the folder lies on"
+		return why + ": mount the new disk first, or the drive fills the file system that contains the directory"
 	}
 	return ""
 }

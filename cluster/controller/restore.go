@@ -94,7 +94,7 @@ func checkRestored(cfg *Config) (era uint64, err error) {
 	if err != nil || !there || r.Done {
 		return r.Era, err
 	}
-	return 0, errs.New(errs.InvalidArgument, "start", cfg.DataDir, "the restoring of the metadata was cut off: run the same 'cairn restore metadata' again")
+	return 0, errs.New(errs.InvalidArgument, "start", cfg.DataDir, "the restore of the metadata was interrupted: run the same 'cairn restore metadata' again")
 }
 
 // Restore makes the metadata of a store anew from a backup, in the folders of this process. Its server must not run. Errors: InvalidArgument and
@@ -120,13 +120,13 @@ func Restore(ctx context.Context, cfg Config, from RestoreSource, o RestoreOptio
 	}
 	drives, err := recall(&cfg, r.found)
 	if err != nil {
-		return out, errs.Newf(errs.DriveFailed, "restore", "", "no drive can be opened, so nobody knows what they remember of the store: repair them; nothing has changed (%v)", err)
+		return out, errs.Newf(errs.DriveFailed, "restore", "", "no drive can be opened, so their state is unknown: repair them; nothing has changed (%v)", err)
 	}
 	r.memory = r.memory.Join(drives).Join(r.others.Memory)
 	if err := r.build(ctx); err != nil {
 		r.clear()
 		if vfsx.IsNoSpace(err) || strings.Contains(err.Error(), "no space left") {
-			err = errs.Newf(errs.DriveFull, "restore", "", "a drive is full: make room, or put the drive's folder on a larger disk; nothing has changed (%v)", err)
+			err = errs.Newf(errs.DriveFull, "restore", "", "a drive is full: free some space, or put the drive's directory on a larger disk; nothing has changed (%v)", err)
 		}
 		return out, err
 	}
@@ -175,7 +175,7 @@ func (r *restore) look() error {
 		case driveNode(r.cfg, s.Path, id) != "":
 			bad = append(bad, fmt.Sprintf("drive %s %s", s.Path, driveNode(r.cfg, s.Path, id)))
 		case cluster.Zone(id.Zone) != s.Zone:
-			bad = append(bad, fmt.Sprintf("drive %s stands in zone %q by the configuration, but it was made for zone %q: configure it as the server was", s.Path, s.Zone, id.Zone))
+			bad = append(bad, fmt.Sprintf("drive %s is configured in zone %q, but it was created for zone %q: configure it as the server was", s.Path, s.Zone, id.Zone))
 		default:
 			where[id.DriveID] = s.Path
 			r.found = append(r.found, f)
@@ -183,7 +183,7 @@ func (r *restore) look() error {
 		}
 	}
 	if len(bad) == 0 && len(r.found) == 0 {
-		bad = append(bad, fmt.Sprintf("there is no drive of store %s (%s): give the data folder and the drives that the server is started with", r.from.Store(), strings.Join(r.out.Missing, ", ")))
+		bad = append(bad, fmt.Sprintf("there is no drive of store %s (%s): specify the server's data directory and drives", r.from.Store(), strings.Join(r.out.Missing, ", ")))
 	}
 	if len(bad) > 0 {
 		return errs.New(errs.InvalidArgument, "restore", "", strings.Join(bad, "\n"))
@@ -201,7 +201,7 @@ func (r *restore) checkNode() error {
 	case err != nil:
 		return err
 	case r.cfg.Cluster == nil && id != nil:
-		return refuse("the folder belongs to node %s of a cluster: give this command the flags or the configuration file that the node is started with (--node %s --zone %s ...)", id.Node, id.Node, id.Zone)
+		return refuse("the directory belongs to node %s of a cluster: give this command the flags or the configuration file that the node is started with (--node %s --zone %s ...)", id.Node, id.Node, id.Zone)
 	case r.cfg.Cluster == nil:
 		return nil
 	}
@@ -209,7 +209,7 @@ func (r *restore) checkNode() error {
 		return err
 	}
 	if id == nil {
-		return refuse("the folder does not belong to node %s of a cluster yet: choose a node that was one when the backup was made; a store of one process is restored without --node and --zone", r.cfg.Node)
+		return refuse("the directory does not belong to node %s of a cluster yet: choose a node that was a member when the backup was made; a single-node store is restored without --node and --zone", r.cfg.Node)
 	}
 	if id.StoreID != r.from.Store() {
 		return refuse("node %s belongs to store %s, the backup is of store %s: take the right backup", id.Node, id.StoreID, r.from.Store())
@@ -247,7 +247,7 @@ func (r *restore) lock() error {
 		groups, err := multiraft.Holds(r.cfg.FS, f.Path)
 		r.hollow[f.Path] = err == nil && len(groups) == 0
 		if err == nil && len(groups) > 0 && !r.o.Replace {
-			return errs.Newf(errs.Conflict, "restore", f.Path, "this drive has metadata (%d groups): if the server starts with it, it needs no backup. To go back to the backup all the same, and forget what was changed since, say --replace: it puts the metadata aside", len(groups))
+			return errs.Newf(errs.Conflict, "restore", f.Path, "this drive has metadata (%d groups): if the server starts with it, it needs no backup. To restore the backup anyway and discard all later changes, add --replace: it sets the metadata aside", len(groups))
 		}
 	}
 	return nil
@@ -260,7 +260,7 @@ func (r *restore) plan(ctx context.Context) error {
 		return err
 	}
 	if f := cluster.Format(r.system.Store.StoreFormat); f > cluster.FormatNewest {
-		return errs.Newf(errs.NotImplemented, "restore", "", "the store has format %d, this release knows up to %d: restore it with the newer release", f, cluster.FormatNewest)
+		return errs.Newf(errs.NotImplemented, "restore", "", "the store has format %d, this version supports up to %d: restore it with the newer version", f, cluster.FormatNewest)
 	}
 	if r.system.Store.Id != r.from.Store() {
 		return errs.Newf(errs.Corrupt, "restore", "", "the backup is of store %s by its manifest and of %s by its rows", r.from.Store(), r.system.Store.Id)
@@ -290,7 +290,7 @@ func (r *restore) plan(ctx context.Context) error {
 	for _, f := range r.voting() {
 		need := r.from.Bytes()*3/2 + restoreSpare
 		if u, err := r.cfg.FS.GetDiskUsage(f.Path); err == nil && int64(u.AvailBytes) < need {
-			return errs.Newf(errs.DriveFull, "restore", f.Path, "the metadata needs %d MiB on this drive, %d are free: make room; nothing has changed", need>>20, u.AvailBytes>>20)
+			return errs.Newf(errs.DriveFull, "restore", f.Path, "the metadata needs %d MiB on this drive, %d are free: free some space; nothing has changed", need>>20, u.AvailBytes>>20)
 		}
 		r.out.Copies = append(r.out.Copies, f.Path)
 	}

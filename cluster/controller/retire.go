@@ -107,7 +107,7 @@ func (c *Controller) seeOut(ctx context.Context, t *cluster.Topology, all []plan
 		if why == "" || len(idle) > 0 {
 			_, err := c.sys(ctx, l.Removal(idle, false))
 			if err == nil {
-				c.log.Info("has left: nothing lies there any more", "who", l.Name)
+				c.log.Info("removal complete, no data remains", "who", l.Name)
 				c.note("leave "+l.Name, slog.LevelInfo, "")
 				c.refresh(ctx)
 				continue
@@ -128,7 +128,7 @@ func retired(t *cluster.Topology, id storage.DriveID) bool {
 
 // retiredText is for people who have a retired drive configured.
 func retiredText(id storage.DriveID) string {
-	return fmt.Sprintf("drive %s was retired, and nothing that is stored needs it: take it out of the configuration. Its folder may be emptied; if it is configured and empty at a start, it becomes a new drive", id.Short())
+	return fmt.Sprintf("drive %s was retired, and nothing that is stored needs it: take it out of the configuration. Its directory may be emptied; if it is configured and empty at a start, it becomes a new drive", id.Short())
 }
 
 // letGo closes the drives of this node that have left, and leaves their folders alone from then on.
@@ -179,7 +179,7 @@ func (c *Controller) GiveUp(ctx context.Context, who plan.Leaver) error {
 		all := plan.Leavers(t)
 		i := slices.IndexFunc(all, func(l plan.Leaver) bool { return l.Name == who.Name })
 		if i < 0 || slices.ContainsFunc(all[i].Drives, func(id storage.DriveID) bool { return t.Drives[id].State == cluster.DriveActive }) || who.Drive.IsZero() && t.Nodes[who.Node].State != cluster.NodeDown {
-			return errs.Newf(errs.Conflict, "leave", "", "%s is not down, or was not asked to leave: what lies there is moved, nothing needs to be given up", who.Name)
+			return errs.Newf(errs.Conflict, "leave", "", "%s is not down, or is not being removed: cairn can move its data, so nothing needs to be given up", who.Name)
 		}
 		again, err := c.giveUpPlaces(ctx, t, &all[i])
 		if err != nil {
@@ -200,7 +200,7 @@ func (c *Controller) giveUpRest(ctx context.Context, t *cluster.Topology, l *pla
 		return nil // it leaves by itself
 	}
 	if n := plan.RemainsOn(t, l.Drives).Replicas; n > 0 {
-		return errs.Newf(errs.Unavailable, "leave", "", "%d copies of metadata on %s are being made anew elsewhere: say the same again when status shows none", n, l.Name)
+		return errs.Newf(errs.Unavailable, "leave", "", "%d metadata replicas on %s are being recreated elsewhere: repeat the command when status shows none", n, l.Name)
 	}
 	_, err := c.sys(ctx, l.Removal(pgs, true))
 	return err

@@ -153,7 +153,7 @@ func (c *Controller) AwaitInformed(ctx context.Context) error {
 			return err
 		}
 		if time.Now().After(end) {
-			return errs.New(errs.Unavailable, "session", "", "this node does not know which drives are there: it was stopped for a while, or is cut off from the cluster")
+			return errs.New(errs.Unavailable, "session", "", "this node does not know which drives are up: it was stopped for a while, or is cut off from the cluster")
 		}
 		select {
 		case <-time.After(20 * time.Millisecond):

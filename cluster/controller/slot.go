@@ -389,7 +389,7 @@ func (c *Controller) step(ctx context.Context, s *slot) {
 	case f.Err != nil:
 		c.setTrouble(s, nil, "%s", troubleText(&c.cfg, s.Path, "cannot be read", f.Err))
 	case f.Unmount:
-		c.setTrouble(s, nil, "the folder is empty, and %s: mount the disk. If that is lost, put another one there, and %s has a new drive filled", f.why, replaceCommand(&c.cfg, s.Path))
+		c.setTrouble(s, nil, "the directory is empty, and %s: mount the disk. If that is lost, put another one there and rebuild the drive with %s", f.why, replaceCommand(&c.cfg, s.Path))
 	case f.State == drive.Missing:
 		c.stepMissing(s)
 	case f.State == drive.ForeignFiles:
@@ -407,7 +407,7 @@ func (c *Controller) step(ctx context.Context, s *slot) {
 // stepMissing makes the folder of a slot that never had a drive, if it may be made.
 func (c *Controller) stepMissing(s *slot) {
 	if _, ok := c.recorded(c.Topology(), s); ok {
-		c.setTrouble(s, nil, "the folder is missing: bring the drive back, or make an empty folder there to have a new drive filled")
+		c.setTrouble(s, nil, "the directory is missing: bring the drive back, or create an empty directory there to rebuild it")
 		return
 	}
 	if s.Named {
@@ -415,11 +415,11 @@ func (c *Controller) stepMissing(s *slot) {
 		return
 	}
 	if _, err := c.cfg.FS.Stat(filepath.Dir(s.Path)); err != nil && !within(s.Path, c.cfg.DataDir) {
-		c.setTrouble(s, nil, "neither the folder nor its parent exists: is the disk mounted?")
+		c.setTrouble(s, nil, "neither the directory nor its parent exists: mount the disk")
 		return
 	}
 	if err := c.prepareFolder(s.Slot); err != nil {
-		c.setTrouble(s, nil, "the folder cannot be made: %v", err)
+		c.setTrouble(s, nil, "the directory cannot be created: %v", err)
 		return
 	}
 	poke(s.poke)
@@ -470,11 +470,11 @@ func (c *Controller) stepEmpty(ctx context.Context, s *slot) {
 		return
 	}
 	if replaces && old.Zone != s.Zone {
-		c.setTrouble(s, nil, "the drive recorded here stands in zone %q, not %q: correct the configuration", old.Zone, s.Zone)
+		c.setTrouble(s, nil, "the drive recorded here is in zone %q, not %q: correct the configuration", old.Zone, s.Zone)
 		return
 	}
 	if replaces && old.Leaving {
-		c.setTrouble(s, nil, "the folder is empty, and drive %s, which was here, is being retired: no new one is made here. If one is to take its place, %s", old.ID.Short(), replaceCommand(&c.cfg, s.Path))
+		c.setTrouble(s, nil, "the directory is empty, and drive %s, which was here, is being retired: cairn creates no new one here. If one is to take its place, %s", old.ID.Short(), replaceCommand(&c.cfg, s.Path))
 		return
 	}
 	c.mu.Lock()
@@ -486,7 +486,7 @@ func (c *Controller) stepEmpty(ctx context.Context, s *slot) {
 		return
 	}
 	if pgs, groups := plan.LastCopies(t, old.ID); replaces && !emptied && pgs+groups > 0 {
-		c.setTrouble(s, nil, "the folder is empty, and drive %s, which was here, may have the last copies of something (%d placement groups, %d groups of metadata), since other drives are away or being filled: bring them back. What is lost for good is given up by %s",
+		c.setTrouble(s, nil, "the directory is empty, and drive %s, which was here, may have the last copies of something (%d placement groups, %d groups of metadata), because other drives are down or being rebuilt: bring them back. To give up permanently lost data, run %s",
 			old.ID.Short(), pgs, groups, replaceCommand(&c.cfg, s.Path, "--force"))
 		return
 	}
@@ -524,10 +524,10 @@ func (c *Controller) makeDrive(s *slot, t *cluster.Topology) {
 	}
 	ident := drive.Identity{Format: int(t.Format), StoreID: t.StoreID, DriveID: id, Node: string(c.cfg.Node), Zone: string(s.Zone), Path: s.name}
 	if err := drive.Format(c.cfg.FS, s.Path, ident); err != nil {
-		c.failOpen(s, "an empty folder, but it cannot be made a drive", err)
+		c.failOpen(s, "cannot create a drive in this empty directory", err)
 		return
 	}
-	c.log.Info("made a new drive in an empty folder", "drive", storage.DriveID(id).Short(), "path", s.Path)
+	c.log.Info("created new drive in empty directory", "drive", storage.DriveID(id).Short(), "path", s.Path)
 	c.adopt(s, t, ident)
 }
 
@@ -568,7 +568,7 @@ func (c *Controller) stepFormatted(ctx context.Context, s *slot, ident drive.Ide
 	case c.openElsewhere(ident.DriveID, s) && !c.stillThere(ident.DriveID):
 		return // the two have changed places, and the other slot finds that out now
 	case c.openElsewhere(ident.DriveID, s):
-		c.setTrouble(s, nil, "is a copy of drive %s, which is in use elsewhere: empty the folder", ident.DriveID.Short())
+		c.setTrouble(s, nil, "is a copy of drive %s, which is in use elsewhere: empty the directory", ident.DriveID.Short())
 	case local != nil && ident.Starts < local.Starts:
 		c.setTrouble(s, nil, "%s", oldImage(&c.cfg, s.Path, ident, local.Starts))
 	case known && rec.Node != c.cfg.Node:

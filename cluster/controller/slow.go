@@ -216,7 +216,7 @@ func (c *Controller) slowText(s *slot, id storage.DriveID) (since time.Time, tex
 	if len(takes) == 0 { // its peers are slower by now
 		return time.Time{}, ""
 	}
-	return since, fmt.Sprintf("slow: %s. It keeps its data and is used last until it is quick again. If it stays so, check its cable and its health (smartctl -a). To replace it, first move its data to other drives: 'cairn drive retire %s'", strings.Join(takes, ", "), cluster.Argument(string(c.cfg.Node)+":"+s.Path))
+	return since, fmt.Sprintf("slow: %s. It keeps its data and is avoided until it is fast again. If it stays slow, check its cable and its health (smartctl -a). To replace it, first move its data to other drives: 'cairn drive retire %s'", strings.Join(takes, ", "), cluster.Argument(string(c.cfg.Node)+":"+s.Path))
 }
 
 // slowDrive reports whether a drive, here or elsewhere, is known to be slow.

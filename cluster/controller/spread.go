@@ -132,7 +132,7 @@ func (c *Controller) reportLost(ctx context.Context, g cluster.GroupID, id clust
 	_, err := c.sys(ctx, &metapb.SysCommand{Op: &metapb.SysCommand_ReplicaLost{ReplicaLost: &metapb.ReplicaLostOp{Group: uint64(g), Replica: string(id)}}})
 	if err != nil {
 		if ctx.Err() == nil {
-			c.note("lost "+string(id), slog.LevelWarn, fmt.Sprintf("cannot report that a copy of the metadata of group %d is lost: %v", g, err))
+			c.note("lost "+string(id), slog.LevelWarn, fmt.Sprintf("cannot report that a metadata replica of group %d is lost: %v", g, err))
 		}
 		return
 	}
@@ -193,7 +193,7 @@ func (c *Controller) sweepStrays(ctx context.Context, st multiraft.GroupStatus) 
 		}
 		c.log.Info("removing a copy of the metadata", "group", st.Group, "replica", r.ID, "why", "the group has replaced it")
 		if err := c.cfg.Groups.DestroyReplica(out); err != nil {
-			c.note("stray "+string(r.ID), slog.LevelWarn, fmt.Sprintf("cannot remove a copy of the metadata of group %d: %v", st.Group, err))
+			c.note("stray "+string(r.ID), slog.LevelWarn, fmt.Sprintf("cannot remove a metadata replica of group %d: %v", st.Group, err))
 		}
 	}
 }

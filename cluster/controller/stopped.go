@@ -54,7 +54,7 @@ func (s *Stopped) open() error {
 		return err
 	}
 	if sit.Kind != ExistingStore {
-		return errs.Newf(errs.InvalidArgument, "recover", s.cfg.DataDir, "there is no store here: give the data directory and the drives that the server is started with")
+		return errs.Newf(errs.InvalidArgument, "recover", s.cfg.DataDir, "there is no store here: specify the server's data directory and drives")
 	}
 	s.reg = sit.registry
 	if err := s.lock(s.cfg.DataDir); err != nil {
@@ -92,7 +92,7 @@ func (s *Stopped) open() error {
 		return err
 	})
 	if err != nil {
-		return errs.Newf(errs.Unavailable, "recover", s.cfg.DataDir, "no copy of the system group is left on the drives that are there (%v): only a backup has what it held", err)
+		return errs.Newf(errs.Unavailable, "recover", s.cfg.DataDir, "no replica of the system group is left on the remaining drives (%v): only a backup has its data", err)
 	}
 	return nil
 }

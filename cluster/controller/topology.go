@@ -112,7 +112,7 @@ func (c *Controller) dropHung() {
 		d := s.drv
 		c.mu.Unlock()
 		if d != nil {
-			c.failSlot(s, d, errs.Newf(errs.Timeout, "watch", s.Path, "the drive does not respond for %s", c.cfg.HangAfter))
+			c.failSlot(s, d, errs.Newf(errs.Timeout, "watch", s.Path, "the drive has not responded for %s", c.cfg.HangAfter))
 		} else {
 			c.setTrouble(s, nil, "does not respond, or is still being opened: cairn uses the drive as soon as it can")
 		}
@@ -473,7 +473,7 @@ func (c *Controller) growPGs(ctx context.Context) (ok bool) {
 	}
 	if err != nil {
 		if ctx.Err() == nil {
-			c.note("placement", slog.LevelWarn, fmt.Sprintf("cannot make placement groups for new drives or classes: %v", err))
+			c.note("placement", slog.LevelWarn, fmt.Sprintf("cannot create placement groups for new drives or classes: %v", err))
 		}
 		return false
 	}
@@ -691,7 +691,7 @@ func (c *Controller) writeRegistry() {
 		c.mu.Lock()
 		c.mu.regDirty = true
 		c.mu.Unlock()
-		c.note("registry", slog.LevelError, fmt.Sprintf("%s in the data folder cannot be written: %v", registryName, err))
+		c.note("registry", slog.LevelError, fmt.Sprintf("%s in the data directory cannot be written: %v", registryName, err))
 		return
 	}
 	c.mu.Lock()

@@ -150,7 +150,7 @@ func (c *Client) NowMS() int64 {
 // response to a later attempt can determine it.
 func (c *Client) retry(ctx context.Context, try func(ctx context.Context) error) error {
 	ctx, cancel := context.WithTimeoutCause(ctx, c.cfg.Timeout,
-		errs.New(errs.Unavailable, "metadata", "", "no answer from the metadata plane in time; see 'cairn status' for groups without a leader"))
+		errs.New(errs.Unavailable, "metadata", "", "no response from the metadata plane in time; see 'cairn status' for groups without a leader"))
 	defer cancel()
 	unknown := false
 	for pause := c.cfg.RetryMin; ; pause = min(2*pause, 20*c.cfg.RetryMin) {

@@ -196,7 +196,7 @@ func (c *Client) EachRange(ctx context.Context, b storage.BucketID, mk func(from
 		res, err := c.Do(ctx, b, from, mk([]byte(from)))
 		if len(res.GetRanges()) == 0 {
 			if err == nil {
-				err = errs.New(errs.Corrupt, "metadata", "result", "a range does not say how far it reaches")
+				err = errs.New(errs.Corrupt, "metadata", "result", "a range does not report its bounds")
 			}
 			return err
 		}

@@ -25,7 +25,7 @@ func (v *rangeReader) Events(q *rangestate.EventQuery) (page rangestate.EventPag
 			return page, nil
 		}
 		if page.Next <= after {
-			return page, errs.New(errs.Corrupt, "metarpc.events", "", "the leader's answer does not fit the question")
+			return page, errs.New(errs.Corrupt, "metarpc.events", "", "the leader's response does not match the request")
 		}
 		after = page.Next
 	}

@@ -96,7 +96,7 @@ func (v *rangeReader) Segments(bucket storage.BucketID, key storage.Key, row *me
 		n -= pb.Length
 	}
 	if n < 0 || len(segs) == 0 {
-		return nil, errs.New(errs.Corrupt, "metarpc.segments", "", "the leader's answer does not fit the question")
+		return nil, errs.New(errs.Corrupt, "metarpc.segments", "", "the leader's response does not match the request")
 	}
 	return segs, nil
 }

@@ -197,7 +197,7 @@ func (r *Router) atLeaderUntil(ctx context.Context, g cluster.GroupID, factor in
 		case !answered(err):
 			r.lost(g, node, true)
 			if call.Err() != nil {
-				err = errs.Newf(errs.Timeout, "metarpc", string(node), "no answer within %v", timeout)
+				err = errs.Newf(errs.Timeout, "metarpc", string(node), "no response within %v", timeout)
 			}
 		case errs.Is(err, errs.Closed), errs.Is(err, errs.Unavailable):
 			r.lost(g, node, false) // it is stopping, or has lost its quorum: another node may lead by now

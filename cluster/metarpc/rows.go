@@ -70,7 +70,7 @@ func (r *Router) Rows(ctx context.Context, g cluster.GroupID, notLeader error, f
 		for b := ans.Rows; len(b) > 0; {
 			key, value, rest, ok := CutRow(b)
 			if !ok {
-				return errs.New(errs.Corrupt, "metarpc.rows", "", "the leader's answer ends within a row")
+				return errs.New(errs.Corrupt, "metarpc.rows", "", "the leader's response ends within a row")
 			}
 			if err := fn(key, value); err != nil {
 				return err

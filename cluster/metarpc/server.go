@@ -91,13 +91,13 @@ func (s *Server) admit(ctx context.Context, places chan struct{}) (func(), error
 		return nil, err
 	}
 	if n, ok := s.cfg.Topology().Nodes[node]; ok && n.State == cluster.NodeRemoved {
-		return nil, errs.New(errs.AccessDenied, "metarpc", string(node), "the node was removed from the cluster: join it anew under a new name")
+		return nil, errs.New(errs.AccessDenied, "metarpc", string(node), "the node was removed from the cluster: let it join again under a new name")
 	}
 	select {
 	case places <- struct{}{}:
 		return func() { <-places }, nil
 	default:
-		return nil, errs.New(errs.Busy, "metarpc", string(s.cfg.Self), "too many calls at once")
+		return nil, errs.New(errs.Busy, "metarpc", string(s.cfg.Self), "too many concurrent calls")
 	}
 }
 

@@ -68,7 +68,7 @@ func (v *sysReader) bucket(req *nodepb.SysQueryRequest) (*metapb.SysBucket, erro
 		return nil, err
 	}
 	if len(ans.Buckets) != 1 {
-		return nil, errs.New(errs.Corrupt, "metarpc.bucket", "", "the leader's answer does not fit the question")
+		return nil, errs.New(errs.Corrupt, "metarpc.bucket", "", "the leader's response does not match the request")
 	}
 	return ans.Buckets[0], nil
 }
@@ -119,7 +119,7 @@ func (v *sysReader) Targets() (all []*metapb.SysTarget, err error) {
 			next = ans.Targets[n-1].Name
 		}
 		if next <= after {
-			return nil, errs.New(errs.Corrupt, "metarpc.targets", "", "the leader's answer does not fit the question")
+			return nil, errs.New(errs.Corrupt, "metarpc.targets", "", "the leader's response does not match the request")
 		}
 		after = next
 	}
@@ -131,7 +131,7 @@ func (v *sysReader) Target(name string) (*metapb.SysTarget, error) {
 		return nil, err
 	}
 	if len(ans.Targets) != 1 {
-		return nil, errs.New(errs.Corrupt, "metarpc.target", name, "the leader's answer does not fit the question")
+		return nil, errs.New(errs.Corrupt, "metarpc.target", name, "the leader's response does not match the request")
 	}
 	return ans.Targets[0], nil
 }
@@ -148,7 +148,7 @@ func (v *sysReader) Identities(keys ...string) ([]*metapb.SysIdentity, error) {
 		}
 	}
 	if len(left) > 0 {
-		return nil, errs.New(errs.Corrupt, "metarpc.identities", left[0].Key, "the leader's answer does not fit the question")
+		return nil, errs.New(errs.Corrupt, "metarpc.identities", left[0].Key, "the leader's response does not match the request")
 	}
 	return rows, nil
 }

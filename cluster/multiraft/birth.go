@@ -429,7 +429,7 @@ func (ds *driveStore) refill(held, rec record) error {
 		ds.mu.Lock()
 		delete(ds.mu.held, held.Group)
 		ds.mu.Unlock()
-		ds.setLost(held.Group, held.Replica, errs.New(errs.Corrupt, "multiraft.birth", string(held.Replica), "its parent was replaced from a snapshot behind the split, which has not its rows"))
+		ds.setLost(held.Group, held.Replica, errs.New(errs.Corrupt, "multiraft.birth", string(held.Replica), "its parent was replaced from a snapshot after the split, which lacks its rows"))
 		return err
 	}
 	err = ds.update(func(b *pebble.Batch) error { return b.Set(rowKey(rec.Group, rowRecord), encodeRow(rec), nil) })

@@ -194,7 +194,7 @@ func TestWrongClock(t *testing.T) {
 		h := o.cells[l].h
 		h.NoteClock("a", -time.Hour)
 		h.NoteClock("b", -time.Hour)
-		o.propose("goes on")
+		o.propose("continues")
 		time.Sleep(time.Second)
 		next := o.leader()
 		if next == l {

@@ -358,7 +358,7 @@ func (ds *driveStore) close() error {
 			return true
 		case <-ds.failed:
 		case <-patience.C:
-			ds.fail(errors.New("it does not answer while it is being closed"))
+			ds.fail(errors.New("it does not respond while it is being closed"))
 		}
 		return false
 	}

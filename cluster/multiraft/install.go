@@ -103,7 +103,7 @@ func (r *replica) spool(ctx context.Context, args *raft.InstallSnapshotRequest, 
 	err = readStream(copied, func(h streamHeader) error {
 		p.header = h
 		if h.Group != r.g.id || h.Point.Index != args.LastLogIndex || h.Point.Term != args.LastLogTerm {
-			return errs.New(errs.Corrupt, "multiraft.spool", path, "the stream is not what was announced")
+			return errs.New(errs.Corrupt, "multiraft.spool", path, "the stream differs from its announcement")
 		}
 		return r.checkInstall(h) // otherwise, it would be rejected only after all data has arrived
 	}, func(block []byte) error {

@@ -243,7 +243,7 @@ func (r *replica) mayStand(op string, req *raft.RequestVoteRequest) error {
 	}
 	if req.LeadershipTransfer && r.moved.Load() != req.Term-1 {
 		// The leader of another term requested this election. In this term, no leader gave up its lease.
-		return errs.New(errs.Unavailable, op, string(r.id), "asked to stand too late")
+		return errs.New(errs.Unavailable, op, string(r.id), "asked to campaign too late")
 	}
 	if err := r.mayVote(op, req.Term, req.LeadershipTransfer); err != nil {
 		return err

@@ -250,7 +250,7 @@ func (h *Host) Recover(ctx context.Context, g cluster.GroupID, id cluster.Replic
 	case <-ds.failed:
 		return bad(errs.DriveFailed, "")
 	case <-ctx.Done():
-		return bad(errs.Unavailable, "it has not come to rest yet: open its drive anew, by a restart of the node, and try again")
+		return bad(errs.Unavailable, "it has not stopped yet: restart the node to reopen its drive, and try again")
 	}
 	if err := ds.makeSole(r, command); err != nil {
 		return err

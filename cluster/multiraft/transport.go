@@ -338,7 +338,7 @@ func (t *trans) AppendEntries(id raft.ServerID, _ raft.ServerAddress, req *raft.
 	if stall := r.view.Stalled(); stall > r.h.cfg.StallTimeout {
 		// Otherwise, a leader whose drive hangs would stay the leader forever.
 		r.h.kick(r.g.id, true)
-		return errs.Newf(errs.Unavailable, "multiraft.send", string(r.id), "its log has not answered for %v", stall)
+		return errs.Newf(errs.Unavailable, "multiraft.send", string(r.id), "its log has not responded for %v", stall)
 	}
 	// A message that is not full contains the last entries that raft wants to send in this round.
 	ends := len(req.Entries) < r.h.cfg.AppendEntriesMax

@@ -142,7 +142,7 @@ func Unseal(sealed []byte, k SealKey) (*CA, error) {
 	const op = "pki.unseal"
 	plain, err := k.Open(sealed, sealedFor)
 	if err != nil {
-		return nil, errs.Newf(errs.Corrupt, op, "", "the store's CA %v: bring all nodes to the same release; a node whose seal key does not open it has to join anew", err)
+		return nil, errs.Newf(errs.Corrupt, op, "", "the store's CA %v: run the same version on all nodes; a node whose seal key does not open it must join again", err)
 	}
 	var cert []byte
 	var key *ecdsa.PrivateKey
@@ -157,7 +157,7 @@ func Unseal(sealed []byte, k SealKey) (*CA, error) {
 		}
 	}
 	if cert == nil || key == nil {
-		return nil, errs.New(errs.Corrupt, op, "", "the sealed CA is not whole")
+		return nil, errs.New(errs.Corrupt, op, "", "the sealed CA is incomplete")
 	}
 	return newCA(cert, key)
 }

@@ -140,7 +140,7 @@ func (id *Identity) Verify(certs []*x509.Certificate, now time.Time) (Peer, erro
 	if a := id.change.authority; !id.change.ahead {
 		if !slices.Contains(a.Waiting, old.Node) {
 			return Peer{}, errs.New(errs.AccessDenied, "pki.verify", string(old.Node),
-				"the certificate is of the cluster's authority before, and the node has a newer one: if its data folder came from a backup, restore the newest node.pem, or let the node leave and join anew")
+				"the certificate is from the cluster's previous authority, and the node has a newer one: if its data directory came from a backup, restore the newest node.pem, or remove the node and let it join again")
 		}
 		old.Replaced = a.OnlyRenews
 	}

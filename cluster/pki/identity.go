@@ -66,7 +66,7 @@ func NewIdentity(cert, ca []byte, key *ecdsa.PrivateKey, seal SealKey) (*Identit
 		return nil, errs.New(errs.Corrupt, op, string(node), "the key does not belong to the certificate")
 	}
 	if !root.IsCA || leaf.CheckSignatureFrom(root) != nil {
-		return nil, errs.New(errs.Foreign, op, string(node), "the certificate is not signed by the CA beside it")
+		return nil, errs.New(errs.Foreign, op, string(node), "the certificate is not signed by the CA in the same file")
 	}
 	id := &Identity{Node: node, StoreID: store, Seal: seal, leaf: leaf, ca: root, key: key}
 	return id, id.know(nil)
@@ -88,7 +88,7 @@ func (id *Identity) follow(r Record, over bool) error {
 	}
 	before, err := x509.ParseCertificate(r.Before)
 	if err != nil || r.Sealed == nil || !vouches(before, r.Handover, id.ca) {
-		return errs.New(errs.Corrupt, "pki.identity", string(id.Node), "what is said of the CA before does not belong to this one")
+		return errs.New(errs.Corrupt, "pki.identity", string(id.Node), "the record of the previous CA does not belong to this one")
 	}
 	id.record, id.over = r, over
 	id.record.Certificate = id.ca.Raw
@@ -165,7 +165,7 @@ func Decode(file []byte) (*Identity, error) {
 		}
 	}
 	if len(certs) != 2 || key == nil || !sealed {
-		return nil, errs.New(errs.Corrupt, op, "", "not the whole of a node's identity: restore the file, or let the node join anew under another name")
+		return nil, errs.New(errs.Corrupt, op, "", "the node's identity is incomplete: restore the file, or let the node join again under another name")
 	}
 	id, err := NewIdentity(certs[0], certs[1], key, seal)
 	if err == nil {

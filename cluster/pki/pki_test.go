@@ -258,7 +258,7 @@ func TestToken(t *testing.T) {
 		t.Fatal(err)
 	}
 	later[0] = 2
-	if _, err := ParseToken(tokenPrefix + base64.RawURLEncoding.EncodeToString(later)); err == nil || !strings.Contains(err.Error(), "another release") {
+	if _, err := ParseToken(tokenPrefix + base64.RawURLEncoding.EncodeToString(later)); err == nil || !strings.Contains(err.Error(), "another version") {
 		t.Errorf("version 2: %v", err)
 	}
 	for _, a := range [][]string{nil, {"no port"}, {strings.Repeat("a", 300) + ":1"}} {

@@ -29,7 +29,7 @@ const (
 	tokenFixedBytes       = 1 + 1 + sha256.Size + tokenSecretBytes + 1 + 4
 	tokenIDBytes          = 16
 	tokenIDDomain         = "cairn join token\x00"
-	tokenHelp             = "; make a new one with 'cairn cluster token' on a member"
+	tokenHelp             = "; create a new one with 'cairn cluster token' on a member"
 	tokenNotOne           = "not a join token" + tokenHelp
 	tokenCut              = "the join token is cut off or mistyped" + tokenHelp
 	tokenChecksumTrailing = 4
@@ -109,7 +109,7 @@ func ParseToken(text string) (Token, error) {
 		return bad(tokenCut)
 	}
 	if b[0] != tokenVersion {
-		return bad("the join token was made by another release: bring all nodes to the same one")
+		return bad("the join token was created by another version: run the same version on all nodes")
 	}
 	if len(b) < tokenFixedBytes {
 		return bad(tokenCut)
@@ -177,9 +177,9 @@ func (t Token) Verify(certs []*x509.Certificate, now time.Time) (Peer, error) {
 		if store, node, err := names(certs[0]); err == nil {
 			name = string(node) + " of store " + store
 			if store == t.StoreID {
-				return Peer{}, errs.New(errs.Foreign, "pki.token", name, "the join token is older than the cluster's certificate authority, if that was replaced since"+tokenHelp+". If it was not, somebody else answers at the address")
+				return Peer{}, errs.New(errs.Foreign, "pki.token", name, "the join token is older than the cluster's certificate authority, if that was replaced since"+tokenHelp+". If it was not, another service responds at the address")
 			}
 		}
 	}
-	return Peer{}, errs.New(errs.Foreign, "pki.token", name, "the node called does not belong to the cluster that the join token was made in: check the addresses, or make a token in the right cluster")
+	return Peer{}, errs.New(errs.Foreign, "pki.token", name, "the node called does not belong to the cluster that created the join token: check the addresses, or create a token in the right cluster")
 }

@@ -50,10 +50,10 @@ func Leavers(t *cluster.Topology) (all []Leaver) {
 func (l *Leaver) Text(r Remains) string {
 	switch {
 	case r.Last > 0:
-		return fmt.Sprintf("%d positions in placement groups may hold the last copies of something, on it or on other drives that are down: bring them back; if %s is lost for good, '%s --lost' gives up what only it had",
+		return fmt.Sprintf("%d positions in placement groups may hold the last copies of something, on it or on other drives that are down: bring them back; if %s is permanently lost, '%s --lost' gives up the data that existed only there",
 			r.Last, l.Name, l.Command)
 	case r.Homeless > 0:
-		return fmt.Sprintf("%d positions in placement groups have no other drive in zone %s to go to: what they hold is written anew on other drives; to spare that, add drives there", r.Homeless, l.Zone)
+		return fmt.Sprintf("%d positions in placement groups have no other drive in zone %s to move to: their data is rewritten on other drives; to avoid that, add drives there", r.Homeless, l.Zone)
 	case r.Moving > 0:
 		return fmt.Sprintf("shards of %d positions in placement groups are being moved", r.Moving)
 	case r.Replicas > 0:
@@ -87,7 +87,7 @@ func (l *Leaver) Lost(t *cluster.Topology) *metapb.LostOne {
 // cannot do that.
 func MayRetire(t *cluster.Topology) error {
 	if t.Format < cluster.Format2 {
-		return errs.New(errs.Conflict, "retire", "", "no drive can leave before all nodes run this release and the store's format is raised: 'cairn status' says what that waits for")
+		return errs.New(errs.Conflict, "retire", "", "no drive can be removed until the upgrade is finalized: 'cairn status' shows what it waits for")
 	}
 	return nil
 }

@@ -242,7 +242,7 @@ func (v *View) spread(good []Member, want int, host map[storage.DriveID]bool) Mo
 	if add.IsZero() {
 		return Move{}
 	}
-	return Move{Add: add, Why: "the copies stand closer together than they need to"}
+	return Move{Add: add, Why: "the replicas are less spread out than they could be"}
 }
 
 // promote changes a move that adds a voter: if the same node has a follower, that becomes the voter, because it already

@@ -223,7 +223,7 @@ func (c *chunks) Read(p []byte) (int, error) {
 			return 0, err
 		}
 		if m.Offset != c.offset || m.Crc32C != crc32.Checksum(m.Data, c.table) {
-			return 0, errs.Newf(errs.Corrupt, "raftrpc.install", "", "the chunk at %d is not what was sent", c.offset)
+			return 0, errs.Newf(errs.Corrupt, "raftrpc.install", "", "the chunk at %d was damaged in transit", c.offset)
 		}
 		c.offset += uint64(len(m.Data))
 		c.rest, c.last = m.Data, m.Last

@@ -95,7 +95,7 @@ func (t *Transport) peer(op string, e multiraft.Envelope) (*peer, error) {
 	node, ok := t.cfg.Resolve(e.Group, e.To)
 	switch {
 	case !ok:
-		return nil, errs.New(errs.Unavailable, op, string(e.To), "nobody knows on which node the replica is")
+		return nil, errs.New(errs.Unavailable, op, string(e.To), "the node of the replica is unknown")
 	case node == t.cfg.Self:
 		return nil, errs.New(errs.Gone, op, string(e.To), "the replica belongs to this node and does not run")
 	}

@@ -95,7 +95,7 @@ func (t *Transport) fromReply(to cluster.ReplicaID, m *nodepb.RaftAppendReply) (
 	case m.Error != nil:
 		return nil, fromError(m.Error)
 	case a == nil:
-		return nil, errs.New(errs.Unavailable, "raftrpc.append", string(to), "an empty answer")
+		return nil, errs.New(errs.Unavailable, "raftrpc.append", string(to), "an empty response")
 	}
 	t.cfg.NoteSpace(to, multiraft.Space(min(a.Space, uint32(multiraft.SpaceOut))))
 	return &raft.AppendEntriesResponse{RPCHeader: header(a.Protocol, string(to)), Term: a.Term, LastLog: a.LastIndex, Success: a.Success, NoRetryBackoff: a.NoRetryBackoff}, nil

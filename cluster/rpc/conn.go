@@ -165,7 +165,7 @@ func (co *conn) dialAny(ctx context.Context, addrs []string) (*link, error) {
 			}
 			next.Reset(0) // do not wait with the next address when one has just failed
 		case <-ctx.Done():
-			return nil, errors.Join(append(all, fmt.Errorf("no answer from %v", addrs))...)
+			return nil, errors.Join(append(all, fmt.Errorf("no response from %v", addrs))...)
 		}
 	}
 }
@@ -400,7 +400,7 @@ func (co *conn) ping(w *wire) {
 	if w.reads.Load() != before || w.closed.Load() || co.c.ctx.Err() != nil || ctx.Err() == nil {
 		return
 	}
-	co.fail(fmt.Errorf("the node has not answered for %v", time.Duration(co.c.clock()-w.read.Load()).Round(time.Millisecond)))
+	co.fail(fmt.Errorf("the node has not responded for %v", time.Duration(co.c.clock()-w.read.Load()).Round(time.Millisecond)))
 	_ = w.Close()
 	co.suspectOthers()
 }

@@ -102,7 +102,7 @@ func FromStatus(ctx context.Context, method string, err error) error {
 	case codes.DeadlineExceeded:
 		kind = errs.Timeout
 	case codes.Unimplemented:
-		detail = "the peer does not know this call: bring all nodes to the same release"
+		detail = "the peer does not know this call: run the same version on all nodes"
 	case codes.PermissionDenied, codes.Unauthenticated:
 		kind = errs.AccessDenied
 	case codes.ResourceExhausted:

@@ -138,7 +138,7 @@ func agree(g *nodepb.Greeting, least uint32) (uint32, error) {
 	switch {
 	case v < least:
 		return 0, errs.Newf(errs.Foreign, "rpc.greet", g.Node,
-			"%s (release %s) knows formats up to %d, and the store's is %d for good: run the release there that the other nodes run",
+			"%s (version %s) supports formats up to %d, and the store's format %d is final: run the same version there as on the other nodes",
 			orUnnamed(g.Node), orUnnamed(g.Software), g.Version, least)
 	case v < g.VersionMin:
 		return 0, errs.Newf(errs.Foreign, "rpc.greet", g.Node,
@@ -209,7 +209,7 @@ func (c *caller) exchange(ctx context.Context, raw net.Conn) (net.Conn, Peer, ti
 			return nil, Peer{}, 0, errs.New(errs.AccessDenied, "rpc.greet", string(vp.Node), "the certificate of the node called has expired; it is renewed as soon as that node runs with a right clock")
 		}
 		if vp.Replaced && !c.renewing {
-			return nil, Peer{}, 0, errs.New(errs.AccessDenied, "rpc.greet", string(vp.Node), "the certificate of the node called is of an authority that was replaced; it gets another one by itself")
+			return nil, Peer{}, 0, errs.New(errs.AccessDenied, "rpc.greet", string(vp.Node), "the certificate of the node called is from an authority that was replaced; it is renewed automatically")
 		}
 		conn, shown = tc, vp
 	}

@@ -247,7 +247,7 @@ func Join(ctx context.Context, cfg JoinConfig) (*Joined, error) {
 	out.Root = resp.Root
 	is := pki.Issued{Certificate: resp.Certificate, CA: resp.Ca, Record: recordOf(resp.Authority)}
 	if copy(is.Seal[:], resp.SealKey) != len(is.Seal) {
-		return nil, errs.New(errs.Corrupt, op, string(node), "the answer has no seal key: bring all nodes to the same release")
+		return nil, errs.New(errs.Corrupt, op, string(node), "the response has no seal key: run the same version on all nodes")
 	}
 	if out.Identity, err = is.Identity(key); err != nil {
 		return nil, err
@@ -281,7 +281,7 @@ func (d Dialer) Renew(ctx context.Context, id *pki.Identity, addrs []string) (*p
 	if len(resp.Ca) > 0 {
 		is.Record = recordOf(resp.Authority)
 		if is.CA = resp.Ca; copy(is.Seal[:], resp.SealKey) != len(is.Seal) {
-			return nil, errs.New(errs.Corrupt, op, string(id.Node), "the answer has no seal key")
+			return nil, errs.New(errs.Corrupt, op, string(id.Node), "the response has no seal key")
 		}
 	}
 	return id.Renewed(is, key)

@@ -303,7 +303,7 @@ func TestRefusals(t *testing.T) {
 		{"another store", ClientConfig{Identity: identity(t, foreign, "a", now), StoreID: func() string { return "ffff" }}, ServerConfig{Identity: identity(t, ca, "b", now)}, "another cluster"},
 		{"another store, plaintext", ClientConfig{StoreID: func() string { return "ffff" }}, ServerConfig{}, "another cluster"},
 		{"the caller's CA is another", ClientConfig{Identity: identity(t, impostor, "a", now)}, ServerConfig{Identity: identity(t, ca, "b", now)}, "not signed by its CA"},
-		{"a name that is not the certificate's", ClientConfig{Self: "c", Identity: identity(t, ca, "a", now)}, ServerConfig{Identity: identity(t, ca, "b", now)}, "is that of node a"},
+		{"a name that is not the certificate's", ClientConfig{Self: "c", Identity: identity(t, ca, "a", now)}, ServerConfig{Identity: identity(t, ca, "b", now)}, "belongs to node a"},
 		{"another node at the address", ClientConfig{Identity: identity(t, ca, "a", now)}, ServerConfig{Self: "c", Identity: identity(t, ca, "c", now)}, "now belongs to node c"},
 		{"only the caller speaks TLS", ClientConfig{Identity: identity(t, ca, "a", now)}, ServerConfig{}, "--cluster-plaintext"},
 		{"only the called speaks TLS", ClientConfig{}, ServerConfig{Identity: identity(t, ca, "b", now)}, "--cluster-plaintext"},
@@ -349,8 +349,8 @@ func TestVersionsApart(t *testing.T) {
 		newest, oldest uint32
 		refused        string
 	}{
-		{"b", 1, 1, ""}, {"b", Version, 1, ""}, {"b", 9, 1, ""}, {"b", 9, Version + 1, "run that release here"}, {"b", 0, 0, "run the release there"},
-		{"final", Version, 1, ""}, {"final", 9, Version, ""}, {"final", Version - 1, 1, "run the release there"}, // otherwise it would misinterpret the data
+		{"b", 1, 1, ""}, {"b", Version, 1, ""}, {"b", 9, 1, ""}, {"b", 9, Version + 1, "run that release here"}, {"b", 0, 0, "run the same version there"},
+		{"final", Version, 1, ""}, {"final", 9, Version, ""}, {"final", Version - 1, 1, "run the same version there"}, // otherwise it would misinterpret the data
 	} {
 		conn, err := w.dial(t.Context(), c.to)
 		if err != nil {
@@ -495,7 +495,7 @@ func TestBlackHole(t *testing.T) {
 					t.Error(err)
 				}
 				time.Sleep(time.Until(start.Add(4 * time.Second)))
-				if c.Reachable("b") || !strings.Contains(c.LastError("b").Error(), "has not answered for") {
+				if c.Reachable("b") || !strings.Contains(c.LastError("b").Error(), "has not responded for") {
 					t.Errorf("reachable: %v", c.LastError("b"))
 				}
 				for range 20 {

@@ -100,7 +100,7 @@ func (r *Renewer) renew(ctx context.Context, id *pki.Identity, replaced bool) (*
 	}
 	next, err := r.Renew(ctx, id, addrs)
 	if err == nil && replaced && next.Pin() == id.Pin() {
-		err = errs.New(errs.Unavailable, "rpc.renew", string(id.Node), "whoever answered does not know of the new authority")
+		err = errs.New(errs.Unavailable, "rpc.renew", string(id.Node), "the responding node does not know the new authority")
 	}
 	return next, err
 }

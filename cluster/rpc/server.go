@@ -317,7 +317,7 @@ func (s *Server) judge(g *nodepb.Greeting, conn net.Conn, id *pki.Identity) (Pee
 		return p, err
 	}
 	if g.Class >= uint32(classes) && (p.Class != Payloads || s.lanes.services == nil || g.Joining || g.Renewing) {
-		return p, errs.Newf(errs.InvalidArgument, "rpc.greet", g.Node, "connections of class %d are not known here: bring all nodes to the same release", g.Class)
+		return p, errs.Newf(errs.InvalidArgument, "rpc.greet", g.Node, "connections of class %d are not known here: run the same version on all nodes", g.Class)
 	}
 	if ours := s.cfg.StoreID(); ours == "" || g.StoreId != ours {
 		if id != nil {
@@ -339,11 +339,11 @@ func (s *Server) judge(g *nodepb.Greeting, conn net.Conn, id *pki.Identity) (Pee
 			return p, err
 		}
 		if vp.Node != p.Node {
-			return p, errs.Newf(errs.AccessDenied, "rpc.greet", g.Node, "the caller calls itself %s but its certificate is that of node %s", g.Node, vp.Node)
+			return p, errs.Newf(errs.AccessDenied, "rpc.greet", g.Node, "the caller calls itself %s but its certificate belongs to node %s", g.Node, vp.Node)
 		}
 		switch p.Expired, p.shown = vp.Expired || vp.Replaced, vp; {
 		case vp.Replaced && !g.Renewing:
-			return p, errs.New(errs.AccessDenied, "rpc.greet", g.Node, "the caller's certificate is of an authority that was replaced: it gets another one first, by itself")
+			return p, errs.New(errs.AccessDenied, "rpc.greet", g.Node, "the caller's certificate is from an authority that was replaced: it is renewed automatically")
 		case vp.Expired && !g.Renewing:
 			return p, errs.New(errs.AccessDenied, "rpc.greet", g.Node, "the caller's certificate has expired: it has to renew it first (or is the clock of either machine wrong?)")
 		}

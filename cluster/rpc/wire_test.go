@@ -163,7 +163,7 @@ func TestErrorsWithoutAnAnswer(t *testing.T) {
 	if _, err := call(t.Context(), cc, &nodepb.Error{}); !errs.Is(err, errs.Other) {
 		t.Errorf("too large: %v", err)
 	}
-	if err := cc.Invoke(t.Context(), "/test.Echo/Nothing", &nodepb.Error{}, &nodepb.Error{}); !errs.Is(err, errs.Unavailable) || !strings.Contains(err.Error(), "same release") {
+	if err := cc.Invoke(t.Context(), "/test.Echo/Nothing", &nodepb.Error{}, &nodepb.Error{}); !errs.Is(err, errs.Unavailable) || !strings.Contains(err.Error(), "same version") {
 		t.Errorf("unknown method: %v", err)
 	}
 }

@@ -41,7 +41,7 @@ func Join(shares []Share) (k Key, err error) {
 	seen := map[uint16]bool{}
 	for _, s := range shares {
 		if s.X == 0 || seen[s.X] || len(s.Y) != len(k) {
-			return k, errors.New("the shares are damaged, or one is there twice")
+			return k, errors.New("the shares are damaged, or one is duplicated")
 		}
 		seen[s.X] = true
 	}

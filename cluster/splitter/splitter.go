@@ -424,7 +424,7 @@ func (s *Splitter) members(g cluster.GroupID, op *metapb.SplitOp) ([]cluster.Rep
 			}
 		}
 		if m.Drive.IsZero() {
-			return nil, errs.Newf(errs.Conflict, "split", string(m.ID), "it is not known yet where the replica lies")
+			return nil, errs.Newf(errs.Conflict, "split", string(m.ID), "the drive of the replica is not known yet")
 		}
 	}
 	return members, nil

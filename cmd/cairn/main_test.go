@@ -107,7 +107,7 @@ func TestVerifyOfAStore(t *testing.T) {
 	refused := func(when string) {
 		t.Helper()
 		before := names(t, dir)
-		if code, out, errOut := cairn(t, "verify", "--offline", "--data-dir", dir, "--zones", "2"); code != cli.ExitFailed || !strings.Contains(errOut, "would make a new drive") {
+		if code, out, errOut := cairn(t, "verify", "--offline", "--data-dir", dir, "--zones", "2"); code != cli.ExitFailed || !strings.Contains(errOut, "would create a new drive") {
 			t.Errorf("%s: exit %d\n%s%s", when, code, out, errOut)
 		}
 		if after := names(t, dir); !slices.Equal(after, before) {

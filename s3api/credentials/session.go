@@ -214,7 +214,7 @@ func (f *Finder) open(ctx context.Context, accessKey, token string) (*opened, er
 	}
 	s, err := unpack(packed)
 	if err != nil {
-		return nil, bad("it says what this release does not know: " + err.Error())
+		return nil, bad("it contains fields that this version does not know: " + err.Error())
 	}
 	o = &opened{Session: *s, secret: secretOf(key, accessKey)}
 	if s.Policy != "" {

@@ -72,7 +72,7 @@ func (f *Finder) Begin(ctx context.Context, who *policy.Identity, lasts time.Dur
 		s.From, longest = "", SessionMaxAccount
 	}
 	if who.Context != nil || !who.Root && who.Type != "User" {
-		return t, until, errs.New(errs.InvalidArgument, "session", who.ARN, "who has a session makes no other one of it")
+		return t, until, errs.New(errs.InvalidArgument, "session", who.ARN, "a session cannot create another session")
 	}
 	now := f.cfg.Now()
 	until = now.Add(min(max(lasts, SessionMin), longest)).Truncate(time.Second)

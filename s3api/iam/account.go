@@ -136,7 +136,7 @@ func (o *OIDC) check() error {
 	}
 	for i := range len(o.URL) {
 		if o.URL[i] <= ' ' || o.URL[i] > '~' {
-			return refuse(InvalidInput, "Invalid Open ID Connect Provider URL: it has characters other than those of ASCII")
+			return refuse(InvalidInput, "Invalid Open ID Connect Provider URL: it has non-ASCII characters")
 		}
 	}
 	if len(o.ClientIDs) > ClientIDsMax {

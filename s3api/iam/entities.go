@@ -199,7 +199,7 @@ func (d *Directory) Get(ctx context.Context, kind Kind, name string) (e *Entity,
 func (d *Directory) byID(t *rows.Tx, id string) (*Entity, error) {
 	e, err := rows.Get[Entity](t, entityKey(id))
 	if err == nil && (e == nil || e.Account != d.number) {
-		return nil, refuse(NoSuchEntity, "There is nothing with the id %s any more.", id)
+		return nil, refuse(NoSuchEntity, "The entity with the id %s no longer exists.", id)
 	}
 	return e, err
 }

@@ -235,7 +235,7 @@ func (s *Service) UserByID(ctx context.Context, account, userID string) (*policy
 		return s.identity(t, u)
 	})
 	if err == nil && (id == nil || id.Account != account) {
-		err = notFound(userID, "there is no such user any more")
+		err = notFound(userID, "the user no longer exists")
 	}
 	if err != nil {
 		return nil, err

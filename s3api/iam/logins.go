@@ -211,7 +211,7 @@ func (d *Directory) renew(ctx context.Context, who *Entity, proven *loginRow, c 
 			return err
 		}
 		if row == nil || string(row.Digest) != string(proven.Digest) {
-			return refuse(ConcurrentModification, "The password was changed by somebody else meanwhile")
+			return refuse(ConcurrentModification, "The password was changed by another request")
 		}
 		row.Digest, row.Renew = digest, false
 		return t.Put(loginKey(who.ID), row)

@@ -115,7 +115,7 @@ const (
 // take waits for a turn, which ends when the caller calls done. Busy: too many requests are waiting.
 func (q *turns) take(ctx context.Context, remote string) (done func(), err error) {
 	q.once.Do(func() { q.free, q.waiting = make(chan struct{}, 1), map[string]int{} })
-	busy := errs.New(errs.Busy, "iam", "", "too many sign in at once: try again in a moment")
+	busy := errs.New(errs.Busy, "iam", "", "too many concurrent sign-ins: try again in a moment")
 	network := strings.Clone(Network(remote))
 	q.mu.Lock()
 	if q.waiting[network] >= turnsOfOne {

@@ -156,7 +156,7 @@ func unseal(row *sealedRow, seals []seal.Key) (key seal.Key, by int, err error) 
 		}
 	}
 	return key, 0, &errs.Error{Kind: errs.Corrupt, Op: "iam", Subject: "the identity key", Err: err,
-		Detail: "no seal key of this store opens it, so that no user can sign in: was the metadata restored without the key that lay beside it?"}
+		Detail: "no seal key of this store opens it, so no user can sign in: the metadata may have been restored without its key file"}
 }
 
 // Reseal seals the identity key with the store's current seal key if a previous one sealed it. This is the case after a

@@ -77,7 +77,7 @@ func (r *request) simulate(id policy.Identity) (any, error) {
 		arns = []string{"*"}
 	}
 	if len(actions)*len(arns) > simulationsMax {
-		return nil, invalid("At most " + itoa(simulationsMax) + " decisions can be simulated at once.")
+		return nil, invalid("At most " + itoa(simulationsMax) + " decisions can be simulated in one request.")
 	}
 	var all []simulationShape
 	keys := r.context()

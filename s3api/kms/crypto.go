@@ -8,7 +8,7 @@ import (
 // Encrypt encrypts a text of at most TextBytesMax bytes with the key that has this ID.
 func (s *Service) Encrypt(ctx context.Context, id string, text []byte, enc map[string]string) ([]byte, error) {
 	if len(text) == 0 || len(text) > TextBytesMax {
-		return nil, refuse(Validation, "What is encrypted has 1 to %d bytes", TextBytesMax)
+		return nil, refuse(Validation, "The plaintext must have 1 to %d bytes", TextBytesMax)
 	}
 	m, err := s.forUse(ctx, id)
 	if err != nil {

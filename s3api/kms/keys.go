@@ -178,7 +178,7 @@ func (s *Service) tryRemote(ctx context.Context, service, remote string) error {
 		return refusal(Validation, err, "The key service %s does not seal and open with a key %s: %s", service, clip(remote), err)
 	}
 	if err != nil {
-		return refusal(DependencyTimeout, err, "The key service %s does not answer", service)
+		return refusal(DependencyTimeout, err, "The key service %s does not respond", service)
 	}
 	return nil
 }
@@ -235,7 +235,7 @@ func Tagged(tags, others []Tag) ([]Tag, error) {
 		case strings.HasPrefix(strings.ToLower(o.Key), "aws:"):
 			return nil, refuse(TagException, "Tag keys that begin with aws: are reserved")
 		case slices.ContainsFunc(others[:i], func(t Tag) bool { return t.Key == o.Key }):
-			return nil, refuse(TagException, "The tag key %s stands twice", o.Key)
+			return nil, refuse(TagException, "The tag key %s appears twice", o.Key)
 		}
 		out = slices.DeleteFunc(out, func(t Tag) bool { return t.Key == o.Key })
 		out = append(out, o)

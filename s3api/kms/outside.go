@@ -140,7 +140,7 @@ func (s *Service) wrapped(ctx context.Context, m *master) (*secret, []byte, erro
 		rand.Read(a.key[:]) // never fails
 		a.ref, err = c.Wrap(ctx, m.row.Remote, a.key[:])
 		if err == nil && (len(a.ref) == 0 || len(a.ref) > refBytesMax) {
-			err = errs.Newf(errs.Other, "kms", c.name, "it answers a sealed key of %d bytes", len(a.ref))
+			err = errs.Newf(errs.Other, "kms", c.name, "it returns a sealed key of %d bytes", len(a.ref))
 		}
 		if err != nil {
 			return a, err
@@ -164,7 +164,7 @@ func (s *Service) unwrapped(ctx context.Context, m *master, ref []byte) (*secret
 	a, err := s.ask(ctx, m, what{'u', 0, m.id + string(sum[:])}, func(ctx context.Context, c *client) (a asked, err error) {
 		text, err := c.Unwrap(ctx, m.row.Remote, ref)
 		if err == nil && len(text) != len(a.key) {
-			err = errs.Newf(errs.Other, "kms", c.name, "it answers a key of %d bytes", len(text))
+			err = errs.Newf(errs.Other, "kms", c.name, "it returns a key of %d bytes", len(text))
 		}
 		if err == nil {
 			a.key = secret(text)
@@ -236,7 +236,7 @@ func unanswered(m *master, err error) error {
 	case isRefusal(err):
 		return refusal(InvalidState, err, "The key service of %s refuses its key", m.arn)
 	}
-	return refusal(DependencyTimeout, err, "The key service of %s does not answer", m.arn)
+	return refusal(DependencyTimeout, err, "The key service of %s does not respond", m.arn)
 }
 
 func (o *outside) isAway(at place) error {

@@ -36,7 +36,7 @@ func (s *Service) SetRotation(ctx context.Context, id string, days int) error {
 	}
 	return s.edit(ctx, id, func(row *masterRow) error {
 		if row.Service != "" {
-			return refuse(Unsupported, "The key lies outside: have its own service rotate it")
+			return refuse(Unsupported, "The key is in an external key service: rotate it there")
 		}
 		row.RotateDays = days
 		return s.whole(id, row)

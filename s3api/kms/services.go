@@ -123,7 +123,7 @@ func (s *Service) RemoveService(ctx context.Context, name string) error {
 		}
 		err = s.eachMaster(ctx, func(id string, row *masterRow) error {
 			if row.Service == name {
-				return refuse(StoreHasKeys, "%s lies there: delete it first, or all that it encrypts can't be read any more", s.arn(row.Account, "key/"+id))
+				return refuse(StoreHasKeys, "%s is stored there: delete it first, or its data becomes unreadable", s.arn(row.Account, "key/"+id))
 			}
 			return nil
 		})

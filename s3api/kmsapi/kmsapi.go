@@ -153,7 +153,7 @@ func (p *page) max(most int) (int, error) {
 
 // refused returns the unsupported actions, with the reasons.
 func refused() map[string]string {
-	const asymmetric, stores, regions, material = "keys here are symmetric", "'cairn keys list' says which key services there are", "there is one region", "keys are brought in by 'cairn keys import'"
+	const asymmetric, stores, regions, material = "keys here are symmetric", "'cairn keys list' shows the key services", "there is one region", "keys are brought in by 'cairn keys import'"
 	out := map[string]string{}
 	for why, names := range map[string]string{
 		asymmetric:                           "Sign Verify GetPublicKey GenerateDataKeyPair GenerateDataKeyPairWithoutPlaintext GenerateMac VerifyMac DeriveSharedSecret",

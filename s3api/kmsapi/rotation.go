@@ -92,7 +92,7 @@ func listRotations(r *request) (any, error) {
 	after := 1 // the first version of a key is not a rotation
 	if in.Marker != "" {
 		if after, err = strconv.Atoi(in.Marker); err != nil {
-			return nil, invalid("Marker is none that was answered")
+			return nil, invalid("Marker is not from an earlier response")
 		}
 	}
 	out := struct {

@@ -88,7 +88,7 @@ func check(a *Asked) (rule *metapb.NotificationRule, types set, err error) {
 		return nil, 0, &Invalid{Message: "The ARN could not be parsed", Name: "ARN", Value: a.ARN, Detail: "The ARN is not one of an SNS topic, an SQS queue or a Lambda function."}
 	}
 	if arn.Kind != a.Kind {
-		return nil, 0, invalid("The ARN is of another kind than the configuration that it stands in.", "ARN", a.ARN)
+		return nil, 0, invalid("The type of the ARN does not match its configuration.", "ARN", a.ARN)
 	}
 	if len(a.Events) == 0 {
 		return nil, 0, invalid("A notification configuration needs an event.", "Event", "")
@@ -99,7 +99,7 @@ func check(a *Asked) (rule *metapb.NotificationRule, types set, err error) {
 			return nil, 0, err
 		}
 		if types&found != 0 {
-			return nil, 0, invalid("Configurations overlap: an event stands twice in one of them.", "Event", event)
+			return nil, 0, invalid("Configurations overlap: an event appears twice in one of them.", "Event", event)
 		}
 		types |= found
 	}

@@ -159,7 +159,7 @@ var table = [codes]info{
 	InvalidTargetBucketForLogging:           {"InvalidTargetBucketForLogging", 400, "The target bucket for logging does not exist, is not owned by you, or does not have the appropriate grants for the log-delivery group."},
 	InvalidToken:                            {"InvalidToken", 400, "The provided token is malformed or otherwise invalid."},
 	InvalidURI:                              {"InvalidURI", 400, "Couldn't parse the specified URI."},
-	KMSDependencyTimeout:                    {"KMS.DependencyTimeoutException", 503, "The key service does not answer. Try again."},
+	KMSDependencyTimeout:                    {"KMS.DependencyTimeoutException", 503, "The key service does not respond. Try again."},
 	KMSDisabled:                             {"KMS.DisabledException", 400, "The key is disabled."},
 	KMSInvalidCiphertext:                    {"KMS.InvalidCiphertextException", 400, "The key of the object can't be opened."},
 	KMSInvalidState:                         {"KMS.KMSInvalidStateException", 400, "The state of the key does not allow this."},

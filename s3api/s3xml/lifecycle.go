@@ -156,7 +156,7 @@ func parseLifecycleFilter(r *Reader) (*LifecycleFilter, error) {
 	}
 	err := eachChild(r, func(r *Reader, name string) error {
 		if f.And || name == "And" && n > 0 {
-			return r.fail("%q beside another element of a filter", name)
+			return r.fail("%q together with another element of a filter", name)
 		}
 		if name != "And" {
 			return predicate(r, name)

@@ -51,7 +51,7 @@ func ParseDelete(b []byte) (*Delete, error) {
 		switch name {
 		case "Quiet":
 			if quiet {
-				return nil, r.fail("%q stands twice", name)
+				return nil, r.fail("%q appears twice", name)
 			}
 			quiet = true
 			s, err := r.Text()
@@ -116,7 +116,7 @@ func eachText(r *Reader, fn func(name, text string) error) error {
 			return err
 		}
 		if slices.Contains(seen, name) {
-			return r.fail("%q stands twice", name)
+			return r.fail("%q appears twice", name)
 		}
 		seen = append(seen, name)
 		text, err := r.Text()

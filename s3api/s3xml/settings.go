@@ -36,7 +36,7 @@ func eachChildOf(r *Reader, repeatable func(name string) bool, fn func(r *Reader
 			return err
 		}
 		if seen[name] && !repeatable(name) {
-			return r.fail("%q stands twice", name)
+			return r.fail("%q appears twice", name)
 		}
 		seen[name] = true
 		if err := fn(r, name); err != nil {

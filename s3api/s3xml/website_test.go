@@ -27,7 +27,7 @@ func TestWebsite(t *testing.T) {
 	for inner, want := range map[string]string{
 		"<Index/>": `unknown element "Index"`,
 		"<IndexDocument><Key>k</Key></IndexDocument>":                                                             `unknown element "Key"`,
-		"<IndexDocument><Suffix>a</Suffix><Suffix>b</Suffix></IndexDocument>":                                     "stands twice",
+		"<IndexDocument><Suffix>a</Suffix><Suffix>b</Suffix></IndexDocument>":                                     "appears twice",
 		"<RoutingRules><RoutingRule/></RoutingRules>":                                                             "without a Redirect",
 		"<RoutingRules><RoutingRule><Redirect/></RoutingRule></RoutingRules>":                                     "without a Redirect",
 		"<RoutingRules><Rule/></RoutingRules>":                                                                    `unknown element "Rule"`,

@@ -60,13 +60,13 @@ func unambiguousV2(query string) *Error {
 	}
 	for name := range params {
 		if strings.HasPrefix(strings.ToLower(name), "x-amz-") || name == "AWSAccessKeyId" {
-			return &Error{Code: "InvalidArgument", Message: "Only one auth mechanism allowed, and headers beside an Authorization header are not sent in the query",
+			return &Error{Code: "InvalidArgument", Message: "Only one auth mechanism allowed, and a request with an Authorization header must not send headers in the query",
 				Fields: []Field{{"ArgumentName", clip(name)}}}
 		}
 	}
 	for _, pair := range subResources(query) {
 		if name, value, _ := strings.Cut(pair, "="); hidesSubResource(value) {
-			return &Error{Code: "InvalidRequest", Message: "The value of " + name + " can't be told from a further parameter in what Signature Version 2 signs. Please use AWS4-HMAC-SHA256."}
+			return &Error{Code: "InvalidRequest", Message: "The value of " + name + " cannot be distinguished from another parameter in the string that Signature Version 2 signs. Please use AWS4-HMAC-SHA256."}
 		}
 	}
 	return nil

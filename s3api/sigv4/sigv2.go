@@ -44,7 +44,7 @@ func ParseV2(r *Request) (p PresignedV2, ok bool, err *Error) {
 	// rejected. Otherwise, the signature of one request would also be valid for another one.
 	for _, pair := range subResources(r.Query) {
 		if name, value, _ := strings.Cut(pair, "="); hidesSubResource(value) {
-			return p, true, &Error{Code: "InvalidRequest", Message: "The value of " + name + " can't be told from a further parameter in what Signature Version 2 signs. Please use AWS4-HMAC-SHA256."}
+			return p, true, &Error{Code: "InvalidRequest", Message: "The value of " + name + " cannot be distinguished from another parameter in the string that Signature Version 2 signs. Please use AWS4-HMAC-SHA256."}
 		}
 	}
 	// Each parameter replaces a header, of which the request has only one. With two, the signed one could differ from the

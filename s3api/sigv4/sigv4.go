@@ -183,7 +183,7 @@ func (a *Auth) headerFields(rest string) *Error {
 		switch name {
 		case "Credential":
 			if a.Scope != "" {
-				return malformed("Credential stands twice.")
+				return malformed("Credential appears twice.")
 			}
 			if problem := a.credential(value); problem != "" {
 				return malformed(problem)
@@ -197,7 +197,7 @@ func (a *Auth) headerFields(rest string) *Error {
 			return malformed("unknown field \"" + clip(name) + "\".")
 		}
 		if *dst != "" {
-			return malformed(name + " stands twice.")
+			return malformed(name + " appears twice.")
 		}
 		*dst = value
 	}
@@ -367,7 +367,7 @@ func (q *presigned) read(query string) *Error {
 			continue
 		}
 		if *dst != "" {
-			return badQuery(name + " stands twice")
+			return badQuery(name + " appears twice")
 		}
 		if strings.IndexByte(value, '%') >= 0 || strings.IndexByte(value, '+') >= 0 {
 			value = string(appendDecoded(nil, value, true))

@@ -70,7 +70,7 @@ func (c *Codes) Redeem(ctx context.Context, of Client, params url.Values) (token
 	case c.places <- struct{}{}:
 		defer func() { <-c.places }()
 	default:
-		return "", errs.New(errs.Busy, "sign in", of.Issuer, "too many people sign in at once: try again in a moment")
+		return "", errs.New(errs.Busy, "sign in", of.Issuer, "too many concurrent sign-ins: try again in a moment")
 	}
 	ctx, cancel := context.WithTimeout(ctx, fetchMax)
 	defer cancel()

@@ -189,7 +189,7 @@ func (p *providers) fetch(ctx context.Context, of *iam.Provider, into *held) err
 	case is.Issuer != of.URL:
 		return fmt.Errorf("it calls itself %q", is.Issuer)
 	case err != nil || !sameHost(at, issuer):
-		return fmt.Errorf("its keys lie at %q, and must lie on the host that was registered", is.Keys)
+		return fmt.Errorf("its keys are at %q, and must be on the host that was registered", is.Keys)
 	}
 	var set struct {
 		Keys []json.RawMessage `json:"keys"`
@@ -236,7 +236,7 @@ func read(client *http.Client, r *http.Request, into any) error {
 		return err
 	}
 	if len(b) > documentMax {
-		return fmt.Errorf("%s answers more than %d bytes", from, documentMax)
+		return fmt.Errorf("%s returns more than %d bytes", from, documentMax)
 	}
 	if err := json.Unmarshal(b, into); err != nil {
 		return fmt.Errorf("%s: %w", from, err)

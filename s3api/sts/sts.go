@@ -82,7 +82,7 @@ func (s *service) getAccessKeyInfo(c *query.Call) (any, error) {
 	}
 	number, err := s.cfg.Credentials.Number(c.Context, key)
 	if errs.Is(err, errs.NotFound) {
-		return nil, invalid("There is no such access key, or it is that of a session, whose token alone tells the account.")
+		return nil, invalid("There is no such access key, or it belongs to a session, whose account is only in its token.")
 	}
 	return accessKeyInfo{Account: number}, err
 }

@@ -71,7 +71,7 @@ func checkRedirect(r *s3xml.WebsiteRedirect) error {
 	bad := func(message string) error { return s3err.New(s3err.InvalidRequest, message) }
 	for _, key := range []*string{r.ReplaceKey, r.ReplacePrefix} {
 		if key != nil && len(*key) > storage.KeyBytesMax {
-			return bad("What is to replace a key is longer than one can be.")
+			return bad("The replacement key is too long.")
 		}
 	}
 	switch {

@@ -205,7 +205,7 @@ func (c *Client) eachLine(resp *http.Response, what string, fn func(line []byte)
 	if err := in.Err(); err != nil {
 		return fmt.Errorf("%s from %s: %w", what, c.Base, err)
 	}
-	return fmt.Errorf("%s from %s: the connection ended before the answer did: is the server still up?", what, c.Base)
+	return fmt.Errorf("%s from %s: the connection ended before the response was complete: check that the server is still running", what, c.Base)
 }
 
 // Usage requests the usage of every bucket, or of one bucket, and calls fn with each.

@@ -37,9 +37,9 @@ func otherAddress(resp *http.Response, text []byte) string {
 	case resp.Header.Get(rpc.AddressHeader) == "cluster":
 		return "that is the cluster address, where only other nodes are served; " + adminAddress
 	case strings.HasPrefix(resp.Header.Get("Content-Type"), "application/xml"):
-		return "S3 answers there; " + adminAddress
+		return "that is the S3 address; " + adminAddress
 	case strings.Contains(string(text), "HTTP request to an HTTPS server"):
-		return "TLS is spoken there, as the S3 address may do; " + adminAddress + ". If a proxy with TLS stands before it, begin with https://"
+		return "TLS is spoken there, as the S3 address may do; " + adminAddress + ". If it is behind a proxy with TLS, use https://"
 	}
 	return ""
 }
@@ -56,9 +56,9 @@ func otherEnd(err error) error {
 	case strings.Contains(text, "server gave HTTP response to HTTPS client"):
 		return &AddressError{"plain HTTP is spoken there: begin with http://"}
 	case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF), strings.Contains(text, "malformed HTTP"), strings.Contains(text, "connection reset"):
-		return &AddressError{"something answers there that is no admin API; " + adminAddress}
+		return &AddressError{"the service at that address is not the admin API; " + adminAddress}
 	case strings.Contains(text, "x509:"), strings.Contains(text, "tls: "):
-		return &AddressError{fmt.Sprintf("what answers there has no certificate that is known here (%v). The cluster address is such a one; %s, and plain HTTP", err, adminAddress)}
+		return &AddressError{fmt.Sprintf("the service at that address has an unknown certificate (%v). This may be the cluster address; %s, and plain HTTP", err, adminAddress)}
 	}
 	return err
 }
@@ -90,5 +90,5 @@ func (f *Face) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, "not ready: "+*why, http.StatusServiceUnavailable)
 		return
 	}
-	http.Error(w, "not ready: the server is starting, it opens its drives or waits for the cluster to let it in; its log says how far it is", http.StatusServiceUnavailable)
+	http.Error(w, "not ready: the server is starting, it is opening its drives or waiting for the cluster to admit it; its log shows the progress", http.StatusServiceUnavailable)
 }

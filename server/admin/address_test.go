@@ -43,12 +43,12 @@ func TestOtherAddresses(t *testing.T) {
 		}
 	}()
 	for at, want := range map[string]string{
-		s3.URL:                           "S3 answers there",
+		s3.URL:                           "that is the S3 address",
 		cluster.URL:                      "that is the cluster address",
 		"http" + secure.URL[5:]:          "TLS is spoken there",
-		secure.URL:                       "no certificate that is known here",
+		secure.URL:                       "an unknown certificate",
 		"https" + s3.URL[4:]:             "begin with http://",
-		"http://" + mute.Addr().String(): "no admin API",
+		"http://" + mute.Addr().String(): "not the admin API",
 	} {
 		_, err := (&Client{Base: at, SecretKey: "SK"}).Status(t.Context())
 		if err == nil || !strings.Contains(err.Error(), want) {

@@ -65,7 +65,7 @@ func (h *handler) release(w http.ResponseWriter, r *http.Request) {
 	}
 	w.Header().Set("Content-Type", "application/json")
 	if err := json.NewEncoder(w).Encode(ReleaseAnswer{released}); err != nil {
-		h.cfg.Logger.Debug("answer not sent", "error", err)
+		h.cfg.Logger.Debug("response not sent", "error", err)
 	}
 }
 
@@ -96,7 +96,7 @@ func (c *Client) Rows(ctx context.Context, from *backup.Pos, w io.Writer) (ans b
 		err = json.Unmarshal([]byte(text), &ans)
 	}
 	if err != nil {
-		return ans, errs.Newf(errs.Unavailable, "backup", c.Base, "the answer ended early")
+		return ans, errs.Newf(errs.Unavailable, "backup", c.Base, "the response ended early")
 	}
 	return ans, nil
 }

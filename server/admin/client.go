@@ -48,7 +48,7 @@ func (c *Client) NewToken(ctx context.Context, valid time.Duration) (string, err
 	defer resp.Body.Close()
 	var a TokenAnswer
 	if err := json.NewDecoder(io.LimitReader(resp.Body, 64<<10)).Decode(&a); err != nil || a.Token == "" {
-		return "", fmt.Errorf("join token from %s: %w", c.Base, cmp.Or(err, errors.New("the answer has none")))
+		return "", fmt.Errorf("join token from %s: %w", c.Base, cmp.Or(err, errors.New("the response has none")))
 	}
 	return a.Token, nil
 }
@@ -98,7 +98,7 @@ func (c *Client) verify(ctx context.Context, path string, progress func(status.P
 	if err := lines.Err(); err != nil {
 		return status.Report{}, fmt.Errorf("verify at %s: %w", c.Base, err)
 	}
-	return status.Report{}, fmt.Errorf("verify at %s: the connection ended before the report: is the server still up?", c.Base)
+	return status.Report{}, fmt.Errorf("verify at %s: the connection ended before the report: check that the server is still running", c.Base)
 }
 
 // call returns an error unless the status is 200.

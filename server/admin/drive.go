@@ -22,7 +22,7 @@ func (h *handler) replaceDrive(w http.ResponseWriter, r *http.Request) {
 	force, bad1 := strconv.ParseBool(cmp.Or(r.FormValue("force"), "false"))
 	plan, bad2 := strconv.ParseBool(cmp.Or(r.FormValue("plan"), "false"))
 	if bad1 != nil || bad2 != nil || r.FormValue("path") == "" {
-		http.Error(w, "path must be the folder of a drive, see status, and force and plan true or false", http.StatusBadRequest)
+		http.Error(w, "path must be the directory of a drive, see status, and force and plan true or false", http.StatusBadRequest)
 		return
 	}
 	var told string
@@ -38,7 +38,7 @@ func (h *handler) replaceDrive(w http.ResponseWriter, r *http.Request) {
 	}
 	w.Header().Set("Content-Type", "application/json")
 	if err := json.NewEncoder(w).Encode(ReplaceAnswer{told}); err != nil {
-		h.cfg.Logger.Debug("answer not sent", "error", err)
+		h.cfg.Logger.Debug("response not sent", "error", err)
 	}
 }
 

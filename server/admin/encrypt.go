@@ -23,7 +23,7 @@ func (h *handler) encrypt(w http.ResponseWriter, r *http.Request) {
 	if r.Method == http.MethodPost {
 		bucket, off := r.FormValue("bucket"), r.FormValue("off") == "true"
 		if all := r.FormValue("all") == "true"; all == (bucket != "") {
-			http.Error(w, "name a bucket, or say all=true", http.StatusBadRequest)
+			http.Error(w, "specify a bucket, or all=true", http.StatusBadRequest)
 			return
 		}
 		n, err := h.backend.EncryptAll(r.Context(), bucket, off)
@@ -67,7 +67,7 @@ func (c *Client) decode(ctx context.Context, method, path string, into any) erro
 	}
 	defer resp.Body.Close()
 	if err := json.NewDecoder(io.LimitReader(resp.Body, reportBytesMax)).Decode(into); err != nil {
-		return fmt.Errorf("answer from %s: %w", c.Base, err)
+		return fmt.Errorf("response from %s: %w", c.Base, err)
 	}
 	return nil
 }

@@ -55,7 +55,7 @@ func (c *Client) askJSON(ctx context.Context, method, path string, body io.Reade
 		return nil
 	}
 	if err := json.NewDecoder(io.LimitReader(resp.Body, reportBytesMax)).Decode(out); err != nil {
-		return fmt.Errorf("the answer of %s: %w", c.Base, err)
+		return fmt.Errorf("response from %s: %w", c.Base, err)
 	}
 	return nil
 }

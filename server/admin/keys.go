@@ -149,7 +149,7 @@ func (h *handler) handleKeys(mux *http.ServeMux) {
 		return struct{}{}, h.backend.RemoveKeyService(r.Context(), r.PathValue("name"))
 	}))
 	mux.HandleFunc("POST /v1/keysbackup", with("cairn:ExportKeys", func(r *http.Request) (any, error) {
-		return decoded(r, "what is asked for", func(in *sealedDocument) (any, error) {
+		return decoded(r, "the request", func(in *sealedDocument) (any, error) {
 			text, err := h.backend.ExportKeys(r.Context(), in.Keys)
 			if err != nil {
 				return nil, err

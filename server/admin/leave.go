@@ -20,7 +20,7 @@ func (h *handler) leave(w http.ResponseWriter, r *http.Request) {
 
 func (h *handler) retire(w http.ResponseWriter, r *http.Request) {
 	if r.FormValue("drive") == "" {
-		http.Error(w, "drive must be the folder of a drive, see status", http.StatusBadRequest)
+		http.Error(w, "drive must be the directory of a drive, see status", http.StatusBadRequest)
 		return
 	}
 	h.letLeave(w, r, status.Party{Node: r.FormValue("node"), Drive: r.FormValue("drive")})
@@ -51,7 +51,7 @@ func (h *handler) letLeave(w http.ResponseWriter, r *http.Request, who status.Pa
 	}
 	w.Header().Set("Content-Type", "application/json")
 	if err := json.NewEncoder(w).Encode(plan); err != nil {
-		h.cfg.Logger.Debug("answer not sent", "error", err)
+		h.cfg.Logger.Debug("response not sent", "error", err)
 	}
 }
 

@@ -27,7 +27,7 @@ func (h *handler) recover(w http.ResponseWriter, r *http.Request) {
 	}
 	w.Header().Set("Content-Type", "application/json")
 	if err := json.NewEncoder(w).Encode(plan); err != nil {
-		h.cfg.Logger.Debug("answer not sent", "error", err)
+		h.cfg.Logger.Debug("response not sent", "error", err)
 	}
 }
 

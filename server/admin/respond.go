@@ -50,7 +50,7 @@ func (h *handler) answer(w http.ResponseWriter, v any) {
 	enc := json.NewEncoder(w)
 	enc.SetIndent("", "  ")
 	if err := enc.Encode(v); err != nil {
-		h.cfg.Logger.Debug("answer not sent", "error", err)
+		h.cfg.Logger.Debug("response not sent", "error", err)
 	}
 }
 

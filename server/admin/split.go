@@ -31,7 +31,7 @@ func (h *handler) split(w http.ResponseWriter, r *http.Request) {
 	}
 	w.Header().Set("Content-Type", "application/json")
 	if err := json.NewEncoder(w).Encode(SplitAnswer{child}); err != nil {
-		h.cfg.Logger.Debug("answer not sent", "error", err)
+		h.cfg.Logger.Debug("response not sent", "error", err)
 	}
 }
 
@@ -44,7 +44,7 @@ func (c *Client) Split(ctx context.Context, group uint64) (uint64, error) {
 	defer resp.Body.Close()
 	var a SplitAnswer
 	if err := json.NewDecoder(io.LimitReader(resp.Body, 64<<10)).Decode(&a); err != nil || a.Group == 0 {
-		return 0, fmt.Errorf("split at %s: %w", c.Base, cmp.Or(err, errors.New("the answer names no range")))
+		return 0, fmt.Errorf("split at %s: %w", c.Base, cmp.Or(err, errors.New("the response names no range")))
 	}
 	return a.Group, nil
 }

@@ -245,7 +245,7 @@ func (a *Alarms) Configure(ctx context.Context, in status.Alarms) error {
 	}
 	return a.change(ctx, func(s *state) error {
 		if in.Generation != 0 && in.Generation != s.Settings+1 {
-			return errs.New(errs.Conflict, "alarms", "", "somebody else has changed it meanwhile: look again")
+			return errs.New(errs.Conflict, "alarms", "", "another user changed this alarm: reload and try again")
 		}
 		s.Targets, s.RoomDays = slices.Compact(slices.Sorted(slices.Values(in.Targets))), in.RoomDays
 		s.Settings++

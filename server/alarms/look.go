@@ -235,7 +235,7 @@ func (a *Alarms) send(ctx context.Context, target string, list []due, store stri
 		m := Message{Service: "cairn", Event: "cairn:Alarm", State: "ALARM", ID: d.alarm.ID, Severity: d.alarm.Severity, Title: d.alarm.Title, Text: d.alarm.Text,
 			Since: d.alarm.Since, Time: now, Store: store}
 		if d.over {
-			m.State, m.Text = "OK", "It is over."
+			m.State, m.Text = "OK", "It is resolved."
 		}
 		text, err := json.Marshal(m)
 		if err == nil {

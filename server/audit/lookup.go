@@ -110,7 +110,7 @@ func (in *lookupInput) query() (*Query, error) {
 		at, id, ok := strings.Cut(string(text), " ")
 		unix, bad := strconv.ParseInt(at, 10, 64)
 		if err != nil || !ok || bad != nil {
-			return nil, refused("InvalidNextTokenException", "The token is none that an answer had.")
+			return nil, refused("InvalidNextTokenException", "The token is not from an earlier response.")
 		}
 		q.Before, q.BeforeID = time.Unix(unix, 0).UTC(), id
 	}

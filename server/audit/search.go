@@ -272,7 +272,7 @@ func (a *Audit) searchBucket(ctx context.Context, t *status.Trail, f *found) err
 		}
 		day = day.Add(-24 * time.Hour)
 	}
-	return errs.Newf(errs.InvalidArgument, "audit", t.Bucket, "only %d days were looked through: name others with --until", daysMax)
+	return errs.Newf(errs.InvalidArgument, "audit", t.Bucket, "only %d days were searched: select others with --until", daysMax)
 }
 
 func (a *Audit) searchDay(ctx context.Context, t *status.Trail, f *found, day, until time.Time) (any bool, err error) {

@@ -155,9 +155,9 @@ func (a *Audit) check(ctx context.Context, t *status.Trail) error {
 	}
 	switch {
 	case ways != 1:
-		return bad("say where records go, to one place: a bucket, a target of events, or files")
+		return bad("specify one destination for the records: a bucket, an event target, or files")
 	case t.Prefix != "" && t.Bucket == "":
-		return bad("a prefix is that of objects: name a bucket, too")
+		return bad("a prefix applies to objects: specify a bucket as well")
 	case t.Prefix != "" && (len(t.Prefix) > 200 || strings.ContainsFunc(t.Prefix, func(r rune) bool { return r < ' ' || r == 0x7f || r == 0xfffd })):
 		return bad("the prefix has more than 200 bytes, or characters that can't be printed")
 	case t.Space < spaceMin:
@@ -179,7 +179,7 @@ func (a *Audit) check(ctx context.Context, t *status.Trail) error {
 	if t.Bucket != "" {
 		if _, err := a.cfg.Objects.HeadBucket(ctx, a.owner(), t.Bucket); err != nil {
 			if errs.Is(err, errs.NoSuchBucket) {
-				return bad("there is no bucket %s: make it first", t.Bucket)
+				return bad("there is no bucket %s: create it first", t.Bucket)
 			}
 			return bad("the root account can't write to the bucket %s: %v", t.Bucket, err)
 		}

@@ -143,7 +143,7 @@ func parseManifest(b []byte) (*Manifest, error) {
 		return nil, errs.Wrap(errs.Corrupt, "backup", ManifestName, err)
 	}
 	if m.Format > Format {
-		return nil, errs.Newf(errs.NotImplemented, "backup", ManifestName, "the backup has format %d, this release reads up to %d: use the newer release", m.Format, Format)
+		return nil, errs.Newf(errs.NotImplemented, "backup", ManifestName, "the backup has format %d, this version reads up to %d: use the newer version", m.Format, Format)
 	}
 	want := m.Sum
 	again, err := m.encode()

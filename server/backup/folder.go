@@ -43,7 +43,7 @@ func (f Folder) Put(ctx context.Context, name string, data []byte) error {
 	}
 	err := vfsx.ReplacePrivateFile(f.FS, f.FS.PathJoin(f.Path, name), data)
 	if vfsx.IsNoSpace(err) {
-		return errs.Newf(errs.DriveFull, "backup", f.Path, "there is no space left: make room, or choose another folder (%v)", err)
+		return errs.Newf(errs.DriveFull, "backup", f.Path, "there is no space left: free some, or choose another directory (%v)", err)
 	}
 	return err
 }

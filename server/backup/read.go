@@ -30,7 +30,7 @@ type Backup struct {
 func Open(ctx context.Context, from Place) (*Backup, error) {
 	b, err := from.Get(ctx, ManifestName, manifestBytesMax)
 	if errors.Is(err, fs.ErrNotExist) {
-		return nil, errs.Newf(errs.NotFound, "backup", from.String(), "there is no %s: it is no backup, or one that was cut off before it was whole. Choose another one", ManifestName)
+		return nil, errs.Newf(errs.NotFound, "backup", from.String(), "there is no %s: this is not a backup, or the backup is incomplete. Choose another one", ManifestName)
 	}
 	if err != nil {
 		return nil, err

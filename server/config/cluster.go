@@ -108,7 +108,7 @@ func (c *Config) checkCluster(bad func(string, ...any)) {
 		}
 	}
 	if c.Zones > 1 {
-		bad("zones is %d on a node of a cluster: it stands in one zone, %q; zones simulates several in one process", c.Zones, c.Zone)
+		bad("zones is %d on a node of a cluster: it is in one zone, %q; zones simulates several in one process", c.Zones, c.Zone)
 	}
 	for _, d := range c.Drives {
 		if d.Zone != "" && d.Zone != c.Zone {

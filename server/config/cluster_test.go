@@ -99,7 +99,7 @@ func TestClusterRefused(t *testing.T) {
 		"join no host":  {func(c *Config) { c.Join = []string{":9002"} }, "other nodes can reach"},
 		"join twice":    {func(c *Config) { c.Join = []string{"h:1", "h:1"} }, "twice"},
 		"init token":    {func(c *Config) { c.ClusterInit, c.JoinToken = true, "x" }, "only nodes that join"},
-		"zones":         {func(c *Config) { c.Zones = 3 }, "stands in one zone"},
+		"zones":         {func(c *Config) { c.Zones = 3 }, "is in one zone"},
 		"drive's zone":  {func(c *Config) { c.Drives = []DriveSpec{{Path: "/a", Zone: "z"}} }, "is not the node's"},
 	} {
 		c := Default()

@@ -298,7 +298,7 @@ func (c *Config) Validate() error {
 	bad := func(format string, args ...any) { all = append(all, fmt.Errorf(format, args...)) }
 
 	if c.DataDir == "" {
-		bad("data-dir is empty: name a folder, as in --data-dir ./data")
+		bad("data-dir is empty: name a directory, as in --data-dir ./data")
 	}
 	checkAddress("listen", c.Listen, listenForm, bad)
 	checkAddress("admin-listen", c.AdminListen, listenForm, bad)
@@ -422,7 +422,7 @@ func (c *Config) checkDrives(bad func(string, ...any)) {
 			if d.Path == e.Path {
 				bad("drive %s is listed twice", d.Path)
 			} else if within(d.Path, e.Path) || within(e.Path, d.Path) {
-				bad("drives %s and %s: one lies inside the other; give each a folder of its own", e.Path, d.Path)
+				bad("drives %s and %s: one is inside the other; give each its own directory", e.Path, d.Path)
 			}
 		}
 	}
@@ -526,7 +526,7 @@ func (c *Config) checkKeys(bad func(string, ...any)) {
 		check(who, a.AccessKey, a.SecretKey)
 		for _, what := range []string{"name " + a.Name, "id " + a.ID, "access key " + a.AccessKey} {
 			if other, ok := seen[what]; ok {
-				bad("%s: the %s is already that of %s", who, what, other)
+				bad("%s: the %s is already used by %s", who, what, other)
 			}
 			seen[what] = who
 		}

@@ -132,7 +132,7 @@ func TestFileErrors(t *testing.T) {
 		{"drives: [{path: /a, zoen: b}]\n", ":1: zoen is not known here (did you mean zone?)"},
 		{"accounts:\n- name: a\n  secret-key: geheim\n", ":3: secret-key is not known here (did you mean secret_key?)"},
 		{"accounts: [{name: a, secret_key: geheim, name: b}]\n", ":1: mapping key \"name\" already defined"},
-		{"region: x\naccounts: [{name: a, secret_key: *geheim}]\n", ":2: no & names what is meant by this * (a value with"},
+		{"region: x\naccounts: [{name: a, secret_key: *geheim}]\n", ":2: this * refers to an anchor (&) that does not exist (a value with"},
 		{"root-secret-key: *geheim\n", ":1: no & names"},
 		{"accounts: [{name: a, id: 010}]\n", "\"010\" for this id, or \"8\""},
 		{"- a\n- b\n", "want lines of the form"},
@@ -305,7 +305,7 @@ func TestValidate(t *testing.T) {
 		"root half":      {func(c *Config) { c.RootAccessKey = "abc" }, "go together"},
 		"root secret":    {func(c *Config) { c.RootAccessKey, c.RootSecretKey = "abc", "short" }, "secret key must be"},
 		"access key":     {func(c *Config) { c.RootAccessKey, c.RootSecretKey = "a/b c", "longenough" }, "access key"},
-		"account root":   {func(c *Config) { c.Accounts = []Account{{Name: "root", AccessKey: "abc", SecretKey: "12345678"}} }, "already that of root"},
+		"account root":   {func(c *Config) { c.Accounts = []Account{{Name: "root", AccessKey: "abc", SecretKey: "12345678"}} }, "already used by root"},
 		"account twice": {func(c *Config) {
 			c.Accounts = []Account{{Name: "a", ID: "1", AccessKey: "abc", SecretKey: "12345678"}, {Name: "b", ID: "2", AccessKey: "abc", SecretKey: "12345678"}}
 		}, "access key abc is already"},

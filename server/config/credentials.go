@@ -84,7 +84,7 @@ func EnsureCredentials(dir string) (keys Credentials, created bool, err error) {
 		return Credentials{}, false, err
 	}
 	if err := vfsx.MakeDir(vfsx.OS(), dir); err != nil {
-		return Credentials{}, false, fmt.Errorf("make the data folder: %w", err)
+		return Credentials{}, false, fmt.Errorf("create the data directory: %w", err)
 	}
 	err = keep(dir, keys)
 	if errors.Is(err, fs.ErrExist) { // another process was first
@@ -92,7 +92,7 @@ func EnsureCredentials(dir string) (keys Credentials, created bool, err error) {
 		return keys, false, err
 	}
 	if err != nil {
-		return Credentials{}, false, fmt.Errorf("keep the root keys in %s: %w", dir, err)
+		return Credentials{}, false, fmt.Errorf("save the root credentials in %s: %w", dir, err)
 	}
 	return keys, true, nil
 }
@@ -125,7 +125,7 @@ func ReadCredentials(dir string) (Credentials, error) {
 	}
 	var in credentialsFile
 	if err := json.Unmarshal([]byte(text), &in); err != nil || in.Format != 1 || in.AccessKey == "" || in.SecretKey == "" {
-		return Credentials{}, fmt.Errorf("%s is not a credentials file of this release: restore it from a backup, or set CAIRN_ROOT_ACCESS_KEY and CAIRN_ROOT_SECRET_KEY", path)
+		return Credentials{}, fmt.Errorf("%s is not a credentials file of this version: restore it from a backup, or set CAIRN_ROOT_ACCESS_KEY and CAIRN_ROOT_SECRET_KEY", path)
 	}
 	return Credentials{in.AccessKey, in.SecretKey}, nil
 }
@@ -143,7 +143,7 @@ func PutCredentials(dir string, keys Credentials) error {
 		err = vfsx.ReplacePrivateFile(vfsx.OS(), filepath.Join(dir, CredentialsFile), data)
 	}
 	if err != nil {
-		return fmt.Errorf("keep the root keys in %s: %w", dir, err)
+		return fmt.Errorf("save the root credentials in %s: %w", dir, err)
 	}
 	return nil
 }
@@ -183,7 +183,7 @@ func draw(n int, alphabet string) (string, error) {
 	even := 256 - 256%len(alphabet) // bytes from here on would favour the first characters
 	for len(out) < n {
 		if _, err := rand.Read(b[:]); err != nil {
-			return "", fmt.Errorf("draw a key: %w", err)
+			return "", fmt.Errorf("generate a key: %w", err)
 		}
 		for _, x := range b {
 			if int(x) < even && len(out) < n {

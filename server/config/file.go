@@ -127,7 +127,7 @@ func (f *FileFlag) parse(text string) error {
 			pairs = []*ast.MappingValueNode{body}
 		default:
 			line := body.GetToken().Position.Line
-			return fmt.Errorf("%s:%d: %s", f.path, line, cmp.Or(strange(text, line), "want lines of the form key: value, with a space behind the colon"))
+			return fmt.Errorf("%s:%d: %s", f.path, line, cmp.Or(strange(text, line), "want lines of the form key: value, with a space after the colon"))
 		}
 		for _, pair := range pairs {
 			key := pair.Key.GetToken().Value
@@ -163,7 +163,7 @@ func (f *FileFlag) explain(text string, err error) error {
 	}
 	at, says := placed.GetToken(), placed.GetMessage()
 	if strings.Contains(says, "alias") { // it would name the rest of a secret that begins with *
-		says = "no & names what is meant by this *"
+		says = "this * refers to an anchor (&) that does not exist"
 	}
 	message := cmp.Or(strange(text, at.Position.Line), misplaced(text, at.Position.Line), says+" (a value with : or # in it, or with a sign in front, needs quotes)")
 	var unknown *yaml.UnknownFieldError
@@ -216,7 +216,7 @@ func strange(text string, line int) string {
 	}
 	for _, r := range is {
 		if r > unicode.MaxASCII && unicode.IsSpace(r) || r == '\ufeff' || r == '\u200b' || r == '：' {
-			return fmt.Sprintf("the line holds the character %U, which only looks like a space or a colon (or like nothing): type that place anew", r)
+			return fmt.Sprintf("the line holds the character %U, which only looks like a space or a colon (or like nothing): retype that part", r)
 		}
 	}
 	return ""

@@ -30,10 +30,10 @@ func (c *Config) checkFirst() error {
 		all = append(all, fmt.Errorf("the configuration file %s is empty: without settings this makes a new store in %s. If that is meant, write a comment into the file", c.File.path, c.DataDir))
 	}
 	if c.Drives != nil && len(c.Drives) == 0 {
-		all = append(all, errors.New("drive is given, but names none: leave it out to have the drives in the data folder"))
+		all = append(all, errors.New("drive is given, but names none: leave it out to have the drives in the data directory"))
 	}
 	if c.ClusterInit && c.Join != nil && len(c.Join) == 0 {
-		all = append(all, errors.New("join is given, but names no node: leave it out to make a new cluster"))
+		all = append(all, errors.New("join is given, but names no node: leave it out to create a new cluster"))
 	}
 	return errors.Join(append(all, checkVariables(os.Environ()))...)
 }
@@ -45,7 +45,7 @@ const unlikely = "^[\\s\"'~=“”‘’]|[\\s\"'“”‘’]$|[$%{]|://|^ata-d
 // checkNewFolder refuses to make a data folder under a name that looks like a mistake. Whoever means it can make the folder.
 func checkNewFolder(path string) error {
 	if regexp.MustCompile(unlikely).MatchString(path) {
-		return fmt.Errorf("data-dir is %q, which does not exist and looks like a mistake: write --data-dir with two dashes and the whole path without quotes, ~ or variables, or make the folder first if it is meant", path)
+		return fmt.Errorf("data-dir is %q, which does not exist and looks like a mistake: write --data-dir with two dashes and the whole path without quotes, ~ or variables, or create the directory first if it is correct", path)
 	}
 	path = filepath.Clean(path)
 	dir, name := filepath.Split(path)
@@ -55,7 +55,7 @@ func checkNewFolder(path string) error {
 	}
 	for _, e := range beside {
 		if e.IsDir() && mistyped(name, e.Name()) {
-			return fmt.Errorf("data-dir is %s, which does not exist, but %s does: name that one, or make the new folder first if a new store is meant", path, filepath.Join(dir, e.Name()))
+			return fmt.Errorf("data-dir is %s, which does not exist, but %s does: name that one, or create the new directory first if you want a new store", path, filepath.Join(dir, e.Name()))
 		}
 	}
 	return nil

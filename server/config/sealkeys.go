@@ -62,7 +62,7 @@ func parseSealKeys(text, from string) (keys []seal.Key, err error) {
 		keys = append(keys, seal.Key(b))
 	}
 	if len(keys) == 0 || len(keys) > sealKeysMax {
-		return nil, fmt.Errorf("%s has %d seal keys: give one, and behind it those of before that may still be needed, up to %d in all", from, len(keys), sealKeysMax)
+		return nil, fmt.Errorf("%s has %d seal keys: specify the current one, followed by older ones that may still be needed, up to %d in all", from, len(keys), sealKeysMax)
 	}
 	return keys, nil
 }

@@ -100,7 +100,7 @@ func (n *node) searchAt(ctx context.Context, id cluster.NodeID, q []byte) (out a
 	case err != nil:
 		out.Error = err.Error()
 	case len(answer.Audit) == 0:
-		out.Error = "it runs a release that records nothing"
+		out.Error = "it runs a version without audit records"
 	default:
 		if err := json.Unmarshal(answer.Audit, &out); err != nil {
 			out.Error = err.Error()
@@ -132,7 +132,7 @@ func (c *Core) AuditStatus(ctx context.Context) (status.Audit, error) {
 	}
 	out := status.Audit{Trail: trail}
 	for id, l := range c.looks(ctx, c.Controller.Topology()) {
-		row := status.AuditNode{Trouble: "it runs a release that records nothing"}
+		row := status.AuditNode{Trouble: "it runs a version without audit records"}
 		switch {
 		case l.Lost != "":
 			row.Trouble = "no answer: " + l.Lost

@@ -260,17 +260,17 @@ func (c *Core) RotateAuthority(ctx context.Context) error {
 	id := n.identity.Load()
 	switch {
 	case id == nil:
-		return refuse(errs.InvalidRequest, "the nodes of this cluster speak without TLS (--cluster-plaintext): there is no certificate authority")
+		return refuse(errs.InvalidRequest, "the nodes of this cluster communicate without TLS (--cluster-plaintext): there is no certificate authority")
 	case t.Format < cluster.Format2:
-		return refuse(errs.Conflict, "the upgrade to this release is not final yet: 'cairn cluster finalize', then try again")
+		return refuse(errs.Conflict, "the upgrade is not final yet: run 'cairn cluster finalize', then try again")
 	case t.Authority != nil && len(t.Authority.Before) > 0:
-		return errs.Newf(errs.Conflict, op, "", "the certificate authority is being replaced already, and waits for %v: 'cairn status' says how far it is. Start those nodes, or let them leave ('cairn cluster leave NODE')", t.Authority.Waiting)
+		return errs.Newf(errs.Conflict, op, "", "the certificate authority is being replaced already, and waits for %v: 'cairn status' shows the progress. Start those nodes, or remove them ('cairn cluster leave NODE')", t.Authority.Waiting)
 	}
 	if now := n.now(); id.Early(now) { // otherwise, the new CA would expire early, or have expired already
 		return refuse(errs.Conflict, "this node's clock says "+now.UTC().Format(time.DateOnly)+", and its certificate begins later: set the clock (NTP), or ask another node")
 	}
 	if _, ahead := id.Ahead(); ahead {
-		return refuse(errs.Unavailable, "this node does not know yet how far the certificate authority is replaced: try again in a moment")
+		return refuse(errs.Unavailable, "this node does not know the progress of the certificate authority's replacement yet: try again in a moment")
 	}
 	row, err := c.Controller.Authority()
 	if err != nil {

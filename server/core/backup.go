@@ -124,10 +124,10 @@ func (c *Core) ReleaseUnnamed(ctx context.Context) (bool, error) {
 		return false, nil
 	}
 	if t.Relink != 0 {
-		return false, errs.New(errs.Conflict, "release", "", "cairn is still looking on the drives for what restored objects lack: 'cairn status' says when it is done")
+		return false, errs.New(errs.Conflict, "release", "", "cairn is still searching the drives for the data of restored objects: 'cairn status' shows when it is done")
 	}
 	if t.Format < cluster.Format2 {
-		return false, errs.New(errs.Unavailable, "release", "", "the upgrade to this release is not final yet: 'cairn cluster finalize' ends it")
+		return false, errs.New(errs.Unavailable, "release", "", "the upgrade is not final yet: run 'cairn cluster finalize'")
 	}
 	_, err := c.Meta.Sys(ctx, &metapb.SysCommand{Version: uint32(t.Format), Op: &metapb.SysCommand_ReleaseUnnamed{ReleaseUnnamed: &metapb.ReleaseUnnamedOp{}}})
 	return err == nil, err
@@ -141,5 +141,5 @@ func (c *Core) restoredWarnings(t *cluster.Topology) []string {
 	if text := c.relinking(t); text != "" {
 		return []string{text}
 	}
-	return []string{"the metadata was restored from a backup or recovered: data that no object names is kept on the drives. 'cairn salvage list DRIVE...' shows it, 'cairn salvage get --to DIRECTORY DRIVE...' copies it, and 'cairn salvage release' lets it go"}
+	return []string{"the metadata was restored from a backup or recovered: data that no object names is kept on the drives. 'cairn salvage list DRIVE...' shows it, 'cairn salvage get --to DIRECTORY DRIVE...' copies it, and 'cairn salvage release' deletes it"}
 }

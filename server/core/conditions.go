@@ -43,7 +43,7 @@ func keyServiceTrouble(s *kms.ServiceState, now time.Time) string {
 	case s.Reach == kms.Refused:
 		return fmt.Sprintf("It rejects cairn's requests: %s. Correct its policies, or give cairn a new token (docs/keys.md). %s", s.Why, lost)
 	case s.Reach == kms.Unreachable:
-		return fmt.Sprintf("It does not answer: %s. Check the service and the network. %s", s.Why, lost)
+		return fmt.Sprintf("It is unreachable: %s. Check the service and the network. %s", s.Why, lost)
 	case !s.Expires.IsZero() && s.Expires.Sub(now) < tokenSoon:
 		return fmt.Sprintf("Its token expires on %s, and cannot be renewed: give cairn a new one (docs/keys.md). Afterwards, objects that are encrypted with its keys cannot be read", s.Expires.UTC().Format("2006-01-02 15:04 UTC"))
 	}

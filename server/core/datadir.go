@@ -29,7 +29,7 @@ func (*dirWatch) Name() string { return "data directory" }
 func (w *dirWatch) Step(context.Context) (int64, bool, error) {
 	low, dir, out := "", w.c.cfg.DataDir, false
 	if u, err := w.c.env.FS.GetDiskUsage(dir); err != nil {
-		low = fmt.Sprintf("The file system of %s does not answer: %v", dir, err)
+		low = fmt.Sprintf("The file system of %s does not respond: %v", dir, err)
 	} else if left := int64(u.AvailBytes); left < w.c.cfg.ReserveFor(int64(u.TotalBytes))/4 { // drives there keep the whole reserve free, and audit records half of it
 		out = left < recordSpace
 		low = fmt.Sprintf("%s are left in %s. Delete other files there, or enlarge the file system: the node cannot save its state, and with audit records it refuses all requests", status.Bytes(left), dir)

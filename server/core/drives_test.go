@@ -39,7 +39,7 @@ func TestNamedDriveIsNotMade(t *testing.T) {
 				c.Close()
 				t.Fatal("opened")
 			}
-			if !strings.Contains(err.Error(), "/mnt/disk1") || !strings.Contains(err.Error(), "mount it") {
+			if !strings.Contains(err.Error(), "/mnt/disk1") || !strings.Contains(err.Error(), "Mount the missing disk") {
 				t.Errorf("it does not say what to do: %v", err)
 			}
 			if _, err := fs.Stat("/mnt/disk1"); !errors.Is(err, iofs.ErrNotExist) {

@@ -74,7 +74,7 @@ func (c *Core) makeEncrypt(m ranges) (*encrypt.Worker, worker.Options) {
 // number of buckets that this concerns. Errors: NoSuchBucket, NotImplemented before the store's format is 2.
 func (c *Core) EncryptAll(ctx context.Context, name string, off bool) (buckets int, err error) {
 	if c.Meta.CommandVersion() < uint32(cluster.Format2) {
-		return 0, errs.New(errs.NotImplemented, "encrypt", name, "nothing can be encrypted before all nodes run this release and the store's format is raised: see 'cairn status', and 'cairn cluster finalize'")
+		return 0, errs.New(errs.NotImplemented, "encrypt", name, "nothing can be encrypted until the upgrade is finalized: see 'cairn status', and 'cairn cluster finalize'")
 	}
 	if name != "" {
 		return 1, c.encryptBucket(ctx, name, off)

@@ -75,8 +75,8 @@ func (n *node) keysOf(label string) (keys []seal.Key) {
 func (c *Core) soleEventKey(make bool) (seal.Key, error) {
 	return c.soleKey(soleKey{
 		name:    eventKeyName,
-		damaged: "the key of the targets' secrets is damaged: restore the file in the data folder, or remove it and set the targets up anew with --replace",
-		missing: "the key of the targets' secrets is not in the data folder: restore the file, or set the targets up anew with --replace",
+		damaged: "the key of the targets' secrets is damaged: restore the file in the data directory, or remove it and configure the targets again with --replace",
+		missing: "the key of the targets' secrets is not in the data directory: restore the file, or configure the targets again with --replace",
 	}, make)
 }
 

@@ -33,8 +33,8 @@ func (c *Core) makeIdentities() (err error) {
 func usersKey() soleKey {
 	return soleKey{
 		name:    "identities.key",
-		damaged: "the key of the users' secrets is damaged: restore the file in the data folder",
-		missing: "the key of the users' secrets is not in the data folder: restore the file",
+		damaged: "the key of the users' secrets is damaged: restore the file in the data directory",
+		missing: "the key of the users' secrets is not in the data directory: restore the file",
 	}
 }
 

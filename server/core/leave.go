@@ -43,7 +43,7 @@ func (c *Core) Leave(ctx context.Context, who status.Party, leaving, force bool)
 		if plan = overview.PlanLeave(t, drives, all); len(plan.Refused) > 0 && (plan.Final || !force) {
 			why := strings.Join(plan.Refused, "; ")
 			if !plan.Final {
-				why += ". Nothing is lost by --force: what has no room waits"
+				why += ". --force loses nothing: data that does not fit waits for free space"
 			}
 			return plan, errs.New(errs.Conflict, "leave", "", why)
 		}
@@ -55,7 +55,7 @@ func (c *Core) Leave(ctx context.Context, who status.Party, leaving, force bool)
 			err = c.Controller.RetireDrive(ctx, l.Drive, leaving)
 		}
 		if err != nil {
-			return plan, errs.Newf(errs.KindOf(err), "leave", "", "%s: %v; the same command goes on with it", l.Name, err)
+			return plan, errs.Newf(errs.KindOf(err), "leave", "", "%s: %v; repeat the command to continue", l.Name, err)
 		}
 	}
 	return plan, nil

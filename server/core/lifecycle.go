@@ -305,7 +305,7 @@ func (c *Core) LifecycleStatus(ctx context.Context) []status.Lifecycle {
 		case l.Lost != "":
 			out = append(out, status.Lifecycle{Node: string(id), Error: "no answer: " + l.Lost})
 		default:
-			out = append(out, status.Lifecycle{Node: string(id), Error: "it does not tell of lifecycle rules: is it of an older version?"})
+			out = append(out, status.Lifecycle{Node: string(id), Error: "it does not report on lifecycle rules: it may run an older version"})
 		}
 	}
 	status.SortLifecycle(out)

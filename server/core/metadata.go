@@ -50,8 +50,8 @@ func (c *Core) encryptMetadata(dataDir string, drives []config.DriveSpec) error 
 func metadataKey() soleKey {
 	return soleKey{
 		name:    "metadata.key",
-		damaged: "the key of the encrypted metadata is damaged: restore the file in the data folder",
-		missing: "the key of the encrypted metadata is not in the data folder: restore the file, or give the seal key",
+		damaged: "the key of the encrypted metadata is damaged: restore the file in the data directory",
+		missing: "the key of the encrypted metadata is not in the data directory: restore the file, or give the seal key",
 	}
 }
 

@@ -185,7 +185,7 @@ func (n *node) loadIdentity() error {
 		return errs.Newf(errs.InvalidArgument, "start", n.path(identityName), "this node's certificate is damaged (%v): restore the file", err)
 	}
 	if id.StoreID != n.storeID || id.Node != n.self {
-		return errs.Newf(errs.InvalidArgument, "start", n.path(identityName), "the certificate is that of node %s of store %s; this is node %s of store %s: restore the right file", id.Node, id.StoreID, n.self, n.storeID)
+		return errs.Newf(errs.InvalidArgument, "start", n.path(identityName), "the certificate belongs to node %s of store %s; this is node %s of store %s: restore the right file", id.Node, id.StoreID, n.self, n.storeID)
 	}
 	n.setIdentity(id)
 	return nil
@@ -225,7 +225,7 @@ func (n *node) begin(ctx context.Context, tune *Tuning) error {
 	}
 	if addr := n.dialer().Serving(ctx, n.c.cfg.Join); addr != "" {
 		return errs.Newf(errs.Conflict, "start", n.c.cfg.DataDir,
-			"a node of a cluster answers at %s. The store of one process in this folder can begin a cluster of its own, then leave %s out of --join; it cannot join another one: for that choose an empty data folder and empty drives for node %s", addr, addr, n.self)
+			"a node of a cluster responds at %s. The single-node store in this directory can create its own cluster if you leave %s out of --join. It cannot join another one: to join, choose an empty data directory and empty drives for node %s", addr, addr, n.self)
 	}
 	n.storeID = sole
 	if err := n.makeAuthority(); err != nil {
@@ -294,7 +294,7 @@ func (n *node) found(ctx context.Context) error {
 	if n.storeID = pending; pending == "" {
 		if addr := n.dialer().Serving(ctx, n.c.cfg.Join); addr != "" {
 			return errs.Newf(errs.Conflict, "start", n.c.cfg.DataDir,
-				"a node of a cluster answers at %s, so node %s makes no new one. If it belonged to that cluster and lost its data folder: run 'cairn cluster leave %s' on another node, and start this one with a join token and without --cluster-init. If it has nothing to do with that cluster, leave %s out of --join",
+				"a node of a cluster responds at %s, so node %s does not create a new one. If it belonged to that cluster and lost its data directory: run 'cairn cluster leave %s' on another node, and start this one with a join token and without --cluster-init. If it has nothing to do with that cluster, leave %s out of --join",
 				addr, n.self, n.self, addr)
 		}
 		if names := n.c.cfg.Join; len(names) > 0 {
@@ -373,7 +373,7 @@ func (n *node) join(ctx context.Context, cfg *controller.Config, advertise strin
 	}
 	if text == "" {
 		return errs.Newf(errs.InvalidArgument, "start", cfg.DataDir,
-			"node %s belongs to no cluster yet: let it join one with the token that 'cairn cluster token' prints on a member (--join-token), or make a new one (--cluster-init)", n.self)
+			"node %s belongs to no cluster yet: let it join one with the token that 'cairn cluster token' prints on a member (--join-token), or create a new one (--cluster-init)", n.self)
 	}
 	token, err := pki.ParseToken(text)
 	if err != nil {

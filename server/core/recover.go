@@ -90,7 +90,7 @@ func (c *Core) Recover(ctx context.Context, lost []string) (first status.Recover
 		if len(plan.Groups) == 0 {
 			if waits := r.leaderless(); waits != 0 && round > 0 {
 				if !sleep(ctx, 200*time.Millisecond) {
-					return first, errs.Newf(errs.Unavailable, "recover", "", "group %d of the metadata finds no leader yet: repeat the command to go on", waits)
+					return first, errs.Newf(errs.Unavailable, "recover", "", "group %d of the metadata finds no leader yet: repeat the command to continue", waits)
 				}
 				continue
 			}
@@ -238,10 +238,10 @@ func (r *recovery) plan() (p status.RecoverPlan) {
 		}
 		g.VotersLeft = there
 		if rec := r.t.Groups[id]; len(left) > 0 && left[0].gen < rec.Generation {
-			g.Refused = fmt.Sprintf("the newest copy of group %d is from before the range was last split, so it would serve what belongs to another range by now: bring back one of the others, or restore what it held from a backup", id)
+			g.Refused = fmt.Sprintf("the newest copy of group %d is from before the range was last split, so it would serve keys that now belong to another range: bring back one of the others, or restore its data from a backup", id)
 		}
 		if len(left) == 0 {
-			g.Refused = fmt.Sprintf("nothing is left of group %d: only a backup has what it held", id)
+			g.Refused = fmt.Sprintf("nothing is left of group %d: only a backup has its data", id)
 		}
 		for _, rep := range r.t.Groups[id].Replicas {
 			node := r.t.Drives[rep.Drive].Node
@@ -274,7 +274,7 @@ func (r *recovery) place(id storage.DriveID) string {
 func (r *recovery) agree(gone, named []string, first bool) (why []string) {
 	for _, name := range gone {
 		if !slices.Contains(named, name) {
-			why = append(why, fmt.Sprintf("%s does not answer and is not named as lost: bring it back, or, if it is gone for good, name it too (--lost %s)", name, strings.Join(gone, ",")))
+			why = append(why, fmt.Sprintf("%s is unreachable and is not named as lost: bring it back or, if it is permanently lost, name it too (--lost %s)", name, strings.Join(gone, ",")))
 		}
 	}
 	for _, name := range named {
@@ -282,9 +282,9 @@ func (r *recovery) agree(gone, named []string, first bool) (why []string) {
 			continue
 		}
 		if n, ok := r.nodes[cluster.NodeID(name)]; ok && n.Err == nil {
-			why = append(why, fmt.Sprintf("%s answers, so it is not lost: leave it out", name))
+			why = append(why, fmt.Sprintf("%s responds, so it is not lost: leave it out", name))
 		} else if !ok {
-			why = append(why, fmt.Sprintf("nobody that is gone is called %q: name %s", name, strings.Join(gone, ",")))
+			why = append(why, fmt.Sprintf("no missing node or drive is called %q: name %s", name, strings.Join(gone, ",")))
 		}
 	}
 	return why
@@ -315,7 +315,7 @@ func (r *recovery) carryOut(ctx context.Context, to *survivors, id cluster.Group
 		return err
 	}
 	if err := to.recover(ctx, node, id, sole.ID, out, command); err != nil {
-		return errs.Newf(errs.KindOf(err), "recover", "", "group %d, on node %s: %v; the same command goes on with it", id, node, err)
+		return errs.Newf(errs.KindOf(err), "recover", "", "group %d, on node %s: %v; repeat the command to continue", id, node, err)
 	}
 	var wg sync.WaitGroup
 	for other, n := range r.nodes {

@@ -32,7 +32,7 @@ func (c *Core) redundancy(ctx context.Context, t *cluster.Topology) status.Redun
 			r.RepairQueue += int64(len(rows))
 			r.RepairMore = r.RepairMore || len(rows) == queueLook
 		} else {
-			r.NotKnown = append(r.NotKnown, fmt.Sprintf("what range %d of the metadata has to repair: it has no leader that answers", g))
+			r.NotKnown = append(r.NotKnown, fmt.Sprintf("pending repairs in range %d of the metadata: it has no reachable leader", g))
 		}
 		if rows, err := m.Garbage(ctx, g, garbage.ID{}, queueLook); err == nil && len(rows) > 0 {
 			r.GarbageQueue += int64(len(rows))

@@ -162,7 +162,7 @@ func (c *Core) relinking(t *cluster.Topology) string {
 		return ""
 	}
 	s := c.Repair.Relink.Stats()
-	text := fmt.Sprintf("the metadata was restored from a backup or recovered: cairn is looking on the drives for data that was moved or written again since (%d chunks checked, %d objects linked). Some objects may be unreadable until it is done", s.Looked, s.Linked)
+	text := fmt.Sprintf("the metadata was restored from a backup or recovered: cairn is searching the drives for data that was moved or written again since (%d chunks checked, %d objects linked). Some objects may be unreadable until it is done", s.Looked, s.Linked)
 	switch {
 	case t.Format < cluster.Format3:
 		text += "; it begins when the upgrade is final ('cairn cluster finalize')"

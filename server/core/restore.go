@@ -47,7 +47,7 @@ func RestoreMetadata(ctx context.Context, cfg config.Config, env Env, from *back
 			return c.askOthers(ctx, t, wish)
 		}
 	case len(wish.Lost) > 0:
-		return out, errs.New(errs.InvalidArgument, "restore", "", "a store of one process has no other nodes that could be lost: leave out --lost")
+		return out, errs.New(errs.InvalidArgument, "restore", "", "a single-node store has no other nodes that could be lost: leave out --lost")
 	}
 	if progress != nil {
 		o.Progress = func(bytes int64) { progress(backup.Progress{Bytes: bytes, Of: from.Manifest.Bytes}) }
@@ -108,7 +108,7 @@ func (c *Core) zoneOf(ctx context.Context, client *rpc.Client, t *cluster.Topolo
 	hello := &nodepb.Hello{StoreId: t.StoreID, Node: c.cfg.Node, Zone: c.cfg.Zone, Addresses: []string{advertise}, Version: c.env.Version}
 	answer, err := nodepb.NewMemberClient(conn).Announce(ctx, &nodepb.AnnounceRequest{Hello: hello})
 	if err != nil {
-		return "", "", errs.Newf(errs.Unavailable, "restore", "", "node %s does not say in which zone it is: run the command again (%v)", id, err)
+		return "", "", errs.Newf(errs.Unavailable, "restore", "", "node %s does not report its zone: run the command again (%v)", id, err)
 	}
 	return cluster.Zone(answer.Hello.GetZone()), answer.Hello.GetVersion(), nil
 }
@@ -178,14 +178,14 @@ func (r *recovery) silent(lost []string) (names []string) {
 func (r *recovery) left(wish backup.Wish) (map[cluster.GroupID][]cluster.ReplicaID, error) {
 	var why []string
 	if names := r.silent(wish.Lost); len(names) > 0 {
-		why = append(why, fmt.Sprintf("%s: no answer, so nobody knows whether the metadata is still there. Start cairn there and leave it running, though it cannot serve anybody yet. What is lost for good has to be named: --lost %s",
+		why = append(why, fmt.Sprintf("%s: unreachable, so it may still have the metadata. Start cairn there and leave it running, although it cannot serve clients yet. Name permanently lost nodes with --lost %s",
 			strings.Join(names, ", "), strings.Join(append(slices.Clone(wish.Lost), names...), ",")))
 	}
 	for _, name := range wish.Lost {
 		if n, ok := r.nodes[cluster.NodeID(name)]; !ok {
 			why = append(why, fmt.Sprintf("the backup knows no other node %q: leave it out of --lost", name))
 		} else if n.Err == nil {
-			why = append(why, fmt.Sprintf("%s answers, so it is not lost: leave it out of --lost", name))
+			why = append(why, fmt.Sprintf("%s responds, so it is not lost: leave it out of --lost", name))
 		}
 	}
 	gone := map[cluster.GroupID][]cluster.ReplicaID{}
@@ -196,7 +196,7 @@ func (r *recovery) left(wish backup.Wish) (map[cluster.GroupID][]cluster.Replica
 		}
 		if len(left) > 0 && !wish.Replace {
 			d := r.t.Drives[left[0].Drive]
-			why = append(why, fmt.Sprintf("node %s still has a copy of group %d of the metadata: start this node again, and 'cairn recover' goes on with that copy, which loses less. To go back to the backup all the same, and forget what was changed since, say --replace", d.Node, id))
+			why = append(why, fmt.Sprintf("node %s still has a copy of group %d of the metadata: start this node again, and 'cairn recover' continues with that copy, which loses less. To restore the backup anyway and discard all later changes, add --replace", d.Node, id))
 		}
 		all := slices.Clone(voters)
 		for _, s := range left {

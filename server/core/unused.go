@@ -126,7 +126,7 @@ func (c *Core) storeUse(ctx context.Context) (proof string, err error) {
 		}
 		beside, err := c.env.FS.List(filepath.Dir(drives[0].Path)) // it is moved as a whole
 		if err != nil || len(beside) != 1 {
-			return fmt.Sprintf("other files beside the drive: %q", beside), err
+			return fmt.Sprintf("other files next to the drive: %q", beside), err
 		}
 	}
 	err = sole.Meta.SysRead(ctx, func(r pebble.Reader) (err error) {

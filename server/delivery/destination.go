@@ -543,14 +543,14 @@ func (p *pass) send(ctx context.Context, batch []target.Message) (acked int, lat
 		return len(batch), false, nil
 	}
 	limit := target.Limit(p.o.to, sendTimeout)
-	over := errs.Newf(errs.Timeout, "delivery", p.d.cfg.Name, "no answer within %v", limit)
+	over := errs.Newf(errs.Timeout, "delivery", p.d.cfg.Name, "no response within %v", limit)
 	limited, cancel := context.WithTimeoutCause(ctx, limit, over)
 	defer cancel()
 	start := time.Now()
 	acked, err = target.Deliver(limited, p.o.to, batch)
 	acked = min(max(acked, 0), len(batch))
 	if acked < len(batch) && err == nil {
-		err = errs.New(errs.Other, "delivery", p.d.cfg.Name, "the target did not take all and does not say why")
+		err = errs.New(errs.Other, "delivery", p.d.cfg.Name, "the target did not accept all events and gave no reason")
 	}
 	p.took(acked, time.Since(start))
 	return acked, acked > 0 && err != nil && ctx.Err() == nil && limited.Err() != nil, err

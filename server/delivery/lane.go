@@ -249,7 +249,7 @@ func (l *lane) deliver(p *pass) error {
 		return err
 	}
 	if b.next == cursor {
-		return errs.Newf(errs.Conflict, "delivery", l.name, "no event is behind the cursor, though some wait")
+		return errs.Newf(errs.Conflict, "delivery", l.name, "no event follows the cursor, although some are pending")
 	}
 	for b.next != cursor {
 		l.sentAt = time.Now()
@@ -413,7 +413,7 @@ func (l *lane) drop(most int, choose func([]rangestate.EventItem) (n int, offere
 		to = page.Items[n-1].Seq
 	}
 	if to == cursor {
-		return 0, errs.Newf(errs.Conflict, "delivery", l.name, "no event is behind the cursor, though some wait")
+		return 0, errs.Newf(errs.Conflict, "delivery", l.name, "no event follows the cursor, although some are pending")
 	}
 	if err := l.ack(&metapb.AckEventsOp{Target: l.name, From: cursor, To: to, Dropped: !offered}); err != nil {
 		return 0, err

@@ -194,7 +194,7 @@ func (e *Events) leftOf(ctx context.Context, name string, none error) error {
 	case dead == 0:
 		return none
 	}
-	return errs.Newf(errs.NotFound, "events", name, "there is no target of that name any more, but %d dead letters are kept for it: --force drops them", dead)
+	return errs.Newf(errs.NotFound, "events", name, "the target no longer exists, but %d dead letters are kept for it: --force drops them", dead)
 }
 
 // dropDead drops a target's dead letters in all ranges. It returns none if there are no dead letters. Another error
@@ -262,7 +262,7 @@ func (e *Events) unused(ctx context.Context, name string) error {
 		return nil
 	}
 	return errs.Newf(errs.Conflict, "events", name, "%s: take it out of those configurations, wait until all is delivered, and send dead letters again with 'cairn events replay %s --dead'; "+
-		"or remove it with --force, which drops what waits and the dead letters", strings.Join(why, "; "), name)
+		"or remove it with --force, which drops its pending events and dead letters", strings.Join(why, "; "), name)
 }
 
 // settled returns a Conflict while the configuration of a bucket has not reached all of its ranges: they may still write events for the target.
@@ -366,7 +366,7 @@ func (e *Events) target(ctx context.Context, name string) (*metapb.SysTarget, er
 			return t, nil
 		}
 	}
-	return nil, errs.New(errs.NotFound, "events", name, "there is no target of that name: 'cairn events target list' says which there are")
+	return nil, errs.New(errs.NotFound, "events", name, "there is no target of that name: 'cairn events target list' shows all targets")
 }
 
 // ListTargets returns the configuration of all targets, sorted by name.
@@ -423,7 +423,7 @@ func (e *Events) Announce(ctx context.Context, bucket string, names []string, bo
 	if err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeoutCause(ctx, testTimeout, fmt.Errorf("no answer within %s", testTimeout))
+	ctx, cancel := context.WithTimeoutCause(ctx, testTimeout, fmt.Errorf("no response within %s", testTimeout))
 	defer cancel()
 	fails := make([]string, len(names)) // reasons; empty: the target accepts messages, or has accepted this one
 	unknown := make([]bool, len(names))
@@ -494,7 +494,7 @@ func (e *Events) Tell(ctx context.Context, name string, body []byte) error {
 	}
 	defer to.Close()
 	limit := target.Limit(to, testTimeout)
-	ctx, cancel := context.WithTimeoutCause(ctx, limit, fmt.Errorf("no answer within %s", limit))
+	ctx, cancel := context.WithTimeoutCause(ctx, limit, fmt.Errorf("no response within %s", limit))
 	defer cancel()
 	m := testMessage(row, "", e.cfg.Now(), body)
 	m.Event = "Alarm"

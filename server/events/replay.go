@@ -165,12 +165,12 @@ func (r *replay) send(ctx context.Context, batch []target.Message) (refused map[
 			r.p.Refused++
 			continue
 		case err == nil:
-			err = errors.New("it takes nothing and does not say why")
+			err = errors.New("it accepts nothing and gives no reason")
 		case at == len(batch):
 			return refused, nil
 		}
 		if tries >= replayTries {
-			return refused, errs.New(errs.InvalidRequest, "replay", r.row.Name, fmt.Sprintf("the target fails: %v; go on from the last position once it is well again", err))
+			return refused, errs.New(errs.InvalidRequest, "replay", r.row.Name, fmt.Sprintf("the target fails: %v; continue from the last position when it works again", err))
 		}
 		select {
 		case <-time.After(max(replayPause<<max(tries-1, 0), target.Wait(err, replayLater))):

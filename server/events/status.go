@@ -146,7 +146,7 @@ func (s *eventSums) readAll(ctx context.Context, meta outboxes, counters bool) (
 	for range min(sumsAtOnce, len(all)) {
 		wg.Go(func() {
 			for i := int(next.Add(1)) - 1; i < len(all); i = int(next.Add(1)) - 1 {
-				ctx, cancel := context.WithTimeoutCause(ctx, sumsTimeout, fmt.Errorf("no answer within %s", sumsTimeout))
+				ctx, cancel := context.WithTimeoutCause(ctx, sumsTimeout, fmt.Errorf("no response within %s", sumsTimeout))
 				if err := s.read(ctx, meta, all[i], counters); err != nil {
 					why[i] = fmt.Sprintf("range %d: %s", all[i], reason(ctx, err))
 				}

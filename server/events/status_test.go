@@ -50,7 +50,7 @@ func TestSumsOfMuteRanges(t *testing.T) {
 			most         time.Duration
 			says         string
 		}{
-			{9, 9, 0, ""}, {10, 9, sumsTimeout, "range 10: no answer within 2s"}, {80, 72, sumsTimeout, "8 of 80 ranges, as range 10: "}, {90, 81, 2 * sumsTimeout, "9 of 90"},
+			{9, 9, 0, ""}, {10, 9, sumsTimeout, "range 10: no response within 2s"}, {80, 72, sumsTimeout, "8 of 80 ranges, as range 10: "}, {90, 81, 2 * sumsTimeout, "9 of 90"},
 		} {
 			s, begun := newEventSums(time.Now(), 10), time.Now()
 			partial := s.readAll(t.Context(), mute{c.ranges}, true)

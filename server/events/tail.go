@@ -177,7 +177,7 @@ func (m *eventMerge) known(ctx context.Context) error {
 		case err != nil:
 			return err
 		case newest > 0 && m.at[g] > newest:
-			return errs.New(errs.InvalidArgument, "events", "", "the position is of another store, or of one that was made anew")
+			return errs.New(errs.InvalidArgument, "events", "", "the position is of another store, or of one that was recreated")
 		}
 	}
 	return nil

@@ -77,7 +77,7 @@ func (a *awsKMS) Wrap(ctx context.Context, key string, text []byte) ([]byte, err
 		Plaintext []byte
 	}{key, text}, &out)
 	if err == nil && len(out.CiphertextBlob) == 0 {
-		err = errs.New(errs.Unavailable, "", a.name, "it answers without a ciphertext")
+		err = errs.New(errs.Unavailable, "", a.name, "its response has no ciphertext")
 	}
 	return out.CiphertextBlob, err
 }

@@ -89,10 +89,10 @@ func (w *web) ask(ctx context.Context, method, url string, in any, prepare func(
 
 // nonsense returns the error for a response that cannot be from a key service.
 func (w *web) nonsense(a answer) error {
-	return errs.Newf(errs.Unavailable, "", w.name, "it answers %d with what is no answer of a key service: %.100q", a.status, a.body)
+	return errs.Newf(errs.Unavailable, "", w.name, "it responds with %d, but not like a key service: %.100q", a.status, a.body)
 }
 
 // refused returns an error with the service's own message.
 func (w *web) refused(kind errs.Kind, a answer, words string) error {
-	return &errs.Error{Kind: kind, Subject: w.name, Detail: fmt.Sprintf("it answers %d: %s", a.status, strings.TrimSpace(words[:min(len(words), 300)]))}
+	return &errs.Error{Kind: kind, Subject: w.name, Detail: fmt.Sprintf("it responds with %d: %s", a.status, strings.TrimSpace(words[:min(len(words), 300)]))}
 }

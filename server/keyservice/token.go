@@ -55,7 +55,7 @@ func (v *vault) login(ctx context.Context, denied string) (string, error) {
 		Secret string `json:"secret_id"`
 	}{v.role, v.secret}, &auth)
 	if err == nil && auth.Token == "" {
-		err = errs.New(errs.Unavailable, "", v.name, "it answers a login without a token")
+		err = errs.New(errs.Unavailable, "", v.name, "its response to a login has no token")
 	}
 	t.failed = nil
 	if err != nil {
@@ -164,7 +164,7 @@ func (v *vault) lookup(ctx context.Context) (t tokenState, err error) {
 		err = v.read(a, &t)
 	}
 	if errs.Is(err, errs.AccessDenied) {
-		err = errs.New(errs.AccessDenied, "", v.name, "it rejects the token, which has expired or may not look itself up and renew itself: give it the policy default, too")
+		err = errs.New(errs.AccessDenied, "", v.name, "it rejects the token, which has expired or may not look itself up and renew itself: add the policy default to it")
 	}
 	return t, err
 }

@@ -38,7 +38,7 @@ func (v *vault) Wrap(ctx context.Context, key string, text []byte) ([]byte, erro
 		Plaintext []byte `json:"plaintext"`
 	}{text}, &out)
 	if err == nil && out.Ciphertext == "" {
-		err = errs.New(errs.Unavailable, "", v.name, "it answers without a ciphertext")
+		err = errs.New(errs.Unavailable, "", v.name, "its response has no ciphertext")
 	}
 	return []byte(out.Ciphertext), err
 }

@@ -16,9 +16,9 @@ type auditDescs struct {
 func newAuditDescs(d func(name, help string, labels ...string) *prometheus.Desc) auditDescs {
 	return auditDescs{
 		records:       d("audit_records_total", "Audit records that this node made since its start."),
-		dropped:       d("audit_dropped_total", "Audit records that were dropped for want of room since the start."),
-		delivered:     d("audit_delivered_total", "Audit records that got to where the trail says since the start."),
-		refused:       d("audit_refused_total", "Audit records that the target refused for good since the start."),
+		dropped:       d("audit_dropped_total", "Audit records that were dropped for lack of space since the start."),
+		delivered:     d("audit_delivered_total", "Audit records delivered to the trail's destination since the start."),
+		refused:       d("audit_refused_total", "Audit records that the target rejected permanently since the start."),
 		waiting:       d("audit_waiting_bytes", "Bytes of audit records that wait to be delivered."),
 		refusing:      d("audit_refusing_requests", "1 if requests are refused because they could not be recorded."),
 		failing:       d("audit_failing", "1 if audit records can't be written or delivered now."),

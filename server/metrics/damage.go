@@ -14,13 +14,13 @@ type damageDescs struct {
 
 func newDamageDescs(d func(name, help string, labels ...string) *prometheus.Desc) damageDescs {
 	return damageDescs{
-		whole:       d("whole", "1 if all was looked at, and nothing is known to be missing, damaged or lost."),
-		lost:        d("lost_objects", "Objects known to have lost so many shards that they cannot be read whole."),
-		damaged:     d("damaged_shards", "Shards found missing or corrupt and not mended yet, besides those of the repair queue and of drives being filled."),
-		unreadable:  d("unreadable_placement_groups", "Placement groups in use with fewer drives up than reading needs: some objects are answered 503."),
-		rotten:      d("drive_rotten_shards", "Different shards found damaged on the drive, mended or not; it stops at 64.", "drive", "node", "zone", "path"),
+		whole:       d("whole", "1 if everything was checked, and nothing is known to be missing, damaged or lost."),
+		lost:        d("lost_objects", "Objects known to have lost so many shards that they cannot be read completely."),
+		damaged:     d("damaged_shards", "Shards found missing or corrupt and not repaired yet, excluding the repair queue and drives being rebuilt."),
+		unreadable:  d("unreadable_placement_groups", "Placement groups in use with fewer drives up than reading needs: requests for some objects return 503."),
+		rotten:      d("drive_rotten_shards", "Different shards found damaged on the drive, repaired or not; it stops at 64.", "drive", "node", "zone", "path"),
 		scrubEnded:  d("scrub_last_pass_timestamp_seconds", "When the node's latest pass of scrub ended; 0 if none did.", "node"),
-		scrubShards: d("scrub_last_pass_shards", "Shards that the node's latest pass of scrub read, found bad, and mended.", "node", "result"),
+		scrubShards: d("scrub_last_pass_shards", "Shards that the node's latest pass of scrub read, found bad, and repaired.", "node", "result"),
 	}
 }
 

@@ -66,13 +66,13 @@ func (m *Metrics) WatchEvents(look EventLook, now func() time.Time) {
 	m.registry.MustRegister(&eventCollector{
 		look: look, now: now,
 		told:         d("event_metrics", "1 if what became of events could be read from all ranges."),
-		delivered:    d("events_delivered_total", "Events that the target took, in the whole store and ever.", "target"),
-		dead:         d("events_dead_total", "Events that the target refused for good, in the whole store and ever.", "target"),
-		dropped:      d("events_dropped_total", "Events that were given up undelivered, in the whole store and ever.", "target"),
+		delivered:    d("events_delivered_total", "Events that the target accepted, in total for the whole store.", "target"),
+		dead:         d("events_dead_total", "Events that the target rejected permanently, in total for the whole store.", "target"),
+		dropped:      d("events_dropped_total", "Events that were dropped undelivered, in total for the whole store.", "target"),
 		bucketQueued: d("bucket_events_queued", "Events of the bucket that wait for the target, in the whole store.", "bucket", "target"),
 		bucketSent:   d("bucket_events_delivered_total", "Events of the bucket that the target took.", "bucket", "target"),
-		bucketDead:   d("bucket_events_dead_total", "Events of the bucket that the target refused for good.", "bucket", "target"),
-		bucketNot:    d("bucket_events_dropped_total", "Events of the bucket that were given up undelivered.", "bucket", "target"),
+		bucketDead:   d("bucket_events_dead_total", "Events of the bucket that the target rejected permanently.", "bucket", "target"),
+		bucketNot:    d("bucket_events_dropped_total", "Events of the bucket that were dropped undelivered.", "bucket", "target"),
 	})
 }
 

@@ -16,7 +16,7 @@ func newLifecycleDescs(d func(name, help string, labels ...string) *prometheus.D
 	return lifecycleDescs{
 		lag:          d("lifecycle_lag_seconds", "Since when the first of the actions that lifecycle rules want and that are not done is due, in the ranges led on this node."),
 		due:          d("lifecycle_due", "Actions that are known to be due and not done."),
-		roundSeconds: d("lifecycle_round_seconds", "What the latest walk over all rows with rules took."),
+		roundSeconds: d("lifecycle_round_seconds", "Duration of the latest scan of all rows with rules."),
 		roundRows:    d("lifecycle_round_rows", "Rows it saw."),
 		rounds:       d("lifecycle_rounds_total", "Such walks since the start."),
 		expired:      d("lifecycle_expired_total", "Current versions that rules ended since the start."),

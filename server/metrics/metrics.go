@@ -57,14 +57,14 @@ func New(look func(context.Context) (status.Status, error)) *Metrics {
 	m := &Metrics{
 		registry: prometheus.NewRegistry(),
 		requests: prometheus.NewCounterVec(prometheus.CounterOpts{
-			Name: "cairn_s3_requests_total", Help: "S3 requests answered, by operation and HTTP status."}, []string{"operation", "status"}),
+			Name: "cairn_s3_requests_total", Help: "S3 requests completed, by operation and HTTP status."}, []string{"operation", "status"}),
 		seconds: prometheus.NewHistogramVec(prometheus.HistogramOpts{
-			Name: "cairn_s3_request_seconds", Help: "Time from the request's head to the last byte of its answer.",
+			Name: "cairn_s3_request_seconds", Help: "Time from the request's headers to the last byte of its response.",
 			Buckets: status.TrafficBounds()}, []string{"operation"}),
 		received: prometheus.NewCounterVec(prometheus.CounterOpts{
 			Name: "cairn_s3_received_bytes_total", Help: "Bytes of request bodies, decoded."}, []string{"operation"}),
 		sent: prometheus.NewCounterVec(prometheus.CounterOpts{
-			Name: "cairn_s3_sent_bytes_total", Help: "Bytes of answers' bodies."}, []string{"operation"}),
+			Name: "cairn_s3_sent_bytes_total", Help: "Bytes of response bodies."}, []string{"operation"}),
 		inFlight: prometheus.NewGauge(prometheus.GaugeOpts{
 			Name: "cairn_s3_requests_in_flight", Help: "S3 requests being served now."}),
 	}

@@ -18,15 +18,15 @@ type moveDescs struct {
 
 func newMoveDescs(d func(name, help string, labels ...string) *prometheus.Desc) moveDescs {
 	return moveDescs{
-		left:      d("move_left_bytes", "Bytes that are still to be written because drives lack shards (repair), somebody leaves (leave), data was stored with other drives (lift), or drives are not evenly full (even).", "kind"),
+		left:      d("move_left_bytes", "Bytes that are still to be written because drives lack shards (repair), a node or drive is being removed (leave), data is in an older layout (lift), or drives are not evenly full (even).", "kind"),
 		seconds:   d("move_left_seconds", "How long that will take, about; absent while it is not known.", "kind"),
 		risk:      d("at_risk_objects", "Objects that lack shards or copies, about; spare 0: those that another lost drive may take away.", "spare"),
 		riskBytes: d("at_risk_bytes", "Bytes of them.", "spare"),
-		room:      d("room_seconds", "How long there is room for more, at the rate of the last day or week; absent while it is not known, or nothing is added."),
+		room:      d("room_seconds", "Time until the store is full, at the rate of the last day or week; absent while it is not known, or nothing is added."),
 		zoneBytes: d("zone_bytes", "Space of the file systems of the zone's drives: total and free, each counted once.", "zone", "kind"),
-		nodeUp:    d("node_up", "1 if the node answers this one.", "node", "zone"),
+		nodeUp:    d("node_up", "1 if the node responds to this one.", "node", "zone"),
 		warnings:  d("warnings", "What cairn status warns of."),
-		leaves:    d("leave_stuck", "Drives and nodes that cannot leave without somebody's help."),
+		leaves:    d("leave_stuck", "Drives and nodes whose removal needs an operator."),
 	}
 }
 

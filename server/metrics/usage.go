@@ -23,8 +23,8 @@ func newUsageDescs(d func(name, help string, labels ...string) *prometheus.Desc)
 		uploads:     d("class_uploads", "Multipart uploads in progress to the storage class.", "class"),
 		uploadBytes: d("class_upload_bytes", "Bytes of their parts.", "class"),
 		drives:      d("class_drive_bytes", "What both take on drives, estimated from the class's plan.", "class"),
-		early:       d("class_early_byte_days_total", "Bytes that left the class before its minimum of days was over, times the days that lacked, in the whole store and ever.", "class"),
-		restored:    d("class_restored_bytes_total", "Bytes of archived versions whose restore was begun, in the whole store and ever.", "class"),
+		early:       d("class_early_byte_days_total", "Bytes that left the class before its minimum of days was over, times the remaining days, in total for the whole store.", "class"),
+		restored:    d("class_restored_bytes_total", "Bytes of archived versions whose restore was begun, in total for the whole store.", "class"),
 		retrieved:   d("retrieved_bytes_total", "Bytes read by this node since its start of versions in classes where S3 charges for reading.", "class"),
 	}
 }
@@ -85,7 +85,7 @@ func (m *Metrics) WatchBuckets(look BucketLook, now func() time.Time) {
 		versions:     d("bucket_noncurrent_versions", "Noncurrent versions of the bucket in the storage class.", "bucket", "class"),
 		bytes:        d("bucket_bytes", "Bytes of all versions of the bucket in the storage class.", "bucket", "class"),
 		uploadBytes:  d("bucket_upload_bytes", "Bytes of the parts of multipart uploads in progress.", "bucket", "class"),
-		early:        d("bucket_early_byte_days_total", "Bytes of the bucket that left the class early, times the days that lacked.", "bucket", "class"),
+		early:        d("bucket_early_byte_days_total", "Bytes of the bucket that left the class early, times the remaining days.", "bucket", "class"),
 		restoredDesc: d("bucket_restored_bytes_total", "Bytes of archived versions of the bucket whose restore was begun.", "bucket", "class"),
 	})
 }

@@ -46,7 +46,7 @@ func AddDamage(t *cluster.Topology, looks map[cluster.NodeID]*Look, names func(s
 	for id, l := range looks {
 		d := l.Damage
 		if d == nil {
-			r.NotKnown = append(r.NotKnown, fmt.Sprintf("what node %s has found: it does not tell", id))
+			r.NotKnown = append(r.NotKnown, fmt.Sprintf("damage found by node %s: the node does not report it", id))
 			continue
 		}
 		for _, h := range d.Shards {
@@ -89,9 +89,9 @@ func AddDamage(t *cluster.Topology, looks map[cluster.NodeID]*Look, names func(s
 	case !verified.IsZero():
 		r.Checked = TimeOf(verified)
 	case counted.IsZero():
-		r.NotKnown = append(r.NotKnown, "whether every object has its shards: they are counted after a start and whenever drives were replaced and filled")
+		r.NotKnown = append(r.NotKnown, "whether every object has its shards: they are counted after a start and after drives are rebuilt")
 	case !scrubbed:
-		r.NotKnown = append(r.NotKnown, "whether all shards are sound: scrub has not read all of them yet; 'cairn verify' does it now")
+		r.NotKnown = append(r.NotKnown, "whether all shards are intact: scrub has not read all of them yet; 'cairn verify' does it now")
 	default:
 		r.Checked = TimeOf(counted)
 		for _, p := range r.Scrub {

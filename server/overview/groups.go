@@ -101,9 +101,9 @@ func leaderless(g *status.Group) string {
 		}
 	}
 	if 2*len(away) < g.Voters {
-		return "but a majority of its voters is there: they elect one within seconds"
+		return "but a majority of its voters is up: they elect one within seconds"
 	}
-	return fmt.Sprintf("since %d of its %d voters are not reached: bring back %s; if they are lost for good, 'cairn recover' says how to go on without them", len(away), g.Voters, strings.Join(away, ", "))
+	return fmt.Sprintf("because %d of its %d voters are unreachable: bring back %s; if they are permanently lost, 'cairn recover' shows how to continue without them", len(away), g.Voters, strings.Join(away, ", "))
 }
 
 // place returns where a replica is, for operators.

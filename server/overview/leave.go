@@ -21,7 +21,7 @@ func Leavers(t *cluster.Topology, self cluster.NodeID, inCluster bool, drives []
 		return nil, errs.Newf(kind, "leave", "", format, args...)
 	}
 	if !inCluster && who.Drive == "" {
-		return bad(errs.InvalidRequest, "this server is not a node of a cluster: its drives leave one by one, see 'cairn drive retire DRIVE'")
+		return bad(errs.InvalidRequest, "this server is not a node of a cluster: remove its drives one at a time with 'cairn drive retire DRIVE'")
 	}
 	if who.Zone != "" {
 		var zones []string
@@ -32,7 +32,7 @@ func Leavers(t *cluster.Topology, self cluster.NodeID, inCluster bool, drives []
 			}
 		}
 		if len(all) == 0 {
-			return bad(errs.NotFound, "no node stands in zone %q%s", who.Zone, others(who.Zone, zones))
+			return bad(errs.NotFound, "no node is in zone %q%s", who.Zone, others(who.Zone, zones))
 		}
 		return all, nil
 	}
@@ -45,10 +45,10 @@ func Leavers(t *cluster.Topology, self cluster.NodeID, inCluster bool, drives []
 		for _, n := range t.SortedNodes() {
 			names = append(names, string(n.ID))
 		}
-		return bad(errs.NotFound, "node %q is not of this cluster%s", node, others(string(node), names))
+		return bad(errs.NotFound, "node %q is not in this cluster%s", node, others(string(node), names))
 	}
 	if !inCluster && node != self {
-		return bad(errs.NotFound, "this server is not a node of a cluster and knows no node %q: name the drive's folder alone", node)
+		return bad(errs.NotFound, "this server is not a node of a cluster and knows no node %q: specify only the drive's directory", node)
 	}
 	if who.Drive == "" {
 		return []plan.Leaver{plan.NodeLeaver(t, node)}, nil
@@ -130,7 +130,7 @@ func PlanLeave(t *cluster.Topology, drives []status.Drive, all []plan.Leaver) (p
 		if r := plan.RemainsOn(&after, l.Drives); r.Last > 0 {
 			p.Risks = append(p.Risks, l.Text(r))
 		} else if slices.ContainsFunc(l.Drives, func(id storage.DriveID) bool { return t.Drives[id].State != cluster.DriveActive }) {
-			p.Risks = append(p.Risks, l.Name+" is down: what lay there has a shard less until that is made again from the others")
+			p.Risks = append(p.Risks, l.Name+" is down: its data is degraded until it is rebuilt from the other drives")
 		}
 	}
 	return p
@@ -215,11 +215,11 @@ func weigh(t *cluster.Topology, gone map[storage.DriveID]bool, stay []cluster.Dr
 	for zone, n := range need {
 		all += n
 		if n > free[zone] && !blind[zone] {
-			p.Refused = append(p.Refused, fmt.Sprintf("the other drives of zone %s have room for %s, and %s go there: add drives in that zone first, or delete objects", zone, status.Bytes(free[zone]), status.Bytes(n)))
+			p.Refused = append(p.Refused, fmt.Sprintf("the other drives of zone %s have %s free, and %s must move there: add drives in that zone first, or delete objects", zone, status.Bytes(free[zone]), status.Bytes(n)))
 		}
 	}
 	if all > p.Free && !unseen && len(p.Refused) == 0 {
-		p.Refused = append(p.Refused, fmt.Sprintf("the drives that stay have room for %s, and %s more are needed there: add drives first, or delete objects", status.Bytes(p.Free), status.Bytes(all)))
+		p.Refused = append(p.Refused, fmt.Sprintf("the remaining drives have %s free, and %s must move there: add drives first, or delete objects", status.Bytes(p.Free), status.Bytes(all)))
 	}
 }
 

@@ -57,13 +57,13 @@ func TestPlanLeave(t *testing.T) {
 		"another drive takes it": {[]int{3, 2, 2}, plenty, []cluster.NodeID{"a1"}, nil, "", false, func(p *status.LeavePlan) bool {
 			return p.Moved > 0 && p.Rewritten == 0 && p.Bytes > 50<<20 && p.Bytes <= 60<<20 && p.Seconds > 0.4 && !p.Final
 		}},
-		"the zone is full":                   {[]int{3, 2, 2}, 10 << 20, []cluster.NodeID{"a1"}, nil, "the other drives of zone a have room for 20.0 MiB", false, nil},
+		"the zone is full":                   {[]int{3, 2, 2}, 10 << 20, []cluster.NodeID{"a1"}, nil, "the other drives of zone a have 20.0 MiB free", false, nil},
 		"a node of the zone does not answer": {[]int{3, 2, 2}, 10 << 20, []cluster.NodeID{"a1"}, func(_ *cluster.Topology, rows []status.Drive) { rows[1].BytesTotal = 0 }, "", false, nil},
 		"no other drive": {[]int{2, 2, 2}, plenty, []cluster.NodeID{"a1"}, nil, "", false, func(p *status.LeavePlan) bool {
 			return p.Rewritten > 0 && p.Bytes > 60<<20
 		}},
 		"a zone leaves":             {[]int{2, 2, 2}, plenty, []cluster.NodeID{"c1", "c2"}, nil, "", true, func(p *status.LeavePlan) bool { return len(p.Who) == 2 && p.Moved == 0 }},
-		"a zone leaves, nowhere to": {[]int{2, 2, 2}, 20 << 20, []cluster.NodeID{"c1", "c2"}, nil, "the drives that stay have room for 80.0 MiB", true, nil},
+		"a zone leaves, nowhere to": {[]int{2, 2, 2}, 20 << 20, []cluster.NodeID{"c1", "c2"}, nil, "the remaining drives have 80.0 MiB free", true, nil},
 		"the last one":              {[]int{1}, plenty, []cluster.NodeID{"a1"}, nil, "no drive would be left", false, func(p *status.LeavePlan) bool { return p.Final }},
 		"it does not say what it has": {[]int{3, 2, 2}, plenty, []cluster.NodeID{"a1"}, func(top *cluster.Topology, rows []status.Drive) {
 			rows[0].BytesTotal = 0
@@ -115,8 +115,8 @@ func TestLeavers(t *testing.T) {
 		{status.Party{Node: "b1", Drive: "/mnt/b1"}, "drive b1:/mnt/b1"},
 		{status.Party{Node: "b1", Drive: "02010000"}, "drive b1:/mnt/b1"},
 		{status.Party{Node: "b1", Drive: "b1"}, "drive b1:/mnt/b1"},
-		{status.Party{Node: "a9"}, `node "a9" is not of this cluster: there are a1, a2, b1`},
-		{status.Party{Zone: "c"}, `no node stands in zone "c": there are a, b`},
+		{status.Party{Node: "a9"}, `node "a9" is not in this cluster: there are a1, a2, b1`},
+		{status.Party{Zone: "c"}, `no node is in zone "c": there are a, b`},
 		{status.Party{Node: "b1", Drive: "/mnt/b2"}, `did you mean /mnt/b1?`},
 		{status.Party{Drive: "/x"}, `node a1 has no drive at "/x": there are /mnt/a1`},
 		{status.Party{Drive: "/mnt/strange"}, "no drive of this store is at /mnt/strange: holds a drive of another store"},
@@ -130,7 +130,7 @@ func TestLeavers(t *testing.T) {
 			t.Errorf("%+v: %q %v, want %q", k.who, got, err, k.want)
 		}
 	}
-	for who, want := range map[status.Party]string{{Node: "a1"}: "cairn drive retire", {Node: "b7", Drive: "/x"}: "name the drive's folder alone"} {
+	for who, want := range map[status.Party]string{{Node: "a1"}: "cairn drive retire", {Node: "b7", Drive: "/x"}: "specify only the drive's directory"} {
 		if _, err := Leavers(top, "node-1", false, rows, who); err == nil || !strings.Contains(err.Error(), want) {
 			t.Error(who, err)
 		}

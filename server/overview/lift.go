@@ -64,6 +64,6 @@ func AddLift(t *cluster.Topology, old []storage.PGID, looks map[cluster.NodeID]*
 	}
 	if groups > 0 {
 		s.Proof.OK = false
-		s.Proof.Line += fmt.Sprintf("; %d more hold what was stored with other drives, until it is written anew", groups)
+		s.Proof.Line += fmt.Sprintf("; %d more hold data in an older layout until it is rewritten", groups)
 	}
 }

@@ -372,7 +372,7 @@ func (w *MovesWatch) judge(all map[string]*work, sure bool, l *MovesLook) {
 		if m := &l.Moves[i]; m.Kind != status.MoveRepair && w.cfg.Topology().Paused {
 			m.WaitsFor = "moves are paused"
 		} else if i > 0 && m.Rate == 0 && l.Moves[0].Kind == status.MoveRepair {
-			m.WaitsFor = "what lacks shards goes first"
+			m.WaitsFor = "degraded data is repaired first"
 		}
 	}
 }

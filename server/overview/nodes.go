@@ -95,13 +95,13 @@ func AddCertificates(t *cluster.Topology, looks map[cluster.NodeID]*Look, s *sta
 	if a == nil || len(a.Before) == 0 {
 		return
 	}
-	s.NewAuthority = "the old one is forgotten in a moment"
+	s.NewAuthority = "the old one is removed shortly"
 	if n := len(a.Waiting); n > 0 {
 		s.NewAuthority = fmt.Sprintf("%d of %d nodes have no certificate of it yet", n, len(t.SortedNodes()))
 	}
 	if a.OnlyRenews {
 		for _, id := range a.Waiting {
-			s.Warnings = append(s.Warnings, fmt.Sprintf("node %s was away when the cluster got its new certificate authority, and the old one is kept for it: start the node, or let it leave ('cairn cluster leave %s')", id, id))
+			s.Warnings = append(s.Warnings, fmt.Sprintf("node %s was down when the cluster got its new certificate authority, and the old one is kept for it: start the node, or remove it ('cairn cluster leave %s')", id, id))
 		}
 	}
 }

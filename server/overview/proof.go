@@ -31,7 +31,7 @@ func (p *Proofs) Status(r *placement.Report, now time.Time) status.Proof {
 		p.since = now
 	}
 	if now.Sub(p.since) < proofSettles {
-		out.Violations, out.Line = nil, "better placement groups are being made for the present drives"
+		out.Violations, out.Line = nil, "better placement groups are being created for the current drives"
 	}
 	return out
 }

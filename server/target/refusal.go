@@ -12,7 +12,7 @@ import (
 // large, or the destination considers it malformed.
 type Rejected struct{ Err error }
 
-func (r *Rejected) Error() string { return fmt.Sprintf("refused for good: %v", r.Err) }
+func (r *Rejected) Error() string { return fmt.Sprintf("rejected permanently: %v", r.Err) }
 
 // Unwrap returns the cause.
 func (r *Rejected) Unwrap() error { return r.Err }

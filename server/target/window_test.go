@@ -36,7 +36,7 @@ func TestWindow(t *testing.T) {
 func TestRejected(t *testing.T) {
 	cause := errors.New("too large")
 	var err error = &target.Rejected{Err: cause}
-	if !errors.Is(err, cause) || err.Error() != "refused for good: too large" {
+	if !errors.Is(err, cause) || err.Error() != "rejected permanently: too large" {
 		t.Fatal(err)
 	}
 }

@@ -139,7 +139,7 @@ func wide(data []byte, order binary.ByteOrder) (string, error) {
 	}
 	text := string(utf16.Decode(units))
 	if i := strings.IndexAny(text, "\x00\ufffd"); i >= 0 {
-		return "", fmt.Errorf("line %d holds what is no character of UTF-16, as which the file is marked. Save it as UTF-8", lineOf(text, i))
+		return "", fmt.Errorf("line %d is not valid UTF-16, although the file is marked as such. Save it as UTF-8", lineOf(text, i))
 	}
 	return lines(text), nil
 }

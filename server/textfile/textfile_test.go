@@ -43,7 +43,7 @@ func TestDecode(t *testing.T) {
 		"no mark":            {wideOf(text, true)[2:], "UTF-16 without a byte order mark"},
 		"binary":             {"a\nb\x00", "line 2 holds a NUL byte"},
 		"cut off":            {wideOf(text, true)[:9], "cut off"},
-		"half a character":   {wideOf(text, true)[:2] + "\x3d\xd8a\x00", "line 1 holds what is no character"},
+		"half a character":   {wideOf(text, true)[:2] + "\x3d\xd8a\x00", "line 1 is not valid UTF-16"},
 		"UTF-32":             {"\xff\xfe\x00\x00a\x00\x00\x00", "UTF-32"},
 		"larger than can be": {strings.Repeat("x", BytesMax+1), "larger than 4 MiB"},
 	} {

@@ -104,7 +104,7 @@ func (p *Pair) Reload() (changed bool, err error) {
 	cert, err := tls.X509KeyPair(certPEM, keyPEM)
 	if err != nil {
 		if bytes.Contains(keyPEM, []byte("ENCRYPTED")) {
-			err = errors.New("the key is locked with a password, which cairn is not told: openssl pkey -in KEY -out NEW writes it without one")
+			err = errors.New("the key is protected with a password, which cairn does not have: openssl pkey -in KEY -out NEW writes it without one")
 		}
 		return false, fmt.Errorf("certificate %s and key %s: %w", p.certPath, p.keyPath, err)
 	}

@@ -289,7 +289,7 @@ func (t *Tracer) send(ctx context.Context, batch []*span) error {
 	}
 	defer resp.Body.Close()
 	if resp.StatusCode/100 != 2 {
-		return fmt.Errorf("the collector answers %s", resp.Status)
+		return fmt.Errorf("the collector responds with %s", resp.Status)
 	}
 	return nil
 }

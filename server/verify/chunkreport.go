@@ -70,10 +70,10 @@ func (r *run) mend(ctx context.Context, p *status.Problem, n *named, ref *metapb
 		return
 	}
 	if err := r.cfg.Mend(ctx, n.owner, ref, index); err != nil {
-		p.Detail += "; it could not be made again: " + err.Error()
+		p.Detail += "; it could not be rebuilt: " + err.Error()
 		return
 	}
-	p.Detail += "; it was made again and read back"
+	p.Detail += "; it was rebuilt and read back"
 	p.Mended = true
 }
 
@@ -91,7 +91,7 @@ func (r *run) reportFrames(c *chunk, n *named, ref *metapb.ChunkRef, what string
 		}
 	}
 	one(x.strays, KindWrongDrive, func(f frame) string {
-		return fmt.Sprintf("it lies in placement group %d on a drive that does not hold shard %d there; the row names group %d", f.id.PG, f.id.Index, ref.Pg)
+		return fmt.Sprintf("it is in placement group %d on a drive that does not hold shard %d there; the row names group %d", f.id.PG, f.id.Index, ref.Pg)
 	})
 	one(x.owner, KindOwner, func(f frame) string {
 		o := c.owners[f.owner]

@@ -229,7 +229,7 @@ func (r *run) recheck(ctx context.Context, c *chunk, n *named) error {
 	}
 	pg, ok := r.cfg.Topology().PGs[storage.PGID(ref.Pg)]
 	if !ok || len(pg.Drives) != int(ref.K+ref.M) {
-		r.problem(r.about(KindRow, n.owner.Bucket, n.owner.Key, n.version, "chunk %v lies in placement group %d, which is not known, or has another code", c.id, ref.Pg))
+		r.problem(r.about(KindRow, n.owner.Bucket, n.owner.Key, n.version, "chunk %v is in placement group %d, which is not known, or has another code", c.id, ref.Pg))
 		return nil
 	}
 	x := r.examine(c, n, ref, &pg)

@@ -109,7 +109,7 @@ func (r *run) parity(ctx context.Context, codecs *erasure.Codecs, n *named, ref 
 		}
 		for i := range shards {
 			if !bytes.Equal(shards[i], stored[i*shardLen:(i+1)*shardLen]) {
-				p := r.about(KindContent, n.owner.Bucket, n.owner.Key, n.version, "%s", fmt.Sprintf("chunk %x stripe %d: shard %d is not what the data gives", ref.Id, stripe, i))
+				p := r.about(KindContent, n.owner.Bucket, n.owner.Key, n.version, "%s", fmt.Sprintf("chunk %x stripe %d: shard %d does not match the data", ref.Id, stripe, i))
 				r.problem(r.on(p, pg.Drives[i]))
 			}
 		}

@@ -17,7 +17,7 @@ func (r *run) scan(ctx context.Context) error {
 	for id, d := range r.topo.Drives {
 		if _, ok := r.drives[id]; !ok && d.State != cluster.DriveRemoved {
 			r.problem(r.on(status.Problem{Kind: KindDrive, Detail: "it is recorded as " + d.State.String() +
-				" and cannot be read: what lies on it is not verified; bring it back, or put an empty folder in its place to have it filled again"}, id))
+				" and cannot be read: its data is not verified; bring it back, or put an empty directory in its place to rebuild it"}, id))
 		}
 	}
 	sem := make(chan struct{}, r.cfg.Parallel)
@@ -40,7 +40,7 @@ func (r *run) scan(ctx context.Context) error {
 		case errors.As(err, new(scratchError)):
 			return err
 		default:
-			r.problem(r.on(status.Problem{Kind: KindDrive, Detail: err.Error() + "; what was not read of it counts as missing until it is read again"}, d.ID))
+			r.problem(r.on(status.Problem{Kind: KindDrive, Detail: err.Error() + "; its unread data counts as missing until it is read again"}, d.ID))
 		}
 	}
 	return nil
@@ -60,7 +60,7 @@ func (r *run) scanDrive(ctx context.Context, i int) error {
 		}
 		id := f.Header.ID
 		if id.Chunk == (storage.ChunkID{}) {
-			r.problem(r.on(status.Problem{Kind: KindCorrupt, Detail: fmt.Sprintf("%s: bytes that were written are no frame (%v); shards that lay there are reported with their objects", f.Where, f.Err)}, r.cfg.Drives[i].ID))
+			r.problem(r.on(status.Problem{Kind: KindCorrupt, Detail: fmt.Sprintf("%s: written bytes are not a valid frame (%v); the affected shards are reported with their objects", f.Where, f.Err)}, r.cfg.Drives[i].ID))
 			return nil
 		}
 		r.count(func(c *counts) { c.frames++; c.bytes += int64(f.Bytes) })

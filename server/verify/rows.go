@@ -191,7 +191,7 @@ func refWrong(ref *metapb.ChunkRef) string {
 	case l.StripeBytes <= 0 || l.Length <= 0 || l.Stripes() > 1<<16:
 		return fmt.Sprintf("%d bytes in stripes of %d", ref.Length, ref.StripeBytes)
 	case !ref.WellSealed():
-		return fmt.Sprintf("%d bytes stored, which are no whole segments", ref.Length)
+		return fmt.Sprintf("%d bytes stored, which are not whole segments", ref.Length)
 	case !ref.WellCompressed():
 		return fmt.Sprintf("%d bytes stored for %d in frames of %d, compression %s", ref.Length, ref.RawLength, ref.FrameBytes, ref.Compression)
 	}

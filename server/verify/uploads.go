@@ -135,7 +135,7 @@ func (r *run) upload(u *upload) {
 		known = false
 	}
 	if etag := fmt.Sprintf("%x-%d", md.Sum(nil), len(u.listed)); known && u.etag != etag {
-		bad("its ETag is %s, that of its parts is %s", u.etag, etag)
+		bad("its ETag is %s, but its parts give %s", u.etag, etag)
 	}
 	if extra := len(u.parts) - len(u.listed); extra > 0 && !(u.doomed && u.keep) {
 		bad("%d parts are not in its manifest and nothing is going to free them", extra)

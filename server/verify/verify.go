@@ -380,15 +380,15 @@ func (r *run) finish() {
 		n    int64
 		what string
 	}{
-		{c.young, "shards are of writes that no row names: under way, or died lately; scrub removes orphans that are older than a day when it comes by"},
-		{c.wholeYoung, "chunks of these hold all of their data: their writes are under way or were interrupted at their very end. A lost row leaves the same, and then counters of its bucket are wrong"},
+		{c.young, "shards belong to writes that no row names: in progress, or recently interrupted; scrub removes orphans that are older than a day"},
+		{c.wholeYoung, "chunks of these hold all of their data: their writes are in progress or were interrupted at their very end. A lost row leaves the same, and then counters of its bucket are wrong"},
 		{c.unknown, "shards belong to ranges or rows that could not be read, and were not checked"},
-		{c.kept, "shards are of before the metadata was restored, and no row names them: 'cairn salvage list DRIVE...' shows what they are, and 'cairn salvage release' lets them go"},
-		{c.leftover, "shards lie behind the end of a chunk that its write left for another placement group; they go with the chunk"},
-		{c.moved, "shards are whole in their new place; the drives that they moved away from give back the space by themselves"},
+		{c.kept, "shards are from before the metadata was restored, and no row names them: 'cairn salvage list DRIVE...' lists them, and 'cairn salvage release' deletes them"},
+		{c.leftover, "shards are past the end of a chunk whose write continued in another placement group; they are deleted with the chunk"},
+		{c.moved, "shards are intact on their new drives; their previous drives reclaim the space automatically"},
 		{c.superseded, "frames are older copies of shards that were written again"},
-		{c.outgrown, "chunks are whole and lie as their storage class was meant with the drives of then; the store writes them anew by itself, and 'cairn status' says how many are left"},
-		{c.changed, "suspicions were settled by looking again: objects changed during the check"},
+		{c.outgrown, "chunks are intact, but in the layout of an earlier set of drives; cairn rewrites them automatically, and 'cairn status' shows how many remain"},
+		{c.changed, "suspected problems disappeared on a second check: objects changed during the check"},
 	} {
 		if x.n > 0 {
 			rep.Notes = append(rep.Notes, fmt.Sprintf("%d %s", x.n, x.what))

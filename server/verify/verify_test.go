@@ -51,7 +51,7 @@ func TestClean(t *testing.T) {
 		if len(w.bad) != 0 || last.Phase != "content" || last.Objects != 28 || last.Bytes == 0 {
 			t.Errorf("%v, %+v", w.bad, last)
 		}
-		if notes := strings.Join(rep.Notes, "\n"); !strings.Contains(notes, "behind the end") {
+		if notes := strings.Join(rep.Notes, "\n"); !strings.Contains(notes, "past the end") {
 			t.Errorf("%s", notes)
 		}
 	}
@@ -403,7 +403,7 @@ func TestMovedAway(t *testing.T) {
 		}
 		rep := w.check(t, true)
 		wantOnly(t, rep, "")
-		if notes := strings.Join(rep.Notes, "\n"); !strings.Contains(notes, "1 shards are whole in their new place") {
+		if notes := strings.Join(rep.Notes, "\n"); !strings.Contains(notes, "1 shards are intact on their new drives") {
 			t.Error(notes)
 		}
 	}

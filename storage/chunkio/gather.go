@@ -415,7 +415,7 @@ func (s *stripeRead) asked(i int) bool {
 // drives return. It is Corrupt or Gone if so many drives have reported that their shard is missing or damaged that the
 // others cannot be sufficient.
 func (s *stripeRead) failed() error {
-	kind, detail := errs.Unavailable, "too few drives answer"
+	kind, detail := errs.Unavailable, "too few drives respond"
 	may, gone := 0, false
 	var cause error
 	for i, err := range s.failures {

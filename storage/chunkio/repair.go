@@ -201,7 +201,7 @@ func (p *Plane) replaceShard(ctx context.Context, owner storage.Owner, c *readCh
 		return err
 	}
 	if !bytes.Equal(back, payload) {
-		return errs.Newf(errs.Corrupt, "chunkio.rebuild", id.String(), "what was written reads back differently")
+		return errs.Newf(errs.Corrupt, "chunkio.rebuild", id.String(), "the written data reads back differently")
 	}
 	return nil
 }
@@ -211,7 +211,7 @@ func (p *Plane) target(c *readChunk, i int) (storage.ShardStore, storage.Epoch, 
 	v := p.view()
 	g := v.groups[c.group.pg.ID]
 	if g == nil || g.pg.Scheme != c.layout.Scheme {
-		return nil, 0, errs.New(errs.Unavailable, "chunkio.rebuild", c.id.String(), "the placement group is not known any more")
+		return nil, 0, errs.New(errs.Unavailable, "chunkio.rebuild", c.id.String(), "the placement group no longer exists")
 	}
 	d := g.drives[i].id
 	store := storage.Behind(p.cfg.Store(d))

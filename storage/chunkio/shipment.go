@@ -82,7 +82,7 @@ func (l *slot) readyLocked() bool {
 	s, bit := l.ship, uint64(1)<<l.index
 	lag := l.drive.lag.Load()
 	if l.store = s.w.plane.cfg.Store(l.drive.id); l.store == nil || lag > s.w.plane.lagMax {
-		s.answerLocked(l, errs.New(errs.DriveFailed, "chunkio.write", l.drive.id.Short(), "the drive is not reachable or does not answer"))
+		s.answerLocked(l, errs.New(errs.DriveFailed, "chunkio.write", l.drive.id.Short(), "the drive is unreachable or does not respond"))
 		return false
 	}
 	if s.w.lane >= background {
@@ -245,7 +245,7 @@ func (s *shipment) giveUpLocked(timeout bool) {
 	for i := range s.slots {
 		if timeout && pending&(1<<i) != 0 {
 			s.w.avoidLocked(s.slots[i].drive)
-			s.why = errs.New(errs.Timeout, "chunkio.write", s.slots[i].drive.id.Short(), "the drive does not answer")
+			s.why = errs.New(errs.Timeout, "chunkio.write", s.slots[i].drive.id.Short(), "the drive does not respond")
 		}
 	}
 	s.leaveLocked()

@@ -175,7 +175,7 @@ func (k *Key) Seal(by *[32]byte, at Place) []byte {
 // for another place, or was altered.
 func Open(by *[32]byte, sealed []byte, at Place) (*Key, error) {
 	if len(sealed) != sealBytes || sealed[0] != 1 {
-		return nil, errs.New(errs.Corrupt, "crypt.open", string(at.Owner.Key), "the envelope of its data key is none that this release knows")
+		return nil, errs.New(errs.Corrupt, "crypt.open", string(at.Owner.Key), "the envelope of its data key is unknown to this version")
 	}
 	var nonce [12]byte
 	k := &Key{}

@@ -119,7 +119,7 @@ func (s *Salvage) open(spare *Spare, head []byte, f *salvaged) (*Key, error) {
 	case head[8] != 1 || spare.Kind > SpareOfClient:
 		return nil, refuse("it is encrypted as only a later release knows")
 	case spare.Kind == SpareOfService:
-		return nil, refuse(fmt.Sprintf("it is encrypted by the master key %x, which lies in a key service", spare.Name[:16]))
+		return nil, refuse(fmt.Sprintf("it is encrypted by the master key %x, which is in a key service", spare.Name[:16]))
 	case spare.Kind == SpareOfClient:
 		return nil, refuse("it is encrypted by SSE-C: only its client has the key")
 	}

@@ -243,7 +243,7 @@ func (d *Drive) appendExisting(ctx context.Context, r *request, h *storage.Shard
 	same, sound, err := d.compare(r, h)
 	switch {
 	case err != nil:
-		return true, &errs.Error{Kind: lossKind(err), Op: "drive.append", Subject: h.ID.String(), Detail: "what the drive holds of this shard can't be read now", Err: err}
+		return true, &errs.Error{Kind: lossKind(err), Op: "drive.append", Subject: h.ID.String(), Detail: "the drive's data of this shard cannot be read now", Err: err}
 	case sound && same:
 		return true, nil
 	case sound:

@@ -39,7 +39,7 @@ func PutAside(fs vfsx.FS, dir, mark string) (string, error) {
 	}
 	aside := asidePrefix + mark
 	if _, err := fs.Stat(fs.PathJoin(dir, aside)); !errors.Is(err, os.ErrNotExist) {
-		return "", errs.Newf(errs.Conflict, op, dir, "there is a folder %s already", aside)
+		return "", errs.Newf(errs.Conflict, op, dir, "there is a directory %s already", aside)
 	}
 	if err := fs.MkdirAll(fs.PathJoin(dir, aside), 0o755); err != nil {
 		return "", errs.Wrap(errs.DriveFailed, op, dir, err)

@@ -52,7 +52,7 @@ type Config struct {
 
 func (c *Config) setDefaults() error {
 	if c.FS == nil || c.Dir == "" {
-		return errs.New(errs.InvalidArgument, "drive.open", c.Dir, "no file system or folder given")
+		return errs.New(errs.InvalidArgument, "drive.open", c.Dir, "no file system or directory given")
 	}
 	def(&c.Logger, slog.New(slog.DiscardHandler))
 	if c.Now == nil {
@@ -296,7 +296,7 @@ func (d *Drive) Check() error {
 	if err == nil {
 		err = errors.New("was replaced by another file")
 	}
-	d.Fail(&errs.Error{Kind: errs.DriveFailed, Op: "drive.check", Subject: d.dir, Detail: "the drive is gone from its folder", Err: err})
+	d.Fail(&errs.Error{Kind: errs.DriveFailed, Op: "drive.check", Subject: d.dir, Detail: "the drive is gone from its directory", Err: err})
 	return d.Failed()
 }
 

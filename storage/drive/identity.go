@@ -134,7 +134,7 @@ func Format(fs vfsx.FS, dir string, id Identity) error {
 		return errs.New(errs.Conflict, op, dir, "is a drive already")
 	}
 	if state == ForeignFiles {
-		return errs.New(errs.Conflict, op, dir, "is not empty: move its files away, or give another folder")
+		return errs.New(errs.Conflict, op, dir, "is not empty: move its files away, or give another directory")
 	}
 	id.Format = cmp.Or(id.Format, FormatVersion)
 	if id.DriveID.IsZero() {
@@ -172,7 +172,7 @@ func ReadIdentity(fs vfsx.FS, dir string) (Identity, error) {
 	if errors.Is(err, os.ErrNotExist) {
 		detail := "not a drive: no " + identityName
 		if _, err := fs.Stat(dir); err != nil {
-			detail = "the folder is missing"
+			detail = "the directory is missing"
 		}
 		return Identity{}, errs.New(errs.NotFound, op, dir, detail)
 	}

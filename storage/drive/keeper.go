@@ -138,7 +138,7 @@ func (k *keeper) run() {
 // work does the work that is due and returns the time of the next work, or zero if none is scheduled.
 func (k *keeper) work() (next time.Time) {
 	k.step("flushing the index", k.take(&k.due.flush), k.flush, &k.due.flush)
-	k.step("clearing what was removed", k.take(&k.due.clean), k.clean, &k.due.clean)
+	k.step("clearing removed data", k.take(&k.due.clean), k.clean, &k.due.clean)
 	k.step("dropping old tombstones", k.take(&k.due.old), k.dropOld, &k.due.old)
 	k.step("counting what placement groups take", k.take(&k.due.count), k.count, &k.due.count)
 	again := k.take(&k.due.again)

@@ -33,7 +33,7 @@ func (d *Drive) openIndex() error {
 	dir := d.fs.PathJoin(d.dir, indexName)
 	marker := d.fs.PathJoin(d.dir, rebuildName)
 	if _, err := d.fs.Stat(d.fs.PathJoin(d.dir, extentsName)); err != nil {
-		return errs.New(errs.DriveFailed, "drive.open", d.dir, "the extents folder is missing")
+		return errs.New(errs.DriveFailed, "drive.open", d.dir, "the extents directory is missing")
 	}
 	_, err := d.fs.Stat(marker)
 	noted := err == nil

@@ -76,7 +76,7 @@ func (d *Drive) awaitSizes(ctx context.Context) error {
 	case <-d.failed:
 		return d.Failed()
 	case <-late.C:
-		return errs.New(errs.Busy, "drive.sizes", d.dir, "what the drive holds is still being counted; ask again in a minute")
+		return errs.New(errs.Busy, "drive.sizes", d.dir, "the drive's data is still being counted; ask again in a minute")
 	}
 }
 

@@ -260,7 +260,7 @@ func (w *writer) roomFor(r *request) error {
 
 func (w *writer) staleEpoch(r *request, told storage.Epoch) error {
 	if told == 0 {
-		return errs.Newf(errs.StaleEpoch, "drive.append", r.id.String(), "epoch %d; the drive was told none since it started", r.epoch)
+		return errs.Newf(errs.StaleEpoch, "drive.append", r.id.String(), "epoch %d; the drive has received none since it started", r.epoch)
 	}
 	return errs.Newf(errs.StaleEpoch, "drive.append", r.id.String(), "epoch %d; the drive knows %d", r.epoch, told)
 }
@@ -404,7 +404,7 @@ func (w *writer) checkAfterSync() error {
 		return err
 	})
 	if err == nil && id.Links == 0 {
-		err = errors.New("the open extent was removed from its folder")
+		err = errors.New("the open extent was removed from its directory")
 	}
 	if err != nil {
 		w.d.Fail(err)

@@ -132,7 +132,7 @@ func (p *Pins) ask(ctx context.Context, n cluster.NodeID) (map[storage.WriteID]s
 	}
 	const size = len(storage.WriteID{})
 	if len(m.Held)%size != 0 {
-		return nil, errs.New(errs.Other, "pins.quiesce", string(n), "malformed answer")
+		return nil, errs.New(errs.Other, "pins.quiesce", string(n), "malformed response")
 	}
 	held := make(map[storage.WriteID]struct{}, len(m.Held)/size)
 	for b := m.Held; len(b) > 0; b = b[size:] {

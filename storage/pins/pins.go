@@ -139,7 +139,7 @@ type abortable struct {
 func (a *abortable) Write(p []byte) (int, error) {
 	select {
 	case <-a.over:
-		return 0, errs.New(errs.Unavailable, "pins", "", "this node has lost its session; what was being read may be gone")
+		return 0, errs.New(errs.Unavailable, "pins", "", "this node has lost its session; the data being read may have been deleted")
 	default:
 		return a.w.Write(p)
 	}

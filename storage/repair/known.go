@@ -478,7 +478,7 @@ func (x *examiner) on(ctx context.Context, drive storage.DriveID, owner storage.
 	}
 	store := x.stores(drive)
 	if store == nil || !active(x.topology, drive) {
-		return silent, errs.New(errs.Unavailable, "repair.examine", drive.Short(), "the drive does not answer")
+		return silent, errs.New(errs.Unavailable, "repair.examine", drive.Short(), "the drive does not respond")
 	}
 	id := storage.ShardID{PG: storage.PGID(ref.Pg), Chunk: storage.ChunkID(ref.Id), Stripe: uint16(stripe), Index: uint8(i)}
 	h, err := headerOf(ctx, store, id)

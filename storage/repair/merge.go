@@ -158,7 +158,7 @@ func (c *chunk) enough(stripes, k int) bool {
 
 // header returns the header of any readable shard of the chunk. It skips drives for which avoid returns true.
 func (c *chunk) header(ctx context.Context, pg storage.PGID, avoid func(storage.DriveID) bool) (storage.ShardHeader, error) {
-	err := error(errs.New(errs.NotFound, "repair.header", c.id.String(), "no drive tells what the chunk is"))
+	err := error(errs.New(errs.NotFound, "repair.header", c.id.String(), "no drive can describe the chunk"))
 	for _, s := range c.shards {
 		if avoid != nil && avoid(s.src.drive) {
 			continue

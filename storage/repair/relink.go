@@ -208,7 +208,7 @@ func (r *Relink) begin(ctx context.Context, t *cluster.Topology) (*relinkRun, er
 	for _, id := range run.drives {
 		sizer, ok := r.cfg.Stores(id).(storage.Sizer)
 		if !ok {
-			return nil, errs.New(errs.Unavailable, "relink", id.Short(), "the drive cannot tell what it holds now")
+			return nil, errs.New(errs.Unavailable, "relink", id.Short(), "the drive cannot list its shards now")
 		}
 		sizes, err := sizer.Sizes(ctx)
 		if err != nil {
@@ -332,7 +332,7 @@ func (r *Relink) page(ctx context.Context) (done int64, err error) {
 		for _, id := range run.holders[pg] {
 			store := r.cfg.Stores(id)
 			if store == nil {
-				return 0, errs.New(errs.Unavailable, "relink", id.Short(), "the drive does not answer")
+				return 0, errs.New(errs.Unavailable, "relink", id.Short(), "the drive does not respond")
 			}
 			run.srcs = append(run.srcs, &source{drive: id, store: store})
 		}

@@ -81,7 +81,7 @@ type Stores func(storage.DriveID) storage.ShardStore
 func headerOf(ctx context.Context, s storage.ShardStore, id storage.ShardID) (storage.ShardHeader, error) {
 	hr, ok := storage.Behind(s).(storage.HeaderReader)
 	if !ok {
-		return storage.ShardHeader{}, errs.New(errs.NotImplemented, "repair.header", id.String(), "this drive cannot tell what a shard is")
+		return storage.ShardHeader{}, errs.New(errs.NotImplemented, "repair.header", id.String(), "this drive cannot describe a shard")
 	}
 	return hr.Header(ctx, id)
 }

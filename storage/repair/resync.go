@@ -369,7 +369,7 @@ func (r *Resync) tellEpoch(ctx context.Context, t *cluster.Topology, run *resync
 		if !active(t, id) || slices.ContainsFunc(run.srcs, func(s *source) bool { return s.drive == id }) {
 			continue
 		}
-		err := errs.New(errs.DriveFailed, "resync", id.String(), "the drive is recorded as active and does not answer")
+		err := errs.New(errs.DriveFailed, "resync", id.String(), "the drive is recorded as active and does not respond")
 		if slices.Contains(run.slots, i) {
 			return err
 		}

@@ -349,7 +349,7 @@ func (s *Sweep) successors(ctx context.Context, run *sweepRun, chunks []chunk) (
 			asked[drive] = true
 			store := s.cfg.Stores(drive)
 			if store == nil {
-				return nil, errs.New(errs.Unavailable, "sweep", drive.String(), "the drive that took over does not answer")
+				return nil, errs.New(errs.Unavailable, "sweep", drive.String(), "the drive that took over does not respond")
 			}
 			err := store.List(ctx, run.pg, chunks[0].id, func(i storage.ShardInfo) bool {
 				if bytes.Compare(i.ID.Chunk[:], last[:]) > 0 {

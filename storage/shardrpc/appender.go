@@ -249,7 +249,7 @@ func (l *appender) lost(err error) error {
 	if k := errs.KindOf(err); err != nil && (k == errs.AccessDenied || k == errs.Foreign) {
 		return err
 	}
-	return &errs.Error{Kind: errs.Unavailable, Op: "shardrpc.append", Subject: string(l.peer.node), Detail: "no answer from the node", Err: err}
+	return &errs.Error{Kind: errs.Unavailable, Op: "shardrpc.append", Subject: string(l.peer.node), Detail: "no response from the node", Err: err}
 }
 
 // sendAll sends batches until the stream fails (an error) or has been idle for a while (nil).

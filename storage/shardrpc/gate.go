@@ -107,7 +107,7 @@ func (g *gate) inside() (calls int, bytes int64) {
 }
 
 func busy() error {
-	return errs.New(errs.Busy, "shardrpc", "", "too much is under way to the drive or its node")
+	return errs.New(errs.Busy, "shardrpc", "", "too many requests are in progress to the drive or its node")
 }
 
 // ended returns the error for a call whose ctx has ended.

@@ -223,7 +223,7 @@ func (l *reading) receive() error {
 			return err
 		}
 		if len(head) < readPrefix {
-			return malformed("an answer without a number")
+			return malformed("a response without a number")
 		}
 		call := l.take(binary.LittleEndian.Uint64(head[1:]))
 		switch body := head[readPrefix:]; {
@@ -237,7 +237,7 @@ func (l *reading) receive() error {
 				call.done <- fromError(&m)
 			}
 		default:
-			err = malformed("an answer of unknown kind")
+			err = malformed("a response of unknown kind")
 		}
 		if err != nil {
 			return err
@@ -264,7 +264,7 @@ func (l *reading) fill(call *readCall, n int) error {
 		}
 		if len(call.into) != n {
 			call.mu.Unlock()
-			return malformed("an answer of another length")
+			return malformed("a response of the wrong length")
 		}
 		ok, err := lane.Take(call.into[off : off+piece])
 		call.mu.Unlock()

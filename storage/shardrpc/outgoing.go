@@ -25,7 +25,9 @@ func (o *outgoing) abandon() {
 }
 
 // UnmarshalFrame is required by rpc.Payload. The client never receives this message.
-func (o *outgoing) UnmarshalFrame(mem.BufferSlice) error { return malformed("an answer as a question") }
+func (o *outgoing) UnmarshalFrame(mem.BufferSlice) error {
+	return malformed("a response instead of a request")
+}
 
 // batch returns the head of the message.
 func (o *outgoing) batch() *nodepb.ShardAppendBatch {

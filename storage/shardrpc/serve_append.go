@@ -188,7 +188,7 @@ type arrivals struct {
 
 // MarshalFrame is required by rpc.Payload. The server never sends this message.
 func (f *arrivals) MarshalFrame() (mem.BufferSlice, error) {
-	return nil, malformed("a question as an answer")
+	return nil, malformed("a request instead of a response")
 }
 
 // UnmarshalFrame copies the payloads for which there is enough capacity. An error of the frame ends the stream.

@@ -261,7 +261,7 @@ func (s *Server) Header(ctx context.Context, req *nodepb.ShardHeaderRequest) (*n
 	}
 	reader, ok := store.(storage.HeaderReader)
 	if !ok {
-		return nil, errs.New(errs.NotImplemented, "shardrpc.header", id.String(), "this drive cannot tell what a shard is")
+		return nil, errs.New(errs.NotImplemented, "shardrpc.header", id.String(), "this drive cannot describe a shard")
 	}
 	h, err := reader.Header(ctx, id)
 	if err != nil {
@@ -279,7 +279,7 @@ func (s *Server) Sizes(ctx context.Context, req *nodepb.ShardSizesRequest) (*nod
 	defer leave()
 	sizer, ok := store.(storage.Sizer)
 	if !ok {
-		return nil, errs.New(errs.NotImplemented, "shardrpc.sizes", "", "this drive cannot tell what placement groups take")
+		return nil, errs.New(errs.NotImplemented, "shardrpc.sizes", "", "this drive cannot report the sizes of placement groups")
 	}
 	sizes, err := sizer.Sizes(ctx)
 	if err != nil {

@@ -152,7 +152,7 @@ type readReply struct {
 
 // MarshalFrame is required by rpc.Payload. The client never sends this message.
 func (r *readReply) MarshalFrame() (mem.BufferSlice, error) {
-	return nil, malformed("an answer as a question")
+	return nil, malformed("a response instead of a request")
 }
 
 // UnmarshalFrame copies the data to its destination.
@@ -165,10 +165,10 @@ func (r *readReply) UnmarshalFrame(data mem.BufferSlice) error {
 	}
 	var m nodepb.ShardReadHead
 	if err := m.UnmarshalVT(head); err != nil {
-		return malformed("the head of an answer")
+		return malformed("the header of a response")
 	}
 	if int(m.PayloadBytes) != len(r.into) {
-		return malformed("an answer of another length")
+		return malformed("a response of the wrong length")
 	}
 	sound, err := readPayload(reader, r.into, m.PayloadCrc)
 	if err == nil && !sound {
@@ -198,7 +198,7 @@ func (a *readAnswer) MarshalFrame() (mem.BufferSlice, error) {
 
 // UnmarshalFrame is required by rpc.Payload. The server never receives this message.
 func (a *readAnswer) UnmarshalFrame(mem.BufferSlice) error {
-	return malformed("a question as an answer")
+	return malformed("a request instead of a response")
 }
 
 // validText converts s to a valid protobuf string.

@@ -43,7 +43,7 @@ func (e *Encrypted) Rewrite() (done int, err error) {
 func (e *Encrypted) Rotate() error {
 	late, err := e.onEach((*fileKeys).rotate)
 	for _, dir := range late {
-		err = errors.Join(err, fmt.Errorf("%s does not answer: rotate its keys again when it does", dir))
+		err = errors.Join(err, fmt.Errorf("%s does not respond: rotate its keys again when it does", dir))
 	}
 	return err
 }
@@ -115,7 +115,7 @@ func (e *Encrypted) rewriteSome(keys *fileKeys) (done int, err error) {
 }
 
 // errDriveAway ends a pass, because files that the pass did not find may still exist.
-var errDriveAway = errors.New("the drive is not there any more")
+var errDriveAway = errors.New("the drive is missing")
 
 // folder processes every file below a directory. It removes incomplete copies.
 func (p *pass) folder(dir string, depth int) error {

@@ -693,9 +693,9 @@ func TestBadInput(t *testing.T) {
 			}
 		}
 		refuse("a backup of another store", "/other", errs.InvalidArgument, "take the right backup")
-		refuse("a folder with something else", "/data", errs.NotFound, "it is no backup")
+		refuse("a folder with something else", "/data", errs.NotFound, "this is not a backup")
 		w.fs.SetCapacity(w.fs.Used() + 1<<20)
-		refuse("a full disk", "/backup", errs.DriveFull, "make room")
+		refuse("a full disk", "/backup", errs.DriveFull, "free some")
 		w.fs.SetCapacity(-1)
 		if err := w.fs.XorByte("/backup/"+piece, 5, 1); err != nil {
 			t.Fatal(err)

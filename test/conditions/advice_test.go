@@ -413,7 +413,7 @@ func advisedStates() []advised {
 				s.goOn()
 				s.start()
 			}},
-		{name: "majority of the nodes lost", nodes: []string{"a1", "b1", "c1"}, id: "metadata:1", from: "if they are lost for good, 'cairn recover' says", lost: true, cause: func(s *advisedStore) {
+		{name: "majority of the nodes lost", nodes: []string{"a1", "b1", "c1"}, id: "metadata:1", from: "if they are permanently lost, 'cairn recover' shows", lost: true, cause: func(s *advisedStore) {
 			s.nodes["b1"].halt()
 			s.nodes["c1"].halt()
 		}, last: (*advisedStore).goOn},
@@ -450,22 +450,22 @@ func advisedStates() []advised {
 			s.nodes["c2"].setting("join-token", strings.TrimSpace(s.said))
 			s.nodes["c2"].start()
 		}},
-		{name: "drive of a lost node", nodes: []string{"a1", "b1", "c1", "c2"}, from: "and only it can make a drive there", cause: func(s *advisedStore) {
+		{name: "drive of a lost node", nodes: []string{"a1", "b1", "c1", "c2"}, from: "and only it can create a drive there", cause: func(s *advisedStore) {
 			s.nodes["c2"].halt()
 			time.Sleep(time.Minute)
 		}, text: func(s *advisedStore) string {
 			_, failed := s.run("cairn drive replace " + cluster.Argument("c2:"+s.nodes["c2"].drive("c", 1)))
 			return failed
 		}, last: func(s *advisedStore) { s.condition("node-away:c2", false) }},
-		{name: "node away while the authority is replaced", nodes: []string{"a1", "b1", "c1", "c2"}, from: "was away when the cluster got its new certificate authority", cause: func(s *advisedStore) {
+		{name: "node away while the authority is replaced", nodes: []string{"a1", "b1", "c1", "c2"}, from: "was down when the cluster got its new certificate authority", cause: func(s *advisedStore) {
 			s.nodes["c2"].halt()
 			s.condition("node-away:c2", true)
 			s.do("cairn cluster rotate-ca")
 		}, text: func(s *advisedStore) (said string) {
-			s.until("status says what it waits for", func() bool { said = lineOf(strings.Join(s.status().Warnings, "\n"), "was away"); return said != "" })
+			s.until("status says what it waits for", func() bool { said = lineOf(strings.Join(s.status().Warnings, "\n"), "was down"); return said != "" })
 			return said
 		}, last: func(s *advisedStore) {
-			s.until("the old authority is kept", func() bool { return lineOf(strings.Join(s.status().Warnings, "\n"), "was away") == "" })
+			s.until("the old authority is kept", func() bool { return lineOf(strings.Join(s.status().Warnings, "\n"), "was down") == "" })
 		}},
 		{name: "other root credentials", nodes: []string{"a1", "b1", "c1"}, id: "credentials:c1", words: true, cause: func(s *advisedStore) {
 			c1 := s.nodes["c1"]
@@ -494,7 +494,7 @@ func advisedStates() []advised {
 				s.nodes["c2"].setting("join-token", strings.TrimSpace(s.said))
 				s.nodes["c2"].start()
 			}},
-		{name: "first node lost its data directory", from: "so node %s makes no new one", nodes: []string{"a1", "a2", "b1", "c1"}, cause: func(s *advisedStore) {
+		{name: "first node lost its data directory", from: "so node %s does not create a new one", nodes: []string{"a1", "a2", "b1", "c1"}, cause: func(s *advisedStore) {
 			time.Sleep(2 * time.Minute) // until others have a majority of the metadata
 			s.nodes["a1"].halt()
 			s.machine = s.nodes["b1"]

@@ -66,14 +66,14 @@ func untold() map[string]string {
 		service = "it needs a key service: TestVault"
 	)
 	return map[string]string{
-		"; make a new one with 'cairn cluster token'": "the command is that of the state 'token expired'", "was used by node %q before": "the command is that of the state 'token expired'", "the join token is not known here": "the command is that of the state 'token expired'",
+		"; create a new one with 'cairn cluster token'": "the command is that of the state 'token expired'", "was used by node %q before": "the command is that of the state 'token expired'", "the join token is not known here": "the command is that of the state 'token expired'",
 		"write into it what 'cairn cluster token'": "the command is that of the state 'node without a token'",
 		"send dead letters again with":             "it needs a target that refuses events: TestDeadLetters",
-		"no replica has its row":                   salvage, "shards are of before the metadata was restored": salvage, "the metadata was restored from a backup or recovered": salvage, "run the same 'cairn restore metadata' again": salvage,
-		"goes on with that copy, which loses less": salvage,
-		"' makes it again, as scrub does":          "the command is that of the state 'damaged shards'", "' replaces it with a copy of the others": repair, "' writes it again": repair, "how much is damaged: node": repair,
-		"the upgrade to this release is not final yet": upgrade, "; it begins when the upgrade is final": upgrade, "see 'cairn status', and 'cairn cluster finalize'": upgrade, "noncurrent versions are removed and moved once": upgrade,
-		"certificate authority can be replaced from format": upgrade, "becomes a cluster from format": upgrade, "users, groups and roles need format": upgrade, "the drive remembers later epochs": upgrade, "every node can go back to the release before": upgrade,
+		"no replica has its row":                   salvage, "shards are from before the metadata was restored": salvage, "the metadata was restored from a backup or recovered": salvage, "run the same 'cairn restore metadata' again": salvage,
+		"continues with that copy, which loses less": salvage,
+		"' makes it again, as scrub does":            "the command is that of the state 'damaged shards'", "' replaces it with a copy of the others": repair, "' writes it again": repair, "how much is damaged: node": repair,
+		"the upgrade is not final yet": upgrade, "; it begins when the upgrade is final": upgrade, "see 'cairn status', and 'cairn cluster finalize'": upgrade, "noncurrent versions are removed and moved once": upgrade,
+		"certificate authority can be replaced from format": upgrade, "becomes a cluster from format": upgrade, "users, groups and roles need format": upgrade, "the drive remembers later epochs": upgrade, "every node can roll back to the previous version": upgrade,
 		"save the keys now with": keys, "bring all drives back, so that they can save the keys": keys, "and keep the file apart from the drives, or add drives": keys, "bring them back with 'cairn keys import": keys, "the key is damaged: restore it": keys, ": restore the keys with": keys,
 		"this node's certificate can't be read": restore, "but the data directory has no %s": restore,
 		": add the key service again": service, "cannot be decrypted: add it again": service, " is missing: add it again": service,

@@ -130,7 +130,7 @@ func TestRecover(t *testing.T) {
 	_, text, _ := left[1].cairn("recover")
 	t.Logf("the plan:\n%s", text)
 	left[1].refused("is not named as lost", "--lost", names[0])
-	left[1].refused("answers, so it is not lost", "--lost", strings.Join(append(names, c.names[0]), ","))
+	left[1].refused("responds, so it is not lost", "--lost", strings.Join(append(names, c.names[0]), ","))
 
 	lost := strings.Join(names, ",")
 	for range 2 { // the second time changes nothing

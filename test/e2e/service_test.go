@@ -129,7 +129,7 @@ func TestRefusesToStart(t *testing.T) {
 	t.Run("missing folder", func(t *testing.T) {
 		dir := filepath.Join(t.TempDir(), "not-mounted")
 		q := prepare(t, "--drive", "path="+dir+",zone=a")
-		refuses(t, "a drive folder that is not there", q, dir, "mount it")
+		refuses(t, "a drive folder that is not there", q, dir, "Mount the missing disk")
 		if _, err := os.Stat(dir); err == nil {
 			t.Error("the folder was made")
 		}

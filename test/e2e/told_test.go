@@ -39,7 +39,7 @@ func asToldWith(t *testing.T, p *process, env []string, mark string, replace ...
 		if err == nil {
 			return string(out)
 		}
-		if ctx.Err() != nil || !strings.Contains(string(out), "wait until what is being filled is full") {
+		if ctx.Err() != nil || !strings.Contains(string(out), "wait until all rebuilds have finished") {
 			t.Fatalf("%s: %v\n%s", commands, err, out)
 		}
 		time.Sleep(time.Second)

@@ -54,7 +54,7 @@ func (t *tokenCmd) Run(ctx context.Context, d Deps) error {
 		count = *t.Count
 	}
 	if count < 1 || count > tokensMax || len(t.Out) > tokensMax {
-		return usage(fmt.Errorf("--count is %d and --out is given %d times: 1 to %d tokens at once", count, len(t.Out), tokensMax))
+		return usage(fmt.Errorf("--count is %d and --out is given %d times: 1 to %d tokens at a time", count, len(t.Out), tokensMax))
 	}
 	client, err := t.Flags.client(d)
 	if err != nil {

@@ -256,7 +256,7 @@ func (r *remote) Check(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, r.config.Timeout)
 	defer cancel()
 	if err := r.service.check(ctx); err != nil {
-		return fmt.Errorf("%w; see that endpoint, region and credentials are right, and that it exists and we may use it", r.fault(err))
+		return fmt.Errorf("%w; check the endpoint, region and credentials, and that it exists and cairn is allowed to use it", r.fault(err))
 	}
 	return nil
 }

@@ -41,7 +41,7 @@ func (f *function) invoke(ctx context.Context, how types.InvocationType, payload
 		return err
 	}
 	if out.StatusCode != want {
-		return fmt.Errorf("the answer has status %d and not %d", out.StatusCode, want)
+		return fmt.Errorf("the response has status %d and not %d", out.StatusCode, want)
 	}
 	return nil
 }

@@ -37,7 +37,7 @@ func (t *topic) send(ctx context.Context, batch []target.Message) (acked int, er
 		return 0, err
 	}
 	if text(out.MessageId) == "" {
-		return 0, errors.New("the answer gives no id of the message")
+		return 0, errors.New("the response has no message ID")
 	}
 	return 1, nil
 }

@@ -81,7 +81,7 @@ func (q *queue) request(ctx context.Context, batch []target.Message) (acked int,
 			return acked, false, &smithy.GenericAPIError{Code: text(e.Code), Message: text(e.Message)}
 		}
 	}
-	return acked, false, errors.New("the answer says nothing about a message of the batch")
+	return acked, false, errors.New("the response omits a message of the batch")
 }
 
 func (q *queue) check(ctx context.Context) error {

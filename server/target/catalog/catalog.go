@@ -86,9 +86,9 @@ func (c Catalog) plausible(kind string, secrets map[string]string) error {
 		}
 		switch _, err := textfile.Line(secrets[name]); {
 		case errors.Is(err, textfile.ErrEmpty):
-			return fmt.Errorf("the secret %s is empty: look into the file or variable that it came from, or leave it out", name)
+			return fmt.Errorf("the secret %s is empty: check the file or variable that it came from, or leave it out", name)
 		case err != nil && !s.Lines:
-			return fmt.Errorf("the secret %s has several lines, and one is expected: look into the file or variable that it came from", name)
+			return fmt.Errorf("the secret %s has several lines, and one is expected: check the file or variable that it came from", name)
 		}
 	}
 	return nil
@@ -167,7 +167,7 @@ func read(k *Kind, t *metapb.SysTarget, secrets map[string]string) (*Values, err
 	seen := make(map[string]bool, len(t.Settings))
 	for _, kv := range t.Settings {
 		if seen[kv.Name] {
-			return nil, fmt.Errorf("the setting %.40q is there twice: remove one", kv.Name)
+			return nil, fmt.Errorf("the setting %.40q is given twice: remove one", kv.Name)
 		}
 		seen[kv.Name] = true
 		s, err := k.setting(kv.Name)

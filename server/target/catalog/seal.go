@@ -18,7 +18,7 @@ func Unseal(k seal.Key, t *metapb.SysTarget) (map[string]string, error) {
 	for _, s := range t.GetSecrets() {
 		plain, err := k.Open(s.Sealed, purpose(t.Name, s.Name))
 		if err != nil {
-			return nil, errs.Newf(errs.Corrupt, "target.unseal", t.Name, "the secret %q %v: configure the target anew", s.Name, err)
+			return nil, errs.Newf(errs.Corrupt, "target.unseal", t.Name, "the secret %q %v: configure the target again", s.Name, err)
 		}
 		secrets[s.Name] = string(plain)
 	}

@@ -69,7 +69,7 @@ func (c *Config) Validate() error {
 	switch c.SASL {
 	case "":
 		if c.User != "" || c.Password != "" {
-			return errors.New("kafka: there is a user or password: say with which SASL mechanism (PLAIN, SCRAM-SHA-256, SCRAM-SHA-512)")
+			return errors.New("kafka: a user or password is set: specify the SASL mechanism (PLAIN, SCRAM-SHA-256, SCRAM-SHA-512)")
 		}
 	case "PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512":
 		if c.User == "" || c.Password == "" {
@@ -162,7 +162,7 @@ func (c *client) silence() error {
 	if c.fault != nil {
 		return c.fault
 	}
-	return errors.New("the broker has not answered")
+	return errors.New("the broker has not responded")
 }
 
 // over ends the client and everything that waits for it. It can be called more than once.
@@ -395,7 +395,7 @@ func (p *producer) produce(ctx context.Context, cl *client, batch []target.Messa
 func (p *producer) explain(err error) error {
 	switch {
 	case errors.Is(err, kerr.UnknownTopicOrPartition):
-		return fmt.Errorf("kafka: there is no topic %q, or we may not see it: make it, or allow us to describe and write it: %w", p.conf.Topic, err)
+		return fmt.Errorf("kafka: topic %q does not exist, or cairn is not allowed to describe it: create it, or allow cairn to describe and write it: %w", p.conf.Topic, err)
 	case errors.Is(err, kerr.TopicAuthorizationFailed):
 		return fmt.Errorf("kafka: allow us to describe and write topic %q: %w", p.conf.Topic, err)
 	case errors.Is(err, kerr.SaslAuthenticationFailed):

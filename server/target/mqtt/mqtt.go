@@ -312,7 +312,7 @@ func (l *link) publish(ctx context.Context, c Config, m target.Message) (answere
 	}
 	switch code := response.ReasonCode; {
 	case code == packets.PubackNoMatchingSubscribers && c.NeedSubscribers:
-		return true, fmt.Errorf("nobody subscribes to topic %q: subscribe with a session that outlives connections", c.Topic)
+		return true, fmt.Errorf("no client subscribes to topic %q: subscribe with a session that outlives connections", c.Topic)
 	case code < 0x80:
 		return true, nil
 	default:

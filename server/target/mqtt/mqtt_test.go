@@ -186,7 +186,7 @@ func TestAnswers(t *testing.T) {
 		acked int
 		want  any // required type of the error
 	}{
-		{"nobody subscribes", packets.CodeNoMatchingSubscribers, false, 3, nil},
+		{"no client subscribes", packets.CodeNoMatchingSubscribers, false, 3, nil},
 		{"nobody subscribes, but somebody must", packets.CodeNoMatchingSubscribers, true, 1, new(error)},
 		{"malformed payload", packets.ErrPayloadFormatInvalid, false, 1, new(*target.Rejected)},
 		{"too large", packets.ErrPacketTooLarge, false, 1, new(*target.Rejected)},

@@ -60,7 +60,7 @@ func (c *Config) Validate() error {
 		}
 		if _, _, err := target.HostPort(rest); err != nil || scheme != "nats" && scheme != "tls" {
 			_, _, err = target.HostPort(s)
-			return fmt.Errorf("nats: %w; nats:// or tls:// may stand before it, user and password are settings of their own", err)
+			return fmt.Errorf("nats: %w; nats:// or tls:// may precede it, user and password are settings of their own", err)
 		}
 	}
 	if c.Subject == "" || strings.ContainsAny(c.Subject, "*> \t\r\n\x00") || strings.HasPrefix(c.Subject, ".") || strings.HasSuffix(c.Subject, ".") ||
@@ -329,7 +329,7 @@ func (p *publisher) explain(err error) error {
 }
 
 func (p *publisher) noStream() error {
-	return fmt.Errorf("nats: no stream takes messages of subject %q: make one that captures it (nats stream add), or wait until it has a leader", p.conf.Subject)
+	return fmt.Errorf("nats: no stream takes messages of subject %q: create one that captures it (nats stream add), or wait until it has a leader", p.conf.Subject)
 }
 
 // Check verifies that the stream exists.

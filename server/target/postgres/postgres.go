@@ -369,7 +369,7 @@ func (d *database) Check(ctx context.Context) error {
 	err = plan(ctx, conn, d.config)
 	if state(err) == undefinedTable && d.config.CreateTable {
 		if err := createTable(ctx, conn, d.config); err != nil {
-			return fmt.Errorf("postgres: %s: the table cannot be made: %w; let the user %q do so, or run: %s", d.config.where(), err, d.config.User, d.config.CreateSQL())
+			return fmt.Errorf("postgres: %s: the table cannot be created: %w; let the user %q do so, or run: %s", d.config.where(), err, d.config.User, d.config.CreateSQL())
 		}
 		err = plan(ctx, conn, d.config)
 	}

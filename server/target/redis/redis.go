@@ -216,7 +216,7 @@ func (a *appender) do(ctx context.Context, exchange func(*conn) error) error {
 			return ended
 		}
 		if limited.Err() != nil {
-			err = fmt.Errorf("no answer in %s: %w", a.conf.Timeout, err)
+			err = fmt.Errorf("no response in %s: %w", a.conf.Timeout, err)
 		}
 		all = append(all, a.explain(a.conf.Addresses[to], err))
 		if limited.Err() != nil {

@@ -52,7 +52,7 @@ func Run(t *testing.T, h Harness) {
 		{"nothing", nothing},
 		{"cut in the middle", cutInTheMiddle},
 		{"repeats", repeats},
-		{"refused for good", refused},
+		{"rejected permanently", refused},
 		{"context ends", contextEnds},
 		{"time limit", timeLimit},
 		{"away and back", awayAndBack},

@@ -287,7 +287,7 @@ func (h *hook) do(req *http.Request) (*http.Response, string, error) {
 }
 
 func (h *hook) refusal(resp *http.Response, excerpt string) error {
-	text := fmt.Sprintf("webhook: %s answers %d %s", h.host, resp.StatusCode, http.StatusText(resp.StatusCode))
+	text := fmt.Sprintf("webhook: %s responds with %d %s", h.host, resp.StatusCode, http.StatusText(resp.StatusCode))
 	if after := resp.Header.Get("Retry-After"); after != "" {
 		text += fmt.Sprintf(", to be tried again after %.40q", after)
 	}

@@ -40,7 +40,7 @@ func TestWipedFirstNode(t *testing.T) {
 		})
 		if err == nil {
 			t.Error("a second cluster", s.Close())
-		} else if !errs.Is(err, errs.Conflict) || !strings.Contains(err.Error(), "makes no new one") {
+		} else if !errs.Is(err, errs.Conflict) || !strings.Contains(err.Error(), "does not create a new one") {
 			t.Error(err)
 		}
 		host.Kill()

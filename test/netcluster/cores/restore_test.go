@@ -130,11 +130,11 @@ func restoreACluster(t *testing.T, kept bool) {
 		loseMetadata(t, last, dirs[last])
 	}
 	start(c.Nodes[1])
-	refused(b, backup.Wish{Lost: []string{"b1"}}, errs.Conflict, "b1 answers, so it is not lost")
+	refused(b, backup.Wish{Lost: []string{"b1"}}, errs.Conflict, "b1 responds, so it is not lost")
 	refused(b, backup.Wish{Lost: []string{"c1", "d1"}}, errs.Conflict, `no other node "d1"`)
 	start(last)
 	if kept {
-		refused(b, backup.Wish{}, errs.Conflict, "'cairn recover' goes on with that copy")
+		refused(b, backup.Wish{}, errs.Conflict, "'cairn recover' continues with that copy")
 	}
 	if err := restore(t, c, first, b, backup.Wish{Replace: kept}); err != nil {
 		t.Fatal(err)
