@@ -232,7 +232,8 @@ func (l *lab) compare(list ...comparison) {
 	}
 }
 
-// TestAccessCases compares access control with AWS. Group A contains privilege escalation, B what AWS denies, C what AWS allows, D console sessions, and E messages about policies.
+// TestAccessCases compares access control with AWS. Group A contains privilege escalation, B what AWS denies, C what
+// AWS allows, D console sessions, and E messages about policies.
 func TestAccessCases(t *testing.T) {
 	l := newLab(t)
 	prefix, acl := `{"StringLike":{"s3:prefix":"pub/*"}}`, `{"StringEquals":{"s3:x-amz-acl":"bucket-owner-full-control"}}`
@@ -517,7 +518,8 @@ func (l *lab) byteOrderMark() {
 	l.policy("")
 }
 
-// policyOfOthers: requests of another account for the bucket's policy get 405 if policies allow them, and 403 otherwise.
+// policyOfOthers: requests of another account for the bucket's policy get 405 if policies allow them, and 403
+// otherwise.
 func (l *lab) policyOfOthers() {
 	l.wants(403, "other", "GET", "/team?policy", nil)
 	l.policy(anybody)

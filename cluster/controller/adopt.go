@@ -18,19 +18,21 @@ import (
 	"cairn/storage/vfsx"
 )
 
-// A store of one process becomes the first node of a cluster when it is started as one with Cluster.Init. The steps, of which
-// each start finds the first that is missing:
+// A store of one process becomes the first node of a cluster when it is started as one with Cluster.Init. The steps, of
+// which each start finds the first that is missing:
 //
-//  1. It is opened as before, without any other node, and one command (FirstNodeOp) has the system group record the node, that all
+//  1. It is opened as before, without any other node, and one command (FirstNodeOp) has the system group record the
+//  node, that all
 //     drives are its, and what the cluster's keys seal. Until then it is a store of one process.
 //  2. node.json names the node. From here on the start is that of a node.
-//  3. drive.json and drives.json follow as drives are opened and the topology is published. Whoever reads them before goes by the
+//  3. drive.json and drives.json follow as drives are opened and the topology is published. Whoever reads them before
+//  goes by the
 //     node's names (inspect, look).
 
-// soleNode is what the node of a store of one process is called.
+// soleNode is the name of the node of a single-node store.
 const soleNode cluster.NodeID = "node-1"
 
-// SoleStore is the id of the store of one process that a data folder belongs to; "" if it belongs to none.
+// SoleStore returns the ID of the single-node store that a data directory belongs to, or "" if it belongs to none.
 func SoleStore(fsys vfsx.FS, dir string) (string, error) {
 	reg, err := readSole(fsys, dir)
 	if err != nil || reg == nil {
@@ -59,7 +61,8 @@ func readSole(fsys vfsx.FS, dir string) (*registry, error) {
 	return reg, errs.Wrap(errs.KindOf(err), "start", filepath.Join(dir, registryName), err)
 }
 
-// checkSole says why the store of one process in the data folder does not become the first node of a cluster as it is configured.
+// checkSole returns an error if the single-node store in the data directory cannot become the first node of a cluster
+// with this configuration.
 func checkSole(cfg *Config, reg *registry) error {
 	refuse := func(format string, args ...any) error {
 		return errs.Newf(errs.InvalidArgument, "start", cfg.DataDir, format, args...)
@@ -75,7 +78,7 @@ func checkSole(cfg *Config, reg *registry) error {
 			return refuse("the directory belongs to node %s (zone %s) of the cluster %s, but has no %s: restore that from a backup, or write store_id, node and zone into it again, with format 1", ident.Node, ident.Zone, ident.StoreID, nodeName)
 		}
 		if err == nil && st == drive.Empty && !reg.names(cfg.slotName(s.Path)) {
-			if why := bare(cfg.FS, s.Path); why != "" { // the disk may have the store that this machine is to go on with
+			if why := bare(cfg.FS, s.Path); why != "" { // the disk may contain the store that this machine should continue with
 				return errs.Newf(errs.Unavailable, "start", s.Path, "%s: mount the disk before this node creates a cluster", why)
 			}
 		}
@@ -95,9 +98,10 @@ func checkSole(cfg *Config, reg *registry) error {
 	return nil
 }
 
-// Adopt makes the store of one process in the data folder the first node of a cluster, which Start then starts. cfg is that of the
-// node, but for Groups, which know no other node; Adopt closes them. reseal answers those of the targets given whose secrets have
-// to be sealed anew for the cluster, with these. It may be repeated until it has succeeded. Errors are those of Start.
+// Adopt converts the single-node store in the data directory to the first node of a cluster, which Start then starts.
+// cfg is the node's configuration, except that its Groups know no other node; Adopt closes them. reseal returns the
+// targets whose secrets must be sealed again for the cluster, with the new secrets. Adopt may be repeated until it
+// succeeds. It returns the same errors as Start.
 func Adopt(ctx context.Context, cfg Config, reseal func([]*metapb.SysTarget) ([]*metapb.SysTarget, error)) (err error) {
 	node := metapb.SysNode{Id: string(cfg.Node), Zone: string(cfg.Cluster.Zone)}
 	sealed := cfg.Cluster.SealedCA
@@ -141,7 +145,8 @@ func Adopt(ctx context.Context, cfg Config, reseal func([]*metapb.SysTarget) ([]
 	return WriteNode(cfg.FS, c.cfg.DataDir, NodeIdentity{StoreID: reg.StoreID, Node: cluster.NodeID(node.Id), Zone: cluster.Zone(node.Zone)})
 }
 
-// soleZones are the slots in the zones that the store of one process has for them: they may have other names than the node's, and be several.
+// soleZones are the slots in the zones that the store of one process has for them: they may have other names than the
+// node's, and be several.
 func soleZones(cfg *Config, reg *registry) []Slot {
 	slots := slices.Clone(cfg.Slots)
 	for i := range slots {
@@ -161,8 +166,8 @@ func soleZones(cfg *Config, reg *registry) []Slot {
 // secretsMax bounds the sealed secrets in one command: a target's have 64 KiB at most, a command 4 MiB.
 const secretsMax = 32
 
-// recordFirst has the system group record the first node. More secrets than one command takes follow in further ones: nobody uses
-// them before the start is over, and one that is cut off is repeated.
+// recordFirst records the first node in the system group. Secrets that do not fit into one command follow in further
+// commands: they are not used before the start has finished, and an interrupted start is repeated.
 func (c *Controller) recordFirst(ctx context.Context, node *metapb.SysNode, sealed []byte, reseal func([]*metapb.SysTarget) ([]*metapb.SysTarget, error)) error {
 	var t *cluster.Topology
 	var targets []*metapb.SysTarget
@@ -200,7 +205,7 @@ func (c *Controller) recordFirst(ctx context.Context, node *metapb.SysNode, seal
 	return nil
 }
 
-// checkStillSole refuses to run as a store of one process what was made the first node of a cluster.
+// checkStillSole refuses to run a store as a single-node store after it was converted to the first node of a cluster.
 func checkStillSole(t *cluster.Topology) error {
 	for _, n := range t.SortedNodes() {
 		return errs.Newf(errs.InvalidArgument, "start", "", "an interrupted start was converting the store to node %s of a cluster: continue that (--node %s --zone %s --cluster-init)", n.ID, n.ID, n.Zone)

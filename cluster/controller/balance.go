@@ -28,7 +28,7 @@ const (
 	planFor         = time.Minute // and its maximum age: then the sizes are read again
 	sizesWait       = 5 * time.Second
 	sizesAtOnce     = 64
-	roomyGroupsMost = 16 // maximum number of placement groups that are created at once for a class and scheme whose other groups all have full drives
+	roomyGroupsMost = 16 // maximum number of placement groups that are created together for a class and scheme whose other groups all have full drives
 )
 
 // balancing contains the state of the balancer between two ticks.

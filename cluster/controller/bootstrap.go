@@ -36,10 +36,9 @@ func NewStateMachine(g cluster.GroupID) multiraft.StateMachine {
 
 func (c *Controller) intentPath() string { return filepath.Join(c.cfg.DataDir, intentName) }
 
-// makeDrives draws the ids of a new store, or takes those drawn before a crash, and
-// formats the drives. In three steps, each of which a restart finds done or not
-// done: the intent, the drives, the word that all drives are formatted. Only then
-// are groups born, so that a drive found empty after that has lost something.
+// makeDrives generates the IDs of a new store, or uses the IDs generated before a crash, and formats the drives. It has
+// three atomic steps: write the intent, format the drives, and record that all drives are formatted. Groups are created
+// only afterwards, so a drive that is found empty later has lost data.
 func (c *Controller) makeDrives(sit *Situation) error {
 	in := sit.intent
 	if in == nil {
@@ -82,7 +81,7 @@ func (c *Controller) makeDrives(sit *Situation) error {
 	return errs.Wrap(errs.DriveFailed, "start", c.intentPath(), writeJSON(c.cfg.FS, c.intentPath(), in))
 }
 
-// prepareFolder makes a drive's folder if it is missing and may be made, and finds out whether it can be written.
+// prepareFolder creates a drive's directory if it is missing and may be created, and checks that it is writable.
 func (c *Controller) prepareFolder(s Slot) error {
 	dir := s.Path
 	if _, err := c.cfg.FS.Stat(dir); s.Named && errors.Is(err, fs.ErrNotExist) {
@@ -98,7 +97,7 @@ func (c *Controller) prepareFolder(s Slot) error {
 	return errs.Wrap(errs.DriveFailed, "start", dir, err)
 }
 
-// drive is the id drawn for a slot.
+// drive returns the ID that was generated for a slot.
 func (in *intent) drive(name string) (storage.DriveID, error) {
 	for _, d := range in.Drives {
 		if d.Path == name {
@@ -108,7 +107,7 @@ func (in *intent) drive(name string) (storage.DriveID, error) {
 	return storage.DriveID{}, errs.Newf(errs.Corrupt, "start", intentName, "no drive for slot %s", name)
 }
 
-// draw draws all ids of a new store.
+// draw generates all IDs of a new store.
 func (c *Controller) draw() (*intent, error) {
 	store, err := c.newID()
 	if err != nil {

@@ -10,18 +10,19 @@ import (
 	"cairn/storage/vfsx"
 )
 
-// A drive goes out of use at the first error that leaves in doubt what it holds. Most causes end, so the drive is opened again: recovery then reads from the medium what
-// a failed sync may have lost. No file is synced again after its sync failed. What must be true of a drive that was away is checked in
-// stepFormatted; this table alone decides when that happens.
+// A drive goes out of use at the first error that makes its contents uncertain. Most causes are temporary, so the drive
+// is reopened: recovery then rereads from the medium the data that a failed sync may have lost. No file is synced again
+// after its sync failed. stepFormatted checks the conditions for the return of a drive; this table alone decides when
+// that happens.
 
 // cause is a reason why a drive is out of use.
 type cause struct {
 	name string // of the row, for tests and docs/drives.md
 	is   func(error) bool
-	// first is the pause before the drive is tried again, in units of Config.Tick. It doubles with each failure in a row, up to most. If most is 0, the drive that is in the
-	// directory now is never tried again.
+	// first is the pause before the drive is tried again, in units of Config.Tick. It doubles with each failure in a row,
+	// up to most. If most is 0, the drive that is in the directory now is never tried again.
 	first, most int
-	then        func(cfg *Config, path string) string // what cairn does, or what the operator should do
+	then        func(cfg *Config, path string) string // cairn's next step, or advice for the operator
 }
 
 // causes are in the order in which they are checked: an error can match several rows.
@@ -63,7 +64,7 @@ func hasKind(err error, kind errs.Kind) bool {
 	return false
 }
 
-// isGone reports whether a drive failed because its files are not there any more.
+// isGone reports whether a drive failed because its files are missing.
 func isGone(err error) bool {
 	return errors.Is(err, fs.ErrNotExist) || hasKind(err, errs.Gone)
 }
@@ -74,9 +75,10 @@ func troubleText(cfg *Config, path, what string, err error) string {
 }
 
 const (
-	// forgetAfter is how long a drive must have been in use for its earlier failures not to count any more, in units of Config.Tick.
+	// forgetAfter is how long a drive must be in use before its earlier failures are forgotten, in units of Config.Tick.
 	forgetAfter = 3600
-	// A drive that was in use and failed so often in a row is tried only every so many units of Config.Tick: each failure leaves some memory behind (see raftlog.Engine).
+	// A drive that was in use and failed this often in a row is retried only at this interval, in units of Config.Tick,
+	// because each failure leaks some memory (see raftlog.Engine).
 	failuresMax, longRest = 20, 6 * 3600
 )
 

@@ -40,8 +40,8 @@ var outages = []outage{
 	{cause: "I/O error", fault: vfsx.Fault{Err: syscall.EIO}, err: syscall.EIO}, // XFS after its shutdown
 }
 
-// TestDrivesReturnWhenTheCauseEnds takes one drive of three out of use for every cause there is. The store must go on without it, must not use it while the
-// cause lasts, and must use it again afterwards, without a restart.
+// TestDrivesReturnWhenTheCauseEnds takes one drive of three out of use for every cause there is. The store must go on
+// without it, must not use it while the cause lasts, and must use it again afterwards, without a restart.
 func TestDrivesReturnWhenTheCauseEnds(t *testing.T) {
 	t.Parallel()
 	for _, c := range causes {

@@ -696,8 +696,9 @@ func TestBlackHoleAndGoodbye(t *testing.T) {
 	})
 }
 
-// A node that is recorded as down while it is there, as one that says goodbye is for a moment: it knows before its next renewal
-// tells it, and must not try to have its drives back until then, which is refused and changes the group, again and again.
+// A node that is recorded as down while it is there, as one that says goodbye is for a moment: it knows before its next
+// renewal tells it, and must not try to have its drives back until then, which is refused and changes the group, again
+// and again.
 func TestRecordedAsDown(t *testing.T) {
 	inMesh(t, func(t *testing.T, m *mesh) {
 		m.six()
@@ -751,7 +752,7 @@ func TestAllAddressesReplaced(t *testing.T) {
 		}
 		m.n("a1").mustStart()
 		time.Sleep(10 * time.Second)
-		if why := m.n("a1").p.ctl.NotReady(); !strings.Contains(why, "majority") {
+		if why := m.n("a1").p.ctl.NotReady(); !strings.Contains(why, "no quorum") {
 			t.Errorf("alone it says %q", why)
 		}
 		for _, n := range m.nodes {
@@ -1002,7 +1003,8 @@ func TestNodeLeaves(t *testing.T) {
 	})
 }
 
-// Emptying a node that leaves takes the time that it takes; a node that falls silent meanwhile is found as soon as ever.
+// Emptying a node that leaves takes the time that it takes; a node that falls silent meanwhile is found as soon as
+// ever.
 func TestSilentWhileAnotherLeaves(t *testing.T) {
 	inMesh(t, func(t *testing.T, m *mesh) {
 		m.up("a1", "a2", "b1", "b2", "c1", "c2", "c3")

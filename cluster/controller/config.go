@@ -24,7 +24,7 @@ type Slot struct {
 	Path  string // absolute
 	Zone  cluster.Zone
 	Label string // ssd, hdd, cold or empty
-	Named bool   // somebody chose the folder: a missing one may be a disk that is not mounted, so it is never made
+	Named bool   // an operator chose the directory: a missing one may be an unmounted disk, so it is never created
 }
 
 // Groups is the metadata plane: *multiraft.Host.
@@ -73,27 +73,28 @@ type Config struct {
 	// Classes are the storage classes that placement groups are made for; nil is STANDARD.
 	Classes []storage.StorageClass
 	PGsMax  int // placement groups per class and scheme, unless there are many drives (placement.GroupsFor); 0 is 64
-	// Drive completes how a drive is opened: caches, reserve, sizes. The controller has set file
-	// system, folder, identity and OnFail. May be nil.
+	// Drive completes how a drive is opened: caches, reserve, sizes. The controller has set file system, directory,
+	// identity and OnFail. May be nil.
 	Drive func(*drive.Config)
-	// Forsaken reports whether all that lies in a closed placement group is of writes that were cut off; see package repair. Nil: it never is.
+	// Forsaken reports whether all data in a closed placement group belongs to interrupted writes; see package repair. nil
+	// always reports false.
 	Forsaken func(context.Context, *cluster.Topology, *cluster.PG) bool
 
 	Format cluster.Format // of a new store; 0 is the newest
-	// FinalizeAfter is how long all nodes run releases that know a newer format before it becomes the store's: until then each can go back
-	// to the release before. Negative: at once; 0 is 24 h.
+	// FinalizeAfter is how long all nodes must run versions that support a newer format before the store adopts it. Until
+	// then, each node can roll back. Negative: immediately; 0 is 24 h.
 	FinalizeAfter time.Duration
 
 	KeepFormat bool // the store's format stays as it is
 
-	// Waiting is told what a start waits for: drives without which the store finds no leader. Nil is none.
+	// Waiting is called with the drives that a start waits for, without which the store finds no leader. It may be nil.
 	Waiting func(why string)
 
 	stopped bool // see OpenStopped
 
 	Tick         time.Duration // between looks at a drive; 0 is 1 s
 	ProbeEvery   time.Duration // between probes of how quick a drive is that is used; 0 is 5 s
-	HangAfter    time.Duration // a drive that does not answer a look for so long has failed; 0 is 10 s
+	HangAfter    time.Duration // a drive that does not respond to a check for this long has failed; 0 is 10 s
 	VoterGrace   time.Duration // a voter on a drive down for so long is re-placed; 0 is 10 min
 	StartTimeout time.Duration // for the groups to find leaders at start; 0 is 1 min
 	PairWait     time.Duration // how long a start waits for the second drive of a store with two; 0 is 10 s
@@ -168,12 +169,12 @@ func setDefault[T comparable](p *T, v T) {
 	}
 }
 
-// within reports whether clean path p lies below dir.
+// within reports whether the clean path p is below dir.
 func within(p, dir string) bool {
 	return strings.HasPrefix(p, strings.TrimSuffix(dir, "/")+"/")
 }
 
-// slotName is how a slot's path is recorded: relative to the data folder if it lies below.
+// slotName returns how a slot's path is recorded: relative to the data directory if it is below that.
 func (c *Config) slotName(path string) string {
 	if within(path, c.DataDir) {
 		return strings.TrimPrefix(path[len(c.DataDir):], "/")
@@ -181,7 +182,7 @@ func (c *Config) slotName(path string) string {
 	return path
 }
 
-// slotPath is the folder that a recorded name stands for.
+// slotPath returns the directory for a recorded name.
 func (c *Config) slotPath(name string) string {
 	if filepath.IsAbs(name) {
 		return name

@@ -31,7 +31,7 @@ type Controller struct {
 	cfg  Config
 	log  *slog.Logger
 	meta *metaclient.Client
-	lock io.Closer // of the data folder
+	lock io.Closer // of the data directory
 
 	topology atomic.Pointer[cluster.Topology]
 	stores   atomic.Pointer[map[storage.DriveID]*drive.Drive] // open drives; replaced, never changed
@@ -45,7 +45,7 @@ type Controller struct {
 	spaces  knownSpaces
 	evening atomic.Bool // by the plan to even drives out more has to move than has been begun
 
-	config      atomic.Uint64             // the newest that the system group's leader knows this node to go by; see ConfigMark
+	config      atomic.Uint64             // the newest that the system group's leader knows this node to use; see ConfigMark
 	configUntil atomic.Pointer[time.Time] // end of the lease on it
 
 	slots   []*slot
@@ -66,7 +66,7 @@ type Controller struct {
 		sync.Mutex
 		reg      registry
 		regDirty bool
-		notes    map[string]string // what was logged last, by subject
+		notes    map[string]string // the last logged message, by subject
 		subs     map[int]chan struct{}
 		nextSub  int
 		making   bool // a new store, not complete yet
@@ -78,7 +78,7 @@ type Controller struct {
 		closed   bool
 		sealed   cluster.Format // that drives.json names on disk
 		era      uint64         // the latest that a drive here names; see enterEra
-		nextRead *sharedRead    // that has not begun; nil: nobody waits for one
+		nextRead *sharedRead    // that has not begun; nil: no caller waits for one
 	}
 	began       time.Time     // of this process
 	triedBefore time.Duration // see triedLocked; set before the loops start
@@ -87,11 +87,11 @@ type Controller struct {
 	groups  groupWork // group loop only
 }
 
-// clustered is what a node of a cluster is.
+// clustered is the state that only a node of a cluster has.
 type clustered struct {
 	identity    NodeIdentity  // changed by start and main loop only
-	incarnation []byte        // 16 bytes drawn for this process
-	call        chan struct{} // full while somebody calls for a session (no mutex: fake time stands still on those)
+	incarnation []byte        // 16 random bytes that identify this process
+	call        chan struct{} // full during a call for a session (not a mutex, because fake time stops while one is awaited)
 	gone        bool          // a goodbye was said; guarded by call
 	grown       time.Time     // when the drives changed last; record loop only
 	drives      string        // those; record loop only
@@ -141,7 +141,8 @@ func New(cfg Config) (*Controller, error) {
 // Busy; a store without a majority is Unavailable. After an error the controller is closed.
 // ctx is only for the start.
 //
-// A node of a cluster waits for nobody: it is open once its own drives are, and ready (Ready, NotReady) when the others are there.
+// A node of a cluster does not wait for other nodes: it is open once its own drives are, and ready (Ready, NotReady)
+// when the others are up.
 func (c *Controller) Start(ctx context.Context) error {
 	if err := c.start(ctx); err != nil {
 		if cerr := c.Close(); cerr != nil {
@@ -184,8 +185,8 @@ func (p proposals) Propose(ctx context.Context, g cluster.GroupID, data []byte) 
 	return p.to.Propose(ctx, g, data)
 }
 
-// readyOnce opens the store for requests. A node's copy of the topology may be as old as its last start but one: it is not ready before it knows what
-// the system group's leader knew when it granted the first session.
+// readyOnce opens the store for requests. A node's copy of the topology may date from two starts ago, so the node is
+// not ready until it has the topology that the system group's leader had when it granted the first session.
 func (c *Controller) readyOnce() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -270,8 +271,8 @@ func (c *Controller) startStore(ctx context.Context) error {
 	c.mu.making = false
 	c.mu.Unlock()
 	for _, s := range c.slots {
-		if err := c.recordStart(ctx, s); err != nil && !refused(err) { // one that is refused is dropped, and the others go on
-			c.noteRecord(ctx, s, err) // the main loop goes on with it
+		if err := c.recordStart(ctx, s); err != nil && !refused(err) { // a rejected drive is dropped, and the others continue
+			c.noteRecord(ctx, s, err) // the main loop retries it
 		}
 	}
 	c.refresh(ctx)
@@ -295,7 +296,8 @@ func (c *Controller) startStore(ctx context.Context) error {
 	return nil
 }
 
-// openEnough opens the drives of a store. An existing one waits until a majority of its metadata is there: disks may be mounted late, or respond late.
+// openEnough opens the drives of a store. An existing store waits until a majority of its metadata is available,
+// because disks may be mounted late or respond late.
 func (c *Controller) openEnough(ctx context.Context) (*Situation, error) {
 	for {
 		sit, err := c.inspectPatiently(ctx)
@@ -344,8 +346,8 @@ func (c *Controller) findsNoLeader(sit *Situation) {
 	sit.checkQuorum(&c.cfg, open)
 }
 
-// dropIntent removes an intent that outlived the making of its store: without drives.json
-// beside it a later start would give birth anew to replicas that a drive has lost (design rule 1).
+// dropIntent removes an intent that outlived the creation of its store. Otherwise, if drives.json were lost, a later
+// start would recreate replicas that a drive has lost (design rule 1).
 func (c *Controller) dropIntent(sit *Situation) {
 	if !sit.stale {
 		return
@@ -402,7 +404,7 @@ func (c *Controller) openFound(sit *Situation) error {
 	for i, s := range c.slots {
 		if err := failed[i]; err != nil {
 			if errs.Is(err, errs.Busy) && !vfsx.IsShortage(err) || errs.Is(err, errs.AccessDenied) || sit.intent != nil {
-				return err // somebody else's, or no store yet
+				return err // another store's, or no store yet
 			}
 			c.note("slot "+s.name, slog.LevelError, s.trouble)
 		}
@@ -410,7 +412,8 @@ func (c *Controller) openFound(sit *Situation) error {
 	return nil
 }
 
-// mayOpen reports whether the drive in a slot is to be opened now: it is not open, nor being opened, and did not fail just now.
+// mayOpen reports whether the drive in a slot is to be opened now: it is not open, nor being opened, and did not fail
+// just now.
 func (c *Controller) mayOpen(s *slot) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -544,8 +547,8 @@ func (c *Controller) StoreID() string {
 	return c.mu.reg.StoreID // of a node that has not heard of the others yet
 }
 
-// Subscribe answers a channel that is poked after every publication of a topology, and
-// a function that ends it. The channel holds one poke; look at Topology after each.
+// Subscribe returns a channel that is signaled after every publication of a topology, and a function that ends the
+// subscription. The channel holds one signal; read Topology after each.
 func (c *Controller) Subscribe() (<-chan struct{}, func()) {
 	ch := make(chan struct{}, 1)
 	c.mu.Lock()
@@ -592,7 +595,7 @@ func (c *Controller) sys(ctx context.Context, cmd *metapb.SysCommand) (*metapb.S
 	return res, err
 }
 
-// newID draws 16 random bytes that are not all zero.
+// newID returns 16 random bytes that are not all zero.
 func (c *Controller) newID() (id [16]byte, err error) {
 	for id == ([16]byte{}) {
 		if err := c.cfg.random(id[:]); err != nil {

@@ -653,8 +653,8 @@ func TestMovedWithinZone(t *testing.T) {
 	})
 }
 
-// A drive that was set back to an old image is not opened, the store goes on without it, and on the operator's word a new one is made
-// in its folder. Without drives.json only the system group can tell that it is old.
+// A drive that was set back to an old image is not opened, the store goes on without it, and on the operator's word a
+// new one is made in its folder. Without drives.json only the system group can tell that it is old.
 func TestOldImageIsReplaced(t *testing.T) {
 	t.Parallel()
 	for _, forgot := range []bool{false, true} {
@@ -706,7 +706,8 @@ func TestOldImageIsReplaced(t *testing.T) {
 	}
 }
 
-// A drive that was replaced and comes back takes its place again, with all that it has. (The whole node refused to start, and said to empty it.)
+// A drive that was replaced and comes back takes its place again, with all that it has. (The whole node refused to
+// start, and said to empty it.)
 func TestReplacedDriveComesBack(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, 1, 1, 1).mustStart()
@@ -813,8 +814,8 @@ func TestCrashInBootstrap(t *testing.T) {
 	}
 }
 
-// TestCrashBeforeTheIntentIsRemoved leaves a complete store beside its intent. The next start removes it: a later one without drives.json would
-// have replicas born again that lost what they had.
+// TestCrashBeforeTheIntentIsRemoved leaves a complete store beside its intent. The next start removes it: a later one
+// without drives.json would have replicas born again that lost what they had.
 func TestCrashBeforeTheIntentIsRemoved(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, 1, 1, 1)
@@ -908,8 +909,8 @@ func TestRottenMetadataIsReplaced(t *testing.T) {
 	n.writable()
 }
 
-// TestCrashWhileReplacing cuts the power at points of the replacement of an emptied drive: while it is formatted and opened
-// (160 changes to the disk or so), recorded (20 more), and given new copies of the metadata (to about 370).
+// TestCrashWhileReplacing cuts the power at points of the replacement of an emptied drive: while it is formatted and
+// opened (160 changes to the disk or so), recorded (20 more), and given new copies of the metadata (to about 370).
 func TestCrashWhileReplacing(t *testing.T) {
 	t.Parallel()
 	for _, at := range []int{1, 8, 16, 32, 64, 96, 120, 146, 158, 162, 166, 170, 178, 182, 186, 200, 230, 250, 262, 300, 330, 360} {
@@ -975,8 +976,8 @@ func (n *node) usedFully(i int) string {
 	return n.settled()
 }
 
-// TestFormattedAndNotRecorded starts with a drive that was formatted in the place of another one before a crash, and that
-// a loop publishes at the very moment at which it is recorded.
+// TestFormattedAndNotRecorded starts with a drive that was formatted in the place of another one before a crash, and
+// that a loop publishes at the very moment at which it is recorded.
 func TestFormattedAndNotRecorded(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, 1, 1, 1).mustStart()
@@ -1015,7 +1016,8 @@ func TestFormattedAndNotRecorded(t *testing.T) {
 	})
 }
 
-// TestNeverRecorded formats a drive in the place of another one, and takes it out again before the store has recorded it.
+// TestNeverRecorded formats a drive in the place of another one, and takes it out again before the store has recorded
+// it.
 func TestNeverRecorded(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, 1, 1, 1).mustStart()
@@ -1054,7 +1056,8 @@ func TestNeverRecorded(t *testing.T) {
 	n.restart()
 }
 
-// TestRecordedTooLate has what is to be recorded about a drive held up until nobody knows any more whether it was recorded.
+// TestRecordedTooLate has what is to be recorded about a drive held up until nobody knows any more whether it was
+// recorded.
 func TestRecordedTooLate(t *testing.T) {
 	t.Parallel()
 	isStart := func(cmd *metapb.SysCommand, id storage.DriveID) bool {
@@ -1113,7 +1116,8 @@ func TestRecordedTooLate(t *testing.T) {
 	}
 }
 
-// TestLeaderChangesWhileReplacing has a copy made and not added: it must not stand in the way of the next, nor must one that a crash left.
+// TestLeaderChangesWhileReplacing has a copy made and not added: it must not stand in the way of the next, nor must one
+// that a crash left.
 func TestLeaderChangesWhileReplacing(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, 1, 1, 1)
@@ -1268,7 +1272,8 @@ func TestHungDrive(t *testing.T) {
 	}
 }
 
-// TestHungDataFolder has the writing of drives.json hang: topologies are published all the same, and the newest is written in the end.
+// TestHungDataFolder has the writing of drives.json hang: topologies are published all the same, and the newest is
+// written in the end.
 func TestHungDataFolder(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, 1, 1, 1).mustStart()
@@ -1397,7 +1402,8 @@ func TestOnlyVoterEmptied(t *testing.T) {
 	}
 }
 
-// TestStoreWaitsForItsDrives: a store whose disks are all mounted late says what it waits for, and starts when enough of them are there. A new store does not wait.
+// TestStoreWaitsForItsDrives: a store whose disks are all mounted late says what it waits for, and starts when enough
+// of them are there. A new store does not wait.
 func TestStoreWaitsForItsDrives(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, 1, 1, 1).mustStart()

@@ -9,7 +9,7 @@
 // The system group records the slot of every drive: a path relative to the data directory for
 // drives below it, so that the data directory can be moved, and an absolute path for others.
 //
-// # What a start does
+// # Starting a store
 //
 //   - No drives anywhere: it creates a new store. Directories are created below the data directory
 //     and, for drives elsewhere, if their parent exists.
@@ -96,11 +96,10 @@
 //
 // # Balancing drives
 //
-// The leader of the system group plans once a minute. It starts to move data when the usage of
-// drives differs by more than five percentage points, and aims for three. Whole positions of
-// placement groups move, not single shards: small moves would run one after the other with a pause
-// before each, and nobody could predict the end. Stores with few drives therefore have more
-// placement groups than there are sets of drives.
+// The leader of the system group plans once a minute. It starts to move data when the usage of drives differs by more
+// than five percentage points, and aims for three. Whole positions of placement groups move, not single shards: small
+// moves would run one after the other with a pause before each, and their end could not be predicted. Stores with few
+// drives therefore have more placement groups than there are sets of drives.
 //
 // # Restoring a cluster
 //

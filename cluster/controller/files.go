@@ -41,11 +41,11 @@ type record struct {
 	Label  string             `json:"label,omitempty"`
 	State  cluster.DriveState `json:"state"`
 	Starts uint64             `json:"starts"`          // the highest start counter seen
-	Mount  bool               `json:"mount,omitempty"` // the folder was a mount point
-	// MountedAt is the folder at which the file system of the drive's folder was mounted. It is "/" if no disk needs to be
-	// mounted for it, and empty if it is not known.
+	Mount  bool               `json:"mount,omitempty"` // the directory was a mount point
+	// MountedAt is the directory at which the file system of the drive's directory was mounted. It is "/" if no disk needs
+	// to be mounted for it, and empty if it is not known.
 	MountedAt string `json:"mounted_at,omitempty"`
-	Apart     bool   `json:"apart,omitempty"`   // it was on another file system than the data folder
+	Apart     bool   `json:"apart,omitempty"`   // it was on another file system than the data directory
 	Retired   bool   `json:"retired,omitempty"` // it was removed on request
 	// Unrecorded is true if the drive was opened but the system group may not know it. Only its start counter is used.
 	Unrecorded bool `json:"unrecorded,omitempty"`
@@ -197,8 +197,8 @@ func isPermission(err error) bool {
 	return errors.Is(err, fs.ErrPermission) || errors.Is(err, syscall.EROFS)
 }
 
-// lockDir locks a folder for this process and writes the process ID to a file next to the lock. It returns Busy while
-// another process, or another part of this one, holds the lock.
+// lockDir locks a directory for this process and writes the process ID to a file next to the lock. It returns Busy
+// while another process, or another part of this one, holds the lock.
 func lockDir(fsys vfsx.FS, dir string) (io.Closer, error) {
 	lock, err := fsys.Lock(filepath.Join(dir, lockName))
 	if err != nil {

@@ -11,9 +11,9 @@ import (
 	"cairn/proto/metapb"
 )
 
-// After a node was killed and restarted, its start cannot be recorded for some time, as if the system group had no leader.
-// The node must know the topology before it serves requests anyway, and must learn of later changes: other nodes store
-// objects in placement groups that are new to it.
+// After a node was killed and restarted, its start cannot be recorded for some time, as if the system group had no
+// leader. The node must know the topology before it serves requests anyway, and must learn of later changes: other
+// nodes store objects in placement groups that are new to it.
 func TestKnowsWhileNothingIsRecorded(t *testing.T) {
 	inMesh(t, func(t *testing.T, m *mesh) {
 		m.up("a1", "b1", "c1")

@@ -16,7 +16,7 @@ import (
 	"cairn/storage/pulse"
 )
 
-// triedStep is how often the time for which a release was tried is written down: what a restart may take off it.
+// triedStep is how often the trial time of a version is saved. A restart loses at most this much of it.
 func (c *Config) triedStep() time.Duration { return max(c.FinalizeAfter/144, time.Second) }
 
 // ability is which formats a node can read and write, from the first one on, as it says itself.
@@ -27,7 +27,8 @@ type ability struct {
 	release string
 }
 
-// raising is what is known, where the system group is led, of the way to the next format. Guarded by sessions.mu.
+// raising is the state of the upgrade to the next format, on the node that leads the system group. Guarded by
+// sessions.mu.
 type raising struct {
 	seal  cluster.Format // what all nodes' files have to name before it becomes final
 	asked time.Time      // when an operator last asked to finalize the upgrade now; see ask
@@ -40,8 +41,9 @@ const askedFor = 5 * time.Second
 // now reports whether an operator waits for the upgrade to be finalized.
 func (r *raising) now() bool { return time.Since(r.asked) < askedFor }
 
-// ask takes an operator's request to finalize the upgrade now, and returns what prevents that; "" if that is not known yet. The rejection ends the request: otherwise the
-// upgrade would be finalized much later, when the obstacle is gone and nobody expects it any more.
+// ask accepts an operator's request to finalize the upgrade now, and returns the obstacle, or "" if that is not known
+// yet. A rejection ends the request. Otherwise, the upgrade would be finalized unexpectedly, long after the request,
+// when the obstacle is gone.
 func (r *raising) ask() (waits string) {
 	if !r.now() {
 		r.waits = "" // to be found out again, without the time to roll back
@@ -59,7 +61,7 @@ type Format struct {
 	Waits  string         // why it is not the store's yet; empty if it is, or becomes it now
 }
 
-// Format tells about formats; that of the store is in the topology.
+// Format returns the state of an upgrade. The store's own format is in the topology.
 func (c *Controller) Format() Format {
 	f := Format{Newest: cluster.FormatNewest}
 	t := c.Topology()
@@ -76,8 +78,8 @@ func (c *Controller) Format() Format {
 	return f
 }
 
-// Finalize makes the newest format that all nodes know final without waiting for the time to go back to be over. It returns when
-// that is done; Conflict says what is in the way.
+// Finalize finalizes the newest format that all nodes support, without waiting for the end of the rollback period. It
+// returns when that is done. Conflict names the obstacle.
 func (c *Controller) Finalize(ctx context.Context) (cluster.Format, error) {
 	for {
 		t := c.Topology()
@@ -103,7 +105,7 @@ func firstOf(a, b error) error {
 	return b
 }
 
-// askFinal tells the node that leads the system group that an operator does not want to wait, and answers what is in the way.
+// askFinal passes an operator's request to finalize to the leader of the system group, and returns the obstacle.
 func (c *Controller) askFinal(ctx context.Context) (waits string, err error) {
 	if c.cfg.Cluster == nil {
 		ask := func() string {
@@ -152,10 +154,10 @@ func (c *Controller) formatLoop(ctx context.Context) {
 	}
 }
 
-// raiseFormat does the next step towards the newest format that all nodes know. There are three, and each waits for all nodes:
-// all run a release that knows it, for as long as going back is to be possible; then the files of all name it, so that none starts a
-// release any more that does not know it; then the system group records it, and everybody begins to write it. So whoever
-// writes it knows that nobody can meet it who would misread it.
+// raiseFormat does the next step towards the newest format that all nodes support. There are three steps, and each
+// waits for all nodes. First, all nodes run a version that supports the format, for the whole rollback period. Then the
+// files of all nodes name the format, so that no older version starts. Finally, the system group records the format,
+// and all nodes begin to write it. So no node can misread data in the new format.
 func (c *Controller) raiseFormat(ctx context.Context) {
 	t := c.Topology()
 	if t.Version == 0 || t.Format >= cluster.FormatNewest {
@@ -166,7 +168,7 @@ func (c *Controller) raiseFormat(ctx context.Context) {
 	c.table.mu.Unlock()
 	to, waits := c.nextFormat(t, now)
 	c.table.mu.Lock()
-	if now != c.table.format.now() { // this answer is not for an operator who asked meanwhile
+	if now != c.table.format.now() { // this result is too old for an operator who asked meanwhile
 		c.table.mu.Unlock()
 		return
 	}
@@ -180,7 +182,7 @@ func (c *Controller) raiseFormat(ctx context.Context) {
 	}
 	c.seal(to)
 	if slow := c.unsealed(t, to); len(slow) > 0 {
-		return // they were told, or are with their next session
+		return // they were notified, or will be with their next session
 	}
 	_, err := c.sys(ctx, &metapb.SysCommand{Version: uint32(to), Op: &metapb.SysCommand_RaiseFormat{RaiseFormat: &metapb.RaiseFormatOp{Format: uint32(to), IfVersion: t.Version}}})
 	if err != nil {
@@ -216,13 +218,15 @@ func (c *Controller) abilities(t *cluster.Topology) map[cluster.NodeID]*ability 
 	return out
 }
 
-// awayForGood reports whether a node that is being removed has been down for so long that it is probably lost. No format waits for it: its removal may need the newer one. Should it
-// return with an older release, it gets no session (see session).
+// awayForGood reports whether a node that is being removed has been down for so long that it is probably lost. No
+// format waits for it: its removal may need the newer one. Should it return with an older release, it gets no session
+// (see session).
 func (c *Controller) awayForGood(n *cluster.Node) bool {
 	return n.Leaving && n.State == cluster.NodeDown && c.cfg.Groups.Time().ReachedMS(n.DownSinceMS+c.cfg.VoterGrace.Milliseconds())
 }
 
-// nextFormat is the newest format that all nodes know, and why it cannot be made final now, for people. now: an operator does not want to wait until the time to roll back is over.
+// nextFormat is the newest format that all nodes know, and why it cannot be made final now, for people. now: an
+// operator does not want to wait until the time to roll back is over.
 func (c *Controller) nextFormat(t *cluster.Topology, now bool) (to cluster.Format, waits string) {
 	to = cluster.FormatNewest
 	tried, sealed := time.Duration(1<<62), cluster.Format1
@@ -269,8 +273,8 @@ func (c *Controller) ability() ability {
 	return a
 }
 
-// triedLocked is for how long this node has run releases that know the newest format of this one, as far as was written down before this
-// start. No clock is asked, which may be wrong. The caller holds c.mu.
+// triedLocked is for how long this node has run releases that know the newest format of this one, as far as was written
+// down before this start. No clock is asked, which may be wrong. The caller holds c.mu.
 func (c *Controller) triedLocked() time.Duration {
 	return c.triedBefore + time.Since(c.began)
 }
@@ -282,7 +286,7 @@ func (c *Controller) tellAbility(h *nodepb.Hello) *nodepb.Hello {
 	return h
 }
 
-// abilityOf is what a hello says; the first release says nothing.
+// abilityOf returns the formats that a hello announces. The first release announces none.
 func abilityOf(h *nodepb.Hello) ability {
 	return ability{
 		newest: max(cluster.Format1, cluster.Format(h.Format)), sealed: max(cluster.Format1, cluster.Format(h.Sealed)),
@@ -290,7 +294,7 @@ func abilityOf(h *nodepb.Hello) ability {
 	}
 }
 
-// grantFormat completes the answer to a session that was granted. The caller holds table.mu.
+// grantFormat completes the response to a granted session. The caller holds table.mu.
 func (s *sessions) grantFormat(req *nodepb.SessionRequest, resp *nodepb.SessionResponse) *nodepb.SessionResponse {
 	s.nodes[cluster.NodeID(req.Hello.Node)].ability = abilityOf(req.Hello)
 	resp.Newest, resp.Seal, resp.FormatWaits = uint32(cluster.FormatNewest), uint32(s.format.seal), s.format.waits
@@ -311,7 +315,8 @@ func (c *Controller) seal(f cluster.Format) {
 	poke(c.regPoke)
 }
 
-// fares is how a replica fares for the planner: one that met a command of a newer release has lost nothing, and goes on under that.
+// fares returns the state of a replica for the planner. A replica that met a command of a newer version has lost
+// nothing, and continues after the upgrade.
 func (c *Controller) fares(r *multiraft.ReplicaStatus) multiraft.ReplicaState {
 	if r.State == multiraft.ReplicaFailed && errs.Is(r.Err, errs.NotImplemented) {
 		c.noteErr("replica "+string(r.ID), fmt.Sprintf("a metadata replica stopped, but is intact: %v", r.Err))

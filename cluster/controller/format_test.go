@@ -17,8 +17,8 @@ import (
 	"cairn/storage/vfsx"
 )
 
-// A store of the first release takes the newest format by itself once its nodes could for a while: not before, however often they were
-// restarted, and not while nobody knows what one of them runs.
+// A store of the first release takes the newest format by itself once its nodes could for a while: not before, however
+// often they were restarted, and not while nobody knows what one of them runs.
 func TestFormatBecomesFinal(t *testing.T) {
 	inMesh(t, func(t *testing.T, m *mesh) {
 		m.base = Config{Format: cluster.Format1, FinalizeAfter: 2 * time.Minute}
@@ -75,8 +75,8 @@ func TestFormatBecomesFinal(t *testing.T) {
 	})
 }
 
-// A format is not final before the files of all nodes name it: until then one of them could start an earlier release again, which would
-// misread what the others write.
+// A format is not final before the files of all nodes name it: until then one of them could start an earlier release
+// again, which would misread what the others write.
 func TestFormatWaitsForFiles(t *testing.T) {
 	inMesh(t, func(t *testing.T, m *mesh) {
 		m.base = Config{Format: cluster.Format1, FinalizeAfter: time.Minute}
@@ -150,9 +150,9 @@ func TestNewerCommandLosesNoReplica(t *testing.T) {
 			}
 			for _, st := range p.host.Status() {
 				for _, r := range st.Replicas {
-					if r.State == multiraft.ReplicaFailed && strings.Contains(r.Err.Error(), "run the newer version") {
+					if r.State == multiraft.ReplicaFailed && strings.Contains(r.Err.Error(), "run the newer release") {
 						stopped++
-						if !strings.Contains(p.n.log.String(), "run the newer version") {
+						if !strings.Contains(p.n.log.String(), "run the newer release") {
 							t.Errorf("%s does not say what to do", p.n.id)
 						}
 					}
@@ -211,7 +211,8 @@ func TestNewerStoreIsRefused(t *testing.T) {
 	}
 }
 
-// A node that was away while the format was raised, and returns with a release that does not know it, gets no session: it would misread what the others write.
+// A node that was away while the format was raised, and returns with a release that does not know it, gets no session:
+// it would misread what the others write.
 func TestOldReleaseGetsNoSession(t *testing.T) {
 	inMesh(t, func(t *testing.T, m *mesh) {
 		m.up("a1", "b1", "c1")

@@ -65,8 +65,8 @@ func newGroupWork() groupWork {
 	}
 }
 
-// groupLoop keeps every group's replicas where they belong, one move at a time in each. A move runs by itself: one
-// that takes long holds up no other group.
+// groupLoop keeps every group's replicas where they belong, with one move at a time in each group. Each move runs
+// independently, so a slow one delays no other group.
 func (c *Controller) groupLoop(ctx context.Context) {
 	ticker := pulse.NewTicker(c.cfg.Tick)
 	defer ticker.Stop()
@@ -261,7 +261,7 @@ func (c *Controller) doMove(ctx context.Context, rec cluster.Group, members []cl
 			return false, err
 		}
 		c.log.Info("creating metadata replica", "group", rec.ID, "replica", replica.ID, "drive", m.Add.Short(), "why", m.Why)
-		// Recorded first: only the topology says on which drive a replica lies.
+		// Record it first: only the topology says which drive a replica is on.
 		if err := c.putReplicas(ctx, rec, append(slices.Clone(members), cluster.Replica{ID: replica.ID, Drive: m.Add})); err != nil {
 			return false, err
 		}

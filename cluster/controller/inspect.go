@@ -17,37 +17,37 @@ import (
 
 const identityFile = "drive.json" // of package drive, for people
 
-// Kind is what a start is about to do.
+// Kind is the kind of a start.
 type Kind uint8
 
 // Kinds of start.
 const (
-	NewStore      Kind = 1 // nothing is there: a store is made
-	ResumeStore   Kind = 2 // the making of a store was interrupted and goes on
+	NewStore      Kind = 1 // nothing exists yet: a store is created
+	ResumeStore   Kind = 2 // the interrupted creation of a store continues
 	ExistingStore Kind = 3
 )
 
-// Found is what lies in a slot.
+// Found describes the contents of a slot.
 type Found struct {
 	Slot
 	State    drive.State
 	Identity drive.Identity // if State is drive.Formatted
-	Err      error          // the folder or its identity cannot be read: the drive starts as failed
-	Unmount  bool           // the folder is empty, but may be what a disk that is not mounted leaves: it counts as missing
-	Hold     string         // why what is there is not opened at the start, for people; the store goes on without it
+	Err      error          // the directory or its identity cannot be read: the drive starts as failed
+	Unmount  bool           // the directory is empty, but its disk may be unmounted: it counts as missing
+	Hold     string         // why the drive is not opened at the start, for operators; the store continues without it
 
 	name string // as recorded, see Config.slotName
 	why  string // Unmount
 }
 
-// Situation is what a start finds before it writes anything.
+// Situation is the state that a start finds before it writes anything.
 type Situation struct {
 	Kind    Kind
 	StoreID string // of an existing or interrupted store
 	Slots   []Found
 	// Refusals are why the start is refused, each with what to do; none means it is not.
 	Refusals []string
-	// Waits is what an existing store waits for before it can start, with what to do; empty if it can.
+	// Waits returns why an existing store cannot start yet, with advice, or "" if it can.
 	Waits string
 
 	node     *NodeIdentity // of a node of a cluster that has joined or made its store
@@ -103,7 +103,7 @@ func (s *Situation) MustExist() error {
 	return nil
 }
 
-// recorded reports whether the registry is there and has a drive in that slot.
+// recorded reports whether the registry exists and has a drive in that slot.
 func (s *Situation) recorded(name string) bool {
 	return s.registry != nil && slices.ContainsFunc(s.registry.Drives, func(r record) bool {
 		return r.Path == name && r.State != cluster.DriveRemoved
@@ -114,9 +114,8 @@ func (s *Situation) refuse(format string, args ...any) {
 	s.Refusals = append(s.Refusals, fmt.Sprintf(format, args...))
 }
 
-// Inspect looks at the data folder and all slots and says what a start would
-// do. It writes nothing and takes no lock. An error means that cfg makes no
-// sense or that the data folder cannot be read.
+// Inspect examines the data directory and all slots, and returns what a start would do. It writes nothing and takes no
+// lock. An error means that cfg is invalid or that the data directory cannot be read.
 func Inspect(cfg Config) (*Situation, error) {
 	if err := cfg.complete(); err != nil {
 		return nil, err
@@ -254,7 +253,8 @@ func (s *Situation) decide(cfg *Config) {
 	}
 }
 
-// checkSlots refuses what is wrong whatever the store has recorded. An existing store does without a drive that is wrong.
+// checkSlots rejects slots that are invalid regardless of the store's records. An existing store continues without an
+// invalid drive.
 func (s *Situation) checkSlots(cfg *Config) {
 	readable := slices.ContainsFunc(s.Slots, func(f Found) bool { return f.Err == nil && f.State == drive.Formatted })
 	where := map[storage.DriveID]*Found{}
@@ -336,14 +336,15 @@ func otherZone(cfg *Config, here cluster.Zone, id storage.DriveID, zone cluster.
 	return fmt.Sprintf("is configured in zone %q, but holds drive %s of zone %q (slot %s), where its data was placed: put it back, or configure it with zone=%s", here, id.Short(), zone, cfg.slotPath(path), zone)
 }
 
-// sameFolder reports whether two paths lead to one folder. Whoever was told to empty the copy would empty the drive.
+// sameFolder reports whether two paths lead to the same directory. In that case, the advice to empty the copy would
+// destroy the drive.
 func sameFolder(cfg *Config, a, b string) bool {
 	x, err1 := cfg.FS.StatID(a)
 	y, err2 := cfg.FS.StatID(b)
 	return err1 == nil && err2 == nil && x.Same(y)
 }
 
-// replaceCommand is what an operator says to have the folder of a slot taken for a new drive.
+// replaceCommand returns the command that creates a new drive in the directory of a slot.
 func replaceCommand(cfg *Config, path string, flags ...string) string {
 	return "'" + strings.Join(append([]string{"cairn drive replace " + cluster.Argument(string(cfg.Node)+":"+path)}, flags...), " ") + "'"
 }
@@ -361,12 +362,12 @@ func oldImage(cfg *Config, path string, id drive.Identity, starts uint64) string
 		id.DriveID.Short(), id.Starts, starts, replaceCommand(cfg, path))
 }
 
-// missingFolder says what to do about the folder of a drive that somebody named and that is not there.
+// missingFolder returns advice for a drive directory that an operator configured and that does not exist.
 func missingFolder(path string) string {
 	return fmt.Sprintf("directory does not exist. Mount the missing disk, create the directory (mkdir -p '%s'), or correct the configuration", path)
 }
 
-// checkParent refuses a missing folder that may not be made.
+// checkParent rejects a missing directory that must not be created.
 func (s *Situation) checkParent(cfg *Config, f *Found) {
 	if f.Named && !f.Unmount {
 		s.refuse("drive %s: %s", f.Path, missingFolder(f.Path))
@@ -380,7 +381,7 @@ func (s *Situation) checkParent(cfg *Config, f *Found) {
 	}
 }
 
-// checkIntent refuses to go on with the making of a store under another configuration.
+// checkIntent refuses to continue the creation of a store with a different configuration.
 func (s *Situation) checkIntent(cfg *Config) {
 	giveUp := fmt.Sprintf("Nothing was stored yet: to start over, remove %s and empty the drives", filepath.Join(cfg.DataDir, intentName))
 	byPath := map[string]intentDrive{}
@@ -441,8 +442,8 @@ func (s *Situation) checkRecords(cfg *Config, recs []record) {
 	}
 }
 
-// hold returns why a drive that was found in a slot must not be opened, judging by its record; "" if it may be. A drive without a record is new,
-// or replaces another one and was not recorded in time.
+// hold returns why a drive that was found in a slot must not be opened, judging by its record; "" if it may be. A drive
+// without a record is new, or replaces another one and was not recorded in time.
 func (r *record) hold(cfg *Config, path string, found drive.Identity) string {
 	switch {
 	case r == nil || r.Unrecorded && found.Starts >= r.Starts:
@@ -457,7 +458,8 @@ func (r *record) hold(cfg *Config, path string, found drive.Identity) string {
 	return ""
 }
 
-// checkQuorum finds out whether the store has to wait for drives, because without them it finds no leader. here are those that it can use.
+// checkQuorum finds out whether the store has to wait for drives, because without them it finds no leader. here are
+// those that it can use.
 func (s *Situation) checkQuorum(cfg *Config, here map[string]bool) {
 	if cfg.Cluster != nil || cfg.stopped || s.registry == nil {
 		return // the others may have one; or it is to be recovered without

@@ -128,7 +128,7 @@ func TestInspect(t *testing.T) {
 		"a folder with foreign files": {[]int{1}, func(s *scene) { s.file("/data/zone-a/drive-1/holiday.jpg") }, NewStore,
 			[]string{"/data/zone-a/drive-1", "not cairn's", "empty directory"}},
 		"explicit paths without parent": {[]int{1}, func(s *scene) { s.cfg.Slots[0].Path = "/mnt/disk1/cairn" }, NewStore,
-			[]string{"/mnt/disk1/cairn", "nor its parent", "mounted"}},
+			[]string{"/mnt/disk1/cairn", "nor its parent", "mount the disk"}},
 		"explicit path with a parent": {[]int{1}, func(s *scene) {
 			s.cfg.Slots[0].Path = "/mnt/disk1"
 			s.must(s.fs.MkdirAll("/mnt", 0o755))
@@ -280,8 +280,8 @@ func TestInspect(t *testing.T) {
 	}
 }
 
-// What is wrong with one drive is no reason to refuse the start: the store goes on with the others, and it is said what to do. (A
-// drive that had been replaced while its disk was not mounted kept the whole node from starting.)
+// What is wrong with one drive is no reason to refuse the start: the store goes on with the others, and it is said what
+// to do. (A drive that had been replaced while its disk was not mounted kept the whole node from starting.)
 func TestInspectHolds(t *testing.T) {
 	cases := map[string]struct {
 		set  func(*scene)
@@ -430,8 +430,8 @@ func TestInspectBareMountPoint(t *testing.T) {
 	}
 }
 
-// An empty folder is an emptied drive only while the file system is there that the drive stood on. (A disk that was not mounted at boot left
-// an empty folder, and a new drive was made there in its place.)
+// An empty folder is an emptied drive only while the file system is there that the drive stood on. (A disk that was not
+// mounted at boot left an empty folder, and a new drive was made there in its place.)
 func TestUnmounted(t *testing.T) {
 	const dir = "/mnt/disk1/cairn"
 	for name, c := range map[string]struct {
@@ -545,7 +545,8 @@ func TestRegistryRoundTrip(t *testing.T) {
 	}
 }
 
-// A new drive is not made in the folder that waits for its disk: it would fill the file system above. The system's own list says what is to be mounted.
+// A new drive is not made in the folder that waits for its disk: it would fill the file system above. The system's own
+// list says what is to be mounted.
 func TestNewDriveWaitsForItsDisk(t *testing.T) {
 	s := newScene(t, 1, 1, 1)
 	third := s.cfg.Slots[2].Path

@@ -14,8 +14,8 @@ import (
 	"cairn/storage/errs"
 )
 
-// joinSkewMax is how far the clock of a joining node may be off. More, and its
-// certificate and its commands would be refused for reasons that nobody understands.
+// joinSkewMax is the maximum clock skew of a joining node. With more, its certificate and its commands would be
+// rejected with confusing errors.
 const joinSkewMax = 30 * time.Second
 
 // joinServer serves the Join service.
@@ -27,7 +27,8 @@ type joinServer struct {
 }
 
 // RegisterJoin offers to let nodes join and to renew their certificates. identity is
-// this node's own; nil means a cluster without TLS. root are the credentials that a new node gets, unless there is no TLS.
+// this node's own; nil means a cluster without TLS. root are the credentials that a new node gets, unless there is no
+// TLS.
 func RegisterJoin(s grpc.ServiceRegistrar, c *Controller, identity func() *pki.Identity, root *nodepb.RootKeys) {
 	nodepb.RegisterJoinServer(s, joinServer{c: c, identity: identity, root: root})
 }
@@ -90,7 +91,9 @@ func (s joinServer) Join(ctx context.Context, req *nodepb.JoinRequest) (*nodepb.
 	return resp, nil
 }
 
-// nameTaken is the answer to a node whose name another one has that does not run: most often that is the same machine, reinstalled. Unavailable: it asks again, and joins when the old node has been removed.
+// nameTaken returns the error for a node whose name belongs to another node that is not running. Usually that is the
+// same machine, reinstalled. The kind is Unavailable, so the node retries, and joins when the old node has been
+// removed.
 func (c *Controller) nameTaken(ctx context.Context, id cluster.NodeID, err error) error {
 	if !errs.Is(err, errs.Conflict) {
 		return err
@@ -131,8 +134,8 @@ func (s joinServer) Renew(ctx context.Context, req *nodepb.RenewRequest) (*nodep
 	return &nodepb.RenewResponse{Certificate: is.Certificate, Ca: is.CA, SealKey: is.Seal[:], Authority: rpc.AuthorityRecord(is.Record)}, nil
 }
 
-// Member says why a node is none of this cluster (any more): Foreign, or nil. A node
-// that has not heard of the others yet believes everybody whose certificate is right.
+// Member returns Foreign if a node is not, or no longer, a member of this cluster. A node that does not know the others
+// yet accepts every node with a valid certificate.
 func (c *Controller) Member(id cluster.NodeID) error {
 	t := c.Topology()
 	if t.Version == 0 {

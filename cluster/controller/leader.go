@@ -20,15 +20,14 @@ import (
 	"cairn/storage/pulse"
 )
 
-// sessions are what the system group's leader knows of the nodes that are there. It
-// is in memory only: a new leader lets everybody show up first (LeaderGrace), and
-// assumes of everybody that he was granted a lease just before.
+// sessions is the leader's record of the nodes that are up. It is only in memory: a new leader first waits for all
+// nodes to call (LeaderGrace), and assumes that each was granted a lease just before.
 type sessions struct {
 	mu    sync.Mutex
 	term  uint64    // that what follows belongs to
 	since time.Time // when this node began to lead; zero: it does not
 	nodes map[cluster.NodeID]*session
-	acked map[cluster.NodeID]uint64 // configuration that a node will not fall behind of any more
+	acked map[cluster.NodeID]uint64 // the oldest configuration that a node can still use
 
 	format raising
 }
@@ -40,7 +39,7 @@ type session struct {
 	ability     ability
 }
 
-// lead begins anew in a new term. The caller has seen that this node leads.
+// lead resets the sessions for a new term. The caller has verified that this node leads.
 func (s *sessions) lead(term uint64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -67,8 +66,8 @@ func (s *sessions) shift(by time.Duration) {
 	}
 }
 
-// grantLocked notes a session that is granted now, with a lease asked for then. A call that took long
-// ends behind those that came after it: it takes nothing back.
+// grantLocked records a session that is granted now, with a lease that was requested earlier. A slow call may finish
+// after later ones, so it never shortens a lease.
 func (s *sessions) grantLocked(id cluster.NodeID, incarnation []byte, asked time.Time) {
 	next := &session{incarnation: incarnation, seen: time.Now(), asked: asked}
 	if old := s.nodes[id]; old != nil {
@@ -248,7 +247,7 @@ func (c *Controller) checkSession(ctx context.Context, row *metapb.SysNode, h *n
 	if !lives {
 		return nil
 	}
-	// Its predecessor renewed its session a moment ago. Was it restarted, or are there two?
+	// Its predecessor renewed its session a moment ago. It was either restarted, or two processes use the name.
 	running := errs.Newf(errs.Conflict, "session", h.Node, "node %s is running already, at %v: give this one another name, or stop that one (just stopped, it counts for %s more)", h.Node, row.Addresses, c.cfg.Cluster.SessionTimeout)
 	if !slices.Equal(row.Addresses, h.Addresses) {
 		return running // at one address there cannot be two
@@ -269,7 +268,8 @@ func (c *Controller) checkSession(ctx context.Context, row *metapb.SysNode, h *n
 	return errs.Newf(errs.Unavailable, "session", h.Node, "the process that acted as node %s before may still run; waiting until its session is over", h.Node)
 }
 
-// awaitConfig waits until no node acts on a configuration before config, which is committed. NotLeader if the system group is not led here.
+// awaitConfig waits until no node acts on a configuration before config, which is committed. NotLeader if the system
+// group is not led here.
 func (c *Controller) awaitConfig(ctx context.Context, config uint64) error {
 	var version uint64
 	err := c.atSystemLeader(ctx, func(r pebble.Reader) error {
@@ -317,7 +317,7 @@ func (c *Controller) awaitConfig(ctx context.Context, config uint64) error {
 	return nil
 }
 
-// notifyNode tells a node of a configuration until it has answered or its lease is over.
+// notifyNode sends a configuration to a node until the node has responded or its lease has expired.
 func (c *Controller) notifyNode(ctx context.Context, id cluster.NodeID, config, version uint64, until time.Time) error {
 	req := &nodepb.NotifyRequest{Config: config, Topology: version}
 	if id == c.cfg.Node {
@@ -362,8 +362,8 @@ func (c *Controller) nodesHere() (nodes []*metapb.SysNode, err error) {
 	return nodes, err
 }
 
-// leadLoop decides, while the system group is led here, who is there and who is not. Nothing else
-// is done in it: what waits here finds silent nodes late.
+// leadLoop decides which nodes are up, while this node leads the system group. It does nothing else, because any wait
+// here delays the detection of unreachable nodes.
 func (c *Controller) leadLoop(ctx context.Context) {
 	every := c.cfg.Cluster.SessionTimeout / 12
 	ticker := pulse.NewTicker(every)
@@ -385,7 +385,7 @@ func (c *Controller) leadLoop(ctx context.Context) {
 		} else {
 			c.table.resign()
 		}
-		last = time.Now() // what the above waited for is no such gap
+		last = time.Now() // the wait above does not count as such a gap
 	}
 }
 
@@ -420,7 +420,7 @@ func (c *Controller) findSilent(ctx context.Context) {
 	}
 }
 
-// nodesDown records nodes as down and lets the others know at once.
+// nodesDown records nodes as down and notifies the others immediately.
 func (c *Controller) nodesDown(ctx context.Context, refs []*metapb.NodeRef) error {
 	ctx, cancel := context.WithTimeout(ctx, c.cfg.Cluster.SessionTimeout)
 	defer cancel()
@@ -437,7 +437,7 @@ func (c *Controller) nodesDown(ctx context.Context, refs []*metapb.NodeRef) erro
 	return nil
 }
 
-// tellAll tells the nodes that are there of a topology. A node that misses it learns of it a moment later.
+// tellAll sends a topology to the nodes that are up. A node that misses it gets it a moment later.
 func (c *Controller) tellAll(ctx context.Context, version uint64, but []string) {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout/2)
 	defer cancel()

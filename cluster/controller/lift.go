@@ -17,10 +17,9 @@ import (
 )
 
 // A placement group keeps the form with which it was created. A group from the time when there was only one drive has a
-// single copy of everything permanently, and a group that uses all drives of the store cannot continue when drives
-// leave. Therefore groups that no longer fit the store are closed, so that no new chunks are written to them. The
-// workers of package repair rewrite their data in other groups, and they are removed when no drive contains data of
-// them any more.
+// single copy of everything permanently, and a group that uses all drives of the store cannot continue when drives are
+// removed. Therefore groups that no longer fit the store are closed, so that no new chunks are written to them. The
+// workers of package repair rewrite their data in other groups, and they are removed when no drive contains their data.
 
 const (
 	quietFor   = time.Minute      // time without a change of drives before groups are closed: after one zone was added, more may follow

@@ -15,7 +15,8 @@ import (
 func TestFlappingDrive(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		top := &cluster.Topology{Drives: map[storage.DriveID]cluster.Drive{}, PGs: map[storage.PGID]cluster.PG{}, NextPG: 1}
-		// Each round adds drives, and groups for all drives. Only the last groups are not outgrown. The first ones have no redundancy.
+		// Each round adds drives, and groups for all drives. Only the last groups are not outgrown. The first ones have no
+		// redundancy.
 		for _, zones := range []string{"a", "bc", "abc"} {
 			for _, z := range zones {
 				id := storage.DriveID{byte(len(top.Drives) + 1)}

@@ -34,13 +34,13 @@ type Proposer interface {
 
 // Cluster makes a controller one of several. Zone, Conn, Caller, Proposer and Replicas are required.
 type Cluster struct {
-	Zone      cluster.Zone // of this node; all its drives stand in it
+	Zone      cluster.Zone // of this node and all its drives
 	Advertise []string     // host:port where the other nodes reach this one, best first
-	Peers     []string     // addresses to try besides those that are known, whichever nodes are there
+	Peers     []string     // addresses to try in addition to the known ones, of any nodes
 	Version   string       // of the software, for people
 
 	Init     bool   // make a new store if nothing is here
-	StoreID  string // of the store that Init makes: 32 hex digits; "" is drawn
+	StoreID  string // of the store that Init creates: 32 hex digits; "" generates one
 	SealedCA []byte // the certificate authority of the store that Init makes; opaque
 
 	// Conn is the way to a node's Member service. It never blocks.
@@ -49,10 +49,11 @@ type Cluster struct {
 	Caller   func(context.Context) (cluster.NodeID, error)
 	Proposer Proposer
 	Replicas Replicas
-	// Store is a drive of any node, nil if there is no way to it. Optional: without it no placement group is known to hold nothing.
+	// Store is a drive of any node, nil if there is no way to it. Optional: without it no placement group is known to hold
+	// nothing.
 	Store func(storage.DriveID) storage.ShardStore
-	// SessionEnded is called when this node's session is over, before anybody counts on
-	// that (see Readers): reads in progress must end (design rule 17). Quick; nil is none.
+	// SessionEnded is called when this node's session is over, before other nodes rely on that (see Readers): reads in
+	// progress must end (design rule 17). It must be fast, and may be nil.
 	SessionEnded func()
 
 	SessionEvery   time.Duration // between renewals of this node's session; 0 is 1 s
@@ -97,7 +98,7 @@ func (c *Config) completeCluster() error {
 	return nil
 }
 
-// NodeIdentity is node.json: which node of which store a data folder belongs to.
+// NodeIdentity is node.json: which node of which store a data directory belongs to.
 type NodeIdentity struct {
 	Format  int                         `json:"format"` // 1
 	StoreID string                      `json:"store_id"`
@@ -118,7 +119,7 @@ func readNode(fsys vfsx.FS, dir string) (*NodeIdentity, error) {
 	return id, nil
 }
 
-// WriteNode makes a data folder that of a node which has joined a store.
+// WriteNode records in a data directory that it belongs to a node which has joined a store.
 func WriteNode(fsys vfsx.FS, dir string, id NodeIdentity) error {
 	id.Format = 1
 	if err := vfsx.MakeDir(fsys, dir); err != nil {
@@ -127,8 +128,8 @@ func WriteNode(fsys vfsx.FS, dir string, id NodeIdentity) error {
 	return errs.Wrap(errs.DriveFailed, "start", filepath.Join(dir, nodeName), writeJSON(fsys, filepath.Join(dir, nodeName), &id))
 }
 
-// PendingStore is the id of the store whose making in the data folder was interrupted, "" if none was. A start
-// with Cluster.Init goes on with that one, whatever Cluster.StoreID says.
+// PendingStore returns the ID of the store whose creation in the data directory was interrupted, or "". A start with
+// Cluster.Init continues that one, regardless of Cluster.StoreID.
 func PendingStore(fsys vfsx.FS, dir string) (string, error) {
 	in, err := readIntent(fsys, dir)
 	if err != nil || in == nil {
@@ -137,10 +138,10 @@ func PendingStore(fsys vfsx.FS, dir string) (string, error) {
 	return in.StoreID, nil
 }
 
-// InspectNode looks whether the data folder belongs to the node that cfg speaks of.
-// Nil means that it belongs to none yet, so that the node is to join a store or, with Init, to
-// make one, of the store of one process that is here if there is one (SoleStore, Adopt). Everything that is in the way of either, or of a start, is an error
-// that says what to do. It writes nothing and takes no lock.
+// InspectNode checks whether the data directory belongs to the node that cfg describes. nil means that it belongs to no
+// node yet. The node must then join a store or, with Init, create one, from the existing single-node store if there is
+// one (SoleStore, Adopt). Every obstacle to that, or to a start, is an error with advice. InspectNode writes nothing
+// and takes no lock.
 func InspectNode(cfg Config) (*NodeIdentity, error) {
 	if err := cfg.complete(); err != nil {
 		return nil, err
@@ -198,8 +199,8 @@ func inspectNode(cfg *Config) (*NodeIdentity, error) {
 	return nil, nil
 }
 
-// startNode brings a node of a cluster up with what is on its own disks; it waits
-// for no other node. What needs the others follows when they are there.
+// startNode starts a node of a cluster from its own disks, without waiting for other nodes. Steps that need the others
+// follow when they are up.
 func (c *Controller) startNode(ctx context.Context) error {
 	id, err := inspectNode(&c.cfg)
 	if err != nil {
@@ -235,7 +236,7 @@ func (c *Controller) startNode(ctx context.Context) error {
 	return nil
 }
 
-// nodeMade has the data folder of a store's first node say so.
+// nodeMade records in the data directory that it belongs to a store's first node.
 func (c *Controller) nodeMade(store string) error {
 	c.cl.identity = NodeIdentity{Format: 1, StoreID: store, Node: c.cfg.Node, Zone: c.cfg.Cluster.Zone}
 	return WriteNode(c.cfg.FS, c.cfg.DataDir, c.cl.identity)

@@ -16,11 +16,12 @@ import (
 	"cairn/storage/vfsx"
 )
 
-// The metadata that a store goes on with after a restore or a recovery is older than what the drives were told since. Whoever begins an era asks the drives what they
-// remember, those of all nodes that answer. Drives that could not be asked then may remember later epochs and would take no writes. So each drive that is opened is compared
-// with the table once in an era, and the placement groups go on beyond what it remembers (outdo).
+// After a restore or a recovery, the metadata is older than the epochs that the drives have received. So the node that
+// begins an era asks the drives of all reachable nodes for their epochs. Drives that could not be asked may remember
+// later epochs and would reject writes. Therefore each drive that is opened is compared with the table once per era,
+// and the placement groups advance beyond its epochs (outdo).
 
-// Memory is what the drives of this node remember of the store, and the era of the topology that this node knows.
+// Memory returns the state of the store that this node's drives remember, and the era of this node's topology.
 func (c *Controller) Memory() cluster.Memory {
 	m := cluster.Memory{Era: cluster.EraOf(c.Topology().Version)}
 	for _, d := range c.Drives() {
@@ -31,8 +32,8 @@ func (c *Controller) Memory() cluster.Memory {
 	return m
 }
 
-// recall opens drives whose server does not run, and returns what they remember. The caller holds their locks. A drive that does not open
-// remembers nothing; it is an error if none does.
+// recall opens drives whose server does not run, and returns what they remember. The caller holds their locks. A drive
+// that does not open remembers nothing; it is an error if none does.
 func recall(cfg *Config, found []Found) (m cluster.Memory, err error) {
 	opened := false
 	for _, f := range found {
@@ -75,8 +76,9 @@ func eraOf(found []Found) (era uint64) {
 	return era
 }
 
-// enterEra puts the metadata aside of a drive that was away when the store's metadata was restored from a backup: it may be a majority of what was
-// replaced. The drive's data stays, and its groups make new replicas there.
+// enterEra sets aside the metadata of a drive that was down when the store's metadata was restored from a backup,
+// because such drives could form a majority of the replaced groups. The drive's data stays, and its groups create new
+// replicas there.
 func (c *Controller) enterEra(fsys vfsx.FS, s *slot, ident *drive.Identity) error {
 	c.mu.Lock()
 	c.mu.era = max(c.mu.era, ident.Era)
@@ -101,7 +103,8 @@ func asideName(cfg *Config) string {
 	return drive.AsideName("metadata-" + cfg.Now().UTC().Format("20060102T150405"))
 }
 
-// putMetadataAside moves what the metadata plane has on a drive to a directory there, and returns that one's name; "" if there was nothing. It may be cut off anywhere and repeated.
+// putMetadataAside moves the metadata of a drive to a subdirectory and returns its name, or "" if there was no
+// metadata. It may be interrupted at any point and repeated.
 func putMetadataAside(fsys vfsx.FS, dir, aside string) (string, error) {
 	moved := false
 	for _, name := range stores() {
@@ -132,10 +135,11 @@ type compared struct {
 	era cluster.Era
 }
 
-// outdo has placement groups go on beyond the epochs that drives of this node remember. False: not all of it could be recorded.
+// outdo advances placement groups beyond the epochs that this node's drives remember. It returns false if not
+// everything could be recorded.
 func (c *Controller) outdo(ctx context.Context) bool {
 	era := cluster.EraOf(c.Topology().Version)
-	var table *cluster.Topology // read linearizably: what this node works with may lag behind the drives
+	var table *cluster.Topology // read linearizably: this node's topology may be older than the drives' epochs
 	for _, s := range c.slots {
 		c.mu.Lock()
 		d, done := s.drv, s.against

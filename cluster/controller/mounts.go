@@ -10,9 +10,9 @@ import (
 	"cairn/storage/vfsx"
 )
 
-// If a disk is not mounted at boot, an empty folder remains: its mount point, or a folder below it that was created
-// earlier. A new drive in it would fill the parent file system and replace a drive that is intact. Therefore
-// drives.json records where the file system of each drive was mounted, and an empty folder is treated as an emptied
+// If a disk is not mounted at boot, an empty directory remains: its mount point, or a directory below it that was
+// created earlier. A new drive in it would fill the parent file system and replace a drive that is intact. Therefore
+// drives.json records where the file system of each drive was mounted, and an empty directory is treated as an emptied
 // drive only while that file system is still mounted there.
 
 // isMount reports whether dir is on another device than its parent.
@@ -25,8 +25,8 @@ func isMount(fsys vfsx.FS, dir string) bool {
 	return err == nil && d.Dev != p.Dev
 }
 
-// mountOf returns the folder at which dir's file system is mounted, which is dir or one above it. It returns "" if this
-// cannot be determined.
+// mountOf returns the directory at which dir's file system is mounted, which is dir or one above it. It returns "" if
+// this cannot be determined.
 func mountOf(fsys vfsx.FS, dir string) string {
 	id, err := fsys.StatID(dir)
 	for err == nil {
@@ -46,8 +46,8 @@ func mountOf(fsys vfsx.FS, dir string) string {
 // fstab lists the file systems to mount on this machine.
 const fstab = "/etc/fstab"
 
-// bare returns the reason why the empty folder of a new drive may be waiting for its disk: the system is configured to
-// mount a disk there, and has not done so. Otherwise it returns "".
+// bare returns the reason why the empty directory of a new drive may be waiting for its disk: the system is configured
+// to mount a disk there, and has not done so. Otherwise it returns "".
 func bare(fsys vfsx.FS, dir string) string {
 	f, err := fsys.Open(fstab)
 	if err != nil {
@@ -71,7 +71,7 @@ func bare(fsys vfsx.FS, dir string) string {
 	return ""
 }
 
-// isApart reports whether dir is on another device than the data folder.
+// isApart reports whether dir is on another device than the data directory.
 func isApart(cfg *Config, dir string) bool {
 	d, err := cfg.FS.StatID(dir)
 	if err != nil {
@@ -81,13 +81,13 @@ func isApart(cfg *Config, dir string) bool {
 	return err == nil && d.Dev != data.Dev
 }
 
-// stand records the file system of a drive's folder.
+// stand records the file system of a drive's directory.
 func (r *record) stand(cfg *Config, dir string) {
 	r.Mount, r.MountedAt, r.Apart = isMount(cfg.FS, dir), mountOf(cfg.FS, dir), isApart(cfg, dir)
 }
 
-// unmounted returns the reason why the empty folder of a drive may be the result of a disk that is not mounted, or ""
-// if that is impossible. known is true if it is certain that a disk is missing.
+// unmounted returns the reason why the empty directory of a drive may be the result of a disk that is not mounted, or
+// "" if that is impossible. known is true if it is certain that a disk is missing.
 func (r *record) unmounted(cfg *Config, dir string) (why string, known bool) {
 	at := r.MountedAt
 	if at == "" && r.Mount {
@@ -98,7 +98,7 @@ func (r *record) unmounted(cfg *Config, dir string) (why string, known bool) {
 		return "it is not known whether a disk should be mounted there", false
 	case at != "/" && !isMount(cfg.FS, at):
 		return "nothing is mounted at " + at, true
-	case r.Apart && !isApart(cfg, dir): // in a container, the folder itself may always be a mount point
+	case r.Apart && !isApart(cfg, dir): // in a container, the directory itself may always be a mount point
 		return "it is on the disk of the data directory, and the drive was not", true
 	}
 	return "", false

@@ -9,8 +9,9 @@ import (
 	"cairn/storage/placement"
 )
 
-// PauseMoves ends, or begins again, all moving of data that has its redundancy where it is: to other drives because somebody leaves or drives are not evenly full, and
-// into other placement groups. It holds until it is taken back, whoever starts or leads. Errors: Conflict (an earlier release would not know what it means), Unavailable.
+// PauseMoves pauses or resumes the movement of data that has full redundancy: removals, balancing and rewriting. The
+// setting survives restarts and leader changes. Errors: Conflict (an earlier version would not understand it),
+// Unavailable.
 func (c *Controller) PauseMoves(ctx context.Context, paused bool) error {
 	if c.Topology().Format < cluster.Format2 {
 		return errs.New(errs.Conflict, "pause", "", "data movement cannot be paused until the upgrade is finalized: 'cairn status' shows what it waits for")
@@ -19,7 +20,7 @@ func (c *Controller) PauseMoves(ctx context.Context, paused bool) error {
 	return err
 }
 
-// BytesToEven is what has still to move until drives are as evenly full as they can be, besides what is on its way.
+// BytesToEven returns how much data must still move to balance the drives, in addition to the moves in progress.
 func (c *Controller) BytesToEven(ctx context.Context) (sum int64) {
 	t, spaces, within := c.Topology(), c.Spaces(), balanceFrom
 	if c.evening.Load() {

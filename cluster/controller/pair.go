@@ -18,8 +18,8 @@ import (
 	"cairn/storage/vfsx"
 )
 
-// copiesName is the file in the data directory that says which copies of the metadata may continue alone (multiraft.Witness). Stores begin it with format 3, since
-// earlier releases would change voters without it.
+// copiesName is the file in the data directory that says which copies of the metadata may continue alone
+// (multiraft.Witness). Stores begin it with format 3, since earlier releases would change voters without it.
 const copiesName = "copies.json"
 
 // copiesFile is that file.
@@ -50,15 +50,16 @@ func (w copiesFile) Write(b []byte) error {
 // pairs reports whether groups with two voters can continue with one, in a store of this format.
 func (c *Config) pairs(f cluster.Format) bool { return c.Cluster == nil && f >= cluster.Format3 }
 
-// allowPairs has groups with two voters continue with one, once files name a format that keeps earlier releases from opening the store.
+// allowPairs has groups with two voters continue with one, once files name a format that keeps earlier releases from
+// opening the store.
 func (c *Controller) allowPairs(named cluster.Format) {
 	if c.cfg.pairs(named) {
 		c.cfg.Groups.ContinueAlone()
 	}
 }
 
-// inspectPatiently is inspect, but gives a disk that is mounted late some time: a group that continues without one of its two voters copies everything again
-// when that returns.
+// inspectPatiently is inspect, but gives a disk that is mounted late some time: a group that continues without one of
+// its two voters copies everything again when that returns.
 func (c *Controller) inspectPatiently(ctx context.Context) (*Situation, error) {
 	for end := time.Now().Add(c.cfg.PairWait); ; {
 		sit, err := inspect(&c.cfg)
@@ -95,7 +96,8 @@ func (s *Situation) halfHere() bool {
 	})
 }
 
-// mayContinue reports whether a group may start with one of its two voters. The metadata plane decides when the drive is open.
+// mayContinue reports whether a group may start with one of its two voters. The metadata plane decides when the drive
+// is open.
 func mayContinue(cfg *Config, reg *registry, g *groupRecord) bool {
 	_, err := cfg.FS.Stat(filepath.Join(cfg.DataDir, copiesName))
 	return err == nil && len(g.Voters) == 2 && reg.Format >= int(cluster.Format3)

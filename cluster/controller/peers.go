@@ -54,7 +54,7 @@ func (p *peerTable) known(addrs map[cluster.NodeID][]string) {
 	}
 }
 
-// heard stores what a node reported about itself.
+// heard stores a node's report about itself.
 func (p *peerTable) heard(h *nodepb.Hello, replicas []*nodepb.HelloReplica) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -69,7 +69,7 @@ func (p *peerTable) heard(h *nodepb.Hello, replicas []*nodepb.HelloReplica) {
 	}
 }
 
-// hearsay stores what a node reported about others. What a node reports about itself takes precedence.
+// hearsay stores a node's report about other nodes. A node's report about itself takes precedence.
 func (p *peerTable) hearsay(known []*nodepb.Hello, leader string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -31,8 +31,9 @@ func (c *Controller) fillVacant(ctx context.Context, t *cluster.Topology) {
 	}
 }
 
-// idleOn are the placement groups that keep somebody from leaving though they hold nothing that is stored: those made while there were more drives
-// than now, so that there is no other one for its places. They are closed by then, see liftLoop: to an open one somebody may be writing. Nil if anything else is left there.
+// idleOn returns the placement groups that block a removal although they hold no stored data. They were created when
+// there were more drives, so no other drive can take their positions. They are closed by then (see liftLoop), because
+// clients may write to an open one. idleOn returns nil if anything else remains on the drives.
 func (c *Controller) idleOn(ctx context.Context, t *cluster.Topology, l *plan.Leaver) (idle []uint32) {
 	left := plan.RemainsOn(t, l.Drives)
 	if t.Format < cluster.Format2 || left.Homeless+left.Last == 0 || left.Moving+left.Replicas > 0 {
@@ -67,14 +68,15 @@ func (c *Controller) anyStore(id storage.DriveID) storage.ShardStore {
 
 const (
 	idleLook = 2 * time.Second // bounds the look into one placement group
-	goneFor  = time.Minute     // that a drive is down before no write is under way any more that counted on it: a write ends with a look at which drives are up, and is committed within 15 s
+	goneFor  = time.Minute     // after a drive went down, until no write that relied on it is in progress: a write ends with a check of the drives, and is committed within 15 s
 )
 
-// forsaken reports whether a closed group holds nothing but what writes left that were cut off, and whether that is as safe without the drives that leave:
-// one of these writes may be committed after all. It stays on the others until it is known to be nobody's, which may take a day.
+// forsaken reports whether a closed group holds only data of interrupted writes, and whether that data is as safe
+// without the drives that are being removed. One of these writes may still be committed. Its data stays on the other
+// drives until it is known to be unreferenced, which may take a day.
 //
-// It is as safe if it can be read without them. And without drives that are down for a while: no write is acknowledged any more that needs them. Only,
-// they must be too few to hold anything alone, or nobody could tell what they have.
+// It is as safe if it can be read without them, and without drives that have been down for a while: no write that needs
+// those is acknowledged now. But they must be too few to hold anything alone, because their contents are unknown.
 func (c *Controller) forsaken(ctx context.Context, t *cluster.Topology, pg *cluster.PG) bool {
 	if c.cfg.Forsaken == nil {
 		return false
@@ -90,7 +92,7 @@ func (c *Controller) forsaken(ctx context.Context, t *cluster.Topology, pg *clus
 		if !plan.IsUp(t, id) {
 			continue
 		}
-		// No writer that does not know yet that the group is closed adds anything behind our look.
+		// A writer that does not know yet that the group is closed must not add data after this check.
 		if store := c.anyStore(id); store == nil || store.SetEpochs(ctx, map[storage.PGID]storage.Epoch{pg.ID: pg.Epoch}) != nil {
 			return false
 		}
@@ -109,7 +111,7 @@ func (c *Controller) isGone(id storage.DriveID) bool {
 	return ok && time.Since(since) >= goneFor
 }
 
-// vacate takes one step towards empty drives and says what still lies there; "" is nothing.
+// vacate takes one step towards empty drives and describes the remaining data; "" means none.
 func (c *Controller) vacate(ctx context.Context, t *cluster.Topology, l *plan.Leaver) string {
 	goneMS := c.cfg.Groups.Time().UnixMilli() - c.cfg.VoterGrace.Milliseconds()
 	plan.EachPosition(t, l.Drives, goneMS, func(pg *cluster.PG, i int, why plan.Obstacle) {
@@ -127,7 +129,8 @@ func (c *Controller) vacate(ctx context.Context, t *cluster.Topology, l *plan.Le
 	return ""
 }
 
-// movePlace gives place i of a group to another drive. Resynchronisation fills it, and readers ask the drive before it until that is done.
+// movePlace gives place i of a group to another drive. Resynchronisation fills it, and readers ask the drive before it
+// until that is done.
 func (c *Controller) movePlace(ctx context.Context, pg *cluster.PG, i int, to plan.Position) error {
 	_, err := c.sys(ctx, &metapb.SysCommand{Op: &metapb.SysCommand_UpdatePg{UpdatePg: moveOp(pg, i, to)}})
 	return err

@@ -8,8 +8,8 @@ import (
 	"cairn/storage/errs"
 )
 
-// TestRejectedFinalizeHasNoEffect asks to finalize an upgrade while a node is down, which is rejected. The new release may turn out to be bad on that node, so when it is back,
-// all nodes must still be able to roll back.
+// TestRejectedFinalizeHasNoEffect asks to finalize an upgrade while a node is down, which is rejected. The new release
+// may turn out to be bad on that node, so when it is back, all nodes must still be able to roll back.
 func TestRejectedFinalizeHasNoEffect(t *testing.T) {
 	inMesh(t, func(t *testing.T, m *mesh) {
 		m.base = Config{Format: cluster.Format2, FinalizeAfter: 24 * time.Hour}

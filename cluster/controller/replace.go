@@ -15,9 +15,9 @@ import (
 	"cairn/storage/errs"
 )
 
-// takeBack lets a drive in again that was replaced, since it may have the last copies of something: it takes its slot and its places, and the
-// resynchronisation compares it with the others. Who had them meanwhile may return likewise. Its
-// copies of the metadata are other groups' members no more, and are removed as all such are.
+// takeBack readmits a replaced drive, because it may have the last copies of some data. The drive takes back its slot
+// and its positions, and resync compares it with the others. The drive that had them meanwhile may return in the same
+// way. Its metadata replicas are no longer members of their groups, and are removed like all such replicas.
 func (c *Controller) takeBack(ctx context.Context, s *slot, t *cluster.Topology, ident drive.Identity) {
 	if t.Format < cluster.Format2 {
 		c.setTrouble(s, nil, "holds drive %s, which was replaced by another one: leave it there, it is readmitted once the upgrade is finalized ('cairn status')", ident.DriveID.Short())
@@ -47,10 +47,10 @@ func (c *Controller) takeBack(ctx context.Context, s *slot, t *cluster.Topology,
 	poke(s.poke)
 }
 
-// replaceRequest is an operator's word that what is in a slot's folder is to make way for a new drive.
+// replaceRequest is an operator's request to replace the contents of a slot's directory with a new drive.
 type replaceRequest struct {
 	force  bool
-	plan   bool // only say what it comes to
+	plan   bool // only describe the effect
 	answer chan<- replaceAnswer
 }
 
@@ -59,19 +59,22 @@ type replaceAnswer struct {
 	err  error
 }
 
-// replaceWait is how long ReplaceDrive waits for a slot that is busy: with a look at a slow disk, or until its drive is recorded as down.
+// replaceWait is how long ReplaceDrive waits for a slot that is busy: with a look at a slow disk, or until its drive is
+// recorded as down.
 const replaceWait = 20 * time.Second
 
-// ReplaceDrive makes a new, empty drive in the folder of a slot, in place of the drive that is recorded there and lost. What
-// lies in the folder is put aside in it. The answer says what was done. node "" is this one; path is the folder, or the path recorded.
+// ReplaceDrive creates a new, empty drive in the directory of a slot, in place of the lost drive that is recorded
+// there. Existing files move to a subdirectory. It returns a description of the change. node "" is this node; path is
+// the directory, or the recorded path.
 //
-// Errors: NotFound (no such node or slot), Conflict (the drive there works; or, without force, something would or may be lost: the text
-// says what), Unavailable.
+// Errors: NotFound (no such node or slot), Conflict (the drive there works; or, without force, something would or may
+// be lost: the text says what), Unavailable.
 func (c *Controller) ReplaceDrive(ctx context.Context, node cluster.NodeID, path string, force bool) (string, error) {
 	return c.replaceDrive(ctx, node, path, replaceRequest{force: force})
 }
 
-// PlanReplace says what ReplaceDrive would do, and what is in the way of it. It changes nothing. Errors: those of ReplaceDrive that force does not help against.
+// PlanReplace describes the effect of ReplaceDrive and any obstacles. It changes nothing. It returns the errors of
+// ReplaceDrive that force cannot override.
 func (c *Controller) PlanReplace(ctx context.Context, node cluster.NodeID, path string) (string, error) {
 	return c.replaceDrive(ctx, node, path, replaceRequest{plan: true})
 }
@@ -115,7 +118,7 @@ func (s memberServer) ReplaceDrive(ctx context.Context, req *nodepb.ReplaceDrive
 	return &nodepb.ReplaceDriveResponse{Told: told}, err
 }
 
-// askSlot hands the operator's word to the slot's loop, again while that answers Busy.
+// askSlot passes the operator's request to the slot's loop, and repeats it while the loop returns Busy.
 func (c *Controller) askSlot(ctx context.Context, s *slot, r replaceRequest) (string, error) {
 	err := error(errs.Newf(errs.Unavailable, "replace", s.Path, "the disk does not respond: try again"))
 	for {
@@ -209,7 +212,7 @@ func (c *Controller) replaceHere(ctx context.Context, s *slot, r replaceRequest)
 	return told, nil
 }
 
-// planText says what the replacement of a drive comes to.
+// planText describes the effect of replacing a drive.
 func planText(t *cluster.Topology, s *slot, old cluster.Drive, inTheWay string) string {
 	places := 0
 	for _, pg := range t.PGs {

@@ -23,18 +23,22 @@ import (
 	"cairn/storage/vfsx"
 )
 
-// The metadata of a store that has lost all of it is made anew from a backup, on drives that still have their extents:
+// If a store has lost all of its metadata, it is recreated from a backup, on drives that still have their extents:
 //
-//  1. New stores are filled in a folder of their own on each drive that gets a voter (restoreFolder). Until they are whole nothing
+//  1. New stores are filled in a folder of their own on each drive that gets a voter (restoreFolder). Until they are
+//  whole nothing
 //     else has changed, and a try that failed or was cut off leaves nothing but that folder, which the next one clears.
-//  2. restore.json in the data folder says that they take the place of the old ones, which are put aside. A process that
+//  2. restore.json in the data folder says that they take the place of the old ones, which are put aside. A process
+//  that
 //     finds it does not start: the restoring is to be repeated, whatever it had come to.
 //
-// The groups are born under new replicas, with rows of the backup. What was given out after the backup is not given out again, whatever was restored before: a restore begins
-// an era behind all that the drives remember (cluster.Era, memory.go). What no row names stays on the drives (Topology.KeepMS).
+// The groups are created with new replicas and the rows of the backup. IDs that were issued after the backup are not
+// issued again, even after several restores: a restore begins an era after all that the drives remember (cluster.Era,
+// memory.go). Data that no row names stays on the drives (Topology.KeepMS).
 //
-// Of a cluster one node does this, while the others run and can say that they have no majority of any group (RestoreOptions.Others). It begins with the only
-// copies, and the leaders of the groups make others on the other nodes, as for every group. What is left there of before is put out, as after a recovery (recover.go).
+// In a cluster, one node does this while the others run and confirm that they have no majority of any group
+// (RestoreOptions.Others). It begins with the only replicas, and the leaders of the groups create more on the other
+// nodes, as for every group. Old replicas there are removed, as after a recovery (recover.go).
 
 const (
 	restoreName   = "restore.json"
@@ -53,28 +57,29 @@ type RestoreSource interface {
 // RestoreOptions of Restore.
 type RestoreOptions struct {
 	Raft     multiraft.Config // as of a start
-	Replace  bool             // put aside metadata that is there
+	Replace  bool             // set existing metadata aside
 	Progress func(bytes int64)
-	// Others asks the other nodes of a cluster. t is what the backup knows, and has the nodes that joined since without a zone. Its error says why the metadata must not be
-	// restored. Not asked for a single-node store.
+	// Others asks the other nodes of a cluster. t is the topology of the backup, plus the nodes that joined later, without
+	// a zone. An error explains why the metadata must not be restored. It is not called for a single-node store.
 	Others func(ctx context.Context, t *cluster.Topology) (Others, error)
 }
 
-// Others is what the other nodes of a cluster have of the metadata that is replaced.
+// Others describes the old metadata on the other nodes of a cluster.
 type Others struct {
 	Gone   map[cluster.GroupID][]cluster.ReplicaID // replicas that must never act again
 	Memory cluster.Memory
 	Joined []cluster.Node // those of t without a zone, with it
-	// Authority returns the certificate authority of the cluster, for a backup from before the store became one; nil if the nodes speak without TLS.
+	// Authority returns the certificate authority of the cluster, for a backup from before the store became one; nil if
+	// the nodes speak without TLS.
 	Authority func() (*metapb.SysCA, error)
 }
 
-// Restored tells what Restore did.
+// Restored is the result of Restore.
 type Restored struct {
 	Drives  []string // that were found
 	Missing []string // configured, and not a drive of the store
 	Copies  []string // drives that have a copy of the metadata now
-	Aside   string   // the folder on each drive where old metadata was put; empty if there was none
+	Aside   string   // the directory on each drive where old metadata was put; empty if there was none
 	Ranges  int
 	Buckets int
 }
@@ -82,12 +87,13 @@ type Restored struct {
 // restoring is restore.json.
 type restoring struct {
 	Format int    `json:"format"`
-	Aside  string `json:"aside"`          // what the drives had before lies there; what is in its place is the new
+	Aside  string `json:"aside"`          // contains the previous metadata of the drives; the metadata in the usual place is new
 	Era    uint64 `json:"era,omitempty"`  // cluster.Era that begins
 	Done   bool   `json:"done,omitempty"` // the file stays, from format 3 on: the data directory remembers the era even if other drives are mounted by the next restore
 }
 
-// checkRestored refuses a start on metadata that is only half in place. It returns the era that began with the last restore.
+// checkRestored refuses a start on metadata that is only half in place. It returns the era that began with the last
+// restore.
 func checkRestored(cfg *Config) (era uint64, err error) {
 	var r restoring
 	there, err := readJSON(cfg.FS, filepath.Join(cfg.DataDir, restoreName), &r)
@@ -97,8 +103,9 @@ func checkRestored(cfg *Config) (era uint64, err error) {
 	return 0, errs.New(errs.InvalidArgument, "start", cfg.DataDir, "the restore of the metadata was interrupted: run the same 'cairn restore metadata' again")
 }
 
-// Restore makes the metadata of a store anew from a backup, in the folders of this process. Its server must not run. Errors: InvalidArgument and
-// Conflict (refused, with the way out), Busy (somebody uses the folders), DriveFull; then nothing has changed.
+// Restore recreates the metadata of a store from a backup, in the directories of this process. The server must not be
+// running. Errors, after which nothing has changed: InvalidArgument and Conflict (rejected, with advice), Busy (another
+// process uses the directories), DriveFull.
 func Restore(ctx context.Context, cfg Config, from RestoreSource, o RestoreOptions) (out Restored, err error) {
 	if err := cfg.complete(); err != nil {
 		return out, err
@@ -154,7 +161,7 @@ type restore struct {
 	era       cluster.Era    // that begins
 }
 
-// look finds the drives, and refuses what is not the backup's store.
+// look finds the drives, and rejects any that do not belong to the backup's store.
 func (r *restore) look() error {
 	if err := r.checkNode(); err != nil {
 		return err
@@ -191,7 +198,8 @@ func (r *restore) look() error {
 	return nil
 }
 
-// checkNode refuses a data folder that belongs to another node, or to another kind of store, than is configured.
+// checkNode rejects a data directory that belongs to a different node, or a different kind of store, than is
+// configured.
 func (r *restore) checkNode() error {
 	refuse := func(format string, args ...any) error {
 		return errs.Newf(errs.InvalidArgument, "restore", r.cfg.DataDir, format, args...)
@@ -217,7 +225,7 @@ func (r *restore) checkNode() error {
 	return nil
 }
 
-// lock takes all folders, as a server does, and looks whether there is metadata.
+// lock locks all directories, as a server does, and checks whether they contain metadata.
 func (r *restore) lock() error {
 	dirs := []string{r.cfg.DataDir}
 	for _, f := range r.found {
@@ -298,7 +306,7 @@ func (r *restore) plan(ctx context.Context) error {
 	return nil
 }
 
-// askOthers makes sure that the other nodes of a cluster do not have the metadata, and finds what is left of it.
+// askOthers makes sure that the other nodes of a cluster do not have the metadata, and finds its remains.
 func (r *restore) askOthers(ctx context.Context) (err error) {
 	if r.cfg.Cluster == nil {
 		return nil
@@ -342,7 +350,7 @@ func (r *restore) voting() (out []Found) {
 	return out
 }
 
-// build makes the new stores beside the old ones.
+// build creates the new stores next to the old ones.
 func (r *restore) build(ctx context.Context) error {
 	r.clear()
 	host, err := multiraft.New(r.o.Raft)
@@ -372,7 +380,7 @@ func (r *restore) build(ctx context.Context) error {
 // load writes the rows of all groups.
 func (r *restore) load(ctx context.Context, host *multiraft.Host) error {
 	done, told := int64(0), int64(0)
-	nowMS := max(r.cfg.Now().UnixMilli(), r.memory.BornMS) // the clock may be behind
+	nowMS := max(r.cfg.Now().UnixMilli(), r.memory.BornMS) // the clock may be slow
 	r.era = max(cluster.EraOf(r.system.Store.Version), r.memory.Era) + 1
 	has := func(b storage.BucketID) bool { return r.system.Buckets[b] }
 	n := r.from.Groups() - 1
@@ -417,7 +425,7 @@ func (r *restore) load(ctx context.Context, host *multiraft.Host) error {
 	})
 }
 
-// draw gives every group new replicas.
+// draw assigns new replicas to every group.
 func (r *restore) draw() error {
 	ids := []cluster.GroupID{cluster.SystemGroup}
 	for i := range r.ranges {
@@ -472,19 +480,20 @@ func (r *restore) birth(host *multiraft.Host) error {
 	return nil
 }
 
-// clear removes what a try has left beside the old stores.
+// clear removes the files that an earlier attempt left next to the old stores.
 func (r *restore) clear() {
 	for _, f := range r.found {
-		_ = r.cfg.FS.RemoveAll(filepath.Join(f.Path, restoreFolder)) // else the next try does, or fails over it
+		_ = r.cfg.FS.RemoveAll(filepath.Join(f.Path, restoreFolder)) // otherwise the next attempt removes it, or fails
 	}
 }
 
-// stores are what the metadata plane has on a drive.
+// stores returns the directories of the metadata plane on a drive.
 func stores() []string {
 	return []string{"raftlog", "state", "raftspool", "raftlog.corrupt", "state.corrupt", "raftlog.corrupt-2", "state.corrupt-2", "raftlog.damaged", "state.damaged"}
 }
 
-// swap puts the new stores into the places of the old ones. It may be cut off anywhere, and is repeated with new stores then.
+// swap puts the new stores into the places of the old ones. It may be cut off anywhere, and is repeated with new stores
+// then.
 func (r *restore) swap() error {
 	fsys, marker := r.cfg.FS, filepath.Join(r.cfg.DataDir, restoreName)
 	if r.before == nil {
@@ -516,7 +525,7 @@ func (r *restore) swap() error {
 	if err != nil {
 		return errs.Wrap(errs.DriveFailed, "restore", marker, err)
 	}
-	for _, f := range r.found { // only now: while it is there a repetition knows what is new
+	for _, f := range r.found { // only now: while it exists, a repeated restore can identify the new stores
 		aside := filepath.Join(f.Path, r.before.Aside)
 		if old, err := fsys.List(aside); err == nil && len(old) == 0 {
 			_ = fsys.Remove(aside)
@@ -538,7 +547,7 @@ func (r *restore) swapDrive(dir string) error {
 		return err
 	}
 	fresh := filepath.Join(dir, restoreFolder)
-	for _, name := range stores() { // what is there is of a try before
+	for _, name := range stores() { // left by an earlier attempt
 		if err := fsys.RemoveAll(filepath.Join(dir, name)); err != nil {
 			return err
 		}
@@ -556,7 +565,8 @@ func (r *restore) remembers() bool {
 	return cluster.Format(r.system.Store.StoreFormat) >= cluster.Format3
 }
 
-// enter has a drive know that its metadata is of the new era: by that, drives that were away are told from those that were here (enterEra).
+// enter records on a drive that its metadata belongs to the new era. This distinguishes it from drives that were down
+// (enterEra).
 func (r *restore) enter(f *Found) error {
 	if !r.remembers() {
 		return nil
@@ -566,7 +576,7 @@ func (r *restore) enter(f *Found) error {
 	return drive.WriteIdentity(r.cfg.FS, f.Path, ident)
 }
 
-// putAside moves the old stores into a folder that appears when all are in it.
+// putAside moves the old stores into a directory that appears when all are in it.
 func (r *restore) putAside(dir, aside string) error {
 	fsys, tmp := r.cfg.FS, aside+".tmp"
 	if err := vfsx.MakeDir(fsys, tmp); err != nil {

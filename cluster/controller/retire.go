@@ -15,8 +15,8 @@ import (
 	"cairn/storage/pulse"
 )
 
-// RetireDrive asks a drive to leave, or to stay after all. What lies there is moved to others, then it is removed, and its node lets go of the folder.
-// Errors, beside those of MayRetire: NotFound, Unavailable.
+// RetireDrive starts or cancels the removal of a drive. Its data moves to other drives, then the drive is removed, and
+// its node releases the directory. Errors, in addition to MayRetire's: NotFound, Unavailable.
 func (c *Controller) RetireDrive(ctx context.Context, id storage.DriveID, leaving bool) error {
 	if err := plan.MayRetire(c.Topology()); err != nil {
 		return err
@@ -25,8 +25,8 @@ func (c *Controller) RetireDrive(ctx context.Context, id storage.DriveID, leavin
 	return err
 }
 
-// leaveTicks is for how long nobody else may have been asked to leave before anything moves: who empties several drives or nodes
-// names them one after the other, and nothing is to move to one that is named next.
+// leaveTicks is how long after the last request for a removal data begins to move. Operators name several drives or
+// nodes one after the other, and data should not move to the one that is named next.
 const leaveTicks = 5
 
 // departures is what this process has seen of those who leave.
@@ -35,7 +35,8 @@ type departures struct {
 	names   []string
 }
 
-// leaveLoop sees out who leaves. Of a cluster's nodes the one that leads the system group does it; all take note of since when.
+// leaveLoop sees out who leaves. Of a cluster's nodes the one that leads the system group does it; all take note of
+// since when.
 func (c *Controller) leaveLoop(ctx context.Context) {
 	ticker := pulse.NewTicker(c.cfg.Tick)
 	defer ticker.Stop()
@@ -77,10 +78,12 @@ func (c *Controller) watchLeavers(all []plan.Leaver) (rested bool) {
 	return now.Sub(c.mu.leavers.changed) >= leaveTicks*c.cfg.Tick
 }
 
-// undecidedFor is how long it may take to find out that nothing needs what a lost drive had: a minute after it went down, writes that were cut off are known as such (goneFor).
+// undecidedFor is how long it may take to determine that the data of a lost drive is not needed: a minute after it went
+// down, interrupted writes can be recognized (goneFor).
 const undecidedFor = 3 * goneFor
 
-// Undecided reports whether it is still being found out what only the drives of a leaver had. Until then, nothing needs to be given up.
+// Undecided reports whether cairn is still determining which data existed only on the drives that are being removed.
+// Until then, nothing needs to be given up.
 func (c *Controller) Undecided(l *plan.Leaver) bool {
 	c.mu.Lock()
 	rested := time.Since(c.mu.leavers.changed)
@@ -92,7 +95,8 @@ func (c *Controller) Undecided(l *plan.Leaver) bool {
 	return rested < undecidedFor
 }
 
-// seeOut moves what lies on those who leave, as far as there is a place for it, and removes those that hold nothing.
+// seeOut moves the data of drives and nodes that are being removed, as far as other drives can take it, and removes the
+// empty ones.
 func (c *Controller) seeOut(ctx context.Context, t *cluster.Topology, all []plan.Leaver) {
 	for i := range all {
 		if ctx.Err() != nil {
@@ -131,7 +135,7 @@ func retiredText(id storage.DriveID) string {
 	return fmt.Sprintf("drive %s was retired, and nothing that is stored needs it: take it out of the configuration. Its directory may be emptied; if it is configured and empty at a start, it becomes a new drive", id.Short())
 }
 
-// letGo closes the drives of this node that have left, and leaves their folders alone from then on.
+// letGo closes the removed drives of this node, and no longer touches their directories.
 func (c *Controller) letGo() {
 	t := c.Topology()
 	for _, s := range c.slots {
@@ -165,11 +169,12 @@ func (c *Controller) release(s *slot, id storage.DriveID) {
 	c.note("slot "+s.name, slog.LevelWarn, retiredText(id))
 }
 
-// giveUpRounds bounds how often GiveUp looks anew at groups that changed under it.
+// giveUpRounds limits how often GiveUp rereads groups that changed concurrently.
 const giveUpRounds = 20
 
-// GiveUp ends the wait for one who leaves and is lost for good: what only its drives had is given up. Conflict if it is not leaving, or
-// not down; Unavailable while some of its metadata has no other place yet.
+// GiveUp ends the wait for a drive or node that is being removed and is permanently lost. It gives up the data that
+// existed only there. Errors: Conflict if it is not being removed or not down; Unavailable while some of its metadata
+// replicas have not been replaced yet.
 func (c *Controller) GiveUp(ctx context.Context, who plan.Leaver) error {
 	for range giveUpRounds {
 		t, err := c.readTopology(ctx)
@@ -192,12 +197,13 @@ func (c *Controller) GiveUp(ctx context.Context, who plan.Leaver) error {
 	return errs.New(errs.Unavailable, "leave", "", "placement groups keep changing: try again")
 }
 
-// giveUpRest lets one go whose places have no other drive to go to: they stay vacant until there is one, and what the others can still read is written anew.
+// giveUpRest removes a drive or node whose positions no other drive can take. They stay vacant until one can, and the
+// data that is still readable is rewritten.
 func (c *Controller) giveUpRest(ctx context.Context, t *cluster.Topology, l *plan.Leaver) error {
 	var pgs []uint32
 	plan.EachPosition(t, l.Drives, 0, func(pg *cluster.PG, _ int, _ plan.Obstacle) { pgs = append(pgs, uint32(pg.ID)) })
 	if len(pgs) == 0 || t.Format < cluster.Format2 {
-		return nil // it leaves by itself
+		return nil // it is removed automatically
 	}
 	if n := plan.RemainsOn(t, l.Drives).Replicas; n > 0 {
 		return errs.Newf(errs.Unavailable, "leave", "", "%d metadata replicas on %s are being recreated elsewhere: repeat the command when status shows none", n, l.Name)
@@ -215,7 +221,7 @@ func (c *Controller) giveUpPlaces(ctx context.Context, t *cluster.Topology, l *p
 			if slices.Contains(mine, id) {
 				to.Drive = plan.HomeOf(t, &pg, i).ID
 				if to.Drive.IsZero() && !before.IsZero() && !slices.Contains(mine, before) && t.Drives[before].State != cluster.DriveRemoved {
-					to = plan.Position{Drive: before, Since: 2} // back to where it came from, which lacks what was written since
+					to = plan.Position{Drive: before, Since: 2} // back to its previous drive, which lacks the newer data
 				}
 			} else if !slices.Contains(mine, before) {
 				continue

@@ -36,8 +36,9 @@ func (n *node) without(slot int, fs *vfsx.Mem) *node {
 	return o
 }
 
-// A drive of a store that is one process is taken away: it is emptied, its folder is let go, and the next start does without it. The power
-// may fail at any moment of that. A drive that was not asked to leave belongs to the store, even if no slot is configured for it.
+// A drive of a store that is one process is taken away: it is emptied, its folder is let go, and the next start does
+// without it. The power may fail at any moment of that. A drive that was not asked to leave belongs to the store, even
+// if no slot is configured for it.
 func TestDriveRetires(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, 3, 2, 2).mustStart()
@@ -141,8 +142,8 @@ func TestRetiredFolderIsUsedAgain(t *testing.T) {
 	}
 }
 
-// A drive that leaves and is lost meanwhile is given up by command (cairn drive retire --lost), and only then: one that works, or was not asked to leave, keeps
-// what it has.
+// A drive that leaves and is lost meanwhile is given up by command (cairn drive retire --lost), and only then: one that
+// works, or was not asked to leave, keeps what it has.
 func TestLostDriveIsGivenUp(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, 3, 2, 2).mustStart()

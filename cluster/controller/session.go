@@ -29,19 +29,21 @@ type lease struct {
 	first   uint64    // the newest version when the first session was granted
 	refusal string    // why the session was refused, for people
 	end     *time.Timer
-	waiting chan struct{} // closed when a session is granted; nil if nobody waits for one
+	waiting chan struct{} // closed when a session is granted; nil if no caller waits for one
 
 	formatWaits string // why the newest format is not final, as the system group's leader says
 }
 
-// InSession reports whether this node has a session. Without one it must not begin reads: nobody may know of them.
+// InSession reports whether this node has a session. Without one, it must not begin reads, because other nodes would
+// not know of them.
 func (c *Controller) InSession() bool { return c.cfg.Cluster == nil || c.connected() }
 
-// sessionPatience is how long after the end of a session, or the start of the process, another one is worth waiting for: with a zone the system group
-// lost its leader, and the rest elects one.
+// sessionPatience is how long after the end of a session, or the start of the process, another one is worth waiting
+// for: with a zone the system group lost its leader, and the rest elects one.
 const sessionPatience = 5 * time.Second
 
-// AwaitSession returns once this node has a session. Unavailable: it has had none for longer than the loss of a leader explains.
+// AwaitSession returns once this node has a session. Unavailable: it has had none for longer than the loss of a leader
+// explains.
 func (c *Controller) AwaitSession(ctx context.Context) error {
 	for !c.InSession() {
 		c.mu.Lock()
@@ -79,9 +81,8 @@ func (c *Controller) sessionOver() {
 	}
 }
 
-// Readers are the nodes that may be reading objects that were found before the call:
-// those that are there, and those whose session may not be over yet although they
-// are recorded as down or removed. Errors: Unavailable, ctx's.
+// Readers returns the nodes that may be reading objects that were found before the call: nodes that are up, and nodes
+// whose session may not have expired although they are recorded as down or removed. Errors: Unavailable, ctx's.
 func (c *Controller) Readers(ctx context.Context) ([]cluster.NodeID, error) {
 	t, err := c.readTopology(ctx)
 	if err != nil {
@@ -130,11 +131,13 @@ func (c *Controller) connected() bool {
 	return !l.granted.IsZero() && isBefore(time.Now(), l.granted.Add(c.cfg.Cluster.SessionTimeout))
 }
 
-// informedFor is for how long a topology is recent enough to commit writes by it. With the time that a commit takes it is less than goneFor.
+// informedFor is for how long a topology is recent enough to commit writes by it. With the time that a commit takes it
+// is less than goneFor.
 const informedFor = goneFor / 2
 
-// Informed reports whether this node knows well enough which drives are there to commit writes that count on them. A process that was stopped for a while, or a machine that slept, does not: its
-// placement groups may have ended since. The next session tells it.
+// Informed reports whether this node's knowledge of the drives is recent enough to commit writes that rely on them.
+// After a process was suspended or a machine slept, it is not: placement groups may have ended meanwhile. The next
+// session updates it.
 func (c *Controller) Informed() bool {
 	if c.cfg.Cluster == nil {
 		return true
@@ -164,7 +167,8 @@ func (c *Controller) AwaitInformed(ctx context.Context) error {
 	return nil
 }
 
-// isBefore reports whether now is before the end of a session or lease by both clocks. The monotonic clock stands still while a machine is asleep, and the wall clock can be set back.
+// isBefore reports whether now is before the end of a session or lease by both clocks. The monotonic clock stops while
+// a machine is asleep, and the wall clock can be set back.
 func isBefore(now, end time.Time) bool {
 	return now.Before(end) && now.Round(0).Before(end.Round(0))
 }
@@ -261,10 +265,11 @@ func (c *Controller) askSession(ctx context.Context, to cluster.NodeID, req *nod
 	return resp, err
 }
 
-// compareMax is the longest call whose answer says enough about clocks.
+// compareMax is the longest call whose response is precise enough to compare clocks.
 const compareMax = 2 * time.Second
 
-// compareClocks hands on what the system group's leader says of its clock and of those it hears of. A node that leads nothing hears of no other.
+// compareClocks passes on the clock readings that the system group's leader reports, its own and other nodes'. A node
+// that leads nothing has no other source for them.
 func (c *Controller) compareClocks(asked time.Time, took time.Duration, clocks map[string]int64) {
 	if took > compareMax {
 		return
@@ -276,7 +281,7 @@ func (c *Controller) compareClocks(asked time.Time, took time.Duration, clocks m
 	}
 }
 
-// clocksHere is what the clocks show that this node hears of.
+// clocksHere returns the clock readings that this node has received.
 func (c *Controller) clocksHere() map[string]int64 {
 	clocks := map[string]int64{}
 	for id, t := range c.cfg.Groups.Clocks() {
@@ -338,9 +343,9 @@ func (c *Controller) sessionFailed(ctx context.Context, to cluster.NodeID, err e
 	}
 }
 
-// goodbye has this node recorded as down before it stops, so that nobody tries it in vain.
+// goodbye records this node as down before it stops, so that other nodes do not call it in vain.
 func (c *Controller) goodbye() {
-	c.cl.call <- struct{}{} // no renewal is on its way any more, which would come after it
+	c.cl.call <- struct{}{} // no renewal is in progress now, which could arrive after the goodbye
 	defer func() { <-c.cl.call }()
 	c.cl.gone = true
 	if !c.connected() || len(c.others()) == 0 {
@@ -366,15 +371,15 @@ func (c *Controller) configHere() (n uint64) {
 	return n
 }
 
-// configTold is configHere for the system group's leader, which may acknowledge changes up to there as soon as it hears of it. So nothing here
-// may go by what was remembered before.
+// configTold is configHere for the system group's leader, which may acknowledge changes up to that point as soon as it
+// receives it. So nothing here may use older cached configuration afterwards.
 func (c *Controller) configTold() uint64 {
 	n := c.configHere()
 	c.forgetBefore(n)
 	return n
 }
 
-// forgetBefore ends what was remembered of configurations before n.
+// forgetBefore invalidates cached configurations before n.
 func (c *Controller) forgetBefore(n uint64) {
 	for {
 		old := c.config.Load()
@@ -384,17 +389,17 @@ func (c *Controller) forgetBefore(n uint64) {
 	}
 }
 
-// ConfigMark answers a number that changes before a change of the configuration is acknowledged: what was read here after it was asked for holds as long as it
-// is the same. ok is false while this node has no lease on the configuration, and may not go by what it remembers.
+// ConfigMark returns a number that changes before a change of the configuration is acknowledged. Configuration that was
+// read after the call is valid as long as the number stays the same. ok is false while this node has no lease on the
+// configuration, and must not use its cache.
 func (c *Controller) ConfigMark() (mark uint64, ok bool) {
 	until := c.configUntil.Load()
 	return c.config.Load(), until != nil && isBefore(time.Now(), *until)
 }
 
-// ConfigRead calls fn with this node's copy of the system group's state, of one
-// moment, if that holds every change of the configuration acknowledged before the
-// call (design rule 9). Unavailable if it may not: then read at the leader. What fn
-// answered counts only if ConfigRead answers no error.
+// ConfigRead calls fn with a consistent view of this node's copy of the system group, if that copy has every change of
+// the configuration that was acknowledged before the call (design rule 9). Otherwise it returns Unavailable, and the
+// caller reads at the leader. The results of fn are valid only if ConfigRead returns no error.
 func (c *Controller) ConfigRead(fn func(r pebble.Reader) error) error {
 	may := func() (floor uint64, err error) {
 		c.mu.Lock()
@@ -435,8 +440,8 @@ func (c *Controller) ConfigRead(fn func(r pebble.Reader) error) error {
 	return answer
 }
 
-// AwaitConfig returns once no gateway acts on a configuration before config any
-// more: only then may a change be acknowledged. Errors: Unavailable, Timeout, ctx's. It may be repeated.
+// AwaitConfig returns once no gateway uses a configuration before config. Only then may a change be acknowledged. It
+// may be repeated. Errors: Unavailable, Timeout, ctx's.
 func (c *Controller) AwaitConfig(ctx context.Context, config uint64) error {
 	if c.cfg.Cluster == nil || config == 0 {
 		return nil
@@ -472,7 +477,7 @@ func (c *Controller) awaitAt(ctx context.Context, to cluster.NodeID, config uint
 	return err
 }
 
-// atSystemLeader reads the system group linearizably if its leader is here, else answers NotLeader.
+// atSystemLeader reads the system group linearizably if its leader is on this node. Otherwise, it returns NotLeader.
 func (c *Controller) atSystemLeader(ctx context.Context, fn func(r pebble.Reader) error) error {
 	return c.cfg.Groups.Read(ctx, cluster.SystemGroup, func(r pebble.Reader) error {
 		view := multiraft.Snapshot(r)

@@ -6,7 +6,8 @@ import (
 	"unsafe"
 )
 
-// TestLeasesEndWhileAMachineSleeps checks a lease on a machine that was suspended: its wall clock went on, and its monotonic clock stood still.
+// TestLeasesEndWhileAMachineSleeps checks a lease on a machine that was suspended: its wall clock went on, and its
+// monotonic clock stood still.
 func TestLeasesEndWhileAMachineSleeps(t *testing.T) {
 	// behind returns a time whose monotonic reading is earlier by d. The package time offers no way to make one.
 	behind := func(at time.Time, d time.Duration) time.Time {

@@ -24,8 +24,8 @@ import (
 	"cairn/storage/vfsx"
 )
 
-// slot is a configured place and what is going on there. The fields below the
-// line are guarded by Controller.mu, but drv and trouble before the loops start.
+// slot is a configured drive directory and its state. The fields below the line are guarded by Controller.mu, except
+// for drv and trouble before the loops start.
 type slot struct {
 	Slot
 	index int
@@ -33,7 +33,7 @@ type slot struct {
 	poke  chan struct{} // wakes the slot's loop
 	asked chan replaceRequest
 
-	empty   int          // looks in a row that found the folder empty; slot loop only
+	empty   int          // consecutive checks that found the directory empty; slot loop only
 	retries retries      // slot loop only
 	since   atomic.Int64 // unix ns of the start of a check that has not ended; 0 is none
 
@@ -43,7 +43,7 @@ type slot struct {
 	lock    io.Closer
 	raft    bool                           // drv was handed to the metadata plane
 	start   *metapb.SysCommand             // DriveStarted that is not recorded yet
-	late    bool                           // a start was answered TooLate: nobody knows whether it was recorded
+	late    bool                           // a start got TooLate, so it is unknown whether it was recorded
 	pending *metapb.SysCommand             // PutDrive or ReplaceDrive that is not recorded yet
 	epochs  map[storage.PGID]storage.Epoch // that drv has persisted
 	pace    pace                           // of drv; it has a lock of its own
@@ -54,13 +54,12 @@ type slot struct {
 	fails   int                            // how many drives have failed here since the start of the process
 	trouble string                         // why there is no drive, for people; empty if all is well
 	last    storage.DriveID                // recorded in the slot last
-	left    bool                           // that one was retired: the folder is left alone
+	left    bool                           // that one was retired: the directory is left alone
 	given   bool                           // the start continued without the drive while it was being opened
 }
 
-// openNow opens the formatted drive in the slot and hands it to the planes. The
-// data plane sees it once the topology names it. Errors: Busy and AccessDenied
-// (the lock), else what drive.Open and AddDrive answer.
+// openNow opens the formatted drive in the slot and passes it to the planes. The data plane sees it once the topology
+// names it. Errors: Busy and AccessDenied (the lock), and the errors of drive.Open and AddDrive.
 func (c *Controller) openNow(s *slot, ident drive.Identity) (err error) {
 	fsys, err := vfsx.Hold(c.cfg.FS, s.Path)
 	if err != nil {
@@ -121,8 +120,8 @@ func (c *Controller) openNow(s *slot, ident drive.Identity) (err error) {
 	}
 	c.mu.Unlock()
 	c.note("slot "+s.name, slog.LevelInfo, "")
-	// A drive takes appends only to groups whose epoch it was told since its start.
-	// Nobody writes to it yet, so there is time; what changes meanwhile follows under the lock.
+	// A drive accepts appends only for groups whose epoch it has received since its start. No client writes to it yet, so
+	// there is time; later changes follow under the lock.
 	c.pushEpochs(c.Topology(), []*slot{s}, epochsFirst)
 	c.publishing <- struct{}{}
 	defer func() { <-c.publishing }()
@@ -137,7 +136,8 @@ func (c *Controller) openNow(s *slot, ident drive.Identity) (err error) {
 	return nil
 }
 
-// openSlot is openNow, but does not wait for a drive that hangs: the slot's loop opens it when it responds. The error is a Timeout then. A drive that takes long because it checks what a crash has left is awaited, but not for longer than StartTimeout.
+// openSlot is openNow, but does not wait for a drive that hangs: it returns Timeout, and the slot's loop opens the
+// drive when it responds. It waits for a drive that is recovering from a crash, but not longer than StartTimeout.
 func (c *Controller) openSlot(s *slot, ident drive.Identity) error {
 	began, opened, ended := time.Now(), make(chan error, 1), make(chan struct{})
 	c.closes.Go(func() {
@@ -192,8 +192,8 @@ func (c *Controller) responds(s *slot) bool {
 	}
 }
 
-// tryFailed checks, before the drive of a slot is opened again after a failure, whether it can be written and read. A drive that failed for want of space needs an
-// eighth of its reserve: with less, its metadata would take nothing.
+// tryFailed checks, before the drive of a slot is opened again after a failure, whether it can be written and read. A
+// drive that failed for want of space needs an eighth of its reserve: with less, its metadata would take nothing.
 func (c *Controller) tryFailed(fsys vfsx.FS, s *slot, reserve int64) error {
 	c.mu.Lock()
 	err := s.fail
@@ -222,8 +222,8 @@ func (c *Controller) changeStores(change func(map[storage.DriveID]*drive.Drive))
 // epochsFirst is how long a drive that was just opened has to persist epochs.
 const epochsFirst = 5 * time.Second
 
-// addToGroups hands the drive to the metadata plane, which puts damaged stores
-// aside by itself: the group loop replaces the replicas that were in them.
+// addToGroups passes the drive to the metadata plane, which sets damaged stores aside automatically. The group loop
+// replaces their replicas.
 func (c *Controller) addToGroups(s *slot, ident drive.Identity, d *drive.Drive) error {
 	return c.cfg.Groups.AddDrive(multiraft.Drive{
 		ID: ident.DriveID, Zone: s.Zone, FS: d.FS(), Dir: s.Path,
@@ -270,7 +270,8 @@ func (c *Controller) failSlot(s *slot, d *drive.Drive, err error) {
 	}
 }
 
-// closeSlot ends the use of the slot's drive, which failed with err unless that is nil. False: it is not open there any more. It does not block.
+// closeSlot ends the use of the slot's drive, which failed with err unless that is nil. It returns false if the drive
+// is no longer open there. It does not block.
 func (c *Controller) closeSlot(s *slot, d *drive.Drive, err error, trouble string) bool {
 	c.mu.Lock()
 	if s.drv != d || d == nil {
@@ -314,7 +315,7 @@ func (c *Controller) setTrouble(s *slot, err error, format string, args ...any) 
 	c.note("slot "+s.name, slog.LevelError, line)
 }
 
-// watchSlot is a slot's loop: all input and output on the folder happens here.
+// watchSlot is a slot's loop: all input and output on the directory happens here.
 func (c *Controller) watchSlot(ctx context.Context, s *slot) {
 	timer := time.NewTimer(pulse.After(c.cfg.Tick))
 	defer timer.Stop()
@@ -374,7 +375,7 @@ func (c *Controller) step(ctx context.Context, s *slot) {
 	f := look(&c.cfg, s.Slot, &reg)
 	if vfsx.IsShortage(f.Err) {
 		vfsx.TellShortage(c.cfg.FS, c.log, f.Err)
-		return // it says nothing of the folder: the next look does
+		return // this says nothing about the directory: the next check does
 	}
 	if f.Err != nil || f.State != drive.Empty {
 		s.empty = 0
@@ -404,7 +405,7 @@ func (c *Controller) step(ctx context.Context, s *slot) {
 	}
 }
 
-// stepMissing makes the folder of a slot that never had a drive, if it may be made.
+// stepMissing creates the directory of a slot that never had a drive, if that is allowed.
 func (c *Controller) stepMissing(s *slot) {
 	if _, ok := c.recorded(c.Topology(), s); ok {
 		c.setTrouble(s, nil, "the directory is missing: bring the drive back, or create an empty directory there to rebuild it")
@@ -452,7 +453,7 @@ func (c *Controller) stillThere(id storage.DriveID) bool {
 	return d == nil || d.Check() == nil
 }
 
-// stepEmpty makes a new drive in an empty folder: one more, or in place of the one recorded there.
+// stepEmpty creates a new drive in an empty directory: an additional one, or a replacement for the one recorded there.
 func (c *Controller) stepEmpty(ctx context.Context, s *slot) {
 	if s.retries.rest() {
 		return
@@ -479,7 +480,8 @@ func (c *Controller) stepEmpty(ctx context.Context, s *slot) {
 	}
 	c.mu.Lock()
 	r := c.mu.reg.find(old.ID)
-	// It was emptied under this process, or, where there is no other node, on the disk of the data folder, which is here.
+	// It was emptied under this process, or, where there is no other node, on the disk of the data directory, which is
+	// here.
 	emptied := s.id == old.ID || c.cfg.Cluster == nil && r != nil && r.MountedAt != "" && !r.Apart
 	c.mu.Unlock()
 	if replaces && !emptied && !c.knowsOthers() {
@@ -500,9 +502,9 @@ func (c *Controller) mountAwaited(s *slot) bool {
 	return s.trouble == "" && c.mu.reg.names(s.name)
 }
 
-// knowsOthers reports whether nodes that failed together with this one, as in a power cut, must be recorded as down by now. Until then their
-// drives look as if they had the other copies of what was here. Only a leader finds that out, and a new one begins to listen anew: so it is two timeouts
-// from when this node's session with it began.
+// knowsOthers reports whether nodes that failed together with this one, as in a power cut, must be recorded as down by
+// now. Until then, their drives seem to have the other copies of this drive's data. Only a leader detects that, and a
+// new leader restarts its timers. So it takes two timeouts from the start of this node's session with the leader.
 func (c *Controller) knowsOthers() bool {
 	if c.cfg.Cluster == nil {
 		return true
@@ -515,7 +517,7 @@ func (c *Controller) knowsOthers() bool {
 	return time.Since(c.mu.lease.since) > 2*c.cfg.Cluster.SessionTimeout
 }
 
-// makeDrive makes a new drive in an empty folder and has it take the place of the one recorded there.
+// makeDrive creates a new drive in an empty directory, in place of the one recorded there.
 func (c *Controller) makeDrive(s *slot, t *cluster.Topology) {
 	id, err := c.newID()
 	if err != nil {
@@ -531,7 +533,8 @@ func (c *Controller) makeDrive(s *slot, t *cluster.Topology) {
 	c.adopt(s, t, ident)
 }
 
-// leaderPatience is how long a drive that came back waits for a leader of the system group. There may be none without this drive.
+// leaderPatience is how long a drive that came back waits for a leader of the system group. There may be none without
+// this drive.
 const leaderPatience = 2 * time.Second
 
 // stepFormatted opens a drive that came back, or says why not.
@@ -543,7 +546,7 @@ func (c *Controller) stepFormatted(ctx context.Context, s *slot, ident drive.Ide
 	t, err := c.readTopology(asking)
 	cancel()
 	if err != nil {
-		// Without a leader, no drive joins. But this one may be what a majority needs: so it is opened if a start would open it.
+		// Without a leader, no drive joins. But a majority may need this one, so it is opened if a start would open it.
 		t = c.Topology()
 	}
 	rec, known := t.Drives[ident.DriveID]
@@ -558,7 +561,7 @@ func (c *Controller) stepFormatted(ctx context.Context, s *slot, ident drive.Ide
 	case ident.StoreID == t.StoreID && known && rec.State == cluster.DriveRemoved && rec.Zone == s.Zone && rec.Node == c.cfg.Node:
 		c.takeBack(ctx, s, t, ident)
 	case stays:
-		return // its trouble is told already
+		return // its problem is reported already
 	case ident.StoreID != c.StoreID():
 		c.setTrouble(s, nil, "%s", foreignStore(&c.cfg, s.Path, ident.StoreID))
 	case cluster.Zone(ident.Zone) != s.Zone || known && rec.Zone != s.Zone:
@@ -620,7 +623,8 @@ func (c *Controller) setPending(s *slot, cmd *metapb.SysCommand) {
 	s.pending = cmd
 }
 
-// driveRow is the row of an open drive as of the start before: this one is recorded by itself (startCommand).
+// driveRow returns the row of an open drive as of its previous start. The current start is recorded separately
+// (startCommand).
 func (c *Controller) driveRow(s *slot, ident drive.Identity) *metapb.SysDrive {
 	d := c.newDrive(s, ident.DriveID)
 	return sysstate.DriveToRow(&d, max(ident.Starts, 1)-1)

@@ -8,7 +8,8 @@ import (
 	"cairn/storage"
 )
 
-// TestDrivesChangePlacesOnANode exchanges the directories of a node's drives while the node is stopped. The store must record where they are now.
+// TestDrivesChangePlacesOnANode exchanges the directories of a node's drives while the node is stopped. The store must
+// record where they are now.
 func TestDrivesChangePlacesOnANode(t *testing.T) {
 	inMesh(t, func(t *testing.T, m *mesh) {
 		n := m.node("a1", "a", 2)

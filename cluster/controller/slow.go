@@ -23,7 +23,7 @@ const (
 	probesKept  = 4           // probes of a drive that it is judged by
 	largeEvery  = 4           // probes: one of so many is large, if the drive gets that much
 	quickFor    = time.Minute // a slow drive is taken for quick again after it was so long without a break
-	comparedMax = 100         // that a drive is compared with: as many at random tell as much as all
+	comparedMax = 100         // drives that a drive is compared with: a random sample of this size is as good as all
 )
 
 // pace is how quick the drive in a slot is. The drive is probed while it is used, or slow: an idle store does nothing.
@@ -42,7 +42,8 @@ type pace struct {
 	quickAt time.Time // since when a slow drive is quick; zero: it is not
 }
 
-// noteLocked takes over a time. Of the latest ones the second best counts, so that a moment's load does not; none does before there are enough.
+// noteLocked takes over a time. Of the latest ones the second best counts, so that a moment's load does not; none does
+// before there are enough.
 func (p *pace) noteLocked(what int, took time.Duration) {
 	if took <= 0 {
 		return // there was nothing to read, or no time passed
@@ -57,7 +58,7 @@ func (p *pace) noteLocked(what int, took time.Duration) {
 	}
 }
 
-// takesRow and speedFrom are a speed as nodes tell it.
+// takesRow and speedFrom convert a speed to and from the form in which nodes exchange it.
 func takesRow(takes [placement.Timed]time.Duration) (us []uint64) {
 	for _, t := range takes {
 		us = append(us, uint64(t.Microseconds()))
@@ -195,7 +196,8 @@ func (c *Controller) maySlow(id storage.DriveID) bool {
 	return slow < max(1, all/4)
 }
 
-// slowText returns since when a drive is slow, how slow, and what to do. "": it is not slow, or as quick as its peers again and only counts as slow until that lasts.
+// slowText returns since when a drive is slow, how slow, and what to do. "": it is not slow, or as quick as its peers
+// again and only counts as slow until that lasts.
 func (c *Controller) slowText(s *slot, id storage.DriveID) (since time.Time, text string) {
 	s.pace.mu.Lock()
 	speed, since, quick := s.pace.speed, s.pace.slowAt, !s.pace.quickAt.IsZero()
@@ -209,7 +211,7 @@ func (c *Controller) slowText(s *slot, id storage.DriveID) (since time.Time, tex
 	for what, name := range [placement.Timed]string{"a small read", "a small write", "reading 512 KiB", "writing 512 KiB"} {
 		var only placement.Speed
 		only.Takes[what] = speed.Takes[what]
-		if usual, ok := placement.Usual(peers, what); ok && only.SlowerThan(peers, true) { // what is as quick as elsewhere is no reason
+		if usual, ok := placement.Usual(peers, what); ok && only.SlowerThan(peers, true) { // a speed that is usual elsewhere is no reason
 			takes = append(takes, fmt.Sprintf("%s takes %.1f ms (others %.1f)", name, speed.Takes[what].Seconds()*1000, usual.Seconds()*1000))
 		}
 	}
@@ -228,8 +230,8 @@ func (c *Controller) slowDrive(id storage.DriveID) bool {
 // handOverRest is how long a group is left alone after a try to hand it over.
 const handOverRest = 20 * time.Second
 
-// leaveSlowDrive hands a group that is led from a slow drive to a voter on another one: each commit waits for the leader's drive, and for
-// no other that is slow.
+// leaveSlowDrive hands a group that is led from a slow drive to a voter on another one: each commit waits for the
+// leader's drive, and for no other that is slow.
 func (c *Controller) leaveSlowDrive(ctx context.Context, st multiraft.GroupStatus) {
 	t := c.Topology()
 	var voters []cluster.Replica
@@ -260,7 +262,8 @@ func (c *Controller) leaveSlowDrive(ctx context.Context, st multiraft.GroupStatu
 // steadyFor is how often LeadersRest a node has to be there without a break before groups are handed to it.
 const steadyFor = 6
 
-// mayLead reports whether a group may be handed to a replica: not on a drive that is slow or leaves, nor to a node that comes and goes.
+// mayLead reports whether a group may be handed to a replica: not on a drive that is slow or leaves, nor to a node that
+// comes and goes.
 func (c *Controller) mayLead(t *cluster.Topology, r cluster.Replica) bool {
 	d := t.Drives[r.Drive]
 	return r.Voter && !r.Lost && d.State == cluster.DriveActive && !plan.Leaves(t, d.ID) && !c.slowDrive(d.ID) && c.steady(d.Node)

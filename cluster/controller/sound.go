@@ -11,8 +11,10 @@ import (
 	"cairn/storage/errs"
 )
 
-// A disk or a memory error can damage single rows of a copy of the metadata. Most are found when they are used, and the copy is replaced. But a process that starts needs the whole topology,
-// and may read it from the damaged copy. So it compares the copies that it has first, and goes on without those that are damaged for certain. The group replaces them as it does all that stop.
+// A disk or memory error can damage single rows of a metadata replica. Most are found when they are used, and the
+// replica is replaced. But a starting process needs the whole topology, and may read it from the damaged replica. So it
+// first compares its replicas, and continues without the ones that are certainly damaged. The group replaces them like
+// any stopped replica.
 
 // soundCopies stops damaged copies of the system group in this process, and returns once it has a leader again.
 func (c *Controller) soundCopies(ctx context.Context) error {

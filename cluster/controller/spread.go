@@ -24,8 +24,8 @@ type leading struct {
 	since time.Time
 }
 
-// tendNode looks after what is here of a group: replicas that are lost or that the group
-// has replaced, and if it is led here, all its replicas.
+// tendNode maintains the local part of a group: replicas that are lost or were replaced and, if this node leads the
+// group, all its replicas.
 func (c *Controller) tendNode(ctx context.Context, st multiraft.GroupStatus) {
 	if !c.connected() {
 		return
@@ -49,8 +49,8 @@ func (c *Controller) tendNode(ctx context.Context, st multiraft.GroupStatus) {
 	if _, ok := c.groups.moving[st.Group]; ok {
 		return
 	}
-	// Whoever led before may have been cut off in the middle of a change. What is
-	// recorded is read first, then that this node leads now, then the members.
+	// The previous leader may have been interrupted during a change. So first read the records, then confirm that this
+	// node leads, then read the members.
 	if !c.current(ctx) {
 		return
 	}
@@ -94,7 +94,7 @@ func (c *Controller) reachable(id storage.DriveID) bool {
 	return open
 }
 
-// missingAfter is how long a replica may be recorded before it is there.
+// missingAfter is how long a replica may be recorded before it exists.
 const missingAfter = 5 * time.Minute
 
 // reportMissing reports replicas that are recorded on drives here, but are not there: the
@@ -152,8 +152,9 @@ func (c *Controller) recordedReplica(t *cluster.Topology, g cluster.GroupID, id 
 // straysAfter is how many looks in a row must find a replica unrecorded.
 const straysAfter = 3
 
-// sweepStrays destroys replicas here that their group has removed. A replica is recorded before it is made, and stays so for as long as it is a member. But the
-// record alone proves nothing: after 'cairn recover', it may come from an old copy of the system group, and the replica may be the last one of its range.
+// sweepStrays destroys replicas here that their group has removed. A replica is recorded before it is made, and stays
+// so for as long as it is a member. But the record alone proves nothing: after 'cairn recover', it may come from an old
+// copy of the system group, and the replica may be the last one of its range.
 func (c *Controller) sweepStrays(ctx context.Context, st multiraft.GroupStatus) {
 	var members []cluster.Replica
 	if st.Leader != "" {
@@ -169,7 +170,7 @@ func (c *Controller) sweepStrays(ctx context.Context, st multiraft.GroupStatus) 
 		t := c.Topology()
 		_, recorded := c.recordedReplica(t, st.Group, r.ID)
 		member := slices.ContainsFunc(members, func(m cluster.Replica) bool { return m.ID == r.ID })
-		// Who is alone here and still hears of a leader is a member, whatever is recorded.
+		// A replica that is alone here and still hears from a leader is a member, regardless of the records.
 		if _, known := t.Groups[st.Group]; !known || recorded || member {
 			delete(c.groups.strays, r.ID)
 			continue
@@ -198,7 +199,7 @@ func (c *Controller) sweepStrays(ctx context.Context, st multiraft.GroupStatus) 
 	}
 }
 
-// proveRemoval has a group confirm that it goes on without a replica.
+// proveRemoval has a group confirm that it continues without a replica.
 func (c *Controller) proveRemoval(ctx context.Context, g cluster.Group, id cluster.ReplicaID) (multiraft.Removal, error) {
 	ctx, cancel := context.WithTimeout(ctx, 2*callTimeout)
 	defer cancel()
@@ -212,7 +213,7 @@ func (c *Controller) proveRemoval(ctx context.Context, g cluster.Group, id clust
 		}
 		same := &metapb.SetReplicasOp{Group: uint64(g.ID), IfMembers: g.Members, Replicas: sysstate.ReplicasToRow(g.Replicas)}
 		_, err := c.sys(ctx, &metapb.SysCommand{Op: &metapb.SysCommand_SetReplicas{SetReplicas: same}})
-		if errs.Is(err, errs.Conflict) { // an answer of the state machine: so it is committed
+		if errs.Is(err, errs.Conflict) { // a response of the state machine, so it is committed
 			return nil
 		}
 		return err
@@ -244,7 +245,7 @@ func (c *Controller) moveLeader(ctx context.Context, st multiraft.GroupStatus) {
 	ctx, cancel := context.WithTimeout(ctx, proposeTimeout)
 	defer cancel()
 	err := c.cfg.Groups.TransferLeader(ctx, st.Group, to.ID)
-	c.groups.leading[st.Group] = leading{st.Term, time.Now()} // not again at once
+	c.groups.leading[st.Group] = leading{st.Term, time.Now()} // not again immediately
 	if err != nil && !errs.Is(err, errs.NotLeader) {
 		c.note("leader", slog.LevelInfo, fmt.Sprintf("group %d was not handed to node %s: %v", st.Group, t.Drives[to.Drive].Node, err))
 		return

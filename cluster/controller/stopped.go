@@ -16,8 +16,8 @@ import (
 	"cairn/storage/vfsx"
 )
 
-// Stopped is the metadata of a store of one process that does not run: it cannot, without a majority. Everything that is
-// open is held as a running server holds it.
+// Stopped is the metadata of a store of one process that does not run: it cannot, without a majority. Everything that
+// is open is held as a running server holds it.
 type Stopped struct {
 	Host     *multiraft.Host
 	Topology *cluster.Topology // by a copy that may not be the newest
@@ -28,8 +28,9 @@ type Stopped struct {
 	locks []io.Closer
 }
 
-// OpenStopped opens what is left of a store. Nothing is changed but what a start of the metadata plane changes. Errors: InvalidArgument (there is no such store here, or a
-// start would be refused for another reason than a missing majority), Busy (a server uses it). host is closed with it, and after an error.
+// OpenStopped opens the remains of a store. It changes no more than a start of the metadata plane does. Errors:
+// InvalidArgument (there is no such store here, or a start would be rejected for a reason other than a missing
+// majority), Busy (a server uses it). host is closed with the store, and after an error.
 func OpenStopped(cfg Config, host *multiraft.Host) (*Stopped, error) {
 	s := &Stopped{Host: host, cfg: cfg}
 	if err := s.open(); err != nil {
@@ -74,7 +75,7 @@ func (s *Stopped) open() error {
 			return err
 		}
 		if open = append(open, f); f.Identity.Era < era {
-			continue // its metadata was replaced while it was away
+			continue // its metadata was replaced while it was down
 		}
 		fsys, err := vfsx.Hold(s.cfg.FS, f.Path)
 		if err != nil {

@@ -10,8 +10,9 @@ import (
 	"cairn/proto/metapb"
 )
 
-// TestLastCopyIsNoStray recovers the system group from a copy that is older than the last change of a range's replicas, as 'cairn recover' does. The range is recovered some seconds
-// later. Until then its last copy is not recorded anywhere, and must not be destroyed.
+// TestLastCopyIsNoStray recovers the system group from a copy that is older than the last change of a range's replicas,
+// as 'cairn recover' does. The range is recovered some seconds later. Until then its last copy is not recorded
+// anywhere, and must not be destroyed.
 func TestLastCopyIsNoStray(t *testing.T) {
 	inMesh(t, func(t *testing.T, m *mesh) {
 		m.up("a1", "b1", "c1")

@@ -28,7 +28,7 @@ import (
 
 func be64(b []byte) uint64 { return binary.BigEndian.Uint64(b) }
 
-// readTopology reads what the system group has recorded, linearizably.
+// readTopology reads the topology from the system group, linearizably.
 func (c *Controller) readTopology(ctx context.Context) (t *cluster.Topology, err error) {
 	if c.cfg.Cluster != nil {
 		return c.fetchTopology(ctx)
@@ -42,11 +42,12 @@ func (c *Controller) readTopology(ctx context.Context) (t *cluster.Topology, err
 	return t, err
 }
 
-// lookEvery is the least time between two looks at the topology. Where somebody leaves or is filled, hundreds of its rows change one after the other, and each look reads them all; a
-// change that comes alone is seen at once.
+// lookEvery is the minimum time between two reads of the topology. During a removal or a rebuild, hundreds of its rows
+// change one after the other, and each read covers them all. A single change is seen immediately.
 const lookEvery = 20 * time.Millisecond
 
-// mainLoop publishes the topology. It waits for no leader of the system group: others may have one, and store what names placement groups that are new here.
+// mainLoop publishes the topology. It waits for no leader of the system group: others may have one, and store what
+// names placement groups that are new here.
 func (c *Controller) mainLoop(ctx context.Context) {
 	changed, stop := c.cfg.Groups.Subscribe(cluster.SystemGroup)
 	defer stop()
@@ -81,9 +82,11 @@ func (c *Controller) mainLoop(ctx context.Context) {
 	}
 }
 
-// recordLoop has recorded what the slots see, after each look of mainLoop. While the system group has no leader, each command waits for one.
+// recordLoop records the state of the slots after each round of mainLoop. While the system group has no leader, each
+// command waits for one.
 func (c *Controller) recordLoop(ctx context.Context) {
-	// A command that is refused changes the group, too: what failed is tried again at the next tick, not because of itself.
+	// A command that is refused changes the group, too: what failed is tried again at the next tick, not because of
+	// itself.
 	failed := false
 	for {
 		select {
@@ -100,7 +103,7 @@ func (c *Controller) recordLoop(ctx context.Context) {
 	}
 }
 
-// dropHung fails drives that do not answer a look.
+// dropHung fails drives that do not respond to a check.
 func (c *Controller) dropHung() {
 	now := time.Now().UnixNano()
 	for _, s := range c.slots {
@@ -140,7 +143,7 @@ func (c *Controller) refresh(ctx context.Context) {
 	}
 	c.note("topology", slog.LevelInfo, "")
 	if t.Version == 0 {
-		return // a node that has heard of nobody yet
+		return // a node that knows no other node yet
 	}
 	c.publish(t) // also what drives did not take the last time
 	c.saveRegistry()
@@ -149,7 +152,8 @@ func (c *Controller) refresh(ctx context.Context) {
 	}
 }
 
-// Renew publishes the topology as it is now: something names what the one here does not know. Errors: Unavailable.
+// Renew publishes the current topology. It is called when something refers to a part that the local topology lacks.
+// Errors: Unavailable.
 func (c *Controller) Renew(ctx context.Context) error {
 	t, err := c.sharedTopology(ctx)
 	if err == nil {
@@ -172,17 +176,16 @@ func (c *Controller) Latest(ctx context.Context) *cluster.Topology {
 	return c.Topology()
 }
 
-// publish makes a topology the one that everybody works with, if it is newer. The
-// drives are told the epochs first, all at the same time, since they take appends under exactly the
-// epoch they were told: in between, writers are refused and look for the new topology. So a drive that takes
-// too long is not waited for; it is told again at the next tick, and until it has persisted an epoch, whoever
-// moves or compares shards must not count on it.
+// publish makes a topology the current one, if it is newer. It first sends the epochs to the drives, all at the same
+// time, because they accept appends only with exactly their epoch: in between, writers are rejected and wait for the
+// new topology. So publish does not wait for a slow drive, which gets the epochs again at the next tick. Until a drive
+// has persisted an epoch, workers that move or compare shards must not rely on it.
 func (c *Controller) publish(t *cluster.Topology) {
 	c.publishing <- struct{}{}
 	defer func() { <-c.publishing }()
 	wait := c.cfg.EpochWait
 	if c.Topology().Version == 0 {
-		wait = epochsFirst // nobody writes yet
+		wait = epochsFirst // no client writes yet
 	}
 	c.pushEpochs(t, c.slots, wait)
 	if t.Version <= c.Topology().Version {
@@ -199,7 +202,7 @@ func (c *Controller) publish(t *cluster.Topology) {
 	}
 }
 
-// pushEpochs tells the drives in the slots the epochs they have not persisted yet, for as long as wait.
+// pushEpochs sends the drives in the slots the epochs that they have not persisted yet, and waits at most for wait.
 func (c *Controller) pushEpochs(t *cluster.Topology, slots []*slot, wait time.Duration) {
 	ctx, cancel := context.WithTimeout(context.Background(), wait)
 	defer cancel()
@@ -240,7 +243,7 @@ func (c *Controller) pushEpochs(t *cluster.Topology, slots []*slot, wait time.Du
 	wg.Wait() // SetEpochs ends with ctx
 }
 
-// reconcile has recorded what the slots see and what the system group does not know yet. False: not all of it.
+// reconcile records the states of slots that the system group does not know yet. It returns false if some remain.
 func (c *Controller) reconcile(ctx context.Context) (all bool) {
 	all = true
 	for _, s := range c.slots {
@@ -251,7 +254,7 @@ func (c *Controller) reconcile(ctx context.Context) (all bool) {
 	}
 	t := c.Topology()
 	self, known := t.Nodes[c.cfg.Node]
-	down := known && self.State != cluster.NodeActive // and then its drives are, until its session begins anew
+	down := known && self.State != cluster.NodeActive // then its drives are down as well, until its next session begins
 	for _, d := range t.SortedDrives() {
 		if d.Node != c.cfg.Node || ctx.Err() != nil {
 			continue
@@ -307,8 +310,8 @@ func (c *Controller) recordedStart(s *slot) bool {
 	return s.drv != nil && s.start == nil && s.pending == nil
 }
 
-// recordSlot proposes what is not recorded yet about the drive in a slot. A drive
-// that the system group refuses must not act: it is dropped.
+// recordSlot proposes the unrecorded state of the drive in a slot. A drive that the system group rejects must not be
+// used, so it is dropped.
 func (c *Controller) recordSlot(ctx context.Context, s *slot) error {
 	c.noteMoved(s)
 	c.mu.Lock()
@@ -364,7 +367,7 @@ func (c *Controller) recordStart(ctx context.Context, s *slot) error {
 	if _, err := c.sys(ctx, start); err != nil {
 		c.mu.Lock()
 		if s.start == start && (errs.Is(err, errs.NotFound) || errs.Is(err, errs.TooLate)) {
-			s.start = startCommand(s.ident) // this id gets no other answer any more, whatever is recorded meanwhile
+			s.start = startCommand(s.ident) // this ID always gets the same response, whatever is recorded meanwhile
 			s.late = s.late || errs.Is(err, errs.TooLate)
 		}
 		late := s.late
@@ -373,7 +376,7 @@ func (c *Controller) recordStart(ctx context.Context, s *slot) error {
 		case errs.Is(err, errs.NotFound):
 			return c.unknownDrive(s)
 		case errs.Is(err, errs.Foreign) && late:
-			// This very start may be what is recorded: the next one will tell.
+			// The recorded start may be this one: the next start will show that.
 			c.failSlot(s, d, errs.Newf(errs.Timeout, "record", s.Path, "its start was not recorded in time: it is opened again (%v)", err))
 		case refused(err):
 			c.failSlot(s, d, err)
@@ -452,11 +455,11 @@ func (c *Controller) growPGs(ctx context.Context) (ok bool) {
 	if set.String() == c.planned || ctx.Err() != nil {
 		return true
 	}
-	if !fresh && !c.fewGroups(t, drives) && plan.AllServed(t, c.cfg.Classes, drives) { // else drives left, and the groups there are are too wide
+	if !fresh && !c.fewGroups(t, drives) && plan.AllServed(t, c.cfg.Classes, drives) { // otherwise drives were removed, and the existing groups are too wide
 		c.planned = set.String()
 		return true
 	}
-	for _, s := range c.slots { // all that join, at once
+	for _, s := range c.slots { // all that join, together
 		_, known := c.recorded(t, s)
 		c.mu.Lock()
 		waits := s.pending != nil || !known && s.trouble == ""
@@ -528,10 +531,10 @@ func (c *Controller) Dirty() []DirtySlot {
 	return out
 }
 
-// ClearDirty records that the drive of a slot holds all its shards: it clears
-// DirtySince[index] and Previous[index] if the placement group is still at
-// epoch. Conflict if it is not, or if the drive is down: begin again. Unavailable if a drive
-// that is down may have what the others lack: it is awaited.
+// ClearDirty records that the drive of a slot holds all its shards: it clears DirtySince[index] and Previous[index] if
+// the placement group is still at epoch. Errors: Conflict if it is not, or if the drive is down, and the caller must
+// start over. Unavailable if a drive that is down may have shards that the others lack, and the caller must wait for
+// it.
 func (c *Controller) ClearDirty(ctx context.Context, pg storage.PGID, index int, epoch storage.Epoch) error {
 	t, err := c.sharedTopology(ctx)
 	if err != nil {
@@ -559,7 +562,8 @@ type sharedRead struct {
 	left bool // who read for all was no longer waiting: that says nothing to the others
 }
 
-// sharedTopology is readTopology for many at once: a topology is large beside what a drive that is being filled gets of a small group.
+// sharedTopology is readTopology for many concurrent callers. A topology is large compared with the data that a rebuilt
+// drive gets of a small group.
 func (c *Controller) sharedTopology(ctx context.Context) (*cluster.Topology, error) {
 	c.mu.Lock()
 	r := c.mu.nextRead
@@ -609,7 +613,8 @@ func (c *Controller) recordsOf(t *cluster.Topology) []record {
 	return recs
 }
 
-// saveRegistry takes over what the topology says, and has drives.json written if that changed anything. It waits for no disk.
+// saveRegistry updates the registry from the topology, and has drives.json written if anything changed. It does not
+// wait for a disk.
 func (c *Controller) saveRegistry() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -654,7 +659,7 @@ func (c *Controller) saveRegistry() {
 	}
 }
 
-// registryLoop writes drives.json, the newest state only: a data folder that hangs holds up nothing else.
+// registryLoop writes drives.json, the newest state only: a data directory that hangs holds up nothing else.
 func (c *Controller) registryLoop(ctx context.Context) {
 	for {
 		select {
@@ -677,8 +682,8 @@ func (c *Controller) flushRegistry() {
 	}
 }
 
-// writeRegistry writes drives.json. A data folder that cannot be written is
-// told, and is no reason to stop a store whose drives are fine.
+// writeRegistry writes drives.json. If the data directory is not writable, it logs that, but does not stop a store
+// whose drives are fine.
 func (c *Controller) writeRegistry() {
 	c.regMu.Lock()
 	defer c.regMu.Unlock()
@@ -708,9 +713,9 @@ func (r *registry) equal(o *registry) bool {
 // DriveStatus is one drive of this node for people.
 type DriveStatus struct {
 	Drive   cluster.Drive // as recorded; zero ID if nothing is recorded in the slot
-	Path    string        // the folder
+	Path    string        // the directory
 	Open    bool
-	Trouble string // what is wrong and what to do next; empty if nothing is
+	Trouble string // the problem and advice; empty if there is none
 	Fault   string // Trouble, unless the drive works and is only slow
 	Retired bool   // that is why there is none
 	Zone    cluster.Zone
@@ -720,7 +725,7 @@ type DriveStatus struct {
 	Slow    time.Time // since when it is much slower than its peers; zero: it is as quick now
 }
 
-// DriveStatus tells about every slot, in the order configured.
+// DriveStatus returns the state of every slot, in the configured order.
 func (c *Controller) DriveStatus() []DriveStatus {
 	t := c.Topology()
 	out := make([]DriveStatus, len(c.slots))

@@ -12,8 +12,9 @@ import (
 	"cairn/storage/vfsx"
 )
 
-// Unlisted returns slots for the drives that the store in a data directory has and slots do not name: a drive has data until it is retired, so it stays in use when it is removed from the configuration, or when the
-// first drives are configured for a store that began with directories in the data directory.
+// Unlisted returns slots for the drives that the store in a data directory has and slots do not name: a drive has data
+// until it is retired, so it stays in use when it is removed from the configuration, or when the first drives are
+// configured for a store that began with directories in the data directory.
 func Unlisted(fsys vfsx.FS, dataDir string, slots []Slot) (more []Slot, err error) {
 	reg, err := readRegistry(fsys, dataDir)
 	if errs.Is(err, errs.Corrupt) || err == nil && reg == nil { // the store starts without the record, and writes it again
@@ -40,7 +41,8 @@ func Unlisted(fsys vfsx.FS, dataDir string, slots []Slot) (more []Slot, err erro
 	return more, nil
 }
 
-// unrecorded returns slots for the drives in the data directory that slots do not name, and that belong to the same store. It is for a store without a record of its drives: a restore removes it.
+// unrecorded returns slots for the drives in the data directory that slots do not name, and that belong to the same
+// store. It is for a store without a record of its drives: a restore removes it.
 func unrecorded(fsys vfsx.FS, dataDir string, slots []Slot) (more []Slot) {
 	store, seen := "", map[storage.DriveID]bool{}
 	for _, s := range slots {

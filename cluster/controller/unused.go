@@ -13,7 +13,8 @@ import (
 // unusedPrefix begins the name of the directory that MakeWay fills, in the data directory.
 const unusedPrefix = "unused-"
 
-// IsSetAside reports whether MakeWay has moved the drives of this store, the first of its names, so that only the rest is left to do. Until then the store may still be started and used, and needs a new proof.
+// IsSetAside reports whether MakeWay has moved the drives of this store, the first of its names, so that only the rest
+// is left to do. Until then the store may still be started and used, and needs a new proof.
 func IsSetAside(fsys vfsx.FS, dataDir, storeID, drives string) (bool, error) {
 	for _, look := range []struct {
 		name  string
@@ -30,7 +31,8 @@ func IsSetAside(fsys vfsx.FS, dataDir, storeID, drives string) (bool, error) {
 	return true, nil
 }
 
-// HasDriveIn reports whether the store in a data directory has recorded a drive in one of these directories. It reads no drive.
+// HasDriveIn reports whether the store in a data directory has recorded a drive in one of these directories. It reads
+// no drive.
 func HasDriveIn(fsys vfsx.FS, dataDir string, dirs []string) (bool, error) {
 	reg, err := readRegistry(fsys, dataDir)
 	if err != nil || reg == nil {
@@ -40,8 +42,10 @@ func HasDriveIn(fsys vfsx.FS, dataDir string, dirs []string) (bool, error) {
 	return slices.ContainsFunc(dirs, func(dir string) bool { return reg.names(cfg.slotName(dir)) }), nil
 }
 
-// MakeWay moves a single-node store out of the way, into a directory of the data directory whose path it returns. The caller has proven that nothing is stored there, that no process uses it, and that names
-// are all files and directories that belong to it, besides the controller's own. Its drives go first, so that nobody can use it from then on, and drives.json goes last: until then a repeated call continues.
+// MakeWay moves a single-node store into a subdirectory of the data directory, and returns its path. The caller has
+// proven that nothing is stored there, that no process uses it, and that names lists all its files and directories
+// except the controller's own. The drives move first, so that the store cannot be used from then on. drives.json moves
+// last: until then, a repeated call continues.
 func MakeWay(fsys vfsx.FS, dataDir, storeID string, names []string) (string, error) {
 	aside := filepath.Join(dataDir, unusedPrefix+storeID)
 	if err := fsys.MkdirAll(aside, 0o700); err != nil {

@@ -40,8 +40,8 @@ import (
 //
 // A crash between two steps leaves a record that names too few replicas, never too many:
 //
-//   - The record was reduced to A, and A has done nothing yet: B cannot start alone, although it has everything. If both
-//     are available, the group continues as before, and the record names B again.
+//   - The record was reduced to A, and A has done nothing yet: B cannot start alone, although it has everything. If
+//     both are available, the group continues as before, and the record names B again.
 //   - A replica has become a voter, and the record does not name it yet: it cannot continue alone.
 //
 // A group that was created by a split has no entry at first, and needs none: it still has its original voters and has

@@ -7,8 +7,8 @@ import (
 	"cairn/storage"
 )
 
-// fillings returns a topology with placement groups whose first positions are in different states. Drive 1 is active, 2 is
-// down, 3 is leaving, and 4 is active.
+// fillings returns a topology with placement groups whose first positions are in different states. Drive 1 is active, 2
+// is down, 3 is leaving, and 4 is active.
 func fillings() *cluster.Topology {
 	t := &cluster.Topology{Paused: true, Drives: map[storage.DriveID]cluster.Drive{}, PGs: map[storage.PGID]cluster.PG{}}
 	for i, state := range []cluster.DriveState{cluster.DriveActive, cluster.DriveDown, cluster.DriveActive, cluster.DriveActive} {

@@ -44,8 +44,9 @@ func main() {
 	os.Exit(exitStatus(code, os.LookupEnv))
 }
 
-// exitStatus is the status for an exit code. Go ends a program that crashes with the status 2, which is also cli.ExitUsage. A service manager must restart after a crash and not after wrong usage:
-// CAIRN_USAGE_STATUS gives the latter a status of its own.
+// exitStatus is the status for an exit code. Go ends a program that crashes with the status 2, which is also
+// cli.ExitUsage. A service manager must restart after a crash and not after wrong usage: CAIRN_USAGE_STATUS gives the
+// latter a status of its own.
 func exitStatus(code int, env func(string) (string, bool)) int {
 	if text, ok := env("CAIRN_USAGE_STATUS"); ok && code == cli.ExitUsage {
 		if n, err := strconv.Atoi(text); err == nil && n > 0 && n < 256 {

@@ -133,7 +133,8 @@ func TestBuilt(t *testing.T) {
 	}
 }
 
-// TestExitStatus: a service manager can tell wrong usage from a crash. Without its variable the status is that of earlier releases.
+// TestExitStatus: a service manager can tell wrong usage from a crash. Without its variable the status is that of
+// earlier releases.
 func TestExitStatus(t *testing.T) {
 	for _, c := range []struct {
 		code   int

@@ -10,8 +10,9 @@ import (
 	"cairn/server/config"
 )
 
-// becomeOwner gives root's rights up for those of the data's owner, if that is another user: what root writes into the data of a service, the service
-// may not be able to read or replace. If the data directory is lost, the drives say who the owner is.
+// becomeOwner gives root's rights up for those of the data's owner, if that is another user: what root writes into the
+// data of a service, the service may not be able to read or replace. If the data directory is lost, the drives say who
+// the owner is.
 func becomeOwner(cfg *config.Config) error {
 	if os.Geteuid() != 0 {
 		return nil

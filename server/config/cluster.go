@@ -19,15 +19,14 @@ const ClusterListenDefault = ":9002"
 // JoinMax is how many addresses to join may be named.
 const JoinMax = 64
 
-// InCluster reports whether this process is a node of a cluster: any setting of that section is there.
+// InCluster reports whether this process is a node of a cluster, which it is if any setting of that section is set.
 func (c *Config) InCluster() bool {
 	return c.Node != "" || c.Zone != "" || c.ClusterInit || len(c.Join) > 0 || c.JoinToken != "" ||
 		c.ClusterListen != "" || c.ClusterAdvertise != "" || c.ClusterPlaintext || c.SimulateNetwork != ""
 }
 
-// Advertise is the cluster address as other nodes reach it: the one that was set,
-// else the port of ClusterListen at its host or, if that is every interface, at
-// this machine's host name. Call it in a cluster only.
+// Advertise returns the cluster address as other nodes reach it. If none was set, that is the port of ClusterListen at
+// its host or, for all interfaces, at this machine's host name. Call it only in a cluster.
 func (c *Config) Advertise() (string, error) {
 	if c.ClusterAdvertise != "" {
 		return c.ClusterAdvertise, nil

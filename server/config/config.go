@@ -24,7 +24,7 @@ import (
 
 // Limits of the configuration itself.
 const (
-	ZonesMax        = 26  // zones simulated below the data folder: named a to z
+	ZonesMax        = 26  // zones simulated below the data directory: named a to z
 	DrivesMax       = 256 // drives of one process
 	AccountsMax     = 1000
 	BucketGaugesMax = 100_000
@@ -106,7 +106,7 @@ type Config struct {
 	// CAIRN_ROOT_SECRET_KEY or the file. Both empty: see Root.
 	RootAccessKey string `kong:"-" key:"root-access-key"`
 	RootSecretKey string `kong:"-" key:"root-secret-key"`
-	// Accounts beside root, from the file only.
+	// Accounts in addition to root, from the file only.
 	Accounts []Account `kong:"-" key:"accounts"`
 }
 
@@ -121,7 +121,7 @@ type Account struct {
 // DriveSpec is one drive as configured.
 type DriveSpec struct {
 	Path  string `yaml:"path"` // absolute after Complete
-	Zone  string `yaml:"zone"` // the node's if empty, else "a"
+	Zone  string `yaml:"zone"` // if empty, the node's zone, or "a"
 	Label string `yaml:"label"`
 }
 
@@ -129,7 +129,7 @@ type DriveSpec struct {
 func (d *DriveSpec) UnmarshalText(text []byte) error {
 	const want = "want path=DIR,zone=ZONE, as in --drive path=/mnt/disk1,zone=a"
 	*d = DriveSpec{}
-	if strings.TrimSpace(string(text)) == "" { // behind the last ';' of a list; Complete drops it
+	if strings.TrimSpace(string(text)) == "" { // after the last ';' of a list; Complete drops it
 		return nil
 	}
 	for _, field := range strings.Split(string(text), ",") {
@@ -169,7 +169,8 @@ const (
 	EncryptNone   = "none"
 )
 
-// ConsoleDefault is where the console is unless somebody says otherwise: then another program, or another server of this machine, may have that address, and there is no console.
+// ConsoleDefault is the default address of the console. If another program or server on this machine uses that address,
+// there is no console.
 const ConsoleDefault = "127.0.0.1:9003"
 
 // ConsoleOff is the address of no console.
@@ -187,9 +188,8 @@ func Default() Config {
 	}
 }
 
-// DriveList is the drives to serve, with absolute paths: the configured ones,
-// else those of the simulated zones, DIR/zone-a/drive-1 and so on; on a node of a
-// cluster, which stands in one zone, DIR/zone-NAME/drive-1 and so on.
+// DriveList returns the drives to serve, with absolute paths. If none are configured, they are in the simulated zones:
+// DIR/zone-a/drive-1 and so on. A node of a cluster is in one zone, and uses DIR/zone-NAME/drive-1 and so on.
 func (c *Config) DriveList() ([]DriveSpec, error) {
 	list := slices.Clone(c.Drives)
 	if len(list) == 0 {
@@ -225,8 +225,8 @@ func (c *Config) ReserveFor(total int64) int64 {
 	return min(ReserveAuto, total/reserveShare)
 }
 
-// Complete takes in what only the file or the environment can say (root keys,
-// accounts, drives as a list) and checks the whole. Call it once, after the flags were parsed.
+// Complete adds the settings that only the file or the environment can contain (root credentials, accounts, drives as a
+// list) and validates the result. Call it once, after the flags were parsed.
 func (c *Config) Complete() error {
 	c.trim()
 	c.File.fill(c)
@@ -242,7 +242,7 @@ func (c *Config) Complete() error {
 	return errors.Join(c.checkFirst(), c.Validate())
 }
 
-// Entries are those of a list as people write it: with a space behind each comma, and one comma too many.
+// Entries returns the entries of a list as people write it: with a space after each comma, or with a trailing comma.
 func Entries(list []string) []string {
 	for i, entry := range list {
 		list[i] = strings.TrimSpace(entry)
@@ -250,8 +250,8 @@ func Entries(list []string) []string {
 	return slices.DeleteFunc(list, func(entry string) bool { return entry == "" })
 }
 
-// trim takes away what comes with values from files of variables and from lists with a space behind each comma. It changes nothing more the
-// second time.
+// trim removes the whitespace that comes with values from environment files and from lists with a space after each
+// comma. It is idempotent.
 func (c *Config) trim() {
 	for _, text := range []*string{
 		&c.Listen, &c.AdminListen, &c.ConsoleListen, &c.Node, &c.Zone, &c.JoinToken, &c.ClusterListen, &c.ClusterAdvertise, &c.Region, &c.LogLevel, &c.LogFormat,
@@ -290,8 +290,8 @@ func (c *Config) rootFromEnv() {
 	}
 }
 
-// Validate finds everything that is wrong with the configuration; each error says what to do. The parser of the command line calls it too, as
-// soon as the flags are read.
+// Validate finds everything that is wrong with the configuration; each error says what to do. The parser of the command
+// line calls it too, as soon as the flags are read.
 func (c *Config) Validate() error {
 	c.trim()
 	var all []error
@@ -369,7 +369,7 @@ const (
 	joinForm   = dialForm + ", with commas between several"
 )
 
-// hostPattern is what names of hosts can have; addresses with colons are told by their own parser.
+// hostPattern matches host names. Addresses with colons have their own parser.
 const hostPattern = `^[A-Za-z0-9._-]*$`
 
 func checkAddress(name, addr, form string, bad func(string, ...any)) {

@@ -21,7 +21,7 @@ import (
 // RootName is the name of the account that the process itself makes.
 const RootName = "root"
 
-// CredentialsFile is the name of the file in the data folder that holds the root keys.
+// CredentialsFile is the name of the file in the data directory that holds the root credentials.
 const CredentialsFile = "credentials.json"
 
 // Credentials are the keys of one account.
@@ -44,8 +44,8 @@ func AccountID(name string) string {
 	return hex.EncodeToString(sum[:])
 }
 
-// Root is the root account's keys: those set by the operator, else those in the
-// data folder, which are drawn at the first start (created is true then).
+// Root returns the root credentials: the ones that the operator set, or otherwise the ones in the data directory, which
+// are generated at the first start (created is true then).
 func (c *Config) Root() (keys Credentials, created bool, err error) {
 	if c.RootAccessKey != "" {
 		return Credentials{c.RootAccessKey, c.RootSecretKey}, false, nil
@@ -68,9 +68,8 @@ func (c *Config) RootFrom() string {
 	return path
 }
 
-// EnsureCredentials reads the root keys kept in dir, or draws and keeps them if
-// there are none (created is true then). The file is only ever readable by its
-// owner; one that others can read is refused.
+// EnsureCredentials reads the root credentials in dir, or generates and saves them if there are none (created is true
+// then). The file is readable only by its owner; a file that others can read is rejected.
 func EnsureCredentials(dir string) (keys Credentials, created bool, err error) {
 	keys, err = ReadCredentials(dir)
 	if !errors.Is(err, fs.ErrNotExist) {
@@ -119,7 +118,7 @@ func ReadCredentials(dir string) (Credentials, error) {
 	if err != nil {
 		return Credentials{}, err
 	}
-	text, err := textfile.Decode(data) // somebody may have edited it
+	text, err := textfile.Decode(data) // an operator may have edited it
 	if err != nil {
 		return Credentials{}, fmt.Errorf("%s: %w", path, err)
 	}
@@ -130,7 +129,7 @@ func ReadCredentials(dir string) (Credentials, error) {
 	return Credentials{in.AccessKey, in.SecretKey}, nil
 }
 
-// PutCredentials makes keys the root keys kept in dir, whichever were there.
+// PutCredentials saves keys as the root credentials in dir, replacing any existing ones.
 func PutCredentials(dir string, keys Credentials) error {
 	if there, err := ReadCredentials(dir); err == nil && there == keys {
 		return nil
@@ -176,7 +175,7 @@ func keep(dir string, keys Credentials) error {
 	return vfsx.SyncDir(vfsx.OS(), dir)
 }
 
-// draw makes n characters of the alphabet (at most 256), each equally likely.
+// draw returns n random characters of the alphabet (at most 256), each equally likely.
 func draw(n int, alphabet string) (string, error) {
 	out := make([]byte, 0, n)
 	var b [64]byte
@@ -194,7 +193,7 @@ func draw(n int, alphabet string) (string, error) {
 	return string(out), nil
 }
 
-// Mark tells credentials apart without telling them: nodes compare theirs.
+// Mark identifies credentials without revealing them, so that nodes can compare theirs.
 func (c Credentials) Mark() string {
 	h := hmac.New(sha256.New, []byte(c.SecretKey))
 	h.Write([]byte("cairn: root credentials, 1 " + c.AccessKey))

@@ -11,8 +11,8 @@ import (
 	"github.com/alecthomas/kong"
 )
 
-// ParseDuration reads a duration as people write it: what time.ParseDuration reads, and days and weeks too, as in 7d, 1w, 1d12h or
-// 2 weeks. A day has 24 hours. Space between the parts does not matter.
+// ParseDuration reads a duration as people write it: what time.ParseDuration reads, and days and weeks too, as in 7d,
+// 1w, 1d12h or 2 weeks. A day has 24 hours. Space between the parts does not matter.
 func ParseDuration(text string) (time.Duration, error) {
 	in := strings.TrimSpace(text)
 	if d, err := time.ParseDuration(in); err == nil {
@@ -43,7 +43,8 @@ func ParseDuration(text string) (time.Duration, error) {
 	return sum, nil
 }
 
-// durationUnit is the unit of that name as time.ParseDuration knows it, and how many of those one is; "" if there is none.
+// durationUnit is the unit of that name as time.ParseDuration knows it, and how many of those one is; "" if there is
+// none.
 func durationUnit(name string) (unit string, factor time.Duration) {
 	if name == "M" { // may be minutes or months
 		return "", 1

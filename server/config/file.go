@@ -19,8 +19,8 @@ import (
 	"cairn/server/textfile"
 )
 
-// FileFlag is the flag that names the configuration file. The file is read when
-// the flag is: what it says then stands behind flags and variables.
+// FileFlag is the flag that names the configuration file. The file is read when the flag is parsed. Flags and variables
+// take precedence over it.
 type FileFlag struct {
 	path   string
 	empty  bool              // there is not even a comment
@@ -44,11 +44,11 @@ func (f *FileFlag) UnmarshalText(text []byte) error {
 	return f.parse(content)
 }
 
-// BeforeResolve is called by kong once it knows the flag: it puts the file's
-// values behind flags and variables. (kong would let a resolver win over
-// variables, so a flag whose variable is set is left alone.)
+// BeforeResolve is called by kong once it knows the flag. It applies the file's values with lower precedence than flags
+// and variables. (kong would let a resolver win over variables, so a flag whose variable is set is left alone.)
 //
-// A command may have a flag of its own with the name of a setting: "cluster leave --zone" is a zone to empty, not the server's zone. A flag is the setting only if it also has the setting's variable.
+// A command may have a flag of its own with the name of a setting: "cluster leave --zone" is a zone to empty, not the
+// server's zone. A flag is the setting only if it also has the setting's variable.
 func (FileFlag) BeforeResolve(ctx *kong.Context, trace *kong.Path) error {
 	f, ok := ctx.FlagValue(trace.Flag).(FileFlag)
 	if !ok {
@@ -59,7 +59,8 @@ func (FileFlag) BeforeResolve(ctx *kong.Context, trace *kong.Path) error {
 			return nil, nil
 		}
 		for _, env := range flag.Envs {
-			// An empty list of nodes to join says nothing, and must not hide the file's: the node might begin a cluster of its own.
+			// An empty list of nodes to join says nothing, and must not hide the file's: the node might begin a cluster of its
+			// own.
 			if v, ok := os.LookupEnv(env); ok && (flag.Name != "join" || strings.Trim(v, ", ") != "") {
 				return nil, nil
 			}
@@ -82,7 +83,7 @@ func settingVariable(flag string) string {
 	return ""
 }
 
-// fill gives c what only the file can say.
+// fill sets the fields of c that only the file can contain.
 func (f *FileFlag) fill(c *Config) {
 	if len(c.Drives) == 0 && len(f.drives) > 0 {
 		c.Drives = f.drives
@@ -174,7 +175,8 @@ func (f *FileFlag) explain(text string, err error) error {
 	return fmt.Errorf("%s:%d: %s", f.path, at.Position.Line, message)
 }
 
-// misplaced says what is wrong with a line that is not where it belongs, as lines are whose comment sign was removed without that of the line above, or of which the space behind it stayed. It returns "" for any other line.
+// misplaced explains a line that is in the wrong place, for example because it was uncommented without the line above
+// it, or kept the space after the comment sign. It returns "" for any other line.
 func misplaced(text string, line int) string {
 	lines := strings.Split(text, "\n")
 	if line < 1 || line > len(lines) {
@@ -193,7 +195,8 @@ func misplaced(text string, line int) string {
 	return ""
 }
 
-// curly finds text in typographic quotation marks, which a word processor puts in place of plain ones. To YAML they are part of the text.
+// curly finds text in typographic quotation marks, which a word processor puts in place of plain ones. To YAML they are
+// part of the text.
 type curly struct{ found *ast.StringNode }
 
 // Visit implements ast.Visitor.
@@ -279,8 +282,8 @@ func (f *FileFlag) set(key string, pair *ast.MappingValueNode) error {
 	return nil
 }
 
-// asTyped makes text of what YAML takes for a number or a truth, as it was typed: the access key 0123456 is not the number 42798. What a
-// number or a truth is meant to be is read from the text as that of a flag is.
+// asTyped converts a YAML number or boolean back to the text that was typed: the access key 0123456 is not the number
+// 42798. Settings that are numbers or booleans are parsed from that text, like flags.
 type asTyped struct{}
 
 // Visit implements ast.Visitor.
@@ -307,8 +310,8 @@ func (v asTyped) Visit(node ast.Node) ast.Visitor {
 	return v
 }
 
-// accountNodes reads the accounts. before is what YAML makes of them, a number of some texts. An account owns its buckets by its id, and the
-// ids in stores follow from that: so they still do.
+// accountNodes reads the accounts. before is what YAML makes of them, a number of some texts. An account owns its
+// buckets by its id, and the ids in stores follow from that: so they still do.
 func accountNodes(node ast.Node, before []Account) ([]Account, error) {
 	var accounts []Account
 	if err := yaml.NodeToValue(node, &accounts, yaml.Strict()); err != nil {

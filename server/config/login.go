@@ -24,7 +24,7 @@ type LoginSpec struct {
 func (l *LoginSpec) UnmarshalText(text []byte) error {
 	const want = "want issuer=URL,role=ARN, as in --console-login issuer=https://login.example.com,role=arn:aws:iam::123456789012:role/staff"
 	*l = LoginSpec{}
-	if strings.TrimSpace(string(text)) == "" { // behind the last ';' of a list; Complete drops it
+	if strings.TrimSpace(string(text)) == "" { // after the last ';' of a list; Complete drops it
 		return nil
 	}
 	for field := range strings.SplitSeq(string(text), ",") {

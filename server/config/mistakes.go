@@ -13,12 +13,12 @@ import (
 	"unicode"
 )
 
-// checkFirst finds mistakes in typing that would make a new, empty store where another one was meant. Where the data folder holds something
-// there is nothing to look for: a start compares all that is recorded there with the configuration.
+// checkFirst finds typing mistakes that would create a new, empty store instead of opening the intended one. If the
+// data directory is not empty, no check is needed: a start compares its records with the configuration.
 func (c *Config) checkFirst() error {
 	entries, err := os.ReadDir(c.DataDir)
 	missing := errors.Is(err, fs.ErrNotExist)
-	store := func(e fs.DirEntry) bool { return e.Name() != "lost+found" && e.Name() != CredentialsFile } // keys are drawn before a store is made
+	store := func(e fs.DirEntry) bool { return e.Name() != "lost+found" && e.Name() != CredentialsFile } // credentials are generated before a store is created
 	if err != nil && !missing || slices.ContainsFunc(entries, store) {
 		return nil
 	}
@@ -38,11 +38,12 @@ func (c *Config) checkFirst() error {
 	return errors.Join(append(all, checkVariables(os.Environ()))...)
 }
 
-// unlikely is what names of folders hardly have, but values that were not expanded or came with their quotes. The last is what
-// the parser makes of -data-dir.
+// unlikely matches text that is rare in directory names, but common in values that were not expanded or kept their
+// quotes. The last alternative is the parser's result for -data-dir.
 const unlikely = "^[\\s\"'~=“”‘’]|[\\s\"'“”‘’]$|[$%{]|://|^ata-dir"
 
-// checkNewFolder refuses to make a data folder under a name that looks like a mistake. Whoever means it can make the folder.
+// checkNewFolder refuses to create a data directory whose name looks like a mistake. An operator who wants that name
+// can create the directory.
 func checkNewFolder(path string) error {
 	if regexp.MustCompile(unlikely).MatchString(path) {
 		return fmt.Errorf("data-dir is %q, which does not exist and looks like a mistake: write --data-dir with two dashes and the whole path without quotes, ~ or variables, or create the directory first if it is correct", path)
@@ -51,7 +52,7 @@ func checkNewFolder(path string) error {
 	dir, name := filepath.Split(path)
 	beside, err := os.ReadDir(filepath.Clean(dir))
 	if err != nil {
-		return nil // the folder above is to be made too
+		return nil // the parent directory must be created as well
 	}
 	for _, e := range beside {
 		if e.IsDir() && mistyped(name, e.Name()) {
@@ -61,8 +62,8 @@ func checkNewFolder(path string) error {
 	return nil
 }
 
-// mistyped reports whether two names differ by no more than letter case, the kind of dash, or two letters that changed places. Numbers
-// count, so that folders of several nodes may lie side by side.
+// mistyped reports whether two names differ only by letter case, the kind of dash, or two swapped letters. Digits count
+// as a difference, so that the directories of several nodes can be side by side.
 func mistyped(a, b string) bool {
 	even := strings.NewReplacer("_", "-", " ", "-", ".", "-")
 	a, b = even.Replace(strings.ToLower(a)), even.Replace(strings.ToLower(b))

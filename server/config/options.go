@@ -6,7 +6,8 @@ import (
 	"github.com/alecthomas/kong"
 )
 
-// Options give a kong parser what the tags of Config refer to, defaults and the titles of groups, and teach it durations.
+// Options give a kong parser the defaults and group titles that the tags of Config refer to, and a parser for
+// durations.
 func Options() []kong.Option {
 	d := Default()
 	return []kong.Option{

@@ -28,7 +28,8 @@ func packaged(t *testing.T) (lines []string, off []int) {
 	return lines, off
 }
 
-// TestPackagedFile removes the # of every subset of the settings that the packages' file has prepared. The file works, or the message says which line is missing.
+// TestPackagedFile removes the # of every subset of the settings that the packages' file has prepared. The file works,
+// or the message says which line is missing.
 func TestPackagedFile(t *testing.T) {
 	lines, off := packaged(t)
 	for subset := range 1 << len(off) {

@@ -18,7 +18,8 @@ const SealCredential = "cairn.seal-key"
 // sealKeysMax is how many seal keys may be given: those of now and some before.
 const sealKeysMax = 16
 
-// SealKeys are the keys with which the operator seals all others, the one of now first: of --seal-key-file, of CAIRN_SEAL_KEY, or a credential of systemd. None: the store uses its own.
+// SealKeys are the keys with which the operator seals all others, the one of now first: of --seal-key-file, of
+// CAIRN_SEAL_KEY, or a credential of systemd. None: the store uses its own.
 func (c *Config) SealKeys() ([]seal.Key, error) {
 	text, from := os.Getenv("CAIRN_SEAL_KEY"), "CAIRN_SEAL_KEY"
 	path := c.SealKeyFile

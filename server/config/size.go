@@ -6,8 +6,9 @@ import (
 	"strings"
 )
 
-// Size is a number of bytes, written like 512K, 64MiB, 10 GiB, 1.5T, or a plain number. As for ls, dd and systemd, K, M, G and T alone
-// are powers of 1024, as KiB, MiB, GiB and TiB are; KB, MB, GB and TB are powers of 1000. Letter case does not matter.
+// Size is a number of bytes, written like 512K, 64MiB, 10 GiB, 1.5T, or a plain number. As for ls, dd and systemd, K,
+// M, G and T alone are powers of 1024, as KiB, MiB, GiB and TiB are; KB, MB, GB and TB are powers of 1000. Letter case
+// does not matter.
 type Size int64
 
 // binaryUnits from large to small, as String writes them.

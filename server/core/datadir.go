@@ -62,7 +62,8 @@ func (w *dirWatch) text() string {
 	return ""
 }
 
-// keysOnDrives reports whether a failure of the disk with the data directory leaves too few drives to restore the keys, although other drives survive.
+// keysOnDrives reports whether a failure of the disk with the data directory leaves too few drives to restore the keys,
+// although other drives survive.
 func (c *Core) keysOnDrives() (lost bool) {
 	s, beside := c.shares.state.Load(), int(c.dataDir.beside.Load())
 	return c.node == nil && beside > 0 && s.drives-beside < s.need

@@ -49,7 +49,8 @@ func TestNamedDriveIsNotMade(t *testing.T) {
 	}
 }
 
-// TestDriveStaysWithoutItsRecord: a store that began in the data directory keeps that drive after others were configured, even if the record of all drives is lost, as after a restore.
+// TestDriveStaysWithoutItsRecord: a store that began in the data directory keeps that drive after others were
+// configured, even if the record of all drives is lost, as after a restore.
 func TestDriveStaysWithoutItsRecord(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		fs := vfsx.NewMem()

@@ -84,7 +84,8 @@ func (c *Core) soleEventKey(make bool) (seal.Key, error) {
 // missing.
 type soleKey struct{ name, damaged, missing string }
 
-// soleKey reads a key. If make is set and there is none, it comes from the copies on the drives, or is generated if these prove that there never was one.
+// soleKey reads a key. If make is set and there is none, it comes from the copies on the drives, or is generated if
+// these prove that there never was one.
 func (c *Core) soleKey(of soleKey, make bool) (seal.Key, error) {
 	c.soleKeys.Lock()
 	defer c.soleKeys.Unlock()

@@ -25,11 +25,13 @@ const (
 	recoverWait  = 2 * time.Minute // for groups to elect their leaders afterwards
 )
 
-// survivors are the processes that a recovery can ask: the nodes of a cluster, or the only process of a single-node store, running or stopped.
+// survivors are the processes that a recovery can ask: the nodes of a cluster, or the only process of a single-node
+// store, running or stopped.
 type survivors struct {
 	topology  func() *cluster.Topology
 	standings func(ctx context.Context) map[cluster.NodeID]metarpc.Standing
-	// recover makes a replica its group's only voter; see multiraft.Host.Recover. With an empty ID, the node only learns which replicas never act again.
+	// recover makes a replica its group's only voter; see multiraft.Host.Recover. With an empty ID, the node only learns
+	// which replicas never act again.
 	recover func(ctx context.Context, node cluster.NodeID, g cluster.GroupID, id cluster.ReplicaID, out []cluster.ReplicaID, command []byte) error
 	folder  func(cluster.Drive) string // names a drive of a single-node store; nil in a cluster
 }

@@ -5,7 +5,8 @@ import (
 	"cairn/server/config"
 )
 
-// Clients may ask any node, so all nodes of a cluster need the same root credentials. A node gets them when it joins; an operator may configure others.
+// Clients may ask any node, so all nodes of a cluster need the same root credentials. A node gets them when it joins;
+// an operator may configure others.
 
 // Root returns the root credentials that are in use. Those of a node that joined in this start are the cluster's.
 func (c *Core) Root() config.Credentials {

@@ -7,7 +7,8 @@ import (
 	"cairn/server/config"
 )
 
-// TestTakeRoot: a node that joins uses the cluster's root credentials in place of those that it has generated, but not in place of those that were configured.
+// TestTakeRoot: a node that joins uses the cluster's root credentials in place of those that it has generated, but not
+// in place of those that were configured.
 func TestTakeRoot(t *testing.T) {
 	cluster := config.Credentials{AccessKey: "CLUSTERKEY", SecretKey: "a-long-secret"}
 	for _, configured := range []bool{false, true} {

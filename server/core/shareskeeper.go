@@ -349,7 +349,8 @@ func (k *shareKeeper) carryOut(fs vfsx.FS, p *sharePlan, drives []shareDrive, ot
 // sharesAskEvery is how often the other nodes are asked for their progress, while older shares wait for them.
 const sharesAskEvery = time.Minute
 
-// others returns how many drives of other nodes have their share of a split. It asks them only now and then, and returns 0 in between.
+// others returns how many drives of other nodes have their share of a split. It asks them only now and then, and
+// returns 0 in between.
 func (k *shareKeeper) others(ctx context.Context, split string) (have int) {
 	if time.Since(k.asked) < sharesAskEvery {
 		return 0

@@ -78,7 +78,8 @@ func RestoreKeyFiles(fs vfsx.FS, cfg *config.Config, others [][]byte) (out KeyFi
 	return out, nil
 }
 
-// restorePlainNode writes node.json into the empty data directory of a node without TLS. That is no secret: the drives name their node.
+// restorePlainNode writes node.json into the empty data directory of a node without TLS. That is no secret: the drives
+// name their node.
 func restorePlainNode(fs vfsx.FS, cfg *config.Config, dirs []string) (bool, error) {
 	if !cfg.InCluster() || !cfg.ClusterPlaintext {
 		return false, nil

@@ -23,13 +23,15 @@ import (
 // drives belong to: then the machine was installed again. Nothing must ever have been stored or configured in it, and
 // its only drive must be in the data directory. Any other store stays.
 
-// MakeWayForDrives moves an unused single-node store aside if the configured drives belong to another one. Call it before RestoreKeyFiles: the root credentials of the unused store would hide those of the drives.
+// MakeWayForDrives moves an unused single-node store aside if the configured drives belong to another one. Call it
+// before RestoreKeyFiles: the root credentials of the unused store would hide those of the drives.
 func MakeWayForDrives(ctx context.Context, cfg *config.Config, env Env) error {
 	env.SetDefaults()
 	return (&Core{cfg: *cfg, env: env}).setUnusedAside(ctx, false)
 }
 
-// setUnusedAside moves an unused single-node store aside if the configured drives belong to another one, or if the node joins a cluster.
+// setUnusedAside moves an unused single-node store aside if the configured drives belong to another one, or if the node
+// joins a cluster.
 func (c *Core) setUnusedAside(ctx context.Context, joins bool) error {
 	id, err := controller.SoleStore(c.env.FS, c.cfg.DataDir)
 	if err != nil && !joins {
@@ -66,7 +68,8 @@ func (c *Core) setUnusedAside(ctx context.Context, joins bool) error {
 	return err
 }
 
-// otherStore returns the store that all configured drives with data belong to, and whether they have a copy of its root credentials. "": there is none, or it is the one in the data directory, whose id is given.
+// otherStore returns the store that all configured drives with data belong to, and whether they have a copy of its root
+// credentials. "": there is none, or it is the one in the data directory, whose id is given.
 func (c *Core) otherStore(here string) (store string, credentials bool) {
 	drives, err := c.cfg.DriveList()
 	dir, derr := filepath.Abs(c.cfg.DataDir)

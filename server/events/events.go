@@ -265,7 +265,8 @@ func (e *Events) unused(ctx context.Context, name string) error {
 		"or remove it with --force, which drops its pending events and dead letters", strings.Join(why, "; "), name)
 }
 
-// settled returns a Conflict while the configuration of a bucket has not reached all of its ranges: they may still write events for the target.
+// settled returns a Conflict while the configuration of a bucket has not reached all of its ranges: they may still
+// write events for the target.
 func (e *Events) settled(ctx context.Context, name string) error {
 	for after := storage.BucketID(0); ; {
 		var page []*metapb.SysBucket

@@ -183,7 +183,8 @@ func (s *Store) List(ctx context.Context, by sigv4.Keys) ([]Link, error) {
 	return all, err
 }
 
-// mayManage reports whether a session may see and revoke a link: its creator, or the account that the creator belongs to.
+// mayManage reports whether a session may see and revoke a link: its creator, or the account that the creator belongs
+// to.
 func mayManage(by *credentials.Session, l *Link) bool {
 	if by.Account != l.Session.Account {
 		return false
@@ -218,7 +219,8 @@ func (s *Store) Revoke(ctx context.Context, by sigv4.Keys, id string) error {
 // expired uses the later of the clock and the store's time, like sessions.
 func (s *Store) expired(l *Link) bool { return !s.cfg.Sessions.Latest(s.cfg.Now()).Before(l.Until) }
 
-// Open returns the link of a token, and credentials with the permissions that its creator has now. NotFound: there is no such link, or it has expired.
+// Open returns the link of a token, and credentials with the permissions that its creator has now. NotFound: there is
+// no such link, or it has expired.
 func (s *Store) Open(ctx context.Context, token string) (Link, sigv4.Keys, error) {
 	missing := errs.New(errs.NotFound, operation, "", "there is no such link: it has expired or was revoked")
 	if len(token) <= idChars || len(token) > 100 || strings.Trim(token, "ABCDEFGHIJKLMNOPQRSTUVWXYZ234567") != "" {

@@ -96,7 +96,8 @@ func (s *stage) opens(what, token string, want bool) {
 	}
 }
 
-// TestLinkOutlivesSession: a link works until its expiration date, not only as long as the session that created it, and ends with its creator.
+// TestLinkOutlivesSession: a link works until its expiration date, not only as long as the session that created it, and
+// ends with its creator.
 func TestLinkOutlivesSession(t *testing.T) {
 	s := newStage(t)
 	ann := s.signIn("ann")

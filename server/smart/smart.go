@@ -42,7 +42,8 @@ func Smartctl(ctx context.Context, args ...string) ([]byte, error) {
 	return cmd.Output()
 }
 
-// Disks returns the disks below the file system of a device number (st_dev). There are none for file systems without a device of their own, such as network ones.
+// Disks returns the disks below the file system of a device number (st_dev). There are none for file systems without a
+// device of their own, such as network ones.
 func (r *Reader) Disks(ctx context.Context, dev uint64) (out []status.Disk) {
 	major, minor := dev>>8&0xfff|dev>>32&^0xfff, dev&0xff|dev>>12&^0xff // as Linux encodes them
 	for _, name := range r.below("dev/block/"+strconv.FormatUint(major, 10)+":"+strconv.FormatUint(minor, 10), 0) {

@@ -53,8 +53,9 @@ func (w *world) writes(rnd *rand.Rand, when string) {
 	}
 }
 
-// TestWritesAfterRestoringTwice restores one backup again and again, and an older one after a newer one, while a drive goes down and comes back in between. The drives
-// remember the epochs of the time between, so the placement groups must get later ones, or the drives refuse all writes.
+// TestWritesAfterRestoringTwice restores one backup again and again, and an older one after a newer one, while a drive
+// goes down and comes back in between. The drives remember the epochs of the time between, so the placement groups must
+// get later ones, or the drives refuse all writes.
 func TestWritesAfterRestoringTwice(t *testing.T) {
 	s := seed.Of(t)
 	bubble.Test(t, func(t *testing.T) {
@@ -80,7 +81,8 @@ func TestWritesAfterRestoringTwice(t *testing.T) {
 	})
 }
 
-// TestDrivesRememberLaterEpochs: whatever the reason is, drives remember epochs that the metadata is behind. The placement groups go on beyond them.
+// TestDrivesRememberLaterEpochs: whatever the reason is, drives remember epochs that the metadata is behind. The
+// placement groups go on beyond them.
 func TestDrivesRememberLaterEpochs(t *testing.T) {
 	s := seed.Of(t)
 	bubble.Test(t, func(t *testing.T) {
@@ -107,8 +109,8 @@ func TestDrivesRememberLaterEpochs(t *testing.T) {
 	})
 }
 
-// TestDrivesThatWereAway restores twice, each time with other drives. Those of the first time come back when all is over. They have a majority of the metadata that
-// was replaced, which must not take over again.
+// TestDrivesThatWereAway restores twice, each time with other drives. Those of the first time come back when all is
+// over. They have a majority of the metadata that was replaced, which must not take over again.
 func TestDrivesThatWereAway(t *testing.T) {
 	s := seed.Of(t)
 	bubble.Test(t, func(t *testing.T) {

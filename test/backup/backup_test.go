@@ -1,5 +1,5 @@
-// Package backup holds backups of metadata to what they promise: after all of it was lost, the store is as it was at the moment of the
-// backup, as far as its data is still on the drives, and nothing else on them is lost.
+// Package backup holds backups of metadata to what they promise: after all of it was lost, the store is as it was at
+// the moment of the backup, as far as its data is still on the drives, and nothing else on them is lost.
 package backup
 
 import (
@@ -315,7 +315,8 @@ func (w *world) relinked() {
 	}
 }
 
-// TestWhatNobodyNamesIsKept: what was written after the backup is on the drives, and scrub would take it for orphans a day later.
+// TestWhatNobodyNamesIsKept: what was written after the backup is on the drives, and scrub would take it for orphans a
+// day later.
 func TestWhatNobodyNamesIsKept(t *testing.T) {
 	s := seed.Of(t)
 	bubble.Test(t, func(t *testing.T) {
@@ -407,7 +408,8 @@ func TestSalvage(t *testing.T) {
 	})
 }
 
-// TestSalvageEncrypted: encrypted objects from the drives alone, by the seal key that lies in the data folder; but for SSE-C.
+// TestSalvageEncrypted: encrypted objects from the drives alone, by the seal key that lies in the data folder; but for
+// SSE-C.
 func TestSalvageEncrypted(t *testing.T) {
 	s := seed.Of(t)
 	bubble.Test(t, func(t *testing.T) {
@@ -467,8 +469,8 @@ func (b busy) Rows(ctx context.Context, from *backup.Pos, w io.Writer) (backup.A
 	return ans, err
 }
 
-// TestHistories: random changes before, during and after the backup, while ranges split. Each key is as it was at one moment of the backup, or,
-// if it was changed later, has lost its data: it never reads as anything else.
+// TestHistories: random changes before, during and after the backup, while ranges split. Each key is as it was at one
+// moment of the backup, or, if it was changed later, has lost its data: it never reads as anything else.
 func TestHistories(t *testing.T) {
 	s := seed.Of(t)
 	for round := range uint64(4) {

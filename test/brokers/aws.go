@@ -22,7 +22,8 @@ const (
 	Function = "events"
 )
 
-// AWS speaks what SQS, SNS and Lambda have of their wire formats for those who send: a queue, a topic and a function, whoever signs.
+// AWS speaks what SQS, SNS and Lambda have of their wire formats for those who send: a queue, a topic and a function,
+// whoever signs.
 type AWS struct {
 	URL string // http://127.0.0.1:port
 

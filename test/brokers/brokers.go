@@ -1,5 +1,6 @@
-// Package brokers starts real brokers for tests: each a process of its own with its files in the test's directory, on a port of
-// the loopback interface that stays its own, ended with the test. A program that is missing fails the test; test/tools.sh brokers installs them.
+// Package brokers starts real brokers for tests: each a process of its own with its files in the test's directory, on a
+// port of the loopback interface that stays its own, ended with the test. A program that is missing fails the test;
+// test/tools.sh brokers installs them.
 package brokers
 
 import (

@@ -8,7 +8,8 @@ import (
 	"testing"
 )
 
-// Exim is a mail server. It takes mail for ops@mail.test and ann@mail.test, over TLS and after a login as cairn with the password secret. It offers LOGIN only.
+// Exim is a mail server. It takes mail for ops@mail.test and ann@mail.test, over TLS and after a login as cairn with
+// the password secret. It offers LOGIN only.
 type Exim struct {
 	Address string // 127.0.0.1:port
 
@@ -22,7 +23,8 @@ const eximPath = "/usr/sbin/exim4"
 // EximBytesMax is how large a mail may be there.
 const EximBytesMax = 20_000
 
-// StartExim starts a mail server with a certificate and its key, as PEM. Debian has one mail server at a time: where it is another one, the test fails and says so.
+// StartExim starts a mail server with a certificate and its key, as PEM. Debian has one mail server at a time: where it
+// is another one, the test fails and says so.
 func StartExim(t testing.TB, cert, key string) *Exim {
 	t.Helper()
 	if _, err := os.Stat(eximPath); err != nil {

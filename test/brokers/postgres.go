@@ -51,7 +51,8 @@ func (p *Postgres) run(tls bool) {
 	})
 }
 
-// Stop ends the server as a crash does: nothing is put in order. (Killed, it would leave processes behind that still serve their connections.)
+// Stop ends the server as a crash does: nothing is put in order. (Killed, it would leave processes behind that still
+// serve their connections.)
 func (p *Postgres) Stop() { p.process.stop(syscall.SIGQUIT) }
 
 // Start starts it again, without TLS.

@@ -158,8 +158,9 @@ func (p *project) healthy(names ...string) {
 	}
 }
 
-// connected waits until every node reaches every other one. Who gets the network back may have an address that was another machine's, where the others send until their
-// kernels ask whose it is, ten seconds later. A zone that stops before is the second one that is away.
+// connected waits until every node reaches every other one. Who gets the network back may have an address that was
+// another machine's, where the others send until their kernels ask whose it is, ten seconds later. A zone that stops
+// before is the second one that is away.
 func (p *project) connected() {
 	p.t.Helper()
 	for end := time.Now().Add(readyMax); ; time.Sleep(500 * time.Millisecond) {
@@ -246,7 +247,8 @@ func (p *project) serving(bucket, after string, nodes ...int) {
 	wg.Wait()
 }
 
-// rounds is how often a zone is cut off and another stopped: with each zone, or once where CAIRN_E2E_ROUNDS asks for little.
+// rounds is how often a zone is cut off and another stopped: with each zone, or once where CAIRN_E2E_ROUNDS asks for
+// little.
 func rounds(t *testing.T) int {
 	if s := os.Getenv("CAIRN_E2E_ROUNDS"); s != "" {
 		n, err := strconv.Atoi(s)

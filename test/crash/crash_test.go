@@ -82,13 +82,15 @@ func work(ctx context.Context, chk *checker.Checker, b harness.Bucket, seed uint
 // every run several file systems are taken, each as a cut at a random write, sync,
 // rename or the like of that run could have left it; each is opened again and held to what had
 // been acknowledged by then. Some are what the end of the process alone leaves: what was never synced is still
-// there for the next start, whose answers must outlive the power cut that comes then. The next run goes on with one of them.
+// there for the next start, whose answers must outlive the power cut that comes then. The next run goes on with one of
+// them.
 func TestPowerCuts(t *testing.T) {
 	seed := seed.Of(t)
 	bubble.Test(t, func(t *testing.T) { rounds(t, seed, *roundsFlag, nil) })
 }
 
-// TestPowerCutsWhileRangesSplit is TestPowerCuts of a store whose ranges split all the time, and whose metadata is encrypted.
+// TestPowerCutsWhileRangesSplit is TestPowerCuts of a store whose ranges split all the time, and whose metadata is
+// encrypted.
 func TestPowerCutsWhileRangesSplit(t *testing.T) {
 	seed := seed.Of(t)
 	bubble.Test(t, func(t *testing.T) {

@@ -44,7 +44,8 @@ func TestDisasters(t *testing.T) {
 	}
 	for i := range n {
 		t.Run(fmt.Sprint(first+uint64(i)), func(t *testing.T) {
-			// Pebble blocks forever on a drive that failed (see raftlog.Engine), and a bubble panics over goroutines that are left. That panic says nothing of the store.
+			// Pebble blocks forever on a drive that failed (see raftlog.Engine), and a bubble panics over goroutines that are
+			// left. That panic says nothing of the store.
 			ended := false
 			defer func() {
 				if r := recover(); r != nil && !(ended && strings.Contains(fmt.Sprint(r), "blocked goroutines remain")) {
@@ -354,7 +355,8 @@ func (l *life) backUp() {
 	l.backups = append(l.backups, saved{to, maps.Clone(l.want), l.changed})
 }
 
-// metadataIsLost takes all metadata away and restores any of the backups. What was changed after it may be as it was before, or gone.
+// metadataIsLost takes all metadata away and restores any of the backups. What was changed after it may be as it was
+// before, or gone.
 func (l *life) metadataIsLost() {
 	l.close()
 	i := l.rnd.IntN(len(l.backups))

@@ -1,5 +1,6 @@
-// Durability runs the real placement and the real planner of moves on a store that exists on paper only, and prints how evenly
-// it is filled, what growing moves, how long repair takes, and how likely data is lost. docs/durability.md explains the numbers.
+// Durability runs the real placement and the real planner of moves on a store that exists on paper only, and prints how
+// evenly it is filled, what growing moves, how long repair takes, and how likely data is lost. docs/durability.md
+// explains the numbers.
 package main
 
 import (

@@ -2,7 +2,8 @@ package main
 
 import "testing"
 
-// TestBounds is the simulation in small: a twentieth of the drives. It holds what docs/durability.md says of growing, evenness and repair.
+// TestBounds is the simulation in small: a twentieth of the drives. It holds what docs/durability.md says of growing,
+// evenness and repair.
 func TestBounds(t *testing.T) {
 	a := large()
 	a.Nodes, a.Drives = 20, 10

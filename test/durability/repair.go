@@ -17,8 +17,8 @@ type repairs struct {
 	homes   bool    // there were other drives for all places
 }
 
-// lose takes drives away and has the controller's choice of homes take their places over; with rebuild set, empty drives come in their
-// place. The store is as before afterwards.
+// lose takes drives away and has the controller's choice of homes take their places over; with rebuild set, empty
+// drives come in their place. The store is as before afterwards.
 func (s *store) lose(gone func(cluster.Drive) bool, rebuild bool) repairs {
 	lost := map[storage.DriveID]bool{}
 	for id, d := range s.t.Drives {
@@ -87,11 +87,11 @@ func (s *store) lose(gone func(cluster.Drive) bool, rebuild bool) repairs {
 	return r
 }
 
-// risk is the number of placement groups that are expected to lose data within a year. hours are how long shards are missing after a
-// loss: of a drive, a node, a zone.
+// risk is the number of placement groups that are expected to lose data within a year. hours are how long shards are
+// missing after a loss: of a drive, a node, a zone.
 //
-// A group of n shards that may lose m loses data when a loss finds m others missing. While a zone is rebuilt its shards are missing from all
-// groups; what then loses more goes first, so of that only the time of a drive counts.
+// A group of n shards that may lose m loses data when a loss finds m others missing. While a zone is rebuilt its shards
+// are missing from all groups; what then loses more goes first, so of that only the time of a drive counts.
 func (s *store) risk(drive, node, zone float64) (parts, zones float64) {
 	const year = 365 * 24
 	n, m, q := float64(s.plan.Scheme.Shards()), int(s.plan.Scheme.M), s.plan.PerZoneMax

@@ -54,7 +54,8 @@ func build(a Assumptions) (*store, error) {
 	if err := s.grow(); err != nil {
 		return nil, err
 	}
-	// Writers take the emptier of two groups, so all are about equally full: they differ by chance, as numbers of objects do.
+	// Writers take the emptier of two groups, so all are about equally full: they differ by chance, as numbers of objects
+	// do.
 	places := 0
 	for _, pg := range s.t.PGs {
 		places += len(pg.Drives)

@@ -30,8 +30,9 @@ func TestTerraform(t *testing.T) {
 	t.Log(strings.TrimSpace(command(t, e.env(), t.TempDir(), path)))
 }
 
-// TestPolicyCost prints what 20 statements add to the processor time of a GET of 4 KiB: of the user's own policy, and of the bucket's. Two processes take the same requests at
-// the same time, one of them as a user and the other as the account itself where there is no policy, in turns, so that whatever else makes the machine slow is the same for both.
+// TestPolicyCost prints what 20 statements add to the processor time of a GET of 4 KiB: of the user's own policy, and
+// of the bucket's. Two processes take the same requests at the same time, one of them as a user and the other as the
+// account itself where there is no policy, in turns, so that whatever else makes the machine slow is the same for both.
 func TestPolicyCost(t *testing.T) {
 	const rounds, each, clients = 24, 8000, 8
 	for _, of := range []string{"user", "bucket"} {
@@ -56,7 +57,8 @@ func TestPolicyCost(t *testing.T) {
 	}
 }
 
-// governed is a process with an object that its account reads without a policy, and one that is read by the last of 20 statements.
+// governed is a process with an object that its account reads without a policy, and one that is read by the last of 20
+// statements.
 type governed struct {
 	*process
 	plain, bound string // presigned URLs

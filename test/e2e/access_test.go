@@ -17,8 +17,8 @@ import (
 	"time"
 )
 
-// TestAccessAsTold runs every command of docs/access.md, word for word but for addresses, in one shell, as somebody who reads the page from its
-// beginning to its end. What the page says of a command's answer must be so.
+// TestAccessAsTold runs every command of docs/access.md, word for word but for addresses, in one shell, as somebody who
+// reads the page from its beginning to its end. What the page says of a command's answer must be so.
 func TestAccessAsTold(t *testing.T) {
 	cli, knows := awsPath(t)
 	if !knows {

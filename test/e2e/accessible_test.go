@@ -40,7 +40,8 @@ func (p *tab) violations() (found []string) {
 	return found
 }
 
-// axe is the script of axe-core. The browser brings it along for its developer tools, as a text within one of their scripts.
+// axe is the script of axe-core. The browser brings it along for its developer tools, as a text within one of their
+// scripts.
 func (c *chrome) axe() (script string) {
 	c.t.Helper()
 	if c.axeCore != "" {
@@ -90,8 +91,8 @@ func (p *tab) nameless() (found []string) {
 	return found
 }
 
-// checkKeyboard goes around a page by the tab key, from wherever the focus is, and fails if something that can be used is left out, comes out of turn or does not show that it
-// has the focus.
+// checkKeyboard goes around a page by the tab key, from wherever the focus is, and fails if something that can be used
+// is left out, comes out of turn or does not show that it has the focus.
 func (p *tab) checkKeyboard(name string) {
 	p.t.Helper()
 	var want []string

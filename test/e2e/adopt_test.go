@@ -42,8 +42,8 @@ func signed(t *testing.T, secret, key string) (url string, n *atomic.Int64) {
 	return s.URL, n
 }
 
-// TestClusterFromOneProcess: a store of one process with one of everything is started as the first node of a cluster. Two more join; all is there at
-// each of them, events are still signed, and metadata has come to lie on the three.
+// TestClusterFromOneProcess: a store of one process with one of everything is started as the first node of a cluster.
+// Two more join; all is there at each of them, events are still signed, and metadata has come to lie on the three.
 func TestClusterFromOneProcess(t *testing.T) {
 	t.Parallel()
 	p := start(t, "--restore-time-max", "1ms")

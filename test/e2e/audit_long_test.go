@@ -8,8 +8,9 @@ import (
 	"time"
 )
 
-// TestAuditCost prints what a request costs the server in processor time with records of it, beside a server that makes none. They take the same requests in turn. What is shipped
-// meanwhile counts. A sync costs more on a disk than on a tmpfs: see TMPDIR.
+// TestAuditCost prints what a request costs the server in processor time with records of it, beside a server that makes
+// none. They take the same requests in turn. What is shipped meanwhile counts. A sync costs more on a disk than on a
+// tmpfs: see TMPDIR.
 func TestAuditCost(t *testing.T) {
 	const rounds, each, clients = 10, 1600, 8
 	ways := []string{"off", "on", "on, --later"}

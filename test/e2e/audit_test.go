@@ -101,7 +101,8 @@ type trailRecord struct {
 	RequestParameters                        struct{ BucketName, Key string }
 }
 
-// compare fails unless the records of a bucket are the client's own list: each answered request once, or again under the same id, and nothing else but what was not answered.
+// compare fails unless the records of a bucket are the client's own list: each answered request once, or again under
+// the same id, and nothing else but what was not answered.
 func (a *asker) compare(t *testing.T, bucket string, records []string) (why string) {
 	t.Helper()
 	a.mu.Lock()

@@ -15,8 +15,8 @@ import (
 	"testing"
 )
 
-// awsCLIs are the aws commands of this machine by their major version. Both versions are in use, and they sign, check and split differently. Not every
-// system has packages of both: one is enough, and it is said which one is not tested.
+// awsCLIs are the aws commands of this machine by their major version. Both versions are in use, and they sign, check
+// and split differently. Not every system has packages of both: one is enough, and it is said which one is not tested.
 func awsCLIs(t *testing.T) map[string]string {
 	t.Helper()
 	found := map[string]string{}
@@ -51,7 +51,8 @@ func awsInTurn(t *testing.T) func() string {
 	}
 }
 
-// TestAWSCLI uses the commands that copy files, over TLS, where uploads come in signed pieces with a checksum behind them.
+// TestAWSCLI uses the commands that copy files, over TLS, where uploads come in signed pieces with a checksum behind
+// them.
 func TestAWSCLI(t *testing.T) {
 	cert, key, pool := selfSigned(t, t.TempDir())
 	p := start(t, append(zones(), "--tls-cert", cert, "--tls-key", key)...)
@@ -107,7 +108,8 @@ func copiesFiles(t *testing.T, p *process, cli, cert string, client *http.Client
 	run("s3", "rb", "--force", bucket)
 }
 
-// TestAWSCLIVersions uses the low-level commands, which say one operation each, on a versioned bucket with locks. Both versions of aws-cli take turns.
+// TestAWSCLIVersions uses the low-level commands, which say one operation each, on a versioned bucket with locks. Both
+// versions of aws-cli take turns.
 func TestAWSCLIVersions(t *testing.T) {
 	e := anyServer(t, zones()...)
 	cli := awsInTurn(t)
@@ -155,8 +157,9 @@ func TestAWSCLIVersions(t *testing.T) {
 	api("delete-bucket")
 }
 
-// TestAWSCLICRT has version 2 move files by its other library, written in C, which asks for an object in pieces at once. The one that Debian has
-// forgets an endpoint's port, so the server is at port 80 of a network that has nothing else in it.
+// TestAWSCLICRT has version 2 move files by its other library, written in C, which asks for an object in pieces at
+// once. The one that Debian has forgets an endpoint's port, so the server is at port 80 of a network that has nothing
+// else in it.
 func TestAWSCLICRT(t *testing.T) {
 	cli := awsCLIs(t)["2"]
 	if cli == "" {

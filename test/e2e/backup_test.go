@@ -37,8 +37,8 @@ func told(t *testing.T, mark string) string {
 	return string(m[1])
 }
 
-// TestBackupAsTold does what docs/operations.md says, word for word but for the folders: a backup, the loss of all metadata, the
-// restoring, and what was written in between.
+// TestBackupAsTold does what docs/operations.md says, word for word but for the folders: a backup, the loss of all
+// metadata, the restoring, and what was written in between.
 func TestBackupAsTold(t *testing.T) {
 	t.Parallel() // it waits for minutes until the drives were searched
 	p := start(t, zones()...)
@@ -169,7 +169,8 @@ func TestBackupRefusals(t *testing.T) {
 	}
 }
 
-// TestRestoreAsRoot backs up and restores as root the store of a service that runs as another user. What root has written into the data directory would keep the service from starting.
+// TestRestoreAsRoot backs up and restores as root the store of a service that runs as another user. What root has
+// written into the data directory would keep the service from starting.
 func TestRestoreAsRoot(t *testing.T) {
 	if os.Geteuid() != 0 {
 		t.Fatal("this test acts as two users, so run it as root")
@@ -229,7 +230,8 @@ func (p *process) settings() (env []string) {
 	return env
 }
 
-// TestClusterBackupAsTold: any node backs up all metadata, whoever leads it. Then all nodes lose theirs, and get it back as docs/operations.md says, on one of them.
+// TestClusterBackupAsTold: any node backs up all metadata, whoever leads it. Then all nodes lose theirs, and get it
+// back as docs/operations.md says, on one of them.
 func TestClusterBackupAsTold(t *testing.T) {
 	t.Parallel()
 	c := startNodes(t, 3, 1)

@@ -240,7 +240,8 @@ func withMD5(r request) request {
 
 func anonymous(r *http.Request) { r.Header.Del("Authorization") }
 
-// TestBodiesOfTheWrongLength speaks HTTP by hand: a body that ends early, one that goes on too long, and a good request after a refused one on the same connection.
+// TestBodiesOfTheWrongLength speaks HTTP by hand: a body that ends early, one that goes on too long, and a good request
+// after a refused one on the same connection.
 func TestBodiesOfTheWrongLength(t *testing.T) {
 	e := anyServer(t, zones()...)
 	bucket := newBucket(t, e)

@@ -26,8 +26,8 @@ import (
 	"cairn/storage/errs"
 )
 
-// TestVault: keys lie in a real Vault, which is built here, or in the Vault or OpenBao whose binary BAO names (make openbao). It is killed and started again while clients work, its
-// keys are rotated and taken away.
+// TestVault: keys lie in a real Vault, which is built here, or in the Vault or OpenBao whose binary BAO names (make
+// openbao). It is killed and started again while clients work, its keys are rotated and taken away.
 func TestVault(t *testing.T) {
 	bin := os.Getenv("BAO")
 	if bin == "" {

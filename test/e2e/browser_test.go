@@ -22,14 +22,15 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/s3/types"
 )
 
-// browserMax bounds how long the browser may take for a page. It needs a second or two, and a loaded machine many times that.
+// browserMax bounds how long the browser may take for a page. It needs a second or two, and a loaded machine many times
+// that.
 const browserMax = 2 * time.Minute
 
 // visit is what a page of testdata/browser.html reports.
 type visit struct{ Origin, Read, Wrote string }
 
-// TestBrowser has a real browser visit pages that cairn serves as websites: one may read from and upload to another bucket by presigned URLs,
-// since the rules of that bucket name its origin; the other may not.
+// TestBrowser has a real browser visit pages that cairn serves as websites: one may read from and upload to another
+// bucket by presigned URLs, since the rules of that bucket name its origin; the other may not.
 func TestBrowser(t *testing.T) {
 	address := freePorts(t, 1)[0]
 	p := start(t, "--website-listen", address, "--website-domain", "localhost")

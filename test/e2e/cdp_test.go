@@ -191,7 +191,8 @@ func (p *tab) event(method string, params json.RawMessage) {
 	}
 }
 
-// networkChanged is what the browser notes of requests under way when any network interface of the machine comes or goes, as those of other tests do.
+// networkChanged is what the browser notes of requests under way when any network interface of the machine comes or
+// goes, as those of other tests do.
 const networkChanged = "ERR_NETWORK_CHANGED"
 
 // trouble answers what the console has shown as errors since the last time.
@@ -276,7 +277,8 @@ func (p *tab) letGo() {
 	p.mu.Unlock()
 }
 
-// round waits until the page has asked for all of these, by the ends of their addresses, while it has an answer to none. Then it lets all that was asked for be answered.
+// round waits until the page has asked for all of these, by the ends of their addresses, while it has an answer to
+// none. Then it lets all that was asked for be answered.
 func (p *tab) round(ends ...string) {
 	p.t.Helper()
 	for end := time.Now().Add(browserMax); ; time.Sleep(20 * time.Millisecond) {
@@ -360,7 +362,8 @@ func (p *tab) until(what, condition string) {
 	p.t.Fatalf("%s: never (%v); errors %q; the page:\n%s", what, err, p.trouble(), text)
 }
 
-// find is an expression for the first thing that can be clicked and has a name, as people read it, in a dialog if one is open.
+// find is an expression for the first thing that can be clicked and has a name, as people read it, in a dialog if one
+// is open.
 func find(name string) string {
 	return `[...(([...document.querySelectorAll('dialog[open]')].pop()) || document).querySelectorAll('a, button, summary, label, [role=tab], input[type=checkbox]')].find((e) => e.checkVisibility() && ((e.getAttribute('aria-label') || e.innerText || '').trim().replace(/\s+/g, ' ') === ` + js(name) + `))`
 }

@@ -491,8 +491,8 @@ func (c *nodes) leader(role string) *process {
 // TestClusterOneWinner: of 32 writers of one key with If-None-Match: * over all
 // gateways exactly one is told that it won, while the leader of their range is killed. A writer that
 // heard nothing may have won too, so then none is told.
-// TestClusterDisksNotMounted: two nodes of different zones lose their power, and find empty folders where their disks should be. They
-// wait for the disks, say so, and with the disks back nothing is missing.
+// TestClusterDisksNotMounted: two nodes of different zones lose their power, and find empty folders where their disks
+// should be. They wait for the disks, say so, and with the disks back nothing is missing.
 func TestClusterDisksNotMounted(t *testing.T) {
 	t.Parallel()
 	c := startNodes(t, 3, 2)
@@ -595,7 +595,8 @@ const killEvery = 3 * time.Second
 type killed map[string]int
 
 // leaders kills the leader of the range, and every third time that of the system group, until the clients are
-// done: each is started again at once (sooner than a lease ends) or a little later, and has come back before the next goes.
+// done: each is started again at once (sooner than a lease ends) or a little later, and has come back before the next
+// goes.
 func (k killed) leaders(c *nodes, rng *rand.Rand, done <-chan struct{}) {
 	for n := 0; ; {
 		role := "range"

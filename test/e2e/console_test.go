@@ -35,7 +35,8 @@ func (p *tab) signIn(name, secret string) {
 	p.until("the first page", `document.querySelector('nav') && document.querySelector('main h1')`)
 }
 
-// TestConsole has a browser do what people come for: objects up, looked at, shared, deleted and back; rules after their simulation; a user who may only read.
+// TestConsole has a browser do what people come for: objects up, looked at, shared, deleted and back; rules after their
+// simulation; a user who may only read.
 func TestConsole(t *testing.T) {
 	at := freePorts(t, 1)[0]
 	p := start(t, "--console-listen", at, "--zones", "3", "--drives-per-zone", "2")
@@ -156,8 +157,8 @@ func strangeKeys(t *testing.T, w *tab, c *s3.Client) {
 	w.run(`location.hash = '#/b/photos?p=trip%2Fday+1%2F'`, nil)
 }
 
-// otherSites: a page of another origin can't frame the console, read from it or have it do anything for who has signed in there. Its address is of the same site, to which the
-// browser sends the cookie.
+// otherSites: a page of another origin can't frame the console, read from it or have it do anything for who has signed
+// in there. Its address is of the same site, to which the browser sends the cookie.
 func otherSites(t *testing.T, w *tab, home string) {
 	other := httptest.NewServer(http.HandlerFunc(func(rw http.ResponseWriter, _ *http.Request) {
 		rw.Header().Set("Content-Type", "text/html")
@@ -355,7 +356,8 @@ func listenForAlarms(t *testing.T, p *process) *alarmEar {
 	return e
 }
 
-// hears waits for an alarm of a kind. What is told twice, or of another kind than those that may come beside it, is wrong.
+// hears waits for an alarm of a kind. What is told twice, or of another kind than those that may come beside it, is
+// wrong.
 func (e *alarmEar) hears(kind string, beside ...string) {
 	e.t.Helper()
 	for end := time.After(browserMax); ; {
@@ -373,7 +375,8 @@ func (e *alarmEar) hears(kind string, beside ...string) {
 	}
 }
 
-// TestConsoleShowsTrouble: a drive that is full and one that is emptied are on the map within ten seconds, and a webhook has heard of them.
+// TestConsoleShowsTrouble: a drive that is full and one that is emptied are on the map within ten seconds, and a
+// webhook has heard of them.
 func TestConsoleShowsTrouble(t *testing.T) {
 	at, dir := freePorts(t, 1)[0], t.TempDir()
 	small := filepath.Join(dir, "disk-c")
@@ -433,7 +436,8 @@ func TestConsoleShowsTrouble(t *testing.T) {
 	}
 }
 
-// fillUp leaves a small file system less than the reserve of a drive, but not nothing, and answers the file that does it.
+// fillUp leaves a small file system less than the reserve of a drive, but not nothing, and answers the file that does
+// it.
 func fillUp(t *testing.T, dir string) string {
 	t.Helper()
 	f, err := os.Create(filepath.Join(dir, "filler"))
@@ -451,7 +455,8 @@ func fillUp(t *testing.T, dir string) string {
 	return f.Name()
 }
 
-// TestConsoleShowsLostNode: a node that is killed is on the map of another one within ten seconds, and a webhook has heard of it.
+// TestConsoleShowsLostNode: a node that is killed is on the map of another one within ten seconds, and a webhook has
+// heard of it.
 func TestConsoleShowsLostNode(t *testing.T) {
 	c := startNodes(t, 3, 1, "--console-listen", "127.0.0.1:0")
 	p := c.all[0]

@@ -65,8 +65,9 @@ func (p *tab) saved(path string) map[string]string {
 	return got
 }
 
-// TestConsoleDownloadsChosen: what is chosen comes as one archive, whatever it is called, and after a new sign-in if the session has ended. The console has another name than that of this
-// machine, and no TLS: browsers say less of where a form comes from then.
+// TestConsoleDownloadsChosen: what is chosen comes as one archive, whatever it is called, and after a new sign-in if
+// the session has ended. The console has another name than that of this machine, and no TLS: browsers say less of where
+// a form comes from then.
 func TestConsoleDownloadsChosen(t *testing.T) {
 	at := freePorts(t, 1)[0]
 	p := start(t, "--console-listen", at)

@@ -78,7 +78,8 @@ func (p *person) fits(name string) {
 	p.size(width, height)
 }
 
-// TestConsoleFiles does what people do with files most often, on a desktop, and on a phone behind a proxy that serves the console below a prefix.
+// TestConsoleFiles does what people do with files most often, on a desktop, and on a phone behind a proxy that serves
+// the console below a prefix.
 func TestConsoleFiles(t *testing.T) {
 	at := freePorts(t, 1)[0]
 	p := start(t, "--console-listen", at)

@@ -19,8 +19,8 @@ import (
 	"cairn/server/config"
 )
 
-// TestConsoleLogin has somebody sign in at a real provider of OpenID Connect, with the console below a prefix of a proxy. When the session ends, a second login in
-// another window lets them go on with what they had typed.
+// TestConsoleLogin has somebody sign in at a real provider of OpenID Connect, with the console below a prefix of a
+// proxy. When the session ends, a second login in another window lets them go on with what they had typed.
 func TestConsoleLogin(t *testing.T) {
 	at := freePorts(t, 1)[0]
 	behind := httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: at})

@@ -12,7 +12,8 @@ import (
 	"testing"
 )
 
-// seenAt notes when the page shows something to work with, and when its buttons work, in milliseconds since it was asked for; and what the server was asked for until then.
+// seenAt notes when the page shows something to work with, and when its buttons work, in milliseconds since it was
+// asked for; and what the server was asked for until then.
 const seenAt = `(() => {
 	const now = (then) => requestAnimationFrame(() => setTimeout(() => then(performance.now())));
 	const o = new MutationObserver(() => {
@@ -34,14 +35,15 @@ const seenAt = `(() => {
 // allLoaded is true once the browser has every part of every page: these come last.
 const allLoaded = `['users', 'share', 'preview', 'uploader', 'notifications', 'lifecycle', 'plans'].every((m) => performance.getEntriesByType('resource').some((e) => e.name.endsWith('/' + m + '.js')))`
 
-// bareBrowser keeps the browser from loading pages of its own with each new tab, as that of its address bar: these would take the time that is measured.
+// bareBrowser keeps the browser from loading pages of its own with each new tab, as that of its address bar: these
+// would take the time that is measured.
 const bareBrowser = "--disable-features=WebUIOmniboxPopup,WebUIOmniboxAimPopup,WebUIOmniboxFullPopup,PreloadTopChromeWebUI"
 
 // firstViewBytes is how much a first view may load.
 const firstViewBytes = 300_000
 
-// TestConsoleFirstView: the first view waits for the page, then for all of its parts at once, then for what it shows, and the next one for less. What that takes is logged: run it
-// alone with -v on a machine with nothing else to do.
+// TestConsoleFirstView: the first view waits for the page, then for all of its parts at once, then for what it shows,
+// and the next one for less. What that takes is logged: run it alone with -v on a machine with nothing else to do.
 func TestConsoleFirstView(t *testing.T) {
 	at := freePorts(t, 1)[0]
 	p := start(t, "--console-listen", at)
@@ -132,7 +134,8 @@ const formSeen = `(() => {
 	look();
 })()`
 
-// TestConsoleFormFirst: the form to sign in is there before the scripts, and keeps what is typed meanwhile. Who has signed in never sees it again.
+// TestConsoleFormFirst: the form to sign in is there before the scripts, and keeps what is typed meanwhile. Who has
+// signed in never sees it again.
 func TestConsoleFormFirst(t *testing.T) {
 	at := freePorts(t, 1)[0]
 	p := start(t, "--console-listen", at)

@@ -14,8 +14,9 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 )
 
-// TestCostBesideReleased prints what requests cost the server in processor time, beside what they cost the released binary. Both take the same
-// requests at the same time, so that whatever else makes the machine slow is the same for both.
+// TestCostBesideReleased prints what requests cost the server in processor time, beside what they cost the released
+// binary. Both take the same requests at the same time, so that whatever else makes the machine slow is the same for
+// both.
 func TestCostBesideReleased(t *testing.T) {
 	const rounds, each, clients = 8, 2000, 8
 	for _, size := range []int{4 << 10, 1 << 20} {

@@ -39,7 +39,8 @@ type writer struct {
 	rests  bool  // after each operation, see rest
 }
 
-// rest leaves half of the time to others: a client that never pauses takes the cores from the nodes whose return is waited for.
+// rest leaves half of the time to others: a client that never pauses takes the cores from the nodes whose return is
+// waited for.
 func rest(began time.Time) { time.Sleep(min(time.Since(began), time.Second)) }
 
 func newWriter(id int, seed uint64, keys int) *writer {

@@ -80,8 +80,9 @@ func (d *disk) fill() {
 	}
 }
 
-// TestDisasters is one store with everything in it, encrypted metadata included, through what happens to the disks of real servers. After each of them all objects, versions, users and
-// keys are there, and nobody had to do anything but to repair the hardware.
+// TestDisasters is one store with everything in it, encrypted metadata included, through what happens to the disks of
+// real servers. After each of them all objects, versions, users and keys are there, and nobody had to do anything but
+// to repair the hardware.
 func TestDisasters(t *testing.T) {
 	dir := t.TempDir()
 	var disks []*disk

@@ -15,8 +15,9 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 )
 
-// TestEncryptionCost compares the processor time of requests to a bucket that encrypts (SSE-S3) with that of the same to one that does not, in the same minutes: the servers
-// take turns, so that what disturbs one disturbs all. CAIRN_E2E_BESIDE names another binary, of before a change, whose encryption is measured, too.
+// TestEncryptionCost compares the processor time of requests to a bucket that encrypts (SSE-S3) with that of the same
+// to one that does not, in the same minutes: the servers take turns, so that what disturbs one disturbs all.
+// CAIRN_E2E_BESIDE names another binary, of before a change, whose encryption is measured, too.
 func TestEncryptionCost(t *testing.T) {
 	for _, c := range []struct{ size, each, rounds int }{{4 << 10, 4000, 16}, {16 << 20, 24, 12}} {
 		for name, args := range map[string][]string{"one drive": nil, "six drives": zones()} {

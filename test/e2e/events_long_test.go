@@ -18,9 +18,9 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/s3/types"
 )
 
-// TestEventCost prints what a matching rule adds to the processor time of a PUT, delivery to a webhook included, on one drive
-// and on six. Two processes take the same requests at the same time, one of them into a bucket with a rule, in turns, so that whatever else
-// makes the machine slow is the same for both.
+// TestEventCost prints what a matching rule adds to the processor time of a PUT, delivery to a webhook included, on one
+// drive and on six. Two processes take the same requests at the same time, one of them into a bucket with a rule, in
+// turns, so that whatever else makes the machine slow is the same for both.
 func TestEventCost(t *testing.T) {
 	const rounds, each, clients = 24, 3000, 8
 	for name, args := range map[string][]string{"one drive": nil, "six drives": zones()} {

@@ -452,7 +452,8 @@ func (d *doer) compare(t *testing.T, kind string, got []record) {
 	}
 }
 
-// TestEventTargets: all that S3 has events for arrives at every kind of destination, and says what S3's documentation says.
+// TestEventTargets: all that S3 has events for arrives at every kind of destination, and says what S3's documentation
+// says.
 func TestEventTargets(t *testing.T) {
 	all := destinations(t)
 	p := start(t, append(zones(), "--lifecycle-day", ruleDay.String(), "--restore-time-max", "1s")...)
@@ -504,7 +505,8 @@ func TestEventTargets(t *testing.T) {
 	}
 }
 
-// TestClusterEvents: events of a bucket with versions while processes are killed and the receiver is away: what is received is what happened.
+// TestClusterEvents: events of a bucket with versions while processes are killed and the receiver is away: what is
+// received is what happened.
 func TestClusterEvents(t *testing.T) {
 	t.Parallel()
 	ops, away := 3000, 10*time.Second

@@ -19,8 +19,8 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/s3/types"
 )
 
-// everything is a store with one of each thing that there can be, and what all of it looked like. Nothing in it changes by itself: rules
-// match nothing, locks and restores end in years.
+// everything is a store with one of each thing that there can be, and what all of it looked like. Nothing in it changes
+// by itself: rules match nothing, locks and restores end in years.
 type everything struct {
 	t    *testing.T
 	p    *process // through which it is looked at
@@ -86,7 +86,8 @@ func (e *everything) buckets() {
 	}
 }
 
-// objects are of every size that is stored in its own way, of strange names, of every class and checksum, and with every header.
+// objects are of every size that is stored in its own way, of strange names, of every class and checksum, and with
+// every header.
 func (e *everything) objects() {
 	e.t.Helper()
 	for _, key := range []string{"a", "a/", "a/b", "//x", "..", "sp ace+%2F&<>\"'", "é中😀", strings.Repeat("k", 1024), "\x01control"} {
@@ -232,7 +233,8 @@ func (e *everything) configure() {
 	e.must(err)
 }
 
-// secrets are a user, a master key, and objects that are encrypted with that key and with one of the client's. Format 1 has none of these.
+// secrets are a user, a master key, and objects that are encrypted with that key and with one of the client's. Format 1
+// has none of these.
 func (e *everything) secrets() {
 	e.t.Helper()
 	if code, _, why := e.p.admins("keys", "create", "--alias", "photos"); code != 0 {
@@ -405,12 +407,14 @@ func (e *everything) lookUploads(b string, out map[string]string) {
 	}
 }
 
-// wholeSeconds cuts the fractions off the times in a response. Releases up to ecb5e3c list times with milliseconds, S3 and later releases without.
+// wholeSeconds cuts the fractions off the times in a response. Releases up to ecb5e3c list times with milliseconds, S3
+// and later releases without.
 func wholeSeconds(response string) string { return fractions.ReplaceAllString(response, "${1}Z") }
 
 var fractions = regexp.MustCompile(`(T\d\d:\d\d:\d\d)\.\d+Z`)
 
-// same looks at the store through p and compares all of it with what it was, but for things whose names contain one of these.
+// same looks at the store through p and compares all of it with what it was, but for things whose names contain one of
+// these.
 func (e *everything) same(p *process, when string, but ...string) {
 	e.t.Helper()
 	e.p = p

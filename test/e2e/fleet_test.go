@@ -235,7 +235,8 @@ func (f *fleet) must(args ...string) string {
 	}
 }
 
-// look is the status as the first node tells it that is ready and knows no less than others did before; false if there is none now.
+// look is the status as the first node tells it that is ready and knows no less than others did before; false if there
+// is none now.
 func (f *fleet) look() (s status.Status, ok bool) {
 	for _, m := range f.all {
 		if m.cmd == nil {

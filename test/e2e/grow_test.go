@@ -21,8 +21,8 @@ import (
 	"cairn/test/seed"
 )
 
-// TestGrowAndShrink: a process with one drive and one of everything becomes six nodes in three zones, and then three again. Each time all of it is there without any
-// one zone. It takes some minutes: make torture runs it.
+// TestGrowAndShrink: a process with one drive and one of everything becomes six nodes in three zones, and then three
+// again. Each time all of it is there without any one zone. It takes some minutes: make torture runs it.
 func TestGrowAndShrink(t *testing.T) {
 	long(t)
 	clock := newClock(t)
@@ -102,8 +102,8 @@ func long(t *testing.T) {
 	}
 }
 
-// TestEmptiedDrive: a drive that had its part of 50,000 objects is emptied. It is filled again, cairn verify finds nothing, and then all objects are
-// read without any one zone.
+// TestEmptiedDrive: a drive that had its part of 50,000 objects is emptied. It is filled again, cairn verify finds
+// nothing, and then all objects are read without any one zone.
 func TestEmptiedDrive(t *testing.T) {
 	long(t)
 	const objects = 50_000

@@ -66,7 +66,8 @@ type sessionAnswer struct {
 	AssumedRoleUser struct{ Arn string }
 }
 
-// TestUsersAndSessions is how a team gets keys of its own: a user with a policy, a role to act as for a while, and the end of both.
+// TestUsersAndSessions is how a team gets keys of its own: a user with a policy, a role to act as for a while, and the
+// end of both.
 func TestUsersAndSessions(t *testing.T) {
 	p := start(t)
 	root := (&awsAccess{T: t, cli: awsInTurn(t), dir: t.TempDir(), e: p.endpoint}).as(p.access, p.secret, "")

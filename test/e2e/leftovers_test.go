@@ -20,7 +20,8 @@ import (
 // leftoverName stands in the keys, tags and metadata of all objects of TestUpgradeLeavesNothing.
 const leftoverName = "Heuhaufennadel"
 
-// leftovers are the texts there, by what they are: what objects say, by where the released binary puts it, and what they are called.
+// leftovers are the texts there, by what they are: what objects say, by where the released binary puts it, and what
+// they are called.
 var leftovers = map[string]string{
 	"called":                 leftoverName,
 	"in a row":               "Feuerwehrhauptmann",
@@ -135,8 +136,8 @@ func leave(t *testing.T, p *process) {
 	}
 }
 
-// TestUpgradeLeavesNothing: a store that the released binary filled is encrypted where it lies, with its metadata, while it runs on. Then no file has a byte of what objects said, were called and were
-// said to be.
+// TestUpgradeLeavesNothing: a store that the released binary filled is encrypted where it lies, with its metadata,
+// while it runs on. Then no file has a byte of what objects said, were called and were said to be.
 func TestUpgradeLeavesNothing(t *testing.T) {
 	t.Parallel()
 	p := prepare(t, zones()...).runs(released)

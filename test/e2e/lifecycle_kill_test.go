@@ -21,8 +21,8 @@ import (
 	"cairn/test/seed"
 )
 
-// TestLifecycleKill and TestClusterLifecycleKill: kill -9 in the middle of what rules do, of the only process or of who leads;
-// afterwards exactly what the rules want is gone. CAIRN_E2E_OBJECTS is the number of objects.
+// TestLifecycleKill and TestClusterLifecycleKill: kill -9 in the middle of what rules do, of the only process or of who
+// leads; afterwards exactly what the rules want is gone. CAIRN_E2E_OBJECTS is the number of objects.
 func TestLifecycleKill(t *testing.T) {
 	p := start(t, append(zones(), "--lifecycle-day", ruleDay.String())...)
 	k := newRuleKill(t, p.client())
@@ -45,8 +45,8 @@ func TestClusterLifecycleKill(t *testing.T) {
 	c.wantClean()
 }
 
-// ruleKill is a bucket of many objects, half of which rules end: by prefix, by tag and by size; of some uploads, all of which end;
-// and of some larger objects, which move to another class.
+// ruleKill is a bucket of many objects, half of which rules end: by prefix, by tag and by size; of some uploads, all of
+// which end; and of some larger objects, which move to another class.
 type ruleKill struct {
 	t      *testing.T
 	rng    *rand.Rand

@@ -27,7 +27,8 @@ const ruleDay = time.Second
 // ruleMax bounds each wait for what rules do.
 const ruleMax = 2 * time.Minute
 
-// TestLifecycle and TestClusterLifecycle walk objects through the storage classes to their end, by aws-cli and with short days.
+// TestLifecycle and TestClusterLifecycle walk objects through the storage classes to their end, by aws-cli and with
+// short days.
 func TestLifecycle(t *testing.T) {
 	if few(t) {
 		t.Skip("TestClusterLifecycle takes the same walk on six nodes; make e2e takes both")
@@ -63,7 +64,8 @@ func walk(t *testing.T, all []*process) {
 	w.reports()
 }
 
-// tiers puts an object of INTELLIGENT_TIERING in a bucket without rules; what it answers waits until that went to another tier.
+// tiers puts an object of INTELLIGENT_TIERING in a bucket without rules; what it answers waits until that went to
+// another tier.
 func (w *walker) tiers() (tiered func()) {
 	bucket := newBucket(w.t, w.all[0].endpoint)
 	body := noiseBytes(4, 300<<10)
@@ -297,7 +299,8 @@ func (w *walker) classes() {
 	w.rules(bucket)
 }
 
-// versions: in a versioned bucket an expiration is a delete marker, noncurrent versions have a rule of their own, and uploads end.
+// versions: in a versioned bucket an expiration is a delete marker, noncurrent versions have a rule of their own, and
+// uploads end.
 func (w *walker) versions() {
 	t := w.t
 	bucket := newBucket(t, w.all[0].endpoint)

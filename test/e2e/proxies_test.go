@@ -87,8 +87,8 @@ func replaced(t *testing.T, text string, pairs ...string) string {
 	return text
 }
 
-// TestProxies runs nginx and Caddy with what docs/configuration.md says, and sends them what proxies like to change: odd paths, headers with
-// underscores, large bodies, chunked signatures.
+// TestProxies runs nginx and Caddy with what docs/configuration.md says, and sends them what proxies like to change:
+// odd paths, headers with underscores, large bodies, chunked signatures.
 func TestProxies(t *testing.T) {
 	e := anyServer(t)
 	cert, key, pool := selfSigned(t, t.TempDir())

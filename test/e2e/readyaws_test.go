@@ -17,8 +17,9 @@ import (
 // readySocket is the variable by which this test program is told to be the aws command, and where it runs.
 const readySocket = "E2E_READY_AWS"
 
-// readyAWS gives an aws command that does what cli does, for tests that call it often: of the second of a processor that a call takes, three quarters are Python
-// reading aws-cli, which scripts/ready_aws.py does once. One that Python can't run, as AWS's own binaries of version 2, stays as it is.
+// readyAWS gives an aws command that does what cli does, for tests that call it often: of the second of a processor
+// that a call takes, three quarters are Python reading aws-cli, which scripts/ready_aws.py does once. One that Python
+// can't run, as AWS's own binaries of version 2, stays as it is.
 func readyAWS(t *testing.T, cli string) string {
 	t.Helper()
 	script, python := pythonOf(cli)

@@ -38,7 +38,8 @@ func (p *process) refused(words string, extra ...string) {
 	}
 }
 
-// doomed finds three nodes, one zone and one more, without which no group of the metadata has a majority. The first node is none of them.
+// doomed finds three nodes, one zone and one more, without which no group of the metadata has a majority. The first
+// node is none of them.
 func (c *nodes) doomed() (gone []int) {
 	c.t.Helper()
 	groups := c.all[0].status().Groups
@@ -79,8 +80,9 @@ func keys(t *testing.T, e endpoint, bucket string) (all []string) {
 	return all
 }
 
-// TestRecover: half of the nodes are lost, and with them the majority of the metadata. The others go on with what is left. Then those that were thought lost
-// come back, all at once, a majority of before: they serve what was written since, and nothing else.
+// TestRecover: half of the nodes are lost, and with them the majority of the metadata. The others go on with what is
+// left. Then those that were thought lost come back, all at once, a majority of before: they serve what was written
+// since, and nothing else.
 func TestRecover(t *testing.T) {
 	t.Parallel()
 	c := startNodes(t, 3, 2)
@@ -157,7 +159,8 @@ func TestRecover(t *testing.T) {
 	}
 }
 
-// TestRecoverOneProcess: two of three drives of a store of one process are lost, and with them the majority of its metadata.
+// TestRecoverOneProcess: two of three drives of a store of one process are lost, and with them the majority of its
+// metadata.
 func TestRecoverOneProcess(t *testing.T) {
 	p := start(t, "--zones", "3")
 	bucket := newBucket(t, p.endpoint)

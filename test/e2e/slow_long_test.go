@@ -28,8 +28,9 @@ const (
 	slowRatio       = 2.0 // of a p99 beside slow clients to one without, at most
 )
 
-// TestSlowClients measures 4 KiB PUTs and GETs of one client without and beside a thousand connections that send or take a
-// byte a second, in every way that S3 offers, in turn in the same run; and a drive is filled again beside them. About two minutes.
+// TestSlowClients measures 4 KiB PUTs and GETs of one client without and beside a thousand connections that send or
+// take a byte a second, in every way that S3 offers, in turn in the same run; and a drive is filled again beside them.
+// About two minutes.
 func TestSlowClients(t *testing.T) {
 	p := start(t, zones()...)
 	bucket := newBucket(t, p.endpoint)
@@ -83,7 +84,8 @@ func TestSlowClients(t *testing.T) {
 	p.wantClean()
 }
 
-// settle waits until the server has hardly anything to do: what opening and closing connections costs is not what they cost.
+// settle waits until the server has hardly anything to do: what opening and closing connections costs is not what they
+// cost.
 func (p *process) settle() {
 	for range 40 {
 		used := p.cpu()
@@ -133,7 +135,8 @@ func smallRequests(t *testing.T, c *s3.Client, bucket string) map[string][]time.
 	return took
 }
 
-// slowClients opens the connections and keeps them busy, a byte a second each, until stop is called. One that the server gives up is opened again.
+// slowClients opens the connections and keeps them busy, a byte a second each, until stop is called. One that the
+// server gives up is opened again.
 func slowClients(t *testing.T, e endpoint, bucket string) (stop func()) {
 	signed := func(method, path, hash string, length int, headers map[string]string) string {
 		req := e.make(t, request{method: method, path: path, hash: hash, headers: headers})

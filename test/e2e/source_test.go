@@ -9,8 +9,8 @@ import (
 	"testing"
 )
 
-// TestFromSource does what docs/install.md says for people with Go and git, word for word but for the clone's address: the binary knows its commit, and
-// works.
+// TestFromSource does what docs/install.md says for people with Go and git, word for word but for the clone's address:
+// the binary knows its commit, and works.
 func TestFromSource(t *testing.T) {
 	page, err := os.ReadFile(filepath.Join(repoRoot(), "docs", "install.md"))
 	if err != nil {

@@ -17,8 +17,9 @@ import (
 	"time"
 )
 
-// surfaceFile is all that scripts, dashboards and configurations of the released binary may rely on, a line for each. CAIRN_E2E_SURFACE=write
-// has the test write it anew from the released binary, but for the routes, which no command lists.
+// surfaceFile is all that scripts, dashboards and configurations of the released binary may rely on, a line for each.
+// CAIRN_E2E_SURFACE=write has the test write it anew from the released binary, but for the routes, which no command
+// lists.
 const surfaceFile = "testdata/released.txt"
 
 var (
@@ -70,7 +71,8 @@ func (s surface) commands(t *testing.T, bin string, command ...string) {
 	}
 }
 
-// pages takes in the flags and variables that the manual pages list. Help leaves out those that a command shares with the server.
+// pages takes in the flags and variables that the manual pages list. Help leaves out those that a command shares with
+// the server.
 func (s surface) pages(t *testing.T, bin string) {
 	t.Helper()
 	dir := t.TempDir()
@@ -159,7 +161,8 @@ func (s surface) fields(where string, v any) {
 	}
 }
 
-// ask sends a request to the admin address, with the root keys if there are any, and answers the status code and the body.
+// ask sends a request to the admin address, with the root keys if there are any, and answers the status code and the
+// body.
 func (p *process) ask(method, path string) (status int, body string) {
 	p.t.Helper()
 	req, err := http.NewRequestWithContext(p.t.Context(), method, "http://"+p.admin+path, nil)
@@ -214,8 +217,8 @@ func surfaceOf(t *testing.T, p *process) surface {
 	return s
 }
 
-// TestReleasedSurface: commands, flags, variables, configuration keys, admin routes, JSON fields and metrics of the released binary are all
-// still there. New ones are fine.
+// TestReleasedSurface: commands, flags, variables, configuration keys, admin routes, JSON fields and metrics of the
+// released binary are all still there. New ones are fine.
 func TestReleasedSurface(t *testing.T) {
 	bin := build
 	write := os.Getenv("CAIRN_E2E_SURFACE") == "write"

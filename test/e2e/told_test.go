@@ -15,7 +15,8 @@ import (
 	"cairn/server/status"
 )
 
-// asTold runs what docs/operations.md has under a mark at a server, word for word but for what stands in pairs in replace; again for as long as the answer is to wait.
+// asTold runs what docs/operations.md has under a mark at a server, word for word but for what stands in pairs in
+// replace; again for as long as the answer is to wait.
 func asTold(t *testing.T, p *process, mark string, replace ...string) string {
 	t.Helper()
 	return asToldWith(t, p, nil, mark, replace...)
@@ -46,8 +47,9 @@ func asToldWith(t *testing.T, p *process, env []string, mark string, replace ...
 	}
 }
 
-// TestGrowingAsTold does what docs/operations.md says of growing, replacing and shrinking: a node joins, one of its drives is set back to an old image and replaced,
-// the nodes get a new authority, the other drive is taken away, and then the node.
+// TestGrowingAsTold does what docs/operations.md says of growing, replacing and shrinking: a node joins, one of its
+// drives is set back to an old image and replaced, the nodes get a new authority, the other drive is taken away, and
+// then the node.
 func TestGrowingAsTold(t *testing.T) {
 	long(t)
 	f := newFleet(t)

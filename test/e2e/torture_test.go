@@ -27,13 +27,16 @@ import (
 	"cairn/test/torture"
 )
 
-// TestTorture: clients work on a cluster while nodes and drives are added, retired, replaced, killed and cut off, never more at once than the storage
-// classes promise to survive. In the end nothing is lost, wrong or back from the dead, cairn verify finds nothing, and every class is as meant.
+// TestTorture: clients work on a cluster while nodes and drives are added, retired, replaced, killed and cut off, never
+// more at once than the storage classes promise to survive. In the end nothing is lost, wrong or back from the dead,
+// cairn verify finds nothing, and every class is as meant.
 //
-// It makes every change once, with two strikes during each. With CAIRN_TORTURE (make torture: 15m) they do not stop before a change is through, and random changes
-// follow until that time is over. CAIRN_TORTURE_KEEP names a folder where the nodes' data stays if it fails.
+// It makes every change once, with two strikes during each. With CAIRN_TORTURE (make torture: 15m) they do not stop
+// before a change is through, and random changes follow until that time is over. CAIRN_TORTURE_KEEP names a folder
+// where the nodes' data stays if it fails.
 //
-// Where it may (root) each node stands in a network namespace of its own, and cutting it off drops its packets. Else the product's own simulator does it.
+// Where it may (root) each node stands in a network namespace of its own, and cutting it off drops its packets. Else
+// the product's own simulator does it.
 func TestTorture(t *testing.T) {
 	t.Parallel()
 	if wired(t) {
@@ -120,8 +123,8 @@ type change struct {
 // changeMax bounds a change, on a machine that is busy with other things.
 const changeMax = 10 * time.Minute
 
-// endure strikes every few seconds until the change is through. The longer that takes, the longer are the pauses: on a busy machine the store needs
-// more than a moment to make up for a strike, and would never be whole.
+// endure strikes every few seconds until the change is through. The longer that takes, the longer are the pauses: on a
+// busy machine the store needs more than a moment to make up for a strike, and would never be whole.
 func (x *torment) endure(c change) {
 	x.t.Helper()
 	x.note("begun: %s", c.what)
@@ -310,7 +313,8 @@ func (x *torment) replaceDrive() change {
 	}, func() { x.frail = false }}
 }
 
-// replaceNode loses a node for good, and has another one join. The node has one drive: of ONEZONE_IA no more is promised to be survived.
+// replaceNode loses a node for good, and has another one join. The node has one drive: of ONEZONE_IA no more is
+// promised to be survived.
 func (x *torment) replaceNode() change {
 	var list []*member
 	for _, m := range x.all {
@@ -412,7 +416,8 @@ func (x *torment) get(c *s3.Client, key string) ([]byte, error) {
 	return body, err
 }
 
-// histories has clients contend for a few keys, round after round, and checks that what they were told can be explained.
+// histories has clients contend for a few keys, round after round, and checks that what they were told can be
+// explained.
 func (x *torment) histories(ctx context.Context, s uint64) {
 	for round := uint64(0); ctx.Err() == nil; round++ {
 		bucket := fmt.Sprintf("histories-%d", round)

@@ -69,8 +69,8 @@ func freshClone(t *testing.T) string {
 }
 
 // TestTour is the README's tour in a fresh clone, word for word but for the folder of its
-// copies; its ports come from the environment. So it meets neither a server nor a tour of somebody's. The server runs in a terminal, as a reader's
-// does: only there it shows the keys.
+// copies; its ports come from the environment. So it meets neither a server nor a tour of somebody's. The server runs
+// in a terminal, as a reader's does: only there it shows the keys.
 func TestTour(t *testing.T) {
 	t.Parallel()
 	server, blocks := tour(t)
@@ -217,7 +217,8 @@ func waitPort(t *testing.T, addr string) {
 	}
 }
 
-// awsPath is where aws-cli is, and whether it knows AWS_ENDPOINT_URL. One that does not asks AWS itself wherever a command has no --endpoint-url.
+// awsPath is where aws-cli is, and whether it knows AWS_ENDPOINT_URL. One that does not asks AWS itself wherever a
+// command has no --endpoint-url.
 func awsPath(t *testing.T) (path string, knowsEndpoint bool) {
 	t.Helper()
 	path, err := exec.LookPath(awsTool(t))

@@ -86,8 +86,8 @@ func (l *line) breaks(t *testing.T, what string, run func()) {
 	}
 }
 
-// TestBrokenConnections guards this: a connection breaks in the middle of an upload or a download; every client tries again by itself, and what
-// arrives is whole.
+// TestBrokenConnections guards this: a connection breaks in the middle of an upload or a download; every client tries
+// again by itself, and what arrives is whole.
 func TestBrokenConnections(t *testing.T) {
 	l := newLine(t, anyServer(t, zones()...))
 	dir := t.TempDir()

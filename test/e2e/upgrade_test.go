@@ -31,7 +31,8 @@ func (p *process) runs(bin func() (string, error)) *process {
 	return p
 }
 
-// refuses starts the released binary on a store whose upgrade is final: it has to end by itself, name the newer release, and change nothing.
+// refuses starts the released binary on a store whose upgrade is final: it has to end by itself, name the newer
+// release, and change nothing.
 func (p *process) refuses(bin func() (string, error)) {
 	p.t.Helper()
 	drives := func() (all string) {
@@ -88,8 +89,8 @@ func (p *process) finalize() {
 	}
 }
 
-// TestUpgradeOfOneProcess: a store that a released binary filled is the same under this one and, until the upgrade is final, under the released one again. After that the released one
-// refuses it.
+// TestUpgradeOfOneProcess: a store that a released binary filled is the same under this one and, until the upgrade is
+// final, under the released one again. After that the released one refuses it.
 func TestUpgradeOfOneProcess(t *testing.T) {
 	for _, from := range []struct {
 		format uint32
@@ -156,7 +157,8 @@ func (p *process) encryptAll() {
 	}
 }
 
-// balanced is a client with its default settings behind a load balancer, which gives each connection to the next node that is up.
+// balanced is a client with its default settings behind a load balancer, which gives each connection to the next node
+// that is up.
 func (c *nodes) balanced(up []atomic.Bool) *s3.Client {
 	var next atomic.Uint64
 	dial := func(ctx context.Context, network, _ string) (net.Conn, error) {
@@ -173,8 +175,9 @@ func (c *nodes) balanced(up []atomic.Bool) *s3.Client {
 		func(o *s3.Options) { o.BaseEndpoint = aws.String(p.url()); o.UsePathStyle = true })
 }
 
-// TestRollingUpgrade: the nodes of a cluster go from a released binary to this one, back, and again to this one for good, one node or one zone after
-// the other, while clients write through a load balancer: no request fails, and everything that was there is the same at every step.
+// TestRollingUpgrade: the nodes of a cluster go from a released binary to this one, back, and again to this one for
+// good, one node or one zone after the other, while clients write through a load balancer: no request fails, and
+// everything that was there is the same at every step.
 func TestRollingUpgrade(t *testing.T) {
 	t.Run("format 1", func(t *testing.T) { rollUpgrade(t, 1, released, 2) })
 	t.Run("format 2", func(t *testing.T) { rollUpgrade(t, 2, releasedLater, 1) })

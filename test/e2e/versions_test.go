@@ -80,7 +80,8 @@ func tagsOf(t *testing.T, c *s3.Client, bucket, key string, id *string) string {
 	return strings.Join(pairs, " ")
 }
 
-// A bucket that was unversioned, then versioned, then suspended keeps what each time promised, also when the power goes.
+// A bucket that was unversioned, then versioned, then suspended keeps what each time promised, also when the power
+// goes.
 func TestVersionedBucket(t *testing.T) {
 	p := start(t, zones()...)
 	c := p.client()

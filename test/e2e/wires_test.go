@@ -16,8 +16,9 @@ import (
 	"time"
 )
 
-// wires are the network of a fleet whose nodes stand in network namespaces of their own, on one bridge. The test runs in another one, where the bridge
-// is: none of it is to be seen from outside, and all of it is gone with the last process, however that ends.
+// wires are the network of a fleet whose nodes stand in network namespaces of their own, on one bridge. The test runs
+// in another one, where the bridge is: none of it is to be seen from outside, and all of it is gone with the last
+// process, however that ends.
 type wires struct {
 	t     *testing.T
 	nodes map[string]*wire
@@ -38,8 +39,8 @@ const (
 	subnet    = "10.231.78."
 )
 
-// wired has the calling test run once more, in a network namespace, and reports whether it did. False: this is that run, or there can be
-// no namespaces here, and the network is simulated.
+// wired has the calling test run once more, in a network namespace, and reports whether it did. False: this is that
+// run, or there can be no namespaces here, and the network is simulated.
 func wired(t *testing.T) bool {
 	t.Helper()
 	if os.Getenv(wiredEnv) != "" {
@@ -174,8 +175,8 @@ const (
 	inOnly   = "nothing arrives there"
 )
 
-// cut has packets between these nodes and all others vanish without a word: they are sent to a network card that nobody has. Clients still reach all. It
-// answers what undoes it.
+// cut has packets between these nodes and all others vanish without a word: they are sent to a network card that nobody
+// has. Clients still reach all. It answers what undoes it.
 func (w *wires) cut(which string, names ...string) (heal func()) {
 	w.t.Helper()
 	type way struct{ from, to *wire }

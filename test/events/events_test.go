@@ -1,5 +1,5 @@
-// Package events holds a whole store to what it promises of events: six drives in three zones in one process, in memory and in fake time, with
-// targets that fail as the test wants it.
+// Package events holds a whole store to what it promises of events: six drives in three zones in one process, in memory
+// and in fake time, with targets that fail as the test wants it.
 package events
 
 import (
@@ -117,7 +117,8 @@ func configure(t *testing.T, c *core.Core) harness.Bucket {
 	return b
 }
 
-// TestAnHourAway: writes go on as ever while the target does not answer for an hour, and then everything is delivered, once and in order.
+// TestAnHourAway: writes go on as ever while the target does not answer for an hour, and then everything is delivered,
+// once and in order.
 func TestAnHourAway(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		in := &inbox{}
@@ -197,7 +198,8 @@ func (h *history) write(ctx context.Context, c *core.Core, rng *rand.Rand, n int
 	}
 }
 
-// TestHistories: while ranges split, the target takes half of what it gets and the power fails, what comes is what happened, in order.
+// TestHistories: while ranges split, the target takes half of what it gets and the power fails, what comes is what
+// happened, in order.
 func TestHistories(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		s := seed.Of(t)

@@ -1,4 +1,5 @@
-// Package iamtest has what tests of identities share: rows in memory in place of the system group, and a test that both must pass.
+// Package iamtest has what tests of identities share: rows in memory in place of the system group, and a test that both
+// must pass.
 package iamtest
 
 import (

@@ -10,9 +10,10 @@ const (
 	early    = "too early is harmless here"
 )
 
-// clockDecisions lists the functions that compare a clock that may be wrong (the wall clock, or the time of a range or of the system group, which follows it) with something that was stored or
-// received, and says why such a clock is right there. Whatever deletes, expires, signs or schedules something that cannot be undone takes a cluster.Time instead. Timeouts need no entry.
-// "package.*" stands for all functions of a package.
+// clockDecisions lists the functions that compare a clock that may be wrong (the wall clock, or the time of a range or
+// of the system group, which follows it) with something that was stored or received, and says why such a clock is right
+// there. Whatever deletes, expires, signs or schedules something that cannot be undone takes a cluster.Time instead.
+// Timeouts need no entry. "package.*" stands for all functions of a package.
 func clockDecisions() map[string]string {
 	return map[string]string{
 		// What the clocks themselves are judged by.

@@ -10,7 +10,8 @@ import (
 	"testing"
 )
 
-// moment is what is known of a value: whether it may be what a clock shows (wall), whether nothing in it was stored or received (own), and whether it is a length of time or a constant (span).
+// moment is what is known of a value: whether it may be what a clock shows (wall), whether nothing in it was stored or
+// received (own), and whether it is a length of time or a constant (span).
 type moment struct{ wall, own, span bool }
 
 func span() moment { return moment{own: true, span: true} }
@@ -19,7 +20,8 @@ func (m moment) with(o moment) moment {
 	return moment{m.wall || o.wall, m.own && o.own, m.span && o.span}
 }
 
-// compared reports whether a clock is compared with something that this process has not measured itself. Both sides of a timeout come from the clock.
+// compared reports whether a clock is compared with something that this process has not measured itself. Both sides of
+// a timeout come from the clock.
 func compared(a, b moment) bool { return a.wall && !b.own || b.wall && !a.own }
 
 // source is an assigned value: the n-th result of expr, if that is a call.
@@ -34,7 +36,8 @@ type result struct {
 	nth int
 }
 
-// moments follows values through variables, unexported fields, parameters and results, without their order. Exported fields are what is stored and received, so they are followed nowhere.
+// moments follows values through variables, unexported fields, parameters and results, without their order. Exported
+// fields are what is stored and received, so they are followed nowhere.
 type moments struct {
 	types.Info
 	from  map[any][]source // a types.Object or a result

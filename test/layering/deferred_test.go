@@ -6,7 +6,8 @@ import (
 	"testing"
 )
 
-// TestDeferredResults finds deferred code that uses a named result which some return statement sets to nil: "return nil, err" runs first, and then the deferred call crashes on it.
+// TestDeferredResults finds deferred code that uses a named result which some return statement sets to nil: "return
+// nil, err" runs first, and then the deferred call crashes on it.
 func TestDeferredResults(t *testing.T) {
 	for _, f := range sources(t) {
 		ast.Inspect(f.ast, func(n ast.Node) bool {

@@ -1,6 +1,7 @@
 package layering
 
-// proof says what a function destroys that may be the only copy of something, what proves at that moment that it may, and which test fails without the proof: "folder TestName".
+// proof says what a function destroys that may be the only copy of something, what proves at that moment that it may,
+// and which test fails without the proof: "folder TestName".
 type proof struct{ destroys, because, test string }
 
 // Reasons that need no test of their own.
@@ -10,8 +11,9 @@ const (
 	derived    = "it is derived from other rows or files, and is rebuilt from them"
 )
 
-// destroyers lists every function that removes or overwrites files, rows, replicas or shards. A decision may be old by the time it is carried out, so each of them checks its proof itself:
-// a new one has to be entered here, with the test that shows it.
+// destroyers lists every function that removes or overwrites files, rows, replicas or shards. A decision may be old by
+// the time it is carried out, so each of them checks its proof itself: a new one has to be entered here, with the test
+// that shows it.
 func destroyers() map[string]proof {
 	return map[string]proof{
 		// Files of drives and data directories.

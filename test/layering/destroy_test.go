@@ -5,7 +5,8 @@ import (
 	"testing"
 )
 
-// destroys names the calls that take away or overwrite what may be the only copy of something: files, rows, replicas, shards. A method is found by its name and number of arguments.
+// destroys names the calls that take away or overwrite what may be the only copy of something: files, rows, replicas,
+// shards. A method is found by its name and number of arguments.
 func destroys(call *ast.CallExpr) string {
 	name, args := "", len(call.Args)
 	switch fun := call.Fun.(type) {
@@ -32,7 +33,8 @@ func destroys(call *ast.CallExpr) string {
 	return ""
 }
 
-// TestProofs holds the code and destroyers together: each function that destroys something is in the list, and each test that the list names exists.
+// TestProofs holds the code and destroyers together: each function that destroys something is in the list, and each
+// test that the list names exists.
 func TestProofs(t *testing.T) {
 	listed, used := destroyers(), map[string]bool{}
 	for _, f := range sources(t) {

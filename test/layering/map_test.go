@@ -8,7 +8,8 @@ import (
 	"testing"
 )
 
-// TestPackageMap compares the map of packages in docs/architecture.md with the table of floors: each package is in the map once, in its layer.
+// TestPackageMap compares the map of packages in docs/architecture.md with the table of floors: each package is in the
+// map once, in its layer.
 func TestPackageMap(t *testing.T) {
 	doc, err := os.ReadFile(filepath.Join(root(t), "docs", "architecture.md"))
 	if err != nil {

@@ -11,7 +11,8 @@ import (
 	"testing"
 )
 
-// once says which packages or files may call what there should be one way for, each with what for. Whoever else needs it calls these.
+// once says which packages or files may call what there should be one way for, each with what for. Whoever else needs
+// it calls these.
 func once() map[string]map[string]string {
 	return map[string]map[string]string{
 		"cipher.NewGCM": {
@@ -111,7 +112,8 @@ const byLibraries = `AppendEntriesPipeline AuthType BeforeResolve Cancel ClientH
 	Fatalf GetLevel ImpliedArgs Infof IsError IsInfo IsTrace IsWarn Less MarshalText MarshalXML MeasureCPU OverrideServerName Persist Ping ResetNamed
 	ServerHandshake SetHeartbeatHandler SetLevel StandardLogger StandardWriter TrySchedule UnmarshalJSON Unregister UpdateGetAllowedWithoutPermission Visit`
 
-// TestUnused finds functions and methods that nothing calls, tests included. It goes by their names, so one that shares its name with another passes.
+// TestUnused finds functions and methods that nothing calls, tests included. It goes by their names, so one that shares
+// its name with another passes.
 func TestUnused(t *testing.T) {
 	named := map[string]int{}
 	for _, name := range strings.Fields(byLibraries) {

@@ -9,8 +9,9 @@ import (
 	"testing"
 )
 
-// TestRefusalsKeepTheirTexts: a state machine keeps the outcome of a command, with the text of a refusal, as part of the replicated state. If a release changes a text, the replicas of two versions differ during an
-// upgrade. So testdata/refusals.txt only grows. To say more, add it where the error leaves the state machine.
+// TestRefusalsKeepTheirTexts: a state machine keeps the outcome of a command, with the text of a refusal, as part of
+// the replicated state. If a release changes a text, the replicas of two versions differ during an upgrade. So
+// testdata/refusals.txt only grows. To say more, add it where the error leaves the state machine.
 func TestRefusalsKeepTheirTexts(t *testing.T) {
 	file, err := os.ReadFile(filepath.Join("testdata", "refusals.txt"))
 	if err != nil {

@@ -8,8 +8,8 @@ import (
 	"testing"
 )
 
-// TestDesignRules holds the comments that cite a design rule and the list of them in docs/design-rules.md together: each
-// rule that is cited is in the list, and each test that the list names exists.
+// TestDesignRules holds the comments that cite a design rule and the list of them in docs/design-rules.md together:
+// each rule that is cited is in the list, and each test that the list names exists.
 func TestDesignRules(t *testing.T) {
 	base := root(t)
 	doc, err := os.ReadFile(filepath.Join(base, "docs", "design-rules.md"))

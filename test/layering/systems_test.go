@@ -16,8 +16,8 @@ import (
 	"testing"
 )
 
-// TestOtherSystems: the command has no type errors on the systems that releases are made for and tests do not run on. Nothing is compiled, and of
-// libraries only the declarations are read: that takes seconds where a build takes minutes.
+// TestOtherSystems: the command has no type errors on the systems that releases are made for and tests do not run on.
+// Nothing is compiled, and of libraries only the declarations are read: that takes seconds where a build takes minutes.
 func TestOtherSystems(t *testing.T) {
 	c := &checker{set: token.NewFileSet(), parsed: map[string]*ast.File{}} // most files are the same everywhere
 	for _, system := range []string{"windows/amd64", "darwin/arm64"} {     // TestClocks has a look at linux/arm64
@@ -31,7 +31,8 @@ type checker struct {
 	parsed map[string]*ast.File // by path
 }
 
-// check returns the files of the module that the command is made of on a system, by their packages, but for generated ones. info gets what is known of them, unless it is nil.
+// check returns the files of the module that the command is made of on a system, by their packages, but for generated
+// ones. info gets what is known of them, unless it is nil.
 func (c *checker) check(t *testing.T, system string, info *types.Info) map[string][]*ast.File {
 	goos, goarch, _ := strings.Cut(system, "/")
 	cmd := exec.Command("go", "list", "-deps", "-json=ImportPath,Dir,GoFiles,ImportMap,Standard", "./cmd/cairn")
@@ -92,7 +93,8 @@ func (c *checker) check(t *testing.T, system string, info *types.Info) map[strin
 // imported are the packages that were checked, by path.
 type imported map[string]*types.Package
 
-// renamed finds them by what a package calls them: the standard library has other packages in it under paths of their own.
+// renamed finds them by what a package calls them: the standard library has other packages in it under paths of their
+// own.
 type renamed struct {
 	packages imported
 	names    map[string]string

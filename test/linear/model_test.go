@@ -167,8 +167,8 @@ func (s *toy) List(ctx context.Context) (etags map[string]string, err error) {
 	return etags, err
 }
 
-// TestFaultsAreFound is the test of the test: the workload finds what is wrong with a store, and nothing where nothing is. A
-// single run may miss a fault; that many don't. A run without a verdict says nothing of either.
+// TestFaultsAreFound is the test of the test: the workload finds what is wrong with a store, and nothing where nothing
+// is. A single run may miss a fault; that many don't. A run without a verdict says nothing of either.
 func TestFaultsAreFound(t *testing.T) {
 	const runs = 40
 	rnd := rand.New(rand.NewPCG(seed.Of(t), 0))

@@ -37,9 +37,9 @@ const (
 	newDays         = 1           // and what is not
 )
 
-// TestLifecycle has four rules decide about many small objects, half of which are due: a prefix, a tag, noncurrent versions
-// of a size beyond the newest two, and uploads. In the middle the rule with the most to do is made longer. What is left
-// must be what a plain model says.
+// TestLifecycle has four rules decide about many small objects, half of which are due: a prefix, a tag, noncurrent
+// versions of a size beyond the newest two, and uploads. In the middle the rule with the most to do is made longer.
+// What is left must be what a plain model says.
 func TestLifecycle(t *testing.T) {
 	dir := filepath.Join(*dirFlag, "lifecycle")
 	if *dirFlag == "" {

@@ -41,7 +41,8 @@ var (
 	keysProfileFlag = flag.String("keys-profile", "", "file for a CPU profile of what TestManyKeys asks of the large bucket")
 )
 
-// The buckets of TestManyKeys. fullBucket has enough for every page to be full, so that what differs from the large one is the number of keys alone.
+// The buckets of TestManyKeys. fullBucket has enough for every page to be full, so that what differs from the large one
+// is the number of keys alone.
 const (
 	largeBucket = "large"
 	fullBucket  = "full"
@@ -52,11 +53,11 @@ const (
 	rootSecret  = "root-secret"
 )
 
-// TestManyKeys opens a bucket of 10 million keys as people do, in the console and by S3, and beside it one of 10,000 and one of ten: the pages
-// must cost the same. Half of the keys lie in folders of a thousand, half in one folder.
+// TestManyKeys opens a bucket of 10 million keys as people do, in the console and by S3, and beside it one of 10,000
+// and one of ten: the pages must cost the same. Half of the keys lie in folders of a thousand, half in one folder.
 //
-// The keys are not uploaded: each is a copy of the row of one object that was, written into the store's state while no server has it open.
-// With 10 million that takes a minute or two on two cores, and 2 GB of disk:
+// The keys are not uploaded: each is a copy of the row of one object that was, written into the store's state while no
+// server has it open. With 10 million that takes a minute or two on two cores, and 2 GB of disk:
 //
 //	go test -tags scale -count=1 -v -run '^TestManyKeys$' ./test/scale
 func TestManyKeys(t *testing.T) {
@@ -120,7 +121,8 @@ func TestManyKeys(t *testing.T) {
 
 func flatKey(i int) string { return fmt.Sprintf("flat/k%09d", i) }
 
-// folderKey is one of a bucket with n keys, whose folders hold up to a thousand: the others have enough folders for a page, too.
+// folderKey is one of a bucket with n keys, whose folders hold up to a thousand: the others have enough folders for a
+// page, too.
 func folderKey(i, n int) string { return fmt.Sprintf("d%05d/k%09d", i/max(1, min(1000, n/1000)), i) }
 
 // copyKeys gives each bucket so many keys, by copies of its template's row, and counts them.
@@ -174,7 +176,8 @@ func copyKeys(t *testing.T, dir string, buckets map[string]int) {
 	}
 }
 
-// templateOf answers the id of a bucket, as rows have it, and the row of its only object. Package rangestate says how rows lie.
+// templateOf answers the id of a bucket, as rows have it, and the row of its only object. Package rangestate says how
+// rows lie.
 func templateOf(t *testing.T, db *pebble.DB, name string) (bucket, row []byte) {
 	t.Helper()
 	it, err := db.NewIter(&pebble.IterOptions{LowerBound: []byte{'c'}, UpperBound: []byte{'d'}})
@@ -357,7 +360,8 @@ func calm(t *testing.T) {
 // rounds is how often each bucket is asked: in turn, so that whatever else the machine does meets all.
 const rounds = 41
 
-// compare asks the same of several buckets and logs what an answer takes. The first one must not take longer than the second, which has as much to answer.
+// compare asks the same of several buckets and logs what an answer takes. The first one must not take longer than the
+// second, which has as much to answer.
 func (v *visitor) compare(what string, ask func(bucket string) int, buckets ...string) {
 	v.Helper()
 	took := map[string][]time.Duration{}

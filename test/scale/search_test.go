@@ -14,7 +14,8 @@ import (
 // searchFirstMax is how long the first result of a search may take, however many names a bucket has.
 const searchFirstMax = time.Second
 
-// searches looks for what is in many names, whose first results come immediately, and for one name, for which the time is logged.
+// searches looks for what is in many names, whose first results come immediately, and for one name, for which the time
+// is logged.
 func (v *visitor) searches(t *testing.T, keys int) {
 	t.Helper()
 	const common = "a common part of names"

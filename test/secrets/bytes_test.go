@@ -19,7 +19,8 @@ import (
 // text stands in all bodies here, everywhere.
 const text = "what nobody may read "
 
-// sizes of bodies: copied, in one stripe and in several. What lies in rows is in the metadata's files until those are written anew (docs/encryption.md).
+// sizes of bodies: copied, in one stripe and in several. What lies in rows is in the metadata's files until those are
+// written anew (docs/encryption.md).
 var sizes = [...]int{5000, 300_000, 2_500_000}
 
 func bodies(t *testing.T, c *core.Core, what string, read bool) {
@@ -43,7 +44,8 @@ func bodies(t *testing.T, c *core.Core, what string, read bool) {
 	}
 }
 
-// TestNoBytes: once a bucket was encrypted where it lies, no file on any drive has a byte of it, also not after a drive was lost and filled again, and after objects went to an archive.
+// TestNoBytes: once a bucket was encrypted where it lies, no file on any drive has a byte of it, also not after a drive
+// was lost and filled again, and after objects went to an archive.
 func TestNoBytes(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		fs := vfsx.NewMem()

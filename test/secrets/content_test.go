@@ -105,8 +105,8 @@ func (v *vault) hidden(when string) {
 	}
 }
 
-// TestNoContent: no file on any drive has a plain byte of an encrypted object, whatever became of it: overwritten, archived, restored, made again on an empty drive. What was plain before
-// its bucket was encrypted goes, too.
+// TestNoContent: no file on any drive has a plain byte of an encrypted object, whatever became of it: overwritten,
+// archived, restored, made again on an empty drive. What was plain before its bucket was encrypted goes, too.
 func TestNoContent(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		v := &vault{T: t, fs: vfsx.NewMem()}

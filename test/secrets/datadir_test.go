@@ -113,7 +113,8 @@ func (d *disks) read(path string) []byte {
 	return b
 }
 
-// TestDataDirectoryIsLost loses the disk with the data directory, and from three drives on one of them as well. What is left opens the store.
+// TestDataDirectoryIsLost loses the disk with the data directory, and from three drives on one of them as well. What is
+// left opens the store.
 func TestDataDirectoryIsLost(t *testing.T) {
 	for _, n := range []int{1, 2, 3, 5} {
 		for _, encrypt := range []bool{false, true} {
@@ -150,7 +151,8 @@ func TestDataDirectoryIsLost(t *testing.T) {
 	}
 }
 
-// TestPackageIsInstalledAgain loses the system disk. The package that is installed then starts an empty store before the drives are configured. It hides neither their data nor their root credentials, unless a client has used it.
+// TestPackageIsInstalledAgain loses the system disk. The package that is installed then starts an empty store before
+// the drives are configured. It hides neither their data nor their root credentials, unless a client has used it.
 func TestPackageIsInstalledAgain(t *testing.T) {
 	for _, used := range []bool{false, true} {
 		t.Run(fmt.Sprintf("used %t", used), func(t *testing.T) {
@@ -237,7 +239,8 @@ func TestOneKeyFileIsLost(t *testing.T) {
 	})
 }
 
-// TestOlderStoreGetsShares opens a store whose drives have no shares, as an older release leaves them, and loses its data directory soon after.
+// TestOlderStoreGetsShares opens a store whose drives have no shares, as an older release leaves them, and loses its
+// data directory soon after.
 func TestOlderStoreGetsShares(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		d := newDisks(t, 3, true)
@@ -257,7 +260,8 @@ func TestOlderStoreGetsShares(t *testing.T) {
 	})
 }
 
-// TestNoNewKeyWithoutProof starts a store without its data directory while only a minority of the drives is there: no new key may take the place of the old one.
+// TestNoNewKeyWithoutProof starts a store without its data directory while only a minority of the drives is there: no
+// new key may take the place of the old one.
 func TestNoNewKeyWithoutProof(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		d := newDisks(t, 3, false)
@@ -340,7 +344,8 @@ func TestStolenDrive(t *testing.T) {
 	}
 }
 
-// TestSalvageWithoutDataDirectory reads the keys of objects from the drives alone: a majority of them has what opens them.
+// TestSalvageWithoutDataDirectory reads the keys of objects from the drives alone: a majority of them has what opens
+// them.
 func TestSalvageWithoutDataDirectory(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		d := newDisks(t, 3, false)

@@ -24,7 +24,8 @@ type hang struct {
 	encrypt bool   // metadata
 }
 
-// TestDrivesHangAtTheStart: a store starts within seconds although calls to some of its drives do not return, says which ones, and uses them when they respond.
+// TestDrivesHangAtTheStart: a store starts within seconds although calls to some of its drives do not return, says
+// which ones, and uses them when they respond.
 func TestDrivesHangAtTheStart(t *testing.T) {
 	for name, ops := range map[string]vfsx.Op{
 		"all": vfsx.OpAny, "stat": vfsx.OpStat, "open": vfsx.OpOpen, "read": vfsx.OpRead, "list": vfsx.OpList,
@@ -40,7 +41,8 @@ func TestDrivesHangAtTheStart(t *testing.T) {
 	}
 }
 
-// TestDrivesHangWhileTheyAreOpened: the same for calls in the middle. A Pebble whose drive hangs is left behind, so this takes real time.
+// TestDrivesHangWhileTheyAreOpened: the same for calls in the middle. A Pebble whose drive hangs is left behind, so
+// this takes real time.
 func TestDrivesHangWhileTheyAreOpened(t *testing.T) {
 	for i, folder := range []string{"raftlog", "state", "index", "extents"} {
 		for _, after := range []int{0, 10, 60} {

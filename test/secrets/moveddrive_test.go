@@ -8,7 +8,8 @@ import (
 	"cairn/test/bubble"
 )
 
-// TestDrivesChangePlaces: drives keep their keys when they are exchanged with each other while the server is stopped, and when the keys rotate afterwards.
+// TestDrivesChangePlaces: drives keep their keys when they are exchanged with each other while the server is stopped,
+// and when the keys rotate afterwards.
 func TestDrivesChangePlaces(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		const other = "/data/zone-a/drive-2"
@@ -32,7 +33,8 @@ func TestDrivesChangePlaces(t *testing.T) {
 	})
 }
 
-// TestKeysInAnEmptyDirectory: released versions wrote keys into an empty directory, which then held files. A new drive is rebuilt there all the same.
+// TestKeysInAnEmptyDirectory: released versions wrote keys into an empty directory, which then held files. A new drive
+// is rebuilt there all the same.
 func TestKeysInAnEmptyDirectory(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		fs := vfsx.NewMem()

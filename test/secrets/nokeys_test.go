@@ -13,7 +13,8 @@ import (
 	"cairn/test/harness"
 )
 
-// TestNotHealthyWithoutKeys guards this: the key that encrypts all others was gone, so that no encrypted object could be read, and verify and status found nothing wrong.
+// TestNotHealthyWithoutKeys guards this: the key that encrypts all others was gone, so that no encrypted object could
+// be read, and verify and status found nothing wrong.
 func TestNotHealthyWithoutKeys(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		fs := vfsx.NewMem()

@@ -55,7 +55,8 @@ func TestKeysSafety(t *testing.T) {
 	})
 }
 
-// TestOneDriveHasTheKey checks that a store says so if a single drive is enough to read everything, and that nothing is at risk without an export.
+// TestOneDriveHasTheKey checks that a store says so if a single drive is enough to read everything, and that nothing is
+// at risk without an export.
 func TestOneDriveHasTheKey(t *testing.T) {
 	for _, drives := range []int{1, 2, 3} {
 		bubble.Test(t, func(t *testing.T) {
@@ -82,7 +83,8 @@ func (d ownDisks) StatID(name string) (vfsx.FileID, error) {
 	return id, err
 }
 
-// TestSystemDiskTakesTheKeys checks that a store with two drives does not claim to survive the loss of any one: if the disk with the data directory fails, the other drive has one of two shares of the keys.
+// TestSystemDiskTakesTheKeys checks that a store with two drives does not claim to survive the loss of any one: if the
+// disk with the data directory fails, the other drive has one of two shares of the keys.
 func TestSystemDiskTakesTheKeys(t *testing.T) {
 	for drives, survives := range map[int]string{2: "nothing: no drive may be lost", 3: "any one drive"} {
 		bubble.Test(t, func(t *testing.T) {

@@ -103,7 +103,8 @@ func find(t *testing.T, fs *vfsx.Mem, dir string, texts ...[]byte) (found []stri
 	return found
 }
 
-// TestNoNames: with encrypted metadata nothing on the drives tells what objects are called and what is said of them, also not what was there before; but for the extents of before.
+// TestNoNames: with encrypted metadata nothing on the drives tells what objects are called and what is said of them,
+// also not what was there before; but for the extents of before.
 func TestNoNames(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		fs := vfsx.NewMem()
@@ -136,7 +137,8 @@ func TestNoNames(t *testing.T) {
 	})
 }
 
-// TestLostKey: without the key of its metadata, and without the copies on the drives, a store does not start, changes nothing, and says which file is missing. Who only looks into it leaves it encrypted.
+// TestLostKey: without the key of its metadata, and without the copies on the drives, a store does not start, changes
+// nothing, and says which file is missing. Who only looks into it leaves it encrypted.
 func TestLostKey(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		fs := vfsx.NewMem()

@@ -302,7 +302,8 @@ func (e end) ConfirmTerm(ctx context.Context, env multiraft.Envelope) (uint64, e
 
 // ---- who asks ----
 
-// leading calls fn at one process after the other until one answers for a group; fn's other errors, and ctx's end, end it.
+// leading calls fn at one process after the other until one answers for a group; fn's other errors, and ctx's end, end
+// it.
 func (w *world) leading(ctx context.Context, fn func(h *multiraft.Host) error) error {
 	for i := w.draw(hostCount); ; i++ {
 		if p := w.process(i % hostCount); p != nil {

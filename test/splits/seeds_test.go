@@ -37,15 +37,15 @@ func seedCount(t *testing.T) uint64 {
 	return n
 }
 
-// Ranges split, processes lose their power, start again, are cut off or come back with an old image of their drive, replicas are
-// filled from snapshots and leaders move, while clients write and read. What they saw can be explained, and in
-// the end every replica says the same. 200 seeds take two minutes:
+// Ranges split, processes lose their power, start again, are cut off or come back with an old image of their drive,
+// replicas are filled from snapshots and leaders move, while clients write and read. What they saw can be explained,
+// and in the end every replica says the same. 200 seeds take two minutes:
 //
 //	CAIRN_SEEDS=200 go test ./test/splits -run TestSeeds -count=1 -timeout 30m
 //
 // CAIRN_SEED=4228518382 loses acknowledged writes if drives that were set back may vote. CAIRN_SEED=4228518417 loses
-// rows if a snapshot is held only against replicas that have started; which start first is chance, so about one run in four shows it, and
-// TestParentOpensLast, with two splits instead of five, did in three of six.
+// rows if a snapshot is held only against replicas that have started; which start first is chance, so about one run in
+// four shows it, and TestParentOpensLast, with two splits instead of five, did in three of six.
 func TestSeeds(t *testing.T) {
 	first := seed.Of(t)
 	for n := range seedCount(t) {
@@ -65,7 +65,8 @@ func TestSeeds(t *testing.T) {
 	}
 }
 
-// A child's replica that is filled while its parent's on the same drive has yet to open must not lose its rows when that comes to the split.
+// A child's replica that is filled while its parent's on the same drive has yet to open must not lose its rows when
+// that comes to the split.
 func TestParentOpensLast(t *testing.T) {
 	s := seed.Of(t)
 	bubble.Test(t, func(t *testing.T) {
@@ -309,8 +310,8 @@ func (w *world) add(g cluster.GroupID, i int) {
 	})
 }
 
-// lateSplit has a replica come late to a split, while the child already has another replica on the same drive that is to be
-// filled; and the power is cut there. Whoever starts first must not take the place of the other's rows.
+// lateSplit has a replica come late to a split, while the child already has another replica on the same drive that is
+// to be filled; and the power is cut there. Whoever starts first must not take the place of the other's rows.
 func lateSplit(w *world, rnd *rand.Rand) {
 	ctx, cancel := context.WithTimeout(w.t.Context(), 5*time.Second)
 	defer cancel()
@@ -345,8 +346,8 @@ func lateSplit(w *world, rnd *rand.Rand) {
 	w.set(func() { clear(w.held) })
 }
 
-// setBack brings a process back with an image of its drive from before its last start, started some times alone, while the one
-// that has all that was written since is away. It must not be of any majority; then it gets an empty drive.
+// setBack brings a process back with an image of its drive from before its last start, started some times alone, while
+// the one that has all that was written since is away. It must not be of any majority; then it gets an empty drive.
 func setBack(w *world, rnd *rand.Rand) {
 	back := rnd.IntN(hostCount)
 	behind, whole := (back+1)%hostCount, (back+2)%hostCount

@@ -78,8 +78,8 @@ func (m *model) snapshot() []string {
 	return keys
 }
 
-// More than a thousand keys are written while ranges split a dozen times, and others list, read, delete in bulk and make and
-// remove buckets. In fake time, which passes only while all of them rest: hence their pauses.
+// More than a thousand keys are written while ranges split a dozen times, and others list, read, delete in bulk and
+// make and remove buckets. In fake time, which passes only while all of them rest: hence their pauses.
 func TestManyRanges(t *testing.T) { bubble.Test(t, manyRanges) }
 
 func pause(rnd *rand.Rand) { time.Sleep(time.Duration(1+rnd.IntN(5)) * time.Millisecond) }
@@ -194,7 +194,8 @@ func write(t *testing.T, ctx context.Context, c *core.Core, b harness.Bucket, m 
 	}
 }
 
-// checkListing lists everything: in order, each key once, all that was there all the while, nothing that was never written.
+// checkListing lists everything: in order, each key once, all that was there all the while, nothing that was never
+// written.
 func checkListing(t *testing.T, ctx context.Context, b harness.Bucket, m *model) {
 	before := m.snapshot()
 	got, err := b.List(ctx)
@@ -373,7 +374,8 @@ func verifyWhileSplitting(t *testing.T) {
 	t.Logf("%d ranges", len(c.Meta.AllRanges()))
 }
 
-// A replica whose bounds are not those of the others is found and stopped; the store goes on, and gets a new one in its place.
+// A replica whose bounds are not those of the others is found and stopped; the store goes on, and gets a new one in its
+// place.
 func TestWrongBoundsAreFound(t *testing.T) { bubble.Test(t, wrongBoundsAreFound) }
 
 func wrongBoundsAreFound(t *testing.T) {

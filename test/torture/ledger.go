@@ -118,7 +118,8 @@ func (l *Ledger) noteLocked(k *key, format string, args ...any) {
 	k.lines = append(k.lines, fmt.Sprintf("%8.3fs  ", time.Since(l.begun).Seconds())+fmt.Sprintf(format, args...))
 }
 
-// Write does a put of a new value, or a delete, by calling do, whose error leaves the outcome open. through names the way that it takes.
+// Write does a put of a new value, or a delete, by calling do, whose error leaves the outcome open. through names the
+// way that it takes.
 func (l *Ledger) Write(name string, remove bool, through string, do func(body []byte) error) {
 	l.mu.Lock()
 	w, what := write{began: l.tickLocked(), done: never, gone: never}, "delete"
@@ -153,8 +154,8 @@ func (l *Ledger) Write(name string, remove bool, through string, do func(body []
 	l.noteLocked(k, "%s through %s: done in %v", what, through, took)
 }
 
-// Read gets a key by calling do, which answers nil, nil for one that is not there. An error of do says nothing of the store and is handed on; what is wrong
-// is remembered as a fault.
+// Read gets a key by calling do, which answers nil, nil for one that is not there. An error of do says nothing of the
+// store and is handed on; what is wrong is remembered as a fault.
 func (l *Ledger) Read(name, through string, do func() ([]byte, error)) error {
 	l.mu.Lock()
 	began := l.tickLocked()

@@ -1,4 +1,5 @@
-// Command vulnerable writes an index for govulncheck of the Go vulnerability database, as the module golang.org/x/vulndb contains it. So the check needs only a module proxy.
+// Command vulnerable writes an index for govulncheck of the Go vulnerability database, as the module
+// golang.org/x/vulndb contains it. So the check needs only a module proxy.
 //
 // usage: vulnerable REPORTS OUT
 package main

@@ -12,11 +12,11 @@ import (
 	"cairn/server/config"
 )
 
-// adminAddress is where an admin API is asked: http://HOST:PORT, or https and with a path if something stands before it. Its text is such a URL
-// or, as the server's own setting has it, HOST:PORT. An address of every interface is asked on this machine.
+// adminAddress is the address of an admin API: http://HOST:PORT, or https and a path if a proxy is in front of it. Its
+// text is such a URL or, as in the server's own setting, HOST:PORT. An address for all interfaces means this machine.
 type adminAddress string
 
-// UnmarshalText reads what a flag, a variable or the file says.
+// UnmarshalText parses the value of a flag, a variable or the file.
 func (a *adminAddress) UnmarshalText(text []byte) error {
 	in := strings.TrimSpace(string(text))
 	malformed := func() error {
@@ -52,13 +52,14 @@ func (a *adminAddress) UnmarshalText(text []byte) error {
 	return nil
 }
 
-// ownSettings are all those of a server, for commands that find its folders by them.
+// ownSettings are all settings of a server, for commands that use them to find its directories.
 type ownSettings struct {
 	Config config.Config `embed:""`
 	Admin  adminAddress  `name:"admin" hidden:"" help:"Same as --admin-listen."`
 }
 
-// Validate is called by kong before Config's, for which --admin-listen is an address to listen to: here it may be a URL.
+// Validate is called by kong before Config's, for which --admin-listen is an address to listen to: here it may be a
+// URL.
 func (s *ownSettings) Validate() error {
 	if s.Admin == "" {
 		if err := s.Admin.UnmarshalText([]byte(s.Config.AdminListen)); err != nil {

@@ -113,7 +113,7 @@ func (t *alarmTellCmd) Run(ctx context.Context, d Deps) error {
 	})
 }
 
-// ask has fn ask the server, within the time that answers take.
+// ask calls fn, which asks the server, with the usual timeout.
 func (f *adminFlags) ask(ctx context.Context, d Deps, fn func(context.Context, *admin.Client) error) error {
 	client, err := f.client(d)
 	if err != nil {

@@ -143,7 +143,7 @@ func (a *auditFindCmd) Run(ctx context.Context, d Deps) error {
 	if err != nil {
 		return err
 	}
-	shown := map[string]bool{} // of the last answer, so that following shows nothing twice
+	shown := map[string]bool{} // records of the last response, so that following shows nothing twice
 	for {
 		out, err := client.FindRecords(ctx, q)
 		if err != nil {
@@ -182,7 +182,7 @@ func (a *auditFindCmd) Run(ctx context.Context, d Deps) error {
 func (a *auditFindCmd) print(w io.Writer, records []status.AuditRecord) error {
 	if a.JSON {
 		for _, r := range records {
-			var line bytes.Buffer // the answer had it over several lines
+			var line bytes.Buffer // the response had it on several lines
 			if err := json.Compact(&line, r.Record); err != nil {
 				return err
 			}

@@ -28,7 +28,7 @@ type backupCmd struct {
 	Metadata backupMetadataCmd `cmd:"" help:"Back up the metadata of buckets and objects to a directory or to a bucket of another store."`
 }
 
-// elsewhereFlags say where a backup lies.
+// elsewhereFlags specify where a backup is.
 type elsewhereFlags struct {
 	Endpoint string `name:"endpoint" env:"AWS_ENDPOINT_URL" placeholder:"URL" help:"S3 endpoint of the store with the bucket of s3://BUCKET/PREFIX. Set its credentials with AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, and its region with AWS_REGION."`
 }
@@ -69,7 +69,7 @@ type listed struct {
 	Next     string `xml:"NextContinuationToken"`
 }
 
-// List implements backup.Place. What lies deeper belongs to other prefixes.
+// List implements backup.Place. Deeper objects belong to other prefixes.
 func (p remotePlace) List(ctx context.Context) (names []string, err error) {
 	bucket, prefix, _ := strings.Cut(p.path[1:], "/")
 	query := url.Values{"list-type": {"2"}, "prefix": {prefix}, "delimiter": {"/"}}
@@ -120,7 +120,7 @@ func (p remotePlace) Get(ctx context.Context, name string, max int64) ([]byte, e
 // pieceTimeout is how long one piece may take.
 const pieceTimeout = 5 * time.Minute
 
-// get answers the first max bytes of an object; fs.ErrNotExist if there is none.
+// get returns the first max bytes of an object, or fs.ErrNotExist if it does not exist.
 func (c *s3Client) get(ctx context.Context, path string, max int64) ([]byte, error) {
 	signed, err := c.presign(http.MethodGet, path)
 	if err != nil {
@@ -169,7 +169,8 @@ func (backupMetadataCmd) Help() string {
   cairn restore metadata --from /backup/monday`
 }
 
-// backedUp is the running server as a backup.Source. It marks its errors, to distinguish them from errors of the destination.
+// backedUp is the running server as a backup.Source. It marks its errors, to distinguish them from errors of the
+// destination.
 type backedUp struct{ client *admin.Client }
 
 type answerError struct{ error }

@@ -29,7 +29,8 @@ func leafOf(file string) *x509.Certificate {
 	return nil
 }
 
-// certifiedName is the host that clients use for a server with this certificate: host if it is valid for that, else its first name that is no pattern.
+// certifiedName returns the host that clients use for a server with this certificate: host if the certificate is valid
+// for it, otherwise its first name without a wildcard.
 func certifiedName(leaf *x509.Certificate, host string) string {
 	if leaf == nil || leaf.VerifyHostname(host) == nil {
 		return host
@@ -45,7 +46,8 @@ func certifiedName(leaf *x509.Certificate, host string) string {
 	return host
 }
 
-// directClient asks the server that listens at addr on this machine, whatever the host in a URL resolves to, and accepts its own certificate even if this machine does not know who signed it.
+// directClient asks the server that listens at addr on this machine, whatever the host in a URL resolves to, and
+// accepts its own certificate even if this machine does not know who signed it.
 func directClient(addr string, leaf *x509.Certificate) *http.Client {
 	roots, err := x509.SystemCertPool()
 	if err != nil {

@@ -19,7 +19,8 @@ import (
 	"cairn/server/config"
 )
 
-// TestCertifiedName: with a certificate for a name, the commands show and use that name. The server is asked on this machine, wherever the name leads.
+// TestCertifiedName: with a certificate for a name, the commands show and use that name. The server is asked on this
+// machine, wherever the name leads.
 func TestCertifiedName(t *testing.T) {
 	for _, c := range []struct {
 		names []string

@@ -1,4 +1,6 @@
-// Package cli is the commands of the cairn binary: server, status, verify, cluster, drive, recover, user, keys, lifecycle, usage, inventory, backup, restore, salvage, events, audit, alarms, credentials, dev, health, help, version.
+// Package cli is the commands of the cairn binary: server, status, verify, cluster, drive, recover, user, keys,
+// lifecycle, usage, inventory, backup, restore, salvage, events, audit, alarms, credentials, dev, health, help,
+// version.
 package cli
 
 import (
@@ -20,7 +22,7 @@ import (
 	"cairn/server/status"
 )
 
-// Exit codes: all commands go by them, and the description below says them.
+// Exit codes of all commands. The description below lists them.
 const (
 	ExitOK       = 0
 	ExitFailed   = 1 // it could not be done
@@ -28,7 +30,7 @@ const (
 	ExitProblems = 3 // a verification found problems
 )
 
-// Deps is what the commands stand on.
+// Deps contains the dependencies of the commands.
 type Deps struct {
 	Version string
 	Stdout  io.Writer
@@ -46,13 +48,14 @@ type Deps struct {
 	Installed string
 	// Serve runs a server until ctx ends and all is stopped.
 	Serve func(ctx context.Context, cfg config.Config, logger *slog.Logger) error
-	// VerifyOffline checks the drive folders of a store that no server has open.
+	// VerifyOffline checks the drive directories of a store that no server has open.
 	VerifyOffline func(ctx context.Context, cfg config.Config, progress func(status.Progress)) (status.Report, error)
-	// RestoreMetadata makes the metadata of a stopped store anew.
+	// RestoreMetadata recreates the metadata of a stopped store.
 	RestoreMetadata func(ctx context.Context, cfg config.Config, from *backup.Backup, wish backup.Wish, progress func(backup.Progress)) (backup.Restored, error)
 	// BecomeOwner gives root's rights up for those of the user that the server runs as. Nil: nothing does.
 	BecomeOwner func(cfg *config.Config) error
-	// RecoverOffline looks at what is left of the metadata in the drive folders of a store that no server has open and, unless it is only planned, goes on with it.
+	// RecoverOffline examines the remaining metadata in the drive directories of a store that no server has open and,
+	// unless it only plans, continues with that metadata.
 	RecoverOffline func(ctx context.Context, cfg config.Config, lost []string, planned bool) (status.RecoverPlan, error)
 }
 
@@ -113,14 +116,14 @@ func usage(err error) error {
 	return &codedError{ExitUsage, err}
 }
 
-// Run carries out the command line args (without the program's name) and answers the exit code.
+// Run executes the command line args (without the program's name) and returns the exit code.
 func Run(ctx context.Context, args []string, d Deps) (code int) {
 	out := &output{w: d.Stdout}
 	d.Stdout = out
 	return report(out.whole(execute(ctx, args, d)), d.Stderr)
 }
 
-// execute is Run without the look at what was printed.
+// execute is Run without the check that the output was complete.
 func execute(ctx context.Context, args []string, d Deps) (err error) {
 	defer func() {
 		if p := recover(); p != nil {
@@ -179,7 +182,8 @@ func newParser(ctx context.Context, d Deps, grammar any) (*kong.Kong, error) {
 	return kong.New(grammar, options...)
 }
 
-// printHelp prints the help of a command. If the command accepts all settings of a server, it shows only those that find the server: the others would bury its own flags.
+// printHelp prints the help of a command. If the command accepts all settings of a server, it shows only those that
+// find the server: the others would bury its own flags.
 func printHelp(options kong.HelpOptions, ctx *kong.Context) error {
 	left := false
 	if n := ctx.Selected(); n != nil && n.Name != "server" {
@@ -196,10 +200,11 @@ func printHelp(options kong.HelpOptions, ctx *kong.Context) error {
 	return err
 }
 
-// misplaced refuses flags with one dash, of which the parser would take the first letter for a flag and the rest for its value, so that
-// -data-dir=/srv would make a folder "ata-dir=", and flags of a command that stand before it.
+// misplaced rejects flags of a command that precede the command, and long flags with one dash. The parser would take
+// the first letter of such a flag as a flag and the rest as its value, so -data-dir=/srv would create a directory
+// "ata-dir=".
 func misplaced(parser *kong.Kong, args []string) error {
-	ofCommand := map[string]bool{} // false: it may stand alone
+	ofCommand := map[string]bool{} // false: it is valid without a command
 	for _, leaf := range parser.Model.Leaves(false) {
 		for _, f := range leaf.Flags {
 			ofCommand[f.Name] = true
@@ -226,7 +231,8 @@ func misplaced(parser *kong.Kong, args []string) error {
 	return nil
 }
 
-// below names the commands called word that stand below others, for who leaves those out: cairn tail. (Of misspelt ones the parser names the nearest.)
+// below returns the subcommands called word, for users who omit the parent command: cairn tail. (For misspelled
+// commands, the parser suggests the nearest.)
 func below(parser *kong.Kong, word string) string {
 	var found []string
 	for _, leaf := range parser.Model.Leaves(true) {

@@ -90,7 +90,7 @@ func (t *tokenCmd) Run(ctx context.Context, d Deps) error {
 	return nil
 }
 
-// tokenFile puts a token into a file that has none yet; the name appears with the whole token behind it.
+// tokenFile writes a token to a file that has none yet. The file appears only with the whole token.
 func tokenFile(path string, ask func() (string, error)) error {
 	if info, err := os.Stat(path); err == nil && info.Size() > 0 {
 		return nil

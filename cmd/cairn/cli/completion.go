@@ -64,7 +64,7 @@ func places(nodes []*kong.Node) []string {
 	return out
 }
 
-// withValue are the patterns of all flags that want a value, each behind its command.
+// withValue returns the patterns of all flags that require a value, each after its command.
 func withValue(nodes []*kong.Node) []string {
 	var out []string
 	for _, n := range nodes {

@@ -19,7 +19,8 @@ const (
 	removes               // empties, forgets or overwrites something: the command is a remover
 )
 
-// effects has the effect of each command, by its name as the command line has it. A command that is missing here fails a test.
+// effects has the effect of each command, by its name as the command line has it. A command that is missing here fails
+// a test.
 func effects() map[string]effect {
 	return map[string]effect{
 		"server": changes, "dev": changes, "try": changes,
@@ -48,7 +49,7 @@ func effects() map[string]effect {
 
 // remover is a command that empties, forgets or overwrites something.
 type remover interface {
-	// removal says what the command does with its arguments, as a whole sentence, "" if they ask for nothing of the kind.
+	// removal describes the effect of the command in a whole sentence, or returns "" if its arguments remove nothing.
 	removal() string
 }
 

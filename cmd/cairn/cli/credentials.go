@@ -72,7 +72,7 @@ func exports(indent string, cfg *config.Config, keys config.Credentials) string 
 		indent, quote(keys.AccessKey), quote(keys.SecretKey), indent, quote(endpoint(cfg)), cfg.Region)
 }
 
-// credentialsCommand is what shows the root keys that the server keeps in its data folder.
+// credentialsCommand shows the root credentials that the server keeps in its data directory.
 func credentialsCommand(cfg *config.Config) string {
 	dir, err := filepath.Abs(cfg.DataDir)
 	if err != nil {
@@ -90,7 +90,7 @@ func credentialsCommand(cfg *config.Config) string {
 	return fmt.Sprintf("cairn credentials --data-dir %s", quote(dir))
 }
 
-// elsewhere names the other places on this machine that somebody may mean who named none, as the end of a sentence.
+// elsewhere names other directories on this machine that a user who specified none may mean, as the end of a sentence.
 func elsewhere(cfg *config.Config) string {
 	if cfg.File.Path() != "" || filepath.Clean(cfg.DataDir) != filepath.Clean(config.Default().DataDir) {
 		return ""

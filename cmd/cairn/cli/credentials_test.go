@@ -22,7 +22,8 @@ func serving(served *[]config.Config) Deps {
 	}}
 }
 
-// TestFirstStartShowsTheKeys to who started the server in a terminal, until a start makes a store; the next ones say how to see them.
+// TestFirstStartShowsTheKeys to who started the server in a terminal, until a start makes a store; the next ones say
+// how to see them.
 func TestFirstStartShowsTheKeys(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "data")
 	var served []config.Config
@@ -60,7 +61,8 @@ func TestFirstStartShowsTheKeys(t *testing.T) {
 	}
 }
 
-// TestLogShowsNoKeys: a log is told where the keys are, and the command that it names shows them, also after a first start that failed.
+// TestLogShowsNoKeys: a log is told where the keys are, and the command that it names shows them, also after a first
+// start that failed.
 func TestLogShowsNoKeys(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "the data")
 	var served []config.Config

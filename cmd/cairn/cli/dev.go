@@ -44,7 +44,7 @@ To test the loss of a node or zone, kill its processes. They stay down, and cair
   cairn dev -- --log-level debug`
 }
 
-// devDataDir is where a dev cluster lies unless it is told otherwise: the default of the flag above.
+// devDataDir is the default directory of a dev cluster, as in the flag above.
 const devDataDir = "./data-dev"
 
 // Limits of a dev cluster.
@@ -132,7 +132,7 @@ func (c *devCmd) nodes() (nodes []*devNode, err error) {
 			node.args = append(node.args, "--cluster-plaintext")
 		}
 		if c.Simulate != "" {
-			file, err := filepath.Abs(c.Simulate) // the command that starts a node again is good in any folder
+			file, err := filepath.Abs(c.Simulate) // the command that restarts a node works in any directory
 			if err != nil {
 				return nil, err
 			}
@@ -171,7 +171,7 @@ func (n *devNode) running() bool {
 	}
 }
 
-// devCluster is the processes and what they share.
+// devCluster contains the processes and their shared state.
 type devCluster struct {
 	cmd   *devCmd
 	deps  Deps
@@ -180,8 +180,8 @@ type devCluster struct {
 	out   *lines
 }
 
-// start starts the first node and those that have joined before, all at once
-// because they need one another; then the others, each with a token of its own.
+// start starts the first node and the nodes that have joined before, all together because they need one another. Then
+// it starts the others, each with its own token.
 func (dc *devCluster) start(ctx context.Context) error {
 	var later []*devNode
 	for i, n := range dc.nodes {
@@ -273,7 +273,7 @@ func (dc *devCluster) again(n *devNode) string {
 
 func (n *devNode) client(d Deps) *admin.Client { return adminAddress("http://" + n.admin).client(d) }
 
-// waitReady waits until the node serves; it fails at once when its process ends.
+// waitReady waits until the node serves requests. It fails immediately when the process ends.
 func (dc *devCluster) waitReady(ctx context.Context, n *devNode) error {
 	client := n.client(dc.deps)
 	for {

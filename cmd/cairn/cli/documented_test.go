@@ -20,7 +20,8 @@ var shell = regexp.MustCompile("(?ms)^(?:<!-- ([a-z: ]+) -->\n)?[ ]*```sh\n(.*?)
 // comment is at the end of a line.
 var comment = regexp.MustCompile(`\s+#\s.*`)
 
-// TestDocumentedBlocks: a test runs each block of commands that has a mark. TestManual in test/conditions runs those without one.
+// TestDocumentedBlocks: a test runs each block of commands that has a mark. TestManual in test/conditions runs those
+// without one.
 func TestDocumentedBlocks(t *testing.T) {
 	var tests strings.Builder
 	for _, dir := range []string{"e2e", "dist"} {
@@ -72,7 +73,8 @@ func manual(t *testing.T) (all []page) {
 	return all
 }
 
-// TestDocumentedPaths: the manual names only those files in the directories of the package that the package has, that the service makes, or that a documented command makes.
+// TestDocumentedPaths: the manual names only those files in the directories of the package that the package has, that
+// the service makes, or that a documented command makes.
 func TestDocumentedPaths(t *testing.T) {
 	known := regexp.MustCompile(`^/var/lib/cairn(/(credentials\.json|zone-.*|\*))?$|^/etc/cairn$`)
 	packaged, err := os.ReadFile("../../../packaging/packages.go")
@@ -100,7 +102,8 @@ func TestDocumentedPaths(t *testing.T) {
 	}
 }
 
-// TestDocumentedCommands: cairn accepts every command that the manual shows in blocks, and knows those that sentences mention.
+// TestDocumentedCommands: cairn accepts every command that the manual shows in blocks, and knows those that sentences
+// mention.
 func TestDocumentedCommands(t *testing.T) {
 	file := serviceFile(t)
 	tried := 0
@@ -177,7 +180,8 @@ func mentions() []string {
 	}
 }
 
-// TestAdvisedCommands: each command that a text of the program recommends is in quotes, and cairn accepts it as it stands. Then an operator can copy it.
+// TestAdvisedCommands: each command that a text of the program recommends is in quotes, and cairn accepts it as it
+// stands. Then an operator can copy it.
 func TestAdvisedCommands(t *testing.T) {
 	all, err := newParser(t.Context(), Deps{}, &commands{})
 	if err != nil {

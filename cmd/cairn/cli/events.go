@@ -93,7 +93,7 @@ func (t *eventTailCmd) Run(ctx context.Context, d Deps) error {
 					return &outputError{err}
 				}
 			}
-			if l.Position != "" { // only now: whoever goes on from here must have seen the line
+			if l.Position != "" { // only now: a reader that continues from here must have seen the line
 				q.From = l.Position
 			}
 			return nil
@@ -119,7 +119,8 @@ func (t *eventTailCmd) Run(ctx context.Context, d Deps) error {
 // tailPause is how long a tail that was cut off waits before it is begun again.
 const tailPause = 500 * time.Millisecond
 
-// cut reports whether a stream may go on where it was cut off: the server said nothing against it, and its lines could be written.
+// cut reports whether an interrupted stream may be resumed: the server reported no error, and the lines could be
+// written.
 func cut(err error) bool {
 	var refused *admin.RefusedError
 	var told *admin.StreamError
@@ -167,7 +168,7 @@ func (r *eventReplayCmd) Run(ctx context.Context, d Deps) error {
 	return err
 }
 
-// explainEvents is explain, but for what the server says of a target in the middle of an answer, and for what failed on this side.
+// explainEvents is explain, but also for errors of a target in the middle of a response, and for local failures.
 func explainEvents(c *admin.Client, err error) error {
 	var refused *admin.RefusedError
 	var told *admin.StreamError

@@ -143,7 +143,8 @@ func TestSecretFromInput(t *testing.T) {
 	}
 }
 
-// TestSecretFiles: a file gives the secret that somebody typed, however it was saved, or says why not; one of several lines keeps them.
+// TestSecretFiles: a file gives the secret that somebody typed, however it was saved, or says why not; one of several
+// lines keeps them.
 func TestSecretFiles(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "key")
 	t.Setenv("AN_EMPTY_SECRET", "")
@@ -267,7 +268,8 @@ func (f *fullDisk) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// TestTailOutputFails: a line that cannot be written ends a tail at once, with that error, and the server is not blamed.
+// TestTailOutputFails: a line that cannot be written ends a tail at once, with that error, and the server is not
+// blamed.
 func TestTailOutputFails(t *testing.T) {
 	s := &sending{fail: errors.New("never reached")}
 	dir, addr := runningAs(t, s)

@@ -101,7 +101,7 @@ func isSecret(kind, setting string) bool {
 	})
 }
 
-// secrets reads what --secret names. Errors say where a secret was looked for, never what it is.
+// secrets reads the secrets that --secret names. Errors name the source of a secret, never its value.
 func (a *targetAddCmd) secrets(spec *admin.TargetSpec, stdin io.Reader) error {
 	read := false
 	for _, text := range a.Secret {
@@ -130,7 +130,8 @@ func (a *targetAddCmd) secrets(spec *admin.TargetSpec, stdin io.Reader) error {
 
 var errNoSecret = errors.New("this names no place")
 
-// readSecret reads text from @FILE, env:VARIABLE or -, without the space and the empty lines around it. None is an error: nothing would be signed.
+// readSecret reads text from @FILE, env:VARIABLE or -, without the space and the empty lines around it. None is an
+// error: nothing would be signed.
 func readSecret(from string, stdin io.Reader) (secret string, err error) {
 	where := "the standard input"
 	if variable, ok := strings.CutPrefix(from, "env:"); ok {

@@ -6,8 +6,9 @@ import (
 	"strings"
 )
 
-// grammar is the struct that the command line is read by: of one that begins with a command only that one, as most have the flags of a server, and to set
-// all of them up takes far longer than what most commands do. It is nil where all have to be known: for who asks for help, or explains.
+// grammar returns the struct into which the command line is parsed. If the line begins with a command, it contains only
+// that command: most have the flags of a server, and setting up all of them takes far longer than most commands. It is
+// nil if all commands are needed, for help and explanations.
 func grammar(args []string) any {
 	if len(args) == 0 || slices.Contains(args, "--help") || slices.Contains(args, "-h") || slices.Contains([]string{"help", "completion", "manual"}, args[0]) {
 		return nil

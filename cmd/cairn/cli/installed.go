@@ -9,9 +9,9 @@ import (
 	"github.com/alecthomas/kong"
 )
 
-// installedConfig has the commands that ask a server find the one that runs as a service of this machine: where neither --config nor --data-dir
-// nor their variables say which is meant, and the working folder has no data of its own, the default of --config is the service's file.
-// A server that somebody starts by hand has nothing to do with it.
+// installedConfig lets commands that ask a server find the one that runs as a service on this machine. If neither
+// --config nor --data-dir nor their variables are set, and the working directory has no data of its own, the default of
+// --config is the service's file. This does not apply to a server that is started by hand.
 func installedConfig(path string) kong.Option {
 	return kong.WithBeforeReset(func(ctx *kong.Context) error {
 		selected := ctx.Selected()

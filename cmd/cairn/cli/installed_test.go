@@ -16,7 +16,8 @@ import (
 	"cairn/test/ports"
 )
 
-// TestInstalled: whoever may read the service's file needs no flag to ask the service, and who names a server asks that one.
+// TestInstalled: whoever may read the service's file needs no flag to ask the service, and who names a server asks that
+// one.
 func TestInstalled(t *testing.T) {
 	dir, addr := running(t, &backend{})
 	file := filepath.Join(t.TempDir(), "cairn.yaml")

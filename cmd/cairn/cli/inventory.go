@@ -82,8 +82,8 @@ func (c *countedLines) Write(p []byte) (int, error) {
 	return n, err
 }
 
-// writeWhole makes a file that is there only when all of it is: it is written beside it, synced and renamed. What is there and is no file, as a
-// pipe or a device, is written to.
+// writeWhole creates a file that appears only when it is complete: it writes a temporary file, syncs it and renames it.
+// An existing pipe or device is written to directly.
 func writeWhole(name string, write func(io.Writer) error) (err error) {
 	if to, err := filepath.EvalSymlinks(name); err == nil {
 		name = to

@@ -30,7 +30,7 @@ const (
 	savedFormat   = 1
 	savedPurpose  = "cairn keys backup"
 	savedBytesMax = 64 << 20
-	codeBytes     = 20 // of a code that is drawn
+	codeBytes     = 20 // of a generated code
 )
 
 func (f *savedKeys) key(passphrase string) seal.Key {

@@ -9,7 +9,7 @@ import (
 	"cairn/server/status"
 )
 
-// leaveFlags are those of all commands that have somebody leave.
+// leaveFlags are the flags of all commands that remove drives or nodes.
 type leaveFlags struct {
 	yesFlag `embed:""`
 	Flags   adminFlags `embed:""`

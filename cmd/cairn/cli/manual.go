@@ -76,7 +76,7 @@ func manualPage(n *kong.Node, version string) string {
 	return b.String()
 }
 
-// roff writes text so that it stands for itself.
+// roff escapes text for a manual page.
 func roff(s string) string {
 	s = strings.NewReplacer(`\`, `\e`, "-", `\-`, "\n", " ").Replace(s)
 	if strings.HasPrefix(s, ".") || strings.HasPrefix(s, "'") {

@@ -27,7 +27,8 @@ func (o *output) Write(p []byte) (int, error) {
 	return n, err
 }
 
-// whole is err, the outcome of a command, or that what it printed is not whole: then it has failed, whatever it found.
+// whole returns err, the outcome of a command, or an error if its output is incomplete. The command has then failed,
+// whatever it found.
 func (o *output) whole(err error) error {
 	o.mu.Lock()
 	defer o.mu.Unlock()

@@ -123,7 +123,8 @@ func (*all) ConfigureAlarms(context.Context, status.Alarms) error      { return 
 func (*all) AcknowledgeAlarm(context.Context, string, string) error    { return nil }
 func (*all) SilenceAlarm(context.Context, string, time.Duration) error { return nil }
 
-// TestFullDisk: what every command prints is looked at. Into a full disk it ends with a message and as failed, also if a verification found problems.
+// TestFullDisk: what every command prints is looked at. Into a full disk it ends with a message and as failed, also if
+// a verification found problems.
 func TestFullDisk(t *testing.T) {
 	t.Setenv("CAIRN_YES", "true")
 	dir, addr := runningAs(t, &all{sending: sending{backend: backend{report: status.Report{Found: 1}}}})

@@ -45,7 +45,7 @@ func (r *recoverCmd) Run(ctx context.Context, d Deps) error {
 	client, err := newClient(d, &cfg, r.Server.Admin)
 	var plan status.RecoverPlan
 	switch {
-	case errors.Is(err, fs.ErrNotExist): // nobody to ask without keys
+	case errors.Is(err, fs.ErrNotExist): // without credentials, no server can be asked
 		plan, err = d.RecoverOffline(ctx, cfg, r.Lost, planned)
 	case err != nil:
 		return err

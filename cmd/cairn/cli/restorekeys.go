@@ -83,7 +83,8 @@ func (r *restoreKeysCmd) Run(ctx context.Context, d Deps) error {
 	return nil
 }
 
-// readShareFiles reads files keys.share, and those in directories: under any name, since those of several drives must have different ones.
+// readShareFiles reads files keys.share, and those in directories: under any name, since those of several drives must
+// have different ones.
 func readShareFiles(paths []string) (files [][]byte, err error) {
 	for _, path := range paths {
 		names := []string{path}
@@ -109,7 +110,8 @@ func readShareFiles(paths []string) (files [][]byte, err error) {
 	return files, nil
 }
 
-// bringBackKeys restores the secret files of a server's data directory before the first one that is missing would be generated. It returns those that it restored.
+// bringBackKeys restores the secret files of a server's data directory before the first one that is missing would be
+// generated. It returns those that it restored.
 func bringBackKeys(ctx context.Context, cfg *config.Config, logger *slog.Logger) ([]string, error) {
 	if err := core.MakeWayForDrives(ctx, cfg, core.Env{Logger: logger}); err != nil {
 		return nil, err

@@ -12,7 +12,8 @@ import (
 	"cairn/server/core"
 )
 
-// TestRestoreKeys loses the data directory of a store with three drives. The root credentials come back from the drives; while only one of them has its share, no new ones are generated.
+// TestRestoreKeys loses the data directory of a store with three drives. The root credentials come back from the
+// drives; while only one of them has its share, no new ones are generated.
 func TestRestoreKeys(t *testing.T) {
 	dir := t.TempDir()
 	cfg := config.Default()

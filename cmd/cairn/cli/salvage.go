@@ -37,7 +37,7 @@ type salvageCmd struct {
 	Release salvageReleaseCmd `cmd:"" help:"After a restore: delete data that belongs to no object."`
 }
 
-// salvageFlags say what is looked for, and where.
+// salvageFlags specify the objects to search for, and where.
 type salvageFlags struct {
 	Drives []string  `arg:"" name:"drive" help:"The directories of the drives, from all nodes."`
 	Bucket uint64    `name:"bucket" placeholder:"NUMBER" help:"Only objects of this bucket. Drives know only the bucket's number, as shown by 'cairn salvage list'."`
@@ -56,7 +56,8 @@ type salvageKeyFlags struct {
 	Passphrase string `name:"passphrase" placeholder:"@FILE|-|env:VAR" help:"Where to read the passphrase of --keys."`
 }
 
-// objectKeys are the keys that drives keep for their objects, or those of a backup. What can't be had is missed by the objects that need it, and said once.
+// objectKeys are the keys that drives keep for their objects, or those of a backup. What can't be had is missed by the
+// objects that need it, and said once.
 func (g *salvageGetCmd) objectKeys(d Deps) (kms.SpareKeys, error) {
 	if g.From.Keys != "" {
 		file, err := os.ReadFile(g.From.Keys)
@@ -302,7 +303,8 @@ func (g *salvageGetCmd) Run(ctx context.Context, d Deps) (err error) {
 	return nil
 }
 
-// learn shows the beginnings of all chunks of a write to who opens them. What can't be read shows when it is wanted whole.
+// learn shows the beginnings of all chunks of a write to who opens them. What can't be read shows when it is wanted
+// whole.
 func learn(ctx context.Context, found *salvage.Found, o *salvage.Object, open *crypt.Salvage) {
 	for i := range o.Chunks {
 		h := &head{}
@@ -311,7 +313,7 @@ func learn(ctx context.Context, found *salvage.Found, o *salvage.Object, open *c
 	}
 }
 
-// head takes what a chunk begins with, and then no more.
+// head accepts the beginning of a chunk, and nothing more.
 type head struct{ b []byte }
 
 func (h *head) Write(p []byte) (int, error) {
@@ -349,7 +351,7 @@ func (g *salvageGetCmd) file(ctx context.Context, found *salvage.Found, open *cr
 	return nil
 }
 
-// counted counts what is written, and keeps its own error apart from those of reading.
+// counted counts the written bytes, and keeps write errors apart from read errors.
 type counted struct {
 	w   io.Writer
 	n   int64
@@ -384,7 +386,8 @@ func fileName(s *salvaged, newest bool, piece, pieces int) string {
 	return name
 }
 
-// releaseWait is how long the command waits for the search for data that restored objects need. While drives are missing, the search takes three minutes or more.
+// releaseWait is how long the command waits for the search for data that restored objects need. While drives are
+// missing, the search takes three minutes or more.
 const releaseWait = 10 * time.Minute
 
 func isUnavailable(err error) bool {

@@ -44,7 +44,7 @@ Examples:
   cairn server --listen :443 --tls-cert s3.crt --tls-key s3.key --domain s3.example.com`
 }
 
-// storeFile is in every data folder in which a store or a node was started: until then each start is the first.
+// storeFile is in every data directory in which a store or a node was started: until then each start is the first.
 const storeFile = "drives.json"
 
 // stopGrace is how much longer than its own bound a stop may take before the process gives up on it.
@@ -70,7 +70,7 @@ func (s *serverCmd) Run(ctx context.Context, d Deps) error {
 		return err
 	}
 	cfg.RootAccessKey, cfg.RootSecretKey = keys.AccessKey, keys.SecretKey
-	if err := cfg.Validate(); err != nil { // the drawn keys against the accounts'
+	if err := cfg.Validate(); err != nil { // the generated credentials against the accounts'
 		return usage(err)
 	}
 	drives, err := cfg.DriveList()
@@ -113,7 +113,8 @@ func serve(ctx context.Context, d Deps, cfg config.Config, logger *slog.Logger, 
 	}
 }
 
-// greet tells who started the server in a terminal how to use it, at a first start with the keys.
+// greet shows an operator who started the server in a terminal how to use it. At the first start, it includes the
+// credentials.
 func greet(w io.Writer, cfg *config.Config, drives []config.DriveSpec, first bool, from, show string) {
 	zones := map[string]bool{}
 	for _, d := range drives {

@@ -12,13 +12,14 @@ import (
 	"github.com/alecthomas/kong"
 )
 
-// TestOwnSettings: the configuration file of a server gives a value only to those flags of other commands that are its settings. A flag that merely has the name of one, such as "cluster leave --zone",
-// is what the command line says.
+// TestOwnSettings: the configuration file of a server gives a value only to those flags of other commands that are its
+// settings. A flag that merely has the name of one, such as "cluster leave --zone", is what the command line says.
 func TestOwnSettings(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "cairn.yaml")
 	settings := map[string]string{}
 	var lines []string
-	// Only text: a flag of any other kind with the name of a setting would fail to read it, which is an error of this test, too.
+	// Only text: a flag of any other kind with the name of a setting would fail to read it, which is an error of this
+	// test, too.
 	for key, value := range map[string]string{
 		"data-dir": "/srv/cairn", "listen": "10.9.9.9:9000", "admin-listen": "10.9.9.9:9001", "console-listen": "off", "zones": "7", "drives-per-zone": "7", "node": "filenode", "zone": "filezone",
 		"cluster-init": "true", "join": "10.9.9.9:9002", "join-token": "filetoken", "cluster-listen": "10.9.9.9:9002", "cluster-advertise": "10.9.9.9:9002", "cluster-plaintext": "true", "simulate-network": "/srv/net",

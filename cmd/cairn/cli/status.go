@@ -49,7 +49,7 @@ func (s *statusCmd) Run(ctx context.Context, d Deps) error {
 	return nil
 }
 
-// explain says what to do about a server that did not answer or refused.
+// explain adds advice to the error of a server that did not respond or rejected a request.
 func explain(c *admin.Client, err error) error {
 	var refused *admin.RefusedError
 	if errors.As(err, &refused) {

@@ -67,7 +67,7 @@ func (t *tryCmd) Run(ctx context.Context, d Deps) error {
 	client := s3Client{http: asking, base: base, region: cfg.Region, keys: config.Credentials{AccessKey: cfg.RootAccessKey, SecretKey: cfg.RootSecretKey}, now: d.Now}
 	var took time.Duration
 	err := retry(ctx, d.Now, t.Wait, tryTimeout, func(ctx context.Context) error {
-		if client.keys.AccessKey == "" { // a server that starts for the first time has yet to draw them
+		if client.keys.AccessKey == "" { // a server that starts for the first time has yet to generate them
 			keys, err := config.ReadCredentials(cfg.DataDir)
 			if err != nil {
 				return fmt.Errorf("cannot read the root credentials: %w; specify the server's data directory with --data-dir, or set CAIRN_ROOT_ACCESS_KEY and CAIRN_ROOT_SECRET_KEY", err)
@@ -96,7 +96,7 @@ type s3Client struct {
 	now          func() time.Time
 }
 
-// roundTrip leaves nothing behind, unless the server fails in between.
+// roundTrip removes everything it creates, unless the server fails in between.
 func (c *s3Client) roundTrip(ctx context.Context) (err error) {
 	bucket := "/cairn-try-" + strings.ToLower(rand.Text())[:16]
 	if _, err := c.do(ctx, http.MethodPut, bucket, nil); err != nil {
@@ -129,7 +129,7 @@ func (c *s3Client) roundTrip(ctx context.Context) (err error) {
 	return nil
 }
 
-// do answers the body of a 2xx answer, else what the server says is wrong.
+// do returns the body of a 2xx response, or otherwise the server's error.
 func (c *s3Client) do(ctx context.Context, method, path string, body []byte) ([]byte, error) {
 	signed, err := c.presign(method, path)
 	if err != nil {
@@ -158,7 +158,8 @@ func (c *s3Client) do(ctx context.Context, method, path string, body []byte) ([]
 	return got, nil
 }
 
-// presign signs a request whose path needs no escapes and may have a query, good for a minute (Signature Version 4, in the query).
+// presign signs a request whose path needs no escapes and may have a query, good for a minute (Signature Version 4, in
+// the query).
 func (c *s3Client) presign(method, path string) (string, error) {
 	path, more, _ := strings.Cut(path, "?")
 	u, err := url.Parse(c.base + path)

@@ -90,7 +90,8 @@ func printJSON(w io.Writer, v any) error {
 	return enc.Encode(v)
 }
 
-// reachable is the address of S3 as it can be used here: a server that listens on every interface is where its admin API was found.
+// reachable is the address of S3 as it can be used here: a server that listens on every interface is where its admin
+// API was found.
 func reachable(endpoint, adminBase string) string {
 	u, err := url.Parse(endpoint)
 	if err != nil {
@@ -313,7 +314,7 @@ func (c *userRemoveCmd) Run(ctx context.Context, d Deps) error {
 	return err
 }
 
-// explainUser is explain, but for what the server says of a user or a bucket.
+// explainUser is explain, but for the server's errors about a user or a bucket.
 func explainUser(c *admin.Client, err error) error {
 	var refused *admin.RefusedError
 	if errors.As(err, &refused) && refused.Status != http.StatusUnauthorized {

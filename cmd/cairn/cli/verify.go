@@ -64,7 +64,7 @@ func (v *verifyCmd) verify(ctx context.Context, cfg *config.Config, d Deps) (sta
 		return d.VerifyOffline(ctx, *cfg, progress)
 	}
 	client, err := newClient(d, cfg, v.Server.Admin)
-	if errors.Is(err, fs.ErrNotExist) && !v.Repair { // nobody to ask without keys; a server on these folders would hold their lock
+	if errors.Is(err, fs.ErrNotExist) && !v.Repair { // without credentials, no server can be asked; a server on these directories would hold their lock
 		return d.VerifyOffline(ctx, *cfg, progress)
 	}
 	if err != nil {

@@ -198,7 +198,8 @@ func TestLists(t *testing.T) {
 	}
 }
 
-// TestPlausibleSecrets: one that is empty or has lines that don't belong there is refused when a target is set up; targets that have one go on.
+// TestPlausibleSecrets: one that is empty or has lines that don't belong there is refused when a target is set up;
+// targets that have one go on.
 func TestPlausibleSecrets(t *testing.T) {
 	st := configured("webhook", good()["webhook"][0])
 	for secret, want := range map[string]string{"": "is empty", " \r\n": "is empty", "hush\nhush": "several lines", "hush": "", "hush hush\n": ""} {

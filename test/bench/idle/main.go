@@ -1,5 +1,6 @@
-// Command idle measures what nodes at rest cost: it starts six nodes (cairn dev) of each binary side by side, waits, and prints their processor time.
-// Beside them it has two bare programs say hello, to show what five wakings a second cost on the machine by themselves.
+// Command idle measures what nodes at rest cost: it starts six nodes (cairn dev) of each binary side by side, waits,
+// and prints their processor time. Beside them it has two bare programs say hello, to show what five wakings a second
+// cost on the machine by themselves.
 //
 //	go run ./test/bench/idle bin/cairn                   # Linux only
 //	go run ./test/bench/idle bin/cairn older/cairn

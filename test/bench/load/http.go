@@ -97,7 +97,8 @@ func (s *signer) request(method, host, path string, b *body, last bool) net.Buff
 	return out
 }
 
-// head is the first line and the signed headers of a request, and its signature. more are headers besides those that all have, names the names of all.
+// head is the first line and the signed headers of a request, and its signature. more are headers besides those that
+// all have, names the names of all.
 func (s *signer) head(method, host, path, query, payload, more, names string, length int) (head []byte, signature string) {
 	headers := fmt.Sprintf("host:%s\nx-amz-content-sha256:%s\nx-amz-date:%s\n%s", host, payload, s.time, more)
 	sum := sha256.Sum256([]byte(method + "\n" + path + "\n" + query + "\n" + headers + "\n" + names + "\n" + payload))

@@ -1,12 +1,14 @@
-// Command load drives an S3 endpoint as warp does (signed chunks of 64 KiB, a key for each object), where there is no warp. It allocates little and hashes a
-// body once, so that on a machine which also runs the server it takes less from that. It prints one line of JSON: operations and MiB a second, p50 and p99.
+// Command load drives an S3 endpoint as warp does (signed chunks of 64 KiB, a key for each object), where there is no
+// warp. It allocates little and hashes a body once, so that on a machine which also runs the server it takes less from
+// that. It prints one line of JSON: operations and MiB a second, p50 and p99.
 //
 //	load -hosts 127.0.0.1:9000 -bucket b -op put -size 4096
 //	load -hosts 127.0.0.1:9000 -bucket b -op get -size 4096 -objects 5000
 //	load -hosts 127.0.0.1:9000 -bucket b -op versions -objects 5000
 //	load -hosts 127.0.0.1:9000 -bucket b -op delete -objects 5000
 //
-// versions and delete take a thousand keys at once, and count keys. With -pids it also prints the processor time of the server for each operation or key.
+// versions and delete take a thousand keys at once, and count keys. With -pids it also prints the processor time of the
+// server for each operation or key.
 package main
 
 import (

@@ -1,5 +1,6 @@
-// Command idp is an identity provider for the functions of the public conformance suite that want one: it knows one program and one user, whose tokens it writes into a file
-// as the suite's configuration has them, and tells its key to who checks them. It serves on loopback only, without TLS, until it is ended.
+// Command idp is an identity provider for the functions of the public conformance suite that want one: it knows one
+// program and one user, whose tokens it writes into a file as the suite's configuration has them, and tells its key to
+// who checks them. It serves on loopback only, without TLS, until it is ended.
 //
 // usage: idp FILE
 package main

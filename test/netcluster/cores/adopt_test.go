@@ -47,7 +47,8 @@ func contents(t *testing.T, c *core.Core) map[string][32]byte {
 	return all
 }
 
-// TestOneProcessStaysApart: a store of one process that is to begin a cluster does not do so where it was told to look for another one.
+// TestOneProcessStaysApart: a store of one process that is to begin a cluster does not do so where it was told to look
+// for another one.
 func TestOneProcessStaysApart(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c := New(Options{Zones: 2, NodesPerZone: 1, Seed: seed.Of(t), Logf: t.Logf, Log: *verbose})
@@ -82,8 +83,8 @@ func TestOneProcessStaysApart(t *testing.T) {
 	})
 }
 
-// TestOneProcessBecomesSixNodes: a store of one process with one drive is started as the first node of a cluster, which others join. It keeps
-// all versions, and its metadata comes to lie on five nodes.
+// TestOneProcessBecomesSixNodes: a store of one process with one drive is started as the first node of a cluster, which
+// others join. It keeps all versions, and its metadata comes to lie on five nodes.
 func TestOneProcessBecomesSixNodes(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c := New(Options{Zones: 3, NodesPerZone: 2, Seed: seed.Of(t), Logf: t.Logf, Log: *verbose})

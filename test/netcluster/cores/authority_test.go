@@ -63,8 +63,8 @@ func rotate(t *testing.T, c *netcluster.Cluster) {
 	}
 }
 
-// powerCut takes the power of all nodes at once, and gives it back to each after a while of its own, but to one zone only once the others serve: they have a majority,
-// and need each other for it.
+// powerCut takes the power of all nodes at once, and gives it back to each after a while of its own, but to one zone
+// only once the others serve: they have a majority, and need each other for it.
 func powerCut(t *testing.T, c *netcluster.Cluster, rnd *rand.Rand, old pki.Pin) {
 	t.Helper()
 	changed := 0
@@ -112,7 +112,8 @@ func powerCut(t *testing.T, c *netcluster.Cluster, rnd *rand.Rand, old pki.Pin) 
 	start(true)
 }
 
-// changedOver says what is missing until all nodes have certificates of another authority than the old one, and the old one is trusted by none; "" is nothing.
+// changedOver says what is missing until all nodes have certificates of another authority than the old one, and the old
+// one is trusted by none; "" is nothing.
 func changedOver(t *testing.T, c *netcluster.Cluster, old pki.Pin) string {
 	for _, n := range c.Nodes {
 		core := n.Process().(Node).Core
@@ -129,8 +130,9 @@ func changedOver(t *testing.T, c *netcluster.Cluster, old pki.Pin) string {
 	return ""
 }
 
-// TestTheAuthorityIsReplaced while nodes lose their power and are cut off at random moments, and all lose their power at once. In the end all are together, and no
-// node trusts the old authority. (After such a power cut nodes that had new certificates already were refused by those that knew of no new authority.)
+// TestTheAuthorityIsReplaced while nodes lose their power and are cut off at random moments, and all lose their power
+// at once. In the end all are together, and no node trusts the old authority. (After such a power cut nodes that had
+// new certificates already were refused by those that knew of no new authority.)
 func TestTheAuthorityIsReplaced(t *testing.T) {
 	seed := seed.Of(t)
 	bubble.Test(t, func(t *testing.T) {
@@ -181,7 +183,8 @@ func TestTheAuthorityIsReplaced(t *testing.T) {
 	})
 }
 
-// TestANodeIsAwayWhileTheAuthorityIsReplaced: the others go on without it and keep the old authority for it alone, and it gets its certificate when it comes back.
+// TestANodeIsAwayWhileTheAuthorityIsReplaced: the others go on without it and keep the old authority for it alone, and
+// it gets its certificate when it comes back.
 func TestANodeIsAwayWhileTheAuthorityIsReplaced(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c := begin(t, Options{Zones: 3, NodesPerZone: 2, Seed: seed.Of(t)})
@@ -212,8 +215,8 @@ func TestANodeIsAwayWhileTheAuthorityIsReplaced(t *testing.T) {
 	})
 }
 
-// TestTheAuthorityIsRecordedAgain: the system group is set back to the first authority, as when what was left of it is recovered. The nodes, which all have certificates of the
-// second one, record that again.
+// TestTheAuthorityIsRecordedAgain: the system group is set back to the first authority, as when what was left of it is
+// recovered. The nodes, which all have certificates of the second one, record that again.
 func TestTheAuthorityIsRecordedAgain(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c := begin(t, Options{Zones: 3, NodesPerZone: 1, Seed: seed.Of(t)})
@@ -248,8 +251,9 @@ func TestTheAuthorityIsRecordedAgain(t *testing.T) {
 	})
 }
 
-// TestTheAuthorityIsRecordedAgainFromTheMiddle: the authority was replaced twice. Then the system group is set back to the middle of the first time, as when an old copy of it is recovered. The nodes, which have
-// certificates of the third authority, can't get those that the group waits for, and record the third one.
+// TestTheAuthorityIsRecordedAgainFromTheMiddle: the authority was replaced twice. Then the system group is set back to
+// the middle of the first time, as when an old copy of it is recovered. The nodes, which have certificates of the third
+// authority, can't get those that the group waits for, and record the third one.
 func TestTheAuthorityIsRecordedAgainFromTheMiddle(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c := begin(t, Options{Zones: 3, NodesPerZone: 1, Seed: seed.Of(t)})

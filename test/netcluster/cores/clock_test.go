@@ -45,7 +45,8 @@ func wrongClocks(t *testing.T, fn func(t *testing.T, c *netcluster.Cluster, wall
 	})
 }
 
-// serves checks that buckets can be made and objects written and read through each of the nodes, and that all their drives are recorded as active.
+// serves checks that buckets can be made and objects written and read through each of the nodes, and that all their
+// drives are recorded as active.
 func serves(t *testing.T, what string, nodes ...*netcluster.Node) {
 	t.Helper()
 	for i, n := range nodes {
@@ -77,8 +78,8 @@ func says(t *testing.T, at *netcluster.Node, node string) {
 	}
 }
 
-// All clocks were an hour ahead once, and are right again. Commands were issued by the right clock and refused as too late for that hour: no bucket could
-// be made, no drive reported.
+// All clocks were an hour ahead once, and are right again. Commands were issued by the right clock and refused as too
+// late for that hour: no bucket could be made, no drive reported.
 func TestClocksWereAhead(t *testing.T) {
 	wrongClocks(t, func(t *testing.T, c *netcluster.Cluster, wall *clocks) {
 		wall.set(time.Hour, "a1", "b1", "c1")
@@ -118,8 +119,8 @@ func TestClockBehind(t *testing.T) {
 	})
 }
 
-// One of three nodes is down, and one of the others starts with a clock that is an hour ahead: no majority contradicted it, so that it
-// led and moved the store's time.
+// One of three nodes is down, and one of the others starts with a clock that is an hour ahead: no majority contradicted
+// it, so that it led and moved the store's time.
 func TestClockAheadWithOneOfThreeDown(t *testing.T) {
 	wrongClocks(t, func(t *testing.T, c *netcluster.Cluster, wall *clocks) {
 		c.Nodes[2].Kill()

@@ -157,7 +157,8 @@ func TestHistories(t *testing.T) {
 	histories(t, []string{"a", "a/", "b", "b/c", "c"}, nil)
 }
 
-// TestHistoriesWhileRangesSplit is TestHistories with ranges that split in two every now and then, until each holds about a key.
+// TestHistoriesWhileRangesSplit is TestHistories with ranges that split in two every now and then, until each holds
+// about a key.
 func TestHistoriesWhileRangesSplit(t *testing.T) {
 	histories(t, []string{"a", "a/", "b", "b/c", "c", "d", "d/", "e"}, func(tune *core.Tuning) {
 		tune.Splits.RowsMax = 1

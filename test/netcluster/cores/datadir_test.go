@@ -89,7 +89,8 @@ func restoreKeys(t *testing.T, n *netcluster.Node, plaintext bool, shares ...[]b
 	return out
 }
 
-// TestDataDirectoriesAreLost loses the data directories of one node, then of all, while the drives survive. Shares of a majority of the drives give them back, and one drive alone gives nothing.
+// TestDataDirectoriesAreLost loses the data directories of one node, then of all, while the drives survive. Shares of a
+// majority of the drives give them back, and one drive alone gives nothing.
 func TestDataDirectoriesAreLost(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c := begin(t, Options{Zones: 3, NodesPerZone: 1, Seed: seed.Of(t), Workers: true, Config: func(cfg *config.Config) { cfg.EncryptMetadata = true }})
@@ -141,7 +142,8 @@ func TestDataDirectoriesAreLost(t *testing.T) {
 	})
 }
 
-// TestPlaintextNodesReturn loses the data directories of a cluster without TLS. Such nodes have no secret in common: each starts with its own drives alone.
+// TestPlaintextNodesReturn loses the data directories of a cluster without TLS. Such nodes have no secret in common:
+// each starts with its own drives alone.
 func TestPlaintextNodesReturn(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c := begin(t, Options{Zones: 3, NodesPerZone: 1, Seed: seed.Of(t), Workers: true, Plaintext: true, Config: func(cfg *config.Config) { cfg.EncryptMetadata = true }})

@@ -32,8 +32,10 @@ const (
 	disasterBack = 10 * time.Minute // the time that a cluster has to return to work once a fault is over
 )
 
-// TestDisasters runs CAIRN_SEEDS random lives of a cluster, 1 by default: clocks of single nodes that jump, disks that are mounted late or filled, lost data directories, power cuts, and metadata that is restored from
-// any earlier backup. Acknowledged data stays, and no node is locked out. Package disasters does the same to a store on one machine. A failure names the seed that repeats it.
+// TestDisasters runs CAIRN_SEEDS random lives of a cluster, 1 by default: clocks of single nodes that jump, disks that
+// are mounted late or filled, lost data directories, power cuts, and metadata that is restored from any earlier backup.
+// Acknowledged data stays, and no node is locked out. Package disasters does the same to a store on one machine. A
+// failure names the seed that repeats it.
 func TestDisasters(t *testing.T) {
 	n, first := 1, seed.Of(t)
 	if s := os.Getenv("CAIRN_SEEDS"); s != "" {
@@ -248,7 +250,8 @@ func (d *doomed) within(what string, fn func(context.Context) error) {
 
 // ---- faults ----
 
-// clocksJump sets the clocks of some nodes, each to a time of its own, restarts some nodes meanwhile, and corrects the clocks.
+// clocksJump sets the clocks of some nodes, each to a time of its own, restarts some nodes meanwhile, and corrects the
+// clocks.
 func (d *doomed) clocksJump() {
 	for _, n := range d.some() {
 		most := []time.Duration{2 * time.Minute, time.Hour, 72 * time.Hour, 400 * 24 * time.Hour, 5 * 365 * 24 * time.Hour}[d.rnd.IntN(5)]
@@ -326,7 +329,8 @@ func (d *doomed) disksAreFull() {
 	}
 }
 
-// filesAreLost takes one file or all out of the data directories of some nodes. Keys are restored from the drives of the cluster, as the manual says.
+// filesAreLost takes one file or all out of the data directories of some nodes. Keys are restored from the drives of
+// the cluster, as the manual says.
 func (d *doomed) filesAreLost() {
 	lost := d.some()
 	for _, n := range lost {
@@ -376,7 +380,8 @@ func (d *doomed) backUp() {
 	d.backups = append(d.backups, doomedBackup{backedUp(d.T, d.c.Nodes[d.rnd.IntN(len(d.c.Nodes))]), maps.Clone(d.want), d.changed})
 }
 
-// metadataIsLost takes the metadata of all nodes away and restores one of the backups at one of them. Later changes may be there or not.
+// metadataIsLost takes the metadata of all nodes away and restores one of the backups at one of them. Later changes may
+// be there or not.
 func (d *doomed) metadataIsLost() {
 	i, at := d.rnd.IntN(len(d.backups)), d.c.Nodes[d.rnd.IntN(len(d.c.Nodes))]
 	from := d.backups[i]

@@ -42,8 +42,8 @@ func leaderOfKeys(c *netcluster.Cluster) cluster.Zone {
 	return ""
 }
 
-// TestRoundTrips counts how often a request waits for another zone. Where the metadata is led in another zone, the way there
-// and back is one more, since a write is committed only once its data is durable.
+// TestRoundTrips counts how often a request waits for another zone. Where the metadata is led in another zone, the way
+// there and back is one more, since a write is committed only once its data is durable.
 func TestRoundTrips(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c := begin(t, Options{Zones: 3, NodesPerZone: 2, Seed: seed.Of(t), Plaintext: true})

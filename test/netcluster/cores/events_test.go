@@ -51,8 +51,8 @@ func (b *inbox) Send(_ context.Context, batch []target.Message) (int, error) {
 func (b *inbox) Check(context.Context) error { return nil }
 func (b *inbox) Close() error                { return nil }
 
-// TestEventsOutliveNodes: while nodes are killed and a range splits, every acknowledged write has its event, and they come in the order of each key. Any
-// node tells of all.
+// TestEventsOutliveNodes: while nodes are killed and a range splits, every acknowledged write has its event, and they
+// come in the order of each key. Any node tells of all.
 func TestEventsOutliveNodes(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		box := &inbox{first: map[string][]string{}, seen: map[string]int{}}

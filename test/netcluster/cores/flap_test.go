@@ -27,7 +27,8 @@ func leads(c *netcluster.Cluster, id cluster.NodeID) (any bool, system cluster.N
 	return any, system
 }
 
-// longest keeps writing and reading through a node until ctx ends, repeats what fails as any client does, and answers how long it took at most until it worked.
+// longest keeps writing and reading through a node until ctx ends, repeats what fails as any client does, and answers
+// how long it took at most until it worked.
 func longest(ctx context.Context, n *netcluster.Node) (most time.Duration) {
 	b := harness.Bucket{Core: n.Process().(Node).Core, Name: Bucket}
 	for i := 0; ctx.Err() == nil; i++ {
@@ -47,7 +48,8 @@ func longest(ctx context.Context, n *netcluster.Node) (most time.Duration) {
 	return most
 }
 
-// TestSilentNode: a node that drops all packets instead of refusing them, the leader of the system group too, costs the clients of others five seconds at most.
+// TestSilentNode: a node that drops all packets instead of refusing them, the leader of the system group too, costs the
+// clients of others five seconds at most.
 func TestSilentNode(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c := begin(t, Options{Zones: 3, NodesPerZone: 2, Seed: seed.Of(t), Plaintext: true})
@@ -123,8 +125,8 @@ func TestFlappingNode(t *testing.T) {
 	})
 }
 
-// TestReadsWaitForALeader: while the nodes find a leader of the system group, for longer than their sessions last, reads wait and none is refused. A node
-// that stays alone says so in the end, instead of letting everybody wait.
+// TestReadsWaitForALeader: while the nodes find a leader of the system group, for longer than their sessions last,
+// reads wait and none is refused. A node that stays alone says so in the end, instead of letting everybody wait.
 func TestReadsWaitForALeader(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c := begin(t, Options{Zones: 3, NodesPerZone: 2, Seed: seed.Of(t), Plaintext: true})

@@ -15,7 +15,8 @@ import (
 	"cairn/test/seed"
 )
 
-// TestDriveOfANodeHangs: a node whose drive hangs starts within seconds, serves clients from the others, names the drive, and uses it when it responds.
+// TestDriveOfANodeHangs: a node whose drive hangs starts within seconds, serves clients from the others, names the
+// drive, and uses it when it responds.
 func TestDriveOfANodeHangs(t *testing.T) {
 	for name, ops := range map[string]vfsx.Op{"all": vfsx.OpAny, "read": vfsx.OpRead, "write": vfsx.OpWrite, "sync": vfsx.OpSync | vfsx.OpSyncDir} {
 		for _, encrypt := range []bool{false, true} {

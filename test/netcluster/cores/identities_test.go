@@ -14,7 +14,8 @@ import (
 	"cairn/test/seed"
 )
 
-// TestKeysAreGoodOrBadEverywhere: what one node says of a key every other goes by when the call returns. One that is cut off lets nobody in who was shut out.
+// TestKeysAreGoodOrBadEverywhere: what one node says of a key every other goes by when the call returns. One that is
+// cut off lets nobody in who was shut out.
 func TestKeysAreGoodOrBadEverywhere(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c := begin(t, Options{Zones: 3, NodesPerZone: 1, Seed: seed.Of(t)})

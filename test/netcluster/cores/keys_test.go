@@ -149,8 +149,10 @@ func keyRounds(t *testing.T) int {
 	return n
 }
 
-// TestMasterKeysRotateWhileNodesDie: whatever a rotation meets, every object is read that was written. Afterwards nobody needs the old seal key, nor older versions of the store's own key. A key
-// whose deletion is scheduled takes its objects with it and nothing else, and is still there when the nodes come back after that date: their clocks may all be wrong.
+// TestMasterKeysRotateWhileNodesDie: whatever a rotation meets, every object is read that was written. Afterwards
+// nobody needs the old seal key, nor older versions of the store's own key. A key whose deletion is scheduled takes its
+// objects with it and nothing else, and is still there when the nodes come back after that date: their clocks may all
+// be wrong.
 func TestMasterKeysRotateWhileNodesDie(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		rnd := rand.New(rand.NewPCG(seed.Of(t), 7))

@@ -12,8 +12,8 @@ import (
 	"cairn/test/seed"
 )
 
-// TestDrivesAreMountedLate: after a power cut the nodes are up 20 s before their drives are mounted. Nothing is lost, whether metadata is encrypted, was until then, or never was, and after
-// another start.
+// TestDrivesAreMountedLate: after a power cut the nodes are up 20 s before their drives are mounted. Nothing is lost,
+// whether metadata is encrypted, was until then, or never was, and after another start.
 func TestDrivesAreMountedLate(t *testing.T) {
 	for _, encrypted := range []string{"never", "always", "until then"} {
 		t.Run("encrypted "+encrypted, func(t *testing.T) {

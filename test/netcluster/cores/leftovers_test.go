@@ -39,7 +39,8 @@ func threeOfAZone(t *testing.T) (*netcluster.Cluster, *core.Core) {
 	return c, first
 }
 
-// leave asks nodes to leave and waits until they have. word: it is said that they are lost for good where status wants to hear that.
+// leave asks nodes to leave and waits until they have. word: it is said that they are lost for good where status wants
+// to hear that.
 func leave(t *testing.T, c *core.Core, word bool, nodes ...*netcluster.Node) {
 	t.Helper()
 	for _, n := range nodes {
@@ -80,8 +81,9 @@ func wantOneAnswer(t *testing.T, c *core.Core) {
 	}
 }
 
-// TestLeftoversKeepNobody: in a zone of three nodes writes are cut off. One node is retired, so what they left has two drives and no third one to go to; then the second
-// one is lost for good, and another one takes its place. (The lost one never left: it was awaited for the last copies of what is nobody's.)
+// TestLeftoversKeepNobody: in a zone of three nodes writes are cut off. One node is retired, so what they left has two
+// drives and no third one to go to; then the second one is lost for good, and another one takes its place. (The lost
+// one never left: it was awaited for the last copies of what is nobody's.)
 func TestLeftoversKeepNobody(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c, first := threeOfAZone(t)
@@ -105,8 +107,9 @@ func TestLeftoversKeepNobody(t *testing.T) {
 	})
 }
 
-// TestLostBeyondTheirZone: two of three nodes of a zone are lost for good, and with them objects that lie in that zone alone, while no other drive is there that could take their
-// places. They leave once an operator says that they never return. (They stayed for ever.)
+// TestLostBeyondTheirZone: two of three nodes of a zone are lost for good, and with them objects that lie in that zone
+// alone, while no other drive is there that could take their places. They leave once an operator says that they never
+// return. (They stayed for ever.)
 func TestLostBeyondTheirZone(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c, first := threeOfAZone(t)

@@ -70,8 +70,9 @@ func swap(t *testing.T, n *netcluster.Node, dir, kept, other string) {
 	}
 }
 
-// TestDisksNotMounted: the disks of two nodes of different zones are missing at a start, and empty folders are in their places. (New
-// drives were made there, the old ones never let in again, and what had its copies on those two was lost though both disks were whole.)
+// TestDisksNotMounted: the disks of two nodes of different zones are missing at a start, and empty folders are in their
+// places. (New drives were made there, the old ones never let in again, and what had its copies on those two was lost
+// though both disks were whole.)
 func TestDisksNotMounted(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c := begin(t, Options{Zones: 3, NodesPerZone: 2, Seed: seed.Of(t), Workers: true, Plaintext: true})
@@ -168,8 +169,8 @@ func TestDisksNotMounted(t *testing.T) {
 	})
 }
 
-// TestDisksNotMountedAfterAPowerCut: all nodes lose their power, and there is no leader until long after the first of the two has started. (The other
-// one still counted as there then.)
+// TestDisksNotMountedAfterAPowerCut: all nodes lose their power, and there is no leader until long after the first of
+// the two has started. (The other one still counted as there then.)
 func TestDisksNotMountedAfterAPowerCut(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c := begin(t, Options{Zones: 3, NodesPerZone: 2, Seed: seed.Of(t), Workers: true, Plaintext: true})
@@ -202,8 +203,8 @@ func TestDisksNotMountedAfterAPowerCut(t *testing.T) {
 	})
 }
 
-// TestALostNodeIsReplaced: a node is lost for good, another one joins in its zone, and the lost one is asked to leave. (What it was being
-// filled with never moved, so it kept all its places, and every group stayed degraded.)
+// TestALostNodeIsReplaced: a node is lost for good, another one joins in its zone, and the lost one is asked to leave.
+// (What it was being filled with never moved, so it kept all its places, and every group stayed degraded.)
 func TestALostNodeIsReplaced(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c := New(Options{Zones: 3, NodesPerZone: 3, Seed: seed.Of(t), Workers: true, Plaintext: true, Logf: t.Logf, Log: *verbose})
@@ -262,8 +263,9 @@ func TestALostNodeIsReplaced(t *testing.T) {
 	})
 }
 
-// TestLastCopiesAreGivenUpOnWord: two nodes of different zones are lost for good, and with them what had its copies on those two. The nodes that
-// take their places get all the rest; the lost ones stay listed until an operator says that they never return.
+// TestLastCopiesAreGivenUpOnWord: two nodes of different zones are lost for good, and with them what had its copies on
+// those two. The nodes that take their places get all the rest; the lost ones stay listed until an operator says that
+// they never return.
 func TestLastCopiesAreGivenUpOnWord(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c := New(Options{Zones: 3, NodesPerZone: 3, Seed: seed.Of(t), Workers: true, Plaintext: true, Logf: t.Logf, Log: *verbose})

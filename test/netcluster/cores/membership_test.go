@@ -20,8 +20,8 @@ import (
 	"cairn/test/seed"
 )
 
-// TestWipedFirstNode: the node that made the cluster lost its data folder, and is started as it was the first time. It must
-// not begin a second cluster under the eyes of the first.
+// TestWipedFirstNode: the node that made the cluster lost its data folder, and is started as it was the first time. It
+// must not begin a second cluster under the eyes of the first.
 func TestWipedFirstNode(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c := begin(t, Options{Zones: 3, NodesPerZone: 1, Seed: seed.Of(t)})
@@ -65,8 +65,9 @@ func hasHome(t *cluster.Topology, pg *cluster.PG, gone *netcluster.Node) bool {
 	return homes >= positions
 }
 
-// TestANodeLeaves: what objects and metadata have on a node that leaves, running or lost, goes elsewhere, and the node is removed. The
-// placement groups that are as wide as the topology have no other drives to go to, but hold nothing: they keep nobody.
+// TestANodeLeaves: what objects and metadata have on a node that leaves, running or lost, goes elsewhere, and the node
+// is removed. The placement groups that are as wide as the topology have no other drives to go to, but hold nothing:
+// they keep nobody.
 func TestANodeLeaves(t *testing.T) {
 	for name, lost := range map[string]bool{"running": false, "lost": true} {
 		t.Run(name, func(t *testing.T) {

@@ -13,8 +13,9 @@ import (
 	"cairn/test/seed"
 )
 
-// TestDisksAreMountedAfterTheStart cuts the power of a cluster. The nodes are up 20 s before their disks are mounted: the cluster has no leader, and no
-// node has a topology. Once the disks are there, the cluster must come up without a restart.
+// TestDisksAreMountedAfterTheStart cuts the power of a cluster. The nodes are up 20 s before their disks are mounted:
+// the cluster has no leader, and no node has a topology. Once the disks are there, the cluster must come up without a
+// restart.
 func TestDisksAreMountedAfterTheStart(t *testing.T) {
 	for _, late := range []int{3, 2} {
 		t.Run(fmt.Sprintf("%d of 3 nodes", late), func(t *testing.T) {
@@ -45,7 +46,8 @@ func gatewayOf(n *netcluster.Node) linear.Gateway {
 	return linear.Gateway{Objects: n.Process().(Node).Core.Objects, Bucket: Bucket}
 }
 
-// startWithoutDisks stops all nodes and starts them together, the first of them with empty directories where their disks belong. The disks are mounted after a while.
+// startWithoutDisks stops all nodes and starts them together, the first of them with empty directories where their
+// disks belong. The disks are mounted after a while.
 func startWithoutDisks(t *testing.T, c *netcluster.Cluster, late int, after time.Duration) {
 	t.Helper()
 	must := func(err error) {

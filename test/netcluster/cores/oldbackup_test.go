@@ -93,8 +93,8 @@ func wantSecrets(t *testing.T, name string, c *core.Core, s secrets) {
 	}
 }
 
-// TestBackupFromBeforeOtherAuthorities restores a backup from before the certificate authority was replaced three times. All that an earlier authority's key seals can be used on all nodes, and the newest one is
-// recorded again.
+// TestBackupFromBeforeOtherAuthorities restores a backup from before the certificate authority was replaced three
+// times. All that an earlier authority's key seals can be used on all nodes, and the newest one is recorded again.
 func TestBackupFromBeforeOtherAuthorities(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c := begin(t, Options{Zones: 3, NodesPerZone: 1, Seed: seed.Of(t), Workers: true, Env: withGuarded})
@@ -148,8 +148,9 @@ func loseAll(t *testing.T, c *netcluster.Cluster) {
 	}
 }
 
-// TestBackupFromBeforeTheCluster restores the backup of a single-node store that has become a cluster since, which moved most of the data to other nodes. All that is in the backup can be read on all nodes, and they
-// are all members again.
+// TestBackupFromBeforeTheCluster restores the backup of a single-node store that has become a cluster since, which
+// moved most of the data to other nodes. All that is in the backup can be read on all nodes, and they are all members
+// again.
 func TestBackupFromBeforeTheCluster(t *testing.T) {
 	for _, rotated := range []bool{false, true} {
 		t.Run(fmt.Sprintf("authority replaced %v", rotated), func(t *testing.T) {

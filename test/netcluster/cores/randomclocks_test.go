@@ -30,8 +30,10 @@ const (
 	clockRight  = 15 * time.Minute // by how much a clock may differ that clients accept
 )
 
-// TestRandomClocks: clocks leap by minutes to years, ahead and back, each node's for itself, while nodes are restarted and all lose power. Nothing may end before its time: objects under a
-// lifecycle rule, a retention, a key whose deletion is scheduled, a session. Once the clocks are right, all nodes serve, nobody is locked out, and what is due ends.
+// TestRandomClocks: clocks leap by minutes to years, ahead and back, each node's for itself, while nodes are restarted
+// and all lose power. Nothing may end before its time: objects under a lifecycle rule, a retention, a key whose
+// deletion is scheduled, a session. Once the clocks are right, all nodes serve, nobody is locked out, and what is due
+// ends.
 func TestRandomClocks(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		from := seed.Of(t)
@@ -116,7 +118,8 @@ func (w *leaping) prepare() {
 	w.must(err)
 }
 
-// leap sets the clocks of some nodes. No two of them are wrong alike: nothing could tell that from a store that was off.
+// leap sets the clocks of some nodes. No two of them are wrong alike: nothing could tell that from a store that was
+// off.
 func (w *leaping) leap() {
 	for _, n := range w.c.Nodes {
 		scales := []time.Duration{0, 0, time.Hour, 24 * time.Hour, 60 * 24 * time.Hour, 10 * 365 * 24 * time.Hour}

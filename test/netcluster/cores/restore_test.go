@@ -66,8 +66,8 @@ func restore(t *testing.T, c *netcluster.Cluster, n *netcluster.Node, b *backup.
 	return err
 }
 
-// TestRestoreACluster: all nodes have lost their metadata, or all but one that has no majority alone. It is restored on one node, and the others get it from
-// there. While it is there, or nobody knows, nothing is restored.
+// TestRestoreACluster: all nodes have lost their metadata, or all but one that has no majority alone. It is restored on
+// one node, and the others get it from there. While it is there, or nobody knows, nothing is restored.
 func TestRestoreACluster(t *testing.T) {
 	for name, kept := range map[string]bool{"all is lost": false, "a copy is left": true} {
 		t.Run(name, func(t *testing.T) {

@@ -14,8 +14,8 @@ import (
 	"cairn/test/seed"
 )
 
-// TestRepairUsesASlowNetwork: the network between nodes is slower than their drives. An emptied drive is filled with at least four fifths of what the
-// ways to it give.
+// TestRepairUsesASlowNetwork: the network between nodes is slower than their drives. An emptied drive is filled with at
+// least four fifths of what the ways to it give.
 func TestRepairUsesASlowNetwork(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		const rate = 2 << 20 // bytes a second from one node to another

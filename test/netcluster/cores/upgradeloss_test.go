@@ -12,8 +12,9 @@ import (
 	"cairn/test/seed"
 )
 
-// TestNodeIsLostDuringAnUpgrade loses one of three nodes permanently before the upgrade is finalized. It must be possible to remove the node, and that must not prevent the
-// upgrade: the first release cannot remove a node whose positions have no other drive in their zone.
+// TestNodeIsLostDuringAnUpgrade loses one of three nodes permanently before the upgrade is finalized. It must be
+// possible to remove the node, and that must not prevent the upgrade: the first release cannot remove a node whose
+// positions have no other drive in their zone.
 func TestNodeIsLostDuringAnUpgrade(t *testing.T) {
 	for _, c := range []struct {
 		from, to cluster.Format

@@ -15,8 +15,8 @@ import (
 	"cairn/test/seed"
 )
 
-// TestAZoneLeaves: all nodes of a zone leave by one command. They are emptied together: nothing moves from one to the other. What was stored is
-// whole on those that stay.
+// TestAZoneLeaves: all nodes of a zone leave by one command. They are emptied together: nothing moves from one to the
+// other. What was stored is whole on those that stay.
 func TestAZoneLeaves(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c := begin(t, Options{Zones: 3, NodesPerZone: 2, Seed: seed.Of(t), Workers: true, Plaintext: true})

@@ -1,10 +1,12 @@
-// Command terraform asks a server for what the AWS provider of Terraform asks for, in its order and with its expectations: it makes resources, reads them again until they are there,
-// refreshes, changes and destroys them. The provider itself is too large to be built for a test.
+// Command terraform asks a server for what the AWS provider of Terraform asks for, in its order and with its
+// expectations: it makes resources, reads them again until they are there, refreshes, changes and destroys them. The
+// provider itself is too large to be built for a test.
 //
 // usage: terraform (endpoint and keys come from the environment)
 //
-// Resources: aws_s3_bucket, aws_s3_bucket_policy, aws_s3_account_public_access_block, aws_iam_user, aws_iam_user_login_profile, aws_iam_access_key, aws_iam_policy, aws_iam_role,
-// aws_iam_user_policy_attachment and aws_iam_role_policy_attachment. What is asked follows the provider's releases since 6.23, of November 2025.
+// Resources: aws_s3_bucket, aws_s3_bucket_policy, aws_s3_account_public_access_block, aws_iam_user,
+// aws_iam_user_login_profile, aws_iam_access_key, aws_iam_policy, aws_iam_role, aws_iam_user_policy_attachment and
+// aws_iam_role_policy_attachment. What is asked follows the provider's releases since 6.23, of November 2025.
 //
 // It is a module of its own, so that the SDKs are none of the server's.
 package main
@@ -64,7 +66,8 @@ func main() {
 	fmt.Println("terraform's requests are answered as it expects")
 }
 
-// loopback dials the server whatever a host is called: S3 Control's clients put the account before it, and not every machine knows all names below localhost.
+// loopback dials the server whatever a host is called: S3 Control's clients put the account before it, and not every
+// machine knows all names below localhost.
 func loopback(port string) func(context.Context, string, string) (net.Conn, error) {
 	return func(ctx context.Context, network, _ string) (net.Conn, error) {
 		return new(net.Dialer).DialContext(ctx, network, net.JoinHostPort("127.0.0.1", port))

@@ -1,5 +1,5 @@
-// Command vault runs HashiCorp's Vault with what a test of keys in a key service needs: the transit engine, AppRole, and storage in files. It is asked as its command is, and knows no more of
-// the configuration than that test writes.
+// Command vault runs HashiCorp's Vault with what a test of keys in a key service needs: the transit engine, AppRole,
+// and storage in files. It is asked as its command is, and knows no more of the configuration than that test writes.
 //
 // usage: vault server -config FILE
 package main
