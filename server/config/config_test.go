@@ -133,7 +133,7 @@ func TestFileErrors(t *testing.T) {
 		{"accounts:\n- name: a\n  secret-key: geheim\n", ":3: secret-key is not known here (did you mean secret_key?)"},
 		{"accounts: [{name: a, secret_key: geheim, name: b}]\n", ":1: mapping key \"name\" already defined"},
 		{"region: x\naccounts: [{name: a, secret_key: *geheim}]\n", ":2: this * refers to an anchor (&) that does not exist (a value with"},
-		{"root-secret-key: *geheim\n", ":1: no & names"},
+		{"root-secret-key: *geheim\n", ":1: this * refers to an anchor"},
 		{"accounts: [{name: a, id: 010}]\n", "\"010\" for this id, or \"8\""},
 		{"- a\n- b\n", "want lines of the form"},
 		{"zones: 1\nzones: 2\n", ":2: mapping key \"zones\" already defined"},
