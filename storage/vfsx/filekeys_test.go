@@ -46,7 +46,7 @@ func TestDriveThatHangs(t *testing.T) {
 		if d := time.Since(began); d != 0 {
 			t.Errorf("drive b waits %v for drive a", d)
 		}
-		if err := e.Rotate(); err == nil || !strings.Contains(err.Error(), "/a does not answer") || strings.Contains(err.Error(), "/b") {
+		if err := e.Rotate(); err == nil || !strings.Contains(err.Error(), "/a does not respond") || strings.Contains(err.Error(), "/b") {
 			t.Errorf("the keys of a drive that hangs were rotated: %v", err)
 		}
 		for range 2 {
