@@ -299,8 +299,11 @@ func (c *Controller) startStore(ctx context.Context) error {
 // openEnough opens the drives of a store. An existing store waits until a majority of its metadata is available,
 // because disks may be mounted late or respond late.
 func (c *Controller) openEnough(ctx context.Context) (*Situation, error) {
-	for {
+	for waits := ""; ; {
 		sit, err := c.inspectPatiently(ctx)
+		if err != nil && ctx.Err() != nil && waits != "" {
+			return nil, errs.New(errs.Unavailable, "start", "", waits)
+		}
 		if err != nil {
 			return nil, err
 		}
@@ -321,6 +324,7 @@ func (c *Controller) openEnough(ctx context.Context) (*Situation, error) {
 				return sit, nil
 			}
 		}
+		waits = sit.Waits
 		c.note("start", slog.LevelWarn, sit.Waits)
 		if c.cfg.Waiting != nil {
 			c.cfg.Waiting(sit.Waits)

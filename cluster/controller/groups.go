@@ -250,7 +250,7 @@ func (c *Controller) doMove(ctx context.Context, rec cluster.Group, members []cl
 	if m.Remove != "" {
 		ctx, cancel := context.WithTimeout(ctx, removeTimeout)
 		defer cancel()
-		c.log.Info("removing a copy of the metadata", "group", rec.ID, "replica", m.Remove, "why", m.Why)
+		c.log.Info("removing metadata replica", "group", rec.ID, "replica", m.Remove, "why", m.Why)
 		return false, c.cfg.Groups.RemoveReplica(ctx, rec.ID, m.Remove)
 	}
 	ctx, cancel := context.WithTimeout(ctx, replicaTimeout)

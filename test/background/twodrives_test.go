@@ -377,7 +377,7 @@ func (h *outages) move(from, to string) {
 }
 
 // prepare decides which drives the next start finds, and which come later.
-func (h *outages) prepare() (here [2]bool, late func()) {
+func (h *outages) prepare() (here [2]bool, anyLate bool, late func()) {
 	late = func() {}
 	for i := range 2 {
 		other := 1 - i
@@ -396,7 +396,8 @@ func (h *outages) prepare() (here [2]bool, late func()) {
 					}
 				}
 			}
-			if err := errors.Join(h.fs.MkdirAll(driveDir(i+1), 0o755), vfsx.SyncDir(h.fs, "/data/zone-a")); err != nil {
+			// Without the sync of /away, the next power cut could bring back a part of the removed drive.
+			if err := errors.Join(h.fs.MkdirAll(driveDir(i+1), 0o755), vfsx.SyncDir(h.fs, "/data/zone-a"), vfsx.SyncDir(h.fs, "/away")); err != nil {
 				h.Fatal(err)
 			}
 			h.upToDate[i], h.healthy = false, false
@@ -404,6 +405,7 @@ func (h *outages) prepare() (here [2]bool, late func()) {
 			h.move(driveDir(i+1), awayDir(i+1))
 			after, before, fs := time.Duration(h.rnd.IntN(30_000))*time.Millisecond, late, h.fs
 			h.tell("drive %d comes %v late", i+1, after)
+			anyLate = true
 			late = func() {
 				before()
 				time.AfterFunc(after, func() {
@@ -414,13 +416,13 @@ func (h *outages) prepare() (here [2]bool, late func()) {
 			}
 		}
 	}
-	return here, late
+	return here, anyLate, late
 }
 
 // run starts the store, works on it until the power fails, and continues with what is left.
 func (h *outages) run() {
 	h.Helper()
-	here, late := h.prepare()
+	here, anyLate, late := h.prepare()
 	h.tell("start with %v; up to date %v, healthy %v", here, h.upToDate, h.healthy)
 	late()
 	if err := h.tryOpen(); err != nil {
@@ -447,7 +449,10 @@ func (h *outages) run() {
 		return nil
 	})
 	if here != [2]bool{true, true} {
-		h.healthy, h.upToDate = false, here
+		h.healthy = false
+		for i := range here { // with a late drive, the store may have started from that one
+			h.upToDate[i] = here[i] && (h.upToDate[i] || !anyLate)
+		}
 	}
 	well := 0
 	for running := true; running; {
