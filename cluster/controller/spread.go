@@ -192,7 +192,7 @@ func (c *Controller) sweepStrays(ctx context.Context, st multiraft.GroupStatus) 
 			c.note("stray "+string(r.ID), slog.LevelInfo, fmt.Sprintf("keeping an unrecorded metadata replica of group %d: its group does not confirm the removal: %v", st.Group, err))
 			continue
 		}
-		c.log.Info("removing a copy of the metadata", "group", st.Group, "replica", r.ID, "why", "the group has replaced it")
+		c.log.Info("removing metadata replica", "group", st.Group, "replica", r.ID, "why", "the group has replaced it")
 		if err := c.cfg.Groups.DestroyReplica(out); err != nil {
 			c.note("stray "+string(r.ID), slog.LevelWarn, fmt.Sprintf("cannot remove a metadata replica of group %d: %v", st.Group, err))
 		}
