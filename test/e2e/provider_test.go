@@ -14,8 +14,8 @@ import (
 	"cairn/server/config"
 )
 
-// TestProviderRotatesAndFails uses a real identity provider that replaces its keys, fails and returns. Tokens with a key
-// that cairn knows work during the outage, and the new keys replace the old ones afterwards.
+// TestProviderRotatesAndFails uses a real identity provider that replaces its keys, fails and returns. Tokens with a
+// key that cairn knows work during the outage, and the new keys replace the old ones afterwards.
 func TestProviderRotatesAndFails(t *testing.T) {
 	t.Parallel() // it mostly waits: cairn asks a provider at most every ten seconds
 	p, dex := start(t), startDex(t)

@@ -41,7 +41,8 @@ func TestEffects(t *testing.T) {
 	}
 }
 
-// TestConfirm: on a terminal each remover tells what it does and does it only after a yes; a script needs --yes or CAIRN_YES, with which it does not ask. What changes nothing never asks.
+// TestConfirm: on a terminal each remover tells what it does and does it only after a yes; a script needs --yes or
+// CAIRN_YES, with which it does not ask. What changes nothing never asks.
 func TestConfirm(t *testing.T) {
 	removing := map[string][]string{
 		"cluster leave": {"cluster leave b1", "cluster leave --zone b", "cluster leave b1 --lost"}, "cluster finalize": {"cluster finalize"}, "drive retire": {"drive retire b1:/mnt/disk1"},

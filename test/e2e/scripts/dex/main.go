@@ -1,10 +1,11 @@
 // Command dex runs Dex, a provider of OpenID Connect, until its standard input ends. It has one user, whom it asks for
 // no password.
 //
-// usage: dex HOST:PORT WEB [URL], where WEB is the folder web of Dex's module, and URL is where browsers come back to with a code. What it prints first is JSON: where it is, the thumbprint of its certificate, and
-// a token for its user.
+// usage: dex HOST:PORT WEB [URL], where WEB is the folder web of Dex's module, and URL is where browsers come back to
+// with a code. What it prints first is JSON: where it is, the thumbprint of its certificate, and a token for its user.
 //
-// It prints the same after each line of its standard input: "rotate" replaces its signing keys and the token, "stop" closes its port, and "start" opens it again.
+// It prints the same after each line of its standard input: "rotate" replaces its signing keys and the token, "stop"
+// closes its port, and "start" opens it again.
 package main
 
 import (
