@@ -203,6 +203,15 @@ const (
 	ReducedRedundancy  StorageClass = "REDUCED_REDUNDANCY"
 )
 
+// Supported reports whether objects can be stored in this class.
+func (c StorageClass) Supported() bool {
+	switch c {
+	case Standard, StandardIA, OnezoneIA, IntelligentTiering, GlacierIR, Glacier, DeepArchive:
+		return true
+	}
+	return false
+}
+
 // MinimumDays returns the minimum storage duration of the class in days. S3 charges for the remaining days if a version
 // is deleted earlier.
 func (c StorageClass) MinimumDays() int {

@@ -62,7 +62,9 @@ type Config struct {
 	// WroteEvents is called after each command that wrote events, wherever the leader of its range is. It must return
 	// immediately. nil: nothing waits for events.
 	WroteEvents func()
-	RetryMin    time.Duration // pause before the first retry, doubled up to 20 times; 0 is 10 ms
+	// Queued is like WroteEvents, for commands that gave replication something to send.
+	Queued   func()
+	RetryMin time.Duration // pause before the first retry, doubled up to 20 times; 0 is 10 ms
 	// Time returns the time by which retention expires (multiraft.Host.Time). nil: the time is never known, and no
 	// retention expires.
 	Time func() cluster.Time
@@ -214,6 +216,7 @@ func (c *Client) do(ctx context.Context, group func() (cluster.GroupID, error), 
 		return nil, err
 	}
 	cmd.Version, cmd.DayMs, cmd.SureMs = c.CommandVersion(), c.dayMS(), c.cfg.Time().UnixMilli()
+	cmd.Site = c.site(cmd.Version)
 	if len(cmd.Id) == 0 {
 		cmd.Id = make([]byte, 16)
 		c.Random(cmd.Id)
@@ -245,6 +248,9 @@ func (c *Client) saw(res *metapb.RangeResult) {
 	if res.Events && c.cfg.WroteEvents != nil {
 		c.cfg.WroteEvents()
 	}
+	if res.Queued && c.cfg.Queued != nil {
+		c.cfg.Queued()
+	}
 }
 
 func (c *Client) sawTime(ms int64) {
@@ -272,6 +278,8 @@ func (c *Client) admit(ctx context.Context, cmd *metapb.RangeCommand) error {
 	switch op := cmd.Op.(type) {
 	case *metapb.RangeCommand_PutObject:
 		chunks = op.PutObject.Row.GetData().GetChunks()
+	case *metapb.RangeCommand_PutReplica:
+		chunks = op.PutReplica.Row.GetData().GetChunks()
 	case *metapb.RangeCommand_PutPart:
 		chunks = op.PutPart.Row.GetData().GetChunks()
 	default:
@@ -306,6 +314,20 @@ func (c *Client) admit(ctx context.Context, cmd *metapb.RangeCommand) error {
 func (c *Client) CommandVersion() uint32 {
 	return uint32(max(cluster.Format1, c.cfg.Topology().Format))
 }
+
+// site returns RangeCommand.site for a command of this version.
+func (c *Client) site(version uint32) uint32 {
+	if version < uint32(cluster.Format3) {
+		return 0
+	}
+	return uint32(storage.SiteOf(c.StoreID()))
+}
+
+// StoreID returns the ID of the store.
+func (c *Client) StoreID() string { return c.cfg.Topology().StoreID }
+
+// Era returns how often the store's metadata was restored or recovered.
+func (c *Client) Era() cluster.Era { return cluster.EraOf(c.cfg.Topology().Version) }
 
 // Time returns the store's proven time.
 func (c *Client) Time() cluster.Time { return c.cfg.Time() }

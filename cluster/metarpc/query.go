@@ -100,6 +100,8 @@ func (v asked) answer(req *nodepb.QueryRequest) (*nodepb.QueryAnswer, error) {
 		return &nodepb.QueryAnswer{Object: row}, err
 	case *nodepb.QueryRequest_Survey:
 		return v.fit(max(q.Survey.GetLimit(), 1), func(limit int) (*nodepb.QueryAnswer, error) { return v.answerSurvey(q.Survey, limit) })
+	case *nodepb.QueryRequest_Versions, *nodepb.QueryRequest_Queues, *nodepb.QueryRequest_Entries:
+		return v.answerReplication(req)
 	case *nodepb.QueryRequest_CountersPage:
 		counters, err := v.CountersOf(storage.BucketID(q.CountersPage.GetFirst()), storage.BucketID(q.CountersPage.GetLast()))
 		return &nodepb.QueryAnswer{Counters: countersToPB(counters)}, err

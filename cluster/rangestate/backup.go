@@ -60,7 +60,7 @@ func Restored(key, value []byte, era cluster.Era, has func(storage.BucketID) boo
 	switch key[groupHeadLen-1] {
 	case subCheck: // from replicas that no longer exist
 		return nil, false, nil
-	case subCounter:
+	case subCounter, subQueue, subWaiting, subFailed:
 		if len(key) < groupHeadLen+8 {
 			return nil, false, corrupt(key, errMalformed)
 		}
@@ -82,6 +82,9 @@ func Restored(key, value []byte, era cluster.Era, has func(storage.BucketID) boo
 // and event targets have seen the sequences, and readers identify the range's configuration by its count (see Views).
 func leap(clock *metapb.GroupClock, era cluster.Era) {
 	clock.Seq, clock.Config = era.Seq(clock.Seq), era.Count(clock.Config)
+	if clock.Version != 0 {
+		clock.Version = uint64(storage.NumberAfter(storage.Seq(clock.Version), leapMS))
+	}
 }
 
 // recovered executes the first command of a range that continues from a copy in which the last commands may be missing.

@@ -1,6 +1,8 @@
 package rangestate
 
 import (
+	"errors"
+
 	"cairn/cluster"
 	"cairn/proto/metapb"
 	"cairn/storage/errs"
@@ -76,6 +78,9 @@ func (m *Machine) putBucket(cmd *metapb.RangeCommand, op *metapb.PutBucketOp) ([
 		if err := m.waitFor(row, old); err != nil {
 			return nil, err
 		}
+		if err := m.configureQueues(old, row); err != nil {
+			return nil, err
+		}
 		res := &metapb.RangeResult{Ok: true}
 		if kept {
 			res.Kept = old
@@ -118,6 +123,9 @@ func (m *Machine) fenceBucket(cmd *metapb.RangeCommand, op *metapb.FenceBucketOp
 			return refuse(errs.Conflict, "the bucket's row is newer than this deletion"), nil
 		}
 		empty, err := m.empty(op.Bucket, !op.Uploads)
+		if err == nil && empty { // otherwise, the last deletes would never reach the other site
+			empty, err = m.drained(row)
+		}
 		if err != nil || !empty {
 			return &metapb.RangeResult{Ok: true}, err
 		}
@@ -137,13 +145,8 @@ func (m *Machine) empty(bucket uint64, uploads bool) (bool, error) {
 		kinds = append(kinds, kindUpload)
 	}
 	for _, kind := range kinds {
-		found := false
 		span := one.span(kind)
-		err := m.iterate(span.Start, span.End, func([]byte, func() ([]byte, error)) (bool, error) {
-			found = true
-			return false, nil
-		})
-		if err != nil || found {
+		if found, err := m.exists(span.Start, span.End); err != nil || found {
 			return false, err
 		}
 	}
@@ -183,6 +186,9 @@ func (m *Machine) dropBucket(cmd *metapb.RangeCommand, op *metapb.DropBucketOp) 
 			return nil, err
 		}
 		if err := m.keepTold(op.Bucket); err != nil {
+			return nil, err
+		}
+		if err := errors.Join(m.configureQueues(row, nil), m.dropTombstones(op.Bucket)); err != nil {
 			return nil, err
 		}
 		return res, m.storeBucket(start, &metapb.BucketRow{Format: 1, Id: op.Bucket, Generation: op.Generation, Dropped: true})

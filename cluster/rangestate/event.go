@@ -69,6 +69,8 @@ type event struct {
 	class    string // EventRow.storage_class
 	tier     string // EventRow.access_tier
 	expiryMS int64  // EventRow.restore_expiry_ms
+
+	replication *metapb.ReplicationEvent
 }
 
 // wanted returns the event of a kind on a key, with the receivers that the bucket's configuration selects.
@@ -162,7 +164,7 @@ func (m *Machine) tell(e *event, bucket uint64, key []byte, row *metapb.ObjectRo
 	r.Size, r.Etag = row.GetSize(), row.GetEtag()
 	r.Requester = m.requester
 	r.StorageClass, r.AccessTier, r.RestoreExpiryMs = e.class, e.tier, e.expiryMS
-	r.Target, r.Rule, r.Bridge = e.target, e.rule, e.bridge
+	r.Target, r.Rule, r.Bridge, r.Replication = e.target, e.rule, e.bridge, e.replication
 	size := uint64(r.SizeVT())
 	m.key = appendEvent(m.key[:0], m.group, seq)
 	if err := m.put(m.key, r); err != nil {

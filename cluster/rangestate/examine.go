@@ -8,6 +8,7 @@ import (
 
 	"cairn/cluster"
 	"cairn/proto/metapb"
+	"cairn/s3api/replication"
 	"cairn/storage"
 	"cairn/storage/errs"
 )
@@ -35,13 +36,45 @@ type Examiner struct {
 	queued  map[string]int64 // queued events for each target, as the counters of the buckets have it
 	letters map[string]uint64
 	targets map[string]*metapb.EventTargetRow
+	queues  map[queueID]*queueCheck
+}
+
+// queueCheck contains what the rows of a group say about a replication queue.
+type queueCheck struct {
+	row             *metapb.QueueRow // nil: not seen
+	waiting, failed uint64
+}
+
+func (x *Examiner) queue(id queueID) *queueCheck {
+	if x.queues[id] == nil {
+		x.queues[id] = &queueCheck{}
+	}
+	return x.queues[id]
+}
+
+// queueRow checks the row or an entry of a replication queue.
+func (x *Examiner) queueRow(key, value []byte) {
+	id, _, ok := cutQueue(key)
+	switch sub := key[groupHeadLen-1]; {
+	case !ok:
+		x.found(groupRowName(key), "the key is damaged")
+	case sub == subQueue:
+		x.queue(id).row = &metapb.QueueRow{}
+		x.decode(key, value, x.queue(id).row)
+	case sub == subWaiting:
+		x.queue(id).waiting++
+		x.decode(key, value, &metapb.QueueEntry{})
+	default:
+		x.queue(id).failed++
+		x.decode(key, value, &metapb.QueueEntry{})
+	}
 }
 
 // NewExaminer returns an Examiner for one group. It calls found for problems with rows that have no Item.
 func NewExaminer(found func(what, why string)) *Examiner {
 	return &Examiner{
 		found: found, Children: map[cluster.GroupID]bool{}, Over: map[CounterOf]*metapb.CounterRow{},
-		queued: map[string]int64{}, letters: map[string]uint64{}, targets: map[string]*metapb.EventTargetRow{},
+		queued: map[string]int64{}, letters: map[string]uint64{}, targets: map[string]*metapb.EventTargetRow{}, queues: map[queueID]*queueCheck{},
 	}
 }
 
@@ -63,6 +96,9 @@ func (x *Examiner) Row(key, value []byte) *Item {
 		if it.Kind == kindBucket {
 			it.InBucket = &metapb.BucketRow{}
 			it.Err = it.InBucket.UnmarshalVT(value)
+			for _, destination := range replication.Destinations(it.InBucket.Replication) {
+				x.queue(queueID{it.InBucket.Id, destination}) // it must have a row
+			}
 		}
 		x.count(it)
 		return it
@@ -95,6 +131,7 @@ func groupRowName(key []byte) string {
 	name, ok := map[byte]string{
 		subChild: "child range", subCounter: "counter", subDescriptor: "descriptor", subCheck: "last check of bounds", subLog: "event log", subTarget: "event target", subTold: "event counter",
 		subSweep: "progress of expiry", subClock: "clock", subDead: "undeliverable event",
+		subQueue: "replication queue", subWaiting: "replication entry", subFailed: "failed replication entry",
 	}[key[groupHeadLen-1]]
 	if !ok {
 		return fmt.Sprintf("row %q", key)
@@ -140,6 +177,8 @@ func (x *Examiner) group(key, value []byte) {
 		if target, _, ok := bytes.Cut(rest, []byte{0}); ok {
 			x.letters[string(target)]++
 		}
+	case subQueue, subWaiting, subFailed:
+		x.queueRow(key, value)
 	case subSweep:
 	default:
 		x.found(groupRowName(key), "this release does not know rows of that kind")
@@ -197,6 +236,14 @@ func (x *Examiner) End() error {
 	}
 	if x.log.Rows != x.events {
 		x.found("event log", fmt.Sprintf("it counts %d events, and there are %d", x.log.Rows, x.events))
+	}
+	for id, q := range x.queues {
+		switch what := fmt.Sprintf("replication queue of bucket %d to %s", id.bucket, id.destination); {
+		case q.row == nil:
+			x.found(what, "the row is missing")
+		case q.row.Waiting != q.waiting || q.row.Failed != q.failed:
+			x.found(what, fmt.Sprintf("it counts %d waiting and %d failed entries, and there are %d and %d", q.row.Waiting, q.row.Failed, q.waiting, q.failed))
+		}
 	}
 	for name, n := range x.queued {
 		if x.targets[name] == nil && n != 0 {

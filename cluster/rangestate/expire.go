@@ -113,7 +113,7 @@ func (m *Machine) expireCurrent(b *metapb.BucketRow, bucket uint64, e *metapb.Ex
 	if err != nil {
 		return nil, err
 	}
-	if h.cur == nil || !names(e, h.cur) {
+	if h.cur == nil || !names(e, h.cur) || b.GetHome().GetClosed() { // the home site adds the delete marker
 		return changedSince(), nil
 	}
 	if gone := h.replaced(b); gone != nil && m.locked(gone, false) {
@@ -149,6 +149,9 @@ func (m *Machine) expireOther(b *metapb.BucketRow, bucket uint64, e *metapb.Expi
 	}
 	if m.locked(row, false) {
 		return refuse(errs.ObjectLocked, ""), nil
+	}
+	if unsent, err := m.unsent(b, e.Key, row); unsent || err != nil {
+		return refuse(errs.ObjectLocked, "the version has not been replicated yet"), err
 	}
 	told, refused, err := m.ask(b, notification.LifecycleExpirationDelete, bucket, e.Key)
 	if refused != nil || err != nil {

@@ -30,6 +30,13 @@ func (m *Machine) growth(r pebble.Reader, cmd *metapb.RangeCommand) (g cluster.G
 	switch op := cmd.Op.(type) {
 	case *metapb.RangeCommand_PutObject, *metapb.RangeCommand_CreateUpload, *metapb.RangeCommand_PutPart, *metapb.RangeCommand_CompleteUpload:
 		return cluster.GrowthLarge, true
+	case *metapb.RangeCommand_PutReplica:
+		if op.PutReplica.GetRow().GetRemovedMs() != 0 {
+			return cluster.GrowthNone, true
+		}
+		return cluster.GrowthLarge, true
+	case *metapb.RangeCommand_Walked:
+		return cluster.GrowthSmall, true
 	case *metapb.RangeCommand_UpdateVersion:
 		return updateGrowth(op.UpdateVersion), true
 	case *metapb.RangeCommand_DeleteObjects:
@@ -43,11 +50,12 @@ func (m *Machine) growth(r pebble.Reader, cmd *metapb.RangeCommand) (g cluster.G
 		}
 		return cluster.GrowthNone, true
 	case *metapb.RangeCommand_AbortUpload, *metapb.RangeCommand_DropGarbage, *metapb.RangeCommand_ExpandDoomed, *metapb.RangeCommand_Sweep, *metapb.RangeCommand_DropRepair,
-		*metapb.RangeCommand_FenceBucket, *metapb.RangeCommand_DropBucket, *metapb.RangeCommand_AckEvents, *metapb.RangeCommand_TrimEvents, *metapb.RangeCommand_DropDeadEvents:
+		*metapb.RangeCommand_FenceBucket, *metapb.RangeCommand_DropBucket, *metapb.RangeCommand_AckEvents, *metapb.RangeCommand_TrimEvents, *metapb.RangeCommand_DropDeadEvents,
+		*metapb.RangeCommand_SettleEntries:
 		return cluster.GrowthNone, true // they remove data
 	case *metapb.RangeCommand_PutBucket, *metapb.RangeCommand_RewriteData, *metapb.RangeCommand_Touch, *metapb.RangeCommand_Tick, *metapb.RangeCommand_Split,
 		*metapb.RangeCommand_CheckBounds, *metapb.RangeCommand_JudgeBounds, *metapb.RangeCommand_HoldEvents, *metapb.RangeCommand_FireTimers, *metapb.RangeCommand_EventsReady,
-		*metapb.RangeCommand_Recovered:
+		*metapb.RangeCommand_Recovered, *metapb.RangeCommand_Resync:
 		return cluster.GrowthNone, true // other work depends on them
 	}
 	return cluster.GrowthNone, false

@@ -16,6 +16,7 @@ const (
 	kindCurrent   byte = 'c'
 	kindDoomed    byte = 'd'
 	kindTimer     byte = 'e'
+	kindRemoved   byte = 'h'
 	kindCompleted byte = 'k'
 	kindManifest  byte = 'm'
 	kindNull      byte = 'n'
@@ -32,19 +33,22 @@ const (
 	subChild      byte = 'b'
 	subCounter    byte = 'c'
 	subDescriptor byte = 'd'
+	subFailed     byte = 'f' // entries of replication queues
 	subGarbage    byte = 'g'
 	subCheck      byte = 'h'
 	subLog        byte = 'l'
 	subTarget     byte = 'p'
 	subTold       byte = 'q' // counters of events
+	subQueue      byte = 'r'
 	subSweep      byte = 's'
 	subClock      byte = 't'
+	subWaiting    byte = 'w' // entries of replication queues
 	subDead       byte = 'x'
 )
 
 // kindsInBounds contains all kinds of rows in bounds, in order.
 var kindsInBounds = [...]byte{
-	kindBucket, kindCurrent, kindDoomed, kindTimer, kindCompleted, kindManifest, kindNull,
+	kindBucket, kindCurrent, kindDoomed, kindTimer, kindRemoved, kindCompleted, kindManifest, kindNull,
 	kindOutcome, kindPart, kindRepair, kindUpload, kindVersion,
 }
 
@@ -129,9 +133,9 @@ func appendRow[K bytestring](dst []byte, kind byte, bucket uint64, key K) []byte
 	return appendEscaped(dst, key)
 }
 
-// appendSeqRow is like appendRow with a suffix of 8 bytes. For kindVersion the suffix is ^seq.
+// appendSeqRow is like appendRow with a suffix of 8 bytes. For versions and tombstones the suffix is ^seq.
 func appendSeqRow[K bytestring](dst []byte, kind byte, bucket uint64, key K, seq uint64) []byte {
-	if kind == kindVersion {
+	if kind == kindVersion || kind == kindRemoved {
 		seq = ^seq
 	}
 	return binary.BigEndian.AppendUint64(appendRow(dst, kind, bucket, key), seq)

@@ -45,20 +45,25 @@ type Machine struct {
 
 // memory contains the parts of the state that a Machine has cached, and its working variables.
 type memory struct {
-	loaded     bool
-	desc       *metapb.RangeDescriptor
-	bounds     bounds
-	clock      metapb.GroupClock
-	clockDirty bool
-	buckets    map[uint64]*keptBucket
-	counters   map[counterID]*counter
-	dirty      []counterID // counters to write at the end of the batch
-	outbox     outbox
-	born       []cluster.Birth // created by the current or the last Apply
+	loaded      bool
+	desc        *metapb.RangeDescriptor
+	bounds      bounds
+	clock       metapb.GroupClock
+	clockDirty  bool
+	buckets     map[uint64]*keptBucket
+	counters    map[counterID]*counter
+	dirty       []counterID // counters to write at the end of the batch
+	outbox      outbox
+	queues      map[queueID]*keptQueue
+	dirtyQueues []queueID
+	born        []cluster.Birth // created by the current or the last Apply
 
 	day       int64             // in milliseconds, from the current command
 	requester *metapb.Requester // of the current command; nil: none
 	sure      int64             // a time that has certainly been reached, unix ms, from the current command
+	format    cluster.Format    // version of the current command
+	site      storage.Site      // from the current command
+	queued    bool              // the current command has given a replication sender work
 
 	b       *pebble.Batch // of the current Apply
 	seekers seekers       // of the current bulk command
@@ -77,8 +82,9 @@ type counter struct {
 
 // keptBucket is a bucket's row and the data derived from it.
 type keptBucket struct {
-	row    *metapb.BucketRow
-	events *bucketEvents // nil: not computed yet
+	row          *metapb.BucketRow
+	events       *bucketEvents // nil: not computed yet
+	destinations []string      // of replication; nil: not computed yet
 }
 
 // New returns the machine of a group. It reads the group's rows at the first Apply.
@@ -91,7 +97,7 @@ func New(group cluster.GroupID) *Machine {
 // Reset discards the cached state. It must be called when the state was changed in any other way than by a committed
 // batch of Apply: when a snapshot was installed, or when the batch of the last Apply was discarded.
 func (m *Machine) Reset() {
-	m.memory = memory{key: m.key[:0], buckets: map[uint64]*keptBucket{}, counters: map[counterID]*counter{}, outbox: newOutbox()}
+	m.memory = memory{key: m.key[:0], buckets: map[uint64]*keptBucket{}, counters: map[counterID]*counter{}, outbox: newOutbox(), queues: map[queueID]*keptQueue{}}
 }
 
 // Birth writes the first rows of a new group. It sets the descriptor's format. The clock starts at zero.
@@ -209,6 +215,12 @@ func (m *Machine) flush() error {
 	if err := m.flushOutbox(); err != nil {
 		return err
 	}
+	if err := m.flushQueues(); err != nil {
+		return err
+	}
+	if len(m.queues) > cacheMax {
+		clear(m.queues)
+	}
 	if len(m.counters) > cacheMax {
 		clear(m.counters)
 	}
@@ -224,6 +236,7 @@ func (m *Machine) applyOne(e *cluster.Entry) ([]byte, error) {
 		m.clock.TimeMs = e.TimeMS
 		m.clockDirty = true
 	}
+	m.queued = false
 	var cmd metapb.RangeCommand
 	if err := cmd.UnmarshalVT(e.Data); err != nil {
 		return m.encode(refuse(errs.InvalidArgument, "malformed command"))
@@ -241,6 +254,7 @@ func (m *Machine) applyOne(e *cluster.Entry) ([]byte, error) {
 		return m.encode(refuse(errs.InvalidArgument, "malformed command id"))
 	}
 	m.day, m.requester, m.sure = cmd.DayMs, cmd.Requester, m.sureOf(&cmd)
+	m.format, m.site = cluster.Format(cmd.Version), storage.Site(cmd.Site)
 	out, err := m.dispatch(e, &cmd)
 	if err != nil {
 		return nil, err
@@ -274,6 +288,10 @@ func (m *Machine) dispatch(e *cluster.Entry, cmd *metapb.RangeCommand) ([]byte, 
 		return m.fenceBucket(cmd, op.FenceBucket)
 	case *metapb.RangeCommand_DropBucket:
 		return m.dropBucket(cmd, op.DropBucket)
+	case *metapb.RangeCommand_PutReplica:
+		return m.putReplica(cmd, op.PutReplica)
+	case *metapb.RangeCommand_Resync:
+		return m.resync(cmd, op.Resync)
 	}
 	var res *metapb.RangeResult
 	var err error
@@ -298,6 +316,10 @@ func (m *Machine) dispatch(e *cluster.Entry, cmd *metapb.RangeCommand) ([]byte, 
 		res, err = m.judgeBounds(op.JudgeBounds)
 	case *metapb.RangeCommand_Recovered:
 		res = m.recovered(cmd, op.Recovered)
+	case *metapb.RangeCommand_SettleEntries:
+		res, err = m.settleEntries(op.SettleEntries)
+	case *metapb.RangeCommand_Walked:
+		res, err = m.walked(op.Walked)
 	default:
 		res, err = m.dispatchEvents(cmd)
 	}
@@ -333,7 +355,7 @@ func refuse(kind errs.Kind, detail string) *metapb.RangeResult {
 
 // encode adds the range's time to a result and encodes it.
 func (m *Machine) encode(res *metapb.RangeResult) ([]byte, error) {
-	res.TimeMs = m.clock.TimeMs
+	res.TimeMs, res.Queued = m.clock.TimeMs, m.queued
 	return res.MarshalVT()
 }
 

@@ -19,7 +19,7 @@ const pointsMax = 1024
 // rowCost is the weight of a row in addition to its bytes when the middle of a range is determined.
 const rowCost = 64
 
-// Measure counts the permanent rows of a range (versions, uploads and parts) and their bytes, and determines the middle
+// Measure counts the permanent rows of a range (versions, tombstones, uploads and parts) and their bytes, and determines the middle
 // of the range. It processes a number of rows at a time. Each Step reads the current state, so the counts are
 // approximate if the range is being written to. The zero value is ready to use.
 type Measure struct {
@@ -43,7 +43,7 @@ type point struct {
 	weight int64
 }
 
-var measured = [...]byte{kindCurrent, kindPart, kindUpload, kindVersion}
+var measured = [...]byte{kindCurrent, kindRemoved, kindPart, kindUpload, kindVersion}
 
 // Step counts up to limit more rows and reports whether all rows have been counted.
 func (m *Measure) Step(v *View, limit int) (done bool, err error) {

@@ -187,6 +187,12 @@ func (m *Machine) tryComplete(op *metapb.CompleteUploadOp) (*metapb.RangeResult,
 	if up.Generation != op.UploadGeneration {
 		return refuse(errs.Conflict, "a part was stored meanwhile"), nil
 	}
+	if op.Replica != nil {
+		return m.completeReplica(op, up)
+	}
+	if refused := closed(b); refused != nil {
+		return refused, nil
+	}
 	h, err := m.heads(b, op.Bucket, op.Key)
 	if err != nil {
 		return nil, err

@@ -242,6 +242,9 @@ func (m *Machine) remove(bucket uint64, key []byte, row *metapb.ObjectRow, isCur
 			return err
 		}
 	}
+	if err := m.entomb(bucket, key, row); err != nil {
+		return err
+	}
 	if err := m.free(bucket, key, row); err != nil || isCurrent {
 		return err
 	}
@@ -290,13 +293,17 @@ func (m *Machine) install(b *metapb.BucketRow, bucket uint64, key []byte, h head
 		return err
 	}
 	row.Format = 1
-	row.Seq = m.nextSeq()
+	row.Seq = m.nextVersion()
 	row.ModifiedMs = m.now()
 	row.NullVersion = b.Versioning != metapb.Versioning_VERSIONING_ENABLED
 	row.DeleteMarker = false
 	row.NoncurrentMs = 0
 	row.Restore, row.Tiering = nil, nil
 	row.ClassSinceMs = 0
+	row.Sync, row.RemovedMs = nil, 0
+	if err := m.changed(b, key, row, false); err != nil {
+		return err
+	}
 	c, err := m.count(bucket, row.GetAttributes().GetStorageClass())
 	if err != nil {
 		return err
@@ -361,7 +368,7 @@ const sameWrite = "another command has stored this write id already"
 
 // tryPut returns the result. stored is true if an existing row has the same write ID.
 func (m *Machine) tryPut(op *metapb.PutObjectOp) (res *metapb.RangeResult, stored bool, err error) {
-	b, refused, err := m.live(op.Bucket)
+	b, refused, err := m.writable(op.Bucket)
 	if refused != nil || err != nil {
 		return refused, false, err
 	}
@@ -437,7 +444,7 @@ func (m *Machine) deleteObjects(cmd *metapb.RangeCommand, op *metapb.DeleteObjec
 }
 
 func (m *Machine) deleteEntry(op *metapb.DeleteObjectsOp, e *metapb.DeleteEntry) (*metapb.RangeResult, error) {
-	b, refused, err := m.live(op.Bucket)
+	b, refused, err := m.writable(op.Bucket)
 	if refused != nil || err != nil {
 		return refused, err
 	}
@@ -502,8 +509,11 @@ func (m *Machine) removeNewest(b *metapb.BucketRow, bucket uint64, key []byte, h
 // putMarker writes a delete marker as the newest version.
 func (m *Machine) putMarker(b *metapb.BucketRow, bucket uint64, key []byte, nonce uint64, owner string) (*metapb.RangeResult, error) {
 	row := &metapb.ObjectRow{
-		Format: 1, Seq: m.nextSeq(), Nonce: nonce, DeleteMarker: true, ModifiedMs: m.now(), Owner: owner,
+		Format: 1, Seq: m.nextVersion(), Nonce: nonce, DeleteMarker: true, ModifiedMs: m.now(), Owner: owner,
 		NullVersion: b.Versioning == metapb.Versioning_VERSIONING_SUSPENDED,
+	}
+	if err := m.changed(b, key, row, false); err != nil {
+		return nil, err
 	}
 	c, err := m.count(bucket, "")
 	if err != nil {
@@ -550,24 +560,31 @@ func (m *Machine) deleteVersion(b *metapb.BucketRow, bucket uint64, e *metapb.De
 	if refused != nil || err != nil {
 		return refused, err
 	}
-	if err := m.remove(bucket, e.Key, row, isCurrent); err != nil {
+	if err := m.erase(b, e.Key, row, isCurrent); err != nil {
 		return nil, err
-	}
-	if isCurrent {
-		m.key = appendRaw(m.key[:0], kindCurrent, bucket, e.Key)
-		if err := m.del(m.key); err != nil {
-			return nil, err
-		}
-	}
-	// In 'v', only a delete marker that is the newest version of the key has no noncurrent time.
-	if isCurrent && b.Versioning != metapb.Versioning_VERSIONING_NEVER || !isCurrent && row.NoncurrentMs == 0 {
-		if err := m.promote(bucket, e.Key, row.Seq); err != nil {
-			return nil, err
-		}
 	}
 	nameVersion(res, b, row)
 	res.DeleteMarker = row.DeleteMarker
 	return res, m.tell(&told, bucket, e.Key, nil, res)
+}
+
+// erase removes a version. If it was the newest one, the next one takes its place. The caller must have checked that no
+// lock protects it.
+func (m *Machine) erase(b *metapb.BucketRow, key []byte, row *metapb.ObjectRow, isCurrent bool) error {
+	if err := m.remove(b.Id, key, row, isCurrent); err != nil {
+		return err
+	}
+	if isCurrent {
+		m.key = appendRaw(m.key[:0], kindCurrent, b.Id, key)
+		if err := m.del(m.key); err != nil {
+			return err
+		}
+	}
+	// In 'v', only a delete marker that is the newest version of the key has no noncurrent time.
+	if isCurrent && b.Versioning != metapb.Versioning_VERSIONING_NEVER || !isCurrent && row.NoncurrentMs == 0 {
+		return m.promote(b.Id, key, row.Seq)
+	}
+	return nil
 }
 
 // findVersion returns the version with an ID, or nil, and whether it is the current one.

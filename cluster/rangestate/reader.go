@@ -58,6 +58,9 @@ type Reader interface {
 	EventCounters(after *EventCounter, limit int) (out []EventCounter, next *EventCounter, err error)
 	DeadEvents(target string, after uint64, limit int) ([]DeadEvent, error)
 	EventTimers(after *metapb.EventTimerID, limit int) ([]EventTimer, error)
+	Versions(q *metapb.VersionsQuery) (*metapb.VersionsPage, error)
+	Queues(q *metapb.QueuesQuery) (*metapb.QueuesPage, error)
+	Entries(q *metapb.EntriesQuery) (*metapb.EntriesPage, error)
 	Walk(fn func(*Item) error) error
 }
 

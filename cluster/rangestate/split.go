@@ -91,7 +91,10 @@ func (m *Machine) split(e *cluster.Entry, op *metapb.SplitOp) (*metapb.RangeResu
 	m.bounds = boundsOf(m.desc)
 	clear(m.buckets) // some belong to the child now
 	m.configChanged()
-	clock := &metapb.GroupClock{Seq: m.clock.Seq, TimeMs: m.clock.TimeMs, Config: 1}
+	if err := m.handQueuesOn(cluster.GroupID(op.Child), boundsOf(child)); err != nil {
+		return nil, err
+	}
+	clock := &metapb.GroupClock{Seq: m.clock.Seq, TimeMs: m.clock.TimeMs, Config: 1, Version: m.clock.Version}
 	for _, w := range []struct {
 		key []byte
 		row encoder

@@ -70,6 +70,9 @@ func (m *Machine) tryUpdate(op *metapb.UpdateVersionOp) (*metapb.RangeResult, er
 	if refused != nil || err != nil {
 		return refused, err
 	}
+	if refused := closed(b); refused != nil && op.GetRestore() == nil {
+		return refused, nil
+	}
 	switch op.Change.(type) {
 	case *metapb.UpdateVersionOp_LegalHold, *metapb.UpdateVersionOp_Retention:
 		if !b.ObjectLock {
@@ -115,11 +118,12 @@ func (m *Machine) tryUpdate(op *metapb.UpdateVersionOp) (*metapb.RangeResult, er
 	if err := m.tell(&e, op.Bucket, op.Key, row, res); err != nil {
 		return nil, err
 	}
-	m.key = appendRaw(m.key[:0], kindCurrent, op.Bucket, op.Key)
-	if !isCurrent {
-		m.key = appendSeqRow(m.key[:0], kindVersion, op.Bucket, op.Key, row.Seq)
+	if m.stamp(op, row) {
+		if err := m.changed(b, op.Key, row, true); err != nil {
+			return nil, err
+		}
 	}
-	return res, m.put(m.key, row)
+	return res, m.store(op.Bucket, op.Key, row, isCurrent)
 }
 
 // askUpdate is like ask, for an update. Changes of locks cause no event, and restores only if a new one is started.

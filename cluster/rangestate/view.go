@@ -112,7 +112,8 @@ func (v *View) at(bucket storage.BucketID, key storage.Key) (*metapb.BucketRow, 
 }
 
 // Object returns a version of a key, or the current one if version is nil. It returns NoSuchKey or NoSuchVersion if
-// there is none. For a delete marker it returns the row together with IsDeleteMarker.
+// there is none. For a delete marker it returns the row together with IsDeleteMarker. The row has its
+// replication status.
 func (v *View) Object(bucket storage.BucketID, key storage.Key, version *storage.VersionID) (*metapb.ObjectRow, error) {
 	b, err := v.at(bucket, key)
 	if err != nil {
@@ -135,7 +136,12 @@ func (v *View) Object(bucket storage.BucketID, key storage.Key, version *storage
 		return nil, errs.New(errs.NoSuchKey, "rangestate.object", "", "")
 	case row == nil:
 		return nil, errs.New(errs.NoSuchVersion, "rangestate.object", "", "")
-	case row.DeleteMarker:
+	case b.Replication != nil || row.Sync != nil:
+		if err := v.withStatus(b, []byte(key), row); err != nil {
+			return nil, err
+		}
+	}
+	if row.DeleteMarker {
 		return row, errs.New(errs.IsDeleteMarker, "rangestate.object", "", "")
 	}
 	return row, nil

@@ -86,7 +86,7 @@ func (it *Item) decodeInBounds(raw []byte, value func() ([]byte, error)) error {
 	}
 	if len(suffix) >= 8 && it.Kind != kindOutcome {
 		seq := binary.BigEndian.Uint64(suffix)
-		if it.Kind == kindVersion {
+		if it.Kind == kindVersion || it.Kind == kindRemoved {
 			seq = ^seq
 		}
 		it.Seq = storage.Seq(seq)
@@ -120,6 +120,8 @@ func (it *Item) decodeRow(raw []byte, value func() ([]byte, error)) (err error) 
 		row = it.Repair
 	case kindBucket:
 		row = &metapb.BucketRow{}
+	case kindRemoved:
+		row = &metapb.ObjectRow{}
 	case kindTimer:
 		row = &metapb.EventTimerRow{}
 	case kindCompleted:

@@ -36,7 +36,7 @@ func (t *tx) createBucket(want *metapb.SysBucket) error {
 		return refuse(errs.InvalidArgument, "versioning %d is unknown", want.Versioning)
 	case len(want.Tags) > 0 && t.cmd.Version < uint32(cluster.Format2):
 		return refuse(errs.InvalidArgument, "tags are set once the bucket is there")
-	case want.DefaultLock != nil || want.PublicAccessBlock != nil || want.NoOwnershipControls || want.Lifecycle != nil || len(want.Tiering) > 0 || want.Notification != nil || len(want.Settings) > 1:
+	case want.DefaultLock != nil || want.PublicAccessBlock != nil || want.NoOwnershipControls || want.Lifecycle != nil || len(want.Tiering) > 0 || want.Notification != nil || want.Replication != nil || want.Home != nil || len(want.Settings) > 1:
 		return refuse(errs.InvalidArgument, "default retention, public access block, ownership controls, lifecycle rules, tiering, notifications and all settings but one are set once the bucket is there")
 	}
 	for _, s := range want.Settings { // its encryption: no object is older than it
@@ -154,6 +154,9 @@ func (t *tx) setBucketConfig(op *metapb.SetBucketConfigOp) error {
 			return refuse(errs.InvalidState, "object lock needs versioning enabled")
 		}
 	}
+	if err := t.setReplication(bk, op); err != nil {
+		return err
+	}
 	tags, err := tagsAfter(bk.Tags, op)
 	if err != nil {
 		return err
@@ -192,7 +195,7 @@ func (t *tx) setBucketConfig(op *metapb.SetBucketConfigOp) error {
 			return err
 		}
 	}
-	if op.Versioning != metapb.Versioning_VERSIONING_NEVER || op.Lock != nil || op.Lifecycle != nil || op.Tiering != nil || op.Notification != nil {
+	if ReachesRanges(op) {
 		if op.Versioning != metapb.Versioning_VERSIONING_NEVER {
 			bk.Versioning = op.Versioning
 		}
@@ -205,6 +208,12 @@ func (t *tx) setBucketConfig(op *metapb.SetBucketConfigOp) error {
 		}
 	}
 	return put(t.b, bucketKey(bk.Id), bk)
+}
+
+// ReachesRanges reports whether a change of a bucket's configuration has to be written to its ranges.
+func ReachesRanges(op *metapb.SetBucketConfigOp) bool {
+	return op.Versioning != metapb.Versioning_VERSIONING_NEVER || op.Lock != nil || op.Lifecycle != nil || op.Tiering != nil || op.Notification != nil ||
+		op.Replication != nil || op.Home != nil
 }
 
 // setLifecycle replaces the bucket's rules; nil: there are none. Ranges do not know the rules, but they know that the

@@ -313,7 +313,7 @@ func ListBuckets(r pebble.Reader, owner, prefix, after string, max int) (page []
 
 // bare removes the fields that may be long.
 func bare(bk *metapb.SysBucket) {
-	bk.Tags, bk.Lifecycle, bk.Tiering, bk.Notification, bk.Settings, bk.Acl = nil, nil, nil, nil, nil, nil
+	bk.Tags, bk.Lifecycle, bk.Tiering, bk.Notification, bk.Settings, bk.Acl, bk.Replication = nil, nil, nil, nil, nil, nil, nil
 }
 
 // ownerSpan returns the span of the index rows of an owner's buckets whose names begin with prefix.

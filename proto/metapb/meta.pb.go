@@ -145,6 +145,62 @@ func (ChecksumAlgorithm) EnumDescriptor() ([]byte, []int) {
 	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{1}
 }
 
+// ReplicationStatus has the values of x-amz-replication-status.
+type ReplicationStatus int32
+
+const (
+	ReplicationStatus_NOT_REPLICATED ReplicationStatus = 0
+	ReplicationStatus_COMPLETED      ReplicationStatus = 1
+	ReplicationStatus_PENDING        ReplicationStatus = 2
+	ReplicationStatus_FAILED         ReplicationStatus = 3
+	ReplicationStatus_REPLICA        ReplicationStatus = 4
+)
+
+// Enum value maps for ReplicationStatus.
+var (
+	ReplicationStatus_name = map[int32]string{
+		0: "NOT_REPLICATED",
+		1: "COMPLETED",
+		2: "PENDING",
+		3: "FAILED",
+		4: "REPLICA",
+	}
+	ReplicationStatus_value = map[string]int32{
+		"NOT_REPLICATED": 0,
+		"COMPLETED":      1,
+		"PENDING":        2,
+		"FAILED":         3,
+		"REPLICA":        4,
+	}
+)
+
+func (x ReplicationStatus) Enum() *ReplicationStatus {
+	p := new(ReplicationStatus)
+	*p = x
+	return p
+}
+
+func (x ReplicationStatus) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (ReplicationStatus) Descriptor() protoreflect.EnumDescriptor {
+	return file_proto_metapb_meta_proto_enumTypes[2].Descriptor()
+}
+
+func (ReplicationStatus) Type() protoreflect.EnumType {
+	return &file_proto_metapb_meta_proto_enumTypes[2]
+}
+
+func (x ReplicationStatus) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use ReplicationStatus.Descriptor instead.
+func (ReplicationStatus) EnumDescriptor() ([]byte, []int) {
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{2}
+}
+
 type Versioning int32
 
 const (
@@ -178,11 +234,11 @@ func (x Versioning) String() string {
 }
 
 func (Versioning) Descriptor() protoreflect.EnumDescriptor {
-	return file_proto_metapb_meta_proto_enumTypes[2].Descriptor()
+	return file_proto_metapb_meta_proto_enumTypes[3].Descriptor()
 }
 
 func (Versioning) Type() protoreflect.EnumType {
-	return &file_proto_metapb_meta_proto_enumTypes[2]
+	return &file_proto_metapb_meta_proto_enumTypes[3]
 }
 
 func (x Versioning) Number() protoreflect.EnumNumber {
@@ -191,7 +247,63 @@ func (x Versioning) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Versioning.Descriptor instead.
 func (Versioning) EnumDescriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{2}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{3}
+}
+
+// ReplicaOutcome is what a version from another site did.
+type ReplicaOutcome int32
+
+const (
+	ReplicaOutcome_REPLICA_REJECTED   ReplicaOutcome = 0 // see kind and detail
+	ReplicaOutcome_REPLICA_STORED     ReplicaOutcome = 1 // something has changed
+	ReplicaOutcome_REPLICA_KNOWN      ReplicaOutcome = 2 // nothing has changed: this site has the same or a later state
+	ReplicaOutcome_REPLICA_NEEDS_DATA ReplicaOutcome = 3
+	ReplicaOutcome_REPLICA_AHEAD      ReplicaOutcome = 4 // its numbers are too far ahead of the range's time: send it again later
+)
+
+// Enum value maps for ReplicaOutcome.
+var (
+	ReplicaOutcome_name = map[int32]string{
+		0: "REPLICA_REJECTED",
+		1: "REPLICA_STORED",
+		2: "REPLICA_KNOWN",
+		3: "REPLICA_NEEDS_DATA",
+		4: "REPLICA_AHEAD",
+	}
+	ReplicaOutcome_value = map[string]int32{
+		"REPLICA_REJECTED":   0,
+		"REPLICA_STORED":     1,
+		"REPLICA_KNOWN":      2,
+		"REPLICA_NEEDS_DATA": 3,
+		"REPLICA_AHEAD":      4,
+	}
+)
+
+func (x ReplicaOutcome) Enum() *ReplicaOutcome {
+	p := new(ReplicaOutcome)
+	*p = x
+	return p
+}
+
+func (x ReplicaOutcome) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (ReplicaOutcome) Descriptor() protoreflect.EnumDescriptor {
+	return file_proto_metapb_meta_proto_enumTypes[4].Descriptor()
+}
+
+func (ReplicaOutcome) Type() protoreflect.EnumType {
+	return &file_proto_metapb_meta_proto_enumTypes[4]
+}
+
+func (x ReplicaOutcome) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use ReplicaOutcome.Descriptor instead.
+func (ReplicaOutcome) EnumDescriptor() ([]byte, []int) {
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{4}
 }
 
 type BucketState int32
@@ -227,11 +339,11 @@ func (x BucketState) String() string {
 }
 
 func (BucketState) Descriptor() protoreflect.EnumDescriptor {
-	return file_proto_metapb_meta_proto_enumTypes[3].Descriptor()
+	return file_proto_metapb_meta_proto_enumTypes[5].Descriptor()
 }
 
 func (BucketState) Type() protoreflect.EnumType {
-	return &file_proto_metapb_meta_proto_enumTypes[3]
+	return &file_proto_metapb_meta_proto_enumTypes[5]
 }
 
 func (x BucketState) Number() protoreflect.EnumNumber {
@@ -240,7 +352,7 @@ func (x BucketState) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use BucketState.Descriptor instead.
 func (BucketState) EnumDescriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{3}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{5}
 }
 
 // WhenFull is what happens when more events wait for a target than may.
@@ -274,11 +386,11 @@ func (x WhenFull) String() string {
 }
 
 func (WhenFull) Descriptor() protoreflect.EnumDescriptor {
-	return file_proto_metapb_meta_proto_enumTypes[4].Descriptor()
+	return file_proto_metapb_meta_proto_enumTypes[6].Descriptor()
 }
 
 func (WhenFull) Type() protoreflect.EnumType {
-	return &file_proto_metapb_meta_proto_enumTypes[4]
+	return &file_proto_metapb_meta_proto_enumTypes[6]
 }
 
 func (x WhenFull) Number() protoreflect.EnumNumber {
@@ -287,7 +399,7 @@ func (x WhenFull) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use WhenFull.Descriptor instead.
 func (WhenFull) EnumDescriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{4}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{6}
 }
 
 type Encryption_Mode int32
@@ -326,11 +438,11 @@ func (x Encryption_Mode) String() string {
 }
 
 func (Encryption_Mode) Descriptor() protoreflect.EnumDescriptor {
-	return file_proto_metapb_meta_proto_enumTypes[5].Descriptor()
+	return file_proto_metapb_meta_proto_enumTypes[7].Descriptor()
 }
 
 func (Encryption_Mode) Type() protoreflect.EnumType {
-	return &file_proto_metapb_meta_proto_enumTypes[5]
+	return &file_proto_metapb_meta_proto_enumTypes[7]
 }
 
 func (x Encryption_Mode) Number() protoreflect.EnumNumber {
@@ -381,11 +493,11 @@ func (x Grant_Grantee) String() string {
 }
 
 func (Grant_Grantee) Descriptor() protoreflect.EnumDescriptor {
-	return file_proto_metapb_meta_proto_enumTypes[6].Descriptor()
+	return file_proto_metapb_meta_proto_enumTypes[8].Descriptor()
 }
 
 func (Grant_Grantee) Type() protoreflect.EnumType {
-	return &file_proto_metapb_meta_proto_enumTypes[6]
+	return &file_proto_metapb_meta_proto_enumTypes[8]
 }
 
 func (x Grant_Grantee) Number() protoreflect.EnumNumber {
@@ -439,11 +551,11 @@ func (x Grant_Permission) String() string {
 }
 
 func (Grant_Permission) Descriptor() protoreflect.EnumDescriptor {
-	return file_proto_metapb_meta_proto_enumTypes[7].Descriptor()
+	return file_proto_metapb_meta_proto_enumTypes[9].Descriptor()
 }
 
 func (Grant_Permission) Type() protoreflect.EnumType {
-	return &file_proto_metapb_meta_proto_enumTypes[7]
+	return &file_proto_metapb_meta_proto_enumTypes[9]
 }
 
 func (x Grant_Permission) Number() protoreflect.EnumNumber {
@@ -494,11 +606,11 @@ func (x Tiering_Tier) String() string {
 }
 
 func (Tiering_Tier) Descriptor() protoreflect.EnumDescriptor {
-	return file_proto_metapb_meta_proto_enumTypes[8].Descriptor()
+	return file_proto_metapb_meta_proto_enumTypes[10].Descriptor()
 }
 
 func (Tiering_Tier) Type() protoreflect.EnumType {
-	return &file_proto_metapb_meta_proto_enumTypes[8]
+	return &file_proto_metapb_meta_proto_enumTypes[10]
 }
 
 func (x Tiering_Tier) Number() protoreflect.EnumNumber {
@@ -507,7 +619,7 @@ func (x Tiering_Tier) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Tiering_Tier.Descriptor instead.
 func (Tiering_Tier) EnumDescriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{12, 0}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{13, 0}
 }
 
 type ExpireEntry_What int32
@@ -549,11 +661,11 @@ func (x ExpireEntry_What) String() string {
 }
 
 func (ExpireEntry_What) Descriptor() protoreflect.EnumDescriptor {
-	return file_proto_metapb_meta_proto_enumTypes[9].Descriptor()
+	return file_proto_metapb_meta_proto_enumTypes[11].Descriptor()
 }
 
 func (ExpireEntry_What) Type() protoreflect.EnumType {
-	return &file_proto_metapb_meta_proto_enumTypes[9]
+	return &file_proto_metapb_meta_proto_enumTypes[11]
 }
 
 func (x ExpireEntry_What) Number() protoreflect.EnumNumber {
@@ -562,7 +674,7 @@ func (x ExpireEntry_What) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use ExpireEntry_What.Descriptor instead.
 func (ExpireEntry_What) EnumDescriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{63, 0}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{77, 0}
 }
 
 type NotificationRule_Kind int32
@@ -601,11 +713,11 @@ func (x NotificationRule_Kind) String() string {
 }
 
 func (NotificationRule_Kind) Descriptor() protoreflect.EnumDescriptor {
-	return file_proto_metapb_meta_proto_enumTypes[10].Descriptor()
+	return file_proto_metapb_meta_proto_enumTypes[12].Descriptor()
 }
 
 func (NotificationRule_Kind) Type() protoreflect.EnumType {
-	return &file_proto_metapb_meta_proto_enumTypes[10]
+	return &file_proto_metapb_meta_proto_enumTypes[12]
 }
 
 func (x NotificationRule_Kind) Number() protoreflect.EnumNumber {
@@ -614,7 +726,7 @@ func (x NotificationRule_Kind) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use NotificationRule_Kind.Descriptor instead.
 func (NotificationRule_Kind) EnumDescriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{104, 0}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{126, 0}
 }
 
 type IdentityChange_Change int32
@@ -650,11 +762,11 @@ func (x IdentityChange_Change) String() string {
 }
 
 func (IdentityChange_Change) Descriptor() protoreflect.EnumDescriptor {
-	return file_proto_metapb_meta_proto_enumTypes[11].Descriptor()
+	return file_proto_metapb_meta_proto_enumTypes[13].Descriptor()
 }
 
 func (IdentityChange_Change) Type() protoreflect.EnumType {
-	return &file_proto_metapb_meta_proto_enumTypes[11]
+	return &file_proto_metapb_meta_proto_enumTypes[13]
 }
 
 func (x IdentityChange_Change) Number() protoreflect.EnumNumber {
@@ -663,7 +775,7 @@ func (x IdentityChange_Change) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use IdentityChange_Change.Descriptor instead.
 func (IdentityChange_Change) EnumDescriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{158, 0}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{180, 0}
 }
 
 // ChunkRef names one chunk of an object or part and where it lies.
@@ -1541,7 +1653,7 @@ func (x *Grant) GetPermission() Grant_Permission {
 type ObjectRow struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Format        uint32                 `protobuf:"varint,1,opt,name=format,proto3" json:"format,omitempty"` // 1
-	Seq           uint64                 `protobuf:"varint,2,opt,name=seq,proto3" json:"seq,omitempty"`       // given by the range; orders the versions of a key
+	Seq           uint64                 `protobuf:"varint,2,opt,name=seq,proto3" json:"seq,omitempty"`       // the version's number, see storage.VersionNumber; orders the versions of a key
 	Nonce         uint64                 `protobuf:"fixed64,3,opt,name=nonce,proto3" json:"nonce,omitempty"`  // second half of the version id
 	NullVersion   bool                   `protobuf:"varint,4,opt,name=null_version,json=nullVersion,proto3" json:"null_version,omitempty"`
 	DeleteMarker  bool                   `protobuf:"varint,5,opt,name=delete_marker,json=deleteMarker,proto3" json:"delete_marker,omitempty"`
@@ -1557,6 +1669,8 @@ type ObjectRow struct {
 	Restore       *Restore               `protobuf:"bytes,15,opt,name=restore,proto3" json:"restore,omitempty"`                                  // the last one that was asked for, of an archived version
 	Tiering       *Tiering               `protobuf:"bytes,16,opt,name=tiering,proto3" json:"tiering,omitempty"`                                  // of class INTELLIGENT_TIERING only; absent: FREQUENT, and not read since it was made
 	ClassSinceMs  int64                  `protobuf:"varint,17,opt,name=class_since_ms,json=classSinceMs,proto3" json:"class_since_ms,omitempty"` // range time when a transition gave it its storage class; 0: it was made with it
+	Sync          *VersionSync           `protobuf:"bytes,18,opt,name=sync,proto3" json:"sync,omitempty"`                                        // from format 3 on
+	RemovedMs     int64                  `protobuf:"varint,19,opt,name=removed_ms,json=removedMs,proto3" json:"removed_ms,omitempty"`            // only in a tombstone: range time when the version was removed; from format 3 on
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1710,6 +1824,130 @@ func (x *ObjectRow) GetClassSinceMs() int64 {
 	return 0
 }
 
+func (x *ObjectRow) GetSync() *VersionSync {
+	if x != nil {
+		return x.Sync
+	}
+	return nil
+}
+
+func (x *ObjectRow) GetRemovedMs() int64 {
+	if x != nil {
+		return x.RemovedMs
+	}
+	return 0
+}
+
+// VersionSync is what replication needs to know about a version.
+type VersionSync struct {
+	state    protoimpl.MessageState `protogen:"open.v1"`
+	Change   uint64                 `protobuf:"varint,1,opt,name=change,proto3" json:"change,omitempty"`     // range sequence of the last change that a rule selected, and of its entries in the queues; 0: there was none
+	Existing bool                   `protobuf:"varint,2,opt,name=existing,proto3" json:"existing,omitempty"` // the version is older than the rules: a walk assigned change
+	Replica  bool                   `protobuf:"varint,3,opt,name=replica,proto3" json:"replica,omitempty"`   // the version came from another site
+	// Version numbers of the last change of each mutable property. 0: unchanged since the version was created.
+	TagsAt           uint64            `protobuf:"varint,4,opt,name=tags_at,json=tagsAt,proto3" json:"tags_at,omitempty"`
+	AclAt            uint64            `protobuf:"varint,5,opt,name=acl_at,json=aclAt,proto3" json:"acl_at,omitempty"`
+	HoldAt           uint64            `protobuf:"varint,6,opt,name=hold_at,json=holdAt,proto3" json:"hold_at,omitempty"`
+	RetentionAt      uint64            `protobuf:"varint,7,opt,name=retention_at,json=retentionAt,proto3" json:"retention_at,omitempty"`
+	DefaultRetention bool              `protobuf:"varint,8,opt,name=default_retention,json=defaultRetention,proto3" json:"default_retention,omitempty"` // the retention of this replica is its bucket's default, which the source does not have
+	Status           ReplicationStatus `protobuf:"varint,9,opt,name=status,proto3,enum=cairn.meta.v1.ReplicationStatus" json:"status,omitempty"`        // never stored: View.Object derives it
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
+}
+
+func (x *VersionSync) Reset() {
+	*x = VersionSync{}
+	mi := &file_proto_metapb_meta_proto_msgTypes[12]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *VersionSync) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*VersionSync) ProtoMessage() {}
+
+func (x *VersionSync) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_metapb_meta_proto_msgTypes[12]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use VersionSync.ProtoReflect.Descriptor instead.
+func (*VersionSync) Descriptor() ([]byte, []int) {
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{12}
+}
+
+func (x *VersionSync) GetChange() uint64 {
+	if x != nil {
+		return x.Change
+	}
+	return 0
+}
+
+func (x *VersionSync) GetExisting() bool {
+	if x != nil {
+		return x.Existing
+	}
+	return false
+}
+
+func (x *VersionSync) GetReplica() bool {
+	if x != nil {
+		return x.Replica
+	}
+	return false
+}
+
+func (x *VersionSync) GetTagsAt() uint64 {
+	if x != nil {
+		return x.TagsAt
+	}
+	return 0
+}
+
+func (x *VersionSync) GetAclAt() uint64 {
+	if x != nil {
+		return x.AclAt
+	}
+	return 0
+}
+
+func (x *VersionSync) GetHoldAt() uint64 {
+	if x != nil {
+		return x.HoldAt
+	}
+	return 0
+}
+
+func (x *VersionSync) GetRetentionAt() uint64 {
+	if x != nil {
+		return x.RetentionAt
+	}
+	return 0
+}
+
+func (x *VersionSync) GetDefaultRetention() bool {
+	if x != nil {
+		return x.DefaultRetention
+	}
+	return false
+}
+
+func (x *VersionSync) GetStatus() ReplicationStatus {
+	if x != nil {
+		return x.Status
+	}
+	return ReplicationStatus_NOT_REPLICATED
+}
+
 // Tiering is where in INTELLIGENT_TIERING a version is, and when its bytes were last asked for.
 type Tiering struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1723,7 +1961,7 @@ type Tiering struct {
 
 func (x *Tiering) Reset() {
 	*x = Tiering{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[12]
+	mi := &file_proto_metapb_meta_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1735,7 +1973,7 @@ func (x *Tiering) String() string {
 func (*Tiering) ProtoMessage() {}
 
 func (x *Tiering) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[12]
+	mi := &file_proto_metapb_meta_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1748,7 +1986,7 @@ func (x *Tiering) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Tiering.ProtoReflect.Descriptor instead.
 func (*Tiering) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{12}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *Tiering) GetTier() Tiering_Tier {
@@ -1780,7 +2018,7 @@ type Restore struct {
 
 func (x *Restore) Reset() {
 	*x = Restore{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[13]
+	mi := &file_proto_metapb_meta_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1792,7 +2030,7 @@ func (x *Restore) String() string {
 func (*Restore) ProtoMessage() {}
 
 func (x *Restore) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[13]
+	mi := &file_proto_metapb_meta_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1805,7 +2043,7 @@ func (x *Restore) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Restore.ProtoReflect.Descriptor instead.
 func (*Restore) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{13}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *Restore) GetRequestedMs() int64 {
@@ -1855,7 +2093,7 @@ type UploadRow struct {
 
 func (x *UploadRow) Reset() {
 	*x = UploadRow{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[14]
+	mi := &file_proto_metapb_meta_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1867,7 +2105,7 @@ func (x *UploadRow) String() string {
 func (*UploadRow) ProtoMessage() {}
 
 func (x *UploadRow) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[14]
+	mi := &file_proto_metapb_meta_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1880,7 +2118,7 @@ func (x *UploadRow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UploadRow.ProtoReflect.Descriptor instead.
 func (*UploadRow) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{14}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *UploadRow) GetFormat() uint32 {
@@ -1976,7 +2214,7 @@ type PartRow struct {
 
 func (x *PartRow) Reset() {
 	*x = PartRow{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[15]
+	mi := &file_proto_metapb_meta_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1988,7 +2226,7 @@ func (x *PartRow) String() string {
 func (*PartRow) ProtoMessage() {}
 
 func (x *PartRow) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[15]
+	mi := &file_proto_metapb_meta_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2001,7 +2239,7 @@ func (x *PartRow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartRow.ProtoReflect.Descriptor instead.
 func (*PartRow) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{15}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *PartRow) GetFormat() uint32 {
@@ -2070,7 +2308,7 @@ type ManifestPart struct {
 
 func (x *ManifestPart) Reset() {
 	*x = ManifestPart{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[16]
+	mi := &file_proto_metapb_meta_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2082,7 +2320,7 @@ func (x *ManifestPart) String() string {
 func (*ManifestPart) ProtoMessage() {}
 
 func (x *ManifestPart) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[16]
+	mi := &file_proto_metapb_meta_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2095,7 +2333,7 @@ func (x *ManifestPart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ManifestPart.ProtoReflect.Descriptor instead.
 func (*ManifestPart) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{16}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *ManifestPart) GetNumber() uint32 {
@@ -2125,7 +2363,7 @@ type ManifestRow struct {
 
 func (x *ManifestRow) Reset() {
 	*x = ManifestRow{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[17]
+	mi := &file_proto_metapb_meta_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2137,7 +2375,7 @@ func (x *ManifestRow) String() string {
 func (*ManifestRow) ProtoMessage() {}
 
 func (x *ManifestRow) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[17]
+	mi := &file_proto_metapb_meta_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2150,7 +2388,7 @@ func (x *ManifestRow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ManifestRow.ProtoReflect.Descriptor instead.
 func (*ManifestRow) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{17}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *ManifestRow) GetFormat() uint32 {
@@ -2201,7 +2439,7 @@ type CompletedUploadRow struct {
 
 func (x *CompletedUploadRow) Reset() {
 	*x = CompletedUploadRow{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[18]
+	mi := &file_proto_metapb_meta_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2213,7 +2451,7 @@ func (x *CompletedUploadRow) String() string {
 func (*CompletedUploadRow) ProtoMessage() {}
 
 func (x *CompletedUploadRow) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[18]
+	mi := &file_proto_metapb_meta_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2226,7 +2464,7 @@ func (x *CompletedUploadRow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CompletedUploadRow.ProtoReflect.Descriptor instead.
 func (*CompletedUploadRow) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{18}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *CompletedUploadRow) GetFormat() uint32 {
@@ -2321,13 +2559,15 @@ type BucketRow struct {
 	Dropped          bool                   `protobuf:"varint,10,opt,name=dropped,proto3" json:"dropped,omitempty"`                                             // the bucket was deleted: only id and generation count, and nothing brings it back
 	DefaultLockYears uint32                 `protobuf:"varint,11,opt,name=default_lock_years,json=defaultLockYears,proto3" json:"default_lock_years,omitempty"` // instead of days; a year has 365
 	Events           *BucketEvents          `protobuf:"bytes,12,opt,name=events,proto3" json:"events,omitempty"`                                                // absent: nobody wants any
+	Replication      *ReplicationConfig     `protobuf:"bytes,13,opt,name=replication,proto3" json:"replication,omitempty"`                                      // absent: no rules. From format 3 on
+	Home             *BucketHome            `protobuf:"bytes,14,opt,name=home,proto3" json:"home,omitempty"`                                                    // from format 3 on
 	unknownFields    protoimpl.UnknownFields
 	sizeCache        protoimpl.SizeCache
 }
 
 func (x *BucketRow) Reset() {
 	*x = BucketRow{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[19]
+	mi := &file_proto_metapb_meta_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2339,7 +2579,7 @@ func (x *BucketRow) String() string {
 func (*BucketRow) ProtoMessage() {}
 
 func (x *BucketRow) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[19]
+	mi := &file_proto_metapb_meta_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2352,7 +2592,7 @@ func (x *BucketRow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BucketRow.ProtoReflect.Descriptor instead.
 func (*BucketRow) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{19}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *BucketRow) GetFormat() uint32 {
@@ -2439,6 +2679,20 @@ func (x *BucketRow) GetEvents() *BucketEvents {
 	return nil
 }
 
+func (x *BucketRow) GetReplication() *ReplicationConfig {
+	if x != nil {
+		return x.Replication
+	}
+	return nil
+}
+
+func (x *BucketRow) GetHome() *BucketHome {
+	if x != nil {
+		return x.Home
+	}
+	return nil
+}
+
 // BucketEvents is what the bucket's ranges need to write its events.
 type BucketEvents struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -2453,7 +2707,7 @@ type BucketEvents struct {
 
 func (x *BucketEvents) Reset() {
 	*x = BucketEvents{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[20]
+	mi := &file_proto_metapb_meta_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2465,7 +2719,7 @@ func (x *BucketEvents) String() string {
 func (*BucketEvents) ProtoMessage() {}
 
 func (x *BucketEvents) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[20]
+	mi := &file_proto_metapb_meta_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2478,7 +2732,7 @@ func (x *BucketEvents) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BucketEvents.ProtoReflect.Descriptor instead.
 func (*BucketEvents) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{20}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *BucketEvents) GetName() string {
@@ -2529,7 +2783,7 @@ type EventsWait struct {
 
 func (x *EventsWait) Reset() {
 	*x = EventsWait{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[21]
+	mi := &file_proto_metapb_meta_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2541,7 +2795,7 @@ func (x *EventsWait) String() string {
 func (*EventsWait) ProtoMessage() {}
 
 func (x *EventsWait) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[21]
+	mi := &file_proto_metapb_meta_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2554,7 +2808,7 @@ func (x *EventsWait) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EventsWait.ProtoReflect.Descriptor instead.
 func (*EventsWait) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{21}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *EventsWait) GetGroup() uint64 {
@@ -2589,7 +2843,7 @@ type OutcomeRow struct {
 
 func (x *OutcomeRow) Reset() {
 	*x = OutcomeRow{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[22]
+	mi := &file_proto_metapb_meta_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2601,7 +2855,7 @@ func (x *OutcomeRow) String() string {
 func (*OutcomeRow) ProtoMessage() {}
 
 func (x *OutcomeRow) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[22]
+	mi := &file_proto_metapb_meta_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2614,7 +2868,7 @@ func (x *OutcomeRow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OutcomeRow.ProtoReflect.Descriptor instead.
 func (*OutcomeRow) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{22}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *OutcomeRow) GetAtMs() int64 {
@@ -2646,7 +2900,7 @@ type DoomedRow struct {
 
 func (x *DoomedRow) Reset() {
 	*x = DoomedRow{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[23]
+	mi := &file_proto_metapb_meta_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2658,7 +2912,7 @@ func (x *DoomedRow) String() string {
 func (*DoomedRow) ProtoMessage() {}
 
 func (x *DoomedRow) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[23]
+	mi := &file_proto_metapb_meta_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2671,7 +2925,7 @@ func (x *DoomedRow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DoomedRow.ProtoReflect.Descriptor instead.
 func (*DoomedRow) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{23}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *DoomedRow) GetFormat() uint32 {
@@ -2725,7 +2979,7 @@ type GarbageRow struct {
 
 func (x *GarbageRow) Reset() {
 	*x = GarbageRow{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[24]
+	mi := &file_proto_metapb_meta_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2737,7 +2991,7 @@ func (x *GarbageRow) String() string {
 func (*GarbageRow) ProtoMessage() {}
 
 func (x *GarbageRow) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[24]
+	mi := &file_proto_metapb_meta_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2750,7 +3004,7 @@ func (x *GarbageRow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GarbageRow.ProtoReflect.Descriptor instead.
 func (*GarbageRow) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{24}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *GarbageRow) GetFormat() uint32 {
@@ -2818,7 +3072,7 @@ type RepairRow struct {
 
 func (x *RepairRow) Reset() {
 	*x = RepairRow{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[25]
+	mi := &file_proto_metapb_meta_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2830,7 +3084,7 @@ func (x *RepairRow) String() string {
 func (*RepairRow) ProtoMessage() {}
 
 func (x *RepairRow) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[25]
+	mi := &file_proto_metapb_meta_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2843,7 +3097,7 @@ func (x *RepairRow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RepairRow.ProtoReflect.Descriptor instead.
 func (*RepairRow) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{25}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *RepairRow) GetFormat() uint32 {
@@ -2909,7 +3163,7 @@ type RangeDescriptor struct {
 
 func (x *RangeDescriptor) Reset() {
 	*x = RangeDescriptor{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[26]
+	mi := &file_proto_metapb_meta_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2921,7 +3175,7 @@ func (x *RangeDescriptor) String() string {
 func (*RangeDescriptor) ProtoMessage() {}
 
 func (x *RangeDescriptor) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[26]
+	mi := &file_proto_metapb_meta_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2934,7 +3188,7 @@ func (x *RangeDescriptor) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RangeDescriptor.ProtoReflect.Descriptor instead.
 func (*RangeDescriptor) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{26}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *RangeDescriptor) GetFormat() uint32 {
@@ -2989,7 +3243,7 @@ type PosPB struct {
 
 func (x *PosPB) Reset() {
 	*x = PosPB{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[27]
+	mi := &file_proto_metapb_meta_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3001,7 +3255,7 @@ func (x *PosPB) String() string {
 func (*PosPB) ProtoMessage() {}
 
 func (x *PosPB) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[27]
+	mi := &file_proto_metapb_meta_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3014,7 +3268,7 @@ func (x *PosPB) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PosPB.ProtoReflect.Descriptor instead.
 func (*PosPB) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{27}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *PosPB) GetBucket() uint64 {
@@ -3036,14 +3290,15 @@ type GroupClock struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Seq           uint64                 `protobuf:"varint,1,opt,name=seq,proto3" json:"seq,omitempty"`
 	TimeMs        int64                  `protobuf:"varint,2,opt,name=time_ms,json=timeMs,proto3" json:"time_ms,omitempty"`
-	Config        uint64                 `protobuf:"varint,3,opt,name=config,proto3" json:"config,omitempty"` // counts the changes of the descriptor and of bucket rows: who has read them at this count need not read them again
+	Config        uint64                 `protobuf:"varint,3,opt,name=config,proto3" json:"config,omitempty"`   // counts the changes of the descriptor and of bucket rows: who has read them at this count need not read them again
+	Version       uint64                 `protobuf:"varint,4,opt,name=version,proto3" json:"version,omitempty"` // the highest version number that was assigned here or received; 0 before format 3, when versions took seq
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *GroupClock) Reset() {
 	*x = GroupClock{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[28]
+	mi := &file_proto_metapb_meta_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3055,7 +3310,7 @@ func (x *GroupClock) String() string {
 func (*GroupClock) ProtoMessage() {}
 
 func (x *GroupClock) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[28]
+	mi := &file_proto_metapb_meta_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3068,7 +3323,7 @@ func (x *GroupClock) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupClock.ProtoReflect.Descriptor instead.
 func (*GroupClock) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{28}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *GroupClock) GetSeq() uint64 {
@@ -3092,6 +3347,13 @@ func (x *GroupClock) GetConfig() uint64 {
 	return 0
 }
 
+func (x *GroupClock) GetVersion() uint64 {
+	if x != nil {
+		return x.Version
+	}
+	return 0
+}
+
 // CounterRow is what a range counts of a bucket and storage class. The second group only rises; that of a bucket that was
 // dropped is added to bucket 0.
 type CounterRow struct {
@@ -3111,7 +3373,7 @@ type CounterRow struct {
 
 func (x *CounterRow) Reset() {
 	*x = CounterRow{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[29]
+	mi := &file_proto_metapb_meta_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3123,7 +3385,7 @@ func (x *CounterRow) String() string {
 func (*CounterRow) ProtoMessage() {}
 
 func (x *CounterRow) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[29]
+	mi := &file_proto_metapb_meta_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3136,7 +3398,7 @@ func (x *CounterRow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CounterRow.ProtoReflect.Descriptor instead.
 func (*CounterRow) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{29}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *CounterRow) GetObjects() int64 {
@@ -3226,13 +3488,14 @@ type EventRow struct {
 	Target          string                 `protobuf:"bytes,19,opt,name=target,proto3" json:"target,omitempty"`                                             // that the rule names; empty: no rule wants it
 	Rule            string                 `protobuf:"bytes,20,opt,name=rule,proto3" json:"rule,omitempty"`                                                 // id of that rule
 	Bridge          bool                   `protobuf:"varint,21,opt,name=bridge,proto3" json:"bridge,omitempty"`                                            // the bucket sends all its events to EventBridge
+	Replication     *ReplicationEvent      `protobuf:"bytes,22,opt,name=replication,proto3" json:"replication,omitempty"`                                   // of the events Replication:*
 	unknownFields   protoimpl.UnknownFields
 	sizeCache       protoimpl.SizeCache
 }
 
 func (x *EventRow) Reset() {
 	*x = EventRow{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[30]
+	mi := &file_proto_metapb_meta_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3244,7 +3507,7 @@ func (x *EventRow) String() string {
 func (*EventRow) ProtoMessage() {}
 
 func (x *EventRow) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[30]
+	mi := &file_proto_metapb_meta_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3257,7 +3520,7 @@ func (x *EventRow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EventRow.ProtoReflect.Descriptor instead.
 func (*EventRow) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{30}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *EventRow) GetFormat() uint32 {
@@ -3407,6 +3670,1056 @@ func (x *EventRow) GetBridge() bool {
 	return false
 }
 
+func (x *EventRow) GetReplication() *ReplicationEvent {
+	if x != nil {
+		return x.Replication
+	}
+	return nil
+}
+
+type ReplicationEvent struct {
+	state            protoimpl.MessageState `protogen:"open.v1"`
+	Rule             string                 `protobuf:"bytes,1,opt,name=rule,proto3" json:"rule,omitempty"`                             // ID of the replication rule
+	Destination      string                 `protobuf:"bytes,2,opt,name=destination,proto3" json:"destination,omitempty"`               // ARN of the bucket
+	RequestMs        int64                  `protobuf:"varint,3,opt,name=request_ms,json=requestMs,proto3" json:"request_ms,omitempty"` // range time of the change
+	ThresholdMinutes uint32                 `protobuf:"varint,4,opt,name=threshold_minutes,json=thresholdMinutes,proto3" json:"threshold_minutes,omitempty"`
+	Failure          string                 `protobuf:"bytes,5,opt,name=failure,proto3" json:"failure,omitempty"`     // OperationFailedReplication: the reason
+	Operation        string                 `protobuf:"bytes,6,opt,name=operation,proto3" json:"operation,omitempty"` // OBJECT_PUT, DELETE_MARKER or OBJECT_DELETE
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
+}
+
+func (x *ReplicationEvent) Reset() {
+	*x = ReplicationEvent{}
+	mi := &file_proto_metapb_meta_proto_msgTypes[32]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ReplicationEvent) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ReplicationEvent) ProtoMessage() {}
+
+func (x *ReplicationEvent) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_metapb_meta_proto_msgTypes[32]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ReplicationEvent.ProtoReflect.Descriptor instead.
+func (*ReplicationEvent) Descriptor() ([]byte, []int) {
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{32}
+}
+
+func (x *ReplicationEvent) GetRule() string {
+	if x != nil {
+		return x.Rule
+	}
+	return ""
+}
+
+func (x *ReplicationEvent) GetDestination() string {
+	if x != nil {
+		return x.Destination
+	}
+	return ""
+}
+
+func (x *ReplicationEvent) GetRequestMs() int64 {
+	if x != nil {
+		return x.RequestMs
+	}
+	return 0
+}
+
+func (x *ReplicationEvent) GetThresholdMinutes() uint32 {
+	if x != nil {
+		return x.ThresholdMinutes
+	}
+	return 0
+}
+
+func (x *ReplicationEvent) GetFailure() string {
+	if x != nil {
+		return x.Failure
+	}
+	return ""
+}
+
+func (x *ReplicationEvent) GetOperation() string {
+	if x != nil {
+		return x.Operation
+	}
+	return ""
+}
+
+// QueueRow describes a range's queue of changes for one bucket and destination. A row of the group.
+type QueueRow struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Format        uint32                 `protobuf:"varint,1,opt,name=format,proto3" json:"format,omitempty"`
+	Since         uint64                 `protobuf:"varint,2,opt,name=since,proto3" json:"since,omitempty"`     // range sequence when the destination was added: earlier changes were not queued
+	Head          uint64                 `protobuf:"varint,3,opt,name=head,proto3" json:"head,omitempty"`       // no waiting entry has a lower sequence
+	Waiting       uint64                 `protobuf:"varint,4,opt,name=waiting,proto3" json:"waiting,omitempty"` // number of entries that have not failed
+	Failed        uint64                 `protobuf:"varint,5,opt,name=failed,proto3" json:"failed,omitempty"`
+	Bytes         uint64                 `protobuf:"varint,6,opt,name=bytes,proto3" json:"bytes,omitempty"` // of the versions of waiting and failed entries
+	Sent          uint64                 `protobuf:"varint,7,opt,name=sent,proto3" json:"sent,omitempty"`   // number of entries that were completed; only rises, like the next two
+	SentBytes     uint64                 `protobuf:"varint,8,opt,name=sent_bytes,json=sentBytes,proto3" json:"sent_bytes,omitempty"`
+	Overflows     uint64                 `protobuf:"varint,9,opt,name=overflows,proto3" json:"overflows,omitempty"`                // changes that found the queue full and were left to a walk
+	Walk          *ReplicationWalk       `protobuf:"bytes,10,opt,name=walk,proto3" json:"walk,omitempty"`                          // absent: none is needed
+	Rewinds       uint64                 `protobuf:"varint,11,opt,name=rewinds,proto3" json:"rewinds,omitempty"`                   // counts the commands that added entries before the newest one: a sender then reads from head again
+	Walked        uint64                 `protobuf:"varint,12,opt,name=walked,proto3" json:"walked,omitempty"`                     // the highest sequence of an entry that a walk has added
+	BehindMs      int64                  `protobuf:"varint,13,opt,name=behind_ms,json=behindMs,proto3" json:"behind_ms,omitempty"` // range time of the oldest change that the walk and its entries may have to send
+	Backfill      bool                   `protobuf:"varint,14,opt,name=backfill,proto3" json:"backfill,omitempty"`                 // they also send versions from before behind_ms
+	Error         string                 `protobuf:"bytes,15,opt,name=error,proto3" json:"error,omitempty"`                        // why nothing can be sent at present; empty: the last attempt reached the destination
+	ErrorMs       int64                  `protobuf:"varint,16,opt,name=error_ms,json=errorMs,proto3" json:"error_ms,omitempty"`    // range time since which there is an error
+	Mark          string                 `protobuf:"bytes,17,opt,name=mark,proto3" json:"mark,omitempty"`                          // of the destination, see sitepb.BucketState; empty: not known yet
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *QueueRow) Reset() {
+	*x = QueueRow{}
+	mi := &file_proto_metapb_meta_proto_msgTypes[33]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *QueueRow) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*QueueRow) ProtoMessage() {}
+
+func (x *QueueRow) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_metapb_meta_proto_msgTypes[33]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use QueueRow.ProtoReflect.Descriptor instead.
+func (*QueueRow) Descriptor() ([]byte, []int) {
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{33}
+}
+
+func (x *QueueRow) GetFormat() uint32 {
+	if x != nil {
+		return x.Format
+	}
+	return 0
+}
+
+func (x *QueueRow) GetSince() uint64 {
+	if x != nil {
+		return x.Since
+	}
+	return 0
+}
+
+func (x *QueueRow) GetHead() uint64 {
+	if x != nil {
+		return x.Head
+	}
+	return 0
+}
+
+func (x *QueueRow) GetWaiting() uint64 {
+	if x != nil {
+		return x.Waiting
+	}
+	return 0
+}
+
+func (x *QueueRow) GetFailed() uint64 {
+	if x != nil {
+		return x.Failed
+	}
+	return 0
+}
+
+func (x *QueueRow) GetBytes() uint64 {
+	if x != nil {
+		return x.Bytes
+	}
+	return 0
+}
+
+func (x *QueueRow) GetSent() uint64 {
+	if x != nil {
+		return x.Sent
+	}
+	return 0
+}
+
+func (x *QueueRow) GetSentBytes() uint64 {
+	if x != nil {
+		return x.SentBytes
+	}
+	return 0
+}
+
+func (x *QueueRow) GetOverflows() uint64 {
+	if x != nil {
+		return x.Overflows
+	}
+	return 0
+}
+
+func (x *QueueRow) GetWalk() *ReplicationWalk {
+	if x != nil {
+		return x.Walk
+	}
+	return nil
+}
+
+func (x *QueueRow) GetRewinds() uint64 {
+	if x != nil {
+		return x.Rewinds
+	}
+	return 0
+}
+
+func (x *QueueRow) GetWalked() uint64 {
+	if x != nil {
+		return x.Walked
+	}
+	return 0
+}
+
+func (x *QueueRow) GetBehindMs() int64 {
+	if x != nil {
+		return x.BehindMs
+	}
+	return 0
+}
+
+func (x *QueueRow) GetBackfill() bool {
+	if x != nil {
+		return x.Backfill
+	}
+	return false
+}
+
+func (x *QueueRow) GetError() string {
+	if x != nil {
+		return x.Error
+	}
+	return ""
+}
+
+func (x *QueueRow) GetErrorMs() int64 {
+	if x != nil {
+		return x.ErrorMs
+	}
+	return 0
+}
+
+func (x *QueueRow) GetMark() string {
+	if x != nil {
+		return x.Mark
+	}
+	return ""
+}
+
+// ReplicationWalk is a pass over a range's versions in a bucket. It queues those that any of its first four fields selects.
+type ReplicationWalk struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	From          uint64                 `protobuf:"varint,1,opt,name=from,proto3" json:"from,omitempty"`         // versions whose last change has at least this sequence; 0: none
+	Existing      bool                   `protobuf:"varint,2,opt,name=existing,proto3" json:"existing,omitempty"` // versions that a rule for existing objects selects
+	All           bool                   `protobuf:"varint,3,opt,name=all,proto3" json:"all,omitempty"`
+	Site          uint32                 `protobuf:"varint,4,opt,name=site,proto3" json:"site,omitempty"`         // versions that this site has created, plus 1; 0: none
+	Id            uint64                 `protobuf:"varint,5,opt,name=id,proto3" json:"id,omitempty"`             // counts the requests for a pass: a pass that was requested again does not end the walk
+	Running       uint64                 `protobuf:"varint,6,opt,name=running,proto3" json:"running,omitempty"`   // id at the start of the current pass
+	After         *VersionPos            `protobuf:"bytes,7,opt,name=after,proto3" json:"after,omitempty"`        // progress of the current pass; absent: at the start
+	Examined      uint64                 `protobuf:"varint,8,opt,name=examined,proto3" json:"examined,omitempty"` // versions in the current pass
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ReplicationWalk) Reset() {
+	*x = ReplicationWalk{}
+	mi := &file_proto_metapb_meta_proto_msgTypes[34]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ReplicationWalk) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ReplicationWalk) ProtoMessage() {}
+
+func (x *ReplicationWalk) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_metapb_meta_proto_msgTypes[34]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ReplicationWalk.ProtoReflect.Descriptor instead.
+func (*ReplicationWalk) Descriptor() ([]byte, []int) {
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{34}
+}
+
+func (x *ReplicationWalk) GetFrom() uint64 {
+	if x != nil {
+		return x.From
+	}
+	return 0
+}
+
+func (x *ReplicationWalk) GetExisting() bool {
+	if x != nil {
+		return x.Existing
+	}
+	return false
+}
+
+func (x *ReplicationWalk) GetAll() bool {
+	if x != nil {
+		return x.All
+	}
+	return false
+}
+
+func (x *ReplicationWalk) GetSite() uint32 {
+	if x != nil {
+		return x.Site
+	}
+	return 0
+}
+
+func (x *ReplicationWalk) GetId() uint64 {
+	if x != nil {
+		return x.Id
+	}
+	return 0
+}
+
+func (x *ReplicationWalk) GetRunning() uint64 {
+	if x != nil {
+		return x.Running
+	}
+	return 0
+}
+
+func (x *ReplicationWalk) GetAfter() *VersionPos {
+	if x != nil {
+		return x.After
+	}
+	return nil
+}
+
+func (x *ReplicationWalk) GetExamined() uint64 {
+	if x != nil {
+		return x.Examined
+	}
+	return 0
+}
+
+// QueueEntry names a version that has changed. The sender reads the version's row to learn its state. A row of the group.
+type QueueEntry struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Key           []byte                 `protobuf:"bytes,1,opt,name=key,proto3" json:"key,omitempty"`
+	VersionSeq    uint64                 `protobuf:"varint,2,opt,name=version_seq,json=versionSeq,proto3" json:"version_seq,omitempty"`
+	TimeMs        int64                  `protobuf:"varint,3,opt,name=time_ms,json=timeMs,proto3" json:"time_ms,omitempty"` // range time of the change
+	Size          uint64                 `protobuf:"varint,4,opt,name=size,proto3" json:"size,omitempty"`                   // of the version
+	Error         string                 `protobuf:"bytes,5,opt,name=error,proto3" json:"error,omitempty"`                  // of the last attempt, if the entry has failed
+	Attempts      uint32                 `protobuf:"varint,6,opt,name=attempts,proto3" json:"attempts,omitempty"`           // that failed
+	Late          bool                   `protobuf:"varint,7,opt,name=late,proto3" json:"late,omitempty"`                   // the event OperationMissedThreshold was written
+	Update        bool                   `protobuf:"varint,8,opt,name=update,proto3" json:"update,omitempty"`               // only properties have changed: the size does not count as bytes to send
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *QueueEntry) Reset() {
+	*x = QueueEntry{}
+	mi := &file_proto_metapb_meta_proto_msgTypes[35]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *QueueEntry) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*QueueEntry) ProtoMessage() {}
+
+func (x *QueueEntry) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_metapb_meta_proto_msgTypes[35]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use QueueEntry.ProtoReflect.Descriptor instead.
+func (*QueueEntry) Descriptor() ([]byte, []int) {
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{35}
+}
+
+func (x *QueueEntry) GetKey() []byte {
+	if x != nil {
+		return x.Key
+	}
+	return nil
+}
+
+func (x *QueueEntry) GetVersionSeq() uint64 {
+	if x != nil {
+		return x.VersionSeq
+	}
+	return 0
+}
+
+func (x *QueueEntry) GetTimeMs() int64 {
+	if x != nil {
+		return x.TimeMs
+	}
+	return 0
+}
+
+func (x *QueueEntry) GetSize() uint64 {
+	if x != nil {
+		return x.Size
+	}
+	return 0
+}
+
+func (x *QueueEntry) GetError() string {
+	if x != nil {
+		return x.Error
+	}
+	return ""
+}
+
+func (x *QueueEntry) GetAttempts() uint32 {
+	if x != nil {
+		return x.Attempts
+	}
+	return 0
+}
+
+func (x *QueueEntry) GetLate() bool {
+	if x != nil {
+		return x.Late
+	}
+	return false
+}
+
+func (x *QueueEntry) GetUpdate() bool {
+	if x != nil {
+		return x.Update
+	}
+	return false
+}
+
+// VersionPos is a position among the versions of a bucket, which are ordered by key and then from newest to oldest.
+type VersionPos struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Key           []byte                 `protobuf:"bytes,1,opt,name=key,proto3" json:"key,omitempty"`
+	Seq           uint64                 `protobuf:"varint,2,opt,name=seq,proto3" json:"seq,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *VersionPos) Reset() {
+	*x = VersionPos{}
+	mi := &file_proto_metapb_meta_proto_msgTypes[36]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *VersionPos) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*VersionPos) ProtoMessage() {}
+
+func (x *VersionPos) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_metapb_meta_proto_msgTypes[36]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use VersionPos.ProtoReflect.Descriptor instead.
+func (*VersionPos) Descriptor() ([]byte, []int) {
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{36}
+}
+
+func (x *VersionPos) GetKey() []byte {
+	if x != nil {
+		return x.Key
+	}
+	return nil
+}
+
+func (x *VersionPos) GetSeq() uint64 {
+	if x != nil {
+		return x.Seq
+	}
+	return 0
+}
+
+// VersionsQuery selects versions, delete markers and tombstones of a bucket.
+type VersionsQuery struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Bucket        uint64                 `protobuf:"varint,1,opt,name=bucket,proto3" json:"bucket,omitempty"`
+	After         *VersionPos            `protobuf:"bytes,2,opt,name=after,proto3" json:"after,omitempty"`     // absent: from the start of the bucket
+	Through       *VersionPos            `protobuf:"bytes,3,opt,name=through,proto3" json:"through,omitempty"` // the last position; absent: to the end of the bucket
+	Limit         uint32                 `protobuf:"varint,4,opt,name=limit,proto3" json:"limit,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *VersionsQuery) Reset() {
+	*x = VersionsQuery{}
+	mi := &file_proto_metapb_meta_proto_msgTypes[37]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *VersionsQuery) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*VersionsQuery) ProtoMessage() {}
+
+func (x *VersionsQuery) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_metapb_meta_proto_msgTypes[37]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use VersionsQuery.ProtoReflect.Descriptor instead.
+func (*VersionsQuery) Descriptor() ([]byte, []int) {
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{37}
+}
+
+func (x *VersionsQuery) GetBucket() uint64 {
+	if x != nil {
+		return x.Bucket
+	}
+	return 0
+}
+
+func (x *VersionsQuery) GetAfter() *VersionPos {
+	if x != nil {
+		return x.After
+	}
+	return nil
+}
+
+func (x *VersionsQuery) GetThrough() *VersionPos {
+	if x != nil {
+		return x.Through
+	}
+	return nil
+}
+
+func (x *VersionsQuery) GetLimit() uint32 {
+	if x != nil {
+		return x.Limit
+	}
+	return 0
+}
+
+type VersionsPage struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Rows          []*KeyedRow            `protobuf:"bytes,1,rep,name=rows,proto3" json:"rows,omitempty"`                      // of Data they have only parts
+	More          bool                   `protobuf:"varint,2,opt,name=more,proto3" json:"more,omitempty"`                     // the range has more rows for the query
+	NextKey       []byte                 `protobuf:"bytes,3,opt,name=next_key,json=nextKey,proto3" json:"next_key,omitempty"` // without more: the first key of the next range, if the query continues there
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *VersionsPage) Reset() {
+	*x = VersionsPage{}
+	mi := &file_proto_metapb_meta_proto_msgTypes[38]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *VersionsPage) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*VersionsPage) ProtoMessage() {}
+
+func (x *VersionsPage) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_metapb_meta_proto_msgTypes[38]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use VersionsPage.ProtoReflect.Descriptor instead.
+func (*VersionsPage) Descriptor() ([]byte, []int) {
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{38}
+}
+
+func (x *VersionsPage) GetRows() []*KeyedRow {
+	if x != nil {
+		return x.Rows
+	}
+	return nil
+}
+
+func (x *VersionsPage) GetMore() bool {
+	if x != nil {
+		return x.More
+	}
+	return false
+}
+
+func (x *VersionsPage) GetNextKey() []byte {
+	if x != nil {
+		return x.NextKey
+	}
+	return nil
+}
+
+type KeyedRow struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Key           []byte                 `protobuf:"bytes,1,opt,name=key,proto3" json:"key,omitempty"`
+	Row           *ObjectRow             `protobuf:"bytes,2,opt,name=row,proto3" json:"row,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *KeyedRow) Reset() {
+	*x = KeyedRow{}
+	mi := &file_proto_metapb_meta_proto_msgTypes[39]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *KeyedRow) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*KeyedRow) ProtoMessage() {}
+
+func (x *KeyedRow) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_metapb_meta_proto_msgTypes[39]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use KeyedRow.ProtoReflect.Descriptor instead.
+func (*KeyedRow) Descriptor() ([]byte, []int) {
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{39}
+}
+
+func (x *KeyedRow) GetKey() []byte {
+	if x != nil {
+		return x.Key
+	}
+	return nil
+}
+
+func (x *KeyedRow) GetRow() *ObjectRow {
+	if x != nil {
+		return x.Row
+	}
+	return nil
+}
+
+// QueuesQuery asks for the queues of a range, in the order of bucket and destination.
+type QueuesQuery struct {
+	state            protoimpl.MessageState `protogen:"open.v1"`
+	Bucket           uint64                 `protobuf:"varint,1,opt,name=bucket,proto3" json:"bucket,omitempty"`                              // 0: all buckets
+	Failed           uint32                 `protobuf:"varint,2,opt,name=failed,proto3" json:"failed,omitempty"`                              // how many failed entries of each queue to return
+	AfterBucket      uint64                 `protobuf:"varint,3,opt,name=after_bucket,json=afterBucket,proto3" json:"after_bucket,omitempty"` // with after_destination: the last queue of the previous page
+	AfterDestination string                 `protobuf:"bytes,4,opt,name=after_destination,json=afterDestination,proto3" json:"after_destination,omitempty"`
+	Limit            uint32                 `protobuf:"varint,5,opt,name=limit,proto3" json:"limit,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
+}
+
+func (x *QueuesQuery) Reset() {
+	*x = QueuesQuery{}
+	mi := &file_proto_metapb_meta_proto_msgTypes[40]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *QueuesQuery) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*QueuesQuery) ProtoMessage() {}
+
+func (x *QueuesQuery) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_metapb_meta_proto_msgTypes[40]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use QueuesQuery.ProtoReflect.Descriptor instead.
+func (*QueuesQuery) Descriptor() ([]byte, []int) {
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{40}
+}
+
+func (x *QueuesQuery) GetBucket() uint64 {
+	if x != nil {
+		return x.Bucket
+	}
+	return 0
+}
+
+func (x *QueuesQuery) GetFailed() uint32 {
+	if x != nil {
+		return x.Failed
+	}
+	return 0
+}
+
+func (x *QueuesQuery) GetAfterBucket() uint64 {
+	if x != nil {
+		return x.AfterBucket
+	}
+	return 0
+}
+
+func (x *QueuesQuery) GetAfterDestination() string {
+	if x != nil {
+		return x.AfterDestination
+	}
+	return ""
+}
+
+func (x *QueuesQuery) GetLimit() uint32 {
+	if x != nil {
+		return x.Limit
+	}
+	return 0
+}
+
+type QueuesPage struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Queues        []*QueueState          `protobuf:"bytes,1,rep,name=queues,proto3" json:"queues,omitempty"`
+	More          bool                   `protobuf:"varint,2,opt,name=more,proto3" json:"more,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *QueuesPage) Reset() {
+	*x = QueuesPage{}
+	mi := &file_proto_metapb_meta_proto_msgTypes[41]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *QueuesPage) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*QueuesPage) ProtoMessage() {}
+
+func (x *QueuesPage) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_metapb_meta_proto_msgTypes[41]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use QueuesPage.ProtoReflect.Descriptor instead.
+func (*QueuesPage) Descriptor() ([]byte, []int) {
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{41}
+}
+
+func (x *QueuesPage) GetQueues() []*QueueState {
+	if x != nil {
+		return x.Queues
+	}
+	return nil
+}
+
+func (x *QueuesPage) GetMore() bool {
+	if x != nil {
+		return x.More
+	}
+	return false
+}
+
+type QueueState struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Bucket        uint64                 `protobuf:"varint,1,opt,name=bucket,proto3" json:"bucket,omitempty"`
+	Destination   string                 `protobuf:"bytes,2,opt,name=destination,proto3" json:"destination,omitempty"`
+	Row           *QueueRow              `protobuf:"bytes,3,opt,name=row,proto3" json:"row,omitempty"`
+	OldestMs      int64                  `protobuf:"varint,4,opt,name=oldest_ms,json=oldestMs,proto3" json:"oldest_ms,omitempty"` // range time of the oldest change that has not arrived; 0: all have
+	Backfill      bool                   `protobuf:"varint,5,opt,name=backfill,proto3" json:"backfill,omitempty"`                 // versions from before oldest_ms may be missing as well
+	Failed        []*QueueEntry          `protobuf:"bytes,6,rep,name=failed,proto3" json:"failed,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *QueueState) Reset() {
+	*x = QueueState{}
+	mi := &file_proto_metapb_meta_proto_msgTypes[42]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *QueueState) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*QueueState) ProtoMessage() {}
+
+func (x *QueueState) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_metapb_meta_proto_msgTypes[42]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use QueueState.ProtoReflect.Descriptor instead.
+func (*QueueState) Descriptor() ([]byte, []int) {
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{42}
+}
+
+func (x *QueueState) GetBucket() uint64 {
+	if x != nil {
+		return x.Bucket
+	}
+	return 0
+}
+
+func (x *QueueState) GetDestination() string {
+	if x != nil {
+		return x.Destination
+	}
+	return ""
+}
+
+func (x *QueueState) GetRow() *QueueRow {
+	if x != nil {
+		return x.Row
+	}
+	return nil
+}
+
+func (x *QueueState) GetOldestMs() int64 {
+	if x != nil {
+		return x.OldestMs
+	}
+	return 0
+}
+
+func (x *QueueState) GetBackfill() bool {
+	if x != nil {
+		return x.Backfill
+	}
+	return false
+}
+
+func (x *QueueState) GetFailed() []*QueueEntry {
+	if x != nil {
+		return x.Failed
+	}
+	return nil
+}
+
+// EntriesQuery asks for entries of a queue in the order of their sequence.
+type EntriesQuery struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Bucket        uint64                 `protobuf:"varint,1,opt,name=bucket,proto3" json:"bucket,omitempty"`
+	Destination   string                 `protobuf:"bytes,2,opt,name=destination,proto3" json:"destination,omitempty"`
+	Failed        bool                   `protobuf:"varint,3,opt,name=failed,proto3" json:"failed,omitempty"`
+	After         uint64                 `protobuf:"varint,4,opt,name=after,proto3" json:"after,omitempty"`
+	Limit         uint32                 `protobuf:"varint,5,opt,name=limit,proto3" json:"limit,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *EntriesQuery) Reset() {
+	*x = EntriesQuery{}
+	mi := &file_proto_metapb_meta_proto_msgTypes[43]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *EntriesQuery) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*EntriesQuery) ProtoMessage() {}
+
+func (x *EntriesQuery) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_metapb_meta_proto_msgTypes[43]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use EntriesQuery.ProtoReflect.Descriptor instead.
+func (*EntriesQuery) Descriptor() ([]byte, []int) {
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{43}
+}
+
+func (x *EntriesQuery) GetBucket() uint64 {
+	if x != nil {
+		return x.Bucket
+	}
+	return 0
+}
+
+func (x *EntriesQuery) GetDestination() string {
+	if x != nil {
+		return x.Destination
+	}
+	return ""
+}
+
+func (x *EntriesQuery) GetFailed() bool {
+	if x != nil {
+		return x.Failed
+	}
+	return false
+}
+
+func (x *EntriesQuery) GetAfter() uint64 {
+	if x != nil {
+		return x.After
+	}
+	return 0
+}
+
+func (x *EntriesQuery) GetLimit() uint32 {
+	if x != nil {
+		return x.Limit
+	}
+	return 0
+}
+
+type EntriesPage struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Queue         *QueueRow              `protobuf:"bytes,1,opt,name=queue,proto3" json:"queue,omitempty"` // absent: there is no such queue
+	Seqs          []uint64               `protobuf:"varint,2,rep,packed,name=seqs,proto3" json:"seqs,omitempty"`
+	Entries       []*QueueEntry          `protobuf:"bytes,3,rep,name=entries,proto3" json:"entries,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *EntriesPage) Reset() {
+	*x = EntriesPage{}
+	mi := &file_proto_metapb_meta_proto_msgTypes[44]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *EntriesPage) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*EntriesPage) ProtoMessage() {}
+
+func (x *EntriesPage) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_metapb_meta_proto_msgTypes[44]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use EntriesPage.ProtoReflect.Descriptor instead.
+func (*EntriesPage) Descriptor() ([]byte, []int) {
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{44}
+}
+
+func (x *EntriesPage) GetQueue() *QueueRow {
+	if x != nil {
+		return x.Queue
+	}
+	return nil
+}
+
+func (x *EntriesPage) GetSeqs() []uint64 {
+	if x != nil {
+		return x.Seqs
+	}
+	return nil
+}
+
+func (x *EntriesPage) GetEntries() []*QueueEntry {
+	if x != nil {
+		return x.Entries
+	}
+	return nil
+}
+
 // Requester is who asked for a change.
 type Requester struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -3420,7 +4733,7 @@ type Requester struct {
 
 func (x *Requester) Reset() {
 	*x = Requester{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[31]
+	mi := &file_proto_metapb_meta_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3432,7 +4745,7 @@ func (x *Requester) String() string {
 func (*Requester) ProtoMessage() {}
 
 func (x *Requester) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[31]
+	mi := &file_proto_metapb_meta_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3445,7 +4758,7 @@ func (x *Requester) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Requester.ProtoReflect.Descriptor instead.
 func (*Requester) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{31}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *Requester) GetPrincipal() string {
@@ -3492,7 +4805,7 @@ type EventTargetRow struct {
 
 func (x *EventTargetRow) Reset() {
 	*x = EventTargetRow{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[32]
+	mi := &file_proto_metapb_meta_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3504,7 +4817,7 @@ func (x *EventTargetRow) String() string {
 func (*EventTargetRow) ProtoMessage() {}
 
 func (x *EventTargetRow) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[32]
+	mi := &file_proto_metapb_meta_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3517,7 +4830,7 @@ func (x *EventTargetRow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EventTargetRow.ProtoReflect.Descriptor instead.
 func (*EventTargetRow) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{32}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *EventTargetRow) GetFormat() uint32 {
@@ -3583,7 +4896,7 @@ type EventCounterRow struct {
 
 func (x *EventCounterRow) Reset() {
 	*x = EventCounterRow{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[33]
+	mi := &file_proto_metapb_meta_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3595,7 +4908,7 @@ func (x *EventCounterRow) String() string {
 func (*EventCounterRow) ProtoMessage() {}
 
 func (x *EventCounterRow) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[33]
+	mi := &file_proto_metapb_meta_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3608,7 +4921,7 @@ func (x *EventCounterRow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EventCounterRow.ProtoReflect.Descriptor instead.
 func (*EventCounterRow) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{33}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *EventCounterRow) GetQueued() int64 {
@@ -3665,7 +4978,7 @@ type EventLogRow struct {
 
 func (x *EventLogRow) Reset() {
 	*x = EventLogRow{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[34]
+	mi := &file_proto_metapb_meta_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3677,7 +4990,7 @@ func (x *EventLogRow) String() string {
 func (*EventLogRow) ProtoMessage() {}
 
 func (x *EventLogRow) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[34]
+	mi := &file_proto_metapb_meta_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3690,7 +5003,7 @@ func (x *EventLogRow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EventLogRow.ProtoReflect.Descriptor instead.
 func (*EventLogRow) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{34}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *EventLogRow) GetFormat() uint32 {
@@ -3762,7 +5075,7 @@ type DeadEventRow struct {
 
 func (x *DeadEventRow) Reset() {
 	*x = DeadEventRow{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[35]
+	mi := &file_proto_metapb_meta_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3774,7 +5087,7 @@ func (x *DeadEventRow) String() string {
 func (*DeadEventRow) ProtoMessage() {}
 
 func (x *DeadEventRow) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[35]
+	mi := &file_proto_metapb_meta_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3787,7 +5100,7 @@ func (x *DeadEventRow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeadEventRow.ProtoReflect.Descriptor instead.
 func (*DeadEventRow) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{35}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *DeadEventRow) GetFormat() uint32 {
@@ -3831,7 +5144,7 @@ type EventTimerRow struct {
 
 func (x *EventTimerRow) Reset() {
 	*x = EventTimerRow{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[36]
+	mi := &file_proto_metapb_meta_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3843,7 +5156,7 @@ func (x *EventTimerRow) String() string {
 func (*EventTimerRow) ProtoMessage() {}
 
 func (x *EventTimerRow) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[36]
+	mi := &file_proto_metapb_meta_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3856,7 +5169,7 @@ func (x *EventTimerRow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EventTimerRow.ProtoReflect.Descriptor instead.
 func (*EventTimerRow) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{36}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *EventTimerRow) GetFormat() uint32 {
@@ -3900,7 +5213,7 @@ type Conditions struct {
 
 func (x *Conditions) Reset() {
 	*x = Conditions{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[37]
+	mi := &file_proto_metapb_meta_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3912,7 +5225,7 @@ func (x *Conditions) String() string {
 func (*Conditions) ProtoMessage() {}
 
 func (x *Conditions) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[37]
+	mi := &file_proto_metapb_meta_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3925,7 +5238,7 @@ func (x *Conditions) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Conditions.ProtoReflect.Descriptor instead.
 func (*Conditions) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{37}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *Conditions) GetIfMatch() []string {
@@ -3972,6 +5285,7 @@ type RangeCommand struct {
 	DayMs     int64                  `protobuf:"varint,6,opt,name=day_ms,json=dayMs,proto3" json:"day_ms,omitempty"`          // how long a day is to minimum storage times; 0: 24 hours
 	Requester *Requester             `protobuf:"bytes,7,opt,name=requester,proto3" json:"requester,omitempty"`                // for events; absent where nobody asked, or nobody wants events of the bucket
 	SureMs    int64                  `protobuf:"varint,8,opt,name=sure_ms,json=sureMs,proto3" json:"sure_ms,omitempty"`       // a time that has surely come (cluster.Time of the proposing node); from version 3 on, retention ends by it. 0: the node does not know the time
+	Site      uint32                 `protobuf:"varint,9,opt,name=site,proto3" json:"site,omitempty"`                         // storage.SiteOf the store, for version numbers; from version 3 on
 	// Types that are valid to be assigned to Op:
 	//
 	//	*RangeCommand_PutBucket
@@ -4002,6 +5316,10 @@ type RangeCommand struct {
 	//	*RangeCommand_DropDeadEvents
 	//	*RangeCommand_EventsReady
 	//	*RangeCommand_Recovered
+	//	*RangeCommand_PutReplica
+	//	*RangeCommand_SettleEntries
+	//	*RangeCommand_Walked
+	//	*RangeCommand_Resync
 	Op            isRangeCommand_Op `protobuf_oneof:"op"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -4009,7 +5327,7 @@ type RangeCommand struct {
 
 func (x *RangeCommand) Reset() {
 	*x = RangeCommand{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[38]
+	mi := &file_proto_metapb_meta_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4021,7 +5339,7 @@ func (x *RangeCommand) String() string {
 func (*RangeCommand) ProtoMessage() {}
 
 func (x *RangeCommand) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[38]
+	mi := &file_proto_metapb_meta_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4034,7 +5352,7 @@ func (x *RangeCommand) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RangeCommand.ProtoReflect.Descriptor instead.
 func (*RangeCommand) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{38}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *RangeCommand) GetVersion() uint32 {
@@ -4075,6 +5393,13 @@ func (x *RangeCommand) GetRequester() *Requester {
 func (x *RangeCommand) GetSureMs() int64 {
 	if x != nil {
 		return x.SureMs
+	}
+	return 0
+}
+
+func (x *RangeCommand) GetSite() uint32 {
+	if x != nil {
+		return x.Site
 	}
 	return 0
 }
@@ -4338,6 +5663,42 @@ func (x *RangeCommand) GetRecovered() *RecoveredOp {
 	return nil
 }
 
+func (x *RangeCommand) GetPutReplica() *PutReplicaOp {
+	if x != nil {
+		if x, ok := x.Op.(*RangeCommand_PutReplica); ok {
+			return x.PutReplica
+		}
+	}
+	return nil
+}
+
+func (x *RangeCommand) GetSettleEntries() *SettleEntriesOp {
+	if x != nil {
+		if x, ok := x.Op.(*RangeCommand_SettleEntries); ok {
+			return x.SettleEntries
+		}
+	}
+	return nil
+}
+
+func (x *RangeCommand) GetWalked() *WalkedOp {
+	if x != nil {
+		if x, ok := x.Op.(*RangeCommand_Walked); ok {
+			return x.Walked
+		}
+	}
+	return nil
+}
+
+func (x *RangeCommand) GetResync() *ResyncOp {
+	if x != nil {
+		if x, ok := x.Op.(*RangeCommand_Resync); ok {
+			return x.Resync
+		}
+	}
+	return nil
+}
+
 type isRangeCommand_Op interface {
 	isRangeCommand_Op()
 }
@@ -4454,6 +5815,22 @@ type RangeCommand_Recovered struct {
 	Recovered *RecoveredOp `protobuf:"bytes,60,opt,name=recovered,proto3,oneof"`
 }
 
+type RangeCommand_PutReplica struct {
+	PutReplica *PutReplicaOp `protobuf:"bytes,70,opt,name=put_replica,json=putReplica,proto3,oneof"` // these from format 3 on
+}
+
+type RangeCommand_SettleEntries struct {
+	SettleEntries *SettleEntriesOp `protobuf:"bytes,71,opt,name=settle_entries,json=settleEntries,proto3,oneof"`
+}
+
+type RangeCommand_Walked struct {
+	Walked *WalkedOp `protobuf:"bytes,72,opt,name=walked,proto3,oneof"`
+}
+
+type RangeCommand_Resync struct {
+	Resync *ResyncOp `protobuf:"bytes,73,opt,name=resync,proto3,oneof"`
+}
+
 func (*RangeCommand_PutBucket) isRangeCommand_Op() {}
 
 func (*RangeCommand_FenceBucket) isRangeCommand_Op() {}
@@ -4510,6 +5887,14 @@ func (*RangeCommand_EventsReady) isRangeCommand_Op() {}
 
 func (*RangeCommand_Recovered) isRangeCommand_Op() {}
 
+func (*RangeCommand_PutReplica) isRangeCommand_Op() {}
+
+func (*RangeCommand_SettleEntries) isRangeCommand_Op() {}
+
+func (*RangeCommand_Walked) isRangeCommand_Op() {}
+
+func (*RangeCommand_Resync) isRangeCommand_Op() {}
+
 // Commands on a bucket's row go to every range that can hold its keys, in order: from is the key at which the
 // proposer wants to go on, WrongRange if it lies elsewhere; result.ranges then says how far this range reaches.
 // Each names the generation that the bucket has in the system group by the decision that the command carries out, so that a late
@@ -4524,7 +5909,7 @@ type PutBucketOp struct {
 
 func (x *PutBucketOp) Reset() {
 	*x = PutBucketOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[39]
+	mi := &file_proto_metapb_meta_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4536,7 +5921,7 @@ func (x *PutBucketOp) String() string {
 func (*PutBucketOp) ProtoMessage() {}
 
 func (x *PutBucketOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[39]
+	mi := &file_proto_metapb_meta_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4549,7 +5934,7 @@ func (x *PutBucketOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutBucketOp.ProtoReflect.Descriptor instead.
 func (*PutBucketOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{39}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *PutBucketOp) GetRow() *BucketRow {
@@ -4578,7 +5963,7 @@ type FenceBucketOp struct {
 
 func (x *FenceBucketOp) Reset() {
 	*x = FenceBucketOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[40]
+	mi := &file_proto_metapb_meta_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4590,7 +5975,7 @@ func (x *FenceBucketOp) String() string {
 func (*FenceBucketOp) ProtoMessage() {}
 
 func (x *FenceBucketOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[40]
+	mi := &file_proto_metapb_meta_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4603,7 +5988,7 @@ func (x *FenceBucketOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FenceBucketOp.ProtoReflect.Descriptor instead.
 func (*FenceBucketOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{40}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *FenceBucketOp) GetBucket() uint64 {
@@ -4645,7 +6030,7 @@ type DropBucketOp struct {
 
 func (x *DropBucketOp) Reset() {
 	*x = DropBucketOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[41]
+	mi := &file_proto_metapb_meta_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4657,7 +6042,7 @@ func (x *DropBucketOp) String() string {
 func (*DropBucketOp) ProtoMessage() {}
 
 func (x *DropBucketOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[41]
+	mi := &file_proto_metapb_meta_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4670,7 +6055,7 @@ func (x *DropBucketOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DropBucketOp.ProtoReflect.Descriptor instead.
 func (*DropBucketOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{41}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *DropBucketOp) GetBucket() uint64 {
@@ -4709,7 +6094,7 @@ type SplitOp struct {
 
 func (x *SplitOp) Reset() {
 	*x = SplitOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[42]
+	mi := &file_proto_metapb_meta_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4721,7 +6106,7 @@ func (x *SplitOp) String() string {
 func (*SplitOp) ProtoMessage() {}
 
 func (x *SplitOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[42]
+	mi := &file_proto_metapb_meta_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4734,7 +6119,7 @@ func (x *SplitOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SplitOp.ProtoReflect.Descriptor instead.
 func (*SplitOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{42}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *SplitOp) GetChild() uint64 {
@@ -4785,7 +6170,7 @@ type ChildReplica struct {
 
 func (x *ChildReplica) Reset() {
 	*x = ChildReplica{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[43]
+	mi := &file_proto_metapb_meta_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4797,7 +6182,7 @@ func (x *ChildReplica) String() string {
 func (*ChildReplica) ProtoMessage() {}
 
 func (x *ChildReplica) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[43]
+	mi := &file_proto_metapb_meta_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4810,7 +6195,7 @@ func (x *ChildReplica) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChildReplica.ProtoReflect.Descriptor instead.
 func (*ChildReplica) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{43}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *ChildReplica) GetParent() string {
@@ -4855,7 +6240,7 @@ type ChildRow struct {
 
 func (x *ChildRow) Reset() {
 	*x = ChildRow{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[44]
+	mi := &file_proto_metapb_meta_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4867,7 +6252,7 @@ func (x *ChildRow) String() string {
 func (*ChildRow) ProtoMessage() {}
 
 func (x *ChildRow) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[44]
+	mi := &file_proto_metapb_meta_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4880,7 +6265,7 @@ func (x *ChildRow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChildRow.ProtoReflect.Descriptor instead.
 func (*ChildRow) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{44}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *ChildRow) GetFormat() uint32 {
@@ -4928,7 +6313,7 @@ type CheckBoundsOp struct {
 
 func (x *CheckBoundsOp) Reset() {
 	*x = CheckBoundsOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[45]
+	mi := &file_proto_metapb_meta_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4940,7 +6325,7 @@ func (x *CheckBoundsOp) String() string {
 func (*CheckBoundsOp) ProtoMessage() {}
 
 func (x *CheckBoundsOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[45]
+	mi := &file_proto_metapb_meta_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4953,7 +6338,7 @@ func (x *CheckBoundsOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckBoundsOp.ProtoReflect.Descriptor instead.
 func (*CheckBoundsOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{45}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *CheckBoundsOp) GetVoters() []string {
@@ -4976,7 +6361,7 @@ type JudgeBoundsOp struct {
 
 func (x *JudgeBoundsOp) Reset() {
 	*x = JudgeBoundsOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[46]
+	mi := &file_proto_metapb_meta_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4988,7 +6373,7 @@ func (x *JudgeBoundsOp) String() string {
 func (*JudgeBoundsOp) ProtoMessage() {}
 
 func (x *JudgeBoundsOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[46]
+	mi := &file_proto_metapb_meta_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5001,7 +6386,7 @@ func (x *JudgeBoundsOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JudgeBoundsOp.ProtoReflect.Descriptor instead.
 func (*JudgeBoundsOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{46}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *JudgeBoundsOp) GetCheck() []byte {
@@ -5038,7 +6423,7 @@ type CheckRow struct {
 
 func (x *CheckRow) Reset() {
 	*x = CheckRow{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[47]
+	mi := &file_proto_metapb_meta_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5050,7 +6435,7 @@ func (x *CheckRow) String() string {
 func (*CheckRow) ProtoMessage() {}
 
 func (x *CheckRow) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[47]
+	mi := &file_proto_metapb_meta_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5063,7 +6448,7 @@ func (x *CheckRow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckRow.ProtoReflect.Descriptor instead.
 func (*CheckRow) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{47}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *CheckRow) GetFormat() uint32 {
@@ -5114,7 +6499,7 @@ type PutObjectOp struct {
 
 func (x *PutObjectOp) Reset() {
 	*x = PutObjectOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[48]
+	mi := &file_proto_metapb_meta_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5126,7 +6511,7 @@ func (x *PutObjectOp) String() string {
 func (*PutObjectOp) ProtoMessage() {}
 
 func (x *PutObjectOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[48]
+	mi := &file_proto_metapb_meta_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5139,7 +6524,7 @@ func (x *PutObjectOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutObjectOp.ProtoReflect.Descriptor instead.
 func (*PutObjectOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{48}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *PutObjectOp) GetBucket() uint64 {
@@ -5188,7 +6573,7 @@ type DeleteObjectsOp struct {
 
 func (x *DeleteObjectsOp) Reset() {
 	*x = DeleteObjectsOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[49]
+	mi := &file_proto_metapb_meta_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5200,7 +6585,7 @@ func (x *DeleteObjectsOp) String() string {
 func (*DeleteObjectsOp) ProtoMessage() {}
 
 func (x *DeleteObjectsOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[49]
+	mi := &file_proto_metapb_meta_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5213,7 +6598,7 @@ func (x *DeleteObjectsOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteObjectsOp.ProtoReflect.Descriptor instead.
 func (*DeleteObjectsOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{49}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *DeleteObjectsOp) GetBucket() uint64 {
@@ -5252,7 +6637,7 @@ type DeleteEntry struct {
 
 func (x *DeleteEntry) Reset() {
 	*x = DeleteEntry{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[50]
+	mi := &file_proto_metapb_meta_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5264,7 +6649,7 @@ func (x *DeleteEntry) String() string {
 func (*DeleteEntry) ProtoMessage() {}
 
 func (x *DeleteEntry) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[50]
+	mi := &file_proto_metapb_meta_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5277,7 +6662,7 @@ func (x *DeleteEntry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteEntry.ProtoReflect.Descriptor instead.
 func (*DeleteEntry) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{50}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *DeleteEntry) GetKey() []byte {
@@ -5340,7 +6725,7 @@ type CreateUploadOp struct {
 
 func (x *CreateUploadOp) Reset() {
 	*x = CreateUploadOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[51]
+	mi := &file_proto_metapb_meta_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5352,7 +6737,7 @@ func (x *CreateUploadOp) String() string {
 func (*CreateUploadOp) ProtoMessage() {}
 
 func (x *CreateUploadOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[51]
+	mi := &file_proto_metapb_meta_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5365,7 +6750,7 @@ func (x *CreateUploadOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateUploadOp.ProtoReflect.Descriptor instead.
 func (*CreateUploadOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{51}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *CreateUploadOp) GetBucket() uint64 {
@@ -5402,7 +6787,7 @@ type PutPartOp struct {
 
 func (x *PutPartOp) Reset() {
 	*x = PutPartOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[52]
+	mi := &file_proto_metapb_meta_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5414,7 +6799,7 @@ func (x *PutPartOp) String() string {
 func (*PutPartOp) ProtoMessage() {}
 
 func (x *PutPartOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[52]
+	mi := &file_proto_metapb_meta_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5427,7 +6812,7 @@ func (x *PutPartOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutPartOp.ProtoReflect.Descriptor instead.
 func (*PutPartOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{52}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *PutPartOp) GetBucket() uint64 {
@@ -5478,13 +6863,14 @@ type CompleteUploadOp struct {
 	Conditions       *Conditions            `protobuf:"bytes,9,opt,name=conditions,proto3" json:"conditions,omitempty"`
 	VersionNonce     uint64                 `protobuf:"fixed64,10,opt,name=version_nonce,json=versionNonce,proto3" json:"version_nonce,omitempty"`
 	PartsDigest      []byte                 `protobuf:"bytes,11,opt,name=parts_digest,json=partsDigest,proto3" json:"parts_digest,omitempty"`
+	Replica          *ObjectRow             `protobuf:"bytes,12,opt,name=replica,proto3" json:"replica,omitempty"` // the upload has the data of this version from another site, as in PutReplicaOp; from format 3 on
 	unknownFields    protoimpl.UnknownFields
 	sizeCache        protoimpl.SizeCache
 }
 
 func (x *CompleteUploadOp) Reset() {
 	*x = CompleteUploadOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[53]
+	mi := &file_proto_metapb_meta_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5496,7 +6882,7 @@ func (x *CompleteUploadOp) String() string {
 func (*CompleteUploadOp) ProtoMessage() {}
 
 func (x *CompleteUploadOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[53]
+	mi := &file_proto_metapb_meta_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5509,7 +6895,7 @@ func (x *CompleteUploadOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CompleteUploadOp.ProtoReflect.Descriptor instead.
 func (*CompleteUploadOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{53}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *CompleteUploadOp) GetBucket() uint64 {
@@ -5589,6 +6975,13 @@ func (x *CompleteUploadOp) GetPartsDigest() []byte {
 	return nil
 }
 
+func (x *CompleteUploadOp) GetReplica() *ObjectRow {
+	if x != nil {
+		return x.Replica
+	}
+	return nil
+}
+
 type AbortUploadOp struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Bucket        uint64                 `protobuf:"varint,1,opt,name=bucket,proto3" json:"bucket,omitempty"`
@@ -5602,7 +6995,7 @@ type AbortUploadOp struct {
 
 func (x *AbortUploadOp) Reset() {
 	*x = AbortUploadOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[54]
+	mi := &file_proto_metapb_meta_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5614,7 +7007,7 @@ func (x *AbortUploadOp) String() string {
 func (*AbortUploadOp) ProtoMessage() {}
 
 func (x *AbortUploadOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[54]
+	mi := &file_proto_metapb_meta_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5627,7 +7020,7 @@ func (x *AbortUploadOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AbortUploadOp.ProtoReflect.Descriptor instead.
 func (*AbortUploadOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{54}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *AbortUploadOp) GetBucket() uint64 {
@@ -5690,7 +7083,7 @@ type UpdateVersionOp struct {
 
 func (x *UpdateVersionOp) Reset() {
 	*x = UpdateVersionOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[55]
+	mi := &file_proto_metapb_meta_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5702,7 +7095,7 @@ func (x *UpdateVersionOp) String() string {
 func (*UpdateVersionOp) ProtoMessage() {}
 
 func (x *UpdateVersionOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[55]
+	mi := &file_proto_metapb_meta_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5715,7 +7108,7 @@ func (x *UpdateVersionOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateVersionOp.ProtoReflect.Descriptor instead.
 func (*UpdateVersionOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{55}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *UpdateVersionOp) GetBucket() uint64 {
@@ -5855,7 +7248,7 @@ type SetACL struct {
 
 func (x *SetACL) Reset() {
 	*x = SetACL{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[56]
+	mi := &file_proto_metapb_meta_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5867,7 +7260,7 @@ func (x *SetACL) String() string {
 func (*SetACL) ProtoMessage() {}
 
 func (x *SetACL) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[56]
+	mi := &file_proto_metapb_meta_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5880,7 +7273,7 @@ func (x *SetACL) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetACL.ProtoReflect.Descriptor instead.
 func (*SetACL) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{56}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *SetACL) GetAcl() *ACL {
@@ -5901,7 +7294,7 @@ type Retention struct {
 
 func (x *Retention) Reset() {
 	*x = Retention{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[57]
+	mi := &file_proto_metapb_meta_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5913,7 +7306,7 @@ func (x *Retention) String() string {
 func (*Retention) ProtoMessage() {}
 
 func (x *Retention) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[57]
+	mi := &file_proto_metapb_meta_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5926,7 +7319,7 @@ func (x *Retention) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Retention.ProtoReflect.Descriptor instead.
 func (*Retention) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{57}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *Retention) GetMode() string {
@@ -5986,7 +7379,7 @@ type RewriteDataOp struct {
 
 func (x *RewriteDataOp) Reset() {
 	*x = RewriteDataOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[58]
+	mi := &file_proto_metapb_meta_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5998,7 +7391,7 @@ func (x *RewriteDataOp) String() string {
 func (*RewriteDataOp) ProtoMessage() {}
 
 func (x *RewriteDataOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[58]
+	mi := &file_proto_metapb_meta_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6011,7 +7404,7 @@ func (x *RewriteDataOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RewriteDataOp.ProtoReflect.Descriptor instead.
 func (*RewriteDataOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{58}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *RewriteDataOp) GetBucket() uint64 {
@@ -6143,7 +7536,7 @@ type ChangeTier struct {
 
 func (x *ChangeTier) Reset() {
 	*x = ChangeTier{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[59]
+	mi := &file_proto_metapb_meta_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6155,7 +7548,7 @@ func (x *ChangeTier) String() string {
 func (*ChangeTier) ProtoMessage() {}
 
 func (x *ChangeTier) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[59]
+	mi := &file_proto_metapb_meta_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6168,7 +7561,7 @@ func (x *ChangeTier) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeTier.ProtoReflect.Descriptor instead.
 func (*ChangeTier) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{59}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *ChangeTier) GetTo() Tiering_Tier {
@@ -6197,7 +7590,7 @@ type TouchOp struct {
 
 func (x *TouchOp) Reset() {
 	*x = TouchOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[60]
+	mi := &file_proto_metapb_meta_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6209,7 +7602,7 @@ func (x *TouchOp) String() string {
 func (*TouchOp) ProtoMessage() {}
 
 func (x *TouchOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[60]
+	mi := &file_proto_metapb_meta_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6222,7 +7615,7 @@ func (x *TouchOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TouchOp.ProtoReflect.Descriptor instead.
 func (*TouchOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{60}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *TouchOp) GetEntries() []*TouchEntry {
@@ -6245,7 +7638,7 @@ type TouchEntry struct {
 
 func (x *TouchEntry) Reset() {
 	*x = TouchEntry{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[61]
+	mi := &file_proto_metapb_meta_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6257,7 +7650,7 @@ func (x *TouchEntry) String() string {
 func (*TouchEntry) ProtoMessage() {}
 
 func (x *TouchEntry) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[61]
+	mi := &file_proto_metapb_meta_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6270,7 +7663,7 @@ func (x *TouchEntry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TouchEntry.ProtoReflect.Descriptor instead.
 func (*TouchEntry) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{61}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *TouchEntry) GetBucket() uint64 {
@@ -6322,7 +7715,7 @@ type ExpireOp struct {
 
 func (x *ExpireOp) Reset() {
 	*x = ExpireOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[62]
+	mi := &file_proto_metapb_meta_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6334,7 +7727,7 @@ func (x *ExpireOp) String() string {
 func (*ExpireOp) ProtoMessage() {}
 
 func (x *ExpireOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[62]
+	mi := &file_proto_metapb_meta_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6347,7 +7740,7 @@ func (x *ExpireOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExpireOp.ProtoReflect.Descriptor instead.
 func (*ExpireOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{62}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *ExpireOp) GetBucket() uint64 {
@@ -6387,7 +7780,7 @@ type ExpireEntry struct {
 
 func (x *ExpireEntry) Reset() {
 	*x = ExpireEntry{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[63]
+	mi := &file_proto_metapb_meta_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6399,7 +7792,7 @@ func (x *ExpireEntry) String() string {
 func (*ExpireEntry) ProtoMessage() {}
 
 func (x *ExpireEntry) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[63]
+	mi := &file_proto_metapb_meta_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6412,7 +7805,7 @@ func (x *ExpireEntry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExpireEntry.ProtoReflect.Descriptor instead.
 func (*ExpireEntry) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{63}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *ExpireEntry) GetWhat() ExpireEntry_What {
@@ -6485,7 +7878,7 @@ type Judged struct {
 
 func (x *Judged) Reset() {
 	*x = Judged{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[64]
+	mi := &file_proto_metapb_meta_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6497,7 +7890,7 @@ func (x *Judged) String() string {
 func (*Judged) ProtoMessage() {}
 
 func (x *Judged) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[64]
+	mi := &file_proto_metapb_meta_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6510,7 +7903,7 @@ func (x *Judged) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Judged.ProtoReflect.Descriptor instead.
 func (*Judged) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{64}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *Judged) GetModifiedMs() int64 {
@@ -6550,7 +7943,7 @@ type DropGarbageOp struct {
 
 func (x *DropGarbageOp) Reset() {
 	*x = DropGarbageOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[65]
+	mi := &file_proto_metapb_meta_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6562,7 +7955,7 @@ func (x *DropGarbageOp) String() string {
 func (*DropGarbageOp) ProtoMessage() {}
 
 func (x *DropGarbageOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[65]
+	mi := &file_proto_metapb_meta_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6575,7 +7968,7 @@ func (x *DropGarbageOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DropGarbageOp.ProtoReflect.Descriptor instead.
 func (*DropGarbageOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{65}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *DropGarbageOp) GetIds() []*GarbageID {
@@ -6595,7 +7988,7 @@ type GarbageID struct {
 
 func (x *GarbageID) Reset() {
 	*x = GarbageID{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[66]
+	mi := &file_proto_metapb_meta_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6607,7 +8000,7 @@ func (x *GarbageID) String() string {
 func (*GarbageID) ProtoMessage() {}
 
 func (x *GarbageID) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[66]
+	mi := &file_proto_metapb_meta_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6620,7 +8013,7 @@ func (x *GarbageID) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GarbageID.ProtoReflect.Descriptor instead.
 func (*GarbageID) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{66}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *GarbageID) GetSeq() uint64 {
@@ -6650,7 +8043,7 @@ type ExpandDoomedOp struct {
 
 func (x *ExpandDoomedOp) Reset() {
 	*x = ExpandDoomedOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[67]
+	mi := &file_proto_metapb_meta_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6662,7 +8055,7 @@ func (x *ExpandDoomedOp) String() string {
 func (*ExpandDoomedOp) ProtoMessage() {}
 
 func (x *ExpandDoomedOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[67]
+	mi := &file_proto_metapb_meta_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6675,7 +8068,7 @@ func (x *ExpandDoomedOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExpandDoomedOp.ProtoReflect.Descriptor instead.
 func (*ExpandDoomedOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{67}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *ExpandDoomedOp) GetRowsMax() uint32 {
@@ -6703,7 +8096,7 @@ type DoomedID struct {
 
 func (x *DoomedID) Reset() {
 	*x = DoomedID{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[68]
+	mi := &file_proto_metapb_meta_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6715,7 +8108,7 @@ func (x *DoomedID) String() string {
 func (*DoomedID) ProtoMessage() {}
 
 func (x *DoomedID) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[68]
+	mi := &file_proto_metapb_meta_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6728,7 +8121,7 @@ func (x *DoomedID) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DoomedID.ProtoReflect.Descriptor instead.
 func (*DoomedID) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{68}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *DoomedID) GetBucket() uint64 {
@@ -6761,7 +8154,7 @@ type SweepOp struct {
 
 func (x *SweepOp) Reset() {
 	*x = SweepOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[69]
+	mi := &file_proto_metapb_meta_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6773,7 +8166,7 @@ func (x *SweepOp) String() string {
 func (*SweepOp) ProtoMessage() {}
 
 func (x *SweepOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[69]
+	mi := &file_proto_metapb_meta_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6786,7 +8179,7 @@ func (x *SweepOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SweepOp.ProtoReflect.Descriptor instead.
 func (*SweepOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{69}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *SweepOp) GetRowsMax() uint32 {
@@ -6805,7 +8198,7 @@ type DropRepairOp struct {
 
 func (x *DropRepairOp) Reset() {
 	*x = DropRepairOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[70]
+	mi := &file_proto_metapb_meta_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6817,7 +8210,7 @@ func (x *DropRepairOp) String() string {
 func (*DropRepairOp) ProtoMessage() {}
 
 func (x *DropRepairOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[70]
+	mi := &file_proto_metapb_meta_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6830,7 +8223,7 @@ func (x *DropRepairOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DropRepairOp.ProtoReflect.Descriptor instead.
 func (*DropRepairOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{70}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *DropRepairOp) GetIds() []*RepairID {
@@ -6851,7 +8244,7 @@ type RepairID struct {
 
 func (x *RepairID) Reset() {
 	*x = RepairID{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[71]
+	mi := &file_proto_metapb_meta_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6863,7 +8256,7 @@ func (x *RepairID) String() string {
 func (*RepairID) ProtoMessage() {}
 
 func (x *RepairID) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[71]
+	mi := &file_proto_metapb_meta_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6876,7 +8269,7 @@ func (x *RepairID) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RepairID.ProtoReflect.Descriptor instead.
 func (*RepairID) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{71}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{85}
 }
 
 func (x *RepairID) GetBucket() uint64 {
@@ -6908,7 +8301,7 @@ type TickOp struct {
 
 func (x *TickOp) Reset() {
 	*x = TickOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[72]
+	mi := &file_proto_metapb_meta_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6920,7 +8313,7 @@ func (x *TickOp) String() string {
 func (*TickOp) ProtoMessage() {}
 
 func (x *TickOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[72]
+	mi := &file_proto_metapb_meta_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6933,7 +8326,7 @@ func (x *TickOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TickOp.ProtoReflect.Descriptor instead.
 func (*TickOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{72}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{86}
 }
 
 // AckEventsOp moves the cursor of a target on. Conflict: it is not at from any more, or to lies behind the newest event.
@@ -6950,7 +8343,7 @@ type AckEventsOp struct {
 
 func (x *AckEventsOp) Reset() {
 	*x = AckEventsOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[73]
+	mi := &file_proto_metapb_meta_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6962,7 +8355,7 @@ func (x *AckEventsOp) String() string {
 func (*AckEventsOp) ProtoMessage() {}
 
 func (x *AckEventsOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[73]
+	mi := &file_proto_metapb_meta_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6975,7 +8368,7 @@ func (x *AckEventsOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AckEventsOp.ProtoReflect.Descriptor instead.
 func (*AckEventsOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{73}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{87}
 }
 
 func (x *AckEventsOp) GetTarget() string {
@@ -7023,7 +8416,7 @@ type DeadEvent struct {
 
 func (x *DeadEvent) Reset() {
 	*x = DeadEvent{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[74]
+	mi := &file_proto_metapb_meta_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7035,7 +8428,7 @@ func (x *DeadEvent) String() string {
 func (*DeadEvent) ProtoMessage() {}
 
 func (x *DeadEvent) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[74]
+	mi := &file_proto_metapb_meta_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7048,7 +8441,7 @@ func (x *DeadEvent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeadEvent.ProtoReflect.Descriptor instead.
 func (*DeadEvent) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{74}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{88}
 }
 
 func (x *DeadEvent) GetSeq() uint64 {
@@ -7075,7 +8468,7 @@ type HoldEventsOp struct {
 
 func (x *HoldEventsOp) Reset() {
 	*x = HoldEventsOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[75]
+	mi := &file_proto_metapb_meta_proto_msgTypes[89]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7087,7 +8480,7 @@ func (x *HoldEventsOp) String() string {
 func (*HoldEventsOp) ProtoMessage() {}
 
 func (x *HoldEventsOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[75]
+	mi := &file_proto_metapb_meta_proto_msgTypes[89]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7100,7 +8493,7 @@ func (x *HoldEventsOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HoldEventsOp.ProtoReflect.Descriptor instead.
 func (*HoldEventsOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{75}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{89}
 }
 
 func (x *HoldEventsOp) GetTarget() string {
@@ -7127,7 +8520,7 @@ type TrimEventsOp struct {
 
 func (x *TrimEventsOp) Reset() {
 	*x = TrimEventsOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[76]
+	mi := &file_proto_metapb_meta_proto_msgTypes[90]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7139,7 +8532,7 @@ func (x *TrimEventsOp) String() string {
 func (*TrimEventsOp) ProtoMessage() {}
 
 func (x *TrimEventsOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[76]
+	mi := &file_proto_metapb_meta_proto_msgTypes[90]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7152,7 +8545,7 @@ func (x *TrimEventsOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TrimEventsOp.ProtoReflect.Descriptor instead.
 func (*TrimEventsOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{76}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{90}
 }
 
 func (x *TrimEventsOp) GetTo() uint64 {
@@ -7178,7 +8571,7 @@ type FireTimersOp struct {
 
 func (x *FireTimersOp) Reset() {
 	*x = FireTimersOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[77]
+	mi := &file_proto_metapb_meta_proto_msgTypes[91]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7190,7 +8583,7 @@ func (x *FireTimersOp) String() string {
 func (*FireTimersOp) ProtoMessage() {}
 
 func (x *FireTimersOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[77]
+	mi := &file_proto_metapb_meta_proto_msgTypes[91]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7203,7 +8596,7 @@ func (x *FireTimersOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FireTimersOp.ProtoReflect.Descriptor instead.
 func (*FireTimersOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{77}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{91}
 }
 
 func (x *FireTimersOp) GetIds() []*EventTimerID {
@@ -7224,7 +8617,7 @@ type EventTimerID struct {
 
 func (x *EventTimerID) Reset() {
 	*x = EventTimerID{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[78]
+	mi := &file_proto_metapb_meta_proto_msgTypes[92]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7236,7 +8629,7 @@ func (x *EventTimerID) String() string {
 func (*EventTimerID) ProtoMessage() {}
 
 func (x *EventTimerID) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[78]
+	mi := &file_proto_metapb_meta_proto_msgTypes[92]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7249,7 +8642,7 @@ func (x *EventTimerID) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EventTimerID.ProtoReflect.Descriptor instead.
 func (*EventTimerID) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{78}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{92}
 }
 
 func (x *EventTimerID) GetBucket() uint64 {
@@ -7283,7 +8676,7 @@ type DropDeadEventsOp struct {
 
 func (x *DropDeadEventsOp) Reset() {
 	*x = DropDeadEventsOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[79]
+	mi := &file_proto_metapb_meta_proto_msgTypes[93]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7295,7 +8688,7 @@ func (x *DropDeadEventsOp) String() string {
 func (*DropDeadEventsOp) ProtoMessage() {}
 
 func (x *DropDeadEventsOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[79]
+	mi := &file_proto_metapb_meta_proto_msgTypes[93]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7308,7 +8701,7 @@ func (x *DropDeadEventsOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DropDeadEventsOp.ProtoReflect.Descriptor instead.
 func (*DropDeadEventsOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{79}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{93}
 }
 
 func (x *DropDeadEventsOp) GetTarget() string {
@@ -7335,7 +8728,7 @@ type EventsReadyOp struct {
 
 func (x *EventsReadyOp) Reset() {
 	*x = EventsReadyOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[80]
+	mi := &file_proto_metapb_meta_proto_msgTypes[94]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7347,7 +8740,7 @@ func (x *EventsReadyOp) String() string {
 func (*EventsReadyOp) ProtoMessage() {}
 
 func (x *EventsReadyOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[80]
+	mi := &file_proto_metapb_meta_proto_msgTypes[94]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7360,7 +8753,7 @@ func (x *EventsReadyOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EventsReadyOp.ProtoReflect.Descriptor instead.
 func (*EventsReadyOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{80}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{94}
 }
 
 func (x *EventsReadyOp) GetWaitSeq() uint64 {
@@ -7387,7 +8780,7 @@ type RecoveredOp struct {
 
 func (x *RecoveredOp) Reset() {
 	*x = RecoveredOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[81]
+	mi := &file_proto_metapb_meta_proto_msgTypes[95]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7399,7 +8792,7 @@ func (x *RecoveredOp) String() string {
 func (*RecoveredOp) ProtoMessage() {}
 
 func (x *RecoveredOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[81]
+	mi := &file_proto_metapb_meta_proto_msgTypes[95]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7412,12 +8805,388 @@ func (x *RecoveredOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecoveredOp.ProtoReflect.Descriptor instead.
 func (*RecoveredOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{81}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{95}
 }
 
 func (x *RecoveredOp) GetEra() uint64 {
 	if x != nil {
 		return x.Era
+	}
+	return 0
+}
+
+// PutReplicaOp merges a version, delete marker or tombstone from another site into a key's versions. Commands may arrive in any order and any number of times.
+type PutReplicaOp struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Bucket        uint64                 `protobuf:"varint,1,opt,name=bucket,proto3" json:"bucket,omitempty"`
+	Key           []byte                 `protobuf:"bytes,2,opt,name=key,proto3" json:"key,omitempty"`
+	Row           *ObjectRow             `protobuf:"bytes,3,opt,name=row,proto3" json:"row,omitempty"` // with its number and date. Without write_id it has no data: it can only change a version that exists
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PutReplicaOp) Reset() {
+	*x = PutReplicaOp{}
+	mi := &file_proto_metapb_meta_proto_msgTypes[96]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PutReplicaOp) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PutReplicaOp) ProtoMessage() {}
+
+func (x *PutReplicaOp) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_metapb_meta_proto_msgTypes[96]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PutReplicaOp.ProtoReflect.Descriptor instead.
+func (*PutReplicaOp) Descriptor() ([]byte, []int) {
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{96}
+}
+
+func (x *PutReplicaOp) GetBucket() uint64 {
+	if x != nil {
+		return x.Bucket
+	}
+	return 0
+}
+
+func (x *PutReplicaOp) GetKey() []byte {
+	if x != nil {
+		return x.Key
+	}
+	return nil
+}
+
+func (x *PutReplicaOp) GetRow() *ObjectRow {
+	if x != nil {
+		return x.Row
+	}
+	return nil
+}
+
+// SettleEntriesOp records the results of sending. Entries that do not exist are skipped, so it may be repeated. At most 1000 entries.
+type SettleEntriesOp struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Bucket        uint64                 `protobuf:"varint,1,opt,name=bucket,proto3" json:"bucket,omitempty"`
+	Destination   string                 `protobuf:"bytes,2,opt,name=destination,proto3" json:"destination,omitempty"`
+	Done          []uint64               `protobuf:"varint,3,rep,packed,name=done,proto3" json:"done,omitempty"`
+	Failed        []*FailedEntry         `protobuf:"bytes,4,rep,name=failed,proto3" json:"failed,omitempty"`
+	Late          []uint64               `protobuf:"varint,5,rep,packed,name=late,proto3" json:"late,omitempty"` // entries that have missed the rule's threshold
+	Error         string                 `protobuf:"bytes,6,opt,name=error,proto3" json:"error,omitempty"`       // QueueRow.error
+	Mark          string                 `protobuf:"bytes,7,opt,name=mark,proto3" json:"mark,omitempty"`         // QueueRow.mark; empty: unchanged. Another mark than before starts a walk
+	Site          uint32                 `protobuf:"varint,8,opt,name=site,proto3" json:"site,omitempty"`        // with mark: storage.SiteOf the destination
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SettleEntriesOp) Reset() {
+	*x = SettleEntriesOp{}
+	mi := &file_proto_metapb_meta_proto_msgTypes[97]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SettleEntriesOp) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SettleEntriesOp) ProtoMessage() {}
+
+func (x *SettleEntriesOp) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_metapb_meta_proto_msgTypes[97]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SettleEntriesOp.ProtoReflect.Descriptor instead.
+func (*SettleEntriesOp) Descriptor() ([]byte, []int) {
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{97}
+}
+
+func (x *SettleEntriesOp) GetBucket() uint64 {
+	if x != nil {
+		return x.Bucket
+	}
+	return 0
+}
+
+func (x *SettleEntriesOp) GetDestination() string {
+	if x != nil {
+		return x.Destination
+	}
+	return ""
+}
+
+func (x *SettleEntriesOp) GetDone() []uint64 {
+	if x != nil {
+		return x.Done
+	}
+	return nil
+}
+
+func (x *SettleEntriesOp) GetFailed() []*FailedEntry {
+	if x != nil {
+		return x.Failed
+	}
+	return nil
+}
+
+func (x *SettleEntriesOp) GetLate() []uint64 {
+	if x != nil {
+		return x.Late
+	}
+	return nil
+}
+
+func (x *SettleEntriesOp) GetError() string {
+	if x != nil {
+		return x.Error
+	}
+	return ""
+}
+
+func (x *SettleEntriesOp) GetMark() string {
+	if x != nil {
+		return x.Mark
+	}
+	return ""
+}
+
+func (x *SettleEntriesOp) GetSite() uint32 {
+	if x != nil {
+		return x.Site
+	}
+	return 0
+}
+
+type FailedEntry struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Seq           uint64                 `protobuf:"varint,1,opt,name=seq,proto3" json:"seq,omitempty"`
+	Error         string                 `protobuf:"bytes,2,opt,name=error,proto3" json:"error,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *FailedEntry) Reset() {
+	*x = FailedEntry{}
+	mi := &file_proto_metapb_meta_proto_msgTypes[98]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *FailedEntry) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*FailedEntry) ProtoMessage() {}
+
+func (x *FailedEntry) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_metapb_meta_proto_msgTypes[98]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use FailedEntry.ProtoReflect.Descriptor instead.
+func (*FailedEntry) Descriptor() ([]byte, []int) {
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{98}
+}
+
+func (x *FailedEntry) GetSeq() uint64 {
+	if x != nil {
+		return x.Seq
+	}
+	return 0
+}
+
+func (x *FailedEntry) GetError() string {
+	if x != nil {
+		return x.Error
+	}
+	return ""
+}
+
+// WalkedOp queues versions that a walk has found, and records its progress. Conflict: the walk is not at from. Busy: the queue has no room.
+type WalkedOp struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Bucket        uint64                 `protobuf:"varint,1,opt,name=bucket,proto3" json:"bucket,omitempty"`
+	Destination   string                 `protobuf:"bytes,2,opt,name=destination,proto3" json:"destination,omitempty"`
+	Running       uint64                 `protobuf:"varint,3,opt,name=running,proto3" json:"running,omitempty"` // ReplicationWalk.running
+	From          *VersionPos            `protobuf:"bytes,4,opt,name=from,proto3" json:"from,omitempty"`
+	To            *VersionPos            `protobuf:"bytes,5,opt,name=to,proto3" json:"to,omitempty"`             // absent: the pass is complete
+	Versions      []*VersionPos          `protobuf:"bytes,6,rep,name=versions,proto3" json:"versions,omitempty"` // at most 1000
+	Examined      uint32                 `protobuf:"varint,7,opt,name=examined,proto3" json:"examined,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *WalkedOp) Reset() {
+	*x = WalkedOp{}
+	mi := &file_proto_metapb_meta_proto_msgTypes[99]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *WalkedOp) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*WalkedOp) ProtoMessage() {}
+
+func (x *WalkedOp) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_metapb_meta_proto_msgTypes[99]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use WalkedOp.ProtoReflect.Descriptor instead.
+func (*WalkedOp) Descriptor() ([]byte, []int) {
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{99}
+}
+
+func (x *WalkedOp) GetBucket() uint64 {
+	if x != nil {
+		return x.Bucket
+	}
+	return 0
+}
+
+func (x *WalkedOp) GetDestination() string {
+	if x != nil {
+		return x.Destination
+	}
+	return ""
+}
+
+func (x *WalkedOp) GetRunning() uint64 {
+	if x != nil {
+		return x.Running
+	}
+	return 0
+}
+
+func (x *WalkedOp) GetFrom() *VersionPos {
+	if x != nil {
+		return x.From
+	}
+	return nil
+}
+
+func (x *WalkedOp) GetTo() *VersionPos {
+	if x != nil {
+		return x.To
+	}
+	return nil
+}
+
+func (x *WalkedOp) GetVersions() []*VersionPos {
+	if x != nil {
+		return x.Versions
+	}
+	return nil
+}
+
+func (x *WalkedOp) GetExamined() uint32 {
+	if x != nil {
+		return x.Examined
+	}
+	return 0
+}
+
+// ResyncOp starts a walk over all versions. It goes to every range of the bucket, like PutBucketOp. NotFound: no rule has this destination.
+type ResyncOp struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Bucket        uint64                 `protobuf:"varint,1,opt,name=bucket,proto3" json:"bucket,omitempty"`
+	Destination   string                 `protobuf:"bytes,2,opt,name=destination,proto3" json:"destination,omitempty"`
+	From          []byte                 `protobuf:"bytes,3,opt,name=from,proto3" json:"from,omitempty"`
+	Generation    uint64                 `protobuf:"varint,4,opt,name=generation,proto3" json:"generation,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ResyncOp) Reset() {
+	*x = ResyncOp{}
+	mi := &file_proto_metapb_meta_proto_msgTypes[100]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ResyncOp) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ResyncOp) ProtoMessage() {}
+
+func (x *ResyncOp) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_metapb_meta_proto_msgTypes[100]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ResyncOp.ProtoReflect.Descriptor instead.
+func (*ResyncOp) Descriptor() ([]byte, []int) {
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{100}
+}
+
+func (x *ResyncOp) GetBucket() uint64 {
+	if x != nil {
+		return x.Bucket
+	}
+	return 0
+}
+
+func (x *ResyncOp) GetDestination() string {
+	if x != nil {
+		return x.Destination
+	}
+	return ""
+}
+
+func (x *ResyncOp) GetFrom() []byte {
+	if x != nil {
+		return x.From
+	}
+	return nil
+}
+
+func (x *ResyncOp) GetGeneration() uint64 {
+	if x != nil {
+		return x.Generation
 	}
 	return 0
 }
@@ -7443,20 +9212,22 @@ type RangeResult struct {
 	Freed        bool                   `protobuf:"varint,16,opt,name=freed,proto3" json:"freed,omitempty"`         // the command was refused and the chunks it brought are garbage now
 	// The range's own bounds first, after WrongRange and commands on a bucket's row; then the children that were
 	// born with the keys that are wrong here.
-	Ranges        []*SysGroup   `protobuf:"bytes,17,rep,name=ranges,proto3" json:"ranges,omitempty"`
-	ModifiedMs    int64         `protobuf:"varint,18,opt,name=modified_ms,json=modifiedMs,proto3" json:"modified_ms,omitempty"`      // of the version named, after UpdateVersion
-	Restored      bool          `protobuf:"varint,19,opt,name=restored,proto3" json:"restored,omitempty"`                            // it could be read already: only the end of that was set anew
-	StorageClass  string        `protobuf:"bytes,20,opt,name=storage_class,json=storageClass,proto3" json:"storage_class,omitempty"` // of the version, with InvalidObjectState
-	Events        bool          `protobuf:"varint,21,opt,name=events,proto3" json:"events,omitempty"`                                // it wrote events
-	Waits         []*EventsWait `protobuf:"bytes,22,rep,name=waits,proto3" json:"waits,omitempty"`                                   // DropBucket: events of the bucket that may not be delivered yet; from format 3 on
-	Kept          *BucketRow    `protobuf:"bytes,60,opt,name=kept,proto3" json:"kept,omitempty"`                                     // PutBucket: the row before, of which more was kept than the system group knows since it was recovered
+	Ranges        []*SysGroup    `protobuf:"bytes,17,rep,name=ranges,proto3" json:"ranges,omitempty"`
+	ModifiedMs    int64          `protobuf:"varint,18,opt,name=modified_ms,json=modifiedMs,proto3" json:"modified_ms,omitempty"`           // of the version named, after UpdateVersion
+	Restored      bool           `protobuf:"varint,19,opt,name=restored,proto3" json:"restored,omitempty"`                                 // it could be read already: only the end of that was set anew
+	StorageClass  string         `protobuf:"bytes,20,opt,name=storage_class,json=storageClass,proto3" json:"storage_class,omitempty"`      // of the version, with InvalidObjectState
+	Events        bool           `protobuf:"varint,21,opt,name=events,proto3" json:"events,omitempty"`                                     // it wrote events
+	Waits         []*EventsWait  `protobuf:"bytes,22,rep,name=waits,proto3" json:"waits,omitempty"`                                        // DropBucket: events of the bucket that may not be delivered yet; from format 3 on
+	Replica       ReplicaOutcome `protobuf:"varint,23,opt,name=replica,proto3,enum=cairn.meta.v1.ReplicaOutcome" json:"replica,omitempty"` // PutReplica, and CompleteUpload of a replica
+	Queued        bool           `protobuf:"varint,24,opt,name=queued,proto3" json:"queued,omitempty"`                                     // it added entries to a replication queue, or started a walk
+	Kept          *BucketRow     `protobuf:"bytes,60,opt,name=kept,proto3" json:"kept,omitempty"`                                          // PutBucket: the row before, of which more was kept than the system group knows since it was recovered
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *RangeResult) Reset() {
 	*x = RangeResult{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[82]
+	mi := &file_proto_metapb_meta_proto_msgTypes[101]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7468,7 +9239,7 @@ func (x *RangeResult) String() string {
 func (*RangeResult) ProtoMessage() {}
 
 func (x *RangeResult) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[82]
+	mi := &file_proto_metapb_meta_proto_msgTypes[101]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7481,7 +9252,7 @@ func (x *RangeResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RangeResult.ProtoReflect.Descriptor instead.
 func (*RangeResult) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{82}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{101}
 }
 
 func (x *RangeResult) GetKind() uint32 {
@@ -7638,6 +9409,20 @@ func (x *RangeResult) GetWaits() []*EventsWait {
 	return nil
 }
 
+func (x *RangeResult) GetReplica() ReplicaOutcome {
+	if x != nil {
+		return x.Replica
+	}
+	return ReplicaOutcome_REPLICA_REJECTED
+}
+
+func (x *RangeResult) GetQueued() bool {
+	if x != nil {
+		return x.Queued
+	}
+	return false
+}
+
 func (x *RangeResult) GetKept() *BucketRow {
 	if x != nil {
 		return x.Kept
@@ -7662,7 +9447,7 @@ type SysDrive struct {
 
 func (x *SysDrive) Reset() {
 	*x = SysDrive{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[83]
+	mi := &file_proto_metapb_meta_proto_msgTypes[102]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7674,7 +9459,7 @@ func (x *SysDrive) String() string {
 func (*SysDrive) ProtoMessage() {}
 
 func (x *SysDrive) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[83]
+	mi := &file_proto_metapb_meta_proto_msgTypes[102]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7687,7 +9472,7 @@ func (x *SysDrive) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SysDrive.ProtoReflect.Descriptor instead.
 func (*SysDrive) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{83}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{102}
 }
 
 func (x *SysDrive) GetId() []byte {
@@ -7770,7 +9555,7 @@ type SysPG struct {
 
 func (x *SysPG) Reset() {
 	*x = SysPG{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[84]
+	mi := &file_proto_metapb_meta_proto_msgTypes[103]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7782,7 +9567,7 @@ func (x *SysPG) String() string {
 func (*SysPG) ProtoMessage() {}
 
 func (x *SysPG) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[84]
+	mi := &file_proto_metapb_meta_proto_msgTypes[103]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7795,7 +9580,7 @@ func (x *SysPG) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SysPG.ProtoReflect.Descriptor instead.
 func (*SysPG) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{84}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{103}
 }
 
 func (x *SysPG) GetId() uint32 {
@@ -7876,7 +9661,7 @@ type SysGroup struct {
 
 func (x *SysGroup) Reset() {
 	*x = SysGroup{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[85]
+	mi := &file_proto_metapb_meta_proto_msgTypes[104]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7888,7 +9673,7 @@ func (x *SysGroup) String() string {
 func (*SysGroup) ProtoMessage() {}
 
 func (x *SysGroup) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[85]
+	mi := &file_proto_metapb_meta_proto_msgTypes[104]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7901,7 +9686,7 @@ func (x *SysGroup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SysGroup.ProtoReflect.Descriptor instead.
 func (*SysGroup) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{85}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{104}
 }
 
 func (x *SysGroup) GetId() uint64 {
@@ -7965,7 +9750,7 @@ type SysReplica struct {
 
 func (x *SysReplica) Reset() {
 	*x = SysReplica{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[86]
+	mi := &file_proto_metapb_meta_proto_msgTypes[105]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7977,7 +9762,7 @@ func (x *SysReplica) String() string {
 func (*SysReplica) ProtoMessage() {}
 
 func (x *SysReplica) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[86]
+	mi := &file_proto_metapb_meta_proto_msgTypes[105]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7990,7 +9775,7 @@ func (x *SysReplica) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SysReplica.ProtoReflect.Descriptor instead.
 func (*SysReplica) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{86}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{105}
 }
 
 func (x *SysReplica) GetId() string {
@@ -8040,7 +9825,7 @@ type SysNode struct {
 
 func (x *SysNode) Reset() {
 	*x = SysNode{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[87]
+	mi := &file_proto_metapb_meta_proto_msgTypes[106]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8052,7 +9837,7 @@ func (x *SysNode) String() string {
 func (*SysNode) ProtoMessage() {}
 
 func (x *SysNode) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[87]
+	mi := &file_proto_metapb_meta_proto_msgTypes[106]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8065,7 +9850,7 @@ func (x *SysNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SysNode.ProtoReflect.Descriptor instead.
 func (*SysNode) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{87}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{106}
 }
 
 func (x *SysNode) GetId() string {
@@ -8151,7 +9936,7 @@ type SysToken struct {
 
 func (x *SysToken) Reset() {
 	*x = SysToken{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[88]
+	mi := &file_proto_metapb_meta_proto_msgTypes[107]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8163,7 +9948,7 @@ func (x *SysToken) String() string {
 func (*SysToken) ProtoMessage() {}
 
 func (x *SysToken) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[88]
+	mi := &file_proto_metapb_meta_proto_msgTypes[107]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8176,7 +9961,7 @@ func (x *SysToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SysToken.ProtoReflect.Descriptor instead.
 func (*SysToken) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{88}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{107}
 }
 
 func (x *SysToken) GetId() []byte {
@@ -8226,7 +10011,7 @@ type SysCA struct {
 
 func (x *SysCA) Reset() {
 	*x = SysCA{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[89]
+	mi := &file_proto_metapb_meta_proto_msgTypes[108]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8238,7 +10023,7 @@ func (x *SysCA) String() string {
 func (*SysCA) ProtoMessage() {}
 
 func (x *SysCA) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[89]
+	mi := &file_proto_metapb_meta_proto_msgTypes[108]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8251,7 +10036,7 @@ func (x *SysCA) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SysCA.ProtoReflect.Descriptor instead.
 func (*SysCA) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{89}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{108}
 }
 
 func (x *SysCA) GetFormat() uint32 {
@@ -8332,7 +10117,7 @@ type SysTopology struct {
 
 func (x *SysTopology) Reset() {
 	*x = SysTopology{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[90]
+	mi := &file_proto_metapb_meta_proto_msgTypes[109]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8344,7 +10129,7 @@ func (x *SysTopology) String() string {
 func (*SysTopology) ProtoMessage() {}
 
 func (x *SysTopology) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[90]
+	mi := &file_proto_metapb_meta_proto_msgTypes[109]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8357,7 +10142,7 @@ func (x *SysTopology) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SysTopology.ProtoReflect.Descriptor instead.
 func (*SysTopology) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{90}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{109}
 }
 
 func (x *SysTopology) GetStore() *SysStore {
@@ -8426,13 +10211,15 @@ type SysBucket struct {
 	Ownership           string                 `protobuf:"bytes,110,opt,name=ownership,proto3" json:"ownership,omitempty"`                                                  // S3's name of who owns the objects: BucketOwnerPreferred or ObjectWriter; empty is BucketOwnerEnforced. From format 2 on
 	Acl                 *ACL                   `protobuf:"bytes,111,opt,name=acl,proto3" json:"acl,omitempty"`                                                              // absent: its owner may do everything, and nobody else anything. Never with BucketOwnerEnforced; from format 2 on
 	EventsAfter         []*EventsWait          `protobuf:"bytes,112,rep,name=events_after,json=eventsAfter,proto3" json:"events_after,omitempty"`                           // for BucketEvents.after
+	Replication         *ReplicationConfig     `protobuf:"bytes,113,opt,name=replication,proto3" json:"replication,omitempty"`                                              // as in BucketRow
+	Home                *BucketHome            `protobuf:"bytes,114,opt,name=home,proto3" json:"home,omitempty"`                                                            // as in BucketRow
 	unknownFields       protoimpl.UnknownFields
 	sizeCache           protoimpl.SizeCache
 }
 
 func (x *SysBucket) Reset() {
 	*x = SysBucket{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[91]
+	mi := &file_proto_metapb_meta_proto_msgTypes[110]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8444,7 +10231,7 @@ func (x *SysBucket) String() string {
 func (*SysBucket) ProtoMessage() {}
 
 func (x *SysBucket) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[91]
+	mi := &file_proto_metapb_meta_proto_msgTypes[110]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8457,7 +10244,7 @@ func (x *SysBucket) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SysBucket.ProtoReflect.Descriptor instead.
 func (*SysBucket) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{91}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{110}
 }
 
 func (x *SysBucket) GetFormat() uint32 {
@@ -8614,6 +10401,347 @@ func (x *SysBucket) GetEventsAfter() []*EventsWait {
 	return nil
 }
 
+func (x *SysBucket) GetReplication() *ReplicationConfig {
+	if x != nil {
+		return x.Replication
+	}
+	return nil
+}
+
+func (x *SysBucket) GetHome() *BucketHome {
+	if x != nil {
+		return x.Home
+	}
+	return nil
+}
+
+// ReplicationConfig is S3's ReplicationConfiguration, checked when it was put.
+type ReplicationConfig struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Role          string                 `protobuf:"bytes,1,opt,name=role,proto3" json:"role,omitempty"`
+	Rules         []*ReplicationRule     `protobuf:"bytes,2,rep,name=rules,proto3" json:"rules,omitempty"`                        // in the order in which they were written
+	QueueMax      uint64                 `protobuf:"varint,3,opt,name=queue_max,json=queueMax,proto3" json:"queue_max,omitempty"` // entries of a queue in one range; 0: the default
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ReplicationConfig) Reset() {
+	*x = ReplicationConfig{}
+	mi := &file_proto_metapb_meta_proto_msgTypes[111]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ReplicationConfig) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ReplicationConfig) ProtoMessage() {}
+
+func (x *ReplicationConfig) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_metapb_meta_proto_msgTypes[111]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ReplicationConfig.ProtoReflect.Descriptor instead.
+func (*ReplicationConfig) Descriptor() ([]byte, []int) {
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{111}
+}
+
+func (x *ReplicationConfig) GetRole() string {
+	if x != nil {
+		return x.Role
+	}
+	return ""
+}
+
+func (x *ReplicationConfig) GetRules() []*ReplicationRule {
+	if x != nil {
+		return x.Rules
+	}
+	return nil
+}
+
+func (x *ReplicationConfig) GetQueueMax() uint64 {
+	if x != nil {
+		return x.QueueMax
+	}
+	return 0
+}
+
+type ReplicationRule struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	Disabled      bool                   `protobuf:"varint,2,opt,name=disabled,proto3" json:"disabled,omitempty"`
+	Priority      uint32                 `protobuf:"varint,3,opt,name=priority,proto3" json:"priority,omitempty"` // of the rules for one destination that select a version, the highest one applies
+	Filter        *LifecycleFilter       `protobuf:"bytes,4,opt,name=filter,proto3" json:"filter,omitempty"`      // prefix and tags
+	Site          string                 `protobuf:"bytes,5,opt,name=site,proto3" json:"site,omitempty"`          // name of the destination's site
+	Bucket        string                 `protobuf:"bytes,6,opt,name=bucket,proto3" json:"bucket,omitempty"`      // name of the destination's bucket
+	Arn           string                 `protobuf:"bytes,7,opt,name=arn,proto3" json:"arn,omitempty"`            // of the destination, as it was written
+	Account       string                 `protobuf:"bytes,8,opt,name=account,proto3" json:"account,omitempty"`
+	StorageClass  string                 `protobuf:"bytes,9,opt,name=storage_class,json=storageClass,proto3" json:"storage_class,omitempty"`      // of replicas; empty: that of the source
+	OwnerOverride bool                   `protobuf:"varint,10,opt,name=owner_override,json=ownerOverride,proto3" json:"owner_override,omitempty"` // AccessControlTranslation: replicas have no ACL
+	KmsKey        string                 `protobuf:"bytes,11,opt,name=kms_key,json=kmsKey,proto3" json:"kms_key,omitempty"`                       // at the destination, for objects with SSE-KMS
+	// Options. Each is absent if its element was absent.
+	DeleteMarkers  *bool  `protobuf:"varint,12,opt,name=delete_markers,json=deleteMarkers,proto3,oneof" json:"delete_markers,omitempty"`
+	VersionDeletes *bool  `protobuf:"varint,13,opt,name=version_deletes,json=versionDeletes,proto3,oneof" json:"version_deletes,omitempty"`
+	Existing       *bool  `protobuf:"varint,14,opt,name=existing,proto3,oneof" json:"existing,omitempty"`
+	KmsObjects     *bool  `protobuf:"varint,15,opt,name=kms_objects,json=kmsObjects,proto3,oneof" json:"kms_objects,omitempty"`
+	ReplicaChanges *bool  `protobuf:"varint,16,opt,name=replica_changes,json=replicaChanges,proto3,oneof" json:"replica_changes,omitempty"`
+	Metrics        *bool  `protobuf:"varint,17,opt,name=metrics,proto3,oneof" json:"metrics,omitempty"`
+	TimeControl    *bool  `protobuf:"varint,18,opt,name=time_control,json=timeControl,proto3,oneof" json:"time_control,omitempty"`
+	MetricsMinutes uint32 `protobuf:"varint,19,opt,name=metrics_minutes,json=metricsMinutes,proto3" json:"metrics_minutes,omitempty"` // threshold of events; 0: none
+	TimeMinutes    uint32 `protobuf:"varint,20,opt,name=time_minutes,json=timeMinutes,proto3" json:"time_minutes,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
+}
+
+func (x *ReplicationRule) Reset() {
+	*x = ReplicationRule{}
+	mi := &file_proto_metapb_meta_proto_msgTypes[112]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ReplicationRule) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ReplicationRule) ProtoMessage() {}
+
+func (x *ReplicationRule) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_metapb_meta_proto_msgTypes[112]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ReplicationRule.ProtoReflect.Descriptor instead.
+func (*ReplicationRule) Descriptor() ([]byte, []int) {
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{112}
+}
+
+func (x *ReplicationRule) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
+func (x *ReplicationRule) GetDisabled() bool {
+	if x != nil {
+		return x.Disabled
+	}
+	return false
+}
+
+func (x *ReplicationRule) GetPriority() uint32 {
+	if x != nil {
+		return x.Priority
+	}
+	return 0
+}
+
+func (x *ReplicationRule) GetFilter() *LifecycleFilter {
+	if x != nil {
+		return x.Filter
+	}
+	return nil
+}
+
+func (x *ReplicationRule) GetSite() string {
+	if x != nil {
+		return x.Site
+	}
+	return ""
+}
+
+func (x *ReplicationRule) GetBucket() string {
+	if x != nil {
+		return x.Bucket
+	}
+	return ""
+}
+
+func (x *ReplicationRule) GetArn() string {
+	if x != nil {
+		return x.Arn
+	}
+	return ""
+}
+
+func (x *ReplicationRule) GetAccount() string {
+	if x != nil {
+		return x.Account
+	}
+	return ""
+}
+
+func (x *ReplicationRule) GetStorageClass() string {
+	if x != nil {
+		return x.StorageClass
+	}
+	return ""
+}
+
+func (x *ReplicationRule) GetOwnerOverride() bool {
+	if x != nil {
+		return x.OwnerOverride
+	}
+	return false
+}
+
+func (x *ReplicationRule) GetKmsKey() string {
+	if x != nil {
+		return x.KmsKey
+	}
+	return ""
+}
+
+func (x *ReplicationRule) GetDeleteMarkers() bool {
+	if x != nil && x.DeleteMarkers != nil {
+		return *x.DeleteMarkers
+	}
+	return false
+}
+
+func (x *ReplicationRule) GetVersionDeletes() bool {
+	if x != nil && x.VersionDeletes != nil {
+		return *x.VersionDeletes
+	}
+	return false
+}
+
+func (x *ReplicationRule) GetExisting() bool {
+	if x != nil && x.Existing != nil {
+		return *x.Existing
+	}
+	return false
+}
+
+func (x *ReplicationRule) GetKmsObjects() bool {
+	if x != nil && x.KmsObjects != nil {
+		return *x.KmsObjects
+	}
+	return false
+}
+
+func (x *ReplicationRule) GetReplicaChanges() bool {
+	if x != nil && x.ReplicaChanges != nil {
+		return *x.ReplicaChanges
+	}
+	return false
+}
+
+func (x *ReplicationRule) GetMetrics() bool {
+	if x != nil && x.Metrics != nil {
+		return *x.Metrics
+	}
+	return false
+}
+
+func (x *ReplicationRule) GetTimeControl() bool {
+	if x != nil && x.TimeControl != nil {
+		return *x.TimeControl
+	}
+	return false
+}
+
+func (x *ReplicationRule) GetMetricsMinutes() uint32 {
+	if x != nil {
+		return x.MetricsMinutes
+	}
+	return 0
+}
+
+func (x *ReplicationRule) GetTimeMinutes() uint32 {
+	if x != nil {
+		return x.TimeMinutes
+	}
+	return 0
+}
+
+// BucketHome names the only site that accepts writes of clients for a bucket.
+type BucketHome struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Number        uint64                 `protobuf:"varint,1,opt,name=number,proto3" json:"number,omitempty"` // rises with each move
+	Store         string                 `protobuf:"bytes,2,opt,name=store,proto3" json:"store,omitempty"`    // ID of the home's store; empty: all sites accept writes
+	Closed        bool                   `protobuf:"varint,3,opt,name=closed,proto3" json:"closed,omitempty"` // this store rejects writes: it is not the home, or the home is about to move
+	Name          string                 `protobuf:"bytes,4,opt,name=name,proto3" json:"name,omitempty"`      // of the home's site in this store, for messages; empty: this store, or unknown
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *BucketHome) Reset() {
+	*x = BucketHome{}
+	mi := &file_proto_metapb_meta_proto_msgTypes[113]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *BucketHome) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*BucketHome) ProtoMessage() {}
+
+func (x *BucketHome) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_metapb_meta_proto_msgTypes[113]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use BucketHome.ProtoReflect.Descriptor instead.
+func (*BucketHome) Descriptor() ([]byte, []int) {
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{113}
+}
+
+func (x *BucketHome) GetNumber() uint64 {
+	if x != nil {
+		return x.Number
+	}
+	return 0
+}
+
+func (x *BucketHome) GetStore() string {
+	if x != nil {
+		return x.Store
+	}
+	return ""
+}
+
+func (x *BucketHome) GetClosed() bool {
+	if x != nil {
+		return x.Closed
+	}
+	return false
+}
+
+func (x *BucketHome) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
 // SysGone is what remains of the deleted bucket that had a name last, until another one gets that name.
 type SysGone struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -8625,7 +10753,7 @@ type SysGone struct {
 
 func (x *SysGone) Reset() {
 	*x = SysGone{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[92]
+	mi := &file_proto_metapb_meta_proto_msgTypes[114]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8637,7 +10765,7 @@ func (x *SysGone) String() string {
 func (*SysGone) ProtoMessage() {}
 
 func (x *SysGone) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[92]
+	mi := &file_proto_metapb_meta_proto_msgTypes[114]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8650,7 +10778,7 @@ func (x *SysGone) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SysGone.ProtoReflect.Descriptor instead.
 func (*SysGone) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{92}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{114}
 }
 
 func (x *SysGone) GetFormat() uint32 {
@@ -8678,7 +10806,7 @@ type BucketSetting struct {
 
 func (x *BucketSetting) Reset() {
 	*x = BucketSetting{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[93]
+	mi := &file_proto_metapb_meta_proto_msgTypes[115]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8690,7 +10818,7 @@ func (x *BucketSetting) String() string {
 func (*BucketSetting) ProtoMessage() {}
 
 func (x *BucketSetting) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[93]
+	mi := &file_proto_metapb_meta_proto_msgTypes[115]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8703,7 +10831,7 @@ func (x *BucketSetting) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BucketSetting.ProtoReflect.Descriptor instead.
 func (*BucketSetting) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{93}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{115}
 }
 
 func (x *BucketSetting) GetName() string {
@@ -8740,7 +10868,7 @@ type SysTarget struct {
 
 func (x *SysTarget) Reset() {
 	*x = SysTarget{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[94]
+	mi := &file_proto_metapb_meta_proto_msgTypes[116]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8752,7 +10880,7 @@ func (x *SysTarget) String() string {
 func (*SysTarget) ProtoMessage() {}
 
 func (x *SysTarget) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[94]
+	mi := &file_proto_metapb_meta_proto_msgTypes[116]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8765,7 +10893,7 @@ func (x *SysTarget) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SysTarget.ProtoReflect.Descriptor instead.
 func (*SysTarget) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{94}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{116}
 }
 
 func (x *SysTarget) GetFormat() uint32 {
@@ -8856,7 +10984,7 @@ type SealedKV struct {
 
 func (x *SealedKV) Reset() {
 	*x = SealedKV{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[95]
+	mi := &file_proto_metapb_meta_proto_msgTypes[117]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8868,7 +10996,7 @@ func (x *SealedKV) String() string {
 func (*SealedKV) ProtoMessage() {}
 
 func (x *SealedKV) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[95]
+	mi := &file_proto_metapb_meta_proto_msgTypes[117]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8881,7 +11009,7 @@ func (x *SealedKV) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SealedKV.ProtoReflect.Descriptor instead.
 func (*SealedKV) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{95}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{117}
 }
 
 func (x *SealedKV) GetName() string {
@@ -8913,7 +11041,7 @@ type TieringConfig struct {
 
 func (x *TieringConfig) Reset() {
 	*x = TieringConfig{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[96]
+	mi := &file_proto_metapb_meta_proto_msgTypes[118]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8925,7 +11053,7 @@ func (x *TieringConfig) String() string {
 func (*TieringConfig) ProtoMessage() {}
 
 func (x *TieringConfig) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[96]
+	mi := &file_proto_metapb_meta_proto_msgTypes[118]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8938,7 +11066,7 @@ func (x *TieringConfig) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TieringConfig.ProtoReflect.Descriptor instead.
 func (*TieringConfig) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{96}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{118}
 }
 
 func (x *TieringConfig) GetId() string {
@@ -8994,7 +11122,7 @@ type LifecycleConfig struct {
 
 func (x *LifecycleConfig) Reset() {
 	*x = LifecycleConfig{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[97]
+	mi := &file_proto_metapb_meta_proto_msgTypes[119]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9006,7 +11134,7 @@ func (x *LifecycleConfig) String() string {
 func (*LifecycleConfig) ProtoMessage() {}
 
 func (x *LifecycleConfig) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[97]
+	mi := &file_proto_metapb_meta_proto_msgTypes[119]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9019,7 +11147,7 @@ func (x *LifecycleConfig) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LifecycleConfig.ProtoReflect.Descriptor instead.
 func (*LifecycleConfig) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{97}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{119}
 }
 
 func (x *LifecycleConfig) GetRules() []*LifecycleRule {
@@ -9052,7 +11180,7 @@ type LifecycleRule struct {
 
 func (x *LifecycleRule) Reset() {
 	*x = LifecycleRule{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[98]
+	mi := &file_proto_metapb_meta_proto_msgTypes[120]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9064,7 +11192,7 @@ func (x *LifecycleRule) String() string {
 func (*LifecycleRule) ProtoMessage() {}
 
 func (x *LifecycleRule) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[98]
+	mi := &file_proto_metapb_meta_proto_msgTypes[120]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9077,7 +11205,7 @@ func (x *LifecycleRule) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LifecycleRule.ProtoReflect.Descriptor instead.
 func (*LifecycleRule) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{98}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{120}
 }
 
 func (x *LifecycleRule) GetId() string {
@@ -9155,7 +11283,7 @@ type LifecycleFilter struct {
 
 func (x *LifecycleFilter) Reset() {
 	*x = LifecycleFilter{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[99]
+	mi := &file_proto_metapb_meta_proto_msgTypes[121]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9167,7 +11295,7 @@ func (x *LifecycleFilter) String() string {
 func (*LifecycleFilter) ProtoMessage() {}
 
 func (x *LifecycleFilter) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[99]
+	mi := &file_proto_metapb_meta_proto_msgTypes[121]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9180,7 +11308,7 @@ func (x *LifecycleFilter) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LifecycleFilter.ProtoReflect.Descriptor instead.
 func (*LifecycleFilter) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{99}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{121}
 }
 
 func (x *LifecycleFilter) GetPrefix() string {
@@ -9258,7 +11386,7 @@ type LifecycleTransition struct {
 
 func (x *LifecycleTransition) Reset() {
 	*x = LifecycleTransition{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[100]
+	mi := &file_proto_metapb_meta_proto_msgTypes[122]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9270,7 +11398,7 @@ func (x *LifecycleTransition) String() string {
 func (*LifecycleTransition) ProtoMessage() {}
 
 func (x *LifecycleTransition) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[100]
+	mi := &file_proto_metapb_meta_proto_msgTypes[122]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9283,7 +11411,7 @@ func (x *LifecycleTransition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LifecycleTransition.ProtoReflect.Descriptor instead.
 func (*LifecycleTransition) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{100}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{122}
 }
 
 func (x *LifecycleTransition) GetDays() uint32 {
@@ -9325,7 +11453,7 @@ type LifecycleExpiration struct {
 
 func (x *LifecycleExpiration) Reset() {
 	*x = LifecycleExpiration{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[101]
+	mi := &file_proto_metapb_meta_proto_msgTypes[123]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9337,7 +11465,7 @@ func (x *LifecycleExpiration) String() string {
 func (*LifecycleExpiration) ProtoMessage() {}
 
 func (x *LifecycleExpiration) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[101]
+	mi := &file_proto_metapb_meta_proto_msgTypes[123]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9350,7 +11478,7 @@ func (x *LifecycleExpiration) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LifecycleExpiration.ProtoReflect.Descriptor instead.
 func (*LifecycleExpiration) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{101}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{123}
 }
 
 func (x *LifecycleExpiration) GetDays() uint32 {
@@ -9384,7 +11512,7 @@ type LifecycleNoncurrentExpiration struct {
 
 func (x *LifecycleNoncurrentExpiration) Reset() {
 	*x = LifecycleNoncurrentExpiration{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[102]
+	mi := &file_proto_metapb_meta_proto_msgTypes[124]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9396,7 +11524,7 @@ func (x *LifecycleNoncurrentExpiration) String() string {
 func (*LifecycleNoncurrentExpiration) ProtoMessage() {}
 
 func (x *LifecycleNoncurrentExpiration) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[102]
+	mi := &file_proto_metapb_meta_proto_msgTypes[124]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9409,7 +11537,7 @@ func (x *LifecycleNoncurrentExpiration) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LifecycleNoncurrentExpiration.ProtoReflect.Descriptor instead.
 func (*LifecycleNoncurrentExpiration) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{102}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{124}
 }
 
 func (x *LifecycleNoncurrentExpiration) GetDays() uint32 {
@@ -9437,7 +11565,7 @@ type NotificationConfig struct {
 
 func (x *NotificationConfig) Reset() {
 	*x = NotificationConfig{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[103]
+	mi := &file_proto_metapb_meta_proto_msgTypes[125]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9449,7 +11577,7 @@ func (x *NotificationConfig) String() string {
 func (*NotificationConfig) ProtoMessage() {}
 
 func (x *NotificationConfig) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[103]
+	mi := &file_proto_metapb_meta_proto_msgTypes[125]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9462,7 +11590,7 @@ func (x *NotificationConfig) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NotificationConfig.ProtoReflect.Descriptor instead.
 func (*NotificationConfig) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{103}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{125}
 }
 
 func (x *NotificationConfig) GetRules() []*NotificationRule {
@@ -9493,7 +11621,7 @@ type NotificationRule struct {
 
 func (x *NotificationRule) Reset() {
 	*x = NotificationRule{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[104]
+	mi := &file_proto_metapb_meta_proto_msgTypes[126]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9505,7 +11633,7 @@ func (x *NotificationRule) String() string {
 func (*NotificationRule) ProtoMessage() {}
 
 func (x *NotificationRule) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[104]
+	mi := &file_proto_metapb_meta_proto_msgTypes[126]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9518,7 +11646,7 @@ func (x *NotificationRule) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NotificationRule.ProtoReflect.Descriptor instead.
 func (*NotificationRule) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{104}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{126}
 }
 
 func (x *NotificationRule) GetId() string {
@@ -9576,7 +11704,7 @@ type PublicAccessBlock struct {
 
 func (x *PublicAccessBlock) Reset() {
 	*x = PublicAccessBlock{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[105]
+	mi := &file_proto_metapb_meta_proto_msgTypes[127]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9588,7 +11716,7 @@ func (x *PublicAccessBlock) String() string {
 func (*PublicAccessBlock) ProtoMessage() {}
 
 func (x *PublicAccessBlock) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[105]
+	mi := &file_proto_metapb_meta_proto_msgTypes[127]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9601,7 +11729,7 @@ func (x *PublicAccessBlock) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PublicAccessBlock.ProtoReflect.Descriptor instead.
 func (*PublicAccessBlock) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{105}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{127}
 }
 
 func (x *PublicAccessBlock) GetBlockPublicAcls() bool {
@@ -9644,7 +11772,7 @@ type BucketLock struct {
 
 func (x *BucketLock) Reset() {
 	*x = BucketLock{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[106]
+	mi := &file_proto_metapb_meta_proto_msgTypes[128]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9656,7 +11784,7 @@ func (x *BucketLock) String() string {
 func (*BucketLock) ProtoMessage() {}
 
 func (x *BucketLock) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[106]
+	mi := &file_proto_metapb_meta_proto_msgTypes[128]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9669,7 +11797,7 @@ func (x *BucketLock) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BucketLock.ProtoReflect.Descriptor instead.
 func (*BucketLock) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{106}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{128}
 }
 
 func (x *BucketLock) GetMode() string {
@@ -9713,7 +11841,7 @@ type SysStore struct {
 
 func (x *SysStore) Reset() {
 	*x = SysStore{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[107]
+	mi := &file_proto_metapb_meta_proto_msgTypes[129]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9725,7 +11853,7 @@ func (x *SysStore) String() string {
 func (*SysStore) ProtoMessage() {}
 
 func (x *SysStore) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[107]
+	mi := &file_proto_metapb_meta_proto_msgTypes[129]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9738,7 +11866,7 @@ func (x *SysStore) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SysStore.ProtoReflect.Descriptor instead.
 func (*SysStore) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{107}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{129}
 }
 
 func (x *SysStore) GetFormat() uint32 {
@@ -9836,7 +11964,7 @@ type SysIdentity struct {
 
 func (x *SysIdentity) Reset() {
 	*x = SysIdentity{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[108]
+	mi := &file_proto_metapb_meta_proto_msgTypes[130]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9848,7 +11976,7 @@ func (x *SysIdentity) String() string {
 func (*SysIdentity) ProtoMessage() {}
 
 func (x *SysIdentity) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[108]
+	mi := &file_proto_metapb_meta_proto_msgTypes[130]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9861,7 +11989,7 @@ func (x *SysIdentity) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SysIdentity.ProtoReflect.Descriptor instead.
 func (*SysIdentity) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{108}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{130}
 }
 
 func (x *SysIdentity) GetGeneration() uint64 {
@@ -9933,7 +12061,7 @@ type SysCommand struct {
 
 func (x *SysCommand) Reset() {
 	*x = SysCommand{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[109]
+	mi := &file_proto_metapb_meta_proto_msgTypes[131]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9945,7 +12073,7 @@ func (x *SysCommand) String() string {
 func (*SysCommand) ProtoMessage() {}
 
 func (x *SysCommand) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[109]
+	mi := &file_proto_metapb_meta_proto_msgTypes[131]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9958,7 +12086,7 @@ func (x *SysCommand) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SysCommand.ProtoReflect.Descriptor instead.
 func (*SysCommand) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{109}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{131}
 }
 
 func (x *SysCommand) GetVersion() uint32 {
@@ -10623,7 +12751,7 @@ type InitStoreOp struct {
 
 func (x *InitStoreOp) Reset() {
 	*x = InitStoreOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[110]
+	mi := &file_proto_metapb_meta_proto_msgTypes[132]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10635,7 +12763,7 @@ func (x *InitStoreOp) String() string {
 func (*InitStoreOp) ProtoMessage() {}
 
 func (x *InitStoreOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[110]
+	mi := &file_proto_metapb_meta_proto_msgTypes[132]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10648,7 +12776,7 @@ func (x *InitStoreOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InitStoreOp.ProtoReflect.Descriptor instead.
 func (*InitStoreOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{110}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{132}
 }
 
 func (x *InitStoreOp) GetStoreId() string {
@@ -10709,7 +12837,7 @@ type PutDriveOp struct {
 
 func (x *PutDriveOp) Reset() {
 	*x = PutDriveOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[111]
+	mi := &file_proto_metapb_meta_proto_msgTypes[133]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10721,7 +12849,7 @@ func (x *PutDriveOp) String() string {
 func (*PutDriveOp) ProtoMessage() {}
 
 func (x *PutDriveOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[111]
+	mi := &file_proto_metapb_meta_proto_msgTypes[133]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10734,7 +12862,7 @@ func (x *PutDriveOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutDriveOp.ProtoReflect.Descriptor instead.
 func (*PutDriveOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{111}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{133}
 }
 
 func (x *PutDriveOp) GetDrive() *SysDrive {
@@ -10754,7 +12882,7 @@ type SetDriveStateOp struct {
 
 func (x *SetDriveStateOp) Reset() {
 	*x = SetDriveStateOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[112]
+	mi := &file_proto_metapb_meta_proto_msgTypes[134]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10766,7 +12894,7 @@ func (x *SetDriveStateOp) String() string {
 func (*SetDriveStateOp) ProtoMessage() {}
 
 func (x *SetDriveStateOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[112]
+	mi := &file_proto_metapb_meta_proto_msgTypes[134]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10779,7 +12907,7 @@ func (x *SetDriveStateOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetDriveStateOp.ProtoReflect.Descriptor instead.
 func (*SetDriveStateOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{112}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{134}
 }
 
 func (x *SetDriveStateOp) GetDrive() []byte {
@@ -10806,7 +12934,7 @@ type ReplaceDriveOp struct {
 
 func (x *ReplaceDriveOp) Reset() {
 	*x = ReplaceDriveOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[113]
+	mi := &file_proto_metapb_meta_proto_msgTypes[135]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10818,7 +12946,7 @@ func (x *ReplaceDriveOp) String() string {
 func (*ReplaceDriveOp) ProtoMessage() {}
 
 func (x *ReplaceDriveOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[113]
+	mi := &file_proto_metapb_meta_proto_msgTypes[135]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10831,7 +12959,7 @@ func (x *ReplaceDriveOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplaceDriveOp.ProtoReflect.Descriptor instead.
 func (*ReplaceDriveOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{113}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{135}
 }
 
 func (x *ReplaceDriveOp) GetOld() []byte {
@@ -10862,7 +12990,7 @@ type ReturnDriveOp struct {
 
 func (x *ReturnDriveOp) Reset() {
 	*x = ReturnDriveOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[114]
+	mi := &file_proto_metapb_meta_proto_msgTypes[136]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10874,7 +13002,7 @@ func (x *ReturnDriveOp) String() string {
 func (*ReturnDriveOp) ProtoMessage() {}
 
 func (x *ReturnDriveOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[114]
+	mi := &file_proto_metapb_meta_proto_msgTypes[136]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10887,7 +13015,7 @@ func (x *ReturnDriveOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReturnDriveOp.ProtoReflect.Descriptor instead.
 func (*ReturnDriveOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{114}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{136}
 }
 
 func (x *ReturnDriveOp) GetDrive() []byte {
@@ -10921,7 +13049,7 @@ type LeaveDriveOp struct {
 
 func (x *LeaveDriveOp) Reset() {
 	*x = LeaveDriveOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[115]
+	mi := &file_proto_metapb_meta_proto_msgTypes[137]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10933,7 +13061,7 @@ func (x *LeaveDriveOp) String() string {
 func (*LeaveDriveOp) ProtoMessage() {}
 
 func (x *LeaveDriveOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[115]
+	mi := &file_proto_metapb_meta_proto_msgTypes[137]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10946,7 +13074,7 @@ func (x *LeaveDriveOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaveDriveOp.ProtoReflect.Descriptor instead.
 func (*LeaveDriveOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{115}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{137}
 }
 
 func (x *LeaveDriveOp) GetDrive() []byte {
@@ -10975,7 +13103,7 @@ type RemoveDriveOp struct {
 
 func (x *RemoveDriveOp) Reset() {
 	*x = RemoveDriveOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[116]
+	mi := &file_proto_metapb_meta_proto_msgTypes[138]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10987,7 +13115,7 @@ func (x *RemoveDriveOp) String() string {
 func (*RemoveDriveOp) ProtoMessage() {}
 
 func (x *RemoveDriveOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[116]
+	mi := &file_proto_metapb_meta_proto_msgTypes[138]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11000,7 +13128,7 @@ func (x *RemoveDriveOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveDriveOp.ProtoReflect.Descriptor instead.
 func (*RemoveDriveOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{116}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{138}
 }
 
 func (x *RemoveDriveOp) GetDrive() []byte {
@@ -11034,7 +13162,7 @@ type ClosePGsOp struct {
 
 func (x *ClosePGsOp) Reset() {
 	*x = ClosePGsOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[117]
+	mi := &file_proto_metapb_meta_proto_msgTypes[139]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11046,7 +13174,7 @@ func (x *ClosePGsOp) String() string {
 func (*ClosePGsOp) ProtoMessage() {}
 
 func (x *ClosePGsOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[117]
+	mi := &file_proto_metapb_meta_proto_msgTypes[139]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11059,7 +13187,7 @@ func (x *ClosePGsOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClosePGsOp.ProtoReflect.Descriptor instead.
 func (*ClosePGsOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{117}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{139}
 }
 
 func (x *ClosePGsOp) GetPgs() []uint32 {
@@ -11085,7 +13213,7 @@ type RemovePGsOp struct {
 
 func (x *RemovePGsOp) Reset() {
 	*x = RemovePGsOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[118]
+	mi := &file_proto_metapb_meta_proto_msgTypes[140]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11097,7 +13225,7 @@ func (x *RemovePGsOp) String() string {
 func (*RemovePGsOp) ProtoMessage() {}
 
 func (x *RemovePGsOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[118]
+	mi := &file_proto_metapb_meta_proto_msgTypes[140]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11110,7 +13238,7 @@ func (x *RemovePGsOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemovePGsOp.ProtoReflect.Descriptor instead.
 func (*RemovePGsOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{118}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{140}
 }
 
 func (x *RemovePGsOp) GetPgs() []*PGAt {
@@ -11130,7 +13258,7 @@ type PGAt struct {
 
 func (x *PGAt) Reset() {
 	*x = PGAt{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[119]
+	mi := &file_proto_metapb_meta_proto_msgTypes[141]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11142,7 +13270,7 @@ func (x *PGAt) String() string {
 func (*PGAt) ProtoMessage() {}
 
 func (x *PGAt) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[119]
+	mi := &file_proto_metapb_meta_proto_msgTypes[141]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11155,7 +13283,7 @@ func (x *PGAt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PGAt.ProtoReflect.Descriptor instead.
 func (*PGAt) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{119}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{141}
 }
 
 func (x *PGAt) GetId() uint32 {
@@ -11186,7 +13314,7 @@ type FirstNodeOp struct {
 
 func (x *FirstNodeOp) Reset() {
 	*x = FirstNodeOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[120]
+	mi := &file_proto_metapb_meta_proto_msgTypes[142]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11198,7 +13326,7 @@ func (x *FirstNodeOp) String() string {
 func (*FirstNodeOp) ProtoMessage() {}
 
 func (x *FirstNodeOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[120]
+	mi := &file_proto_metapb_meta_proto_msgTypes[142]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11211,7 +13339,7 @@ func (x *FirstNodeOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FirstNodeOp.ProtoReflect.Descriptor instead.
 func (*FirstNodeOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{120}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{142}
 }
 
 func (x *FirstNodeOp) GetNode() *SysNode {
@@ -11247,7 +13375,7 @@ type RotateCAOp struct {
 
 func (x *RotateCAOp) Reset() {
 	*x = RotateCAOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[121]
+	mi := &file_proto_metapb_meta_proto_msgTypes[143]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11259,7 +13387,7 @@ func (x *RotateCAOp) String() string {
 func (*RotateCAOp) ProtoMessage() {}
 
 func (x *RotateCAOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[121]
+	mi := &file_proto_metapb_meta_proto_msgTypes[143]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11272,7 +13400,7 @@ func (x *RotateCAOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RotateCAOp.ProtoReflect.Descriptor instead.
 func (*RotateCAOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{121}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{143}
 }
 
 func (x *RotateCAOp) GetNext() *SysCA {
@@ -11303,7 +13431,7 @@ type StepCAOp struct {
 
 func (x *StepCAOp) Reset() {
 	*x = StepCAOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[122]
+	mi := &file_proto_metapb_meta_proto_msgTypes[144]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11315,7 +13443,7 @@ func (x *StepCAOp) String() string {
 func (*StepCAOp) ProtoMessage() {}
 
 func (x *StepCAOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[122]
+	mi := &file_proto_metapb_meta_proto_msgTypes[144]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11328,7 +13456,7 @@ func (x *StepCAOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StepCAOp.ProtoReflect.Descriptor instead.
 func (*StepCAOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{122}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{144}
 }
 
 func (x *StepCAOp) GetCertificate() []byte {
@@ -11375,7 +13503,7 @@ type PauseMovesOp struct {
 
 func (x *PauseMovesOp) Reset() {
 	*x = PauseMovesOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[123]
+	mi := &file_proto_metapb_meta_proto_msgTypes[145]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11387,7 +13515,7 @@ func (x *PauseMovesOp) String() string {
 func (*PauseMovesOp) ProtoMessage() {}
 
 func (x *PauseMovesOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[123]
+	mi := &file_proto_metapb_meta_proto_msgTypes[145]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11400,7 +13528,7 @@ func (x *PauseMovesOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseMovesOp.ProtoReflect.Descriptor instead.
 func (*PauseMovesOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{123}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{145}
 }
 
 func (x *PauseMovesOp) GetPaused() bool {
@@ -11419,7 +13547,7 @@ type PutPGsOp struct {
 
 func (x *PutPGsOp) Reset() {
 	*x = PutPGsOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[124]
+	mi := &file_proto_metapb_meta_proto_msgTypes[146]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11431,7 +13559,7 @@ func (x *PutPGsOp) String() string {
 func (*PutPGsOp) ProtoMessage() {}
 
 func (x *PutPGsOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[124]
+	mi := &file_proto_metapb_meta_proto_msgTypes[146]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11444,7 +13572,7 @@ func (x *PutPGsOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutPGsOp.ProtoReflect.Descriptor instead.
 func (*PutPGsOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{124}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{146}
 }
 
 func (x *PutPGsOp) GetPgs() []*SysPG {
@@ -11465,7 +13593,7 @@ type UpdatePGOp struct {
 
 func (x *UpdatePGOp) Reset() {
 	*x = UpdatePGOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[125]
+	mi := &file_proto_metapb_meta_proto_msgTypes[147]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11477,7 +13605,7 @@ func (x *UpdatePGOp) String() string {
 func (*UpdatePGOp) ProtoMessage() {}
 
 func (x *UpdatePGOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[125]
+	mi := &file_proto_metapb_meta_proto_msgTypes[147]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11490,7 +13618,7 @@ func (x *UpdatePGOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdatePGOp.ProtoReflect.Descriptor instead.
 func (*UpdatePGOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{125}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{147}
 }
 
 func (x *UpdatePGOp) GetPg() *SysPG {
@@ -11525,7 +13653,7 @@ type LostOne struct {
 
 func (x *LostOne) Reset() {
 	*x = LostOne{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[126]
+	mi := &file_proto_metapb_meta_proto_msgTypes[148]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11537,7 +13665,7 @@ func (x *LostOne) String() string {
 func (*LostOne) ProtoMessage() {}
 
 func (x *LostOne) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[126]
+	mi := &file_proto_metapb_meta_proto_msgTypes[148]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11550,7 +13678,7 @@ func (x *LostOne) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LostOne.ProtoReflect.Descriptor instead.
 func (*LostOne) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{126}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{148}
 }
 
 func (x *LostOne) GetNode() string {
@@ -11576,7 +13704,7 @@ type PutGroupOp struct {
 
 func (x *PutGroupOp) Reset() {
 	*x = PutGroupOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[127]
+	mi := &file_proto_metapb_meta_proto_msgTypes[149]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11588,7 +13716,7 @@ func (x *PutGroupOp) String() string {
 func (*PutGroupOp) ProtoMessage() {}
 
 func (x *PutGroupOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[127]
+	mi := &file_proto_metapb_meta_proto_msgTypes[149]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11601,7 +13729,7 @@ func (x *PutGroupOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutGroupOp.ProtoReflect.Descriptor instead.
 func (*PutGroupOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{127}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{149}
 }
 
 func (x *PutGroupOp) GetGroup() *SysGroup {
@@ -11620,7 +13748,7 @@ type CreateBucketOp struct {
 
 func (x *CreateBucketOp) Reset() {
 	*x = CreateBucketOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[128]
+	mi := &file_proto_metapb_meta_proto_msgTypes[150]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11632,7 +13760,7 @@ func (x *CreateBucketOp) String() string {
 func (*CreateBucketOp) ProtoMessage() {}
 
 func (x *CreateBucketOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[128]
+	mi := &file_proto_metapb_meta_proto_msgTypes[150]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11645,7 +13773,7 @@ func (x *CreateBucketOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateBucketOp.ProtoReflect.Descriptor instead.
 func (*CreateBucketOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{128}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{150}
 }
 
 func (x *CreateBucketOp) GetBucket() *SysBucket {
@@ -11667,7 +13795,7 @@ type SetBucketStateOp struct {
 
 func (x *SetBucketStateOp) Reset() {
 	*x = SetBucketStateOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[129]
+	mi := &file_proto_metapb_meta_proto_msgTypes[151]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11679,7 +13807,7 @@ func (x *SetBucketStateOp) String() string {
 func (*SetBucketStateOp) ProtoMessage() {}
 
 func (x *SetBucketStateOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[129]
+	mi := &file_proto_metapb_meta_proto_msgTypes[151]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11692,7 +13820,7 @@ func (x *SetBucketStateOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetBucketStateOp.ProtoReflect.Descriptor instead.
 func (*SetBucketStateOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{129}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{151}
 }
 
 func (x *SetBucketStateOp) GetBucket() uint64 {
@@ -11733,7 +13861,7 @@ type RemoveBucketOp struct {
 
 func (x *RemoveBucketOp) Reset() {
 	*x = RemoveBucketOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[130]
+	mi := &file_proto_metapb_meta_proto_msgTypes[152]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11745,7 +13873,7 @@ func (x *RemoveBucketOp) String() string {
 func (*RemoveBucketOp) ProtoMessage() {}
 
 func (x *RemoveBucketOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[130]
+	mi := &file_proto_metapb_meta_proto_msgTypes[152]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11758,7 +13886,7 @@ func (x *RemoveBucketOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveBucketOp.ProtoReflect.Descriptor instead.
 func (*RemoveBucketOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{130}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{152}
 }
 
 func (x *RemoveBucketOp) GetBucket() uint64 {
@@ -11792,13 +13920,15 @@ type SetBucketConfigOp struct {
 	Setting           *SetSetting            `protobuf:"bytes,10,opt,name=setting,proto3" json:"setting,omitempty"`                          // from format 2 on
 	Acl               *SetACL                `protobuf:"bytes,110,opt,name=acl,proto3" json:"acl,omitempty"`                                 // from format 2 on. InvalidState: the bucket's ownership is BucketOwnerEnforced
 	ChangeTags        *ChangeTags            `protobuf:"bytes,160,opt,name=change_tags,json=changeTags,proto3" json:"change_tags,omitempty"` // from format 2 on
+	Replication       *ReplicationConfig     `protobuf:"bytes,170,opt,name=replication,proto3" json:"replication,omitempty"`                 // replaces the rules, or removes them if it has none; InvalidState: versioning is not enabled. From format 3 on
+	Home              *BucketHome            `protobuf:"bytes,171,opt,name=home,proto3" json:"home,omitempty"`                               // Conflict: the bucket has a home with a higher number, or with the same number and a higher store ID. From format 3 on
 	unknownFields     protoimpl.UnknownFields
 	sizeCache         protoimpl.SizeCache
 }
 
 func (x *SetBucketConfigOp) Reset() {
 	*x = SetBucketConfigOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[131]
+	mi := &file_proto_metapb_meta_proto_msgTypes[153]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11810,7 +13940,7 @@ func (x *SetBucketConfigOp) String() string {
 func (*SetBucketConfigOp) ProtoMessage() {}
 
 func (x *SetBucketConfigOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[131]
+	mi := &file_proto_metapb_meta_proto_msgTypes[153]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11823,7 +13953,7 @@ func (x *SetBucketConfigOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetBucketConfigOp.ProtoReflect.Descriptor instead.
 func (*SetBucketConfigOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{131}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{153}
 }
 
 func (x *SetBucketConfigOp) GetBucket() uint64 {
@@ -11910,6 +14040,20 @@ func (x *SetBucketConfigOp) GetChangeTags() *ChangeTags {
 	return nil
 }
 
+func (x *SetBucketConfigOp) GetReplication() *ReplicationConfig {
+	if x != nil {
+		return x.Replication
+	}
+	return nil
+}
+
+func (x *SetBucketConfigOp) GetHome() *BucketHome {
+	if x != nil {
+		return x.Home
+	}
+	return nil
+}
+
 // ChangeTags puts single tags, in the place of those with their names, and removes others; that one is not there is no error.
 type ChangeTags struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -11921,7 +14065,7 @@ type ChangeTags struct {
 
 func (x *ChangeTags) Reset() {
 	*x = ChangeTags{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[132]
+	mi := &file_proto_metapb_meta_proto_msgTypes[154]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11933,7 +14077,7 @@ func (x *ChangeTags) String() string {
 func (*ChangeTags) ProtoMessage() {}
 
 func (x *ChangeTags) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[132]
+	mi := &file_proto_metapb_meta_proto_msgTypes[154]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11946,7 +14090,7 @@ func (x *ChangeTags) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeTags.ProtoReflect.Descriptor instead.
 func (*ChangeTags) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{132}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{154}
 }
 
 func (x *ChangeTags) GetPut() []*KV {
@@ -11975,7 +14119,7 @@ type SetSetting struct {
 
 func (x *SetSetting) Reset() {
 	*x = SetSetting{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[133]
+	mi := &file_proto_metapb_meta_proto_msgTypes[155]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11987,7 +14131,7 @@ func (x *SetSetting) String() string {
 func (*SetSetting) ProtoMessage() {}
 
 func (x *SetSetting) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[133]
+	mi := &file_proto_metapb_meta_proto_msgTypes[155]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12000,7 +14144,7 @@ func (x *SetSetting) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetSetting.ProtoReflect.Descriptor instead.
 func (*SetSetting) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{133}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{155}
 }
 
 func (x *SetSetting) GetName() string {
@@ -12034,7 +14178,7 @@ type SetNotification struct {
 
 func (x *SetNotification) Reset() {
 	*x = SetNotification{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[134]
+	mi := &file_proto_metapb_meta_proto_msgTypes[156]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12046,7 +14190,7 @@ func (x *SetNotification) String() string {
 func (*SetNotification) ProtoMessage() {}
 
 func (x *SetNotification) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[134]
+	mi := &file_proto_metapb_meta_proto_msgTypes[156]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12059,7 +14203,7 @@ func (x *SetNotification) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetNotification.ProtoReflect.Descriptor instead.
 func (*SetNotification) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{134}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{156}
 }
 
 func (x *SetNotification) GetConfig() *NotificationConfig {
@@ -12081,7 +14225,7 @@ type SetTiering struct {
 
 func (x *SetTiering) Reset() {
 	*x = SetTiering{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[135]
+	mi := &file_proto_metapb_meta_proto_msgTypes[157]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12093,7 +14237,7 @@ func (x *SetTiering) String() string {
 func (*SetTiering) ProtoMessage() {}
 
 func (x *SetTiering) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[135]
+	mi := &file_proto_metapb_meta_proto_msgTypes[157]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12106,7 +14250,7 @@ func (x *SetTiering) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetTiering.ProtoReflect.Descriptor instead.
 func (*SetTiering) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{135}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{157}
 }
 
 func (x *SetTiering) GetPut() *TieringConfig {
@@ -12132,7 +14276,7 @@ type SetLifecycle struct {
 
 func (x *SetLifecycle) Reset() {
 	*x = SetLifecycle{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[136]
+	mi := &file_proto_metapb_meta_proto_msgTypes[158]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12144,7 +14288,7 @@ func (x *SetLifecycle) String() string {
 func (*SetLifecycle) ProtoMessage() {}
 
 func (x *SetLifecycle) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[136]
+	mi := &file_proto_metapb_meta_proto_msgTypes[158]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12157,7 +14301,7 @@ func (x *SetLifecycle) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetLifecycle.ProtoReflect.Descriptor instead.
 func (*SetLifecycle) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{136}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{158}
 }
 
 func (x *SetLifecycle) GetConfig() *LifecycleConfig {
@@ -12176,7 +14320,7 @@ type SetPublicAccessBlock struct {
 
 func (x *SetPublicAccessBlock) Reset() {
 	*x = SetPublicAccessBlock{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[137]
+	mi := &file_proto_metapb_meta_proto_msgTypes[159]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12188,7 +14332,7 @@ func (x *SetPublicAccessBlock) String() string {
 func (*SetPublicAccessBlock) ProtoMessage() {}
 
 func (x *SetPublicAccessBlock) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[137]
+	mi := &file_proto_metapb_meta_proto_msgTypes[159]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12201,7 +14345,7 @@ func (x *SetPublicAccessBlock) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetPublicAccessBlock.ProtoReflect.Descriptor instead.
 func (*SetPublicAccessBlock) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{137}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{159}
 }
 
 func (x *SetPublicAccessBlock) GetBlock() *PublicAccessBlock {
@@ -12222,7 +14366,7 @@ type SetOwnershipControls struct {
 
 func (x *SetOwnershipControls) Reset() {
 	*x = SetOwnershipControls{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[138]
+	mi := &file_proto_metapb_meta_proto_msgTypes[160]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12234,7 +14378,7 @@ func (x *SetOwnershipControls) String() string {
 func (*SetOwnershipControls) ProtoMessage() {}
 
 func (x *SetOwnershipControls) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[138]
+	mi := &file_proto_metapb_meta_proto_msgTypes[160]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12247,7 +14391,7 @@ func (x *SetOwnershipControls) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetOwnershipControls.ProtoReflect.Descriptor instead.
 func (*SetOwnershipControls) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{138}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{160}
 }
 
 func (x *SetOwnershipControls) GetDeleted() bool {
@@ -12274,7 +14418,7 @@ type BucketRowsDoneOp struct {
 
 func (x *BucketRowsDoneOp) Reset() {
 	*x = BucketRowsDoneOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[139]
+	mi := &file_proto_metapb_meta_proto_msgTypes[161]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12286,7 +14430,7 @@ func (x *BucketRowsDoneOp) String() string {
 func (*BucketRowsDoneOp) ProtoMessage() {}
 
 func (x *BucketRowsDoneOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[139]
+	mi := &file_proto_metapb_meta_proto_msgTypes[161]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12299,7 +14443,7 @@ func (x *BucketRowsDoneOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BucketRowsDoneOp.ProtoReflect.Descriptor instead.
 func (*BucketRowsDoneOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{139}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{161}
 }
 
 func (x *BucketRowsDoneOp) GetBucket() uint64 {
@@ -12326,7 +14470,7 @@ type DriveStartedOp struct {
 
 func (x *DriveStartedOp) Reset() {
 	*x = DriveStartedOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[140]
+	mi := &file_proto_metapb_meta_proto_msgTypes[162]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12338,7 +14482,7 @@ func (x *DriveStartedOp) String() string {
 func (*DriveStartedOp) ProtoMessage() {}
 
 func (x *DriveStartedOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[140]
+	mi := &file_proto_metapb_meta_proto_msgTypes[162]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12351,7 +14495,7 @@ func (x *DriveStartedOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DriveStartedOp.ProtoReflect.Descriptor instead.
 func (*DriveStartedOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{140}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{162}
 }
 
 func (x *DriveStartedOp) GetDrive() []byte {
@@ -12378,7 +14522,7 @@ type AddNodeOp struct {
 
 func (x *AddNodeOp) Reset() {
 	*x = AddNodeOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[141]
+	mi := &file_proto_metapb_meta_proto_msgTypes[163]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12390,7 +14534,7 @@ func (x *AddNodeOp) String() string {
 func (*AddNodeOp) ProtoMessage() {}
 
 func (x *AddNodeOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[141]
+	mi := &file_proto_metapb_meta_proto_msgTypes[163]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12403,7 +14547,7 @@ func (x *AddNodeOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddNodeOp.ProtoReflect.Descriptor instead.
 func (*AddNodeOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{141}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{163}
 }
 
 func (x *AddNodeOp) GetNode() *SysNode {
@@ -12434,7 +14578,7 @@ type NodeStartedOp struct {
 
 func (x *NodeStartedOp) Reset() {
 	*x = NodeStartedOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[142]
+	mi := &file_proto_metapb_meta_proto_msgTypes[164]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12446,7 +14590,7 @@ func (x *NodeStartedOp) String() string {
 func (*NodeStartedOp) ProtoMessage() {}
 
 func (x *NodeStartedOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[142]
+	mi := &file_proto_metapb_meta_proto_msgTypes[164]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12459,7 +14603,7 @@ func (x *NodeStartedOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeStartedOp.ProtoReflect.Descriptor instead.
 func (*NodeStartedOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{142}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{164}
 }
 
 func (x *NodeStartedOp) GetNode() string {
@@ -12513,7 +14657,7 @@ type NodesDownOp struct {
 
 func (x *NodesDownOp) Reset() {
 	*x = NodesDownOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[143]
+	mi := &file_proto_metapb_meta_proto_msgTypes[165]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12525,7 +14669,7 @@ func (x *NodesDownOp) String() string {
 func (*NodesDownOp) ProtoMessage() {}
 
 func (x *NodesDownOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[143]
+	mi := &file_proto_metapb_meta_proto_msgTypes[165]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12538,7 +14682,7 @@ func (x *NodesDownOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodesDownOp.ProtoReflect.Descriptor instead.
 func (*NodesDownOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{143}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{165}
 }
 
 func (x *NodesDownOp) GetNodes() []*NodeRef {
@@ -12558,7 +14702,7 @@ type NodeRef struct {
 
 func (x *NodeRef) Reset() {
 	*x = NodeRef{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[144]
+	mi := &file_proto_metapb_meta_proto_msgTypes[166]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12570,7 +14714,7 @@ func (x *NodeRef) String() string {
 func (*NodeRef) ProtoMessage() {}
 
 func (x *NodeRef) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[144]
+	mi := &file_proto_metapb_meta_proto_msgTypes[166]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12583,7 +14727,7 @@ func (x *NodeRef) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeRef.ProtoReflect.Descriptor instead.
 func (*NodeRef) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{144}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{166}
 }
 
 func (x *NodeRef) GetNode() string {
@@ -12610,7 +14754,7 @@ type LeaveNodeOp struct {
 
 func (x *LeaveNodeOp) Reset() {
 	*x = LeaveNodeOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[145]
+	mi := &file_proto_metapb_meta_proto_msgTypes[167]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12622,7 +14766,7 @@ func (x *LeaveNodeOp) String() string {
 func (*LeaveNodeOp) ProtoMessage() {}
 
 func (x *LeaveNodeOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[145]
+	mi := &file_proto_metapb_meta_proto_msgTypes[167]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12635,7 +14779,7 @@ func (x *LeaveNodeOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaveNodeOp.ProtoReflect.Descriptor instead.
 func (*LeaveNodeOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{145}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{167}
 }
 
 func (x *LeaveNodeOp) GetNode() string {
@@ -12664,7 +14808,7 @@ type RemoveNodeOp struct {
 
 func (x *RemoveNodeOp) Reset() {
 	*x = RemoveNodeOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[146]
+	mi := &file_proto_metapb_meta_proto_msgTypes[168]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12676,7 +14820,7 @@ func (x *RemoveNodeOp) String() string {
 func (*RemoveNodeOp) ProtoMessage() {}
 
 func (x *RemoveNodeOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[146]
+	mi := &file_proto_metapb_meta_proto_msgTypes[168]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12689,7 +14833,7 @@ func (x *RemoveNodeOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveNodeOp.ProtoReflect.Descriptor instead.
 func (*RemoveNodeOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{146}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{168}
 }
 
 func (x *RemoveNodeOp) GetNode() string {
@@ -12723,7 +14867,7 @@ type PutTokenOp struct {
 
 func (x *PutTokenOp) Reset() {
 	*x = PutTokenOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[147]
+	mi := &file_proto_metapb_meta_proto_msgTypes[169]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12735,7 +14879,7 @@ func (x *PutTokenOp) String() string {
 func (*PutTokenOp) ProtoMessage() {}
 
 func (x *PutTokenOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[147]
+	mi := &file_proto_metapb_meta_proto_msgTypes[169]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12748,7 +14892,7 @@ func (x *PutTokenOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutTokenOp.ProtoReflect.Descriptor instead.
 func (*PutTokenOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{147}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{169}
 }
 
 func (x *PutTokenOp) GetId() []byte {
@@ -12775,7 +14919,7 @@ type PutCAOp struct {
 
 func (x *PutCAOp) Reset() {
 	*x = PutCAOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[148]
+	mi := &file_proto_metapb_meta_proto_msgTypes[170]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12787,7 +14931,7 @@ func (x *PutCAOp) String() string {
 func (*PutCAOp) ProtoMessage() {}
 
 func (x *PutCAOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[148]
+	mi := &file_proto_metapb_meta_proto_msgTypes[170]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12800,7 +14944,7 @@ func (x *PutCAOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutCAOp.ProtoReflect.Descriptor instead.
 func (*PutCAOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{148}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{170}
 }
 
 func (x *PutCAOp) GetSealed() []byte {
@@ -12832,7 +14976,7 @@ type SetReplicasOp struct {
 
 func (x *SetReplicasOp) Reset() {
 	*x = SetReplicasOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[149]
+	mi := &file_proto_metapb_meta_proto_msgTypes[171]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12844,7 +14988,7 @@ func (x *SetReplicasOp) String() string {
 func (*SetReplicasOp) ProtoMessage() {}
 
 func (x *SetReplicasOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[149]
+	mi := &file_proto_metapb_meta_proto_msgTypes[171]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12857,7 +15001,7 @@ func (x *SetReplicasOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetReplicasOp.ProtoReflect.Descriptor instead.
 func (*SetReplicasOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{149}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{171}
 }
 
 func (x *SetReplicasOp) GetGroup() uint64 {
@@ -12912,7 +15056,7 @@ type OutdoEpochsOp struct {
 
 func (x *OutdoEpochsOp) Reset() {
 	*x = OutdoEpochsOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[150]
+	mi := &file_proto_metapb_meta_proto_msgTypes[172]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12924,7 +15068,7 @@ func (x *OutdoEpochsOp) String() string {
 func (*OutdoEpochsOp) ProtoMessage() {}
 
 func (x *OutdoEpochsOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[150]
+	mi := &file_proto_metapb_meta_proto_msgTypes[172]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12937,7 +15081,7 @@ func (x *OutdoEpochsOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OutdoEpochsOp.ProtoReflect.Descriptor instead.
 func (*OutdoEpochsOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{150}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{172}
 }
 
 func (x *OutdoEpochsOp) GetPgs() []*PGAt {
@@ -12958,7 +15102,7 @@ type AdoptPGsOp struct {
 
 func (x *AdoptPGsOp) Reset() {
 	*x = AdoptPGsOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[151]
+	mi := &file_proto_metapb_meta_proto_msgTypes[173]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12970,7 +15114,7 @@ func (x *AdoptPGsOp) String() string {
 func (*AdoptPGsOp) ProtoMessage() {}
 
 func (x *AdoptPGsOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[151]
+	mi := &file_proto_metapb_meta_proto_msgTypes[173]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12983,7 +15127,7 @@ func (x *AdoptPGsOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AdoptPGsOp.ProtoReflect.Descriptor instead.
 func (*AdoptPGsOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{151}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{173}
 }
 
 func (x *AdoptPGsOp) GetPgs() []*SysPG {
@@ -13002,7 +15146,7 @@ type RelinkedOp struct {
 
 func (x *RelinkedOp) Reset() {
 	*x = RelinkedOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[152]
+	mi := &file_proto_metapb_meta_proto_msgTypes[174]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13014,7 +15158,7 @@ func (x *RelinkedOp) String() string {
 func (*RelinkedOp) ProtoMessage() {}
 
 func (x *RelinkedOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[152]
+	mi := &file_proto_metapb_meta_proto_msgTypes[174]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13027,7 +15171,7 @@ func (x *RelinkedOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RelinkedOp.ProtoReflect.Descriptor instead.
 func (*RelinkedOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{152}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{174}
 }
 
 func (x *RelinkedOp) GetIfRelinkMs() int64 {
@@ -13047,7 +15191,7 @@ type ReplicaLostOp struct {
 
 func (x *ReplicaLostOp) Reset() {
 	*x = ReplicaLostOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[153]
+	mi := &file_proto_metapb_meta_proto_msgTypes[175]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13059,7 +15203,7 @@ func (x *ReplicaLostOp) String() string {
 func (*ReplicaLostOp) ProtoMessage() {}
 
 func (x *ReplicaLostOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[153]
+	mi := &file_proto_metapb_meta_proto_msgTypes[175]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13072,7 +15216,7 @@ func (x *ReplicaLostOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplicaLostOp.ProtoReflect.Descriptor instead.
 func (*ReplicaLostOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{153}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{175}
 }
 
 func (x *ReplicaLostOp) GetGroup() uint64 {
@@ -13099,7 +15243,7 @@ type PutTargetOp struct {
 
 func (x *PutTargetOp) Reset() {
 	*x = PutTargetOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[154]
+	mi := &file_proto_metapb_meta_proto_msgTypes[176]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13111,7 +15255,7 @@ func (x *PutTargetOp) String() string {
 func (*PutTargetOp) ProtoMessage() {}
 
 func (x *PutTargetOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[154]
+	mi := &file_proto_metapb_meta_proto_msgTypes[176]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13124,7 +15268,7 @@ func (x *PutTargetOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutTargetOp.ProtoReflect.Descriptor instead.
 func (*PutTargetOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{154}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{176}
 }
 
 func (x *PutTargetOp) GetTarget() *SysTarget {
@@ -13151,7 +15295,7 @@ type RemoveTargetOp struct {
 
 func (x *RemoveTargetOp) Reset() {
 	*x = RemoveTargetOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[155]
+	mi := &file_proto_metapb_meta_proto_msgTypes[177]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13163,7 +15307,7 @@ func (x *RemoveTargetOp) String() string {
 func (*RemoveTargetOp) ProtoMessage() {}
 
 func (x *RemoveTargetOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[155]
+	mi := &file_proto_metapb_meta_proto_msgTypes[177]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13176,7 +15320,7 @@ func (x *RemoveTargetOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveTargetOp.ProtoReflect.Descriptor instead.
 func (*RemoveTargetOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{155}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{177}
 }
 
 func (x *RemoveTargetOp) GetName() string {
@@ -13205,7 +15349,7 @@ type RaiseFormatOp struct {
 
 func (x *RaiseFormatOp) Reset() {
 	*x = RaiseFormatOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[156]
+	mi := &file_proto_metapb_meta_proto_msgTypes[178]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13217,7 +15361,7 @@ func (x *RaiseFormatOp) String() string {
 func (*RaiseFormatOp) ProtoMessage() {}
 
 func (x *RaiseFormatOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[156]
+	mi := &file_proto_metapb_meta_proto_msgTypes[178]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13230,7 +15374,7 @@ func (x *RaiseFormatOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RaiseFormatOp.ProtoReflect.Descriptor instead.
 func (*RaiseFormatOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{156}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{178}
 }
 
 func (x *RaiseFormatOp) GetFormat() uint32 {
@@ -13258,7 +15402,7 @@ type ChangeIdentitiesOp struct {
 
 func (x *ChangeIdentitiesOp) Reset() {
 	*x = ChangeIdentitiesOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[157]
+	mi := &file_proto_metapb_meta_proto_msgTypes[179]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13270,7 +15414,7 @@ func (x *ChangeIdentitiesOp) String() string {
 func (*ChangeIdentitiesOp) ProtoMessage() {}
 
 func (x *ChangeIdentitiesOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[157]
+	mi := &file_proto_metapb_meta_proto_msgTypes[179]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13283,7 +15427,7 @@ func (x *ChangeIdentitiesOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeIdentitiesOp.ProtoReflect.Descriptor instead.
 func (*ChangeIdentitiesOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{157}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{179}
 }
 
 func (x *ChangeIdentitiesOp) GetChanges() []*IdentityChange {
@@ -13313,7 +15457,7 @@ type IdentityChange struct {
 
 func (x *IdentityChange) Reset() {
 	*x = IdentityChange{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[158]
+	mi := &file_proto_metapb_meta_proto_msgTypes[180]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13325,7 +15469,7 @@ func (x *IdentityChange) String() string {
 func (*IdentityChange) ProtoMessage() {}
 
 func (x *IdentityChange) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[158]
+	mi := &file_proto_metapb_meta_proto_msgTypes[180]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13338,7 +15482,7 @@ func (x *IdentityChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use IdentityChange.ProtoReflect.Descriptor instead.
 func (*IdentityChange) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{158}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{180}
 }
 
 func (x *IdentityChange) GetKey() string {
@@ -13385,7 +15529,7 @@ type ReleaseUnnamedOp struct {
 
 func (x *ReleaseUnnamedOp) Reset() {
 	*x = ReleaseUnnamedOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[159]
+	mi := &file_proto_metapb_meta_proto_msgTypes[181]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13397,7 +15541,7 @@ func (x *ReleaseUnnamedOp) String() string {
 func (*ReleaseUnnamedOp) ProtoMessage() {}
 
 func (x *ReleaseUnnamedOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[159]
+	mi := &file_proto_metapb_meta_proto_msgTypes[181]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13410,7 +15554,7 @@ func (x *ReleaseUnnamedOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReleaseUnnamedOp.ProtoReflect.Descriptor instead.
 func (*ReleaseUnnamedOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{159}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{181}
 }
 
 type NewGroupOp struct {
@@ -13421,7 +15565,7 @@ type NewGroupOp struct {
 
 func (x *NewGroupOp) Reset() {
 	*x = NewGroupOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[160]
+	mi := &file_proto_metapb_meta_proto_msgTypes[182]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13433,7 +15577,7 @@ func (x *NewGroupOp) String() string {
 func (*NewGroupOp) ProtoMessage() {}
 
 func (x *NewGroupOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[160]
+	mi := &file_proto_metapb_meta_proto_msgTypes[182]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13446,7 +15590,7 @@ func (x *NewGroupOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NewGroupOp.ProtoReflect.Descriptor instead.
 func (*NewGroupOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{160}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{182}
 }
 
 type PutRangesOp struct {
@@ -13458,7 +15602,7 @@ type PutRangesOp struct {
 
 func (x *PutRangesOp) Reset() {
 	*x = PutRangesOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[161]
+	mi := &file_proto_metapb_meta_proto_msgTypes[183]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13470,7 +15614,7 @@ func (x *PutRangesOp) String() string {
 func (*PutRangesOp) ProtoMessage() {}
 
 func (x *PutRangesOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[161]
+	mi := &file_proto_metapb_meta_proto_msgTypes[183]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13483,7 +15627,7 @@ func (x *PutRangesOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutRangesOp.ProtoReflect.Descriptor instead.
 func (*PutRangesOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{161}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{183}
 }
 
 func (x *PutRangesOp) GetRanges() []*SysGroup {
@@ -13510,7 +15654,7 @@ type SysResult struct {
 
 func (x *SysResult) Reset() {
 	*x = SysResult{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[162]
+	mi := &file_proto_metapb_meta_proto_msgTypes[184]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13522,7 +15666,7 @@ func (x *SysResult) String() string {
 func (*SysResult) ProtoMessage() {}
 
 func (x *SysResult) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[162]
+	mi := &file_proto_metapb_meta_proto_msgTypes[184]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13535,7 +15679,7 @@ func (x *SysResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SysResult.ProtoReflect.Descriptor instead.
 func (*SysResult) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{162}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{184}
 }
 
 func (x *SysResult) GetKind() uint32 {
@@ -13710,7 +15854,7 @@ const file_proto_metapb_meta_proto_rawDesc = "" +
 	"\x05WRITE\x10\x02\x12\f\n" +
 	"\bREAD_ACP\x10\x03\x12\r\n" +
 	"\tWRITE_ACP\x10\x04\x12\x10\n" +
-	"\fFULL_CONTROL\x10\x05\"\xd7\x04\n" +
+	"\fFULL_CONTROL\x10\x05\"\xa6\x05\n" +
 	"\tObjectRow\x12\x16\n" +
 	"\x06format\x18\x01 \x01(\rR\x06format\x12\x10\n" +
 	"\x03seq\x18\x02 \x01(\x04R\x03seq\x12\x14\n" +
@@ -13732,7 +15876,20 @@ const file_proto_metapb_meta_proto_rawDesc = "" +
 	"\rnoncurrent_ms\x18\x0e \x01(\x03R\fnoncurrentMs\x120\n" +
 	"\arestore\x18\x0f \x01(\v2\x16.cairn.meta.v1.RestoreR\arestore\x120\n" +
 	"\atiering\x18\x10 \x01(\v2\x16.cairn.meta.v1.TieringR\atiering\x12$\n" +
-	"\x0eclass_since_ms\x18\x11 \x01(\x03R\fclassSinceMs\"\xb5\x01\n" +
+	"\x0eclass_since_ms\x18\x11 \x01(\x03R\fclassSinceMs\x12.\n" +
+	"\x04sync\x18\x12 \x01(\v2\x1a.cairn.meta.v1.VersionSyncR\x04sync\x12\x1d\n" +
+	"\n" +
+	"removed_ms\x18\x13 \x01(\x03R\tremovedMs\"\xae\x02\n" +
+	"\vVersionSync\x12\x16\n" +
+	"\x06change\x18\x01 \x01(\x04R\x06change\x12\x1a\n" +
+	"\bexisting\x18\x02 \x01(\bR\bexisting\x12\x18\n" +
+	"\areplica\x18\x03 \x01(\bR\areplica\x12\x17\n" +
+	"\atags_at\x18\x04 \x01(\x04R\x06tagsAt\x12\x15\n" +
+	"\x06acl_at\x18\x05 \x01(\x04R\x05aclAt\x12\x17\n" +
+	"\ahold_at\x18\x06 \x01(\x04R\x06holdAt\x12!\n" +
+	"\fretention_at\x18\a \x01(\x04R\vretentionAt\x12+\n" +
+	"\x11default_retention\x18\b \x01(\bR\x10defaultRetention\x128\n" +
+	"\x06status\x18\t \x01(\x0e2 .cairn.meta.v1.ReplicationStatusR\x06status\"\xb5\x01\n" +
 	"\aTiering\x12/\n" +
 	"\x04tier\x18\x01 \x01(\x0e2\x1b.cairn.meta.v1.Tiering.TierR\x04tier\x12\x1f\n" +
 	"\vaccessed_ms\x18\x02 \x01(\x03R\n" +
@@ -13798,7 +15955,7 @@ const file_proto_metapb_meta_proto_rawDesc = "" +
 	"\fparts_digest\x18\t \x01(\fR\vpartsDigest\x12\x12\n" +
 	"\x04size\x18\n" +
 	" \x01(\x04R\x04size\x12!\n" +
-	"\fpart_numbers\x18\v \x03(\rR\vpartNumbers\"\xc0\x03\n" +
+	"\fpart_numbers\x18\v \x03(\rR\vpartNumbers\"\xb3\x04\n" +
 	"\tBucketRow\x12\x16\n" +
 	"\x06format\x18\x01 \x01(\rR\x06format\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\x04R\x02id\x12\x1e\n" +
@@ -13817,7 +15974,9 @@ const file_proto_metapb_meta_proto_rawDesc = "" +
 	"\adropped\x18\n" +
 	" \x01(\bR\adropped\x12,\n" +
 	"\x12default_lock_years\x18\v \x01(\rR\x10defaultLockYears\x123\n" +
-	"\x06events\x18\f \x01(\v2\x1b.cairn.meta.v1.BucketEventsR\x06events\"\xbc\x01\n" +
+	"\x06events\x18\f \x01(\v2\x1b.cairn.meta.v1.BucketEventsR\x06events\x12B\n" +
+	"\vreplication\x18\r \x01(\v2 .cairn.meta.v1.ReplicationConfigR\vreplication\x12-\n" +
+	"\x04home\x18\x0e \x01(\v2\x19.cairn.meta.v1.BucketHomeR\x04home\"\xbc\x01\n" +
 	"\fBucketEvents\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05owner\x18\x02 \x01(\tR\x05owner\x12\x16\n" +
@@ -13870,12 +16029,13 @@ const file_proto_metapb_meta_proto_rawDesc = "" +
 	"\x06parent\x18\x06 \x01(\x04R\x06parent\"1\n" +
 	"\x05PosPB\x12\x16\n" +
 	"\x06bucket\x18\x01 \x01(\x04R\x06bucket\x12\x10\n" +
-	"\x03key\x18\x02 \x01(\fR\x03key\"O\n" +
+	"\x03key\x18\x02 \x01(\fR\x03key\"i\n" +
 	"\n" +
 	"GroupClock\x12\x10\n" +
 	"\x03seq\x18\x01 \x01(\x04R\x03seq\x12\x17\n" +
 	"\atime_ms\x18\x02 \x01(\x03R\x06timeMs\x12\x16\n" +
-	"\x06config\x18\x03 \x01(\x04R\x06config\"\x8c\x02\n" +
+	"\x06config\x18\x03 \x01(\x04R\x06config\x12\x18\n" +
+	"\aversion\x18\x04 \x01(\x04R\aversion\"\x8c\x02\n" +
 	"\n" +
 	"CounterRow\x12\x18\n" +
 	"\aobjects\x18\x01 \x01(\x03R\aobjects\x12\x14\n" +
@@ -13887,7 +16047,7 @@ const file_proto_metapb_meta_proto_rawDesc = "" +
 	"\bearly_hi\x18\n" +
 	" \x01(\x04R\aearlyHi\x12\x19\n" +
 	"\bearly_lo\x18\v \x01(\x04R\aearlyLo\x12%\n" +
-	"\x0erestored_bytes\x18\f \x01(\x04R\rrestoredBytes\"\xe5\x04\n" +
+	"\x0erestored_bytes\x18\f \x01(\x04R\rrestoredBytes\"\xa8\x05\n" +
 	"\bEventRow\x12\x16\n" +
 	"\x06format\x18\x01 \x01(\rR\x06format\x12\x12\n" +
 	"\x04type\x18\x02 \x01(\rR\x04type\x12\x17\n" +
@@ -13913,7 +16073,100 @@ const file_proto_metapb_meta_proto_rawDesc = "" +
 	"accessTier\x12\x16\n" +
 	"\x06target\x18\x13 \x01(\tR\x06target\x12\x12\n" +
 	"\x04rule\x18\x14 \x01(\tR\x04rule\x12\x16\n" +
-	"\x06bridge\x18\x15 \x01(\bR\x06bridge\"~\n" +
+	"\x06bridge\x18\x15 \x01(\bR\x06bridge\x12A\n" +
+	"\vreplication\x18\x16 \x01(\v2\x1f.cairn.meta.v1.ReplicationEventR\vreplication\"\xcc\x01\n" +
+	"\x10ReplicationEvent\x12\x12\n" +
+	"\x04rule\x18\x01 \x01(\tR\x04rule\x12 \n" +
+	"\vdestination\x18\x02 \x01(\tR\vdestination\x12\x1d\n" +
+	"\n" +
+	"request_ms\x18\x03 \x01(\x03R\trequestMs\x12+\n" +
+	"\x11threshold_minutes\x18\x04 \x01(\rR\x10thresholdMinutes\x12\x18\n" +
+	"\afailure\x18\x05 \x01(\tR\afailure\x12\x1c\n" +
+	"\toperation\x18\x06 \x01(\tR\toperation\"\xc9\x03\n" +
+	"\bQueueRow\x12\x16\n" +
+	"\x06format\x18\x01 \x01(\rR\x06format\x12\x14\n" +
+	"\x05since\x18\x02 \x01(\x04R\x05since\x12\x12\n" +
+	"\x04head\x18\x03 \x01(\x04R\x04head\x12\x18\n" +
+	"\awaiting\x18\x04 \x01(\x04R\awaiting\x12\x16\n" +
+	"\x06failed\x18\x05 \x01(\x04R\x06failed\x12\x14\n" +
+	"\x05bytes\x18\x06 \x01(\x04R\x05bytes\x12\x12\n" +
+	"\x04sent\x18\a \x01(\x04R\x04sent\x12\x1d\n" +
+	"\n" +
+	"sent_bytes\x18\b \x01(\x04R\tsentBytes\x12\x1c\n" +
+	"\toverflows\x18\t \x01(\x04R\toverflows\x122\n" +
+	"\x04walk\x18\n" +
+	" \x01(\v2\x1e.cairn.meta.v1.ReplicationWalkR\x04walk\x12\x18\n" +
+	"\arewinds\x18\v \x01(\x04R\arewinds\x12\x16\n" +
+	"\x06walked\x18\f \x01(\x04R\x06walked\x12\x1b\n" +
+	"\tbehind_ms\x18\r \x01(\x03R\bbehindMs\x12\x1a\n" +
+	"\bbackfill\x18\x0e \x01(\bR\bbackfill\x12\x14\n" +
+	"\x05error\x18\x0f \x01(\tR\x05error\x12\x19\n" +
+	"\berror_ms\x18\x10 \x01(\x03R\aerrorMs\x12\x12\n" +
+	"\x04mark\x18\x11 \x01(\tR\x04mark\"\xde\x01\n" +
+	"\x0fReplicationWalk\x12\x12\n" +
+	"\x04from\x18\x01 \x01(\x04R\x04from\x12\x1a\n" +
+	"\bexisting\x18\x02 \x01(\bR\bexisting\x12\x10\n" +
+	"\x03all\x18\x03 \x01(\bR\x03all\x12\x12\n" +
+	"\x04site\x18\x04 \x01(\rR\x04site\x12\x0e\n" +
+	"\x02id\x18\x05 \x01(\x04R\x02id\x12\x18\n" +
+	"\arunning\x18\x06 \x01(\x04R\arunning\x12/\n" +
+	"\x05after\x18\a \x01(\v2\x19.cairn.meta.v1.VersionPosR\x05after\x12\x1a\n" +
+	"\bexamined\x18\b \x01(\x04R\bexamined\"\xca\x01\n" +
+	"\n" +
+	"QueueEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\fR\x03key\x12\x1f\n" +
+	"\vversion_seq\x18\x02 \x01(\x04R\n" +
+	"versionSeq\x12\x17\n" +
+	"\atime_ms\x18\x03 \x01(\x03R\x06timeMs\x12\x12\n" +
+	"\x04size\x18\x04 \x01(\x04R\x04size\x12\x14\n" +
+	"\x05error\x18\x05 \x01(\tR\x05error\x12\x1a\n" +
+	"\battempts\x18\x06 \x01(\rR\battempts\x12\x12\n" +
+	"\x04late\x18\a \x01(\bR\x04late\x12\x16\n" +
+	"\x06update\x18\b \x01(\bR\x06update\"0\n" +
+	"\n" +
+	"VersionPos\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\fR\x03key\x12\x10\n" +
+	"\x03seq\x18\x02 \x01(\x04R\x03seq\"\xa3\x01\n" +
+	"\rVersionsQuery\x12\x16\n" +
+	"\x06bucket\x18\x01 \x01(\x04R\x06bucket\x12/\n" +
+	"\x05after\x18\x02 \x01(\v2\x19.cairn.meta.v1.VersionPosR\x05after\x123\n" +
+	"\athrough\x18\x03 \x01(\v2\x19.cairn.meta.v1.VersionPosR\athrough\x12\x14\n" +
+	"\x05limit\x18\x04 \x01(\rR\x05limit\"j\n" +
+	"\fVersionsPage\x12+\n" +
+	"\x04rows\x18\x01 \x03(\v2\x17.cairn.meta.v1.KeyedRowR\x04rows\x12\x12\n" +
+	"\x04more\x18\x02 \x01(\bR\x04more\x12\x19\n" +
+	"\bnext_key\x18\x03 \x01(\fR\anextKey\"H\n" +
+	"\bKeyedRow\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\fR\x03key\x12*\n" +
+	"\x03row\x18\x02 \x01(\v2\x18.cairn.meta.v1.ObjectRowR\x03row\"\xa3\x01\n" +
+	"\vQueuesQuery\x12\x16\n" +
+	"\x06bucket\x18\x01 \x01(\x04R\x06bucket\x12\x16\n" +
+	"\x06failed\x18\x02 \x01(\rR\x06failed\x12!\n" +
+	"\fafter_bucket\x18\x03 \x01(\x04R\vafterBucket\x12+\n" +
+	"\x11after_destination\x18\x04 \x01(\tR\x10afterDestination\x12\x14\n" +
+	"\x05limit\x18\x05 \x01(\rR\x05limit\"S\n" +
+	"\n" +
+	"QueuesPage\x121\n" +
+	"\x06queues\x18\x01 \x03(\v2\x19.cairn.meta.v1.QueueStateR\x06queues\x12\x12\n" +
+	"\x04more\x18\x02 \x01(\bR\x04more\"\xdd\x01\n" +
+	"\n" +
+	"QueueState\x12\x16\n" +
+	"\x06bucket\x18\x01 \x01(\x04R\x06bucket\x12 \n" +
+	"\vdestination\x18\x02 \x01(\tR\vdestination\x12)\n" +
+	"\x03row\x18\x03 \x01(\v2\x17.cairn.meta.v1.QueueRowR\x03row\x12\x1b\n" +
+	"\toldest_ms\x18\x04 \x01(\x03R\boldestMs\x12\x1a\n" +
+	"\bbackfill\x18\x05 \x01(\bR\bbackfill\x121\n" +
+	"\x06failed\x18\x06 \x03(\v2\x19.cairn.meta.v1.QueueEntryR\x06failed\"\x8c\x01\n" +
+	"\fEntriesQuery\x12\x16\n" +
+	"\x06bucket\x18\x01 \x01(\x04R\x06bucket\x12 \n" +
+	"\vdestination\x18\x02 \x01(\tR\vdestination\x12\x16\n" +
+	"\x06failed\x18\x03 \x01(\bR\x06failed\x12\x14\n" +
+	"\x05after\x18\x04 \x01(\x04R\x05after\x12\x14\n" +
+	"\x05limit\x18\x05 \x01(\rR\x05limit\"\x85\x01\n" +
+	"\vEntriesPage\x12-\n" +
+	"\x05queue\x18\x01 \x01(\v2\x17.cairn.meta.v1.QueueRowR\x05queue\x12\x12\n" +
+	"\x04seqs\x18\x02 \x03(\x04R\x04seqs\x123\n" +
+	"\aentries\x18\x03 \x03(\v2\x19.cairn.meta.v1.QueueEntryR\aentries\"~\n" +
 	"\tRequester\x12\x1c\n" +
 	"\tprincipal\x18\x01 \x01(\tR\tprincipal\x12\x1b\n" +
 	"\tsource_ip\x18\x02 \x01(\tR\bsourceIp\x12\x1d\n" +
@@ -13962,14 +16215,15 @@ const file_proto_metapb_meta_proto_rawDesc = "" +
 	"\rif_none_match\x18\x02 \x03(\tR\vifNoneMatch\x12/\n" +
 	"\x14if_match_modified_ms\x18\x03 \x01(\x03R\x11ifMatchModifiedMs\x12\"\n" +
 	"\rif_match_size\x18\x04 \x01(\x03R\vifMatchSize\x12$\n" +
-	"\x0ehas_match_size\x18\x05 \x01(\bR\fhasMatchSize\"\xa9\x0f\n" +
+	"\x0ehas_match_size\x18\x05 \x01(\bR\fhasMatchSize\"\xac\x11\n" +
 	"\fRangeCommand\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\rR\aversion\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\fR\x02id\x12\x1b\n" +
 	"\tissued_ms\x18\x03 \x01(\x03R\bissuedMs\x12\x15\n" +
 	"\x06day_ms\x18\x06 \x01(\x03R\x05dayMs\x126\n" +
 	"\trequester\x18\a \x01(\v2\x18.cairn.meta.v1.RequesterR\trequester\x12\x17\n" +
-	"\asure_ms\x18\b \x01(\x03R\x06sureMs\x12;\n" +
+	"\asure_ms\x18\b \x01(\x03R\x06sureMs\x12\x12\n" +
+	"\x04site\x18\t \x01(\rR\x04site\x12;\n" +
 	"\n" +
 	"put_bucket\x18\n" +
 	" \x01(\v2\x1a.cairn.meta.v1.PutBucketOpH\x00R\tputBucket\x12A\n" +
@@ -14006,7 +16260,12 @@ const file_proto_metapb_meta_proto_rawDesc = "" +
 	"fireTimers\x12K\n" +
 	"\x10drop_dead_events\x18, \x01(\v2\x1f.cairn.meta.v1.DropDeadEventsOpH\x00R\x0edropDeadEvents\x12A\n" +
 	"\fevents_ready\x18- \x01(\v2\x1c.cairn.meta.v1.EventsReadyOpH\x00R\veventsReady\x12:\n" +
-	"\trecovered\x18< \x01(\v2\x1a.cairn.meta.v1.RecoveredOpH\x00R\trecoveredB\x04\n" +
+	"\trecovered\x18< \x01(\v2\x1a.cairn.meta.v1.RecoveredOpH\x00R\trecovered\x12>\n" +
+	"\vput_replica\x18F \x01(\v2\x1b.cairn.meta.v1.PutReplicaOpH\x00R\n" +
+	"putReplica\x12G\n" +
+	"\x0esettle_entries\x18G \x01(\v2\x1e.cairn.meta.v1.SettleEntriesOpH\x00R\rsettleEntries\x121\n" +
+	"\x06walked\x18H \x01(\v2\x17.cairn.meta.v1.WalkedOpH\x00R\x06walked\x121\n" +
+	"\x06resync\x18I \x01(\v2\x17.cairn.meta.v1.ResyncOpH\x00R\x06resyncB\x04\n" +
 	"\x02op\"M\n" +
 	"\vPutBucketOp\x12*\n" +
 	"\x03row\x18\x01 \x01(\v2\x18.cairn.meta.v1.BucketRowR\x03row\x12\x12\n" +
@@ -14089,7 +16348,7 @@ const file_proto_metapb_meta_proto_rawDesc = "" +
 	"\n" +
 	"upload_seq\x18\x03 \x01(\x04R\tuploadSeq\x12!\n" +
 	"\fupload_nonce\x18\x04 \x01(\x06R\vuploadNonce\x12(\n" +
-	"\x03row\x18\x05 \x01(\v2\x16.cairn.meta.v1.PartRowR\x03row\"\xac\x03\n" +
+	"\x03row\x18\x05 \x01(\v2\x16.cairn.meta.v1.PartRowR\x03row\"\xe0\x03\n" +
 	"\x10CompleteUploadOp\x12\x16\n" +
 	"\x06bucket\x18\x01 \x01(\x04R\x06bucket\x12\x10\n" +
 	"\x03key\x18\x02 \x01(\fR\x03key\x12\x1d\n" +
@@ -14105,7 +16364,8 @@ const file_proto_metapb_meta_proto_rawDesc = "" +
 	"conditions\x12#\n" +
 	"\rversion_nonce\x18\n" +
 	" \x01(\x06R\fversionNonce\x12!\n" +
-	"\fparts_digest\x18\v \x01(\fR\vpartsDigest\"\xa3\x01\n" +
+	"\fparts_digest\x18\v \x01(\fR\vpartsDigest\x122\n" +
+	"\areplica\x18\f \x01(\v2\x18.cairn.meta.v1.ObjectRowR\areplica\"\xa3\x01\n" +
 	"\rAbortUploadOp\x12\x16\n" +
 	"\x06bucket\x18\x01 \x01(\x04R\x06bucket\x12\x10\n" +
 	"\x03key\x18\x02 \x01(\fR\x03key\x12\x1d\n" +
@@ -14255,7 +16515,38 @@ const file_proto_metapb_meta_proto_rawDesc = "" +
 	"\bwait_seq\x18\x01 \x01(\x04R\awaitSeq\x12/\n" +
 	"\x05waits\x18\x02 \x03(\v2\x19.cairn.meta.v1.EventsWaitR\x05waits\"\x1f\n" +
 	"\vRecoveredOp\x12\x10\n" +
-	"\x03era\x18\x01 \x01(\x04R\x03era\"\xed\x05\n" +
+	"\x03era\x18\x01 \x01(\x04R\x03era\"d\n" +
+	"\fPutReplicaOp\x12\x16\n" +
+	"\x06bucket\x18\x01 \x01(\x04R\x06bucket\x12\x10\n" +
+	"\x03key\x18\x02 \x01(\fR\x03key\x12*\n" +
+	"\x03row\x18\x03 \x01(\v2\x18.cairn.meta.v1.ObjectRowR\x03row\"\xe5\x01\n" +
+	"\x0fSettleEntriesOp\x12\x16\n" +
+	"\x06bucket\x18\x01 \x01(\x04R\x06bucket\x12 \n" +
+	"\vdestination\x18\x02 \x01(\tR\vdestination\x12\x12\n" +
+	"\x04done\x18\x03 \x03(\x04R\x04done\x122\n" +
+	"\x06failed\x18\x04 \x03(\v2\x1a.cairn.meta.v1.FailedEntryR\x06failed\x12\x12\n" +
+	"\x04late\x18\x05 \x03(\x04R\x04late\x12\x14\n" +
+	"\x05error\x18\x06 \x01(\tR\x05error\x12\x12\n" +
+	"\x04mark\x18\a \x01(\tR\x04mark\x12\x12\n" +
+	"\x04site\x18\b \x01(\rR\x04site\"5\n" +
+	"\vFailedEntry\x12\x10\n" +
+	"\x03seq\x18\x01 \x01(\x04R\x03seq\x12\x14\n" +
+	"\x05error\x18\x02 \x01(\tR\x05error\"\x8b\x02\n" +
+	"\bWalkedOp\x12\x16\n" +
+	"\x06bucket\x18\x01 \x01(\x04R\x06bucket\x12 \n" +
+	"\vdestination\x18\x02 \x01(\tR\vdestination\x12\x18\n" +
+	"\arunning\x18\x03 \x01(\x04R\arunning\x12-\n" +
+	"\x04from\x18\x04 \x01(\v2\x19.cairn.meta.v1.VersionPosR\x04from\x12)\n" +
+	"\x02to\x18\x05 \x01(\v2\x19.cairn.meta.v1.VersionPosR\x02to\x125\n" +
+	"\bversions\x18\x06 \x03(\v2\x19.cairn.meta.v1.VersionPosR\bversions\x12\x1a\n" +
+	"\bexamined\x18\a \x01(\rR\bexamined\"x\n" +
+	"\bResyncOp\x12\x16\n" +
+	"\x06bucket\x18\x01 \x01(\x04R\x06bucket\x12 \n" +
+	"\vdestination\x18\x02 \x01(\tR\vdestination\x12\x12\n" +
+	"\x04from\x18\x03 \x01(\fR\x04from\x12\x1e\n" +
+	"\n" +
+	"generation\x18\x04 \x01(\x04R\n" +
+	"generation\"\xbe\x06\n" +
 	"\vRangeResult\x12\x12\n" +
 	"\x04kind\x18\x01 \x01(\rR\x04kind\x12\x0e\n" +
 	"\x02ok\x18\x02 \x01(\bR\x02ok\x12\x16\n" +
@@ -14281,7 +16572,9 @@ const file_proto_metapb_meta_proto_rawDesc = "" +
 	"\brestored\x18\x13 \x01(\bR\brestored\x12#\n" +
 	"\rstorage_class\x18\x14 \x01(\tR\fstorageClass\x12\x16\n" +
 	"\x06events\x18\x15 \x01(\bR\x06events\x12/\n" +
-	"\x05waits\x18\x16 \x03(\v2\x19.cairn.meta.v1.EventsWaitR\x05waits\x12,\n" +
+	"\x05waits\x18\x16 \x03(\v2\x19.cairn.meta.v1.EventsWaitR\x05waits\x127\n" +
+	"\areplica\x18\x17 \x01(\x0e2\x1d.cairn.meta.v1.ReplicaOutcomeR\areplica\x12\x16\n" +
+	"\x06queued\x18\x18 \x01(\bR\x06queued\x12,\n" +
 	"\x04kept\x18< \x01(\v2\x18.cairn.meta.v1.BucketRowR\x04kept\"\xd8\x01\n" +
 	"\bSysDrive\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\fR\x02id\x12\x12\n" +
@@ -14356,7 +16649,7 @@ const file_proto_metapb_meta_proto_rawDesc = "" +
 	"\x06drives\x18\x03 \x03(\v2\x17.cairn.meta.v1.SysDriveR\x06drives\x12&\n" +
 	"\x03pgs\x18\x04 \x03(\v2\x14.cairn.meta.v1.SysPGR\x03pgs\x12/\n" +
 	"\x06groups\x18\x05 \x03(\v2\x17.cairn.meta.v1.SysGroupR\x06groups\x12$\n" +
-	"\x02ca\x18\x14 \x01(\v2\x14.cairn.meta.v1.SysCAR\x02ca\"\xc0\a\n" +
+	"\x02ca\x18\x14 \x01(\v2\x14.cairn.meta.v1.SysCAR\x02ca\"\xb3\b\n" +
 	"\tSysBucket\x12\x16\n" +
 	"\x06format\x18\x01 \x01(\rR\x06format\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\x04R\x02id\x12\x12\n" +
@@ -14386,7 +16679,50 @@ const file_proto_metapb_meta_proto_rawDesc = "" +
 	"\bsettings\x18\x13 \x03(\v2\x1c.cairn.meta.v1.BucketSettingR\bsettings\x12\x1c\n" +
 	"\townership\x18n \x01(\tR\townership\x12$\n" +
 	"\x03acl\x18o \x01(\v2\x12.cairn.meta.v1.ACLR\x03acl\x12<\n" +
-	"\fevents_after\x18p \x03(\v2\x19.cairn.meta.v1.EventsWaitR\veventsAfter\"_\n" +
+	"\fevents_after\x18p \x03(\v2\x19.cairn.meta.v1.EventsWaitR\veventsAfter\x12B\n" +
+	"\vreplication\x18q \x01(\v2 .cairn.meta.v1.ReplicationConfigR\vreplication\x12-\n" +
+	"\x04home\x18r \x01(\v2\x19.cairn.meta.v1.BucketHomeR\x04home\"z\n" +
+	"\x11ReplicationConfig\x12\x12\n" +
+	"\x04role\x18\x01 \x01(\tR\x04role\x124\n" +
+	"\x05rules\x18\x02 \x03(\v2\x1e.cairn.meta.v1.ReplicationRuleR\x05rules\x12\x1b\n" +
+	"\tqueue_max\x18\x03 \x01(\x04R\bqueueMax\"\xa5\x06\n" +
+	"\x0fReplicationRule\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1a\n" +
+	"\bdisabled\x18\x02 \x01(\bR\bdisabled\x12\x1a\n" +
+	"\bpriority\x18\x03 \x01(\rR\bpriority\x126\n" +
+	"\x06filter\x18\x04 \x01(\v2\x1e.cairn.meta.v1.LifecycleFilterR\x06filter\x12\x12\n" +
+	"\x04site\x18\x05 \x01(\tR\x04site\x12\x16\n" +
+	"\x06bucket\x18\x06 \x01(\tR\x06bucket\x12\x10\n" +
+	"\x03arn\x18\a \x01(\tR\x03arn\x12\x18\n" +
+	"\aaccount\x18\b \x01(\tR\aaccount\x12#\n" +
+	"\rstorage_class\x18\t \x01(\tR\fstorageClass\x12%\n" +
+	"\x0eowner_override\x18\n" +
+	" \x01(\bR\rownerOverride\x12\x17\n" +
+	"\akms_key\x18\v \x01(\tR\x06kmsKey\x12*\n" +
+	"\x0edelete_markers\x18\f \x01(\bH\x00R\rdeleteMarkers\x88\x01\x01\x12,\n" +
+	"\x0fversion_deletes\x18\r \x01(\bH\x01R\x0eversionDeletes\x88\x01\x01\x12\x1f\n" +
+	"\bexisting\x18\x0e \x01(\bH\x02R\bexisting\x88\x01\x01\x12$\n" +
+	"\vkms_objects\x18\x0f \x01(\bH\x03R\n" +
+	"kmsObjects\x88\x01\x01\x12,\n" +
+	"\x0freplica_changes\x18\x10 \x01(\bH\x04R\x0ereplicaChanges\x88\x01\x01\x12\x1d\n" +
+	"\ametrics\x18\x11 \x01(\bH\x05R\ametrics\x88\x01\x01\x12&\n" +
+	"\ftime_control\x18\x12 \x01(\bH\x06R\vtimeControl\x88\x01\x01\x12'\n" +
+	"\x0fmetrics_minutes\x18\x13 \x01(\rR\x0emetricsMinutes\x12!\n" +
+	"\ftime_minutes\x18\x14 \x01(\rR\vtimeMinutesB\x11\n" +
+	"\x0f_delete_markersB\x12\n" +
+	"\x10_version_deletesB\v\n" +
+	"\t_existingB\x0e\n" +
+	"\f_kms_objectsB\x12\n" +
+	"\x10_replica_changesB\n" +
+	"\n" +
+	"\b_metricsB\x0f\n" +
+	"\r_time_control\"f\n" +
+	"\n" +
+	"BucketHome\x12\x16\n" +
+	"\x06number\x18\x01 \x01(\x04R\x06number\x12\x14\n" +
+	"\x05store\x18\x02 \x01(\tR\x05store\x12\x16\n" +
+	"\x06closed\x18\x03 \x01(\bR\x06closed\x12\x12\n" +
+	"\x04name\x18\x04 \x01(\tR\x04name\"_\n" +
 	"\aSysGone\x12\x16\n" +
 	"\x06format\x18\x01 \x01(\rR\x06format\x12<\n" +
 	"\fevents_after\x18\x02 \x03(\v2\x19.cairn.meta.v1.EventsWaitR\veventsAfter\"9\n" +
@@ -14641,7 +16977,7 @@ const file_proto_metapb_meta_proto_rawDesc = "" +
 	"\rif_generation\x18\x04 \x01(\x04R\fifGeneration\"Y\n" +
 	"\x0eRemoveBucketOp\x12\x16\n" +
 	"\x06bucket\x18\x01 \x01(\x04R\x06bucket\x12/\n" +
-	"\x05waits\x18\x02 \x03(\v2\x19.cairn.meta.v1.EventsWaitR\x05waits\"\xb6\x05\n" +
+	"\x05waits\x18\x02 \x03(\v2\x19.cairn.meta.v1.EventsWaitR\x05waits\"\xab\x06\n" +
 	"\x11SetBucketConfigOp\x12\x16\n" +
 	"\x06bucket\x18\x01 \x01(\x04R\x06bucket\x129\n" +
 	"\n" +
@@ -14658,7 +16994,9 @@ const file_proto_metapb_meta_proto_rawDesc = "" +
 	" \x01(\v2\x19.cairn.meta.v1.SetSettingR\asetting\x12'\n" +
 	"\x03acl\x18n \x01(\v2\x15.cairn.meta.v1.SetACLR\x03acl\x12;\n" +
 	"\vchange_tags\x18\xa0\x01 \x01(\v2\x19.cairn.meta.v1.ChangeTagsR\n" +
-	"changeTags\"I\n" +
+	"changeTags\x12C\n" +
+	"\vreplication\x18\xaa\x01 \x01(\v2 .cairn.meta.v1.ReplicationConfigR\vreplication\x12.\n" +
+	"\x04home\x18\xab\x01 \x01(\v2\x19.cairn.meta.v1.BucketHomeR\x04home\"I\n" +
 	"\n" +
 	"ChangeTags\x12#\n" +
 	"\x03put\x18\x01 \x03(\v2\x11.cairn.meta.v1.KVR\x03put\x12\x16\n" +
@@ -14795,12 +17133,25 @@ const file_proto_metapb_meta_proto_rawDesc = "" +
 	"\bXXHASH64\x10\b\x12\v\n" +
 	"\aXXHASH3\x10\t\x12\r\n" +
 	"\tXXHASH128\x10\n" +
-	"*T\n" +
+	"*\\\n" +
+	"\x11ReplicationStatus\x12\x12\n" +
+	"\x0eNOT_REPLICATED\x10\x00\x12\r\n" +
+	"\tCOMPLETED\x10\x01\x12\v\n" +
+	"\aPENDING\x10\x02\x12\n" +
+	"\n" +
+	"\x06FAILED\x10\x03\x12\v\n" +
+	"\aREPLICA\x10\x04*T\n" +
 	"\n" +
 	"Versioning\x12\x14\n" +
 	"\x10VERSIONING_NEVER\x10\x00\x12\x16\n" +
 	"\x12VERSIONING_ENABLED\x10\x01\x12\x18\n" +
-	"\x14VERSIONING_SUSPENDED\x10\x02*J\n" +
+	"\x14VERSIONING_SUSPENDED\x10\x02*x\n" +
+	"\x0eReplicaOutcome\x12\x14\n" +
+	"\x10REPLICA_REJECTED\x10\x00\x12\x12\n" +
+	"\x0eREPLICA_STORED\x10\x01\x12\x11\n" +
+	"\rREPLICA_KNOWN\x10\x02\x12\x16\n" +
+	"\x12REPLICA_NEEDS_DATA\x10\x03\x12\x11\n" +
+	"\rREPLICA_AHEAD\x10\x04*J\n" +
 	"\vBucketState\x12\x13\n" +
 	"\x0fBUCKET_CREATING\x10\x00\x12\x11\n" +
 	"\rBUCKET_ACTIVE\x10\x01\x12\x13\n" +
@@ -14821,421 +17172,478 @@ func file_proto_metapb_meta_proto_rawDescGZIP() []byte {
 	return file_proto_metapb_meta_proto_rawDescData
 }
 
-var file_proto_metapb_meta_proto_enumTypes = make([]protoimpl.EnumInfo, 12)
-var file_proto_metapb_meta_proto_msgTypes = make([]protoimpl.MessageInfo, 163)
+var file_proto_metapb_meta_proto_enumTypes = make([]protoimpl.EnumInfo, 14)
+var file_proto_metapb_meta_proto_msgTypes = make([]protoimpl.MessageInfo, 185)
 var file_proto_metapb_meta_proto_goTypes = []any{
 	(Compression)(0),                      // 0: cairn.meta.v1.Compression
 	(ChecksumAlgorithm)(0),                // 1: cairn.meta.v1.ChecksumAlgorithm
-	(Versioning)(0),                       // 2: cairn.meta.v1.Versioning
-	(BucketState)(0),                      // 3: cairn.meta.v1.BucketState
-	(WhenFull)(0),                         // 4: cairn.meta.v1.WhenFull
-	(Encryption_Mode)(0),                  // 5: cairn.meta.v1.Encryption.Mode
-	(Grant_Grantee)(0),                    // 6: cairn.meta.v1.Grant.Grantee
-	(Grant_Permission)(0),                 // 7: cairn.meta.v1.Grant.Permission
-	(Tiering_Tier)(0),                     // 8: cairn.meta.v1.Tiering.Tier
-	(ExpireEntry_What)(0),                 // 9: cairn.meta.v1.ExpireEntry.What
-	(NotificationRule_Kind)(0),            // 10: cairn.meta.v1.NotificationRule.Kind
-	(IdentityChange_Change)(0),            // 11: cairn.meta.v1.IdentityChange.Change
-	(*ChunkRef)(nil),                      // 12: cairn.meta.v1.ChunkRef
-	(*Data)(nil),                          // 13: cairn.meta.v1.Data
-	(*Seal)(nil),                          // 14: cairn.meta.v1.Seal
-	(*Encryption)(nil),                    // 15: cairn.meta.v1.Encryption
-	(*BucketEncryption)(nil),              // 16: cairn.meta.v1.BucketEncryption
-	(*Checksum)(nil),                      // 17: cairn.meta.v1.Checksum
-	(*KV)(nil),                            // 18: cairn.meta.v1.KV
-	(*Tags)(nil),                          // 19: cairn.meta.v1.Tags
-	(*Attributes)(nil),                    // 20: cairn.meta.v1.Attributes
-	(*ACL)(nil),                           // 21: cairn.meta.v1.ACL
-	(*Grant)(nil),                         // 22: cairn.meta.v1.Grant
-	(*ObjectRow)(nil),                     // 23: cairn.meta.v1.ObjectRow
-	(*Tiering)(nil),                       // 24: cairn.meta.v1.Tiering
-	(*Restore)(nil),                       // 25: cairn.meta.v1.Restore
-	(*UploadRow)(nil),                     // 26: cairn.meta.v1.UploadRow
-	(*PartRow)(nil),                       // 27: cairn.meta.v1.PartRow
-	(*ManifestPart)(nil),                  // 28: cairn.meta.v1.ManifestPart
-	(*ManifestRow)(nil),                   // 29: cairn.meta.v1.ManifestRow
-	(*CompletedUploadRow)(nil),            // 30: cairn.meta.v1.CompletedUploadRow
-	(*BucketRow)(nil),                     // 31: cairn.meta.v1.BucketRow
-	(*BucketEvents)(nil),                  // 32: cairn.meta.v1.BucketEvents
-	(*EventsWait)(nil),                    // 33: cairn.meta.v1.EventsWait
-	(*OutcomeRow)(nil),                    // 34: cairn.meta.v1.OutcomeRow
-	(*DoomedRow)(nil),                     // 35: cairn.meta.v1.DoomedRow
-	(*GarbageRow)(nil),                    // 36: cairn.meta.v1.GarbageRow
-	(*RepairRow)(nil),                     // 37: cairn.meta.v1.RepairRow
-	(*RangeDescriptor)(nil),               // 38: cairn.meta.v1.RangeDescriptor
-	(*PosPB)(nil),                         // 39: cairn.meta.v1.PosPB
-	(*GroupClock)(nil),                    // 40: cairn.meta.v1.GroupClock
-	(*CounterRow)(nil),                    // 41: cairn.meta.v1.CounterRow
-	(*EventRow)(nil),                      // 42: cairn.meta.v1.EventRow
-	(*Requester)(nil),                     // 43: cairn.meta.v1.Requester
-	(*EventTargetRow)(nil),                // 44: cairn.meta.v1.EventTargetRow
-	(*EventCounterRow)(nil),               // 45: cairn.meta.v1.EventCounterRow
-	(*EventLogRow)(nil),                   // 46: cairn.meta.v1.EventLogRow
-	(*DeadEventRow)(nil),                  // 47: cairn.meta.v1.DeadEventRow
-	(*EventTimerRow)(nil),                 // 48: cairn.meta.v1.EventTimerRow
-	(*Conditions)(nil),                    // 49: cairn.meta.v1.Conditions
-	(*RangeCommand)(nil),                  // 50: cairn.meta.v1.RangeCommand
-	(*PutBucketOp)(nil),                   // 51: cairn.meta.v1.PutBucketOp
-	(*FenceBucketOp)(nil),                 // 52: cairn.meta.v1.FenceBucketOp
-	(*DropBucketOp)(nil),                  // 53: cairn.meta.v1.DropBucketOp
-	(*SplitOp)(nil),                       // 54: cairn.meta.v1.SplitOp
-	(*ChildReplica)(nil),                  // 55: cairn.meta.v1.ChildReplica
-	(*ChildRow)(nil),                      // 56: cairn.meta.v1.ChildRow
-	(*CheckBoundsOp)(nil),                 // 57: cairn.meta.v1.CheckBoundsOp
-	(*JudgeBoundsOp)(nil),                 // 58: cairn.meta.v1.JudgeBoundsOp
-	(*CheckRow)(nil),                      // 59: cairn.meta.v1.CheckRow
-	(*PutObjectOp)(nil),                   // 60: cairn.meta.v1.PutObjectOp
-	(*DeleteObjectsOp)(nil),               // 61: cairn.meta.v1.DeleteObjectsOp
-	(*DeleteEntry)(nil),                   // 62: cairn.meta.v1.DeleteEntry
-	(*CreateUploadOp)(nil),                // 63: cairn.meta.v1.CreateUploadOp
-	(*PutPartOp)(nil),                     // 64: cairn.meta.v1.PutPartOp
-	(*CompleteUploadOp)(nil),              // 65: cairn.meta.v1.CompleteUploadOp
-	(*AbortUploadOp)(nil),                 // 66: cairn.meta.v1.AbortUploadOp
-	(*UpdateVersionOp)(nil),               // 67: cairn.meta.v1.UpdateVersionOp
-	(*SetACL)(nil),                        // 68: cairn.meta.v1.SetACL
-	(*Retention)(nil),                     // 69: cairn.meta.v1.Retention
-	(*RewriteDataOp)(nil),                 // 70: cairn.meta.v1.RewriteDataOp
-	(*ChangeTier)(nil),                    // 71: cairn.meta.v1.ChangeTier
-	(*TouchOp)(nil),                       // 72: cairn.meta.v1.TouchOp
-	(*TouchEntry)(nil),                    // 73: cairn.meta.v1.TouchEntry
-	(*ExpireOp)(nil),                      // 74: cairn.meta.v1.ExpireOp
-	(*ExpireEntry)(nil),                   // 75: cairn.meta.v1.ExpireEntry
-	(*Judged)(nil),                        // 76: cairn.meta.v1.Judged
-	(*DropGarbageOp)(nil),                 // 77: cairn.meta.v1.DropGarbageOp
-	(*GarbageID)(nil),                     // 78: cairn.meta.v1.GarbageID
-	(*ExpandDoomedOp)(nil),                // 79: cairn.meta.v1.ExpandDoomedOp
-	(*DoomedID)(nil),                      // 80: cairn.meta.v1.DoomedID
-	(*SweepOp)(nil),                       // 81: cairn.meta.v1.SweepOp
-	(*DropRepairOp)(nil),                  // 82: cairn.meta.v1.DropRepairOp
-	(*RepairID)(nil),                      // 83: cairn.meta.v1.RepairID
-	(*TickOp)(nil),                        // 84: cairn.meta.v1.TickOp
-	(*AckEventsOp)(nil),                   // 85: cairn.meta.v1.AckEventsOp
-	(*DeadEvent)(nil),                     // 86: cairn.meta.v1.DeadEvent
-	(*HoldEventsOp)(nil),                  // 87: cairn.meta.v1.HoldEventsOp
-	(*TrimEventsOp)(nil),                  // 88: cairn.meta.v1.TrimEventsOp
-	(*FireTimersOp)(nil),                  // 89: cairn.meta.v1.FireTimersOp
-	(*EventTimerID)(nil),                  // 90: cairn.meta.v1.EventTimerID
-	(*DropDeadEventsOp)(nil),              // 91: cairn.meta.v1.DropDeadEventsOp
-	(*EventsReadyOp)(nil),                 // 92: cairn.meta.v1.EventsReadyOp
-	(*RecoveredOp)(nil),                   // 93: cairn.meta.v1.RecoveredOp
-	(*RangeResult)(nil),                   // 94: cairn.meta.v1.RangeResult
-	(*SysDrive)(nil),                      // 95: cairn.meta.v1.SysDrive
-	(*SysPG)(nil),                         // 96: cairn.meta.v1.SysPG
-	(*SysGroup)(nil),                      // 97: cairn.meta.v1.SysGroup
-	(*SysReplica)(nil),                    // 98: cairn.meta.v1.SysReplica
-	(*SysNode)(nil),                       // 99: cairn.meta.v1.SysNode
-	(*SysToken)(nil),                      // 100: cairn.meta.v1.SysToken
-	(*SysCA)(nil),                         // 101: cairn.meta.v1.SysCA
-	(*SysTopology)(nil),                   // 102: cairn.meta.v1.SysTopology
-	(*SysBucket)(nil),                     // 103: cairn.meta.v1.SysBucket
-	(*SysGone)(nil),                       // 104: cairn.meta.v1.SysGone
-	(*BucketSetting)(nil),                 // 105: cairn.meta.v1.BucketSetting
-	(*SysTarget)(nil),                     // 106: cairn.meta.v1.SysTarget
-	(*SealedKV)(nil),                      // 107: cairn.meta.v1.SealedKV
-	(*TieringConfig)(nil),                 // 108: cairn.meta.v1.TieringConfig
-	(*LifecycleConfig)(nil),               // 109: cairn.meta.v1.LifecycleConfig
-	(*LifecycleRule)(nil),                 // 110: cairn.meta.v1.LifecycleRule
-	(*LifecycleFilter)(nil),               // 111: cairn.meta.v1.LifecycleFilter
-	(*LifecycleTransition)(nil),           // 112: cairn.meta.v1.LifecycleTransition
-	(*LifecycleExpiration)(nil),           // 113: cairn.meta.v1.LifecycleExpiration
-	(*LifecycleNoncurrentExpiration)(nil), // 114: cairn.meta.v1.LifecycleNoncurrentExpiration
-	(*NotificationConfig)(nil),            // 115: cairn.meta.v1.NotificationConfig
-	(*NotificationRule)(nil),              // 116: cairn.meta.v1.NotificationRule
-	(*PublicAccessBlock)(nil),             // 117: cairn.meta.v1.PublicAccessBlock
-	(*BucketLock)(nil),                    // 118: cairn.meta.v1.BucketLock
-	(*SysStore)(nil),                      // 119: cairn.meta.v1.SysStore
-	(*SysIdentity)(nil),                   // 120: cairn.meta.v1.SysIdentity
-	(*SysCommand)(nil),                    // 121: cairn.meta.v1.SysCommand
-	(*InitStoreOp)(nil),                   // 122: cairn.meta.v1.InitStoreOp
-	(*PutDriveOp)(nil),                    // 123: cairn.meta.v1.PutDriveOp
-	(*SetDriveStateOp)(nil),               // 124: cairn.meta.v1.SetDriveStateOp
-	(*ReplaceDriveOp)(nil),                // 125: cairn.meta.v1.ReplaceDriveOp
-	(*ReturnDriveOp)(nil),                 // 126: cairn.meta.v1.ReturnDriveOp
-	(*LeaveDriveOp)(nil),                  // 127: cairn.meta.v1.LeaveDriveOp
-	(*RemoveDriveOp)(nil),                 // 128: cairn.meta.v1.RemoveDriveOp
-	(*ClosePGsOp)(nil),                    // 129: cairn.meta.v1.ClosePGsOp
-	(*RemovePGsOp)(nil),                   // 130: cairn.meta.v1.RemovePGsOp
-	(*PGAt)(nil),                          // 131: cairn.meta.v1.PGAt
-	(*FirstNodeOp)(nil),                   // 132: cairn.meta.v1.FirstNodeOp
-	(*RotateCAOp)(nil),                    // 133: cairn.meta.v1.RotateCAOp
-	(*StepCAOp)(nil),                      // 134: cairn.meta.v1.StepCAOp
-	(*PauseMovesOp)(nil),                  // 135: cairn.meta.v1.PauseMovesOp
-	(*PutPGsOp)(nil),                      // 136: cairn.meta.v1.PutPGsOp
-	(*UpdatePGOp)(nil),                    // 137: cairn.meta.v1.UpdatePGOp
-	(*LostOne)(nil),                       // 138: cairn.meta.v1.LostOne
-	(*PutGroupOp)(nil),                    // 139: cairn.meta.v1.PutGroupOp
-	(*CreateBucketOp)(nil),                // 140: cairn.meta.v1.CreateBucketOp
-	(*SetBucketStateOp)(nil),              // 141: cairn.meta.v1.SetBucketStateOp
-	(*RemoveBucketOp)(nil),                // 142: cairn.meta.v1.RemoveBucketOp
-	(*SetBucketConfigOp)(nil),             // 143: cairn.meta.v1.SetBucketConfigOp
-	(*ChangeTags)(nil),                    // 144: cairn.meta.v1.ChangeTags
-	(*SetSetting)(nil),                    // 145: cairn.meta.v1.SetSetting
-	(*SetNotification)(nil),               // 146: cairn.meta.v1.SetNotification
-	(*SetTiering)(nil),                    // 147: cairn.meta.v1.SetTiering
-	(*SetLifecycle)(nil),                  // 148: cairn.meta.v1.SetLifecycle
-	(*SetPublicAccessBlock)(nil),          // 149: cairn.meta.v1.SetPublicAccessBlock
-	(*SetOwnershipControls)(nil),          // 150: cairn.meta.v1.SetOwnershipControls
-	(*BucketRowsDoneOp)(nil),              // 151: cairn.meta.v1.BucketRowsDoneOp
-	(*DriveStartedOp)(nil),                // 152: cairn.meta.v1.DriveStartedOp
-	(*AddNodeOp)(nil),                     // 153: cairn.meta.v1.AddNodeOp
-	(*NodeStartedOp)(nil),                 // 154: cairn.meta.v1.NodeStartedOp
-	(*NodesDownOp)(nil),                   // 155: cairn.meta.v1.NodesDownOp
-	(*NodeRef)(nil),                       // 156: cairn.meta.v1.NodeRef
-	(*LeaveNodeOp)(nil),                   // 157: cairn.meta.v1.LeaveNodeOp
-	(*RemoveNodeOp)(nil),                  // 158: cairn.meta.v1.RemoveNodeOp
-	(*PutTokenOp)(nil),                    // 159: cairn.meta.v1.PutTokenOp
-	(*PutCAOp)(nil),                       // 160: cairn.meta.v1.PutCAOp
-	(*SetReplicasOp)(nil),                 // 161: cairn.meta.v1.SetReplicasOp
-	(*OutdoEpochsOp)(nil),                 // 162: cairn.meta.v1.OutdoEpochsOp
-	(*AdoptPGsOp)(nil),                    // 163: cairn.meta.v1.AdoptPGsOp
-	(*RelinkedOp)(nil),                    // 164: cairn.meta.v1.RelinkedOp
-	(*ReplicaLostOp)(nil),                 // 165: cairn.meta.v1.ReplicaLostOp
-	(*PutTargetOp)(nil),                   // 166: cairn.meta.v1.PutTargetOp
-	(*RemoveTargetOp)(nil),                // 167: cairn.meta.v1.RemoveTargetOp
-	(*RaiseFormatOp)(nil),                 // 168: cairn.meta.v1.RaiseFormatOp
-	(*ChangeIdentitiesOp)(nil),            // 169: cairn.meta.v1.ChangeIdentitiesOp
-	(*IdentityChange)(nil),                // 170: cairn.meta.v1.IdentityChange
-	(*ReleaseUnnamedOp)(nil),              // 171: cairn.meta.v1.ReleaseUnnamedOp
-	(*NewGroupOp)(nil),                    // 172: cairn.meta.v1.NewGroupOp
-	(*PutRangesOp)(nil),                   // 173: cairn.meta.v1.PutRangesOp
-	(*SysResult)(nil),                     // 174: cairn.meta.v1.SysResult
+	(ReplicationStatus)(0),                // 2: cairn.meta.v1.ReplicationStatus
+	(Versioning)(0),                       // 3: cairn.meta.v1.Versioning
+	(ReplicaOutcome)(0),                   // 4: cairn.meta.v1.ReplicaOutcome
+	(BucketState)(0),                      // 5: cairn.meta.v1.BucketState
+	(WhenFull)(0),                         // 6: cairn.meta.v1.WhenFull
+	(Encryption_Mode)(0),                  // 7: cairn.meta.v1.Encryption.Mode
+	(Grant_Grantee)(0),                    // 8: cairn.meta.v1.Grant.Grantee
+	(Grant_Permission)(0),                 // 9: cairn.meta.v1.Grant.Permission
+	(Tiering_Tier)(0),                     // 10: cairn.meta.v1.Tiering.Tier
+	(ExpireEntry_What)(0),                 // 11: cairn.meta.v1.ExpireEntry.What
+	(NotificationRule_Kind)(0),            // 12: cairn.meta.v1.NotificationRule.Kind
+	(IdentityChange_Change)(0),            // 13: cairn.meta.v1.IdentityChange.Change
+	(*ChunkRef)(nil),                      // 14: cairn.meta.v1.ChunkRef
+	(*Data)(nil),                          // 15: cairn.meta.v1.Data
+	(*Seal)(nil),                          // 16: cairn.meta.v1.Seal
+	(*Encryption)(nil),                    // 17: cairn.meta.v1.Encryption
+	(*BucketEncryption)(nil),              // 18: cairn.meta.v1.BucketEncryption
+	(*Checksum)(nil),                      // 19: cairn.meta.v1.Checksum
+	(*KV)(nil),                            // 20: cairn.meta.v1.KV
+	(*Tags)(nil),                          // 21: cairn.meta.v1.Tags
+	(*Attributes)(nil),                    // 22: cairn.meta.v1.Attributes
+	(*ACL)(nil),                           // 23: cairn.meta.v1.ACL
+	(*Grant)(nil),                         // 24: cairn.meta.v1.Grant
+	(*ObjectRow)(nil),                     // 25: cairn.meta.v1.ObjectRow
+	(*VersionSync)(nil),                   // 26: cairn.meta.v1.VersionSync
+	(*Tiering)(nil),                       // 27: cairn.meta.v1.Tiering
+	(*Restore)(nil),                       // 28: cairn.meta.v1.Restore
+	(*UploadRow)(nil),                     // 29: cairn.meta.v1.UploadRow
+	(*PartRow)(nil),                       // 30: cairn.meta.v1.PartRow
+	(*ManifestPart)(nil),                  // 31: cairn.meta.v1.ManifestPart
+	(*ManifestRow)(nil),                   // 32: cairn.meta.v1.ManifestRow
+	(*CompletedUploadRow)(nil),            // 33: cairn.meta.v1.CompletedUploadRow
+	(*BucketRow)(nil),                     // 34: cairn.meta.v1.BucketRow
+	(*BucketEvents)(nil),                  // 35: cairn.meta.v1.BucketEvents
+	(*EventsWait)(nil),                    // 36: cairn.meta.v1.EventsWait
+	(*OutcomeRow)(nil),                    // 37: cairn.meta.v1.OutcomeRow
+	(*DoomedRow)(nil),                     // 38: cairn.meta.v1.DoomedRow
+	(*GarbageRow)(nil),                    // 39: cairn.meta.v1.GarbageRow
+	(*RepairRow)(nil),                     // 40: cairn.meta.v1.RepairRow
+	(*RangeDescriptor)(nil),               // 41: cairn.meta.v1.RangeDescriptor
+	(*PosPB)(nil),                         // 42: cairn.meta.v1.PosPB
+	(*GroupClock)(nil),                    // 43: cairn.meta.v1.GroupClock
+	(*CounterRow)(nil),                    // 44: cairn.meta.v1.CounterRow
+	(*EventRow)(nil),                      // 45: cairn.meta.v1.EventRow
+	(*ReplicationEvent)(nil),              // 46: cairn.meta.v1.ReplicationEvent
+	(*QueueRow)(nil),                      // 47: cairn.meta.v1.QueueRow
+	(*ReplicationWalk)(nil),               // 48: cairn.meta.v1.ReplicationWalk
+	(*QueueEntry)(nil),                    // 49: cairn.meta.v1.QueueEntry
+	(*VersionPos)(nil),                    // 50: cairn.meta.v1.VersionPos
+	(*VersionsQuery)(nil),                 // 51: cairn.meta.v1.VersionsQuery
+	(*VersionsPage)(nil),                  // 52: cairn.meta.v1.VersionsPage
+	(*KeyedRow)(nil),                      // 53: cairn.meta.v1.KeyedRow
+	(*QueuesQuery)(nil),                   // 54: cairn.meta.v1.QueuesQuery
+	(*QueuesPage)(nil),                    // 55: cairn.meta.v1.QueuesPage
+	(*QueueState)(nil),                    // 56: cairn.meta.v1.QueueState
+	(*EntriesQuery)(nil),                  // 57: cairn.meta.v1.EntriesQuery
+	(*EntriesPage)(nil),                   // 58: cairn.meta.v1.EntriesPage
+	(*Requester)(nil),                     // 59: cairn.meta.v1.Requester
+	(*EventTargetRow)(nil),                // 60: cairn.meta.v1.EventTargetRow
+	(*EventCounterRow)(nil),               // 61: cairn.meta.v1.EventCounterRow
+	(*EventLogRow)(nil),                   // 62: cairn.meta.v1.EventLogRow
+	(*DeadEventRow)(nil),                  // 63: cairn.meta.v1.DeadEventRow
+	(*EventTimerRow)(nil),                 // 64: cairn.meta.v1.EventTimerRow
+	(*Conditions)(nil),                    // 65: cairn.meta.v1.Conditions
+	(*RangeCommand)(nil),                  // 66: cairn.meta.v1.RangeCommand
+	(*PutBucketOp)(nil),                   // 67: cairn.meta.v1.PutBucketOp
+	(*FenceBucketOp)(nil),                 // 68: cairn.meta.v1.FenceBucketOp
+	(*DropBucketOp)(nil),                  // 69: cairn.meta.v1.DropBucketOp
+	(*SplitOp)(nil),                       // 70: cairn.meta.v1.SplitOp
+	(*ChildReplica)(nil),                  // 71: cairn.meta.v1.ChildReplica
+	(*ChildRow)(nil),                      // 72: cairn.meta.v1.ChildRow
+	(*CheckBoundsOp)(nil),                 // 73: cairn.meta.v1.CheckBoundsOp
+	(*JudgeBoundsOp)(nil),                 // 74: cairn.meta.v1.JudgeBoundsOp
+	(*CheckRow)(nil),                      // 75: cairn.meta.v1.CheckRow
+	(*PutObjectOp)(nil),                   // 76: cairn.meta.v1.PutObjectOp
+	(*DeleteObjectsOp)(nil),               // 77: cairn.meta.v1.DeleteObjectsOp
+	(*DeleteEntry)(nil),                   // 78: cairn.meta.v1.DeleteEntry
+	(*CreateUploadOp)(nil),                // 79: cairn.meta.v1.CreateUploadOp
+	(*PutPartOp)(nil),                     // 80: cairn.meta.v1.PutPartOp
+	(*CompleteUploadOp)(nil),              // 81: cairn.meta.v1.CompleteUploadOp
+	(*AbortUploadOp)(nil),                 // 82: cairn.meta.v1.AbortUploadOp
+	(*UpdateVersionOp)(nil),               // 83: cairn.meta.v1.UpdateVersionOp
+	(*SetACL)(nil),                        // 84: cairn.meta.v1.SetACL
+	(*Retention)(nil),                     // 85: cairn.meta.v1.Retention
+	(*RewriteDataOp)(nil),                 // 86: cairn.meta.v1.RewriteDataOp
+	(*ChangeTier)(nil),                    // 87: cairn.meta.v1.ChangeTier
+	(*TouchOp)(nil),                       // 88: cairn.meta.v1.TouchOp
+	(*TouchEntry)(nil),                    // 89: cairn.meta.v1.TouchEntry
+	(*ExpireOp)(nil),                      // 90: cairn.meta.v1.ExpireOp
+	(*ExpireEntry)(nil),                   // 91: cairn.meta.v1.ExpireEntry
+	(*Judged)(nil),                        // 92: cairn.meta.v1.Judged
+	(*DropGarbageOp)(nil),                 // 93: cairn.meta.v1.DropGarbageOp
+	(*GarbageID)(nil),                     // 94: cairn.meta.v1.GarbageID
+	(*ExpandDoomedOp)(nil),                // 95: cairn.meta.v1.ExpandDoomedOp
+	(*DoomedID)(nil),                      // 96: cairn.meta.v1.DoomedID
+	(*SweepOp)(nil),                       // 97: cairn.meta.v1.SweepOp
+	(*DropRepairOp)(nil),                  // 98: cairn.meta.v1.DropRepairOp
+	(*RepairID)(nil),                      // 99: cairn.meta.v1.RepairID
+	(*TickOp)(nil),                        // 100: cairn.meta.v1.TickOp
+	(*AckEventsOp)(nil),                   // 101: cairn.meta.v1.AckEventsOp
+	(*DeadEvent)(nil),                     // 102: cairn.meta.v1.DeadEvent
+	(*HoldEventsOp)(nil),                  // 103: cairn.meta.v1.HoldEventsOp
+	(*TrimEventsOp)(nil),                  // 104: cairn.meta.v1.TrimEventsOp
+	(*FireTimersOp)(nil),                  // 105: cairn.meta.v1.FireTimersOp
+	(*EventTimerID)(nil),                  // 106: cairn.meta.v1.EventTimerID
+	(*DropDeadEventsOp)(nil),              // 107: cairn.meta.v1.DropDeadEventsOp
+	(*EventsReadyOp)(nil),                 // 108: cairn.meta.v1.EventsReadyOp
+	(*RecoveredOp)(nil),                   // 109: cairn.meta.v1.RecoveredOp
+	(*PutReplicaOp)(nil),                  // 110: cairn.meta.v1.PutReplicaOp
+	(*SettleEntriesOp)(nil),               // 111: cairn.meta.v1.SettleEntriesOp
+	(*FailedEntry)(nil),                   // 112: cairn.meta.v1.FailedEntry
+	(*WalkedOp)(nil),                      // 113: cairn.meta.v1.WalkedOp
+	(*ResyncOp)(nil),                      // 114: cairn.meta.v1.ResyncOp
+	(*RangeResult)(nil),                   // 115: cairn.meta.v1.RangeResult
+	(*SysDrive)(nil),                      // 116: cairn.meta.v1.SysDrive
+	(*SysPG)(nil),                         // 117: cairn.meta.v1.SysPG
+	(*SysGroup)(nil),                      // 118: cairn.meta.v1.SysGroup
+	(*SysReplica)(nil),                    // 119: cairn.meta.v1.SysReplica
+	(*SysNode)(nil),                       // 120: cairn.meta.v1.SysNode
+	(*SysToken)(nil),                      // 121: cairn.meta.v1.SysToken
+	(*SysCA)(nil),                         // 122: cairn.meta.v1.SysCA
+	(*SysTopology)(nil),                   // 123: cairn.meta.v1.SysTopology
+	(*SysBucket)(nil),                     // 124: cairn.meta.v1.SysBucket
+	(*ReplicationConfig)(nil),             // 125: cairn.meta.v1.ReplicationConfig
+	(*ReplicationRule)(nil),               // 126: cairn.meta.v1.ReplicationRule
+	(*BucketHome)(nil),                    // 127: cairn.meta.v1.BucketHome
+	(*SysGone)(nil),                       // 128: cairn.meta.v1.SysGone
+	(*BucketSetting)(nil),                 // 129: cairn.meta.v1.BucketSetting
+	(*SysTarget)(nil),                     // 130: cairn.meta.v1.SysTarget
+	(*SealedKV)(nil),                      // 131: cairn.meta.v1.SealedKV
+	(*TieringConfig)(nil),                 // 132: cairn.meta.v1.TieringConfig
+	(*LifecycleConfig)(nil),               // 133: cairn.meta.v1.LifecycleConfig
+	(*LifecycleRule)(nil),                 // 134: cairn.meta.v1.LifecycleRule
+	(*LifecycleFilter)(nil),               // 135: cairn.meta.v1.LifecycleFilter
+	(*LifecycleTransition)(nil),           // 136: cairn.meta.v1.LifecycleTransition
+	(*LifecycleExpiration)(nil),           // 137: cairn.meta.v1.LifecycleExpiration
+	(*LifecycleNoncurrentExpiration)(nil), // 138: cairn.meta.v1.LifecycleNoncurrentExpiration
+	(*NotificationConfig)(nil),            // 139: cairn.meta.v1.NotificationConfig
+	(*NotificationRule)(nil),              // 140: cairn.meta.v1.NotificationRule
+	(*PublicAccessBlock)(nil),             // 141: cairn.meta.v1.PublicAccessBlock
+	(*BucketLock)(nil),                    // 142: cairn.meta.v1.BucketLock
+	(*SysStore)(nil),                      // 143: cairn.meta.v1.SysStore
+	(*SysIdentity)(nil),                   // 144: cairn.meta.v1.SysIdentity
+	(*SysCommand)(nil),                    // 145: cairn.meta.v1.SysCommand
+	(*InitStoreOp)(nil),                   // 146: cairn.meta.v1.InitStoreOp
+	(*PutDriveOp)(nil),                    // 147: cairn.meta.v1.PutDriveOp
+	(*SetDriveStateOp)(nil),               // 148: cairn.meta.v1.SetDriveStateOp
+	(*ReplaceDriveOp)(nil),                // 149: cairn.meta.v1.ReplaceDriveOp
+	(*ReturnDriveOp)(nil),                 // 150: cairn.meta.v1.ReturnDriveOp
+	(*LeaveDriveOp)(nil),                  // 151: cairn.meta.v1.LeaveDriveOp
+	(*RemoveDriveOp)(nil),                 // 152: cairn.meta.v1.RemoveDriveOp
+	(*ClosePGsOp)(nil),                    // 153: cairn.meta.v1.ClosePGsOp
+	(*RemovePGsOp)(nil),                   // 154: cairn.meta.v1.RemovePGsOp
+	(*PGAt)(nil),                          // 155: cairn.meta.v1.PGAt
+	(*FirstNodeOp)(nil),                   // 156: cairn.meta.v1.FirstNodeOp
+	(*RotateCAOp)(nil),                    // 157: cairn.meta.v1.RotateCAOp
+	(*StepCAOp)(nil),                      // 158: cairn.meta.v1.StepCAOp
+	(*PauseMovesOp)(nil),                  // 159: cairn.meta.v1.PauseMovesOp
+	(*PutPGsOp)(nil),                      // 160: cairn.meta.v1.PutPGsOp
+	(*UpdatePGOp)(nil),                    // 161: cairn.meta.v1.UpdatePGOp
+	(*LostOne)(nil),                       // 162: cairn.meta.v1.LostOne
+	(*PutGroupOp)(nil),                    // 163: cairn.meta.v1.PutGroupOp
+	(*CreateBucketOp)(nil),                // 164: cairn.meta.v1.CreateBucketOp
+	(*SetBucketStateOp)(nil),              // 165: cairn.meta.v1.SetBucketStateOp
+	(*RemoveBucketOp)(nil),                // 166: cairn.meta.v1.RemoveBucketOp
+	(*SetBucketConfigOp)(nil),             // 167: cairn.meta.v1.SetBucketConfigOp
+	(*ChangeTags)(nil),                    // 168: cairn.meta.v1.ChangeTags
+	(*SetSetting)(nil),                    // 169: cairn.meta.v1.SetSetting
+	(*SetNotification)(nil),               // 170: cairn.meta.v1.SetNotification
+	(*SetTiering)(nil),                    // 171: cairn.meta.v1.SetTiering
+	(*SetLifecycle)(nil),                  // 172: cairn.meta.v1.SetLifecycle
+	(*SetPublicAccessBlock)(nil),          // 173: cairn.meta.v1.SetPublicAccessBlock
+	(*SetOwnershipControls)(nil),          // 174: cairn.meta.v1.SetOwnershipControls
+	(*BucketRowsDoneOp)(nil),              // 175: cairn.meta.v1.BucketRowsDoneOp
+	(*DriveStartedOp)(nil),                // 176: cairn.meta.v1.DriveStartedOp
+	(*AddNodeOp)(nil),                     // 177: cairn.meta.v1.AddNodeOp
+	(*NodeStartedOp)(nil),                 // 178: cairn.meta.v1.NodeStartedOp
+	(*NodesDownOp)(nil),                   // 179: cairn.meta.v1.NodesDownOp
+	(*NodeRef)(nil),                       // 180: cairn.meta.v1.NodeRef
+	(*LeaveNodeOp)(nil),                   // 181: cairn.meta.v1.LeaveNodeOp
+	(*RemoveNodeOp)(nil),                  // 182: cairn.meta.v1.RemoveNodeOp
+	(*PutTokenOp)(nil),                    // 183: cairn.meta.v1.PutTokenOp
+	(*PutCAOp)(nil),                       // 184: cairn.meta.v1.PutCAOp
+	(*SetReplicasOp)(nil),                 // 185: cairn.meta.v1.SetReplicasOp
+	(*OutdoEpochsOp)(nil),                 // 186: cairn.meta.v1.OutdoEpochsOp
+	(*AdoptPGsOp)(nil),                    // 187: cairn.meta.v1.AdoptPGsOp
+	(*RelinkedOp)(nil),                    // 188: cairn.meta.v1.RelinkedOp
+	(*ReplicaLostOp)(nil),                 // 189: cairn.meta.v1.ReplicaLostOp
+	(*PutTargetOp)(nil),                   // 190: cairn.meta.v1.PutTargetOp
+	(*RemoveTargetOp)(nil),                // 191: cairn.meta.v1.RemoveTargetOp
+	(*RaiseFormatOp)(nil),                 // 192: cairn.meta.v1.RaiseFormatOp
+	(*ChangeIdentitiesOp)(nil),            // 193: cairn.meta.v1.ChangeIdentitiesOp
+	(*IdentityChange)(nil),                // 194: cairn.meta.v1.IdentityChange
+	(*ReleaseUnnamedOp)(nil),              // 195: cairn.meta.v1.ReleaseUnnamedOp
+	(*NewGroupOp)(nil),                    // 196: cairn.meta.v1.NewGroupOp
+	(*PutRangesOp)(nil),                   // 197: cairn.meta.v1.PutRangesOp
+	(*SysResult)(nil),                     // 198: cairn.meta.v1.SysResult
 }
 var file_proto_metapb_meta_proto_depIdxs = []int32{
 	0,   // 0: cairn.meta.v1.ChunkRef.compression:type_name -> cairn.meta.v1.Compression
-	12,  // 1: cairn.meta.v1.Data.chunks:type_name -> cairn.meta.v1.ChunkRef
-	14,  // 2: cairn.meta.v1.Data.seal:type_name -> cairn.meta.v1.Seal
-	5,   // 3: cairn.meta.v1.Encryption.mode:type_name -> cairn.meta.v1.Encryption.Mode
-	18,  // 4: cairn.meta.v1.Encryption.context:type_name -> cairn.meta.v1.KV
-	5,   // 5: cairn.meta.v1.BucketEncryption.mode:type_name -> cairn.meta.v1.Encryption.Mode
+	14,  // 1: cairn.meta.v1.Data.chunks:type_name -> cairn.meta.v1.ChunkRef
+	16,  // 2: cairn.meta.v1.Data.seal:type_name -> cairn.meta.v1.Seal
+	7,   // 3: cairn.meta.v1.Encryption.mode:type_name -> cairn.meta.v1.Encryption.Mode
+	20,  // 4: cairn.meta.v1.Encryption.context:type_name -> cairn.meta.v1.KV
+	7,   // 5: cairn.meta.v1.BucketEncryption.mode:type_name -> cairn.meta.v1.Encryption.Mode
 	1,   // 6: cairn.meta.v1.Checksum.algorithm:type_name -> cairn.meta.v1.ChecksumAlgorithm
-	18,  // 7: cairn.meta.v1.Tags.tags:type_name -> cairn.meta.v1.KV
-	18,  // 8: cairn.meta.v1.Attributes.headers:type_name -> cairn.meta.v1.KV
-	18,  // 9: cairn.meta.v1.Attributes.user:type_name -> cairn.meta.v1.KV
-	18,  // 10: cairn.meta.v1.Attributes.tags:type_name -> cairn.meta.v1.KV
+	20,  // 7: cairn.meta.v1.Tags.tags:type_name -> cairn.meta.v1.KV
+	20,  // 8: cairn.meta.v1.Attributes.headers:type_name -> cairn.meta.v1.KV
+	20,  // 9: cairn.meta.v1.Attributes.user:type_name -> cairn.meta.v1.KV
+	20,  // 10: cairn.meta.v1.Attributes.tags:type_name -> cairn.meta.v1.KV
 	1,   // 11: cairn.meta.v1.Attributes.checksum_algorithm:type_name -> cairn.meta.v1.ChecksumAlgorithm
-	15,  // 12: cairn.meta.v1.Attributes.encryption:type_name -> cairn.meta.v1.Encryption
-	21,  // 13: cairn.meta.v1.Attributes.acl:type_name -> cairn.meta.v1.ACL
-	22,  // 14: cairn.meta.v1.ACL.grants:type_name -> cairn.meta.v1.Grant
-	6,   // 15: cairn.meta.v1.Grant.grantee:type_name -> cairn.meta.v1.Grant.Grantee
-	7,   // 16: cairn.meta.v1.Grant.permission:type_name -> cairn.meta.v1.Grant.Permission
-	20,  // 17: cairn.meta.v1.ObjectRow.attributes:type_name -> cairn.meta.v1.Attributes
-	17,  // 18: cairn.meta.v1.ObjectRow.checksums:type_name -> cairn.meta.v1.Checksum
-	13,  // 19: cairn.meta.v1.ObjectRow.data:type_name -> cairn.meta.v1.Data
-	25,  // 20: cairn.meta.v1.ObjectRow.restore:type_name -> cairn.meta.v1.Restore
-	24,  // 21: cairn.meta.v1.ObjectRow.tiering:type_name -> cairn.meta.v1.Tiering
-	8,   // 22: cairn.meta.v1.Tiering.tier:type_name -> cairn.meta.v1.Tiering.Tier
-	20,  // 23: cairn.meta.v1.UploadRow.attributes:type_name -> cairn.meta.v1.Attributes
-	118, // 24: cairn.meta.v1.UploadRow.default_lock:type_name -> cairn.meta.v1.BucketLock
-	17,  // 25: cairn.meta.v1.PartRow.checksums:type_name -> cairn.meta.v1.Checksum
-	13,  // 26: cairn.meta.v1.PartRow.data:type_name -> cairn.meta.v1.Data
-	28,  // 27: cairn.meta.v1.ManifestRow.parts:type_name -> cairn.meta.v1.ManifestPart
-	17,  // 28: cairn.meta.v1.CompletedUploadRow.checksums:type_name -> cairn.meta.v1.Checksum
-	2,   // 29: cairn.meta.v1.BucketRow.versioning:type_name -> cairn.meta.v1.Versioning
-	32,  // 30: cairn.meta.v1.BucketRow.events:type_name -> cairn.meta.v1.BucketEvents
-	115, // 31: cairn.meta.v1.BucketEvents.config:type_name -> cairn.meta.v1.NotificationConfig
-	33,  // 32: cairn.meta.v1.BucketEvents.after:type_name -> cairn.meta.v1.EventsWait
-	12,  // 33: cairn.meta.v1.GarbageRow.chunks:type_name -> cairn.meta.v1.ChunkRef
-	39,  // 34: cairn.meta.v1.RangeDescriptor.start:type_name -> cairn.meta.v1.PosPB
-	39,  // 35: cairn.meta.v1.RangeDescriptor.end:type_name -> cairn.meta.v1.PosPB
-	43,  // 36: cairn.meta.v1.EventRow.requester:type_name -> cairn.meta.v1.Requester
-	33,  // 37: cairn.meta.v1.EventLogRow.waits:type_name -> cairn.meta.v1.EventsWait
-	42,  // 38: cairn.meta.v1.DeadEventRow.event:type_name -> cairn.meta.v1.EventRow
-	43,  // 39: cairn.meta.v1.RangeCommand.requester:type_name -> cairn.meta.v1.Requester
-	51,  // 40: cairn.meta.v1.RangeCommand.put_bucket:type_name -> cairn.meta.v1.PutBucketOp
-	52,  // 41: cairn.meta.v1.RangeCommand.fence_bucket:type_name -> cairn.meta.v1.FenceBucketOp
-	53,  // 42: cairn.meta.v1.RangeCommand.drop_bucket:type_name -> cairn.meta.v1.DropBucketOp
-	60,  // 43: cairn.meta.v1.RangeCommand.put_object:type_name -> cairn.meta.v1.PutObjectOp
-	61,  // 44: cairn.meta.v1.RangeCommand.delete_objects:type_name -> cairn.meta.v1.DeleteObjectsOp
-	63,  // 45: cairn.meta.v1.RangeCommand.create_upload:type_name -> cairn.meta.v1.CreateUploadOp
-	64,  // 46: cairn.meta.v1.RangeCommand.put_part:type_name -> cairn.meta.v1.PutPartOp
-	65,  // 47: cairn.meta.v1.RangeCommand.complete_upload:type_name -> cairn.meta.v1.CompleteUploadOp
-	66,  // 48: cairn.meta.v1.RangeCommand.abort_upload:type_name -> cairn.meta.v1.AbortUploadOp
-	70,  // 49: cairn.meta.v1.RangeCommand.rewrite_data:type_name -> cairn.meta.v1.RewriteDataOp
-	67,  // 50: cairn.meta.v1.RangeCommand.update_version:type_name -> cairn.meta.v1.UpdateVersionOp
-	74,  // 51: cairn.meta.v1.RangeCommand.expire:type_name -> cairn.meta.v1.ExpireOp
-	72,  // 52: cairn.meta.v1.RangeCommand.touch:type_name -> cairn.meta.v1.TouchOp
-	77,  // 53: cairn.meta.v1.RangeCommand.drop_garbage:type_name -> cairn.meta.v1.DropGarbageOp
-	79,  // 54: cairn.meta.v1.RangeCommand.expand_doomed:type_name -> cairn.meta.v1.ExpandDoomedOp
-	81,  // 55: cairn.meta.v1.RangeCommand.sweep:type_name -> cairn.meta.v1.SweepOp
-	82,  // 56: cairn.meta.v1.RangeCommand.drop_repair:type_name -> cairn.meta.v1.DropRepairOp
-	84,  // 57: cairn.meta.v1.RangeCommand.tick:type_name -> cairn.meta.v1.TickOp
-	54,  // 58: cairn.meta.v1.RangeCommand.split:type_name -> cairn.meta.v1.SplitOp
-	57,  // 59: cairn.meta.v1.RangeCommand.check_bounds:type_name -> cairn.meta.v1.CheckBoundsOp
-	58,  // 60: cairn.meta.v1.RangeCommand.judge_bounds:type_name -> cairn.meta.v1.JudgeBoundsOp
-	85,  // 61: cairn.meta.v1.RangeCommand.ack_events:type_name -> cairn.meta.v1.AckEventsOp
-	87,  // 62: cairn.meta.v1.RangeCommand.hold_events:type_name -> cairn.meta.v1.HoldEventsOp
-	88,  // 63: cairn.meta.v1.RangeCommand.trim_events:type_name -> cairn.meta.v1.TrimEventsOp
-	89,  // 64: cairn.meta.v1.RangeCommand.fire_timers:type_name -> cairn.meta.v1.FireTimersOp
-	91,  // 65: cairn.meta.v1.RangeCommand.drop_dead_events:type_name -> cairn.meta.v1.DropDeadEventsOp
-	92,  // 66: cairn.meta.v1.RangeCommand.events_ready:type_name -> cairn.meta.v1.EventsReadyOp
-	93,  // 67: cairn.meta.v1.RangeCommand.recovered:type_name -> cairn.meta.v1.RecoveredOp
-	31,  // 68: cairn.meta.v1.PutBucketOp.row:type_name -> cairn.meta.v1.BucketRow
-	39,  // 69: cairn.meta.v1.SplitOp.at:type_name -> cairn.meta.v1.PosPB
-	55,  // 70: cairn.meta.v1.SplitOp.replicas:type_name -> cairn.meta.v1.ChildReplica
-	39,  // 71: cairn.meta.v1.ChildRow.start:type_name -> cairn.meta.v1.PosPB
-	39,  // 72: cairn.meta.v1.ChildRow.end:type_name -> cairn.meta.v1.PosPB
-	55,  // 73: cairn.meta.v1.ChildRow.replicas:type_name -> cairn.meta.v1.ChildReplica
-	58,  // 74: cairn.meta.v1.CheckRow.found:type_name -> cairn.meta.v1.JudgeBoundsOp
-	23,  // 75: cairn.meta.v1.PutObjectOp.row:type_name -> cairn.meta.v1.ObjectRow
-	49,  // 76: cairn.meta.v1.PutObjectOp.conditions:type_name -> cairn.meta.v1.Conditions
-	62,  // 77: cairn.meta.v1.DeleteObjectsOp.entries:type_name -> cairn.meta.v1.DeleteEntry
-	49,  // 78: cairn.meta.v1.DeleteEntry.conditions:type_name -> cairn.meta.v1.Conditions
-	26,  // 79: cairn.meta.v1.CreateUploadOp.row:type_name -> cairn.meta.v1.UploadRow
-	27,  // 80: cairn.meta.v1.PutPartOp.row:type_name -> cairn.meta.v1.PartRow
-	28,  // 81: cairn.meta.v1.CompleteUploadOp.parts:type_name -> cairn.meta.v1.ManifestPart
-	17,  // 82: cairn.meta.v1.CompleteUploadOp.checksums:type_name -> cairn.meta.v1.Checksum
-	49,  // 83: cairn.meta.v1.CompleteUploadOp.conditions:type_name -> cairn.meta.v1.Conditions
-	19,  // 84: cairn.meta.v1.UpdateVersionOp.tags:type_name -> cairn.meta.v1.Tags
-	69,  // 85: cairn.meta.v1.UpdateVersionOp.retention:type_name -> cairn.meta.v1.Retention
-	25,  // 86: cairn.meta.v1.UpdateVersionOp.restore:type_name -> cairn.meta.v1.Restore
-	68,  // 87: cairn.meta.v1.UpdateVersionOp.acl:type_name -> cairn.meta.v1.SetACL
-	21,  // 88: cairn.meta.v1.SetACL.acl:type_name -> cairn.meta.v1.ACL
-	13,  // 89: cairn.meta.v1.RewriteDataOp.data:type_name -> cairn.meta.v1.Data
-	12,  // 90: cairn.meta.v1.RewriteDataOp.release:type_name -> cairn.meta.v1.ChunkRef
-	71,  // 91: cairn.meta.v1.RewriteDataOp.tier:type_name -> cairn.meta.v1.ChangeTier
-	15,  // 92: cairn.meta.v1.RewriteDataOp.encryption:type_name -> cairn.meta.v1.Encryption
-	76,  // 93: cairn.meta.v1.RewriteDataOp.judged:type_name -> cairn.meta.v1.Judged
-	8,   // 94: cairn.meta.v1.ChangeTier.to:type_name -> cairn.meta.v1.Tiering.Tier
-	73,  // 95: cairn.meta.v1.TouchOp.entries:type_name -> cairn.meta.v1.TouchEntry
-	75,  // 96: cairn.meta.v1.ExpireOp.entries:type_name -> cairn.meta.v1.ExpireEntry
-	9,   // 97: cairn.meta.v1.ExpireEntry.what:type_name -> cairn.meta.v1.ExpireEntry.What
-	76,  // 98: cairn.meta.v1.ExpireEntry.judged:type_name -> cairn.meta.v1.Judged
-	78,  // 99: cairn.meta.v1.DropGarbageOp.ids:type_name -> cairn.meta.v1.GarbageID
-	80,  // 100: cairn.meta.v1.ExpandDoomedOp.only:type_name -> cairn.meta.v1.DoomedID
-	83,  // 101: cairn.meta.v1.DropRepairOp.ids:type_name -> cairn.meta.v1.RepairID
-	86,  // 102: cairn.meta.v1.AckEventsOp.dead:type_name -> cairn.meta.v1.DeadEvent
-	90,  // 103: cairn.meta.v1.FireTimersOp.ids:type_name -> cairn.meta.v1.EventTimerID
-	33,  // 104: cairn.meta.v1.EventsReadyOp.waits:type_name -> cairn.meta.v1.EventsWait
-	17,  // 105: cairn.meta.v1.RangeResult.checksums:type_name -> cairn.meta.v1.Checksum
-	94,  // 106: cairn.meta.v1.RangeResult.entries:type_name -> cairn.meta.v1.RangeResult
-	97,  // 107: cairn.meta.v1.RangeResult.ranges:type_name -> cairn.meta.v1.SysGroup
-	33,  // 108: cairn.meta.v1.RangeResult.waits:type_name -> cairn.meta.v1.EventsWait
-	31,  // 109: cairn.meta.v1.RangeResult.kept:type_name -> cairn.meta.v1.BucketRow
-	39,  // 110: cairn.meta.v1.SysGroup.start:type_name -> cairn.meta.v1.PosPB
-	39,  // 111: cairn.meta.v1.SysGroup.end:type_name -> cairn.meta.v1.PosPB
-	98,  // 112: cairn.meta.v1.SysGroup.replicas:type_name -> cairn.meta.v1.SysReplica
-	119, // 113: cairn.meta.v1.SysTopology.store:type_name -> cairn.meta.v1.SysStore
-	99,  // 114: cairn.meta.v1.SysTopology.nodes:type_name -> cairn.meta.v1.SysNode
-	95,  // 115: cairn.meta.v1.SysTopology.drives:type_name -> cairn.meta.v1.SysDrive
-	96,  // 116: cairn.meta.v1.SysTopology.pgs:type_name -> cairn.meta.v1.SysPG
-	97,  // 117: cairn.meta.v1.SysTopology.groups:type_name -> cairn.meta.v1.SysGroup
-	101, // 118: cairn.meta.v1.SysTopology.ca:type_name -> cairn.meta.v1.SysCA
-	3,   // 119: cairn.meta.v1.SysBucket.state:type_name -> cairn.meta.v1.BucketState
-	2,   // 120: cairn.meta.v1.SysBucket.versioning:type_name -> cairn.meta.v1.Versioning
-	118, // 121: cairn.meta.v1.SysBucket.default_lock:type_name -> cairn.meta.v1.BucketLock
-	18,  // 122: cairn.meta.v1.SysBucket.tags:type_name -> cairn.meta.v1.KV
-	117, // 123: cairn.meta.v1.SysBucket.public_access_block:type_name -> cairn.meta.v1.PublicAccessBlock
-	109, // 124: cairn.meta.v1.SysBucket.lifecycle:type_name -> cairn.meta.v1.LifecycleConfig
-	108, // 125: cairn.meta.v1.SysBucket.tiering:type_name -> cairn.meta.v1.TieringConfig
-	115, // 126: cairn.meta.v1.SysBucket.notification:type_name -> cairn.meta.v1.NotificationConfig
-	105, // 127: cairn.meta.v1.SysBucket.settings:type_name -> cairn.meta.v1.BucketSetting
-	21,  // 128: cairn.meta.v1.SysBucket.acl:type_name -> cairn.meta.v1.ACL
-	33,  // 129: cairn.meta.v1.SysBucket.events_after:type_name -> cairn.meta.v1.EventsWait
-	33,  // 130: cairn.meta.v1.SysGone.events_after:type_name -> cairn.meta.v1.EventsWait
-	18,  // 131: cairn.meta.v1.SysTarget.settings:type_name -> cairn.meta.v1.KV
-	107, // 132: cairn.meta.v1.SysTarget.secrets:type_name -> cairn.meta.v1.SealedKV
-	4,   // 133: cairn.meta.v1.SysTarget.when_full:type_name -> cairn.meta.v1.WhenFull
-	111, // 134: cairn.meta.v1.TieringConfig.filter:type_name -> cairn.meta.v1.LifecycleFilter
-	110, // 135: cairn.meta.v1.LifecycleConfig.rules:type_name -> cairn.meta.v1.LifecycleRule
-	111, // 136: cairn.meta.v1.LifecycleRule.filter:type_name -> cairn.meta.v1.LifecycleFilter
-	112, // 137: cairn.meta.v1.LifecycleRule.transitions:type_name -> cairn.meta.v1.LifecycleTransition
-	112, // 138: cairn.meta.v1.LifecycleRule.noncurrent_transitions:type_name -> cairn.meta.v1.LifecycleTransition
-	113, // 139: cairn.meta.v1.LifecycleRule.expiration:type_name -> cairn.meta.v1.LifecycleExpiration
-	114, // 140: cairn.meta.v1.LifecycleRule.noncurrent_expiration:type_name -> cairn.meta.v1.LifecycleNoncurrentExpiration
-	18,  // 141: cairn.meta.v1.LifecycleFilter.tags:type_name -> cairn.meta.v1.KV
-	116, // 142: cairn.meta.v1.NotificationConfig.rules:type_name -> cairn.meta.v1.NotificationRule
-	10,  // 143: cairn.meta.v1.NotificationRule.kind:type_name -> cairn.meta.v1.NotificationRule.Kind
-	122, // 144: cairn.meta.v1.SysCommand.init_store:type_name -> cairn.meta.v1.InitStoreOp
-	123, // 145: cairn.meta.v1.SysCommand.put_drive:type_name -> cairn.meta.v1.PutDriveOp
-	124, // 146: cairn.meta.v1.SysCommand.set_drive_state:type_name -> cairn.meta.v1.SetDriveStateOp
-	125, // 147: cairn.meta.v1.SysCommand.replace_drive:type_name -> cairn.meta.v1.ReplaceDriveOp
-	136, // 148: cairn.meta.v1.SysCommand.put_pgs:type_name -> cairn.meta.v1.PutPGsOp
-	137, // 149: cairn.meta.v1.SysCommand.update_pg:type_name -> cairn.meta.v1.UpdatePGOp
-	139, // 150: cairn.meta.v1.SysCommand.put_group:type_name -> cairn.meta.v1.PutGroupOp
-	140, // 151: cairn.meta.v1.SysCommand.create_bucket:type_name -> cairn.meta.v1.CreateBucketOp
-	141, // 152: cairn.meta.v1.SysCommand.set_bucket_state:type_name -> cairn.meta.v1.SetBucketStateOp
-	142, // 153: cairn.meta.v1.SysCommand.remove_bucket:type_name -> cairn.meta.v1.RemoveBucketOp
-	143, // 154: cairn.meta.v1.SysCommand.set_bucket_config:type_name -> cairn.meta.v1.SetBucketConfigOp
-	151, // 155: cairn.meta.v1.SysCommand.bucket_rows_done:type_name -> cairn.meta.v1.BucketRowsDoneOp
-	152, // 156: cairn.meta.v1.SysCommand.drive_started:type_name -> cairn.meta.v1.DriveStartedOp
-	172, // 157: cairn.meta.v1.SysCommand.new_group:type_name -> cairn.meta.v1.NewGroupOp
-	173, // 158: cairn.meta.v1.SysCommand.put_ranges:type_name -> cairn.meta.v1.PutRangesOp
-	153, // 159: cairn.meta.v1.SysCommand.add_node:type_name -> cairn.meta.v1.AddNodeOp
-	154, // 160: cairn.meta.v1.SysCommand.node_started:type_name -> cairn.meta.v1.NodeStartedOp
-	155, // 161: cairn.meta.v1.SysCommand.nodes_down:type_name -> cairn.meta.v1.NodesDownOp
-	157, // 162: cairn.meta.v1.SysCommand.leave_node:type_name -> cairn.meta.v1.LeaveNodeOp
-	158, // 163: cairn.meta.v1.SysCommand.remove_node:type_name -> cairn.meta.v1.RemoveNodeOp
-	159, // 164: cairn.meta.v1.SysCommand.put_token:type_name -> cairn.meta.v1.PutTokenOp
-	160, // 165: cairn.meta.v1.SysCommand.put_ca:type_name -> cairn.meta.v1.PutCAOp
-	161, // 166: cairn.meta.v1.SysCommand.set_replicas:type_name -> cairn.meta.v1.SetReplicasOp
-	165, // 167: cairn.meta.v1.SysCommand.replica_lost:type_name -> cairn.meta.v1.ReplicaLostOp
-	166, // 168: cairn.meta.v1.SysCommand.put_target:type_name -> cairn.meta.v1.PutTargetOp
-	167, // 169: cairn.meta.v1.SysCommand.remove_target:type_name -> cairn.meta.v1.RemoveTargetOp
-	168, // 170: cairn.meta.v1.SysCommand.raise_format:type_name -> cairn.meta.v1.RaiseFormatOp
-	126, // 171: cairn.meta.v1.SysCommand.return_drive:type_name -> cairn.meta.v1.ReturnDriveOp
-	127, // 172: cairn.meta.v1.SysCommand.leave_drive:type_name -> cairn.meta.v1.LeaveDriveOp
-	128, // 173: cairn.meta.v1.SysCommand.remove_drive:type_name -> cairn.meta.v1.RemoveDriveOp
-	129, // 174: cairn.meta.v1.SysCommand.close_pgs:type_name -> cairn.meta.v1.ClosePGsOp
-	130, // 175: cairn.meta.v1.SysCommand.remove_pgs:type_name -> cairn.meta.v1.RemovePGsOp
-	132, // 176: cairn.meta.v1.SysCommand.first_node:type_name -> cairn.meta.v1.FirstNodeOp
-	133, // 177: cairn.meta.v1.SysCommand.rotate_ca:type_name -> cairn.meta.v1.RotateCAOp
-	134, // 178: cairn.meta.v1.SysCommand.step_ca:type_name -> cairn.meta.v1.StepCAOp
-	135, // 179: cairn.meta.v1.SysCommand.pause_moves:type_name -> cairn.meta.v1.PauseMovesOp
-	171, // 180: cairn.meta.v1.SysCommand.release_unnamed:type_name -> cairn.meta.v1.ReleaseUnnamedOp
-	169, // 181: cairn.meta.v1.SysCommand.change_identities:type_name -> cairn.meta.v1.ChangeIdentitiesOp
-	162, // 182: cairn.meta.v1.SysCommand.outdo_epochs:type_name -> cairn.meta.v1.OutdoEpochsOp
-	163, // 183: cairn.meta.v1.SysCommand.adopt_pgs:type_name -> cairn.meta.v1.AdoptPGsOp
-	164, // 184: cairn.meta.v1.SysCommand.relinked:type_name -> cairn.meta.v1.RelinkedOp
-	95,  // 185: cairn.meta.v1.InitStoreOp.drives:type_name -> cairn.meta.v1.SysDrive
-	96,  // 186: cairn.meta.v1.InitStoreOp.pgs:type_name -> cairn.meta.v1.SysPG
-	97,  // 187: cairn.meta.v1.InitStoreOp.groups:type_name -> cairn.meta.v1.SysGroup
-	99,  // 188: cairn.meta.v1.InitStoreOp.nodes:type_name -> cairn.meta.v1.SysNode
-	95,  // 189: cairn.meta.v1.PutDriveOp.drive:type_name -> cairn.meta.v1.SysDrive
-	95,  // 190: cairn.meta.v1.ReplaceDriveOp.new:type_name -> cairn.meta.v1.SysDrive
-	131, // 191: cairn.meta.v1.RemovePGsOp.pgs:type_name -> cairn.meta.v1.PGAt
-	99,  // 192: cairn.meta.v1.FirstNodeOp.node:type_name -> cairn.meta.v1.SysNode
-	106, // 193: cairn.meta.v1.FirstNodeOp.targets:type_name -> cairn.meta.v1.SysTarget
-	101, // 194: cairn.meta.v1.RotateCAOp.next:type_name -> cairn.meta.v1.SysCA
-	106, // 195: cairn.meta.v1.StepCAOp.targets:type_name -> cairn.meta.v1.SysTarget
-	96,  // 196: cairn.meta.v1.PutPGsOp.pgs:type_name -> cairn.meta.v1.SysPG
-	96,  // 197: cairn.meta.v1.UpdatePGOp.pg:type_name -> cairn.meta.v1.SysPG
-	138, // 198: cairn.meta.v1.UpdatePGOp.lost:type_name -> cairn.meta.v1.LostOne
-	97,  // 199: cairn.meta.v1.PutGroupOp.group:type_name -> cairn.meta.v1.SysGroup
-	103, // 200: cairn.meta.v1.CreateBucketOp.bucket:type_name -> cairn.meta.v1.SysBucket
-	3,   // 201: cairn.meta.v1.SetBucketStateOp.from:type_name -> cairn.meta.v1.BucketState
-	3,   // 202: cairn.meta.v1.SetBucketStateOp.to:type_name -> cairn.meta.v1.BucketState
-	33,  // 203: cairn.meta.v1.RemoveBucketOp.waits:type_name -> cairn.meta.v1.EventsWait
-	2,   // 204: cairn.meta.v1.SetBucketConfigOp.versioning:type_name -> cairn.meta.v1.Versioning
-	118, // 205: cairn.meta.v1.SetBucketConfigOp.lock:type_name -> cairn.meta.v1.BucketLock
-	19,  // 206: cairn.meta.v1.SetBucketConfigOp.tags:type_name -> cairn.meta.v1.Tags
-	149, // 207: cairn.meta.v1.SetBucketConfigOp.public_access_block:type_name -> cairn.meta.v1.SetPublicAccessBlock
-	150, // 208: cairn.meta.v1.SetBucketConfigOp.ownership_controls:type_name -> cairn.meta.v1.SetOwnershipControls
-	148, // 209: cairn.meta.v1.SetBucketConfigOp.lifecycle:type_name -> cairn.meta.v1.SetLifecycle
-	147, // 210: cairn.meta.v1.SetBucketConfigOp.tiering:type_name -> cairn.meta.v1.SetTiering
-	146, // 211: cairn.meta.v1.SetBucketConfigOp.notification:type_name -> cairn.meta.v1.SetNotification
-	145, // 212: cairn.meta.v1.SetBucketConfigOp.setting:type_name -> cairn.meta.v1.SetSetting
-	68,  // 213: cairn.meta.v1.SetBucketConfigOp.acl:type_name -> cairn.meta.v1.SetACL
-	144, // 214: cairn.meta.v1.SetBucketConfigOp.change_tags:type_name -> cairn.meta.v1.ChangeTags
-	18,  // 215: cairn.meta.v1.ChangeTags.put:type_name -> cairn.meta.v1.KV
-	115, // 216: cairn.meta.v1.SetNotification.config:type_name -> cairn.meta.v1.NotificationConfig
-	108, // 217: cairn.meta.v1.SetTiering.put:type_name -> cairn.meta.v1.TieringConfig
-	109, // 218: cairn.meta.v1.SetLifecycle.config:type_name -> cairn.meta.v1.LifecycleConfig
-	117, // 219: cairn.meta.v1.SetPublicAccessBlock.block:type_name -> cairn.meta.v1.PublicAccessBlock
-	99,  // 220: cairn.meta.v1.AddNodeOp.node:type_name -> cairn.meta.v1.SysNode
-	156, // 221: cairn.meta.v1.NodesDownOp.nodes:type_name -> cairn.meta.v1.NodeRef
-	98,  // 222: cairn.meta.v1.SetReplicasOp.replicas:type_name -> cairn.meta.v1.SysReplica
-	131, // 223: cairn.meta.v1.OutdoEpochsOp.pgs:type_name -> cairn.meta.v1.PGAt
-	96,  // 224: cairn.meta.v1.AdoptPGsOp.pgs:type_name -> cairn.meta.v1.SysPG
-	106, // 225: cairn.meta.v1.PutTargetOp.target:type_name -> cairn.meta.v1.SysTarget
-	170, // 226: cairn.meta.v1.ChangeIdentitiesOp.changes:type_name -> cairn.meta.v1.IdentityChange
-	11,  // 227: cairn.meta.v1.IdentityChange.change:type_name -> cairn.meta.v1.IdentityChange.Change
-	97,  // 228: cairn.meta.v1.PutRangesOp.ranges:type_name -> cairn.meta.v1.SysGroup
-	103, // 229: cairn.meta.v1.SysResult.bucket:type_name -> cairn.meta.v1.SysBucket
-	230, // [230:230] is the sub-list for method output_type
-	230, // [230:230] is the sub-list for method input_type
-	230, // [230:230] is the sub-list for extension type_name
-	230, // [230:230] is the sub-list for extension extendee
-	0,   // [0:230] is the sub-list for field type_name
+	17,  // 12: cairn.meta.v1.Attributes.encryption:type_name -> cairn.meta.v1.Encryption
+	23,  // 13: cairn.meta.v1.Attributes.acl:type_name -> cairn.meta.v1.ACL
+	24,  // 14: cairn.meta.v1.ACL.grants:type_name -> cairn.meta.v1.Grant
+	8,   // 15: cairn.meta.v1.Grant.grantee:type_name -> cairn.meta.v1.Grant.Grantee
+	9,   // 16: cairn.meta.v1.Grant.permission:type_name -> cairn.meta.v1.Grant.Permission
+	22,  // 17: cairn.meta.v1.ObjectRow.attributes:type_name -> cairn.meta.v1.Attributes
+	19,  // 18: cairn.meta.v1.ObjectRow.checksums:type_name -> cairn.meta.v1.Checksum
+	15,  // 19: cairn.meta.v1.ObjectRow.data:type_name -> cairn.meta.v1.Data
+	28,  // 20: cairn.meta.v1.ObjectRow.restore:type_name -> cairn.meta.v1.Restore
+	27,  // 21: cairn.meta.v1.ObjectRow.tiering:type_name -> cairn.meta.v1.Tiering
+	26,  // 22: cairn.meta.v1.ObjectRow.sync:type_name -> cairn.meta.v1.VersionSync
+	2,   // 23: cairn.meta.v1.VersionSync.status:type_name -> cairn.meta.v1.ReplicationStatus
+	10,  // 24: cairn.meta.v1.Tiering.tier:type_name -> cairn.meta.v1.Tiering.Tier
+	22,  // 25: cairn.meta.v1.UploadRow.attributes:type_name -> cairn.meta.v1.Attributes
+	142, // 26: cairn.meta.v1.UploadRow.default_lock:type_name -> cairn.meta.v1.BucketLock
+	19,  // 27: cairn.meta.v1.PartRow.checksums:type_name -> cairn.meta.v1.Checksum
+	15,  // 28: cairn.meta.v1.PartRow.data:type_name -> cairn.meta.v1.Data
+	31,  // 29: cairn.meta.v1.ManifestRow.parts:type_name -> cairn.meta.v1.ManifestPart
+	19,  // 30: cairn.meta.v1.CompletedUploadRow.checksums:type_name -> cairn.meta.v1.Checksum
+	3,   // 31: cairn.meta.v1.BucketRow.versioning:type_name -> cairn.meta.v1.Versioning
+	35,  // 32: cairn.meta.v1.BucketRow.events:type_name -> cairn.meta.v1.BucketEvents
+	125, // 33: cairn.meta.v1.BucketRow.replication:type_name -> cairn.meta.v1.ReplicationConfig
+	127, // 34: cairn.meta.v1.BucketRow.home:type_name -> cairn.meta.v1.BucketHome
+	139, // 35: cairn.meta.v1.BucketEvents.config:type_name -> cairn.meta.v1.NotificationConfig
+	36,  // 36: cairn.meta.v1.BucketEvents.after:type_name -> cairn.meta.v1.EventsWait
+	14,  // 37: cairn.meta.v1.GarbageRow.chunks:type_name -> cairn.meta.v1.ChunkRef
+	42,  // 38: cairn.meta.v1.RangeDescriptor.start:type_name -> cairn.meta.v1.PosPB
+	42,  // 39: cairn.meta.v1.RangeDescriptor.end:type_name -> cairn.meta.v1.PosPB
+	59,  // 40: cairn.meta.v1.EventRow.requester:type_name -> cairn.meta.v1.Requester
+	46,  // 41: cairn.meta.v1.EventRow.replication:type_name -> cairn.meta.v1.ReplicationEvent
+	48,  // 42: cairn.meta.v1.QueueRow.walk:type_name -> cairn.meta.v1.ReplicationWalk
+	50,  // 43: cairn.meta.v1.ReplicationWalk.after:type_name -> cairn.meta.v1.VersionPos
+	50,  // 44: cairn.meta.v1.VersionsQuery.after:type_name -> cairn.meta.v1.VersionPos
+	50,  // 45: cairn.meta.v1.VersionsQuery.through:type_name -> cairn.meta.v1.VersionPos
+	53,  // 46: cairn.meta.v1.VersionsPage.rows:type_name -> cairn.meta.v1.KeyedRow
+	25,  // 47: cairn.meta.v1.KeyedRow.row:type_name -> cairn.meta.v1.ObjectRow
+	56,  // 48: cairn.meta.v1.QueuesPage.queues:type_name -> cairn.meta.v1.QueueState
+	47,  // 49: cairn.meta.v1.QueueState.row:type_name -> cairn.meta.v1.QueueRow
+	49,  // 50: cairn.meta.v1.QueueState.failed:type_name -> cairn.meta.v1.QueueEntry
+	47,  // 51: cairn.meta.v1.EntriesPage.queue:type_name -> cairn.meta.v1.QueueRow
+	49,  // 52: cairn.meta.v1.EntriesPage.entries:type_name -> cairn.meta.v1.QueueEntry
+	36,  // 53: cairn.meta.v1.EventLogRow.waits:type_name -> cairn.meta.v1.EventsWait
+	45,  // 54: cairn.meta.v1.DeadEventRow.event:type_name -> cairn.meta.v1.EventRow
+	59,  // 55: cairn.meta.v1.RangeCommand.requester:type_name -> cairn.meta.v1.Requester
+	67,  // 56: cairn.meta.v1.RangeCommand.put_bucket:type_name -> cairn.meta.v1.PutBucketOp
+	68,  // 57: cairn.meta.v1.RangeCommand.fence_bucket:type_name -> cairn.meta.v1.FenceBucketOp
+	69,  // 58: cairn.meta.v1.RangeCommand.drop_bucket:type_name -> cairn.meta.v1.DropBucketOp
+	76,  // 59: cairn.meta.v1.RangeCommand.put_object:type_name -> cairn.meta.v1.PutObjectOp
+	77,  // 60: cairn.meta.v1.RangeCommand.delete_objects:type_name -> cairn.meta.v1.DeleteObjectsOp
+	79,  // 61: cairn.meta.v1.RangeCommand.create_upload:type_name -> cairn.meta.v1.CreateUploadOp
+	80,  // 62: cairn.meta.v1.RangeCommand.put_part:type_name -> cairn.meta.v1.PutPartOp
+	81,  // 63: cairn.meta.v1.RangeCommand.complete_upload:type_name -> cairn.meta.v1.CompleteUploadOp
+	82,  // 64: cairn.meta.v1.RangeCommand.abort_upload:type_name -> cairn.meta.v1.AbortUploadOp
+	86,  // 65: cairn.meta.v1.RangeCommand.rewrite_data:type_name -> cairn.meta.v1.RewriteDataOp
+	83,  // 66: cairn.meta.v1.RangeCommand.update_version:type_name -> cairn.meta.v1.UpdateVersionOp
+	90,  // 67: cairn.meta.v1.RangeCommand.expire:type_name -> cairn.meta.v1.ExpireOp
+	88,  // 68: cairn.meta.v1.RangeCommand.touch:type_name -> cairn.meta.v1.TouchOp
+	93,  // 69: cairn.meta.v1.RangeCommand.drop_garbage:type_name -> cairn.meta.v1.DropGarbageOp
+	95,  // 70: cairn.meta.v1.RangeCommand.expand_doomed:type_name -> cairn.meta.v1.ExpandDoomedOp
+	97,  // 71: cairn.meta.v1.RangeCommand.sweep:type_name -> cairn.meta.v1.SweepOp
+	98,  // 72: cairn.meta.v1.RangeCommand.drop_repair:type_name -> cairn.meta.v1.DropRepairOp
+	100, // 73: cairn.meta.v1.RangeCommand.tick:type_name -> cairn.meta.v1.TickOp
+	70,  // 74: cairn.meta.v1.RangeCommand.split:type_name -> cairn.meta.v1.SplitOp
+	73,  // 75: cairn.meta.v1.RangeCommand.check_bounds:type_name -> cairn.meta.v1.CheckBoundsOp
+	74,  // 76: cairn.meta.v1.RangeCommand.judge_bounds:type_name -> cairn.meta.v1.JudgeBoundsOp
+	101, // 77: cairn.meta.v1.RangeCommand.ack_events:type_name -> cairn.meta.v1.AckEventsOp
+	103, // 78: cairn.meta.v1.RangeCommand.hold_events:type_name -> cairn.meta.v1.HoldEventsOp
+	104, // 79: cairn.meta.v1.RangeCommand.trim_events:type_name -> cairn.meta.v1.TrimEventsOp
+	105, // 80: cairn.meta.v1.RangeCommand.fire_timers:type_name -> cairn.meta.v1.FireTimersOp
+	107, // 81: cairn.meta.v1.RangeCommand.drop_dead_events:type_name -> cairn.meta.v1.DropDeadEventsOp
+	108, // 82: cairn.meta.v1.RangeCommand.events_ready:type_name -> cairn.meta.v1.EventsReadyOp
+	109, // 83: cairn.meta.v1.RangeCommand.recovered:type_name -> cairn.meta.v1.RecoveredOp
+	110, // 84: cairn.meta.v1.RangeCommand.put_replica:type_name -> cairn.meta.v1.PutReplicaOp
+	111, // 85: cairn.meta.v1.RangeCommand.settle_entries:type_name -> cairn.meta.v1.SettleEntriesOp
+	113, // 86: cairn.meta.v1.RangeCommand.walked:type_name -> cairn.meta.v1.WalkedOp
+	114, // 87: cairn.meta.v1.RangeCommand.resync:type_name -> cairn.meta.v1.ResyncOp
+	34,  // 88: cairn.meta.v1.PutBucketOp.row:type_name -> cairn.meta.v1.BucketRow
+	42,  // 89: cairn.meta.v1.SplitOp.at:type_name -> cairn.meta.v1.PosPB
+	71,  // 90: cairn.meta.v1.SplitOp.replicas:type_name -> cairn.meta.v1.ChildReplica
+	42,  // 91: cairn.meta.v1.ChildRow.start:type_name -> cairn.meta.v1.PosPB
+	42,  // 92: cairn.meta.v1.ChildRow.end:type_name -> cairn.meta.v1.PosPB
+	71,  // 93: cairn.meta.v1.ChildRow.replicas:type_name -> cairn.meta.v1.ChildReplica
+	74,  // 94: cairn.meta.v1.CheckRow.found:type_name -> cairn.meta.v1.JudgeBoundsOp
+	25,  // 95: cairn.meta.v1.PutObjectOp.row:type_name -> cairn.meta.v1.ObjectRow
+	65,  // 96: cairn.meta.v1.PutObjectOp.conditions:type_name -> cairn.meta.v1.Conditions
+	78,  // 97: cairn.meta.v1.DeleteObjectsOp.entries:type_name -> cairn.meta.v1.DeleteEntry
+	65,  // 98: cairn.meta.v1.DeleteEntry.conditions:type_name -> cairn.meta.v1.Conditions
+	29,  // 99: cairn.meta.v1.CreateUploadOp.row:type_name -> cairn.meta.v1.UploadRow
+	30,  // 100: cairn.meta.v1.PutPartOp.row:type_name -> cairn.meta.v1.PartRow
+	31,  // 101: cairn.meta.v1.CompleteUploadOp.parts:type_name -> cairn.meta.v1.ManifestPart
+	19,  // 102: cairn.meta.v1.CompleteUploadOp.checksums:type_name -> cairn.meta.v1.Checksum
+	65,  // 103: cairn.meta.v1.CompleteUploadOp.conditions:type_name -> cairn.meta.v1.Conditions
+	25,  // 104: cairn.meta.v1.CompleteUploadOp.replica:type_name -> cairn.meta.v1.ObjectRow
+	21,  // 105: cairn.meta.v1.UpdateVersionOp.tags:type_name -> cairn.meta.v1.Tags
+	85,  // 106: cairn.meta.v1.UpdateVersionOp.retention:type_name -> cairn.meta.v1.Retention
+	28,  // 107: cairn.meta.v1.UpdateVersionOp.restore:type_name -> cairn.meta.v1.Restore
+	84,  // 108: cairn.meta.v1.UpdateVersionOp.acl:type_name -> cairn.meta.v1.SetACL
+	23,  // 109: cairn.meta.v1.SetACL.acl:type_name -> cairn.meta.v1.ACL
+	15,  // 110: cairn.meta.v1.RewriteDataOp.data:type_name -> cairn.meta.v1.Data
+	14,  // 111: cairn.meta.v1.RewriteDataOp.release:type_name -> cairn.meta.v1.ChunkRef
+	87,  // 112: cairn.meta.v1.RewriteDataOp.tier:type_name -> cairn.meta.v1.ChangeTier
+	17,  // 113: cairn.meta.v1.RewriteDataOp.encryption:type_name -> cairn.meta.v1.Encryption
+	92,  // 114: cairn.meta.v1.RewriteDataOp.judged:type_name -> cairn.meta.v1.Judged
+	10,  // 115: cairn.meta.v1.ChangeTier.to:type_name -> cairn.meta.v1.Tiering.Tier
+	89,  // 116: cairn.meta.v1.TouchOp.entries:type_name -> cairn.meta.v1.TouchEntry
+	91,  // 117: cairn.meta.v1.ExpireOp.entries:type_name -> cairn.meta.v1.ExpireEntry
+	11,  // 118: cairn.meta.v1.ExpireEntry.what:type_name -> cairn.meta.v1.ExpireEntry.What
+	92,  // 119: cairn.meta.v1.ExpireEntry.judged:type_name -> cairn.meta.v1.Judged
+	94,  // 120: cairn.meta.v1.DropGarbageOp.ids:type_name -> cairn.meta.v1.GarbageID
+	96,  // 121: cairn.meta.v1.ExpandDoomedOp.only:type_name -> cairn.meta.v1.DoomedID
+	99,  // 122: cairn.meta.v1.DropRepairOp.ids:type_name -> cairn.meta.v1.RepairID
+	102, // 123: cairn.meta.v1.AckEventsOp.dead:type_name -> cairn.meta.v1.DeadEvent
+	106, // 124: cairn.meta.v1.FireTimersOp.ids:type_name -> cairn.meta.v1.EventTimerID
+	36,  // 125: cairn.meta.v1.EventsReadyOp.waits:type_name -> cairn.meta.v1.EventsWait
+	25,  // 126: cairn.meta.v1.PutReplicaOp.row:type_name -> cairn.meta.v1.ObjectRow
+	112, // 127: cairn.meta.v1.SettleEntriesOp.failed:type_name -> cairn.meta.v1.FailedEntry
+	50,  // 128: cairn.meta.v1.WalkedOp.from:type_name -> cairn.meta.v1.VersionPos
+	50,  // 129: cairn.meta.v1.WalkedOp.to:type_name -> cairn.meta.v1.VersionPos
+	50,  // 130: cairn.meta.v1.WalkedOp.versions:type_name -> cairn.meta.v1.VersionPos
+	19,  // 131: cairn.meta.v1.RangeResult.checksums:type_name -> cairn.meta.v1.Checksum
+	115, // 132: cairn.meta.v1.RangeResult.entries:type_name -> cairn.meta.v1.RangeResult
+	118, // 133: cairn.meta.v1.RangeResult.ranges:type_name -> cairn.meta.v1.SysGroup
+	36,  // 134: cairn.meta.v1.RangeResult.waits:type_name -> cairn.meta.v1.EventsWait
+	4,   // 135: cairn.meta.v1.RangeResult.replica:type_name -> cairn.meta.v1.ReplicaOutcome
+	34,  // 136: cairn.meta.v1.RangeResult.kept:type_name -> cairn.meta.v1.BucketRow
+	42,  // 137: cairn.meta.v1.SysGroup.start:type_name -> cairn.meta.v1.PosPB
+	42,  // 138: cairn.meta.v1.SysGroup.end:type_name -> cairn.meta.v1.PosPB
+	119, // 139: cairn.meta.v1.SysGroup.replicas:type_name -> cairn.meta.v1.SysReplica
+	143, // 140: cairn.meta.v1.SysTopology.store:type_name -> cairn.meta.v1.SysStore
+	120, // 141: cairn.meta.v1.SysTopology.nodes:type_name -> cairn.meta.v1.SysNode
+	116, // 142: cairn.meta.v1.SysTopology.drives:type_name -> cairn.meta.v1.SysDrive
+	117, // 143: cairn.meta.v1.SysTopology.pgs:type_name -> cairn.meta.v1.SysPG
+	118, // 144: cairn.meta.v1.SysTopology.groups:type_name -> cairn.meta.v1.SysGroup
+	122, // 145: cairn.meta.v1.SysTopology.ca:type_name -> cairn.meta.v1.SysCA
+	5,   // 146: cairn.meta.v1.SysBucket.state:type_name -> cairn.meta.v1.BucketState
+	3,   // 147: cairn.meta.v1.SysBucket.versioning:type_name -> cairn.meta.v1.Versioning
+	142, // 148: cairn.meta.v1.SysBucket.default_lock:type_name -> cairn.meta.v1.BucketLock
+	20,  // 149: cairn.meta.v1.SysBucket.tags:type_name -> cairn.meta.v1.KV
+	141, // 150: cairn.meta.v1.SysBucket.public_access_block:type_name -> cairn.meta.v1.PublicAccessBlock
+	133, // 151: cairn.meta.v1.SysBucket.lifecycle:type_name -> cairn.meta.v1.LifecycleConfig
+	132, // 152: cairn.meta.v1.SysBucket.tiering:type_name -> cairn.meta.v1.TieringConfig
+	139, // 153: cairn.meta.v1.SysBucket.notification:type_name -> cairn.meta.v1.NotificationConfig
+	129, // 154: cairn.meta.v1.SysBucket.settings:type_name -> cairn.meta.v1.BucketSetting
+	23,  // 155: cairn.meta.v1.SysBucket.acl:type_name -> cairn.meta.v1.ACL
+	36,  // 156: cairn.meta.v1.SysBucket.events_after:type_name -> cairn.meta.v1.EventsWait
+	125, // 157: cairn.meta.v1.SysBucket.replication:type_name -> cairn.meta.v1.ReplicationConfig
+	127, // 158: cairn.meta.v1.SysBucket.home:type_name -> cairn.meta.v1.BucketHome
+	126, // 159: cairn.meta.v1.ReplicationConfig.rules:type_name -> cairn.meta.v1.ReplicationRule
+	135, // 160: cairn.meta.v1.ReplicationRule.filter:type_name -> cairn.meta.v1.LifecycleFilter
+	36,  // 161: cairn.meta.v1.SysGone.events_after:type_name -> cairn.meta.v1.EventsWait
+	20,  // 162: cairn.meta.v1.SysTarget.settings:type_name -> cairn.meta.v1.KV
+	131, // 163: cairn.meta.v1.SysTarget.secrets:type_name -> cairn.meta.v1.SealedKV
+	6,   // 164: cairn.meta.v1.SysTarget.when_full:type_name -> cairn.meta.v1.WhenFull
+	135, // 165: cairn.meta.v1.TieringConfig.filter:type_name -> cairn.meta.v1.LifecycleFilter
+	134, // 166: cairn.meta.v1.LifecycleConfig.rules:type_name -> cairn.meta.v1.LifecycleRule
+	135, // 167: cairn.meta.v1.LifecycleRule.filter:type_name -> cairn.meta.v1.LifecycleFilter
+	136, // 168: cairn.meta.v1.LifecycleRule.transitions:type_name -> cairn.meta.v1.LifecycleTransition
+	136, // 169: cairn.meta.v1.LifecycleRule.noncurrent_transitions:type_name -> cairn.meta.v1.LifecycleTransition
+	137, // 170: cairn.meta.v1.LifecycleRule.expiration:type_name -> cairn.meta.v1.LifecycleExpiration
+	138, // 171: cairn.meta.v1.LifecycleRule.noncurrent_expiration:type_name -> cairn.meta.v1.LifecycleNoncurrentExpiration
+	20,  // 172: cairn.meta.v1.LifecycleFilter.tags:type_name -> cairn.meta.v1.KV
+	140, // 173: cairn.meta.v1.NotificationConfig.rules:type_name -> cairn.meta.v1.NotificationRule
+	12,  // 174: cairn.meta.v1.NotificationRule.kind:type_name -> cairn.meta.v1.NotificationRule.Kind
+	146, // 175: cairn.meta.v1.SysCommand.init_store:type_name -> cairn.meta.v1.InitStoreOp
+	147, // 176: cairn.meta.v1.SysCommand.put_drive:type_name -> cairn.meta.v1.PutDriveOp
+	148, // 177: cairn.meta.v1.SysCommand.set_drive_state:type_name -> cairn.meta.v1.SetDriveStateOp
+	149, // 178: cairn.meta.v1.SysCommand.replace_drive:type_name -> cairn.meta.v1.ReplaceDriveOp
+	160, // 179: cairn.meta.v1.SysCommand.put_pgs:type_name -> cairn.meta.v1.PutPGsOp
+	161, // 180: cairn.meta.v1.SysCommand.update_pg:type_name -> cairn.meta.v1.UpdatePGOp
+	163, // 181: cairn.meta.v1.SysCommand.put_group:type_name -> cairn.meta.v1.PutGroupOp
+	164, // 182: cairn.meta.v1.SysCommand.create_bucket:type_name -> cairn.meta.v1.CreateBucketOp
+	165, // 183: cairn.meta.v1.SysCommand.set_bucket_state:type_name -> cairn.meta.v1.SetBucketStateOp
+	166, // 184: cairn.meta.v1.SysCommand.remove_bucket:type_name -> cairn.meta.v1.RemoveBucketOp
+	167, // 185: cairn.meta.v1.SysCommand.set_bucket_config:type_name -> cairn.meta.v1.SetBucketConfigOp
+	175, // 186: cairn.meta.v1.SysCommand.bucket_rows_done:type_name -> cairn.meta.v1.BucketRowsDoneOp
+	176, // 187: cairn.meta.v1.SysCommand.drive_started:type_name -> cairn.meta.v1.DriveStartedOp
+	196, // 188: cairn.meta.v1.SysCommand.new_group:type_name -> cairn.meta.v1.NewGroupOp
+	197, // 189: cairn.meta.v1.SysCommand.put_ranges:type_name -> cairn.meta.v1.PutRangesOp
+	177, // 190: cairn.meta.v1.SysCommand.add_node:type_name -> cairn.meta.v1.AddNodeOp
+	178, // 191: cairn.meta.v1.SysCommand.node_started:type_name -> cairn.meta.v1.NodeStartedOp
+	179, // 192: cairn.meta.v1.SysCommand.nodes_down:type_name -> cairn.meta.v1.NodesDownOp
+	181, // 193: cairn.meta.v1.SysCommand.leave_node:type_name -> cairn.meta.v1.LeaveNodeOp
+	182, // 194: cairn.meta.v1.SysCommand.remove_node:type_name -> cairn.meta.v1.RemoveNodeOp
+	183, // 195: cairn.meta.v1.SysCommand.put_token:type_name -> cairn.meta.v1.PutTokenOp
+	184, // 196: cairn.meta.v1.SysCommand.put_ca:type_name -> cairn.meta.v1.PutCAOp
+	185, // 197: cairn.meta.v1.SysCommand.set_replicas:type_name -> cairn.meta.v1.SetReplicasOp
+	189, // 198: cairn.meta.v1.SysCommand.replica_lost:type_name -> cairn.meta.v1.ReplicaLostOp
+	190, // 199: cairn.meta.v1.SysCommand.put_target:type_name -> cairn.meta.v1.PutTargetOp
+	191, // 200: cairn.meta.v1.SysCommand.remove_target:type_name -> cairn.meta.v1.RemoveTargetOp
+	192, // 201: cairn.meta.v1.SysCommand.raise_format:type_name -> cairn.meta.v1.RaiseFormatOp
+	150, // 202: cairn.meta.v1.SysCommand.return_drive:type_name -> cairn.meta.v1.ReturnDriveOp
+	151, // 203: cairn.meta.v1.SysCommand.leave_drive:type_name -> cairn.meta.v1.LeaveDriveOp
+	152, // 204: cairn.meta.v1.SysCommand.remove_drive:type_name -> cairn.meta.v1.RemoveDriveOp
+	153, // 205: cairn.meta.v1.SysCommand.close_pgs:type_name -> cairn.meta.v1.ClosePGsOp
+	154, // 206: cairn.meta.v1.SysCommand.remove_pgs:type_name -> cairn.meta.v1.RemovePGsOp
+	156, // 207: cairn.meta.v1.SysCommand.first_node:type_name -> cairn.meta.v1.FirstNodeOp
+	157, // 208: cairn.meta.v1.SysCommand.rotate_ca:type_name -> cairn.meta.v1.RotateCAOp
+	158, // 209: cairn.meta.v1.SysCommand.step_ca:type_name -> cairn.meta.v1.StepCAOp
+	159, // 210: cairn.meta.v1.SysCommand.pause_moves:type_name -> cairn.meta.v1.PauseMovesOp
+	195, // 211: cairn.meta.v1.SysCommand.release_unnamed:type_name -> cairn.meta.v1.ReleaseUnnamedOp
+	193, // 212: cairn.meta.v1.SysCommand.change_identities:type_name -> cairn.meta.v1.ChangeIdentitiesOp
+	186, // 213: cairn.meta.v1.SysCommand.outdo_epochs:type_name -> cairn.meta.v1.OutdoEpochsOp
+	187, // 214: cairn.meta.v1.SysCommand.adopt_pgs:type_name -> cairn.meta.v1.AdoptPGsOp
+	188, // 215: cairn.meta.v1.SysCommand.relinked:type_name -> cairn.meta.v1.RelinkedOp
+	116, // 216: cairn.meta.v1.InitStoreOp.drives:type_name -> cairn.meta.v1.SysDrive
+	117, // 217: cairn.meta.v1.InitStoreOp.pgs:type_name -> cairn.meta.v1.SysPG
+	118, // 218: cairn.meta.v1.InitStoreOp.groups:type_name -> cairn.meta.v1.SysGroup
+	120, // 219: cairn.meta.v1.InitStoreOp.nodes:type_name -> cairn.meta.v1.SysNode
+	116, // 220: cairn.meta.v1.PutDriveOp.drive:type_name -> cairn.meta.v1.SysDrive
+	116, // 221: cairn.meta.v1.ReplaceDriveOp.new:type_name -> cairn.meta.v1.SysDrive
+	155, // 222: cairn.meta.v1.RemovePGsOp.pgs:type_name -> cairn.meta.v1.PGAt
+	120, // 223: cairn.meta.v1.FirstNodeOp.node:type_name -> cairn.meta.v1.SysNode
+	130, // 224: cairn.meta.v1.FirstNodeOp.targets:type_name -> cairn.meta.v1.SysTarget
+	122, // 225: cairn.meta.v1.RotateCAOp.next:type_name -> cairn.meta.v1.SysCA
+	130, // 226: cairn.meta.v1.StepCAOp.targets:type_name -> cairn.meta.v1.SysTarget
+	117, // 227: cairn.meta.v1.PutPGsOp.pgs:type_name -> cairn.meta.v1.SysPG
+	117, // 228: cairn.meta.v1.UpdatePGOp.pg:type_name -> cairn.meta.v1.SysPG
+	162, // 229: cairn.meta.v1.UpdatePGOp.lost:type_name -> cairn.meta.v1.LostOne
+	118, // 230: cairn.meta.v1.PutGroupOp.group:type_name -> cairn.meta.v1.SysGroup
+	124, // 231: cairn.meta.v1.CreateBucketOp.bucket:type_name -> cairn.meta.v1.SysBucket
+	5,   // 232: cairn.meta.v1.SetBucketStateOp.from:type_name -> cairn.meta.v1.BucketState
+	5,   // 233: cairn.meta.v1.SetBucketStateOp.to:type_name -> cairn.meta.v1.BucketState
+	36,  // 234: cairn.meta.v1.RemoveBucketOp.waits:type_name -> cairn.meta.v1.EventsWait
+	3,   // 235: cairn.meta.v1.SetBucketConfigOp.versioning:type_name -> cairn.meta.v1.Versioning
+	142, // 236: cairn.meta.v1.SetBucketConfigOp.lock:type_name -> cairn.meta.v1.BucketLock
+	21,  // 237: cairn.meta.v1.SetBucketConfigOp.tags:type_name -> cairn.meta.v1.Tags
+	173, // 238: cairn.meta.v1.SetBucketConfigOp.public_access_block:type_name -> cairn.meta.v1.SetPublicAccessBlock
+	174, // 239: cairn.meta.v1.SetBucketConfigOp.ownership_controls:type_name -> cairn.meta.v1.SetOwnershipControls
+	172, // 240: cairn.meta.v1.SetBucketConfigOp.lifecycle:type_name -> cairn.meta.v1.SetLifecycle
+	171, // 241: cairn.meta.v1.SetBucketConfigOp.tiering:type_name -> cairn.meta.v1.SetTiering
+	170, // 242: cairn.meta.v1.SetBucketConfigOp.notification:type_name -> cairn.meta.v1.SetNotification
+	169, // 243: cairn.meta.v1.SetBucketConfigOp.setting:type_name -> cairn.meta.v1.SetSetting
+	84,  // 244: cairn.meta.v1.SetBucketConfigOp.acl:type_name -> cairn.meta.v1.SetACL
+	168, // 245: cairn.meta.v1.SetBucketConfigOp.change_tags:type_name -> cairn.meta.v1.ChangeTags
+	125, // 246: cairn.meta.v1.SetBucketConfigOp.replication:type_name -> cairn.meta.v1.ReplicationConfig
+	127, // 247: cairn.meta.v1.SetBucketConfigOp.home:type_name -> cairn.meta.v1.BucketHome
+	20,  // 248: cairn.meta.v1.ChangeTags.put:type_name -> cairn.meta.v1.KV
+	139, // 249: cairn.meta.v1.SetNotification.config:type_name -> cairn.meta.v1.NotificationConfig
+	132, // 250: cairn.meta.v1.SetTiering.put:type_name -> cairn.meta.v1.TieringConfig
+	133, // 251: cairn.meta.v1.SetLifecycle.config:type_name -> cairn.meta.v1.LifecycleConfig
+	141, // 252: cairn.meta.v1.SetPublicAccessBlock.block:type_name -> cairn.meta.v1.PublicAccessBlock
+	120, // 253: cairn.meta.v1.AddNodeOp.node:type_name -> cairn.meta.v1.SysNode
+	180, // 254: cairn.meta.v1.NodesDownOp.nodes:type_name -> cairn.meta.v1.NodeRef
+	119, // 255: cairn.meta.v1.SetReplicasOp.replicas:type_name -> cairn.meta.v1.SysReplica
+	155, // 256: cairn.meta.v1.OutdoEpochsOp.pgs:type_name -> cairn.meta.v1.PGAt
+	117, // 257: cairn.meta.v1.AdoptPGsOp.pgs:type_name -> cairn.meta.v1.SysPG
+	130, // 258: cairn.meta.v1.PutTargetOp.target:type_name -> cairn.meta.v1.SysTarget
+	194, // 259: cairn.meta.v1.ChangeIdentitiesOp.changes:type_name -> cairn.meta.v1.IdentityChange
+	13,  // 260: cairn.meta.v1.IdentityChange.change:type_name -> cairn.meta.v1.IdentityChange.Change
+	118, // 261: cairn.meta.v1.PutRangesOp.ranges:type_name -> cairn.meta.v1.SysGroup
+	124, // 262: cairn.meta.v1.SysResult.bucket:type_name -> cairn.meta.v1.SysBucket
+	263, // [263:263] is the sub-list for method output_type
+	263, // [263:263] is the sub-list for method input_type
+	263, // [263:263] is the sub-list for extension type_name
+	263, // [263:263] is the sub-list for extension extendee
+	0,   // [0:263] is the sub-list for field type_name
 }
 
 func init() { file_proto_metapb_meta_proto_init() }
@@ -15243,7 +17651,7 @@ func file_proto_metapb_meta_proto_init() {
 	if File_proto_metapb_meta_proto != nil {
 		return
 	}
-	file_proto_metapb_meta_proto_msgTypes[38].OneofWrappers = []any{
+	file_proto_metapb_meta_proto_msgTypes[52].OneofWrappers = []any{
 		(*RangeCommand_PutBucket)(nil),
 		(*RangeCommand_FenceBucket)(nil),
 		(*RangeCommand_DropBucket)(nil),
@@ -15272,15 +17680,20 @@ func file_proto_metapb_meta_proto_init() {
 		(*RangeCommand_DropDeadEvents)(nil),
 		(*RangeCommand_EventsReady)(nil),
 		(*RangeCommand_Recovered)(nil),
+		(*RangeCommand_PutReplica)(nil),
+		(*RangeCommand_SettleEntries)(nil),
+		(*RangeCommand_Walked)(nil),
+		(*RangeCommand_Resync)(nil),
 	}
-	file_proto_metapb_meta_proto_msgTypes[55].OneofWrappers = []any{
+	file_proto_metapb_meta_proto_msgTypes[69].OneofWrappers = []any{
 		(*UpdateVersionOp_Tags)(nil),
 		(*UpdateVersionOp_Retention)(nil),
 		(*UpdateVersionOp_LegalHold)(nil),
 		(*UpdateVersionOp_Restore)(nil),
 		(*UpdateVersionOp_Acl)(nil),
 	}
-	file_proto_metapb_meta_proto_msgTypes[109].OneofWrappers = []any{
+	file_proto_metapb_meta_proto_msgTypes[112].OneofWrappers = []any{}
+	file_proto_metapb_meta_proto_msgTypes[131].OneofWrappers = []any{
 		(*SysCommand_InitStore)(nil),
 		(*SysCommand_PutDrive)(nil),
 		(*SysCommand_SetDriveState)(nil),
@@ -15328,8 +17741,8 @@ func file_proto_metapb_meta_proto_init() {
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_proto_metapb_meta_proto_rawDesc), len(file_proto_metapb_meta_proto_rawDesc)),
-			NumEnums:      12,
-			NumMessages:   163,
+			NumEnums:      14,
+			NumMessages:   185,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -206,6 +206,9 @@ type QueryRequest struct {
 	//	*QueryRequest_EventCounters
 	//	*QueryRequest_DeadEvents
 	//	*QueryRequest_EventTimers
+	//	*QueryRequest_Versions
+	//	*QueryRequest_Queues
+	//	*QueryRequest_Entries
 	//	*QueryRequest_Rows
 	Of            isQueryRequest_Of `protobuf_oneof:"of"`
 	unknownFields protoimpl.UnknownFields
@@ -517,6 +520,33 @@ func (x *QueryRequest) GetEventTimers() *EventTimersQuery {
 	return nil
 }
 
+func (x *QueryRequest) GetVersions() *metapb.VersionsQuery {
+	if x != nil {
+		if x, ok := x.Of.(*QueryRequest_Versions); ok {
+			return x.Versions
+		}
+	}
+	return nil
+}
+
+func (x *QueryRequest) GetQueues() *metapb.QueuesQuery {
+	if x != nil {
+		if x, ok := x.Of.(*QueryRequest_Queues); ok {
+			return x.Queues
+		}
+	}
+	return nil
+}
+
+func (x *QueryRequest) GetEntries() *metapb.EntriesQuery {
+	if x != nil {
+		if x, ok := x.Of.(*QueryRequest_Entries); ok {
+			return x.Entries
+		}
+	}
+	return nil
+}
+
 func (x *QueryRequest) GetRows() *InfoQuery {
 	if x != nil {
 		if x, ok := x.Of.(*QueryRequest_Rows); ok {
@@ -646,6 +676,18 @@ type QueryRequest_EventTimers struct {
 	EventTimers *EventTimersQuery `protobuf:"bytes,44,opt,name=event_timers,json=eventTimers,proto3,oneof"`
 }
 
+type QueryRequest_Versions struct {
+	Versions *metapb.VersionsQuery `protobuf:"bytes,50,opt,name=versions,proto3,oneof"`
+}
+
+type QueryRequest_Queues struct {
+	Queues *metapb.QueuesQuery `protobuf:"bytes,51,opt,name=queues,proto3,oneof"`
+}
+
+type QueryRequest_Entries struct {
+	Entries *metapb.EntriesQuery `protobuf:"bytes,52,opt,name=entries,proto3,oneof"`
+}
+
 type QueryRequest_Rows struct {
 	Rows *InfoQuery `protobuf:"bytes,60,opt,name=rows,proto3,oneof"` // QueryAll, of the system group too
 }
@@ -707,6 +749,12 @@ func (*QueryRequest_EventCounters) isQueryRequest_Of() {}
 func (*QueryRequest_DeadEvents) isQueryRequest_Of() {}
 
 func (*QueryRequest_EventTimers) isQueryRequest_Of() {}
+
+func (*QueryRequest_Versions) isQueryRequest_Of() {}
+
+func (*QueryRequest_Queues) isQueryRequest_Of() {}
+
+func (*QueryRequest_Entries) isQueryRequest_Of() {}
 
 func (*QueryRequest_Rows) isQueryRequest_Of() {}
 
@@ -2493,7 +2541,10 @@ type QueryAnswer struct {
 	DeadEvents        []*DeadEventItem           `protobuf:"bytes,47,rep,name=dead_events,json=deadEvents,proto3" json:"dead_events,omitempty"`                        // with more
 	EventTimers       []*EventTimerItem          `protobuf:"bytes,48,rep,name=event_timers,json=eventTimers,proto3" json:"event_timers,omitempty"`                     // with more
 	Holder            *metapb.RepairRow          `protobuf:"bytes,49,opt,name=holder,proto3" json:"holder,omitempty"`                                                  // find_chunk, if found: the version or part, named as repair rows do
-	Rows              []byte                     `protobuf:"bytes,60,opt,name=rows,proto3" json:"rows,omitempty"`                                                      // raw rows: length of the key (uvarint), key, length of the value (uvarint), value
+	Versions          *metapb.VersionsPage       `protobuf:"bytes,50,opt,name=versions,proto3" json:"versions,omitempty"`
+	Queues            *metapb.QueuesPage         `protobuf:"bytes,51,opt,name=queues,proto3" json:"queues,omitempty"`
+	Entries           *metapb.EntriesPage        `protobuf:"bytes,52,opt,name=entries,proto3" json:"entries,omitempty"`
+	Rows              []byte                     `protobuf:"bytes,60,opt,name=rows,proto3" json:"rows,omitempty"` // raw rows: length of the key (uvarint), key, length of the value (uvarint), value
 	unknownFields     protoimpl.UnknownFields
 	sizeCache         protoimpl.SizeCache
 }
@@ -2755,6 +2806,27 @@ func (x *QueryAnswer) GetEventTimers() []*EventTimerItem {
 func (x *QueryAnswer) GetHolder() *metapb.RepairRow {
 	if x != nil {
 		return x.Holder
+	}
+	return nil
+}
+
+func (x *QueryAnswer) GetVersions() *metapb.VersionsPage {
+	if x != nil {
+		return x.Versions
+	}
+	return nil
+}
+
+func (x *QueryAnswer) GetQueues() *metapb.QueuesPage {
+	if x != nil {
+		return x.Queues
+	}
+	return nil
+}
+
+func (x *QueryAnswer) GetEntries() *metapb.EntriesPage {
+	if x != nil {
+		return x.Entries
 	}
 	return nil
 }
@@ -4579,7 +4651,7 @@ const file_proto_nodepb_meta_proto_rawDesc = "" +
 	"\x05group\x18\x01 \x01(\x04R\x05group\x12\x12\n" +
 	"\x04data\x18\x02 \x01(\fR\x04data\"'\n" +
 	"\rProposeAnswer\x12\x16\n" +
-	"\x06result\x18\x01 \x01(\fR\x06result\"\xaa\r\n" +
+	"\x06result\x18\x01 \x01(\fR\x06result\"\xd5\x0e\n" +
 	"\fQueryRequest\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\x04R\x05group\x12+\n" +
 	"\x04info\x18\x02 \x01(\v2\x15.cairn.node.InfoQueryH\x00R\x04info\x121\n" +
@@ -4615,7 +4687,10 @@ const file_proto_nodepb_meta_proto_rawDesc = "" +
 	"\x0eevent_counters\x18* \x01(\v2\x1e.cairn.node.EventCountersQueryH\x00R\reventCounters\x12>\n" +
 	"\vdead_events\x18+ \x01(\v2\x1b.cairn.node.DeadEventsQueryH\x00R\n" +
 	"deadEvents\x12A\n" +
-	"\fevent_timers\x18, \x01(\v2\x1c.cairn.node.EventTimersQueryH\x00R\veventTimers\x12+\n" +
+	"\fevent_timers\x18, \x01(\v2\x1c.cairn.node.EventTimersQueryH\x00R\veventTimers\x12:\n" +
+	"\bversions\x182 \x01(\v2\x1c.cairn.meta.v1.VersionsQueryH\x00R\bversions\x124\n" +
+	"\x06queues\x183 \x01(\v2\x1a.cairn.meta.v1.QueuesQueryH\x00R\x06queues\x127\n" +
+	"\aentries\x184 \x01(\v2\x1b.cairn.meta.v1.EntriesQueryH\x00R\aentries\x12+\n" +
 	"\x04rows\x18< \x01(\v2\x15.cairn.node.InfoQueryH\x00R\x04rowsB\x04\n" +
 	"\x02of\"\v\n" +
 	"\tInfoQuery\"%\n" +
@@ -4739,7 +4814,7 @@ const file_proto_nodepb_meta_proto_rawDesc = "" +
 	"\x05limit\x18\x02 \x01(\rR\x05limit\"m\n" +
 	"\x0eEventTimerItem\x12+\n" +
 	"\x02id\x18\x01 \x01(\v2\x1b.cairn.meta.v1.EventTimerIDR\x02id\x12.\n" +
-	"\x03row\x18\x02 \x01(\v2\x1c.cairn.meta.v1.EventTimerRowR\x03row\"\x83\f\n" +
+	"\x03row\x18\x02 \x01(\v2\x1c.cairn.meta.v1.EventTimerRowR\x03row\"\xa5\r\n" +
 	"\vQueryAnswer\x12\x17\n" +
 	"\atime_ms\x18\x01 \x01(\x03R\x06timeMs\x12\x10\n" +
 	"\x03seq\x18\x02 \x01(\x04R\x03seq\x124\n" +
@@ -4777,7 +4852,10 @@ const file_proto_nodepb_meta_proto_rawDesc = "" +
 	"\vdead_events\x18/ \x03(\v2\x19.cairn.node.DeadEventItemR\n" +
 	"deadEvents\x12=\n" +
 	"\fevent_timers\x180 \x03(\v2\x1a.cairn.node.EventTimerItemR\veventTimers\x120\n" +
-	"\x06holder\x181 \x01(\v2\x18.cairn.meta.v1.RepairRowR\x06holder\x12\x12\n" +
+	"\x06holder\x181 \x01(\v2\x18.cairn.meta.v1.RepairRowR\x06holder\x127\n" +
+	"\bversions\x182 \x01(\v2\x1b.cairn.meta.v1.VersionsPageR\bversions\x121\n" +
+	"\x06queues\x183 \x01(\v2\x19.cairn.meta.v1.QueuesPageR\x06queues\x124\n" +
+	"\aentries\x184 \x01(\v2\x1a.cairn.meta.v1.EntriesPageR\aentries\x12\x12\n" +
 	"\x04rows\x18< \x01(\fR\x04rows\"\x94\x02\n" +
 	"\aSegment\x12\x12\n" +
 	"\x04part\x18\x01 \x01(\rR\x04part\x12\x19\n" +
@@ -5006,33 +5084,39 @@ var file_proto_nodepb_meta_proto_goTypes = []any{
 	(*RecoverRequest)(nil),            // 54: cairn.node.RecoverRequest
 	(*RecoverAnswer)(nil),             // 55: cairn.node.RecoverAnswer
 	(*GroupState)(nil),                // 56: cairn.node.GroupState
-	(*metapb.ObjectRow)(nil),          // 57: cairn.meta.v1.ObjectRow
-	(*metapb.DoomedID)(nil),           // 58: cairn.meta.v1.DoomedID
-	(*metapb.RepairID)(nil),           // 59: cairn.meta.v1.RepairID
-	(*metapb.UploadRow)(nil),          // 60: cairn.meta.v1.UploadRow
-	(*metapb.EventRow)(nil),           // 61: cairn.meta.v1.EventRow
-	(*metapb.EventTargetRow)(nil),     // 62: cairn.meta.v1.EventTargetRow
-	(*metapb.EventCounterRow)(nil),    // 63: cairn.meta.v1.EventCounterRow
-	(*metapb.DeadEventRow)(nil),       // 64: cairn.meta.v1.DeadEventRow
-	(*metapb.EventTimerID)(nil),       // 65: cairn.meta.v1.EventTimerID
-	(*metapb.EventTimerRow)(nil),      // 66: cairn.meta.v1.EventTimerRow
-	(*metapb.RangeDescriptor)(nil),    // 67: cairn.meta.v1.RangeDescriptor
-	(*metapb.BucketRow)(nil),          // 68: cairn.meta.v1.BucketRow
-	(*metapb.PartRow)(nil),            // 69: cairn.meta.v1.PartRow
-	(*metapb.CompletedUploadRow)(nil), // 70: cairn.meta.v1.CompletedUploadRow
-	(*metapb.ChunkRef)(nil),           // 71: cairn.meta.v1.ChunkRef
-	(*metapb.EventLogRow)(nil),        // 72: cairn.meta.v1.EventLogRow
-	(*metapb.RepairRow)(nil),          // 73: cairn.meta.v1.RepairRow
-	(*metapb.Seal)(nil),               // 74: cairn.meta.v1.Seal
-	(*metapb.GarbageRow)(nil),         // 75: cairn.meta.v1.GarbageRow
-	(*metapb.DoomedRow)(nil),          // 76: cairn.meta.v1.DoomedRow
-	(*metapb.CounterRow)(nil),         // 77: cairn.meta.v1.CounterRow
-	(*Error)(nil),                     // 78: cairn.node.Error
-	(*metapb.ManifestRow)(nil),        // 79: cairn.meta.v1.ManifestRow
-	(*metapb.SysIdentity)(nil),        // 80: cairn.meta.v1.SysIdentity
-	(*metapb.SysStore)(nil),           // 81: cairn.meta.v1.SysStore
-	(*metapb.SysBucket)(nil),          // 82: cairn.meta.v1.SysBucket
-	(*metapb.SysTarget)(nil),          // 83: cairn.meta.v1.SysTarget
+	(*metapb.VersionsQuery)(nil),      // 57: cairn.meta.v1.VersionsQuery
+	(*metapb.QueuesQuery)(nil),        // 58: cairn.meta.v1.QueuesQuery
+	(*metapb.EntriesQuery)(nil),       // 59: cairn.meta.v1.EntriesQuery
+	(*metapb.ObjectRow)(nil),          // 60: cairn.meta.v1.ObjectRow
+	(*metapb.DoomedID)(nil),           // 61: cairn.meta.v1.DoomedID
+	(*metapb.RepairID)(nil),           // 62: cairn.meta.v1.RepairID
+	(*metapb.UploadRow)(nil),          // 63: cairn.meta.v1.UploadRow
+	(*metapb.EventRow)(nil),           // 64: cairn.meta.v1.EventRow
+	(*metapb.EventTargetRow)(nil),     // 65: cairn.meta.v1.EventTargetRow
+	(*metapb.EventCounterRow)(nil),    // 66: cairn.meta.v1.EventCounterRow
+	(*metapb.DeadEventRow)(nil),       // 67: cairn.meta.v1.DeadEventRow
+	(*metapb.EventTimerID)(nil),       // 68: cairn.meta.v1.EventTimerID
+	(*metapb.EventTimerRow)(nil),      // 69: cairn.meta.v1.EventTimerRow
+	(*metapb.RangeDescriptor)(nil),    // 70: cairn.meta.v1.RangeDescriptor
+	(*metapb.BucketRow)(nil),          // 71: cairn.meta.v1.BucketRow
+	(*metapb.PartRow)(nil),            // 72: cairn.meta.v1.PartRow
+	(*metapb.CompletedUploadRow)(nil), // 73: cairn.meta.v1.CompletedUploadRow
+	(*metapb.ChunkRef)(nil),           // 74: cairn.meta.v1.ChunkRef
+	(*metapb.EventLogRow)(nil),        // 75: cairn.meta.v1.EventLogRow
+	(*metapb.RepairRow)(nil),          // 76: cairn.meta.v1.RepairRow
+	(*metapb.VersionsPage)(nil),       // 77: cairn.meta.v1.VersionsPage
+	(*metapb.QueuesPage)(nil),         // 78: cairn.meta.v1.QueuesPage
+	(*metapb.EntriesPage)(nil),        // 79: cairn.meta.v1.EntriesPage
+	(*metapb.Seal)(nil),               // 80: cairn.meta.v1.Seal
+	(*metapb.GarbageRow)(nil),         // 81: cairn.meta.v1.GarbageRow
+	(*metapb.DoomedRow)(nil),          // 82: cairn.meta.v1.DoomedRow
+	(*metapb.CounterRow)(nil),         // 83: cairn.meta.v1.CounterRow
+	(*Error)(nil),                     // 84: cairn.node.Error
+	(*metapb.ManifestRow)(nil),        // 85: cairn.meta.v1.ManifestRow
+	(*metapb.SysIdentity)(nil),        // 86: cairn.meta.v1.SysIdentity
+	(*metapb.SysStore)(nil),           // 87: cairn.meta.v1.SysStore
+	(*metapb.SysBucket)(nil),          // 88: cairn.meta.v1.SysBucket
+	(*metapb.SysTarget)(nil),          // 89: cairn.meta.v1.SysTarget
 }
 var file_proto_nodepb_meta_proto_depIdxs = []int32{
 	4,   // 0: cairn.node.QueryRequest.info:type_name -> cairn.node.InfoQuery
@@ -5064,109 +5148,115 @@ var file_proto_nodepb_meta_proto_depIdxs = []int32{
 	27,  // 26: cairn.node.QueryRequest.event_counters:type_name -> cairn.node.EventCountersQuery
 	28,  // 27: cairn.node.QueryRequest.dead_events:type_name -> cairn.node.DeadEventsQuery
 	30,  // 28: cairn.node.QueryRequest.event_timers:type_name -> cairn.node.EventTimersQuery
-	4,   // 29: cairn.node.QueryRequest.rows:type_name -> cairn.node.InfoQuery
-	6,   // 30: cairn.node.ObjectQuery.version:type_name -> cairn.node.IDPair
-	57,  // 31: cairn.node.SegmentsQuery.row:type_name -> cairn.meta.v1.ObjectRow
-	57,  // 32: cairn.node.PartExtentQuery.row:type_name -> cairn.meta.v1.ObjectRow
-	57,  // 33: cairn.node.ObjectPartsQuery.row:type_name -> cairn.meta.v1.ObjectRow
-	6,   // 34: cairn.node.ListQuery.after_id:type_name -> cairn.node.IDPair
-	6,   // 35: cairn.node.UploadQuery.id:type_name -> cairn.node.IDPair
-	6,   // 36: cairn.node.PartsQuery.id:type_name -> cairn.node.IDPair
-	58,  // 37: cairn.node.DoomedQuery.after:type_name -> cairn.meta.v1.DoomedID
-	59,  // 38: cairn.node.RepairsQuery.after:type_name -> cairn.meta.v1.RepairID
-	19,  // 39: cairn.node.SurveyQuery.after:type_name -> cairn.node.SurveyPos
-	57,  // 40: cairn.node.SurveyRow.object:type_name -> cairn.meta.v1.ObjectRow
-	60,  // 41: cairn.node.SurveyRow.upload:type_name -> cairn.meta.v1.UploadRow
-	61,  // 42: cairn.node.EventItem.row:type_name -> cairn.meta.v1.EventRow
-	62,  // 43: cairn.node.EventTargetItem.row:type_name -> cairn.meta.v1.EventTargetRow
-	63,  // 44: cairn.node.EventCounterItem.row:type_name -> cairn.meta.v1.EventCounterRow
-	26,  // 45: cairn.node.EventCountersQuery.after:type_name -> cairn.node.EventCounterItem
-	64,  // 46: cairn.node.DeadEventItem.row:type_name -> cairn.meta.v1.DeadEventRow
-	65,  // 47: cairn.node.EventTimersQuery.after:type_name -> cairn.meta.v1.EventTimerID
-	65,  // 48: cairn.node.EventTimerItem.id:type_name -> cairn.meta.v1.EventTimerID
-	66,  // 49: cairn.node.EventTimerItem.row:type_name -> cairn.meta.v1.EventTimerRow
-	67,  // 50: cairn.node.QueryAnswer.range:type_name -> cairn.meta.v1.RangeDescriptor
-	68,  // 51: cairn.node.QueryAnswer.bucket:type_name -> cairn.meta.v1.BucketRow
-	57,  // 52: cairn.node.QueryAnswer.object:type_name -> cairn.meta.v1.ObjectRow
-	33,  // 53: cairn.node.QueryAnswer.segments:type_name -> cairn.node.Segment
-	34,  // 54: cairn.node.QueryAnswer.listed:type_name -> cairn.node.ListedRow
-	6,   // 55: cairn.node.QueryAnswer.next_id:type_name -> cairn.node.IDPair
-	60,  // 56: cairn.node.QueryAnswer.upload:type_name -> cairn.meta.v1.UploadRow
-	69,  // 57: cairn.node.QueryAnswer.parts:type_name -> cairn.meta.v1.PartRow
-	70,  // 58: cairn.node.QueryAnswer.completed:type_name -> cairn.meta.v1.CompletedUploadRow
-	35,  // 59: cairn.node.QueryAnswer.items:type_name -> cairn.node.Listed
-	71,  // 60: cairn.node.QueryAnswer.chunk:type_name -> cairn.meta.v1.ChunkRef
-	36,  // 61: cairn.node.QueryAnswer.counters:type_name -> cairn.node.CounterItem
-	37,  // 62: cairn.node.QueryAnswer.walk:type_name -> cairn.node.WalkItem
-	21,  // 63: cairn.node.QueryAnswer.survey:type_name -> cairn.node.SurveyRow
-	19,  // 64: cairn.node.QueryAnswer.survey_next:type_name -> cairn.node.SurveyPos
-	24,  // 65: cairn.node.QueryAnswer.events:type_name -> cairn.node.EventItem
-	72,  // 66: cairn.node.QueryAnswer.event_log:type_name -> cairn.meta.v1.EventLogRow
-	25,  // 67: cairn.node.QueryAnswer.event_targets:type_name -> cairn.node.EventTargetItem
-	26,  // 68: cairn.node.QueryAnswer.event_counters:type_name -> cairn.node.EventCounterItem
-	26,  // 69: cairn.node.QueryAnswer.event_counters_next:type_name -> cairn.node.EventCounterItem
-	29,  // 70: cairn.node.QueryAnswer.dead_events:type_name -> cairn.node.DeadEventItem
-	31,  // 71: cairn.node.QueryAnswer.event_timers:type_name -> cairn.node.EventTimerItem
-	73,  // 72: cairn.node.QueryAnswer.holder:type_name -> cairn.meta.v1.RepairRow
-	71,  // 73: cairn.node.Segment.chunks:type_name -> cairn.meta.v1.ChunkRef
-	74,  // 74: cairn.node.Segment.seal:type_name -> cairn.meta.v1.Seal
-	57,  // 75: cairn.node.ListedRow.object:type_name -> cairn.meta.v1.ObjectRow
-	60,  // 76: cairn.node.ListedRow.upload:type_name -> cairn.meta.v1.UploadRow
-	75,  // 77: cairn.node.Listed.garbage:type_name -> cairn.meta.v1.GarbageRow
-	76,  // 78: cairn.node.Listed.doomed:type_name -> cairn.meta.v1.DoomedRow
-	73,  // 79: cairn.node.Listed.repair:type_name -> cairn.meta.v1.RepairRow
-	77,  // 80: cairn.node.CounterItem.row:type_name -> cairn.meta.v1.CounterRow
-	78,  // 81: cairn.node.WalkItem.err:type_name -> cairn.node.Error
-	57,  // 82: cairn.node.WalkItem.object:type_name -> cairn.meta.v1.ObjectRow
-	60,  // 83: cairn.node.WalkItem.upload:type_name -> cairn.meta.v1.UploadRow
-	69,  // 84: cairn.node.WalkItem.part:type_name -> cairn.meta.v1.PartRow
-	79,  // 85: cairn.node.WalkItem.manifest:type_name -> cairn.meta.v1.ManifestRow
-	75,  // 86: cairn.node.WalkItem.garbage:type_name -> cairn.meta.v1.GarbageRow
-	76,  // 87: cairn.node.WalkItem.doomed:type_name -> cairn.meta.v1.DoomedRow
-	73,  // 88: cairn.node.WalkItem.repair:type_name -> cairn.meta.v1.RepairRow
-	4,   // 89: cairn.node.SysQueryRequest.store:type_name -> cairn.node.InfoQuery
-	4,   // 90: cairn.node.SysQueryRequest.time:type_name -> cairn.node.InfoQuery
-	41,  // 91: cairn.node.SysQueryRequest.list_buckets:type_name -> cairn.node.SysListQuery
-	41,  // 92: cairn.node.SysQueryRequest.pending_buckets:type_name -> cairn.node.SysListQuery
-	4,   // 93: cairn.node.SysQueryRequest.count_buckets:type_name -> cairn.node.InfoQuery
-	41,  // 94: cairn.node.SysQueryRequest.targets:type_name -> cairn.node.SysListQuery
-	39,  // 95: cairn.node.SysQueryRequest.identities:type_name -> cairn.node.IdentityKeys
-	41,  // 96: cairn.node.SysQueryRequest.identity_page:type_name -> cairn.node.SysListQuery
-	80,  // 97: cairn.node.IdentityItem.row:type_name -> cairn.meta.v1.SysIdentity
-	81,  // 98: cairn.node.SysQueryAnswer.store:type_name -> cairn.meta.v1.SysStore
-	82,  // 99: cairn.node.SysQueryAnswer.buckets:type_name -> cairn.meta.v1.SysBucket
-	83,  // 100: cairn.node.SysQueryAnswer.targets:type_name -> cairn.meta.v1.SysTarget
-	40,  // 101: cairn.node.SysQueryAnswer.identities:type_name -> cairn.node.IdentityItem
-	0,   // 102: cairn.node.ChangeMemberRequest.change:type_name -> cairn.node.ChangeMemberRequest.Change
-	78,  // 103: cairn.node.ReplicaStatus.err:type_name -> cairn.node.Error
-	49,  // 104: cairn.node.ContentsAnswer.replicas:type_name -> cairn.node.ReplicaStatus
-	56,  // 105: cairn.node.GroupStatusAnswer.groups:type_name -> cairn.node.GroupState
-	49,  // 106: cairn.node.GroupState.replicas:type_name -> cairn.node.ReplicaStatus
-	1,   // 107: cairn.node.Meta.Propose:input_type -> cairn.node.ProposeRequest
-	3,   // 108: cairn.node.Meta.Query:input_type -> cairn.node.QueryRequest
-	3,   // 109: cairn.node.Meta.QueryAll:input_type -> cairn.node.QueryRequest
-	38,  // 110: cairn.node.Meta.SysQuery:input_type -> cairn.node.SysQueryRequest
-	43,  // 111: cairn.node.Meta.Leader:input_type -> cairn.node.LeaderRequest
-	47,  // 112: cairn.node.Meta.ChangeMember:input_type -> cairn.node.ChangeMemberRequest
-	45,  // 113: cairn.node.Meta.CreateReplica:input_type -> cairn.node.ReplicaRequest
-	50,  // 114: cairn.node.Meta.Contents:input_type -> cairn.node.ContentsRequest
-	52,  // 115: cairn.node.Meta.GroupStatus:input_type -> cairn.node.GroupStatusRequest
-	54,  // 116: cairn.node.Meta.Recover:input_type -> cairn.node.RecoverRequest
-	2,   // 117: cairn.node.Meta.Propose:output_type -> cairn.node.ProposeAnswer
-	32,  // 118: cairn.node.Meta.Query:output_type -> cairn.node.QueryAnswer
-	32,  // 119: cairn.node.Meta.QueryAll:output_type -> cairn.node.QueryAnswer
-	42,  // 120: cairn.node.Meta.SysQuery:output_type -> cairn.node.SysQueryAnswer
-	44,  // 121: cairn.node.Meta.Leader:output_type -> cairn.node.LeaderAnswer
-	48,  // 122: cairn.node.Meta.ChangeMember:output_type -> cairn.node.ChangeMemberAnswer
-	46,  // 123: cairn.node.Meta.CreateReplica:output_type -> cairn.node.ReplicaAnswer
-	51,  // 124: cairn.node.Meta.Contents:output_type -> cairn.node.ContentsAnswer
-	53,  // 125: cairn.node.Meta.GroupStatus:output_type -> cairn.node.GroupStatusAnswer
-	55,  // 126: cairn.node.Meta.Recover:output_type -> cairn.node.RecoverAnswer
-	117, // [117:127] is the sub-list for method output_type
-	107, // [107:117] is the sub-list for method input_type
-	107, // [107:107] is the sub-list for extension type_name
-	107, // [107:107] is the sub-list for extension extendee
-	0,   // [0:107] is the sub-list for field type_name
+	57,  // 29: cairn.node.QueryRequest.versions:type_name -> cairn.meta.v1.VersionsQuery
+	58,  // 30: cairn.node.QueryRequest.queues:type_name -> cairn.meta.v1.QueuesQuery
+	59,  // 31: cairn.node.QueryRequest.entries:type_name -> cairn.meta.v1.EntriesQuery
+	4,   // 32: cairn.node.QueryRequest.rows:type_name -> cairn.node.InfoQuery
+	6,   // 33: cairn.node.ObjectQuery.version:type_name -> cairn.node.IDPair
+	60,  // 34: cairn.node.SegmentsQuery.row:type_name -> cairn.meta.v1.ObjectRow
+	60,  // 35: cairn.node.PartExtentQuery.row:type_name -> cairn.meta.v1.ObjectRow
+	60,  // 36: cairn.node.ObjectPartsQuery.row:type_name -> cairn.meta.v1.ObjectRow
+	6,   // 37: cairn.node.ListQuery.after_id:type_name -> cairn.node.IDPair
+	6,   // 38: cairn.node.UploadQuery.id:type_name -> cairn.node.IDPair
+	6,   // 39: cairn.node.PartsQuery.id:type_name -> cairn.node.IDPair
+	61,  // 40: cairn.node.DoomedQuery.after:type_name -> cairn.meta.v1.DoomedID
+	62,  // 41: cairn.node.RepairsQuery.after:type_name -> cairn.meta.v1.RepairID
+	19,  // 42: cairn.node.SurveyQuery.after:type_name -> cairn.node.SurveyPos
+	60,  // 43: cairn.node.SurveyRow.object:type_name -> cairn.meta.v1.ObjectRow
+	63,  // 44: cairn.node.SurveyRow.upload:type_name -> cairn.meta.v1.UploadRow
+	64,  // 45: cairn.node.EventItem.row:type_name -> cairn.meta.v1.EventRow
+	65,  // 46: cairn.node.EventTargetItem.row:type_name -> cairn.meta.v1.EventTargetRow
+	66,  // 47: cairn.node.EventCounterItem.row:type_name -> cairn.meta.v1.EventCounterRow
+	26,  // 48: cairn.node.EventCountersQuery.after:type_name -> cairn.node.EventCounterItem
+	67,  // 49: cairn.node.DeadEventItem.row:type_name -> cairn.meta.v1.DeadEventRow
+	68,  // 50: cairn.node.EventTimersQuery.after:type_name -> cairn.meta.v1.EventTimerID
+	68,  // 51: cairn.node.EventTimerItem.id:type_name -> cairn.meta.v1.EventTimerID
+	69,  // 52: cairn.node.EventTimerItem.row:type_name -> cairn.meta.v1.EventTimerRow
+	70,  // 53: cairn.node.QueryAnswer.range:type_name -> cairn.meta.v1.RangeDescriptor
+	71,  // 54: cairn.node.QueryAnswer.bucket:type_name -> cairn.meta.v1.BucketRow
+	60,  // 55: cairn.node.QueryAnswer.object:type_name -> cairn.meta.v1.ObjectRow
+	33,  // 56: cairn.node.QueryAnswer.segments:type_name -> cairn.node.Segment
+	34,  // 57: cairn.node.QueryAnswer.listed:type_name -> cairn.node.ListedRow
+	6,   // 58: cairn.node.QueryAnswer.next_id:type_name -> cairn.node.IDPair
+	63,  // 59: cairn.node.QueryAnswer.upload:type_name -> cairn.meta.v1.UploadRow
+	72,  // 60: cairn.node.QueryAnswer.parts:type_name -> cairn.meta.v1.PartRow
+	73,  // 61: cairn.node.QueryAnswer.completed:type_name -> cairn.meta.v1.CompletedUploadRow
+	35,  // 62: cairn.node.QueryAnswer.items:type_name -> cairn.node.Listed
+	74,  // 63: cairn.node.QueryAnswer.chunk:type_name -> cairn.meta.v1.ChunkRef
+	36,  // 64: cairn.node.QueryAnswer.counters:type_name -> cairn.node.CounterItem
+	37,  // 65: cairn.node.QueryAnswer.walk:type_name -> cairn.node.WalkItem
+	21,  // 66: cairn.node.QueryAnswer.survey:type_name -> cairn.node.SurveyRow
+	19,  // 67: cairn.node.QueryAnswer.survey_next:type_name -> cairn.node.SurveyPos
+	24,  // 68: cairn.node.QueryAnswer.events:type_name -> cairn.node.EventItem
+	75,  // 69: cairn.node.QueryAnswer.event_log:type_name -> cairn.meta.v1.EventLogRow
+	25,  // 70: cairn.node.QueryAnswer.event_targets:type_name -> cairn.node.EventTargetItem
+	26,  // 71: cairn.node.QueryAnswer.event_counters:type_name -> cairn.node.EventCounterItem
+	26,  // 72: cairn.node.QueryAnswer.event_counters_next:type_name -> cairn.node.EventCounterItem
+	29,  // 73: cairn.node.QueryAnswer.dead_events:type_name -> cairn.node.DeadEventItem
+	31,  // 74: cairn.node.QueryAnswer.event_timers:type_name -> cairn.node.EventTimerItem
+	76,  // 75: cairn.node.QueryAnswer.holder:type_name -> cairn.meta.v1.RepairRow
+	77,  // 76: cairn.node.QueryAnswer.versions:type_name -> cairn.meta.v1.VersionsPage
+	78,  // 77: cairn.node.QueryAnswer.queues:type_name -> cairn.meta.v1.QueuesPage
+	79,  // 78: cairn.node.QueryAnswer.entries:type_name -> cairn.meta.v1.EntriesPage
+	74,  // 79: cairn.node.Segment.chunks:type_name -> cairn.meta.v1.ChunkRef
+	80,  // 80: cairn.node.Segment.seal:type_name -> cairn.meta.v1.Seal
+	60,  // 81: cairn.node.ListedRow.object:type_name -> cairn.meta.v1.ObjectRow
+	63,  // 82: cairn.node.ListedRow.upload:type_name -> cairn.meta.v1.UploadRow
+	81,  // 83: cairn.node.Listed.garbage:type_name -> cairn.meta.v1.GarbageRow
+	82,  // 84: cairn.node.Listed.doomed:type_name -> cairn.meta.v1.DoomedRow
+	76,  // 85: cairn.node.Listed.repair:type_name -> cairn.meta.v1.RepairRow
+	83,  // 86: cairn.node.CounterItem.row:type_name -> cairn.meta.v1.CounterRow
+	84,  // 87: cairn.node.WalkItem.err:type_name -> cairn.node.Error
+	60,  // 88: cairn.node.WalkItem.object:type_name -> cairn.meta.v1.ObjectRow
+	63,  // 89: cairn.node.WalkItem.upload:type_name -> cairn.meta.v1.UploadRow
+	72,  // 90: cairn.node.WalkItem.part:type_name -> cairn.meta.v1.PartRow
+	85,  // 91: cairn.node.WalkItem.manifest:type_name -> cairn.meta.v1.ManifestRow
+	81,  // 92: cairn.node.WalkItem.garbage:type_name -> cairn.meta.v1.GarbageRow
+	82,  // 93: cairn.node.WalkItem.doomed:type_name -> cairn.meta.v1.DoomedRow
+	76,  // 94: cairn.node.WalkItem.repair:type_name -> cairn.meta.v1.RepairRow
+	4,   // 95: cairn.node.SysQueryRequest.store:type_name -> cairn.node.InfoQuery
+	4,   // 96: cairn.node.SysQueryRequest.time:type_name -> cairn.node.InfoQuery
+	41,  // 97: cairn.node.SysQueryRequest.list_buckets:type_name -> cairn.node.SysListQuery
+	41,  // 98: cairn.node.SysQueryRequest.pending_buckets:type_name -> cairn.node.SysListQuery
+	4,   // 99: cairn.node.SysQueryRequest.count_buckets:type_name -> cairn.node.InfoQuery
+	41,  // 100: cairn.node.SysQueryRequest.targets:type_name -> cairn.node.SysListQuery
+	39,  // 101: cairn.node.SysQueryRequest.identities:type_name -> cairn.node.IdentityKeys
+	41,  // 102: cairn.node.SysQueryRequest.identity_page:type_name -> cairn.node.SysListQuery
+	86,  // 103: cairn.node.IdentityItem.row:type_name -> cairn.meta.v1.SysIdentity
+	87,  // 104: cairn.node.SysQueryAnswer.store:type_name -> cairn.meta.v1.SysStore
+	88,  // 105: cairn.node.SysQueryAnswer.buckets:type_name -> cairn.meta.v1.SysBucket
+	89,  // 106: cairn.node.SysQueryAnswer.targets:type_name -> cairn.meta.v1.SysTarget
+	40,  // 107: cairn.node.SysQueryAnswer.identities:type_name -> cairn.node.IdentityItem
+	0,   // 108: cairn.node.ChangeMemberRequest.change:type_name -> cairn.node.ChangeMemberRequest.Change
+	84,  // 109: cairn.node.ReplicaStatus.err:type_name -> cairn.node.Error
+	49,  // 110: cairn.node.ContentsAnswer.replicas:type_name -> cairn.node.ReplicaStatus
+	56,  // 111: cairn.node.GroupStatusAnswer.groups:type_name -> cairn.node.GroupState
+	49,  // 112: cairn.node.GroupState.replicas:type_name -> cairn.node.ReplicaStatus
+	1,   // 113: cairn.node.Meta.Propose:input_type -> cairn.node.ProposeRequest
+	3,   // 114: cairn.node.Meta.Query:input_type -> cairn.node.QueryRequest
+	3,   // 115: cairn.node.Meta.QueryAll:input_type -> cairn.node.QueryRequest
+	38,  // 116: cairn.node.Meta.SysQuery:input_type -> cairn.node.SysQueryRequest
+	43,  // 117: cairn.node.Meta.Leader:input_type -> cairn.node.LeaderRequest
+	47,  // 118: cairn.node.Meta.ChangeMember:input_type -> cairn.node.ChangeMemberRequest
+	45,  // 119: cairn.node.Meta.CreateReplica:input_type -> cairn.node.ReplicaRequest
+	50,  // 120: cairn.node.Meta.Contents:input_type -> cairn.node.ContentsRequest
+	52,  // 121: cairn.node.Meta.GroupStatus:input_type -> cairn.node.GroupStatusRequest
+	54,  // 122: cairn.node.Meta.Recover:input_type -> cairn.node.RecoverRequest
+	2,   // 123: cairn.node.Meta.Propose:output_type -> cairn.node.ProposeAnswer
+	32,  // 124: cairn.node.Meta.Query:output_type -> cairn.node.QueryAnswer
+	32,  // 125: cairn.node.Meta.QueryAll:output_type -> cairn.node.QueryAnswer
+	42,  // 126: cairn.node.Meta.SysQuery:output_type -> cairn.node.SysQueryAnswer
+	44,  // 127: cairn.node.Meta.Leader:output_type -> cairn.node.LeaderAnswer
+	48,  // 128: cairn.node.Meta.ChangeMember:output_type -> cairn.node.ChangeMemberAnswer
+	46,  // 129: cairn.node.Meta.CreateReplica:output_type -> cairn.node.ReplicaAnswer
+	51,  // 130: cairn.node.Meta.Contents:output_type -> cairn.node.ContentsAnswer
+	53,  // 131: cairn.node.Meta.GroupStatus:output_type -> cairn.node.GroupStatusAnswer
+	55,  // 132: cairn.node.Meta.Recover:output_type -> cairn.node.RecoverAnswer
+	123, // [123:133] is the sub-list for method output_type
+	113, // [113:123] is the sub-list for method input_type
+	113, // [113:113] is the sub-list for extension type_name
+	113, // [113:113] is the sub-list for extension extendee
+	0,   // [0:113] is the sub-list for field type_name
 }
 
 func init() { file_proto_nodepb_meta_proto_init() }
@@ -5205,6 +5295,9 @@ func file_proto_nodepb_meta_proto_init() {
 		(*QueryRequest_EventCounters)(nil),
 		(*QueryRequest_DeadEvents)(nil),
 		(*QueryRequest_EventTimers)(nil),
+		(*QueryRequest_Versions)(nil),
+		(*QueryRequest_Queues)(nil),
+		(*QueryRequest_Entries)(nil),
 		(*QueryRequest_Rows)(nil),
 	}
 	file_proto_nodepb_meta_proto_msgTypes[37].OneofWrappers = []any{

@@ -25,6 +25,9 @@ const (
 	ObjectTaggingPut                       Type = 14
 	ObjectTaggingDelete                    Type = 15
 	ObjectACLPut                           Type = 16
+	ReplicationFailed                      Type = 17
+	ReplicationMissedThreshold             Type = 18
+	ReplicationAfterThreshold              Type = 19
 
 	typesEnd = 17
 )

@@ -1,0 +1,69 @@
+package metaclient
+
+import (
+	"context"
+
+	"cairn/cluster"
+	"cairn/cluster/rangestate"
+	"cairn/proto/metapb"
+	"cairn/storage"
+)
+
+// Versions returns up to limit versions, delete markers and tombstones of a bucket after one position and through another
+// one, across ranges; nil is the bucket's start or end. If more is true, there is at least one row, and others may follow.
+func (c *Client) Versions(ctx context.Context, b storage.BucketID, after, through *metapb.VersionPos, limit int) (rows []*metapb.KeyedRow, more bool, err error) {
+	for {
+		var page *metapb.VersionsPage
+		err := c.Read(ctx, b, storage.Key(after.GetKey()), func(v rangestate.Reader) (err error) {
+			page, err = v.Versions(&metapb.VersionsQuery{Bucket: uint64(b), After: after, Through: through, Limit: uint32(limit - len(rows))})
+			return err
+		})
+		if err != nil {
+			return nil, false, err
+		}
+		rows = append(rows, page.Rows...)
+		switch {
+		case !page.More && page.NextKey == nil:
+			return rows, false, nil
+		case len(rows) >= limit:
+			return rows, true, nil
+		case page.More:
+			last := rows[len(rows)-1]
+			after = &metapb.VersionPos{Key: last.Key, Seq: last.Row.Seq}
+		default:
+			after = rangestate.Before(page.NextKey)
+		}
+	}
+}
+
+// ReadAll calls read for the group of every range of a bucket, or of the store if b is 0, in the order of their keys. It
+// reads each range's bounds after read, and continues at their end. So a range that is split off meanwhile is not missed.
+func (c *Client) ReadAll(ctx context.Context, b storage.BucketID, read func(cluster.GroupID) error) error {
+	for at := (cluster.Pos{Bucket: b}); ; {
+		info, err := c.rangeAt(ctx, at)
+		if err != nil {
+			return err
+		}
+		g := cluster.GroupID(info.Descriptor.Group)
+		if err := read(g); err != nil {
+			return err
+		}
+		if info, err = c.rangeAt(ctx, info.Bounds.Start); err != nil {
+			return err
+		}
+		if at = info.Bounds.End; at == (cluster.Pos{}) || b != 0 && at.Bucket != b {
+			return nil
+		}
+	}
+}
+
+// rangeAt returns the range that contains a position.
+func (c *Client) rangeAt(ctx context.Context, at cluster.Pos) (info rangestate.Info, err error) {
+	err = c.Read(ctx, at.Bucket, at.Key, func(v rangestate.Reader) (err error) {
+		if err = v.Check(at); err == nil {
+			info, err = v.Info()
+		}
+		return err
+	})
+	return info, err
+}

@@ -1,0 +1,42 @@
+package rangestate
+
+import (
+	"cmp"
+
+	"cairn/proto/metapb"
+	"cairn/storage/errs"
+)
+
+// closedDetail returns why clients cannot write to a bucket on this site, or "" if they can.
+func closedDetail(b *metapb.BucketRow) string {
+	if !b.GetHome().GetClosed() {
+		return ""
+	}
+	return "this site does not accept writes for the bucket: send them to its home site " + cmp.Or(b.Home.Name, "when the move is complete")
+}
+
+// Closed returns InvalidState if clients cannot write to a bucket on this site.
+func Closed(b *metapb.BucketRow) error {
+	if detail := closedDetail(b); detail != "" {
+		return errs.New(errs.InvalidState, "write", "", detail)
+	}
+	return nil
+}
+
+// closed returns a rejection if clients cannot write to a bucket on this site. The range decides this, not the gateway:
+// once every range has the closed row, the queues contain all writes that this site will ever acknowledge.
+func closed(b *metapb.BucketRow) *metapb.RangeResult {
+	if detail := closedDetail(b); detail != "" {
+		return refuse(errs.InvalidState, detail)
+	}
+	return nil
+}
+
+// writable is like live, for commands of clients that create, change or delete a version.
+func (m *Machine) writable(bucket uint64) (*metapb.BucketRow, *metapb.RangeResult, error) {
+	b, refused, err := m.live(bucket)
+	if refused == nil && err == nil {
+		refused = closed(b)
+	}
+	return b, refused, err
+}

@@ -1,0 +1,76 @@
+package rangestate
+
+import (
+	"cairn/cluster"
+	"cairn/proto/metapb"
+	"cairn/storage"
+)
+
+// AheadMaxMS is how far the numbers of a version from another site may be ahead of range time. A site whose clock is
+// further ahead would win every conflict, and would drag this range's numbers along.
+const AheadMaxMS = 10 * 60 * 1000
+
+// leapMS is how far version numbers skip after a restore or recovery. Time alone makes new numbers differ from the lost
+// ones, unless the numbers were ahead of it. This covers 15 million versions for that case.
+const leapMS = 60 * 1000
+
+// numbered reports whether new versions get version numbers instead of the range's sequence. A gateway that does not
+// know of format 3 yet may send a command after the first number was assigned. Its version must be above that, too.
+func (m *Machine) numbered() bool { return m.format >= cluster.Format3 || m.clock.Version != 0 }
+
+// nextVersion returns the Seq of a new version. It also dates changes of versions.
+func (m *Machine) nextVersion() uint64 {
+	if !m.numbered() {
+		return m.nextSeq()
+	}
+	m.clock.Version = uint64(storage.VersionNumber(storage.Seq(max(m.clock.Version, m.clock.Seq)), m.now(), m.site))
+	m.clockDirty = true
+	return m.clock.Version
+}
+
+// highestNumber returns the latest version number in a row.
+func highestNumber(row *metapb.ObjectRow) uint64 {
+	s := row.GetSync()
+	return max(row.Seq, s.GetTagsAt(), s.GetAclAt(), s.GetHoldAt(), s.GetRetentionAt())
+}
+
+// observe makes all later numbers higher than those in a row from another site. It returns false, and changes nothing,
+// if they are too far ahead.
+func (m *Machine) observe(row *metapb.ObjectRow) bool {
+	n := highestNumber(row)
+	if n <= m.clock.Version {
+		return true
+	}
+	if storage.NumberMS(storage.Seq(n)) > m.now()+AheadMaxMS {
+		return false
+	}
+	m.clock.Version, m.clockDirty = n, true
+	return true
+}
+
+// syncOf returns the row's VersionSync for changing.
+func syncOf(row *metapb.ObjectRow) *metapb.VersionSync {
+	if row.Sync == nil {
+		row.Sync = &metapb.VersionSync{}
+	}
+	return row.Sync
+}
+
+// stamp records the number of an update in the row, so that all sites can tell which of two updates is the later one.
+// It returns false for updates that are local to a site.
+func (m *Machine) stamp(op *metapb.UpdateVersionOp, row *metapb.ObjectRow) bool {
+	if !m.numbered() || op.GetRestore() != nil {
+		return false
+	}
+	switch s, n := syncOf(row), m.nextVersion(); op.Change.(type) {
+	case *metapb.UpdateVersionOp_Tags:
+		s.TagsAt = n
+	case *metapb.UpdateVersionOp_Acl:
+		s.AclAt = n
+	case *metapb.UpdateVersionOp_LegalHold:
+		s.HoldAt = n
+	case *metapb.UpdateVersionOp_Retention:
+		s.RetentionAt, s.DefaultRetention = n, false
+	}
+	return true
+}

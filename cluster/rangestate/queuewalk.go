@@ -1,0 +1,152 @@
+package rangestate
+
+import (
+	"bytes"
+	"cmp"
+
+	"cairn/proto/metapb"
+	"cairn/s3api/replication"
+	"cairn/storage"
+	"cairn/storage/errs"
+)
+
+// EntriesMax is the maximum number of entries or versions in one command on a replication queue.
+const EntriesMax = 1000
+
+// requestWalk makes sure that a complete pass begins from now on that selects at least what want selects. sinceMS is the
+// range time of the oldest change that it may have to send.
+func (m *Machine) requestWalk(q *metapb.QueueRow, want *metapb.ReplicationWalk, sinceMS int64) {
+	id := m.nextSeq()
+	if q.Walk == nil {
+		q.Walk = &metapb.ReplicationWalk{Running: id}
+	}
+	w := q.Walk
+	w.Id = id
+	if want.From != 0 {
+		w.From = min(cmp.Or(w.From, want.From), want.From)
+	}
+	w.Existing, w.All, w.Site = w.Existing || want.Existing, w.All || want.All, cmp.Or(want.Site, w.Site)
+	q.BehindMs = min(cmp.Or(q.BehindMs, sinceMS), sinceMS)
+	m.queued = true
+}
+
+// WalkSelects reports whether the walk of a queue has to send a row, unless the destination has it. rule is the result of
+// replication.RuleFor.
+func WalkSelects(q *metapb.QueueRow, rule *metapb.ReplicationRule, row *metapb.ObjectRow) bool {
+	w := q.GetWalk()
+	if w == nil || rule == nil {
+		return false
+	}
+	return w.All || w.Existing && rule.GetExisting() || missed(q, row) ||
+		w.Site != 0 && row.GetSync().GetReplica() && storage.NumberSite(storage.Seq(row.Seq)) == storage.Site(w.Site-1)
+}
+
+// missed reports whether a change of a row is left to the queue's walk.
+func missed(q *metapb.QueueRow, row *metapb.ObjectRow) bool {
+	from, s := q.GetWalk().GetFrom(), row.GetSync()
+	return from != 0 && s.GetChange() >= from && (q.Backfill || s.Change > q.Since && !s.Existing)
+}
+
+// ComparePos compares two positions among the versions of a bucket.
+func ComparePos(a, b *metapb.VersionPos) int {
+	return cmp.Or(bytes.Compare(a.GetKey(), b.GetKey()), cmp.Compare(b.GetSeq(), a.GetSeq()))
+}
+
+// walked queues the versions that a walk has found in one page, and moves the walk behind that page.
+func (m *Machine) walked(op *metapb.WalkedOp) (*metapb.RangeResult, error) {
+	if len(op.GetVersions()) > EntriesMax {
+		return refuse(errs.InvalidArgument, "a walk queues at most 1000 versions at a time"), nil
+	}
+	b, refused, err := m.live(op.GetBucket())
+	if refused != nil || err != nil {
+		return refused, err
+	}
+	id := queueID{op.Bucket, op.Destination}
+	q, err := m.queue(id)
+	switch {
+	case err != nil:
+		return nil, err
+	case q.GetWalk() == nil || q.Walk.Running != op.Running || !q.Walk.After.EqualVT(op.From):
+		return refuse(errs.Conflict, "the walk is at another position"), nil
+	case len(op.Versions) > 0 && queueFull(b, q):
+		return refuse(errs.Busy, "the replication queue is full"), nil
+	}
+	for _, at := range op.Versions {
+		if err := m.requeue(id, q, at); err != nil {
+			return nil, err
+		}
+	}
+	switch w := q.Walk; {
+	case op.To != nil:
+		w.After, w.Examined = op.To, w.Examined+uint64(op.Examined)
+	case w.Running != w.Id:
+		w.Running, w.After, w.Examined = w.Id, nil, 0
+	default:
+		q.Walk = nil
+	}
+	return &metapb.RangeResult{Ok: true}, m.catchUp(id, q)
+}
+
+// requeue queues a version under the sequence of its last change, unless that entry exists.
+func (m *Machine) requeue(id queueID, q *metapb.QueueRow, at *metapb.VersionPos) error {
+	if !contains(&m.bounds, id.bucket, at.GetKey()) {
+		return nil // the child of the split has its own walk
+	}
+	row, isCurrent, err := m.versionOrTombstone(id.bucket, at.GetKey(), at.GetSeq())
+	if err != nil || row == nil {
+		return err
+	}
+	if s := syncOf(row); s.Change == 0 {
+		s.Change, s.Existing = m.nextSeq(), true
+		if err := m.store(id.bucket, at.Key, row, isCurrent); err != nil {
+			return err
+		}
+	} else if e, _, err := m.entry(id, s.Change); err != nil || e != nil {
+		return err
+	}
+	q.Rewinds++
+	q.Walked = max(q.Walked, row.Sync.Change)
+	return m.addEntry(id, q, row.Sync.Change, &metapb.QueueEntry{Key: at.Key, VersionSeq: at.Seq, TimeMs: q.BehindMs, Size: row.Size})
+}
+
+// catchUp moves the head of a queue to its first waiting entry, and notes when all that a walk has found is sent.
+func (m *Machine) catchUp(id queueID, q *metapb.QueueRow) error {
+	if q.Waiting > 0 {
+		seq, _, err := firstEntry(m.b, m.group, id, subWaiting, q.Head)
+		if err != nil {
+			return err
+		}
+		q.Head = seq
+	}
+	if q.Walk != nil || q.BehindMs == 0 {
+		return nil
+	}
+	first, _, err := firstEntries(m.b, m.group, id, q)
+	if first == 0 || first > q.Walked {
+		q.BehindMs, q.Backfill, q.Walked = 0, false, 0
+	}
+	return err
+}
+
+// resync starts a walk that selects all versions.
+func (m *Machine) resync(cmd *metapb.RangeCommand, op *metapb.ResyncOp) ([]byte, error) {
+	return m.bucketCommand(cmd, op.GetBucket(), op.GetGeneration(), op.GetFrom(), func([]byte) (*metapb.RangeResult, error) {
+		b, refused, err := m.live(op.Bucket)
+		if refused != nil || err != nil {
+			return refused, err
+		}
+		if len(replication.RulesTo(b.Replication, op.Destination)) == 0 {
+			return refuse(errs.NotFound, "no enabled rule of the bucket has this destination"), nil
+		}
+		q, err := m.queue(queueID{op.Bucket, op.Destination})
+		if err != nil {
+			return nil, err
+		}
+		if q == nil {
+			return nil, corrupt(m.key, errNoQueue)
+		}
+		m.requestWalk(q, &metapb.ReplicationWalk{All: true}, m.now())
+		q.Backfill = true
+		return &metapb.RangeResult{Ok: true}, nil
+	})
+}

@@ -1,0 +1,342 @@
+package rangestate
+
+import (
+	"cmp"
+
+	"cairn/proto/metapb"
+	"cairn/s3api/notification"
+	"cairn/storage"
+	"cairn/storage/errs"
+)
+
+// putReplica merges a version from another site into the versions of its key. The result of any set of these commands
+// does not depend on their order or on repetitions: see "Replication" in the package's comment.
+func (m *Machine) putReplica(cmd *metapb.RangeCommand, op *metapb.PutReplicaOp) ([]byte, error) {
+	row := op.GetRow()
+	detail := cmp.Or(checkKey(op.GetBucket(), op.GetKey()), m.checkReplica(row))
+	switch {
+	case detail != "":
+	case len(row.WriteId) == 0 && row.Data == nil:
+	case len(row.WriteId) != idLen || row.DeleteMarker || row.RemovedMs != 0:
+		detail = "malformed write id"
+	default:
+		detail = checkData(row.Data, row.Size)
+	}
+	if detail != "" {
+		return m.encode(refuse(errs.InvalidArgument, detail))
+	}
+	if out, err := m.enter(cmd, op.Bucket, op.Key); out != nil || err != nil {
+		return out, err
+	}
+	chunks := row.GetData().GetChunks()
+	for _, c := range chunks {
+		if m.tooOld(c) {
+			return m.encode(tooOldResult())
+		}
+	}
+	if len(row.WriteId) != 0 {
+		have, _, err := m.versionBySeq(op.Bucket, op.Key, row.Seq)
+		if err != nil {
+			return nil, err
+		}
+		if string(have.GetWriteId()) == string(row.WriteId) {
+			return m.encode(refuse(errs.InvalidRequest, sameWrite))
+		}
+		row.Data = cmp.Or(row.Data, &metapb.Data{})
+		row.Data.Generation = 1
+	}
+	res, inserted, err := m.merge(op.Bucket, op.Key, row, notification.ObjectCreatedPut)
+	switch {
+	case err != nil:
+	case inserted:
+		err = m.repair(op.Bucket, op.Key, &metapb.RepairRow{VersionSeq: row.Seq, WriteId: row.WriteId}, chunks)
+	default:
+		err = m.refund(res, op.Bucket, op.Key, row.WriteId, chunks, className(row.GetAttributes().GetStorageClass()))
+	}
+	if err != nil {
+		return nil, err
+	}
+	return m.leave(cmd, op.Bucket, op.Key, res)
+}
+
+// checkReplica returns what is wrong with a row from another site, or "".
+func (m *Machine) checkReplica(row *metapb.ObjectRow) string {
+	switch {
+	case !m.numbered():
+		return "the command needs a later format"
+	case row.GetSeq() == 0:
+		return "a replica has a version number"
+	case row.DeleteMarker && row.Size != 0:
+		return "a delete marker has no data"
+	}
+	return ""
+}
+
+// completeReplica turns an upload into a version from another site. If the version is not needed, it aborts the upload.
+func (m *Machine) completeReplica(op *metapb.CompleteUploadOp, up *metapb.UploadRow) (*metapb.RangeResult, error) {
+	row := op.Replica
+	if detail := m.checkReplica(row); detail != "" {
+		return refuse(errs.InvalidArgument, detail), nil
+	}
+	size, unlisted, refused, err := m.checkParts(op)
+	if refused != nil || err != nil {
+		return refused, err
+	}
+	if size != row.Size || row.DeleteMarker || row.RemovedMs != 0 {
+		return refuse(errs.InvalidPart, "the parts do not have the size of the version"), nil
+	}
+	// The parts were stored and encrypted as the upload says.
+	row.Attributes = cmp.Or(row.Attributes, &metapb.Attributes{})
+	row.Attributes.StorageClass, row.Attributes.Encryption = up.GetAttributes().GetStorageClass(), up.GetAttributes().GetEncryption()
+	row.WriteId, row.Data = up.WriteId, &metapb.Data{Generation: 1, UploadSeq: up.Seq, Parts: uint32(len(op.Parts))}
+	res, inserted, err := m.merge(op.Bucket, op.Key, row, notification.ObjectCreatedCompleteMultipartUpload)
+	if err != nil || !res.Ok {
+		return res, err
+	}
+	if !inserted {
+		_, err := m.abort(op.Bucket, op.Key, up)
+		return res, err
+	}
+	c, err := m.count(op.Bucket, up.GetAttributes().GetStorageClass())
+	if err != nil {
+		return nil, err
+	}
+	c.Uploads--
+	c.UploadBytes -= int64(up.Bytes)
+	return res, m.finishComplete(op, up, row, unlisted)
+}
+
+func merged(outcome metapb.ReplicaOutcome) *metapb.RangeResult {
+	return &metapb.RangeResult{Ok: true, Replica: outcome}
+}
+
+// merge merges a row from another site. inserted is true if the row, with its data, is a version of the key now.
+func (m *Machine) merge(bucket uint64, key []byte, row *metapb.ObjectRow, created notification.Type) (res *metapb.RangeResult, inserted bool, err error) {
+	b, refused, err := m.live(bucket)
+	if refused != nil || err != nil {
+		return refused, false, err
+	}
+	a := row.GetAttributes()
+	switch {
+	case b.Versioning != metapb.Versioning_VERSIONING_ENABLED:
+		return refuse(errs.InvalidState, "the destination bucket does not have versioning enabled"), false, nil
+	case !b.ObjectLock && row.RemovedMs == 0 && (a.GetLegalHold() || a.GetLockMode() != ""):
+		return refuse(errs.InvalidRequest, "the version has a lock, and the destination bucket does not have object lock enabled"), false, nil
+	case !m.observe(row):
+		res = refuse(errs.InvalidRequest, "the version is dated more than ten minutes after the destination's time: check the clocks of both sites")
+		res.Replica = metapb.ReplicaOutcome_REPLICA_AHEAD
+		return res, false, nil
+	}
+	have, isCurrent, err := m.versionOrTombstone(bucket, key, row.Seq)
+	switch {
+	case err != nil:
+		return nil, false, err
+	case have == nil && row.RemovedMs != 0: // the version may still be on its way from a third site
+		syncOf(row).Replica = true
+		return merged(metapb.ReplicaOutcome_REPLICA_STORED), false, m.entomb(bucket, key, row)
+	case have == nil:
+		return m.insertReplica(b, key, row, created)
+	case have.Nonce != row.Nonce && row.RemovedMs == 0:
+		return refuse(errs.Conflict, "the destination has another version of the key with the same number: write the object again"), false, nil
+	case have.Nonce != row.Nonce || have.RemovedMs != 0:
+		return merged(metapb.ReplicaOutcome_REPLICA_KNOWN), false, nil
+	}
+	res, err = m.updateReplica(b, key, have, isCurrent, row)
+	return res, false, err
+}
+
+// updateReplica merges the properties of a row from another site into the same version here, and removes the version if
+// the row is a tombstone. No other site can bypass a lock.
+func (m *Machine) updateReplica(b *metapb.BucketRow, key []byte, have *metapb.ObjectRow, isCurrent bool, row *metapb.ObjectRow) (*metapb.RangeResult, error) {
+	tagsAt := have.GetSync().GetTagsAt()
+	changed := mergeProperties(have, row)
+	res := merged(metapb.ReplicaOutcome_REPLICA_STORED)
+	nameVersion(res, b, have)
+	if row.RemovedMs != 0 {
+		if m.locked(have, false) {
+			return refuse(errs.ObjectLocked, "a lock protects the version at the destination"), nil
+		}
+		e, refused, err := m.ask(b, notification.ObjectRemovedDelete, b.Id, key)
+		if refused != nil || err != nil {
+			return refused, err
+		}
+		syncOf(have).Replica = true
+		if err := m.erase(b, key, have, isCurrent); err != nil {
+			return nil, err
+		}
+		return res, m.tell(&e, b.Id, key, nil, res)
+	}
+	if !changed {
+		return merged(metapb.ReplicaOutcome_REPLICA_KNOWN), nil
+	}
+	if have.GetSync().GetTagsAt() != tagsAt {
+		e, refused, err := m.ask(b, notification.ObjectTaggingPut, b.Id, key)
+		if refused != nil || err != nil {
+			return refused, err
+		}
+		if err := m.tell(&e, b.Id, key, have, res); err != nil {
+			return nil, err
+		}
+	}
+	return res, m.store(b.Id, key, have, isCurrent)
+}
+
+// mergeProperties gives have the later state of each mutable property, and reports whether it has changed.
+func mergeProperties(have, row *metapb.ObjectRow) (changed bool) {
+	if have.DeleteMarker {
+		return false
+	}
+	have.Attributes = cmp.Or(have.Attributes, &metapb.Attributes{})
+	a, s := have.Attributes, syncOf(have)
+	from, at := row.GetAttributes(), row.GetSync()
+	if at.GetTagsAt() > s.TagsAt {
+		a.Tags, s.TagsAt, changed = from.GetTags(), at.TagsAt, true
+	}
+	if at.GetAclAt() > s.AclAt {
+		a.Acl, s.AclAt, changed = from.GetAcl(), at.AclAt, true
+	}
+	if at.GetHoldAt() > s.HoldAt {
+		a.LegalHold, s.HoldAt, changed = from.GetLegalHold(), at.HoldAt, true
+	}
+	if at.GetRetentionAt() != 0 && laterRetention(row, have) {
+		a.LockMode, a.LockUntilMs, changed = from.GetLockMode(), from.GetLockUntilMs(), true
+		s.RetentionAt, s.DefaultRetention = at.RetentionAt, false
+	}
+	return changed
+}
+
+// laterRetention reports whether the retention of x replaces that of y. A COMPLIANCE retention counts as if it had been
+// set at its end. So only a longer one replaces it, or a change that was made after it had ended.
+func laterRetention(x, y *metapb.ObjectRow) bool {
+	rank := func(row *metapb.ObjectRow) int64 {
+		ms := storage.NumberMS(storage.Seq(row.GetSync().GetRetentionAt()))
+		if a := row.GetAttributes(); a.GetLockMode() == compliance {
+			return max(ms, a.LockUntilMs)
+		}
+		return ms
+	}
+	return cmp.Or(cmp.Compare(rank(x), rank(y)), cmp.Compare(x.GetSync().GetRetentionAt(), y.GetSync().GetRetentionAt())) > 0
+}
+
+// insertReplica adds a version that this site does not know.
+func (m *Machine) insertReplica(b *metapb.BucketRow, key []byte, row *metapb.ObjectRow, created notification.Type) (res *metapb.RangeResult, inserted bool, err error) {
+	var null *metapb.ObjectRow // a key has only one null version
+	var nullIsCurrent bool
+	if row.NullVersion {
+		if null, nullIsCurrent, err = m.findVersion(b.Id, key, storage.VersionID{}); err != nil {
+			return nil, false, err
+		}
+	}
+	switch {
+	case null != nil && cmp.Or(cmp.Compare(null.ModifiedMs, row.ModifiedMs), cmp.Compare(null.Seq, row.Seq)) > 0:
+		syncOf(row).Replica = true
+		return merged(metapb.ReplicaOutcome_REPLICA_KNOWN), false, m.entomb(b.Id, key, row)
+	case null != nil && m.locked(null, false):
+		return refuse(errs.ObjectLocked, "a lock protects the null version that this one would replace at the destination"), false, nil
+	case row.DeleteMarker:
+		created = notification.ObjectRemovedDeleteMarkerCreated
+	case len(row.WriteId) == 0:
+		return merged(metapb.ReplicaOutcome_REPLICA_NEEDS_DATA), false, nil
+	}
+	e, refused, err := m.ask(b, created, b.Id, key)
+	if refused != nil || err != nil {
+		return refused, false, err
+	}
+	if null != nil {
+		if err := m.erase(b, key, null, nullIsCurrent); err != nil {
+			return nil, false, err
+		}
+	}
+	m.adopt(b, row)
+	if err := m.place(b, key, row); err != nil {
+		return nil, false, err
+	}
+	res = merged(metapb.ReplicaOutcome_REPLICA_STORED)
+	nameVersion(res, b, row)
+	if row.DeleteMarker {
+		return res, true, m.tell(&e, b.Id, key, nil, res)
+	}
+	return res, true, m.tell(&e, b.Id, key, row, res)
+}
+
+// adopt resets the parts of a row that are local to a site, and applies the bucket's default retention.
+func (m *Machine) adopt(b *metapb.BucketRow, row *metapb.ObjectRow) {
+	row.Format, row.NoncurrentMs, row.ClassSinceMs, row.Restore, row.Tiering = 1, 0, 0, nil, nil
+	s := row.GetSync()
+	row.Sync = &metapb.VersionSync{Replica: true, TagsAt: s.GetTagsAt(), AclAt: s.GetAclAt(), HoldAt: s.GetHoldAt(), RetentionAt: s.GetRetentionAt()}
+	if row.DeleteMarker {
+		row.Attributes = nil
+	} else if b.ObjectLock && b.DefaultLockMode != "" && row.GetAttributes().GetLockMode() == "" && s.GetRetentionAt() == 0 {
+		row.Attributes = m.retain(row.Attributes, b.DefaultLockMode, b.DefaultLockDays, b.DefaultLockYears)
+		row.Sync.DefaultRetention = true
+	}
+}
+
+// place inserts a version at the position that its number defines.
+func (m *Machine) place(b *metapb.BucketRow, key []byte, row *metapb.ObjectRow) error {
+	cur, err := m.current(b.Id, key)
+	newest := cur
+	if err == nil && cur == nil {
+		newest, err = newestBelow(m.b, b.Id, key, 0)
+	}
+	if err != nil {
+		return err
+	}
+	if newest.GetSeq() > row.Seq {
+		row.NoncurrentMs = m.since()
+	} else if err := m.supersede(b, b.Id, key, heads{cur: cur}); err != nil {
+		return err
+	} else if cur != nil && row.DeleteMarker {
+		m.key = appendRaw(m.key[:0], kindCurrent, b.Id, key)
+		if err := m.del(m.key); err != nil {
+			return err
+		}
+	}
+	c, err := m.count(b.Id, row.GetAttributes().GetStorageClass())
+	if err != nil {
+		return err
+	}
+	isCurrent := row.NoncurrentMs == 0 && !row.DeleteMarker
+	switch c.Bytes += int64(row.Size); {
+	case isCurrent:
+		c.Objects++
+	case row.DeleteMarker:
+		c.Markers++
+	default:
+		c.Versions++
+	}
+	if err := m.store(b.Id, key, row, isCurrent); err != nil || isCurrent || !row.NullVersion {
+		return err
+	}
+	return m.putNull(b.Id, key, row.Seq)
+}
+
+// store writes the row of a version or tombstone.
+func (m *Machine) store(bucket uint64, key []byte, row *metapb.ObjectRow, isCurrent bool) error {
+	switch {
+	case row.RemovedMs != 0:
+		m.key = appendSeqRow(m.key[:0], kindRemoved, bucket, key, row.Seq)
+	case isCurrent:
+		m.key = appendRaw(m.key[:0], kindCurrent, bucket, key)
+	default:
+		m.key = appendSeqRow(m.key[:0], kindVersion, bucket, key, row.Seq)
+	}
+	return m.put(m.key, row)
+}
+
+// versionBySeq returns the version with this number, or nil, and whether it is the current one.
+func (m *Machine) versionBySeq(bucket uint64, key []byte, seq uint64) (row *metapb.ObjectRow, isCurrent bool, err error) {
+	if row, err = m.current(bucket, key); err != nil || row.GetSeq() == seq {
+		return row, row != nil, err
+	}
+	row, err = m.version(bucket, key, seq)
+	return row, false, err
+}
+
+// versionOrTombstone is like versionBySeq, but also finds tombstones.
+func (m *Machine) versionOrTombstone(bucket uint64, key []byte, seq uint64) (row *metapb.ObjectRow, isCurrent bool, err error) {
+	if row, isCurrent, err = m.versionBySeq(bucket, key, seq); err == nil && row == nil {
+		row, err = m.tombstone(bucket, key, seq)
+	}
+	return row, isCurrent, err
+}

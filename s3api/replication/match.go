@@ -1,0 +1,101 @@
+// Package replication contains S3's replication configuration: its document, and which rule applies to a version.
+// State machines use it, so the result of RuleFor for a configuration must never change.
+package replication
+
+import (
+	"slices"
+	"strings"
+
+	"cairn/proto/metapb"
+)
+
+// Destination returns the name of a rule's destination, "site/bucket".
+func Destination(r *metapb.ReplicationRule) string { return r.GetSite() + "/" + r.GetBucket() }
+
+// Split returns the site and the bucket of a destination.
+func Split(destination string) (site, bucket string) {
+	site, bucket, _ = strings.Cut(destination, "/")
+	return site, bucket
+}
+
+// Destinations returns the destinations of all rules, including disabled ones, sorted and without duplicates.
+func Destinations(cfg *metapb.ReplicationConfig) []string {
+	var all []string
+	for _, r := range cfg.GetRules() {
+		all = append(all, Destination(r))
+	}
+	slices.Sort(all)
+	return slices.Compact(all)
+}
+
+// RulesTo returns the enabled rules for a destination.
+func RulesTo(cfg *metapb.ReplicationConfig, destination string) (rules []*metapb.ReplicationRule) {
+	site, bucket := Split(destination)
+	for _, r := range cfg.GetRules() {
+		if !r.GetDisabled() && r.GetSite() == site && r.GetBucket() == bucket {
+			rules = append(rules, r)
+		}
+	}
+	return rules
+}
+
+// RuleFor returns the rule by which a version, delete marker or tombstone goes to a destination, or nil. Of the enabled
+// rules whose filter matches, the one with the highest priority decides.
+func RuleFor(cfg *metapb.ReplicationConfig, destination string, key []byte, row *metapb.ObjectRow) *metapb.ReplicationRule {
+	return ruleFor(cfg, destination, key, row, false)
+}
+
+// Suspended reports whether only a disabled rule would send a version to a destination.
+func Suspended(cfg *metapb.ReplicationConfig, destination string, key []byte, row *metapb.ObjectRow) bool {
+	return ruleFor(cfg, destination, key, row, false) == nil && ruleFor(cfg, destination, key, row, true) != nil
+}
+
+func ruleFor(cfg *metapb.ReplicationConfig, destination string, key []byte, row *metapb.ObjectRow, disabledToo bool) (best *metapb.ReplicationRule) {
+	site, bucket := Split(destination)
+	for _, r := range cfg.GetRules() {
+		if r.GetSite() == site && r.GetBucket() == bucket && (disabledToo || !r.GetDisabled()) &&
+			(best == nil || r.GetPriority() > best.GetPriority()) && matches(r.GetFilter(), key, row) {
+			best = r
+		}
+	}
+	switch {
+	case row.GetRemovedMs() != 0:
+		if !best.GetVersionDeletes() {
+			return nil
+		}
+	case row.GetDeleteMarker():
+		if !best.GetDeleteMarkers() {
+			return nil
+		}
+	case row.GetAttributes().GetEncryption().GetMode() == metapb.Encryption_SSE_KMS:
+		if !best.GetKmsObjects() {
+			return nil
+		}
+	}
+	return best
+}
+
+func matches(f *metapb.LifecycleFilter, key []byte, row *metapb.ObjectRow) bool {
+	if prefix := f.GetPrefix(); len(key) < len(prefix) || string(key[:len(prefix)]) != prefix {
+		return false
+	}
+	for _, want := range f.GetTags() {
+		if !slices.ContainsFunc(row.GetAttributes().GetTags(), func(t *metapb.KV) bool { return t.GetName() == want.GetName() && t.GetValue() == want.GetValue() }) {
+			return false
+		}
+	}
+	return true
+}
+
+// ThresholdMinutes returns the delay after which a change that has not arrived causes an event, or 0 for never.
+func ThresholdMinutes(r *metapb.ReplicationRule) uint32 {
+	switch {
+	case !r.GetMetrics():
+		return 0
+	case r.GetMetricsMinutes() != 0:
+		return r.GetMetricsMinutes()
+	case r.GetTimeControl():
+		return r.GetTimeMinutes()
+	}
+	return 0
+}
