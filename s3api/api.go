@@ -197,6 +197,8 @@ type Config struct {
 	Expiry func(rules *metapb.LifecycleConfig, o lifecycle.Object) (at time.Time, ruleID string, ok bool)
 	// Destinations checks the targets of a notification configuration before it is stored; nil: they need only exist.
 	Destinations Destinations
+	// Replicas receives versions from other sites; nil: their calls are rejected.
+	Replicas Replicas
 
 	// Refusals records requests that were denied; nil: they are not recorded.
 	Refusals *Refusals

@@ -289,11 +289,7 @@ func (q *request) storageClass() (string, error) {
 
 // storable reports whether objects can be written to a class, in addition to STANDARD.
 func storable(c storage.StorageClass) bool {
-	switch c {
-	case storage.StandardIA, storage.OnezoneIA, storage.IntelligentTiering, storage.GlacierIR, storage.Glacier, storage.DeepArchive:
-		return true
-	}
-	return false
+	return c != storage.Standard && c.Supported()
 }
 
 // knownClass reports whether S3 has a class that cairn does not have.

@@ -164,7 +164,8 @@ func operations() []operation {
 		{name: "UploadPart", action: "s3:PutObject", method: put, scope: object, sub: "uploadId", handle: uploadPart},
 		{name: "UploadPartCopy", action: "s3:PutObject", sourceAction: "s3:GetObject", method: put, scope: object, sub: "uploadId", variant: "copy", handle: uploadPartCopy},
 
-		// Not in the model: browser uploads and CORS preflight.
+		// Not in the model: calls of other sites, browser uploads and CORS preflight.
+		{name: "Replicate", action: "s3:ReplicateObject", method: post, scope: bucket, sub: "replica", handle: replicate},
 		{name: opPostObject, action: "s3:PutObject", method: post, scope: bucket, variant: "form", handle: postObject, open: true},
 		{name: opPreflight, method: http.MethodOptions, scope: service, handle: preflight, open: true},
 		{name: opPreflight, method: http.MethodOptions, scope: bucket, handle: preflight, open: true},

@@ -18,8 +18,8 @@ func bucketFromRow(r *metapb.SysBucket) Bucket {
 	b := Bucket{
 		Name: r.Name, ID: storage.BucketID(r.Id), Owner: r.Owner, Created: time.UnixMilli(r.CreatedMs).UTC(), Region: r.Region,
 		Versioning: r.Versioning, Tags: r.Tags, OwnershipControls: !r.NoOwnershipControls, Ownership: r.Ownership, ACL: r.Acl, Lifecycle: r.Lifecycle, Tiering: r.Tiering, Generation: r.Generation,
-		Notification: r.Notification,
-		Lock:         LockConfig{Enabled: r.ObjectLock, Mode: r.GetDefaultLock().GetMode(), Days: r.GetDefaultLock().GetDays(), Years: r.GetDefaultLock().GetYears()},
+		Notification: r.Notification, Replication: r.Replication, Home: r.Home,
+		Lock: LockConfig{Enabled: r.ObjectLock, Mode: r.GetDefaultLock().GetMode(), Days: r.GetDefaultLock().GetDays(), Years: r.GetDefaultLock().GetYears()},
 	}
 	for _, s := range r.Settings {
 		if b.Settings == nil {
@@ -262,29 +262,32 @@ func (s *Store) isActive(ctx context.Context, id uint64) bool {
 // pendingBucket identifies a bucket in one state of its creation, deletion or configuration change.
 type pendingBucket struct{ id, generation uint64 }
 
-// events returns what the ranges of a bucket need to write its events; nil if no events are configured. It reads the
-// row again, because results of commands omit this part. If the configuration is newer than row, the later change also
-// brings it to the ranges.
-func (s *Store) events(ctx context.Context, row *metapb.SysBucket) (*metapb.BucketEvents, error) {
+// reread returns the bucket's row again, because results of commands omit its notification and replication rules. If
+// these are newer than row, the later change also brings them to the ranges.
+func (s *Store) reread(ctx context.Context, row *metapb.SysBucket) (now *metapb.SysBucket, err error) {
 	if row.State == metapb.BucketState_BUCKET_CREATING {
-		return nil, nil
+		return row, nil
 	}
-	var now *metapb.SysBucket
-	err := s.cfg.Meta.System(ctx, func(r sysstate.Reader) (err error) {
+	err = s.cfg.Meta.System(ctx, func(r sysstate.Reader) (err error) {
 		now, err = r.BucketByID(storage.BucketID(row.Id))
 		return err
 	})
-	if err != nil || now.Notification == nil {
-		return nil, err
+	return now, err
+}
+
+// events returns what the ranges of a bucket need to write its events; nil if no events are configured.
+func (s *Store) events(row *metapb.SysBucket) *metapb.BucketEvents {
+	if row.Notification == nil {
+		return nil
 	}
-	return &metapb.BucketEvents{Name: now.Name, Owner: now.Owner, Region: cmp.Or(now.Region, s.cfg.Region), Config: now.Notification, After: now.EventsAfter}, nil
+	return &metapb.BucketEvents{Name: row.Name, Owner: row.Owner, Region: cmp.Or(row.Region, s.cfg.Region), Config: row.Notification, After: row.EventsAfter}
 }
 
 // putBucketRows writes the bucket's row to every range that can contain its keys. This also removes fences of lower
 // generations. kept is an earlier row whose versioning or object lock the ranges preserve, although the system group
 // does not know about it; nil: there is none.
 func (s *Store) putBucketRows(ctx context.Context, row *metapb.SysBucket, generation uint64) (kept *metapb.BucketRow, err error) {
-	events, err := s.events(ctx, row)
+	now, err := s.reread(ctx, row)
 	if err != nil {
 		return nil, err
 	}
@@ -294,7 +297,7 @@ func (s *Store) putBucketRows(ctx context.Context, row *metapb.SysBucket, genera
 			Row: &metapb.BucketRow{
 				Format: 1, Id: row.Id, Generation: generation, Versioning: row.Versioning, ObjectLock: row.ObjectLock,
 				DefaultLockMode: row.GetDefaultLock().GetMode(), DefaultLockDays: row.GetDefaultLock().GetDays(), DefaultLockYears: row.GetDefaultLock().GetYears(),
-				Events: events,
+				Events: s.events(now), Replication: now.Replication, Home: now.Home,
 			},
 		}}}
 	}, func(res *metapb.RangeResult, err error) (bool, error) {
@@ -460,7 +463,7 @@ func (s *Store) configure(ctx context.Context, acct Account, name string, op *me
 	if err != nil {
 		return err
 	}
-	if op.Versioning == metapb.Versioning_VERSIONING_NEVER && op.Lock == nil && op.Lifecycle == nil && op.Tiering == nil && op.Notification == nil {
+	if !sysstate.ReachesRanges(op) {
 		s.buckets.drop(name)
 		return nil // ranges do not use the other settings
 	}
@@ -547,7 +550,7 @@ func (s *Store) finishDelete(ctx context.Context, row *metapb.SysBucket) error {
 		return err
 	}
 	if row.Versioning != metapb.Versioning_VERSIONING_NEVER {
-		return errs.New(errs.BucketNotEmpty, "bucket", row.Name, "versions or delete markers are left")
+		return errs.New(errs.BucketNotEmpty, "bucket", row.Name, "versions or delete markers are left, or changes that have not been replicated yet")
 	}
 	return errs.New(errs.BucketNotEmpty, "bucket", row.Name, "")
 }

@@ -245,7 +245,7 @@ func objectFromRow(b *Bucket, key storage.Key, row *metapb.ObjectRow, versioned 
 	o := &Object{
 		Key: key, Size: int64(row.Size), ETag: row.Etag, DeleteMarker: row.DeleteMarker, Modified: msTime(row.ModifiedMs),
 		Attributes: row.Attributes, Checksums: row.Checksums, Owner: b.ownerOf(row.Owner), Parts: int(row.GetData().GetParts()),
-		Restore: row.Restore, Tiering: row.Tiering,
+		Restore: row.Restore, Tiering: row.Tiering, Replication: row.GetSync().GetStatus(),
 	}
 	if b.aclsCount() {
 		o.ACL = row.GetAttributes().GetAcl()

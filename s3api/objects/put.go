@@ -2,6 +2,7 @@ package objects
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/hex"
 	"errors"
@@ -273,6 +274,12 @@ func (s *Store) precheck(ctx context.Context, b Bucket, key storage.Key, c Condi
 		return nil
 	}
 	return s.viewOf(ctx, b, key, func(v rangestate.Reader) error {
+		if b.Home != nil { // only the home site knows the key's current state, so this comes first
+			of, err := v.Bucket(b.ID)
+			if err = cmp.Or(err, rangestate.Closed(of)); err != nil {
+				return err
+			}
+		}
 		row, err := v.Object(b.ID, key, nil)
 		if errs.Is(err, errs.NoSuchKey) || errs.Is(err, errs.IsDeleteMarker) {
 			row, err = nil, nil

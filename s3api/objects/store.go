@@ -130,7 +130,7 @@ func (c *bucketCache) put(b Bucket, mark uint64) {
 	if b.Lifecycle != nil && b.Lifecycle.SizeVT() > rulesKept {
 		b.Lifecycle, b.Generation = nil, 0
 	}
-	b.Tiering, b.Notification, b.Settings = nil, nil, nil // may be large, and are never read from the cache
+	b.Tiering, b.Notification, b.Replication, b.Settings = nil, nil, nil, nil // may be large, and are never read from the cache
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if have, ok := c.m[b.Name]; ok && have.ID == b.ID && (have.Generation > b.Generation || have.mark > mark) {

@@ -98,6 +98,8 @@ type Bucket struct {
 	Settings map[string][]byte // read-only: what PutBucketSetting stores, by name. Only from HeadBucket
 
 	Notification *metapb.NotificationConfig // read-only; nil: not set. Only from HeadBucket
+	Replication  *metapb.ReplicationConfig  // read-only; nil: not set. Only from HeadBucket
+	Home         *metapb.BucketHome         // read-only; nil: all sites accept writes
 }
 
 // PublicAccessBlock is S3's configuration of that name.
@@ -318,11 +320,12 @@ type Object struct {
 	Attributes   *metapb.Attributes // read-only
 	Checksums    []*metapb.Checksum // of the whole object
 	Owner        string
-	ACL          *metapb.ACL             // nil: only the owner has access; read-only. Not in listings
-	Parts        int                     // number of parts of a multipart object, otherwise 0
-	Restore      *metapb.Restore         // last requested restore, if the version is archived; read-only
-	Tiering      *metapb.Tiering         // of INTELLIGENT_TIERING, may be nil; read-only. Not in listings
-	Lifecycle    *metapb.LifecycleConfig // the bucket's rules, if GetObject or HeadObject returned the current version; read-only
+	ACL          *metapb.ACL              // nil: only the owner has access; read-only. Not in listings
+	Parts        int                      // number of parts of a multipart object, otherwise 0
+	Restore      *metapb.Restore          // last requested restore, if the version is archived; read-only
+	Tiering      *metapb.Tiering          // of INTELLIGENT_TIERING, may be nil; read-only. Not in listings
+	Lifecycle    *metapb.LifecycleConfig  // the bucket's rules, if GetObject or HeadObject returned the current version; read-only
+	Replication  metapb.ReplicationStatus // not in listings
 	// PartChecksums contains the checksums of the requested part, read-only, with the algorithm of Checksums.
 	PartChecksums []*metapb.Checksum
 	Offset        int64 // first requested byte

@@ -227,7 +227,7 @@ func (c *ChunkReader) prove() error {
 
 // proveSum verifies the signature of a chunk by the hash of its data. The signature of the next chunk depends on it.
 func (c *ChunkReader) proveSum(sum *[sha256.Size]byte, given []byte) error {
-	b := c.chainedString("AWS4-HMAC-SHA256-PAYLOAD\n")
+	b := c.chainedString(chunkAlgorithm)
 	b = append(b, emptySHA256+"\n"...)
 	b = hex.AppendEncode(b, sum[:])
 	return c.compare(b, given)
@@ -235,12 +235,19 @@ func (c *ChunkReader) proveSum(sum *[sha256.Size]byte, given []byte) error {
 
 // chainedString returns the beginning of a string to sign that contains the previous signature.
 func (c *ChunkReader) chainedString(algorithm string) []byte {
-	b := append(c.toSign[:0], algorithm...)
-	b = append(b, c.seed.timestamp...)
+	return c.seed.appendChained(c.toSign[:0], algorithm)
+}
+
+// chunkAlgorithm begins the string to sign of a chunk.
+const chunkAlgorithm = "AWS4-HMAC-SHA256-PAYLOAD\n"
+
+func (s *Seed) appendChained(b []byte, algorithm string) []byte {
+	b = append(b, algorithm...)
+	b = append(b, s.timestamp...)
 	b = append(b, '\n')
-	b = append(b, c.seed.scope...)
+	b = append(b, s.scope...)
 	b = append(b, '\n')
-	b = append(b, c.seed.signature[:]...)
+	b = append(b, s.signature[:]...)
 	return append(b, '\n')
 }
 

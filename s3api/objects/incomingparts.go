@@ -1,0 +1,116 @@
+package objects
+
+import (
+	"context"
+	"io"
+
+	"cairn/cluster/rangestate"
+	"cairn/proto/metapb"
+	"cairn/proto/sitepb"
+	"cairn/s3api/replication"
+	"cairn/storage"
+	"cairn/storage/errs"
+)
+
+// replicaUploadsMax is how many uploads of a key are searched for an interrupted transfer.
+const replicaUploadsMax = 1000
+
+// replicaUpload adds the upload for a multipart object from another site to out. The upload has the nonce of the version,
+// so a later attempt finds it and continues with the missing parts.
+func (s *Store) replicaUpload(ctx context.Context, acct Account, b Bucket, v *sitepb.Version, row *metapb.ObjectRow, out *sitepb.Result) error {
+	key := storage.Key(v.Key)
+	id := storage.UploadID{Nonce: row.Nonce}
+	err := s.viewOf(ctx, b, key, func(r rangestate.Reader) error {
+		page, err := r.ListUploads(b.ID, string(key), "", "", 0, replicaUploadsMax)
+		for _, u := range page.Uploads {
+			if u.Key != key || u.Row.Nonce != id.Nonce {
+				continue
+			}
+			id.Seq, out.Parts = storage.Seq(u.Row.Seq), nil
+			parts, _, err := r.Parts(b.ID, key, id, 0, storage.PartNumberMax)
+			for _, p := range parts {
+				out.Parts = append(out.Parts, p.Number)
+			}
+			return err
+		}
+		return err
+	})
+	if err == nil && id.Seq == 0 {
+		var enc *metapb.Encryption
+		if enc, _, err = s.encrypt(ctx, acct, &b, key, replicaEncryption(&b, v)); err != nil {
+			return err
+		}
+		w := s.cfg.Meta.NewWriteID()
+		var res *metapb.RangeResult
+		res, err = s.cfg.Meta.Do(ctx, b.ID, key, &metapb.RangeCommand{Op: &metapb.RangeCommand_CreateUpload{CreateUpload: &metapb.CreateUploadOp{
+			Bucket: uint64(b.ID), Key: v.Key,
+			Row: &metapb.UploadRow{Format: 1, Nonce: id.Nonce, WriteId: w[:], Owner: b.Owner, Attributes: &metapb.Attributes{StorageClass: row.Attributes.StorageClass, Encryption: enc}},
+		}}})
+		id.Seq = storage.Seq(res.GetVersionSeq())
+	}
+	out.Upload = id.String()
+	return err
+}
+
+// PutReplicaPart stores a part of a multipart object from another site. body must end after its data.
+func (s *Store) PutReplicaPart(ctx context.Context, acct Account, bucket string, in *sitepb.PartRequest, body io.Reader) error {
+	id, err := storage.ParseUploadID(in.GetUpload())
+	if err != nil {
+		return err
+	}
+	key, part := storage.Key(in.Key), in.GetPart()
+	if part.GetNumber() == 0 || part.Number > storage.PartNumberMax || part.Size > storage.PutBytesMax || !replication.ValidETag(part.Etag) || !replication.ValidChecksums(part.Checksums) {
+		return errs.New(errs.InvalidArgument, "replica", "", "malformed part")
+	}
+	return s.withBucket(ctx, acct.toReplicate(nil), bucket, key, func(b Bucket) error {
+		up, err := s.readUpload(ctx, b, key, id) // as in UploadPart
+		if err != nil {
+			return err
+		}
+		to, err := s.partTarget(ctx, acct, &b, key, up, int(part.Number), nil)
+		if err != nil {
+			return err
+		}
+		st, err := s.writeBody(ctx, to, newReplicaBody(body, part.Checksums), int64(part.Size), nil)
+		if err != nil {
+			return err
+		}
+		st.etag = part.Etag
+		_, err = s.commitPart(ctx, b, to.owner, id, int(part.Number), st, part.Checksums, up)
+		return err
+	})
+}
+
+// CompleteReplica turns the parts of an upload into a multipart object from another site.
+func (s *Store) CompleteReplica(ctx context.Context, acct Account, bucket string, in *sitepb.CompleteRequest) (out *sitepb.Result, err error) {
+	id, err := storage.ParseUploadID(in.GetUpload())
+	if err != nil {
+		return nil, err
+	}
+	v := in.GetVersion()
+	key := storage.Key(v.GetKey())
+	err = s.withReplica(ctx, acct, bucket, v, func(b Bucket, row *metapb.ObjectRow) error {
+		op := &metapb.CompleteUploadOp{Bucket: uint64(b.ID), Key: v.Key, UploadSeq: uint64(id.Seq), UploadNonce: id.Nonce, Replica: row}
+		err := s.viewOf(ctx, b, key, func(r rangestate.Reader) error {
+			up, err := r.Upload(b.ID, key, id)
+			if err != nil {
+				return err
+			}
+			parts, _, err := r.Parts(b.ID, key, id, 0, storage.PartNumberMax)
+			op.UploadGeneration, op.Parts = up.Generation, nil
+			for _, p := range parts {
+				op.Parts = append(op.Parts, &metapb.ManifestPart{Number: p.Number, Size: p.Size})
+			}
+			return err
+		})
+		if err != nil {
+			return err
+		}
+		if id.Nonce != row.Nonce || len(op.Parts) != int(v.Parts) {
+			return errs.New(errs.InvalidPart, "replica", string(key), "the upload does not have the parts of the version")
+		}
+		out, err = replicaResult(s.do(ctx, acct, b, key, &metapb.RangeCommand{Op: &metapb.RangeCommand_CompleteUpload{CompleteUpload: op}}))
+		return err
+	})
+	return out, err
+}

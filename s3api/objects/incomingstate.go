@@ -1,0 +1,97 @@
+package objects
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+
+	"cairn/cluster"
+	"cairn/proto/metapb"
+	"cairn/proto/sitepb"
+	"cairn/s3api/replication"
+	"cairn/storage"
+	"cairn/storage/errs"
+)
+
+// takesReplicas returns NotImplemented while some nodes could not store versions from other sites.
+func (s *Store) takesReplicas(bucket string) error {
+	if s.cfg.Meta.CommandVersion() < uint32(cluster.Format3) {
+		return errs.New(errs.NotImplemented, "replica", bucket, "the destination cannot receive replicas until its upgrade is final: run 'cairn cluster finalize' there")
+	}
+	return nil
+}
+
+// ReplicaState describes a bucket to another site. It returns AccessDenied unless the caller is allowed to send all that
+// needs names. There must be at least one.
+func (s *Store) ReplicaState(ctx context.Context, acct Account, bucket string, needs []*sitepb.Need) (*sitepb.BucketState, error) {
+	if err := s.takesReplicas(bucket); err != nil {
+		return nil, err
+	}
+	if len(needs) == 0 {
+		return nil, errs.New(errs.InvalidArgument, "replica", bucket, "the request names nothing to replicate")
+	}
+	b, err := s.lookupBucket(ctx, bucket)
+	if err != nil {
+		return nil, err
+	}
+	for _, n := range needs {
+		if err := s.mayReceive(ctx, acct, &b, n); err != nil {
+			return nil, err
+		}
+	}
+	return &sitepb.BucketState{
+		Store: s.cfg.Meta.StoreID(), Mark: fmt.Sprintf("%s-%d-%d", s.cfg.Meta.StoreID(), s.cfg.Meta.Era(), b.ID), TimeMs: s.cfg.Meta.NowMS(),
+		Versioning: b.Versioning == metapb.Versioning_VERSIONING_ENABLED, ObjectLock: b.Lock.Enabled, Home: b.Home,
+	}, nil
+}
+
+// mayReceive returns an error unless the caller is allowed to send what a rule needs.
+func (s *Store) mayReceive(ctx context.Context, acct Account, b *Bucket, n *sitepb.Need) error {
+	key := storage.Key(n.GetPrefix() + "*")
+	rows := []*metapb.ObjectRow{{}}
+	if n.GetDeleteMarkers() {
+		rows = append(rows, &metapb.ObjectRow{DeleteMarker: true})
+	}
+	if n.GetVersionDeletes() {
+		rows = append(rows, &metapb.ObjectRow{RemovedMs: 1})
+	}
+	for _, row := range rows {
+		if err := s.authorize(ctx, acct.toReplicate(row), b, key); err != nil {
+			return err
+		}
+	}
+	if n.GetKmsKey() == "" {
+		return nil
+	}
+	_, _, err := s.encrypt(ctx, acct, b, key, &EncryptionInput{Mode: metapb.Encryption_SSE_KMS, Master: n.KmsKey})
+	return err
+}
+
+// comparedMax is how many rows a comparison reads. It is twice a sender's page, so that tombstones rarely matter.
+const comparedMax = 2000
+
+// CompareReplicas compares a page of another site's versions with those of a bucket.
+func (s *Store) CompareReplicas(ctx context.Context, acct Account, bucket string, in *sitepb.CompareRequest) (out *sitepb.CompareResponse, err error) {
+	if err := s.takesReplicas(bucket); err != nil {
+		return nil, err
+	}
+	if len(in.GetAfter().GetKey()) > storage.KeyBytesMax || len(in.GetThrough().GetKey()) > storage.KeyBytesMax {
+		return nil, errs.New(errs.InvalidArgument, "replica", "", "a key has at most 1024 bytes")
+	}
+	acct.Request.Action, acct.Request.Also = "s3:ListBucketVersions", nil
+	err = s.withBucket(ctx, acct, bucket, "", func(b Bucket) error {
+		rows, more, err := s.cfg.Meta.Versions(ctx, b.ID, in.GetAfter(), in.GetThrough(), comparedMax)
+		if err != nil {
+			return err
+		}
+		out = &sitepb.CompareResponse{More: more}
+		for _, r := range rows {
+			out.Digests = append(out.Digests, replication.DigestOf(r.Key, r.Row))
+		}
+		if !more && bytes.Equal(replication.PageHash(out.Digests), in.GetHash()) {
+			out = &sitepb.CompareResponse{Equal: true}
+		}
+		return nil
+	})
+	return out, err
+}

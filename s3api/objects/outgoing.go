@@ -1,0 +1,118 @@
+package objects
+
+import (
+	"context"
+	"io"
+	"math"
+
+	"cairn/cluster/rangestate"
+	"cairn/proto/metapb"
+	"cairn/storage"
+	"cairn/storage/errs"
+	"cairn/storage/pins"
+)
+
+// Outgoing is a version, delete marker or tombstone that replication reads. Its data is kept until Close.
+type Outgoing struct {
+	Key   storage.Key
+	Row   *metapb.ObjectRow
+	Rules *metapb.ReplicationConfig // of the bucket, read after Row; read-only
+
+	s      *Store
+	bucket Bucket
+	pin    *pins.Pin
+}
+
+// Newest selects the newest version or delete marker of a key in OpenOutgoing.
+const Newest = 0
+
+// OpenOutgoing returns the version of a key with this number, or its tombstone. It needs no permission: the rules are
+// the permission. It also reads archived versions, whose drives are online. NotFound: there is no such row.
+func (s *Store) OpenOutgoing(ctx context.Context, id storage.BucketID, name string, key storage.Key, seq storage.Seq) (*Outgoing, error) {
+	pin, err := s.beginRead(ctx)
+	if err != nil {
+		return nil, err
+	}
+	o := &Outgoing{Key: key, s: s, bucket: Bucket{ID: id, Name: name}, pin: pin}
+	err = s.cfg.Meta.Read(ctx, id, key, func(v rangestate.Reader) (err error) {
+		if o.Row, err = outgoingRow(v, id, key, seq); err != nil {
+			return err
+		}
+		b, err := v.Bucket(id)
+		o.Rules = b.GetReplication()
+		return err
+	})
+	if err != nil {
+		pin.Release()
+		return nil, err
+	}
+	var write storage.WriteID
+	copy(write[:], o.Row.WriteId)
+	pin.Hold(write)
+	return o, nil
+}
+
+func outgoingRow(v rangestate.Reader, id storage.BucketID, key storage.Key, seq storage.Seq) (*metapb.ObjectRow, error) {
+	if seq == Newest {
+		row, err := v.Object(id, key, nil)
+		switch errs.KindOf(err) {
+		case errs.IsDeleteMarker:
+			return row, nil
+		case errs.NoSuchKey:
+			return nil, errs.New(errs.NotFound, "replicate", string(key), "")
+		}
+		return row, err
+	}
+	row, err := v.VersionBySeq(id, key, seq)
+	if !errs.Is(err, errs.NotFound) || seq == math.MaxUint64 {
+		return row, err
+	}
+	// A version becomes a tombstone and never the reverse, so reading them in this order misses neither.
+	page, verr := v.Versions(&metapb.VersionsQuery{
+		Bucket: uint64(id), After: &metapb.VersionPos{Key: []byte(key), Seq: uint64(seq) + 1}, Through: &metapb.VersionPos{Key: []byte(key), Seq: uint64(seq)}, Limit: 1,
+	})
+	switch {
+	case verr != nil:
+		return nil, verr
+	case len(page.Rows) == 0 || page.Rows[0].Row.RemovedMs == 0:
+		return nil, err
+	}
+	return page.Rows[0].Row, nil
+}
+
+// Close releases the version's data.
+func (o *Outgoing) Close() { o.pin.Release() }
+
+// Parts returns the parts of a multipart object, without their data.
+func (o *Outgoing) Parts(ctx context.Context) (parts []*metapb.PartRow, err error) {
+	err = o.s.viewOf(ctx, o.bucket, o.Key, func(v rangestate.Reader) (err error) {
+		parts, _, err = v.ObjectParts(o.bucket.ID, o.Key, o.Row, 0, storage.PartNumberMax)
+		return err
+	})
+	return parts, err
+}
+
+// Readable returns NotImplemented if only a client can decrypt the version.
+func (o *Outgoing) Readable() error {
+	if o.Row.GetAttributes().GetEncryption().GetMode() == metapb.Encryption_SSE_C {
+		return errs.New(errs.NotImplemented, "replicate", "", "the object is encrypted with a customer key (SSE-C), which cairn does not have")
+	}
+	return nil
+}
+
+// Send writes n bytes of the version from off on to w, decrypted and verified.
+func (o *Outgoing) Send(ctx context.Context, w io.Writer, off, n int64) error {
+	if err := o.Readable(); err != nil {
+		return err
+	}
+	segs, _, err := rangestate.InRow(o.Row, off, n)
+	if err != nil {
+		return err
+	}
+	open, err := o.s.opener(ctx, &o.bucket, o.Key, o.Row.GetAttributes().GetEncryption(), nil)
+	if err != nil {
+		return err
+	}
+	d := download{s: o.s, bucket: o.bucket, key: o.Key, row: o.Row, off: off, left: n, open: open}
+	return d.send(ctx, o.pin.Writer(w), segs)
+}

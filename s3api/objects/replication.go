@@ -1,0 +1,52 @@
+package objects
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"time"
+
+	"cairn/cluster"
+	"cairn/proto/metapb"
+	"cairn/storage/errs"
+)
+
+// RulesLease is how long a sender may act on replication rules after it began to read them from their range.
+const RulesLease = time.Second
+
+// PutBucketReplication replaces the bucket's replication rules, which the caller has checked; nil removes them. When it
+// returns, the rules that were removed or changed send nothing more. InvalidState: versioning is not enabled.
+func (s *Store) PutBucketReplication(ctx context.Context, acct Account, bucket string, cfg *metapb.ReplicationConfig) error {
+	b, err := s.HeadBucket(ctx, acct, bucket)
+	switch {
+	case err != nil:
+		return err
+	case s.cfg.Meta.CommandVersion() >= uint32(cluster.Format3):
+	case cfg == nil:
+		return nil
+	default:
+		return notYet(bucket, "replication")
+	}
+	if err := s.configure(ctx, acct, bucket, &metapb.SetBucketConfigOp{Replication: cmp.Or(cfg, &metapb.ReplicationConfig{})}); err != nil {
+		return err
+	}
+	// A removal also waits if there seem to be no rules: it may repeat a request that was interrupted while it waited.
+	if cfg != nil && !slices.ContainsFunc(b.Replication.GetRules(), func(r *metapb.ReplicationRule) bool { return !slices.ContainsFunc(cfg.Rules, r.EqualVT) }) {
+		return nil
+	}
+	select {
+	case <-time.After(RulesLease + RulesLease/4): // clocks do not run at exactly the same rate
+		return nil
+	case <-ctx.Done():
+		return errs.Wrap(errs.OutcomeUnknown, "replication", bucket, context.Cause(ctx))
+	}
+}
+
+// PutBucketHome sets the bucket's home site. When it returns, all ranges of the bucket accept or reject writes
+// accordingly. Conflict: the bucket has a later home.
+func (s *Store) PutBucketHome(ctx context.Context, acct Account, bucket string, home *metapb.BucketHome) error {
+	if s.cfg.Meta.CommandVersion() < uint32(cluster.Format3) {
+		return notYet(bucket, "a home site")
+	}
+	return s.configure(ctx, acct, bucket, &metapb.SetBucketConfigOp{Home: home})
+}

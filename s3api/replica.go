@@ -1,0 +1,215 @@
+package s3api
+
+import (
+	"bytes"
+	"context"
+	"encoding/binary"
+	"io"
+
+	"golang.org/x/sync/errgroup"
+
+	"cairn/proto/metapb"
+	"cairn/proto/sitepb"
+	"cairn/s3api/objects"
+	"cairn/s3api/s3err"
+	"cairn/storage"
+	"cairn/storage/errs"
+)
+
+// Replicas receives what other sites send: *objects.Store.
+type Replicas interface {
+	ReplicaState(ctx context.Context, acct objects.Account, bucket string, needs []*sitepb.Need) (*sitepb.BucketState, error)
+	PutReplica(ctx context.Context, acct objects.Account, bucket string, v *sitepb.Version, body io.Reader) (*sitepb.Result, error)
+	PutReplicaPart(ctx context.Context, acct objects.Account, bucket string, in *sitepb.PartRequest, body io.Reader) error
+	CompleteReplica(ctx context.Context, acct objects.Account, bucket string, in *sitepb.CompleteRequest) (*sitepb.Result, error)
+	CompareReplicas(ctx context.Context, acct objects.Account, bucket string, in *sitepb.CompareRequest) (*sitepb.CompareResponse, error)
+}
+
+// replicasAtOnce is how many versions of one call are stored at the same time, so that they share syncs.
+const replicasAtOnce = 32
+
+// siteCall is the body of a call from another site: a message, and the data that it announces.
+type siteCall struct {
+	message []byte
+	data    []byte    // if the body is small enough to be read at once
+	stream  io.Reader // otherwise; the message is verified only when this has ended
+}
+
+// siteMessage is a message of package sitepb.
+type siteMessage interface{ MarshalVT() ([]byte, error) }
+
+// replicate handles the calls of other sites, see package sitepb.
+func replicate(q *request) (*response, error) {
+	name, _ := q.param("replica")
+	handle := map[string]func(*request, *siteCall) (siteMessage, error){
+		sitepb.CallState: replicaState, sitepb.CallPut: putReplicas, sitepb.CallPart: putReplicaPart, sitepb.CallComplete: completeReplica, sitepb.CallCompare: compareReplicas,
+	}[name]
+	switch {
+	case handle == nil || q.h.cfg.Replicas == nil:
+		return nil, s3err.New(s3err.NotImplemented, "The replication call "+clip(name)+" is not implemented.")
+	case q.acct.ID == "":
+		return nil, s3err.New(s3err.AccessDenied, "")
+	}
+	call, err := q.readSiteCall()
+	if err != nil {
+		return nil, err
+	}
+	out, err := handle(q, call)
+	if err != nil {
+		return nil, err
+	}
+	encoded, err := out.MarshalVT()
+	q.out.B, q.resp.xml, q.resp.other = append(q.out.B[:0], encoded...), true, sitepb.ContentType
+	return q.ok(), err
+}
+
+func malformedCall() error {
+	return s3err.New(s3err.InvalidRequest, "The replication call is malformed.")
+}
+
+func (q *request) readSiteCall() (*siteCall, error) {
+	if !q.payload.Chunked() {
+		doc, err := q.readDocument(sitepb.BatchBytesMax, false)
+		if err != nil {
+			return nil, err
+		}
+		if len(doc) < 4 || int64(binary.BigEndian.Uint32(doc)) > int64(len(doc)-4) {
+			return nil, malformedCall()
+		}
+		end := 4 + int(binary.BigEndian.Uint32(doc))
+		return &siteCall{message: doc[4:end], data: doc[end:]}, nil
+	}
+	b, err := q.openBody(storage.PutBytesMax+sitepb.StreamMessageBytesMax, false)
+	if err != nil {
+		return nil, err
+	}
+	var head [4]byte
+	if _, err := io.ReadFull(b, head[:]); err != nil {
+		return nil, incompleteXML(err)
+	}
+	n := binary.BigEndian.Uint32(head[:])
+	if n > sitepb.StreamMessageBytesMax {
+		return nil, malformedCall()
+	}
+	call := &siteCall{message: make([]byte, n), stream: b}
+	if _, err := io.ReadFull(b, call.message); err != nil {
+		return nil, incompleteXML(err)
+	}
+	return call, nil
+}
+
+// only decodes the message of a call that has no data.
+func (c *siteCall) only(in interface{ UnmarshalVT([]byte) error }) error {
+	if c.stream != nil || len(c.data) > 0 || in.UnmarshalVT(c.message) != nil {
+		return malformedCall()
+	}
+	return nil
+}
+
+// body returns all data of the call.
+func (c *siteCall) body() io.Reader {
+	if c.stream != nil {
+		return c.stream
+	}
+	return bytes.NewReader(c.data)
+}
+
+func replicaState(q *request, call *siteCall) (siteMessage, error) {
+	var in sitepb.StateRequest
+	if err := call.only(&in); err != nil {
+		return nil, err
+	}
+	if len(in.Needs) > sitepb.VersionsMax {
+		return nil, malformedCall()
+	}
+	return q.h.cfg.Replicas.ReplicaState(q.r.Context(), q.acct, q.bucket, in.Needs)
+}
+
+func putReplicas(q *request, call *siteCall) (siteMessage, error) {
+	var in sitepb.PutRequest
+	if in.UnmarshalVT(call.message) != nil || len(in.Versions) == 0 || len(in.Versions) > sitepb.VersionsMax {
+		return nil, malformedCall()
+	}
+	bodies, err := call.split(in.Versions)
+	if err != nil {
+		return nil, err
+	}
+	out := &sitepb.PutResponse{Results: make([]*sitepb.Result, len(in.Versions))}
+	// The state comes first. If the bucket is replaced afterwards, the sender sees another mark next time.
+	out.State, err = q.h.cfg.Replicas.ReplicaState(q.r.Context(), q.acct, q.bucket, []*sitepb.Need{{Prefix: string(in.Versions[0].Key)}})
+	if err != nil && !errs.Is(err, errs.AccessDenied) { // each version is authorized by itself
+		return nil, err
+	}
+	acct := q.acct
+	acct.Request.Seen = nil // the goroutines must not share it
+	var all errgroup.Group
+	all.SetLimit(replicasAtOnce)
+	for i, v := range in.Versions {
+		all.Go(func() (err error) {
+			out.Results[i], err = resultOf(q.h.cfg.Replicas.PutReplica(q.r.Context(), acct, q.bucket, v, bodies[i]))
+			return err
+		})
+	}
+	return out, all.Wait()
+}
+
+// split returns the data of each version. A stream is the data of the only version.
+func (c *siteCall) split(versions []*sitepb.Version) ([]io.Reader, error) {
+	if c.stream != nil {
+		if len(versions) != 1 || !versions[0].WithData {
+			return nil, malformedCall()
+		}
+		return []io.Reader{c.stream}, nil
+	}
+	bodies, rest := make([]io.Reader, len(versions)), c.data
+	for i, v := range versions {
+		if size := v.GetRow().GetSize(); v.WithData && size > uint64(len(rest)) {
+			return nil, malformedCall()
+		} else if v.WithData {
+			bodies[i], rest = bytes.NewReader(rest[:size]), rest[size:]
+		}
+	}
+	if len(rest) > 0 {
+		return nil, malformedCall()
+	}
+	return bodies, nil
+}
+
+// resultOf turns an error that concerns only one version into its result. Other errors end the call, and the sender
+// repeats all of it.
+func resultOf(res *sitepb.Result, err error) (*sitepb.Result, error) {
+	if err == nil {
+		return res, nil
+	}
+	e := s3err.From(err)
+	switch status := e.Code.Status(); {
+	case errs.Is(err, errs.Conflict):
+	case status >= 500, e.Code == s3err.NoSuchBucket, errs.Is(err, errs.InvalidState), errs.Is(err, errs.BucketBusy), errs.Is(err, errs.IncompleteBody):
+		return nil, err
+	}
+	return &sitepb.Result{Outcome: metapb.ReplicaOutcome_REPLICA_REJECTED, Error: err.Error()}, nil
+}
+
+func putReplicaPart(q *request, call *siteCall) (siteMessage, error) {
+	var in sitepb.PartRequest
+	if in.UnmarshalVT(call.message) != nil || checkKey(string(in.Key)) != nil || len(in.Key) == 0 {
+		return nil, malformedCall()
+	}
+	return resultOf(&sitepb.Result{Outcome: metapb.ReplicaOutcome_REPLICA_STORED}, q.h.cfg.Replicas.PutReplicaPart(q.r.Context(), q.acct, q.bucket, &in, call.body()))
+}
+
+func completeReplica(q *request, call *siteCall) (siteMessage, error) {
+	var in sitepb.CompleteRequest
+	if err := call.only(&in); err != nil {
+		return nil, err
+	}
+	return resultOf(q.h.cfg.Replicas.CompleteReplica(q.r.Context(), q.acct, q.bucket, &in))
+}
+
+func compareReplicas(q *request, call *siteCall) (siteMessage, error) {
+	var in sitepb.CompareRequest
+	if err := call.only(&in); err != nil {
+		return nil, err
+	}
+	return q.h.cfg.Replicas.CompareReplicas(q.r.Context(), q.acct, q.bucket, &in)
+}
