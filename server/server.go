@@ -354,6 +354,7 @@ func (s *Server) s3Config() s3api.Config {
 		EncryptBuckets: s.cfg.DefaultEncryption == config.EncryptAES256, CustomerKeysOverHTTP: s.cfg.CustomerKeysOverHTTP,
 		Expiry:       s.core.Expiry,
 		Destinations: s.core.Events,
+		Replicas:     s.core.Objects,
 	}
 }
 

@@ -31,6 +31,8 @@ import (
 	"cairn/server/events"
 	"cairn/server/lifecycle"
 	"cairn/server/overview"
+	"cairn/server/replicate"
+	"cairn/server/site"
 	"cairn/server/status"
 	"cairn/server/target"
 	"cairn/server/target/catalog"
@@ -59,6 +61,8 @@ type Env struct {
 	// Listen and Dial are the network between the nodes of a cluster; nil is TCP.
 	Listen Listen
 	Dial   Dial
+	// DialSite opens connections to other sites; nil is TCP.
+	DialSite site.Dial
 	// Faces creates the listeners for clients and operators; nil is TCP.
 	Faces      Listen
 	DriveFiles int // number of extents that each drive keeps open; 0 is the drive's default
@@ -123,24 +127,26 @@ func (e *Env) SetDefaults() {
 // Core is a running store without its network interfaces: the metadata plane and the data plane, the meaning of S3, and
 // the background workers.
 type Core struct {
-	Controller *controller.Controller
-	Groups     *multiraft.Host
-	Meta       *metaclient.Client
-	Chunks     *chunkio.Plane
-	Bodies     *compress.Plane // Chunks with compression, for writing and reading objects
-	Crypt      *crypt.Crypt    // between Bodies and Chunks, for encrypted data
-	Pins       *pins.Registry
-	Objects    *objects.Store
-	Workers    *worker.Runner
-	Garbage    *garbage.Collector
-	Repair     RepairWorkers
-	Lifecycle  *lifecycle.Worker
-	Encrypt    *encrypt.Worker
-	Splits     *splitter.Splitter
-	Events     *events.Events
-	Identities *iam.Service
-	Audit      *audit.Audit
-	Keys       *kms.Service
+	Controller  *controller.Controller
+	Groups      *multiraft.Host
+	Meta        *metaclient.Client
+	Chunks      *chunkio.Plane
+	Bodies      *compress.Plane // Chunks with compression, for writing and reading objects
+	Crypt       *crypt.Crypt    // between Bodies and Chunks, for encrypted data
+	Pins        *pins.Registry
+	Objects     *objects.Store
+	Workers     *worker.Runner
+	Garbage     *garbage.Collector
+	Repair      RepairWorkers
+	Lifecycle   *lifecycle.Worker
+	Encrypt     *encrypt.Worker
+	Splits      *splitter.Splitter
+	Events      *events.Events
+	Identities  *iam.Service
+	Audit       *audit.Audit
+	Keys        *kms.Service
+	Sites       *site.Registry
+	Replication *replicate.Service
 
 	moves       *overview.MovesWatch
 	room        *overview.RoomWatch
@@ -234,6 +240,7 @@ func Open(ctx context.Context, cfg config.Config, env Env) (*Core, error) {
 	}
 	oc.Blocks = c.Identities
 	c.Objects = objects.New(oc)
+	c.makeReplication()
 	tune.Splits.Host, tune.Splits.Meta, tune.Splits.Topology, tune.Splits.Logger = c.Groups, c.Meta, c.Controller.Topology, env.Logger
 	c.Splits = splitter.New(tune.Splits)
 	c.Workers = worker.New(worker.Config{Logger: env.Logger, Yield: c.yield, Context: chunkio.Background(context.Background())})
@@ -288,6 +295,11 @@ func (c *Core) openPlanes(ctx context.Context, tune *Tuning) (err error) {
 	c.formats.store.Store(c.Controller)
 	meta := metaclient.Config{Groups: c.Groups, Topology: c.Controller.Topology, Now: c.env.Now, Rand: c.env.Rand, Day: c.LifecycleDay()}
 	meta.WroteEvents = func() { c.Events.Poke() }
+	meta.Queued = func() {
+		if c.made.Load() {
+			c.Replication.Poke()
+		}
+	}
 	meta.GroupsMS, meta.Time = c.Groups.TimeMS, c.Groups.Time
 	tune.Chunks.Store, tune.Chunks.Topology, tune.Chunks.Renew, tune.Chunks.Local = c.Controller.Store, c.Controller.Topology, c.Controller.Renew, c.Controller.Local
 	tune.Chunks.Spaces = c.Controller.Spaces
@@ -526,19 +538,17 @@ func (c *Core) makeWorkers(tune *Tuning) error {
 	return nil
 }
 
-// watch follows changes of the topology and records the use of access keys, until stopWatch is called.
+// watch follows changes of the topology, records the use of access keys and replicates, until stopWatch is called.
 func (c *Core) watch() {
 	watch, stop := context.WithCancel(context.Background())
 	watched := make(chan struct{})
 	go func() {
 		defer close(watched)
-		uses := make(chan struct{})
-		go func() {
-			defer close(uses)
-			c.Identities.Run(watch)
-		}()
+		var others sync.WaitGroup
+		others.Go(func() { c.Identities.Run(watch) })
+		others.Go(func() { c.Replication.Run(watch) })
 		c.wakeOnChange(watch)
-		<-uses
+		others.Wait()
 	}()
 	c.stopWatch = func() { stop(); <-watched }
 }
@@ -649,6 +659,9 @@ func (p progressFile) Save(b []byte) error { return vfsx.ReplaceFile(p.fs, p.pat
 func (c *Core) Close() error {
 	if c.stopWatch != nil {
 		c.stopWatch()
+	}
+	if c.Sites != nil {
+		c.Sites.Close()
 	}
 	if c.Workers != nil {
 		c.Workers.Stop()

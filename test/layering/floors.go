@@ -13,6 +13,7 @@ func floors() map[string]string {
 		// 0: words.
 		"proto/metapb":  "0a",
 		"proto/nodepb":  "0b",
+		"proto/sitepb":  "0b",
 		"storage/errs":  "0a",
 		"storage/pulse": "0a",
 		"storage":       "0b",
@@ -31,6 +32,7 @@ func floors() map[string]string {
 		"s3api/lifecycle":    "1b",
 		"s3api/website":      "1c",
 		"s3api/notification": "1b",
+		"s3api/replication":  "1c",
 		"server/status":      "1b",
 		"server/target":      "1b",
 		"server/textfile":    "1a",
@@ -70,6 +72,8 @@ func floors() map[string]string {
 		"s3api/credentials": "5c",
 		// 6: work in the background; no worker knows another, only the runner.
 		"storage/worker":     "6a",
+		"server/site":        "6a",
+		"server/replicate":   "6b",
 		"storage/garbage":    "6b",
 		"storage/repair":     "6b",
 		"server/verify":      "6b",

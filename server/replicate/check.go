@@ -1,0 +1,67 @@
+package replicate
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"cairn/cluster/rangestate"
+	"cairn/proto/metapb"
+	"cairn/proto/sitepb"
+	"cairn/s3api/replication"
+	"cairn/storage/errs"
+)
+
+// test tests a destination of a bucket for its enabled rules.
+func (s *Service) test(ctx context.Context, b *metapb.SysBucket, destination string, rules []*metapb.ReplicationRule) (*sitepb.BucketState, error) {
+	to, err := s.open(ctx, destination)
+	if err != nil {
+		return nil, err
+	}
+	src := s.source(b, destination)
+	state, err := to.Test(ctx, src, rules)
+	if err != nil {
+		return nil, err
+	}
+	apart := time.Duration(state.TimeMs-s.cfg.Meta.NowMS()) * time.Millisecond
+	switch {
+	case state.Store != "" && !state.Versioning:
+		return nil, errors.New("the destination bucket does not have versioning enabled: enable it there")
+	case b.ObjectLock && !state.ObjectLock:
+		return nil, errors.New("the bucket has object lock, and the destination bucket does not: enable it there")
+	case state.TimeMs != 0 && apart.Abs() > rangestate.AheadMaxMS*time.Millisecond:
+		return nil, fmt.Errorf("the clocks of the two sites differ by %s, and at most 10 minutes are allowed: correct the wrong one", apart.Abs().Round(time.Minute))
+	}
+	return state, s.check(ctx, src, state)
+}
+
+// check returns an error if the state of a destination shows that its acknowledgements do not count. state may be nil.
+func (s *Service) check(_ context.Context, src *Source, state *sitepb.BucketState) error {
+	if state.GetStore() == src.Store {
+		return errors.New("the site's endpoint leads to this same store: register the site again with the other store's endpoint")
+	}
+	return nil
+}
+
+// CheckRules tests the destinations of a configuration that a bucket is about to get. It returns InvalidArgument with
+// the reason if one of them would not work.
+func (s *Service) CheckRules(ctx context.Context, bucket string, cfg *metapb.ReplicationConfig) error {
+	b, err := s.bucket(ctx, 0, bucket)
+	if err != nil {
+		return err
+	}
+	for _, destination := range replication.Destinations(cfg) {
+		rules := replication.RulesTo(cfg, destination)
+		// Rules that stay as they are need no test, so that others can be changed during an outage.
+		if len(rules) == 0 || sameRules(rules, replication.RulesTo(b.Replication, destination)) {
+			if _, err := s.open(ctx, destination); !errs.Is(err, errs.NotFound) {
+				continue
+			}
+		}
+		if _, err := s.test(ctx, b, destination, rules); err != nil {
+			return errs.Newf(errs.InvalidArgument, "replication", bucket, "destination %s: %s", destination, errorText(err))
+		}
+	}
+	return nil
+}

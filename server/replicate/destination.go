@@ -1,0 +1,120 @@
+package replicate
+
+import (
+	"context"
+	"errors"
+
+	"cairn/cluster/metaclient"
+	"cairn/proto/metapb"
+	"cairn/proto/sitepb"
+	"cairn/s3api/objects"
+	"cairn/s3api/replication"
+	"cairn/storage"
+	"cairn/storage/errs"
+)
+
+// Destination is a bucket at another site. Its methods may be called concurrently. An error that they return concerns
+// the destination as a whole, and the caller repeats the call later.
+type Destination interface {
+	// Test checks that the bucket exists and that the site's credentials may send what the rules select. Stores other than
+	// cairn leave the state's Store and Mark empty.
+	Test(ctx context.Context, src *Source, rules []*metapb.ReplicationRule) (*sitepb.BucketState, error)
+	// Send brings the present state of the changes' versions to the destination. It sets Err for each change that has failed
+	// by itself. The state may be nil.
+	Send(ctx context.Context, src *Source, changes []*Change) (*sitepb.BucketState, error)
+	// Compare returns the differences between a page of versions and the destination.
+	Compare(ctx context.Context, src *Source, page *Page) ([]Difference, error)
+}
+
+// Change is an entry of a queue.
+type Change struct {
+	*metapb.QueueEntry
+	Err error // the result
+
+	seq uint64 // in the queue
+}
+
+// Page contains all rows of a bucket after one position and through another one; nil is the bucket's start or end.
+type Page struct {
+	After, Through *metapb.VersionPos
+	Rows           []*metapb.KeyedRow
+	Rules          *metapb.ReplicationConfig // read-only
+}
+
+// Difference is a version that differs between a bucket and a destination.
+type Difference struct {
+	Key       []byte
+	Seq       uint64 // 0: only the destination has the key, and it has no version numbers
+	VersionID string
+	Kind      string // one of status.Differs*; "": only the numbers of the last changes differ
+	Fixable   bool   // sending the version may remove the difference
+}
+
+// Source is the local bucket of a queue.
+type Source struct {
+	Bucket      storage.BucketID
+	Name        string
+	Destination string // see replication.Destination
+	Store       string // ID of this store
+	Home        *metapb.BucketHome
+
+	objects *objects.Store
+	meta    *metaclient.Client
+}
+
+func (s *Service) source(b *metapb.SysBucket, destination string) *Source {
+	return &Source{
+		Bucket: storage.BucketID(b.Id), Name: b.Name, Destination: destination, Store: s.cfg.Meta.StoreID(), Home: b.Home, objects: s.cfg.Objects, meta: s.cfg.Meta,
+	}
+}
+
+// Version is a version that is being sent. The caller must close it.
+type Version struct {
+	*objects.Outgoing
+	Rule *metapb.ReplicationRule
+}
+
+// errSuspended keeps a change in its queue until its rule is enabled again, or removed.
+var errSuspended = errors.New("its replication rule is disabled: enable or remove the rule")
+
+// Open returns the version of a key with this number or its tombstone, or the key's newest version for objects.Newest.
+// It returns nil if there is none, or if no rule selects it any longer: then there is nothing to send.
+func (s *Source) Open(ctx context.Context, key []byte, seq uint64) (*Version, error) {
+	o, err := s.objects.OpenOutgoing(ctx, s.Bucket, s.Name, storage.Key(key), storage.Seq(seq))
+	if errs.Is(err, errs.NotFound) {
+		return nil, nil
+	}
+	if err != nil {
+		return nil, err
+	}
+	if rule := replication.RuleFor(o.Rules, s.Destination, key, o.Row); rule != nil {
+		return &Version{o, rule}, nil
+	}
+	o.Close()
+	if replication.Suspended(o.Rules, s.Destination, key, o.Row) {
+		return nil, errSuspended
+	}
+	return nil, nil
+}
+
+// Rows returns up to limit rows of the bucket, as metaclient.Client.Versions does.
+func (s *Source) Rows(ctx context.Context, after, through *metapb.VersionPos, limit int) (rows []*metapb.KeyedRow, more bool, err error) {
+	return s.meta.Versions(ctx, s.Bucket, after, through, limit)
+}
+
+// RuleFor returns the rule that selects a row of a page, or nil.
+func (s *Source) RuleFor(page *Page, r *metapb.KeyedRow) *metapb.ReplicationRule {
+	return replication.RuleFor(page.Rules, s.Destination, r.Key, r.Row)
+}
+
+// VersionID returns the ID by which clients know a version.
+func VersionID(seq, nonce uint64, null bool) string {
+	if null {
+		return storage.VersionID{}.String()
+	}
+	return storage.VersionID{Seq: storage.Seq(seq), Nonce: nonce}.String()
+}
+
+func posOf(r *metapb.KeyedRow) *metapb.VersionPos {
+	return &metapb.VersionPos{Key: r.Key, Seq: r.Row.Seq}
+}

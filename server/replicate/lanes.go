@@ -1,0 +1,222 @@
+package replicate
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"time"
+
+	"cairn/proto/metapb"
+	"cairn/storage/errs"
+)
+
+const (
+	smallBytesMax   = 1 << 20 // of a version that is sent in a batch
+	batchBytesMax   = 2 << 20
+	batchChangesMax = 256
+	// attemptsMax is how often a transfer is tried while the destination passes its tests. Then its entries count as
+	// failed, and no longer hold up their lane.
+	attemptsMax = 4
+	// rewindEvery is how often a lane that has reached the end of its queue reads it from the start. It may have skipped an
+	// entry that a walk added again while its last result was being recorded.
+	rewindEvery = 30 * time.Second
+)
+
+// lane is a part of a queue's entries, which is sent independently of the others.
+type lane struct {
+	large     bool
+	transfers int           // at the same time
+	slots     chan struct{} // of the node
+}
+
+func smallLane(s *Service) lane { return lane{transfers: 4, slots: s.batches} }
+func largeLane(s *Service) lane { return lane{large: true, transfers: 3, slots: s.large} }
+
+// batches divides entries into transfers.
+func batches(changes []*Change) (all [][]*Change) {
+	var bytes uint64
+	for _, c := range changes {
+		if bytes += c.Size; len(all) == 0 || bytes > batchBytesMax || len(all[len(all)-1]) == batchChangesMax || c.Size > smallBytesMax {
+			all, bytes = append(all, nil), c.Size
+		}
+		all[len(all)-1] = append(all[len(all)-1], c)
+		if c.Size > smallBytesMax {
+			bytes = batchBytesMax + 1
+		}
+	}
+	return all
+}
+
+// claimed returns the entries of a page that belong to a lane and are not being sent.
+func (d *sender) claimed(page *metapb.EntriesPage, large bool) (changes []*Change) {
+	for i, e := range page.Entries {
+		if e.Size > smallBytesMax == large && d.claim(page.Seqs[i]) {
+			changes = append(changes, &Change{QueueEntry: e, seq: page.Seqs[i]})
+		}
+	}
+	return changes
+}
+
+// sendWaiting sends the waiting entries of a lane, oldest first.
+func (d *sender) sendWaiting(ctx context.Context, wake chan struct{}, l lane) {
+	var running sync.WaitGroup
+	defer running.Wait()
+	free := make(chan struct{}, l.transfers)
+	var versions versionLocks
+	var after, rewinds uint64
+	var rewound time.Time
+	for more := true; more || d.await(ctx, wake, func(q *metapb.QueueRow) bool { return q.Waiting > 0 }); {
+		page, err := d.entries(ctx, false, after)
+		if err != nil {
+			more = sleep(ctx, time.Second)
+			continue
+		}
+		more = len(page.Seqs) > 0
+		if now := page.GetQueue().GetRewinds(); after == 0 || !more && (now != rewinds || time.Since(rewound) > rewindEvery) {
+			// A walk has added entries before the position. Those after it came first, so that new writes do not wait.
+			if rewinds, rewound = now, time.Now(); after != 0 {
+				after, more = 0, true
+				continue
+			}
+		}
+		for _, batch := range batches(d.claimed(page, l.large)) {
+			select {
+			case free <- struct{}{}:
+			case <-ctx.Done():
+				return
+			}
+			running.Go(func() {
+				defer func() { <-free }()
+				if l.large {
+					defer versions.lock(batch[0].VersionSeq)()
+				}
+				d.deliver(ctx, l.slots, batch, attemptsMax)
+			})
+		}
+		if more {
+			after = page.Seqs[len(page.Seqs)-1]
+		}
+	}
+}
+
+// versionLocks keeps two entries of a large version from sending its data twice.
+type versionLocks struct {
+	mu   sync.Mutex
+	held map[uint64]chan struct{}
+}
+
+func (v *versionLocks) lock(seq uint64) (unlock func()) {
+	for {
+		v.mu.Lock()
+		done, held := v.held[seq]
+		if !held {
+			if done = make(chan struct{}); v.held == nil {
+				v.held = map[uint64]chan struct{}{}
+			}
+			v.held[seq] = done
+			v.mu.Unlock()
+			return func() {
+				v.mu.Lock()
+				defer v.mu.Unlock()
+				delete(v.held, seq)
+				close(done)
+			}
+		}
+		v.mu.Unlock()
+		<-done
+	}
+}
+
+// sendFailed tries the failed entries again and again, less often while that achieves nothing.
+func (d *sender) sendFailed(ctx context.Context, wake chan struct{}) {
+	pause := failedMin
+	for d.await(ctx, wake, func(q *metapb.QueueRow) bool { return q.Failed > 0 }) && sleep(ctx, pause) {
+		pause = min(2*pause, failedMax)
+		for after := uint64(0); ; {
+			page, err := d.entries(ctx, true, after)
+			if err != nil || len(page.Seqs) == 0 {
+				break
+			}
+			after = page.Seqs[len(page.Seqs)-1]
+			for _, batch := range batches(append(d.claimed(page, false), d.claimed(page, true)...)) {
+				if d.retry(ctx, batch); slices.ContainsFunc(batch, func(c *Change) bool { return c.Err == nil }) {
+					pause = failedMin
+				}
+			}
+		}
+	}
+}
+
+// retry tries failed entries once more. If they fail as a batch, it tries each alone: one of them may be the cause.
+func (d *sender) retry(ctx context.Context, batch []*Change) {
+	if batch[0].Size > smallBytesMax {
+		d.deliver(ctx, d.svc.large, batch, 1)
+		return
+	}
+	if len(batch) > 1 && d.attempt(ctx, d.svc.batches, batch) == nil {
+		d.finish(ctx, batch)
+		return
+	}
+	for i := range batch {
+		d.deliver(ctx, d.svc.batches, batch[i:i+1], 1)
+	}
+}
+
+// deliver sends a batch and records the results. It waits out any outage of the destination.
+func (d *sender) deliver(ctx context.Context, slots chan struct{}, batch []*Change, attempts int) {
+	for n, pause := 1, retryMin; ctx.Err() == nil; n, pause = n+1, min(2*pause, retryMax) {
+		err := d.attempt(ctx, slots, batch)
+		if err != nil && !d.reach(ctx, time.Now()) {
+			return
+		}
+		var again, over []*Change
+		for _, c := range batch {
+			if err != nil {
+				c.Err = err
+			}
+			if n < attempts && (err != nil || passing(c.Err)) {
+				again = append(again, c)
+			} else {
+				over = append(over, c)
+			}
+		}
+		d.finish(ctx, over)
+		if batch = again; len(batch) == 0 || !sleep(ctx, pause) {
+			return
+		}
+	}
+}
+
+// passing reports whether an error of this store usually ends by itself.
+func passing(err error) bool {
+	switch errs.KindOf(err) {
+	case errs.Unavailable, errs.Busy, errs.Timeout, errs.NotFound, errs.Gone, errs.Closed:
+		return true
+	}
+	return false
+}
+
+// attempt sends a batch once.
+func (d *sender) attempt(ctx context.Context, slots chan struct{}, batch []*Change) error {
+	select {
+	case slots <- struct{}{}:
+		defer func() { <-slots }()
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
+	src, to, err := d.connect(ctx)
+	if err != nil {
+		return err
+	}
+	for _, c := range batch {
+		c.Err = nil
+	}
+	state, err := to.Send(ctx, src, batch)
+	if err == nil {
+		err = d.svc.check(ctx, src, state)
+	}
+	if err == nil {
+		d.heard(state)
+	}
+	return err
+}

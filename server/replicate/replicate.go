@@ -1,0 +1,270 @@
+// Package replicate sends the changes of buckets to other sites, and proves that both are equal.
+//
+// A range queues each change in the command that makes it (package rangestate). An entry only names a version: the
+// sender reads the version's row when it sends it. So an entry that is repeated or late costs time, never data, and
+// entries need no order.
+//
+// The node that leads a range runs one sender for each of its queues that has work. A sender has three lanes, so that
+// nothing waits behind what is slow or broken: small versions in batches, large versions one by one, and entries that
+// have failed. An entry is removed only after the destination has acknowledged it.
+//
+// The walk compares pages of versions with the destination by their hash, and queues those that differ. It serves
+// existing objects, full queues, ranges that were split, restored destinations and resynchronization. Verify is the same
+// comparison without sending.
+package replicate
+
+import (
+	"context"
+	"log/slog"
+	"slices"
+	"sync"
+	"time"
+
+	"cairn/cluster"
+	"cairn/cluster/metaclient"
+	"cairn/cluster/rangestate"
+	"cairn/cluster/sysstate"
+	"cairn/proto/metapb"
+	"cairn/s3api/objects"
+	"cairn/s3api/replication"
+	"cairn/server/site"
+	"cairn/storage"
+	"cairn/storage/pulse"
+)
+
+// Config configures a Service. All fields are required.
+type Config struct {
+	Meta    *metaclient.Client
+	Objects *objects.Store
+	Sites   *site.Registry
+	Led     func() []cluster.GroupID // the ranges that this node leads
+	// Open returns a bucket at a site as a destination. It is called for every transfer, and must be cheap.
+	Open   func(link *site.Link, bucket string) Destination
+	Now    func() time.Time
+	Logger *slog.Logger
+}
+
+// How often the queues of the ranges are read. A write through this node does not wait for that.
+const (
+	lookBusy   = 100 * time.Millisecond // while senders have work
+	lookQueues = 500 * time.Millisecond // while any bucket replicates
+	lookIdle   = 2 * time.Second
+	lookLinger = 20 * time.Millisecond // after a write, so that one batch takes several
+	// testEvery is how often a destination is tested while there is nothing to send. That reveals expired credentials and
+	// restored sites.
+	testEvery  = time.Minute
+	shareEvery = 2 * time.Second
+	queuesPage = 1000
+)
+
+// Transfers that a node runs at the same time. A batch holds up to twice batchBytesMax of memory.
+const (
+	nodeBatchesMax = 12
+	nodeLargeMax   = 8
+)
+
+// Service is a node's part of replication.
+type Service struct {
+	cfg     Config
+	poke    chan struct{}
+	batches chan struct{} // one element for each batch in progress
+	large   chan struct{}
+
+	// Only Run uses these.
+	senders map[queueID]*sender
+	tested  map[queueID]time.Time
+	shared  time.Time
+}
+
+// queueID identifies a queue.
+type queueID struct {
+	group       cluster.GroupID
+	bucket      storage.BucketID
+	destination string
+}
+
+// New returns a Service. It sends nothing before Run.
+func New(cfg Config) *Service {
+	return &Service{
+		cfg: cfg, poke: make(chan struct{}, 1), batches: make(chan struct{}, nodeBatchesMax), large: make(chan struct{}, nodeLargeMax),
+		senders: map[queueID]*sender{}, tested: map[queueID]time.Time{},
+	}
+}
+
+// Poke reports that a queue may have new entries. It returns immediately.
+func (s *Service) Poke() { signal(s.poke) }
+
+func signal(c chan struct{}) {
+	select {
+	case c <- struct{}{}:
+	default:
+	}
+}
+
+// sleep waits for d, and reports whether ctx is still active.
+func sleep(ctx context.Context, d time.Duration) bool {
+	timer := time.NewTimer(d)
+	defer timer.Stop()
+	select {
+	case <-timer.C:
+		return true
+	case <-ctx.Done():
+		return false
+	}
+}
+
+// Run runs the senders of this node until ctx ends, and returns when they have stopped.
+func (s *Service) Run(ctx context.Context) {
+	var running sync.WaitGroup
+	defer running.Wait()
+	for {
+		began := time.Now()
+		every := s.look(ctx, &running)
+		rest := lookLinger + min(4*time.Since(began), lookIdle) // thousands of queues take a limited part of the time
+		timer := time.NewTimer(pulse.After(every))
+		select {
+		case <-s.poke:
+		case <-timer.C:
+		case <-ctx.Done():
+		}
+		if timer.Stop(); every != lookIdle && !sleep(ctx, rest) || ctx.Err() != nil {
+			return
+		}
+	}
+}
+
+// look starts, wakes and stops senders according to the queues, and returns when to look again.
+func (s *Service) look(ctx context.Context, running *sync.WaitGroup) time.Duration {
+	if s.cfg.Meta.CommandVersion() < uint32(cluster.Format3) {
+		return lookIdle
+	}
+	led, seen := s.cfg.Led(), map[queueID]bool{}
+	unread := map[cluster.GroupID]bool{}
+	for _, g := range led {
+		queues, err := s.queues(ctx, g, &metapb.QueuesQuery{})
+		unread[g] = err != nil
+		for _, q := range queues {
+			id := queueID{g, storage.BucketID(q.Bucket), q.Destination}
+			seen[id] = true
+			s.attend(ctx, running, id, q.Row)
+		}
+	}
+	for id := range s.tested {
+		if seen[id] || unread[id.group] {
+			continue
+		}
+		if d := s.senders[id]; d != nil {
+			d.stop(nil)
+		}
+		delete(s.senders, id)
+		delete(s.tested, id)
+	}
+	switch {
+	case len(s.senders) > 0:
+		if time.Since(s.shared) >= shareEvery {
+			s.shareBandwidth(ctx, led)
+		}
+		return lookBusy
+	case len(s.tested) > 0:
+		return lookQueues
+	}
+	return lookIdle
+}
+
+// attend makes sure that a queue has a sender as long as it needs one.
+func (s *Service) attend(ctx context.Context, running *sync.WaitGroup, id queueID, q *metapb.QueueRow) {
+	d := s.senders[id]
+	if d != nil && d.ctx.Err() != nil {
+		d = nil
+		delete(s.senders, id)
+	}
+	work := hasWork(q) || q.Error != ""
+	if d == nil && (work || time.Since(s.tested[id]) >= testEvery) {
+		d = newSender(ctx, s, id)
+		s.senders[id], s.tested[id] = d, time.Now()
+		running.Go(d.run)
+	}
+	if d != nil {
+		d.observe(q, work)
+	}
+}
+
+func hasWork(q *metapb.QueueRow) bool { return q.GetWaiting()+q.GetFailed() > 0 || q.GetWalk() != nil }
+
+// queues returns the queues of a range that q selects.
+func (s *Service) queues(ctx context.Context, g cluster.GroupID, q *metapb.QueuesQuery) (all []*metapb.QueueState, err error) {
+	q = q.CloneVT()
+	for more := true; more; {
+		var page *metapb.QueuesPage
+		q.Limit = queuesPage
+		if err := s.cfg.Meta.ReadGroup(ctx, g, func(v rangestate.Reader) (err error) {
+			page, err = v.Queues(q)
+			return err
+		}); err != nil {
+			return nil, err
+		}
+		if all, more = append(all, page.Queues...), page.More; more {
+			q.AfterBucket, q.AfterDestination = all[len(all)-1].Bucket, all[len(all)-1].Destination
+		}
+	}
+	return all, nil
+}
+
+// shareBandwidth divides the limit of each site equally among the ranges that have something to send to it.
+func (s *Service) shareBandwidth(ctx context.Context, led []cluster.GroupID) {
+	s.shared = time.Now()
+	sites, err := s.cfg.Sites.List(ctx)
+	sites = slices.DeleteFunc(sites, func(s site.Site) bool { return s.BytesPerSecond == 0 })
+	if err != nil || len(sites) == 0 {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, shareEvery/2)
+	defer cancel()
+	mine, all := map[string]int{}, map[string]int{}
+	for _, g := range s.cfg.Meta.AllRanges() {
+		queues, _ := s.queues(ctx, g.ID, &metapb.QueuesQuery{}) // a range without a leader sends nothing
+		busy := map[string]bool{}
+		for _, q := range queues {
+			name, _ := replication.Split(q.Destination)
+			busy[name] = busy[name] || q.Row.Waiting > 0
+		}
+		for name, is := range busy {
+			if is {
+				all[name]++
+			}
+			if is && slices.Contains(led, g.ID) {
+				mine[name]++
+			}
+		}
+	}
+	for _, at := range sites {
+		if link, err := s.cfg.Sites.Link(ctx, at.Name); err == nil {
+			others := all[at.Name] - mine[at.Name]
+			n := max(mine[at.Name], 1) // it may get work before the next look
+			link.SetShare(float64(n) / float64(n+others))
+		}
+	}
+}
+
+// bucket returns a bucket's row in the system group, by its ID or, if that is 0, by its name.
+func (s *Service) bucket(ctx context.Context, id storage.BucketID, name string) (b *metapb.SysBucket, err error) {
+	err = s.cfg.Meta.Configuration(ctx, func(r sysstate.Reader) (err error) {
+		if id == 0 {
+			b, err = r.BucketByName(name)
+		} else {
+			b, err = r.BucketByID(id)
+		}
+		return err
+	})
+	return b, err
+}
+
+// open returns a destination with the current settings of its site.
+func (s *Service) open(ctx context.Context, destination string) (Destination, error) {
+	name, bucket := replication.Split(destination)
+	link, err := s.cfg.Sites.Link(ctx, name)
+	if err != nil {
+		return nil, err
+	}
+	return s.cfg.Open(link, bucket), nil
+}

@@ -1,0 +1,246 @@
+package replicate
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"cairn/cluster/rangestate"
+	"cairn/proto/metapb"
+	"cairn/proto/sitepb"
+	"cairn/s3api/objects"
+	"cairn/s3api/replication"
+	"cairn/server/site"
+)
+
+// Pauses after errors. Each is doubled up to its maximum.
+const (
+	retryMin  = 250 * time.Millisecond
+	retryMax  = 10 * time.Second // while the destination is unreachable
+	failedMin = 2 * time.Second
+	failedMax = 2 * time.Minute // between passes over failed entries
+	// idleAfter is how long a sender stays without work, so that the next write finds it ready.
+	idleAfter = 10 * time.Second
+)
+
+var errRulesChanged = errors.New("the replication rules have changed")
+
+// sender sends the entries of one queue under one version of its rules. It ends when these change.
+type sender struct {
+	svc  *Service
+	id   queueID
+	ctx  context.Context
+	stop context.CancelCauseFunc
+
+	rules  []*metapb.ReplicationRule // the enabled ones; set before the lanes start
+	leased atomic.Int64              // when the last read of the rules began, since made
+	made   time.Time
+	renew  sync.Mutex
+
+	queue  atomic.Pointer[metapb.QueueRow] // as last observed; read-only
+	wakes  [5]chan struct{}                // one for each loop
+	worked time.Time                       // when the queue last had work; only observe uses it
+	ready  atomic.Bool                     // the destination was tested
+
+	testing sync.Mutex
+	reached time.Time // when the last successful test began; guarded by testing
+	settler
+}
+
+func newSender(ctx context.Context, svc *Service, id queueID) *sender {
+	d := &sender{svc: svc, id: id, made: time.Now()}
+	d.ctx, d.stop = context.WithCancelCause(ctx)
+	for i := range d.wakes {
+		d.wakes[i] = make(chan struct{}, 1)
+	}
+	d.settler.init()
+	return d
+}
+
+// observe passes the queue's row to the sender, and stops it if it has been without work for long enough.
+func (d *sender) observe(q *metapb.QueueRow, work bool) {
+	d.queue.Store(q)
+	if !work {
+		if d.ready.Load() && d.settled() && time.Since(d.worked) > idleAfter {
+			d.stop(nil)
+		}
+		return
+	}
+	d.worked = time.Now()
+	for _, wake := range d.wakes {
+		signal(wake)
+	}
+}
+
+func (d *sender) run() {
+	defer d.stop(nil)
+	began := time.Now()
+	b, err := d.bucketRow(d.ctx)
+	if err != nil {
+		sleep(d.ctx, time.Second)
+		return
+	}
+	d.rules = replication.RulesTo(b.Replication, d.id.destination)
+	d.leased.Store(int64(began.Sub(d.made)))
+	ctx := site.WithGuard(d.ctx, d.holdLease)
+	var loops sync.WaitGroup
+	defer loops.Wait()
+	loops.Go(func() { d.settle(ctx) })
+	loops.Go(func() { // rules also change while nothing is sent
+		for sleep(ctx, objects.RulesLease) {
+			_ = d.holdLease(ctx) // it stops the sender itself
+		}
+	})
+	if len(d.rules) == 0 { // all are disabled: the entries wait
+		d.report(nil)
+		d.ready.Store(true)
+		return
+	}
+	loops.Go(func() { d.watchThreshold(ctx, d.wakes[0]) })
+	if !d.reach(ctx, time.Now()) {
+		return
+	}
+	d.ready.Store(true)
+	loops.Go(func() { d.sendWaiting(ctx, d.wakes[1], smallLane(d.svc)) })
+	loops.Go(func() { d.sendWaiting(ctx, d.wakes[2], largeLane(d.svc)) })
+	loops.Go(func() { d.sendFailed(ctx, d.wakes[3]) })
+	d.walk(ctx, d.wakes[4])
+}
+
+// await waits until the queue's row meets a condition, and reports whether ctx is still active.
+func (d *sender) await(ctx context.Context, wake chan struct{}, met func(*metapb.QueueRow) bool) bool {
+	for {
+		select {
+		case <-wake:
+			if met(d.queue.Load()) {
+				return true
+			}
+		case <-ctx.Done():
+			return false
+		}
+	}
+}
+
+func (d *sender) bucketRow(ctx context.Context) (b *metapb.BucketRow, err error) {
+	err = d.svc.cfg.Meta.ReadGroup(ctx, d.id.group, func(v rangestate.Reader) (err error) {
+		b, err = v.Bucket(d.id.bucket)
+		return err
+	})
+	return b, err
+}
+
+// holdLease returns nil if the sender's rules were in force less than objects.RulesLease ago. A change of the rules is
+// acknowledged only after that time, so a removed rule sends nothing afterwards, not even from a node that is cut off.
+func (d *sender) holdLease(ctx context.Context) error {
+	fresh := func() bool { return time.Since(d.made)-time.Duration(d.leased.Load()) < objects.RulesLease/2 }
+	if fresh() {
+		return context.Cause(d.ctx)
+	}
+	d.renew.Lock()
+	defer d.renew.Unlock()
+	for !fresh() {
+		began := time.Now()
+		b, err := d.bucketRow(ctx)
+		if err != nil {
+			return err
+		}
+		if !sameRules(replication.RulesTo(b.Replication, d.id.destination), d.rules) {
+			d.stop(errRulesChanged)
+			break
+		}
+		d.leased.Store(int64(began.Sub(d.made)))
+	}
+	return context.Cause(d.ctx)
+}
+
+func sameRules(a, b []*metapb.ReplicationRule) bool {
+	return slices.EqualFunc(a, b, (*metapb.ReplicationRule).EqualVT)
+}
+
+// connect returns both ends of the queue with their current settings.
+func (d *sender) connect(ctx context.Context) (*Source, Destination, error) {
+	b, err := d.svc.bucket(ctx, d.id.bucket, "")
+	if err != nil {
+		return nil, nil, err
+	}
+	to, err := d.svc.open(ctx, d.id.destination)
+	return d.svc.source(b, d.id.destination), to, err
+}
+
+// reach returns when a test of the destination has succeeded that began after since. It returns false if ctx ends first.
+// During an outage, all lanes wait here, and one small request at a time tries the site.
+func (d *sender) reach(ctx context.Context, since time.Time) bool {
+	d.testing.Lock()
+	defer d.testing.Unlock()
+	for pause := retryMin; d.reached.Before(since); pause = min(2*pause, retryMax) {
+		began := time.Now()
+		state, err := d.test(ctx)
+		if ctx.Err() != nil {
+			return false
+		}
+		if d.report(err); err == nil {
+			d.reached = began
+			d.heard(state)
+			break
+		}
+		if !sleep(ctx, pause) {
+			return false
+		}
+	}
+	return true
+}
+
+func (d *sender) test(ctx context.Context) (*sitepb.BucketState, error) {
+	b, err := d.svc.bucket(ctx, d.id.bucket, "")
+	if err != nil {
+		return nil, err
+	}
+	return d.svc.test(ctx, b, d.id.destination, d.rules)
+}
+
+// entries reads a page of the queue's entries.
+func (d *sender) entries(ctx context.Context, failed bool, after uint64) (page *metapb.EntriesPage, err error) {
+	err = d.svc.cfg.Meta.ReadGroup(ctx, d.id.group, func(v rangestate.Reader) (err error) {
+		page, err = v.Entries(&metapb.EntriesQuery{Bucket: uint64(d.id.bucket), Destination: d.id.destination, Failed: failed, After: after, Limit: rangestate.EntriesMax})
+		return err
+	})
+	return page, err
+}
+
+// watchThreshold marks the entries that are older than the rules' threshold, which causes their events.
+func (d *sender) watchThreshold(ctx context.Context, wake chan struct{}) {
+	minutes := lowestThreshold(d.rules)
+	if minutes == 0 {
+		return
+	}
+	var after [2]uint64 // of waiting and of failed entries
+	for d.await(ctx, wake, hasWork) && sleep(ctx, 10*time.Second) {
+		for i := range after {
+			for due := true; due; {
+				page, err := d.entries(ctx, i == 1, after[i])
+				due = err == nil && len(page.Seqs) > 0
+				for n := 0; due && n < len(page.Seqs); n++ {
+					e := page.Entries[n]
+					if due = d.svc.cfg.Meta.NowMS()-e.TimeMs > int64(minutes)*time.Minute.Milliseconds(); due {
+						if after[i] = page.Seqs[n]; !e.Late {
+							due = d.add(ctx, func(op *metapb.SettleEntriesOp) { op.Late = append(op.Late, page.Seqs[n]) })
+						}
+					}
+				}
+			}
+		}
+	}
+}
+
+// lowestThreshold returns the lowest threshold of the rules in minutes, or 0 if none has one.
+func lowestThreshold(rules []*metapb.ReplicationRule) (minutes uint32) {
+	for _, r := range rules {
+		if m := replication.ThresholdMinutes(r); m != 0 && (minutes == 0 || m < minutes) {
+			minutes = m
+		}
+	}
+	return minutes
+}

@@ -1,0 +1,120 @@
+package replicate
+
+import (
+	"bytes"
+	"context"
+	"slices"
+
+	"cairn/cluster/rangestate"
+	"cairn/proto/metapb"
+	"cairn/storage/errs"
+)
+
+// pageRows is the number of versions that are compared at a time.
+const pageRows = 1000
+
+// walk carries out the queue's walks until ctx ends.
+func (d *sender) walk(ctx context.Context, wake chan struct{}) {
+	pause, stuck := retryMin, false
+	for more := true; more || d.await(ctx, wake, func(q *metapb.QueueRow) bool { return q.Walk != nil }); {
+		var err error
+		switch more, err = d.walkPage(ctx); {
+		case err == nil, errs.Is(err, errs.Conflict):
+			if pause = retryMin; stuck {
+				d.report(nil)
+			}
+			stuck = false
+			continue
+		case errs.Is(err, errs.Busy): // the queue is full
+			pause = retryMin
+		case ctx.Err() == nil:
+			d.report(err) // the destination may pass its tests, so only this says why the walk is stuck
+			pause, stuck = min(2*pause, retryMax), true
+		}
+		if !sleep(ctx, pause) {
+			return
+		}
+	}
+}
+
+// walkPage queues what the next page of the walk lacks at the destination. more is false if there is no walk.
+func (d *sender) walkPage(ctx context.Context) (more bool, err error) {
+	var q *metapb.QueueRow
+	var page *Page
+	var last bool
+	if err := d.svc.cfg.Meta.ReadGroup(ctx, d.id.group, func(v rangestate.Reader) (err error) {
+		q, page, last, err = d.readPage(v)
+		return err
+	}); err != nil || page == nil {
+		return err != nil, err
+	}
+	op := &metapb.WalkedOp{Bucket: uint64(d.id.bucket), Destination: d.id.destination, Running: q.Walk.Running, From: q.Walk.After, Examined: uint32(len(page.Rows))}
+	if !last {
+		op.To = page.Through
+	}
+	if op.Versions, err = d.lacking(ctx, q, page); err != nil {
+		return true, err
+	}
+	_, err = d.svc.cfg.Meta.DoGroup(ctx, d.id.group, &metapb.RangeCommand{Op: &metapb.RangeCommand_Walked{Walked: op}})
+	return true, err
+}
+
+// readPage reads the queue's row and the next page of its walk within the range; nil: there is no walk.
+func (d *sender) readPage(v rangestate.Reader) (q *metapb.QueueRow, page *Page, last bool, err error) {
+	entries, err := v.Entries(&metapb.EntriesQuery{Bucket: uint64(d.id.bucket), Destination: d.id.destination})
+	if q = entries.GetQueue(); err != nil || q.GetWalk() == nil {
+		return nil, nil, false, err
+	}
+	b, err := v.Bucket(d.id.bucket) // after the queue, so that the rules are not older than the walk
+	if err != nil {
+		return nil, nil, false, err
+	}
+	info, err := v.Info()
+	if err != nil {
+		return nil, nil, false, err
+	}
+	page = &Page{After: q.Walk.After, Rules: b.Replication}
+	if start := info.Bounds.Start; page.After == nil && start.Bucket == d.id.bucket && start.Key != "" {
+		page.After = rangestate.Before([]byte(start.Key))
+	}
+	rows, err := v.Versions(&metapb.VersionsQuery{Bucket: uint64(d.id.bucket), After: page.After, Limit: pageRows})
+	if errs.Is(err, errs.WrongRange) { // the rest was split off, with a walk of its own
+		return q, page, true, nil
+	}
+	if err != nil {
+		return nil, nil, false, err
+	}
+	if page.Rows = rows.Rows; len(page.Rows) > 0 {
+		page.Through = posOf(page.Rows[len(page.Rows)-1])
+	}
+	return q, page, !rows.More, nil
+}
+
+// lacking returns the versions of a page that the walk selects and the destination does not have in this state.
+func (d *sender) lacking(ctx context.Context, q *metapb.QueueRow, page *Page) (all []*metapb.VersionPos, err error) {
+	src, to, err := d.connect(ctx)
+	if err != nil {
+		return nil, err
+	}
+	var selected []*metapb.VersionPos
+	for _, r := range page.Rows {
+		switch {
+		case !rangestate.WalkSelects(q, src.RuleFor(page, r), r.Row):
+		case r.Row.RemovedMs != 0: // even if the destination has nothing: a third site may be about to send it the version
+			all = append(all, posOf(r))
+		default:
+			selected = append(selected, posOf(r))
+		}
+	}
+	if len(selected) == 0 {
+		return all, nil
+	}
+	diffs, err := to.Compare(ctx, src, page)
+	for _, diff := range diffs {
+		at := &metapb.VersionPos{Key: bytes.Clone(diff.Key), Seq: diff.Seq}
+		if _, found := slices.BinarySearchFunc(selected, at, rangestate.ComparePos); found && diff.Fixable {
+			all = append(all, at)
+		}
+	}
+	return all, err
+}

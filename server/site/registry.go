@@ -1,0 +1,191 @@
+package site
+
+import (
+	"context"
+	"net"
+	"reflect"
+	"sync"
+	"time"
+
+	"cairn/cluster"
+	"cairn/cluster/seal"
+	"cairn/cluster/sysstate"
+	"cairn/s3api/rows"
+	"cairn/storage/errs"
+)
+
+const (
+	prefix = "sites/"
+	// SitesMax is the maximum number of remote sites of a store.
+	SitesMax = 64
+)
+
+// Dial opens a connection to a site.
+type Dial func(ctx context.Context, addr string) (net.Conn, error)
+
+// Config configures a Registry. Everything except Dial is required.
+type Config struct {
+	Meta rows.Meta
+	Key  func(context.Context) (seal.Key, error) // seals the secret keys
+	Now  func() time.Time
+	Dial Dial // nil: TCP
+}
+
+// Registry stores the sites, and keeps one Link to each. It is safe for concurrent use.
+type Registry struct {
+	cfg Config
+
+	mu    sync.Mutex
+	links map[string]*Link
+}
+
+// row is a site as it is stored.
+type row struct {
+	Site   Site   `json:"site"`
+	Sealed []byte `json:"sealed"` // Site.SecretKey
+}
+
+func secretPurpose(name string) string { return "secret key of site " + name }
+
+// New returns a Registry.
+func New(cfg Config) *Registry { return &Registry{cfg: cfg, links: map[string]*Link{}} }
+
+// Put stores a site. Conflict: it exists, and replace is false.
+func (r *Registry) Put(ctx context.Context, s Site, replace bool) error {
+	if err := s.Check(); err != nil {
+		return err
+	}
+	key, err := r.cfg.Key(ctx)
+	if err != nil {
+		return err
+	}
+	s.Added = r.cfg.Now().UTC().Truncate(time.Second)
+	return rows.Change(ctx, r.cfg.Meta, "site", func(t *rows.Tx) error {
+		store, err := t.Reader.Store()
+		if err != nil {
+			return err
+		}
+		all, _, err := t.Reader.IdentityPage(prefix, "", SitesMax)
+		if err != nil {
+			return err
+		}
+		switch exists, err := t.Has(prefix + s.Name); {
+		case err != nil:
+			return err
+		case store.GetStoreFormat() < uint32(cluster.Format3):
+			return errs.New(errs.NotImplemented, "site", s.Name, "the store is not ready for replication: finish its upgrade with 'cairn cluster finalize'")
+		case exists && !replace:
+			return errs.New(errs.InvalidState, "site", s.Name, "the site exists: add --replace to change it")
+		case !exists && len(all) >= SitesMax:
+			return errs.Newf(errs.EntityTooLarge, "site", s.Name, "a store has at most %d sites: remove one first", SitesMax)
+		}
+		return t.Put(prefix+s.Name, &row{Site: s, Sealed: key.Seal([]byte(s.SecretKey), secretPurpose(s.Name))})
+	})
+}
+
+// Remove removes a site. The caller must have checked that no rule names it. NotFound: there is none.
+func (r *Registry) Remove(ctx context.Context, name string) error {
+	return rows.Change(ctx, r.cfg.Meta, "site", func(t *rows.Tx) error {
+		if exists, err := t.Has(prefix + name); err != nil {
+			return err
+		} else if !exists {
+			return notRegistered(name)
+		}
+		return t.Remove(prefix + name)
+	})
+}
+
+func notRegistered(name string) error {
+	return errs.New(errs.NotFound, "site", name, "no site has this name: 'cairn site list' shows the registered ones")
+}
+
+// List returns all sites in the order of their names, without their secret keys.
+func (r *Registry) List(ctx context.Context) (all []Site, err error) {
+	err = r.cfg.Meta.Configuration(ctx, func(sys sysstate.Reader) error {
+		all = nil
+		for after, more := "", true; more; {
+			var page []sysstate.Identity
+			if page, more, err = sys.IdentityPage(prefix, after, SitesMax); err != nil {
+				return err
+			}
+			for _, id := range page {
+				var stored row
+				if err := rows.Decode("site", id.Key, id.Row.Value, &stored); err != nil {
+					return err
+				}
+				all, after = append(all, stored.Site), id.Key
+			}
+		}
+		return nil
+	})
+	return all, err
+}
+
+// Get returns a site with its secret key. NotFound: there is none.
+func (r *Registry) Get(ctx context.Context, name string) (Site, error) {
+	if !ValidName(name) {
+		return Site{}, notRegistered(name)
+	}
+	var stored *row
+	err := r.cfg.Meta.Configuration(ctx, func(sys sysstate.Reader) (err error) {
+		stored, err = rows.Get[row](rows.New(sys, "site"), prefix+name)
+		return err
+	})
+	if err != nil {
+		return Site{}, err
+	}
+	if stored == nil {
+		return Site{}, notRegistered(name)
+	}
+	key, err := r.cfg.Key(ctx)
+	if err != nil {
+		return Site{}, err
+	}
+	secret, err := key.Open(stored.Sealed, secretPurpose(name))
+	if err != nil {
+		return Site{}, errs.New(errs.Corrupt, "site", name, "its secret key cannot be decrypted: register the site again with --replace")
+	}
+	stored.Site.SecretKey = string(secret)
+	return stored.Site, nil
+}
+
+// Link returns the link to a site with its current settings. It reads these from the node's copy of the configuration,
+// so callers need not keep it.
+func (r *Registry) Link(ctx context.Context, name string) (*Link, error) {
+	s, err := r.Get(ctx, name)
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	old := r.links[name]
+	if err == nil && old != nil && reflect.DeepEqual(old.Site, s) {
+		return old, nil
+	}
+	if old != nil && (err == nil || errs.Is(err, errs.NotFound)) {
+		old.Close()
+		delete(r.links, name)
+	}
+	if err != nil {
+		return nil, err
+	}
+	l, err := r.Try(s)
+	if err != nil {
+		return nil, err
+	}
+	if old != nil { // transfers in progress stay within the limit as well
+		l.pace = old.pace
+		l.pace.setLimit(s.BytesPerSecond)
+	}
+	r.links[name] = l
+	return l, nil
+}
+
+// Try returns a link to a site that need not be registered. The caller must close it.
+func (r *Registry) Try(s Site) (*Link, error) { return NewLink(s, r.cfg.Dial, r.cfg.Now) }
+
+// Close closes the idle connections of all links.
+func (r *Registry) Close() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for _, l := range r.links {
+		l.Close()
+	}
+}

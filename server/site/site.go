@@ -1,0 +1,87 @@
+// Package site knows the remote sites to which this store replicates: their settings, and the signed connection to them.
+//
+// Sites are rows of the system group (package rows), and so are part of backups:
+//
+//	sites/NAME    Site, with its secret key sealed like the secrets of users
+package site
+
+import (
+	"crypto/x509"
+	"net/url"
+	"strings"
+	"time"
+
+	"cairn/storage/errs"
+)
+
+// Kind is the kind of store at a site.
+type Kind string
+
+// Kinds of sites.
+const (
+	Cairn Kind = "cairn" // gets every version, with its ID and date
+	S3    Kind = "s3"    // gets the latest state of each key
+)
+
+// Site is a remote store.
+type Site struct {
+	Name      string `json:"name"` // the region field of destination ARNs
+	Kind      Kind   `json:"kind"`
+	Endpoint  string `json:"endpoint"` // URL of its S3 API
+	Region    string `json:"region"`
+	AccessKey string `json:"access_key"`
+	SecretKey string `json:"-"`
+	CA        string `json:"ca,omitempty"`        // PEM; empty: the system's authorities
+	Plaintext bool   `json:"plaintext,omitempty"` // the operator has allowed an endpoint without TLS
+	// VirtualHost puts the bucket into the host name instead of the path.
+	VirtualHost bool `json:"virtual_host,omitempty"`
+	// BytesPerSecond limits what the whole store sends to the site; 0: unlimited.
+	BytesPerSecond int64     `json:"bytes_per_second,omitempty"`
+	Store          string    `json:"store,omitempty"`   // ID of a cairn store, as it was when the site was registered
+	Rejects        []string  `json:"rejects,omitempty"` // features that an S3 store rejected when the site was registered
+	Added          time.Time `json:"added"`
+}
+
+// Limits of sites.
+const (
+	nameBytesMax = 32
+	textBytesMax = 1024
+	caBytesMax   = 64 << 10
+	// BytesPerSecondMin is the lowest limit. S3 stores disconnect clients that are much slower.
+	BytesPerSecondMin = 16 << 10
+)
+
+// ValidName reports whether a site can have this name. It is like the name of a region, so that tools accept it in ARNs.
+func ValidName(name string) bool {
+	return name != "" && len(name) <= nameBytesMax && name[0] >= 'a' && name[0] <= 'z' && !strings.HasSuffix(name, "-") &&
+		strings.Trim(name, "abcdefghijklmnopqrstuvwxyz0123456789-") == ""
+}
+
+// Check returns InvalidArgument with what to correct, or nil.
+func (s *Site) Check() error {
+	invalid := func(format string, args ...any) error {
+		return errs.Newf(errs.InvalidArgument, "site", s.Name, format, args...)
+	}
+	u, err := url.Parse(s.Endpoint)
+	switch {
+	case !ValidName(s.Name):
+		return invalid("a site's name has up to %d lower-case letters, digits and hyphens, and begins with a letter", nameBytesMax)
+	case s.Kind != Cairn && s.Kind != S3:
+		return invalid("the kind of a site is %s or %s", Cairn, S3)
+	case max(len(s.Endpoint), len(s.Region), len(s.AccessKey), len(s.SecretKey)) > textBytesMax || len(s.CA) > caBytesMax:
+		return invalid("endpoint, region and keys have at most %d bytes each, and the CA file at most %d", textBytesMax, caBytesMax)
+	case err != nil || u.Hostname() == "" || u.Scheme != "https" && u.Scheme != "http" || u.User != nil || strings.Trim(u.Path, "/") != "" || u.RawQuery != "" || u.Fragment != "":
+		return invalid("specify the endpoint as https://HOST or https://HOST:PORT, without a bucket or credentials")
+	case u.Scheme == "http" && !s.Plaintext:
+		return invalid("without TLS, anyone on the network can read the replicated objects: use an https endpoint, or allow that with --no-tls")
+	case s.AccessKey == "" || s.SecretKey == "" || s.Region == "":
+		return invalid("specify the region, and the access key and secret key of a user at the site")
+	case strings.ContainsFunc(s.AccessKey+s.Region, func(r rune) bool { return r <= ' ' || r >= 0x7f || r == '/' || r == ',' }):
+		return invalid("the access key or the region contains a space or another invalid character")
+	case s.CA != "" && !x509.NewCertPool().AppendCertsFromPEM([]byte(s.CA)):
+		return invalid("the CA file contains no certificate in PEM format")
+	case s.BytesPerSecond != 0 && s.BytesPerSecond < BytesPerSecondMin:
+		return invalid("the bandwidth limit is at least %d bytes per second, or 0 for none", BytesPerSecondMin)
+	}
+	return nil
+}
