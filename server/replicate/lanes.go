@@ -25,8 +25,8 @@ const (
 // lane is a part of a queue's entries, which is sent independently of the others.
 type lane struct {
 	large     bool
-	transfers int           // at the same time
-	slots     chan struct{} // of the node
+	transfers int  // at the same time
+	slots     turn // of the node
 }
 
 func smallLane(s *Service) lane { return lane{transfers: 4, slots: s.batches} }
@@ -61,7 +61,7 @@ func (d *sender) claimed(page *metapb.EntriesPage, large bool) (changes []*Chang
 func (d *sender) sendWaiting(ctx context.Context, wake chan struct{}, l lane) {
 	var running sync.WaitGroup
 	defer running.Wait()
-	free := make(chan struct{}, l.transfers)
+	free := make(turn, l.transfers)
 	var versions versionLocks
 	var after, rewinds uint64
 	var rewound time.Time
@@ -80,13 +80,11 @@ func (d *sender) sendWaiting(ctx context.Context, wake chan struct{}, l lane) {
 			}
 		}
 		for _, batch := range batches(d.claimed(page, l.large)) {
-			select {
-			case free <- struct{}{}:
-			case <-ctx.Done():
+			if !free.take(ctx) {
 				return
 			}
 			running.Go(func() {
-				defer func() { <-free }()
+				defer free.end()
 				if l.large {
 					defer versions.lock(batch[0].VersionSeq)()
 				}
@@ -163,7 +161,7 @@ func (d *sender) retry(ctx context.Context, batch []*Change) {
 }
 
 // deliver sends a batch and records the results. It waits out any outage of the destination.
-func (d *sender) deliver(ctx context.Context, slots chan struct{}, batch []*Change, attempts int) {
+func (d *sender) deliver(ctx context.Context, slots turn, batch []*Change, attempts int) {
 	for n, pause := 1, retryMin; ctx.Err() == nil; n, pause = n+1, min(2*pause, retryMax) {
 		err := d.attempt(ctx, slots, batch)
 		if err != nil && !d.reach(ctx, time.Now()) {
@@ -197,13 +195,11 @@ func passing(err error) bool {
 }
 
 // attempt sends a batch once.
-func (d *sender) attempt(ctx context.Context, slots chan struct{}, batch []*Change) error {
-	select {
-	case slots <- struct{}{}:
-		defer func() { <-slots }()
-	case <-ctx.Done():
+func (d *sender) attempt(ctx context.Context, slots turn, batch []*Change) error {
+	if !slots.take(ctx) {
 		return context.Cause(ctx)
 	}
+	defer slots.end()
 	src, to, err := d.connect(ctx)
 	if err != nil {
 		return err

@@ -67,8 +67,8 @@ const (
 type Service struct {
 	cfg     Config
 	poke    chan struct{}
-	batches chan struct{} // one element for each batch in progress
-	large   chan struct{}
+	batches turn
+	large   turn
 
 	// Only Run uses these.
 	senders map[queueID]*sender
@@ -86,7 +86,7 @@ type queueID struct {
 // New returns a Service. It sends nothing before Run.
 func New(cfg Config) *Service {
 	return &Service{
-		cfg: cfg, poke: make(chan struct{}, 1), batches: make(chan struct{}, nodeBatchesMax), large: make(chan struct{}, nodeLargeMax),
+		cfg: cfg, poke: make(chan struct{}, 1), batches: make(turn, nodeBatchesMax), large: make(turn, nodeLargeMax),
 		senders: map[queueID]*sender{}, tested: map[queueID]time.Time{},
 	}
 }

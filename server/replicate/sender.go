@@ -38,20 +38,35 @@ type sender struct {
 	rules  []*metapb.ReplicationRule // the enabled ones; set before the lanes start
 	leased atomic.Int64              // when the last read of the rules began, since made
 	made   time.Time
-	renew  sync.Mutex
+	renew  turn
 
 	queue  atomic.Pointer[metapb.QueueRow] // as last observed; read-only
 	wakes  [5]chan struct{}                // one for each loop
 	worked time.Time                       // when the queue last had work; only observe uses it
 	ready  atomic.Bool                     // the destination was tested
 
-	testing sync.Mutex
+	testing turn
 	reached time.Time // when the last successful test began; guarded by testing
 	settler
 }
 
+// turn is a lock that is held for long, so that waiting for it has to end with a context. Its capacity is the number of
+// holders.
+type turn chan struct{}
+
+func (t turn) take(ctx context.Context) bool {
+	select {
+	case t <- struct{}{}:
+		return true
+	case <-ctx.Done():
+		return false
+	}
+}
+
+func (t turn) end() { <-t }
+
 func newSender(ctx context.Context, svc *Service, id queueID) *sender {
-	d := &sender{svc: svc, id: id, made: time.Now()}
+	d := &sender{svc: svc, id: id, made: time.Now(), renew: make(turn, 1), testing: make(turn, 1)}
 	d.ctx, d.stop = context.WithCancelCause(ctx)
 	for i := range d.wakes {
 		d.wakes[i] = make(chan struct{}, 1)
@@ -139,8 +154,10 @@ func (d *sender) holdLease(ctx context.Context) error {
 	if fresh() {
 		return context.Cause(d.ctx)
 	}
-	d.renew.Lock()
-	defer d.renew.Unlock()
+	if !d.renew.take(ctx) {
+		return context.Cause(ctx)
+	}
+	defer d.renew.end()
 	for !fresh() {
 		began := time.Now()
 		b, err := d.bucketRow(ctx)
@@ -173,8 +190,10 @@ func (d *sender) connect(ctx context.Context) (*Source, Destination, error) {
 // reach returns when a test of the destination has succeeded that began after since. It returns false if ctx ends first.
 // During an outage, all lanes wait here, and one small request at a time tries the site.
 func (d *sender) reach(ctx context.Context, since time.Time) bool {
-	d.testing.Lock()
-	defer d.testing.Unlock()
+	if !d.testing.take(ctx) {
+		return false
+	}
+	defer d.testing.end()
 	for pause := retryMin; d.reached.Before(since); pause = min(2*pause, retryMax) {
 		began := time.Now()
 		state, err := d.test(ctx)

@@ -26,12 +26,12 @@ type settler struct {
 	state    *sitepb.BucketState
 	busy     map[uint64]bool // entries that are being sent, or whose result is not recorded yet
 	wake     chan struct{}
-	room     chan struct{} // one element for each entry in op
+	room     turn // one holder for each entry in op
 }
 
 func (s *settler) init() {
 	s.op, s.busy = &metapb.SettleEntriesOp{}, map[uint64]bool{}
-	s.wake, s.room = make(chan struct{}, 1), make(chan struct{}, rangestate.EntriesMax)
+	s.wake, s.room = make(chan struct{}, 1), make(turn, rangestate.EntriesMax)
 }
 
 // claim reports whether an entry is free to be sent, and marks it as busy until its result is recorded.
@@ -52,9 +52,7 @@ func (s *settler) settled() bool {
 
 // add adds one entry to the next command. It waits while that is full, and returns false if ctx ends first.
 func (s *settler) add(ctx context.Context, one func(*metapb.SettleEntriesOp)) bool {
-	select {
-	case s.room <- struct{}{}:
-	case <-ctx.Done():
+	if !s.room.take(ctx) {
 		return false
 	}
 	s.mu.Lock()
@@ -147,7 +145,7 @@ func (d *sender) settle(ctx context.Context) {
 			continue
 		}
 		for range len(op.Done) + len(op.Failed) + len(op.Late) {
-			<-d.room
+			d.room.end()
 		}
 		for {
 			if _, err := d.svc.cfg.Meta.DoGroup(ctx, d.id.group, &metapb.RangeCommand{Op: &metapb.RangeCommand_SettleEntries{SettleEntries: op}}); err == nil {
