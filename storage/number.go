@@ -2,10 +2,10 @@ package storage
 
 import "hash/fnv"
 
-// From format 3 on, the Seq of a version is a version number: 42 bits of unix milliseconds, 8 bits of counter and 14 bits
-// that identify the site. A range assigns each number above all that it has assigned or received from other sites. So
-// a version has the same ID, and the same position among the versions of its key, on every site. The counter overflows
-// into the milliseconds. Numbers of earlier formats are plain counters, and lower than all of these.
+// From format 3 on, the Seq of a version is a version number: 42 bits of unix milliseconds, 8 bits of counter and 14
+// bits that identify the site. A range assigns each number above all that it has assigned or received from other sites.
+// So a version has the same ID, and the same position among the versions of its key, on every site. The counter
+// overflows into the milliseconds. Numbers of earlier formats are plain counters, and lower than all of these.
 const (
 	siteBits   = 14
 	numberBits = 22 // below the milliseconds

@@ -9,8 +9,9 @@ import (
 	"cairn/storage"
 )
 
-// Versions returns up to limit versions, delete markers and tombstones of a bucket after one position and through another
-// one, across ranges; nil is the bucket's start or end. If more is true, there is at least one row, and others may follow.
+// Versions returns up to limit versions, delete markers and tombstones of a bucket after one position and through
+// another one, across ranges; nil is the bucket's start or end. If more is true, there is at least one row, and others
+// may follow.
 func (c *Client) Versions(ctx context.Context, b storage.BucketID, after, through *metapb.VersionPos, limit int) (rows []*metapb.KeyedRow, more bool, err error) {
 	for {
 		var page *metapb.VersionsPage
@@ -36,8 +37,9 @@ func (c *Client) Versions(ctx context.Context, b storage.BucketID, after, throug
 	}
 }
 
-// ReadAll calls read for the group of every range of a bucket, or of the store if b is 0, in the order of their keys. It
-// reads each range's bounds after read, and continues at their end. So a range that is split off meanwhile is not missed.
+// ReadAll calls read for the group of every range of a bucket, or of the store if b is 0, in the order of their keys.
+// It reads each range's bounds after read, and continues at their end. So a range that is split off meanwhile is not
+// missed.
 func (c *Client) ReadAll(ctx context.Context, b storage.BucketID, read func(cluster.GroupID) error) error {
 	for at := (cluster.Pos{Bucket: b}); ; {
 		info, err := c.rangeAt(ctx, at)

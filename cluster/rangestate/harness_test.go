@@ -128,6 +128,14 @@ func (s *store) command(op any) *metapb.RangeCommand {
 		cmd.Op = &metapb.RangeCommand_EventsReady{EventsReady: op}
 	case *metapb.TickOp:
 		cmd.Op = &metapb.RangeCommand_Tick{Tick: op}
+	case *metapb.PutReplicaOp:
+		cmd.Op = &metapb.RangeCommand_PutReplica{PutReplica: op}
+	case *metapb.SettleEntriesOp:
+		cmd.Op = &metapb.RangeCommand_SettleEntries{SettleEntries: op}
+	case *metapb.WalkedOp:
+		cmd.Op = &metapb.RangeCommand_Walked{Walked: op}
+	case *metapb.ResyncOp:
+		cmd.Op = &metapb.RangeCommand_Resync{Resync: op}
 	default:
 		s.t.Fatalf("no such op %T", op)
 	}

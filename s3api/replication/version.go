@@ -14,7 +14,8 @@ import (
 	"cairn/storage/checksum"
 )
 
-// rowBytesMax limits the row of a version from another site. S3's own limits on headers, tags and grants add up to less.
+// rowBytesMax limits the row of a version from another site. S3's own limits on headers, tags and grants add up to
+// less.
 const rowBytesMax = 64 << 10
 
 // Portable returns a copy of a row with only what is the same on all sites. Storage class and encryption are up to each

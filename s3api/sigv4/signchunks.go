@@ -23,8 +23,8 @@ type ChunkWriter struct {
 	text []byte
 }
 
-// SignChunks signs a request whose body of size bytes is not known yet. It returns the length of the encoded body, and a
-// function that returns the writer which encodes it. The caller must Close that writer after exactly size bytes.
+// SignChunks signs a request whose body of size bytes is not known yet. It returns the length of the encoded body, and
+// a function that returns the writer which encodes it. The caller must Close that writer after exactly size bytes.
 func (v *Verifier) SignChunks(r *Request, k Keys, region string, at time.Time, size int64) (length int64, encoder func(dst io.Writer) *ChunkWriter) {
 	r.BodySHA256 = StreamingSignedPayload
 	r.Header.Set("X-Amz-Decoded-Content-Length", strconv.FormatInt(size, 10))

@@ -19,8 +19,8 @@ type Destination interface {
 	// Test checks that the bucket exists and that the site's credentials may send what the rules select. Stores other than
 	// cairn leave the state's Store and Mark empty.
 	Test(ctx context.Context, src *Source, rules []*metapb.ReplicationRule) (*sitepb.BucketState, error)
-	// Send brings the present state of the changes' versions to the destination. It sets Err for each change that has failed
-	// by itself. The state may be nil.
+	// Send brings the present state of the changes' versions to the destination. It sets Err for each change that has
+	// failed by itself. The state may be nil.
 	Send(ctx context.Context, src *Source, changes []*Change) (*sitepb.BucketState, error)
 	// Compare returns the differences between a page of versions and the destination.
 	Compare(ctx context.Context, src *Source, page *Page) ([]Difference, error)

@@ -17,8 +17,8 @@ const (
 	// attemptsMax is how often a transfer is tried while the destination passes its tests. Then its entries count as
 	// failed, and no longer hold up their lane.
 	attemptsMax = 4
-	// rewindEvery is how often a lane that has reached the end of its queue reads it from the start. It may have skipped an
-	// entry that a walk added again while its last result was being recorded.
+	// rewindEvery is how often a lane that has reached the end of its queue reads it from the start. It may have skipped
+	// an entry that a walk added again while its last result was being recorded.
 	rewindEvery = 30 * time.Second
 )
 

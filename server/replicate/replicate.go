@@ -9,8 +9,8 @@
 // have failed. An entry is removed only after the destination has acknowledged it.
 //
 // The walk compares pages of versions with the destination by their hash, and queues those that differ. It serves
-// existing objects, full queues, ranges that were split, restored destinations and resynchronization. Verify is the same
-// comparison without sending.
+// existing objects, full queues, ranges that were split, restored destinations and resynchronization. Verify is the
+// same comparison without sending.
 package replicate
 
 import (

@@ -187,8 +187,8 @@ func (d *sender) connect(ctx context.Context) (*Source, Destination, error) {
 	return d.svc.source(b, d.id.destination), to, err
 }
 
-// reach returns when a test of the destination has succeeded that began after since. It returns false if ctx ends first.
-// During an outage, all lanes wait here, and one small request at a time tries the site.
+// reach returns when a test of the destination has succeeded that began after since. It returns false if ctx ends
+// first. During an outage, all lanes wait here, and one small request at a time tries the site.
 func (d *sender) reach(ctx context.Context, since time.Time) bool {
 	if !d.testing.take(ctx) {
 		return false

@@ -122,8 +122,8 @@ func guarded(ctx context.Context) error {
 	return nil
 }
 
-// Do sends a request once and returns the response with its body, of which it reads at most bytesMax. A status of 300 or
-// above is an *Error: redirects are not followed, because they would lead signed data to another host.
+// Do sends a request once and returns the response with its body, of which it reads at most bytesMax. A status of 300
+// or above is an *Error: redirects are not followed, because they would lead signed data to another host.
 func (l *Link) Do(ctx context.Context, r *Request, bytesMax int64) (http.Header, []byte, error) {
 	if err := guarded(ctx); err != nil {
 		return nil, nil, err

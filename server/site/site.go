@@ -1,4 +1,5 @@
-// Package site knows the remote sites to which this store replicates: their settings, and the signed connection to them.
+// Package site knows the remote sites to which this store replicates: their settings, and the signed connection to
+// them.
 //
 // Sites are rows of the system group (package rows), and so are part of backups:
 //
@@ -51,7 +52,8 @@ const (
 	BytesPerSecondMin = 16 << 10
 )
 
-// ValidName reports whether a site can have this name. It is like the name of a region, so that tools accept it in ARNs.
+// ValidName reports whether a site can have this name. It is like the name of a region, so that tools accept it in
+// ARNs.
 func ValidName(name string) bool {
 	return name != "" && len(name) <= nameBytesMax && name[0] >= 'a' && name[0] <= 'z' && !strings.HasSuffix(name, "-") &&
 		strings.Trim(name, "abcdefghijklmnopqrstuvwxyz0123456789-") == ""

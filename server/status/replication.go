@@ -16,7 +16,8 @@ type Replication struct {
 	// CompleteUntil is the time before which every acknowledged change has arrived. It is zero while a walk for existing
 	// objects or a resynchronization is running.
 	CompleteUntil time.Time `json:"complete_until,omitzero"`
-	// Walking means that the bucket is being searched for versions that are not in the queues. Pending does not count them.
+	// Walking means that the bucket is being searched for versions that are not in the queues. Pending does not count
+	// them.
 	Walking          bool   `json:"walking,omitempty"`
 	Examined         uint64 `json:"examined,omitempty"`          // versions that the walk has examined
 	ThresholdMinutes uint32 `json:"threshold_minutes,omitempty"` // lowest of the rules; 0: they have none
