@@ -165,39 +165,23 @@ func TestACLsDisabled(t *testing.T) {
 	h.want(h.do("PUT", "/bucket/l", nil, "X-Amz-Acl", "public-read", "X-Amz-Copy-Source", "/bucket/k"), 400, "AccessControlListNotSupported")
 }
 
-// TestSettingsThatNobodyHas checks the settings that no bucket can have here: reads report that there is none, writes
-// are rejected, and deletes succeed.
+// TestSettingsThatNobodyHas checks the settings that no bucket can have here: reads report that there is none, and
+// writes are rejected.
 func TestSettingsThatNobodyHas(t *testing.T) {
 	h := newHarness(t)
 	h.bucket("bucket")
-	for sub, c := range map[string]struct {
-		get string // code, or what the answer holds
-		doc string
-		rm  int
-	}{
-		"replication":    {"ReplicationConfigurationNotFoundError", "<x/>", 204},
-		"requestPayment": {"<Payer>BucketOwner</Payer>", "<RequestPaymentConfiguration><Payer>Requester</Payer></RequestPaymentConfiguration>", 405},
-		"accelerate":     {"</AccelerateConfiguration>", "<AccelerateConfiguration><Status>Enabled</Status></AccelerateConfiguration>", 405},
+	for sub, c := range map[string]struct{ get, doc string }{
+		"requestPayment": {"<Payer>BucketOwner</Payer>", "<RequestPaymentConfiguration><Payer>Requester</Payer></RequestPaymentConfiguration>"},
+		"accelerate":     {"</AccelerateConfiguration>", "<AccelerateConfiguration><Status>Enabled</Status></AccelerateConfiguration>"},
 	} {
-		a := h.do("GET", "/bucket?"+sub, nil)
-		if strings.Contains(c.get, "<") {
-			if a.StatusCode != 200 || !strings.Contains(a.body, c.get) {
-				t.Errorf("%s: %d %s", sub, a.StatusCode, a.body)
-			}
-		} else if a.StatusCode != 404 || a.code() != c.get || a.element("BucketName") != "bucket" {
+		if a := h.do("GET", "/bucket?"+sub, nil); a.StatusCode != 200 || !strings.Contains(a.body, c.get) {
 			t.Errorf("%s: %d %s", sub, a.StatusCode, a.body)
 		}
 		h.want(h.do("PUT", "/bucket?"+sub, []byte(c.doc)), 501, "NotImplemented")
-		h.want(h.do("DELETE", "/bucket?"+sub, nil), c.rm, "")
+		h.want(h.do("DELETE", "/bucket?"+sub, nil), 405, "")
 		h.want(h.do("GET", "/nobucket?"+sub, nil), 404, "NoSuchBucket")
-		if c.rm == 204 {
-			h.want(h.do("DELETE", "/nobucket?"+sub, nil), 404, "NoSuchBucket")
-		}
 		h.key, h.secret = "BOB", "bob-secret"
 		h.want(h.do("GET", "/bucket?"+sub, nil), 403, "AccessDenied")
-		if c.rm == 204 {
-			h.want(h.do("DELETE", "/bucket?"+sub, nil), 403, "AccessDenied")
-		}
 		h.key, h.secret = "ALICE", "alice-secret"
 	}
 }

@@ -65,6 +65,9 @@ type Backend interface {
 	// PutBucketNotification replaces the bucket's notification configuration, which must be valid; nil removes it.
 	// NotFound, with the ARN as its detail: the target does not exist.
 	PutBucketNotification(ctx context.Context, acct objects.Account, bucket string, cfg *metapb.NotificationConfig) error
+	// PutBucketReplication replaces the bucket's replication rules, which must be valid; nil removes them. InvalidState:
+	// versioning is not enabled.
+	PutBucketReplication(ctx context.Context, acct objects.Account, bucket string, cfg *metapb.ReplicationConfig) error
 	// PutBucketTiering adds a valid tiering configuration, or replaces the one with the same ID. EntityTooLarge: the
 	// bucket already has the maximum number.
 	PutBucketTiering(ctx context.Context, acct objects.Account, bucket string, cfg *metapb.TieringConfig) error
@@ -199,6 +202,8 @@ type Config struct {
 	Destinations Destinations
 	// Replicas receives versions from other sites; nil: their calls are rejected.
 	Replicas Replicas
+	// RemoteSites knows the destinations of replication rules; nil: PutBucketReplication is rejected.
+	RemoteSites RemoteSites
 
 	// Refusals records requests that were denied; nil: they are not recorded.
 	Refusals *Refusals

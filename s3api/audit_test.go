@@ -87,7 +87,7 @@ func TestAuditIsTold(t *testing.T) {
 			},
 			"s3:HeadObject bucket/no by alice-idALICE: 404 NoSuchKey, 0 in, 0 out": func() answer { return h.do("HEAD", "/bucket/no", nil) },
 			"s3:DeleteObjects bucket/ by alice-idALICE: 200 , ":                    func() answer { return h.do("POST", "/bucket?delete", del, "Content-MD5", md5Of(del)) },
-			"s3:PutBucketReplication bucket/ by alice-idALICE: 501 NotImple":       func() answer { return h.do("PUT", "/bucket?replication", nil) },
+			"s3:PutBucketMetricsConfiguration bucket/ by alice-idALICE: 501 NotI":  func() answer { return h.do("PUT", "/bucket?metrics&id=a", nil) },
 		} {
 			a.take()
 			do()

@@ -78,7 +78,7 @@ func TestPoliciesSpeakOfOperations(t *testing.T) {
 			continue
 		}
 		resource := "arn:aws:s3:::bucket"
-		if op.scope == object {
+		if op.scope == object || op.name == opReplicate { // each of its versions is authorized
 			resource += "/key"
 		}
 		for _, action := range []string{op.action, op.actionOf("v"), op.sourceAction} {

@@ -303,6 +303,17 @@ func (f *fake) PutBucketNotification(_ context.Context, acct objects.Account, na
 	return nil
 }
 
+func (f *fake) PutBucketReplication(_ context.Context, acct objects.Account, name string, cfg *metapb.ReplicationConfig) error {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	b, err := f.bucket(acct, name)
+	if err == nil {
+		b.Replication = cfg
+		b.Generation++
+	}
+	return err
+}
+
 func (f *fake) PutBucketLifecycle(_ context.Context, acct objects.Account, name string, cfg *metapb.LifecycleConfig) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()

@@ -105,6 +105,7 @@ func validDocuments() map[string]string {
 			`<Filter><S3Key><FilterRule><Name>prefix</Name><Value>p/</Value></FilterRule></S3Key></Filter></QueueConfiguration></NotificationConfiguration>`,
 		"PutBucketOwnershipControls": `<OwnershipControls><Rule><ObjectOwnership>ObjectWriter</ObjectOwnership></Rule></OwnershipControls>`,
 		"PutBucketPolicy":            `{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Principal":{"AWS":"alice-id"},"Action":"s3:GetObject","Resource":"arn:aws:s3:::bucket/*"}]}`,
+		"PutBucketReplication":       fullReplication,
 		"PutBucketTagging":           tagDocument,
 		"PutObjectTagging":           tagDocument,
 		"PutBucketVersioning":        `<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>`,
@@ -163,8 +164,8 @@ func (f *faults) fine() int {
 	switch {
 	case f.op.name == "RestoreObject":
 		return 202
-	case f.op.name == "GetBucketReplication", f.op.name == "GetBucketPolicyStatus":
-		return 404 // there never is one, and there is no policy
+	case f.op.name == "GetBucketPolicyStatus":
+		return 404 // there is no policy
 	case f.op.method == "DELETE", f.op.name == "PutBucketTagging", f.op.name == "PutBucketPolicy":
 		return 204
 	}
@@ -522,7 +523,7 @@ func (f *faults) anyOrder(root *element, text func() string, method, target stri
 	}
 	reversed := f.state()
 	f.want(f.do(method, target, []byte(f.doc), append(slices.Clone(headers), "Content-Md5", md5Of([]byte(f.doc)))...), f.fine(), "")
-	if f.op.name == "PutBucketLifecycleConfiguration" { // whose rules keep their order
+	if f.op.name == "PutBucketLifecycleConfiguration" || f.op.name == "PutBucketReplication" { // whose rules keep their order
 		return
 	}
 	if now := f.state(); now != reversed && !sameButCounters(now, reversed) {

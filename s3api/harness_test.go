@@ -85,7 +85,7 @@ func newHarness(t *testing.T, change ...func(*Config)) *harness {
 func newHandler(t *testing.T, change ...func(*Config)) *harness {
 	t.Helper()
 	h := &harness{t: t, fake: newFake(), metrics: &metered{}, key: "ALICE", secret: "alice-secret"}
-	cfg := Config{Accounts: testAccounts, Metrics: h.metrics, HostID: "host-id"}
+	cfg := Config{Accounts: testAccounts, Metrics: h.metrics, HostID: "host-id", RemoteSites: &fakeSites{names: []string{"east"}}}
 	for _, c := range change {
 		c(&cfg)
 	}

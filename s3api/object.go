@@ -206,6 +206,9 @@ func (q *request) objectHeaders(o *objects.Object, in *objects.GetInput) (int, e
 	q.lockHeaders(o.Attributes)
 	q.setRestore(o)
 	q.setArchiveStatus(o)
+	if o.Replication != metapb.ReplicationStatus_NOT_REPLICATED {
+		q.set("x-amz-replication-status", o.Replication.String())
+	}
 	if in.VersionID == "" { // S3 omits it if the request names the version by its ID
 		q.setExpiration(o)
 	}

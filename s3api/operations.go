@@ -1,10 +1,6 @@
 package s3api
 
-import (
-	"net/http"
-
-	"cairn/s3api/s3err"
-)
+import "net/http"
 
 // scope is the kind of resource that a request's path names.
 type scope uint8
@@ -47,6 +43,7 @@ type operation struct {
 const (
 	opPostObject = "PostObject"
 	opPreflight  = "OptionsObject"
+	opReplicate  = "Replicate" // any call of another site
 	opUnknown    = "Unknown"
 	opQuery      = "Query" // any action of IAM or STS
 	opJSON       = "JSON"  // any action of KMS and other services with this protocol
@@ -77,7 +74,7 @@ func operations() []operation {
 		{name: "DeleteBucketMetadataTableConfiguration", action: "s3:DeleteBucketMetadataTableConfiguration", method: del, scope: bucket, sub: "metadataTable"},
 		{name: "DeleteBucketMetricsConfiguration", action: "s3:PutMetricsConfiguration", method: del, scope: bucket, sub: "metrics"},
 		{name: "DeleteBucketPolicy", action: "s3:DeleteBucketPolicy", method: del, scope: bucket, sub: "policy", handle: deleteBucketPolicy},
-		{name: "DeleteBucketReplication", action: "s3:PutReplicationConfiguration", method: del, scope: bucket, sub: "replication", handle: deleteAbsent},
+		{name: "DeleteBucketReplication", action: "s3:PutReplicationConfiguration", method: del, scope: bucket, sub: "replication", handle: deleteBucketReplication},
 		{name: "DeleteObjects", action: "s3:DeleteObject", method: post, scope: bucket, sub: "delete", handle: deleteObjects},
 		{name: "GetBucketAbac", action: "s3:GetBucketAbac", method: get, scope: bucket, sub: "abac", handle: getBucketAbac},
 		{name: "GetBucketAccelerateConfiguration", action: "s3:GetAccelerateConfiguration", method: get, scope: bucket, sub: "accelerate", handle: fixed("AccelerateConfiguration", "")},
@@ -97,7 +94,7 @@ func operations() []operation {
 		{name: "GetBucketNotificationConfiguration", action: "s3:GetBucketNotification", method: get, scope: bucket, sub: "notification", handle: getBucketNotification},
 		{name: "GetBucketPolicy", action: "s3:GetBucketPolicy", method: get, scope: bucket, sub: "policy", handle: getBucketPolicy},
 		{name: "GetBucketPolicyStatus", action: "s3:GetBucketPolicyStatus", method: get, scope: bucket, sub: "policyStatus", handle: getBucketPolicyStatus},
-		{name: "GetBucketReplication", action: "s3:GetReplicationConfiguration", method: get, scope: bucket, sub: "replication", handle: absent(s3err.ReplicationConfigurationNotFoundError)},
+		{name: "GetBucketReplication", action: "s3:GetReplicationConfiguration", method: get, scope: bucket, sub: "replication", handle: getBucketReplication},
 		{name: "GetBucketRequestPayment", action: "s3:GetBucketRequestPayment", method: get, scope: bucket, sub: "requestPayment", handle: fixed("RequestPaymentConfiguration", "<Payer>BucketOwner</Payer>")},
 		{name: "GetBucketVersioning", action: "s3:GetBucketVersioning", method: get, scope: bucket, sub: "versioning", handle: getBucketVersioning},
 		{name: "GetObjectLockConfiguration", action: "s3:GetBucketObjectLockConfiguration", method: get, scope: bucket, sub: "object-lock", handle: getObjectLockConfiguration},
@@ -124,7 +121,7 @@ func operations() []operation {
 		{name: "PutBucketNotification", action: "s3:PutBucketNotification", method: put, scope: bucket, sub: "notification", variant: "old", handle: putBucketNotification},
 		{name: "PutBucketNotificationConfiguration", action: "s3:PutBucketNotification", method: put, scope: bucket, sub: "notification", handle: putBucketNotification},
 		{name: "PutBucketPolicy", action: "s3:PutBucketPolicy", method: put, scope: bucket, sub: "policy", handle: putBucketPolicy},
-		{name: "PutBucketReplication", action: "s3:PutReplicationConfiguration", method: put, scope: bucket, sub: "replication"},
+		{name: "PutBucketReplication", action: "s3:PutReplicationConfiguration", method: put, scope: bucket, sub: "replication", handle: putBucketReplication},
 		{name: "PutBucketRequestPayment", action: "s3:PutBucketRequestPayment", method: put, scope: bucket, sub: "requestPayment", handle: onlyValue("RequestPaymentConfiguration", "Payer", "BucketOwner", "Requester")},
 		{name: "PutBucketVersioning", action: "s3:PutBucketVersioning", method: put, scope: bucket, sub: "versioning", handle: putBucketVersioning},
 		{name: "PutObjectLockConfiguration", action: "s3:PutBucketObjectLockConfiguration", method: put, scope: bucket, sub: "object-lock", handle: putObjectLockConfiguration},
@@ -165,7 +162,7 @@ func operations() []operation {
 		{name: "UploadPartCopy", action: "s3:PutObject", sourceAction: "s3:GetObject", method: put, scope: object, sub: "uploadId", variant: "copy", handle: uploadPartCopy},
 
 		// Not in the model: calls of other sites, browser uploads and CORS preflight.
-		{name: "Replicate", action: "s3:ReplicateObject", method: post, scope: bucket, sub: "replica", handle: replicate},
+		{name: opReplicate, action: "s3:ReplicateObject", method: post, scope: bucket, sub: "replica", handle: replicate},
 		{name: opPostObject, action: "s3:PutObject", method: post, scope: bucket, variant: "form", handle: postObject, open: true},
 		{name: opPreflight, method: http.MethodOptions, scope: service, handle: preflight, open: true},
 		{name: opPreflight, method: http.MethodOptions, scope: bucket, handle: preflight, open: true},

@@ -36,6 +36,8 @@ func TestRoundTrips(t *testing.T) {
 		{"/bucket?ownershipControls", `<OwnershipControls` + namespace + `><Rule><ObjectOwnership>BucketOwnerPreferred</ObjectOwnership></Rule></OwnershipControls>`},
 		{"/bucket?policy", validDocuments()["PutBucketPolicy"]},
 		{"/bucket?publicAccessBlock", `<PublicAccessBlockConfiguration` + namespace + `><BlockPublicAcls>false</BlockPublicAcls><IgnorePublicAcls>true</IgnorePublicAcls><BlockPublicPolicy>false</BlockPublicPolicy><RestrictPublicBuckets>false</RestrictPublicBuckets></PublicAccessBlockConfiguration>`},
+		{"/bucket?replication", fullReplication},
+		{"/bucket?replication", replicationOf(`<Rule><Status>Enabled</Status><Prefix/>` + toEast + `</Rule>`)},
 		{"/bucket?tagging", `<Tagging` + namespace + `><TagSet><Tag><Key>a</Key><Value/></Tag></TagSet></Tagging>`},
 		{"/bucket?versioning", `<VersioningConfiguration` + namespace + `><Status>Enabled</Status></VersioningConfiguration>`},
 		{"/bucket?website", `<WebsiteConfiguration` + namespace + `><RedirectAllRequestsTo><HostName>a.example</HostName></RedirectAllRequestsTo></WebsiteConfiguration>`},

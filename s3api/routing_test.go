@@ -99,6 +99,7 @@ func TestEveryOperationRoutes(t *testing.T) {
 			t.Errorf("%s %s is taken for %s, not %s", m.method, uri, q.op.name, want)
 		}
 	}
+	delete(inTable, opReplicate)
 	delete(inTable, opPostObject)
 	delete(inTable, opPreflight)
 	if len(inTable) > 0 {
@@ -145,7 +146,7 @@ func TestRefusedOperations(t *testing.T) {
 		}
 		n++
 	}
-	if n < 33 {
+	if n < 32 {
 		t.Errorf("only %d operations refused", n)
 	}
 }
@@ -171,7 +172,7 @@ func TestCompatibilityDocument(t *testing.T) {
 		if line == "" || works == strings.HasPrefix(line, "| "+op.name+" | refused") {
 			t.Errorf("%s: %q", op.name, line)
 		}
-		if op.name == opPostObject || op.name == opPreflight {
+		if op.name == opPostObject || op.name == opPreflight || op.name == opReplicate {
 			working-- // not in the model
 		}
 	}

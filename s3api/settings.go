@@ -157,17 +157,7 @@ func settingOperations(all []setting) (ops []operation) {
 }
 
 // Some settings exist at S3 but cannot be set here. Tools request them without needing them, so the response is that
-// the bucket has none, which is true. Requests to set them are rejected, and there is never anything to delete.
-
-// absent returns a handler that tells the owner that the bucket does not have such a configuration.
-func absent(code s3err.Code) func(*request) (*response, error) {
-	return func(q *request) (*response, error) {
-		if _, err := q.h.backend.HeadBucket(q.r.Context(), q.acct, q.bucket); err != nil {
-			return nil, err
-		}
-		return nil, s3err.New(code, "", s3err.Field{Name: "BucketName", Value: q.bucket})
-	}
-}
+// the bucket has none, which is true. Requests to set them are rejected.
 
 // fixed returns a handler that sends the owner a document that is the same for every bucket. inner is its XML below the
 // root.
@@ -204,10 +194,4 @@ func onlyValue(root, element, has string, others ...string) func(*request) (*res
 		}
 		return q.ok(), nil
 	}
-}
-
-// deleteAbsent confirms to the owner that the bucket no longer has such a configuration.
-func deleteAbsent(q *request) (*response, error) {
-	_, err := q.h.backend.HeadBucket(q.r.Context(), q.acct, q.bucket)
-	return q.noContent(err)
 }

@@ -355,6 +355,7 @@ func (s *Server) s3Config() s3api.Config {
 		Expiry:       s.core.Expiry,
 		Destinations: s.core.Events,
 		Replicas:     s.core.Objects,
+		RemoteSites:  remoteSites{s.core},
 	}
 }
 

@@ -130,7 +130,10 @@ func parseLifecycleRule(r *Reader) (rule LifecycleRule, err error) {
 	return rule, err
 }
 
-func parseLifecycleFilter(r *Reader) (*LifecycleFilter, error) {
+func parseLifecycleFilter(r *Reader) (*LifecycleFilter, error) { return parseFilter(r, 2) }
+
+// parseFilter reads a filter whose And, if it has one, has at least andMin elements.
+func parseFilter(r *Reader, andMin int) (*LifecycleFilter, error) {
 	f := &LifecycleFilter{}
 	n := 0
 	predicate := func(r *Reader, name string) (err error) {
@@ -166,8 +169,8 @@ func parseLifecycleFilter(r *Reader) (*LifecycleFilter, error) {
 	})
 	switch {
 	case err != nil:
-	case f.And && n < 2:
-		err = r.fail("And needs at least two elements")
+	case f.And && n < andMin:
+		err = r.fail("And needs %d or more elements", andMin)
 	case !f.And && n > 1:
 		err = r.fail("a filter of several elements needs And")
 	}

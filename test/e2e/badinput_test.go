@@ -201,7 +201,7 @@ func TestBadInput(t *testing.T) {
 		{"bucket not empty", 409, "BucketNotEmpty", request{method: "DELETE", path: b}},
 
 		{"lifecycle without a digest", 400, "InvalidRequest", request{method: "PUT", path: b + "?lifecycle=", body: "<LifecycleConfiguration/>"}},
-		{"unsupported: replication", 501, "NotImplemented", request{method: "PUT", path: b + "?replication=", body: "<ReplicationConfiguration/>"}},
+		{"replication without rules", 400, "MalformedXML", request{method: "PUT", path: b + "?replication=", body: "<ReplicationConfiguration/>"}},
 		{"policy that says nothing", 400, "MalformedPolicy", request{method: "PUT", path: b + "?policy=", body: "{}"}},
 		{"website without an index document", 400, "InvalidArgument", request{method: "PUT", path: b + "?website=", body: "<WebsiteConfiguration/>"}},
 		{"restore in no time at all", 400, "MalformedXML", request{method: "POST", path: b + "/there?restore=", body: "<RestoreRequest><Days>1</Days><GlacierJobParameters><Tier>Now</Tier></GlacierJobParameters></RestoreRequest>"}},

@@ -1,0 +1,190 @@
+package s3api
+
+import (
+	"cmp"
+	"context"
+	"errors"
+
+	"cairn/proto/metapb"
+	"cairn/s3api/policy"
+	"cairn/s3api/replication"
+	"cairn/s3api/s3err"
+	"cairn/s3api/s3xml"
+	"cairn/storage"
+	"cairn/storage/errs"
+)
+
+// RemoteSites gives PutBucketReplication access to the sites that rules can name. Its methods are called concurrently.
+type RemoteSites interface {
+	// Names returns the names of the registered sites.
+	Names(ctx context.Context) ([]string, error)
+	// Owner returns the ID of the account whose policies decide who is allowed to use a site.
+	Owner() string
+	// CheckRules contacts the destinations of a configuration that a bucket is about to get. InvalidArgument, with the
+	// reason as its detail: one of them would not work.
+	CheckRules(ctx context.Context, bucket string, cfg *metapb.ReplicationConfig) error
+}
+
+// The permission to send data to a site with that site's credentials. It takes the place of AWS's iam:PassRole.
+const (
+	useSiteAction = "cairn:UseSite"
+	siteARNPrefix = "arn:aws:cairn:::site/"
+)
+
+func putBucketReplication(q *request) (*response, error) {
+	ctx, sites := q.r.Context(), q.h.cfg.RemoteSites
+	if sites == nil {
+		return nil, s3err.New(s3err.NotImplemented, "PutBucketReplication is not implemented.")
+	}
+	doc, err := q.readXML()
+	if err != nil {
+		return nil, err
+	}
+	b, err := q.h.backend.HeadBucket(ctx, q.acct, q.bucket)
+	if err != nil {
+		return nil, err
+	}
+	cfg, err := replicationConfig(doc)
+	if err != nil {
+		return nil, err
+	}
+	if b.Versioning != metapb.Versioning_VERSIONING_ENABLED {
+		return nil, replicationNeedsVersioning()
+	}
+	names, err := sites.Names(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if err := completeRules(cfg, b.Replication, names); err != nil {
+		return nil, err
+	}
+	for _, rule := range cfg.Rules {
+		if err := q.mayReplicate(rule); err != nil {
+			return nil, err
+		}
+	}
+	var unusable *errs.Error
+	if err := sites.CheckRules(ctx, q.bucket, cfg); errs.Is(err, errs.InvalidArgument) && errors.As(err, &unusable) {
+		return nil, badRule("Unable to replicate to %s", unusable.Detail)
+	} else if err != nil {
+		return nil, err
+	}
+	if err := q.h.backend.PutBucketReplication(ctx, q.acct, q.bucket, cfg); errs.Is(err, errs.InvalidState) {
+		return nil, replicationNeedsVersioning()
+	} else if err != nil {
+		return nil, err
+	}
+	return q.ok(), nil
+}
+
+func replicationNeedsVersioning() error {
+	return badRule("Versioning must be 'Enabled' on the bucket to apply a replication configuration")
+}
+
+// mayReplicate returns AccessDenied unless the caller is allowed to use the rule's site, and to read the versions under
+// its prefix. A rule later reads and sends them without any permission.
+func (q *request) mayReplicate(rule *metapb.ReplicationRule) error {
+	use := policy.Request{Principal: q.acct.ID, Action: useSiteAction, Resource: siteARNPrefix + rule.Site, Keys: q.acct.Request.Keys}
+	if v := policy.Decide(q.acct.Identity, q.h.cfg.RemoteSites.Owner(), nil, &use); !v.Allowed {
+		return s3err.New(s3err.AccessDenied, "Access Denied. A replication rule needs a user of the root account with the permission "+useSiteAction+" on "+use.Resource+".")
+	}
+	reader, all := q.acct, rule.Filter.Prefix+"*"
+	reader.Request.Action = "s3:GetObjectVersion"
+	err := q.h.backend.Authorize(q.r.Context(), reader, q.bucket, storage.Key(all))
+	if errs.Is(err, errs.AccessDenied) {
+		return s3err.New(s3err.AccessDenied, "Access Denied. A replication rule needs the permission s3:GetObjectVersion on arn:aws:s3:::"+q.bucket+"/"+clip(all)+".")
+	}
+	return err
+}
+
+func deleteBucketReplication(q *request) (*response, error) {
+	return q.noContent(q.h.backend.PutBucketReplication(q.r.Context(), q.acct, q.bucket, nil))
+}
+
+func getBucketReplication(q *request) (*response, error) {
+	b, err := q.h.backend.HeadBucket(q.r.Context(), q.acct, q.bucket)
+	if err != nil {
+		return nil, err
+	}
+	if b.Replication == nil {
+		return nil, s3err.New(s3err.ReplicationConfigurationNotFoundError, "", s3err.Field{Name: "BucketName", Value: q.bucket})
+	}
+	q.document("ReplicationConfiguration")
+	writeReplication(&q.out, b.Replication)
+	q.out.Close("ReplicationConfiguration")
+	return q.ok(), nil
+}
+
+func writeReplication(w *s3xml.Writer, cfg *metapb.ReplicationConfig) {
+	w.Text("Role", cfg.Role)
+	for _, rule := range cfg.Rules {
+		filter := cmp.Or(rule.Filter, &metapb.LifecycleFilter{})
+		w.Open("Rule")
+		w.Text("ID", rule.Id)
+		if !filter.InRule {
+			w.Int("Priority", int64(rule.Priority))
+		}
+		writeLifecycleFilter(w, filter)
+		writeEnabled(w, !rule.Disabled)
+		if rule.KmsObjects != nil || rule.ReplicaChanges != nil {
+			w.Open("SourceSelectionCriteria")
+			writeOption(w, "SseKmsEncryptedObjects", rule.KmsObjects, "", 0)
+			writeOption(w, "ReplicaModifications", rule.ReplicaChanges, "", 0)
+			w.Close("SourceSelectionCriteria")
+		}
+		writeOption(w, "ExistingObjectReplication", rule.Existing, "", 0)
+		writeDestination(w, rule)
+		if markers := rule.GetDeleteMarkers(); !filter.InRule {
+			writeOption(w, "DeleteMarkerReplication", &markers, "", 0)
+		}
+		writeOption(w, "DeleteReplication", rule.VersionDeletes, "", 0)
+		w.Close("Rule")
+	}
+}
+
+func writeDestination(w *s3xml.Writer, rule *metapb.ReplicationRule) {
+	w.Open("Destination")
+	w.Text("Bucket", cmp.Or(rule.Arn, replication.ARN(rule.Site, rule.Bucket)))
+	if rule.Account != "" {
+		w.Text("Account", rule.Account)
+	}
+	if rule.StorageClass != "" {
+		w.Text("StorageClass", rule.StorageClass)
+	}
+	if rule.OwnerOverride {
+		w.Open("AccessControlTranslation")
+		w.Raw("Owner", "Destination")
+		w.Close("AccessControlTranslation")
+	}
+	if rule.KmsKey != "" {
+		w.Open("EncryptionConfiguration")
+		w.Text("ReplicaKmsKeyID", rule.KmsKey)
+		w.Close("EncryptionConfiguration")
+	}
+	writeOption(w, "ReplicationTime", rule.TimeControl, "Time", rule.TimeMinutes)
+	writeOption(w, "Metrics", rule.Metrics, "EventThreshold", rule.MetricsMinutes)
+	w.Close("Destination")
+}
+
+// writeOption writes an element with a Status, unless enabled is nil. Unless minutes is 0, it has the child timer.
+func writeOption(w *s3xml.Writer, name string, enabled *bool, timer string, minutes uint32) {
+	if enabled == nil {
+		return
+	}
+	w.Open(name)
+	writeEnabled(w, *enabled)
+	if minutes != 0 {
+		w.Open(timer)
+		w.Int("Minutes", int64(minutes))
+		w.Close(timer)
+	}
+	w.Close(name)
+}
+
+func writeEnabled(w *s3xml.Writer, enabled bool) {
+	if enabled {
+		w.Raw("Status", "Enabled")
+	} else {
+		w.Raw("Status", "Disabled")
+	}
+}
