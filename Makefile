@@ -68,6 +68,12 @@ e2e-cluster: ## clusters of processes: zones stopped and cut off, kills, histori
 torture: ## 15 minutes of clients while nodes and drives come, go and fail, as root in network namespaces; growing, shrinking (CI makes each change once)
 	CAIRN_TORTURE=$${CAIRN_TORTURE:-15m} $(GO) test -tags e2e -count=1 -timeout 90m -v -run '^(TestTorture|TestGrowAndShrink|TestGrowingAsTold|TestEmptiedDrive)$$' ./test/e2e
 
+.PHONY: sites
+sites: ## replication: two clusters with a bad link and killed leaders, random histories of sites, and each rule removed in turn (CI runs short versions)
+	CAIRN_SEEDS=$${CAIRN_SEEDS:-5} CAIRN_ROUNDS=$${CAIRN_ROUNDS:-3} $(GO) test -count=1 -timeout $(E2E_TIMEOUT) -v ./test/sites
+	$(GO) test -count=1 -run '^TestSitesConverge$$' ./cluster/rangestate -meshes 200
+	test/sites/rules.sh
+
 .PHONY: upgrade
 upgrade: ## from the released binary to this one and back, with traffic; what the released one offers is still there
 	$(GO) test -tags e2e -count=1 -timeout 10m -v -run 'Upgrade|Released' ./test/e2e

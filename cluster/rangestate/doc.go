@@ -21,6 +21,7 @@
 //	'c' B rawkey             ObjectRow, the current version: a plain listing reads nothing else.
 //	'd' B E seq(8)           DoomedRow: parts of an upload to expand into garbage.
 //	'e' B E seq(8)           EventTimerRow, of a version whose restore causes another event later.
+//	'h' B E ^seq(8)          ObjectRow with removed_ms: the tombstone of a version (see Replication).
 //	'k' B E upload(8)        CompletedUploadRow: the response to a repeated CompleteMultipartUpload.
 //	'm' B E upload(8) pg(4)  ManifestRow: page pg (from 0) of a multipart object, 1000 parts each.
 //	'n' B E                  8 bytes: sequence of the null version while that is in 'v'.
@@ -35,13 +36,16 @@
 //	'G' G 'b' B rawkey       ChildRow: the child that a split at this key created.
 //	'G' G 'c' B class        CounterRow; class is S3's name of the storage class.
 //	'G' G 'd'                RangeDescriptor.
+//	'G' G 'f' B to 0 seq(8)  QueueEntry that has failed; to is the destination of replication.
 //	'G' G 'g' seq(8) n(4)    GarbageRow.
 //	'G' G 'h'                CheckRow: the hash of the bounds at the last CheckBounds.
 //	'G' G 'l'                EventLogRow: the outbox as a whole. None before the first event.
 //	'G' G 'p' target         EventTargetRow: the progress of the range with a target.
 //	'G' G 'q' B target       EventCounterRow.
+//	'G' G 'r' B to 0         QueueRow: a replication queue as a whole.
 //	'G' G 's'                the raw key at which the next Sweep continues.
 //	'G' G 't'                GroupClock.
+//	'G' G 'w' B to 0 seq(8)  QueueEntry that waits.
 //	'G' G 'x' target 0 seq(8) DeadEventRow: a dead letter, under the sequence of its event.
 //	'z' G seq(8)             EventRow: the outbox, in tables of its own ([TableBounds]).
 //
@@ -126,6 +130,29 @@
 // Events outlive their bucket. When none of a deleted bucket's events is queued, its event counters
 // are added to bucket 0.
 //
+// # Replication
+//
+// A command that creates, changes or removes a version adds an entry to the queue of each destination whose rules
+// select it. The entry's sequence is also in the version's row (VersionSync.change). So the replication status of a
+// version follows from the queue, and sending never rewrites the version. The queues are separate from the outbox of
+// events, which drops old rows and is delivered in order: entries must never be dropped, and need no order.
+//
+// A full queue takes no entry, but records from which sequence a walk has to look for changes. The child of a split gets
+// such a walk for all that its parent has not sent yet. Lifecycle rules do not remove a version that a destination
+// still waits for, and a bucket is not deleted before its queues are empty.
+//
+// PutReplica merges a version from another site. Sites converge because the result does not depend on the order or the
+// number of these commands:
+//
+//   - A version is inserted at the position of its number, unless it or its tombstone exists.
+//   - Tags, ACL, legal hold and retention each have the number of their last change, and the higher one wins. A
+//     COMPLIANCE retention counts as if it had been set at its end.
+//   - A tombstone removes its version, unless a lock protects that here: then the command is rejected, and the sender
+//     repeats it. Tombstones stay as long as their bucket, so no absence of a site is too long.
+//   - Of two null versions, the later one stays, and the other one gets a tombstone.
+//
+// Replicas are not queued again, except by a walk. Removals always are, which ends at the first site that knows them.
+//
 // # Accounting
 //
 // Counters change in the same batch as the data. They count what exists, and also charges for what
@@ -192,7 +219,8 @@
 //
 // Range time is max(previous, the entry's stamp). The clock also counts changes of the descriptor
 // and of bucket rows, so that [Views] need not read these every time. The sequence rises by one for
-// every version, upload, garbage row, doomed row, repair row and event.
+// every upload, garbage row, doomed row, repair row, event and queued change. Before format 3 it also numbered
+// versions. Since then, they get a [storage.VersionNumber].
 //
 // # Splits
 //

@@ -46,7 +46,7 @@ type Config struct {
 
 // How often the queues of the ranges are read. A write through this node does not wait for that.
 const (
-	lookBusy   = 100 * time.Millisecond // while senders have work
+	lookBusy   = 100 * time.Millisecond // while entries are being sent
 	lookQueues = 500 * time.Millisecond // while any bucket replicates
 	lookIdle   = 2 * time.Second
 	lookLinger = 20 * time.Millisecond // after a write, so that one batch takes several
@@ -139,13 +139,13 @@ func (s *Service) look(ctx context.Context, running *sync.WaitGroup) time.Durati
 		return lookIdle
 	}
 	led, seen := s.cfg.Led(), map[queueID]bool{}
-	unread := map[cluster.GroupID]bool{}
+	unread, busy := map[cluster.GroupID]bool{}, false
 	for _, g := range led {
 		queues, err := s.queues(ctx, g, &metapb.QueuesQuery{})
 		unread[g] = err != nil
 		for _, q := range queues {
 			id := queueID{g, storage.BucketID(q.Bucket), q.Destination}
-			seen[id] = true
+			seen[id], busy = true, busy || q.Row.Error == "" && (q.Row.Waiting > 0 || q.Row.Walk != nil)
 			s.attend(ctx, running, id, q.Row)
 		}
 	}
@@ -159,11 +159,11 @@ func (s *Service) look(ctx context.Context, running *sync.WaitGroup) time.Durati
 		delete(s.senders, id)
 		delete(s.tested, id)
 	}
+	if len(s.senders) > 0 && time.Since(s.shared) >= shareEvery {
+		s.shareBandwidth(ctx, led)
+	}
 	switch {
-	case len(s.senders) > 0:
-		if time.Since(s.shared) >= shareEvery {
-			s.shareBandwidth(ctx, led)
-		}
+	case busy:
 		return lookBusy
 	case len(s.tested) > 0:
 		return lookQueues

@@ -15,11 +15,13 @@ import (
 	"cairn/cluster/netsim"
 	"cairn/proto/metapb"
 	"cairn/s3api/objects"
+	"cairn/server/site"
 	"cairn/server/status"
 	"cairn/storage"
 	"cairn/storage/errs"
 	"cairn/test/bubble"
 	"cairn/test/harness"
+	"cairn/test/netcluster/cores"
 )
 
 // small runs a test on two sites of one node each.
@@ -325,5 +327,32 @@ func TestRulesAreTested(t *testing.T) {
 		rejected(cfg, "versioning")
 		w.east.must(w.east.core().Objects.PutBucketLock(t.Context(), harness.Account, bucket, objects.LockConfig{}))
 		rejected(everything(w.west), "object lock")
+	})
+}
+
+// A sender that cannot learn of the removal of its rule has stopped when the removal is acknowledged.
+func TestRemovalAtANodeThatIsCutOff(t *testing.T) {
+	t.Parallel()
+	bubble.Test(t, func(t *testing.T) {
+		w := newWorld(t, 1, 3)
+		w.east.register(w.west, site.BytesPerSecondMin)
+		w.east.replicate(everything(w.west))
+		w.east.drain()
+		received := w.west.countBytes()
+		w.east.put("k", content(1, 1<<20)) // it is in the sender's memory for a minute
+		time.Sleep(3 * time.Second)
+		nodes := w.east.cluster.Nodes
+		leader := slices.IndexFunc(nodes, leadsARange)
+		w.east.cluster.CutNode(nodes[leader], true)
+		other := nodes[(leader+1)%len(nodes)].Process().(cores.Node).Core
+		for other.Objects.PutBucketReplication(t.Context(), harness.Account, bucket, nil) != nil {
+			time.Sleep(time.Second)
+		}
+		before := received.Load()
+		time.Sleep(20 * time.Second)
+		if n := received.Load() - before; n != 0 || before == 0 {
+			t.Errorf("%d bytes arrived before the rule was removed, and %d afterwards", before, n)
+		}
+		w.east.cluster.Heal()
 	})
 }

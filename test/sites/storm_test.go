@@ -12,12 +12,15 @@ import (
 	"testing"
 	"time"
 
+	"cairn/cluster"
+	"cairn/cluster/multiraft"
 	"cairn/cluster/netsim"
 	"cairn/proto/metapb"
 	"cairn/s3api/objects"
 	"cairn/storage"
 	"cairn/test/bubble"
 	"cairn/test/harness"
+	"cairn/test/netcluster"
 	"cairn/test/netcluster/cores"
 	"cairn/test/seed"
 )
@@ -117,16 +120,17 @@ func (l *ledger) check(p *place) {
 func (p *place) killLeader(rnd *rand.Rand) {
 	p.Helper()
 	for _, i := range rnd.Perm(len(p.cluster.Nodes)) {
-		n := p.cluster.Nodes[i]
-		for _, g := range n.Process().(cores.Node).Core.Groups.Status() {
-			if g.Local && g.Group != 1 {
-				n.Kill()
-				time.Sleep(time.Duration(2+rnd.IntN(8)) * time.Second)
-				p.must(n.Start(p.Context()))
-				return
-			}
+		if n := p.cluster.Nodes[i]; leadsARange(n) {
+			n.Kill()
+			time.Sleep(time.Duration(2+rnd.IntN(8)) * time.Second)
+			p.must(n.Start(p.Context()))
+			return
 		}
 	}
+}
+
+func leadsARange(n *netcluster.Node) bool {
+	return slices.ContainsFunc(n.Process().(cores.Node).Core.Groups.Status(), func(g multiraft.GroupStatus) bool { return g.Local && g.Group != cluster.SystemGroup })
 }
 
 // faults returns what happens to the sites while their clients write.

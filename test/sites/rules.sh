@@ -1,0 +1,46 @@
+#!/usr/bin/env bash
+# Shows that the tests of replication can fail. It removes one rule at a time from a copy of the code, and expects the named
+# test to fail. A rule whose text is no longer in its file is an error, too.
+set -euo pipefail
+cd "$(dirname "$0")/../.."
+dir=$(mktemp -d)
+trap 'rm -rf "$dir"' EXIT
+status=0
+
+without() { # RULE PACKAGE TEST FILE OLD NEW
+  local text
+  text=$(<"$4")
+  if [[ $text != *"$5"* ]]; then
+    echo "NOT FOUND   $1: $4 no longer contains: $5"
+    status=1
+    return
+  fi
+  printf '%s\n' "${text/"$5"/"$6"}" >"$dir/changed.go"
+  printf '{"Replace": {"%s": "%s"}}' "$PWD/$4" "$dir/changed.go" >"$dir/overlay.json"
+  if go test -overlay "$dir/overlay.json" -vet=off -failfast -count=1 -run "^$3\$" "./$2" >"$dir/out" 2>&1 || ! grep -q -- "--- FAIL: $3" "$dir/out"; then
+    echo "NOT NOTICED $1"
+    tail -n 5 "$dir/out"
+    status=1
+  else
+    echo "noticed     $1"
+  fi
+}
+
+r=cluster/rangestate
+without 'the higher number is current' $r TestSitesConverge $r/replica.go 'newest.GetSeq() > row.Seq' 'newest.GetSeq() > row.Seq && false'
+without 'a new number is above all received ones' $r TestSitesConverge $r/number.go 'm.clock.Version, m.clockDirty = n, true' ''
+without 'of two null versions, the later one is kept' $r TestSitesConverge $r/replica.go 'cmp.Compare(null.Seq, row.Seq)) > 0:' 'cmp.Compare(null.Seq, row.Seq)) > 1:'
+without 'a tombstone rejects its version' $r TestSitesConverge $r/replica.go 'have, isCurrent, err := m.versionOrTombstone(' 'have, isCurrent, err := m.versionBySeq('
+without 'a repeated version changes nothing' $r TestSitesConverge $r/replica.go 'case have == nil:' 'case have == nil || have.RemovedMs == 0 && row.RemovedMs == 0:'
+without 'the later change of a property wins' $r TestSitesConverge $r/replica.go 'at.GetTagsAt() > s.TagsAt' 'at.GetTagsAt() != 0'
+without 'COMPLIANCE retention is only extended' $r TestSitesConverge $r/replica.go 'return max(ms, a.LockUntilMs)' 'return ms'
+without 'no site bypasses a lock' $r TestSitesConverge $r/replica.go 'if m.locked(have, false) {' 'if false {'
+without 'a time is complete only if all before it has arrived' $r TestSitesConverge $r/queueread.go 'behind != 0 {' 'behind != 0 && false {'
+without 'a full queue starts a walk' $r TestSitesConverge $r/queue.go 'm.requestWalk(q, &metapb.ReplicationWalk{From: seq}, m.now())' ''
+without 'the child of a split inherits the walk' $r TestSitesConverge $r/queue.go 'm.requestWalk(its, q.Walk, s.OldestMs)' ''
+without 'the child of a split knows what has not arrived' $r TestSitesConverge $r/queue.go 'if first != 0 {' 'if first != 0 && false {'
+without 'versions that are too far ahead wait' $r TestSitesConverge $r/number.go '> m.now()+AheadMaxMS {' '> m.now()+AheadMaxMS && false {'
+without 'a restored site issues no number twice' $r TestNumbersAfterARestore $r/backup.go 'if clock.Version != 0 {' 'if false {'
+without 'only the home site accepts writes' $r TestClosedHome $r/home.go 'if !b.GetHome().GetClosed() {' 'if true {'
+without 'a removed rule sends nothing more' test/sites TestRemovalAtANodeThatIsCutOff server/replicate/sender.go 'site.WithGuard(d.ctx, d.holdLease)' 'site.WithGuard(d.ctx, func(context.Context) error { return nil })'
+exit $status
