@@ -37,7 +37,10 @@ func WalkSelects(q *metapb.QueueRow, rule *metapb.ReplicationRule, row *metapb.O
 	if w == nil || rule == nil {
 		return false
 	}
-	return w.All || w.Existing && rule.GetExisting() || missed(q, row) ||
+	// A new rule does not repeat earlier deletions at its destination, which may be a backup. Only an operator's
+	// resynchronization does.
+	existing := w.Existing && rule.GetExisting() && row.GetRemovedMs() == 0
+	return w.All || existing || missed(q, row) ||
 		w.Site != 0 && row.GetSync().GetReplica() && storage.NumberSite(storage.Seq(row.Seq)) == storage.Site(w.Site-1)
 }
 

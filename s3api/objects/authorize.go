@@ -49,7 +49,7 @@ func (s *Store) authorize(ctx context.Context, acct Account, b *Bucket, key stor
 		if err != nil {
 			return err
 		}
-		r.Granted, r.Foreign = granted, owner != b.Owner
+		r.Granted, r.Foreign, r.Named = granted, owner != b.Owner, namedAs(r.Action)
 		why := refusal(&acct, b, owner, &r)
 		switch {
 		case keys.err != nil:
@@ -61,6 +61,16 @@ func (s *Store) authorize(ctx context.Context, acct Account, b *Bucket, key stor
 		}
 	}
 	return nil
+}
+
+// namedAs returns policy.Request.Named for an action. A replica can have any date, tags and lock, and no Deny of
+// s3:PutObject or s3:PutObjectLegalHold stops it. At AWS, only S3 itself writes replicas, so policies that allow s3:* and
+// deny such actions are common. They must not give their users a way around the Deny.
+func namedAs(action string) string {
+	if strings.HasPrefix(action, "s3:Replicate") {
+		return "s3:replicate"
+	}
+	return ""
 }
 
 // ForeignPolicyError denies another account access to the policy of a bucket, although that policy allows it. S3 has a
@@ -84,6 +94,8 @@ func refusal(acct *Account, b *Bucket, owner string, r *policy.Request) string {
 		return r.Action + " is denied by " + v.By
 	case !v.Allowed && acct.began(r.Action):
 		return ""
+	case !v.Allowed && r.Named != "":
+		return v.By + " (a policy must name " + r.Action + " or s3:Replicate*: wider patterns do not grant it)"
 	case !v.Allowed:
 		return v.By
 	case aboutPolicy(r.Action) && acct.ID != b.Owner:

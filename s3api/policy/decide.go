@@ -1,5 +1,10 @@
 package policy
 
+import (
+	"slices"
+	"strings"
+)
+
 // Verdict is the combined result of all policies for a request.
 type Verdict struct {
 	Allowed    bool
@@ -98,7 +103,7 @@ type answer struct {
 func (e *evaluation) ask(p *Policy) (a answer) {
 	for i := range p.statements {
 		s := &p.statements[i]
-		if !s.deny && a.grant == direct || !s.speaksOf(e) {
+		if !s.deny && (a.grant == direct || e.named != "" && !s.spells(e.named)) || !s.speaksOf(e) {
 			continue
 		}
 		g := s.names(e)
@@ -111,6 +116,11 @@ func (e *evaluation) ask(p *Policy) (a answer) {
 		a = answer{grant: g, by: s.by}
 	}
 	return a
+}
+
+// spells reports whether one of the statement's actions begins with prefix.
+func (s *statement) spells(prefix string) bool {
+	return !s.not.action && slices.ContainsFunc(s.actions, func(a string) bool { return strings.HasPrefix(a, prefix) })
 }
 
 // askAll evaluates several policies, any of which can allow the request.
@@ -141,6 +151,7 @@ func (e *evaluation) own() (own ownAnswers) {
 	if !e.itself {
 		own.rights = e.askAll(e.id.Policies)
 	}
+	e.named = "" // the other policies only limit
 	if e.id.Boundary != nil {
 		own.boundary = e.ask(e.id.Boundary)
 	}

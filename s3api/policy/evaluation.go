@@ -20,6 +20,7 @@ type evaluation struct {
 	action   []byte    // in lower case
 	resource []byte    // ARN
 	ofS3     bool      // the ARN begins with arnPrefix
+	named    string    // Request.Named, while policies that grant are evaluated
 
 	number   [numberDigits]byte // of the account, if numbered
 	numbered bool
@@ -27,7 +28,7 @@ type evaluation struct {
 }
 
 func newEvaluation(id *Identity, owner string, r *Request) evaluation {
-	e := evaluation{r: r, id: id, owner: owner, account: r.Principal}
+	e := evaluation{r: r, id: id, owner: owner, account: r.Principal, named: r.Named}
 	if id != nil {
 		e.account = id.Account
 	}

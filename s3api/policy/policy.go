@@ -36,7 +36,10 @@ type Request struct {
 	Granted bool
 	// Foreign means that another account owns the object. So the bucket's policy can deny access to it, but not allow it.
 	Foreign bool
-	Keys    Keys // nil: the request has no condition keys
+	// Named, if not empty, is how an action must begin in a statement that grants the request, in lower case. Wider
+	// patterns such as s3:* then grant nothing. They still count in a Deny, a boundary and a session policy.
+	Named string
+	Keys  Keys // nil: the request has no condition keys
 }
 
 // Keys returns the condition keys of a request, except those of the caller.

@@ -2,11 +2,13 @@ package replicate
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"sync"
 	"time"
 
 	"cairn/proto/metapb"
+	"cairn/server/site"
 	"cairn/storage/errs"
 )
 
@@ -162,11 +164,19 @@ func (d *sender) retry(ctx context.Context, batch []*Change) {
 
 // deliver sends a batch and records the results. It waits out any outage of the destination.
 func (d *sender) deliver(ctx context.Context, slots turn, batch []*Change, attempts int) {
+	refused := false
 	for n, pause := 1, retryMin; ctx.Err() == nil; n, pause = n+1, min(2*pause, retryMax) {
 		err := d.attempt(ctx, slots, batch)
-		if err != nil && !d.reach(ctx, time.Now()) {
+		if crowded(err) { // no fault of the batch, however long it lasts
+			d.report(err)
+			n, refused = n-1, true
+			sleep(ctx, pause)
+			continue
+		}
+		if (err != nil || refused) && !d.reach(ctx, time.Now()) {
 			return
 		}
+		refused = false
 		var again, over []*Change
 		for _, c := range batch {
 			if err != nil {
@@ -183,6 +193,12 @@ func (d *sender) deliver(ctx context.Context, slots turn, batch []*Change, attem
 			return
 		}
 	}
+}
+
+// crowded reports whether a site has rejected a request because it is too busy or full.
+func crowded(err error) bool {
+	var e *site.Error
+	return errors.As(err, &e) && e.Crowded()
 }
 
 // passing reports whether an error of this store usually ends by itself.

@@ -101,6 +101,11 @@ func (e *Error) Error() string {
 	return text
 }
 
+// Crowded reports whether the site is too busy or too full for any request of this kind.
+func (e *Error) Crowded() bool {
+	return e.Code == "SlowDown" || e.Status == http.StatusTooManyRequests || e.Status == http.StatusInsufficientStorage
+}
+
 // StreamError wraps an error of Request.Stream that the link did not cause.
 type StreamError struct{ Err error }
 

@@ -14,7 +14,9 @@ import (
 
 	"cairn/cluster/netsim"
 	"cairn/proto/metapb"
+	"cairn/proto/sitepb"
 	"cairn/s3api/objects"
+	"cairn/s3api/policy"
 	"cairn/server/site"
 	"cairn/server/status"
 	"cairn/storage"
@@ -354,5 +356,71 @@ func TestRemovalAtANodeThatIsCutOff(t *testing.T) {
 			t.Errorf("%d bytes arrived before the rule was removed, and %d afterwards", before, n)
 		}
 		w.east.cluster.Heal()
+	})
+}
+
+// A destination that is full is reported as a whole. Its changes stay pending instead of failing one by one.
+func TestFullDestination(t *testing.T) {
+	small(t, func(t *testing.T, w *world) {
+		w.east.replicate(everything(w.west))
+		w.west.intercept(func(rw http.ResponseWriter, r *http.Request) bool {
+			if r.URL.Query().Get("replica") != "put" {
+				return false
+			}
+			rw.WriteHeader(http.StatusInsufficientStorage)
+			return true
+		})
+		w.east.put("k", nil)
+		time.Sleep(2 * time.Minute)
+		if s := w.east.status(); s.Pending != 1 || s.Failed != 0 || !strings.Contains(s.Error, "507") {
+			t.Errorf("%+v", s)
+		}
+		w.west.intercept(nil)
+		w.east.drain()
+		w.equal()
+	})
+}
+
+// A rule that begins to replicate deletions of versions leaves what was deleted before at the destination.
+func TestEarlierDeletionsAreNotRepeated(t *testing.T) {
+	small(t, func(t *testing.T, w *world) {
+		backup := everything(w.west)
+		backup.Rules[0].VersionDeletes = nil
+		w.east.replicate(backup)
+		id := w.east.put("k", nil)
+		w.east.drain()
+		w.east.delete("k", id)
+		w.east.replicate(everything(w.west))
+		w.east.drain()
+		w.west.wantStatus("k", id, metapb.ReplicationStatus_REPLICA)
+	})
+}
+
+// Only a policy that names the actions of replication grants them, and deletions of versions need their own.
+func TestWhoMayReplicate(t *testing.T) {
+	small(t, func(t *testing.T, w *world) {
+		version := &metapb.ObjectRow{Seq: 1, Nonce: 1, ModifiedMs: 1, Etag: "00"}
+		tombstone := &metapb.ObjectRow{Seq: 1, Nonce: 1, ModifiedMs: 1, RemovedMs: 1}
+		for _, c := range []struct {
+			actions string
+			row     *metapb.ObjectRow
+			allowed bool
+		}{
+			{`"*"`, version, false}, {`"s3:*"`, version, false}, {`"s3:Rep*"`, version, false}, {`"s3:ReplicateDelete"`, version, false},
+			{`"s3:ReplicateObject"`, version, true}, {`"s3:Replicate*"`, version, true},
+			{`"s3:Replicate*"`, tombstone, false}, {`["s3:ReplicateDelete", "s3:*"]`, tombstone, true},
+		} {
+			parse := func(actions string) *policy.Policy {
+				p, err := policy.ParseIdentity([]byte(`{"Version": "2012-10-17", "Statement": {"Effect": "Allow", "Action": ` + actions + `, "Resource": "*"}}`))
+				w.west.must(err)
+				return p
+			}
+			acct := harness.Account
+			acct.Identity = &policy.Identity{Account: acct.ID, ARN: "arn:aws:iam::1:user/u", Policies: []*policy.Policy{parse(c.actions)}, Boundary: parse(`"s3:*"`)}
+			_, err := w.west.core().Objects.PutReplica(t.Context(), acct, bucket, &sitepb.Version{Key: []byte("k"), Row: c.row}, nil)
+			if c.allowed && err != nil || !c.allowed && !errs.Is(err, errs.AccessDenied) {
+				t.Errorf("%s, removed %v: %v", c.actions, c.row.RemovedMs != 0, err)
+			}
+		}
 	})
 }
