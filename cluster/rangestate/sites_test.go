@@ -179,6 +179,7 @@ type mesh struct {
 	messages []func()
 	deleted  map[mName]bool // by any client
 	seen     map[string]int
+	null     mWrite // the latest null version
 }
 
 func (w *mesh) site(destination string) *mSite {
@@ -220,6 +221,7 @@ func (w *mesh) client(s *mSite) {
 			w.seen["deleted"]++
 		}
 	case 5, 6:
+		r = live[w.rnd.IntN(min(len(live), 3))] // so that changes of one version meet
 		s.update(r, &metapb.UpdateVersionOp{Change: &metapb.UpdateVersionOp_Tags{Tags: &metapb.Tags{Tags: []*metapb.KV{{Name: "t", Value: fmt.Sprint(w.rnd.IntN(3))}}}}})
 	case 7:
 		s.update(r, &metapb.UpdateVersionOp{Change: &metapb.UpdateVersionOp_LegalHold{LegalHold: w.rnd.IntN(2) == 0}})
@@ -322,6 +324,9 @@ func (w *mesh) watch(s *mSite) {
 		if was, is := s.had[n].GetAttributes(), r.Row.GetAttributes(); was.GetLockMode() == compliance && was.LockUntilMs > s.now+AheadMaxMS && (is.LockMode != compliance || is.LockUntilMs < was.LockUntilMs) {
 			w.t.Fatalf("%s: the retention of %v was %v, and is %v", s.name, n, was, is)
 		}
+		if was, is := s.had[n].GetSync(), r.Row.GetSync(); is.GetTagsAt() < was.GetTagsAt() || is.GetHoldAt() < was.GetHoldAt() {
+			w.t.Fatalf("%s: an earlier change of %v has replaced a later one: %v, then %v", s.name, n, was, is)
+		}
 		s.had[n], now[n] = r.Row, true
 	}
 	for n, row := range s.had {
@@ -409,7 +414,9 @@ func runMesh(t *testing.T, seed uint64, seen map[string]int) {
 		for range 10 * i {
 			s.ok(&metapb.CreateUploadOp{Bucket: 1, Key: []byte("u"), Row: &metapb.UploadRow{WriteId: s.id16()}}) // counters of two sites must not meet
 		}
-		s.ok(s.put(1, "a", 10))
+		if res := s.ok(s.put(1, "a", 10)); res.TimeMs >= w.null.ms {
+			w.null = mWrite{mName{"a", res.VersionSeq}, res.TimeMs}
+		}
 		s.bucket(1, metapb.Versioning_VERSIONING_ENABLED)
 		s.ok(s.put(1, "b", 10))
 		s.chunks += 2
@@ -455,7 +462,7 @@ func (w *mesh) compare() {
 				w.t.Fatalf("%v on %s:\n%v\nand on %s:\n%v", n, first.name, a, s.name, b)
 			}
 		}
-		for _, write := range s.writes {
+		for _, write := range append(slices.Clone(s.writes), w.null) {
 			if removed := s.row(write.mName).RemovedMs != 0; removed != w.deleted[write.mName] {
 				w.t.Fatalf("%s: %v was deleted by a client: %v; is deleted: %v", s.name, write, !removed, removed)
 			}
