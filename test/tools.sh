@@ -50,7 +50,7 @@ works() { # TOOL
   aws1 | aws2) aws_cli "${1#aws}" ;;
   aws) any --version -- aws /usr/bin/aws "$venv/bin/aws" ;;
   boto3) any -c 'import boto3' -- python3 /usr/bin/python3 "$venv/bin/python3" ;;
-  git | curl | s3cmd | rpm) "$1" --version ;;
+  git | curl | s3cmd | rpm | promtool) "$1" --version ;;
   rclone | restic) "$1" version ;;
   nginx) any -v -- nginx /usr/sbin/nginx ;;
   chromium) chromium --version ;;
@@ -71,6 +71,7 @@ packages_of() { # TOOL
   aws1) ;;                   # PyPI has it
   exim4) echo exim4-daemon-light ;;
   boto3) echo python3-boto3 ;;
+  promtool) echo prometheus ;;
   *) echo "$1" ;;
   esac
 }
@@ -91,10 +92,10 @@ install() { apt install -y --no-install-recommends "$@"; }
 
 case ${1:-all} in
 compiler) tools=(gcc) ;;
-clients) tools=(git curl rclone s3cmd restic aws aws1 aws2 boto3 nginx caddy chromium) ;;
+clients) tools=(git curl rclone s3cmd restic aws aws1 aws2 boto3 nginx caddy chromium promtool) ;;
 brokers) tools=(rabbitmq-server postgresql redis-server mosquitto exim4) ;;
-install) tools=(git mmdebstrap rpm) ;;
-all) tools=(gcc git curl rclone s3cmd restic aws aws1 aws2 boto3 nginx caddy chromium rabbitmq-server postgresql redis-server mosquitto exim4 mmdebstrap rpm) ;;
+install) tools=(git mmdebstrap rpm promtool) ;;
+all) tools=(gcc git curl rclone s3cmd restic aws aws1 aws2 boto3 nginx caddy chromium rabbitmq-server postgresql redis-server mosquitto exim4 mmdebstrap rpm promtool) ;;
 *)
   echo "usage: test/tools.sh [compiler|clients|brokers|install]" >&2
   exit 2

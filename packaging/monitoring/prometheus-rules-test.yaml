@@ -59,7 +59,7 @@ tests:
         alertname: CairnKeysMissing
         exp_alerts:
           - exp_labels: {severity: critical, job: cairn, subject: a1}
-            exp_annotations: {summary: "Node a1 cannot open the encryption keys", action: "Give it the seal key (--seal-key-file), or run 'cairn keys import' with a saved copy of the keys"}
+            exp_annotations: {summary: "Node a1 cannot open the encryption keys", action: "Give it the seal key (--seal-key-file), or run 'cairn keys import keys.json --passphrase @passphrase.txt' with a saved copy of the keys"}
   - interval: 1m
     input_series: []
     alert_rule_test:

@@ -369,12 +369,11 @@ func TestSeeingIt(t *testing.T) {
 			t.Errorf("metrics lack %s", want)
 		}
 	}
-	if prom, err := exec.LookPath("promtool"); err == nil {
-		cmd := exec.Command(prom, "check", "metrics")
-		cmd.Stdin = bytes.NewReader(text)
-		if out, err := cmd.CombinedOutput(); err != nil {
-			t.Errorf("promtool: %v\n%s", err, out)
-		}
+	check := exec.Command("promtool", "check", "metrics")
+	check.Stdin = bytes.NewReader(text)
+	const released = `cairn_class_early_byte_days_total use base unit "seconds" instead of "days"` // so the name stays
+	if out, err := check.CombinedOutput(); err != nil && strings.TrimSpace(string(out)) != released {
+		t.Errorf("promtool (test/tools.sh clients installs it): %v\n%s", err, out)
 	}
 	resp, err = http.Get("http://" + p.admin + "/v1/status")
 	if err != nil || resp.StatusCode != 401 {
