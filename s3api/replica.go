@@ -18,6 +18,7 @@ import (
 
 // Replicas receives what other sites send: *objects.Store.
 type Replicas interface {
+	Hello() *sitepb.Hello
 	ReplicaState(ctx context.Context, acct objects.Account, bucket string, needs []*sitepb.Need) (*sitepb.BucketState, error)
 	PutReplica(ctx context.Context, acct objects.Account, bucket string, v *sitepb.Version, body io.Reader) (*sitepb.Result, error)
 	PutReplicaPart(ctx context.Context, acct objects.Account, bucket string, in *sitepb.PartRequest, body io.Reader) error
@@ -59,6 +60,19 @@ func replicate(q *request) (*response, error) {
 		return nil, err
 	}
 	encoded, err := out.MarshalVT()
+	q.out.B, q.resp.xml, q.resp.other = append(q.out.B[:0], encoded...), true, sitepb.ContentType
+	return q.ok(), err
+}
+
+// describeSite handles the call with which another site tests its endpoint and its credentials.
+func describeSite(q *request) (*response, error) {
+	switch name, _ := q.param("replica"); {
+	case name != sitepb.CallHello || q.h.cfg.Replicas == nil:
+		return nil, s3err.New(s3err.NotImplemented, "The replication call "+clip(name)+" is not implemented.")
+	case q.acct.ID == "":
+		return nil, s3err.New(s3err.AccessDenied, "")
+	}
+	encoded, err := q.h.cfg.Replicas.Hello().MarshalVT()
 	q.out.B, q.resp.xml, q.resp.other = append(q.out.B[:0], encoded...), true, sitepb.ContentType
 	return q.ok(), err
 }

@@ -11,6 +11,7 @@ import (
 
 	"cairn/proto/metapb"
 	"cairn/s3api/objects"
+	"cairn/s3api/replication"
 	"cairn/s3api/s3err"
 	"cairn/s3api/s3xml"
 	"cairn/storage/errs"
@@ -162,7 +163,7 @@ func TestInvalidReplication(t *testing.T) {
 		{numbered(1, "", toEast+noMarkers+"<SourceSelectionCriteria><SseKmsEncryptedObjects>"+on+"</SseKmsEncryptedObjects></SourceSelectionCriteria>"), "InvalidArgument", "ReplicaKmsKeyID must be specified"},
 		{toBucket(1, arn, "<ReplicationTime>"+on+"<Time><Minutes>15</Minutes></Time></ReplicationTime>"), "InvalidRequest", "Metrics must be enabled"},
 		{toBucket(1, arn, "<Metrics>"+on+"<EventThreshold><Minutes>0</Minutes></EventThreshold></Metrics>"), "InvalidArgument", "Minutes must be between"},
-		{many(destinationsMax+1, own), "InvalidRequest", "number of destination buckets"},
+		{many(replication.DestinationsMax+1, own), "InvalidRequest", "number of destination buckets"},
 		{many(s3xml.ReplicationRulesMax+1, func(int) string { return "copy" }), "InvalidRequest", "number of replication rules"},
 	} {
 		if a := h.putReplication(replicationOf(c.rules)); a.StatusCode != 400 || a.code() != c.code || !strings.Contains(html.UnescapeString(a.body), c.says) {
@@ -172,7 +173,7 @@ func TestInvalidReplication(t *testing.T) {
 	if h.storedReplication() != before || sites.checked != 1 {
 		t.Errorf("%d checks; stored %v", sites.checked, h.storedReplication())
 	}
-	h.want(h.putReplication(replicationOf(many(destinationsMax, own))), 200, "")
+	h.want(h.putReplication(replicationOf(many(replication.DestinationsMax, own))), 200, "")
 }
 
 func TestReplicationNeedsVersioningAndADestination(t *testing.T) {

@@ -15,7 +15,6 @@ import (
 
 // Limits of a replication configuration.
 const (
-	destinationsMax         = 16            // every change is queued once for each
 	thresholdMinutesMax     = 365 * 24 * 60 // S3 accepts only 15
 	replicationTextBytesMax = 2048          // of the role, an account and a KMS key
 )
@@ -175,8 +174,8 @@ func completeRules(cfg, present *metapb.ReplicationConfig, sites []string) error
 			return badRule("Several sites are registered. Write the destination as %s, with a name from 'cairn site list'.", replication.ARN("SITE", rule.Bucket))
 		}
 	}
-	if len(replication.Destinations(cfg)) > destinationsMax {
-		return badRule("The number of destination buckets must not exceed the allowed limit of %d.", destinationsMax)
+	if len(replication.Destinations(cfg)) > replication.DestinationsMax {
+		return badRule("The number of destination buckets must not exceed the allowed limit of %d.", replication.DestinationsMax)
 	}
 	return nil
 }

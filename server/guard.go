@@ -75,10 +75,10 @@ func (g guard) Allow(ctx context.Context, c admin.Caller) (name string, err erro
 }
 
 // revealsAll reports whether an action reveals the keys of all users, or the key that encrypts them: a join token for a
-// new node, a copy of the metadata, or the encryption keys.
+// new node, a copy of the metadata, the encryption keys, or a site to which the store replicates.
 func revealsAll(action string) bool {
 	switch action {
-	case "cairn:CreateJoinToken", "cairn:BackupMetadata", "cairn:ExportKeys":
+	case "cairn:CreateJoinToken", "cairn:BackupMetadata", "cairn:ExportKeys", "cairn:ChangeSites":
 		return true
 	}
 	return false

@@ -3,6 +3,7 @@ package sitepb
 
 // Names of the calls.
 const (
+	CallHello    = "hello"
 	CallState    = "state"
 	CallPut      = "put"
 	CallPart     = "part"

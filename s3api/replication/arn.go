@@ -2,6 +2,9 @@ package replication
 
 import "strings"
 
+// DestinationsMax is the maximum number of destinations of a bucket. Every change is queued once for each.
+const DestinationsMax = 16
+
 // ARN returns the ARN of a bucket at a site. The site is in the place of the region.
 func ARN(site, bucket string) string { return "arn:aws:s3:" + site + "::" + bucket }
 

@@ -36,6 +36,14 @@
 //	GET  /v1/events/stream?bucket=b&from=begin&follow=true  events; lines of JSON (StreamLine), the last one with end or an error
 //	GET  /v1/events/dead?target=t&limit=1000  dead letters; lines of JSON (StreamLine)
 //	POST /v1/events/replay?target=t&from=begin&bucket=b&dead=false  sends events again; lines of JSON (ReplayLine)
+//	GET  /v1/sites      JSON: status.Site of every site
+//	PUT  /v1/sites/NAME  tests and registers it; the body is JSON (SiteSpec), the response status.SiteTest; DELETE removes it
+//	POST /v1/sites/NAME/test?bucket=b  JSON of status.SiteTest; 502 with the reason if it fails
+//	GET  /v1/replication?bucket=b  JSON: status.Replication of every destination
+//	POST /v1/replication/rules?bucket=b&to=east/b&deletes=false  adds a rule for everything in the bucket
+//	POST /v1/replication/deletes?bucket=b&on=true  turns the replication of deletes of versions on or off
+//	POST /v1/replication/resync?bucket=b&site=east  JSON (ResyncAnswer): starts to send what the destinations lack
+//	POST /v1/replication/verify?bucket=b&site=east  compares buckets with their destinations; lines of JSON (ComparisonLine)
 //	GET  /v1/users      every user; lines of JSON (UserLine)
 //	POST /v1/users      creates a user for one bucket; the body is JSON (UserSpec), the response UserKey
 //	GET  /v1/users/NAME  JSON (User); DELETE removes it, or with key=K one of its keys
@@ -137,6 +145,7 @@ func New(b Backend, cfg Config) http.Handler {
 	h.handleUsers(mux)
 	h.handleAudit(mux)
 	h.handleKeys(mux)
+	h.handleReplication(mux)
 	mux.HandleFunc("GET /debug/pprof/", h.may("cairn:Profile", pprof.Index))
 	mux.HandleFunc("GET /debug/pprof/cmdline", h.may("cairn:Profile", pprof.Cmdline))
 	mux.HandleFunc("GET /debug/pprof/profile", h.may("cairn:Profile", pprof.Profile))

@@ -39,7 +39,7 @@ func (*KeysError) Error() string {
 // do such an action on it.
 func aboutBuckets(action string) bool {
 	switch action {
-	case "cairn:GetUsage", "cairn:GetInventory", "cairn:SimulateLifecycle", "cairn:ReadEvents":
+	case "cairn:GetUsage", "cairn:GetInventory", "cairn:SimulateLifecycle", "cairn:ReadEvents", "cairn:GetReplication":
 		return true
 	}
 	return false

@@ -12,6 +12,8 @@ import (
 // Backend is the process that the API represents. It is an interface because package server, which implements it,
 // imports this package. All methods may be called concurrently.
 type Backend interface {
+	ReplicationBackend
+
 	// Health and status.
 
 	// Ready returns nil if the process serves reads and writes, and otherwise the reason why it does not. It is fast.

@@ -153,6 +153,7 @@ type Core struct {
 	dataDir     dirWatch
 	disks       overview.DiskHealth
 	found       overview.Findings
+	replicated  atomic.Pointer[[]status.Replication] // as last read; read-only
 	figures     overview.Figures
 	proofs      overview.Proofs
 	able        atomic.Pointer[able]
@@ -547,6 +548,7 @@ func (c *Core) watch() {
 		var others sync.WaitGroup
 		others.Go(func() { c.Identities.Run(watch) })
 		others.Go(func() { c.Replication.Run(watch) })
+		others.Go(func() { c.Replication.CompareMonthly(watch, func() bool { return c.node == nil || c.leadsSystem() }) })
 		c.wakeOnChange(watch)
 		others.Wait()
 	}()

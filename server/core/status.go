@@ -32,6 +32,7 @@ func (c *Core) Status(ctx context.Context) status.Status {
 	}
 	f := c.Controller.Format()
 	s.Format = status.Format{Store: uint32(t.Format), Newest: uint32(f.Newest), Waits: f.Waits}
+	addReplication := c.replicationStatus(ctx, part)
 	var looks map[cluster.NodeID]*overview.Look
 	fit, old := overview.Outgrown(t)
 	within(func(ctx context.Context) {
@@ -76,6 +77,7 @@ func (c *Core) Status(ctx context.Context) status.Status {
 	for i := range s.Plans {
 		s.Plans[i].Matters = overview.Matters(&s.Plans[i], &s.Usage)
 	}
+	addReplication(&s)
 	c.addConditions(looks, &s)
 	return s
 }

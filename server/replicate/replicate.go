@@ -18,6 +18,7 @@ import (
 	"log/slog"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"cairn/cluster"
@@ -69,6 +70,7 @@ type Service struct {
 	poke    chan struct{}
 	batches turn
 	large   turn
+	queued  atomic.Bool // a range that this node leads has a queue
 
 	// Only Run uses these.
 	senders map[queueID]*sender
@@ -162,6 +164,7 @@ func (s *Service) look(ctx context.Context, running *sync.WaitGroup) time.Durati
 	if len(s.senders) > 0 && time.Since(s.shared) >= shareEvery {
 		s.shareBandwidth(ctx, led)
 	}
+	s.queued.Store(len(s.tested) > 0)
 	switch {
 	case busy:
 		return lookBusy

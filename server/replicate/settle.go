@@ -9,6 +9,7 @@ import (
 	"cairn/cluster/rangestate"
 	"cairn/proto/metapb"
 	"cairn/proto/sitepb"
+	"cairn/server/site"
 	"cairn/storage"
 )
 
@@ -81,7 +82,7 @@ func errorText(err error) string {
 	if err == nil {
 		return ""
 	}
-	text := err.Error()
+	text := site.Explain(err)
 	return strings.Map(func(r rune) rune {
 		if r < ' ' || r >= 0x7f && r < 0xa0 {
 			return ' '

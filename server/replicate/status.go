@@ -38,6 +38,10 @@ func (s *Service) Status(ctx context.Context, bucket string) ([]status.Replicati
 	if err != nil {
 		return nil, err
 	}
+	compared, err := s.comparisons(ctx)
+	if err != nil {
+		return nil, err
+	}
 	var all []status.Replication
 	for _, id := range slices.Collect(maps.Keys(queues)) {
 		b, err := s.bucket(ctx, id.bucket, "")
@@ -47,7 +51,9 @@ func (s *Service) Status(ctx context.Context, bucket string) ([]status.Replicati
 		if err != nil {
 			return nil, err
 		}
-		all = append(all, summary(b, id.destination, queues[id], nowMS, now))
+		r := summary(b, id.destination, queues[id], nowMS, now)
+		r.At, r.Comparison = now.UTC(), compared[comparisonKey(b, id.destination)]
+		all = append(all, r)
 	}
 	slices.SortFunc(all, func(a, b status.Replication) int {
 		return cmp.Or(cmp.Compare(a.Bucket, b.Bucket), cmp.Compare(a.Site, b.Site), cmp.Compare(a.RemoteBucket, b.RemoteBucket))

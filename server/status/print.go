@@ -65,6 +65,7 @@ func (s *Status) printSummary(w io.Writer, now time.Time) {
 	s.redundancy(line)
 	s.moving(line)
 	s.encrypting(line)
+	s.replicating(line)
 	if s.Format.Store < s.Format.Newest {
 		line("format", "%d; the upgrade to format %d is not finalized: %s", s.Format.Store, s.Format.Newest, cmp.Or(s.Format.Waits, "finalizing now"))
 	}

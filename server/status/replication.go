@@ -29,6 +29,18 @@ type Replication struct {
 	Error      string               `json:"error,omitempty"` // why nothing can be sent at present
 	ErrorSince time.Time            `json:"error_since,omitzero"`
 	Failures   []ReplicationFailure `json:"failures,omitempty"` // the first ones
+
+	At         time.Time              `json:"at"`                   // when the queues were read
+	Comparison *ReplicationComparison `json:"comparison,omitempty"` // the last one
+}
+
+// ReplicationComparison is the summary of a ReplicationReport. It is also a row of the system group: see package rows
+// before you add a field.
+type ReplicationComparison struct {
+	At        time.Time `json:"at"`
+	Compared  uint64    `json:"compared"`
+	Differing uint64    `json:"differing"`
+	Behind    bool      `json:"behind,omitempty"`
 }
 
 // Drained reports whether everything has arrived.
@@ -69,6 +81,7 @@ type ReplicationReport struct {
 	Bytes        uint64 `json:"bytes"`    // their size
 	Skipped      uint64 `json:"skipped"`  // versions and delete markers that no rule selects
 	Differing    uint64 `json:"differing"`
+	Behind       bool   `json:"behind,omitempty"` // changes that had not arrived yet may explain all differences
 
 	Differences []ReplicationDifference `json:"differences,omitempty"` // the first ones
 }

@@ -44,6 +44,9 @@ type Status struct {
 	Retrieved map[string]int64 `json:"retrieved,omitempty"`
 	Warnings  []string         `json:"warnings,omitempty"` // what an operator should act on, each with the next step
 
+	Replication         []Replication `json:"replication,omitempty"`          // of the whole store, each with only its first failure
+	ReplicationOutdated bool          `json:"replication_outdated,omitempty"` // some queues cannot be read now: Replication is the last known state
+
 	Conditions []Condition `json:"conditions,omitempty"` // all current problems, the most severe first; the warnings contain those that the summary does not show
 	Troubles   []Trouble   `json:"troubles,omitempty"`   // that nodes report about themselves
 	Keys       *Keys       `json:"keys,omitempty"`       // absent if the store has no encryption keys, or if that is unknown

@@ -1,6 +1,6 @@
 // Package cli is the commands of the cairn binary: server, status, verify, cluster, drive, recover, user, keys,
-// lifecycle, usage, inventory, backup, restore, salvage, events, audit, alarms, credentials, dev, health, help,
-// version.
+// lifecycle, usage, inventory, backup, restore, salvage, events, site, replication, audit, alarms, credentials, dev,
+// health, help, version.
 package cli
 
 import (
@@ -76,6 +76,8 @@ type commands struct {
 	Restore     restoreCmd     `cmd:"" help:"Restore lost metadata from a backup, or a lost data directory from the drives."`
 	Salvage     salvageCmd     `cmd:"" help:"Read objects directly from drives, without metadata."`
 	Events      eventsCmd      `cmd:"" help:"Manage event targets; read and replay events."`
+	Site        siteCmd        `cmd:"" help:"Register other stores as destinations of replication."`
+	Replication replicationCmd `cmd:"" help:"Replicate buckets to other sites; show the lag; compare sites."`
 	Audit       auditCmd       `cmd:"" help:"Record all requests and search the audit trail."`
 	Alarms      alarmsCmd      `cmd:"" help:"Show and acknowledge alarms; choose who is notified."`
 	Auth        authCmd        `cmd:"" help:"Explain why a request is allowed or denied."`

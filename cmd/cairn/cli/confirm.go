@@ -42,6 +42,9 @@ func effects() map[string]effect {
 		"events target add": removes, "events target list": reads, "events target test": changes, "events target remove": removes, "events target kinds": reads,
 		"events tail": reads, "events replay": changes, "events dead": reads, "events status": reads,
 
+		"site add": removes, "site list": reads, "site test": changes, "site remove": removes,
+		"replication add": changes, "replication status": reads, "replication verify": changes, "replication resync": changes, "replication deletes": changes,
+
 		"audit on": changes, "audit off": changes, "audit status": reads, "audit find": reads, "auth explain": reads,
 		"alarms list": reads, "alarms acknowledge": changes, "alarms silence": changes, "alarms tell": removes,
 	}

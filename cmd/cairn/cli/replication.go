@@ -1,0 +1,235 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"cairn/server/admin"
+	"cairn/server/status"
+)
+
+type replicationCmd struct {
+	Add     replicationAddCmd     `cmd:"" help:"Replicate everything in a bucket to a site."`
+	Status  replicationStatusCmd  `cmd:"" help:"Show the lag of each destination, and what fails."`
+	Verify  replicationVerifyCmd  `cmd:"" help:"Compare buckets with their destinations."`
+	Resync  replicationResyncCmd  `cmd:"" help:"Send all versions that a bucket's destinations lack."`
+	Deletes replicationDeletesCmd `cmd:"" help:"Turn the replication of deletes of versions on or off."`
+}
+
+type replicationAddCmd struct {
+	Flags   adminFlags `embed:""`
+	Bucket  string     `arg:"" name:"bucket" help:"The bucket. It must have versioning enabled."`
+	To      string     `arg:"" name:"site" help:"SITE, or SITE/BUCKET if the destination bucket has another name."`
+	Deletes bool       `name:"deletes" help:"Also replicate permanent deletes of versions (cairn sites only)."`
+}
+
+// Help is shown under the usage line.
+func (replicationAddCmd) Help() string {
+	return `Tests the destination, and adds one rule for existing and new objects, delete markers, and changes of replicas. The bucket's other rules stay. For prefixes, tags, storage classes or objects with SSE-KMS, use 'aws s3api put-bucket-replication' (docs/replication.md).`
+}
+
+// Run is called by kong.
+func (a *replicationAddCmd) Run(ctx context.Context, d Deps) error {
+	client, err := a.Flags.client(d)
+	if err != nil {
+		return err
+	}
+	if err := client.AddReplication(ctx, a.Bucket, a.To, a.Deletes); err != nil {
+		return explainEvents(client, err)
+	}
+	_, err = fmt.Fprintf(d.Stdout, "replicating %s to %s, including existing objects: 'cairn replication status %[1]s' shows the progress\n", a.Bucket, a.To)
+	return err
+}
+
+type replicationStatusCmd struct {
+	Flags   adminFlags    `embed:""`
+	Bucket  string        `arg:"" optional:"" name:"bucket" help:"Only this bucket."`
+	Wait    bool          `name:"wait" help:"Wait until every change from before this command has arrived."`
+	Timeout time.Duration `name:"timeout" placeholder:"DURATION" help:"With --wait: fail after this time. By default, there is no limit."`
+	JSON    bool          `name:"json" help:"Print JSON, for programs."`
+}
+
+// Help is shown under the usage line.
+func (replicationStatusCmd) Help() string {
+	return `Any node reports for the whole store. The lag is the age of the oldest change that has not arrived. Every change that was acknowledged before the time "complete until" has arrived.`
+}
+
+// Pauses between the requests of --wait.
+const (
+	waitPauseMin = 100 * time.Millisecond
+	waitPauseMax = 2 * time.Second
+)
+
+// Run is called by kong.
+func (s *replicationStatusCmd) Run(ctx context.Context, d Deps) error {
+	if s.Timeout < 0 || s.Timeout > 0 && !s.Wait {
+		return usage(errors.New("--timeout needs --wait and a duration like 10m"))
+	}
+	client, err := s.Flags.client(d)
+	if err != nil {
+		return err
+	}
+	all, err := s.look(ctx, client)
+	if err != nil {
+		return err
+	}
+	if s.Wait {
+		all, err = s.wait(ctx, d, client, all)
+	}
+	if s.JSON {
+		return errors.Join(printJSON(d.Stdout, all), err)
+	}
+	status.PrintReplication(d.Stdout, all)
+	return err
+}
+
+func (s *replicationStatusCmd) look(ctx context.Context, client *admin.Client) ([]status.Replication, error) {
+	ctx, cancel := context.WithTimeout(ctx, statusTimeout)
+	defer cancel()
+	all, err := client.Replication(ctx, s.Bucket)
+	if err != nil {
+		return nil, explainEvents(client, err)
+	}
+	return all, nil
+}
+
+// wait returns the last status, even with an error. It uses only the server's clock, and ends although clients continue
+// to write.
+func (s *replicationStatusCmd) wait(ctx context.Context, d Deps, client *admin.Client, all []status.Replication) ([]status.Replication, error) {
+	if len(all) == 0 {
+		return all, errors.New("there is nothing to wait for without replication rules")
+	}
+	goal, began := all[0].At, time.Now()
+	for pause, shown := waitPauseMin, began; ; pause = min(2*pause, waitPauseMax) {
+		behind := slices.DeleteFunc(slices.Clone(all), func(r status.Replication) bool { return r.Drained() || r.CompleteUntil.After(goal) })
+		if len(behind) == 0 {
+			return all, nil
+		}
+		if i := slices.IndexFunc(behind, func(r status.Replication) bool { return r.Paused }); i >= 0 {
+			return all, fmt.Errorf("changes of %s cannot arrive, because its rules for %s are disabled", behind[i].Bucket, behind[i].Destination())
+		}
+		if s.Timeout > 0 && time.Since(began) >= s.Timeout {
+			return all, fmt.Errorf("changes of %s have not arrived at %s after %s", behind[0].Bucket, behind[0].Destination(), s.Timeout)
+		}
+		if time.Since(shown) >= progressEvery {
+			shown = time.Now()
+			fmt.Fprintf(d.Stderr, "waiting: %s\n", behind[0].Progress())
+		}
+		select {
+		case <-time.After(pause):
+		case <-ctx.Done():
+			return all, context.Cause(ctx)
+		}
+		next, err := s.look(ctx, client)
+		if err != nil {
+			return all, err
+		}
+		for _, r := range behind {
+			if !slices.ContainsFunc(next, func(n status.Replication) bool { return n.Bucket == r.Bucket && n.Destination() == r.Destination() }) {
+				return next, fmt.Errorf("the rules of %s for %s were removed before all changes had arrived", r.Bucket, r.Destination())
+			}
+		}
+		all = next
+	}
+}
+
+type replicationVerifyCmd struct {
+	Flags  adminFlags `embed:""`
+	Bucket string     `arg:"" optional:"" name:"bucket" help:"Only this bucket."`
+	Site   string     `name:"site" placeholder:"SITE" help:"Only destinations at this site."`
+	JSON   bool       `name:"json" help:"Print the reports as JSON, for programs."`
+}
+
+// Help is shown under the usage line.
+func (replicationVerifyCmd) Help() string {
+	return `Compares the metadata of every version, including the checksums of its data, and sends no objects. To check that the data on a site is intact, run 'cairn verify' there. cairn also compares the sites automatically once a month.
+
+The exit code is 0 if all are equal, and 1 if any differ or cannot be compared.`
+}
+
+// Run is called by kong.
+func (v *replicationVerifyCmd) Run(ctx context.Context, d Deps) error {
+	client, err := v.Flags.client(d)
+	if err != nil {
+		return err
+	}
+	reports, shown := []*status.ReplicationReport{}, time.Now()
+	err = client.VerifyReplication(ctx, v.Bucket, v.Site, func(l *admin.ComparisonLine) {
+		if p := l.Progress; p != nil && time.Since(shown) >= progressEvery {
+			shown = time.Now()
+			fmt.Fprintf(d.Stderr, "comparing %s with %s/%s: %d versions, %s, %d differences\n", p.Bucket, p.Site, p.RemoteBucket, p.Compared, status.Bytes(int64(p.Bytes)), p.Differing)
+		}
+		if l.Report == nil {
+			return
+		}
+		if reports = append(reports, l.Report); !v.JSON {
+			l.Report.Print(d.Stdout)
+		}
+	})
+	if v.JSON && (err == nil || len(reports) > 0) {
+		if err := printJSON(d.Stdout, reports); err != nil {
+			return err
+		}
+	}
+	if err != nil {
+		return explainEvents(client, err)
+	}
+	if slices.ContainsFunc(reports, func(r *status.ReplicationReport) bool { return !r.Equal }) {
+		return &codedError{code: ExitFailed}
+	}
+	return nil
+}
+
+type replicationResyncCmd struct {
+	Flags  adminFlags `embed:""`
+	Bucket string     `arg:"" name:"bucket" help:"The bucket."`
+	Site   string     `name:"site" placeholder:"SITE" help:"Only destinations at this site."`
+}
+
+// Help is shown under the usage line.
+func (replicationResyncCmd) Help() string {
+	return `cairn compares the bucket with its destinations in the background, and sends what they lack. That includes replicas, and versions from before the rules. Versions that exist only at a destination stay.`
+}
+
+// Run is called by kong.
+func (r *replicationResyncCmd) Run(ctx context.Context, d Deps) error {
+	client, err := r.Flags.client(d)
+	if err != nil {
+		return err
+	}
+	started, err := client.Resync(ctx, r.Bucket, r.Site)
+	if err != nil {
+		return explainEvents(client, err)
+	}
+	for _, to := range started.Destinations {
+		fmt.Fprintf(d.Stdout, "resynchronizing %s to %s: 'cairn replication status %[1]s --wait' waits for the end\n", r.Bucket, to)
+	}
+	return nil
+}
+
+type replicationDeletesCmd struct {
+	Flags  adminFlags `embed:""`
+	Bucket string     `arg:"" name:"bucket" help:"The bucket."`
+	State  string     `arg:"" name:"state" enum:"on,off" help:"on or off."`
+}
+
+// Help is shown under the usage line.
+func (replicationDeletesCmd) Help() string {
+	return `With on, a version that is permanently deleted here is also deleted at the destinations, which then no longer protect it against mistakes or attackers. This applies to all rules of the bucket that have a cairn site and no tag filter. The user at the destination needs s3:DeleteObjectVersion.`
+}
+
+// Run is called by kong.
+func (r *replicationDeletesCmd) Run(ctx context.Context, d Deps) error {
+	client, err := r.Flags.client(d)
+	if err != nil {
+		return err
+	}
+	if err := client.ReplicateDeletes(ctx, r.Bucket, r.State == "on"); err != nil {
+		return explainEvents(client, err)
+	}
+	_, err = fmt.Fprintf(d.Stdout, "replication of deletes of versions is %s for %s\n", r.State, r.Bucket)
+	return err
+}

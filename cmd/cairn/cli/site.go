@@ -1,0 +1,191 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"strings"
+
+	"cairn/server/admin"
+	"cairn/server/config"
+	"cairn/server/status"
+	"cairn/server/textfile"
+)
+
+type siteCmd struct {
+	Add    siteAddCmd    `cmd:"" help:"Test and register another store as a site."`
+	List   siteListCmd   `cmd:"" help:"Show the registered sites."`
+	Test   siteTestCmd   `cmd:"" help:"Test the connection, credentials and clock of a site."`
+	Remove siteRemoveCmd `cmd:"" help:"Remove a site that no replication rule names."`
+}
+
+type siteAddCmd struct {
+	yesFlag     `embed:""`
+	Flags       adminFlags `embed:""`
+	Name        string     `arg:"" name:"name" help:"The site's name. Replication rules refer to it: arn:aws:s3:NAME::BUCKET."`
+	Endpoint    string     `name:"endpoint" required:"" placeholder:"URL" help:"The site's S3 address, such as https://s3.east.example.com."`
+	AccessKey   string     `name:"access-key" required:"" placeholder:"KEY" help:"The access key of a user at the site."`
+	SecretFile  string     `name:"secret-key-file" required:"" placeholder:"FILE" help:"A text file with that user's secret key, or - for the standard input."`
+	Kind        string     `name:"kind" enum:"cairn,s3" default:"cairn" help:"cairn, or s3 for any other S3 store."`
+	Bucket      string     `name:"bucket" placeholder:"BUCKET" help:"For --kind s3: a bucket at the site, in which cairn writes and deletes test objects."`
+	CA          string     `name:"ca" placeholder:"FILE" help:"The certificate (PEM) of the authority that signed the site's certificate. By default, the system's authorities."`
+	Region      string     `name:"region" placeholder:"REGION" help:"The site's region. By default, cairn asks the site."`
+	NoTLS       bool       `name:"no-tls" help:"Allow an http:// endpoint. Anyone on the network can then read the replicated objects."`
+	VirtualHost bool       `name:"virtual-host" help:"Put the bucket into the host name instead of the path."`
+	Limit       string     `name:"limit" placeholder:"RATE" help:"The most that the whole store sends to the site, such as 10MB/s. By default, there is no limit."`
+	Replace     bool       `name:"replace" help:"Replace all settings and keys of an existing site of that name. Its rules and queues stay."`
+	JSON        bool       `name:"json" help:"Print JSON, for programs."`
+}
+
+// Help is shown under the usage line.
+func (siteAddCmd) Help() string {
+	return `The server tests the site first, and registers it only if it works. It stores the secret key encrypted. Nothing is sent until a bucket has a rule for the site: see 'cairn replication add'.
+
+  cairn site add east --endpoint https://s3.east.example.com --access-key KEY --secret-key-file east.secret`
+}
+
+func (a *siteAddCmd) removal() string {
+	if !a.Replace {
+		return ""
+	}
+	return fmt.Sprintf("This replaces all settings and keys of site %s, if it exists. Its rules then send objects to the new endpoint.", a.Name)
+}
+
+// Run is called by kong.
+func (a *siteAddCmd) Run(ctx context.Context, d Deps) error {
+	spec, err := a.spec()
+	if err != nil {
+		return usage(err)
+	}
+	client, err := a.Flags.client(d)
+	if err != nil {
+		return err
+	}
+	test, err := client.PutSite(ctx, a.Name, spec)
+	if err != nil {
+		return explainEvents(client, err)
+	}
+	if a.JSON {
+		return printJSON(d.Stdout, test)
+	}
+	test.Print(d.Stdout)
+	_, err = fmt.Fprintf(d.Stdout, "registered site %s: to replicate a bucket to it, run 'cairn replication add BUCKET %[1]s'\n", a.Name)
+	return err
+}
+
+func (a *siteAddCmd) spec() (*admin.SiteSpec, error) {
+	spec := &admin.SiteSpec{
+		Kind: a.Kind, Endpoint: a.Endpoint, Region: a.Region, AccessKey: strings.TrimSpace(a.AccessKey), NoTLS: a.NoTLS, VirtualHost: a.VirtualHost, Bucket: a.Bucket, Replace: a.Replace,
+	}
+	if a.Limit != "" {
+		var size config.Size
+		// Mb/s and Mbit/s are rejected: taken for bytes, they would allow eight times as much.
+		if text := strings.TrimSuffix(a.Limit, "/s"); strings.HasSuffix(text, "b") || size.UnmarshalText([]byte(text)) != nil || size < 0 {
+			return nil, fmt.Errorf("--limit is %q: use bytes per second, such as 10MB/s or 512KiB/s", a.Limit)
+		}
+		spec.BytesPerSecond = int64(size)
+	}
+	if a.CA != "" {
+		ca, err := textfile.ReadPEM(a.CA)
+		if err != nil {
+			return nil, fmt.Errorf("--ca: %w", err)
+		}
+		if strings.Contains(string(ca), "PRIVATE KEY-----") {
+			return nil, fmt.Errorf("--ca: %s contains a private key: use a file with only the certificate", a.CA)
+		}
+		spec.CA = string(ca)
+	}
+	from := "@" + a.SecretFile
+	if a.SecretFile == "-" {
+		from = "-"
+	}
+	secret, err := readSecret(from, os.Stdin)
+	if errors.Is(err, fs.ErrNotExist) { // the flag's value may be the secret itself
+		return nil, errors.New("--secret-key-file: the file does not exist. Specify a file that contains the secret key, or - for the standard input")
+	}
+	if err == nil {
+		spec.SecretKey, err = textfile.Line(secret)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("--secret-key-file: %w", err)
+	}
+	return spec, nil
+}
+
+type siteListCmd struct {
+	Flags adminFlags `embed:""`
+	JSON  bool       `name:"json" help:"Print JSON, for programs."`
+}
+
+// Run is called by kong.
+func (l *siteListCmd) Run(ctx context.Context, d Deps) error {
+	client, err := l.Flags.client(d)
+	if err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, statusTimeout)
+	defer cancel()
+	all, err := client.Sites(ctx)
+	if err != nil {
+		return explainEvents(client, err)
+	}
+	if l.JSON {
+		return printJSON(d.Stdout, all)
+	}
+	status.PrintSites(d.Stdout, all)
+	return nil
+}
+
+type siteTestCmd struct {
+	Flags  adminFlags `embed:""`
+	Name   string     `arg:"" name:"name" help:"The site."`
+	Bucket string     `name:"bucket" placeholder:"BUCKET" help:"For a site of kind s3: the bucket to test with. By default, the destination of a rule."`
+	JSON   bool       `name:"json" help:"Print JSON, for programs."`
+}
+
+// Help is shown under the usage line.
+func (siteTestCmd) Help() string {
+	return `The server repeats the test of 'cairn site add'. The exit code is 0 if the site works. cairn tests the permissions for each destination bucket every minute: 'cairn replication status' shows the result.`
+}
+
+// Run is called by kong.
+func (t *siteTestCmd) Run(ctx context.Context, d Deps) error {
+	client, err := t.Flags.client(d)
+	if err != nil {
+		return err
+	}
+	test, err := client.TestSite(ctx, t.Name, t.Bucket)
+	if err != nil {
+		return explainEvents(client, err)
+	}
+	if t.JSON {
+		return printJSON(d.Stdout, test)
+	}
+	test.Print(d.Stdout)
+	return nil
+}
+
+type siteRemoveCmd struct {
+	yesFlag `embed:""`
+	Flags   adminFlags `embed:""`
+	Name    string     `arg:"" name:"name" help:"The site."`
+}
+
+func (r *siteRemoveCmd) removal() string {
+	return fmt.Sprintf("This deletes the settings and keys of site %s. Its objects stay there.", r.Name)
+}
+
+// Run is called by kong.
+func (r *siteRemoveCmd) Run(ctx context.Context, d Deps) error {
+	client, err := r.Flags.client(d)
+	if err != nil {
+		return err
+	}
+	if err := client.RemoveSite(ctx, r.Name); err != nil {
+		return explainEvents(client, err)
+	}
+	_, err = fmt.Fprintf(d.Stdout, "removed site %s\n", r.Name)
+	return err
+}

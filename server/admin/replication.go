@@ -1,0 +1,231 @@
+package admin
+
+import (
+	"bufio"
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"io"
+	"net/http"
+	"net/url"
+	"strconv"
+	"time"
+
+	"cairn/server/status"
+	"cairn/storage/errs"
+)
+
+// ReplicationBackend is the part of Backend for sites and replication. Errors: NotFound, NoSuchBucket, InvalidArgument;
+// InvalidState: the current state does not allow it; InvalidRequest: the test of a site has failed, and why.
+type ReplicationBackend interface {
+	Sites(ctx context.Context) ([]status.Site, error)
+	// PutSite tests a site, and registers it if it works.
+	PutSite(ctx context.Context, name string, spec *SiteSpec) (status.SiteTest, error)
+	// TestSite tests a registered site. One of kind s3 is tested with a bucket; "" means that of a rule.
+	TestSite(ctx context.Context, name, bucket string) (status.SiteTest, error)
+	// RemoveSite removes a site that no rule names.
+	RemoveSite(ctx context.Context, name string) error
+	// Replication returns the destinations of a bucket, or of all buckets if bucket is "".
+	Replication(ctx context.Context, bucket string) ([]status.Replication, error)
+	// AddReplication adds a rule for everything in a bucket. to is SITE or SITE/BUCKET.
+	AddReplication(ctx context.Context, bucket, to string, deletes bool) error
+	// ReplicateDeletes turns the replication of deletes of versions on or off.
+	ReplicateDeletes(ctx context.Context, bucket string, on bool) error
+	// Resync starts to send what the destinations of a bucket lack, and returns their names. site may be "".
+	Resync(ctx context.Context, bucket, site string) ([]string, error)
+	// VerifyReplication compares a bucket, or all, with their destinations, and calls fn with progress and results.
+	VerifyReplication(ctx context.Context, bucket, site string, fn func(ComparisonLine)) error
+}
+
+// SiteSpec is the body of PUT /v1/sites/NAME.
+type SiteSpec struct {
+	Kind           string `json:"kind,omitempty"` // cairn (also if empty) or s3
+	Endpoint       string `json:"endpoint"`
+	Region         string `json:"region,omitempty"` // empty: the site is asked
+	AccessKey      string `json:"access_key"`
+	SecretKey      string `json:"secret_key"`
+	CA             string `json:"ca,omitempty"` // PEM
+	NoTLS          bool   `json:"no_tls,omitempty"`
+	VirtualHost    bool   `json:"virtual_host,omitempty"`
+	BytesPerSecond int64  `json:"bytes_per_second,omitempty"`
+	Bucket         string `json:"bucket,omitempty"` // with which a site of kind s3 is tested
+	Replace        bool   `json:"replace,omitempty"`
+}
+
+// ResyncAnswer is the response to /v1/replication/resync.
+type ResyncAnswer struct {
+	Destinations []string `json:"destinations"`
+}
+
+// ComparisonLine is one line of the response to /v1/replication/verify.
+type ComparisonLine struct {
+	Progress *status.ReplicationReport `json:"progress,omitempty"`
+	Report   *status.ReplicationReport `json:"report,omitempty"` // one for each destination that could be compared
+	End      bool                      `json:"end,omitempty"`    // the last line, if all could be compared
+	Error    string                    `json:"error,omitempty"`  // otherwise
+}
+
+const siteBytesMax = 256 << 10
+
+// siteCodes returns the statuses of routes for sites and replication.
+func siteCodes() codes {
+	c := userCodes()
+	c[errs.InvalidRequest], c[errs.EntityTooLarge] = http.StatusBadGateway, http.StatusBadRequest
+	return c
+}
+
+func (h *handler) handleReplication(mux *http.ServeMux) {
+	with := h.jsonRoutes(siteBytesMax, siteCodes())
+	mux.HandleFunc("GET /v1/sites", with("cairn:GetSites", func(r *http.Request) (any, error) {
+		return h.backend.Sites(r.Context())
+	}))
+	mux.HandleFunc("PUT /v1/sites/{name}", with("cairn:ChangeSites", func(r *http.Request) (any, error) {
+		spec, d := &SiteSpec{}, json.NewDecoder(r.Body)
+		d.DisallowUnknownFields()
+		if err := d.Decode(spec); err != nil {
+			return nil, errs.Wrap(errs.InvalidArgument, "site", r.PathValue("name"), err)
+		}
+		return h.backend.PutSite(r.Context(), r.PathValue("name"), spec)
+	}))
+	mux.HandleFunc("DELETE /v1/sites/{name}", with("cairn:ChangeSites", func(r *http.Request) (any, error) {
+		return struct{}{}, h.backend.RemoveSite(r.Context(), r.PathValue("name"))
+	}))
+	mux.HandleFunc("POST /v1/sites/{name}/test", with("cairn:TestSite", func(r *http.Request) (any, error) {
+		return h.backend.TestSite(r.Context(), r.PathValue("name"), r.URL.Query().Get("bucket"))
+	}))
+	mux.HandleFunc("GET /v1/replication", with("cairn:GetReplication", func(r *http.Request) (any, error) {
+		all, err := h.backend.Replication(r.Context(), r.URL.Query().Get("bucket"))
+		return append([]status.Replication{}, all...), err // never null
+	}))
+	mux.HandleFunc("POST /v1/replication/rules", with("cairn:ChangeReplication", ofBucket(func(ctx context.Context, bucket string, q url.Values) (any, error) {
+		deletes, err := strconv.ParseBool(q.Get("deletes"))
+		if err != nil && q.Has("deletes") {
+			return nil, errs.New(errs.InvalidArgument, "replication", bucket, "deletes must be true or false")
+		}
+		return struct{}{}, h.backend.AddReplication(ctx, bucket, q.Get("to"), deletes)
+	})))
+	mux.HandleFunc("POST /v1/replication/deletes", with("cairn:ChangeReplication", ofBucket(func(ctx context.Context, bucket string, q url.Values) (any, error) {
+		on, err := strconv.ParseBool(q.Get("on"))
+		if err != nil {
+			return nil, errs.New(errs.InvalidArgument, "replication", bucket, "on must be true or false")
+		}
+		return struct{}{}, h.backend.ReplicateDeletes(ctx, bucket, on)
+	})))
+	mux.HandleFunc("POST /v1/replication/resync", with("cairn:ChangeReplication", ofBucket(func(ctx context.Context, bucket string, q url.Values) (any, error) {
+		all, err := h.backend.Resync(ctx, bucket, q.Get("site"))
+		return ResyncAnswer{all}, err
+	})))
+	mux.HandleFunc("POST /v1/replication/verify", h.may("cairn:VerifyReplication", h.verifyReplication))
+}
+
+// ofBucket returns a route that requires the parameter bucket.
+func ofBucket(fn func(ctx context.Context, bucket string, q url.Values) (any, error)) func(*http.Request) (any, error) {
+	return func(r *http.Request) (any, error) {
+		q := r.URL.Query()
+		if q.Get("bucket") == "" {
+			return nil, errs.New(errs.InvalidArgument, "replication", "", "specify a bucket")
+		}
+		return fn(r.Context(), q.Get("bucket"), q)
+	}
+}
+
+// verifyReplication streams its response because a comparison may take hours. It ends when the client disconnects.
+func (h *handler) verifyReplication(w http.ResponseWriter, r *http.Request) {
+	ctx, cancel := context.WithCancel(r.Context())
+	defer cancel()
+	out, last, q := lines{w: w}, time.Now(), r.URL.Query()
+	err := h.backend.VerifyReplication(ctx, q.Get("bucket"), q.Get("site"), func(l ComparisonLine) {
+		if l.Progress != nil && time.Since(last) < time.Second {
+			return
+		}
+		if last = time.Now(); out.send(l) != nil {
+			cancel()
+		}
+	})
+	switch {
+	case err != nil && !out.begun:
+		siteCodes().refuse(w, err)
+		return
+	case err != nil:
+		err = out.send(ComparisonLine{Error: err.Error()})
+	default:
+		err = out.send(ComparisonLine{End: true})
+	}
+	if err != nil {
+		h.cfg.Logger.Debug("comparison of sites not sent", "error", err)
+	}
+}
+
+// ---- the client ----
+
+// Sites requests the registered sites.
+func (c *Client) Sites(ctx context.Context) (out []status.Site, err error) {
+	return out, c.askJSON(ctx, http.MethodGet, "/v1/sites", nil, &out)
+}
+
+// PutSite tests and registers a site.
+func (c *Client) PutSite(ctx context.Context, name string, spec *SiteSpec) (out status.SiteTest, err error) {
+	b, err := json.Marshal(spec)
+	if err != nil {
+		return out, err
+	}
+	return out, c.askJSON(ctx, http.MethodPut, "/v1/sites/"+url.PathEscape(name), bytes.NewReader(b), &out)
+}
+
+// TestSite tests a registered site.
+func (c *Client) TestSite(ctx context.Context, name, bucket string) (out status.SiteTest, err error) {
+	return out, c.askJSON(ctx, http.MethodPost, "/v1/sites/"+url.PathEscape(name)+"/test?bucket="+url.QueryEscape(bucket), nil, &out)
+}
+
+// RemoveSite removes a site.
+func (c *Client) RemoveSite(ctx context.Context, name string) error {
+	return c.askJSON(ctx, http.MethodDelete, "/v1/sites/"+url.PathEscape(name), nil, nil)
+}
+
+// Replication requests the state of a bucket's destinations, or of all if bucket is "".
+func (c *Client) Replication(ctx context.Context, bucket string) (out []status.Replication, err error) {
+	return out, c.askJSON(ctx, http.MethodGet, "/v1/replication?bucket="+url.QueryEscape(bucket), nil, &out)
+}
+
+// AddReplication adds a rule for everything in a bucket. to is SITE or SITE/BUCKET.
+func (c *Client) AddReplication(ctx context.Context, bucket, to string, deletes bool) error {
+	q := url.Values{"bucket": {bucket}, "to": {to}, "deletes": {strconv.FormatBool(deletes)}}
+	return c.askJSON(ctx, http.MethodPost, "/v1/replication/rules?"+q.Encode(), nil, nil)
+}
+
+// ReplicateDeletes turns the replication of deletes of versions on or off.
+func (c *Client) ReplicateDeletes(ctx context.Context, bucket string, on bool) error {
+	q := url.Values{"bucket": {bucket}, "on": {strconv.FormatBool(on)}}
+	return c.askJSON(ctx, http.MethodPost, "/v1/replication/deletes?"+q.Encode(), nil, nil)
+}
+
+// Resync starts to send what the destinations of a bucket lack. site may be "".
+func (c *Client) Resync(ctx context.Context, bucket, site string) (out ResyncAnswer, err error) {
+	q := url.Values{"bucket": {bucket}, "site": {site}}
+	return out, c.askJSON(ctx, http.MethodPost, "/v1/replication/resync?"+q.Encode(), nil, &out)
+}
+
+// VerifyReplication compares a bucket, or all, with their destinations, and calls fn with each line but the last.
+func (c *Client) VerifyReplication(ctx context.Context, bucket, site string, fn func(*ComparisonLine)) error {
+	resp, err := c.call(ctx, http.MethodPost, "/v1/replication/verify?"+url.Values{"bucket": {bucket}, "site": {site}}.Encode())
+	if err != nil {
+		return err
+	}
+	defer resp.Body.Close()
+	lines := bufio.NewScanner(resp.Body)
+	lines.Buffer(nil, reportBytesMax)
+	for lines.Scan() {
+		l := &ComparisonLine{}
+		switch err := json.Unmarshal(lines.Bytes(), l); {
+		case err != nil:
+			return &StreamCutError{err}
+		case l.Error != "":
+			return &StreamError{l.Error}
+		case l.End:
+			return nil
+		}
+		fn(l)
+	}
+	return &StreamCutError{errors.Join(lines.Err(), io.ErrUnexpectedEOF)}
+}

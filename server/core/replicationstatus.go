@@ -1,0 +1,33 @@
+package core
+
+import (
+	"context"
+	"time"
+
+	"cairn/server/status"
+)
+
+// replicationStatus begins to read the state of replication, while the caller collects the rest of the status. The
+// returned function waits for it, at most until wait has passed, and adds it.
+func (c *Core) replicationStatus(ctx context.Context, wait time.Duration) func(*status.Status) {
+	read := make(chan bool, 1)
+	go func() {
+		ctx, cancel := context.WithTimeout(ctx, wait)
+		defer cancel()
+		all, err := c.Replication.Overview(ctx)
+		for i := range all {
+			all[i].Failures = all[i].Failures[:min(len(all[i].Failures), 1)]
+		}
+		if err == nil {
+			c.replicated.Store(&all)
+		}
+		read <- err == nil
+	}()
+	return func(s *status.Status) {
+		fresh := <-read
+		// The last known state keeps its alarms from ending only because a range has no leader.
+		if last := c.replicated.Load(); last != nil && len(*last) > 0 {
+			s.Replication, s.ReplicationOutdated = *last, !fresh
+		}
+	}
+}

@@ -1,0 +1,81 @@
+package site
+
+import (
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
+	"net"
+	"net/http"
+	"strings"
+)
+
+// Explain returns the cause of an error of a link and what to do about it, followed by the error itself. Other errors
+// keep their text.
+func Explain(err error) string {
+	cause := causeOfConnection(err)
+	if e := (*Error)(nil); errors.As(err, &e) {
+		cause = causeOfResponse(e)
+	}
+	if cause == "" {
+		return err.Error()
+	}
+	return cause + " (" + err.Error() + ")"
+}
+
+func causeOfResponse(e *Error) string {
+	switch {
+	case e.Code == "InvalidAccessKeyId", e.Code == "ExpiredToken", e.Code == "InvalidToken":
+		return "the site rejects the credentials, because the access key is unknown, disabled or expired: enable it there, or give 'cairn site add --replace' a new one"
+	case e.Code == "SignatureDoesNotMatch":
+		return "the site rejects the credentials: check the secret key, and that no proxy changes the Host header"
+	case e.Code == "RequestTimeTooSkewed":
+		return "the clocks of the two sites differ by more than 10 minutes: correct the wrong one"
+	case e.Code == "AccessDenied":
+		return "the user at the site lacks a permission: give it the policy from docs/replication.md"
+	case e.Code == "NoSuchBucket":
+		return "the destination bucket does not exist: create it there, with versioning"
+	case e.wrongRegion():
+		return "the site is in region " + e.Region + ": register it again with 'cairn site add --replace'"
+	case e.Status == http.StatusInsufficientStorage:
+		return "the site is full: add drives there, or delete objects"
+	case e.Status >= http.StatusInternalServerError && e.Status != http.StatusNotImplemented:
+		return "the site is unavailable: check its status"
+	}
+	return ""
+}
+
+// wrongRegion reports whether the site has rejected the region of the signature, and named the right one.
+func (e *Error) wrongRegion() bool {
+	return e.Region != "" && (e.Code == "AuthorizationHeaderMalformed" || e.Code == "InvalidRegion" || e.Code == "PermanentRedirect")
+}
+
+func causeOfConnection(err error) string {
+	var (
+		authority x509.UnknownAuthorityError
+		host      x509.HostnameError
+		invalid   x509.CertificateInvalidError
+		record    tls.RecordHeaderError
+		name      *net.DNSError
+		op        *net.OpError
+		own       *StreamError
+	)
+	switch {
+	case errors.As(err, &own):
+		return ""
+	case errors.As(err, &authority):
+		return "the site's TLS certificate is signed by an unknown authority: give 'cairn site add' the authority's certificate with --ca"
+	case errors.As(err, &host):
+		return "the site's TLS certificate is for another host name: use a name from the certificate in the endpoint"
+	case errors.As(err, &invalid) && invalid.Reason == x509.Expired:
+		return "the site's TLS certificate has expired or is not valid yet: renew it, or correct this store's clock"
+	case errors.As(err, &record):
+		return "the site does not use TLS at this address: enable TLS there, or use http:// with --no-tls"
+	case errors.As(err, &name):
+		return "the site is unreachable, because its host name cannot be resolved: check the endpoint and DNS"
+	case errors.As(err, &op) && op.Op == "remote error", strings.Contains(err.Error(), "tls: "):
+		return "the TLS handshake with the site failed: it must offer TLS 1.2 or later, and require no client certificate"
+	case op != nil:
+		return "the site is unreachable: check that it is running, its endpoint, and the network"
+	}
+	return ""
+}

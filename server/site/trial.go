@@ -1,0 +1,120 @@
+package site
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"strings"
+	"time"
+
+	"cairn/cluster"
+	"cairn/cluster/rangestate"
+	"cairn/proto/sitepb"
+)
+
+const (
+	// DefaultRegion is tried first if the operator names no region. A site in another region says so.
+	DefaultRegion = "us-east-1"
+	// trialTimeout limits each request of a trial.
+	trialTimeout  = 20 * time.Second
+	helloBytesMax = 64 << 10
+	apartMax      = rangestate.AheadMaxMS * time.Millisecond
+)
+
+// Trial is the result of a successful test of a site.
+type Trial struct {
+	Store     string // ID of a cairn store; empty for others
+	Region    string // that the site accepts
+	Ahead     time.Duration
+	RoundTrip time.Duration
+}
+
+// Test checks that a site is reachable, accepts its keys, is another store than own, and has about the same time. It
+// changes nothing. A site of kind S3 is asked about a bucket. Explain turns an error into advice.
+func (r *Registry) Test(ctx context.Context, s Site, own, bucket string) (Trial, error) {
+	t, err := r.trial(ctx, s, bucket)
+	if e := (*Error)(nil); errors.As(err, &e) && e.wrongRegion() && e.Region != s.Region {
+		s.Region = e.Region
+		t, err = r.trial(ctx, s, bucket)
+	}
+	switch {
+	case err != nil:
+		return t, err
+	case t.Store == own:
+		return t, errors.New("the endpoint leads to this same store: specify the S3 address of the other store")
+	case t.Ahead.Abs() > apartMax:
+		return t, fmt.Errorf("the clocks of the two sites differ by %s, and at most 10 minutes are allowed: correct the wrong one", t.Ahead.Abs().Round(time.Second))
+	}
+	return t, nil
+}
+
+func (r *Registry) trial(ctx context.Context, s Site, bucket string) (Trial, error) {
+	l, err := r.Try(s)
+	if err != nil {
+		return Trial{}, err
+	}
+	defer l.Close()
+	t := Trial{Region: s.Region}
+	if s.Kind == S3 {
+		return t, l.tryS3(ctx, bucket, &t)
+	}
+	return t, l.tryCairn(ctx, &t)
+}
+
+// timed sends a request without a body, and records how long it took.
+func (l *Link) timed(ctx context.Context, r *Request, t *Trial) (http.Header, []byte, error) {
+	ctx, cancel := context.WithTimeoutCause(ctx, trialTimeout, fmt.Errorf("the site is unreachable: it did not respond within %s. Check its endpoint and the network", trialTimeout))
+	defer cancel()
+	began := time.Now()
+	header, body, err := l.Do(ctx, r, helloBytesMax)
+	t.RoundTrip = time.Since(began)
+	if e := (*Error)(nil); errors.As(err, &e) && e.Status == http.StatusBadRequest && e.Code == "" && l.endpoint.Scheme == "http" {
+		err = fmt.Errorf("the site may require TLS at this address: use https:// (%w)", err)
+	}
+	return header, body, err
+}
+
+var errNotCairn = errors.New("the endpoint is not the S3 address of a cairn store: correct it, or register another S3 store with --kind s3")
+
+func (l *Link) tryCairn(ctx context.Context, t *Trial) error {
+	header, body, err := l.timed(ctx, &Request{Method: http.MethodGet, Query: "max-buckets=1&replica=" + sitepb.CallHello}, t)
+	e, responded := err.(*Error) // not one that timed has explained
+	if responded {
+		header = e.Header
+	}
+	// Without the call, a store lists its buckets, or denies that.
+	listed := err == nil && header.Get("Content-Type") != sitepb.ContentType || responded && e.Code == "AccessDenied"
+	var hello sitepb.Hello
+	switch {
+	case listed && strings.HasPrefix(header.Get("Server"), "cairn"):
+		return errors.New("the site runs an older release of cairn, which cannot receive replicas: upgrade it, or register it with --kind s3")
+	case listed:
+		return errNotCairn
+	case responded && causeOfResponse(e) == "":
+		return fmt.Errorf("%w (%v)", errNotCairn, e)
+	case err != nil:
+		return err
+	case hello.UnmarshalVT(body) != nil || hello.Store == "":
+		return errNotCairn
+	case hello.Format < uint32(cluster.Format3):
+		return errors.New("the site cannot receive replicas until its upgrade is final: run 'cairn cluster finalize' there")
+	}
+	t.Store, t.Ahead = hello.Store, time.UnixMilli(hello.TimeMs).Sub(l.now())+t.RoundTrip/2
+	return nil
+}
+
+func (l *Link) tryS3(ctx context.Context, bucket string, t *Trial) error {
+	header, _, err := l.timed(ctx, &Request{Method: http.MethodGet, Bucket: bucket, Query: "list-type=2&max-keys=1"}, t)
+	if err != nil {
+		return err
+	}
+	if date, err := http.ParseTime(header.Get("Date")); err == nil {
+		t.Ahead = date.Sub(l.now()).Truncate(time.Second)
+	}
+	// A cairn store can be registered as a plain one, but this store must not be its own destination.
+	if hello := (Trial{}); strings.HasPrefix(header.Get("Server"), "cairn") && l.tryCairn(ctx, &hello) == nil {
+		t.Store = hello.Store
+	}
+	return nil
+}

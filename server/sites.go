@@ -1,0 +1,155 @@
+package server
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"cairn/server/admin"
+	"cairn/server/site"
+	"cairn/server/status"
+	"cairn/storage/errs"
+)
+
+// Sites implements admin.Backend.
+func (s *Server) Sites(ctx context.Context) ([]status.Site, error) {
+	all, err := s.core.Sites.List(ctx)
+	out := make([]status.Site, len(all))
+	for i := range all {
+		out[i] = shownSite(&all[i])
+	}
+	return out, err
+}
+
+func shownSite(s *site.Site) status.Site {
+	return status.Site{
+		Name: s.Name, Kind: string(s.Kind), Endpoint: s.Endpoint, Region: s.Region, AccessKey: s.AccessKey, OwnCA: s.CA != "", VirtualHost: s.VirtualHost,
+		BytesPerSecond: s.BytesPerSecond, Store: s.Store, Rejects: s.Rejects, Added: s.Added,
+	}
+}
+
+// PutSite implements admin.Backend.
+func (s *Server) PutSite(ctx context.Context, name string, spec *admin.SiteSpec) (status.SiteTest, error) {
+	at := site.Site{
+		Name: name, Kind: cmp.Or(site.Kind(spec.Kind), site.Cairn), Endpoint: strings.TrimSuffix(spec.Endpoint, "/"), Region: cmp.Or(spec.Region, site.DefaultRegion),
+		AccessKey: spec.AccessKey, SecretKey: spec.SecretKey, CA: spec.CA, Plaintext: spec.NoTLS, VirtualHost: spec.VirtualHost, BytesPerSecond: spec.BytesPerSecond,
+		Added: s.env.Now().UTC(),
+	}
+	if err := at.Check(); err != nil {
+		return status.SiteTest{}, err
+	}
+	all, err := s.core.Sites.List(ctx)
+	if err != nil {
+		return status.SiteTest{}, err
+	}
+	old := slices.IndexFunc(all, func(o site.Site) bool { return o.Name == name })
+	if old >= 0 && !spec.Replace {
+		return status.SiteTest{}, errs.New(errs.InvalidState, "site", name, "the site exists: add --replace to change it")
+	}
+	test, err := s.testSite(ctx, &at, spec.Bucket)
+	if err != nil {
+		return test, err
+	}
+	if spec.Region != "" && spec.Region != at.Region {
+		test.Notes = append(test.Notes, fmt.Sprintf("The site is in region %s, not %s: cairn uses %[1]s", at.Region, spec.Region))
+	}
+	if old >= 0 && all[old].Store != "" && all[old].Store != at.Store {
+		test.Notes = append(test.Notes, fmt.Sprintf("The site was store %s before. cairn sends the new store all versions that it lacks", all[old].Store))
+	}
+	return test, s.core.Sites.Put(ctx, at, spec.Replace)
+}
+
+// TestSite implements admin.Backend.
+func (s *Server) TestSite(ctx context.Context, name, bucket string) (status.SiteTest, error) {
+	was, err := s.core.Sites.Get(ctx, name)
+	if err != nil {
+		return status.SiteTest{}, err
+	}
+	at := was
+	test, err := s.testSite(ctx, &at, bucket)
+	switch {
+	case err != nil:
+		return test, err
+	case at.Region != was.Region:
+		return test, errs.Newf(errs.InvalidRequest, "site", name, "the site is now in region %s, not %s: register it again with 'cairn site add --replace'", at.Region, was.Region)
+	case at.Store != was.Store:
+		test.Notes = append(test.Notes, fmt.Sprintf("The endpoint led to store %s when the site was registered, and now leads to another one. Replication continues, and sends it all versions that it lacks. "+
+			"If that is intended, register the site again with 'cairn site add --replace'", was.Store))
+	case !slices.Equal(at.Rejects, was.Rejects):
+		test.Notes = append(test.Notes, "The site rejected other features when it was registered. To use the present ones, register it again with 'cairn site add --replace'")
+	}
+	return test, nil
+}
+
+// testSite tests a site, and sets its region, its store and the features that it rejects.
+func (s *Server) testSite(ctx context.Context, at *site.Site, bucket string) (status.SiteTest, error) {
+	if at.Kind == site.S3 && bucket == "" {
+		rules, err := s.rulesTo(ctx, at.Name)
+		if err != nil {
+			return status.SiteTest{}, err
+		}
+		if len(rules) == 0 {
+			return status.SiteTest{}, errs.New(errs.InvalidArgument, "site", at.Name, "a site of kind s3 is tested with one of its buckets: add --bucket")
+		}
+		bucket = rules[0].RemoteBucket
+	}
+	if bucket != "" && !plainBucket(bucket) {
+		return status.SiteTest{}, badBucket(bucket)
+	}
+	trial, err := s.core.Sites.Test(ctx, *at, s.core.Meta.StoreID(), bucket)
+	if err == nil {
+		at.Region, at.Store = trial.Region, trial.Store
+		if at.Kind == site.S3 {
+			at.Store = "" // it is treated like any other S3 store
+			at.Rejects, err = s.probe(ctx, *at, bucket)
+		}
+	}
+	if err != nil {
+		return status.SiteTest{}, errs.New(errs.InvalidRequest, "site", at.Name, printable(site.Explain(err)))
+	}
+	return status.SiteTest{Site: shownSite(at), RoundTripSeconds: trial.RoundTrip.Seconds(), AheadSeconds: trial.Ahead.Seconds()}, nil
+}
+
+// probe returns the features that a site of kind s3 rejects.
+func (s *Server) probe(ctx context.Context, at site.Site, bucket string) ([]string, error) {
+	return nil, fmt.Errorf("sites of kind s3 are not supported yet")
+}
+
+// plainBucket reports whether the name of a bucket at another site can be part of a URL as it is.
+func plainBucket(name string) bool {
+	return len(name) >= 3 && len(name) <= 63 && strings.Trim(name, "abcdefghijklmnopqrstuvwxyz0123456789.-") == ""
+}
+
+func badBucket(name string) error {
+	return errs.Newf(errs.InvalidArgument, "site", "", "%q is not the name of a bucket: use 3 to 63 lower-case letters, digits, dots and hyphens", name)
+}
+
+// printable removes control characters from a text that another site has influenced.
+func printable(text string) string {
+	return strings.Map(func(r rune) rune {
+		if r < ' ' || r >= 0x7f && r < 0xa0 {
+			return ' '
+		}
+		return r
+	}, text)
+}
+
+// rulesTo returns the destinations at a site, including those whose rules are disabled.
+func (s *Server) rulesTo(ctx context.Context, name string) ([]status.Replication, error) {
+	all, err := s.core.Replication.Status(ctx, "")
+	return slices.DeleteFunc(all, func(r status.Replication) bool { return r.Site != name }), err
+}
+
+// RemoveSite implements admin.Backend.
+func (s *Server) RemoveSite(ctx context.Context, name string) error {
+	rules, err := s.rulesTo(ctx, name)
+	if err != nil {
+		return err
+	}
+	if len(rules) > 0 {
+		return errs.Newf(errs.InvalidState, "site", name, "a replication rule of the bucket %s names the site. Remove all such rules first: 'cairn replication status' lists them, and 'aws s3api delete-bucket-replication --bucket %[1]s' removes those of that bucket", rules[0].Bucket)
+	}
+	return s.core.Sites.Remove(ctx, name)
+}

@@ -1,0 +1,196 @@
+package status
+
+import (
+	"cmp"
+	"fmt"
+	"io"
+	"strings"
+	"text/tabwriter"
+	"time"
+)
+
+// LagMinutes is the threshold for the lag of destinations whose rules have none.
+const LagMinutes = 15
+
+// Destination returns the destination as commands accept it.
+func (r *Replication) Destination() string { return r.Site + "/" + r.RemoteBucket }
+
+// Threshold returns the lag from which an operator should know about it.
+func (r *Replication) Threshold() time.Duration {
+	return time.Duration(cmp.Or(r.ThresholdMinutes, LagMinutes)) * time.Minute
+}
+
+// Late reports whether the lag is above the threshold.
+func (r *Replication) Late() bool { return !r.Paused && duration(r.LagSeconds) > r.Threshold() }
+
+// Differs reports whether the last comparison found differences that the queues did not explain.
+func (r *Replication) Differs() bool {
+	return !r.Paused && r.Comparison != nil && r.Comparison.Differing > 0 && !r.Comparison.Behind
+}
+
+func (r *Replication) state() string {
+	switch {
+	case r.Paused:
+		return "paused"
+	case r.Error != "":
+		return "INTERRUPTED"
+	case r.Failed > 0:
+		return fmt.Sprintf("%d FAILED", r.Failed)
+	case r.Late():
+		return "LATE"
+	case r.Walking:
+		return fmt.Sprintf("scanning (%d)", r.Examined)
+	case r.Pending > 0:
+		return "sending"
+	}
+	return "up to date"
+}
+
+func (c *ReplicationComparison) text() string {
+	switch {
+	case c == nil:
+		return "never"
+	case c.Differing == 0:
+		return "equal on " + c.At.UTC().Format(time.DateOnly)
+	case c.Behind:
+		return "behind on " + c.At.UTC().Format(time.DateOnly)
+	}
+	return "DIFFERENT on " + c.At.UTC().Format(time.DateOnly)
+}
+
+// PrintReplication writes a table of destinations, and then each problem with what to do.
+func PrintReplication(w io.Writer, all []Replication) {
+	if len(all) == 0 {
+		fmt.Fprintln(w, "No replication rules. To add one, run 'cairn replication add BUCKET SITE' (docs/replication.md).")
+		return
+	}
+	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
+	fmt.Fprintln(t, "BUCKET\tDESTINATION\tSTATE\tLAG\tPENDING\tCOMPLETE UNTIL\tCOMPARED")
+	for i := range all {
+		r, until := &all[i], "-"
+		if !r.CompleteUntil.IsZero() {
+			until = r.CompleteUntil.UTC().Format("2006-01-02 15:04:05 UTC")
+		}
+		fmt.Fprintf(t, "%s\t%s\t%s\t%s\t%d (%s)\t%s\t%s\n", r.Bucket, r.Destination(), r.state(), span(duration(r.LagSeconds)), r.Pending+r.Failed, Bytes(int64(r.PendingBytes)), until, r.Comparison.text())
+	}
+	t.Flush()
+	for i := range all {
+		if problems := all[i].problems(); len(problems) > 0 {
+			fmt.Fprintf(w, "\n%s to %s:\n  %s\n", all[i].Bucket, all[i].Destination(), strings.Join(problems, "\n  "))
+		}
+	}
+}
+
+func (r *Replication) problems() (lines []string) {
+	add := func(format string, args ...any) { lines = append(lines, fmt.Sprintf(format, args...)) }
+	switch {
+	case r.Paused:
+		add("All rules for this destination are disabled. To continue, enable one with PutBucketReplication.")
+	case r.Error != "":
+		add("! Interrupted since %s: %s", moment(r.ErrorSince), r.Error)
+		add("Changes stay queued, and cairn keeps trying. To test the connection, run 'cairn site test %s'.", r.Site)
+	case r.Late() && r.Failed == 0:
+		add("! The lag is above %s. Check the network, and the bandwidth limit in 'cairn site list'.", span(r.Threshold()))
+	}
+	if r.Failed > 0 {
+		add("! %s failed. cairn retries every few minutes: remove the cause, or delete the version.", count(int(r.Failed), "change"))
+		for _, f := range r.Failures {
+			add("  %q, %s: %s", f.Key, count(int(f.Attempts), "attempt"), f.Error)
+		}
+		if more := int(r.Failed) - len(r.Failures); more > 0 {
+			add("  and %d more", more)
+		}
+	}
+	if r.Differs() {
+		add("! The comparison of %s found %s. To list them, run 'cairn replication verify %s'.", moment(r.Comparison.At), count(int(r.Comparison.Differing), "difference"), r.Bucket)
+	}
+	return lines
+}
+
+// Print writes the result of a comparison, with what to do about each kind of difference.
+func (r *ReplicationReport) Print(w io.Writer) {
+	pair := fmt.Sprintf("%s and %s/%s", r.Bucket, r.Site, r.RemoteBucket)
+	compared := fmt.Sprintf("%s (%s) compared", count(int(r.Compared), "version"), Bytes(int64(r.Bytes)))
+	if r.Skipped > 0 {
+		compared += fmt.Sprintf(", %d selected by no rule", r.Skipped)
+	}
+	if r.Equal {
+		fmt.Fprintf(w, "%s are equal: %s\n", pair, compared)
+		return
+	}
+	fmt.Fprintf(w, "%s differ: %s, %s\n", pair, count(int(r.Differing), "difference"), compared)
+	kinds := map[string]bool{}
+	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
+	for _, d := range r.Differences {
+		kinds[d.Kind] = true
+		fmt.Fprintf(t, "  %s\t%s\t%q\n", d.Kind, cmp.Or(d.VersionID, "-"), d.Key)
+	}
+	t.Flush()
+	if more := int(r.Differing) - len(r.Differences); more > 0 {
+		fmt.Fprintf(w, "  and %d more\n", more)
+	}
+	if r.Behind {
+		fmt.Fprintf(w, "Some changes had not arrived yet: run 'cairn replication status %s --wait', and compare again.\n", r.Bucket)
+	}
+	resync := fmt.Sprintf("run 'cairn replication resync %s'", r.Bucket)
+	for _, advice := range [][2]string{
+		{DiffersMissing, "the destination does not have the version: " + resync},
+		{DiffersProperties, "tags, legal hold or retention differ: " + resync + ". If the destination has the later change, repeat the change here"},
+		{DiffersContent, "date, size, checksum or headers differ: run 'cairn verify' on both sites, and write the object again"},
+		{DiffersExtra, "only the destination has the version: replicate in the other direction, or delete it there"},
+		{DiffersDeleted, "the version was deleted at the destination, and is never sent again: delete it here, or copy it to a new version"},
+		{DiffersNotDeleted, "the version was deleted here: delete it at the destination, or run 'cairn replication deletes " + r.Bucket + " on' and then resync"},
+	} {
+		if kinds[advice[0]] {
+			fmt.Fprintf(w, "%s: %s.\n", advice[0], advice[1])
+		}
+	}
+}
+
+// replicating writes the line about replication, if the store has rules.
+func (s *Status) replicating(line func(what, format string, args ...any)) {
+	if len(s.Replication) == 0 {
+		return
+	}
+	var (
+		buckets, sites = map[string]bool{}, map[string]bool{}
+		sum            Replication
+		troubled       int
+	)
+	for i := range s.Replication {
+		r := &s.Replication[i]
+		buckets[r.Bucket], sites[r.Site] = true, true
+		sum.Pending, sum.PendingBytes = sum.Pending+r.Pending+r.Failed, sum.PendingBytes+r.PendingBytes
+		sum.LagSeconds, sum.Walking = max(sum.LagSeconds, r.LagSeconds), sum.Walking || r.Walking
+		if len(r.problems()) > 0 {
+			troubled++
+		}
+	}
+	state := "up to date"
+	switch {
+	case s.ReplicationOutdated:
+		state = "state unknown"
+	case sum.Pending > 0:
+		state = fmt.Sprintf("%s (%s) pending, lag %s", count(int(sum.Pending), "change"), Bytes(int64(sum.PendingBytes)), span(duration(sum.LagSeconds)))
+	case sum.Walking:
+		state = "scanning for versions to send"
+	case troubled > 0:
+		state = "nothing pending"
+	}
+	if troubled > 0 {
+		state += "; see 'cairn replication status'"
+	}
+	line("replication", "%s to %s: %s", count(len(buckets), "bucket"), count(len(sites), "site"), state)
+}
+
+// Progress returns one line about what has not arrived yet, and why.
+func (r *Replication) Progress() string {
+	text := fmt.Sprintf("%s to %s: %s, %s (%s) pending", r.Bucket, r.Destination(), r.state(), count(int(r.Pending+r.Failed), "change"), Bytes(int64(r.PendingBytes)))
+	switch {
+	case r.Error != "":
+		return text + ": " + r.Error
+	case len(r.Failures) > 0:
+		return fmt.Sprintf("%s: %q: %s", text, r.Failures[0].Key, r.Failures[0].Error)
+	}
+	return text
+}
