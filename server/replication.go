@@ -6,9 +6,7 @@ import (
 	"strings"
 
 	"cairn/s3api/objects"
-	"cairn/s3api/policy"
 	"cairn/server/admin"
-	"cairn/server/config"
 	"cairn/server/site"
 	"cairn/server/status"
 	"cairn/storage/errs"
@@ -61,9 +59,8 @@ func (s *Server) ruleChanger(ctx context.Context, bucket string, sites ...string
 		return objects.Account{}, nil
 	}
 	for _, name := range sites {
-		use := policy.Request{Principal: who.ID, Action: "cairn:UseSite", Resource: "arn:aws:cairn:::site/" + name, Keys: who.Request.Keys}
-		if v := policy.Decide(who.Identity, config.AccountID(config.RootName), nil, &use); !v.Allowed {
-			return who, errs.Newf(errs.AccessDenied, "replication", bucket, "%s on %s is also needed: %s", use.Action, use.Resource, v.By)
+		if err := mayUseSite(who, name); err != nil {
+			return who, err
 		}
 	}
 	who.Request.Action = "s3:GetObjectVersion"

@@ -202,6 +202,7 @@ func (s *Server) serve(ctx context.Context, at listeners, adminAddr net.Addr, fa
 	if n := s.cfg.BucketGauges; n > 0 {
 		s.metrics.WatchBuckets(func(ctx context.Context) ([]status.BucketUsage, bool, error) { return s.core.BucketUsage(ctx, n) }, time.Now)
 	}
+	s.metrics.WatchReplicatedBuckets(s.cfg.BucketGauges)
 	s.metrics.WatchEvents(func(ctx context.Context) ([]status.EventLoad, []status.BucketLoad, error) {
 		return s.core.Events.Counts(ctx, s.cfg.BucketGauges)
 	}, time.Now)

@@ -73,12 +73,12 @@ func (s *Server) TestSite(ctx context.Context, name, bucket string) (status.Site
 	case err != nil:
 		return test, err
 	case at.Region != was.Region:
-		return test, errs.Newf(errs.InvalidRequest, "site", name, "the site is now in region %s, not %s: register it again with 'cairn site add --replace'", at.Region, was.Region)
+		return test, errs.Newf(errs.InvalidRequest, "site", name, "the site is now in region %s, not %s: register it again with --replace", at.Region, was.Region)
 	case at.Store != was.Store:
 		test.Notes = append(test.Notes, fmt.Sprintf("The endpoint led to store %s when the site was registered, and now leads to another one. Replication continues, and sends it all versions that it lacks. "+
-			"If that is intended, register the site again with 'cairn site add --replace'", was.Store))
+			"If that is intended, register the site again with --replace", was.Store))
 	case !slices.Equal(at.Rejects, was.Rejects):
-		test.Notes = append(test.Notes, "The site rejected other features when it was registered. To use the present ones, register it again with 'cairn site add --replace'")
+		test.Notes = append(test.Notes, "The site rejected other features when it was registered. To use the present ones, register it again with --replace")
 	}
 	return test, nil
 }

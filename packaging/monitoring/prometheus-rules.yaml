@@ -195,3 +195,30 @@ groups:
         annotations:
           summary: "The drives will be full in {{ $value | humanizeDuration }}"
           action: "Add drives, or delete objects"
+      - alert: CairnReplicationInterrupted
+        expr: max by (job, subject) (cairn_condition{condition="replication-interrupted"}) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "Replication to site {{ $labels.subject }} is interrupted"
+          action: "'cairn status' says what to do"
+      - alert: CairnReplicationLag
+        expr: max by (job, subject) (cairn_condition{condition="replication-lag"}) > 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "Replication to site {{ $labels.subject }} is late"
+          action: "'cairn status' says what to do"
+      - alert: CairnReplicationFailed
+        expr: max by (job, subject) (cairn_condition{condition="replication-failed"}) > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "Some versions cannot be replicated to site {{ $labels.subject }}"
+          action: "'cairn status' says what to do"
+      - alert: CairnReplicationDiffers
+        expr: max by (job, subject) (cairn_condition{condition="replication-differs"}) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "Site {{ $labels.subject }} differs from this store"
+          action: "'cairn status' says what to do"

@@ -21,7 +21,8 @@ func ids(v View) (all []string) {
 func TestFound(t *testing.T) {
 	now := time.Unix(1_800_000_000, 0)
 	well := status.Status{Ready: true, Nodes: []status.Node{{Name: "a", State: "active"}}, Drives: []status.Drive{{Path: "/d", State: "active", Node: "a"}, {Path: "/old", State: "removed"}},
-		Groups: []status.Group{{ID: 1, Leader: "r"}}, Room: &status.Room{Until: now.Add(15 * 24 * time.Hour)}, Redundancy: status.Redundancy{AtRisk: &status.Risk{Objects: 3}}, Keys: &status.Keys{}}
+		Groups: []status.Group{{ID: 1, Leader: "r"}}, Room: &status.Room{Until: now.Add(15 * 24 * time.Hour)}, Redundancy: status.Redundancy{AtRisk: &status.Risk{Objects: 3}}, Keys: &status.Keys{},
+		Replication: []status.Replication{{LagSeconds: 899, Comparison: &status.ReplicationComparison{Differing: 5}}, {LagSeconds: 3000, ThresholdMinutes: 60}, {Paused: true, LagSeconds: 3000, Failed: 1}}}
 	if got := ids(View{Status: &well, Events: &status.Events{Targets: []status.EventLoad{{Target: "t", Kind: "webhook", OldestSeconds: 10}}}, Now: now}); len(got) != 0 {
 		t.Errorf("a store that is well: %q", got)
 	}
@@ -34,7 +35,8 @@ func TestFound(t *testing.T) {
 		Proof:      status.Proof{Violations: []string{"x"}}, Leaving: []status.Leaving{{Who: "node gone", Stuck: true, Why: "last copies"}}, Paused: true,
 		Plans:        []status.Plan{{Class: "STANDARD", Why: "few drives", Matters: true}},
 		Certificates: []status.Certificate{status.NewCertificate(status.CertificateS3, "a", now.Add(24*time.Hour), now)}, Clocks: []string{"node a: its clock is off"},
-		Keys: &status.Keys{Risks: []status.KeyRisk{{ID: "seal-key", Failure: "your seal key", Loses: "all", Do: "export"}}},
+		Replication: []status.Replication{{Site: "east", Error: "unreachable"}, {Site: "north", LagSeconds: 901, Failed: 1, Comparison: &status.ReplicationComparison{Differing: 1, Lacking: 1}}},
+		Keys:        &status.Keys{Risks: []status.KeyRisk{{ID: "seal-key", Failure: "your seal key", Loses: "all", Do: "export"}}},
 	}
 	for _, name := range []string{"keys-missing", "key-service", "data-directory-full", "credentials", "audit"} {
 		ill.Troubles = append(ill.Troubles, status.Trouble{Name: name, Node: "x", Text: "why"})

@@ -8,7 +8,7 @@ import (
 )
 
 // Table returns all conditions, in the order of the manual.
-func Table() []Row { return slices.Concat(ofData(), ofKeys(), ofNodes(), ofDisks()) }
+func Table() []Row { return slices.Concat(ofData(), ofKeys(), ofNodes(), ofDisks(), ofReplication()) }
 
 // ofData returns the conditions of objects and metadata.
 func ofData() []Row {

@@ -34,6 +34,7 @@ type statusCollector struct {
 	events                                  eventDescs
 	certificates                            *prometheus.Desc
 	audit                                   auditDescs
+	replication                             replicationDescs
 }
 
 func newStatusCollector(look func(context.Context) (status.Status, error)) *statusCollector {
@@ -79,6 +80,7 @@ func newStatusCollector(look func(context.Context) (status.Status, error)) *stat
 		events:       newEventDescs(d),
 		moves:        newMoveDescs(d),
 		audit:        newAuditDescs(d),
+		replication:  newReplicationDescs(d),
 	}
 }
 
@@ -108,6 +110,7 @@ func (c *statusCollector) Collect(ch chan<- prometheus.Metric) {
 	c.usage.collect(ch, &s)
 	c.events.collect(ch, s.Events)
 	c.audit.collect(ch, s.Audit)
+	c.replication.collect(ch, &s)
 	for _, d := range s.Drives {
 		node := nodeLabel(&d)
 		if d.State != status.Unknown && d.State != status.Joining {

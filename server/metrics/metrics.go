@@ -32,6 +32,7 @@ type Metrics struct {
 	received *prometheus.CounterVec   // operation
 	sent     *prometheus.CounterVec   // operation
 	inFlight prometheus.Gauge
+	status   *statusCollector // may be nil
 
 	ops struct {
 		sync.RWMutex
@@ -72,7 +73,8 @@ func New(look func(context.Context) (status.Status, error)) *Metrics {
 	m.registry.MustRegister(m.requests, m.seconds, m.received, m.sent, m.inFlight,
 		collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
 	if look != nil {
-		m.registry.MustRegister(newStatusCollector(look))
+		m.status = newStatusCollector(look)
+		m.registry.MustRegister(m.status)
 	}
 	return m
 }

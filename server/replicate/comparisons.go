@@ -21,7 +21,7 @@ const comparisonsPrefix = "comparisons/"
 
 const (
 	compareEvery = 30 * 24 * time.Hour
-	// compareAgain is the pause after a comparison that failed or found differences, so that their condition ends by
+	// compareAgain is the pause after a comparison that failed or found something lacking, so that their condition ends by
 	// itself after a repair.
 	compareAgain    = 24 * time.Hour
 	compareLook     = time.Hour
@@ -70,7 +70,7 @@ func (s *Service) Destinations(ctx context.Context, bucket, site string) ([]stat
 	case bucket != "":
 		return nil, noRules(bucket)
 	}
-	return nil, errs.New(errs.NotFound, "replication", "", "no bucket has an enabled replication rule: add one with 'cairn replication add'")
+	return nil, errs.New(errs.NotFound, "replication", "", "no bucket has an enabled replication rule: add one with 'cairn replication add BUCKET SITE'")
 }
 
 // Compare is Verify, and keeps the result for Status.
@@ -87,14 +87,14 @@ func (s *Service) Compare(ctx context.Context, bucket, destination string, progr
 	if err != nil {
 		return report, err
 	}
-	if !report.Equal {
+	if report.Lacking > 0 {
 		after, err := s.Status(ctx, bucket)
 		if err != nil {
 			return report, err
 		}
-		report.Behind = explains(before, after, destination, report.Differing)
+		report.Behind = explains(before, after, destination, report.Lacking)
 	}
-	result := &status.ReplicationComparison{At: s.cfg.Now().UTC().Truncate(time.Second), Compared: report.Compared, Differing: report.Differing, Behind: report.Behind}
+	result := &status.ReplicationComparison{At: s.cfg.Now().UTC().Truncate(time.Second), Compared: report.Compared, Differing: report.Differing, Lacking: report.Lacking, Behind: report.Behind}
 	return report, rows.Change(ctx, s.cfg.Meta, "replication", func(t *rows.Tx) error { return t.Put(comparisonKey(b, destination), result) })
 }
 
@@ -180,7 +180,7 @@ func due(r *status.Replication, created, now time.Time) bool {
 		return false
 	case c == nil:
 		return now.Sub(created) >= compareEvery
-	case c.Differing > 0:
+	case c.Lacking > 0:
 		return now.Sub(c.At) >= compareAgain
 	default:
 		return now.Sub(c.At) >= compareEvery

@@ -11,8 +11,8 @@ import (
 	"cairn/storage/errs"
 )
 
-// AddRule adds a rule that sends everything in a bucket to a destination, including existing objects. If an earlier call
-// has added one, it is replaced. by is the account that changes the bucket; without an ID, its owner.
+// AddRule adds a rule that sends everything in a bucket to a destination, including existing objects. If an earlier
+// call has added one, it is replaced. by is the account that changes the bucket; without an ID, its owner.
 func (s *Service) AddRule(ctx context.Context, by objects.Account, bucket, destination string, deletes bool) error {
 	name, remote := replication.Split(destination)
 	at, err := s.cfg.Sites.Get(ctx, name)
@@ -89,7 +89,7 @@ func (s *Service) SetDeletes(ctx context.Context, by objects.Account, bucket str
 }
 
 func noRules(bucket string) error {
-	return errs.New(errs.NotFound, "replication", bucket, "the bucket has no enabled replication rule: add one with 'cairn replication add'")
+	return errs.New(errs.NotFound, "replication", bucket, "the bucket has no enabled replication rule: add one with 'cairn replication add BUCKET SITE'")
 }
 
 // changeRules changes a copy of a bucket's rules, tests their destinations, and stores them. Of two concurrent changes,

@@ -52,6 +52,7 @@ func (s *Service) Status(ctx context.Context, bucket string) ([]status.Replicati
 			return nil, err
 		}
 		r := summary(b, id.destination, queues[id], nowMS, now)
+		r.Homeless = b.Home.GetStore() == ""
 		r.At, r.Comparison = now.UTC(), compared[comparisonKey(b, id.destination)]
 		all = append(all, r)
 	}

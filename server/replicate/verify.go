@@ -33,7 +33,8 @@ func (s *Service) Verify(ctx context.Context, bucket, destination string, progre
 	v := &verifier{svc: s, src: s.source(b, destination), rules: b.Replication}
 	v.report.Bucket = bucket
 	v.report.Site, v.report.RemoteBucket = replication.Split(destination)
-	var suspects []Difference
+	// Versions that only the destination has are counted apart. A backup has many, which must not hide what it lacks.
+	var lacking, surplus suspects
 	for after, more := (*metapb.VersionPos)(nil), true; more; {
 		page := &Page{After: after, Rules: v.rules}
 		if page.Rows, more, err = v.src.Rows(ctx, after, nil, pageRows); err != nil {
@@ -47,20 +48,42 @@ func (s *Service) Verify(ctx context.Context, bucket, destination string, progre
 			return v.report, err
 		}
 		v.count(page)
-		v.report.Differing += uint64(len(diffs))
-		suspects = append(suspects, diffs[:min(len(diffs), differencesShown-len(suspects))]...)
+		for _, d := range diffs {
+			if d.Kind == status.DiffersExtra || d.Kind == status.DiffersNotDeleted && !d.Fixable {
+				surplus.add(d)
+			} else {
+				lacking.add(d)
+			}
+		}
+		v.report.Differing = lacking.count + surplus.count
 		if after = page.Through; progress != nil {
 			progress(v.report)
 		}
 	}
-	if suspects, err = v.recheck(ctx, suspects); err != nil {
-		return v.report, err
+	for _, kind := range []*suspects{&lacking, &surplus} {
+		if err := v.recheck(ctx, kind); err != nil {
+			return v.report, err
+		}
 	}
-	for _, d := range suspects {
+	v.report.Differing, v.report.Lacking = lacking.count+surplus.count, lacking.count
+	shown := slices.Concat(lacking.first, surplus.first)
+	for _, d := range shown[:min(len(shown), differencesShown)] {
 		v.report.Differences = append(v.report.Differences, status.ReplicationDifference{Key: string(d.Key), VersionID: d.VersionID, Kind: d.Kind})
 	}
 	v.report.Equal = v.report.Differing == 0
 	return v.report, nil
+}
+
+// suspects counts differences, and keeps the first ones.
+type suspects struct {
+	count uint64
+	first []Difference
+}
+
+func (s *suspects) add(d Difference) {
+	if s.count++; len(s.first) < differencesShown {
+		s.first = append(s.first, d)
+	}
 }
 
 // verifier is the state of one Verify.
@@ -98,31 +121,31 @@ func (v *verifier) compare(ctx context.Context, page *Page) ([]Difference, error
 	}
 }
 
-// recheck returns the differences that remain. It looks again only if it knows all of them.
-func (v *verifier) recheck(ctx context.Context, suspects []Difference) ([]Difference, error) {
-	for n := 0; n < rechecks && len(suspects) > 0 && uint64(len(suspects)) == v.report.Differing; n++ {
+// recheck keeps only the differences that remain. It looks again only if it knows all of them.
+func (v *verifier) recheck(ctx context.Context, s *suspects) error {
+	for n := 0; n < rechecks && s.count > 0 && uint64(len(s.first)) == s.count; n++ {
 		if !sleep(ctx, recheckPause) {
-			return nil, context.Cause(ctx)
+			return context.Cause(ctx)
 		}
 		var still []Difference
-		for _, d := range suspects {
+		for _, d := range s.first {
 			page := &Page{After: rangestate.Before(d.Key), Through: &metapb.VersionPos{Key: d.Key}, Rules: v.rules}
 			if d.Seq != 0 && d.Seq+1 != 0 {
 				page.After.Seq, page.Through.Seq = d.Seq+1, d.Seq
 			}
 			var err error
 			if page.Rows, _, err = v.src.Rows(ctx, page.After, page.Through, pageRows); err != nil {
-				return nil, err
+				return err
 			}
 			diffs, err := v.compare(ctx, page)
 			if err != nil {
-				return nil, err
+				return err
 			}
 			if len(diffs) > 0 {
 				still = append(still, diffs[0])
 			}
 		}
-		suspects, v.report.Differing = still, uint64(len(still))
+		s.first, s.count = still, uint64(len(still))
 	}
-	return suspects, nil
+	return nil
 }

@@ -25,7 +25,7 @@ func Explain(err error) string {
 func causeOfResponse(e *Error) string {
 	switch {
 	case e.Code == "InvalidAccessKeyId", e.Code == "ExpiredToken", e.Code == "InvalidToken":
-		return "the site rejects the credentials, because the access key is unknown, disabled or expired: enable it there, or give 'cairn site add --replace' a new one"
+		return "the site rejects the credentials, because the access key is unknown, disabled or expired: enable it there, or register the site again with --replace and a new key"
 	case e.Code == "SignatureDoesNotMatch":
 		return "the site rejects the credentials: check the secret key, and that no proxy changes the Host header"
 	case e.Code == "RequestTimeTooSkewed":
@@ -35,7 +35,7 @@ func causeOfResponse(e *Error) string {
 	case e.Code == "NoSuchBucket":
 		return "the destination bucket does not exist: create it there, with versioning"
 	case e.wrongRegion():
-		return "the site is in region " + e.Region + ": register it again with 'cairn site add --replace'"
+		return "the site is in region " + e.Region + ": register it again with --replace"
 	case e.Status == http.StatusInsufficientStorage:
 		return "the site is full: add drives there, or delete objects"
 	case e.Status >= http.StatusInternalServerError && e.Status != http.StatusNotImplemented:
@@ -63,7 +63,7 @@ func causeOfConnection(err error) string {
 	case errors.As(err, &own):
 		return ""
 	case errors.As(err, &authority):
-		return "the site's TLS certificate is signed by an unknown authority: give 'cairn site add' the authority's certificate with --ca"
+		return "the site's TLS certificate is signed by an unknown authority: register the site with --ca and the authority's certificate"
 	case errors.As(err, &host):
 		return "the site's TLS certificate is for another host name: use a name from the certificate in the endpoint"
 	case errors.As(err, &invalid) && invalid.Reason == x509.Expired:

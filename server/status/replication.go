@@ -30,6 +30,7 @@ type Replication struct {
 	ErrorSince time.Time            `json:"error_since,omitzero"`
 	Failures   []ReplicationFailure `json:"failures,omitempty"` // the first ones
 
+	Homeless   bool                   `json:"homeless,omitempty"`   // the bucket has no home site, so several sites may accept its writes
 	At         time.Time              `json:"at"`                   // when the queues were read
 	Comparison *ReplicationComparison `json:"comparison,omitempty"` // the last one
 }
@@ -40,6 +41,7 @@ type ReplicationComparison struct {
 	At        time.Time `json:"at"`
 	Compared  uint64    `json:"compared"`
 	Differing uint64    `json:"differing"`
+	Lacking   uint64    `json:"lacking"`
 	Behind    bool      `json:"behind,omitempty"`
 }
 
@@ -81,7 +83,8 @@ type ReplicationReport struct {
 	Bytes        uint64 `json:"bytes"`    // their size
 	Skipped      uint64 `json:"skipped"`  // versions and delete markers that no rule selects
 	Differing    uint64 `json:"differing"`
-	Behind       bool   `json:"behind,omitempty"` // changes that had not arrived yet may explain all differences
+	Lacking      uint64 `json:"lacking"`          // of Differing: all except versions that only the destination has, and that no rule removes
+	Behind       bool   `json:"behind,omitempty"` // changes that had not arrived yet may explain all of Lacking
 
 	Differences []ReplicationDifference `json:"differences,omitempty"` // the first ones
 }

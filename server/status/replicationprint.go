@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 	"text/tabwriter"
 	"time"
@@ -23,9 +24,9 @@ func (r *Replication) Threshold() time.Duration {
 // Late reports whether the lag is above the threshold.
 func (r *Replication) Late() bool { return !r.Paused && duration(r.LagSeconds) > r.Threshold() }
 
-// Differs reports whether the last comparison found differences that the queues did not explain.
+// Differs reports whether the last comparison found that the destination lacks something that was not queued.
 func (r *Replication) Differs() bool {
-	return !r.Paused && r.Comparison != nil && r.Comparison.Differing > 0 && !r.Comparison.Behind
+	return !r.Paused && r.Comparison != nil && r.Comparison.Lacking > 0 && !r.Comparison.Behind
 }
 
 func (r *Replication) state() string {
@@ -52,6 +53,8 @@ func (c *ReplicationComparison) text() string {
 		return "never"
 	case c.Differing == 0:
 		return "equal on " + c.At.UTC().Format(time.DateOnly)
+	case c.Lacking == 0:
+		return fmt.Sprintf("%d more there on %s", c.Differing, c.At.UTC().Format(time.DateOnly))
 	case c.Behind:
 		return "behind on " + c.At.UTC().Format(time.DateOnly)
 	}
@@ -78,6 +81,9 @@ func PrintReplication(w io.Writer, all []Replication) {
 		if problems := all[i].problems(); len(problems) > 0 {
 			fmt.Fprintf(w, "\n%s to %s:\n  %s\n", all[i].Bucket, all[i].Destination(), strings.Join(problems, "\n  "))
 		}
+	}
+	if slices.ContainsFunc(all, func(r Replication) bool { return r.Homeless }) {
+		fmt.Fprintln(w, "\nIf clients write to a bucket on two sites, If-None-Match can succeed on both. A home site prevents that (docs/replication.md).")
 	}
 }
 

@@ -54,7 +54,7 @@ func duration(s float64) time.Duration { return time.Duration(s * float64(time.S
 // PrintSites writes a table of sites.
 func PrintSites(w io.Writer, all []Site) {
 	if len(all) == 0 {
-		fmt.Fprintln(w, "No sites. To register one, run 'cairn site add' (docs/replication.md).")
+		fmt.Fprintln(w, "No sites. To register one, see 'cairn site add --help' and docs/replication.md.")
 		return
 	}
 	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)

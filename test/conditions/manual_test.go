@@ -23,7 +23,7 @@ var blocks = regexp.MustCompile("(?ms)^(?:<!-- ([a-z: ]+) -->\n)?[ ]*```sh\n(.*?
 func otherPages() map[string]string {
 	const developers = "its commands are for developers: make and go test"
 	return map[string]string{
-		"access": "TestAccessAsTold runs the whole page", "benchmarks": developers, "durability": developers, "terraform": developers,
+		"access": "TestAccessAsTold runs the whole page", "replication": "TestReplicationAsTold runs the whole page", "benchmarks": developers, "durability": developers, "terraform": developers,
 	}
 }
 

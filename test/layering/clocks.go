@@ -145,6 +145,9 @@ func clockDecisions() map[string]string {
 		"server/events.addState":           shown,
 		"server/events.from":               shown,
 		"server/metrics.*":                 shown,
+		"server/replicate.due":             early,
+		"server/site.tryCairn":             "it measures clocks",
+		"server/site.tryS3":                "it measures clocks",
 		"server/status.*":                  shown,
 		"server/target/webhook.retryAfter": "the pause has a limit",
 

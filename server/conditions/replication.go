@@ -1,0 +1,66 @@
+package conditions
+
+import (
+	"fmt"
+	"time"
+
+	"cairn/server/status"
+)
+
+// ofReplication returns the conditions of sites. Each exists once for a site, however many buckets it affects.
+func ofReplication() []Row {
+	return []Row{{
+		Name: "replication-interrupted", Severity: status.Warning, After: 5 * time.Minute,
+		When:  "a site is unreachable or rejects replication, because of its credentials, permissions, clock or versioning",
+		Title: "Replication to site %s is interrupted",
+		find: ofSites(func(r *status.Replication) bool { return r.Error != "" }, func(r *status.Replication, f *found) {
+			f.text, f.since = fmt.Sprintf("Changes of the bucket %s stay queued: %s", r.Bucket, r.Error), &r.ErrorSince
+		}),
+	}, {
+		Name: "replication-lag", Severity: status.Warning, After: time.Minute,
+		When:  "a change has not reached a site after 15 minutes, or after the threshold of its rule",
+		Title: "Replication to site %s is late",
+		find: ofSites(func(r *status.Replication) bool { return r.Late() && r.Error == "" }, func(r *status.Replication, f *found) {
+			f.text = fmt.Sprintf("Changes of the bucket %s have waited for more than %.0f minutes. Check the network and the site's bandwidth limit. 'cairn replication status %[1]s' shows what is left", r.Bucket, r.Threshold().Minutes())
+		}),
+	}, {
+		Name: "replication-failed", Severity: status.Warning, After: 10 * time.Minute,
+		When:  "a site has rejected some versions, or they cannot be read",
+		Title: "Some versions cannot be replicated to site %s",
+		find: ofSites(func(r *status.Replication) bool { return r.Failed > 0 }, func(r *status.Replication, f *found) {
+			f.text = fmt.Sprintf("'cairn replication status %s' lists them with the reasons. cairn retries them: remove the cause, or delete these versions", r.Bucket)
+		}),
+	}, {
+		Name: "replication-differs", Severity: status.Warning,
+		When:  "a comparison found versions that a site lacks, or has in another state",
+		Title: "Site %s differs from this store",
+		find: ofSites((*status.Replication).Differs, func(r *status.Replication, f *found) {
+			f.text, f.since = fmt.Sprintf("'cairn replication verify %s' lists the differences and what to do. The alarm ends when a comparison no longer finds them", r.Bucket), &r.Comparison.At
+		}),
+	}}
+}
+
+// ofSites returns a function that finds the sites with a destination for which is returns true. The first one describes
+// the condition.
+func ofSites(is func(*status.Replication) bool, describe func(*status.Replication, *found)) func(*View) []found {
+	return func(v *View) (all []found) {
+		affected := map[string]int{}
+		for i := range v.Status.Replication {
+			r := &v.Status.Replication[i]
+			if r.Paused || !is(r) {
+				continue
+			}
+			if affected[r.Site]++; affected[r.Site] == 1 {
+				f := found{subject: r.Site}
+				describe(r, &f)
+				all = append(all, f)
+			}
+		}
+		for i := range all {
+			if n := affected[all[i].subject]; n > 1 {
+				all[i].text += fmt.Sprintf(". This affects %d destination buckets", n)
+			}
+		}
+		return all
+	}
+}
