@@ -104,11 +104,12 @@ func (m *Machine) requeue(id queueID, q *metapb.QueueRow, at *metapb.VersionPos)
 		if err := m.store(id.bucket, at.Key, row, isCurrent); err != nil {
 			return err
 		}
-	} else if e, _, err := m.entry(id, s.Change); err != nil || e != nil {
+	}
+	q.Walked = max(q.Walked, row.Sync.Change) // also if the entry exists: it has the time of a later change
+	if e, _, err := m.entry(id, row.Sync.Change); err != nil || e != nil {
 		return err
 	}
 	q.Rewinds++
-	q.Walked = max(q.Walked, row.Sync.Change)
 	return m.addEntry(id, q, row.Sync.Change, &metapb.QueueEntry{Key: at.Key, VersionSeq: at.Seq, TimeMs: q.BehindMs, Size: row.Size})
 }
 

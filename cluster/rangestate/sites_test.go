@@ -238,7 +238,12 @@ func (w *mesh) send(s *mSite, g cluster.GroupID, destination string, seq uint64,
 		w.t.Fatalf("%s has an entry for %q %d, and no row", s.name, e.Key, e.VersionSeq)
 	}
 	w.messages = append(w.messages, func() {
-		res := w.site(destination).receive(string(e.Key), row)
+		to, name := w.site(destination), mName{string(e.Key), e.VersionSeq}
+		before := to.row(name)
+		res := to.receive(name.key, row)
+		if before.GetAttributes().GetLegalHold() && before.RemovedMs == 0 && before.Sync.GetHoldAt() > row.GetSync().GetHoldAt() && to.row(name).RemovedMs != 0 {
+			w.t.Fatalf("%s has deleted %v in spite of its legal hold", to.name, name)
+		}
 		op := &metapb.SettleEntriesOp{Bucket: 1, Destination: destination, Done: []uint64{seq}}
 		if w.seen[res.Replica.String()]++; !res.Ok {
 			if k := errs.Kind(res.Kind); k != errs.ObjectLocked && res.Replica != metapb.ReplicaOutcome_REPLICA_AHEAD {
@@ -340,28 +345,28 @@ func (w *mesh) watch(s *mSite) {
 
 // watchReports checks that a site never reports a write as arrived before it has.
 func (w *mesh) watchReports(s *mSite) {
-	oldest := map[string]int64{}
+	oldest, backfill := map[string]int64{}, map[string]bool{}
 	for _, g := range s.groups() {
 		for _, q := range s.queues(g) {
 			if _, ok := oldest[q.Destination]; !ok {
 				oldest[q.Destination] = s.now + 1
 			}
-			if q.OldestMs != 0 {
+			if backfill[q.Destination] = backfill[q.Destination] || q.Backfill; q.OldestMs != 0 {
 				oldest[q.Destination] = min(oldest[q.Destination], q.OldestMs)
 			}
 		}
 	}
 	for _, write := range s.writes[max(0, len(s.writes)-10):] {
 		row := s.row(write.mName)
-		status := metapb.ReplicationStatus_NOT_REPLICATED
-		if row.RemovedMs == 0 {
-			id := idOfRow(row)
-			shown, _ := s.viewOf(s.route(cluster.Pos{Bucket: 1, Key: storage.Key(write.key)})).Object(1, storage.Key(write.key), &id)
-			status = shown.GetSync().GetStatus()
-			w.seen[status.String()]++
+		if row.RemovedMs != 0 {
+			continue
 		}
+		id := idOfRow(row)
+		shown, _ := s.viewOf(s.route(cluster.Pos{Bucket: 1, Key: storage.Key(write.key)})).Object(1, storage.Key(write.key), &id)
+		status := shown.GetSync().GetStatus()
+		w.seen[status.String()]++
 		for destination, ms := range oldest {
-			if (write.ms < ms || status == metapb.ReplicationStatus_COMPLETED) && w.site(destination).row(write.mName) == nil {
+			if (write.ms < ms && !backfill[destination] || status == metapb.ReplicationStatus_COMPLETED) && w.site(destination).row(write.mName) == nil {
 				w.t.Fatalf("%s does not have %v of %s, whose status is %v, although all before %d has arrived", destination, write, s.name, status, ms)
 			}
 		}
@@ -418,10 +423,13 @@ func runMesh(t *testing.T, seed uint64, seen map[string]int) {
 			w.null = mWrite{mName{"a", res.VersionSeq}, res.TimeMs}
 		}
 		s.bucket(1, metapb.Versioning_VERSIONING_ENABLED)
-		s.ok(s.put(1, "b", 10))
+		s.writes = append(s.writes, mWrite{mName{"b", s.ok(s.put(1, "b", 10)).VersionSeq}, s.now})
 		s.chunks += 2
 		limit := uint64(3 + w.rnd.IntN(30))
 		s.configure(func(b *metapb.BucketRow) { b.Replication.QueueMax = limit }, w.sites...)
+		if w.rnd.IntN(2) == 0 { // during the walk for existing objects
+			s.split(testGroup, 1, "b")
+		}
 	}
 	for step := range 400 {
 		s := w.sites[w.rnd.IntN(len(w.sites))]
