@@ -103,6 +103,11 @@ brokers: ## destinations of events with a real RabbitMQ and PostgreSQL (test/too
 openbao: ## keys in another Vault or OpenBao (BAO=its binary) than make e2e builds, killed under load
 	$(GO) test -tags e2e -count=1 -timeout $(TEST_TIMEOUT) -v -run '^TestVault$$' ./test/e2e
 
+.PHONY: sites-s3
+sites-s3: ## replication to MinIO and a Versity gateway (MINIO and VERSITY name their binaries)
+	@test -x "$$MINIO" -a -x "$$VERSITY" || { echo "set MINIO to the path of a minio binary, and VERSITY to that of versitygw"; exit 1; }
+	$(GO) test -tags stores -count=1 -timeout $(TEST_TIMEOUT) -v -run '^TestOtherStores$$' ./test/sites
+
 .PHONY: conformance
 conformance: ## the public Ceph S3 suite with AWS's responses against one process (S3TESTS=a checkout of it; AWS=0: with its own)
 	test/conformance/run.sh
@@ -118,7 +123,7 @@ bench-micro: ## small benchmarks of the hot path next to those of the last relea
 .PHONY: lint
 lint: ## gofmt, vet, layering
 	@test -z "$$(gofmt -l cmd server storage cluster s3api proto test packaging)" || { gofmt -l cmd server storage cluster s3api proto test packaging; exit 1; }
-	$(GO) vet -tags 'e2e long scale compose brokers dist' ./...
+	$(GO) vet -tags 'e2e long scale compose brokers dist stores' ./...
 	$(GO) test -count=1 ./test/layering
 
 .PHONY: staticcheck

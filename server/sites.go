@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"cairn/server/admin"
+	"cairn/server/replicate/plain"
 	"cairn/server/site"
 	"cairn/server/status"
 	"cairn/storage/errs"
@@ -114,7 +115,12 @@ func (s *Server) testSite(ctx context.Context, at *site.Site, bucket string) (st
 
 // probe returns the features that a site of kind s3 rejects.
 func (s *Server) probe(ctx context.Context, at site.Site, bucket string) ([]string, error) {
-	return nil, fmt.Errorf("sites of kind s3 are not supported yet")
+	link, err := s.core.Sites.Try(at)
+	if err != nil {
+		return nil, err
+	}
+	defer link.Close()
+	return plain.Probe(ctx, link, bucket)
 }
 
 // plainBucket reports whether the name of a bucket at another site can be part of a URL as it is.

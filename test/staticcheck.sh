@@ -18,6 +18,6 @@ git diff --unified=0 "$since" -- '*.go' | awk '
            for (i = 0; i < lines; i++) print file ":" first + i }' >"$work/new"
 
 code=0
-go run "honnef.co/go/tools/cmd/staticcheck@$version" -tags 'e2e long scale compose brokers dist' "${@:-./...}" >"$work/found" || code=$?
+go run "honnef.co/go/tools/cmd/staticcheck@$version" -tags 'e2e long scale compose brokers dist stores' "${@:-./...}" >"$work/found" || code=$?
 [ "$code" -le 1 ] || { cat "$work/found"; exit "$code"; } # 1: there are findings
 awk -F: 'NR == FNR { new[$0]; next } $1 ":" $2 in new { print; found = 1 } END { exit found }' "$work/new" "$work/found"

@@ -25,7 +25,7 @@ func (v *Verifier) Sign(r *Request, k Keys, region, service string, at time.Time
 	}
 	names := []string{"host"}
 	for name := range r.Header {
-		if strings.HasPrefix(name, "X-Amz-") {
+		if r.SignAll || strings.HasPrefix(name, "X-Amz-") {
 			names = append(names, strings.ToLower(name))
 		}
 	}

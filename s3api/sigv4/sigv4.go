@@ -63,6 +63,8 @@ type Request struct {
 	// BodySHA256 is the SHA-256 of the body, in lower-case hex, for services whose clients sign it without sending it. "":
 	// the hash is not known yet, and clients send it, as for S3.
 	BodySHA256 string
+	// SignAll makes Sign cover every header, instead of only Host and those that begin with X-Amz-.
+	SignAll bool
 }
 
 // Auth contains the unverified claims of a request. The strings alias the request's headers and query.

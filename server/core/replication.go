@@ -2,6 +2,7 @@ package core
 
 import (
 	"cairn/server/replicate"
+	"cairn/server/replicate/plain"
 	"cairn/server/site"
 )
 
@@ -15,5 +16,8 @@ func (c *Core) makeReplication() {
 
 // openDestination returns a bucket at a site, for the kind of that site.
 func openDestination(link *site.Link, bucket string) replicate.Destination {
+	if link.Site.Kind == site.S3 {
+		return plain.Open(link, bucket)
+	}
 	return replicate.Peer(link, bucket)
 }

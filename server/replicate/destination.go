@@ -29,16 +29,25 @@ type Destination interface {
 // Change is an entry of a queue.
 type Change struct {
 	*metapb.QueueEntry
-	Err error // the result
+	// Quick means that the change is in the lane of small versions, where Send must not wait for a large one: see
+	// ErrLarge.
+	Quick bool
+	Err   error // the result
 
 	seq uint64 // in the queue
 }
+
+// ErrLarge is the result of a quick change that depends on the transfer of a large version. The change is sent again
+// outside of its lane.
+var ErrLarge = errors.New("it waits for a large version of the same key")
 
 // Page contains all rows of a bucket after one position and through another one; nil is the bucket's start or end.
 type Page struct {
 	After, Through *metapb.VersionPos
 	Rows           []*metapb.KeyedRow
 	Rules          *metapb.ReplicationConfig // read-only
+	// Only contains the rows in which a walk is interested, in their order; nil: all, and what only the destination has.
+	Only []*metapb.VersionPos
 }
 
 // Difference is a version that differs between a bucket and a destination.
@@ -57,14 +66,17 @@ type Source struct {
 	Destination string // see replication.Destination
 	Store       string // ID of this store
 	Home        *metapb.BucketHome
+	ObjectLock  bool
 
+	keys    *keyLocks
 	objects *objects.Store
 	meta    *metaclient.Client
 }
 
 func (s *Service) source(b *metapb.SysBucket, destination string) *Source {
 	return &Source{
-		Bucket: storage.BucketID(b.Id), Name: b.Name, Destination: destination, Store: s.cfg.Meta.StoreID(), Home: b.Home, objects: s.cfg.Objects, meta: s.cfg.Meta,
+		Bucket: storage.BucketID(b.Id), Name: b.Name, Destination: destination, Store: s.cfg.Meta.StoreID(), Home: b.Home, ObjectLock: b.ObjectLock,
+		keys: &s.keys, objects: s.cfg.Objects, meta: s.cfg.Meta,
 	}
 }
 

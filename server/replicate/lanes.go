@@ -22,6 +22,8 @@ const (
 	// rewindEvery is how often a lane that has reached the end of its queue reads it from the start. It may have skipped
 	// an entry that a walk added again while its last result was being recorded.
 	rewindEvery = 30 * time.Second
+	// movedMax is how many batches can leave the lane of small versions because of ErrLarge. Then the lane waits.
+	movedMax = 64
 )
 
 // lane is a part of a queue's entries, which is sent independently of the others.
@@ -63,7 +65,7 @@ func (d *sender) claimed(page *metapb.EntriesPage, large bool) (changes []*Chang
 func (d *sender) sendWaiting(ctx context.Context, wake chan struct{}, l lane) {
 	var running sync.WaitGroup
 	defer running.Wait()
-	free := make(turn, l.transfers)
+	free, moved := make(turn, l.transfers), make(turn, movedMax)
 	var versions versionLocks
 	var after, rewinds uint64
 	var rewound time.Time
@@ -90,12 +92,25 @@ func (d *sender) sendWaiting(ctx context.Context, wake chan struct{}, l lane) {
 				if l.large {
 					defer versions.lock(batch[0].VersionSeq)()
 				}
-				d.deliver(ctx, l.slots, batch, attemptsMax)
+				setQuick(batch, !l.large)
+				if rest := d.deliver(ctx, l.slots, batch, attemptsMax); len(rest) > 0 && moved.take(ctx) {
+					running.Go(func() {
+						defer moved.end()
+						setQuick(rest, false)
+						d.deliver(ctx, d.svc.large, rest, attemptsMax)
+					})
+				}
 			})
 		}
 		if more {
 			after = page.Seqs[len(page.Seqs)-1]
 		}
+	}
+}
+
+func setQuick(changes []*Change, quick bool) {
+	for _, c := range changes {
+		c.Quick = quick
 	}
 }
 
@@ -162,8 +177,9 @@ func (d *sender) retry(ctx context.Context, batch []*Change) {
 	}
 }
 
-// deliver sends a batch and records the results. It waits out any outage of the destination.
-func (d *sender) deliver(ctx context.Context, slots turn, batch []*Change, attempts int) {
+// deliver sends a batch and records the results. It waits out any outage of the destination. It returns the changes
+// whose result is ErrLarge, without recording that.
+func (d *sender) deliver(ctx context.Context, slots turn, batch []*Change, attempts int) (large []*Change) {
 	refused := false
 	for n, pause := 1, retryMin; ctx.Err() == nil; n, pause = n+1, min(2*pause, retryMax) {
 		err := d.attempt(ctx, slots, batch)
@@ -174,7 +190,7 @@ func (d *sender) deliver(ctx context.Context, slots turn, batch []*Change, attem
 			continue
 		}
 		if (err != nil || refused) && !d.reach(ctx, time.Now()) {
-			return
+			return nil
 		}
 		refused = false
 		var again, over []*Change
@@ -182,17 +198,21 @@ func (d *sender) deliver(ctx context.Context, slots turn, batch []*Change, attem
 			if err != nil {
 				c.Err = err
 			}
-			if n < attempts && (err != nil || passing(c.Err)) {
+			switch {
+			case errors.Is(c.Err, ErrLarge):
+				large = append(large, c)
+			case n < attempts && (err != nil || passing(c.Err)):
 				again = append(again, c)
-			} else {
+			default:
 				over = append(over, c)
 			}
 		}
 		d.finish(ctx, over)
 		if batch = again; len(batch) == 0 || !sleep(ctx, pause) {
-			return
+			break
 		}
 	}
+	return large
 }
 
 // crowded reports whether a site has rejected a request because it is too busy or full.

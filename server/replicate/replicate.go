@@ -71,6 +71,7 @@ type Service struct {
 	batches turn
 	large   turn
 	queued  atomic.Bool // a range that this node leads has a queue
+	keys    keyLocks
 
 	// Only Run uses these.
 	senders map[queueID]*sender

@@ -109,6 +109,7 @@ func (d *sender) lacking(ctx context.Context, q *metapb.QueueRow, page *Page) (a
 	if len(selected) == 0 {
 		return all, nil
 	}
+	page.Only = selected
 	diffs, err := to.Compare(ctx, src, page)
 	for _, diff := range diffs {
 		at := &metapb.VersionPos{Key: bytes.Clone(diff.Key), Seq: diff.Seq}

@@ -79,8 +79,8 @@ type Request struct {
 	// Stream writes a body of exactly Size bytes instead, which is signed chunk by chunk. It has returned when Do does.
 	Stream func(w io.Writer) error
 	Size   int64
-	// Unsigned sends the stream as it is, for stores that reject signed chunks.
-	Unsigned bool
+	// SHA256 is the hash of the stream, if it is known. The stream is then signed as a whole, which every store accepts.
+	SHA256 []byte
 }
 
 // Error is an error response of a site.
@@ -186,8 +186,8 @@ func (l *Link) prepare(ctx context.Context, r *Request) (req *http.Request, fini
 	if req.Header == nil {
 		req.Header = http.Header{}
 	}
-	req.Header.Set("User-Agent", "cairn-replication")
-	signed := &sigv4.Request{Method: r.Method, Path: path, Query: r.Query, Header: req.Header, Host: host, ContentLength: -1}
+	defer req.Header.Set("User-Agent", "cairn-replication") // after signing, because proxies change it
+	signed := &sigv4.Request{Method: r.Method, Path: path, Query: r.Query, Header: req.Header, Host: host, ContentLength: -1, SignAll: true}
 	keys := sigv4.Keys{AccessKey: l.Site.AccessKey, SecretKey: l.Site.SecretKey}
 	switch {
 	case r.Stream == nil || r.Size == 0:
@@ -198,7 +198,8 @@ func (l *Link) prepare(ctx context.Context, r *Request) (req *http.Request, fini
 			req.Body = io.NopCloser(bytes.NewReader(r.Body))
 		}
 		return req, func() error { return nil }
-	case r.Unsigned:
+	case r.SHA256 != nil:
+		signed.BodySHA256 = hex.EncodeToString(r.SHA256)
 		l.signer.Sign(signed, keys, l.Site.Region, "s3", l.now())
 		req.ContentLength = r.Size
 		req.Body, finish = piped(r.Stream)

@@ -49,6 +49,7 @@ func clockDecisions() map[string]string {
 		"cluster/rangestate.observe":      "a version that seems too far ahead is refused, changes nothing, and is sent again",
 		"cluster/rangestate.requestWalk":  shown,
 		"server/replicate.summary":        shown,
+		"server/replicate/plain.*":        "it takes the destination's clock, by which that store itself ends a retention",
 		"server/replicate.test":           "it reports the difference, and the changes stay queued",
 		"server/replicate.watchThreshold": "it only causes an event about a delay",
 		"cluster/rangestate.sureOf":       "it takes the earlier of the range's time and the proven one. Before format 3, s3api/objects asks for the proven one",

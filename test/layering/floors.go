@@ -85,6 +85,8 @@ func floors() map[string]string {
 		"server/delivery":    "6b",
 		"server/links":       "6b",
 		"server/smart":       "6b",
+		// kinds of destinations
+		"server/replicate/plain": "6c",
 		// 7: faces.
 		"s3api":             "7",
 		"s3api/iamapi":      "7b",
@@ -128,7 +130,7 @@ func floors() map[string]string {
 // choice of library stays in one place. A library without an entry is free.
 func libraries() map[string][]string {
 	return map[string][]string{
-		"net/http":                           {"s3api", "s3api/sigv4", "s3api/s3err", "s3api/s3xml", "s3api/query", "s3api/awsjson", "s3api/sts", "server", "server/admin", "server/site", "server/console", "server/metrics", "server/target/aws", "server/target/webhook", "server/target/mail", "server/keyservice", "server/traces", "cmd/cairn/cli"},
+		"net/http":                           {"s3api", "s3api/sigv4", "s3api/s3err", "s3api/s3xml", "s3api/query", "s3api/awsjson", "s3api/sts", "server", "server/admin", "server/site", "server/replicate/plain", "server/console", "server/metrics", "server/target/aws", "server/target/webhook", "server/target/mail", "server/keyservice", "server/traces", "cmd/cairn/cli"},
 		"github.com/hashicorp/raft":          {"cluster/multiraft", "cluster/raftlog", "cluster/raftrpc"},
 		"github.com/alecthomas/kong":         {"server/config", "cmd/cairn/cli"},
 		"github.com/goccy/go-yaml":           {"server/config"},
