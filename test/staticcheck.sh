@@ -17,7 +17,10 @@ git diff --unified=0 "$since" -- '*.go' | awk '
   /^@@ / { split($3, new, ","); first = substr(new[1], 2); lines = new[2] == "" ? 1 : new[2]
            for (i = 0; i < lines; i++) print file ":" first + i }' >"$work/new"
 
+# Not go run, which exits with 1 after every failure, as staticcheck does for findings.
+GOBIN=$work go install "honnef.co/go/tools/cmd/staticcheck@$version"
 code=0
-go run "honnef.co/go/tools/cmd/staticcheck@$version" -tags 'e2e long scale compose brokers dist stores' "${@:-./...}" >"$work/found" || code=$?
+"$work/staticcheck" -tags 'e2e long scale compose brokers dist stores' "${@:-./...}" >"$work/found" || code=$?
 [ "$code" -le 1 ] || { cat "$work/found"; exit "$code"; } # 1: there are findings
+if grep -E '\((compile|config)\)$' "$work/found"; then exit 1; fi # such packages were not checked
 awk -F: 'NR == FNR { new[$0]; next } $1 ":" $2 in new { print; found = 1 } END { exit found }' "$work/new" "$work/found"
