@@ -4,6 +4,7 @@ package e2e
 
 import (
 	"context"
+	"encoding/json"
 	"fmt"
 	"net"
 	"net/http"
@@ -98,8 +99,15 @@ func TestUpgradeOfOneProcess(t *testing.T) {
 	}{{1, released}, {2, releasedLater}} {
 		t.Run(fmt.Sprint("format ", from.format), func(t *testing.T) {
 			p := prepare(t, "--zones", "3", "--drives-per-zone", "2", "--restore-time-max", "1ms").runs(from.bin)
+			console, password := freePorts(t, 1)[0], ""
+			if from.format >= 2 {
+				p.args = append(p.args, "--console-listen", console)
+			}
 			p.start()
 			e := fillStore(t, p)
+			if from.format >= 2 {
+				password = p.newPassword("reader")
+			}
 			for _, bin := range []func() (string, error){build, from.bin, build} {
 				p.stop(startTimeout)
 				p.runs(bin).start()
@@ -119,9 +127,41 @@ func TestUpgradeOfOneProcess(t *testing.T) {
 			e.same(p, "after the released binary was refused")
 			if from.format == 1 {
 				e.encrypt(p)
+				return
+			}
+			// 409 accepts the password, and asks the user to choose a new one.
+			if right, wrong := signInStatus(t, console, "reader", password), signInStatus(t, console, "reader", password+"x"); right != 409 || wrong != 401 {
+				t.Errorf("the password that the released binary stored: %d, and a wrong one: %d", right, wrong)
 			}
 		})
 	}
+}
+
+// newPassword creates a password for a user.
+func (p *process) newPassword(user string) string {
+	p.t.Helper()
+	code, out, why := p.admins("user", "password", user, "--json")
+	var made struct{ Password string }
+	if err := json.Unmarshal([]byte(out), &made); code != 0 || err != nil || made.Password == "" {
+		p.t.Fatalf("a password: %v %s", err, why)
+	}
+	return made.Password
+}
+
+// signInStatus returns the HTTP status of a sign-in to the console.
+func signInStatus(t *testing.T, console, user, password string) int {
+	t.Helper()
+	req, err := http.NewRequestWithContext(t.Context(), http.MethodPost, "http://"+console+"/api/session", strings.NewReader(fmt.Sprintf(`{"name":%q,"secret":%q}`, user, password)))
+	if err != nil {
+		t.Fatal(err)
+	}
+	req.Header.Set("X-Cairn-Console", "1")
+	resp, err := http.DefaultClient.Do(req)
+	if err != nil {
+		t.Fatal(err)
+	}
+	resp.Body.Close()
+	return resp.StatusCode
 }
 
 // encrypt has everything encrypted that the released binary stored: it stays the same.
