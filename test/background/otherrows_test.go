@@ -8,6 +8,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
+	"cairn/server/config"
 	"cairn/server/core"
 	"cairn/server/verify"
 	"cairn/storage/vfsx"
@@ -30,7 +31,8 @@ func TestReplicaWithOtherRows(t *testing.T) {
 func otherRows(t *testing.T, key string, drive int) {
 	fs := vfsx.NewMem()
 	begin := func() *core.Core {
-		c, err := harness.Open(t.Context(), harness.Options{FS: fs, Dir: "/data", Zones: 5, DrivesPerZone: 1, Workers: true})
+		c, err := harness.Open(t.Context(), harness.Options{FS: fs, Dir: "/data", Zones: 5, DrivesPerZone: 1, Workers: true,
+			Config: func(c *config.Config) { c.EncryptMetadata = false }}) // the test opens the files of a replica itself
 		if err != nil {
 			t.Fatal(err)
 		}
