@@ -165,7 +165,7 @@ func TestNotificationRefusals(t *testing.T) {
 		"unknown element":   {"<Other/>", "MalformedXML", ""},
 		"no event":          {"<QueueConfiguration><Queue>arn:aws:sqs:us-east-1:1:mine</Queue></QueueConfiguration>", "MalformedXML", ""},
 		"unknown event":     {queueRule("a", "mine", "s3:ObjectEaten:*", ""), "InvalidArgument", "Event"},
-		"replication":       {queueRule("a", "mine", "s3:Replication:*", ""), "NotImplemented", ""},
+		"replication":       {queueRule("a", "mine", "s3:Replication:OperationNotTracked", ""), "NotImplemented", ""},
 		"reduced":           {queueRule("a", "mine", "s3:ReducedRedundancyLostObject", ""), "NotImplemented", ""},
 		"role":              {"<CloudFunctionConfiguration><CloudFunction>arn:aws:lambda:us-east-1:1:function:mine</CloudFunction><InvocationRole>arn</InvocationRole><Event>" + put + "</Event></CloudFunctionConfiguration>", "NotImplemented", ""},
 		"no ARN":            {strings.ReplaceAll(queueRule("a", "mine", put, ""), "arn:aws:sqs:", "arn:aws:mail:"), "InvalidArgument", "ARN"},

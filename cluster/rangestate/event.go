@@ -95,7 +95,7 @@ func (m *Machine) wanted(b *metapb.BucketRow, kind notification.Type, bucket uin
 			at = rule
 		}
 	})
-	e := event{kind: kind, bridge: on.rules.EventBridge()}
+	e := event{kind: kind, bridge: on.rules.EventBridge() && kind.Bridged()}
 	if at >= 0 {
 		e.target, e.rule = on.targets[at], b.Events.Config.Rules[at].Id
 	}

@@ -1,6 +1,9 @@
 package rangestate
 
 import (
+	"slices"
+	"time"
+
 	"cairn/proto/metapb"
 	"cairn/s3api/notification"
 	"cairn/s3api/replication"
@@ -115,30 +118,44 @@ func (m *Machine) entryFailed(id queueID, q *metapb.QueueRow, f *metapb.FailedEn
 	return m.tellEntry(notification.ReplicationFailed, id, e, res)
 }
 
+// entryLate marks an entry if it has missed the threshold of its own rule. The sender does not know that rule, and names
+// the entry at each threshold that the destination's rules have.
 func (m *Machine) entryLate(id queueID, seq uint64, res *metapb.RangeResult) error {
 	e, _, err := m.entry(id, seq)
 	if err != nil || e == nil || e.Late {
 		return err
 	}
+	key := slices.Clone(m.key)
+	_, _, rule, err := m.entryRule(id, e)
+	if minutes := replication.ThresholdMinutes(rule); err != nil || minutes == 0 || m.now()-e.TimeMs < int64(minutes)*time.Minute.Milliseconds() {
+		return err
+	}
 	e.Late = true
-	if err := m.put(m.key, e); err != nil {
+	if err := m.put(key, e); err != nil {
 		return err
 	}
 	return m.tellEntry(notification.ReplicationMissedThreshold, id, e, res)
 }
 
+// entryRule returns the bucket, the version and the rule of an entry. The rule is nil if the bucket has no events, if
+// the version is not in this range, or if no rule selects it.
+func (m *Machine) entryRule(id queueID, entry *metapb.QueueEntry) (b *metapb.BucketRow, row *metapb.ObjectRow, rule *metapb.ReplicationRule, err error) {
+	if b, err = m.bucketRow(id.bucket); err != nil || b.GetEvents() == nil || !contains(&m.bounds, id.bucket, entry.Key) {
+		return nil, nil, nil, err
+	}
+	if row, _, err = m.versionOrTombstone(id.bucket, entry.Key, entry.VersionSeq); err != nil || row == nil {
+		return nil, nil, nil, err
+	}
+	return b, row, replication.RuleFor(b.Replication, id.destination, entry.Key, row), nil
+}
+
 // tellEntry writes an event about an entry if its rule has metrics enabled, as S3 requires. A full queue of events does
 // not hold up replication.
 func (m *Machine) tellEntry(kind notification.Type, id queueID, entry *metapb.QueueEntry, res *metapb.RangeResult) error {
-	b, err := m.bucketRow(id.bucket)
-	if err != nil || b.GetEvents() == nil || !contains(&m.bounds, id.bucket, entry.Key) {
+	b, row, rule, err := m.entryRule(id, entry)
+	if err != nil {
 		return err
 	}
-	row, _, err := m.versionOrTombstone(id.bucket, entry.Key, entry.VersionSeq)
-	if err != nil || row == nil {
-		return err
-	}
-	rule := replication.RuleFor(b.Replication, id.destination, entry.Key, row)
 	minutes := replication.ThresholdMinutes(rule)
 	if !rule.GetMetrics() || kind != notification.ReplicationFailed && minutes == 0 {
 		return nil

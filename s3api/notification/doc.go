@@ -6,7 +6,7 @@
 //
 // Configurations can select all events of S3, except for those that can never occur in cairn. These are rejected by
 // name instead of being accepted and never sent: s3:ReducedRedundancyLostObject (objects of that class are stored like
-// all others) and s3:Replication:*.
+// all others) and s3:Replication:OperationNotTracked (every change is tracked until it has arrived).
 //
 // # Overlap
 //
@@ -21,9 +21,9 @@
 //
 // # Messages
 //
-// Records are the same as in S3: version 2.1, and 2.3 for newer events (lifecycle, tiering, tags, ACLs, the expiry of a
-// restored copy). Deletions have neither size nor ETag, delete markers have the ETag of an empty object, and changes of
-// tags and ACLs have no size. Unlike in S3, all events have a sequencer, because it alone distinguishes a repetition
-// from another event. For events that the store causes itself, the requester and its address are s3.amazonaws.com, as
-// in S3.
+// Records are the same as in S3: version 2.1, 2.2 for replication, and 2.3 for newer events (lifecycle, tiering, tags,
+// ACLs, the expiry of a restored copy). Deletions have neither size nor ETag, delete markers have the ETag of an empty
+// object, and changes of tags and ACLs have no size. Unlike in S3, all events have a sequencer, because it alone
+// distinguishes a repetition from another event. For events that the store causes itself, the requester and its address
+// are s3.amazonaws.com, as in S3. As in S3, EventBridge gets no events of replication.
 package notification

@@ -8,6 +8,8 @@ import (
 	"encoding/json"
 	"strconv"
 	"time"
+
+	"cairn/proto/metapb"
 )
 
 // Event is an event of an object. Times are Unix milliseconds. A string is empty if there is no value.
@@ -34,6 +36,8 @@ type Event struct {
 	StorageClass    string
 	RestoreExpiryMS int64  // ObjectRestore:Completed: when the copy expires
 	AccessTier      string // IntelligentTiering: the new tier, for example ARCHIVE_ACCESS
+
+	Replication *metapb.ReplicationEvent // Replication:*; read-only
 }
 
 // service replaces the requester if the store causes an event itself.
@@ -120,6 +124,25 @@ func (e *Event) appendRecord(b []byte, configurationID string) []byte {
 		b = append(appendField(b, `,"lifecycleEventData":{"transitionEventData":{"destinationStorageClass":`, e.StorageClass), "}}"...)
 	case IntelligentTiering:
 		b = append(appendField(b, `,"intelligentTieringEventData":{"destinationAccessTier":`, e.AccessTier), '}')
+	case ReplicationFailed, ReplicationMissedThreshold, ReplicationAfterThreshold:
+		b = e.appendReplication(b)
+	}
+	return append(b, '}')
+}
+
+// appendReplication appends the replicationEventData of a record. Durations are in the format of ISO 8601.
+func (e *Event) appendReplication(b []byte) []byte {
+	r := e.Replication
+	b = appendField(b, `,"replicationEventData":{"replicationRuleId":`, r.GetRule())
+	b = appendField(b, `,"destinationBucket":`, r.GetDestination())
+	b = appendField(b, `,"s3Operation":`, r.GetOperation())
+	b = append(appendMilliseconds(append(b, `,"requestTime":"`...), r.GetRequestMs()), '"')
+	if e.Type == ReplicationFailed {
+		return append(appendField(b, `,"failureReason":`, r.GetFailure()), '}')
+	}
+	b = append(strconv.AppendUint(append(b, `,"threshold":"PT`...), uint64(r.GetThresholdMinutes()), 10), `M"`...)
+	if e.Type == ReplicationAfterThreshold {
+		b = append(strconv.AppendInt(append(b, `,"replicationTime":"PT`...), max(0, e.TimeMS-r.GetRequestMs())/1000, 10), `S"`...)
 	}
 	return append(b, '}')
 }

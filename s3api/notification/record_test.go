@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"encoding/json"
+	"fmt"
 	"math"
 	"math/rand/v2"
 	"net/url"
@@ -12,6 +13,7 @@ import (
 	"strings"
 	"testing"
 
+	"cairn/proto/metapb"
 	"cairn/test/seed"
 )
 
@@ -21,6 +23,7 @@ func put() *Event {
 		Type: ObjectCreatedPut, TimeMS: 1431000245678, Region: "us-west-2", Bucket: "pictures", Owner: "111122223333", Key: "in/red flower+é.jpg", VersionID: "v7", Size: 1024, ETag: "0123456789abcdef0123456789abcdef",
 		Seq: 0xabc, N: 2, Principal: "AWS:alice", SourceIP: "192.0.2.7", RequestID: "C3D13FE58DE4C810", HostID: "FMyUVURIY8",
 		StorageClass: "GLACIER", RestoreExpiryMS: 1431043200000, AccessTier: "ARCHIVE_ACCESS",
+		Replication: &metapb.ReplicationEvent{Rule: "all", Destination: "arn:aws:s3:east::copy", RequestMs: 1430999245000, ThresholdMinutes: 15, Failure: `no "room"`, Operation: "OBJECT_PUT"},
 	}
 }
 
@@ -66,6 +69,7 @@ func TestRecords(t *testing.T) {
 	restored := `,"glacierEventData":{"restoreEventData":{"lifecycleRestorationExpiryTime":"2015-05-08T00:00:00.000Z","lifecycleRestoreStorageClass":"GLACIER"}}`
 	moved := `,"lifecycleEventData":{"transitionEventData":{"destinationStorageClass":"GLACIER"}}`
 	tiered := `,"intelligentTieringEventData":{"destinationAccessTier":"ARCHIVE_ACCESS"}`
+	sent := `,"replicationEventData":{"replicationRuleId":"all","destinationBucket":"arn:aws:s3:east::copy","s3Operation":"OBJECT_PUT","requestTime":"2015-05-07T11:47:25.000Z",`
 	cases := []struct {
 		typ                         Type
 		version, name, object, more string
@@ -87,6 +91,9 @@ func TestRecords(t *testing.T) {
 		{ObjectTaggingPut, "2.3", "ObjectTagging:Put", tagged, "", false},
 		{ObjectTaggingDelete, "2.3", "ObjectTagging:Delete", tagged, "", false},
 		{ObjectACLPut, "2.3", "ObjectAcl:Put", tagged, "", false},
+		{ReplicationFailed, "2.2", "Replication:OperationFailedReplication", full, sent + `"failureReason":"no \"room\""}`, true},
+		{ReplicationMissedThreshold, "2.2", "Replication:OperationMissedThreshold", full, sent + `"threshold":"PT15M"}`, true},
+		{ReplicationAfterThreshold, "2.2", "Replication:OperationReplicatedAfterThreshold", full, sent + `"threshold":"PT15M","replicationTime":"PT1000S"}`, true},
 	}
 	if len(cases) != typesEnd-1 {
 		t.Error("a type is missing")
@@ -128,6 +135,18 @@ type record struct {
 	Glacier   *glacierData   `json:"glacierEventData,omitempty"`
 	Lifecycle *lifecycleData `json:"lifecycleEventData,omitempty"`
 	Tiering   *tieringData   `json:"intelligentTieringEventData,omitempty"`
+
+	Replication *replicationData `json:"replicationEventData,omitempty"`
+}
+
+type replicationData struct {
+	Rule        string  `json:"replicationRuleId"`
+	Destination string  `json:"destinationBucket"`
+	Operation   string  `json:"s3Operation"`
+	Requested   string  `json:"requestTime"`
+	Failure     *string `json:"failureReason,omitempty"`
+	Threshold   string  `json:"threshold,omitempty"`
+	Took        string  `json:"replicationTime,omitempty"`
 }
 
 type entity struct {
@@ -190,6 +209,15 @@ func (e *Event) record(configurationID string) *record {
 		r.Lifecycle.Transition.StorageClass = e.StorageClass
 	case IntelligentTiering:
 		r.Tiering = &tieringData{e.AccessTier}
+	case ReplicationFailed, ReplicationMissedThreshold, ReplicationAfterThreshold:
+		from := e.Replication
+		r.Replication = &replicationData{Rule: from.Rule, Destination: from.Destination, Operation: from.Operation, Requested: string(appendMilliseconds(nil, from.RequestMs)), Failure: &from.Failure}
+		if e.Type != ReplicationFailed {
+			r.Replication.Failure, r.Replication.Threshold = nil, fmt.Sprintf("PT%dM", from.ThresholdMinutes)
+		}
+		if e.Type == ReplicationAfterThreshold {
+			r.Replication.Took = fmt.Sprintf("PT%dS", max(0, e.TimeMS-from.RequestMs)/1000)
+		}
 	}
 	return r
 }
@@ -199,11 +227,14 @@ func FuzzRecords(f *testing.F) {
 	f.Add(uint8(1), "us-west-2", "key", "v7", "AWS:alice", "rule", uint64(1024), int64(1431000245678))
 	f.Add(uint8(8), "", "", "", "", "", uint64(0), int64(0))
 	f.Add(uint8(10), "<&>", "a b/c+\x00", "\"\\", "\u2028\xff", "\x7f\t\n", uint64(math.MaxUint64), int64(-1))
+	f.Add(uint8(17), "<&>", "\"\xff", "", "é", "\n", uint64(1), int64(1))
+	f.Add(uint8(19), "a", "b", "c", "d", "e", uint64(15), int64(1431000245678))
 	f.Add(uint8(13), "é", "é", "é", "é", "é", uint64(1), int64(math.MaxInt32))
 	f.Fuzz(func(t *testing.T, typ uint8, a, b, c, d, rule string, size uint64, ms int64) {
 		e := &Event{
 			Type: Type(typ % typesEnd), TimeMS: ms, Region: a, Bucket: d, Owner: b, Key: b, VersionID: c, Size: size, ETag: d, Seq: size, N: uint16(ms),
 			Principal: d, SourceIP: c, RequestID: a, HostID: b, StorageClass: c, RestoreExpiryMS: ms / 2, AccessTier: a,
+			Replication: &metapb.ReplicationEvent{Rule: rule, Destination: a, RequestMs: ms / 3, ThresholdMinutes: uint32(size), Failure: b, Operation: c},
 		}
 		want(t, "record", e.Records(rule), string(encode(struct{ Records []*record }{[]*record{e.record(rule)}})))
 	})

@@ -47,7 +47,7 @@ func Compile(cfg *metapb.NotificationConfig) *Rules {
 // Empty reports whether no rule selects any event.
 func (r *Rules) Empty() bool { return r.empty }
 
-// EventBridge reports whether all events of all keys are selected, regardless of Match.
+// EventBridge reports whether the events of all keys are selected, regardless of Match, if their type is Bridged.
 func (r *Rules) EventBridge() bool { return r.bridge }
 
 // Match calls fn with the index of each rule that selects an event of a key, in order. With a result of Config, there

@@ -25,17 +25,17 @@ const (
 	ObjectTaggingPut                       Type = 14
 	ObjectTaggingDelete                    Type = 15
 	ObjectACLPut                           Type = 16
-	ReplicationFailed                      Type = 17
-	ReplicationMissedThreshold             Type = 18
-	ReplicationAfterThreshold              Type = 19
+	ReplicationFailed                      Type = 17 // the first attempt to send a change failed
+	ReplicationMissedThreshold             Type = 18 // a change has not arrived within its rule's threshold
+	ReplicationAfterThreshold              Type = 19 // such a change has arrived
 
-	typesEnd = 17
+	typesEnd = 20
 )
 
 // kind contains the properties of a type.
 type kind struct {
 	name    string // the name in S3, without s3:
-	bridge  string // the detail-type in EventBridge
+	bridge  string // the detail-type in EventBridge; empty: S3 does not send the event there
 	version string // of the record
 	object  part   // the properties of the object in a record, in addition to its names
 }
@@ -52,8 +52,9 @@ const (
 
 // Versions of the S3 record.
 const (
-	versionFirst = "2.1"
-	versionLater = "2.3" // for events that S3 added later
+	versionFirst       = "2.1"
+	versionReplication = "2.2"
+	versionLater       = "2.3" // for events that S3 added later
 )
 
 // kinds contains the properties of all types.
@@ -74,7 +75,13 @@ var kinds = [typesEnd]kind{
 	ObjectTaggingPut:                       {"ObjectTagging:Put", "Object Tags Added", versionLater, tag},
 	ObjectTaggingDelete:                    {"ObjectTagging:Delete", "Object Tags Deleted", versionLater, tag},
 	ObjectACLPut:                           {"ObjectAcl:Put", "Object ACL Updated", versionLater, tag},
+	ReplicationFailed:                      {"Replication:OperationFailedReplication", "", versionReplication, content},
+	ReplicationMissedThreshold:             {"Replication:OperationMissedThreshold", "", versionReplication, content},
+	ReplicationAfterThreshold:              {"Replication:OperationReplicatedAfterThreshold", "", versionReplication, content},
 }
+
+// Bridged reports whether EventBridge gets events of this type.
+func (t Type) Bridged() bool { return t.kind().bridge != "" }
 
 // String returns the name in S3 without the s3: prefix, or "" for an invalid type.
 func (t Type) String() string { return t.kind().name }
@@ -124,8 +131,7 @@ func unknownEvent(event string) error {
 // unsupported reports whether an event exists in S3 but can never occur in cairn.
 func unsupported(event string) bool {
 	switch event {
-	case "s3:ReducedRedundancyLostObject", "s3:Replication:*", "s3:Replication:OperationFailedReplication",
-		"s3:Replication:OperationNotTracked", "s3:Replication:OperationMissedThreshold", "s3:Replication:OperationReplicatedAfterThreshold",
+	case "s3:ReducedRedundancyLostObject", "s3:Replication:OperationNotTracked",
 		"s3:ObjectAnnotation:*", "s3:ObjectAnnotation:Put", "s3:ObjectAnnotation:Delete", "s3:ObjectRetention:Put",
 		"s3:MultipartUpload:*", "s3:MultipartUpload:PartUploaded", "s3:MultipartUpload:PartCopied", "s3:MultipartUpload:Aborted":
 		return true

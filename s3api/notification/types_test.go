@@ -11,7 +11,7 @@ func TestTypes(t *testing.T) {
 	seen := map[string]bool{}
 	for i := Type(1); i < typesEnd; i++ {
 		k := i.kind()
-		if k.name == "" || k.bridge == "" || k.version == "" || seen[k.name] {
+		if k.name == "" || i.Bridged() == strings.HasPrefix(k.name, "Replication:") || k.version == "" || seen[k.name] {
 			t.Errorf("%d: %+v", i, k)
 		}
 		seen[k.name] = true
@@ -25,7 +25,7 @@ func TestTypes(t *testing.T) {
 		}
 	}
 	// The numbers are stored in rows.
-	if ObjectCreatedPut != 1 || ObjectRemovedDeleteMarkerCreated != 6 || LifecycleExpirationDeleteMarkerCreated != 12 || ObjectACLPut != 16 {
+	if ObjectCreatedPut != 1 || ObjectRemovedDeleteMarkerCreated != 6 || LifecycleExpirationDeleteMarkerCreated != 12 || ObjectACLPut != 16 || ReplicationAfterThreshold != 19 {
 		t.Error("a type has another number")
 	}
 }
@@ -37,6 +37,7 @@ func TestEvents(t *testing.T) {
 		"s3:ObjectRestore:*":            {ObjectRestorePost, ObjectRestoreCompleted, ObjectRestoreDelete},
 		"s3:LifecycleExpiration:*":      {LifecycleExpirationDelete, LifecycleExpirationDeleteMarkerCreated},
 		"s3:ObjectTagging:*":            {ObjectTaggingPut, ObjectTaggingDelete},
+		"s3:Replication:*":              {ReplicationFailed, ReplicationMissedThreshold, ReplicationAfterThreshold},
 		"s3:LifecycleTransition":        {LifecycleTransition},
 		"s3:IntelligentTiering":         {IntelligentTiering},
 		"s3:ObjectAcl:Put":              {ObjectACLPut},
@@ -62,7 +63,7 @@ func TestEvents(t *testing.T) {
 			t.Errorf("%q: %b, %v", event, found, err)
 		}
 	}
-	for _, name := range strings.Fields("ReducedRedundancyLostObject Replication:* Replication:OperationFailedReplication Replication:OperationNotTracked Replication:OperationMissedThreshold Replication:OperationReplicatedAfterThreshold " +
+	for _, name := range strings.Fields("ReducedRedundancyLostObject Replication:OperationNotTracked " +
 		"ObjectAnnotation:* ObjectAnnotation:Put ObjectAnnotation:Delete ObjectRetention:Put MultipartUpload:* MultipartUpload:PartUploaded MultipartUpload:PartCopied MultipartUpload:Aborted") {
 		var unsupported *Unsupported
 		if found, err := events("s3:" + name); !errors.As(err, &unsupported) || found != 0 || unsupported.Event != "s3:"+name {

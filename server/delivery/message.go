@@ -16,7 +16,7 @@ func Event(it rangestate.EventItem) *notification.Event {
 	e := &notification.Event{
 		Type: notification.Type(r.Type), TimeMS: r.TimeMs, Region: r.Region, Bucket: r.BucketName, Owner: r.Owner, Key: string(r.Key), Size: r.Size, ETag: r.Etag, Seq: it.Seq,
 		Principal: r.GetRequester().GetPrincipal(), SourceIP: r.GetRequester().GetSourceIp(), RequestID: r.GetRequester().GetRequestId(), HostID: r.GetRequester().GetHostId(),
-		StorageClass: r.StorageClass, RestoreExpiryMS: r.RestoreExpiryMs, AccessTier: r.AccessTier,
+		StorageClass: r.StorageClass, RestoreExpiryMS: r.RestoreExpiryMs, AccessTier: r.AccessTier, Replication: r.Replication,
 	}
 	if r.Versioned {
 		e.VersionID = version(r).String()

@@ -229,27 +229,42 @@ func (d *sender) entries(ctx context.Context, failed bool, after uint64) (page *
 	return page, err
 }
 
-// watchThreshold marks the entries that are older than the rules' threshold, which causes their events.
+// watchThreshold reports the entries that are older than a threshold of the rules, which causes their events.
 func (d *sender) watchThreshold(ctx context.Context, wake chan struct{}) {
-	minutes := lowestThreshold(d.rules)
-	if minutes == 0 {
+	var thresholds []uint32
+	for _, r := range d.rules {
+		if m := replication.ThresholdMinutes(r); m != 0 && !slices.Contains(thresholds, m) {
+			thresholds = append(thresholds, m)
+		}
+	}
+	if len(thresholds) == 0 {
 		return
 	}
-	var after [2]uint64 // of waiting and of failed entries
+	after := make([]struct{ waiting, failed uint64 }, len(thresholds))
 	for d.await(ctx, wake, hasWork) && sleep(ctx, 10*time.Second) {
-		for i := range after {
-			for due := true; due; {
-				page, err := d.entries(ctx, i == 1, after[i])
-				due = err == nil && len(page.Seqs) > 0
-				for n := 0; due && n < len(page.Seqs); n++ {
-					e := page.Entries[n]
-					if due = d.svc.cfg.Meta.NowMS()-e.TimeMs > int64(minutes)*time.Minute.Milliseconds(); due {
-						if after[i] = page.Seqs[n]; !e.Late {
-							due = d.add(ctx, func(op *metapb.SettleEntriesOp) { op.Late = append(op.Late, page.Seqs[n]) })
-						}
-					}
-				}
+		for i, minutes := range thresholds {
+			after[i].waiting = d.reportLate(ctx, minutes, false, after[i].waiting)
+			after[i].failed = d.reportLate(ctx, minutes, true, after[i].failed)
+		}
+	}
+}
+
+// reportLate reports the waiting or the failed entries after a sequence that are older than minutes. It returns the
+// sequence after which to continue next time.
+func (d *sender) reportLate(ctx context.Context, minutes uint32, failed bool, after uint64) uint64 {
+	for {
+		page, err := d.entries(ctx, failed, after)
+		if err != nil || len(page.Seqs) == 0 {
+			return after
+		}
+		for n, e := range page.Entries {
+			if d.svc.cfg.Meta.NowMS()-e.TimeMs <= int64(minutes)*time.Minute.Milliseconds() {
+				return after
 			}
+			if !e.Late && !d.add(ctx, func(op *metapb.SettleEntriesOp) { op.Late = append(op.Late, page.Seqs[n]) }) {
+				return after
+			}
+			after = page.Seqs[n]
 		}
 	}
 }

@@ -9,7 +9,7 @@ import { offer } from './rights.js';
 import { count, span } from './format.js';
 import { link } from './main.js';
 
-const kinds = [['s3:ObjectCreated:*', 'created or overwritten'], ['s3:ObjectRemoved:*', 'deleted'], ['s3:ObjectTagging:*', 'tagged'], ['s3:ObjectRestore:*', 'restored from the archive'], ['s3:LifecycleExpiration:*', 'deleted by a lifecycle rule'], ['s3:LifecycleTransition', 'moved by a lifecycle rule']];
+const kinds = [['s3:ObjectCreated:*', 'created or overwritten'], ['s3:ObjectRemoved:*', 'deleted'], ['s3:ObjectTagging:*', 'tagged'], ['s3:ObjectRestore:*', 'restored from the archive'], ['s3:LifecycleExpiration:*', 'deleted by a lifecycle rule'], ['s3:LifecycleTransition', 'moved by a lifecycle rule'], ['s3:Replication:*', 'not replicated, or replicated late']];
 const destinations = ['Queue', 'Topic', 'CloudFunction'];
 const arnOf = (r) => destinations.map((n) => one(r, n)).find(Boolean);
 const targetOf = (r) => arnOf(r).textContent.split(':').at(-1);
