@@ -8,9 +8,12 @@ import (
 	"strings"
 	"time"
 
+	"cairn/proto/metapb"
+	"cairn/proto/sitepb"
 	"cairn/s3api/objects"
 	"cairn/s3api/query"
 	"cairn/s3api/s3err"
+	"cairn/storage"
 )
 
 // Audit is notified of every request that gets a response, and can reject requests before they begin. All methods are
@@ -81,7 +84,7 @@ type Call struct {
 	BytesOut   int64  // of the response's body
 	ObjectSize int64  // -1: the request is about no object
 	Encryption string // x-amz-server-side-encryption of the response, or SSE-C
-	Deleted    []DeletedKey
+	Keys       []KeyResult
 	Cut        bool // the client did not receive the entire response, or it was interrupted
 
 	Owner, Logging             string // of the bucket: its owner's canonical ID, and the destination of its access logs; "": none, or unknown
@@ -106,12 +109,13 @@ const (
 	ByForm
 )
 
-// DeletedKey is the result for one key of a DeleteObjects.
-type DeletedKey struct {
+// KeyResult is the result for one key of a DeleteObjects, or for one version that another site has sent.
+type KeyResult struct {
 	Key, VersionID string
-	ErrorCode      string // "": it was deleted
+	ErrorCode      string // "": success
 	Why            error
 	Marker         bool // a delete marker was created
+	Written        bool // the version was to be stored or changed, not deleted
 }
 
 // told is the information about a request that is kept for Audit.
@@ -130,7 +134,7 @@ type told struct {
 	params       Params
 	size         int64
 	sized        bool
-	deleted      []DeletedKey
+	keys         []KeyResult
 	seen, source objects.Seen
 }
 
@@ -193,7 +197,7 @@ func (q *request) call() *Call {
 		Bucket: q.bucket, Key: string(q.key), VersionID: q.acct.Request.VersionID, CopySource: q.hdr("X-Amz-Copy-Source"), Params: q,
 		Account: q.acct, AccessKey: t.accessKey, Auth: t.auth, SigV2: t.sigV2, SourceIP: q.acct.Request.SourceIP, UserAgent: q.hdr("User-Agent"), Referer: q.hdr("Referer"), Host: q.r.Host,
 		Method: q.r.Method, Path: q.path, Query: q.query, Proto: q.r.Proto, TLS: q.r.TLS,
-		Status: q.status, BytesIn: q.bytesIn, BytesOut: q.bytesOut, ObjectSize: -1, Deleted: t.deleted,
+		Status: q.status, BytesIn: q.bytesIn, BytesOut: q.bytesOut, ObjectSize: -1, Keys: t.keys,
 		Owner: t.seen.Owner, Logging: t.seen.Logging, SourceOwner: t.source.Owner, SourceLogging: t.source.Logging,
 	}
 	if t.source.Logging != "" {
@@ -209,6 +213,10 @@ func (q *request) call() *Call {
 	}
 	if t.service != "" {
 		c.Service, c.Operation, c.Action, c.Data, c.ReadOnly = t.service, t.operation, t.service+":"+t.operation, false, readsOnly(t.operation)
+	}
+	if q.op.name == opReplicate {
+		call, _ := q.param("replica")
+		c.ReadOnly = call == sitepb.CallState || call == sitepb.CallCompare
 	}
 	if t.params != nil {
 		c.Params = t.params
@@ -245,7 +253,7 @@ func (q *request) call() *Call {
 // dataOperation reports whether an operation that names no object is nevertheless about objects, as in CloudTrail.
 func dataOperation(name string) bool {
 	switch name {
-	case "DeleteObjects", "ListObjects", "ListObjectsV2", "ListObjectVersions", "ListMultipartUploads", "HeadBucket", opPostObject, "WebsiteGet", "WebsiteHead":
+	case "DeleteObjects", "ListObjects", "ListObjectsV2", "ListObjectVersions", "ListMultipartUploads", "HeadBucket", opPostObject, opReplicate, "WebsiteGet", "WebsiteHead":
 		return true
 	}
 	return false
@@ -343,12 +351,34 @@ func (q *request) tellDeleted(key, version string, res *objects.DeleteResult, er
 	if !q.tells() {
 		return
 	}
-	d := DeletedKey{Key: key, VersionID: version}
+	d := KeyResult{Key: key, VersionID: version}
 	if res != nil {
 		d.Marker, err = res.DeleteMarker, res.Err
 	}
 	if err != nil {
 		d.ErrorCode, d.Why = s3err.From(err).Code.String(), err
 	}
-	q.told.deleted = append(q.told.deleted, d)
+	q.told.keys = append(q.told.keys, d)
+}
+
+// tellReplica records the result for a version from another site, unless that site has to send it again. A version that
+// was already here is recorded too, because the request that stored it may have ended without a record.
+func (q *request) tellReplica(v *sitepb.Version, res *sitepb.Result, err error) {
+	if outcome := res.GetOutcome(); !q.tells() || outcome == metapb.ReplicaOutcome_REPLICA_NEEDS_DATA || outcome == metapb.ReplicaOutcome_REPLICA_AHEAD {
+		return
+	}
+	key, row := v.GetKey(), v.GetRow()
+	var id storage.VersionID
+	if !row.GetNullVersion() {
+		id = storage.VersionID{Seq: storage.Seq(row.GetSeq()), Nonce: row.GetNonce()}
+	}
+	removed := row.GetRemovedMs() != 0
+	r := KeyResult{Key: string(key[:min(len(key), storage.KeyBytesMax)]), VersionID: id.String(), Marker: row.GetDeleteMarker() && !removed, Written: !row.GetDeleteMarker() && !removed}
+	if r.Marker { // as in DeleteObjects: with an ID, the record would mean that this version was removed
+		r.VersionID = ""
+	}
+	if err != nil {
+		r.ErrorCode, r.Why = s3err.From(err).Code.String(), err
+	}
+	q.told.keys = append(q.told.keys, r)
 }

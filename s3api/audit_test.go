@@ -41,7 +41,7 @@ func (a *auditor) add(when string, c *Call) {
 	if c.ID == "" || c.Cut {
 		text += " cut"
 	}
-	for _, d := range c.Deleted {
+	for _, d := range c.Keys {
 		text += " " + d.Key + d.ErrorCode
 	}
 	a.got = append(a.got, text)

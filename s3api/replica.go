@@ -2,9 +2,12 @@ package s3api
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/binary"
+	"errors"
 	"io"
+	"strings"
 
 	"golang.org/x/sync/errgroup"
 
@@ -56,7 +59,9 @@ func replicate(q *request) (*response, error) {
 		return nil, err
 	}
 	out, err := handle(q, call)
-	if err != nil {
+	if message := lacking(err); message != "" {
+		return nil, &s3err.Error{Code: s3err.AccessDenied, Message: message, Err: err}
+	} else if err != nil {
 		return nil, err
 	}
 	encoded, err := out.MarshalVT()
@@ -158,13 +163,19 @@ func putReplicas(q *request, call *siteCall) (siteMessage, error) {
 	acct.Request.Seen = nil // the goroutines must not share it
 	var all errgroup.Group
 	all.SetLimit(replicasAtOnce)
+	failures := make([]error, len(in.Versions))
 	for i, v := range in.Versions {
 		all.Go(func() (err error) {
-			out.Results[i], err = resultOf(q.h.cfg.Replicas.PutReplica(q.r.Context(), acct, q.bucket, v, bodies[i]))
+			out.Results[i], failures[i] = q.h.cfg.Replicas.PutReplica(q.r.Context(), acct, q.bucket, v, bodies[i])
+			out.Results[i], err = resultOf(out.Results[i], failures[i])
 			return err
 		})
 	}
-	return out, all.Wait()
+	err = all.Wait()
+	for i, v := range in.Versions {
+		q.tellReplica(v, out.Results[i], failures[i])
+	}
+	return out, err
 }
 
 // split returns the data of each version. A stream is the data of the only version.
@@ -201,7 +212,22 @@ func resultOf(res *sitepb.Result, err error) (*sitepb.Result, error) {
 	case status >= 500, e.Code == s3err.NoSuchBucket, errs.Is(err, errs.InvalidState), errs.Is(err, errs.BucketBusy), errs.Is(err, errs.IncompleteBody):
 		return nil, err
 	}
-	return &sitepb.Result{Outcome: metapb.ReplicaOutcome_REPLICA_REJECTED, Error: err.Error()}, nil
+	return &sitepb.Result{Outcome: metapb.ReplicaOutcome_REPLICA_REJECTED, Error: cmp.Or(lacking(err), err.Error())}, nil
+}
+
+// lacking returns which permission the caller lacks, or "" for another error. As for all clients, what the policies say
+// is only for the operator of this store.
+func lacking(err error) string {
+	var e *errs.Error
+	switch {
+	case !errs.Is(err, errs.AccessDenied) || !errors.As(err, &e):
+		return ""
+	case strings.HasPrefix(e.Op, "s3:Replicate"):
+		return "Access Denied: the site's user needs a policy that names " + e.Op + "; s3:* does not grant it"
+	case strings.Contains(e.Op, ":"):
+		return "Access Denied: the site's user needs the permission " + e.Op
+	}
+	return "Access Denied"
 }
 
 func putReplicaPart(q *request, call *siteCall) (siteMessage, error) {
@@ -217,7 +243,9 @@ func completeReplica(q *request, call *siteCall) (siteMessage, error) {
 	if err := call.only(&in); err != nil {
 		return nil, err
 	}
-	return resultOf(q.h.cfg.Replicas.CompleteReplica(q.r.Context(), q.acct, q.bucket, &in))
+	res, err := q.h.cfg.Replicas.CompleteReplica(q.r.Context(), q.acct, q.bucket, &in)
+	q.tellReplica(in.Version, res, err)
+	return resultOf(res, err)
 }
 
 func compareReplicas(q *request, call *siteCall) (siteMessage, error) {

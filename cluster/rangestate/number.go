@@ -35,8 +35,11 @@ func highestNumber(row *metapb.ObjectRow) uint64 {
 }
 
 // observe makes all later numbers higher than those in a row from another site. It returns false, and changes nothing,
-// if they are too far ahead.
+// if they or the row's date are too far ahead. Lifecycle rules would not act on a version until its date.
 func (m *Machine) observe(row *metapb.ObjectRow) bool {
+	if row.ModifiedMs > m.now()+AheadMaxMS {
+		return false
+	}
 	n := highestNumber(row)
 	if n <= m.clock.Version {
 		return true

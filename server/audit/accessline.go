@@ -10,7 +10,7 @@ import (
 )
 
 // appendAccess appends the lines of a request in the format of S3 server access logs and returns their number: one, and
-// one for each key of a DeleteObjects.
+// one for each of its Keys.
 func appendAccess(b []byte, c *s3api.Call) ([]byte, int64) {
 	b = appendHead(b, c.Owner, c.Bucket, c, accessName(c))
 	b = appendKey(b, c.Key)
@@ -22,12 +22,15 @@ func appendAccess(b []byte, c *s3api.Call) ([]byte, int64) {
 	b = appendNumber(b, c.Took.Milliseconds(), true)
 	b = appendNumber(b, c.Turned.Milliseconds(), c.Turned > 0)
 	b = appendTail(b, c, c.VersionID)
-	for i := range c.Deleted {
-		d := &c.Deleted[i]
-		b = appendHead(b, c.Owner, c.Bucket, c, "BATCH.DELETE.OBJECT")
+	for i := range c.Keys {
+		d := &c.Keys[i]
+		name, status := "BATCH.DELETE.OBJECT", int64(204)
+		if d.Written {
+			name, status = "BATCH.PUT.OBJECT", 200
+		}
+		b = appendHead(b, c.Owner, c.Bucket, c, name)
 		b = appendKey(b, d.Key)
 		b = append(b, "- "...)
-		status := int64(204)
 		if d.ErrorCode != "" {
 			status = s3api.StatusOf(d.ErrorCode)
 		}
@@ -36,7 +39,7 @@ func appendAccess(b []byte, c *s3api.Call) ([]byte, int64) {
 		b = append(b, "- - - - "...)
 		b = appendTail(b, c, d.VersionID)
 	}
-	return b, int64(1 + len(c.Deleted))
+	return b, int64(1 + len(c.Keys))
 }
 
 // appendCopySource appends the line that a copy adds to the log of its source bucket.

@@ -64,22 +64,25 @@ func (r *records) at(t time.Time) string {
 	return s.text
 }
 
-// append appends the record of a call that is answered at the time now, and one for each key of a DeleteObjects. It
+// append appends the record of a call that is answered at the time now, and one for each of its Keys. It
 // returns their number.
 func (r *records) append(b []byte, c *s3api.Call, now time.Time) ([]byte, int) {
 	b = r.one(b, c, now, -1)
-	for i := range c.Deleted {
+	for i := range c.Keys {
 		b = r.one(b, c, now, i)
 	}
-	return b, 1 + len(c.Deleted)
+	return b, 1 + len(c.Keys)
 }
 
 // one appends the record of a call, or of its key i if i is not negative.
 func (r *records) one(b []byte, c *s3api.Call, now time.Time, i int) []byte {
 	operation, key, version, code, message, why := nameOf(c), c.Key, c.VersionID, c.ErrorCode, c.Message, c.Why
 	if i >= 0 {
-		d := &c.Deleted[i]
+		d := &c.Keys[i]
 		operation, key, version, code, message, why = "DeleteObject", d.Key, d.VersionID, d.ErrorCode, "", d.Why
+		if d.Written {
+			operation = "PutObject"
+		}
 	}
 	b = append(b, `{"eventVersion":"1.11","userIdentity":`...)
 	b = r.appendWho(b, c)
@@ -107,7 +110,7 @@ func (r *records) one(b []byte, c *s3api.Call, now time.Time, i int) []byte {
 	if i < 0 {
 		b = additional(b, c)
 	} else {
-		b = append(b, `"partOf":"DeleteObjects"`...)
+		b = text(b, `"partOf":`, c.Operation)
 	}
 	if why != nil && code != "" {
 		if reason := s3api.Reason(why); reason != "" && reason != message {

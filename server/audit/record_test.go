@@ -98,11 +98,32 @@ func TestWho(t *testing.T) {
 	}
 }
 
+// TestReplicas: each version from another site is recorded as the write or the deletion that it is.
+func TestReplicas(t *testing.T) {
+	c := call()
+	c.Operation, c.Method, c.Key, c.ReadOnly, c.VersionID = "Replicate", "POST", "", false, ""
+	c.Keys = []s3api.KeyResult{{Key: "a", VersionID: "v1", Written: true}, {Key: "b", VersionID: "v2"}}
+	text, _ := newRecords("us-east-1").append(nil, c, then())
+	all := decode(t, text, 3)
+	for i, want := range []string{"PutObject", "DeleteObject"} {
+		r := all[i+1]
+		if r["eventName"] != want || r["additionalEventData"].(map[string]any)["partOf"] != "Replicate" || r["requestParameters"].(map[string]any)["versionId"] != c.Keys[i].VersionID {
+			t.Errorf("%v", r)
+		}
+	}
+	lines, _ := appendAccess(nil, c)
+	for _, want := range []string{" REST.POST.REPLICATE ", " BATCH.PUT.OBJECT a - 200 ", " BATCH.DELETE.OBJECT b - 204 "} {
+		if !strings.Contains(string(lines), want) {
+			t.Errorf("no %q in %s", want, lines)
+		}
+	}
+}
+
 // TestBatch: each key of a DeleteObjects has a separate record with its own ID.
 func TestBatch(t *testing.T) {
 	c := call()
 	c.Operation, c.Method, c.Key, c.ReadOnly, c.VersionID = "DeleteObjects", "POST", "", false, ""
-	c.Deleted = []s3api.DeletedKey{{Key: "a"}, {Key: "b", ErrorCode: "AccessDenied", Why: errors.New("no policy allows it")}}
+	c.Keys = []s3api.KeyResult{{Key: "a"}, {Key: "b", ErrorCode: "AccessDenied", Why: errors.New("no policy allows it")}}
 	text, n := newRecords("us-east-1").append(nil, c, then())
 	all := decode(t, text, 3)
 	ids := map[any]bool{}
