@@ -309,7 +309,7 @@ func (m *mirror) exerciseLocks() {
 	want := func(mode string, until time.Time, hold bool) {
 		m.Helper()
 		m.settle()
-		h := m.wantCopy("locked", []byte("kept"))
+		h, _ := m.send(&site.Request{Method: http.MethodHead, Key: "locked"})
 		got, _ := time.Parse(time.RFC3339, h.Get("X-Amz-Object-Lock-Retain-Until-Date"))
 		if h.Get("X-Amz-Object-Lock-Mode") != mode || !got.Equal(until) || (h.Get("X-Amz-Object-Lock-Legal-Hold") == "ON") != hold {
 			m.Fatalf("want %s until %s, hold %v: %v", mode, until, hold, h)

@@ -90,12 +90,10 @@ func Probe(ctx context.Context, link *site.Link, name string) (rejects []string,
 
 // try records whether the store has a feature. It returns an error if the response does not show that.
 func (p *prober) try(ctx context.Context, feature string, run func(context.Context) error) error {
-	err := insist(ctx, func() error {
+	err := p.insist(ctx, func() error {
 		p.trials++
 		p.prefix = fmt.Sprint(p.root, p.trials, "-")
-		err := run(ctx)
-		p.lost = p.lost || errors.As(err, &linkError{})
-		return err
+		return run(ctx)
 	})
 	e := response(err)
 	// A store or proxy that shortens a path computes another signature.
@@ -108,6 +106,15 @@ func (p *prober) try(ctx context.Context, feature string, run func(context.Conte
 		return fmt.Errorf("cannot test %s in bucket %s: %w", feature, p.name, err)
 	}
 	return nil
+}
+
+// insist is the function of that name, and notes whether a response was lost.
+func (p *prober) insist(ctx context.Context, run func() error) error {
+	return insist(ctx, func() error {
+		err := run()
+		p.lost = p.lost || errors.As(err, &linkError{})
+		return err
+	})
 }
 
 func expect(ok bool, err error) error {
@@ -278,11 +285,14 @@ func (p *prober) conditions(ctx context.Context, name string, write func(http.He
 		return err
 	}
 	for _, condition := range []http.Header{absent, {"If-Match": {wrongETag}}} {
-		if _, err := write(condition); refused(err) != nil {
+		if err := p.insist(ctx, func() error {
+			_, err := write(condition)
 			return refused(err)
+		}); err != nil {
+			return err
 		}
 	}
-	if err := p.delete(ctx, name, nil); err != nil {
+	if err := p.insist(ctx, func() error { return p.delete(ctx, name, nil) }); err != nil {
 		return err
 	}
 	_, err = write(absent) // a delete marker must count as no object
