@@ -442,6 +442,26 @@ func TestPlainCompareAcrossPages(t *testing.T) {
 	})
 }
 
+// TestPlainDeniedKey: a key that the store denies stops neither a walk nor other keys.
+func TestPlainDeniedKey(t *testing.T) {
+	plainWorld(t, func(w *world, m *mirror) {
+		w.west.intercept(func(rw http.ResponseWriter, r *http.Request) bool {
+			if strings.HasSuffix(r.URL.Path, "/denied") {
+				rw.WriteHeader(http.StatusForbidden)
+			}
+			return strings.HasSuffix(r.URL.Path, "/denied")
+		})
+		m.put("denied", nil)
+		m.put("other", nil)
+		m.replicate(m.rules())
+		m.settle("denied")
+		m.wantCopy("other", nil)
+		if report, err := m.core().Replication.Verify(m.Context(), bucket, "west/"+bucket, nil); err == nil || !strings.Contains(err.Error(), `"denied"`) {
+			t.Errorf("%+v, %v", report, err)
+		}
+	})
+}
+
 // TestPlainLoops: copies do not circle between two stores, or within one.
 func TestPlainLoops(t *testing.T) {
 	plainWorld(t, func(w *world, m *mirror) {

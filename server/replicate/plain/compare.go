@@ -6,6 +6,7 @@ import (
 	"context"
 	"encoding/xml"
 	"errors"
+	"fmt"
 	"math"
 	"net/http"
 	"net/url"
@@ -50,6 +51,11 @@ func (b *bucket) Compare(ctx context.Context, src *replicate.Source, page *repli
 	for i, at := range keys {
 		looks.Go(func() (err error) {
 			switch diffs[i], err = b.compareKey(looking, src, at.Key); {
+			case page.Only != nil && response(err) != nil && !temporary(err):
+				// One key must not stop a walk. Its entry will show the error.
+				diffs[i], err = replicate.Difference{Key: at.Key, Seq: at.Seq, Kind: status.DiffersMissing, Fixable: true}, nil
+			case err != nil:
+				err = fmt.Errorf("key %q: %w", at.Key, err)
 			case page.Only != nil:
 				diffs[i].Seq = at.Seq // any entry of the key sends its latest state
 			case !contains(page, &metapb.VersionPos{Key: at.Key, Seq: diffs[i].Seq}):
