@@ -7,7 +7,6 @@ import (
 	"cairn/proto/metapb"
 	"cairn/s3api/objects"
 	"cairn/s3api/replication"
-	"cairn/server/site"
 	"cairn/storage/errs"
 )
 
@@ -15,12 +14,8 @@ import (
 // call has added one, it is replaced. by is the account that changes the bucket; without an ID, its owner.
 func (s *Service) AddRule(ctx context.Context, by objects.Account, bucket, destination string, deletes bool) error {
 	name, remote := replication.Split(destination)
-	at, err := s.cfg.Sites.Get(ctx, name)
-	if err != nil {
+	if _, err := s.cfg.Sites.Get(ctx, name); err != nil {
 		return err
-	}
-	if deletes && at.Kind != site.Cairn {
-		return noDeletes(bucket)
 	}
 	rule := &metapb.ReplicationRule{
 		Id: "all-to-" + name + "-" + remote, Filter: &metapb.LifecycleFilter{}, Site: name, Bucket: remote, Arn: replication.ARN(name, remote),
@@ -58,7 +53,7 @@ func (s *Service) AddRule(ctx context.Context, by objects.Account, bucket, desti
 }
 
 func noDeletes(bucket string) error {
-	return errs.New(errs.InvalidArgument, "replication", bucket, "deletes of versions are replicated only to cairn sites, and only by rules without tag filters")
+	return errs.New(errs.InvalidArgument, "replication", bucket, "deletes of versions are replicated only by rules without tag filters")
 }
 
 // SetDeletes turns the replication of deletes of versions on or off, in all rules of a bucket that can have it.
@@ -73,11 +68,7 @@ func (s *Service) SetDeletes(ctx context.Context, by objects.Account, bucket str
 				r.VersionDeletes = nil
 				continue
 			}
-			at, err := s.cfg.Sites.Get(ctx, r.Site)
-			if err != nil {
-				return err
-			}
-			if at.Kind == site.Cairn && len(r.GetFilter().GetTags()) == 0 {
+			if len(r.GetFilter().GetTags()) == 0 {
 				r.VersionDeletes, possible = new(true), true
 			}
 		}

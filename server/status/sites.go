@@ -3,6 +3,7 @@ package status
 import (
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 	"text/tabwriter"
 	"time"
@@ -43,6 +44,9 @@ func (t *SiteTest) Print(w io.Writer) {
 	}
 	if len(t.Site.Rejects) > 0 {
 		fmt.Fprintf(w, "! The site rejects these features: %s\n", strings.Join(t.Site.Rejects, ", "))
+	}
+	if slices.Contains(t.Site.Rejects, "encryption") {
+		fmt.Fprintln(w, "! Encrypted objects will fail, and buckets encrypt by default. Enable encryption at the site, or see docs/replication.md")
 	}
 	for _, note := range t.Notes {
 		fmt.Fprintf(w, "! %s\n", note)

@@ -405,12 +405,15 @@ func TestPlainDeletesNeedARule(t *testing.T) {
 		m.wantCopy("undone", []byte("2"))
 		m.wantDifferences("not-deleted undone")
 
-		m.replicate(m.rules())
+		m.must(m.core().Replication.SetDeletes(m.Context(), harness.Account, bucket, true))
 		m.settle()
 		w.west.put("theirs", []byte("written there"))
 		m.delete("theirs", theirs)
 		m.settle()
 		m.wantCopy("theirs", []byte("written there"))
+		m.resync()
+		m.settle()
+		m.wantCopy("undone", []byte("1"))
 		m.wantDifferences("extra theirs")
 	})
 }

@@ -23,7 +23,7 @@ type replicationAddCmd struct {
 	Flags   adminFlags `embed:""`
 	Bucket  string     `arg:"" name:"bucket" help:"The bucket. It must have versioning enabled."`
 	To      string     `arg:"" name:"site" help:"SITE, or SITE/BUCKET if the destination bucket has another name."`
-	Deletes bool       `name:"deletes" help:"Also replicate permanent deletes of versions (cairn sites only)."`
+	Deletes bool       `name:"deletes" help:"Also replicate permanent deletes of versions."`
 }
 
 // Help is shown under the usage line.
