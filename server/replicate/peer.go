@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"sync"
 
 	"golang.org/x/sync/errgroup"
 
@@ -19,6 +20,7 @@ import (
 
 const (
 	readsAtOnce = 8 // versions of a batch
+	readsMin    = 8 // versions that are read one after another
 	partsAtOnce = 4 // of one multipart object
 )
 
@@ -84,21 +86,19 @@ func (p peer) Send(ctx context.Context, src *Source, changes []*Change) (state *
 			}
 		}
 	}()
-	var reads errgroup.Group
-	reads.SetLimit(readsAtOnce)
 	for i, c := range changes {
-		t := &transfer{Change: c}
-		all[i] = t
-		reads.Go(func() error {
-			if t.v, t.Err = src.Open(ctx, c.Key, c.VersionSeq); t.v != nil {
-				if t.wire = wireVersion(t.v); !c.Update && t.small() && t.v.Row.Etag != "" {
-					t.read(ctx)
-				}
+		all[i] = &transfer{Change: c}
+	}
+	// A goroutine for each version would spend as much on growing its stack as on reading.
+	var reads sync.WaitGroup
+	for some := range slices.Chunk(all, max(readsMin, (len(all)+readsAtOnce-1)/readsAtOnce)) {
+		reads.Go(func() {
+			for _, t := range some {
+				t.open(ctx, src)
 			}
-			return nil
 		})
 	}
-	_ = reads.Wait() // errors are those of the changes
+	reads.Wait()
 	if state, err = p.put(ctx, src, all); err != nil {
 		return nil, err
 	}
@@ -114,6 +114,16 @@ func (p peer) Send(ctx context.Context, src *Source, changes []*Change) (state *
 		}
 	}
 	return state, nil
+}
+
+// open reads the version, with its data if that goes in the batch.
+func (t *transfer) open(ctx context.Context, src *Source) {
+	if t.v, t.Err = src.Open(ctx, t.Key, t.VersionSeq); t.v == nil {
+		return
+	}
+	if t.wire = wireVersion(t.v); !t.Update && t.small() && !t.v.Row.DeleteMarker && t.v.Row.RemovedMs == 0 {
+		t.read(ctx)
+	}
 }
 
 // read reads the data of a small version.

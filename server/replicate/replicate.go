@@ -124,13 +124,14 @@ func (s *Service) Run(ctx context.Context) {
 		began := time.Now()
 		every := s.look(ctx, &running)
 		rest := lookLinger + min(4*time.Since(began), lookIdle) // thousands of queues take a limited part of the time
+		next := began.Add(lookBusy)                             // under load, large batches cost much less than many small ones
 		timer := time.NewTimer(pulse.After(every))
 		select {
 		case <-s.poke:
 		case <-timer.C:
 		case <-ctx.Done():
 		}
-		if timer.Stop(); every != lookIdle && !sleep(ctx, rest) || ctx.Err() != nil {
+		if timer.Stop(); every != lookIdle && !sleep(ctx, max(rest, time.Until(next))) || ctx.Err() != nil {
 			return
 		}
 	}

@@ -13,8 +13,8 @@ import (
 	"cairn/storage"
 )
 
-// settleLinger is how long results are collected for one command.
-const settleLinger = 20 * time.Millisecond
+// settleLinger is how long results are collected for one command, unless they already fill a good part of it.
+const settleLinger = 50 * time.Millisecond
 
 // settler collects what a sender has to record in its queue.
 type settler struct {
@@ -138,7 +138,7 @@ func (d *sender) settle(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		}
-		if !sleep(ctx, settleLinger) {
+		if len(d.room) < cap(d.room)/4 && !sleep(ctx, settleLinger) {
 			return
 		}
 		op := d.take()

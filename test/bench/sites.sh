@@ -6,7 +6,10 @@
 #   queued   the other site is stopped, so changes are only queued: the cost of the PUT itself
 #   sent     the other site runs: the cost of the PUT and of sending the object
 #
-# Variables: SIZES "4096 1048576" (bytes), DUR 5s, CONC 16 clients, ROUNDS 3, DIR (default /dev/shm) for the drives.
+# Both sites share the processors, and a busier server needs less time for each request. So all cases have the same rate.
+# A last run without a limit shows whether the lag grows.
+#
+# Variables: LOADS "4096:1000 1048576:60" (bytes:PUTs per second), DUR 5s, CONC 16 clients, ROUNDS 3, DIR (default /dev/shm).
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 
@@ -39,7 +42,7 @@ start() { # NAME PORT
 
 east() { "$bin/cairn" "$@" --data-dir "$out/east" --admin-listen 127.0.0.1:9731; }
 
-measure() { # CASE SIZE
+measure() { # CASE SIZE RATE
   start east 9730
   start west 9740
   if [ "$1" != none ]; then
@@ -50,8 +53,8 @@ measure() { # CASE SIZE
   if [ "$1" = queued ]; then kill -STOP "${pids[1]}"; fi
   local ticks lag=0 row
   ticks=$(awk '{ print $14 + $15 }' "/proc/${pids[0]}/stat")
-  row=$(load 9730 -size "$2" -duration "${DUR:-5s}" -clients "${CONC:-16}")
-  if [ "$1" = sent ]; then
+  row=$(load 9730 -size "$2" -rate "$3" -duration "${DUR:-5s}" -clients "${CONC:-16}")
+  if [ "$1" = sent ] || [ "$1" = unlimited ]; then
     lag=$(east replication status --json | grep -o '"lag_seconds": *[0-9.]*' | grep -o '[0-9.]*$')
     east replication status --wait >/dev/null
   fi
@@ -60,10 +63,11 @@ measure() { # CASE SIZE
   stop
 }
 
-for size in ${SIZES:-4096 1048576}; do
+for one in ${LOADS:-4096:1000 1048576:60}; do
   for _ in $(seq "${ROUNDS:-3}"); do
-    for case in none queued sent; do measure $case "$size"; done
+    for case in none queued sent; do measure $case "${one%:*}" "${one#*:}"; done
   done
+  measure unlimited "${one%:*}" 0
 done
 python3 - "$out/rows" <<'PY'
 import json, statistics, sys
