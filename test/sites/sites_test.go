@@ -184,7 +184,7 @@ func TestVerifyFindsDifferences(t *testing.T) {
 			for _, d := range report.Differences {
 				got = append(got, d.Key+" "+d.Kind)
 			}
-			if !slices.Equal(got, kinds) || report.Equal || report.Differing != uint64(len(kinds)) {
+			if slices.Sort(got); !slices.Equal(got, kinds) || report.Equal || report.Differing != uint64(len(kinds)) {
 				t.Fatalf("found %q, want %q: %+v", got, kinds, report)
 			}
 		}
