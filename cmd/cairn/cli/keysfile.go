@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"bytes"
 	"context"
 	"crypto/rand"
 	"encoding/base32"
@@ -9,9 +10,11 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"slices"
 	"strings"
 
 	"golang.org/x/crypto/argon2"
+	"golang.org/x/text/unicode/norm"
 
 	"cairn/cluster/seal"
 )
@@ -49,17 +52,32 @@ func saveKeys(text []byte, passphrase string) ([]byte, error) {
 // loadKeys opens what saveKeys has sealed. The bounds keep a file from somewhere from taking all memory.
 func loadKeys(file []byte, passphrase string) ([]byte, error) {
 	var f savedKeys
-	if err := json.Unmarshal(file, &f); err != nil || f.Format == 0 {
+	err := json.Unmarshal(file, &f)
+	if syntax := (*json.SyntaxError)(nil); errors.As(err, &syntax) && bytes.Contains(file, []byte(`"cairn_keys"`)) {
+		before := bytes.TrimSpace(file[:max(0, syntax.Offset-1)])
+		line := 1 + bytes.Count(before, []byte("\n"))
+		if bytes.HasSuffix(before, []byte(",")) && file[syntax.Offset-1] == '}' {
+			return nil, fmt.Errorf("this file was changed after the export: remove the comma before } in line %d", line)
+		}
+		return nil, fmt.Errorf("this file was changed or cut off after the export, near line %d: %w", line, err)
+	}
+	if err != nil || f.Format == 0 {
 		return nil, errors.New("this file was not created by 'cairn keys export'")
 	}
 	if f.Format != savedFormat || f.Passes < 1 || f.Passes > 100 || f.MiB < 1 || f.MiB > 1024 || f.Threads < 1 || len(f.Salt) < 8 {
 		return nil, errors.New("this file was created by a newer version, or is damaged")
 	}
-	text, err := f.key(passphrase).Open(f.Sealed, savedPurpose)
-	if err != nil {
-		return nil, errors.New("the passphrase is wrong, or the file is damaged")
+	// Systems store letters such as ü as one character or as two, and the file has the form that was used for it.
+	forms := []string{passphrase, norm.NFC.String(passphrase), norm.NFD.String(passphrase)}
+	for i, form := range forms {
+		if slices.Contains(forms[:i], form) {
+			continue
+		}
+		if text, err := f.key(form).Open(f.Sealed, savedPurpose); err == nil {
+			return text, nil
+		}
 	}
-	return text, nil
+	return nil, errors.New("the passphrase is wrong, or the file is damaged")
 }
 
 type keysExportCmd struct {
