@@ -91,7 +91,7 @@ func (q *request) grantees(in *objects.ACLInput, name, value string, p metapb.Gr
 		default:
 			return badValue(name, value, "Argument format not recognized")
 		}
-		if err := q.grant(in, g, p); err != nil {
+		if err := q.grant(in, g, p, "id"); err != nil {
 			return err
 		}
 	}
@@ -101,8 +101,8 @@ func (q *request) grantees(in *objects.ACLInput, name, value string, p metapb.Gr
 // grantsMax is S3's limit for an ACL.
 const grantsMax = 100
 
-// grant adds a grant to a requested ACL, unless the grantee does not exist.
-func (q *request) grant(in *objects.ACLInput, g s3xml.Grant, p metapb.Grant_Permission) error {
+// grant adds a grant to a requested ACL, unless the grantee does not exist. idName is what errors call its ID.
+func (q *request) grant(in *objects.ACLInput, g s3xml.Grant, p metapb.Grant_Permission, idName string) error {
 	out := &metapb.Grant{Account: g.ID, Permission: p}
 	switch {
 	case len(in.Grants) == grantsMax:
@@ -118,7 +118,7 @@ func (q *request) grant(in *objects.ACLInput, g s3xml.Grant, p metapb.Grant_Perm
 	case g.URI != "":
 		return badValue("uri", g.URI, "Invalid group uri")
 	case g.ID == "" || g.ID != in.Owner && g.ID != q.acct.ID && (q.h.cfg.AccountExists == nil || !q.h.cfg.AccountExists(g.ID)):
-		return badValue("CanonicalUser/ID", g.ID, "Invalid id")
+		return badValue(idName, g.ID, "Invalid id")
 	}
 	in.Grants = append(in.Grants, out)
 	return nil
@@ -149,7 +149,7 @@ func (q *request) aclToPut() (*objects.ACLInput, error) {
 	in = &objects.ACLInput{Owner: strings.Clone(a.Owner)} // the document is in the request's buffer
 	for _, g := range a.Grants {
 		g.ID = strings.Clone(g.ID)
-		if err := q.grant(in, g, metapb.Grant_Permission(metapb.Grant_Permission_value[g.Permission])); err != nil {
+		if err := q.grant(in, g, metapb.Grant_Permission(metapb.Grant_Permission_value[g.Permission]), "CanonicalUser/ID"); err != nil {
 			return nil, err
 		}
 	}

@@ -81,6 +81,11 @@ func TestACLs(t *testing.T) {
 		h.want(put("<AccessControlPolicy><AccessControlList/></AccessControlPolicy>"), 200, "") // no grants at all
 		has()
 
+		for name, a := range map[string]answer{"id": put("", "X-Amz-Grant-Read", "id=_foo"), "CanonicalUser/ID": with(strings.Replace(toBob, "bob-id", "_foo", 1))} {
+			if a.element("ArgumentName") != name {
+				t.Errorf("want the argument %s: %s", name, a.body)
+			}
+		}
 		for _, bad := range []struct {
 			answer answer
 			status int

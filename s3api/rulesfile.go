@@ -22,16 +22,17 @@ import (
 // x-amz-transition-default-minimum-object-size. If it is empty, the value in the JSON applies.
 func LifecycleRules(doc []byte, minimum string) (*metapb.LifecycleConfig, error) {
 	bad := func(err error) error {
-		return s3err.New(s3err.MalformedXML, "This is not a lifecycle configuration: "+err.Error())
+		return fmt.Errorf("this is not a lifecycle configuration: %w", err)
 	}
 	text, err := textfile.Decode(doc)
 	if err != nil {
 		return nil, bad(err)
 	}
 	doc = bytes.TrimSpace([]byte(text))
+	isJSON := len(doc) > 0 && (doc[0] == '{' || doc[0] == '[')
 	switch {
 	case len(doc) == 0:
-	case doc[0] == '{' || doc[0] == '[':
+	case isJSON:
 		said := ""
 		if doc, said, err = rulesFromJSON(doc); err != nil {
 			return nil, bad(err)
@@ -47,6 +48,9 @@ func LifecycleRules(doc []byte, minimum string) (*metapb.LifecycleConfig, error)
 		return nil, err
 	}
 	cfg.Rules, err = lifecycleRules(doc)
+	if e := (*s3err.Error)(nil); isJSON && errors.As(err, &e) && e.Code == s3err.MalformedXML { // AWS's message is about XML
+		return nil, bad(errors.New(cmp.Or(e.Explanation(), "a member is missing or has an invalid value")))
+	}
 	return cfg, err
 }
 

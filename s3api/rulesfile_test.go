@@ -38,18 +38,18 @@ func TestLifecycleRulesOfFiles(t *testing.T) {
 		}
 	}
 	for _, c := range []struct{ doc, want string }{
-		{``, "MalformedXML"}, {`{`, "MalformedXML"}, {`{}`, "At least one lifecycle rule"}, {`{"Rules":[]}`, "At least one lifecycle rule"}, {`{"Rules":{}}`, "cannot have"},
+		{``, "MalformedXML"}, {`{`, "not a lifecycle configuration"}, {`{}`, "At least one lifecycle rule"}, {`{"Rules":[]}`, "At least one lifecycle rule"}, {`{"Rules":{}}`, "cannot have"},
 		{`{"Rules":[[{}]]}`, "cannot have"}, {`{"Rules":[{"ID":["a"]}]}`, "cannot have"}, {`{"Rules":[{"ID":null}]}`, "cannot have"}, {`{"Rules":["a"]}`, "cannot have"},
 		{`{"Rules":[{"Statuss":"Enabled"}]}`, "Statuss"}, {`{"Rules":[{"a b":1}]}`, "unknown member"}, {`{"Rules":[{"</Rule>":1}]}`, "unknown member"}, {`{"":1}`, "unknown member"}, {`{"Rules":[{"":1}]}`, "without a name"},
 		{`{"Rules":[]}{"Rules":[]}`, "after top-level value"}, {`[{}] []`, "follows"}, {`{"Rules":[` + strings.Repeat(`{"a":`, 50) + "1" + strings.Repeat("}", 50) + `]}`, "too deep"},
-		{`{"LifecycleConfiguration":[]}`, "cannot have"}, {`{"LifecycleConfiguration":{"Rules":[],"Rool":[]}}`, "Rool"}, {`{"TransitionDefaultMinimumObjectSize":1}`, "MalformedXML"},
+		{`{"LifecycleConfiguration":[]}`, "cannot have"}, {`{"LifecycleConfiguration":{"Rules":[],"Rool":[]}}`, "Rool"}, {`{"TransitionDefaultMinimumObjectSize":1}`, "not a lifecycle configuration"},
 		{"RULES\tx\tEnabled\n", "--output json"}, {"<LifecycleConfiguration>\xfc", "not UTF-8"},
 		{`{"Rules":[{"Status":"Enabled","Filter":{},"Expiration":{"Days":0}}]}`, "must be a positive integer"},
-		{`{"Rules":[{"Status":"Enabled","Filter":{},"Expiration":{"Days":1.5}}]}`, "MalformedXML"},
+		{`{"Rules":[{"Status":"Enabled","Filter":{},"Expiration":{"Days":1.5}}]}`, "Days"},
 		{`{"Rules":[{"Status":"Enabled","Filter":{},"Transitions":[{"Days":-1,"StorageClass":"STANDARD_IA"}]}]}`, "must be nonnegative"},
 		{`<LifecycleConfiguration/>`, "At least one lifecycle rule"}, {`<Other/>`, "MalformedXML"},
 	} {
-		if _, err := LifecycleRules([]byte(c.doc), ""); err == nil || !strings.Contains(err.Error(), c.want) {
+		if _, err := LifecycleRules([]byte(c.doc), ""); err == nil || !strings.Contains(err.Error(), c.want) || strings.HasPrefix(c.doc, "{") && strings.Contains(err.Error(), "XML") {
 			t.Errorf("%.80s: %v, want %q", c.doc, err, c.want)
 		}
 	}

@@ -1,6 +1,9 @@
 package policy
 
-import "strings"
+import (
+	"slices"
+	"strings"
+)
 
 // A condition key exists only for the actions that list it in AWS's Service Authorization Reference. For all other
 // actions it is absent, whatever the client sends. Otherwise, a client could meet a condition by adding a query
@@ -245,14 +248,17 @@ func lists(with string, action []byte) bool {
 
 // Unsupported returns why a document should not be stored, or nil. It returns an error if none of the actions in a
 // statement supports one of its conditions, because the statement would never have the expected effect. In a bucket
-// policy, each action without a wildcard must support the condition. Stored documents keep their meaning: the key is
-// absent.
+// policy, each action without a wildcard must support the condition, and no resource can be "*". Stored documents keep
+// their meaning: the key is absent.
 func (p *Policy) Unsupported() error {
 	if p.excepts {
 		return bad("The trust policy of a role cannot have NotPrincipal: name who may assume the role as Principal")
 	}
 	for i := range p.statements {
 		s := &p.statements[i]
+		if p.form == ofBucket && slices.ContainsFunc(s.resources, func(r resource) bool { return r.whole }) {
+			return bad("Policy has invalid resource: *. Name the bucket and its objects, as in arn:aws:s3:::BUCKET and arn:aws:s3:::BUCKET/*")
+		}
 		if s.not.action {
 			continue
 		}

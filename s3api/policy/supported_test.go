@@ -141,3 +141,17 @@ func TestNotPrincipalInTrust(t *testing.T) {
 		t.Error("it is stored")
 	}
 }
+
+// TestAnyResourceInBucketPolicy: as at AWS, a new bucket policy cannot have the resource "*". One that is stored keeps its effect.
+func TestAnyResourceInBucketPolicy(t *testing.T) {
+	p, err := Parse([]byte(`{"Statement":{"Effect":"Deny","Principal":"*","Action":"s3:GetObject","Resource":["arn:aws:s3:::photos/a","*"]}}`), Bucket{Name: "photos"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := p.Unsupported(); err == nil || !strings.HasPrefix(err.Error(), "Policy has invalid resource") {
+		t.Error(err)
+	}
+	if Decide(nil, "ann-id", p, &Request{Principal: "ann-id", Action: "s3:GetObject", Bucket: "photos", Key: "b"}).Allowed {
+		t.Error("the stored policy denies nothing")
+	}
+}
