@@ -364,6 +364,9 @@ func oldImage(cfg *Config, path string, id drive.Identity, starts uint64) string
 
 // missingFolder returns advice for a drive directory that an operator configured and that does not exist.
 func missingFolder(path string) string {
+	if strings.Contains(path, "/~") {
+		return "directory does not exist, and cairn does not expand ~. Write the whole path in the configuration"
+	}
 	return fmt.Sprintf("directory does not exist. Mount the missing disk, create the directory (mkdir -p '%s'), or correct the configuration", path)
 }
 
