@@ -60,6 +60,11 @@ e2e: ## the binary with real clients and brokers, kills, lost zones (make tools 
 pictures: ## makes the pictures of the console in docs anew
 	CAIRN_E2E_DOCS=1 $(GO) test -tags e2e -count=1 -timeout 20m -v -run '^TestConsole' ./test/e2e
 
+.PHONY: screenshots
+screenshots: ## every page of the console in both themes and three widths, in bin/screenshots
+	mkdir -p bin/screenshots
+	CAIRN_E2E_PICTURES=$(CURDIR)/bin/screenshots $(GO) test -tags 'e2e long' -count=1 -timeout 20m -run '^TestConsolePictures$$' ./test/e2e
+
 .PHONY: e2e-cluster
 e2e-cluster: ## clusters of processes: zones stopped and cut off, kills, histories
 	$(GO) test -tags e2e -count=1 -timeout $(E2E_TIMEOUT) -v -run '^TestCluster' ./test/e2e

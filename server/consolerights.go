@@ -10,6 +10,7 @@ import (
 
 	"cairn/cluster/sysstate"
 	"cairn/proto/metapb"
+	"cairn/s3api/iam"
 	"cairn/s3api/objects"
 	"cairn/s3api/policy"
 	"cairn/server/admin"
@@ -36,9 +37,12 @@ func (r rights) Allowed(ctx context.Context, by console.Caller, questions []cons
 	}
 	out := make([]bool, len(questions))
 	for i, q := range questions {
-		if strings.HasPrefix(q.Action, "cairn:") {
+		switch {
+		case strings.HasPrefix(q.Action, "cairn:"):
 			out[i], err = r.allowedStore(ctx, by, q)
-		} else {
+		case q.User != "":
+			out[i], err = r.allowedOnUser(ctx, acct, q)
+		default:
 			out[i], err = r.allowed(ctx, acct, q)
 		}
 		if err != nil {
@@ -64,6 +68,24 @@ func (r rights) allowedStore(ctx context.Context, by console.Caller, q console.Q
 	_, err := guard{r.finder, r.core, r.env.Now}.Allow(ctx, admin.Caller{AccessKey: by.Keys.AccessKey, SecretKey: by.Keys.SecretKey, Token: by.Keys.Token, Remote: by.Remote, Secure: by.Secure,
 		Action: q.Action, Bucket: q.Bucket})
 	return decided(err)
+}
+
+// allowedOnUser decides about actions of IAM on a user. A name that does not exist stands for a new user of the
+// caller's account.
+func (r rights) allowedOnUser(ctx context.Context, acct objects.Account, q console.Question) (bool, error) {
+	d, err := r.core.Identities.In(acct.ID)
+	if err != nil {
+		return false, err
+	}
+	e, err := d.Get(ctx, iam.KindUser, q.User)
+	if errs.Is(err, errs.NotFound) {
+		e, err = &iam.Entity{Kind: iam.KindUser, Name: q.User}, nil
+	}
+	if err != nil {
+		return false, err
+	}
+	ask := policy.Request{Principal: acct.ID, Action: q.Action, Resource: userARN(d, e), Keys: userKeys{acct.Request.Keys, e}}
+	return policy.Decide(acct.Identity, acct.ID, nil, &ask).Allowed, nil
 }
 
 // decided distinguishes a denial from an error that leaves the question open.
@@ -112,10 +134,17 @@ func (r rights) Access(ctx context.Context, by console.Caller, as string) (out c
 		}
 		acct.Request.Keys = keys
 	}
-	if out.All, err = r.allowed(ctx, acct, console.Question{Action: "s3:ListAllMyBuckets"}); err != nil || out.All {
+	names, err := r.allowed(ctx, acct, console.Question{Action: "s3:ListAllMyBuckets"})
+	if err != nil {
 		return out, err
 	}
-	return r.places(ctx, acct)
+	if out.All, err = r.allowed(ctx, acct, console.Question{Action: "s3:ListBucket"}); err != nil || out.All && names {
+		return out, err
+	}
+	// AWS's example policies for one bucket or folder also allow the names of all buckets, which the user cannot open.
+	out, err = r.places(ctx, acct)
+	out.All = names && len(out.Places) == 0
+	return out, err
 }
 
 // places finds the buckets and folders that an account can list.

@@ -133,7 +133,7 @@ func mayChange(ctx context.Context, d *iam.Directory, e *iam.Entity, actions ...
 	if len(actions) == 0 {
 		return nil
 	}
-	arn := "arn:aws:iam::" + d.Number() + ":user" + strings.TrimSuffix(e.Path, "/") + "/" + e.Name
+	arn := userARN(d, e)
 	who := asker(ctx)
 	if who.Identity != nil && who.Identity.OfSession() && !s3api.IsSignedHere(ctx) {
 		return errs.New(errs.AccessDenied, "admin", e.Name, "sessions of GetSessionToken and GetFederationToken cannot change users: assume a role, or use the keys of the user")
@@ -154,6 +154,11 @@ func mayUseSite(who objects.Account, name string) error {
 		return errs.Newf(errs.AccessDenied, "admin", name, "%s on %s is also needed: %s", use.Action, use.Resource, v.By)
 	}
 	return nil
+}
+
+// userARN returns the ARN of a user, even of one that is not stored yet.
+func userARN(d *iam.Directory, e *iam.Entity) string {
+	return "arn:aws:iam::" + d.Number() + ":user" + strings.TrimSuffix(e.Path, "/") + "/" + e.Name
 }
 
 // userKeys contains the condition keys of a call, and those of the user that it changes.

@@ -7,6 +7,7 @@ import (
 	"encoding/binary"
 	"encoding/json"
 	"encoding/xml"
+	"errors"
 	"fmt"
 	"hash/crc32"
 	"io"
@@ -31,6 +32,11 @@ type Empty struct {
 	What string `json:"what"`
 	// Since limits restore to files that were deleted from then on.
 	Since time.Time `json:"since,omitzero"`
+	// ByCopy makes restore copy the last version of each file and keep the markers. Removing a marker needs
+	// s3:DeleteObjectVersion, which also destroys data, so most users do not have it.
+	ByCopy bool `json:"by_copy"`
+	// OneFile means that Prefix is the whole key of a file.
+	OneFile bool `json:"one_file"`
 }
 
 // emptyLine is the progress.
@@ -51,8 +57,10 @@ type emptying struct {
 	r      *http.Request
 	p      *Person
 	in     Empty
+	out    *stream
 	line   emptyLine
 	batch  []entry
+	copies []entry         // versions that become current again as copies
 	last   []entry         // delete markers, which are deleted after the versions of their keys: otherwise, an older version would be current for a moment, or permanently if one cannot be deleted
 	failed map[string]bool // keys in last that still have a version
 	hidden []entry         // delete markers of the current key, until a version shows that there is something to restore
@@ -71,8 +79,12 @@ func (x *emptying) take(e *entry) {
 		case e.Marker && (e.Latest || len(x.hidden) > 0) && !e.Modified.Before(x.in.Since):
 			x.hidden = append(x.hidden, *e)
 		case !e.Marker && len(x.hidden) > 0:
-			x.hidden[0].Size = e.Size
-			x.batch = append(x.batch, x.hidden...)
+			if x.in.ByCopy {
+				x.copies = append(x.copies, *e)
+			} else {
+				x.hidden[0].Size = e.Size
+				x.batch = append(x.batch, x.hidden...)
+			}
 			x.hidden = x.hidden[:0]
 		default:
 			x.hidden = x.hidden[:0]
@@ -101,6 +113,9 @@ func (x *emptying) flush(ctx context.Context, key string, rest bool) error {
 		return err
 	}
 	x.batch = x.batch[:0]
+	if err := x.copyBack(ctx); err != nil {
+		return err
+	}
 	var due, wait []entry
 	for _, e := range x.last {
 		switch {
@@ -122,6 +137,50 @@ func (x *emptying) flush(ctx context.Context, key string, rest bool) error {
 	return nil
 }
 
+// copyBack makes versions current again. It never replaces a file that was uploaded in the meantime.
+func (x *emptying) copyBack(ctx context.Context) error {
+	s := &session{x.c, x.r, x.p}
+	for _, e := range x.copies {
+		if ctx.Err() != nil {
+			return context.Cause(ctx)
+		}
+		head, err := s.head(x.in.Bucket, e.Key, e.Version)
+		if err == nil {
+			h := attributes(head)
+			h.Set("If-None-Match", "*")
+			err = s.copy(head, Copy{Bucket: x.in.Bucket, Key: e.Key, Version: e.Version, To: e.Key}, h)
+		}
+		var refused s3Failure
+		switch {
+		case err == nil:
+			x.line.Done++
+			x.line.Bytes += e.Size
+		case !errors.As(err, &refused):
+			return err
+		case refused.status != http.StatusPreconditionFailed:
+			why := refusalOf(refused.status, refused.body.Bytes())
+			if !why.ofThis() {
+				return why
+			}
+			x.fails(e.Key, why.Error())
+		}
+		if x.out.due() { // copies take much longer than deletions
+			if err := x.out.send(x.line); err != nil {
+				return err
+			}
+		}
+	}
+	x.copies = x.copies[:0]
+	return nil
+}
+
+func (x *emptying) fails(key, why string) {
+	x.line.Failed++
+	if x.line.Why == "" {
+		x.line.Why = key + ": " + why
+	}
+}
+
 // remove deletes versions, or current files if no version is named.
 func (x *emptying) remove(ctx context.Context, all []entry) error {
 	for len(all) > 0 {
@@ -133,15 +192,13 @@ func (x *emptying) remove(ctx context.Context, all []entry) error {
 		}
 		for i := range some {
 			why, bad := failed[some[i].Key+"\x00"+some[i].Version]
-			if !bad {
+			switch {
+			case bad:
+				x.failed[some[i].Key] = true
+				x.fails(some[i].Key, why)
+			case x.in.What != "restore" || some[i].Latest: // a file with several markers counts once
 				x.line.Done++
 				x.line.Bytes += some[i].Size
-				continue
-			}
-			x.failed[some[i].Key] = true
-			x.line.Failed++
-			if x.line.Why == "" {
-				x.line.Why = some[i].Key + ": " + why
 			}
 		}
 	}
@@ -226,9 +283,13 @@ func (c *console) empty(w http.ResponseWriter, r *http.Request, p *Person) {
 		kind = currentOnly
 	}
 	c.walking(w, func(out *stream) error {
+		x.out = out
 		key := ""
 		err := c.walk(r, p, x.in.Bucket, x.in.Prefix, kind, func(page []entry) error {
 			for i := range page {
+				if x.in.OneFile && page[i].Key != x.in.Prefix { // all other keys with the prefix come after it
+					return errFull
+				}
 				x.take(&page[i])
 				key = page[i].Key
 			}
@@ -240,7 +301,7 @@ func (c *console) empty(w http.ResponseWriter, r *http.Request, p *Person) {
 			}
 			return out.send(x.line)
 		})
-		if err == nil {
+		if err == nil || errors.Is(err, errFull) {
 			err = x.flush(r.Context(), key, true)
 		}
 		if sent := out.send(x.line); err == nil {

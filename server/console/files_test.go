@@ -188,6 +188,47 @@ func TestEmptyAndRestore(t *testing.T) {
 	s.wants("no such thing", 400, resp, text)
 }
 
+// TestRestoreOneFile: a file is restored with all its markers and counts once. Files whose names begin with its name stay deleted.
+func TestRestoreOneFile(t *testing.T) {
+	s := newStage(t)
+	b := &fakeBucket{versions: []version{{"a", "3", ""}, {"a", "2", ""}, {"a", "1", "a"}, {"ab", "2", ""}, {"ab", "1", "b"}}}
+	s.s3 = b.serve
+	resp, text := s.ask("POST", "api/empty", `{"bucket":"b","prefix":"a","what":"restore","one_file":true}`)
+	if s.wants("restore", 200, resp, text); b.left() != "a:1 ab:2 ab:1" || !strings.Contains(text, `"done":1,`) || !strings.Contains(text, `{"end":true}`) {
+		t.Errorf("%s: %s", b.left(), text)
+	}
+}
+
+// TestRestoreByCopy: the last version of each deleted file is copied, but never over a new file. A file that cannot be copied does not stop the others.
+func TestRestoreByCopy(t *testing.T) {
+	s := newStage(t)
+	b := &fakeBucket{}
+	for _, key := range []string{"archived", "plain", "uploaded"} {
+		b.versions = append(b.versions, version{key, "3", ""}, version{key, "2", "last"}, version{key, "1", "first"})
+	}
+	before := b.left()
+	var copied []string
+	s.s3 = func(w http.ResponseWriter, r *http.Request, key string) {
+		switch {
+		case r.URL.Query().Has("versions"):
+			b.serve(w, r, key)
+		case r.Method == http.MethodHead:
+			w.Header().Set("Content-Length", "4")
+		case r.Method == http.MethodGet || key == "archived": // the user cannot read ACLs
+			w.WriteHeader(http.StatusForbidden)
+		case key == "uploaded" && r.Header.Get("If-None-Match") == "*":
+			w.WriteHeader(http.StatusPreconditionFailed)
+		default:
+			copied = append(copied, r.Header.Get("X-Amz-Copy-Source"))
+		}
+	}
+	resp, text := s.ask("POST", "api/empty", `{"bucket":"b","what":"restore","by_copy":true}`)
+	s.wants("restore", 200, resp, text)
+	if !slices.Equal(copied, []string{"/b/plain?versionId=2"}) || b.left() != before || !strings.Contains(text, `"done":1,"bytes":4,"failed":1,"why":"archived: `) {
+		t.Errorf("copied %q, left %s: %s", copied, b.left(), text)
+	}
+}
+
 // TestSearch: any part of a name is found, in any case and in all subfolders, and each result once. Those in the folder itself come first.
 func TestSearch(t *testing.T) {
 	s := newStage(t)

@@ -30,11 +30,12 @@ type Question struct {
 	Bucket string `json:"bucket,omitempty"` // "": the whole store
 	Key    string `json:"key,omitempty"`
 	Prefix string `json:"prefix,omitempty"` // of s3:ListBucket
+	User   string `json:"user,omitempty"`   // that an action of IAM changes
 }
 
 // Access describes what a user can open.
 type Access struct {
-	All    bool    `json:"all"` // the user can list all buckets of the account; Places is empty then
+	All    bool    `json:"all"` // the user gets the list of all buckets of the account; Places is empty then
 	Places []Place `json:"places"`
 	More   bool    `json:"more,omitempty"` // there are more places than the list has
 }

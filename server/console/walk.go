@@ -2,6 +2,7 @@ package console
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -242,7 +243,7 @@ func (c *console) walking(w http.ResponseWriter, work func(*stream) error) {
 	if err != nil {
 		end.Error = err.Error()
 		if e := (*refusedByS3)(nil); errors.As(err, &e) {
-			end.Error, end.Expired = e.Message, !e.ofThis() && e.status < http.StatusInternalServerError
+			end.Error, end.Expired = cmp.Or(e.Message, e.Code), !e.ofThis() && e.status < http.StatusInternalServerError
 		}
 	}
 	_ = s.send(end) // the client may be gone

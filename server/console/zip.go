@@ -38,9 +38,11 @@ type refusedByS3 struct {
 
 func (e *refusedByS3) Error() string { return e.Code + ": " + e.Message }
 
-func refusal(k *kept) error {
-	e := &refusedByS3{status: k.status, Code: http.StatusText(k.status)}
-	_ = xml.Unmarshal(k.body.Bytes(), e) // missing fields stay empty
+func refusal(k *kept) error { return refusalOf(k.status, k.body.Bytes()) }
+
+func refusalOf(status int, body []byte) *refusedByS3 {
+	e := &refusedByS3{status: status, Code: http.StatusText(status)}
+	_ = xml.Unmarshal(body, e) // missing fields stay empty
 	return e
 }
 

@@ -6,7 +6,7 @@ import { all, text, x } from './xml.js';
 import { button, dialog, empty, field, form, oops, say, shown, tick } from './ui.js';
 import { bytes, count, plural, when } from './format.js';
 import { go, link, me } from './main.js';
-import { access, offer } from './rights.js';
+import { access, can, offer } from './rights.js';
 
 const names = '[a-z0-9][a-z0-9.\\-]{1,61}[a-z0-9]';
 const rule = 'Use 3 to 63 lowercase letters, digits, dots and hyphens.';
@@ -21,7 +21,7 @@ export function newBucket() {
   dialog('Create bucket', (d) => form([
     field('Name', 'name', { required: true, autocapitalize: 'none', spellcheck: 'false', help: rule }),
     tick('Enable versioning', 'versions', { checked: true, help: 'You can restore objects that were overwritten or deleted.' }),
-    tick('Enable object lock', 'lock', { help: 'You can protect versions from deletion. You can’t enable this later.' }),
+    tick('Enable object lock', 'lock', { help: 'You can protect versions from deletion. You can’t disable this later.' }),
   ], 'Create bucket', async (v) => {
     const name = v.name.trim();
     if (!new RegExp('^' + names + '$').test(name)) {
@@ -54,7 +54,7 @@ export async function page() {
   const draw = (find) => fill(body, buckets.filter((b) => b.name.includes(find)).slice(0, 2000).map((b) => h('tr', null,
     h('th', { scope: 'row' }, h('a', { class: 'with-icon', href: link('b', b.name) }, icon('bucket'), shown(b.name))),
     h('td', { class: 'num wide-only' }, number.get(b.name)), h('td', { class: 'num' }, size.get(b.name)), h('td', { class: 'wide-only' }, when(b.made)),
-    h('td', { class: 'end' }, h('a', { class: 'button plain only', href: link('settings', b.name), title: 'Settings', aria: { label: `Settings of ${b.name}` } }, icon('settings'))))));
+    h('td', { class: 'end' }, offer(h('a', { class: 'button plain only', href: link('settings', b.name), title: 'Settings', aria: { label: `Settings of ${b.name}` } }, icon('settings')), 's3:GetLifecycleConfiguration', { bucket: b.name })))));
   draw('');
   usage(asked, number, size, total).catch(oops);
   return h('div', { class: 'page' },
@@ -86,6 +86,7 @@ function places({ places: list, more }) {
 // usageOfAll returns the usage of all buckets, or null if the user can't view it.
 async function usageOfAll() {
   const found = [];
+  if (!await can('cairn:GetUsage')) return null;
   try {
     await lines('GET', 'usage', (line) => { if (line.bucket) found.push(line.bucket); });
   } catch (err) {
@@ -115,7 +116,9 @@ async function usage(asked, number, size, total) {
     rest('0');
     return;
   }
-  for (const name of [...number.keys()].slice(0, 50)) {
+  const some = [...number.keys()].slice(0, 50);
+  const allowed = await Promise.all(some.map((bucket) => can('cairn:GetUsage', { bucket })));
+  for (const name of some.filter((_, i) => allowed[i])) {
     try { await lines('GET', 'usage?' + query({ bucket: name }), (line) => { if (line.bucket) take(line.bucket); }); } catch { break; }
   }
   rest('–');

@@ -81,7 +81,10 @@ export function changeForm(name, resource, fields, set, { label = 'Save', saved 
     return false;
   }, rest);
   f.dataset.form = name;
-  offer(f.querySelector('button[type=submit]'), ...resource.needs);
+  if (resource.needs.length) { // without the permission, the form only shows the values
+    for (const b of f.querySelectorAll('button[type=submit], fieldset button')) offer(b, ...resource.needs);
+    can(...resource.needs).then((yes) => { if (!yes) for (const c of f.querySelectorAll('input, select, textarea')) c[c.matches('select, [type=checkbox]') ? 'disabled' : 'readOnly'] = true; });
+  }
   const before = new Map(controls().map((c) => [c.name, valueOf(c)]));
   for (const c of controls()) if (!set[c.name]) throw new Error(`${name}: no setter for ${c.name}`);
   return f;

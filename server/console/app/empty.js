@@ -5,15 +5,17 @@ import { expired, lines, query, s3xml, stream } from './api.js';
 import { text } from './xml.js';
 import { button, dialog, field, form, shown } from './ui.js';
 import { bytes, count, plural } from './format.js';
+import { allOf, can, inFolder, offer, restoring } from './rights.js';
 
-// sweep runs one of the server's operations on everything below a prefix (see Empty in empty.go) and returns what was done. If the session expires, it continues after a new sign-in.
-export async function sweep(what, bucket, prefix, { since, told, signal } = {}) {
+// sweep runs one of the server's operations on everything below a prefix (see Empty in empty.go) and returns what was done. With file, prefix is the key of one file. If the session expires, it continues after a new sign-in.
+export async function sweep(what, bucket, prefix, { since, told, signal, file } = {}) {
+  const byCopy = what === 'restore' && !await can('s3:DeleteObjectVersion', file ? { bucket, key: prefix } : inFolder(bucket, prefix));
   const sum = { done: 0, bytes: 0, failed: 0, why: '', since };
   for (;;) {
     let now = {};
     const add = () => { sum.done += now.done || 0; sum.bytes += now.bytes || 0; sum.failed += now.failed || 0; sum.why ||= now.why || ''; };
     try {
-      await stream('POST', 'empty', (line) => { now = line; if (what === 'delete') sum.since ||= line.since; if (told) told(sum.done + line.done); }, { body: JSON.stringify({ bucket, prefix, what, since }), signal });
+      await stream('POST', 'empty', (line) => { now = line; if (what === 'delete') sum.since ||= line.since; if (told) told(sum.done + line.done); }, { body: JSON.stringify({ bucket, prefix, what, since, by_copy: byCopy, one_file: file }), signal });
       add();
       return sum;
     } catch (err) {
@@ -27,6 +29,7 @@ export async function sweep(what, bucket, prefix, { since, told, signal } = {}) 
 // counted returns the totals of a bucket from its counters, or null if the user can't view them.
 async function counted(bucket) {
   const sum = { objects: 0, versions: 0, bytes: 0 };
+  if (!await can('cairn:GetUsage', { bucket })) return null;
   try {
     await lines('GET', 'usage?' + query({ bucket }), (line) => { for (const c of line.bucket?.classes || []) { sum.objects += c.objects; sum.versions += c.versions; sum.bytes += c.bytes; } });
     return sum;
@@ -36,26 +39,36 @@ async function counted(bucket) {
   }
 }
 
+// versioning returns the versioning state of a bucket: Enabled, Suspended or Off, and '' if the user can't view it.
+export async function versioning(bucket) {
+  if (!await can('s3:GetBucketVersioning', { bucket })) return '';
+  return s3xml('GET', { bucket, ask: { versioning: '' } }).then((v) => text(v, 'Status') || 'Off', (err) => (err.status === 403 ? '' : Promise.reject(err)));
+}
+
+// emptying is the action for can of emptying a bucket.
+export const emptying = (bucket) => allOf(['s3:DeleteObject', inFolder(bucket, '')], ['s3:ListBucket', { bucket }]);
+
 // emptyBucket opens the dialog for emptying a bucket; done is called after each change.
 export function emptyBucket(bucket, done, first) {
   const stop = new AbortController();
   dialog(`Empty ${bucket}`, (d) => {
     const body = h('div', null, h('p', { class: 'quiet' }, 'Calculating…'));
-    Promise.all([counted(bucket), s3xml('GET', { bucket, ask: { versioning: '' } })]).then(([sum, v]) => plan(body, d, { bucket, sum, kept: text(v, 'Status') === 'Enabled', done, first, stop }), (err) => fill(body, h('p', { class: 'problem' }, err.message)));
+    const ofVersions = can(allOf(['s3:DeleteObjectVersion', inFolder(bucket, '')], ['s3:ListBucketVersions', { bucket }]));
+    Promise.all([counted(bucket), versioning(bucket), ofVersions]).then(([sum, state, destroys]) => plan(body, d, { bucket, sum, kept: state === 'Enabled', destroys, done, first, stop }), (err) => fill(body, h('p', { class: 'problem' }, err.message)));
     return body;
   }, { onclose: () => stop.abort() });
 }
 
 function plan(body, d, of) {
-  const { bucket, sum, kept, first } = of;
+  const { bucket, sum, kept, destroys, first } = of;
   const files = sum ? plural(sum.objects, 'file') : 'all files';
   const versions = sum ? plural(sum.versions, 'previous version') : 'all previous versions';
   const texts = {
-    delete: [`Deletes ${files}. The bucket keeps them as previous versions, so you can restore them.`, false],
+    delete: kept ? [`Deletes ${files}. The bucket keeps them as previous versions, so you can restore them.`, false] : [`Deletes ${files}. You may not be able to restore them.`, true],
     previous: [`Permanently deletes ${versions}. Deleted files can’t be restored afterwards. Current files stay.`, true],
     all: [sum ? `Permanently deletes ${files} and ${versions}, ${bytes(sum.bytes)}. You can’t undo this.` : 'Permanently deletes all files and all previous versions. You can’t undo this.', true],
   };
-  const options = [kept && ['delete', 'Files, with a way to restore them'], ['previous', 'Previous versions only'], ['all', 'Everything, permanently']].filter(Boolean);
+  const options = [kept ? ['delete', 'Files, with a way to restore them'] : !destroys && ['delete', 'All files'], destroys && ['previous', 'Previous versions only'], destroys && ['all', 'Everything, permanently']].filter(Boolean);
   const said = h('p', { role: 'status' });
   const word = field(`To confirm, type “${bucket}”`, 'word', { autocapitalize: 'none', spellcheck: 'false' });
   const pick = (what) => {
@@ -72,7 +85,8 @@ function plan(body, d, of) {
   }, { dialog: d, kind: 'danger' }));
 }
 
-async function run(body, d, { bucket, sum, done, stop }, what, since) {
+async function run(body, d, of, what, since) {
+  const { bucket, sum, kept, done, stop } = of;
   const total = sum && { delete: sum.objects, previous: sum.versions, all: sum.objects + sum.versions, restore: sum.objects }[what];
   const bar = h('progress', { max: '1', aria: { label: 'Progress' } });
   const line = h('p', null, 'Starting…');
@@ -85,8 +99,8 @@ async function run(body, d, { bucket, sum, done, stop }, what, since) {
   try {
     const was = await sweep(what, bucket, '', { since, told, signal: stop.signal });
     const result = what === 'restore' ? `Restored ${plural(was.done, 'file')}.` : `Deleted ${plural(was.done, what === 'delete' ? 'file' : 'version')}.`;
-    fill(body, h('p', { role: 'status' }, result), was.failed > 0 && h('p', { class: 'problem' }, `${plural(was.failed, 'version')} could not be deleted:`, ' ', shown(was.why)),
-      h('footer', null, what === 'delete' && was.done > 0 && button('Undo', () => run(body, d, { bucket, sum, done, stop }, 'restore', was.since), { icon: 'history' }), button('Close', () => d.close(), { kind: 'main' })));
+    fill(body, h('p', { role: 'status' }, result), was.failed > 0 && h('p', { class: 'problem' }, what === 'restore' ? `${plural(was.failed, 'file')} could not be restored:` : `${plural(was.failed, 'version')} could not be deleted:`, ' ', shown(was.why)),
+      h('footer', null, what === 'delete' && kept && was.done > 0 && offer(button('Undo', () => run(body, d, of, 'restore', was.since), { icon: 'history' }), restoring(inFolder(bucket, ''))), button('Close', () => d.close(), { kind: 'main' })));
   } catch (err) {
     if (err.name !== 'AbortError') fill(body, h('p', { class: 'problem' }, err.message), h('footer', null, button('Close', () => d.close())));
   }

@@ -20,8 +20,8 @@ export async function lifecycle(bucket) {
     const edit = (i) => dialog(i < rules.length ? 'Change rule' : 'Create rule', (d) => ruleForm(bucket, resource, doc, i, d, draw), { wide: true });
     fill(box, rules.length === 0 ? empty('history', 'No lifecycle rules', 'Rules delete old objects or move them to a cheaper storage class.', may(button('Create rule', () => edit(0), { kind: 'main', icon: 'plus' })))
       : card('Lifecycle rules', h('ul', { class: 'plain-list' }, rules.map((r, i) => h('li', null, h('div', null, h('strong', null, shown(one(r, 'ID')?.textContent || `Rule ${i + 1}`)), ' ', one(r, 'Status')?.textContent !== 'Enabled' && badge('disabled'), h('br'), h('small', { class: 'quiet' }, words(r))),
-        h('div', { class: 'row' }, button('Change', () => edit(i), { small: true }), may(button('Delete', () => remove(resource, i, draw), { small: true, kind: 'danger' })))))),
-      h('div', { class: 'row' }, may(button('Create rule', () => edit(rules.length), { icon: 'plus', small: true })), button('Edit as XML', () => dialog('Lifecycle rules in XML', (d) => checkedForm(bucket, 'lifecycle-xml', resource, d, [field('Rules', 'xml', { rows: 18, class: 'code', value: pretty(doc) })], { xml: (_, v) => v.trim() }, draw), { wide: true }), { small: true }))));
+        h('div', { class: 'row' }, may(button('Change', () => edit(i), { small: true })), may(button('Delete', () => remove(resource, i, draw), { small: true, kind: 'danger' })))))),
+      h('div', { class: 'row' }, may(button('Create rule', () => edit(rules.length), { icon: 'plus', small: true })), may(button('Edit as XML', () => dialog('Lifecycle rules in XML', (d) => checkedForm(bucket, 'lifecycle-xml', resource, d, [field('Rules', 'xml', { rows: 18, class: 'code', value: pretty(doc) })], { xml: (_, v) => v.trim() }, draw), { wide: true }), { small: true })))));
   };
   await draw();
   return box;

@@ -5,7 +5,7 @@ import { admin } from './api.js';
 import { all, one, parse, put, x } from './xml.js';
 import { ask, button, card, dialog, empty, field, oops, say, shown, tick } from './ui.js';
 import { changeForm, setting } from './changes.js';
-import { offer } from './rights.js';
+import { can, offer } from './rights.js';
 import { count, span } from './format.js';
 import { link } from './main.js';
 
@@ -22,12 +22,12 @@ export async function notifications(bucket) {
   const draw = async () => {
     const doc = await resource.load();
     const rules = rulesOf(doc);
-    const events = await admin('GET', 'events/status').catch(() => null);
+    const events = await can('cairn:GetEvents') ? await admin('GET', 'events/status').catch(() => null) : null;
     const edit = (i) => change(resource, doc, i, draw).catch(oops);
     fill(box, rules.length === 0 ? empty('events', 'No event rules', 'Event rules notify other programs when objects in this bucket are created, changed or deleted.', may(button('Create rule', () => edit(0), { kind: 'main', icon: 'plus' })))
       : card('Event rules', h('ul', { class: 'plain-list' }, rules.map((r, i) => h('li', null, h('div', null, h('strong', null, shown(one(r, 'Id')?.textContent || `Rule ${i + 1}`)), ' to ', h('a', { href: link('events') }, targetOf(r)), h('br'),
         h('small', { class: 'quiet' }, all(r, 'Event').map((e) => e.textContent).join(', '), all(r, 'Filter/S3Key/FilterRule').map((f) => ` · ${one(f, 'Name').textContent.toLowerCase()} ${one(f, 'Value').textContent}`)), queue(events, targetOf(r))),
-      h('div', { class: 'row' }, offer(button('Send test event', () => test(targetOf(r)), { small: true }), 'cairn:TestEventTarget'), button('Change', () => edit(i), { small: true }), may(button('Delete', () => remove(resource, i, draw), { small: true, kind: 'danger' })))))),
+      h('div', { class: 'row' }, offer(button('Send test event', () => test(targetOf(r)), { small: true }), 'cairn:TestEventTarget'), may(button('Change', () => edit(i), { small: true })), may(button('Delete', () => remove(resource, i, draw), { small: true, kind: 'danger' })))))),
       may(button('Create rule', () => edit(rules.length), { icon: 'plus', small: true }))));
   };
   await draw();

@@ -7,18 +7,32 @@ import { ask, badge, button, dialog, field, form, menu, oops, panel, say, shown,
 import { changeForm, Resource, setting } from './changes.js';
 import { bytes, when } from './format.js';
 import { preview } from './preview.js';
-import { offer } from './rights.js';
+import { allOf, can, offer, restoring } from './rights.js';
 import { share } from './share.js';
+import { sweep } from './empty.js';
 
-const parts = [['about', 'About'], ['versions', 'Versions'], ['tags', 'Tags'], ['lock', 'Lock']];
 let tab = 'about';
+
+// partsOf returns the tabs of an object that the user is allowed to view.
+async function partsOf({ bucket, key }) {
+  const [versioned, tagged, locked] = await Promise.all([can('s3:ListBucketVersions', { bucket, prefix: key }), can('s3:GetObjectTagging', { bucket, key }),
+    can(allOf(['s3:GetBucketObjectLockConfiguration', { bucket }], ['s3:GetObjectRetention', { bucket, key }], ['s3:GetObjectLegalHold', { bucket, key }]))]);
+  return [['about', 'About'], versioned && ['versions', 'Versions'], tagged && ['tags', 'Tags'], locked && ['lock', 'Lock']].filter(Boolean);
+}
+
+// afterDelete says whether deleted files can be restored. versioned is undefined if the user can't view that setting.
+export function afterDelete(versioned) {
+  if (versioned === undefined) return 'You may not be able to undo this.';
+  return versioned ? 'You can restore deleted files: select “Show deleted”.' : 'This bucket keeps no previous versions, so you can’t undo this.';
+}
 
 // details fills the side of the page. of has bucket, key, versioned, close() and changed().
 export async function details(side, of) {
   const name = of.key.split('/').filter(Boolean).at(-1) || of.key;
   const body = h('div', { class: 'details-body' });
   const top = h('div', { class: 'row' });
-  const head = await s3('HEAD', { bucket: of.bucket, key: of.key }).then((r) => r.headers, (err) => err);
+  const [head, parts] = await Promise.all([s3('HEAD', { bucket: of.bucket, key: of.key }).then((r) => r.headers, (err) => err), partsOf(of)]);
+  if (!parts.some(([p]) => p === tab)) tab = 'about';
   const gone = head.status === 404;
   const choose = (next) => { if (next === tab) return; tab = next; fill(bar, tabs('Object', parts, tab, choose)); load(); };
   const load = () => part(body, of).catch((err) => fill(body, panel(tab, h('p', { class: 'problem' }, reason(err)))));
@@ -33,8 +47,8 @@ export async function details(side, of) {
   const at = { bucket: of.bucket, key: of.key };
   fill(top, offer(h('a', { class: 'button main', href: fileURL(of.bucket, of.key), download: true }, icon('download'), h('span', null, 'Download')), 's3:GetObject', at),
     offer(button('Share', () => share(of.bucket, of.key), { icon: 'link' }), 's3:GetObject', at),
-    menu('More', [
-      { label: 'Rename or move', icon: 'copy', act: () => move(of), needs: ['s3:DeleteObject', at] },
+    menu('More actions for this file', [
+      { label: 'Rename or move', icon: 'copy', act: () => move(of), needs: [allOf(['s3:GetObject', at], ['s3:PutObject', at], ['s3:DeleteObject', at])] },
       archived(head) && { label: 'Restore from the archive', icon: 'history', act: () => restore(of), needs: ['s3:RestoreObject', at] },
       { label: 'Delete', icon: 'trash', bad: true, act: () => drop(of), needs: ['s3:DeleteObject', at] },
     ]));
@@ -50,14 +64,14 @@ function facts(list) {
   return h('dl', { class: 'facts' }, list.filter((f) => f && f[1]).map(([name, value]) => [h('dt', null, name), h('dd', null, value)]));
 }
 
-const restoring = (head) => /ongoing-request="true"/.test(head.get('x-amz-restore') || '');
+const thawing = (head) => /ongoing-request="true"/.test(head.get('x-amz-restore') || '');
 const archived = (head) => !!head.get && /^GLACIER$|DEEP_ARCHIVE/.test(head.get('x-amz-storage-class') || '') && !/ongoing-request="false"/.test(head.get('x-amz-restore') || '');
 
 async function about(body, of) {
   const head = (await s3('HEAD', { bucket: of.bucket, key: of.key })).headers;
   const size = Number(head.get('Content-Length'));
   const own = [...head].filter(([k]) => k.startsWith('x-amz-meta-')).map(([k, v]) => [k.slice(11), utf8(v)]);
-  fill(body, archived(head) ? h('p', { class: 'note' }, icon('lock'), restoring(head) ? 'This object is being restored from the archive.' : 'This object is archived. Restore it to read it.', !restoring(head) && button('Restore', () => restore(of), { small: true }))
+  fill(body, archived(head) ? h('p', { class: 'note' }, icon('lock'), thawing(head) ? 'This object is being restored from the archive.' : 'This object is archived. Restore it to read it.', !thawing(head) && offer(button('Restore', () => restore(of), { small: true }), 's3:RestoreObject', { bucket: of.bucket, key: of.key }))
     : preview(of.bucket, of.key, head.get('Content-Type') || '', size),
   panel('about', facts([
     ['Name', shown(of.key)], ['Size', size > 999 ? `${bytes(size)} (${size.toLocaleString()} bytes)` : bytes(size)], ['Last modified', when(head.get('Last-Modified'))], ['Type', head.get('Content-Type')],
@@ -148,7 +162,7 @@ function move(of) {
 }
 
 function drop(of) {
-  ask('Delete this object?', of.versioned ? 'You can restore it later with “Show deleted”.' : 'This bucket does not keep previous versions, so you can’t restore it.', 'Delete', async () => {
+  ask('Delete this object?', afterDelete(of.versioned), 'Delete', async () => {
     await s3('DELETE', { bucket: of.bucket, key: of.key });
     say('Deleted');
     of.close();
@@ -174,17 +188,19 @@ async function versions(body, of) {
   const doc = await s3xml('GET', { bucket: of.bucket, ask: { versions: '', prefix: of.key, 'encoding-type': 'url' } });
   const list = [...all(doc, 'Version'), ...all(doc, 'DeleteMarker')].filter((v) => decode(text(v, 'Key')) === of.key)
     .sort((a, b) => new Date(text(b, 'LastModified')) - new Date(text(a, 'LastModified')) || (text(b, 'IsLatest') === 'true') - (text(a, 'IsLatest') === 'true'));
+  const at = { bucket: of.bucket, key: of.key };
+  const undelete = async () => { const was = await sweep('restore', of.bucket, of.key, { file: true }); if (was.failed) throw new Error(was.why); };
   const act = async (fn, done) => { try { await fn(); say(done); of.changed(); await of.again(); } catch (err) { oops(err); } };
-  fill(body, panel('versions', list.length < 2 && h('p', { class: 'quiet' }, of.versioned ? 'This object has one version.' : 'This bucket does not keep previous versions. You can enable versioning in its settings.'), h('ol', { class: 'versions' }, list.map((v) => {
+  fill(body, panel('versions', list.length < 2 && h('p', { class: 'quiet' }, of.versioned !== false ? 'This object has one version.' : 'This bucket does not keep previous versions. You can enable versioning in its settings.'), h('ol', { class: 'versions' }, list.map((v) => {
     const id = text(v, 'VersionId');
     const gone = v.localName === 'DeleteMarker';
     const latest = text(v, 'IsLatest') === 'true';
     return h('li', null, h('div', null, h('strong', null, when(text(v, 'LastModified'))), ' ', latest && badge('current', 'good'), gone && badge('deleted', 'bad'),
       h('br'), h('small', { class: 'quiet' }, gone ? 'delete marker' : `${bytes(Number(text(v, 'Size')))} · ${text(v, 'StorageClass')}`)),
-    h('div', { class: 'row' }, gone && latest && button('Restore', () => act(() => s3('DELETE', { bucket: of.bucket, key: of.key, ask: { versionId: id } }), 'Object restored'), { small: true }),
-      !gone && h('a', { class: 'button plain only small', href: fileURL(of.bucket, of.key, { version: id }), download: true, title: 'Download this version', aria: { label: 'Download this version' } }, icon('download')),
-      !gone && !latest && button('Restore this version', () => act(() => copy({ bucket: of.bucket, key: of.key, version: id, to: of.key }), 'Version restored'), { icon: 'history', only: true, small: true, kind: 'plain' }),
-      button('Delete this version permanently', () => ask('Delete this version permanently?', 'You can’t restore it.', 'Delete', () => act(() => s3('DELETE', { bucket: of.bucket, key: of.key, ask: { versionId: id } }), 'Deleted')), { icon: 'trash', only: true, small: true, kind: 'plain' })));
+    h('div', { class: 'row' }, gone && latest && offer(button('Restore', () => act(undelete, 'Object restored'), { small: true }), restoring(at)),
+      !gone && offer(h('a', { class: 'button plain only small', href: fileURL(of.bucket, of.key, { version: id }), download: true, title: 'Download this version', aria: { label: 'Download this version' } }, icon('download')), 's3:GetObjectVersion', at),
+      !gone && !latest && offer(button('Restore this version', () => act(() => copy({ bucket: of.bucket, key: of.key, version: id, to: of.key }), 'Version restored'), { icon: 'history', only: true, small: true, kind: 'plain' }), allOf(['s3:GetObjectVersion', at], ['s3:PutObject', at])),
+      offer(button('Delete this version permanently', () => ask('Delete this version permanently?', 'You can’t restore it.', 'Delete', () => act(() => s3('DELETE', { bucket: of.bucket, key: of.key, ask: { versionId: id } }), 'Deleted')), { icon: 'trash', only: true, small: true, kind: 'plain' }), 's3:DeleteObjectVersion', at)));
   }))));
 }
 
@@ -200,7 +216,7 @@ const modes = [['GOVERNANCE', 'Governance: users with special permission can del
 
 async function lock(body, of) {
   if (!await s3xml('GET', { bucket: of.bucket, ask: { 'object-lock': '' }, none: true })) {
-    fill(body, panel('lock', h('p', { class: 'quiet' }, 'This bucket does not have object lock. You can enable it only when you create a bucket.')));
+    fill(body, panel('lock', h('p', { class: 'quiet' }, 'This bucket does not have object lock.')));
     return;
   }
   const at = { bucket: of.bucket, key: of.key };

@@ -8,10 +8,10 @@ import { ask, button, dialog, empty, field, form, menu, oops, say, shown } from 
 import { ago, bytes, count, plural, when } from './format.js';
 import { go, link } from './main.js';
 import { add, dropped, onUploaded } from './uploads.js';
-import { details } from './object.js';
+import { afterDelete, details } from './object.js';
 import { allLinks, share } from './share.js';
-import { emptyBucket, sweep } from './empty.js';
-import { offer } from './rights.js';
+import { emptyBucket, emptying, sweep, versioning } from './empty.js';
+import { can, inFolder, offer, restoring } from './rights.js';
 
 // The first page is small, so that a bucket opens fast, whatever its size. Rows requests the next ones.
 const pageFirst = 200, pageNext = 1000;
@@ -31,7 +31,7 @@ class Browser {
   constructor(bucket) {
     this.bucket = bucket;
     this.chosen = new Map();
-    this.known = s3xml('GET', { bucket, ask: { versioning: '' } }).then((v) => { this.versioned = text(v, 'Status') === 'Enabled'; }, (err) => { if (err.status !== 403) throw err; }); // in parallel with the first listing
+    this.known = versioning(bucket).then((state) => { if (state) this.versioned = state === 'Enabled'; }); // undefined if the user can't view it; loaded in parallel with the first listing
     this.rows = new Rows({ height: 40, label: 'Objects', draw: (item) => this.row(item), more: () => this.more().catch(oops) });
     this.crumbs = h('h1', { class: 'crumbs' });
     this.note = h('p', { class: 'quiet', role: 'status' });
@@ -46,28 +46,18 @@ class Browser {
     this.deleted = h('input', { type: 'checkbox', onchange: () => this.load().catch(oops) });
     this.bar = h('div', { class: 'chosen', hidden: true, role: 'region', aria: { label: 'Selection' } });
     this.tools = h('div', { class: 'tools' }, h('label', { class: 'search' }, icon('search'), this.find), this.type, this.time,
-      h('label', { class: 'tick inline' }, this.deleted, h('span', null, 'Show deleted')), this.bar);
+      this.showDeleted = h('label', { class: 'tick inline' }, this.deleted, h('span', null, 'Show deleted')), this.bar);
     this.seeking = h('div', { class: 'row seeking', hidden: true }, this.where = h('span', { class: 'quiet' }), button('Stop search', () => this.stop.abort(), { small: true }));
     this.files = h('input', { type: 'file', multiple: true, hidden: true, aria: { label: 'Files to upload' }, onchange: (e) => this.upload([...e.target.files].map((f) => [f.name, f]), e.target) });
     this.folder = h('input', { type: 'file', webkitdirectory: true, hidden: true, aria: { label: 'Folder to upload' }, onchange: (e) => this.upload([...e.target.files].map((f) => [f.webkitRelativePath || f.name, f]), e.target) });
     this.el = h('div', { class: 'page browser' }, h('div', { class: 'main-part' },
       h('div', { class: 'head' }, h('div', null, this.crumbs, this.note), h('div', { class: 'row' },
         this.uploads = [button('Upload files', () => this.files.click(), { kind: 'main', icon: 'upload' }), button('Upload folder', () => this.folder.click(), { icon: 'folder' })],
-        menu('More', [
-          { label: 'New folder…', icon: 'plus', act: () => this.newFolder() },
-          { label: 'Refresh', icon: 'refresh', act: () => this.load().catch(oops) },
-          { label: 'Download folder (ZIP)', icon: 'download', act: () => this.save(zipURL(this.bucket, this.prefix)) },
-          { label: 'Share folder…', icon: 'link', act: () => share(this.bucket, this.prefix, true) },
-          { label: 'Share links…', icon: 'link', act: allLinks },
-          { label: 'Storage usage', icon: 'traffic', act: () => go('usage', this.bucket, this.prefix && { p: this.prefix }) },
-          { label: 'Bucket settings', icon: 'settings', act: () => go('settings', this.bucket), needs: ['s3:GetLifecycleConfiguration', { bucket }] },
-          { label: 'Empty bucket…', icon: 'trash', bad: true, act: () => emptyBucket(this.bucket, () => this.load().catch(oops)), needs: ['s3:DeleteObject', { bucket, key: 'any' }] },
-          { label: 'Delete bucket…', icon: 'trash', bad: true, act: () => this.dropBucket(), needs: ['s3:DeleteBucket', { bucket }] },
-        ]))),
+        this.actions = h('span'))),
       this.tools, this.seeking, this.files, this.folder,
       this.head = h('div', { class: 'row-head', role: 'group', aria: { label: 'Sort by' } }, h('span'), ...[['name', 'Name', ''], ['size', 'Size', 'num'], ['changed', 'Changed', 'wide-only']].map(([by, title, kind]) =>
         h('button', { type: 'button', class: kind, data: { by }, aria: { pressed: String(by === 'name') }, onclick: () => this.sortBy(by) }, title)), h('span')),
-      this.rows.el, this.nothing = h('div', { class: 'nothing', hidden: true }, empty('upload', 'This folder is empty', 'Upload files, or drop files and folders here.')), h('div', { class: 'drop-sign', aria: { hidden: 'true' } }, icon('upload'), 'Drop to upload here')), this.side);
+      this.rows.el, this.nothing = h('div', { class: 'nothing', hidden: true }), h('div', { class: 'drop-sign', aria: { hidden: 'true' } }, icon('upload'), 'Drop to upload here')), this.side);
     this.dropping();
     const off = onUploaded((bucket, key) => {
       if (!this.el.isConnected) { off(); return; }
@@ -77,13 +67,14 @@ class Browser {
 
   dropping() {
     let depth = 0;
-    this.el.addEventListener('dragenter', (e) => { if (e.dataTransfer.types.includes('Files')) { depth++; this.el.classList.add('dropping'); } });
+    this.el.addEventListener('dragenter', (e) => { if (!this.uploads[0].hidden && e.dataTransfer.types.includes('Files')) { depth++; this.el.classList.add('dropping'); } });
     this.el.addEventListener('dragleave', () => { if (--depth <= 0) { depth = 0; this.el.classList.remove('dropping'); } });
     this.el.addEventListener('dragover', (e) => e.preventDefault());
     this.el.addEventListener('drop', async (e) => {
       e.preventDefault();
       depth = 0;
       this.el.classList.remove('dropping');
+      if (this.uploads[0].hidden) { say('You don’t have permission to upload files to this folder.', { bad: true }); return; }
       try { this.upload(await dropped(e.dataTransfer)); } catch (err) { oops(err); }
     });
   }
@@ -99,7 +90,7 @@ class Browser {
       this.find.value = this.type.value = this.time.value = '';
       this.chosen.clear();
       this.path();
-      for (const b of this.uploads) offer(b, 's3:PutObject', { bucket: this.bucket, key: prefix + 'file' });
+      this.offers();
       await this.load();
     }
     this.rows.el.classList.toggle('aside', !!object);
@@ -113,15 +104,47 @@ class Browser {
     }
   }
 
+  // offers shows the actions that the user is allowed to perform in the folder.
+  offers() {
+    const { bucket, prefix } = this;
+    const here = inFolder(bucket, prefix);
+    const reload = () => this.load().catch(oops);
+    for (const b of this.uploads) offer(b, 's3:PutObject', here);
+    offer(this.showDeleted, 's3:ListBucketVersions', { bucket, prefix });
+    fill(this.nothing, empty('folder', 'This folder is empty', offer(h('span', null, 'Upload files, or drop files and folders here.'), 's3:PutObject', here)));
+    fill(this.actions, menu('More', [
+      { label: 'New folder…', icon: 'plus', act: () => this.newFolder(), needs: ['s3:PutObject', here] },
+      { label: 'Refresh', icon: 'refresh', act: reload },
+      { label: 'Download folder (ZIP)', icon: 'download', act: () => this.save(zipURL(bucket, prefix)), needs: ['s3:GetObject', here] },
+      { label: 'Share folder…', icon: 'link', act: () => share(bucket, prefix, true), needs: ['s3:GetObject', here] },
+      { label: 'Share links…', icon: 'link', act: allLinks },
+      { label: 'Storage usage', icon: 'usage', act: () => go('usage', bucket, prefix && { p: prefix }) },
+      { label: 'Bucket settings', icon: 'settings', act: () => go('settings', bucket), needs: ['s3:GetLifecycleConfiguration', { bucket }] },
+      { label: 'Empty bucket…', icon: 'trash', bad: true, act: () => emptyBucket(bucket, reload), needs: [emptying(bucket)] },
+      { label: 'Delete bucket…', icon: 'trash', bad: true, act: () => this.dropBucket(), needs: ['s3:DeleteBucket', { bucket }] },
+    ]));
+  }
+
+  // may returns an action for can that concerns one entry. If it is allowed in the whole folder, scrolling needs no request for each row.
+  may(action, item) {
+    const on = (at) => (typeof action === 'string' ? can(action, at) : can(action(at)));
+    return async () => await on(inFolder(this.bucket, this.prefix)) || on(item.folder ? inFolder(this.bucket, item.key) : { bucket: this.bucket, key: item.key });
+  }
+
   look(key) { go('b', this.bucket, { ...(this.prefix && { p: this.prefix }), ...(key && { o: key }) }); }
 
   path() {
-    const parts = [h('a', { href: link('b', this.bucket) }, shown(this.bucket))];
+    const crumb = (prefix, name) => { // a folder that the user can't open is not a link
+      const a = h('a', null, shown(name));
+      can('s3:ListBucket', { bucket: this.bucket, prefix }).then((yes) => { if (yes) a.href = link('b', this.bucket, prefix && { p: prefix }); });
+      return a;
+    };
+    const parts = [crumb('', this.bucket)];
     let at = '';
     for (const part of this.prefix.split(/(?<=\/)/)) {
       if (!part) continue;
       at += part;
-      parts.push(h('span', { class: 'quiet', aria: { hidden: 'true' } }, '/'), h('a', { href: link('b', this.bucket, { p: at }) }, shown(part.replace(/(?<=.)\/$/, ''))));
+      parts.push(h('span', { class: 'quiet', aria: { hidden: 'true' } }, '/'), crumb(at, part.replace(/(?<=.)\/$/, '')));
     }
     parts.at(-1).setAttribute('aria-current', 'location');
     fill(this.crumbs, parts);
@@ -252,8 +275,8 @@ class Browser {
         item.class && item.class !== 'STANDARD' && h('span', { class: 'badge' }, item.class.replace(/_/g, ' ').toLowerCase())),
       h('span', { role: 'cell', class: 'num' }, item.folder || item.gone ? '' : bytes(item.size)),
       h('span', { role: 'cell', class: 'wide-only quiet', onpointerenter: (e) => { if (item.changed) e.target.title = when(item.changed); } }, item.changed ? (item.gone ? `deleted ${ago(item.changed)}` : ago(item.changed)) : ''),
-      h('span', { role: 'cell', class: 'end' }, item.gone ? button(`Restore ${label}`, () => this.undelete([item]), { icon: 'history', only: true, small: true, kind: 'plain' })
-        : h('a', { class: 'button plain only small', href: item.folder ? zipURL(this.bucket, item.key) : fileURL(this.bucket, item.key), download: true, title: 'Download', aria: { label: `Download ${label}` } }, icon('download'))));
+      h('span', { role: 'cell', class: 'end' }, item.gone ? offer(button(`Restore ${label}`, () => this.undelete([item]), { icon: 'history', only: true, small: true, kind: 'plain' }), this.may(restoring, item))
+        : offer(h('a', { class: 'button plain only small', href: item.folder ? zipURL(this.bucket, item.key) : fileURL(this.bucket, item.key), download: true, title: 'Download', aria: { label: `Download ${label}` } }, icon('download')), this.may('s3:GetObject', item))));
   }
 
   // pick selects or deselects an entry; with the Shift key, all entries since the last one.
@@ -277,10 +300,10 @@ class Browser {
     const total = count(this.items.length);
     this.bar.hidden = picked.length === 0;
     fill(this.bar, h('strong', null, `${count(picked.length)} selected`),
-      !gone && button('Download', () => this.download(picked), { icon: 'download', small: true }),
-      !gone && picked.length === 1 && button('Share', () => share(this.bucket, one.key, one.folder), { icon: 'link', small: true }),
-      (gone || this.deleted.checked && picked.some((i) => i.folder)) && button('Restore', () => this.undelete(picked.filter((i) => i.gone || i.folder)), { icon: 'history', small: true }),
-      !gone && one && offer(button('Delete', () => this.remove(picked), { icon: 'trash', small: true, kind: 'danger' }), 's3:DeleteObject', { bucket: this.bucket, key: one.key }),
+      !gone && one && offer(button('Download', () => this.download(picked), { icon: 'download', small: true }), this.may('s3:GetObject', one)),
+      !gone && picked.length === 1 && offer(button('Share', () => share(this.bucket, one.key, one.folder), { icon: 'link', small: true }), this.may('s3:GetObject', one)),
+      (gone || this.deleted.checked && picked.some((i) => i.folder)) && offer(button('Restore', () => this.undelete(picked.filter((i) => i.gone || i.folder)), { icon: 'history', small: true }), this.may(restoring, one)),
+      !gone && one && offer(button('Delete', () => this.remove(picked), { icon: 'trash', small: true, kind: 'danger' }), this.may('s3:DeleteObject', one)),
       picked.length < this.items.length && button(this.next ? `Select first ${total}` : `Select all ${total}`, () => this.mark(this.items, true), { small: true, kind: 'plain' }),
       button('Clear selection', () => this.mark(picked, false), { small: true, kind: 'plain' }));
   }
@@ -294,7 +317,7 @@ class Browser {
   save(url) { const a = h('a', { href: url, download: true }); document.body.append(a); a.click(); a.remove(); }
 
   remove(picked) {
-    const effects = [this.versioned ? 'You can restore deleted files: select “Show deleted”.' : 'This bucket keeps no previous versions, so you can’t undo this.'];
+    const effects = [afterDelete(this.versioned)];
     if (picked.some((i) => i.folder)) effects.unshift('Folders are deleted with all files in them.');
     ask(`Delete ${plural(picked.length, 'entry', 'entries')}?`, effects.join(' '), 'Delete', async () => {
       const told = (done) => fill(this.note, `Deleted ${count(done)}…`);
@@ -308,23 +331,18 @@ class Browser {
       }
       this.chosen.clear();
       await this.load(true);
-      say(`Deleted ${plural(n, 'file')}`, this.versioned ? { action: button('Undo', () => this.undelete(picked, since), { small: true }) } : {});
+      say(`Deleted ${plural(n, 'file')}`, this.versioned ? { action: offer(button('Undo', () => this.undelete(picked, since), { small: true }), this.may(restoring, picked[0])) } : {});
     });
   }
 
-  // undelete restores files, and all files in folders. With since, only files that were deleted after it.
+  // undelete restores files, and all files in folders. With since, only those files in folders that were deleted after it.
   async undelete(items, since) {
     try {
       let n = 0;
       for (const item of items) {
-        if (item.folder) {
-          const was = await sweep('restore', this.bucket, item.key, { since, told: (done) => fill(this.note, `Restored ${count(n + done)}…`) });
-          if (was.failed) throw new Error(was.why);
-          n += was.done;
-          continue;
-        }
-        const marker = item.gone || await latestMarker(this.bucket, item.key);
-        if (marker) { await s3('DELETE', { bucket: this.bucket, key: item.key, ask: { versionId: marker } }); n++; }
+        const was = await sweep('restore', this.bucket, item.key, { file: !item.folder, since: item.folder ? since : undefined, told: (done) => fill(this.note, `Restored ${count(n + done)}…`) });
+        if (was.failed) throw new Error(was.why);
+        n += was.done;
       }
       this.chosen.clear();
       await this.load(true);
@@ -373,12 +391,6 @@ function saveTogether(chosen) {
   });
   f.submit();
   f.remove();
-}
-
-async function latestMarker(bucket, key) {
-  const doc = await s3xml('GET', { bucket, ask: { versions: '', prefix: key, 'encoding-type': 'url', 'max-keys': 10 } });
-  const m = all(doc, 'DeleteMarker').find((v) => decode(text(v, 'Key')) === key && text(v, 'IsLatest') === 'true');
-  return m && text(m, 'VersionId');
 }
 
 // XML cannot contain these characters, so such keys are deleted one by one.

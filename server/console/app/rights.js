@@ -5,6 +5,7 @@ import { call } from './api.js';
 const known = new Map();
 let everything = false;
 let waiting = null;
+const questionsMost = 200; // of one request
 
 // trust is for the root account of the store, which is allowed to do everything.
 export function trust(all) {
@@ -12,13 +13,14 @@ export function trust(all) {
   known.clear();
 }
 
-// can reports whether an action is allowed. Calls at the same time share one request. If it fails, the result is true: the server still denies what is not allowed.
-export function can(action, { bucket, key, prefix } = {}) {
+// can reports whether an action is allowed; action may also be a function that combines several answers. Calls at the same time share one request. If it fails, the result is true: the server still denies what is not allowed.
+export function can(action, { bucket, key, prefix, user } = {}) {
   if (everything) return Promise.resolve(true);
-  const question = { action, bucket, key, prefix };
+  if (typeof action === 'function') return action();
+  const question = { action, bucket, key, prefix, user };
   const id = JSON.stringify(question);
   if (!known.has(id)) {
-    if (!waiting) {
+    if (!waiting || waiting.questions.length === questionsMost) {
       waiting = { questions: [] };
       const batch = waiting;
       batch.answer = Promise.resolve().then(async () => {
@@ -32,6 +34,17 @@ export function can(action, { bucket, key, prefix } = {}) {
   }
   return known.get(id);
 }
+
+// allOf and anyOf combine permissions, each given as the arguments of can. The result is an action for can.
+const answers = (list) => Promise.all(list.map((needs) => can(...needs)));
+export const allOf = (...list) => async () => (await answers(list)).every(Boolean);
+export const anyOf = (...list) => async () => (await answers(list)).some(Boolean);
+
+// inFolder names a file that stands for all files of a folder.
+export const inFolder = (bucket, prefix) => ({ bucket, key: prefix + 'file' });
+
+// restoring is the action of restoring a deleted file: by removing its delete marker, or by copying its last version.
+export const restoring = (at) => anyOf(['s3:DeleteObjectVersion', at], [allOf(['s3:GetObjectVersion', at], ['s3:PutObject', at])]);
 
 // offer hides an element unless the user is allowed to perform its action. needs are the arguments of can.
 export function offer(el, ...needs) {

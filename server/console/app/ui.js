@@ -1,7 +1,7 @@
 // Parts of all pages: messages, dialogs, forms and menus.
 
 import { h, fill, append, icon } from './dom.js';
-import { offer } from './rights.js';
+import { anyOf, offer } from './rights.js';
 
 // Invisible characters and those that change the direction of text are shown by their code points. Otherwise two different names could look the same.
 const hidden = /[\u0000-\u001f\u007f-\u009f\u00ad\u061c\u180e\u200b-\u200f\u2028-\u202e\u2060-\u206f\ufeff\ufff9-\ufffb]/;
@@ -121,7 +121,7 @@ export function ask(title, text, label, work, { word, kind = 'danger' } = {}) {
     label, work, { dialog: d, kind }));
 }
 
-// menu is a button with a list of actions. An action with needs (arguments of can) is listed only if the user is allowed to do it.
+// menu is a button with a list of actions. An action with needs (arguments of can) is listed only if the user is allowed to do it. Without any action, the button is hidden.
 export function menu(label, items, { icon: name = 'more', kind = 'plain' } = {}) {
   const id = 'm' + Math.random().toString(36).slice(2);
   const list = h('div', { class: 'menu', id, popover: 'auto', role: 'menu' }, items.filter(Boolean).map((i) => offer(h('button', {
@@ -142,7 +142,8 @@ export function menu(label, items, { icon: name = 'more', kind = 'plain' } = {})
     const all = [...list.children].filter((b) => !b.hidden);
     all[(all.indexOf(document.activeElement) + step + all.length) % all.length].focus();
   });
-  return h('span', { class: 'menu-holder' }, b, list);
+  const needs = items.filter(Boolean).map((i) => i.needs);
+  return offer(h('span', { class: 'menu-holder' }, b, list), ...(needs.every(Boolean) ? [anyOf(...needs)] : []));
 }
 
 export async function copy(text, what = 'Copied to the clipboard') {

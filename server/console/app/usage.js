@@ -6,7 +6,8 @@ import { all, text } from './xml.js';
 import { button, card, oops, shown } from './ui.js';
 import { bytes, count, percent, plural } from './format.js';
 import { link } from './main.js';
-import { emptyBucket } from './empty.js';
+import { emptyBucket, emptying } from './empty.js';
+import { offer } from './rights.js';
 
 export const page = (at) => (at.name ? ofBucket(at.name, at.params.p || '') : ofStore());
 
@@ -51,9 +52,10 @@ async function ofBucket(bucket, prefix) {
   const stop = new AbortController();
   const halt = button('Stop', () => stop.abort(), { small: true });
   const up = prefix.split('/').slice(0, -2).join('/');
-  const el = h('div', { class: 'page' }, h('p', { class: 'up' }, h('a', { href: prefix ? link('usage', bucket, up && { p: up + '/' }) : link('usage') }, icon('back'), prefix ? 'Parent folder' : 'All buckets')),
+  const el = h('div', { class: 'page' }, offer(h('p', { class: 'up' }, h('a', { href: prefix ? link('usage', bucket, up && { p: up + '/' }) : link('usage') }, icon('back'), prefix ? 'Parent folder' : 'All buckets')),
+    ...(prefix ? ['s3:ListBucket', { bucket, prefix: up && up + '/' }] : ['cairn:GetUsage'])),
     h('div', { class: 'head' }, h('div', null, h('h1', null, shown(bucket + (prefix && '/' + prefix))), note), h('div', { class: 'row' }, halt, h('a', { class: 'button', href: link('b', bucket, prefix && { p: prefix }) }, 'Show files'),
-      !prefix && button('Empty bucket…', () => emptyBucket(bucket, () => dispatchEvent(new HashChangeEvent('hashchange'))), { icon: 'trash' }))), parts);
+      !prefix && offer(button('Empty bucket…', () => emptyBucket(bucket, () => dispatchEvent(new HashChangeEvent('hashchange'))), { icon: 'trash' }), emptying(bucket)))), parts);
   const draw = (l) => {
     if (!el.isConnected && drawn) { stop.abort(); return; }
     drawn = el.isConnected;

@@ -6,16 +6,19 @@ import { all, text } from './xml.js';
 import { ask, badge, button, card, copyable, dialog, empty, field, form, menu, oops, say, shown, tick } from './ui.js';
 import { changeForm, Resource } from './changes.js';
 import { ago, plural } from './format.js';
-import { access, offer } from './rights.js';
+import { access, allOf, anyOf, can, offer } from './rights.js';
 import { placeLink, rightsIn } from './buckets.js';
 import { go, link, me } from './main.js';
 
 const path = (name) => 'users/' + encodeURIComponent(name);
 
+// changing is the action for can of changing a user through the admin API, which also needs an action of IAM.
+const changing = (action, user) => allOf(['cairn:ChangeUsers'], [action, { user }]);
+
 export async function page(at) {
   if (at.name) return one(at.name);
   const box = h('div');
-  const create = () => offer(button('Create user', () => add(draw), { kind: 'main', icon: 'plus' }), 'cairn:ChangeUsers');
+  const create = () => offer(button('Create user', () => add(draw), { kind: 'main', icon: 'plus' }), changing('iam:CreateUser', 'new'));
   const draw = async () => {
     const users = [];
     await lines('GET', 'users', (l) => { if (l.user) users.push(l.user); });
@@ -35,13 +38,13 @@ function keysOf({ keys }) {
   return keys.some((k) => !k.enabled) ? `${number} (some disabled)` : number;
 }
 
-const actions = (name, draw, deleted = draw) => offer(menu(`Actions for ${name}`, [
-  { label: 'Create key', icon: 'plus', act: () => key(name, draw) },
-  { label: 'Set password', icon: 'lock', act: () => password(name) },
-  { label: 'Disable all keys', icon: 'close', act: () => change('POST', path(name) + '/disable', 'Keys disabled', draw) },
-  { label: 'Enable all keys', icon: 'check', act: () => change('POST', path(name) + '/enable', 'Keys enabled', draw) },
-  { label: 'Delete user', icon: 'trash', bad: true, act: () => ask(`Delete ${name}?`, 'All keys of this user stop working immediately.', 'Delete user', async () => { await admin('DELETE', path(name)); say(`${name} deleted`); await deleted(); }) },
-]), 'cairn:ChangeUsers');
+const actions = (name, draw, deleted = draw) => menu(`Actions for ${name}`, [
+  { label: 'Create key', icon: 'plus', act: () => key(name, draw), needs: [changing('iam:CreateAccessKey', name)] },
+  { label: 'Set password', icon: 'lock', act: () => password(name), needs: ['iam:CreateLoginProfile', { user: name }] },
+  { label: 'Disable all keys', icon: 'close', act: () => change('POST', path(name) + '/disable', 'Keys disabled', draw), needs: [changing('iam:UpdateAccessKey', name)] },
+  { label: 'Enable all keys', icon: 'check', act: () => change('POST', path(name) + '/enable', 'Keys enabled', draw), needs: [changing('iam:UpdateAccessKey', name)] },
+  { label: 'Delete user', icon: 'trash', bad: true, needs: [changing('iam:DeleteUser', name)], act: () => ask(`Delete ${name}?`, 'All keys of this user stop working immediately.', 'Delete user', async () => { await admin('DELETE', path(name)); say(`${name} deleted`); await deleted(); }) },
+]);
 
 async function change(method, what, done, draw) {
   try { await admin(method, what); say(done); await draw(); } catch (err) { oops(err); }
@@ -137,7 +140,7 @@ const permissions = (name) => new Resource(async () => {
   await each(before.groups, doc.groups, 'RemoveUserFromGroup', (GroupName) => ({ GroupName }));
   await each(doc.attached, before.attached, 'AttachUserPolicy', (PolicyArn) => ({ PolicyArn }));
   await each(before.attached, doc.attached, 'DetachUserPolicy', (PolicyArn) => ({ PolicyArn }));
-});
+}, anyOf(['iam:AttachUserPolicy', { user: name }], ['iam:PutUserPolicy', { user: name }], ['iam:AddUserToGroup']));
 
 const short = (arn) => arn.split('/').at(-1);
 const member = (list, v, on) => (on ? [...list, v] : list.filter((m) => m !== v));
@@ -155,7 +158,7 @@ async function permissionForm(u, draw) {
     add: (doc, v) => { if (v) doc.attached = member(doc.attached, v, true); },
     ...Object.fromEntries(groups.map((g) => ['group-' + g, (doc, on) => { doc.groups = member(doc.groups, g, on); }])),
     ...Object.fromEntries(now.attached.map((p) => ['policy-' + p, (doc, on) => { doc.attached = member(doc.attached, p, on); }])),
-  }, { done: draw, extra: button('Create group', () => createGroup(policies, draw), { icon: 'plus' }) });
+  }, { done: draw, extra: offer(button('Create group', () => createGroup(policies, draw), { icon: 'plus' }), 'iam:CreateGroup') });
 }
 
 function createGroup(policies, draw) {
@@ -174,9 +177,9 @@ async function one(name) {
   const box = h('div');
   const draw = async () => {
     const u = await admin('GET', path(name));
-    const mine = inAccount(u);
+    const [explains, mine] = await Promise.all([can('cairn:ExplainAccess'), inAccount(u) && can(allOf(['iam:ListGroups'], ['iam:ListPolicies']))]);
     fill(box, h('div', { class: 'head' }, h('div', null, h('p', { class: 'quiet up' }, h('a', { href: link('users') }, icon('back'), ' Users')), h('h1', null, shown(name)), h('p', { class: 'quiet' }, h('code', null, u.arn))), actions(name, draw, () => go('users'))),
-      await preview(u, draw).catch((err) => card('Access', h('p', { class: 'problem' }, err.message))),
+      await preview(u, draw, explains).catch((err) => card('Access', h('p', { class: 'problem' }, err.message))),
       card('Keys', keyList(u, draw)),
       mine && await permissionForm(u, draw).then((f) => card('Groups and policies', f), (err) => card('Groups and policies', h('p', { class: 'quiet' }, err.message))));
   };
@@ -184,21 +187,21 @@ async function one(name) {
   return h('div', { class: 'page narrow' }, box);
 }
 
-// preview shows the buckets and folders that the user sees after signing in, and the policies of the user.
-async function preview(u, draw) {
-  const sees = await access(u.arn);
+// preview shows the policies of the user and, with explains, the buckets and folders that the user sees after signing in.
+async function preview(u, draw, explains) {
+  const sees = explains ? await access(u.arn) : { places: [] };
   const own = Object.entries(u.policies || {});
-  return card('Access', h('p', null, sees.all ? `${u.name} sees all buckets in the console.` : sees.places.length ? `${u.name} sees this in the console:` : `${u.name} doesn’t have access to any bucket.`),
+  return card('Access', explains && h('p', null, sees.all ? `${u.name} sees all buckets in the console.` : sees.places.length ? `${u.name} sees this in the console:` : `${u.name} doesn’t have access to any bucket.`),
     sees.places.length > 0 && h('ul', { class: 'plain-list' }, sees.places.map((p) => h('li', null, h('div', null, placeLink(p)), h('span', { class: 'quiet' }, rightsIn(p))))),
-    inAccount(u) && button('Add access', () => grant(u, draw), { small: true, icon: 'plus' }),
-    own.map(([n, doc]) => h('details', null, h('summary', null, `Policy ${n}`), h('pre', { tabindex: '0' }, JSON.stringify(JSON.parse(doc), null, 2)), inAccount(u) && button(`Delete policy ${n}`, () => ask(`Delete policy ${n}?`, `${u.name} immediately loses the access that it grants.`, 'Delete policy', async () => {
+    inAccount(u) && offer(button('Add access', () => grant(u, draw), { small: true, icon: 'plus' }), 'iam:PutUserPolicy', { user: u.name }),
+    own.map(([n, doc]) => h('details', null, h('summary', null, `Policy ${n}`), h('pre', { tabindex: '0' }, JSON.stringify(JSON.parse(doc), null, 2)), inAccount(u) && offer(button(`Delete policy ${n}`, () => ask(`Delete policy ${n}?`, `${u.name} immediately loses the access that it grants.`, 'Delete policy', async () => {
       await iam('DeleteUserPolicy', { UserName: u.name, PolicyName: n });
       say('Policy deleted');
       await draw();
-    }), { small: true, kind: 'danger' }))));
+    }), { small: true, kind: 'danger' }), 'iam:DeleteUserPolicy', { user: u.name }))));
 }
 
 const keyList = (u, draw) => [(u.keys || []).length === 0 ? h('p', null, 'None') : h('ul', { class: 'plain-list' }, u.keys.map((k) => h('li', null, h('div', null, h('code', null, k.access_key), ' ', k.enabled ? badge('enabled', 'good') : badge('disabled'), h('br'), h('small', { class: 'quiet' }, k.used ? `last used ${ago(k.used)}` : 'never used')),
-  h('div', { class: 'row' }, button(k.enabled ? 'Disable' : 'Enable', () => change('POST', path(u.name) + (k.enabled ? '/disable?key=' : '/enable?key=') + k.access_key, 'Saved', draw), { small: true }),
-    button('Delete', () => ask('Delete this key?', 'Programs that use it lose access immediately.', 'Delete key', async () => { await admin('DELETE', path(u.name) + '?key=' + k.access_key); say('Key deleted'); await draw(); }), { small: true, kind: 'danger' }))))),
-button('Create key', () => key(u.name, draw), { small: true, icon: 'plus' })];
+  h('div', { class: 'row' }, offer(button(k.enabled ? 'Disable' : 'Enable', () => change('POST', path(u.name) + (k.enabled ? '/disable?key=' : '/enable?key=') + k.access_key, 'Saved', draw), { small: true }), changing('iam:UpdateAccessKey', u.name)),
+    offer(button('Delete', () => ask('Delete this key?', 'Programs that use it lose access immediately.', 'Delete key', async () => { await admin('DELETE', path(u.name) + '?key=' + k.access_key); say('Key deleted'); await draw(); }), { small: true, kind: 'danger' }), changing('iam:DeleteAccessKey', u.name)))))),
+offer(button('Create key', () => key(u.name, draw), { small: true, icon: 'plus' }), changing('iam:CreateAccessKey', u.name))];
