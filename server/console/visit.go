@@ -188,7 +188,7 @@ func (v *visit) folder(below, after string) {
 	}
 	fmt.Fprintf(&b, `<div class="head"><div><h1><bdi>%s</bdi></h1></div><a class="button main" href="%s" download>Download all (ZIP)</a></div>`,
 		html.EscapeString(name), html.EscapeString("?p="+sigv4.EscapeQuery(below)+"&as=zip"))
-	b.WriteString(`<table class="list"><thead><tr><th scope="col">Name</th><th scope="col" class="num">Size</th><th scope="col"><span class="off-screen">Download</span></th></tr></thead><tbody>`)
+	b.WriteString(`<table class="list" aria-label="Files"><thead><tr><th scope="col">Name</th><th scope="col" class="num">Size</th><th scope="col"><span class="off-screen">Download</span></th></tr></thead><tbody>`)
 	rows := 0
 	for i := range l.entries {
 		e := &l.entries[i]

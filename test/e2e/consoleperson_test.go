@@ -87,7 +87,7 @@ func (p *person) offered(within string) (names []string) {
 	p.t.Helper()
 	p.settles()
 	if err := p.run(`[...document.querySelectorAll(`+js(within)+`)].flatMap((part) => [...part.querySelectorAll('a[href], button, .tools .tick')])
-		.filter((e) => !e.closest('[hidden]')).map((e) => e.getAttribute('aria-label') || e.textContent.trim())`, &names); err != nil {
+		.filter((e) => !e.closest('[hidden]')).map((e) => e.getAttribute('aria-label') || [...e.childNodes].filter((c) => !c.hidden).map((c) => c.textContent).join('').trim())`, &names); err != nil {
 		p.t.Fatal(err)
 	}
 	return names
