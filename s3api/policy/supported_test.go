@@ -142,7 +142,8 @@ func TestNotPrincipalInTrust(t *testing.T) {
 	}
 }
 
-// TestAnyResourceInBucketPolicy: as at AWS, a new bucket policy cannot have the resource "*". One that is stored keeps its effect.
+// TestAnyResourceInBucketPolicy: as at AWS, a new bucket policy cannot have the resource "*". One that is stored keeps
+// its effect.
 func TestAnyResourceInBucketPolicy(t *testing.T) {
 	p, err := Parse([]byte(`{"Statement":{"Effect":"Deny","Principal":"*","Action":"s3:GetObject","Resource":["arn:aws:s3:::photos/a","*"]}}`), Bucket{Name: "photos"})
 	if err != nil {

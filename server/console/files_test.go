@@ -82,7 +82,8 @@ func (b *fakeBucket) serve(w http.ResponseWriter, r *http.Request, key string) {
 }
 
 func (b *fakeBucket) list(w http.ResponseWriter, q url.Values) {
-	// As at S3, a page continues after its marker even if that version has been deleted since. Newer IDs of a key are greater.
+	// As at S3, a page continues after its marker even if that version has been deleted since. Newer IDs of a key are
+	// greater.
 	key, id, _ := strings.Cut(cmp.Or(q.Get("continuation-token"), q.Get("key-marker")+" "+q.Get("version-id-marker")), " ")
 	fmt.Fprint(w, `<?xml version="1.0"?><R xmlns="x">`)
 	n, last, folders := 0, "", map[string]bool{}
@@ -188,7 +189,8 @@ func TestEmptyAndRestore(t *testing.T) {
 	s.wants("no such thing", 400, resp, text)
 }
 
-// TestRestoreOneFile: a file is restored with all its markers and counts once. Files whose names begin with its name stay deleted.
+// TestRestoreOneFile: a file is restored with all its markers and counts once. Files whose names begin with its name
+// stay deleted.
 func TestRestoreOneFile(t *testing.T) {
 	s := newStage(t)
 	b := &fakeBucket{versions: []version{{"a", "3", ""}, {"a", "2", ""}, {"a", "1", "a"}, {"ab", "2", ""}, {"ab", "1", "b"}}}
@@ -199,7 +201,8 @@ func TestRestoreOneFile(t *testing.T) {
 	}
 }
 
-// TestRestoreByCopy: the last version of each deleted file is copied, but never over a new file. A file that cannot be copied does not stop the others.
+// TestRestoreByCopy: the last version of each deleted file is copied, but never over a new file. A file that cannot be
+// copied does not stop the others.
 func TestRestoreByCopy(t *testing.T) {
 	s := newStage(t)
 	b := &fakeBucket{}
@@ -229,7 +232,8 @@ func TestRestoreByCopy(t *testing.T) {
 	}
 }
 
-// TestSearch: any part of a name is found, in any case and in all subfolders, and each result once. Those in the folder itself come first.
+// TestSearch: any part of a name is found, in any case and in all subfolders, and each result once. Those in the folder
+// itself come first.
 func TestSearch(t *testing.T) {
 	s := newStage(t)
 	b := &fakeBucket{}

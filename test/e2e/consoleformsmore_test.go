@@ -35,7 +35,8 @@ func TestConsoleFormsLayout(t *testing.T) {
 	}
 }
 
-// TestConsoleMoveKeepsAll: a file that is moved to a folder keeps its name and everything else, and a tag that looks like another notation stays one tag.
+// TestConsoleMoveKeepsAll: a file that is moved to a folder keeps its name and everything else, and a tag that looks
+// like another notation stays one tag.
 func TestConsoleMoveKeepsAll(t *testing.T) {
 	s := newFormStage(t)
 	f := formTests()["tags"]

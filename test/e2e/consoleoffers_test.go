@@ -28,8 +28,8 @@ type offer struct {
 	hash, clicks, part, want string // clicks and want are labels with | between them
 }
 
-// consoleOffers compares all controls that limited users get with a list. So a new control fails here until it asks for its permission, or is added to the list. No page may send a
-// request that is denied.
+// consoleOffers compares all controls that limited users get with a list. So a new control fails here until it asks for
+// its permission, or is added to the list. No page may send a request that is denied.
 func consoleOffers(t *testing.T, b *chrome, p *process, home string) {
 	c := p.client()
 	versionedBucket(t, c, "offers")

@@ -65,7 +65,8 @@ func arrives(b *chrome, home string, width int, name, secret string) *person {
 	return p
 }
 
-// settles waits until the page has all its responses. Actions are hidden until the server has allowed them, so only then does it mean something that one is missing.
+// settles waits until the page has all its responses. Actions are hidden until the server has allowed them, so only
+// then does it mean something that one is missing.
 func (p *person) settles() {
 	p.t.Helper()
 	p.until("all responses", `window.unanswered === 0 && !document.querySelector('main[aria-busy]')`)

@@ -69,8 +69,9 @@ type workplace struct {
 	took           int // clicks of the task, or -1 before it is done
 }
 
-// TestConsoleTasks does each common task by the visible labels and counts the clicks: on a desktop, and on a phone behind a proxy that serves the console below a prefix; as root, as a
-// user with one bucket and as a user with one folder. A task that a role is not allowed to do must not be offered to it.
+// TestConsoleTasks does each common task by the visible labels and counts the clicks: on a desktop, and on a phone
+// behind a proxy that serves the console below a prefix; as root, as a user with one bucket and as a user with one
+// folder. A task that a role is not allowed to do must not be offered to it.
 func TestConsoleTasks(t *testing.T) {
 	at := freePorts(t, 1)[0]
 	p := start(t, "--console-listen", at)
@@ -172,7 +173,8 @@ func (w *workplace) done() {
 	w.inspects(w.person)
 }
 
-// inspects checks the accessibility and the layout of a page. That takes long, so it is done only for root, whose pages have the most controls.
+// inspects checks the accessibility and the layout of a page. That takes long, so it is done only for root, whose pages
+// have the most controls.
 func (w *workplace) inspects(p *person) {
 	w.t.Helper()
 	if w.role == asRoot {
@@ -514,7 +516,8 @@ func (w *workplace) createsLogin() {
 	r.see("This folder is empty")
 }
 
-// emptiesBucket deletes all files and restores them. Root then deletes everything permanently, which is not offered to a user who cannot delete versions.
+// emptiesBucket deletes all files and restores them. Root then deletes everything permanently, which is not offered to
+// a user who cannot delete versions.
 func (w *workplace) emptiesBucket() {
 	w.trip("Last/")
 	w.begins(w.place(""))

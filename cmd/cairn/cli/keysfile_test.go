@@ -25,7 +25,8 @@ func TestSavedKeys(t *testing.T) {
 	}
 }
 
-// TestSavedKeysFromElsewhere: a passphrase works in either form of its umlauts, and an error names what an editor has broken.
+// TestSavedKeysFromElsewhere: a passphrase works in either form of its umlauts, and an error names what an editor has
+// broken.
 func TestSavedKeysFromElsewhere(t *testing.T) {
 	var file []byte
 	for saved, typed := range map[string]string{"gr\u00fcn": "gru\u0308n", "gru\u0308n": "gr\u00fcn"} {
