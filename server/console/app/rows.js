@@ -15,10 +15,14 @@ function width(text) {
   return pen.measureText(text).width;
 }
 
+// Latin, Greek, Cyrillic, Japanese, Chinese and Korean text can be divided between any two characters.
+const divisible = /^[\u0020-\u007e\u00a1-\u00ac\u00ae-\u024f\u0370-\u0482\u048a-\u052f\u1e00-\u1fff\u2010-\u2027\u3001-\u3029\u3041-\u3096\u30a0-\u30ff\u4e00-\u9fff\uac00-\ud7a3\uff01-\uff5e]*$/;
+
 // fitted shows a name that is truncated in the middle if it is too long, because names often differ at the end. Other scripts, such as right-to-left text, are truncated at the end.
 export function fitted(name) {
-  const tail = 10;
-  if (name.length < 2 * tail || !/^[\u0020-\u007e\u00a1-\u00ac\u00ae-\u024f]*$/.test(name)) return shown(name);
+  let tail = 10;
+  if (name.length <= tail || !divisible.test(name) || width(name) < 140) return shown(name); // pixels: this fits on any screen
+  while (width(name.slice(-tail)) > 95) tail--; // wide characters must leave room for the beginning
   return h('span', { class: 'fitted', title: name }, h('span', { class: 'start', style: { 'max-width': 'calc(100% - ' + (width(name.slice(-tail)) - 0.5) + 'px)' } }, name.slice(0, -tail)), name.slice(-tail));
 }
 
