@@ -147,6 +147,9 @@ func (d *sender) sendFailed(ctx context.Context, wake chan struct{}) {
 	pause := failedMin
 	for d.await(ctx, wake, func(q *metapb.QueueRow) bool { return q.Failed > 0 }) && sleep(ctx, pause) {
 		pause = min(2*pause, failedMax)
+		if !d.reach(ctx, time.Now()) { // a withdrawn permission fails each version, but concerns the whole destination
+			return
+		}
 		for after := uint64(0); ; {
 			page, err := d.entries(ctx, true, after)
 			if err != nil || len(page.Seqs) == 0 {
