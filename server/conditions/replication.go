@@ -21,7 +21,7 @@ func ofReplication() []Row {
 		When:  "a change has not reached a site after 15 minutes, or after the threshold of its rule",
 		Title: "Replication to site %s is late",
 		find: ofSites(func(r *status.Replication) bool { return r.Late() && r.Error == "" }, func(r *status.Replication, f *found) {
-			f.text = fmt.Sprintf("Changes of the bucket %s have waited for more than %.0f minutes. Check the network and the site's bandwidth limit. 'cairn replication status %[1]s' shows what is left", r.Bucket, r.Threshold().Minutes())
+			f.text = fmt.Sprintf("Changes of the bucket %s have waited longer than the threshold (%.0f min). Check the network and the site's bandwidth limit. 'cairn replication status %[1]s' shows what is left", r.Bucket, r.Threshold().Minutes())
 		}),
 	}, {
 		Name: "replication-failed", Severity: status.Warning, After: 10 * time.Minute,

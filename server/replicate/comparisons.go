@@ -24,7 +24,7 @@ const (
 	// compareAgain is the pause after a comparison that failed or found something lacking, so that their condition ends by
 	// itself after a repair.
 	compareAgain    = 24 * time.Hour
-	compareLook     = time.Hour
+	compareLook     = 10 * time.Minute
 	comparisonsPage = 1000
 )
 

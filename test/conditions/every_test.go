@@ -78,12 +78,13 @@ func untold() map[string]string {
 		"this node's certificate can't be read": restore, "but the data directory has no %s": restore,
 		": add the key service again": service, "cannot be decrypted: add it again": service, " is missing: add it again": service,
 		"metadata group %d cannot start": "the command is that of the state 'majority of the metadata lost'", "has no majority: bring back its copies": "the command is that of the state 'majority of the nodes lost'",
+		"the store is not ready for replication": upgrade, "the site cannot receive replicas until": upgrade, "run 'cairn replication resync %s'": "the state 'site differs' follows it",
 		"is being replaced already, and waits for": "the command is that of the state 'node away while the authority is replaced'",
 	}
 }
 
-// shows matches commands that change nothing. TestAnswers runs them.
-var shows = regexp.MustCompile(`^cairn (status|alarms|verify|usage|health|try)( --all)?$|^cairn (events|audit|encrypt|salvage) (status|list|find|tail)|^cairn events target (list|kinds)|^cairn (keys|user) (list|show)|--help$`)
+// shows matches commands that change nothing. TestAnswers and TestSiteCommands run them.
+var shows = regexp.MustCompile(`^cairn (status|alarms|verify|usage|health|try)( --all)?$|^cairn (events|audit|encrypt|salvage) (status|list|find|tail)|^cairn events target (list|kinds)|^cairn (keys|user) (list|show)|^cairn (site (list|test)|replication (status|verify))\b|--help$`)
 
 // placeholder matches a part of a command that the reader must replace.
 var placeholder = regexp.MustCompile(`\b[A-Z]{3,}\b`)

@@ -1,0 +1,58 @@
+package server_test
+
+import (
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/aws/aws-sdk-go-v2/aws"
+	"github.com/aws/aws-sdk-go-v2/service/s3"
+	"github.com/aws/aws-sdk-go-v2/service/s3/types"
+
+	"cairn/server/admin"
+)
+
+// TestRulesNeedTheSamePermissions: through the admin API, a user needs everything that PutBucketReplication needs.
+func TestRulesNeedTheSamePermissions(t *testing.T) {
+	west, east := run(t), run(t)
+	for _, r := range []*running{west, east} {
+		root := r.as("ROOTKEY", "root-secret-key")
+		if _, err := root.CreateBucket(t.Context(), &s3.CreateBucketInput{Bucket: aws.String("photos")}); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := root.PutBucketVersioning(t.Context(), &s3.PutBucketVersioningInput{Bucket: aws.String("photos"), VersioningConfiguration: &types.VersioningConfiguration{Status: "Enabled"}}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	st, err := east.admin.Status(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	if _, err := west.admin.PutSite(t.Context(), "east", &admin.SiteSpec{Endpoint: st.S3, NoTLS: true, AccessKey: "ROOTKEY", SecretKey: "root-secret-key"}); err != nil {
+		t.Fatal(err)
+	}
+	iam := func(action string, form ...string) string {
+		return west.ask("iam", "ROOTKEY", "root-secret-key", "", append([]string{"Version", "2010-05-08", "Action", action, "UserName", "ann"}, form...)...)
+	}
+	iam("CreateUser")
+	keys := regexp.MustCompile(`<(?:AccessKeyId|SecretAccessKey)>(.*?)<`).FindAllStringSubmatch(iam("CreateAccessKey"), -1)
+	ann := &admin.Client{Base: west.admin.Base, AccessKey: keys[0][1], SecretKey: keys[1][1]}
+	deny := func(action string) {
+		iam("PutUserPolicy", "PolicyName", "p", "PolicyDocument", `{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Action":"*","Resource":"*"},{"Effect":"Deny","Action":"`+action+`","Resource":"*"}]}`)
+	}
+	for _, change := range []func() error{
+		func() error { return ann.AddReplication(t.Context(), "photos", "east", false) },
+		func() error { return ann.ReplicateDeletes(t.Context(), "photos", true) },
+	} {
+		for _, action := range []string{"cairn:ChangeReplication", "cairn:UseSite", "s3:PutReplicationConfiguration", "s3:GetObjectVersion"} {
+			deny(action)
+			if err := change(); err == nil || !strings.Contains(err.Error(), action) || !strings.Contains(err.Error(), "(403)") {
+				t.Errorf("without %s: %v", action, err)
+			}
+		}
+		deny("s3:DeleteBucket")
+		if err := change(); err != nil {
+			t.Fatal(err)
+		}
+	}
+}

@@ -1,0 +1,106 @@
+package site
+
+import (
+	"cmp"
+	"context"
+	"encoding/pem"
+	"fmt"
+	"io"
+	"log"
+	"net"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"testing"
+	"time"
+
+	"cairn/proto/sitepb"
+)
+
+// TestTrial: each way in which a site can be unusable is reported with its cause.
+func TestTrial(t *testing.T) {
+	hello := func(store string, ahead time.Duration, format uint32) http.HandlerFunc {
+		return func(w http.ResponseWriter, _ *http.Request) {
+			body, _ := (&sitepb.Hello{Store: store, TimeMs: time.Now().Add(ahead).UnixMilli(), Format: format}).MarshalVT()
+			w.Header().Set("Server", "cairn")
+			w.Header().Set("Content-Type", sitepb.ContentType)
+			_, _ = w.Write(body)
+		}
+	}
+	respond := func(server string, status int, code string) http.HandlerFunc {
+		return func(w http.ResponseWriter, _ *http.Request) {
+			w.Header().Set("Server", server)
+			w.WriteHeader(status)
+			fmt.Fprintf(w, "<Error><Code>%s</Code><Region>eu-1</Region></Error>", code)
+		}
+	}
+	good := hello("other", 0, 3)
+	inRegion := func(w http.ResponseWriter, r *http.Request) {
+		if strings.Contains(r.Header.Get("Authorization"), "/eu-1/") {
+			good(w, r)
+		} else {
+			respond("cairn", 400, "AuthorizationHeaderMalformed")(w, r)
+		}
+	}
+	plain := func(s *Site) { s.Kind = S3 }
+	for name, c := range map[string]struct {
+		serve         http.HandlerFunc
+		change        func(*Site)
+		noTLS, closed bool
+		want, region  string
+	}{
+		"good":                 {serve: good},
+		"other region":         {serve: inRegion, region: "eu-1"},
+		"nine minutes":         {serve: hello("other", 9*time.Minute, 3)},
+		"ahead":                {serve: hello("other", 11*time.Minute, 3), want: "clocks of the two sites differ by 1"},
+		"behind":               {serve: hello("other", -11*time.Minute, 3), want: "clocks of the two sites differ by 1"},
+		"hours apart":          {serve: respond("cairn", 403, "RequestTimeTooSkewed"), want: "clocks of the two sites differ"},
+		"this store":           {serve: hello("own", 0, 3), want: "this same store"},
+		"not final":            {serve: hello("other", 0, 2), want: "upgrade is final"},
+		"older release":        {serve: respond("cairn", 200, ""), want: "older release"},
+		"older release, user":  {serve: respond("cairn", 403, "AccessDenied"), want: "older release"},
+		"other store":          {serve: respond("Other", 200, ""), want: "--kind s3"},
+		"other store, user":    {serve: respond("Other", 403, "AccessDenied"), want: "--kind s3"},
+		"web server":           {serve: http.NotFound, want: "not the S3 address"},
+		"access key":           {serve: respond("cairn", 403, "InvalidAccessKeyId"), want: "access key is unknown"},
+		"secret key":           {serve: respond("cairn", 403, "SignatureDoesNotMatch"), want: "check the secret key"},
+		"not ready":            {serve: respond("cairn", 503, "ServiceUnavailable"), want: "unavailable"},
+		"down":                 {serve: good, closed: true, want: "unreachable"},
+		"unknown authority":    {serve: good, change: func(s *Site) { s.CA = "" }, want: "--ca"},
+		"other host":           {serve: good, change: func(s *Site) { s.Endpoint = "https://east.test" }, want: "another host name"},
+		"no TLS there":         {serve: good, noTLS: true, want: "does not use TLS"},
+		"only TLS there":       {serve: good, change: func(s *Site) { s.Endpoint, s.Plaintext = "http://example.com", true }, want: "use https://"},
+		"plain":                {serve: respond("Other", 200, ""), change: plain},
+		"plain without bucket": {serve: respond("Other", 404, "NoSuchBucket"), change: plain, want: "bucket does not exist"},
+		"plain, this store":    {serve: hello("own", 0, 3), change: plain, want: "this same store"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			server := httptest.NewUnstartedServer(c.serve)
+			server.Config.ErrorLog = log.New(io.Discard, "", 0)
+			defer server.Close()
+			s := Site{Name: "east", Kind: Cairn, Endpoint: "https://example.com", Region: DefaultRegion, AccessKey: "KEY", SecretKey: "hunter2"}
+			if c.noTLS {
+				server.Start()
+			} else {
+				server.StartTLS()
+				s.CA = string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw}))
+			}
+			if c.change != nil {
+				c.change(&s)
+			}
+			r := New(Config{Now: time.Now, Dial: func(ctx context.Context, _ string) (net.Conn, error) {
+				if c.closed {
+					return nil, &net.OpError{Op: "dial", Net: "tcp", Err: net.ErrClosed}
+				}
+				return (&net.Dialer{}).DialContext(ctx, "tcp", server.Listener.Addr().String())
+			}})
+			trial, err := r.Test(t.Context(), s, "own", "photos")
+			switch {
+			case c.want == "" && (err != nil || trial.Region != cmp.Or(c.region, DefaultRegion)):
+				t.Errorf("%+v, %v", trial, err)
+			case c.want != "" && (err == nil || !strings.Contains(Explain(err), c.want) || strings.Contains(Explain(err), s.SecretKey)):
+				t.Errorf("%v, want %q", err, c.want)
+			}
+		})
+	}
+}
