@@ -202,6 +202,8 @@ type Config struct {
 	Destinations Destinations
 	// Replicas receives versions from other sites; nil: their calls are rejected.
 	Replicas Replicas
+	// Failover handles the calls of other sites about homes and whole stores; nil: they are rejected.
+	Failover Failover
 	// RemoteSites knows the destinations of replication rules; nil: PutBucketReplication is rejected.
 	RemoteSites RemoteSites
 

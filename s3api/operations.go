@@ -164,6 +164,7 @@ func operations() []operation {
 		// Not in the model: calls of other sites, browser uploads and CORS preflight.
 		{name: opReplicate, action: "s3:ReplicateObject", method: post, scope: bucket, sub: "replica", handle: replicate},
 		{name: opReplicate, action: "s3:ReplicateObject", method: get, scope: service, sub: "replica", handle: describeSite},
+		{name: opReplicate, action: "s3:ReplicateObject", method: post, scope: service, sub: "replica", handle: callStore},
 		{name: opPostObject, action: "s3:PutObject", method: post, scope: bucket, variant: "form", handle: postObject, open: true},
 		{name: opPreflight, method: http.MethodOptions, scope: service, handle: preflight, open: true},
 		{name: opPreflight, method: http.MethodOptions, scope: bucket, handle: preflight, open: true},

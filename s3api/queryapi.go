@@ -13,9 +13,9 @@ import (
 )
 
 // asksQuery reports whether a request uses AWS's query protocol. Requests to IAM and STS are POST / without a bucket,
-// which has no meaning at S3.
+// which has no meaning at S3. Calls of other sites are not among them.
 func (q *request) asksQuery(s scope) bool {
-	return s == service && q.r.Method == http.MethodPost && q.h.cfg.Query != nil
+	return s == service && q.r.Method == http.MethodPost && q.h.cfg.Query != nil && !strings.HasPrefix(q.query, "replica=")
 }
 
 // serveQuery handles such a request. Its signature covers the body, so the body is read first. It is small, must arrive

@@ -34,6 +34,7 @@ const replicasAtOnce = 32
 
 // siteCall is the body of a call from another site: a message, and the data that it announces.
 type siteCall struct {
+	acct    objects.Account // with which it acts on the bucket
 	message []byte
 	data    []byte    // if the body is small enough to be read at once
 	stream  io.Reader // otherwise; the message is verified only when this has ended
@@ -57,6 +58,12 @@ func replicate(q *request) (*response, error) {
 	call, err := q.readSiteCall()
 	if err != nil {
 		return nil, err
+	}
+	call.acct = q.acct
+	if f := q.h.cfg.Failover; f != nil {
+		if call.acct, err = f.Vouch(q.r.Context(), q.acct, q.bucket); err != nil {
+			return nil, err
+		}
 	}
 	out, err := handle(q, call)
 	if message := lacking(err); message != "" {
@@ -141,7 +148,7 @@ func replicaState(q *request, call *siteCall) (siteMessage, error) {
 	if len(in.Needs) > sitepb.VersionsMax {
 		return nil, malformedCall()
 	}
-	return q.h.cfg.Replicas.ReplicaState(q.r.Context(), q.acct, q.bucket, in.Needs)
+	return q.h.cfg.Replicas.ReplicaState(q.r.Context(), call.acct, q.bucket, in.Needs)
 }
 
 func putReplicas(q *request, call *siteCall) (siteMessage, error) {
@@ -155,11 +162,11 @@ func putReplicas(q *request, call *siteCall) (siteMessage, error) {
 	}
 	out := &sitepb.PutResponse{Results: make([]*sitepb.Result, len(in.Versions))}
 	// The state comes first. If the bucket is replaced afterwards, the sender sees another mark next time.
-	out.State, err = q.h.cfg.Replicas.ReplicaState(q.r.Context(), q.acct, q.bucket, []*sitepb.Need{{Prefix: string(in.Versions[0].Key)}})
+	out.State, err = q.h.cfg.Replicas.ReplicaState(q.r.Context(), call.acct, q.bucket, []*sitepb.Need{{Prefix: string(in.Versions[0].Key)}})
 	if err != nil && !errs.Is(err, errs.AccessDenied) { // each version is authorized by itself
 		return nil, err
 	}
-	acct := q.acct
+	acct := call.acct
 	acct.Request.Seen = nil // the goroutines must not share it
 	var all errgroup.Group
 	all.SetLimit(replicasAtOnce)
@@ -235,7 +242,7 @@ func putReplicaPart(q *request, call *siteCall) (siteMessage, error) {
 	if in.UnmarshalVT(call.message) != nil || checkKey(string(in.Key)) != nil || len(in.Key) == 0 {
 		return nil, malformedCall()
 	}
-	return resultOf(&sitepb.Result{Outcome: metapb.ReplicaOutcome_REPLICA_STORED}, q.h.cfg.Replicas.PutReplicaPart(q.r.Context(), q.acct, q.bucket, &in, call.body()))
+	return resultOf(&sitepb.Result{Outcome: metapb.ReplicaOutcome_REPLICA_STORED}, q.h.cfg.Replicas.PutReplicaPart(q.r.Context(), call.acct, q.bucket, &in, call.body()))
 }
 
 func completeReplica(q *request, call *siteCall) (siteMessage, error) {
@@ -243,7 +250,7 @@ func completeReplica(q *request, call *siteCall) (siteMessage, error) {
 	if err := call.only(&in); err != nil {
 		return nil, err
 	}
-	res, err := q.h.cfg.Replicas.CompleteReplica(q.r.Context(), q.acct, q.bucket, &in)
+	res, err := q.h.cfg.Replicas.CompleteReplica(q.r.Context(), call.acct, q.bucket, &in)
 	q.tellReplica(in.Version, res, err)
 	return resultOf(res, err)
 }
@@ -253,5 +260,5 @@ func compareReplicas(q *request, call *siteCall) (siteMessage, error) {
 	if err := call.only(&in); err != nil {
 		return nil, err
 	}
-	return q.h.cfg.Replicas.CompareReplicas(q.r.Context(), q.acct, q.bucket, &in)
+	return q.h.cfg.Replicas.CompareReplicas(q.r.Context(), call.acct, q.bucket, &in)
 }

@@ -355,6 +355,7 @@ func (s *Server) s3Config() s3api.Config {
 		EncryptBuckets: s.cfg.DefaultEncryption == config.EncryptAES256, CustomerKeysOverHTTP: s.cfg.CustomerKeysOverHTTP,
 		Expiry:       s.core.Expiry,
 		Destinations: s.core.Events,
+		Failover:     s.core.Failover,
 		Replicas:     s.core.Objects,
 		RemoteSites:  remoteSites{s.core},
 	}

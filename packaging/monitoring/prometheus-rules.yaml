@@ -222,3 +222,17 @@ groups:
         annotations:
           summary: "Site {{ $labels.subject }} differs from this store"
           action: "'cairn status' says what to do"
+      - alert: CairnReplicationStore
+        expr: max by (job, subject) (cairn_condition{condition="replication-store"}) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The store does not replicate completely with site {{ $labels.subject }}"
+          action: "'cairn status' says what to do"
+      - alert: CairnReplicationMoving
+        expr: max by (job, subject) (cairn_condition{condition="replication-moving"}) > 0
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "A failover has stopped writes"
+          action: "'cairn replication home' shows what is moving. If the failover was interrupted, repeat its command, or use --cancel instead of --to"

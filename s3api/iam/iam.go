@@ -17,6 +17,7 @@
 //	x/ACCOUNT/OWNER/NAME/ID      an entity that uses a managed policy; OWNER is aws for AWS managed policies
 //	u/GROUP, u/ACCOUNT/OWNER/NAME  the number of rows of g or x, so that a transaction can depend on it
 //	o/ACCOUNT/HOST/PATH          an OpenID Connect provider
+//	r                            why changes are rejected: the store is the secondary of another one
 //	s                            the identity key, sealed with the store's seal key
 //
 // A request reads k, e, and the groups and managed policies of the user. This is a small number of rows, no matter how

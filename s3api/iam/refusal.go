@@ -19,6 +19,7 @@ const (
 	ConcurrentModification  = "ConcurrentModification"
 	PolicyNotAttachable     = "PolicyNotAttachable"
 	PasswordPolicyViolation = "PasswordPolicyViolation"
+	UnmodifiableEntity      = "UnmodifiableEntity"
 	// PasswordRenewalRequired does not exist in AWS, where the console itself asks for the new password.
 	PasswordRenewalRequired = "PasswordRenewalRequired"
 )

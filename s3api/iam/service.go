@@ -101,7 +101,7 @@ func (s *Service) IdentityKey(ctx context.Context) (key seal.Key, err error) {
 		return key, err
 	}
 	made := seal.NewKey()
-	err = s.change(ctx, func(t *rows.Tx) error {
+	err = s.changeLocal(ctx, func(t *rows.Tx) error {
 		key, err = s.identityKey(t)
 		if !errs.Is(err, errs.NotFound) {
 			return err
@@ -162,7 +162,7 @@ func unseal(row *sealedRow, seals []seal.Key) (key seal.Key, by int, err error) 
 // Reseal seals the identity key with the store's current seal key if a previous one sealed it. This is the case after a
 // single-node store became a cluster, or after the cluster CA changed.
 func (s *Service) Reseal(ctx context.Context) error {
-	return s.change(ctx, func(t *rows.Tx) error {
+	return s.changeLocal(ctx, func(t *rows.Tx) error {
 		row, err := rows.Get[sealedRow](t, identityKeyRow)
 		if err != nil || row == nil {
 			return err

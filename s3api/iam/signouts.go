@@ -22,7 +22,7 @@ const (
 // SignOut ends a session that would expire at until. It is effective on every node when it returns. over reports
 // whether a session with an expiry has expired on all nodes.
 func (s *Service) SignOut(ctx context.Context, accessKey string, until time.Time, over func(until time.Time) bool) error {
-	return s.change(ctx, func(t *rows.Tx) error {
+	return s.changeLocal(ctx, func(t *rows.Tx) error {
 		var old []string
 		n := 0
 		_, err := each(t, usedKey(sessionKeyPrefix), accessKey[min(len(accessKey), len(sessionKeyPrefix)):], func(key string, value []byte) (bool, error) {

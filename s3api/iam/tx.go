@@ -21,8 +21,20 @@ func (s *Service) view(ctx context.Context, fn func(*rows.Tx) error) error {
 	return s.cfg.Meta.Configuration(ctx, func(r sysstate.Reader) error { return fn(rows.New(r, operation)) })
 }
 
-// change is rows.Change with the error codes of IAM.
+// change is changeLocal for users and permissions, about which another store may decide.
 func (s *Service) change(ctx context.Context, fn func(*rows.Tx) error) error {
+	return s.changeLocal(ctx, func(t *rows.Tx) error {
+		if why, err := readOnly(t); err != nil {
+			return err
+		} else if why != "" {
+			return refuse(UnmodifiableEntity, "%s", why)
+		}
+		return fn(t)
+	})
+}
+
+// changeLocal is rows.Change with the error codes of IAM.
+func (s *Service) changeLocal(ctx context.Context, fn func(*rows.Tx) error) error {
 	err := rows.Change(ctx, s.cfg.Meta, operation, fn)
 	switch {
 	case errs.Is(err, errs.EntityTooLarge):

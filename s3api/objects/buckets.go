@@ -162,6 +162,9 @@ func (s *Store) CreateBucket(ctx context.Context, acct Account, name string, opt
 	if err := s.authorize(ctx, acct, &Bucket{Name: name, Owner: acct.ID}, ""); err != nil {
 		return err
 	}
+	if err := s.mayCreate(ctx, acct, name); err != nil {
+		return err
+	}
 	want := &metapb.SysBucket{Format: 1, Name: name, Owner: acct.ID, Region: opt.Region, ObjectLock: opt.ObjectLock, Ownership: keptOwnership(opt.Ownership)}
 	if want.Tags = opt.Tags; len(want.Tags) > 0 && s.cfg.Meta.CommandVersion() < uint32(cluster.Format2) {
 		return notYet(name, "a new bucket's tags")
@@ -186,6 +189,9 @@ func (s *Store) CreateBucket(ctx context.Context, acct Account, name string, opt
 		}
 		want.Settings = []*metapb.BucketSetting{{Name: EncryptionSetting, Value: value}}
 	}
+	if opt.Origin != "" {
+		want.Settings = []*metapb.BucketSetting{{Name: MirrorSetting, Value: []byte(opt.Origin)}}
+	}
 	unlock, err := s.lifecycle.lock(ctx, name)
 	if err != nil {
 		return err
@@ -204,7 +210,10 @@ func (s *Store) CreateBucket(ctx context.Context, acct Account, name string, opt
 	case metapb.BucketState_BUCKET_DELETING:
 		return errs.New(errs.BucketBusy, "bucket", name, "")
 	}
-	return s.finishCreate(ctx, res.Bucket)
+	if err := s.finishCreate(ctx, res.Bucket); err != nil {
+		return err
+	}
+	return s.mayChange(ctx, acct, nil)
 }
 
 // createInterrupted handles CreateBucket for a name whose creation or deletion was interrupted. It completes a creation
@@ -455,6 +464,9 @@ func (s *Store) configure(ctx context.Context, acct Account, name string, op *me
 	}
 	defer unlock()
 	b, err := s.HeadBucket(ctx, acct, name)
+	if err == nil {
+		err = s.mayConfigure(ctx, acct, &b, op)
+	}
 	if err != nil {
 		return err
 	}
@@ -465,13 +477,13 @@ func (s *Store) configure(ctx context.Context, acct Account, name string, op *me
 	}
 	if !sysstate.ReachesRanges(op) {
 		s.buckets.drop(name)
-		return nil // ranges do not use the other settings
+		return s.mayConfigure(ctx, acct, &b, op) // ranges do not use the other settings
 	}
 	if err := s.finishConfig(ctx, res.Bucket); err != nil {
 		return err
 	}
 	s.buckets.drop(name) // the next write needs the new rules and the notification configuration, which the command's result omits
-	return nil
+	return s.mayConfigure(ctx, acct, &b, op)
 }
 
 // finishConfig writes the configuration of an active bucket to its ranges. Their rows recognize a later change by its
@@ -501,6 +513,9 @@ func (s *Store) DeleteBucket(ctx context.Context, acct Account, name string) err
 	}
 	defer unlock()
 	b, err := s.HeadBucket(ctx, acct, name)
+	if err == nil {
+		err = s.mayChange(ctx, acct, &b)
+	}
 	if err != nil {
 		return err
 	}
@@ -515,7 +530,10 @@ func (s *Store) DeleteBucket(ctx context.Context, acct Account, name string) err
 	if err != nil {
 		return err
 	}
-	return s.finishDelete(ctx, row)
+	if err := s.finishDelete(ctx, row); err != nil {
+		return err
+	}
+	return s.mayChange(ctx, acct, &b)
 }
 
 // fencesUploads reports whether the store's format lets ranges fence a bucket that has uploads in progress. Before

@@ -88,10 +88,13 @@ func (s *Store) mayReplaceNull(ctx context.Context, acct Account, b Bucket, key 
 
 // replicaEncryption returns the encryption that a version from another site asks for. A version that is encrypted at its
 // source is always encrypted here.
-func replicaEncryption(b *Bucket, v *sitepb.Version) *EncryptionInput {
+func replicaEncryption(acct Account, b *Bucket, v *sitepb.Version) *EncryptionInput {
 	switch enc := v.Row.GetAttributes().GetEncryption(); {
 	case enc.GetMode() == metapb.Encryption_SSE_KMS:
 		return &EncryptionInput{Mode: enc.Mode, Master: enc.Master}
+	case acct.internal && b.Encryption.GetMode() == metapb.Encryption_SSE_KMS:
+		// In a whole store, the users who can read a version must be able to read its replica, without a further key.
+		return &EncryptionInput{Mode: metapb.Encryption_SSE_S3}
 	case enc.GetMode() != metapb.Encryption_NONE && b.Encryption.GetMode() == metapb.Encryption_NONE:
 		return &EncryptionInput{Mode: metapb.Encryption_SSE_S3}
 	}
@@ -132,7 +135,7 @@ func replicaResult(res *metapb.RangeResult, err error) (*sitepb.Result, error) {
 // writeReplica stores the data of a version, and adds it to its row.
 func (s *Store) writeReplica(ctx context.Context, acct Account, b *Bucket, v *sitepb.Version, row *metapb.ObjectRow, body io.Reader) error {
 	key := storage.Key(v.Key)
-	enc, seal, err := s.encrypt(ctx, acct, b, key, replicaEncryption(b, v))
+	enc, seal, err := s.encrypt(ctx, acct, b, key, replicaEncryption(acct, b, v))
 	if err != nil {
 		return err
 	}

@@ -37,7 +37,7 @@ func (s *Store) replicaUpload(ctx context.Context, acct Account, b Bucket, v *si
 	})
 	if err == nil && id.Seq == 0 {
 		var enc *metapb.Encryption
-		if enc, _, err = s.encrypt(ctx, acct, &b, key, replicaEncryption(&b, v)); err != nil {
+		if enc, _, err = s.encrypt(ctx, acct, &b, key, replicaEncryption(acct, &b, v)); err != nil {
 			return err
 		}
 		w := s.cfg.Meta.NewWriteID()

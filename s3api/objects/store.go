@@ -41,6 +41,8 @@ type Config struct {
 	Room func(storage.StorageClass) error
 	// Blocks stores the public access blocks of accounts; nil: no account has one.
 	Blocks Blocks
+	// ReadOnly returns why clients cannot create buckets or change those with MirrorSetting, or ""; nil: they can.
+	ReadOnly func(context.Context) (string, error)
 	// ManyAccesses, if not nil, is called when FlushAccesses should run soon. It is called often, and in the path of a
 	// read.
 	ManyAccesses func()

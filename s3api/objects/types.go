@@ -35,6 +35,8 @@ type Account struct {
 	DisplayName string
 	Identity    *policy.Identity // caller within the account; nil: the account itself, or an anonymous client if ID is ""
 	Request     Request          // its request; the zero value if there is none
+
+	internal bool // see Internal
 }
 
 // Request contains what authorization uses, and what events report about the request that caused them, in addition to
@@ -110,6 +112,7 @@ func (b *Bucket) Forbids() PublicAccessBlock { return b.PublicAccessBlock.With(b
 
 // BucketOptions contains the options of CreateBucket.
 type BucketOptions struct {
+	Origin     string // the value of MirrorSetting; not together with Encrypted
 	Region     string
 	ObjectLock bool      // also enables versioning
 	Ownership  string    // of its objects; "" is BucketOwnerEnforced

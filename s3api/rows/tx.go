@@ -101,6 +101,11 @@ func (t *Tx) Put(key string, v any) error {
 	if err != nil {
 		return err
 	}
+	return t.PutEncoded(key, value)
+}
+
+// PutEncoded is like Put, for a result of Encode.
+func (t *Tx) PutEncoded(key string, value []byte) error {
 	if len(value) > sysstate.IdentityValueBytes {
 		return errs.Newf(errs.EntityTooLarge, t.what, key, "the row would have %d bytes, at most %d can be kept", len(value), sysstate.IdentityValueBytes)
 	}

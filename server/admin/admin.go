@@ -44,6 +44,9 @@
 //	POST /v1/replication/deletes?bucket=b&on=true  turns the replication of deletes of versions on or off
 //	POST /v1/replication/resync?bucket=b&site=east  JSON (ResyncAnswer): starts to send what the destinations lack
 //	POST /v1/replication/verify?bucket=b&site=east  compares buckets with their destinations; lines of JSON (ComparisonLine)
+//	GET  /v1/homes?bucket=b  JSON of status.Homes
+//	POST /v1/failover?action=move&bucket=b&site=east&wait=1m  changes homes (status.Failover); JSON of status.FailoverPlan. GET only plans
+//	POST /v1/mirror?action=mirror&site=east&versioning=false  the same for the actions mirror and stop
 //	GET  /v1/users      every user; lines of JSON (UserLine)
 //	POST /v1/users      creates a user for one bucket; the body is JSON (UserSpec), the response UserKey
 //	GET  /v1/users/NAME  JSON (User); DELETE removes it, or with key=K one of its keys
@@ -146,6 +149,7 @@ func New(b Backend, cfg Config) http.Handler {
 	h.handleAudit(mux)
 	h.handleKeys(mux)
 	h.handleReplication(mux)
+	h.handleFailover(mux)
 	mux.HandleFunc("GET /debug/pprof/", h.may("cairn:Profile", pprof.Index))
 	mux.HandleFunc("GET /debug/pprof/cmdline", h.may("cairn:Profile", pprof.Cmdline))
 	mux.HandleFunc("GET /debug/pprof/profile", h.may("cairn:Profile", pprof.Profile))

@@ -13,6 +13,7 @@ import (
 // imports this package. All methods may be called concurrently.
 type Backend interface {
 	ReplicationBackend
+	FailoverBackend
 
 	// Health and status.
 

@@ -36,6 +36,7 @@ func TestFound(t *testing.T) {
 		Plans:        []status.Plan{{Class: "STANDARD", Why: "few drives", Matters: true}},
 		Certificates: []status.Certificate{status.NewCertificate(status.CertificateS3, "a", now.Add(24*time.Hour), now)}, Clocks: []string{"node a: its clock is off"},
 		Replication: []status.Replication{{Site: "east", Error: "unreachable"}, {Site: "north", LagSeconds: 901, Failed: 1, Comparison: &status.ReplicationComparison{Differing: 1, Lacking: 1}}},
+		Failover:    &status.Homes{Homes: []status.Home{{Bucket: "b", Moving: true}}, Mirror: &status.Mirror{Site: "east", Error: "unreachable"}},
 		Keys:        &status.Keys{Risks: []status.KeyRisk{{ID: "seal-key", Failure: "your seal key", Loses: "all", Do: "export"}}},
 	}
 	for _, name := range []string{"keys-missing", "key-service", "data-directory-full", "credentials", "audit"} {

@@ -37,7 +37,35 @@ func ofReplication() []Row {
 		find: ofSites((*status.Replication).Differs, func(r *status.Replication, f *found) {
 			f.text, f.since = fmt.Sprintf("'cairn replication verify %s' lists the differences and what to do. The alarm ends when a comparison no longer finds them", r.Bucket), &r.Comparison.At
 		}),
+	}, {
+		Name: "replication-store", Severity: status.Warning, After: 5 * time.Minute,
+		When:  "users and bucket settings do not reach the secondary store, or a bucket does not replicate with the whole store",
+		Title: "The store does not replicate completely with site %s",
+		find:  mirrorProblem,
+	}, {
+		Name: "replication-moving", Severity: status.Critical, After: 5 * time.Minute,
+		When:  "a failover has begun and not ended, so that no site accepts writes",
+		Title: "A failover has stopped writes",
+		Do:    "'cairn replication home' shows what is moving. If the failover was interrupted, repeat its command, or use --cancel instead of --to",
+		find: func(v *View) []found {
+			f := v.Status.Failover
+			return one(f != nil && (len(f.Homes) > 0 || f.Mirror != nil && f.Mirror.Moving))
+		},
 	}}
+}
+
+func mirrorProblem(v *View) []found {
+	if v.Status.Failover == nil {
+		return nil
+	}
+	switch m := v.Status.Failover.Mirror; {
+	case m == nil:
+	case m.Error != "":
+		return []found{{subject: m.Site, since: &m.ErrorSince, text: "Changes of users and bucket settings, such as deleted access keys, do not arrive: " + m.Error}}
+	case len(m.Problems) > 0:
+		return []found{{subject: m.Site, text: m.Problems[0]}}
+	}
+	return nil
 }
 
 // ofSites returns a function that finds the sites with a destination for which is returns true. The first one describes

@@ -29,6 +29,7 @@ import (
 	"cairn/server/config"
 	"cairn/server/encrypt"
 	"cairn/server/events"
+	"cairn/server/failover"
 	"cairn/server/lifecycle"
 	"cairn/server/overview"
 	"cairn/server/replicate"
@@ -147,12 +148,14 @@ type Core struct {
 	Keys        *kms.Service
 	Sites       *site.Registry
 	Replication *replicate.Service
+	Failover    *failover.Service
 
 	moves       *overview.MovesWatch
 	room        *overview.RoomWatch
 	dataDir     dirWatch
 	disks       overview.DiskHealth
 	found       overview.Findings
+	homes       atomic.Pointer[status.Homes]         // as last read for the status
 	replicated  atomic.Pointer[[]status.Replication] // as last read; read-only
 	figures     overview.Figures
 	proofs      overview.Proofs
@@ -239,7 +242,7 @@ func Open(ctx context.Context, cfg config.Config, env Env) (*Core, error) {
 	if c.node != nil {
 		oc.MayRead, oc.AwaitRead = c.Controller.InSession, c.Controller.AwaitSession
 	}
-	oc.Blocks = c.Identities
+	oc.Blocks, oc.ReadOnly = c.Identities, c.Identities.ReadOnly
 	c.Objects = objects.New(oc)
 	c.makeReplication()
 	tune.Splits.Host, tune.Splits.Meta, tune.Splits.Topology, tune.Splits.Logger = c.Groups, c.Meta, c.Controller.Topology, env.Logger
@@ -549,6 +552,7 @@ func (c *Core) watch() {
 		others.Go(func() { c.Identities.Run(watch) })
 		others.Go(func() { c.Replication.Run(watch) })
 		others.Go(func() { c.Replication.CompareMonthly(watch, func() bool { return c.node == nil || c.leadsSystem() }) })
+		others.Go(func() { c.Failover.Run(watch) })
 		c.wakeOnChange(watch)
 		others.Wait()
 	}()

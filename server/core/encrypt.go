@@ -20,7 +20,7 @@ import (
 )
 
 // encryptAllSetting is the setting of a bucket that is to be encrypted completely, including its existing objects.
-const encryptAllSetting = "encrypt-all"
+const encryptAllSetting = objects.EncryptAllSetting
 
 // encryptMeta provides the metadata plane to the worker that encrypts existing objects.
 type encryptMeta struct{ lifecycleMeta }

@@ -1,16 +1,27 @@
 package core
 
 import (
+	"context"
+
+	"cairn/server/failover"
 	"cairn/server/replicate"
 	"cairn/server/replicate/plain"
 	"cairn/server/site"
+	"cairn/server/status"
 )
 
 // makeReplication creates the parts that send changes to other sites.
 func (c *Core) makeReplication() {
 	c.Sites = site.New(site.Config{Meta: c.Meta, Key: c.Identities.IdentityKey, Now: c.env.Now, Dial: c.env.DialSite})
+	c.Failover = failover.New(failover.Config{
+		Meta: c.Meta, Objects: c.Objects, Identities: c.Identities, Sites: c.Sites, Region: c.cfg.Region, Accounts: Accounts(&c.cfg), Leads: c.leadsSystem, Now: c.env.Now, Logger: c.env.Logger,
+		Queues: func(ctx context.Context, bucket string) ([]status.Replication, error) {
+			return c.Replication.Status(ctx, bucket)
+		},
+	})
 	c.Replication = replicate.New(replicate.Config{
-		Meta: c.Meta, Objects: c.Objects, Sites: c.Sites, Led: ranges{c.Meta, c.Groups}.Ranges, Open: openDestination, Now: c.env.Now, Logger: c.env.Logger,
+		Reconcile: c.Failover.Reconcile,
+		Meta:      c.Meta, Objects: c.Objects, Sites: c.Sites, Led: ranges{c.Meta, c.Groups}.Ranges, Open: openDestination, Now: c.env.Now, Logger: c.env.Logger,
 	})
 }
 

@@ -21,6 +21,9 @@ func (c *Core) replicationStatus(ctx context.Context, wait time.Duration) func(*
 		if err == nil {
 			c.replicated.Store(&all)
 		}
+		if homes, err := c.Failover.Troubles(ctx); err == nil {
+			c.homes.Store(&homes)
+		}
 		read <- err == nil
 	}()
 	return func(s *status.Status) {
@@ -28,6 +31,9 @@ func (c *Core) replicationStatus(ctx context.Context, wait time.Duration) func(*
 		// The last known state keeps its alarms from ending only because a range has no leader.
 		if last := c.replicated.Load(); last != nil && len(*last) > 0 {
 			s.Replication, s.ReplicationOutdated = *last, !fresh
+		}
+		if last := c.homes.Load(); last != nil && (last.Mirror != nil || len(last.Homes) > 0) {
+			s.Failover = last
 		}
 	}
 }

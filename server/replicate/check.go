@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"cairn/cluster/rangestate"
+	"cairn/cluster/sysstate"
 	"cairn/proto/metapb"
 	"cairn/proto/sitepb"
 	"cairn/s3api/replication"
@@ -37,9 +38,13 @@ func (s *Service) test(ctx context.Context, b *metapb.SysBucket, destination str
 }
 
 // check returns an error if the state of a destination shows that its acknowledgements do not count. state may be nil.
-func (s *Service) check(_ context.Context, src *Source, state *sitepb.BucketState) error {
+func (s *Service) check(ctx context.Context, src *Source, state *sitepb.BucketState) error {
 	if state.GetStore() == src.Store {
 		return errors.New("the site's endpoint leads to this same store: register the site again with the other store's endpoint")
+	}
+	if state.GetStore() != "" && sysstate.CompareHomes(state.Home, src.Home) != 0 && s.cfg.Reconcile != nil {
+		at, _ := replication.Split(src.Destination)
+		s.cfg.Reconcile(ctx, src.Name, at)
 	}
 	return nil
 }

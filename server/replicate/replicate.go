@@ -33,16 +33,18 @@ import (
 	"cairn/storage/pulse"
 )
 
-// Config configures a Service. All fields are required.
+// Config configures a Service. All fields except Reconcile are required.
 type Config struct {
 	Meta    *metaclient.Client
 	Objects *objects.Store
 	Sites   *site.Registry
 	Led     func() []cluster.GroupID // the ranges that this node leads
 	// Open returns a bucket at a site as a destination. It is called for every transfer, and must be cheap.
-	Open   func(link *site.Link, bucket string) Destination
-	Now    func() time.Time
-	Logger *slog.Logger
+	Open func(link *site.Link, bucket string) Destination
+	// Reconcile is called when a bucket and its destination at a site have different homes; nil: nothing happens.
+	Reconcile func(ctx context.Context, bucket, site string)
+	Now       func() time.Time
+	Logger    *slog.Logger
 }
 
 // How often the queues of the ranges are read. A write through this node does not wait for that.

@@ -46,6 +46,7 @@ type Status struct {
 
 	Replication         []Replication `json:"replication,omitempty"`          // of the whole store, each with only its first failure
 	ReplicationOutdated bool          `json:"replication_outdated,omitempty"` // some queues cannot be read now: Replication is the last known state
+	Failover            *Homes        `json:"failover,omitempty"`             // the role of the store, and only the homes that are moving
 
 	Conditions []Condition `json:"conditions,omitempty"` // all current problems, the most severe first; the warnings contain those that the summary does not show
 	Troubles   []Trouble   `json:"troubles,omitempty"`   // that nodes report about themselves

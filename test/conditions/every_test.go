@@ -28,6 +28,7 @@ func unadvised() map[string]string {
 	return map[string]string{
 		"down": prometheus, "errors": prometheus, "not-ready": mended, "data-directory-full": mended,
 		"redundancy-low": itself, "repair-stuck": itself, "zone-rule": itself, "metadata-copy": itself,
+		"replication-store": "TestMirrorPlanAndConsent in test/failover follows its advice", "replication-moving": "TestInterruptedMove in test/failover follows its advice",
 	}
 }
 
@@ -63,6 +64,7 @@ func untold() map[string]string {
 		repair  = "it needs damaged metadata: TestDamagedRows repairs it with the same command"
 		keys    = "the command is that of the states 'seal key lost' and 'keys not saved'"
 		restore = "it reads the drives of several machines: TestDataDirectoriesAreLost"
+		sites   = "it needs two stores: test/failover runs the command in such a state"
 		service = "it needs a key service: TestVault"
 	)
 	return map[string]string{
@@ -79,6 +81,9 @@ func untold() map[string]string {
 		": add the key service again": service, "cannot be decrypted: add it again": service, " is missing: add it again": service,
 		"metadata group %d cannot start": "the command is that of the state 'majority of the metadata lost'", "has no majority: bring back its copies": "the command is that of the state 'majority of the nodes lost'",
 		"the store is not ready for replication": upgrade, "the site cannot receive replicas until": upgrade, "run 'cairn replication resync %s'": "the state 'site differs' follows it",
+		"If that site is lost, run": sites, "on the site that is to be its home": sites, "'cairn replication home %s'": sites, "'cairn replication mirror --stop'": sites, "'cairn replication failover --cancel'": sites,
+		"does not replicate, because it has no versioning": sites, "or merge both by repeating": sites,
+		"that 'cairn credentials' shows there":     "the command changes nothing",
 		"is being replaced already, and waits for": "the command is that of the state 'node away while the authority is replaced'",
 	}
 }

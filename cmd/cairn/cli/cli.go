@@ -148,7 +148,7 @@ func execute(ctx context.Context, args []string, d Deps) (err error) {
 		}
 		if misplaced(parser, args) == nil {
 			if parsed, err := parser.Parse(args); err == nil {
-				return carryOut(parsed, d)
+				return carryOut(ctx, parsed, d)
 			}
 		}
 	}
@@ -166,11 +166,11 @@ func execute(ctx context.Context, args []string, d Deps) (err error) {
 		}
 		return usage(fmt.Errorf("%w\n(cairn help, cairn help COMMAND)", err))
 	}
-	return carryOut(parsed, d)
+	return carryOut(ctx, parsed, d)
 }
 
-func carryOut(parsed *kong.Context, d Deps) error {
-	if err := confirm(parsed, d); err != nil {
+func carryOut(ctx context.Context, parsed *kong.Context, d Deps) error {
+	if err := confirm(ctx, parsed, d); err != nil {
 		return err
 	}
 	return parsed.Run()

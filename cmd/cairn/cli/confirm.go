@@ -2,6 +2,7 @@ package cli
 
 import (
 	"bufio"
+	"context"
 	"errors"
 	"fmt"
 	"slices"
@@ -44,6 +45,7 @@ func effects() map[string]effect {
 
 		"site add": removes, "site list": reads, "site test": changes, "site remove": removes,
 		"replication add": changes, "replication status": reads, "replication verify": changes, "replication resync": changes, "replication deletes": changes,
+		"replication home": removes, "replication failover": removes, "replication mirror": removes,
 
 		"audit on": changes, "audit off": changes, "audit status": reads, "audit find": reads, "auth explain": reads,
 		"alarms list": reads, "alarms acknowledge": changes, "alarms silence": changes, "alarms tell": removes,
@@ -56,6 +58,11 @@ type remover interface {
 	removal() string
 }
 
+// planner is a remover whose effect depends on the state of the store. It shows its plan before it is confirmed.
+type planner interface {
+	showPlan(ctx context.Context, d Deps) error
+}
+
 // yesFlag is in every remover.
 type yesFlag struct {
 	Yes bool `name:"yes" short:"y" env:"CAIRN_YES" help:"Do not ask for confirmation. Required in scripts."`
@@ -64,7 +71,7 @@ type yesFlag struct {
 // confirm asks the person at the terminal before a remover does its work. Without a terminal, it requires --yes or
 // CAIRN_YES. Earlier releases reject the flag but ignore the variable, so a script can serve both during an upgrade.
 // A remover needs a name or a flag for everything it removes, and never takes it from a configuration file.
-func confirm(parsed *kong.Context, d Deps) error {
+func confirm(ctx context.Context, parsed *kong.Context, d Deps) error {
 	selected := parsed.Selected()
 	if selected == nil {
 		return nil
@@ -72,6 +79,11 @@ func confirm(parsed *kong.Context, d Deps) error {
 	r, ok := selected.Target.Addr().Interface().(remover)
 	if !ok {
 		return nil
+	}
+	if p, ok := r.(planner); ok {
+		if err := p.showPlan(ctx, d); err != nil {
+			return err
+		}
 	}
 	text := r.removal()
 	if text == "" || slices.ContainsFunc(selected.Flags, func(f *kong.Flag) bool { return f.Name == "yes" && parsed.FlagValue(f) == true }) {

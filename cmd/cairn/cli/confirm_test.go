@@ -49,7 +49,9 @@ func TestConfirm(t *testing.T) {
 		"drive replace": {"drive replace b1:/mnt/disk1", "drive replace b1:/mnt/disk1 --force"}, "recover": {"recover --lost b1"}, "restore metadata": {"restore metadata --replace --from BACKUP"},
 		"salvage release": {"salvage release"}, "user remove": {"user remove ann", "user remove ann --key OLDKEY"}, "keys delete": {"keys delete payments"}, "keys service remove": {"keys service remove vault"},
 		"site add": {"site add east --endpoint https://east.example.com --access-key KEY --secret-key-file " + secretFile(t, "secret") + " --replace"}, "site remove": {"site remove east"},
-		"events target add": {"events target add ops log --replace"}, "events target remove": {"events target remove ops", "events target remove ops --force"}, "alarms tell": {"alarms tell", "alarms tell --room-days 5"},
+		"replication home": {"replication home b --here", "replication home b --none"}, "replication failover": {"replication failover b --to east", "replication failover --force"},
+		"replication mirror": {"replication mirror east", "replication mirror --stop"},
+		"events target add":  {"events target add ops log --replace"}, "events target remove": {"events target remove ops", "events target remove ops --force"}, "alarms tell": {"alarms tell", "alarms tell --room-days 5"},
 	}
 	for name, what := range effects() {
 		if what == removes && len(removing[name]) == 0 {
@@ -112,7 +114,7 @@ func TestConfirm(t *testing.T) {
 			})
 		}
 	}
-	for _, line := range []string{"cluster leave b1 --plan", "cluster leave b1 --stay", "cluster leave", "drive retire /d --plan", "drive replace /d --plan", "recover", "recover --lost b1 --plan", "events target add ops log", "alarms tell ops", "status"} {
+	for _, line := range []string{"cluster leave b1 --plan", "cluster leave b1 --stay", "cluster leave", "drive retire /d --plan", "drive replace /d --plan", "recover", "recover --lost b1 --plan", "events target add ops log", "alarms tell ops", "replication home b", "replication failover --force --plan", "replication failover --cancel", "status"} {
 		if _, errOut := try(line, "", true); strings.Contains(errOut, "[y/N]") {
 			t.Errorf("%s asks for confirmation:\n%s", line, errOut)
 		}

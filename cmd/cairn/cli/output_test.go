@@ -78,6 +78,10 @@ func (*all) NewUserPassword(context.Context, string) (string, error) { return "x
 func (*all) NewUserKey(context.Context, string) (admin.UserKey, error) {
 	return admin.UserKey{}, nil
 }
+func (*all) Homes(context.Context, string) (status.Homes, error) { return status.Homes{}, nil }
+func (*all) Failover(context.Context, status.Failover) (status.FailoverPlan, error) {
+	return status.FailoverPlan{}, nil
+}
 func (*all) EncryptAll(context.Context, string, bool) (int, error)   { return 1, nil }
 func (*all) Encrypting(context.Context) []status.Encrypting          { return nil }
 func (*all) SetUserKeys(context.Context, string, string, bool) error { return nil }
@@ -136,6 +140,7 @@ func TestFullDisk(t *testing.T) {
 	arguments := map[string][]string{ // by command; those without need none
 		"server": nil, "status": {}, "verify": {}, "cluster token": {}, "cluster split": {"2"}, "cluster leave": {"n2"}, "cluster finalize": {}, "cluster rotate-ca": {}, "recover": {}, "cluster pause": {}, "cluster resume": {}, "drive replace": {"n1:/mnt"}, "drive retire": {"n1:/mnt"},
 		"encrypt start": {"--bucket", "b"}, "encrypt stop": {"--all"}, "encrypt status": {},
+		"replication home": {}, "replication mirror": {"x"}, "replication failover": {"--force"},
 		"lifecycle status": {}, "lifecycle simulate": {"b"}, "usage": {}, "inventory": {"b"}, "auth explain": {"ID"},
 		"user add": {"x", "--bucket", "b", "--read-only"}, "user list": {}, "user show": {"x"}, "user rotate": {"x"}, "user password": {"x"}, "user disable": {"x"}, "user enable": {"x"}, "user remove": {"x"}, "events target add": {"x", "log"}, "events target list": {},
 		"events target test": {"x"}, "events target remove": {"x"}, "events target kinds": nil, "events tail": {"--no-follow"}, "events replay": {"x"},

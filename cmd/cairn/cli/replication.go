@@ -17,6 +17,10 @@ type replicationCmd struct {
 	Verify  replicationVerifyCmd  `cmd:"" help:"Compare buckets with their destinations."`
 	Resync  replicationResyncCmd  `cmd:"" help:"Send all versions that a bucket's destinations lack."`
 	Deletes replicationDeletesCmd `cmd:"" help:"Turn the replication of deletes of versions on or off."`
+
+	Home     homeCmd     `cmd:"" help:"Show or choose the only site that accepts a bucket's writes."`
+	Mirror   mirrorCmd   `cmd:"" help:"Replicate the whole store: users, permissions and all buckets."`
+	Failover failoverCmd `cmd:"" help:"Move a bucket's home, or the whole store, to another site."`
 }
 
 type replicationAddCmd struct {
@@ -83,7 +87,7 @@ func (s *replicationStatusCmd) Run(ctx context.Context, d Deps) error {
 		return errors.Join(printJSON(d.Stdout, all), err)
 	}
 	status.PrintReplication(d.Stdout, all)
-	return err
+	return errors.Join(err, printHomes(ctx, d, client, s.Bucket))
 }
 
 func (s *replicationStatusCmd) look(ctx context.Context, client *admin.Client) ([]status.Replication, error) {

@@ -1,0 +1,205 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"cairn/server/admin"
+	"cairn/server/status"
+)
+
+// failoverFlags are in every command that changes homes or roles.
+type failoverFlags struct {
+	yesFlag `embed:""`
+	Flags   adminFlags    `embed:""`
+	Plan    bool          `name:"plan" help:"Only show the plan."`
+	Wait    time.Duration `name:"wait" default:"1m" placeholder:"DURATION" help:"Maximum time to wait for the other site (1m)."`
+}
+
+// ask sends a request, or asks for its plan, and prints the response. An empty action does nothing.
+func (f *failoverFlags) ask(ctx context.Context, d Deps, in status.Failover, plan bool) error {
+	if in.Action == "" {
+		return nil
+	}
+	if f.Wait <= 0 {
+		return usage(errors.New("--wait needs a duration like 5m"))
+	}
+	client, err := f.Flags.client(d)
+	if err != nil {
+		return err
+	}
+	in.Plan, in.Wait = plan, f.Wait
+	out, err := client.Failover(ctx, in)
+	switch {
+	case err != nil:
+		return explainEvents(client, err)
+	case plan:
+		out.Print(d.Stdout)
+		return nil
+	}
+	_, err = fmt.Fprintln(d.Stdout, out.Result)
+	return err
+}
+
+// confirmed returns the text of a remover, unless it only shows its plan.
+func (f *failoverFlags) confirmed(in status.Failover) string {
+	if f.Plan {
+		return ""
+	}
+	return map[string]string{
+		status.FailoverHome:   "This stops writes to the bucket on all other sites.",
+		status.FailoverNoHome: "This lets all sites accept writes to the bucket.",
+		status.FailoverMove:   fmt.Sprintf("This stops writes on this site. Clients must then write to site %s.", in.Site),
+		status.FailoverForce:  "This takes over without the other site. Its newest changes may be missing.",
+		status.FailoverMirror: fmt.Sprintf("This replaces all users and permissions of site %s.", in.Site),
+		status.FailoverStop:   "This ends the replication of the whole store.",
+	}[in.Action]
+}
+
+// action returns the action of the only flag that is set, or "".
+func action(flags map[string]bool) (only string) {
+	for name, set := range flags {
+		if set && only != "" {
+			return ""
+		} else if set {
+			only = name
+		}
+	}
+	return only
+}
+
+type homeCmd struct {
+	failoverFlags `embed:""`
+	Bucket        string `arg:"" optional:"" name:"bucket" help:"The bucket. Without it, show all homes."`
+	Here          bool   `name:"here" help:"Make this site the bucket's first home."`
+	None          bool   `name:"none" help:"Let all sites accept writes again. Run it on the home."`
+	JSON          bool   `name:"json" help:"Print the homes as JSON, for programs."`
+}
+
+// Help is shown under the usage line.
+func (homeCmd) Help() string {
+	return `A bucket's home is the only site that accepts its writes, so conditional writes are safe. The bucket needs replication rules in both directions. To move a home, use 'cairn replication failover'.`
+}
+
+func (h *homeCmd) request() status.Failover {
+	return status.Failover{Bucket: h.Bucket, Action: action(map[string]bool{status.FailoverHome: h.Here && h.Bucket != "", status.FailoverNoHome: h.None && h.Bucket != ""})}
+}
+
+func (h *homeCmd) removal() string { return h.confirmed(h.request()) }
+
+func (h *homeCmd) showPlan(ctx context.Context, d Deps) error {
+	return h.ask(ctx, d, h.request(), true)
+}
+
+// Run is called by kong.
+func (h *homeCmd) Run(ctx context.Context, d Deps) error {
+	switch in := h.request(); {
+	case in.Action != "" && h.Plan:
+		return nil
+	case in.Action != "":
+		return h.ask(ctx, d, in, false)
+	case h.Here || h.None || h.Plan:
+		return usage(errors.New("specify a bucket, and either --here or --none"))
+	}
+	client, err := h.Flags.client(d)
+	if err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, statusTimeout)
+	defer cancel()
+	homes, err := client.Homes(ctx, h.Bucket)
+	switch {
+	case err != nil:
+		return explainEvents(client, err)
+	case h.JSON:
+		return printJSON(d.Stdout, homes)
+	}
+	if homes.Print(d.Stdout); len(homes.Homes) == 0 {
+		_, err = fmt.Fprintln(d.Stdout, "No home: every site accepts writes. To choose one, run 'cairn replication home BUCKET --here' there.")
+	}
+	return err
+}
+
+// printHomes adds the homes and the role of the store to 'cairn replication status'.
+func printHomes(ctx context.Context, d Deps, client *admin.Client, bucket string) error {
+	ctx, cancel := context.WithTimeout(ctx, statusTimeout)
+	defer cancel()
+	homes, err := client.Homes(ctx, bucket)
+	if err != nil {
+		return explainEvents(client, err)
+	}
+	if len(homes.Homes) > 0 || homes.Mirror != nil {
+		fmt.Fprintln(d.Stdout)
+		homes.Print(d.Stdout)
+	}
+	return nil
+}
+
+type failoverCmd struct {
+	failoverFlags `embed:""`
+	Bucket        string `arg:"" optional:"" name:"bucket" help:"Only this bucket's home. Without it, the role of the primary and all homes."`
+	To            string `name:"to" placeholder:"SITE" help:"Move to this site without losing anything. Run it on the present home or primary."`
+	Force         bool   `name:"force" help:"Move to this site although the other one is lost."`
+	Cancel        bool   `name:"cancel" help:"End a move that was interrupted, and accept writes here again."`
+}
+
+// Help is shown under the usage line.
+func (failoverCmd) Help() string {
+	return `With --to, this site stops writes, waits until the other site has everything, and hands over. If that takes longer than --wait, it accepts writes again. With --force, the plan shows what may be missing. When the lost site returns, it stops writes and sends what it had not sent. To fail back, use --to in the other direction.`
+}
+
+func (f *failoverCmd) request() status.Failover {
+	return status.Failover{Bucket: f.Bucket, Site: f.To, Action: action(map[string]bool{status.FailoverMove: f.To != "", status.FailoverForce: f.Force, status.FailoverCancel: f.Cancel})}
+}
+
+func (f *failoverCmd) removal() string { return f.confirmed(f.request()) }
+
+func (f *failoverCmd) showPlan(ctx context.Context, d Deps) error {
+	return f.ask(ctx, d, f.request(), true)
+}
+
+// Run is called by kong.
+func (f *failoverCmd) Run(ctx context.Context, d Deps) error {
+	switch {
+	case f.request().Action == "":
+		return usage(errors.New("specify one of --to SITE (on the present home), --force (on the site that takes over) and --cancel"))
+	case f.Plan:
+		return nil
+	}
+	return f.ask(ctx, d, f.request(), false)
+}
+
+type mirrorCmd struct {
+	failoverFlags `embed:""`
+	Site          string `arg:"" optional:"" name:"site" help:"The site that becomes the secondary."`
+	Versioning    bool   `name:"enable-versioning" help:"Enable versioning on all present and future buckets. Without versioning, a bucket does not replicate."`
+	Stop          bool   `name:"stop" help:"Make both stores independent again. Run it on either one."`
+}
+
+// Help is shown under the usage line.
+func (mirrorCmd) Help() string {
+	return `Makes this store the primary of a site. Its users, permissions, buckets and bucket settings then replicate to that site, which rejects changes to them. Each store must have the other registered with its root credentials ('cairn site add'). See docs/replication.md.`
+}
+
+func (m *mirrorCmd) request() status.Failover {
+	return status.Failover{Site: m.Site, Versioning: m.Versioning, Action: action(map[string]bool{status.FailoverMirror: m.Site != "" || m.Versioning && m.Stop, status.FailoverStop: m.Stop})}
+}
+
+func (m *mirrorCmd) removal() string { return m.confirmed(m.request()) }
+
+func (m *mirrorCmd) showPlan(ctx context.Context, d Deps) error {
+	return m.ask(ctx, d, m.request(), true)
+}
+
+// Run is called by kong.
+func (m *mirrorCmd) Run(ctx context.Context, d Deps) error {
+	switch {
+	case m.request().Action == "":
+		return usage(errors.New("specify the site that becomes the secondary, or only --stop"))
+	case m.Plan:
+		return nil
+	}
+	return m.ask(ctx, d, m.request(), false)
+}

@@ -1,0 +1,10 @@
+package sitepb
+
+// Names of the calls in failover.proto.
+const (
+	CallHomes = "homes"
+	CallRole  = "role"
+	CallJoin  = "join"
+	CallItems = "items"
+	CallApply = "apply"
+)

@@ -1,0 +1,154 @@
+package iam
+
+import (
+	"context"
+	"slices"
+	"strings"
+
+	"cairn/cluster"
+	"cairn/cluster/seal"
+	"cairn/cluster/sysstate"
+	"cairn/s3api/rows"
+	"cairn/storage/errs"
+)
+
+// readOnlyKey is the row that exists while another store decides about users and permissions.
+const readOnlyKey = "r"
+
+type readOnlyRow struct {
+	Why string `json:"why,omitempty" since:"3"`
+}
+
+// SetReadOnly makes all changes of users and permissions fail with the message why, or allows them again for "".
+func SetReadOnly(t *rows.Tx, why string) error {
+	if why == "" {
+		return t.Remove(readOnlyKey)
+	}
+	return t.Put(readOnlyKey, &readOnlyRow{why})
+}
+
+func readOnly(t *rows.Tx) (string, error) {
+	row, err := rows.GetOrNew[readOnlyRow](t, readOnlyKey)
+	if err != nil {
+		return "", err
+	}
+	return row.Why, nil
+}
+
+// ReadOnly returns the message of SetReadOnly, or "".
+func (s *Service) ReadOnly(ctx context.Context) (why string, err error) {
+	err = s.view(ctx, func(t *rows.Tx) error {
+		why, err = readOnly(t)
+		return err
+	})
+	return why, err
+}
+
+// exportedKinds are the first letters of the rows that another store can have as well. The identity key, and with it
+// all sessions, and the times of last use belong to one store.
+func exportedKinds() []string { return strings.Fields("a b e g k l n o p u w x") }
+
+// Grants reports whether an exported row lets a user sign in.
+func Grants(key string) bool { return strings.HasPrefix(key, "k/") || strings.HasPrefix(key, "w/") }
+
+// secretOf returns the sealed field of a row that Grants reports, and its purpose.
+func secretOf(key string, row any) (secret *[]byte, purpose string) {
+	if k, is := row.(*keyRow); is {
+		return &k.Secret, secretPurpose(key[2:])
+	}
+	return &row.(*loginRow).Digest, passwordPurpose(key[2:])
+}
+
+// Export returns the rows of all users and permissions by their keys, with their secrets in plain text. It omits
+// access keys and passwords that are damaged, because they grant nothing.
+func (s *Service) Export(r sysstate.Reader) (map[string][]byte, error) {
+	all := map[string][]byte{}
+	for _, kind := range exportedKinds() {
+		for after, more := "", true; more; {
+			var page []sysstate.Identity
+			var err error
+			if page, more, err = r.IdentityPage(kind+"/", after, 1000); err != nil {
+				return nil, err
+			}
+			for _, id := range page {
+				value := id.Row.Value
+				if after = id.Key; Grants(id.Key) {
+					key, err := s.identityKey(rows.New(r, operation))
+					if err != nil {
+						return nil, err
+					}
+					if value, err = unsealed(key, id.Key, value); err != nil {
+						s.damaged(id.Key, err)
+						continue
+					}
+				}
+				all[id.Key] = value
+			}
+		}
+	}
+	return all, nil
+}
+
+func unsealed(with seal.Key, key string, value []byte) (_ []byte, err error) {
+	row := rowOf(key)
+	if err := decode(key, value, row); err != nil {
+		return nil, err
+	}
+	secret, purpose := secretOf(key, row)
+	if *secret, err = with.Open(*secret, purpose); err != nil {
+		return nil, err
+	}
+	return rows.Encode(row, cluster.Format3)
+}
+
+// Import writes a row from Export of another store, or removes it if value is empty. with is the result of IdentityKey.
+// It adds up to two rows to the transaction. InvalidArgument: this store cannot read the row, and nothing was changed.
+func Import(t *rows.Tx, with seal.Key, key string, value []byte) error {
+	kind, _, cut := strings.Cut(key, "/")
+	if !cut || !slices.Contains(exportedKinds(), kind) {
+		return errs.New(errs.InvalidArgument, operation, key, "the secondary does not know this kind of row: upgrade it")
+	}
+	if len(value) == 0 {
+		if kind == "k" {
+			if err := t.Remove(usedKey(key[2:])); err != nil {
+				return err
+			}
+		}
+		return t.Remove(key)
+	}
+	row := rowOf(key)
+	if decode(key, value, row) != nil {
+		return errs.New(errs.InvalidArgument, operation, key, "the secondary cannot read this row: run 'cairn verify' on the primary, or upgrade the secondary")
+	}
+	if !Grants(key) {
+		return t.PutEncoded(key, value)
+	}
+	secret, purpose := secretOf(key, row)
+	*secret = with.Seal(*secret, purpose)
+	return t.Put(key, row)
+}
+
+// Title returns what an exported row is to an operator, such as "user ann", or "" if it is only a part of something.
+func Title(key string, value []byte) string {
+	row := rowOf(key)
+	if row == nil || decode(key, value, row) != nil {
+		return ""
+	}
+	switch row := row.(type) {
+	case *Entity:
+		return string(row.Kind) + " " + row.Name
+	case *Managed:
+		return "policy " + row.Name
+	case *OIDC:
+		return "identity provider " + row.URL
+	case *blockRow:
+		return "public access block of account " + key[2:]
+	case *aliasRow:
+		return "account alias " + key[2:]
+	case *keyRow:
+		if row.User == "" {
+			return "access key " + key[2:]
+		}
+	}
+	return ""
+}

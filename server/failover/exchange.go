@@ -1,0 +1,264 @@
+package failover
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"cairn/cluster/sysstate"
+	"cairn/proto/metapb"
+	"cairn/proto/sitepb"
+	"cairn/s3api/objects"
+	"cairn/s3api/rows"
+	"cairn/server/status"
+	"cairn/storage/errs"
+)
+
+const (
+	offersMax    = 200 // of one call
+	strangersMax = 10000
+	strangerFor  = time.Minute
+)
+
+// answer is what a peer has said about a bucket.
+type answer struct {
+	*sitepb.HomeState // nil if err is set
+	peer
+	err error
+}
+
+// exchange offers the homes of buckets to their peers, and adopts higher ones. It returns the answers for each bucket.
+// They describe the peers' queues to the store to. If only is not "", it is the only site that is asked.
+func (s *Service) exchange(ctx context.Context, d directory, buckets []*metapb.SysBucket, to, only string) [][]*answer {
+	type offer struct {
+		*answer
+		b *metapb.SysBucket
+	}
+	answers, offers := make([][]*answer, len(buckets)), map[string][]offer{}
+	for i, b := range buckets {
+		for _, p := range d.peers(b) {
+			if only == "" || p.site == only {
+				a := &answer{peer: p}
+				answers[i], offers[p.site] = append(answers[i], a), append(offers[p.site], offer{a, b})
+			}
+		}
+	}
+	var calls sync.WaitGroup
+	for at, all := range offers {
+		calls.Go(func() {
+			var err error // after the first one, the site is not asked again
+			for some := range slices.Chunk(all, offersMax) {
+				in, out := &sitepb.HomesRequest{Store: s.self(), To: to}, &sitepb.HomesResponse{}
+				for _, o := range some {
+					in.Buckets = append(in.Buckets, &sitepb.HomeOffer{Bucket: o.bucket, From: o.b.Name, Home: o.b.Home})
+				}
+				if err == nil {
+					err = s.call(ctx, at, sitepb.CallHomes, in, out)
+				}
+				if err == nil && (out.Store != d.store(at) || len(out.Buckets) != len(some)) {
+					err = otherStore(at)
+				}
+				_ = each(some, func(i int, o offer) error { // errors are those of the answers
+					if o.err = err; err == nil && sysstate.CompareHomes(out.Buckets[i].Home, o.b.Home) > 0 {
+						_, o.err = s.adopt(ctx, d, o.b.Name, out.Buckets[i].Home)
+					}
+					if o.err == nil {
+						o.HomeState = out.Buckets[i]
+					}
+					return nil
+				})
+			}
+		})
+	}
+	calls.Wait()
+	return answers
+}
+
+func (s *Service) serveHomes(ctx context.Context, acct objects.Account, in *sitepb.HomesRequest) (*sitepb.HomesResponse, error) {
+	if len(in.Buckets) > offersMax {
+		return nil, malformed()
+	}
+	d, err := s.cfg.Sites.List(ctx)
+	if err != nil {
+		return nil, err
+	}
+	acct.Request.Seen = nil // the goroutines must not share it
+	buckets := make([]*metapb.SysBucket, len(in.Buckets))
+	if err := each(in.Buckets, func(i int, o *sitepb.HomeOffer) (err error) {
+		buckets[i], err = s.accept(ctx, d, acct, in.Store, o)
+		if errs.Is(err, errs.NoSuchBucket) || errs.Is(err, errs.AccessDenied) {
+			return nil
+		}
+		return err
+	}); err != nil {
+		return nil, err
+	}
+	queues, err := s.queues(ctx, slices.DeleteFunc(slices.Clone(buckets), func(b *metapb.SysBucket) bool { return b == nil }))
+	if err != nil {
+		return nil, err
+	}
+	out := &sitepb.HomesResponse{Store: s.self()}
+	for _, b := range buckets {
+		state := &sitepb.HomeState{}
+		if out.Buckets = append(out.Buckets, state); b == nil {
+			continue
+		}
+		q := queues.to(d, b, in.To)
+		state.Member, state.Home, state.Drained = true, b.Home, q == nil || q.Drained()
+		if q != nil && !q.Paused && !q.CompleteUntil.IsZero() {
+			state.CompleteMs = q.CompleteUntil.UnixMilli()
+		}
+	}
+	return out, nil
+}
+
+// accept adopts an offered home if it is higher, and returns the bucket. It returns nil if the buckets share no home.
+// A caller that may replicate to every key can already replace any object, so it needs no further permission.
+func (s *Service) accept(ctx context.Context, d directory, acct objects.Account, store string, o *sitepb.HomeOffer) (*metapb.SysBucket, error) {
+	acct, err := s.Vouch(ctx, acct, o.Bucket)
+	if err != nil {
+		return nil, err
+	}
+	if _, err := s.cfg.Objects.ReplicaState(ctx, acct, o.Bucket, []*sitepb.Need{{}}); err != nil {
+		return nil, err
+	}
+	b, err := s.bucket(ctx, o.Bucket)
+	if err != nil || !slices.ContainsFunc(d.peers(b), func(p peer) bool { return p.store == store && p.bucket == o.From }) {
+		return nil, err
+	}
+	return s.adopt(ctx, d, b.Name, o.Home)
+}
+
+// queueSet contains the state of replication by bucket and destination.
+type queueSet map[[2]string]*status.Replication
+
+func (s *Service) queues(ctx context.Context, buckets []*metapb.SysBucket) (queueSet, error) {
+	if len(buckets) == 0 {
+		return nil, nil
+	}
+	name := ""
+	if len(buckets) == 1 {
+		name = buckets[0].Name
+	}
+	all, err := s.cfg.Queues(ctx, name)
+	set := queueSet{}
+	for i, q := range all {
+		set[[2]string{q.Bucket, peer{site: q.Site, bucket: q.RemoteBucket}.destination()}] = &all[i]
+	}
+	return set, err
+}
+
+// to returns the state of a bucket's replication to a store, or nil if it has no rule for it. Of several destinations
+// there, it returns one that is not drained.
+func (set queueSet) to(d directory, b *metapb.SysBucket, store string) (q *status.Replication) {
+	for _, p := range d.peers(b) {
+		if p.store == store && (q == nil || q.Drained()) {
+			q = cmp.Or(set[[2]string{b.Name, p.destination()}], &status.Replication{Walking: true}) // the rule is new
+		}
+	}
+	return q
+}
+
+// Reconcile exchanges a bucket's home with a site whose bucket has another one. If the two do not share their home, it
+// does not ask again for a minute.
+func (s *Service) Reconcile(ctx context.Context, bucket, at string) {
+	key := at + "/" + bucket
+	s.mu.Lock()
+	asked := s.strangers[key]
+	s.mu.Unlock()
+	if time.Since(asked) < strangerFor {
+		return
+	}
+	d, err := s.cfg.Sites.List(ctx)
+	if err != nil {
+		return // the next contact tries again
+	}
+	b, err := s.settled(ctx, d, bucket)
+	if err != nil {
+		return
+	}
+	if !slices.ContainsFunc(s.exchange(ctx, d, []*metapb.SysBucket{b}, s.self(), at)[0], func(a *answer) bool { return a.err != nil || a.Member }) {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		if s.strangers == nil || len(s.strangers) >= strangersMax {
+			s.strangers = map[string]time.Time{}
+		}
+		s.strangers[key] = time.Now()
+	}
+}
+
+// heartbeat exchanges all homes, and records until when the writes of each home have arrived. A forced failover
+// reports that time, because it cannot ask the home any longer.
+func (s *Service) heartbeat(ctx context.Context) error {
+	d, err := s.cfg.Sites.List(ctx)
+	if err != nil || len(d) == 0 {
+		return err
+	}
+	gone, err := s.homeKeys(ctx) // before the buckets, so that the row of a new bucket is not among them
+	if err != nil {
+		return err
+	}
+	buckets, err := s.buckets(ctx)
+	if err != nil {
+		return err
+	}
+	buckets = slices.DeleteFunc(buckets, func(b *metapb.SysBucket) bool {
+		delete(gone, homeKey(b.Id))
+		return b.Home.GetStore() == ""
+	})
+	news := map[string]*homeRow{} // nil: remove the row
+	for key := range gone {
+		news[key] = nil
+	}
+	for i, answers := range s.exchange(ctx, d, buckets, s.self(), "") {
+		for _, a := range answers {
+			if err = cmp.Or(err, a.err); a.store == a.GetHome().GetStore() && a.CompleteMs != 0 {
+				news[homeKey(buckets[i].Id)] = &homeRow{From: a.store, Until: time.UnixMilli(a.CompleteMs).UTC()}
+			}
+		}
+	}
+	return errors.Join(err, s.record(ctx, news))
+}
+
+func (s *Service) homeKeys(ctx context.Context) (keys map[string]bool, err error) {
+	err = s.cfg.Meta.System(ctx, func(r sysstate.Reader) (err error) {
+		keys = map[string]bool{}
+		for after, more := "", true; more && err == nil; {
+			var page []sysstate.Identity
+			page, more, err = r.IdentityPage(homesPrefix, after, 1000)
+			for _, row := range page {
+				keys[row.Key], after = true, row.Key
+			}
+		}
+		return err
+	})
+	return keys, err
+}
+
+// record stores From and Until of rows, or removes them.
+func (s *Service) record(ctx context.Context, news map[string]*homeRow) error {
+	for keys := range slices.Chunk(slices.Sorted(maps.Keys(news)), sysstate.IdentityKeysMax) {
+		if err := rows.Change(ctx, quiet{s.cfg.Meta}, operation, func(t *rows.Tx) error {
+			err := t.Load(keys...)
+			for _, key := range keys {
+				var row *homeRow
+				if err == nil && news[key] == nil {
+					err = t.Remove(key)
+				} else if err == nil {
+					if row, err = rows.GetOrNew[homeRow](t, key); err == nil {
+						row.From, row.Until = news[key].From, news[key].Until
+						err = t.Put(key, row)
+					}
+				}
+			}
+			return err
+		}); err != nil {
+			return err
+		}
+	}
+	return nil
+}

@@ -1,0 +1,156 @@
+package failover
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"cairn/cluster/sysstate"
+	"cairn/proto/metapb"
+)
+
+// cleanUpTimeout limits the steps that follow when the time of a command is over.
+const cleanUpTimeout = 30 * time.Second
+
+// move moves the homes of buckets from this store to the store to, without losing a write. For buckets without a home,
+// to is this store. If the queues are not empty before ctx ends, the homes stay here and open again.
+func (s *Service) move(ctx context.Context, d directory, buckets []*metapb.SysBucket, to string) error {
+	closed := make([]*metapb.SysBucket, len(buckets))
+	err := each(buckets, func(i int, b *metapb.SysBucket) (err error) {
+		closed[i], err = s.close(ctx, d, b.Name)
+		return err
+	})
+	if err == nil {
+		err = await(ctx, func() error { return s.drained(ctx, d, closed, to) })
+	}
+	if err != nil {
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanUpTimeout)
+		defer cancel()
+		if failed := s.reopen(ctx, d, buckets); failed != nil {
+			return fmt.Errorf("%w; the move could not be cancelled (%w): repeat the command, or add --cancel", err, failed)
+		}
+		return refuse("the move was cancelled: %v", err)
+	}
+	return each(closed, func(_ int, b *metapb.SysBucket) error { return s.succeed(context.WithoutCancel(ctx), d, b, to) })
+}
+
+// close begins a move, unless one has begun. When it returns, the queues have every write that this site acknowledges.
+func (s *Service) close(ctx context.Context, d directory, name string) (*metapb.SysBucket, error) {
+	b, err := s.settled(ctx, d, name)
+	if err == nil && !b.Home.GetClosed() {
+		if err = s.put(ctx, b, &metapb.BucketHome{Number: b.Home.GetNumber() + 1, Store: s.self(), Closed: true}); err == nil {
+			b, err = s.settled(ctx, d, name)
+		}
+	}
+	if err == nil && !s.closing(b) {
+		err = overtaken(name)
+	}
+	return b, err
+}
+
+func overtaken(bucket string) error {
+	return refuse("another command has changed the home of bucket %s: see 'cairn replication home %s'", bucket, bucket)
+}
+
+// drained returns nil if all sites have closed the buckets, and the store to has all their writes.
+func (s *Service) drained(ctx context.Context, d directory, closed []*metapb.SysBucket, to string) error {
+	queues, err := s.queues(ctx, closed)
+	if err != nil {
+		return err
+	}
+	for _, b := range closed {
+		q := queues.to(d, b, to)
+		switch {
+		case to == s.self():
+		case q == nil || q.Paused:
+			return refuse("bucket %s no longer has an enabled rule to site %s", b.Name, d.title(to))
+		case !q.Drained():
+			return fmt.Errorf("not all changes of bucket %s have arrived at site %s: see 'cairn replication status %s', or allow more time with --wait", b.Name, d.title(to), b.Name)
+		}
+	}
+	for i, answers := range s.exchange(ctx, d, closed, to, "") {
+		b := closed[i]
+		for _, a := range answers {
+			switch {
+			case a.err != nil:
+				return a.err
+			case !a.Member:
+			case sysstate.CompareHomes(a.Home, b.Home) != 0:
+				return overtaken(b.Name)
+			case !a.Drained:
+				return fmt.Errorf("site %s has not sent all its changes of bucket %s: see 'cairn replication status' there, or allow more time with --wait", a.site, a.bucket)
+			}
+		}
+		if to != s.self() && !slices.ContainsFunc(answers, func(a *answer) bool { return a.store == to && a.Member }) {
+			return noMember(b.Name, d.title(to))
+		}
+	}
+	return nil
+}
+
+func noMember(bucket, at string) error {
+	return refuse("bucket %s cannot share a home with site %s: add a replication rule back to this bucket there, and allow s3:ReplicateObject on all keys", bucket, at)
+}
+
+// succeed ends the move that has closed b, with a home at the store to.
+func (s *Service) succeed(ctx context.Context, d directory, b *metapb.SysBucket, to string) error {
+	now, err := s.raise(ctx, d, b, b.Home.Number+1, to, false)
+	if err == nil && now.Home.GetStore() != to {
+		err = overtaken(b.Name)
+	}
+	return err
+}
+
+// reopen cancels the moves that have begun and have no successor yet.
+func (s *Service) reopen(ctx context.Context, d directory, buckets []*metapb.SysBucket) error {
+	return each(buckets, func(_ int, b *metapb.SysBucket) error {
+		b, err := s.settled(ctx, d, b.Name)
+		if err == nil && s.closing(b) {
+			_, err = s.raise(ctx, d, b, b.Home.Number+1, s.self(), false)
+		}
+		return err
+	})
+}
+
+// force makes this store the home of buckets, whatever other sites do.
+func (s *Service) force(ctx context.Context, d directory, buckets []*metapb.SysBucket) error {
+	return each(buckets, func(_ int, b *metapb.SysBucket) error {
+		b, err := s.settled(ctx, d, b.Name)
+		if err == nil && (b.Home.GetStore() != s.self() || s.closing(b)) {
+			_, err = s.raise(ctx, d, b, b.Home.GetNumber()+forcedStep, s.self(), true)
+		}
+		return err
+	})
+}
+
+// announce sends the present homes of buckets to the site only, or to all sites for "". It returns the first error.
+func (s *Service) announce(ctx context.Context, d directory, buckets []*metapb.SysBucket, only string) error {
+	now := make([]*metapb.SysBucket, len(buckets))
+	if err := each(buckets, func(i int, b *metapb.SysBucket) (err error) {
+		now[i], err = s.settled(ctx, d, b.Name)
+		return err
+	}); err != nil {
+		return err
+	}
+	for _, answers := range s.exchange(ctx, d, now, s.self(), only) {
+		for _, a := range answers {
+			if a.err != nil {
+				return a.err
+			}
+			if only != "" && !a.Member {
+				return errors.New("site " + only + " no longer has a replication rule back to this store")
+			}
+		}
+	}
+	return nil
+}
+
+// handOver returns when a site has opened the buckets whose home it has become.
+func (s *Service) handOver(ctx context.Context, d directory, buckets []*metapb.SysBucket, at string) error {
+	if err := await(ctx, func() error { return s.announce(ctx, d, buckets, at) }); err != nil {
+		return refuse("site %s has all writes and is the home now, but has not confirmed that (%v). It opens at the next contact: repeat the command to check, or run it there with --force", at, err)
+	}
+	return nil
+}

@@ -1,0 +1,264 @@
+package failover
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"cairn/cluster/sysstate"
+	"cairn/proto/metapb"
+	"cairn/proto/sitepb"
+	"cairn/s3api/iam"
+	"cairn/storage/errs"
+)
+
+// Limits of one call "apply". Its rows change in one transaction, which also has the role and the state.
+const (
+	rowsMax       = (sysstate.IdentityKeysMax - 2) / 2
+	applyBytesMax = 1 << 20 // unless it has only one item
+	bucketsMax    = 2 * bucketsAtOnce
+)
+
+// mirroring is the periodic work of a store that replicates as a whole.
+type mirroring struct {
+	*Service
+	mark uint64    // of the configuration before the last round
+	next time.Time // of the next round, if the configuration does not change before
+}
+
+func (m *mirroring) step(ctx context.Context) error {
+	mark, _ := m.cfg.Meta.ConfigMark()
+	if mark == m.mark && time.Now().Before(m.next) {
+		return nil
+	}
+	m.mark = mark
+	_, _, err := m.round(ctx)
+	m.next = time.Now().Add(contactEvery)
+	return err
+}
+
+// round contacts the other store. On the primary, it also sends what differs. It records the result for the status,
+// and returns whether the settings of both stores are equal, and why buckets or rows do not replicate.
+func (s *Service) round(ctx context.Context) (equal bool, problems []string, err error) {
+	select {
+	case s.turn <- struct{}{}: // two rounds would take each other's tickets
+		defer func() { <-s.turn }()
+	case <-ctx.Done():
+		return false, nil, context.Cause(ctx)
+	}
+	role, _, err := s.role(ctx)
+	if err != nil || role.Number == 0 {
+		return false, nil, err
+	}
+	began := s.cfg.Now().UTC()
+	if role.active() {
+		role, equal, err = s.contact(ctx, role)
+	}
+	if !role.active() {
+		return false, nil, s.releaseAll(ctx)
+	}
+	if err == nil && role.Primary == s.self() {
+		equal, problems, err = s.lead(ctx, role, equal)
+	}
+	if ctx.Err() != nil {
+		return false, nil, cmp.Or(err, context.Cause(ctx))
+	}
+	return equal, problems, cmp.Or(err, s.note(ctx, began, equal, problems, err))
+}
+
+// note records the result of a round that began at a time.
+func (s *Service) note(ctx context.Context, began time.Time, equal bool, problems []string, failed error) error {
+	return s.changeState(ctx, func(_ *roleRow, state *stateRow) error {
+		if failed != nil {
+			if state.Error == "" {
+				state.Since = began
+			}
+			state.Error = printable(failed.Error())
+			return nil
+		}
+		state.Error, state.Since, state.Problems = "", time.Time{}, problems
+		if len(problems) > listedMax {
+			state.Problems = append(problems[:listedMax:listedMax], fmt.Sprintf("further problems: %d", len(problems)-listedMax))
+		}
+		if equal {
+			state.Equal = began
+		}
+		return nil
+	})
+}
+
+func (s *Service) releaseAll(ctx context.Context) error {
+	buckets, err := s.buckets(ctx)
+	if err != nil {
+		return err
+	}
+	return each(slices.DeleteFunc(buckets, func(b *metapb.SysBucket) bool { return originOf(b) == "" }), func(_ int, b *metapb.SysBucket) error { return s.release(ctx, b) })
+}
+
+// lead is the primary's part of a round. equal is the result of its contact.
+func (s *Service) lead(ctx context.Context, role *roleRow, equal bool) (_ bool, problems []string, err error) {
+	buckets, err := s.buckets(ctx)
+	if err != nil {
+		return false, nil, err
+	}
+	buckets = slices.DeleteFunc(buckets, func(b *metapb.SysBucket) bool {
+		if b.Versioning != metapb.Versioning_VERSIONING_ENABLED && !role.Versioning {
+			problems = append(problems, fmt.Sprintf("bucket %s does not replicate, because it has no versioning: enable that, or run 'cairn replication mirror %s --enable-versioning'", b.Name, role.Site))
+			return true
+		}
+		return b.State != metapb.BucketState_BUCKET_ACTIVE || originOf(b) != "" && b.Home.GetStore() != "" && withRule(b, role.Site) == nil
+	})
+	if equal && len(buckets) == 0 {
+		return true, problems, nil
+	}
+	if err := each(buckets, func(_ int, b *metapb.SysBucket) error { return unlessDeleted(s.enrol(ctx, b)) }); err != nil {
+		return false, nil, err
+	}
+	rejected, err := s.push(ctx, role)
+	if err != nil {
+		return false, nil, err
+	}
+	_, equal, err = s.contact(ctx, role)
+	return equal, append(rejected, problems...), err
+}
+
+func unlessDeleted(err error) error {
+	if errs.Is(err, errs.NoSuchBucket) || errs.Is(err, errs.BucketBusy) {
+		return nil
+	}
+	return err
+}
+
+// origin returns the origin that a bucket of the primary has or will get.
+func (s *Service) origin(b *metapb.SysBucket) string {
+	return cmp.Or(originOf(b), fmt.Sprintf("%s-%d-%d", s.self(), b.Id, b.CreatedMs))
+}
+
+// enrol prepares a bucket of the primary. It gets its rule only after the secondary has confirmed that its bucket of
+// this name is the same one.
+func (s *Service) enrol(ctx context.Context, b *metapb.SysBucket) (err error) {
+	if b.Versioning != metapb.Versioning_VERSIONING_ENABLED {
+		err = s.cfg.Objects.MirrorBucket(ctx, b, &metapb.SetBucketConfigOp{Versioning: metapb.Versioning_VERSIONING_ENABLED})
+	}
+	if err == nil && b.Home.GetStore() == "" { // the next number would be that of a move
+		err = s.put(ctx, b, &metapb.BucketHome{Number: b.Home.GetNumber() + 2, Store: s.self()})
+	}
+	if err == nil && originOf(b) == "" {
+		err = s.mark(ctx, b, s.origin(b))
+	}
+	return err
+}
+
+// listing returns the items of the other store by their keys, and a ticket.
+func (s *Service) listing(ctx context.Context, at string, plan bool) (all map[string]*sitepb.ItemDigest, ticket uint64, err error) {
+	all = map[string]*sitepb.ItemDigest{}
+	for in, more := (&sitepb.ItemsRequest{Store: s.self(), Plan: plan}), true; more; {
+		out := &sitepb.ItemsResponse{}
+		if err := s.call(ctx, at, sitepb.CallItems, in, out); err != nil {
+			return nil, 0, err
+		}
+		for _, item := range out.Items {
+			if item.Key <= in.After || len(all) >= itemsMax {
+				return nil, 0, fmt.Errorf("site %s lists its users and buckets out of order, or more than %d", at, itemsMax)
+			}
+			all[item.Key], in.After = item, item.Key
+		}
+		ticket, more = cmp.Or(ticket, out.Ticket), out.More && len(out.Items) > 0
+	}
+	return all, ticket, nil
+}
+
+// push makes the secondary's items equal to this store's, and returns why it has rejected some.
+func (s *Service) push(ctx context.Context, role *roleRow) (problems []string, err error) {
+	theirs, ticket, err := s.listing(ctx, role.Site, false)
+	if err != nil {
+		return nil, err
+	}
+	snap, err := s.snapshot(ctx)
+	if err != nil {
+		return nil, err
+	}
+	rejected := map[string]bool{}
+	for items := differences(snap, theirs); len(items) > 0; {
+		in, out := &sitepb.ApplyRequest{Store: s.self(), Ticket: ticket, Items: items[:batch(items)]}, &sitepb.ApplyResponse{}
+		if err := s.call(ctx, role.Site, sitepb.CallApply, in, out); err != nil {
+			return nil, err
+		}
+		if len(out.Problems) != len(in.Items) {
+			return nil, fmt.Errorf("site %s returned %d results for %d changes", role.Site, len(out.Problems), len(in.Items))
+		}
+		for i, p := range out.Problems {
+			if p != "" {
+				rejected[items[i].Key], problems = true, append(problems, printable(p))
+			}
+		}
+		items = items[len(in.Items):]
+	}
+	var confirmed []*metapb.SysBucket
+	for key, b := range snap.buckets {
+		if snap.items[key] != nil && !rejected[key] {
+			confirmed = append(confirmed, b)
+		}
+	}
+	return problems, each(confirmed, func(_ int, b *metapb.SysBucket) error {
+		if withRule(b, role.Site) == nil {
+			return nil
+		}
+		now, err := s.bucket(ctx, b.Name) // its other rules may have changed meanwhile
+		if err == nil && now.Id == b.Id {
+			err = s.addRule(ctx, now, role.Site)
+		}
+		return unlessDeleted(err)
+	})
+}
+
+// differences returns the changes that turn theirs into the snapshot. If they need several calls, credentials are
+// removed first, and added or changed after the permissions.
+func differences(snap *snapshot, theirs map[string]*sitepb.ItemDigest) (items []*sitepb.Item) {
+	for key := range theirs {
+		if snap.items[key] == nil {
+			items = append(items, &sitepb.Item{Key: key})
+		}
+	}
+	for key, value := range snap.items {
+		if string(theirs[key].GetHash()) != string(digest(value)) {
+			items = append(items, &sitepb.Item{Key: key, Value: value, Home: snap.buckets[key].GetHome()})
+		}
+	}
+	rank := func(item *sitepb.Item) int {
+		switch removed := item.Value == nil; {
+		case isBucket(item):
+			return 4
+		case iam.Grants(item.Key) && removed:
+			return 0
+		case iam.Grants(item.Key):
+			return 3
+		case removed:
+			return 2
+		}
+		return 1
+	}
+	slices.SortFunc(items, func(a, b *sitepb.Item) int {
+		return cmp.Or(cmp.Compare(rank(a), rank(b)), strings.Compare(a.Key, b.Key))
+	})
+	return items
+}
+
+func isBucket(item *sitepb.Item) bool { return strings.HasPrefix(item.Key, bucketPrefix) }
+
+// batch returns how many of the first items fit into one call. It has either rows or buckets.
+func batch(items []*sitepb.Item) int {
+	most, size := rowsMax, 0
+	if isBucket(items[0]) {
+		most = bucketsMax
+	}
+	for n, item := range items {
+		if size += item.SizeVT(); n > 0 && (n == most || size > applyBytesMax || isBucket(item) != isBucket(items[0])) {
+			return n
+		}
+	}
+	return len(items)
+}

@@ -1,0 +1,85 @@
+package failover
+
+import (
+	"context"
+	"slices"
+	"strings"
+
+	"cairn/cluster/sysstate"
+	"cairn/proto/metapb"
+	"cairn/server/status"
+)
+
+// Status returns the role of the store, and the home of a bucket or, for "", of all buckets.
+func (s *Service) Status(ctx context.Context, bucket string) (out status.Homes, err error) {
+	out.Homes = []status.Home{}
+	buckets := make([]*metapb.SysBucket, 1)
+	if bucket == "" {
+		buckets, err = s.buckets(ctx)
+	} else {
+		buckets[0], err = s.bucket(ctx, bucket)
+	}
+	if err != nil {
+		return out, err
+	}
+	d, err := s.cfg.Sites.List(ctx)
+	if err != nil {
+		return out, err
+	}
+	for _, b := range buckets {
+		store := b.Home.GetStore()
+		if store == "" {
+			continue
+		}
+		h := status.Home{Bucket: b.Name, Here: store == s.self(), Moving: s.closing(b)}
+		if !h.Here {
+			h.Site = directory(d).title(store)
+			if h.CompleteUntil, err = s.arrived(ctx, b); err != nil {
+				return out, err
+			}
+		}
+		out.Homes = append(out.Homes, h)
+	}
+	slices.SortFunc(out.Homes, func(a, b status.Home) int { return strings.Compare(a.Bucket, b.Bucket) })
+	out.Mirror, err = s.mirrorStatus(ctx, buckets)
+	return out, err
+}
+
+// Troubles is like Status for all buckets, but cheap: it has only the homes that are moving, and no local buckets.
+func (s *Service) Troubles(ctx context.Context) (out status.Homes, err error) {
+	if d, err := s.cfg.Sites.List(ctx); err != nil || len(d) == 0 {
+		return out, err
+	}
+	if err := s.cfg.Meta.Configuration(ctx, func(r sysstate.Reader) error {
+		out.Homes = nil
+		return s.eachListed(r, func(b *metapb.SysBucket) error {
+			if s.closing(b) && len(out.Homes) < listedMax {
+				out.Homes = append(out.Homes, status.Home{Bucket: b.Name, Here: true, Moving: true})
+			}
+			return nil
+		})
+	}); err != nil {
+		return out, err
+	}
+	out.Mirror, err = s.mirrorStatus(ctx, nil)
+	return out, err
+}
+
+// mirrorStatus returns nil unless the store replicates as a whole.
+func (s *Service) mirrorStatus(ctx context.Context, buckets []*metapb.SysBucket) (*status.Mirror, error) {
+	role, state, err := s.role(ctx)
+	if err != nil || !role.active() {
+		return nil, err
+	}
+	m := &status.Mirror{Site: role.Site, Primary: role.Primary == s.self(), Moving: role.Moving, EqualAt: state.Equal, Error: state.Error, ErrorSince: state.Since}
+	if m.Primary {
+		m.Problems = state.Problems
+		return m, nil
+	}
+	for _, b := range buckets {
+		if originOf(b) == "" && len(m.Local) < listedMax {
+			m.Local = append(m.Local, b.Name)
+		}
+	}
+	return m, nil
+}

@@ -1,0 +1,69 @@
+package status
+
+import (
+	"fmt"
+	"io"
+	"strings"
+	"text/tabwriter"
+)
+
+// Print writes the steps and the warnings.
+func (p *FailoverPlan) Print(w io.Writer) {
+	fmt.Fprintln(w, "Plan:")
+	for i, step := range p.Steps {
+		fmt.Fprintf(w, "  %d. %s\n", i+1, step)
+	}
+	for _, warning := range p.Warnings {
+		fmt.Fprintf(w, "! %s\n", warning)
+	}
+}
+
+// Print writes the role of the store and a table of homes. It writes nothing if there are none.
+func (h *Homes) Print(w io.Writer) {
+	if h.Mirror != nil {
+		h.Mirror.print(w)
+	}
+	if len(h.Homes) == 0 {
+		return
+	}
+	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
+	fmt.Fprintln(t, "BUCKET\tHOME\tRECEIVED UNTIL")
+	for _, home := range h.Homes {
+		where, until := home.Site, "-"
+		switch {
+		case home.Moving:
+			where = "MOVING: no site accepts writes"
+		case home.Here:
+			where = "this site"
+		case home.CompleteUntil.IsZero():
+			until = "unknown"
+		default:
+			until = home.CompleteUntil.UTC().Format("2006-01-02 15:04:05 UTC")
+		}
+		fmt.Fprintf(t, "%s\t%s\t%s\n", home.Bucket, where, until)
+	}
+	t.Flush()
+}
+
+func (m *Mirror) print(w io.Writer) {
+	role, equal := "secondary", "have not been equal yet"
+	if m.Primary {
+		role = "primary"
+	}
+	if !m.EqualAt.IsZero() {
+		equal = "were equal at " + m.EqualAt.UTC().Format("2006-01-02 15:04:05 UTC")
+	}
+	fmt.Fprintf(w, "This store is the %s of site %s. Users and bucket settings %s.\n", role, m.Site, equal)
+	if m.Moving {
+		fmt.Fprintf(w, "! A failover has begun. If it was interrupted, repeat 'cairn replication failover --to %s', or run 'cairn replication failover --cancel'.\n", m.Site)
+	}
+	if m.Error != "" {
+		fmt.Fprintf(w, "! Interrupted since %s: %s\n", moment(m.ErrorSince), m.Error)
+	}
+	for _, p := range m.Problems {
+		fmt.Fprintf(w, "! %s\n", p)
+	}
+	if len(m.Local) > 0 {
+		fmt.Fprintf(w, "Buckets that only this store has: %s\n", strings.Join(m.Local, ", "))
+	}
+}
