@@ -19,6 +19,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"cairn/server/admin"
 )
 
 // TestReplicationAsTold runs every command of docs/replication.md, word for word but for addresses, in one shell and
@@ -94,6 +96,21 @@ func TestReplicationAsTold(t *testing.T) {
 		t.Fatalf("%v\n%s", err, &said)
 	}
 	t.Logf("%s", &said)
+}
+
+// TestSiteOfAnOlderRelease: a released binary takes the test of a site for another request, and is still recognized.
+func TestSiteOfAnOlderRelease(t *testing.T) {
+	t.Parallel()
+	p := start(t)
+	client := &admin.Client{Base: "http://" + p.admin, AccessKey: p.access, SecretKey: p.secret}
+	for _, bin := range []func() (string, error){released, releasedLater} {
+		old := prepare(t).runs(bin)
+		old.start()
+		_, err := client.PutSite(t.Context(), "old", &admin.SiteSpec{Endpoint: old.url(), NoTLS: true, AccessKey: old.access, SecretKey: old.secret})
+		if err == nil || !strings.Contains(err.Error(), "older release") {
+			t.Error(err)
+		}
+	}
 }
 
 // behindTLS starts a proxy with TLS in front of a server, and returns the flags with which it is registered as a site.

@@ -44,7 +44,8 @@ func (a *replicationAddCmd) Run(ctx context.Context, d Deps) error {
 	if err := client.AddReplication(ctx, a.Bucket, a.To, a.Deletes); err != nil {
 		return explainEvents(client, err)
 	}
-	_, err = fmt.Fprintf(d.Stdout, "replicating %s to %s, including existing objects: 'cairn replication status %[1]s' shows the progress\n", a.Bucket, a.To)
+	_, err = fmt.Fprintf(d.Stdout, "replicating %s to %s, including existing objects: 'cairn replication status %[1]s' shows the progress\n"+
+		"This rule leaves out objects with SSE-KMS. They need a rule that names a key at the destination (docs/replication.md).\n", a.Bucket, a.To)
 	return err
 }
 
@@ -222,7 +223,7 @@ type replicationDeletesCmd struct {
 
 // Help is shown under the usage line.
 func (replicationDeletesCmd) Help() string {
-	return `With on, a version that is permanently deleted here is also deleted at the destinations, which then no longer protect it against mistakes or attackers. This applies to all rules of the bucket that have a cairn site and no tag filter. The user at the destination needs s3:DeleteObjectVersion.`
+	return `With on, a version that is permanently deleted here is also deleted at the destinations, which then no longer protect it against mistakes or attackers. This applies to all rules of the bucket that have no tag filter. The user at the destination needs s3:DeleteObjectVersion.`
 }
 
 // Run is called by kong.
