@@ -153,6 +153,9 @@ func (m *Machine) expireOther(b *metapb.BucketRow, bucket uint64, e *metapb.Expi
 	if unsent, err := m.unsent(b, e.Key, row); unsent || err != nil {
 		return refuse(errs.ObjectLocked, "the version has not been replicated yet"), err
 	}
+	if deletesAtHome(b) {
+		return refuse(errs.ObjectLocked, "the bucket's home site expires the version"), nil
+	}
 	told, refused, err := m.ask(b, notification.LifecycleExpirationDelete, bucket, e.Key)
 	if refused != nil || err != nil {
 		return refused, err

@@ -2,6 +2,7 @@ package rangestate
 
 import (
 	"cmp"
+	"slices"
 
 	"cairn/proto/metapb"
 	"cairn/storage/errs"
@@ -30,6 +31,12 @@ func closed(b *metapb.BucketRow) *metapb.RangeResult {
 		return refuse(errs.InvalidState, detail)
 	}
 	return nil
+}
+
+// deletesAtHome reports whether a version that this site removes would also be removed at the bucket's home, which is
+// another site. This site may be behind: at the home, the version may be current again.
+func deletesAtHome(b *metapb.BucketRow) bool {
+	return b.GetHome().GetClosed() && slices.ContainsFunc(b.GetReplication().GetRules(), (*metapb.ReplicationRule).GetVersionDeletes)
 }
 
 // writable is like live, for commands of clients that create, change or delete a version.

@@ -145,6 +145,29 @@ func TestClosedHome(t *testing.T) {
 	wantRejected(t, "complete", b.on("k", &metapb.CompleteUploadOp{Bucket: 1, Key: []byte("k"), UploadSeq: up.VersionSeq, UploadNonce: 1, UploadGeneration: 1}), errs.InvalidState)
 }
 
+// A site that is behind must not expire a version at the home, where a client may have restored it.
+func TestOnlyTheHomeExpires(t *testing.T) {
+	a, b := twoSites(t)
+	old := a.row(mName{"k", a.write("k").VersionSeq})
+	b.receive("k", old)
+	b.receive("k", a.row(mName{"k", a.write("k").VersionSeq}))
+	expire := func(deletes bool) *metapb.RangeResult {
+		b.configure(func(row *metapb.BucketRow) {
+			row.Home = &metapb.BucketHome{Number: 1, Store: "a", Closed: true}
+			row.Replication = &metapb.ReplicationConfig{Rules: []*metapb.ReplicationRule{{Site: a.name, Bucket: "b", VersionDeletes: &deletes}}}
+		})
+		row, err := b.view().Bucket(1)
+		must(t, err)
+		return b.on("k", &metapb.ExpireOp{Bucket: 1, ConfigGeneration: row.Generation, Entries: []*metapb.ExpireEntry{
+			{What: metapb.ExpireEntry_NONCURRENT, Key: []byte("k"), VersionSeq: old.Seq, VersionNonce: old.Nonce},
+		}}).Entries[0]
+	}
+	wantRejected(t, "the delete would replicate", expire(true), errs.ObjectLocked)
+	if res := expire(false); !res.Ok {
+		t.Fatal(res)
+	}
+}
+
 func TestReplicaRejections(t *testing.T) {
 	a, b := twoSites(t)
 	version := a.row(mName{"k", a.write("k").VersionSeq})
