@@ -122,8 +122,10 @@ func (c *command) planBuckets(snap *snapshot, theirs map[string]*sitepb.ItemDige
 	}
 	slices.Sort(local)
 	switch {
+	case c.Versioning && len(unversioned) == 0:
+		c.step("Enable versioning on all future buckets.")
 	case c.Versioning:
-		c.step("Enable versioning on all future buckets, and on: %s.", cmp.Or(listed(unversioned), "no present one"))
+		c.step("Enable versioning on all future buckets, and on: %s.", listed(unversioned))
 	case len(unversioned) > 0:
 		c.warn("Buckets without versioning do not replicate: %s. To enable it on these and on all future buckets, add --enable-versioning.", listed(unversioned))
 	}
