@@ -235,3 +235,26 @@ func TestForcedFailoverAndReturn(t *testing.T) {
 		w.west.do("replication verify docs", "are equal")
 	})
 }
+
+// TestCancelBeforeCompletion: a move that was cancelled does not complete, although it then finds all queues empty.
+// Homes with the same number are ordered by their stores, so the test runs in both directions.
+func TestCancelBeforeCompletion(t *testing.T) {
+	twoSites(t, func(w *world) {
+		w.both("docs")
+		w.west.do("replication home docs --here --yes")
+		w.link(netsim.Rule{Latency: netsim.Duration(time.Second)})
+		for n, from, to := 0, w.west, w.east; n < 2; n, from, to = n+1, to, from {
+			move, result := "replication failover docs --yes --to "+to.name, make(chan error, 1)
+			go func() {
+				_, err := from.run(move)
+				result <- err
+			}()
+			from.shows("replication home", "MOVING")
+			from.do("replication failover docs --cancel")
+			must(w.T, says(<-result, "another command has changed the home"))
+			from.root.do("PUT docs/k", "")
+			to.root.rejects("PUT docs/k", "", closed)
+			from.do(move)
+		}
+	})
+}
