@@ -2,7 +2,6 @@ package rangestate
 
 import (
 	"slices"
-	"time"
 
 	"cairn/proto/metapb"
 	"cairn/s3api/notification"
@@ -127,7 +126,7 @@ func (m *Machine) entryLate(id queueID, seq uint64, res *metapb.RangeResult) err
 	}
 	key := slices.Clone(m.key)
 	_, _, rule, err := m.entryRule(id, e)
-	if minutes := replication.ThresholdMinutes(rule); err != nil || minutes == 0 || m.now()-e.TimeMs < int64(minutes)*time.Minute.Milliseconds() {
+	if minutes := replication.ThresholdMinutes(rule); err != nil || minutes == 0 || m.now()-e.TimeMs < int64(minutes)*60_000 {
 		return err
 	}
 	e.Late = true
