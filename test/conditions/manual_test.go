@@ -32,7 +32,7 @@ func otherPrograms() map[string]string {
 	const clients, shell = "TestAWSCLI and TestAccessAsTold run such commands", "it prepares files for a command of cairn, which is run here with files of its own"
 	return map[string]string{
 		"aws": clients, "rclone": clients, "export": clients, "docker": "test/compose runs the same file", "go": "it is for developers",
-		"jq": "it reads JSON", "chmod": shell, "mkdir": shell, "scp": shell, "rm": shell, "openssl": shell,
+		"jq": "it reads JSON", "chmod": shell, "mkdir": shell,
 	}
 }
 
@@ -67,9 +67,6 @@ func elsewhere() map[string]string {
 		"cairn user remove backup --key OLDKEY":     placeholder, "cairn auth explain 5C8A0D1B2E3F4A5B": placeholder, "cairn events tail photos --from AdLAr4...": placeholder,
 		"cairn drive replace b1:/mnt/disk1 --force": "the command before it has replaced the drive: TestDisksNotMounted",
 		"cairn verify --offline":                    "it needs a stopped single-node store: TestVerifyOfAStore",
-		"cairn restore keys":                        "it reads the drives of other machines: TestDataDirectoriesAreLost",
-		"cairn keys service add":                    "it needs a key service: TestVault",
-		"cairn keys create --service":               "it needs a key service: TestVault",
 		"cairn alarms silence drive-slow":           "it needs a drive that is slow for an hour: TestAlarms",
 	}
 }
@@ -126,6 +123,12 @@ func before() map[string]func(*reader) {
 		"cairn keys import": func(r *reader) {
 			_, code, _ := strings.Cut(r.last, "passphrase  ")
 			file(r, "passphrase.txt", strings.Fields(code)[0])
+		},
+		"cairn keys service add": func(r *reader) {
+			file(r, "vault.token", "a-token")
+			for _, m := range r.nodes {
+				m.keys.change(func() { m.keys.token = "a-token" })
+			}
 		},
 		"cairn keys disable alias/photos": func(r *reader) { r.do("cairn keys create --alias photos") },
 		"cairn events target add hooks":   func(r *reader) { file(r, "hooks.key", "a-long-secret") },

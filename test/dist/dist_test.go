@@ -91,7 +91,8 @@ func TestInstall(t *testing.T) {
 	t.Run("debian", func(t *testing.T) { debian(t, image, first, next) })
 	t.Run("service", func(t *testing.T) { service(t, image, next) })
 	t.Run("nodes", func(t *testing.T) { nodes(t, image, next) })
-	// These two mostly wait.
+	// These mostly wait.
+	t.Run("manual", func(t *testing.T) { t.Parallel(); manual(t, image, next) })
 	t.Run("kubernetes", func(t *testing.T) { t.Parallel(); kubernetes(t, next) })
 	if os.Getenv("CAIRN_YEAR") != "" {
 		t.Run("year", func(t *testing.T) { t.Parallel(); year(t, image, first, next) })
@@ -194,6 +195,19 @@ func (m *machine) bring(dir string) {
 	run(m.t, "docker", "cp", packages[0], m.id+":/srv/cairn.deb")
 }
 
+// store returns a client for a bucket, with the root credentials. The service must listen on all interfaces.
+func (m *machine) store(bucket string) *s3store.Store {
+	m.t.Helper()
+	var keys struct {
+		Access string `json:"access_key"`
+		Secret string `json:"secret_key"`
+	}
+	if err := json.Unmarshal([]byte(m.sh("cat /var/lib/cairn/credentials.json")), &keys); err != nil {
+		m.t.Fatal(err)
+	}
+	return s3store.New("http://"+m.address()+":9000", "us-east-1", keys.Access, keys.Secret, bucket)
+}
+
 // debian is the life of an installation.
 func debian(t *testing.T, image, first, next string) {
 	m := boot(t, image)
@@ -214,15 +228,7 @@ func debian(t *testing.T, image, first, next string) {
 
 	// Somebody changes the configuration, and stores something.
 	m.sh("sed -i 's/^#listen:/listen:/' /etc/cairn/cairn.yaml; systemctl restart cairn")
-	address := m.address()
-	var keys struct {
-		Access string `json:"access_key"`
-		Secret string `json:"secret_key"`
-	}
-	if err := json.Unmarshal([]byte(m.sh("cat /var/lib/cairn/credentials.json")), &keys); err != nil {
-		t.Fatal(err)
-	}
-	store := s3store.New("http://"+address+":9000", "us-east-1", keys.Access, keys.Secret, "kept")
+	store := m.store("kept")
 	body := bytes.Repeat([]byte("kept\n"), 100_000)
 	if err := store.CreateBucket(t.Context()); err != nil {
 		t.Fatal(err)

@@ -3,12 +3,17 @@
 package dist
 
 import (
+	"bytes"
+	"crypto/sha256"
+	"fmt"
 	"os"
 	"path/filepath"
 	"regexp"
 	"strings"
 	"testing"
 	"time"
+
+	"cairn/test/linear"
 )
 
 // documented returns the block of a page of the manual that has a mark in front of it.
@@ -21,10 +26,16 @@ func documented(t *testing.T, page, mark string) string {
 	return m[1]
 }
 
+// operator prepares a shell for the commands of the manual: it is root already, and answers questions with yes.
+const operator = `sudo() { if [ "$1" = apt ]; then "$@" <<<y; else "$@"; fi; }
+export CAIRN_YES=true
+cd /srv
+`
+
 // asTold runs what a page has under a mark, word for word but for what stands in pairs in replace.
 func (m *machine) asTold(page, mark string, replace ...string) string {
 	m.t.Helper()
-	return m.sh("sudo() { printf 'y\\n' | \"$@\"; }\nexport CAIRN_YES=true\ncd /srv\n" + strings.NewReplacer(replace...).Replace(documented(m.t, page, mark)))
+	return m.sh(operator + strings.NewReplacer(replace...).Replace(documented(m.t, page, mark)))
 }
 
 // configure writes what a page has under a mark into the service's configuration file.
@@ -71,6 +82,46 @@ exit 1`)
 		t.Errorf("after a wrong configuration:\n%s", out)
 	}
 	m.sh("sed -i /nonsense/d /etc/cairn/cairn.yaml; systemctl restart cairn; cairn try")
+}
+
+// manual runs the commands for keys, backups and salvaging as root, with the paths and owners of the package.
+func manual(t *testing.T, image, dir string) {
+	m := boot(t, image)
+	m.install(dir)
+	m.sh("sed -i 's/^#listen:/listen:/' /etc/cairn/cairn.yaml; cairn try")
+	m.asTold("keys.md", "seal key")
+	m.sh("echo 'seal-key-file: /etc/cairn/seal.key' >>/etc/cairn/cairn.yaml; systemctl restart cairn; cairn keys rotate seal; cairn try")
+
+	store := m.store("photos")
+	if err := store.CreateBucket(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	body := bytes.Repeat([]byte("kept\n"), 100_000)
+	put := func(key string) {
+		t.Helper()
+		if err := store.Put(t.Context(), key, body, linear.Condition{}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	for _, week := range []string{"first", "second"} {
+		put(week)
+		m.asTold("operations.md", "crontab", "0 3 * * * ", "", `$(date +\%A)`, "monday")
+	}
+	put("written/later")
+
+	m.sh("systemctl stop cairn; rm -r /var/lib/cairn/zone-*/drive-*/{raftlog,state}")
+	m.asTold("operations.md", "restore")
+	m.sh("cairn health --wait 30s")
+	for _, key := range []string{"first", "second"} {
+		if got, err := store.Get(t.Context(), key); err != nil || !bytes.Equal(got, body) {
+			t.Errorf("%s after the restore: %d bytes, %v", key, len(got), err)
+		}
+	}
+	// The last command works when the drives have been searched.
+	m.asTold("operations.md", "salvage", "cairn salvage release", "for i in $(seq 120); do if cairn salvage release; then exit; fi; sleep 1; done; exit 1")
+	if sum := fmt.Sprintf("%x", sha256.Sum256(body)); !strings.Contains(m.sh("find /tmp/found -type f -exec sha256sum {} +"), sum) {
+		t.Errorf("the object that was written after the backup was not salvaged:\n%s", m.sh("ls -lR /tmp/found"))
+	}
 }
 
 // nodes makes a cluster of two machines on which the package was installed and tried, with the commands and files of docs/cluster.md.

@@ -384,7 +384,6 @@ func (y *years) shares(to *server) {
 			run(y.t, "docker", "cp", filepath.Join(d.loop, "keys.share"), fmt.Sprintf("%s:/srv/shares/%s-disk%d-keys.share", to.id, s.name, i+1))
 		}
 	}
-	to.sh("chmod -R a+rX /srv/shares")
 }
 
 // sealKey copies the operator's seal key to a server that is configured for one.
@@ -531,10 +530,10 @@ func (y *years) events(first, next string) []event {
 			what: "a server loses the operator's seal key",
 			long: true,
 			happens: func() {
-				key := a.sh("head -c 32 /dev/urandom | od -An -v -tx1 | tr -d ' \\n'")
+				a.asTold("keys.md", "seal key")
 				for _, s := range y.all {
 					s.more = "seal-key-file: /etc/cairn/seal.key"
-					s.sh("install -m 600 -o cairn /dev/stdin /etc/cairn/seal.key <<<" + key)
+					y.sealKey(s)
 					s.configure("")
 					y.until("with a seal key: "+s.name, time.Minute, y.troubled)
 				}
@@ -557,7 +556,9 @@ func (y *years) events(first, next string) []event {
 					y.t.Errorf("a node without its keys does not say how it gets them:\n%s", out)
 				}
 				y.shares(b)
-				b.sh("systemctl stop cairn; cairn restore keys --config /etc/cairn/cairn.yaml /srv/shares; rm -r /srv/shares; systemctl start cairn")
+				service(b, "stop")
+				b.asTold("keys.md", "shares", "scp b1:/mnt/disk1/keys.share /tmp/shares/b1-disk1-keys.share", "cp /srv/shares/* /tmp/shares") // the owners and modes that scp leaves
+				b.sh("rm -r /srv/shares; systemctl start cairn")
 			},
 		},
 		{
