@@ -65,7 +65,9 @@ func releases(t *testing.T) (first, again, next string) {
 		})
 		return out
 	}
-	first, again, next = make("v0.1.0"), make("v0.1.0", "TZ=Asia/Tokyo"), make("v0.2.0")
+	first = make("v0.1.0")
+	wg.Wait() // builds that run at the same time would each compile everything with the release's toolchain
+	again, next = make("v0.1.0", "TZ=Asia/Tokyo"), make("v0.2.0")
 	wg.Wait()
 	if t.Failed() {
 		t.FailNow()
