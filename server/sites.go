@@ -27,7 +27,7 @@ func (s *Server) Sites(ctx context.Context) ([]status.Site, error) {
 func shownSite(s *site.Site) status.Site {
 	return status.Site{
 		Name: s.Name, Kind: string(s.Kind), Endpoint: s.Endpoint, Region: s.Region, AccessKey: s.AccessKey, OwnCA: s.CA != "", VirtualHost: s.VirtualHost,
-		BytesPerSecond: s.BytesPerSecond, Store: s.Store, Rejects: s.Rejects, Added: s.Added,
+		BytesPerSecond: s.BytesPerSecond, Store: s.Store, Rejects: s.Rejects, Added: s.Added, AllowUnencrypted: s.AllowUnencrypted,
 	}
 }
 
@@ -36,7 +36,7 @@ func (s *Server) PutSite(ctx context.Context, name string, spec *admin.SiteSpec)
 	at := site.Site{
 		Name: name, Kind: cmp.Or(site.Kind(spec.Kind), site.Cairn), Endpoint: strings.TrimSuffix(spec.Endpoint, "/"), Region: cmp.Or(spec.Region, site.DefaultRegion),
 		AccessKey: spec.AccessKey, SecretKey: spec.SecretKey, CA: spec.CA, Plaintext: spec.NoTLS, VirtualHost: spec.VirtualHost, BytesPerSecond: spec.BytesPerSecond,
-		Added: s.env.Now().UTC(),
+		AllowUnencrypted: spec.AllowUnencrypted, Added: s.env.Now().UTC(),
 	}
 	if err := at.Check(); err != nil {
 		return status.SiteTest{}, err

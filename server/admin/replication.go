@@ -40,17 +40,18 @@ type ReplicationBackend interface {
 
 // SiteSpec is the body of PUT /v1/sites/NAME.
 type SiteSpec struct {
-	Kind           string `json:"kind,omitempty"` // cairn (also if empty) or s3
-	Endpoint       string `json:"endpoint"`
-	Region         string `json:"region,omitempty"` // empty: the site is asked
-	AccessKey      string `json:"access_key"`
-	SecretKey      string `json:"secret_key"`
-	CA             string `json:"ca,omitempty"` // PEM
-	NoTLS          bool   `json:"no_tls,omitempty"`
-	VirtualHost    bool   `json:"virtual_host,omitempty"`
-	BytesPerSecond int64  `json:"bytes_per_second,omitempty"`
-	Bucket         string `json:"bucket,omitempty"` // with which a site of kind s3 is tested
-	Replace        bool   `json:"replace,omitempty"`
+	Kind             string `json:"kind,omitempty"` // cairn (also if empty) or s3
+	Endpoint         string `json:"endpoint"`
+	Region           string `json:"region,omitempty"` // empty: the site is asked
+	AccessKey        string `json:"access_key"`
+	SecretKey        string `json:"secret_key"`
+	CA               string `json:"ca,omitempty"` // PEM
+	NoTLS            bool   `json:"no_tls,omitempty"`
+	VirtualHost      bool   `json:"virtual_host,omitempty"`
+	AllowUnencrypted bool   `json:"allow_unencrypted,omitempty"`
+	BytesPerSecond   int64  `json:"bytes_per_second,omitempty"`
+	Bucket           string `json:"bucket,omitempty"` // with which a site of kind s3 is tested
+	Replace          bool   `json:"replace,omitempty"`
 }
 
 // ResyncAnswer is the response to /v1/replication/resync.

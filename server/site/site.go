@@ -36,6 +36,8 @@ type Site struct {
 	Plaintext bool   `json:"plaintext,omitempty"` // the operator has allowed an endpoint without TLS
 	// VirtualHost puts the bucket into the host name instead of the path.
 	VirtualHost bool `json:"virtual_host,omitempty"`
+	// AllowUnencrypted lets an S3 store that cannot encrypt get encrypted versions without encryption.
+	AllowUnencrypted bool `json:"allow_unencrypted,omitempty"`
 	// BytesPerSecond limits what the whole store sends to the site; 0: unlimited.
 	BytesPerSecond int64     `json:"bytes_per_second,omitempty"`
 	Store          string    `json:"store,omitempty"`   // ID of a cairn store, as it was when the site was registered
@@ -70,6 +72,8 @@ func (s *Site) Check() error {
 		return invalid("a site's name has up to %d lower-case letters, digits and hyphens, and begins with a letter", nameBytesMax)
 	case s.Kind != Cairn && s.Kind != S3:
 		return invalid("the kind of a site is %s or %s", Cairn, S3)
+	case s.AllowUnencrypted && s.Kind != S3:
+		return invalid("a cairn site always encrypts encrypted objects: use --allow-unencrypted only with --kind s3")
 	case max(len(s.Endpoint), len(s.Region), len(s.AccessKey), len(s.SecretKey)) > textBytesMax || len(s.CA) > caBytesMax:
 		return invalid("endpoint, region and keys have at most %d bytes each, and the CA file at most %d", textBytesMax, caBytesMax)
 	case err != nil || u.Hostname() == "" || u.Scheme != "https" && u.Scheme != "http" || u.User != nil || strings.Trim(u.Path, "/") != "" || u.RawQuery != "" || u.Fragment != "":

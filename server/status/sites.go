@@ -11,17 +11,18 @@ import (
 
 // Site is a remote store to which buckets can replicate. It has no secret.
 type Site struct {
-	Name           string    `json:"name"`
-	Kind           string    `json:"kind"` // "cairn" or "s3"
-	Endpoint       string    `json:"endpoint"`
-	Region         string    `json:"region"`
-	AccessKey      string    `json:"access_key"`
-	OwnCA          bool      `json:"own_ca,omitempty"` // its certificate is verified with an authority that was given
-	VirtualHost    bool      `json:"virtual_host,omitempty"`
-	BytesPerSecond int64     `json:"bytes_per_second,omitempty"` // 0: unlimited
-	Store          string    `json:"store,omitempty"`            // ID of a cairn store when it was registered
-	Rejects        []string  `json:"rejects,omitempty"`          // features that an S3 store rejected then
-	Added          time.Time `json:"added"`
+	Name             string    `json:"name"`
+	Kind             string    `json:"kind"` // "cairn" or "s3"
+	Endpoint         string    `json:"endpoint"`
+	Region           string    `json:"region"`
+	AccessKey        string    `json:"access_key"`
+	OwnCA            bool      `json:"own_ca,omitempty"` // its certificate is verified with an authority that was given
+	VirtualHost      bool      `json:"virtual_host,omitempty"`
+	AllowUnencrypted bool      `json:"allow_unencrypted,omitempty"`
+	BytesPerSecond   int64     `json:"bytes_per_second,omitempty"` // 0: unlimited
+	Store            string    `json:"store,omitempty"`            // ID of a cairn store when it was registered
+	Rejects          []string  `json:"rejects,omitempty"`          // features that an S3 store rejected then
+	Added            time.Time `json:"added"`
 }
 
 // SiteTest is the result of a successful test of a site.
@@ -45,8 +46,12 @@ func (t *SiteTest) Print(w io.Writer) {
 	if len(t.Site.Rejects) > 0 {
 		fmt.Fprintf(w, "! The site rejects these features: %s\n", strings.Join(t.Site.Rejects, ", "))
 	}
-	if slices.Contains(t.Site.Rejects, "encryption") {
-		fmt.Fprintln(w, "! Encrypted objects will fail, and buckets encrypt by default. Enable encryption at the site, or see docs/replication.md")
+	switch {
+	case !slices.Contains(t.Site.Rejects, "encryption"):
+	case t.Site.AllowUnencrypted:
+		fmt.Fprintln(w, "! The site stores encrypted objects without encryption")
+	default:
+		fmt.Fprintln(w, "! Encrypted objects will fail, and buckets encrypt by default. Enable encryption at the site, or add --allow-unencrypted")
 	}
 	for _, note := range t.Notes {
 		fmt.Fprintf(w, "! %s\n", note)

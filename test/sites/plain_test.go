@@ -145,6 +145,43 @@ func TestPlainProbe(t *testing.T) {
 	})
 }
 
+// TestPlainWithoutEncryption: an encrypted version is stored without encryption only if the operator has allowed it and
+// the store cannot encrypt.
+func TestPlainWithoutEncryption(t *testing.T) {
+	plainWorld(t, func(w *world, m *mirror) {
+		const header = "X-Amz-Server-Side-Encryption"
+		encrypted := func(in *objects.PutInput) { in.Encryption = &objects.EncryptionInput{Mode: metapb.Encryption_SSE_S3} }
+		var asked atomic.Int32
+		w.west.intercept(func(_ http.ResponseWriter, r *http.Request) bool {
+			if r.Header.Get(header) != "" {
+				asked.Add(1)
+			}
+			return false
+		})
+		m.register("encryption")
+		m.replicate(m.rules())
+		m.put("secret", []byte("small"), encrypted)
+		m.settle("secret")
+		m.wantNone("secret")
+
+		m.store.AllowUnencrypted = true
+		m.register("encryption")
+		m.drain()
+		m.wantCopy("secret", []byte("small"))
+		m.wantDifferences()
+		if asked.Load() > 0 {
+			t.Error("the store was asked to encrypt")
+		}
+
+		m.register()
+		m.put("later", []byte("later"), encrypted)
+		m.drain()
+		if m.wantCopy("later", []byte("later")).Get(header) != "AES256" {
+			t.Error("the store can encrypt, and the copy is not encrypted")
+		}
+	})
+}
+
 // TestPlainOutage: changes wait, whether the store is silent or a proxy responds for it. Then only the latest state of
 // each key is sent, including changes that found the queue full.
 func TestPlainOutage(t *testing.T) {

@@ -143,9 +143,17 @@ func (b *bucket) decide(k *key) (action, string) {
 	return properties, ""
 }
 
-// unencrypted reports whether the wanted version is encrypted and the copy is not.
-func (k *key) unencrypted() bool {
-	return k.want.GetAttributes().GetEncryption().GetMode() != metapb.Encryption_NONE && k.remote.header.Get(encryptionHeader) == ""
+// encryptionOf returns how the copy of the wanted version must be encrypted.
+func (b *bucket) encryptionOf(k *key) metapb.Encryption_Mode {
+	if b.allowUnencrypted && !b.has(featureEncryption) {
+		return metapb.Encryption_NONE
+	}
+	return k.want.GetAttributes().GetEncryption().GetMode()
+}
+
+// unencrypted reports whether the copy must be encrypted and is not.
+func (b *bucket) unencrypted(k *key) bool {
+	return b.encryptionOf(k) != metapb.Encryption_NONE && k.remote.header.Get(encryptionHeader) == ""
 }
 
 // copyOfRemote reports whether the wanted version was itself replicated from the destination's object.

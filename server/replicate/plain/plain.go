@@ -52,11 +52,13 @@ type bucket struct {
 	link    *site.Link
 	name    string
 	rejects []string // read-only
+
+	allowUnencrypted bool // see site.Site
 }
 
 // Open returns a bucket of an S3 store as a destination.
 func Open(link *site.Link, name string) replicate.Destination {
-	return &bucket{link, name, link.Site.Rejects}
+	return &bucket{link, name, link.Site.Rejects, link.Site.AllowUnencrypted}
 }
 
 func (b *bucket) has(feature string) bool { return !slices.Contains(b.rejects, feature) }

@@ -155,10 +155,10 @@ func (b *bucket) objectHeaders(k *key) (http.Header, error) {
 	if len(a.GetTags()) > 0 && b.has(featureTags) {
 		h.Set("X-Amz-Tagging", encodeTags(a.Tags))
 	}
-	switch mode := a.GetEncryption().GetMode(); {
+	switch mode := b.encryptionOf(k); {
 	case mode == metapb.Encryption_NONE:
 	case !b.has(featureEncryption):
-		return nil, unsupported("it is encrypted, and the site does not encrypt objects: enable that there, and register the site again with --replace")
+		return nil, unsupported("it is encrypted, and the site does not encrypt objects: register the site again with --replace, after enabling that there or with --allow-unencrypted")
 	case mode == metapb.Encryption_SSE_KMS:
 		if h.Set(encryptionHeader, "aws:kms"); k.rule.KmsKey != "" {
 			h.Set(kmsKeyHeader, k.rule.KmsKey)
@@ -184,7 +184,7 @@ func pathLike(key string) bool {
 // sameContent reports whether the copy has the data and the headers of the wanted version.
 func (b *bucket) sameContent(k *key) bool {
 	row, r := k.want, k.remote
-	if r == nil || r.size != row.Size || k.unencrypted() || !b.sameHeaders(k) {
+	if r == nil || r.size != row.Size || b.unencrypted(k) || !b.sameHeaders(k) {
 		return false
 	}
 	sameETag := strings.Trim(r.etag, `"`) == row.Etag

@@ -149,7 +149,7 @@ func (t *transfer) next(ctx context.Context, k *key) (step func() error, err err
 			t.fenced = false
 			return err
 		}, nil
-	case act == write && k.remote != nil && k.unencrypted() && (k.remote.mark == idOf(k.want) || t.written == idOf(k.want)):
+	case act == write && k.remote != nil && t.unencrypted(k) && (k.remote.mark == idOf(k.want) || t.written == idOf(k.want)):
 		return nil, errors.New("the site has stored the copy without encryption: delete it there, and register the site again with --replace")
 	case act == write && !(t.written == idOf(k.want) && t.holdsWritten(k) && k.remote.size == k.want.Size):
 		// A copy that was just written may differ because the store changes a header. Writing it again would not help.
