@@ -27,59 +27,6 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// Sender describes the calling store, and the home of its bucket.
-type Sender struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Store         string                 `protobuf:"bytes,1,opt,name=store,proto3" json:"store,omitempty"`
-	Home          *metapb.BucketHome     `protobuf:"bytes,2,opt,name=home,proto3" json:"home,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *Sender) Reset() {
-	*x = Sender{}
-	mi := &file_proto_sitepb_site_proto_msgTypes[0]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *Sender) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*Sender) ProtoMessage() {}
-
-func (x *Sender) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_sitepb_site_proto_msgTypes[0]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use Sender.ProtoReflect.Descriptor instead.
-func (*Sender) Descriptor() ([]byte, []int) {
-	return file_proto_sitepb_site_proto_rawDescGZIP(), []int{0}
-}
-
-func (x *Sender) GetStore() string {
-	if x != nil {
-		return x.Store
-	}
-	return ""
-}
-
-func (x *Sender) GetHome() *metapb.BucketHome {
-	if x != nil {
-		return x.Home
-	}
-	return nil
-}
-
 // The call "hello" has no bucket and no body: GET /?replica=hello. It needs valid credentials, but no permission.
 // POST / belongs to IAM and STS. Older releases and other stores take the call for ListBuckets.
 type Hello struct {
@@ -93,7 +40,7 @@ type Hello struct {
 
 func (x *Hello) Reset() {
 	*x = Hello{}
-	mi := &file_proto_sitepb_site_proto_msgTypes[1]
+	mi := &file_proto_sitepb_site_proto_msgTypes[0]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -105,7 +52,7 @@ func (x *Hello) String() string {
 func (*Hello) ProtoMessage() {}
 
 func (x *Hello) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_sitepb_site_proto_msgTypes[1]
+	mi := &file_proto_sitepb_site_proto_msgTypes[0]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -118,7 +65,7 @@ func (x *Hello) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Hello.ProtoReflect.Descriptor instead.
 func (*Hello) Descriptor() ([]byte, []int) {
-	return file_proto_sitepb_site_proto_rawDescGZIP(), []int{1}
+	return file_proto_sitepb_site_proto_rawDescGZIP(), []int{0}
 }
 
 func (x *Hello) GetStore() string {
@@ -159,7 +106,7 @@ type BucketState struct {
 
 func (x *BucketState) Reset() {
 	*x = BucketState{}
-	mi := &file_proto_sitepb_site_proto_msgTypes[2]
+	mi := &file_proto_sitepb_site_proto_msgTypes[1]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -171,7 +118,7 @@ func (x *BucketState) String() string {
 func (*BucketState) ProtoMessage() {}
 
 func (x *BucketState) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_sitepb_site_proto_msgTypes[2]
+	mi := &file_proto_sitepb_site_proto_msgTypes[1]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -184,7 +131,7 @@ func (x *BucketState) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BucketState.ProtoReflect.Descriptor instead.
 func (*BucketState) Descriptor() ([]byte, []int) {
-	return file_proto_sitepb_site_proto_rawDescGZIP(), []int{2}
+	return file_proto_sitepb_site_proto_rawDescGZIP(), []int{1}
 }
 
 func (x *BucketState) GetStore() string {
@@ -232,15 +179,14 @@ func (x *BucketState) GetHome() *metapb.BucketHome {
 // The call "state" checks the permissions, and returns a BucketState.
 type StateRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Sender        *Sender                `protobuf:"bytes,1,opt,name=sender,proto3" json:"sender,omitempty"`
-	Needs         []*Need                `protobuf:"bytes,2,rep,name=needs,proto3" json:"needs,omitempty"`
+	Needs         []*Need                `protobuf:"bytes,1,rep,name=needs,proto3" json:"needs,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *StateRequest) Reset() {
 	*x = StateRequest{}
-	mi := &file_proto_sitepb_site_proto_msgTypes[3]
+	mi := &file_proto_sitepb_site_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -252,7 +198,7 @@ func (x *StateRequest) String() string {
 func (*StateRequest) ProtoMessage() {}
 
 func (x *StateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_sitepb_site_proto_msgTypes[3]
+	mi := &file_proto_sitepb_site_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -265,14 +211,7 @@ func (x *StateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StateRequest.ProtoReflect.Descriptor instead.
 func (*StateRequest) Descriptor() ([]byte, []int) {
-	return file_proto_sitepb_site_proto_rawDescGZIP(), []int{3}
-}
-
-func (x *StateRequest) GetSender() *Sender {
-	if x != nil {
-		return x.Sender
-	}
-	return nil
+	return file_proto_sitepb_site_proto_rawDescGZIP(), []int{2}
 }
 
 func (x *StateRequest) GetNeeds() []*Need {
@@ -295,7 +234,7 @@ type Need struct {
 
 func (x *Need) Reset() {
 	*x = Need{}
-	mi := &file_proto_sitepb_site_proto_msgTypes[4]
+	mi := &file_proto_sitepb_site_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -307,7 +246,7 @@ func (x *Need) String() string {
 func (*Need) ProtoMessage() {}
 
 func (x *Need) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_sitepb_site_proto_msgTypes[4]
+	mi := &file_proto_sitepb_site_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -320,7 +259,7 @@ func (x *Need) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Need.ProtoReflect.Descriptor instead.
 func (*Need) Descriptor() ([]byte, []int) {
-	return file_proto_sitepb_site_proto_rawDescGZIP(), []int{4}
+	return file_proto_sitepb_site_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *Need) GetPrefix() string {
@@ -366,7 +305,7 @@ type Version struct {
 
 func (x *Version) Reset() {
 	*x = Version{}
-	mi := &file_proto_sitepb_site_proto_msgTypes[5]
+	mi := &file_proto_sitepb_site_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -378,7 +317,7 @@ func (x *Version) String() string {
 func (*Version) ProtoMessage() {}
 
 func (x *Version) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_sitepb_site_proto_msgTypes[5]
+	mi := &file_proto_sitepb_site_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -391,7 +330,7 @@ func (x *Version) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Version.ProtoReflect.Descriptor instead.
 func (*Version) Descriptor() ([]byte, []int) {
-	return file_proto_sitepb_site_proto_rawDescGZIP(), []int{5}
+	return file_proto_sitepb_site_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *Version) GetKey() []byte {
@@ -425,15 +364,14 @@ func (x *Version) GetParts() uint32 {
 // The call "put" merges versions into the bucket.
 type PutRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Sender        *Sender                `protobuf:"bytes,1,opt,name=sender,proto3" json:"sender,omitempty"`
-	Versions      []*Version             `protobuf:"bytes,2,rep,name=versions,proto3" json:"versions,omitempty"`
+	Versions      []*Version             `protobuf:"bytes,1,rep,name=versions,proto3" json:"versions,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *PutRequest) Reset() {
 	*x = PutRequest{}
-	mi := &file_proto_sitepb_site_proto_msgTypes[6]
+	mi := &file_proto_sitepb_site_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -445,7 +383,7 @@ func (x *PutRequest) String() string {
 func (*PutRequest) ProtoMessage() {}
 
 func (x *PutRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_sitepb_site_proto_msgTypes[6]
+	mi := &file_proto_sitepb_site_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -458,14 +396,7 @@ func (x *PutRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutRequest.ProtoReflect.Descriptor instead.
 func (*PutRequest) Descriptor() ([]byte, []int) {
-	return file_proto_sitepb_site_proto_rawDescGZIP(), []int{6}
-}
-
-func (x *PutRequest) GetSender() *Sender {
-	if x != nil {
-		return x.Sender
-	}
-	return nil
+	return file_proto_sitepb_site_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *PutRequest) GetVersions() []*Version {
@@ -485,7 +416,7 @@ type PutResponse struct {
 
 func (x *PutResponse) Reset() {
 	*x = PutResponse{}
-	mi := &file_proto_sitepb_site_proto_msgTypes[7]
+	mi := &file_proto_sitepb_site_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -497,7 +428,7 @@ func (x *PutResponse) String() string {
 func (*PutResponse) ProtoMessage() {}
 
 func (x *PutResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_sitepb_site_proto_msgTypes[7]
+	mi := &file_proto_sitepb_site_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -510,7 +441,7 @@ func (x *PutResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutResponse.ProtoReflect.Descriptor instead.
 func (*PutResponse) Descriptor() ([]byte, []int) {
-	return file_proto_sitepb_site_proto_rawDescGZIP(), []int{7}
+	return file_proto_sitepb_site_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *PutResponse) GetState() *BucketState {
@@ -540,7 +471,7 @@ type Result struct {
 
 func (x *Result) Reset() {
 	*x = Result{}
-	mi := &file_proto_sitepb_site_proto_msgTypes[8]
+	mi := &file_proto_sitepb_site_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -552,7 +483,7 @@ func (x *Result) String() string {
 func (*Result) ProtoMessage() {}
 
 func (x *Result) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_sitepb_site_proto_msgTypes[8]
+	mi := &file_proto_sitepb_site_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -565,7 +496,7 @@ func (x *Result) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Result.ProtoReflect.Descriptor instead.
 func (*Result) Descriptor() ([]byte, []int) {
-	return file_proto_sitepb_site_proto_rawDescGZIP(), []int{8}
+	return file_proto_sitepb_site_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *Result) GetOutcome() metapb.ReplicaOutcome {
@@ -608,7 +539,7 @@ type PartRequest struct {
 
 func (x *PartRequest) Reset() {
 	*x = PartRequest{}
-	mi := &file_proto_sitepb_site_proto_msgTypes[9]
+	mi := &file_proto_sitepb_site_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -620,7 +551,7 @@ func (x *PartRequest) String() string {
 func (*PartRequest) ProtoMessage() {}
 
 func (x *PartRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_sitepb_site_proto_msgTypes[9]
+	mi := &file_proto_sitepb_site_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -633,7 +564,7 @@ func (x *PartRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartRequest.ProtoReflect.Descriptor instead.
 func (*PartRequest) Descriptor() ([]byte, []int) {
-	return file_proto_sitepb_site_proto_rawDescGZIP(), []int{9}
+	return file_proto_sitepb_site_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *PartRequest) GetKey() []byte {
@@ -668,7 +599,7 @@ type CompleteRequest struct {
 
 func (x *CompleteRequest) Reset() {
 	*x = CompleteRequest{}
-	mi := &file_proto_sitepb_site_proto_msgTypes[10]
+	mi := &file_proto_sitepb_site_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -680,7 +611,7 @@ func (x *CompleteRequest) String() string {
 func (*CompleteRequest) ProtoMessage() {}
 
 func (x *CompleteRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_sitepb_site_proto_msgTypes[10]
+	mi := &file_proto_sitepb_site_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -693,7 +624,7 @@ func (x *CompleteRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CompleteRequest.ProtoReflect.Descriptor instead.
 func (*CompleteRequest) Descriptor() ([]byte, []int) {
-	return file_proto_sitepb_site_proto_rawDescGZIP(), []int{10}
+	return file_proto_sitepb_site_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *CompleteRequest) GetVersion() *Version {
@@ -722,7 +653,7 @@ type CompareRequest struct {
 
 func (x *CompareRequest) Reset() {
 	*x = CompareRequest{}
-	mi := &file_proto_sitepb_site_proto_msgTypes[11]
+	mi := &file_proto_sitepb_site_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -734,7 +665,7 @@ func (x *CompareRequest) String() string {
 func (*CompareRequest) ProtoMessage() {}
 
 func (x *CompareRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_sitepb_site_proto_msgTypes[11]
+	mi := &file_proto_sitepb_site_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -747,7 +678,7 @@ func (x *CompareRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CompareRequest.ProtoReflect.Descriptor instead.
 func (*CompareRequest) Descriptor() ([]byte, []int) {
-	return file_proto_sitepb_site_proto_rawDescGZIP(), []int{11}
+	return file_proto_sitepb_site_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *CompareRequest) GetAfter() *metapb.VersionPos {
@@ -782,7 +713,7 @@ type CompareResponse struct {
 
 func (x *CompareResponse) Reset() {
 	*x = CompareResponse{}
-	mi := &file_proto_sitepb_site_proto_msgTypes[12]
+	mi := &file_proto_sitepb_site_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -794,7 +725,7 @@ func (x *CompareResponse) String() string {
 func (*CompareResponse) ProtoMessage() {}
 
 func (x *CompareResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_sitepb_site_proto_msgTypes[12]
+	mi := &file_proto_sitepb_site_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -807,7 +738,7 @@ func (x *CompareResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CompareResponse.ProtoReflect.Descriptor instead.
 func (*CompareResponse) Descriptor() ([]byte, []int) {
-	return file_proto_sitepb_site_proto_rawDescGZIP(), []int{12}
+	return file_proto_sitepb_site_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *CompareResponse) GetEqual() bool {
@@ -848,7 +779,7 @@ type Digest struct {
 
 func (x *Digest) Reset() {
 	*x = Digest{}
-	mi := &file_proto_sitepb_site_proto_msgTypes[13]
+	mi := &file_proto_sitepb_site_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -860,7 +791,7 @@ func (x *Digest) String() string {
 func (*Digest) ProtoMessage() {}
 
 func (x *Digest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_sitepb_site_proto_msgTypes[13]
+	mi := &file_proto_sitepb_site_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -873,7 +804,7 @@ func (x *Digest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Digest.ProtoReflect.Descriptor instead.
 func (*Digest) Descriptor() ([]byte, []int) {
-	return file_proto_sitepb_site_proto_rawDescGZIP(), []int{13}
+	return file_proto_sitepb_site_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *Digest) GetKey() []byte {
@@ -936,10 +867,7 @@ var File_proto_sitepb_site_proto protoreflect.FileDescriptor
 
 const file_proto_sitepb_site_proto_rawDesc = "" +
 	"\n" +
-	"\x17proto/sitepb/site.proto\x12\rcairn.site.v1\x1a\x17proto/metapb/meta.proto\"M\n" +
-	"\x06Sender\x12\x14\n" +
-	"\x05store\x18\x01 \x01(\tR\x05store\x12-\n" +
-	"\x04home\x18\x02 \x01(\v2\x19.cairn.meta.v1.BucketHomeR\x04home\"N\n" +
+	"\x17proto/sitepb/site.proto\x12\rcairn.site.v1\x1a\x17proto/metapb/meta.proto\"N\n" +
 	"\x05Hello\x12\x14\n" +
 	"\x05store\x18\x01 \x01(\tR\x05store\x12\x17\n" +
 	"\atime_ms\x18\x02 \x01(\x03R\x06timeMs\x12\x16\n" +
@@ -953,10 +881,9 @@ const file_proto_sitepb_site_proto_rawDesc = "" +
 	"versioning\x12\x1f\n" +
 	"\vobject_lock\x18\x05 \x01(\bR\n" +
 	"objectLock\x12-\n" +
-	"\x04home\x18\x06 \x01(\v2\x19.cairn.meta.v1.BucketHomeR\x04home\"h\n" +
-	"\fStateRequest\x12-\n" +
-	"\x06sender\x18\x01 \x01(\v2\x15.cairn.site.v1.SenderR\x06sender\x12)\n" +
-	"\x05needs\x18\x02 \x03(\v2\x13.cairn.site.v1.NeedR\x05needs\"\x87\x01\n" +
+	"\x04home\x18\x06 \x01(\v2\x19.cairn.meta.v1.BucketHomeR\x04home\"9\n" +
+	"\fStateRequest\x12)\n" +
+	"\x05needs\x18\x01 \x03(\v2\x13.cairn.site.v1.NeedR\x05needs\"\x87\x01\n" +
 	"\x04Need\x12\x16\n" +
 	"\x06prefix\x18\x01 \x01(\tR\x06prefix\x12%\n" +
 	"\x0edelete_markers\x18\x02 \x01(\bR\rdeleteMarkers\x12'\n" +
@@ -966,11 +893,10 @@ const file_proto_sitepb_site_proto_rawDesc = "" +
 	"\x03key\x18\x01 \x01(\fR\x03key\x12*\n" +
 	"\x03row\x18\x02 \x01(\v2\x18.cairn.meta.v1.ObjectRowR\x03row\x12\x1b\n" +
 	"\twith_data\x18\x03 \x01(\bR\bwithData\x12\x14\n" +
-	"\x05parts\x18\x04 \x01(\rR\x05parts\"o\n" +
+	"\x05parts\x18\x04 \x01(\rR\x05parts\"@\n" +
 	"\n" +
-	"PutRequest\x12-\n" +
-	"\x06sender\x18\x01 \x01(\v2\x15.cairn.site.v1.SenderR\x06sender\x122\n" +
-	"\bversions\x18\x02 \x03(\v2\x16.cairn.site.v1.VersionR\bversions\"p\n" +
+	"PutRequest\x122\n" +
+	"\bversions\x18\x01 \x03(\v2\x16.cairn.site.v1.VersionR\bversions\"p\n" +
 	"\vPutResponse\x120\n" +
 	"\x05state\x18\x01 \x01(\v2\x1a.cairn.site.v1.BucketStateR\x05state\x12/\n" +
 	"\aresults\x18\x02 \x03(\v2\x15.cairn.site.v1.ResultR\aresults\"\x85\x01\n" +
@@ -1018,49 +944,45 @@ func file_proto_sitepb_site_proto_rawDescGZIP() []byte {
 	return file_proto_sitepb_site_proto_rawDescData
 }
 
-var file_proto_sitepb_site_proto_msgTypes = make([]protoimpl.MessageInfo, 14)
+var file_proto_sitepb_site_proto_msgTypes = make([]protoimpl.MessageInfo, 13)
 var file_proto_sitepb_site_proto_goTypes = []any{
-	(*Sender)(nil),             // 0: cairn.site.v1.Sender
-	(*Hello)(nil),              // 1: cairn.site.v1.Hello
-	(*BucketState)(nil),        // 2: cairn.site.v1.BucketState
-	(*StateRequest)(nil),       // 3: cairn.site.v1.StateRequest
-	(*Need)(nil),               // 4: cairn.site.v1.Need
-	(*Version)(nil),            // 5: cairn.site.v1.Version
-	(*PutRequest)(nil),         // 6: cairn.site.v1.PutRequest
-	(*PutResponse)(nil),        // 7: cairn.site.v1.PutResponse
-	(*Result)(nil),             // 8: cairn.site.v1.Result
-	(*PartRequest)(nil),        // 9: cairn.site.v1.PartRequest
-	(*CompleteRequest)(nil),    // 10: cairn.site.v1.CompleteRequest
-	(*CompareRequest)(nil),     // 11: cairn.site.v1.CompareRequest
-	(*CompareResponse)(nil),    // 12: cairn.site.v1.CompareResponse
-	(*Digest)(nil),             // 13: cairn.site.v1.Digest
-	(*metapb.BucketHome)(nil),  // 14: cairn.meta.v1.BucketHome
-	(*metapb.ObjectRow)(nil),   // 15: cairn.meta.v1.ObjectRow
-	(metapb.ReplicaOutcome)(0), // 16: cairn.meta.v1.ReplicaOutcome
-	(*metapb.PartRow)(nil),     // 17: cairn.meta.v1.PartRow
-	(*metapb.VersionPos)(nil),  // 18: cairn.meta.v1.VersionPos
+	(*Hello)(nil),              // 0: cairn.site.v1.Hello
+	(*BucketState)(nil),        // 1: cairn.site.v1.BucketState
+	(*StateRequest)(nil),       // 2: cairn.site.v1.StateRequest
+	(*Need)(nil),               // 3: cairn.site.v1.Need
+	(*Version)(nil),            // 4: cairn.site.v1.Version
+	(*PutRequest)(nil),         // 5: cairn.site.v1.PutRequest
+	(*PutResponse)(nil),        // 6: cairn.site.v1.PutResponse
+	(*Result)(nil),             // 7: cairn.site.v1.Result
+	(*PartRequest)(nil),        // 8: cairn.site.v1.PartRequest
+	(*CompleteRequest)(nil),    // 9: cairn.site.v1.CompleteRequest
+	(*CompareRequest)(nil),     // 10: cairn.site.v1.CompareRequest
+	(*CompareResponse)(nil),    // 11: cairn.site.v1.CompareResponse
+	(*Digest)(nil),             // 12: cairn.site.v1.Digest
+	(*metapb.BucketHome)(nil),  // 13: cairn.meta.v1.BucketHome
+	(*metapb.ObjectRow)(nil),   // 14: cairn.meta.v1.ObjectRow
+	(metapb.ReplicaOutcome)(0), // 15: cairn.meta.v1.ReplicaOutcome
+	(*metapb.PartRow)(nil),     // 16: cairn.meta.v1.PartRow
+	(*metapb.VersionPos)(nil),  // 17: cairn.meta.v1.VersionPos
 }
 var file_proto_sitepb_site_proto_depIdxs = []int32{
-	14, // 0: cairn.site.v1.Sender.home:type_name -> cairn.meta.v1.BucketHome
-	14, // 1: cairn.site.v1.BucketState.home:type_name -> cairn.meta.v1.BucketHome
-	0,  // 2: cairn.site.v1.StateRequest.sender:type_name -> cairn.site.v1.Sender
-	4,  // 3: cairn.site.v1.StateRequest.needs:type_name -> cairn.site.v1.Need
-	15, // 4: cairn.site.v1.Version.row:type_name -> cairn.meta.v1.ObjectRow
-	0,  // 5: cairn.site.v1.PutRequest.sender:type_name -> cairn.site.v1.Sender
-	5,  // 6: cairn.site.v1.PutRequest.versions:type_name -> cairn.site.v1.Version
-	2,  // 7: cairn.site.v1.PutResponse.state:type_name -> cairn.site.v1.BucketState
-	8,  // 8: cairn.site.v1.PutResponse.results:type_name -> cairn.site.v1.Result
-	16, // 9: cairn.site.v1.Result.outcome:type_name -> cairn.meta.v1.ReplicaOutcome
-	17, // 10: cairn.site.v1.PartRequest.part:type_name -> cairn.meta.v1.PartRow
-	5,  // 11: cairn.site.v1.CompleteRequest.version:type_name -> cairn.site.v1.Version
-	18, // 12: cairn.site.v1.CompareRequest.after:type_name -> cairn.meta.v1.VersionPos
-	18, // 13: cairn.site.v1.CompareRequest.through:type_name -> cairn.meta.v1.VersionPos
-	13, // 14: cairn.site.v1.CompareResponse.digests:type_name -> cairn.site.v1.Digest
-	15, // [15:15] is the sub-list for method output_type
-	15, // [15:15] is the sub-list for method input_type
-	15, // [15:15] is the sub-list for extension type_name
-	15, // [15:15] is the sub-list for extension extendee
-	0,  // [0:15] is the sub-list for field type_name
+	13, // 0: cairn.site.v1.BucketState.home:type_name -> cairn.meta.v1.BucketHome
+	3,  // 1: cairn.site.v1.StateRequest.needs:type_name -> cairn.site.v1.Need
+	14, // 2: cairn.site.v1.Version.row:type_name -> cairn.meta.v1.ObjectRow
+	4,  // 3: cairn.site.v1.PutRequest.versions:type_name -> cairn.site.v1.Version
+	1,  // 4: cairn.site.v1.PutResponse.state:type_name -> cairn.site.v1.BucketState
+	7,  // 5: cairn.site.v1.PutResponse.results:type_name -> cairn.site.v1.Result
+	15, // 6: cairn.site.v1.Result.outcome:type_name -> cairn.meta.v1.ReplicaOutcome
+	16, // 7: cairn.site.v1.PartRequest.part:type_name -> cairn.meta.v1.PartRow
+	4,  // 8: cairn.site.v1.CompleteRequest.version:type_name -> cairn.site.v1.Version
+	17, // 9: cairn.site.v1.CompareRequest.after:type_name -> cairn.meta.v1.VersionPos
+	17, // 10: cairn.site.v1.CompareRequest.through:type_name -> cairn.meta.v1.VersionPos
+	12, // 11: cairn.site.v1.CompareResponse.digests:type_name -> cairn.site.v1.Digest
+	12, // [12:12] is the sub-list for method output_type
+	12, // [12:12] is the sub-list for method input_type
+	12, // [12:12] is the sub-list for extension type_name
+	12, // [12:12] is the sub-list for extension extendee
+	0,  // [0:12] is the sub-list for field type_name
 }
 
 func init() { file_proto_sitepb_site_proto_init() }
@@ -1074,7 +996,7 @@ func file_proto_sitepb_site_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_proto_sitepb_site_proto_rawDesc), len(file_proto_sitepb_site_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   14,
+			NumMessages:   13,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -33,11 +33,9 @@ type peer struct {
 // Peer returns a bucket of another cairn store as a destination.
 func Peer(link *site.Link, bucket string) Destination { return peer{link, bucket} }
 
-func senderOf(src *Source) *sitepb.Sender { return &sitepb.Sender{Store: src.Store, Home: src.Home} }
-
 // Test implements Destination.
-func (p peer) Test(ctx context.Context, src *Source, rules []*metapb.ReplicationRule) (*sitepb.BucketState, error) {
-	in, out := &sitepb.StateRequest{Sender: senderOf(src)}, &sitepb.BucketState{}
+func (p peer) Test(ctx context.Context, _ *Source, rules []*metapb.ReplicationRule) (*sitepb.BucketState, error) {
+	in, out := &sitepb.StateRequest{}, &sitepb.BucketState{}
 	for _, r := range rules {
 		in.Needs = append(in.Needs, &sitepb.Need{Prefix: r.GetFilter().GetPrefix(), DeleteMarkers: r.GetDeleteMarkers(), VersionDeletes: r.GetVersionDeletes(), KmsKey: r.KmsKey})
 	}
@@ -99,14 +97,14 @@ func (p peer) Send(ctx context.Context, src *Source, changes []*Change) (state *
 		})
 	}
 	reads.Wait()
-	if state, err = p.put(ctx, src, all); err != nil {
+	if state, err = p.put(ctx, all); err != nil {
 		return nil, err
 	}
 	for _, t := range all {
 		if t.Err != nil || t.result.GetOutcome() != metapb.ReplicaOutcome_REPLICA_NEEDS_DATA {
 			continue
 		}
-		if err := p.sendData(ctx, src, t); err != nil {
+		if err := p.sendData(ctx, t); err != nil {
 			if own := (*site.StreamError)(nil); !errors.As(err, &own) {
 				return nil, err
 			}
@@ -134,10 +132,10 @@ func (t *transfer) read(ctx context.Context) {
 }
 
 // put sends the versions of the transfers, in as many calls as the size of their rows requires.
-func (p peer) put(ctx context.Context, src *Source, all []*transfer) (state *sitepb.BucketState, err error) {
+func (p peer) put(ctx context.Context, all []*transfer) (state *sitepb.BucketState, err error) {
 	all = slices.DeleteFunc(slices.Clone(all), func(t *transfer) bool { return t.v == nil || t.Err != nil })
 	for len(all) > 0 {
-		in, out := &sitepb.PutRequest{Sender: senderOf(src)}, &sitepb.PutResponse{}
+		in, out := &sitepb.PutRequest{}, &sitepb.PutResponse{}
 		call, size := &site.Call{Bucket: p.bucket, Name: sitepb.CallPut, In: in, Out: out}, 0
 		for _, t := range all {
 			if size += t.wire.SizeVT() + len(t.data); size > sitepb.BatchBytesMax-sitepb.StreamMessageBytesMax && len(in.Versions) > 0 {
@@ -169,7 +167,7 @@ func rejection(res *sitepb.Result, offered bool) error {
 }
 
 // sendData sends a version whose data the destination has asked for.
-func (p peer) sendData(ctx context.Context, src *Source, t *transfer) error {
+func (p peer) sendData(ctx context.Context, t *transfer) error {
 	if t.Err = t.v.Readable(); t.Err != nil {
 		return nil
 	}
@@ -178,14 +176,14 @@ func (p peer) sendData(ctx context.Context, src *Source, t *transfer) error {
 	}
 	if t.small() {
 		t.read(ctx)
-		_, err := p.put(ctx, src, []*transfer{t})
+		_, err := p.put(ctx, []*transfer{t})
 		t.data = nil
 		return err
 	}
 	t.wire.WithData = true
 	out, size := &sitepb.PutResponse{}, int64(t.v.Row.Size)
 	if err := p.link.Call(ctx, &site.Call{
-		Bucket: p.bucket, Name: sitepb.CallPut, In: &sitepb.PutRequest{Sender: senderOf(src), Versions: []*sitepb.Version{t.wire}}, Out: out,
+		Bucket: p.bucket, Name: sitepb.CallPut, In: &sitepb.PutRequest{Versions: []*sitepb.Version{t.wire}}, Out: out,
 		Size: size, Stream: func(w io.Writer) error { return t.v.Send(ctx, w, 0, size) },
 	}); err != nil {
 		return err
