@@ -189,6 +189,7 @@ func TestSiteCommands(t *testing.T) {
 		// A version that only the destination keeps is a difference, but no condition.
 		s.deleteVersion("0")
 		s.says(false, "cairn replication verify photos", "not-deleted")
+		s.says(false, "cairn replication verify photos", "exit code 3")
 		if all := s.status().Conditions; strings.Contains(fmt.Sprint(all), "replication") {
 			t.Errorf("a backup that keeps a deleted version: %+v", all)
 		}
@@ -211,6 +212,7 @@ func TestSiteCommands(t *testing.T) {
 		}
 		s.says(true, "cairn replication status", "INTERRUPTED")
 		s.says(false, "cairn replication verify", "cannot compare photos with east/photos: the site is unreachable")
+		s.says(false, "cairn replication verify", "exit code 1")
 		s.says(false, "cairn site test east", "unreachable")
 
 		// Another store takes the endpoint, with the same keys.

@@ -152,7 +152,7 @@ type replicationVerifyCmd struct {
 func (replicationVerifyCmd) Help() string {
 	return `Compares the metadata of every version, including the checksums of its data, and sends no objects. To check that the data on a site is intact, run 'cairn verify' there. cairn also compares the sites automatically once a month.
 
-The exit code is 0 if all are equal, and 1 if any differ or cannot be compared.`
+The exit code is 0 if all are equal, 3 if any differ, and 1 if any cannot be compared.`
 }
 
 // Run is called by kong.
@@ -183,7 +183,7 @@ func (v *replicationVerifyCmd) Run(ctx context.Context, d Deps) error {
 		return explainEvents(client, err)
 	}
 	if slices.ContainsFunc(reports, func(r *status.ReplicationReport) bool { return !r.Equal }) {
-		return &codedError{code: ExitFailed}
+		return &codedError{code: ExitProblems}
 	}
 	return nil
 }
