@@ -14,6 +14,7 @@ const pages = {
   traffic: ['Traffic', 'traffic', () => import('./traffic.js'), 'cairn:GetStatus'],
   alarms: ['Alarms', 'alarm', () => import('./alarms.js'), 'cairn:GetAlarms'],
   events: ['Events', 'events', () => import('./events.js'), 'cairn:GetEvents'],
+  replication: ['Replication', 'copy', () => import('./replication.js'), 'cairn:GetReplication'],
   users: ['Users', 'users', () => import('./users.js'), 'cairn:GetUsers'],
   b: ['', '', () => import('./objects.js')],
   settings: ['', '', () => import('./settings.js')],
