@@ -87,6 +87,7 @@ func formTests() map[string]formTest {
 			{"s3:ObjectRestore:*", "true", []string{"+notification Event=s3:ObjectRestore:*"}},
 			{"s3:LifecycleExpiration:*", "true", []string{"+notification Event=s3:LifecycleExpiration:*"}},
 			{"s3:LifecycleTransition", "true", []string{"+notification Event=s3:LifecycleTransition"}},
+			{"s3:Replication:*", "true", []string{"+notification Event=s3:Replication:*"}},
 			{"prefix", "c/", []string{"-notification Value=a/", "+notification Value=c/"}},
 			{"suffix", "", []string{"-notification Name=Suffix", "-notification Value=.jpg"}},
 		}, ""},
