@@ -87,7 +87,7 @@ func terraformReplicates(t *testing.T, c *s3.Client) {
 	} {
 		rule.ID, rule.Status, rule.Destination = aws.String("rule"), "Enabled", to
 		want := &types.ReplicationConfiguration{Role: aws.String("arn:aws:iam::111122223333:role/copier"), Rules: []types.ReplicationRule{rule}}
-		if _, err := c.PutBucketReplication(t.Context(), &s3.PutBucketReplicationInput{Bucket: bucket, ReplicationConfiguration: want, Token: aws.String("for object lock")}); err != nil {
+		if _, err := c.PutBucketReplication(t.Context(), &s3.PutBucketReplicationInput{Bucket: bucket, ReplicationConfiguration: want}); err != nil {
 			t.Fatal(err)
 		}
 		if got, err := c.GetBucketReplication(t.Context(), &s3.GetBucketReplicationInput{Bucket: bucket}); err != nil || !reflect.DeepEqual(got.ReplicationConfiguration, want) {
