@@ -230,7 +230,7 @@ func lacking(err error) string {
 	case !errs.Is(err, errs.AccessDenied) || !errors.As(err, &e):
 		return ""
 	case strings.HasPrefix(e.Op, "s3:Replicate"):
-		return "Access Denied: the site's user needs a policy that names " + e.Op + "; s3:* does not grant it"
+		return "Access Denied: the site's user needs " + e.Op + ". A policy must allow it by name, not as s3:*, and none may deny it"
 	case strings.Contains(e.Op, ":"):
 		return "Access Denied: the site's user needs the permission " + e.Op
 	}

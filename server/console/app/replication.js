@@ -2,7 +2,7 @@
 
 import { h, fill } from './dom.js';
 import { admin } from './api.js';
-import { badge, button, card, empty, every, oops, say, shown, table } from './ui.js';
+import { badge, button, card, empty, every, oops, say, shown } from './ui.js';
 import { bytes, count, ms, plural, rate, span, when } from './format.js';
 import { can, offer } from './rights.js';
 import { link } from './main.js';
@@ -66,9 +66,10 @@ function destination(r) {
 // listSites returns the registered sites, for users who can view them.
 async function listSites() {
   const sites = await can('cairn:GetSites') && await admin('GET', 'sites');
-  return sites?.length > 0 && card('Sites', table('Registered sites', ['Name', 'Kind', 'Endpoint', 'Bandwidth limit', 'Connection'], sites.map((s) => [
-    s.name, s.kind + (s.rejects?.length ? `, rejects ${s.rejects.join(', ')}` : ''), [s.endpoint, ' ', s.endpoint.startsWith('http:') && badge('no TLS', 'warn')],
-    s.bytes_per_second ? rate(s.bytes_per_second) : 'none', offer(button(`Test ${s.name}`, () => test(s.name).catch(oops), { small: true }), 'cairn:TestSite')])));
+  return sites?.length > 0 && card('Sites', h('ul', { class: 'plain-list' }, sites.map((s) => h('li', null,
+    h('div', null, h('strong', null, s.name), ' ', badge(s.kind), ' ', s.endpoint.startsWith('http:') && badge('no TLS', 'warn'), h('br'),
+      h('small', { class: 'quiet' }, s.endpoint, s.bytes_per_second > 0 && ` · at most ${rate(s.bytes_per_second)}`, s.rejects?.length > 0 && ` · rejects ${s.rejects.join(', ')}`)),
+    offer(button(`Test ${s.name}`, () => test(s.name).catch(oops), { small: true }), 'cairn:TestSite')))));
 }
 
 async function test(name) {
