@@ -166,11 +166,11 @@ exit 1`)
 	for _, m := range []*machine{a, b} {
 		m.sh("not cairn cluster leave --yes; cairn cluster leave b1 --plan")
 	}
-	// With a name, it needs a confirmation: at a terminal, and in a script.
+	// With a name, it asks at a terminal. In a script, commands that are not yet released need --yes.
 	if out := a.sh("echo n | script -qec 'cairn cluster leave b1' /dev/null || true"); !strings.Contains(out, "Continue? [y/N]") || !strings.Contains(out, "nothing was changed") {
 		t.Errorf("at a terminal, answered with no:\n%s", out)
 	}
-	if out := a.sh("not cairn cluster leave b1"); !strings.Contains(out, "add --yes") {
+	if out := a.sh("not cairn site remove east"); !strings.Contains(out, "add --yes") {
 		t.Errorf("in a script:\n%s", out)
 	}
 	if out := a.sh("cairn status --all"); strings.Contains(out, "removing node") {

@@ -65,7 +65,16 @@ type planner interface {
 
 // yesFlag is in every remover.
 type yesFlag struct {
-	Yes bool `name:"yes" short:"y" env:"CAIRN_YES" help:"Do not ask for confirmation. Required in scripts."`
+	Yes bool `name:"yes" short:"y" env:"CAIRN_YES" help:"Do not ask for confirmation. Use it in scripts."`
+}
+
+// releasedWithoutYes returns the removers that were released before they had --yes. Scripts that run them must keep
+// working, so they only get a warning. Do not add to this list.
+func releasedWithoutYes() []string {
+	return []string{
+		"cluster leave", "cluster finalize", "drive replace", "drive retire", "recover", "restore metadata", "salvage release",
+		"user remove", "keys delete", "keys service remove", "events target add", "events target remove", "alarms tell",
+	}
 }
 
 // confirm asks the person at the terminal before a remover does its work. Without a terminal, it requires --yes or
@@ -91,6 +100,10 @@ func confirm(ctx context.Context, parsed *kong.Context, d Deps) error {
 	}
 	if d.Ask == nil {
 		fmt.Fprintln(d.Stderr, text)
+		if slices.Contains(releasedWithoutYes(), strings.TrimPrefix(selected.FullPath(), "cairn ")) {
+			fmt.Fprintln(d.Stderr, "Continuing without confirmation, because there is no terminal. To confirm in a script, add --yes.")
+			return nil
+		}
 		return usage(errors.New("cannot ask for confirmation without a terminal, so nothing was changed: add --yes, or set CAIRN_YES=true"))
 	}
 	fmt.Fprintf(d.Stderr, "%s\nContinue? [y/N] ", text)

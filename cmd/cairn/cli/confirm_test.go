@@ -42,7 +42,7 @@ func TestEffects(t *testing.T) {
 }
 
 // TestConfirm: on a terminal each remover tells what it does and does it only after a yes; a script needs --yes or
-// CAIRN_YES, with which it does not ask. What changes nothing never asks.
+// CAIRN_YES, except for the commands of released versions. What changes nothing never asks.
 func TestConfirm(t *testing.T) {
 	removing := map[string][]string{
 		"cluster leave": {"cluster leave b1", "cluster leave --zone b", "cluster leave b1 --lost"}, "cluster finalize": {"cluster finalize"}, "drive retire": {"drive retire b1:/mnt/disk1"},
@@ -92,11 +92,15 @@ func TestConfirm(t *testing.T) {
 					t.Errorf("%s, answered %q: done %v\n%s", line, no, did, errOut)
 				}
 			}
-			if did, errOut := try(line, "", false); did || !strings.Contains(errOut, "This ") || !strings.Contains(errOut, "add --yes") {
-				t.Errorf("%s in a script: done %v\n%s", line, did, errOut)
-			}
 			if strings.HasPrefix(line, "restore") { // needs a real backup from here on
+				if _, errOut := try(line, "", false); !strings.Contains(errOut, "Continuing without confirmation") {
+					t.Errorf("%s in a script:\n%s", line, errOut)
+				}
 				continue
+			}
+			released := !strings.HasPrefix(line, "site ") && !strings.HasPrefix(line, "replication ")
+			if did, errOut := try(line, "", false); did != released || !strings.Contains(errOut, "This ") || !strings.Contains(errOut, "add --yes") {
+				t.Errorf("%s in a script: done %v\n%s", line, did, errOut)
 			}
 			if did, errOut := try(line, "Yes\n", true); !did {
 				t.Errorf("%s, confirmed: not done\n%s", line, errOut)
