@@ -156,7 +156,7 @@ func completeRules(cfg, present *metapb.ReplicationConfig, sites []string) error
 		if i := slices.IndexFunc(before, func(r *metapb.ReplicationRule) bool { return r.Id == rule.Id }); i >= 0 && rule.VersionDeletes == nil {
 			rule.VersionDeletes = before[i].VersionDeletes
 			if rule.GetVersionDeletes() && len(rule.Filter.Tags) > 0 {
-				return badRule("The rule '%s' replicates deletes of versions, so it cannot have a Tag filter. Turn them off with 'cairn replication deletes' first.", clip(rule.Id))
+				return badRule("The rule '%s' replicates deletes of versions, so it cannot have a Tag filter. Turn them off with 'cairn replication deletes BUCKET off' first.", clip(rule.Id))
 			}
 		}
 		if rule.Site != "" {
@@ -169,7 +169,7 @@ func completeRules(cfg, present *metapb.ReplicationConfig, sites []string) error
 		case len(sites) == 1:
 			rule.Site = sites[0]
 		case len(sites) == 0:
-			return badRule("No site is registered. Register the site of the destination bucket with 'cairn site add'.")
+			return badRule("No site is registered. To register the site of the destination bucket, see 'cairn site add --help'.")
 		default:
 			return badRule("Several sites are registered. Write the destination as %s, with a name from 'cairn site list'.", replication.ARN("SITE", rule.Bucket))
 		}

@@ -73,7 +73,7 @@ func (s *Site) Check() error {
 	case s.Kind != Cairn && s.Kind != S3:
 		return invalid("the kind of a site is %s or %s", Cairn, S3)
 	case s.AllowUnencrypted && s.Kind != S3:
-		return invalid("a cairn site always encrypts encrypted objects: use --allow-unencrypted only with --kind s3")
+		return invalid("encrypted objects stay encrypted at a site of this kind: use --allow-unencrypted only with --kind s3")
 	case max(len(s.Endpoint), len(s.Region), len(s.AccessKey), len(s.SecretKey)) > textBytesMax || len(s.CA) > caBytesMax:
 		return invalid("endpoint, region and keys have at most %d bytes each, and the CA file at most %d", textBytesMax, caBytesMax)
 	case err != nil || u.Hostname() == "" || u.Scheme != "https" && u.Scheme != "http" || u.User != nil || strings.Trim(u.Path, "/") != "" || u.RawQuery != "" || u.Fragment != "":

@@ -145,7 +145,7 @@ func (r *ReplicationReport) Print(w io.Writer) {
 		{DiffersContent, "date, size, checksum or headers differ: run 'cairn verify' on both sites, and write the object again"},
 		{DiffersExtra, "only the destination has the version: replicate in the other direction, or delete it there"},
 		{DiffersDeleted, "the version was deleted at the destination, and is never sent again: delete it here, or copy it to a new version"},
-		{DiffersNotDeleted, "the version was deleted here: delete it at the destination, or run 'cairn replication deletes " + r.Bucket + " on' and then resync"},
+		{DiffersNotDeleted, fmt.Sprintf("the version was deleted here: delete it at the destination, or run 'cairn replication deletes %s on' and then resync", r.Bucket)},
 	} {
 		if kinds[advice[0]] {
 			fmt.Fprintf(w, "%s: %s.\n", advice[0], advice[1])

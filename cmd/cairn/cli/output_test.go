@@ -78,6 +78,22 @@ func (*all) NewUserPassword(context.Context, string) (string, error) { return "x
 func (*all) NewUserKey(context.Context, string) (admin.UserKey, error) {
 	return admin.UserKey{}, nil
 }
+func (*all) Sites(context.Context) ([]status.Site, error) { return nil, nil }
+func (*all) PutSite(context.Context, string, *admin.SiteSpec) (status.SiteTest, error) {
+	return status.SiteTest{}, nil
+}
+func (*all) TestSite(context.Context, string, string) (status.SiteTest, error) {
+	return status.SiteTest{}, nil
+}
+func (*all) RemoveSite(context.Context, string) error                          { return nil }
+func (*all) Replication(context.Context, string) ([]status.Replication, error) { return nil, nil }
+func (*all) AddReplication(context.Context, string, string, bool) error        { return nil }
+func (*all) ReplicateDeletes(context.Context, string, bool) error              { return nil }
+func (*all) Resync(context.Context, string, string) ([]string, error)          { return []string{"x/b"}, nil }
+func (*all) VerifyReplication(_ context.Context, _, _ string, fn func(admin.ComparisonLine)) error {
+	fn(admin.ComparisonLine{Report: &status.ReplicationReport{Differing: 1}})
+	return nil
+}
 func (*all) Homes(context.Context, string) (status.Homes, error) { return status.Homes{}, nil }
 func (*all) Failover(context.Context, status.Failover) (status.FailoverPlan, error) {
 	return status.FailoverPlan{}, nil
@@ -140,6 +156,9 @@ func TestFullDisk(t *testing.T) {
 	arguments := map[string][]string{ // by command; those without need none
 		"server": nil, "status": {}, "verify": {}, "cluster token": {}, "cluster split": {"2"}, "cluster leave": {"n2"}, "cluster finalize": {}, "cluster rotate-ca": {}, "recover": {}, "cluster pause": {}, "cluster resume": {}, "drive replace": {"n1:/mnt"}, "drive retire": {"n1:/mnt"},
 		"encrypt start": {"--bucket", "b"}, "encrypt stop": {"--all"}, "encrypt status": {},
+		"site add":  {"x", "--endpoint", "https://x.example.com", "--access-key", "KEY", "--secret-key-file", secretFile(t, "secret")},
+		"site list": {}, "site test": {"x"}, "site remove": {"x"}, "replication add": {"b", "x"}, "replication status": {},
+		"replication verify": {}, "replication resync": {"b"}, "replication deletes": {"b", "on"},
 		"replication home": {}, "replication mirror": {"x"}, "replication failover": {"--force"},
 		"lifecycle status": {}, "lifecycle simulate": {"b"}, "usage": {}, "inventory": {"b"}, "auth explain": {"ID"},
 		"user add": {"x", "--bucket", "b", "--read-only"}, "user list": {}, "user show": {"x"}, "user rotate": {"x"}, "user password": {"x"}, "user disable": {"x"}, "user enable": {"x"}, "user remove": {"x"}, "events target add": {"x", "log"}, "events target list": {},
