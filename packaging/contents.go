@@ -80,7 +80,8 @@ func archive(b build, dir string) error {
 	return os.WriteFile(filepath.Join(dir, name+".tar.gz"), out.Bytes(), 0o644)
 }
 
-// tar writes the files as root's and as old as the commit. A path that ends with a slash is a folder of user 65532, whom the image runs as.
+// tar writes the files as root's and as old as the commit. A path that ends with a slash is a folder of user 65532,
+// whom the image runs as.
 func (b build) tar(w interface{ Write([]byte) (int, error) }, files []file) error {
 	t := tar.NewWriter(w)
 	for _, f := range files {

@@ -59,7 +59,8 @@ func image(b build, dir string) error {
 	return b.imageArchive(img, filepath.Join(dir, "cairn-"+b.version+"-image-"+b.goarch+".tar"))
 }
 
-// imageArchive writes the image with two names. The library that made the image would write them in another order each time.
+// imageArchive writes the image with two names. The library that made the image would write them in another order each
+// time.
 func (b build) imageArchive(img v1.Image, path string) error {
 	refs := map[name.Reference]v1.Image{}
 	for _, tag := range []string{"latest", b.tag()} {
@@ -125,8 +126,8 @@ func imageConfig() v1.Config {
 	}
 }
 
-// certificates are Mozilla's roots, by which the server knows the public destinations of events. Roots that are trusted under a condition only
-// are left out, because a file cannot say the condition.
+// certificates are Mozilla's roots, by which the server knows the public destinations of events. Roots that are trusted
+// under a condition only are left out, because a file cannot say the condition.
 func certificates() []byte {
 	var out bytes.Buffer
 	for root := range bundle.Roots() {

@@ -13,7 +13,8 @@ import (
 	"sigs.k8s.io/yaml"
 )
 
-// TestManifests reads what kubectl would apply by Kubernetes' own types, which know every field; an unknown one is an error.
+// TestManifests reads what kubectl would apply by Kubernetes' own types, which know every field; an unknown one is an
+// error.
 func TestManifests(t *testing.T) {
 	text, err := render("kubernetes")
 	if err != nil {

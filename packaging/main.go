@@ -1,9 +1,11 @@
-// Command packaging makes the files of a release from the commit that is checked out: binaries, packages, images, checksums, and what is in them.
+// Command packaging makes the files of a release from the commit that is checked out: binaries, packages, images,
+// checksums, and what is in them.
 //
 //	make dist        or, in this folder:        go run . --out ../bin/dist
 //
-// The same commit, Go release and packaging/go.sum give the same bytes, wherever and whenever they are made. The version is the commit's tag
-// (v1.2.3), else one that names the commit and its time. It is a module of its own, so that its libraries are none of the server's.
+// The same commit, Go release and packaging/go.sum give the same bytes, wherever and whenever they are made. The
+// version is the commit's tag (v1.2.3), else one that names the commit and its time. It is a module of its own, so that
+// its libraries are none of the server's.
 package main
 
 import (

@@ -134,7 +134,8 @@ func compile(ctx context.Context, tree, work, goos, goarch string) (build, error
 	return b, nil
 }
 
-// toolchain returns the release of Go that go.mod names. A release is built with it, whatever Go this machine has: so the bytes are the same everywhere, and its security fixes are in them.
+// toolchain returns the release of Go that go.mod names. A release is built with it, whatever Go this machine has: so
+// the bytes are the same everywhere, and its security fixes are in them.
 func toolchain(tree string) (string, error) {
 	text, err := os.ReadFile(filepath.Join(tree, "go.mod"))
 	if err != nil {

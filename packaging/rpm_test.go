@@ -26,8 +26,8 @@ echo 'root:x:0:0::/:/bin/sh' >"$root/etc/passwd"
 echo 'root:x:0:' >"$root/etc/group"
 echo data >"$root/var/lib/cairn/kept"`
 
-// TestRpm installs, upgrades and removes the package of the Fedora family by rpm itself, in a root that has nothing else. The binary is none: what is under
-// test are files, rights and scripts.
+// TestRpm installs, upgrades and removes the package of the Fedora family by rpm itself, in a root that has nothing
+// else. The binary is none: what is under test are files, rights and scripts.
 func TestRpm(t *testing.T) {
 	if _, err := exec.LookPath("rpm"); err != nil || os.Geteuid() != 0 {
 		t.Fatal("this needs root, and rpm: test/tools.sh install")

@@ -99,8 +99,9 @@ func (q *request) serve() (*response, error) {
 	return nil, q.inOrder(err)
 }
 
-// inOrder returns what a request is rejected for if it has several faults: err is the one that was found. As AWS does, it reports a bucket that does not exist first, then missing
-// permissions, and only then what is wrong with headers, parameters and the body. The check is made only for faulty requests, so that the others do not pay for it.
+// inOrder returns what a request is rejected for if it has several faults: err is the one that was found. As AWS does,
+// it reports a bucket that does not exist first, then missing permissions, and only then what is wrong with headers,
+// parameters and the body. The check is made only for faulty requests, so that the others do not pay for it.
 func (q *request) inOrder(err error) error {
 	switch e := s3err.From(err); {
 	case !validBucketName(q.bucket) || q.op.scope == control || q.op.name == "CreateBucket":
@@ -429,7 +430,8 @@ func (q *request) describe(err error) *s3err.Error {
 	return &e
 }
 
-// failedCondition names the condition that did not hold, as AWS does. If the request has several, it is the first that is checked.
+// failedCondition names the condition that did not hold, as AWS does. If the request has several, it is the first that
+// is checked.
 func (q *request) failedCondition() string {
 	for _, name := range [...]string{"If-Match", "If-Unmodified-Since", "If-None-Match", "x-amz-copy-source-If-Match", "x-amz-copy-source-If-Unmodified-Since", "x-amz-copy-source-If-None-Match",
 		"x-amz-copy-source-If-Modified-Since"} {

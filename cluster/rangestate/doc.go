@@ -137,8 +137,8 @@
 // version follows from the queue, and sending never rewrites the version. The queues are separate from the outbox of
 // events, which drops old rows and is delivered in order: entries must never be dropped, and need no order.
 //
-// A full queue takes no entry, but records from which sequence a walk has to look for changes. The child of a split gets
-// such a walk for all that its parent has not sent yet. Lifecycle rules do not remove a version that a destination
+// A full queue takes no entry, but records from which sequence a walk has to look for changes. The child of a split
+// gets such a walk for all that its parent has not sent yet. Lifecycle rules do not remove a version that a destination
 // still waits for, and a bucket is not deleted before its queues are empty.
 //
 // PutReplica merges a version from another site. Sites converge because the result does not depend on the order or the

@@ -19,9 +19,9 @@ const pointsMax = 1024
 // rowCost is the weight of a row in addition to its bytes when the middle of a range is determined.
 const rowCost = 64
 
-// Measure counts the permanent rows of a range (versions, tombstones, uploads and parts) and their bytes, and determines the middle
-// of the range. It processes a number of rows at a time. Each Step reads the current state, so the counts are
-// approximate if the range is being written to. The zero value is ready to use.
+// Measure counts the permanent rows of a range (versions, tombstones, uploads and parts) and their bytes, and
+// determines the middle of the range. It processes a number of rows at a time. Each Step reads the current state, so
+// the counts are approximate if the range is being written to. The zero value is ready to use.
 type Measure struct {
 	Rows  int64
 	Bytes int64 // of keys and values, before compression

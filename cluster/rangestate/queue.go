@@ -222,8 +222,8 @@ func (m *Machine) drained(b *metapb.BucketRow) (bool, error) {
 }
 
 // handQueuesOn gives the child of a split a queue for each destination of its buckets. The bounds are already those
-// after the split. Entries cannot move, because there may be a million. The parent keeps them, and the child gets a walk
-// that finds their versions again. So the child alone knows which of its versions have arrived.
+// after the split. Entries cannot move, because there may be a million. The parent keeps them, and the child gets a
+// walk that finds their versions again. So the child alone knows which of its versions have arrived.
 func (m *Machine) handQueuesOn(child cluster.GroupID, childBounds bounds) error {
 	if err := m.flushQueues(); err != nil {
 		return err

@@ -40,8 +40,8 @@ func firstEntry(r pebble.Reader, group cluster.GroupID, id queueID, sub byte, fr
 	return seq, first, err
 }
 
-// firstEntries returns the lowest sequence of all entries of a queue, and the earliest time of its first waiting and its
-// first failed entry. Both are 0 if the queue is empty.
+// firstEntries returns the lowest sequence of all entries of a queue, and the earliest time of its first waiting and
+// its first failed entry. Both are 0 if the queue is empty.
 func firstEntries(r pebble.Reader, group cluster.GroupID, id queueID, q *metapb.QueueRow) (seq uint64, ms int64, err error) {
 	for _, part := range []struct {
 		sub     byte

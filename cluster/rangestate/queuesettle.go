@@ -117,8 +117,8 @@ func (m *Machine) entryFailed(id queueID, q *metapb.QueueRow, f *metapb.FailedEn
 	return m.tellEntry(notification.ReplicationFailed, id, e, res)
 }
 
-// entryLate marks an entry if it has missed the threshold of its own rule. The sender does not know that rule, and names
-// the entry at each threshold that the destination's rules have.
+// entryLate marks an entry if it has missed the threshold of its own rule. The sender does not know that rule, and
+// names the entry at each threshold that the destination's rules have.
 func (m *Machine) entryLate(id queueID, seq uint64, res *metapb.RangeResult) error {
 	e, _, err := m.entry(id, seq)
 	if err != nil || e == nil || e.Late {

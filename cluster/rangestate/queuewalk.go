@@ -13,8 +13,8 @@ import (
 // EntriesMax is the maximum number of entries or versions in one command on a replication queue.
 const EntriesMax = 1000
 
-// requestWalk makes sure that a complete pass begins from now on that selects at least what want selects. sinceMS is the
-// range time of the oldest change that it may have to send.
+// requestWalk makes sure that a complete pass begins from now on that selects at least what want selects. sinceMS is
+// the range time of the oldest change that it may have to send.
 func (m *Machine) requestWalk(q *metapb.QueueRow, want *metapb.ReplicationWalk, sinceMS int64) {
 	id := m.nextSeq()
 	if q.Walk == nil {
@@ -30,8 +30,8 @@ func (m *Machine) requestWalk(q *metapb.QueueRow, want *metapb.ReplicationWalk, 
 	m.queued = true
 }
 
-// WalkSelects reports whether the walk of a queue has to send a row, unless the destination has it. rule is the result of
-// replication.RuleFor.
+// WalkSelects reports whether the walk of a queue has to send a row, unless the destination has it. rule is the result
+// of replication.RuleFor.
 func WalkSelects(q *metapb.QueueRow, rule *metapb.ReplicationRule, row *metapb.ObjectRow) bool {
 	w := q.GetWalk()
 	if w == nil || rule == nil {

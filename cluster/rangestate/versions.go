@@ -10,8 +10,8 @@ import (
 	"cairn/storage"
 )
 
-// Versions returns a page of a bucket's versions, delete markers and tombstones in this range, at one point in time. The
-// key of q.After, or the start of the bucket, must be within the bounds.
+// Versions returns a page of a bucket's versions, delete markers and tombstones in this range, at one point in time.
+// The key of q.After, or the start of the bucket, must be within the bounds.
 func (v *View) Versions(q *metapb.VersionsQuery) (page *metapb.VersionsPage, err error) {
 	bucket := storage.BucketID(q.GetBucket())
 	if _, err := v.at(bucket, storage.Key(q.GetAfter().GetKey())); err != nil {

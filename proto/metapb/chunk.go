@@ -1,13 +1,14 @@
 package metapb
 
-// Shapes of encrypted bytes, see package crypt. A chunk ends between two segments unless its stream ends there: chunks are cut at stripes, which
-// have a multiple of 64 KiB.
+// Shapes of encrypted bytes, see package crypt. A chunk ends between two segments unless its stream ends there: chunks
+// are cut at stripes, which have a multiple of 64 KiB.
 const (
 	SegmentBytes = 16 << 10 // stored bytes of each segment, its tag included; the last one of a stream may have less
 	TagBytes     = 16
 	segmentOpen  = SegmentBytes - TagBytes
-	// SpareBytes is what a spare of the data key takes, in the clear, of the first segment of a stream that has one. It is a multiple of MD5's blocks, so that
-	// the pieces in which a body is encrypted are, too: else the hashes of several bodies can't be computed side by side.
+	// SpareBytes is what a spare of the data key takes, in the clear, of the first segment of a stream that has one. It is
+	// a multiple of MD5's blocks, so that the pieces in which a body is encrypted are, too: else the hashes of several
+	// bodies can't be computed side by side.
 	SpareBytes = 128
 )
 
@@ -51,7 +52,8 @@ func (x *ChunkRef) ObjectBytes() uint64 {
 	return x.CodedBytes()
 }
 
-// AsStored refers to the bytes as they are stored, whatever they mean: whoever reads or copies them so needs neither key nor decoder.
+// AsStored refers to the bytes as they are stored, whatever they mean: whoever reads or copies them so needs neither
+// key nor decoder.
 func (x *ChunkRef) AsStored() *ChunkRef {
 	return &ChunkRef{Id: x.Id, Pg: x.Pg, Epoch: x.Epoch, K: x.K, M: x.M, StripeBytes: x.StripeBytes, Length: x.Length, Missing: x.Missing}
 }

@@ -66,8 +66,8 @@ func (s *Store) authorize(ctx context.Context, acct Account, b *Bucket, key stor
 }
 
 // namedAs returns policy.Request.Named for an action. A replica can have any date, tags and lock, and no Deny of
-// s3:PutObject or s3:PutObjectLegalHold stops it. At AWS, only S3 itself writes replicas, so policies that allow s3:* and
-// deny such actions are common. They must not give their users a way around the Deny.
+// s3:PutObject or s3:PutObjectLegalHold stops it. At AWS, only S3 itself writes replicas, so policies that allow s3:*
+// and deny such actions are common. They must not give their users a way around the Deny.
 func namedAs(action string) string {
 	if strings.HasPrefix(action, "s3:Replicate") {
 		return "s3:replicate"

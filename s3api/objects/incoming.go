@@ -18,8 +18,8 @@ import (
 	"cairn/storage/errs"
 )
 
-// toReplicate returns the account with the request to store a row from another site. A permanent deletion also needs the
-// usual permission for that. So a site that is only a backup can refuse to delete anything.
+// toReplicate returns the account with the request to store a row from another site. A permanent deletion also needs
+// the usual permission for that. So a site that is only a backup can refuse to delete anything.
 func (a Account) toReplicate(row *metapb.ObjectRow) Account {
 	a.Request.Action, a.Request.Also = "s3:ReplicateObject", nil
 	switch {
@@ -68,7 +68,8 @@ func (s *Store) withReplica(ctx context.Context, acct Account, bucket string, v 
 	})
 }
 
-// mayReplaceNull returns AccessDenied if a null version would replace another one, and the caller may not delete versions.
+// mayReplaceNull returns AccessDenied if a null version would replace another one, and the caller may not delete
+// versions.
 func (s *Store) mayReplaceNull(ctx context.Context, acct Account, b Bucket, key storage.Key, row *metapb.ObjectRow) error {
 	if !row.NullVersion || row.RemovedMs != 0 {
 		return nil
@@ -86,8 +87,8 @@ func (s *Store) mayReplaceNull(ctx context.Context, acct Account, b Bucket, key 
 	return s.authorize(ctx, acct.toDelete(&DeleteItem{VersionID: "null"}), &b, key)
 }
 
-// replicaEncryption returns the encryption that a version from another site asks for. A version that is encrypted at its
-// source is always encrypted here.
+// replicaEncryption returns the encryption that a version from another site asks for. A version that is encrypted at
+// its source is always encrypted here.
 func replicaEncryption(acct Account, b *Bucket, v *sitepb.Version) *EncryptionInput {
 	switch enc := v.Row.GetAttributes().GetEncryption(); {
 	case enc.GetMode() == metapb.Encryption_SSE_KMS:

@@ -15,8 +15,8 @@ import (
 // replicaUploadsMax is how many uploads of a key are searched for an interrupted transfer.
 const replicaUploadsMax = 1000
 
-// replicaUpload adds the upload for a multipart object from another site to out. The upload has the nonce of the version,
-// so a later attempt finds it and continues with the missing parts.
+// replicaUpload adds the upload for a multipart object from another site to out. The upload has the nonce of the
+// version, so a later attempt finds it and continues with the missing parts.
 func (s *Store) replicaUpload(ctx context.Context, acct Account, b Bucket, v *sitepb.Version, row *metapb.ObjectRow, out *sitepb.Result) error {
 	key := storage.Key(v.Key)
 	id := storage.UploadID{Nonce: row.Nonce}

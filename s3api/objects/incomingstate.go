@@ -26,8 +26,8 @@ func (s *Store) Hello() *sitepb.Hello {
 	return &sitepb.Hello{Store: s.cfg.Meta.StoreID(), TimeMs: s.cfg.Meta.NowMS(), Format: s.cfg.Meta.CommandVersion()}
 }
 
-// ReplicaState describes a bucket to another site. It returns AccessDenied unless the caller is allowed to send all that
-// needs names. There must be at least one.
+// ReplicaState describes a bucket to another site. It returns AccessDenied unless the caller is allowed to send all
+// that needs names. There must be at least one.
 func (s *Store) ReplicaState(ctx context.Context, acct Account, bucket string, needs []*sitepb.Need) (*sitepb.BucketState, error) {
 	if err := s.takesReplicas(bucket); err != nil {
 		return nil, err

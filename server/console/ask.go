@@ -55,7 +55,8 @@ func (c *console) deliver(w http.ResponseWriter, from *http.Request, ask *sigv4.
 // passed lists the headers, besides x-amz-*, that S3 uses.
 var passed = [...]string{"Content-Type", "Content-Md5", "Content-Encoding", "Content-Disposition", "Content-Language", "Range", "If-Match", "If-None-Match", "User-Agent"}
 
-// cacheHeader is the Cache-Control of an object. Browsers add a Cache-Control of their own to requests, which S3 would store with the object.
+// cacheHeader is the Cache-Control of an object. Browsers add a Cache-Control of their own to requests, which S3 would
+// store with the object.
 const cacheHeader = "X-Cairn-Cache-Control"
 
 func headersOf(r *http.Request) http.Header {
@@ -120,10 +121,12 @@ func (c *console) admin(w http.ResponseWriter, r *http.Request, p *Person) {
 	c.cfg.Admin.ServeHTTP(&answerOnly{ResponseWriter: w}, to)
 }
 
-// noneHeader requests a 204 with the same header instead of a 404 or 501. A bucket without a website is no error, but browsers log one for each 404.
+// noneHeader requests a 204 with the same header instead of a 404 or 501. A bucket without a website is no error, but
+// browsers log one for each 404.
 const noneHeader = "X-Cairn-None"
 
-// answerOnly is a response for the console's scripts. Whatever its headers are, a browser neither shows nor runs it, and does not ask for a password.
+// answerOnly is a response for the console's scripts. Whatever its headers are, a browser neither shows nor runs it,
+// and does not ask for a password.
 type answerOnly struct {
 	http.ResponseWriter
 	none, silent bool
@@ -155,7 +158,8 @@ func (a *answerOnly) Write(p []byte) (int, error) {
 	return a.ResponseWriter.Write(p)
 }
 
-// inFrame lets the page read why a form was rejected. The browser loads the response into a hidden frame of the page, unless it is a download.
+// inFrame lets the page read why a form was rejected. The browser loads the response into a hidden frame of the page,
+// unless it is a download.
 func inFrame(next http.HandlerFunc) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) { next(&framed{w}, r) }
 }
@@ -173,7 +177,8 @@ func (f *framed) WriteHeader(status int) {
 	f.ResponseWriter.WriteHeader(status)
 }
 
-// kept is a response of S3 that this package reads itself: a small document, or an object that is written elsewhere. Its headers are valid only until the request ends, so read them in to.
+// kept is a response of S3 that this package reads itself: a small document, or an object that is written elsewhere.
+// Its headers are valid only until the request ends, so read them in to.
 type kept struct {
 	header http.Header
 	status int

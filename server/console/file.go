@@ -9,8 +9,9 @@ import (
 	"cairn/s3api/sigv4"
 )
 
-// shown returns the types as which objects can be shown. None runs scripts at the console's origin: types that could are shown in a sandbox without scripts and without an origin.
-// The type of the object itself does not matter, because the page requests one of these.
+// shown returns the types as which objects can be shown. None runs scripts at the console's origin: types that could
+// are shown in a sandbox without scripts and without an origin. The type of the object itself does not matter, because
+// the page requests one of these.
 func shown() []string {
 	return []string{
 		"image/png", "image/jpeg", "image/gif", "image/webp", "image/avif", "image/bmp", "image/x-icon", "image/svg+xml",

@@ -6,7 +6,8 @@ import (
 	"testing"
 )
 
-// TestOnlyChangesWrite: a form that changes something that exists uses changeForm of changes.js, which writes only what the user changed. These are all places that write in another way, and why.
+// TestOnlyChangesWrite: a form that changes something that exists uses changeForm of changes.js, which writes only what
+// the user changed. These are all places that write in another way, and why.
 func TestOnlyChangesWrite(t *testing.T) {
 	allowed := map[string]int{
 		"/app/changes.js":  2,

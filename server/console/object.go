@@ -20,8 +20,9 @@ import (
 	"cairn/s3api/sigv4"
 )
 
-// S3 has no call that renames an object or changes its headers: both are copies, and a copy keeps only what the request repeats. The functions of this file repeat everything, so
-// that a copy differs from its source only in what the user changed.
+// S3 has no call that renames an object or changes its headers: both are copies, and a copy keeps only what the request
+// repeats. The functions of this file repeat everything, so that a copy differs from its source only in what the user
+// changed.
 
 // Object describes what an object has in addition to its data.
 type Object struct {
@@ -69,7 +70,8 @@ type session struct {
 	p    *Person
 }
 
-// response is what S3 responds to a session. The headers are a copy: those of the handler change as soon as it has returned.
+// response is what S3 responds to a session. The headers are a copy: those of the handler change as soon as it has
+// returned.
 type response struct {
 	status int
 	header http.Header // by canonical names
@@ -262,7 +264,8 @@ func (s *session) copy(head http.Header, c Copy, h http.Header) error {
 	return err
 }
 
-// create sends a request that creates an object with the headers h. S3 rejects a retention that is over: then the copy has none.
+// create sends a request that creates an object with the headers h. S3 rejects a retention that is over: then the copy
+// has none.
 func (s *session) create(method string, c Copy, query string, h http.Header) (*response, error) {
 	k, err := s.ask(method, c.Bucket, c.To, query, h, "")
 	if refused := (s3Failure{}); errors.As(err, &refused) && strings.Contains(refused.body.String(), "<ArgumentName>"+strings.ToLower(retainUntil)+"<") {
@@ -310,7 +313,8 @@ func (s *session) grants(c Copy, h http.Header) error {
 	return nil
 }
 
-// copyParts copies an object that is too large for one request. The new object gets its tags from here, because S3 copies them only in one request.
+// copyParts copies an object that is too large for one request. The new object gets its tags from here, because S3
+// copies them only in one request.
 func (s *session) copyParts(size int64, c Copy, h, source http.Header) (err error) {
 	conditions := http.Header{}
 	for _, name := range []string{"If-Match", "If-None-Match"} {

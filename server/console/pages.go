@@ -17,8 +17,8 @@ import (
 //go:embed app
 var app embed.FS
 
-// policy limits the pages to their own server and forbids other pages to frame them. Scripts can still set styles, which browsers do not count as inline styles. The only code that turns text into a
-// document is the XML parser.
+// policy limits the pages to their own server and forbids other pages to frame them. Scripts can still set styles,
+// which browsers do not count as inline styles. The only code that turns text into a document is the XML parser.
 const policy = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self' data: blob:; media-src 'self'; connect-src 'self'; frame-src 'self'; " +
 	"form-action 'self'; base-uri 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'; trusted-types xml"
 
@@ -28,16 +28,17 @@ type page struct {
 	text, small []byte
 }
 
-// pages are all files by their paths. The first page links to the others with a mark that changes when any of them does (app/MARK/main.js). So browsers cache them permanently and request only the
-// first page again. Without a mark, or with that of another software version, which an open tab or another node may have, the current file is returned.
+// pages are all files by their paths. The first page links to the others with a mark that changes when any of them does
+// (app/MARK/main.js). So browsers cache them permanently and request only the first page again. Without a mark, or with
+// that of another software version, which an open tab or another node may have, the current file is returned.
 type pages struct {
 	files map[string]*page
 	first map[look]*page
 	mark  string
 }
 
-// look is what differs between first pages, so that the browser shows the right one before any script has loaded. Scripts set cookies for it. They are only hints: the server checks the session at
-// each request.
+// look is what differs between first pages, so that the browser shows the right one before any script has loaded.
+// Scripts set cookies for it. They are only hints: the server checks the session at each request.
 type look struct {
 	theme string
 	known bool // the sign-in form is hidden
@@ -52,7 +53,8 @@ func lookOf(r *http.Request) (l look) {
 	return l
 }
 
-// newPages reads and compresses the files. The first page contains the logins, so that signing in needs no more requests.
+// newPages reads and compresses the files. The first page contains the logins, so that signing in needs no more
+// requests.
 func newPages(logins []string) (*pages, error) {
 	texts := map[string][]byte{}
 	sum := sha256.New()

@@ -9,11 +9,13 @@ import (
 	"cairn/s3api/iam"
 )
 
-// Rights knows what users are allowed to do. The pages ask it what to offer. The store still decides about every request.
+// Rights knows what users are allowed to do. The pages ask it what to offer. The store still decides about every
+// request.
 type Rights interface {
 	// Allowed reports for each question whether the caller is allowed to do that.
 	Allowed(ctx context.Context, by Caller, questions []Question) ([]bool, error)
-	// Access returns what the caller can open or, if as is not "", another user. AccessDenied: the caller can't view the permissions of others. NotFound: there is no such user.
+	// Access returns what the caller can open or, if as is not "", another user. AccessDenied: the caller can't view the
+	// permissions of others. NotFound: there is no such user.
 	Access(ctx context.Context, by Caller, as string) (Access, error)
 }
 
@@ -93,7 +95,8 @@ func (c *console) access(w http.ResponseWriter, r *http.Request, p *Person) {
 	answer(w, http.StatusOK, out)
 }
 
-// policy returns the policy that gives access to a bucket or to one folder in it. The page attaches it to a user through IAM, which checks the administrator's own permissions.
+// policy returns the policy that gives access to a bucket or to one folder in it. The page attaches it to a user
+// through IAM, which checks the administrator's own permissions.
 func (c *console) policy(w http.ResponseWriter, r *http.Request, _ *Person) {
 	q := r.URL.Query()
 	bucket, prefix := q.Get("bucket"), q.Get("prefix")

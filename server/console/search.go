@@ -133,7 +133,8 @@ func (s *wanted) folders(folder string, out []found) []found {
 	return out
 }
 
-// searchHere searches the first entries of the folder itself. Its subfolders can have a million names that come before them.
+// searchHere searches the first entries of the folder itself. Its subfolders can have a million names that come before
+// them.
 func (c *console) searchHere(r *http.Request, p *Person, bucket string, s *wanted) (line searchLine, err error) {
 	l, err := c.patientPage(r.Context(), r, p, &kept{}, bucket, currentOnly+"&delimiter=%2F&prefix="+sigv4.EscapeQuery(s.prefix), "")
 	for i := range l.entries {

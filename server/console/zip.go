@@ -117,7 +117,8 @@ func (c *console) zipChosen(w http.ResponseWriter, r *http.Request, p *Person) {
 	})
 }
 
-// archive is a ZIP archive that is created while it is sent. At any time, only one page of a listing and one piece of an object are in memory.
+// archive is a ZIP archive that is created while it is sent. At any time, only one page of a listing and one piece of
+// an object are in memory.
 type archive struct {
 	*console
 	from   *http.Request
@@ -127,7 +128,8 @@ type archive struct {
 	names  entryNames
 }
 
-// sendZip responds with an archive that is named after a folder. If an object cannot be read to its end, the connection is closed, so that no browser saves an incomplete archive as complete.
+// sendZip responds with an archive that is named after a folder. If an object cannot be read to its end, the connection
+// is closed, so that no browser saves an incomplete archive as complete.
 func (c *console) sendZip(w http.ResponseWriter, r *http.Request, p *Person, bucket, folder string, fill func(*archive) error) {
 	name := fileName(folder)
 	if folder == "" {
@@ -211,7 +213,8 @@ func (c *console) list(r *http.Request, p *Person, bucket, prefix, token string)
 	return l, nil
 }
 
-// object adds an object, or a note that says why it cannot be read. A deleted object gets a note only if it was selected by name.
+// object adds an object, or a note that says why it cannot be read. A deleted object gets a note only if it was
+// selected by name.
 func (a *archive) object(key string, chosen bool) error {
 	ctx, cancel := context.WithCancel(a.from.Context())
 	defer cancel()
@@ -256,7 +259,8 @@ func (a *archive) object(key string, chosen bool) error {
 	return nil
 }
 
-// ofThis reports whether an error concerns only one object or folder: it is archived, needs a key of the client, was deleted, or a policy denies access. Others can still be read then.
+// ofThis reports whether an error concerns only one object or folder: it is archived, needs a key of the client, was
+// deleted, or a policy denies access. Others can still be read then.
 func (e *refusedByS3) ofThis() bool {
 	switch e.Code {
 	case "ExpiredToken", "InvalidToken", "InvalidAccessKeyId": // the session has ended
@@ -287,7 +291,8 @@ func (c *counter) Write(p []byte) (int, error) {
 	return n, err
 }
 
-// entryNames turns keys, which can contain anything, into file names. No name leads out of the directory in which the archive is unpacked, and no two names are equal.
+// entryNames turns keys, which can contain anything, into file names. No name leads out of the directory in which the
+// archive is unpacked, and no two names are equal.
 type entryNames struct {
 	cut   int             // bytes of the prefix that the names do not repeat
 	taken map[string]bool // names of files, and of folders with a slash at the end: entriesKnown at most
@@ -316,7 +321,8 @@ func (e *entryNames) of(key string) string {
 	return name
 }
 
-// free returns an unused name in a folder. Folders can be named again. But the keys a and a/b can both exist, while no file system has a file and a directory of the same name.
+// free returns an unused name in a folder. Folders can be named again. But the keys a and a/b can both exist, while no
+// file system has a file and a directory of the same name.
 func (e *entryNames) free(in, part string, folder bool) string {
 	ext := path.Ext(part)
 	if ext == part || len(ext) > 16 {

@@ -13,7 +13,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// disk is a file system of its own, in a file, as a disk of a server is: it can be mounted late, go to another slot, hang and die.
+// disk is a file system of its own, in a file, as a disk of a server is: it can be mounted late, go to another slot,
+// hang and die.
 type disk struct {
 	t     *testing.T
 	image string

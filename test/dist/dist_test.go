@@ -138,7 +138,8 @@ type machine struct {
 	id string
 }
 
-// boot gives systemd what it wants to be the first process of a container: a cgroup tree of its own that it may write to, and nothing of the host's.
+// boot gives systemd what it wants to be the first process of a container: a cgroup tree of its own that it may write
+// to, and nothing of the host's.
 func boot(t *testing.T, image string, more ...string) *machine {
 	t.Helper()
 	const start = `mount -o remount,rw /sys/fs/cgroup

@@ -151,8 +151,8 @@ func (p *pod) wantStatus(name string) {
 	}
 }
 
-// kubernetes runs the pods of the release's manifests, with their arguments, variables and volumes, in three zones: a first start, and one after
-// all were stopped.
+// kubernetes runs the pods of the release's manifests, with their arguments, variables and volumes, in three zones: a
+// first start, and one after all were stopped.
 func kubernetes(t *testing.T, release string) {
 	images, err := filepath.Glob(filepath.Join(release, "*-image-amd64.tar"))
 	if err != nil || len(images) != 1 {

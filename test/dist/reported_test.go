@@ -60,7 +60,8 @@ func (r *report) missing(ids []string) (missing []string) {
 	return missing
 }
 
-// differs says where status, metrics, the rules for Prometheus and readiness contradict the table of conditions; "": nowhere.
+// differs says where status, metrics, the rules for Prometheus and readiness contradict the table of conditions; "":
+// nowhere.
 func (r *report) differs() string {
 	ends := func(name string) bool { // the row's condition makes some node fail its readiness check
 		return slices.ContainsFunc(r.all, func(c status.Condition) bool { return c.Name == name })
@@ -185,7 +186,8 @@ func samplesIn(text string) (all []sample) {
 	return all
 }
 
-// firing evaluates an expression of the rules for Prometheus as far as these go: a comparison of the least or the greatest value of each group, or several of them.
+// firing evaluates an expression of the rules for Prometheus as far as these go: a comparison of the least or the
+// greatest value of each group, or several of them.
 func firing(expr string, all []sample) (bool, error) {
 	for part := range strings.SplitSeq(expr, " or ") {
 		m := ruleExpr.FindStringSubmatch(part)

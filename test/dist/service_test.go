@@ -124,7 +124,8 @@ func manual(t *testing.T, image, dir string) {
 	}
 }
 
-// nodes makes a cluster of two machines on which the package was installed and tried, with the commands and files of docs/cluster.md.
+// nodes makes a cluster of two machines on which the package was installed and tried, with the commands and files of
+// docs/cluster.md.
 func nodes(t *testing.T, image, dir string) {
 	const page = "cluster.md"
 	a, b := boot(t, image), boot(t, image)

@@ -28,9 +28,11 @@ import (
 	"cairn/test/torture"
 )
 
-// year is what happens to three servers, set up from the package as the manual says, until they are old: disks fail, appear late, slow down and are mixed up, a server crashes, is installed again,
-// moves to another machine and gets another address, a zone loses its power, keys are lost, the metadata comes from a backup, the software is replaced and the old one put back. Clients check every
-// response meanwhile. For each event the store reports what is wrong as the table of conditions says, and reports nothing once it is repaired.
+// year is what happens to three servers, set up from the package as the manual says, until they are old: disks fail,
+// appear late, slow down and are mixed up, a server crashes, is installed again, moves to another machine and gets
+// another address, a zone loses its power, keys are lost, the metadata comes from a backup, the software is replaced
+// and the old one put back. Clients check every response meanwhile. For each event the store reports what is wrong as
+// the table of conditions says, and reports nothing once it is repaired.
 //
 // CAIRN_YEAR=short has some of it, CAIRN_YEAR=long all.
 func year(t *testing.T, image, first, next string) {
@@ -317,7 +319,8 @@ func (y *years) troubled() string {
 	return r.differs()
 }
 
-// clients read and write through servers that say that they are ready, as a load balancer sends them there, until stop is called.
+// clients read and write through servers that say that they are ready, as a load balancer sends them there, until stop
+// is called.
 func (y *years) clients() (stop func()) {
 	ctx, cancel := context.WithCancel(context.Background())
 	var wg sync.WaitGroup

@@ -19,11 +19,6 @@ var wrap = flag.Bool("wrap", false, "wrap the comments that are too wide, in pla
 // commentWidthMax is the maximum number of characters of a line that contains only a comment. A tab counts as one.
 const commentWidthMax = 120
 
-// notWrapped returns the directories whose comments have not been wrapped yet.
-func notWrapped() []string {
-	return []string{"cluster/rangestate", "packaging", "proto/metapb", "s3api", "s3api/objects", "s3api/policy", "server/conditions", "server/console", "test/dist"}
-}
-
 // TestCommentWidth checks the comments of all Go files, including tests. Preformatted lines and directives may be
 // wider.
 func TestCommentWidth(t *testing.T) {
@@ -35,7 +30,7 @@ func TestCommentWidth(t *testing.T) {
 			return err
 		case d.IsDir() && rel != "." && (d.Name()[0] == '.' || d.Name() == "testdata"):
 			return filepath.SkipDir
-		case !strings.HasSuffix(path, ".go") || slices.Contains(notWrapped(), filepath.ToSlash(filepath.Dir(rel))):
+		case !strings.HasSuffix(path, ".go"):
 			return nil
 		}
 		files++
