@@ -75,7 +75,7 @@ torture: ## 15 minutes of clients while nodes and drives come, go and fail, as r
 
 .PHONY: sites
 sites: ## replication: two clusters with a bad link and killed leaders, random histories of sites, and each rule removed in turn (CI runs short versions)
-	CAIRN_SEEDS=$${CAIRN_SEEDS:-5} CAIRN_ROUNDS=$${CAIRN_ROUNDS:-3} $(GO) test -count=1 -timeout $(E2E_TIMEOUT) -v ./test/sites
+	CAIRN_SEEDS=$${CAIRN_SEEDS:-5} CAIRN_ROUNDS=$${CAIRN_ROUNDS:-3} $(GO) test -count=1 -timeout $(E2E_TIMEOUT) -v ./test/sites ./test/failover
 	$(GO) test -count=1 -run '^TestSitesConverge$$' ./cluster/rangestate -meshes 200
 	test/sites/rules.sh
 
