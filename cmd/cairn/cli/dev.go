@@ -72,6 +72,11 @@ func (c *devCmd) Run(ctx context.Context, d Deps) error {
 	if err != nil {
 		return usage(err)
 	}
+	if !exists(c.DataDir, config.CredentialsFile) {
+		if err := rejectOtherStores(c.DataDir, nil); err != nil {
+			return usage(err)
+		}
+	}
 	keys, created, err := config.EnsureCredentials(c.DataDir)
 	if err != nil {
 		return err

@@ -56,6 +56,13 @@ func (s *serverCmd) Run(ctx context.Context, d Deps) error {
 	if err := cfg.Complete(); err != nil {
 		return usage(err)
 	}
+	drives, err := cfg.DriveList()
+	if err != nil {
+		return err
+	}
+	if err := rejectOtherStores(cfg.DataDir, drives); err != nil {
+		return usage(err)
+	}
 	logger := newLogger(d.Stderr, &cfg)
 	restored, err := bringBackKeys(ctx, &cfg, logger)
 	if err != nil {
@@ -72,10 +79,6 @@ func (s *serverCmd) Run(ctx context.Context, d Deps) error {
 	cfg.RootAccessKey, cfg.RootSecretKey = keys.AccessKey, keys.SecretKey
 	if err := cfg.Validate(); err != nil { // the generated credentials against the accounts'
 		return usage(err)
-	}
-	drives, err := cfg.DriveList()
-	if err != nil {
-		return err
 	}
 	if len(restored) > 0 {
 		logger.Warn("restored missing key files from the drives", "directory", cfg.DataDir, "files", strings.Join(restored, ", "))
