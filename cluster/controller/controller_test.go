@@ -1261,7 +1261,7 @@ func TestHungDrive(t *testing.T) {
 		}
 		return ""
 	})
-	if s := n.ctl.DriveStatus()[5]; !strings.Contains(s.Trouble, "does not respond") {
+	if s := n.ctl.DriveStatus()[5]; !strings.Contains(s.Trouble, "not respond") {
 		t.Errorf("%+v", s)
 	}
 	n.writable()

@@ -106,6 +106,10 @@ func (p *tab) checkKeyboard(name string) {
 		p.t.Fatalf("%s: %v", name, err)
 	}
 	last := -1
+	// A page that only shows text has the focus behind all controls.
+	if err := p.run(`window.order.every((e) => e.compareDocumentPosition(document.activeElement) === Node.DOCUMENT_POSITION_FOLLOWING) ? window.order.length - 1 : -1`, &last); err != nil {
+		p.t.Fatalf("%s: %v", name, err)
+	}
 	for range min(len(want), 60) + 1 { // once it is the browser's own turn
 		for _, kind := range []string{"rawKeyDown", "keyUp"} {
 			p.do("Input.dispatchKeyEvent", map[string]any{"type": kind, "key": "Tab", "code": "Tab", "windowsVirtualKeyCode": 9})
