@@ -8,6 +8,7 @@ import (
 
 	"cairn/cluster"
 	"cairn/proto/metapb"
+	"cairn/storage"
 )
 
 // examined returns the problems that an Examiner finds in a group. It adds the differences of the counters to over,
@@ -103,6 +104,47 @@ func TestExamine(t *testing.T) {
 		if !traced[kind] {
 			t.Errorf("no missing row of the kind %s is noticed", kind)
 		}
+	}
+}
+
+// TestExamineReplication checks that the Examiner finds a damaged or missing row of a queue, and a damaged tombstone.
+func TestExamineReplication(t *testing.T) {
+	a, b := twoSites(t)
+	to := b.name + "/b"
+	a.write("failed")
+	a.at(testGroup, &metapb.SettleEntriesOp{Bucket: 1, Destination: to, Failed: []*metapb.FailedEntry{{Seq: a.entries(testGroup, to, false).Seqs[0], Error: "no"}}})
+	res := a.write("deleted")
+	a.on("deleted", a.deleteVersion(1, "deleted", storage.VersionID{Seq: storage.Seq(res.VersionSeq), Nonce: res.VersionNonce}))
+	problems := func(r pebble.Reader) int {
+		found, _ := examined(t, r, map[CounterOf]*metapb.CounterRow{}, testGroup)
+		return len(found)
+	}
+	if problems(a.db) > 0 {
+		t.Fatal("a problem is reported in a sound range")
+	}
+	tried := map[string]bool{}
+	for _, row := range dump(t, a.db) {
+		key, kind := []byte(row[0]), string(row[0][:1])
+		if kind == "G" {
+			kind += string(key[groupHeadLen-1])
+		}
+		if !slices.Contains([]string{"h", "Gf", "Gr", "Gw"}, kind) {
+			continue
+		}
+		tried[kind] = true
+		batch := a.db.NewIndexedBatch()
+		must(t, batch.Set(key, append([]byte{0xff}, row[1]...), nil))
+		if problems(batch) == 0 {
+			t.Errorf("a damaged row of the kind %s is not found", kind)
+		}
+		must(t, batch.Delete(key, nil))
+		if problems(batch) == 0 && kind != "h" { // nothing counts tombstones
+			t.Errorf("a missing row of the kind %s is not found", kind)
+		}
+		must(t, batch.Close())
+	}
+	if len(tried) != 4 {
+		t.Errorf("only these kinds were tried: %v", tried)
 	}
 }
 

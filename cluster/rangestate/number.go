@@ -20,11 +20,11 @@ func (m *Machine) numbered() bool { return m.format >= cluster.Format3 || m.cloc
 
 // nextVersion returns the Seq of a new version. It also dates changes of versions.
 func (m *Machine) nextVersion() uint64 {
+	seq := m.nextSeq() // in either case: see View.Seq
 	if !m.numbered() {
-		return m.nextSeq()
+		return seq
 	}
-	m.clock.Version = uint64(storage.VersionNumber(storage.Seq(max(m.clock.Version, m.clock.Seq)), m.now(), m.site))
-	m.clockDirty = true
+	m.clock.Version = uint64(storage.VersionNumber(storage.Seq(max(m.clock.Version, seq)), m.now(), m.site))
 	return m.clock.Version
 }
 

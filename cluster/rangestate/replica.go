@@ -296,6 +296,7 @@ func (m *Machine) place(b *metapb.BucketRow, key []byte, row *metapb.ObjectRow) 
 	if err != nil {
 		return err
 	}
+	m.nextSeq() // see View.Seq
 	isCurrent := row.NoncurrentMs == 0 && !row.DeleteMarker
 	switch c.Bytes += int64(row.Size); {
 	case isCurrent:

@@ -65,6 +65,29 @@ func TestNumbersAfterARestore(t *testing.T) {
 	}
 }
 
+// The splitter counts a range again when its sequence has advanced. So a range that only receives replicas splits, too.
+func TestNewRowsAdvanceTheSequence(t *testing.T) {
+	a, b := twoSites(t)
+	advances := func(what string, s *mSite, add func()) {
+		t.Helper()
+		before := s.view().Seq()
+		if add(); s.view().Seq() == before {
+			t.Errorf("%s does not advance the sequence", what)
+		}
+	}
+	advances("a version", b, func() { b.write("local") })
+	a.write("kept")
+	res := a.write("deleted")
+	a.on("deleted", a.deleteVersion(1, "deleted", storage.VersionID{Seq: storage.Seq(res.VersionSeq), Nonce: res.VersionNonce}))
+	rows := a.rows()
+	for _, r := range rows {
+		advances("the replica of "+string(r.Key), b, func() { b.receive(string(r.Key), r.Row) })
+	}
+	if len(rows) != 2 {
+		t.Errorf("%d rows", len(rows))
+	}
+}
+
 func TestLifecycleWaitsForReplication(t *testing.T) {
 	a, b := twoSites(t)
 	old := a.write("k")

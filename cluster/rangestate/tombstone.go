@@ -33,6 +33,7 @@ func (m *Machine) entomb(bucket uint64, key []byte, row *metapb.ObjectRow) error
 	if err := m.changed(b, key, tomb, false); err != nil {
 		return err
 	}
+	m.nextSeq() // see View.Seq
 	m.key = appendSeqRow(m.key[:0], kindRemoved, bucket, key, tomb.Seq)
 	return m.put(m.key, tomb)
 }
