@@ -311,9 +311,15 @@ func TestLastCopiesAreGivenUpOnWord(t *testing.T) {
 			return ""
 		})
 		for _, n := range lost {
-			if err := first.GiveUp(t.Context(), status.Party{Node: string(n.Name)}); err != nil {
-				t.Fatal(err)
-			}
+			await("its data is given up", func() string {
+				err := first.GiveUp(t.Context(), status.Party{Node: string(n.Name)})
+				if errs.Is(err, errs.Unavailable) && strings.Contains(err.Error(), "repeat the command") {
+					return err.Error()
+				} else if err != nil {
+					t.Fatal(err)
+				}
+				return ""
+			})
 		}
 		await("they are gone, and the rest is whole", func() string {
 			s := first.Status(t.Context())
