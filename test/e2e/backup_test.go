@@ -273,7 +273,7 @@ func TestClusterBackupAsTold(t *testing.T) {
 	first := c.all[0]
 	c.all[1].launch()
 	restore := exec.CommandContext(t.Context(), bin, append([]string{"restore", "metadata", "--from", filepath.Join(dir, "b1")}, first.flags()...)...)
-	if out, err := restore.CombinedOutput(); err == nil || !strings.Contains(string(out), "c1: no answer") || !strings.Contains(string(out), "--lost c1") {
+	if out, err := restore.CombinedOutput(); err == nil || !strings.Contains(string(out), "c1: unreachable") || !strings.Contains(string(out), "--lost c1") {
 		t.Errorf("without a node: %v: %s", err, out)
 	}
 	c.all[2].launch()
