@@ -62,8 +62,8 @@ func (v *View) readDescriptor() error {
 // TimeMS returns the range time in unix ms.
 func (v *View) TimeMS() int64 { return v.clock.TimeMs }
 
-// Seq returns the range's sequence. Every new version, tombstone and upload advances it, so the splitter can tell from it
-// how much the range may have grown.
+// Seq returns the range's sequence. Every new version, tombstone and upload advances it, so the splitter can tell from
+// it how much the range may have grown.
 func (v *View) Seq() storage.Seq { return storage.Seq(v.clock.Seq) }
 
 // Descriptor returns the range's descriptor.
