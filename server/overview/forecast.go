@@ -1,6 +1,7 @@
 package overview
 
 import (
+	"slices"
 	"time"
 )
 
@@ -51,8 +52,11 @@ func (f *forecast) rate() float64 {
 	}
 	last := f.seen[n-1]
 	since := last.at.Add(-max(forecastLeast, last.at.Sub(f.seen[0].at)/forecastPart))
-	from := f.seen[0]
-	for _, r := range f.seen[:n-1] {
+	// The start says little about the rest. Work can begin late, and the amount can jump while the plan settles. So the
+	// first interval with progress counts only while it is the only one.
+	first := min(max(0, slices.IndexFunc(f.seen, func(r reading) bool { return r.done > 0 })), n-2)
+	from := f.seen[first]
+	for _, r := range f.seen[first : n-1] {
 		if r.at.After(since) {
 			break
 		}

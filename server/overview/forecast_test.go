@@ -86,3 +86,16 @@ func TestForecastOfMoreWork(t *testing.T) {
 		t.Errorf("nothing has moved for a minute: %v", got)
 	}
 }
+
+// TestForecastIgnoresTheStart: neither a jump at the start nor a late start changes the estimate.
+func TestForecastIgnoresTheStart(t *testing.T) {
+	for _, lefts := range [][]float64{{100, 80, 72}, {100, 100, 100, 96, 88, 80, 72}} {
+		f, start := &forecast{}, time.Now()
+		for i, left := range lefts {
+			f.note(start.Add(time.Duration(i)*5*time.Second), left)
+		}
+		if got := f.eta().Round(time.Second); got != 45*time.Second {
+			t.Errorf("%v: %v", lefts, got)
+		}
+	}
+}

@@ -28,6 +28,7 @@ type MovesWatch struct {
 	mu struct {
 		sync.Mutex
 		told *MovesLook
+		at   time.Time // when told was determined
 	}
 }
 
@@ -51,6 +52,10 @@ const (
 	movesWait   = 4 * time.Second
 	evenShare   = 20 // planning how to balance drives takes one part in this many of the time
 )
+
+// evenEnd is how much longer balancing takes than its rate suggests, on average. Its last moves leave drives idle, and
+// its end shows only in the next step.
+const evenEnd = 6 * time.Second
 
 // MovesConfig is what a MovesWatch reads from the store.
 type MovesConfig struct {
@@ -88,14 +93,23 @@ func (w *MovesWatch) Step(ctx context.Context) (int64, bool, error) {
 func (w *MovesWatch) tell(l *MovesLook) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.mu.told = l
+	w.mu.told, w.mu.at = l, time.Now()
 }
 
-// Here returns what this node reports, or nil if another node does.
+// Here returns what this node reports, or nil if another node does. The remaining times count from now.
 func (w *MovesWatch) Here() *MovesLook {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return w.mu.told
+	if w.mu.told == nil {
+		return nil
+	}
+	l := *w.mu.told
+	l.Moves = slices.Clone(l.Moves)
+	for i := range l.Moves {
+		m := &l.Moves[i]
+		m.Seconds = max(m.Seconds-time.Since(w.mu.at).Seconds(), min(m.Seconds, 1)) // 0 would mean unknown
+	}
+	return &l
 }
 
 // work sums up one move.
@@ -361,7 +375,9 @@ func (w *MovesWatch) judge(all map[string]*work, sure bool, l *MovesLook) {
 			share := float64(m.Left) / m.cost // bytes per unit of cost
 			m.Rate, m.Done = f.rate()*share, int64(f.done()*share)
 		}
-		m.Seconds = f.eta().Seconds()
+		if m.Seconds = f.eta().Seconds(); m.Seconds > 0 && m.Kind == status.MoveEven {
+			m.Seconds += evenEnd.Seconds()
+		}
 		l.Moves = append(l.Moves, m.Move)
 	}
 	order := []string{status.MoveRepair, status.MoveLeave, status.MoveLift, status.MoveEven}
