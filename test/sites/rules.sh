@@ -39,7 +39,7 @@ without 'a time is complete only if all before it has arrived' $r TestSitesConve
 without 'a full queue starts a walk' $r TestSitesConverge $r/queue.go 'm.requestWalk(q, &metapb.ReplicationWalk{From: seq}, m.now())' ''
 without 'the child of a split inherits the walk' $r TestSitesConverge $r/queue.go 'm.requestWalk(its, q.Walk, s.OldestMs)' ''
 without 'the child of a split knows what has not arrived' $r TestSitesConverge $r/queue.go 'if first != 0 {' 'if first != 0 && false {'
-without 'versions that are too far ahead wait' $r TestSitesConverge $r/number.go '> m.now()+AheadMaxMS {' '> m.now()+AheadMaxMS && false {'
+without 'numbers that are too far ahead wait' $r TestSitesConverge $r/number.go 'Seq(n)) > m.now()+AheadMaxMS {' 'Seq(n)) > m.now()+AheadMaxMS && false {'
 without 'a restored site issues no number twice' $r TestNumbersAfterARestore $r/backup.go 'if clock.Version != 0 {' 'if false {'
 without 'only the home site accepts writes' $r TestClosedHome $r/home.go 'if !b.GetHome().GetClosed() {' 'if true {'
 without 'a removed rule sends nothing more' test/sites TestRemovalAtANodeThatIsCutOff server/replicate/sender.go 'site.WithGuard(d.ctx, d.holdLease)' 'site.WithGuard(d.ctx, func(context.Context) error { return nil })'
