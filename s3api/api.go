@@ -102,6 +102,8 @@ type Backend interface {
 	CORS(ctx context.Context, bucket string) ([]byte, error)
 	// Website is like CORS, for objects.WebsiteSetting.
 	Website(ctx context.Context, bucket string) ([]byte, error)
+	// ACLsEnabled reports whether ACLs take effect in the bucket, without any permission. Errors: NoSuchBucket.
+	ACLsEnabled(ctx context.Context, bucket string) (bool, error)
 
 	// Authorize returns AccessDenied if the account is not allowed to do what it requests with an object. The object need
 	// not exist. Other errors: NoSuchBucket.
@@ -206,6 +208,8 @@ type Config struct {
 	Failover Failover
 	// RemoteSites knows the destinations of replication rules; nil: PutBucketReplication is rejected.
 	RemoteSites RemoteSites
+	// MinIO enables the mode for programs that were written for MinIO; nil: cairn follows AWS.
+	MinIO *MinIO
 
 	// Refusals records requests that were denied; nil: they are not recorded.
 	Refusals *Refusals
@@ -270,6 +274,8 @@ func (c *Config) Validate() error {
 		return bad("Query", "needs Credentials")
 	case c.JSON != nil && c.Credentials == nil:
 		return bad("JSON", "needs Credentials")
+	case c.MinIO != nil && c.MinIO.Ready == nil:
+		return bad("MinIO", "needs Ready")
 	case c.ObjectOwnership != "" && !knownOwnership(c.ObjectOwnership):
 		return bad(c.ObjectOwnership, "an object ownership is BucketOwnerEnforced, BucketOwnerPreferred or ObjectWriter")
 	case c.RequestsMax < 0:

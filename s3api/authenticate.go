@@ -48,7 +48,7 @@ func (q *request) authenticate() error {
 	}
 	// Clients that do not know the region yet sign these requests for us-east-1.
 	if anyRegion := q.op.name == "GetBucketLocation" || q.op.name == "ListBuckets"; !anyRegion || a.Region != DefaultRegion {
-		if refusal := a.CheckScope(q.h.cfg.Region, "s3"); refusal != nil {
+		if refusal := a.CheckScope(q.h.regionFor(a.Region), "s3"); refusal != nil {
 			return signatureError(refusal)
 		}
 	}
@@ -120,7 +120,7 @@ func (q *request) authenticateForm(fields map[string]string) error {
 		return nil
 	}
 	q.told.auth = ByForm
-	if refusal := p.CheckScope(q.h.cfg.Region); refusal != nil {
+	if refusal := p.CheckScope(q.h.regionFor(p.Region())); refusal != nil {
 		return signatureError(refusal)
 	}
 	return q.identify(claim{accessKey: p.AccessKey, token: fields["x-amz-security-token"], service: "s3"}, func(secret string) *sigv4.Error { return q.h.verifier.CheckPolicy(&p, secret) })

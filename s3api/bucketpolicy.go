@@ -151,7 +151,7 @@ func (q *request) alsoAsks() (also []string) {
 	if q.op.name == "CreateBucket" && strings.EqualFold(q.hdr("X-Amz-Bucket-Object-Lock-Enabled"), "true") {
 		also = append(also, "s3:PutBucketObjectLockConfiguration", "s3:PutBucketVersioning")
 	}
-	if q.opens() {
+	if !q.aclDropped && q.opens() {
 		switch q.op.name {
 		case "CreateBucket":
 			also = append(also, "s3:PutBucketAcl")
@@ -184,7 +184,7 @@ func grantHeaders() [5]string {
 // grantsTo returns the other accounts to which the headers give access; nil for nearly all requests. Access for the
 // bucket's owner is controlled by conditions, as in AWS's examples.
 func (q *request) grantsTo() (ids []string) {
-	if !q.mayChange() {
+	if !q.mayChange() || q.aclDropped {
 		return nil
 	}
 	for _, name := range grantHeaders() {

@@ -117,7 +117,7 @@ func decodeToken(token string) (after string, err error) {
 }
 
 func createBucket(q *request) (*response, error) {
-	if reservedBucketName(q.bucket) {
+	if q.h.reserves(q.bucket) {
 		return nil, s3err.New(s3err.InvalidBucketName, "The bucket name is reserved.", s3err.Field{Name: "BucketName", Value: q.bucket})
 	}
 	tags, err := q.newBucket()
@@ -166,13 +166,13 @@ func (q *request) newBucket() ([]*metapb.KV, error) {
 	return tags, err
 }
 
-// checkLocation accepts this region, no region, and S3's old name of eu-west-1.
+// checkLocation accepts this region, no region, and S3's old name of eu-west-1. For MinIO's clients, it accepts all.
 func (h *handler) checkLocation(location string) error {
 	region := location
 	if region == "EU" {
 		region = "eu-west-1"
 	}
-	if region == "" || region == h.cfg.Region {
+	if region == "" || region == h.regionFor(region) {
 		return nil
 	}
 	field := s3err.Field{Name: "LocationConstraint", Value: clip(location)}

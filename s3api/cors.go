@@ -13,6 +13,7 @@ import (
 	"cairn/s3api/objects"
 	"cairn/s3api/s3err"
 	"cairn/s3api/s3xml"
+	"cairn/storage/errs"
 )
 
 // A browser lets a page read responses from another origin only if their headers allow that. The bucket's CORS rules
@@ -95,13 +96,16 @@ func corsRules(kept []byte) (rules []s3xml.CORSRule) {
 // rules allow that.
 func (q *request) shareAcross() {
 	origin := q.hdr("Origin")
-	if origin == "" || q.bucket == "" || q.op.name == opPreflight || !validBucketName(q.bucket) {
+	if origin == "" || q.op.name == opPreflight {
 		return
 	}
 	ctx, cancel := context.WithTimeout(q.r.Context(), corsWait)
 	defer cancel()
-	kept, err := q.h.backend.CORS(ctx, q.bucket)
+	kept, err := q.storedCORS(ctx)
 	if err != nil || kept == nil {
+		if err == nil && q.allowByDefault(origin) {
+			q.kept = len(q.headers)
+		}
 		return
 	}
 	method := q.r.Method
@@ -116,19 +120,32 @@ func (q *request) shareAcross() {
 	q.kept = len(q.headers)
 }
 
+// storedCORS returns the rules that apply to the request; nil if there are none. For MinIO's clients, a bucket that does
+// not exist is one without rules, so that a page can create it or read the error.
+func (q *request) storedCORS(ctx context.Context) ([]byte, error) {
+	if !validBucketName(q.bucket) {
+		return nil, nil
+	}
+	kept, err := q.h.backend.CORS(ctx, q.bucket)
+	if q.h.cfg.MinIO != nil && errs.Is(err, errs.NoSuchBucket) {
+		return nil, nil
+	}
+	return kept, err
+}
+
 // preflight handles the request that a browser sends before that of a page, to find out whether the page's request is
 // allowed. It has no signature.
 func preflight(q *request) (*response, error) {
 	origin, method := q.hdr("Origin"), q.hdr("Access-Control-Request-Method")
 	switch {
-	case q.bucket == "":
+	case q.bucket == "" && q.h.cfg.MinIO == nil:
 		return nil, s3err.New(s3err.AccessForbidden, "")
 	case origin == "":
 		return nil, s3err.New(s3err.BadRequest, "Insufficient information. Origin request header needed.")
 	case method == "":
 		return nil, s3err.New(s3err.BadRequest, "Invalid Access-Control-Request-Method: null")
 	}
-	kept, err := q.h.backend.CORS(q.r.Context(), q.bucket)
+	kept, err := q.storedCORS(q.r.Context())
 	if err != nil {
 		return nil, err
 	}
@@ -137,14 +154,17 @@ func preflight(q *request) (*response, error) {
 		kind = "OBJECT"
 	}
 	fields := []s3err.Field{{Name: "Method", Value: clip(method)}, {Name: "ResourceType", Value: kind}}
-	if kept == nil {
-		return nil, s3err.New(s3err.AccessForbidden, "", fields...)
-	}
 	headers := []string{}
 	for _, h := range strings.Split(q.hdr("Access-Control-Request-Headers"), ",") {
 		if h = strings.ToLower(strings.TrimSpace(h)); h != "" {
 			headers = append(headers, h)
 		}
+	}
+	switch {
+	case kept == nil && q.h.cfg.MinIO != nil:
+		return q.preflightByDefault(origin, headers)
+	case kept == nil:
+		return nil, s3err.New(s3err.AccessForbidden, "", fields...)
 	}
 	rule := findCORS(corsRules(kept), origin, method, headers)
 	if rule == nil {

@@ -129,6 +129,16 @@ func (f *fake) CORS(_ context.Context, name string) ([]byte, error) {
 	return f.told(name, objects.CORSSetting)
 }
 
+func (f *fake) ACLsEnabled(_ context.Context, name string) (bool, error) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	b := f.buckets[name]
+	if b == nil {
+		return false, errs.New(errs.NoSuchBucket, "fake", name, "")
+	}
+	return b.Ownership != "", f.err
+}
+
 // LogTarget accepts one bucket for logs.
 func (f *fake) LogTarget(_ context.Context, source objects.Bucket, target string) error {
 	switch target {

@@ -43,6 +43,9 @@ func (q *request) checkHeaders() error {
 		}
 		return err
 	}
+	if q.asksACL && q.h.cfg.MinIO != nil {
+		return q.dropACL()
+	}
 	return nil
 }
 

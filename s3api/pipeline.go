@@ -19,6 +19,9 @@ import (
 
 // ServeHTTP processes a request in the pipeline.
 func (h *handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	if h.cfg.MinIO != nil && h.serveHealth(w, r) {
+		return
+	}
 	q := h.requests.Get().(*request)
 	q.begin(h, w, r)
 	// Deferred, because a response that breaks after its first byte panics with http.ErrAbortHandler.
@@ -68,6 +71,9 @@ func (q *request) serve() (*response, error) {
 		return q.serveQuery()
 	case q.h.routes.json:
 		return q.serveJSON()
+	}
+	if resp := q.toConsole(); resp != nil {
+		return resp, nil
 	}
 	if parseErr != nil || !q.op.open {
 		if err := q.authenticate(); err != nil {

@@ -90,7 +90,7 @@ func (q *request) authenticateService(service string, sent []byte, token string)
 	if refusal := a.CheckTime(q.h.cfg.Now()); refusal != nil {
 		return "", nil, signatureError(refusal)
 	}
-	region := q.h.cfg.Region
+	region := q.h.regionFor(a.Region)
 	if a.Region == DefaultRegion { // IAM is in this region at AWS, regardless of the client's region
 		region = DefaultRegion
 	}

@@ -47,6 +47,8 @@ type request struct {
 	asksACL bool         // the headers specify an ACL, see aclAsked
 	wants   wants
 
+	aclDropped bool // the ACL in the headers is ignored, see dropACL
+
 	resp     response
 	headers  []header     // of the response
 	kept     int          // number of first headers that an error response has, too

@@ -20,6 +20,12 @@ func (b *Bucket) aclsCount() bool {
 	return b.Ownership == BucketOwnerPreferred || b.Ownership == ObjectWriter
 }
 
+// ACLsEnabled reports whether ACLs take effect in a bucket. Like CORS, it requires no permission.
+func (s *Store) ACLsEnabled(ctx context.Context, bucket string) (bool, error) {
+	b, err := s.lookupBucket(ctx, bucket)
+	return b.aclsCount(), err
+}
+
 // ownerOf returns the owner of an object in the bucket that a request of account created.
 func (b *Bucket) ownerOf(account string) string {
 	if b.aclsCount() {

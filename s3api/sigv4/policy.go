@@ -86,6 +86,14 @@ func (p *Policy) parseV4(field func(name string) string) *Error {
 	return nil
 }
 
+// Region returns the region for which the policy claims to be signed; "" for version 2.
+func (p *Policy) Region() string {
+	if p.v4 == nil {
+		return ""
+	}
+	return p.v4.Region
+}
+
 // CheckScope returns an error if the signature is for another region or service. Version 2 signatures contain neither.
 func (p *Policy) CheckScope(region string) *Error {
 	if p.v4 == nil {

@@ -74,6 +74,11 @@ type Config struct {
 	TLSCert              string `name:"tls-cert" env:"CAIRN_TLS_CERT" placeholder:"FILE" group:"s3" help:"Certificate chain for S3 (PEM). Reloaded when the file changes."`
 	TLSKey               string `name:"tls-key" env:"CAIRN_TLS_KEY" placeholder:"FILE" group:"s3" help:"Private key of the certificate (PEM)."`
 
+	// Compatibility with other stores: see compat.go.
+	Compat           string   `name:"compat" env:"CAIRN_COMPAT" placeholder:"minio" group:"s3" help:"Serve programs that were written for MinIO: its health checks and extensions, any region, CORS without rules, and mc's commands for users and policies. Use the same value on every node."`
+	CompatOrigins    []string `name:"compat-cors-origins" env:"CAIRN_COMPAT_CORS_ORIGINS" placeholder:"ORIGIN,..." group:"s3" help:"With --compat minio: the web origins that may use buckets without CORS rules, each with at most one *. The default is all origins; off allows none."`
+	CompatConsoleURL string   `name:"compat-console-url" env:"CAIRN_COMPAT_CONSOLE_URL" placeholder:"URL" group:"s3" help:"With --compat minio: where to redirect a browser that opens the S3 address. The default is the same host with the port of --console-listen."`
+
 	LifecycleDay   time.Duration `name:"lifecycle-day" env:"CAIRN_LIFECYCLE_DAY" default:"${lifecycle_day}" placeholder:"DURATION" group:"s3" help:"Length of a day in lifecycle rules (default ${lifecycle_day}). Shorter days are for tests and demonstrations. Use the same value on every node."`
 	RestoreTimeMax time.Duration `name:"restore-time-max" env:"CAIRN_RESTORE_TIME_MAX" default:"${restore_time_max}" placeholder:"DURATION" group:"s3" help:"Maximum time to restore an archived object (default ${restore_time_max}, the slowest of S3). Faster restore options keep their speed. Use the same value on every node."`
 
@@ -261,6 +266,7 @@ func (c *Config) trim() {
 		*text = strings.TrimSpace(*text)
 	}
 	c.Join, c.Domains = Entries(c.Join), Entries(c.Domains)
+	c.trimCompat()
 	c.Drives = slices.DeleteFunc(c.Drives, func(d DriveSpec) bool { return d == DriveSpec{} })
 	c.ConsoleLogins = slices.DeleteFunc(c.ConsoleLogins, func(l LoginSpec) bool { return l == LoginSpec{} })
 	paths := []*string{&c.DataDir, &c.SimulateNetwork, &c.TLSCert, &c.TLSKey, &c.SealKeyFile}
@@ -309,6 +315,7 @@ func (c *Config) Validate() error {
 	c.checkCluster(bad)
 	c.checkDrives(bad)
 	c.checkS3(bad)
+	c.checkCompat(bad)
 	c.checkWebsites(bad)
 	c.checkKeys(bad)
 	if _, err := c.SealKeys(); err != nil {

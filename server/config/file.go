@@ -248,7 +248,7 @@ func (f *FileFlag) set(key string, pair *ast.MappingValueNode) error {
 		accounts, err := accountNodes(pair.Value, before)
 		f.accs = accounts
 		return err
-	case "domains", "join":
+	case "domains", "join", "compat-cors-origins":
 		var list []string
 		if _, ok := pair.Value.(*ast.SequenceNode); !ok {
 			list = make([]string, 1)
@@ -258,8 +258,11 @@ func (f *FileFlag) set(key string, pair *ast.MappingValueNode) error {
 		} else if err := yaml.NodeToValue(pair.Value, &list, yaml.Strict()); err != nil {
 			return err
 		}
+		if key == "domains" {
+			key = "domain" // the name of the flag
+		}
 		if text := strings.Join(list, ","); text != "" {
-			f.values[strings.TrimSuffix(key, "s")] = text
+			f.values[key] = text
 		}
 	case "root-access-key":
 		return yaml.NodeToValue(pair.Value, &f.rootAK, yaml.Strict())

@@ -1,0 +1,153 @@
+package s3api
+
+import (
+	"errors"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/aws/aws-sdk-go-v2/aws"
+	v4 "github.com/aws/aws-sdk-go-v2/aws/signer/v4"
+)
+
+// asMinIO enables the mode with these origins.
+func asMinIO(origins ...string) func(*Config) {
+	return func(c *Config) {
+		c.MinIO = &MinIO{Origins: origins, Ready: func() error { return nil }, Console: func(host string) string { return "http://console.of/" + host }}
+	}
+}
+
+// unsigned returns the response to a request without a signature, and follows no redirect.
+func (h *harness) unsigned(method, target string, headers ...string) answer {
+	req := httptest.NewRequest(method, target, nil)
+	for i := 0; i < len(headers); i += 2 {
+		req.Header.Set(headers[i], headers[i+1])
+	}
+	return h.record(req)
+}
+
+func (h *harness) record(req *http.Request) answer {
+	w := httptest.NewRecorder()
+	h.handler.ServeHTTP(w, req)
+	resp := w.Result()
+	resp.Request = req
+	return answer{resp, w.Body.String()}
+}
+
+// inRegion sends a request that is signed for a region.
+func (h *harness) inRegion(region, method, target, body string) answer {
+	h.t.Helper()
+	req := h.request(method, target, []byte(body))
+	req.URL.Opaque = ""
+	req.URL.Path, _, _ = strings.Cut(target, "?")
+	if err := v4.NewSigner().SignHTTP(h.t.Context(), aws.Credentials{AccessKeyID: h.key, SecretAccessKey: h.secret}, req, sha256Hex(body), "s3", region, time.Now()); err != nil {
+		h.t.Fatal(err)
+	}
+	return h.send(req)
+}
+
+func TestMinIOHealth(t *testing.T) {
+	var down atomic.Bool
+	h := newHarness(t, asMinIO(), func(c *Config) {
+		c.Domains = []string{"s3.test"}
+		c.MinIO.Ready = func() error {
+			if down.Load() {
+				return errors.New("a private reason")
+			}
+			return nil
+		}
+	})
+	for _, method := range []string{"GET", "HEAD"} {
+		for _, check := range []string{"ready", "cluster", "cluster/read"} {
+			down.Store(false)
+			h.want(h.unsigned(method, healthPath+check), 200, "")
+			down.Store(true)
+			if a := h.want(h.unsigned(method, healthPath+check), 503, ""); strings.Contains(a.body, "private") {
+				t.Error(a.body)
+			}
+		}
+		h.want(h.unsigned(method, healthPath+"live"), 200, "")
+	}
+	down.Store(false)
+	h.want(h.unsigned("GET", healthPath+"cluster?maintenance=true"), 501, "")
+	h.want(h.unsigned("GET", "http://bucket.s3.test"+healthPath+"live"), 404, "NoSuchBucket")
+	h = newHarness(t)
+	h.want(h.unsigned("GET", healthPath+"live"), 404, "NoSuchBucket")
+}
+
+func TestMinIORegionsAndNames(t *testing.T) {
+	const location = "<CreateBucketConfiguration><LocationConstraint>local</LocationConstraint></CreateBucketConfiguration>"
+	h, plain := newHarness(t, asMinIO()), newHarness(t)
+	for _, region := range []string{"", "auto", "eu-central-2"} {
+		h.want(h.inRegion(region, "PUT", "/bucket", ""), 200, "")
+		plain.want(plain.inRegion(region, "PUT", "/bucket", ""), 400, "AuthorizationHeaderMalformed")
+	}
+	h.want(h.inRegion(strings.Repeat("r", regionBytesMax+1), "PUT", "/bucket", ""), 400, "AuthorizationHeaderMalformed")
+	h.want(h.do("PUT", "/located", []byte(location)), 200, "")
+	plain.want(plain.do("PUT", "/located", []byte(location)), 400, "InvalidLocationConstraint")
+	h.want(h.do("PUT", "/a--table-s3", nil), 200, "")
+	plain.want(plain.do("PUT", "/a--table-s3", nil), 400, "InvalidBucketName")
+	h.want(h.do("PUT", "/minio", nil), 400, "InvalidBucketName")
+	plain.want(plain.do("PUT", "/minio", nil), 200, "")
+	h.secret = "another-secret"
+	h.want(h.inRegion("auto", "GET", "/bucket", ""), 403, "SignatureDoesNotMatch")
+}
+
+func TestMinIOCORS(t *testing.T) {
+	const app = "https://app.example.com"
+	allowed := func(a answer) string {
+		return a.Header.Get("Access-Control-Allow-Origin") + " " + a.Header.Get("Access-Control-Allow-Credentials")
+	}
+	for origins, want := range map[string]string{"*": "* ", "*," + app: app + " true", "https://*.example.com": app + " ", "https://other.example.com": " "} {
+		h := newHarness(t, asMinIO(strings.Split(origins, ",")...))
+		h.bucket("bucket")
+		for _, target := range []string{"/", "/bucket/key", "/missing/key"} {
+			a := h.unsigned("OPTIONS", target, "Origin", app, "Access-Control-Request-Method", "PUT", "Access-Control-Request-Headers", "Authorization")
+			if ok := want != " "; allowed(a) != want || ok != (a.StatusCode == 200) || ok != (a.Header.Get("Access-Control-Allow-Headers") == "authorization") {
+				t.Errorf("%s, preflight of %s: %d %v", origins, target, a.StatusCode, a.Header)
+			}
+			if a := h.do("GET", target, nil, "Origin", app); allowed(a) != want {
+				t.Errorf("%s, %s: %d %v", origins, target, a.StatusCode, a.Header)
+			}
+		}
+	}
+
+	h := newHarness(t, asMinIO("*"))
+	h.bucket("bucket")
+	req := httptest.NewRequestWithContext(SignedHere(t.Context()), "GET", "/bucket/key", nil)
+	req.Header.Set("Origin", app)
+	if a := h.record(req); allowed(a) != " " {
+		t.Error("the console's response is shared:", a.Header)
+	}
+	w := httptest.NewRecorder()
+	req = httptest.NewRequest("GET", "http://bucket/key", nil)
+	req.Header.Set("Origin", app)
+	if h.handler.Websites("").ServeHTTP(w, req); w.Header().Get("Access-Control-Allow-Origin") != "" {
+		t.Error("a website is shared:", w.Header())
+	}
+	// The rules of a bucket replace the default.
+	h.want(h.do("PUT", "/bucket?cors", []byte(corsDoc)), 200, "")
+	h.want(h.unsigned("OPTIONS", "/bucket/key", "Origin", "https://elsewhere.example", "Access-Control-Request-Method", "PUT"), 403, "AccessForbidden")
+	if a := h.do("PUT", "/bucket/key", nil, "Origin", "https://elsewhere.example"); allowed(a) != " " {
+		t.Error(a.Header)
+	}
+	// So do rules that cannot be read.
+	h.fake.err = errors.New("no leader")
+	if a := h.do("PUT", "/bucket/key", nil, "Origin", "https://elsewhere.example"); allowed(a) != " " {
+		t.Error(a.Header)
+	}
+}
+
+func TestMinIORedirectsBrowsers(t *testing.T) {
+	const html = "text/html,*/*"
+	h, plain := newHarness(t, asMinIO()), newHarness(t)
+	if a := h.want(h.unsigned("GET", "http://store:9000/", "Accept", html), 307, ""); a.Header.Get("Location") != "http://console.of/store:9000" {
+		t.Error(a.Header)
+	}
+	h.want(h.unsigned("GET", "/", "Accept", "*/*"), 403, "AccessDenied")
+	h.want(h.do("GET", "/", nil, "Accept", html), 200, "")
+	plain.want(plain.unsigned("GET", "/", "Accept", html), 403, "AccessDenied")
+}

@@ -1,0 +1,31 @@
+package server
+
+import (
+	"net"
+	"net/url"
+
+	"cairn/s3api"
+	"cairn/server/config"
+)
+
+// minio returns the settings of --compat minio, or nil without it. console is nil if there is no console.
+func (s *Server) minio(console net.Listener) *s3api.MinIO {
+	if s.cfg.Compat != config.CompatMinIO {
+		return nil
+	}
+	m := &s3api.MinIO{Origins: s.cfg.DefaultOrigins(), Ready: s.Ready}
+	switch {
+	case s.cfg.CompatConsoleURL != "":
+		m.Console = func(string) string { return s.cfg.CompatConsoleURL }
+	case console != nil:
+		_, port, _ := net.SplitHostPort(console.Addr().String())
+		m.Console = func(host string) string {
+			u := url.URL{Scheme: "http", Host: net.JoinHostPort((&url.URL{Host: host}).Hostname(), port), Path: "/"}
+			if s.tls != nil {
+				u.Scheme = "https"
+			}
+			return u.String()
+		}
+	}
+	return m
+}
