@@ -27,6 +27,7 @@ func floors() map[string]string {
 		"storage/placement":  "1b",
 		"s3api/policy":       "1b",
 		"s3api/sigv4":        "1b",
+		"s3api/miniocrypt":   "1a",
 		"s3api/s3xml":        "1b",
 		"s3api/s3err":        "1b",
 		"s3api/lifecycle":    "1b",
