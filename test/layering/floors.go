@@ -89,6 +89,8 @@ func floors() map[string]string {
 		"server/smart":       "6b",
 		// kinds of destinations
 		"server/replicate/plain": "6c",
+		// and what builds on them
+		"server/importer": "6d",
 		// 7: faces.
 		"s3api":             "7",
 		"s3api/iamapi":      "7b",
