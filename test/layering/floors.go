@@ -37,6 +37,7 @@ func floors() map[string]string {
 		"server/status":      "1b",
 		"server/target":      "1b",
 		"server/textfile":    "1a",
+		"server/otherstore":  "1a",
 		"server/conditions":  "1c",
 		"cluster/plan":       "1c",
 		// 2: the local disk, and the state machines.

@@ -31,6 +31,8 @@ func TestOtherStores(t *testing.T) {
 		{[]string{"vol_dir.uuid", "1.dat"}, "server --data-dir DIR", "SeaweedFS"},
 		{[]string{"filerldb2/00/CURRENT"}, "server --data-dir DIR", "SeaweedFS"},
 		{[]string{"ceph-0/ceph_fsid"}, "server --data-dir DIR", "Ceph"},
+		{[]string{".cairn/drives.json"}, "server --data-dir DIR", "the image cairn-minio"},
+		{[]string{".cairn/drives.json"}, "server --data-dir DIR/.cairn", ""},
 		{[]string{"notes.txt", "minio/readme.txt"}, "server --data-dir DIR", ""},
 		{[]string{"minio/.minio.sys/format.json"}, "server --data-dir DIR/cairn", ""},
 	} {
