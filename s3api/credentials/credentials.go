@@ -133,6 +133,8 @@ func (f *Finder) Find(ctx context.Context, accessKey, token string, at time.Time
 		return Holder{}, unknown
 	case err != nil:
 		return Holder{}, err
+	case !c.Expires.IsZero() && f.cfg.Time().Reached(c.Expires): // the clock of this node is behind
+		return Holder{}, unknown
 	case !f.AccountExists(c.Identity.Account): // it was removed from the configuration
 		return Holder{}, unknown
 	}

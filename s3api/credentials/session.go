@@ -340,6 +340,7 @@ func (s *Session) identity(of *policy.Identity) *policy.Identity {
 		id.Type, id.RoleARN, id.ARN, id.UserID = "AssumedRole", s.Role, "arn:aws:sts::"+of.Number+":assumed-role/"+role+"/"+s.Name, s.From+":"+s.Name
 	case s.federated():
 		id.Type, id.ARN, id.UserID, id.Name = "FederatedUser", "arn:aws:sts::"+of.Number+":federated-user/"+s.Name, of.Number+":"+s.Name, ""
+		id.Username = ""
 	}
 	if len(s.Tags) > 0 {
 		id.Tags = slices.Clone(s.Tags)

@@ -116,35 +116,42 @@ func (d *Directory) RemoveBoundary(ctx context.Context, kind Kind, name string) 
 
 // Attach attaches a managed policy to an entity. It has no effect if the policy is already attached.
 func (d *Directory) Attach(ctx context.Context, kind Kind, name, arn string) error {
-	return d.update(ctx, kind, name, func(t *rows.Tx, e *Entity) error {
-		m, err := d.managed(t, arn)
-		switch {
-		case err != nil:
-			return err
-		case slices.Contains(e.Attached, arn):
-			return nil
-		case len(e.Attached) >= AttachedMax:
-			return refuse(LimitExceeded, "Cannot exceed quota for managed policies attached to a %s: %d", kind, AttachedMax)
-		}
-		e.Attached = append(e.Attached, arn)
-		return d.use(t, m.ref(), e, func(r *userRow) { r.Attached = true })
-	})
+	return d.update(ctx, kind, name, func(t *rows.Tx, e *Entity) error { return d.attach(t, e, arn, AttachedMax) })
+}
+
+func (d *Directory) attach(t *rows.Tx, e *Entity, arn string, quota int) error {
+	m, err := d.managed(t, arn)
+	switch {
+	case err != nil:
+		return err
+	case slices.Contains(e.Attached, arn):
+		return nil
+	case len(e.Attached) >= quota:
+		return refuse(LimitExceeded, "Cannot exceed quota for managed policies attached to a %s: %d", e.Kind, quota)
+	}
+	e.Attached = append(e.Attached, arn)
+	return d.use(t, m.ref(), e, func(r *userRow) { r.Attached = true })
 }
 
 // Detach detaches a managed policy from an entity. NoSuchEntity: it is not attached.
 func (d *Directory) Detach(ctx context.Context, kind Kind, name, arn string) error {
+	if _, err := parsePolicyARN(arn); err != nil {
+		return err
+	}
+	return d.update(ctx, kind, name, func(t *rows.Tx, e *Entity) error { return d.detach(t, e, arn) })
+}
+
+func (d *Directory) detach(t *rows.Tx, e *Entity, arn string) error {
 	ref, err := parsePolicyARN(arn)
 	if err != nil {
 		return err
 	}
-	return d.update(ctx, kind, name, func(t *rows.Tx, e *Entity) error {
-		i := slices.Index(e.Attached, arn)
-		if i < 0 {
-			return refuse(NoSuchEntity, "Policy %s was not found.", arn)
-		}
-		e.Attached = slices.Delete(e.Attached, i, i+1)
-		return d.use(t, ref, e, func(r *userRow) { r.Attached = false })
-	})
+	i := slices.Index(e.Attached, arn)
+	if i < 0 {
+		return refuse(NoSuchEntity, "Policy %s was not found.", arn)
+	}
+	e.Attached = slices.Delete(e.Attached, i, i+1)
+	return d.use(t, ref, e, func(r *userRow) { r.Attached = false })
 }
 
 func inlineIndex(e *Entity, name string) (int, bool) {

@@ -50,6 +50,10 @@ type Entity struct {
 	MaxSession  int        `json:"max_session,omitempty"` // of a role: seconds
 	// Principals are the unique IDs of the users and roles that Trust names, by their ARNs there.
 	Principals map[string]string `json:"principals,omitempty"`
+	// Original is the name that an adopted user or group has in its store, which IAM may not allow. It is aws:username.
+	Original string          `json:"original,omitempty" since:"3"`
+	Disabled bool            `json:"disabled,omitempty" since:"3"` // of a group: its policies do not apply to its members
+	Service  *ServiceAccount `json:"service,omitempty" since:"3"`  // of a user that acts for another one
 }
 
 // Document is an inline policy.
@@ -131,6 +135,7 @@ func (d *Directory) Create(ctx context.Context, e Entity) (*Entity, error) {
 		e.Path = "/"
 	}
 	e.Account, e.ID, e.Created = d.number, draw(e.Kind.id(), idBytes), d.s.Now()
+	e.Original, e.Disabled, e.Service = "", false, nil
 	err := checkName(string(e.Kind)+"Name", e.Name, e.Kind.nameMax())
 	if err == nil {
 		err = checkPath(e.Path)
@@ -148,13 +153,7 @@ func (d *Directory) Create(ctx context.Context, e Entity) (*Entity, error) {
 		return nil, err
 	}
 	err = d.s.change(ctx, func(t *rows.Tx) error {
-		key := nameKey(d.number, e.Kind, e.Name)
-		if at, err := rows.Get[nameRow](t, key); err != nil {
-			return err
-		} else if at != nil {
-			return refuse(EntityAlreadyExists, "A %s with name %s already exists.", e.Kind, e.Name)
-		}
-		if err := d.count(t, string(e.Kind), 1, e.Kind.max()); err != nil {
+		if err := d.enter(t, &e); err != nil {
 			return err
 		}
 		made := e
@@ -167,12 +166,23 @@ func (d *Directory) Create(ctx context.Context, e Entity) (*Entity, error) {
 		if made.Principals, err = d.idsOf(t, e.Trust); err != nil {
 			return err
 		}
-		if err := t.Put(key, &nameRow{ID: e.ID, Path: e.Path}); err != nil {
-			return err
-		}
 		return t.Put(entityKey(e.ID), &made)
 	})
 	return &e, err
+}
+
+// enter reserves the name of a new entity and counts it.
+func (d *Directory) enter(t *rows.Tx, e *Entity) error {
+	key := nameKey(d.number, e.Kind, e.Name)
+	if at, err := rows.Get[nameRow](t, key); err != nil {
+		return err
+	} else if at != nil {
+		return refuse(EntityAlreadyExists, "A %s with name %s already exists.", e.Kind, e.Name)
+	}
+	if err := d.count(t, string(e.Kind), 1, e.Kind.max()); err != nil {
+		return err
+	}
+	return t.Put(key, &nameRow{ID: e.ID, Path: e.Path})
 }
 
 func checkRole(e *Entity) error {
@@ -206,7 +216,12 @@ func (d *Directory) byID(t *rows.Tx, id string) (*Entity, error) {
 
 // update changes an existing entity.
 func (d *Directory) update(ctx context.Context, kind Kind, name string, fn func(*rows.Tx, *Entity) error) error {
-	return d.s.change(ctx, func(t *rows.Tx) error {
+	return d.s.change(ctx, d.updating(kind, name, fn))
+}
+
+// updating returns the transaction of update.
+func (d *Directory) updating(kind Kind, name string, fn func(*rows.Tx, *Entity) error) func(*rows.Tx) error {
+	return func(t *rows.Tx) error {
 		e, err := d.find(t, kind, name)
 		if err != nil {
 			return err
@@ -215,7 +230,7 @@ func (d *Directory) update(ctx context.Context, kind Kind, name string, fn func(
 			return err
 		}
 		return t.Put(entityKey(e.ID), e)
-	})
+	}
 }
 
 // Delete removes an entity. It returns DeleteConflict while something still belongs to the entity.

@@ -68,16 +68,18 @@ type Config struct {
 	Accounts []Account // the root account first
 	// Seal returns the keys with which the store seals secrets, the current one first. The others open secrets that were
 	// sealed before.
-	Seal   func() ([]seal.Key, error)
-	Region string           // of the store, recorded with the last use of access keys; "": us-east-1
-	Now    func() time.Time // nil: time.Now
-	Logger *slog.Logger     // nil: slog.Default
+	Seal func() ([]seal.Key, error)
+	// Reserved reports whether an access key belongs to an account of the configuration; nil: none does.
+	Reserved func(accessKey string) bool
+	Region   string           // of the store, recorded with the last use of access keys; "": us-east-1
+	Now      func() time.Time // nil: time.Now
+	Logger   *slog.Logger     // nil: slog.Default
 }
 
 // Keys returns the credentials of access keys.
 type Keys interface {
-	// Credential returns the credential of a user's access key. NotFound: the key does not exist or is inactive. Corrupt:
-	// its rows cannot be read, and it grants no permissions.
+	// Credential returns the credential of a user's access key. NotFound: the key does not exist, is inactive or has
+	// expired. Corrupt: its rows cannot be read, and it grants no permissions.
 	Credential(ctx context.Context, accessKey string) (Credential, error)
 }
 
@@ -85,7 +87,8 @@ type Keys interface {
 type Credential struct {
 	Secret   string
 	Identity *policy.Identity
-	use      *use // nil: its use is not recorded
+	Expires  time.Time // zero: never
+	use      *use      // nil: its use is not recorded
 }
 
 // Role is a role as callers that want to assume it see it.

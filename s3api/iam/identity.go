@@ -22,7 +22,7 @@ func (s *Service) Credential(ctx context.Context, accessKey string) (Credential,
 	if !isAccessKey(accessKey) { // checked first, so that it uses no memory
 		return Credential{}, notFound(accessKey, "there is no such access key")
 	}
-	c, known := recall[Credential](s, accessKey)
+	c, known := recall[Credential](&s.credentials, s.cfg.Meta, accessKey)
 	var err error
 	if !known {
 		c, err = s.lookUp(ctx, accessKey)
@@ -35,13 +35,15 @@ func (s *Service) Credential(ctx context.Context, accessKey string) (Credential,
 		return Credential{}, err
 	case c == nil:
 		return Credential{}, notFound(accessKey, "there is no such access key, or it is inactive")
+	case !c.Expires.IsZero() && !s.cfg.Now().Before(c.Expires):
+		return Credential{}, notFound(accessKey, "the access key has expired")
 	}
 	return *c, nil
 }
 
 // lookUp is separate from Credential so that a remembered key needs no allocation.
 func (s *Service) lookUp(ctx context.Context, accessKey string) (*Credential, error) {
-	return remember(ctx, s, accessKey, func(t *rows.Tx) (*Credential, error) { return s.credential(t, accessKey) })
+	return rememberIn(ctx, s, &s.credentials, accessKey, func(t *rows.Tx) (*Credential, error) { return s.credential(t, accessKey) })
 }
 
 // credential returns the credential of an access key, or nil if there is no valid one.
@@ -65,7 +67,7 @@ func (s *Service) credential(t *rows.Tx, accessKey string) (*Credential, error) 
 	if err != nil {
 		return nil, &errs.Error{Kind: errs.Corrupt, Op: "iam", Subject: "the secret of " + accessKey, Err: err}
 	}
-	c := &Credential{Secret: string(secret), Identity: s.AccountIdentity(a.ID), use: &use{s: s, key: accessKey}}
+	c := &Credential{Secret: string(secret), Identity: s.AccountIdentity(a.ID), Expires: k.Expires, use: &use{s: s, key: accessKey}}
 	if k.User == "" {
 		return c, nil
 	}
@@ -83,7 +85,7 @@ func (s *Service) credential(t *rows.Tx, accessKey string) (*Credential, error) 
 // identity returns a user or role with all its policies, boundaries and tags. A policy that cannot be read denies
 // everything, because it may have denied something.
 func (s *Service) identity(t *rows.Tx, e *Entity) (*policy.Identity, error) {
-	id := &policy.Identity{Account: s.accounts[e.Account].ID, Number: e.Account, ARN: e.ARN(), UserID: e.ID, Name: e.Name, Type: "User"}
+	id := &policy.Identity{Account: s.accounts[e.Account].ID, Number: e.Account, ARN: e.ARN(), UserID: e.ID, Name: e.Name, Username: e.Original, Type: "User"}
 	if e.Kind == KindRole {
 		id.RoleARN, id.Name, id.Type = id.ARN, "", "AssumedRole"
 	}
@@ -105,7 +107,9 @@ func (s *Service) identity(t *rows.Tx, e *Entity) (*policy.Identity, error) {
 			id.Policies = append(id.Policies, policy.Broken())
 			continue
 		}
-		owners = append(owners, g)
+		if !g.Disabled {
+			owners = append(owners, g)
+		}
 	}
 	var arns []string
 	if e.Boundary != "" {
@@ -125,7 +129,10 @@ func (s *Service) identity(t *rows.Tx, e *Entity) (*policy.Identity, error) {
 		id.Boundary, rights = rights[0], rights[1:]
 	}
 	id.Policies = append(id.Policies, rights...)
-	return id, nil
+	if e.Service != nil {
+		err = s.inherit(t, e, id)
+	}
+	return id, err
 }
 
 // managedPolicies compiles managed policies, one for each ARN.

@@ -15,6 +15,7 @@ type AccessKey struct {
 	User     string // name of the user; "": the account itself
 	Inactive bool
 	Created  time.Time
+	Expires  time.Time // zero: never
 }
 
 // Use is the last use of an access key, to the hour. The zero value means that no use is known.
@@ -157,7 +158,7 @@ func (d *Directory) Keys(ctx context.Context, user string) (list []AccessKey, er
 				return err
 			}
 			if row != nil {
-				list = append(list, AccessKey{id, o.name(), row.Inactive, row.Created})
+				list = append(list, AccessKey{id, o.name(), row.Inactive, row.Created, row.Expires})
 			}
 		}
 		return nil

@@ -2,6 +2,7 @@ package iam
 
 import (
 	"context"
+	"strings"
 	"sync"
 	"sync/atomic"
 
@@ -67,9 +68,9 @@ func (m *memory) put(what string, f *found, mark uint64) {
 
 // recall returns a remembered value that is still valid, for lookups at every request. known is false if the value must
 // be looked up. A known nil means that there is none.
-func recall[T any](s *Service, what string) (v *T, known bool) {
-	mark, leased := s.cfg.Meta.ConfigMark()
-	f, holds, none := s.found.get(what, mark, leased)
+func recall[T any](m *memory, meta Meta, what string) (v *T, known bool) {
+	mark, leased := meta.ConfigMark()
+	f, holds, none := m.get(what, mark, leased)
 	if holds {
 		return f.value.(*T), true
 	}
@@ -79,8 +80,12 @@ func recall[T any](s *Service, what string) (v *T, known bool) {
 // remember returns the value that find creates from rows, remembered or new. nil means that there is none. It does not
 // remember errors.
 func remember[T any](ctx context.Context, s *Service, what string, find func(*rows.Tx) (*T, error)) (*T, error) {
+	return rememberIn(ctx, s, &s.found, what, find)
+}
+
+func rememberIn[T any](ctx context.Context, s *Service, m *memory, what string, find func(*rows.Tx) (*T, error)) (*T, error) {
 	mark, leased := s.cfg.Meta.ConfigMark()
-	old, holds, none := s.found.get(what, mark, leased)
+	old, holds, none := m.get(what, mark, leased)
 	switch {
 	case holds:
 		return old.value.(*T), nil
@@ -109,7 +114,7 @@ func remember[T any](ctx context.Context, s *Service, what string, find func(*ro
 		return nil, err
 	}
 	if leased {
-		s.found.put(what, now, mark)
+		m.put(strings.Clone(what), now, mark) // an access key is a part of its request
 	}
 	if now == nil {
 		return nil, nil

@@ -32,7 +32,7 @@ func namedByAWS() map[string]*Managed {
 		sum := sha256.Sum256([]byte(p.name))
 		out[strings.ToLower(p.name)] = &Managed{
 			Owner: awsOwner, ID: (idPolicy + base32.StdEncoding.EncodeToString(sum[:]))[:idBytes], Name: p.name, Path: "/", Description: p.description,
-			Created: made, Updated: made, Default: 1, Last: 1, Versions: []Version{{1, made, p.text}},
+			Created: made, Updated: made, Default: 1, Last: 1, Versions: []Version{{Number: 1, Created: made, Text: p.text}},
 		}
 	}
 	return out

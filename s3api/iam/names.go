@@ -184,15 +184,11 @@ func drawSecret() string {
 	return string(out)
 }
 
-// isAccessKey reports whether s has the format of access keys that cairn generates.
+// isAccessKey reports whether s can be an access key. The excluded characters separate the key from other fields in
+// Authorization headers.
 func isAccessKey(s string) bool {
-	if len(s) != accessKeyBytes || !strings.HasPrefix(s, idAccessKey) {
+	if len(s) < ChosenKeyMin || len(s) > ChosenKeyMax || !utf8.ValidString(s) {
 		return false
 	}
-	for i := range len(s) {
-		if !('A' <= s[i] && s[i] <= 'Z' || '2' <= s[i] && s[i] <= '7') {
-			return false
-		}
-	}
-	return true
+	return !strings.ContainsFunc(s, func(c rune) bool { return unicode.IsSpace(c) || unicode.IsControl(c) || c == ',' || c == ':' })
 }

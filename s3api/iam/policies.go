@@ -30,6 +30,7 @@ type Managed struct {
 	Default     int       `json:"default"` // the number of the version in effect
 	Last        int       `json:"last"`    // the highest version number so far
 	Versions    []Version `json:"versions"`
+	Original    string    `json:"original,omitempty" since:"3"` // see Entity.Original
 	// Attached and Bounding are the numbers of entities in the account that use the policy.
 	Attached int `json:"-"`
 	Bounding int `json:"-"`
@@ -40,6 +41,8 @@ type Version struct {
 	Number  int       `json:"number"`
 	Created time.Time `json:"created"`
 	Text    string    `json:"text"` // as the client sent it
+	// Source is the document of another store from which Text was translated. It is only shown.
+	Source string `json:"source,omitempty" since:"3"`
 }
 
 // ID returns the version as IAM names it, for example v1.
@@ -177,7 +180,7 @@ func (d *Directory) CreatePolicy(ctx context.Context, name, path, description, t
 	}
 	now := d.s.Now()
 	m := &Managed{Owner: d.number, ID: draw(idPolicy, idBytes), Name: name, Path: path, Description: description, Created: now, Updated: now,
-		Default: 1, Last: 1, Versions: []Version{{1, now, text}}}
+		Default: 1, Last: 1, Versions: []Version{{Number: 1, Created: now, Text: text}}}
 	err := checkName("policyName", name, policyNameMax)
 	for _, check := range []func() error{
 		func() error { return checkPath(path) },
@@ -324,7 +327,7 @@ func (d *Directory) CreateVersion(ctx context.Context, arn, text string, isDefau
 			return refuse(LimitExceeded, "A managed policy can have up to %d versions. Before you create a new version, you must delete an existing version.", VersionsMax)
 		}
 		m.Last++
-		v = Version{m.Last, d.s.Now(), text}
+		v = Version{Number: m.Last, Created: d.s.Now(), Text: text}
 		m.Versions = append(m.Versions, v)
 		if isDefault {
 			m.Default = v.Number

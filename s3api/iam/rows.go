@@ -58,6 +58,7 @@ type keyRow struct {
 	Secret   []byte    `json:"secret"`  // sealed with the identity key
 	Inactive bool      `json:"inactive,omitempty"`
 	Created  time.Time `json:"created"`
+	Expires  time.Time `json:"expires,omitzero" since:"3"` // zero: never
 }
 
 // useRow stores the last use of an access key. While the key is in use, the row is at most useEvery old.

@@ -23,11 +23,13 @@ type Service struct {
 	names    []string            // the keys of named, sorted
 	key      atomic.Pointer[seal.Key]
 	found    memory
-	compiled compiled
-	uses     uses
-	wrong    Failures // wrong passwords
-	turns    turns
-	damage   struct {
+	// credentials is separate from found, because clients can send any name as an access key.
+	credentials memory
+	compiled    compiled
+	uses        uses
+	wrong       Failures // wrong passwords
+	turns       turns
+	damage      struct {
 		mu   sync.Mutex
 		told map[string]bool // rows that were already logged
 	}

@@ -27,7 +27,7 @@ func (s *Service) SignOut(ctx context.Context, accessKey string, until time.Time
 		n := 0
 		_, err := each(t, usedKey(sessionKeyPrefix), accessKey[min(len(accessKey), len(sessionKeyPrefix)):], func(key string, value []byte) (bool, error) {
 			row := &useRow{}
-			if err := decode(key, value, row); err != nil || over(row.At) { // a damaged row can be removed
+			if err := decode(key, value, row); err != nil || row.Service == signedOut && over(row.At) { // a damaged row can be removed
 				old = append(old, key)
 			}
 			n++

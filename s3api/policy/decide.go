@@ -155,6 +155,11 @@ func (e *evaluation) own() (own ownAnswers) {
 	if e.id.Boundary != nil {
 		own.boundary = e.ask(e.id.Boundary)
 	}
+	for _, p := range e.id.Limits {
+		if a := e.ask(p); !own.boundary.denied && a.grant == ungranted {
+			own.boundary = a
+		}
+	}
 	if e.id.Session != nil {
 		own.session = e.askAll(e.id.Session)
 	}

@@ -1,6 +1,9 @@
 package policy
 
-import "strings"
+import (
+	"cmp"
+	"strings"
+)
 
 const (
 	actionBytes   = 96   // enough for most actions
@@ -149,7 +152,7 @@ func (e *evaluation) ofIdentity(key string) (values []string, known bool) {
 	case "aws:userid":
 		return e.one(e.id.UserID), true
 	case "aws:username":
-		return e.one(e.id.Name), true
+		return e.one(cmp.Or(e.id.Username, e.id.Name)), true
 	}
 	if name, is := strings.CutPrefix(key, principalTag); is {
 		for i := len(e.id.Tags) - 1; i >= 0; i-- {

@@ -24,6 +24,8 @@ func (e *evaluation) missing(ofResource *Policy, given *answer, own *ownAnswers)
 			why += ": " + given.by + " leaves it to the account, whose users need a policy of their own"
 		}
 		near = e.id.Policies
+	case own.boundary.grant == ungranted && (e.id.Boundary == nil || e.ask(e.id.Boundary).grant != ungranted):
+		return "the limits of the service account do not allow " + what + e.nearest(e.id.Limits)
 	case own.boundary.grant == ungranted:
 		return "the permission boundary does not allow " + what + e.nearest([]*Policy{e.id.Boundary})
 	case own.session.grant == ungranted:

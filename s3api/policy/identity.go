@@ -12,7 +12,9 @@ type Identity struct {
 	RoleARN string // for a session of a role: the ARN of the role
 	UserID  string // aws:userid: AIDA..., AROA...:SESSION; for the account itself, its number
 	Name    string // aws:username: only for users
-	Type    string // aws:PrincipalType: Account, User, AssumedRole, FederatedUser or Anonymous
+	// Username, if not "", is aws:username instead of Name: the name that policies from another store expect.
+	Username string
+	Type     string // aws:PrincipalType: Account, User, AssumedRole, FederatedUser or Anonymous
 	// Tags are the aws:PrincipalTag/... of the user or role, and of the session. Of keys that differ only in case, the
 	// last applies.
 	Tags []Tag
@@ -24,6 +26,7 @@ type Identity struct {
 	Root     bool      // the caller is the account itself, which needs no policies
 	Policies []*Policy // of the user and its groups, or of the role
 	Boundary *Policy   // nil: none
+	Limits   []*Policy // further boundaries, each of which must allow a request
 	Session  []*Policy // session policies, of which at least one must allow a request; nil: the session is not limited
 }
 

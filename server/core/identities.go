@@ -3,6 +3,7 @@ package core
 import (
 	"context"
 	"errors"
+	"slices"
 	"time"
 
 	"cairn/cluster/seal"
@@ -24,8 +25,13 @@ func Accounts(cfg *config.Config) []iam.Account {
 }
 
 func (c *Core) makeIdentities() (err error) {
-	c.Identities, err = iam.New(iam.Config{Meta: c.Meta, Region: c.cfg.Region, Accounts: Accounts(&c.cfg), Seal: c.identityKeys, Now: c.env.Now, Logger: c.env.Logger})
+	c.Identities, err = iam.New(iam.Config{Meta: c.Meta, Region: c.cfg.Region, Accounts: Accounts(&c.cfg), Seal: c.identityKeys, Reserved: c.isAccountKey, Now: c.env.Now, Logger: c.env.Logger})
 	return err
+}
+
+// isAccountKey reports whether an access key belongs to root or to another account of the configuration.
+func (c *Core) isAccountKey(accessKey string) bool {
+	return accessKey == c.Root().AccessKey || slices.ContainsFunc(c.cfg.Accounts, func(a config.Account) bool { return a.AccessKey == accessKey })
 }
 
 // usersKey is the key of the users' secrets in a single-node store. In a cluster, it is derived from the key that seals

@@ -70,6 +70,8 @@ func floors() map[string]string {
 		"s3api/query":   "5b",
 		"s3api/awsjson": "5c",
 		"s3api/kms":     "5c",
+		// MinIO's users in IAM
+		"s3api/miniopolicy": "5c",
 		// who asks
 		"s3api/credentials": "5c",
 		// 6: work in the background; no worker knows another, only the runner.

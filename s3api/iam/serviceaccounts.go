@@ -1,0 +1,92 @@
+package iam
+
+import (
+	"cmp"
+	"context"
+
+	"cairn/s3api/policy"
+	"cairn/s3api/rows"
+)
+
+// ServiceAccount makes a user act for another one, its parent. It has the present permissions of the parent, as far as
+// Limit allows them. It has no permissions once the parent is deleted, or while all keys of the parent are inactive.
+type ServiceAccount struct {
+	// Parent is the unique ID of a user, or the 12 digits of the account itself.
+	Parent      string `json:"parent,omitempty" since:"3"`
+	Limit       string `json:"limit,omitempty" since:"3"`  // a policy; "": no limit
+	Source      string `json:"source,omitempty" since:"3"` // see Version.Source
+	Title       string `json:"title,omitempty" since:"3"`
+	Description string `json:"description,omitempty" since:"3"`
+}
+
+func (d *Directory) checkService(s *ServiceAccount) error {
+	if s == nil {
+		return nil
+	}
+	if err := cmp.Or(checkDescription(s.Title), checkDescription(s.Description)); err != nil || s.Limit == "" {
+		return err
+	}
+	return d.checkAdoptedPolicy("of a service account", s.Limit, s.Source)
+}
+
+// UpdateService changes a service account and its key in one step. Its parent stays the same.
+func (d *Directory) UpdateService(ctx context.Context, user string, s ServiceAccount, k ChosenKey) error {
+	if err := d.checkService(&s); err != nil {
+		return err
+	}
+	seals, err := d.sealsFor(ctx, k)
+	if err != nil {
+		return err
+	}
+	return d.update3(ctx, KindUser, user, func(t *rows.Tx, u *Entity) error {
+		if u.Service == nil {
+			return refuse(InvalidInput, "The user %s is not a service account", u.Name)
+		}
+		s.Parent, u.Service = u.Service.Parent, &s
+		return d.putKey(t, u, k, seals)
+	})
+}
+
+// inherit adds the permissions of the parent to the identity of a service account.
+func (s *Service) inherit(t *rows.Tx, e *Entity, id *policy.Identity) error {
+	if e.Service.Limit != "" {
+		id.Limits = append(id.Limits, s.policyOf("the limit of service account "+e.Name, e.Service.Limit))
+	}
+	if e.Service.Parent == e.Account {
+		id.Policies = append(id.Policies, s.policyOf("the permissions of the account", s.named["administratoraccess"].text()))
+		return nil
+	}
+	parent, err := rows.Get[Entity](t, entityKey(e.Service.Parent))
+	if err != nil {
+		return err
+	}
+	active := parent != nil && parent.Account == e.Account && parent.Kind == KindUser && parent.Service == nil
+	if active {
+		if active, err = isActive(t, parent); err != nil {
+			return err
+		}
+	}
+	if !active {
+		id.Policies = []*policy.Policy{s.policyOf("service account "+e.Name+", whose user is disabled or deleted", `{"Statement":{"Effect":"Deny","Action":"*","Resource":"*"}}`)}
+		return nil
+	}
+	of, err := s.identity(t, parent)
+	if err != nil {
+		return err
+	}
+	id.Username, id.Tags, id.Policies = cmp.Or(of.Username, of.Name), append(id.Tags, of.Tags...), append(id.Policies, of.Policies...)
+	if of.Boundary != nil {
+		id.Limits = append(id.Limits, of.Boundary)
+	}
+	return nil
+}
+
+// isActive reports whether a user has an active access key, or none at all.
+func isActive(t *rows.Tx, u *Entity) (bool, error) {
+	for _, id := range u.Keys {
+		if k, err := rows.Get[keyRow](t, secretKey(id)); err != nil || k != nil && !k.Inactive {
+			return err == nil, err
+		}
+	}
+	return len(u.Keys) == 0, nil
+}
