@@ -52,7 +52,7 @@ func (c *Core) Status(ctx context.Context) status.Status {
 		s.Proof = c.proof(fit, func(pg *cluster.PG) bool { return c.holdsNothing(ctx, pg) })
 		s.Redundancy = c.redundancy(ctx, used)
 	})
-	overview.AddMoves(looks, &s)
+	overview.AddMoves(t, looks, &s)
 	s.Encrypting = overview.Encrypting(looks)
 	within(func(ctx context.Context) {
 		overview.AddLift(t, old, looks, func(pg *cluster.PG) bool { return c.holdsNothing(ctx, pg) }, &s)

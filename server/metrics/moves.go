@@ -43,7 +43,7 @@ func (m *moveDescs) collect(ch chan<- prometheus.Metric, s *status.Status) {
 		seconds[v.Kind] = max(seconds[v.Kind], v.Seconds)
 	}
 	for kind, v := range left {
-		if s.Redundancy.AtRisk == nil {
+		if !s.MovesKnown {
 			break // the value is unknown
 		}
 		gauge(m.left, v, kind)

@@ -36,7 +36,8 @@ type LostLook struct {
 	Why    string    `json:"why"`
 }
 
-// AddDamage adds the damage that the nodes know of to the status, and what is not known.
+// AddDamage adds the damage that the nodes know of to the status, and what is not known. It decides whether the data
+// is healthy, so AddMoves comes first.
 func AddDamage(t *cluster.Topology, looks map[cluster.NodeID]*Look, names func(storage.BucketID) string, s *status.Status) {
 	r := &s.Redundancy
 	shards, rot, lost := map[uint64]bool{}, map[string]map[uint32]bool{}, map[string]LostLook{}
@@ -100,8 +101,8 @@ func AddDamage(t *cluster.Topology, looks map[cluster.NodeID]*Look, names func(s
 			}
 		}
 	}
-	short := r.AtRisk != nil && r.AtRisk.Objects > 0
-	r.Whole = !short && r.DirtySlots == 0 && r.RepairQueue == 0 && r.DamagedShards == 0 && r.LostObjects == 0 && r.Unreadable == 0 && len(r.Faults) == 0 && r.MoreFaults == 0 && len(r.NotKnown) == 0
+	noRisk := r.AtRisk != nil && r.AtRisk.Objects == 0
+	r.Whole = noRisk && r.DirtySlots == 0 && r.RepairQueue == 0 && r.DamagedShards == 0 && r.LostObjects == 0 && r.Unreadable == 0 && len(r.Faults) == 0 && r.MoreFaults == 0 && len(r.NotKnown) == 0
 }
 
 // addFaults adds problems that do not concern shards.

@@ -27,6 +27,7 @@ func TestDamageOfAllNodes(t *testing.T) {
 	}
 	see := func(looks map[cluster.NodeID]*Look) (status.Redundancy, status.Drive) {
 		s := status.Status{Drives: []status.Drive{{ID: drive.String()}}}
+		s.Redundancy.AtRisk = &status.Risk{}
 		AddDamage(top, looks, nil, &s)
 		return s.Redundancy, s.Drives[0]
 	}

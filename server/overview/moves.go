@@ -3,6 +3,7 @@ package overview
 import (
 	"cmp"
 	"context"
+	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -52,10 +53,6 @@ const (
 	movesWait   = 4 * time.Second
 	evenShare   = 20 // planning how to balance drives takes one part in this many of the time
 )
-
-// evenEnd is how much longer balancing takes than its rate suggests, on average. Its last moves leave drives idle, and
-// its end shows only in the next step.
-const evenEnd = 6 * time.Second
 
 // MovesConfig is what a MovesWatch reads from the store.
 type MovesConfig struct {
@@ -118,6 +115,18 @@ type work struct {
 	cost float64 // of the remaining data, in bytes that could be moved in that time
 }
 
+// add adds data with a grain to the remaining work.
+//
+// Balancing is measured in bytes alone. Most of its data is only planned, with the mean grain of the groups that were
+// counted so far. That mean changes with every further group, and a change of the cost of all remaining data would look
+// like a leap or a halt of the work.
+func (m *work) add(bytes int64, g grain) {
+	m.Left, m.Objects, m.cost = m.Left+bytes, m.Objects+g.of(bytes), m.cost+float64(bytes)
+	if m.Kind != status.MoveEven {
+		m.cost += chunkCost * float64(g.of(bytes))
+	}
+}
+
 // see examines all placement groups whose data is to be moved, repaired or rewritten. It returns their number.
 func (w *MovesWatch) see(ctx context.Context, t *cluster.Topology, l *MovesLook) int64 {
 	old := plan.Outgrown(t)
@@ -141,8 +150,7 @@ func (w *MovesWatch) see(ctx context.Context, t *cluster.Topology, l *MovesLook)
 			m = &work{Move: status.Move{Kind: kind, Who: who}}
 			all[kind+who] = m
 		}
-		m.Left, m.Objects = m.Left+bytes, m.Objects+g.of(bytes)
-		m.cost += float64(bytes) + chunkCost*float64(g.of(bytes))
+		m.add(bytes, g)
 	}
 	slices.SortFunc(busy, func(a, b cluster.PG) int { return cmp.Compare(a.ID, b.ID) })
 	leavers, fresh := plan.Leavers(t), 0
@@ -375,9 +383,7 @@ func (w *MovesWatch) judge(all map[string]*work, sure bool, l *MovesLook) {
 			share := float64(m.Left) / m.cost // bytes per unit of cost
 			m.Rate, m.Done = f.rate()*share, int64(f.done()*share)
 		}
-		if m.Seconds = f.eta().Seconds(); m.Seconds > 0 && m.Kind == status.MoveEven {
-			m.Seconds += evenEnd.Seconds()
-		}
+		m.Seconds = f.eta().Seconds()
 		l.Moves = append(l.Moves, m.Move)
 	}
 	order := []string{status.MoveRepair, status.MoveLeave, status.MoveLift, status.MoveEven}
@@ -393,13 +399,51 @@ func (w *MovesWatch) judge(all map[string]*work, sure bool, l *MovesLook) {
 	}
 }
 
-// AddMoves adds the repairs of all nodes, and the moves that the leader of the system group reports.
-func AddMoves(looks map[cluster.NodeID]*Look, s *status.Status) {
-	for _, l := range looks {
-		s.Redundancy.Repaired += l.Repaired
-		s.Redundancy.LeftoverBytes += l.Leftover
-		if l.Moves != nil {
-			s.Moves, s.Redundancy.AtRisk = l.Moves.Moves, &l.Moves.Risk
+// AddMoves adds the repairs of all nodes, and the moves and the risk that the leader of the system group reports. If it
+// cannot determine the risk, it says so in NotKnown.
+//
+// For a few seconds after the leader has changed, two nodes or none may report. Of two, the later leader counts. If
+// none does, the topology can still show that nothing is at risk, so that a healthy store stays healthy.
+func AddMoves(t *cluster.Topology, looks map[cluster.NodeID]*Look, s *status.Status) {
+	r := &s.Redundancy
+	var leader *Look
+	current := s.Unsure == "" // whether t can be trusted
+	for _, id := range slices.Sorted(maps.Keys(looks)) {
+		l := looks[id]
+		r.Repaired += l.Repaired
+		r.LeftoverBytes += l.Leftover
+		current = current && l.Lost == ""
+		if l.Moves != nil && (leader == nil || l.systemTerm() > leader.systemTerm()) {
+			leader = l
 		}
 	}
+	s.MovesKnown = leader != nil
+	switch {
+	case leader != nil:
+		s.Moves, r.AtRisk = leader.Moves.Moves, &leader.Moves.Risk
+	case current && quiet(t):
+		r.AtRisk = &status.Risk{}
+	default:
+		r.NotKnown = append(r.NotKnown, "how much data lacks shards or copies: the node that leads the metadata has not reported it yet")
+	}
+}
+
+// systemTerm returns the term in which a node leads the system group, or 0 if it does not lead it.
+func (l *Look) systemTerm() uint64 {
+	for _, g := range l.Groups {
+		if g.ID == cluster.SystemGroup && g.Leads {
+			return g.Term
+		}
+	}
+	return 0
+}
+
+// quiet reports whether every position of every placement group is complete, on a drive that is up and stays.
+func quiet(t *cluster.Topology) bool {
+	for _, pg := range t.PGs {
+		if stirs(t, &pg) {
+			return false
+		}
+	}
+	return true
 }

@@ -44,6 +44,8 @@ type Status struct {
 	Retrieved map[string]int64 `json:"retrieved,omitempty"`
 	Warnings  []string         `json:"warnings,omitempty"` // what an operator should act on, each with the next step
 
+	MovesKnown bool `json:"-"` // a node reports Moves; if none does, their metrics are left out
+
 	Replication         []Replication `json:"replication,omitempty"`          // of the whole store, each with only its first failure
 	ReplicationOutdated bool          `json:"replication_outdated,omitempty"` // some queues cannot be read now: Replication is the last known state
 	Failover            *Homes        `json:"failover,omitempty"`             // the role of the store, and only the homes that are moving

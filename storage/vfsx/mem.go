@@ -106,6 +106,26 @@ func (m *Mem) Used() int64 {
 	return m.used
 }
 
+// UsedBelow returns how much space the files below a directory take, or 0 if it does not exist. A file with several
+// names counts once for each.
+func (m *Mem) UsedBelow(name string) int64 {
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	n, err := m.lookupLocked("stat", name)
+	if err != nil {
+		return 0
+	}
+	return n.used()
+}
+
+func (n *node) used() int64 {
+	sum := n.allocated
+	for _, child := range n.children {
+		sum += child.used()
+	}
+	return sum
+}
+
 // RemoveTree has the effect of rm -rf: open files in the tree stay usable and have no links. Faults do not affect it.
 func (m *Mem) RemoveTree(name string) error {
 	m.mu.Lock()

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"fmt"
 	"math/rand/v2"
-	"path"
 	"slices"
 	"strings"
 	"testing"
@@ -34,27 +33,12 @@ func (f smallDisks) GetDiskUsage(name string) (vfs.DiskUsage, error) {
 		number, _, _ := strings.Cut(drive, "/")
 		dir = zone + "/drive-" + number
 	}
-	used := min(f.bytes, uint64(f.allocated(dir)))
+	used := min(f.bytes, uint64(f.UsedBelow(dir)))
 	return vfs.DiskUsage{TotalBytes: f.bytes, UsedBytes: used, AvailBytes: f.bytes - used}, nil
 }
 
-// allocated returns how much space the files below a directory take.
-func (f smallDisks) allocated(name string) (sum int64) {
-	names, err := f.List(name)
-	if err != nil {
-		if id, err := f.StatID(name); err == nil {
-			return id.Allocated
-		}
-		return 0
-	}
-	for _, n := range names {
-		sum += f.allocated(path.Join(name, n))
-	}
-	return sum
-}
-
 const (
-	diskBytes = 24 << 20
+	diskBytes = 64 << 20
 	slowBytes = 1e6 // a second
 )
 
