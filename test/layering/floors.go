@@ -90,6 +90,8 @@ func floors() map[string]string {
 		"server/delivery":    "6b",
 		"server/links":       "6b",
 		"server/smart":       "6b",
+		// users and settings of another store
+		"server/importer/carry": "6b",
 		// kinds of destinations
 		"server/replicate/plain": "6c",
 		// and what builds on them

@@ -1,0 +1,57 @@
+package core
+
+import (
+	"context"
+	"encoding/xml"
+
+	"cairn/cluster/sysstate"
+	"cairn/s3api"
+	"cairn/s3api/objects"
+	"cairn/server/config"
+	"cairn/server/importer/carry"
+	"cairn/server/site"
+	"cairn/storage/errs"
+)
+
+// carrier returns the part of an import that brings users and bucket settings into the root account.
+func (c *Core) carrier() *carry.Carrier {
+	return carry.New(carry.Config{
+		Identities: c.Identities, Account: config.AccountID(config.RootName), Do: c.localS3(c.Objects), Check: c.localS3(nil),
+		Root: func() (accessKey, secret string) { return c.Root().AccessKey, c.Root().SecretKey },
+		HasTarget: func(ctx context.Context, name string) (bool, error) {
+			err := c.Meta.Configuration(ctx, func(r sysstate.Reader) error {
+				_, err := r.Target(name)
+				return err
+			})
+			if errs.Is(err, errs.NotFound) {
+				return false, nil
+			}
+			return err == nil, err
+		},
+	})
+}
+
+// localS3 returns a function for S3 requests of root. See s3api.NewLocal for a nil backend.
+func (c *Core) localS3(backend s3api.Backend) carry.S3 {
+	cfg := s3api.Config{
+		Region: c.cfg.Region, Now: c.env.Now, Logger: c.env.Logger, Principal: c.Identities.Principal,
+		ObjectOwnership: c.cfg.ObjectOwnership, EncryptBuckets: c.cfg.DefaultEncryption == config.EncryptAES256,
+	}
+	if c.cfg.Compat == config.CompatMinIO { // it allows more bucket names
+		cfg.MinIO = &s3api.MinIO{Ready: c.Ready}
+	}
+	local, err := s3api.NewLocal(cfg, backend, objects.Account{ID: config.AccountID(config.RootName), DisplayName: config.RootName})
+	return func(ctx context.Context, r *site.Request) ([]byte, error) {
+		if err != nil {
+			return nil, err
+		}
+		status, body := local.Do(ctx, r.Method, r.Bucket, r.Query, r.Header, r.Body)
+		if status/100 == 2 {
+			return body, nil
+		}
+		e := &site.Error{}
+		_ = xml.Unmarshal(body, e) // a response to HEAD has no document
+		e.Status = status
+		return nil, e
+	}
+}
