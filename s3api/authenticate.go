@@ -60,7 +60,7 @@ func (q *request) authenticate() error {
 		return err
 	}
 	q.proven(&a)
-	q.seed, q.payload, q.sha256 = seed, a.Payload, a.ContentSHA256
+	q.seed, q.payload, q.sha256, q.signedHeaders = seed, a.Payload, a.ContentSHA256, a.SignedHeaders
 	if err := q.checkDoubled(); err != nil || !a.Presigned {
 		return err
 	}

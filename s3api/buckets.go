@@ -203,6 +203,11 @@ func headBucket(q *request) (*response, error) {
 }
 
 func deleteBucket(q *request) (*response, error) {
+	if force, err := q.forces(); err != nil {
+		return nil, err
+	} else if force {
+		return q.noContent(q.forceDeleteBucket())
+	}
 	if err := q.h.backend.DeleteBucket(q.r.Context(), q.acct, q.bucket); err != nil {
 		return nil, err
 	}

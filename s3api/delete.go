@@ -28,6 +28,11 @@ func deleteObject(q *request) (*response, error) {
 	if len(item.Conditions.IfNoneMatch) > 0 {
 		return nil, notImplementedHeader("If-None-Match")
 	}
+	if force, err := q.forces(); err != nil {
+		return nil, err
+	} else if force {
+		return q.noContent(q.forceDeleteKey(item))
+	}
 	res, err := q.h.backend.DeleteObject(q.r.Context(), q.acct, q.bucket, item)
 	if err == nil {
 		err = res.Err

@@ -40,6 +40,9 @@ func TestHeaderV2(t *testing.T) {
 		t.Error(a.body)
 	}
 	h.want(h.v2("GET", "/bucket?versioning", "/bucket?versioning", ""), 200, "")
+	h.want(h.v2("POST", "/bucket/k?uploads=", "/bucket/k?uploads", ""), 200, "") // as minio-go signs it
+	h.want(h.v2("POST", "/bucket/k?uploads=", "/bucket/k?uploads=", ""), 200, "")
+	h.want(h.v2("GET", "/bucket/k?versionId=null", "/bucket/k?versionId", ""), 403, "SignatureDoesNotMatch")
 	h.want(h.v2("GET", "/bucket?versioning", "/bucket", ""), 403, "SignatureDoesNotMatch")
 	h.want(h.v2("DELETE", "/bucket?intelligent-tiering&id=x", "/bucket", ""), 400, "InvalidRequest")
 	h.want(h.v2("GET", "/bucket/k?versionId=null&versionId=x", "/bucket/k?versionId=null&versionId=x", ""), 400, "InvalidArgument")

@@ -98,7 +98,9 @@ func listObjectsV1(q *request) (*response, error) {
 		w.Name("NextMarker", out.Next)
 	}
 	for _, o := range out.Objects {
+		w.Open("Contents")
 		q.entry(o, true, l.restores)
+		w.Close("Contents")
 	}
 	q.commonPrefixes(out.CommonPrefixes)
 	w.Close("ListBucketResult")
@@ -127,6 +129,12 @@ func listObjectsV2(q *request) (*response, error) {
 	if err != nil {
 		return nil, err
 	}
+	var metadata []described
+	if q.listsMetadata() {
+		if metadata, err = q.describeAll(len(out.Objects), func(i int) *objects.Object { return out.Objects[i] }); err != nil {
+			return nil, err
+		}
+	}
 	q.listHead("ListBucketResult", l)
 	w := &q.out
 	if hasStart {
@@ -141,21 +149,21 @@ func listObjectsV2(q *request) (*response, error) {
 	w.Int("KeyCount", int64(len(out.Objects)+len(out.CommonPrefixes)))
 	w.Int("MaxKeys", int64(l.max))
 	w.Bool("IsTruncated", out.Truncated)
-	for _, o := range out.Objects {
+	for i, o := range out.Objects {
+		w.Open("Contents")
 		q.entry(o, fetchOwner, l.restores)
+		q.entryMetadata(metadata, i)
+		w.Close("Contents")
 	}
 	q.commonPrefixes(out.CommonPrefixes)
 	w.Close("ListBucketResult")
 	return q.ok(), nil
 }
 
-// entry writes one object of a listing.
+// entry writes the elements of one object of a listing.
 func (q *request) entry(o *objects.Object, owner, restore bool) {
-	w := &q.out
-	w.Open("Contents")
-	w.Name("Key", string(o.Key))
+	q.out.Name("Key", string(o.Key))
 	q.entryFields(o, owner, restore)
-	w.Close("Contents")
 }
 
 // entryFields writes the elements that follow the key and the version of an object in a listing.

@@ -27,7 +27,7 @@ func (b *body) promised() bool { return b.wantMD5 != nil || b.want != nil || b.t
 
 // lockable rejects the body of an object with a lock, if no digest proves its integrity.
 func (b *body) lockable(a *metapb.Attributes) error {
-	if (a.LockMode == "" && !a.LegalHold) || b.promised() {
+	if (a.LockMode == "" && !a.LegalHold) || b.promised() || b.q.verified {
 		return nil
 	}
 	return s3err.New(s3err.InvalidRequest, "Content-MD5 OR x-amz-checksum- HTTP header is required for Put Object requests with Object Lock parameters")

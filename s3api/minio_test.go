@@ -151,3 +151,75 @@ func TestMinIORedirectsBrowsers(t *testing.T) {
 	h.want(h.do("GET", "/", nil, "Accept", html), 200, "")
 	plain.want(plain.unsigned("GET", "/", "Accept", html), 403, "AccessDenied")
 }
+
+// TestMinIOExtensionsRejected: in and outside the mode, extensions that cairn lacks are rejected by name.
+func TestMinIOExtensionsRejected(t *testing.T) {
+	for _, h := range []*harness{newHarness(t, asMinIO()), newHarness(t)} {
+		rule := func(action string) answer {
+			doc := []byte("<LifecycleConfiguration><Rule><Status>Enabled</Status><Filter/>" + action + "</Rule></LifecycleConfiguration>")
+			return h.do("PUT", "/bucket?lifecycle", doc, "Content-Md5", md5Of(doc))
+		}
+		h.bucket("bucket")
+		h.want(h.do("PUT", "/bucket/a.zip", []byte("zip")), 200, "")
+		for name, a := range map[string]answer{
+			"cairn events tail":        h.unsigned("GET", "/bucket?events=b&events=a&ping=10", "Authorization", "AWS4-HMAC-SHA256 in another order"),
+			"replication-metrics":      h.do("GET", "/bucket?replication-metrics=2", nil),
+			"replication-check":        h.do("GET", "/bucket?replication-check=", nil),
+			"lambdaArn":                h.do("GET", "/bucket/a.zip?lambdaArn=arn", nil),
+			"x-minio-extract":          h.do("GET", "/bucket/a.zip", nil, "X-Minio-Extract", "true"),
+			"ExcludedPrefixes":         h.do("PUT", "/bucket?versioning", []byte("<VersioningConfiguration><Status>Enabled</Status><ExcludedPrefixes><Prefix>a</Prefix></ExcludedPrefixes></VersioningConfiguration>")),
+			"ExpiredObjectAllVersions": rule("<Expiration><Days>1</Days><ExpiredObjectAllVersions>true</ExpiredObjectAllVersions></Expiration>"),
+			"DelMarkerExpiration":      rule("<DelMarkerExpiration><Days>1</Days></DelMarkerExpiration>"),
+		} {
+			if h.want(a, 501, "NotImplemented"); !strings.Contains(a.element("Message"), name) {
+				t.Errorf("%s: %s", name, a.body)
+			}
+		}
+	}
+}
+
+// TestMinIOForceMustBeSigned: a party that holds a signed request for one key cannot make it delete more.
+func TestMinIOForceMustBeSigned(t *testing.T) {
+	h := newHarness(t, asMinIO())
+	h.bucket("bucket")
+	h.want(h.do("PUT", "/bucket/dir/a", nil), 200, "")
+	for _, target := range []string{"/bucket/dir", "/bucket"} {
+		req := h.request("DELETE", target, nil)
+		req.Header.Set(forceHeader, "true")
+		h.want(h.send(req), 403, "AccessDenied")
+	}
+	req := h.request("PUT", "/bucket/a.tar", nil)
+	req.Header.Set(snowballHeader, "true")
+	h.want(h.send(req), 403, "AccessDenied")
+	h.want(h.do("GET", "/bucket/dir/a", nil), 200, "")
+}
+
+func TestStepsRepeatPanics(t *testing.T) {
+	defer func() {
+		if v := recover(); v != http.ErrAbortHandler {
+			t.Errorf("recovered %v", v)
+		}
+	}()
+	s := newSteps()
+	s.start(func() error { panic(http.ErrAbortHandler) })
+	s.wait()
+}
+
+// TestMinIOTargets: a target keeps MinIO's ARN for the client, and is stored in a form that every release understands.
+func TestMinIOTargets(t *testing.T) {
+	const arn = "arn:minio:sqs::PRIMARY:webhook"
+	doc := notificationDoc("<QueueConfiguration><Queue>" + arn + "</Queue><Event>s3:ObjectCreated:*</Event></QueueConfiguration>")
+	targets := &announced{}
+	h, plain := newHarness(t, asMinIO(), func(c *Config) { c.Destinations = targets }), newHarness(t)
+	h.bucket("bucket")
+	h.fake.targets = []string{"PRIMARY"}
+	plain.bucket("bucket")
+	plain.want(plain.do("PUT", notificationTarget, doc), 400, "InvalidArgument")
+	h.want(h.do("PUT", notificationTarget, doc), 200, "")
+	if a := h.do("GET", notificationTarget, nil); a.element("Queue") != arn {
+		t.Error(a.body)
+	}
+	if stored := h.fake.buckets["bucket"].Notification.Rules[0].Arn; stored != "arn:aws:sqs::minio-webhook:PRIMARY" || !strings.Contains(targets.told[0], "PRIMARY") {
+		t.Error(stored, targets.told)
+	}
+}

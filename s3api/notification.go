@@ -66,7 +66,7 @@ func putBucketNotification(q *request) (*response, error) {
 	if err != nil {
 		return nil, err
 	}
-	cfg, err := notificationConfig(doc)
+	cfg, err := notificationConfig(doc, q.storedARN)
 	if err != nil {
 		return nil, err
 	}
@@ -86,8 +86,9 @@ func putBucketNotification(q *request) (*response, error) {
 	return q.ok(), nil
 }
 
-// notificationConfig reads a NotificationConfiguration and returns the one to store; nil if it is empty.
-func notificationConfig(doc []byte) (*metapb.NotificationConfig, error) {
+// notificationConfig reads a NotificationConfiguration and returns the one to store; nil if it is empty. stored
+// converts the ARNs.
+func notificationConfig(doc []byte, stored func(arn string) string) (*metapb.NotificationConfig, error) {
 	sent, err := s3xml.ParseNotification(doc)
 	var many *s3xml.TooMany
 	switch {
@@ -98,7 +99,7 @@ func notificationConfig(doc []byte) (*metapb.NotificationConfig, error) {
 	}
 	asked := make([]notification.Asked, len(sent.Rules))
 	for i, r := range sent.Rules {
-		asked[i] = notification.Asked{Kind: r.Kind, ID: r.ID, ARN: r.ARN, Events: r.Events, Filters: r.Filters}
+		asked[i] = notification.Asked{Kind: r.Kind, ID: r.ID, ARN: stored(r.ARN), Events: r.Events, Filters: r.Filters}
 	}
 	cfg, err := notification.Config(asked, sent.EventBridge, newRuleID)
 	var invalid *notification.Invalid
@@ -192,7 +193,7 @@ func getBucketNotification(q *request) (*response, error) {
 		return nil, err
 	}
 	q.document("NotificationConfiguration")
-	q.out.Notification(b.Notification)
+	q.out.Notification(q.shownARNs(b.Notification))
 	q.out.Close("NotificationConfiguration")
 	return q.ok(), nil
 }

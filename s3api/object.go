@@ -21,6 +21,9 @@ func putObject(q *request) (*response, error) {
 	if err := q.wholeObject(); err != nil {
 		return nil, err
 	}
+	if q.asksSnowball() {
+		return putSnowball(q)
+	}
 	attrs, err := q.attributes()
 	if err != nil {
 		return nil, err

@@ -52,7 +52,7 @@ func (q *request) finish() {
 		q.bytesIn = q.body.size - q.body.left
 		q.body.close()
 	}
-	if m := h.cfg.Metrics; m != nil {
+	if m := h.cfg.Metrics; m != nil && !q.step {
 		m.Request(q.op.name, q.status, q.bytesIn, q.bytesOut, time.Since(q.started))
 	}
 	if h.cfg.Audit != nil {
@@ -74,6 +74,9 @@ func (q *request) serve() (*response, error) {
 	}
 	if resp := q.toConsole(); resp != nil {
 		return resp, nil
+	}
+	if err := q.refuseExtension(); err != nil {
+		return nil, err
 	}
 	if parseErr != nil || !q.op.open {
 		if err := q.authenticate(); err != nil {

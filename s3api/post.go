@@ -29,6 +29,9 @@ func postObject(q *request) (*response, error) {
 	if err := q.authenticateForm(fields); err != nil {
 		return nil, err
 	}
+	if fields["x-minio-fanout-list"] != "" { // the client would take one object for all that it has listed
+		return nil, notImplementedHeader("x-minio-fanout-list")
+	}
 	var policy *postPolicy // not used without a signature
 	if q.acct.ID != "" {
 		if policy, err = parsePostPolicy(fields["policy"]); err != nil {

@@ -47,7 +47,10 @@ type request struct {
 	asksACL bool         // the headers specify an ACL, see aclAsked
 	wants   wants
 
-	aclDropped bool // the ACL in the headers is ignored, see dropACL
+	signedHeaders string // of Signature Version 4: lower case, separated by ';'
+	aclDropped    bool   // the ACL in the headers is ignored, see dropACL
+	step          bool   // it is part of another request, see inner
+	verified      bool   // it is a step, and a digest of the other request has covered its body
 
 	resp     response
 	headers  []header     // of the response
@@ -175,11 +178,6 @@ func (q *request) parse() error {
 		return s3err.New(s3err.InvalidRequest, "The query parameter "+sub+" has no meaning for this resource.")
 	}
 	q.op = op
-	if _, listens := q.param("events"); listens && sub == "" && s != object && q.r.Method == http.MethodGet {
-		// Otherwise, MinIO's clients would read a listing.
-		return s3err.New(s3err.NotImplemented, "Listening for events by S3 is not implemented: 'cairn events tail' shows them, and notifications of the bucket send them.",
-			s3err.Field{Name: "ResourceType", Value: "events"})
-	}
 	if name := q.newerOperation(); name != "" {
 		q.op = q.h.routes.unknown
 		return s3err.New(s3err.NotImplemented, "The operation "+clip(name)+" is not implemented.", s3err.Field{Name: "Operation", Value: clip(name)})

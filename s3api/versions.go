@@ -156,6 +156,12 @@ func listVersions(q *request) (*response, error) {
 	if err != nil {
 		return nil, err
 	}
+	var metadata []described
+	if q.listsMetadata() {
+		if metadata, err = q.describeAll(len(out.Versions), func(i int) *objects.Object { return &out.Versions[i].Object }); err != nil {
+			return nil, err
+		}
+	}
 	truncated := out.Truncated && l.max > 0 // an empty page is complete
 	q.listHead("ListVersionsResult", l)
 	w := &q.out
@@ -170,15 +176,15 @@ func listVersions(q *request) (*response, error) {
 		}
 	}
 	for i := range out.Versions {
-		q.versionEntry(&out.Versions[i], l.restores)
+		q.versionEntry(&out.Versions[i], l.restores, metadata, i)
 	}
 	q.commonPrefixes(out.CommonPrefixes)
 	w.Close("ListVersionsResult")
 	return q.ok(), nil
 }
 
-// versionEntry writes one version or delete marker of a listing.
-func (q *request) versionEntry(v *objects.Version, restore bool) {
+// versionEntry writes one version or delete marker, which is entry i of a listing.
+func (q *request) versionEntry(v *objects.Version, restore bool, metadata []described, i int) {
 	tag := "Version"
 	if v.DeleteMarker {
 		tag = "DeleteMarker"
@@ -193,6 +199,7 @@ func (q *request) versionEntry(v *objects.Version, restore bool) {
 		q.owner("Owner", v.Owner)
 	} else {
 		q.entryFields(&v.Object, true, restore)
+		q.entryMetadata(metadata, i)
 	}
 	w.Close(tag)
 }

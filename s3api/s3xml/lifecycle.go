@@ -66,7 +66,7 @@ type LifecycleNoncurrent struct {
 }
 
 // ParseLifecycle reads a LifecycleConfiguration and checks its form, but not whether the numbers and dates make sense.
-// Errors: *SyntaxError; *TooMany rules.
+// Errors: *SyntaxError; *TooMany rules; *Unsupported.
 func ParseLifecycle(b []byte) (rules []LifecycleRule, err error) {
 	r := NewReader(b)
 	if err := r.Root("LifecycleConfiguration"); err != nil {
@@ -114,6 +114,8 @@ func parseLifecycleRule(r *Reader) (rule LifecycleRule, err error) {
 			rule.NoncurrentExpiration, err = parseNoncurrentExpiration(r)
 		case "AbortIncompleteMultipartUpload":
 			rule.AbortDays, err = parseAbort(r)
+		case "DelMarkerExpiration", "AllVersionsExpiration": // extensions of MinIO
+			err = &Unsupported{name}
 		default:
 			err = r.fail("unknown element %q", name)
 		}
@@ -224,6 +226,8 @@ func parseExpiration(r *Reader) (*LifecycleExpiration, error) {
 			}
 			marker := s == "true"
 			e.DeleteMarker = &marker
+		case "ExpiredObjectAllVersions": // an extension of MinIO
+			err = &Unsupported{name}
 		default:
 			err = r.fail("unknown element %q", name)
 		}

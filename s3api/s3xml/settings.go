@@ -62,6 +62,9 @@ type Versioning struct {
 // ParseVersioning reads a VersioningConfiguration. Errors: *SyntaxError; *Unsupported for MFA delete.
 func ParseVersioning(b []byte) (v Versioning, err error) {
 	err = document(b, "VersioningConfiguration", func(r *Reader, name string) error {
+		if name == "ExcludedPrefixes" || name == "ExcludeFolders" { // extensions of MinIO
+			return &Unsupported{name}
+		}
 		s, err := word(r)
 		if err != nil {
 			return err

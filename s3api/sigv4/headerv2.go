@@ -1,7 +1,6 @@
 package sigv4
 
 import (
-	"crypto/hmac"
 	"crypto/sha1"
 	"encoding/base64"
 	"net/url"
@@ -83,22 +82,16 @@ func (h *HeaderV2) Check(r *Request, bucket, secret string, now time.Time) *Erro
 		return err
 	}
 	text := (&PresignedV2{expires: h.date}).stringToSign(r, bucket)
-	if h.signs(text, secret) {
+	if signsV2(h.signature, text, secret) || signsV2(h.signature, (&PresignedV2{expires: h.date}).stringToSign(bare(r), bucket), secret) {
 		return nil
 	}
 	// Some clients, including botocore, sign /bucket/ but request /bucket.
 	if bucket == "" && strings.Count(r.Path, "/") == 1 {
 		whole := *r
 		whole.Path += "/"
-		if h.signs((&PresignedV2{expires: h.date}).stringToSign(&whole, bucket), secret) {
+		if signsV2(h.signature, (&PresignedV2{expires: h.date}).stringToSign(&whole, bucket), secret) {
 			return nil
 		}
 	}
 	return mismatch(h.AccessKey, text, base64.StdEncoding.EncodeToString(h.signature))
-}
-
-func (h *HeaderV2) signs(text, secret string) bool {
-	mac := hmac.New(sha1.New, []byte(secret))
-	mac.Write([]byte(text))
-	return hmac.Equal(mac.Sum(nil), h.signature)
 }

@@ -87,12 +87,30 @@ func (p *PresignedV2) Check(r *Request, bucket, secret string, now time.Time) *E
 			{"Expires", p.Expires.UTC().Format(time.RFC3339)}, {"ServerTime", now.UTC().Format(time.RFC3339)}}}
 	}
 	text := p.stringToSign(r, bucket)
-	mac := hmac.New(sha1.New, []byte(secret))
-	mac.Write([]byte(text))
-	if !hmac.Equal(mac.Sum(nil), p.signature) {
+	if !signsV2(p.signature, text, secret) && !signsV2(p.signature, p.stringToSign(bare(r), bucket), secret) {
 		return mismatch(p.AccessKey, text, base64.StdEncoding.EncodeToString(p.signature))
 	}
 	return nil
+}
+
+func signsV2(signature []byte, text, secret string) bool {
+	mac := hmac.New(sha1.New, []byte(secret))
+	mac.Write([]byte(text))
+	return hmac.Equal(mac.Sum(nil), signature)
+}
+
+// bare returns the request without the = of empty parameters, which means the same. minio-go sends ?uploads= but signs
+// ?uploads.
+func bare(r *Request) *Request {
+	pairs := strings.Split(r.Query, "&")
+	for i, pair := range pairs {
+		if name, value, _ := strings.Cut(pair, "="); value == "" {
+			pairs[i] = name
+		}
+	}
+	same := *r
+	same.Query = strings.Join(pairs, "&")
+	return &same
 }
 
 func (p *PresignedV2) stringToSign(r *Request, bucket string) string {
