@@ -1,7 +1,7 @@
 # A static binary on an empty image, not run as root.
 #   docker build -t cairn .
 #   docker run -p 9000:9000 -v cairn:/data cairn
-# compose.yaml starts six nodes from it.
+# compose.yaml starts six nodes from it. The target cairn-minio is a second image: see docs/minio-image.md.
 FROM golang:1.26.12 AS build
 WORKDIR /src
 COPY go.mod go.sum ./
@@ -11,7 +11,7 @@ COPY . .
 ARG VERSION=
 RUN CGO_ENABLED=0 go build -trimpath -gcflags=all=-dwarf=false -ldflags="-s -w -X main.version=$VERSION" -o /out/cairn ./cmd/cairn && mkdir /out/data /out/tokens /out/tmp
 
-FROM scratch
+FROM scratch AS cairn
 COPY --from=build /out/cairn /cairn
 # By these the server knows public destinations of events.
 COPY --from=build /etc/ssl/certs/ca-certificates.crt /etc/ssl/certs/ca-certificates.crt
@@ -30,3 +30,26 @@ HEALTHCHECK --interval=5s --timeout=6s --start-period=30s --retries=3 CMD ["/cai
 STOPSIGNAL SIGTERM
 ENTRYPOINT ["/cairn"]
 CMD ["server"]
+
+FROM build AS build-minio
+RUN CGO_ENABLED=0 go build -trimpath -gcflags=all=-dwarf=false -ldflags="-s -w" -o /out/cairn-minio ./cmd/cairn-minio
+
+FROM debian:12-slim AS shell
+COPY packaging/shell.sh /shell.sh
+RUN /shell.sh /shell
+
+# For service definitions that were written for MinIO. They expect root, a shell and no built-in health check.
+FROM scratch AS cairn-minio
+COPY --from=shell /shell /
+COPY --from=build /etc/ssl/certs/ca-certificates.crt /etc/ssl/certs/ca-certificates.crt
+COPY --from=build-minio /out/cairn /out/cairn-minio /usr/bin/
+LABEL org.opencontainers.image.licenses="Apache-2.0 AND GPL-2.0-only AND GPL-3.0-or-later AND LGPL-2.1-or-later"
+# minio writes this file, so that cairn's other commands find the server.
+ENV CAIRN_CONFIG=/dev/shm/cairn-minio.yaml
+VOLUME /data
+# S3; the console.
+EXPOSE 9000 9001
+ENTRYPOINT ["/usr/bin/docker-entrypoint.sh"]
+
+# The last stage is the default.
+FROM cairn

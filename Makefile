@@ -16,6 +16,11 @@ build: ## bin/cairn
 dist: ## the files of a release in bin/dist: binaries, packages, images, checksums (docs/install.md)
 	cd packaging && $(GO) run . --out ../bin/dist $(ARGS)
 
+.PHONY: dist-minio
+dist-minio: ## the image cairn-minio for this machine's architecture, as an archive in bin (needs Docker; docs/minio-image.md)
+	docker build --target cairn-minio --build-arg VERSION=$$(git describe --always --dirty) -t cairn-minio .
+	mkdir -p bin && docker save -o bin/cairn-minio-image.tar cairn-minio
+
 .PHONY: run
 run: ## a server on 127.0.0.1:9000, data in ./data
 	$(GO) run ./cmd/cairn server $(ARGS)
@@ -91,6 +96,12 @@ e2e-long: ## the same with 100 kills and objects of 5 GiB (30 GiB of free disk)
 compose: ## compose.yaml with real containers, zones cut off and stopped (needs Docker)
 	$(GO) test -tags compose -count=1 -timeout $(E2E_TIMEOUT) -v ./test/compose
 
+.PHONY: dropin
+dropin: ## the image cairn-minio with service definitions that were written for MinIO (needs Docker on Linux)
+	test/dropin/base.sh
+	docker build -q --target cairn-minio -t cairn-minio .
+	$(GO) test -tags compose -count=1 -timeout $(E2E_TIMEOUT) -parallel 3 -v ./test/dropin $(ARGS)
+
 .PHONY: install-test
 install-test: ## make dist twice, the package on a clean Debian, a short year, the manifests for Kubernetes (as root; needs Docker; make tools)
 	cd packaging && $(GO) test ./...
@@ -112,6 +123,10 @@ openbao: ## keys in another Vault or OpenBao (BAO=its binary) than make e2e buil
 sites-s3: ## replication to MinIO and a Versity gateway (MINIO and VERSITY name their binaries)
 	@test -x "$$MINIO" -a -x "$$VERSITY" || { echo "set MINIO to the path of a minio binary, and VERSITY to that of versitygw"; exit 1; }
 	$(GO) test -tags stores -count=1 -timeout $(TEST_TIMEOUT) -v -run '^TestOtherStores$$' ./test/sites
+
+.PHONY: originals
+originals: ## the scripts that test the image cairn-minio, with the original programs (MINIO and MC name their binaries)
+	$(GO) test -tags stores -count=1 -timeout $(TEST_TIMEOUT) -run '^TestOriginals$$' ./cmd/cairn-minio
 
 .PHONY: conformance
 conformance: ## the public Ceph S3 suite with AWS's responses against one process (S3TESTS=a checkout of it; AWS=0: with its own)

@@ -35,7 +35,7 @@ x-joining: &joining
 services:
   a1:
     <<: *node
-    build: .
+    build: {context: ., target: cairn}
     environment:
       <<: *keys
       CAIRN_NODE: a1

@@ -24,7 +24,11 @@ func TestImageIsTheDockerfiles(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	_, final, _ := strings.Cut(string(text), "FROM scratch\n")
+	_, final, _ := strings.Cut(string(text), "FROM scratch AS cairn\n")
+	final, _, _ = strings.Cut(final, "\nFROM ")
+	if !strings.HasSuffix(string(text), "\nFROM cairn\n") {
+		t.Error("the normal image is not the default target")
+	}
 	list := func(v any) string {
 		b, err := json.Marshal(v)
 		if err != nil {

@@ -6,7 +6,7 @@ set -euo pipefail
 cd "$(dirname "$0")/../.."
 
 image=$(sed -n 's/^FROM \(golang:[^ ]*\) AS build$/\1/p' Dockerfile)
-sum=$({ go version; cat go.sum; go list -deps -f '{{if not (and .Module .Module.Main)}}{{.ImportPath}}{{end}}' ./cmd/cairn; } | sha256sum | cut -c 1-16)
+sum=$({ go version; cat go.sum; go list -deps -f '{{if not (and .Module .Module.Main)}}{{.ImportPath}}{{end}}' ./cmd/cairn ./cmd/cairn-minio; } | sha256sum | cut -c 1-16)
 if made=$(docker image inspect --format '{{with .Config}}{{index .Labels "cairn.packages"}}{{end}}' "$image" 2>/dev/null); then
   case $made in
     "" | "<no value>" | "$sum") exit 0 ;; # a registry's, or made from the same packages
@@ -43,7 +43,7 @@ go list -deps -f '{{$d := .Dir}}{{range .GoFiles}}{{$d}}/{{.}}
 {{end}}{{range .SFiles}}{{$d}}/{{.}}
 {{end}}{{range .HFiles}}{{$d}}/{{.}}
 {{end}}{{range .EmbedFiles}}{{$d}}/{{.}}
-{{end}}' ./cmd/cairn >"$root/sources"
+{{end}}' ./cmd/cairn ./cmd/cairn-minio >"$root/sources"
 {
   printf '%s\n' VERSION go.env bin/go src/go.mod src/vendor/modules.txt
   (cd "$go" && ls -d pkg/include pkg/tool/*/{asm,compile,link})
@@ -59,7 +59,7 @@ go list -deps -f '{{$d := .Dir}}{{range .GoFiles}}{{$d}}/{{.}}
 rm "$root/downloads" "$root/sources"
 
 # And compiled here with the same flags: of the build cache the entries (-a names an action and its output, -d is the output) that lead to these packages.
-go list -deps -export -f '{{.Export}}' ./cmd/cairn | grep . | sed "s|^$cache/||" >"$root/outputs"
+go list -deps -export -f '{{.Export}}' ./cmd/cairn ./cmd/cairn-minio | grep . | sed "s|^$cache/||" >"$root/outputs"
 find "$cache" -name '*-a' -print0 | xargs -0 grep -HE '^v1 ' | awk -v cache="$cache/" '
   FNR == NR { sub(/.*\//, ""); sub(/-d$/, ""); wanted[$0]; next }
   $3 in wanted { sub(/:v1$/, "", $1); print substr($1, length(cache) + 1) }' "$root/outputs" - >"$root/actions"

@@ -47,6 +47,8 @@ func destroyers() map[string]proof {
 		"server/core.Save":                {"the progress of a worker", derived, ""},
 		"server/config.keep":              {"the root credentials that could not be kept", scratch, ""},
 		"cmd/cairn/cli.file":              {"a part of a salvaged object that could not be written", scratch, ""},
+		"cmd/cairn-minio/mc.saveAliases":  {"the file of aliases", "the user asked for it", ""},
+		"cmd/cairn-minio/mc.removeExtra":  {"a file in the target of a mirror", "the user asked for it, and the whole source was read without it", "cmd/cairn-minio TestImage"},
 		"cmd/cairn/cli.writeNew":          {"a file that could not be written", scratch, ""},
 		"cmd/cairn/cli.writeWhole":        {"the file that the user named", "the user asked for it", ""},
 		"cmd/cairn/cli.tokenFile":         {"the file that the user named for a join token", "the user asked for it", ""},

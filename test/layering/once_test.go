@@ -35,6 +35,7 @@ func once() map[string]map[string]string {
 			"cluster/controller/restore.go": "moves folders",
 			"cluster/controller/memory.go":  "moves folders",
 			"cluster/controller/unused.go":  "moves folders",
+			"cmd/cairn-minio/mc/alias.go":   "a file that the user asked for, which can be made again",
 			"cmd/cairn/cli/inventory.go":    "a file that the user asked for, which can be made again",
 		},
 		"cluster.TimeOf":   {"cluster/multiraft/sure.go": "the store's time: whatever deletes or expires takes a cluster.Time, and no clock can make one"},

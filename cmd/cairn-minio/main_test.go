@@ -1,0 +1,239 @@
+//go:build unix
+
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"cairn/test/ports"
+)
+
+// container is a directory with the image's commands, and the environment to run them in.
+type container struct {
+	t       *testing.T
+	dir     string
+	environ []string
+}
+
+func newContainer(t *testing.T) *container {
+	c := &container{t: t, dir: t.TempDir()}
+	bin := filepath.Join(c.dir, "bin") + "/"
+	if out, err := exec.Command("go", "build", "-o", bin, ".", "../cairn").CombinedOutput(); err != nil {
+		t.Fatalf("%v\n%s", err, out)
+	}
+	for _, name := range []string{"minio", "mc", "curl", "docker-entrypoint.sh"} {
+		if err := os.Symlink("cairn-minio", bin+name); err != nil {
+			t.Fatal(err)
+		}
+	}
+	c.environ = []string{"PATH=" + bin + ":" + os.Getenv("PATH"), "HOME=" + c.dir, "CAIRN_CONFIG=" + filepath.Join(c.dir, "cairn-minio.yaml"),
+		"S3=" + ports.Reserve(t), "CONSOLE=" + ports.Reserve(t), "CLOSED=" + ports.Reserve(t), "MINIO_ROOT_USER=tester", `MINIO_ROOT_PASSWORD=p@ss"w/rd\#1`}
+	return c
+}
+
+func (c *container) command(ctx context.Context, script string) *exec.Cmd {
+	cmd := exec.CommandContext(ctx, "sh", "-c", script)
+	cmd.Dir, cmd.Env, cmd.WaitDelay = c.dir, c.environ, time.Second
+	return cmd
+}
+
+// step is a line of a script with its exit code, and a pattern for its output.
+type step struct {
+	script string
+	code   int
+	output string
+}
+
+func (c *container) run(steps ...step) {
+	c.t.Helper()
+	for _, s := range steps {
+		ctx, cancel := context.WithTimeout(c.t.Context(), 2*time.Minute)
+		cmd := c.command(ctx, s.script)
+		out, err := cmd.CombinedOutput()
+		cancel()
+		if cmd.ProcessState.ExitCode() != s.code || !regexp.MustCompile(s.output).Match(out) {
+			c.t.Errorf("%s: %v, want exit code %d and %q:\n%s", s.script, err, s.code, s.output, out)
+		}
+	}
+}
+
+// start runs a server until stop, which returns its log and its result.
+func (c *container) start(script string) (stop func() (string, error)) {
+	ctx, cancel := context.WithCancel(c.t.Context())
+	cmd := c.command(ctx, script)
+	var log strings.Builder
+	cmd.Stderr, cmd.WaitDelay = &log, time.Minute
+	cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGTERM) }
+	if err := cmd.Start(); err != nil {
+		c.t.Fatal(err)
+	}
+	stop = func() (string, error) {
+		cancel()
+		if err := cmd.Wait(); !errors.Is(err, context.Canceled) { // the result of exit code 0
+			return log.String(), fmt.Errorf("the server ended with %w", err)
+		}
+		return log.String(), nil
+	}
+	c.t.Cleanup(func() {
+		if log, _ := stop(); c.t.Failed() {
+			c.t.Log(log)
+		}
+	})
+	return stop
+}
+
+const (
+	server = `exec docker-entrypoint.sh server data --address $S3 --console-address $CONSOLE`
+	wait   = `curl -sf --retry 1000 --retry-delay 0.1 --retry-all-errors $S3/minio/health/cluster`
+)
+
+// TestImage runs the image's commands as real processes. test/dropin does the same in containers.
+func TestImage(t *testing.T) {
+	c := newContainer(t)
+	c.run(
+		step{`mkdir -p old/.minio.sys old/photos; minio server old`, 1, "contains data of MinIO"},
+		step{`ls -A old`, 0, `^\.minio\.sys\nphotos\n$`},
+		step{`MINIO_DEFAULT_BUCKETS=abc MINIO_ROOT_PASSWORD=short minio server short --address $S3 --console-address $CONSOLE`, 1, "8 to 128"},
+		step{`docker-entrypoint.sh sh -c 'exit 7'`, 7, ""},
+		step{`docker-entrypoint.sh nothing`, 127, "not a program in this image"},
+		step{`docker-entrypoint.sh --version`, 0, "^cairn "},
+		step{`mkdir -p data/from-directory data/with-files data/127.0.0.1; echo x >data/with-files/x`, 0, ""},
+	)
+	stop := c.start(`export MINIO_DEFAULT_BUCKETS=open:download,closed; ` + server)
+	c.run(
+		step{wait, 0, ""},
+		step{`mc ls local | cut -d']' -f2 | xargs`, 0, "^0B closed/ 0B from-directory/ 0B open/\n$"},
+		step{`docker-entrypoint.sh --json ready local`, 0, `"healthy":true`},
+		step{`cairn status`, 0, ""},
+		step{`curl -fsS $CONSOLE`, 0, "<html"},
+		step{`curl -s $CONSOLE/metrics | grep cairn_`, 1, ""},
+		step{`curl -fsSo/dev/null -w '%{http_code}' $S3/open`, 0, "^200$"},
+		step{`curl -sf $S3/closed`, 22, "^$"},
+		step{`curl -sI $S3/closed`, 0, "^HTTP/1.1 403"},
+		step{`curl $CLOSED`, 7, "refused"},
+		step{`curl --data x $S3`, 2, "--data is not supported"},
+		step{`mc anonymous set none local/open`, 0, "private"},
+	)
+	c.run(commonSteps()...)
+	c.run(ownSteps()...)
+	if log, err := stop(); err != nil || !strings.Contains(log, "with-files") || strings.Contains(log, "p@ss") {
+		t.Errorf("%v\n%s", err, log)
+	}
+	c.start(`export MINIO_DEFAULT_BUCKETS=open:download,later; ` + server)
+	c.run(
+		step{wait, 0, ""},
+		step{`mc stat local/later && mc cat local/one/a.txt`, 0, "alpha"},
+		step{`curl -sf $S3/open`, 22, ""}, // a restart does not publish it again
+	)
+}
+
+// commonSteps have the same results with the original programs: see TestOriginals.
+func commonSteps() []step {
+	return []step{
+		{`mkdir -p src/sub; echo alpha >src/a.txt; echo beta >'src/sub/b +%ü.txt'`, 0, ""},
+		{`mc alias set s http://$S3 tester wrong-secret`, 1, "signature"},
+		{`mc alias set s http://$S3 tester "$MINIO_ROOT_PASSWORD"`, 0, ""},
+		{`mc alias set unchecked http://$CLOSED tester any-secret --api S3v4 && mc alias rm unchecked`, 0, ""},
+		{`mc ready s && mc ping -c 1 s`, 0, ""},
+		{`mc mb s/one s/two/`, 0, ""},
+		{`mc mb s/one`, 1, "already own it"},
+		{`mc -q mb s/one -p`, 0, ""},
+		{`mc mb s/UPPER`, 1, ""},
+		{`mc mb s/`, 1, ""},
+		{`mc ls s/none`, 1, "not exist"},
+		{`mc ls s/one/none/`, 0, "^$"},
+		{`mc stat s/none`, 1, ""},
+		{`mc stat s/one/none`, 1, "not exist"},
+		{`mc cp src s/one`, 1, "--recursive"},
+		{`mc cp -r src s/one/t1 && mc cp -r src/ s/one/t2 && mc cp src/a.txt s/one && mc cp -r s/one/t2 s/two/`, 0, ""},
+		{`mc find s/one`, 0, `^s/one/a.txt\ns/one/t1/src/a.txt\ns/one/t1/src/sub/b \+%ü.txt\ns/one/t2/a.txt\ns/one/t2/sub/b \+%ü.txt\n$`},
+		{`mc ls s/two/t2`, 0, `^\[[-\d]+ [:\d]+ \S+\]     6B STANDARD a.txt\n\[.*\]     0B sub/\n$`},
+		{`mc cp --attr 'Cache-Control=no-store;color=red' src/a.txt s/two/m.txt >/dev/null && mc stat --json s/two/m.txt`, 0, `no-store.*"text/plain".*"X-Amz-Meta-Color":"red"`},
+		{`head -c 17000000 /dev/urandom >big && mc cp big s/two/ && mc cat s/two/big | cmp - big`, 0, ""},
+		{`mc cp -r s/one/t2/ back && diff -r src back`, 0, ""},
+		{`echo changed >src/a.txt; mc mirror src s/one/t2 && mc cat s/one/t2/a.txt`, 0, "(?s)--overwrite.*alpha"},
+		{`echo x | mc pipe s/one/t2/extra && mc mirror --overwrite src s/one/t2 && mc cat s/one/t2/a.txt s/one/t2/extra`, 0, "changed\nx\n$"},
+		{`mc mirror --remove missing s/one/t2`, 1, ""},
+		{`mc mirror --remove --exclude 'ext*' src s/one/t2 && mc stat s/one/t2/extra`, 0, ""},
+		{`mc mirror --remove src s/one/t2 >/dev/null && mc find s/one | wc -l`, 0, `^ *5\n$`},
+		{`mc mirror src s/none`, 1, ""},
+		{`mc rm s/one/none`, 1, "not exist"},
+		{`mc rm -r s/one/t1`, 1, "--force"},
+		{`mc rm -r --force s/one/t1/ >/dev/null && mc find s/one | wc -l`, 0, `^ *3\n$`},
+		{`mc anonymous set download s/one/t2 && curl -sf $S3/one/t2/a.txt`, 0, "changed"},
+		{`curl -sf $S3/one/a.txt || curl -sf $S3/one || curl -sf -X PUT $S3/one/t2/new`, 22, ""},
+		{`mc anonymous get s/one`, 0, "custom"},
+		{`mc anonymous set public s/one && curl -sf -X PUT $S3/one/new && mc anonymous get s/one`, 0, "public"},
+		{`mc anonymous set none s/one && curl -sf $S3/one/t2/a.txt`, 0, "changed"},
+		{`curl -sf $S3/one/a.txt`, 22, ""},
+		{`mc anonymous set none s/one/t2 >/dev/null && curl -sf $S3/one/t2/a.txt`, 22, ""},
+		{`mc version enable s/two && mc rm s/two/m.txt && mc ls --versions s/two/m.txt`, 0, "(?s)DEL m.txt.*PUT m.txt"},
+		{`mc rb s/two`, 1, "--force"},
+		{`mc rb --force s/two && mc rb --force s/two`, 0, ""},
+		{`mc rb s/two`, 1, ""},
+		{`mc mb -l s/lock && mc retention set --default governance 30d s/lock && mc retention info --default s/lock`, 0, "GOVERNANCE.*30"},
+		{`mc cp src/a.txt s/lock && mc retention set governance 1y s/lock/a.txt`, 0, ""},
+		{`mc rm --versions --force s/lock/a.txt`, 1, ""},
+		{`mc retention set --default governance 30d s/one`, 1, ""},
+		{`mc ilm rule add --expire-days 7 --prefix tmp/ s/one && mc ilm rule add --expire-days 19 --prefix log/ s/one && mc ilm rule ls s/one`, 0, "(?s)tmp/.*log/"},
+		{`mc bogus`, 1, "bogus"},
+		{`mc mb --bogus s/three`, 1, "bogus"},
+	}
+}
+
+// adminSteps also have the same results with the original programs.
+func adminSteps() []step {
+	const policy = `{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Action":["s3:*"],"Resource":["arn:aws:s3:::one/*","arn:aws:s3:::one"]}]}`
+	const asAnn = `MC_HOST_a=http://ann:anns-secret@$S3 mc cat a/one/a.txt`
+	return []step{
+		{`mc admin info s`, 0, ""},
+		{`mc admin user info s ann`, 1, ""},
+		{`mc admin user add s ann anns-secret && mc admin user ls s`, 0, "enabled +ann"},
+		{asAnn, 1, ""},
+		{`echo '` + policy + `' >p.json && mc admin policy create s own p.json && mc admin policy info s own && mc admin policy ls s`, 0, "(?s)s3:::one.*readwrite"},
+		{`mc admin policy attach s own --user ann && mc admin policy attach s own --user ann && ` + asAnn, 0, "alpha"},
+		{`mc admin policy attach s missing --user ann`, 1, ""},
+		{`mc admin user svcacct add s ann --access-key ANNSKEY --secret-key second-secret && mc admin user svcacct info s ANNSKEY`, 0, "ann"},
+		{`mc admin user svcacct ls s ann && MC_HOST_k=http://ANNSKEY:second-secret@$S3 mc cat k/one/a.txt`, 0, "(?s)ANNSKEY.*alpha"},
+		{`mc admin user svcacct rm s ANNSKEY && mc admin policy detach s own --user ann`, 0, ""},
+		{asAnn, 1, ""},
+		{`mc admin group add s team ann && mc admin policy attach s own --group team && mc admin group info s team && mc admin group ls s && ` + asAnn, 0, "alpha"},
+		{`mc admin user disable s ann`, 0, ""},
+		{asAnn, 1, ""},
+		{`mc admin group rm s team ann && mc admin group rm s team && mc admin user rm s ann && mc admin policy rm s own`, 0, ""},
+	}
+}
+
+// ownSteps cover old spellings, and cases in which this mc is stricter.
+func ownSteps() []step {
+	return []step{
+		{`mc config host add old http://$S3 tester "$MINIO_ROOT_PASSWORD" S3v4 && mc policy set download old/one && mc policy none old/one`, 0, "(?s)download.*private"},
+		{`mc anonymous set download s/one/t2 && mc anonymous set download s/one && mc anonymous set none s/one && curl -sf $S3/one`, 22, ""},
+		{`mc anonymous set none s/one/t2`, 0, "private"},
+		{`mc anonymous get-json s/one`, 0, `^\{\}\n$`},
+		{`mc encrypt set sse-s3 s/one`, 0, "sse-s3"},
+		{`mc mb typo/bucket`, 1, `unknown alias "typo"`},
+		{`mc cp src/a.txt typo/bucket/`, 1, `unknown alias "typo"`},
+		{`mc rm -r --force src`, 1, "unknown alias"},
+		{`mc rm -r --force s//prefix`, 1, "name is empty"},
+		{`mc mirror --remove s/one/t2 s/one`, 1, "overlap"},
+		{`mc cp -r s/one/ s/one/again`, 1, "inside the source"},
+		{`echo x | mc pipe s/one/up/../../escaped; mc cp -r s/one/up/ down/; code=$?; test ! -e escaped -a ! -e ../escaped && exit $code`, 1, "outside directory"},
+		{`mc alias set c http://$CONSOLE tester "$MINIO_ROOT_PASSWORD"`, 1, "console's port"},
+		{`mc admin service restart s`, 1, `"admin service" is not supported.*restart the container`},
+		{`mc admin user rotate s ann hidden`, 1, `"admin user rotate" is not supported[^"]*$`},
+		{`mc mirror --watch src s/one`, 1, "--watch is not supported"},
+		{`mc --json ls s/none`, 1, `"status":"error"`},
+		{`mc --help`, 0, "mc mb"},
+	}
+}

@@ -1,0 +1,160 @@
+package mc
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strings"
+
+	"cairn/cmd/cairn-minio/client"
+)
+
+// place is an argument that names a server, a bucket, a key or prefix, or a local path.
+type place struct {
+	server             *client.Client // nil: key is a local path
+	alias, bucket, key string
+}
+
+func (p place) local() bool { return p.server == nil }
+
+// path is the path of requests.
+func (p place) path() string {
+	if p.key == "" {
+		return p.bucket
+	}
+	return p.bucket + "/" + p.key
+}
+
+func (p place) String() string {
+	if p.local() {
+		return p.key
+	}
+	return p.alias + "/" + p.path()
+}
+
+// place takes an argument for a local path if it does not begin with an alias. A relative path whose first directory
+// does not exist is an error: writing there would hide a failed "alias set".
+func (c *call) place(arg string) (place, error) {
+	name, rest, nested := strings.Cut(arg, "/")
+	if arg == "" {
+		return place{}, errors.New("empty argument: is a variable not set?")
+	}
+	if name == "" || name == "." || name == ".." {
+		return place{key: arg}, nil
+	}
+	server := c.clients[name]
+	if server == nil {
+		a, err := c.lookup(name)
+		if err != nil {
+			return place{}, err
+		}
+		if a.URL == "" {
+			if _, err := os.Stat(name); nested && rest != "" && err != nil {
+				return place{}, unknownAlias(name)
+			}
+			return place{key: arg}, nil
+		}
+		if server, err = c.connect(name, a); err != nil {
+			return place{}, err
+		}
+	}
+	bucket, key, _ := strings.Cut(rest, "/")
+	if bucket == "" && key != "" {
+		return place{}, errors.New("the bucket's name is empty: is a variable not set?")
+	}
+	return place{server, name, bucket, key}, nil
+}
+
+// remote is like place, but requires an alias.
+func (c *call) remote(arg string) (place, error) {
+	p, err := c.place(arg)
+	if err == nil && p.local() {
+		name, _, _ := strings.Cut(arg, "/")
+		err = unknownAlias(name)
+	}
+	return p, err
+}
+
+// inBucket is like remote, but requires a bucket.
+func (c *call) inBucket(arg string) (place, error) {
+	p, err := c.remote(arg)
+	if err == nil && p.bucket == "" {
+		err = errors.New("specify a bucket, as in ALIAS/BUCKET")
+	}
+	return p, err
+}
+
+// bucket is like inBucket, but rejects a key.
+func (c *call) bucket(arg string) (place, error) {
+	p, err := c.inBucket(arg)
+	if err == nil && p.key != "" {
+		err = errors.New("specify a bucket without a key, as in ALIAS/BUCKET")
+	}
+	return p, err
+}
+
+// asDir returns the place with a trailing slash.
+func (p place) asDir() place {
+	if p.key != "" && !strings.HasSuffix(p.key, "/") {
+		p.key += "/"
+	}
+	return p
+}
+
+// child returns the place of a relative name in a directory. Keys come from a server, so they may not leave a local
+// directory.
+func (p place) child(name string) (place, error) {
+	if p.local() && !filepath.IsLocal(name) {
+		return place{}, fmt.Errorf("key %q would be outside directory %s", name, p)
+	}
+	p.key = p.asDir().key + name
+	return p, nil
+}
+
+// isDir reports whether the place is a bucket, a directory, or a prefix of keys up to a slash.
+func (c *call) isDir(p place) (bool, error) {
+	if p.local() {
+		info, err := os.Stat(p.key)
+		return err == nil && info.IsDir(), nil
+	}
+	if p.key == "" {
+		return true, nil
+	}
+	err := p.server.List(c.ctx, client.Listing{Bucket: p.bucket, Prefix: p.asDir().key}, func(client.Entry) error { return fs.SkipAll })
+	if errors.Is(err, fs.SkipAll) {
+		return true, nil
+	}
+	if client.HasCode(err, "AccessDenied") { // a user may be allowed to write, but not to list
+		return false, nil
+	}
+	return false, err
+}
+
+// walk visits all files or objects below a directory, with keys relative to it.
+func (c *call) walk(dir place, visit func(client.Entry) error) error {
+	dir = dir.asDir()
+	if !dir.local() {
+		return dir.server.List(c.ctx, client.Listing{Bucket: dir.bucket, Prefix: dir.key, Recursive: true}, func(e client.Entry) error {
+			if e.Key = strings.TrimPrefix(e.Key, dir.key); e.Key == "" || strings.HasSuffix(e.Key, "/") && e.Size == 0 {
+				return nil // it only marks a directory
+			}
+			return visit(e)
+		})
+	}
+	return filepath.WalkDir(dir.key, func(path string, _ fs.DirEntry, err error) error {
+		if err != nil {
+			return err
+		}
+		info, err := os.Stat(path) // follows links to files, as in a mounted ConfigMap
+		if err != nil || !info.Mode().IsRegular() {
+			return err
+		}
+		name, err := filepath.Rel(dir.key, path)
+		if err != nil {
+			return err
+		}
+		return visit(client.Entry{Key: filepath.ToSlash(name), Size: info.Size(), LastModified: info.ModTime()})
+	})
+}

@@ -1,0 +1,5 @@
+services:
+  minio:
+    image: cairn-minio
+    command: server /data
+x-expect: {keys: minioadmin minioadmin}
