@@ -55,6 +55,8 @@ type Backend interface {
 	CreateBucket(ctx context.Context, acct objects.Account, name string, opt objects.BucketOptions) error
 	HeadBucket(ctx context.Context, acct objects.Account, name string) (objects.Bucket, error)
 	DeleteBucket(ctx context.Context, acct objects.Account, name string) error
+	// HasForeignIDs reports whether a bucket may have versions with IDs of another store. It needs no permission.
+	HasForeignIDs(ctx context.Context, name string) bool
 	ListBuckets(ctx context.Context, acct objects.Account, prefix, after string, max int) (buckets []objects.Bucket, truncated bool, err error)
 	// PutBucketVersioning enables or suspends versioning. InvalidState: a bucket with object lock cannot suspend it.
 	PutBucketVersioning(ctx context.Context, acct objects.Account, name string, enabled bool) error

@@ -371,6 +371,9 @@ func (q *request) tellReplica(v *sitepb.Version, res *sitepb.Result, err error) 
 	var id storage.VersionID
 	if !row.GetNullVersion() {
 		id = storage.VersionID{Seq: storage.Seq(row.GetSeq()), Nonce: row.GetNonce()}
+		if foreign := row.GetOrigin().GetVersionId(); storage.ValidForeignID(foreign) {
+			id.Foreign = foreign
+		}
 	}
 	removed := row.GetRemovedMs() != 0
 	r := KeyResult{Key: string(key[:min(len(key), storage.KeyBytesMax)]), VersionID: id.String(), Marker: row.GetDeleteMarker() && !removed, Written: !row.GetDeleteMarker() && !removed}

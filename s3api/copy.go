@@ -19,6 +19,15 @@ type copySource struct {
 	version string
 }
 
+// copySource returns the version that the request copies.
+func (q *request) copySource() (copySource, error) {
+	s, err := parseCopySource(q.hdr("X-Amz-Copy-Source"))
+	if err == nil && s.version != "" {
+		err = q.checkVersion(s.bucket, "x-amz-copy-source", s.version)
+	}
+	return s, err
+}
+
 // parseCopySource reads [/]bucket/key[?versionId=id], percent-encoded.
 func parseCopySource(v string) (s copySource, err error) {
 	sent := v
@@ -35,8 +44,8 @@ func parseCopySource(v string) (s copySource, err error) {
 		if s.version == "" {
 			return s, bad("Version id cannot be the empty string")
 		}
-		if err := checkVersion("x-amz-copy-source", s.version); err != nil {
-			return s, err
+		if s.version, err = url.PathUnescape(s.version); err != nil || s.version != "null" && !storage.ValidForeignID(s.version) {
+			return s, badVersion("x-amz-copy-source", sent[i+len("?versionId="):])
 		}
 	}
 	path, err := url.QueryUnescape(v) // S3 decodes a plus as a space
@@ -123,7 +132,7 @@ func copyObject(q *request) (*response, error) {
 	if err := q.wholeObject(); err != nil {
 		return nil, err
 	}
-	src, err := parseCopySource(q.hdr("X-Amz-Copy-Source"))
+	src, err := q.copySource()
 	if err != nil {
 		return nil, err
 	}
@@ -177,7 +186,7 @@ func uploadPartCopy(q *request) (*response, error) {
 	if err != nil {
 		return nil, err
 	}
-	src, err := parseCopySource(q.hdr("X-Amz-Copy-Source"))
+	src, err := q.copySource()
 	if err != nil {
 		return nil, err
 	}

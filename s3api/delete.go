@@ -134,7 +134,7 @@ func (q *request) deleteItem(o *s3xml.DeleteObject, bypass bool) (item objects.D
 	if err := checkKey(o.Key); err != nil {
 		return item, err
 	}
-	if o.HasVersion && checkVersion("VersionId", o.VersionID) != nil {
+	if o.HasVersion && q.checkVersion(q.bucket, "VersionId", o.VersionID) != nil {
 		return item, s3err.New(s3err.NoSuchVersion, "") // no version has such an ID; at S3, an empty one is not the current version either
 	}
 	item = objects.DeleteItem{Key: storage.Key(o.Key), VersionID: o.VersionID, Bypass: bypass}

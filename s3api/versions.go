@@ -11,13 +11,19 @@ import (
 	"cairn/storage"
 )
 
-// checkVersion rejects a value that was never the ID of a version. It accepts only the spelling that cairn returns.
-func checkVersion(name, v string) error {
+// checkVersion rejects a value that was never the ID of a version in a bucket. It accepts only the spelling that cairn
+// returns.
+func (q *request) checkVersion(bucket, name, v string) error {
 	if id, err := storage.ParseVersionID(v); err == nil && id.String() == v {
 		return nil
 	}
-	return badValue(name, v, "Invalid version id specified")
+	if storage.ValidForeignID(v) && q.h.backend.HasForeignIDs(q.r.Context(), bucket) {
+		return nil
+	}
+	return badVersion(name, v)
 }
+
+func badVersion(name, v string) error { return badValue(name, v, "Invalid version id specified") }
 
 // noVersion rejects versionId where it has no meaning.
 func (q *request) noVersion() error {
@@ -37,7 +43,7 @@ func (q *request) version() (string, error) {
 	if v == "" {
 		return "", badValue("versionId", "", "Version id cannot be the empty string")
 	}
-	return v, checkVersion("versionId", v)
+	return v, q.checkVersion(q.bucket, "versionId", v)
 }
 
 // versionRef returns the version that the request names.
@@ -146,7 +152,7 @@ func listVersions(q *request) (*response, error) {
 		if marker == "" {
 			return nil, badValue("version-id-marker", versionMarker, "A version-id marker cannot be specified without a key marker.")
 		}
-		if err := checkVersion("version-id-marker", versionMarker); err != nil {
+		if err := q.checkVersion(q.bucket, "version-id-marker", versionMarker); err != nil {
 			return nil, err
 		}
 	}

@@ -8,6 +8,7 @@ import (
 	"encoding/hex"
 	"fmt"
 	"strconv"
+	"strings"
 	"time"
 
 	"cairn/storage/errs"
@@ -236,15 +237,40 @@ func MinimumClasses() []StorageClass {
 type VersionID struct {
 	Seq   Seq
 	Nonce uint64
+	// Foreign is the ID that another store gave to an imported version. Clients keep using it. Seq and Nonce are 0 if only
+	// this ID is known.
+	Foreign string
+}
+
+// ForeignIDBytesMax is the maximum length of a version ID of another store.
+const ForeignIDBytesMax = 256
+
+// ValidForeignID reports whether an imported version can keep an ID. Such IDs need no escaping in XML or headers.
+func ValidForeignID(s string) bool {
+	return s != "" && s != "null" && len(s) <= ForeignIDBytesMax && !strings.ContainsFunc(s, func(r rune) bool {
+		return !('a' <= r && r <= 'z' || 'A' <= r && r <= 'Z' || '0' <= r && r <= '9' || strings.ContainsRune("-._+/=~:", r))
+	})
+}
+
+// ParseAnyVersionID is like ParseVersionID, but also accepts IDs of other stores.
+func ParseAnyVersionID(s string) (VersionID, error) {
+	id, err := ParseVersionID(s)
+	if (err != nil || id.String() != s) && ValidForeignID(s) {
+		return VersionID{Foreign: s}, nil
+	}
+	return id, err
 }
 
 // IsNull reports whether v is the null version.
 func (v VersionID) IsNull() bool { return v == VersionID{} }
 
-// String returns "null" or 32 lowercase hex digits.
+// String returns "null", the foreign ID, or 32 lowercase hex digits.
 func (v VersionID) String() string {
 	if v.IsNull() {
 		return "null"
+	}
+	if v.Foreign != "" {
+		return v.Foreign
 	}
 	var b [16]byte
 	binary.BigEndian.PutUint64(b[:8], uint64(v.Seq))
@@ -252,7 +278,7 @@ func (v VersionID) String() string {
 	return hex.EncodeToString(b[:])
 }
 
-// ParseVersionID parses the output of String.
+// ParseVersionID parses an ID that cairn has assigned.
 func ParseVersionID(s string) (VersionID, error) {
 	if s == "null" {
 		return VersionID{}, nil
@@ -261,7 +287,7 @@ func ParseVersionID(s string) (VersionID, error) {
 	if err != nil || len(b) != 16 {
 		return VersionID{}, errs.Newf(errs.InvalidArgument, "parse", s, "not a version id")
 	}
-	v := VersionID{Seq(binary.BigEndian.Uint64(b[:8])), binary.BigEndian.Uint64(b[8:])}
+	v := VersionID{Seq: Seq(binary.BigEndian.Uint64(b[:8])), Nonce: binary.BigEndian.Uint64(b[8:])}
 	if v.IsNull() {
 		return v, errs.Newf(errs.InvalidArgument, "parse", s, "not a version id")
 	}

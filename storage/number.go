@@ -39,3 +39,9 @@ func NumberSite(n Seq) Site { return Site(n & siteMask) }
 
 // NumberAfter returns a number that is ms milliseconds later than n.
 func NumberAfter(n Seq, ms int64) Seq { return n + Seq(ms)<<numberBits }
+
+// ImportedNumber returns the number for a version that another store has written at the time ms. It is in the middle of
+// that millisecond, so that versions with the same date fit on both sides.
+func ImportedNumber(ms int64) Seq {
+	return Seq(min(max(ms, 1), numberMSMax))<<numberBits | 1<<(numberBits-1)
+}

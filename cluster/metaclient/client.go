@@ -280,6 +280,8 @@ func (c *Client) admit(ctx context.Context, cmd *metapb.RangeCommand) error {
 		chunks = op.PutObject.Row.GetData().GetChunks()
 	case *metapb.RangeCommand_PutReplica:
 		chunks = op.PutReplica.Row.GetData().GetChunks()
+	case *metapb.RangeCommand_AmendImport:
+		chunks = op.AmendImport.Fill.GetData().GetChunks()
 	case *metapb.RangeCommand_PutPart:
 		chunks = op.PutPart.Row.GetData().GetChunks()
 	default:

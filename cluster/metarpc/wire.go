@@ -15,14 +15,14 @@ func versionToPB(v *storage.VersionID) *nodepb.IDPair {
 	if v == nil {
 		return nil
 	}
-	return &nodepb.IDPair{Seq: uint64(v.Seq), Nonce: v.Nonce}
+	return &nodepb.IDPair{Seq: uint64(v.Seq), Nonce: v.Nonce, Foreign: v.Foreign}
 }
 
 func versionFromPB(p *nodepb.IDPair) *storage.VersionID {
 	if p == nil {
 		return nil
 	}
-	return &storage.VersionID{Seq: storage.Seq(p.Seq), Nonce: p.Nonce}
+	return &storage.VersionID{Seq: storage.Seq(p.Seq), Nonce: p.Nonce, Foreign: p.Foreign}
 }
 
 func uploadToPB(id storage.UploadID) *nodepb.IDPair {

@@ -74,6 +74,8 @@ func AddCounters(sum, c *metapb.CounterRow) {
 	sum.UploadBytes += c.GetUploadBytes()
 	sum.Versions += c.GetVersions()
 	sum.Markers += c.GetMarkers()
+	sum.Remote += c.GetRemote()
+	sum.RemoteBytes += c.GetRemoteBytes()
 	var carry uint64
 	sum.EarlyLo, carry = bits.Add64(sum.EarlyLo, c.GetEarlyLo(), 0)
 	sum.EarlyHi, _ = bits.Add64(sum.EarlyHi, c.GetEarlyHi(), carry)

@@ -50,7 +50,7 @@ func (m *Machine) rewriteData(cmd *metapb.RangeCommand, op *metapb.RewriteDataOp
 	if err != nil {
 		return nil, err
 	}
-	conflict := h == nil || string(h.write) != string(op.WriteId) || h.data.GetGeneration() != op.Generation
+	conflict := h == nil || string(h.write) != string(op.WriteId) || h.data.GetGeneration() != op.Generation || Remote(h.object)
 	if op.ConfigGeneration != 0 && !conflict {
 		if conflict, err = m.configChangedSince(op); err != nil {
 			return nil, err

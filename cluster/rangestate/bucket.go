@@ -81,6 +81,11 @@ func (m *Machine) putBucket(cmd *metapb.RangeCommand, op *metapb.PutBucketOp) ([
 		if err := m.configureQueues(old, row); err != nil {
 			return nil, err
 		}
+		if old.GetImport() != nil && row.Import == nil {
+			if err := m.dropRows(row.Id, kindImport); err != nil {
+				return nil, err
+			}
+		}
 		res := &metapb.RangeResult{Ok: true}
 		if kept {
 			res.Kept = old
@@ -123,7 +128,8 @@ func (m *Machine) fenceBucket(cmd *metapb.RangeCommand, op *metapb.FenceBucketOp
 			return refuse(errs.Conflict, "the bucket's row is newer than this deletion"), nil
 		}
 		empty, err := m.empty(op.Bucket, !op.Uploads)
-		if err == nil && empty { // otherwise, the last deletes would never reach the other site
+		empty = empty && row.GetImport() == nil // the old store may have more
+		if err == nil && empty {                // otherwise, the last deletes would never reach the other site
 			empty, err = m.drained(row)
 		}
 		if err != nil || !empty {
@@ -188,7 +194,7 @@ func (m *Machine) dropBucket(cmd *metapb.RangeCommand, op *metapb.DropBucketOp) 
 		if err := m.keepTold(op.Bucket); err != nil {
 			return nil, err
 		}
-		if err := errors.Join(m.configureQueues(row, nil), m.dropTombstones(op.Bucket)); err != nil {
+		if err := errors.Join(m.configureQueues(row, nil), m.dropRows(op.Bucket, kindRemoved, kindAlias, kindImport)); err != nil {
 			return nil, err
 		}
 		return res, m.storeBucket(start, &metapb.BucketRow{Format: 1, Id: op.Bucket, Generation: op.Generation, Dropped: true})

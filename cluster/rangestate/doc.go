@@ -15,6 +15,7 @@
 // Rows within the bounds of a range do not name the group, so a split hands them to the child as
 // they are:
 //
+//	'a' B E id               AliasRow: a version ID of another store (see Import).
 //	'b' B start              BucketRow. One for each bucket whose keys can fall in the range;
 //	                         start is the raw key at which the range begins inside the bucket, or empty.
 //	                         The rows of deleted buckets stay (see Buckets).
@@ -22,6 +23,7 @@
 //	'd' B E seq(8)           DoomedRow: parts of an upload to expand into garbage.
 //	'e' B E seq(8)           EventTimerRow, of a version whose restore causes another event later.
 //	'h' B E ^seq(8)          ObjectRow with removed_ms: the tombstone of a version (see Replication).
+//	'i' B E                  ImportKeyRow, while the bucket is imported.
 //	'k' B E upload(8)        CompletedUploadRow: the response to a repeated CompleteMultipartUpload.
 //	'm' B E upload(8) pg(4)  ManifestRow: page pg (from 0) of a multipart object, 1000 parts each.
 //	'n' B E                  8 bytes: sequence of the null version while that is in 'v'.
@@ -152,6 +154,20 @@
 //   - Of two null versions, the later one stays, and the other one gets a tombstone.
 //
 // Replicas are not queued again, except by a walk. Removals always are, which ends at the first site that knows them.
+//
+// # Import
+//
+// Import adds the versions of another store as rows without data ([Remote]), and AmendImport later gives them their
+// attributes and data. Neither causes events. A version keeps its foreign ID, and gets the number of its date. So it
+// takes its place among the versions that clients write here, whenever it is found.
+//
+// Nothing is added twice, even after a client has deleted it: the alias stays until the import ends. Null versions have
+// no ID, so the key's ImportKeyRow names the last one that was seen. A newer one replaces it, unless a client has
+// written or deleted the key here since its date.
+//
+// New writes are replicated to the old store, where a later listing finds them. Such an echo has a later date than its
+// original, and could hide a newer write. An echo of an object has cairn's mark in its metadata. A delete marker has no
+// metadata, so none is imported that is dated after the key's first delete marker here.
 //
 // # Accounting
 //

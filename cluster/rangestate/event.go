@@ -161,7 +161,7 @@ func (m *Machine) tell(e *event, bucket uint64, key []byte, row *metapb.ObjectRo
 	r.Format, r.Type, r.TimeMs, r.Bucket, r.Key = 1, uint32(e.kind), m.now(), bucket, key
 	r.BucketName, r.Owner, r.Region = e.on.Name, e.on.Owner, e.on.Region
 	r.VersionSeq, r.VersionNonce, r.NullVersion, r.Versioned = res.VersionSeq, res.VersionNonce, res.NullVersion, res.Versioned
-	r.Size, r.Etag = row.GetSize(), row.GetEtag()
+	r.Size, r.Etag, r.ForeignId = row.GetSize(), row.GetEtag(), res.ForeignId
 	r.Requester = m.requester
 	r.StorageClass, r.AccessTier, r.RestoreExpiryMs = e.class, e.tier, e.expiryMS
 	r.Target, r.Rule, r.Bridge, r.Replication = e.target, e.rule, e.bridge, e.replication

@@ -90,6 +90,9 @@ func changedSince() *metapb.RangeResult {
 }
 
 func (m *Machine) expireEntry(b *metapb.BucketRow, bucket uint64, e *metapb.ExpireEntry, kept *newerKept) (*metapb.RangeResult, error) {
+	if b.Import != nil && e.What != metapb.ExpireEntry_UPLOAD { // older versions, tags and locks may still be missing
+		return refuse(errs.Conflict, "lifecycle rules remove nothing while the bucket is imported"), nil
+	}
 	switch e.What {
 	case metapb.ExpireEntry_CURRENT:
 		return m.expireCurrent(b, bucket, e)

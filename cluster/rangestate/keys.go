@@ -12,11 +12,13 @@ import (
 // Kinds of rows, which are the first byte of a raw key.
 const (
 	kindGroup     byte = 'G'
+	kindAlias     byte = 'a'
 	kindBucket    byte = 'b'
 	kindCurrent   byte = 'c'
 	kindDoomed    byte = 'd'
 	kindTimer     byte = 'e'
 	kindRemoved   byte = 'h'
+	kindImport    byte = 'i'
 	kindCompleted byte = 'k'
 	kindManifest  byte = 'm'
 	kindNull      byte = 'n'
@@ -48,8 +50,8 @@ const (
 
 // kindsInBounds contains all kinds of rows in bounds, in order.
 var kindsInBounds = [...]byte{
-	kindBucket, kindCurrent, kindDoomed, kindTimer, kindRemoved, kindCompleted, kindManifest, kindNull,
-	kindOutcome, kindPart, kindRepair, kindUpload, kindVersion,
+	kindAlias, kindBucket, kindCurrent, kindDoomed, kindTimer, kindRemoved, kindImport, kindCompleted, kindManifest,
+	kindNull, kindOutcome, kindPart, kindRepair, kindUpload, kindVersion,
 }
 
 // rawKind reports whether the keys of rows of this kind end with the raw object key, instead of an escaped key and a

@@ -259,6 +259,7 @@ func (l *lifecycleWalk) fill(value []byte) bool {
 	row := &l.object
 	row.Seq, row.Nonce, row.NullVersion, row.DeleteMarker, row.ModifiedMs, row.Size, row.NoncurrentMs = 0, 0, false, false, 0, 0, 0
 	row.Owner, row.WriteId, row.Attributes, row.Data, row.Restore, row.Tiering, row.ClassSinceMs = "", nil, nil, nil, nil, nil, 0
+	row.Origin = nil
 	if l.full {
 		row.Etag, row.Checksums = "", nil
 	}
@@ -301,6 +302,9 @@ func (l *lifecycleWalk) fill(value []byte) bool {
 			w.bad = row.Tiering.UnmarshalVT(w.buf) != nil || w.bad
 		case 17:
 			row.ClassSinceMs = int64(w.val)
+		case 20:
+			row.Origin = &metapb.Origin{}
+			w.bad = row.Origin.UnmarshalVT(w.buf) != nil || w.bad
 		default:
 			if l.full {
 				w.bad = !l.fillFull(&w) || w.bad

@@ -2,6 +2,7 @@ package rangestate
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/binary"
 	"errors"
 	"math"
@@ -336,11 +337,15 @@ func (v *View) ListVersions(bucket storage.BucketID, prefix, delimiter, keyAfter
 	return page, nil
 }
 
-// seqOf returns the sequence of a version. For a null version that does not exist, it returns the highest possible
-// sequence.
+// seqOf returns the sequence of a version. For a null or imported version that does not exist, it returns the highest
+// possible sequence.
 func (v *View) seqOf(bucket storage.BucketID, key storage.Key, id storage.VersionID) (uint64, error) {
 	if !id.IsNull() {
-		return uint64(id.Seq), nil
+		alias, err := aliasOf(v.r, uint64(bucket), key, id.String())
+		if seq := cmp.Or(alias.GetSeq(), uint64(id.Seq)); seq != 0 || err != nil {
+			return seq, err
+		}
+		return math.MaxUint64, nil
 	}
 	row, err := v.Object(bucket, key, &id)
 	switch errs.KindOf(err) {
@@ -411,10 +416,7 @@ func (m *versionWalk) fill(page *VersionPage, limit int) {
 			page.Rows = make([]ListRow, 0, min(limit, 128))
 		}
 		page.Rows = append(page.Rows, row)
-		page.NextKey, page.NextVersion = string(row.Key), &storage.VersionID{}
-		if !row.Row.NullVersion {
-			*page.NextVersion = storage.VersionID{Seq: storage.Seq(row.Row.Seq), Nonce: row.Row.Nonce}
-		}
+		page.NextKey, page.NextVersion = string(row.Key), new(IDOf(row.Row))
 		w.next()
 	}
 }

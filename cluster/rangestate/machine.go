@@ -292,6 +292,10 @@ func (m *Machine) dispatch(e *cluster.Entry, cmd *metapb.RangeCommand) ([]byte, 
 		return m.putReplica(cmd, op.PutReplica)
 	case *metapb.RangeCommand_Resync:
 		return m.resync(cmd, op.Resync)
+	case *metapb.RangeCommand_Import:
+		return m.importVersions(op.Import)
+	case *metapb.RangeCommand_AmendImport:
+		return m.amendImport(cmd, op.AmendImport)
 	}
 	var res *metapb.RangeResult
 	var err error

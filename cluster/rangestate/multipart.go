@@ -190,6 +190,9 @@ func (m *Machine) tryComplete(op *metapb.CompleteUploadOp) (*metapb.RangeResult,
 	if op.Replica != nil {
 		return m.completeReplica(op, up)
 	}
+	if op.Imported != nil {
+		return m.completeImported(b, op, up)
+	}
 	if refused := closed(b); refused != nil {
 		return refused, nil
 	}

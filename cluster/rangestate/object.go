@@ -236,7 +236,11 @@ func (m *Machine) remove(bucket uint64, key []byte, row *metapb.ObjectRow, isCur
 		c.Versions--
 	}
 	c.Bytes -= int64(row.Size)
+	countRemote(c, row, -1)
 	m.early(c, row)
+	if err := m.releaseAlias(bucket, key, row); err != nil {
+		return err
+	}
 	if row.Restore != nil {
 		if err := m.endTimer(bucket, key, row); err != nil {
 			return err
@@ -300,7 +304,10 @@ func (m *Machine) install(b *metapb.BucketRow, bucket uint64, key []byte, h head
 	row.NoncurrentMs = 0
 	row.Restore, row.Tiering = nil, nil
 	row.ClassSinceMs = 0
-	row.Sync, row.RemovedMs = nil, 0
+	row.Sync, row.RemovedMs, row.Origin = nil, 0, nil
+	if err := m.noteChange(b, key, wroteObject); err != nil {
+		return err
+	}
 	if err := m.changed(b, key, row, false); err != nil {
 		return err
 	}
@@ -322,6 +329,7 @@ func (m *Machine) install(b *metapb.BucketRow, bucket uint64, key []byte, h head
 func nameVersion(res *metapb.RangeResult, b *metapb.BucketRow, row *metapb.ObjectRow) {
 	res.Ok = true
 	res.VersionSeq, res.VersionNonce, res.NullVersion = row.Seq, row.Nonce, row.NullVersion
+	res.ForeignId = row.GetOrigin().GetVersionId()
 	res.Versioned = b.Versioning != metapb.Versioning_VERSIONING_NEVER
 }
 
@@ -463,7 +471,7 @@ func (m *Machine) deleteEntry(op *metapb.DeleteObjectsOp, e *metapb.DeleteEntry)
 		return refuse(errs.ObjectLocked, ""), nil
 	}
 	if b.Versioning == metapb.Versioning_VERSIONING_NEVER && h.cur == nil {
-		return &metapb.RangeResult{Ok: true}, nil
+		return &metapb.RangeResult{Ok: true}, m.noteChange(b, e.Key, wroteObject) // the old store may have the object
 	}
 	return m.deleteNewest(b, op.Bucket, e.Key, h, e.MarkerNonce, op.Owner, removal{notification.ObjectRemovedDelete, notification.ObjectRemovedDeleteMarkerCreated})
 }
@@ -501,7 +509,10 @@ func (m *Machine) removeNewest(b *metapb.BucketRow, bucket uint64, key []byte, h
 		}
 	}
 	if b.Versioning == metapb.Versioning_VERSIONING_NEVER {
-		return &metapb.RangeResult{Ok: true}, nil
+		return &metapb.RangeResult{Ok: true}, m.noteChange(b, key, wroteObject)
+	}
+	if err := m.noteChange(b, key, wroteMarker); err != nil {
+		return nil, err
 	}
 	return m.putMarker(b, bucket, key, nonce, owner)
 }
@@ -536,7 +547,7 @@ func (m *Machine) putMarker(b *metapb.BucketRow, bucket uint64, key []byte, nonc
 
 // deleteVersion permanently removes one version.
 func (m *Machine) deleteVersion(b *metapb.BucketRow, bucket uint64, e *metapb.DeleteEntry) (*metapb.RangeResult, error) {
-	row, isCurrent, err := m.findVersion(bucket, e.Key, storage.VersionID{Seq: storage.Seq(e.VersionSeq), Nonce: e.VersionNonce})
+	row, isCurrent, err := m.findVersion(bucket, e.Key, storage.VersionID{Seq: storage.Seq(e.VersionSeq), Nonce: e.VersionNonce, Foreign: e.ForeignId})
 	if err != nil {
 		return nil, err
 	}
@@ -549,11 +560,11 @@ func (m *Machine) deleteVersion(b *metapb.BucketRow, bucket uint64, e *metapb.De
 	}
 	res := &metapb.RangeResult{Ok: true, Versioned: b.Versioning != metapb.Versioning_VERSIONING_NEVER}
 	if row == nil {
-		res.VersionSeq, res.VersionNonce = e.VersionSeq, e.VersionNonce
-		res.NullVersion = e.VersionSeq == 0 && e.VersionNonce == 0
+		res.VersionSeq, res.VersionNonce, res.ForeignId = e.VersionSeq, e.VersionNonce, e.ForeignId
+		res.NullVersion = e.VersionSeq == 0 && e.VersionNonce == 0 && e.ForeignId == ""
 		return res, nil
 	}
-	if m.locked(row, e.BypassGovernance) {
+	if m.locked(row, e.BypassGovernance) || mayBeLocked(b, row) {
 		return refuse(errs.ObjectLocked, ""), nil
 	}
 	told, refused, err := m.ask(b, notification.ObjectRemovedDelete, bucket, e.Key)
@@ -600,17 +611,17 @@ func (m *Machine) findVersion(bucket uint64, key []byte, id storage.VersionID) (
 		row, err := m.nullVersion(bucket, key)
 		return row, false, err
 	}
-	row, err := m.version(bucket, key, uint64(id.Seq))
-	if err != nil || row == nil || !isVersion(row, id) {
-		return nil, false, err
-	}
-	return row, false, nil
+	row, err := olderVersion(m.b, bucket, key, id)
+	return row, false, err
 }
 
 // isVersion reports whether id is the version ID of the row.
 func isVersion(row *metapb.ObjectRow, id storage.VersionID) bool {
 	if row.NullVersion || id.IsNull() {
 		return row.NullVersion && id.IsNull()
+	}
+	if foreign := row.GetOrigin().GetVersionId(); foreign != "" && foreign == id.String() {
+		return true
 	}
 	return row.Seq == uint64(id.Seq) && row.Nonce == id.Nonce
 }

@@ -115,7 +115,7 @@ func (m *Machine) changed(b *metapb.BucketRow, key []byte, row *metapb.ObjectRow
 	var seq uint64
 	for _, destination := range m.destinations(b) {
 		rule := replication.RuleFor(b.Replication, destination, key, row)
-		if rule == nil || row.GetSync().GetReplica() && !rule.GetReplicaChanges() {
+		if rule == nil || row.GetSync().GetReplica() && !rule.GetReplicaChanges() || rule.WriteBack && row.Origin != nil && !update {
 			continue
 		}
 		id := queueID{b.Id, destination}

@@ -87,6 +87,9 @@ func InRow(row *metapb.ObjectRow, off, n int64) (segs []Segment, ok bool, err er
 	if off < 0 || n < 0 || off > size || n > size-off {
 		return nil, false, errs.Newf(errs.InvalidRange, "rangestate.segments", "", "%d bytes from %d on do not lie in %d", n, off, size)
 	}
+	if Remote(row) {
+		return nil, false, errs.New(errs.Unavailable, "rangestate.segments", "", "the version has not been copied from the old store yet")
+	}
 	if n == 0 {
 		return nil, true, nil
 	}

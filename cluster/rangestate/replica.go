@@ -297,6 +297,12 @@ func (m *Machine) place(b *metapb.BucketRow, key []byte, row *metapb.ObjectRow) 
 		return err
 	}
 	m.nextSeq() // see View.Seq
+	countRemote(c, row, 1)
+	if id := row.GetOrigin().GetVersionId(); id != "" {
+		if err := m.putAlias(b.Id, key, id, row); err != nil {
+			return err
+		}
+	}
 	isCurrent := row.NoncurrentMs == 0 && !row.DeleteMarker
 	switch c.Bytes += int64(row.Size); {
 	case isCurrent:

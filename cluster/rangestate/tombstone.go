@@ -22,6 +22,9 @@ func (m *Machine) entomb(bucket uint64, key []byte, row *metapb.ObjectRow) error
 	if err != nil || b.GetReplication() == nil && row.GetSync().GetChange() == 0 && !row.GetSync().GetReplica() {
 		return err
 	}
+	if b.GetVersioning() == metapb.Versioning_VERSIONING_NEVER { // only an import sends from such a bucket, and never a delete
+		return nil
+	}
 	tomb := &metapb.ObjectRow{
 		Format: 1, Seq: row.Seq, Nonce: row.Nonce, NullVersion: row.NullVersion, DeleteMarker: row.DeleteMarker, ModifiedMs: row.ModifiedMs, RemovedMs: m.since(),
 	}
@@ -38,15 +41,20 @@ func (m *Machine) entomb(bucket uint64, key []byte, row *metapb.ObjectRow) error
 	return m.put(m.key, tomb)
 }
 
-// dropTombstones removes the tombstones of a bucket that is dropped.
-func (m *Machine) dropTombstones(bucket uint64) error {
+// dropRows removes all rows of a bucket that have one of these kinds.
+func (m *Machine) dropRows(bucket uint64, kinds ...byte) error {
 	one := m.bounds.within(bucket)
-	span := one.span(kindRemoved)
-	found, err := m.exists(span.Start, span.End)
-	if err != nil || !found {
-		return err
+	for _, kind := range kinds {
+		span := one.span(kind)
+		found, err := m.exists(span.Start, span.End)
+		if err == nil && found {
+			err = m.b.DeleteRange(span.Start, span.End, nil)
+		}
+		if err != nil {
+			return err
+		}
 	}
-	return m.b.DeleteRange(span.Start, span.End, nil)
+	return nil
 }
 
 // exists reports whether there is a row in [start, end).

@@ -94,6 +94,9 @@ func (m *Machine) tryUpdate(op *metapb.UpdateVersionOp) (*metapb.RangeResult, er
 		res.Ok, res.Kind = false, uint32(errs.IsDeleteMarker)
 		return res, nil
 	}
+	if Undescribed(row) {
+		return refuse(errs.InvalidState, "the version's tags and locks have not been imported yet: see 'cairn import status'"), nil
+	}
 	restore := row.Restore
 	if res = m.change(op, row, res); !res.Ok {
 		return res, nil
@@ -119,6 +122,9 @@ func (m *Machine) tryUpdate(op *metapb.UpdateVersionOp) (*metapb.RangeResult, er
 		return nil, err
 	}
 	if m.stamp(op, row) {
+		if err := m.noteChange(b, op.Key, changedProperty); err != nil {
+			return nil, err
+		}
 		if err := m.changed(b, op.Key, row, true); err != nil {
 			return nil, err
 		}
@@ -175,7 +181,7 @@ func (m *Machine) change(op *metapb.UpdateVersionOp, row *metapb.ObjectRow, res 
 // returns the newest one, which may be a delete marker.
 func (m *Machine) updated(b *metapb.BucketRow, op *metapb.UpdateVersionOp) (*metapb.ObjectRow, bool, error) {
 	if op.HasVersion {
-		return m.findVersion(op.Bucket, op.Key, storage.VersionID{Seq: storage.Seq(op.VersionSeq), Nonce: op.VersionNonce})
+		return m.findVersion(op.Bucket, op.Key, storage.VersionID{Seq: storage.Seq(op.VersionSeq), Nonce: op.VersionNonce, Foreign: op.ForeignId})
 	}
 	row, err := m.current(op.Bucket, op.Key)
 	if err != nil || row != nil || b.Versioning == metapb.Versioning_VERSIONING_NEVER {

@@ -183,12 +183,13 @@ func (v *View) otherVersion(bucket storage.BucketID, key storage.Key, version *s
 		}
 		return row, err
 	}
-	seq := uint64(version.Seq)
-	if version.IsNull() {
-		v.key = appendRow(v.key[:0], kindNull, uint64(bucket), key)
-		if seq, err = nullSeq(r, v.key); err != nil || seq == 0 {
-			return nil, err
-		}
+	if !version.IsNull() {
+		return olderVersion(r, uint64(bucket), key, *version)
+	}
+	v.key = appendRow(v.key[:0], kindNull, uint64(bucket), key)
+	seq, err := nullSeq(r, v.key)
+	if err != nil || seq == 0 {
+		return nil, err
 	}
 	row = &metapb.ObjectRow{}
 	v.key = appendSeqRow(v.key[:0], kindVersion, uint64(bucket), key, seq)

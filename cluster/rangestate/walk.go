@@ -57,7 +57,7 @@ func (v *View) Walk(fn func(*Item) error) error {
 // suffixLen returns the number of bytes after the object key in a raw key of this kind.
 func suffixLen(kind byte) int {
 	switch kind {
-	case kindBucket, kindCurrent, kindNull:
+	case kindBucket, kindCurrent, kindNull, kindImport:
 		return 0
 	case kindManifest, kindPart:
 		return 12
@@ -80,6 +80,9 @@ func (it *Item) decodeInBounds(raw []byte, value func() ([]byte, error)) error {
 			return corrupt(raw, errMalformed)
 		}
 		it.Bucket, it.Key, suffix = storage.BucketID(bucket), storage.Key(key), rest
+	}
+	if it.Kind == kindAlias && len(suffix) > 0 { // the suffix is an ID of any length
+		return it.decodeRow(raw, value)
 	}
 	if len(suffix) != suffixLen(it.Kind) {
 		return corrupt(raw, errMalformed)
@@ -122,6 +125,10 @@ func (it *Item) decodeRow(raw []byte, value func() ([]byte, error)) (err error) 
 		row = &metapb.BucketRow{}
 	case kindRemoved:
 		row = &metapb.ObjectRow{}
+	case kindAlias:
+		row = &metapb.AliasRow{}
+	case kindImport:
+		row = &metapb.ImportKeyRow{}
 	case kindTimer:
 		row = &metapb.EventTimerRow{}
 	case kindCompleted:

@@ -216,6 +216,9 @@ func (s *rowSlab) decode(key, value []byte) (string, *metapb.ObjectRow, bool) {
 		case 15: // few rows have one
 			row.Restore = &metapb.Restore{}
 			w.bad = w.bad || row.Restore.UnmarshalVT(w.buf) != nil
+		case 20:
+			row.Origin = &metapb.Origin{}
+			w.bad = w.bad || row.Origin.UnmarshalVT(w.buf) != nil
 		}
 	}
 	if n := len(key) + len(etag); n > s.text.Cap()-s.text.Len() {

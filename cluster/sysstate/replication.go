@@ -17,12 +17,12 @@ func CompareHomes(a, b *metapb.BucketHome) int {
 	return cmp.Or(cmp.Compare(a.GetNumber(), b.GetNumber()), cmp.Compare(a.GetStore(), b.GetStore()))
 }
 
-// setReplication applies the parts of a configuration change that concern replication to bk.
+// setReplication applies the parts of a configuration change that concern other stores to bk.
 func (t *tx) setReplication(bk *metapb.SysBucket, op *metapb.SetBucketConfigOp) error {
 	switch {
 	case bk.Replication != nil && op.Versioning == metapb.Versioning_VERSIONING_SUSPENDED:
 		return refuse(errs.InvalidState, "versioning cannot be suspended on a bucket with replication rules: delete the rules first")
-	case op.Replication == nil && op.Home == nil:
+	case op.Replication == nil && op.Home == nil && op.Import == nil:
 		return nil
 	case t.cmd.Version < uint32(cluster.Format3):
 		return refuse(errs.InvalidRequest, "the command needs format %d", cluster.Format3)
@@ -32,6 +32,9 @@ func (t *tx) setReplication(bk *metapb.SysBucket, op *metapb.SetBucketConfigOp) 
 		return refuse(errs.InvalidArgument, "replication rules have at most %d bytes", replicationBytesMax)
 	case op.Home != nil && CompareHomes(op.Home, bk.Home) < 0:
 		return refuse(errs.Conflict, "the bucket has a later home")
+	}
+	if op.Import != nil {
+		bk.Import = op.Import.Import
 	}
 	if op.Home != nil {
 		bk.Home = op.Home

@@ -843,6 +843,7 @@ type IDPair struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Seq           uint64                 `protobuf:"varint,1,opt,name=seq,proto3" json:"seq,omitempty"`
 	Nonce         uint64                 `protobuf:"varint,2,opt,name=nonce,proto3" json:"nonce,omitempty"`
+	Foreign       string                 `protobuf:"bytes,3,opt,name=foreign,proto3" json:"foreign,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -889,6 +890,13 @@ func (x *IDPair) GetNonce() uint64 {
 		return x.Nonce
 	}
 	return 0
+}
+
+func (x *IDPair) GetForeign() string {
+	if x != nil {
+		return x.Foreign
+	}
+	return ""
 }
 
 type ObjectQuery struct {
@@ -4695,10 +4703,11 @@ const file_proto_nodepb_meta_proto_rawDesc = "" +
 	"\x02of\"\v\n" +
 	"\tInfoQuery\"%\n" +
 	"\vBucketQuery\x12\x16\n" +
-	"\x06bucket\x18\x01 \x01(\x04R\x06bucket\"0\n" +
+	"\x06bucket\x18\x01 \x01(\x04R\x06bucket\"J\n" +
 	"\x06IDPair\x12\x10\n" +
 	"\x03seq\x18\x01 \x01(\x04R\x03seq\x12\x14\n" +
-	"\x05nonce\x18\x02 \x01(\x04R\x05nonce\"e\n" +
+	"\x05nonce\x18\x02 \x01(\x04R\x05nonce\x12\x18\n" +
+	"\aforeign\x18\x03 \x01(\tR\aforeign\"e\n" +
 	"\vObjectQuery\x12\x16\n" +
 	"\x06bucket\x18\x01 \x01(\x04R\x06bucket\x12\x10\n" +
 	"\x03key\x18\x02 \x01(\fR\x03key\x12,\n" +

@@ -218,6 +218,9 @@ func (b *Bucket) grants(acl *metapb.ACL, acct *Account, p metapb.Grant_Permissio
 
 // rowOf returns the current row of a version; nil if it does not exist.
 func (s *Store) rowOf(ctx context.Context, b Bucket, key storage.Key, version string) (row *metapb.ObjectRow, err error) {
+	if err := s.look(ctx, &b, key, version, Need{}); err != nil {
+		return nil, err
+	}
 	err = s.viewOf(ctx, b, key, func(v rangestate.Reader) error {
 		row, _, err = s.findRow(v, b, key, version)
 		return err
@@ -249,6 +252,9 @@ func (s *Store) PutBucketACL(ctx context.Context, acct Account, name string, in 
 // PutObjectACL replaces a version's ACL and returns the version ID. Errors: as NewObject.
 func (s *Store) PutObjectACL(ctx context.Context, acct Account, v VersionRef, in *ACLInput) (id string, err error) {
 	err = s.withBucket(ctx, acct, v.Bucket, v.Key, func(b Bucket) error {
+		if err := s.look(ctx, &b, v.Key, v.VersionID, Need{}); err != nil {
+			return err
+		}
 		var o *Object
 		if err := s.viewOf(ctx, b, v.Key, func(r rangestate.Reader) error {
 			row, of, err := s.findRow(r, b, v.Key, v.VersionID)

@@ -245,9 +245,14 @@ func TagOf(t *metapb.KV) (name, value string) { return t.Name, t.Value }
 
 // tagsOf returns the tags of a version; none if the version does not exist.
 func (s *Store) tagsOf(ctx context.Context, b Bucket, key storage.Key, version string) (tags []*metapb.KV, err error) {
+	if err := s.look(ctx, &b, key, version, Need{Attributes: true}); err != nil {
+		return nil, err
+	}
 	err = s.viewOf(ctx, b, key, func(v rangestate.Reader) error {
 		row, _, err := s.findRow(v, b, key, version)
-		tags = row.GetAttributes().GetTags()
+		if tags = row.GetAttributes().GetTags(); rangestate.Undescribed(row) { // a policy may deny by a tag that it has
+			return notImported(key)
+		}
 		return err
 	})
 	switch errs.KindOf(err) {

@@ -10,6 +10,7 @@ import (
 	"cairn/cluster"
 	"cairn/cluster/sysstate"
 	"cairn/proto/metapb"
+	"cairn/s3api/replication"
 	"cairn/storage"
 	"cairn/storage/errs"
 )
@@ -18,7 +19,7 @@ func bucketFromRow(r *metapb.SysBucket) Bucket {
 	b := Bucket{
 		Name: r.Name, ID: storage.BucketID(r.Id), Owner: r.Owner, Created: time.UnixMilli(r.CreatedMs).UTC(), Region: r.Region,
 		Versioning: r.Versioning, Tags: r.Tags, OwnershipControls: !r.NoOwnershipControls, Ownership: r.Ownership, ACL: r.Acl, Lifecycle: r.Lifecycle, Tiering: r.Tiering, Generation: r.Generation,
-		Notification: r.Notification, Replication: r.Replication, Home: r.Home,
+		Notification: r.Notification, Replication: r.Replication, Home: r.Home, Import: r.Import,
 		Lock: LockConfig{Enabled: r.ObjectLock, Mode: r.GetDefaultLock().GetMode(), Days: r.GetDefaultLock().GetDays(), Years: r.GetDefaultLock().GetYears()},
 	}
 	for _, s := range r.Settings {
@@ -33,6 +34,8 @@ func bucketFromRow(r *metapb.SysBucket) Bucket {
 			b.Encryption = bucketEncryption(s.Value)
 		case TagsCountSetting:
 			b.TagsCount = true
+		case ForeignIDsSetting:
+			b.ForeignIDs = true
 		case LoggingSetting:
 			b.Logging = string(s.Value)
 		}
@@ -306,7 +309,7 @@ func (s *Store) putBucketRows(ctx context.Context, row *metapb.SysBucket, genera
 			Row: &metapb.BucketRow{
 				Format: 1, Id: row.Id, Generation: generation, Versioning: row.Versioning, ObjectLock: row.ObjectLock,
 				DefaultLockMode: row.GetDefaultLock().GetMode(), DefaultLockDays: row.GetDefaultLock().GetDays(), DefaultLockYears: row.GetDefaultLock().GetYears(),
-				Events: s.events(now), Replication: now.Replication, Home: now.Home,
+				Events: s.events(now), Replication: replication.WithWriteBack(now), Home: now.Home, Import: now.Import,
 			},
 		}}}
 	}, func(res *metapb.RangeResult, err error) (bool, error) {
@@ -518,6 +521,9 @@ func (s *Store) DeleteBucket(ctx context.Context, acct Account, name string) err
 	}
 	if err != nil {
 		return err
+	}
+	if b.Import != nil {
+		return errs.New(errs.BucketNotEmpty, "bucket", name, "the bucket is being imported: delete it after 'cairn import finish'")
 	}
 	if !s.fencesUploads() {
 		if err := s.abandonUploads(ctx, b); err != nil {

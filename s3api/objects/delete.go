@@ -24,13 +24,15 @@ func (s *Store) DeleteObjects(ctx context.Context, acct Account, bucket string, 
 		out = make([]DeleteResult, len(items))
 		op := &metapb.DeleteObjectsOp{Bucket: uint64(b.ID), Owner: b.Owner}
 		var sent []int // indexes of the entries in op
+		for i := 0; i < len(items) && b.perKey(&acct); i++ {
+			out[i].Err = s.authorize(ctx, acct.toDelete(&items[i]), &b, items[i].Key)
+		}
+		s.lookAtAll(ctx, &b, items, out)
 		for i := range items {
-			if b.perKey(&acct) {
-				if out[i].Err = s.authorize(ctx, acct.toDelete(&items[i]), &b, items[i].Key); out[i].Err != nil {
-					continue
-				}
+			if out[i].Err != nil {
+				continue
 			}
-			e, err := deleteEntry(items[i], s.cfg.Meta.Random64())
+			e, err := b.deleteEntry(items[i], s.cfg.Meta.Random64())
 			if err != nil {
 				out[i].Err = err
 				continue
@@ -58,14 +60,14 @@ func (s *Store) DeleteObjects(ctx context.Context, acct Account, bucket string, 
 	return out, err
 }
 
-func deleteEntry(it DeleteItem, markerNonce uint64) (*metapb.DeleteEntry, error) {
+func (b *Bucket) deleteEntry(it DeleteItem, markerNonce uint64) (*metapb.DeleteEntry, error) {
 	e := &metapb.DeleteEntry{Key: []byte(it.Key), Conditions: conditionsPB(it.Conditions), MarkerNonce: markerNonce, BypassGovernance: it.Bypass}
 	if it.VersionID != "" {
-		id, err := parseVersion(it.VersionID)
+		id, err := b.parseVersion(it.VersionID)
 		if err != nil {
 			return nil, err
 		}
-		e.HasVersion, e.VersionSeq, e.VersionNonce = true, uint64(id.Seq), id.Nonce
+		e.HasVersion, e.VersionSeq, e.VersionNonce, e.ForeignId = true, uint64(id.Seq), id.Nonce, id.Foreign
 	}
 	return e, nil
 }

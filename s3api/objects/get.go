@@ -31,7 +31,7 @@ func (s *Store) GetObject(ctx context.Context, acct Account, in *GetInput) (*Obj
 			pin.Release()
 			return nil, err
 		}
-		if !lost(pin) {
+		if !o.Lost() {
 			return o, nil
 		}
 		pin.Release()
@@ -65,8 +65,14 @@ func lost(pin *pins.Pin) bool {
 }
 
 func (s *Store) getObject(ctx context.Context, acct Account, in *GetInput, pin *pins.Pin) (*Object, error) {
-	var o *Object
+	var o, remote *Object
 	err := s.withBucket(ctx, acct, in.Bucket, in.Key, func(b Bucket) error {
+		if b.Import != nil {
+			var err error
+			if remote, err = s.fromOldStore(ctx, b, in, true); remote != nil || err != nil {
+				return err
+			}
+		}
 		var row *metapb.ObjectRow
 		var of *metapb.BucketRow
 		var segs []rangestate.Segment
@@ -111,6 +117,10 @@ func (s *Store) getObject(ctx context.Context, acct Account, in *GetInput, pin *
 	if err != nil {
 		return nil, err
 	}
+	if remote != nil {
+		pin.Release()
+		return remote, nil
+	}
 	o.close, o.pin = pin.Release, pin
 	return o, nil
 }
@@ -118,11 +128,20 @@ func (s *Store) getObject(ctx context.Context, acct Account, in *GetInput, pin *
 // HeadObject returns a version's metadata.
 func (s *Store) HeadObject(ctx context.Context, acct Account, in *GetInput) (o *Object, err error) {
 	err = s.withBucket(ctx, acct, in.Bucket, in.Key, func(b Bucket) error {
+		if b.Import != nil {
+			var err error
+			if o, err = s.fromOldStore(ctx, b, in, false); o != nil || err != nil {
+				return err
+			}
+		}
 		var of *metapb.BucketRow
 		err := s.viewOf(ctx, b, in.Key, func(v rangestate.Reader) (err error) {
 			var row *metapb.ObjectRow
 			if row, of, err = s.findRow(v, b, in.Key, in.VersionID); err != nil {
 				return err
+			}
+			if rangestate.Undescribed(row) {
+				return notImported(in.Key)
 			}
 			o, err = s.resolve(v, b, in, row, of)
 			return err
@@ -146,7 +165,7 @@ func (s *Store) HeadObject(ctx context.Context, acct Account, in *GetInput) (o *
 func (s *Store) findRow(v rangestate.Reader, b Bucket, key storage.Key, version string) (*metapb.ObjectRow, *metapb.BucketRow, error) {
 	var id *storage.VersionID
 	if version != "" {
-		parsed, err := parseVersion(version)
+		parsed, err := b.parseVersion(version)
 		if err != nil {
 			return nil, nil, err
 		}
@@ -251,10 +270,7 @@ func objectFromRow(b *Bucket, key storage.Key, row *metapb.ObjectRow, versioned 
 		o.ACL = row.GetAttributes().GetAcl()
 	}
 	if versioned {
-		o.VersionID = "null"
-		if !row.NullVersion {
-			o.VersionID = storage.VersionID{Seq: storage.Seq(row.Seq), Nonce: row.Nonce}.String()
-		}
+		o.VersionID = rangestate.IDOf(row).String()
 	}
 	return o
 }

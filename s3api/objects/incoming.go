@@ -47,6 +47,12 @@ func (s *Store) withReplica(ctx context.Context, acct Account, bucket string, v 
 		if err := s.mayReplaceNull(ctx, acct, b, key, v.Row); err != nil {
 			return err
 		}
+		if v.Row.GetOrigin().GetVersionId() != "" && !b.ForeignIDs {
+			op := &metapb.SetBucketConfigOp{Setting: &metapb.SetSetting{Name: ForeignIDsSetting, Value: []byte{1}}}
+			if err := s.configure(ctx, Internal(b.Owner), b.Name, op); err != nil {
+				return err
+			}
+		}
 		b = s.current(ctx, b)
 		row := replication.Portable(v.Row)
 		row.Owner = b.Owner

@@ -12,35 +12,43 @@ import (
 // ListObjects returns one page of the bucket's current objects. It reads each range linearizably, one after another.
 func (s *Store) ListObjects(ctx context.Context, acct Account, in *ListInput) (out *ListOutput, err error) {
 	err = s.withBucket(ctx, acct, in.Bucket, "", func(b Bucket) error {
-		out = &ListOutput{}
-		after := in.After
-		var page rangestate.Page
-		full := false
-		return s.eachRange(ctx, b, in.Prefix, in.Delimiter, after, func(v rangestate.Reader) (_ cluster.Bounds, err error) {
-			left := in.Max - len(out.Objects) - len(out.CommonPrefixes)
-			full = left == 0 && in.Max > 0 // the page was full exactly at the end of the last range: check whether more follows
-			page, err = v.ListCurrent(b.ID, in.Prefix, in.Delimiter, after, max(left, btoi(full)))
-			return page.Bounds, err
-		}, func() (string, bool) {
-			if full {
-				out.Truncated = len(page.Rows)+len(page.CommonPrefixes) > 0
-				return after, !out.Truncated
-			}
-			for i := range page.Rows {
-				out.Objects = append(out.Objects, objectFromRow(&b, page.Rows[i].Key, page.Rows[i].Row, false))
-			}
-			out.CommonPrefixes = append(out.CommonPrefixes, page.CommonPrefixes...)
-			if page.Next != "" {
-				out.Next, after = page.Next, page.Next
-			}
-			out.Truncated = page.Truncated
-			return after, !page.Truncated && in.Max > 0
+		return s.covered(ctx, &b, Listing{Prefix: in.Prefix, Delimiter: in.Delimiter, After: in.After, Max: in.Max}, func() (string, bool, error) {
+			out = &ListOutput{}
+			err := s.listObjects(ctx, b, in, out)
+			return out.Next, out.Truncated, err
 		})
 	})
 	if err != nil {
 		return nil, err
 	}
 	return out, nil
+}
+
+// listObjects fills out from the bucket's rows.
+func (s *Store) listObjects(ctx context.Context, b Bucket, in *ListInput, out *ListOutput) error {
+	after := in.After
+	var page rangestate.Page
+	full := false
+	return s.eachRange(ctx, b, in.Prefix, in.Delimiter, after, func(v rangestate.Reader) (_ cluster.Bounds, err error) {
+		left := in.Max - len(out.Objects) - len(out.CommonPrefixes)
+		full = left == 0 && in.Max > 0 // the page was full exactly at the end of the last range: check whether more follows
+		page, err = v.ListCurrent(b.ID, in.Prefix, in.Delimiter, after, max(left, btoi(full)))
+		return page.Bounds, err
+	}, func() (string, bool) {
+		if full {
+			out.Truncated = len(page.Rows)+len(page.CommonPrefixes) > 0
+			return after, !out.Truncated
+		}
+		for i := range page.Rows {
+			out.Objects = append(out.Objects, objectFromRow(&b, page.Rows[i].Key, page.Rows[i].Row, false))
+		}
+		out.CommonPrefixes = append(out.CommonPrefixes, page.CommonPrefixes...)
+		if page.Next != "" {
+			out.Next, after = page.Next, page.Next
+		}
+		out.Truncated = page.Truncated
+		return after, !page.Truncated && in.Max > 0
+	})
 }
 
 // eachRange reads the ranges that can contain entries of a listing of the bucket after the given position, one after

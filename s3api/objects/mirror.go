@@ -20,7 +20,9 @@ const MirrorRule = "cairn-whole-store"
 const EncryptAllSetting = "encrypt-all"
 
 // LocalSetting reports whether each store has its own value of a setting.
-func LocalSetting(name string) bool { return name == LoggingSetting || name == EncryptAllSetting }
+func LocalSetting(name string) bool {
+	return name == LoggingSetting || name == EncryptAllSetting || name == ForeignIDsSetting
+}
 
 // Internal returns the account with which the store itself acts for a bucket's owner. No policy applies to it.
 func Internal(owner string) Account { return Account{ID: owner, internal: true} }

@@ -238,6 +238,9 @@ func (s *Store) CompleteUpload(ctx context.Context, acct Account, in *CompleteIn
 		return nil, err
 	}
 	err = s.withBucket(ctx, acct, in.Bucket, in.Key, func(b Bucket) error {
+		if err := s.look(ctx, &b, in.Key, "", Need{Certain: conditionsPB(in.Conditions) != nil}); err != nil {
+			return err
+		}
 		for try := 0; ; try++ {
 			op, up, err := s.planComplete(ctx, b, id, in)
 			if enc := up.GetAttributes().GetEncryption(); err == nil && up != nil && (in.Customer != nil || enc.GetMode() == metapb.Encryption_SSE_C && declared(up)) {

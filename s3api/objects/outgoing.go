@@ -92,8 +92,12 @@ func (o *Outgoing) Parts(ctx context.Context) (parts []*metapb.PartRow, err erro
 	return parts, err
 }
 
-// Readable returns NotImplemented if only a client can decrypt the version.
+// Readable returns NotImplemented if only a client can decrypt the version, and Unavailable if its data has not been
+// imported yet.
 func (o *Outgoing) Readable() error {
+	if rangestate.Remote(o.Row) {
+		return errs.New(errs.Unavailable, "replicate", "", "the version has not been copied from the old store yet")
+	}
 	if o.Row.GetAttributes().GetEncryption().GetMode() == metapb.Encryption_SSE_C {
 		return errs.New(errs.NotImplemented, "replicate", "", "the object is encrypted with a customer key (SSE-C), which cairn does not have")
 	}

@@ -273,6 +273,9 @@ func (s *Store) precheck(ctx context.Context, b Bucket, key storage.Key, c Condi
 	if len(c.IfMatch) == 0 && len(c.IfNoneMatch) == 0 {
 		return nil
 	}
+	if err := s.look(ctx, &b, key, "", Need{Certain: true}); err != nil {
+		return err
+	}
 	return s.viewOf(ctx, b, key, func(v rangestate.Reader) error {
 		if b.Home != nil { // only the home site knows the key's current state, so this comes first
 			of, err := v.Bucket(b.ID)
@@ -315,6 +318,10 @@ func (s *Store) commitPut(ctx context.Context, b Bucket, owner storage.Owner, ow
 			return nil, err
 		}
 	}
+	// What the old store has now comes before this write, whatever the two clocks say.
+	if err := s.look(ctx, &b, owner.Key, "", Need{}); err != nil {
+		return nil, err
+	}
 	res, err := s.do(ctx, acct, b, owner.Key, &metapb.RangeCommand{Op: &metapb.RangeCommand_PutObject{PutObject: &metapb.PutObjectOp{
 		Bucket: uint64(b.ID), Key: []byte(owner.Key), Conditions: conditionsPB(cond), Event: uint32(event),
 		Row: &metapb.ObjectRow{
@@ -338,7 +345,7 @@ func resultVersion(r *metapb.RangeResult) string {
 	case r.NullVersion:
 		return "null"
 	}
-	return storage.VersionID{Seq: storage.Seq(r.VersionSeq), Nonce: r.VersionNonce}.String()
+	return storage.VersionID{Seq: storage.Seq(r.VersionSeq), Nonce: r.VersionNonce, Foreign: r.ForeignId}.String()
 }
 
 func msTime(ms int64) time.Time { return time.UnixMilli(ms).UTC() }

@@ -69,6 +69,9 @@ func (s *Store) RestoreObject(ctx context.Context, acct Account, v VersionRef, r
 // range. If the version is replaced before the range receives the request, the range checks only that the new one is
 // archived, too.
 func (s *Store) planRestore(ctx context.Context, b Bucket, v VersionRef, r RestoreRequest) (*metapb.Restore, error) {
+	if err := s.look(ctx, &b, v.Key, v.VersionID, Need{}); err != nil {
+		return nil, err
+	}
 	var row *metapb.ObjectRow
 	err := s.viewOf(ctx, b, v.Key, func(view rangestate.Reader) (err error) {
 		row, _, err = s.findRow(view, b, v.Key, v.VersionID)

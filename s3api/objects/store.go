@@ -43,6 +43,8 @@ type Config struct {
 	Blocks Blocks
 	// ReadOnly returns why clients cannot create buckets or change those with MirrorSetting, or ""; nil: they can.
 	ReadOnly func(context.Context) (string, error)
+	// OldStore returns the store from which buckets are imported; nil: none is.
+	OldStore func() OldStore
 	// ManyAccesses, if not nil, is called when FlushAccesses should run soon. It is called often, and in the path of a
 	// read.
 	ManyAccesses func()

@@ -102,6 +102,9 @@ type Bucket struct {
 	Notification *metapb.NotificationConfig // read-only; nil: not set. Only from HeadBucket
 	Replication  *metapb.ReplicationConfig  // read-only; nil: not set. Only from HeadBucket
 	Home         *metapb.BucketHome         // read-only; nil: all sites accept writes
+
+	Import     *metapb.BucketImport // read-only; nil: the bucket is not being imported
+	ForeignIDs bool                 // see ForeignIDsSetting
 }
 
 // PublicAccessBlock is S3's configuration of that name.

@@ -14,44 +14,20 @@ import (
 // ListVersions returns one page of the bucket's versions. It reads each range linearizably, one after another. All
 // versions of a key are in one range.
 func (s *Store) ListVersions(ctx context.Context, acct Account, in *ListVersionsInput) (out *ListVersionsOutput, err error) {
-	var marker *storage.VersionID
-	if in.VersionMarker != "" {
-		id, err := storage.ParseVersionID(in.VersionMarker)
-		if err != nil {
-			return nil, errs.New(errs.InvalidArgument, "list versions", in.VersionMarker, "the version-id-marker is not a version id")
-		}
-		marker = &id
-	}
 	err = s.withBucket(ctx, acct, in.Bucket, "", func(b Bucket) error {
-		out = &ListVersionsOutput{}
-		keyAfter, idAfter := in.KeyMarker, marker
-		var page rangestate.VersionPage
-		full := false
-		return s.eachRange(ctx, b, in.Prefix, in.Delimiter, keyAfter, func(v rangestate.Reader) (_ cluster.Bounds, err error) {
-			left := in.Max - len(out.Versions) - len(out.CommonPrefixes)
-			full = left == 0 && in.Max > 0 // as in ListObjects
-			page, err = v.ListVersions(b.ID, in.Prefix, in.Delimiter, keyAfter, idAfter, max(left, btoi(full)))
-			return page.Bounds, err
-		}, func() (string, bool) {
-			if full {
-				out.Truncated = len(page.Rows)+len(page.CommonPrefixes) > 0
-				return keyAfter, !out.Truncated
+		var marker *storage.VersionID
+		if in.VersionMarker != "" {
+			id, err := b.parseVersion(in.VersionMarker)
+			if err != nil {
+				return errs.New(errs.InvalidArgument, "list versions", in.VersionMarker, "the version-id-marker is not a version id")
 			}
-			out.Versions = slices.Grow(out.Versions, len(page.Rows))
-			for i := range page.Rows {
-				row := page.Rows[i].Row
-				out.Versions = append(out.Versions, Version{Object: *objectFromRow(&b, page.Rows[i].Key, row, true), Latest: row.NoncurrentMs == 0})
-			}
-			out.CommonPrefixes = append(out.CommonPrefixes, page.CommonPrefixes...)
-			if page.NextKey != "" {
-				keyAfter, idAfter = page.NextKey, page.NextVersion
-				out.NextKey, out.NextVersion = page.NextKey, ""
-				if idAfter != nil {
-					out.NextVersion = idAfter.String()
-				}
-			}
-			out.Truncated = page.Truncated
-			return keyAfter, !page.Truncated && in.Max > 0
+			marker = &id
+		}
+		l := Listing{Prefix: in.Prefix, Delimiter: in.Delimiter, After: in.KeyMarker, Versions: true, VersionAfter: in.VersionMarker, Max: in.Max}
+		return s.covered(ctx, &b, l, func() (string, bool, error) {
+			out = &ListVersionsOutput{}
+			err := s.listVersions(ctx, b, in, marker, out)
+			return out.NextKey, out.Truncated, err
 		})
 	})
 	if err != nil {
@@ -60,9 +36,45 @@ func (s *Store) ListVersions(ctx context.Context, acct Account, in *ListVersions
 	return out, nil
 }
 
+// listVersions fills out from the bucket's rows.
+func (s *Store) listVersions(ctx context.Context, b Bucket, in *ListVersionsInput, marker *storage.VersionID, out *ListVersionsOutput) error {
+	keyAfter, idAfter := in.KeyMarker, marker
+	var page rangestate.VersionPage
+	full := false
+	return s.eachRange(ctx, b, in.Prefix, in.Delimiter, keyAfter, func(v rangestate.Reader) (_ cluster.Bounds, err error) {
+		left := in.Max - len(out.Versions) - len(out.CommonPrefixes)
+		full = left == 0 && in.Max > 0 // as in ListObjects
+		page, err = v.ListVersions(b.ID, in.Prefix, in.Delimiter, keyAfter, idAfter, max(left, btoi(full)))
+		return page.Bounds, err
+	}, func() (string, bool) {
+		if full {
+			out.Truncated = len(page.Rows)+len(page.CommonPrefixes) > 0
+			return keyAfter, !out.Truncated
+		}
+		out.Versions = slices.Grow(out.Versions, len(page.Rows))
+		for i := range page.Rows {
+			row := page.Rows[i].Row
+			out.Versions = append(out.Versions, Version{Object: *objectFromRow(&b, page.Rows[i].Key, row, true), Latest: row.NoncurrentMs == 0})
+		}
+		out.CommonPrefixes = append(out.CommonPrefixes, page.CommonPrefixes...)
+		if page.NextKey != "" {
+			keyAfter, idAfter = page.NextKey, page.NextVersion
+			out.NextKey, out.NextVersion = page.NextKey, ""
+			if idAfter != nil {
+				out.NextVersion = idAfter.String()
+			}
+		}
+		out.Truncated = page.Truncated
+		return keyAfter, !page.Truncated && in.Max > 0
+	})
+}
+
 // ObjectParts returns the result of HeadObject and one page of the object's parts.
 func (s *Store) ObjectParts(ctx context.Context, acct Account, in *GetInput, after, max int) (o *Object, parts []Part, more bool, err error) {
 	err = s.withBucket(ctx, acct, in.Bucket, in.Key, func(b Bucket) error {
+		if err := s.look(ctx, &b, in.Key, in.VersionID, Need{Attributes: true}); err != nil {
+			return err
+		}
 		var rows []*metapb.PartRow
 		err := s.viewOf(ctx, b, in.Key, func(v rangestate.Reader) error {
 			row, of, err := s.findRow(v, b, in.Key, in.VersionID)
@@ -136,11 +148,14 @@ func (s *Store) update(ctx context.Context, acct Account, v VersionRef, op *meta
 func (s *Store) updateIn(ctx context.Context, acct Account, b Bucket, v VersionRef, op *metapb.UpdateVersionOp) (*metapb.RangeResult, error) {
 	op.Bucket, op.Key = uint64(b.ID), []byte(v.Key)
 	if v.VersionID != "" {
-		id, err := parseVersion(v.VersionID)
+		id, err := b.parseVersion(v.VersionID)
 		if err != nil {
 			return nil, err
 		}
-		op.HasVersion, op.VersionSeq, op.VersionNonce = true, uint64(id.Seq), id.Nonce
+		op.HasVersion, op.VersionSeq, op.VersionNonce, op.ForeignId = true, uint64(id.Seq), id.Nonce, id.Foreign
+	}
+	if err := s.look(ctx, &b, v.Key, v.VersionID, Need{Attributes: true}); err != nil {
+		return nil, err
 	}
 	if r := op.GetRetention(); r != nil {
 		if err := s.retainedYet(ctx, b, v.Key, v.VersionID, r, r.BypassGovernance); err != nil {
@@ -158,8 +173,12 @@ func (s *Store) updateIn(ctx context.Context, acct Account, b Bucket, v VersionR
 }
 
 // parseVersion parses a version ID. No version can have an ID in another format: NoSuchVersion.
-func parseVersion(s string) (storage.VersionID, error) {
-	id, err := storage.ParseVersionID(s)
+func (b *Bucket) parseVersion(s string) (storage.VersionID, error) {
+	parse := storage.ParseVersionID
+	if b.ForeignIDs {
+		parse = storage.ParseAnyVersionID
+	}
+	id, err := parse(s)
 	if err != nil {
 		err = errs.New(errs.NoSuchVersion, "version", s, "")
 	}

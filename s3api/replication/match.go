@@ -99,3 +99,13 @@ func ThresholdMinutes(r *metapb.ReplicationRule) uint32 {
 	}
 	return 0
 }
+
+// WithWriteBack returns the rules by which ranges queue the changes of a bucket: its own, and that of its import.
+func WithWriteBack(b *metapb.SysBucket) *metapb.ReplicationConfig {
+	rule := b.GetImport().GetWriteBack()
+	if rule == nil {
+		return b.GetReplication()
+	}
+	own := b.Replication
+	return &metapb.ReplicationConfig{Role: own.GetRole(), Rules: append(slices.Clip(own.GetRules()), rule), QueueMax: own.GetQueueMax()}
+}

@@ -25,6 +25,9 @@ func Portable(row *metapb.ObjectRow) *metapb.ObjectRow {
 		Format: 1, Seq: row.GetSeq(), Nonce: row.GetNonce(), NullVersion: row.GetNullVersion(), DeleteMarker: row.GetDeleteMarker(), ModifiedMs: row.GetModifiedMs(),
 		RemovedMs: row.GetRemovedMs(), Size: row.GetSize(), Etag: row.GetEtag(), Checksums: row.GetChecksums(),
 	}
+	if o := row.GetOrigin(); o != nil {
+		out.Origin = &metapb.Origin{VersionId: o.VersionId, Described: true, Proof: o.Proof}
+	}
 	s := row.GetSync()
 	if s.GetTagsAt()|s.GetAclAt()|s.GetHoldAt()|s.GetRetentionAt() != 0 {
 		out.Sync = &metapb.VersionSync{TagsAt: s.TagsAt, AclAt: s.AclAt, HoldAt: s.HoldAt, RetentionAt: s.RetentionAt}
@@ -51,6 +54,8 @@ func CheckVersion(v *sitepb.Version) string {
 		return "a key has 1 to 1024 bytes of UTF-8"
 	case row.GetSeq() == 0 || row.ModifiedMs <= 0 || row.RemovedMs < 0:
 		return "a version has a number and a date"
+	case row.GetOrigin().GetVersionId() != "" && (row.NullVersion || !storage.ValidForeignID(row.Origin.VersionId)):
+		return "malformed version ID"
 	case row.SizeVT() > rowBytesMax || row.Size > storage.ObjectBytesMax || v.Parts > storage.PartNumberMax:
 		return "the version is too large"
 	case bare && (v.WithData || v.Parts != 0 || row.Size != 0), v.WithData && v.Parts != 0:

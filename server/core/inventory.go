@@ -52,12 +52,7 @@ func inventoryFields(nowMS int64) []inventoryField {
 	return []inventoryField{
 		{"Bucket", false, func(r *inventoryRow) string { return r.bucket.Name }},
 		{"Key", false, func(r *inventoryRow) string { return string(s3xml.AppendURL(nil, string(r.Key))) }},
-		{"VersionId", true, func(r *inventoryRow) string {
-			if r.Object.NullVersion {
-				return "null"
-			}
-			return storage.VersionID{Seq: storage.Seq(r.Object.Seq), Nonce: r.Object.Nonce}.String()
-		}},
+		{"VersionId", true, func(r *inventoryRow) string { return rangestate.IDOf(r.Object).String() }},
 		{"IsLatest", true, func(r *inventoryRow) string { return strconv.FormatBool(r.Newest) }},
 		{"IsDeleteMarker", true, func(r *inventoryRow) string { return strconv.FormatBool(r.Object.DeleteMarker) }},
 		{"Size", false, ofObject(func(o *metapb.ObjectRow) string { return strconv.FormatUint(o.Size, 10) })},

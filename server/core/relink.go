@@ -69,7 +69,7 @@ func (m relinkMeta) Written(ctx context.Context, owner storage.Owner) (w repair.
 		row, err := v.VersionBySeq(owner.Bucket, owner.Key, storage.Seq(holder.VersionSeq))
 		if err == nil {
 			a := row.GetAttributes()
-			w = repair.WrittenRow{Row: holder, Data: row.Data, Class: storage.StorageClass(a.GetStorageClass()), Size: row.Size, ETag: row.Etag, Encryption: a.GetEncryption()}
+			w = repair.WrittenRow{Row: holder, Data: row.Data, Class: storage.StorageClass(a.GetStorageClass()), Size: row.Size, ETag: rangestate.ContentETag(row), Encryption: a.GetEncryption()}
 		}
 		return err
 	})

@@ -96,7 +96,7 @@ func (c *Core) simulated(s *lifecycle.Sim) status.SimulatedAction {
 	for _, e := range s.Examples {
 		version := e.Version.String()
 		if e.Upload {
-			version = storage.UploadID(e.Version).String()
+			version = storage.UploadID{Seq: e.Version.Seq, Nonce: e.Version.Nonce}.String()
 		}
 		a.Examples = append(a.Examples, status.SimulatedExample{
 			Key: string(e.Key), Version: version, Size: int64(e.Size), Class: string(e.Class), Due: time.UnixMilli(e.DueMS).UTC(),

@@ -28,7 +28,7 @@ func version(r *metapb.EventRow) storage.VersionID {
 	if r.NullVersion {
 		return storage.VersionID{}
 	}
-	return storage.VersionID{Seq: storage.Seq(r.VersionSeq), Nonce: r.VersionNonce}
+	return storage.VersionID{Seq: storage.Seq(r.VersionSeq), Nonce: r.VersionNonce, Foreign: r.ForeignId}
 }
 
 // Message returns an event as a message for the target with that name. It has EventBridge's format if only the bucket's

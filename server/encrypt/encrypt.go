@@ -319,7 +319,7 @@ func (w *Worker) try(ctx context.Context, b Bucket, v *version) (bytes int64, ch
 	if err != nil {
 		return 0, false, err
 	}
-	if row == nil || storage.WriteID(row.WriteId) != v.write || row.GetAttributes().GetEncryption() != nil {
+	if row == nil || storage.WriteID(row.WriteId) != v.write || row.GetAttributes().GetEncryption() != nil || rangestate.Remote(row) { // an import encrypts what it copies
 		return -1, false, nil
 	}
 	pin.Hold(v.write)

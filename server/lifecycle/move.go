@@ -159,6 +159,9 @@ func (w *Worker) move(ctx context.Context, b *bucket, m *move) (outcome, error) 
 		}
 		return skipped, nil
 	}
+	if rangestate.Remote(row) { // a later scan finds it with its data
+		return skipped, nil
+	}
 	if m.back {
 		m.action.Class = classOf(row.GetAttributes().GetStorageClass())
 	} else if !w.stillDue(b, m, row) {

@@ -147,9 +147,7 @@ func (s *Simulation) add(p *page, row *rangestate.LifecycleRow, a rules.Action) 
 		e.Version = storage.VersionID{Seq: storage.Seq(up.Seq), Nonce: up.Nonce}
 	} else {
 		e.Size, e.Class = row.Object.Size, p.object.Class
-		if !row.Object.NullVersion {
-			e.Version = storage.VersionID{Seq: storage.Seq(row.Object.Seq), Nonce: row.Object.Nonce}
-		}
+		e.Version = rangestate.IDOf(row.Object)
 	}
 	if e.Class == "" {
 		e.Class = storage.Standard

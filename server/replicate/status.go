@@ -79,7 +79,7 @@ func (s *Service) allQueues(ctx context.Context, query *metapb.QueuesQuery) (map
 
 // summary adds up the queues of one bucket and destination. nowMS is the range time at now.
 func summary(b *metapb.SysBucket, destination string, queues []*metapb.QueueState, nowMS int64, now time.Time) status.Replication {
-	rules := replication.RulesTo(b.Replication, destination)
+	rules := replication.RulesTo(replication.WithWriteBack(b), destination)
 	r := status.Replication{Bucket: b.Name, Paused: len(rules) == 0, ThresholdMinutes: lowestThreshold(rules)}
 	r.Site, r.RemoteBucket = replication.Split(destination)
 	at := func(ms int64) time.Time {

@@ -77,7 +77,7 @@ func versionName(row *metapb.ObjectRow) string {
 	if row.NullVersion {
 		return ""
 	}
-	return storage.VersionID{Seq: storage.Seq(row.Seq), Nonce: row.Nonce}.String()
+	return rangestate.IDOf(row).String()
 }
 
 func (r *run) object(it *rangestate.Item) error {
@@ -99,10 +99,10 @@ func (r *run) object(it *rangestate.Item) error {
 			return err
 		}
 	}
-	if row.DeleteMarker {
+	if row.DeleteMarker || rangestate.Remote(row) {
 		return nil
 	}
-	version := versionName(row)
+	version, etag := versionName(row), rangestate.ContentETag(row)
 	n := named{by: byVersion, owner: storage.Owner{Bucket: it.Bucket, Key: it.Key}, version: version}
 	if copy(n.owner.Write[:], row.WriteId) != len(n.owner.Write) || len(row.WriteId) != len(n.owner.Write) {
 		r.problem(r.about(KindRow, it.Bucket, it.Key, version, "the row names no write"))
@@ -111,10 +111,10 @@ func (r *run) object(it *rangestate.Item) error {
 	if up := row.GetData().GetUploadSeq(); up != 0 {
 		v := binary.BigEndian.AppendUint64(nil, row.Size)
 		v = binary.BigEndian.AppendUint32(v, row.Data.Parts)
-		v = append(append(v, byte(len(row.Etag))), row.Etag...)
+		v = append(append(v, byte(len(etag))), etag...)
 		return r.putUpload(uploadHash(it.Bucket, it.Key, up), upObject, 0, appendOwner(v, &n.owner))
 	}
-	return r.data(&n, row.Data, row.Size, row.Etag)
+	return r.data(&n, row.Data, row.Size, etag)
 }
 
 func (r *run) part(it *rangestate.Item, h [16]byte) error {

@@ -134,7 +134,7 @@ func (r *run) upload(u *upload) {
 		bad("its manifest lists %d parts of %d bytes in all, the row says %d parts and %d bytes", len(u.listed), sum, u.count, u.size)
 		known = false
 	}
-	if etag := fmt.Sprintf("%x-%d", md.Sum(nil), len(u.listed)); known && u.etag != etag {
+	if etag := fmt.Sprintf("%x-%d", md.Sum(nil), len(u.listed)); known && u.etag != "" && u.etag != etag {
 		bad("its ETag is %s, but its parts give %s", u.etag, etag)
 	}
 	if extra := len(u.parts) - len(u.listed); extra > 0 && !(u.doomed && u.keep) {

@@ -142,7 +142,7 @@ func destroyers() map[string]proof {
 		"cluster/rangestate.entryDone":      {"an entry of a replication queue", "the destination has acknowledged a state that was read after the entry was written", "cluster/rangestate TestSitesConverge"},
 		"cluster/rangestate.entryFailed":    {"a waiting entry of a replication queue", "the same command makes it a failed one", "test/sites TestFailuresStayAlone"},
 		"cluster/rangestate.dropQueue":      {"a replication queue", "no rule names its destination, or the child of a split has a walk for it", "cluster/rangestate TestRemovedRuleDropsItsQueue, TestQueueFollowsItsBucket"},
-		"cluster/rangestate.dropTombstones": {"the tombstones of a bucket", "the bucket is dropped, and had sent all its changes", "cluster/rangestate TestBucketWaitsForReplication"},
+		"cluster/rangestate.dropRows": {"tombstones, aliases and what an import remembers", "the bucket is dropped and had sent all its changes, or its import has ended", "cluster/rangestate TestBucketWaitsForReplication"},
 		"server/failover.record":            {"what is known about the home of a bucket that is gone", derived, ""},
 		"server/replicate.compareDue":       {"the result of a comparison whose destination is gone", derived, ""},
 		"server/site.Remove":                {"the settings of a site", "an operator asked for it", ""},

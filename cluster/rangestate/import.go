@@ -1,0 +1,327 @@
+package rangestate
+
+import (
+	"cmp"
+	"math"
+
+	"cairn/proto/metapb"
+	"cairn/storage"
+	"cairn/storage/errs"
+)
+
+// ImportEntriesMax is the maximum number of entries in one Import.
+const ImportEntriesMax = 1000
+
+// echoSlackMS is how much earlier than a change in cairn the old store may date its copy of that change. Its clock is
+// known only from responses, which have whole seconds.
+const echoSlackMS = 5000
+
+// Remote reports whether only the old store has the data of a version.
+func Remote(row *metapb.ObjectRow) bool { return row.GetOrigin().GetRemote() }
+
+// Undescribed reports whether the metadata, tags and locks of an imported version are still unknown.
+func Undescribed(row *metapb.ObjectRow) bool { return Remote(row) && !row.Origin.Described }
+
+// mayBeLocked reports whether a version may have a lock in the old store that is not known here yet.
+func mayBeLocked(b *metapb.BucketRow, row *metapb.ObjectRow) bool {
+	return b.ObjectLock && Undescribed(row)
+}
+
+// ContentETag returns a version's ETag, or "" if that is known not to follow from its data.
+func ContentETag(row *metapb.ObjectRow) string {
+	if row.Origin != nil && row.Origin.Proof != metapb.Origin_MD5 {
+		return ""
+	}
+	return row.Etag
+}
+
+// countRemote adds a version to the counters of remote versions, or subtracts it if sign is -1.
+func countRemote(c *metapb.CounterRow, row *metapb.ObjectRow, sign int64) {
+	if Remote(row) {
+		c.Remote += sign
+		c.RemoteBytes += sign * int64(row.Size)
+	}
+}
+
+// clientChange is what a client has done to a key.
+type clientChange int
+
+const (
+	changedProperty clientChange = iota
+	wroteObject                  // or deleted it, in a bucket without versioning
+	wroteMarker
+)
+
+// noteChange records a client's change of a key for the bucket's import, if there is one.
+func (m *Machine) noteChange(b *metapb.BucketRow, key []byte, what clientChange) error {
+	if b.Import == nil { // the most frequent case
+		return nil
+	}
+	row, err := m.importRow(b.Id, key)
+	if err != nil {
+		return err
+	}
+	row.TouchedMs = cmp.Or(row.TouchedMs, m.since())
+	if what != changedProperty {
+		row.WrittenMs = m.since()
+	}
+	if what == wroteMarker {
+		row.MarkerMs = cmp.Or(row.MarkerMs, m.since())
+	}
+	return m.putImportRow(b.Id, key, row)
+}
+
+// importRow returns what the import knows about a key, which may be nothing.
+func (m *Machine) importRow(bucket uint64, key []byte) (*metapb.ImportKeyRow, error) {
+	row := &metapb.ImportKeyRow{}
+	m.key = appendRow(m.key[:0], kindImport, bucket, key)
+	_, err := m.get(m.key, row)
+	return row, err
+}
+
+func (m *Machine) putImportRow(bucket uint64, key []byte, row *metapb.ImportKeyRow) error {
+	row.Format = 1
+	m.key = appendRow(m.key[:0], kindImport, bucket, key)
+	return m.put(m.key, row)
+}
+
+// importVersions adds the versions that a listing of the old store has found. It needs no outcome rows, because it adds
+// nothing that it has added before.
+func (m *Machine) importVersions(op *metapb.ImportOp) ([]byte, error) {
+	if detail := m.checkImport(op); detail != "" {
+		return m.encode(refuse(errs.InvalidArgument, detail))
+	}
+	if first := op.Keys[0].Key; !contains(&m.bounds, op.Bucket, first) {
+		return m.wrongRange(op.Bucket, first)
+	}
+	b, refused, err := m.live(op.Bucket)
+	switch {
+	case err != nil:
+		return nil, err
+	case refused != nil:
+		return m.encode(refused)
+	case b.Import == nil || b.Import.State == metapb.BucketImport_CLOSED:
+		return m.encode(refuse(errs.InvalidState, "the import of the bucket has ended"))
+	}
+	res := &metapb.RangeResult{Ok: true}
+	for _, k := range op.Keys {
+		one := refuse(errs.WrongRange, "")
+		if contains(&m.bounds, op.Bucket, k.Key) {
+			if one, err = m.importKey(b, k, op.ListedMs); err != nil {
+				return nil, err
+			}
+		}
+		res.Entries = append(res.Entries, one)
+	}
+	return m.encode(res)
+}
+
+// checkImport returns what is wrong with an Import, or "".
+func (m *Machine) checkImport(op *metapb.ImportOp) string {
+	if !m.numbered() {
+		return "the command needs a later format"
+	}
+	n := 0
+	for _, k := range op.GetKeys() {
+		if detail := checkKey(op.Bucket, k.GetKey()); detail != "" {
+			return detail
+		}
+		for _, e := range k.Entries {
+			row := e.GetRow()
+			switch id := row.GetOrigin().GetVersionId(); {
+			case row.GetOrigin() == nil || row.NullVersion != (id == "") || id != "" && !storage.ValidForeignID(id):
+				return "malformed ID of an imported version"
+			case row.Data != nil || row.RemovedMs != 0 || row.Size > storage.ObjectBytesMax || row.Origin.Remote == row.DeleteMarker:
+				return "an imported version comes without data"
+			case row.DeleteMarker && row.Size != 0, !row.DeleteMarker && len(row.WriteId) != idLen:
+				return "malformed write id"
+			}
+			n++
+		}
+	}
+	if n == 0 || n > ImportEntriesMax || len(op.Keys) > ImportEntriesMax {
+		return "an import has 1 to 1000 entries"
+	}
+	return ""
+}
+
+// keyImport is the import of some versions of one key.
+type keyImport struct {
+	*Machine
+	bucket   *metapb.BucketRow
+	name     []byte
+	row      *metapb.ImportKeyRow
+	listedMS int64
+}
+
+// importKey adds the new entries of a key. Each gets the number of its date, as far as the order of the listing allows:
+// dates can be equal, and some stores date a multipart object by the start of its upload.
+func (m *Machine) importKey(b *metapb.BucketRow, k *metapb.ImportKey, listedMS int64) (*metapb.RangeResult, error) {
+	in := &keyImport{Machine: m, bucket: b, name: k.Key, listedMS: listedMS}
+	if err := in.load(); err != nil {
+		return nil, err
+	}
+	res := &metapb.RangeResult{Ok: true, Entries: make([]*metapb.RangeResult, len(k.Entries))}
+	highest := make([]uint64, len(k.Entries)) // number that each new entry can have
+	newer := cmp.Or(k.NewerSeq, math.MaxUint64)
+	for i, e := range k.Entries {
+		one, err := in.judge(e)
+		if err != nil {
+			return nil, err
+		}
+		if res.Entries[i] = one; one.Imported == metapb.ImportOutcome_IMPORT_ADDED {
+			newer--
+			highest[i] = newer
+		} else if one.VersionSeq != 0 {
+			newer = one.VersionSeq
+		}
+	}
+	var older uint64
+	for i := len(k.Entries) - 1; i >= 0; i-- {
+		if e := k.Entries[i]; highest[i] != 0 {
+			seq := max(uint64(storage.ImportedNumber(min(e.AtMs, m.now()))), older+1)
+			var err error
+			if res.Entries[i], err = in.add(e.Row, min(seq, highest[i]), highest[i]); err != nil {
+				return nil, err
+			}
+		}
+		older = cmp.Or(res.Entries[i].VersionSeq, older)
+	}
+	return res, nil
+}
+
+// load reads what the import knows about the key. Clients may have written it before the import began.
+func (in *keyImport) load() (err error) {
+	if in.row, err = in.importRow(in.bucket.Id, in.name); err != nil {
+		return err
+	}
+	newest, err := in.current(in.bucket.Id, in.name)
+	if err == nil && newest == nil && in.bucket.Versioning != metapb.Versioning_VERSIONING_NEVER {
+		newest, err = newestBelow(in.b, in.bucket.Id, in.name, 0)
+	}
+	if newest != nil && newest.Origin == nil {
+		in.row.TouchedMs = cmp.Or(in.row.TouchedMs, newest.ModifiedMs)
+	}
+	return err
+}
+
+func imported(outcome metapb.ImportOutcome, seq uint64) *metapb.RangeResult {
+	return &metapb.RangeResult{Ok: true, Imported: outcome, VersionSeq: seq}
+}
+
+// judge decides about an entry. IMPORT_ADDED means that the caller must add it.
+func (in *keyImport) judge(e *metapb.ImportEntry) (*metapb.RangeResult, error) {
+	row := e.Row
+	if row.NullVersion {
+		if res, err := in.judgeNull(e); res != nil || err != nil {
+			return res, err
+		}
+	} else if alias, err := aliasOf(in.b, in.bucket.Id, in.name, row.Origin.VersionId); alias != nil || err != nil {
+		return imported(metapb.ImportOutcome_IMPORT_KNOWN, alias.GetSeq()), err
+	}
+	// cairn sends its own writes to the old store. Such a copy has a later date, and must not return as a new version.
+	since := func(ms int64) bool { return ms != 0 && e.AtMs >= ms-echoSlackMS }
+	switch mayEcho := !row.DeleteMarker && since(in.row.TouchedMs); {
+	case row.DeleteMarker && since(in.row.MarkerMs), mayEcho && e.Writer == metapb.ImportEntry_EITHER:
+		return imported(metapb.ImportOutcome_IMPORT_DOUBTFUL, 0), nil
+	case mayEcho && e.Writer == metapb.ImportEntry_UNKNOWN:
+		return imported(metapb.ImportOutcome_IMPORT_NEEDS_WRITER, 0), nil
+	case mayEcho && e.Writer == metapb.ImportEntry_CAIRN:
+		return imported(metapb.ImportOutcome_IMPORT_KNOWN, 0), in.skip(row)
+	case in.bucket.Versioning == metapb.Versioning_VERSIONING_NEVER && (!row.NullVersion || row.DeleteMarker):
+		return refuse(errs.InvalidState, "the bucket has versioning in the old store, and not in cairn"), nil
+	}
+	return imported(metapb.ImportOutcome_IMPORT_ADDED, 0), nil
+}
+
+// judgeNull is the part of judge for a null version, which either store can replace. It returns nil for a version that
+// is newer than all that the key had.
+func (in *keyImport) judgeNull(e *metapb.ImportEntry) (*metapb.RangeResult, error) {
+	row, seen := e.Row, in.row
+	switch {
+	case seen.NullSeenMs == 0:
+	case seen.NullEtag == row.Etag && seen.NullModifiedMs == row.ModifiedMs:
+		return imported(metapb.ImportOutcome_IMPORT_KNOWN, seen.NullSeq), nil
+	case row.ModifiedMs <= seen.NullModifiedMs && in.listedMS <= seen.NullSeenMs:
+		return imported(metapb.ImportOutcome_IMPORT_STALE, 0), nil
+	}
+	have, _, err := in.findVersion(in.bucket.Id, in.name, storage.VersionID{})
+	if err != nil {
+		return nil, err
+	}
+	var replacedMS int64 // when a client of cairn last replaced the null version
+	switch {
+	case have != nil && have.Origin == nil:
+		replacedMS = have.ModifiedMs
+	case have != nil && have.Etag == row.Etag && have.ModifiedMs == row.ModifiedMs: // from an earlier import
+		return imported(metapb.ImportOutcome_IMPORT_KNOWN, have.Seq), in.sawNull(row, have.Seq)
+	}
+	if in.bucket.Versioning != metapb.Versioning_VERSIONING_ENABLED {
+		replacedMS = max(replacedMS, seen.WrittenMs)
+	}
+	if replacedMS != 0 && replacedMS >= e.AtMs {
+		return imported(metapb.ImportOutcome_IMPORT_KNOWN, 0), in.skip(row)
+	}
+	return nil, nil
+}
+
+// skip records that a version of the old store is not needed.
+func (in *keyImport) skip(row *metapb.ObjectRow) error {
+	if row.NullVersion {
+		return in.sawNull(row, 0)
+	}
+	return in.putAlias(in.bucket.Id, in.name, row.Origin.VersionId, nil)
+}
+
+func (in *keyImport) sawNull(row *metapb.ObjectRow, seq uint64) error {
+	in.row.NullSeenMs, in.row.NullEtag, in.row.NullModifiedMs, in.row.NullSeq = in.since(), row.Etag, row.ModifiedMs, seq
+	return in.putImportRow(in.bucket.Id, in.name, in.row)
+}
+
+// add inserts a version with the number seq, or with the next free one up to highest, or else with a lower one.
+func (in *keyImport) add(row *metapb.ObjectRow, seq, highest uint64) (*metapb.RangeResult, error) {
+	b := in.bucket
+	if row.NullVersion {
+		null, isCurrent, err := in.findVersion(b.Id, in.name, storage.VersionID{})
+		switch {
+		case err != nil:
+			return nil, err
+		case null == nil:
+		case in.locked(null, false):
+			return refuse(errs.ObjectLocked, "a lock protects the null version that this one would replace"), nil
+		default:
+			if err := in.erase(b, in.name, null, isCurrent); err != nil {
+				return nil, err
+			}
+		}
+	}
+	for up := true; b.Versioning != metapb.Versioning_VERSIONING_NEVER; {
+		taken, _, err := in.versionOrTombstone(b.Id, in.name, seq)
+		if err != nil {
+			return nil, err
+		}
+		if taken == nil {
+			break
+		}
+		if up = up && seq < highest; up {
+			seq++
+		} else {
+			seq--
+		}
+	}
+	row.Format, row.Seq, row.NoncurrentMs, row.Sync, row.Restore, row.Tiering = 1, seq, 0, nil, nil, nil
+	in.clock.Version = max(in.clock.Version, seq) // place marks the clock as changed
+	if row.DeleteMarker {                         // an object is replicated when it has its data
+		row.Attributes = nil
+		if err := in.changed(b, in.name, row, false); err != nil {
+			return nil, err
+		}
+	}
+	if b.Versioning == metapb.Versioning_VERSIONING_SUSPENDED { // the version must not replace the null version, as a write would
+		b = &metapb.BucketRow{Id: b.Id, Versioning: metapb.Versioning_VERSIONING_ENABLED}
+	}
+	if err := in.place(b, in.name, row); err != nil || !row.NullVersion {
+		return imported(metapb.ImportOutcome_IMPORT_ADDED, seq), err
+	}
+	return imported(metapb.ImportOutcome_IMPORT_ADDED, seq), in.sawNull(row, seq)
+}
