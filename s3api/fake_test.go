@@ -723,3 +723,5 @@ func (f *fake) ListUploads(_ context.Context, acct objects.Account, in *objects.
 }
 
 var errBoom = errors.New("boom")
+
+func (*fake) HasForeignIDs(context.Context, string) bool { return false }

@@ -35,6 +35,13 @@ func (m *Machine) growth(r pebble.Reader, cmd *metapb.RangeCommand) (g cluster.G
 			return cluster.GrowthNone, true
 		}
 		return cluster.GrowthLarge, true
+	case *metapb.RangeCommand_Import:
+		return cluster.GrowthLarge, true
+	case *metapb.RangeCommand_AmendImport:
+		if op.AmendImport.GetForget() || op.AmendImport.GetDiscard() {
+			return cluster.GrowthNone, true
+		}
+		return cluster.GrowthLarge, true
 	case *metapb.RangeCommand_Walked:
 		return cluster.GrowthSmall, true
 	case *metapb.RangeCommand_UpdateVersion:

@@ -101,6 +101,7 @@ func TestGrowthOfEveryCommand(t *testing.T) {
 	grows := map[string]cluster.Growth{ // the others remove data, or other work depends on them
 		"put_object": cluster.GrowthLarge, "create_upload": cluster.GrowthLarge, "put_part": cluster.GrowthLarge, "complete_upload": cluster.GrowthLarge,
 		"update_version": cluster.GrowthSmall, "put_replica": cluster.GrowthLarge, "walked": cluster.GrowthSmall,
+		"import": cluster.GrowthLarge, "amend_import": cluster.GrowthLarge,
 	}
 	ops := (&metapb.RangeCommand{}).ProtoReflect().Descriptor().Oneofs().ByName("op").Fields()
 	for i := range ops.Len() {

@@ -28,7 +28,7 @@ const (
 	// a slow link takes days.
 	stallTimeout  = 45 * time.Second
 	errorBytesMax = 64 << 10
-	idleConnsMax  = 32
+	idleConnsMax  = 64
 )
 
 // Link sends signed S3 requests to a site. It is safe for concurrent use.
@@ -156,16 +156,73 @@ func (l *Link) Do(ctx context.Context, r *Request, bytesMax int64) (http.Header,
 	case streamErr != nil:
 		return nil, nil, streamErr
 	case failed:
-		e := &Error{}
-		_ = xml.Unmarshal(body, e) // proxies and responses to HEAD have no such document
-		e.Status, e.Header, e.Region = resp.StatusCode, resp.Header, cmp.Or(e.Region, resp.Header.Get("X-Amz-Bucket-Region"))
-		return nil, nil, e
+		return nil, nil, errorOf(resp, body)
 	case err != nil:
 		return nil, nil, cmp.Or(context.Cause(ctx), err)
 	case int64(len(body)) > bytesMax:
 		return nil, nil, fmt.Errorf("the site's response has more than %d bytes", bytesMax)
 	}
 	return resp.Header, body, nil
+}
+
+// Open is like Do for a request without a body, but returns the body of the response as a stream, within the bandwidth
+// limit. The caller must close it.
+func (l *Link) Open(ctx context.Context, r *Request) (*http.Response, error) {
+	ctx, cancel := context.WithCancelCause(ctx)
+	stall := time.AfterFunc(stallTimeout, func() { cancel(errors.New("the site has stopped responding")) })
+	defer stall.Stop()
+	req, _ := l.prepare(ctx, r)
+	resp, err := l.transport.RoundTrip(req)
+	if err != nil {
+		err = cmp.Or(context.Cause(ctx), err)
+		cancel(nil)
+		return nil, err
+	}
+	if resp.StatusCode < http.StatusMultipleChoices {
+		resp.Body = &openBody{ReadCloser: resp.Body, ctx: ctx, cancel: cancel, pace: l.pace, stall: stall}
+		return resp, nil
+	}
+	defer cancel(nil)
+	defer resp.Body.Close()
+	body, _ := io.ReadAll(io.LimitReader(resp.Body, errorBytesMax)) // the status is the error
+	return nil, errorOf(resp, body)
+}
+
+// errorOf returns the error in a response with a status of 300 or above.
+func errorOf(resp *http.Response, body []byte) *Error {
+	e := &Error{}
+	_ = xml.Unmarshal(body, e) // proxies and responses to HEAD have no such document
+	e.Status, e.Header, e.Region = resp.StatusCode, resp.Header, cmp.Or(e.Region, resp.Header.Get("X-Amz-Bucket-Region"))
+	return e
+}
+
+// openBody is the body of a response of Open.
+type openBody struct {
+	io.ReadCloser
+	ctx    context.Context
+	cancel context.CancelCauseFunc
+	pace   *pace
+	stall  *time.Timer
+}
+
+func (b *openBody) Read(p []byte) (int, error) {
+	b.stall.Reset(stallTimeout)
+	n, err := b.ReadCloser.Read(p)
+	b.stall.Stop() // waiting for the reader is no fault of the site
+	if err != nil && err != io.EOF {
+		return n, cmp.Or(context.Cause(b.ctx), err)
+	}
+	for left := n; left > 0; left -= pieceBytes {
+		if stop := b.pace.wait(b.ctx, min(left, pieceBytes)); stop != nil {
+			return n, stop
+		}
+	}
+	return n, err
+}
+
+func (b *openBody) Close() error {
+	defer b.cancel(nil)
+	return b.ReadCloser.Close()
 }
 
 // prepare returns the signed request. finish ends its stream, and returns a *StreamError if that has failed by itself.

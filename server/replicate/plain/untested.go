@@ -1,0 +1,36 @@
+package plain
+
+import (
+	"net/http"
+	"strings"
+
+	"cairn/storage"
+)
+
+// Untested returns site.Site.Rejects for a store that must not get the objects of Probe. It leaves the features that
+// all stores have, or that only a version which needs them uses.
+func Untested(encrypts bool) []string {
+	rejects := []string{featureRedirects, featureChecksums, featureETags, featurePathKeys, featureIfPut, featureIfComplete, featureIfDelete}
+	for _, class := range append(storage.MinimumClasses(), storage.IntelligentTiering, storage.ReducedRedundancy) {
+		rejects = append(rejects, featureClass+string(class))
+	}
+	if !encrypts {
+		rejects = append(rejects, featureEncryption)
+	}
+	return rejects
+}
+
+// Marked reports whether an object of an S3 store, with these headers, is a copy that this package has written. If sure
+// is false, its metadata leaves no room for the mark.
+func Marked(key string, header http.Header) (marked, sure bool) {
+	if !parseMark(key, header.Get(markHeader)).IsNull() {
+		return true, true
+	}
+	size := len(markHeader) + len(markOf(key, storage.VersionID{Seq: 1}))
+	for name, values := range header {
+		if strings.HasPrefix(name, metaPrefix) {
+			size += len(name) + len(values[0])
+		}
+	}
+	return false, size <= metaBytesMax
+}
