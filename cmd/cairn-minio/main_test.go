@@ -178,6 +178,7 @@ func commonSteps() []step {
 		{`curl -sf $S3/one/a.txt`, 22, ""},
 		{`mc anonymous set none s/one/t2 >/dev/null && curl -sf $S3/one/t2/a.txt`, 22, ""},
 		{`mc version enable s/two && mc rm s/two/m.txt && mc ls --versions s/two/m.txt`, 0, "(?s)DEL m.txt.*PUT m.txt"},
+		{`mkdir many && (cd many && seq -f '%g +' 1001 | tr '\n' '\0' | xargs -0 touch) && mc mirror many s/two/many >/dev/null && mc ls s/two/many/ | wc -l`, 0, `^ *1001\n$`},
 		{`mc rb s/two`, 1, "--force"},
 		{`mc rb --force s/two && mc rb --force s/two`, 0, ""},
 		{`mc rb s/two`, 1, ""},

@@ -53,7 +53,11 @@ type Listing struct {
 }
 
 type page struct {
-	Contents, Version, DeleteMarker                           []Entry
+	// Elements keeps versions and delete markers in their order, which their dates are too coarse to tell.
+	Elements []struct {
+		XMLName xml.Name
+		Entry
+	} `xml:",any"`
 	Prefixes                                                  []string `xml:"CommonPrefixes>Prefix"`
 	IsTruncated                                               bool
 	EncodingType                                              string
@@ -62,10 +66,10 @@ type page struct {
 
 // entries returns the entries of the page with decoded keys, ordered by key and then newest first.
 func (p *page) entries() (all []Entry, err error) {
-	all = slices.Concat(p.Contents, p.Version)
-	for _, e := range p.DeleteMarker {
-		e.Marker = true
-		all = append(all, e)
+	for _, e := range p.Elements {
+		if e.Marker = e.XMLName.Local == "DeleteMarker"; e.Marker || e.XMLName.Local == "Version" || e.XMLName.Local == "Contents" {
+			all = append(all, e.Entry)
+		}
 	}
 	for _, prefix := range p.Prefixes {
 		all = append(all, Entry{Key: prefix})
@@ -78,12 +82,7 @@ func (p *page) entries() (all []Entry, err error) {
 		}
 		p.NextKeyMarker, err = url.QueryUnescape(p.NextKeyMarker)
 	}
-	slices.SortStableFunc(all, func(a, b Entry) int {
-		if a.Key != b.Key {
-			return strings.Compare(a.Key, b.Key)
-		}
-		return b.LastModified.Compare(a.LastModified)
-	})
+	slices.SortStableFunc(all, func(a, b Entry) int { return strings.Compare(a.Key, b.Key) })
 	return all, err
 }
 
