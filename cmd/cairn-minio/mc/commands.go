@@ -102,7 +102,7 @@ func alternatives() map[string]string {
 		events    = "use cairn events target and aws s3api put-bucket-notification-configuration (docs/events.md)"
 	)
 	return map[string]string{
-		"admin config":     "cairn takes its settings from variables (docs/configuration.md); for notifications, " + events,
+		"admin config":     "cairn takes its settings from variables such as MINIO_API_CORS_ALLOW_ORIGIN (docs/minio-image.md); for notifications, " + events,
 		"admin service":    "restart the container",
 		"admin heal":       "use cairn verify",
 		"admin trace":      "use cairn audit",

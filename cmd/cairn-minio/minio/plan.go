@@ -48,16 +48,16 @@ func newPlan(line cmdline.Line, environ []string, root string) (*plan, error) {
 	if err := p.setDrives(dirs); err != nil {
 		return nil, err
 	}
-	user, password, err := vars.credentials()
-	if err != nil {
+	if err := p.setCredentials(); err != nil {
 		return nil, err
 	}
-	p.settings["CAIRN_ROOT_ACCESS_KEY"], p.settings["CAIRN_ROOT_SECRET_KEY"] = cmp.Or(user, defaultKey), cmp.Or(password, defaultKey)
 	p.set("CAIRN_COMPAT", "minio")
 	p.set("CAIRN_COMPAT_CORS_ORIGINS", vars.get("MINIO_API_CORS_ALLOW_ORIGIN"))
 	p.set("CAIRN_COMPAT_CONSOLE_URL", vars.get("MINIO_BROWSER_REDIRECT_URL"))
 	p.set("CAIRN_REGION", vars.get("MINIO_SITE_REGION", "MINIO_REGION", "MINIO_REGION_NAME"))
-	p.set("CAIRN_DOMAINS", vars.get("MINIO_DOMAIN"))
+	if !strings.Contains(vars.values["MINIO_DOMAIN"], ":") { // definitions contain URLs here, which never match a host
+		p.set("CAIRN_DOMAINS", vars.get("MINIO_DOMAIN"))
+	}
 	if line.Has("json") {
 		p.set("CAIRN_LOG_FORMAT", "json")
 	}
@@ -72,6 +72,21 @@ func (p *plan) set(name, value string) {
 	if value = cmp.Or(p.vars.get(name), value); value != "" {
 		p.settings[name] = value
 	}
+}
+
+// setCredentials does not let the default replace credentials that cairn may have from a file.
+func (p *plan) setCredentials() error {
+	user, password, err := p.vars.credentials()
+	if err != nil {
+		return err
+	}
+	for _, file := range []string{filepath.Join(p.settings["CAIRN_DATA_DIR"], "credentials.json"), p.vars.get("CAIRN_CONFIG")} {
+		if user == "" && !isPublished(file) && exists(file) {
+			return fmt.Errorf("the default credentials would override %s: set MINIO_ROOT_USER and MINIO_ROOT_PASSWORD", file)
+		}
+	}
+	p.settings["CAIRN_ROOT_ACCESS_KEY"], p.settings["CAIRN_ROOT_SECRET_KEY"] = cmp.Or(user, defaultKey), cmp.Or(password, defaultKey)
+	return nil
 }
 
 func (p *plan) setDrives(dirs []string) error {

@@ -95,6 +95,8 @@ func TestRejected(t *testing.T) {
 		{local, "MINIO_ROOT_USER_FILE=ROOT/u MINIO_ROOT_PASSWORD_FILE=ROOT/p", nil, "MINIO_ROOT_USER_FILE"},
 		{local, "MINIO_ROOT_USER_FILE=ROOT/u MINIO_ROOT_PASSWORD_FILE=ROOT/u", []string{"u"}, "empty"},
 		{local, "", []string{"run/secrets/secret_key=s"}, "access_key"},
+		{local, "", []string{"d/drives.json", "d/credentials.json"}, "default credentials would override"},
+		{local, "CAIRN_CONFIG=ROOT/own.yaml", []string{"own.yaml"}, "default credentials would override"},
 		{local, "MINIO_DEFAULT_BUCKETS=Photos", nil, "invalid bucket name"},
 		{local, "MINIO_DEFAULT_BUCKETS=photos:readable", nil, "unknown permission"},
 		{local + "-S ROOT/c", "", []string{"c/public.crt"}, "TLS needs both"},
@@ -108,11 +110,11 @@ func TestRejected(t *testing.T) {
 
 func TestVariablesWithoutEffect(t *testing.T) {
 	p, _, err := planFor(t, "server ROOT/d", "MINIO_BROWSER=off MINIO_UPDATE=off MINIO_KMS_SECRET_KEY=k MINIO_EMPTY= "+
-		"MINIO_PORT=tcp://x MINIO_PORT_9000_TCP_ADDR=x MINIO_SERVICE_HOST=x OTHER=x", nil)
+		"MINIO_DOMAIN=http://s3:9000 MINIO_PORT=tcp://x MINIO_PORT_9000_TCP_ADDR=x MINIO_SERVICE_HOST=x OTHER=x", nil)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if got := p.vars.unread(); !slices.Equal(got, []string{"MINIO_KMS_SECRET_KEY", "MINIO_UPDATE"}) {
+	if got := p.vars.unread(); !slices.Equal(got, []string{"MINIO_DOMAIN", "MINIO_KMS_SECRET_KEY", "MINIO_UPDATE"}) {
 		t.Errorf("%q", got)
 	}
 }
