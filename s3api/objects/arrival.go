@@ -65,9 +65,8 @@ func (a *Arrival) uploadID() storage.UploadID {
 	return storage.UploadID{Seq: storage.Seq(a.upload.Seq), Nonce: a.upload.Nonce}
 }
 
-// Parts starts the upload of the version's parts, or finds an interrupted one, and returns the parts that it has. Their
-// ETags are what WritePart has returned.
-func (a *Arrival) Parts(ctx context.Context) (parts []*metapb.PartRow, err error) {
+// find looks for the upload of an earlier attempt, which has the nonce of the version. It returns its parts.
+func (a *Arrival) find(ctx context.Context) (parts []*metapb.PartRow, err error) {
 	err = a.s.viewOf(ctx, a.bucket, a.key, func(r rangestate.Reader) error {
 		page, err := r.ListUploads(a.bucket.ID, string(a.key), "", "", 0, replicaUploadsMax)
 		for _, u := range page.Uploads {
@@ -81,7 +80,13 @@ func (a *Arrival) Parts(ctx context.Context) (parts []*metapb.PartRow, err error
 		}
 		return err
 	})
-	if err != nil || a.upload != nil {
+	return parts, err
+}
+
+// Parts starts the upload of the version's parts, or finds an interrupted one, and returns the parts that it has. Their
+// ETags are what WritePart has returned.
+func (a *Arrival) Parts(ctx context.Context) ([]*metapb.PartRow, error) {
+	if parts, err := a.find(ctx); err != nil || a.upload != nil {
 		return parts, err
 	}
 	enc, _, err := a.encrypt(ctx)
@@ -115,10 +120,10 @@ func (a *Arrival) WritePart(ctx context.Context, number int, body io.Reader, siz
 	return &metapb.PartRow{Number: uint32(number), Size: uint64(size), Etag: st.etag}, err
 }
 
-// Abort discards the parts that were written.
+// Abort discards the parts that were written, including those of an earlier attempt.
 func (a *Arrival) Abort(ctx context.Context) error {
-	if a.upload == nil {
-		return nil
+	if _, err := a.find(ctx); err != nil || a.upload == nil {
+		return err
 	}
 	_, err := a.do(ctx, &metapb.RangeCommand{Op: &metapb.RangeCommand_AbortUpload{AbortUpload: &metapb.AbortUploadOp{
 		Bucket: uint64(a.bucket.ID), Key: []byte(a.key), UploadSeq: a.upload.Seq, UploadNonce: a.upload.Nonce,

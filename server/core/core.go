@@ -30,6 +30,7 @@ import (
 	"cairn/server/encrypt"
 	"cairn/server/events"
 	"cairn/server/failover"
+	"cairn/server/importer"
 	"cairn/server/lifecycle"
 	"cairn/server/overview"
 	"cairn/server/replicate"
@@ -149,6 +150,7 @@ type Core struct {
 	Sites       *site.Registry
 	Replication *replicate.Service
 	Failover    *failover.Service
+	Imports     *importer.Service
 
 	moves       *overview.MovesWatch
 	room        *overview.RoomWatch
@@ -243,6 +245,7 @@ func Open(ctx context.Context, cfg config.Config, env Env) (*Core, error) {
 		oc.MayRead, oc.AwaitRead = c.Controller.InSession, c.Controller.AwaitSession
 	}
 	oc.Blocks, oc.ReadOnly = c.Identities, c.Identities.ReadOnly
+	oc.OldStore = func() objects.OldStore { return c.Imports }
 	c.Objects = objects.New(oc)
 	c.makeReplication()
 	tune.Splits.Host, tune.Splits.Meta, tune.Splits.Topology, tune.Splits.Logger = c.Groups, c.Meta, c.Controller.Topology, env.Logger
@@ -553,6 +556,7 @@ func (c *Core) watch() {
 		others.Go(func() { c.Replication.Run(watch) })
 		others.Go(func() { c.Replication.CompareMonthly(watch, func() bool { return c.node == nil || c.leadsSystem() }) })
 		others.Go(func() { c.Failover.Run(watch) })
+		others.Go(func() { c.Imports.Run(watch) })
 		c.wakeOnChange(watch)
 		others.Wait()
 	}()

@@ -4,13 +4,14 @@ import (
 	"context"
 
 	"cairn/server/failover"
+	"cairn/server/importer"
 	"cairn/server/replicate"
 	"cairn/server/replicate/plain"
 	"cairn/server/site"
 	"cairn/server/status"
 )
 
-// makeReplication creates the parts that send changes to other sites.
+// makeReplication creates the parts that exchange objects with other stores.
 func (c *Core) makeReplication() {
 	c.Sites = site.New(site.Config{Meta: c.Meta, Key: c.Identities.IdentityKey, Now: c.env.Now, Dial: c.env.DialSite})
 	c.Failover = failover.New(failover.Config{
@@ -21,12 +22,18 @@ func (c *Core) makeReplication() {
 	})
 	c.Replication = replicate.New(replicate.Config{
 		Reconcile: c.Failover.Reconcile,
-		Meta:      c.Meta, Objects: c.Objects, Sites: c.Sites, Led: ranges{c.Meta, c.Groups}.Ranges, Open: openDestination, Now: c.env.Now, Logger: c.env.Logger,
+		Meta:      c.Meta, Objects: c.Objects, Sites: c.Sites, Led: ranges{c.Meta, c.Groups}.Ranges, Open: c.openDestination, Now: c.env.Now, Logger: c.env.Logger,
+	})
+	c.Imports = importer.New(importer.Config{
+		Meta: c.Meta, Objects: c.Objects, Sites: c.Sites, Carrier: c.carrier, Queues: c.Replication.Status, Leads: c.leadsSystem, Now: c.env.Now, Logger: c.env.Logger,
 	})
 }
 
 // openDestination returns a bucket at a site, for the kind of that site.
-func openDestination(link *site.Link, bucket string) replicate.Destination {
+func (c *Core) openDestination(link *site.Link, bucket string) replicate.Destination {
+	if link.Site.Kind == site.S3 && link.Site.Name == importer.SiteName {
+		return c.Imports.Guard(plain.Open(link, bucket))
+	}
 	if link.Site.Kind == site.S3 {
 		return plain.Open(link, bucket)
 	}

@@ -196,5 +196,4 @@ const (
 	ProblemWrongETag   = "wrong-etag"   // it was copied as the old store returns it
 	ProblemDeleted     = "deleted"      // in the old store, after it was copied
 	ProblemDiffers     = "differs"      // the stores have different states
-	ProblemUnsent      = "unsent"       // a new write could not be sent to the old store
 )

@@ -118,3 +118,10 @@ func (l *Link) tryS3(ctx context.Context, bucket string, t *Trial) error {
 	}
 	return nil
 }
+
+// StoreID returns the ID of the cairn store at the link, or "" if there is another store or none.
+func (l *Link) StoreID(ctx context.Context) string {
+	var hello Trial
+	_ = l.tryCairn(ctx, &hello) // other stores reject the call
+	return hello.Store
+}

@@ -1,0 +1,97 @@
+package importer
+
+import (
+	"cmp"
+	"context"
+	"encoding/base64"
+	"net/http"
+	"slices"
+	"strings"
+	"time"
+	"unicode/utf8"
+
+	"cairn/proto/metapb"
+	"cairn/storage/checksum"
+)
+
+const (
+	metaPrefix       = "X-Amz-Meta-"
+	encryptionHeader = "X-Amz-Server-Side-Encryption"
+	customerHeader   = encryptionHeader + "-Customer-"
+)
+
+// attributes returns everything that the old store says about a version, except its storage class.
+func (src *source) attributes(ctx context.Context, a *answer) (out *metapb.Attributes, err error) {
+	out = attributesOf(a.header)
+	out.Tags, err = src.tags(ctx, a)
+	return out, err
+}
+
+// attributesOf returns the attributes in the headers of a version, as a PUT with these headers stores them.
+func attributesOf(h http.Header) *metapb.Attributes {
+	contentType := pair("", h["Content-Type"])
+	a := &metapb.Attributes{ContentType: contentType.Value, RawContentType: contentType.Raw}
+	for _, name := range []string{"Cache-Control", "Content-Disposition", "Content-Encoding", "Content-Language", "Expires", "x-amz-website-redirect-location"} {
+		if kv := pair(name, h.Values(name)); kv.Value != "" {
+			a.Headers = append(a.Headers, kv)
+		}
+	}
+	for name, values := range h {
+		if name, ok := strings.CutPrefix(name, metaPrefix); ok && name != "" {
+			a.User = append(a.User, pair(strings.ToLower(name), values))
+		}
+	}
+	sorted(a.User)
+	a.LegalHold = strings.EqualFold(h.Get("X-Amz-Object-Lock-Legal-Hold"), "ON")
+	mode := strings.ToUpper(h.Get("X-Amz-Object-Lock-Mode"))
+	if until, err := time.Parse(time.RFC3339, h.Get("X-Amz-Object-Lock-Retain-Until-Date")); err == nil && (mode == "GOVERNANCE" || mode == "COMPLIANCE") {
+		a.LockMode, a.LockUntilMs = mode, until.UnixMilli()
+	}
+	switch {
+	case h.Get(customerHeader+"Algorithm") != "":
+		a.Encryption = &metapb.Encryption{Mode: metapb.Encryption_SSE_C}
+	case h.Get(encryptionHeader) != "": // see objects.Arrival
+		a.Encryption = &metapb.Encryption{Mode: metapb.Encryption_SSE_S3}
+	}
+	return a
+}
+
+// pair returns a header as it is stored. Bytes that are not UTF-8 are kept, next to their reading as Latin-1.
+func pair(name string, values []string) *metapb.KV {
+	value := strings.Join(values, ",")
+	if utf8.ValidString(value) {
+		return &metapb.KV{Name: name, Value: value}
+	}
+	latin := make([]rune, len(value))
+	for i := range latin {
+		latin[i] = rune(value[i])
+	}
+	return &metapb.KV{Name: name, Value: string(latin), Raw: []byte(value)}
+}
+
+func sorted(all []*metapb.KV) []*metapb.KV {
+	slices.SortFunc(all, func(a, b *metapb.KV) int { return cmp.Compare(a.Name, b.Name) })
+	return all
+}
+
+// outdated reports whether a version has other tags or locks in the old store, which no client has changed in cairn.
+func outdated(row *metapb.ObjectRow, said *metapb.Attributes) bool {
+	a, changed := row.GetAttributes(), row.GetSync()
+	return changed.GetTagsAt() == 0 && !slices.EqualFunc(a.GetTags(), said.Tags, (*metapb.KV).EqualVT) ||
+		changed.GetHoldAt() == 0 && a.GetLegalHold() != said.LegalHold ||
+		changed.GetRetentionAt() == 0 && (a.GetLockMode() != said.LockMode || a.GetLockUntilMs() != said.LockUntilMs)
+}
+
+// checksumsOf returns the checksum in the headers of a whole version, if there is one.
+func checksumsOf(h http.Header) []*metapb.Checksum {
+	for alg := metapb.ChecksumAlgorithm_CRC32; alg <= metapb.ChecksumAlgorithm_XXHASH128; alg++ {
+		text, _, composite := strings.Cut(h.Get("X-Amz-Checksum-"+checksum.Name(alg)), "-")
+		if text == "" {
+			continue
+		}
+		if value, err := base64.StdEncoding.DecodeString(text); err == nil && len(value) == checksum.New(alg).Size() {
+			return []*metapb.Checksum{{Algorithm: alg, Value: value, Composite: composite || h.Get("X-Amz-Checksum-Type") == "COMPOSITE"}}
+		}
+	}
+	return nil
+}

@@ -1,0 +1,193 @@
+package importer
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"cairn/proto/metapb"
+	"cairn/s3api/objects"
+	"cairn/server/importer/carry"
+	"cairn/storage"
+	"cairn/storage/errs"
+)
+
+// comparisonsMax is how often a bucket is compared while it keeps changing.
+const comparisonsMax = 4
+
+// finish copies the rest and compares the stores. If the result allows it, a second turn releases the buckets.
+func (w *work) finish(ctx context.Context) error {
+	if w.job.Verified {
+		return w.end(ctx, Finished)
+	}
+	if err := w.listAll(ctx, func(b *metapb.BucketImport) bool { return !b.Indexed }); err != nil {
+		return err
+	}
+	report, err := w.verify(ctx)
+	if err != nil {
+		return err
+	}
+	if err := w.putReport(ctx, w.job.Turn, *report); err != nil {
+		return err
+	}
+	if report.Problems.count() > 0 && !w.job.Finish.AcceptProblems {
+		return w.advance(ctx, func(j *job) { j.Phase = Blocked })
+	}
+	// A request may have added a version since its bucket was compared.
+	buckets, err := w.close(ctx)
+	if err != nil {
+		return err
+	}
+	if _, err := w.copyRest(ctx); err != nil {
+		return err
+	}
+	left, err := w.remote(ctx, 0)
+	if err != nil {
+		return err
+	}
+	var remote int64
+	for _, b := range buckets {
+		remote += left[b.ID].Versions
+	}
+	if remote > report.Total.NotCopied.Versions {
+		return errors.New("versions have appeared since the comparison, which is repeated")
+	}
+	return w.advance(ctx, func(j *job) { j.Verified = true })
+}
+
+// verify copies the rest and compares all buckets.
+func (w *work) verify(ctx context.Context) (*Report, error) {
+	last, err := w.copyRest(ctx)
+	if err != nil {
+		return nil, err
+	}
+	begun, err := all[bucketRow](ctx, w.Service, bucketPrefix)
+	if err != nil {
+		return nil, err
+	}
+	report := &Report{Endpoint: w.job.Endpoint, Time: w.cfg.Now().UTC().Truncate(time.Second)}
+	for _, row := range begun {
+		if row.Skipped != "" {
+			report.Problems.add(Problem{Kind: ProblemUnsupported, Bucket: row.Name, Why: row.Skipped})
+			continue
+		}
+		var found *comparison
+		for n := 1; ; n++ {
+			if found, err = w.compareBucket(ctx, row, last); err != nil {
+				return nil, err
+			}
+			if !found.unsettled || n == comparisonsMax {
+				break
+			}
+			sleep(ctx, waitMin, nil)
+			if last, err = w.copyRest(ctx); err != nil {
+				return nil, err
+			}
+		}
+		row.Verified = &found.Verified
+		if err := w.put(ctx, w.job.Turn, bucketPrefix+row.Name, row); err != nil {
+			return nil, err
+		}
+		report.Total.addAll(row.Verified)
+		report.Problems.addAll(&found.problems)
+	}
+	return report, nil
+}
+
+// compareBucket compares a bucket once. last is the last attempt to copy its versions.
+func (w *work) compareBucket(ctx context.Context, row *bucketRow, last *round) (*comparison, error) {
+	b, err := w.cfg.Objects.ImportedBucket(ctx, row.Name)
+	found := &comparison{last: last}
+	if err == nil && b.Import != nil {
+		if err = (&pass{work: w, bucket: &b, row: row, check: found}).run(ctx); err == nil {
+			return found, nil
+		}
+	}
+	if err != nil && !bucketGone(err) {
+		return nil, err
+	}
+	left, err := w.remote(ctx, 0)
+	found = &comparison{Verified: Verified{NotCopied: left[b.ID]}}
+	found.problems.add(Problem{Kind: ProblemDiffers, Bucket: row.Name, Why: "the bucket was deleted in one of the stores, so they cannot be compared"})
+	return found, err
+}
+
+// close keeps further versions of the old store out of all buckets, and returns these.
+func (w *work) close(ctx context.Context) ([]*objects.Bucket, error) {
+	buckets, err := w.imported(ctx)
+	for i := 0; i < len(buckets) && err == nil; i++ {
+		err = w.mark(ctx, buckets[i], func(to *metapb.BucketImport) { to.State = metapb.BucketImport_CLOSED })
+	}
+	return buckets, err
+}
+
+func (w *work) cancel(ctx context.Context) error { return w.end(ctx, Canceled) }
+
+// end releases all buckets from the old store.
+func (w *work) end(ctx context.Context, phase Phase) error {
+	defer w.does(listing, "releasing the buckets")()
+	buckets, err := w.close(ctx)
+	if err != nil {
+		return err
+	}
+	left, err := w.remote(ctx, 0)
+	if err != nil {
+		return err
+	}
+	for _, b := range buckets {
+		if left[b.ID].Versions != 0 {
+			if err := w.forgetRemote(ctx, b); err != nil {
+				return err
+			}
+		}
+		if phase == Finished {
+			if err := w.carryLifecycle(ctx, b.Name); err != nil {
+				return err
+			}
+		}
+		if err := w.setImport(ctx, b, nil); err != nil {
+			return err
+		}
+	}
+	if err := w.cfg.Sites.Remove(ctx, SiteName); err != nil && !errs.Is(err, errs.NotFound) {
+		return err
+	}
+	return w.advance(ctx, func(j *job) { j.Phase, j.Ended = phase, w.cfg.Now().UTC().Truncate(time.Second) })
+}
+
+// forgetRemote removes the versions of a bucket that were not copied. They stay in the old store.
+func (w *work) forgetRemote(ctx context.Context, b *objects.Bucket) error {
+	removals, ctx := errgroup.WithContext(ctx)
+	removals.SetLimit(copyWeight)
+	err := w.eachRemote(ctx, b, func(v *metapb.KeyedRow) error {
+		removals.Go(func() error {
+			if partsOf(v.Row.Etag) > 0 {
+				if err := w.cfg.Objects.Arrive(b, storage.Key(v.Key), v.Row, nil, nil).Abort(ctx); err != nil {
+					return err
+				}
+			}
+			return w.forget(ctx, b, string(v.Key), v.Row, false)
+		})
+		return ctx.Err()
+	})
+	return errors.Join(removals.Wait(), err)
+}
+
+// carryLifecycle gives a bucket its lifecycle rules. The notes have counted them since the start.
+func (w *work) carryLifecycle(ctx context.Context, bucket string) error {
+	src, err := w.source(ctx)
+	if err != nil {
+		return err
+	}
+	return w.note(ctx, func(notes *Notes) error {
+		imported := notes.Imported
+		notes.Imported = nil
+		err := w.carry(ctx, notes, func(c *carry.Carrier) ([]carry.Item, error) { return c.Lifecycle(ctx, src.link, bucket) })
+		if notes.Imported = imported; bucketGone(err) {
+			return nil
+		}
+		return err
+	})
+}

@@ -1,0 +1,201 @@
+package importer
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"net/http"
+	"slices"
+	"strings"
+	"time"
+
+	"cairn/cluster"
+	"cairn/server/importer/carry"
+	"cairn/server/replicate/plain"
+	"cairn/server/site"
+	"cairn/storage/errs"
+)
+
+func invalid(format string, args ...any) error {
+	return errs.Newf(errs.InvalidRequest, "import", "", format, args...)
+}
+
+// connect returns the old store that the options describe, with the buckets to import. The caller must close its link.
+func (s *Service) connect(ctx context.Context, o Options) (*source, []string, error) {
+	at := o.Site
+	at.Name, at.Kind, at.SecretKey = SiteName, site.S3, cmp.Or(o.SecretKey, at.SecretKey)
+	at.Endpoint, at.Region = strings.TrimSuffix(at.Endpoint, "/"), cmp.Or(at.Region, site.DefaultRegion)
+	if len(o.Buckets) > namesMax {
+		return nil, nil, invalid("name at most %d buckets, or none to import all", namesMax)
+	}
+	for try := 0; ; try++ {
+		link, err := s.cfg.Sites.Try(at)
+		if err != nil {
+			return nil, nil, err
+		}
+		src := newSource(link, "", s.cfg.Meta.NowMS)
+		names, err := s.inspect(ctx, src, o.Buckets)
+		if err == nil {
+			return src, names, nil
+		}
+		link.Close()
+		if e := response(err); e != nil && e.Region != "" && e.Region != at.Region && try == 0 {
+			at.Region = e.Region
+			continue
+		}
+		if fromSource(err) {
+			err = invalid("%s", explain(err))
+		}
+		return nil, nil, err
+	}
+}
+
+// inspect finds out what the old store is, and returns the buckets to import: all, or the wanted ones.
+func (s *Service) inspect(ctx context.Context, src *source, wanted []string) (names []string, err error) {
+	ctx, cancel := context.WithTimeoutCause(ctx, time.Minute, errors.New("it did not respond within a minute"))
+	defer cancel()
+	if names = slices.Compact(slices.Sorted(slices.Values(wanted))); len(names) == 0 {
+		if names, err = src.buckets(ctx); err != nil {
+			return nil, err
+		}
+	}
+	for _, name := range wanted {
+		if name == "" || strings.ContainsFunc(name, func(r rune) bool { return r <= ' ' || r >= 0x7f || strings.ContainsRune("/?#%\\", r) }) {
+			return nil, invalid("%q is not the name of a bucket", name)
+		}
+		if err := src.reach(ctx, name); hasStatus(err, http.StatusNotFound) {
+			return nil, invalid("the old store has no bucket %q", name)
+		} else if err != nil {
+			return nil, err
+		}
+	}
+	if store := src.link.StoreID(ctx); store == s.cfg.Meta.StoreID() {
+		return nil, invalid("the endpoint leads to this same store: specify the S3 address of the old store")
+	}
+	return names, insist(ctx, func() (err error) {
+		src.product, err = carry.Detect(ctx, src.link)
+		return err
+	})
+}
+
+// Start implements Operations.
+func (s *Service) Start(ctx context.Context, o Options) error {
+	if s.cfg.Meta.CommandVersion() < uint32(cluster.Format3) {
+		return errs.New(errs.NotImplemented, "import", "", "the store is not ready for an import: finish its upgrade with 'cairn cluster finalize'")
+	}
+	last, err := s.job(ctx)
+	if errs.Is(err, errs.NotFound) {
+		last, err = &job{Phase: Canceled}, nil
+	}
+	if err != nil {
+		return err
+	}
+	src, names, err := s.connect(ctx, o)
+	if err != nil {
+		return err
+	}
+	defer src.link.Close()
+	at := src.link.Site
+	if err := s.mayStart(ctx, last, &at, names); err != nil {
+		return err
+	}
+	encrypts := true
+	if !o.NoWriteBack && len(names) > 0 {
+		if encrypts, err = src.encrypts(ctx, names[0]); hasStatus(err, http.StatusForbidden) {
+			return invalid("the credentials cannot write to the old store: use its root credentials, or add --no-write-back")
+		} else if err != nil {
+			return invalid("%s", explain(err))
+		}
+	}
+	// Clients could not have asked such a store for encryption, so what they write now may go there without it.
+	at.Rejects, at.AllowUnencrypted = plain.Untested(encrypts), !encrypts
+	if last.Phase.Ended() {
+		if err := s.clear(ctx, last.Turn, rowPrefix); err != nil {
+			return err
+		}
+	}
+	if err := s.cfg.Sites.Put(ctx, at, true); err != nil {
+		return err
+	}
+	return s.changeJob(ctx, func(j *job) (bool, error) {
+		if j.Turn != last.Turn && j.Phase.Ended() != last.Phase.Ended() || j.Verified && !j.Phase.Ended() || j.Phase == Canceling {
+			return false, invalid("the import has changed meanwhile: see 'cairn import status'")
+		}
+		if j.Turn == 0 || j.Phase.Ended() {
+			*j = job{Turn: j.Turn, Started: s.cfg.Now().UTC().Truncate(time.Second)}
+		}
+		j.Phase, j.Endpoint, j.Product, j.Users, j.WriteBack, j.Buckets = Preparing, at.Endpoint, src.product, !o.NoUsers, !o.NoWriteBack, nil
+		if len(o.Buckets) > 0 {
+			j.Buckets = names
+		}
+		return true, nil
+	})
+}
+
+// mayStart checks that an import from this site does not take the place of another one.
+func (s *Service) mayStart(ctx context.Context, last *job, at *site.Site, names []string) error {
+	if last.Phase == Canceling || last.Verified && !last.Phase.Ended() {
+		return invalid("the last import is ending: wait until 'cairn import status' shows that")
+	}
+	if last.Phase.Ended() {
+		was, err := s.cfg.Sites.Get(ctx, SiteName)
+		if err == nil && was.Endpoint != at.Endpoint {
+			return invalid("an import needs the name of the site %s: remove it with 'cairn site remove %[1]s'", SiteName)
+		}
+		return nil
+	}
+	if at.Endpoint == last.Endpoint {
+		return nil
+	}
+	// The old store may have moved. With another store, cairn would take all that it has not copied for deleted.
+	begun, err := all[bucketRow](ctx, s, bucketPrefix)
+	if err == nil && (len(begun) == 0 || slices.ContainsFunc(begun, func(b *bucketRow) bool { return !slices.Contains(names, b.Name) })) {
+		err = invalid("an import from %s is running, and this endpoint does not have its buckets: finish or cancel it first", last.Endpoint)
+	}
+	return err
+}
+
+// running changes the job if it has not ended.
+func (s *Service) running(ctx context.Context, change func(*job) (bool, error)) error {
+	return s.changeJob(ctx, func(j *job) (bool, error) {
+		switch {
+		case j.Turn == 0:
+			return false, noImport()
+		case j.Phase.Ended():
+			return false, errs.Newf(errs.InvalidState, "import", "", "the import is already %s: 'cairn import start' begins another one", j.Phase)
+		}
+		return change(j)
+	})
+}
+
+// Switched implements Operations.
+func (s *Service) Switched(ctx context.Context) error {
+	return s.running(ctx, func(j *job) (bool, error) {
+		was := j.Switched
+		j.Switched = true
+		return !was, nil
+	})
+}
+
+// Finish implements Operations.
+func (s *Service) Finish(ctx context.Context, o FinishOptions) error {
+	return s.running(ctx, func(j *job) (bool, error) {
+		switch {
+		case j.Phase == Preparing, j.Phase == Canceling:
+			return false, errs.Newf(errs.InvalidState, "import", "", "the import is %s: see 'cairn import status'", j.Phase)
+		case j.Phase == Finishing && (j.Finish == o || j.Verified):
+			return false, nil
+		}
+		j.Phase, j.Switched, j.Finish = Finishing, true, o
+		return true, nil
+	})
+}
+
+// Cancel implements Operations.
+func (s *Service) Cancel(ctx context.Context) error {
+	return s.running(ctx, func(j *job) (bool, error) {
+		was := j.Phase
+		j.Phase = Canceling
+		return was != Canceling, nil
+	})
+}

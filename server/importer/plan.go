@@ -1,0 +1,118 @@
+package importer
+
+import (
+	"context"
+
+	"cairn/proto/metapb"
+	"cairn/server/importer/carry"
+	"cairn/server/site"
+	"cairn/storage"
+)
+
+// Plan implements Operations.
+func (s *Service) Plan(ctx context.Context, o Options, progress func(Count)) (*Plan, error) {
+	src, names, err := s.connect(ctx, o)
+	if err != nil {
+		return nil, err
+	}
+	defer src.link.Close()
+	p := &Plan{Product: src.product, Buckets: []BucketPlan{}}
+	if !o.NoUsers {
+		err = s.carry(ctx, &p.Notes, func(c *carry.Carrier) ([]carry.Item, error) { return c.Users(ctx, src.link, false) })
+	}
+	for i := 0; i < len(names) && err == nil; i++ {
+		err = s.planBucket(ctx, src, names[i], p, progress)
+	}
+	if fromSource(err) {
+		err = invalid("%s", explain(err))
+	}
+	if err != nil {
+		return nil, err
+	}
+	return p, nil
+}
+
+// carry adds the items of a call of the Carrier to notes. One call is many requests, so it is repeated as a whole.
+func (s *Service) carry(ctx context.Context, notes *Notes, call func(*carry.Carrier) ([]carry.Item, error)) error {
+	var items []carry.Item
+	err := insist(ctx, func() (err error) {
+		items, err = call(s.cfg.Carrier())
+		return err
+	})
+	if err == nil {
+		notes.add(items...)
+	}
+	return err
+}
+
+// carryBucket is carry for the settings of a bucket. It returns why cairn cannot have the bucket, or "".
+func (s *Service) carryBucket(ctx context.Context, src *source, name string, apply bool, notes *Notes) (skipped string, err error) {
+	err = s.carry(ctx, notes, func(c *carry.Carrier) ([]carry.Item, error) {
+		items, err := c.Bucket(ctx, src.link, name, apply)
+		if len(items) > 0 && items[0].Outcome == carry.Skipped {
+			skipped = items[0].Why
+		}
+		return items, err
+	})
+	return skipped, err
+}
+
+// planBucket adds a bucket to a plan.
+func (s *Service) planBucket(ctx context.Context, src *source, name string, plan *Plan, progress func(Count)) error {
+	skipped, err := s.carryBucket(ctx, src, name, false, &plan.Notes)
+	if skipped != "" {
+		plan.Problems.add(Problem{Kind: ProblemUnsupported, Bucket: name, Why: skipped})
+	}
+	if err != nil || skipped != "" {
+		return err
+	}
+	var uploads struct{ Upload []struct{ Key string } }
+	if src.decode(ctx, &site.Request{Bucket: name, Query: "max-uploads=1&uploads="}, &uploads) == nil && len(uploads.Upload) > 0 {
+		plan.Notes.add(carry.Item{Kind: "multipart uploads", Name: name, Outcome: carry.Skipped, Why: "uploads that are in progress when their client switches must be started again"})
+	}
+	b := BucketPlan{Name: name}
+	for q := (query{bucket: name, max: pageMax, metadata: true}); ; {
+		p, err := src.list(ctx, q)
+		if err != nil {
+			return err
+		}
+		for i := range p.entries {
+			e := &p.entries[i]
+			if kind, why := e.obstacle(src); kind != "" {
+				plan.Problems.add(e.problem(kind, name, why))
+			}
+			if e.marker {
+				b.Markers++
+			} else {
+				b.add(e.size)
+				plan.Total.add(e.size)
+			}
+		}
+		if progress != nil {
+			progress(plan.Total)
+		}
+		if p.next == nil {
+			plan.Buckets = append(plan.Buckets, b)
+			return nil
+		}
+		q.after = *p.next
+	}
+}
+
+const (
+	whyCustomerKey = "it is encrypted with its client's key (SSE-C): read it through cairn before the import ends"
+	whyArchived    = "it is archived: restore it in the old store before the import ends"
+)
+
+// obstacle returns the problem that a listing shows about a version, if any.
+func (e *entry) obstacle(src *source) (kind, why string) {
+	switch class := storage.StorageClass(e.class); {
+	case e.unfit() != "":
+		return ProblemUnsupported, e.unfit()
+	case e.said.GetEncryption().GetMode() == metapb.Encryption_SSE_C:
+		return ProblemCustomerKey, whyCustomerKey
+	case src.product != carry.MinIO && (class == storage.Glacier || class == storage.DeepArchive):
+		return ProblemUnreadable, whyArchived
+	}
+	return "", ""
+}

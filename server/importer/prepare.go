@@ -1,0 +1,186 @@
+package importer
+
+import (
+	"context"
+	"net/http"
+	"slices"
+
+	"cairn/proto/metapb"
+	"cairn/s3api/objects"
+	"cairn/server/importer/carry"
+	"cairn/storage/errs"
+)
+
+// prepare imports the users and creates the buckets. After that, clients can switch.
+func (w *work) prepare(ctx context.Context) error {
+	defer w.does(listing, "importing users and creating buckets")()
+	src, err := w.source(ctx)
+	if err != nil {
+		return err
+	}
+	names, err := w.wanted(ctx, src)
+	if err != nil {
+		return err
+	}
+	// Users are imported only here. Later, a missing one may have been deleted in cairn on purpose.
+	notes := &Notes{}
+	if w.job.Users {
+		if err := w.carry(ctx, notes, func(c *carry.Carrier) ([]carry.Item, error) { return c.Users(ctx, src.link, true) }); err != nil {
+			return err
+		}
+	}
+	for _, name := range names {
+		if err := w.adopt(ctx, src, name, notes); err != nil {
+			return err
+		}
+	}
+	if err := w.put(ctx, w.job.Turn, notesKey, notes); err != nil {
+		return err
+	}
+	return w.advance(ctx, func(j *job) { j.Phase = Running })
+}
+
+// wanted returns the buckets of the old store that the job includes.
+func (w *work) wanted(ctx context.Context, src *source) ([]string, error) {
+	if len(w.job.Buckets) > 0 {
+		return w.job.Buckets, nil
+	}
+	return src.buckets(ctx)
+}
+
+// adopt creates a bucket with its settings and begins its import.
+func (w *work) adopt(ctx context.Context, src *source, name string, notes *Notes) error {
+	row, err := get[bucketRow](ctx, w.Service, bucketPrefix+name)
+	if err != nil {
+		return err
+	}
+	if row == nil {
+		row = &bucketRow{Name: name}
+	}
+	if row.Skipped, err = w.carryBucket(ctx, src, name, true, notes); err != nil {
+		return err
+	}
+	row.Skipped = clip(row.Skipped)
+	// The row comes first: it is how the end of the import finds the bucket.
+	if err := w.put(ctx, w.job.Turn, bucketPrefix+name, row); err != nil || row.Skipped != "" {
+		return err
+	}
+	w.succeeded()
+	_, err = w.align(ctx, src, name)
+	return err
+}
+
+// align marks a bucket as being imported, and follows changes of its versioning in the old store. It returns the
+// bucket.
+func (w *work) align(ctx context.Context, src *source, name string) (*objects.Bucket, error) {
+	b, err := w.cfg.Objects.ImportedBucket(ctx, name)
+	if err != nil {
+		return nil, err
+	}
+	there, err := src.versioning(ctx, name)
+	if err != nil {
+		return nil, err
+	}
+	if b.Versioning == metapb.Versioning_VERSIONING_NEVER && there != metapb.Versioning_VERSIONING_NEVER {
+		if err := w.cfg.Objects.PutBucketVersioning(ctx, objects.Internal(b.Owner), name, there == metapb.Versioning_VERSIONING_ENABLED); err != nil {
+			return nil, err
+		}
+	}
+	return &b, w.mark(ctx, &b, func(to *metapb.BucketImport) {
+		if to.WriteBack = nil; w.job.WriteBack {
+			to.WriteBack = writeBackRule(name, there)
+		}
+		if to.State == metapb.BucketImport_CLOSED { // an attempt to end the import has failed
+			to.State = metapb.BucketImport_SWITCHED
+		}
+	})
+}
+
+// mark changes the state of a bucket's import, in b too.
+func (w *work) mark(ctx context.Context, b *objects.Bucket, change func(*metapb.BucketImport)) error {
+	to := &metapb.BucketImport{State: b.Import.GetState(), Indexed: b.Import.GetIndexed(), WriteBack: b.Import.GetWriteBack()}
+	if change(to); to.EqualVT(b.Import) {
+		return nil
+	}
+	return w.setImport(ctx, b, to)
+}
+
+// setImport is objects.Store.PutBucketImport, unless the job has changed: a former leader must not undo the work of
+// its successor.
+func (w *work) setImport(ctx context.Context, b *objects.Bucket, to *metapb.BucketImport) error {
+	if j, err := w.Service.job(ctx); err != nil {
+		return err
+	} else if j.Turn != w.job.Turn {
+		return errOvertaken()
+	}
+	if err := w.cfg.Objects.PutBucketImport(ctx, b, to); err != nil {
+		return err
+	}
+	b.Import, b.ForeignIDs = to, true
+	return nil
+}
+
+// discover adopts the buckets that are new in the old store, and returns all that the import has begun.
+func (w *work) discover(ctx context.Context, src *source) ([]*bucketRow, error) {
+	names, err := w.wanted(ctx, src)
+	if err != nil {
+		return nil, err
+	}
+	begun, err := all[bucketRow](ctx, w.Service, bucketPrefix)
+	names = slices.DeleteFunc(slices.Clone(names), func(name string) bool {
+		return slices.ContainsFunc(begun, func(b *bucketRow) bool { return b.Name == name })
+	})
+	if err != nil || len(names) == 0 {
+		return begun, err
+	}
+	err = w.note(ctx, func(notes *Notes) error {
+		for _, name := range names {
+			if err := w.adopt(ctx, src, name, notes); err != nil && !bucketGone(err) {
+				return err
+			}
+		}
+		return nil
+	})
+	if err != nil {
+		return nil, err
+	}
+	return all[bucketRow](ctx, w.Service, bucketPrefix)
+}
+
+// note changes the stored notes.
+func (w *work) note(ctx context.Context, change func(*Notes) error) error {
+	notes, err := get[Notes](ctx, w.Service, notesKey)
+	if err != nil {
+		return err
+	}
+	if notes == nil {
+		notes = &Notes{}
+	}
+	if err := change(notes); err != nil {
+		return err
+	}
+	return w.put(ctx, w.job.Turn, notesKey, notes)
+}
+
+// bucketGone reports whether a request about a bucket has failed because one of the stores no longer has it.
+func bucketGone(err error) bool {
+	return hasStatus(err, http.StatusNotFound) || errs.Is(err, errs.NoSuchBucket)
+}
+
+// imported returns the buckets that are being imported.
+func (w *work) imported(ctx context.Context) (buckets []*objects.Bucket, err error) {
+	begun, err := all[bucketRow](ctx, w.Service, bucketPrefix)
+	if err != nil {
+		return nil, err
+	}
+	for _, row := range begun {
+		b, err := w.cfg.Objects.ImportedBucket(ctx, row.Name)
+		if err != nil && !errs.Is(err, errs.NoSuchBucket) {
+			return nil, err
+		}
+		if b.Import != nil {
+			buckets = append(buckets, &b)
+		}
+	}
+	return buckets, nil
+}

@@ -1,0 +1,182 @@
+package importer
+
+import (
+	"context"
+	"math"
+	"sync"
+	"time"
+
+	"cairn/cluster"
+	"cairn/storage/errs"
+	"cairn/storage/pulse"
+)
+
+const (
+	lookEvery     = 2 * time.Second // at the job. A command through this node does not wait for that
+	progressEvery = 2 * time.Second
+	waitMin       = time.Second // before a step that has failed is repeated
+	waitMax       = 30 * time.Second
+)
+
+// Run does this node's background work until ctx ends, and returns when it has stopped.
+func (s *Service) Run(ctx context.Context) {
+	var running sync.WaitGroup
+	defer running.Wait()
+	for range readCopiers {
+		running.Go(func() { s.copyRead(ctx) })
+	}
+	var turn int64 // of the job that is being worked on; 0: none
+	stop := func() {}
+	defer func() { stop() }()
+	for ok := true; ok; ok = sleep(ctx, pulse.After(lookEvery), s.poke) {
+		var j *job
+		if s.cfg.Meta.CommandVersion() >= uint32(cluster.Format3) && s.cfg.Leads() {
+			var err error
+			if j, err = s.job(ctx); err != nil && !errs.Is(err, errs.NotFound) {
+				continue
+			}
+		}
+		if j == nil || j.Phase.Ended() {
+			j = &job{}
+		}
+		if j.Turn != turn {
+			stop()
+			if turn, stop = j.Turn, func() {}; turn != 0 {
+				stop = s.begin(ctx, j)
+			}
+		}
+	}
+}
+
+// work is the background work on one turn of a job.
+type work struct {
+	*Service
+	job   *job
+	added chan struct{} // a pass has added versions
+
+	mu       sync.Mutex
+	doing    [2]string // the listing and the copy
+	waiting  int       // steps that have failed and are being repeated
+	progress progress
+}
+
+// begin starts the work on a job. stop ends it and waits for that.
+func (s *Service) begin(ctx context.Context, j *job) (stop func()) {
+	ctx, cancel := context.WithCancel(ctx)
+	w := &work{Service: s, job: j, added: make(chan struct{}, 1)}
+	var running sync.WaitGroup
+	running.Go(func() { w.publish(ctx) })
+	step := func(run func(context.Context) error) { running.Go(func() { _ = w.persist(ctx, run) }) } // fails only with ctx
+	switch j.Phase {
+	case Preparing:
+		step(w.prepare)
+	case Running, Blocked:
+		step(w.keepListing)
+		step(w.keepCopying)
+	case Finishing:
+		step(w.finish)
+	case Canceling:
+		step(w.cancel)
+	}
+	return func() {
+		cancel()
+		running.Wait()
+	}
+}
+
+// persist repeats a step until it succeeds or ctx ends. Meanwhile, the status shows its error.
+func (w *work) persist(ctx context.Context, step func(context.Context) error) error {
+	for wait := waitMin; ; {
+		began := time.Now()
+		err := step(ctx)
+		if err == nil || ctx.Err() != nil {
+			return ctx.Err()
+		}
+		if time.Since(began) > 2*waitMax {
+			wait = waitMin
+		}
+		done := w.wait(err)
+		sleep(ctx, wait, nil)
+		done()
+		wait = min(2*wait, waitMax)
+	}
+}
+
+// wait records why a step waits, until done is called.
+func (w *work) wait(err error) (done func()) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.progress.Error == "" {
+		w.progress.ErrorSince = w.cfg.Now().UTC().Truncate(time.Second)
+		if !errs.Is(err, errs.Closed) {
+			w.cfg.Logger.Warn("the import waits", "error", explain(err))
+		}
+	}
+	w.waiting, w.progress.Error = w.waiting+1, clip(explain(err))
+	return func() {
+		w.mu.Lock()
+		defer w.mu.Unlock()
+		w.waiting--
+	}
+}
+
+// succeeded records that a request to the old store has worked, which ends the error unless a step still waits.
+func (w *work) succeeded() {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.waiting == 0 && w.progress.Error != "" {
+		w.cfg.Logger.Info("the import continues")
+		w.progress.Error, w.progress.ErrorSince = "", time.Time{}
+	}
+}
+
+// Lanes of the work.
+const (
+	listing = iota
+	copying
+)
+
+// does records what a lane does, until done is called.
+func (w *work) does(lane int, what string) (done func()) {
+	set := func(what string) {
+		w.mu.Lock()
+		defer w.mu.Unlock()
+		w.doing[lane] = what
+	}
+	set(what)
+	return func() { set("") }
+}
+
+// publish stores the progress whenever it has changed, until ctx ends.
+func (w *work) publish(ctx context.Context) {
+	var stored *progress
+	at, copied, fetched := time.Now(), w.copied.Load(), w.fetched.Load()
+	for sleep(ctx, progressEvery, nil) {
+		w.mu.Lock()
+		p := w.progress
+		if p.Doing = w.doing[listing] + w.doing[copying]; w.doing[listing] != "" && w.doing[copying] != "" {
+			p.Doing = w.doing[listing] + ", " + w.doing[copying]
+		}
+		w.mu.Unlock()
+		seconds, nowCopied, nowFetched := time.Since(at).Seconds(), w.copied.Load(), w.fetched.Load()
+		p.PerSecond, p.BytesPerSecond = math.Ceil(float64(nowCopied-copied)/seconds), math.Ceil(float64(nowFetched-fetched)/seconds)
+		at, copied, fetched = time.Now(), nowCopied, nowFetched
+		if (stored == nil || p != *stored) && w.put(ctx, w.job.Turn, progressKey, &p) == nil {
+			stored = &p
+		}
+	}
+}
+
+// advance changes the job, unless an operator has done so first. The work then starts over.
+func (w *work) advance(ctx context.Context, change func(*job)) error {
+	return w.changeJob(ctx, func(j *job) (bool, error) {
+		if j.Turn != w.job.Turn {
+			return false, nil
+		}
+		was := j.Phase
+		if change(j); j.Phase != was {
+			w.cfg.Logger.Info("the import has reached another phase", "phase", string(j.Phase))
+		}
+		return true, nil
+	})
+}

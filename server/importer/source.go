@@ -1,0 +1,363 @@
+package importer
+
+import (
+	"context"
+	"crypto/md5"
+	"encoding/base64"
+	"encoding/xml"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"slices"
+	"strconv"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"cairn/proto/metapb"
+	"cairn/s3api/objects"
+	"cairn/s3api/sigv4"
+	"cairn/server/importer/carry"
+	"cairn/server/replicate/plain"
+	"cairn/server/site"
+)
+
+const (
+	documentBytesMax = 32 << 20 // a page of 1,000 versions with their metadata
+	// A store that rejects half of all requests fails one in 4,000 of these series. They wait for up to 1.5 seconds.
+	tries     = 12
+	linkTries = 3 // of those, without a response
+	// skewMinMS is the smallest difference between the clocks that responses can show: their dates have whole seconds.
+	skewMinMS = 2000
+)
+
+// source is the old store. It only reads from it. It is safe for concurrent use.
+type source struct {
+	link    *site.Link
+	product string
+	nowMS   func() int64
+
+	skewMS     atomic.Int64              // how far its clock is ahead
+	noVersions atomic.Bool               // it cannot list versions
+	noTags     atomic.Bool               // it has no tags
+	failed     atomic.Pointer[time.Time] // when a request last found it unreachable
+}
+
+func newSource(link *site.Link, product string, nowMS func() int64) *source {
+	return &source{link: link, product: product, nowMS: nowMS}
+}
+
+// sourceError is an error of the old store, or of the connection to it.
+type sourceError struct{ error }
+
+func (e sourceError) Unwrap() error { return e.error }
+
+func fromSource(err error) bool { return errors.As(err, &sourceError{}) }
+
+// response returns the old store's error response in err, or nil.
+func response(err error) (e *site.Error) {
+	errors.As(err, &e)
+	return e
+}
+
+// hasStatus reports whether err is a response with one of these statuses.
+func hasStatus(err error, statuses ...int) bool {
+	e := response(err)
+	return e != nil && slices.Contains(statuses, e.Status)
+}
+
+// temporary reports whether an error of the old store usually ends by itself.
+func temporary(err error) bool {
+	e := response(err)
+	return fromSource(err) && !errors.As(err, new(*missingError)) && (e == nil || e.Status >= http.StatusInternalServerError && e.Status != http.StatusNotImplemented ||
+		e.Status == http.StatusTooManyRequests || e.Status == http.StatusRequestTimeout)
+}
+
+// insist repeats a request for a moment while it fails for a temporary reason.
+func insist(ctx context.Context, request func() error) error {
+	lost := 0
+	for try := 1; ; try++ {
+		err := request()
+		if err == nil {
+			return nil
+		}
+		if err = (sourceError{err}); response(err) == nil {
+			lost++
+		}
+		if !temporary(err) || try == tries || lost == linkTries || !sleep(ctx, min(2*time.Millisecond<<try, 250*time.Millisecond), nil) {
+			return err
+		}
+	}
+}
+
+// sawDate learns the old store's time from a response.
+func (src *source) sawDate(header http.Header) {
+	date, err := http.ParseTime(header.Get("Date"))
+	if err != nil {
+		return
+	}
+	skew := date.UnixMilli() + 500 - src.nowMS()
+	if max(skew, -skew) <= skewMinMS {
+		skew = 0
+	}
+	src.skewMS.Store(skew)
+}
+
+// open sends a request. The caller must close the body of the response.
+func (src *source) open(ctx context.Context, r *site.Request) (resp *http.Response, err error) {
+	err = insist(ctx, func() (err error) {
+		if resp, err = src.link.Open(ctx, r); err == nil {
+			src.sawDate(resp.Header)
+		}
+		return err
+	})
+	return resp, err
+}
+
+// document sends a GET request and returns the body of the response. That does not count against the bandwidth limit.
+func (src *source) document(ctx context.Context, r *site.Request) (body []byte, err error) {
+	r.Method = http.MethodGet
+	err = insist(ctx, func() (err error) {
+		_, body, err = src.link.Do(ctx, r, documentBytesMax)
+		return err
+	})
+	return body, err
+}
+
+// decode is like document, and decodes the response into out.
+func (src *source) decode(ctx context.Context, r *site.Request, out any) error {
+	body, err := src.document(ctx, r)
+	if err != nil {
+		return err
+	}
+	if err := xml.Unmarshal(body, out); err != nil {
+		return sourceError{&malformedError{err}}
+	}
+	return nil
+}
+
+// malformedError means that a response is not the expected document.
+type malformedError struct{ err error }
+
+func (e *malformedError) Error() string {
+	return fmt.Sprintf("the response is not an S3 document: check that the endpoint is the S3 address (%v)", e.err)
+}
+
+// buckets returns the names of all buckets.
+func (src *source) buckets(ctx context.Context) (names []string, err error) {
+	for query := ""; ; {
+		var page struct {
+			XMLName           xml.Name `xml:"ListAllMyBucketsResult"`
+			Names             []string `xml:"Buckets>Bucket>Name"`
+			ContinuationToken string
+		}
+		if err := src.decode(ctx, &site.Request{Query: query}, &page); err != nil {
+			return nil, err
+		}
+		names = append(names, page.Names...)
+		next := "continuation-token=" + sigv4.EscapeQuery(page.ContinuationToken)
+		if page.ContinuationToken == "" || next == query {
+			slices.Sort(names)
+			return slices.Compact(names), nil
+		}
+		query = next
+	}
+}
+
+// versioning returns the versioning state of a bucket.
+func (src *source) versioning(ctx context.Context, bucket string) (metapb.Versioning, error) {
+	var doc struct{ Status string }
+	err := src.decode(ctx, &site.Request{Bucket: bucket, Query: "versioning="}, &doc)
+	switch {
+	case unsupported(err):
+		return metapb.Versioning_VERSIONING_NEVER, nil
+	case doc.Status == "Enabled":
+		return metapb.Versioning_VERSIONING_ENABLED, nil
+	case doc.Status == "Suspended":
+		return metapb.Versioning_VERSIONING_SUSPENDED, nil
+	}
+	return metapb.Versioning_VERSIONING_NEVER, err
+}
+
+// unsupported reports whether the old store does not have an operation.
+func unsupported(err error) bool {
+	return hasStatus(err, http.StatusNotImplemented, http.StatusMethodNotAllowed)
+}
+
+// ref names a version in the old store.
+type ref struct {
+	bucket, key string
+	id          string // "" is the current version
+}
+
+// refOf returns the name of an imported version in the old store.
+func (src *source) refOf(bucket, key string, row *metapb.ObjectRow) ref {
+	r := ref{bucket, key, row.Origin.VersionId}
+	if row.NullVersion && !src.noVersions.Load() {
+		r.id = "null"
+	}
+	return r
+}
+
+// request returns a request for a version. query is empty or encoded.
+func (r ref) request(method, query string) *site.Request {
+	if r.id != "" {
+		query = strings.TrimPrefix(query+"&versionId="+sigv4.EscapeQuery(r.id), "&")
+	}
+	return &site.Request{Method: method, Bucket: r.bucket, Key: r.key, Query: query, Header: http.Header{}}
+}
+
+// answer is the old store's response to a GET or HEAD.
+type answer struct {
+	ref
+	header         http.Header
+	body           io.ReadCloser
+	offset, length int64 // of the bytes that it covers
+	size           int64 // of the version
+}
+
+// get reads a version, or some of its bytes. The caller must close the answer.
+func (src *source) get(ctx context.Context, r ref, f objects.Fetch, size int64) (*answer, error) {
+	method, query := http.MethodHead, ""
+	if f.Data {
+		method = http.MethodGet
+	}
+	if f.Part > 0 {
+		query = "partNumber=" + strconv.Itoa(f.Part)
+	}
+	req := r.request(method, query)
+	if f.Part == 0 && f.Data && f.Length != size {
+		req.Header.Set("Range", fmt.Sprintf("bytes=%d-%d", f.Offset, f.Offset+f.Length-1))
+	} else if f.Part == 0 {
+		req.Header.Set("X-Amz-Checksum-Mode", "ENABLED")
+	}
+	if k := f.Customer; k != nil {
+		sum := md5.Sum(k[:])
+		req.Header.Set(customerHeader+"Algorithm", "AES256")
+		req.Header.Set(customerHeader+"Key", base64.StdEncoding.EncodeToString(k[:]))
+		req.Header.Set(customerHeader+"Key-Md5", base64.StdEncoding.EncodeToString(sum[:]))
+	}
+	resp, err := src.open(ctx, req)
+	if r.id == "null" && hasStatus(err, http.StatusBadRequest, http.StatusNotImplemented) && !needsKey(err) {
+		r.id = "" // a store without versions. The caller compares the answer with its row
+		return src.get(ctx, r, f, size)
+	}
+	if err != nil {
+		return nil, err
+	}
+	a := &answer{ref: r, header: resp.Header, body: resp.Body, length: resp.ContentLength, size: resp.ContentLength}
+	var last int64
+	if n, _ := fmt.Sscanf(resp.Header.Get("Content-Range"), "bytes %d-%d/%d", &a.offset, &last, &a.size); n == 3 {
+		a.length = last + 1 - a.offset
+	} else if resp.ContentLength < 0 { // the length is checked while the body is read
+		a.length, a.size = size, size
+	}
+	return a, nil
+}
+
+// head is get without the data.
+func (src *source) head(ctx context.Context, r ref) (*answer, error) {
+	a, err := src.get(ctx, r, objects.Fetch{}, 0)
+	if err == nil {
+		a.close()
+	}
+	return a, err
+}
+
+func (a *answer) close() { _ = a.body.Close() } // nothing was written to it
+
+func (a *answer) etag() string { return strings.Trim(a.header.Get("ETag"), `"`) }
+
+// version returns the ID of the version that the old store has returned; "" for a null version.
+func (a *answer) version() string { return plainID(a.header.Get("X-Amz-Version-Id")) }
+
+func plainID(id string) string {
+	if id == "null" {
+		return ""
+	}
+	return id
+}
+
+// mayBe reports whether the answer is about this version, as far as its ID, size and date show.
+func (a *answer) mayBe(row *metapb.ObjectRow) bool {
+	if row.DeleteMarker || a.size != int64(row.Size) {
+		return false
+	}
+	if !row.NullVersion { // not every store repeats the ID that it was asked for
+		return a.version() == row.Origin.VersionId || a.version() == "" && a.id == row.Origin.VersionId
+	}
+	date, err := http.ParseTime(a.header.Get("Last-Modified"))
+	return a.version() == "" && (err != nil || date.Sub(time.UnixMilli(row.ModifiedMs)).Abs() < time.Second)
+}
+
+// is reports whether the answer is certainly about this version.
+func (a *answer) is(row *metapb.ObjectRow) bool {
+	return a.mayBe(row) && (!row.NullVersion || a.etag() == row.Etag)
+}
+
+// marked reports whether cairn has written the version.
+func (a *answer) marked() bool {
+	marked, _ := plain.Marked(a.key, a.header)
+	return marked
+}
+
+// needsKey reports whether the old store says that a version can only be read with its customer's key.
+func needsKey(err error) bool {
+	e := response(err)
+	if e == nil || e.Status != http.StatusBadRequest {
+		return false
+	}
+	text := strings.ToLower(e.Message + e.Header.Get("X-Minio-Error-Desc"))
+	return strings.Contains(text, "encrypt") || strings.Contains(text, "sse-c")
+}
+
+// tags returns the tags of the version of an answer.
+func (src *source) tags(ctx context.Context, a *answer) (tags []*metapb.KV, err error) {
+	count := a.header.Get("X-Amz-Tagging-Count")
+	// Other stores may leave out the count although there are tags.
+	counts := src.product == carry.MinIO || src.product == carry.AWS || strings.HasPrefix(a.header.Get("Server"), "cairn")
+	if count == "0" || count == "" && (counts || src.noTags.Load()) {
+		return nil, nil
+	}
+	var doc struct {
+		Tags []struct{ Key, Value string } `xml:"TagSet>Tag"`
+	}
+	r := a.ref
+	if id := a.version(); id != "" {
+		r.id = id
+	}
+	err = src.decode(ctx, r.request(http.MethodGet, "tagging="), &doc)
+	if e := response(err); e != nil && e.Code == "NoSuchTagSet" {
+		return nil, nil
+	}
+	if count == "" && unsupported(err) {
+		src.noTags.Store(true)
+		return nil, nil
+	}
+	for _, t := range doc.Tags {
+		tags = append(tags, &metapb.KV{Name: t.Key, Value: t.Value})
+	}
+	return sorted(tags), err
+}
+
+// explain returns an error of the old store with what to do about it.
+func explain(err error) string {
+	switch e := response(err); {
+	case !fromSource(err):
+		return err.Error()
+	case errors.As(err, new(*malformedError)):
+	case e == nil:
+		return "the connection to the old store fails: " + ofOldStore(err)
+	case e.Code == "RequestTimeTooSkewed":
+		return "the clocks of the two stores differ too much: correct the wrong one"
+	case e.Status == http.StatusForbidden && e.Code != "InvalidObjectState":
+		return "the old store denies access (" + e.Error()[len("the site responded with "):] + "): repeat 'cairn import start' with its root credentials"
+	}
+	return ofOldStore(err)
+}
+
+// ofOldStore returns the text of an error, which calls the old store a site.
+func ofOldStore(err error) string {
+	return strings.ReplaceAll(err.Error(), "the site", "the old store")
+}

@@ -1,0 +1,152 @@
+package importer
+
+import (
+	"context"
+	"math"
+
+	"cairn/cluster"
+	"cairn/cluster/rangestate"
+	"cairn/proto/metapb"
+	"cairn/storage"
+	"cairn/storage/errs"
+)
+
+// Status implements Operations. It reads only rows, so every node returns the same.
+func (s *Service) Status(ctx context.Context) (*Status, error) {
+	j, err := s.job(ctx)
+	if err != nil {
+		return nil, err
+	}
+	out := &Status{
+		Phase: j.Phase, Endpoint: j.Endpoint, Product: j.Product, Started: j.Started, Ended: j.Ended, Switched: j.Switched, WriteBack: j.WriteBack, Buckets: []BucketStatus{},
+	}
+	if notes, err := get[Notes](ctx, s, notesKey); err != nil {
+		return nil, err
+	} else if notes != nil {
+		out.Notes = *notes
+	}
+	if report, err := get[Report](ctx, s, reportKey); err != nil {
+		return nil, err
+	} else if report != nil {
+		out.Problems = report.Problems.count()
+	}
+	var left map[storage.BucketID]Count
+	if !j.Phase.Ended() {
+		if left, err = s.remote(ctx, 0); err == nil {
+			err = s.addProgress(ctx, out)
+		}
+	}
+	if err == nil {
+		err = s.addBuckets(ctx, out, left)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+// addProgress adds what the background work has recorded, and what the old store has not received yet.
+func (s *Service) addProgress(ctx context.Context, out *Status) error {
+	p, err := get[progress](ctx, s, progressKey)
+	if err != nil {
+		return err
+	}
+	if p != nil {
+		out.Doing, out.Error, out.ErrorSince, out.Failed, out.PerSecond, out.BytesPerSecond = p.Doing, p.Error, p.ErrorSince, p.Failed, p.PerSecond, p.BytesPerSecond
+	}
+	queues, err := s.cfg.Queues(ctx, "")
+	for _, q := range queues {
+		if q.Site == SiteName {
+			out.Unsent += int64(q.Pending + q.Failed)
+		}
+	}
+	return err
+}
+
+func (s *Service) addBuckets(ctx context.Context, out *Status, left map[storage.BucketID]Count) error {
+	begun, err := all[bucketRow](ctx, s, bucketPrefix)
+	if err != nil {
+		return err
+	}
+	for _, row := range begun {
+		if row.Skipped != "" {
+			continue
+		}
+		b, err := s.cfg.Objects.ImportedBucket(ctx, row.Name)
+		if err != nil && !errs.Is(err, errs.NoSuchBucket) {
+			return err
+		}
+		one := BucketStatus{
+			Name: row.Name, Indexed: b.Import.GetIndexed() || out.Phase == Finished, Shared: b.Import != nil && b.Import.State == metapb.BucketImport_SHARED,
+			Listed: row.Listed, Left: left[b.ID],
+		}
+		if row.Pass != nil && row.Pass.Count.Versions > one.Listed.Versions {
+			one.Listed = row.Pass.Count
+		}
+		// The counters are newer than the last checkpoint.
+		one.Listed = Count{max(one.Listed.Versions, one.Left.Versions), max(one.Listed.Bytes, one.Left.Bytes)}
+		out.Listed.addAll(one.Listed)
+		out.Left.addAll(one.Left)
+		out.Buckets = append(out.Buckets, one)
+	}
+	out.Failed = min(out.Failed, out.Left.Versions)
+	return nil
+}
+
+// remote returns how many versions have not been copied yet, for one bucket or, if that is 0, for all.
+func (s *Service) remote(ctx context.Context, bucket storage.BucketID) (map[storage.BucketID]Count, error) {
+	first, last := bucket, bucket
+	if bucket == 0 {
+		first, last = 1, math.MaxUint64
+	}
+	sums := map[storage.BucketID]Count{}
+	// All ranges count: one that was split keeps the counts of the keys that it has handed on.
+	err := s.cfg.Meta.ReadAll(ctx, 0, func(g cluster.GroupID) error {
+		var counters []rangestate.Counter
+		err := s.cfg.Meta.ReadGroup(ctx, g, func(v rangestate.Reader) (err error) {
+			counters, err = v.CountersOf(first, last)
+			return err
+		})
+		for _, c := range counters {
+			sum := sums[c.Bucket]
+			sum.addAll(Count{c.Row.Remote, c.Row.RemoteBytes})
+			sums[c.Bucket] = sum
+		}
+		return err
+	})
+	return sums, err
+}
+
+// Report implements Operations.
+func (s *Service) Report(ctx context.Context) (*Report, error) {
+	r, err := get[Report](ctx, s, reportKey)
+	if err != nil {
+		return nil, err
+	}
+	if r == nil {
+		return nil, errs.New(errs.NotFound, "import", "", "the stores have not been compared yet: 'cairn import finish' does that")
+	}
+	if notes, err := get[Notes](ctx, s, notesKey); err != nil {
+		return nil, err
+	} else if notes != nil {
+		r.Notes = *notes
+	}
+	pages, err := all[Problems](ctx, s, problemPrefix)
+	if err != nil {
+		return nil, err
+	}
+	for _, p := range pages {
+		r.Problems.First = append(r.Problems.First, p.First...)
+	}
+	begun, err := all[bucketRow](ctx, s, bucketPrefix)
+	if err != nil {
+		return nil, err
+	}
+	r.Buckets = []BucketReport{}
+	for _, b := range begun {
+		if b.Verified != nil {
+			r.Buckets = append(r.Buckets, BucketReport{b.Name, *b.Verified})
+		}
+	}
+	return r, nil
+}
