@@ -132,6 +132,10 @@ originals: ## the scripts that test the image cairn-minio, with the original pro
 conformance: ## the public Ceph S3 suite with AWS's responses against one process (S3TESTS=a checkout of it; AWS=0: with its own)
 	test/conformance/run.sh
 
+.PHONY: minio-go
+minio-go: ## minio-go's functional tests against --compat minio (MINIO_GO=a checkout of it)
+	test/miniogo/run.sh
+
 .PHONY: bench
 bench: ## next to MinIO, if MINIO names its binary, else next to the last release (docs/benchmarks.md)
 	test/bench/bench.sh
