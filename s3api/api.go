@@ -278,6 +278,8 @@ func (c *Config) Validate() error {
 		return bad("JSON", "needs Credentials")
 	case c.MinIO != nil && c.MinIO.Ready == nil:
 		return bad("MinIO", "needs Ready")
+	case c.MinIO != nil && c.MinIO.Admin != nil && c.Credentials == nil:
+		return bad("MinIO.Admin", "needs Credentials")
 	case c.ObjectOwnership != "" && !knownOwnership(c.ObjectOwnership):
 		return bad(c.ObjectOwnership, "an object ownership is BucketOwnerEnforced, BucketOwnerPreferred or ObjectWriter")
 	case c.RequestsMax < 0:

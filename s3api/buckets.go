@@ -132,8 +132,9 @@ func createBucket(q *request) (*response, error) {
 		return nil, err
 	}
 	err = q.h.backend.CreateBucket(q.r.Context(), q.acct, q.bucket, opt)
-	// In us-east-1, S3 returns success if the owner repeats the request, as it always has.
-	if err != nil && q.h.cfg.Region == DefaultRegion && errs.Is(err, errs.BucketAlreadyOwned) {
+	// In us-east-1, S3 returns success if the owner repeats the request, as it always has. Only MinIO's clients can
+	// name another region here, and expect the conflict.
+	if err != nil && q.h.cfg.Region == DefaultRegion && cmp.Or(q.wants.location, DefaultRegion) == DefaultRegion && errs.Is(err, errs.BucketAlreadyOwned) {
 		if b, headErr := q.h.backend.HeadBucket(q.r.Context(), q.acct, q.bucket); headErr != nil || b.Lock.Enabled || !opt.ObjectLock {
 			err = headErr
 		}

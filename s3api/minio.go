@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"strings"
 
+	"cairn/s3api/minioapi"
 	"cairn/s3api/objects"
 	"cairn/s3api/s3err"
 )
@@ -20,6 +21,8 @@ type MinIO struct {
 	Ready func() error
 	// Console returns the URL of the web console for a client that has reached S3 at host. nil: there is no console.
 	Console func(host string) string
+	// Admin handles MinIO's admin API; nil: all its calls are rejected.
+	Admin *minioapi.Handler
 }
 
 const (

@@ -1,6 +1,7 @@
 package s3api
 
 import (
+	"bytes"
 	"errors"
 	"net/http"
 	"net/http/httptest"
@@ -74,8 +75,6 @@ func TestMinIOHealth(t *testing.T) {
 	down.Store(false)
 	h.want(h.unsigned("GET", healthPath+"cluster?maintenance=true"), 501, "")
 	h.want(h.unsigned("GET", "http://bucket.s3.test"+healthPath+"live"), 404, "NoSuchBucket")
-	h = newHarness(t)
-	h.want(h.unsigned("GET", healthPath+"live"), 404, "NoSuchBucket")
 }
 
 func TestMinIORegionsAndNames(t *testing.T) {
@@ -87,6 +86,7 @@ func TestMinIORegionsAndNames(t *testing.T) {
 	}
 	h.want(h.inRegion(strings.Repeat("r", regionBytesMax+1), "PUT", "/bucket", ""), 400, "AuthorizationHeaderMalformed")
 	h.want(h.do("PUT", "/located", []byte(location)), 200, "")
+	h.want(h.do("PUT", "/located", []byte(location)), 409, "BucketAlreadyOwnedByYou")
 	plain.want(plain.do("PUT", "/located", []byte(location)), 400, "InvalidLocationConstraint")
 	h.want(h.do("PUT", "/a--table-s3", nil), 200, "")
 	plain.want(plain.do("PUT", "/a--table-s3", nil), 400, "InvalidBucketName")
@@ -215,6 +215,9 @@ func TestMinIOTargets(t *testing.T) {
 	h.fake.targets = []string{"PRIMARY"}
 	plain.bucket("bucket")
 	plain.want(plain.do("PUT", notificationTarget, doc), 400, "InvalidArgument")
+	if a := h.do("PUT", notificationTarget, bytes.Replace(doc, []byte("Created"), []byte("Accessed"), 1)); !strings.Contains(a.element("Message"), "--event put,delete") {
+		t.Error(a.body)
+	}
 	h.want(h.do("PUT", notificationTarget, doc), 200, "")
 	if a := h.do("GET", notificationTarget, nil); a.element("Queue") != arn {
 		t.Error(a.body)
@@ -222,4 +225,49 @@ func TestMinIOTargets(t *testing.T) {
 	if stored := h.fake.buckets["bucket"].Notification.Rules[0].Arn; stored != "arn:aws:sqs::minio-webhook:PRIMARY" || !strings.Contains(targets.told[0], "PRIMARY") {
 		t.Error(stored, targets.told)
 	}
+}
+
+func TestMinIOCompositeChecksum(t *testing.T) {
+	for want, h := range map[string]*harness{"=": newHarness(t, asMinIO()), "=-1": newHarness(t)} {
+		h.bucket("bucket")
+		upload := "/bucket/k?uploadId=" + h.do("POST", "/bucket/k?uploads", nil, "X-Amz-Checksum-Algorithm", "CRC32").element("UploadId")
+		part := h.want(h.do("PUT", upload+"&partNumber=1", nil, "X-Amz-Checksum-Crc32", "AAAAAA=="), 200, "")
+		h.want(h.do("POST", upload, []byte("<CompleteMultipartUpload><Part><PartNumber>1</PartNumber><ETag>"+part.Header.Get("ETag")+
+			"</ETag><ChecksumCRC32>AAAAAA==</ChecksumCRC32></Part></CompleteMultipartUpload>")), 200, "")
+		if a := h.do("GET", "/bucket/k?attributes", nil, "X-Amz-Object-Attributes", "Checksum"); !strings.HasSuffix(a.element("ChecksumCRC32"), want) {
+			t.Error(a.body)
+		}
+	}
+}
+
+// TestQuotesInMessages: minio-go's tests search the body of an error without decoding it.
+func TestQuotesInMessages(t *testing.T) {
+	a := newHarness(t).unsigned("GET", "/", "Authorization", "AWS4-HMAC-SHA256 <a=b")
+	if !strings.HasSuffix(a.element("Message"), `unknown field "&lt;a".`) {
+		t.Error(a.body)
+	}
+}
+
+// TestMinIOAdvice: MinIO's own paths name what to use instead, but do not hide the keys of a bucket outside the mode.
+func TestMinIOAdvice(t *testing.T) {
+	h, plain := newHarness(t, asMinIO("*")), newHarness(t)
+	for _, h := range []*harness{h, plain} {
+		for path, want := range map[string]string{
+			"admin/v3/heal/user": "cairn verify", "admin/v3/site-replication/add": "cairn replication mirror", "admin/v3/import-iam": "cairn import", "admin/v3/add-user": "cairn user add",
+			"kms/v1/key/status": "cairn keys", "admin/v4/new": "cairn help",
+		} {
+			if a := h.want(h.inRegion("", "PUT", "/minio/"+path, ""), 501, "NotImplemented"); !strings.Contains(a.element("Message"), want) {
+				t.Errorf("%s: %s", path, a.body)
+			}
+		}
+		a := h.want(h.unsigned("GET", "/minio/v2/metrics/cluster", "Authorization", "Bearer token", "Origin", "https://example.com"), 404, "")
+		if !strings.Contains(a.element("Message"), "--admin-listen") || a.Header.Get("Access-Control-Allow-Origin") != "" {
+			t.Error(a.Header, a.body)
+		}
+	}
+	if a := plain.want(plain.unsigned("GET", healthPath+"live"), 404, "NoSuchBucket"); !strings.Contains(a.element("Detail"), "--compat minio") {
+		t.Error(a.body)
+	}
+	plain.bucket("minio")
+	plain.want(plain.do("PUT", "/minio/admin/v3/info", nil), 200, "")
 }

@@ -47,6 +47,7 @@ const (
 	opUnknown    = "Unknown"
 	opQuery      = "Query" // any action of IAM or STS
 	opJSON       = "JSON"  // any action of KMS and other services with this protocol
+	opMinIO      = "MinIO" // any call of MinIO's admin API
 )
 
 // operations returns the single table of all 119 operations in S3's model and a few others, in alphabetical order
@@ -190,10 +191,11 @@ type routes struct {
 	unknown *operation
 	query   *operation
 	json    *operation
+	minio   *operation
 }
 
 func newRoutes(ops []operation) routes {
-	r := routes{ops: make(map[routeKey]*operation, len(ops)), subs: make(map[string]bool), unknown: &operation{name: opUnknown}, query: &operation{name: opQuery}, json: &operation{name: opJSON}}
+	r := routes{ops: make(map[routeKey]*operation, len(ops)), subs: make(map[string]bool), unknown: &operation{name: opUnknown}, query: &operation{name: opQuery}, json: &operation{name: opJSON}, minio: &operation{name: opMinIO}}
 	for i := range ops {
 		op := &ops[i]
 		r.ops[routeKey{op.method, op.scope, op.sub, op.variant}] = op

@@ -65,6 +65,9 @@ func (q *request) finish() {
 // serve parses, authenticates, checks and handles the request.
 func (q *request) serve() (*response, error) {
 	parseErr := q.parse()
+	if q.op == q.h.routes.minio { // never for web pages
+		return q.serveMinIO()
+	}
 	q.shareAcross()
 	switch q.op {
 	case q.h.routes.query:
@@ -356,7 +359,7 @@ func (q *request) fail(err error) {
 		w.Start("Error", false)
 	}
 	w.Raw("Code", e.Code.String())
-	w.Text("Message", e.Text())
+	w.Message("Message", e.Text())
 	for _, f := range e.Fields {
 		w.Text(f.Name, f.Value)
 	}
@@ -388,6 +391,8 @@ func (q *request) describe(err error) *s3err.Error {
 		e.Code, e.Message = s3err.MissingRequestBodyError, ""
 	case errors.As(err, new(*objects.WrongKeyError)):
 		e.Message = "Requests specifying Server Side Encryption with Customer provided keys must provide the correct secret key."
+	case e.Code == s3err.NoSuchBucket && q.minioHint() != "":
+		e.Detail = q.minioHint()
 	case errs.Is(err, errs.IsDeleteMarker):
 		q.describeMarker(&e, err)
 	case e.Code == s3err.NoSuchKey && (q.op.name == "GetObject" || q.op.name == "HeadObject"):

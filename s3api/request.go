@@ -48,6 +48,7 @@ type request struct {
 	wants   wants
 
 	signedHeaders string // of Signature Version 4: lower case, separated by ';'
+	secret        string // of the caller, only for MinIO's admin API
 	aclDropped    bool   // the ACL in the headers is ignored, see dropACL
 	step          bool   // it is part of another request, see inner
 	verified      bool   // it is a step, and a digest of the other request has covered its body
@@ -161,6 +162,10 @@ func (q *request) parse() error {
 	}
 	if q.asksQuery(s) {
 		q.op = q.h.routes.query
+		return nil
+	}
+	if q.asksMinIO() {
+		q.op = q.h.routes.minio
 		return nil
 	}
 	if q.asksControl() {

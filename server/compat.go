@@ -5,6 +5,7 @@ import (
 	"net/url"
 
 	"cairn/s3api"
+	"cairn/s3api/minioapi"
 	"cairn/server/config"
 )
 
@@ -14,6 +15,14 @@ func (s *Server) minio(console net.Listener) *s3api.MinIO {
 		return nil
 	}
 	m := &s3api.MinIO{Origins: s.cfg.DefaultOrigins(), Ready: s.Ready}
+	owner := config.AccountID(config.RootName)
+	keys := map[string]string{owner: s.root.AccessKey}
+	for _, a := range s.cfg.Accounts {
+		keys[a.ID] = a.AccessKey
+	}
+	m.Admin = minioapi.New(minioapi.Config{
+		Identities: s.core.Identities, AccessKey: func(account string) string { return keys[account] }, Owner: owner, Status: s.Status, Logger: s.env.Logger,
+	})
 	switch {
 	case s.cfg.CompatConsoleURL != "":
 		m.Console = func(string) string { return s.cfg.CompatConsoleURL }

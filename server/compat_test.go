@@ -46,27 +46,21 @@ func TestCompatAddresses(t *testing.T) {
 func TestCompatACLs(t *testing.T) {
 	r, ctx := run(t, compat), t.Context()
 	root, bucket := r.as("ROOTKEY", "root-secret-key"), aws.String("uploads")
-	must := func(_ any, err error) {
-		t.Helper()
-		if err != nil {
-			t.Fatal(err)
-		}
-	}
 	public := func(key string) *s3.PutObjectInput {
 		return &s3.PutObjectInput{Bucket: bucket, Key: &key, ACL: types.ObjectCannedACLPublicRead}
 	}
-	must(root.CreateBucket(ctx, &s3.CreateBucketInput{Bucket: bucket, ACL: types.BucketCannedACLPublicReadWrite}))
-	must(root.PutBucketPolicy(ctx, &s3.PutBucketPolicyInput{Bucket: bucket, Policy: aws.String(`{"Statement":[{"Effect":"Allow","Principal":{"AWS":"` +
+	r.must(root.CreateBucket(ctx, &s3.CreateBucketInput{Bucket: bucket, ACL: types.BucketCannedACLPublicReadWrite}))
+	r.must(root.PutBucketPolicy(ctx, &s3.PutBucketPolicyInput{Bucket: bucket, Policy: aws.String(`{"Statement":[{"Effect":"Allow","Principal":{"AWS":"` +
 		config.AccountID("ann") + `"},"Action":"s3:PutObject","Resource":"arn:aws:s3:::uploads/*"}]}`)}))
-	must(root.PutObject(ctx, public("ignored")))
-	must(r.as("ANNKEY", "ann-secret-key").PutObject(ctx, public("of-ann")))
+	r.must(root.PutObject(ctx, public("ignored")))
+	r.must(r.as("ANNKEY", "ann-secret-key").PutObject(ctx, public("of-ann")))
 	if _, err := root.PutObjectAcl(ctx, &s3.PutObjectAclInput{Bucket: bucket, Key: aws.String("ignored"), ACL: types.ObjectCannedACLPublicRead}); code(err) != "AccessControlListNotSupported" {
 		t.Error("PutObjectAcl:", err)
 	}
-	must(root.DeletePublicAccessBlock(ctx, &s3.DeletePublicAccessBlockInput{Bucket: bucket}))
-	must(root.PutBucketOwnershipControls(ctx, &s3.PutBucketOwnershipControlsInput{Bucket: bucket,
+	r.must(root.DeletePublicAccessBlock(ctx, &s3.DeletePublicAccessBlockInput{Bucket: bucket}))
+	r.must(root.PutBucketOwnershipControls(ctx, &s3.PutBucketOwnershipControlsInput{Bucket: bucket,
 		OwnershipControls: &types.OwnershipControls{Rules: []types.OwnershipControlsRule{{ObjectOwnership: types.ObjectOwnershipObjectWriter}}}}))
-	must(root.PutObject(ctx, public("meant")))
+	r.must(root.PutObject(ctx, public("meant")))
 	for key, want := range map[string]int{"": 403, "ignored": 403, "of-ann": 403, "meant": 200} {
 		if resp := r.visit(r.s3 + "/uploads/" + key); resp.StatusCode != want {
 			t.Errorf("anonymous GET of %q: %s", key, resp.Status)

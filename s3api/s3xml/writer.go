@@ -6,6 +6,7 @@ package s3xml
 
 import (
 	"strconv"
+	"strings"
 	"time"
 	"unicode/utf8"
 )
@@ -124,6 +125,18 @@ func AppendTime(b []byte, t time.Time) []byte {
 }
 
 func appendTwo(b []byte, n int) []byte { return append(b, byte('0'+n/10), byte('0'+n%10)) }
+
+// Message is like Text, but leaves quotation marks as they are, as S3 does in errors: clients search the raw body.
+func (w *Writer) Message(tag, s string) {
+	w.Open(tag)
+	for i, part := range strings.Split(s, `"`) {
+		if i > 0 {
+			w.B = append(w.B, '"')
+		}
+		w.B = AppendEscaped(w.B, part)
+	}
+	w.Close(tag)
+}
 
 // AppendEscaped appends s as XML text. Like S3, it writes characters that XML 1.0 cannot contain as character
 // references. Clients can avoid these with encoding-type=url. Bytes that are not UTF-8 become U+FFFD.

@@ -98,6 +98,7 @@ func floors() map[string]string {
 		"server/importer": "6d",
 		// 7: faces.
 		"s3api":             "7",
+		"s3api/minioapi":    "6a", // below s3api, which passes its calls on
 		"s3api/iamapi":      "7b",
 		"s3api/sts":         "7b",
 		"s3api/kmsapi":      "7b",

@@ -1,0 +1,106 @@
+package s3api
+
+import (
+	"crypto/sha256"
+	"encoding/hex"
+	"encoding/json"
+	"errors"
+	"net/http"
+	"net/url"
+	"strings"
+
+	"cairn/s3api/minioapi"
+	"cairn/s3api/s3err"
+	"cairn/s3api/sigv4"
+)
+
+// asksMinIO reports whether a request is for MinIO's admin API or metrics. Without the mode, such a path may be a key
+// in the bucket minio, so it counts only with credentials that no client of S3 sends: for no region, or a bearer token.
+func (q *request) asksMinIO() bool {
+	if q.bucket != minioBucket || q.h.bucketOfHost(q.r.Host) != "" || !adminPath(string(q.key)) && !metricsPath(string(q.key)) {
+		return false
+	}
+	auth := q.hdr("Authorization")
+	return q.h.cfg.MinIO != nil || strings.Contains(auth, "//s3/aws4_request") || strings.HasPrefix(auth, "Bearer ")
+}
+
+func adminPath(path string) bool {
+	return strings.HasPrefix(path, "admin/") || strings.HasPrefix(path, "kms/")
+}
+
+func metricsPath(path string) bool {
+	return strings.HasPrefix(path, "v2/metrics") || strings.HasPrefix(path, "metrics/v3") || path == "prometheus/metrics"
+}
+
+// minioHint explains NoSuchBucket to a client that probably expects one of MinIO's own paths; "" for all others.
+func (q *request) minioHint() string {
+	if path := string(q.key); q.h.cfg.MinIO != nil || q.bucket != minioBucket || !strings.HasPrefix(path, "health/") && !adminPath(path) && !metricsPath(path) {
+		return ""
+	}
+	return "This server is cairn. It serves MinIO's health checks and admin calls only with --compat minio."
+}
+
+// serveMinIO handles such a request. The advice for calls that are not implemented needs no authentication.
+func (q *request) serveMinIO() (*response, error) {
+	path, m := string(q.key), q.h.cfg.MinIO
+	q.bucket, q.key = "", ""
+	if metricsPath(path) {
+		return nil, s3err.New(s3err.NoSuchKey, "This server is cairn. Its metrics have other names, and are at /metrics of the admin address (--admin-listen).")
+	}
+	var call *minioapi.Call
+	if m != nil && m.Admin != nil {
+		call = m.Admin.Find(q.r.Method, path)
+	}
+	if call == nil {
+		return nil, s3err.New(s3err.NotImplemented, minioapi.Instead(path, m != nil))
+	}
+	q.tellAsked(call.Action(), nil)
+	if err := q.readCall(call); err != nil {
+		return nil, err
+	}
+	status, answer, err := call.Answer(q.r.Context())
+	params := paramList{}
+	for name, value := range call.Params() {
+		params = append(params, param{name, value})
+	}
+	q.told.params = params.sorted()
+	var refused *minioapi.Error
+	if errors.As(err, &refused) {
+		if q.tellRefused(refused.Code, refused); refused.Status == http.StatusForbidden {
+			q.noteRefusal(call.Action(), refused)
+		}
+		status = refused.Status
+		answer, err = json.Marshal(refused)
+	}
+	q.resp.xml, q.resp.json, q.out.B = len(answer) > 0, true, answer
+	return q.withStatus(status), err
+}
+
+// readCall authenticates a call and reads its parameters and body. The signature must cover all of them.
+func (q *request) readCall(call *minioapi.Call) (err error) {
+	if err := q.authenticate(); err != nil {
+		return err
+	}
+	if q.signedHeaders == "" || q.told.auth != ByHeader || q.payload != sigv4.PayloadHash {
+		return s3err.New(s3err.AccessDenied, "Admin calls need an Authorization header of Signature Version 4 that covers the SHA-256 of the body.")
+	}
+	if err := q.joinAccount(); err != nil {
+		return err
+	}
+	if call.Query, err = url.ParseQuery(q.query); err != nil {
+		return s3err.New(s3err.InvalidURI, "")
+	}
+	for name, values := range call.Query {
+		if len(values) > 1 && q.mayChange() { // see checkDoubled
+			return badValue(name, values[1], "The query parameter "+clip(name)+" is given twice.")
+		}
+	}
+	if call.Who, call.Secret, call.Keys = q.acct.Identity, q.secret, q; call.Who == nil {
+		call.Who = q.h.cfg.Credentials.Itself(q.acct.ID)
+	}
+	if empty := sha256.Sum256(nil); q.r.ContentLength < 0 && q.sha256 == hex.EncodeToString(empty[:]) {
+		return nil // mc sends an empty body without its length
+	}
+	call.Body, err = q.readDocument(minioapi.BytesMax, false)
+	return err
+}

@@ -1,0 +1,250 @@
+// Package minioapi serves the part of MinIO's admin API that scripts use to prepare a store: users, groups, policies,
+// service accounts and the server's state. For all other calls, Instead names the command of cairn to use. Package
+// s3api receives the requests on the S3 port and authenticates them, and package miniopolicy gives them their meaning.
+//
+// A call needs the IAM permissions of the changes that it makes, in the caller's own account. So it allows nothing that
+// the caller could not do with IAM. Unlike at MinIO, users need permissions even for their own keys.
+package minioapi
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"log/slog"
+	"net/http"
+	"net/url"
+	"strings"
+
+	"cairn/s3api/iam"
+	"cairn/s3api/miniocrypt"
+	"cairn/s3api/miniopolicy"
+	"cairn/s3api/policy"
+	"cairn/server/status"
+	"cairn/storage/errs"
+)
+
+// BytesMax limits the body of a call, whose largest part is a policy.
+const BytesMax = 256 << 10
+
+// Config contains the parts of a Handler. All are required, and functions are called concurrently.
+type Config struct {
+	Identities *iam.Service
+	// AccessKey returns the access key of an account itself, which is MinIO's name for it.
+	AccessKey func(account string) string
+	Owner     string // canonical user ID of the account that owns the store
+	Status    func(context.Context) (status.Status, error)
+	Logger    *slog.Logger
+}
+
+// Handler carries out calls. It can be used concurrently.
+type Handler struct {
+	cfg        Config
+	actions    map[string]action // by method and path
+	decrypting chan struct{}     // one body at a time, because its key needs 64 MiB
+}
+
+// action is a call that cairn implements.
+type action struct {
+	name    string // for audit records, which take Get and List for reads
+	missing string // the error code for something that does not exist
+	do      func(*Call) (any, error)
+}
+
+// Error codes that MinIO's clients compare.
+const (
+	noSuchUser    = "XMinioAdminNoSuchUser"
+	noSuchGroup   = "XMinioAdminNoSuchGroup"
+	noSuchPolicy  = "XMinioAdminNoSuchPolicy"
+	noSuchService = "XMinioInvalidIAMCredentials"
+	invalid       = "XMinioAdminInvalidArgument"
+)
+
+// New returns a handler.
+func New(cfg Config) *Handler {
+	return &Handler{cfg: cfg, decrypting: make(chan struct{}, 1), actions: map[string]action{
+		"GET info": {"GetServerInfo", invalid, serverInfo},
+
+		"PUT add-user":        {"AddUser", noSuchUser, addUser},
+		"DELETE remove-user":  {"RemoveUser", noSuchUser, removeUser},
+		"PUT set-user-status": {"SetUserStatus", noSuchUser, setUserStatus},
+		"GET user-info":       {"GetUser", noSuchUser, userInfo},
+		"GET list-users":      {"ListUsers", noSuchUser, listUsers},
+
+		"PUT update-group-members": {"UpdateGroupMembers", noSuchUser, updateGroup},
+		"PUT set-group-status":     {"SetGroupStatus", noSuchGroup, setGroupStatus},
+		"GET group":                {"GetGroup", noSuchGroup, groupInfo},
+		"GET groups":               {"ListGroups", noSuchGroup, listGroups},
+
+		"PUT add-canned-policy":           {"AddPolicy", noSuchPolicy, addPolicy},
+		"DELETE remove-canned-policy":     {"RemovePolicy", noSuchPolicy, removePolicy},
+		"GET info-canned-policy":          {"GetPolicy", noSuchPolicy, policyInfo},
+		"GET list-canned-policies":        {"ListPolicies", noSuchPolicy, listPolicies},
+		"POST idp/builtin/policy/attach":  {"AttachPolicies", noSuchPolicy, attachPolicies},
+		"POST idp/builtin/policy/detach":  {"DetachPolicies", noSuchPolicy, detachPolicies},
+		"PUT set-user-or-group-policy":    {"SetPolicies", noSuchPolicy, setPolicies},
+		"GET idp/builtin/policy-entities": {"ListPolicyEntities", noSuchPolicy, policyEntities},
+
+		"PUT add-service-account":       {"AddServiceAccount", noSuchUser, addService},
+		"POST update-service-account":   {"UpdateServiceAccount", noSuchService, updateService},
+		"DELETE delete-service-account": {"RemoveServiceAccount", noSuchService, removeService},
+		"GET info-service-account":      {"GetServiceAccount", noSuchService, serviceInfo},
+		"GET info-access-key":           {"GetAccessKey", noSuchService, serviceInfo},
+		"GET list-service-accounts":     {"ListServiceAccounts", noSuchUser, listServices},
+		"GET list-access-keys-bulk":     {"ListAccessKeys", noSuchUser, listAccessKeys},
+	}}
+}
+
+// Call is a request. Find creates it, and the caller of Answer sets the exported fields after authentication.
+type Call struct {
+	Query  url.Values
+	Body   []byte
+	Who    *policy.Identity
+	Secret string      // of the access key that has signed the request; it encrypts bodies
+	Keys   policy.Keys // condition keys of the request
+
+	h      *Handler
+	action action
+	ctx    context.Context
+	iam    *iam.Directory // of the caller's account
+	dir    miniopolicy.Directory
+	params map[string]string
+}
+
+// Find returns the call for a path after /minio/; nil if cairn does not implement it.
+func (h *Handler) Find(method, path string) *Call {
+	name, is := strings.CutPrefix(path, "admin/v3/")
+	a, known := h.actions[method+" "+name]
+	if !is || !known {
+		return nil
+	}
+	return &Call{h: h, action: a, params: map[string]string{}}
+}
+
+// Action returns the name of the call for audit records.
+func (c *Call) Action() string { return "minio:" + c.action.name }
+
+// Params returns the parameters that Answer has read, for audit records. They contain no secrets.
+func (c *Call) Params() map[string]string { return c.params }
+
+// Error is an error response. Its JSON is the body.
+type Error struct {
+	Status  int `json:"-"`
+	Code    string
+	Message string
+}
+
+func (e *Error) Error() string { return e.Message }
+
+func badRequest(message string) error { return &Error{http.StatusBadRequest, invalid, message} }
+
+// Results of actions other than plain JSON. nil is 200 without a body.
+type (
+	encrypted struct{ value any }
+	noContent struct{}
+)
+
+// Answer carries out a call. An error is an *Error if the request is at fault, and otherwise one of package errs.
+func (c *Call) Answer(ctx context.Context) (status int, body []byte, err error) {
+	if c.Who.OfSession() { // as in IAM: otherwise, a stolen session could create a permanent key
+		return 0, nil, &Error{http.StatusForbidden, "AccessDenied", "Sessions of GetSessionToken and GetFederationToken cannot use the admin API: use the keys of the user"}
+	}
+	if c.iam, err = c.h.cfg.Identities.In(c.Who.Account); err != nil {
+		return 0, nil, err
+	}
+	c.ctx, c.dir = ctx, miniopolicy.In(c.iam)
+	result, err := c.action.do(c)
+	if err != nil {
+		return 0, nil, refusal(err, c.action.missing)
+	}
+	switch r := result.(type) {
+	case nil:
+	case noContent:
+		return http.StatusNoContent, nil, nil
+	case encrypted:
+		if body, err = json.Marshal(r.value); err == nil {
+			body, err = miniocrypt.Encrypt(c.Secret, body)
+		}
+	default:
+		body, err = json.Marshal(r)
+	}
+	return http.StatusOK, body, err
+}
+
+// refusal converts the errors of IAM for which the request is at fault. missing is the code for NotFound.
+func refusal(err error, missing string) error {
+	var e *errs.Error
+	if !errors.As(err, &e) {
+		return err
+	}
+	message := strings.TrimSuffix(e.Detail, ".")
+	if e.Subject != "" {
+		message = e.Subject + ": " + message
+	}
+	switch e.Kind {
+	case errs.NotFound:
+		return &Error{http.StatusNotFound, missing, message}
+	case errs.InvalidArgument, errs.InvalidState, errs.InvalidRequest:
+		return badRequest(message)
+	}
+	return err
+}
+
+// param returns a query parameter and notes it for the audit record.
+func (c *Call) param(name string) string { return c.note(name, c.Query.Get(name)) }
+
+// note adds a parameter to the audit record, and returns its value.
+func (c *Call) note(name, value string) string {
+	if value != "" {
+		c.params[name] = value
+	}
+	return value
+}
+
+// decrypt reads an encrypted body. That is expensive, so it first rejects callers whose policies allow none of the
+// actions on any resource.
+func (c *Call) decrypt(into any, actions ...string) error {
+	if err := c.mayAtAll(actions); err != nil {
+		return err
+	}
+	select {
+	case c.h.decrypting <- struct{}{}:
+		defer func() { <-c.h.decrypting }()
+	case <-c.ctx.Done():
+		return c.ctx.Err()
+	}
+	text, err := miniocrypt.Decrypt(c.Secret, c.Body)
+	if err != nil {
+		return badRequest("The request cannot be decrypted: " + err.Error())
+	}
+	return decode(text, into)
+}
+
+func decode(text []byte, into any) error {
+	if json.Unmarshal(text, into) != nil { // the error could quote a secret
+		return badRequest("The body is not the JSON document that this call expects")
+	}
+	return nil
+}
+
+// disabled reads a status that is one of two words.
+func disabled(status, on, off string) (bool, error) {
+	if status != on && status != off {
+		return false, badRequest("The status must be " + on + " or " + off)
+	}
+	return status == off, nil
+}
+
+// word is the reverse of disabled.
+func word(disabled bool, on, off string) string {
+	if disabled {
+		return off
+	}
+	return on
+}
+
+// report tells the operator where a policy has lost something in its translation. MinIO's protocol has no warnings.
+func (c *Call) report(name string, notes []string) {
+	if text := c.note("notes", strings.Join(notes, "; ")); text != "" {
+		c.h.cfg.Logger.Warn("policy allows less than at MinIO", "name", name, "differences", text)
+	}
+}
