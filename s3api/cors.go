@@ -120,8 +120,8 @@ func (q *request) shareAcross() {
 	q.kept = len(q.headers)
 }
 
-// storedCORS returns the rules that apply to the request; nil if there are none. For MinIO's clients, a bucket that does
-// not exist is one without rules, so that a page can create it or read the error.
+// storedCORS returns the rules that apply to the request; nil if there are none. For MinIO's clients, a bucket that
+// does not exist is one without rules, so that a page can create it or read the error.
 func (q *request) storedCORS(ctx context.Context) ([]byte, error) {
 	if !validBucketName(q.bucket) {
 		return nil, nil

@@ -81,6 +81,8 @@ func clockDecisions() map[string]string {
 		"s3api.usedAt":              received,
 		"s3api/sigv4.Check":         received,
 		"s3api/sigv4.CheckTime":     received,
+		"s3api/minioapi.expiry":     received,
+		"s3api/minioapi.serverInfo": shown,
 		"s3api/sts.check":           received,
 		"s3api/credentials.holds":   expires,
 		"s3api/iam.isFresh":         dated,

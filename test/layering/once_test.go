@@ -16,10 +16,11 @@ import (
 func once() map[string]map[string]string {
 	return map[string]map[string]string{
 		"cipher.NewGCM": {
-			"cluster/seal":  "all secrets that are kept",
-			"cluster/rpc":   "lanes between nodes",
-			"s3api/kms":     "what KMS answers to Encrypt, whose form AWS gives",
-			"storage/crypt": "the data of objects",
+			"cluster/seal":     "all secrets that are kept",
+			"cluster/rpc":      "lanes between nodes",
+			"s3api/kms":        "what KMS answers to Encrypt, whose form AWS gives",
+			"storage/crypt":    "the data of objects",
+			"s3api/miniocrypt": "bodies of MinIO's admin API, in its format",
 		},
 		"Rename of a file": { // a file whose old or new content must outlive a power cut goes by vfsx.ReplaceFile
 			"storage/vfsx/replace.go":       "vfsx.ReplaceFile",
@@ -42,18 +43,19 @@ func once() map[string]map[string]string {
 		"Credentials.Find": {"s3api/authenticate.go": "identify, for every kind of signature"},
 		"cfg.Accounts":     {"s3api/authenticate.go": "identify, for every kind of signature"},
 		"policy.Decide": {
-			"s3api/objects/authorize.go": "all that is asked of buckets and objects",
-			"s3api/iamapi/iamapi.go":     "all that is asked of IAM",
-			"s3api/kmsapi/kmsapi.go":     "all that is asked of KMS",
-			"s3api/kms/kms.go":           "the use of one key",
-			"s3api/replication.go":       "who may use a site",
-			"s3api/sts/sts.go":           "who may take a role",
-			"server/guard.go":            "all that is asked of the admin endpoint",
-			"server/audit/lookup.go":     "who may read the audit log",
-			"s3api/objects/explain.go":   "only explains what authorize decided",
-			"server/explain.go":          "only explains what others decide",
-			"server/consolerights.go":    "only says what the console offers",
-			"s3api/iamapi/simulate.go":   "only says what would be decided",
+			"s3api/objects/authorize.go":  "all that is asked of buckets and objects",
+			"s3api/iamapi/iamapi.go":      "all that is asked of IAM",
+			"s3api/kmsapi/kmsapi.go":      "all that is asked of KMS",
+			"s3api/kms/kms.go":            "the use of one key",
+			"s3api/replication.go":        "who may use a site",
+			"s3api/sts/sts.go":            "who may take a role",
+			"s3api/minioapi/authorize.go": "all calls of MinIO's admin API",
+			"server/guard.go":             "all that is asked of the admin endpoint",
+			"server/audit/lookup.go":      "who may read the audit log",
+			"s3api/objects/explain.go":    "only explains what authorize decided",
+			"server/explain.go":           "only explains what others decide",
+			"server/consolerights.go":     "only says what the console offers",
+			"s3api/iamapi/simulate.go":    "only says what would be decided",
 		},
 	}
 }
