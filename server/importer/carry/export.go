@@ -5,6 +5,7 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"maps"
@@ -33,6 +34,9 @@ type export struct {
 func readExport(ctx context.Context, link *site.Link, prefix string) (*accounts, error) {
 	a := newAccounts()
 	body, refused, err := adminGet(ctx, link, prefix+"/admin/v3/export-iam", "")
+	if e := response(err); e != nil && strings.Contains(e.Message, "empty actions not allowed") {
+		return nil, errors.New("MinIO cannot export its users while one of its policies has NotAction: replace that policy there ('mc admin policy ls'), or import with --no-users")
+	}
 	if err != nil {
 		return nil, err
 	}
