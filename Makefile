@@ -128,6 +128,10 @@ sites-s3: ## replication to MinIO and a Versity gateway (MINIO and VERSITY name 
 originals: ## the scripts that test the image cairn-minio, with the original programs (MINIO and MC name their binaries)
 	$(GO) test -tags stores -count=1 -timeout $(TEST_TIMEOUT) -run '^TestOriginals$$' ./cmd/cairn-minio
 
+.PHONY: import-users
+import-users: ## users and bucket settings of a real MinIO, with the same requests to both stores (MINIO and MC name its binaries)
+	$(GO) test -tags stores -count=1 -timeout $(TEST_TIMEOUT) -v -run '^TestMinIO$$' ./server/importer/carry
+
 .PHONY: conformance
 conformance: ## the public Ceph S3 suite with AWS's responses against one process (S3TESTS=a checkout of it; AWS=0: with its own)
 	test/conformance/run.sh

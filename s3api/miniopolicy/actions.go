@@ -10,7 +10,7 @@ import (
 // by that action. "-" means that cairn has no such requests.
 func s3Actions() map[string]string {
 	all := map[string]string{
-		"GetObject":           "GetObjectVersion GetObjectAttributes GetObjectVersionAttributes",
+		"GetObject":           "GetObjectVersion",
 		"GetObjectVersion":    "GetObject",
 		"DeleteObject":        "DeleteObjectVersion",
 		"GetObjectTagging":    "GetObjectVersionTagging",
@@ -50,10 +50,10 @@ func alsoDenied(action string) string {
 	return ""
 }
 
-// grantsNothing reports whether MinIO reads an action only in a Deny, or only in addition to another action.
+// grantsNothing reports whether MinIO reads an action at most in a Deny.
 func grantsNothing(action string) bool {
 	switch action {
-	case "DeleteObjectVersion", "GetObjectVersionTagging", "PutObjectVersionTagging", "DeleteObjectVersionTagging", "GetObjectAttributes", "GetObjectVersionAttributes":
+	case "DeleteObjectVersion", "GetObjectVersionTagging", "PutObjectVersionTagging", "DeleteObjectVersionTagging":
 		return true
 	}
 	return false
@@ -157,8 +157,6 @@ func (t *translator) s3Action(name, also string, named bool) (list []string) {
 		}
 	case !t.deny && (grantsNothing(name) || !named && strings.HasPrefix(name, "Replicate")): // cairn grants these only by name
 		return nil
-	case name == "GetObjectVersion":
-		names += " " + s3Actions()[also]
 	}
 	if t.deny {
 		names += " " + alsoDenied(name)

@@ -28,6 +28,9 @@ import (
 type Translation struct {
 	Text  string   // "": a bucket policy of which nothing remains
 	Notes []string // the differences from the original, as sentences without a full stop
+	// PutsWithoutTags is set if the policy allows uploads, but not setting tags. MinIO then accepts tags in an upload, and
+	// cairn does not. It is not in Notes, because it is common and affects few clients.
+	PutsWithoutTags bool
 }
 
 // statement is a statement of the result.
@@ -107,7 +110,10 @@ func (t *translator) result() (Translation, error) {
 	if err := t.check(t.out...); err != nil {
 		return Translation{}, iam.Malformed(err)
 	}
-	return Translation{encode(t.out), t.notes}, nil
+	allows := func(action string) bool {
+		return slices.ContainsFunc(t.out, func(s statement) bool { return s.Effect == "Allow" && slices.Contains(s.Action, action) })
+	}
+	return Translation{encode(t.out), t.notes, allows("s3:PutObject") && !allows("s3:PutObjectTagging")}, nil
 }
 
 func encode(list []statement) string {

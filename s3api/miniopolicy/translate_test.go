@@ -43,7 +43,7 @@ func TestTranslate(t *testing.T) {
 		{"objects include their bucket", `{'Effect':'Allow','Action':'s3:*','Resource':'@a/*'}`, "ListBucket a, PutObject a/k", "ListBucket ab, PutObject ab/k, cairn:GetStatus", ""},
 		{"a folder does not", `{'Effect':'Allow','Action':'s3:*','Resource':'@a/f/*'}`, "PutObject a/f/k", "ListBucket a", ""},
 		{"versions", `{'Effect':'Allow','Action':['s3:GetObject','s3:DeleteObject','s3:ListBucket'],'Resource':'@a/*'}`,
-			"GetObjectVersion a/k, DeleteObjectVersion a/k, ListBucketVersions a, ListAllMyBuckets a", "ListAllMyBuckets b, PutObject a/k", ""},
+			"GetObjectVersion a/k, DeleteObjectVersion a/k, ListBucketVersions a, ListAllMyBuckets a", "ListAllMyBuckets b, PutObject a/k, GetObjectAttributes a/k", ""},
 		{"denied versions", all + `{'Effect':'Deny','Action':['s3:GetObject','s3:DeleteObject'],'Resource':'@a/*'}`, "PutObject a/k", "GetObjectVersion a/k, DeleteObjectVersion a/k", ""},
 		{"only versions", `{'Effect':'Allow','Action':'s3:DeleteObjectVersion','Resource':'@*'}`, "", "DeleteObjectVersion a/k", ""},
 		{"ACLs do not evade", all + `{'Effect':'Deny','Action':'s3:PutBucketPolicy','Resource':'@*'}`, "", "PutBucketAcl a", ""},

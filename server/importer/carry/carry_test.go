@@ -133,6 +133,9 @@ func TestUsers(t *testing.T) {
 		}
 	}
 
+	b.must(d.SetKey(ctx, "dan", "dan", true)) // as 'cairn user enable' does
+	b.gets("dan", "GET photos", 200)
+
 	partial := exported()
 	delete(partial, "group_mappings")
 	if _, err := b.Users(ctx, b.old("MinIO", map[string]string{"/minio/admin/v3/export-iam": zipped(partial)}).Link, true); err == nil {
@@ -226,7 +229,7 @@ func TestBucket(t *testing.T) {
 	}
 	old.failsAtEachStep(t, func() ([]carry.Item, error) { return b.Bucket(ctx, old.Link, "photos", true) })
 	expect(b.Bucket(ctx, old.Link, "photos", true))
-	for query, part := range map[string]string{"versioning": "Enabled", "object-lock": "GOVERNANCE", "encryption": "aws:kms", "tagging": "b c", "policy": "pub*", "acl": "AllUsers", "cors": "GET"} {
+	for query, part := range map[string]string{"versioning": "Enabled", "object-lock": "GOVERNANCE", "encryption": "AES256", "tagging": "b c", "policy": "pub*", "acl": "AllUsers", "cors": "GET"} {
 		b.gets(ownRoot, "GET photos?"+query+"=", 200, part)
 	}
 	b.gets(ownRoot, "GET photos?lifecycle=", 404)

@@ -67,7 +67,7 @@ func readCeph(ctx context.Context, link *site.Link) (*accounts, error) {
 		case refused != "":
 			a.skip(kindUser, uid, refused)
 		case strings.Contains(uid, "$") || u.Account != "":
-			a.skip(kindUser, uid, "it belongs to a tenant or an account: create it with 'cairn user add'")
+			a.skip(kindUser, uid, "it belongs to a tenant or an account: "+addByHand)
 		default:
 			u.convert(a, uid, buckets)
 		}
@@ -88,7 +88,7 @@ func (u *cephUser) convert(a *accounts, uid string, buckets []string) {
 	a.groups = append(a.groups, miniopolicy.Group{Name: name, Policies: []string{name}})
 	for _, k := range u.Keys {
 		if k.User != uid {
-			a.skip(kindUser, k.AccessKey, fmt.Sprintf("it belongs to the subuser %s: create a user with 'cairn user add'", k.User))
+			a.skip(kindUser, k.AccessKey, fmt.Sprintf("it belongs to the subuser %s: %s", k.User, addByHand))
 			continue
 		}
 		a.users = append(a.users, miniopolicy.User{Name: k.AccessKey, Secret: k.SecretKey, Disabled: disabled || k.Active != nil && !*k.Active, Groups: []string{name}})

@@ -174,7 +174,7 @@ func TestMinIO(t *testing.T) {
 		b.must(err)
 		items = append(items, more...)
 	}
-	b.lists("policy diagnostics: changed", "bucket policy photos: changed: anonymous", "encryption other: changed", "quota other: skipped")(
+	b.lists("policy diagnostics: changed", "policy writeonly: changed: PutObjectTagging", "policy onlyPutObject: changed", "bucket policy photos: changed: anonymous", "encryption other: changed", "quota other: skipped")(
 		slices.DeleteFunc(items, func(it carry.Item) bool { return it.Outcome == carry.Imported }), nil)
 	b.gets(ownRoot, "GET locked?object-lock=", 200, "GOVERNANCE")
 
@@ -211,5 +211,13 @@ func TestMinIO(t *testing.T) {
 
 // stricter returns the requests that only MinIO allows, by key.
 func stricter() map[string][]string {
-	return map[string][]string{}
+	return map[string][]string{
+		// cairn requires s3:PutObjectTagging for an upload with tags.
+		"writeonly": {"PUT photos/tagged"}, "onlyPutObject": {"PUT photos/tagged"}, "noPutObjectTagging": {"PUT photos/tagged"},
+		// MinIO ignores the Deny, or accepts another action instead.
+		"noGetObjectVersionTagging": {"GET photos/k?tagging=&versionId=V"}, "noPutObjectVersionTagging": {"PUT photos/k?tagging=&versionId=V"}, "noListAllMyBuckets": {"GET "},
+		"noListBucket": {"GET photos?versions=", "HEAD photos"}, "noListBucketVersions": {"GET photos?versions="},
+		// ACLs have no effect in MinIO.
+		"bucket": {"GET photos/k?acl="}, "onlyPutBucketPolicy": {"PUT photos?acl="},
+	}
 }

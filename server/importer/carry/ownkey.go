@@ -9,6 +9,8 @@ import (
 	"cairn/server/site"
 )
 
+const addByHand = "add each key with 'cairn user add NAME --bucket BUCKET --read-write --access-key KEY --secret-key-file FILE'"
+
 // readOwnKey returns the only identity that a store without an export reveals: the key of the import. Its permissions
 // are unknown, so it gets the buckets that it can list, and no administration.
 func readOwnKey(ctx context.Context, link *site.Link, product string) (*accounts, error) {
@@ -25,7 +27,7 @@ func readOwnKey(ctx context.Context, link *site.Link, product string) (*accounts
 		where = "the old store does not export its users"
 	}
 	a, key := newAccounts(), link.Site.AccessKey
-	a.skip(kindUsers, "others", where+": create users with 'cairn user add', and give their keys to the clients")
+	a.skip(kindUsers, "others", where+": "+addByHand)
 	name := "imported-" + key
 	a.policies[name] = bucketsPolicy(list.Names, "s3:*")
 	a.remarks[key] = []string{"its permissions in the old store are unknown: in cairn, it has full access to the buckets that it can list there"}

@@ -70,12 +70,11 @@ func objectLock(_ context.Context, doc []byte) (c change, _ error) {
 func encryption(_ context.Context, doc []byte) (c change, _ error) {
 	root := parse(doc)
 	by := root.find("Rule", "ApplyServerSideEncryptionByDefault")
-	if key := by.text("KMSMasterKeyID"); by.remove("KMSMasterKeyID") && key != "" {
-		c.differences = append(c.differences, "new objects are encrypted with cairn's key alias/aws/s3 instead of "+key+
-			": clients that name a key need one in cairn, and the permissions kms:GenerateDataKey and kms:Decrypt")
-	}
-	if by.text("SSEAlgorithm") == "aws:kms:dsse" {
-		by.find("SSEAlgorithm").Text, c.differences = "aws:kms", append(c.differences, "cairn encrypts once, not in two layers")
+	if strings.HasPrefix(by.text("SSEAlgorithm"), "aws:kms") { // its key is not in cairn, and imported users have no kms: permissions
+		c.differences = append(c.differences, "new objects get SSE-S3 instead of SSE-KMS with the key "+cmp.Or(by.text("KMSMasterKeyID"), "aws/s3")+
+			". Clients that request SSE-KMS need a key in cairn, and the permissions kms:GenerateDataKey and kms:Decrypt")
+		by.Children = []*element{newElement("SSEAlgorithm", "AES256")}
+		root.find("Rule").remove("BucketKeyEnabled")
 	}
 	c.doc = root.encode()
 	c.present = func(own *element) (there, same bool) { // SSE-S3 can be the default of new buckets
@@ -151,7 +150,7 @@ func (b *bucket) notifications(ctx context.Context, doc []byte) (c change, err e
 		case err != nil:
 			return c, err
 		case !has:
-			c.differences = append(c.differences, fmt.Sprintf("the rule for %s is left out, because cairn has no event target %s: add it with 'cairn events target add'", arn, target))
+			c.differences = append(c.differences, fmt.Sprintf("the rule for %s is left out, because cairn has no event target %s: add it with 'cairn events target add NAME KIND'", arn, target))
 			continue
 		}
 		next := newElement("QueueConfiguration", "", newElement("Queue", "arn:aws:sqs:us-east-1:"+policy.AccountNumber(b.cfg.Account)+":"+target))

@@ -143,7 +143,9 @@ func (p *people) policy(ctx context.Context, name string) (r result, err error) 
 	if err != nil {
 		return r, err
 	}
-	r.differences = t.Notes
+	if r.differences = t.Notes; t.PutsWithoutTags {
+		r.differences = append(r.differences, "uploads with tags also need s3:PutObjectTagging in cairn")
+	}
 	switch own, err := p.m.Policy(ctx, name); {
 	case err != nil && !errs.Is(err, errs.NotFound):
 		return r, err
