@@ -49,11 +49,16 @@ func (s *Server) AddUser(ctx context.Context, u *admin.UserSpec) (k admin.UserKe
 	}
 	policy := iam.BucketAccess(u.Bucket, u.Prefix, u.Write)
 	err = d.PutInline(ctx, iam.KindUser, u.Name, "bucket-"+u.Bucket, policy)
-	if err == nil {
+	switch {
+	case err != nil:
+	case u.AccessKey == "" && u.SecretKey == "":
 		k, err = s.newUserKey(ctx, d, u.Name)
+	default:
+		k = admin.UserKey{User: u.Name, AccessKey: u.AccessKey, SecretKey: u.SecretKey, Endpoint: s.url(), Region: s.cfg.Region}
+		err = d.PutKey(ctx, u.Name, iam.ChosenKey{ID: u.AccessKey, Secret: u.SecretKey})
 	}
 	if err != nil {
-		return k, errors.Join(err, d.Erase(context.WithoutCancel(ctx), u.Name))
+		return admin.UserKey{}, errors.Join(err, d.Erase(context.WithoutCancel(ctx), u.Name))
 	}
 	k.Policy = policy
 	return k, nil
@@ -100,11 +105,31 @@ func (s *Server) findUser(ctx context.Context, name string, actions ...string) (
 		for _, doc := range e.Inline {
 			u.Policies[doc.Name] = doc.Text
 		}
+		if e.Service != nil {
+			if u.Parent, err = parentName(ctx, in, e.Service.Parent, names[i]); err != nil {
+				return nil, nil, err
+			}
+			u.Limit = e.Service.Limit
+		}
 	}
 	if d == nil {
 		return nil, nil, errs.New(errs.NotFound, "", name, "there is no such user: 'cairn user list' shows all")
 	}
 	return d, u, nil
+}
+
+// parentName returns the name of a service account's parent, or its ID if it was deleted.
+func parentName(ctx context.Context, d *iam.Directory, id, account string) (string, error) {
+	if id == d.Number() {
+		return account, nil
+	}
+	e, err := d.ByID(ctx, id)
+	if errs.Is(err, errs.NotFound) {
+		return id, nil
+	} else if err != nil {
+		return "", err
+	}
+	return e.Name, nil
 }
 
 // User implements admin.Backend. It reveals no secret, so that cairn:GetUsers is enough.
@@ -130,7 +155,7 @@ func keysOf(ctx context.Context, d *iam.Directory, user string) (out []admin.Use
 		return nil, err
 	}
 	for _, k := range keys {
-		state := admin.UserKeyState{AccessKey: k.ID, Enabled: !k.Inactive, Created: k.Created}
+		state := admin.UserKeyState{AccessKey: k.ID, Enabled: !k.Inactive, Created: k.Created, Expires: k.Expires}
 		_, use, err := d.LastUse(ctx, k.ID)
 		if err != nil && !errs.Is(err, errs.NotFound) { // it may have been deleted in the meantime
 			return nil, err

@@ -17,6 +17,9 @@ type UserSpec struct {
 	Bucket string `json:"bucket"`
 	Prefix string `json:"prefix,omitempty"` // of the keys that the user is allowed to use; empty: all
 	Write  bool   `json:"write,omitempty"`  // the user may also write; otherwise only read
+	// AccessKey and SecretKey are the user's keys; empty: they are generated.
+	AccessKey string `json:"access_key,omitempty"`
+	SecretKey string `json:"secret_key,omitempty"`
 }
 
 // UserKey is a new key of a user. Its secret is shown only once.
@@ -45,6 +48,8 @@ type User struct {
 	Groups   []string          `json:"groups,omitempty"`
 	Attached []string          `json:"attached,omitempty"` // ARNs of managed policies
 	Policies map[string]string `json:"policies,omitempty"` // inline policies, by name
+	Parent   string            `json:"parent,omitempty"`   // of a service account: the user whose permissions it has
+	Limit    string            `json:"limit,omitempty"`    // of a service account: the policy that limits them
 }
 
 // UserKeyState describes a key of a user.
@@ -53,6 +58,7 @@ type UserKeyState struct {
 	Enabled   bool       `json:"enabled"`
 	Created   time.Time  `json:"created"`
 	Used      *time.Time `json:"used,omitempty"` // last use, to an hour
+	Expires   time.Time  `json:"expires,omitzero"`
 }
 
 // UserLine is one line of the response to /v1/users. Exactly one field is set: End or Error in the last line.

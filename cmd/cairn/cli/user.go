@@ -35,13 +35,15 @@ func (userCmd) Help() string {
 }
 
 type userAddCmd struct {
-	Flags     adminFlags `embed:""`
-	Name      string     `arg:"" name:"name" help:"The user's name: letters, digits and +=,.@_- ."`
-	Bucket    string     `name:"bucket" required:"" placeholder:"BUCKET" help:"The bucket that the user is allowed to use."`
-	Prefix    string     `name:"prefix" placeholder:"PREFIX" help:"Allow only object keys with this prefix, such as logs/ ."`
-	ReadOnly  bool       `name:"read-only" xor:"access" required:"" help:"Allow the user to list and read."`
-	ReadWrite bool       `name:"read-write" xor:"access" required:"" help:"Allow the user to list, read, write and delete."`
-	JSON      bool       `name:"json" help:"Print JSON, for programs."`
+	Flags      adminFlags `embed:""`
+	Name       string     `arg:"" name:"name" help:"The user's name: letters, digits and +=,.@_- ."`
+	Bucket     string     `name:"bucket" required:"" placeholder:"BUCKET" help:"The bucket that the user is allowed to use."`
+	Prefix     string     `name:"prefix" placeholder:"PREFIX" help:"Allow only object keys with this prefix, such as logs/ ."`
+	ReadOnly   bool       `name:"read-only" xor:"access" required:"" help:"Allow the user to list and read."`
+	ReadWrite  bool       `name:"read-write" xor:"access" required:"" help:"Allow the user to list, read, write and delete."`
+	AccessKey  string     `name:"access-key" and:"key" placeholder:"KEY" help:"Use this access key, which clients have from another store. By default, cairn generates one."`
+	SecretFile string     `name:"secret-key-file" and:"key" placeholder:"FILE" help:"A text file with the secret key for --access-key, or - for the standard input."`
+	JSON       bool       `name:"json" help:"Print JSON, for programs."`
 }
 
 // Help is shown under the usage line.
@@ -56,11 +58,19 @@ If the bucket has versioning, the user cannot delete old versions: you can resto
 
 // Run is called by kong.
 func (a *userAddCmd) Run(ctx context.Context, d Deps) error {
+	spec := &admin.UserSpec{Name: a.Name, Bucket: a.Bucket, Prefix: a.Prefix, Write: a.ReadWrite}
+	if a.AccessKey != "" || a.SecretFile != "" {
+		keys, err := (&siteAddCmd{AccessKey: a.AccessKey, SecretFile: a.SecretFile}).spec()
+		if err != nil {
+			return usage(err)
+		}
+		spec.AccessKey, spec.SecretKey = keys.AccessKey, keys.SecretKey
+	}
 	client, err := a.Flags.client(d)
 	if err != nil {
 		return err
 	}
-	k, err := client.AddUser(ctx, &admin.UserSpec{Name: a.Name, Bucket: a.Bucket, Prefix: a.Prefix, Write: a.ReadWrite})
+	k, err := client.AddUser(ctx, spec)
 	if err != nil {
 		return explainUser(client, err)
 	}
@@ -178,6 +188,15 @@ func (s *userShowCmd) Run(ctx context.Context, d Deps) error {
 	fmt.Fprintf(d.Stdout, "%s of account %s, created %s\n%s\n\n", u.Name, u.Account, u.Created.UTC().Format(time.RFC3339), u.ARN)
 	for _, k := range u.Keys {
 		fmt.Fprintf(d.Stdout, "key       %s  %s, last used: %s\n", k.AccessKey, enabled(&k), used(&k))
+		if !k.Expires.IsZero() {
+			fmt.Fprintf(d.Stdout, "          valid until %s\n", k.Expires.UTC().Format(time.RFC3339))
+		}
+	}
+	if u.Parent != "" {
+		fmt.Fprintf(d.Stdout, "service account with the permissions of %s\n", u.Parent)
+	}
+	if u.Limit != "" {
+		fmt.Fprintf(d.Stdout, "limit     %s\n", u.Limit)
 	}
 	for _, g := range u.Groups {
 		fmt.Fprintf(d.Stdout, "group     %s\n", g)
