@@ -75,10 +75,11 @@ func (g guard) Allow(ctx context.Context, c admin.Caller) (name string, err erro
 }
 
 // revealsAll reports whether an action reveals the keys of all users, or the key that encrypts them: a join token for a
-// new node, a copy of the metadata, the encryption keys, or a site to which the store replicates.
+// new node, a copy of the metadata, the encryption keys, or a site to which the store replicates. An import
+// can bring an administrator.
 func revealsAll(action string) bool {
 	switch action {
-	case "cairn:CreateJoinToken", "cairn:BackupMetadata", "cairn:ExportKeys", "cairn:ChangeSites":
+	case "cairn:CreateJoinToken", "cairn:BackupMetadata", "cairn:ExportKeys", "cairn:ChangeSites", "cairn:Import":
 		return true
 	}
 	return false

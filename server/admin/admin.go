@@ -47,6 +47,10 @@
 //	GET  /v1/homes?bucket=b  JSON of status.Homes
 //	POST /v1/failover?action=move&bucket=b&site=east&wait=1m  changes homes (status.Failover); JSON of status.FailoverPlan. GET only plans
 //	POST /v1/mirror?action=mirror&site=east&versioning=false  the same for the actions mirror and stop
+//	GET  /v1/import     JSON of importer.Status; /v1/import/report: of importer.Report
+//	POST /v1/import/plan  what an import would do; the body is JSON (importer.Options); lines of JSON (PlanLine)
+//	POST /v1/import/start  starts it, with the same body; switched and cancel have none
+//	POST /v1/import/finish?remove-deleted=false&accept-problems=false  begins to finish it
 //	GET  /v1/users      every user; lines of JSON (UserLine)
 //	POST /v1/users      creates a user for one bucket; the body is JSON (UserSpec), the response UserKey
 //	GET  /v1/users/NAME  JSON (User); DELETE removes it, or with key=K one of its keys
@@ -82,6 +86,7 @@ import (
 	"sync"
 	"time"
 
+	"cairn/server/importer"
 	"cairn/server/status"
 )
 
@@ -98,11 +103,12 @@ type TokenAnswer struct {
 
 // Config is everything that the API needs in addition to the Backend.
 type Config struct {
-	AccessKey string       // of root
-	SecretKey string       // of root; must not be empty
-	Metrics   http.Handler // serves /metrics; nil serves none
-	Guard     Guard        // authorizes callers other than root; nil rejects them all
-	Logger    *slog.Logger // nil logs nothing
+	AccessKey string              // of root
+	SecretKey string              // of root; must not be empty
+	Metrics   http.Handler        // serves /metrics; nil serves none
+	Guard     Guard               // authorizes callers other than root; nil rejects them all
+	Imports   importer.Operations // nil: their routes respond with 501
+	Logger    *slog.Logger        // nil logs nothing
 }
 
 // Line is one line of the response to /v1/verify. Exactly one field is set.
@@ -150,6 +156,7 @@ func New(b Backend, cfg Config) http.Handler {
 	h.handleKeys(mux)
 	h.handleReplication(mux)
 	h.handleFailover(mux)
+	h.handleImport(mux)
 	mux.HandleFunc("GET /debug/pprof/", h.may("cairn:Profile", pprof.Index))
 	mux.HandleFunc("GET /debug/pprof/cmdline", h.may("cairn:Profile", pprof.Cmdline))
 	mux.HandleFunc("GET /debug/pprof/profile", h.may("cairn:Profile", pprof.Profile))

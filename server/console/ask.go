@@ -118,7 +118,7 @@ func (c *console) admin(w http.ResponseWriter, r *http.Request, p *Person) {
 	}
 	to.SetBasicAuth(p.Keys.AccessKey, p.Keys.SecretKey)
 	to.Header.Set("X-Amz-Security-Token", p.Keys.Token)
-	c.cfg.Admin.ServeHTTP(&answerOnly{ResponseWriter: w}, to)
+	c.cfg.Admin.ServeHTTP(&answerOnly{ResponseWriter: w, none: r.Header.Get(noneHeader) != ""}, to)
 }
 
 // noneHeader requests a 204 with the same header instead of a 404 or 501. A bucket without a website is no error, but

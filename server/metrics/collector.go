@@ -35,6 +35,7 @@ type statusCollector struct {
 	certificates                            *prometheus.Desc
 	audit                                   auditDescs
 	replication                             replicationDescs
+	imports                                 importDescs
 }
 
 func newStatusCollector(look func(context.Context) (status.Status, error)) *statusCollector {
@@ -81,6 +82,7 @@ func newStatusCollector(look func(context.Context) (status.Status, error)) *stat
 		moves:        newMoveDescs(d),
 		audit:        newAuditDescs(d),
 		replication:  newReplicationDescs(d),
+		imports:      newImportDescs(d),
 	}
 }
 
@@ -111,6 +113,7 @@ func (c *statusCollector) Collect(ch chan<- prometheus.Metric) {
 	c.events.collect(ch, s.Events)
 	c.audit.collect(ch, s.Audit)
 	c.replication.collect(ch, &s)
+	c.imports.collect(ch, s.Import)
 	for _, d := range s.Drives {
 		node := nodeLabel(&d)
 		if d.State != status.Unknown && d.State != status.Joining {

@@ -54,7 +54,7 @@ func known(t *testing.T) map[string][]string {
 	t.Helper()
 	var s status.Status
 	full(reflect.ValueOf(&s).Elem())
-	s.Usage.Partial, s.Drives[0].Unknown, s.ReplicationOutdated = false, false, false
+	s.Usage.Partial, s.Drives[0].Unknown, s.ReplicationOutdated, s.Import.Outdated = false, false, false, false
 	m := New(func(context.Context) (status.Status, error) { return s, nil })
 	m.WatchReplicatedBuckets(1)
 	m.Request("GetObject", 200, 1, 1, time.Second)

@@ -66,6 +66,7 @@ func (s *Status) printSummary(w io.Writer, now time.Time) {
 	s.moving(line)
 	s.encrypting(line)
 	s.replicating(line)
+	s.importing(line)
 	if s.Format.Store < s.Format.Newest {
 		line("format", "%d; the upgrade to format %d is not finalized: %s", s.Format.Store, s.Format.Newest, cmp.Or(s.Format.Waits, "finalizing now"))
 	}

@@ -48,6 +48,7 @@ type Status struct {
 
 	Replication         []Replication `json:"replication,omitempty"`          // of the whole store, each with only its first failure
 	ReplicationOutdated bool          `json:"replication_outdated,omitempty"` // some queues cannot be read now: Replication is the last known state
+	Import              *Import       `json:"import,omitempty"`               // nil: none is running
 	Failover            *Homes        `json:"failover,omitempty"`             // the role of the store, and only the homes that are moving
 
 	Conditions []Condition `json:"conditions,omitempty"` // all current problems, the most severe first; the warnings contain those that the summary does not show

@@ -84,13 +84,14 @@ func untold() map[string]string {
 		"the version was deleted here: delete it at the destination": "TestSiteCommands follows it",
 		"If that site is lost, run":                                  sites, "on the site that is to be its home": sites, "'cairn replication home %s'": sites, "'cairn replication mirror --stop'": sites, "'cairn replication failover --cancel'": sites,
 		"does not replicate, because it has no versioning": sites, "or merge both by repeating": sites,
+		"run 'cairn user enable ":                  "TestUsers in server/importer/carry enables such a user",
 		"that 'cairn credentials' shows there":     "the command changes nothing",
 		"is being replaced already, and waits for": "the command is that of the state 'node away while the authority is replaced'",
 	}
 }
 
 // shows matches commands that change nothing. TestAnswers and TestSiteCommands run them.
-var shows = regexp.MustCompile(`^cairn (status|alarms|verify|usage|health|try)( --all)?$|^cairn (events|audit|encrypt|salvage) (status|list|find|tail)|^cairn events target (list|kinds)|^cairn (keys|user) (list|show)|^cairn (site (list|test)|replication (status|verify))\b|--help$`)
+var shows = regexp.MustCompile(`^cairn (status|alarms|verify|usage|health|try)( --all)?$|^cairn (events|audit|encrypt|salvage) (status|list|find|tail)|^cairn events target (list|kinds)|^cairn (keys|user) (list|show)|^cairn (site (list|test)|replication (status|verify)|import (status|report))\b|--help$`)
 
 // placeholder matches a part of a command that the reader must replace.
 var placeholder = regexp.MustCompile(`\b[A-Z]{3,}\b`)

@@ -1,6 +1,6 @@
 // Package cli is the commands of the cairn binary: server, status, verify, cluster, drive, recover, user, keys,
-// lifecycle, usage, inventory, backup, restore, salvage, events, site, replication, audit, alarms, credentials, dev,
-// health, help, version.
+// lifecycle, usage, inventory, backup, restore, salvage, events, site, replication, import, audit, alarms, credentials,
+// dev, health, help, version.
 package cli
 
 import (
@@ -78,6 +78,7 @@ type commands struct {
 	Events      eventsCmd      `cmd:"" help:"Manage event targets; read and replay events."`
 	Site        siteCmd        `cmd:"" help:"Register other stores as destinations of replication."`
 	Replication replicationCmd `cmd:"" help:"Replicate buckets to other sites; show the lag; compare sites."`
+	Import      importCmd      `cmd:"" help:"Migrate from MinIO or another S3 store without downtime."`
 	Audit       auditCmd       `cmd:"" help:"Record all requests and search the audit trail."`
 	Alarms      alarmsCmd      `cmd:"" help:"Show and acknowledge alarms; choose who is notified."`
 	Auth        authCmd        `cmd:"" help:"Explain why a request is allowed or denied."`

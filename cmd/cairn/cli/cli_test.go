@@ -14,6 +14,7 @@ import (
 
 	"cairn/server/admin"
 	"cairn/server/config"
+	"cairn/server/importer"
 	"cairn/server/status"
 	"cairn/test/ports"
 )
@@ -63,7 +64,11 @@ func runningAs(t *testing.T, b admin.Backend) (dir, addr string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s := httptest.NewServer(admin.New(b, admin.Config{AccessKey: keys.AccessKey, SecretKey: keys.SecretKey}))
+	cfg := admin.Config{AccessKey: keys.AccessKey, SecretKey: keys.SecretKey}
+	if with, has := b.(interface{ imports() importer.Operations }); has {
+		cfg.Imports = with.imports()
+	}
+	s := httptest.NewServer(admin.New(b, cfg))
 	t.Cleanup(s.Close)
 	return dir, strings.TrimPrefix(s.URL, "http://")
 }

@@ -50,6 +50,7 @@ func TestConfirm(t *testing.T) {
 		"salvage release": {"salvage release"}, "user remove": {"user remove ann", "user remove ann --key OLDKEY"}, "keys delete": {"keys delete payments"}, "keys service remove": {"keys service remove vault"},
 		"site add": {"site add east --endpoint https://east.example.com --access-key KEY --secret-key-file " + secretFile(t, "secret") + " --replace"}, "site remove": {"site remove east"},
 		"replication home": {"replication home b --here", "replication home b --none"}, "replication failover": {"replication failover b --to east", "replication failover --force"},
+		"import finish": {"import finish --no-wait"}, "import cancel": {"import cancel --no-wait"},
 		"replication mirror": {"replication mirror east", "replication mirror --stop"},
 		"events target add":  {"events target add ops log --replace"}, "events target remove": {"events target remove ops", "events target remove ops --force"}, "alarms tell": {"alarms tell", "alarms tell --room-days 5"},
 	}

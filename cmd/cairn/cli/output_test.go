@@ -153,7 +153,9 @@ func TestFullDisk(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer full.Close()
+	old := []string{"--endpoint", "https://x.example.com", "--access-key", "KEY", "--secret-key-file", secretFile(t, "secret")}
 	arguments := map[string][]string{ // by command; those without need none
+		"import plan": old, "import start": old, "import status": {}, "import switched": {}, "import finish": {}, "import report": {}, "import cancel": {},
 		"server": nil, "status": {}, "verify": {}, "cluster token": {}, "cluster split": {"2"}, "cluster leave": {"n2"}, "cluster finalize": {}, "cluster rotate-ca": {}, "recover": {}, "cluster pause": {}, "cluster resume": {}, "drive replace": {"n1:/mnt"}, "drive retire": {"n1:/mnt"},
 		"encrypt start": {"--bucket", "b"}, "encrypt stop": {"--all"}, "encrypt status": {},
 		"site add":  {"x", "--endpoint", "https://x.example.com", "--access-key", "KEY", "--secret-key-file", secretFile(t, "secret")},

@@ -15,6 +15,7 @@ const pages = {
   alarms: ['Alarms', 'alarm', () => import('./alarms.js'), 'cairn:GetAlarms'],
   events: ['Events', 'events', () => import('./events.js'), 'cairn:GetEvents'],
   replication: ['Replication', 'copy', () => import('./replication.js'), 'cairn:GetReplication'],
+  import: ['Import', 'download', () => import('./import.js'), 'cairn:GetImport'],
   users: ['Users', 'users', () => import('./users.js'), 'cairn:GetUsers'],
   b: ['', '', () => import('./objects.js')],
   settings: ['', '', () => import('./settings.js')],

@@ -1,0 +1,395 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"slices"
+	"time"
+
+	"cairn/server/admin"
+	"cairn/server/importer"
+	"cairn/server/site"
+)
+
+type importCmd struct {
+	Plan     importPlanCmd     `cmd:"" help:"Count what an import would bring, and list what it cannot."`
+	Start    importStartCmd    `cmd:"" help:"Import users, buckets and objects from another S3 store."`
+	Status   importStatusCmd   `cmd:"" help:"Show the progress of the import."`
+	Switched importSwitchedCmd `cmd:"" help:"Declare that no client writes to the old store any more."`
+	Finish   importFinishCmd   `cmd:"" help:"Copy the rest, compare both stores, and end the import."`
+	Report   importReportCmd   `cmd:"" help:"Show how the imported objects were verified."`
+	Cancel   importCancelCmd   `cmd:"" help:"End the import without copying the rest."`
+}
+
+// oldStoreFlags describe an import.
+type oldStoreFlags struct {
+	Endpoint    string   `name:"endpoint" required:"" placeholder:"URL" help:"The old store's S3 address, such as https://minio.example.com:9000."`
+	AccessKey   string   `name:"access-key" required:"" placeholder:"KEY" help:"The old store's root access key."`
+	SecretFile  string   `name:"secret-key-file" required:"" placeholder:"FILE" help:"A text file with its secret key, or - for the standard input."`
+	Buckets     []string `name:"bucket" placeholder:"BUCKET" help:"Import only this bucket. Can be repeated. By default, all buckets."`
+	NoUsers     bool     `name:"no-users" help:"Do not import users, groups, policies and access keys."`
+	NoWriteBack bool     `name:"no-write-back" help:"Do not send new writes to the old store. If you go back to it, they are missing there."`
+	CA          string   `name:"ca" placeholder:"FILE" help:"The certificate (PEM) of the authority that signed the old store's certificate. By default, the system's authorities."`
+	Region      string   `name:"region" placeholder:"REGION" help:"The old store's region (default us-east-1)."`
+	NoTLS       bool     `name:"no-tls" help:"Allow an http:// endpoint. Anyone on the network can then read the objects and the users' secret keys."`
+	VirtualHost bool     `name:"virtual-host" help:"Put the bucket into the host name instead of the path."`
+	Limit       string   `name:"limit" placeholder:"RATE" help:"The most bandwidth that the import uses, such as 100MB/s. By default, there is no limit."`
+}
+
+func (f *oldStoreFlags) options() (*importer.Options, error) {
+	spec, err := (&siteAddCmd{AccessKey: f.AccessKey, SecretFile: f.SecretFile, CA: f.CA, Limit: f.Limit}).spec()
+	if err != nil {
+		return nil, usage(err)
+	}
+	return &importer.Options{
+		Site:      site.Site{Endpoint: f.Endpoint, Region: f.Region, AccessKey: spec.AccessKey, CA: spec.CA, Plaintext: f.NoTLS, VirtualHost: f.VirtualHost, BytesPerSecond: spec.BytesPerSecond},
+		SecretKey: spec.SecretKey, Buckets: f.Buckets, NoUsers: f.NoUsers, NoWriteBack: f.NoWriteBack,
+	}, nil
+}
+
+// explainImport is explainEvents, but options that the server rejects are an error of usage.
+func explainImport(c *admin.Client, err error) error {
+	if refused, is := errors.AsType[*admin.RefusedError](err); is && refused.Status == http.StatusBadRequest {
+		return usage(errors.New(refused.Text))
+	}
+	return explainEvents(c, err)
+}
+
+func problemsCode(p *importer.Problems) error {
+	if len(p.ByKind) == 0 {
+		return nil
+	}
+	return &codedError{code: ExitProblems}
+}
+
+type importPlanCmd struct {
+	Flags adminFlags    `embed:""`
+	Old   oldStoreFlags `embed:""`
+	JSON  bool          `name:"json" help:"Print JSON, for programs."`
+}
+
+// Help is shown under the usage line.
+func (importPlanCmd) Help() string {
+	return `The server lists all objects, users and bucket settings of the old store. It changes neither store.
+
+  cairn import plan --endpoint https://minio.example.com:9000 --access-key KEY --secret-key-file minio.secret
+
+The exit code is 3 if some buckets or objects cannot be imported.`
+}
+
+// Run is called by kong.
+func (p *importPlanCmd) Run(ctx context.Context, d Deps) error {
+	o, err := p.Old.options()
+	if err != nil {
+		return err
+	}
+	client, err := p.Flags.client(d)
+	if err != nil {
+		return err
+	}
+	shown := time.Now()
+	plan, err := client.PlanImport(ctx, o, func(c importer.Count) {
+		if time.Since(shown) >= progressEvery {
+			shown = time.Now()
+			fmt.Fprintf(d.Stderr, "listing the old store: %s so far\n", versions(c))
+		}
+	})
+	if err != nil {
+		return explainImport(client, err)
+	}
+	if p.JSON {
+		err = printJSON(d.Stdout, plan)
+	} else {
+		printImportPlan(d.Stdout, plan)
+	}
+	return cmp.Or(err, problemsCode(&plan.Problems))
+}
+
+// importWait are the flags of commands that wait for the server.
+type importWait struct {
+	Timeout time.Duration `name:"timeout" placeholder:"DURATION" help:"Stop waiting after this time, and fail. The import continues. By default, there is no limit."`
+	JSON    bool          `name:"json" help:"Print JSON, for programs."`
+}
+
+// client returns the client for a command, after it has checked the flags.
+func (w *importWait) client(d Deps, f *adminFlags, waits bool) (*admin.Client, error) {
+	if w.Timeout < 0 || w.Timeout > 0 && !waits {
+		return nil, usage(errors.New("--timeout needs a duration like 10m, and a command that waits"))
+	}
+	return f.client(d)
+}
+
+// serverAwayMax is how long a command that waits tolerates a server that does not respond, for example while it
+// restarts.
+const serverAwayMax = 2 * time.Minute
+
+// until returns the first status for which done returns true, and shows the progress meanwhile. If waits is false, it
+// returns the present status.
+func (w *importWait) until(ctx context.Context, d Deps, client *admin.Client, waits bool, done func(*importer.Status) bool) (*importer.Status, error) {
+	began := time.Now()
+	var seen time.Time // of the last response
+	for pause, shown := waitPauseMin, began; ; pause = min(2*pause, waitPauseMax) {
+		short, cancel := context.WithTimeout(ctx, statusTimeout)
+		s, err := client.ImportStatus(short)
+		cancel()
+		refused, _ := errors.AsType[*admin.RefusedError](err)
+		progress := "the server does not respond"
+		switch {
+		case err == nil && (!waits || done(s)):
+			return s, nil
+		case err == nil:
+			seen, progress = time.Now(), importProgress(s)
+		case time.Since(seen) > serverAwayMax || refused != nil && refused.Status != http.StatusServiceUnavailable:
+			return nil, explainImport(client, err)
+		}
+		if w.Timeout > 0 && time.Since(began) >= w.Timeout {
+			return nil, fmt.Errorf("stopped waiting after %s, but the import continues: %s", w.Timeout, progress)
+		}
+		if time.Since(shown) >= progressEvery {
+			shown = time.Now()
+			fmt.Fprintln(d.Stderr, progress)
+		}
+		select {
+		case <-time.After(pause):
+		case <-ctx.Done():
+			return nil, errors.New("stopped waiting, but the import continues: see 'cairn import status'")
+		}
+	}
+}
+
+func (w *importWait) print(d Deps, s *importer.Status) error {
+	if w.JSON {
+		return printJSON(d.Stdout, s)
+	}
+	printImportStatus(d.Stdout, s)
+	return nil
+}
+
+// interrupted returns an error if another operator has canceled the import.
+func interrupted(s *importer.Status) error {
+	if s.Phase == importer.Canceling || s.Phase == importer.Canceled {
+		return errors.New("the import was canceled")
+	}
+	return nil
+}
+
+type importStartCmd struct {
+	Flags  adminFlags    `embed:""`
+	Old    oldStoreFlags `embed:""`
+	NoWait bool          `name:"no-wait" help:"Return before clients can switch."`
+	Wait   importWait    `embed:""`
+}
+
+// Help is shown under the usage line.
+func (importStartCmd) Help() string {
+	return `Creates the users and buckets of the old store, and returns when clients can switch to cairn. cairn then copies the objects in the background, and reads those that it does not have yet from the old store. Until 'cairn import finish', new writes also go to the old store, so that you can go back. See docs/migration.md.
+
+  cairn import start --endpoint https://minio.example.com:9000 --access-key KEY --secret-key-file minio.secret
+
+Repeat the command to change the credentials, or to import new users.`
+}
+
+// Run is called by kong.
+func (c *importStartCmd) Run(ctx context.Context, d Deps) error {
+	o, err := c.Old.options()
+	if err != nil {
+		return err
+	}
+	client, err := c.Wait.client(d, &c.Flags, !c.NoWait)
+	if err != nil {
+		return err
+	}
+	if err := client.StartImport(ctx, o); err != nil {
+		return explainImport(client, err)
+	}
+	s, err := c.Wait.until(ctx, d, client, !c.NoWait, func(s *importer.Status) bool { return s.Phase != importer.Preparing })
+	if err != nil {
+		return err
+	}
+	return cmp.Or(c.Wait.print(d, s), interrupted(s))
+}
+
+type importStatusCmd struct {
+	Flags adminFlags `embed:""`
+	Until bool       `name:"wait" help:"Wait until everything that the old store has is copied, or has failed."`
+	Wait  importWait `embed:""`
+}
+
+// Help is shown under the usage line.
+func (importStatusCmd) Help() string {
+	return `Any node reports for the whole store. With --wait, the exit code is 3 if some versions could not be copied.`
+}
+
+// isCopied reports whether the import has nothing left that it can copy.
+func isCopied(s *importer.Status) bool {
+	listing := s.Phase == importer.Preparing || slices.ContainsFunc(s.Buckets, func(b importer.BucketStatus) bool { return !b.Indexed })
+	return !listing && s.Left.Versions <= s.Failed
+}
+
+// Run is called by kong.
+func (c *importStatusCmd) Run(ctx context.Context, d Deps) error {
+	client, err := c.Wait.client(d, &c.Flags, c.Until)
+	if err != nil {
+		return err
+	}
+	s, err := c.Wait.until(ctx, d, client, c.Until, func(s *importer.Status) bool { return s.Phase.Ended() || isCopied(s) })
+	if err != nil {
+		return err
+	}
+	switch err := c.Wait.print(d, s); {
+	case err != nil || !c.Until:
+		return err
+	case s.Failed > 0 && !s.Phase.Ended():
+		return &codedError{code: ExitProblems}
+	}
+	return interrupted(s)
+}
+
+type importSwitchedCmd struct {
+	Flags adminFlags `embed:""`
+}
+
+// Help is shown under the usage line.
+func (importSwitchedCmd) Help() string {
+	return `Until then, cairn checks the old store for changes before it responds to a request, which makes requests slower. Afterwards, cairn lists the old store once more and stops checking. Later changes there appear only in the report.`
+}
+
+// Run is called by kong.
+func (c *importSwitchedCmd) Run(ctx context.Context, d Deps) error {
+	client, err := c.Flags.client(d)
+	if err != nil {
+		return err
+	}
+	if err := client.ImportSwitched(ctx); err != nil {
+		return explainImport(client, err)
+	}
+	_, err = fmt.Fprintln(d.Stdout, "recorded that all clients have switched: when you no longer need to go back, run 'cairn import finish'")
+	return err
+}
+
+type importFinishCmd struct {
+	yesFlag        `embed:""`
+	Flags          adminFlags `embed:""`
+	RemoveDeleted  bool       `name:"remove-deleted" help:"Delete the copies of versions that were deleted in the old store after they were copied."`
+	AcceptProblems bool       `name:"accept-problems" help:"Finish in spite of problems. Versions that could not be copied disappear from cairn."`
+	NoWait         bool       `name:"no-wait" help:"Return immediately. 'cairn import status' shows the progress."`
+	Wait           importWait `embed:""`
+}
+
+// Help is shown under the usage line.
+func (importFinishCmd) Help() string {
+	return `Waits until everything is copied, compares both stores, and prints the report. Then cairn no longer uses the old store, and applies the imported lifecycle rules.
+
+If the comparison finds problems, the import continues as before, and the exit code is 3.`
+}
+
+func (c *importFinishCmd) removal() string {
+	text := "This ends the import. New writes no longer reach the old store, and the imported lifecycle rules begin to delete objects."
+	if c.RemoveDeleted {
+		text += " Versions that were deleted in the old store are permanently deleted in cairn."
+	}
+	if c.AcceptProblems {
+		text += " Versions that could not be copied disappear from cairn, and stay only in the old store."
+	}
+	return text
+}
+
+// Run is called by kong.
+func (c *importFinishCmd) Run(ctx context.Context, d Deps) error {
+	client, err := c.Wait.client(d, &c.Flags, !c.NoWait)
+	if err != nil {
+		return err
+	}
+	if err := client.FinishImport(ctx, importer.FinishOptions{RemoveDeleted: c.RemoveDeleted, AcceptProblems: c.AcceptProblems}); err != nil {
+		return explainImport(client, err)
+	}
+	s, err := c.Wait.until(ctx, d, client, !c.NoWait, func(s *importer.Status) bool { return s.Phase == importer.Blocked || s.Phase.Ended() })
+	if err != nil {
+		return err
+	}
+	if c.NoWait || s.Phase == importer.Canceled {
+		return cmp.Or(c.Wait.print(d, s), interrupted(s))
+	}
+	if _, err := showReport(ctx, d, client, c.Wait.JSON); err != nil {
+		return err
+	}
+	if s.Phase == importer.Blocked {
+		return &codedError{ExitProblems, errors.New("the import is not finished. " + adviceWhenBlocked)}
+	}
+	if !c.Wait.JSON {
+		_, err = fmt.Fprintln(d.Stdout, "\nThe import is finished. cairn no longer uses the old store.")
+	}
+	return err
+}
+
+func showReport(ctx context.Context, d Deps, client *admin.Client, asJSON bool) (*importer.Report, error) {
+	ctx, cancel := context.WithTimeout(ctx, statusTimeout)
+	defer cancel()
+	r, err := client.ImportReport(ctx)
+	switch {
+	case err != nil:
+		return nil, explainImport(client, err)
+	case asJSON:
+		return r, printJSON(d.Stdout, r)
+	}
+	printImportReport(d.Stdout, r)
+	return r, nil
+}
+
+type importReportCmd struct {
+	Flags adminFlags `embed:""`
+	JSON  bool       `name:"json" help:"Print JSON, for programs."`
+}
+
+// Help is shown under the usage line.
+func (importReportCmd) Help() string {
+	return `Prints the result of the last comparison, which 'cairn import finish' makes. The exit code is 3 if it lists problems.`
+}
+
+// Run is called by kong.
+func (c *importReportCmd) Run(ctx context.Context, d Deps) error {
+	client, err := c.Flags.client(d)
+	if err != nil {
+		return err
+	}
+	r, err := showReport(ctx, d, client, c.JSON)
+	if err != nil {
+		return err
+	}
+	return problemsCode(&r.Problems)
+}
+
+type importCancelCmd struct {
+	yesFlag `embed:""`
+	Flags   adminFlags `embed:""`
+	NoWait  bool       `name:"no-wait" help:"Return immediately. 'cairn import status' shows the progress."`
+	Wait    importWait `embed:""`
+}
+
+// Help is shown under the usage line.
+func (importCancelCmd) Help() string {
+	return `To go back to the old store, first point your clients at it, and wait until 'cairn import status' shows that it has all new writes.`
+}
+
+func (*importCancelCmd) removal() string {
+	return "This ends the import. Versions that were not copied yet disappear from cairn. Everything else stays in both stores."
+}
+
+// Run is called by kong.
+func (c *importCancelCmd) Run(ctx context.Context, d Deps) error {
+	client, err := c.Wait.client(d, &c.Flags, !c.NoWait)
+	if err != nil {
+		return err
+	}
+	if err := client.CancelImport(ctx); err != nil {
+		return explainImport(client, err)
+	}
+	s, err := c.Wait.until(ctx, d, client, !c.NoWait, func(s *importer.Status) bool { return s.Phase != importer.Canceling })
+	if err != nil {
+		return err
+	}
+	return c.Wait.print(d, s)
+}
