@@ -46,6 +46,9 @@ func TestChosenKeys(t *testing.T) {
 			t.Errorf("%s, console: %s", key, text)
 		}
 	}
+	l.iam("CreateUser", "UserName", "abc")
+	l.iam("CreateLoginProfile", "UserName", "abc", "Password", "a password, not a key")
+	l.signIn("abc", "a password, not a key")
 	for _, taken := range []string{"ROOTKEY", "ANNKEY", "abc", ""} {
 		if _, err := l.admin.AddUser(t.Context(), &admin.UserSpec{Name: "late", Bucket: "team", AccessKey: taken, SecretKey: "12345678"}); err == nil {
 			t.Fatalf("%q was accepted", taken)

@@ -28,17 +28,22 @@ var _ console.People = people{}
 // consoleSession is how long a user stays signed in. An account itself stays signed in for at most an hour.
 const consoleSession = 12 * time.Hour
 
-// userKeyPattern matches the access keys of users. Accounts in the configuration may have any access key.
+// userKeyPattern matches the access keys that cairn generates. Accounts and chosen keys can have any form.
 const userKeyPattern = `^AKIA[A-Z0-9]{16}$`
 
 // SignIn implements console.People.
 func (p people) SignIn(ctx context.Context, remote string, in console.SignIn) (t console.Ticket, err error) {
 	var who *policy.Identity
 	var by string
-	if _, _, known := p.finder.Account(in.Name); known || regexp.MustCompile(userKeyPattern).MatchString(in.Name) {
+	_, _, onlyKey := p.finder.Account(in.Name)
+	onlyKey = onlyKey || regexp.MustCompile(userKeyPattern).MatchString(in.Name)
+	_, noKey := p.identities.Credential(ctx, in.Name)
+	if onlyKey || noKey == nil {
 		who, err = p.finder.SignIn(ctx, in.Name, in.Secret, remote)
 		by = credentials.ByKey(in.Name, in.Secret)
-	} else {
+	}
+	// A chosen access key can also be the name of a user with a password.
+	if !onlyKey && (noKey != nil || errs.Is(err, errs.AccessDenied)) {
 		login := iam.Login{User: in.Name, Password: in.Secret, NewPassword: in.NewPassword, Remote: remote}
 		if account, user, of := strings.Cut(in.Name, "/"); of {
 			login.Account, login.User = account, user

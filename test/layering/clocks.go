@@ -85,6 +85,7 @@ func clockDecisions() map[string]string {
 		"s3api/minioapi.serverInfo": shown,
 		"s3api/sts.check":           received,
 		"s3api/credentials.holds":   expires,
+		"s3api/iam.Credential":      expires,
 		"s3api/iam.isFresh":         dated,
 		"s3api/kms.latest":          "the later time makes a deletion come later",
 		"server/console.keepTicket": expires,

@@ -99,7 +99,7 @@ func TestConfirm(t *testing.T) {
 				}
 				continue
 			}
-			released := !strings.HasPrefix(line, "site ") && !strings.HasPrefix(line, "replication ")
+			released := !strings.HasPrefix(line, "site ") && !strings.HasPrefix(line, "replication ") && !strings.HasPrefix(line, "import ")
 			if did, errOut := try(line, "", false); did != released || !strings.Contains(errOut, "This ") || !strings.Contains(errOut, "add --yes") {
 				t.Errorf("%s in a script: done %v\n%s", line, did, errOut)
 			}
