@@ -84,6 +84,10 @@ sites: ## replication: two clusters with a bad link and killed leaders, random h
 	$(GO) test -count=1 -run '^TestSitesConverge$$' ./cluster/rangestate -meshes 200
 	test/sites/rules.sh
 
+.PHONY: safeguards
+safeguards: ## each safeguard against data loss removed in turn: its test must fail (CI only checks that the script fits the code)
+	test/safeguards.sh
+
 .PHONY: upgrade
 upgrade: ## from the released binary to this one and back, with traffic; what the released one offers is still there
 	$(GO) test -tags e2e -count=1 -timeout 10m -v -run 'Upgrade|Released' ./test/e2e

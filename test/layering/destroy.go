@@ -135,7 +135,7 @@ func destroyers() map[string]proof {
 		"cluster/sysstate.removeTarget":     {"an event target", "no bucket names it, unless the operator drops its events", "test/store TestTargetWithEventsToCome"},
 		"cluster/rangestate.del":            {"a row", "whoever calls it is in this table", ""},
 		"cluster/rangestate.delNull":        {"the null version of a key", "the same command puts another one in its place, and no lock protects it", "cluster/rangestate TestLockedNullVersion"},
-		"cluster/rangestate.remove":         {"a noncurrent version", "a client named it, or it still is as the rule that expires it requires; no lock protects it", "cluster/rangestate TestExpireNoncurrent"},
+		"cluster/rangestate.remove":         {"a noncurrent version", "a client named it, or it still is as the rule that expires it requires; no lock protects it", "cluster/rangestate TestExpireNoncurrent, test/background TestVersionsThatARuleKeeps"},
 		"cluster/rangestate.removeNewest":   {"the current version", "as for remove", "cluster/rangestate TestExpireCurrent"},
 		"cluster/rangestate.erase":          {"a version", "a client or the tombstone of another site named it, or a later null version replaces it; no lock protects it", "cluster/rangestate TestRetention, TestDefaultRetentionOfReplicas"},
 		"cluster/rangestate.place":          {"the row of the current version", "the same command makes it a noncurrent version", "cluster/rangestate TestSitesConverge"},

@@ -1,30 +1,9 @@
 #!/usr/bin/env bash
 # Shows that the tests of replication can fail. It removes one rule at a time from a copy of the code, and expects the named
-# test to fail. A rule whose text is no longer in its file is an error, too.
+# test to fail. See test/without.sh for the arguments.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
-dir=$(mktemp -d)
-trap 'rm -rf "$dir"' EXIT
-status=0
-
-without() { # RULE PACKAGE TEST FILE OLD NEW
-  local text
-  text=$(<"$4")
-  if [[ $text != *"$5"* ]]; then
-    echo "NOT FOUND   $1: $4 no longer contains: $5"
-    status=1
-    return
-  fi
-  printf '%s\n' "${text/"$5"/"$6"}" >"$dir/changed.go"
-  printf '{"Replace": {"%s": "%s"}}' "$PWD/$4" "$dir/changed.go" >"$dir/overlay.json"
-  if go test -overlay "$dir/overlay.json" -vet=off -failfast -count=1 -run "^$3\$" "./$2" >"$dir/out" 2>&1 || ! grep -q -- "--- FAIL: $3" "$dir/out"; then
-    echo "NOT NOTICED $1"
-    tail -n 5 "$dir/out"
-    status=1
-  else
-    echo "noticed     $1"
-  fi
-}
+source test/without.sh
 
 r=cluster/rangestate
 without 'the higher number is current' $r TestSitesConverge $r/replica.go 'newest.GetSeq() > row.Seq' 'newest.GetSeq() > row.Seq && false'
