@@ -47,8 +47,8 @@ func TestChosenKeys(t *testing.T) {
 		}
 	}
 	l.iam("CreateUser", "UserName", "abc")
-	l.iam("CreateLoginProfile", "UserName", "abc", "Password", "a password, not a key")
-	l.signIn("abc", "a password, not a key")
+	l.iam("CreateLoginProfile", "UserName", "abc", "Password", "A password, not a key")
+	l.signIn("abc", "A password, not a key")
 	for _, taken := range []string{"ROOTKEY", "ANNKEY", "abc", ""} {
 		if _, err := l.admin.AddUser(t.Context(), &admin.UserSpec{Name: "late", Bucket: "team", AccessKey: taken, SecretKey: "12345678"}); err == nil {
 			t.Fatalf("%q was accepted", taken)
