@@ -236,3 +236,17 @@ groups:
         annotations:
           summary: "A failover has stopped writes"
           action: "'cairn replication home' shows what is moving. If the failover was interrupted, repeat its command, or use --cancel instead of --to"
+      - alert: CairnImportWaiting
+        expr: max by (job, subject) (cairn_condition{condition="import-waiting"}) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The import cannot continue"
+          action: "'cairn status' says what to do"
+      - alert: CairnImportProblems
+        expr: max by (job, subject) (cairn_condition{condition="import-problems"}) > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "The import has problems"
+          action: "'cairn status' says what to do"

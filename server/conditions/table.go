@@ -8,7 +8,9 @@ import (
 )
 
 // Table returns all conditions, in the order of the manual.
-func Table() []Row { return slices.Concat(ofData(), ofKeys(), ofNodes(), ofDisks(), ofReplication()) }
+func Table() []Row {
+	return slices.Concat(ofData(), ofKeys(), ofNodes(), ofDisks(), ofReplication(), ofImport())
+}
 
 // ofData returns the conditions of objects and metadata.
 func ofData() []Row {

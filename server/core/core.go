@@ -159,6 +159,7 @@ type Core struct {
 	found       overview.Findings
 	homes       atomic.Pointer[status.Homes]         // as last read for the status
 	replicated  atomic.Pointer[[]status.Replication] // as last read; read-only
+	importing   atomic.Pointer[status.Import]        // as last read; read-only
 	figures     overview.Figures
 	proofs      overview.Proofs
 	able        atomic.Pointer[able]

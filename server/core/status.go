@@ -62,6 +62,7 @@ func (c *Core) Status(ctx context.Context) status.Status {
 	within(func(ctx context.Context) { s.Usage = c.usage(ctx) })
 	within(func(ctx context.Context) { overview.AddDamage(t, looks, c.bucketNames(ctx), &s) })
 	within(func(ctx context.Context) { overview.AddStuck(looks, c.bucketNames(ctx), &s) })
+	within(func(ctx context.Context) { s.Import = c.importStatus(ctx) })
 	lc := c.lifecycleHere()
 	s.Lifecycle, s.Audit = &lc, c.Audit.Here()
 	s.Retrieved = map[string]int64{}

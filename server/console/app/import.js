@@ -90,7 +90,7 @@ function nextSteps(s, draw) {
       'cairn lists the old store once more, and then stops checking it for changes. Later changes there appear only in the report.', 'Confirm', () => post('switched'), { kind: 'main' }), 'main'),
     open && step('Finish', finish, s.switched ? 'main' : ''),
     !ended(s) && s.phase !== 'canceling' && [
-      step('Change credentials', () => plan(draw, s)),
+      step('Change settings', () => plan(draw, s)),
       step('Cancel the import', () => ask('Cancel the import?', 'Versions that were not copied yet disappear from cairn. Everything else stays in both stores.',
         'Cancel the import', () => post('cancel'), { word: 'cancel' }))],
     ended(s) && step('Plan another import', () => plan(draw)))];
@@ -142,12 +142,13 @@ function plan(draw, running) {
   const stop = new AbortController();
   const listing = h('p', { class: 'quiet', role: 'status' });
   const start = (body) => admin('POST', 'import/start', body).then(draw);
-  dialog(running ? 'Change credentials' : 'Plan an import', (d) => form([
+  dialog(running ? 'Change settings' : 'Plan an import', (d) => form([
+    running && h('p', null, 'These settings replace the present ones, including a bandwidth limit. Imported users stay.'),
     field('Endpoint', 'endpoint', { required: true, value: running?.endpoint || '', readonly: !!running, placeholder: 'https://minio.example.com:9000', help: 'The S3 address of the old store, as cairn’s servers reach it.' }),
     field('Access key', 'key', { required: true, help: 'Use the old store’s root key, so that cairn can read its users.' }),
     field('Secret key', 'secret', { type: 'password', required: true, autocomplete: 'new-password' }),
-    field('Buckets', 'buckets', { help: 'Names, separated by commas. Leave it empty for all buckets.' }),
-    tick('Import users, groups, policies and access keys', 'users', { checked: true }),
+    field('Buckets', 'buckets', { value: running?.buckets?.map((b) => b.name).join(', ') || '', help: 'Names, separated by commas. Leave it empty for all buckets.' }),
+    tick('Import users, groups, policies and access keys', 'users', { checked: !running }),
     tick('Also send new writes to the old store', 'back', { checked: running?.write_back ?? true, help: 'Until you finish, you can then go back to it.' }),
     tick('Allow an endpoint without TLS', 'plain', { checked: running?.endpoint.startsWith('http:'), help: 'Anyone on the network can then read the objects and the users’ secret keys.' }),
     h('details', null, h('summary', null, 'Region and certificate'), field('Region', 'region', { placeholder: 'us-east-1' }),
