@@ -109,7 +109,7 @@ function notes(n) {
   const plain = Object.entries(n.imported || {}).map(([kind, number]) => `${kind}: ${count(number)}`).join(', ');
   return Boolean(plain || n.others?.length) && card('Users and settings', plain ? h('p', null, `Without differences (${plain})`) : null,
     list('Users and settings to check', ['Kind', 'Name', 'Outcome', 'Reason'], n.others,
-      (x) => [x.kind, shown(x.name), badge(x.outcome, x.outcome === 'skipped' ? 'bad' : 'warn'), x.why], n.others?.length + (n.omitted || 0)));
+      (x) => [badge(x.kind), shown(x.name), badge(x.outcome, x.outcome === 'skipped' ? 'bad' : 'warn'), x.why], n.others?.length + (n.omitted || 0)));
 }
 
 function problems(p) {

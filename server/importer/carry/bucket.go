@@ -92,7 +92,7 @@ func (c *Carrier) Lifecycle(ctx context.Context, link *site.Link, name string) (
 }
 
 func (c *Carrier) bucket(ctx context.Context, link *site.Link, name string, apply bool) (*bucket, error) {
-	product, err := c.detect(ctx, link)
+	product, err := c.detect(ctx, link, false)
 	if err != nil {
 		return nil, err
 	}

@@ -2,8 +2,8 @@
 // only GET requests to that store.
 //
 // It keeps no state. Each user, group, policy and setting is created in one step, and only if cairn does not have it.
-// So a call can be repeated after a crash, and never undoes what an operator has changed. If cairn cannot reproduce the
-// permissions of a user, the user is imported disabled.
+// So a call can be repeated after a crash. It overwrites nothing, but creates again what an operator has deleted only
+// in cairn. If cairn cannot reproduce the permissions of a user, the user is imported disabled.
 package carry
 
 import (
@@ -72,12 +72,12 @@ type Carrier struct {
 // New returns a Carrier.
 func New(cfg Config) *Carrier { return &Carrier{cfg: cfg} }
 
-// detect is Detect, but only once for an endpoint: it lists all buckets.
-func (c *Carrier) detect(ctx context.Context, link *site.Link) (product string, err error) {
+// detect is Detect. Without again, it reuses the last result for an endpoint, because Detect lists all buckets.
+func (c *Carrier) detect(ctx context.Context, link *site.Link, again bool) (product string, err error) {
 	c.mu.Lock()
 	endpoint, product := c.endpoint, c.product
 	c.mu.Unlock()
-	if endpoint == link.Site.Endpoint {
+	if !again && endpoint == link.Site.Endpoint {
 		return product, nil
 	}
 	if product, err = Detect(ctx, link); err == nil {

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"net/http"
 	"net/http/httptest"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -135,6 +136,12 @@ func TestUsers(t *testing.T) {
 
 	b.must(d.SetKey(ctx, "dan", "dan", true)) // as 'cairn user enable' does
 	b.gets("dan", "GET photos", 200)
+
+	b.must(d.SetKey(ctx, "app", "app", false))
+	if items, err := b.Users(ctx, old.Link, true); err != nil || !slices.ContainsFunc(items, func(it carry.Item) bool { return it.Name == "app" && it.Outcome == carry.Kept }) {
+		t.Error(items, err)
+	}
+	b.gets("app", "GET photos", 403)
 
 	partial := exported()
 	delete(partial, "group_mappings")

@@ -43,7 +43,7 @@ const (
 // Users imports the policies, groups, users and service accounts of the old store. Without apply, it changes nothing
 // and returns what would happen.
 func (c *Carrier) Users(ctx context.Context, link *site.Link, apply bool) ([]Item, error) {
-	product, err := Detect(ctx, link) // afterwards, a denial means a missing permission, not a wrong key
+	product, err := c.detect(ctx, link, true) // afterwards, a denial means a missing permission, not a wrong key
 	if err != nil {
 		return nil, err
 	}
@@ -288,8 +288,12 @@ func (p *people) service(ctx context.Context, s miniopolicy.ServiceAccount) (r r
 	case there && !sameSecret:
 		return result{kept: otherSecret}, nil
 	case there:
+		own, err := p.m.ServiceAccount(ctx, s.AccessKey)
+		if errs.Is(err, errs.NotFound) || err == nil && (own.Disabled != s.Disabled || !own.Expires.Equal(s.Expires)) {
+			return result{kept: "cairn has this access key with another state or expiry"}, nil
+		}
 		r.differences, _ = s.Notes()
-		return r, nil
+		return r, err
 	}
 	switch usable, known := p.usable[[2]string{kindUser, s.Parent}]; {
 	case !known:
