@@ -151,6 +151,7 @@ type keyImport struct {
 	bucket   *metapb.BucketRow
 	name     []byte
 	row      *metapb.ImportKeyRow
+	newest   *metapb.ObjectRow // before the command; nil: none
 	listedMS int64
 }
 
@@ -179,15 +180,45 @@ func (m *Machine) importKey(b *metapb.BucketRow, k *metapb.ImportKey, listedMS i
 	var older uint64
 	for i := len(k.Entries) - 1; i >= 0; i-- {
 		if e := k.Entries[i]; highest[i] != 0 {
-			seq := max(uint64(storage.ImportedNumber(min(e.AtMs, m.now()))), older+1)
-			var err error
-			if res.Entries[i], err = in.add(e.Row, min(seq, highest[i]), highest[i]); err != nil {
+			seq, err := in.number(e, older, highest[i])
+			if err == nil {
+				res.Entries[i], err = in.add(e.Row, seq, highest[i])
+			}
+			if err != nil {
 				return nil, err
 			}
 		}
 		older = cmp.Or(res.Entries[i].VersionSeq, older)
 	}
 	return res, nil
+}
+
+// number returns the number for an entry that is above older, which is 0 if the next older version is not known, and at
+// most highest.
+func (in *keyImport) number(e *metapb.ImportEntry, older, highest uint64) (uint64, error) {
+	ms := min(e.AtMs, in.now())
+	seq := uint64(storage.ImportedNumber(ms))
+	switch {
+	case older != 0:
+		return min(max(seq, older+1), highest), nil
+	case storage.NumberMS(storage.Seq(highest)) <= ms: // later pages may bring more versions of this date
+		return highest, nil
+	case in.newest == nil || in.bucket.Versioning == metapb.Versioning_VERSIONING_NEVER:
+		return seq, nil
+	}
+	// Versions of this date that were imported earlier are older. Later pages may bring versions between them and this one.
+	end := uint64(storage.VersionNumber(0, ms+1, 0)) // the first number of the next millisecond
+	top := in.newest
+	if top.Seq >= end {
+		var err error
+		if top, err = newestBelow(in.b, in.bucket.Id, in.name, end); err != nil {
+			return 0, err
+		}
+	}
+	if top.GetOrigin() != nil && storage.NumberMS(storage.Seq(top.Seq)) == ms {
+		seq = max(seq, top.Seq+(end-top.Seq)/2)
+	}
+	return seq, nil
 }
 
 // load reads what the import knows about the key. Clients may have written it before the import began.
@@ -199,7 +230,7 @@ func (in *keyImport) load() (err error) {
 	if err == nil && newest == nil && in.bucket.Versioning != metapb.Versioning_VERSIONING_NEVER {
 		newest, err = newestBelow(in.b, in.bucket.Id, in.name, 0)
 	}
-	if newest != nil && newest.Origin == nil {
+	if in.newest = newest; newest != nil && newest.Origin == nil {
 		in.row.TouchedMs = cmp.Or(in.row.TouchedMs, newest.ModifiedMs)
 	}
 	return err

@@ -22,7 +22,8 @@ func (m *Machine) entomb(bucket uint64, key []byte, row *metapb.ObjectRow) error
 	if err != nil || b.GetReplication() == nil && row.GetSync().GetChange() == 0 && !row.GetSync().GetReplica() {
 		return err
 	}
-	if b.GetVersioning() == metapb.Versioning_VERSIONING_NEVER { // only an import sends from such a bucket, and never a delete
+	// Only an import sends from a bucket without versioning, and never a delete. No site has a version without data.
+	if b.GetVersioning() == metapb.Versioning_VERSIONING_NEVER || Remote(row) {
 		return nil
 	}
 	tomb := &metapb.ObjectRow{

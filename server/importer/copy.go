@@ -47,13 +47,24 @@ type transfer struct {
 	sums    []*metapb.Checksum
 }
 
-// copy gives a remote version its data, unless another goroutine is doing that. It returns an error of the old store if
-// that no longer has the version.
+// copy gives a remote version its data. It returns an error of the old store if that no longer has the version.
 func (s *Service) copy(ctx context.Context, b *objects.Bucket, key storage.Key, row *metapb.ObjectRow, customer *objects.CustomerKey) error {
-	id := copyID{b.ID, key, row.Seq}
-	if _, busy := s.copying.LoadOrStore(id, nil); busy {
-		return nil
+	id, done := copyID{b.ID, key, row.Seq}, make(chan struct{})
+	for {
+		other, busy := s.copying.LoadOrStore(id, done)
+		if !busy {
+			break
+		}
+		select {
+		case <-other.(chan struct{}):
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+		if now, err := s.version(ctx, b, key, row.Seq); err != nil || !rangestate.Remote(now) {
+			return err
+		}
 	}
+	defer close(done)
 	defer s.copying.Delete(id)
 	src, err := s.source(ctx)
 	if err != nil {

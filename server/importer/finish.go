@@ -184,7 +184,7 @@ func (w *work) carryLifecycle(ctx context.Context, bucket string) error {
 	return w.note(ctx, func(notes *Notes) error {
 		imported := notes.Imported
 		notes.Imported = nil
-		err := w.carry(ctx, notes, func(c *carry.Carrier) ([]carry.Item, error) { return c.Lifecycle(ctx, src.link, bucket) })
+		err := w.carry(notes, func(c *carry.Carrier) ([]carry.Item, error) { return c.Lifecycle(ctx, src.link, bucket) })
 		if notes.Imported = imported; bucketGone(err) {
 			return nil
 		}

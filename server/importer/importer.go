@@ -35,7 +35,7 @@ type Service struct {
 	read readQueue
 
 	known   atomic.Pointer[knownSource]
-	copying sync.Map     // of copyID: the versions that this node is copying
+	copying sync.Map     // by copyID, for each version that this node is copying: a channel that is closed afterwards
 	copied  atomic.Int64 // versions, since the process started
 	fetched atomic.Int64 // bytes of their data
 }

@@ -72,10 +72,8 @@ func (s *Service) inspect(ctx context.Context, src *source, wanted []string) (na
 	if store := src.link.StoreID(ctx); store == s.cfg.Meta.StoreID() {
 		return nil, invalid("the endpoint leads to this same store: specify the S3 address of the old store")
 	}
-	return names, insist(ctx, func() (err error) {
-		src.product, err = carry.Detect(ctx, src.link)
-		return err
-	})
+	src.product, err = carry.Detect(ctx, src.link)
+	return names, blame(err)
 }
 
 // Start implements Operations.

@@ -7,6 +7,7 @@ import (
 	"cairn/server/importer/carry"
 	"cairn/server/site"
 	"cairn/storage"
+	"cairn/storage/errs"
 )
 
 // Plan implements Operations.
@@ -18,7 +19,7 @@ func (s *Service) Plan(ctx context.Context, o Options, progress func(Count)) (*P
 	defer src.link.Close()
 	p := &Plan{Product: src.product, Buckets: []BucketPlan{}}
 	if !o.NoUsers {
-		err = s.carry(ctx, &p.Notes, func(c *carry.Carrier) ([]carry.Item, error) { return c.Users(ctx, src.link, false) })
+		err = s.carry(&p.Notes, func(c *carry.Carrier) ([]carry.Item, error) { return c.Users(ctx, src.link, false) })
 	}
 	for i := 0; i < len(names) && err == nil; i++ {
 		err = s.planBucket(ctx, src, names[i], p, progress)
@@ -32,22 +33,20 @@ func (s *Service) Plan(ctx context.Context, o Options, progress func(Count)) (*P
 	return p, nil
 }
 
-// carry adds the items of a call of the Carrier to notes. One call is many requests, so it is repeated as a whole.
-func (s *Service) carry(ctx context.Context, notes *Notes, call func(*carry.Carrier) ([]carry.Item, error)) error {
-	var items []carry.Item
-	err := insist(ctx, func() (err error) {
-		items, err = call(s.cfg.Carrier())
-		return err
-	})
+// carry adds the items of a call of the Carrier to notes.
+func (s *Service) carry(notes *Notes, call func(*carry.Carrier) ([]carry.Item, error)) error {
+	items, err := call(s.cfg.Carrier())
 	if err == nil {
 		notes.add(items...)
+	} else if errs.KindOf(err) == errs.Other {
+		err = blame(err)
 	}
 	return err
 }
 
 // carryBucket is carry for the settings of a bucket. It returns why cairn cannot have the bucket, or "".
 func (s *Service) carryBucket(ctx context.Context, src *source, name string, apply bool, notes *Notes) (skipped string, err error) {
-	err = s.carry(ctx, notes, func(c *carry.Carrier) ([]carry.Item, error) {
+	err = s.carry(notes, func(c *carry.Carrier) ([]carry.Item, error) {
 		items, err := c.Bucket(ctx, src.link, name, apply)
 		if len(items) > 0 && items[0].Outcome == carry.Skipped {
 			skipped = items[0].Why

@@ -25,7 +25,7 @@ func (w *work) prepare(ctx context.Context) error {
 	// Users are imported only here. Later, a missing one may have been deleted in cairn on purpose.
 	notes := &Notes{}
 	if w.job.Users {
-		if err := w.carry(ctx, notes, func(c *carry.Carrier) ([]carry.Item, error) { return c.Users(ctx, src.link, true) }); err != nil {
+		if err := w.carry(notes, func(c *carry.Carrier) ([]carry.Item, error) { return c.Users(ctx, src.link, true) }); err != nil {
 			return err
 		}
 	}

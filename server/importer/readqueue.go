@@ -75,6 +75,9 @@ func (s *Service) copyRead(ctx context.Context) {
 		if !ok {
 			return
 		}
+		if _, busy := s.copying.Load(copyID{v.bucket.ID, v.key, v.seq}); busy && v.customer == nil {
+			continue
+		}
 		row, err := s.version(ctx, &v.bucket, v.key, v.seq)
 		if err == nil && rangestate.Remote(row) {
 			err = s.copy(ctx, &v.bucket, v.key, row, v.customer)

@@ -25,9 +25,6 @@ import (
 
 const (
 	documentBytesMax = 32 << 20 // a page of 1,000 versions with their metadata
-	// A store that rejects half of all requests fails one in 4,000 of these series. They wait for up to 1.5 seconds.
-	tries     = 12
-	linkTries = 3 // of those, without a response
 	// skewMinMS is the smallest difference between the clocks that responses can show: their dates have whole seconds.
 	skewMinMS = 2000
 )
@@ -70,34 +67,25 @@ func hasStatus(err error, statuses ...int) bool {
 // temporary reports whether an error of the old store usually ends by itself.
 func temporary(err error) bool {
 	e := response(err)
-	return fromSource(err) && !errors.As(err, new(*missingError)) && (e == nil || e.Status >= http.StatusInternalServerError && e.Status != http.StatusNotImplemented ||
-		e.Status == http.StatusTooManyRequests || e.Status == http.StatusRequestTimeout)
+	return fromSource(err) && !errors.As(err, new(*missingError)) && (e == nil || e.Temporary())
 }
 
-// insist repeats a request for a moment while it fails for a temporary reason.
-func insist(ctx context.Context, request func() error) error {
-	lost := 0
-	for try := 1; ; try++ {
-		err := request()
-		if err == nil {
-			return nil
-		}
-		if err = (sourceError{err}); response(err) == nil {
-			lost++
-		}
-		if !temporary(err) || try == tries || lost == linkTries || !sleep(ctx, min(2*time.Millisecond<<try, 250*time.Millisecond), nil) {
-			return err
-		}
+// blame marks an error as one of the old store.
+func blame(err error) error {
+	if err == nil {
+		return nil
 	}
+	return sourceError{err}
 }
 
-// sawDate learns the old store's time from a response.
-func (src *source) sawDate(header http.Header) {
+// sawDate learns the old store's time from the response to a request that began at a time.
+func (src *source) sawDate(header http.Header, began time.Time) {
 	date, err := http.ParseTime(header.Get("Date"))
-	if err != nil {
+	took := time.Since(began).Milliseconds()
+	skew := date.UnixMilli() + 500 - (src.nowMS() - took/2)
+	if err != nil || max(skew, -skew) < took { // the delay could explain it
 		return
 	}
-	skew := date.UnixMilli() + 500 - src.nowMS()
 	if max(skew, -skew) <= skewMinMS {
 		skew = 0
 	}
@@ -106,31 +94,25 @@ func (src *source) sawDate(header http.Header) {
 
 // open sends a request. The caller must close the body of the response.
 func (src *source) open(ctx context.Context, r *site.Request) (resp *http.Response, err error) {
-	err = insist(ctx, func() (err error) {
+	err = site.Insist(ctx, func() (err error) {
+		began := time.Now()
 		if resp, err = src.link.Open(ctx, r); err == nil {
-			src.sawDate(resp.Header)
+			src.sawDate(resp.Header, began)
 		}
 		return err
 	})
-	return resp, err
+	return resp, blame(err)
 }
 
-// document sends a GET request and returns the body of the response. That does not count against the bandwidth limit.
-func (src *source) document(ctx context.Context, r *site.Request) (body []byte, err error) {
-	r.Method = http.MethodGet
-	err = insist(ctx, func() (err error) {
-		_, body, err = src.link.Do(ctx, r, documentBytesMax)
-		return err
-	})
-	return body, err
-}
-
-// decode is like document, and decodes the response into out.
+// decode sends a GET request and decodes the response into out. That does not count against the bandwidth limit.
 func (src *source) decode(ctx context.Context, r *site.Request, out any) error {
-	body, err := src.document(ctx, r)
+	r.Method = http.MethodGet
+	began := time.Now()
+	header, body, err := src.link.Insist(ctx, r, documentBytesMax)
 	if err != nil {
-		return err
+		return blame(err)
 	}
+	src.sawDate(header, began)
 	if err := xml.Unmarshal(body, out); err != nil {
 		return sourceError{&malformedError{err}}
 	}

@@ -18,7 +18,6 @@ import (
 	"cairn/server/replicate"
 	"cairn/server/site"
 	"cairn/storage"
-	"cairn/storage/errs"
 )
 
 // writeBackRule returns the rule that sends a bucket's new writes to the old store. Deletes go there only as delete
@@ -78,15 +77,10 @@ func (s *Service) secure(ctx context.Context, src *source, b *objects.Bucket, ke
 	if err != nil || !rangestate.Remote(null) {
 		return err
 	}
-	if err := s.copy(ctx, b, key, null, nil); errors.As(err, new(*missingError)) {
-		return nil
-	} else if err != nil {
+	if err := s.copy(ctx, b, key, null, nil); !errors.As(err, new(*missingError)) {
 		return err
 	}
-	if null, err = s.row(ctx, b, key, "null"); err == nil && rangestate.Remote(null) {
-		err = errs.New(errs.Busy, "import", "", "the version that this write would replace is still being copied")
-	}
-	return err
+	return nil
 }
 
 // encrypts checks that the credentials may write, and reports whether the old store can encrypt. It only starts an
@@ -94,19 +88,12 @@ func (s *Service) secure(ctx context.Context, src *source, b *objects.Bucket, ke
 func (src *source) encrypts(ctx context.Context, bucket string) (bool, error) {
 	const key = "cairn-import-test"
 	try := func(header http.Header) error {
-		var body []byte
-		err := insist(ctx, func() (err error) {
-			_, body, err = src.link.Do(ctx, &site.Request{Method: http.MethodPost, Bucket: bucket, Key: key, Query: "uploads=", Header: header}, 64<<10)
-			return err
-		})
+		_, body, err := src.link.Insist(ctx, &site.Request{Method: http.MethodPost, Bucket: bucket, Key: key, Query: "uploads=", Header: header}, documentBytesMax)
 		var upload struct{ UploadId string }
-		if err != nil || xml.Unmarshal(body, &upload) != nil || upload.UploadId == "" {
-			return err
+		if err == nil && xml.Unmarshal(body, &upload) == nil && upload.UploadId != "" {
+			_, _, err = src.link.Insist(ctx, &site.Request{Method: http.MethodDelete, Bucket: bucket, Key: key, Query: "uploadId=" + sigv4.EscapeQuery(upload.UploadId)}, documentBytesMax)
 		}
-		return insist(ctx, func() error {
-			_, _, err := src.link.Do(ctx, &site.Request{Method: http.MethodDelete, Bucket: bucket, Key: key, Query: "uploadId=" + sigv4.EscapeQuery(upload.UploadId)}, 64<<10)
-			return err
-		})
+		return blame(err)
 	}
 	if err := try(http.Header{encryptionHeader: {"AES256"}}); !hasStatus(err, http.StatusBadRequest, http.StatusNotImplemented) {
 		return err == nil, err

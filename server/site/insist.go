@@ -1,0 +1,48 @@
+package site
+
+import (
+	"context"
+	"errors"
+	"net/http"
+	"time"
+)
+
+const (
+	// A site that rejects half of all requests fails one in 4,000 series of this length. They wait for up to 1.5 seconds.
+	insistTries = 12
+	lostTries   = 3 // of those, without a response
+)
+
+// Temporary reports whether an error response usually ends by itself.
+func (e *Error) Temporary() bool {
+	return e.Status >= http.StatusInternalServerError && e.Status != http.StatusNotImplemented ||
+		e.Status == http.StatusTooManyRequests || e.Status == http.StatusRequestTimeout
+}
+
+// Insist repeats a request for a moment while it gets a temporary error, or no response.
+func Insist(ctx context.Context, request func() error) error {
+	for try, lost := 1, 0; ; try++ {
+		err := request()
+		var e *Error
+		if !errors.As(err, &e) {
+			lost++
+		}
+		if err == nil || e != nil && !e.Temporary() || try == insistTries || lost == lostTries {
+			return err
+		}
+		select {
+		case <-time.After(min(2*time.Millisecond<<try, 250*time.Millisecond)):
+		case <-ctx.Done():
+			return err
+		}
+	}
+}
+
+// Insist is like Do, but repeats the request as the function Insist does.
+func (l *Link) Insist(ctx context.Context, r *Request, bytesMax int64) (header http.Header, body []byte, err error) {
+	err = Insist(ctx, func() (err error) {
+		header, body, err = l.Do(ctx, r, bytesMax)
+		return err
+	})
+	return header, body, err
+}
