@@ -517,7 +517,7 @@ func (c *Core) makeWorkers(tune *Tuning) error {
 		{c.moves, worker.Options{Interval: 5 * time.Second}},
 		{c.room, worker.Options{Interval: overview.RoomEvery}},
 		{c.clock, worker.Options{Interval: clockEvery}},
-		{&c.dataDir, worker.Options{Interval: 10 * time.Second}},
+		{&c.dataDir, worker.Options{Interval: 4 * time.Second}},
 		{&c.disks, worker.Options{Interval: overview.DisksEvery}},
 		{&metadataCheck{c: c}, worker.Options{Interval: 5 * time.Minute, BackoffMax: time.Hour}},
 		{c.Repair.Known, worker.Options{Interval: 10 * time.Second}},
