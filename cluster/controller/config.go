@@ -93,7 +93,7 @@ type Config struct {
 	stopped bool // see OpenStopped
 
 	Tick         time.Duration // between looks at a drive; 0 is 1 s
-	ProbeEvery   time.Duration // between probes of how quick a drive is that is used; 0 is 5 s
+	ProbeEvery   time.Duration // between regular probes of the speed of a drive in use; 0 is 2 s
 	HangAfter    time.Duration // a drive that does not respond to a check for this long has failed; 0 is 10 s
 	VoterGrace   time.Duration // a voter on a drive down for so long is re-placed; 0 is 10 min
 	StartTimeout time.Duration // for the groups to find leaders at start; 0 is 1 min
@@ -121,7 +121,7 @@ func (c *Config) complete() error {
 	setDefault(&c.Format, cluster.FormatNewest)
 	setDefault(&c.FinalizeAfter, 24*time.Hour)
 	setDefault(&c.Tick, time.Second)
-	setDefault(&c.ProbeEvery, 5*time.Second)
+	setDefault(&c.ProbeEvery, 2*time.Second)
 	setDefault(&c.HangAfter, 10*time.Second)
 	setDefault(&c.VoterGrace, 10*time.Minute)
 	setDefault(&c.StartTimeout, time.Minute)

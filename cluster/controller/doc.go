@@ -83,11 +83,16 @@
 // # Slow drives
 //
 // Requests of clients differ too much in size and cache hits to compare drives by them. So each
-// drive in use makes the same small read and write every five seconds. Its node compares the
+// drive in use makes the same small read and write every two seconds. Its node compares the
 // second-best of the last four with those of other drives, which nodes exchange in their sessions.
 // A drive becomes slow when it takes five times as long as three of four peers. It is normal again
 // after a minute below twice as long. At most a quarter of the drives can be slow: beyond that,
 // this is the speed of such drives.
+//
+// A busy machine delays single probes of all its drives, and times that were measured a moment
+// earlier say nothing about that. So after a slow probe, the node probes all its drives together,
+// four times a second. A drive that loses two thirds of these direct comparisons is slow after four
+// seconds. Without such evidence, it must remain slower than its peers for longer.
 //
 // Writers choose placement groups without the slow drive while that drive is at most five
 // percentage points emptier than the average. If every group contains it, it still gets its shards,

@@ -77,9 +77,9 @@ func (s *store) leads(id string) bool {
 // everything that it missed when it is fast again.
 func TestSlowDrive(t *testing.T) {
 	for _, x := range []struct {
-		name             string
+		name, why        string
 		read, write, lag float64
-	}{{"reads", 10, 1, 1}, {"writes", 1, 10, 1}, {"syncs", 1, 1, 10}} {
+	}{{"reads", "a small read takes", 10, 1, 1}, {"writes", "writing 512 KiB takes", 1, 10, 1}, {"syncs", "a small write takes", 1, 1, 10}} {
 		t.Run(x.name, func(t *testing.T) {
 			onDisks(t, func(s *store) {
 				putsWere, getsWere := s.clients("before", 200, 50*time.Millisecond)
@@ -92,11 +92,7 @@ func TestSlowDrive(t *testing.T) {
 				k := s.disks.under(victim.Path)
 				k.set(x.read, x.write, x.lag)
 				s.clients("meanwhile", 500, 200*time.Millisecond)
-				why := "a small write takes"
-				if x.read > 1 {
-					why = "a small read takes"
-				}
-				if d := s.driveAt(victim.Path); !strings.Contains(d.Trouble, why) || !d.Slow || d.SlowSince == nil || d.Fails() {
+				if d := s.driveAt(victim.Path); !strings.Contains(d.Trouble, x.why) || !d.Slow || d.SlowSince == nil || d.Fails() {
 					t.Errorf("status does not say that it is slow: %+v", d)
 				}
 				if s.leads(victim.ID) {
