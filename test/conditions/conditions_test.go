@@ -67,6 +67,7 @@ type world struct {
 	row     row
 	alarms  *alarms.Alarms
 	stop    func()
+	caused  time.Time // when the cause of the condition began, at the earliest
 	told    struct {
 		sync.Mutex
 		all []string
@@ -167,18 +168,28 @@ func (w *world) reports(id string) (told bool, mistakes []string) {
 	return told, mistakes
 }
 
-// wantReported waits until everything reports the condition.
+// wantReported checks a condition whose cause has just begun. Everything must report it within ten seconds. Only the
+// alarm first waits for the time in the table.
 func (w *world) wantReported(id string) {
 	w.Helper()
+	const within = 10 * time.Second
 	name, _, _ := strings.Cut(id, ":")
 	r := conditions.ByName()[name]
-	var mistakes []string
-	for end := time.Now().Add(r.After + 5*time.Minute); time.Now().Before(end); time.Sleep(5 * time.Second) {
-		if _, mistakes = w.reports(id); len(mistakes) == 0 {
-			return
+	time.Sleep(within)
+	if _, mistakes := w.reports(id); len(mistakes) > 0 && (len(mistakes) > 2 || mistakes[0] != "not reported by alarm") {
+		w.Fatalf("%s after %s: %q", id, within, mistakes)
+	}
+	time.Sleep(r.After)
+	if _, mistakes := w.reports(id); len(mistakes) > 0 {
+		w.Fatalf("%s after %s: %q", id, r.After+within, mistakes)
+	}
+	all, err := w.alarms.Alarms(w.Context())
+	w.must(err)
+	for _, a := range all.Alarms {
+		if a.ID == id && a.Since.Before(w.caused.Add(r.After)) {
+			w.Errorf("the alarm %s began after %s, but the table says %s", id, a.Since.Sub(w.caused), r.After)
 		}
 	}
-	w.Fatalf("%s: %q", id, mistakes)
 }
 
 // wantNothing waits until nothing reports any condition.
@@ -286,6 +297,20 @@ func states() []state {
 		cause: func(w *world) { w.options.FS.(*tightDisk).left.Store(100 << 10) },
 		mend:  func(w *world) { w.options.FS.(*tightDisk).left.Store(0) },
 	}, {
+		id: "drive-slow:/data/zone-a/drive-1",
+		cause: func(w *world) {
+			w.fs.Inject(vfsx.Fault{Ops: vfsx.OpWrite, Path: "/probe", Delay: time.Millisecond})
+			b, err := harness.MakeBucket(w.Context(), w.core, "used")
+			w.must(err)
+			for i := range 15 { // drives are probed while clients use them, and a slow one even afterwards
+				w.must(b.Put(w.Context(), fmt.Sprint(i), make([]byte, 200_000)))
+				time.Sleep(time.Second)
+			}
+			w.caused, remove = time.Now(), w.fs.Inject(vfsx.Fault{Ops: vfsx.OpWrite, Path: "/data/zone-a/drive-1/probe", Delay: 200 * time.Millisecond})
+			w.must(b.Put(w.Context(), "last", make([]byte, 200_000)))
+		},
+		mend: func(*world) { remove() },
+	}, {
 		id:    "paused",
 		cause: func(w *world) { w.must(w.core.Controller.PauseMoves(w.Context(), true)) },
 		mend:  func(w *world) { w.must(w.core.Controller.PauseMoves(w.Context(), false)) },
@@ -309,6 +334,7 @@ func TestConditions(t *testing.T) {
 				if told, _ := w.reports(s.id); told {
 					t.Fatalf("%s is reported before its cause", s.id)
 				}
+				w.caused = time.Now()
 				s.cause(w)
 				w.wantReported(s.id)
 				s.mend(w)

@@ -104,58 +104,70 @@ func (r *report) differs() string {
 	return ""
 }
 
-// reported waits until a store reports conditions in all ways, and checks its alarms.
-func (y *years) reported(what string, within time.Duration, ids []string) {
+// within is how long the store may take to report a condition, or an alarm whose time in the table has passed.
+const within = 10 * time.Second
+
+// reported checks that the store reports the conditions of an event in all ways. The event has just ended.
+func (y *years) reported(e *event, began time.Time) {
 	y.t.Helper()
-	y.until(what+": reported", within, func() string {
+	ended := time.Now()
+	y.until(e.what+": reported", within, func() string {
 		r, err := y.report()
 		if err != nil {
 			return err.Error()
 		}
-		if missing := r.missing(ids); len(missing) > 0 {
+		if missing := r.missing(e.told); len(missing) > 0 {
 			return fmt.Sprintf("%s does not report %q but %+v", r.from, missing, r.all)
 		}
 		return r.differs()
 	})
+	y.note("  reported after %.1f s: %s", time.Since(ended).Seconds(), strings.Join(e.told, ", "))
 	rows := conditions.ByName()
-	for _, id := range ids {
+	for _, id := range e.told {
 		name, _, _ := strings.Cut(id, ":")
 		after := rows[name].After
-		if after > time.Minute { // nobody waits for it here
-			if slices.Contains(y.alarms(true), id) {
-				y.t.Errorf("%s: the alarm %s came before %s had passed", what, id, after)
+		if after > time.Minute { // TestConditions waits that long, in simulated time
+			if y.openAlarm(id) != nil {
+				y.t.Errorf("%s: the alarm %s came before %s had passed", e.what, id, after)
 			}
 			continue
 		}
-		y.until(what+": the alarm "+id, after+10*time.Second, func() string {
-			if open := y.alarms(true); !slices.Contains(open, id) {
-				return fmt.Sprintf("open are %q", open)
+		var alarm *status.Alarm
+		y.until(e.what+": the alarm "+id, time.Until(ended.Add(after+within)), func() string {
+			if alarm = y.openAlarm(id); alarm == nil {
+				return fmt.Sprintf("the alarms are %+v", y.alarms())
 			}
 			return ""
 		})
+		if alarm.Since.After(ended.Add(after+within)) || !e.again && alarm.Since.Before(began.Add(after)) {
+			y.t.Errorf("%s: the alarm %s came %s after the event, which took %s. The table says %s", e.what, id, alarm.Since.Sub(ended), ended.Sub(began), after)
+		}
+		y.note("  alarm after %.1f s (table: %s): %s", alarm.Since.Sub(ended).Seconds(), after, id)
 		if !slices.Contains(y.expected, id) {
 			y.expected = append(y.expected, id)
 		}
 	}
-	y.note("  reported: %s", strings.Join(ids, ", "))
 }
 
-// alarms are the ids of those that there were, or that are open.
-func (y *years) alarms(open bool) (ids []string) {
+// alarms returns the open alarms and those that have ended.
+func (y *years) alarms() []status.Alarm {
 	for _, s := range y.all {
 		var now status.Alarms
-		if code, err := y.ask(s, "/v1/alarms", &now); err != nil || code != http.StatusOK {
-			continue
+		if code, err := y.ask(s, "/v1/alarms", &now); err == nil && code == http.StatusOK {
+			return now.Alarms
 		}
-		for _, a := range now.Alarms {
-			if (a.Ended == nil || !open) && !slices.Contains(ids, a.ID) {
-				ids = append(ids, a.ID)
-			}
-		}
-		break
 	}
-	slices.Sort(ids)
-	return ids
+	return nil
+}
+
+// openAlarm returns the open alarm with an ID, or nil.
+func (y *years) openAlarm(id string) *status.Alarm {
+	for _, a := range y.alarms() {
+		if a.ID == id && a.Ended == nil {
+			return &a
+		}
+	}
+	return nil
 }
 
 // sample is a value of a metric.

@@ -47,9 +47,10 @@ func year(t *testing.T, image, first, next string) {
 			continue
 		}
 		y.note("%s", e.what)
+		began := time.Now()
 		e.happens()
 		if len(e.told) > 0 {
-			y.reported(e.what, max(e.within, 10*time.Second), e.told)
+			y.reported(&e, began)
 		}
 		if e.repaired != nil {
 			e.repaired()
@@ -74,7 +75,12 @@ func year(t *testing.T, image, first, next string) {
 		t.Errorf("cairn verify: %s", out)
 	}
 	slices.Sort(y.expected)
-	if all := y.alarms(false); !slices.Equal(all, y.expected) {
+	var all []string
+	for _, a := range y.alarms() {
+		all = append(all, a.ID)
+	}
+	slices.Sort(all)
+	if all = slices.Compact(all); !slices.Equal(all, y.expected) {
 		t.Errorf("the alarms of the year were %q, but only %q needed an operator", all, y.expected)
 	}
 }
@@ -84,8 +90,8 @@ type event struct {
 	what     string
 	long     bool // only with CAIRN_YEAR=long
 	happens  func()
-	told     []string      // the conditions that there are then, by name and subject
-	within   time.Duration // they are reported; 0 is ten seconds
+	told     []string // the conditions that exist afterwards, by name and subject
+	again    bool     // a recent restart caused the same conditions, and that time counts towards their alarms
 	repaired func()
 }
 
@@ -454,7 +460,8 @@ func (y *years) events(first, next string) []event {
 				c.up()
 				c.locate()
 			},
-			told: []string{"drive-failing:c1:/mnt/disk1", "drive-failing:c1:/mnt/disk2"},
+			told:  []string{"drive-failing:c1:/mnt/disk1", "drive-failing:c1:/mnt/disk2"},
+			again: true,
 			repaired: func() {
 				for i, d := range c.disks {
 					d.put(filepath.Join(c.slots, fmt.Sprintf("disk%d", i+1)))
@@ -466,7 +473,6 @@ func (y *years) events(first, next string) []event {
 			long:    true,
 			happens: func() { quick = b.disks[0].slow() },
 			told:    []string{"drive-slow:b1:/mnt/disk1"},
-			within:  time.Minute, // a moment of load makes no drive slow
 			repaired: func() {
 				quick()
 				y.until("the disk is quick again", 2*time.Minute, func() string {
@@ -500,7 +506,8 @@ func (y *years) events(first, next string) []event {
 				service(b, "start")
 				service(c, "start")
 			},
-			told: []string{"drive-failing:b1:/mnt/disk1", "drive-failing:c1:/mnt/disk1"},
+			told:  []string{"drive-failing:b1:/mnt/disk1", "drive-failing:c1:/mnt/disk1"},
+			again: true,
 			repaired: func() {
 				service(b, "stop")
 				service(c, "stop")
@@ -551,6 +558,7 @@ func (y *years) events(first, next string) []event {
 			long:    true,
 			happens: func() { run(y.t, "docker", "rm", "-f", "-v", b.id) },
 			told:    []string{"node-away:b1"},
+			again:   true,
 			repaired: func() { // the drives have the keys
 				y.boot(b)
 				y.sealKey(b)
@@ -572,7 +580,8 @@ func (y *years) events(first, next string) []event {
 				run(y.t, "docker", "cp", "-a", c.id+":/var/lib/cairn", filepath.Join(y.dir, "system"))
 				run(y.t, "docker", "rm", "-f", "-v", c.id)
 			},
-			told: []string{"node-away:c1"},
+			told:  []string{"node-away:c1"},
+			again: true,
 			repaired: func() {
 				c.host = "c7"
 				y.boot(c)
