@@ -69,19 +69,19 @@ type measured struct {
 }
 
 // streak is the time since which something has been true without a break. It is zero while that is false.
-type streak time.Time
+type streak struct{ since time.Time }
 
 func (s *streak) set(is bool) bool {
 	if !is {
 		*s = streak{}
-	} else if time.Time(*s).IsZero() {
-		*s = streak(time.Now())
+	} else if s.since.IsZero() {
+		s.since = time.Now()
 	}
 	return is
 }
 
-func (s streak) lasted(d time.Duration) bool {
-	return !time.Time(s).IsZero() && time.Since(time.Time(s)) >= d
+func (s *streak) lasted(d time.Duration) bool {
+	return !s.since.IsZero() && time.Since(s.since) >= d
 }
 
 // doubt counts the probes of a drive since one of them was slow. The zero value means that there is no doubt.
