@@ -22,7 +22,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $value }} objects would be lost with one more drive"
-          action: "cairn is rebuilding the missing shards: keep all drives and nodes running until 'cairn status' reports the data as healthy"
+          action: "Bring back or replace the drives and nodes that are down: cairn cannot rebuild their shards before that. Keep all others running until 'cairn status' reports the data as healthy"
       - alert: CairnMetadataUnavailable
         expr: max by (job, group) (cairn_raft_has_leader) == 0
         for: 1m

@@ -25,14 +25,6 @@ func one(is bool) []found {
 	return nil
 }
 
-// texts returns a condition of the whole store with a text, or none if the text is empty.
-func texts(text string) []found {
-	if text == "" {
-		return nil
-	}
-	return []found{{text: text}}
-}
-
 // reported returns a function that finds the conditions that nodes report about themselves.
 func reported(name string) func(*View) []found {
 	return func(v *View) (all []found) {
@@ -67,12 +59,38 @@ func metadataDamaged(v *View) []found {
 }
 
 func stoppedCopies(v *View) (all []found) {
+	const do = "cairn replaces a damaged copy automatically. If the copy needs a newer version of cairn, upgrade its node"
 	for _, g := range v.Status.Groups {
 		if g.Leader != "" && g.Trouble != "" {
-			all = append(all, found{subject: strconv.FormatUint(g.ID, 10), text: g.Trouble})
+			all = append(all, found{subject: strconv.FormatUint(g.ID, 10), text: g.Trouble + ". " + do})
 		}
 	}
 	return all
+}
+
+func repairStuck(v *View) []found {
+	s := v.Status
+	if s.Redundancy.Repairing == "" {
+		return nil
+	}
+	do := "'cairn verify --repair' tries again, and lists the objects that you must restore from a backup or delete"
+	if slices.ContainsFunc(s.Drives, func(d status.Drive) bool { return d.State == "down" }) {
+		do = "Bring back or replace the drives that 'cairn status' shows as down"
+	}
+	return []found{{text: s.Redundancy.Repairing + ". " + do}}
+}
+
+func zoneRule(v *View) []found {
+	const removing = "New data cannot use the nodes or drives that you are removing. This ends when they have been removed"
+	switch s := v.Status; {
+	case len(s.Proof.Violations) == 0:
+		return nil
+	case len(s.Leaving) == 0:
+		return one(true)
+	case s.Paused:
+		return []found{{text: removing + ", but data movement is paused: run 'cairn cluster resume'"}}
+	}
+	return []found{{text: removing + ": 'cairn status' shows the progress"}}
 }
 
 func keysUnsaved(v *View) (all []found) {

@@ -34,7 +34,7 @@ func ofData() []Row {
 		Name: "redundancy-low", Severity: status.Critical, After: time.Minute, Shown: true,
 		When:  "the loss of one more drive would lose data",
 		Title: "The loss of one more drive would lose data",
-		Do:    "cairn is rebuilding the missing shards: keep all drives and nodes running until 'cairn status' reports the data as healthy",
+		Do:    "Bring back or replace the drives and nodes that are down: cairn cannot rebuild their shards before that. Keep all others running until 'cairn status' reports the data as healthy",
 		Rules: []Rule{{Alert: "CairnOneDriveFromLoss", Expr: `max by (job) (cairn_at_risk_objects{spare="0"}) > 0`, For: "5m", Summary: "{{ $value }} objects would be lost with one more drive"}},
 		find: func(v *View) []found {
 			risk := v.Status.Redundancy.AtRisk
@@ -62,13 +62,13 @@ func ofData() []Row {
 		Name: "repair-stuck", Severity: status.Warning, After: time.Hour,
 		When:  "cairn cannot repair some data",
 		Title: "Some data cannot be repaired yet",
-		find:  func(v *View) []found { return texts(v.Status.Redundancy.Repairing) },
+		find:  repairStuck,
 	}, {
 		Name: "zone-rule", Severity: status.Warning, After: 10 * time.Minute, Shown: true,
 		When:  "data is placed so that the loss of a zone would lose some of it, although the drives permit better",
 		Title: "Data is not spread over the zones as it should be",
 		Do:    "cairn moves it automatically. If 'cairn status' still reports it after a day, please report a bug",
-		find:  func(v *View) []found { return one(len(v.Status.Proof.Violations) > 0) },
+		find:  zoneRule,
 	}, {
 		Name: "class-short", Severity: status.Notice,
 		When:  "with these drives, a storage class survives less than it should",

@@ -49,6 +49,8 @@ type advised struct {
 	cause func(*advisedStore)
 	id    string // of the condition that has the advice; "": text returns it
 	text  func(*advisedStore) string
+	rule  string              // the condition whose advice text returns, if only Prometheus can detect it
+	fails bool                // the recommended command reports the problem with its exit code
 	from  string              // a part of the text in the source, unless that is in the table of conditions
 	says  string              // a part of the text that first or last follows
 	words bool                // it recommends no command: last does what it says
@@ -273,7 +275,7 @@ func advisedStates() []advised {
 	failing := func(name string, cause func(*advisedStore)) advised {
 		return advised{name: name, settings: three, id: "drive-failing:DRIVE", cause: func(s *advisedStore) { s.halt(); cause(s); s.start() }}
 	}
-	return slices.Concat(keyServiceStates(), spaceStates(), lossStates(), siteStates(), importStates(), []advised{
+	return slices.Concat(keyServiceStates(), spaceStates(), lossStates(), siteStates(), importStates(), serviceStates(), repairStates(), []advised{
 		{name: "paused", id: "paused", cause: func(s *advisedStore) { s.do("cairn cluster pause") }},
 		failing("strange files", func(s *advisedStore) {
 			s.exchange(drive1(s), nil, "")
@@ -592,7 +594,10 @@ func (a *advised) run(t *testing.T) {
 	if a.first != nil {
 		a.first(s)
 	}
-	if !a.words {
+	switch {
+	case a.fails:
+		s.said = s.says(false, commands[0], "")
+	case !a.words:
 		s.said = s.do(commands[0])
 	}
 	if a.last != nil {

@@ -209,20 +209,21 @@ func (w *world) wantNothing(id string) {
 // tightDisk reports that the data directory's file system has only left bytes; 0: the real value.
 type tightDisk struct {
 	*vfsx.Mem
+	dir  string
 	left atomic.Int64
 }
 
 // GetDiskUsage implements vfsx.FS.
 func (d *tightDisk) GetDiskUsage(name string) (vfs.DiskUsage, error) {
 	u, err := d.Mem.GetDiskUsage(name)
-	if left := d.left.Load(); left > 0 && name == "/data" {
+	if left := d.left.Load(); left > 0 && name == d.dir {
 		u.AvailBytes = uint64(left)
 	}
 	return u, err
 }
 
 func tight(o *harness.Options) {
-	o.FS, o.Config = &tightDisk{Mem: o.FS.(*vfsx.Mem)}, func(c *config.Config) { c.Reserve = 1 << 20 }
+	o.FS, o.Config = &tightDisk{Mem: o.FS.(*vfsx.Mem), dir: o.Dir}, func(c *config.Config) { c.Reserve = 1 << 20 }
 }
 
 // state is a way to bring a store into a condition and back.

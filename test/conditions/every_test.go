@@ -1,6 +1,7 @@
 package conditions
 
 import (
+	"cmp"
 	"go/ast"
 	"go/parser"
 	"go/token"
@@ -20,14 +21,8 @@ import (
 
 // unadvised are the conditions without a state in advisedStates, with the reason.
 func unadvised() map[string]string {
-	const (
-		prometheus = "no server answers, or only Prometheus knows of it"
-		mended     = "its text asks for something outside of cairn, which the state in TestConditions does"
-		itself     = "cairn does all that can be done"
-	)
 	return map[string]string{
-		"down": prometheus, "errors": prometheus, "not-ready": mended, "data-directory-full": mended,
-		"redundancy-low": itself, "repair-stuck": itself, "zone-rule": itself, "metadata-copy": itself,
+		"down":              "TestInstall in test/dist follows its advice with systemd",
 		"replication-store": "TestMirrorPlanAndConsent in test/failover follows its advice", "replication-moving": "TestInterruptedMove in test/failover follows its advice",
 	}
 }
@@ -37,7 +32,7 @@ func TestEveryCondition(t *testing.T) {
 	known := conditions.ByName()
 	tested := map[string]bool{}
 	for _, a := range advisedStates() {
-		name, _, _ := strings.Cut(a.id, ":")
+		name, _, _ := strings.Cut(cmp.Or(a.id, a.rule), ":")
 		if _, there := known[name]; name != "" && !there {
 			t.Errorf("%s: there is no condition %s", a.name, name)
 		}

@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"cairn/server/conditions"
 	"cairn/test/linear"
 )
 
@@ -81,7 +82,15 @@ exit 1`)
 	if out := m.sh("systemctl show -P ActiveState cairn; journalctl -u cairn -n 20"); !strings.HasPrefix(out, "failed") || !strings.Contains(out, "nonsense is not a key") {
 		t.Errorf("after a wrong configuration:\n%s", out)
 	}
-	m.sh("sed -i /nonsense/d /etc/cairn/cairn.yaml; systemctl restart cairn; cairn try")
+	// Now no node responds. The Prometheus alert recommends one command that starts it, and one that shows the reason.
+	advice := regexp.MustCompile(`'([^']+)'`).FindAllStringSubmatch(conditions.ByName()["down"].Do, -1)
+	if len(advice) != 2 {
+		t.Fatalf("the alert recommends %q", advice)
+	}
+	if out := m.sh(advice[1][1]); !strings.Contains(out, "nonsense is not a key") {
+		t.Errorf("%s does not show the reason:\n%s", advice[1][1], out)
+	}
+	m.sh("sed -i /nonsense/d /etc/cairn/cairn.yaml; " + advice[0][1] + "; cairn try")
 }
 
 // manual runs the commands for keys, backups and salvaging as root, with the paths and owners of the package.
