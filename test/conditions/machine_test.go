@@ -169,6 +169,14 @@ func (m *machine) deps(stdout, stderr io.Writer) cli.Deps {
 			}
 			return s.Run(ctx)
 		},
+		VerifyOffline: func(ctx context.Context, cfg config.Config, progress func(status.Progress)) (status.Report, error) {
+			c, err := core.Open(ctx, cfg, core.Env{FS: m.fs, MustExist: true, Tune: func(t *core.Tuning) { t.Workers = false }})
+			if err != nil {
+				return status.Report{}, err
+			}
+			report, err := c.Verify(ctx, false, progress)
+			return report, errors.Join(err, c.Close())
+		},
 		RecoverOffline: func(ctx context.Context, cfg config.Config, lost []string, planned bool) (status.RecoverPlan, error) {
 			return core.RecoverStopped(ctx, cfg, core.Env{FS: m.fs}, lost, planned)
 		},

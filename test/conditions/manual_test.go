@@ -27,12 +27,16 @@ func otherPages() map[string]string {
 	}
 }
 
+// Reasons for commands that other tests run as written.
+const (
+	byClients = "TestClientCommandsAsTold in test/e2e runs it"
+	byServers = "TestServersAsTold in test/dist runs it"
+)
+
 // otherPrograms returns the programs whose commands are not run here.
 func otherPrograms() map[string]string {
-	const clients, shell = "TestAWSCLI and TestAccessAsTold run such commands", "it prepares files for a command of cairn, which is run here with files of its own"
 	return map[string]string{
-		"aws": clients, "rclone": clients, "export": clients, "docker": "test/compose runs the same file", "go": "it is for developers",
-		"jq": "it reads JSON", "chmod": shell, "mkdir": shell,
+		"aws": byClients, "rclone": byClients, "export": byClients, "jq": byClients, "docker": "TestZones in test/compose runs it", "go": "it is for developers",
 	}
 }
 
@@ -40,35 +44,20 @@ func otherPrograms() map[string]string {
 // needs a reason, because beginners see these commands first.
 func installing() map[string]string {
 	const (
-		archive    = "it unpacks the archive of a release, whose binary is that of the package: TestInstall runs it"
-		container  = "it needs Docker: TestImageIsTheDockerfiles checks the image, and TestZones runs one"
-		kubernetes = "it needs Kubernetes: TestManifests checks the manifests"
-		source     = "TestFromSource builds a clone"
-		developers = "it is for developers, and TestTour starts the server in the same way"
+		kubernetes = "NOT RUN: it needs Kubernetes. TestManifests checks the manifests, and TestInstall runs their pods in Docker"
+		source     = "TestFromSource runs it"
 	)
 	return map[string]string{
-		"apt install ./cairn_VERSION_amd64.deb": "TestInstall installs the package", `eval "$(sudo cairn credentials)"`: "TestCredentials checks the output", "aws s3 ls": "TestTour runs it",
-		"tar -xf cairn-VERSION-linux-amd64.tar.gz": archive, "cd cairn-VERSION-linux-amd64": archive, "./cairn server": archive, "install cairn /usr/local/bin/": archive, "cp -r share/man /usr/local/share/": archive,
-		"docker load -i cairn-VERSION-image-amd64.tar": container, "docker run -d --name cairn": container, "docker exec cairn /cairn": container, "docker compose up --build": container,
+		`eval "$(sudo cairn credentials)"`: byClients, "aws s3 ls": byClients, "docker compose up --build": "TestZones in test/compose runs it",
 		"kubectl create namespace cairn": kubernetes, "kubectl -n cairn": kubernetes,
 		"git clone URL cairn": source, "cd cairn": source, "go install ./cmd/cairn": source,
-		"go run ./cmd/cairn server": developers, "go run ./cmd/cairn dev": developers, "go test ./...": developers,
+		"go run ./cmd/cairn server": byServers, "go run ./cmd/cairn dev": byServers, "go test ./...": "CI runs it",
 	}
 }
 
 // elsewhere returns the commands of cairn that are not run here, by their beginning.
 func elsewhere() map[string]string {
-	const forever, placeholder = "it runs until it is stopped: the service here is started with the same command", "it has a placeholder for what another command prints"
-	return map[string]string{
-		"cairn server": forever, "cairn dev": "it starts processes: TestDev runs it",
-		"cairn cluster token --data-dir /srv/cairn": "it asks the server of the command before it",
-		"cairn cluster leave b1 --lost":             "it needs a node that was lost together with other drives: TestTorture and TestLastCopiesAreGivenUpOnWord",
-		"cairn cluster split 2":                     "it must ask the node that leads the range: TestSplit",
-		"cairn user remove backup --key OLDKEY":     placeholder, "cairn auth explain 5C8A0D1B2E3F4A5B": placeholder, "cairn events tail photos --from AdLAr4...": placeholder,
-		"cairn drive replace b1:/mnt/disk1 --force": "the command before it has replaced the drive: TestDisksNotMounted",
-		"cairn verify --offline":                    "it needs a stopped single-node store: TestVerifyOfAStore",
-		"cairn alarms silence drive-slow":           "it needs a drive that is slow for an hour: TestAlarms",
-	}
+	return map[string]string{"cairn server": byServers, "cairn dev": byServers, "cairn cluster token --data-dir /srv/cairn": byServers}
 }
 
 // reader reads a page of the manual and runs its commands on a cluster like the one in the examples.
@@ -76,6 +65,8 @@ type reader struct {
 	*machine
 	nodes map[string]*machine
 	last  string // output
+	// fills are pairs of a placeholder in the page and the value that an earlier command has printed for it.
+	fills []string
 }
 
 // begin starts a new cluster.
@@ -101,6 +92,60 @@ func (r *reader) begin(t *testing.T) {
 	time.Sleep(time.Minute) // until all drives are in use
 }
 
+// copy takes the value for a placeholder from a text, as a reader does.
+func (r *reader) copy(placeholder, pattern, text string) {
+	r.Helper()
+	m := regexp.MustCompile(pattern).FindStringSubmatch(text)
+	if m == nil {
+		r.Fatalf("no value for %s in:\n%s", placeholder, text)
+	}
+	r.fills = append(r.fills, placeholder, m[1])
+}
+
+// loseDrive begins with a cluster in which b1:/mnt/disk1 contains only other files.
+func (r *reader) loseDrive() {
+	r.begin(r.T)
+	b := r.nodes["b1"]
+	b.halt()
+	b.exchange("/mnt/disk1", nil, "")
+	b.write("/mnt/disk1/notes.txt", "mine")
+	b.start()
+	r.condition("drive-failing:b1:/mnt/disk1", true)
+	time.Sleep(time.Minute)
+}
+
+// loseNode replaces b1, which has the only copies of some objects, and begins to remove it.
+func (r *reader) loseNode() {
+	(&advisedStore{machine: r.machine}).fillZones()
+	r.nodes["b1"].halt()
+	r.nodes["b2"] = addNode(r.T, r.network, "b2")
+	r.token(r.nodes["b2"])
+	r.nodes["b2"].start()
+	r.do("cairn cluster leave b1")
+	r.condition("leave-stuck:node b1", true)
+}
+
+// atLeader begins with a new cluster, at the node that leads group 2.
+func (r *reader) atLeader() {
+	r.begin(r.T)
+	for _, g := range r.status().Groups {
+		for _, replica := range g.Replicas {
+			if g.ID == 2 && replica.ID == g.Leader {
+				r.machine = r.nodes[replica.Node]
+			}
+		}
+	}
+}
+
+// single begins with a single-node store.
+func (r *reader) single() {
+	r.end()
+	r.machine = newMachine(r.T, "zones: 3")
+	r.nodes = map[string]*machine{"": r.machine}
+	r.start()
+	r.fill()
+}
+
 func (r *reader) end() {
 	for _, m := range r.nodes {
 		m.halt()
@@ -119,7 +164,7 @@ func before() map[string]func(*reader) {
 	}
 	return map[string]func(*reader){
 		"cairn audit on": bucket("audit"),
-		"cairn verify":   func(r *reader) { r.begin(r.T) }, // the drive that was replaced before is still being rebuilt
+		"cairn verify":   (*reader).single,
 		"cairn keys import": func(r *reader) {
 			_, code, _ := strings.Cut(r.last, "passphrase  ")
 			file(r, "passphrase.txt", strings.Fields(code)[0])
@@ -142,15 +187,23 @@ func before() map[string]func(*reader) {
 			r.condition("node-away:b1", true)
 			time.Sleep(3 * time.Minute)
 		},
-		"cairn drive replace b1:/mnt/disk1 --plan": func(r *reader) {
-			r.begin(r.T)
-			b := r.nodes["b1"]
-			b.halt()
-			b.exchange("/mnt/disk1", nil, "")
-			b.write("/mnt/disk1/notes.txt", "mine")
-			b.start()
-			r.condition("drive-failing:b1:/mnt/disk1", true)
-			time.Sleep(time.Minute)
+		"cairn alarms silence drive-failing:b1:/mnt/disk1": (*reader).loseDrive,
+		"cairn drive replace b1:/mnt/disk1 --plan":         (*reader).loseDrive,
+		"cairn drive replace b1:/mnt/disk1 --force":        (*reader).loseDrive, // the three commands are alternatives
+		"cairn cluster leave b1 --lost":                    (*reader).loseNode,
+		"cairn cluster split 2":                            (*reader).atLeader,
+		"cairn verify --offline":                           func(r *reader) { r.halt() },
+		"cairn verify --json":                              func(r *reader) { r.start() },
+		"cairn user rotate backup":                         func(r *reader) { r.copy("OLDKEY", `\b(AKIA\w+)`, r.do("cairn user show backup")) },
+		"cairn auth explain 5C8A0D1B2E3F4A5B": func(r *reader) {
+			r.send("PUT", "/photos?policy", `{"Version": "2012-10-17", "Statement": {"Effect": "Deny", "Principal": "*", "Action": "s3:GetObject", "Resource": "arn:aws:s3:::photos/*"}}`)
+			denied, _ := r.s3("GET", "/photos/1", nil)
+			r.copy("5C8A0D1B2E3F4A5B", `<RequestId>(\w+)<`, string(denied))
+		},
+		"cairn events tail photos --from AdLAr4...": func(r *reader) {
+			r.send("PUT", "/photos?notification", "<NotificationConfiguration><EventBridgeConfiguration/></NotificationConfiguration>")
+			r.store(0)
+			r.copy("AdLAr4...", `"position":"([^"]+)"`, r.do("cairn events tail photos --from begin --no-follow"))
 		},
 		"cairn auth explain --as ann": func(r *reader) { r.do("cairn user add ann --bucket photos --read-only") },
 		"cairn lifecycle simulate logs --at": func(r *reader) {
@@ -285,7 +338,7 @@ func read(t *testing.T, commands []string) {
 			cancel()
 			ctx, cancel = context.WithTimeout(t.Context(), time.Minute)
 		}
-		out, failed := r.runFor(ctx, c)
+		out, failed := r.runFor(ctx, strings.NewReplacer(r.fills...).Replace(c))
 		cancel()
 		switch {
 		case forever && time.Since(begin) < time.Minute:
