@@ -115,6 +115,10 @@ install-test: ## make dist twice, the package on a clean Debian, a short year, t
 year: ## a year of three servers from the package, in minutes: disks, machines, power, addresses, keys, releases (as root; needs Docker)
 	CAIRN_YEAR=long $(GO) test -tags dist -count=1 -timeout 60m -v -run '^TestInstall$$/^year$$' ./test/dist
 
+.PHONY: servers-as-told
+servers-as-told: ## the manual's commands that start a server: from the archive, as an image, as a cluster (as root; needs Docker)
+	$(GO) test -tags 'dist long' -count=1 -timeout 30m -v -run '^TestServersAsTold$$' ./test/dist
+
 .PHONY: brokers
 brokers: ## destinations of events with a real RabbitMQ and PostgreSQL (test/tools.sh brokers installs them)
 	$(GO) test -tags brokers -count=1 -timeout $(TEST_TIMEOUT) ./server/target/...

@@ -217,6 +217,9 @@ func debian(t *testing.T, image, first, next string) {
 
 	// Two commands install it and show that it works.
 	m.bring(first)
+	if documented(t, "../README.md", "package") != documented(t, "install.md", "package") {
+		t.Error("README.md has other commands for the package than docs/install.md")
+	}
 	if out := m.asTold("install.md", "package", "cairn_VERSION_amd64.deb", "cairn.deb"); !strings.Contains(out, "works") {
 		t.Error(out)
 	}

@@ -1,0 +1,123 @@
+//go:build dist && long
+
+package dist
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+)
+
+// TestServersAsTold runs the manual's commands that start a server without the package, with their own paths and
+// ports. Each machine has the binary from the release's archive, and no route to other networks.
+func TestServersAsTold(t *testing.T) {
+	release, _, _ := releases(t)
+	image, network := debianRoot(t), fmt.Sprintf("cairn-told-%d", os.Getpid())
+	run(t, "docker", "network", "create", "--internal", network)
+	t.Cleanup(func() { _, _ = command(context.Background(), "", nil, "docker", "network", "rm", network) })
+	unpacked := func(t *testing.T, host string) *machine {
+		m := boot(t, image, "--network", network, "--hostname", host, "--network-alias", host)
+		run(t, "docker", "cp", filepath.Join(release, "cairn-0.1.0-linux-amd64.tar.gz"), m.id+":/srv/")
+		m.sh("mkdir /mnt/disk1")
+		m.asTold("install.md", "archive", "VERSION", "0.1.0", "./cairn server ", untilReady("./cairn", "./cairn server")+stopServer+" ")
+		m.sh("cairn version; test -e /usr/local/share/man/man1/cairn.1 || test -e /usr/local/share/man/man1/cairn.1.gz")
+		return m
+	}
+	pages, err := filepath.Glob("../../docs/*.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	var joining []string
+	t.Run("alone", func(t *testing.T) {
+		m := unpacked(t, "alone")
+		for _, page := range append(pages, "../../README.md") {
+			for _, line := range serverCommands(read(t, page)) {
+				if strings.Contains(line, " --node ") || strings.Contains(line, " cluster token ") {
+					joining = append(joining, line)
+					continue
+				}
+				t.Log(line)
+				m.sh("cd $(mktemp -d)\n" + untilReady("cairn", line) + stopServer)
+			}
+		}
+	})
+	if len(joining) == 0 || len(joining)%3 != 0 {
+		t.Fatalf("each cluster needs a first node, a token and a second node: %q", joining)
+	}
+	for i := 0; i < len(joining); i += 3 {
+		t.Run("cluster", func(t *testing.T) { twoNodes(t, unpacked(t, "first"), unpacked(t, "second"), joining[i:i+3]) })
+	}
+	t.Run("image", func(t *testing.T) { imageAsTold(t, release) })
+}
+
+// serverCommands returns the commands that start servers or admit them to a cluster, from the blocks without a mark.
+func serverCommands(page string) (all []string) {
+	starts := regexp.MustCompile(`(?m)^ *((?:\w+=\S+ )*cairn (?:server|dev|cluster token)\b[^#\n]*)`)
+	for _, block := range regexp.MustCompile("(?ms)^(<!-- [a-z: ]+ -->\n)? *```sh\n(.*?)^ *```").FindAllStringSubmatch(page, -1) {
+		for _, m := range starts.FindAllStringSubmatch(strings.ReplaceAll(block[2], "go run ./cmd/cairn", "cairn"), -1) {
+			if block[1] == "" {
+				all = append(all, m[1])
+			}
+		}
+	}
+	return all
+}
+
+// untilReady returns a script that starts a server in the background, and waits until it is ready.
+func untilReady(cairn, line string) string {
+	return fmt.Sprintf("%s >server.log 2>&1 &\n%s health --wait 2m || { cat server.log; exit 1; }\n", line, cairn)
+}
+
+// stopServer stops the server of untilReady, which must end without an error.
+const stopServer = "kill $!; wait $! || { cat server.log; exit 1; }"
+
+// twoNodes runs the commands for the first node, the token and the second node of a cluster.
+func twoNodes(t *testing.T, a, b *machine, lines []string) {
+	address := func(m *machine) string {
+		return run(t, "docker", "inspect", "--format", "{{range .NetworkSettings.Networks}}{{.IPAddress}}{{end}}", m.id)
+	}
+	here := strings.NewReplacer("10.0.1.1", address(a), "10.0.2.1", address(b)).Replace
+	dir := regexp.MustCompile(`--data-dir \S+`).FindString(lines[0])
+	if dir != "" { // the page begins with a single-node store there
+		a.sh("cd /srv\n" + untilReady("cairn", "cairn server "+dir) + stopServer)
+	}
+	a.sh("cd /srv\n" + untilReady("cairn", here(lines[0])) + lines[1])
+	token := filepath.Join(t.TempDir(), "b1.token")
+	run(t, "docker", "cp", a.id+":/srv/b1.token", token)
+	run(t, "docker", "cp", token, b.id+":/srv/")
+	if out := b.sh("cd /srv\n" + untilReady("cairn", here(lines[2])) + "cairn try --wait 1m " + dir + "; cairn status " + dir); !strings.Contains(out, "2 of 2 up") {
+		t.Errorf("after %q:\n%s", lines, out)
+	}
+}
+
+// imageAsTold runs the commands for the image. The container, the volume and the port get other names, because this
+// machine may have a cairn of its own.
+func imageAsTold(t *testing.T, release string) {
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	free, id := l.Addr().String(), fmt.Sprintf("cairn-told-%d", os.Getpid())
+	if err := l.Close(); err != nil {
+		t.Fatal(err)
+	}
+	before, _ := command(t.Context(), "", nil, "docker", "image", "inspect", "--format", "{{.Id}}", "cairn:latest")
+	script := strings.NewReplacer("VERSION", "0.1.0", "--name cairn", "--name "+id, "-v cairn:", "-v "+id+":", "exec cairn", "exec "+id, "127.0.0.1:9000", free).Replace(documented(t, "install.md", "image"))
+	out, err := command(t.Context(), release, nil, "bash", "-euc", script)
+	if err != nil || !strings.Contains(out, "works") {
+		t.Error(out, err)
+	}
+	run(t, "docker", "rm", "-f", id)
+	run(t, "docker", "volume", "rm", id)
+	for _, m := range regexp.MustCompile(`Loaded image: (\S+)`).FindAllStringSubmatch(out, -1) {
+		run(t, "docker", "image", "rm", m[1])
+	}
+	if strings.HasPrefix(before, "sha256:") {
+		run(t, "docker", "tag", before, "cairn:latest")
+	}
+}

@@ -1,0 +1,102 @@
+//go:build e2e
+
+package e2e
+
+import (
+	"context"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+)
+
+// clientPage is what a page of the manual describes in words, or expects to exist, before its commands for clients.
+type clientPage struct {
+	before string   // a script
+	fills  []string // pairs of a placeholder and the shell expression for its value
+}
+
+func clientPages() map[string]clientPage {
+	const trust = `echo '{"Version": "2012-10-17", "Statement": {"Effect": "Allow", "Action": "sts:AssumeRoleWithWebIdentity",
+  "Principal": {"Federated": "arn:aws:iam::'$ACCOUNT':oidc-provider/login.example.com"}}}' > trust.json`
+	return map[string]clientPage{
+		"audit":         {before: "aws s3 mb s3://logs; cairn audit on --file"},
+		"configuration": {fills: []string{`"ID"`, `"'$(aws s3api list-buckets --query Owner.ID --output text)'"`}},
+		"console":       {before: trust},
+		"events":        {before: "cairn events target add hooks log"},
+		"install":       {before: `sudo() { "$@"; }; unset AWS_ACCESS_KEY_ID AWS_SECRET_ACCESS_KEY`},
+		"keys":          {fills: []string{"KEY", "$KEY", "aws kms create-key --description photos", "KEY=$(aws kms create-key --description photos | jq -r .KeyMetadata.KeyId)"}},
+		"operations": {before: `echo kept | aws s3 cp - s3://photos/kept
+printf '[cairn]\ntype = s3\nprovider = Other\nenv_auth = true\nendpoint = %s\n[elsewhere]\ntype = local\n' "$AWS_ENDPOINT_URL" > "$RCLONE_CONFIG"`},
+		"sts": {before: `sed -n '/^{"Version"/,/^}]}/p' "$PAGE" | sed "s/123456789012/$ACCOUNT/" > trust.json
+aws iam create-role --role-name writer --assume-role-policy-document '{"Version": "2012-10-17",
+  "Statement": {"Effect": "Allow", "Action": "sts:AssumeRole", "Principal": {"AWS": "'$ACCOUNT'"}}}'
+aws iam create-user --user-name ann
+aws iam attach-user-policy --user-name ann --policy-arn arn:aws:iam::aws:policy/AdministratorAccess
+read -r AWS_ACCESS_KEY_ID AWS_SECRET_ACCESS_KEY < <(aws iam create-access-key --user-name ann --output text --query 'AccessKey.[AccessKeyId,SecretAccessKey]')`,
+			fills: []string{"https://s3.example.com", "$AWS_ENDPOINT_URL", "123456789012", "${ACCOUNT}"}},
+		"websites": {before: "mkdir site; echo hello > site/index.html"},
+	}
+}
+
+// clientCommands returns the commands for clients in the blocks of a page that have no mark. A command continues on
+// indented lines.
+func clientCommands(page string) string {
+	var script strings.Builder
+	client := regexp.MustCompile(`(?m)^(?:(?:aws|rclone|export|eval) |.*\| jq ).*\n(?: .*\n)*`)
+	for _, block := range regexp.MustCompile("(?ms)^(<!-- [a-z: ]+ -->\n)?```sh\n(.*?)^```").FindAllStringSubmatch(page, -1) {
+		if block[1] == "" {
+			script.WriteString(strings.Join(client.FindAllString(block[2], -1), ""))
+		}
+	}
+	return script.String()
+}
+
+// TestClientCommandsAsTold runs the manual's commands for aws-cli and rclone as they are written. TestManual in
+// test/conditions runs the commands of cairn between them.
+func TestClientCommandsAsTold(t *testing.T) {
+	bin, err := build()
+	if err != nil {
+		t.Fatal(err)
+	}
+	p, aws := start(t), awsOnPath(t)
+	env := append(p.env(), "PATH="+filepath.Dir(bin)+":"+aws+":"+os.Getenv("PATH"), "CAIRN_DATA_DIR="+p.data, "CAIRN_LISTEN="+p.host, "CAIRN_ADMIN_LISTEN="+p.admin, "RCLONE_CONFIG=rclone.conf")
+	account := command(t, env, t.TempDir(), "bash", "-euc", "aws s3 mb s3://photos >/dev/null; aws sts get-caller-identity --query Account --output text")
+	files, err := filepath.Glob(filepath.Join(repoRoot(), "docs", "*.md"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	pages := clientPages()
+	for _, file := range files {
+		text, err := os.ReadFile(file)
+		if err != nil {
+			t.Fatal(err)
+		}
+		name, commands := strings.TrimSuffix(filepath.Base(file), ".md"), clientCommands(string(text))
+		if commands == "" || wholePages.MatchString(name) {
+			continue
+		}
+		page := pages[name]
+		delete(pages, name)
+		t.Run(name, func(t *testing.T) {
+			ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
+			defer cancel()
+			cmd := exec.CommandContext(ctx, "bash", "-xeuo", "pipefail", "-c", page.before+"\n"+strings.NewReplacer(page.fills...).Replace(commands))
+			cmd.Dir = t.TempDir()
+			cmd.Env = append(cmd.Env, env...)
+			cmd.Env = append(cmd.Env, "HOME="+cmd.Dir, "PAGE="+file, "ACCOUNT="+strings.TrimSpace(account))
+			if out, err := cmd.CombinedOutput(); err != nil {
+				t.Errorf("%v\n%s", err, out)
+			}
+		})
+	}
+	for name := range pages {
+		t.Errorf("docs/%s.md has no commands for clients: remove it from clientPages", name)
+	}
+}
+
+// wholePages matches the pages that have a test of their own, or that are for developers.
+var wholePages = regexp.MustCompile(`^(access|replication|benchmarks|durability|terraform)$`)
