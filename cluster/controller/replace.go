@@ -171,7 +171,7 @@ func (c *Controller) replaceHere(ctx context.Context, s *slot, r replaceRequest)
 	old, replaces := c.recorded(t, s)
 	if replaces && old.State != cluster.DriveDown {
 		poke(c.poked)
-		return bad(errs.Busy, "the drive that was there is not recorded as down yet")
+		return bad(errs.Busy, "the previous drive is not recorded as down yet")
 	}
 	if replaces && old.Zone != s.Zone {
 		return bad(errs.Conflict, "the drive recorded there is in zone %q, not %q: correct the configuration", old.Zone, s.Zone)
@@ -243,7 +243,7 @@ func (c *Controller) loss(t *cluster.Topology, s *slot, old cluster.Drive, found
 		if plan.Awaited(t, old.ID) {
 			then = "other drives are being rebuilt and need this one: bring it back in its latest state"
 		}
-		return fmt.Sprintf("drive %s, which was there, may have the last copies of something (placement groups: %d, groups of metadata: %d): %s", old.ID.Short(), pgs, groups, then)
+		return fmt.Sprintf("the previous drive %s may have the last copies of some data (placement groups: %d, metadata groups: %d): %s", old.ID.Short(), pgs, groups, then)
 	}
 	c.mu.Lock()
 	reg := registry{Drives: append([]record(nil), c.mu.reg.Drives...)}

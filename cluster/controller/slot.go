@@ -159,7 +159,7 @@ func (c *Controller) openSlot(s *slot, ident drive.Identity) error {
 			if time.Since(began) < c.cfg.StartTimeout {
 				continue
 			}
-			why = "it still does not respond, or checks what a crash has left"
+			why = "it still does not respond, or is being checked after a crash"
 		}
 		c.mu.Lock()
 		open := s.drv != nil
@@ -488,7 +488,7 @@ func (c *Controller) stepEmpty(ctx context.Context, s *slot) {
 		return
 	}
 	if pgs, groups := plan.LastCopies(t, old.ID); replaces && !emptied && pgs+groups > 0 {
-		c.setTrouble(s, nil, "the directory is empty, and drive %s, which was here, may have the last copies of something (%d placement groups, %d groups of metadata), because other drives are down or being rebuilt: bring them back. To give up permanently lost data, run %s",
+		c.setTrouble(s, nil, "the directory is empty, and drive %s, which was here, may have the last copies of some data (%d placement groups, %d groups of metadata), because other drives are down or being rebuilt: bring them back. To give up permanently lost data, run %s",
 			old.ID.Short(), pgs, groups, replaceCommand(&c.cfg, s.Path, "--force"))
 		return
 	}

@@ -25,7 +25,7 @@ tests:
         alertname: CairnNodeAway
         exp_alerts:
           - exp_labels: {severity: warning, job: cairn, subject: b1}
-            exp_annotations: {summary: "Node b1 does not answer", action: "Restart it, or repair its network connection. If it is lost for good: 'cairn cluster leave b1'"}
+            exp_annotations: {summary: "Node b1 is unreachable", action: "Restart it, or repair its network connection. If it is permanently lost, run 'cairn cluster leave b1'"}
       - eval_time: 40m
         alertname: CairnRoomEnds
         exp_alerts:
@@ -49,12 +49,12 @@ tests:
         alertname: CairnDown
         exp_alerts:
           - exp_labels: {severity: critical, job: cairn}
-            exp_annotations: {summary: "No node of the store answers", action: "Start them: 'systemctl start cairn'. 'journalctl -u cairn' says why they stopped"}
+            exp_annotations: {summary: "No node of the store responds", action: "Start them: 'systemctl start cairn'. 'journalctl -u cairn' shows why they stopped"}
       - eval_time: 10m
         alertname: CairnDriveAway
         exp_alerts:
           - exp_labels: {severity: warning, job: cairn, subject: "b1:/mnt/disk1"}
-            exp_annotations: {summary: "Drive b1:/mnt/disk1 does not work", action: "'cairn status' says what to do"}
+            exp_annotations: {summary: "Drive b1:/mnt/disk1 does not work", action: "'cairn status' shows what to do"}
       - eval_time: 10m
         alertname: CairnKeysMissing
         exp_alerts:
@@ -67,4 +67,4 @@ tests:
         alertname: CairnDown
         exp_alerts:
           - exp_labels: {severity: critical, job: cairn}
-            exp_annotations: {summary: "No node of the store answers", action: "Start them: 'systemctl start cairn'. 'journalctl -u cairn' says why they stopped"}
+            exp_annotations: {summary: "No node of the store responds", action: "Start them: 'systemctl start cairn'. 'journalctl -u cairn' shows why they stopped"}

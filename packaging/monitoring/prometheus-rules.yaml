@@ -1,5 +1,5 @@
 # Alerts for Prometheus, generated from the table in server/conditions. They report the same as 'cairn alarms': use them if you have an Alertmanager already.
-# Every node reports the whole store, so the worst report counts. If the job has another name than "cairn", change it in CairnDown.
+# Every node reports the whole store, so the worst report counts. If the job is not named "cairn", change it in CairnDown.
 groups:
   - name: cairn
     rules:
@@ -36,20 +36,20 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "A copy of metadata group {{ $labels.subject }} has stopped"
-          action: "'cairn status' says what to do"
+          action: "'cairn status' shows what to do"
       - alert: CairnMetadataDamaged
         expr: max by (job, subject) (cairn_condition{condition="metadata-damaged"}) > 0
         labels: {severity: critical}
         annotations:
           summary: "Metadata is damaged"
-          action: "Run 'cairn verify --repair': it replaces damaged copies if others are intact, and lists what only a backup can restore"
+          action: "Run 'cairn verify --repair': it replaces damaged copies if others are intact, and lists the data that only a backup can restore"
       - alert: CairnRepairStuck
         expr: max by (job, subject) (cairn_condition{condition="repair-stuck"}) > 0
         for: 1h
         labels: {severity: warning}
         annotations:
           summary: "Some data cannot be repaired yet"
-          action: "'cairn status' says what to do"
+          action: "'cairn status' shows what to do"
       - alert: CairnZoneRule
         expr: max by (job, subject) (cairn_condition{condition="zone-rule"}) > 0
         for: 10m
@@ -83,90 +83,90 @@ groups:
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: "Node {{ $labels.subject }} has other root credentials than most nodes"
-          action: "Clients that use the root keys get InvalidAccessKeyId there: copy credentials.json from another node's data directory, or configure the same root keys, and restart it"
+          summary: "Node {{ $labels.subject }} does not have the same root credentials as most nodes"
+          action: "Clients that use the root credentials get InvalidAccessKeyId there. Copy credentials.json from another node's data directory, or configure the same root credentials. Then restart the node"
       - alert: CairnCertificateEnds
         expr: min by (job, of, node) (cairn_certificate_days_left{of!="authority"}) < 30 or min by (job, of, node) (cairn_certificate_days_left{of="authority"}) < 365
         labels: {severity: warning}
         annotations:
           summary: "The {{ $labels.of }} certificate {{ $labels.node }} expires in {{ $value }} days"
-          action: "'cairn status' says how to renew it"
+          action: "'cairn status' shows how to renew it"
       - alert: CairnDown
         expr: max by (job) (up{job="cairn"}) == 0 or absent(up{job="cairn"})
         for: 2m
         labels: {severity: critical}
         annotations:
-          summary: "No node of the store answers"
-          action: "Start them: 'systemctl start cairn'. 'journalctl -u cairn' says why they stopped"
+          summary: "No node of the store responds"
+          action: "Start them: 'systemctl start cairn'. 'journalctl -u cairn' shows why they stopped"
       - alert: CairnNotReady
         expr: cairn_ready == 0
         for: 2m
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} serves no requests"
-          action: "'cairn status' on that node says why"
+          action: "'cairn status' on that node shows the reason"
       - alert: CairnErrors
         expr: sum by (job) (rate(cairn_s3_requests_total{status=~"5.."}[5m])) / sum by (job) (rate(cairn_s3_requests_total[5m])) > 0.05
         for: 10m
         labels: {severity: warning}
         annotations:
           summary: "{{ $value | humanizePercentage }} of the requests fail"
-          action: "'cairn status' and the logs say why"
+          action: "'cairn status' and the logs show the reason"
       - alert: CairnNodeAway
         expr: max by (job, subject) (cairn_condition{condition="node-away"}) > 0
         for: 2m
         labels: {severity: warning}
         annotations:
-          summary: "Node {{ $labels.subject }} does not answer"
-          action: "Restart it, or repair its network connection. If it is lost for good: 'cairn cluster leave {{ $labels.subject }}'"
+          summary: "Node {{ $labels.subject }} is unreachable"
+          action: "Restart it, or repair its network connection. If it is permanently lost, run 'cairn cluster leave {{ $labels.subject }}'"
       - alert: CairnLeaveStuck
         expr: max by (job, subject) (cairn_condition{condition="leave-stuck"}) > 0
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.subject }} cannot leave yet"
-          action: "'cairn status' says what to do"
+          summary: "{{ $labels.subject }} cannot be removed yet"
+          action: "'cairn status' shows what to do"
       - alert: CairnDataDirectoryFull
         expr: max by (job, subject) (cairn_condition{condition="data-directory-full"}) > 0
         for: 1m
         labels: {severity: warning}
         annotations:
           summary: "The data directory of node {{ $labels.subject }} has no space left"
-          action: "'cairn status' says what to do"
+          action: "'cairn status' shows what to do"
       - alert: CairnClock
         expr: max by (job, subject) (cairn_condition{condition="clock"}) > 0
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: "The clock of {{ $labels.subject }} is wrong or in doubt"
-          action: "'cairn status' says what to do"
+          summary: "The clock of {{ $labels.subject }} is wrong or unconfirmed"
+          action: "'cairn status' shows what to do"
       - alert: CairnAudit
         expr: max by (job, subject) (cairn_condition{condition="audit"}) > 0
         for: 10m
         labels: {severity: warning}
         annotations:
           summary: "Audit records of node {{ $labels.subject }} are not delivered"
-          action: "'cairn status' says what to do"
+          action: "'cairn status' shows what to do"
       - alert: CairnEventsWait
         expr: max by (job, target) (cairn_events_oldest_seconds) > 300
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: "Events for {{ $labels.target }} have been waiting for {{ $value | humanizeDuration }}"
-          action: "'cairn events status' says why"
+          action: "'cairn events status' shows the reason"
       - alert: CairnDriveAway
         expr: max by (job, subject) (cairn_condition{condition="drive-failing"}) > 0
         for: 2m
         labels: {severity: warning}
         annotations:
           summary: "Drive {{ $labels.subject }} does not work"
-          action: "'cairn status' says what to do"
+          action: "'cairn status' shows what to do"
       - alert: CairnDriveFails
         expr: max by (job, subject) (cairn_condition{condition="drive-rotten"}) > 0
         labels: {severity: warning}
         annotations:
           summary: "Drive {{ $labels.subject }} damages data"
-          action: "cairn has rebuilt what it found damaged, or is doing so. 'cairn drive retire {{ $labels.subject }}' moves its data to other drives. Then replace the disk"
+          action: "cairn rebuilds the damaged shards. 'cairn drive retire {{ $labels.subject }}' moves its data to other drives. Then replace the disk"
       - alert: CairnDriveSlow
         expr: max by (job, subject) (cairn_condition{condition="drive-slow"}) > 0
         for: 1h
@@ -180,14 +180,14 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "Drive {{ $labels.subject }} is full"
-          action: "It takes no more data: add drives, or delete objects"
+          action: "It accepts no more data: add drives, or delete objects"
       - alert: CairnZoneFull
         expr: max by (job, subject) (cairn_condition{condition="zone-full"}) > 0
         for: 10s
         labels: {severity: critical}
         annotations:
           summary: "All drives in zone {{ $labels.subject }} are full"
-          action: "cairn stores new data in the other zones only, with fewer copies than its storage class wants: add drives there, or delete objects"
+          action: "cairn stores new data in the other zones only, with fewer copies than its storage class requires: add drives there, or delete objects"
       - alert: CairnRoomEnds
         expr: min by (job) (cairn_room_seconds) < 14 * 86400
         for: 30m
@@ -201,34 +201,34 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "Replication to site {{ $labels.subject }} is interrupted"
-          action: "'cairn status' says what to do"
+          action: "'cairn status' shows what to do"
       - alert: CairnReplicationLag
         expr: max by (job, subject) (cairn_condition{condition="replication-lag"}) > 0
         for: 1m
         labels: {severity: warning}
         annotations:
           summary: "Replication to site {{ $labels.subject }} is late"
-          action: "'cairn status' says what to do"
+          action: "'cairn status' shows what to do"
       - alert: CairnReplicationFailed
         expr: max by (job, subject) (cairn_condition{condition="replication-failed"}) > 0
         for: 10m
         labels: {severity: warning}
         annotations:
           summary: "Some versions cannot be replicated to site {{ $labels.subject }}"
-          action: "'cairn status' says what to do"
+          action: "'cairn status' shows what to do"
       - alert: CairnReplicationDiffers
         expr: max by (job, subject) (cairn_condition{condition="replication-differs"}) > 0
         labels: {severity: warning}
         annotations:
           summary: "Site {{ $labels.subject }} differs from this store"
-          action: "'cairn status' says what to do"
+          action: "'cairn status' shows what to do"
       - alert: CairnReplicationStore
         expr: max by (job, subject) (cairn_condition{condition="replication-store"}) > 0
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: "The store does not replicate completely with site {{ $labels.subject }}"
-          action: "'cairn status' says what to do"
+          action: "'cairn status' shows what to do"
       - alert: CairnReplicationMoving
         expr: max by (job, subject) (cairn_condition{condition="replication-moving"}) > 0
         for: 5m

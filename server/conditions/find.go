@@ -11,7 +11,7 @@ import (
 	"cairn/server/status"
 )
 
-// RottenMany is the number of different corrupt shards from which on a drive counts as damaging data.
+// RottenMany is the number of different corrupt shards at which a drive counts as damaging data.
 const RottenMany = 8
 
 // backlogLong is how long an event may wait for its target without a condition.
@@ -98,7 +98,7 @@ func keysUnsaved(v *View) (all []found) {
 		return nil
 	}
 	for _, r := range v.Status.Keys.Risks {
-		all = append(all, found{subject: r.ID, place: r.Failure, text: fmt.Sprintf("Without it, nobody can read %s: %s", r.Loses, r.Do)})
+		all = append(all, found{subject: r.ID, place: r.Failure, text: fmt.Sprintf("Without it, cairn cannot read %s: %s", r.Loses, r.Do)})
 	}
 	return all
 }
@@ -279,7 +279,7 @@ func events(v *View) (all []found) {
 		if t.Held {
 			why := f.text
 			if why == "" {
-				why = "'cairn events status' says why"
+				why = "'cairn events status' shows the reason"
 			}
 			f.severity, f.text = status.Critical, "The queue of the target is full, and writes that would add an event fail. "+why
 		}

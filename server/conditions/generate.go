@@ -14,7 +14,7 @@ import (
 func PrometheusRules() string {
 	var b strings.Builder
 	b.WriteString(`# Alerts for Prometheus, generated from the table in server/conditions. They report the same as 'cairn alarms': use them if you have an Alertmanager already.
-# Every node reports the whole store, so the worst report counts. If the job has another name than "cairn", change it in CairnDown.
+# Every node reports the whole store, so the worst report counts. If the job is not named "cairn", change it in CairnDown.
 groups:
   - name: cairn
     rules:
@@ -49,7 +49,7 @@ func (r *Row) Alerts() []Rule {
 			rule.For = cmp.Or(rule.For, duration(r.After))
 		}
 		rule.Summary = cmp.Or(rule.Summary, fill(r.Title, placeLabel))
-		rule.Action = cmp.Or(rule.Action, fill(r.Do, placeLabel), "'cairn status' says what to do")
+		rule.Action = cmp.Or(rule.Action, fill(r.Do, placeLabel), "'cairn status' shows what to do")
 	}
 	return all
 }

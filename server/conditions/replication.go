@@ -32,7 +32,7 @@ func ofReplication() []Row {
 		}),
 	}, {
 		Name: "replication-differs", Severity: status.Warning,
-		When:  "a comparison found versions that a site lacks, or has in another state",
+		When:  "a comparison found versions that a site lacks, or has in a different state",
 		Title: "Site %s differs from this store",
 		find: ofSites((*status.Replication).Differs, func(r *status.Replication, f *found) {
 			f.text, f.since = fmt.Sprintf("'cairn replication verify %s' lists the differences and what to do. The alarm ends when a comparison no longer finds them", r.Bucket), &r.Comparison.At
@@ -44,7 +44,7 @@ func ofReplication() []Row {
 		find:  mirrorProblem,
 	}, {
 		Name: "replication-moving", Severity: status.Critical, After: 5 * time.Minute,
-		When:  "a failover has begun and not ended, so that no site accepts writes",
+		When:  "a failover has not finished, so no site accepts writes",
 		Title: "A failover has stopped writes",
 		Do:    "'cairn replication home' shows what is moving. If the failover was interrupted, repeat its command, or use --cancel instead of --to",
 		find: func(v *View) []found {

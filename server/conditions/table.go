@@ -42,7 +42,7 @@ func ofData() []Row {
 		},
 	}, {
 		Name: "metadata", Severity: status.Critical, After: 15 * time.Second, Unready: true,
-		When:  "a part of the metadata has no leader, so that it can be neither read nor changed",
+		When:  "a metadata group has no leader, so it can be neither read nor changed",
 		Title: "Some metadata cannot be read or changed (group %s)",
 		Do:    "Bring back the nodes and drives that 'cairn status' names",
 		Rules: []Rule{{Alert: "CairnMetadataUnavailable", Expr: `max by (job, group) (cairn_raft_has_leader) == 0`, For: "1m", Summary: "Group {{ $labels.group }} of the metadata has no leader"}},
@@ -56,7 +56,7 @@ func ofData() []Row {
 		Name: "metadata-damaged", Severity: status.Critical, Shown: true,
 		When:  "a check found damaged metadata, keys or contents",
 		Title: "Metadata is damaged",
-		Do:    "Run 'cairn verify --repair': it replaces damaged copies if others are intact, and lists what only a backup can restore",
+		Do:    "Run 'cairn verify --repair': it replaces damaged copies if others are intact, and lists the data that only a backup can restore",
 		find:  metadataDamaged,
 	}, {
 		Name: "repair-stuck", Severity: status.Warning, After: time.Hour,
@@ -65,14 +65,14 @@ func ofData() []Row {
 		find:  repairStuck,
 	}, {
 		Name: "zone-rule", Severity: status.Warning, After: 10 * time.Minute, Shown: true,
-		When:  "data is placed so that the loss of a zone would lose some of it, although the drives permit better",
+		When:  "the loss of a zone would lose some data, although the drives allow a safer placement",
 		Title: "Data is not spread over the zones as it should be",
 		Do:    "cairn moves it automatically. If 'cairn status' still reports it after a day, please report a bug",
 		find:  zoneRule,
 	}, {
 		Name: "class-short", Severity: status.Notice,
-		When:  "with these drives, a storage class survives less than it should",
-		Title: "Storage class %s survives less than it should",
+		When:  "with these drives, a storage class misses its fault tolerance target",
+		Title: "Storage class %s misses its fault tolerance target",
 		find:  classesShort,
 	}}
 }
@@ -81,34 +81,34 @@ func ofData() []Row {
 func ofKeys() []Row {
 	return []Row{{
 		Name: "keys-missing", Severity: status.Critical, After: 30 * time.Second, Unready: true,
-		When:  "a node cannot open the encryption keys, and can therefore read no encrypted object",
+		When:  "a node cannot open the encryption keys, so it cannot read encrypted objects",
 		Title: "Node %s cannot open the encryption keys",
 		Do:    "Give it the seal key (--seal-key-file), or run 'cairn keys import keys.json --passphrase @passphrase.txt' with a saved copy of the keys",
 		find:  reported("keys-missing"),
 	}, {
 		Name: "keys-unsaved", Severity: status.Warning, After: 10 * time.Minute,
-		When:  "the loss of one thing, such as your seal key, would make all encrypted objects unreadable",
+		When:  "a single loss, for example of your seal key, would make all encrypted objects unreadable",
 		Title: "Encryption keys would be lost with %s",
 		Do:    "Run 'cairn keys export keys.json', and keep the file apart from the drives",
 		find:  keysUnsaved,
 	}, {
 		Name: "key-service", Severity: status.Critical, After: time.Minute,
-		When:  "a key service does not answer, refuses its keys, or its token expires soon",
+		When:  "a key service is unreachable or rejects requests, or its token expires soon",
 		Title: "Key service %s needs attention",
 		Do:    "Objects that are encrypted with its keys cannot be read without it: check its address, token and policies ('cairn keys list')",
 		find:  reported("key-service"),
 	}, {
 		Name: "credentials", Severity: status.Warning, After: time.Minute,
 		When:  "nodes have different root credentials",
-		Title: "Node %s has other root credentials than most nodes",
-		Do:    "Clients that use the root keys get InvalidAccessKeyId there: copy credentials.json from another node's data directory, or configure the same root keys, and restart it",
+		Title: "Node %s does not have the same root credentials as most nodes",
+		Do:    "Clients that use the root credentials get InvalidAccessKeyId there. Copy credentials.json from another node's data directory, or configure the same root credentials. Then restart the node",
 		find:  reported("credentials"),
 	}, {
 		Name: "certificate", Severity: status.Warning,
 		When:  "a certificate expires soon and was not renewed",
 		Title: "A certificate expires soon",
 		Rules: []Rule{{Alert: "CairnCertificateEnds", Expr: `min by (job, of, node) (cairn_certificate_days_left{of!="authority"}) < 30 or min by (job, of, node) (cairn_certificate_days_left{of="authority"}) < 365`,
-			Summary: "The {{ $labels.of }} certificate {{ $labels.node }} expires in {{ $value }} days", Action: "'cairn status' says how to renew it"}},
+			Summary: "The {{ $labels.of }} certificate {{ $labels.node }} expires in {{ $value }} days", Action: "'cairn status' shows how to renew it"}},
 		find: certificates,
 	}}
 }
@@ -117,33 +117,33 @@ func ofKeys() []Row {
 func ofNodes() []Row {
 	return []Row{{
 		Name: "down", Severity: status.Critical, After: 2 * time.Minute, Unready: true,
-		When:  "no node of the store answers: only Prometheus can report it",
-		Title: "No node of the store answers",
-		Do:    "Start them: 'systemctl start cairn'. 'journalctl -u cairn' says why they stopped",
+		When:  "no node of the store responds: only Prometheus can report it",
+		Title: "No node of the store responds",
+		Do:    "Start them: 'systemctl start cairn'. 'journalctl -u cairn' shows why they stopped",
 		Rules: []Rule{{Alert: "CairnDown", Expr: `max by (job) (up{job="cairn"}) == 0 or absent(up{job="cairn"})`}},
 	}, {
 		Name: "not-ready", Severity: status.Critical, After: time.Minute, Unready: true,
-		When:  "a node is running, but answers all requests with 503",
+		When:  "a node is running, but responds to all requests with 503",
 		Title: "Node %s serves no requests",
-		Rules: []Rule{{Alert: "CairnNotReady", Expr: `cairn_ready == 0`, For: "2m", Summary: "{{ $labels.instance }} serves no requests", Action: "'cairn status' on that node says why"}},
+		Rules: []Rule{{Alert: "CairnNotReady", Expr: `cairn_ready == 0`, For: "2m", Summary: "{{ $labels.instance }} serves no requests", Action: "'cairn status' on that node shows the reason"}},
 		find:  notReady,
 	}, {
 		Name: "errors", Severity: status.Warning, After: 10 * time.Minute,
 		When:  "more than 5 % of the requests fail: only Prometheus can report it",
 		Title: "Requests fail",
-		Do:    "'cairn status' and the logs say why",
+		Do:    "'cairn status' and the logs show the reason",
 		Rules: []Rule{{Alert: "CairnErrors", Expr: `sum by (job) (rate(cairn_s3_requests_total{status=~"5.."}[5m])) / sum by (job) (rate(cairn_s3_requests_total[5m])) > 0.05`, Summary: "{{ $value | humanizePercentage }} of the requests fail"}},
 	}, {
 		Name: "node-away", Severity: status.Warning, After: time.Minute,
-		When:  "a node does not answer",
-		Title: "Node %s does not answer",
-		Do:    "Restart it, or repair its network connection. If it is lost for good: 'cairn cluster leave %s'",
+		When:  "a node is unreachable",
+		Title: "Node %s is unreachable",
+		Do:    "Restart it, or repair its network connection. If it is permanently lost, run 'cairn cluster leave %s'",
 		Rules: []Rule{{Alert: "CairnNodeAway", For: "2m"}},
 		find:  nodesAway,
 	}, {
 		Name: "leave-stuck", Severity: status.Warning, After: 10 * time.Minute,
-		When:  "a node or drive cannot leave without help",
-		Title: "%s cannot leave yet",
+		When:  "the removal of a node or drive needs an operator",
+		Title: "%s cannot be removed yet",
 		find:  leavesStuck,
 	}, {
 		Name: "data-directory-full", Severity: status.Warning, After: time.Minute,
@@ -153,7 +153,7 @@ func ofNodes() []Row {
 	}, {
 		Name: "clock", Severity: status.Warning, After: time.Minute,
 		When:  "a node's clock is wrong, or nothing confirms it",
-		Title: "The clock of %s is wrong or in doubt",
+		Title: "The clock of %s is wrong or unconfirmed",
 		find:  clocks,
 	}, {
 		Name: "audit", Severity: status.Warning, After: 10 * time.Minute,
@@ -162,10 +162,10 @@ func ofNodes() []Row {
 		find:  reported("audit"),
 	}, {
 		Name: "events", Severity: status.Warning,
-		When:  "events wait for a target for 5 minutes, or its queue is full, so that writes fail",
-		Title: "Events wait for %s",
-		Do:    "'cairn events status' says why",
-		Rules: []Rule{{Alert: "CairnEventsWait", Expr: `max by (job, target) (cairn_events_oldest_seconds) > 300`, For: "5m", Summary: "Events for {{ $labels.target }} have been waiting for {{ $value | humanizeDuration }}", Action: "'cairn events status' says why"}},
+		When:  "events for a target have been queued for 5 minutes, or its queue is full and writes fail",
+		Title: "Events for %s are not delivered",
+		Do:    "'cairn events status' shows the reason",
+		Rules: []Rule{{Alert: "CairnEventsWait", Expr: `max by (job, target) (cairn_events_oldest_seconds) > 300`, For: "5m", Summary: "Events for {{ $labels.target }} have been waiting for {{ $value | humanizeDuration }}", Action: "'cairn events status' shows the reason"}},
 		find:  events,
 	}}
 }
@@ -177,18 +177,18 @@ func ofDisks() []Row {
 		When:  "a drive does not work",
 		Title: "Drive %s does not work",
 		Do:    "cairn is opening it again. If that does not help, replace the drive: 'cairn drive replace %s'",
-		Rules: []Rule{{Alert: "CairnDriveAway", For: "2m", Action: "'cairn status' says what to do"}},
+		Rules: []Rule{{Alert: "CairnDriveAway", For: "2m", Action: "'cairn status' shows what to do"}},
 		find:  drivesFailing,
 	}, {
 		Name: "drive-rotten", Severity: status.Warning,
 		When:  "8 different shards on a drive were found damaged",
 		Title: "Drive %s damages data",
-		Do:    "cairn has rebuilt what it found damaged, or is doing so. 'cairn drive retire %s' moves its data to other drives. Then replace the disk",
+		Do:    "cairn rebuilds the damaged shards. 'cairn drive retire %s' moves its data to other drives. Then replace the disk",
 		Rules: []Rule{{Alert: "CairnDriveFails"}},
 		find:  drivesRotten,
 	}, {
 		Name: "drive-slow", Severity: status.Warning, After: time.Hour,
-		When:  "a drive is much slower than its peers, without a pause",
+		When:  "a drive is much slower than its peers for the whole time",
 		Title: "Drive %s is much slower than its peers",
 		Do:    "cairn reads from other drives where it can. Check its cable, its health (smartctl -a) and what else uses it. To replace it, first move its data to other drives: 'cairn drive retire %s'",
 		find:  drivesSlow,
@@ -196,18 +196,18 @@ func ofDisks() []Row {
 		Name: "drive-full", Severity: status.Warning, After: 10 * time.Second,
 		When:  "a drive is full",
 		Title: "Drive %s is full",
-		Do:    "It takes no more data: add drives, or delete objects",
+		Do:    "It accepts no more data: add drives, or delete objects",
 		Rules: []Rule{{Alert: "CairnDriveFull", For: "1m"}},
 		find:  ofDrives(func(d *status.Drive) bool { return d.BelowReserve && !d.Unknown }, nil),
 	}, {
 		Name: "zone-full", Severity: status.Critical, After: 10 * time.Second,
-		When:  "all drives of a zone are full, or all of the store",
+		When:  "all drives of a zone or of the whole store are full",
 		Title: "All drives in zone %s are full",
-		Do:    "cairn stores new data in the other zones only, with fewer copies than its storage class wants: add drives there, or delete objects",
+		Do:    "cairn stores new data in the other zones only, with fewer copies than its storage class requires: add drives there, or delete objects",
 		find:  zonesFull,
 	}, {
 		Name: "room", Severity: status.Warning, After: time.Minute,
-		When:  "at the present rate, the drives are full in 14 days (`cairn alarms tell ops --room-days 30`)",
+		When:  "at the present rate, the drives will be full within 14 days (`cairn alarms tell ops --room-days 30`)",
 		Title: "The drives will soon be full",
 		Rules: []Rule{{Alert: "CairnRoomEnds", Expr: `min by (job) (cairn_room_seconds) < 14 * 86400`, For: "30m", Summary: "The drives will be full in {{ $value | humanizeDuration }}", Action: "Add drives, or delete objects"}},
 		find:  room,

@@ -72,7 +72,7 @@ func (c *Core) refusing() error {
 		err = errors.New("no space left")
 	}
 	if err != nil {
-		return fmt.Errorf("requests are refused, since they could not be recorded: %w. Free space in the data directory %s, or see 'cairn audit status'", err, c.cfg.DataDir)
+		return fmt.Errorf("requests are rejected because they cannot be recorded: %w. Free space in the data directory %s, or see 'cairn audit status'", err, c.cfg.DataDir)
 	}
 	if !c.serves || c.cfg.DefaultEncryption != config.EncryptAES256 && !c.cfg.EncryptMetadata {
 		return nil // data that is not encrypted can be read and written
