@@ -1,6 +1,6 @@
 # make help lists the targets.
 GO ?= go
-# Bounded, so that a hanging test is seen and not waited for.
+# A limit, so that a test that hangs fails.
 TEST_TIMEOUT ?= 10m
 E2E_TIMEOUT ?= 30m
 
@@ -34,7 +34,7 @@ race: ## all tests with the race detector (CI runs test/race.sh, the part where 
 	$(GO) test -race -timeout 20m ./...
 
 .PHONY: long
-long: ## longer repetitions: more power cuts, more faults, more steps beside the model
+long: ## longer repetitions: more power cuts, more faults, more comparisons with the model
 	test/long.sh
 
 .PHONY: soak
@@ -46,15 +46,15 @@ fuzz: ## every fuzz target for a minute
 	FUZZTIME=60s test/fuzz.sh
 
 .PHONY: many
-many: ## a key with 100,000 versions, a store with many objects opened again
+many: ## a key with 100,000 versions, a restart of a store with many objects
 	test/many.sh
 
 .PHONY: scale
-scale: ## a store of 10 million objects opened again, rules over a million (some GiB of disk, long)
+scale: ## a restart with 10 million objects, lifecycle rules for a million (some GiB of disk, long)
 	$(GO) test -tags scale -count=1 -timeout 120m -v ./test/scale
 
 .PHONY: durability
-durability: ## a store of 20,000 drives on paper: what growing moves, how long repair takes, how likely data is lost (docs/durability.md)
+durability: ## a store of 20,000 drives, simulated: data movement, repair time and the probability of data loss (docs/durability.md)
 	$(GO) run ./test/durability $(ARGS)
 
 .PHONY: e2e
@@ -62,7 +62,7 @@ e2e: ## the binary with real clients and brokers, kills, lost zones (make tools 
 	$(GO) test -tags e2e -count=1 -timeout $(E2E_TIMEOUT) -v ./test/e2e
 
 .PHONY: pictures
-pictures: ## makes the pictures of the console in docs anew
+pictures: ## regenerate the pictures of the console in docs
 	CAIRN_E2E_DOCS=1 $(GO) test -tags e2e -count=1 -timeout 20m -v -run '^TestConsole' ./test/e2e
 
 .PHONY: screenshots
@@ -89,7 +89,7 @@ safeguards: ## each safeguard against data loss removed in turn: its test must f
 	test/safeguards.sh
 
 .PHONY: upgrade
-upgrade: ## from the released binary to this one and back, with traffic; what the released one offers is still there
+upgrade: ## from the released binary to this one and back, with traffic; all released features must remain
 	$(GO) test -tags e2e -count=1 -timeout 10m -v -run 'Upgrade|Released' ./test/e2e
 
 .PHONY: e2e-long
@@ -109,7 +109,7 @@ dropin: ## the image cairn-minio with service definitions that were written for 
 .PHONY: install-test
 install-test: ## make dist twice, the package on a clean Debian, a short year, the manifests for Kubernetes (as root; needs Docker; make tools)
 	cd packaging && $(GO) test ./...
-	CAIRN_YEAR=$${CAIRN_YEAR:-short} $(GO) test -tags dist -count=1 -timeout 25m -v ./test/dist # the first time it makes a Debian root
+	CAIRN_YEAR=$${CAIRN_YEAR:-short} $(GO) test -tags dist -count=1 -timeout 25m -v ./test/dist # the first time it creates a Debian root
 
 .PHONY: year
 year: ## a year of three servers from the package, in minutes: disks, machines, power, addresses, keys, releases (as root; needs Docker)
@@ -120,11 +120,11 @@ servers-as-told: ## the manual's commands that start a server: from the archive,
 	$(GO) test -tags 'dist long' -count=1 -timeout 30m -v -run '^TestServersAsTold$$' ./test/dist
 
 .PHONY: brokers
-brokers: ## destinations of events with a real RabbitMQ and PostgreSQL (test/tools.sh brokers installs them)
+brokers: ## event targets with a real RabbitMQ and PostgreSQL (test/tools.sh brokers installs them)
 	$(GO) test -tags brokers -count=1 -timeout $(TEST_TIMEOUT) ./server/target/...
 
 .PHONY: openbao
-openbao: ## keys in another Vault or OpenBao (BAO=its binary) than make e2e builds, killed under load
+openbao: ## keys in your own Vault or OpenBao (BAO=its binary), which is killed under load
 	$(GO) test -tags e2e -count=1 -timeout $(TEST_TIMEOUT) -v -run '^TestVault$$' ./test/e2e
 
 .PHONY: sites-s3
@@ -149,11 +149,11 @@ minio-go: ## minio-go's functional tests against --compat minio (MINIO_GO=a chec
 	test/miniogo/run.sh
 
 .PHONY: bench
-bench: ## next to MinIO, if MINIO names its binary, else next to the last release (docs/benchmarks.md)
+bench: ## compare with MinIO if MINIO names its binary, otherwise with the last release (docs/benchmarks.md)
 	test/bench/bench.sh
 
 .PHONY: bench-micro
-bench-micro: ## small benchmarks of the hot path next to those of the last release
+bench-micro: ## small benchmarks of the hot path compared with the last release
 	test/bench/micro.sh
 
 .PHONY: lint
@@ -175,5 +175,5 @@ fmt: ## gofmt everything
 	gofmt -w cmd server storage cluster s3api test packaging
 
 .PHONY: tools
-tools: ## what make race, make e2e and make brokers need (Debian, Ubuntu)
+tools: ## install the tools for make race, make e2e and make brokers (Debian, Ubuntu)
 	test/tools.sh

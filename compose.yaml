@@ -2,9 +2,9 @@
 #
 #   docker compose up --build
 #
-# S3 is on http://127.0.0.1:9000 (node a1), 9010 (a2), 9020 (b1), 9030 (b2), 9040 (c1) and 9050 (c2); it makes no
-# difference which one is asked. The root keys are those below unless the two variables are set: fine on loopback,
-# nowhere else.
+# S3 is on http://127.0.0.1:9000 (node a1), 9010 (a2), 9020 (b1), 9030 (b2), 9040 (c1) and 9050 (c2). Clients can use
+# any node. Unless you set the two variables, the store uses the root credentials below. That is safe only on
+# loopback.
 #
 #   docker compose exec a1 /cairn status
 #   docker compose stop b1 b2                       # lose zone b
@@ -12,9 +12,9 @@
 #   docker network disconnect cairn_backbone "$(docker compose ps -q a1)"    # cut off a1 (and the same for a2: zone a)
 #   docker network connect --alias a1 cairn_backbone "$(docker compose ps -q a1)"
 #
-# The nodes of a zone share a network of their own; between zones there is only the backbone.
-# The first start makes the cluster: a1 begins it, "tokens" asks a1 for a token for each other node, then these join.
-# From the second start on all of that has been done, and nothing waits for a1.
+# The nodes of a zone share a network. Only the backbone connects the zones.
+# On the first start, a1 creates the cluster, "tokens" gets a token for each other node, and these nodes join.
+# On later starts, no node waits for a1.
 
 x-keys: &keys
   CAIRN_ROOT_ACCESS_KEY: ${CAIRN_ROOT_ACCESS_KEY:-cairn-on-loopback}
@@ -42,7 +42,7 @@ services:
       CAIRN_ZONE: a
       CAIRN_CLUSTER_ADVERTISE: a1:9002
       CAIRN_CLUSTER_INIT: "true"
-      # Should a1 lose its volume: where others answer it makes no second cluster.
+      # If a1 loses its volume and other nodes respond, it does not create a second cluster.
       CAIRN_JOIN: a2:9002,b1:9002,b2:9002,c1:9002,c2:9002
     networks: [zone-a, backbone]
     ports: ["127.0.0.1:9000:9000"]
@@ -113,7 +113,7 @@ services:
     ports: ["127.0.0.1:9050:9000"]
     volumes: ["c2:/data", "tokens:/tokens:ro"]
 
-  # Ends when every other node's token is there.
+  # Exits when every other node has a token.
   tokens:
     image: cairn
     pull_policy: never

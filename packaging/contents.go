@@ -12,13 +12,13 @@ import (
 	"strings"
 )
 
-// file is one file of an archive or package: its path there, and where it is now.
+// file is one file of an archive or package: its path there, and its source.
 type file struct {
 	path, from string
 	mode       fs.FileMode
 }
 
-// shared are the manual pages and completions, below a folder like /usr/share.
+// shared returns the manual pages and completions, below a directory like /usr/share.
 func (b build) shared() (files []file, err error) {
 	err = filepath.WalkDir(b.extras, func(from string, d fs.DirEntry, err error) error {
 		if err != nil || d.IsDir() {
@@ -31,10 +31,10 @@ func (b build) shared() (files []file, err error) {
 	return files, err
 }
 
-// packaged is a file of this folder, of the commit that is released.
+// packaged returns the path of a packaged file in the commit that is released.
 func (b build) packaged(name string) string { return filepath.Join(b.tree, "packaging", "files", name) }
 
-// manual is all pages of the manual, below docs/: messages name them so.
+// manual returns all pages of the manual, below docs/, where messages refer to them.
 func (b build) manual() (files []file, err error) {
 	pages, err := filepath.Glob(filepath.Join(b.tree, "docs", "*.md"))
 	for _, from := range pages {
@@ -43,7 +43,7 @@ func (b build) manual() (files []file, err error) {
 	return files, err
 }
 
-// archive makes the .tar.gz: for systems without a package, and for people who want just the binary.
+// archive creates the .tar.gz: for systems without a package, and for people who want just the binary.
 func archive(b build, dir string) error {
 	name := "cairn-" + b.version + "-" + b.goos + "-" + b.goarch
 	files := []file{
@@ -80,8 +80,8 @@ func archive(b build, dir string) error {
 	return os.WriteFile(filepath.Join(dir, name+".tar.gz"), out.Bytes(), 0o644)
 }
 
-// tar writes the files as root's and as old as the commit. A path that ends with a slash is a folder of user 65532,
-// whom the image runs as.
+// tar writes the files with root as their owner and the time of the commit. A path that ends with a slash is a
+// directory of user 65532, which the image runs as.
 func (b build) tar(w interface{ Write([]byte) (int, error) }, files []file) error {
 	t := tar.NewWriter(w)
 	for _, f := range files {

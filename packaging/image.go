@@ -23,7 +23,7 @@ import (
 // nobody is the user that the image runs as.
 const nobody = 65532
 
-// image makes what docker load and podman load take: the same image as the Dockerfile's, from the release's binary.
+// image creates an archive for docker load and podman load: the Dockerfile's image, from the release's binary.
 func image(b build, dir string) error {
 	roots := filepath.Join(filepath.Dir(b.binary), "ca-certificates.crt")
 	if err := os.WriteFile(roots, certificates(), 0o644); err != nil {
@@ -59,7 +59,7 @@ func image(b build, dir string) error {
 	return b.imageArchive(img, filepath.Join(dir, "cairn-"+b.version+"-image-"+b.goarch+".tar"))
 }
 
-// imageArchive writes the image with two names. The library that made the image would write them in another order each
+// imageArchive writes the image with two names. The library that made the image would write them in a random order each
 // time.
 func (b build) imageArchive(img v1.Image, path string) error {
 	refs := map[name.Reference]v1.Image{}
@@ -113,10 +113,10 @@ func (b build) imageArchive(img v1.Image, path string) error {
 	return errors.Join(b.tar(f, files), f.Close())
 }
 
-// tag is the version as the name of an image can have it.
+// tag returns the version in a form that is valid in the name of an image.
 func (b build) tag() string { return strings.ReplaceAll(b.version, "+", "-") }
 
-// imageConfig says how the image is run; a test compares it with the Dockerfile.
+// imageConfig returns the settings with which the image runs. A test compares it with the Dockerfile.
 func imageConfig() v1.Config {
 	return v1.Config{
 		User: "65532:65532", Env: []string{"CAIRN_DATA_DIR=/data", "CAIRN_LISTEN=:9000", "CAIRN_ADMIN_LISTEN=:9001"},
@@ -126,13 +126,13 @@ func imageConfig() v1.Config {
 	}
 }
 
-// certificates are Mozilla's roots, by which the server knows the public destinations of events. Roots that are trusted
-// under a condition only are left out, because a file cannot say the condition.
+// certificates returns Mozilla's roots, with which the server verifies public event targets. It omits roots that are
+// trusted only under a condition, because a file cannot express the condition.
 func certificates() []byte {
 	var out bytes.Buffer
 	for root := range bundle.Roots() {
 		if root.Constraint == nil {
-			_ = pem.Encode(&out, &pem.Block{Type: "CERTIFICATE", Bytes: root.Certificate}) // a buffer takes everything
+			_ = pem.Encode(&out, &pem.Block{Type: "CERTIFICATE", Bytes: root.Certificate}) // writing to a buffer cannot fail
 		}
 	}
 	return out.Bytes()

@@ -1,11 +1,11 @@
-// Command packaging makes the files of a release from the commit that is checked out: binaries, packages, images,
-// checksums, and what is in them.
+// Command packaging creates the files of a release from the commit that is checked out: binaries, packages, images,
+// checksums, and lists of their contents.
 //
-//	make dist        or, in this folder:        go run . --out ../bin/dist
+//	make dist        or, in this directory:        go run . --out ../bin/dist
 //
-// The same commit, Go release and packaging/go.sum give the same bytes, wherever and whenever they are made. The
-// version is the commit's tag (v1.2.3), else one that names the commit and its time. It is a module of its own, so that
-// its libraries are none of the server's.
+// The same commit, Go release and packaging/go.sum give the same bytes, wherever and whenever they are built. The
+// version is the commit's tag (v1.2.3), or else is derived from the commit and its time. This is a separate module, so
+// that the server does not depend on its libraries.
 package main
 
 import (
@@ -17,11 +17,11 @@ import (
 	"strings"
 )
 
-// defaultTargets are the systems a release is made for.
+// defaultTargets are the systems that a release is built for.
 const defaultTargets = "linux/amd64,linux/arm64,darwin/arm64,windows/amd64"
 
 func main() {
-	out := flag.String("out", "../bin/dist", "the folder to make; what is in it goes")
+	out := flag.String("out", "../bin/dist", "the directory to create; its contents are replaced")
 	source := flag.String("source", "..", "the clone whose commit is built")
 	targets := flag.String("targets", defaultTargets, "GOOS/GOARCH,... to build for")
 	flag.Parse()

@@ -9,7 +9,7 @@ import (
 	"sigs.k8s.io/kustomize/kyaml/filesys"
 )
 
-// manifests makes one file for Kubernetes of the folder kubernetes, with the image of this version.
+// manifests combines the directory kubernetes into one file, with the image of this version.
 func manifests(b build, work, dir string) error {
 	overlay := filepath.Join(work, "kubernetes")
 	if err := os.Mkdir(overlay, 0o755); err != nil {
@@ -30,7 +30,7 @@ func manifests(b build, work, dir string) error {
 	return os.WriteFile(filepath.Join(dir, "cairn-"+b.version+"-kubernetes.yaml"), yaml, 0o644)
 }
 
-// render is kubectl kustomize.
+// render does the same as kubectl kustomize.
 func render(dir string) ([]byte, error) {
 	resources, err := krusty.MakeKustomizer(krusty.MakeDefaultOptions()).Run(filesys.MakeFsOnDisk(), dir)
 	if err != nil {

@@ -12,7 +12,7 @@ import (
 	_ "github.com/goreleaser/nfpm/v2/rpm"
 )
 
-// packages makes the .deb and the .rpm.
+// packages creates the .deb and the .rpm.
 func packages(b build, dir string) error {
 	for _, format := range []string{"deb", "rpm"} {
 		packager, err := nfpm.Get(format)
@@ -57,7 +57,7 @@ func packages(b build, dir string) error {
 	return nil
 }
 
-// contents is what a package puts where.
+// contents returns the files of a package and their destinations.
 func (b build) contents(format string) (files.Contents, error) {
 	list := []file{
 		{"/usr/bin/cairn", b.binary, 0o755},
@@ -78,13 +78,13 @@ func (b build) contents(format string) (files.Contents, error) {
 		return nil, err
 	}
 	for _, f := range shared {
-		if format == "rpm" { // Debian's folder for packages' completions has another name
+		if format == "rpm" { // Debian uses a different directory for the completions of packages
 			f.path = strings.Replace(f.path, "zsh/vendor-completions", "zsh/site-functions", 1)
 		}
 		list = append(list, file{"/usr/share/" + f.path, f.from, f.mode})
 	}
 	contents := files.Contents{{
-		// It may come to hold keys, so only root and the service read it.
+		// It may contain keys later, so only root and the service can read it.
 		Source: b.packaged("cairn.yaml"), Destination: "/etc/cairn/cairn.yaml", Type: files.TypeConfigNoReplace, FileInfo: &files.ContentFileInfo{Mode: 0o640},
 	}}
 	for _, f := range list {

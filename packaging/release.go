@@ -15,33 +15,33 @@ import (
 	"time"
 )
 
-// build is one binary and what all files about it say.
+// build is one binary, with the facts that all of its files share.
 type build struct {
 	goos, goarch string
 	binary       string    // its path
 	version      string    // 1.2.3, or 0.0.0-20261221053805-4c75e9034921 for a commit without a tag
 	time         time.Time // of the commit
 	tree         string    // the clone it was built from
-	extras       string    // folder of manual pages and completions
+	extras       string    // directory of manual pages and completions
 	info         *buildinfo.BuildInfo
 }
 
-// release makes out and fills it.
+// release creates the directory out and fills it.
 func release(ctx context.Context, source, out string, targets []string) error {
 	work, err := os.MkdirTemp("", "cairn-release-*")
 	if err != nil {
 		return err
 	}
 	defer os.RemoveAll(work)
-	// A clone has what is committed and nothing else, and go build finds the version in it.
+	// A clone contains only committed files, and go build finds the version in it.
 	tree := filepath.Join(work, "cairn")
 	if _, err := run(ctx, "", nil, "git", "clone", "-q", "--shared", source, tree); err != nil {
 		return err
 	}
 	if changed, err := run(ctx, source, nil, "git", "status", "--porcelain"); err == nil && changed != "" {
-		fmt.Fprintln(os.Stderr, "packaging: what is not committed is not in the release")
+		fmt.Fprintln(os.Stderr, "packaging: uncommitted changes are not in the release")
 	}
-	// All is made in a folder beside out and takes its place when it is whole.
+	// Everything is built in a directory next to out, which replaces out when it is complete.
 	if err := os.MkdirAll(filepath.Dir(out), 0o755); err != nil {
 		return err
 	}
@@ -61,7 +61,7 @@ func release(ctx context.Context, source, out string, targets []string) error {
 	for _, target := range targets {
 		goos, goarch, ok := strings.Cut(target, "/")
 		if !ok {
-			return fmt.Errorf("target %q: want GOOS/GOARCH, as in linux/amd64", target)
+			return fmt.Errorf("target %q: want GOOS/GOARCH, for example linux/amd64", target)
 		}
 		b := host
 		if goos != host.goos || goarch != host.goarch {
@@ -89,7 +89,7 @@ func release(ctx context.Context, source, out string, targets []string) error {
 	return os.Rename(made, out)
 }
 
-// files makes everything that contains the binary, or tells what it contains.
+// files creates all files that contain or describe the binary.
 func (b build) files(dir string) error {
 	makers := []func(build, string) error{archive, sbom}
 	if b.goos == "linux" {
@@ -103,7 +103,7 @@ func (b build) files(dir string) error {
 	return nil
 }
 
-// compile builds the command and reads out of it which version it is.
+// compile builds the command and reads its version.
 func compile(ctx context.Context, tree, work, goos, goarch string) (build, error) {
 	b := build{goos: goos, goarch: goarch, tree: tree, binary: filepath.Join(work, goos+"-"+goarch, "cairn")}
 	if goos == "windows" {
@@ -149,7 +149,7 @@ func toolchain(tree string) (string, error) {
 	return "", errors.New("go.mod names no toolchain")
 }
 
-// extras has the binary write its manual pages and completions, as an installation has them below /usr/share.
+// extras runs the binary to write its manual pages and completions, in the layout of /usr/share.
 func extras(ctx context.Context, binary, work string) (string, error) {
 	dir := filepath.Join(work, "share")
 	man := filepath.Join(dir, "man", "man1")
@@ -196,7 +196,7 @@ func checksums(dir string) error {
 	return os.WriteFile(filepath.Join(dir, "SHA256SUMS"), list.Bytes(), 0o644)
 }
 
-// run answers what a program prints, without the last line's end.
+// run returns the output of a program, without the final newline.
 func run(ctx context.Context, dir string, env []string, name string, args ...string) (string, error) {
 	cmd := exec.CommandContext(ctx, name, args...)
 	cmd.Dir = dir

@@ -10,7 +10,7 @@ import (
 	cdx "github.com/CycloneDX/cyclonedx-go"
 )
 
-// sbom writes which modules are in the binary, as the binary itself tells it, in CycloneDX's form.
+// sbom writes the modules from the binary's build information in the CycloneDX format.
 func sbom(b build, dir string) error {
 	bom := cdx.NewBOM()
 	self := cdx.Component{BOMRef: "cairn", Type: cdx.ComponentTypeApplication, Name: "cairn", Version: b.version,

@@ -1,6 +1,6 @@
 #!/bin/sh
-# Regenerates the Go code of all messages: metapb is what is persisted, nodepb
-# what nodes say to each other, sitepb what sites do. Needs protoc, protoc-gen-go, protoc-gen-go-vtproto
+# Regenerates the Go code of all messages: metapb for stored data, nodepb
+# for messages between nodes, sitepb for messages between sites. Needs protoc, protoc-gen-go, protoc-gen-go-vtproto
 # and protoc-gen-go-grpc.
 set -eu
 cd "$(dirname "$0")/.."

@@ -1,11 +1,11 @@
-# The cairn service of this machine. "cairn server --help" explains every key; after a change: systemctl restart cairn
+# The cairn service of this machine. "cairn server --help" explains every key. After a change, run: systemctl restart cairn
 data-dir: /var/lib/cairn
 
-# S3 is served on this machine only, port 9000. For others, too:
+# By default, only this machine can use S3, on port 9000. To serve other machines:
 #listen: :9000
 
-# Disks, each mounted and with a folder of its own that belongs to the user cairn. Without any, data is in the data folder.
-# Drives that the store already has, also in the data folder, stay in use until they are retired: cairn drive retire
+# One directory on each mounted disk, owned by the user cairn. Without drives, cairn stores data in the data directory.
+# Existing drives, even in the data directory, stay in use until you retire them: cairn drive retire
 #drives:
 #  - {path: /mnt/disk1/cairn, zone: a}
 #  - {path: /mnt/disk2/cairn, zone: a}

@@ -1,4 +1,4 @@
-# Six cairn nodes over the zones of a cluster: see docs/install.md. Change here what is yours, then: kubectl apply -k .
+# Six cairn nodes, spread over the zones of a cluster: see docs/install.md. Adjust this file, then run: kubectl apply -k .
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:
@@ -7,7 +7,7 @@ resources:
   - node
 images:
   - name: cairn
-    newName: cairn # as in registry.example.com/cairn
+    newName: cairn # for example registry.example.com/cairn
     newTag: latest
 patches:
   - target: {kind: StatefulSet}

@@ -1,4 +1,4 @@
-# For clients. Only nodes that serve reads and writes are behind it.
+# For clients. It includes only nodes that serve reads and writes.
 apiVersion: v1
 kind: Service
 metadata:
@@ -9,7 +9,7 @@ spec:
   ports:
     - {name: s3, port: 9000, targetPort: s3}
 ---
-# For the nodes: each has a name of its own, also before it is ready.
+# For the nodes: each has its own name, even before it is ready.
 apiVersion: v1
 kind: Service
 metadata:

@@ -1,18 +1,18 @@
 package metapb
 
-// Shapes of encrypted bytes, see package crypt. A chunk ends between two segments unless its stream ends there: chunks
-// are cut at stripes, which have a multiple of 64 KiB.
+// The layout of encrypted bytes: see package crypt. A chunk ends between two segments unless its stream ends there:
+// chunks are cut at stripes, which have a multiple of 64 KiB.
 const (
-	SegmentBytes = 16 << 10 // stored bytes of each segment, its tag included; the last one of a stream may have less
+	SegmentBytes = 16 << 10 // stored bytes of each segment, its tag included; the last one of a stream may be shorter
 	TagBytes     = 16
 	segmentOpen  = SegmentBytes - TagBytes
-	// SpareBytes is what a spare of the data key takes, in the clear, of the first segment of a stream that has one. It is
-	// a multiple of MD5's blocks, so that the pieces in which a body is encrypted are, too: else the hashes of several
-	// bodies can't be computed side by side.
+	// SpareBytes is the size of the data key's recovery copy, which is in the first segment of a stream but outside its
+	// encryption. It is a multiple of MD5's block size, so that the encrypted pieces of a body are as well. Otherwise,
+	// the hashes of several bodies could not be computed in parallel.
 	SpareBytes = 128
 )
 
-// SealedBytes is how many bytes are stored for n that are encrypted as one stream.
+// SealedBytes returns the stored size of n bytes that are encrypted as one stream.
 func SealedBytes(n int64, spare bool) int64 {
 	if spare {
 		n += SpareBytes
@@ -26,7 +26,7 @@ func openedBytes(n uint64) uint64 { return n - (n+SegmentBytes-1)/SegmentBytes*T
 // Encrypted reports whether the bytes stored are encrypted.
 func (x *ChunkRef) Encrypted() bool { return x.GetStream() != 0 }
 
-// SpareHere is how many bytes of the chunk's first segment are a spare key.
+// SpareHere returns the size of the key's recovery copy in the chunk's first segment.
 func (x *ChunkRef) SpareHere() int {
 	if x.GetSpare() && x.Segment == 0 {
 		return SpareBytes
@@ -34,7 +34,7 @@ func (x *ChunkRef) SpareHere() int {
 	return 0
 }
 
-// CodedBytes is how many bytes are stored but for what encryption adds: of the object, or of what it was compressed to.
+// CodedBytes returns the stored size without the overhead of encryption: the size of the data, after any compression.
 func (x *ChunkRef) CodedBytes() uint64 {
 	if x.Encrypted() {
 		n := openedBytes(x.GetLength())
@@ -43,8 +43,8 @@ func (x *ChunkRef) CodedBytes() uint64 {
 	return x.GetLength()
 }
 
-// ObjectBytes is how many bytes of the object or part the chunk holds. Length is how many bytes are stored for
-// them: the layout of the shards follows from that.
+// ObjectBytes returns how many bytes of the object or part the chunk holds. Length is their stored size, which
+// determines the layout of the shards.
 func (x *ChunkRef) ObjectBytes() uint64 {
 	if x.GetCompression() != Compression_COMPRESSION_NONE {
 		return x.GetRawLength()
@@ -52,8 +52,8 @@ func (x *ChunkRef) ObjectBytes() uint64 {
 	return x.CodedBytes()
 }
 
-// AsStored refers to the bytes as they are stored, whatever they mean: whoever reads or copies them so needs neither
-// key nor decoder.
+// AsStored returns a reference to the raw stored bytes. A caller that reads or copies them this way needs neither a
+// key nor a decoder.
 func (x *ChunkRef) AsStored() *ChunkRef {
 	return &ChunkRef{Id: x.Id, Pg: x.Pg, Epoch: x.Epoch, K: x.K, M: x.M, StripeBytes: x.StripeBytes, Length: x.Length, Missing: x.Missing}
 }
@@ -99,7 +99,7 @@ func (x *ChunkRef) WellSealed() bool {
 	return x.GetLength() > uint64(x.SpareHere()+TagBytes) && (last == 0 || last > TagBytes)
 }
 
-// Bounds of a Seal: what a release may need for it, and no more.
+// Bounds of a Seal: the maximum sizes that any release may need.
 const (
 	sealBytesMax = 256
 	sealerIDMax  = 64
@@ -119,7 +119,7 @@ func (x *Data) WellSealed() bool {
 	return true
 }
 
-// InlineBytes is how many bytes of the object lie in the row itself.
+// InlineBytes returns how many bytes of the object are in the row itself.
 func (x *Data) InlineBytes() uint64 {
 	n := uint64(len(x.GetInline()))
 	if x.GetSeal() != nil && n >= TagBytes {

@@ -2,7 +2,7 @@ package metapb
 
 import "encoding/binary"
 
-// CommandVersion is the version that an encoded RangeCommand or SysCommand begins with, 0 if there is none.
+// CommandVersion returns the version at the beginning of an encoded RangeCommand or SysCommand, or 0 if there is none.
 func CommandVersion(data []byte) uint64 {
 	if len(data) == 0 || data[0] != 1<<3 { // field 1, a number
 		return 0

@@ -1,4 +1,4 @@
-# The node that begins the cluster: like the others, but for what its first start does.
+# The node that creates the cluster. It differs from the others only in its first start.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources: [../node]
@@ -13,7 +13,7 @@ patches:
       metadata: {name: cairn}
       spec:
         replicas: 1
-        # Kubernetes does not coordinate the updates of two StatefulSets. Delete this pod yourself when the other one is done, so that one node is down at a time.
+        # Kubernetes does not coordinate the updates of two StatefulSets. Delete this pod yourself when the other one is done, so that only one node is down at a time.
         updateStrategy: {type: OnDelete}
         template:
           spec:
@@ -24,5 +24,5 @@ patches:
                 env:
                   - {name: CAIRN_JOIN_TOKEN, $patch: delete}
                   - {name: CAIRN_CLUSTER_INIT, value: "true"}
-                  # Should its volume be lost: where others answer it begins no second cluster, and says what to do.
+                  # If its volume is lost and other nodes respond, it reports what to do instead of creating a second cluster.
                   - {name: CAIRN_JOIN, value: "cairn-0.cairn-nodes:9002,cairn-1.cairn-nodes:9002,cairn-2.cairn-nodes:9002"}

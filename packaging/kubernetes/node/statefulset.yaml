@@ -1,4 +1,4 @@
-# Nodes that join. The one that begins the cluster is made from the same: see ../first.
+# Nodes that join. The node that creates the cluster is derived from this file: see ../first.
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -7,7 +7,7 @@ metadata:
 spec:
   serviceName: cairn-nodes
   replicas: 5
-  # All at once: after a power cut no node is ready before most of them run.
+  # Start all pods together: after a power cut, no node is ready until most of them run.
   podManagementPolicy: Parallel
   selector:
     matchLabels: {app.kubernetes.io/name: cairn, app.kubernetes.io/component: node}
