@@ -36,7 +36,7 @@ const (
 // otherPrograms returns the programs whose commands are not run here.
 func otherPrograms() map[string]string {
 	return map[string]string{
-		"aws": byClients, "rclone": byClients, "export": byClients, "jq": byClients, "docker": "TestZones in test/compose runs it", "go": "it is for developers",
+		"aws": byClients, "rclone": byClients, "export": byClients, "jq": byClients, "docker": "the tests with Docker build and start the same images", "go": "it is for developers",
 	}
 }
 
@@ -269,6 +269,10 @@ func TestManual(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	clients, err := os.ReadFile("../e2e/clientstold_test.go")
+	if err != nil {
+		t.Fatal(err)
+	}
 	used := map[string]bool{}
 	for _, page := range append(pages, "../../README.md") {
 		name := strings.TrimSuffix(filepath.Base(page), ".md")
@@ -302,6 +306,8 @@ func TestManual(t *testing.T) {
 				used[key] = true
 			case program == "cairn":
 				run = append(run, c)
+			case otherPrograms()[program] == byClients && !strings.Contains(string(clients), "\t\""+name+`":`):
+				t.Errorf("docs/%s.md: %s: add the page to clientPages in test/e2e", name, c)
 			case otherPrograms()[program] == "":
 				t.Errorf("docs/%s.md: %s: run it in a test, or enter the program in otherPrograms with the reason", name, c)
 			}

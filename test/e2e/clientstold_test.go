@@ -4,10 +4,12 @@ package e2e
 
 import (
 	"context"
+	"maps"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -19,6 +21,7 @@ type clientPage struct {
 	fills  []string // pairs of a placeholder and the shell expression for its value
 }
 
+// clientPages returns the pages to run. TestManual fails for a page that is missing here.
 func clientPages() map[string]clientPage {
 	const trust = `echo '{"Version": "2012-10-17", "Statement": {"Effect": "Allow", "Action": "sts:AssumeRoleWithWebIdentity",
   "Principal": {"Federated": "arn:aws:iam::'$ACCOUNT':oidc-provider/login.example.com"}}}' > trust.json`
@@ -26,6 +29,7 @@ func clientPages() map[string]clientPage {
 		"audit":         {before: "aws s3 mb s3://logs; cairn audit on --file"},
 		"configuration": {fills: []string{`"ID"`, `"'$(aws s3api list-buckets --query Owner.ID --output text)'"`}},
 		"console":       {before: trust},
+		"encryption":    {},
 		"events":        {before: "cairn events target add hooks log"},
 		"install":       {before: `sudo() { "$@"; }; unset AWS_ACCESS_KEY_ID AWS_SECRET_ACCESS_KEY`},
 		"keys":          {fills: []string{"KEY", "$KEY", "aws kms create-key --description photos", "KEY=$(aws kms create-key --description photos | jq -r .KeyMetadata.KeyId)"}},
@@ -65,22 +69,17 @@ func TestClientCommandsAsTold(t *testing.T) {
 	p, aws := start(t), awsOnPath(t)
 	env := append(p.env(), "PATH="+filepath.Dir(bin)+":"+aws+":"+os.Getenv("PATH"), "CAIRN_DATA_DIR="+p.data, "CAIRN_LISTEN="+p.host, "CAIRN_ADMIN_LISTEN="+p.admin, "RCLONE_CONFIG=rclone.conf")
 	account := command(t, env, t.TempDir(), "bash", "-euc", "aws s3 mb s3://photos >/dev/null; aws sts get-caller-identity --query Account --output text")
-	files, err := filepath.Glob(filepath.Join(repoRoot(), "docs", "*.md"))
-	if err != nil {
-		t.Fatal(err)
-	}
 	pages := clientPages()
-	for _, file := range files {
+	for _, name := range slices.Sorted(maps.Keys(pages)) {
+		page, file := pages[name], filepath.Join(repoRoot(), "docs", name+".md")
 		text, err := os.ReadFile(file)
 		if err != nil {
 			t.Fatal(err)
 		}
-		name, commands := strings.TrimSuffix(filepath.Base(file), ".md"), clientCommands(string(text))
-		if commands == "" || wholePages.MatchString(name) {
-			continue
+		commands := clientCommands(string(text))
+		if commands == "" {
+			t.Errorf("docs/%s.md has no commands for clients: remove it from clientPages", name)
 		}
-		page := pages[name]
-		delete(pages, name)
 		t.Run(name, func(t *testing.T) {
 			ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 			defer cancel()
@@ -93,10 +92,4 @@ func TestClientCommandsAsTold(t *testing.T) {
 			}
 		})
 	}
-	for name := range pages {
-		t.Errorf("docs/%s.md has no commands for clients: remove it from clientPages", name)
-	}
 }
-
-// wholePages matches the pages that have a test of their own, or that are for developers.
-var wholePages = regexp.MustCompile(`^(access|replication|benchmarks|durability|terraform)$`)
