@@ -1,4 +1,4 @@
-# A static binary on an empty image, not run as root.
+# A static binary on an empty image. It does not run as root.
 #   docker build -t cairn .
 #   docker run -p 9000:9000 -v cairn:/data cairn
 # compose.yaml starts six nodes from it. The target cairn-minio is a second image: see docs/minio-image.md.
@@ -7,18 +7,18 @@ WORKDIR /src
 COPY go.mod go.sum ./
 RUN go mod download
 COPY . .
-# What "cairn version" says, as in --build-arg VERSION=$(git describe --always): there is no git in here.
+# The version that "cairn version" prints, because git is not available here: --build-arg VERSION=$(git describe --always)
 ARG VERSION=
 RUN CGO_ENABLED=0 go build -trimpath -gcflags=all=-dwarf=false -ldflags="-s -w -X main.version=$VERSION" -o /out/cairn ./cmd/cairn && mkdir /out/data /out/tokens /out/tmp
 
 FROM scratch AS cairn
 COPY --from=build /out/cairn /cairn
-# By these the server knows public destinations of events.
+# The server verifies public event targets with these certificates.
 COPY --from=build /etc/ssl/certs/ca-certificates.crt /etc/ssl/certs/ca-certificates.crt
-# New volumes take over the owner of the folder they are mounted on.
+# New volumes inherit the owner of the directory that they are mounted on.
 COPY --from=build --chown=65532:65532 /out/data /data
 COPY --from=build --chown=65532:65532 /out/tokens /tokens
-# A verification sorts what it found in temporary files.
+# cairn verify sorts its findings in temporary files.
 COPY --from=build --chown=65532:65532 /out/tmp /tmp
 USER 65532:65532
 ENV CAIRN_DATA_DIR=/data CAIRN_LISTEN=:9000 CAIRN_ADMIN_LISTEN=:9001
@@ -26,7 +26,7 @@ VOLUME /data
 # S3; metrics, health and the admin API; other nodes of a cluster.
 EXPOSE 9000 9001 9002
 HEALTHCHECK --interval=5s --timeout=6s --start-period=30s --retries=3 CMD ["/cairn", "health"]
-# The shutdown waits for requests under way: give it longer than that (docker stop -t 30).
+# The shutdown waits for requests in progress: allow enough time for it (docker stop -t 30).
 STOPSIGNAL SIGTERM
 ENTRYPOINT ["/cairn"]
 CMD ["server"]
