@@ -242,11 +242,11 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "The import cannot continue"
-          action: "'cairn status' says what to do"
+          action: "'cairn status' shows what to do"
       - alert: CairnImportProblems
         expr: max by (job, subject) (cairn_condition{condition="import-problems"}) > 0
         for: 10m
         labels: {severity: warning}
         annotations:
           summary: "The import has problems"
-          action: "'cairn status' says what to do"
+          action: "'cairn status' shows what to do"
