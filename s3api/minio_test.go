@@ -212,6 +212,9 @@ func TestMinIOTargets(t *testing.T) {
 	targets := &announced{}
 	h, plain := newHarness(t, asMinIO(), func(c *Config) { c.Destinations = targets }), newHarness(t)
 	h.bucket("bucket")
+	if a := h.want(h.do("PUT", notificationTarget, doc), 400, "InvalidArgument"); !strings.Contains(a.element("Message"), "cairn events target") {
+		t.Error(a.body)
+	}
 	h.fake.targets = []string{"PRIMARY"}
 	plain.bucket("bucket")
 	plain.want(plain.do("PUT", notificationTarget, doc), 400, "InvalidArgument")

@@ -178,10 +178,12 @@ func unknownDestination(arn string) string {
 // invalidDestination is a destination to which events cannot be sent, with the reason for the client.
 type invalidDestination struct{ arn, why string }
 
+const unreachableMessage = "Unable to validate the following destination configurations"
+
 // unreachable returns S3's error for destinations to which events cannot be sent. S3 numbers them, and its "null" has
 // no meaning.
 func unreachable(failed []invalidDestination) error {
-	e := s3err.New(s3err.InvalidArgument, "Unable to validate the following destination configurations")
+	e := s3err.New(s3err.InvalidArgument, unreachableMessage)
 	for i, f := range failed {
 		n := strconv.Itoa(i + 1)
 		e.Fields = append(e.Fields, s3err.Field{Name: "ArgumentName" + n, Value: f.arn + ", null"}, s3err.Field{Name: "ArgumentValue" + n, Value: clip(f.why)})
