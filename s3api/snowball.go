@@ -250,7 +250,7 @@ func (q *request) entryKey(h *tar.Header) (storage.Key, error) {
 // headers of the upload that can apply to each object.
 func (q *request) entryRequest(h *tar.Header) (*http.Request, error) {
 	if h.PAXRecords["minio.versionId"] != "" {
-		return nil, s3err.New(s3err.NotImplemented, "Version IDs in snowball archives are not implemented: 'cairn import' copies objects with their IDs.")
+		return nil, s3err.New(s3err.NotImplemented, "Version IDs in snowball archives are not implemented: to copy objects with their IDs, see 'cairn import --help'.")
 	}
 	r := q.innerRequest(q.r.Context(), http.MethodPut)
 	r.ContentLength = h.Size

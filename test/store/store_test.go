@@ -567,6 +567,9 @@ func TestOtherAccounts(t *testing.T) {
 		if m.Name == "CreateBucket" || m.Name == "ListBuckets" || m.Name == "CORS" || m.Name == "Website" { // browsers use the last two without an account
 			continue
 		}
+		if m.Name == "ACLsEnabled" || m.Name == "HasForeignIDs" { // they only decide how a request is read, before it is authorized
+			continue
+		}
 		for name, want := range map[string]errs.Kind{"bucket": errs.AccessDenied, "absent": errs.NoSuchBucket} {
 			args := []reflect.Value{reflect.ValueOf(ctx), reflect.ValueOf(stranger)}
 			for i := 2; i < m.Type.NumIn(); i++ {
