@@ -126,6 +126,7 @@ func TestImage(t *testing.T) {
 	)
 	c.run(commonSteps()...)
 	c.run(ownSteps()...)
+	c.run(adminSteps()...)
 	if log, err := stop(); err != nil || !strings.Contains(log, "with-files") || strings.Contains(log, "p@ss") {
 		t.Errorf("%v\n%s", err, log)
 	}
