@@ -99,17 +99,17 @@ func (cmd *command) usage() string {
 func alternatives() map[string]string {
 	const (
 		anyClient = "use any S3 client, such as aws-cli or rclone"
-		events    = "use cairn events target and aws s3api put-bucket-notification-configuration (docs/events.md)"
+		events    = "see 'cairn help events target' and aws s3api put-bucket-notification-configuration (docs/events.md)"
 	)
 	return map[string]string{
 		"admin config":     "cairn takes its settings from variables such as MINIO_API_CORS_ALLOW_ORIGIN (docs/minio-image.md); for notifications, " + events,
 		"admin service":    "restart the container",
-		"admin heal":       "use cairn verify",
-		"admin trace":      "use cairn audit",
-		"admin logs":       "use cairn audit",
+		"admin heal":       "use 'cairn verify'",
+		"admin trace":      "use 'cairn audit find'",
+		"admin logs":       "use 'cairn audit find'",
 		"admin prometheus": "cairn serves /metrics on its admin address (docs/monitoring.md)",
 		"event":            events,
-		"replicate":        "use cairn replication (docs/replication.md)",
+		"replicate":        "see 'cairn help replication' (docs/replication.md)",
 		"quota":            "cairn has no quotas",
 		"update":           "use a newer image",
 		"ilm":              anyClient, "tag": anyClient, "legalhold": anyClient, "share": anyClient, "mv": anyClient, "du": anyClient, "tree": anyClient,

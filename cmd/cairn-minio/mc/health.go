@@ -103,5 +103,5 @@ func info(c *call) error {
 		return err
 	}
 	return c.print(fields{"info": fields{"mode": "online", "buckets": fields{"count": len(buckets)}}},
-		"Server %s is online. Buckets: %d. For details, run cairn status in its container.", p.alias, len(buckets))
+		"Server %s is online. Buckets: %d. For details, run 'cairn status' in its container.", p.alias, len(buckets))
 }
