@@ -105,10 +105,10 @@ func (d *doubt) add(slow bool) {
 }
 
 // confirmed reports whether two thirds of the probes were slow for a period. If they take so long that there are only
-// a few, all of them must be slow.
+// a few, four of five must be slow.
 func (d *doubt) confirmed(period time.Duration) bool {
 	if d.slow < int(period/probeSoon)/2 {
-		return d.slow > 0 && d.quick == 0 && time.Since(d.since) >= slowAlone
+		return d.slow > 0 && d.slow >= 4*d.quick && time.Since(d.since) >= slowAlone
 	}
 	return d.slow >= 2*d.quick && time.Since(d.since) >= period
 }

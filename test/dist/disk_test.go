@@ -91,14 +91,15 @@ func (d *disk) die() {
 	}
 }
 
-// slow has writes wait for most of the time until the answer is called.
+// slow delays writes until end is called. They take about five times as long as on the other disks even if a busy
+// machine delays those by 50 ms.
 func (d *disk) slow() (end func()) {
 	stop, stopped := make(chan struct{}), make(chan struct{})
 	go func() {
 		defer close(stopped)
 		for {
 			_ = d.set(freeze)
-			time.Sleep(150 * time.Millisecond)
+			time.Sleep(500 * time.Millisecond)
 			_ = d.set(thaw)
 			select {
 			case <-stop:
