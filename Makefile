@@ -136,6 +136,11 @@ sites-s3: ## replication to MinIO and a Versity gateway (MINIO and VERSITY name 
 originals: ## the scripts that test the image cairn-minio, with the original programs (MINIO and MC name their binaries)
 	$(GO) test -tags stores -count=1 -timeout $(TEST_TIMEOUT) -run '^TestOriginals$$' ./cmd/cairn-minio
 
+.PHONY: migration
+migration: ## imports with many random faults, and from a real MinIO with CAIRN_OBJECTS (a million) small objects (MINIO and MC name its binaries)
+	CAIRN_SEEDS=$${CAIRN_SEEDS:-20} $(GO) test -count=1 -timeout $(E2E_TIMEOUT) ./test/imports
+	CAIRN_OBJECTS=$${CAIRN_OBJECTS:-1000000} $(GO) test -tags stores -count=1 -timeout 120m -v -run '^TestMinIO(GoingBack)?$$' ./test/imports
+
 .PHONY: import-users
 import-users: ## users and bucket settings of a real MinIO, with the same requests to both stores (MINIO and MC name its binaries)
 	$(GO) test -tags stores -count=1 -timeout $(TEST_TIMEOUT) -v -run '^TestMinIO$$' ./server/importer/carry

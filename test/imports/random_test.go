@@ -30,7 +30,7 @@ func keepWorking(t *testing.T, seed uint64) {
 	w.old.makeBucket("plain", unversioned)
 	w.old.makeBucket("history", versioned)
 	w.old.intercept(rejectingHalf)
-	ws := startWriters(w.old.client, seed, 4, 3*time.Second)
+	ws := startWriters(w.old.client, seed, 4, 3*time.Second, "")
 	trouble := func() {
 		time.Sleep(time.Duration(rnd.IntN(30)) * time.Second)
 		if n := w.new.cluster.Nodes[rnd.IntN(3)]; rnd.IntN(2) == 0 {

@@ -114,11 +114,11 @@ type writers struct {
 	running sync.WaitGroup
 }
 
-// startWriters starts n writers in the old store, in the buckets "plain" and "history" by turns.
-func startWriters(old client, seed uint64, n int, pause time.Duration) *writers {
+// startWriters starts n writers in the old store, by turns in the buckets "plain" and "history" with a prefix.
+func startWriters(old client, seed uint64, n int, pause time.Duration, prefix string) *writers {
 	ws := &writers{}
 	for i := range n {
-		w := newWriter(old, seed, i, []string{"plain", "history"}[i%2], i%2 == 1)
+		w := newWriter(old, seed, i, prefix+[]string{"plain", "history"}[i%2], i%2 == 1)
 		ws.all = append(ws.all, w)
 		ws.running.Go(func() {
 			for !ws.stopped.Load() {
