@@ -206,7 +206,8 @@ func (in *keyImport) number(e *metapb.ImportEntry, older, highest uint64) (uint6
 	case in.newest == nil || in.bucket.Versioning == metapb.Versioning_VERSIONING_NEVER:
 		return seq, nil
 	}
-	// Versions of this date that were imported earlier are older. Later pages may bring versions between them and this one.
+	// Versions of this date that were imported earlier are older. Later pages may bring versions between them and this
+	// one.
 	end := uint64(storage.VersionNumber(0, ms+1, 0)) // the first number of the next millisecond
 	top := in.newest
 	if top.Seq >= end {

@@ -158,9 +158,30 @@ func (p *pass) compareDoubtful(ctx context.Context, e *entry, found *comparison)
 		found.Changed++
 		return "", "", nil
 	}
-	found.unsettled = true // a later write may be on its way there
+	if behind, err := p.behind(ctx, e, rows[0].Row); behind || err != nil {
+		found.Changed++
+		return "", "", err
+	}
 	if e.marker {
 		return ProblemDiffers, "the key was changed in both stores. The old store shows it as deleted, and cairn keeps it", nil
 	}
 	return ProblemDiffers, "the key was written in both stores, and cairn keeps its own version", nil
+}
+
+// behind reports whether the old store's latest version of a key comes before cairn's newest row: that is dated later,
+// is still on its way there, or has arrived since the listing.
+func (p *pass) behind(ctx context.Context, e *entry, newest *metapb.ObjectRow) (bool, error) {
+	src, err := p.source(ctx)
+	if err != nil || newest.ModifiedMs >= e.modifiedMS-src.skewMS.Load() {
+		return true, err
+	}
+	row, err := p.Service.row(ctx, p.bucket, storage.Key(e.key), "")
+	if err != nil || row.GetSeq() != newest.Seq || row.GetSync().GetStatus() == metapb.ReplicationStatus_PENDING || row.GetSync().GetStatus() == metapb.ReplicationStatus_FAILED {
+		return true, err
+	}
+	a, err := src.head(ctx, ref{bucket: p.row.Name, key: e.key})
+	if temporary(err) {
+		return false, err
+	}
+	return err == nil && (e.marker || a.etag() != e.etag), nil
 }

@@ -160,7 +160,7 @@ func (s *Service) running(ctx context.Context, change func(*job) (bool, error)) 
 		case j.Turn == 0:
 			return false, noImport()
 		case j.Phase.Ended():
-			return false, errs.Newf(errs.InvalidState, "import", "", "the import is already %s: 'cairn import start' begins another one", j.Phase)
+			return false, errs.Newf(errs.InvalidState, "import", "", "the import is already %s: see 'cairn import status'", j.Phase)
 		}
 		return change(j)
 	})

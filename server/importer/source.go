@@ -334,7 +334,7 @@ func explain(err error) string {
 	case e.Code == "RequestTimeTooSkewed":
 		return "the clocks of the two stores differ too much: correct the wrong one"
 	case e.Status == http.StatusForbidden && e.Code != "InvalidObjectState":
-		return "the old store denies access (" + e.Error()[len("the site responded with "):] + "): repeat 'cairn import start' with its root credentials"
+		return "the old store denies access (" + e.Error()[len("the site responded with "):] + "): repeat 'cairn import start --endpoint URL --access-key KEY --secret-key-file FILE' with its root credentials"
 	}
 	return ofOldStore(err)
 }

@@ -215,7 +215,7 @@ func (c client) list(bucket string, versions bool, query string, size int) (all 
 
 func (e listed) String() string {
 	date, _ := time.Parse(time.RFC3339, e.LastModified)
-	return fmt.Sprintf("%s %q %s latest=%v %d %d %s", e.XMLName.Local, e.Key, e.VersionId, e.IsLatest, date.UnixMilli(), e.Size, e.ETag)
+	return fmt.Sprintf("%s %q %s latest=%v %d %d %s", e.XMLName.Local, e.Key, e.VersionId, e.IsLatest, date.Unix(), e.Size, e.ETag)
 }
 
 func lines(all []listed) (out []string) {

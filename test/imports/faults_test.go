@@ -272,3 +272,37 @@ func rejectingHalf(w http.ResponseWriter, r *http.Request, next http.Handler) {
 	}
 	next.ServeHTTP(w, r)
 }
+
+// TestKeysOfBothStores checks which write wins if clients of both stores change a key.
+func TestKeysOfBothStores(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		w := newWorld(t, 14, 1)
+		w.old.makeBucket("plain", unversioned)
+		w.old.makeBucket("history", versioned)
+		w.start()
+		for _, path := range []string{"plain/k", "history/k"} {
+			w.new.put(path, []byte("earlier"))
+			w.copied()
+			time.Sleep(time.Second)
+			w.old.put(path, []byte("later"))
+			w.new.want(path, "", "later")
+		}
+		for _, key := range []string{"history/contested", "history/unsent"} {
+			w.new.put(key, []byte("first"))
+			w.copied()
+			w.new.delete(key, "")
+		}
+		w.new.put("history/contested", []byte("kept"))
+		w.copied()
+		time.Sleep(time.Minute)
+		w.old.delete("history/contested", "") // this marker cannot be told from a copy of cairn's own
+		w.new.want("history/contested", "", "kept")
+
+		// The old store is only behind if it has a late copy of a marker, and not yet the write after that.
+		w.old.holding(func(r *http.Request) bool { return r.Method == http.MethodPut })
+		w.new.put("history/unsent", []byte("second"))
+		time.Sleep(2 * time.Second)
+		w.old.delete("history/unsent", "")
+		w.finish(importer.FinishOptions{}, importer.Blocked, "differs history/contested")
+	})
+}

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"cairn/server/importer"
+	"cairn/server/site"
 	"cairn/test/bubble"
 )
 
@@ -248,5 +249,31 @@ func TestBadOptions(t *testing.T) {
 		if err := w.new.core().Imports.Finish(t.Context(), importer.FinishOptions{}); err == nil || !strings.Contains(err.Error(), "no import") {
 			t.Error(err)
 		}
+	})
+}
+
+// TestRepeatedStart checks that starting again continues an import whose credentials or site are gone, and never
+// replaces another site.
+func TestRepeatedStart(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		w := newWorld(t, 13, 1)
+		w.old.makeBucket("plain", unversioned)
+		w.old.put("plain/k", []byte("data"))
+		c := w.new.core()
+		must(t, c.Sites.Put(t.Context(), site.Site{Name: importer.SiteName, Kind: site.S3, Endpoint: "https://other", Region: "r", AccessKey: "a", SecretKey: "s"}, false))
+		if err := c.Imports.Start(t.Context(), options()); err == nil || !strings.Contains(err.Error(), "cairn site remove") {
+			t.Fatal(err)
+		}
+		must(t, c.Sites.Remove(t.Context(), importer.SiteName))
+		w.old.holding(isRead)
+		w.start()
+		w.until("indexed", indexed)
+		w.old.intercept(func(rw http.ResponseWriter, _ *http.Request, _ http.Handler) { rw.WriteHeader(http.StatusForbidden) })
+		w.until("denied", func(s *importer.Status) bool { return strings.Contains(s.Error, "root credentials") })
+		must(t, c.Sites.Remove(t.Context(), importer.SiteName))
+		w.until("without a site", func(s *importer.Status) bool { return strings.Contains(s.Error, "no longer registered") })
+		w.start(func(o *importer.Options) { o.Site.AccessKey = "another" })
+		w.finish(importer.FinishOptions{}, importer.Finished)
+		w.new.want("plain/k", "", "data")
 	})
 }

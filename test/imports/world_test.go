@@ -135,7 +135,9 @@ func (p *place) holding(which func(*http.Request) bool) (release func()) {
 		}
 		next.ServeHTTP(w, r)
 	})
-	return sync.OnceFunc(func() { close(released) })
+	release = sync.OnceFunc(func() { close(released) })
+	p.Cleanup(release)
+	return release
 }
 
 func options() importer.Options {

@@ -225,7 +225,9 @@ func (importStatusCmd) Help() string {
 
 // isCopied reports whether the import has nothing left that it can copy.
 func isCopied(s *importer.Status) bool {
-	listing := s.Phase == importer.Preparing || slices.ContainsFunc(s.Buckets, func(b importer.BucketStatus) bool { return !b.Indexed })
+	listing := s.Phase == importer.Preparing || slices.ContainsFunc(s.Buckets, func(b importer.BucketStatus) bool {
+		return !b.Indexed || s.Switched && b.Shared
+	})
 	return !listing && s.Left.Versions <= s.Failed
 }
 
