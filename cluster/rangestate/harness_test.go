@@ -136,6 +136,10 @@ func (s *store) command(op any) *metapb.RangeCommand {
 		cmd.Op = &metapb.RangeCommand_Walked{Walked: op}
 	case *metapb.ResyncOp:
 		cmd.Op = &metapb.RangeCommand_Resync{Resync: op}
+	case *metapb.ImportOp:
+		cmd.Op = &metapb.RangeCommand_Import{Import: op}
+	case *metapb.AmendImportOp:
+		cmd.Op = &metapb.RangeCommand_AmendImport{AmendImport: op}
 	default:
 		s.t.Fatalf("no such op %T", op)
 	}

@@ -14,6 +14,8 @@ func (m *Machine) amendImport(cmd *metapb.RangeCommand, op *metapb.AmendImportOp
 	if detail == "" && fill != nil {
 		if detail = checkData(fill.Data, fill.Size); len(fill.WriteId) != idLen || string(fill.WriteId) == string(op.WriteId) {
 			detail = "malformed write id"
+		} else if op.Forget || op.Discard {
+			detail = "a version that is removed gets no data"
 		}
 	}
 	if detail != "" {
