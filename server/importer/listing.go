@@ -165,7 +165,8 @@ func (p *page) fill(doc *listDocument, plain bool) (err error) {
 		if failed != nil {
 			return failed
 		}
-		e := entry{key: decode(el.Key), id: plainID(el.VersionId), marker: kind == "DeleteMarker", latest: el.IsLatest, modifiedMS: max(date.UnixMilli(), 1)}
+		e := entry{key: decode(el.Key), id: plainID(el.VersionId), marker: kind == "DeleteMarker", modifiedMS: max(date.UnixMilli(), 1)}
+		e.latest = el.IsLatest || kind == "Contents"
 		if !e.marker {
 			e.size, e.etag, e.class, e.said = el.Size, strings.Trim(el.ETag, `"`), el.StorageClass, el.attributes()
 		}
@@ -185,6 +186,8 @@ func (p *page) fill(doc *listDocument, plain bool) (err error) {
 		p.next = &position{Key: p.last() + string(utf8.MaxRune)}
 	case plain:
 		p.next = &position{Key: p.last()}
+	case doc.NextKeyMarker == p.last(): // Ceph encodes the keys, and not the marker
+		p.next = &position{Key: p.last(), Version: doc.NextVersionIdMarker}
 	default:
 		p.next = &position{Key: decode(doc.NextKeyMarker), Version: doc.NextVersionIdMarker}
 	}
