@@ -3,6 +3,7 @@ package importer
 import (
 	"context"
 	"errors"
+	"slices"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -51,10 +52,39 @@ func (w *work) finish(ctx context.Context) error {
 	for _, b := range buckets {
 		remote += left[b.ID].Versions
 	}
-	if remote > report.Total.NotCopied.Versions {
-		return errors.New("versions have appeared since the comparison, which is repeated")
+	if unseen := remote - report.Total.NotCopied.Versions; unseen > 0 {
+		if !w.repeated {
+			w.repeated = true
+			return errors.New("versions have appeared since the comparison, which is repeated")
+		}
+		if err := w.reportUnseen(ctx, report, buckets, unseen); err != nil {
+			return err
+		}
+		if !w.job.Finish.AcceptProblems {
+			return w.advance(ctx, func(j *job) { j.Phase = Blocked })
+		}
 	}
 	return w.advance(ctx, func(j *job) { j.Verified = true })
+}
+
+// reportUnseen adds up to n versions without data to the report that it does not name yet, and stores it.
+func (w *work) reportUnseen(ctx context.Context, report *Report, buckets []*objects.Bucket, n int64) error {
+	for _, b := range buckets {
+		err := w.eachRemote(ctx, b, func(v *metapb.KeyedRow) error {
+			p := Problem{Kind: ProblemUnreadable, Bucket: b.Name, Key: string(v.Key), VersionID: v.Row.Origin.VersionId}
+			named := func(o Problem) bool { return o.Bucket == p.Bucket && o.Key == p.Key && o.VersionID == p.VersionID }
+			if n > 0 && !slices.ContainsFunc(report.Problems.First, named) {
+				n, p.Why = n-1, "it could not be copied, and the old store no longer lists it"
+				report.Problems.add(p)
+				report.Total.NotCopied.add(int64(v.Row.Size))
+			}
+			return nil
+		})
+		if err != nil {
+			return err
+		}
+	}
+	return w.putReport(ctx, w.job.Turn, *report)
 }
 
 // verify copies the rest and compares all buckets.

@@ -53,9 +53,10 @@ func (s *Service) ask(ctx context.Context, b *objects.Bucket, certain bool, look
 	}
 	again, stop := context.WithTimeout(ctx, lookTimeout/4)
 	defer stop()
-	if src.reach(again, b.Name) != nil {
+	switch failure := src.reach(again, b.Name); {
+	case temporary(failure): // other failures may concern only this bucket
 		src.failed.Store(new(time.Now()))
-	} else if temporary(err) { // one request that it keeps rejecting is no outage
+	case failure == nil && temporary(err): // one request that it keeps rejecting is no outage
 		return forClient(err)
 	}
 	return nil
@@ -146,8 +147,8 @@ func (s *Service) refresh(ctx context.Context, src *source, b *objects.Bucket, k
 	a, err := src.head(ctx, ref{b.Name, string(key), version})
 	switch e := response(err); {
 	case err == nil && native:
-		if a.marked() {
-			return nil
+		if echo, err := s.isEcho(ctx, src, b, a); echo || err != nil {
+			return err
 		}
 	case err == nil && row != nil && a.is(row):
 		if !row.Origin.Described {
@@ -206,7 +207,7 @@ func (s *Service) walk(ctx context.Context, src *source, b *objects.Bucket, l ob
 			}
 		}
 	}
-	for {
+	for skipped := ""; ; {
 		p, err := src.list(ctx, q)
 		if err != nil {
 			return err
@@ -222,8 +223,9 @@ func (s *Service) walk(ctx context.Context, src *source, b *objects.Bucket, l ob
 		if p.last() != "" {
 			after.Key, after.Seq = []byte(p.last()), seq
 		}
-		if n := len(p.entries); !l.Versions && n > 1 && p.entries[0].key == p.entries[n-1].key { // older versions do not matter
-			q.after, after.Seq = position{Key: p.last()}, 0
+		// Older versions do not matter. Some stores begin with the key marker, so a key is skipped only once.
+		if n := len(p.entries); !l.Versions && n > 1 && p.entries[0].key == p.entries[n-1].key && p.last() != skipped {
+			q.after, after.Seq, skipped = position{Key: p.last()}, 0, p.last()
 		}
 	}
 }
@@ -349,6 +351,9 @@ func (s *Service) Fetch(ctx context.Context, b *objects.Bucket, key storage.Key,
 	if !f.Data {
 		a.close()
 		return out, nil
+	}
+	if out.Attributes.Encryption.GetMode() != metapb.Encryption_SSE_C {
+		f.Customer = nil // Ceph ignores a needless key. A copy with that key would lock all other readers out
 	}
 	s.read.add(readVersion{*b, key, row.Seq, f.Customer})
 	out.Body = struct {

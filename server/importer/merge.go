@@ -4,6 +4,7 @@ import (
 	"context"
 	"net/http"
 	"slices"
+	"strings"
 	"sync"
 
 	"golang.org/x/sync/errgroup"
@@ -11,6 +12,7 @@ import (
 	"cairn/cluster/rangestate"
 	"cairn/proto/metapb"
 	"cairn/s3api/objects"
+	"cairn/server/importer/carry"
 	"cairn/server/replicate/plain"
 	"cairn/storage"
 	"cairn/storage/errs"
@@ -150,8 +152,11 @@ func (m *merge) writer(ctx context.Context, e *entry) (metapb.ImportEntry_Writer
 	case err != nil:
 		return 0, err
 	}
-	switch marked, sure := plain.Marked(e.key, a.header); {
-	case marked: // if that has replaced the listed version, nothing is left to import
+	echo, err := m.s.isEcho(ctx, m.src, m.bucket, a)
+	switch _, sure := plain.Marked(e.key, a.header); {
+	case err != nil:
+		return 0, err
+	case echo: // if that has replaced the listed version, nothing is left to import
 		return metapb.ImportEntry_CAIRN, nil
 	case !a.mayBe(row):
 		return metapb.ImportEntry_UNKNOWN, nil
@@ -159,6 +164,22 @@ func (m *merge) writer(ctx context.Context, e *entry) (metapb.ImportEntry_Writer
 		return metapb.ImportEntry_CLIENT, nil
 	}
 	return metapb.ImportEntry_EITHER, nil
+}
+
+// isEcho reports whether a version in the old store is the copy of one in cairn. Its mark alone does not prove that:
+// some clients keep an object's metadata when they replace its data.
+func (s *Service) isEcho(ctx context.Context, src *source, b *objects.Bucket, a *answer) (bool, error) {
+	of, _ := plain.Marked(a.key, a.header)
+	if of.IsNull() {
+		return false, nil
+	}
+	row, err := s.version(ctx, b, storage.Key(a.key), uint64(of.Seq))
+	if row == nil || row.Nonce != of.Nonce {
+		return true, err
+	}
+	hashes := (src.product == carry.MinIO || src.product == carry.AWS) && a.header.Get(encryptionHeader) == "" &&
+		row.Attributes.GetEncryption() == nil && isMD5(a.etag()) && isMD5(rangestate.ContentETag(row))
+	return a.size == int64(row.Size) && (!hashes || strings.EqualFold(a.etag(), row.Etag)), nil
 }
 
 // rowOf returns the row of a new version.

@@ -1,6 +1,7 @@
 package importer
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"time"
@@ -146,7 +147,8 @@ func (p *pass) step(ctx context.Context) (more bool, err error) {
 		}
 	}
 	if last := page.last(); last != "" && last >= at.Key {
-		at.Key, at.Seq = last, m.lastSeq()
+		// The page may have only entries without a row for its last key. Then all rows of that key are still to come.
+		at.Key, at.Seq = last, cmp.Or(m.lastSeq(), rangestate.Before(nil).Seq)
 	}
 	if page.next != nil {
 		at.After = *page.next

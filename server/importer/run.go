@@ -53,6 +53,8 @@ type work struct {
 	*Service
 	job   *job
 	added chan struct{} // a pass has added versions
+	// repeated means that finish has started over because of versions that the comparison has not seen.
+	repeated bool
 
 	mu       sync.Mutex
 	doing    [2]string // the listing and the copy

@@ -280,8 +280,8 @@ func (a *answer) is(row *metapb.ObjectRow) bool {
 
 // marked reports whether cairn has written the version.
 func (a *answer) marked() bool {
-	marked, _ := plain.Marked(a.key, a.header)
-	return marked
+	of, _ := plain.Marked(a.key, a.header)
+	return !of.IsNull()
 }
 
 // needsKey reports whether the old store says that a version can only be read with its customer's key.

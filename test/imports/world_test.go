@@ -95,7 +95,7 @@ func (p *place) serve(w http.ResponseWriter, r *http.Request, ahead time.Duratio
 	p.mu.Lock()
 	if p.handlers[c] == nil {
 		p.handlers[c], _ = s3api.New(s3api.Config{
-			Replicas: c.Objects, Now: func() time.Time { return time.Now().Add(ahead) },
+			Replicas: c.Objects, CustomerKeysOverHTTP: true, Now: func() time.Time { return time.Now().Add(ahead) },
 			Accounts: func(string) (string, objects.Account, bool) { return "secret", root(), true },
 		}, c.Objects)
 	}

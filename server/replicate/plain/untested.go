@@ -20,11 +20,11 @@ func Untested(encrypts bool) []string {
 	return rejects
 }
 
-// Marked reports whether an object of an S3 store, with these headers, is a copy that this package has written. If sure
-// is false, its metadata leaves no room for the mark.
-func Marked(key string, header http.Header) (marked, sure bool) {
-	if !parseMark(key, header.Get(markHeader)).IsNull() {
-		return true, true
+// Marked returns the version of which an object of an S3 store, with these headers, is marked as a copy, or zero. If
+// sure is false, its metadata leaves no room for the mark.
+func Marked(key string, header http.Header) (of storage.VersionID, sure bool) {
+	if of = parseMark(key, header.Get(markHeader)); !of.IsNull() {
+		return of, true
 	}
 	size := len(markHeader) + len(markOf(key, storage.VersionID{Seq: 1}))
 	for name, values := range header {
@@ -32,5 +32,5 @@ func Marked(key string, header http.Header) (marked, sure bool) {
 			size += len(name) + len(values[0])
 		}
 	}
-	return false, size <= metaBytesMax
+	return of, size <= metaBytesMax
 }
