@@ -139,7 +139,8 @@ originals: ## the scripts that test the image cairn-minio, with the original pro
 .PHONY: migration
 migration: ## imports with many random faults, and from a real MinIO with CAIRN_OBJECTS (a million) small objects (MINIO and MC name its binaries)
 	CAIRN_SEEDS=$${CAIRN_SEEDS:-20} $(GO) test -count=1 -timeout $(E2E_TIMEOUT) ./test/imports
-	CAIRN_OBJECTS=$${CAIRN_OBJECTS:-1000000} $(GO) test -tags stores -count=1 -timeout 120m -v -run '^TestMinIO(GoingBack)?$$' ./test/imports
+	CAIRN_OBJECTS=$${CAIRN_OBJECTS:-1000000} MINIO_HOST=192.0.2.1 unshare -rn sh -c 'ip link set lo up && ip address add $$MINIO_HOST/32 dev lo && exec "$$@"' - \
+		$(GO) test -tags stores -count=1 -timeout 120m -v -run '^TestMinIO(GoingBack)?$$' ./test/imports
 
 .PHONY: import-users
 import-users: ## users and bucket settings of a real MinIO, with the same requests to both stores (MINIO and MC name its binaries)

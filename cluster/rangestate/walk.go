@@ -126,7 +126,10 @@ func (it *Item) decodeRow(raw []byte, value func() ([]byte, error)) (err error) 
 	case kindRemoved:
 		row = &metapb.ObjectRow{}
 	case kindAlias:
-		row = &metapb.AliasRow{}
+		alias := &metapb.AliasRow{}
+		err = decode(raw, value, alias)
+		it.Seq = storage.Seq(alias.Seq)
+		return err
 	case kindImport:
 		row = &metapb.ImportKeyRow{}
 	case kindTimer:

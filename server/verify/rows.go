@@ -22,6 +22,8 @@ const (
 	upDoomed   = 'x' // a doomed row: keep(1) owner
 	upNull     = 'n' // a row that points to a noncurrent null version, by the version's sequence: owner
 	upNullOf   = 'v' // that version: owner
+	upAlias    = 'a' // a row that points to a version with an ID of another store, by the version's sequence: owner
+	upAliasOf  = 'f' // that version: owner
 )
 
 func (r *run) row(it *rangestate.Item) error {
@@ -66,6 +68,8 @@ func (r *run) row(it *rangestate.Item) error {
 		}
 	case it.Repair != nil:
 		r.count(func(c *counts) { c.repairs++ })
+	case it.Kind == 'a':
+		return r.putUpload(h, upAlias, 0, appendOwner(nil, &name))
 	case it.Kind == 'n':
 		return r.putUpload(h, upNull, 0, appendOwner(nil, &name))
 	}
@@ -96,6 +100,12 @@ func (r *run) object(it *rangestate.Item) error {
 	if it.Kind == 'v' && row.NullVersion {
 		name := storage.Owner{Bucket: it.Bucket, Key: it.Key}
 		if err := r.putUpload(uploadHash(it.Bucket, it.Key, row.Seq), upNullOf, 0, appendOwner(nil, &name)); err != nil {
+			return err
+		}
+	}
+	if row.GetOrigin().GetVersionId() != "" {
+		name := storage.Owner{Bucket: it.Bucket, Key: it.Key}
+		if err := r.putUpload(uploadHash(it.Bucket, it.Key, row.Seq), upAliasOf, 0, appendOwner(nil, &name)); err != nil {
 			return err
 		}
 	}

@@ -14,6 +14,7 @@ import (
 type upload struct {
 	object, progress, doomed, keep bool
 	null, nullOf                   bool          // of a noncurrent null version: the row that points to it, and its own row
+	alias, aliasOf                 bool          // the same for a version with an ID of another store. An alias may outlive its version
 	promised                       uint32        // expected parts of an upload in progress
 	name                           storage.Owner // Write is the version's
 	size                           uint64
@@ -65,6 +66,9 @@ func (u *upload) add(kind byte, n uint32, v []byte) {
 	case upProgress:
 		u.progress, u.promised = true, n
 		u.nameFrom(v)
+	case upAlias, upAliasOf:
+		u.alias, u.aliasOf = u.alias || kind == upAlias, u.aliasOf || kind == upAliasOf
+		u.nameFrom(v)
 	case upNull, upNullOf:
 		u.null, u.nullOf = u.null || kind == upNull, u.nullOf || kind == upNullOf
 		u.nameFrom(v)
@@ -94,6 +98,9 @@ func (r *run) upload(u *upload) {
 	if u.null != u.nullOf {
 		bad("the null version is not found by its name: its row is missing, or the one that refers to it")
 	}
+	if u.aliasOf && !u.alias {
+		bad("an imported version is not found by its ID: the row that refers to it is missing")
+	}
 	switch {
 	case u.object:
 	case u.progress && int(u.promised) != len(u.parts) && !u.doomed:
@@ -101,7 +108,7 @@ func (r *run) upload(u *upload) {
 		return
 	case u.progress || u.doomed || r.unknown(&u.name):
 		return // its parts change constantly
-	case (u.null || u.nullOf) && len(u.parts)+len(u.pages) == 0:
+	case (u.null || u.nullOf || u.alias || u.aliasOf) && len(u.parts)+len(u.pages) == 0:
 		return
 	case len(u.parts) > 0:
 		bad("%d parts belong neither to a version nor to an upload: they are never freed", len(u.parts))

@@ -3,6 +3,7 @@ package imports
 import (
 	"bytes"
 	"crypto/md5"
+	"errors"
 	"fmt"
 	"maps"
 	"math/rand/v2"
@@ -13,6 +14,8 @@ import (
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"github.com/cockroachdb/pebble/v2"
 
 	"cairn/server/importer"
 	"cairn/test/bubble"
@@ -304,5 +307,45 @@ func TestKeysOfBothStores(t *testing.T) {
 		time.Sleep(2 * time.Second)
 		w.old.delete("history/unsent", "")
 		w.finish(importer.FinishOptions{}, importer.Blocked, "differs history/contested")
+	})
+}
+
+// TestLostAlias checks that verify names an imported version that can no longer be found by its ID, and damaged rows of
+// an import.
+func TestLostAlias(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		w := newWorld(t, 15, 1)
+		w.old.makeBucket("history", unversioned)
+		w.old.put("history/null", []byte("data"))
+		w.old.versioning("history", "Enabled")
+		w.old.put("history/lost", []byte("data"))
+		w.old.put("history/garbled", []byte("data"))
+		w.start()
+		w.copied()
+		w.sound()
+		n := w.new.cluster.Nodes[0]
+		dir := w.new.core().Controller.Drives()[0].Dir() + "/state"
+		must(t, n.Stop())
+		db, err := pebble.Open(dir, &pebble.Options{FS: n.FS()})
+		must(t, err)
+		it, err := db.NewIter(nil)
+		must(t, err)
+		for it.First(); it.Valid(); it.Next() {
+			switch key := it.Key(); {
+			case key[0] == 'a' && bytes.Contains(key, []byte("lost")):
+				must(t, db.Delete(key, nil))
+			case key[0] == 'a', key[0] == 'i':
+				must(t, db.Set(key, []byte{0xff}, nil))
+			}
+		}
+		must(t, errors.Join(it.Close(), db.Flush(), db.Close()))
+		must(t, n.Start(t.Context()))
+		report, err := w.new.core().Verify(t.Context(), false, nil)
+		must(t, err)
+		for _, want := range []string{`"lost": an imported version is not found by its ID`, `"garbled": a row of kind 'a'`, `"null": a row of kind 'i'`} {
+			if !strings.Contains(fmt.Sprint(report.Problems), want) {
+				t.Errorf("%v, want %s", report.Problems, want)
+			}
+		}
 	})
 }

@@ -6,15 +6,13 @@ import (
 	"bytes"
 	"cmp"
 	"crypto/md5"
+	"crypto/x509"
 	"encoding/base64"
 	"encoding/json"
 	"encoding/pem"
 	"fmt"
-	"io"
-	"log"
 	"net/http"
 	"net/http/httptest"
-	"net/http/httputil"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -35,7 +33,7 @@ import (
 
 const rootUser, rootPassword = "minio-root", "password-of-minio"
 
-// program is a server process. It listens on loopback only.
+// program is a server process. It listens on the loopback interface only.
 type program struct {
 	*testing.T
 	env  []string
@@ -81,7 +79,7 @@ type migration struct {
 	endpoint     string // the flags with which cairn reaches MinIO
 }
 
-// newMigration starts MinIO with this number of nodes, and cairn. With tls, MinIO has a proxy that terminates TLS.
+// newMigration starts MinIO with this number of nodes, and cairn. With tls, both use TLS.
 func newMigration(t *testing.T, nodes int, tls bool) *migration {
 	minio, mc := os.Getenv("MINIO"), os.Getenv("MC")
 	if minio == "" || mc == "" {
@@ -96,49 +94,53 @@ func newMigration(t *testing.T, nodes int, tls bool) *migration {
 	for range nodes {
 		addrs = append(addrs, ports.Reserve(t))
 		if drives = append(drives, t.TempDir()); nodes > 1 {
+			// In a container, MinIO forms no cluster on 127.0.0.1. The Makefile provides another address in a network namespace.
+			addrs[len(addrs)-1] = strings.Replace(addrs[len(addrs)-1], "127.0.0.1", cmp.Or(os.Getenv("MINIO_HOST"), "127.0.0.1"), 1)
 			drives[len(drives)-1] = "http://" + addrs[len(addrs)-1] + drives[len(drives)-1]
 		}
+	}
+	certs, scheme, ca := t.TempDir(), "http://", ""
+	if tls {
+		scheme, ca = "https://", writeCertificate(t, certs)
 	}
 	for _, addr := range addrs {
 		m.minio = append(m.minio, startProgram(t, []string{
 			"MINIO_ROOT_USER=" + rootUser, "MINIO_ROOT_PASSWORD=" + rootPassword, "MINIO_UPDATE=off", "MINIO_CALLHOME_ENABLE=off", "MINIO_BROWSER=off", "MINIO_CI_CD=on",
 			"MINIO_KMS_SECRET_KEY=test:" + base64.StdEncoding.EncodeToString(noise(1, 32)),
-		}, append([]string{minio, "server", "--quiet", "--address", addr}, drives...)...))
+		}, append([]string{minio, "server", "--quiet", "--certs-dir", certs, "--address", addr}, drives...)...))
 	}
-	m.oldAt = site.Site{Endpoint: "http://" + addrs[0], AccessKey: rootUser, SecretKey: rootPassword}
+	m.oldAt = site.Site{Endpoint: scheme + addrs[0], AccessKey: rootUser, SecretKey: rootPassword, CA: ca}
 	m.endpoint = "--endpoint " + m.oldAt.Endpoint + " --no-tls"
-	if tls {
-		front, ca := behindTLS(t, addrs[0])
-		m.oldAt.Endpoint, m.oldAt.CA, m.endpoint = front, ca, "--endpoint "+front+" --ca minio.pem"
-		must(t, os.WriteFile(filepath.Join(m.dir, "minio.pem"), []byte(ca), 0o600))
-	}
 	s3 := ports.Reserve(t)
+	server := []string{filepath.Join(m.dir, "cairn"), "server", "--listen", s3, "--console-listen", "off"}
+	if cert := filepath.Join(certs, "public.crt"); tls {
+		m.endpoint = "--endpoint " + m.oldAt.Endpoint + " --ca " + cert
+		server = append(server, "--tls-cert", cert, "--tls-key", filepath.Join(certs, "private.key"))
+	}
 	m.env = []string{
 		"CAIRN_DATA_DIR=" + t.TempDir(), "CAIRN_ADMIN_LISTEN=" + ports.Reserve(t), "PATH=" + m.dir + ":" + os.Getenv("PATH"), "HOME=" + m.dir,
 		"MINIO_ROOT_USER=" + rootUser, "MINIO_ROOT_PASSWORD=" + rootPassword, "MC_HOST_old=http://" + rootUser + ":" + rootPassword + "@" + addrs[0],
 	}
-	m.cairn = startProgram(t, slices.Clone(m.env[:2]), filepath.Join(m.dir, "cairn"), "server", "--listen", s3, "--console-listen", ports.Reserve(t))
+	m.cairn = startProgram(t, slices.Clone(m.env[:2]), server...)
 	m.newAt = m.oldAt // with MinIO's root credentials, which the import brings
-	if m.newAt.Endpoint = "http://" + s3; tls {
-		m.newAt.Endpoint, m.newAt.CA = behindTLS(t, s3)
-	}
+	m.newAt.Endpoint = scheme + s3
 	m.old, m.new = newClient(t, m.oldAt, nil), newClient(t, m.newAt, nil)
 	m.old.do("GET", "", "", nil)
 	m.run("timeout 60 sh -c 'until cairn health; do sleep 0.2; done'", 0)
 	return m
 }
 
-// behindTLS starts a proxy with TLS, which SSE-C needs, and returns its URL and certificate.
-func behindTLS(t *testing.T, addr string) (endpoint, ca string) {
-	front := httptest.NewTLSServer(&httputil.ReverseProxy{
-		Transport: &http.Transport{DisableCompression: true, MaxIdleConnsPerHost: 100}, ErrorLog: log.New(io.Discard, "", 0),
-		Rewrite: func(r *httputil.ProxyRequest) {
-			r.Out.URL.Scheme, r.Out.URL.Host, r.Out.URL.RawQuery = "http", addr, r.In.URL.RawQuery
-			r.Out.Header.Set("X-Forwarded-Proto", "https")
-		},
-	})
-	t.Cleanup(front.Close)
-	return front.URL, string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: front.Certificate().Raw}))
+// writeCertificate stores a certificate for 127.0.0.1 in a directory, under the names that MinIO expects. It returns the
+// certificate.
+func writeCertificate(t *testing.T, dir string) string {
+	server := httptest.NewTLSServer(nil)
+	defer server.Close()
+	key, err := x509.MarshalPKCS8PrivateKey(server.TLS.Certificates[0].PrivateKey)
+	must(t, err)
+	cert := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw})
+	must(t, os.WriteFile(filepath.Join(dir, "public.crt"), cert, 0o600))
+	must(t, os.WriteFile(filepath.Join(dir, "private.key"), pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: key}), 0o600))
+	return string(cert)
 }
 
 // run runs a script, which must end with this exit code, and returns its standard output.
@@ -219,7 +221,7 @@ func objectsOr(def int) int {
 // both servers are killed. CAIRN_OBJECTS is the number of small objects in the single node.
 func TestMinIO(t *testing.T) {
 	t.Run("node", func(t *testing.T) { migrate(newMigration(t, 1, false), objectsOr(5000)) })
-	t.Run("cluster", func(t *testing.T) { migrate(newMigration(t, 4, true), 1500) })
+	t.Run("cluster", func(t *testing.T) { migrate(newMigration(t, 4, false), 1500) })
 }
 
 func migrate(m *migration, many int) {
@@ -332,20 +334,20 @@ func TestMinIOGoingBack(t *testing.T) {
 	time.Sleep(3 * time.Second)
 	ws.stop()
 	m.step("cairn import cancel", 0)
-	defer func() { // the second import finds only what cairn has written
-		m.run(`echo "$MINIO_ROOT_PASSWORD" > minio.secret`, 0)
-		m.step("cairn import start", 0)
-		m.step("cairn import finish", 0)
-		for _, w := range ws.all {
-			w.checkAll(m.new)
-		}
-	}()
 	for _, w := range ws.all {
 		for key := range w.current {
 			must(t, w.checkKey(&m.old, key))
 		}
 		if w.versions {
 			must(t, w.checkListing(&m.old))
+		}
+	}
+	m.run(`echo "$MINIO_ROOT_PASSWORD" > minio.secret`, 0)
+	m.step("cairn import start", 0)
+	m.step("cairn import finish", 0)
+	for _, w := range ws.all {
+		if w.versions { // in the other bucket, the old store still has what was deleted
+			w.checkAll(m.new)
 		}
 	}
 }
