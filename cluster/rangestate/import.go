@@ -222,7 +222,8 @@ func (in *keyImport) number(e *metapb.ImportEntry, older, highest uint64) (uint6
 	return seq, nil
 }
 
-// load reads what the import knows about the key. Clients may have written it before the import began.
+// load reads what the import knows about the key. If clients have written it before, an earlier import may have sent
+// anything to the old store.
 func (in *keyImport) load() (err error) {
 	if in.row, err = in.importRow(in.bucket.Id, in.name); err != nil {
 		return err
@@ -231,8 +232,8 @@ func (in *keyImport) load() (err error) {
 	if err == nil && newest == nil && in.bucket.Versioning != metapb.Versioning_VERSIONING_NEVER {
 		newest, err = newestBelow(in.b, in.bucket.Id, in.name, 0)
 	}
-	if in.newest = newest; newest != nil && newest.Origin == nil {
-		in.row.TouchedMs = cmp.Or(in.row.TouchedMs, newest.ModifiedMs)
+	if in.newest = newest; newest != nil && newest.Origin == nil && in.row.TouchedMs == 0 {
+		in.row.TouchedMs, in.row.MarkerMs = 1, 1
 	}
 	return err
 }

@@ -2603,6 +2603,7 @@ type UploadRow struct {
 	Bytes         uint64                 `protobuf:"varint,9,opt,name=bytes,proto3" json:"bytes,omitempty"`                                // sum of its parts' sizes, kept by the range
 	Parts         uint32                 `protobuf:"varint,10,opt,name=parts,proto3" json:"parts,omitempty"`                               // number of its parts, kept by the range
 	DefaultLock   *BucketLock            `protobuf:"bytes,11,opt,name=default_lock,json=defaultLock,proto3" json:"default_lock,omitempty"` // the bucket's default retention when it began, which its object gets. Absent, of format 1: that of the bucket at its end
+	Imported      bool                   `protobuf:"varint,12,opt,name=imported,proto3" json:"imported,omitempty"`                         // it receives the data of an imported version, and does not exist for clients. From format 3 on
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2712,6 +2713,13 @@ func (x *UploadRow) GetDefaultLock() *BucketLock {
 		return x.DefaultLock
 	}
 	return nil
+}
+
+func (x *UploadRow) GetImported() bool {
+	if x != nil {
+		return x.Imported
+	}
+	return false
 }
 
 type PartRow struct {
@@ -16920,7 +16928,7 @@ const file_proto_metapb_meta_proto_rawDesc = "" +
 	"\bready_ms\x18\x02 \x01(\x03R\areadyMs\x12\x1d\n" +
 	"\n" +
 	"expires_ms\x18\x03 \x01(\x03R\texpiresMs\x12\x12\n" +
-	"\x04tier\x18\x04 \x01(\tR\x04tier\"\xe4\x02\n" +
+	"\x04tier\x18\x04 \x01(\tR\x04tier\"\x80\x03\n" +
 	"\tUploadRow\x12\x16\n" +
 	"\x06format\x18\x01 \x01(\rR\x06format\x12\x10\n" +
 	"\x03seq\x18\x02 \x01(\x04R\x03seq\x12\x14\n" +
@@ -16937,7 +16945,8 @@ const file_proto_metapb_meta_proto_rawDesc = "" +
 	"\x05bytes\x18\t \x01(\x04R\x05bytes\x12\x14\n" +
 	"\x05parts\x18\n" +
 	" \x01(\rR\x05parts\x12<\n" +
-	"\fdefault_lock\x18\v \x01(\v2\x19.cairn.meta.v1.BucketLockR\vdefaultLock\"\xfd\x01\n" +
+	"\fdefault_lock\x18\v \x01(\v2\x19.cairn.meta.v1.BucketLockR\vdefaultLock\x12\x1a\n" +
+	"\bimported\x18\f \x01(\bR\bimported\"\xfd\x01\n" +
 	"\aPartRow\x12\x16\n" +
 	"\x06format\x18\x01 \x01(\rR\x06format\x12\x16\n" +
 	"\x06number\x18\x02 \x01(\rR\x06number\x12\x19\n" +

@@ -534,6 +534,7 @@ func (m *UploadRow) CloneVT() *UploadRow {
 	r.Bytes = m.Bytes
 	r.Parts = m.Parts
 	r.DefaultLock = m.DefaultLock.CloneVT()
+	r.Imported = m.Imported
 	if rhs := m.WriteId; rhs != nil {
 		tmpBytes := make([]byte, len(rhs))
 		copy(tmpBytes, rhs)
@@ -6492,6 +6493,9 @@ func (this *UploadRow) EqualVT(that *UploadRow) bool {
 		return false
 	}
 	if !this.DefaultLock.EqualVT(that.DefaultLock) {
+		return false
+	}
+	if this.Imported != that.Imported {
 		return false
 	}
 	return string(this.unknownFields) == string(that.unknownFields)
@@ -16210,6 +16214,16 @@ func (m *UploadRow) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	if m.unknownFields != nil {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
+	}
+	if m.Imported {
+		i--
+		if m.Imported {
+			dAtA[i] = 1
+		} else {
+			dAtA[i] = 0
+		}
+		i--
+		dAtA[i] = 0x60
 	}
 	if m.DefaultLock != nil {
 		size, err := m.DefaultLock.MarshalToSizedBufferVT(dAtA[:i])
@@ -30828,6 +30842,9 @@ func (m *UploadRow) SizeVT() (n int) {
 		l = m.DefaultLock.SizeVT()
 		n += 1 + l + protohelpers.SizeOfVarint(uint64(l))
 	}
+	if m.Imported {
+		n += 2
+	}
 	n += len(m.unknownFields)
 	return n
 }
@@ -40583,6 +40600,26 @@ func (m *UploadRow) UnmarshalVT(dAtA []byte) error {
 				return err
 			}
 			iNdEx = postIndex
+		case 12:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field Imported", wireType)
+			}
+			var v int
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				v |= int(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+			m.Imported = bool(v != 0)
 		default:
 			iNdEx = preIndex
 			skippy, err := protohelpers.Skip(dAtA[iNdEx:])

@@ -6,6 +6,7 @@ import (
 	"io"
 	"slices"
 
+	"cairn/cluster"
 	"cairn/cluster/rangestate"
 	"cairn/proto/metapb"
 	"cairn/storage"
@@ -70,7 +71,7 @@ func (a *Arrival) find(ctx context.Context) (parts []*metapb.PartRow, err error)
 	err = a.s.viewOf(ctx, a.bucket, a.key, func(r rangestate.Reader) error {
 		page, err := r.ListUploads(a.bucket.ID, string(a.key), "", "", 0, replicaUploadsMax)
 		for _, u := range page.Uploads {
-			if u.Key == a.key && u.Row.Nonce == a.row.Nonce {
+			if u.Key == a.key && u.Row.Imported && u.Row.Nonce == a.row.Nonce {
 				id := storage.UploadID{Seq: storage.Seq(u.Row.Seq), Nonce: u.Row.Nonce}
 				if a.upload, err = r.Upload(a.bucket.ID, a.key, id); err == nil {
 					parts, _, err = r.Parts(a.bucket.ID, a.key, id, 0, storage.PartNumberMax)
@@ -95,7 +96,7 @@ func (a *Arrival) Parts(ctx context.Context) ([]*metapb.PartRow, error) {
 	}
 	w := a.s.cfg.Meta.NewWriteID()
 	up := &metapb.UploadRow{
-		Format: 1, Nonce: a.row.Nonce, WriteId: w[:], Owner: a.bucket.Owner,
+		Format: 1, Nonce: a.row.Nonce, WriteId: w[:], Owner: a.bucket.Owner, Imported: true,
 		Attributes: &metapb.Attributes{StorageClass: a.row.GetAttributes().GetStorageClass(), Encryption: enc},
 	}
 	res, err := a.do(ctx, &metapb.RangeCommand{Op: &metapb.RangeCommand_CreateUpload{CreateUpload: &metapb.CreateUploadOp{Bucket: uint64(a.bucket.ID), Key: []byte(a.key), Row: up}}})
@@ -120,15 +121,17 @@ func (a *Arrival) WritePart(ctx context.Context, number int, body io.Reader, siz
 	return &metapb.PartRow{Number: uint32(number), Size: uint64(size), Etag: st.etag}, err
 }
 
-// Abort discards the parts that were written, including those of an earlier attempt.
+// Abort discards the parts that were written.
 func (a *Arrival) Abort(ctx context.Context) error {
-	if _, err := a.find(ctx); err != nil || a.upload == nil {
-		return err
+	if a.upload == nil {
+		return nil
 	}
 	_, err := a.do(ctx, &metapb.RangeCommand{Op: &metapb.RangeCommand_AbortUpload{AbortUpload: &metapb.AbortUploadOp{
 		Bucket: uint64(a.bucket.ID), Key: []byte(a.key), UploadSeq: a.upload.Seq, UploadNonce: a.upload.Nonce,
 	}}})
-	a.upload = nil
+	if a.upload = nil; errs.Is(err, errs.NoSuchUpload) {
+		return nil
+	}
 	return err
 }
 
@@ -155,7 +158,7 @@ func (a *Arrival) Commit(ctx context.Context, proof metapb.Origin_Proof, sums []
 	if err != nil {
 		return err
 	}
-	for _, p := range parts { // another node may be writing to the same upload, and so may a client
+	for _, p := range parts { // another node may be writing to the same upload
 		i, ok := slices.BinarySearchFunc(have, p.Number, func(h *metapb.PartRow, n uint32) int { return cmp.Compare(h.Number, n) })
 		if !ok || have[i].Etag != p.Etag {
 			return errs.New(errs.Busy, "import", string(a.key), "a part was replaced while the version was copied")
@@ -164,6 +167,36 @@ func (a *Arrival) Commit(ctx context.Context, proof metapb.Origin_Proof, sums []
 	}
 	_, err = a.do(ctx, &metapb.RangeCommand{Op: &metapb.RangeCommand_CompleteUpload{CompleteUpload: complete}})
 	return err
+}
+
+// AbortArrivals discards the parts of all versions of a bucket whose copy was interrupted.
+func (s *Store) AbortArrivals(ctx context.Context, b *Bucket) error {
+	var page rangestate.UploadPage
+	var keyAfter string
+	var seqAfter storage.Seq
+	for more := true; more; {
+		var left []*Arrival
+		more = false
+		err := s.eachRange(ctx, *b, "", "", keyAfter, func(v rangestate.Reader) (_ cluster.Bounds, err error) {
+			page, err = v.ListUploads(b.ID, "", "", keyAfter, seqAfter, replicaUploadsMax)
+			return page.Bounds, err
+		}, func() (string, bool) {
+			for _, u := range page.Uploads {
+				if keyAfter, seqAfter = string(u.Key), storage.Seq(u.Row.Seq); u.Row.Imported {
+					left = append(left, &Arrival{s: s, bucket: *b, key: u.Key, upload: u.Row})
+				}
+			}
+			more = len(page.Uploads) > 0
+			return keyAfter, !more
+		})
+		for i := 0; i < len(left) && err == nil; i++ {
+			err = left[i].Abort(ctx)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 func (a *Arrival) do(ctx context.Context, cmd *metapb.RangeCommand) (*metapb.RangeResult, error) {

@@ -93,7 +93,7 @@ func (s *Store) getPart(ctx context.Context, acct Account, in *GetPartInput, id 
 // upload, whose write ID is returned, too.
 func findPart(v rangestate.Reader, b Bucket, in *GetPartInput, id storage.UploadID) (row *metapb.ObjectRow, upload storage.WriteID, completed bool, err error) {
 	row = &metapb.ObjectRow{}
-	up, err := v.Upload(b.ID, in.Key, id)
+	up, err := clientUpload(v, b, in.Key, id)
 	switch {
 	case errs.Is(err, errs.NoSuchUpload):
 		completed = true

@@ -56,9 +56,19 @@ func (s *Store) CreateUpload(ctx context.Context, acct Account, in *CreateUpload
 // readUpload reads the upload's row, linearizably.
 func (s *Store) readUpload(ctx context.Context, b Bucket, key storage.Key, id storage.UploadID) (up *metapb.UploadRow, err error) {
 	err = s.viewOf(ctx, b, key, func(v rangestate.Reader) (err error) {
-		up, err = v.Upload(b.ID, key, id)
+		up, err = clientUpload(v, b, key, id)
 		return err
 	})
+	return up, err
+}
+
+// clientUpload is Reader.Upload without the uploads of an import. Their parts may belong to a version that the client
+// cannot read, and nothing could prove that a part of a client is the old store's.
+func clientUpload(v rangestate.Reader, b Bucket, key storage.Key, id storage.UploadID) (*metapb.UploadRow, error) {
+	up, err := v.Upload(b.ID, key, id)
+	if up.GetImported() {
+		return nil, errs.New(errs.NoSuchUpload, "upload", string(key), "")
+	}
 	return up, err
 }
 
@@ -289,7 +299,7 @@ func (s *Store) planComplete(ctx context.Context, b Bucket, id storage.UploadID,
 	}
 	var rows []*metapb.PartRow
 	err = s.viewOf(ctx, b, in.Key, func(v rangestate.Reader) (err error) {
-		if up, err = v.Upload(b.ID, in.Key, id); err != nil {
+		if up, err = clientUpload(v, b, in.Key, id); err != nil {
 			return err
 		}
 		rows, _, err = v.Parts(b.ID, in.Key, id, 0, storage.PartNumberMax)
@@ -438,7 +448,7 @@ func (s *Store) ListParts(ctx context.Context, acct Account, in *ListPartsInput)
 		var rows []*metapb.PartRow
 		var more bool
 		err := s.viewOf(ctx, b, in.Key, func(v rangestate.Reader) (err error) {
-			if up, err = v.Upload(b.ID, in.Key, id); err != nil {
+			if up, err = clientUpload(v, b, in.Key, id); err != nil {
 				return err
 			}
 			rows, more, err = v.Parts(b.ID, in.Key, id, in.After, in.Max)
@@ -482,14 +492,20 @@ func (s *Store) ListUploads(ctx context.Context, acct Account, in *ListUploadsIn
 				return keyAfter, !out.Truncated
 			}
 			for _, u := range page.Uploads {
-				out.Uploads = append(out.Uploads, uploadFromRow(&b, u.Key, u.Row))
+				if !u.Row.Imported {
+					out.Uploads = append(out.Uploads, uploadFromRow(&b, u.Key, u.Row))
+				}
 			}
 			out.CommonPrefixes = append(out.CommonPrefixes, page.CommonPrefixes...)
 			if page.NextKey != "" {
 				out.NextKey, keyAfter, idAfter.Seq = page.NextKey, page.NextKey, page.NextSeq
 				out.NextUploadID = ""
-				if n := len(out.Uploads); page.NextSeq != 0 && n > 0 {
-					out.NextUploadID = out.Uploads[n-1].ID
+				if n := len(page.Uploads); page.NextSeq != 0 && n > 0 {
+					id := storage.UploadID{Seq: page.NextSeq}
+					if last := page.Uploads[n-1].Row; !last.Imported {
+						id.Nonce = last.Nonce
+					}
+					out.NextUploadID = id.String()
 				}
 			}
 			out.Truncated = page.Truncated

@@ -84,7 +84,7 @@ func (s *Service) copy(ctx context.Context, b *objects.Bucket, key storage.Key, 
 	}
 	// The version has changed in one of the stores.
 	if t.arrival != nil {
-		_ = t.arrival.Abort(ctx) // the upload may be gone already
+		_ = t.arrival.Abort(ctx) // otherwise, the end of the import does
 	}
 	if b.Import.GetState() == metapb.BucketImport_SHARED {
 		if err := s.refresh(ctx, src, b, key, rangestate.IDOf(row).String()); err != nil {

@@ -11,7 +11,6 @@ import (
 	"cairn/proto/metapb"
 	"cairn/s3api/objects"
 	"cairn/server/importer/carry"
-	"cairn/storage"
 	"cairn/storage/errs"
 )
 
@@ -172,6 +171,9 @@ func (w *work) end(ctx context.Context, phase Phase) error {
 				return err
 			}
 		}
+		if err := w.cfg.Objects.AbortArrivals(ctx, b); err != nil {
+			return err
+		}
 		if phase == Finished {
 			if err := w.carryLifecycle(ctx, b.Name); err != nil {
 				return err
@@ -192,14 +194,7 @@ func (w *work) forgetRemote(ctx context.Context, b *objects.Bucket) error {
 	removals, ctx := errgroup.WithContext(ctx)
 	removals.SetLimit(copyWeight)
 	err := w.eachRemote(ctx, b, func(v *metapb.KeyedRow) error {
-		removals.Go(func() error {
-			if partsOf(v.Row.Etag) > 0 {
-				if err := w.cfg.Objects.Arrive(b, storage.Key(v.Key), v.Row, nil, nil).Abort(ctx); err != nil {
-					return err
-				}
-			}
-			return w.forget(ctx, b, string(v.Key), v.Row, false)
-		})
+		removals.Go(func() error { return w.forget(ctx, b, string(v.Key), v.Row, false) })
 		return ctx.Err()
 	})
 	return errors.Join(removals.Wait(), err)

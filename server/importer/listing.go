@@ -107,6 +107,10 @@ func (src *source) list(ctx context.Context, q query) (*page, error) {
 		q.metadata = false
 		return src.list(ctx, q)
 	case !plain && (unsupported(err) || err == nil && doc.XMLName.Local == "ListBucketResult"):
+		// With a store that has versions, its objects would pass for null versions, and the others for deleted.
+		if state, failed := src.versioning(ctx, q.bucket); failed != nil || state != metapb.Versioning_VERSIONING_NEVER || src.product == carry.MinIO {
+			return nil, cmp.Or(failed, err, blame(&malformedError{errors.New("it lists no versions")}))
+		}
 		src.noVersions.Store(true)
 		return src.list(ctx, q)
 	case err != nil:

@@ -17,6 +17,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
+	"cairn/cluster/rangestate"
 	"cairn/server/importer"
 	"cairn/test/bubble"
 )
@@ -218,14 +219,85 @@ func TestInterruptedParts(t *testing.T) {
 		})
 		w.start()
 		time.Sleep(20 * time.Second)
+		if _, doc := w.new.do("GET", "plain", "uploads=", nil); bytes.Contains(doc, []byte("<Upload>")) {
+			t.Errorf("clients see the import's upload: %s", doc)
+		}
 		w.new.cluster.Nodes[0].Kill()
 		must(t, w.new.cluster.Nodes[0].Start(t.Context()))
 		if v := w.finish(importer.FinishOptions{}, importer.Finished).Total; v.ByHash.Versions != 1 || firsts.Load() != 1 {
 			t.Errorf("the first part was read %d times, report %+v", firsts.Load(), v)
 		}
-		if _, doc := w.new.do("GET", "plain", "uploads=", nil); bytes.Contains(doc, []byte("<Upload>")) {
-			t.Errorf("an upload is left: %s", doc)
+	})
+}
+
+// TestPartsOfDeletedVersions checks that the end of an import frees the parts of a copy that was never completed.
+func TestPartsOfDeletedVersions(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		w := newWorld(t, 16, 1)
+		w.old.makeBucket("plain", unversioned)
+		w.old.putParts("plain/large", nil, noise(1, 5<<20), noise(3, 10))
+		w.old.holding(func(r *http.Request) bool { return isRead(r) && r.URL.Query().Get("partNumber") == "2" })
+		w.start()
+		time.Sleep(20 * time.Second)
+		w.new.delete("plain/large", "")
+		uploads := func() (n int64) {
+			c := w.new.core()
+			must(t, c.Meta.ReadGroup(t.Context(), c.Meta.AllRanges()[0].ID, func(v rangestate.Reader) error {
+				counters, err := v.Counters()
+				for _, counter := range counters {
+					n += counter.Row.Uploads
+				}
+				return err
+			}))
+			return n
 		}
+		before := uploads()
+		if w.finish(importer.FinishOptions{}, importer.Finished); before != 1 || uploads() != 0 {
+			t.Errorf("%d uploads before the end, and %d after it", before, uploads())
+		}
+	})
+}
+
+// TestRejectedListing checks that a store with versions is not taken for one without after it has rejected a listing.
+func TestRejectedListing(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		w := newWorld(t, 17, 1)
+		w.old.makeBucket("history", versioned)
+		w.old.put("history/k", []byte("1"))
+		w.old.put("history/k", []byte("2"))
+		var rejected atomic.Bool
+		w.old.intercept(func(rw http.ResponseWriter, r *http.Request, next http.Handler) {
+			if isPass(r) && !rejected.Swap(true) {
+				rw.WriteHeader(http.StatusMethodNotAllowed)
+				return
+			}
+			next.ServeHTTP(rw, r)
+		})
+		w.start()
+		w.finish(importer.FinishOptions{}, importer.Finished)
+		same(t, "versions", w.new.view("history"), w.old.view("history"))
+	})
+}
+
+// TestEchoesOfAnEarlierImport checks that a late copy of a delete marker hides nothing in a second import.
+func TestEchoesOfAnEarlierImport(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		w := newWorld(t, 18, 1)
+		w.old.makeBucket("history", versioned)
+		w.old.put("history/k", []byte("old"))
+		w.start()
+		w.copied()
+		w.switched()
+		w.old.holding(func(r *http.Request) bool { return r.Method != http.MethodGet })
+		w.new.delete("history/k", "")
+		w.new.put("history/k", []byte("new"))
+		must(t, w.new.core().Imports.Cancel(t.Context()))
+		w.until("canceled", func(s *importer.Status) bool { return s.Phase == importer.Canceled })
+		time.Sleep(time.Minute)
+		w.old.delete("history/k", "") // as if the request had been under way
+		w.old.intercept(nil)
+		w.start()
+		w.new.want("history/k", "", "new")
 	})
 }
 

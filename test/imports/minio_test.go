@@ -130,8 +130,8 @@ func newMigration(t *testing.T, nodes int, tls bool) *migration {
 	return m
 }
 
-// writeCertificate stores a certificate for 127.0.0.1 in a directory, under the names that MinIO expects. It returns the
-// certificate.
+// writeCertificate stores a certificate for 127.0.0.1 in a directory, under the names that MinIO expects. It returns
+// the certificate.
 func writeCertificate(t *testing.T, dir string) string {
 	server := httptest.NewTLSServer(nil)
 	defer server.Close()

@@ -52,7 +52,6 @@ func clockDecisions() map[string]string {
 		"cluster/rangestate.add":          "as for number",
 		"cluster/rangestate.versionBySeq": "as for number",
 		"server/importer.sawDate":         "it measures clocks",
-		"server/importer.propose":         "it converts the old store's dates to range time, so that one clock orders the writes of both stores",
 		"server/replicate.summary":        shown,
 		"server/replicate/plain.*":        "it takes the destination's clock, by which that store itself ends a retention",
 		"server/replicate.test":           "it reports the difference, and the changes stay queued",

@@ -4,6 +4,7 @@ import (
 	"go/ast"
 	"go/token"
 	"go/types"
+	"maps"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -41,6 +42,7 @@ type result struct {
 type moments struct {
 	types.Info
 	from  map[any][]source // a types.Object or a result
+	order []any            // the keys of from, as the code has them
 	known map[any]moment
 	// literal holds parameters of function literals.
 	literal map[types.Object]bool
@@ -215,8 +217,15 @@ func (m *moments) assign(to ast.Expr, s source) {
 
 func (m *moments) note(to types.Object, s source) {
 	if v, ok := to.(*types.Var); ok {
-		m.from[v.Origin()] = append(m.from[v.Origin()], s)
+		m.flows(v.Origin(), s)
 	}
+}
+
+func (m *moments) flows(to any, s source) {
+	if m.from[to] == nil {
+		m.order = append(m.order, to)
+	}
+	m.from[to] = append(m.from[to], s)
 }
 
 // collect notes all assignments of a file.
@@ -264,9 +273,9 @@ func (m *moments) collect(f *ast.File) {
 				for i := range results.Len() {
 					switch r := (result{fn, i}); {
 					case len(n.Results) == results.Len():
-						m.from[r] = append(m.from[r], source{n.Results[i], 0})
+						m.flows(r, source{n.Results[i], 0})
 					case len(n.Results) == 1:
-						m.from[r] = append(m.from[r], source{n.Results[0], i})
+						m.flows(r, source{n.Results[0], i})
 					}
 				}
 			}
@@ -327,10 +336,10 @@ func (m *moments) settle() {
 	}
 	for again := true; again; {
 		again = false
-		for to, all := range m.from {
+		for _, to := range m.order { // a difference counts as a clock until both of its sides are known, so the order matters
 			now := span()
 			now.wall = m.known[to].wall
-			for _, s := range all {
+			for _, s := range m.from[to] {
 				now = now.with(m.eval(s.expr, s.nth))
 			}
 			if now != m.known[to] {
@@ -390,8 +399,8 @@ func TestClocks(t *testing.T) {
 	}
 	c := &checker{set: token.NewFileSet(), parsed: map[string]*ast.File{}}
 	own := c.check(t, "linux/arm64", &m.Info)
-	for _, files := range own {
-		for _, f := range files {
+	for _, pkg := range slices.Sorted(maps.Keys(own)) {
+		for _, f := range own[pkg] {
 			m.collect(f)
 		}
 	}

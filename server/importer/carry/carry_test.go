@@ -23,6 +23,7 @@ import (
 type oldStore struct {
 	*site.Link
 	requests, failAt atomic.Int32 // the request with the number failAt gets a 503
+	failing          atomic.Value // its URI: so do its repetitions
 }
 
 const buckets = `<ListAllMyBucketsResult><Buckets><Bucket><Name>photos</Name></Bucket></Buckets></ListAllMyBucketsResult>`
@@ -39,7 +40,8 @@ func (b *bench) old(product string, docs map[string]string) *oldStore {
 		switch doc, there := docs[strings.TrimSuffix(r.RequestURI, "=")]; {
 		case r.Method != http.MethodGet:
 			b.Errorf("%s %s would change the old store", r.Method, r.RequestURI)
-		case o.requests.Add(1) == o.failAt.Load():
+		case o.failing.Load() == r.RequestURI, o.requests.Add(1) == o.failAt.Load():
+			o.failing.Store(r.RequestURI)
 			fail(503, "SlowDown")
 		case doc == "denied":
 			fail(403, "AccessDenied")
@@ -56,13 +58,14 @@ func (b *bench) old(product string, docs map[string]string) *oldStore {
 	return o
 }
 
-// failsAtEachStep checks that a failure of any request makes a call fail.
+// failsAtEachStep checks that a lasting failure of any request makes a call fail.
 func (o *oldStore) failsAtEachStep(t *testing.T, call func() ([]carry.Item, error)) {
 	t.Helper()
 	for n := int32(1); ; n++ {
 		o.requests.Store(0)
 		o.failAt.Store(n)
-		if _, err := call(); err == nil {
+		_, err := call()
+		if o.failing.Store(""); err == nil {
 			if o.failAt.Store(0); o.requests.Load() >= n {
 				t.Errorf("the failure of request %d was ignored", n)
 			}
@@ -109,6 +112,7 @@ func exported() map[string]string {
 // TestUsers: the plan, the import and its repetition say the same, and no user gains permissions from what cairn
 // already has under the same name.
 func TestUsers(t *testing.T) {
+	t.Parallel() // it mostly waits between repeated requests
 	b, ctx := newBench(t), t.Context()
 	d, err := b.core.Identities.In(b.cfg.Account)
 	b.must(err)
@@ -152,6 +156,7 @@ func TestUsers(t *testing.T) {
 }
 
 func TestUsersOfOtherProducts(t *testing.T) {
+	t.Parallel() // it mostly waits between repeated requests
 	b, ctx := newBench(t), t.Context()
 	b.gets(ownRoot, "PUT photos", 200)
 	b.gets(ownRoot, "PUT other", 200)
@@ -214,6 +219,7 @@ func settingsOf(bucket string) map[string]string {
 
 // TestBucket: the plan, the import and its repetition say the same, whichever request has failed before.
 func TestBucket(t *testing.T) {
+	t.Parallel() // it mostly waits between repeated requests
 	b, ctx := newBench(t), t.Context()
 	old := b.old("MinIO", settingsOf("photos"))
 	expect := b.lists("bucket photos: imported", "versioning photos: changed: excluded", "object lock photos: imported", "encryption photos: changed: mykey", "bucket tags photos: imported",
