@@ -138,7 +138,7 @@ originals: ## the scripts that test the image cairn-minio, with the original pro
 
 .PHONY: migration
 migration: ## imports with many random faults, and from a real MinIO with CAIRN_OBJECTS (a million) small objects (MINIO and MC name its binaries)
-	CAIRN_SEEDS=$${CAIRN_SEEDS:-20} $(GO) test -count=1 -timeout $(E2E_TIMEOUT) ./test/imports
+	CAIRN_SEEDS=$${CAIRN_SEEDS:-20} CAIRN_VERSIONS=$${CAIRN_VERSIONS:-1000000} $(GO) test -count=1 -timeout $(E2E_TIMEOUT) ./test/imports
 	CAIRN_OBJECTS=$${CAIRN_OBJECTS:-1000000} MINIO_HOST=192.0.2.1 unshare -rn sh -c 'ip link set lo up && ip address add $$MINIO_HOST/32 dev lo && exec "$$@"' - \
 		$(GO) test -tags stores -count=1 -timeout 120m -v -run '^TestMinIO(GoingBack)?$$' ./test/imports
 

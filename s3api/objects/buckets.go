@@ -523,7 +523,7 @@ func (s *Store) DeleteBucket(ctx context.Context, acct Account, name string) err
 		return err
 	}
 	if b.Import != nil {
-		return errs.New(errs.BucketNotEmpty, "bucket", name, "the bucket is being imported: delete it after 'cairn import finish'")
+		return errs.New(errs.InvalidState, "bucket", name, "the bucket is being imported: delete it when 'cairn import status' shows that the import has ended")
 	}
 	if !s.fencesUploads() {
 		if err := s.abandonUploads(ctx, b); err != nil {

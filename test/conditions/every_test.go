@@ -80,7 +80,7 @@ func untold() map[string]string {
 		"If that site is lost, run":                                  sites, "on the site that is to be its home": sites, "'cairn replication home %s'": sites, "'cairn replication mirror --stop'": sites, "'cairn replication failover --cancel'": sites,
 		"does not replicate, because it has no versioning": sites, "or merge both by repeating": sites,
 		"the store is not ready for an import": upgrade, "an import needs the name of the site": "TestRepeatedStart in test/imports follows it",
-		"the stores have not been compared yet":    "it needs two stores: TestMinIO in test/imports runs the command in such a state",
+		"the stores have not been compared yet":    "it needs two stores: TestMigrationAsTold runs the command in such a state",
 		"run 'cairn user enable ":                  "TestUsers in server/importer/carry enables such a user",
 		"that 'cairn credentials' shows there":     "the command changes nothing",
 		"is being replaced already, and waits for": "the command is that of the state 'node away while the authority is replaced'",

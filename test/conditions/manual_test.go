@@ -24,6 +24,7 @@ func otherPages() map[string]string {
 	const developers = "its commands are for developers: make and go test"
 	return map[string]string{
 		"access": "TestAccessAsTold runs the whole page", "replication": "TestReplicationAsTold runs the whole page", "benchmarks": developers, "durability": developers, "terraform": developers,
+		"migration": "TestMigrationAsTold runs the whole page",
 	}
 }
 
