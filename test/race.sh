@@ -11,8 +11,8 @@ cd "$(dirname "$0")/.."
 GOFLAGS="$(go env GOFLAGS) -tags=pebblegozstd '-ldflags=-w -linkmode=internal'"
 export GOFLAGS
 
-single='^cairn(/cluster/(netsim|rangestate|seal|sysstate|pki|metaclient)|/s3api/(awsjson|credentials|iamapi|kmsapi|lifecycle|notification|policy|query|s3err|s3xml|sigv4|website)|/server/(config|status|textfile|traces)|/server/target/(aws|catalog|kafka|kinds|nats|postgres|redis|webhook)|/storage/(checksum|compress|erasure|extent|placement|storagetest|vfsx)|/cmd/cairn(/cli)?|/test/(bubble|conditions|layering|linear|linear/s3store|ports|secrets|seed|torture|compose|e2e|scale|harness|checker|brokers|bench|durability))$'
-stores='^cairn/(cluster/controller|server/events|test/(background|backup|crash|disasters|events|failover|netcluster/cores|sites|splits|store))$'
+single='^cairn(/cluster/(netsim|rangestate|seal|sysstate|pki|metaclient)|/s3api/(awsjson|credentials|iamapi|kmsapi|lifecycle|miniopolicy|notification|policy|query|s3err|s3xml|sigv4|website)|/server/(config|importer/carry|status|textfile|traces)|/server/target/(aws|catalog|kafka|kinds|nats|postgres|redis|webhook)|/storage/(checksum|compress|erasure|extent|placement|storagetest|vfsx)|/cmd/cairn(/cli|-minio)?|/test/(bubble|conditions|layering|linear|linear/s3store|ports|secrets|seed|torture|compose|e2e|scale|harness|checker|brokers|bench|durability))$'
+stores='^cairn/(cluster/controller|server/events|test/(background|backup|crash|disasters|events|failover|imports|netcluster/cores|sites|splits|store))$'
 mapfile -t packages < <(go list -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}' ./... | grep . | grep -vE "$single" | grep -vE "$stores")
 
 # Random histories, and what waits for a silent node, go through the same code as the tests beside them, and take longest. What one goroutine
@@ -22,7 +22,7 @@ silent='SilentNodeCostsLittle|MachinesVanishAndReturnElsewhere|NodeDiesDuringPut
 alone='Ranges|NothingMoves|Passwords|NewPasswords|DamagedPasswords'
 go test -race -timeout 15m ./test/crash -run '^TestPowerCuts$' -crash.rounds=1
 CAIRN_SEEDS=1 go test -race -timeout 15m ./test/disasters
-go test -race -timeout 15m ./cluster/controller ./test/background ./test/failover ./test/netcluster/cores ./test/sites ./test/splits ./test/store -run "^Test($(
+go test -race -timeout 15m ./cluster/controller ./test/background ./test/failover ./test/imports ./test/netcluster/cores ./test/sites ./test/splits ./test/store -run "^Test($(
   tr '\n' '|' <<'TESTS' | sed 's/|$//'
 SixNodes
 NodeLeaves
@@ -48,6 +48,9 @@ PlainOutage
 PlainLargeVersionBlocksNothing
 ForcedFailoverOfStore
 InterruptedMove
+ClientsKeepWorking
+UncopiedVersions
+DifferencesAreReported
 TESTS
 ))\$"
 go test -race -timeout 15m -skip "^Test($histories|$silent|$alone)\$" "${packages[@]}"
