@@ -17,7 +17,7 @@ import (
 // importLinesMax limits each list that is printed for people. JSON has more.
 const importLinesMax = 50
 
-const adviceWhenBlocked = "Remove the causes of the problems, and repeat 'cairn import finish'. To finish without the affected versions, add --accept-problems."
+const adviceWhenBlocked = "Remove the causes of the problems, and repeat 'cairn import finish'. To finish without the affected versions, add --accept-problems"
 
 // foreign returns a text from the old store without characters that a terminal or a table would interpret.
 func foreign(text string) string {
@@ -178,7 +178,7 @@ func nextImportStep(s *importer.Status) string {
 	case s.Phase == importer.Running:
 		return "When you no longer need to go back to the old store, run 'cairn import finish'."
 	case s.Phase == importer.Blocked:
-		return adviceWhenBlocked
+		return adviceWhenBlocked + "."
 	case s.Phase == importer.Finished:
 		return "cairn no longer uses the old store. 'cairn import report' shows how the objects were verified."
 	}
