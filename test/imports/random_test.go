@@ -62,5 +62,6 @@ func keepWorking(t *testing.T, seed uint64) {
 	for _, writer := range ws.all {
 		writer.checkAll(w.new.client)
 	}
+	time.Sleep(time.Minute) // until the others have connected to a node that has just started
 	w.sound()
 }

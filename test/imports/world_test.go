@@ -18,6 +18,7 @@ import (
 	"cairn/server/core"
 	"cairn/server/importer"
 	"cairn/server/site"
+	"cairn/server/status"
 	"cairn/server/verify"
 	"cairn/storage"
 	"cairn/test/netcluster"
@@ -167,13 +168,13 @@ func (w *world) start(change ...func(*importer.Options)) {
 	w.until("running", func(s *importer.Status) bool { return s.Phase == importer.Running })
 }
 
-func (w *world) status() (status *importer.Status) {
+func (w *world) status() (now *importer.Status) {
 	w.Helper()
 	w.persist(func(s *importer.Service) (err error) {
-		status, err = s.Status(w.Context())
+		now, err = s.Status(w.Context())
 		return err
 	})
-	return status
+	return now
 }
 
 func (w *world) until(what string, met func(*importer.Status) bool) *importer.Status {
@@ -251,8 +252,15 @@ func (w *world) split(bucket, key string) bool {
 // sound checks that 'cairn verify' finds nothing in the new store.
 func (w *world) sound() {
 	w.Helper()
-	report, err := w.new.core().Verify(w.Context(), false, nil)
-	must(w.T, err)
+	var report status.Report
+	for end := time.Now().Add(10 * time.Minute); ; time.Sleep(5 * time.Second) { // a node that was down still lacks shards
+		var err error
+		report, err = w.new.core().Verify(w.Context(), false, nil)
+		must(w.T, err)
+		if time.Now().After(end) || !slices.ContainsFunc(report.Problems, func(p status.Problem) bool { return p.Kind == verify.KindRepairing }) {
+			break
+		}
+	}
 	for _, p := range report.Problems {
 		if p.Kind != verify.KindZone { // the first node's placement groups are replaced in the background
 			w.Fatal("verify:", p)
