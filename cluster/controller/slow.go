@@ -336,13 +336,24 @@ func (c *Controller) peersOf(id storage.DriveID) (peers []placement.Speed) {
 	}
 	for o, s := range *spaces {
 		if isPeer(t, id, o) {
-			peers = append(peers, s.Speed)
+			peers = append(peers, updated(s.Speed))
 		}
 		if len(peers) == comparedMax {
 			break
 		}
 	}
 	return peers
+}
+
+// updated returns a peer's speed with times for large probes that are at least those for small ones. Large probes are
+// rare, so their times may be from before the present load. A drive that is probed more often would then seem slow.
+func updated(s placement.Speed) placement.Speed {
+	for _, kinds := range [...][2]int{{placement.LargeRead, placement.SmallRead}, {placement.LargeWrite, placement.SmallWrite}} {
+		if large := &s.Takes[kinds[0]]; *large > 0 {
+			*large = max(*large, s.Takes[kinds[1]])
+		}
+	}
+	return s
 }
 
 // maySlow reports whether one more drive of this one's zone may be called slow: a quarter of them, or one.
