@@ -311,7 +311,9 @@ func TestPages(t *testing.T) {
 // If the reader of a Walk stops, the Walk is ended and the group continues.
 func TestWalkStalls(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
-		c := newNodesWith(t, 4, 3, ServerConfig{StallTimeout: 10 * time.Second, StreamsMax: 1})
+		// The server sees progress only when the reader has emptied a part of its flow control window. For the slow reader
+		// below, that can take more than ten seconds.
+		c := newNodesWith(t, 4, 3, ServerConfig{StallTimeout: 30 * time.Second, StreamsMax: 1})
 		defer c.close()
 		gateway := c.all[3]
 		gateway.makeBucket(metapb.Versioning_VERSIONING_NEVER)
@@ -355,7 +357,7 @@ func TestWalkStalls(t *testing.T) {
 		if err := walk(func() error { return stop }); !errors.Is(err, stop) {
 			t.Errorf("a walk ended with %v", err)
 		}
-		time.Sleep(15 * time.Second)
+		time.Sleep(35 * time.Second)
 		if err := walk(func() error { return nil }); err != nil {
 			t.Error(err)
 		}
