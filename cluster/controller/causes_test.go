@@ -70,12 +70,13 @@ func (o outage) run(t *testing.T) {
 	if err := n.append(2); err != nil {
 		t.Fatal(err)
 	}
+	open := n.ctl.Store(before.ID).(*drive.Drive) // after the fault, the controller may already have closed it
 	end := func() {}
 	if o.fault.Err != nil {
 		o.fault.Path = n.path(2) + "/"
 		end = n.fs.Inject(o.fault)
 	}
-	n.ctl.failSlot(n.ctl.slots[1], n.ctl.Store(before.ID).(*drive.Drive), err)
+	n.ctl.failSlot(n.ctl.slots[1], open, err)
 	if o.fault.Err != nil || o.stays {
 		n.eventually("out of use", func() string {
 			if d := n.drive(2); d.State != cluster.DriveDown {
