@@ -98,7 +98,7 @@ func TestSlowDrive(t *testing.T) {
 				if s.leads(victim.ID) {
 					t.Error("it leads a group")
 				}
-				puts, gets := s.clients("slow", 300, 50*time.Millisecond)
+				puts, gets := s.clients("slow", 1200, 50*time.Millisecond) // with few, chance decides the 99th percentile
 				t.Logf("p99 of writes %v, was %v; of reads %v, was %v", p99(puts), p99(putsWere), p99(gets), p99(getsWere))
 				const one = 5 * time.Millisecond // another short call that a client occasionally waits for, for example that of a probe
 				if p99(puts) > p99(putsWere)+one || p99(gets) > p99(getsWere)+one {
