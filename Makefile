@@ -78,6 +78,10 @@ e2e-cluster: ## clusters of processes: zones stopped and cut off, kills, histori
 torture: ## 15 minutes of clients while nodes and drives come, go and fail, as root in network namespaces; growing, shrinking (CI makes each change once)
 	CAIRN_TORTURE=$${CAIRN_TORTURE:-15m} $(GO) test -tags e2e -count=1 -timeout 90m -v -run '^(TestTorture|TestGrowAndShrink|TestGrowingAsTold|TestEmptiedDrive)$$' ./test/e2e
 
+.PHONY: moving-load
+moving-load: ## a load moves through many prefixes of six simulated nodes, and the work of each node is counted (CI runs a short version)
+	$(GO) test -count=$${CAIRN_ROUNDS:-3} -timeout $(E2E_TIMEOUT) -v -run '^(TestLoadMoves|TestWorkIsEven)$$' ./test/netcluster/cores -load.prefixes 12
+
 .PHONY: sites
 sites: ## replication: two clusters with a bad link and killed leaders, random histories of sites, and each rule removed in turn (CI runs short versions)
 	CAIRN_SEEDS=$${CAIRN_SEEDS:-5} CAIRN_ROUNDS=$${CAIRN_ROUNDS:-3} $(GO) test -count=1 -timeout $(E2E_TIMEOUT) -v ./test/sites ./test/failover

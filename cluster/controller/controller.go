@@ -71,9 +71,10 @@ type Controller struct {
 		nextSub  int
 		making   bool // a new store, not complete yet
 		lease    lease
-		downs    map[cluster.NodeID]time.Time  // nodes that are down, and when that was first seen here
-		backs    map[cluster.NodeID]time.Time  // nodes that were down, and when they were seen to be back
-		lost     map[storage.DriveID]time.Time // drives that are not active, and when that was first seen here
+		downs    map[cluster.NodeID]time.Time   // nodes that are down, and when that was first seen here
+		backs    map[cluster.NodeID]time.Time   // nodes that were down, and when they were seen to be back
+		lost     map[storage.DriveID]time.Time  // drives that are not active, and when that was first seen here
+		swaps    map[cluster.GroupID]wantedSwap // see MoveVoter
 		leavers  departures
 		closed   bool
 		sealed   cluster.Format // that drives.json names on disk
@@ -110,7 +111,7 @@ func New(cfg Config) (*Controller, error) {
 	c.began = time.Now()
 	c.groups = newGroupWork()
 	c.peers.nodes, c.peers.replicas = map[cluster.NodeID]*peer{}, map[cluster.ReplicaID]cluster.NodeID{}
-	c.mu.notes = map[string]string{}
+	c.mu.notes, c.mu.swaps = map[string]string{}, map[cluster.GroupID]wantedSwap{}
 	c.mu.downs, c.mu.backs, c.mu.lost = map[cluster.NodeID]time.Time{}, map[cluster.NodeID]time.Time{}, map[storage.DriveID]time.Time{}
 	c.mu.subs = map[int]chan struct{}{}
 	c.stores.Store(&map[storage.DriveID]*drive.Drive{})

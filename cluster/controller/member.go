@@ -55,6 +55,9 @@ type Cluster struct {
 	// SessionEnded is called when this node's session is over, before other nodes rely on that (see Readers): reads in
 	// progress must end (design rule 17). It must be fast, and may be nil.
 	SessionEnded func()
+	// PlacedByLoad reports whether load determines the leader of a group that is led here. The controller then leaves it
+	// here, unless its drive is slow or leaves. It may be nil.
+	PlacedByLoad func(cluster.GroupID) bool
 
 	SessionEvery   time.Duration // between renewals of this node's session; 0 is 1 s
 	SessionTimeout time.Duration // a node silent for so long is recorded as down, and a gateway's configuration lease is over; 0 is 3 s

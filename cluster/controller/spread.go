@@ -222,6 +222,7 @@ func (c *Controller) proveRemoval(ctx context.Context, g cluster.Group, id clust
 
 // moveLeader hands the group to the node whose turn it is, so that the groups'
 // leaders are spread over the nodes: voters in order of their drives take turns by the group's number.
+// Busy ranges are an exception: package balancer places their leaders.
 func (c *Controller) moveLeader(ctx context.Context, st multiraft.GroupStatus) {
 	l := c.groups.leading[st.Group]
 	if time.Since(l.since) < c.cfg.Cluster.LeadersRest {
@@ -234,7 +235,8 @@ func (c *Controller) moveLeader(ctx context.Context, st multiraft.GroupStatus) {
 			voters = append(voters, r)
 		}
 	}
-	if len(voters) == 0 {
+	fit := slices.ContainsFunc(voters, func(r cluster.Replica) bool { return r.ID == st.Leader })
+	if placed := c.cfg.Cluster.PlacedByLoad; len(voters) == 0 || fit && placed != nil && placed(st.Group) {
 		return
 	}
 	slices.SortFunc(voters, func(a, b cluster.Replica) int { return bytes.Compare(a.Drive[:], b.Drive[:]) })

@@ -73,6 +73,8 @@ type Config struct {
 	Informed func(context.Context) error
 	// GroupsMS returns the newest time of any group with a replica in this process, in unix ms. nil: unknown.
 	GroupsMS func() int64
+	// Served is called for each read of a key that a leader in this process serves. It must be cheap, and may be nil.
+	Served func(cluster.GroupID, cluster.Pos)
 }
 
 // Client proposes commands and reads in the metadata groups. It is safe for concurrent use.

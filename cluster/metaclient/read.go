@@ -20,7 +20,7 @@ func (c *Client) Read(ctx context.Context, b storage.BucketID, key storage.Key, 
 	long := ctx
 	return c.retry(ctx, func(ctx context.Context) error {
 		return c.follow(func() (cluster.GroupID, error) { return c.GroupOf(b, key) }, func(g cluster.GroupID) ([]*metapb.SysGroup, error) {
-			err := c.readRange(ctx, long, g, false, fn)
+			err := c.readRange(ctx, long, g, cluster.Pos{Bucket: b, Key: key}, false, fn)
 			return rangestate.Elsewhere(err), err
 		})
 	})
@@ -30,12 +30,12 @@ func (c *Client) Read(ctx context.Context, b storage.BucketID, key storage.Key, 
 // point in time. A Walk that has begun is not repeated if it is interrupted: ReadGroup returns Timeout.
 func (c *Client) ReadGroup(ctx context.Context, g cluster.GroupID, fn func(rangestate.Reader) error) error {
 	long := ctx
-	return c.retry(ctx, func(ctx context.Context) error { return c.readRange(ctx, long, g, true, fn) })
+	return c.retry(ctx, func(ctx context.Context) error { return c.readRange(ctx, long, g, cluster.Pos{}, true, fn) })
 }
 
 // readRange reads in this process if it has the leader, and otherwise from the leader's node. oneMoment only has an
-// effect in this process.
-func (c *Client) readRange(ctx, long context.Context, g cluster.GroupID, oneMoment bool, fn func(rangestate.Reader) error) error {
+// effect in this process. at is the key that is read, or zero.
+func (c *Client) readRange(ctx, long context.Context, g cluster.GroupID, at cluster.Pos, oneMoment bool, fn func(rangestate.Reader) error) error {
 	view := func(r pebble.Reader) (*rangestate.View, error) {
 		v, err := c.views.View(r, g)
 		if err == nil {
@@ -62,6 +62,9 @@ func (c *Client) readRange(ctx, long context.Context, g cluster.GroupID, oneMome
 		})
 	}
 	if !errs.Is(err, errs.NotLeader) {
+		if c.cfg.Served != nil && at.Bucket != 0 {
+			c.cfg.Served(g, at)
+		}
 		return err
 	}
 	c.views.Drop(g) // its replica here may have been removed permanently

@@ -171,7 +171,7 @@ func (c *Client) ReadFrom(ctx context.Context, at cluster.Pos, fn func(rangestat
 	long := ctx
 	err = c.retry(ctx, func(ctx context.Context) error {
 		return c.follow(func() (cluster.GroupID, error) { return c.GroupOf(at.Bucket, at.Key) }, func(g cluster.GroupID) ([]*metapb.SysGroup, error) {
-			err := c.readRange(ctx, long, g, true, func(r rangestate.Reader) (err error) {
+			err := c.readRange(ctx, long, g, at, true, func(r rangestate.Reader) (err error) {
 				if bounds, err = fn(r); err == nil && !bounds.Contains(at) {
 					// Any query for a key reports where the key has moved.
 					if _, err = r.VersionBySeq(at.Bucket, at.Key, 0); errs.Is(err, errs.NotFound) {

@@ -1,6 +1,7 @@
 package metarpc
 
 import (
+	"cmp"
 	"context"
 
 	"github.com/cockroachdb/pebble/v2"
@@ -44,11 +45,32 @@ func (s *Server) Query(ctx context.Context, req *nodepb.QueryRequest) (ans *node
 	})
 	if errs.Is(err, errs.NotLeader) {
 		s.views.Drop(g)
+	} else if at := keyOf(req); s.cfg.Served != nil && at.Bucket != 0 {
+		s.cfg.Served(g, at)
 	}
 	if err != nil {
 		return nil, err
 	}
 	return ans, nil
+}
+
+// keyOf returns the key with which the reads of a client's request begin. It returns zero for the queries that follow,
+// and for those of background work.
+func keyOf(req *nodepb.QueryRequest) cluster.Pos {
+	pos := func(bucket uint64, key []byte) cluster.Pos {
+		return cluster.Pos{Bucket: storage.BucketID(bucket), Key: storage.Key(key)}
+	}
+	if q := req.GetObject(); q != nil {
+		return pos(q.Bucket, q.Key)
+	}
+	if q := req.GetUpload(); q != nil {
+		return pos(q.Bucket, q.Key)
+	}
+	q := cmp.Or(req.GetListCurrent(), req.GetListVersions(), req.GetListUploads())
+	if string(q.GetAfter()) > string(q.GetPrefix()) {
+		return pos(q.GetBucket(), q.GetAfter())
+	}
+	return pos(q.GetBucket(), q.GetPrefix())
 }
 
 // answer returns the response to a query.

@@ -46,6 +46,8 @@ type ServerConfig struct {
 	Resolve func(cluster.GroupID, cluster.ReplicaID) (cluster.NodeID, bool)
 	// Memory returns what this node remembers of the store. nil: nothing.
 	Memory func() cluster.Memory
+	// Served is called for each query about a key that this node serves. It must be cheap, and may be nil.
+	Served func(cluster.GroupID, cluster.Pos)
 
 	CallsMax       int           // concurrent proposals and queries; 0 is 4096
 	StreamsMax     int           // concurrent walks; 0 is 4

@@ -1,6 +1,6 @@
 // Package plan decides where data and metadata belong: to which drive a shard moves, which placement groups are
 // rewritten or closed, what prevents a node or drive from being removed, and which metadata replicas a group gets or
-// loses. Package controller carries these decisions out.
+// loses. Package controller carries these decisions out. For package balancer, it decides how ranges follow their load.
 //
 // A decision depends only on a topology and a few other arguments. The package uses no clock, no network and no Raft,
 // so its tests need no cluster. test/layering checks that.

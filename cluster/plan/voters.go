@@ -25,6 +25,7 @@ type View struct {
 	Pairs   bool                       // two voters can continue with one
 	Now     cluster.Time               // the time of the store
 	GraceMS int64                      // a drive that has been down for so many milliseconds counts as lost
+	Swap    Swap                       // requested because of load; zero: none
 }
 
 // Move is one change of a metadata group. The zero value changes nothing.
@@ -211,6 +212,8 @@ func (v *View) spread(good []Member, want int, host map[storage.DriveID]bool) Mo
 			c := 4*crowd(slices.Concat(set[:i], set[i+1:])) + 2
 			if !v.Usable(set[i].ID) {
 				c -= 2 // among equal voters, remove one that does not work now
+			} else if set[i].ID == v.Swap.From {
+				c--
 			}
 			if best < 0 || c < best {
 				best, at = c, i
@@ -240,9 +243,25 @@ func (v *View) spread(good []Member, want int, host map[storage.DriveID]bool) Mo
 		}
 	}
 	if add.IsZero() {
-		return Move{}
+		return v.beginSwap(set, byID, host)
 	}
 	return Move{Add: add, Why: "the replicas are less spread out than they could be"}
+}
+
+// beginSwap returns the move that adds the new voter of the requested swap, if all voters work and remain as spread out
+// as they are. spread then removes the old one.
+func (v *View) beginSwap(set []cluster.Drive, byID map[storage.DriveID]cluster.Drive, host map[storage.DriveID]bool) Move {
+	from := slices.IndexFunc(set, func(d cluster.Drive) bool { return d.ID == v.Swap.From })
+	to, known := byID[v.Swap.To]
+	if from < 0 || !known || host[to.ID] || !v.Usable(to.ID) || v.Aside[to.ID] {
+		return Move{}
+	}
+	after := slices.Clone(set)
+	after[from] = to
+	if crowd(after) > crowd(set) || slices.ContainsFunc(set, func(d cluster.Drive) bool { return !v.Usable(d.ID) }) {
+		return Move{}
+	}
+	return Move{Add: to.ID, Why: "the load of the ranges has changed"}
 }
 
 // promote changes a move that adds a voter: if the same node has a follower, that becomes the voter, because it already

@@ -23,6 +23,7 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"sync/atomic"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2"
@@ -94,8 +95,9 @@ const (
 // Splitter is the worker that splits ranges. Split is safe for concurrent use; Step is not.
 type Splitter struct {
 	cfg    Config
-	ranges map[cluster.GroupID]*tally // ranges with a local replica
-	busy   chan struct{}              // contains an element while a split is in progress: one at a time
+	ranges map[cluster.GroupID]*tally                  // ranges with a local replica
+	busy   chan struct{}                               // contains an element while a split is in progress: one at a time
+	fills  atomic.Pointer[map[cluster.GroupID]float64] // see Fill; replaced, never changed
 }
 
 // tally is what is known about a range here. If it is lost, the range has to be counted again.
@@ -109,12 +111,14 @@ type tally struct {
 
 // size is what is known about a range's size. The zero value causes a count.
 type size struct {
-	counting  *rangestate.Measure // in progress
-	rows      int64               // at the last count
-	bytes     int64
-	seq       uint64 // sequence of the range at that time
-	disk      uint64
-	countedAt time.Time // zero: never
+	counting   *rangestate.Measure // in progress
+	rows       int64               // at the last count
+	bytes      int64
+	seq        uint64 // sequence of the range at that time
+	added      uint64 // increase of the sequence since then
+	generation uint64 // of the bounds that were counted
+	disk       uint64
+	countedAt  time.Time // zero: never
 }
 
 // New returns a Splitter.
@@ -161,6 +165,7 @@ func (s *Splitter) Step(ctx context.Context) (done int64, more bool, err error) 
 			delete(s.ranges, g)
 		}
 	}
+	s.publishFills()
 	if tried > len(failed) {
 		failed = nil // they were logged
 	}
@@ -243,6 +248,10 @@ func (s *Splitter) look(ctx context.Context, g cluster.GroupID, t *tally) (count
 // count begins a count if one is due, or continues the current one. It reports whether the count is complete.
 func (s *Splitter) count(v *rangestate.View, t *size) (bool, error) {
 	seq := uint64(v.Seq())
+	if generation := v.Descriptor().GetGeneration(); generation != t.generation {
+		*t = size{generation: generation} // it was split or merged
+	}
+	t.added = seq - t.seq
 	if t.counting == nil {
 		disk, err := v.DiskBytes()
 		if err != nil {
@@ -251,7 +260,7 @@ func (s *Splitter) count(v *rangestate.View, t *size) (bool, error) {
 		if !s.due(t, seq, disk, time.Now()) {
 			return false, nil
 		}
-		t.counting, t.seq, t.disk = &rangestate.Measure{}, seq, disk
+		t.counting, t.seq, t.added, t.disk = &rangestate.Measure{}, seq, 0, disk
 	}
 	done, err := t.counting.Step(v, s.cfg.StepRows)
 	if err != nil || !done {
@@ -274,8 +283,9 @@ func (s *Splitter) due(t *size, seq, disk uint64, now time.Time) bool {
 	if int64(seq-t.seq) > room {
 		return true
 	}
-	// Parts do not increase the sequence.
-	return now.Sub(t.countedAt) >= s.cfg.CountEvery && (disk > t.disk+t.disk/10 || disk < t.disk-t.disk/10)
+	// Parts do not increase the sequence. Versions that replace others do, and make Fill too high.
+	changed := disk > t.disk+t.disk/10 || disk < t.disk-t.disk/10 || int64(seq-t.seq) > s.cfg.RowsMax/10
+	return changed && now.Sub(t.countedAt) >= s.cfg.CountEvery
 }
 
 func (s *Splitter) view(ctx context.Context, g cluster.GroupID, fn func(*rangestate.View) error) error {

@@ -96,6 +96,7 @@ type Config struct {
 	SealKeyFile     string        `name:"seal-key-file" env:"CAIRN_SEAL_KEY_FILE" placeholder:"FILE" group:"safety" help:"File with the seal key, which encrypts all other keys of the store: 64 hex digits. Older seal keys can follow, one per line. Use the same file on every node. Without it, CAIRN_SEAL_KEY or a systemd credential cairn.seal-key, cairn uses a key in the data directory."`
 	EncryptMetadata bool          `name:"encrypt-metadata" env:"CAIRN_ENCRYPT_METADATA" group:"safety" help:"Encrypt object keys, tags and all other metadata on this node's drives. You can change this at any start; cairn then converts the existing metadata."`
 	MaxRequests     int           `name:"max-requests" env:"CAIRN_MAX_REQUESTS" default:"${max_requests}" placeholder:"N" group:"limits" help:"Maximum number of S3 requests that are processed at the same time (default ${max_requests}); more get 503 SlowDown. Eight times as many can wait for slow clients."`
+	SplitLoad       int           `name:"split-load" env:"CAIRN_SPLIT_LOAD" default:"${split_load}" placeholder:"N" group:"limits" help:"Metadata writes per second that one node leads before its ranges split (default ${split_load}); four reads count as one write. With 0, ranges do not split, move or merge because of load. Use the same value on every node."`
 	BucketGauges    int           `name:"metrics-buckets" env:"CAIRN_METRICS_BUCKETS" default:"${metrics_buckets}" placeholder:"N" group:"limits" help:"Maximum number of buckets with metrics for each bucket (default ${metrics_buckets}). With more buckets, there are only metrics for each storage class. 0 disables metrics for buckets."`
 	BufferBytes     Size          `name:"buffer-bytes" env:"CAIRN_BUFFER_BYTES" default:"${buffer_bytes}" placeholder:"SIZE" group:"limits" help:"Memory for object data in transfer, for all requests together (default ${buffer_bytes})."`
 	CacheBytes      Size          `name:"cache-bytes" env:"CAIRN_CACHE_BYTES" default:"${cache_bytes}" placeholder:"SIZE" group:"limits" help:"Memory for cached metadata and indexes (default ${cache_bytes})."`
@@ -186,7 +187,7 @@ func Default() Config {
 	return Config{
 		DataDir: "./data", Listen: "127.0.0.1:9000", AdminListen: "127.0.0.1:9001", ConsoleListen: ConsoleDefault,
 		Zones: 1, DrivesPerZone: 1, Region: "us-east-1",
-		MaxRequests: 512, BucketGauges: 1000, BufferBytes: 96 << 20, CacheBytes: 32 << 20,
+		MaxRequests: 512, SplitLoad: 2500, BucketGauges: 1000, BufferBytes: 96 << 20, CacheBytes: 32 << 20,
 		ShutdownBound: 15 * time.Second, ObjectOwnership: "BucketOwnerEnforced", DefaultEncryption: EncryptAES256, LifecycleDay: 24 * time.Hour, RestoreTimeMax: RestoreTimeMax, FinalizeAfter: 24 * time.Hour,
 		AccessLogEvery:  5 * time.Minute,
 		EventsRetention: 24 * time.Hour, EventsRetainBytes: 1 << 30, LogLevel: "info", LogFormat: "text",
@@ -323,6 +324,9 @@ func (c *Config) Validate() error {
 	}
 	if !slices.Contains([]int{0, 1, 3, 5}, c.MetaVoters) {
 		bad("meta-voters is %d: use 1, 3 or 5, or 0 for the most that the drives can carry", c.MetaVoters)
+	}
+	if c.SplitLoad < 0 {
+		bad("split-load is %d: use a number of writes per second, or 0 to disable splits by load", c.SplitLoad)
 	}
 	if c.LifecycleDay < LifecycleDayMin || c.LifecycleDay > 24*time.Hour {
 		bad("lifecycle-day is %s: use a duration from %s to 24h", c.LifecycleDay, LifecycleDayMin)

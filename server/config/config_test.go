@@ -316,6 +316,7 @@ func TestValidate(t *testing.T) {
 			c.Accounts = []Account{{Name: "a", ID: "1", AccessKey: "abc", SecretKey: "12345678"}, {Name: "b", ID: "2", AccessKey: "abc", SecretKey: "12345678"}}
 		}, "access key abc is already"},
 		"voters":  {func(c *Config) { c.MetaVoters = 4 }, "meta-voters is 4"},
+		"load":    {func(c *Config) { c.SplitLoad = -1 }, "split-load is -1"},
 		"restore": {func(c *Config) { c.RestoreTimeMax = 49 * time.Hour }, "restore-time-max is 49h0m0s"},
 		"events":  {func(c *Config) { c.EventsRetention = 0 }, "events-retention is 0s"},
 		"kept":    {func(c *Config) { c.EventsRetainBytes = 0 }, "events-retain-bytes is 0"},

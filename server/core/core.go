@@ -16,6 +16,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"cairn/cluster"
+	"cairn/cluster/balancer"
 	"cairn/cluster/controller"
 	"cairn/cluster/metaclient"
 	"cairn/cluster/multiraft"
@@ -95,6 +96,7 @@ type Tuning struct {
 	Chunks     chunkio.Config
 	Drive      func(*drive.Config)
 	Splits     splitter.Config
+	Load       balancer.Config
 	SplitEvery time.Duration // how often ranges are checked
 	Workers    bool          // run background workers
 	// OpenTarget opens event targets; nil: as they are configured.
@@ -103,6 +105,8 @@ type Tuning struct {
 	OpenKeyService func(*kms.Outside) (kms.Wrapper, error)
 	// Keys are the keys that objects are encrypted with; nil: the store's own.
 	Keys objects.Keys
+	// LeadersRest is that of controller.Cluster.
+	LeadersRest time.Duration
 	// RelinkHeld is HeldMax of repair.RelinkConfig.
 	RelinkHeld int
 }
@@ -152,6 +156,8 @@ type Core struct {
 	Failover    *failover.Service
 	Imports     *importer.Service
 
+	meter       balancer.Meter
+	balancer    *balancer.Balancer
 	moves       *overview.MovesWatch
 	room        *overview.RoomWatch
 	dataDir     dirWatch
@@ -249,8 +255,6 @@ func Open(ctx context.Context, cfg config.Config, env Env) (*Core, error) {
 	oc.OldStore = func() objects.OldStore { return c.Imports }
 	c.Objects = objects.New(oc)
 	c.makeReplication()
-	tune.Splits.Host, tune.Splits.Meta, tune.Splits.Topology, tune.Splits.Logger = c.Groups, c.Meta, c.Controller.Topology, env.Logger
-	c.Splits = splitter.New(tune.Splits)
 	c.Workers = worker.New(worker.Config{Logger: env.Logger, Yield: c.yield, Context: chunkio.Background(context.Background())})
 	if err := c.makeWorkers(&tune); err != nil {
 		c.Close()
@@ -294,14 +298,14 @@ func (c *Core) openPlanes(ctx context.Context, tune *Tuning) (err error) {
 	c.clock = &clockKeeper{groups: c.Groups, file: c.clockFile()}
 	tune.Controller.Groups, tune.Controller.Drive = c.Groups, c.openDrives(tune)
 	if c.node != nil {
-		c.node.setGroups(c.Groups)
+		c.node.setGroups(c.metered())
 	}
 	tune.Controller.Forsaken = c.forsaken
 	if c.Controller, err = controller.New(tune.Controller); err != nil {
 		return err
 	}
 	c.formats.store.Store(c.Controller)
-	meta := metaclient.Config{Groups: c.Groups, Topology: c.Controller.Topology, Now: c.env.Now, Rand: c.env.Rand, Day: c.LifecycleDay()}
+	meta := metaclient.Config{Groups: c.metered(), Served: c.meter.Read, Topology: c.Controller.Topology, Now: c.env.Now, Rand: c.env.Rand, Day: c.LifecycleDay()}
 	meta.WroteEvents = func() { c.Events.Poke() }
 	meta.Queued = func() {
 		if c.made.Load() {
@@ -322,6 +326,7 @@ func (c *Core) openPlanes(ctx context.Context, tune *Tuning) (err error) {
 		}
 	}
 	c.Meta, c.Chunks = metaclient.New(meta), chunkio.New(tune.Chunks)
+	c.makeRangeWorkers(tune)
 	c.Events = c.makeEvents(tune.OpenTarget)
 	if err := c.makeIdentities(); err != nil {
 		return err
@@ -397,7 +402,7 @@ func (c *Core) tuning() (Tuning, error) {
 		return Tuning{}, err
 	}
 	c.env.FS = vfsx.Answering(c.env.FS, dirs) // above the encryption, too, which lets only one caller use a drive's keys at a time
-	t := Tuning{Workers: true, SplitEvery: 5 * time.Second}
+	t := Tuning{Workers: true, SplitEvery: 5 * time.Second, Load: balancer.Config{Threshold: float64(c.cfg.SplitLoad)}}
 	t.Controller = controller.Config{
 		DataDir: dir, FS: c.env.FS, Now: c.env.Now, Rand: c.env.Rand, Logger: c.env.Logger, Voters: c.cfg.MetaVoters, Classes: placed(),
 		FinalizeAfter: cmp.Or(c.cfg.FinalizeAfter, -1),
@@ -524,6 +529,7 @@ func (c *Core) makeWorkers(tune *Tuning) error {
 		{c.Repair.Census, worker.Options{Interval: 5 * time.Second, BackoffMax: time.Minute, Rate: censusRate}},
 		{trimmer{c.Chunks}, worker.Options{Interval: 30 * time.Second}},
 		{c.Splits, worker.Options{Interval: tune.SplitEvery, BackoffMax: time.Minute}},
+		{c.balancer, worker.Options{Interval: c.balancer.Every()}},
 		{c.Lifecycle, lcOptions},
 		{c.Encrypt, encOptions},
 		{accessFlusher{c}, worker.Options{Interval: c.accessEvery(), BackoffMax: time.Minute}},

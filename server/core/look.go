@@ -23,6 +23,7 @@ func (c *Core) lookHere() *overview.Look {
 	}
 	for _, g := range c.Groups.Status() {
 		row := overview.GroupLook{ID: g.Group, Leader: g.Leader, Leads: g.Local, Term: g.Term}
+		row.Writes, row.Reads = c.balancer.Rates(g.Group)
 		for _, r := range g.Replicas {
 			if !r.Member {
 				continue

@@ -93,6 +93,8 @@ func openNode(ctx context.Context, c *Core, tune *Tuning) (_ *node, err error) {
 		Zone: n.zone, Advertise: []string{advertise}, Peers: c.cfg.Join, Version: c.env.Version, Init: c.cfg.ClusterInit,
 		Conn:   func(id cluster.NodeID) (grpc.ClientConnInterface, error) { return n.client.Conn(id, rpc.Meta) },
 		Caller: rpc.Caller, Proposer: n, Replicas: n, Store: n.store, SessionEnded: c.Pins.Abort,
+		LeadersRest:  tune.LeadersRest,
+		PlacedByLoad: func(g cluster.GroupID) bool { return c.made.Load() && c.balancer.Places(g) },
 	}
 	known, err := controller.InspectNode(*cfg)
 	if err != nil {
@@ -477,7 +479,7 @@ func (n *node) LeaderStatus(ctx context.Context, g cluster.GroupID) (multiraft.G
 }
 
 // setGroups creates the router. It needs the Raft groups, which need the results of connect.
-func (n *node) setGroups(host *multiraft.Host) {
+func (n *node) setGroups(host metarpc.Host) {
 	n.router = metarpc.NewRouter(metarpc.Config{
 		Self: n.self, Host: host, Conn: n.client.ConnOf(rpc.Meta),
 		Topology: func() *cluster.Topology { return n.c.Controller.Topology() },
@@ -492,7 +494,11 @@ func (n *node) serve() {
 	c := n.c
 	n.drives = shardrpc.NewServer(shardrpc.ServerConfig{Drives: c.Controller.Store, Draining: n.server.Draining()})
 	n.raft.Register(n.server, c.Groups.Transport())
-	metarpc.Register(n.server, metarpc.ServerConfig{Self: n.self, Host: c.Groups, Topology: c.Controller.Topology, Caller: rpc.Caller, Resolve: c.Controller.Resolve, Memory: c.Controller.Memory})
+	metarpc.Register(n.server, metarpc.ServerConfig{
+		Self: n.self, Host: c.metered(), Topology: c.Controller.Topology, Caller: rpc.Caller, Resolve: c.Controller.Resolve, Memory: c.Controller.Memory,
+		Served: c.meter.Read,
+	})
+	nodepb.RegisterLoadServer(n.server, c.balancer.Server())
 	shardrpc.Register(n.server, n.drives)
 	n.server.HandleLanes(n.drives.Lanes())
 	pinrpc.Register(n.server, c.Pins)

@@ -44,6 +44,8 @@ func (c *Core) Status(ctx context.Context) status.Status {
 		s.Drives = c.driveStatus(t, looks, s.Unsure != "")
 		s.Zones = overview.Zones(t, s.Drives)
 		s.Groups = overview.Groups(t, looks)
+		s.Load = overview.Load(t, looks, s.Nodes)
+		s.Load.Writes, s.Load.Reads = c.meter.Totals()
 		used := c.withoutVacant(ctx, t)
 		s.PGs = overview.PGs(used)
 		s.Keys = c.keysStatus(ctx)

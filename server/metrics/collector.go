@@ -28,6 +28,7 @@ type statusCollector struct {
 	liftObjects, liftBytes                  *prometheus.Desc
 	damage                                  damageDescs
 	moves                                   moveDescs
+	load                                    loadDescs
 	condition                               *prometheus.Desc
 	lifecycle                               lifecycleDescs
 	usage                                   usageDescs
@@ -80,6 +81,7 @@ func newStatusCollector(look func(context.Context) (status.Status, error)) *stat
 		usage:        newUsageDescs(d),
 		events:       newEventDescs(d),
 		moves:        newMoveDescs(d),
+		load:         newLoadDescs(d),
 		audit:        newAuditDescs(d),
 		replication:  newReplicationDescs(d),
 		imports:      newImportDescs(d),
@@ -169,6 +171,7 @@ func (c *statusCollector) Collect(ch chan<- prometheus.Metric) {
 	c.damage.collect(ch, &s)
 	collectCertificates(ch, c.certificates, &s)
 	c.moves.collect(ch, &s)
+	c.load.collect(ch, &s.Load)
 	if s.Lifecycle != nil {
 		c.lifecycle.collect(ch, s.Lifecycle)
 	}

@@ -49,6 +49,8 @@ type GroupLook struct {
 	Leads    bool              `json:"leads,omitempty"` // the leader is on that node
 	Term     uint64            `json:"term"`
 	Replicas []ReplicaLook     `json:"replicas"`
+	Writes   float64           `json:"writes,omitempty"` // per second, if it leads a range
+	Reads    float64           `json:"reads,omitempty"`  // likewise
 }
 
 // ReplicaLook is a replica as seen by one node.

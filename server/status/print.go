@@ -26,6 +26,7 @@ func (s *Status) PrintAll(w io.Writer, now time.Time) {
 	s.printDrives(w)
 	s.printLeaving(w)
 	s.printGroups(w)
+	s.Load.print(w)
 	s.printPlans(w)
 	s.printDetails(w)
 }
@@ -60,6 +61,9 @@ func (s *Status) printSummary(w io.Writer, now time.Time) {
 	}
 	line("stored", "%s", s.stored())
 	line("space", "%s", s.space())
+	if load := s.Load.summary(); load != "" {
+		line("load", "%s", load)
+	}
 	s.whoIsUp(line)
 	s.survival(line)
 	s.redundancy(line)

@@ -31,6 +31,7 @@ type Status struct {
 	Paused     bool         `json:"paused,omitempty"`  // only data that lacks redundancy is moved, until an operator resumes the rest
 	Room       *Room        `json:"room,omitempty"`    // until when the free space lasts; absent if unknown
 	Groups     []Group      `json:"groups"`            // by ID
+	Load       Load         `json:"load"`              // on the metadata of objects
 	PGs        []PGs        `json:"placement_groups"`  // per class and scheme
 	Plans      []Plan       `json:"plans"`             // what each storage class survives with these drives
 	Proof      Proof        `json:"zone_proof"`

@@ -87,6 +87,7 @@ func floors() map[string]string {
 		"server/encrypt":     "6b",
 		"cluster/controller": "6b",
 		"cluster/splitter":   "6b",
+		"cluster/balancer":   "6b",
 		"server/delivery":    "6b",
 		"server/links":       "6b",
 		"server/smart":       "6b",

@@ -1,0 +1,203 @@
+package balancer
+
+import (
+	"context"
+	"log/slog"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"cairn/cluster"
+	"cairn/cluster/multiraft"
+	"cairn/cluster/plan"
+	"cairn/proto/nodepb"
+	"cairn/storage"
+)
+
+// Host is the metadata plane of this process: *multiraft.Host.
+type Host interface {
+	Status() []multiraft.GroupStatus
+	TransferLeader(ctx context.Context, g cluster.GroupID, to cluster.ReplicaID) error
+}
+
+// Ranges changes the bounds of ranges whose leaders are in this process: *splitter.Splitter.
+type Ranges interface {
+	Split(ctx context.Context, g cluster.GroupID, at cluster.Pos) (cluster.GroupID, error)
+	Fill(g cluster.GroupID) float64
+}
+
+// Placer knows the topology and moves voters: *controller.Controller.
+type Placer interface {
+	Topology() *cluster.Topology
+	MayLead(storage.DriveID) bool
+	MoveVoter(cluster.GroupID, plan.Swap)
+}
+
+// Config configures a Balancer. Self, Meter, Host, Ranges and Placer are required.
+type Config struct {
+	Self   cluster.NodeID
+	Meter  *Meter
+	Host   Host
+	Ranges Ranges
+	Placer Placer
+	Peer   func(cluster.NodeID) (nodepb.LoadClient, error) // never blocks; nil: this process is the whole store
+	Logger *slog.Logger                                    // nil: no log
+
+	Threshold  float64       // see plan.Loads; 0: the load is only measured
+	Every      time.Duration // length of a period; default 5 s
+	Rest       time.Duration // between two moves in one range; default 30 s
+	CopyAfter  time.Duration // how long a range must be busy before its voters move; default 1 min
+	MergeAfter time.Duration // how long ranges must be idle before they merge; default 10 min
+	HoldFor    time.Duration // how long a bound stays unless it is known to result from load; default 7 days
+}
+
+func (c *Config) setDefaults() {
+	if c.Logger == nil {
+		c.Logger = slog.New(slog.DiscardHandler)
+	}
+	for d, usual := range map[*time.Duration]time.Duration{
+		&c.Every: 5 * time.Second, &c.Rest: 30 * time.Second, &c.CopyAfter: time.Minute, &c.MergeAfter: 10 * time.Minute,
+		&c.HoldFor: 7 * 24 * time.Hour,
+	} {
+		if *d <= 0 {
+			*d = usual
+		}
+	}
+}
+
+// Balancer is the worker that measures and distributes load. It is safe for concurrent use, except for Step.
+type Balancer struct {
+	cfg     Config
+	turned  time.Time                    // start of the current period; Step only
+	swapped time.Time                    // when a voter was last asked to move; Step only
+	history map[cluster.GroupID]*history // empty unless the system group is led here; Step only
+	mu      struct {
+		sync.Mutex
+		led      map[cluster.GroupID]*measured // ranges whose leaders are in this process
+		splitOff map[cluster.GroupID]time.Time // ranges that result from a split by load, and since when that is known
+	}
+}
+
+// measured is the load of a range in the last periods with one leader and the same bounds. It is immutable.
+type measured struct {
+	term, generation uint64
+	periods          int // number of complete ones
+	earlier, later   rates
+	busyAt           time.Time // when the range was last not idle, with any bounds
+}
+
+// rates is the load of a range in one period.
+type rates struct {
+	writes, reads float64 // per second
+	samples       []plan.Sample
+}
+
+func (r *rates) load() float64 { return plan.Load(r.writes, r.reads) }
+
+// New returns a Balancer.
+func New(cfg Config) *Balancer {
+	cfg.setDefaults()
+	b := &Balancer{cfg: cfg, history: map[cluster.GroupID]*history{}}
+	b.mu.splitOff = map[cluster.GroupID]time.Time{}
+	return b
+}
+
+// Name returns the name of the worker.
+func (b *Balancer) Name() string { return "load" }
+
+// Every returns the interval at which Step must be called.
+func (b *Balancer) Every() time.Duration { return b.cfg.Every }
+
+// Step ends a period of measurement. If the system group is led here, it then distributes the load. done counts the
+// changes of ranges.
+func (b *Balancer) Step(ctx context.Context) (done int64, more bool, err error) {
+	t, groups := b.cfg.Placer.Topology(), b.cfg.Host.Status()
+	b.measure(t, groups)
+	if !b.enabled(t) || !slices.ContainsFunc(groups, func(g multiraft.GroupStatus) bool { return g.Group == cluster.SystemGroup && g.Local }) {
+		clear(b.history)
+		return 0, false, nil
+	}
+	return b.distribute(ctx, t), false, nil
+}
+
+// enabled reports whether load changes ranges. Before format 3, some nodes may not report it, and ranges cannot merge.
+func (b *Balancer) enabled(t *cluster.Topology) bool {
+	return b.cfg.Threshold > 0 && t.Format >= cluster.Format3
+}
+
+// measure ends the current period and begins the next one.
+func (b *Balancer) measure(t *cluster.Topology, groups []multiraft.GroupStatus) {
+	now := time.Now()
+	seconds := now.Sub(b.turned).Seconds()
+	if seconds <= 0 {
+		return
+	}
+	b.turned = now
+	led := map[cluster.GroupID]*measured{}
+	for _, g := range groups {
+		if g.Local && g.Group != cluster.SystemGroup {
+			led[g.Group] = &measured{term: g.Term, generation: t.Groups[g.Group].Generation}
+		}
+	}
+	size := uint64(0)
+	if b.cfg.Peer != nil && b.enabled(t) {
+		size = samplesMax
+	}
+	ended := b.cfg.Meter.turn(slices.Collect(maps.Keys(led)), size)
+
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	for g, m := range led {
+		old, p := b.mu.led[g], ended[g]
+		if old == nil || p == nil {
+			continue
+		}
+		r := rates{writes: float64(p.writes.count.Load()) / seconds, reads: float64(p.reads.count.Load()) / seconds}
+		if m.later, m.busyAt = r, old.busyAt; !plan.Idle(r.load(), b.cfg.Threshold) {
+			bounds := t.Groups[g].Bounds
+			m.later.samples = p.reads.appendSamples(p.writes.appendSamples(nil, bounds, r.writes), bounds, plan.Load(0, r.reads))
+			m.busyAt = now
+		}
+		if old.term == m.term && old.generation == m.generation {
+			m.earlier, m.periods = old.later, old.periods+1
+		}
+	}
+	b.mu.led = led
+	maps.DeleteFunc(b.mu.splitOff, func(g cluster.GroupID, since time.Time) bool {
+		_, exists := t.Groups[g]
+		return !exists && now.Sub(since) > time.Minute // a new range may not be in the topology yet
+	})
+}
+
+// Rates returns the writes and reads per second of a range in the last period. They are 0 unless it is led here.
+func (b *Balancer) Rates(g cluster.GroupID) (writes, reads float64) {
+	if m := b.measured(g); m != nil {
+		return m.later.writes, m.later.reads
+	}
+	return 0, 0
+}
+
+// Places reports whether load determines the leader of a range that is led here. Nothing else should move it then,
+// unless its drive is unfit.
+func (b *Balancer) Places(g cluster.GroupID) bool {
+	m := b.measured(g)
+	return m != nil && b.enabled(b.cfg.Placer.Topology()) && time.Since(m.busyAt) < b.cfg.CopyAfter
+}
+
+func (b *Balancer) measured(g cluster.GroupID) *measured {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.mu.led[g]
+}
+
+// noteSplitOff records that ranges result from a split by load.
+func (b *Balancer) noteSplitOff(groups ...uint64) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	for _, g := range groups {
+		if _, known := b.mu.splitOff[cluster.GroupID(g)]; !known {
+			b.mu.splitOff[cluster.GroupID(g)] = time.Now()
+		}
+	}
+}

@@ -1,0 +1,130 @@
+package balancer
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"testing"
+	"time"
+
+	"cairn/cluster"
+	"cairn/cluster/multiraft"
+	"cairn/cluster/plan"
+	"cairn/proto/metapb"
+	"cairn/proto/nodepb"
+	"cairn/storage"
+	"cairn/storage/errs"
+	"cairn/test/bubble"
+)
+
+// world is a cluster of three nodes in which this one leads every group. It records splits and merges.
+type world struct {
+	*Balancer
+	topology cluster.Topology
+	splits   []cluster.Pos
+	merges   int
+}
+
+func newWorld(threshold float64) *world {
+	w := &world{topology: cluster.Topology{Format: cluster.Format3, Drives: map[storage.DriveID]cluster.Drive{}}}
+	g := cluster.Group{ID: cluster.FirstRange}
+	for i, node := range []cluster.NodeID{"a", "b", "c"} {
+		id := storage.DriveID{byte(i + 1)}
+		w.topology.Drives[id] = cluster.Drive{ID: id, Node: node, Zone: cluster.Zone(node)}
+		g.Replicas = append(g.Replicas, cluster.Replica{ID: cluster.ReplicaID(node), Drive: id, Voter: true})
+	}
+	w.topology.Groups = map[cluster.GroupID]cluster.Group{cluster.SystemGroup: {}, g.ID: g}
+	peer := func(cluster.NodeID) (nodepb.LoadClient, error) {
+		return nil, errs.New(errs.Unavailable, "", "", "")
+	}
+	w.Balancer = New(Config{Self: "a", Meter: &Meter{}, Host: w, Ranges: w, Placer: w, Peer: peer, Threshold: threshold})
+	return w
+}
+
+func (w *world) Status() (all []multiraft.GroupStatus) {
+	for id := range w.topology.Groups {
+		all = append(all, multiraft.GroupStatus{Group: id, Local: true, Term: 1})
+	}
+	return all
+}
+
+func (w *world) Split(_ context.Context, id cluster.GroupID, at cluster.Pos) (cluster.GroupID, error) {
+	w.splits = append(w.splits, at)
+	g := w.topology.Groups[id]
+	child := cluster.Group{ID: cluster.FirstRange + cluster.GroupID(len(w.splits)), Replicas: g.Replicas, Bounds: cluster.Bounds{Start: at, End: g.Bounds.End}}
+	g.Bounds.End, g.Generation = at, g.Generation+1
+	w.topology.Groups[id], w.topology.Groups[child.ID] = g, child
+	return child.ID, nil
+}
+
+func (w *world) Merge(context.Context, cluster.GroupID) error                             { w.merges++; return nil }
+func (w *world) TransferLeader(context.Context, cluster.GroupID, cluster.ReplicaID) error { return nil }
+func (w *world) Fill(cluster.GroupID) float64                                             { return 0 }
+func (w *world) Topology() *cluster.Topology                                              { return &w.topology }
+func (w *world) MayLead(storage.DriveID) bool                                             { return true }
+func (w *world) MoveVoter(cluster.GroupID, plan.Swap)                                     {}
+
+func put(key string) []byte {
+	data, _ := (&metapb.RangeCommand{Op: &metapb.RangeCommand_PutObject{PutObject: &metapb.PutObjectOp{Bucket: 1, Key: []byte(key)}}}).MarshalVT()
+	return data
+}
+
+// period sends n writes to the first range and ends the period.
+func (w *world) period(n int, key func(i int) string) {
+	for i := range n {
+		w.cfg.Meter.Wrote(cluster.FirstRange, put(key(i)))
+	}
+	w.after(w.Every())
+}
+
+func (w *world) after(d time.Duration) {
+	time.Sleep(d)
+	_, _, _ = w.Step(context.Background())
+}
+
+func uniform(i int) string { return fmt.Sprintf("k%02d", i%90) }
+
+func TestSplitNeedsLastingDivisibleLoad(t *testing.T) {
+	clock := 0
+	for name, c := range map[string]struct {
+		threshold float64
+		format    cluster.Format
+		writes    []int
+		key       func(int) string
+		splits    int
+	}{
+		"lasting":         {100, cluster.Format3, []int{2000, 2000}, uniform, 1},
+		"bursts":          {100, cluster.Format3, []int{2000, 100, 2000, 100}, uniform, 0},
+		"off":             {0, cluster.Format3, []int{2000, 2000}, uniform, 0},
+		"older format":    {100, cluster.Format2, []int{2000, 2000}, uniform, 0},
+		"one key":         {100, cluster.Format3, []int{2000, 2000, 2000}, func(int) string { return "k" }, 0},
+		"increasing keys": {100, cluster.Format3, []int{2000, 2000, 2000}, func(int) string { clock++; return fmt.Sprintf("%09d", clock) }, 0},
+	} {
+		bubble.Test(t, func(t *testing.T) {
+			w := newWorld(c.threshold)
+			w.topology.Format = c.format
+			w.after(0)
+			for _, n := range c.writes {
+				w.period(n, c.key)
+			}
+			// The range keeps the share of one of the three nodes.
+			if len(w.splits) != c.splits || slices.ContainsFunc(w.splits, func(at cluster.Pos) bool { return at.Key < "k18" || at.Key > "k42" }) {
+				t.Errorf("%s: splits at %v", name, w.splits)
+			}
+			if writes, _ := w.Rates(cluster.FirstRange); writes != float64(c.writes[len(c.writes)-1])/5 {
+				t.Errorf("%s: %v writes per second", name, writes)
+			}
+		})
+	}
+}
+
+// BenchmarkMeter is the cost of counting a write, at 10,000 writes per second.
+func BenchmarkMeter(b *testing.B) {
+	m, command := &Meter{}, put("some/key/of/usual/length")
+	for i := 0; b.Loop(); i++ {
+		if i%50_000 == 0 {
+			m.turn([]cluster.GroupID{cluster.FirstRange}, samplesMax)
+		}
+		m.Wrote(cluster.FirstRange, command)
+	}
+}

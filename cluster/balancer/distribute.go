@@ -1,0 +1,176 @@
+package balancer
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"cairn/cluster"
+	"cairn/cluster/plan"
+	"cairn/proto/nodepb"
+)
+
+const (
+	reportTimeout = 2 * time.Second
+	stepTimeout   = 30 * time.Second
+	swapShows     = 3 * time.Second // until the topology shows that a voter is moving
+	stepsMax      = 16              // per period; they run at the same time
+)
+
+// history is what the leader of the system group has observed of a range.
+type history struct {
+	seen  time.Time // first
+	busy  time.Time // last time it was not idle; initially, seen
+	idle  time.Time // last time it was idle; initially, seen
+	moved time.Time // last move or failed step
+}
+
+// reported is the load of a range according to the node that leads it.
+type reported struct {
+	*nodepb.RangeLoad
+	node cluster.NodeID
+}
+
+// distribute collects the load of all ranges, carries out the next steps, and returns how many succeeded.
+func (b *Balancer) distribute(ctx context.Context, t *cluster.Topology) (done int64) {
+	reports := b.collect(ctx, t)
+	loads, complete := b.loads(t, reports, time.Now())
+	if !complete {
+		return 0
+	}
+	steps := loads.Steps()
+	steps = steps[:min(len(steps), stepsMax)]
+	failures := make([]error, len(steps))
+	var wg sync.WaitGroup
+	for i, s := range steps {
+		wg.Go(func() { failures[i] = b.send(ctx, t, reports[s.Group].node, s) })
+	}
+	wg.Wait()
+	for i, s := range steps {
+		if failures[i] != nil || s.Split == 0 && s.Merge == 0 {
+			b.history[s.Group].moved = time.Now()
+		}
+		if s.Swap != (plan.Swap{}) {
+			b.swapped = time.Now()
+		}
+		if failures[i] == nil {
+			done++
+		} else if ctx.Err() == nil {
+			b.cfg.Logger.Info("failed to adapt range to its load, will retry", "group", s.Group, "err", failures[i])
+		}
+	}
+	return done
+}
+
+// collect asks all nodes for their load. The ranges of a node that does not respond are missing in the result.
+func (b *Balancer) collect(ctx context.Context, t *cluster.Topology) map[cluster.GroupID]reported {
+	ctx, cancel := context.WithTimeout(ctx, reportTimeout)
+	defer cancel()
+	all := map[cluster.GroupID]reported{}
+	var mu sync.Mutex
+	add := func(node cluster.NodeID, report *nodepb.LoadReport) {
+		b.noteSplitOff(report.SplitOff...)
+		mu.Lock()
+		defer mu.Unlock()
+		for _, r := range report.Ranges {
+			if g := cluster.GroupID(r.Group); r.Term >= all[g].GetTerm() {
+				all[g] = reported{r, node}
+			}
+		}
+	}
+	add(b.cfg.Self, b.report())
+	var wg sync.WaitGroup
+	for id, n := range t.Nodes {
+		if b.cfg.Peer == nil || id == b.cfg.Self || n.State != cluster.NodeActive {
+			continue
+		}
+		wg.Go(func() {
+			if peer, err := b.cfg.Peer(id); err == nil {
+				if report, err := peer.Report(ctx, &nodepb.LoadRequest{}); err == nil {
+					add(id, report)
+				}
+			}
+		})
+	}
+	wg.Wait()
+	return all
+}
+
+// loads updates the history and returns the input of the plan. complete is false if the load of a range is unknown.
+func (b *Balancer) loads(t *cluster.Topology, reports map[cluster.GroupID]reported, now time.Time) (l *plan.Loads, complete bool) {
+	maps.DeleteFunc(b.history, func(g cluster.GroupID, _ *history) bool { _, exists := t.Groups[g]; return !exists })
+	l, complete = &plan.Loads{Drives: t.Drives, MayLead: b.cfg.Placer.MayLead, Threshold: b.cfg.Threshold}, true
+	l.Swapping = now.Sub(b.swapped) < swapShows
+	b.mu.Lock()
+	splitOff := maps.Clone(b.mu.splitOff)
+	b.mu.Unlock()
+	for id, g := range t.Groups {
+		if id == cluster.SystemGroup {
+			continue
+		}
+		h := b.history[id]
+		if h == nil {
+			h = &history{seen: now, busy: now, idle: now}
+			b.history[id] = h
+		}
+		r, ok := reports[id]
+		if !ok || r.Generation != g.Generation {
+			complete = false
+			continue
+		}
+		if plan.Idle(r.Peak, b.cfg.Threshold) {
+			h.idle = now
+		} else {
+			h.busy = now
+		}
+		_, byLoad := splitOff[id]
+		l.Ranges = append(l.Ranges, plan.RangeLoad{
+			Group: g, Leader: r.node, Writes: r.Writes, Reads: r.Reads, Divisible: r.Divisible, Fill: r.Fill,
+			Resting: now.Sub(h.moved) < b.cfg.Rest, Lasting: now.Sub(h.idle) >= b.cfg.CopyAfter,
+			Held: !byLoad && now.Sub(h.seen) < b.cfg.HoldFor,
+		})
+	}
+	slices.SortFunc(l.Ranges, func(x, y plan.RangeLoad) int { return x.Bounds.Start.Compare(y.Bounds.Start) })
+	return l, complete
+}
+
+// send has a step carried out by the node that leads the range.
+func (b *Balancer) send(ctx context.Context, t *cluster.Topology, node cluster.NodeID, s plan.Step) error {
+	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
+	defer cancel()
+	req := &nodepb.LoadStep{Group: uint64(s.Group)}
+	if s.Lead.ID != "" {
+		next := t.Drives[s.Lead.Drive].Node
+		req.Step = &nodepb.LoadStep_Lead{Lead: string(s.Lead.ID)}
+		if err := b.call(ctx, node, req); err != nil {
+			return err
+		}
+		b.cfg.Logger.Info("range leader moved", "group", s.Group, "from", node, "to", next)
+		node = next
+	}
+	switch {
+	case s.Split != 0:
+		req.Step = &nodepb.LoadStep_Split{Split: s.Split}
+	case s.Swap != plan.Swap{}:
+		req.Step = &nodepb.LoadStep_Move{Move: &nodepb.VoterMove{From: s.Swap.From[:], To: s.Swap.To[:]}}
+	case s.Merge != 0:
+		req.Step = &nodepb.LoadStep_Merge{Merge: uint64(s.Merge)}
+	default:
+		return nil
+	}
+	return b.call(ctx, node, req)
+}
+
+func (b *Balancer) call(ctx context.Context, node cluster.NodeID, req *nodepb.LoadStep) error {
+	if node == b.cfg.Self {
+		return b.carryOut(ctx, req)
+	}
+	peer, err := b.cfg.Peer(node)
+	if err != nil {
+		return err
+	}
+	_, err = peer.Step(ctx, req)
+	return err
+}

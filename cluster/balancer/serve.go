@@ -1,0 +1,93 @@
+package balancer
+
+import (
+	"context"
+
+	"cairn/cluster"
+	"cairn/cluster/plan"
+	"cairn/proto/nodepb"
+	"cairn/storage"
+	"cairn/storage/errs"
+)
+
+// server reports the load of this node and carries out steps, for the leader of the system group.
+type server struct {
+	nodepb.UnsafeLoadServer
+	b *Balancer
+}
+
+// Server returns the service for other nodes.
+func (b *Balancer) Server() nodepb.LoadServer { return server{b: b} }
+
+func (s server) Report(context.Context, *nodepb.LoadRequest) (*nodepb.LoadReport, error) {
+	return s.b.report(), nil
+}
+
+func (s server) Step(ctx context.Context, step *nodepb.LoadStep) (*nodepb.LoadStepAnswer, error) {
+	return &nodepb.LoadStepAnswer{}, s.b.carryOut(ctx, step)
+}
+
+// report returns the load of the ranges that this node has led for two periods, and still leads.
+func (b *Balancer) report() *nodepb.LoadReport {
+	out := &nodepb.LoadReport{}
+	for _, g := range b.cfg.Host.Status() {
+		m := b.measured(g.Group)
+		if m == nil || m.periods < 2 || !g.Local || g.Term != m.term {
+			continue
+		}
+		low, high := &m.earlier, &m.later
+		if low.load() > high.load() {
+			low, high = high, low
+		}
+		_, divisible := plan.Divide(m.earlier.samples, m.later.samples, 0.5)
+		out.Ranges = append(out.Ranges, &nodepb.RangeLoad{
+			Group: uint64(g.Group), Term: m.term, Generation: m.generation, Writes: low.writes, Reads: low.reads, Peak: high.load(),
+			Divisible: divisible, Fill: b.cfg.Ranges.Fill(g.Group),
+		})
+	}
+	t := b.cfg.Placer.Topology()
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	for g := range b.mu.splitOff {
+		if _, exists := t.Groups[g]; exists {
+			out.SplitOff = append(out.SplitOff, uint64(g))
+		}
+	}
+	return out
+}
+
+// carryOut changes a range that is led here. Conflict: the step was planned for a state that has changed.
+func (b *Balancer) carryOut(ctx context.Context, req *nodepb.LoadStep) error {
+	g := cluster.GroupID(req.Group)
+	switch step := req.Step.(type) {
+	case *nodepb.LoadStep_Split:
+		return b.split(ctx, g, step.Split)
+	case *nodepb.LoadStep_Lead:
+		return b.cfg.Host.TransferLeader(ctx, g, cluster.ReplicaID(step.Lead))
+	case *nodepb.LoadStep_Move:
+		from, to := step.Move.GetFrom(), step.Move.GetTo()
+		if size := len(storage.DriveID{}); len(from) != size || len(to) != size {
+			return errs.New(errs.InvalidArgument, "balancer", "", "not a drive ID")
+		}
+		b.cfg.Placer.MoveVoter(g, plan.Swap{From: storage.DriveID(from), To: storage.DriveID(to)})
+		return nil
+	}
+	return errs.New(errs.NotImplemented, "balancer", "", "unknown step: the caller runs a newer release")
+}
+
+// split splits a range so that it keeps about the given share of its load.
+func (b *Balancer) split(ctx context.Context, g cluster.GroupID, share float64) error {
+	m := b.measured(g)
+	if m == nil || m.generation != b.cfg.Placer.Topology().Groups[g].Generation {
+		return errs.New(errs.Conflict, "balancer", "", "the range has changed since it was measured")
+	}
+	at, ok := plan.Divide(m.earlier.samples, m.later.samples, share)
+	if !ok {
+		return errs.New(errs.Conflict, "balancer", "", "no key divides the load")
+	}
+	child, err := b.cfg.Ranges.Split(ctx, g, at)
+	if err == nil {
+		b.noteSplitOff(uint64(child))
+	}
+	return err
+}

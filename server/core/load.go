@@ -1,0 +1,50 @@
+package core
+
+import (
+	"context"
+
+	"cairn/cluster"
+	"cairn/cluster/balancer"
+	"cairn/cluster/multiraft"
+	"cairn/cluster/rpc"
+	"cairn/cluster/splitter"
+	"cairn/proto/nodepb"
+)
+
+// meteredHost counts the commands that the leaders in this process commit.
+type meteredHost struct {
+	*multiraft.Host
+	meter *balancer.Meter
+}
+
+func (h meteredHost) Propose(ctx context.Context, g cluster.GroupID, data []byte) ([]byte, error) {
+	res, err := h.Host.Propose(ctx, g, data)
+	if err == nil {
+		h.meter.Wrote(g, data)
+	}
+	return res, err
+}
+
+// metered returns the metadata plane for the commands of gateways and workers.
+func (c *Core) metered() meteredHost { return meteredHost{c.Groups, &c.meter} }
+
+// makeRangeWorkers creates the workers that change ranges because of their size and their load.
+func (c *Core) makeRangeWorkers(tune *Tuning) {
+	tune.Splits.Host, tune.Splits.Meta, tune.Splits.Topology, tune.Splits.Logger = c.Groups, c.Meta, c.Controller.Topology, c.env.Logger
+	c.Splits = splitter.New(tune.Splits)
+	cfg := tune.Load
+	cfg.Self, cfg.Meter, cfg.Host, cfg.Ranges, cfg.Placer, cfg.Logger = c.nodeID(), &c.meter, c.Groups, c.Splits, c.Controller, c.env.Logger
+	if c.node != nil {
+		cfg.Peer = c.node.loadOf
+	}
+	c.balancer = balancer.New(cfg)
+}
+
+// loadOf returns the service with which another node reports its load.
+func (n *node) loadOf(id cluster.NodeID) (nodepb.LoadClient, error) {
+	conn, err := n.client.Conn(id, rpc.Meta)
+	if err != nil {
+		return nil, err
+	}
+	return nodepb.NewLoadClient(conn), nil
+}
