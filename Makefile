@@ -159,7 +159,7 @@ minio-go: ## minio-go's functional tests against --compat minio (MINIO_GO=a chec
 	test/miniogo/run.sh
 
 .PHONY: bench
-bench: ## compare with MinIO if MINIO names its binary, otherwise with the last release (docs/benchmarks.md)
+bench: ## the default configuration and one without encryption, compared with MinIO (MINIO=binary) or the last release
 	test/bench/bench.sh
 
 .PHONY: bench-micro

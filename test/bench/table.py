@@ -2,51 +2,66 @@
 """Turns the rows that bench.sh and cluster.sh kept into the tables of docs/benchmarks.md.
 
 usage: table.py FOLDER "tmpfs disk" [LABELS]
-LABELS (default "cairn minio") are the columns; with "minio" or "last" (the last release) among them, so is each other's CPU next to theirs.
+LABELS (default "default unencrypted minio") are the columns. If "minio" or "last" is among them, the CPU time of the others
+is also shown as a fraction of its CPU time.
 """
 import glob, json, os, sys
 
+TITLES = {"default": "cairn", "unencrypted": "cairn unencrypted", "plaintext": "cairn without TLS", "last": "previous cairn", "minio": "MinIO unencrypted"}
+LEGEND = {
+    "default": "the default configuration, which encrypts objects and the traffic between nodes",
+    "unencrypted": "`--default-encryption none`",
+    "plaintext": "`--default-encryption none --cluster-plaintext`",
+    "last": "the version in `LAST`, in its default configuration",
+    "minio": "its default configuration, which does not encrypt objects",
+}
+
 folder, places = sys.argv[1], sys.argv[2].split()
-labels = (sys.argv[3] if len(sys.argv) > 3 else "cairn minio").split()
-names = {l: "MinIO" if l == "minio" else l for l in labels}
-versus = next((l for l in ("minio", "last") if l in labels), None)  # whom the CPU of the others is compared with
-ratios = [l for l in labels if l not in ("minio", "last")] if versus else []
+labels = (sys.argv[3] if len(sys.argv) > 3 else "default unencrypted minio").split()
+versus = next((l for l in ("minio", "last") if l in labels), None)
 
 
-def figure(key, digits):
-    return lambda x: "-" if x.get(key) is None else f"{x[key]:.{digits}f}"
+def columns(title, cell):
+    """One column for each server. cell gets the server's row."""
+    return [(f"{TITLES[l]}: {title}", lambda r, l=l: cell(r[l]) if l in r else None) for l in labels]
 
 
-columns = [
-    ("{} op/s", figure("ops", 0)),
-    ("{} p50 / p99", lambda x: f"{x['p50']} / {x['p99']}"),
-    ("{} server CPU us/op", figure("cpu_us", 0)),
-]
-besides = [
-    ("{} allocations", figure("allocs", 0)),
-    ("{} syncs", figure("syncs", 2)),
-    ("{} bytes written for one stored", figure("written", 2)),
-]
+def figures(title, key, digits):
+    return columns(title, lambda x: None if x.get(key) is None else f"{x[key]:,.{digits}f}")
 
 
-def table(rows, columns, ratios):
-    head = ["size", "operation"] + [t.format(names[l]) for t, _ in columns for l in labels] + [f"{names[l]} / {names[versus]}" for l in ratios]
-    print("| " + " | ".join(head) + " |")
-    print("| " + " | ".join("---" for _ in head) + " |")
-    for (size, op), r in rows.items():
-        cells = [size, op] + [f(r[l]) if l in r else "-" for _, f in columns for l in labels]
-        cells += [f"{r[l]['cpu_us'] / r[versus]['cpu_us']:.2f}" if l in r and versus in r else "-" for l in ratios]
+def ratio(label):
+    def cell(r):
+        return f"{r[label]['cpu_us'] / r[versus]['cpu_us']:.2f}" if label in r and versus in r else None
+
+    return f"CPU: {TITLES[label]} / {TITLES[versus].removesuffix(' unencrypted')}", cell
+
+
+def table(title, rows, keys, cols):
+    """Prints a table without its empty columns."""
+    cols = [(t, cell) for t, cell in cols if any(cell(r) for r in rows.values())]
+    if not cols:
+        return
+    lines = [keys + [t for t, _ in cols], ["---"] * (len(keys) + len(cols))]
+    lines += [list(key[-len(keys):]) + [cell(r) or "-" for _, cell in cols] for key, r in rows.items()]
+    print(f"\n{title}:\n")
+    for cells in lines:
         print("| " + " | ".join(cells) + " |")
 
 
+print()
+for label in labels:
+    print(f"- **{TITLES[label]}:** {LEGEND[label]}.")
 for place in places:
     rows = {}
     for label in labels:
-        files = glob.glob(os.path.join(folder, f"{label}-{place}.json")) + glob.glob(os.path.join(folder, f"{label}-{place}-*.json"))
-        for path in sorted(files, key=os.path.getmtime):
+        for path in sorted(glob.glob(os.path.join(folder, f"{label}-{place}-*.json")), key=os.path.getmtime):
             for r in json.load(open(path)):
-                rows.setdefault((r["size"], r["op"]), {})[label] = r
-    print(f"\nOn {place}:\n")
-    table(rows, columns, ratios)
-    print("\nFor each operation:\n")
-    table(rows, besides, [])
+                rows.setdefault((str(r["nodes"]), r["size"], r["op"]), {})[label] = r
+    keys = ["nodes", "size", "operation"] if place == "cluster" else ["size", "operation"]
+    ratios = [ratio(l) for l in labels if l != versus] if versus else []
+    table("Clusters" if place == "cluster" else f"On {place}", rows, keys, figures("op/s", "ops", 0) + figures("CPU us/op", "cpu_us", 0) + ratios)
+    table("Latencies", rows, keys, columns("p50 / p99", lambda x: f"{x['p50']} / {x['p99']}"))
+    table("CPU time of the busiest node, divided by the average", {k: r for k, r in rows.items() if k[0] != "1"}, keys, figures("busiest", "busiest", 2))
+    table("For each operation", rows, keys,
+          figures("allocations", "allocs", 0) + figures("syncs", "syncs", 2) + figures("bytes written for one stored", "written", 2))
