@@ -15,6 +15,7 @@ const (
 	chunkLineMax  = 512  // bytes of a chunk header
 	trailerMax    = 4096 // bytes of everything after the last chunk
 	chunkSizeMax  = 5 << 30
+	readAheadMax  = 512 << 10 // bytes read at once across chunks; they stay in the processor's cache for unframe
 	signatureName = "x-amz-trailer-signature"
 )
 
@@ -23,7 +24,7 @@ const emptySHA256 = "e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b785
 
 // ChunkReader decodes an aws-chunked body and verifies the signatures of its chunks and of its trailer. It reads chunk
 // data directly into the caller's buffer, before it verifies the signature, so the caller must not use any data until
-// Read has returned io.EOF.
+// Read has returned io.EOF. Read may use all of that buffer as scratch space.
 //
 // Read returns io.EOF only after it has read and verified the entire body, including the trailer, and the source has
 // ended. All other errors come from the source or are of type *Error (IncompleteBody, SignatureDoesNotMatch,
@@ -84,29 +85,78 @@ func (c *ChunkReader) Read(p []byte) (int, error) {
 	return 0, c.err
 }
 
-// data reads data of the current chunk.
-func (c *ChunkReader) data(p []byte) (n int) {
-	if int64(len(p)) > c.left {
-		p = p[:c.left]
-	}
+// data reads data of the current chunk, and of the following ones if p has room for them. Reading one chunk at a time
+// would take two system calls for each.
+func (c *ChunkReader) data(p []byte) int {
 	if c.r < c.w {
-		n = copy(p, c.buf[c.r:c.w])
+		n := copy(p[:min(int64(len(p)), c.left)], c.buf[c.r:c.w])
 		c.r += n
-	} else {
-		var err error
-		n, err = c.src.Read(p)
-		if err == io.EOF && int64(n) == c.left {
-			err = nil // the missing framing after the data causes an error later
-		}
-		if err != nil {
-			c.err = c.early(err)
-		}
+		return c.took(p[:n])
 	}
-	c.left -= int64(n)
-	if c.signed && !c.lazy {
-		c.sha.Write(p[:n])
+	got, err := c.src.Read(p[:min(int64(len(p)), max(c.left, readAheadMax))])
+	if err == io.EOF && int64(got) >= c.left {
+		err = nil // the missing framing after the data causes an error later
+	}
+	n := c.took(p[:min(int64(got), c.left)])
+	if err != nil {
+		c.err = c.early(err)
+	} else if n < got {
+		n = c.unframe(p[:got], n)
 	}
 	return n
+}
+
+// took counts p as data of the current chunk, and returns its length.
+func (c *ChunkReader) took(p []byte) int {
+	c.left -= int64(len(p))
+	if c.signed && !c.lazy {
+		c.sha.Write(p)
+	}
+	return len(p)
+}
+
+// unframe removes the framing from p[n:], which begins at the end of the current chunk's data, and returns the length of
+// all data in p. It leaves the last chunk, and framing that is incomplete or invalid, to next.
+func (c *ChunkReader) unframe(p []byte, n int) int {
+	rest := p[n:]
+	for len(rest) > 0 {
+		line, data, ok := cutHeader(rest)
+		if !ok {
+			break
+		}
+		if c.err = c.prove(); c.err == nil {
+			c.err = c.later.wrong
+		}
+		if c.err == nil {
+			c.left, c.err = c.header(line)
+		}
+		if c.err != nil {
+			return n
+		}
+		m := copy(p[n:], data[:min(int64(len(data)), c.left)])
+		n, rest = n+c.took(p[n:n+m]), data[m:]
+	}
+	if len(rest) <= len(c.buf) {
+		c.r, c.w = 0, copy(c.buf[:], rest)
+	} else {
+		c.src = io.MultiReader(bytes.NewReader(bytes.Clone(rest)), c.src)
+	}
+	return n
+}
+
+// cutHeader splits the bytes after a chunk's data into the header of the next chunk and what follows it. It fails
+// unless the header is complete and its size is not 0.
+func cutHeader(b []byte) (line, rest []byte, ok bool) {
+	if b, ok = bytes.CutPrefix(b, []byte("\r\n")); !ok {
+		return nil, nil, false
+	}
+	end := bytes.IndexByte(b[:min(len(b), chunkLineMax)], '\n')
+	if end < 1 || b[end-1] != '\r' {
+		return nil, nil, false
+	}
+	line = b[:end-1]
+	size := bytes.TrimLeft(line, "0")
+	return line, b[end+1:], len(size) > 0 && size[0] != ';'
 }
 
 func (c *ChunkReader) early(err error) error {
