@@ -336,7 +336,7 @@ func (c *Core) openPlanes(ctx context.Context, tune *Tuning) (err error) {
 	if c.Bodies, err = compress.New(compress.Config{Chunks: c.Chunks, Topology: c.Controller.Topology, WriteBytesMax: share, ReadBytesMax: share}); err != nil {
 		return err
 	}
-	c.Crypt = crypt.New(c.Chunks)
+	c.Crypt = crypt.New(c.Chunks, int64(c.cfg.BufferBytes)/4)
 	if c.node != nil {
 		c.node.serve()
 	}

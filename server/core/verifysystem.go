@@ -110,7 +110,7 @@ func (v *verifier) checkKeys(ctx context.Context, r pebble.Reader, found func(st
 	}); err != nil {
 		return err
 	}
-	cfg := objects.Config{Meta: v.c.Meta, Chunks: v.c.Bodies, Crypt: crypt.New(v.c.Chunks), Keys: objectKeys{keys}}
+	cfg := objects.Config{Meta: v.c.Meta, Chunks: v.c.Bodies, Crypt: crypt.New(v.c.Chunks, 0), Keys: objectKeys{keys}}
 	if v.c.foreignKeys != nil {
 		cfg.Keys = v.c.foreignKeys
 	}

@@ -47,10 +47,10 @@
 //
 // # Memory
 //
-// A write uses up to 64 KiB for a fast body, and one segment for a slow one. In addition, all
-// writes together keep up to 8 MiB for their digests. A read uses as much as it was given at once,
-// up to 64 KiB, and a segment that arrived in pieces. Decrypted data keys are remembered: see
-// memory.
+// A write uses one segment for a slow body, and 64 KiB for a fast one. In addition, all writes
+// together use up to 8 MiB for their digests, and what New allows to read large, fast bodies a MiB
+// at a time. A read uses 64 KiB, or 384 KiB while it is given more than 128 KiB at once, and a
+// segment that arrived in pieces. Decrypted data keys are remembered: see memory.
 //
 // # Why here
 //
@@ -78,8 +78,6 @@ import (
 	"crypto/sha256"
 	"encoding/binary"
 	"io"
-	"sync"
-	"sync/atomic"
 
 	"cairn/proto/metapb"
 	"cairn/storage"
@@ -225,14 +223,14 @@ type Chunks interface {
 // Crypt creates planes. It is safe for concurrent use.
 type Crypt struct {
 	chunks  Chunks
-	batches sync.Pool    // *[batch * stored]byte
-	held    atomic.Int64 // number of buffers that wait for digests
+	buffers buffers
 	memory  memory
 }
 
-// New returns a Crypt on top of the given data plane.
-func New(chunks Chunks) *Crypt {
-	return &Crypt{chunks: chunks, batches: sync.Pool{New: func() any { return new([batch * stored]byte) }}}
+// New returns a Crypt on top of the given data plane. All writes together use up to aheadBytes to read large bodies
+// ahead. With 0, they only cost more CPU time.
+func New(chunks Chunks, aheadBytes int64) *Crypt {
+	return &Crypt{chunks: chunks, buffers: buffers{widesMax: aheadBytes / wideBytes}}
 }
 
 // With returns the data plane for data that is encrypted with key. Everything it writes begins with a recovery copy of

@@ -24,6 +24,9 @@ import (
 	"cairn/test/seed"
 )
 
+// ahead is the memory for reading bodies ahead, as in the default configuration.
+const ahead = 24 << 20
+
 // fake is an in-memory data plane that divides its input at stripes and returns data in pieces of any length.
 type fake struct {
 	mu     sync.Mutex // a rewrite reads and writes at the same time
@@ -75,7 +78,7 @@ func (f *fake) Read(_ context.Context, dst io.Writer, _ storage.Owner, refs []*m
 	}
 	f.mu.Unlock()
 	for rest := all[off : off+n]; len(rest) > 0; {
-		m := min(len(rest), 1+f.intN(80_000))
+		m := min(len(rest), 1+f.intN([]int{80_000, 600_000}[f.intN(2)]))
 		p := bytes.Clone(rest[:m])
 		if _, err := dst.Write(p); err != nil {
 			return err
@@ -111,7 +114,7 @@ func text(rnd *rand.Rand, n int) []byte {
 func TestRanges(t *testing.T) {
 	rnd := rand.New(rand.NewPCG(seed.Of(t), 1))
 	f := newFake(rnd)
-	c, plane := New(f), f.compress(t)
+	c, plane := New(f, ahead), f.compress(t)
 	sizes := []int{1, opened - 1, opened, opened + 1, 4 * opened, 64<<10 - 64, 64 << 10}
 	for range 40 {
 		sizes = append(sizes, 1+rnd.IntN(1<<20))
@@ -221,7 +224,7 @@ func TestSalvageRefuses(t *testing.T) {
 	} {
 		write := f.Write
 		if c.spare != nil {
-			write = New(f).With(NewKey(), c.spare).Write
+			write = New(f, ahead).With(NewKey(), c.spare).Write
 		}
 		chunks, err := write(t.Context(), chunkio.WriteRequest{Owner: owner, Size: int64(len(body)), Body: bytes.NewReader(body)})
 		if err != nil {
@@ -283,7 +286,7 @@ func TestNothingMoves(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			f := newFake(rnd)
-			c, key := New(f), NewKey()
+			c, key := New(f, ahead), NewKey()
 			body := text(rnd, 1<<20)
 			write := func(k *Key) []*metapb.ChunkRef {
 				refs, err := c.With(k, nil).Write(t.Context(), chunkio.WriteRequest{Size: int64(len(body)), Body: bytes.NewReader(body)})
@@ -381,7 +384,7 @@ func (s *slowBody) Read(p []byte) (int, error) {
 func TestSlowBody(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		pause := 100 * time.Millisecond
-		s := &sealing{plane: New(nil).With(NewKey(), nil), stream: 1, req: chunkio.WriteRequest{Size: 1 << 20, Body: &slowBody{1 << 20, func() time.Duration { return pause }}}}
+		s := &sealing{plane: New(nil, ahead).With(NewKey(), nil), stream: 1, req: chunkio.WriteRequest{Size: 1 << 20, Body: &slowBody{1 << 20, func() time.Duration { return pause }}}}
 		defer s.close()
 		p := make([]byte, 4<<10)
 		if _, err := s.Read(p); err != nil || !s.Slow() || s.buf != nil || len(s.small) > opened {
@@ -397,7 +400,7 @@ func TestSlowBody(t *testing.T) {
 // TestWrongBodies checks that a body that is shorter or longer than announced is rejected, and that a body that fails
 // returns its own error.
 func TestWrongBodies(t *testing.T) {
-	c := New(newFake(rand.New(rand.NewPCG(1, 1))))
+	c := New(newFake(rand.New(rand.NewPCG(1, 1))), ahead)
 	for _, size := range []int{100, 100_000} {
 		for _, b := range []struct {
 			body io.Reader
@@ -448,7 +451,7 @@ func BenchmarkObject(b *testing.B) {
 	for _, size := range []int{4 << 10, 16 << 20} {
 		at.Size = int64(size)
 		body := make([]byte, size)
-		plane := New(repeated{make([]byte, 1<<20)})
+		plane := New(repeated{make([]byte, 1<<20)}, ahead)
 		b.Run(fmt.Sprintf("put/%d", size), func(b *testing.B) {
 			b.SetBytes(int64(size))
 			b.ReportAllocs()
@@ -463,7 +466,7 @@ func BenchmarkObject(b *testing.B) {
 		b.Run(fmt.Sprintf("get/%d", size), func(b *testing.B) {
 			key := NewKey()
 			// Repeat one chunk of the plane, because only a chunk of at most 1 MiB can be decrypted.
-			plane := New(repeated{make([]byte, min(metapb.SealedBytes(int64(size), false), 1<<20))})
+			plane := New(repeated{make([]byte, min(metapb.SealedBytes(int64(size), false), 1<<20))}, ahead)
 			n := min(int64(size), 64*opened)
 			refs, err := plane.With(key, nil).Write(b.Context(), chunkio.WriteRequest{Size: n, Body: bytes.NewReader(body[:n])})
 			if err != nil {
@@ -510,12 +513,12 @@ func TestDigestGetsWholeBlocks(t *testing.T) {
 	const size = 1 << 20
 	f := newFake(rand.New(rand.NewPCG(seed.Of(t), 1)))
 	d := &blocks{t: t, left: size}
-	c := New(f)
+	c := New(f, ahead)
 	if _, err := c.With(NewKey(), &Spare{}).Write(t.Context(), chunkio.WriteRequest{Size: size, Body: bytes.NewReader(make([]byte, size)), Digest: d}); err != nil {
 		t.Fatal(err)
 	}
-	if d.n != size || c.held.Load() != 0 {
-		t.Errorf("%d bytes were hashed, %d buffers are held", d.n, c.held.Load())
+	if held := c.buffers.held.Load() + c.buffers.wides.Load(); d.n != size || held != 0 {
+		t.Errorf("%d bytes were hashed, %d buffers are held", d.n, held)
 	}
 }
 

@@ -27,7 +27,7 @@ func TestDerive(t *testing.T) {
 // not be decrypted otherwise.
 func TestRemembered(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
-		c, by := New(repeated{}), &[32]byte{1}
+		c, by := New(repeated{}, ahead), &[32]byte{1}
 		at := Place{Owner: storage.Owner{Bucket: 1, Key: "some/key"}, Size: 4096}
 		sealed := NewKey().Seal(by, at)
 		open := func(id string, at Place) *Key {
@@ -78,7 +78,7 @@ func TestRemembered(t *testing.T) {
 }
 
 func TestRemembersSome(t *testing.T) {
-	c, by := New(repeated{}), &[32]byte{1}
+	c, by := New(repeated{}, ahead), &[32]byte{1}
 	for i := range int64(rememberedMax + rememberedMax/2) {
 		at := Place{Owner: storage.Owner{Bucket: storage.BucketID(i % 3)}, Size: i + 1}
 		if _, err := c.Open(by, "a", NewKey().Seal(by, at), at); err != nil {

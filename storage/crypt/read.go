@@ -68,19 +68,22 @@ type opening struct {
 	skip    int64              // leading bytes of its contents that were not requested
 	left    int64              // requested bytes that remain
 	id      segmentID
-	part    []byte                // a segment that has arrived only partly
-	out     *[batch * stored]byte // from the pool, during decryption
+	part    []byte  // a segment that has arrived only partly
+	out     *[]byte // from the pool, during decryption
 }
 
 func (o *opening) giveBack() {
-	if o.out != nil {
-		o.plane.crypt.batches.Put(o.out)
-		o.out = nil
-	}
+	o.plane.crypt.buffers.put(o.out)
+	o.out = nil
 }
 
 // Write receives stored bytes. It returns errors of dst unchanged.
 func (o *opening) Write(p []byte) (int, error) {
+	if len(p) > 2*narrowBytes { // dst is fast, and gets the data in as few calls as it arrives in
+		o.giveBack()
+		o.out = o.plane.crypt.buffers.getOut()
+		defer o.giveBack()
+	}
 	for rest := p; len(rest) > 0; {
 		n, err := o.take(rest)
 		if err != nil {
@@ -116,13 +119,13 @@ func (o *opening) take(p []byte) (took int, err error) {
 			took += length
 		}
 		if o.out == nil {
-			o.out = o.plane.crypt.batches.Get().(*[batch * stored]byte)
+			o.out = o.plane.crypt.buffers.getNarrow()
 		}
 		if ready, err = o.open(ready, src[:length]); err != nil {
 			return 0, err
 		}
 		o.part = o.part[:0]
-		if len(ready)+opened > len(o.out) {
+		if len(ready)+opened > len(*o.out) {
 			break
 		}
 	}
@@ -160,9 +163,9 @@ func (o *opening) open(ready, segment []byte) ([]byte, error) {
 		segment = segment[ref.SpareHere():]
 	}
 	end := len(ready)
-	if _, err := o.plane.key.aead.Open(o.out[end:end:len(o.out)], o.id.nonce[:], segment, o.id.at[:]); err != nil {
+	if _, err := o.plane.key.aead.Open((*o.out)[end:end], o.id.nonce[:], segment, o.id.at[:]); err != nil {
 		return nil, errs.Newf(errs.Corrupt, "crypt.read", "chunk "+storage.ChunkID(ref.Id).String(), "segment %d was altered, or belongs elsewhere", o.segment)
 	}
 	o.segment++
-	return o.out[:end+len(segment)-tag], nil
+	return (*o.out)[:end+len(segment)-tag], nil
 }

@@ -1,6 +1,7 @@
 package crypt
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"encoding/binary"
@@ -60,6 +61,14 @@ const (
 	paceTime  = 200 * time.Millisecond
 )
 
+// Parameters for reading a body into wide buffers.
+const (
+	wideMin    = 256 << 10   // bytes of the body that must be left
+	wideStep   = 64 << 10    // a wide read ends at a multiple of this offset in the body, where signed chunks usually end
+	wideTime   = time.Second // a read that takes longer ends early, because the plane below holds a stripe meanwhile
+	wideResume = 16 << 20    // bytes that are then read into narrow buffers
+)
+
 // sealing encrypts a body during the upload: reading from it returns the segments. Only one goroutine may use it.
 type sealing struct {
 	plane  *Plane
@@ -70,15 +79,17 @@ type sealing struct {
 	lead   int    // bytes before the contents of the next segment: the recovery copy in the first one
 	read   int64  // bytes read from the body so far
 	slow   bool   // the last bytes of the body arrived slowly
+	wideAt int64  // wide buffers may be used from this offset on
 
-	buf   *[batch * stored]byte // from the pool; if nil, small is used
-	lent  bool                  // the digest may need the data in buf until it has processed upTo bytes
-	upTo  int64                 //
-	held  []heldBytes           // other buffers that the digest may need, oldest first
-	small []byte                // for a slow body: grows with the received data
-	plain []byte                // read, but not encrypted yet; a part of buf or small
-	out   []byte                // encrypted, but not returned yet; a part of kept
-	kept  []byte                // has no contents, but capacity for a segment that is returned in pieces
+	buf   *[]byte     // from the pool; if nil, small is used
+	lent  bool        // the digest may need the data in buf until it has processed upTo bytes
+	upTo  int64       //
+	held  []heldBytes // other buffers that the digest may need, oldest first
+	small []byte      // for a slow body: grows with the received data
+	plain []byte      // read, but not encrypted yet; a part of buf or small
+	torn  []byte      // the beginning of the next segment, if that was not read at once
+	out   []byte      // encrypted, but not returned yet; a part of kept
+	kept  []byte      // has no contents, but capacity for a segment that is returned in pieces
 }
 
 var _ chunkio.Pacer = (*sealing)(nil)
@@ -88,15 +99,9 @@ func (s *sealing) Slow() bool { return s.slow }
 
 // heldBytes is a buffer with unencrypted data that the digest may need until it has processed upTo bytes.
 type heldBytes struct {
-	buf  *[batch * stored]byte
+	buf  *[]byte
 	upTo int64
 }
-
-// If a digest may lag behind, it is computed together with those of other bodies, which at least halves the cost.
-const (
-	heldMax    = 8   // buffers per write that wait for its digest
-	heldAllMax = 128 // buffers of all writes: 8 MiB
-)
 
 // close releases all memory. Data that the digest has not processed by then is discarded, because the write has failed.
 func (s *sealing) close() {
@@ -115,19 +120,32 @@ func (s *sealing) settle() {
 }
 
 func (s *sealing) release() {
-	for _, h := range s.held {
-		s.plane.crypt.batches.Put(h.buf)
-	}
-	s.plane.crypt.held.Add(-int64(len(s.held)))
-	s.held, s.lent = nil, false
-	s.putBuf()
+	s.releaseHeld()
+	s.lent = false
+	s.setBuf(nil)
 }
 
-func (s *sealing) putBuf() {
-	if s.buf != nil {
-		s.plane.crypt.batches.Put(s.buf)
-		s.buf = nil
+// releaseHeld releases the buffers that waited for the digest, which must be done with them.
+func (s *sealing) releaseHeld() {
+	pool := &s.plane.crypt.buffers
+	for _, h := range s.held {
+		if !isWide(h.buf) {
+			pool.held.Add(-1)
+		}
+		pool.put(h.buf)
 	}
+	s.held = nil
+}
+
+// setBuf replaces buf, which must not be lent, by a buffer of another size or by nil. It releases the other buffers,
+// too, so that all of a write's buffers have the same size.
+func (s *sealing) setBuf(buf *[]byte) {
+	if len(s.held) > 0 {
+		s.req.Digest.Settle(math.MaxInt64)
+		s.releaseHeld()
+	}
+	s.plane.crypt.buffers.put(s.buf)
+	s.buf = buf
 }
 
 // show passes the data that was read last to Tee and Digest.
@@ -148,13 +166,20 @@ func (s *sealing) turn() {
 	if !s.lent {
 		return
 	}
-	all := &s.plane.crypt.held
+	pool := &s.plane.crypt.buffers
 	s.held, s.lent = append(s.held, heldBytes{s.buf, s.upTo}), false
-	if all.Add(1) <= heldAllMax && len(s.held) <= heldMax {
-		s.buf = s.plane.crypt.batches.Get().(*[batch * stored]byte)
+	if isWide(s.buf) {
+		if len(s.held) <= heldWideMax {
+			if s.buf = pool.getWide(true); s.buf != nil {
+				return
+			}
+		}
+	} else if pool.held.Add(1) <= heldAllMax && len(s.held) <= heldMax {
+		s.buf = pool.getNarrow()
 		return
+	} else {
+		pool.held.Add(-1)
 	}
-	all.Add(-1)
 	first := s.held[0]
 	runtime.Gosched() // let other goroutines add their available data first: a body that arrives all at once would be hashed alone, which costs several times as much
 	s.req.Digest.Settle(first.upTo)
@@ -179,15 +204,17 @@ func (s *sealing) Read(p []byte) (n int, err error) {
 			if left == 0 {
 				return s.req.Body.Read(p)
 			}
-			if left <= opened-s.lead && len(p) >= s.lead+left+tag {
+			if len(s.torn) == 0 && left <= opened-s.lead && len(p) >= s.lead+left+tag {
 				return s.sealHere(p, left)
 			}
 			if err := s.fill(); err != nil {
 				return 0, err
 			}
 		}
-		piece := s.plain[:min(len(s.plain), opened-s.lead)]
-		s.plain = s.plain[len(piece):]
+		piece := s.nextPiece()
+		if piece == nil {
+			continue
+		}
 		length := s.lead + len(piece) + tag
 		if len(p)-n >= length {
 			n += len(s.seal(p[n:n], piece))
@@ -199,6 +226,26 @@ func (s *sealing) Read(p []byte) (n int, err error) {
 		s.out = s.seal(s.kept, piece)
 	}
 	return n, nil
+}
+
+// nextPiece takes the contents of the next segment from plain. If plain ends before them, it keeps their beginning and
+// returns nil. The result is valid until the next call.
+func (s *sealing) nextPiece() []byte {
+	missing := opened - s.lead - len(s.torn)
+	piece := s.plain[:min(len(s.plain), missing)]
+	s.plain = s.plain[len(piece):]
+	whole := len(piece) == missing || s.read == s.req.Size
+	if whole && len(s.torn) == 0 {
+		return piece
+	}
+	if s.torn == nil {
+		s.torn = make([]byte, 0, opened)
+	}
+	if s.torn = append(s.torn, piece...); !whole {
+		return nil
+	}
+	piece, s.torn = s.torn, s.torn[:0]
+	return piece
 }
 
 // seal appends the next segment to dst.
@@ -232,7 +279,7 @@ func (s *sealing) fill() error {
 	}
 	mem := s.small
 	if s.buf != nil {
-		mem = s.buf[:]
+		mem = *s.buf
 	}
 	began, took := time.Time{}, time.Duration(0)
 	for n := 0; n < first; { // the wait for the first byte does not count for the speed
@@ -246,28 +293,56 @@ func (s *sealing) fill() error {
 		took = time.Since(began)
 	}
 	s.slow = took > paceTime
-	want := int(min(left, int64(batch*opened-s.lead)))
-	if s.slow {
-		want = int(min(left, int64(opened-s.lead)))
+	want := first
+	if left > int64(first) {
+		mem, want = s.room(mem, first, left)
 	}
-	if want > first {
-		switch {
-		case s.slow:
-			mem = s.grow(mem, first, want)
-			s.putBuf()
-		case s.buf == nil:
-			s.buf = s.plane.crypt.batches.Get().(*[batch * stored]byte)
-			copy(s.buf[:], mem[:first])
-			mem = s.buf[:]
+	for n := first; n < want; {
+		m, err := io.ReadAtLeast(s.req.Body, mem[n:want], 1)
+		if n += m; err != nil {
+			return s.short(n, err)
 		}
-		if m, err := io.ReadFull(s.req.Body, mem[first:want]); err != nil {
-			return s.short(first+m, err)
+		if isWide(s.buf) && time.Since(began) > wideTime {
+			want, s.wideAt = min(want, n+s.toStep(n)), s.read+wideResume
 		}
 	}
 	s.plain = mem[:want]
 	s.read += int64(want)
 	s.show()
 	return nil
+}
+
+// toStep returns the distance from the next n bytes of the body to a multiple of wideStep.
+func (s *sealing) toStep(n int) int { return int(-(s.read + int64(n)) & (wideStep - 1)) }
+
+// room returns the memory for the next bytes of the body, of which left remain, and how many to read. It begins with the
+// first bytes of mem.
+func (s *sealing) room(mem []byte, first int, left int64) (_ []byte, want int) {
+	if s.slow {
+		want = int(min(left, int64(opened-s.lead)))
+		mem = s.grow(mem, first, want)
+		s.setBuf(nil)
+		return mem, want
+	}
+	pool, buf := &s.plane.crypt.buffers, s.buf
+	if s.read < s.wideAt {
+		if isWide(buf) {
+			buf = nil
+		}
+	} else if !isWide(buf) && left >= wideMin {
+		buf = cmp.Or(pool.getWide(false), buf)
+	}
+	if buf == nil {
+		buf = pool.getNarrow()
+	}
+	if buf != s.buf {
+		copy(*buf, mem[:first])
+		s.setBuf(buf)
+	}
+	if want = batch*opened - s.lead; isWide(buf) {
+		want = wideBytes - int(s.read%wideStep)
+	}
+	return *buf, int(min(left, int64(want)))
 }
 
 // grow returns memory for want bytes of a slow body. It begins with the first bytes of mem.
