@@ -248,6 +248,22 @@ func (q *request) drainExpected() {
 // pieceBytes is how much of a response a client must receive within IdleTimeout.
 const pieceBytes = 64 << 10
 
+// A fast client gets larger pieces, which need fewer packets and wake-ups.
+const (
+	fastPieceBytes = 384 << 10
+	fastRate       = 4 << 20 // bytes per second, on average since the response began
+)
+
+// piece returns how much of a response to write at once. The buffers of a connection make every client seem fast at
+// first. So a piece is at most a quarter of what was sent. A client that has filled large buffers must drain a large part
+// of them anyway before the kernel wakes the writer.
+func (q *request) piece() int {
+	if q.bytesOut < 8*pieceBytes || float64(q.bytesOut) < fastRate*time.Since(q.began).Seconds() {
+		return pieceBytes
+	}
+	return int(min(q.bytesOut/4/pieceBytes*pieceBytes, fastPieceBytes))
+}
+
 // write sends bytes of the response's body, piece by piece. It disconnects a client that receives nothing for
 // IdleTimeout, or that is slower than slowest while others need its capacity.
 func (q *request) write(p []byte) (n int, err error) {
@@ -259,7 +275,7 @@ func (q *request) write(p []byte) (n int, err error) {
 				break
 			}
 		}
-		m, err = q.w.Write(p[n:min(n+pieceBytes, len(p))])
+		m, err = q.w.Write(p[n:min(n+q.piece(), len(p))])
 		n, q.bytesOut = n+m, q.bytesOut+int64(m)
 	}
 	return n, err

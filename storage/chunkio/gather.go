@@ -84,7 +84,7 @@ func (s *stripeRead) want() {
 	}
 	for i := range s.wants {
 		w := &s.wants[i]
-		if p := s.r.plane.preference(c, w.index); p == good || c.layout.Scheme.K == 1 && p != unreachable {
+		if p := s.r.plane.preference(c, w.index); p == good && !s.computes(w.index) || c.layout.Scheme.K == 1 && p != unreachable {
 			w.fetch = &fetch{s: s, index: w.index, lo: w.lo, hi: w.hi, buf: s.out, mem: w.mem, pad: w.pad, begun: s.begun}
 			if w.fetch.run = s.r.runFor(&s.piece, w); w.fetch.run != nil {
 				w.fetch.phase.Store(over)
@@ -169,9 +169,12 @@ func (f *fetch) start(ctx context.Context) {
 
 func (f *fetch) read(ctx context.Context, _ *[stackAhead]byte) {
 	s := f.s
+	d := s.chunk.group.drives[f.index]
+	d.reading.Add(1)
 	f.err = s.r.readShard(ctx, s.chunk, s.stripe, f.index, f.lo, f.mem)
+	d.reading.Add(-1)
 	if f.phase.Swap(over) == overdue {
-		s.chunk.group.drives[f.index].slowReads.Add(-1)
+		d.slowReads.Add(-1)
 	}
 	f.buf.release()
 	s.results <- f
@@ -378,6 +381,7 @@ func (s *stripeRead) took(f *fetch) {
 		return
 	}
 	s.degraded, s.chunk.byShard = true, false
+	s.chunk.replaced, s.chunk.standIns = 0, 0
 	s.failures[f.index] = f.err
 	switch kind := errs.KindOf(f.err); {
 	case s.r.ctx.Err() != nil:

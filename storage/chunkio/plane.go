@@ -16,7 +16,8 @@
 // A Read requests only the columns of the data shards that contain the requested bytes: all of the
 // first stripe together, and then one shard after the other, or an entire stripe if some of its
 // data must be computed. Lost, late and corrupt shards are computed from the same columns of the
-// parity. Only verified data is passed on.
+// parity. Only verified data is passed on. A client's read of entire stripes also computes data
+// shards of other nodes if this process has parity shards, which saves their transfer.
 //
 // # Slow clients
 //

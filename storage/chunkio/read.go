@@ -3,6 +3,7 @@ package chunkio
 import (
 	"context"
 	"io"
+	"math/bits"
 	"time"
 
 	"cairn/cluster"
@@ -57,8 +58,9 @@ type reader struct {
 	copying  bool // see Copying
 	scarce   bool // there was no memory for a large piece: do not wait for it again
 	runs     []*run
-	runless  bool // a run has failed: start no others
-	begun    bool // the first piece was started. It is an entire stripe, so that most data that cannot be read causes an error before the first byte is sent
+	runless  bool  // a run has failed: start no others
+	begun    bool  // the first piece was started. It is an entire stripe, so that most data that cannot be read causes an error before the first byte is sent
+	accepted int64 // bytes that dst has accepted since it was last slow
 	timer    *time.Timer
 }
 
@@ -75,6 +77,9 @@ type readChunk struct {
 	// while it is in the processor's cache. If a shard is lost, replacing it takes k reads. So in that case, a piece is an
 	// entire stripe, and decoding uses its reads, too.
 	byShard bool
+	// replaced are data shards on other nodes that reads of entire stripes compute from the parity shards standIns, which
+	// are in this process. See preferLocal.
+	replaced, standIns uint64
 }
 
 // piece is the range [from, to) of one stripe: all of it or a part of one data shard.
@@ -120,18 +125,19 @@ func (r *reader) copyPiece(dst io.Writer) error {
 	sent := 0
 	for _, part := range parts {
 		for len(part) > 0 {
-			n, err := dst.Write(part[:min(len(part), slowPiece)])
+			step := min(len(part), r.step())
+			n, err := dst.Write(part[:step])
 			if err != nil {
 				return err
-			} else if n < min(len(part), slowPiece) {
+			} else if n < step {
 				return io.ErrShortWrite
 			}
-			part, sent = part[n:], sent+n
+			part, sent, r.accepted = part[n:], sent+n, r.accepted+int64(n)
 			if !watched {
 				continue
 			}
 			now := time.Now()
-			if now.Sub(began) > slowTaker {
+			if now.Sub(began) > slowTaker*time.Duration(max(1, n/slowPiece)) {
 				r.goBack(pc, sent)
 				return nil
 			}
@@ -143,11 +149,19 @@ func (r *reader) copyPiece(dst io.Writer) error {
 }
 
 const (
-	slowPiece = 64 << 10               // maximum number of bytes passed to dst at a time, and read at a time for a slow dst
+	slowPiece = 64 << 10               // bytes passed to dst at a time until it has proven fast, and read at a time for a slow dst
+	fastPiece = 384 << 10              // maximum number of bytes passed to dst at a time: at least a shard of 3+3
 	tinyPiece = 4 << 10                // bytes read at a time if there is hardly any memory; with its padding, this is at most tinyMax
 	slowTaker = 200 * time.Millisecond // a slow dst needs longer for slowPiece bytes
 	largeWait = 20 * time.Millisecond  // how long to wait for the memory of an entire piece before using a smaller one
 )
+
+// step returns how many bytes to pass to dst at a time. Larger writes to a connection need fewer packets and wake-ups,
+// but a slow dst is noticed only when a write returns. The buffers of a connection make every dst seem fast at first, so
+// a write is at most a quarter of what dst has accepted in time.
+func (r *reader) step() int {
+	return int(min(max(1, r.accepted/4/slowPiece)*slowPiece, fastPiece))
+}
 
 // goBack discards the data that was read but not accepted, because dst is slow. It is read again when dst is ready. dst
 // has accepted sent bytes of pc.
@@ -160,7 +174,7 @@ func (r *reader) goBack(pc piece, sent int) {
 	r.left += int64(pc.to - pc.from - sent)
 	r.ahead, r.chunk, r.refs = nil, pc.chunk, pc.chunk.refs
 	r.off = int64(pc.stripe)*int64(pc.chunk.layout.StripeBytes) + int64(pc.from+sent)
-	r.pieceMax = slowPiece
+	r.pieceMax, r.accepted = slowPiece, 0
 }
 
 // startAhead starts reads of the next pieces: at least one, and as many more as are allowed and get memory immediately.
@@ -219,6 +233,9 @@ func (r *reader) aheadMax() int {
 	if r.chunk != nil && r.chunk.byShard {
 		return max(1, int(r.chunk.layout.Scheme.K)-1)
 	}
+	if r.chunk != nil && r.chunk.replaced != 0 {
+		return 1
+	}
 	return aheadStripes
 }
 
@@ -235,13 +252,17 @@ func (r *reader) nextPiece() (piece, error) {
 		}
 		c.refs = r.refs
 		r.chunk = c
+		r.preferLocal(c)
 	}
 	l := r.chunk.layout
 	i := int(r.off / int64(l.StripeBytes))
 	from := int(r.off % int64(l.StripeBytes))
 	end := l.StripeLen(i)
 	if from == 0 { // drives may fail or return while a chunk is being read
-		r.chunk.byShard = r.begun && l.Scheme.K > 1 && r.plane.allGood(r.chunk)
+		if r.chunk.replaced != 0 && !r.plane.allGood(r.chunk) {
+			r.chunk.replaced, r.chunk.standIns = 0, 0
+		}
+		r.chunk.byShard = r.begun && l.Scheme.K > 1 && r.chunk.replaced == 0 && r.plane.allGood(r.chunk)
 	}
 	if r.chunk.byShard {
 		shardLen := l.ShardLen(i)
@@ -277,10 +298,10 @@ func (p *Plane) readChunk(ctx context.Context, ref *metapb.ChunkRef) (*readChunk
 	return c, nil
 }
 
-// allGood reports whether every data shard is where it should be.
+// allGood reports whether every data shard, and every parity shard that replaces one, is where it should be.
 func (p *Plane) allGood(c *readChunk) bool {
-	for i := range int(c.layout.Scheme.K) {
-		if p.preference(c, i) != good {
+	for rest := uint64(1)<<c.layout.Scheme.K - 1 | c.standIns; rest != 0; rest &= rest - 1 {
+		if p.preference(c, bits.TrailingZeros64(rest)) != good {
 			return false
 		}
 	}

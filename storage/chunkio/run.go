@@ -38,7 +38,7 @@ type run struct {
 func (r *reader) runFor(pc *piece, w *wanted) *run {
 	l := pc.chunk.layout
 	stripes, shardLen := int(l.Length/int64(l.StripeBytes)), l.ShardLen(0)
-	if r.runless || r.lane >= background || r.copying || pc.stripe >= stripes || w.lo != 0 || w.hi != min(shardLen, l.StripeBytes-w.index*shardLen) {
+	if r.runless || r.lane >= background || r.copying || pc.chunk.replaced&(1<<w.index) != 0 || pc.stripe >= stripes || w.lo != 0 || w.hi != min(shardLen, l.StripeBytes-w.index*shardLen) {
 		return nil
 	}
 	for at, n := range r.runs {

@@ -52,6 +52,7 @@ type drive struct {
 	id        storage.DriveID
 	lag       atomic.Int64    // bytes of buffers that it holds after the end of their writes
 	slowReads atomic.Int64    // overdue reads without a result
+	reading   atomic.Int32    // reads in progress, except runs
 	shunned   atomic.Int64    // other drives are preferred until this time (Unix ns), because it failed
 	strikes   atomic.Int32    // number of times it was avoided since its last successful response
 	room      [2]atomic.Int64 // bytes that clients, and background work, may store there, plus one; 0 if unknown
