@@ -255,8 +255,8 @@ const (
 )
 
 // piece returns how much of a response to write at once. The buffers of a connection make every client seem fast at
-// first. So a piece is at most a quarter of what was sent. A client that has filled large buffers must drain a large part
-// of them anyway before the kernel wakes the writer.
+// first. So a piece is at most a quarter of what was sent. A client that has filled large buffers must drain a large
+// part of them anyway before the kernel wakes the writer.
 func (q *request) piece() int {
 	if q.bytesOut < 8*pieceBytes || float64(q.bytesOut) < fastRate*time.Since(q.began).Seconds() {
 		return pieceBytes

@@ -115,8 +115,8 @@ func (c *ChunkReader) took(p []byte) int {
 	return len(p)
 }
 
-// unframe removes the framing from p[n:], which begins at the end of the current chunk's data, and returns the length of
-// all data in p. It leaves the last chunk, and framing that is incomplete or invalid, to next.
+// unframe removes the framing from p[n:], which begins at the end of the current chunk's data, and returns the length
+// of all data in p. It leaves the last chunk, and framing that is incomplete or invalid, to next.
 func (c *ChunkReader) unframe(p []byte, n int) int {
 	rest := p[n:]
 	for len(rest) > 0 {

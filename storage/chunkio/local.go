@@ -5,8 +5,9 @@ package chunkio
 const standInReadsMax = 8
 
 // preferLocal decides which data shards of a chunk a client's read computes instead of fetching them: for each parity
-// shard in this process, the data shard that is farthest away. Decoding a shard costs about a tenth of the CPU time that
-// two nodes need to transfer it. The decision holds for the entire chunk, because runs request many stripes at once.
+// shard in this process, the data shard that is farthest away. Decoding a shard costs about a tenth of the CPU time
+// that two nodes need to transfer it. The decision holds for the entire chunk, because runs request many stripes at
+// once.
 func (r *reader) preferLocal(c *readChunk) {
 	l, p := c.layout, r.plane
 	if l.Scheme.K == 1 || r.copying || r.scarce || r.left < int64(l.StripeLen(0)) {

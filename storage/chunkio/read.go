@@ -157,8 +157,8 @@ const (
 )
 
 // step returns how many bytes to pass to dst at a time. Larger writes to a connection need fewer packets and wake-ups,
-// but a slow dst is noticed only when a write returns. The buffers of a connection make every dst seem fast at first, so
-// a write is at most a quarter of what dst has accepted in time.
+// but a slow dst is noticed only when a write returns. The buffers of a connection make every dst seem fast at first,
+// so a write is at most a quarter of what dst has accepted in time.
 func (r *reader) step() int {
 	return int(min(max(1, r.accepted/4/slowPiece)*slowPiece, fastPiece))
 }

@@ -43,8 +43,8 @@ func take(from *sync.Pool, size int) *[]byte {
 func (p *buffers) getNarrow() *[]byte { return take(&p.narrow, narrowBytes) }
 func (p *buffers) getOut() *[]byte    { return take(&p.out, outBytes) }
 
-// getWide returns a wide buffer, or nil if there are too many. A write that has one gets another one only from the first
-// half, so that a few writes cannot take all.
+// getWide returns a wide buffer, or nil if there are too many. A write that has one gets another one only from the
+// first half, so that a few writes cannot take all.
 func (p *buffers) getWide(another bool) *[]byte {
 	most := p.widesMax
 	if another {

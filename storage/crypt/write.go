@@ -315,8 +315,8 @@ func (s *sealing) fill() error {
 // toStep returns the distance from the next n bytes of the body to a multiple of wideStep.
 func (s *sealing) toStep(n int) int { return int(-(s.read + int64(n)) & (wideStep - 1)) }
 
-// room returns the memory for the next bytes of the body, of which left remain, and how many to read. It begins with the
-// first bytes of mem.
+// room returns the memory for the next bytes of the body, of which left remain, and how many to read. It begins with
+// the first bytes of mem.
 func (s *sealing) room(mem []byte, first int, left int64) (_ []byte, want int) {
 	if s.slow {
 		want = int(min(left, int64(opened-s.lead)))
