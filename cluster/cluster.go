@@ -132,6 +132,8 @@ type Topology struct {
 	NextPG  storage.PGID // the ID of the next placement group. Lower IDs that are not in PGs belong to removed groups, which were empty
 	Groups  map[GroupID]Group
 
+	Absorbed GroupSet // see Merged
+
 	Authority *Authority // nil: the cluster's first CA, or none
 	Paused    bool       // data movement is paused, except for data that lacks redundancy
 	KeepMS    int64      // set after the metadata was restored from a backup or recovered: chunks born before this time (unix ms) are kept even if no row names them; 0: not set

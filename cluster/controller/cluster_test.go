@@ -236,6 +236,14 @@ func (e raftEnd) ConfirmTerm(ctx context.Context, env multiraft.Envelope) (uint6
 	return to.ConfirmTerm(ctx, env)
 }
 
+func (e raftEnd) ConfirmMerge(ctx context.Context, env multiraft.Envelope, m cluster.Merge) error {
+	to, err := e.to(ctx, env)
+	if err != nil {
+		return err
+	}
+	return to.ConfirmMerge(ctx, env, m)
+}
+
 // Propose and CreateReplica stand for the metadata plane's way over the network.
 func (p *process) Propose(ctx context.Context, g cluster.GroupID, data []byte) ([]byte, error) {
 	m := p.n.m

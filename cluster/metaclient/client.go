@@ -195,7 +195,7 @@ func decided(err error) bool {
 		return true
 	}
 	switch errs.KindOf(err) {
-	case errs.Busy, errs.Timeout, errs.Closed, errs.DriveFailed, errs.DriveFull, errs.Corrupt, errs.Foreign, errs.Other, errs.TooLate:
+	case errs.Busy, errs.Timeout, errs.Closed, errs.DriveFailed, errs.DriveFull, errs.Corrupt, errs.Foreign, errs.Other, errs.TooLate, errs.Gone:
 		return false
 	}
 	return true
@@ -208,9 +208,10 @@ func (c *Client) Do(ctx context.Context, b storage.BucketID, key storage.Key, cm
 	return c.do(ctx, func() (cluster.GroupID, error) { return c.GroupOf(b, key) }, cmd)
 }
 
-// DoGroup is Do for commands that concern a range rather than a key.
+// DoGroup is Do for commands that concern a range rather than a key. It returns Gone if the range was merged into
+// another one.
 func (c *Client) DoGroup(ctx context.Context, g cluster.GroupID, cmd *metapb.RangeCommand) (*metapb.RangeResult, error) {
-	return c.do(ctx, func() (cluster.GroupID, error) { return g, nil }, cmd)
+	return c.do(ctx, func() (cluster.GroupID, error) { return g, c.exists(g) }, cmd)
 }
 
 func (c *Client) do(ctx context.Context, group func() (cluster.GroupID, error), cmd *metapb.RangeCommand) (*metapb.RangeResult, error) {

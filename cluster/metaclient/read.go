@@ -27,10 +27,16 @@ func (c *Client) Read(ctx context.Context, b storage.BucketID, key storage.Key, 
 }
 
 // ReadGroup is Read for a range given by its group. If the leader is in this process, all calls in fn see the same
-// point in time. A Walk that has begun is not repeated if it is interrupted: ReadGroup returns Timeout.
+// point in time. A Walk that has begun is not repeated if it is interrupted: ReadGroup returns Timeout. It returns
+// Gone if the range was merged into another one.
 func (c *Client) ReadGroup(ctx context.Context, g cluster.GroupID, fn func(rangestate.Reader) error) error {
 	long := ctx
-	return c.retry(ctx, func(ctx context.Context) error { return c.readRange(ctx, long, g, cluster.Pos{}, true, fn) })
+	return c.retry(ctx, func(ctx context.Context) error {
+		if err := c.exists(g); err != nil {
+			return err
+		}
+		return c.readRange(ctx, long, g, cluster.Pos{}, true, fn)
+	})
 }
 
 // readRange reads in this process if it has the leader, and otherwise from the leader's node. oneMoment only has an

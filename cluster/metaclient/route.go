@@ -14,9 +14,11 @@ import (
 	"cairn/storage/errs"
 )
 
-// The start of a range never changes, and its end only moves down. So an outdated table is wrong in only one way: it
-// returns a range that is before the correct one. That range redirects the client to the child that received the key at
-// a split, which may redirect it again. The client remembers these redirections until the topology contains them.
+// The start of a range never changes, and each range checks its own bounds. An outdated table can be wrong in two ways.
+// After a split, it returns a range that is before the correct one. That range redirects the client to the child that
+// received the key, which may redirect it again. The client remembers these redirections until the topology contains
+// them. After a merge, the table returns a range that is frozen or gone. The client then repeats its attempt until the
+// topology shows the merge.
 
 // hopsMax is the maximum number of redirections of one attempt.
 const hopsMax = 100
@@ -49,7 +51,7 @@ func (c *Client) routes() *routes {
 	c.learned.mu.Lock()
 	maps.DeleteFunc(c.learned.ranges, func(id cluster.GroupID, g cluster.Group) bool {
 		known, ok := t.Groups[id]
-		return ok && known.Generation >= g.Generation
+		return ok && known.Generation >= g.Generation || t.Merged(id)
 	})
 	for _, g := range c.learned.ranges {
 		if known, ok := t.Groups[g.ID]; ok {
@@ -63,6 +65,7 @@ func (c *Client) routes() *routes {
 		}
 	}
 	c.learned.mu.Unlock()
+	c.forgetMerged(t)
 	slices.SortFunc(r.ranges, func(a, b cluster.Group) int { return a.Bounds.Start.Compare(b.Bounds.Start) })
 	c.route.Store(r)
 	return r
@@ -81,6 +84,9 @@ func (c *Client) learn(ranges []*metapb.SysGroup) {
 		g := groupOf(row)
 		i := slices.IndexFunc(now, func(o cluster.Group) bool { return o.ID == g.ID })
 		if old, ok := c.learned.ranges[g.ID]; ok && old.Generation >= g.Generation || i >= 0 && now[i].Generation >= g.Generation {
+			continue
+		}
+		if c.exists(g.ID) != nil { // a parent does not learn that its child was merged into a third range
 			continue
 		}
 		if i >= 0 {
@@ -132,7 +138,8 @@ func (r *routes) find(p cluster.Pos) (cluster.Group, error) {
 	return r.ranges[i], nil
 }
 
-// AllRanges returns all known ranges in order. It may lack one that was just created by a split.
+// AllRanges returns all known ranges in order. It may lack one that was just created by a split, and contain one that
+// was just merged into another: see Pass.
 func (c *Client) AllRanges() []cluster.Group { return c.routes().ranges }
 
 // GroupOf returns the range that contains a key, as far as is known.

@@ -1,12 +1,14 @@
 package metaclient
 
 import (
+	"cmp"
 	"context"
 
 	"cairn/cluster"
 	"cairn/cluster/rangestate"
 	"cairn/proto/metapb"
 	"cairn/storage"
+	"cairn/storage/errs"
 )
 
 // Versions returns up to limit versions, delete markers and tombstones of a bucket after one position and through
@@ -39,9 +41,19 @@ func (c *Client) Versions(ctx context.Context, b storage.BucketID, after, throug
 
 // ReadAll calls read for the group of every range of a bucket, or of the store if b is 0, in the order of their keys.
 // It reads each range's bounds after read, and continues at their end. So a range that is split off meanwhile is not
-// missed.
-func (c *Client) ReadAll(ctx context.Context, b storage.BucketID, read func(cluster.GroupID) error) error {
-	for at := (cluster.Pos{Bucket: b}); ; {
+// missed. If ranges are merged meanwhile, ReadAll starts over. It calls begin before each pass.
+func (c *Client) ReadAll(ctx context.Context, b storage.BucketID, begin func(), read func(cluster.GroupID) error) error {
+	return c.Pass(ctx, func() error {
+		begin()
+		return c.readAll(ctx, b, read)
+	})
+}
+
+// readAll is one pass of ReadAll. It returns Gone if a merge may have moved something behind it or into a second view.
+func (c *Client) readAll(ctx context.Context, b storage.BucketID, read func(cluster.GroupID) error) error {
+	known, seen := c.AllRanges(), map[cluster.GroupID]bool{}
+	first := cluster.Pos{Bucket: b}
+	for at := first; ; {
 		info, err := c.rangeAt(ctx, at)
 		if err != nil {
 			return err
@@ -50,13 +62,28 @@ func (c *Client) ReadAll(ctx context.Context, b storage.BucketID, read func(clus
 		if err := read(g); err != nil {
 			return err
 		}
-		if info, err = c.rangeAt(ctx, info.Bounds.Start); err != nil {
+		after, err := c.rangeAt(ctx, info.Bounds.Start)
+		if err != nil {
 			return err
 		}
-		if at = info.Bounds.End; at == (cluster.Pos{}) || b != 0 && at.Bucket != b {
-			return nil
+		if at != first && info.Bounds.Start != at || after.Descriptor.Group != uint64(g) || after.Descriptor.Absorbed != info.Descriptor.Absorbed {
+			return errMerged(g)
+		}
+		seen[g] = true
+		if at = after.Bounds.End; at == (cluster.Pos{}) || b != 0 && at.Bucket != b {
+			break
 		}
 	}
+	for _, r := range known { // a later split may have put another range in the very place of a merged one
+		if start := r.Bounds.Start; !seen[r.ID] && (b == 0 || start.Bucket == b) {
+			return c.retry(ctx, func(context.Context) error { return cmp.Or(c.exists(r.ID), errUnpublished()) })
+		}
+	}
+	return nil
+}
+
+func errUnpublished() error {
+	return errs.New(errs.Unavailable, "metadata", "", "the topology does not show a merge of ranges yet")
 }
 
 // rangeAt returns the range that contains a position.

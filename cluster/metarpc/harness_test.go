@@ -384,6 +384,14 @@ func (e raftEnd) ConfirmTerm(ctx context.Context, env multiraft.Envelope) (uint6
 	return to.ConfirmTerm(ctx, env)
 }
 
+func (e raftEnd) ConfirmMerge(ctx context.Context, env multiraft.Envelope, m cluster.Merge) error {
+	to, err := e.to(ctx, env)
+	if err != nil {
+		return err
+	}
+	return to.ConfirmMerge(ctx, env, m)
+}
+
 // ---- commands ----
 
 // do runs a command on a range through a node.

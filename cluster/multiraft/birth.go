@@ -465,15 +465,25 @@ func (r *replica) checkInstall(h streamHeader) error {
 	snap := ds.db().NewSnapshot()
 	defer func() { _ = snap.Close() }() // fails only if closed twice
 	return ds.eachOther(snap, r.g.id, func(g cluster.GroupID, theirs []cluster.KeySpan) error {
-		for _, s := range theirs {
-			for _, mine := range h.Spans {
-				if string(s.Start) < string(mine.End) && string(mine.Start) < string(s.End) {
-					return errs.Newf(errs.Busy, "multiraft.install", string(r.id), "group %d has its rows there still", g)
-				}
+		if !overlap(theirs, h.Spans) {
+			return nil
+		}
+		if into, err := ds.keptFor(snap, g); err != nil || into == r.g.id {
+			return err // the snapshot is from after their merge; see absorbOverlapped
+		}
+		return errs.Newf(errs.Busy, "multiraft.install", string(r.id), "group %d has its rows there still", g)
+	})
+}
+
+func overlap(these, those []cluster.KeySpan) bool {
+	for _, a := range these {
+		for _, b := range those {
+			if string(a.Start) < string(b.End) && string(b.Start) < string(a.End) {
+				return true
 			}
 		}
-		return nil
-	})
+	}
+	return false
 }
 
 // eachOther calls fn with the spans of every group in the state except one, whether the group's replica runs, is lost

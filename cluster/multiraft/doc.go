@@ -24,6 +24,7 @@
 //	0x01 group 'C'   the group's configuration and the index of its entry (JSON)
 //	0x01 group 'M'   the snapshot marker: index, term, configuration (JSON)
 //	0x01 group 'I'   an installation in progress: the location of the spool, and what it replaces (JSON)
+//	0x01 group 'X'   another group has taken over the rows, so the replica must be destroyed (see merge.go)
 //	0x01 0     'P'   the pairing of this store with the log (JSON)
 //
 // group is 8 bytes, big endian. An entry in the Raft log is [format][leader's time, unix ms, 8

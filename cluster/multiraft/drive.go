@@ -400,8 +400,12 @@ func (ds *driveStore) startReplicas() error {
 		inLog[r.Group] = r
 	}
 	for g, l := range inLog {
-		if l.Phase != phaseReady {
-			// It never acted, or was removed from its group: clear what is left.
+		gone, err := get(ds.db(), rowKey(g, rowGone))
+		if err != nil {
+			return err
+		}
+		if l.Phase != phaseReady || gone != nil {
+			// It never acted, was removed from its group, or its group was merged into another one: clear what is left.
 			if err := ds.destroy(g, l.Replica); err != nil {
 				return err
 			}

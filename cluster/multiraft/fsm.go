@@ -39,6 +39,8 @@ func (r *replica) ApplyBatch(logs []*raft.Log) []any {
 }
 
 func (r *replica) applyBatch(logs []*raft.Log, out []any) error {
+	r.writing.Lock()
+	defer r.writing.Unlock()
 	if r.broken != nil {
 		return r.broken
 	}
@@ -110,6 +112,9 @@ func (r *replica) commit(entries []cluster.Entry, positions []int, conf *configu
 		if children, err = r.bear(b); err != nil {
 			return err
 		}
+		if err := r.markAbsorbed(b); err != nil {
+			return err
+		}
 	}
 	if conf != nil {
 		if err := b.Set(rowKey(r.g.id, rowConfig), encodeRow(conf), nil); err != nil {
@@ -123,6 +128,7 @@ func (r *replica) commit(entries []cluster.Entry, positions []int, conf *configu
 		return err
 	}
 	r.deliverChildren(children)
+	r.buryAbsorbed()
 	return nil
 }
 

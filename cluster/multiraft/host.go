@@ -542,6 +542,8 @@ func (g *group) status(drives []*driveStore) GroupStatus {
 		ds.mu.Unlock()
 		rs := ReplicaStatus{Drive: ds.d.ID}
 		switch {
+		case r != nil && r.absorbed.Load():
+			continue
 		case r != nil:
 			rs.ID, rs.State, rs.Applied = r.id, ReplicaRunning, r.applied.Load()
 			if r.isCut.Load() {

@@ -141,6 +141,11 @@ func (r *replica) spool(ctx context.Context, args *raft.InstallSnapshotRequest, 
 
 // applyInstall replaces the state with the contents of the spool. raft does not apply entries in the meantime.
 func (r *replica) applyInstall(p *pendingInstall) error {
+	r.writing.Lock()
+	defer r.writing.Unlock()
+	if r.isCut.Load() { // another group may have taken over its rows
+		return errGone("multiraft.install", r.id)
+	}
 	r.reading.Lock() // no reader sees a partial state
 	defer r.reading.Unlock()
 	old, err := r.sm.Spans(r.ds.db())
@@ -148,9 +153,17 @@ func (r *replica) applyInstall(p *pendingInstall) error {
 		return err
 	}
 	in := install{Format: rowFormat, Spool: p.spool, Spans: append(old, p.header.Spans...)}
-	if err := r.ds.update(func(b *pebble.Batch) error { return b.Set(rowKey(r.g.id, rowInstall), encodeRow(in), nil) }); err != nil {
+	replaced, err := r.absorbOverlapped(p.header)
+	if err != nil {
 		return err
 	}
+	err = r.ds.update(func(b *pebble.Batch) error {
+		return errors.Join(r.clearAbsorbed(b, replaced), b.Set(rowKey(r.g.id, rowInstall), encodeRow(in), nil))
+	})
+	if err != nil {
+		return err
+	}
+	r.buryAbsorbed()
 	if err := r.runInstall(in); err != nil {
 		return err
 	}

@@ -209,7 +209,7 @@ func leaderWithout(ctx context.Context, id cluster.GroupID, rid cluster.ReplicaI
 
 // DestroyReplica stops a replica on a local drive and removes its rows. It does nothing if the replica is not in this
 // process. It may be repeated after any error. Errors: InvalidArgument (the proof is empty), DriveFailed, Unavailable
-// (the replica has been told to stop, but has not stopped yet).
+// (the replica has been told to stop, but has not stopped yet), Busy (it has stopped, but a merge may need its rows).
 func (h *Host) DestroyReplica(out Removal) error {
 	id, rid := out.group, out.replica
 	if rid == "" {
@@ -217,48 +217,54 @@ func (h *Host) DestroyReplica(out Removal) error {
 	}
 	h.admin.Lock()
 	defer h.admin.Unlock()
-	drives := h.openDrives()
-	for _, ds := range drives {
-		ds.mu.Lock()
-		r, lost := ds.mu.replicas[id], ds.mu.lost[id]
-		held, isHeld := ds.mu.held[id]
-		ds.mu.Unlock()
-		switch {
-		case r != nil && r.id == rid:
-			r.cut(errs.New(errs.Gone, "multiraft.destroy", string(rid), "the replica was removed"))
-			patience := time.NewTimer(closePatience)
-			select {
-			case <-r.stopped:
-				patience.Stop()
-			case <-ds.failed:
-				patience.Stop()
-				return errs.New(errs.DriveFailed, "multiraft.destroy", string(rid), "")
-			case <-patience.C:
-				return errs.Newf(errs.Unavailable, "multiraft.destroy", string(rid), "it has not come to rest in %v", closePatience)
-			}
-		case lost.why != nil && lost.id == rid:
-		case isHeld && held.Replica == rid:
-			if err := ds.markBorn(held); err != nil {
-				return err
-			}
-		default:
-			continue
-		}
-		if !ds.users.enter() {
-			return errs.New(errs.Unavailable, "multiraft.destroy", string(rid), "the drive is closing")
-		}
-		err := ds.destroy(id, rid)
-		ds.users.leave()
-		if err != nil {
+	for _, ds := range h.openDrives() {
+		if err := ds.remove(id, rid); err != nil {
 			return err
 		}
-		ds.mu.Lock()
-		delete(ds.mu.replicas, id)
-		delete(ds.mu.lost, id)
-		delete(ds.mu.held, id)
-		ds.mu.Unlock()
-		ds.orphan(rid)
-		h.kick(id, true) // in case it was the leader
 	}
+	return nil
+}
+
+// remove stops a replica and destroys it, if it is on this drive. The caller holds the host's lock.
+func (ds *driveStore) remove(id cluster.GroupID, rid cluster.ReplicaID) error {
+	r, lost, held := ds.replicaOf(id)
+	switch {
+	case r != nil && r.id == rid:
+		r.cut(errs.New(errs.Gone, "multiraft.destroy", string(rid), "the replica was removed"))
+		patience := time.NewTimer(closePatience)
+		defer patience.Stop()
+		select {
+		case <-r.stopped:
+		case <-ds.failed:
+			return errs.New(errs.DriveFailed, "multiraft.destroy", string(rid), "")
+		case <-patience.C:
+			return errs.Newf(errs.Unavailable, "multiraft.destroy", string(rid), "it has not come to rest in %v", closePatience)
+		}
+	case lost.why != nil && lost.id == rid:
+	case held.Replica == rid:
+		if err := ds.markBorn(held); err != nil {
+			return err
+		}
+	default:
+		return nil
+	}
+	if !ds.users.enter() {
+		return errs.New(errs.Unavailable, "multiraft.destroy", string(rid), "the drive is closing")
+	}
+	err := ds.release(id)
+	if err == nil {
+		err = ds.destroy(id, rid)
+	}
+	ds.users.leave()
+	if err != nil {
+		return err
+	}
+	ds.mu.Lock()
+	delete(ds.mu.replicas, id)
+	delete(ds.mu.lost, id)
+	delete(ds.mu.held, id)
+	ds.mu.Unlock()
+	ds.orphan(rid)
+	ds.h.kick(id, true) // in case it was the leader
 	return nil
 }

@@ -262,6 +262,14 @@ func (e end) ConfirmTerm(ctx context.Context, env Envelope) (uint64, error) {
 	return to.ConfirmTerm(ctx, env)
 }
 
+func (e end) ConfirmMerge(ctx context.Context, env Envelope, m cluster.Merge) error {
+	to, err := e.to(ctx, env)
+	if err != nil {
+		return err
+	}
+	return to.ConfirmMerge(ctx, env, m)
+}
+
 // Three hosts with a network that is partitioned. The same guarantees apply through the Transport interface.
 // Leases are disabled, because the elections in this test do not respect them.
 func TestLinearizableOverNetwork(t *testing.T) {

@@ -129,7 +129,9 @@ type replica struct {
 	instead    way // to the stand-in of a missing replica
 	places     places
 
-	reading sync.RWMutex // held by readers; locked for writing while an install replaces the state
+	reading  sync.RWMutex // held by readers; locked for writing while an install replaces the state
+	writing  lock         // held while entries or a snapshot change the state; see halt
+	absorbed atomic.Bool  // another group has taken over its rows
 
 	snapPoke   chan struct{}
 	snapMu     sync.Mutex // held during a local snapshot or an install
@@ -145,9 +147,10 @@ type replica struct {
 
 	// Used only by the goroutine that applies entries.
 	appliedPoint point
-	configIndex  uint64 // of the entry that set the configuration, as of appliedPoint
-	sinceMarker  int64  // bytes of commands
-	broken       error  // the state machine failed
+	configIndex  uint64            // of the entry that set the configuration, as of appliedPoint
+	sinceMarker  int64             // bytes of commands
+	broken       error             // the state machine failed
+	absorbs      []cluster.GroupID // in the current batch
 	scratch      []cluster.Entry
 	positions    []int
 }
@@ -172,7 +175,11 @@ func (ds *driveStore) prepareReplica(gid cluster.GroupID, rec record, newborn bo
 		cutCh:    make(chan struct{}),
 		stopped:  make(chan struct{}),
 		snapPoke: make(chan struct{}, 1),
+		writing:  make(lock, 1),
 		started:  time.Now(),
+	}
+	if a, ok := r.sm.(Absorber); ok {
+		a.OnAbsorb(r.absorb)
 	}
 	r.here, r.away, r.instead = way{r, receiver{r.h}}, way{r, r.h.cfg.Remote}, way{r, standIn{r}}
 	r.ctx, r.cancel = context.WithCancel(context.Background())

@@ -24,6 +24,7 @@ const (
 	rowMarker  = 'M'
 	rowInstall = 'I'
 	rowPair    = 'P'
+	rowGone    = 'X'
 )
 
 // rowFormat is the version of every record below.

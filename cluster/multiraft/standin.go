@@ -76,6 +76,10 @@ func (s standIn) ConfirmTerm(context.Context, Envelope) (uint64, error) {
 	return s.r.raft.CurrentTerm(), nil
 }
 
+func (standIn) ConfirmMerge(_ context.Context, e Envelope, _ cluster.Merge) error {
+	return errGone("multiraft.merge", e.To)
+}
+
 func (standIn) InstallSnapshot(_ context.Context, e Envelope, _ *raft.InstallSnapshotRequest, _ io.Reader) (*raft.InstallSnapshotResponse, error) {
 	return nil, errGone("multiraft.install", e.To)
 }

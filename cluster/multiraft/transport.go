@@ -41,6 +41,8 @@ type Transport interface {
 	TimeoutNow(ctx context.Context, e Envelope, term uint64) error
 	// ConfirmTerm returns the receiver's current term, at a moment after the call arrived.
 	ConfirmTerm(ctx context.Context, e Envelope) (uint64, error)
+	// ConfirmMerge returns once the receiver's drive durably has both ranges of a merge at their generations.
+	ConfirmMerge(ctx context.Context, e Envelope, m cluster.Merge) error
 }
 
 // IsHeartbeat reports whether an append is a heartbeat.

@@ -281,3 +281,13 @@ func (s *server) ConfirmTerm(ctx context.Context, m *nodepb.RaftConfirmTerm) (*n
 	term, err := s.host.ConfirmTerm(ctx, e)
 	return &nodepb.RaftConfirmTermReply{Term: term}, err
 }
+
+// ConfirmMerge implements nodepb.RaftServer.
+func (s *server) ConfirmMerge(ctx context.Context, m *nodepb.RaftConfirmMerge) (*nodepb.RaftConfirmMergeReply, error) {
+	e, err := s.from(ctx, m.Envelope)
+	if err != nil {
+		return nil, err
+	}
+	merge := cluster.Merge{Generation: m.Generation, Right: cluster.GroupID(m.Right), RightGeneration: m.RightGeneration}
+	return &nodepb.RaftConfirmMergeReply{}, s.host.ConfirmMerge(ctx, e, merge)
+}

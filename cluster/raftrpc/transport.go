@@ -296,6 +296,20 @@ func (t *Transport) ConfirmTerm(ctx context.Context, e multiraft.Envelope) (uint
 	return a.Term, nil
 }
 
+// ConfirmMerge implements multiraft.Transport.
+func (t *Transport) ConfirmMerge(ctx context.Context, e multiraft.Envelope, m cluster.Merge) error {
+	c, _, err := t.client("raftrpc.merge", e)
+	if err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, timeoutMax)
+	defer cancel()
+	_, err = c.ConfirmMerge(ctx, &nodepb.RaftConfirmMerge{
+		Envelope: fromEnvelope(e, raft.RPCHeader{}), Generation: m.Generation, Right: uint64(m.Right), RightGeneration: m.RightGeneration,
+	})
+	return err
+}
+
 // asked is the time at which a request was sent, by both clocks.
 type asked struct{ mono, wall time.Time }
 

@@ -66,6 +66,14 @@ func Restored(key, value []byte, era cluster.Era, has func(storage.BucketID) boo
 		}
 		bucket := binary.BigEndian.Uint64(key[groupHeadLen:])
 		return value, bucket == deletedBuckets || has(storage.BucketID(bucket)), nil
+	case subDescriptor: // the range before it was read without its keys
+		var d metapb.RangeDescriptor
+		if err := d.UnmarshalVT(value); err != nil {
+			return nil, false, corrupt(key, err)
+		}
+		d.Frozen = nil
+		out, err = d.MarshalVT()
+		return out, true, err
 	case subClock:
 		var clock metapb.GroupClock
 		if err := clock.UnmarshalVT(value); err != nil {

@@ -42,6 +42,7 @@
 //	'G' G 'g' seq(8) n(4)    GarbageRow.
 //	'G' G 'h'                CheckRow: the hash of the bounds at the last CheckBounds.
 //	'G' G 'l'                EventLogRow: the outbox as a whole. None before the first event.
+//	'G' G 'm' group(8)       empty: the range has taken over this group in a merge.
 //	'G' G 'p' target         EventTargetRow: the progress of the range with a target.
 //	'G' G 'q' B target       EventCounterRow.
 //	'G' G 'r' B to 0         QueueRow: a replication queue as a whole.
@@ -246,9 +247,26 @@
 // reports the birth to its host ([Machine.Born]), which creates the child's replica in the same
 // batch, or deletes the child's rows if this drive gets no replica.
 //
-// The start of a range never changes, and its end only moves down. So a caller with outdated bounds
-// always reaches a range before the right one. Its WrongRange names the child that was born with
-// the key.
+// The start of a range never changes. So a caller that does not know of a split reaches a range
+// before the right one. Its WrongRange names the child that was born with the key.
+//
+// # Merges
+//
+// A range (left) can take over the one that begins at its end (right), if each of its drives has
+// both. Every step raises the generation of the range that takes it:
+//
+//   - Freeze stops the right range for one generation of the left one. It then rejects commands and
+//     reads ([Views]) with Unavailable, so that they are repeated, and none of its rows changes.
+//   - Merge, in the left range at that generation, widens its descriptor. It reads the right range's
+//     rows from the same state. The rows within the bounds stay where they are, including outcomes.
+//     Sequence, time and version number become the higher of both. Counters are added up, garbage
+//     gets new sequences, and ChildRows and idle queues move. The right range's own rows are deleted.
+//   - SettleMerge, in the left range, reports whether that has happened, and otherwise ends the
+//     generation. Only then may Thaw let the right range continue.
+//
+// A range does not freeze while it keeps events or dead letters, waits for events, has changes to
+// replicate, or has more than [RowsMax] rows to move. If the ranges share a bucket, their rows of it
+// must be the same, and their queues of it must be idle and have begun at the same sequence.
 //
 // # Determinism and versions
 //

@@ -179,7 +179,7 @@ func (x *Examiner) group(key, value []byte) {
 		}
 	case subQueue, subWaiting, subFailed:
 		x.queueRow(key, value)
-	case subSweep:
+	case subSweep, subMerged:
 	default:
 		x.found(groupRowName(key), "this release does not know rows of that kind")
 	}

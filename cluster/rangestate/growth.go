@@ -62,7 +62,8 @@ func (m *Machine) growth(r pebble.Reader, cmd *metapb.RangeCommand) (g cluster.G
 		return cluster.GrowthNone, true // they remove data
 	case *metapb.RangeCommand_PutBucket, *metapb.RangeCommand_RewriteData, *metapb.RangeCommand_Touch, *metapb.RangeCommand_Tick, *metapb.RangeCommand_Split,
 		*metapb.RangeCommand_CheckBounds, *metapb.RangeCommand_JudgeBounds, *metapb.RangeCommand_HoldEvents, *metapb.RangeCommand_FireTimers, *metapb.RangeCommand_EventsReady,
-		*metapb.RangeCommand_Recovered, *metapb.RangeCommand_Resync:
+		*metapb.RangeCommand_Recovered, *metapb.RangeCommand_Resync,
+		*metapb.RangeCommand_Freeze, *metapb.RangeCommand_Merge, *metapb.RangeCommand_SettleMerge, *metapb.RangeCommand_Thaw:
 		return cluster.GrowthNone, true // other work depends on them
 	}
 	return cluster.GrowthNone, false

@@ -126,6 +126,14 @@ func (s *store) command(op any) *metapb.RangeCommand {
 		cmd.Op = &metapb.RangeCommand_DropDeadEvents{DropDeadEvents: op}
 	case *metapb.EventsReadyOp:
 		cmd.Op = &metapb.RangeCommand_EventsReady{EventsReady: op}
+	case *metapb.FreezeOp:
+		cmd.Version, cmd.Op = CommandVersion, &metapb.RangeCommand_Freeze{Freeze: op}
+	case *metapb.MergeOp:
+		cmd.Version, cmd.Op = CommandVersion, &metapb.RangeCommand_Merge{Merge: op}
+	case *metapb.SettleMergeOp:
+		cmd.Version, cmd.Op = CommandVersion, &metapb.RangeCommand_SettleMerge{SettleMerge: op}
+	case *metapb.ThawOp:
+		cmd.Version, cmd.Op = CommandVersion, &metapb.RangeCommand_Thaw{Thaw: op}
 	case *metapb.TickOp:
 		cmd.Op = &metapb.RangeCommand_Tick{Tick: op}
 	case *metapb.PutReplicaOp:

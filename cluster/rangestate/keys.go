@@ -39,6 +39,7 @@ const (
 	subGarbage    byte = 'g'
 	subCheck      byte = 'h'
 	subLog        byte = 'l'
+	subMerged     byte = 'm'
 	subTarget     byte = 'p'
 	subTold       byte = 'q' // counters of events
 	subQueue      byte = 'r'

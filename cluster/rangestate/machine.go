@@ -39,7 +39,8 @@ const (
 // Machine is the state machine of one range. It is not safe for concurrent use. Between batches it keeps bucket rows,
 // counters, the clock and the descriptor in memory. Only Apply changes these rows, and Reset discards the copies.
 type Machine struct {
-	group cluster.GroupID // never changes
+	group cluster.GroupID             // never changes
+	stop  func(cluster.GroupID) error // see OnAbsorb; may be nil
 	memory
 }
 
@@ -263,6 +264,9 @@ func (m *Machine) applyOne(e *cluster.Entry) ([]byte, error) {
 }
 
 func (m *Machine) dispatch(e *cluster.Entry, cmd *metapb.RangeCommand) ([]byte, error) {
+	if m.desc.Frozen != nil && !passesFreeze(cmd) {
+		return m.encode(refuse(errs.Unavailable, frozenDetail))
+	}
 	switch op := cmd.Op.(type) {
 	case *metapb.RangeCommand_PutObject:
 		return m.putObject(cmd, op.PutObject)
@@ -314,6 +318,8 @@ func (m *Machine) dispatch(e *cluster.Entry, cmd *metapb.RangeCommand) ([]byte, 
 		res = &metapb.RangeResult{Ok: true}
 	case *metapb.RangeCommand_Split:
 		res, err = m.split(e, op.Split)
+	case *metapb.RangeCommand_Freeze, *metapb.RangeCommand_Merge, *metapb.RangeCommand_SettleMerge, *metapb.RangeCommand_Thaw:
+		res, err = m.dispatchMerge(e, cmd)
 	case *metapb.RangeCommand_CheckBounds:
 		res, err = m.checkBounds(cmd, op.CheckBounds)
 	case *metapb.RangeCommand_JudgeBounds:

@@ -161,7 +161,7 @@ func (m *Machine) splitResult(row *metapb.ChildRow) *metapb.RangeResult {
 
 // rangeOf returns a range in the form used in results, without replicas.
 func rangeOf(d *metapb.RangeDescriptor) *metapb.SysGroup {
-	return &metapb.SysGroup{Id: d.Group, Start: d.Start, End: d.End, Generation: d.Generation}
+	return &metapb.SysGroup{Id: d.Group, Start: d.Start, End: d.End, Generation: d.Generation, Absorbed: d.Absorbed}
 }
 
 func childRange(row *metapb.ChildRow) *metapb.SysGroup {

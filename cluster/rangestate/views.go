@@ -1,12 +1,15 @@
 package rangestate
 
 import (
+	"maps"
+	"slices"
 	"sync"
 
 	"github.com/cockroachdb/pebble/v2"
 
 	"cairn/cluster"
 	"cairn/proto/metapb"
+	"cairn/storage/errs"
 )
 
 // Views creates Views and caches the data that all of them read first: the range's descriptor and the rows of its
@@ -34,8 +37,17 @@ const configBucketsMax = 1024
 // NewViews returns an empty Views.
 func NewViews() *Views { return &Views{groups: map[cluster.GroupID]*config{}} }
 
-// View is like NewView, but uses the cached data.
+// View is like NewView, but uses the cached data, and is meant for requests: it returns Unavailable while the range is
+// frozen for a merge, because another range may already have taken over its rows and changed them.
 func (c *Views) View(r pebble.Reader, group cluster.GroupID) (*View, error) {
+	v, err := c.view(r, group)
+	if err == nil && v.config.desc.Frozen != nil {
+		return nil, errs.New(errs.Unavailable, "rangestate.view", "", frozenDetail)
+	}
+	return v, err
+}
+
+func (c *Views) view(r pebble.Reader, group cluster.GroupID) (*View, error) {
 	v := &View{r: r, group: group, names: &c.names, key: make([]byte, 0, 128)}
 	ok, err := getRow(r, appendGroup(v.key, group, subClock), &v.clock)
 	if err != nil {
@@ -73,6 +85,18 @@ func (c *Views) Drop(group cluster.GroupID) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	delete(c.groups, group)
+}
+
+// DropMerged removes the data of groups that were merged into others.
+func (c *Views) DropMerged(t *cluster.Topology) {
+	c.mu.RLock()
+	groups := slices.Collect(maps.Keys(c.groups))
+	c.mu.RUnlock()
+	for _, g := range groups {
+		if t.Merged(g) {
+			c.Drop(g)
+		}
+	}
 }
 
 func (c *config) bucket(id uint64) *metapb.BucketRow {

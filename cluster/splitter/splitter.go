@@ -38,6 +38,7 @@ import (
 
 // Host is the metadata plane of this process: *multiraft.Host.
 type Host interface {
+	MergeHost
 	Status() []multiraft.GroupStatus
 	// Configuration returns the configuration that the group's local leader has applied, and the index of its entry.
 	Configuration(id cluster.GroupID) (index uint64, members []cluster.Replica, err error)
@@ -133,6 +134,7 @@ func (s *Splitter) Name() string { return "splits" }
 // Step publishes what is new, counts some rows, and splits ranges that are too large. A range that fails does not delay
 // the others: of the ranges that failed before, one step tries only one. An error means that no range responded.
 func (s *Splitter) Step(ctx context.Context) (done int64, more bool, err error) {
+	s.finishMerges(ctx)
 	var failed []error
 	here := map[cluster.GroupID]bool{}
 	tried, retried := 0, false
@@ -313,7 +315,7 @@ func (s *Splitter) publish(ctx context.Context, g cluster.GroupID) error {
 		} // otherwise, the leader of its parent publishes it with its replicas
 		children, err := v.Children()
 		for _, c := range children {
-			if _, known := t.Groups[cluster.GroupID(c.Id)]; !known {
+			if _, known := t.Groups[cluster.GroupID(c.Id)]; !known && !t.Merged(cluster.GroupID(c.Id)) {
 				news = append(news, c)
 			}
 		}

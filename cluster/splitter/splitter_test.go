@@ -209,6 +209,12 @@ func (p *plane) Status() (out []multiraft.GroupStatus) {
 	return out
 }
 
+func (p *plane) ConfirmMerge(context.Context, cluster.GroupID, cluster.Merge) (uint64, error) {
+	return 1, nil
+}
+
+func (p *plane) DropMerged(*cluster.Topology) error { return nil }
+
 func (p *plane) splitter(change func(*Config)) *Splitter {
 	cfg := Config{Host: p, Meta: p.meta, Topology: p.topology}
 	if change != nil {

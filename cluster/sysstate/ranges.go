@@ -21,7 +21,7 @@ func (t *tx) newGroup() error {
 
 // putRanges records bounds that the ranges themselves have decided. It does no harm if they arrive late, because the
 // bounds of a lower generation never replace those of a higher one. The command contains the replicas of a new range;
-// those of a known one are not changed.
+// those of a known one are not changed. A range that one of them has absorbed is removed, and never recorded again.
 func (t *tx) putRanges(ranges []*metapb.SysGroup) error {
 	if len(ranges) == 0 || len(ranges) > rangesMax {
 		return refuse(errs.InvalidArgument, "1 to %d ranges at once", rangesMax)
@@ -40,6 +40,8 @@ func (t *tx) putRanges(ranges []*metapb.SysGroup) error {
 			return refuse(errs.InvalidArgument, "group %d is not one that was given out, or is named twice", g.GetId())
 		case g.End != nil && pos(g.Start).Compare(pos(g.End)) >= 0:
 			return refuse(errs.InvalidArgument, "range %d ends before it begins", g.Id)
+		case g.Absorbed != 0 && (g.Absorbed <= uint64(cluster.FirstRange) || g.Absorbed == g.Id || g.Absorbed >= t.store.NextGroup):
+			return refuse(errs.InvalidArgument, "range %d cannot have absorbed group %d", g.Id, g.Absorbed)
 		}
 		seen[g.Id] = true
 		cur := &metapb.SysGroup{}
@@ -47,21 +49,26 @@ func (t *tx) putRanges(ranges []*metapb.SysGroup) error {
 		if err != nil {
 			return err
 		}
-		if !ok {
+		if !ok && !t.merged(g.Id) {
 			if err := checkGroup(g, known); err != nil {
 				return err
 			}
 		}
 	}
 	for _, g := range ranges {
+		if err := t.removeMerged(g.Absorbed); err != nil {
+			return err
+		}
 		cur := &metapb.SysGroup{}
 		ok, err := get(t.b, groupKey(g.Id), cur)
 		switch {
 		case err != nil:
 			return err
+		case !ok && t.merged(g.Id):
+			continue
 		case !ok:
 			cur = g.CloneVT()
-			cur.Members = 0
+			cur.Members, cur.Absorbed = 0, 0
 		case cur.Generation >= g.Generation:
 			continue
 		default:
@@ -73,6 +80,22 @@ func (t *tx) putRanges(ranges []*metapb.SysGroup) error {
 		}
 	}
 	return nil
+}
+
+// merged reports whether a group without a row is a range that was merged into another one.
+func (t *tx) merged(id uint64) bool { return cluster.GroupSet(t.store.Merged).Has(cluster.GroupID(id)) }
+
+// removeMerged removes the row of a range that another one has absorbed; 0: none.
+func (t *tx) removeMerged(id uint64) error {
+	if id == 0 {
+		return nil
+	}
+	recorded, err := get(t.b, groupKey(id), &metapb.SysGroup{})
+	if err != nil || !recorded && t.merged(id) {
+		return err
+	}
+	t.store.Merged, t.moved = cluster.GroupSet(t.store.Merged).With(cluster.GroupID(id)), true
+	return t.b.Delete(groupKey(id), nil)
 }
 
 // keepBounds returns g, the new row of a group, with the bounds of the present row, unless g has newer ones.

@@ -79,3 +79,34 @@ func TestRangesOfSplits(t *testing.T) {
 		}
 	}
 }
+
+func TestRangesOfMerges(t *testing.T) {
+	s := newSim(t)
+	id := s.sys(func(c *metapb.SysCommand) { c.Op = &metapb.SysCommand_NewGroup{NewGroup: &metapb.NewGroupOp{}} }).Group
+	at := &metapb.PosPB{Bucket: 1, Key: []byte("m")}
+	split := []*metapb.SysGroup{
+		{Id: 2, End: at, Generation: 1},
+		{Id: id, Start: at, Generation: 1, Replicas: []*metapb.SysReplica{{Id: "g3-1", Drive: did(1), Voter: true}}},
+	}
+	s.putRanges(split...)
+	for _, absorbed := range []uint64{1, 2, id + 1} {
+		if res := s.putRanges(&metapb.SysGroup{Id: 2, Generation: 2, Absorbed: absorbed}); errs.Kind(res.Kind) != errs.InvalidArgument {
+			t.Errorf("range 2 absorbs %d: %v", absorbed, res)
+		}
+	}
+	merge := &metapb.SysGroup{Id: 2, Generation: 2, Absorbed: id}
+	version := s.putRanges(merge).Version
+	// Neither a repetition nor a late report of the split changes anything.
+	for _, res := range []*metapb.SysResult{s.putRanges(merge), s.putRanges(split...)} {
+		if !res.Ok || res.Version != version {
+			t.Error(res)
+		}
+	}
+	top, err := Topology(s.db)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if !top.Merged(cluster.GroupID(id)) || top.Merged(2) || top.Groups[2].Bounds.End != (cluster.Pos{}) {
+		t.Error(top.Groups, top.Absorbed)
+	}
+}

@@ -45,6 +45,8 @@ func emptyTopology(st *metapb.SysStore) *cluster.Topology {
 		Relink:  st.GetRelinkMs(),
 		Groups:  map[cluster.GroupID]cluster.Group{},
 		Paused:  st.GetMovesPaused(),
+
+		Absorbed: st.GetMerged(),
 	}
 }
 

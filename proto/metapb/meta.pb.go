@@ -836,7 +836,7 @@ func (x ExpireEntry_What) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use ExpireEntry_What.Descriptor instead.
 func (ExpireEntry_What) EnumDescriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{81, 0}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{86, 0}
 }
 
 // Writer is who wrote a version into the old store, as its metadata shows.
@@ -889,7 +889,7 @@ func (x ImportEntry_Writer) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use ImportEntry_Writer.Descriptor instead.
 func (ImportEntry_Writer) EnumDescriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{107, 0}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{112, 0}
 }
 
 type NotificationRule_Kind int32
@@ -941,7 +941,7 @@ func (x NotificationRule_Kind) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use NotificationRule_Kind.Descriptor instead.
 func (NotificationRule_Kind) EnumDescriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{134, 0}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{139, 0}
 }
 
 type IdentityChange_Change int32
@@ -990,7 +990,7 @@ func (x IdentityChange_Change) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use IdentityChange_Change.Descriptor instead.
 func (IdentityChange_Change) EnumDescriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{189, 0}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{194, 0}
 }
 
 // ChunkRef names one chunk of an object or part and where it lies.
@@ -3687,8 +3687,10 @@ type RangeDescriptor struct {
 	Group         uint64                 `protobuf:"varint,2,opt,name=group,proto3" json:"group,omitempty"`
 	Start         *PosPB                 `protobuf:"bytes,3,opt,name=start,proto3" json:"start,omitempty"`
 	End           *PosPB                 `protobuf:"bytes,4,opt,name=end,proto3" json:"end,omitempty"`                // absent: end of the key space
-	Generation    uint64                 `protobuf:"varint,5,opt,name=generation,proto3" json:"generation,omitempty"` // counts splits
+	Generation    uint64                 `protobuf:"varint,5,opt,name=generation,proto3" json:"generation,omitempty"` // rises with every split and every step of a merge
 	Parent        uint64                 `protobuf:"varint,6,opt,name=parent,proto3" json:"parent,omitempty"`
+	Frozen        *Frozen                `protobuf:"bytes,7,opt,name=frozen,proto3" json:"frozen,omitempty"`      // absent: the range serves requests. From format 3 on, like the next one
+	Absorbed      uint64                 `protobuf:"varint,8,opt,name=absorbed,proto3" json:"absorbed,omitempty"` // the range that was last merged into this one; 0: none
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3765,6 +3767,81 @@ func (x *RangeDescriptor) GetParent() uint64 {
 	return 0
 }
 
+func (x *RangeDescriptor) GetFrozen() *Frozen {
+	if x != nil {
+		return x.Frozen
+	}
+	return nil
+}
+
+func (x *RangeDescriptor) GetAbsorbed() uint64 {
+	if x != nil {
+		return x.Absorbed
+	}
+	return 0
+}
+
+// A frozen range changes none of its rows, so that the range before it can take them over.
+type Frozen struct {
+	state          protoimpl.MessageState `protogen:"open.v1"`
+	Into           uint64                 `protobuf:"varint,1,opt,name=into,proto3" json:"into,omitempty"`                                           // that range
+	IntoGeneration uint64                 `protobuf:"varint,2,opt,name=into_generation,json=intoGeneration,proto3" json:"into_generation,omitempty"` // the merge is possible only while it is at this generation
+	Clock          *GroupClock            `protobuf:"bytes,3,opt,name=clock,proto3" json:"clock,omitempty"`                                          // at the time of the freeze
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
+}
+
+func (x *Frozen) Reset() {
+	*x = Frozen{}
+	mi := &file_proto_metapb_meta_proto_msgTypes[32]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Frozen) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Frozen) ProtoMessage() {}
+
+func (x *Frozen) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_metapb_meta_proto_msgTypes[32]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Frozen.ProtoReflect.Descriptor instead.
+func (*Frozen) Descriptor() ([]byte, []int) {
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{32}
+}
+
+func (x *Frozen) GetInto() uint64 {
+	if x != nil {
+		return x.Into
+	}
+	return 0
+}
+
+func (x *Frozen) GetIntoGeneration() uint64 {
+	if x != nil {
+		return x.IntoGeneration
+	}
+	return 0
+}
+
+func (x *Frozen) GetClock() *GroupClock {
+	if x != nil {
+		return x.Clock
+	}
+	return nil
+}
+
 type PosPB struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Bucket        uint64                 `protobuf:"varint,1,opt,name=bucket,proto3" json:"bucket,omitempty"`
@@ -3775,7 +3852,7 @@ type PosPB struct {
 
 func (x *PosPB) Reset() {
 	*x = PosPB{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[32]
+	mi := &file_proto_metapb_meta_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3787,7 +3864,7 @@ func (x *PosPB) String() string {
 func (*PosPB) ProtoMessage() {}
 
 func (x *PosPB) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[32]
+	mi := &file_proto_metapb_meta_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3800,7 +3877,7 @@ func (x *PosPB) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PosPB.ProtoReflect.Descriptor instead.
 func (*PosPB) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{32}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *PosPB) GetBucket() uint64 {
@@ -3830,7 +3907,7 @@ type GroupClock struct {
 
 func (x *GroupClock) Reset() {
 	*x = GroupClock{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[33]
+	mi := &file_proto_metapb_meta_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3842,7 +3919,7 @@ func (x *GroupClock) String() string {
 func (*GroupClock) ProtoMessage() {}
 
 func (x *GroupClock) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[33]
+	mi := &file_proto_metapb_meta_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3855,7 +3932,7 @@ func (x *GroupClock) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupClock.ProtoReflect.Descriptor instead.
 func (*GroupClock) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{33}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *GroupClock) GetSeq() uint64 {
@@ -3907,7 +3984,7 @@ type CounterRow struct {
 
 func (x *CounterRow) Reset() {
 	*x = CounterRow{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[34]
+	mi := &file_proto_metapb_meta_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3919,7 +3996,7 @@ func (x *CounterRow) String() string {
 func (*CounterRow) ProtoMessage() {}
 
 func (x *CounterRow) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[34]
+	mi := &file_proto_metapb_meta_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3932,7 +4009,7 @@ func (x *CounterRow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CounterRow.ProtoReflect.Descriptor instead.
 func (*CounterRow) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{34}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *CounterRow) GetObjects() int64 {
@@ -4044,7 +4121,7 @@ type EventRow struct {
 
 func (x *EventRow) Reset() {
 	*x = EventRow{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[35]
+	mi := &file_proto_metapb_meta_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4056,7 +4133,7 @@ func (x *EventRow) String() string {
 func (*EventRow) ProtoMessage() {}
 
 func (x *EventRow) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[35]
+	mi := &file_proto_metapb_meta_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4069,7 +4146,7 @@ func (x *EventRow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EventRow.ProtoReflect.Descriptor instead.
 func (*EventRow) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{35}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *EventRow) GetFormat() uint32 {
@@ -4247,7 +4324,7 @@ type ReplicationEvent struct {
 
 func (x *ReplicationEvent) Reset() {
 	*x = ReplicationEvent{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[36]
+	mi := &file_proto_metapb_meta_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4259,7 +4336,7 @@ func (x *ReplicationEvent) String() string {
 func (*ReplicationEvent) ProtoMessage() {}
 
 func (x *ReplicationEvent) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[36]
+	mi := &file_proto_metapb_meta_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4272,7 +4349,7 @@ func (x *ReplicationEvent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplicationEvent.ProtoReflect.Descriptor instead.
 func (*ReplicationEvent) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{36}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *ReplicationEvent) GetRule() string {
@@ -4343,7 +4420,7 @@ type QueueRow struct {
 
 func (x *QueueRow) Reset() {
 	*x = QueueRow{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[37]
+	mi := &file_proto_metapb_meta_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4355,7 +4432,7 @@ func (x *QueueRow) String() string {
 func (*QueueRow) ProtoMessage() {}
 
 func (x *QueueRow) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[37]
+	mi := &file_proto_metapb_meta_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4368,7 +4445,7 @@ func (x *QueueRow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueueRow.ProtoReflect.Descriptor instead.
 func (*QueueRow) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{37}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *QueueRow) GetFormat() uint32 {
@@ -4507,7 +4584,7 @@ type ReplicationWalk struct {
 
 func (x *ReplicationWalk) Reset() {
 	*x = ReplicationWalk{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[38]
+	mi := &file_proto_metapb_meta_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4519,7 +4596,7 @@ func (x *ReplicationWalk) String() string {
 func (*ReplicationWalk) ProtoMessage() {}
 
 func (x *ReplicationWalk) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[38]
+	mi := &file_proto_metapb_meta_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4532,7 +4609,7 @@ func (x *ReplicationWalk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplicationWalk.ProtoReflect.Descriptor instead.
 func (*ReplicationWalk) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{38}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *ReplicationWalk) GetFrom() uint64 {
@@ -4608,7 +4685,7 @@ type QueueEntry struct {
 
 func (x *QueueEntry) Reset() {
 	*x = QueueEntry{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[39]
+	mi := &file_proto_metapb_meta_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4620,7 +4697,7 @@ func (x *QueueEntry) String() string {
 func (*QueueEntry) ProtoMessage() {}
 
 func (x *QueueEntry) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[39]
+	mi := &file_proto_metapb_meta_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4633,7 +4710,7 @@ func (x *QueueEntry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueueEntry.ProtoReflect.Descriptor instead.
 func (*QueueEntry) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{39}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *QueueEntry) GetKey() []byte {
@@ -4703,7 +4780,7 @@ type VersionPos struct {
 
 func (x *VersionPos) Reset() {
 	*x = VersionPos{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[40]
+	mi := &file_proto_metapb_meta_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4715,7 +4792,7 @@ func (x *VersionPos) String() string {
 func (*VersionPos) ProtoMessage() {}
 
 func (x *VersionPos) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[40]
+	mi := &file_proto_metapb_meta_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4728,7 +4805,7 @@ func (x *VersionPos) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VersionPos.ProtoReflect.Descriptor instead.
 func (*VersionPos) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{40}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *VersionPos) GetKey() []byte {
@@ -4758,7 +4835,7 @@ type VersionsQuery struct {
 
 func (x *VersionsQuery) Reset() {
 	*x = VersionsQuery{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[41]
+	mi := &file_proto_metapb_meta_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4770,7 +4847,7 @@ func (x *VersionsQuery) String() string {
 func (*VersionsQuery) ProtoMessage() {}
 
 func (x *VersionsQuery) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[41]
+	mi := &file_proto_metapb_meta_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4783,7 +4860,7 @@ func (x *VersionsQuery) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VersionsQuery.ProtoReflect.Descriptor instead.
 func (*VersionsQuery) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{41}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *VersionsQuery) GetBucket() uint64 {
@@ -4825,7 +4902,7 @@ type VersionsPage struct {
 
 func (x *VersionsPage) Reset() {
 	*x = VersionsPage{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[42]
+	mi := &file_proto_metapb_meta_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4837,7 +4914,7 @@ func (x *VersionsPage) String() string {
 func (*VersionsPage) ProtoMessage() {}
 
 func (x *VersionsPage) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[42]
+	mi := &file_proto_metapb_meta_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4850,7 +4927,7 @@ func (x *VersionsPage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VersionsPage.ProtoReflect.Descriptor instead.
 func (*VersionsPage) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{42}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *VersionsPage) GetRows() []*KeyedRow {
@@ -4884,7 +4961,7 @@ type KeyedRow struct {
 
 func (x *KeyedRow) Reset() {
 	*x = KeyedRow{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[43]
+	mi := &file_proto_metapb_meta_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4896,7 +4973,7 @@ func (x *KeyedRow) String() string {
 func (*KeyedRow) ProtoMessage() {}
 
 func (x *KeyedRow) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[43]
+	mi := &file_proto_metapb_meta_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4909,7 +4986,7 @@ func (x *KeyedRow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KeyedRow.ProtoReflect.Descriptor instead.
 func (*KeyedRow) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{43}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *KeyedRow) GetKey() []byte {
@@ -4940,7 +5017,7 @@ type QueuesQuery struct {
 
 func (x *QueuesQuery) Reset() {
 	*x = QueuesQuery{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[44]
+	mi := &file_proto_metapb_meta_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4952,7 +5029,7 @@ func (x *QueuesQuery) String() string {
 func (*QueuesQuery) ProtoMessage() {}
 
 func (x *QueuesQuery) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[44]
+	mi := &file_proto_metapb_meta_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4965,7 +5042,7 @@ func (x *QueuesQuery) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueuesQuery.ProtoReflect.Descriptor instead.
 func (*QueuesQuery) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{44}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *QueuesQuery) GetBucket() uint64 {
@@ -5013,7 +5090,7 @@ type QueuesPage struct {
 
 func (x *QueuesPage) Reset() {
 	*x = QueuesPage{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[45]
+	mi := &file_proto_metapb_meta_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5025,7 +5102,7 @@ func (x *QueuesPage) String() string {
 func (*QueuesPage) ProtoMessage() {}
 
 func (x *QueuesPage) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[45]
+	mi := &file_proto_metapb_meta_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5038,7 +5115,7 @@ func (x *QueuesPage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueuesPage.ProtoReflect.Descriptor instead.
 func (*QueuesPage) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{45}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *QueuesPage) GetQueues() []*QueueState {
@@ -5069,7 +5146,7 @@ type QueueState struct {
 
 func (x *QueueState) Reset() {
 	*x = QueueState{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[46]
+	mi := &file_proto_metapb_meta_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5081,7 +5158,7 @@ func (x *QueueState) String() string {
 func (*QueueState) ProtoMessage() {}
 
 func (x *QueueState) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[46]
+	mi := &file_proto_metapb_meta_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5094,7 +5171,7 @@ func (x *QueueState) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueueState.ProtoReflect.Descriptor instead.
 func (*QueueState) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{46}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *QueueState) GetBucket() uint64 {
@@ -5153,7 +5230,7 @@ type EntriesQuery struct {
 
 func (x *EntriesQuery) Reset() {
 	*x = EntriesQuery{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[47]
+	mi := &file_proto_metapb_meta_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5165,7 +5242,7 @@ func (x *EntriesQuery) String() string {
 func (*EntriesQuery) ProtoMessage() {}
 
 func (x *EntriesQuery) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[47]
+	mi := &file_proto_metapb_meta_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5178,7 +5255,7 @@ func (x *EntriesQuery) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EntriesQuery.ProtoReflect.Descriptor instead.
 func (*EntriesQuery) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{47}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *EntriesQuery) GetBucket() uint64 {
@@ -5227,7 +5304,7 @@ type EntriesPage struct {
 
 func (x *EntriesPage) Reset() {
 	*x = EntriesPage{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[48]
+	mi := &file_proto_metapb_meta_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5239,7 +5316,7 @@ func (x *EntriesPage) String() string {
 func (*EntriesPage) ProtoMessage() {}
 
 func (x *EntriesPage) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[48]
+	mi := &file_proto_metapb_meta_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5252,7 +5329,7 @@ func (x *EntriesPage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EntriesPage.ProtoReflect.Descriptor instead.
 func (*EntriesPage) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{48}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *EntriesPage) GetQueue() *QueueRow {
@@ -5289,7 +5366,7 @@ type Requester struct {
 
 func (x *Requester) Reset() {
 	*x = Requester{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[49]
+	mi := &file_proto_metapb_meta_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5301,7 +5378,7 @@ func (x *Requester) String() string {
 func (*Requester) ProtoMessage() {}
 
 func (x *Requester) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[49]
+	mi := &file_proto_metapb_meta_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5314,7 +5391,7 @@ func (x *Requester) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Requester.ProtoReflect.Descriptor instead.
 func (*Requester) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{49}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *Requester) GetPrincipal() string {
@@ -5361,7 +5438,7 @@ type EventTargetRow struct {
 
 func (x *EventTargetRow) Reset() {
 	*x = EventTargetRow{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[50]
+	mi := &file_proto_metapb_meta_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5373,7 +5450,7 @@ func (x *EventTargetRow) String() string {
 func (*EventTargetRow) ProtoMessage() {}
 
 func (x *EventTargetRow) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[50]
+	mi := &file_proto_metapb_meta_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5386,7 +5463,7 @@ func (x *EventTargetRow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EventTargetRow.ProtoReflect.Descriptor instead.
 func (*EventTargetRow) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{50}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *EventTargetRow) GetFormat() uint32 {
@@ -5452,7 +5529,7 @@ type EventCounterRow struct {
 
 func (x *EventCounterRow) Reset() {
 	*x = EventCounterRow{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[51]
+	mi := &file_proto_metapb_meta_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5464,7 +5541,7 @@ func (x *EventCounterRow) String() string {
 func (*EventCounterRow) ProtoMessage() {}
 
 func (x *EventCounterRow) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[51]
+	mi := &file_proto_metapb_meta_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5477,7 +5554,7 @@ func (x *EventCounterRow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EventCounterRow.ProtoReflect.Descriptor instead.
 func (*EventCounterRow) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{51}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *EventCounterRow) GetQueued() int64 {
@@ -5534,7 +5611,7 @@ type EventLogRow struct {
 
 func (x *EventLogRow) Reset() {
 	*x = EventLogRow{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[52]
+	mi := &file_proto_metapb_meta_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5546,7 +5623,7 @@ func (x *EventLogRow) String() string {
 func (*EventLogRow) ProtoMessage() {}
 
 func (x *EventLogRow) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[52]
+	mi := &file_proto_metapb_meta_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5559,7 +5636,7 @@ func (x *EventLogRow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EventLogRow.ProtoReflect.Descriptor instead.
 func (*EventLogRow) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{52}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *EventLogRow) GetFormat() uint32 {
@@ -5631,7 +5708,7 @@ type DeadEventRow struct {
 
 func (x *DeadEventRow) Reset() {
 	*x = DeadEventRow{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[53]
+	mi := &file_proto_metapb_meta_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5643,7 +5720,7 @@ func (x *DeadEventRow) String() string {
 func (*DeadEventRow) ProtoMessage() {}
 
 func (x *DeadEventRow) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[53]
+	mi := &file_proto_metapb_meta_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5656,7 +5733,7 @@ func (x *DeadEventRow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeadEventRow.ProtoReflect.Descriptor instead.
 func (*DeadEventRow) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{53}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *DeadEventRow) GetFormat() uint32 {
@@ -5700,7 +5777,7 @@ type EventTimerRow struct {
 
 func (x *EventTimerRow) Reset() {
 	*x = EventTimerRow{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[54]
+	mi := &file_proto_metapb_meta_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5712,7 +5789,7 @@ func (x *EventTimerRow) String() string {
 func (*EventTimerRow) ProtoMessage() {}
 
 func (x *EventTimerRow) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[54]
+	mi := &file_proto_metapb_meta_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5725,7 +5802,7 @@ func (x *EventTimerRow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EventTimerRow.ProtoReflect.Descriptor instead.
 func (*EventTimerRow) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{54}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *EventTimerRow) GetFormat() uint32 {
@@ -5769,7 +5846,7 @@ type Conditions struct {
 
 func (x *Conditions) Reset() {
 	*x = Conditions{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[55]
+	mi := &file_proto_metapb_meta_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5781,7 +5858,7 @@ func (x *Conditions) String() string {
 func (*Conditions) ProtoMessage() {}
 
 func (x *Conditions) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[55]
+	mi := &file_proto_metapb_meta_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5794,7 +5871,7 @@ func (x *Conditions) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Conditions.ProtoReflect.Descriptor instead.
 func (*Conditions) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{55}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *Conditions) GetIfMatch() []string {
@@ -5878,6 +5955,10 @@ type RangeCommand struct {
 	//	*RangeCommand_Resync
 	//	*RangeCommand_Import
 	//	*RangeCommand_AmendImport
+	//	*RangeCommand_Freeze
+	//	*RangeCommand_Merge
+	//	*RangeCommand_SettleMerge
+	//	*RangeCommand_Thaw
 	Op            isRangeCommand_Op `protobuf_oneof:"op"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -5885,7 +5966,7 @@ type RangeCommand struct {
 
 func (x *RangeCommand) Reset() {
 	*x = RangeCommand{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[56]
+	mi := &file_proto_metapb_meta_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5897,7 +5978,7 @@ func (x *RangeCommand) String() string {
 func (*RangeCommand) ProtoMessage() {}
 
 func (x *RangeCommand) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[56]
+	mi := &file_proto_metapb_meta_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5910,7 +5991,7 @@ func (x *RangeCommand) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RangeCommand.ProtoReflect.Descriptor instead.
 func (*RangeCommand) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{56}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *RangeCommand) GetVersion() uint32 {
@@ -6275,6 +6356,42 @@ func (x *RangeCommand) GetAmendImport() *AmendImportOp {
 	return nil
 }
 
+func (x *RangeCommand) GetFreeze() *FreezeOp {
+	if x != nil {
+		if x, ok := x.Op.(*RangeCommand_Freeze); ok {
+			return x.Freeze
+		}
+	}
+	return nil
+}
+
+func (x *RangeCommand) GetMerge() *MergeOp {
+	if x != nil {
+		if x, ok := x.Op.(*RangeCommand_Merge); ok {
+			return x.Merge
+		}
+	}
+	return nil
+}
+
+func (x *RangeCommand) GetSettleMerge() *SettleMergeOp {
+	if x != nil {
+		if x, ok := x.Op.(*RangeCommand_SettleMerge); ok {
+			return x.SettleMerge
+		}
+	}
+	return nil
+}
+
+func (x *RangeCommand) GetThaw() *ThawOp {
+	if x != nil {
+		if x, ok := x.Op.(*RangeCommand_Thaw); ok {
+			return x.Thaw
+		}
+	}
+	return nil
+}
+
 type isRangeCommand_Op interface {
 	isRangeCommand_Op()
 }
@@ -6415,6 +6532,22 @@ type RangeCommand_AmendImport struct {
 	AmendImport *AmendImportOp `protobuf:"bytes,75,opt,name=amend_import,json=amendImport,proto3,oneof"`
 }
 
+type RangeCommand_Freeze struct {
+	Freeze *FreezeOp `protobuf:"bytes,80,opt,name=freeze,proto3,oneof"`
+}
+
+type RangeCommand_Merge struct {
+	Merge *MergeOp `protobuf:"bytes,81,opt,name=merge,proto3,oneof"`
+}
+
+type RangeCommand_SettleMerge struct {
+	SettleMerge *SettleMergeOp `protobuf:"bytes,82,opt,name=settle_merge,json=settleMerge,proto3,oneof"`
+}
+
+type RangeCommand_Thaw struct {
+	Thaw *ThawOp `protobuf:"bytes,83,opt,name=thaw,proto3,oneof"`
+}
+
 func (*RangeCommand_PutBucket) isRangeCommand_Op() {}
 
 func (*RangeCommand_FenceBucket) isRangeCommand_Op() {}
@@ -6483,6 +6616,14 @@ func (*RangeCommand_Import) isRangeCommand_Op() {}
 
 func (*RangeCommand_AmendImport) isRangeCommand_Op() {}
 
+func (*RangeCommand_Freeze) isRangeCommand_Op() {}
+
+func (*RangeCommand_Merge) isRangeCommand_Op() {}
+
+func (*RangeCommand_SettleMerge) isRangeCommand_Op() {}
+
+func (*RangeCommand_Thaw) isRangeCommand_Op() {}
+
 // Commands on a bucket's row go to every range that can hold its keys, in order: from is the key at which the
 // proposer wants to go on, WrongRange if it lies elsewhere; result.ranges then says how far this range reaches.
 // Each names the generation that the bucket has in the system group by the decision that the command carries out, so that a late
@@ -6497,7 +6638,7 @@ type PutBucketOp struct {
 
 func (x *PutBucketOp) Reset() {
 	*x = PutBucketOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[57]
+	mi := &file_proto_metapb_meta_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6509,7 +6650,7 @@ func (x *PutBucketOp) String() string {
 func (*PutBucketOp) ProtoMessage() {}
 
 func (x *PutBucketOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[57]
+	mi := &file_proto_metapb_meta_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6522,7 +6663,7 @@ func (x *PutBucketOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutBucketOp.ProtoReflect.Descriptor instead.
 func (*PutBucketOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{57}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *PutBucketOp) GetRow() *BucketRow {
@@ -6551,7 +6692,7 @@ type FenceBucketOp struct {
 
 func (x *FenceBucketOp) Reset() {
 	*x = FenceBucketOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[58]
+	mi := &file_proto_metapb_meta_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6563,7 +6704,7 @@ func (x *FenceBucketOp) String() string {
 func (*FenceBucketOp) ProtoMessage() {}
 
 func (x *FenceBucketOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[58]
+	mi := &file_proto_metapb_meta_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6576,7 +6717,7 @@ func (x *FenceBucketOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FenceBucketOp.ProtoReflect.Descriptor instead.
 func (*FenceBucketOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{58}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *FenceBucketOp) GetBucket() uint64 {
@@ -6618,7 +6759,7 @@ type DropBucketOp struct {
 
 func (x *DropBucketOp) Reset() {
 	*x = DropBucketOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[59]
+	mi := &file_proto_metapb_meta_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6630,7 +6771,7 @@ func (x *DropBucketOp) String() string {
 func (*DropBucketOp) ProtoMessage() {}
 
 func (x *DropBucketOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[59]
+	mi := &file_proto_metapb_meta_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6643,7 +6784,7 @@ func (x *DropBucketOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DropBucketOp.ProtoReflect.Descriptor instead.
 func (*DropBucketOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{59}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *DropBucketOp) GetBucket() uint64 {
@@ -6682,7 +6823,7 @@ type SplitOp struct {
 
 func (x *SplitOp) Reset() {
 	*x = SplitOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[60]
+	mi := &file_proto_metapb_meta_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6694,7 +6835,7 @@ func (x *SplitOp) String() string {
 func (*SplitOp) ProtoMessage() {}
 
 func (x *SplitOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[60]
+	mi := &file_proto_metapb_meta_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6707,7 +6848,7 @@ func (x *SplitOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SplitOp.ProtoReflect.Descriptor instead.
 func (*SplitOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{60}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *SplitOp) GetChild() uint64 {
@@ -6745,6 +6886,255 @@ func (x *SplitOp) GetReplicas() []*ChildReplica {
 	return nil
 }
 
+// The commands of a merge. The left range takes over the right one, which begins at its end.
+type FreezeOp struct {
+	state          protoimpl.MessageState `protogen:"open.v1"`
+	Generation     uint64                 `protobuf:"varint,1,opt,name=generation,proto3" json:"generation,omitempty"` // of its descriptor
+	Into           uint64                 `protobuf:"varint,2,opt,name=into,proto3" json:"into,omitempty"`
+	IntoGeneration uint64                 `protobuf:"varint,3,opt,name=into_generation,json=intoGeneration,proto3" json:"into_generation,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
+}
+
+func (x *FreezeOp) Reset() {
+	*x = FreezeOp{}
+	mi := &file_proto_metapb_meta_proto_msgTypes[62]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *FreezeOp) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*FreezeOp) ProtoMessage() {}
+
+func (x *FreezeOp) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_metapb_meta_proto_msgTypes[62]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use FreezeOp.ProtoReflect.Descriptor instead.
+func (*FreezeOp) Descriptor() ([]byte, []int) {
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{62}
+}
+
+func (x *FreezeOp) GetGeneration() uint64 {
+	if x != nil {
+		return x.Generation
+	}
+	return 0
+}
+
+func (x *FreezeOp) GetInto() uint64 {
+	if x != nil {
+		return x.Into
+	}
+	return 0
+}
+
+func (x *FreezeOp) GetIntoGeneration() uint64 {
+	if x != nil {
+		return x.IntoGeneration
+	}
+	return 0
+}
+
+type MergeOp struct {
+	state           protoimpl.MessageState `protogen:"open.v1"`
+	Generation      uint64                 `protobuf:"varint,1,opt,name=generation,proto3" json:"generation,omitempty"`                      // of its descriptor
+	ConfigIndex     uint64                 `protobuf:"varint,2,opt,name=config_index,json=configIndex,proto3" json:"config_index,omitempty"` // of the entry that set the configuration whose drives all have the frozen range
+	Right           uint64                 `protobuf:"varint,3,opt,name=right,proto3" json:"right,omitempty"`
+	RightGeneration uint64                 `protobuf:"varint,4,opt,name=right_generation,json=rightGeneration,proto3" json:"right_generation,omitempty"` // of the frozen descriptor
+	Bucket          *BucketRow             `protobuf:"bytes,5,opt,name=bucket,proto3" json:"bucket,omitempty"`                                           // the right range's row of the bucket that both share; absent: there is none
+	Queues          []*QueueState          `protobuf:"bytes,6,rep,name=queues,proto3" json:"queues,omitempty"`                                           // its replication queues of that bucket
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
+}
+
+func (x *MergeOp) Reset() {
+	*x = MergeOp{}
+	mi := &file_proto_metapb_meta_proto_msgTypes[63]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *MergeOp) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*MergeOp) ProtoMessage() {}
+
+func (x *MergeOp) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_metapb_meta_proto_msgTypes[63]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use MergeOp.ProtoReflect.Descriptor instead.
+func (*MergeOp) Descriptor() ([]byte, []int) {
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{63}
+}
+
+func (x *MergeOp) GetGeneration() uint64 {
+	if x != nil {
+		return x.Generation
+	}
+	return 0
+}
+
+func (x *MergeOp) GetConfigIndex() uint64 {
+	if x != nil {
+		return x.ConfigIndex
+	}
+	return 0
+}
+
+func (x *MergeOp) GetRight() uint64 {
+	if x != nil {
+		return x.Right
+	}
+	return 0
+}
+
+func (x *MergeOp) GetRightGeneration() uint64 {
+	if x != nil {
+		return x.RightGeneration
+	}
+	return 0
+}
+
+func (x *MergeOp) GetBucket() *BucketRow {
+	if x != nil {
+		return x.Bucket
+	}
+	return nil
+}
+
+func (x *MergeOp) GetQueues() []*QueueState {
+	if x != nil {
+		return x.Queues
+	}
+	return nil
+}
+
+type SettleMergeOp struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Generation    uint64                 `protobuf:"varint,1,opt,name=generation,proto3" json:"generation,omitempty"` // Frozen.into_generation
+	Right         uint64                 `protobuf:"varint,2,opt,name=right,proto3" json:"right,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SettleMergeOp) Reset() {
+	*x = SettleMergeOp{}
+	mi := &file_proto_metapb_meta_proto_msgTypes[64]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SettleMergeOp) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SettleMergeOp) ProtoMessage() {}
+
+func (x *SettleMergeOp) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_metapb_meta_proto_msgTypes[64]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SettleMergeOp.ProtoReflect.Descriptor instead.
+func (*SettleMergeOp) Descriptor() ([]byte, []int) {
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{64}
+}
+
+func (x *SettleMergeOp) GetGeneration() uint64 {
+	if x != nil {
+		return x.Generation
+	}
+	return 0
+}
+
+func (x *SettleMergeOp) GetRight() uint64 {
+	if x != nil {
+		return x.Right
+	}
+	return 0
+}
+
+type ThawOp struct {
+	state          protoimpl.MessageState `protogen:"open.v1"`
+	Into           uint64                 `protobuf:"varint,1,opt,name=into,proto3" json:"into,omitempty"`
+	IntoGeneration uint64                 `protobuf:"varint,2,opt,name=into_generation,json=intoGeneration,proto3" json:"into_generation,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
+}
+
+func (x *ThawOp) Reset() {
+	*x = ThawOp{}
+	mi := &file_proto_metapb_meta_proto_msgTypes[65]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ThawOp) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ThawOp) ProtoMessage() {}
+
+func (x *ThawOp) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_metapb_meta_proto_msgTypes[65]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ThawOp.ProtoReflect.Descriptor instead.
+func (*ThawOp) Descriptor() ([]byte, []int) {
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{65}
+}
+
+func (x *ThawOp) GetInto() uint64 {
+	if x != nil {
+		return x.Into
+	}
+	return 0
+}
+
+func (x *ThawOp) GetIntoGeneration() uint64 {
+	if x != nil {
+		return x.IntoGeneration
+	}
+	return 0
+}
+
 // ChildReplica is a replica of a child and the parent's replica that gives birth to it, and no other ever.
 type ChildReplica struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -6758,7 +7148,7 @@ type ChildReplica struct {
 
 func (x *ChildReplica) Reset() {
 	*x = ChildReplica{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[61]
+	mi := &file_proto_metapb_meta_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6770,7 +7160,7 @@ func (x *ChildReplica) String() string {
 func (*ChildReplica) ProtoMessage() {}
 
 func (x *ChildReplica) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[61]
+	mi := &file_proto_metapb_meta_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6783,7 +7173,7 @@ func (x *ChildReplica) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChildReplica.ProtoReflect.Descriptor instead.
 func (*ChildReplica) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{61}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *ChildReplica) GetParent() string {
@@ -6828,7 +7218,7 @@ type ChildRow struct {
 
 func (x *ChildRow) Reset() {
 	*x = ChildRow{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[62]
+	mi := &file_proto_metapb_meta_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6840,7 +7230,7 @@ func (x *ChildRow) String() string {
 func (*ChildRow) ProtoMessage() {}
 
 func (x *ChildRow) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[62]
+	mi := &file_proto_metapb_meta_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6853,7 +7243,7 @@ func (x *ChildRow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChildRow.ProtoReflect.Descriptor instead.
 func (*ChildRow) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{62}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *ChildRow) GetFormat() uint32 {
@@ -6901,7 +7291,7 @@ type CheckBoundsOp struct {
 
 func (x *CheckBoundsOp) Reset() {
 	*x = CheckBoundsOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[63]
+	mi := &file_proto_metapb_meta_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6913,7 +7303,7 @@ func (x *CheckBoundsOp) String() string {
 func (*CheckBoundsOp) ProtoMessage() {}
 
 func (x *CheckBoundsOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[63]
+	mi := &file_proto_metapb_meta_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6926,7 +7316,7 @@ func (x *CheckBoundsOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckBoundsOp.ProtoReflect.Descriptor instead.
 func (*CheckBoundsOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{63}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *CheckBoundsOp) GetVoters() []string {
@@ -6949,7 +7339,7 @@ type JudgeBoundsOp struct {
 
 func (x *JudgeBoundsOp) Reset() {
 	*x = JudgeBoundsOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[64]
+	mi := &file_proto_metapb_meta_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6961,7 +7351,7 @@ func (x *JudgeBoundsOp) String() string {
 func (*JudgeBoundsOp) ProtoMessage() {}
 
 func (x *JudgeBoundsOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[64]
+	mi := &file_proto_metapb_meta_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6974,7 +7364,7 @@ func (x *JudgeBoundsOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JudgeBoundsOp.ProtoReflect.Descriptor instead.
 func (*JudgeBoundsOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{64}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *JudgeBoundsOp) GetCheck() []byte {
@@ -7011,7 +7401,7 @@ type CheckRow struct {
 
 func (x *CheckRow) Reset() {
 	*x = CheckRow{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[65]
+	mi := &file_proto_metapb_meta_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7023,7 +7413,7 @@ func (x *CheckRow) String() string {
 func (*CheckRow) ProtoMessage() {}
 
 func (x *CheckRow) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[65]
+	mi := &file_proto_metapb_meta_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7036,7 +7426,7 @@ func (x *CheckRow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckRow.ProtoReflect.Descriptor instead.
 func (*CheckRow) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{65}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *CheckRow) GetFormat() uint32 {
@@ -7087,7 +7477,7 @@ type PutObjectOp struct {
 
 func (x *PutObjectOp) Reset() {
 	*x = PutObjectOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[66]
+	mi := &file_proto_metapb_meta_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7099,7 +7489,7 @@ func (x *PutObjectOp) String() string {
 func (*PutObjectOp) ProtoMessage() {}
 
 func (x *PutObjectOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[66]
+	mi := &file_proto_metapb_meta_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7112,7 +7502,7 @@ func (x *PutObjectOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutObjectOp.ProtoReflect.Descriptor instead.
 func (*PutObjectOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{66}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *PutObjectOp) GetBucket() uint64 {
@@ -7161,7 +7551,7 @@ type DeleteObjectsOp struct {
 
 func (x *DeleteObjectsOp) Reset() {
 	*x = DeleteObjectsOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[67]
+	mi := &file_proto_metapb_meta_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7173,7 +7563,7 @@ func (x *DeleteObjectsOp) String() string {
 func (*DeleteObjectsOp) ProtoMessage() {}
 
 func (x *DeleteObjectsOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[67]
+	mi := &file_proto_metapb_meta_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7186,7 +7576,7 @@ func (x *DeleteObjectsOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteObjectsOp.ProtoReflect.Descriptor instead.
 func (*DeleteObjectsOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{67}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *DeleteObjectsOp) GetBucket() uint64 {
@@ -7226,7 +7616,7 @@ type DeleteEntry struct {
 
 func (x *DeleteEntry) Reset() {
 	*x = DeleteEntry{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[68]
+	mi := &file_proto_metapb_meta_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7238,7 +7628,7 @@ func (x *DeleteEntry) String() string {
 func (*DeleteEntry) ProtoMessage() {}
 
 func (x *DeleteEntry) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[68]
+	mi := &file_proto_metapb_meta_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7251,7 +7641,7 @@ func (x *DeleteEntry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteEntry.ProtoReflect.Descriptor instead.
 func (*DeleteEntry) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{68}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *DeleteEntry) GetKey() []byte {
@@ -7321,7 +7711,7 @@ type CreateUploadOp struct {
 
 func (x *CreateUploadOp) Reset() {
 	*x = CreateUploadOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[69]
+	mi := &file_proto_metapb_meta_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7333,7 +7723,7 @@ func (x *CreateUploadOp) String() string {
 func (*CreateUploadOp) ProtoMessage() {}
 
 func (x *CreateUploadOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[69]
+	mi := &file_proto_metapb_meta_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7346,7 +7736,7 @@ func (x *CreateUploadOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateUploadOp.ProtoReflect.Descriptor instead.
 func (*CreateUploadOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{69}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *CreateUploadOp) GetBucket() uint64 {
@@ -7383,7 +7773,7 @@ type PutPartOp struct {
 
 func (x *PutPartOp) Reset() {
 	*x = PutPartOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[70]
+	mi := &file_proto_metapb_meta_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7395,7 +7785,7 @@ func (x *PutPartOp) String() string {
 func (*PutPartOp) ProtoMessage() {}
 
 func (x *PutPartOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[70]
+	mi := &file_proto_metapb_meta_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7408,7 +7798,7 @@ func (x *PutPartOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutPartOp.ProtoReflect.Descriptor instead.
 func (*PutPartOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{70}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *PutPartOp) GetBucket() uint64 {
@@ -7467,7 +7857,7 @@ type CompleteUploadOp struct {
 
 func (x *CompleteUploadOp) Reset() {
 	*x = CompleteUploadOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[71]
+	mi := &file_proto_metapb_meta_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7479,7 +7869,7 @@ func (x *CompleteUploadOp) String() string {
 func (*CompleteUploadOp) ProtoMessage() {}
 
 func (x *CompleteUploadOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[71]
+	mi := &file_proto_metapb_meta_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7492,7 +7882,7 @@ func (x *CompleteUploadOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CompleteUploadOp.ProtoReflect.Descriptor instead.
 func (*CompleteUploadOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{71}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *CompleteUploadOp) GetBucket() uint64 {
@@ -7599,7 +7989,7 @@ type AbortUploadOp struct {
 
 func (x *AbortUploadOp) Reset() {
 	*x = AbortUploadOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[72]
+	mi := &file_proto_metapb_meta_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7611,7 +8001,7 @@ func (x *AbortUploadOp) String() string {
 func (*AbortUploadOp) ProtoMessage() {}
 
 func (x *AbortUploadOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[72]
+	mi := &file_proto_metapb_meta_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7624,7 +8014,7 @@ func (x *AbortUploadOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AbortUploadOp.ProtoReflect.Descriptor instead.
 func (*AbortUploadOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{72}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *AbortUploadOp) GetBucket() uint64 {
@@ -7688,7 +8078,7 @@ type UpdateVersionOp struct {
 
 func (x *UpdateVersionOp) Reset() {
 	*x = UpdateVersionOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[73]
+	mi := &file_proto_metapb_meta_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7700,7 +8090,7 @@ func (x *UpdateVersionOp) String() string {
 func (*UpdateVersionOp) ProtoMessage() {}
 
 func (x *UpdateVersionOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[73]
+	mi := &file_proto_metapb_meta_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7713,7 +8103,7 @@ func (x *UpdateVersionOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateVersionOp.ProtoReflect.Descriptor instead.
 func (*UpdateVersionOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{73}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *UpdateVersionOp) GetBucket() uint64 {
@@ -7860,7 +8250,7 @@ type SetACL struct {
 
 func (x *SetACL) Reset() {
 	*x = SetACL{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[74]
+	mi := &file_proto_metapb_meta_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7872,7 +8262,7 @@ func (x *SetACL) String() string {
 func (*SetACL) ProtoMessage() {}
 
 func (x *SetACL) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[74]
+	mi := &file_proto_metapb_meta_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7885,7 +8275,7 @@ func (x *SetACL) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetACL.ProtoReflect.Descriptor instead.
 func (*SetACL) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{74}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *SetACL) GetAcl() *ACL {
@@ -7906,7 +8296,7 @@ type Retention struct {
 
 func (x *Retention) Reset() {
 	*x = Retention{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[75]
+	mi := &file_proto_metapb_meta_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7918,7 +8308,7 @@ func (x *Retention) String() string {
 func (*Retention) ProtoMessage() {}
 
 func (x *Retention) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[75]
+	mi := &file_proto_metapb_meta_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7931,7 +8321,7 @@ func (x *Retention) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Retention.ProtoReflect.Descriptor instead.
 func (*Retention) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{75}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *Retention) GetMode() string {
@@ -7991,7 +8381,7 @@ type RewriteDataOp struct {
 
 func (x *RewriteDataOp) Reset() {
 	*x = RewriteDataOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[76]
+	mi := &file_proto_metapb_meta_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8003,7 +8393,7 @@ func (x *RewriteDataOp) String() string {
 func (*RewriteDataOp) ProtoMessage() {}
 
 func (x *RewriteDataOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[76]
+	mi := &file_proto_metapb_meta_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8016,7 +8406,7 @@ func (x *RewriteDataOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RewriteDataOp.ProtoReflect.Descriptor instead.
 func (*RewriteDataOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{76}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *RewriteDataOp) GetBucket() uint64 {
@@ -8148,7 +8538,7 @@ type ChangeTier struct {
 
 func (x *ChangeTier) Reset() {
 	*x = ChangeTier{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[77]
+	mi := &file_proto_metapb_meta_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8160,7 +8550,7 @@ func (x *ChangeTier) String() string {
 func (*ChangeTier) ProtoMessage() {}
 
 func (x *ChangeTier) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[77]
+	mi := &file_proto_metapb_meta_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8173,7 +8563,7 @@ func (x *ChangeTier) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeTier.ProtoReflect.Descriptor instead.
 func (*ChangeTier) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{77}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *ChangeTier) GetTo() Tiering_Tier {
@@ -8202,7 +8592,7 @@ type TouchOp struct {
 
 func (x *TouchOp) Reset() {
 	*x = TouchOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[78]
+	mi := &file_proto_metapb_meta_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8214,7 +8604,7 @@ func (x *TouchOp) String() string {
 func (*TouchOp) ProtoMessage() {}
 
 func (x *TouchOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[78]
+	mi := &file_proto_metapb_meta_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8227,7 +8617,7 @@ func (x *TouchOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TouchOp.ProtoReflect.Descriptor instead.
 func (*TouchOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{78}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *TouchOp) GetEntries() []*TouchEntry {
@@ -8250,7 +8640,7 @@ type TouchEntry struct {
 
 func (x *TouchEntry) Reset() {
 	*x = TouchEntry{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[79]
+	mi := &file_proto_metapb_meta_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8262,7 +8652,7 @@ func (x *TouchEntry) String() string {
 func (*TouchEntry) ProtoMessage() {}
 
 func (x *TouchEntry) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[79]
+	mi := &file_proto_metapb_meta_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8275,7 +8665,7 @@ func (x *TouchEntry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TouchEntry.ProtoReflect.Descriptor instead.
 func (*TouchEntry) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{79}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *TouchEntry) GetBucket() uint64 {
@@ -8327,7 +8717,7 @@ type ExpireOp struct {
 
 func (x *ExpireOp) Reset() {
 	*x = ExpireOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[80]
+	mi := &file_proto_metapb_meta_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8339,7 +8729,7 @@ func (x *ExpireOp) String() string {
 func (*ExpireOp) ProtoMessage() {}
 
 func (x *ExpireOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[80]
+	mi := &file_proto_metapb_meta_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8352,7 +8742,7 @@ func (x *ExpireOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExpireOp.ProtoReflect.Descriptor instead.
 func (*ExpireOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{80}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{85}
 }
 
 func (x *ExpireOp) GetBucket() uint64 {
@@ -8392,7 +8782,7 @@ type ExpireEntry struct {
 
 func (x *ExpireEntry) Reset() {
 	*x = ExpireEntry{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[81]
+	mi := &file_proto_metapb_meta_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8404,7 +8794,7 @@ func (x *ExpireEntry) String() string {
 func (*ExpireEntry) ProtoMessage() {}
 
 func (x *ExpireEntry) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[81]
+	mi := &file_proto_metapb_meta_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8417,7 +8807,7 @@ func (x *ExpireEntry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExpireEntry.ProtoReflect.Descriptor instead.
 func (*ExpireEntry) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{81}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{86}
 }
 
 func (x *ExpireEntry) GetWhat() ExpireEntry_What {
@@ -8490,7 +8880,7 @@ type Judged struct {
 
 func (x *Judged) Reset() {
 	*x = Judged{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[82]
+	mi := &file_proto_metapb_meta_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8502,7 +8892,7 @@ func (x *Judged) String() string {
 func (*Judged) ProtoMessage() {}
 
 func (x *Judged) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[82]
+	mi := &file_proto_metapb_meta_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8515,7 +8905,7 @@ func (x *Judged) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Judged.ProtoReflect.Descriptor instead.
 func (*Judged) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{82}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{87}
 }
 
 func (x *Judged) GetModifiedMs() int64 {
@@ -8555,7 +8945,7 @@ type DropGarbageOp struct {
 
 func (x *DropGarbageOp) Reset() {
 	*x = DropGarbageOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[83]
+	mi := &file_proto_metapb_meta_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8567,7 +8957,7 @@ func (x *DropGarbageOp) String() string {
 func (*DropGarbageOp) ProtoMessage() {}
 
 func (x *DropGarbageOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[83]
+	mi := &file_proto_metapb_meta_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8580,7 +8970,7 @@ func (x *DropGarbageOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DropGarbageOp.ProtoReflect.Descriptor instead.
 func (*DropGarbageOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{83}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{88}
 }
 
 func (x *DropGarbageOp) GetIds() []*GarbageID {
@@ -8600,7 +8990,7 @@ type GarbageID struct {
 
 func (x *GarbageID) Reset() {
 	*x = GarbageID{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[84]
+	mi := &file_proto_metapb_meta_proto_msgTypes[89]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8612,7 +9002,7 @@ func (x *GarbageID) String() string {
 func (*GarbageID) ProtoMessage() {}
 
 func (x *GarbageID) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[84]
+	mi := &file_proto_metapb_meta_proto_msgTypes[89]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8625,7 +9015,7 @@ func (x *GarbageID) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GarbageID.ProtoReflect.Descriptor instead.
 func (*GarbageID) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{84}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{89}
 }
 
 func (x *GarbageID) GetSeq() uint64 {
@@ -8655,7 +9045,7 @@ type ExpandDoomedOp struct {
 
 func (x *ExpandDoomedOp) Reset() {
 	*x = ExpandDoomedOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[85]
+	mi := &file_proto_metapb_meta_proto_msgTypes[90]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8667,7 +9057,7 @@ func (x *ExpandDoomedOp) String() string {
 func (*ExpandDoomedOp) ProtoMessage() {}
 
 func (x *ExpandDoomedOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[85]
+	mi := &file_proto_metapb_meta_proto_msgTypes[90]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8680,7 +9070,7 @@ func (x *ExpandDoomedOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExpandDoomedOp.ProtoReflect.Descriptor instead.
 func (*ExpandDoomedOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{85}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{90}
 }
 
 func (x *ExpandDoomedOp) GetRowsMax() uint32 {
@@ -8708,7 +9098,7 @@ type DoomedID struct {
 
 func (x *DoomedID) Reset() {
 	*x = DoomedID{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[86]
+	mi := &file_proto_metapb_meta_proto_msgTypes[91]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8720,7 +9110,7 @@ func (x *DoomedID) String() string {
 func (*DoomedID) ProtoMessage() {}
 
 func (x *DoomedID) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[86]
+	mi := &file_proto_metapb_meta_proto_msgTypes[91]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8733,7 +9123,7 @@ func (x *DoomedID) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DoomedID.ProtoReflect.Descriptor instead.
 func (*DoomedID) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{86}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{91}
 }
 
 func (x *DoomedID) GetBucket() uint64 {
@@ -8766,7 +9156,7 @@ type SweepOp struct {
 
 func (x *SweepOp) Reset() {
 	*x = SweepOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[87]
+	mi := &file_proto_metapb_meta_proto_msgTypes[92]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8778,7 +9168,7 @@ func (x *SweepOp) String() string {
 func (*SweepOp) ProtoMessage() {}
 
 func (x *SweepOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[87]
+	mi := &file_proto_metapb_meta_proto_msgTypes[92]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8791,7 +9181,7 @@ func (x *SweepOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SweepOp.ProtoReflect.Descriptor instead.
 func (*SweepOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{87}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{92}
 }
 
 func (x *SweepOp) GetRowsMax() uint32 {
@@ -8810,7 +9200,7 @@ type DropRepairOp struct {
 
 func (x *DropRepairOp) Reset() {
 	*x = DropRepairOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[88]
+	mi := &file_proto_metapb_meta_proto_msgTypes[93]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8822,7 +9212,7 @@ func (x *DropRepairOp) String() string {
 func (*DropRepairOp) ProtoMessage() {}
 
 func (x *DropRepairOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[88]
+	mi := &file_proto_metapb_meta_proto_msgTypes[93]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8835,7 +9225,7 @@ func (x *DropRepairOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DropRepairOp.ProtoReflect.Descriptor instead.
 func (*DropRepairOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{88}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{93}
 }
 
 func (x *DropRepairOp) GetIds() []*RepairID {
@@ -8856,7 +9246,7 @@ type RepairID struct {
 
 func (x *RepairID) Reset() {
 	*x = RepairID{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[89]
+	mi := &file_proto_metapb_meta_proto_msgTypes[94]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8868,7 +9258,7 @@ func (x *RepairID) String() string {
 func (*RepairID) ProtoMessage() {}
 
 func (x *RepairID) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[89]
+	mi := &file_proto_metapb_meta_proto_msgTypes[94]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8881,7 +9271,7 @@ func (x *RepairID) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RepairID.ProtoReflect.Descriptor instead.
 func (*RepairID) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{89}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{94}
 }
 
 func (x *RepairID) GetBucket() uint64 {
@@ -8913,7 +9303,7 @@ type TickOp struct {
 
 func (x *TickOp) Reset() {
 	*x = TickOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[90]
+	mi := &file_proto_metapb_meta_proto_msgTypes[95]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8925,7 +9315,7 @@ func (x *TickOp) String() string {
 func (*TickOp) ProtoMessage() {}
 
 func (x *TickOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[90]
+	mi := &file_proto_metapb_meta_proto_msgTypes[95]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8938,7 +9328,7 @@ func (x *TickOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TickOp.ProtoReflect.Descriptor instead.
 func (*TickOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{90}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{95}
 }
 
 // AckEventsOp moves the cursor of a target on. Conflict: it is not at from any more, or to lies behind the newest event.
@@ -8955,7 +9345,7 @@ type AckEventsOp struct {
 
 func (x *AckEventsOp) Reset() {
 	*x = AckEventsOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[91]
+	mi := &file_proto_metapb_meta_proto_msgTypes[96]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8967,7 +9357,7 @@ func (x *AckEventsOp) String() string {
 func (*AckEventsOp) ProtoMessage() {}
 
 func (x *AckEventsOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[91]
+	mi := &file_proto_metapb_meta_proto_msgTypes[96]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8980,7 +9370,7 @@ func (x *AckEventsOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AckEventsOp.ProtoReflect.Descriptor instead.
 func (*AckEventsOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{91}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{96}
 }
 
 func (x *AckEventsOp) GetTarget() string {
@@ -9028,7 +9418,7 @@ type DeadEvent struct {
 
 func (x *DeadEvent) Reset() {
 	*x = DeadEvent{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[92]
+	mi := &file_proto_metapb_meta_proto_msgTypes[97]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9040,7 +9430,7 @@ func (x *DeadEvent) String() string {
 func (*DeadEvent) ProtoMessage() {}
 
 func (x *DeadEvent) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[92]
+	mi := &file_proto_metapb_meta_proto_msgTypes[97]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9053,7 +9443,7 @@ func (x *DeadEvent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeadEvent.ProtoReflect.Descriptor instead.
 func (*DeadEvent) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{92}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{97}
 }
 
 func (x *DeadEvent) GetSeq() uint64 {
@@ -9080,7 +9470,7 @@ type HoldEventsOp struct {
 
 func (x *HoldEventsOp) Reset() {
 	*x = HoldEventsOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[93]
+	mi := &file_proto_metapb_meta_proto_msgTypes[98]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9092,7 +9482,7 @@ func (x *HoldEventsOp) String() string {
 func (*HoldEventsOp) ProtoMessage() {}
 
 func (x *HoldEventsOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[93]
+	mi := &file_proto_metapb_meta_proto_msgTypes[98]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9105,7 +9495,7 @@ func (x *HoldEventsOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HoldEventsOp.ProtoReflect.Descriptor instead.
 func (*HoldEventsOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{93}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{98}
 }
 
 func (x *HoldEventsOp) GetTarget() string {
@@ -9132,7 +9522,7 @@ type TrimEventsOp struct {
 
 func (x *TrimEventsOp) Reset() {
 	*x = TrimEventsOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[94]
+	mi := &file_proto_metapb_meta_proto_msgTypes[99]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9144,7 +9534,7 @@ func (x *TrimEventsOp) String() string {
 func (*TrimEventsOp) ProtoMessage() {}
 
 func (x *TrimEventsOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[94]
+	mi := &file_proto_metapb_meta_proto_msgTypes[99]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9157,7 +9547,7 @@ func (x *TrimEventsOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TrimEventsOp.ProtoReflect.Descriptor instead.
 func (*TrimEventsOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{94}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{99}
 }
 
 func (x *TrimEventsOp) GetTo() uint64 {
@@ -9183,7 +9573,7 @@ type FireTimersOp struct {
 
 func (x *FireTimersOp) Reset() {
 	*x = FireTimersOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[95]
+	mi := &file_proto_metapb_meta_proto_msgTypes[100]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9195,7 +9585,7 @@ func (x *FireTimersOp) String() string {
 func (*FireTimersOp) ProtoMessage() {}
 
 func (x *FireTimersOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[95]
+	mi := &file_proto_metapb_meta_proto_msgTypes[100]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9208,7 +9598,7 @@ func (x *FireTimersOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FireTimersOp.ProtoReflect.Descriptor instead.
 func (*FireTimersOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{95}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{100}
 }
 
 func (x *FireTimersOp) GetIds() []*EventTimerID {
@@ -9229,7 +9619,7 @@ type EventTimerID struct {
 
 func (x *EventTimerID) Reset() {
 	*x = EventTimerID{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[96]
+	mi := &file_proto_metapb_meta_proto_msgTypes[101]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9241,7 +9631,7 @@ func (x *EventTimerID) String() string {
 func (*EventTimerID) ProtoMessage() {}
 
 func (x *EventTimerID) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[96]
+	mi := &file_proto_metapb_meta_proto_msgTypes[101]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9254,7 +9644,7 @@ func (x *EventTimerID) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EventTimerID.ProtoReflect.Descriptor instead.
 func (*EventTimerID) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{96}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{101}
 }
 
 func (x *EventTimerID) GetBucket() uint64 {
@@ -9288,7 +9678,7 @@ type DropDeadEventsOp struct {
 
 func (x *DropDeadEventsOp) Reset() {
 	*x = DropDeadEventsOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[97]
+	mi := &file_proto_metapb_meta_proto_msgTypes[102]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9300,7 +9690,7 @@ func (x *DropDeadEventsOp) String() string {
 func (*DropDeadEventsOp) ProtoMessage() {}
 
 func (x *DropDeadEventsOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[97]
+	mi := &file_proto_metapb_meta_proto_msgTypes[102]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9313,7 +9703,7 @@ func (x *DropDeadEventsOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DropDeadEventsOp.ProtoReflect.Descriptor instead.
 func (*DropDeadEventsOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{97}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{102}
 }
 
 func (x *DropDeadEventsOp) GetTarget() string {
@@ -9340,7 +9730,7 @@ type EventsReadyOp struct {
 
 func (x *EventsReadyOp) Reset() {
 	*x = EventsReadyOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[98]
+	mi := &file_proto_metapb_meta_proto_msgTypes[103]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9352,7 +9742,7 @@ func (x *EventsReadyOp) String() string {
 func (*EventsReadyOp) ProtoMessage() {}
 
 func (x *EventsReadyOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[98]
+	mi := &file_proto_metapb_meta_proto_msgTypes[103]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9365,7 +9755,7 @@ func (x *EventsReadyOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EventsReadyOp.ProtoReflect.Descriptor instead.
 func (*EventsReadyOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{98}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{103}
 }
 
 func (x *EventsReadyOp) GetWaitSeq() uint64 {
@@ -9392,7 +9782,7 @@ type RecoveredOp struct {
 
 func (x *RecoveredOp) Reset() {
 	*x = RecoveredOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[99]
+	mi := &file_proto_metapb_meta_proto_msgTypes[104]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9404,7 +9794,7 @@ func (x *RecoveredOp) String() string {
 func (*RecoveredOp) ProtoMessage() {}
 
 func (x *RecoveredOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[99]
+	mi := &file_proto_metapb_meta_proto_msgTypes[104]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9417,7 +9807,7 @@ func (x *RecoveredOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecoveredOp.ProtoReflect.Descriptor instead.
 func (*RecoveredOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{99}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{104}
 }
 
 func (x *RecoveredOp) GetEra() uint64 {
@@ -9439,7 +9829,7 @@ type PutReplicaOp struct {
 
 func (x *PutReplicaOp) Reset() {
 	*x = PutReplicaOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[100]
+	mi := &file_proto_metapb_meta_proto_msgTypes[105]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9451,7 +9841,7 @@ func (x *PutReplicaOp) String() string {
 func (*PutReplicaOp) ProtoMessage() {}
 
 func (x *PutReplicaOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[100]
+	mi := &file_proto_metapb_meta_proto_msgTypes[105]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9464,7 +9854,7 @@ func (x *PutReplicaOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutReplicaOp.ProtoReflect.Descriptor instead.
 func (*PutReplicaOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{100}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{105}
 }
 
 func (x *PutReplicaOp) GetBucket() uint64 {
@@ -9505,7 +9895,7 @@ type SettleEntriesOp struct {
 
 func (x *SettleEntriesOp) Reset() {
 	*x = SettleEntriesOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[101]
+	mi := &file_proto_metapb_meta_proto_msgTypes[106]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9517,7 +9907,7 @@ func (x *SettleEntriesOp) String() string {
 func (*SettleEntriesOp) ProtoMessage() {}
 
 func (x *SettleEntriesOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[101]
+	mi := &file_proto_metapb_meta_proto_msgTypes[106]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9530,7 +9920,7 @@ func (x *SettleEntriesOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SettleEntriesOp.ProtoReflect.Descriptor instead.
 func (*SettleEntriesOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{101}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{106}
 }
 
 func (x *SettleEntriesOp) GetBucket() uint64 {
@@ -9599,7 +9989,7 @@ type FailedEntry struct {
 
 func (x *FailedEntry) Reset() {
 	*x = FailedEntry{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[102]
+	mi := &file_proto_metapb_meta_proto_msgTypes[107]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9611,7 +10001,7 @@ func (x *FailedEntry) String() string {
 func (*FailedEntry) ProtoMessage() {}
 
 func (x *FailedEntry) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[102]
+	mi := &file_proto_metapb_meta_proto_msgTypes[107]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9624,7 +10014,7 @@ func (x *FailedEntry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FailedEntry.ProtoReflect.Descriptor instead.
 func (*FailedEntry) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{102}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{107}
 }
 
 func (x *FailedEntry) GetSeq() uint64 {
@@ -9657,7 +10047,7 @@ type WalkedOp struct {
 
 func (x *WalkedOp) Reset() {
 	*x = WalkedOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[103]
+	mi := &file_proto_metapb_meta_proto_msgTypes[108]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9669,7 +10059,7 @@ func (x *WalkedOp) String() string {
 func (*WalkedOp) ProtoMessage() {}
 
 func (x *WalkedOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[103]
+	mi := &file_proto_metapb_meta_proto_msgTypes[108]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9682,7 +10072,7 @@ func (x *WalkedOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WalkedOp.ProtoReflect.Descriptor instead.
 func (*WalkedOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{103}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{108}
 }
 
 func (x *WalkedOp) GetBucket() uint64 {
@@ -9747,7 +10137,7 @@ type ResyncOp struct {
 
 func (x *ResyncOp) Reset() {
 	*x = ResyncOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[104]
+	mi := &file_proto_metapb_meta_proto_msgTypes[109]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9759,7 +10149,7 @@ func (x *ResyncOp) String() string {
 func (*ResyncOp) ProtoMessage() {}
 
 func (x *ResyncOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[104]
+	mi := &file_proto_metapb_meta_proto_msgTypes[109]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9772,7 +10162,7 @@ func (x *ResyncOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResyncOp.ProtoReflect.Descriptor instead.
 func (*ResyncOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{104}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{109}
 }
 
 func (x *ResyncOp) GetBucket() uint64 {
@@ -9816,7 +10206,7 @@ type ImportOp struct {
 
 func (x *ImportOp) Reset() {
 	*x = ImportOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[105]
+	mi := &file_proto_metapb_meta_proto_msgTypes[110]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9828,7 +10218,7 @@ func (x *ImportOp) String() string {
 func (*ImportOp) ProtoMessage() {}
 
 func (x *ImportOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[105]
+	mi := &file_proto_metapb_meta_proto_msgTypes[110]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9841,7 +10231,7 @@ func (x *ImportOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImportOp.ProtoReflect.Descriptor instead.
 func (*ImportOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{105}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{110}
 }
 
 func (x *ImportOp) GetBucket() uint64 {
@@ -9876,7 +10266,7 @@ type ImportKey struct {
 
 func (x *ImportKey) Reset() {
 	*x = ImportKey{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[106]
+	mi := &file_proto_metapb_meta_proto_msgTypes[111]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9888,7 +10278,7 @@ func (x *ImportKey) String() string {
 func (*ImportKey) ProtoMessage() {}
 
 func (x *ImportKey) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[106]
+	mi := &file_proto_metapb_meta_proto_msgTypes[111]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9901,7 +10291,7 @@ func (x *ImportKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImportKey.ProtoReflect.Descriptor instead.
 func (*ImportKey) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{106}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{111}
 }
 
 func (x *ImportKey) GetKey() []byte {
@@ -9936,7 +10326,7 @@ type ImportEntry struct {
 
 func (x *ImportEntry) Reset() {
 	*x = ImportEntry{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[107]
+	mi := &file_proto_metapb_meta_proto_msgTypes[112]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9948,7 +10338,7 @@ func (x *ImportEntry) String() string {
 func (*ImportEntry) ProtoMessage() {}
 
 func (x *ImportEntry) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[107]
+	mi := &file_proto_metapb_meta_proto_msgTypes[112]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9961,7 +10351,7 @@ func (x *ImportEntry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImportEntry.ProtoReflect.Descriptor instead.
 func (*ImportEntry) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{107}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{112}
 }
 
 func (x *ImportEntry) GetRow() *ObjectRow {
@@ -10003,7 +10393,7 @@ type AmendImportOp struct {
 
 func (x *AmendImportOp) Reset() {
 	*x = AmendImportOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[108]
+	mi := &file_proto_metapb_meta_proto_msgTypes[113]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10015,7 +10405,7 @@ func (x *AmendImportOp) String() string {
 func (*AmendImportOp) ProtoMessage() {}
 
 func (x *AmendImportOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[108]
+	mi := &file_proto_metapb_meta_proto_msgTypes[113]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10028,7 +10418,7 @@ func (x *AmendImportOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AmendImportOp.ProtoReflect.Descriptor instead.
 func (*AmendImportOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{108}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{113}
 }
 
 func (x *AmendImportOp) GetBucket() uint64 {
@@ -10118,14 +10508,15 @@ type RangeResult struct {
 	Queued        bool           `protobuf:"varint,24,opt,name=queued,proto3" json:"queued,omitempty"`                                     // it added entries to a replication queue, or started a walk
 	ForeignId     string         `protobuf:"bytes,25,opt,name=foreign_id,json=foreignId,proto3" json:"foreign_id,omitempty"`               // Origin.version_id of the version named
 	Imported      ImportOutcome  `protobuf:"varint,26,opt,name=imported,proto3,enum=cairn.meta.v1.ImportOutcome" json:"imported,omitempty"`
-	Kept          *BucketRow     `protobuf:"bytes,60,opt,name=kept,proto3" json:"kept,omitempty"` // PutBucket: the row before, of which more was kept than the system group knows since it was recovered
+	Merged        bool           `protobuf:"varint,40,opt,name=merged,proto3" json:"merged,omitempty"` // SettleMerge: the right range is a part of this one
+	Kept          *BucketRow     `protobuf:"bytes,60,opt,name=kept,proto3" json:"kept,omitempty"`      // PutBucket: the row before, of which more was kept than the system group knows since it was recovered
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *RangeResult) Reset() {
 	*x = RangeResult{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[109]
+	mi := &file_proto_metapb_meta_proto_msgTypes[114]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10137,7 +10528,7 @@ func (x *RangeResult) String() string {
 func (*RangeResult) ProtoMessage() {}
 
 func (x *RangeResult) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[109]
+	mi := &file_proto_metapb_meta_proto_msgTypes[114]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10150,7 +10541,7 @@ func (x *RangeResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RangeResult.ProtoReflect.Descriptor instead.
 func (*RangeResult) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{109}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{114}
 }
 
 func (x *RangeResult) GetKind() uint32 {
@@ -10335,6 +10726,13 @@ func (x *RangeResult) GetImported() ImportOutcome {
 	return ImportOutcome_IMPORT_REJECTED
 }
 
+func (x *RangeResult) GetMerged() bool {
+	if x != nil {
+		return x.Merged
+	}
+	return false
+}
+
 func (x *RangeResult) GetKept() *BucketRow {
 	if x != nil {
 		return x.Kept
@@ -10359,7 +10757,7 @@ type SysDrive struct {
 
 func (x *SysDrive) Reset() {
 	*x = SysDrive{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[110]
+	mi := &file_proto_metapb_meta_proto_msgTypes[115]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10371,7 +10769,7 @@ func (x *SysDrive) String() string {
 func (*SysDrive) ProtoMessage() {}
 
 func (x *SysDrive) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[110]
+	mi := &file_proto_metapb_meta_proto_msgTypes[115]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10384,7 +10782,7 @@ func (x *SysDrive) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SysDrive.ProtoReflect.Descriptor instead.
 func (*SysDrive) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{110}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{115}
 }
 
 func (x *SysDrive) GetId() []byte {
@@ -10467,7 +10865,7 @@ type SysPG struct {
 
 func (x *SysPG) Reset() {
 	*x = SysPG{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[111]
+	mi := &file_proto_metapb_meta_proto_msgTypes[116]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10479,7 +10877,7 @@ func (x *SysPG) String() string {
 func (*SysPG) ProtoMessage() {}
 
 func (x *SysPG) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[111]
+	mi := &file_proto_metapb_meta_proto_msgTypes[116]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10492,7 +10890,7 @@ func (x *SysPG) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SysPG.ProtoReflect.Descriptor instead.
 func (*SysPG) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{111}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{116}
 }
 
 func (x *SysPG) GetId() uint32 {
@@ -10566,6 +10964,7 @@ type SysGroup struct {
 	Replicas      []*SysReplica          `protobuf:"bytes,4,rep,name=replicas,proto3" json:"replicas,omitempty"`
 	Generation    uint64                 `protobuf:"varint,5,opt,name=generation,proto3" json:"generation,omitempty"` // of the range's descriptor: bounds of a lower one never replace those of a higher
 	Members       uint64                 `protobuf:"varint,20,opt,name=members,proto3" json:"members,omitempty"`      // counts the changes of replicas: SetReplicas names the count it has read
+	Absorbed      uint64                 `protobuf:"varint,41,opt,name=absorbed,proto3" json:"absorbed,omitempty"`    // only in commands and results: RangeDescriptor.absorbed
 	Out           []string               `protobuf:"bytes,40,rep,name=out,proto3" json:"out,omitempty"`               // replicas that never act again: the group lost its majority and was recovered without them
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -10573,7 +10972,7 @@ type SysGroup struct {
 
 func (x *SysGroup) Reset() {
 	*x = SysGroup{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[112]
+	mi := &file_proto_metapb_meta_proto_msgTypes[117]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10585,7 +10984,7 @@ func (x *SysGroup) String() string {
 func (*SysGroup) ProtoMessage() {}
 
 func (x *SysGroup) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[112]
+	mi := &file_proto_metapb_meta_proto_msgTypes[117]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10598,7 +10997,7 @@ func (x *SysGroup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SysGroup.ProtoReflect.Descriptor instead.
 func (*SysGroup) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{112}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{117}
 }
 
 func (x *SysGroup) GetId() uint64 {
@@ -10643,6 +11042,13 @@ func (x *SysGroup) GetMembers() uint64 {
 	return 0
 }
 
+func (x *SysGroup) GetAbsorbed() uint64 {
+	if x != nil {
+		return x.Absorbed
+	}
+	return 0
+}
+
 func (x *SysGroup) GetOut() []string {
 	if x != nil {
 		return x.Out
@@ -10662,7 +11068,7 @@ type SysReplica struct {
 
 func (x *SysReplica) Reset() {
 	*x = SysReplica{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[113]
+	mi := &file_proto_metapb_meta_proto_msgTypes[118]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10674,7 +11080,7 @@ func (x *SysReplica) String() string {
 func (*SysReplica) ProtoMessage() {}
 
 func (x *SysReplica) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[113]
+	mi := &file_proto_metapb_meta_proto_msgTypes[118]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10687,7 +11093,7 @@ func (x *SysReplica) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SysReplica.ProtoReflect.Descriptor instead.
 func (*SysReplica) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{113}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{118}
 }
 
 func (x *SysReplica) GetId() string {
@@ -10737,7 +11143,7 @@ type SysNode struct {
 
 func (x *SysNode) Reset() {
 	*x = SysNode{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[114]
+	mi := &file_proto_metapb_meta_proto_msgTypes[119]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10749,7 +11155,7 @@ func (x *SysNode) String() string {
 func (*SysNode) ProtoMessage() {}
 
 func (x *SysNode) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[114]
+	mi := &file_proto_metapb_meta_proto_msgTypes[119]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10762,7 +11168,7 @@ func (x *SysNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SysNode.ProtoReflect.Descriptor instead.
 func (*SysNode) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{114}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{119}
 }
 
 func (x *SysNode) GetId() string {
@@ -10848,7 +11254,7 @@ type SysToken struct {
 
 func (x *SysToken) Reset() {
 	*x = SysToken{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[115]
+	mi := &file_proto_metapb_meta_proto_msgTypes[120]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10860,7 +11266,7 @@ func (x *SysToken) String() string {
 func (*SysToken) ProtoMessage() {}
 
 func (x *SysToken) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[115]
+	mi := &file_proto_metapb_meta_proto_msgTypes[120]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10873,7 +11279,7 @@ func (x *SysToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SysToken.ProtoReflect.Descriptor instead.
 func (*SysToken) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{115}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{120}
 }
 
 func (x *SysToken) GetId() []byte {
@@ -10923,7 +11329,7 @@ type SysCA struct {
 
 func (x *SysCA) Reset() {
 	*x = SysCA{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[116]
+	mi := &file_proto_metapb_meta_proto_msgTypes[121]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10935,7 +11341,7 @@ func (x *SysCA) String() string {
 func (*SysCA) ProtoMessage() {}
 
 func (x *SysCA) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[116]
+	mi := &file_proto_metapb_meta_proto_msgTypes[121]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10948,7 +11354,7 @@ func (x *SysCA) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SysCA.ProtoReflect.Descriptor instead.
 func (*SysCA) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{116}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{121}
 }
 
 func (x *SysCA) GetFormat() uint32 {
@@ -11029,7 +11435,7 @@ type SysTopology struct {
 
 func (x *SysTopology) Reset() {
 	*x = SysTopology{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[117]
+	mi := &file_proto_metapb_meta_proto_msgTypes[122]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11041,7 +11447,7 @@ func (x *SysTopology) String() string {
 func (*SysTopology) ProtoMessage() {}
 
 func (x *SysTopology) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[117]
+	mi := &file_proto_metapb_meta_proto_msgTypes[122]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11054,7 +11460,7 @@ func (x *SysTopology) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SysTopology.ProtoReflect.Descriptor instead.
 func (*SysTopology) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{117}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{122}
 }
 
 func (x *SysTopology) GetStore() *SysStore {
@@ -11132,7 +11538,7 @@ type SysBucket struct {
 
 func (x *SysBucket) Reset() {
 	*x = SysBucket{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[118]
+	mi := &file_proto_metapb_meta_proto_msgTypes[123]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11144,7 +11550,7 @@ func (x *SysBucket) String() string {
 func (*SysBucket) ProtoMessage() {}
 
 func (x *SysBucket) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[118]
+	mi := &file_proto_metapb_meta_proto_msgTypes[123]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11157,7 +11563,7 @@ func (x *SysBucket) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SysBucket.ProtoReflect.Descriptor instead.
 func (*SysBucket) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{118}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{123}
 }
 
 func (x *SysBucket) GetFormat() uint32 {
@@ -11347,7 +11753,7 @@ type ReplicationConfig struct {
 
 func (x *ReplicationConfig) Reset() {
 	*x = ReplicationConfig{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[119]
+	mi := &file_proto_metapb_meta_proto_msgTypes[124]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11359,7 +11765,7 @@ func (x *ReplicationConfig) String() string {
 func (*ReplicationConfig) ProtoMessage() {}
 
 func (x *ReplicationConfig) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[119]
+	mi := &file_proto_metapb_meta_proto_msgTypes[124]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11372,7 +11778,7 @@ func (x *ReplicationConfig) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplicationConfig.ProtoReflect.Descriptor instead.
 func (*ReplicationConfig) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{119}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{124}
 }
 
 func (x *ReplicationConfig) GetRole() string {
@@ -11426,7 +11832,7 @@ type ReplicationRule struct {
 
 func (x *ReplicationRule) Reset() {
 	*x = ReplicationRule{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[120]
+	mi := &file_proto_metapb_meta_proto_msgTypes[125]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11438,7 +11844,7 @@ func (x *ReplicationRule) String() string {
 func (*ReplicationRule) ProtoMessage() {}
 
 func (x *ReplicationRule) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[120]
+	mi := &file_proto_metapb_meta_proto_msgTypes[125]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11451,7 +11857,7 @@ func (x *ReplicationRule) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplicationRule.ProtoReflect.Descriptor instead.
 func (*ReplicationRule) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{120}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{125}
 }
 
 func (x *ReplicationRule) GetId() string {
@@ -11614,7 +12020,7 @@ type BucketHome struct {
 
 func (x *BucketHome) Reset() {
 	*x = BucketHome{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[121]
+	mi := &file_proto_metapb_meta_proto_msgTypes[126]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11626,7 +12032,7 @@ func (x *BucketHome) String() string {
 func (*BucketHome) ProtoMessage() {}
 
 func (x *BucketHome) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[121]
+	mi := &file_proto_metapb_meta_proto_msgTypes[126]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11639,7 +12045,7 @@ func (x *BucketHome) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BucketHome.ProtoReflect.Descriptor instead.
 func (*BucketHome) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{121}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{126}
 }
 
 func (x *BucketHome) GetNumber() uint64 {
@@ -11681,7 +12087,7 @@ type SysGone struct {
 
 func (x *SysGone) Reset() {
 	*x = SysGone{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[122]
+	mi := &file_proto_metapb_meta_proto_msgTypes[127]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11693,7 +12099,7 @@ func (x *SysGone) String() string {
 func (*SysGone) ProtoMessage() {}
 
 func (x *SysGone) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[122]
+	mi := &file_proto_metapb_meta_proto_msgTypes[127]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11706,7 +12112,7 @@ func (x *SysGone) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SysGone.ProtoReflect.Descriptor instead.
 func (*SysGone) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{122}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{127}
 }
 
 func (x *SysGone) GetFormat() uint32 {
@@ -11734,7 +12140,7 @@ type BucketSetting struct {
 
 func (x *BucketSetting) Reset() {
 	*x = BucketSetting{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[123]
+	mi := &file_proto_metapb_meta_proto_msgTypes[128]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11746,7 +12152,7 @@ func (x *BucketSetting) String() string {
 func (*BucketSetting) ProtoMessage() {}
 
 func (x *BucketSetting) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[123]
+	mi := &file_proto_metapb_meta_proto_msgTypes[128]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11759,7 +12165,7 @@ func (x *BucketSetting) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BucketSetting.ProtoReflect.Descriptor instead.
 func (*BucketSetting) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{123}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{128}
 }
 
 func (x *BucketSetting) GetName() string {
@@ -11796,7 +12202,7 @@ type SysTarget struct {
 
 func (x *SysTarget) Reset() {
 	*x = SysTarget{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[124]
+	mi := &file_proto_metapb_meta_proto_msgTypes[129]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11808,7 +12214,7 @@ func (x *SysTarget) String() string {
 func (*SysTarget) ProtoMessage() {}
 
 func (x *SysTarget) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[124]
+	mi := &file_proto_metapb_meta_proto_msgTypes[129]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11821,7 +12227,7 @@ func (x *SysTarget) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SysTarget.ProtoReflect.Descriptor instead.
 func (*SysTarget) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{124}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{129}
 }
 
 func (x *SysTarget) GetFormat() uint32 {
@@ -11912,7 +12318,7 @@ type SealedKV struct {
 
 func (x *SealedKV) Reset() {
 	*x = SealedKV{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[125]
+	mi := &file_proto_metapb_meta_proto_msgTypes[130]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11924,7 +12330,7 @@ func (x *SealedKV) String() string {
 func (*SealedKV) ProtoMessage() {}
 
 func (x *SealedKV) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[125]
+	mi := &file_proto_metapb_meta_proto_msgTypes[130]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11937,7 +12343,7 @@ func (x *SealedKV) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SealedKV.ProtoReflect.Descriptor instead.
 func (*SealedKV) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{125}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{130}
 }
 
 func (x *SealedKV) GetName() string {
@@ -11969,7 +12375,7 @@ type TieringConfig struct {
 
 func (x *TieringConfig) Reset() {
 	*x = TieringConfig{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[126]
+	mi := &file_proto_metapb_meta_proto_msgTypes[131]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11981,7 +12387,7 @@ func (x *TieringConfig) String() string {
 func (*TieringConfig) ProtoMessage() {}
 
 func (x *TieringConfig) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[126]
+	mi := &file_proto_metapb_meta_proto_msgTypes[131]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11994,7 +12400,7 @@ func (x *TieringConfig) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TieringConfig.ProtoReflect.Descriptor instead.
 func (*TieringConfig) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{126}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{131}
 }
 
 func (x *TieringConfig) GetId() string {
@@ -12050,7 +12456,7 @@ type LifecycleConfig struct {
 
 func (x *LifecycleConfig) Reset() {
 	*x = LifecycleConfig{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[127]
+	mi := &file_proto_metapb_meta_proto_msgTypes[132]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12062,7 +12468,7 @@ func (x *LifecycleConfig) String() string {
 func (*LifecycleConfig) ProtoMessage() {}
 
 func (x *LifecycleConfig) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[127]
+	mi := &file_proto_metapb_meta_proto_msgTypes[132]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12075,7 +12481,7 @@ func (x *LifecycleConfig) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LifecycleConfig.ProtoReflect.Descriptor instead.
 func (*LifecycleConfig) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{127}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{132}
 }
 
 func (x *LifecycleConfig) GetRules() []*LifecycleRule {
@@ -12108,7 +12514,7 @@ type LifecycleRule struct {
 
 func (x *LifecycleRule) Reset() {
 	*x = LifecycleRule{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[128]
+	mi := &file_proto_metapb_meta_proto_msgTypes[133]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12120,7 +12526,7 @@ func (x *LifecycleRule) String() string {
 func (*LifecycleRule) ProtoMessage() {}
 
 func (x *LifecycleRule) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[128]
+	mi := &file_proto_metapb_meta_proto_msgTypes[133]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12133,7 +12539,7 @@ func (x *LifecycleRule) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LifecycleRule.ProtoReflect.Descriptor instead.
 func (*LifecycleRule) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{128}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{133}
 }
 
 func (x *LifecycleRule) GetId() string {
@@ -12211,7 +12617,7 @@ type LifecycleFilter struct {
 
 func (x *LifecycleFilter) Reset() {
 	*x = LifecycleFilter{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[129]
+	mi := &file_proto_metapb_meta_proto_msgTypes[134]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12223,7 +12629,7 @@ func (x *LifecycleFilter) String() string {
 func (*LifecycleFilter) ProtoMessage() {}
 
 func (x *LifecycleFilter) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[129]
+	mi := &file_proto_metapb_meta_proto_msgTypes[134]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12236,7 +12642,7 @@ func (x *LifecycleFilter) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LifecycleFilter.ProtoReflect.Descriptor instead.
 func (*LifecycleFilter) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{129}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{134}
 }
 
 func (x *LifecycleFilter) GetPrefix() string {
@@ -12314,7 +12720,7 @@ type LifecycleTransition struct {
 
 func (x *LifecycleTransition) Reset() {
 	*x = LifecycleTransition{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[130]
+	mi := &file_proto_metapb_meta_proto_msgTypes[135]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12326,7 +12732,7 @@ func (x *LifecycleTransition) String() string {
 func (*LifecycleTransition) ProtoMessage() {}
 
 func (x *LifecycleTransition) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[130]
+	mi := &file_proto_metapb_meta_proto_msgTypes[135]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12339,7 +12745,7 @@ func (x *LifecycleTransition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LifecycleTransition.ProtoReflect.Descriptor instead.
 func (*LifecycleTransition) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{130}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{135}
 }
 
 func (x *LifecycleTransition) GetDays() uint32 {
@@ -12381,7 +12787,7 @@ type LifecycleExpiration struct {
 
 func (x *LifecycleExpiration) Reset() {
 	*x = LifecycleExpiration{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[131]
+	mi := &file_proto_metapb_meta_proto_msgTypes[136]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12393,7 +12799,7 @@ func (x *LifecycleExpiration) String() string {
 func (*LifecycleExpiration) ProtoMessage() {}
 
 func (x *LifecycleExpiration) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[131]
+	mi := &file_proto_metapb_meta_proto_msgTypes[136]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12406,7 +12812,7 @@ func (x *LifecycleExpiration) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LifecycleExpiration.ProtoReflect.Descriptor instead.
 func (*LifecycleExpiration) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{131}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{136}
 }
 
 func (x *LifecycleExpiration) GetDays() uint32 {
@@ -12440,7 +12846,7 @@ type LifecycleNoncurrentExpiration struct {
 
 func (x *LifecycleNoncurrentExpiration) Reset() {
 	*x = LifecycleNoncurrentExpiration{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[132]
+	mi := &file_proto_metapb_meta_proto_msgTypes[137]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12452,7 +12858,7 @@ func (x *LifecycleNoncurrentExpiration) String() string {
 func (*LifecycleNoncurrentExpiration) ProtoMessage() {}
 
 func (x *LifecycleNoncurrentExpiration) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[132]
+	mi := &file_proto_metapb_meta_proto_msgTypes[137]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12465,7 +12871,7 @@ func (x *LifecycleNoncurrentExpiration) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LifecycleNoncurrentExpiration.ProtoReflect.Descriptor instead.
 func (*LifecycleNoncurrentExpiration) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{132}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{137}
 }
 
 func (x *LifecycleNoncurrentExpiration) GetDays() uint32 {
@@ -12493,7 +12899,7 @@ type NotificationConfig struct {
 
 func (x *NotificationConfig) Reset() {
 	*x = NotificationConfig{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[133]
+	mi := &file_proto_metapb_meta_proto_msgTypes[138]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12505,7 +12911,7 @@ func (x *NotificationConfig) String() string {
 func (*NotificationConfig) ProtoMessage() {}
 
 func (x *NotificationConfig) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[133]
+	mi := &file_proto_metapb_meta_proto_msgTypes[138]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12518,7 +12924,7 @@ func (x *NotificationConfig) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NotificationConfig.ProtoReflect.Descriptor instead.
 func (*NotificationConfig) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{133}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{138}
 }
 
 func (x *NotificationConfig) GetRules() []*NotificationRule {
@@ -12549,7 +12955,7 @@ type NotificationRule struct {
 
 func (x *NotificationRule) Reset() {
 	*x = NotificationRule{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[134]
+	mi := &file_proto_metapb_meta_proto_msgTypes[139]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12561,7 +12967,7 @@ func (x *NotificationRule) String() string {
 func (*NotificationRule) ProtoMessage() {}
 
 func (x *NotificationRule) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[134]
+	mi := &file_proto_metapb_meta_proto_msgTypes[139]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12574,7 +12980,7 @@ func (x *NotificationRule) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NotificationRule.ProtoReflect.Descriptor instead.
 func (*NotificationRule) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{134}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{139}
 }
 
 func (x *NotificationRule) GetId() string {
@@ -12632,7 +13038,7 @@ type PublicAccessBlock struct {
 
 func (x *PublicAccessBlock) Reset() {
 	*x = PublicAccessBlock{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[135]
+	mi := &file_proto_metapb_meta_proto_msgTypes[140]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12644,7 +13050,7 @@ func (x *PublicAccessBlock) String() string {
 func (*PublicAccessBlock) ProtoMessage() {}
 
 func (x *PublicAccessBlock) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[135]
+	mi := &file_proto_metapb_meta_proto_msgTypes[140]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12657,7 +13063,7 @@ func (x *PublicAccessBlock) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PublicAccessBlock.ProtoReflect.Descriptor instead.
 func (*PublicAccessBlock) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{135}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{140}
 }
 
 func (x *PublicAccessBlock) GetBlockPublicAcls() bool {
@@ -12700,7 +13106,7 @@ type BucketLock struct {
 
 func (x *BucketLock) Reset() {
 	*x = BucketLock{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[136]
+	mi := &file_proto_metapb_meta_proto_msgTypes[141]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12712,7 +13118,7 @@ func (x *BucketLock) String() string {
 func (*BucketLock) ProtoMessage() {}
 
 func (x *BucketLock) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[136]
+	mi := &file_proto_metapb_meta_proto_msgTypes[141]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12725,7 +13131,7 @@ func (x *BucketLock) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BucketLock.ProtoReflect.Descriptor instead.
 func (*BucketLock) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{136}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{141}
 }
 
 func (x *BucketLock) GetMode() string {
@@ -12761,6 +13167,7 @@ type SysStore struct {
 	Config        uint64                 `protobuf:"varint,20,opt,name=config,proto3" json:"config,omitempty"`                                   // counts the changes of what gateways hold under a lease (design rule 9): buckets
 	StoreFormat   uint32                 `protobuf:"varint,21,opt,name=store_format,json=storeFormat,proto3" json:"store_format,omitempty"`      // cluster.Format: what the store's nodes may write; absent: the first
 	MovesPaused   bool                   `protobuf:"varint,40,opt,name=moves_paused,json=movesPaused,proto3" json:"moves_paused,omitempty"`      // see PauseMovesOp
+	Merged        []uint64               `protobuf:"varint,80,rep,packed,name=merged,proto3" json:"merged,omitempty"`                            // cluster.GroupSet: the ranges that were merged into others; from format 3 on
 	RelinkMs      int64                  `protobuf:"varint,60,opt,name=relink_ms,json=relinkMs,proto3" json:"relink_ms,omitempty"`               // the metadata was restored from a backup, or recovered: chunks born since this time (unix ms) may have what its rows lack, and are being looked for; 0: no longer
 	KeepBeforeMs  int64                  `protobuf:"varint,22,opt,name=keep_before_ms,json=keepBeforeMs,proto3" json:"keep_before_ms,omitempty"` // the metadata was restored from a backup, or recovered: chunks born before this time that no row names are kept; 0: it was not, or they may go
 	unknownFields protoimpl.UnknownFields
@@ -12769,7 +13176,7 @@ type SysStore struct {
 
 func (x *SysStore) Reset() {
 	*x = SysStore{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[137]
+	mi := &file_proto_metapb_meta_proto_msgTypes[142]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12781,7 +13188,7 @@ func (x *SysStore) String() string {
 func (*SysStore) ProtoMessage() {}
 
 func (x *SysStore) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[137]
+	mi := &file_proto_metapb_meta_proto_msgTypes[142]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12794,7 +13201,7 @@ func (x *SysStore) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SysStore.ProtoReflect.Descriptor instead.
 func (*SysStore) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{137}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{142}
 }
 
 func (x *SysStore) GetFormat() uint32 {
@@ -12867,6 +13274,13 @@ func (x *SysStore) GetMovesPaused() bool {
 	return false
 }
 
+func (x *SysStore) GetMerged() []uint64 {
+	if x != nil {
+		return x.Merged
+	}
+	return nil
+}
+
 func (x *SysStore) GetRelinkMs() int64 {
 	if x != nil {
 		return x.RelinkMs
@@ -12892,7 +13306,7 @@ type SysIdentity struct {
 
 func (x *SysIdentity) Reset() {
 	*x = SysIdentity{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[138]
+	mi := &file_proto_metapb_meta_proto_msgTypes[143]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12904,7 +13318,7 @@ func (x *SysIdentity) String() string {
 func (*SysIdentity) ProtoMessage() {}
 
 func (x *SysIdentity) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[138]
+	mi := &file_proto_metapb_meta_proto_msgTypes[143]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12917,7 +13331,7 @@ func (x *SysIdentity) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SysIdentity.ProtoReflect.Descriptor instead.
 func (*SysIdentity) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{138}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{143}
 }
 
 func (x *SysIdentity) GetGeneration() uint64 {
@@ -12989,7 +13403,7 @@ type SysCommand struct {
 
 func (x *SysCommand) Reset() {
 	*x = SysCommand{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[139]
+	mi := &file_proto_metapb_meta_proto_msgTypes[144]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13001,7 +13415,7 @@ func (x *SysCommand) String() string {
 func (*SysCommand) ProtoMessage() {}
 
 func (x *SysCommand) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[139]
+	mi := &file_proto_metapb_meta_proto_msgTypes[144]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13014,7 +13428,7 @@ func (x *SysCommand) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SysCommand.ProtoReflect.Descriptor instead.
 func (*SysCommand) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{139}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{144}
 }
 
 func (x *SysCommand) GetVersion() uint32 {
@@ -13679,7 +14093,7 @@ type InitStoreOp struct {
 
 func (x *InitStoreOp) Reset() {
 	*x = InitStoreOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[140]
+	mi := &file_proto_metapb_meta_proto_msgTypes[145]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13691,7 +14105,7 @@ func (x *InitStoreOp) String() string {
 func (*InitStoreOp) ProtoMessage() {}
 
 func (x *InitStoreOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[140]
+	mi := &file_proto_metapb_meta_proto_msgTypes[145]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13704,7 +14118,7 @@ func (x *InitStoreOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InitStoreOp.ProtoReflect.Descriptor instead.
 func (*InitStoreOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{140}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{145}
 }
 
 func (x *InitStoreOp) GetStoreId() string {
@@ -13765,7 +14179,7 @@ type PutDriveOp struct {
 
 func (x *PutDriveOp) Reset() {
 	*x = PutDriveOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[141]
+	mi := &file_proto_metapb_meta_proto_msgTypes[146]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13777,7 +14191,7 @@ func (x *PutDriveOp) String() string {
 func (*PutDriveOp) ProtoMessage() {}
 
 func (x *PutDriveOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[141]
+	mi := &file_proto_metapb_meta_proto_msgTypes[146]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13790,7 +14204,7 @@ func (x *PutDriveOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutDriveOp.ProtoReflect.Descriptor instead.
 func (*PutDriveOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{141}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{146}
 }
 
 func (x *PutDriveOp) GetDrive() *SysDrive {
@@ -13810,7 +14224,7 @@ type SetDriveStateOp struct {
 
 func (x *SetDriveStateOp) Reset() {
 	*x = SetDriveStateOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[142]
+	mi := &file_proto_metapb_meta_proto_msgTypes[147]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13822,7 +14236,7 @@ func (x *SetDriveStateOp) String() string {
 func (*SetDriveStateOp) ProtoMessage() {}
 
 func (x *SetDriveStateOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[142]
+	mi := &file_proto_metapb_meta_proto_msgTypes[147]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13835,7 +14249,7 @@ func (x *SetDriveStateOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetDriveStateOp.ProtoReflect.Descriptor instead.
 func (*SetDriveStateOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{142}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{147}
 }
 
 func (x *SetDriveStateOp) GetDrive() []byte {
@@ -13862,7 +14276,7 @@ type ReplaceDriveOp struct {
 
 func (x *ReplaceDriveOp) Reset() {
 	*x = ReplaceDriveOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[143]
+	mi := &file_proto_metapb_meta_proto_msgTypes[148]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13874,7 +14288,7 @@ func (x *ReplaceDriveOp) String() string {
 func (*ReplaceDriveOp) ProtoMessage() {}
 
 func (x *ReplaceDriveOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[143]
+	mi := &file_proto_metapb_meta_proto_msgTypes[148]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13887,7 +14301,7 @@ func (x *ReplaceDriveOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplaceDriveOp.ProtoReflect.Descriptor instead.
 func (*ReplaceDriveOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{143}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{148}
 }
 
 func (x *ReplaceDriveOp) GetOld() []byte {
@@ -13918,7 +14332,7 @@ type ReturnDriveOp struct {
 
 func (x *ReturnDriveOp) Reset() {
 	*x = ReturnDriveOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[144]
+	mi := &file_proto_metapb_meta_proto_msgTypes[149]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13930,7 +14344,7 @@ func (x *ReturnDriveOp) String() string {
 func (*ReturnDriveOp) ProtoMessage() {}
 
 func (x *ReturnDriveOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[144]
+	mi := &file_proto_metapb_meta_proto_msgTypes[149]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13943,7 +14357,7 @@ func (x *ReturnDriveOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReturnDriveOp.ProtoReflect.Descriptor instead.
 func (*ReturnDriveOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{144}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{149}
 }
 
 func (x *ReturnDriveOp) GetDrive() []byte {
@@ -13977,7 +14391,7 @@ type LeaveDriveOp struct {
 
 func (x *LeaveDriveOp) Reset() {
 	*x = LeaveDriveOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[145]
+	mi := &file_proto_metapb_meta_proto_msgTypes[150]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13989,7 +14403,7 @@ func (x *LeaveDriveOp) String() string {
 func (*LeaveDriveOp) ProtoMessage() {}
 
 func (x *LeaveDriveOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[145]
+	mi := &file_proto_metapb_meta_proto_msgTypes[150]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14002,7 +14416,7 @@ func (x *LeaveDriveOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaveDriveOp.ProtoReflect.Descriptor instead.
 func (*LeaveDriveOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{145}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{150}
 }
 
 func (x *LeaveDriveOp) GetDrive() []byte {
@@ -14031,7 +14445,7 @@ type RemoveDriveOp struct {
 
 func (x *RemoveDriveOp) Reset() {
 	*x = RemoveDriveOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[146]
+	mi := &file_proto_metapb_meta_proto_msgTypes[151]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14043,7 +14457,7 @@ func (x *RemoveDriveOp) String() string {
 func (*RemoveDriveOp) ProtoMessage() {}
 
 func (x *RemoveDriveOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[146]
+	mi := &file_proto_metapb_meta_proto_msgTypes[151]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14056,7 +14470,7 @@ func (x *RemoveDriveOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveDriveOp.ProtoReflect.Descriptor instead.
 func (*RemoveDriveOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{146}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{151}
 }
 
 func (x *RemoveDriveOp) GetDrive() []byte {
@@ -14090,7 +14504,7 @@ type ClosePGsOp struct {
 
 func (x *ClosePGsOp) Reset() {
 	*x = ClosePGsOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[147]
+	mi := &file_proto_metapb_meta_proto_msgTypes[152]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14102,7 +14516,7 @@ func (x *ClosePGsOp) String() string {
 func (*ClosePGsOp) ProtoMessage() {}
 
 func (x *ClosePGsOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[147]
+	mi := &file_proto_metapb_meta_proto_msgTypes[152]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14115,7 +14529,7 @@ func (x *ClosePGsOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClosePGsOp.ProtoReflect.Descriptor instead.
 func (*ClosePGsOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{147}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{152}
 }
 
 func (x *ClosePGsOp) GetPgs() []uint32 {
@@ -14141,7 +14555,7 @@ type RemovePGsOp struct {
 
 func (x *RemovePGsOp) Reset() {
 	*x = RemovePGsOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[148]
+	mi := &file_proto_metapb_meta_proto_msgTypes[153]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14153,7 +14567,7 @@ func (x *RemovePGsOp) String() string {
 func (*RemovePGsOp) ProtoMessage() {}
 
 func (x *RemovePGsOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[148]
+	mi := &file_proto_metapb_meta_proto_msgTypes[153]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14166,7 +14580,7 @@ func (x *RemovePGsOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemovePGsOp.ProtoReflect.Descriptor instead.
 func (*RemovePGsOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{148}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{153}
 }
 
 func (x *RemovePGsOp) GetPgs() []*PGAt {
@@ -14186,7 +14600,7 @@ type PGAt struct {
 
 func (x *PGAt) Reset() {
 	*x = PGAt{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[149]
+	mi := &file_proto_metapb_meta_proto_msgTypes[154]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14198,7 +14612,7 @@ func (x *PGAt) String() string {
 func (*PGAt) ProtoMessage() {}
 
 func (x *PGAt) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[149]
+	mi := &file_proto_metapb_meta_proto_msgTypes[154]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14211,7 +14625,7 @@ func (x *PGAt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PGAt.ProtoReflect.Descriptor instead.
 func (*PGAt) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{149}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{154}
 }
 
 func (x *PGAt) GetId() uint32 {
@@ -14242,7 +14656,7 @@ type FirstNodeOp struct {
 
 func (x *FirstNodeOp) Reset() {
 	*x = FirstNodeOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[150]
+	mi := &file_proto_metapb_meta_proto_msgTypes[155]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14254,7 +14668,7 @@ func (x *FirstNodeOp) String() string {
 func (*FirstNodeOp) ProtoMessage() {}
 
 func (x *FirstNodeOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[150]
+	mi := &file_proto_metapb_meta_proto_msgTypes[155]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14267,7 +14681,7 @@ func (x *FirstNodeOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FirstNodeOp.ProtoReflect.Descriptor instead.
 func (*FirstNodeOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{150}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{155}
 }
 
 func (x *FirstNodeOp) GetNode() *SysNode {
@@ -14303,7 +14717,7 @@ type RotateCAOp struct {
 
 func (x *RotateCAOp) Reset() {
 	*x = RotateCAOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[151]
+	mi := &file_proto_metapb_meta_proto_msgTypes[156]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14315,7 +14729,7 @@ func (x *RotateCAOp) String() string {
 func (*RotateCAOp) ProtoMessage() {}
 
 func (x *RotateCAOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[151]
+	mi := &file_proto_metapb_meta_proto_msgTypes[156]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14328,7 +14742,7 @@ func (x *RotateCAOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RotateCAOp.ProtoReflect.Descriptor instead.
 func (*RotateCAOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{151}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{156}
 }
 
 func (x *RotateCAOp) GetNext() *SysCA {
@@ -14359,7 +14773,7 @@ type StepCAOp struct {
 
 func (x *StepCAOp) Reset() {
 	*x = StepCAOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[152]
+	mi := &file_proto_metapb_meta_proto_msgTypes[157]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14371,7 +14785,7 @@ func (x *StepCAOp) String() string {
 func (*StepCAOp) ProtoMessage() {}
 
 func (x *StepCAOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[152]
+	mi := &file_proto_metapb_meta_proto_msgTypes[157]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14384,7 +14798,7 @@ func (x *StepCAOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StepCAOp.ProtoReflect.Descriptor instead.
 func (*StepCAOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{152}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{157}
 }
 
 func (x *StepCAOp) GetCertificate() []byte {
@@ -14431,7 +14845,7 @@ type PauseMovesOp struct {
 
 func (x *PauseMovesOp) Reset() {
 	*x = PauseMovesOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[153]
+	mi := &file_proto_metapb_meta_proto_msgTypes[158]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14443,7 +14857,7 @@ func (x *PauseMovesOp) String() string {
 func (*PauseMovesOp) ProtoMessage() {}
 
 func (x *PauseMovesOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[153]
+	mi := &file_proto_metapb_meta_proto_msgTypes[158]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14456,7 +14870,7 @@ func (x *PauseMovesOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseMovesOp.ProtoReflect.Descriptor instead.
 func (*PauseMovesOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{153}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{158}
 }
 
 func (x *PauseMovesOp) GetPaused() bool {
@@ -14475,7 +14889,7 @@ type PutPGsOp struct {
 
 func (x *PutPGsOp) Reset() {
 	*x = PutPGsOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[154]
+	mi := &file_proto_metapb_meta_proto_msgTypes[159]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14487,7 +14901,7 @@ func (x *PutPGsOp) String() string {
 func (*PutPGsOp) ProtoMessage() {}
 
 func (x *PutPGsOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[154]
+	mi := &file_proto_metapb_meta_proto_msgTypes[159]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14500,7 +14914,7 @@ func (x *PutPGsOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutPGsOp.ProtoReflect.Descriptor instead.
 func (*PutPGsOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{154}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{159}
 }
 
 func (x *PutPGsOp) GetPgs() []*SysPG {
@@ -14521,7 +14935,7 @@ type UpdatePGOp struct {
 
 func (x *UpdatePGOp) Reset() {
 	*x = UpdatePGOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[155]
+	mi := &file_proto_metapb_meta_proto_msgTypes[160]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14533,7 +14947,7 @@ func (x *UpdatePGOp) String() string {
 func (*UpdatePGOp) ProtoMessage() {}
 
 func (x *UpdatePGOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[155]
+	mi := &file_proto_metapb_meta_proto_msgTypes[160]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14546,7 +14960,7 @@ func (x *UpdatePGOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdatePGOp.ProtoReflect.Descriptor instead.
 func (*UpdatePGOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{155}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{160}
 }
 
 func (x *UpdatePGOp) GetPg() *SysPG {
@@ -14581,7 +14995,7 @@ type LostOne struct {
 
 func (x *LostOne) Reset() {
 	*x = LostOne{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[156]
+	mi := &file_proto_metapb_meta_proto_msgTypes[161]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14593,7 +15007,7 @@ func (x *LostOne) String() string {
 func (*LostOne) ProtoMessage() {}
 
 func (x *LostOne) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[156]
+	mi := &file_proto_metapb_meta_proto_msgTypes[161]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14606,7 +15020,7 @@ func (x *LostOne) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LostOne.ProtoReflect.Descriptor instead.
 func (*LostOne) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{156}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{161}
 }
 
 func (x *LostOne) GetNode() string {
@@ -14632,7 +15046,7 @@ type PutGroupOp struct {
 
 func (x *PutGroupOp) Reset() {
 	*x = PutGroupOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[157]
+	mi := &file_proto_metapb_meta_proto_msgTypes[162]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14644,7 +15058,7 @@ func (x *PutGroupOp) String() string {
 func (*PutGroupOp) ProtoMessage() {}
 
 func (x *PutGroupOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[157]
+	mi := &file_proto_metapb_meta_proto_msgTypes[162]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14657,7 +15071,7 @@ func (x *PutGroupOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutGroupOp.ProtoReflect.Descriptor instead.
 func (*PutGroupOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{157}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{162}
 }
 
 func (x *PutGroupOp) GetGroup() *SysGroup {
@@ -14676,7 +15090,7 @@ type CreateBucketOp struct {
 
 func (x *CreateBucketOp) Reset() {
 	*x = CreateBucketOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[158]
+	mi := &file_proto_metapb_meta_proto_msgTypes[163]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14688,7 +15102,7 @@ func (x *CreateBucketOp) String() string {
 func (*CreateBucketOp) ProtoMessage() {}
 
 func (x *CreateBucketOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[158]
+	mi := &file_proto_metapb_meta_proto_msgTypes[163]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14701,7 +15115,7 @@ func (x *CreateBucketOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateBucketOp.ProtoReflect.Descriptor instead.
 func (*CreateBucketOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{158}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{163}
 }
 
 func (x *CreateBucketOp) GetBucket() *SysBucket {
@@ -14723,7 +15137,7 @@ type SetBucketStateOp struct {
 
 func (x *SetBucketStateOp) Reset() {
 	*x = SetBucketStateOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[159]
+	mi := &file_proto_metapb_meta_proto_msgTypes[164]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14735,7 +15149,7 @@ func (x *SetBucketStateOp) String() string {
 func (*SetBucketStateOp) ProtoMessage() {}
 
 func (x *SetBucketStateOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[159]
+	mi := &file_proto_metapb_meta_proto_msgTypes[164]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14748,7 +15162,7 @@ func (x *SetBucketStateOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetBucketStateOp.ProtoReflect.Descriptor instead.
 func (*SetBucketStateOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{159}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{164}
 }
 
 func (x *SetBucketStateOp) GetBucket() uint64 {
@@ -14789,7 +15203,7 @@ type RemoveBucketOp struct {
 
 func (x *RemoveBucketOp) Reset() {
 	*x = RemoveBucketOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[160]
+	mi := &file_proto_metapb_meta_proto_msgTypes[165]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14801,7 +15215,7 @@ func (x *RemoveBucketOp) String() string {
 func (*RemoveBucketOp) ProtoMessage() {}
 
 func (x *RemoveBucketOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[160]
+	mi := &file_proto_metapb_meta_proto_msgTypes[165]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14814,7 +15228,7 @@ func (x *RemoveBucketOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveBucketOp.ProtoReflect.Descriptor instead.
 func (*RemoveBucketOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{160}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{165}
 }
 
 func (x *RemoveBucketOp) GetBucket() uint64 {
@@ -14857,7 +15271,7 @@ type SetBucketConfigOp struct {
 
 func (x *SetBucketConfigOp) Reset() {
 	*x = SetBucketConfigOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[161]
+	mi := &file_proto_metapb_meta_proto_msgTypes[166]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14869,7 +15283,7 @@ func (x *SetBucketConfigOp) String() string {
 func (*SetBucketConfigOp) ProtoMessage() {}
 
 func (x *SetBucketConfigOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[161]
+	mi := &file_proto_metapb_meta_proto_msgTypes[166]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14882,7 +15296,7 @@ func (x *SetBucketConfigOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetBucketConfigOp.ProtoReflect.Descriptor instead.
 func (*SetBucketConfigOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{161}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{166}
 }
 
 func (x *SetBucketConfigOp) GetBucket() uint64 {
@@ -14999,7 +15413,7 @@ type SetImport struct {
 
 func (x *SetImport) Reset() {
 	*x = SetImport{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[162]
+	mi := &file_proto_metapb_meta_proto_msgTypes[167]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15011,7 +15425,7 @@ func (x *SetImport) String() string {
 func (*SetImport) ProtoMessage() {}
 
 func (x *SetImport) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[162]
+	mi := &file_proto_metapb_meta_proto_msgTypes[167]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15024,7 +15438,7 @@ func (x *SetImport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetImport.ProtoReflect.Descriptor instead.
 func (*SetImport) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{162}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{167}
 }
 
 func (x *SetImport) GetImport() *BucketImport {
@@ -15045,7 +15459,7 @@ type ChangeTags struct {
 
 func (x *ChangeTags) Reset() {
 	*x = ChangeTags{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[163]
+	mi := &file_proto_metapb_meta_proto_msgTypes[168]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15057,7 +15471,7 @@ func (x *ChangeTags) String() string {
 func (*ChangeTags) ProtoMessage() {}
 
 func (x *ChangeTags) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[163]
+	mi := &file_proto_metapb_meta_proto_msgTypes[168]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15070,7 +15484,7 @@ func (x *ChangeTags) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeTags.ProtoReflect.Descriptor instead.
 func (*ChangeTags) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{163}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{168}
 }
 
 func (x *ChangeTags) GetPut() []*KV {
@@ -15099,7 +15513,7 @@ type SetSetting struct {
 
 func (x *SetSetting) Reset() {
 	*x = SetSetting{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[164]
+	mi := &file_proto_metapb_meta_proto_msgTypes[169]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15111,7 +15525,7 @@ func (x *SetSetting) String() string {
 func (*SetSetting) ProtoMessage() {}
 
 func (x *SetSetting) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[164]
+	mi := &file_proto_metapb_meta_proto_msgTypes[169]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15124,7 +15538,7 @@ func (x *SetSetting) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetSetting.ProtoReflect.Descriptor instead.
 func (*SetSetting) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{164}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{169}
 }
 
 func (x *SetSetting) GetName() string {
@@ -15158,7 +15572,7 @@ type SetNotification struct {
 
 func (x *SetNotification) Reset() {
 	*x = SetNotification{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[165]
+	mi := &file_proto_metapb_meta_proto_msgTypes[170]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15170,7 +15584,7 @@ func (x *SetNotification) String() string {
 func (*SetNotification) ProtoMessage() {}
 
 func (x *SetNotification) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[165]
+	mi := &file_proto_metapb_meta_proto_msgTypes[170]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15183,7 +15597,7 @@ func (x *SetNotification) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetNotification.ProtoReflect.Descriptor instead.
 func (*SetNotification) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{165}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{170}
 }
 
 func (x *SetNotification) GetConfig() *NotificationConfig {
@@ -15205,7 +15619,7 @@ type SetTiering struct {
 
 func (x *SetTiering) Reset() {
 	*x = SetTiering{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[166]
+	mi := &file_proto_metapb_meta_proto_msgTypes[171]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15217,7 +15631,7 @@ func (x *SetTiering) String() string {
 func (*SetTiering) ProtoMessage() {}
 
 func (x *SetTiering) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[166]
+	mi := &file_proto_metapb_meta_proto_msgTypes[171]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15230,7 +15644,7 @@ func (x *SetTiering) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetTiering.ProtoReflect.Descriptor instead.
 func (*SetTiering) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{166}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{171}
 }
 
 func (x *SetTiering) GetPut() *TieringConfig {
@@ -15256,7 +15670,7 @@ type SetLifecycle struct {
 
 func (x *SetLifecycle) Reset() {
 	*x = SetLifecycle{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[167]
+	mi := &file_proto_metapb_meta_proto_msgTypes[172]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15268,7 +15682,7 @@ func (x *SetLifecycle) String() string {
 func (*SetLifecycle) ProtoMessage() {}
 
 func (x *SetLifecycle) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[167]
+	mi := &file_proto_metapb_meta_proto_msgTypes[172]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15281,7 +15695,7 @@ func (x *SetLifecycle) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetLifecycle.ProtoReflect.Descriptor instead.
 func (*SetLifecycle) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{167}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{172}
 }
 
 func (x *SetLifecycle) GetConfig() *LifecycleConfig {
@@ -15300,7 +15714,7 @@ type SetPublicAccessBlock struct {
 
 func (x *SetPublicAccessBlock) Reset() {
 	*x = SetPublicAccessBlock{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[168]
+	mi := &file_proto_metapb_meta_proto_msgTypes[173]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15312,7 +15726,7 @@ func (x *SetPublicAccessBlock) String() string {
 func (*SetPublicAccessBlock) ProtoMessage() {}
 
 func (x *SetPublicAccessBlock) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[168]
+	mi := &file_proto_metapb_meta_proto_msgTypes[173]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15325,7 +15739,7 @@ func (x *SetPublicAccessBlock) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetPublicAccessBlock.ProtoReflect.Descriptor instead.
 func (*SetPublicAccessBlock) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{168}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{173}
 }
 
 func (x *SetPublicAccessBlock) GetBlock() *PublicAccessBlock {
@@ -15346,7 +15760,7 @@ type SetOwnershipControls struct {
 
 func (x *SetOwnershipControls) Reset() {
 	*x = SetOwnershipControls{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[169]
+	mi := &file_proto_metapb_meta_proto_msgTypes[174]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15358,7 +15772,7 @@ func (x *SetOwnershipControls) String() string {
 func (*SetOwnershipControls) ProtoMessage() {}
 
 func (x *SetOwnershipControls) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[169]
+	mi := &file_proto_metapb_meta_proto_msgTypes[174]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15371,7 +15785,7 @@ func (x *SetOwnershipControls) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetOwnershipControls.ProtoReflect.Descriptor instead.
 func (*SetOwnershipControls) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{169}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{174}
 }
 
 func (x *SetOwnershipControls) GetDeleted() bool {
@@ -15398,7 +15812,7 @@ type BucketRowsDoneOp struct {
 
 func (x *BucketRowsDoneOp) Reset() {
 	*x = BucketRowsDoneOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[170]
+	mi := &file_proto_metapb_meta_proto_msgTypes[175]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15410,7 +15824,7 @@ func (x *BucketRowsDoneOp) String() string {
 func (*BucketRowsDoneOp) ProtoMessage() {}
 
 func (x *BucketRowsDoneOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[170]
+	mi := &file_proto_metapb_meta_proto_msgTypes[175]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15423,7 +15837,7 @@ func (x *BucketRowsDoneOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BucketRowsDoneOp.ProtoReflect.Descriptor instead.
 func (*BucketRowsDoneOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{170}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{175}
 }
 
 func (x *BucketRowsDoneOp) GetBucket() uint64 {
@@ -15450,7 +15864,7 @@ type DriveStartedOp struct {
 
 func (x *DriveStartedOp) Reset() {
 	*x = DriveStartedOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[171]
+	mi := &file_proto_metapb_meta_proto_msgTypes[176]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15462,7 +15876,7 @@ func (x *DriveStartedOp) String() string {
 func (*DriveStartedOp) ProtoMessage() {}
 
 func (x *DriveStartedOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[171]
+	mi := &file_proto_metapb_meta_proto_msgTypes[176]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15475,7 +15889,7 @@ func (x *DriveStartedOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DriveStartedOp.ProtoReflect.Descriptor instead.
 func (*DriveStartedOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{171}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{176}
 }
 
 func (x *DriveStartedOp) GetDrive() []byte {
@@ -15502,7 +15916,7 @@ type AddNodeOp struct {
 
 func (x *AddNodeOp) Reset() {
 	*x = AddNodeOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[172]
+	mi := &file_proto_metapb_meta_proto_msgTypes[177]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15514,7 +15928,7 @@ func (x *AddNodeOp) String() string {
 func (*AddNodeOp) ProtoMessage() {}
 
 func (x *AddNodeOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[172]
+	mi := &file_proto_metapb_meta_proto_msgTypes[177]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15527,7 +15941,7 @@ func (x *AddNodeOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddNodeOp.ProtoReflect.Descriptor instead.
 func (*AddNodeOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{172}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{177}
 }
 
 func (x *AddNodeOp) GetNode() *SysNode {
@@ -15558,7 +15972,7 @@ type NodeStartedOp struct {
 
 func (x *NodeStartedOp) Reset() {
 	*x = NodeStartedOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[173]
+	mi := &file_proto_metapb_meta_proto_msgTypes[178]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15570,7 +15984,7 @@ func (x *NodeStartedOp) String() string {
 func (*NodeStartedOp) ProtoMessage() {}
 
 func (x *NodeStartedOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[173]
+	mi := &file_proto_metapb_meta_proto_msgTypes[178]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15583,7 +15997,7 @@ func (x *NodeStartedOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeStartedOp.ProtoReflect.Descriptor instead.
 func (*NodeStartedOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{173}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{178}
 }
 
 func (x *NodeStartedOp) GetNode() string {
@@ -15637,7 +16051,7 @@ type NodesDownOp struct {
 
 func (x *NodesDownOp) Reset() {
 	*x = NodesDownOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[174]
+	mi := &file_proto_metapb_meta_proto_msgTypes[179]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15649,7 +16063,7 @@ func (x *NodesDownOp) String() string {
 func (*NodesDownOp) ProtoMessage() {}
 
 func (x *NodesDownOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[174]
+	mi := &file_proto_metapb_meta_proto_msgTypes[179]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15662,7 +16076,7 @@ func (x *NodesDownOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodesDownOp.ProtoReflect.Descriptor instead.
 func (*NodesDownOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{174}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{179}
 }
 
 func (x *NodesDownOp) GetNodes() []*NodeRef {
@@ -15682,7 +16096,7 @@ type NodeRef struct {
 
 func (x *NodeRef) Reset() {
 	*x = NodeRef{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[175]
+	mi := &file_proto_metapb_meta_proto_msgTypes[180]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15694,7 +16108,7 @@ func (x *NodeRef) String() string {
 func (*NodeRef) ProtoMessage() {}
 
 func (x *NodeRef) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[175]
+	mi := &file_proto_metapb_meta_proto_msgTypes[180]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15707,7 +16121,7 @@ func (x *NodeRef) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeRef.ProtoReflect.Descriptor instead.
 func (*NodeRef) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{175}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{180}
 }
 
 func (x *NodeRef) GetNode() string {
@@ -15734,7 +16148,7 @@ type LeaveNodeOp struct {
 
 func (x *LeaveNodeOp) Reset() {
 	*x = LeaveNodeOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[176]
+	mi := &file_proto_metapb_meta_proto_msgTypes[181]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15746,7 +16160,7 @@ func (x *LeaveNodeOp) String() string {
 func (*LeaveNodeOp) ProtoMessage() {}
 
 func (x *LeaveNodeOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[176]
+	mi := &file_proto_metapb_meta_proto_msgTypes[181]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15759,7 +16173,7 @@ func (x *LeaveNodeOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaveNodeOp.ProtoReflect.Descriptor instead.
 func (*LeaveNodeOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{176}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{181}
 }
 
 func (x *LeaveNodeOp) GetNode() string {
@@ -15788,7 +16202,7 @@ type RemoveNodeOp struct {
 
 func (x *RemoveNodeOp) Reset() {
 	*x = RemoveNodeOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[177]
+	mi := &file_proto_metapb_meta_proto_msgTypes[182]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15800,7 +16214,7 @@ func (x *RemoveNodeOp) String() string {
 func (*RemoveNodeOp) ProtoMessage() {}
 
 func (x *RemoveNodeOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[177]
+	mi := &file_proto_metapb_meta_proto_msgTypes[182]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15813,7 +16227,7 @@ func (x *RemoveNodeOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveNodeOp.ProtoReflect.Descriptor instead.
 func (*RemoveNodeOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{177}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{182}
 }
 
 func (x *RemoveNodeOp) GetNode() string {
@@ -15847,7 +16261,7 @@ type PutTokenOp struct {
 
 func (x *PutTokenOp) Reset() {
 	*x = PutTokenOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[178]
+	mi := &file_proto_metapb_meta_proto_msgTypes[183]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15859,7 +16273,7 @@ func (x *PutTokenOp) String() string {
 func (*PutTokenOp) ProtoMessage() {}
 
 func (x *PutTokenOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[178]
+	mi := &file_proto_metapb_meta_proto_msgTypes[183]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15872,7 +16286,7 @@ func (x *PutTokenOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutTokenOp.ProtoReflect.Descriptor instead.
 func (*PutTokenOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{178}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{183}
 }
 
 func (x *PutTokenOp) GetId() []byte {
@@ -15899,7 +16313,7 @@ type PutCAOp struct {
 
 func (x *PutCAOp) Reset() {
 	*x = PutCAOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[179]
+	mi := &file_proto_metapb_meta_proto_msgTypes[184]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15911,7 +16325,7 @@ func (x *PutCAOp) String() string {
 func (*PutCAOp) ProtoMessage() {}
 
 func (x *PutCAOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[179]
+	mi := &file_proto_metapb_meta_proto_msgTypes[184]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15924,7 +16338,7 @@ func (x *PutCAOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutCAOp.ProtoReflect.Descriptor instead.
 func (*PutCAOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{179}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{184}
 }
 
 func (x *PutCAOp) GetSealed() []byte {
@@ -15956,7 +16370,7 @@ type SetReplicasOp struct {
 
 func (x *SetReplicasOp) Reset() {
 	*x = SetReplicasOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[180]
+	mi := &file_proto_metapb_meta_proto_msgTypes[185]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15968,7 +16382,7 @@ func (x *SetReplicasOp) String() string {
 func (*SetReplicasOp) ProtoMessage() {}
 
 func (x *SetReplicasOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[180]
+	mi := &file_proto_metapb_meta_proto_msgTypes[185]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15981,7 +16395,7 @@ func (x *SetReplicasOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetReplicasOp.ProtoReflect.Descriptor instead.
 func (*SetReplicasOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{180}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{185}
 }
 
 func (x *SetReplicasOp) GetGroup() uint64 {
@@ -16036,7 +16450,7 @@ type OutdoEpochsOp struct {
 
 func (x *OutdoEpochsOp) Reset() {
 	*x = OutdoEpochsOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[181]
+	mi := &file_proto_metapb_meta_proto_msgTypes[186]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16048,7 +16462,7 @@ func (x *OutdoEpochsOp) String() string {
 func (*OutdoEpochsOp) ProtoMessage() {}
 
 func (x *OutdoEpochsOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[181]
+	mi := &file_proto_metapb_meta_proto_msgTypes[186]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16061,7 +16475,7 @@ func (x *OutdoEpochsOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OutdoEpochsOp.ProtoReflect.Descriptor instead.
 func (*OutdoEpochsOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{181}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{186}
 }
 
 func (x *OutdoEpochsOp) GetPgs() []*PGAt {
@@ -16082,7 +16496,7 @@ type AdoptPGsOp struct {
 
 func (x *AdoptPGsOp) Reset() {
 	*x = AdoptPGsOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[182]
+	mi := &file_proto_metapb_meta_proto_msgTypes[187]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16094,7 +16508,7 @@ func (x *AdoptPGsOp) String() string {
 func (*AdoptPGsOp) ProtoMessage() {}
 
 func (x *AdoptPGsOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[182]
+	mi := &file_proto_metapb_meta_proto_msgTypes[187]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16107,7 +16521,7 @@ func (x *AdoptPGsOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AdoptPGsOp.ProtoReflect.Descriptor instead.
 func (*AdoptPGsOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{182}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{187}
 }
 
 func (x *AdoptPGsOp) GetPgs() []*SysPG {
@@ -16126,7 +16540,7 @@ type RelinkedOp struct {
 
 func (x *RelinkedOp) Reset() {
 	*x = RelinkedOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[183]
+	mi := &file_proto_metapb_meta_proto_msgTypes[188]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16138,7 +16552,7 @@ func (x *RelinkedOp) String() string {
 func (*RelinkedOp) ProtoMessage() {}
 
 func (x *RelinkedOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[183]
+	mi := &file_proto_metapb_meta_proto_msgTypes[188]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16151,7 +16565,7 @@ func (x *RelinkedOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RelinkedOp.ProtoReflect.Descriptor instead.
 func (*RelinkedOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{183}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{188}
 }
 
 func (x *RelinkedOp) GetIfRelinkMs() int64 {
@@ -16171,7 +16585,7 @@ type ReplicaLostOp struct {
 
 func (x *ReplicaLostOp) Reset() {
 	*x = ReplicaLostOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[184]
+	mi := &file_proto_metapb_meta_proto_msgTypes[189]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16183,7 +16597,7 @@ func (x *ReplicaLostOp) String() string {
 func (*ReplicaLostOp) ProtoMessage() {}
 
 func (x *ReplicaLostOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[184]
+	mi := &file_proto_metapb_meta_proto_msgTypes[189]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16196,7 +16610,7 @@ func (x *ReplicaLostOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplicaLostOp.ProtoReflect.Descriptor instead.
 func (*ReplicaLostOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{184}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{189}
 }
 
 func (x *ReplicaLostOp) GetGroup() uint64 {
@@ -16223,7 +16637,7 @@ type PutTargetOp struct {
 
 func (x *PutTargetOp) Reset() {
 	*x = PutTargetOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[185]
+	mi := &file_proto_metapb_meta_proto_msgTypes[190]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16235,7 +16649,7 @@ func (x *PutTargetOp) String() string {
 func (*PutTargetOp) ProtoMessage() {}
 
 func (x *PutTargetOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[185]
+	mi := &file_proto_metapb_meta_proto_msgTypes[190]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16248,7 +16662,7 @@ func (x *PutTargetOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutTargetOp.ProtoReflect.Descriptor instead.
 func (*PutTargetOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{185}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{190}
 }
 
 func (x *PutTargetOp) GetTarget() *SysTarget {
@@ -16275,7 +16689,7 @@ type RemoveTargetOp struct {
 
 func (x *RemoveTargetOp) Reset() {
 	*x = RemoveTargetOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[186]
+	mi := &file_proto_metapb_meta_proto_msgTypes[191]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16287,7 +16701,7 @@ func (x *RemoveTargetOp) String() string {
 func (*RemoveTargetOp) ProtoMessage() {}
 
 func (x *RemoveTargetOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[186]
+	mi := &file_proto_metapb_meta_proto_msgTypes[191]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16300,7 +16714,7 @@ func (x *RemoveTargetOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveTargetOp.ProtoReflect.Descriptor instead.
 func (*RemoveTargetOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{186}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{191}
 }
 
 func (x *RemoveTargetOp) GetName() string {
@@ -16329,7 +16743,7 @@ type RaiseFormatOp struct {
 
 func (x *RaiseFormatOp) Reset() {
 	*x = RaiseFormatOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[187]
+	mi := &file_proto_metapb_meta_proto_msgTypes[192]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16341,7 +16755,7 @@ func (x *RaiseFormatOp) String() string {
 func (*RaiseFormatOp) ProtoMessage() {}
 
 func (x *RaiseFormatOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[187]
+	mi := &file_proto_metapb_meta_proto_msgTypes[192]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16354,7 +16768,7 @@ func (x *RaiseFormatOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RaiseFormatOp.ProtoReflect.Descriptor instead.
 func (*RaiseFormatOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{187}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{192}
 }
 
 func (x *RaiseFormatOp) GetFormat() uint32 {
@@ -16382,7 +16796,7 @@ type ChangeIdentitiesOp struct {
 
 func (x *ChangeIdentitiesOp) Reset() {
 	*x = ChangeIdentitiesOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[188]
+	mi := &file_proto_metapb_meta_proto_msgTypes[193]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16394,7 +16808,7 @@ func (x *ChangeIdentitiesOp) String() string {
 func (*ChangeIdentitiesOp) ProtoMessage() {}
 
 func (x *ChangeIdentitiesOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[188]
+	mi := &file_proto_metapb_meta_proto_msgTypes[193]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16407,7 +16821,7 @@ func (x *ChangeIdentitiesOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeIdentitiesOp.ProtoReflect.Descriptor instead.
 func (*ChangeIdentitiesOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{188}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{193}
 }
 
 func (x *ChangeIdentitiesOp) GetChanges() []*IdentityChange {
@@ -16437,7 +16851,7 @@ type IdentityChange struct {
 
 func (x *IdentityChange) Reset() {
 	*x = IdentityChange{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[189]
+	mi := &file_proto_metapb_meta_proto_msgTypes[194]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16449,7 +16863,7 @@ func (x *IdentityChange) String() string {
 func (*IdentityChange) ProtoMessage() {}
 
 func (x *IdentityChange) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[189]
+	mi := &file_proto_metapb_meta_proto_msgTypes[194]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16462,7 +16876,7 @@ func (x *IdentityChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use IdentityChange.ProtoReflect.Descriptor instead.
 func (*IdentityChange) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{189}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{194}
 }
 
 func (x *IdentityChange) GetKey() string {
@@ -16509,7 +16923,7 @@ type ReleaseUnnamedOp struct {
 
 func (x *ReleaseUnnamedOp) Reset() {
 	*x = ReleaseUnnamedOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[190]
+	mi := &file_proto_metapb_meta_proto_msgTypes[195]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16521,7 +16935,7 @@ func (x *ReleaseUnnamedOp) String() string {
 func (*ReleaseUnnamedOp) ProtoMessage() {}
 
 func (x *ReleaseUnnamedOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[190]
+	mi := &file_proto_metapb_meta_proto_msgTypes[195]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16534,7 +16948,7 @@ func (x *ReleaseUnnamedOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReleaseUnnamedOp.ProtoReflect.Descriptor instead.
 func (*ReleaseUnnamedOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{190}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{195}
 }
 
 type NewGroupOp struct {
@@ -16545,7 +16959,7 @@ type NewGroupOp struct {
 
 func (x *NewGroupOp) Reset() {
 	*x = NewGroupOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[191]
+	mi := &file_proto_metapb_meta_proto_msgTypes[196]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16557,7 +16971,7 @@ func (x *NewGroupOp) String() string {
 func (*NewGroupOp) ProtoMessage() {}
 
 func (x *NewGroupOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[191]
+	mi := &file_proto_metapb_meta_proto_msgTypes[196]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16570,7 +16984,7 @@ func (x *NewGroupOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NewGroupOp.ProtoReflect.Descriptor instead.
 func (*NewGroupOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{191}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{196}
 }
 
 type PutRangesOp struct {
@@ -16582,7 +16996,7 @@ type PutRangesOp struct {
 
 func (x *PutRangesOp) Reset() {
 	*x = PutRangesOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[192]
+	mi := &file_proto_metapb_meta_proto_msgTypes[197]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16594,7 +17008,7 @@ func (x *PutRangesOp) String() string {
 func (*PutRangesOp) ProtoMessage() {}
 
 func (x *PutRangesOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[192]
+	mi := &file_proto_metapb_meta_proto_msgTypes[197]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16607,7 +17021,7 @@ func (x *PutRangesOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutRangesOp.ProtoReflect.Descriptor instead.
 func (*PutRangesOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{192}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{197}
 }
 
 func (x *PutRangesOp) GetRanges() []*SysGroup {
@@ -16634,7 +17048,7 @@ type SysResult struct {
 
 func (x *SysResult) Reset() {
 	*x = SysResult{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[193]
+	mi := &file_proto_metapb_meta_proto_msgTypes[198]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16646,7 +17060,7 @@ func (x *SysResult) String() string {
 func (*SysResult) ProtoMessage() {}
 
 func (x *SysResult) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[193]
+	mi := &file_proto_metapb_meta_proto_msgTypes[198]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16659,7 +17073,7 @@ func (x *SysResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SysResult.ProtoReflect.Descriptor instead.
 func (*SysResult) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{193}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{198}
 }
 
 func (x *SysResult) GetKind() uint32 {
@@ -17041,7 +17455,7 @@ const file_proto_metapb_meta_proto_rawDesc = "" +
 	"\x04part\x18\x04 \x01(\rR\x04part\x12\x19\n" +
 	"\bwrite_id\x18\x05 \x01(\fR\awriteId\x12\x13\n" +
 	"\x05at_ms\x18\x06 \x01(\x03R\x04atMs\x12\x12\n" +
-	"\x04lost\x18\a \x01(\rR\x04lost\"\xcb\x01\n" +
+	"\x04lost\x18\a \x01(\rR\x04lost\"\x96\x02\n" +
 	"\x0fRangeDescriptor\x12\x16\n" +
 	"\x06format\x18\x01 \x01(\rR\x06format\x12\x14\n" +
 	"\x05group\x18\x02 \x01(\x04R\x05group\x12*\n" +
@@ -17050,7 +17464,13 @@ const file_proto_metapb_meta_proto_rawDesc = "" +
 	"\n" +
 	"generation\x18\x05 \x01(\x04R\n" +
 	"generation\x12\x16\n" +
-	"\x06parent\x18\x06 \x01(\x04R\x06parent\"1\n" +
+	"\x06parent\x18\x06 \x01(\x04R\x06parent\x12-\n" +
+	"\x06frozen\x18\a \x01(\v2\x15.cairn.meta.v1.FrozenR\x06frozen\x12\x1a\n" +
+	"\babsorbed\x18\b \x01(\x04R\babsorbed\"v\n" +
+	"\x06Frozen\x12\x12\n" +
+	"\x04into\x18\x01 \x01(\x04R\x04into\x12'\n" +
+	"\x0finto_generation\x18\x02 \x01(\x04R\x0eintoGeneration\x12/\n" +
+	"\x05clock\x18\x03 \x01(\v2\x19.cairn.meta.v1.GroupClockR\x05clock\"1\n" +
 	"\x05PosPB\x12\x16\n" +
 	"\x06bucket\x18\x01 \x01(\x04R\x06bucket\x12\x10\n" +
 	"\x03key\x18\x02 \x01(\fR\x03key\"i\n" +
@@ -17243,7 +17663,7 @@ const file_proto_metapb_meta_proto_rawDesc = "" +
 	"\rif_none_match\x18\x02 \x03(\tR\vifNoneMatch\x12/\n" +
 	"\x14if_match_modified_ms\x18\x03 \x01(\x03R\x11ifMatchModifiedMs\x12\"\n" +
 	"\rif_match_size\x18\x04 \x01(\x03R\vifMatchSize\x12$\n" +
-	"\x0ehas_match_size\x18\x05 \x01(\bR\fhasMatchSize\"\xa2\x12\n" +
+	"\x0ehas_match_size\x18\x05 \x01(\bR\fhasMatchSize\"\xf5\x13\n" +
 	"\fRangeCommand\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\rR\aversion\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\fR\x02id\x12\x1b\n" +
@@ -17295,7 +17715,11 @@ const file_proto_metapb_meta_proto_rawDesc = "" +
 	"\x06walked\x18H \x01(\v2\x17.cairn.meta.v1.WalkedOpH\x00R\x06walked\x121\n" +
 	"\x06resync\x18I \x01(\v2\x17.cairn.meta.v1.ResyncOpH\x00R\x06resync\x121\n" +
 	"\x06import\x18J \x01(\v2\x17.cairn.meta.v1.ImportOpH\x00R\x06import\x12A\n" +
-	"\famend_import\x18K \x01(\v2\x1c.cairn.meta.v1.AmendImportOpH\x00R\vamendImportB\x04\n" +
+	"\famend_import\x18K \x01(\v2\x1c.cairn.meta.v1.AmendImportOpH\x00R\vamendImport\x121\n" +
+	"\x06freeze\x18P \x01(\v2\x17.cairn.meta.v1.FreezeOpH\x00R\x06freeze\x12.\n" +
+	"\x05merge\x18Q \x01(\v2\x16.cairn.meta.v1.MergeOpH\x00R\x05merge\x12A\n" +
+	"\fsettle_merge\x18R \x01(\v2\x1c.cairn.meta.v1.SettleMergeOpH\x00R\vsettleMerge\x12+\n" +
+	"\x04thaw\x18S \x01(\v2\x15.cairn.meta.v1.ThawOpH\x00R\x04thawB\x04\n" +
 	"\x02op\"M\n" +
 	"\vPutBucketOp\x12*\n" +
 	"\x03row\x18\x01 \x01(\v2\x18.cairn.meta.v1.BucketRowR\x03row\x12\x12\n" +
@@ -17320,7 +17744,30 @@ const file_proto_metapb_meta_proto_rawDesc = "" +
 	"generation\x18\x03 \x01(\x04R\n" +
 	"generation\x12!\n" +
 	"\fconfig_index\x18\x04 \x01(\x04R\vconfigIndex\x127\n" +
-	"\breplicas\x18\x05 \x03(\v2\x1b.cairn.meta.v1.ChildReplicaR\breplicas\"h\n" +
+	"\breplicas\x18\x05 \x03(\v2\x1b.cairn.meta.v1.ChildReplicaR\breplicas\"g\n" +
+	"\bFreezeOp\x12\x1e\n" +
+	"\n" +
+	"generation\x18\x01 \x01(\x04R\n" +
+	"generation\x12\x12\n" +
+	"\x04into\x18\x02 \x01(\x04R\x04into\x12'\n" +
+	"\x0finto_generation\x18\x03 \x01(\x04R\x0eintoGeneration\"\xf2\x01\n" +
+	"\aMergeOp\x12\x1e\n" +
+	"\n" +
+	"generation\x18\x01 \x01(\x04R\n" +
+	"generation\x12!\n" +
+	"\fconfig_index\x18\x02 \x01(\x04R\vconfigIndex\x12\x14\n" +
+	"\x05right\x18\x03 \x01(\x04R\x05right\x12)\n" +
+	"\x10right_generation\x18\x04 \x01(\x04R\x0frightGeneration\x120\n" +
+	"\x06bucket\x18\x05 \x01(\v2\x18.cairn.meta.v1.BucketRowR\x06bucket\x121\n" +
+	"\x06queues\x18\x06 \x03(\v2\x19.cairn.meta.v1.QueueStateR\x06queues\"E\n" +
+	"\rSettleMergeOp\x12\x1e\n" +
+	"\n" +
+	"generation\x18\x01 \x01(\x04R\n" +
+	"generation\x12\x14\n" +
+	"\x05right\x18\x02 \x01(\x04R\x05right\"E\n" +
+	"\x06ThawOp\x12\x12\n" +
+	"\x04into\x18\x01 \x01(\x04R\x04into\x12'\n" +
+	"\x0finto_generation\x18\x02 \x01(\x04R\x0eintoGeneration\"h\n" +
 	"\fChildReplica\x12\x16\n" +
 	"\x06parent\x18\x01 \x01(\tR\x06parent\x12\x14\n" +
 	"\x05child\x18\x02 \x01(\tR\x05child\x12\x14\n" +
@@ -17610,7 +18057,7 @@ const file_proto_metapb_meta_proto_rawDesc = "" +
 	"\bdescribe\x18\x05 \x01(\v2\x19.cairn.meta.v1.AttributesR\bdescribe\x12,\n" +
 	"\x04fill\x18\x06 \x01(\v2\x18.cairn.meta.v1.ObjectRowR\x04fill\x12\x16\n" +
 	"\x06forget\x18\a \x01(\bR\x06forget\x12\x18\n" +
-	"\adiscard\x18\b \x01(\bR\adiscard\"\x97\a\n" +
+	"\adiscard\x18\b \x01(\bR\adiscard\"\xaf\a\n" +
 	"\vRangeResult\x12\x12\n" +
 	"\x04kind\x18\x01 \x01(\rR\x04kind\x12\x0e\n" +
 	"\x02ok\x18\x02 \x01(\bR\x02ok\x12\x16\n" +
@@ -17641,7 +18088,8 @@ const file_proto_metapb_meta_proto_rawDesc = "" +
 	"\x06queued\x18\x18 \x01(\bR\x06queued\x12\x1d\n" +
 	"\n" +
 	"foreign_id\x18\x19 \x01(\tR\tforeignId\x128\n" +
-	"\bimported\x18\x1a \x01(\x0e2\x1c.cairn.meta.v1.ImportOutcomeR\bimported\x12,\n" +
+	"\bimported\x18\x1a \x01(\x0e2\x1c.cairn.meta.v1.ImportOutcomeR\bimported\x12\x16\n" +
+	"\x06merged\x18( \x01(\bR\x06merged\x12,\n" +
 	"\x04kept\x18< \x01(\v2\x18.cairn.meta.v1.BucketRowR\x04kept\"\xd8\x01\n" +
 	"\bSysDrive\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\fR\x02id\x12\x12\n" +
@@ -17663,7 +18111,7 @@ const file_proto_metapb_meta_proto_rawDesc = "" +
 	"\bprevious\x18\a \x03(\fR\bprevious\x12\x1f\n" +
 	"\vdirty_since\x18\b \x03(\x04R\n" +
 	"dirtySince\x12\x16\n" +
-	"\x06closed\x18\x14 \x01(\bR\x06closed\"\xf1\x01\n" +
+	"\x06closed\x18\x14 \x01(\bR\x06closed\"\x8d\x02\n" +
 	"\bSysGroup\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12*\n" +
 	"\x05start\x18\x02 \x01(\v2\x14.cairn.meta.v1.PosPBR\x05start\x12&\n" +
@@ -17672,7 +18120,8 @@ const file_proto_metapb_meta_proto_rawDesc = "" +
 	"\n" +
 	"generation\x18\x05 \x01(\x04R\n" +
 	"generation\x12\x18\n" +
-	"\amembers\x18\x14 \x01(\x04R\amembers\x12\x10\n" +
+	"\amembers\x18\x14 \x01(\x04R\amembers\x12\x1a\n" +
+	"\babsorbed\x18) \x01(\x04R\babsorbed\x12\x10\n" +
 	"\x03out\x18( \x03(\tR\x03out\"\\\n" +
 	"\n" +
 	"SysReplica\x12\x0e\n" +
@@ -17891,7 +18340,7 @@ const file_proto_metapb_meta_proto_rawDesc = "" +
 	"BucketLock\x12\x12\n" +
 	"\x04mode\x18\x01 \x01(\tR\x04mode\x12\x12\n" +
 	"\x04days\x18\x02 \x01(\rR\x04days\x12\x14\n" +
-	"\x05years\x18\x03 \x01(\rR\x05years\"\xe5\x02\n" +
+	"\x05years\x18\x03 \x01(\rR\x05years\"\xfd\x02\n" +
 	"\bSysStore\x12\x16\n" +
 	"\x06format\x18\x01 \x01(\rR\x06format\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\tR\x02id\x12\x1d\n" +
@@ -17905,7 +18354,8 @@ const file_proto_metapb_meta_proto_rawDesc = "" +
 	"\anext_pg\x18\a \x01(\rR\x06nextPg\x12\x16\n" +
 	"\x06config\x18\x14 \x01(\x04R\x06config\x12!\n" +
 	"\fstore_format\x18\x15 \x01(\rR\vstoreFormat\x12!\n" +
-	"\fmoves_paused\x18( \x01(\bR\vmovesPaused\x12\x1b\n" +
+	"\fmoves_paused\x18( \x01(\bR\vmovesPaused\x12\x16\n" +
+	"\x06merged\x18P \x03(\x04R\x06merged\x12\x1b\n" +
 	"\trelink_ms\x18< \x01(\x03R\brelinkMs\x12$\n" +
 	"\x0ekeep_before_ms\x18\x16 \x01(\x03R\fkeepBeforeMs\"C\n" +
 	"\vSysIdentity\x12\x1e\n" +
@@ -18253,7 +18703,7 @@ func file_proto_metapb_meta_proto_rawDescGZIP() []byte {
 }
 
 var file_proto_metapb_meta_proto_enumTypes = make([]protoimpl.EnumInfo, 18)
-var file_proto_metapb_meta_proto_msgTypes = make([]protoimpl.MessageInfo, 194)
+var file_proto_metapb_meta_proto_msgTypes = make([]protoimpl.MessageInfo, 199)
 var file_proto_metapb_meta_proto_goTypes = []any{
 	(Compression)(0),                      // 0: cairn.meta.v1.Compression
 	(ChecksumAlgorithm)(0),                // 1: cairn.meta.v1.ChecksumAlgorithm
@@ -18305,168 +18755,173 @@ var file_proto_metapb_meta_proto_goTypes = []any{
 	(*GarbageRow)(nil),                    // 47: cairn.meta.v1.GarbageRow
 	(*RepairRow)(nil),                     // 48: cairn.meta.v1.RepairRow
 	(*RangeDescriptor)(nil),               // 49: cairn.meta.v1.RangeDescriptor
-	(*PosPB)(nil),                         // 50: cairn.meta.v1.PosPB
-	(*GroupClock)(nil),                    // 51: cairn.meta.v1.GroupClock
-	(*CounterRow)(nil),                    // 52: cairn.meta.v1.CounterRow
-	(*EventRow)(nil),                      // 53: cairn.meta.v1.EventRow
-	(*ReplicationEvent)(nil),              // 54: cairn.meta.v1.ReplicationEvent
-	(*QueueRow)(nil),                      // 55: cairn.meta.v1.QueueRow
-	(*ReplicationWalk)(nil),               // 56: cairn.meta.v1.ReplicationWalk
-	(*QueueEntry)(nil),                    // 57: cairn.meta.v1.QueueEntry
-	(*VersionPos)(nil),                    // 58: cairn.meta.v1.VersionPos
-	(*VersionsQuery)(nil),                 // 59: cairn.meta.v1.VersionsQuery
-	(*VersionsPage)(nil),                  // 60: cairn.meta.v1.VersionsPage
-	(*KeyedRow)(nil),                      // 61: cairn.meta.v1.KeyedRow
-	(*QueuesQuery)(nil),                   // 62: cairn.meta.v1.QueuesQuery
-	(*QueuesPage)(nil),                    // 63: cairn.meta.v1.QueuesPage
-	(*QueueState)(nil),                    // 64: cairn.meta.v1.QueueState
-	(*EntriesQuery)(nil),                  // 65: cairn.meta.v1.EntriesQuery
-	(*EntriesPage)(nil),                   // 66: cairn.meta.v1.EntriesPage
-	(*Requester)(nil),                     // 67: cairn.meta.v1.Requester
-	(*EventTargetRow)(nil),                // 68: cairn.meta.v1.EventTargetRow
-	(*EventCounterRow)(nil),               // 69: cairn.meta.v1.EventCounterRow
-	(*EventLogRow)(nil),                   // 70: cairn.meta.v1.EventLogRow
-	(*DeadEventRow)(nil),                  // 71: cairn.meta.v1.DeadEventRow
-	(*EventTimerRow)(nil),                 // 72: cairn.meta.v1.EventTimerRow
-	(*Conditions)(nil),                    // 73: cairn.meta.v1.Conditions
-	(*RangeCommand)(nil),                  // 74: cairn.meta.v1.RangeCommand
-	(*PutBucketOp)(nil),                   // 75: cairn.meta.v1.PutBucketOp
-	(*FenceBucketOp)(nil),                 // 76: cairn.meta.v1.FenceBucketOp
-	(*DropBucketOp)(nil),                  // 77: cairn.meta.v1.DropBucketOp
-	(*SplitOp)(nil),                       // 78: cairn.meta.v1.SplitOp
-	(*ChildReplica)(nil),                  // 79: cairn.meta.v1.ChildReplica
-	(*ChildRow)(nil),                      // 80: cairn.meta.v1.ChildRow
-	(*CheckBoundsOp)(nil),                 // 81: cairn.meta.v1.CheckBoundsOp
-	(*JudgeBoundsOp)(nil),                 // 82: cairn.meta.v1.JudgeBoundsOp
-	(*CheckRow)(nil),                      // 83: cairn.meta.v1.CheckRow
-	(*PutObjectOp)(nil),                   // 84: cairn.meta.v1.PutObjectOp
-	(*DeleteObjectsOp)(nil),               // 85: cairn.meta.v1.DeleteObjectsOp
-	(*DeleteEntry)(nil),                   // 86: cairn.meta.v1.DeleteEntry
-	(*CreateUploadOp)(nil),                // 87: cairn.meta.v1.CreateUploadOp
-	(*PutPartOp)(nil),                     // 88: cairn.meta.v1.PutPartOp
-	(*CompleteUploadOp)(nil),              // 89: cairn.meta.v1.CompleteUploadOp
-	(*AbortUploadOp)(nil),                 // 90: cairn.meta.v1.AbortUploadOp
-	(*UpdateVersionOp)(nil),               // 91: cairn.meta.v1.UpdateVersionOp
-	(*SetACL)(nil),                        // 92: cairn.meta.v1.SetACL
-	(*Retention)(nil),                     // 93: cairn.meta.v1.Retention
-	(*RewriteDataOp)(nil),                 // 94: cairn.meta.v1.RewriteDataOp
-	(*ChangeTier)(nil),                    // 95: cairn.meta.v1.ChangeTier
-	(*TouchOp)(nil),                       // 96: cairn.meta.v1.TouchOp
-	(*TouchEntry)(nil),                    // 97: cairn.meta.v1.TouchEntry
-	(*ExpireOp)(nil),                      // 98: cairn.meta.v1.ExpireOp
-	(*ExpireEntry)(nil),                   // 99: cairn.meta.v1.ExpireEntry
-	(*Judged)(nil),                        // 100: cairn.meta.v1.Judged
-	(*DropGarbageOp)(nil),                 // 101: cairn.meta.v1.DropGarbageOp
-	(*GarbageID)(nil),                     // 102: cairn.meta.v1.GarbageID
-	(*ExpandDoomedOp)(nil),                // 103: cairn.meta.v1.ExpandDoomedOp
-	(*DoomedID)(nil),                      // 104: cairn.meta.v1.DoomedID
-	(*SweepOp)(nil),                       // 105: cairn.meta.v1.SweepOp
-	(*DropRepairOp)(nil),                  // 106: cairn.meta.v1.DropRepairOp
-	(*RepairID)(nil),                      // 107: cairn.meta.v1.RepairID
-	(*TickOp)(nil),                        // 108: cairn.meta.v1.TickOp
-	(*AckEventsOp)(nil),                   // 109: cairn.meta.v1.AckEventsOp
-	(*DeadEvent)(nil),                     // 110: cairn.meta.v1.DeadEvent
-	(*HoldEventsOp)(nil),                  // 111: cairn.meta.v1.HoldEventsOp
-	(*TrimEventsOp)(nil),                  // 112: cairn.meta.v1.TrimEventsOp
-	(*FireTimersOp)(nil),                  // 113: cairn.meta.v1.FireTimersOp
-	(*EventTimerID)(nil),                  // 114: cairn.meta.v1.EventTimerID
-	(*DropDeadEventsOp)(nil),              // 115: cairn.meta.v1.DropDeadEventsOp
-	(*EventsReadyOp)(nil),                 // 116: cairn.meta.v1.EventsReadyOp
-	(*RecoveredOp)(nil),                   // 117: cairn.meta.v1.RecoveredOp
-	(*PutReplicaOp)(nil),                  // 118: cairn.meta.v1.PutReplicaOp
-	(*SettleEntriesOp)(nil),               // 119: cairn.meta.v1.SettleEntriesOp
-	(*FailedEntry)(nil),                   // 120: cairn.meta.v1.FailedEntry
-	(*WalkedOp)(nil),                      // 121: cairn.meta.v1.WalkedOp
-	(*ResyncOp)(nil),                      // 122: cairn.meta.v1.ResyncOp
-	(*ImportOp)(nil),                      // 123: cairn.meta.v1.ImportOp
-	(*ImportKey)(nil),                     // 124: cairn.meta.v1.ImportKey
-	(*ImportEntry)(nil),                   // 125: cairn.meta.v1.ImportEntry
-	(*AmendImportOp)(nil),                 // 126: cairn.meta.v1.AmendImportOp
-	(*RangeResult)(nil),                   // 127: cairn.meta.v1.RangeResult
-	(*SysDrive)(nil),                      // 128: cairn.meta.v1.SysDrive
-	(*SysPG)(nil),                         // 129: cairn.meta.v1.SysPG
-	(*SysGroup)(nil),                      // 130: cairn.meta.v1.SysGroup
-	(*SysReplica)(nil),                    // 131: cairn.meta.v1.SysReplica
-	(*SysNode)(nil),                       // 132: cairn.meta.v1.SysNode
-	(*SysToken)(nil),                      // 133: cairn.meta.v1.SysToken
-	(*SysCA)(nil),                         // 134: cairn.meta.v1.SysCA
-	(*SysTopology)(nil),                   // 135: cairn.meta.v1.SysTopology
-	(*SysBucket)(nil),                     // 136: cairn.meta.v1.SysBucket
-	(*ReplicationConfig)(nil),             // 137: cairn.meta.v1.ReplicationConfig
-	(*ReplicationRule)(nil),               // 138: cairn.meta.v1.ReplicationRule
-	(*BucketHome)(nil),                    // 139: cairn.meta.v1.BucketHome
-	(*SysGone)(nil),                       // 140: cairn.meta.v1.SysGone
-	(*BucketSetting)(nil),                 // 141: cairn.meta.v1.BucketSetting
-	(*SysTarget)(nil),                     // 142: cairn.meta.v1.SysTarget
-	(*SealedKV)(nil),                      // 143: cairn.meta.v1.SealedKV
-	(*TieringConfig)(nil),                 // 144: cairn.meta.v1.TieringConfig
-	(*LifecycleConfig)(nil),               // 145: cairn.meta.v1.LifecycleConfig
-	(*LifecycleRule)(nil),                 // 146: cairn.meta.v1.LifecycleRule
-	(*LifecycleFilter)(nil),               // 147: cairn.meta.v1.LifecycleFilter
-	(*LifecycleTransition)(nil),           // 148: cairn.meta.v1.LifecycleTransition
-	(*LifecycleExpiration)(nil),           // 149: cairn.meta.v1.LifecycleExpiration
-	(*LifecycleNoncurrentExpiration)(nil), // 150: cairn.meta.v1.LifecycleNoncurrentExpiration
-	(*NotificationConfig)(nil),            // 151: cairn.meta.v1.NotificationConfig
-	(*NotificationRule)(nil),              // 152: cairn.meta.v1.NotificationRule
-	(*PublicAccessBlock)(nil),             // 153: cairn.meta.v1.PublicAccessBlock
-	(*BucketLock)(nil),                    // 154: cairn.meta.v1.BucketLock
-	(*SysStore)(nil),                      // 155: cairn.meta.v1.SysStore
-	(*SysIdentity)(nil),                   // 156: cairn.meta.v1.SysIdentity
-	(*SysCommand)(nil),                    // 157: cairn.meta.v1.SysCommand
-	(*InitStoreOp)(nil),                   // 158: cairn.meta.v1.InitStoreOp
-	(*PutDriveOp)(nil),                    // 159: cairn.meta.v1.PutDriveOp
-	(*SetDriveStateOp)(nil),               // 160: cairn.meta.v1.SetDriveStateOp
-	(*ReplaceDriveOp)(nil),                // 161: cairn.meta.v1.ReplaceDriveOp
-	(*ReturnDriveOp)(nil),                 // 162: cairn.meta.v1.ReturnDriveOp
-	(*LeaveDriveOp)(nil),                  // 163: cairn.meta.v1.LeaveDriveOp
-	(*RemoveDriveOp)(nil),                 // 164: cairn.meta.v1.RemoveDriveOp
-	(*ClosePGsOp)(nil),                    // 165: cairn.meta.v1.ClosePGsOp
-	(*RemovePGsOp)(nil),                   // 166: cairn.meta.v1.RemovePGsOp
-	(*PGAt)(nil),                          // 167: cairn.meta.v1.PGAt
-	(*FirstNodeOp)(nil),                   // 168: cairn.meta.v1.FirstNodeOp
-	(*RotateCAOp)(nil),                    // 169: cairn.meta.v1.RotateCAOp
-	(*StepCAOp)(nil),                      // 170: cairn.meta.v1.StepCAOp
-	(*PauseMovesOp)(nil),                  // 171: cairn.meta.v1.PauseMovesOp
-	(*PutPGsOp)(nil),                      // 172: cairn.meta.v1.PutPGsOp
-	(*UpdatePGOp)(nil),                    // 173: cairn.meta.v1.UpdatePGOp
-	(*LostOne)(nil),                       // 174: cairn.meta.v1.LostOne
-	(*PutGroupOp)(nil),                    // 175: cairn.meta.v1.PutGroupOp
-	(*CreateBucketOp)(nil),                // 176: cairn.meta.v1.CreateBucketOp
-	(*SetBucketStateOp)(nil),              // 177: cairn.meta.v1.SetBucketStateOp
-	(*RemoveBucketOp)(nil),                // 178: cairn.meta.v1.RemoveBucketOp
-	(*SetBucketConfigOp)(nil),             // 179: cairn.meta.v1.SetBucketConfigOp
-	(*SetImport)(nil),                     // 180: cairn.meta.v1.SetImport
-	(*ChangeTags)(nil),                    // 181: cairn.meta.v1.ChangeTags
-	(*SetSetting)(nil),                    // 182: cairn.meta.v1.SetSetting
-	(*SetNotification)(nil),               // 183: cairn.meta.v1.SetNotification
-	(*SetTiering)(nil),                    // 184: cairn.meta.v1.SetTiering
-	(*SetLifecycle)(nil),                  // 185: cairn.meta.v1.SetLifecycle
-	(*SetPublicAccessBlock)(nil),          // 186: cairn.meta.v1.SetPublicAccessBlock
-	(*SetOwnershipControls)(nil),          // 187: cairn.meta.v1.SetOwnershipControls
-	(*BucketRowsDoneOp)(nil),              // 188: cairn.meta.v1.BucketRowsDoneOp
-	(*DriveStartedOp)(nil),                // 189: cairn.meta.v1.DriveStartedOp
-	(*AddNodeOp)(nil),                     // 190: cairn.meta.v1.AddNodeOp
-	(*NodeStartedOp)(nil),                 // 191: cairn.meta.v1.NodeStartedOp
-	(*NodesDownOp)(nil),                   // 192: cairn.meta.v1.NodesDownOp
-	(*NodeRef)(nil),                       // 193: cairn.meta.v1.NodeRef
-	(*LeaveNodeOp)(nil),                   // 194: cairn.meta.v1.LeaveNodeOp
-	(*RemoveNodeOp)(nil),                  // 195: cairn.meta.v1.RemoveNodeOp
-	(*PutTokenOp)(nil),                    // 196: cairn.meta.v1.PutTokenOp
-	(*PutCAOp)(nil),                       // 197: cairn.meta.v1.PutCAOp
-	(*SetReplicasOp)(nil),                 // 198: cairn.meta.v1.SetReplicasOp
-	(*OutdoEpochsOp)(nil),                 // 199: cairn.meta.v1.OutdoEpochsOp
-	(*AdoptPGsOp)(nil),                    // 200: cairn.meta.v1.AdoptPGsOp
-	(*RelinkedOp)(nil),                    // 201: cairn.meta.v1.RelinkedOp
-	(*ReplicaLostOp)(nil),                 // 202: cairn.meta.v1.ReplicaLostOp
-	(*PutTargetOp)(nil),                   // 203: cairn.meta.v1.PutTargetOp
-	(*RemoveTargetOp)(nil),                // 204: cairn.meta.v1.RemoveTargetOp
-	(*RaiseFormatOp)(nil),                 // 205: cairn.meta.v1.RaiseFormatOp
-	(*ChangeIdentitiesOp)(nil),            // 206: cairn.meta.v1.ChangeIdentitiesOp
-	(*IdentityChange)(nil),                // 207: cairn.meta.v1.IdentityChange
-	(*ReleaseUnnamedOp)(nil),              // 208: cairn.meta.v1.ReleaseUnnamedOp
-	(*NewGroupOp)(nil),                    // 209: cairn.meta.v1.NewGroupOp
-	(*PutRangesOp)(nil),                   // 210: cairn.meta.v1.PutRangesOp
-	(*SysResult)(nil),                     // 211: cairn.meta.v1.SysResult
+	(*Frozen)(nil),                        // 50: cairn.meta.v1.Frozen
+	(*PosPB)(nil),                         // 51: cairn.meta.v1.PosPB
+	(*GroupClock)(nil),                    // 52: cairn.meta.v1.GroupClock
+	(*CounterRow)(nil),                    // 53: cairn.meta.v1.CounterRow
+	(*EventRow)(nil),                      // 54: cairn.meta.v1.EventRow
+	(*ReplicationEvent)(nil),              // 55: cairn.meta.v1.ReplicationEvent
+	(*QueueRow)(nil),                      // 56: cairn.meta.v1.QueueRow
+	(*ReplicationWalk)(nil),               // 57: cairn.meta.v1.ReplicationWalk
+	(*QueueEntry)(nil),                    // 58: cairn.meta.v1.QueueEntry
+	(*VersionPos)(nil),                    // 59: cairn.meta.v1.VersionPos
+	(*VersionsQuery)(nil),                 // 60: cairn.meta.v1.VersionsQuery
+	(*VersionsPage)(nil),                  // 61: cairn.meta.v1.VersionsPage
+	(*KeyedRow)(nil),                      // 62: cairn.meta.v1.KeyedRow
+	(*QueuesQuery)(nil),                   // 63: cairn.meta.v1.QueuesQuery
+	(*QueuesPage)(nil),                    // 64: cairn.meta.v1.QueuesPage
+	(*QueueState)(nil),                    // 65: cairn.meta.v1.QueueState
+	(*EntriesQuery)(nil),                  // 66: cairn.meta.v1.EntriesQuery
+	(*EntriesPage)(nil),                   // 67: cairn.meta.v1.EntriesPage
+	(*Requester)(nil),                     // 68: cairn.meta.v1.Requester
+	(*EventTargetRow)(nil),                // 69: cairn.meta.v1.EventTargetRow
+	(*EventCounterRow)(nil),               // 70: cairn.meta.v1.EventCounterRow
+	(*EventLogRow)(nil),                   // 71: cairn.meta.v1.EventLogRow
+	(*DeadEventRow)(nil),                  // 72: cairn.meta.v1.DeadEventRow
+	(*EventTimerRow)(nil),                 // 73: cairn.meta.v1.EventTimerRow
+	(*Conditions)(nil),                    // 74: cairn.meta.v1.Conditions
+	(*RangeCommand)(nil),                  // 75: cairn.meta.v1.RangeCommand
+	(*PutBucketOp)(nil),                   // 76: cairn.meta.v1.PutBucketOp
+	(*FenceBucketOp)(nil),                 // 77: cairn.meta.v1.FenceBucketOp
+	(*DropBucketOp)(nil),                  // 78: cairn.meta.v1.DropBucketOp
+	(*SplitOp)(nil),                       // 79: cairn.meta.v1.SplitOp
+	(*FreezeOp)(nil),                      // 80: cairn.meta.v1.FreezeOp
+	(*MergeOp)(nil),                       // 81: cairn.meta.v1.MergeOp
+	(*SettleMergeOp)(nil),                 // 82: cairn.meta.v1.SettleMergeOp
+	(*ThawOp)(nil),                        // 83: cairn.meta.v1.ThawOp
+	(*ChildReplica)(nil),                  // 84: cairn.meta.v1.ChildReplica
+	(*ChildRow)(nil),                      // 85: cairn.meta.v1.ChildRow
+	(*CheckBoundsOp)(nil),                 // 86: cairn.meta.v1.CheckBoundsOp
+	(*JudgeBoundsOp)(nil),                 // 87: cairn.meta.v1.JudgeBoundsOp
+	(*CheckRow)(nil),                      // 88: cairn.meta.v1.CheckRow
+	(*PutObjectOp)(nil),                   // 89: cairn.meta.v1.PutObjectOp
+	(*DeleteObjectsOp)(nil),               // 90: cairn.meta.v1.DeleteObjectsOp
+	(*DeleteEntry)(nil),                   // 91: cairn.meta.v1.DeleteEntry
+	(*CreateUploadOp)(nil),                // 92: cairn.meta.v1.CreateUploadOp
+	(*PutPartOp)(nil),                     // 93: cairn.meta.v1.PutPartOp
+	(*CompleteUploadOp)(nil),              // 94: cairn.meta.v1.CompleteUploadOp
+	(*AbortUploadOp)(nil),                 // 95: cairn.meta.v1.AbortUploadOp
+	(*UpdateVersionOp)(nil),               // 96: cairn.meta.v1.UpdateVersionOp
+	(*SetACL)(nil),                        // 97: cairn.meta.v1.SetACL
+	(*Retention)(nil),                     // 98: cairn.meta.v1.Retention
+	(*RewriteDataOp)(nil),                 // 99: cairn.meta.v1.RewriteDataOp
+	(*ChangeTier)(nil),                    // 100: cairn.meta.v1.ChangeTier
+	(*TouchOp)(nil),                       // 101: cairn.meta.v1.TouchOp
+	(*TouchEntry)(nil),                    // 102: cairn.meta.v1.TouchEntry
+	(*ExpireOp)(nil),                      // 103: cairn.meta.v1.ExpireOp
+	(*ExpireEntry)(nil),                   // 104: cairn.meta.v1.ExpireEntry
+	(*Judged)(nil),                        // 105: cairn.meta.v1.Judged
+	(*DropGarbageOp)(nil),                 // 106: cairn.meta.v1.DropGarbageOp
+	(*GarbageID)(nil),                     // 107: cairn.meta.v1.GarbageID
+	(*ExpandDoomedOp)(nil),                // 108: cairn.meta.v1.ExpandDoomedOp
+	(*DoomedID)(nil),                      // 109: cairn.meta.v1.DoomedID
+	(*SweepOp)(nil),                       // 110: cairn.meta.v1.SweepOp
+	(*DropRepairOp)(nil),                  // 111: cairn.meta.v1.DropRepairOp
+	(*RepairID)(nil),                      // 112: cairn.meta.v1.RepairID
+	(*TickOp)(nil),                        // 113: cairn.meta.v1.TickOp
+	(*AckEventsOp)(nil),                   // 114: cairn.meta.v1.AckEventsOp
+	(*DeadEvent)(nil),                     // 115: cairn.meta.v1.DeadEvent
+	(*HoldEventsOp)(nil),                  // 116: cairn.meta.v1.HoldEventsOp
+	(*TrimEventsOp)(nil),                  // 117: cairn.meta.v1.TrimEventsOp
+	(*FireTimersOp)(nil),                  // 118: cairn.meta.v1.FireTimersOp
+	(*EventTimerID)(nil),                  // 119: cairn.meta.v1.EventTimerID
+	(*DropDeadEventsOp)(nil),              // 120: cairn.meta.v1.DropDeadEventsOp
+	(*EventsReadyOp)(nil),                 // 121: cairn.meta.v1.EventsReadyOp
+	(*RecoveredOp)(nil),                   // 122: cairn.meta.v1.RecoveredOp
+	(*PutReplicaOp)(nil),                  // 123: cairn.meta.v1.PutReplicaOp
+	(*SettleEntriesOp)(nil),               // 124: cairn.meta.v1.SettleEntriesOp
+	(*FailedEntry)(nil),                   // 125: cairn.meta.v1.FailedEntry
+	(*WalkedOp)(nil),                      // 126: cairn.meta.v1.WalkedOp
+	(*ResyncOp)(nil),                      // 127: cairn.meta.v1.ResyncOp
+	(*ImportOp)(nil),                      // 128: cairn.meta.v1.ImportOp
+	(*ImportKey)(nil),                     // 129: cairn.meta.v1.ImportKey
+	(*ImportEntry)(nil),                   // 130: cairn.meta.v1.ImportEntry
+	(*AmendImportOp)(nil),                 // 131: cairn.meta.v1.AmendImportOp
+	(*RangeResult)(nil),                   // 132: cairn.meta.v1.RangeResult
+	(*SysDrive)(nil),                      // 133: cairn.meta.v1.SysDrive
+	(*SysPG)(nil),                         // 134: cairn.meta.v1.SysPG
+	(*SysGroup)(nil),                      // 135: cairn.meta.v1.SysGroup
+	(*SysReplica)(nil),                    // 136: cairn.meta.v1.SysReplica
+	(*SysNode)(nil),                       // 137: cairn.meta.v1.SysNode
+	(*SysToken)(nil),                      // 138: cairn.meta.v1.SysToken
+	(*SysCA)(nil),                         // 139: cairn.meta.v1.SysCA
+	(*SysTopology)(nil),                   // 140: cairn.meta.v1.SysTopology
+	(*SysBucket)(nil),                     // 141: cairn.meta.v1.SysBucket
+	(*ReplicationConfig)(nil),             // 142: cairn.meta.v1.ReplicationConfig
+	(*ReplicationRule)(nil),               // 143: cairn.meta.v1.ReplicationRule
+	(*BucketHome)(nil),                    // 144: cairn.meta.v1.BucketHome
+	(*SysGone)(nil),                       // 145: cairn.meta.v1.SysGone
+	(*BucketSetting)(nil),                 // 146: cairn.meta.v1.BucketSetting
+	(*SysTarget)(nil),                     // 147: cairn.meta.v1.SysTarget
+	(*SealedKV)(nil),                      // 148: cairn.meta.v1.SealedKV
+	(*TieringConfig)(nil),                 // 149: cairn.meta.v1.TieringConfig
+	(*LifecycleConfig)(nil),               // 150: cairn.meta.v1.LifecycleConfig
+	(*LifecycleRule)(nil),                 // 151: cairn.meta.v1.LifecycleRule
+	(*LifecycleFilter)(nil),               // 152: cairn.meta.v1.LifecycleFilter
+	(*LifecycleTransition)(nil),           // 153: cairn.meta.v1.LifecycleTransition
+	(*LifecycleExpiration)(nil),           // 154: cairn.meta.v1.LifecycleExpiration
+	(*LifecycleNoncurrentExpiration)(nil), // 155: cairn.meta.v1.LifecycleNoncurrentExpiration
+	(*NotificationConfig)(nil),            // 156: cairn.meta.v1.NotificationConfig
+	(*NotificationRule)(nil),              // 157: cairn.meta.v1.NotificationRule
+	(*PublicAccessBlock)(nil),             // 158: cairn.meta.v1.PublicAccessBlock
+	(*BucketLock)(nil),                    // 159: cairn.meta.v1.BucketLock
+	(*SysStore)(nil),                      // 160: cairn.meta.v1.SysStore
+	(*SysIdentity)(nil),                   // 161: cairn.meta.v1.SysIdentity
+	(*SysCommand)(nil),                    // 162: cairn.meta.v1.SysCommand
+	(*InitStoreOp)(nil),                   // 163: cairn.meta.v1.InitStoreOp
+	(*PutDriveOp)(nil),                    // 164: cairn.meta.v1.PutDriveOp
+	(*SetDriveStateOp)(nil),               // 165: cairn.meta.v1.SetDriveStateOp
+	(*ReplaceDriveOp)(nil),                // 166: cairn.meta.v1.ReplaceDriveOp
+	(*ReturnDriveOp)(nil),                 // 167: cairn.meta.v1.ReturnDriveOp
+	(*LeaveDriveOp)(nil),                  // 168: cairn.meta.v1.LeaveDriveOp
+	(*RemoveDriveOp)(nil),                 // 169: cairn.meta.v1.RemoveDriveOp
+	(*ClosePGsOp)(nil),                    // 170: cairn.meta.v1.ClosePGsOp
+	(*RemovePGsOp)(nil),                   // 171: cairn.meta.v1.RemovePGsOp
+	(*PGAt)(nil),                          // 172: cairn.meta.v1.PGAt
+	(*FirstNodeOp)(nil),                   // 173: cairn.meta.v1.FirstNodeOp
+	(*RotateCAOp)(nil),                    // 174: cairn.meta.v1.RotateCAOp
+	(*StepCAOp)(nil),                      // 175: cairn.meta.v1.StepCAOp
+	(*PauseMovesOp)(nil),                  // 176: cairn.meta.v1.PauseMovesOp
+	(*PutPGsOp)(nil),                      // 177: cairn.meta.v1.PutPGsOp
+	(*UpdatePGOp)(nil),                    // 178: cairn.meta.v1.UpdatePGOp
+	(*LostOne)(nil),                       // 179: cairn.meta.v1.LostOne
+	(*PutGroupOp)(nil),                    // 180: cairn.meta.v1.PutGroupOp
+	(*CreateBucketOp)(nil),                // 181: cairn.meta.v1.CreateBucketOp
+	(*SetBucketStateOp)(nil),              // 182: cairn.meta.v1.SetBucketStateOp
+	(*RemoveBucketOp)(nil),                // 183: cairn.meta.v1.RemoveBucketOp
+	(*SetBucketConfigOp)(nil),             // 184: cairn.meta.v1.SetBucketConfigOp
+	(*SetImport)(nil),                     // 185: cairn.meta.v1.SetImport
+	(*ChangeTags)(nil),                    // 186: cairn.meta.v1.ChangeTags
+	(*SetSetting)(nil),                    // 187: cairn.meta.v1.SetSetting
+	(*SetNotification)(nil),               // 188: cairn.meta.v1.SetNotification
+	(*SetTiering)(nil),                    // 189: cairn.meta.v1.SetTiering
+	(*SetLifecycle)(nil),                  // 190: cairn.meta.v1.SetLifecycle
+	(*SetPublicAccessBlock)(nil),          // 191: cairn.meta.v1.SetPublicAccessBlock
+	(*SetOwnershipControls)(nil),          // 192: cairn.meta.v1.SetOwnershipControls
+	(*BucketRowsDoneOp)(nil),              // 193: cairn.meta.v1.BucketRowsDoneOp
+	(*DriveStartedOp)(nil),                // 194: cairn.meta.v1.DriveStartedOp
+	(*AddNodeOp)(nil),                     // 195: cairn.meta.v1.AddNodeOp
+	(*NodeStartedOp)(nil),                 // 196: cairn.meta.v1.NodeStartedOp
+	(*NodesDownOp)(nil),                   // 197: cairn.meta.v1.NodesDownOp
+	(*NodeRef)(nil),                       // 198: cairn.meta.v1.NodeRef
+	(*LeaveNodeOp)(nil),                   // 199: cairn.meta.v1.LeaveNodeOp
+	(*RemoveNodeOp)(nil),                  // 200: cairn.meta.v1.RemoveNodeOp
+	(*PutTokenOp)(nil),                    // 201: cairn.meta.v1.PutTokenOp
+	(*PutCAOp)(nil),                       // 202: cairn.meta.v1.PutCAOp
+	(*SetReplicasOp)(nil),                 // 203: cairn.meta.v1.SetReplicasOp
+	(*OutdoEpochsOp)(nil),                 // 204: cairn.meta.v1.OutdoEpochsOp
+	(*AdoptPGsOp)(nil),                    // 205: cairn.meta.v1.AdoptPGsOp
+	(*RelinkedOp)(nil),                    // 206: cairn.meta.v1.RelinkedOp
+	(*ReplicaLostOp)(nil),                 // 207: cairn.meta.v1.ReplicaLostOp
+	(*PutTargetOp)(nil),                   // 208: cairn.meta.v1.PutTargetOp
+	(*RemoveTargetOp)(nil),                // 209: cairn.meta.v1.RemoveTargetOp
+	(*RaiseFormatOp)(nil),                 // 210: cairn.meta.v1.RaiseFormatOp
+	(*ChangeIdentitiesOp)(nil),            // 211: cairn.meta.v1.ChangeIdentitiesOp
+	(*IdentityChange)(nil),                // 212: cairn.meta.v1.IdentityChange
+	(*ReleaseUnnamedOp)(nil),              // 213: cairn.meta.v1.ReleaseUnnamedOp
+	(*NewGroupOp)(nil),                    // 214: cairn.meta.v1.NewGroupOp
+	(*PutRangesOp)(nil),                   // 215: cairn.meta.v1.PutRangesOp
+	(*SysResult)(nil),                     // 216: cairn.meta.v1.SysResult
 }
 var file_proto_metapb_meta_proto_depIdxs = []int32{
 	0,   // 0: cairn.meta.v1.ChunkRef.compression:type_name -> cairn.meta.v1.Compression
@@ -18495,266 +18950,274 @@ var file_proto_metapb_meta_proto_depIdxs = []int32{
 	30,  // 23: cairn.meta.v1.ObjectRow.origin:type_name -> cairn.meta.v1.Origin
 	11,  // 24: cairn.meta.v1.Origin.proof:type_name -> cairn.meta.v1.Origin.Proof
 	12,  // 25: cairn.meta.v1.BucketImport.state:type_name -> cairn.meta.v1.BucketImport.State
-	138, // 26: cairn.meta.v1.BucketImport.write_back:type_name -> cairn.meta.v1.ReplicationRule
+	143, // 26: cairn.meta.v1.BucketImport.write_back:type_name -> cairn.meta.v1.ReplicationRule
 	2,   // 27: cairn.meta.v1.VersionSync.status:type_name -> cairn.meta.v1.ReplicationStatus
 	13,  // 28: cairn.meta.v1.Tiering.tier:type_name -> cairn.meta.v1.Tiering.Tier
 	26,  // 29: cairn.meta.v1.UploadRow.attributes:type_name -> cairn.meta.v1.Attributes
-	154, // 30: cairn.meta.v1.UploadRow.default_lock:type_name -> cairn.meta.v1.BucketLock
+	159, // 30: cairn.meta.v1.UploadRow.default_lock:type_name -> cairn.meta.v1.BucketLock
 	23,  // 31: cairn.meta.v1.PartRow.checksums:type_name -> cairn.meta.v1.Checksum
 	19,  // 32: cairn.meta.v1.PartRow.data:type_name -> cairn.meta.v1.Data
 	39,  // 33: cairn.meta.v1.ManifestRow.parts:type_name -> cairn.meta.v1.ManifestPart
 	23,  // 34: cairn.meta.v1.CompletedUploadRow.checksums:type_name -> cairn.meta.v1.Checksum
 	3,   // 35: cairn.meta.v1.BucketRow.versioning:type_name -> cairn.meta.v1.Versioning
 	43,  // 36: cairn.meta.v1.BucketRow.events:type_name -> cairn.meta.v1.BucketEvents
-	137, // 37: cairn.meta.v1.BucketRow.replication:type_name -> cairn.meta.v1.ReplicationConfig
-	139, // 38: cairn.meta.v1.BucketRow.home:type_name -> cairn.meta.v1.BucketHome
+	142, // 37: cairn.meta.v1.BucketRow.replication:type_name -> cairn.meta.v1.ReplicationConfig
+	144, // 38: cairn.meta.v1.BucketRow.home:type_name -> cairn.meta.v1.BucketHome
 	33,  // 39: cairn.meta.v1.BucketRow.import:type_name -> cairn.meta.v1.BucketImport
-	151, // 40: cairn.meta.v1.BucketEvents.config:type_name -> cairn.meta.v1.NotificationConfig
+	156, // 40: cairn.meta.v1.BucketEvents.config:type_name -> cairn.meta.v1.NotificationConfig
 	44,  // 41: cairn.meta.v1.BucketEvents.after:type_name -> cairn.meta.v1.EventsWait
 	18,  // 42: cairn.meta.v1.GarbageRow.chunks:type_name -> cairn.meta.v1.ChunkRef
-	50,  // 43: cairn.meta.v1.RangeDescriptor.start:type_name -> cairn.meta.v1.PosPB
-	50,  // 44: cairn.meta.v1.RangeDescriptor.end:type_name -> cairn.meta.v1.PosPB
-	67,  // 45: cairn.meta.v1.EventRow.requester:type_name -> cairn.meta.v1.Requester
-	54,  // 46: cairn.meta.v1.EventRow.replication:type_name -> cairn.meta.v1.ReplicationEvent
-	56,  // 47: cairn.meta.v1.QueueRow.walk:type_name -> cairn.meta.v1.ReplicationWalk
-	58,  // 48: cairn.meta.v1.ReplicationWalk.after:type_name -> cairn.meta.v1.VersionPos
-	58,  // 49: cairn.meta.v1.VersionsQuery.after:type_name -> cairn.meta.v1.VersionPos
-	58,  // 50: cairn.meta.v1.VersionsQuery.through:type_name -> cairn.meta.v1.VersionPos
-	61,  // 51: cairn.meta.v1.VersionsPage.rows:type_name -> cairn.meta.v1.KeyedRow
-	29,  // 52: cairn.meta.v1.KeyedRow.row:type_name -> cairn.meta.v1.ObjectRow
-	64,  // 53: cairn.meta.v1.QueuesPage.queues:type_name -> cairn.meta.v1.QueueState
-	55,  // 54: cairn.meta.v1.QueueState.row:type_name -> cairn.meta.v1.QueueRow
-	57,  // 55: cairn.meta.v1.QueueState.failed:type_name -> cairn.meta.v1.QueueEntry
-	55,  // 56: cairn.meta.v1.EntriesPage.queue:type_name -> cairn.meta.v1.QueueRow
-	57,  // 57: cairn.meta.v1.EntriesPage.entries:type_name -> cairn.meta.v1.QueueEntry
-	44,  // 58: cairn.meta.v1.EventLogRow.waits:type_name -> cairn.meta.v1.EventsWait
-	53,  // 59: cairn.meta.v1.DeadEventRow.event:type_name -> cairn.meta.v1.EventRow
-	67,  // 60: cairn.meta.v1.RangeCommand.requester:type_name -> cairn.meta.v1.Requester
-	75,  // 61: cairn.meta.v1.RangeCommand.put_bucket:type_name -> cairn.meta.v1.PutBucketOp
-	76,  // 62: cairn.meta.v1.RangeCommand.fence_bucket:type_name -> cairn.meta.v1.FenceBucketOp
-	77,  // 63: cairn.meta.v1.RangeCommand.drop_bucket:type_name -> cairn.meta.v1.DropBucketOp
-	84,  // 64: cairn.meta.v1.RangeCommand.put_object:type_name -> cairn.meta.v1.PutObjectOp
-	85,  // 65: cairn.meta.v1.RangeCommand.delete_objects:type_name -> cairn.meta.v1.DeleteObjectsOp
-	87,  // 66: cairn.meta.v1.RangeCommand.create_upload:type_name -> cairn.meta.v1.CreateUploadOp
-	88,  // 67: cairn.meta.v1.RangeCommand.put_part:type_name -> cairn.meta.v1.PutPartOp
-	89,  // 68: cairn.meta.v1.RangeCommand.complete_upload:type_name -> cairn.meta.v1.CompleteUploadOp
-	90,  // 69: cairn.meta.v1.RangeCommand.abort_upload:type_name -> cairn.meta.v1.AbortUploadOp
-	94,  // 70: cairn.meta.v1.RangeCommand.rewrite_data:type_name -> cairn.meta.v1.RewriteDataOp
-	91,  // 71: cairn.meta.v1.RangeCommand.update_version:type_name -> cairn.meta.v1.UpdateVersionOp
-	98,  // 72: cairn.meta.v1.RangeCommand.expire:type_name -> cairn.meta.v1.ExpireOp
-	96,  // 73: cairn.meta.v1.RangeCommand.touch:type_name -> cairn.meta.v1.TouchOp
-	101, // 74: cairn.meta.v1.RangeCommand.drop_garbage:type_name -> cairn.meta.v1.DropGarbageOp
-	103, // 75: cairn.meta.v1.RangeCommand.expand_doomed:type_name -> cairn.meta.v1.ExpandDoomedOp
-	105, // 76: cairn.meta.v1.RangeCommand.sweep:type_name -> cairn.meta.v1.SweepOp
-	106, // 77: cairn.meta.v1.RangeCommand.drop_repair:type_name -> cairn.meta.v1.DropRepairOp
-	108, // 78: cairn.meta.v1.RangeCommand.tick:type_name -> cairn.meta.v1.TickOp
-	78,  // 79: cairn.meta.v1.RangeCommand.split:type_name -> cairn.meta.v1.SplitOp
-	81,  // 80: cairn.meta.v1.RangeCommand.check_bounds:type_name -> cairn.meta.v1.CheckBoundsOp
-	82,  // 81: cairn.meta.v1.RangeCommand.judge_bounds:type_name -> cairn.meta.v1.JudgeBoundsOp
-	109, // 82: cairn.meta.v1.RangeCommand.ack_events:type_name -> cairn.meta.v1.AckEventsOp
-	111, // 83: cairn.meta.v1.RangeCommand.hold_events:type_name -> cairn.meta.v1.HoldEventsOp
-	112, // 84: cairn.meta.v1.RangeCommand.trim_events:type_name -> cairn.meta.v1.TrimEventsOp
-	113, // 85: cairn.meta.v1.RangeCommand.fire_timers:type_name -> cairn.meta.v1.FireTimersOp
-	115, // 86: cairn.meta.v1.RangeCommand.drop_dead_events:type_name -> cairn.meta.v1.DropDeadEventsOp
-	116, // 87: cairn.meta.v1.RangeCommand.events_ready:type_name -> cairn.meta.v1.EventsReadyOp
-	117, // 88: cairn.meta.v1.RangeCommand.recovered:type_name -> cairn.meta.v1.RecoveredOp
-	118, // 89: cairn.meta.v1.RangeCommand.put_replica:type_name -> cairn.meta.v1.PutReplicaOp
-	119, // 90: cairn.meta.v1.RangeCommand.settle_entries:type_name -> cairn.meta.v1.SettleEntriesOp
-	121, // 91: cairn.meta.v1.RangeCommand.walked:type_name -> cairn.meta.v1.WalkedOp
-	122, // 92: cairn.meta.v1.RangeCommand.resync:type_name -> cairn.meta.v1.ResyncOp
-	123, // 93: cairn.meta.v1.RangeCommand.import:type_name -> cairn.meta.v1.ImportOp
-	126, // 94: cairn.meta.v1.RangeCommand.amend_import:type_name -> cairn.meta.v1.AmendImportOp
-	42,  // 95: cairn.meta.v1.PutBucketOp.row:type_name -> cairn.meta.v1.BucketRow
-	50,  // 96: cairn.meta.v1.SplitOp.at:type_name -> cairn.meta.v1.PosPB
-	79,  // 97: cairn.meta.v1.SplitOp.replicas:type_name -> cairn.meta.v1.ChildReplica
-	50,  // 98: cairn.meta.v1.ChildRow.start:type_name -> cairn.meta.v1.PosPB
-	50,  // 99: cairn.meta.v1.ChildRow.end:type_name -> cairn.meta.v1.PosPB
-	79,  // 100: cairn.meta.v1.ChildRow.replicas:type_name -> cairn.meta.v1.ChildReplica
-	82,  // 101: cairn.meta.v1.CheckRow.found:type_name -> cairn.meta.v1.JudgeBoundsOp
-	29,  // 102: cairn.meta.v1.PutObjectOp.row:type_name -> cairn.meta.v1.ObjectRow
-	73,  // 103: cairn.meta.v1.PutObjectOp.conditions:type_name -> cairn.meta.v1.Conditions
-	86,  // 104: cairn.meta.v1.DeleteObjectsOp.entries:type_name -> cairn.meta.v1.DeleteEntry
-	73,  // 105: cairn.meta.v1.DeleteEntry.conditions:type_name -> cairn.meta.v1.Conditions
-	37,  // 106: cairn.meta.v1.CreateUploadOp.row:type_name -> cairn.meta.v1.UploadRow
-	38,  // 107: cairn.meta.v1.PutPartOp.row:type_name -> cairn.meta.v1.PartRow
-	39,  // 108: cairn.meta.v1.CompleteUploadOp.parts:type_name -> cairn.meta.v1.ManifestPart
-	23,  // 109: cairn.meta.v1.CompleteUploadOp.checksums:type_name -> cairn.meta.v1.Checksum
-	73,  // 110: cairn.meta.v1.CompleteUploadOp.conditions:type_name -> cairn.meta.v1.Conditions
-	29,  // 111: cairn.meta.v1.CompleteUploadOp.replica:type_name -> cairn.meta.v1.ObjectRow
-	126, // 112: cairn.meta.v1.CompleteUploadOp.imported:type_name -> cairn.meta.v1.AmendImportOp
-	25,  // 113: cairn.meta.v1.UpdateVersionOp.tags:type_name -> cairn.meta.v1.Tags
-	93,  // 114: cairn.meta.v1.UpdateVersionOp.retention:type_name -> cairn.meta.v1.Retention
-	36,  // 115: cairn.meta.v1.UpdateVersionOp.restore:type_name -> cairn.meta.v1.Restore
-	92,  // 116: cairn.meta.v1.UpdateVersionOp.acl:type_name -> cairn.meta.v1.SetACL
-	27,  // 117: cairn.meta.v1.SetACL.acl:type_name -> cairn.meta.v1.ACL
-	19,  // 118: cairn.meta.v1.RewriteDataOp.data:type_name -> cairn.meta.v1.Data
-	18,  // 119: cairn.meta.v1.RewriteDataOp.release:type_name -> cairn.meta.v1.ChunkRef
-	95,  // 120: cairn.meta.v1.RewriteDataOp.tier:type_name -> cairn.meta.v1.ChangeTier
-	21,  // 121: cairn.meta.v1.RewriteDataOp.encryption:type_name -> cairn.meta.v1.Encryption
-	100, // 122: cairn.meta.v1.RewriteDataOp.judged:type_name -> cairn.meta.v1.Judged
-	13,  // 123: cairn.meta.v1.ChangeTier.to:type_name -> cairn.meta.v1.Tiering.Tier
-	97,  // 124: cairn.meta.v1.TouchOp.entries:type_name -> cairn.meta.v1.TouchEntry
-	99,  // 125: cairn.meta.v1.ExpireOp.entries:type_name -> cairn.meta.v1.ExpireEntry
-	14,  // 126: cairn.meta.v1.ExpireEntry.what:type_name -> cairn.meta.v1.ExpireEntry.What
-	100, // 127: cairn.meta.v1.ExpireEntry.judged:type_name -> cairn.meta.v1.Judged
-	102, // 128: cairn.meta.v1.DropGarbageOp.ids:type_name -> cairn.meta.v1.GarbageID
-	104, // 129: cairn.meta.v1.ExpandDoomedOp.only:type_name -> cairn.meta.v1.DoomedID
-	107, // 130: cairn.meta.v1.DropRepairOp.ids:type_name -> cairn.meta.v1.RepairID
-	110, // 131: cairn.meta.v1.AckEventsOp.dead:type_name -> cairn.meta.v1.DeadEvent
-	114, // 132: cairn.meta.v1.FireTimersOp.ids:type_name -> cairn.meta.v1.EventTimerID
-	44,  // 133: cairn.meta.v1.EventsReadyOp.waits:type_name -> cairn.meta.v1.EventsWait
-	29,  // 134: cairn.meta.v1.PutReplicaOp.row:type_name -> cairn.meta.v1.ObjectRow
-	120, // 135: cairn.meta.v1.SettleEntriesOp.failed:type_name -> cairn.meta.v1.FailedEntry
-	58,  // 136: cairn.meta.v1.WalkedOp.from:type_name -> cairn.meta.v1.VersionPos
-	58,  // 137: cairn.meta.v1.WalkedOp.to:type_name -> cairn.meta.v1.VersionPos
-	58,  // 138: cairn.meta.v1.WalkedOp.versions:type_name -> cairn.meta.v1.VersionPos
-	124, // 139: cairn.meta.v1.ImportOp.keys:type_name -> cairn.meta.v1.ImportKey
-	125, // 140: cairn.meta.v1.ImportKey.entries:type_name -> cairn.meta.v1.ImportEntry
-	29,  // 141: cairn.meta.v1.ImportEntry.row:type_name -> cairn.meta.v1.ObjectRow
-	15,  // 142: cairn.meta.v1.ImportEntry.writer:type_name -> cairn.meta.v1.ImportEntry.Writer
-	26,  // 143: cairn.meta.v1.AmendImportOp.describe:type_name -> cairn.meta.v1.Attributes
-	29,  // 144: cairn.meta.v1.AmendImportOp.fill:type_name -> cairn.meta.v1.ObjectRow
-	23,  // 145: cairn.meta.v1.RangeResult.checksums:type_name -> cairn.meta.v1.Checksum
-	127, // 146: cairn.meta.v1.RangeResult.entries:type_name -> cairn.meta.v1.RangeResult
-	130, // 147: cairn.meta.v1.RangeResult.ranges:type_name -> cairn.meta.v1.SysGroup
-	44,  // 148: cairn.meta.v1.RangeResult.waits:type_name -> cairn.meta.v1.EventsWait
-	4,   // 149: cairn.meta.v1.RangeResult.replica:type_name -> cairn.meta.v1.ReplicaOutcome
-	5,   // 150: cairn.meta.v1.RangeResult.imported:type_name -> cairn.meta.v1.ImportOutcome
-	42,  // 151: cairn.meta.v1.RangeResult.kept:type_name -> cairn.meta.v1.BucketRow
-	50,  // 152: cairn.meta.v1.SysGroup.start:type_name -> cairn.meta.v1.PosPB
-	50,  // 153: cairn.meta.v1.SysGroup.end:type_name -> cairn.meta.v1.PosPB
-	131, // 154: cairn.meta.v1.SysGroup.replicas:type_name -> cairn.meta.v1.SysReplica
-	155, // 155: cairn.meta.v1.SysTopology.store:type_name -> cairn.meta.v1.SysStore
-	132, // 156: cairn.meta.v1.SysTopology.nodes:type_name -> cairn.meta.v1.SysNode
-	128, // 157: cairn.meta.v1.SysTopology.drives:type_name -> cairn.meta.v1.SysDrive
-	129, // 158: cairn.meta.v1.SysTopology.pgs:type_name -> cairn.meta.v1.SysPG
-	130, // 159: cairn.meta.v1.SysTopology.groups:type_name -> cairn.meta.v1.SysGroup
-	134, // 160: cairn.meta.v1.SysTopology.ca:type_name -> cairn.meta.v1.SysCA
-	6,   // 161: cairn.meta.v1.SysBucket.state:type_name -> cairn.meta.v1.BucketState
-	3,   // 162: cairn.meta.v1.SysBucket.versioning:type_name -> cairn.meta.v1.Versioning
-	154, // 163: cairn.meta.v1.SysBucket.default_lock:type_name -> cairn.meta.v1.BucketLock
-	24,  // 164: cairn.meta.v1.SysBucket.tags:type_name -> cairn.meta.v1.KV
-	153, // 165: cairn.meta.v1.SysBucket.public_access_block:type_name -> cairn.meta.v1.PublicAccessBlock
-	145, // 166: cairn.meta.v1.SysBucket.lifecycle:type_name -> cairn.meta.v1.LifecycleConfig
-	144, // 167: cairn.meta.v1.SysBucket.tiering:type_name -> cairn.meta.v1.TieringConfig
-	151, // 168: cairn.meta.v1.SysBucket.notification:type_name -> cairn.meta.v1.NotificationConfig
-	141, // 169: cairn.meta.v1.SysBucket.settings:type_name -> cairn.meta.v1.BucketSetting
-	27,  // 170: cairn.meta.v1.SysBucket.acl:type_name -> cairn.meta.v1.ACL
-	44,  // 171: cairn.meta.v1.SysBucket.events_after:type_name -> cairn.meta.v1.EventsWait
-	137, // 172: cairn.meta.v1.SysBucket.replication:type_name -> cairn.meta.v1.ReplicationConfig
-	139, // 173: cairn.meta.v1.SysBucket.home:type_name -> cairn.meta.v1.BucketHome
-	33,  // 174: cairn.meta.v1.SysBucket.import:type_name -> cairn.meta.v1.BucketImport
-	138, // 175: cairn.meta.v1.ReplicationConfig.rules:type_name -> cairn.meta.v1.ReplicationRule
-	147, // 176: cairn.meta.v1.ReplicationRule.filter:type_name -> cairn.meta.v1.LifecycleFilter
-	44,  // 177: cairn.meta.v1.SysGone.events_after:type_name -> cairn.meta.v1.EventsWait
-	24,  // 178: cairn.meta.v1.SysTarget.settings:type_name -> cairn.meta.v1.KV
-	143, // 179: cairn.meta.v1.SysTarget.secrets:type_name -> cairn.meta.v1.SealedKV
-	7,   // 180: cairn.meta.v1.SysTarget.when_full:type_name -> cairn.meta.v1.WhenFull
-	147, // 181: cairn.meta.v1.TieringConfig.filter:type_name -> cairn.meta.v1.LifecycleFilter
-	146, // 182: cairn.meta.v1.LifecycleConfig.rules:type_name -> cairn.meta.v1.LifecycleRule
-	147, // 183: cairn.meta.v1.LifecycleRule.filter:type_name -> cairn.meta.v1.LifecycleFilter
-	148, // 184: cairn.meta.v1.LifecycleRule.transitions:type_name -> cairn.meta.v1.LifecycleTransition
-	148, // 185: cairn.meta.v1.LifecycleRule.noncurrent_transitions:type_name -> cairn.meta.v1.LifecycleTransition
-	149, // 186: cairn.meta.v1.LifecycleRule.expiration:type_name -> cairn.meta.v1.LifecycleExpiration
-	150, // 187: cairn.meta.v1.LifecycleRule.noncurrent_expiration:type_name -> cairn.meta.v1.LifecycleNoncurrentExpiration
-	24,  // 188: cairn.meta.v1.LifecycleFilter.tags:type_name -> cairn.meta.v1.KV
-	152, // 189: cairn.meta.v1.NotificationConfig.rules:type_name -> cairn.meta.v1.NotificationRule
-	16,  // 190: cairn.meta.v1.NotificationRule.kind:type_name -> cairn.meta.v1.NotificationRule.Kind
-	158, // 191: cairn.meta.v1.SysCommand.init_store:type_name -> cairn.meta.v1.InitStoreOp
-	159, // 192: cairn.meta.v1.SysCommand.put_drive:type_name -> cairn.meta.v1.PutDriveOp
-	160, // 193: cairn.meta.v1.SysCommand.set_drive_state:type_name -> cairn.meta.v1.SetDriveStateOp
-	161, // 194: cairn.meta.v1.SysCommand.replace_drive:type_name -> cairn.meta.v1.ReplaceDriveOp
-	172, // 195: cairn.meta.v1.SysCommand.put_pgs:type_name -> cairn.meta.v1.PutPGsOp
-	173, // 196: cairn.meta.v1.SysCommand.update_pg:type_name -> cairn.meta.v1.UpdatePGOp
-	175, // 197: cairn.meta.v1.SysCommand.put_group:type_name -> cairn.meta.v1.PutGroupOp
-	176, // 198: cairn.meta.v1.SysCommand.create_bucket:type_name -> cairn.meta.v1.CreateBucketOp
-	177, // 199: cairn.meta.v1.SysCommand.set_bucket_state:type_name -> cairn.meta.v1.SetBucketStateOp
-	178, // 200: cairn.meta.v1.SysCommand.remove_bucket:type_name -> cairn.meta.v1.RemoveBucketOp
-	179, // 201: cairn.meta.v1.SysCommand.set_bucket_config:type_name -> cairn.meta.v1.SetBucketConfigOp
-	188, // 202: cairn.meta.v1.SysCommand.bucket_rows_done:type_name -> cairn.meta.v1.BucketRowsDoneOp
-	189, // 203: cairn.meta.v1.SysCommand.drive_started:type_name -> cairn.meta.v1.DriveStartedOp
-	209, // 204: cairn.meta.v1.SysCommand.new_group:type_name -> cairn.meta.v1.NewGroupOp
-	210, // 205: cairn.meta.v1.SysCommand.put_ranges:type_name -> cairn.meta.v1.PutRangesOp
-	190, // 206: cairn.meta.v1.SysCommand.add_node:type_name -> cairn.meta.v1.AddNodeOp
-	191, // 207: cairn.meta.v1.SysCommand.node_started:type_name -> cairn.meta.v1.NodeStartedOp
-	192, // 208: cairn.meta.v1.SysCommand.nodes_down:type_name -> cairn.meta.v1.NodesDownOp
-	194, // 209: cairn.meta.v1.SysCommand.leave_node:type_name -> cairn.meta.v1.LeaveNodeOp
-	195, // 210: cairn.meta.v1.SysCommand.remove_node:type_name -> cairn.meta.v1.RemoveNodeOp
-	196, // 211: cairn.meta.v1.SysCommand.put_token:type_name -> cairn.meta.v1.PutTokenOp
-	197, // 212: cairn.meta.v1.SysCommand.put_ca:type_name -> cairn.meta.v1.PutCAOp
-	198, // 213: cairn.meta.v1.SysCommand.set_replicas:type_name -> cairn.meta.v1.SetReplicasOp
-	202, // 214: cairn.meta.v1.SysCommand.replica_lost:type_name -> cairn.meta.v1.ReplicaLostOp
-	203, // 215: cairn.meta.v1.SysCommand.put_target:type_name -> cairn.meta.v1.PutTargetOp
-	204, // 216: cairn.meta.v1.SysCommand.remove_target:type_name -> cairn.meta.v1.RemoveTargetOp
-	205, // 217: cairn.meta.v1.SysCommand.raise_format:type_name -> cairn.meta.v1.RaiseFormatOp
-	162, // 218: cairn.meta.v1.SysCommand.return_drive:type_name -> cairn.meta.v1.ReturnDriveOp
-	163, // 219: cairn.meta.v1.SysCommand.leave_drive:type_name -> cairn.meta.v1.LeaveDriveOp
-	164, // 220: cairn.meta.v1.SysCommand.remove_drive:type_name -> cairn.meta.v1.RemoveDriveOp
-	165, // 221: cairn.meta.v1.SysCommand.close_pgs:type_name -> cairn.meta.v1.ClosePGsOp
-	166, // 222: cairn.meta.v1.SysCommand.remove_pgs:type_name -> cairn.meta.v1.RemovePGsOp
-	168, // 223: cairn.meta.v1.SysCommand.first_node:type_name -> cairn.meta.v1.FirstNodeOp
-	169, // 224: cairn.meta.v1.SysCommand.rotate_ca:type_name -> cairn.meta.v1.RotateCAOp
-	170, // 225: cairn.meta.v1.SysCommand.step_ca:type_name -> cairn.meta.v1.StepCAOp
-	171, // 226: cairn.meta.v1.SysCommand.pause_moves:type_name -> cairn.meta.v1.PauseMovesOp
-	208, // 227: cairn.meta.v1.SysCommand.release_unnamed:type_name -> cairn.meta.v1.ReleaseUnnamedOp
-	206, // 228: cairn.meta.v1.SysCommand.change_identities:type_name -> cairn.meta.v1.ChangeIdentitiesOp
-	199, // 229: cairn.meta.v1.SysCommand.outdo_epochs:type_name -> cairn.meta.v1.OutdoEpochsOp
-	200, // 230: cairn.meta.v1.SysCommand.adopt_pgs:type_name -> cairn.meta.v1.AdoptPGsOp
-	201, // 231: cairn.meta.v1.SysCommand.relinked:type_name -> cairn.meta.v1.RelinkedOp
-	128, // 232: cairn.meta.v1.InitStoreOp.drives:type_name -> cairn.meta.v1.SysDrive
-	129, // 233: cairn.meta.v1.InitStoreOp.pgs:type_name -> cairn.meta.v1.SysPG
-	130, // 234: cairn.meta.v1.InitStoreOp.groups:type_name -> cairn.meta.v1.SysGroup
-	132, // 235: cairn.meta.v1.InitStoreOp.nodes:type_name -> cairn.meta.v1.SysNode
-	128, // 236: cairn.meta.v1.PutDriveOp.drive:type_name -> cairn.meta.v1.SysDrive
-	128, // 237: cairn.meta.v1.ReplaceDriveOp.new:type_name -> cairn.meta.v1.SysDrive
-	167, // 238: cairn.meta.v1.RemovePGsOp.pgs:type_name -> cairn.meta.v1.PGAt
-	132, // 239: cairn.meta.v1.FirstNodeOp.node:type_name -> cairn.meta.v1.SysNode
-	142, // 240: cairn.meta.v1.FirstNodeOp.targets:type_name -> cairn.meta.v1.SysTarget
-	134, // 241: cairn.meta.v1.RotateCAOp.next:type_name -> cairn.meta.v1.SysCA
-	142, // 242: cairn.meta.v1.StepCAOp.targets:type_name -> cairn.meta.v1.SysTarget
-	129, // 243: cairn.meta.v1.PutPGsOp.pgs:type_name -> cairn.meta.v1.SysPG
-	129, // 244: cairn.meta.v1.UpdatePGOp.pg:type_name -> cairn.meta.v1.SysPG
-	174, // 245: cairn.meta.v1.UpdatePGOp.lost:type_name -> cairn.meta.v1.LostOne
-	130, // 246: cairn.meta.v1.PutGroupOp.group:type_name -> cairn.meta.v1.SysGroup
-	136, // 247: cairn.meta.v1.CreateBucketOp.bucket:type_name -> cairn.meta.v1.SysBucket
-	6,   // 248: cairn.meta.v1.SetBucketStateOp.from:type_name -> cairn.meta.v1.BucketState
-	6,   // 249: cairn.meta.v1.SetBucketStateOp.to:type_name -> cairn.meta.v1.BucketState
-	44,  // 250: cairn.meta.v1.RemoveBucketOp.waits:type_name -> cairn.meta.v1.EventsWait
-	3,   // 251: cairn.meta.v1.SetBucketConfigOp.versioning:type_name -> cairn.meta.v1.Versioning
-	154, // 252: cairn.meta.v1.SetBucketConfigOp.lock:type_name -> cairn.meta.v1.BucketLock
-	25,  // 253: cairn.meta.v1.SetBucketConfigOp.tags:type_name -> cairn.meta.v1.Tags
-	186, // 254: cairn.meta.v1.SetBucketConfigOp.public_access_block:type_name -> cairn.meta.v1.SetPublicAccessBlock
-	187, // 255: cairn.meta.v1.SetBucketConfigOp.ownership_controls:type_name -> cairn.meta.v1.SetOwnershipControls
-	185, // 256: cairn.meta.v1.SetBucketConfigOp.lifecycle:type_name -> cairn.meta.v1.SetLifecycle
-	184, // 257: cairn.meta.v1.SetBucketConfigOp.tiering:type_name -> cairn.meta.v1.SetTiering
-	183, // 258: cairn.meta.v1.SetBucketConfigOp.notification:type_name -> cairn.meta.v1.SetNotification
-	182, // 259: cairn.meta.v1.SetBucketConfigOp.setting:type_name -> cairn.meta.v1.SetSetting
-	92,  // 260: cairn.meta.v1.SetBucketConfigOp.acl:type_name -> cairn.meta.v1.SetACL
-	181, // 261: cairn.meta.v1.SetBucketConfigOp.change_tags:type_name -> cairn.meta.v1.ChangeTags
-	137, // 262: cairn.meta.v1.SetBucketConfigOp.replication:type_name -> cairn.meta.v1.ReplicationConfig
-	139, // 263: cairn.meta.v1.SetBucketConfigOp.home:type_name -> cairn.meta.v1.BucketHome
-	180, // 264: cairn.meta.v1.SetBucketConfigOp.import:type_name -> cairn.meta.v1.SetImport
-	33,  // 265: cairn.meta.v1.SetImport.import:type_name -> cairn.meta.v1.BucketImport
-	24,  // 266: cairn.meta.v1.ChangeTags.put:type_name -> cairn.meta.v1.KV
-	151, // 267: cairn.meta.v1.SetNotification.config:type_name -> cairn.meta.v1.NotificationConfig
-	144, // 268: cairn.meta.v1.SetTiering.put:type_name -> cairn.meta.v1.TieringConfig
-	145, // 269: cairn.meta.v1.SetLifecycle.config:type_name -> cairn.meta.v1.LifecycleConfig
-	153, // 270: cairn.meta.v1.SetPublicAccessBlock.block:type_name -> cairn.meta.v1.PublicAccessBlock
-	132, // 271: cairn.meta.v1.AddNodeOp.node:type_name -> cairn.meta.v1.SysNode
-	193, // 272: cairn.meta.v1.NodesDownOp.nodes:type_name -> cairn.meta.v1.NodeRef
-	131, // 273: cairn.meta.v1.SetReplicasOp.replicas:type_name -> cairn.meta.v1.SysReplica
-	167, // 274: cairn.meta.v1.OutdoEpochsOp.pgs:type_name -> cairn.meta.v1.PGAt
-	129, // 275: cairn.meta.v1.AdoptPGsOp.pgs:type_name -> cairn.meta.v1.SysPG
-	142, // 276: cairn.meta.v1.PutTargetOp.target:type_name -> cairn.meta.v1.SysTarget
-	207, // 277: cairn.meta.v1.ChangeIdentitiesOp.changes:type_name -> cairn.meta.v1.IdentityChange
-	17,  // 278: cairn.meta.v1.IdentityChange.change:type_name -> cairn.meta.v1.IdentityChange.Change
-	130, // 279: cairn.meta.v1.PutRangesOp.ranges:type_name -> cairn.meta.v1.SysGroup
-	136, // 280: cairn.meta.v1.SysResult.bucket:type_name -> cairn.meta.v1.SysBucket
-	281, // [281:281] is the sub-list for method output_type
-	281, // [281:281] is the sub-list for method input_type
-	281, // [281:281] is the sub-list for extension type_name
-	281, // [281:281] is the sub-list for extension extendee
-	0,   // [0:281] is the sub-list for field type_name
+	51,  // 43: cairn.meta.v1.RangeDescriptor.start:type_name -> cairn.meta.v1.PosPB
+	51,  // 44: cairn.meta.v1.RangeDescriptor.end:type_name -> cairn.meta.v1.PosPB
+	50,  // 45: cairn.meta.v1.RangeDescriptor.frozen:type_name -> cairn.meta.v1.Frozen
+	52,  // 46: cairn.meta.v1.Frozen.clock:type_name -> cairn.meta.v1.GroupClock
+	68,  // 47: cairn.meta.v1.EventRow.requester:type_name -> cairn.meta.v1.Requester
+	55,  // 48: cairn.meta.v1.EventRow.replication:type_name -> cairn.meta.v1.ReplicationEvent
+	57,  // 49: cairn.meta.v1.QueueRow.walk:type_name -> cairn.meta.v1.ReplicationWalk
+	59,  // 50: cairn.meta.v1.ReplicationWalk.after:type_name -> cairn.meta.v1.VersionPos
+	59,  // 51: cairn.meta.v1.VersionsQuery.after:type_name -> cairn.meta.v1.VersionPos
+	59,  // 52: cairn.meta.v1.VersionsQuery.through:type_name -> cairn.meta.v1.VersionPos
+	62,  // 53: cairn.meta.v1.VersionsPage.rows:type_name -> cairn.meta.v1.KeyedRow
+	29,  // 54: cairn.meta.v1.KeyedRow.row:type_name -> cairn.meta.v1.ObjectRow
+	65,  // 55: cairn.meta.v1.QueuesPage.queues:type_name -> cairn.meta.v1.QueueState
+	56,  // 56: cairn.meta.v1.QueueState.row:type_name -> cairn.meta.v1.QueueRow
+	58,  // 57: cairn.meta.v1.QueueState.failed:type_name -> cairn.meta.v1.QueueEntry
+	56,  // 58: cairn.meta.v1.EntriesPage.queue:type_name -> cairn.meta.v1.QueueRow
+	58,  // 59: cairn.meta.v1.EntriesPage.entries:type_name -> cairn.meta.v1.QueueEntry
+	44,  // 60: cairn.meta.v1.EventLogRow.waits:type_name -> cairn.meta.v1.EventsWait
+	54,  // 61: cairn.meta.v1.DeadEventRow.event:type_name -> cairn.meta.v1.EventRow
+	68,  // 62: cairn.meta.v1.RangeCommand.requester:type_name -> cairn.meta.v1.Requester
+	76,  // 63: cairn.meta.v1.RangeCommand.put_bucket:type_name -> cairn.meta.v1.PutBucketOp
+	77,  // 64: cairn.meta.v1.RangeCommand.fence_bucket:type_name -> cairn.meta.v1.FenceBucketOp
+	78,  // 65: cairn.meta.v1.RangeCommand.drop_bucket:type_name -> cairn.meta.v1.DropBucketOp
+	89,  // 66: cairn.meta.v1.RangeCommand.put_object:type_name -> cairn.meta.v1.PutObjectOp
+	90,  // 67: cairn.meta.v1.RangeCommand.delete_objects:type_name -> cairn.meta.v1.DeleteObjectsOp
+	92,  // 68: cairn.meta.v1.RangeCommand.create_upload:type_name -> cairn.meta.v1.CreateUploadOp
+	93,  // 69: cairn.meta.v1.RangeCommand.put_part:type_name -> cairn.meta.v1.PutPartOp
+	94,  // 70: cairn.meta.v1.RangeCommand.complete_upload:type_name -> cairn.meta.v1.CompleteUploadOp
+	95,  // 71: cairn.meta.v1.RangeCommand.abort_upload:type_name -> cairn.meta.v1.AbortUploadOp
+	99,  // 72: cairn.meta.v1.RangeCommand.rewrite_data:type_name -> cairn.meta.v1.RewriteDataOp
+	96,  // 73: cairn.meta.v1.RangeCommand.update_version:type_name -> cairn.meta.v1.UpdateVersionOp
+	103, // 74: cairn.meta.v1.RangeCommand.expire:type_name -> cairn.meta.v1.ExpireOp
+	101, // 75: cairn.meta.v1.RangeCommand.touch:type_name -> cairn.meta.v1.TouchOp
+	106, // 76: cairn.meta.v1.RangeCommand.drop_garbage:type_name -> cairn.meta.v1.DropGarbageOp
+	108, // 77: cairn.meta.v1.RangeCommand.expand_doomed:type_name -> cairn.meta.v1.ExpandDoomedOp
+	110, // 78: cairn.meta.v1.RangeCommand.sweep:type_name -> cairn.meta.v1.SweepOp
+	111, // 79: cairn.meta.v1.RangeCommand.drop_repair:type_name -> cairn.meta.v1.DropRepairOp
+	113, // 80: cairn.meta.v1.RangeCommand.tick:type_name -> cairn.meta.v1.TickOp
+	79,  // 81: cairn.meta.v1.RangeCommand.split:type_name -> cairn.meta.v1.SplitOp
+	86,  // 82: cairn.meta.v1.RangeCommand.check_bounds:type_name -> cairn.meta.v1.CheckBoundsOp
+	87,  // 83: cairn.meta.v1.RangeCommand.judge_bounds:type_name -> cairn.meta.v1.JudgeBoundsOp
+	114, // 84: cairn.meta.v1.RangeCommand.ack_events:type_name -> cairn.meta.v1.AckEventsOp
+	116, // 85: cairn.meta.v1.RangeCommand.hold_events:type_name -> cairn.meta.v1.HoldEventsOp
+	117, // 86: cairn.meta.v1.RangeCommand.trim_events:type_name -> cairn.meta.v1.TrimEventsOp
+	118, // 87: cairn.meta.v1.RangeCommand.fire_timers:type_name -> cairn.meta.v1.FireTimersOp
+	120, // 88: cairn.meta.v1.RangeCommand.drop_dead_events:type_name -> cairn.meta.v1.DropDeadEventsOp
+	121, // 89: cairn.meta.v1.RangeCommand.events_ready:type_name -> cairn.meta.v1.EventsReadyOp
+	122, // 90: cairn.meta.v1.RangeCommand.recovered:type_name -> cairn.meta.v1.RecoveredOp
+	123, // 91: cairn.meta.v1.RangeCommand.put_replica:type_name -> cairn.meta.v1.PutReplicaOp
+	124, // 92: cairn.meta.v1.RangeCommand.settle_entries:type_name -> cairn.meta.v1.SettleEntriesOp
+	126, // 93: cairn.meta.v1.RangeCommand.walked:type_name -> cairn.meta.v1.WalkedOp
+	127, // 94: cairn.meta.v1.RangeCommand.resync:type_name -> cairn.meta.v1.ResyncOp
+	128, // 95: cairn.meta.v1.RangeCommand.import:type_name -> cairn.meta.v1.ImportOp
+	131, // 96: cairn.meta.v1.RangeCommand.amend_import:type_name -> cairn.meta.v1.AmendImportOp
+	80,  // 97: cairn.meta.v1.RangeCommand.freeze:type_name -> cairn.meta.v1.FreezeOp
+	81,  // 98: cairn.meta.v1.RangeCommand.merge:type_name -> cairn.meta.v1.MergeOp
+	82,  // 99: cairn.meta.v1.RangeCommand.settle_merge:type_name -> cairn.meta.v1.SettleMergeOp
+	83,  // 100: cairn.meta.v1.RangeCommand.thaw:type_name -> cairn.meta.v1.ThawOp
+	42,  // 101: cairn.meta.v1.PutBucketOp.row:type_name -> cairn.meta.v1.BucketRow
+	51,  // 102: cairn.meta.v1.SplitOp.at:type_name -> cairn.meta.v1.PosPB
+	84,  // 103: cairn.meta.v1.SplitOp.replicas:type_name -> cairn.meta.v1.ChildReplica
+	42,  // 104: cairn.meta.v1.MergeOp.bucket:type_name -> cairn.meta.v1.BucketRow
+	65,  // 105: cairn.meta.v1.MergeOp.queues:type_name -> cairn.meta.v1.QueueState
+	51,  // 106: cairn.meta.v1.ChildRow.start:type_name -> cairn.meta.v1.PosPB
+	51,  // 107: cairn.meta.v1.ChildRow.end:type_name -> cairn.meta.v1.PosPB
+	84,  // 108: cairn.meta.v1.ChildRow.replicas:type_name -> cairn.meta.v1.ChildReplica
+	87,  // 109: cairn.meta.v1.CheckRow.found:type_name -> cairn.meta.v1.JudgeBoundsOp
+	29,  // 110: cairn.meta.v1.PutObjectOp.row:type_name -> cairn.meta.v1.ObjectRow
+	74,  // 111: cairn.meta.v1.PutObjectOp.conditions:type_name -> cairn.meta.v1.Conditions
+	91,  // 112: cairn.meta.v1.DeleteObjectsOp.entries:type_name -> cairn.meta.v1.DeleteEntry
+	74,  // 113: cairn.meta.v1.DeleteEntry.conditions:type_name -> cairn.meta.v1.Conditions
+	37,  // 114: cairn.meta.v1.CreateUploadOp.row:type_name -> cairn.meta.v1.UploadRow
+	38,  // 115: cairn.meta.v1.PutPartOp.row:type_name -> cairn.meta.v1.PartRow
+	39,  // 116: cairn.meta.v1.CompleteUploadOp.parts:type_name -> cairn.meta.v1.ManifestPart
+	23,  // 117: cairn.meta.v1.CompleteUploadOp.checksums:type_name -> cairn.meta.v1.Checksum
+	74,  // 118: cairn.meta.v1.CompleteUploadOp.conditions:type_name -> cairn.meta.v1.Conditions
+	29,  // 119: cairn.meta.v1.CompleteUploadOp.replica:type_name -> cairn.meta.v1.ObjectRow
+	131, // 120: cairn.meta.v1.CompleteUploadOp.imported:type_name -> cairn.meta.v1.AmendImportOp
+	25,  // 121: cairn.meta.v1.UpdateVersionOp.tags:type_name -> cairn.meta.v1.Tags
+	98,  // 122: cairn.meta.v1.UpdateVersionOp.retention:type_name -> cairn.meta.v1.Retention
+	36,  // 123: cairn.meta.v1.UpdateVersionOp.restore:type_name -> cairn.meta.v1.Restore
+	97,  // 124: cairn.meta.v1.UpdateVersionOp.acl:type_name -> cairn.meta.v1.SetACL
+	27,  // 125: cairn.meta.v1.SetACL.acl:type_name -> cairn.meta.v1.ACL
+	19,  // 126: cairn.meta.v1.RewriteDataOp.data:type_name -> cairn.meta.v1.Data
+	18,  // 127: cairn.meta.v1.RewriteDataOp.release:type_name -> cairn.meta.v1.ChunkRef
+	100, // 128: cairn.meta.v1.RewriteDataOp.tier:type_name -> cairn.meta.v1.ChangeTier
+	21,  // 129: cairn.meta.v1.RewriteDataOp.encryption:type_name -> cairn.meta.v1.Encryption
+	105, // 130: cairn.meta.v1.RewriteDataOp.judged:type_name -> cairn.meta.v1.Judged
+	13,  // 131: cairn.meta.v1.ChangeTier.to:type_name -> cairn.meta.v1.Tiering.Tier
+	102, // 132: cairn.meta.v1.TouchOp.entries:type_name -> cairn.meta.v1.TouchEntry
+	104, // 133: cairn.meta.v1.ExpireOp.entries:type_name -> cairn.meta.v1.ExpireEntry
+	14,  // 134: cairn.meta.v1.ExpireEntry.what:type_name -> cairn.meta.v1.ExpireEntry.What
+	105, // 135: cairn.meta.v1.ExpireEntry.judged:type_name -> cairn.meta.v1.Judged
+	107, // 136: cairn.meta.v1.DropGarbageOp.ids:type_name -> cairn.meta.v1.GarbageID
+	109, // 137: cairn.meta.v1.ExpandDoomedOp.only:type_name -> cairn.meta.v1.DoomedID
+	112, // 138: cairn.meta.v1.DropRepairOp.ids:type_name -> cairn.meta.v1.RepairID
+	115, // 139: cairn.meta.v1.AckEventsOp.dead:type_name -> cairn.meta.v1.DeadEvent
+	119, // 140: cairn.meta.v1.FireTimersOp.ids:type_name -> cairn.meta.v1.EventTimerID
+	44,  // 141: cairn.meta.v1.EventsReadyOp.waits:type_name -> cairn.meta.v1.EventsWait
+	29,  // 142: cairn.meta.v1.PutReplicaOp.row:type_name -> cairn.meta.v1.ObjectRow
+	125, // 143: cairn.meta.v1.SettleEntriesOp.failed:type_name -> cairn.meta.v1.FailedEntry
+	59,  // 144: cairn.meta.v1.WalkedOp.from:type_name -> cairn.meta.v1.VersionPos
+	59,  // 145: cairn.meta.v1.WalkedOp.to:type_name -> cairn.meta.v1.VersionPos
+	59,  // 146: cairn.meta.v1.WalkedOp.versions:type_name -> cairn.meta.v1.VersionPos
+	129, // 147: cairn.meta.v1.ImportOp.keys:type_name -> cairn.meta.v1.ImportKey
+	130, // 148: cairn.meta.v1.ImportKey.entries:type_name -> cairn.meta.v1.ImportEntry
+	29,  // 149: cairn.meta.v1.ImportEntry.row:type_name -> cairn.meta.v1.ObjectRow
+	15,  // 150: cairn.meta.v1.ImportEntry.writer:type_name -> cairn.meta.v1.ImportEntry.Writer
+	26,  // 151: cairn.meta.v1.AmendImportOp.describe:type_name -> cairn.meta.v1.Attributes
+	29,  // 152: cairn.meta.v1.AmendImportOp.fill:type_name -> cairn.meta.v1.ObjectRow
+	23,  // 153: cairn.meta.v1.RangeResult.checksums:type_name -> cairn.meta.v1.Checksum
+	132, // 154: cairn.meta.v1.RangeResult.entries:type_name -> cairn.meta.v1.RangeResult
+	135, // 155: cairn.meta.v1.RangeResult.ranges:type_name -> cairn.meta.v1.SysGroup
+	44,  // 156: cairn.meta.v1.RangeResult.waits:type_name -> cairn.meta.v1.EventsWait
+	4,   // 157: cairn.meta.v1.RangeResult.replica:type_name -> cairn.meta.v1.ReplicaOutcome
+	5,   // 158: cairn.meta.v1.RangeResult.imported:type_name -> cairn.meta.v1.ImportOutcome
+	42,  // 159: cairn.meta.v1.RangeResult.kept:type_name -> cairn.meta.v1.BucketRow
+	51,  // 160: cairn.meta.v1.SysGroup.start:type_name -> cairn.meta.v1.PosPB
+	51,  // 161: cairn.meta.v1.SysGroup.end:type_name -> cairn.meta.v1.PosPB
+	136, // 162: cairn.meta.v1.SysGroup.replicas:type_name -> cairn.meta.v1.SysReplica
+	160, // 163: cairn.meta.v1.SysTopology.store:type_name -> cairn.meta.v1.SysStore
+	137, // 164: cairn.meta.v1.SysTopology.nodes:type_name -> cairn.meta.v1.SysNode
+	133, // 165: cairn.meta.v1.SysTopology.drives:type_name -> cairn.meta.v1.SysDrive
+	134, // 166: cairn.meta.v1.SysTopology.pgs:type_name -> cairn.meta.v1.SysPG
+	135, // 167: cairn.meta.v1.SysTopology.groups:type_name -> cairn.meta.v1.SysGroup
+	139, // 168: cairn.meta.v1.SysTopology.ca:type_name -> cairn.meta.v1.SysCA
+	6,   // 169: cairn.meta.v1.SysBucket.state:type_name -> cairn.meta.v1.BucketState
+	3,   // 170: cairn.meta.v1.SysBucket.versioning:type_name -> cairn.meta.v1.Versioning
+	159, // 171: cairn.meta.v1.SysBucket.default_lock:type_name -> cairn.meta.v1.BucketLock
+	24,  // 172: cairn.meta.v1.SysBucket.tags:type_name -> cairn.meta.v1.KV
+	158, // 173: cairn.meta.v1.SysBucket.public_access_block:type_name -> cairn.meta.v1.PublicAccessBlock
+	150, // 174: cairn.meta.v1.SysBucket.lifecycle:type_name -> cairn.meta.v1.LifecycleConfig
+	149, // 175: cairn.meta.v1.SysBucket.tiering:type_name -> cairn.meta.v1.TieringConfig
+	156, // 176: cairn.meta.v1.SysBucket.notification:type_name -> cairn.meta.v1.NotificationConfig
+	146, // 177: cairn.meta.v1.SysBucket.settings:type_name -> cairn.meta.v1.BucketSetting
+	27,  // 178: cairn.meta.v1.SysBucket.acl:type_name -> cairn.meta.v1.ACL
+	44,  // 179: cairn.meta.v1.SysBucket.events_after:type_name -> cairn.meta.v1.EventsWait
+	142, // 180: cairn.meta.v1.SysBucket.replication:type_name -> cairn.meta.v1.ReplicationConfig
+	144, // 181: cairn.meta.v1.SysBucket.home:type_name -> cairn.meta.v1.BucketHome
+	33,  // 182: cairn.meta.v1.SysBucket.import:type_name -> cairn.meta.v1.BucketImport
+	143, // 183: cairn.meta.v1.ReplicationConfig.rules:type_name -> cairn.meta.v1.ReplicationRule
+	152, // 184: cairn.meta.v1.ReplicationRule.filter:type_name -> cairn.meta.v1.LifecycleFilter
+	44,  // 185: cairn.meta.v1.SysGone.events_after:type_name -> cairn.meta.v1.EventsWait
+	24,  // 186: cairn.meta.v1.SysTarget.settings:type_name -> cairn.meta.v1.KV
+	148, // 187: cairn.meta.v1.SysTarget.secrets:type_name -> cairn.meta.v1.SealedKV
+	7,   // 188: cairn.meta.v1.SysTarget.when_full:type_name -> cairn.meta.v1.WhenFull
+	152, // 189: cairn.meta.v1.TieringConfig.filter:type_name -> cairn.meta.v1.LifecycleFilter
+	151, // 190: cairn.meta.v1.LifecycleConfig.rules:type_name -> cairn.meta.v1.LifecycleRule
+	152, // 191: cairn.meta.v1.LifecycleRule.filter:type_name -> cairn.meta.v1.LifecycleFilter
+	153, // 192: cairn.meta.v1.LifecycleRule.transitions:type_name -> cairn.meta.v1.LifecycleTransition
+	153, // 193: cairn.meta.v1.LifecycleRule.noncurrent_transitions:type_name -> cairn.meta.v1.LifecycleTransition
+	154, // 194: cairn.meta.v1.LifecycleRule.expiration:type_name -> cairn.meta.v1.LifecycleExpiration
+	155, // 195: cairn.meta.v1.LifecycleRule.noncurrent_expiration:type_name -> cairn.meta.v1.LifecycleNoncurrentExpiration
+	24,  // 196: cairn.meta.v1.LifecycleFilter.tags:type_name -> cairn.meta.v1.KV
+	157, // 197: cairn.meta.v1.NotificationConfig.rules:type_name -> cairn.meta.v1.NotificationRule
+	16,  // 198: cairn.meta.v1.NotificationRule.kind:type_name -> cairn.meta.v1.NotificationRule.Kind
+	163, // 199: cairn.meta.v1.SysCommand.init_store:type_name -> cairn.meta.v1.InitStoreOp
+	164, // 200: cairn.meta.v1.SysCommand.put_drive:type_name -> cairn.meta.v1.PutDriveOp
+	165, // 201: cairn.meta.v1.SysCommand.set_drive_state:type_name -> cairn.meta.v1.SetDriveStateOp
+	166, // 202: cairn.meta.v1.SysCommand.replace_drive:type_name -> cairn.meta.v1.ReplaceDriveOp
+	177, // 203: cairn.meta.v1.SysCommand.put_pgs:type_name -> cairn.meta.v1.PutPGsOp
+	178, // 204: cairn.meta.v1.SysCommand.update_pg:type_name -> cairn.meta.v1.UpdatePGOp
+	180, // 205: cairn.meta.v1.SysCommand.put_group:type_name -> cairn.meta.v1.PutGroupOp
+	181, // 206: cairn.meta.v1.SysCommand.create_bucket:type_name -> cairn.meta.v1.CreateBucketOp
+	182, // 207: cairn.meta.v1.SysCommand.set_bucket_state:type_name -> cairn.meta.v1.SetBucketStateOp
+	183, // 208: cairn.meta.v1.SysCommand.remove_bucket:type_name -> cairn.meta.v1.RemoveBucketOp
+	184, // 209: cairn.meta.v1.SysCommand.set_bucket_config:type_name -> cairn.meta.v1.SetBucketConfigOp
+	193, // 210: cairn.meta.v1.SysCommand.bucket_rows_done:type_name -> cairn.meta.v1.BucketRowsDoneOp
+	194, // 211: cairn.meta.v1.SysCommand.drive_started:type_name -> cairn.meta.v1.DriveStartedOp
+	214, // 212: cairn.meta.v1.SysCommand.new_group:type_name -> cairn.meta.v1.NewGroupOp
+	215, // 213: cairn.meta.v1.SysCommand.put_ranges:type_name -> cairn.meta.v1.PutRangesOp
+	195, // 214: cairn.meta.v1.SysCommand.add_node:type_name -> cairn.meta.v1.AddNodeOp
+	196, // 215: cairn.meta.v1.SysCommand.node_started:type_name -> cairn.meta.v1.NodeStartedOp
+	197, // 216: cairn.meta.v1.SysCommand.nodes_down:type_name -> cairn.meta.v1.NodesDownOp
+	199, // 217: cairn.meta.v1.SysCommand.leave_node:type_name -> cairn.meta.v1.LeaveNodeOp
+	200, // 218: cairn.meta.v1.SysCommand.remove_node:type_name -> cairn.meta.v1.RemoveNodeOp
+	201, // 219: cairn.meta.v1.SysCommand.put_token:type_name -> cairn.meta.v1.PutTokenOp
+	202, // 220: cairn.meta.v1.SysCommand.put_ca:type_name -> cairn.meta.v1.PutCAOp
+	203, // 221: cairn.meta.v1.SysCommand.set_replicas:type_name -> cairn.meta.v1.SetReplicasOp
+	207, // 222: cairn.meta.v1.SysCommand.replica_lost:type_name -> cairn.meta.v1.ReplicaLostOp
+	208, // 223: cairn.meta.v1.SysCommand.put_target:type_name -> cairn.meta.v1.PutTargetOp
+	209, // 224: cairn.meta.v1.SysCommand.remove_target:type_name -> cairn.meta.v1.RemoveTargetOp
+	210, // 225: cairn.meta.v1.SysCommand.raise_format:type_name -> cairn.meta.v1.RaiseFormatOp
+	167, // 226: cairn.meta.v1.SysCommand.return_drive:type_name -> cairn.meta.v1.ReturnDriveOp
+	168, // 227: cairn.meta.v1.SysCommand.leave_drive:type_name -> cairn.meta.v1.LeaveDriveOp
+	169, // 228: cairn.meta.v1.SysCommand.remove_drive:type_name -> cairn.meta.v1.RemoveDriveOp
+	170, // 229: cairn.meta.v1.SysCommand.close_pgs:type_name -> cairn.meta.v1.ClosePGsOp
+	171, // 230: cairn.meta.v1.SysCommand.remove_pgs:type_name -> cairn.meta.v1.RemovePGsOp
+	173, // 231: cairn.meta.v1.SysCommand.first_node:type_name -> cairn.meta.v1.FirstNodeOp
+	174, // 232: cairn.meta.v1.SysCommand.rotate_ca:type_name -> cairn.meta.v1.RotateCAOp
+	175, // 233: cairn.meta.v1.SysCommand.step_ca:type_name -> cairn.meta.v1.StepCAOp
+	176, // 234: cairn.meta.v1.SysCommand.pause_moves:type_name -> cairn.meta.v1.PauseMovesOp
+	213, // 235: cairn.meta.v1.SysCommand.release_unnamed:type_name -> cairn.meta.v1.ReleaseUnnamedOp
+	211, // 236: cairn.meta.v1.SysCommand.change_identities:type_name -> cairn.meta.v1.ChangeIdentitiesOp
+	204, // 237: cairn.meta.v1.SysCommand.outdo_epochs:type_name -> cairn.meta.v1.OutdoEpochsOp
+	205, // 238: cairn.meta.v1.SysCommand.adopt_pgs:type_name -> cairn.meta.v1.AdoptPGsOp
+	206, // 239: cairn.meta.v1.SysCommand.relinked:type_name -> cairn.meta.v1.RelinkedOp
+	133, // 240: cairn.meta.v1.InitStoreOp.drives:type_name -> cairn.meta.v1.SysDrive
+	134, // 241: cairn.meta.v1.InitStoreOp.pgs:type_name -> cairn.meta.v1.SysPG
+	135, // 242: cairn.meta.v1.InitStoreOp.groups:type_name -> cairn.meta.v1.SysGroup
+	137, // 243: cairn.meta.v1.InitStoreOp.nodes:type_name -> cairn.meta.v1.SysNode
+	133, // 244: cairn.meta.v1.PutDriveOp.drive:type_name -> cairn.meta.v1.SysDrive
+	133, // 245: cairn.meta.v1.ReplaceDriveOp.new:type_name -> cairn.meta.v1.SysDrive
+	172, // 246: cairn.meta.v1.RemovePGsOp.pgs:type_name -> cairn.meta.v1.PGAt
+	137, // 247: cairn.meta.v1.FirstNodeOp.node:type_name -> cairn.meta.v1.SysNode
+	147, // 248: cairn.meta.v1.FirstNodeOp.targets:type_name -> cairn.meta.v1.SysTarget
+	139, // 249: cairn.meta.v1.RotateCAOp.next:type_name -> cairn.meta.v1.SysCA
+	147, // 250: cairn.meta.v1.StepCAOp.targets:type_name -> cairn.meta.v1.SysTarget
+	134, // 251: cairn.meta.v1.PutPGsOp.pgs:type_name -> cairn.meta.v1.SysPG
+	134, // 252: cairn.meta.v1.UpdatePGOp.pg:type_name -> cairn.meta.v1.SysPG
+	179, // 253: cairn.meta.v1.UpdatePGOp.lost:type_name -> cairn.meta.v1.LostOne
+	135, // 254: cairn.meta.v1.PutGroupOp.group:type_name -> cairn.meta.v1.SysGroup
+	141, // 255: cairn.meta.v1.CreateBucketOp.bucket:type_name -> cairn.meta.v1.SysBucket
+	6,   // 256: cairn.meta.v1.SetBucketStateOp.from:type_name -> cairn.meta.v1.BucketState
+	6,   // 257: cairn.meta.v1.SetBucketStateOp.to:type_name -> cairn.meta.v1.BucketState
+	44,  // 258: cairn.meta.v1.RemoveBucketOp.waits:type_name -> cairn.meta.v1.EventsWait
+	3,   // 259: cairn.meta.v1.SetBucketConfigOp.versioning:type_name -> cairn.meta.v1.Versioning
+	159, // 260: cairn.meta.v1.SetBucketConfigOp.lock:type_name -> cairn.meta.v1.BucketLock
+	25,  // 261: cairn.meta.v1.SetBucketConfigOp.tags:type_name -> cairn.meta.v1.Tags
+	191, // 262: cairn.meta.v1.SetBucketConfigOp.public_access_block:type_name -> cairn.meta.v1.SetPublicAccessBlock
+	192, // 263: cairn.meta.v1.SetBucketConfigOp.ownership_controls:type_name -> cairn.meta.v1.SetOwnershipControls
+	190, // 264: cairn.meta.v1.SetBucketConfigOp.lifecycle:type_name -> cairn.meta.v1.SetLifecycle
+	189, // 265: cairn.meta.v1.SetBucketConfigOp.tiering:type_name -> cairn.meta.v1.SetTiering
+	188, // 266: cairn.meta.v1.SetBucketConfigOp.notification:type_name -> cairn.meta.v1.SetNotification
+	187, // 267: cairn.meta.v1.SetBucketConfigOp.setting:type_name -> cairn.meta.v1.SetSetting
+	97,  // 268: cairn.meta.v1.SetBucketConfigOp.acl:type_name -> cairn.meta.v1.SetACL
+	186, // 269: cairn.meta.v1.SetBucketConfigOp.change_tags:type_name -> cairn.meta.v1.ChangeTags
+	142, // 270: cairn.meta.v1.SetBucketConfigOp.replication:type_name -> cairn.meta.v1.ReplicationConfig
+	144, // 271: cairn.meta.v1.SetBucketConfigOp.home:type_name -> cairn.meta.v1.BucketHome
+	185, // 272: cairn.meta.v1.SetBucketConfigOp.import:type_name -> cairn.meta.v1.SetImport
+	33,  // 273: cairn.meta.v1.SetImport.import:type_name -> cairn.meta.v1.BucketImport
+	24,  // 274: cairn.meta.v1.ChangeTags.put:type_name -> cairn.meta.v1.KV
+	156, // 275: cairn.meta.v1.SetNotification.config:type_name -> cairn.meta.v1.NotificationConfig
+	149, // 276: cairn.meta.v1.SetTiering.put:type_name -> cairn.meta.v1.TieringConfig
+	150, // 277: cairn.meta.v1.SetLifecycle.config:type_name -> cairn.meta.v1.LifecycleConfig
+	158, // 278: cairn.meta.v1.SetPublicAccessBlock.block:type_name -> cairn.meta.v1.PublicAccessBlock
+	137, // 279: cairn.meta.v1.AddNodeOp.node:type_name -> cairn.meta.v1.SysNode
+	198, // 280: cairn.meta.v1.NodesDownOp.nodes:type_name -> cairn.meta.v1.NodeRef
+	136, // 281: cairn.meta.v1.SetReplicasOp.replicas:type_name -> cairn.meta.v1.SysReplica
+	172, // 282: cairn.meta.v1.OutdoEpochsOp.pgs:type_name -> cairn.meta.v1.PGAt
+	134, // 283: cairn.meta.v1.AdoptPGsOp.pgs:type_name -> cairn.meta.v1.SysPG
+	147, // 284: cairn.meta.v1.PutTargetOp.target:type_name -> cairn.meta.v1.SysTarget
+	212, // 285: cairn.meta.v1.ChangeIdentitiesOp.changes:type_name -> cairn.meta.v1.IdentityChange
+	17,  // 286: cairn.meta.v1.IdentityChange.change:type_name -> cairn.meta.v1.IdentityChange.Change
+	135, // 287: cairn.meta.v1.PutRangesOp.ranges:type_name -> cairn.meta.v1.SysGroup
+	141, // 288: cairn.meta.v1.SysResult.bucket:type_name -> cairn.meta.v1.SysBucket
+	289, // [289:289] is the sub-list for method output_type
+	289, // [289:289] is the sub-list for method input_type
+	289, // [289:289] is the sub-list for extension type_name
+	289, // [289:289] is the sub-list for extension extendee
+	0,   // [0:289] is the sub-list for field type_name
 }
 
 func init() { file_proto_metapb_meta_proto_init() }
@@ -18762,7 +19225,7 @@ func file_proto_metapb_meta_proto_init() {
 	if File_proto_metapb_meta_proto != nil {
 		return
 	}
-	file_proto_metapb_meta_proto_msgTypes[56].OneofWrappers = []any{
+	file_proto_metapb_meta_proto_msgTypes[57].OneofWrappers = []any{
 		(*RangeCommand_PutBucket)(nil),
 		(*RangeCommand_FenceBucket)(nil),
 		(*RangeCommand_DropBucket)(nil),
@@ -18797,16 +19260,20 @@ func file_proto_metapb_meta_proto_init() {
 		(*RangeCommand_Resync)(nil),
 		(*RangeCommand_Import)(nil),
 		(*RangeCommand_AmendImport)(nil),
+		(*RangeCommand_Freeze)(nil),
+		(*RangeCommand_Merge)(nil),
+		(*RangeCommand_SettleMerge)(nil),
+		(*RangeCommand_Thaw)(nil),
 	}
-	file_proto_metapb_meta_proto_msgTypes[73].OneofWrappers = []any{
+	file_proto_metapb_meta_proto_msgTypes[78].OneofWrappers = []any{
 		(*UpdateVersionOp_Tags)(nil),
 		(*UpdateVersionOp_Retention)(nil),
 		(*UpdateVersionOp_LegalHold)(nil),
 		(*UpdateVersionOp_Restore)(nil),
 		(*UpdateVersionOp_Acl)(nil),
 	}
-	file_proto_metapb_meta_proto_msgTypes[120].OneofWrappers = []any{}
-	file_proto_metapb_meta_proto_msgTypes[139].OneofWrappers = []any{
+	file_proto_metapb_meta_proto_msgTypes[125].OneofWrappers = []any{}
+	file_proto_metapb_meta_proto_msgTypes[144].OneofWrappers = []any{
 		(*SysCommand_InitStore)(nil),
 		(*SysCommand_PutDrive)(nil),
 		(*SysCommand_SetDriveState)(nil),
@@ -18855,7 +19322,7 @@ func file_proto_metapb_meta_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_proto_metapb_meta_proto_rawDesc), len(file_proto_metapb_meta_proto_rawDesc)),
 			NumEnums:      18,
-			NumMessages:   194,
+			NumMessages:   199,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -978,6 +978,111 @@ func (x *RaftConfirmTermReply) GetTerm() uint64 {
 	return 0
 }
 
+// See cluster.Merge.
+type RaftConfirmMerge struct {
+	state           protoimpl.MessageState `protogen:"open.v1"`
+	Envelope        *RaftEnvelope          `protobuf:"bytes,1,opt,name=envelope,proto3" json:"envelope,omitempty"`
+	Generation      uint64                 `protobuf:"varint,2,opt,name=generation,proto3" json:"generation,omitempty"`
+	Right           uint64                 `protobuf:"varint,3,opt,name=right,proto3" json:"right,omitempty"`
+	RightGeneration uint64                 `protobuf:"varint,4,opt,name=right_generation,json=rightGeneration,proto3" json:"right_generation,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
+}
+
+func (x *RaftConfirmMerge) Reset() {
+	*x = RaftConfirmMerge{}
+	mi := &file_proto_nodepb_raft_proto_msgTypes[14]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RaftConfirmMerge) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RaftConfirmMerge) ProtoMessage() {}
+
+func (x *RaftConfirmMerge) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_nodepb_raft_proto_msgTypes[14]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RaftConfirmMerge.ProtoReflect.Descriptor instead.
+func (*RaftConfirmMerge) Descriptor() ([]byte, []int) {
+	return file_proto_nodepb_raft_proto_rawDescGZIP(), []int{14}
+}
+
+func (x *RaftConfirmMerge) GetEnvelope() *RaftEnvelope {
+	if x != nil {
+		return x.Envelope
+	}
+	return nil
+}
+
+func (x *RaftConfirmMerge) GetGeneration() uint64 {
+	if x != nil {
+		return x.Generation
+	}
+	return 0
+}
+
+func (x *RaftConfirmMerge) GetRight() uint64 {
+	if x != nil {
+		return x.Right
+	}
+	return 0
+}
+
+func (x *RaftConfirmMerge) GetRightGeneration() uint64 {
+	if x != nil {
+		return x.RightGeneration
+	}
+	return 0
+}
+
+type RaftConfirmMergeReply struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RaftConfirmMergeReply) Reset() {
+	*x = RaftConfirmMergeReply{}
+	mi := &file_proto_nodepb_raft_proto_msgTypes[15]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RaftConfirmMergeReply) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RaftConfirmMergeReply) ProtoMessage() {}
+
+func (x *RaftConfirmMergeReply) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_nodepb_raft_proto_msgTypes[15]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RaftConfirmMergeReply.ProtoReflect.Descriptor instead.
+func (*RaftConfirmMergeReply) Descriptor() ([]byte, []int) {
+	return file_proto_nodepb_raft_proto_rawDescGZIP(), []int{15}
+}
+
 type RaftInstallHeader struct {
 	state              protoimpl.MessageState `protogen:"open.v1"`
 	Envelope           *RaftEnvelope          `protobuf:"bytes,1,opt,name=envelope,proto3" json:"envelope,omitempty"`
@@ -993,7 +1098,7 @@ type RaftInstallHeader struct {
 
 func (x *RaftInstallHeader) Reset() {
 	*x = RaftInstallHeader{}
-	mi := &file_proto_nodepb_raft_proto_msgTypes[14]
+	mi := &file_proto_nodepb_raft_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1005,7 +1110,7 @@ func (x *RaftInstallHeader) String() string {
 func (*RaftInstallHeader) ProtoMessage() {}
 
 func (x *RaftInstallHeader) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_nodepb_raft_proto_msgTypes[14]
+	mi := &file_proto_nodepb_raft_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1018,7 +1123,7 @@ func (x *RaftInstallHeader) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RaftInstallHeader.ProtoReflect.Descriptor instead.
 func (*RaftInstallHeader) Descriptor() ([]byte, []int) {
-	return file_proto_nodepb_raft_proto_rawDescGZIP(), []int{14}
+	return file_proto_nodepb_raft_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *RaftInstallHeader) GetEnvelope() *RaftEnvelope {
@@ -1083,7 +1188,7 @@ type RaftInstall struct {
 
 func (x *RaftInstall) Reset() {
 	*x = RaftInstall{}
-	mi := &file_proto_nodepb_raft_proto_msgTypes[15]
+	mi := &file_proto_nodepb_raft_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1095,7 +1200,7 @@ func (x *RaftInstall) String() string {
 func (*RaftInstall) ProtoMessage() {}
 
 func (x *RaftInstall) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_nodepb_raft_proto_msgTypes[15]
+	mi := &file_proto_nodepb_raft_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1108,7 +1213,7 @@ func (x *RaftInstall) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RaftInstall.ProtoReflect.Descriptor instead.
 func (*RaftInstall) Descriptor() ([]byte, []int) {
-	return file_proto_nodepb_raft_proto_rawDescGZIP(), []int{15}
+	return file_proto_nodepb_raft_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *RaftInstall) GetHeader() *RaftInstallHeader {
@@ -1157,7 +1262,7 @@ type RaftInstallReply struct {
 
 func (x *RaftInstallReply) Reset() {
 	*x = RaftInstallReply{}
-	mi := &file_proto_nodepb_raft_proto_msgTypes[16]
+	mi := &file_proto_nodepb_raft_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1169,7 +1274,7 @@ func (x *RaftInstallReply) String() string {
 func (*RaftInstallReply) ProtoMessage() {}
 
 func (x *RaftInstallReply) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_nodepb_raft_proto_msgTypes[16]
+	mi := &file_proto_nodepb_raft_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1182,7 +1287,7 @@ func (x *RaftInstallReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RaftInstallReply.ProtoReflect.Descriptor instead.
 func (*RaftInstallReply) Descriptor() ([]byte, []int) {
-	return file_proto_nodepb_raft_proto_rawDescGZIP(), []int{16}
+	return file_proto_nodepb_raft_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *RaftInstallReply) GetGo() bool {
@@ -1217,7 +1322,7 @@ type RaftInstalled struct {
 
 func (x *RaftInstalled) Reset() {
 	*x = RaftInstalled{}
-	mi := &file_proto_nodepb_raft_proto_msgTypes[17]
+	mi := &file_proto_nodepb_raft_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1229,7 +1334,7 @@ func (x *RaftInstalled) String() string {
 func (*RaftInstalled) ProtoMessage() {}
 
 func (x *RaftInstalled) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_nodepb_raft_proto_msgTypes[17]
+	mi := &file_proto_nodepb_raft_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1242,7 +1347,7 @@ func (x *RaftInstalled) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RaftInstalled.ProtoReflect.Descriptor instead.
 func (*RaftInstalled) Descriptor() ([]byte, []int) {
-	return file_proto_nodepb_raft_proto_rawDescGZIP(), []int{17}
+	return file_proto_nodepb_raft_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *RaftInstalled) GetProtocol() uint32 {
@@ -1350,7 +1455,15 @@ const file_proto_nodepb_raft_proto_rawDesc = "" +
 	"\x0fRaftConfirmTerm\x124\n" +
 	"\benvelope\x18\x01 \x01(\v2\x18.cairn.node.RaftEnvelopeR\benvelope\"*\n" +
 	"\x14RaftConfirmTermReply\x12\x12\n" +
-	"\x04term\x18\x01 \x01(\x04R\x04term\"\x9b\x02\n" +
+	"\x04term\x18\x01 \x01(\x04R\x04term\"\xa9\x01\n" +
+	"\x10RaftConfirmMerge\x124\n" +
+	"\benvelope\x18\x01 \x01(\v2\x18.cairn.node.RaftEnvelopeR\benvelope\x12\x1e\n" +
+	"\n" +
+	"generation\x18\x02 \x01(\x04R\n" +
+	"generation\x12\x14\n" +
+	"\x05right\x18\x03 \x01(\x04R\x05right\x12)\n" +
+	"\x10right_generation\x18\x04 \x01(\x04R\x0frightGeneration\"\x17\n" +
+	"\x15RaftConfirmMergeReply\"\x9b\x02\n" +
 	"\x11RaftInstallHeader\x124\n" +
 	"\benvelope\x18\x01 \x01(\v2\x18.cairn.node.RaftEnvelopeR\benvelope\x12)\n" +
 	"\x10snapshot_version\x18\x02 \x01(\rR\x0fsnapshotVersion\x12\x12\n" +
@@ -1373,7 +1486,7 @@ const file_proto_nodepb_raft_proto_rawDesc = "" +
 	"\rRaftInstalled\x12\x1a\n" +
 	"\bprotocol\x18\x01 \x01(\rR\bprotocol\x12\x12\n" +
 	"\x04term\x18\x02 \x01(\x04R\x04term\x12\x18\n" +
-	"\asuccess\x18\x03 \x01(\bR\asuccess2\xde\x03\n" +
+	"\asuccess\x18\x03 \x01(\bR\asuccess2\xaf\x04\n" +
 	"\x04Raft\x12B\n" +
 	"\aAppends\x12\x16.cairn.node.RaftAppend\x1a\x1b.cairn.node.RaftAppendReply(\x010\x01\x12>\n" +
 	"\x05Beats\x12\x15.cairn.node.RaftBeats\x1a\x1a.cairn.node.RaftBeatsReply(\x010\x01\x127\n" +
@@ -1381,7 +1494,8 @@ const file_proto_nodepb_raft_proto_rawDesc = "" +
 	"\aPreVote\x12\x14.cairn.node.RaftVote\x1a\x19.cairn.node.RaftVoteReply\x12I\n" +
 	"\n" +
 	"TimeoutNow\x12\x1a.cairn.node.RaftTimeoutNow\x1a\x1f.cairn.node.RaftTimeoutNowReply\x12L\n" +
-	"\vConfirmTerm\x12\x1b.cairn.node.RaftConfirmTerm\x1a .cairn.node.RaftConfirmTermReply\x12D\n" +
+	"\vConfirmTerm\x12\x1b.cairn.node.RaftConfirmTerm\x1a .cairn.node.RaftConfirmTermReply\x12O\n" +
+	"\fConfirmMerge\x12\x1c.cairn.node.RaftConfirmMerge\x1a!.cairn.node.RaftConfirmMergeReply\x12D\n" +
 	"\aInstall\x12\x17.cairn.node.RaftInstall\x1a\x1c.cairn.node.RaftInstallReply(\x010\x01B\x14Z\x12cairn/proto/nodepbb\x06proto3"
 
 var (
@@ -1396,61 +1510,66 @@ func file_proto_nodepb_raft_proto_rawDescGZIP() []byte {
 	return file_proto_nodepb_raft_proto_rawDescData
 }
 
-var file_proto_nodepb_raft_proto_msgTypes = make([]protoimpl.MessageInfo, 18)
+var file_proto_nodepb_raft_proto_msgTypes = make([]protoimpl.MessageInfo, 20)
 var file_proto_nodepb_raft_proto_goTypes = []any{
-	(*RaftEnvelope)(nil),         // 0: cairn.node.RaftEnvelope
-	(*RaftEntry)(nil),            // 1: cairn.node.RaftEntry
-	(*RaftAppend)(nil),           // 2: cairn.node.RaftAppend
-	(*RaftAppended)(nil),         // 3: cairn.node.RaftAppended
-	(*RaftAppendReply)(nil),      // 4: cairn.node.RaftAppendReply
-	(*RaftBeat)(nil),             // 5: cairn.node.RaftBeat
-	(*RaftBeats)(nil),            // 6: cairn.node.RaftBeats
-	(*RaftBeatsReply)(nil),       // 7: cairn.node.RaftBeatsReply
-	(*RaftVote)(nil),             // 8: cairn.node.RaftVote
-	(*RaftVoteReply)(nil),        // 9: cairn.node.RaftVoteReply
-	(*RaftTimeoutNow)(nil),       // 10: cairn.node.RaftTimeoutNow
-	(*RaftTimeoutNowReply)(nil),  // 11: cairn.node.RaftTimeoutNowReply
-	(*RaftConfirmTerm)(nil),      // 12: cairn.node.RaftConfirmTerm
-	(*RaftConfirmTermReply)(nil), // 13: cairn.node.RaftConfirmTermReply
-	(*RaftInstallHeader)(nil),    // 14: cairn.node.RaftInstallHeader
-	(*RaftInstall)(nil),          // 15: cairn.node.RaftInstall
-	(*RaftInstallReply)(nil),     // 16: cairn.node.RaftInstallReply
-	(*RaftInstalled)(nil),        // 17: cairn.node.RaftInstalled
-	(*Error)(nil),                // 18: cairn.node.Error
+	(*RaftEnvelope)(nil),          // 0: cairn.node.RaftEnvelope
+	(*RaftEntry)(nil),             // 1: cairn.node.RaftEntry
+	(*RaftAppend)(nil),            // 2: cairn.node.RaftAppend
+	(*RaftAppended)(nil),          // 3: cairn.node.RaftAppended
+	(*RaftAppendReply)(nil),       // 4: cairn.node.RaftAppendReply
+	(*RaftBeat)(nil),              // 5: cairn.node.RaftBeat
+	(*RaftBeats)(nil),             // 6: cairn.node.RaftBeats
+	(*RaftBeatsReply)(nil),        // 7: cairn.node.RaftBeatsReply
+	(*RaftVote)(nil),              // 8: cairn.node.RaftVote
+	(*RaftVoteReply)(nil),         // 9: cairn.node.RaftVoteReply
+	(*RaftTimeoutNow)(nil),        // 10: cairn.node.RaftTimeoutNow
+	(*RaftTimeoutNowReply)(nil),   // 11: cairn.node.RaftTimeoutNowReply
+	(*RaftConfirmTerm)(nil),       // 12: cairn.node.RaftConfirmTerm
+	(*RaftConfirmTermReply)(nil),  // 13: cairn.node.RaftConfirmTermReply
+	(*RaftConfirmMerge)(nil),      // 14: cairn.node.RaftConfirmMerge
+	(*RaftConfirmMergeReply)(nil), // 15: cairn.node.RaftConfirmMergeReply
+	(*RaftInstallHeader)(nil),     // 16: cairn.node.RaftInstallHeader
+	(*RaftInstall)(nil),           // 17: cairn.node.RaftInstall
+	(*RaftInstallReply)(nil),      // 18: cairn.node.RaftInstallReply
+	(*RaftInstalled)(nil),         // 19: cairn.node.RaftInstalled
+	(*Error)(nil),                 // 20: cairn.node.Error
 }
 var file_proto_nodepb_raft_proto_depIdxs = []int32{
 	0,  // 0: cairn.node.RaftAppend.envelope:type_name -> cairn.node.RaftEnvelope
 	1,  // 1: cairn.node.RaftAppend.entries:type_name -> cairn.node.RaftEntry
 	3,  // 2: cairn.node.RaftAppendReply.answer:type_name -> cairn.node.RaftAppended
-	18, // 3: cairn.node.RaftAppendReply.error:type_name -> cairn.node.Error
+	20, // 3: cairn.node.RaftAppendReply.error:type_name -> cairn.node.Error
 	0,  // 4: cairn.node.RaftBeat.envelope:type_name -> cairn.node.RaftEnvelope
 	5,  // 5: cairn.node.RaftBeats.beats:type_name -> cairn.node.RaftBeat
 	4,  // 6: cairn.node.RaftBeatsReply.answers:type_name -> cairn.node.RaftAppendReply
 	0,  // 7: cairn.node.RaftVote.envelope:type_name -> cairn.node.RaftEnvelope
 	0,  // 8: cairn.node.RaftTimeoutNow.envelope:type_name -> cairn.node.RaftEnvelope
 	0,  // 9: cairn.node.RaftConfirmTerm.envelope:type_name -> cairn.node.RaftEnvelope
-	0,  // 10: cairn.node.RaftInstallHeader.envelope:type_name -> cairn.node.RaftEnvelope
-	14, // 11: cairn.node.RaftInstall.header:type_name -> cairn.node.RaftInstallHeader
-	17, // 12: cairn.node.RaftInstallReply.answer:type_name -> cairn.node.RaftInstalled
-	2,  // 13: cairn.node.Raft.Appends:input_type -> cairn.node.RaftAppend
-	6,  // 14: cairn.node.Raft.Beats:input_type -> cairn.node.RaftBeats
-	8,  // 15: cairn.node.Raft.Vote:input_type -> cairn.node.RaftVote
-	8,  // 16: cairn.node.Raft.PreVote:input_type -> cairn.node.RaftVote
-	10, // 17: cairn.node.Raft.TimeoutNow:input_type -> cairn.node.RaftTimeoutNow
-	12, // 18: cairn.node.Raft.ConfirmTerm:input_type -> cairn.node.RaftConfirmTerm
-	15, // 19: cairn.node.Raft.Install:input_type -> cairn.node.RaftInstall
-	4,  // 20: cairn.node.Raft.Appends:output_type -> cairn.node.RaftAppendReply
-	7,  // 21: cairn.node.Raft.Beats:output_type -> cairn.node.RaftBeatsReply
-	9,  // 22: cairn.node.Raft.Vote:output_type -> cairn.node.RaftVoteReply
-	9,  // 23: cairn.node.Raft.PreVote:output_type -> cairn.node.RaftVoteReply
-	11, // 24: cairn.node.Raft.TimeoutNow:output_type -> cairn.node.RaftTimeoutNowReply
-	13, // 25: cairn.node.Raft.ConfirmTerm:output_type -> cairn.node.RaftConfirmTermReply
-	16, // 26: cairn.node.Raft.Install:output_type -> cairn.node.RaftInstallReply
-	20, // [20:27] is the sub-list for method output_type
-	13, // [13:20] is the sub-list for method input_type
-	13, // [13:13] is the sub-list for extension type_name
-	13, // [13:13] is the sub-list for extension extendee
-	0,  // [0:13] is the sub-list for field type_name
+	0,  // 10: cairn.node.RaftConfirmMerge.envelope:type_name -> cairn.node.RaftEnvelope
+	0,  // 11: cairn.node.RaftInstallHeader.envelope:type_name -> cairn.node.RaftEnvelope
+	16, // 12: cairn.node.RaftInstall.header:type_name -> cairn.node.RaftInstallHeader
+	19, // 13: cairn.node.RaftInstallReply.answer:type_name -> cairn.node.RaftInstalled
+	2,  // 14: cairn.node.Raft.Appends:input_type -> cairn.node.RaftAppend
+	6,  // 15: cairn.node.Raft.Beats:input_type -> cairn.node.RaftBeats
+	8,  // 16: cairn.node.Raft.Vote:input_type -> cairn.node.RaftVote
+	8,  // 17: cairn.node.Raft.PreVote:input_type -> cairn.node.RaftVote
+	10, // 18: cairn.node.Raft.TimeoutNow:input_type -> cairn.node.RaftTimeoutNow
+	12, // 19: cairn.node.Raft.ConfirmTerm:input_type -> cairn.node.RaftConfirmTerm
+	14, // 20: cairn.node.Raft.ConfirmMerge:input_type -> cairn.node.RaftConfirmMerge
+	17, // 21: cairn.node.Raft.Install:input_type -> cairn.node.RaftInstall
+	4,  // 22: cairn.node.Raft.Appends:output_type -> cairn.node.RaftAppendReply
+	7,  // 23: cairn.node.Raft.Beats:output_type -> cairn.node.RaftBeatsReply
+	9,  // 24: cairn.node.Raft.Vote:output_type -> cairn.node.RaftVoteReply
+	9,  // 25: cairn.node.Raft.PreVote:output_type -> cairn.node.RaftVoteReply
+	11, // 26: cairn.node.Raft.TimeoutNow:output_type -> cairn.node.RaftTimeoutNowReply
+	13, // 27: cairn.node.Raft.ConfirmTerm:output_type -> cairn.node.RaftConfirmTermReply
+	15, // 28: cairn.node.Raft.ConfirmMerge:output_type -> cairn.node.RaftConfirmMergeReply
+	18, // 29: cairn.node.Raft.Install:output_type -> cairn.node.RaftInstallReply
+	22, // [22:30] is the sub-list for method output_type
+	14, // [14:22] is the sub-list for method input_type
+	14, // [14:14] is the sub-list for extension type_name
+	14, // [14:14] is the sub-list for extension extendee
+	0,  // [0:14] is the sub-list for field type_name
 }
 
 func init() { file_proto_nodepb_raft_proto_init() }
@@ -1465,7 +1584,7 @@ func file_proto_nodepb_raft_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_proto_nodepb_raft_proto_rawDesc), len(file_proto_nodepb_raft_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   18,
+			NumMessages:   20,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

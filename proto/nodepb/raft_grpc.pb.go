@@ -21,13 +21,14 @@ import (
 const _ = grpc.SupportPackageIsVersion9
 
 const (
-	Raft_Appends_FullMethodName     = "/cairn.node.Raft/Appends"
-	Raft_Beats_FullMethodName       = "/cairn.node.Raft/Beats"
-	Raft_Vote_FullMethodName        = "/cairn.node.Raft/Vote"
-	Raft_PreVote_FullMethodName     = "/cairn.node.Raft/PreVote"
-	Raft_TimeoutNow_FullMethodName  = "/cairn.node.Raft/TimeoutNow"
-	Raft_ConfirmTerm_FullMethodName = "/cairn.node.Raft/ConfirmTerm"
-	Raft_Install_FullMethodName     = "/cairn.node.Raft/Install"
+	Raft_Appends_FullMethodName      = "/cairn.node.Raft/Appends"
+	Raft_Beats_FullMethodName        = "/cairn.node.Raft/Beats"
+	Raft_Vote_FullMethodName         = "/cairn.node.Raft/Vote"
+	Raft_PreVote_FullMethodName      = "/cairn.node.Raft/PreVote"
+	Raft_TimeoutNow_FullMethodName   = "/cairn.node.Raft/TimeoutNow"
+	Raft_ConfirmTerm_FullMethodName  = "/cairn.node.Raft/ConfirmTerm"
+	Raft_ConfirmMerge_FullMethodName = "/cairn.node.Raft/ConfirmMerge"
+	Raft_Install_FullMethodName      = "/cairn.node.Raft/Install"
 )
 
 // RaftClient is the client API for Raft service.
@@ -42,6 +43,7 @@ type RaftClient interface {
 	PreVote(ctx context.Context, in *RaftVote, opts ...grpc.CallOption) (*RaftVoteReply, error)
 	TimeoutNow(ctx context.Context, in *RaftTimeoutNow, opts ...grpc.CallOption) (*RaftTimeoutNowReply, error)
 	ConfirmTerm(ctx context.Context, in *RaftConfirmTerm, opts ...grpc.CallOption) (*RaftConfirmTermReply, error)
+	ConfirmMerge(ctx context.Context, in *RaftConfirmMerge, opts ...grpc.CallOption) (*RaftConfirmMergeReply, error)
 	// Install sends a group's state: the header, then, once the receiver says go, chunks up to one that says it is the last.
 	Install(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[RaftInstall, RaftInstallReply], error)
 }
@@ -120,6 +122,16 @@ func (c *raftClient) ConfirmTerm(ctx context.Context, in *RaftConfirmTerm, opts 
 	return out, nil
 }
 
+func (c *raftClient) ConfirmMerge(ctx context.Context, in *RaftConfirmMerge, opts ...grpc.CallOption) (*RaftConfirmMergeReply, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(RaftConfirmMergeReply)
+	err := c.cc.Invoke(ctx, Raft_ConfirmMerge_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 func (c *raftClient) Install(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[RaftInstall, RaftInstallReply], error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	stream, err := c.cc.NewStream(ctx, &Raft_ServiceDesc.Streams[2], Raft_Install_FullMethodName, cOpts...)
@@ -145,6 +157,7 @@ type RaftServer interface {
 	PreVote(context.Context, *RaftVote) (*RaftVoteReply, error)
 	TimeoutNow(context.Context, *RaftTimeoutNow) (*RaftTimeoutNowReply, error)
 	ConfirmTerm(context.Context, *RaftConfirmTerm) (*RaftConfirmTermReply, error)
+	ConfirmMerge(context.Context, *RaftConfirmMerge) (*RaftConfirmMergeReply, error)
 	// Install sends a group's state: the header, then, once the receiver says go, chunks up to one that says it is the last.
 	Install(grpc.BidiStreamingServer[RaftInstall, RaftInstallReply]) error
 	mustEmbedUnimplementedRaftServer()
@@ -174,6 +187,9 @@ func (UnimplementedRaftServer) TimeoutNow(context.Context, *RaftTimeoutNow) (*Ra
 }
 func (UnimplementedRaftServer) ConfirmTerm(context.Context, *RaftConfirmTerm) (*RaftConfirmTermReply, error) {
 	return nil, status.Error(codes.Unimplemented, "method ConfirmTerm not implemented")
+}
+func (UnimplementedRaftServer) ConfirmMerge(context.Context, *RaftConfirmMerge) (*RaftConfirmMergeReply, error) {
+	return nil, status.Error(codes.Unimplemented, "method ConfirmMerge not implemented")
 }
 func (UnimplementedRaftServer) Install(grpc.BidiStreamingServer[RaftInstall, RaftInstallReply]) error {
 	return status.Error(codes.Unimplemented, "method Install not implemented")
@@ -285,6 +301,24 @@ func _Raft_ConfirmTerm_Handler(srv interface{}, ctx context.Context, dec func(in
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Raft_ConfirmMerge_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(RaftConfirmMerge)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(RaftServer).ConfirmMerge(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Raft_ConfirmMerge_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(RaftServer).ConfirmMerge(ctx, req.(*RaftConfirmMerge))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _Raft_Install_Handler(srv interface{}, stream grpc.ServerStream) error {
 	return srv.(RaftServer).Install(&grpc.GenericServerStream[RaftInstall, RaftInstallReply]{ServerStream: stream})
 }
@@ -314,6 +348,10 @@ var Raft_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "ConfirmTerm",
 			Handler:    _Raft_ConfirmTerm_Handler,
+		},
+		{
+			MethodName: "ConfirmMerge",
+			Handler:    _Raft_ConfirmMerge_Handler,
 		},
 	},
 	Streams: []grpc.StreamDesc{

@@ -19,6 +19,7 @@ const pieceBytes = 16 << 20
 const (
 	triesMax = 5 // for one group: its leader may change in the meantime
 	tryPause = time.Second
+	backsMax = 100 // ranges that are read again because of merges
 )
 
 // Options of Write.
@@ -70,8 +71,12 @@ func (w *writer) write(from Source) (*Manifest, error) {
 		defer w.zstd.Close()
 	}
 	m := &Manifest{Format: Format, Software: w.o.Software, Began: w.began}
-	for next := (&Pos{}); ; {
+	for next, backs := (&Pos{}), 0; ; {
 		g, err := w.group(from, next)
+		if errs.Is(err, errs.Conflict) && w.err == nil && len(m.Groups) > 0 && backs < backsMax {
+			next, backs = w.back(m), backs+1
+			continue
+		}
 		if err == nil {
 			err = w.before.sameStore(g.Store)
 		}
@@ -102,6 +107,18 @@ func (w *writer) write(from Source) (*Manifest, error) {
 	}
 	w.sealed = true
 	return m, w.to.Put(w.ctx, ManifestName, b)
+}
+
+// back takes the last range out of the manifest and returns its start. No range begins at its end any more, because it
+// has taken over the next one. Its new pieces replace the old ones.
+func (w *writer) back(m *Manifest) *Pos {
+	g := m.Groups[len(m.Groups)-1]
+	m.Groups, m.Rows, m.Bytes = m.Groups[:len(m.Groups)-1], m.Rows-g.Rows, m.Bytes-g.Bytes
+	w.groups, w.pieces, w.bytes = len(m.Groups), 0, m.Bytes
+	for _, kept := range m.Groups {
+		w.pieces += len(kept.Pieces)
+	}
+	return &g.Start
 }
 
 // complete returns an error if files of this backup are missing: another backup in the same place considered this one
@@ -161,7 +178,7 @@ func (w *writer) group(from Source, start *Pos) (g Group, err error) {
 		if w.err != nil {
 			return g, w.err
 		}
-		if try == triesMax || w.ctx.Err() != nil || errs.Is(err, errs.InvalidArgument) {
+		if try == triesMax || w.ctx.Err() != nil || errs.Is(err, errs.InvalidArgument) || errs.Is(err, errs.Conflict) {
 			return g, err
 		}
 		select {

@@ -72,7 +72,7 @@ func (c *Core) BackupRows(ctx context.Context, from *backup.Pos, w io.Writer, re
 	g := of.Group()
 	ans.AtMS, ans.Generation, ans.Start = of.Clock.TimeMs, g.Generation, posOf(g.Start)
 	if ans.Start.Bucket != from.Bucket || !bytes.Equal(ans.Start.Key, from.Key) {
-		return ans, errs.New(errs.Conflict, "backup", "", "no range begins there")
+		return ans, errNoRangeBegins()
 	}
 	if end := posOf(g.End); end.Bucket != 0 || len(end.Key) > 0 {
 		ans.End = &end
@@ -82,7 +82,11 @@ func (c *Core) BackupRows(ctx context.Context, from *backup.Pos, w io.Writer, re
 
 func posOf(p *metapb.PosPB) backup.Pos { return backup.Pos{Bucket: p.GetBucket(), Key: p.GetKey()} }
 
-// rangeFrom returns the group of the range that contains a position.
+func errNoRangeBegins() error {
+	return errs.New(errs.Conflict, "metadata", "", "no range begins there: ranges may have been merged meanwhile; run it again")
+}
+
+// rangeFrom returns the group of the range that begins at a position, or Conflict if there is none.
 func (c *Core) rangeFrom(ctx context.Context, from *backup.Pos) (g cluster.GroupID, err error) {
 	at := cluster.Pos{Bucket: storage.BucketID(from.Bucket), Key: storage.Key(from.Key)}
 	err = c.Meta.Read(ctx, at.Bucket, at.Key, func(v rangestate.Reader) error {
@@ -90,7 +94,9 @@ func (c *Core) rangeFrom(ctx context.Context, from *backup.Pos) (g cluster.Group
 			return err
 		}
 		info, err := v.Info()
-		g = cluster.GroupID(info.Descriptor.GetGroup())
+		if g = cluster.GroupID(info.Descriptor.GetGroup()); err == nil && info.Bounds.Start != at {
+			return errNoRangeBegins()
+		}
 		return err
 	})
 	return g, err

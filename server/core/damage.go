@@ -44,6 +44,10 @@ const namedMax = 4096
 
 // list reads the list of buckets again.
 func (n *named) list(ctx context.Context) error {
+	return n.c.Meta.Pass(ctx, func() error { return n.listOnce(ctx) })
+}
+
+func (n *named) listOnce(ctx context.Context) error {
 	ids := map[storage.BucketID]bool{}
 	for _, g := range n.c.Meta.AllRanges() {
 		err := n.c.Meta.ReadGroup(ctx, g.ID, func(v rangestate.Reader) error {

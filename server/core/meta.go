@@ -161,13 +161,14 @@ func (m ranges) DropRepair(ctx context.Context, ids []repair.RowID) error {
 
 func (m ranges) Refers(ctx context.Context, owner storage.Owner, chunk storage.ChunkID) (refers bool, timeMS int64, err error) {
 	var parent cluster.GroupID
+	var merged bool
 	err = m.meta.Read(ctx, owner.Bucket, owner.Key, func(v rangestate.Reader) (err error) {
 		refers, err = v.Refers(owner, chunk)
 		timeMS = v.TimeMS() // read after the query, because it arrives with the response
 		if err == nil && !refers {
 			var info rangestate.Info
 			info, err = v.Info()
-			parent = cluster.GroupID(info.Descriptor.GetParent())
+			parent, merged = cluster.GroupID(info.Descriptor.GetParent()), info.Descriptor.GetAbsorbed() != 0
 		}
 		return err
 	})
@@ -175,10 +176,24 @@ func (m ranges) Refers(ctx context.Context, owner storage.Owner, chunk storage.C
 	for err == nil && !refers && parent != 0 {
 		parent, refers, err = m.garbageNames(ctx, parent, chunk)
 	}
+	if errs.Is(err, errs.Gone) || err == nil && !refers && merged { // the ancestors no longer tell where such rows are
+		refers, err = m.anyGarbageNames(ctx, chunk)
+	}
 	if m.meta.Keeps(chunk) {
 		timeMS = chunk.BirthMS() // as if the chunk were new, so that it never counts as an orphan
 	}
 	return refers, timeMS, err
+}
+
+// anyGarbageNames reports whether a garbage row of any range names the chunk.
+func (m ranges) anyGarbageNames(ctx context.Context, chunk storage.ChunkID) (names bool, err error) {
+	err = m.meta.ReadAll(ctx, 0, func() {}, func(g cluster.GroupID) (err error) {
+		if !names {
+			_, names, err = m.garbageNames(ctx, g, chunk)
+		}
+		return err
+	})
+	return names, err
 }
 
 // garbageNames reports whether a garbage row of the group names the chunk, and the group's parent.

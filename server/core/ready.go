@@ -17,13 +17,12 @@ func (c *Core) Ready() error {
 	if why := c.Controller.NotReady(); why != "" {
 		return errors.New(why)
 	}
-	here := map[cluster.GroupID]bool{}
+	t, here := c.Controller.Topology(), map[cluster.GroupID]bool{}
 	for _, g := range c.Groups.Status() {
-		if here[g.Group] = true; !g.Local && (c.node == nil || g.Leader == "") {
+		if here[g.Group] = true; !g.Local && (c.node == nil || g.Leader == "") && !t.Merged(g.Group) {
 			return fmt.Errorf("group %d has no leader", g.Group)
 		}
 	}
-	t := c.Controller.Topology()
 	if known := c.able.Load(); known == nil || known.version != t.Version {
 		c.able.Store(&able{t.Version, cmp.Or(led(t, here), writable(t))})
 	}

@@ -141,7 +141,7 @@ type standing struct {
 	gen uint64 // of its range's bounds
 }
 
-// groups returns the groups that are recorded or that any node has.
+// groups returns the groups that are recorded or that any node has, except ranges that were merged into others.
 func (r *recovery) groups() []cluster.GroupID {
 	all := map[cluster.GroupID]bool{}
 	for id := range r.t.Groups {
@@ -152,6 +152,7 @@ func (r *recovery) groups() []cluster.GroupID {
 			all[g.Group] = true
 		}
 	}
+	maps.DeleteFunc(all, func(id cluster.GroupID, _ bool) bool { return r.t.Merged(id) })
 	return slices.Sorted(maps.Keys(all))
 }
 

@@ -8,6 +8,7 @@ import (
 	"cairn/cluster"
 	"cairn/server/overview"
 	"cairn/server/status"
+	"cairn/storage/errs"
 	"cairn/storage/garbage"
 	"cairn/storage/repair"
 	"cairn/storage/worker"
@@ -31,7 +32,7 @@ func (c *Core) redundancy(ctx context.Context, t *cluster.Topology) status.Redun
 		if rows, err := m.Repairs(ctx, g, repair.RowID{}, queueLook); err == nil {
 			r.RepairQueue += int64(len(rows))
 			r.RepairMore = r.RepairMore || len(rows) == queueLook
-		} else {
+		} else if !errs.Is(err, errs.Gone) {
 			r.NotKnown = append(r.NotKnown, fmt.Sprintf("pending repairs in range %d of the metadata: it has no reachable leader", g))
 		}
 		if rows, err := m.Garbage(ctx, g, garbage.ID{}, queueLook); err == nil && len(rows) > 0 {

@@ -88,21 +88,12 @@ func (u *usage) all(ctx context.Context) error {
 // window adds up the counters of the buckets with IDs from first to last. Buckets that are not listed were deleted.
 func (u *usage) window(ctx context.Context, first, last storage.BucketID, listed []*metapb.SysBucket) error {
 	sums := map[storage.BucketID]map[storage.StorageClass]*metapb.CounterRow{}
-	for _, g := range u.c.Meta.AllRanges() {
-		var counters []rangestate.Counter
-		err := u.c.Meta.ReadGroup(ctx, g.ID, func(v rangestate.Reader) (err error) {
-			counters, err = v.CountersOf(first, last)
-			return err
-		})
-		if err != nil {
-			return err
-		}
-		for _, k := range counters {
-			if sums[k.Bucket] == nil {
-				sums[k.Bucket] = map[storage.StorageClass]*metapb.CounterRow{}
-			}
-			add(sums[k.Bucket], k.Class, k.Row)
-		}
+	err := u.c.Meta.Pass(ctx, func() error {
+		clear(sums)
+		return u.sum(ctx, first, last, sums)
+	})
+	if err != nil {
+		return err
 	}
 	for id, classes := range sums {
 		if _, ok := slices.BinarySearchFunc(listed, id, func(b *metapb.SysBucket, id storage.BucketID) int { return cmp.Compare(b.Id, uint64(id)) }); ok {
@@ -119,6 +110,27 @@ func (u *usage) window(ctx context.Context, first, last storage.BucketID, listed
 		u.buckets++
 		if err := u.tell(&status.BucketUsage{Bucket: b.Name}, sums[storage.BucketID(b.Id)]); err != nil {
 			return err
+		}
+	}
+	return nil
+}
+
+// sum adds the counters of all ranges for the buckets with IDs from first to last to sums.
+func (u *usage) sum(ctx context.Context, first, last storage.BucketID, sums map[storage.BucketID]map[storage.StorageClass]*metapb.CounterRow) error {
+	for _, g := range u.c.Meta.AllRanges() {
+		var counters []rangestate.Counter
+		err := u.c.Meta.ReadGroup(ctx, g.ID, func(v rangestate.Reader) (err error) {
+			counters, err = v.CountersOf(first, last)
+			return err
+		})
+		if err != nil {
+			return err
+		}
+		for _, k := range counters {
+			if sums[k.Bucket] == nil {
+				sums[k.Bucket] = map[storage.StorageClass]*metapb.CounterRow{}
+			}
+			add(sums[k.Bucket], k.Class, k.Row)
 		}
 	}
 	return nil

@@ -35,7 +35,7 @@ const walkTries = 4
 func (v *verifier) Walk(ctx context.Context, at cluster.Pos, fn func(*rangestate.Item) error) (out *verify.Range, err error) {
 	for try := range walkTries {
 		var begun bool
-		if out, begun, err = v.walkOnce(ctx, at, fn); err == nil || begun || ctx.Err() != nil {
+		if out, begun, err = v.walkOnce(ctx, at, fn); err == nil || begun || errs.Is(err, errs.Conflict) || ctx.Err() != nil {
 			break
 		}
 		select {
@@ -91,6 +91,9 @@ const (
 func (v *verifier) Replicas(ctx context.Context) (out []verify.Replica, err error) {
 	for id := range v.c.Controller.Topology().Groups {
 		contents, err := v.contents(ctx, id)
+		if v.c.Controller.Topology().Merged(id) {
+			continue
+		}
 		if err != nil {
 			return nil, err
 		}

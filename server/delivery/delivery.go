@@ -211,6 +211,9 @@ func (w *Worker) state(ctx context.Context, g cluster.GroupID) (s rangestate.Eve
 		s, err = r.EventState()
 		return err
 	})
+	if errs.Is(err, errs.Gone) { // a range is merged only when it has no events and waits for none
+		return rangestate.EventState{Log: &metapb.EventLogRow{}}, nil
+	}
 	return s, err
 }
 

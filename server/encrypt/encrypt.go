@@ -78,6 +78,7 @@ type Worker struct {
 	config   uint64
 	known    bool
 	led      []cluster.GroupID
+	reach    cluster.Reach
 	buckets  []Bucket
 	walks    []*walk
 	again    time.Time // zero: not needed
@@ -165,6 +166,7 @@ func (w *Worker) plan(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	w.led = w.reach.Unchanged(w.cfg.Topology(), w.led)
 	over := !w.again.IsZero() && !time.Now().Before(w.again)
 	if w.known && config == w.config && slices.Equal(led, w.led) && !over {
 		return nil

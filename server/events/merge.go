@@ -8,6 +8,7 @@ import (
 
 	"cairn/cluster"
 	"cairn/cluster/rangestate"
+	"cairn/storage/errs"
 )
 
 // outboxes is the part of the metadata plane that eventMerge uses.
@@ -49,6 +50,7 @@ type mergeLog struct {
 	next  uint64 // position after the last item
 	more  bool   // there are more events after next
 	fresh bool   // it was read in this round
+	gone  bool   // the range was merged into another one
 }
 
 // round calls fn with the events whose order is certain now, and returns their number. 0 means that there are currently
@@ -102,8 +104,14 @@ func (m *eventMerge) fill(ctx context.Context) error {
 	return nil
 }
 
-// know adds new ranges.
+// know adds new ranges, and forgets those that no longer exist.
 func (m *eventMerge) know() {
+	m.logs = slices.DeleteFunc(m.logs, func(l *mergeLog) bool {
+		if l.gone {
+			delete(m.at, l.g)
+		}
+		return l.gone
+	})
 	known := make(map[cluster.GroupID]bool, len(m.logs))
 	for _, l := range m.logs {
 		known[l.g] = true
@@ -154,6 +162,10 @@ func (m *eventMerge) page(ctx context.Context, l *mergeLog) error {
 		trimmed = st.Log.GetTrimmed()
 		return err
 	})
+	if errs.Is(err, errs.Gone) { // see unlessMerged
+		l.items, l.gone = nil, true
+		return nil
+	}
 	if err != nil {
 		return err
 	}
@@ -192,11 +204,20 @@ func (m *eventMerge) begin(ctx context.Context, at func(rangestate.Reader, *rang
 			m.at[g], err = at(r, &st)
 			return err
 		})
-		if err != nil {
+		if unlessMerged(err) != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// unlessMerged returns the error of reading an outbox, or nil if its range was merged into another one. Such a range
+// had neither events nor dead letters.
+func unlessMerged(err error) error {
+	if errs.Is(err, errs.Gone) {
+		return nil
+	}
+	return err
 }
 
 // before returns the sequence after which all rows of an outbox are from ms (Unix time) or later. It uses binary

@@ -234,7 +234,7 @@ func (e *Events) deadPage(ctx context.Context, g cluster.GroupID, name string, a
 		page, err = v.DeadEvents(name, after, limit)
 		return err
 	})
-	return page, err
+	return page, unlessMerged(err)
 }
 
 // DeadEvents calls fn with up to max dead letters of a target, or of all targets, including removed ones. An error from

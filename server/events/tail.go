@@ -192,7 +192,7 @@ func (m *eventMerge) newest(ctx context.Context, g cluster.GroupID) (seq uint64,
 		seq = st.Log.GetNewest()
 		return err
 	})
-	return seq, err
+	return seq, unlessMerged(err)
 }
 
 // now returns the current ends of all outboxes.
@@ -204,7 +204,7 @@ func (m *eventMerge) now(ctx context.Context) (Position, error) {
 			ends[g] = st.Log.GetNewest()
 			return err
 		})
-		if err != nil {
+		if unlessMerged(err) != nil {
 			return nil, err
 		}
 	}

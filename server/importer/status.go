@@ -101,7 +101,7 @@ func (s *Service) remote(ctx context.Context, bucket storage.BucketID) (map[stor
 	}
 	sums := map[storage.BucketID]Count{}
 	// All ranges count: one that was split keeps the counts of the keys that it has handed on.
-	err := s.cfg.Meta.ReadAll(ctx, 0, func(g cluster.GroupID) error {
+	err := s.cfg.Meta.ReadAll(ctx, 0, func() { clear(sums) }, func(g cluster.GroupID) error {
 		var counters []rangestate.Counter
 		err := s.cfg.Meta.ReadGroup(ctx, g, func(v rangestate.Reader) (err error) {
 			counters, err = v.CountersOf(first, last)

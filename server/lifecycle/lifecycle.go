@@ -155,7 +155,8 @@ func (c *Config) setDefaults() {
 type Worker struct {
 	cfg     Config
 	buckets map[storage.BucketID]*bucket
-	led     []cluster.GroupID  // ranges whose rows have been scanned, or will be
+	led     []cluster.GroupID // ranges whose rows have been scanned, or will be
+	reach   cluster.Reach
 	config  uint64             // of the configuration in buckets
 	known   bool               // buckets have been read
 	tiered  []storage.BucketID // buckets with versions in INTELLIGENT_TIERING at the time of the last full scan
@@ -265,6 +266,7 @@ func (w *Worker) plan(ctx context.Context) error {
 		}
 		w.config, w.known = config, true
 	}
+	w.led = w.reach.Unchanged(w.cfg.Topology(), w.led)
 	if !slices.Equal(led, w.led) {
 		for _, g := range led {
 			if !slices.Contains(w.led, g) { // this node has not scanned its rows yet
@@ -372,7 +374,7 @@ func (w *Worker) lookAt(which func(*scan) bool, led []cluster.GroupID) {
 }
 
 // mayHold reports whether a range may have rows of a bucket, according to the topology. The topology may show a range
-// as larger than it is, but never as smaller.
+// as larger than it is. If it shows one as smaller, the range is scanned again when it shows the merge.
 func (w *Worker) mayHold(g cluster.GroupID, id storage.BucketID) bool {
 	group, ok := w.cfg.Topology().Groups[g]
 	if !ok {

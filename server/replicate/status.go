@@ -66,7 +66,7 @@ func (s *Service) Status(ctx context.Context, bucket string) ([]status.Replicati
 // topology may not have a range yet that was just split off.
 func (s *Service) allQueues(ctx context.Context, query *metapb.QueuesQuery) (map[queueID][]*metapb.QueueState, error) {
 	all := map[queueID][]*metapb.QueueState{}
-	err := s.cfg.Meta.ReadAll(ctx, storage.BucketID(query.Bucket), func(g cluster.GroupID) error {
+	err := s.cfg.Meta.ReadAll(ctx, storage.BucketID(query.Bucket), func() { clear(all) }, func(g cluster.GroupID) error {
 		queues, err := s.queues(ctx, g, query)
 		for _, q := range queues {
 			id := queueID{bucket: storage.BucketID(q.Bucket), destination: q.Destination}

@@ -68,9 +68,10 @@ func destroyers() map[string]proof {
 		"cluster/multiraft.RemoveReplica": {"a replica of a group", "the group's leader has committed a configuration without it", "cluster/multiraft TestRemovalThatIsNotCommitted"},
 		"cluster/multiraft.leaveBehind":   {"nothing: a group no longer counts on a drive that is missing", "the record in the data directory names only the drive that continues", "cluster/multiraft TestPairRecordFails, TestPairForbiddenOrder"},
 		"cluster/controller.Write":        {"copies.json, the record of the drives that may continue alone", "the caller has read it, and only reduces it unless a leader has proven more", "cluster/multiraft TestPairRecordWaits, TestPairRecordComesFirst"},
-		"cluster/multiraft.destroy":       {"the rows of a replica", "a Removal, which only a committed configuration gives", "cluster/multiraft TestProofOfARemoval"},
+		"cluster/multiraft.destroy":       {"the rows of a replica", "a Removal, which only a committed configuration gives, or its range was merged into another one; no merge on the drive needs its rows", "cluster/multiraft TestProofOfARemoval, test/splits TestFrozenRowsAreKept"},
 		"cluster/controller.sweepStrays":  {"a replica that no topology records", "a Removal: its group has a majority without it", "cluster/controller TestLastCopyIsNoStray"},
 		"cluster/multiraft.bear":          {"rows of a range that was split off", "no replica of the child belongs to this drive, and its others have them", "cluster/multiraft TestNoRowsWithoutAChild"},
+		"cluster/multiraft.clearAbsorbed": {"the frozen rows of a range", "the same batch begins to install a durable snapshot from after their merge", "test/splits TestSnapshotAfterAMerge"},
 		"cluster/multiraft.replaceRows":   {"the rows of a replica that gets a snapshot", "the whole snapshot is on this drive, durable, and newer than what is applied", "cluster/multiraft TestCrashInInstall, TestLateSnapshotIsIgnored"},
 		"cluster/multiraft.runInstall":    {"entries that the snapshot contains", "the snapshot's rows are there", "cluster/multiraft TestCrashInInstall"},
 		"cluster/raftlog.encode":          {"entries of the Raft log", "Raft asks for it, and the state has flushed what they changed", "cluster/multiraft TestLogIsTruncated"},
@@ -131,6 +132,8 @@ func destroyers() map[string]proof {
 
 		// Buckets, objects and events.
 		"cluster/sysstate.removeBucket":     {"a bucket", "it is being deleted, and every range was fenced while it was empty", "test/store TestDeleteBucketAgainstWriters"},
+		"cluster/sysstate.removeMerged":     {"the record of a range", "another range has committed the merge with it", "cluster/sysstate TestRangesOfMerges"},
+		"cluster/rangestate.takeOver":       {"the group rows of a frozen range", "the same command adds them to the range that takes over its keys", "cluster/rangestate TestMergeTakesRowsOver"},
 		"cluster/sysstate.removePGs":        {"placement groups", "they are closed, at the epoch at which all their drives were found empty", "cluster/sysstate TestClosedGroups"},
 		"cluster/sysstate.removeTarget":     {"an event target", "no bucket names it, unless the operator drops its events", "test/store TestTargetWithEventsToCome"},
 		"cluster/rangestate.del":            {"a row", "whoever calls it is in this table", ""},

@@ -41,6 +41,7 @@ type world struct {
 	held   map[held]bool
 	where  map[cluster.ReplicaID]int
 	groups []cluster.GroupID
+	merged cluster.GroupSet // groups that are known to be gone
 	ids    uint64
 	drives byte
 }
@@ -300,6 +301,11 @@ func (e end) ConfirmTerm(ctx context.Context, env multiraft.Envelope) (uint64, e
 	return call(ctx, e, env, func(t multiraft.Transport) (uint64, error) { return t.ConfirmTerm(ctx, env) })
 }
 
+func (e end) ConfirmMerge(ctx context.Context, env multiraft.Envelope, m cluster.Merge) error {
+	_, err := call(ctx, e, env, func(t multiraft.Transport) (struct{}, error) { return struct{}{}, t.ConfirmMerge(ctx, env, m) })
+	return err
+}
+
 // ---- who asks ----
 
 // leading calls fn at one process after the other until one answers for a group; fn's other errors, and ctx's end, end
@@ -327,7 +333,7 @@ func (w *world) leading(ctx context.Context, fn func(h *multiraft.Host) error) e
 func (w *world) command(ctx context.Context, g cluster.GroupID, cmd *metapb.RangeCommand) (*metapb.RangeResult, error) {
 	w.mu.Lock()
 	w.ids++
-	cmd.Version, cmd.IssuedMs, cmd.Id = 1, time.Now().UnixMilli(), fmt.Appendf(nil, "%016d", w.ids)
+	cmd.Version, cmd.IssuedMs, cmd.Id = rangestate.CommandVersion, time.Now().UnixMilli(), fmt.Appendf(nil, "%016d", w.ids)
 	w.mu.Unlock()
 	data, err := cmd.MarshalVT()
 	if err != nil {
@@ -335,6 +341,9 @@ func (w *world) command(ctx context.Context, g cluster.GroupID, cmd *metapb.Rang
 	}
 	res := &metapb.RangeResult{}
 	err = w.leading(ctx, func(h *multiraft.Host) error {
+		if w.isMerged(g) {
+			return errMerged
+		}
 		propose := h.Propose
 		if cmd.GetSplit() != nil {
 			propose = h.Split
@@ -352,21 +361,44 @@ func (w *world) command(ctx context.Context, g cluster.GroupID, cmd *metapb.Rang
 func (w *world) at(ctx context.Context, cmd *metapb.RangeCommand) (*metapb.RangeResult, error) {
 	for g := cluster.FirstRange; ; {
 		res, err := w.command(ctx, g, cmd)
-		if err != nil || errs.Kind(res.Kind) != errs.WrongRange {
+		kind := errs.Kind(res.Kind)
+		if err != errMerged && (err != nil || kind != errs.WrongRange && kind != errs.Unavailable) {
 			return res, err
 		}
-		g = cluster.GroupID(res.Ranges[1].Id)
+		g = w.next(res.Ranges)
 	}
+}
+
+var errMerged = errs.New(errs.Gone, "test", "", "the range was merged")
+
+func (w *world) isMerged(g cluster.GroupID) bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.merged.Has(g)
+}
+
+// next is the range to ask after one has refused: the child that it names, or else any.
+func (w *world) next(named []*metapb.SysGroup) cluster.GroupID {
+	if len(named) > 1 && !w.isMerged(cluster.GroupID(named[1].Id)) {
+		return cluster.GroupID(named[1].Id)
+	}
+	time.Sleep(time.Millisecond)
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.groups[w.rnd.IntN(len(w.groups))]
 }
 
 // read reads in the range that has a place.
 func (w *world) read(ctx context.Context, key string, fn func(v *rangestate.View) error) error {
 	for g := cluster.FirstRange; ; {
 		err := w.leading(ctx, func(h *multiraft.Host) error {
+			if w.isMerged(g) {
+				return errMerged
+			}
 			return h.Read(ctx, g, func(r pebble.Reader) error {
 				s := multiraft.Snapshot(r)
 				defer s.Close()
-				v, err := rangestate.NewView(s, g)
+				v, err := rangestate.NewViews().View(s, g)
 				if err == nil {
 					err = v.Check(cluster.Pos{Bucket: 1, Key: storage.Key(key)})
 				}
@@ -376,10 +408,10 @@ func (w *world) read(ctx context.Context, key string, fn func(v *rangestate.View
 				return err
 			})
 		})
-		if !errs.Is(err, errs.WrongRange) {
+		if ctx.Err() != nil || err != errMerged && !errs.Is(err, errs.WrongRange) && !errs.Is(err, errs.Unavailable) {
 			return err
 		}
-		g = cluster.GroupID(rangestate.Elsewhere(err)[1].Id)
+		g = w.next(rangestate.Elsewhere(err))
 	}
 }
 
@@ -447,7 +479,9 @@ func (b bucket) List(ctx context.Context) (map[string]string, error) {
 			return nil, err
 		}
 		for _, r := range page.Rows {
-			etags[string(r.Key)] = r.Row.Etag
+			if string(r.Key) >= next { // the range may have been merged with the one before
+				etags[string(r.Key)] = r.Row.Etag
+			}
 		}
 		if page.Bounds.End == (cluster.Pos{}) {
 			return etags, nil

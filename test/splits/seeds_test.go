@@ -47,6 +47,14 @@ func seedCount(t *testing.T) uint64 {
 // rows if a snapshot is held only against replicas that have started; which start first is chance, so about one run in
 // four shows it, and TestParentOpensLast, with two splits instead of five, did in three of six.
 func TestSeeds(t *testing.T) {
+	runSeeds(t, 6, split, split, powerCut, powerCut, restart, cutOff, refill, moveLeader, lateSplit, lateSplit, setBack)
+}
+
+// event is something that happens to a world.
+type event func(*world, *rand.Rand)
+
+// runSeeds runs worlds to each of which so many of the events happen.
+func runSeeds(t *testing.T, count int, events ...event) {
 	first := seed.Of(t)
 	for n := range seedCount(t) {
 		s := first + n
@@ -60,7 +68,7 @@ func TestSeeds(t *testing.T) {
 					t.Errorf("repeat with CAIRN_SEED=%d: %v", s, err)
 				}
 			})
-			bubble.Test(t, func(t *testing.T) { runSeed(t, s, r) })
+			bubble.Test(t, func(t *testing.T) { runSeed(t, s, r, count, events) })
 		})
 	}
 }
@@ -90,7 +98,7 @@ const keyCount = 8
 func keyAt(i int) string { return string(rune('a' + i)) }
 
 // runSeed is the life of one world.
-func runSeed(t *testing.T, s uint64, r *linear.Recorder) {
+func runSeed(t *testing.T, s uint64, r *linear.Recorder, count int, events []event) {
 	w := newWorld(t, s)
 	defer w.close()
 	rnd := rand.New(rand.NewPCG(s, 0xe7e27))
@@ -104,8 +112,7 @@ func runSeed(t *testing.T, s uint64, r *linear.Recorder) {
 		defer close(done)
 		work.Run(ctx, r)
 	}()
-	events := []func(*world, *rand.Rand){split, split, powerCut, powerCut, restart, cutOff, refill, moveLeader, lateSplit, lateSplit, setBack}
-	for range 6 {
+	for range count {
 		events[rnd.IntN(len(events))](w, rnd)
 		time.Sleep(time.Duration(rnd.IntN(500)) * time.Millisecond)
 	}
@@ -115,7 +122,7 @@ func runSeed(t *testing.T, s uint64, r *linear.Recorder) {
 	work.Run(t.Context(), r)
 	w.same()
 	all, open := r.Counts()
-	t.Logf("%d ranges; %d operations, %d of them open", len(w.groups), all, open)
+	t.Logf("%d ranges, merged: %v; %d operations, %d of them open", len(w.groups), w.merged, all, open)
 }
 
 // patience bounds, in fake time, what has to happen.

@@ -1,4 +1,4 @@
-// Package splits holds a whole store to its promises while its ranges split.
+// Package splits holds a whole store to its promises while its ranges split and merge.
 package splits
 
 import (

@@ -1,0 +1,76 @@
+package backup
+
+import (
+	"context"
+	"io"
+	"testing"
+	"time"
+
+	"cairn/cluster"
+	"cairn/server/backup"
+	"cairn/storage"
+	"cairn/storage/vfsx"
+	"cairn/test/bubble"
+)
+
+// merging is a source whose first two ranges are merged just before the group at a position is read; nil is the system
+// group.
+type merging struct {
+	source
+	t    *testing.T
+	at   *storage.Key
+	done bool
+}
+
+func (s *merging) Rows(ctx context.Context, from *backup.Pos, w io.Writer) (backup.Answer, error) {
+	if !s.done && (from == nil || s.at != nil && string(from.Key) == string(*s.at)) {
+		s.done = true
+		if err := s.c.Splits.Merge(ctx, cluster.FirstRange); err != nil {
+			s.t.Error(err)
+		}
+	}
+	return s.source.Rows(ctx, from, w)
+}
+
+// A backup has every key and every counter once, whether a range is merged away before or after it is read.
+func TestBackupOverAMerge(t *testing.T) {
+	for name, at := range map[string]*storage.Key{"before": new(storage.Key("m")), "after": nil} {
+		t.Run(name, func(t *testing.T) {
+			bubble.Test(t, func(t *testing.T) {
+				w := &world{t: t, fs: vfsx.NewMem()}
+				w.open()
+				for _, key := range []storage.Key{"t", "m"} {
+					if _, err := w.c.Splits.Split(t.Context(), cluster.FirstRange, cluster.Pos{Bucket: 1, Key: key}); err != nil {
+						t.Fatal(err)
+					}
+					time.Sleep(time.Second)
+				}
+				keys := []string{"a", "n", "z"}
+				for _, key := range keys {
+					w.put(key, []byte(key))
+				}
+				if _, err := backup.Write(t.Context(), &merging{source: source{w.c}, t: t, at: at}, folder(w.fs, "/backup"), backup.Options{Now: time.Now}); err != nil {
+					t.Fatal(err)
+				}
+				w.close()
+				if err := w.restore(w.fs, "/backup", true); err != nil {
+					t.Fatal(err)
+				}
+				w.open()
+				defer w.close()
+				for end := time.Now().Add(time.Minute); len(w.c.Meta.AllRanges()) > 1; time.Sleep(time.Second) {
+					if err := w.c.Splits.Merge(t.Context(), cluster.FirstRange); time.Now().After(end) {
+						t.Fatal(err)
+					}
+				}
+				for _, key := range keys {
+					w.want(key, []byte(key))
+				}
+				usage, _, err := w.c.BucketUsage(t.Context(), 1)
+				if err != nil || len(usage) != 1 || usage[0].Classes[0].Objects != int64(len(keys)) {
+					t.Error(usage, err)
+				}
+			})
+		})
+	}
+}
