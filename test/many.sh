@@ -6,4 +6,4 @@ cd "$(dirname "$0")/.."
 
 objects=${OBJECTS:-200000}
 go test -tags long -count=1 -timeout 10m ./test/store -run '^TestManyVersions'
-go test -tags scale -count=1 -timeout 20m -v -skip '^TestManyKeys$' ./test/scale -objects "$objects" -versions "$objects" -buckets 1000
+go test -tags scale -count=1 -timeout 20m -v -skip '^TestManyKeys$' ./test/scale -objects "$objects" -grow 5000 -grow-step 2500 -versions "$objects" -buckets 1000

@@ -90,6 +90,17 @@ func fill(ctx context.Context, t *testing.T, c *core.Core) harness.Bucket {
 // parallel calls fn for 0..n-1 from some workers, printing progress.
 func parallel(t *testing.T, n, workers int, fn func(int) error) {
 	t.Helper()
+	together(t, n, workers, func(i int) error {
+		if i%500_000 == 499_999 {
+			fmt.Fprintf(os.Stderr, "%d of %d\n", i+1, n)
+		}
+		return fn(i)
+	})
+}
+
+// together is parallel without the output.
+func together(t *testing.T, n, workers int, fn func(int) error) {
+	t.Helper()
 	var next atomic.Int64
 	var wg sync.WaitGroup
 	for range workers {
@@ -102,9 +113,6 @@ func parallel(t *testing.T, n, workers int, fn func(int) error) {
 				if err := fn(i); err != nil {
 					t.Error(err)
 					return
-				}
-				if i%500_000 == 499_999 {
-					fmt.Fprintf(os.Stderr, "%d of %d\n", i+1, n)
 				}
 			}
 		})
