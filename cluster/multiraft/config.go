@@ -117,7 +117,8 @@ type Config struct {
 	// Pebble keeps two write buffers of this size for each store, the current one and a flushed one, and takes the memory
 	// for both from Cache.
 	LogMemTableBytes   uint64 // default 4 MiB per drive
-	StateMemTableBytes uint64 // default 4 MiB per drive
+	StateMemTableBytes uint64 // default 8 MiB per drive
+	OpenTablesMax      int    // table files of all drives that stay open; default 1024
 	CompactionsMax     int    // concurrent compactions of all drives; default 2
 }
 
@@ -156,7 +157,8 @@ func (c *Config) setDefaults() error {
 	def(&c.SnapshotBytes, 16<<20)
 	def(&c.TrailingLogs, max(8192, uint64(c.ProposalsMax)))
 	def(&c.LogMemTableBytes, 4<<20)
-	def(&c.StateMemTableBytes, 4<<20)
+	def(&c.StateMemTableBytes, 8<<20)
+	def(&c.OpenTablesMax, 1024)
 	def(&c.CompactionsMax, 2)
 	if c.TrailingLogs < uint64(c.ProposalsMax) {
 		return errs.Newf(errs.InvalidArgument, "multiraft.new", "", "TrailingLogs %d is below ProposalsMax %d", c.TrailingLogs, c.ProposalsMax)

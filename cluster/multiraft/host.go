@@ -65,7 +65,7 @@ func New(cfg Config) (*Host, error) {
 		h.cfg.Cache = pebble.NewCache(32 << 20)
 		h.ownCache = true
 	}
-	h.fileCache = pebble.NewFileCache(1, 1024)
+	h.fileCache = pebble.NewFileCache(1, h.cfg.OpenTablesMax)
 	h.compactions = raftlog.NewCompactions(cfg.CompactionsMax)
 	h.pairs.init()
 	h.mu.drives = map[storage.DriveID]*driveStore{}

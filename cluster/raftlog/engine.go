@@ -22,6 +22,13 @@ import (
 // to synced data. Raise it one release after every binary in use can read the next one.
 const formatVersion = pebble.FormatWALSyncChunks
 
+// Sizes in tables. A read that misses the cache reads a whole block, and the whole filter of a table.
+const (
+	blockBytes      = 8 << 10 // about ten rows with inline data
+	indexBlockBytes = 4 << 10
+	tableBytesMax   = 16 << 20 // its filter has 20 to 80 KiB
+)
+
 // EngineOptions configures an Engine.
 type EngineOptions struct {
 	FS            vfs.FS            // required; passed explicitly, so that Pebble starts no health ticker
@@ -115,7 +122,7 @@ func (e *Engine) pebbleOptions(o EngineOptions) *pebble.Options {
 		DisableWAL:            o.DisableWAL,
 		FormatMajorVersion:    formatVersion,
 		MemTableSize:          o.MemTableBytes,
-		L0CompactionThreshold: 4,
+		L0CompactionThreshold: 8, // a compaction out of level 0 may rewrite all of the next level, so it should bring much
 		L0StopWritesThreshold: 24,
 		Logger:                lg,
 		EventListener: &pebble.EventListener{
@@ -139,12 +146,14 @@ func (e *Engine) pebbleOptions(o EngineOptions) *pebble.Options {
 			return pebble.SpanPolicy{}, nil, nil
 		}
 	}
-	// Data in level 0 is soon rewritten, and a log is soon deleted.
+	// Data above the lowest level is soon rewritten, and a log is soon deleted.
 	po.Levels[0].Compression = func() *sstable.CompressionProfile { return sstable.NoCompression }
-	po.Levels[1].Compression = func() *sstable.CompressionProfile { return sstable.SnappyCompression }
-	if !o.DisableWAL {
-		po.Levels[1].Compression = po.Levels[0].Compression
-		po.L0CompactionThreshold = 8
+	if o.DisableWAL {
+		po.Levels[len(po.Levels)-1].Compression = func() *sstable.CompressionProfile { return sstable.SnappyCompression }
+	}
+	po.Levels[0].BlockSize, po.Levels[0].IndexBlockSize = blockBytes, indexBlockBytes
+	for i := range po.TargetFileSizes {
+		po.TargetFileSizes[i] = min(int64(2<<20)<<i, tableBytesMax)
 	}
 	if o.BloomBits > 0 {
 		po.Levels[0].FilterPolicy = bloom.FilterPolicy(o.BloomBits)

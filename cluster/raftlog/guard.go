@@ -5,6 +5,7 @@ import (
 	"io"
 	"log/slog"
 	"os"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -147,11 +148,19 @@ func (g *guardFS) Create(name string, c vfs.DiskWriteCategory) (vfs.File, error)
 	if err := g.syncForMarker(name); err != nil {
 		return nil, err
 	}
-	return g.open(g.change, func() (vfs.File, error) { return g.FS.Create(name, c) })
+	f, err := g.open(g.change, func() (vfs.File, error) { return g.FS.Create(name, c) })
+	if err == nil && isTable(name) {
+		f = &tableWriter{File: f}
+	}
+	return f, err
 }
 
 func (g *guardFS) Open(name string, opts ...vfs.OpenOption) (vfs.File, error) {
-	return g.open(g.look, func() (vfs.File, error) { return g.FS.Open(name, opts...) })
+	f, err := g.open(g.look, func() (vfs.File, error) { return g.FS.Open(name, opts...) })
+	if err == nil && isTable(name) && slices.Contains(opts, vfs.SequentialReadsOption) {
+		f = &tableReader{File: f}
+	}
+	return f, err
 }
 
 func (g *guardFS) OpenReadWrite(name string, c vfs.DiskWriteCategory, opts ...vfs.OpenOption) (vfs.File, error) {

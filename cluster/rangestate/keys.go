@@ -186,9 +186,11 @@ func appendEvents(dst []byte, group cluster.GroupID) []byte {
 // eventHeadLen is the length of the prefix that appendEvents appends.
 const eventHeadLen = 9
 
-// TableBounds returns the raw keys at which a state store should end its tables. Without them, every compaction of
-// objects would also rewrite the outbox, which only grows at its end.
-func TableBounds() [][]byte { return [][]byte{{kindEvent}} }
+// TableBounds returns the raw keys at which a state store should end its tables. Without them, a table with the
+// newest rows of two kinds would span all older rows in between, and its compaction would rewrite these.
+func TableBounds() [][]byte {
+	return [][]byte{{kindCurrent}, {kindCurrent + 1}, {kindOutcome}, {kindOutcome + 1}, {kindEvent}}
+}
 
 func appendTarget(dst []byte, group cluster.GroupID, target string) []byte {
 	return append(appendGroup(dst, group, subTarget), target...)
