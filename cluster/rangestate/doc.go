@@ -224,6 +224,9 @@
 // time, because its outcome could not be kept for long enough. So no command is ever applied twice,
 // whatever issued_ms says.
 //
+// A successful PutObject whose ID is its write ID needs no outcome row while its version is the current one: see
+// outcome.go. Gateways use such IDs from format 3 on.
+//
 // The outcome of a bucket command is stored under the key of the bucket's row. A bulk delete or an
 // Expire has one outcome for each of its keys, so that a split keeps them with the keys.
 //

@@ -67,6 +67,7 @@ type memory struct {
 	queued    bool              // the current command has given a replication sender work
 
 	b       *pebble.Batch // of the current Apply
+	probes  probes        // of the current Apply
 	seekers seekers       // of the current bulk command
 	key     []byte        // buffer for raw keys: valid until the next use
 }
@@ -161,6 +162,9 @@ func (m *Machine) Apply(b *pebble.Batch, entries []cluster.Entry) ([][]byte, err
 	}
 	if err == nil {
 		err = m.flush()
+	}
+	if perr := m.probes.end(); err == nil {
+		err = perr
 	}
 	if err != nil {
 		m.Reset()
@@ -403,12 +407,12 @@ func corrupt(key []byte, err error) error {
 
 func (m *Machine) get(key []byte, row decoder) (bool, error) { return getRow(m.b, key, row) }
 
-// getRising is like get, but uses the seeker if there is one and it can read the key.
-func (m *Machine) getRising(s *seeker, key []byte, row decoder) (bool, error) {
+// getRising is like get. It uses the seeker if there is one and it can read the key, and otherwise the probe.
+func (m *Machine) getRising(s *seeker, p *probe, key []byte, row decoder) (bool, error) {
 	if s.rises(key) {
 		return s.get(key, row)
 	}
-	return m.get(key, row)
+	return m.getLikelyAbsent(p, key, row)
 }
 
 // put encodes row directly into the batch.
@@ -555,7 +559,7 @@ func (m *Machine) late(cmd *metapb.RangeCommand) bool {
 func (m *Machine) outcome(cmd *metapb.RangeCommand, bucket uint64, key []byte) ([]byte, error) {
 	m.key = append(appendRow(m.key[:0], kindOutcome, bucket, key), cmd.Id...)
 	var row metapb.OutcomeRow
-	ok, err := m.getRising(m.seekers.outcome, m.key, &row)
+	ok, err := m.getRising(m.seekers.outcome, &m.probes.outcome, m.key, &row)
 	if err != nil || !ok || expired(row.AtMs, retentionMS, m.now()) {
 		return nil, err
 	}

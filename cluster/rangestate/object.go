@@ -63,7 +63,7 @@ func (m *Machine) free(bucket uint64, key []byte, row *metapb.ObjectRow) error {
 func (m *Machine) current(bucket uint64, key []byte) (*metapb.ObjectRow, error) {
 	row := &metapb.ObjectRow{}
 	m.key = appendRaw(m.key[:0], kindCurrent, bucket, key)
-	ok, err := m.getRising(m.seekers.current, m.key, row)
+	ok, err := m.getRising(m.seekers.current, &m.probes.current, m.key, row)
 	if err != nil || !ok {
 		return nil, err
 	}
@@ -141,10 +141,17 @@ type heads struct {
 	null *metapb.ObjectRow // on a suspended bucket: the null version if it is in 'v', or nil
 }
 
-func (m *Machine) heads(b *metapb.BucketRow, bucket uint64, key []byte) (h heads, err error) {
-	if h.cur, err = m.current(bucket, key); err != nil {
-		return h, err
+func (m *Machine) heads(b *metapb.BucketRow, bucket uint64, key []byte) (heads, error) {
+	cur, err := m.current(bucket, key)
+	if err != nil {
+		return heads{}, err
 	}
+	return m.headsWith(b, bucket, key, cur)
+}
+
+// headsWith is heads for a caller that has read the current version.
+func (m *Machine) headsWith(b *metapb.BucketRow, bucket uint64, key []byte, cur *metapb.ObjectRow) (h heads, err error) {
+	h.cur = cur
 	if b.Versioning == metapb.Versioning_VERSIONING_SUSPENDED && !h.cur.GetNullVersion() {
 		h.null, err = m.nullVersion(bucket, key)
 	}
@@ -199,6 +206,9 @@ func (m *Machine) retire(bucket uint64, key []byte, cur *metapb.ObjectRow) error
 	if err != nil {
 		return err
 	}
+	if err := m.releaseOutcome(bucket, key, cur); err != nil {
+		return err
+	}
 	c.Objects--
 	c.Versions++
 	cur.NoncurrentMs = m.since()
@@ -229,6 +239,9 @@ func (m *Machine) remove(bucket uint64, key []byte, row *metapb.ObjectRow, isCur
 	}
 	switch {
 	case isCurrent:
+		if err := m.releaseOutcome(bucket, key, row); err != nil {
+			return err
+		}
 		c.Objects--
 	case row.DeleteMarker:
 		c.Markers--
@@ -293,6 +306,14 @@ func (m *Machine) promote(bucket uint64, key []byte, seq uint64) error {
 // install makes row (without sequence and time) the current version of its key and fills res. The caller must have
 // checked that no locked version is replaced.
 func (m *Machine) install(b *metapb.BucketRow, bucket uint64, key []byte, h heads, row *metapb.ObjectRow, res *metapb.RangeResult) error {
+	if err := m.prepare(b, bucket, key, h, row, res); err != nil {
+		return err
+	}
+	return m.store(bucket, key, row, true)
+}
+
+// prepare is install, except that the caller stores the row.
+func (m *Machine) prepare(b *metapb.BucketRow, bucket uint64, key []byte, h heads, row *metapb.ObjectRow, res *metapb.RangeResult) error {
 	if err := m.supersede(b, bucket, key, h); err != nil {
 		return err
 	}
@@ -304,7 +325,7 @@ func (m *Machine) install(b *metapb.BucketRow, bucket uint64, key []byte, h head
 	row.NoncurrentMs = 0
 	row.Restore, row.Tiering = nil, nil
 	row.ClassSinceMs = 0
-	row.Sync, row.RemovedMs, row.Origin = nil, 0, nil
+	row.Sync, row.RemovedMs, row.Origin, row.Outcome = nil, 0, nil, 0
 	if err := m.noteChange(b, key, wroteObject); err != nil {
 		return err
 	}
@@ -317,10 +338,6 @@ func (m *Machine) install(b *metapb.BucketRow, bucket uint64, key []byte, h head
 	}
 	c.Objects++
 	c.Bytes += int64(row.Size)
-	m.key = appendRaw(m.key[:0], kindCurrent, bucket, key)
-	if err := m.put(m.key, row); err != nil {
-		return err
-	}
 	nameVersion(res, b, row)
 	return nil
 }
@@ -347,6 +364,18 @@ func (m *Machine) putObject(cmd *metapb.RangeCommand, op *metapb.PutObjectOp) ([
 	if detail != "" {
 		return m.encode(refuse(errs.InvalidArgument, detail))
 	}
+	if !contains(&m.bounds, op.Bucket, op.Key) {
+		return m.wrongRange(op.Bucket, op.Key)
+	}
+	cur, err := m.current(op.Bucket, op.Key)
+	if err != nil {
+		return nil, err
+	}
+	if string(cur.GetWriteId()) == string(cmd.Id) {
+		if old, err := m.heldOutcome(cur); old != nil || err != nil {
+			return old.GetResult(), err
+		}
+	}
 	if out, err := m.enter(cmd, op.Bucket, op.Key); out != nil || err != nil {
 		return out, err
 	}
@@ -355,7 +384,7 @@ func (m *Machine) putObject(cmd *metapb.RangeCommand, op *metapb.PutObjectOp) ([
 			return m.encode(tooOldResult())
 		}
 	}
-	res, stored, err := m.tryPut(op)
+	res, stored, err := m.tryPut(cmd, op, cur)
 	if err != nil {
 		return nil, err
 	}
@@ -366,6 +395,8 @@ func (m *Machine) putObject(cmd *metapb.RangeCommand, op *metapb.PutObjectOp) ([
 		if err := m.refund(res, op.Bucket, op.Key, row.WriteId, row.GetData().GetChunks(), className(row.GetAttributes().GetStorageClass())); err != nil {
 			return nil, err
 		}
+	} else if holdsOutcome(cmd, op) {
+		return m.encode(res)
 	}
 	return m.leave(cmd, op.Bucket, op.Key, res)
 }
@@ -374,13 +405,14 @@ func (m *Machine) putObject(cmd *metapb.RangeCommand, op *metapb.PutObjectOp) ([
 // belong to that row, so the command must not free them either.
 const sameWrite = "another command has stored this write id already"
 
-// tryPut returns the result. stored is true if an existing row has the same write ID.
-func (m *Machine) tryPut(op *metapb.PutObjectOp) (res *metapb.RangeResult, stored bool, err error) {
+// tryPut returns the result. cur is the key's current version, or nil. stored is true if an existing row has the same
+// write ID.
+func (m *Machine) tryPut(cmd *metapb.RangeCommand, op *metapb.PutObjectOp, cur *metapb.ObjectRow) (res *metapb.RangeResult, stored bool, err error) {
 	b, refused, err := m.writable(op.Bucket)
 	if refused != nil || err != nil {
 		return refused, false, err
 	}
-	h, err := m.heads(b, op.Bucket, op.Key)
+	h, err := m.headsWith(b, op.Bucket, op.Key, cur)
 	if err != nil {
 		return nil, false, err
 	}
@@ -406,10 +438,16 @@ func (m *Machine) tryPut(op *metapb.PutObjectOp) (res *metapb.RangeResult, store
 	}
 	row.Data.Generation = 1
 	res = &metapb.RangeResult{}
-	if err := m.install(b, op.Bucket, op.Key, h, row, res); err != nil {
+	if err := m.prepare(b, op.Bucket, op.Key, h, row, res); err != nil {
 		return nil, false, err
 	}
 	if err := m.tell(&e, op.Bucket, op.Key, row, res); err != nil {
+		return nil, false, err
+	}
+	if holdsOutcome(cmd, op) {
+		m.holdOutcome(cmd, row, res)
+	}
+	if err := m.store(op.Bucket, op.Key, row, true); err != nil {
 		return nil, false, err
 	}
 	return res, false, m.repair(op.Bucket, op.Key, &metapb.RepairRow{VersionSeq: row.Seq, WriteId: row.WriteId}, row.Data.Chunks)

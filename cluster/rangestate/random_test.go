@@ -585,6 +585,9 @@ func (w *world) step() {
 		if w.chance(2) {
 			cmd.IssuedMs += int64(w.n(40)-20) * 60 * 1000
 		}
+		if id := cmd.GetPutObject().GetRow().GetWriteId(); id != nil && len(w.history)%4 != 0 {
+			cmd.Id = id // its row holds its outcome
+		}
 		w.history = append(w.history, cmd.CloneVT())
 	}
 	stamp := w.now

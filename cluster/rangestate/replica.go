@@ -274,6 +274,7 @@ func (m *Machine) adopt(b *metapb.BucketRow, row *metapb.ObjectRow) {
 
 // place inserts a version at the position that its number defines.
 func (m *Machine) place(b *metapb.BucketRow, key []byte, row *metapb.ObjectRow) error {
+	row.Outcome = 0 // that of a command at another site
 	cur, err := m.current(b.Id, key)
 	newest := cur
 	if err == nil && cur == nil {

@@ -38,16 +38,21 @@ func (s *seeker) rises(key []byte) bool { return s != nil && bytes.Compare(key, 
 // get is like getRow. key must be above all keys that were read before.
 func (s *seeker) get(key []byte, row decoder) (bool, error) {
 	s.last = append(s.last[:0], key...)
-	if !s.it.SeekPrefixGE(key) {
-		if err := s.it.Error(); err != nil {
+	return seekExact(s.it, key, row)
+}
+
+// seekExact is getRow with an iterator.
+func seekExact(it *pebble.Iterator, key []byte, row decoder) (bool, error) {
+	if !it.SeekPrefixGE(key) {
+		if err := it.Error(); err != nil {
 			return false, errs.Wrap(errs.DriveFailed, "rangestate.read", "", err)
 		}
 		return false, nil
 	}
-	if !bytes.Equal(s.it.Key(), key) {
+	if !bytes.Equal(it.Key(), key) {
 		return false, nil
 	}
-	return true, decode(key, s.it.ValueAndErr, row)
+	return true, decode(key, it.ValueAndErr, row)
 }
 
 // seekers contains the seekers of the current command.

@@ -1887,6 +1887,7 @@ type ObjectRow struct {
 	Sync          *VersionSync           `protobuf:"bytes,18,opt,name=sync,proto3" json:"sync,omitempty"`                                        // from format 3 on
 	RemovedMs     int64                  `protobuf:"varint,19,opt,name=removed_ms,json=removedMs,proto3" json:"removed_ms,omitempty"`            // only in a tombstone: range time when the version was removed; from format 3 on
 	Origin        *Origin                `protobuf:"bytes,20,opt,name=origin,proto3" json:"origin,omitempty"`                                    // absent: a client of cairn wrote the version. From format 3 on
+	Outcome       uint64                 `protobuf:"varint,21,opt,name=outcome,proto3" json:"outcome,omitempty"`                                 // not 0: this current version stands for the outcome of its PutObject (rangestate/outcome.go). From format 3 on
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2059,6 +2060,13 @@ func (x *ObjectRow) GetOrigin() *Origin {
 		return x.Origin
 	}
 	return nil
+}
+
+func (x *ObjectRow) GetOutcome() uint64 {
+	if x != nil {
+		return x.Outcome
+	}
+	return 0
 }
 
 // Origin describes a version that was imported from another store.
@@ -17248,7 +17256,7 @@ const file_proto_metapb_meta_proto_rawDesc = "" +
 	"\x05WRITE\x10\x02\x12\f\n" +
 	"\bREAD_ACP\x10\x03\x12\r\n" +
 	"\tWRITE_ACP\x10\x04\x12\x10\n" +
-	"\fFULL_CONTROL\x10\x05\"\xd5\x05\n" +
+	"\fFULL_CONTROL\x10\x05\"\xef\x05\n" +
 	"\tObjectRow\x12\x16\n" +
 	"\x06format\x18\x01 \x01(\rR\x06format\x12\x10\n" +
 	"\x03seq\x18\x02 \x01(\x04R\x03seq\x12\x14\n" +
@@ -17274,7 +17282,8 @@ const file_proto_metapb_meta_proto_rawDesc = "" +
 	"\x04sync\x18\x12 \x01(\v2\x1a.cairn.meta.v1.VersionSyncR\x04sync\x12\x1d\n" +
 	"\n" +
 	"removed_ms\x18\x13 \x01(\x03R\tremovedMs\x12-\n" +
-	"\x06origin\x18\x14 \x01(\v2\x15.cairn.meta.v1.OriginR\x06origin\"\xd6\x01\n" +
+	"\x06origin\x18\x14 \x01(\v2\x15.cairn.meta.v1.OriginR\x06origin\x12\x18\n" +
+	"\aoutcome\x18\x15 \x01(\x04R\aoutcome\"\xd6\x01\n" +
 	"\x06Origin\x12\x1d\n" +
 	"\n" +
 	"version_id\x18\x01 \x01(\tR\tversionId\x12\x16\n" +

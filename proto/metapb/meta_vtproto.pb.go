@@ -351,6 +351,7 @@ func (m *ObjectRow) CloneVT() *ObjectRow {
 	r.Sync = m.Sync.CloneVT()
 	r.RemovedMs = m.RemovedMs
 	r.Origin = m.Origin.CloneVT()
+	r.Outcome = m.Outcome
 	if rhs := m.WriteId; rhs != nil {
 		tmpBytes := make([]byte, len(rhs))
 		copy(tmpBytes, rhs)
@@ -6380,6 +6381,9 @@ func (this *ObjectRow) EqualVT(that *ObjectRow) bool {
 		return false
 	}
 	if !this.Origin.EqualVT(that.Origin) {
+		return false
+	}
+	if this.Outcome != that.Outcome {
 		return false
 	}
 	return string(this.unknownFields) == string(that.unknownFields)
@@ -15989,6 +15993,13 @@ func (m *ObjectRow) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	if m.unknownFields != nil {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
+	}
+	if m.Outcome != 0 {
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.Outcome))
+		i--
+		dAtA[i] = 0x1
+		i--
+		dAtA[i] = 0xa8
 	}
 	if m.Origin != nil {
 		size, err := m.Origin.MarshalToSizedBufferVT(dAtA[:i])
@@ -31458,6 +31469,9 @@ func (m *ObjectRow) SizeVT() (n int) {
 		l = m.Origin.SizeVT()
 		n += 2 + l + protohelpers.SizeOfVarint(uint64(l))
 	}
+	if m.Outcome != 0 {
+		n += 2 + protohelpers.SizeOfVarint(uint64(m.Outcome))
+	}
 	n += len(m.unknownFields)
 	return n
 }
@@ -40265,6 +40279,25 @@ func (m *ObjectRow) UnmarshalVT(dAtA []byte) error {
 				return err
 			}
 			iNdEx = postIndex
+		case 21:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field Outcome", wireType)
+			}
+			m.Outcome = 0
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				m.Outcome |= uint64(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
 		default:
 			iNdEx = preIndex
 			skippy, err := protohelpers.Skip(dAtA[iNdEx:])

@@ -9,6 +9,7 @@ import (
 	"io"
 	"time"
 
+	"cairn/cluster"
 	"cairn/cluster/rangestate"
 	"cairn/proto/metapb"
 	"cairn/s3api/notification"
@@ -322,7 +323,11 @@ func (s *Store) commitPut(ctx context.Context, b Bucket, owner storage.Owner, ow
 	if err := s.look(ctx, &b, owner.Key, "", Need{}); err != nil {
 		return nil, err
 	}
-	res, err := s.do(ctx, acct, b, owner.Key, &metapb.RangeCommand{Op: &metapb.RangeCommand_PutObject{PutObject: &metapb.PutObjectOp{
+	var id []byte
+	if cluster.Format(s.cfg.Meta.CommandVersion()) >= cluster.Format3 {
+		id = owner.Write[:] // then the object's row also records the command's outcome
+	}
+	res, err := s.do(ctx, acct, b, owner.Key, &metapb.RangeCommand{Id: id, Op: &metapb.RangeCommand_PutObject{PutObject: &metapb.PutObjectOp{
 		Bucket: uint64(b.ID), Key: []byte(owner.Key), Conditions: conditionsPB(cond), Event: uint32(event),
 		Row: &metapb.ObjectRow{
 			Format: 1, Nonce: s.cfg.Meta.Random64(), WriteId: owner.Write[:], Size: uint64(st.size), Etag: st.etag,
