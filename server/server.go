@@ -162,7 +162,7 @@ func (s *Server) shareFiles() {
 		clients *= 2
 	}
 	s.files = conns.Share(conns.FilesMax(), len(drives), clients)
-	s.env.DriveFiles = s.files.Drive
+	s.env.DriveFiles, s.env.TableFiles = s.files.Drive, s.files.Tables
 	if s.files.Short {
 		s.env.Logger.Warn("open file limit too low; "+moreFiles, "limit", s.files.Limit, "wanted", conns.Wanted(len(drives), clients),
 			"client connections", s.files.Clients, "files of each drive", s.files.Drive)

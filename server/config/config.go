@@ -99,7 +99,7 @@ type Config struct {
 	SplitLoad       int           `name:"split-load" env:"CAIRN_SPLIT_LOAD" default:"${split_load}" placeholder:"N" group:"limits" help:"Metadata writes per second that one node leads before its ranges split (default ${split_load}); four reads count as one write. With 0, ranges do not split, move or merge because of load. Use the same value on every node."`
 	BucketGauges    int           `name:"metrics-buckets" env:"CAIRN_METRICS_BUCKETS" default:"${metrics_buckets}" placeholder:"N" group:"limits" help:"Maximum number of buckets with metrics for each bucket (default ${metrics_buckets}). With more buckets, there are only metrics for each storage class. 0 disables metrics for buckets."`
 	BufferBytes     Size          `name:"buffer-bytes" env:"CAIRN_BUFFER_BYTES" default:"${buffer_bytes}" placeholder:"SIZE" group:"limits" help:"Memory for object data in transfer, for all requests together (default ${buffer_bytes})."`
-	CacheBytes      Size          `name:"cache-bytes" env:"CAIRN_CACHE_BYTES" default:"${cache_bytes}" placeholder:"SIZE" group:"limits" help:"Memory for cached metadata and indexes (default ${cache_bytes})."`
+	CacheBytes      Size          `name:"cache-bytes" env:"CAIRN_CACHE_BYTES" default:"${cache_bytes}" placeholder:"SIZE" group:"limits" help:"Memory for cached metadata and indexes; 0 is 1/32 of the available memory, from 32MiB to 1GiB."`
 	MemoryLimit     Size          `name:"memory-limit" env:"CAIRN_MEMORY_LIMIT" default:"${memory_limit}" placeholder:"SIZE" group:"limits" help:"Soft memory limit of the process (Go runtime); 0 disables it."`
 	ShutdownBound   time.Duration `name:"shutdown-timeout" env:"CAIRN_SHUTDOWN_TIMEOUT" default:"${shutdown_timeout}" placeholder:"DURATION" group:"limits" help:"How long a shutdown waits for running requests before it aborts them (default ${shutdown_timeout})."`
 
@@ -187,7 +187,7 @@ func Default() Config {
 	return Config{
 		DataDir: "./data", Listen: "127.0.0.1:9000", AdminListen: "127.0.0.1:9001", ConsoleListen: ConsoleDefault,
 		Zones: 1, DrivesPerZone: 1, Region: "us-east-1",
-		MaxRequests: 512, SplitLoad: 2500, BucketGauges: 1000, BufferBytes: 96 << 20, CacheBytes: 32 << 20,
+		MaxRequests: 512, SplitLoad: 2500, BucketGauges: 1000, BufferBytes: 96 << 20,
 		ShutdownBound: 15 * time.Second, ObjectOwnership: "BucketOwnerEnforced", DefaultEncryption: EncryptAES256, LifecycleDay: 24 * time.Hour, RestoreTimeMax: RestoreTimeMax, FinalizeAfter: 24 * time.Hour,
 		AccessLogEvery:  5 * time.Minute,
 		EventsRetention: 24 * time.Hour, EventsRetainBytes: 1 << 30, LogLevel: "info", LogFormat: "text",
@@ -355,8 +355,8 @@ func (c *Config) Validate() error {
 	if c.BufferBytes < 16<<20 {
 		bad("buffer-bytes is %s: at least 16MiB is needed", c.BufferBytes)
 	}
-	if c.CacheBytes < 1<<20 {
-		bad("cache-bytes is %s: at least 1MiB is needed", c.CacheBytes)
+	if c.CacheBytes != 0 && c.CacheBytes < 1<<20 {
+		bad("cache-bytes is %s: use at least 1MiB, or 0 for the automatic size", c.CacheBytes)
 	}
 	if c.MemoryLimit != 0 && c.MemoryLimit < 128<<20 {
 		bad("memory-limit is %s: use at least 128MiB, or 0 for none", c.MemoryLimit)

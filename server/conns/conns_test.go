@@ -143,11 +143,12 @@ func TestShare(t *testing.T) {
 		limit, drives, clients int
 		want                   Files
 	}{
-		{0, 6, 5120, Files{0, 5120, 256, 1024, false}},
-		{1 << 20, 6, 5120, Files{1 << 20, 5120, 256, 1024, false}},
-		{12800, 6, 5120, Files{12800, 5120, 256, 768, false}},
-		{8192, 6, 5120, Files{8192, 2048, 256, 512, true}},
-		{1024, 1, 5120, Files{1024, 256, 32, 32, true}},
+		{0, 6, 5120, Files{0, 5120, 256, 1024, 1024, false}},
+		{1 << 20, 6, 5120, Files{1 << 20, 5120, 256, 1024, 1 << 16, false}},
+		{20000, 6, 5120, Files{20000, 5120, 256, 1024, 3856, false}},
+		{12800, 6, 5120, Files{12800, 5120, 256, 768, 1024, false}},
+		{8192, 6, 5120, Files{8192, 2048, 256, 512, 1024, true}},
+		{1024, 1, 5120, Files{1024, 256, 32, 32, 1024, true}},
 	} {
 		if got := Share(c.limit, c.drives, c.clients); got != c.want {
 			t.Errorf("%d files, %d drives: %+v, want %+v", c.limit, c.drives, got, c.want)

@@ -6,23 +6,26 @@ type Files struct {
 	Clients int  // connections of S3 clients
 	Admin   int  // connections to the admin endpoint
 	Drive   int  // files of extents that each drive keeps open
+	Tables  int  // files of metadata that all drives together keep open
 	Short   bool // there are too few for everything
 }
 
 const (
-	metadataFiles = 1024 + 256 // for the metadata of all drives, connections between nodes and to event targets, and everything else
-	indexFiles    = 256        // for the index of a drive
-	extentFiles   = 1024       // maximum of a drive
-	extentWanted  = 128        // with fewer, a drive keeps reopening files
+	tablesLeast   = 1024
+	tablesMax     = 1 << 16           // with 16 MiB each, a TiB of metadata
+	metadataFiles = tablesLeast + 256 // for the metadata of all drives, connections between nodes and to event targets, and everything else
+	indexFiles    = 256               // for the index of a drive
+	extentFiles   = 1024              // maximum of a drive
+	extentWanted  = 128               // with fewer, a drive keeps reopening files
 	extentLeast   = 32
 	clientsLeast  = 64
 	adminClients  = 256
 )
 
 // Share divides limit for the given numbers of drives and client connections. If it is too low, clients get a quarter,
-// and drives get the rest.
+// and drives get the rest. Metadata gets half of what nobody else needs.
 func Share(limit, drives, clients int) Files {
-	f := Files{Limit: limit, Clients: clients, Admin: adminClients, Drive: extentFiles}
+	f := Files{Limit: limit, Clients: clients, Admin: adminClients, Drive: extentFiles, Tables: tablesLeast}
 	if limit <= 0 {
 		return f
 	}
@@ -32,6 +35,8 @@ func Share(limit, drives, clients int) Files {
 	}
 	rest := limit - metadataFiles - f.Admin - f.Clients
 	f.Drive = min(extentFiles, max(extentLeast, rest/max(drives, 1)-indexFiles))
+	spare := max(0, rest-drives*(indexFiles+f.Drive))
+	f.Tables = min(tablesMax, tablesLeast+spare/2)
 	return f
 }
 

@@ -8,6 +8,7 @@ import (
 	"crypto/rand"
 	"io"
 	"log/slog"
+	"os"
 	"path/filepath"
 	"sync"
 	"sync/atomic"
@@ -69,6 +70,7 @@ type Env struct {
 	// Faces creates the listeners for clients and operators; nil is TCP.
 	Faces      Listen
 	DriveFiles int // number of extents that each drive keeps open; 0 is the drive's default
+	TableFiles int // number of metadata tables that all drives together keep open; 0 is multiraft's default
 	// Kinds are the kinds that event targets can have; nil: those that need no client library, log and webhook.
 	Kinds catalog.Catalog
 	// Traffic returns the recent traffic of this process's clients. If it is nil or returns nil, the traffic is not known.
@@ -219,7 +221,7 @@ func Open(ctx context.Context, cfg config.Config, env Env) (*Core, error) {
 			return nil, err
 		}
 	}
-	c.cache = pebble.NewCache(int64(cfg.CacheBytes) + int64(len(tune.Controller.Slots))*writeBuffers)
+	c.cache = pebble.NewCache(cacheBytes(&cfg, os.DirFS("/")) + int64(len(tune.Controller.Slots))*writeBuffers)
 	tune.Raft.Cache = c.cache
 	if env.Tune != nil {
 		env.Tune(&tune)
@@ -273,7 +275,7 @@ const (
 // writeBuffers is the total size of the write buffers of a drive's log, state and index. Each of these stores has two:
 // the one in use, and the one that it flushed last. Pebble takes them out of the cache that the stores share. Without
 // this addition, the cache of a busy node would have no space for anything else.
-const writeBuffers = 2 * (4 + 4 + 2) << 20
+const writeBuffers = 2 * (4 + 8 + 2) << 20
 
 // mustExist rejects a start that would create a store or join one.
 func mustExist(cfg *config.Config, ctl controller.Config) error {
@@ -410,6 +412,7 @@ func (c *Core) tuning() (Tuning, error) {
 	t.Controller.Slots, t.Controller.Waiting = slots, c.env.Waiting
 	t.Raft = multiraft.Config{
 		Node: "node-1", Now: c.env.Now, Logger: c.env.Logger, NewStateMachine: controller.NewStateMachine, TableBounds: rangestate.TableBounds(),
+		OpenTablesMax: c.env.TableFiles,
 	}
 	t.Raft.Kept = keptClock(c.clockFile())
 	if !c.cfg.InCluster() {

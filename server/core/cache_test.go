@@ -1,0 +1,35 @@
+package core
+
+import (
+	"testing"
+	"testing/fstest"
+
+	"cairn/server/config"
+)
+
+func TestCacheBytes(t *testing.T) {
+	const meminfo, unit = "proc/meminfo", "sys/fs/cgroup/system.slice/memory.max"
+	for _, c := range []struct {
+		name  string
+		cfg   config.Config
+		files map[string]string
+		want  int64
+	}{
+		{"unknown memory", config.Config{}, nil, 32 << 20},
+		{"machine", config.Config{}, map[string]string{meminfo: "MemTotal:  8388608 kB\n", "sys/fs/cgroup/memory.max": "max\n"}, 256 << 20},
+		{"large machine", config.Config{}, map[string]string{meminfo: "MemTotal: 838860800 kB\n"}, 1 << 30},
+		{"container", config.Config{}, map[string]string{meminfo: "MemTotal: 8388608 kB\n", "sys/fs/cgroup/memory.max": "536870912\n"}, 32 << 20},
+		{"container with version 1", config.Config{}, map[string]string{meminfo: "MemTotal: 8388608 kB\n", "sys/fs/cgroup/memory/memory.limit_in_bytes": "2147483648\n"}, 64 << 20},
+		{"parent group", config.Config{}, map[string]string{meminfo: "MemTotal: 8388608 kB\n", "proc/self/cgroup": "0::/system.slice/cairn.service\n", unit: "4294967296\n"}, 128 << 20},
+		{"memory-limit", config.Config{MemoryLimit: 2 << 30}, map[string]string{meminfo: "MemTotal: 8388608 kB\n"}, 64 << 20},
+		{"configured", config.Config{CacheBytes: 4 << 20}, map[string]string{meminfo: "MemTotal: 8388608 kB\n"}, 4 << 20},
+	} {
+		root := fstest.MapFS{}
+		for name, text := range c.files {
+			root[name] = &fstest.MapFile{Data: []byte(text)}
+		}
+		if got := cacheBytes(&c.cfg, root); got != c.want {
+			t.Errorf("%s: %d MiB, want %d", c.name, got>>20, c.want>>20)
+		}
+	}
+}
