@@ -22,7 +22,7 @@ import (
 
 // TestMergeSeeds is TestSeeds with merges, and with trouble between any two of their steps. No replica may be lost.
 func TestMergeSeeds(t *testing.T) {
-	runSeeds(t, 7, split, merge, merge, merge, merge, powerCut, refill, moveLeader)
+	runSeeds(t, 7, splitAll, merge, merge, merge, merge, powerCut, refill, moveLeader)
 }
 
 // merging is a merge whose steps a test takes one by one.
@@ -31,6 +31,7 @@ type merging struct {
 	left cluster.GroupID
 	m    cluster.Merge
 	op   *metapb.MergeOp
+	done bool // the merge is committed
 }
 
 // pair returns the merge of a range with the next one, or nil if there is none.
@@ -96,6 +97,7 @@ func (x *merging) confirm() error {
 
 func (x *merging) commit() error {
 	_, err := x.step(x.left, &metapb.RangeCommand{Op: &metapb.RangeCommand_Merge{Merge: x.op}})
+	x.done = err == nil
 	return err
 }
 
@@ -159,6 +161,23 @@ func (w *world) whole() {
 	})
 }
 
+// refill replaces a replica of the left range. The old one may leave frozen rows behind. After the merge, these block
+// the new one until the process is told that their range is gone.
+func (x *merging) refill(w *world, rnd *rand.Rand) {
+	i := rnd.IntN(hostCount)
+	if w.remove(x.left, i); x.done {
+		x.settle()
+	}
+	w.add(x.left, i)
+}
+
+// splitAll splits a range and waits for all replicas of the child. In this world, nothing replaces one that is never
+// created because its parent is removed first.
+func splitAll(w *world, rnd *rand.Rand) {
+	split(w, rnd)
+	w.whole()
+}
+
 // cutAll cuts the power of all processes at once.
 func cutAll(w *world, _ *rand.Rand) {
 	var starts []func()
@@ -177,11 +196,12 @@ func merge(w *world, rnd *rand.Rand) {
 	x := w.pair(g)
 	if x == nil {
 		w.splitAt(g, rnd)
+		w.whole()
 		if x = w.pair(g); x == nil {
 			return
 		}
 	}
-	troubles := []event{powerCut, powerCut, cutAll, restart, cutOff, func(w *world, rnd *rand.Rand) { w.replace(x.left, rnd.IntN(hostCount)) }}
+	troubles := []event{powerCut, powerCut, cutAll, restart, cutOff, x.refill}
 	for _, step := range []func() error{x.freeze, x.confirm, x.commit} {
 		if step() != nil {
 			break
