@@ -24,6 +24,7 @@ type Host interface {
 // Ranges changes the bounds of ranges whose leaders are in this process: *splitter.Splitter.
 type Ranges interface {
 	Split(ctx context.Context, g cluster.GroupID, at cluster.Pos) (cluster.GroupID, error)
+	Merge(ctx context.Context, g cluster.GroupID) error
 	Fill(g cluster.GroupID) float64
 }
 

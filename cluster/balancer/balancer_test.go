@@ -23,6 +23,7 @@ type world struct {
 	topology cluster.Topology
 	splits   []cluster.Pos
 	merges   int
+	refusal  error // of merges
 }
 
 func newWorld(threshold float64) *world {
@@ -57,7 +58,7 @@ func (w *world) Split(_ context.Context, id cluster.GroupID, at cluster.Pos) (cl
 	return child.ID, nil
 }
 
-func (w *world) Merge(context.Context, cluster.GroupID) error                             { w.merges++; return nil }
+func (w *world) Merge(context.Context, cluster.GroupID) error                             { w.merges++; return w.refusal }
 func (w *world) TransferLeader(context.Context, cluster.GroupID, cluster.ReplicaID) error { return nil }
 func (w *world) Fill(cluster.GroupID) float64                                             { return 0 }
 func (w *world) Topology() *cluster.Topology                                              { return &w.topology }
@@ -116,6 +117,46 @@ func TestSplitNeedsLastingDivisibleLoad(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestWhenIdleRangesMerge(t *testing.T) {
+	for _, byHand := range []bool{false, true} {
+		bubble.Test(t, func(t *testing.T) {
+			w := newWorld(100)
+			w.after(0)
+			want := w.cfg.MergeAfter
+			if byHand {
+				want = w.cfg.HoldFor
+				_, _ = w.Split(t.Context(), cluster.FirstRange, cluster.Pos{Bucket: 1, Key: "m"})
+			} else {
+				w.period(2000, uniform)
+				w.period(2000, uniform)
+			}
+			began := time.Now()
+			for w.merges == 0 && time.Since(began) < 2*want {
+				w.after(want / 50)
+			}
+			if took := time.Since(began); took < want || took > want+want/10 {
+				t.Errorf("split by hand %v: merged after %v, want %v", byHand, took, want)
+			}
+		})
+	}
+}
+
+func TestRefusedMergeIsRarelyRepeated(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		w := newWorld(100)
+		w.refusal = errs.New(errs.Busy, "merge", "", "it keeps events")
+		w.after(0)
+		w.period(2000, uniform)
+		w.period(2000, uniform)
+		for range time.Hour / w.Every() {
+			w.after(w.Every())
+		}
+		if w.merges < 2 || w.merges > 6 {
+			t.Errorf("%d attempts in an hour", w.merges)
+		}
+	})
 }
 
 // BenchmarkMeter is the cost of counting a write, at 10,000 writes per second.

@@ -10,6 +10,7 @@ import (
 	"cairn/cluster"
 	"cairn/cluster/plan"
 	"cairn/proto/nodepb"
+	"cairn/storage/errs"
 )
 
 const (
@@ -17,14 +18,19 @@ const (
 	stepTimeout   = 30 * time.Second
 	swapShows     = 3 * time.Second // until the topology shows that a voter is moving
 	stepsMax      = 16              // per period; they run at the same time
+
+	// crowdedHaste divides MergeAfter while there are too many ranges for another split, so that the remains of an
+	// earlier load do not block the present one.
+	crowdedHaste = 10
 )
 
 // history is what the leader of the system group has observed of a range.
 type history struct {
-	seen  time.Time // first
-	busy  time.Time // last time it was not idle; initially, seen
-	idle  time.Time // last time it was idle; initially, seen
-	moved time.Time // last move or failed step
+	seen    time.Time // first
+	busy    time.Time // last time it was not idle; initially, seen
+	idle    time.Time // last time it was idle; initially, seen
+	moved   time.Time // last move or failed step
+	refused time.Time // when it last could not be merged into the range before it
 }
 
 // reported is the load of a range according to the node that leads it.
@@ -51,6 +57,9 @@ func (b *Balancer) distribute(ctx context.Context, t *cluster.Topology) (done in
 	for i, s := range steps {
 		if failures[i] != nil || s.Split == 0 && s.Merge == 0 {
 			b.history[s.Group].moved = time.Now()
+		}
+		if s.Merge != 0 && errs.Is(failures[i], errs.Busy) {
+			b.history[s.Merge].refused = time.Now() // it may keep events for a day; its other neighbor need not wait
 		}
 		if s.Swap != (plan.Swap{}) {
 			b.swapped = time.Now()
@@ -129,10 +138,17 @@ func (b *Balancer) loads(t *cluster.Topology, reports map[cluster.GroupID]report
 		l.Ranges = append(l.Ranges, plan.RangeLoad{
 			Group: g, Leader: r.node, Writes: r.Writes, Reads: r.Reads, Divisible: r.Divisible, Fill: r.Fill,
 			Resting: now.Sub(h.moved) < b.cfg.Rest, Lasting: now.Sub(h.idle) >= b.cfg.CopyAfter,
-			Held: !byLoad && now.Sub(h.seen) < b.cfg.HoldFor,
+			Held: !byLoad && now.Sub(h.seen) < b.cfg.HoldFor || now.Sub(h.refused) < b.cfg.MergeAfter,
 		})
 	}
 	slices.SortFunc(l.Ranges, func(x, y plan.RangeLoad) int { return x.Bounds.Start.Compare(y.Bounds.Start) })
+	mergeAfter := b.cfg.MergeAfter
+	if l.Crowded() {
+		mergeAfter /= crowdedHaste
+	}
+	for i := range l.Ranges {
+		l.Ranges[i].Unused = now.Sub(b.history[l.Ranges[i].ID].busy) >= mergeAfter
+	}
 	return l, complete
 }
 

@@ -71,6 +71,12 @@ func (b *Balancer) carryOut(ctx context.Context, req *nodepb.LoadStep) error {
 		}
 		b.cfg.Placer.MoveVoter(g, plan.Swap{From: storage.DriveID(from), To: storage.DriveID(to)})
 		return nil
+	case *nodepb.LoadStep_Merge:
+		groups := b.cfg.Placer.Topology().Groups
+		if next, ok := groups[cluster.GroupID(step.Merge)]; !ok || next.Bounds.Start != groups[g].Bounds.End {
+			return errs.New(errs.Conflict, "balancer", "", "the ranges are no longer adjacent")
+		}
+		return b.cfg.Ranges.Merge(ctx, g)
 	}
 	return errs.New(errs.NotImplemented, "balancer", "", "unknown step: the caller runs a newer release")
 }

@@ -43,7 +43,7 @@ type RangeLoad struct {
 	Resting bool // its leader or a voter was moved recently, or a step has failed
 	Lasting bool // its load has lasted long enough to justify a copy of the range
 	Unused  bool // it has been idle long enough to be merged
-	Held    bool // its start must remain a bound, because an operator may have chosen it
+	Held    bool // its start remains a bound: an operator may have chosen it, or a merge was refused
 }
 
 func (r *RangeLoad) load() float64 { return Load(r.Writes, r.Reads) }

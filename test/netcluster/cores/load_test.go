@@ -170,9 +170,9 @@ func (s strictStore) List(ctx context.Context) (map[string]string, error) {
 func TestLoadMoves(t *testing.T) {
 	r := linear.NewRecorder()
 	bubble.Test(t, func(t *testing.T) {
-		c := beginBalanced(t, 2, 20)
+		c := beginBalanced(t, 2, 17)
 		defer end(t, c)
-		w := linear.Workload{Clients: 8, Ops: 16, Pause: loadPeriod / 4, Seed: seed.Of(t)}
+		w := linear.Workload{Clients: 8, Ops: 16, Pause: loadPeriod / 5, Seed: seed.Of(t)}
 		var requests atomic.Int64
 		asked := coreAt(c.Nodes[0])
 		// inside returns the ranges that begin inside a prefix.
@@ -196,6 +196,7 @@ func TestLoadMoves(t *testing.T) {
 			}
 			t.Logf("%s after %v: %d ranges, %d steps", what, time.Since(began).Round(time.Second), len(asked.Meta.AllRanges()), changesOf(c))
 		}
+		previous := ""
 		for i := range *prefixesFlag {
 			prefix := fmt.Sprintf("p%d/", i*3%5)
 			w.Keys, w.Stores = nil, nil
@@ -214,11 +215,26 @@ func TestLoadMoves(t *testing.T) {
 				}
 				return len(inside(prefix)) >= 2 && len(leaders) >= 3
 			})
+			if i > 0 {
+				until(previous+" is merged", func() bool { return len(inside(previous)) < 2 })
+			}
+			previous = prefix
 		}
+		w.Clients, w.Ops, w.Pause = 1, 4, 4*loadPeriod // too little load to keep ranges apart
+		until("everything is merged", func() bool { return len(asked.Meta.AllRanges()) == 1 })
 	})
 	all, unanswered := r.Counts()
 	t.Logf("%d operations, %d of them without an answer", all, unanswered)
 	if err := r.Check(time.Minute); err != nil {
 		t.Fatal(err)
 	}
+}
+
+// TestHistoriesWhileRangesFollowLoad is TestHistories with ranges that react to every request, so that failures
+// interrupt splits, moves and merges.
+func TestHistoriesWhileRangesFollowLoad(t *testing.T) {
+	histories(t, []string{"a", "a/", "b", "b/c", "c", "d", "d/", "e"}, func(tune *core.Tuning) {
+		tune.SplitEvery, tune.LeadersRest = loadPeriod, loadPeriod
+		tune.Load = balancer.Config{Threshold: 1, Every: loadPeriod, Rest: loadPeriod, CopyAfter: loadPeriod, MergeAfter: loadPeriod}
+	})
 }
