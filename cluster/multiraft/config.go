@@ -102,7 +102,7 @@ type Config struct {
 	// Kept is what KeptClock returned in the previous process.
 	Kept KeptClock
 
-	AppendEntriesMax int    // entries in one message and one applied batch; default 128, at most 1024
+	AppendEntriesMax int    // entries in one message and one applied batch; default 512, at most 1024
 	AppendBytesMax   int    // bytes of the entries in one message, if it has more than one; default 4 MiB
 	CommandBytesMax  int    // of one command; default 4 MiB
 	ProposalsMax     int    // commands in flight per group; default 2048
@@ -147,7 +147,7 @@ func (c *Config) setDefaults() error {
 	def(&c.StallTimeout, time.Second)
 	def(&c.ReadLease, c.HeartbeatTimeout*3/4)
 	def(&c.ClockOffsetMax, 5*time.Second)
-	def(&c.AppendEntriesMax, 128)
+	def(&c.AppendEntriesMax, 512)
 	def(&c.AppendBytesMax, 4<<20)
 	def(&c.CommandBytesMax, 4<<20)
 	def(&c.ProposalsMax, 2048)
