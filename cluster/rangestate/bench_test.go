@@ -29,7 +29,9 @@ func BenchmarkApplyPut(b *testing.B) {
 				s.bucket(1, versioning)
 				entries := make([]cluster.Entry, b.N)
 				for i := range entries {
-					data, err := s.command(typicalPut(s, fmt.Sprintf("folder/some-object-%08d", i%keys))).MarshalVT()
+					cmd := s.command(typicalPut(s, fmt.Sprintf("folder/some-object-%08d", i%keys)))
+					cmd.Id = cmd.GetPutObject().Row.WriteId // as from a gateway
+					data, err := cmd.MarshalVT()
 					if err != nil {
 						b.Fatal(err)
 					}

@@ -172,6 +172,9 @@ func (m *Machine) frozenRight(op *metapb.MergeOp) (*metapb.RangeDescriptor, erro
 			return nil, err
 		}
 	}
+	if err := m.probes.end(); err != nil { // they see the other range's rows as they were when this batch began
+		return nil, err
+	}
 	d := &metapb.RangeDescriptor{}
 	if _, err := m.get(appendGroup(nil, cluster.GroupID(op.Right), subDescriptor), d); err != nil {
 		return nil, err
