@@ -38,9 +38,11 @@ export WARP=${WARP:-warp}
 client=${CLIENT:-$(if command -v "$WARP" >/dev/null; then echo warp; else echo load; fi)}
 case $client in
   warp) WARP=$(realpath "$(command -v "$WARP")" 2>/dev/null) || fail "CLIENT=warp needs warp on the PATH, or its binary in WARP" ;;
-  load) go build -o "$out/load" ./test/bench/load; export LOAD=$out/load ;;
+  load) export LOAD=$out/load ;;
   *) fail "CLIENT may be warp or load" ;;
 esac
+go build -o "$out/load" ./test/bench/load
+export WARM=$out/load
 
 if [ -n "${CAIRN:-}" ]; then cp "$CAIRN" "$out/cairn"; else go build -o "$out/cairn" ./cmd/cairn; fi
 if [ -f "$last" ]; then
