@@ -326,6 +326,25 @@ func TestIdleReceivers(t *testing.T) {
 	})
 }
 
+// TestPieces checks that only a client that has received much data at a high rate must receive more than pieceBytes
+// within IdleTimeout.
+func TestPieces(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		for _, c := range []struct {
+			sent int64
+			took time.Duration
+			want int
+		}{
+			{0, 0, pieceBytes}, {300 << 10, 0, pieceBytes}, {1 << 20, 0, 256 << 10},
+			{1 << 30, time.Minute, fastPieceBytes}, {8 << 20, 3 * time.Second, pieceBytes},
+		} {
+			if got := (&request{bytesOut: c.sent, began: time.Now().Add(-c.took)}).piece(); got != c.want {
+				t.Errorf("after %d bytes in %v: a piece of %d bytes, want %d", c.sent, c.took, got, c.want)
+			}
+		}
+	})
+}
+
 // TestBrokenDownload checks that an error after the first byte breaks the connection, and that an earlier one is a
 // normal response.
 func TestBrokenDownload(t *testing.T) {
