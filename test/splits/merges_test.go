@@ -229,6 +229,7 @@ func twoRanges(t *testing.T, fn func(w *world, x *merging, slow int)) {
 		for rnd := rand.New(rand.NewPCG(s, 1)); len(w.groups) < 2; {
 			w.splitAt(cluster.FirstRange, rnd)
 		}
+		w.whole()
 		_, _, lead, err := w.members(t.Context(), cluster.FirstRange)
 		if err != nil {
 			t.Fatal(err)

@@ -1,6 +1,7 @@
 package splits
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -266,17 +267,18 @@ func (w *world) replace(g cluster.GroupID, i int) {
 
 func (w *world) remove(g cluster.GroupID, i int) {
 	w.t.Helper()
+	var id cluster.ReplicaID // an attempt that fails may have taken it out of the group
 	w.must(fmt.Sprintf("remove the replica of %d from process %d", g, i), func(ctx context.Context) error {
 		_, ids, _, err := w.members(ctx, g)
-		if err != nil || ids[i] == "" {
+		if id = cmp.Or(id, ids[i]); err != nil || id == "" {
 			return err
 		}
-		err = w.leading(ctx, func(h *multiraft.Host) error { return h.RemoveReplica(ctx, g, ids[i]) })
+		err = w.leading(ctx, func(h *multiraft.Host) error { return h.RemoveReplica(ctx, g, id) })
 		p := w.process(i)
 		if err != nil || p == nil {
 			return err
 		}
-		out, err := w.proveRemoval(ctx, g, ids[i])
+		out, err := w.proveRemoval(ctx, g, id)
 		if err != nil {
 			return err
 		}
