@@ -1,4 +1,5 @@
-// Package splitter splits ranges that have grown, and reports the result to the system group.
+// Package splitter splits ranges that have grown, and reports the result to the system group. It also
+// merges neighbours on request; merge.go explains that.
 //
 // It works for the ranges whose leaders are in this process, one step at a time:
 //

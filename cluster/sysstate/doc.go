@@ -7,7 +7,7 @@
 //
 // All rows begin with the byte 'S', and integers are big endian:
 //
-//	S s                      SysStore: identity, topology version, id counters
+//	S s                      SysStore: identity, topology version, id counters, merged ranges
 //	S c                      GroupClock: the group's time, which only rises
 //	S m [name]               SysNode
 //	S k [token]              SysToken: lets one node join

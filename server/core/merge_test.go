@@ -1,0 +1,84 @@
+package core
+
+import (
+	"bytes"
+	"testing"
+	"time"
+
+	"cairn/cluster"
+	"cairn/proto/metapb"
+	"cairn/s3api/objects"
+	"cairn/server/config"
+	"cairn/storage"
+	"cairn/storage/garbage"
+	"cairn/storage/vfsx"
+	"cairn/test/bubble"
+)
+
+func (s *eventStore) splitAt(g cluster.GroupID, bucket storage.BucketID, key storage.Key) cluster.GroupID {
+	s.Helper()
+	child, err := s.Splits.Split(s.Context(), g, cluster.Pos{Bucket: bucket, Key: key})
+	s.must(err)
+	time.Sleep(time.Second)
+	return child
+}
+
+// A chunk that waits in a garbage row is no orphan, even if the parent that wrote the row was merged away: a reader may
+// still need it.
+func TestGarbageOfAMergedParent(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		cfg := config.Default()
+		cfg.DataDir, cfg.CacheBytes, cfg.BufferBytes, cfg.Reserve = "/data", 4<<20, 32<<20, 1
+		c, err := Open(t.Context(), cfg, Env{FS: vfsx.NewMem(), Tune: func(tune *Tuning) { tune.Workers = false }})
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer c.Close()
+		s, m := &eventStore{T: t, Core: c, acct: objects.Account{ID: "owner"}}, ranges{c.Meta, c.Groups}
+		s.must(c.Objects.CreateBucket(t.Context(), s.acct, "bucket", objects.BucketOptions{Region: "us-east-1"}))
+		parent := s.splitAt(cluster.FirstRange, 1, "m")
+		_, err = c.Objects.PutObject(t.Context(), s.acct, &objects.PutInput{
+			Bucket: "bucket", Key: "z", Body: eventBody{bytes.NewReader(make([]byte, 20_000))}, Attributes: &metapb.Attributes{},
+		})
+		s.must(err)
+		s.put("bucket", "z")
+		rows, err := m.Garbage(t.Context(), parent, garbage.ID{}, 1)
+		if err != nil || len(rows) != 1 {
+			t.Fatal(rows, err)
+		}
+		s.splitAt(parent, 1, "t")
+		s.must(c.Splits.Merge(t.Context(), cluster.FirstRange))
+		for chunk, want := range map[storage.ChunkID]bool{storage.ChunkID(rows[0].Row.Chunks[0].Id): true, {1}: false} {
+			if refers, _, err := m.Refers(t.Context(), storage.Owner{Bucket: 1, Key: "z"}, chunk); refers != want || err != nil {
+				t.Errorf("a row names chunk %v: %v, %v", chunk, refers, err)
+			}
+		}
+	})
+}
+
+// Events that wait for a range that was merged away are delivered.
+func TestEventsAfterAMerge(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		s := openEvents(t, vfsx.NewMem(), true)
+		defer s.Close()
+		gone := s.splitAt(cluster.FirstRange, 1, "m")
+		s.must(s.Splits.Merge(t.Context(), cluster.FirstRange))
+
+		_, err := s.Meta.Sys(t.Context(), &metapb.SysCommand{Op: &metapb.SysCommand_PutTarget{PutTarget: &metapb.PutTargetOp{Target: webhook("mine")}}})
+		s.must(err)
+		s.must(s.Objects.CreateBucket(t.Context(), s.acct, "bucket", objects.BucketOptions{Region: "us-east-1"}))
+		rules := &metapb.NotificationConfig{Rules: []*metapb.NotificationRule{{
+			Id: "rule", Kind: metapb.NotificationRule_KIND_QUEUE, Arn: "arn:aws:sqs:us-east-1:0:mine", Events: []string{"s3:ObjectCreated:*"},
+		}}}
+		row := &metapb.BucketRow{Id: 1, Generation: 100, Events: &metapb.BucketEvents{
+			Name: "bucket", Owner: "owner", Region: "us-east-1", Config: rules, After: []*metapb.EventsWait{{Group: uint64(gone), Seq: 5}},
+		}}
+		_, err = s.Meta.DoGroup(t.Context(), cluster.FirstRange, &metapb.RangeCommand{Op: &metapb.RangeCommand_PutBucket{PutBucket: &metapb.PutBucketOp{Row: row}}})
+		s.must(err)
+		s.put("bucket", "z")
+		time.Sleep(time.Minute)
+		if got := s.inboxes["mine"].take(); len(got) != 1 {
+			t.Errorf("delivered %q", got)
+		}
+	})
+}
