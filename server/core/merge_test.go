@@ -17,10 +17,23 @@ import (
 
 func (s *eventStore) splitAt(g cluster.GroupID, bucket storage.BucketID, key storage.Key) cluster.GroupID {
 	s.Helper()
+	time.Sleep(time.Second) // the controller follows the topology by now, and it contains g
 	child, err := s.Splits.Split(s.Context(), g, cluster.Pos{Bucket: bucket, Key: key})
 	s.must(err)
-	time.Sleep(time.Second)
 	return child
+}
+
+// mergeFirst merges the first two ranges, as soon as all their replicas have caught up.
+func (s *eventStore) mergeFirst() {
+	s.Helper()
+	err := s.Splits.Merge(s.Context(), cluster.FirstRange)
+	for try := 0; err != nil && try < 30; try++ {
+		time.Sleep(time.Second)
+		err = s.Splits.Merge(s.Context(), cluster.FirstRange)
+	}
+	if err != nil {
+		s.Fatal(err)
+	}
 }
 
 // A chunk that waits in a garbage row is no orphan, even if the parent that wrote the row was merged away: a reader may
@@ -47,7 +60,7 @@ func TestGarbageOfAMergedParent(t *testing.T) {
 			t.Fatal(rows, err)
 		}
 		s.splitAt(parent, 1, "t")
-		s.must(c.Splits.Merge(t.Context(), cluster.FirstRange))
+		s.mergeFirst()
 		for chunk, want := range map[storage.ChunkID]bool{storage.ChunkID(rows[0].Row.Chunks[0].Id): true, {1}: false} {
 			if refers, _, err := m.Refers(t.Context(), storage.Owner{Bucket: 1, Key: "z"}, chunk); refers != want || err != nil {
 				t.Errorf("a row names chunk %v: %v, %v", chunk, refers, err)
@@ -62,7 +75,7 @@ func TestEventsAfterAMerge(t *testing.T) {
 		s := openEvents(t, vfsx.NewMem(), true)
 		defer s.Close()
 		gone := s.splitAt(cluster.FirstRange, 1, "m")
-		s.must(s.Splits.Merge(t.Context(), cluster.FirstRange))
+		s.mergeFirst()
 
 		_, err := s.Meta.Sys(t.Context(), &metapb.SysCommand{Op: &metapb.SysCommand_PutTarget{PutTarget: &metapb.PutTargetOp{Target: webhook("mine")}}})
 		s.must(err)

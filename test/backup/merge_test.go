@@ -25,7 +25,12 @@ type merging struct {
 func (s *merging) Rows(ctx context.Context, from *backup.Pos, w io.Writer) (backup.Answer, error) {
 	if !s.done && (from == nil || s.at != nil && string(from.Key) == string(*s.at)) {
 		s.done = true
-		if err := s.c.Splits.Merge(ctx, cluster.FirstRange); err != nil {
+		err := s.c.Splits.Merge(ctx, cluster.FirstRange)
+		for try := 0; err != nil && try < 30; try++ { // a replica may lag
+			time.Sleep(time.Second)
+			err = s.c.Splits.Merge(ctx, cluster.FirstRange)
+		}
+		if err != nil {
 			s.t.Error(err)
 		}
 	}
