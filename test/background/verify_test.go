@@ -263,6 +263,7 @@ func stateKinds() map[string]stateKind {
 		"group g": {garbled: "a row of kind 'g'", harmless: "scrub removes what it names as orphans"},
 		"group h": {elsewhere: "rangestate.TestExamine", harmless: "the next check writes it again"},
 		"group l": {garbled: "event log", missing: "event log"},
+		"group m": {elsewhere: "rangestate.TestMergeIsDecidedOnce", harmless: "it is read only until the merge is settled"},
 		"group p": {garbled: "event target", missing: "event target in"},
 		"group q": {garbled: "event counter", missing: "event target in"},
 		"group r": {elsewhere: "rangestate.TestExamineReplication"},

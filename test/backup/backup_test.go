@@ -5,6 +5,7 @@ package backup
 import (
 	"bytes"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -599,6 +600,20 @@ func TestPowerCutsWhileBackingUp(t *testing.T) {
 	})
 }
 
+// restoreState reports whether a restore has begun to exchange the metadata, and whether it has recorded its end.
+func restoreState(t *testing.T, fs *vfsx.Mem) (there, done bool) {
+	f, err := fs.Open("/data/restore.json")
+	if err != nil {
+		return false, false
+	}
+	defer f.Close()
+	var state struct{ Done bool }
+	if err := json.NewDecoder(f).Decode(&state); err != nil {
+		t.Fatal(err)
+	}
+	return true, state.Done
+}
+
 // TestPowerCutsWhileRestoring: after a cut the same command makes it whole, and no server starts on half of it.
 func TestPowerCutsWhileRestoring(t *testing.T) {
 	s := seed.Of(t)
@@ -631,10 +646,17 @@ func TestPowerCutsWhileRestoring(t *testing.T) {
 			t.Fatal(err)
 		}
 		w.fs.SetHook(nil)
+		cuts = append(cuts, w.fs.CrashClone(rnd.Uint64()))
 		t.Logf("%d operations, %d cuts", ops, len(cuts))
 		refused := 0
 		for i, cut := range cuts {
-			if _, err := cut.Stat("/data/restore.json"); err == nil {
+			switch there, done := restoreState(t, cut); {
+			case done: // the store is complete without a repetition
+				whole := &world{t: t, fs: cut.CrashClone(1)}
+				whole.open()
+				whole.want("small", small)
+				whole.close()
+			case there:
 				refused++
 				if c, err := harness.Open(t.Context(), w.options(cut)); err == nil || !strings.Contains(err.Error(), "cairn restore metadata") {
 					t.Errorf("cut %d: the start says %v", i, err)
