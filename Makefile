@@ -123,6 +123,11 @@ year: ## a year of three servers from the package, in minutes: disks, machines, 
 servers-as-told: ## the manual's commands that start a server: from the archive, as an image, as a cluster (as root; needs Docker)
 	$(GO) test -tags 'dist long' -count=1 -timeout 30m -v -run '^TestServersAsTold$$' ./test/dist
 
+.PHONY: kubernetes
+kubernetes: ## the manual's kubectl commands on a real Kubernetes in containers (as root; needs Docker; KUBERNETES names a directory with its binaries)
+	@test -d "$$KUBERNETES" || { echo "set KUBERNETES to a directory with kube-apiserver, kube-controller-manager, kube-scheduler, kubelet, kube-proxy and kubectl of Kubernetes 1.35, etcd and coredns"; exit 1; }
+	KUBERNETES=$$(realpath "$$KUBERNETES") $(GO) test -tags 'dist long' -count=1 -timeout 55m -v -run '^TestKubernetesAsTold$$' ./test/dist
+
 .PHONY: brokers
 brokers: ## event targets with a real RabbitMQ and PostgreSQL (test/tools.sh brokers installs them)
 	$(GO) test -tags brokers -count=1 -timeout $(TEST_TIMEOUT) ./server/target/...

@@ -3,6 +3,7 @@ package main
 import (
 	"bytes"
 	"fmt"
+	"os"
 	"strings"
 	"testing"
 
@@ -64,6 +65,7 @@ func TestManifests(t *testing.T) {
 		}
 	}
 	checkUpgrade(t, sets)
+	checkManual(t, sets["cairn"])
 	if a, b := sets["cairn"].Spec.Selector.MatchLabels, sets["cairn-first"].Spec.Selector.MatchLabels; fmt.Sprint(a) == fmt.Sprint(b) {
 		t.Errorf("both sets select the same pods: %v", a)
 	}
@@ -93,5 +95,31 @@ func checkUpgrade(t *testing.T, sets map[string]appsv1.StatefulSet) {
 	}
 	if rolling != 5 {
 		t.Errorf("%d nodes are updated by themselves", rolling)
+	}
+}
+
+// checkManual checks that docs/install.md has what these manifests need. make kubernetes runs its commands.
+func checkManual(t *testing.T, set appsv1.StatefulSet) {
+	t.Helper()
+	page, err := os.ReadFile("../docs/install.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	added := fmt.Sprintf("%s-%d", set.Name, *set.Spec.Replicas) // the first pod that an operator adds
+	wanted := []string{"cluster leave " + added, "delete pvc " + set.Spec.VolumeClaimTemplates[0].Name + "-" + added}
+	for _, spread := range set.Spec.Template.Spec.TopologySpreadConstraints {
+		if spread.WhenUnsatisfiable == corev1.DoNotSchedule { // no pod runs on a machine without this label
+			wanted = append(wanted, "kubectl label nodes --all "+spread.TopologyKey+"=")
+		}
+	}
+	// Each apply sets the number of pods, so it must be changed in the file that has it.
+	const file = "kubernetes/node/statefulset.yaml"
+	if text, err := os.ReadFile(file); err != nil || !bytes.Contains(text, []byte("replicas:")) {
+		t.Errorf("%s does not set replicas: %v", file, err)
+	}
+	for _, text := range append(wanted, "`replicas` in `packaging/"+file) {
+		if !bytes.Contains(page, []byte(text)) {
+			t.Errorf("docs/install.md lacks %q", text)
+		}
 	}
 }

@@ -44,13 +44,9 @@ func otherPrograms() map[string]string {
 // installing returns the commands of README.md and docs/install.md without a mark, by their beginning. Each of them
 // needs a reason, because beginners see these commands first.
 func installing() map[string]string {
-	const (
-		kubernetes = "NOT RUN: it needs Kubernetes. TestManifests checks the manifests, and TestInstall runs their pods in Docker"
-		source     = "TestFromSource runs it"
-	)
+	const source = "TestFromSource runs it"
 	return map[string]string{
 		`eval "$(sudo cairn credentials)"`: byClients, "aws s3 ls": byClients, "docker compose up --build": "TestZones in test/compose runs it",
-		"kubectl create namespace cairn": kubernetes, "kubectl -n cairn": kubernetes,
 		"git clone URL cairn": source, "cd cairn": source, "go install ./cmd/cairn": source,
 		"go run ./cmd/cairn server": byServers, "go run ./cmd/cairn dev": byServers, "go test ./...": "CI runs it",
 	}

@@ -104,11 +104,17 @@ func TestInstall(t *testing.T) {
 // debianRoot is a clean Debian as mmdebstrap makes it, kept for the next time, and imported as an image for this one.
 func debianRoot(t *testing.T) (image string) {
 	t.Helper()
+	return debianWith(t, "bookworm", "systemd-sysv,ca-certificates")
+}
+
+// debianWith is such an image with a list of packages. Each list needs a name of its own.
+func debianWith(t *testing.T, name, packages string) (image string) {
+	t.Helper()
 	cache, err := os.UserCacheDir()
 	if err != nil {
 		t.Fatal(err)
 	}
-	archive := filepath.Join(cache, "cairn", "debian-bookworm.tar")
+	archive := filepath.Join(cache, "cairn", "debian-"+name+".tar")
 	if _, err := os.Stat(archive); err != nil {
 		if err := os.MkdirAll(filepath.Dir(archive), 0o755); err != nil {
 			t.Fatal(err)
@@ -117,16 +123,16 @@ func debianRoot(t *testing.T) (image string) {
 		script := `set -e
 root=$(mktemp -d)
 trap 'rm -rf --one-file-system "$root"' EXIT
-mmdebstrap --variant=minbase --include=systemd-sysv,ca-certificates bookworm "$root/debian" >"$root/log" 2>&1 || { tail "$root/log"; exit 1; }
+mmdebstrap --variant=minbase --include="$2" bookworm "$root/debian" >"$root/log" 2>&1 || { tail "$root/log"; exit 1; }
 tar -C "$root/debian" --exclude './dev/*' --exclude './proc/*' --exclude './sys/*' -cf "$1.part" .
 mv "$1.part" "$1"`
-		as := []string{"bash", "-c", script, "root", archive}
+		as := []string{"bash", "-c", script, "root", archive, packages}
 		if os.Geteuid() != 0 {
 			as = append([]string{"sudo"}, as...)
 		}
 		run(t, as...)
 	}
-	image = fmt.Sprintf("cairn-test-debian:%d", os.Getpid())
+	image = fmt.Sprintf("cairn-test-debian:%s-%d", name, os.Getpid())
 	run(t, "docker", "import", archive, image)
 	t.Cleanup(func() { _, _ = command(context.Background(), "", nil, "docker", "image", "rm", "-f", image) })
 	return image

@@ -1,12 +1,17 @@
-//go:build dist
+//go:build dist && long
 
 package dist
 
 import (
 	"context"
+	"crypto/sha256"
+	"encoding/json"
+	"errors"
 	"fmt"
+	"io"
+	"math/rand/v2"
 	"net/http"
-	"os"
+	"net/url"
 	"path/filepath"
 	"regexp"
 	"strings"
@@ -14,214 +19,322 @@ import (
 	"testing"
 	"time"
 
-	"github.com/goccy/go-yaml"
+	"github.com/aws/aws-sdk-go-v2/aws"
+	v4 "github.com/aws/aws-sdk-go-v2/aws/signer/v4"
+	"github.com/aws/aws-sdk-go-v2/credentials"
+	"github.com/aws/aws-sdk-go-v2/service/s3"
+
+	"cairn/server/status"
+	"cairn/test/linear"
+	"cairn/test/linear/s3store"
+	"cairn/test/seed"
+	"cairn/test/torture"
 )
 
-// The parts of a StatefulSet that say how a container runs; packaging's own test checks all of it by Kubernetes' types.
-type statefulSet struct {
-	Kind     string
-	Metadata struct{ Name string }
-	Spec     struct {
-		ServiceName string `yaml:"serviceName"`
-		Replicas    int
-		Template    struct {
-			Spec struct {
-				InitContainers  []container `yaml:"initContainers"`
-				Containers      []container
-				SecurityContext struct {
-					RunAsUser  int `yaml:"runAsUser"`
-					RunAsGroup int `yaml:"runAsGroup"`
-				} `yaml:"securityContext"`
-			}
+// TestKubernetesAsTold runs the manual's kubectl commands on a real Kubernetes, and edits the manifests as the manual
+// says. There is no registry: the machines already have the images.
+func TestKubernetesAsTold(t *testing.T) {
+	programs := kubePrograms(t)
+	first, _, next := releases(t)
+	k := &kubeOperator{ledger: torture.NewLedger(seed.Of(t)), began: time.Now()}
+	k.kubeCluster = startKubernetes(t, programs, filepath.Join(first, "cairn-0.1.0-image-amd64.tar"), filepath.Join(next, "cairn-0.2.0-image-amd64.tar"))
+	k.do("mkdir packaging")
+	run(t, "docker", "cp", "../../packaging/kubernetes", k.id+":/srv/packaging/")
+	run(t, "docker", "cp", filepath.Join(first, "cairn-0.1.0-kubernetes.yaml"), k.id+":/srv/")
+	t.Log(k.do("kubectl version"))
+
+	k.do("for n in 1 2 3; do kubectl label node machine-$n topology.kubernetes.io/zone=zone-$n; done")
+	k.install()
+	k.identityProvider()
+	stop := k.clients()
+	k.scale()
+	k.upgrade()
+	k.maintenance()
+	stop()
+	k.uninstall()
+	k.withoutZones()
+}
+
+// kubeOperator follows the manual.
+type kubeOperator struct {
+	*kubeCluster
+	began  time.Time
+	ledger *torture.Ledger
+
+	// The Service, as connect found it.
+	endpoint string
+	client   *http.Client
+	root     aws.Credentials
+}
+
+// The files that the manual says to edit.
+const (
+	kustomization   = "packaging/kubernetes/kustomization.yaml"
+	nodeStatefulSet = "packaging/kubernetes/node/statefulset.yaml"
+)
+
+// kubeKeys is the number of keys that the clients use.
+const kubeKeys = 60
+
+// follow runs commands of the manual.
+func (k *kubeOperator) follow(commands string) string {
+	k.t.Helper()
+	k.t.Logf("%4.0fs\n%s", time.Since(k.began).Seconds(), strings.TrimSpace(commands))
+	return k.do(commands)
+}
+
+func (k *kubeOperator) block(mark string) string {
+	k.t.Helper()
+	return documented(k.t, "install.md", mark)
+}
+
+func (k *kubeOperator) edit(file, from, to string) {
+	k.t.Helper()
+	k.do(fmt.Sprintf("grep -q '%s' %s; sed -i 's/%[1]s/%[3]s/' %[2]s", from, file, to))
+}
+
+// allReady waits until exactly this number of pods exists, and all are ready.
+func (k *kubeOperator) allReady(pods int) {
+	k.t.Helper()
+	k.until(fmt.Sprintf(`out=$(kubectl -n cairn get pods --no-headers); echo "$out"
+test "$(wc -l <<<"$out") $(grep -c '1/1 *Running' <<<"$out")" = "%d %[1]d"`, pods))
+}
+
+// wantNodes checks the nodes of the store, and returns them.
+func (k *kubeOperator) wantNodes(nodes, zones int) []status.Node {
+	k.t.Helper()
+	var s status.Status
+	if err := json.Unmarshal([]byte(k.do("kubectl -n cairn exec cairn-first-0 -- /cairn status --json")), &s); err != nil {
+		k.t.Fatal(err)
+	}
+	if len(s.Nodes) != nodes || len(s.Zones) != zones {
+		k.t.Fatalf("want %d nodes in %d zones: %+v", nodes, zones, s.Nodes)
+	}
+	return s.Nodes
+}
+
+func (k *kubeOperator) install() {
+	k.edit(kustomization, "newTag: latest", "newTag: 0.1.0")
+	if out := k.follow(k.block("kubernetes install")); !strings.Contains(out, "works") {
+		k.t.Error(out)
+	}
+	k.allReady(6)
+	for _, n := range k.wantNodes(6, 3) {
+		if machine := k.do("kubectl -n cairn get pod -o jsonpath={.spec.nodeName} " + n.Name); n.Zone != strings.Replace(machine, "machine", "zone", 1) {
+			k.t.Errorf("%s is in %s, but runs on %s", n.Name, n.Zone, machine)
 		}
+	}
+	k.do("kubectl -n cairn exec cairn-0 -- /cairn try --endpoint " + inline(k.t, "install.md", "http://cairn."))
+	k.connect()
+	if err := k.store().CreateBucket(k.t.Context()); err != nil {
+		k.t.Fatal(err)
 	}
 }
 
-type container struct {
-	Name, Image string
-	Args        []string
-	Env         []struct {
-		Name, Value string
-		ValueFrom   struct {
-			FieldRef struct {
-				FieldPath string `yaml:"fieldPath"`
-			} `yaml:"fieldRef"`
-			SecretKeyRef struct{ Key string } `yaml:"secretKeyRef"`
-		} `yaml:"valueFrom"`
-	}
-	VolumeMounts []struct {
-		Name      string
-		MountPath string `yaml:"mountPath"`
-	} `yaml:"volumeMounts"`
-	ReadinessProbe struct {
-		HTTPGet struct{ Path string } `yaml:"httpGet"` // on the admin port
-	} `yaml:"readinessProbe"`
+// connect finds the Service. Each request makes a new connection, so that a refused one is noticed.
+func (k *kubeOperator) connect() {
+	k.endpoint = "http://" + k.do("kubectl -n cairn get service cairn -o jsonpath={.spec.clusterIP}") + ":9000"
+	k.client = &http.Client{Timeout: time.Minute, Transport: &http.Transport{DialContext: k.dialer(), DisableKeepAlives: true}}
+	k.root = aws.Credentials{AccessKeyID: "admin", SecretAccessKey: k.do("kubectl -n cairn get secret cairn-root -o jsonpath={.data.secret-key} | base64 -d")}
 }
 
-// pod is one of the set's, run by Docker as the kubelet would run it.
-type pod struct {
-	t            *testing.T
-	set          statefulSet
-	name, zone   string
-	network, run string // run names what belongs to this test
+// store returns a client that never repeats a request.
+func (k *kubeOperator) store() *s3store.Store {
+	return s3store.Of(s3.New(s3.Options{
+		Region: "us-east-1", BaseEndpoint: &k.endpoint, UsePathStyle: true, Retryer: aws.NopRetryer{}, HTTPClient: k.client,
+		Credentials: credentials.StaticCredentialsProvider{Value: k.root},
+	}), "photos")
 }
 
-// arguments of docker run for a container of the pod.
-func (p *pod) arguments(c container) []string {
-	user := p.set.Spec.Template.Spec.SecurityContext
-	args := []string{"--network", p.network, "--read-only", "--cap-drop", "ALL", "--user", fmt.Sprintf("%d:%d", user.RunAsUser, user.RunAsGroup), "--no-healthcheck"}
-	known := map[string]string{}
-	for _, e := range c.Env {
-		value := regexp.MustCompile(`\$\((\w+)\)`).ReplaceAllStringFunc(e.Value, func(ref string) string { return known[ref[2:len(ref)-1]] })
-		switch from := e.ValueFrom; {
-		case from.SecretKeyRef.Key != "":
-			value = from.SecretKeyRef.Key + "-of-the-test"
-		case from.FieldRef.FieldPath == "metadata.name":
-			value = p.name
-		case from.FieldRef.FieldPath == "metadata.labels['topology.kubernetes.io/zone']":
-			value = p.zone
-		case from.FieldRef.FieldPath != "":
-			p.t.Fatalf("%s: what is %s?", e.Name, from.FieldRef.FieldPath)
+// get reads a key. The ledger checks the result.
+func (k *kubeOperator) get(ctx context.Context, store *s3store.Store, key string) error {
+	return k.ledger.Read(key, "the Service", func() ([]byte, error) {
+		body, err := store.Get(ctx, key)
+		if errors.Is(err, linear.ErrNotFound) {
+			return nil, nil
 		}
-		known[e.Name] = value
-		args = append(args, "--env", e.Name+"="+value)
-	}
-	for _, m := range c.VolumeMounts {
-		if m.Name == "data" {
-			args = append(args, "--volume", p.run+"-"+p.name+":"+m.MountPath)
-		} else {
-			args = append(args, "--tmpfs", m.MountPath+":mode=1777")
-		}
-	}
-	return append(append(args, c.Image), c.Args...)
-}
-
-// start runs the init containers to their end, then the server.
-func (p *pod) start(ctx context.Context) error {
-	spec := p.set.Spec.Template.Spec
-	for _, c := range spec.InitContainers {
-		args := append([]string{"docker", "run", "--rm", "--name", p.run + "-" + p.name + "-" + c.Name}, p.arguments(c)...)
-		if _, err := command(ctx, "", nil, args...); err != nil {
-			return err
-		}
-	}
-	_, err := command(ctx, "", nil, append([]string{"docker", "run", "-d", "--name", p.run + "-" + p.name, "--hostname", p.name,
-		"--network-alias", p.name + "." + p.set.Spec.ServiceName}, p.arguments(spec.Containers[0])...)...)
-	return err
-}
-
-// ready asks what the readiness probe asks.
-func (p *pod) ready(ctx context.Context) error {
-	address, err := command(ctx, "", nil, "docker", "inspect", "--format", "{{range .NetworkSettings.Networks}}{{.IPAddress}}{{end}}", p.run+"-"+p.name)
-	if err != nil {
-		return err
-	}
-	url := "http://" + address + ":9001" + p.set.Spec.Template.Spec.Containers[0].ReadinessProbe.HTTPGet.Path
-	for end := time.Now().Add(2 * time.Minute); ; time.Sleep(200 * time.Millisecond) {
-		resp, err := http.Get(url)
-		if err == nil {
-			resp.Body.Close()
-			if resp.StatusCode == http.StatusOK {
-				return nil
-			}
-			err = fmt.Errorf("%s", resp.Status)
-		}
-		state, _ := command(ctx, "", nil, "docker", "inspect", "--format", "{{.State.Running}}", p.run+"-"+p.name)
-		if state != "true" || time.Now().After(end) || ctx.Err() != nil {
-			logs, _ := command(context.Background(), "", nil, "docker", "logs", "--tail", "20", p.run+"-"+p.name)
-			return fmt.Errorf("%s is not ready: %w\n%s", p.name, err, logs)
-		}
-	}
-}
-
-// wantStatus checks that the pod with a name counts six nodes in three zones immediately, and reaches all of them. On a
-// busy machine, a node may miss the second that status waits for it, so only that part is repeated.
-func (p *pod) wantStatus(name string) {
-	p.t.Helper()
-	for end := time.Now().Add(time.Minute); ; time.Sleep(500 * time.Millisecond) {
-		out := run(p.t, "docker", "exec", p.run+"-"+name, "/cairn", "status", "--all")
-		up := regexp.MustCompile(`nodes +(\d) of 6 up`).FindStringSubmatch(out)
-		zones := strings.Contains(out, "zone zone-0") && strings.Contains(out, "zone zone-1") && strings.Contains(out, "zone zone-2")
-		if up == nil || !zones || up[1] != "6" && time.Now().After(end) {
-			p.t.Fatalf("want six nodes up in three zones:\n%s", out)
-		}
-		if up[1] == "6" {
-			return
-		}
-	}
-}
-
-// kubernetes runs the pods of the release's manifests, with their arguments, variables and volumes, in three zones: a
-// first start, and one after all were stopped.
-func kubernetes(t *testing.T, release string) {
-	images, err := filepath.Glob(filepath.Join(release, "*-image-amd64.tar"))
-	if err != nil || len(images) != 1 {
-		t.Fatal(images, err)
-	}
-	before, _ := command(t.Context(), "", nil, "docker", "image", "inspect", "--format", "{{.Id}}", "cairn:latest")
-	loaded := run(t, "docker", "load", "-i", images[0])
-	id := fmt.Sprintf("cairn-test-%d", os.Getpid())
-	run(t, "docker", "network", "create", id)
-	var pods []*pod
-	t.Cleanup(func() {
-		for _, p := range pods {
-			_, _ = command(context.Background(), "", nil, "docker", "rm", "-f", id+"-"+p.name, id+"-"+p.name+"-token")
-			_, _ = command(context.Background(), "", nil, "docker", "volume", "rm", "-f", id+"-"+p.name)
-		}
-		_, _ = command(context.Background(), "", nil, "docker", "network", "rm", id)
-		for _, m := range regexp.MustCompile(`Loaded image: (\S+)`).FindAllStringSubmatch(loaded, -1) {
-			_, _ = command(context.Background(), "", nil, "docker", "image", "rm", m[1])
-		}
-		if strings.HasPrefix(before, "sha256:") { // somebody's own
-			_, _ = command(context.Background(), "", nil, "docker", "tag", before, "cairn:latest")
-		}
+		return body, err
 	})
-	for _, doc := range strings.Split(read(t, filepath.Join(release, "cairn-0.2.0-kubernetes.yaml")), "\n---\n") {
-		var set statefulSet
-		if err := yaml.Unmarshal([]byte(doc), &set); err != nil {
-			t.Fatal(err)
-		}
-		for i := range set.Spec.Replicas {
-			name := fmt.Sprintf("%s-%d", set.Metadata.Name, i)
-			pods = append(pods, &pod{t: t, set: set, name: name, zone: fmt.Sprintf("zone-%d", len(pods)%3), network: id, run: id})
-		}
-	}
-	if len(pods) != 6 {
-		t.Fatalf("%d pods", len(pods))
-	}
-	all := func(what func(*pod, context.Context) error) {
-		t.Helper()
-		ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
-		defer cancel()
-		var wg sync.WaitGroup
-		for _, p := range pods {
-			wg.Go(func() {
-				if err := what(p, ctx); err != nil {
-					t.Error(err)
-					cancel() // nobody waits for it
+}
+
+// clients write and read through the Service until stop is called. No request may fail.
+func (k *kubeOperator) clients() (stop func()) {
+	ctx, cancel := context.WithCancel(k.t.Context())
+	store := k.store()
+	var wg sync.WaitGroup
+	for id := range 3 {
+		rnd := rand.New(rand.NewPCG(uint64(id), 7))
+		wg.Go(func() {
+			for ; ctx.Err() == nil; time.Sleep(200 * time.Millisecond) {
+				var err error
+				if key := fmt.Sprint(rnd.IntN(kubeKeys)); rnd.IntN(2) == 0 {
+					err = k.get(context.Background(), store, key)
+				} else {
+					k.ledger.Write(key, false, "the Service", func(body []byte) error {
+						err = store.Put(context.Background(), key, body, linear.Condition{})
+						return err
+					})
 				}
-			})
-		}
+				if err != nil {
+					k.t.Errorf("%4.0fs %v", time.Since(k.began).Seconds(), err)
+				}
+			}
+		})
+	}
+	stop = sync.OnceFunc(func() {
+		cancel()
 		wg.Wait()
-		if t.Failed() {
-			t.FailNow()
+		acked, open, read := k.ledger.Counts()
+		k.t.Logf("%d writes acknowledged, %d not answered, %d reads", acked, open, read)
+		for _, f := range k.ledger.Faults() {
+			k.t.Error(f)
 		}
-	}
-	begin := func(p *pod, ctx context.Context) error { // a pod that cannot start ends the wait of those that ask it for tokens
-		if err := p.start(ctx); err != nil {
-			return err
-		}
-		return p.ready(ctx)
-	}
-	all(begin)
-	if out := run(t, "docker", "exec", id+"-cairn-first-0", "/cairn", "try"); !strings.Contains(out, "works") {
-		t.Error(out)
-	}
-	pods[0].wantStatus("cairn-4")
-	all(func(p *pod, ctx context.Context) error {
-		_, err := command(ctx, "", nil, "docker", "rm", "-f", id+"-"+p.name)
-		return err
 	})
-	all(begin)
-	run(t, "docker", "exec", id+"-cairn-2", "/cairn", "try")
+	k.t.Cleanup(stop)
+	return stop
+}
+
+func (k *kubeOperator) scale() {
+	k.edit(nodeStatefulSet, "replicas: 5", "replicas: 6")
+	k.follow(k.block("kubernetes more"))
+	k.wantNodes(7, 3)
+
+	if out := k.follow(k.block("kubernetes leave")); !strings.Contains(out, "cairn-5") {
+		k.t.Error(out)
+	}
+	k.until(`out=$(kubectl -n cairn exec cairn-first-0 -- /cairn status); echo "$out"; [[ $out != *cairn-5* ]]`)
+	k.edit(nodeStatefulSet, "replicas: 6", "replicas: 5")
+	k.follow(k.block("kubernetes fewer"))
+	k.allReady(6)
+	k.wantNodes(6, 3)
+}
+
+func (k *kubeOperator) upgrade() {
+	// Kubernetes reports each change of the Service's endpoints.
+	k.do(`setsid -f kubectl -n cairn get endpointslices -l kubernetes.io/service-name=cairn --watch \
+	-o 'jsonpath={.endpoints[*].conditions.ready}{"\n"}' >ready.log 2>&1`)
+	k.until("grep -q true ready.log")
+	k.edit(kustomization, "newTag: 0.1.0", "newTag: 0.2.0")
+	k.follow(k.block("kubernetes upgrade"))
+	k.allReady(6)
+	fewest := 6
+	for line := range strings.Lines(k.do("cat ready.log")) {
+		fewest = min(fewest, strings.Count(line, "true"))
+	}
+	if fewest != 5 {
+		k.t.Errorf("at worst, %d pods were ready during the upgrade, want 5:\n%s", fewest, k.do("cat ready.log"))
+	}
+	for _, n := range k.wantNodes(6, 3) {
+		if out := k.do("kubectl -n cairn exec " + n.Name + " -- /cairn version"); !strings.HasPrefix(out, "cairn v0.2.0 ") {
+			k.t.Errorf("%s after the upgrade: %s", n.Name, out)
+		}
+	}
+}
+
+// maintenance checks that the disruption budget counts the pods of both StatefulSets together.
+func (k *kubeOperator) maintenance() {
+	evict := func(pod string) string {
+		return fmt.Sprintf(`kubectl create --raw /api/v1/namespaces/cairn/pods/%s/eviction -f - <<<'{"apiVersion": "policy/v1", "kind": "Eviction", "metadata": {"name": "%[1]s"}}'`, pod)
+	}
+	k.until(`test "$(kubectl -n cairn get pdb cairn -o jsonpath={.status.disruptionsAllowed})" = 1`)
+	k.follow(evict("cairn-first-0"))
+	if out, err := k.try(evict("cairn-1")); err == nil || !strings.Contains(out, "disruption budget") {
+		k.t.Errorf("a second pod may be evicted: %s", out)
+	}
+	k.allReady(6)
+}
+
+func (k *kubeOperator) uninstall() {
+	const claims = `test "$(kubectl -n cairn get pvc -o name | wc -l)" = `
+	remove := func() {
+		k.follow(inline(k.t, "install.md", "kubectl -n cairn delete -k"))
+		k.until(`test -z "$(kubectl -n cairn get pods,services,statefulsets,pdb -o name)"`)
+		k.do(claims + "6")
+	}
+	remove()
+	k.follow(k.block("kubernetes more"))
+	k.allReady(6)
+	k.connect()
+	before := len(k.ledger.Faults())
+	for _, key := range k.ledger.Keys() {
+		if err := k.get(k.t.Context(), k.store(), key); err != nil {
+			k.t.Errorf("after installing again: %v", err)
+		}
+	}
+	for _, f := range k.ledger.Faults()[before:] {
+		k.t.Errorf("after installing again: %v", f)
+	}
+
+	remove()
+	files := "find " + kubeDisks + "/disk-1-* -type f" // the volumes that are not retained
+	k.do(`test -n "$(` + files + `)"`)
+	k.follow(inline(k.t, "install.md", "kubectl -n cairn delete pvc"))
+	k.do(claims + "0")
+	k.until(`out=$(kubectl get pv); [[ $out != *Bound* ]]; out=$(` + files + `); test -z "$out"`)
+}
+
+// withoutZones installs the release's file on machines that have no zone.
+func (k *kubeOperator) withoutZones() {
+	k.do("kubectl delete namespace cairn; kubectl label nodes --all topology.kubernetes.io/zone-")
+	file := strings.Replace(inline(k.t, "install.md", "-f cairn-"), "VERSION", "0.1.0", 1)
+	commands := strings.Replace(k.block("kubernetes install"), "-k packaging/kubernetes", file, 1)
+	waits := strings.Index(commands, "kubectl -n cairn rollout")
+	k.follow(commands[:waits])
+	k.until(`test "$(kubectl -n cairn get pods -o yaml | grep -c 'missing required label')" = 6`)
+	k.follow(inline(k.t, "install.md", "kubectl label"))
+	if out := k.follow(commands[waits:]); !strings.Contains(out, "works") {
+		k.t.Error(out)
+	}
+	k.wantNodes(6, 1)
+	k.follow(strings.Replace(inline(k.t, "install.md", "kubectl -n cairn delete -k"), "-k packaging/kubernetes", file, 1))
+}
+
+// identityProvider registers the API server as docs/sts.md says, and uses a role with the token of a service account.
+func (k *kubeOperator) identityProvider() {
+	const issuer = kubeNet + ".0.10:6443"
+	const public = "curl --fail -sS --cacert /cluster/cert.pem https://" + issuer + "/.well-known/openid-configuration"
+	if out, err := k.try(public); err == nil || !strings.Contains(out, "403") {
+		k.t.Errorf("the command of docs/sts.md is not needed: %s", out)
+	}
+	k.follow(inline(k.t, "sts.md", "kubectl"))
+	k.until(public)
+
+	thumbprint := k.do("openssl x509 -in /cluster/cert.pem -outform der | sha1sum | cut -c-40")
+	provider := k.query("iam", "Arn", "Action", "CreateOpenIDConnectProvider", "Url", "https://"+issuer, "ClientIDList.member.1", "cairn", "ThumbprintList.member.1", thumbprint)
+	role := k.query("iam", "Arn", "Action", "CreateRole", "RoleName", "reader", "AssumeRolePolicyDocument", fmt.Sprintf(`{"Version": "2012-10-17", "Statement": [{
+"Effect": "Allow", "Principal": {"Federated": %q}, "Action": "sts:AssumeRoleWithWebIdentity",
+"Condition": {"StringEquals": {"%s:sub": "system:serviceaccount:default:default"}}}]}`, provider, issuer))
+	token := k.do("kubectl create token default --audience cairn")
+	k.query("sts", "SessionToken", "Action", "AssumeRoleWithWebIdentity", "RoleArn", role, "RoleSessionName", "pod", "WebIdentityToken", token)
+}
+
+// query sends pairs of parameters to IAM or STS. It returns the element of the response whose name ends with suffix.
+func (k *kubeOperator) query(service, suffix string, pairs ...string) string {
+	k.t.Helper()
+	must := func(err error) {
+		k.t.Helper()
+		if err != nil {
+			k.t.Fatal(err)
+		}
+	}
+	form := url.Values{"Version": {map[string]string{"iam": "2010-05-08", "sts": "2011-06-15"}[service]}}
+	for i := 0; i < len(pairs); i += 2 {
+		form.Set(pairs[i], pairs[i+1])
+	}
+	req, err := http.NewRequestWithContext(k.t.Context(), http.MethodPost, k.endpoint+"/", strings.NewReader(form.Encode()))
+	must(err)
+	req.Header.Set("Content-Type", "application/x-www-form-urlencoded")
+	if service == "iam" { // for STS, the token is the credential
+		must(v4.NewSigner().SignHTTP(k.t.Context(), k.root, req, fmt.Sprintf("%x", sha256.Sum256([]byte(form.Encode()))), service, "us-east-1", time.Now()))
+	}
+	resp, err := k.client.Do(req)
+	must(err)
+	defer resp.Body.Close()
+	body, err := io.ReadAll(resp.Body)
+	must(err)
+	m := regexp.MustCompile(suffix + ">([^<]+)</").FindSubmatch(body)
+	if resp.StatusCode != http.StatusOK || m == nil {
+		k.t.Fatalf("%s: %s\n%s", form.Get("Action"), resp.Status, body)
+	}
+	return string(m[1])
 }

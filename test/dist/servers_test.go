@@ -16,7 +16,7 @@ import (
 // TestServersAsTold runs the manual's commands that start a server without the package, with their own paths and
 // ports. Each machine has the binary from the release's archive, and no route to other networks.
 func TestServersAsTold(t *testing.T) {
-	release, _, _ := releases(t)
+	release, _, next := releases(t)
 	image, network := debianRoot(t), fmt.Sprintf("cairn-told-%d", os.Getpid())
 	run(t, "docker", "network", "create", "--internal", network)
 	t.Cleanup(func() { _, _ = command(context.Background(), "", nil, "docker", "network", "rm", network) })
@@ -53,6 +53,60 @@ func TestServersAsTold(t *testing.T) {
 		t.Run("cluster", func(t *testing.T) { twoNodes(t, unpacked(t, "first"), unpacked(t, "second"), joining[i:i+3]) })
 	}
 	t.Run("image", func(t *testing.T) { imageAsTold(t, release) })
+	t.Run("sentences", func(t *testing.T) { sentences(t, unpacked(t, "own"), release, next) })
+}
+
+// inline returns the command with a certain beginning from the sentences of a page. The page must have only one.
+func inline(t *testing.T, page, beginning string) string {
+	t.Helper()
+	found := regexp.MustCompile("`("+regexp.QuoteMeta(beginning)+"[^`]*)`").FindAllStringSubmatch(read(t, filepath.Join("..", "..", "docs", page)), -1)
+	if len(found) != 1 {
+		t.Fatalf("docs/%s has %d commands that begin with %q", page, len(found), beginning)
+	}
+	return found[0][1]
+}
+
+// sentences runs the commands for a service that the manual has outside its blocks: a service from the archive, its
+// replacement by the package, and a rollback. The machine has the unpacked archive of the first release.
+func sentences(t *testing.T, m *machine, first, next string) {
+	told := func(beginning string, replace ...string) string {
+		t.Helper()
+		return m.sh(operator + strings.NewReplacer(replace...).Replace(inline(t, "install.md", beginning)))
+	}
+	run(t, "docker", "cp", filepath.Join(first, "SHA256SUMS"), m.id+":/srv/")
+	if out := told("sha256sum"); !strings.Contains(out, ".tar.gz: OK") {
+		t.Error(out)
+	}
+
+	told("sudo useradd")
+	m.sh(`cd /srv/cairn-0.1.0-linux-amd64
+mkdir /etc/cairn; cp systemd/cairn.yaml /etc/cairn/; cp systemd/cairn.service /etc/systemd/system/
+sed -i s,/usr/bin/cairn,/usr/local/bin/cairn, /etc/systemd/system/cairn.service`)
+	told("sudo systemctl enable")
+	told("sudo install -d")
+	m.sh("cairn try --wait 1m; runuser -u cairn -- test -w /mnt/disk1/cairn")
+	credentials := m.sh("cairn credentials")
+
+	run(t, "docker", "cp", filepath.Join(next, "cairn_0.2.0_amd64.deb"), m.id+":/srv/")
+	run(t, "docker", "cp", filepath.Join(first, "cairn_0.1.0_amd64.deb"), m.id+":/srv/")
+	m.sh("systemctl disable --now cairn; rm -r /usr/local/bin/cairn /etc/cairn /etc/systemd/system/cairn.service; chown -R root: /var/lib/cairn")
+	told("sudo chown", "DIR", "/var/lib/cairn")
+	told("sudo apt install ./", "VERSION", "0.2.0")
+	told("sudo apt install --allow-downgrades", "OLD", "0.1.0")
+	told("sudo systemctl restart")
+	if out := m.sh("cairn version; cairn try --wait 1m"); !strings.HasPrefix(out, "cairn v0.1.0 ") || m.sh("cairn credentials") != credentials {
+		t.Errorf("after the rollback, want the same store with v0.1.0:\n%s", out)
+	}
+	for _, beginning := range []string{"sudo cairn status", "sudo cairn verify", "journalctl"} {
+		told(beginning)
+	}
+
+	// The editor writes the lines that the page shows.
+	lines := regexp.MustCompile("(?s)```ini\n(.*?)```").FindStringSubmatch(read(t, "../../docs/operations.md"))[1]
+	edit := strings.TrimPrefix(inline(t, "operations.md", "sudo systemctl edit"), "sudo ")
+	if out := m.sh(fmt.Sprintf("cat >/srv/lines <<'END'\n%sEND\nEDITOR='cp /srv/lines' script -qec '%s' /dev/null\nsystemctl show -P RequiresMountsFor cairn", lines, edit)); !strings.Contains(out, "/mnt/disk2") {
+		t.Errorf("the service does not wait for its disks: %s", out)
+	}
 }
 
 // serverCommands returns the commands that start servers or admit them to a cluster, from the blocks without a mark.
@@ -112,8 +166,9 @@ func imageAsTold(t *testing.T, release string) {
 	if err != nil || !strings.Contains(out, "works") {
 		t.Error(out, err)
 	}
-	run(t, "docker", "rm", "-f", id)
-	run(t, "docker", "volume", "rm", id)
+	for _, line := range []string{inline(t, "configuration.md", "docker exec"), inline(t, "install.md", "docker rm"), inline(t, "install.md", "docker volume rm")} {
+		run(t, strings.Fields(strings.NewReplacer("NAME", id, " cairn", " "+id).Replace(line))...)
+	}
 	for _, m := range regexp.MustCompile(`Loaded image: (\S+)`).FindAllStringSubmatch(out, -1) {
 		run(t, "docker", "image", "rm", m[1])
 	}
