@@ -3,6 +3,8 @@
 package e2e
 
 import (
+	"net/http/httptest"
+	"net/http/httputil"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -29,6 +31,11 @@ func TestSentencesAsTold(t *testing.T) {
 		}
 		return strings.NewReplacer(" B ", " photos ", "'B/", "'photos/", "=V'", "='$version", "-id V", "-id $version").Replace(string(m[1]))
 	}
+	p, dir := start(t), t.TempDir()
+	// The proxy stands in for DNS: clients of S3 Control put the account number before the host name.
+	proxy := httptest.NewServer(&httputil.ReverseProxy{Rewrite: func(r *httputil.ProxyRequest) { r.Out.URL.Host = p.host }})
+	defer proxy.Close()
+	_, port, _ := strings.Cut(p.host, ":")
 	versions := told("operations.md", "aws s3api list-object-versions")
 	script := []string{
 		"aws s3 mb s3://photos",
@@ -47,11 +54,15 @@ func TestSentencesAsTold(t *testing.T) {
 		"aws iam create-group --group-name editors",
 		told("access.md", "aws iam attach-group-policy"),
 
+		"account=$(aws sts get-caller-identity --query Account --output text)",
+		"export AWS_ENDPOINT_URL=http://localhost:" + port + " http_proxy=" + proxy.URL + " no_proxy=127.0.0.1",
+		told("access.md", "aws s3control"),
+		"aws s3control get-public-access-block --account-id $account | jq -e .PublicAccessBlockConfiguration.BlockPublicPolicy",
+
 		"openssl genpkey -algorithm ed25519 -aes256 -pass pass:secret -out KEY",
 		told("configuration.md", "openssl pkey") + " -passin pass:secret", // instead of the prompt
 		"grep -q 'BEGIN PRIVATE KEY' NEW",
 	}
-	p, dir := start(t), t.TempDir()
 	env := append(p.env(), "PATH="+filepath.Dir(bin)+":"+awsOnPath(t)+":"+os.Getenv("PATH"), "HOME="+dir, "CAIRN_DATA_DIR="+p.data, "CAIRN_ADMIN_LISTEN="+p.admin)
 	command(t, env, dir, "bash", "-xeuo", "pipefail", "-c", strings.Join(script, "\n"))
 }
