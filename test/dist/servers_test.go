@@ -45,6 +45,7 @@ func TestServersAsTold(t *testing.T) {
 				m.sh("cd $(mktemp -d)\n" + untilReady("cairn", line) + stopServer)
 			}
 		}
+		m.sh("cd $(mktemp -d)\n" + untilReady("cairn", strings.Replace(inline(t, "cluster.md", "cairn dev --simulate"), "FILE", "rules.json", 1)) + stopServer)
 	})
 	if len(joining) == 0 || len(joining)%3 != 0 {
 		t.Fatalf("each cluster needs a first node, a token and a second node: %q", joining)
@@ -52,8 +53,30 @@ func TestServersAsTold(t *testing.T) {
 	for i := 0; i < len(joining); i += 3 {
 		t.Run("cluster", func(t *testing.T) { twoNodes(t, unpacked(t, "first"), unpacked(t, "second"), joining[i:i+3]) })
 	}
+	t.Run("grow", func(t *testing.T) {
+		first := "cairn server --cluster-init --node a1 --zone a --drive path=/mnt/disk1"
+		c := unpacked(t, "c1")
+		c.sh("mkdir /mnt/disk2")
+		twoNodes(t, unpacked(t, "a1"), c, []string{first, documented(t, "operations.md", "grow"), inline(t, "operations.md", "cairn server --node")})
+	})
 	t.Run("image", func(t *testing.T) { imageAsTold(t, release) })
 	t.Run("sentences", func(t *testing.T) { sentences(t, unpacked(t, "own"), release, next) })
+	t.Run("dnf", func(t *testing.T) { dnf(t, network, release) })
+}
+
+// dnf installs the package of the Fedora family with Debian's dnf. The database of rpm knows nothing of Debian's
+// packages, so an empty package declares the shell and useradd.
+func dnf(t *testing.T, network, release string) {
+	m := boot(t, debianWith(t, "bookworm-dnf", "systemd-sysv,dnf,rpm"), "--network", network)
+	run(t, "docker", "cp", release+"/.", m.id+":/srv/")
+	m.sh(`cd $(mktemp -d)
+printf '%s\n' 'Name: base' 'Version: 1' 'Release: 1' 'Summary: base' 'License: none' 'Provides: /bin/sh shadow-utils system-release' %description %files >base.spec
+rpmbuild -bb --define "_rpmdir $PWD" base.spec
+dnf install -y --releasever 1 ./*/base-*.rpm`)
+	install := strings.Replace(inline(t, "install.md", "sudo dnf"), "VERSION", "0.1.0", 1)
+	if out := m.sh(operator + install + " <<<y\n" + inline(t, "install.md", "sudo systemctl enable") + "\ncairn try --wait 1m"); !strings.Contains(out, "works") {
+		t.Error(out)
+	}
 }
 
 // inline returns the command with a certain beginning from the sentences of a page. The page must have only one.
@@ -141,8 +164,9 @@ func twoNodes(t *testing.T, a, b *machine, lines []string) {
 		a.sh("cd /srv\n" + untilReady("cairn", "cairn server "+dir) + stopServer)
 	}
 	a.sh("cd /srv\n" + untilReady("cairn", here(lines[0])) + lines[1])
-	token := filepath.Join(t.TempDir(), "b1.token")
-	run(t, "docker", "cp", a.id+":/srv/b1.token", token)
+	name := regexp.MustCompile(`\w+\.token`).FindString(lines[1])
+	token := filepath.Join(t.TempDir(), name)
+	run(t, "docker", "cp", a.id+":/srv/"+name, token)
 	run(t, "docker", "cp", token, b.id+":/srv/")
 	if out := b.sh("cd /srv\n" + untilReady("cairn", here(lines[2])) + "cairn try --wait 1m " + dir + "; cairn status " + dir); !strings.Contains(out, "2 of 2 up") {
 		t.Errorf("after %q:\n%s", lines, out)
