@@ -101,11 +101,7 @@ func sentences(t *testing.T, m *machine, first, next string) {
 		t.Error(out)
 	}
 
-	told("sudo useradd")
-	m.sh(`cd /srv/cairn-0.1.0-linux-amd64
-mkdir /etc/cairn; cp systemd/cairn.yaml /etc/cairn/; cp systemd/cairn.service /etc/systemd/system/
-sed -i s,/usr/bin/cairn,/usr/local/bin/cairn, /etc/systemd/system/cairn.service`)
-	told("sudo systemctl enable")
+	m.sh(operator + "cd cairn-0.1.0-linux-amd64\n" + documented(t, "install.md", "archive service"))
 	told("sudo install -d")
 	m.sh("cairn try --wait 1m; runuser -u cairn -- test -w /mnt/disk1/cairn")
 	credentials := m.sh("cairn credentials")
