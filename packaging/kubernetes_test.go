@@ -91,6 +91,8 @@ func checkUpgrade(t *testing.T, sets map[string]appsv1.StatefulSet) {
 		}
 		if probe := pod.Containers[0].ReadinessProbe; probe.SuccessThreshold*probe.PeriodSeconds < 15 {
 			t.Errorf("%s: no time to catch up", name)
+		} else if probe.InitialDelaySeconds <= 30 {
+			t.Errorf("%s: the next node may stop while DNS still has the old address of this one", name)
 		}
 	}
 	if rolling != 5 {

@@ -86,6 +86,7 @@ spec:
             failureThreshold: 6
           readinessProbe:
             httpGet: {path: /health/ready, port: admin}
+            initialDelaySeconds: 35 # DNS may return the old address of a replaced pod for 30 seconds, and the other nodes cannot reach it meanwhile
             periodSeconds: 5
             timeoutSeconds: 6
             successThreshold: 4 # gives a node time to catch up before an upgrade stops the next one; with Parallel, many versions of Kubernetes ignore minReadySeconds
