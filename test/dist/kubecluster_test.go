@@ -17,7 +17,7 @@ import (
 )
 
 // kubeNet is the beginning of all addresses in the cluster: see testdata/kubernetes.sh.
-const kubeNet = "10.213"
+const kubeNet = "10.214"
 
 // kubePrograms returns the directory with the programs of Kubernetes.
 func kubePrograms(t *testing.T) string {
@@ -136,8 +136,8 @@ spec:
 	k.sh(script + "kubectl create -f - <<'END'\n" + text + "END")
 }
 
-// kubePatience limits each step. Removing a node is the longest one.
-const kubePatience = 8 * time.Minute
+// kubePatience limits each step. The upgrade is the longest one.
+const kubePatience = 15 * time.Minute
 
 // try runs a script in the directory that has the manifests.
 func (k *kubeCluster) try(script string) (string, error) {

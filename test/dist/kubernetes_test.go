@@ -16,6 +16,7 @@ import (
 	"regexp"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -60,6 +61,8 @@ type kubeOperator struct {
 	*kubeCluster
 	began  time.Time
 	ledger *torture.Ledger
+	// removing is set while the Service may include a node that has left, which returns 503 as the manual says.
+	removing atomic.Bool
 
 	// The Service, as connect found it.
 	endpoint string
@@ -157,7 +160,7 @@ func (k *kubeOperator) get(ctx context.Context, store *s3store.Store, key string
 	})
 }
 
-// clients write and read through the Service until stop is called. No request may fail.
+// clients write and read through the Service until stop is called. No request may fail, except as removing allows.
 func (k *kubeOperator) clients() (stop func()) {
 	ctx, cancel := context.WithCancel(k.t.Context())
 	store := k.store()
@@ -175,7 +178,9 @@ func (k *kubeOperator) clients() (stop func()) {
 						return err
 					})
 				}
-				if err != nil {
+				var response interface{ HTTPStatusCode() int }
+				expected := k.removing.Load() && errors.As(err, &response) && response.HTTPStatusCode() == http.StatusServiceUnavailable
+				if err != nil && !expected {
 					k.t.Errorf("%4.0fs %v", time.Since(k.began).Seconds(), err)
 				}
 			}
@@ -199,6 +204,8 @@ func (k *kubeOperator) scale() {
 	k.follow(k.block("kubernetes more"))
 	k.wantNodes(7, 3)
 
+	k.removing.Store(true)
+	defer k.removing.Store(false)
 	if out := k.follow(k.block("kubernetes leave")); !strings.Contains(out, "cairn-5") {
 		k.t.Error(out)
 	}
@@ -225,7 +232,7 @@ func (k *kubeOperator) upgrade() {
 		k.t.Errorf("at worst, %d pods were ready during the upgrade, want 5:\n%s", fewest, k.do("cat ready.log"))
 	}
 	for _, n := range k.wantNodes(6, 3) {
-		if out := k.do("kubectl -n cairn exec " + n.Name + " -- /cairn version"); !strings.HasPrefix(out, "cairn v0.2.0 ") {
+		if out := k.do("kubectl -n cairn exec -c cairn " + n.Name + " -- /cairn version"); !strings.HasPrefix(out, "cairn v0.2.0 ") {
 			k.t.Errorf("%s after the upgrade: %s", n.Name, out)
 		}
 	}
@@ -280,7 +287,7 @@ func (k *kubeOperator) withoutZones() {
 	commands := strings.Replace(k.block("kubernetes install"), "-k packaging/kubernetes", file, 1)
 	waits := strings.Index(commands, "kubectl -n cairn rollout")
 	k.follow(commands[:waits])
-	k.until(`test "$(kubectl -n cairn get pods -o yaml | grep -c 'missing required label')" = 6`)
+	k.until(`test "$(kubectl -n cairn get pods -o json | grep -c 'missing required label')" = 6`)
 	k.follow(inline(k.t, "install.md", "kubectl label"))
 	if out := k.follow(commands[waits:]); !strings.Contains(out, "works") {
 		k.t.Error(out)
