@@ -35,32 +35,16 @@ func TestVault(t *testing.T) {
 		command(t, os.Environ(), filepath.Join(repoRoot(), "test", "e2e", "scripts", "vault"), "go", "build", "-o", bin, ".")
 	}
 	b := newBao(t, bin)
-	b.start()
-	var made struct {
-		Keys []string
-		Root string `json:"root_token"`
-	}
-	b.ask("PUT", "sys/init", map[string]any{"secret_shares": 1, "secret_threshold": 1}, &made)
-	b.unseal, b.token = made.Keys[0], made.Root
-	b.open()
-	b.ask("POST", "sys/mounts/transit", map[string]any{"type": "transit"}, nil)
-	for _, key := range []string{"payments", "photos"} {
-		b.ask("POST", "transit/keys/"+key, map[string]any{}, nil)
-	}
-	b.ask("PUT", "sys/policies/acl/cairn", map[string]any{"policy": `path "transit/encrypt/*" { capabilities = ["update"] }
-path "transit/decrypt/*" { capabilities = ["update"] }`}, nil)
+	b.prepare()
 	var token struct {
 		Auth struct {
 			Token string `json:"client_token"`
 		}
 	}
 	b.ask("POST", "auth/token/create", map[string]any{"policies": []string{"cairn"}, "period": "24h"}, &token)
-	b.ask("POST", "sys/auth/approle", map[string]any{"type": "approle"}, nil)
 	b.ask("POST", "auth/approle/role/cairn", map[string]any{"policies": []string{"cairn"}, "token_policies": []string{"cairn"}, // before Vault 1.2, and since
 		"token_ttl": "2s", "token_max_ttl": "2s"}, nil)
-	var role, secret struct{ Data map[string]any }
-	b.ask("GET", "auth/approle/role/cairn/role-id", nil, &role)
-	b.ask("POST", "auth/approle/role/cairn/secret-id", map[string]any{}, &secret)
+	role, secret := b.roleCredentials()
 
 	b.tokensLast(t)
 
@@ -74,7 +58,7 @@ path "transit/decrypt/*" { capabilities = ["update"] }`}, nil)
 		}
 		return command(t, p.env(), dir, bin, append(args, "--admin", p.admin, "--data-dir", p.data)...)
 	}
-	for name, text := range map[string]string{"token": token.Auth.Token, "role": role.Data["role_id"].(string), "secret": secret.Data["secret_id"].(string)} {
+	for name, text := range map[string]string{"token": token.Auth.Token, "role": role, "secret": secret} {
 		if err := os.WriteFile(filepath.Join(dir, name), []byte(text+"\n"), 0o600); err != nil {
 			t.Fatal(err)
 		}
@@ -239,6 +223,35 @@ func newBao(t *testing.T, bin string) *bao {
 	}
 	t.Cleanup(b.kill)
 	return b
+}
+
+// prepare starts a new service with two keys, the policy cairn for them, and AppRole logins.
+func (b *bao) prepare() {
+	b.t.Helper()
+	b.start()
+	var made struct {
+		Keys []string
+		Root string `json:"root_token"`
+	}
+	b.ask("PUT", "sys/init", map[string]any{"secret_shares": 1, "secret_threshold": 1}, &made)
+	b.unseal, b.token = made.Keys[0], made.Root
+	b.open()
+	b.ask("POST", "sys/mounts/transit", map[string]any{"type": "transit"}, nil)
+	for _, key := range []string{"payments", "photos"} {
+		b.ask("POST", "transit/keys/"+key, map[string]any{}, nil)
+	}
+	b.ask("PUT", "sys/policies/acl/cairn", map[string]any{"policy": `path "transit/encrypt/*" { capabilities = ["update"] }
+path "transit/decrypt/*" { capabilities = ["update"] }`}, nil)
+	b.ask("POST", "sys/auth/approle", map[string]any{"type": "approle"}, nil)
+}
+
+// roleCredentials returns the ID of the role cairn, and a new secret ID.
+func (b *bao) roleCredentials() (roleID, secretID string) {
+	b.t.Helper()
+	var role, secret struct{ Data map[string]any }
+	b.ask("GET", "auth/approle/role/cairn/role-id", nil, &role)
+	b.ask("POST", "auth/approle/role/cairn/secret-id", map[string]any{}, &secret)
+	return role.Data["role_id"].(string), secret.Data["secret_id"].(string)
 }
 
 func (b *bao) start() {
