@@ -50,8 +50,12 @@ many: ## a key with 100,000 versions, a restart of a store with many objects
 	test/many.sh
 
 .PHONY: scale
-scale: ## a restart with 10 million objects, lifecycle rules for a million (some GiB of disk, long)
-	$(GO) test -tags scale -count=1 -timeout 120m -v ./test/scale
+scale: ## a store that grows to 100 million objects, for two hours or until the disk is nearly full (ARGS="-grow-for 10m")
+	$(GO) test -tags scale -count=1 -timeout 0 -v -run '^TestGrowth$$' ./test/scale $(ARGS)
+
+.PHONY: scale-more
+scale-more: ## a restart with 10 million objects, lifecycle rules for a million (some GiB of disk, long)
+	$(GO) test -tags scale -count=1 -timeout 120m -v -skip '^TestGrowth$$' ./test/scale
 
 .PHONY: durability
 durability: ## a store of 20,000 drives, simulated: data movement, repair time and the probability of data loss (docs/durability.md)
@@ -133,8 +137,8 @@ brokers: ## event targets with a real RabbitMQ and PostgreSQL (test/tools.sh bro
 	$(GO) test -tags brokers -count=1 -timeout $(TEST_TIMEOUT) ./server/target/...
 
 .PHONY: openbao
-openbao: ## keys in your own Vault or OpenBao (BAO=its binary), which is killed under load
-	$(GO) test -tags e2e -count=1 -timeout $(TEST_TIMEOUT) -v -run '^TestVault$$' ./test/e2e
+openbao: ## keys in your own Vault or OpenBao (BAO=its binary), which is killed under load; the manual's commands for it
+	$(GO) test -tags 'e2e stores' -count=1 -timeout $(TEST_TIMEOUT) -v -run '^TestVault(AsTold)?$$' ./test/e2e
 
 .PHONY: sites-s3
 sites-s3: ## replication to MinIO and a Versity gateway (MINIO and VERSITY name their binaries)

@@ -1,7 +1,7 @@
 //go:build scale
 
-// Package scale fills a store with many buckets and small objects and measures
-// how it opens again. Run it with make scale; it takes a while and some GiB of disk.
+// Package scale fills a store with many buckets and small objects and measures how it grows and opens again. Run it
+// with make scale and make scale-more; they take a while and many GiB of disk.
 package scale
 
 import (
