@@ -29,6 +29,10 @@ const (
 	tableBytesMax   = 16 << 20 // its filter has 20 to 80 KiB
 )
 
+// logTablesMax is how many tables of up to 2 MiB a log collects in level 0. Their compaction rewrites the live entries,
+// which are about a quarter of that in a busy log.
+const logTablesMax = 48
+
 // EngineOptions configures an Engine.
 type EngineOptions struct {
 	FS            vfs.FS            // required; passed explicitly, so that Pebble starts no health ticker
@@ -150,6 +154,10 @@ func (e *Engine) pebbleOptions(o EngineOptions) *pebble.Options {
 	po.Levels[0].Compression = func() *sstable.CompressionProfile { return sstable.NoCompression }
 	if o.DisableWAL {
 		po.Levels[len(po.Levels)-1].Compression = func() *sstable.CompressionProfile { return sstable.SnappyCompression }
+	} else {
+		// A log's tables do not overlap, so only their number starts the compaction that frees truncated entries. Pebble's
+		// default of 500 would keep a GiB on each drive.
+		po.L0CompactionFileThreshold = logTablesMax
 	}
 	po.Levels[0].BlockSize, po.Levels[0].IndexBlockSize = blockBytes, indexBlockBytes
 	for i := range po.TargetFileSizes {
