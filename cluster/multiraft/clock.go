@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/cockroachdb/pebble/v2"
 	"github.com/hashicorp/raft"
 
 	"cairn/cluster"
@@ -316,7 +317,7 @@ func (r *replica) readTime() error {
 	if !ok {
 		return nil
 	}
-	ms, err := timed.TimeMS(r.ds.db())
+	ms, err := unlessFailed(r.ds, func(db *pebble.DB) (int64, error) { return timed.TimeMS(db) })
 	r.sawTime(ms)
 	r.lineMS.Store(ms)
 	return err

@@ -128,8 +128,8 @@ func (ds *driveStore) begin() error {
 			err = errs.New(errs.DriveFailed, "multiraft.open", ds.d.Dir, "it failed while it was opened")
 		default:
 			if ds.d.Space != nil {
-				ds.lookAtSpace()
-				go ds.watchSpace() // ends with the drive; if the drive hangs, this may hang, too
+				_ = ds.call(func() error { ds.lookAtSpace(); return nil }) // a failure is reported to the drive's owner
+				go ds.watchSpace()                                         // ends with the drive; if the drive hangs, this may hang, too
 			}
 			ds.meetElsewhere()
 			ds.tellRefused()
@@ -224,7 +224,7 @@ func (ds *driveStore) pair() (id string, err error) {
 	if err != nil {
 		return "", err
 	}
-	if _, err := getJSON(ds.db(), rowKey(0, rowPair), &inState); err != nil {
+	if _, err := ds.rowJSON(rowKey(0, rowPair), &inState); err != nil {
 		return "", errs.Wrap(errs.DriveFailed, "multiraft.pair", ds.d.Dir, err)
 	}
 	why := ""
@@ -292,7 +292,7 @@ func (ds *driveStore) check() error {
 	if ds.d.Check == nil {
 		return nil
 	}
-	if err := ds.d.Check(); err != nil {
+	if err := ds.call(ds.d.Check); err != nil {
 		ds.fail(err)
 		return errs.Wrap(errs.DriveFailed, "multiraft.check", ds.d.Dir, err)
 	}
@@ -400,7 +400,7 @@ func (ds *driveStore) startReplicas() error {
 		inLog[r.Group] = r
 	}
 	for g, l := range inLog {
-		gone, err := get(ds.db(), rowKey(g, rowGone))
+		gone, err := ds.row(rowKey(g, rowGone))
 		if err != nil {
 			return err
 		}
@@ -512,17 +512,19 @@ func (ds *driveStore) setLost(g cluster.GroupID, id cluster.ReplicaID, why error
 }
 
 func (ds *driveStore) stateRecords() (map[cluster.GroupID]record, error) {
-	out := map[cluster.GroupID]record{}
-	err := eachGroupRow(ds.db(), func(_ cluster.GroupID, kind byte, value []byte) error {
-		if kind != rowRecord {
+	out, err := unlessFailed(ds, func(db *pebble.DB) (map[cluster.GroupID]record, error) {
+		out := map[cluster.GroupID]record{}
+		return out, eachGroupRow(db, func(_ cluster.GroupID, kind byte, value []byte) error {
+			if kind != rowRecord {
+				return nil
+			}
+			var r record
+			if err := parseRow(value, &r); err != nil {
+				return err
+			}
+			out[r.Group] = r
 			return nil
-		}
-		var r record
-		if err := parseRow(value, &r); err != nil {
-			return err
-		}
-		out[r.Group] = r
-		return nil
+		})
 	})
 	if errs.Is(err, errs.Corrupt) {
 		return nil, err
@@ -564,15 +566,15 @@ func (ds *driveStore) destroy(g cluster.GroupID, id cluster.ReplicaID) error {
 	if err := ds.log.SetMeta(recordName(g), encodeRow(rec)); err != nil {
 		return err
 	}
-	spans, err := ds.h.cfg.NewStateMachine(g).Spans(ds.db())
+	spans, err := unlessFailed(ds, func(db *pebble.DB) ([]cluster.KeySpan, error) { return ds.h.cfg.NewStateMachine(g).Spans(db) })
 	if err != nil {
 		// The state is damaged. A later replica clears the spans that it needs.
 		ds.h.cfg.Logger.Warn("failed to find the rows of a removed replica, leaving them on the drive", "replica", id, "err", err)
 	}
 	var in install
-	if ok, err := getJSON(ds.db(), rowKey(g, rowInstall), &in); ok && err == nil {
+	if ok, err := ds.rowJSON(rowKey(g, rowInstall), &in); ok && err == nil {
 		spans = append(spans, in.Spans...)
-		_ = ds.d.FS.Remove(ds.path(spoolDir, in.Spool))
+		ds.removeSpool(in.Spool)
 	}
 	err = ds.update(func(b *pebble.Batch) error {
 		for _, s := range append(spans, groupRows(g)) {

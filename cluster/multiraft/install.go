@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 	"sync/atomic"
 
@@ -211,18 +212,18 @@ func (r *replica) runInstall(in install) error {
 	if err != nil {
 		return err
 	}
-	_ = r.ds.d.FS.Remove(path)
+	r.ds.removeSpool(in.Spool)
 	return nil
 }
 
 // replaceRows clears the spans and writes the rows from the spool. None of this has to be durable yet.
 func (r *replica) replaceRows(in install, path string) (streamHeader, error) {
-	f, err := r.ds.d.FS.Open(path)
-	if err != nil {
-		return streamHeader{}, errs.Wrap(errs.Corrupt, "multiraft.install", path, err)
-	}
 	head := new(streamHeader) // not read if Do returns early, because the function may still write to it
-	err = r.ds.state.Do("multiraft.install", func(db *pebble.DB) error {
+	err := r.ds.state.Do("multiraft.install", func(db *pebble.DB) error {
+		f, err := r.ds.d.FS.Open(path)
+		if err != nil {
+			return errs.Wrap(errs.Corrupt, "multiraft.install", path, err)
+		}
 		defer f.Close()
 		b := db.NewBatch()
 		defer func() { _ = b.Close() }()
@@ -232,7 +233,7 @@ func (r *replica) replaceRows(in install, path string) (streamHeader, error) {
 			}
 		}
 		set := func(k, v []byte) error { return b.Set(k, v, nil) }
-		err := readStream(f, func(h streamHeader) error {
+		err = readStream(f, func(h streamHeader) error {
 			*head = h
 			return nil
 		}, func(block []byte) error {
@@ -262,27 +263,27 @@ func (r *replica) replaceRows(in install, path string) (streamHeader, error) {
 
 // clearSpool removes streams that no install refers to.
 func (ds *driveStore) clearSpool() {
-	names, err := ds.d.FS.List(ds.path(spoolDir))
-	if err != nil {
-		return
-	}
-	keep := map[string]bool{}
-	err = eachGroupRow(ds.db(), func(_ cluster.GroupID, kind byte, value []byte) error {
-		if kind != rowInstall {
-			return nil
+	unused, err := unlessFailed(ds, func(db *pebble.DB) ([]string, error) {
+		names, err := ds.d.FS.List(ds.path(spoolDir))
+		if err != nil {
+			return nil, err
 		}
-		var in install
-		err := parseRow(value, &in)
-		keep[in.Spool] = true
-		return err
+		err = eachGroupRow(db, func(_ cluster.GroupID, kind byte, value []byte) error {
+			if kind != rowInstall {
+				return nil
+			}
+			var in install
+			err := parseRow(value, &in)
+			names = slices.DeleteFunc(names, func(name string) bool { return name == in.Spool })
+			return err
+		})
+		return names, err
 	})
 	if err != nil {
 		return
 	}
-	for _, n := range names {
-		if !keep[n] {
-			_ = ds.d.FS.Remove(ds.path(spoolDir, n))
-		}
+	for _, name := range unused {
+		ds.removeSpool(name)
 	}
 }
 

@@ -161,15 +161,21 @@ func (ds *driveStore) release(g cluster.GroupID) error {
 	if !ok {
 		return nil
 	}
-	snap := ds.db().NewSnapshot()
-	defer func() { _ = snap.Close() }() // fails only if closed twice
-	// Rows that cannot be read are of no use to a merge either.
-	if own, _ := a.Standing(snap); own.Into != 0 {
-		into, _ := ds.keptFor(snap, g)
-		installing, _ := get(snap, rowKey(own.Into, rowInstall)) // then the other group's rows say nothing
-		if into != 0 || installing != nil {
-			return errs.Newf(errs.Busy, "multiraft.destroy", "", "group %d may still take over the rows of group %d", own.Into, g)
+	err := ds.call(func() error {
+		snap := ds.db().NewSnapshot()
+		defer func() { _ = snap.Close() }() // fails only if closed twice
+		// Rows that cannot be read are of no use to a merge either.
+		if own, _ := a.Standing(snap); own.Into != 0 {
+			into, _ := ds.keptFor(snap, g)
+			installing, _ := get(snap, rowKey(own.Into, rowInstall)) // then the other group's rows say nothing
+			if into != 0 || installing != nil {
+				return errs.Newf(errs.Busy, "multiraft.destroy", "", "group %d may still take over the rows of group %d", own.Into, g)
+			}
 		}
+		return nil
+	})
+	if err != nil {
+		return err
 	}
 	return ds.flush()
 }

@@ -449,7 +449,7 @@ func (h *Host) isGivenUp(g cluster.GroupID, id cluster.ReplicaID) bool {
 // isSole reports whether a replica that does not run yet is the only voter by the configuration that it has applied.
 func (ds *driveStore) isSole(g cluster.GroupID, id cluster.ReplicaID) (bool, error) {
 	var c configuration
-	if _, err := getJSON(ds.db(), rowKey(g, rowConfig), &c); err != nil {
+	if _, err := ds.rowJSON(rowKey(g, rowConfig), &c); err != nil {
 		return false, err
 	}
 	voters := slices.DeleteFunc(c.Servers, func(s server) bool { return !s.Voter })

@@ -256,7 +256,7 @@ func (h *Host) Recover(ctx context.Context, g cluster.GroupID, id cluster.Replic
 		return err
 	}
 	var rec record
-	if ok, err := getJSON(ds.db(), rowKey(g, rowRecord), &rec); err != nil || !ok {
+	if ok, err := ds.rowJSON(rowKey(g, rowRecord), &rec); err != nil || !ok {
 		return errs.Wrap(errs.DriveFailed, "multiraft.recover", string(id), err)
 	}
 	ds.mu.Lock()

@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/cockroachdb/pebble/v2"
 	"github.com/hashicorp/raft"
 
 	"cairn/cluster"
@@ -310,9 +311,8 @@ func (r *replica) load(rec record) error {
 	lost := func(format string, args ...any) error {
 		return errs.Newf(errs.Corrupt, "multiraft.start", string(r.id), format, args...)
 	}
-	db := r.ds.db()
 	var in install
-	switch ok, err := getJSON(db, rowKey(r.g.id, rowInstall), &in); {
+	switch ok, err := r.ds.rowJSON(rowKey(r.g.id, rowInstall), &in); {
 	case err != nil:
 		return err
 	case ok:
@@ -326,11 +326,12 @@ func (r *replica) load(rec record) error {
 	if err := r.readTime(); err != nil {
 		return err
 	}
-	m, hasMarker, err := readMarker(db, r.g.id)
+	var m marker
+	hasMarker, err := r.ds.rowJSON(rowKey(r.g.id, rowMarker), &m)
 	if err != nil {
 		return err
 	}
-	ap, err := readApplied(db, r.g.id)
+	ap, err := unlessFailed(r.ds, func(db *pebble.DB) (point, error) { return readApplied(db, r.g.id) })
 	if err != nil {
 		return err
 	}
@@ -338,7 +339,7 @@ func (r *replica) load(rec record) error {
 	r.appliedPoint = ap
 	r.applied.Store(ap.Index)
 	var conf configuration
-	if _, err := getJSON(db, rowKey(r.g.id, rowConfig), &conf); err != nil {
+	if _, err := r.ds.rowJSON(rowKey(r.g.id, rowConfig), &conf); err != nil {
 		return err
 	}
 	r.configIndex = max(conf.Index, m.Config.Index)

@@ -230,13 +230,20 @@ func (v *View) hasLocked(index uint64) bool {
 	return index != 0 && index >= v.mu.first && index <= v.mu.last && (index < v.mu.delMin || index > v.mu.delMax)
 }
 
+// read fills l from the drive. If the drive hangs, it returns when the store fails.
 func (v *View) read(l *raft.Log) error {
-	val, c, err := v.s.e.db.Get(v.logKey(make([]byte, 0, 64), l.Index))
-	if err != nil {
-		return err
+	own := &raft.Log{Index: l.Index} // an abandoned read may still write to it
+	err := v.s.e.Do("raftlog.get", func(db *pebble.DB) error {
+		val, c, err := db.Get(v.logKey(make([]byte, 0, 64), own.Index))
+		if err != nil {
+			return err
+		}
+		return errors.Join(decodeLog(val, own), c.Close())
+	})
+	if err == nil {
+		*l = *own
 	}
-	err = decodeLog(val, l)
-	return errors.Join(err, c.Close())
+	return err
 }
 
 // StoreLog implements raft.LogStore.

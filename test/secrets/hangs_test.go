@@ -104,7 +104,9 @@ func hangs(t *testing.T, h hang) {
 		}
 	}
 	began := time.Now()
+	stuck := time.AfterFunc(time.Minute, release) // a start that waits for these drives fails the test instead of hanging
 	c = open()
+	stuck.Stop()
 	if took := time.Since(began); took > 30*time.Second {
 		t.Errorf("the start took %s", took)
 	}
