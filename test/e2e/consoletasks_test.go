@@ -275,6 +275,7 @@ func (w *workplace) link() (link string) {
 	w.click("Create link")
 	w.until("the link", `document.querySelector('#share-link')`)
 	w.see("Active links")
+	w.settles()
 	w.done()
 	if err := w.run(`document.querySelector('#share-link').value`, &link); err != nil || !strings.HasPrefix(link, w.home) {
 		w.t.Fatal(link, err)
@@ -306,12 +307,37 @@ func (w *workplace) revokes(link string) {
 	}
 }
 
+// delayLinks is a script that holds back the response to the next request for the list of links, until answerLinks is
+// called. That returns when the page has had the time to show it.
+const delayLinks = `(() => {
+	const plain = window.fetch;
+	window.fetch = (url, how) => {
+		if (!String(url).endsWith('/links')) return plain(url, how);
+		window.fetch = plain;
+		const text = plain(url, how).then((r) => r.text());
+		return new Promise((answer) => {
+			window.answerLinks = async () => {
+				const list = JSON.parse(await text);
+				answer({ok: true, status: 200, json: async () => list});
+				await new Promise((shown) => setTimeout(shown));
+			};
+		});
+	};
+})()`
+
 func (w *workplace) sharesFile() {
 	w.trip("Shared/")
 	w.begins(w.place("Shared/"))
 	w.click("notes.txt")
+	if err := w.run(delayLinks, nil); err != nil {
+		w.t.Fatal(err)
+	}
 	w.click("Share")
 	link := w.link()
+	if err := w.run(`window.answerLinks()`, nil); err != nil {
+		w.t.Fatal(err)
+	}
+	w.see("Active links") // the late response is from before the link
 	w.checkKeyboard("a share link")
 	const want = "this is notes.txt"
 	if resp, text := visitURL(w.t, link+"?as=save"); resp.StatusCode != http.StatusOK || text != want || !strings.HasPrefix(resp.Header.Get("Content-Disposition"), "attachment") {

@@ -10,6 +10,16 @@ const spans = [[3600, '1 hour'], [day, '1 day'], [7 * day, '1 week'], [30 * day,
 const ask = async (method, path, body) => (await call(method, path, body && { body: JSON.stringify(body) })).json();
 const local = /^(localhost|127\.|\[::1\])/;
 
+// refresher returns a function that requests all links and passes them to show, or the error to fail. Only the newest request counts,
+// because an earlier one may be answered later, and lack a link or contain a revoked one.
+function refresher(show, fail) {
+  let newest = 0;
+  return () => {
+    const own = ++newest;
+    ask('GET', 'links').then((all) => own === newest && show(all), (err) => own === newest && fail(err));
+  };
+}
+
 // share opens a dialog for a link to an object, or to all objects whose names begin with key if it is a folder.
 export function share(bucket, key, folder) {
   const result = h('div', { role: 'status' });
@@ -17,7 +27,7 @@ export function share(bucket, key, folder) {
   const date = field('Expiration date', 'date', { type: 'date', value: new Date(Date.now() + 7 * day * 1000).toISOString().slice(0, 10), min: soonest });
   date.hidden = true;
   const list = h('div');
-  const refresh = () => ask('GET', 'links').then((all) => fill(list, active(all.filter((l) => l.bucket === bucket && l.key === key), refresh, 'Active links')), oops);
+  const refresh = refresher((all) => fill(list, active(all.filter((l) => l.bucket === bucket && l.key === key), refresh, 'Active links')), oops);
   refresh();
   dialog(folder ? 'Share folder' : 'Share file', () => [
     h('p', null, folder ? 'Anyone with the link can see and download all files in this folder, without signing in.' : 'Anyone with the link can see and download this file, without signing in.'),
@@ -47,7 +57,7 @@ function active(links, refresh, title) {
 // allLinks opens a list of all active links.
 export function allLinks() {
   const list = h('div', null, h('p', { class: 'quiet' }, 'Loading…'));
-  const refresh = () => ask('GET', 'links').then((all) => fill(list, active(all, refresh)), (err) => fill(list, h('p', { class: 'problem' }, err.message)));
+  const refresh = refresher((all) => fill(list, active(all, refresh)), (err) => fill(list, h('p', { class: 'problem' }, err.message)));
   refresh();
   dialog('Share links', (d) => [list, h('footer', null, button('Close', () => d.close()))], { wide: true });
 }
