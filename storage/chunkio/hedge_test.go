@@ -190,8 +190,8 @@ func TestSlowDriveIsNotWaitedFor(t *testing.T) {
 				t.Errorf("%d bytes: shards %b are named as missing, the slow drive has %d", size, refs[0].Missing, at)
 			}
 			time.Sleep(time.Second)
-			if lacking, err := c.plane.Lacking(t.Context(), refs[0], []int{at}); err != nil || len(lacking) != 0 {
-				t.Errorf("%d bytes: %v are lacking for good, %v", size, lacking, err)
+			if missing, err := c.plane.CheckChunk(t.Context(), testOwner, refs[0]); err != nil || missing != 0 {
+				t.Errorf("%d bytes: shards %b are lacking for good, %v", size, missing, err)
 			}
 		}
 		c.idle()

@@ -24,6 +24,31 @@ import (
 // drive is unreachable); Corrupt (too few shards are intact); Conflict, DriveFull, StaleEpoch and others from
 // ShardStore.Append; Gone (the chunk was removed).
 func (p *Plane) Rebuild(ctx context.Context, owner storage.Owner, ref *metapb.ChunkRef, indexes []int) error {
+	return p.eachStripe(ctx, ref, indexes, func(ctx context.Context, c *readChunk, stripe int, lost uint64) error {
+		return p.rebuildStripe(ctx, owner, c, stripe, lost)
+	})
+}
+
+// Complete is Rebuild for only those of the shards that their drives lack. A write records a shard index as missing if
+// its drive was late for a single stripe, and most of these shards exist a moment later. Checking a shard takes one
+// read, and rebuilding it k reads and a write.
+func (p *Plane) Complete(ctx context.Context, owner storage.Owner, ref *metapb.ChunkRef, indexes []int) error {
+	return p.eachStripe(ctx, ref, indexes, func(ctx context.Context, c *readChunk, stripe int, lost uint64) error {
+		for rest := lost; rest != 0; rest &= rest - 1 {
+			if i := bits.TrailingZeros64(rest); p.holds(ctx, c, stripe, i) {
+				lost &^= 1 << i
+			}
+		}
+		if lost == 0 {
+			return nil
+		}
+		return p.rebuildStripe(ctx, owner, c, stripe, lost)
+	})
+}
+
+// eachStripe calls fn for the stripes of a chunk, a few at a time, with the indexes as bits. It stops at the first
+// error.
+func (p *Plane) eachStripe(ctx context.Context, ref *metapb.ChunkRef, indexes []int, fn func(ctx context.Context, c *readChunk, stripe int, lost uint64) error) error {
 	c, err := p.readChunk(ctx, ref)
 	if err != nil {
 		return err
@@ -50,7 +75,7 @@ func (p *Plane) Rebuild(ctx context.Context, owner storage.Owner, ref *metapb.Ch
 		}
 		wg.Go(func() {
 			for stripe := int(next.Add(1)) - 1; stripe < stripes && ctx.Err() == nil; stripe = int(next.Add(1)) - 1 {
-				if err := p.rebuildStripe(ctx, owner, c, stripe, lost); err != nil {
+				if err := fn(ctx, c, stripe, lost); err != nil {
 					cancel(err) // only the first one has an effect
 				}
 			}
@@ -64,43 +89,21 @@ func (p *Plane) Rebuild(ctx context.Context, owner storage.Owner, ref *metapb.Ch
 // back, the next one is being read.
 const stripesAtOnce = 2
 
-// Lacking returns those of the given shards of a chunk that are missing or incomplete on their drives. A write records
-// the shards that a slow drive has not acknowledged as missing, and most of them exist a moment later. Checking a shard
-// takes one read, and rebuilding it k times as much. Lacking returns only errors of ctx.
-func (p *Plane) Lacking(ctx context.Context, ref *metapb.ChunkRef, indexes []int) (lacking []int, err error) {
-	c, err := p.readChunk(ctx, ref)
-	if err != nil {
-		return indexes, nil // Rebuild reports the problem
-	}
-	for _, i := range indexes {
-		if i < 0 || i >= c.layout.Scheme.Shards() || !p.holds(ctx, c, i) {
-			lacking = append(lacking, i)
-		}
-	}
-	return lacking, ctx.Err()
-}
-
-// holds reports whether the current drive of shard i has the shard for every stripe.
-func (p *Plane) holds(ctx context.Context, c *readChunk, i int) bool {
+// holds reports whether the current drive of shard i has the shard of a stripe, and it is intact.
+func (p *Plane) holds(ctx context.Context, c *readChunk, stripe, i int) bool {
 	store, _, err := p.target(c, i)
 	if err != nil {
 		return false
 	}
-	for stripe := range c.layout.Stripes() {
-		buf, err := p.buffers.get(ctx, background+outbound, c.layout.ShardLen(stripe))
-		if err != nil {
-			return false
-		}
-		id := storage.ShardID{PG: c.group.pg.ID, Chunk: c.id, Stripe: uint16(stripe), Index: uint8(i)}
-		in, cancel := context.WithTimeout(ctx, p.cfg.ShardTimeout)
-		err = p.readInTime(in, store, id, buf.b, buf)
-		cancel()
-		buf.release()
-		if err != nil {
-			return false
-		}
+	buf, err := p.buffers.get(ctx, background+outbound, c.layout.ShardLen(stripe))
+	if err != nil {
+		return false
 	}
-	return true
+	defer buf.release()
+	ctx, cancel := context.WithTimeout(ctx, p.cfg.ShardTimeout)
+	defer cancel()
+	id := storage.ShardID{PG: c.group.pg.ID, Chunk: c.id, Stripe: uint16(stripe), Index: uint8(i)}
+	return p.readInTime(ctx, store, id, buf.b, buf) == nil
 }
 
 func (p *Plane) rebuildStripe(ctx context.Context, owner storage.Owner, c *readChunk, stripe int, lost uint64) error {

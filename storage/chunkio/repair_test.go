@@ -15,6 +15,31 @@ import (
 	"cairn/test/bubble"
 )
 
+// Complete writes only the shards that are missing or corrupt, and reads other drives only for those.
+func TestComplete(t *testing.T) {
+	c := newCluster(t, []int{2, 2, 2}, standard)
+	ref := c.mustWrite(randomBytes(rand.New(rand.NewPCG(5, 5)), 8<<20))[0]
+	late := c.holder(ref, 1)
+	late.set(func(d *fakeDrive) {
+		delete(d.shards, shardOf(ref, 5, 1))
+		d.bad[shardOf(ref, 7, 1)] = true
+	})
+	before := late.appends.Load()
+	if err := c.plane.Complete(t.Context(), testOwner, ref, []int{1}); err != nil {
+		t.Fatal(err)
+	}
+	var others int64
+	for _, i := range []int{0, 2, 3, 4, 5} {
+		others += c.holder(ref, i).reads.Load()
+	}
+	if appends := late.appends.Load() - before; appends != 2 || others != 6 {
+		t.Errorf("%d appends and %d reads of other drives, want 2 and 6", appends, others)
+	}
+	if missing, err := c.plane.CheckChunk(t.Context(), testOwner, ref); err != nil || missing != 0 {
+		t.Errorf("missing %b, %v", missing, err)
+	}
+}
+
 func TestRebuild(t *testing.T) {
 	for _, size := range []int{50, 2<<20 + 77} {
 		c := newCluster(t, []int{2, 2, 2}, standard)

@@ -452,9 +452,5 @@ func (w *Rows) rebuild(ctx context.Context, owner storage.Owner, ref *metapb.Chu
 			return result{err, slots{pg.ID, ref.Missing}}
 		}
 	}
-	lacking, err := w.cfg.Plane.Lacking(ctx, ref, indexes)
-	if err != nil || len(lacking) == 0 {
-		return result{err: err}
-	}
-	return result{err: w.cfg.Plane.Rebuild(ctx, owner, ref, lacking)}
+	return result{err: w.cfg.Plane.Complete(ctx, owner, ref, indexes)}
 }

@@ -213,8 +213,9 @@ func (c *Cluster) stripe(ctx context.Context, pg *cluster.PG, ref *metapb.ChunkR
 	return shards, gone
 }
 
-// Lacking does the same as the method of chunkio.Plane.
-func (c *Cluster) Lacking(ctx context.Context, ref *metapb.ChunkRef, indexes []int) (lacking []int, err error) {
+// Complete has the same result as the method of chunkio.Plane.
+func (c *Cluster) Complete(ctx context.Context, o storage.Owner, ref *metapb.ChunkRef, indexes []int) error {
+	var lacking []int
 	pg, l := c.Topology().PGs[storage.PGID(ref.Pg)], LayoutOf(ref)
 	for _, i := range indexes {
 		st, there := c.Store(pg.Drives[i]), true
@@ -225,7 +226,10 @@ func (c *Cluster) Lacking(ctx context.Context, ref *metapb.ChunkRef, indexes []i
 			lacking = append(lacking, i)
 		}
 	}
-	return lacking, ctx.Err()
+	if len(lacking) == 0 || ctx.Err() != nil {
+		return ctx.Err()
+	}
+	return c.Rebuild(ctx, o, ref, lacking)
 }
 
 // Rebuild does the same as the method of chunkio.Plane.
