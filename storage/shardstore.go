@@ -119,6 +119,12 @@ type MediumReader interface {
 	ReadMedium(ctx context.Context, id ShardID, off int, p []byte) error
 }
 
+// UnverifiedReader is an optional capability of a ShardStore, for callers that authenticate every byte themselves.
+type UnverifiedReader interface {
+	// ReadUnverified is like ReadAt, but does not verify checksums. So p may contain corrupt bytes.
+	ReadUnverified(ctx context.Context, id ShardID, off int, p []byte) error
+}
+
 // AsyncAppender is an optional capability of a ShardStore that queues appends anyway. It saves the caller one goroutine
 // per shard.
 type AsyncAppender interface {

@@ -58,7 +58,7 @@ func (p *Plane) checkStripe(ctx context.Context, c *readChunk, stripe int) (bad 
 		buf.retain()
 		go func() {
 			defer buf.release()
-			answers <- answer{i, (&reader{plane: p}).readShard(ctx, c, stripe, i, 0, read[i])}
+			answers <- answer{i, (&reader{plane: p}).readShard(ctx, piece{chunk: c, stripe: stripe}, i, 0, read[i])}
 		}()
 	}
 	bad = c.group.all

@@ -171,7 +171,7 @@ func (f *fetch) read(ctx context.Context, _ *[stackAhead]byte) {
 	s := f.s
 	d := s.chunk.group.drives[f.index]
 	d.reading.Add(1)
-	f.err = s.r.readShard(ctx, s.chunk, s.stripe, f.index, f.lo, f.mem)
+	f.err = s.r.readShard(ctx, s.piece, f.index, f.lo, f.mem)
 	d.reading.Add(-1)
 	if f.phase.Swap(over) == overdue {
 		d.slowReads.Add(-1)

@@ -15,8 +15,8 @@ import (
 )
 
 // Read writes n bytes of the concatenation of refs, starting at off, to dst, in order and one stripe at a time. The
-// slices passed to dst are valid only during the call. Every byte is verified: after an error, the data in dst is
-// correct, but incomplete.
+// slices passed to dst are valid only during the call. Every byte is verified, unless ctx is Authenticating: after an
+// error, the data in dst is correct, but incomplete.
 //
 // Errors: InvalidRange; Busy (no buffers); Unavailable (too few drives respond, the data may become readable again);
 // Corrupt (every drive responded, and too few have their shard); Gone (the chunk was removed); errors of dst; errors of
@@ -32,6 +32,7 @@ func (p *Plane) Read(ctx context.Context, dst io.Writer, owner storage.Owner, re
 	ctx, cancel := context.WithCancel(ctx) // ends the remaining reads that are no longer needed
 	defer cancel()
 	r := &reader{plane: p, ctx: ctx, owner: owner, refs: refs, off: off, left: n, lane: laneOf(ctx, outbound), pieceMax: storage.StripeBytes, copying: copying(ctx)}
+	r.authenticating = n > storage.StripeBytes && ctx.Value(authenticatingKey{}) != nil
 	defer r.close()
 	for r.left > 0 || len(r.ahead) > 0 {
 		if err := r.copyPiece(dst); err != nil {
@@ -39,6 +40,15 @@ func (p *Plane) Read(ctx context.Context, dst io.Writer, owner storage.Owner, re
 		}
 	}
 	return nil
+}
+
+type authenticatingKey struct{}
+
+// Authenticating marks reads whose dst authenticates every byte before it uses it. They skip the checksums of local
+// data shards after the first stripe. If dst finds wrong bytes, the caller must read them again without the mark: only
+// then is the corrupt shard found, reported and replaced by others.
+func Authenticating(ctx context.Context) context.Context {
+	return context.WithValue(ctx, authenticatingKey{}, true)
 }
 
 // reader is one call of Read. Only one goroutine uses it.
@@ -62,6 +72,8 @@ type reader struct {
 	begun    bool  // the first piece was started. It is an entire stripe, so that most data that cannot be read causes an error before the first byte is sent
 	accepted int64 // bytes that dst has accepted since it was last slow
 	timer    *time.Timer
+
+	authenticating bool // see Authenticating
 }
 
 // readChunk is a chunk that is being read.
@@ -87,6 +99,8 @@ type piece struct {
 	chunk    *readChunk
 	stripe   int
 	from, to int
+	// unverified means that its data shards may be read without verifying their checksums.
+	unverified bool
 }
 
 // bufferLen returns the size of the memory for a piece. If the piece ends where the data ends, the size includes the
@@ -268,7 +282,7 @@ func (r *reader) nextPiece() (piece, error) {
 		shardLen := l.ShardLen(i)
 		end = min(end, (from/shardLen+1)*shardLen)
 	}
-	return piece{r.chunk, i, from, min(end, from+int(min(r.left, int64(r.pieceMax))))}, nil
+	return piece{r.chunk, i, from, min(end, from+int(min(r.left, int64(r.pieceMax)))), r.authenticating && r.begun}, nil
 }
 
 func (r *reader) advance(n int) {
@@ -381,10 +395,16 @@ func (c *readChunk) mayLack(i int) bool {
 }
 
 // readShard reads columns of shard i from its drive, or from its previous drive during a move.
-func (r *reader) readShard(ctx context.Context, c *readChunk, stripe, i, off int, mem []byte) error {
-	id := storage.ShardID{PG: c.group.pg.ID, Chunk: c.id, Stripe: uint16(stripe), Index: uint8(i)}
+func (r *reader) readShard(ctx context.Context, pc piece, i, off int, mem []byte) error {
+	c := pc.chunk
+	id := storage.ShardID{PG: c.group.pg.ID, Chunk: c.id, Stripe: uint16(pc.stripe), Index: uint8(i)}
 	now, before := placement.DriveAt(&c.group.pg, i)
 	if before.IsZero() || before == now {
+		if pc.unverified && i < int(c.layout.Scheme.K) && r.lane < background {
+			if store, ok := r.plane.cfg.Store(now).(storage.UnverifiedReader); ok {
+				return store.ReadUnverified(ctx, id, off, mem)
+			}
+		}
 		return r.readAt(ctx, now, id, off, mem)
 	}
 	first, second := now, before

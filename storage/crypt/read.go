@@ -6,6 +6,7 @@ import (
 
 	"cairn/proto/metapb"
 	"cairn/storage"
+	"cairn/storage/chunkio"
 	"cairn/storage/errs"
 )
 
@@ -28,6 +29,21 @@ func (p *Plane) Read(ctx context.Context, dst io.Writer, owner storage.Owner, re
 	if n == 0 {
 		return nil
 	}
+	if n <= storage.StripeBytes {
+		_, err := p.read(ctx, dst, owner, refs, off, n)
+		return err
+	}
+	// A segment's tag detects more than the checksums of the drives. They are needed only to find out which shard is
+	// corrupt, so that other shards replace it.
+	o, err := p.read(chunkio.Authenticating(ctx), dst, owner, refs, off, n)
+	if o.rejected {
+		_, err = p.read(ctx, dst, owner, refs, off+n-o.left, o.left)
+	}
+	return err
+}
+
+// read is Read for a valid range that is not empty. It also returns how far it got.
+func (p *Plane) read(ctx context.Context, dst io.Writer, owner storage.Owner, refs []*metapb.ChunkRef, off, n int64) (*opening, error) {
 	for off >= int64(refs[0].CodedBytes()) {
 		off -= int64(refs[0].CodedBytes())
 		refs = refs[1:]
@@ -39,12 +55,12 @@ func (p *Plane) Read(ctx context.Context, dst io.Writer, owner storage.Owner, re
 	}
 	defer o.giveBack()
 	if err := p.crypt.chunks.Read(ctx, o, owner, refs, first*stored, storedUpTo(refs, off+n)-first*stored); err != nil {
-		return err
+		return o, err
 	}
 	if o.left > 0 {
-		return errs.New(errs.Corrupt, "crypt.read", string(owner.Key), "too few bytes came of a chunk")
+		return o, errs.New(errs.Corrupt, "crypt.read", string(owner.Key), "too few bytes came of a chunk")
 	}
-	return nil
+	return o, nil
 }
 
 // storedUpTo returns the end of the segment that contains the byte before end, as an offset in the stored data of refs.
@@ -70,6 +86,8 @@ type opening struct {
 	id      segmentID
 	part    []byte  // a segment that has arrived only partly
 	out     *[]byte // from the pool, during decryption
+
+	rejected bool // a segment was not authentic
 }
 
 func (o *opening) giveBack() {
@@ -164,6 +182,7 @@ func (o *opening) open(ready, segment []byte) ([]byte, error) {
 	}
 	end := len(ready)
 	if _, err := o.plane.key.aead.Open((*o.out)[end:end], o.id.nonce[:], segment, o.id.at[:]); err != nil {
+		o.rejected = true
 		return nil, errs.Newf(errs.Corrupt, "crypt.read", "chunk "+storage.ChunkID(ref.Id).String(), "segment %d was altered, or belongs elsewhere", o.segment)
 	}
 	o.segment++

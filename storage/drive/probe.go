@@ -134,7 +134,7 @@ func (d *Drive) probeRead() (time.Duration, error) {
 		return 0, nil
 	}
 	began := time.Now()
-	if d.read(&id, 0, make([]byte, min(bytes, probeBytes)), true) != nil {
+	if d.read(&id, 0, make([]byte, min(bytes, probeBytes)), fromMedium) != nil {
 		return 0, nil // the shard may have just been removed
 	}
 	return time.Since(began), nil

@@ -19,8 +19,16 @@ type scratch struct {
 	key []byte
 	buf []byte // a block of which the caller needs only a part
 
-	medium bool // read from the medium, not from a cache
+	mode readMode
 }
+
+type readMode int
+
+const (
+	verified   readMode = iota
+	fromMedium          // verified, and not from a cache
+	unverified
+)
 
 // errMoved means that the location of the shard has changed and must be looked up again.
 var errMoved = errors.New("drive: the shard was moved")
@@ -29,23 +37,31 @@ var errMoved = errors.New("drive: the shard was moved")
 // pread for each partial block at the ends.
 func (d *Drive) ReadAt(_ context.Context, id storage.ShardID, off int, p []byte) error {
 	d.counters.calls.Add(1)
-	return d.read(&id, off, p, false)
+	return d.read(&id, off, p, verified)
 }
 
 var _ storage.MediumReader = (*Drive)(nil)
 
 // ReadMedium implements storage.MediumReader.
 func (d *Drive) ReadMedium(_ context.Context, id storage.ShardID, off int, p []byte) error {
-	return d.read(&id, off, p, true)
+	return d.read(&id, off, p, fromMedium)
 }
 
-func (d *Drive) read(id *storage.ShardID, off int, p []byte, medium bool) error {
+var _ storage.UnverifiedReader = (*Drive)(nil)
+
+// ReadUnverified implements storage.UnverifiedReader.
+func (d *Drive) ReadUnverified(_ context.Context, id storage.ShardID, off int, p []byte) error {
+	d.counters.calls.Add(1)
+	return d.read(&id, off, p, unverified)
+}
+
+func (d *Drive) read(id *storage.ShardID, off int, p []byte, mode readMode) error {
 	if err := d.enter(); err != nil {
 		return err
 	}
 	defer d.gate.leave()
 	s := d.scratch.Get().(*scratch)
-	s.key, s.medium = appendShardKey(s.key[:0], id), medium
+	s.key, s.mode = appendShardKey(s.key[:0], id), mode
 	err := d.readOnce(s, id, off, p)
 	for tries := 0; err == errMoved && tries < 10; tries++ {
 		err = d.readOnce(s, id, off, p)
@@ -87,8 +103,8 @@ func (d *Drive) readOnce(s *scratch, id *storage.ShardID, off int, p []byte) err
 	return nil
 }
 
-// readBlocks fills p with the bytes of the payload that start at off. It verifies every block that contains some of
-// them. It returns the first block that does not match its checksum, or -1.
+// readBlocks fills p with the bytes of the payload that start at off. Unless the mode is unverified, it verifies every
+// block that contains some of them. It returns the first block that does not match its checksum, or -1.
 func readBlocks(s *scratch, f vfsx.File, at location, sums []byte, off int, p []byte) (bad int, err error) {
 	payload := int(at.payload)
 	for len(p) > 0 {
@@ -108,15 +124,17 @@ func readBlocks(s *scratch, f vfsx.File, at location, sums []byte, off int, p []
 			blocks = s.buf[:min(payload-begin, storage.BlockBytes)]
 		}
 		from := int64(at.off) + int64(at.header) + int64(begin)
-		if s.medium {
+		if s.mode == fromMedium {
 			f.Forget(from, int64(len(blocks)))
 			defer f.Forget(from, int64(len(blocks))) // keep only hot data in the cache, not data that was merely checked
 		}
 		if got, err := f.ReadAt(blocks, from); err != nil && got < len(blocks) {
 			return -1, err
 		}
-		if bad := extent.Verify(sums, first, blocks); bad >= 0 {
-			return bad, nil
+		if s.mode != unverified {
+			if bad := extent.Verify(sums, first, blocks); bad >= 0 {
+				return bad, nil
+			}
 		}
 		if !whole {
 			n = copy(p, blocks[off-begin:])

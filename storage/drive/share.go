@@ -83,7 +83,7 @@ func (b behind) ReadAt(ctx context.Context, id storage.ShardID, off int, p []byt
 		return err
 	}
 	defer leave()
-	return b.read(&id, off, p, false)
+	return b.read(&id, off, p, verified)
 }
 
 // Header is Drive.Header with a lower priority than clients.
