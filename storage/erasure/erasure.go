@@ -7,7 +7,7 @@
 // data itself: all shards are the same slice, and nothing is computed or stored twice.
 //
 // Reconstruction works bytewise: the same columns [off, off+n) of any k shards give the same
-// columns of all others. It trusts its input, so only bytes with verified checksums may go in.
+// columns of all others. It trusts its input: verify the input or authenticate the result.
 package erasure
 
 import (

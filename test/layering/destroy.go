@@ -34,7 +34,7 @@ func destroyers() map[string]proof {
 		"cluster/multiraft.openOrReplace": {"an older store that was set aside as corrupt", "the first one always stays", "cluster/multiraft TestFirstCorruptStoreIsKept"},
 		"cluster/multiraft.receive":       {"a stream of a snapshot", scratch, ""},
 		"cluster/multiraft.spool":         {"a stream of a snapshot", scratch, ""},
-		"cluster/multiraft.clearSpool":    {"streams that no install names", scratch, ""},
+		"cluster/multiraft.removeSpool":   {"a stream that no install needs any more", scratch, ""},
 		"cluster/raftlog.noteLocked":      {"an entry in memory", derived, ""},
 		"server/audit/journal.begin":      {"a segment that could not be begun", scratch, ""},
 		"server/audit/journal.dropOldest": {"the oldest audit records", "all of them were delivered", "server/audit/journal TestShipped"},
