@@ -27,7 +27,7 @@ measure() { # LABEL HOST:PORT PLACE SIZE
   if [ "$4" = listing ]; then
     test/bench/s3list "$1" "$2" benchkey benchsecret "${pids[0]}" bench-listing fill "$keys" | tee "$out/$1-$3-listing.txt"
   else # HEAD costs the same for all sizes
-    STAT=$([ "$4" = "${sizes%% *}" ] || echo no) JSON=$out/$1-$3-$4.json test/bench/s3bench "$1" "$2" benchkey benchsecret "${pids[0]}" "$4"
+    REREAD=$([ "$3" != disk ] || echo 1) STAT=$([ "$4" = "${sizes%% *}" ] || echo no) JSON=$out/$1-$3-$4.json test/bench/s3bench "$1" "$2" benchkey benchsecret "${pids[0]}" "$4"
   fi
 }
 

@@ -14,6 +14,8 @@
 #   SIZES   "4KiB 64KiB 1MiB 16MiB"; see s3bench for "light"
 #   PLACE   a directory for the drives (default /dev/shm: a tmpfs)
 #   HTTPS   1: all servers use TLS for clients. MinIO then also uses it between its nodes
+#   SPREAD  seconds (default 0). If set, the rows are replaced by small objects under 64 prefixes for this long. The table
+#           shows how ranges and CPU time spread over the nodes. Use it with CAIRN_SPLIT_LOAD=100 on a small machine
 #   IDLE    30 seconds in which six idle nodes are measured; 0 omits that
 set -euo pipefail
 cd "$(dirname "$0")/../.."
@@ -22,8 +24,10 @@ counts=${NODES:-1 3 6}
 clients=${CONC:-4}
 sizes=${SIZES:-4KiB 64KiB 1MiB 16MiB}
 idle=${IDLE:-30}
+spread=${SPREAD:-0}
 known_ways="default unencrypted plaintext"
 . test/bench/common.sh
+if [ "$spread" != 0 ]; then labels=default; fi
 for nodes in $counts; do
   case $nodes in 1 | 3 | 6) ;; *) fail "NODES may name 1, 3 and 6" ;; esac
 done
@@ -98,9 +102,41 @@ measure_idle() { # LABEL PIDS
   } | tee "$out/$1-idle.txt"
 }
 
+# measure_spread prints a row for every 15 s of PUTs, and one each for GETs and HEADs of all objects at the end.
+measure_spread() { # PIDS
+  local began=$SECONDS objects=0 result op
+  local load=("$out/load" -hosts "$(seq -s , -f "$net.%g:9000" "$nodes")" -access-key benchkey -secret-key benchsecret -pids "$1"
+    -clients $((clients * nodes)) -prefixes 64)
+  echo '| nodes | after | operation | ranges | op/s | CPU us/op | p50 / p99 | busiest node |'
+  echo '| --- | --- | --- | --- | --- | --- | --- | --- |'
+  while [ $((SECONDS - began)) -lt "$spread" ]; do
+    result=$("${load[@]}" -op put -skip "$objects" -duration 15s)
+    objects=$((objects + $(python3 -c 'import json, sys; print(json.loads(sys.argv[1])["objects"])' "$result")))
+    spread_row PUT "$result" $((SECONDS - began))
+  done
+  for op in get stat; do
+    result=$("${load[@]}" -op "$op" -objects "$objects" -duration 5s)
+    spread_row "${op^^}" "$result" $((SECONDS - began))
+  done
+}
+
+spread_row() { # OPERATION RESULT SECONDS
+  "$binary" status --json --admin-listen "$net.1:9001" >"$out/status.json" || true # it fails if there are warnings
+  python3 -c '
+import json, sys
+nodes, op, result, after, status = sys.argv[1:]
+row = "| {nodes} | {after} s | {op} | {ranges} | {ops:,.0f} | {cpu_us:,.0f} | {p50} / {p99} | {busiest:.2f} |"
+print(row.format(nodes=nodes, after=after, op=op, ranges=len(json.load(open(status))["load"]["ranges"]), **{"busiest": 1, **json.loads(result)}))
+' "$nodes" "$@" "$out/status.json"
+}
+
 measure() { # LABEL
   local list
   list=$(IFS=,; echo "${pids[*]}")
+  if [ "$spread" != 0 ]; then
+    measure_spread "$list"
+    return
+  fi
   if [ "$nodes" = 6 ] && [ "$idle" != 0 ]; then measure_idle "$1" "$list"; fi
   # shellcheck disable=SC2086
   CONC=$((clients * nodes)) JSON=$out/$1-cluster-$nodes.json test/bench/s3bench "$1" "$(seq -s , -f "$net.%g:9000" "$nodes")" benchkey benchsecret "$list" $sizes
@@ -162,6 +198,6 @@ for nodes in $counts; do
     stop
   done
 done
-python3 test/bench/table.py "$out" cluster "$labels"
+if [ "$spread" = 0 ]; then python3 test/bench/table.py "$out" cluster "$labels"; fi
 cat "$out"/*-idle.txt 2>/dev/null || true
 echo "client: $client; $SECONDS s; rows and logs: $out"

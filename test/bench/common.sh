@@ -10,7 +10,7 @@
 #   CLIENT  "warp" (WARP names its binary, or it is on the PATH) or "load" (test/bench/load). Default: warp if available
 #   DUR     10s for each row. warp waits another 3 s before each
 #   TOUCH   4G: memory that is used once before each PUT row of 64 KiB or more, see s3bench. Empty: none
-#   PROFILE 1: print above each row where the time goes (perf)
+#   PROFILE 1: add a table of where the time goes, and the minimum of each row (perf)
 #   OUT     a directory for the rows as JSON and the servers' logs (default: a new one, printed)
 # shellcheck shell=bash
 

@@ -49,6 +49,21 @@ def table(title, rows, keys, cols):
         print("| " + " | ".join(cells) + " |")
 
 
+# The kinds of work that profile.py reports, and their titles. The first five are necessary.
+SHARES = {"system calls: files": "files", "system calls: network": "network", "metadata": "metadata", "signatures, checksums, coding, drives": "data",
+          "encryption": "encryption", "gRPC": "gRPC", "HTTP and S3": "HTTP and S3", "memory": "memory",
+          "goroutines: sleeping, waking, looking for work": "goroutines"}
+
+
+def shares(label):
+    """The columns of a server's profile."""
+    def column(title, cell):
+        return title, lambda r: cell(r[label]) if r.get(label, {}).get("shares") else None
+
+    necessary = column("necessary us/op", lambda x: f"{x['cpu_us'] * sum(x['shares'].get(k, 0) for k in list(SHARES)[:5]) / 100:,.0f}")
+    return [necessary] + [column(title, lambda x, k=k: k in x["shares"] and f"{x['shares'][k]:.0f} %") for k, title in SHARES.items()]
+
+
 print()
 for label in labels:
     print(f"- **{TITLES[label]}:** {LEGEND[label]}.")
@@ -63,5 +78,7 @@ for place in places:
     table("Clusters" if place == "cluster" else f"On {place}", rows, keys, figures("op/s", "ops", 0) + figures("CPU us/op", "cpu_us", 0) + ratios)
     table("Latencies", rows, keys, columns("p50 / p99", lambda x: f"{x['p50']} / {x['p99']}"))
     table("CPU time of the busiest node, divided by the average", {k: r for k, r in rows.items() if k[0] != "1"}, keys, figures("busiest", "busiest", 2))
+    for label in (l for l in labels if l != "minio"):
+        table(f"Where the time goes: {TITLES[label]}", rows, keys, shares(label))
     table("For each operation", rows, keys,
           figures("allocations", "allocs", 0) + figures("syncs", "syncs", 2) + figures("bytes written for one stored", "written", 2))

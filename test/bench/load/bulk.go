@@ -18,6 +18,9 @@ func (o *options) keyOf(n int64) string {
 	if o.keys > 0 {
 		n = 1 + (n-1)%o.keys
 	}
+	if n += o.skip; o.prefixes > 1 {
+		return fmt.Sprintf("%04d/%08d", n%o.prefixes, n)
+	}
 	return fmt.Sprintf("%08d", n)
 }
 
@@ -84,24 +87,26 @@ func (o *options) enableVersions(c *client, s *signer) error {
 	return nil
 }
 
-// cpu is the processor time that the processes have used.
-func (o *options) cpu() (t time.Duration, err error) {
+// cpu returns the CPU time of each of the server's processes.
+func (o *options) cpu() (each []time.Duration, err error) {
 	for pid := range strings.SplitSeq(o.pids, ",") {
 		if pid == "" {
 			continue
 		}
 		stat, err := os.ReadFile("/proc/" + pid + "/stat")
 		if err != nil {
-			return 0, err
+			return nil, err
 		}
 		_, rest, _ := strings.Cut(string(stat), ") ")
+		var t time.Duration
 		for _, field := range strings.Fields(rest)[11:13] {
 			ticks, err := strconv.Atoi(field)
 			if err != nil {
-				return 0, err
+				return nil, err
 			}
 			t += time.Duration(ticks) * 10 * time.Millisecond // USER_HZ is 100 on all of Linux
 		}
+		each = append(each, t)
 	}
-	return t, nil
+	return each, nil
 }

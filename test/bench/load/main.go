@@ -37,6 +37,8 @@ type options struct {
 	secure      bool    // TLS
 	access, key string
 	keys        int64 // how many different ones a put writes; 0: one for each object
+	prefixes    int64 // number of prefixes that the keys use in turn
+	skip        int64 // number of keys before the first one
 	versioned   bool
 	pids        string // of the server's processes
 	settle      time.Duration
@@ -58,6 +60,8 @@ func main() {
 	flag.StringVar(&o.access, "access-key", "", "")
 	flag.StringVar(&o.key, "secret-key", "", "")
 	flag.Int64Var(&o.keys, "keys", 0, "of the objects: a put begins again at the first after so many; 0: one for each object")
+	flag.Int64Var(&o.prefixes, "prefixes", 1, "number of prefixes that the keys use in turn")
+	flag.Int64Var(&o.skip, "skip", 0, "number of keys before the first one, to continue an earlier put")
 	flag.BoolVar(&o.versioned, "versioned", false, "the bucket keeps versions from now on")
 	flag.StringVar(&o.pids, "pids", "", "processes of the server, with commas between them")
 	flag.DurationVar(&o.settle, "settle", 0, "how much longer the server's processor time counts: for what it does afterwards")
@@ -75,8 +79,9 @@ type result struct {
 	MiB     float64 `json:"mib"` // a second
 	P50     string  `json:"p50"`
 	P99     string  `json:"p99"`
-	Objects int64   `json:"objects"`          // operations that were done
-	CPU     float64 `json:"cpu_us,omitempty"` // of the server, for each
+	Objects int64   `json:"objects"`           // operations that were done
+	CPU     float64 `json:"cpu_us,omitempty"`  // of the server, for each
+	Busiest float64 `json:"busiest,omitempty"` // CPU time of the busiest process, divided by the average
 }
 
 func run(o *options) error {
@@ -136,7 +141,14 @@ func run(o *options) error {
 	if err != nil {
 		return err
 	}
-	r.CPU = float64((after - before).Microseconds()) / float64(max(done, 1))
+	var sum, most time.Duration
+	for i := range after {
+		sum, most = sum+after[i]-before[i], max(most, after[i]-before[i])
+	}
+	r.CPU = float64(sum.Microseconds()) / float64(max(done, 1))
+	if len(after) > 1 && sum > 0 {
+		r.Busiest = float64(most) * float64(len(after)) / float64(sum)
+	}
 	if o.op == "put" || o.op == "get" {
 		r.MiB = ops * float64(o.size) / (1 << 20)
 	}
@@ -181,7 +193,7 @@ func (o *options) client(n int, began time.Time, s *signer, b *body, keys *atomi
 			req = s.request("PUT", host, "/"+o.bucket+"/"+o.keyOf(number), b, o.fresh)
 		case "get", "stat":
 			method := map[string]string{"get": "GET", "stat": "HEAD"}[o.op]
-			req = s.request(method, host, fmt.Sprintf("/%s/%08d", o.bucket, 1+(int64(n)*7919+i*31)%o.objects), nil, o.fresh)
+			req = s.request(method, host, "/"+o.bucket+"/"+o.keyOf(1+(int64(n)*7919+i*31)%o.objects), nil, o.fresh)
 		}
 		at := time.Now()
 		status, err := c.do(req, o.op == "stat")
