@@ -2,8 +2,9 @@ package core
 
 import (
 	"context"
-	"sync"
 	"time"
+
+	"golang.org/x/sync/semaphore"
 
 	"cairn/server/status"
 	"cairn/server/verify"
@@ -15,8 +16,8 @@ import (
 // first: a row that was lost in all replicas looks the same as an interrupted write.
 type completeRows struct {
 	c     *Core
-	mu    sync.Mutex
-	until time.Time // until when err is valid
+	turn  *semaphore.Weighted // held during a check, which may take long; it protects the other fields
+	until time.Time           // until when err is valid
 	err   error
 }
 
@@ -25,10 +26,16 @@ const (
 	completeAgain = time.Minute
 )
 
+func newCompleteRows(c *Core) *completeRows {
+	return &completeRows{c: c, turn: semaphore.NewWeighted(1)}
+}
+
 // check is a repair.Complete.
 func (r *completeRows) check(ctx context.Context) error {
-	r.mu.Lock()
-	defer r.mu.Unlock()
+	if err := r.turn.Acquire(ctx, 1); err != nil {
+		return err
+	}
+	defer r.turn.Release(1)
 	began := time.Now()
 	if began.Before(r.until) {
 		return r.err

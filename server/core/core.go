@@ -481,7 +481,7 @@ func (c *Core) makeWorkers(tune *Tuning) error {
 	c.Garbage = garbage.New(garbage.Config{Meta: m, Plane: c.Chunks, Pins: readers, Logger: log})
 	c.makeKnown(m)
 	known := c.Repair.Known
-	plane, complete := known.Telling(c.Chunks), &completeRows{c: c}
+	plane, complete := known.Telling(c.Chunks), newCompleteRows(c)
 	c.Repair = RepairWorkers{
 		Known: known, Census: c.Repair.Census, Lift: c.makeLift(m, complete.check), Relink: c.makeRelink(m, tune.RelinkHeld),
 		Rows:   repair.NewRows(repair.RowsConfig{Meta: m, Plane: plane, Topology: c.Controller.Topology, Logger: log}),

@@ -5,9 +5,9 @@ import (
 	"net/http"
 	"slices"
 	"strings"
-	"sync"
 
 	"golang.org/x/sync/errgroup"
+	"golang.org/x/sync/semaphore"
 
 	"cairn/cluster/rangestate"
 	"cairn/proto/metapb"
@@ -57,7 +57,7 @@ func (s *Service) newMerge(src *source, b *objects.Bucket, p *page, newerSeq uin
 
 // see matches rows with the page's entries. The old store may have deleted the others.
 func (m *merge) see(ctx context.Context, rows []*metapb.KeyedRow) error {
-	var one sync.Mutex
+	one := semaphore.NewWeighted(1)
 	checks, ctx := errgroup.WithContext(ctx)
 	checks.SetLimit(headsAtOnce)
 	for _, r := range rows {
@@ -75,7 +75,7 @@ func (m *merge) see(ctx context.Context, rows []*metapb.KeyedRow) error {
 		case listed:
 			m.rows[i] = row
 		case m.droppable(row) || m.gone != nil:
-			checks.Go(func() error { return m.missing(ctx, key, row, &one) })
+			checks.Go(func() error { return m.missing(ctx, key, row, one) })
 		}
 	}
 	return checks.Wait()
@@ -88,7 +88,7 @@ func (m *merge) droppable(row *metapb.ObjectRow) bool {
 }
 
 // missing handles a row that the page lacks. The row may be newer than the page, so the old store is asked again.
-func (m *merge) missing(ctx context.Context, key string, row *metapb.ObjectRow, one *sync.Mutex) error {
+func (m *merge) missing(ctx context.Context, key string, row *metapb.ObjectRow, one *semaphore.Weighted) error {
 	_, err := m.src.head(ctx, m.src.refOf(m.bucket.Name, key, row))
 	switch e := response(err); {
 	case temporary(err):
@@ -98,8 +98,10 @@ func (m *merge) missing(ctx context.Context, key string, row *metapb.ObjectRow, 
 	case m.droppable(row):
 		return m.s.forget(ctx, m.bucket, key, row, false)
 	}
-	one.Lock()
-	defer one.Unlock()
+	if err := one.Acquire(ctx, 1); err != nil {
+		return err
+	}
+	defer one.Release(1)
 	return m.gone(ctx, key, row)
 }
 

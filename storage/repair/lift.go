@@ -407,24 +407,25 @@ func (c *chunk) dataBytes(k int) (n int64) {
 	return n
 }
 
-// locks contains one lock per owner. The zero value is ready for use.
+// locks contains one lock per owner. The zero value is ready for use. Each lock is a channel, because its holder waits
+// for timers, and a goroutine that waits for a mutex stops the clock of a simulation.
 type locks struct {
 	mu sync.Mutex
-	m  map[storage.Owner]*sync.Mutex
+	m  map[storage.Owner]chan struct{}
 }
 
 // lock acquires the lock of the owner and returns the function that releases it.
 func (k *locks) lock(o storage.Owner) (unlock func()) {
 	k.mu.Lock()
 	if k.m == nil {
-		k.m = map[storage.Owner]*sync.Mutex{}
+		k.m = map[storage.Owner]chan struct{}{}
 	}
 	m := k.m[o]
 	if m == nil {
-		m = &sync.Mutex{}
+		m = make(chan struct{}, 1)
 		k.m[o] = m
 	}
 	k.mu.Unlock()
-	m.Lock()
-	return m.Unlock
+	m <- struct{}{}
+	return func() { <-m }
 }
