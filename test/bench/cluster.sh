@@ -15,7 +15,8 @@
 #   PLACE   a directory for the drives (default /dev/shm: a tmpfs)
 #   HTTPS   1: all servers use TLS for clients. MinIO then also uses it between its nodes
 #   SPREAD  seconds (default 0). If set, the rows are replaced by small objects under 64 prefixes for this long. The table
-#           shows how ranges and CPU time spread over the nodes. Use it with CAIRN_SPLIT_LOAD=100 on a small machine
+#           shows how ranges and CPU time spread over the nodes. Use it with CAIRN_SPLIT_LOAD=100 on a small machine.
+#           Only the default configuration is measured, with test/bench/load
 #   IDLE    30 seconds in which six idle nodes are measured; 0 omits that
 set -euo pipefail
 cd "$(dirname "$0")/../.."
