@@ -429,19 +429,28 @@ func TestDamagedRows(t *testing.T) {
 					rep, err := d.c.Verify(t.Context(), false, nil)
 					// A replica that has read a damaged row has stopped, and reports which row.
 					text, row := fmt.Sprint(rep.Problems), fmt.Sprintf("row %q", rows[kind][i].key)
+					garbled := func(zone string) bool {
+						return slices.ContainsFunc(d.rows(zone), func(r stateRow) bool { return r.key == rows[kind][i].key && strings.HasPrefix(r.value, "\xff") })
+					}
 					if garble && err == nil && rep.Found == 0 {
 						d.close()
-						if !slices.ContainsFunc(d.rows("a"), func(r stateRow) bool { return r.key == rows[kind][i].key && strings.HasPrefix(r.value, "\xff") }) {
+						if !garbled("a") {
 							return // a command that came after the last flush wrote or removed the row again
 						}
 						t.Errorf("no %q", want)
 						return
 					}
-					if err != nil || rep.Found == 0 || !strings.Contains(text, want) && !(garble && strings.Contains(text, row)) {
-						t.Errorf("%v, no %q in %v", err, want, rep.Problems)
-					}
 					if r := d.c.Status(t.Context()).Redundancy; r.Whole || len(r.Faults) == 0 {
 						t.Errorf("status calls the store healthy")
+					}
+					if err == nil && rep.Found > 0 && (strings.Contains(text, want) || garble && strings.Contains(text, row)) {
+						return
+					}
+					// Replicas flush at different times, so such a command may have repaired only some of them.
+					d.close()
+					a, b, c := garbled("a"), garbled("b"), garbled("c")
+					if partly := garble && (a != b || b != c); err != nil || !partly || !strings.Contains(text, "holds other rows than others") {
+						t.Errorf("%v, no %q in %v; still garbled: %v, %v, %v", err, want, rep.Problems, a, b, c)
 					}
 				})
 			})
