@@ -343,6 +343,15 @@ func TestEveryKindOfRowIsDamaged(t *testing.T) {
 
 // base returns the store with which all damage tests begin, and the rows of a drive.
 func base(t *testing.T) (fs *vfsx.Mem, rows map[string][]stateRow) {
+	for range 5 { // in about one of a hundred stores, these short-lived rows are gone before it is closed
+		if fs, rows = tryBase(t); t.Failed() || len(rows["range d"]) > 0 && len(rows["group g"]) > 0 {
+			break
+		}
+	}
+	return fs, rows
+}
+
+func tryBase(t *testing.T) (fs *vfsx.Mem, rows map[string][]stateRow) {
 	bubble.Test(t, func(t *testing.T) {
 		d := &damaged{T: t, fs: vfsx.NewMem()}
 		d.must(d.open())
