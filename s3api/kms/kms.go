@@ -40,6 +40,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"golang.org/x/sync/semaphore"
+
 	"cairn/cluster"
 	"cairn/cluster/seal"
 	"cairn/cluster/sysstate"
@@ -93,8 +95,8 @@ type Service struct {
 		m map[string]bool
 	}
 	kept struct {
-		sync.Mutex
-		asked time.Time // when takeKept last read the keys from the drives
+		turn *semaphore.Weighted // held by takeKept; it protects next
+		next time.Time           // when takeKept may read the keys from the drives again
 	}
 }
 
@@ -112,7 +114,9 @@ func New(cfg Config) *Service {
 	if cfg.Region == "" {
 		cfg.Region = "us-east-1"
 	}
-	return &Service{cfg: cfg, memory: newMemory(), outside: newOutside(cfg)}
+	s := &Service{cfg: cfg, memory: newMemory(), outside: newOutside(cfg)}
+	s.kept.turn = semaphore.NewWeighted(1)
+	return s
 }
 
 // now returns the current time, truncated to seconds as in KMS responses.

@@ -77,28 +77,42 @@ func (s *Service) ringKey(ctx context.Context) (key seal.Key, err error) {
 	return key, err
 }
 
-// keptEvery is the minimum time between two searches for a ring key on the drives. Otherwise, each request that needs
-// the key would start one.
+// keptEvery is the minimum time between a search that found no ring key on the drives and the next one. Otherwise, each
+// request that needs the key would start one.
 const keptEvery = 10 * time.Second
 
 // takeKept restores the ring key from the drives, because no seal key opens the one in the metadata. It returns why if
-// none of them fits.
-func (s *Service) takeKept(ctx context.Context, why error) (seal.Key, error) {
-	if !s.kept.TryLock() {
-		return seal.Key{}, why
+// none of them fits. Concurrent callers wait for the first one and share its result.
+func (s *Service) takeKept(ctx context.Context, why error) (key seal.Key, err error) {
+	if err := s.kept.turn.Acquire(ctx, 1); err != nil {
+		return key, err
 	}
-	defer s.kept.Unlock()
-	if !s.kept.asked.IsZero() && time.Since(s.kept.asked) < keptEvery {
-		return seal.Key{}, why
+	defer s.kept.turn.Release(1)
+	if k := s.ring.Load(); k != nil {
+		return *k, nil
 	}
-	s.kept.asked = time.Now()
+	if time.Now().Before(s.kept.next) {
+		return key, why
+	}
 	for _, ring := range s.keptRings() {
-		if done, err := s.importRing(ctx, ring[:]); err == nil && done {
-			s.cfg.Logger.Warn("metadata older than the seal key, using encryption keys from the drives")
-			return ring, nil
+		done, err := s.importRing(ctx, ring[:])
+		if Is(err, IncorrectKey) {
+			continue
 		}
+		if err != nil { // says nothing about the drives, so the next caller searches again
+			return key, err
+		}
+		if done { // otherwise, another node was faster
+			s.cfg.Logger.Warn("metadata older than the seal key, using encryption keys from the drives")
+		}
+		err = s.view(ctx, func(t *tx) (err error) {
+			key, err = s.readRing(t)
+			return err
+		})
+		return key, err
 	}
-	return seal.Key{}, why
+	s.kept.next = time.Now().Add(keptEvery)
+	return key, why
 }
 
 func (s *Service) sealRing(t *tx, ring seal.Key) error {
