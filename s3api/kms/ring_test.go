@@ -10,6 +10,7 @@ import (
 	"cairn/proto/metapb"
 	"cairn/s3api/kms"
 	"cairn/storage/errs"
+	"cairn/test/bubble"
 )
 
 // oldBackup is a store that was restored from a backup whose seal key is gone. Only the drive has the keys.
@@ -69,7 +70,7 @@ func (m *failsOnce) Sys(ctx context.Context, cmd *metapb.SysCommand) (*metapb.Sy
 // TestNoRequestIsRefusedWhileTheDrivesHaveTheKeys covers what can happen while a node takes the keys from its drives.
 func TestNoRequestIsRefusedWhileTheDrivesHaveTheKeys(t *testing.T) {
 	t.Run("other requests arrive", func(t *testing.T) {
-		synctest.Test(t, func(t *testing.T) {
+		bubble.Test(t, func(t *testing.T) {
 			o, read, searches := newOldBackup(t), make(chan struct{}), 0
 			s := o.node(o.rows, func() { searches++; <-read })
 			var requests sync.WaitGroup
