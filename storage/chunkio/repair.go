@@ -29,10 +29,10 @@ func (p *Plane) Rebuild(ctx context.Context, owner storage.Owner, ref *metapb.Ch
 	})
 }
 
-// Complete is Rebuild for only those of the shards that their drives lack. A write records a shard index as missing if
-// its drive was late for a single stripe, and most of these shards exist a moment later. Checking a shard takes one
-// read, and rebuilding it k reads and a write.
-func (p *Plane) Complete(ctx context.Context, owner storage.Owner, ref *metapb.ChunkRef, indexes []int) error {
+// RebuildMissing is Rebuild for only those of the shards that their drives lack. A write records a shard index as
+// missing if its drive was late for a single stripe, and most of these shards exist a moment later. Checking a shard
+// takes one read, and rebuilding it k reads and a write.
+func (p *Plane) RebuildMissing(ctx context.Context, owner storage.Owner, ref *metapb.ChunkRef, indexes []int) error {
 	return p.eachStripe(ctx, ref, indexes, func(ctx context.Context, c *readChunk, stripe int, lost uint64) error {
 		for rest := lost; rest != 0; rest &= rest - 1 {
 			if i := bits.TrailingZeros64(rest); p.holds(ctx, c, stripe, i) {

@@ -15,8 +15,8 @@ import (
 	"cairn/test/bubble"
 )
 
-// Complete writes only the shards that are missing or corrupt, and reads other drives only for those.
-func TestComplete(t *testing.T) {
+// RebuildMissing writes only the shards that are missing or corrupt, and reads other drives only for those.
+func TestRebuildMissing(t *testing.T) {
 	c := newCluster(t, []int{2, 2, 2}, standard)
 	ref := c.mustWrite(randomBytes(rand.New(rand.NewPCG(5, 5)), 8<<20))[0]
 	late := c.holder(ref, 1)
@@ -25,7 +25,7 @@ func TestComplete(t *testing.T) {
 		d.bad[shardOf(ref, 7, 1)] = true
 	})
 	before := late.appends.Load()
-	if err := c.plane.Complete(t.Context(), testOwner, ref, []int{1}); err != nil {
+	if err := c.plane.RebuildMissing(t.Context(), testOwner, ref, []int{1}); err != nil {
 		t.Fatal(err)
 	}
 	var others int64

@@ -49,8 +49,8 @@ type Plane interface {
 	// shards. Errors: Gone (chunk removed); Unavailable (fewer than k intact shards of a stripe can be read now); errors
 	// of the appends. After an error, some shards may have been rebuilt.
 	Rebuild(ctx context.Context, owner storage.Owner, ref *metapb.ChunkRef, indexes []int) error
-	// Complete is Rebuild for only those of the shards that their drives lack.
-	Complete(ctx context.Context, owner storage.Owner, ref *metapb.ChunkRef, indexes []int) error
+	// RebuildMissing is Rebuild for only those of the shards that their drives lack.
+	RebuildMissing(ctx context.Context, owner storage.Owner, ref *metapb.ChunkRef, indexes []int) error
 	// Remove makes every drive of the chunks' placement groups record that the chunks are removed. done reports whether
 	// all drives did so. Remove may be repeated.
 	Remove(ctx context.Context, refs []*metapb.ChunkRef) (done bool, err error)

@@ -452,5 +452,5 @@ func (w *Rows) rebuild(ctx context.Context, owner storage.Owner, ref *metapb.Chu
 			return result{err, slots{pg.ID, ref.Missing}}
 		}
 	}
-	return result{err: w.cfg.Plane.Complete(ctx, owner, ref, indexes)}
+	return result{err: w.cfg.Plane.RebuildMissing(ctx, owner, ref, indexes)}
 }

@@ -213,8 +213,8 @@ func (c *Cluster) stripe(ctx context.Context, pg *cluster.PG, ref *metapb.ChunkR
 	return shards, gone
 }
 
-// Complete has the same result as the method of chunkio.Plane.
-func (c *Cluster) Complete(ctx context.Context, o storage.Owner, ref *metapb.ChunkRef, indexes []int) error {
+// RebuildMissing has the same result as the method of chunkio.Plane.
+func (c *Cluster) RebuildMissing(ctx context.Context, o storage.Owner, ref *metapb.ChunkRef, indexes []int) error {
 	var lacking []int
 	pg, l := c.Topology().PGs[storage.PGID(ref.Pg)], LayoutOf(ref)
 	for _, i := range indexes {
