@@ -2,8 +2,9 @@ package server
 
 import (
 	"context"
-	"sync"
 	"time"
+
+	"golang.org/x/sync/semaphore"
 
 	"cairn/cluster"
 	"cairn/cluster/sysstate"
@@ -15,15 +16,19 @@ import (
 
 // recent is the status as last read.
 type recent struct {
-	mu     sync.Mutex // held while the status is read: other callers wait for the same result
+	turn   *semaphore.Weighted // held while the status is read: other callers wait for the same result
 	at     time.Time
 	status status.Status
 }
 
+func newRecent() recent { return recent{turn: semaphore.NewWeighted(1)} }
+
 // RecentStatus implements admin.Backend.
 func (s *Server) RecentStatus(ctx context.Context, age time.Duration) (status.Status, error) {
-	s.recent.mu.Lock()
-	defer s.recent.mu.Unlock()
+	if err := s.recent.turn.Acquire(ctx, 1); err != nil {
+		return status.Status{}, err
+	}
+	defer s.recent.turn.Release(1)
 	if !s.recent.at.IsZero() && time.Since(s.recent.at) < age {
 		return s.recent.status, nil
 	}

@@ -64,7 +64,7 @@ type Server struct {
 // the root credentials.
 func New(cfg config.Config, env core.Env) (*Server, error) {
 	env.SetDefaults()
-	s := &Server{cfg: cfg, env: env}
+	s := &Server{cfg: cfg, env: env, recent: newRecent()}
 	s.env.Traffic, s.env.Ready = s.trafficHere, s.Ready
 	var err error
 	if s.root, _, err = cfg.Root(); err != nil {

@@ -6,15 +6,16 @@ import (
 	"encoding/json"
 	"net/http"
 	"strings"
-	"sync"
 	"time"
+
+	"golang.org/x/sync/semaphore"
 
 	"cairn/storage/errs"
 )
 
 // token is the current token for requests to a Vault.
 type token struct {
-	sync.Mutex
+	turn    *semaphore.Weighted // held during a login; it protects the other fields
 	now     string
 	expires time.Time // of an AppRole's token; zero: not known
 	paused  time.Time // until then, a denied request alone causes no login
@@ -26,9 +27,11 @@ type token struct {
 const loginPause = time.Minute
 
 // helped records that the last login was needed: its token works, and the previous one no longer did.
-func (t *token) helped() {
-	t.Lock()
-	defer t.Unlock()
+func (t *token) helped(ctx context.Context) {
+	if t.turn.Acquire(ctx, 1) != nil {
+		return // the pause ends by itself
+	}
+	defer t.turn.Release(1)
 	t.paused = time.Time{}
 }
 
@@ -36,8 +39,10 @@ func (t *token) helped() {
 // with it was denied and the last login was useful.
 func (v *vault) login(ctx context.Context, denied string) (string, error) {
 	t := &v.token
-	t.Lock()
-	defer t.Unlock()
+	if err := t.turn.Acquire(ctx, 1); err != nil {
+		return "", err
+	}
+	defer t.turn.Release(1)
 	now := time.Now()
 	paused := now.Before(t.paused)
 	switch expired := !t.expires.IsZero() && !now.Before(t.expires); {
@@ -100,9 +105,9 @@ func (v *vault) auth(ctx context.Context, path, token string, in, out any) error
 
 // renewal contains the times of the checks of a token.
 type renewal struct {
-	sync.Mutex
-	next    time.Time // time of the next check
-	expires time.Time // see Renew
+	turn    *semaphore.Weighted // held during a check; it protects the other fields
+	next    time.Time           // time of the next check
+	expires time.Time           // see Renew
 }
 
 const (
@@ -117,8 +122,10 @@ func (v *vault) Renew(ctx context.Context) (time.Time, error) {
 		return time.Time{}, err
 	}
 	r := &v.renewal
-	r.Lock()
-	defer r.Unlock()
+	if err := r.turn.Acquire(ctx, 1); err != nil {
+		return time.Time{}, err
+	}
+	defer r.turn.Release(1)
 	now := time.Now()
 	if now.Before(r.next) {
 		return r.expires, nil

@@ -8,6 +8,8 @@ import (
 	"net/url"
 	"strings"
 
+	"golang.org/x/sync/semaphore"
+
 	"cairn/s3api/kms"
 	"cairn/storage/errs"
 )
@@ -25,7 +27,8 @@ type vault struct {
 func newVault(w web, o *kms.Outside) (kms.Wrapper, error) {
 	v := &vault{web: w, base: strings.TrimSuffix(o.URL, "/") + "/v1/", mount: strings.Trim(cmp.Or(o.Mount, "transit"), "/"), namespace: o.Namespace,
 		role: o.Secrets["role-id"], secret: o.Secrets["secret-id"]}
-	v.token.now = o.Secrets["token"]
+	v.token = token{turn: semaphore.NewWeighted(1), now: o.Secrets["token"]}
+	v.renewal.turn = semaphore.NewWeighted(1)
 	if (v.token.now == "") == (v.role == "") || (v.role == "") != (v.secret == "") {
 		return nil, errs.New(errs.InvalidArgument, "", o.Name, "a Vault or OpenBao is asked with a token, or with a role-id and a secret-id")
 	}
@@ -65,7 +68,7 @@ func (v *vault) transit(ctx context.Context, what, key string, in, out any) erro
 		}
 		if again != token {
 			if a, err = v.send(ctx, http.MethodPost, path, again, in); err == nil && a.status != http.StatusForbidden {
-				v.token.helped()
+				v.token.helped(ctx)
 			}
 		}
 	}

@@ -23,8 +23,9 @@ import (
 	"maps"
 	"slices"
 	"strings"
-	"sync"
 	"time"
+
+	"golang.org/x/sync/semaphore"
 
 	"cairn/cluster"
 	"cairn/cluster/sysstate"
@@ -77,8 +78,8 @@ type Config struct {
 type Store struct {
 	cfg Config
 
-	mu     sync.Mutex
-	issued map[string]issued // by the links' IDs
+	turn   *semaphore.Weighted // held while credentials are issued; it protects issued
+	issued map[string]issued   // by the links' IDs
 }
 
 // issued are the credentials that visitors of a link share.
@@ -92,7 +93,7 @@ func New(cfg Config) *Store {
 	if cfg.OwnMax == 0 {
 		cfg.OwnMax = ownMax
 	}
-	return &Store{cfg: cfg, issued: map[string]issued{}}
+	return &Store{cfg: cfg, turn: semaphore.NewWeighted(1), issued: map[string]issued{}}
 }
 
 const (
@@ -256,8 +257,10 @@ const (
 // number of issued sessions.
 func (s *Store) keys(ctx context.Context, l *Link) (sigv4.Keys, error) {
 	now := s.cfg.Now()
-	s.mu.Lock()
-	defer s.mu.Unlock()
+	if err := s.turn.Acquire(ctx, 1); err != nil {
+		return sigv4.Keys{}, err
+	}
+	defer s.turn.Release(1)
 	if k, ok := s.issued[l.ID]; ok && now.Before(k.until) {
 		return k.keys, nil
 	}

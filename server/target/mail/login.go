@@ -23,7 +23,7 @@ func (s *sender) login(ctx context.Context, c *smtp.Client) error {
 			return err
 		}
 		if err := c.Auth(&xoauth2{user: s.conf.User, token: token}); err != nil {
-			s.tokens.forget(token) // it may have been revoked
+			s.tokens.forget(ctx, token) // it may have been revoked
 			return err
 		}
 		return nil

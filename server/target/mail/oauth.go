@@ -10,8 +10,9 @@ import (
 	"net/http"
 	"net/url"
 	"strings"
-	"sync"
 	"time"
+
+	"golang.org/x/sync/semaphore"
 )
 
 // OAuth contains the settings with which an application gets tokens for a mailbox, with OAuth client credentials (RFC
@@ -44,13 +45,13 @@ type tokens struct {
 	conf   OAuth
 	client *http.Client
 
-	mu   sync.Mutex
+	turn *semaphore.Weighted // held while a token is requested; it protects the other fields
 	now  string
 	ends time.Time
 }
 
 func newTokens(o OAuth, timeout time.Duration) *tokens {
-	return &tokens{conf: o, client: &http.Client{
+	return &tokens{conf: o, turn: semaphore.NewWeighted(1), client: &http.Client{
 		Timeout: timeout, Transport: &http.Transport{Proxy: http.ProxyFromEnvironment, IdleConnTimeout: time.Minute},
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }, // the secret is only for this server
 	}}
@@ -61,17 +62,21 @@ const (
 	tokenSpare    = time.Minute // a token is not used within this time before it expires
 )
 
-func (t *tokens) forget(token string) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
+func (t *tokens) forget(ctx context.Context, token string) {
+	if t.turn.Acquire(ctx, 1) != nil {
+		return // the next login that fails with the token forgets it
+	}
+	defer t.turn.Release(1)
 	if t.now == token {
 		t.now = ""
 	}
 }
 
 func (t *tokens) get(ctx context.Context) (string, error) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
+	if err := t.turn.Acquire(ctx, 1); err != nil {
+		return "", err
+	}
+	defer t.turn.Release(1)
 	if t.now != "" && time.Now().Before(t.ends) {
 		return t.now, nil
 	}
