@@ -82,7 +82,10 @@ func (l *slot) readyLocked() bool {
 	s, bit := l.ship, uint64(1)<<l.index
 	lag := l.drive.lag.Load()
 	if l.store = s.w.plane.cfg.Store(l.drive.id); l.store == nil || lag > s.w.plane.lagMax {
-		s.answerLocked(l, errs.New(errs.DriveFailed, "chunkio.write", l.drive.id.Short(), "the drive is unreachable or does not respond"))
+		// Not added to w.avoid: choose checks both conditions itself, so the write can use the drive as soon as it is back.
+		s.answered |= bit
+		s.why = errs.New(errs.DriveFailed, "chunkio.write", l.drive.id.Short(), "the drive is unreachable or does not respond")
+		l.drive.shun()
 		return false
 	}
 	if s.w.lane >= background {

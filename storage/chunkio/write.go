@@ -444,6 +444,7 @@ func (w *writer) move(s *stripe) error {
 	if w.moves > movesMax || len(w.chunks) >= storage.ObjectChunksMax {
 		return w.unavailable()
 	}
+	w.leave(old) // first, so that the choice of a group sees the lag that this causes
 	if err := w.pause(); err != nil {
 		return err
 	}
@@ -462,9 +463,6 @@ func (w *writer) move(s *stripe) error {
 		if s.chunk != old {
 			continue
 		}
-		w.mu.Lock()
-		s.ship.leaveLocked()
-		w.mu.Unlock()
 		s.chunk, s.index = c, c.stripes
 		c.stripes++
 		if err := w.recode(s, old.codec); err != nil {
@@ -475,6 +473,17 @@ func (w *writer) move(s *stripe) error {
 		}
 	}
 	return nil
+}
+
+// leave stops waiting for the shipments of a chunk.
+func (w *writer) leave(c *chunk) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for _, s := range w.window {
+		if s.chunk == c && s.ship != nil {
+			s.ship.leaveLocked()
+		}
+	}
 }
 
 // pause waits for a topology that is just changing.
