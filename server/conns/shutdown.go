@@ -12,6 +12,7 @@ import (
 const (
 	drainQuiet = 10 * time.Millisecond  // without a new connection: then all that clients have opened are accepted
 	drainMax   = 100 * time.Millisecond // of accepting connections while new ones keep coming
+	backlogMax = 2 * time.Second        // after drainMax, while the system still has connections that were not accepted
 	askMax     = 5 * time.Second        // from the start of a connection to its first request; after that, net/http counts it as idle, too
 	lookEvery  = 5 * time.Millisecond
 )
@@ -41,7 +42,7 @@ func (l *Listener) Shutdown(ctx context.Context, end func(context.Context) error
 		case <-ctx.Done():
 		case <-look.C:
 		}
-		if time.Since(now) > 2*drainMax {
+		if time.Since(now) > 2*drainMax && !l.owesAccept() {
 			l.Close() // nothing accepts connections any longer
 		}
 		if none++; !l.end.closed.Load() || l.asking() {
@@ -75,11 +76,17 @@ func (l *Listener) acceptLast(err error, waited bool) error {
 		return err
 	}
 	now := time.Now()
-	if waited || now.UnixNano() > until {
+	if (waited || now.UnixNano() > until) && !l.owesAccept() {
 		l.Close()
 		return net.ErrClosed
 	}
 	return l.Listener.(interface{ SetDeadline(time.Time) error }).SetDeadline(now.Add(drainQuiet))
+}
+
+// owesAccept reports whether the listener must stay open for connections that clients have already opened. Deadlines
+// do not show that: on a busy machine, they can pass before Accept has asked the system.
+func (l *Listener) owesAccept() bool {
+	return time.Now().UnixNano() < l.end.until.Load()+int64(backlogMax) && hasBacklog(l.Listener)
 }
 
 // Close closes the listener, but not its connections. It may be called again.
