@@ -426,6 +426,7 @@ func TestDeposedLeaderServesNothing(t *testing.T) {
 		if v, err := read(0); v != "old" || err != nil {
 			t.Fatal(v, err)
 		}
+		time.Sleep(100 * time.Millisecond) // the next leader needs the last entry, too, or it loses its election
 		n.mu.Lock()
 		for _, j := range []int{1, 2} {
 			n.cut[[2]int{0, j}], n.cut[[2]int{j, 0}] = true, true
