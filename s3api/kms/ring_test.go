@@ -9,6 +9,7 @@ import (
 	"cairn/cluster/seal"
 	"cairn/proto/metapb"
 	"cairn/s3api/kms"
+	"cairn/storage/crypt"
 	"cairn/storage/errs"
 	"cairn/test/bubble"
 )
@@ -16,9 +17,10 @@ import (
 // oldBackup is a store that was restored from a backup whose seal key is gone. Only the drive has the keys.
 type oldBackup struct {
 	*bench
-	rows  *restored
-	drive drive
-	arn   string
+	rows   *restored
+	drive  drive
+	arn    string
+	before *crypt.Spare // of that master key, before the backup
 }
 
 func newOldBackup(t *testing.T) *oldBackup {
@@ -26,6 +28,7 @@ func newOldBackup(t *testing.T) *oldBackup {
 	o.root = []seal.Key{{7}}
 	s := o.gateway()
 	o.arn = o.key(s)
+	o.before = o.spare(s, o.arn)
 	backup := o.m.Rows()
 	o.root = []seal.Key{{8}, {7}}
 	o.ok(s.RotateSeal(t.Context()))

@@ -155,31 +155,19 @@ func TestForgottenKeyStays(t *testing.T) {
 
 // TestOlderThanTheSealKey restores metadata from before the operator replaced the seal key and deleted the old one.
 func TestOlderThanTheSealKey(t *testing.T) {
-	b := newBench(t)
-	b.root = []seal.Key{{7}}
-	s, d := b.gateway(), &drive{}
-	mine := b.key(s)
-	want, backup := b.spare(s, mine), b.m.Rows()
-	b.root = []seal.Key{{8}, {7}}
-	b.ok(s.RotateSeal(t.Context()))
-	d.keep(b, s)
-	b.root = []seal.Key{{8}}
-	for key, row := range backup {
-		b.m.Damage(key, row.Value)
-	}
-	kept, m := 0, &restored{meta: b.m, keepMS: 1000}
-	s = kms.New(kms.Config{Meta: m, Seal: func() ([]seal.Key, error) { return b.own, nil }, Root: func() ([]seal.Key, error) { return b.root, nil }, Kept: func() [][]byte { kept++; return [][]byte{nil, []byte("{}"), d.file} }})
-	d.keep(b, s)
-	if got := b.spare(s, mine); *got != *want {
+	o := newOldBackup(t)
+	s := kms.New(kms.Config{Meta: o.rows, Seal: func() ([]seal.Key, error) { return o.own, nil }, Root: func() ([]seal.Key, error) { return o.root, nil }, Kept: func() [][]byte { return [][]byte{nil, []byte("{}"), o.drive.file} }})
+	o.drive.keep(o.bench, s)
+	if got := o.spare(s, o.arn); *got != *o.before {
 		t.Error("another key")
 	}
-	d.has(b, "after the restore", true, want)
+	o.drive.has(o.bench, "after the restore", true, o.before)
 
-	b.root = []seal.Key{{9}} // no drive has the keys for this one
-	s = kms.New(kms.Config{Meta: m, Seal: func() ([]seal.Key, error) { return b.own, nil }, Root: func() ([]seal.Key, error) { return b.root, nil }, Kept: func() [][]byte { kept++; return [][]byte{d.file} }})
-	kept = 0
+	o.root = []seal.Key{{9}} // no drive has the keys for this one
+	kept := 0
+	s = o.node(o.rows, func() { kept++ })
 	for range 100 {
-		if _, err := s.Spare(t.Context(), mine); !kms.Is(err, kms.KeyUnavailable) {
+		if err := o.request(s); !kms.Is(err, kms.KeyUnavailable) {
 			t.Fatal(err)
 		}
 	}
