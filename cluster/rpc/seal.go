@@ -11,6 +11,7 @@ import (
 	"strconv"
 
 	"cairn/storage/errs"
+	"cairn/storage/widegcm"
 )
 
 // sealer protects one direction of a lane, piece by piece. With TLS, it uses AES-GCM with its own key, which both ends
@@ -68,7 +69,11 @@ func (s *sealer) newKey() error {
 	if err == nil {
 		s.aead, err = cipher.NewGCM(block)
 	}
-	return errs.Wrap(errs.Unavailable, "rpc.lane", "", err)
+	if err != nil {
+		return errs.Wrap(errs.Unavailable, "rpc.lane", "", err)
+	}
+	s.aead = widegcm.Widen(s.aead, key)
+	return nil
 }
 
 // step advances to the next piece.

@@ -2,13 +2,18 @@ package crypt
 
 import (
 	"context"
+	"crypto/cipher"
 	"io"
 
 	"cairn/proto/metapb"
 	"cairn/storage"
 	"cairn/storage/chunkio"
 	"cairn/storage/errs"
+	"cairn/storage/widegcm"
 )
+
+// widenFrom is the number of bytes from which a read saves more time with package widegcm than it needs to set it up.
+const widenFrom = 32 << 10
 
 // Read decrypts refs and writes n bytes of the content, starting at off, to dst, in order. The slices passed to dst are
 // valid only during the call. Every byte is verified: after an error, the data in dst is correct, but incomplete.
@@ -49,7 +54,10 @@ func (p *Plane) read(ctx context.Context, dst io.Writer, owner storage.Owner, re
 		refs = refs[1:]
 	}
 	first := (off + int64(refs[0].SpareHere())) / opened
-	o := &opening{plane: p, dst: dst, refs: refs, segment: first, skip: off, left: n}
+	o := &opening{plane: p, aead: p.key.aead, dst: dst, refs: refs, segment: first, skip: off, left: n}
+	if n >= widenFrom {
+		o.aead = widegcm.Widen(p.key.aead, p.key.raw[:])
+	}
 	if first > 0 {
 		o.skip += int64(refs[0].SpareHere()) - first*opened
 	}
@@ -78,6 +86,7 @@ func storedUpTo(refs []*metapb.ChunkRef, end int64) (at int64) {
 // opening receives stored bytes and writes the requested part of their contents to dst.
 type opening struct {
 	plane   *Plane
+	aead    cipher.AEAD // of the plane's key
 	dst     io.Writer
 	refs    []*metapb.ChunkRef // the first one contains the next segment
 	segment int64              // index of the next segment in that chunk
@@ -181,7 +190,7 @@ func (o *opening) open(ready, segment []byte) ([]byte, error) {
 		segment = segment[ref.SpareHere():]
 	}
 	end := len(ready)
-	if _, err := o.plane.key.aead.Open((*o.out)[end:end], o.id.nonce[:], segment, o.id.at[:]); err != nil {
+	if _, err := o.aead.Open((*o.out)[end:end], o.id.nonce[:], segment, o.id.at[:]); err != nil {
 		o.rejected = true
 		return nil, errs.Newf(errs.Corrupt, "crypt.read", "chunk "+storage.ChunkID(ref.Id).String(), "segment %d was altered, or belongs elsewhere", o.segment)
 	}

@@ -20,6 +20,7 @@ func floors() map[string]string {
 		"cluster":       "0c",
 		// 1: pure functions and small data structures.
 		"storage/checksum":   "1a",
+		"storage/widegcm":    "1a",
 		"storage/erasure":    "1b",
 		"storage/pins":       "1b",
 		"cluster/seal":       "1a",

@@ -1,0 +1,132 @@
+// Package widegcm computes AES-GCM (NIST SP 800-38D) with 512-bit instructions, which the standard
+// library does not use. The results are identical, so data and peers never depend on this package.
+// It can be removed when the standard library is as fast.
+//
+// Cryptography that only this project maintains must stay small and easy to check:
+//
+//   - The assembly has two loops without special cases, for groups of 32 blocks. Shorter data is
+//     padded in Go.
+//   - No branch and no memory address depends on a key or on data.
+//   - Open checks the tag before it decrypts anything.
+//   - Each key is compared with the standard library before it is used.
+//
+// The standard library is used instead in FIPS 140 mode, with the build tag purego, and with
+// GODEBUG=cpu.avx512vaes=off.
+package widegcm
+
+import (
+	"crypto/cipher"
+	"crypto/fips140"
+	"crypto/subtle"
+	"encoding/binary"
+	"errors"
+	"slices"
+)
+
+const (
+	blockBytes  = 16
+	nonceBytes  = 12
+	tagBytes    = 16
+	groupBlocks = 32 // per iteration of the assembly: eight registers
+	groupBytes  = groupBlocks * blockBytes
+
+	// Limits of the messages that are not passed to the standard library. It is faster for shorter ones. Longer ones would
+	// delay the scheduler, which cannot interrupt assembly. The upper limit also keeps the counter from wrapping.
+	messageMin = 2 << 10
+	messageMax = 1 << 20
+)
+
+type block = [blockBytes]byte
+
+// aead is safe for concurrent use.
+type aead struct {
+	cipher.AEAD // of the standard library
+	schedule
+	powers [groupBlocks]block // of the hash key, from the highest to the first, in the representation of hashGroups
+}
+
+// Widen returns a faster equivalent of std, or std itself if there is none. std must be the result of cipher.NewGCM for
+// key. Widen takes about as long as std needs for 16 KiB.
+func Widen(std cipher.AEAD, key []byte) cipher.AEAD {
+	if !supported() || fips140.Enabled() || len(key) != 16 && len(key) != 32 {
+		return std
+	}
+	if a := newAEAD(std, key); a.agrees() {
+		return a
+	}
+	return std
+}
+
+func newAEAD(std cipher.AEAD, key []byte) *aead {
+	a := &aead{AEAD: std}
+	a.expand(key)
+	var h block
+	a.crypt(h[:], h[:], block{})
+	setPowers(&a.powers, h)
+	return a
+}
+
+// agrees reports whether a and the standard library give the same result for a message that uses every lane of every
+// register. The results are only compared, so the nonce may also be used for a real message.
+func (a *aead) agrees() bool {
+	const length = groupBytes + 1
+	mem := make([]byte, nonceBytes+length+2*(length+tagBytes))
+	nonce, plain, out := mem[:nonceBytes], mem[nonceBytes:][:length], mem[nonceBytes+length:]
+	defer clear(out)
+	want := a.AEAD.Seal(out[:0], nonce, plain, nonce)
+	return subtle.ConstantTimeCompare(a.seal(out[len(want):][:0], nonce, plain, nonce), want) == 1
+}
+
+func handles(nonce []byte, length int, additional []byte) bool {
+	return len(nonce) == nonceBytes && length >= messageMin && length <= messageMax && len(additional) <= messageMax
+}
+
+// Seal implements cipher.AEAD.
+func (a *aead) Seal(dst, nonce, plain, additional []byte) []byte {
+	if !handles(nonce, len(plain), additional) {
+		return a.AEAD.Seal(dst, nonce, plain, additional)
+	}
+	return a.seal(dst, nonce, plain, additional)
+}
+
+func (a *aead) seal(dst, nonce, plain, additional []byte) []byte {
+	all := slices.Grow(dst, len(plain)+tagBytes)[:len(dst)+len(plain)+tagBytes]
+	encrypted := all[len(dst):][:len(plain)]
+	a.crypt(encrypted, plain, counter(nonce, 2))
+	tag := a.tag(nonce, encrypted, additional)
+	copy(all[len(all)-tagBytes:], tag[:])
+	return all
+}
+
+// Open implements cipher.AEAD. It does not write to dst unless the message is authentic.
+func (a *aead) Open(dst, nonce, sealed, additional []byte) ([]byte, error) {
+	length := len(sealed) - tagBytes
+	if !handles(nonce, length, additional) {
+		return a.AEAD.Open(dst, nonce, sealed, additional)
+	}
+	tag := a.tag(nonce, sealed[:length], additional)
+	if subtle.ConstantTimeCompare(tag[:], sealed[length:]) != 1 {
+		return nil, errors.New("widegcm: message authentication failed")
+	}
+	all := slices.Grow(dst, length)[:len(dst)+length]
+	a.crypt(all[len(dst):], sealed[:length], counter(nonce, 2))
+	return all, nil
+}
+
+// counter returns counter block n of a message. Block 1 encrypts the tag, and the following ones encrypt the data.
+func counter(nonce []byte, n uint32) (c block) {
+	copy(c[:], nonce)
+	binary.BigEndian.PutUint32(c[nonceBytes:], n)
+	return c
+}
+
+func (a *aead) tag(nonce, encrypted, additional []byte) (sum block) {
+	var lengths block
+	binary.BigEndian.PutUint64(lengths[:8], 8*uint64(len(additional)))
+	binary.BigEndian.PutUint64(lengths[8:], 8*uint64(len(encrypted)))
+	hash(&a.powers, &sum, additional)
+	hash(&a.powers, &sum, encrypted)
+	hash(&a.powers, &sum, lengths[:])
+	a.crypt(sum[:], sum[:], counter(nonce, 1))
+	return sum
+}
