@@ -27,7 +27,7 @@ measure() { # LABEL HOST:PORT PLACE SIZE
   if [ "$4" = listing ]; then
     test/bench/s3list "$1" "$2" benchkey benchsecret "${pids[0]}" bench-listing fill "$keys" | tee "$out/$1-$3-listing.txt"
   else # HEAD costs the same for all sizes
-    REREAD=$([ "$3" != disk ] || echo 1) STAT=$([ "$4" = "${sizes%% *}" ] || echo no) JSON=$out/$1-$3-$4.json test/bench/s3bench "$1" "$2" benchkey benchsecret "${pids[0]}" "$4"
+    REREAD=$([ "$3" != disk ] || echo 1) STAT=$([ "$4" = "${sizes%% *}" ] || echo no) JSON=$out/$1-$3-$4-$run.json test/bench/s3bench "$1" "$2" benchkey benchsecret "${pids[0]}" "$4"
   fi
 }
 
@@ -55,11 +55,13 @@ for place in $places; do
   # What one size left behind must not burden the next, nor the faster server more than the slower: each begins with
   # an empty store.
   for size in $sizes $([ "$keys" = 0 ] || echo listing); do
-    for label in $labels; do
-      echo "== $label on $place, $size"
-      work=$(mktemp -d "$parent/cairn-bench.XXXXXX")
-      if [ "$label" = minio ]; then run_minio "$place" "$size"; else run_cairn "$label" "$place" "$size"; fi
-      stop
+    for run in $(seq "$RUNS"); do
+      for label in $labels; do
+        echo "== $label on $place, $size, run $run"
+        work=$(mktemp -d "$parent/cairn-bench.XXXXXX")
+        if [ "$label" = minio ]; then run_minio "$place" "$size"; else run_cairn "$label" "$place" "$size"; fi
+        stop
+      done
     done
   done
 done

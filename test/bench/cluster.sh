@@ -140,7 +140,7 @@ measure() { # LABEL
   fi
   if [ "$nodes" = 6 ] && [ "$idle" != 0 ]; then measure_idle "$1" "$list"; fi
   # shellcheck disable=SC2086
-  CONC=$((clients * nodes)) JSON=$out/$1-cluster-$nodes.json test/bench/s3bench "$1" "$(seq -s , -f "$net.%g:9000" "$nodes")" benchkey benchsecret "$list" $sizes
+  CONC=$((clients * nodes)) JSON=$out/$1-cluster-$nodes-$run.json test/bench/s3bench "$1" "$(seq -s , -f "$net.%g:9000" "$nodes")" benchkey benchsecret "$list" $sizes
 }
 
 # formed reports whether cairn uses all drives: for data as 3+3, and for five voters in each group.
@@ -191,12 +191,14 @@ run_minio() {
 }
 
 for nodes in $counts; do
-  for label in $labels; do
-    if [ "$label" = plaintext ] && [ "$nodes" = 1 ]; then continue; fi # one node has no connections to others
-    echo "== $label, nodes: $nodes"
-    work=$(mktemp -d "${PLACE:-/dev/shm}/cairn-bench.XXXXXX")
-    if [ "$label" = minio ]; then run_minio; else run_cairn "$label"; fi
-    stop
+  for run in $(seq "$RUNS"); do
+    for label in $labels; do
+      if [ "$label" = plaintext ] && [ "$nodes" = 1 ]; then continue; fi # one node has no connections to others
+      echo "== $label, nodes: $nodes, run $run"
+      work=$(mktemp -d "${PLACE:-/dev/shm}/cairn-bench.XXXXXX")
+      if [ "$label" = minio ]; then run_minio; else run_cairn "$label"; fi
+      stop
+    done
   done
 done
 if [ "$spread" = 0 ]; then python3 test/bench/table.py "$out" cluster "$labels"; fi

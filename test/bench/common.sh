@@ -9,6 +9,7 @@
 #             plaintext    the same with --cluster-plaintext (only cluster.sh)
 #   CLIENT  "warp" (WARP names its binary, or it is on the PATH) or "load" (test/bench/load). Default: warp if available
 #   DUR     10s for each row. warp waits another 3 s before each
+#   RUNS    1: how often each server is measured. The servers take turns, and a row shows the run with the median CPU time
 #   TOUCH   4G: memory that is used once before each PUT row of 64 KiB or more, see s3bench. Empty: none
 #   PROFILE 1: add a table of where the time goes, and the minimum of each row (perf)
 #   OUT     a directory for the rows as JSON and the servers' logs (default: a new one, printed)
@@ -19,6 +20,7 @@ fail() { echo "$*" >&2; exit 1; }
 out=${OUT:-$(mktemp -d)}
 mkdir -p "$out"
 out=$(cd "$out" && pwd)
+[[ ${RUNS:=1} =~ ^[1-9][0-9]?$ ]] || fail "RUNS must be a number from 1 to 99"
 export DUR=${DUR:-10s} TOUCH=${TOUCH-4G}
 export CAIRN_ROOT_ACCESS_KEY=benchkey CAIRN_ROOT_SECRET_KEY=benchsecret
 export MINIO_ROOT_USER=benchkey MINIO_ROOT_PASSWORD=benchsecret MINIO_ROOTDRIVE_THRESHOLD_SIZE=1MB

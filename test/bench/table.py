@@ -3,7 +3,7 @@
 
 usage: table.py FOLDER "tmpfs disk" [LABELS]
 LABELS (default "default unencrypted minio") are the columns. If "minio" or "last" is among them, the CPU time of the others
-is also shown as a fraction of its CPU time.
+is also shown as a fraction of its CPU time. Of several runs, each row shows the one with the median CPU time.
 """
 import glob, json, os, sys
 
@@ -35,6 +35,10 @@ def ratio(label):
         return f"{r[label]['cpu_us'] / r[versus]['cpu_us']:.2f}" if label in r and versus in r else None
 
     return f"CPU: {TITLES[label]} / {TITLES[versus].removesuffix(' unencrypted')}", cell
+
+
+def median(runs):
+    return sorted(runs, key=lambda r: r["cpu_us"])[len(runs) // 2]
 
 
 def table(title, rows, keys, cols):
@@ -72,7 +76,8 @@ for place in places:
     for label in labels:
         for path in sorted(glob.glob(os.path.join(folder, f"{label}-{place}-*.json")), key=os.path.getmtime):
             for r in json.load(open(path)):
-                rows.setdefault((str(r["nodes"]), r["size"], r["op"]), {})[label] = r
+                rows.setdefault((str(r["nodes"]), r["size"], r["op"]), {}).setdefault(label, []).append(r)
+    rows = {key: {label: median(runs) for label, runs in row.items()} for key, row in rows.items()}
     keys = ["nodes", "size", "operation"] if place == "cluster" else ["size", "operation"]
     ratios = [ratio(l) for l in labels if l != versus] if versus else []
     table("Clusters" if place == "cluster" else f"On {place}", rows, keys, figures("op/s", "ops", 0) + figures("CPU us/op", "cpu_us", 0) + ratios)
