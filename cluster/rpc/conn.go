@@ -18,6 +18,7 @@ import (
 
 	"cairn/cluster"
 	"cairn/cluster/pki"
+	"cairn/cluster/rawtcp"
 	"cairn/proto/nodepb"
 	"cairn/storage/errs"
 	"cairn/storage/pulse"
@@ -175,7 +176,7 @@ func (co *conn) dialOne(ctx context.Context, addr string) (*link, error) {
 	if err != nil {
 		return nil, err
 	}
-	w := &wire{Conn: raw, co: co}
+	w := &wire{Conn: rawtcp.Wrap(raw), co: co}
 	w.quiet.Store(1)
 	w.read.Store(co.c.clock())
 	cfg := &co.c.cfg

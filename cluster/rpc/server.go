@@ -21,6 +21,7 @@ import (
 
 	"cairn/cluster"
 	"cairn/cluster/pki"
+	"cairn/cluster/rawtcp"
 	"cairn/proto/nodepb"
 	"cairn/storage/errs"
 )
@@ -467,7 +468,7 @@ func (l *boundedListener) Accept() (net.Conn, error) {
 		if err != nil {
 			return nil, err
 		}
-		c := &countedConn{Conn: conn, s: l.s, since: time.Now()}
+		c := &countedConn{Conn: rawtcp.Wrap(conn), s: l.s, since: time.Now()}
 		if l.s.fresh.add(c) {
 			return c, nil
 		}
