@@ -37,7 +37,7 @@ const (
 )
 
 // Machine is the state machine of one range. It is not safe for concurrent use. Between batches it keeps bucket rows,
-// counters, the clock and the descriptor in memory. Only Apply changes these rows, and Reset discards the copies.
+// counters, tails, the clock and the descriptor in memory. Only Apply changes these rows, and Reset discards the copies.
 type Machine struct {
 	group cluster.GroupID             // never changes
 	stop  func(cluster.GroupID) error // see OnAbsorb; may be nil
@@ -54,6 +54,7 @@ type memory struct {
 	buckets     map[uint64]*keptBucket
 	counters    map[counterID]*counter
 	dirty       []counterID // counters to write at the end of the batch
+	tails       tails
 	outbox      outbox
 	queues      map[queueID]*keptQueue
 	dirtyQueues []queueID
@@ -188,10 +189,13 @@ func (m *Machine) load() error {
 	if _, err := m.get(appendGroup(m.key[:0], m.group, subClock), &m.clock); err != nil {
 		return err
 	}
-	m.desc, m.bounds = d, boundsOf(d)
-	m.loaded = true
+	m.desc, m.loaded = d, true
+	m.adoptBounds()
 	return nil
 }
+
+// adoptBounds must be called when the descriptor has other bounds. Rows that another range wrote may now be within them.
+func (m *Machine) adoptBounds() { m.bounds, m.tails = boundsOf(m.desc), tails{} }
 
 // flush writes the cached rows that have changed.
 func (m *Machine) flush() error {
@@ -415,8 +419,11 @@ func (m *Machine) getRising(s *seeker, p *probe, key []byte, row decoder) (bool,
 	return m.getLikelyAbsent(p, key, row)
 }
 
-// put encodes row directly into the batch.
+// put encodes row directly into the batch. 'c' rows must not be written in any other way.
 func (m *Machine) put(key []byte, row encoder) error {
+	if key[0] == kindCurrent {
+		m.tails.written(key)
+	}
 	op := m.b.SetDeferred(len(key), row.SizeVT())
 	copy(op.Key, key)
 	if _, err := row.MarshalToSizedBufferVT(op.Value); err != nil {

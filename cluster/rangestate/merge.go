@@ -160,7 +160,7 @@ func (m *Machine) absorb(e *cluster.Entry, op *metapb.MergeOp) (*metapb.RangeRes
 		return nil, err
 	}
 	m.desc.End, m.desc.Absorbed = right.End, op.Right
-	m.bounds = boundsOf(m.desc)
+	m.adoptBounds()
 	return m.nextGeneration()
 }
 

@@ -61,8 +61,11 @@ func (m *Machine) free(bucket uint64, key []byte, row *metapb.ObjectRow) error {
 // ---- versions of a key ----
 
 func (m *Machine) current(bucket uint64, key []byte) (*metapb.ObjectRow, error) {
-	row := &metapb.ObjectRow{}
 	m.key = appendRaw(m.key[:0], kindCurrent, bucket, key)
+	if absent, err := m.afterTail(m.key); absent || err != nil {
+		return nil, err
+	}
+	row := &metapb.ObjectRow{}
 	ok, err := m.getRising(m.seekers.current, &m.probes.current, m.key, row)
 	if err != nil || !ok {
 		return nil, err

@@ -88,7 +88,7 @@ func (m *Machine) split(e *cluster.Entry, op *metapb.SplitOp) (*metapb.RangeResu
 	row := &metapb.ChildRow{Format: 1, Group: op.Child, Start: at, End: m.desc.End, Replicas: op.Replicas}
 	m.desc.End = at
 	m.desc.Generation++
-	m.bounds = boundsOf(m.desc)
+	m.adoptBounds()
 	clear(m.buckets) // some belong to the child now
 	m.configChanged()
 	if err := m.handQueuesOn(cluster.GroupID(op.Child), boundsOf(child)); err != nil {
