@@ -11,7 +11,7 @@
 //   - Each key is compared with the standard library before it is used.
 //
 // The standard library is used instead in FIPS 140 mode, with the build tag purego, and with
-// GODEBUG=cpu.avx512vaes=off.
+// GODEBUG=cpu.avx512vl=off.
 package widegcm
 
 import (

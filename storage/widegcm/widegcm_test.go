@@ -125,7 +125,7 @@ func TestSwitches(t *testing.T) {
 		}
 		return
 	}
-	for _, setting := range []string{"cpu.avx512vaes=off", "fips140=on"} {
+	for _, setting := range []string{"cpu.avx512vl=off", "fips140=on"} {
 		cmd := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^TestSwitches$")
 		cmd.Env = append(os.Environ(), child+"=1", "GODEBUG="+setting)
 		if out, err := cmd.CombinedOutput(); err != nil {
