@@ -14,7 +14,7 @@ GOROUTINES = "goroutines: sleeping, waking, looking for work"
 WAITS = ("futex", "usleep", "epoll", "runtime.netpoll", "mcall", "mstart")
 PACKAGES = (
     ("metadata", r"pebble|hashicorp/raft|cairn/cluster/(multiraft|raftlog|raftrpc|rangestate|metaclient|metarpc)|cairn/proto"),
-    ("encryption", r"crypto/tls|(?i:aes.*gcm)"),
+    ("encryption", r"crypto/tls|widegcm|(?i:aes.*gcm)"),
     ("gRPC", r"http2|grpc"),
     ("signatures, checksums, coding, drives", r"sigv4|sha256|(?i:md5)|cairn/storage|crc|reedsolomon"),
     ("HTTP and S3", r"net/http|cairn/s3api|cairn/server|net/url|textproto"),

@@ -17,7 +17,8 @@ type costs struct {
 	send, receive   float64 // one end of a TCP connection
 	sha256          float64
 	md5Few, md5Many float64 // with 4 and with 16 concurrent uploads
-	seal, open      float64
+	seal            float64 // with the standard library, as for stored data
+	sealWide, open  float64 // with package widegcm
 	coding          float64
 	crc             float64
 	write, read     float64
@@ -45,7 +46,7 @@ func (c costs) get(remote float64) float64 {
 	return c.read + remote*(c.crc+c.transfer()) + c.open + c.send
 }
 
-func (c costs) transfer() float64 { return c.seal + c.send + c.receive + c.open }
+func (c costs) transfer() float64 { return c.sealWide + c.send + c.receive + c.open }
 
 func (c costs) print() {
 	fmt.Printf(`| Step | µs for each MiB |
@@ -53,14 +54,15 @@ func (c costs) print() {
 | Sending or receiving with TCP | %.0f or %.0f |
 | SHA-256 of signed chunks | %.0f |
 | MD5 for the ETag, with 4 or 16 concurrent uploads | %.0f or %.0f |
-| Encrypting or decrypting with AES-256-GCM | %.0f or %.0f |
+| Encrypting an object with the standard library's AES-256-GCM | %.0f |
+| Encrypting or decrypting with cairn's own | %.0f or %.0f |
 | Reed-Solomon | %.0f |
 | CRC32C | %.0f |
 | Writing or reading a file | %.0f or %.0f |
 
 | Nodes | PUT 1 MiB | PUT 16 MiB | GET 1 MiB | GET 16 MiB |
 | --- | --- | --- | --- | --- |
-`, c.send, c.receive, c.sha256, c.md5Few, c.md5Many, c.seal, c.open, c.coding, c.crc, c.write, c.read)
+`, c.send, c.receive, c.sha256, c.md5Few, c.md5Many, c.seal, c.sealWide, c.open, c.coding, c.crc, c.write, c.read)
 	for _, row := range []struct {
 		nodes    string
 		put, get float64

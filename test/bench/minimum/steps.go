@@ -22,6 +22,7 @@ import (
 	"cairn/storage"
 	"cairn/storage/checksum"
 	"cairn/storage/erasure"
+	"cairn/storage/widegcm"
 )
 
 const (
@@ -106,7 +107,9 @@ func (c *costs) cipher(data []byte) error {
 	sealed, opened := aead.Seal(nil, nonce, plain, nil), make([]byte, len(plain))
 	const segments = mib / metapb.SegmentBytes
 	c.seal = segments * cost(&err, func(int) error { aead.Seal(sealed[:0], nonce, plain, nil); return nil })
-	c.open = segments * cost(&err, func(int) error { _, err := aead.Open(opened[:0], nonce, sealed, nil); return err })
+	wide := widegcm.Widen(aead, data[:32])
+	c.sealWide = segments * cost(&err, func(int) error { wide.Seal(sealed[:0], nonce, plain, nil); return nil })
+	c.open = segments * cost(&err, func(int) error { _, err := wide.Open(opened[:0], nonce, sealed, nil); return err })
 	return err
 }
 
