@@ -18,7 +18,6 @@ import (
 
 	"cairn/cluster"
 	"cairn/cluster/pki"
-	"cairn/cluster/rawtcp"
 	"cairn/proto/nodepb"
 	"cairn/storage/errs"
 	"cairn/storage/pulse"
@@ -176,7 +175,7 @@ func (co *conn) dialOne(ctx context.Context, addr string) (*link, error) {
 	if err != nil {
 		return nil, err
 	}
-	w := &wire{Conn: rawtcp.Wrap(raw), co: co}
+	w := &wire{Conn: raw, co: co}
 	w.quiet.Store(1)
 	w.read.Store(co.c.clock())
 	cfg := &co.c.cfg

@@ -21,7 +21,6 @@ import (
 
 	"cairn/cluster"
 	"cairn/cluster/pki"
-	"cairn/cluster/rawtcp"
 	"cairn/proto/nodepb"
 	"cairn/storage/errs"
 )
@@ -468,7 +467,7 @@ func (l *boundedListener) Accept() (net.Conn, error) {
 		if err != nil {
 			return nil, err
 		}
-		c := &countedConn{Conn: rawtcp.Wrap(conn), s: l.s, since: time.Now()}
+		c := &countedConn{Conn: conn, s: l.s, since: time.Now()}
 		if l.s.fresh.add(c) {
 			return c, nil
 		}

@@ -17,8 +17,6 @@ import (
 	"sync/atomic"
 	"syscall"
 	"time"
-
-	"cairn/cluster/rawtcp"
 )
 
 const (
@@ -211,7 +209,7 @@ func (l *Listener) Dense() bool { return l.n.Load() > int64(l.max)*3/4 }
 
 func (l *Listener) add(raw net.Conn) *conn {
 	now := time.Now()
-	c := &conn{Conn: rawtcp.Wrap(raw), l: l, from: clientOf(raw), markedAt: now, speed: math.Inf(1)}
+	c := &conn{Conn: raw, l: l, from: clientOf(raw), markedAt: now, speed: math.Inf(1)}
 	c.idle.Store(now.UnixNano())
 	c.silent.Store(true)
 	l.end.silent.Add(1)

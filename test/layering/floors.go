@@ -23,7 +23,6 @@ func floors() map[string]string {
 		"storage/widegcm":    "1a",
 		"storage/erasure":    "1b",
 		"storage/pins":       "1b",
-		"cluster/rawtcp":     "1a",
 		"cluster/seal":       "1a",
 		"cluster/pki":        "1b",
 		"storage/placement":  "1b",
