@@ -37,7 +37,8 @@ const (
 )
 
 // Machine is the state machine of one range. It is not safe for concurrent use. Between batches it keeps bucket rows,
-// counters, tails, the clock and the descriptor in memory. Only Apply changes these rows, and Reset discards the copies.
+// counters, tails, the clock and the descriptor in memory. Only Apply changes these rows, and Reset discards the
+// copies.
 type Machine struct {
 	group cluster.GroupID             // never changes
 	stop  func(cluster.GroupID) error // see OnAbsorb; may be nil
@@ -194,7 +195,8 @@ func (m *Machine) load() error {
 	return nil
 }
 
-// adoptBounds must be called when the descriptor has other bounds. Rows that another range wrote may now be within them.
+// adoptBounds must be called when the descriptor has other bounds. Rows that another range wrote may now be within
+// them.
 func (m *Machine) adoptBounds() { m.bounds, m.tails = boundsOf(m.desc), tails{} }
 
 // flush writes the cached rows that have changed.

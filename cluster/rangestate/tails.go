@@ -2,9 +2,9 @@ package rangestate
 
 import "bytes"
 
-// Logs and backups write keys in ascending order, often under many prefixes. Each PUT must find out that its key is new,
-// and that lookup gets slower as the store grows. So the machine remembers the last key of such prefixes: a key after it
-// has no current version. The result of a command is the same with and without this knowledge.
+// Logs and backups write keys in ascending order, often under many prefixes. Each PUT must find out that its key is
+// new, and that lookup gets slower as the store grows. So the machine remembers the last key of such prefixes: a key
+// after it has no current version. The result of a command is the same with and without this knowledge.
 
 const (
 	tailsMax = 1024 // prefixes that a range remembers, with about the length of a key for each

@@ -22,7 +22,7 @@ const (
 	// LanePayloadBytes is the maximum size of the data after a head.
 	LanePayloadBytes = 32 << 20
 
-	laneBuffer = 4 * (LanePieceBytes + 16) // size of one read or write
+	laneBuffer = 6 * (LanePieceBytes + 16) // size of one read or write: at least a shard of 3+3
 	laneGlance = 16 << 10                  // size of a read where a head is expected: a small message arrives with it
 	lanePrefix = 8
 	laneStall  = 5 * time.Second // how long the other end may delay a piece

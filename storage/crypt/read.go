@@ -13,7 +13,7 @@ import (
 )
 
 // widenFrom is the number of bytes from which a read saves more time with package widegcm than it needs to set it up.
-const widenFrom = 32 << 10
+const widenFrom = 64 << 10
 
 // Read decrypts refs and writes n bytes of the content, starting at off, to dst, in order. The slices passed to dst are
 // valid only during the call. Every byte is verified: after an error, the data in dst is correct, but incomplete.

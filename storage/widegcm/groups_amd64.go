@@ -22,3 +22,9 @@ func cryptGroups(keys *[60]uint32, rounds int, first *block, dst, src *byte, gro
 //
 //go:noescape
 func hashGroups(powers *[groupBlocks]block, sum *block, data *byte, groups int)
+
+// cryptAndHashGroups does both at the same time, because they use different units of the processor. It hashes each
+// group of data before it writes the corresponding group of dst.
+//
+//go:noescape
+func cryptAndHashGroups(keys *[60]uint32, rounds int, first *block, dst, src *byte, powers *[groupBlocks]block, sum *block, data *byte, groups int)

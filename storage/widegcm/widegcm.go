@@ -4,10 +4,9 @@
 //
 // Cryptography that only this project maintains must stay small and easy to check:
 //
-//   - The assembly has two loops without special cases, for groups of 32 blocks. Shorter data is
+//   - The assembly has three loops without special cases, for groups of 32 blocks. Shorter data is
 //     padded in Go.
 //   - No branch and no memory address depends on a key or on data.
-//   - Open checks the tag before it decrypts anything.
 //   - Each key is compared with the standard library before it is used.
 //
 // The standard library is used instead in FIPS 140 mode, with the build tag purego, and with
@@ -46,7 +45,7 @@ type aead struct {
 }
 
 // Widen returns a faster equivalent of std, or std itself if there is none. std must be the result of cipher.NewGCM for
-// key. Widen takes about as long as std needs for 16 KiB.
+// key. Widen takes about as long as std needs for 20 KiB.
 func Widen(std cipher.AEAD, key []byte) cipher.AEAD {
 	if !supported() || fips140.Enabled() || len(key) != 16 && len(key) != 32 {
 		return std
@@ -66,10 +65,10 @@ func newAEAD(std cipher.AEAD, key []byte) *aead {
 	return a
 }
 
-// agrees reports whether a and the standard library give the same result for a message that uses every lane of every
-// register. The results are only compared, so the nonce may also be used for a real message.
+// agrees reports whether a and the standard library give the same result for a message that uses every loop and every
+// lane. The results are only compared, so the nonce may also be used for a real message.
 func (a *aead) agrees() bool {
-	const length = groupBytes + 1
+	const length = 2*groupBytes + 1
 	mem := make([]byte, nonceBytes+length+2*(length+tagBytes))
 	nonce, plain, out := mem[:nonceBytes], mem[nonceBytes:][:length], mem[nonceBytes+length:]
 	defer clear(out)
@@ -89,44 +88,60 @@ func (a *aead) Seal(dst, nonce, plain, additional []byte) []byte {
 	return a.seal(dst, nonce, plain, additional)
 }
 
+// seal is Seal for at least two groups.
 func (a *aead) seal(dst, nonce, plain, additional []byte) []byte {
 	all := slices.Grow(dst, len(plain)+tagBytes)[:len(dst)+len(plain)+tagBytes]
-	encrypted := all[len(dst):][:len(plain)]
-	a.crypt(encrypted, plain, counter(nonce, 2))
-	tag := a.tag(nonce, encrypted, additional)
-	copy(all[len(all)-tagBytes:], tag[:])
+	encrypted, whole := all[len(dst):][:len(plain)], len(plain)/groupBytes*groupBytes
+	var sum block
+	hash(&a.powers, &sum, additional)
+	// The hash needs the encrypted data, so it is one group behind.
+	a.crypt(encrypted[:groupBytes], plain[:groupBytes], counter(nonce, 0))
+	a.cryptAndHash(encrypted[groupBytes:whole], plain[groupBytes:whole], counter(nonce, groupBytes), &sum, encrypted[:whole-groupBytes])
+	a.crypt(encrypted[whole:], plain[whole:], counter(nonce, whole))
+	hash(&a.powers, &sum, encrypted[whole-groupBytes:])
+	a.finish(&sum, nonce, len(plain), len(additional))
+	copy(all[len(all)-tagBytes:], sum[:])
 	return all
 }
 
-// Open implements cipher.AEAD. It does not write to dst unless the message is authentic.
+// Open implements cipher.AEAD. If the message is not authentic, it clears its output, as the standard library does.
 func (a *aead) Open(dst, nonce, sealed, additional []byte) ([]byte, error) {
 	length := len(sealed) - tagBytes
 	if !handles(nonce, length, additional) {
 		return a.AEAD.Open(dst, nonce, sealed, additional)
 	}
-	tag := a.tag(nonce, sealed[:length], additional)
-	if subtle.ConstantTimeCompare(tag[:], sealed[length:]) != 1 {
+	all := slices.Grow(dst, length)[:len(dst)+length]
+	plain, whole := all[len(dst):], length/groupBytes*groupBytes
+	var sum block
+	hash(&a.powers, &sum, additional)
+	a.cryptAndHash(plain[:whole], sealed[:whole], counter(nonce, 0), &sum, sealed[:whole])
+	hash(&a.powers, &sum, sealed[whole:length])
+	a.crypt(plain[whole:], sealed[whole:length], counter(nonce, whole))
+	a.finish(&sum, nonce, length, len(additional))
+	if subtle.ConstantTimeCompare(sum[:], sealed[length:]) != 1 {
+		clear(plain)
 		return nil, errors.New("widegcm: message authentication failed")
 	}
-	all := slices.Grow(dst, length)[:len(dst)+length]
-	a.crypt(all[len(dst):], sealed[:length], counter(nonce, 2))
 	return all, nil
 }
 
-// counter returns counter block n of a message. Block 1 encrypts the tag, and the following ones encrypt the data.
-func counter(nonce []byte, n uint32) (c block) {
+// cryptAndHash is crypt and hash for slices of the same length, which is a positive multiple of groupBytes.
+func (a *aead) cryptAndHash(dst, src []byte, first block, sum *block, data []byte) {
+	cryptAndHashGroups(&a.words, a.rounds, &first, &dst[0], &src[0], &a.powers, sum, &data[0], len(src)/groupBytes)
+}
+
+// counter returns the counter block for an offset in a message. The block before offset 0 encrypts the tag.
+func counter(nonce []byte, offset int) (c block) {
 	copy(c[:], nonce)
-	binary.BigEndian.PutUint32(c[nonceBytes:], n)
+	binary.BigEndian.PutUint32(c[nonceBytes:], uint32(2+offset/blockBytes))
 	return c
 }
 
-func (a *aead) tag(nonce, encrypted, additional []byte) (sum block) {
+// finish turns the hash of a message into its tag.
+func (a *aead) finish(sum *block, nonce []byte, length, additional int) {
 	var lengths block
-	binary.BigEndian.PutUint64(lengths[:8], 8*uint64(len(additional)))
-	binary.BigEndian.PutUint64(lengths[8:], 8*uint64(len(encrypted)))
-	hash(&a.powers, &sum, additional)
-	hash(&a.powers, &sum, encrypted)
-	hash(&a.powers, &sum, lengths[:])
-	a.crypt(sum[:], sum[:], counter(nonce, 1))
-	return sum
+	binary.BigEndian.PutUint64(lengths[:8], 8*uint64(additional))
+	binary.BigEndian.PutUint64(lengths[8:], 8*uint64(length))
+	hash(&a.powers, sum, lengths[:])
+	a.crypt(sum[:], sum[:], counter(nonce, -blockBytes))
 }

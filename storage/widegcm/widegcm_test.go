@@ -12,8 +12,8 @@ import (
 	"testing"
 )
 
-// ciphers returns the cipher of the standard library and the result of Widen. If the processor supports the assembly, the
-// test fails unless it is used.
+// ciphers returns the cipher of the standard library and the result of Widen. If the processor supports the assembly,
+// the test fails unless it is used.
 func ciphers(t testing.TB, key []byte) (std, wide cipher.AEAD) {
 	t.Helper()
 	b, err := aes.NewCipher(key)
@@ -125,7 +125,11 @@ func TestSwitches(t *testing.T) {
 		}
 		return
 	}
-	for _, setting := range []string{"cpu.avx512vl=off", "fips140=on"} {
+	settings := []string{"cpu.avx512vl=off"}
+	if supported() { // with the tag purego, Go refuses to start in FIPS 140 mode
+		settings = append(settings, "fips140=on")
+	}
+	for _, setting := range settings {
 		cmd := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^TestSwitches$")
 		cmd.Env = append(os.Environ(), child+"=1", "GODEBUG="+setting)
 		if out, err := cmd.CombinedOutput(); err != nil {
