@@ -199,7 +199,7 @@ func TestLaneStalls(t *testing.T) {
 		w := newLanes(t, ServerConfig{}, ClientConfig{})
 		l := w.open(t, "echo", never)
 		time.Sleep(time.Minute)
-		p := make([]byte, 300_000)
+		p := make([]byte, laneBuffer+LanePieceBytes)
 		if err := l.Write(headOf(p), p); err != nil { // data that does not fit into the buffer is sent
 			t.Fatal(err)
 		}
