@@ -439,7 +439,8 @@ type ShardReadRequest struct {
 	Id            *ShardID               `protobuf:"bytes,2,opt,name=id,proto3" json:"id,omitempty"`
 	Offset        uint64                 `protobuf:"varint,3,opt,name=offset,proto3" json:"offset,omitempty"`
 	Bytes         uint32                 `protobuf:"varint,4,opt,name=bytes,proto3" json:"bytes,omitempty"`
-	Behind        bool                   `protobuf:"varint,5,opt,name=behind,proto3" json:"behind,omitempty"` // clients go first
+	Behind        bool                   `protobuf:"varint,5,opt,name=behind,proto3" json:"behind,omitempty"`         // clients go first
+	Unverified    bool                   `protobuf:"varint,6,opt,name=unverified,proto3" json:"unverified,omitempty"` // only in runs: the caller authenticates the data, so shards after the first need no checksum
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -505,6 +506,13 @@ func (x *ShardReadRequest) GetBytes() uint32 {
 func (x *ShardReadRequest) GetBehind() bool {
 	if x != nil {
 		return x.Behind
+	}
+	return false
+}
+
+func (x *ShardReadRequest) GetUnverified() bool {
+	if x != nil {
+		return x.Unverified
 	}
 	return false
 }
@@ -1296,13 +1304,16 @@ const file_proto_nodepb_shard_proto_rawDesc = "" +
 	"\x06number\x18\x01 \x01(\x04R\x06number\x12'\n" +
 	"\x05error\x18\x02 \x01(\v2\x11.cairn.node.ErrorR\x05error\"5\n" +
 	"\tShardAcks\x12(\n" +
-	"\x04acks\x18\x01 \x03(\v2\x14.cairn.node.ShardAckR\x04acks\"\x93\x01\n" +
+	"\x04acks\x18\x01 \x03(\v2\x14.cairn.node.ShardAckR\x04acks\"\xb3\x01\n" +
 	"\x10ShardReadRequest\x12\x14\n" +
 	"\x05drive\x18\x01 \x01(\fR\x05drive\x12#\n" +
 	"\x02id\x18\x02 \x01(\v2\x13.cairn.node.ShardIDR\x02id\x12\x16\n" +
 	"\x06offset\x18\x03 \x01(\x04R\x06offset\x12\x14\n" +
 	"\x05bytes\x18\x04 \x01(\rR\x05bytes\x12\x16\n" +
-	"\x06behind\x18\x05 \x01(\bR\x06behind\"U\n" +
+	"\x06behind\x18\x05 \x01(\bR\x06behind\x12\x1e\n" +
+	"\n" +
+	"unverified\x18\x06 \x01(\bR\n" +
+	"unverified\"U\n" +
 	"\rShardReadHead\x12#\n" +
 	"\rpayload_bytes\x18\x01 \x01(\rR\fpayloadBytes\x12\x1f\n" +
 	"\vpayload_crc\x18\x02 \x01(\aR\n" +

@@ -410,6 +410,16 @@ func (m *ShardReadRequest) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
 	}
+	if m.Unverified {
+		i--
+		if m.Unverified {
+			dAtA[i] = 1
+		} else {
+			dAtA[i] = 0
+		}
+		i--
+		dAtA[i] = 0x30
+	}
 	if m.Behind {
 		i--
 		if m.Behind {
@@ -1366,6 +1376,9 @@ func (m *ShardReadRequest) SizeVT() (n int) {
 		n += 1 + protohelpers.SizeOfVarint(uint64(m.Bytes))
 	}
 	if m.Behind {
+		n += 2
+	}
+	if m.Unverified {
 		n += 2
 	}
 	n += len(m.unknownFields)
@@ -2690,6 +2703,26 @@ func (m *ShardReadRequest) UnmarshalVT(dAtA []byte) error {
 				}
 			}
 			m.Behind = bool(v != 0)
+		case 6:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field Unverified", wireType)
+			}
+			var v int
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				v |= int(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+			m.Unverified = bool(v != 0)
 		default:
 			iNdEx = preIndex
 			skippy, err := protohelpers.Skip(dAtA[iNdEx:])

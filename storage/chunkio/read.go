@@ -44,7 +44,7 @@ func (p *Plane) Read(ctx context.Context, dst io.Writer, owner storage.Owner, re
 
 type authenticatingKey struct{}
 
-// Authenticating marks reads whose dst authenticates every byte before it uses it. They skip the checksums of local
+// Authenticating marks reads whose dst authenticates every byte before it uses it. They skip the checksums of most
 // data shards after the first stripe. If dst finds wrong bytes, the caller must read them again without the mark: only
 // then is the corrupt shard found, reported and replaced by others.
 func Authenticating(ctx context.Context) context.Context {

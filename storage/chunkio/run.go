@@ -15,11 +15,11 @@ type runReader interface {
 	// ReadRun begins to read n bytes of a shard, and the same number from the shard with the same index in each of the
 	// following count-1 stripes. next fills p with the next data, which must be whole blocks of storage.BlockBytes or
 	// extend to the end of a shard's bytes. It waits at most for the time within. end must be called. After an error of
-	// next, only end may be called.
+	// next, only end may be called. If unverified is true, shards after the first may be corrupt.
 	//
 	// If ReadRun returns nil, it is not possible now, and ReadAt must be used. The error Closed means that the stream
 	// ended, and that ReadAt returns the reason.
-	ReadRun(id storage.ShardID, n, count int) (next func(p []byte, within time.Duration) error, end func())
+	ReadRun(id storage.ShardID, n, count int, unverified bool) (next func(p []byte, within time.Duration) error, end func())
 }
 
 // run delivers one data shard of a chunk, stripe after stripe. The reader takes the data when it would wait for it
@@ -60,7 +60,8 @@ func (r *reader) runFor(pc *piece, w *wanted) *run {
 	}
 	behind := r.off + r.left - int64(w.index*shardLen+w.hi) // number of wanted bytes after this shard of the chunk's first stripe
 	until := min(stripes, int(behind/int64(l.StripeBytes))+1)
-	next, end := store.ReadRun(storage.ShardID{PG: pc.chunk.group.pg.ID, Chunk: pc.chunk.id, Stripe: uint16(pc.stripe), Index: uint8(w.index)}, w.hi, until-pc.stripe)
+	id := storage.ShardID{PG: pc.chunk.group.pg.ID, Chunk: pc.chunk.id, Stripe: uint16(pc.stripe), Index: uint8(w.index)}
+	next, end := store.ReadRun(id, w.hi, until-pc.stripe, r.authenticating)
 	if next == nil {
 		return nil
 	}

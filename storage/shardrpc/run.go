@@ -168,16 +168,16 @@ func (r *runLanes) drop(forGood bool) {
 // ReadRun makes the node send n bytes of a shard, and the same number from the shard with the same index in each of the
 // following count-1 stripes. next fills p with the next data. p must end at the end of a shard's bytes or consist of
 // whole blocks of storage.BlockBytes. next waits at most for the time within. If ReadRun returns nil, it is not
-// possible now, and ReadAt must be used.
+// possible now, and ReadAt must be used. If unverified is true, shards after the first may be corrupt.
 //
 // Errors of next, after which only end may be called: Timeout; Unavailable (the data was damaged during the transfer);
 // Closed, which provides no information about the node or its drive, so ReadAt must be used.
-func (s *store) ReadRun(id storage.ShardID, n, count int) (next func(p []byte, within time.Duration) error, end func()) {
+func (s *store) ReadRun(id storage.ShardID, n, count int, unverified bool) (next func(p []byte, within time.Duration) error, end func()) {
 	l := s.peer.runs.get()
 	if l == nil {
 		return nil, nil
 	}
-	r := &run{lane: l, store: s, id: id, bytes: n, ask: count, left: int64(n) * int64(count)}
+	r := &run{lane: l, store: s, id: id, bytes: n, ask: count, left: int64(n) * int64(count), unverified: unverified}
 	if r.question() != nil {
 		s.peer.runs.drop(false)
 		r.end()
@@ -196,6 +196,8 @@ type run struct {
 	asked int64           // bytes that were requested, but not received yet
 	rest  int64           // part of asked that belongs to the current message
 	left  int64           // total number of remaining bytes
+
+	unverified bool // see ReadRun
 }
 
 func (r *run) next(p []byte, within time.Duration) error {
@@ -261,7 +263,7 @@ func closed(err error) error {
 // question requests the next shards.
 func (r *run) question() error {
 	n := min(r.ask, runMax)
-	req := &nodepb.ShardReadRequest{Drive: r.store.drive[:], Id: toID(r.id), Bytes: uint32(r.bytes)}
+	req := &nodepb.ShardReadRequest{Drive: r.store.drive[:], Id: toID(r.id), Bytes: uint32(r.bytes), Unverified: r.unverified}
 	head := make([]byte, runPrefix+req.SizeVT())
 	head[0] = runAsked
 	binary.LittleEndian.PutUint16(head[1:], uint16(n))

@@ -38,7 +38,7 @@ func fillRun(t *testing.T, s storage.ShardStore, stripes int) (storage.ShardID, 
 func begin(t *testing.T, s storage.ShardStore, id storage.ShardID, count int) (next func([]byte, time.Duration) error, end func()) {
 	t.Helper()
 	for range 100 {
-		if next, end = s.(*store).ReadRun(id, runBytes, count); next != nil {
+		if next, end = s.(*store).ReadRun(id, runBytes, count, false); next != nil {
 			return next, end
 		}
 		time.Sleep(10 * time.Millisecond)
@@ -157,7 +157,7 @@ func TestEarlierNodeWithoutRuns(t *testing.T) {
 		}
 		id, all := fillRun(t, f.stores[1], 2)
 		for range 600 {
-			if next, _ := f.stores[1].(*store).ReadRun(id, runBytes, 2); next != nil {
+			if next, _ := f.stores[1].(*store).ReadRun(id, runBytes, 2, false); next != nil {
 				t.Fatal("a run of a node that doesn't know them")
 			}
 			time.Sleep(100 * time.Millisecond)

@@ -142,7 +142,7 @@ func (r *laneReads) cancelAll() {
 
 func (r *laneReads) answer(ctx context.Context, number uint64, req *nodepb.ShardReadRequest) {
 	s := r.server
-	buf, leave, err := s.load(ctx, req)
+	buf, leave, err := s.load(ctx, req, false)
 	if req.Behind {
 		r.forget(number)
 	}

@@ -63,7 +63,7 @@ func (s *Server) answerRun(ctx context.Context, l *rpc.Lane, req *nodepb.ShardRe
 		return malformed("a run that is too long")
 	}
 	for i := range count {
-		buf, leave, err := s.load(ctx, req)
+		buf, leave, err := s.load(ctx, req, req.Unverified && i > 0)
 		if err == nil && i == 0 {
 			err = l.Begin(binary.LittleEndian.AppendUint16([]byte{runFollows}, uint16(count)), count*l.Sealed(int(req.Bytes)))
 		} else if i == 0 {

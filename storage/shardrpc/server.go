@@ -128,7 +128,7 @@ func handleRead(srv any, ctx context.Context, decode func(any) error, intercept 
 }
 
 func (s *Server) read(ctx context.Context, req *nodepb.ShardReadRequest) (any, error) {
-	buf, leave, err := s.load(ctx, req)
+	buf, leave, err := s.load(ctx, req, false)
 	if err != nil {
 		return nil, err
 	}
@@ -136,8 +136,8 @@ func (s *Server) read(ctx context.Context, req *nodepb.ShardReadRequest) (any, e
 }
 
 // load reads the requested data. When the response is written, the caller must return the buffer to the pool and call
-// leave.
-func (s *Server) load(ctx context.Context, req *nodepb.ShardReadRequest) (buf *[]byte, leave func(), err error) {
+// leave. If unverified is true, the data may be corrupt.
+func (s *Server) load(ctx context.Context, req *nodepb.ShardReadRequest, unverified bool) (buf *[]byte, leave func(), err error) {
 	id, err := fromID(req.Id)
 	if err != nil {
 		return nil, nil, err
@@ -157,7 +157,12 @@ func (s *Server) load(ctx context.Context, req *nodepb.ShardReadRequest) (buf *[
 		return nil, nil, err
 	}
 	buf = s.pool.Get(int(req.Bytes))
-	if err := store.ReadAt(ctx, id, int(req.Offset), *buf); err != nil {
+	if u, ok := store.(storage.UnverifiedReader); ok && unverified {
+		err = u.ReadUnverified(ctx, id, int(req.Offset), *buf)
+	} else {
+		err = store.ReadAt(ctx, id, int(req.Offset), *buf)
+	}
+	if err != nil {
 		s.pool.Put(buf)
 		leave()
 		return nil, nil, err
