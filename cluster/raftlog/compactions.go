@@ -9,6 +9,8 @@ import (
 // Compactions limits the compactions that all engines of a process run at the same time. Unlike Pebble's own scheduler,
 // it has no ticker, which would cost an idle process with a dozen engines a whole percent of a core.
 type Compactions struct {
+	pacer pacer
+
 	mu struct {
 		sync.Mutex
 		max     int

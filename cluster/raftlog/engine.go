@@ -61,6 +61,7 @@ type Engine struct {
 	db     *pebble.DB
 	fs     *guardFS
 	sched  *dbCompactions
+	pacer  *pacer
 	onFail func(error)
 
 	once   sync.Once
@@ -80,7 +81,7 @@ func OpenEngine(o EngineOptions) (*Engine, error) {
 	if o.Compactions == nil {
 		o.Compactions = NewCompactions(1)
 	}
-	e := &Engine{onFail: o.OnFail, failed: make(chan struct{})}
+	e := &Engine{pacer: &o.Compactions.pacer, onFail: o.OnFail, failed: make(chan struct{})}
 	e.fs = newGuardFS(o.FS, e, o.Logger)
 	e.sched = o.Compactions.forDB()
 	if err := mkdirSynced(o.FS, o.Dir); err != nil {
@@ -195,6 +196,7 @@ func (e *Engine) Fail(err error) {
 		close(e.failed)
 		e.fs.releaseLocks()
 		e.sched.abandon()
+		e.pacer.add(e, 0) // forgets its tables
 		if e.onFail != nil {
 			go e.onFail(err)
 		}

@@ -150,7 +150,7 @@ func (g *guardFS) Create(name string, c vfs.DiskWriteCategory) (vfs.File, error)
 	}
 	f, err := g.open(g.change, func() (vfs.File, error) { return g.FS.Create(name, c) })
 	if err == nil && isTable(name) {
-		f = &tableWriter{File: f}
+		f = newTableWriter(f, g.e)
 	}
 	return f, err
 }

@@ -20,7 +20,14 @@ func isTable(name string) bool { return strings.HasSuffix(name, ".sst") }
 // tableWriter buffers a new table. Nobody reads a table before it is synced and closed.
 type tableWriter struct {
 	vfs.File
-	buf []byte // not written yet; it grows with the table, because most tables of a quiet store are tiny
+	buf    []byte // not written yet; it grows with the table, because most tables of a quiet store are tiny
+	engine *Engine
+	closed bool
+}
+
+func newTableWriter(f vfs.File, e *Engine) *tableWriter {
+	e.pacer.add(e, 1)
+	return &tableWriter{File: f, engine: e}
 }
 
 func (w *tableWriter) Write(p []byte) (int, error) {
@@ -28,6 +35,7 @@ func (w *tableWriter) Write(p []byte) (int, error) {
 		if err := w.flush(); err != nil {
 			return 0, err
 		}
+		w.engine.pacer.pause()
 		if len(p) >= tableBufferBytes {
 			return w.File.Write(p)
 		}
@@ -69,7 +77,13 @@ func (w *tableWriter) SyncTo(n int64) (bool, error) {
 	return w.File.SyncTo(n)
 }
 
-func (w *tableWriter) Close() error { return errors.Join(w.flush(), w.File.Close()) }
+func (w *tableWriter) Close() error {
+	if !w.closed {
+		w.closed = true
+		defer w.engine.pacer.add(w.engine, -1)
+	}
+	return errors.Join(w.flush(), w.File.Close())
+}
 
 // tableReader reads ahead in a table that is read from start to end. Tables never change, so its buffer stays valid.
 type tableReader struct {

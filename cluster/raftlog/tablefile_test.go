@@ -18,7 +18,7 @@ func TestTableFiles(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		w, noise := &tableWriter{File: f}, rand.NewChaCha8([32]byte{byte(seed)})
+		w, noise := newTableWriter(f, &Engine{pacer: new(pacer)}), rand.NewChaCha8([32]byte{byte(seed)})
 		var all []byte
 		complete := []func() error{w.Sync, w.SyncData, func() error { _, err := w.SyncTo(int64(len(all))); return err }, w.Close}
 		for _, end := range complete {

@@ -1,0 +1,60 @@
+package raftlog
+
+import (
+	"sync"
+	"time"
+)
+
+const (
+	tablePause = time.Millisecond // after each tableBufferBytes, which take about a quarter of that to produce
+	spareMax   = 3 * time.Second  // enough for five replicas to compact their level 0
+)
+
+// pacer spreads the flushes and compactions of a process over time. Go has no priorities, and looks for new requests
+// only every 10 ms while all cores are busy. The replicas of a process fill at the same rate, so without pauses their
+// tables occupy a small machine for a quarter of a second at a time.
+//
+// There are pauses only while tables are written less than half of the time, so they do not limit the throughput. All
+// engines count together, because one that waits for its turn to compact is not idle. The zero value is ready to use.
+type pacer struct {
+	mu     sync.Mutex
+	tables map[*Engine]int // being written
+	spare  time.Duration   // time without tables minus time with tables, from 0 to spareMax
+	at     time.Time       // when spare was updated; zero before the first table, so that a start is not delayed
+}
+
+// add notes that an engine begins (1) or ends (-1) a table. The tables of a failed engine never end, and do not count.
+func (p *pacer) add(e *Engine, n int) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.update()
+	if p.tables == nil {
+		p.tables = map[*Engine]int{}
+	}
+	if p.tables[e] += n; p.tables[e] <= 0 || e.Err() != nil {
+		delete(p.tables, e)
+	}
+}
+
+func (p *pacer) update() {
+	now := time.Now()
+	switch {
+	case p.at.IsZero():
+	case len(p.tables) == 0:
+		p.spare = min(p.spare+now.Sub(p.at), spareMax)
+	default:
+		p.spare = max(p.spare-now.Sub(p.at), 0)
+	}
+	p.at = now
+}
+
+// pause lets other goroutines use the core, if there is time to spare.
+func (p *pacer) pause() {
+	p.mu.Lock()
+	p.update()
+	spare := p.spare
+	p.mu.Unlock()
+	if spare > 0 {
+		time.Sleep(tablePause)
+	}
+}
