@@ -24,6 +24,7 @@ import (
 	"cairn/server/admin"
 	"cairn/server/config"
 	"cairn/test/ports"
+	"cairn/test/shellenv"
 )
 
 // childVariable makes the test binary play a node: dev's tests start it as one. It
@@ -34,6 +35,7 @@ func TestMain(m *testing.M) {
 	if how := os.Getenv(childVariable); how != "" {
 		os.Exit(child(how))
 	}
+	shellenv.Clear()
 	os.Exit(m.Run())
 }
 
