@@ -41,9 +41,9 @@ func (c costs) put(md5, remote float64) float64 {
 	return c.receive + c.sha256 + md5 + c.seal + c.coding + 2*(c.crc+c.write+remote*c.transfer())
 }
 
-// get is like put for a read. Only the shards of other nodes need their checksums.
+// get is like put for a read. The tags of an encrypted object replace the checksums.
 func (c costs) get(remote float64) float64 {
-	return c.read + remote*(c.crc+c.transfer()) + c.open + c.send
+	return c.read + remote*c.transfer() + c.open + c.send
 }
 
 func (c costs) transfer() float64 { return c.sealWide + c.send + c.receive + c.open }
