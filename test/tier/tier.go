@@ -1,0 +1,37 @@
+// Package tier assigns tests to tiers, so that go test ./... takes minutes. A test that calls nothing here is in the
+// first tier and always runs. The environment variable CAIRN_TIER adds the others: "integration" adds the second tier,
+// and "release" runs every test. CONTRIBUTING.md says which tests belong where.
+package tier
+
+import (
+	"os"
+	"testing"
+)
+
+const variable = "CAIRN_TIER"
+
+// Integration skips the test unless CAIRN_TIER is "integration" or "release". CI runs such tests.
+func Integration(t testing.TB) {
+	t.Helper()
+	if selected(t) == "" {
+		t.Skip("integration tier: set " + variable + "=integration")
+	}
+}
+
+// Release skips the test unless CAIRN_TIER is "release". make release-check runs such tests.
+func Release(t testing.TB) {
+	t.Helper()
+	if selected(t) != "release" {
+		t.Skip("release tier: set " + variable + "=release")
+	}
+}
+
+// selected returns the value of CAIRN_TIER. An unknown value fails the test, because a typo must not skip tests.
+func selected(t testing.TB) string {
+	t.Helper()
+	name := os.Getenv(variable)
+	if name != "" && name != "integration" && name != "release" {
+		t.Fatalf(`%s is %q: use "integration" or "release", or unset it`, variable, name)
+	}
+	return name
+}
