@@ -4,6 +4,8 @@ import (
 	"context"
 	"net/http"
 	"net/http/httptest"
+	"os"
+	"path/filepath"
 	"reflect"
 	"regexp"
 	"slices"
@@ -109,6 +111,25 @@ func parseMetrics(text string, labelValues bool) facts {
 	delete(f, "process_network_receive_bytes_total")
 	delete(f, "process_network_transmit_bytes_total")
 	return f
+}
+
+// scrape reads the metrics of a server. Some appear only after background work, so it waits for the recorded ones.
+func (o *observer) scrape(s *store) {
+	markServed(o.metrics, o.run(s, step{do: "GET /metrics"}))
+	if os.Getenv(recordVariable) != "" {
+		return
+	}
+	for _, dir := range releases(o.t) {
+		want := readFacts(o.t, filepath.Join(dir, "metrics.txt"))
+		pending := func(name string) bool {
+			_, possible := o.metrics[name] // waiting cannot bring back a metric that was removed
+			return possible && want.has(name, "served") && !o.metrics.has(name, "served")
+		}
+		eventually(func() bool {
+			markServed(o.metrics, s.ask(keys{}, "GET /metrics", "").text)
+			return !slices.ContainsFunc(want.subjects(), pending)
+		})
+	}
 }
 
 // markServed marks the metrics that a real server exports, which proves that it has registered their collectors.

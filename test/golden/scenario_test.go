@@ -36,7 +36,7 @@ func (o *observer) scenario() {
 	o.users(west)
 	o.keys(west)
 	o.replication(west)
-	markServed(o.metrics, o.run(west, step{do: "GET /metrics"}))
+	o.scrape(west)
 	o.imports(fresh, east)
 	o.failover(west, east)
 	o.cluster(west, east)
