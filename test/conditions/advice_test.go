@@ -24,6 +24,7 @@ import (
 	"cairn/server/status"
 	"cairn/storage/vfsx"
 	"cairn/test/bubble"
+	"cairn/test/tier"
 )
 
 // recommended finds the commands in a text. They are in quotes.
@@ -545,6 +546,7 @@ func (m *machine) logged(what string) string {
 // TestAdvice brings a store into each state, reads what cairn recommends there, and runs exactly that. Then the state
 // must be resolved, and all objects must be readable.
 func TestAdvice(t *testing.T) {
+	tier.Integration(t)
 	for _, a := range advisedStates() {
 		t.Run(strings.ReplaceAll(a.name, " ", "-"), func(t *testing.T) {
 			t.Chdir(t.TempDir())

@@ -33,6 +33,7 @@ import (
 	"cairn/storage/vfsx"
 	"cairn/test/bubble"
 	"cairn/test/harness"
+	"cairn/test/tier"
 )
 
 // row is the document of the alarms.
@@ -232,6 +233,8 @@ type state struct {
 	setup func(*harness.Options)
 	cause func(*world)
 	mend  func(*world)
+
+	keyless bool // the store starts unencrypted, because cause creates its first key
 }
 
 func states() []state {
@@ -266,7 +269,8 @@ func states() []state {
 		},
 		mend: func(w *world) { w.options.FS.(*tightDisk).left.Store(0) },
 	}, {
-		id: "keys-missing:node-1",
+		id:      "keys-missing:node-1",
+		keyless: true,
 		cause: func(w *world) {
 			use(w, own)
 			w.close()
@@ -283,7 +287,8 @@ func states() []state {
 			w.open()
 		},
 	}, {
-		id: "keys-unsaved:seal-key",
+		id:      "keys-unsaved:seal-key",
+		keyless: true,
 		cause: func(w *world) {
 			use(w, own)
 			w.close()
@@ -321,9 +326,13 @@ func states() []state {
 // TestConditions checks that everything that reports conditions reports each of them, and no longer reports it once it
 // is resolved.
 func TestConditions(t *testing.T) {
+	tier.Integration(t)
 	for _, s := range states() {
 		name, _, _ := strings.Cut(s.id, ":")
 		t.Run(name, func(t *testing.T) {
+			if s.keyless {
+				harness.Unencrypted(t)
+			}
 			bubble.Test(t, func(t *testing.T) {
 				w := newWorld(t, s.setup)
 				defer func() { w.close() }()

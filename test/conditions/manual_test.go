@@ -13,6 +13,7 @@ import (
 
 	"cairn/cluster/netsim"
 	"cairn/test/bubble"
+	"cairn/test/tier"
 )
 
 // blocks matches the commands in a page of the manual. Each one has the mark that precedes it, with which another test
@@ -262,6 +263,7 @@ func of[V any](table map[string]V, command string) (key string, value V) {
 // TestManual runs the commands of the manual as they are written, page by page, on a cluster with the names of its
 // examples. A block with a mark is run by the test that has the mark (see TestDocumentedBlocks).
 func TestManual(t *testing.T) {
+	tier.Integration(t)
 	pages, err := filepath.Glob("../../docs/*.md")
 	if err != nil {
 		t.Fatal(err)

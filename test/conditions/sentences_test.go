@@ -12,6 +12,7 @@ import (
 	"cairn/cluster/netsim"
 	"cairn/server/config"
 	"cairn/test/bubble"
+	"cairn/test/tier"
 )
 
 // sentencesElsewhere returns the commands in sentences that other tests run, because they need real processes.
@@ -26,6 +27,7 @@ func sentencesElsewhere() []string {
 // TestSentences runs the commands of cairn that the manual has only in sentences and tables. It fails for such a
 // command that neither a block nor this test has.
 func TestSentences(t *testing.T) {
+	tier.Integration(t)
 	pages, err := filepath.Glob("../../docs/*.md")
 	if err != nil {
 		t.Fatal(err)

@@ -11,6 +11,7 @@ import (
 	"cairn/server/config"
 	"cairn/server/status"
 	"cairn/test/bubble"
+	"cairn/test/tier"
 )
 
 // send sends an S3 request that must succeed.
@@ -154,6 +155,7 @@ func (s *advisedStore) want(texts ...string) {
 
 // TestSiteCommands takes a site from its registration to its removal, with the mistakes that operators make.
 func TestSiteCommands(t *testing.T) {
+	tier.Integration(t)
 	t.Chdir(t.TempDir())
 	bubble.Test(t, func(t *testing.T) {
 		s := &advisedStore{machine: newMachine(t)}

@@ -14,6 +14,7 @@ import (
 	"cairn/server/status"
 	"cairn/storage/vfsx"
 	"cairn/test/bubble"
+	"cairn/test/tier"
 )
 
 // paced is a store with a client, whose probes take as long as the test wants. cairn judges a drive only by its
@@ -160,6 +161,7 @@ func (p *paced) wantVictim(what string, within time.Duration) {
 
 // TestSlowDriveIsReported checks that status names a slow drive within ten seconds.
 func TestSlowDriveIsReported(t *testing.T) {
+	tier.Integration(t)
 	for _, l := range layouts() {
 		l.run(t, func(p *paced) {
 			p.delayVictim(func() time.Duration { return 9 * time.Millisecond })
@@ -180,6 +182,7 @@ func TestSlowDriveIsReported(t *testing.T) {
 
 // TestBusyMachineHasNoSlowDrive checks that load on the machines, or a short delay of one drive, makes no drive slow.
 func TestBusyMachineHasNoSlowDrive(t *testing.T) {
+	tier.Integration(t)
 	for _, l := range layouts() {
 		l.run(t, func(p *paced) {
 			during := func(what string, d time.Duration, extra func(*machine, bool) time.Duration) {

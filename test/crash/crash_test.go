@@ -19,6 +19,7 @@ import (
 	"cairn/test/checker"
 	"cairn/test/harness"
 	"cairn/test/seed"
+	"cairn/test/tier"
 )
 
 var roundsFlag = flag.Int("crash.rounds", 3, "power cuts of the whole store")
@@ -85,13 +86,23 @@ func work(ctx context.Context, chk *checker.Checker, b harness.Bucket, seed uint
 // there for the next start, whose answers must outlive the power cut that comes then. The next run goes on with one of
 // them.
 func TestPowerCuts(t *testing.T) {
+	tier.Integration(t)
 	seed := seed.Of(t)
 	bubble.Test(t, func(t *testing.T) { rounds(t, seed, *roundsFlag, nil) })
+}
+
+// TestPowerCutsUnencrypted is one round of TestPowerCuts on a store that encrypts nothing. make release-check repeats
+// all suites that way.
+func TestPowerCutsUnencrypted(t *testing.T) {
+	harness.Unencrypted(t)
+	seed := seed.Of(t)
+	bubble.Test(t, func(t *testing.T) { rounds(t, seed, 1, nil) })
 }
 
 // TestPowerCutsWhileRangesSplit is TestPowerCuts of a store whose ranges split all the time, and whose metadata is
 // encrypted.
 func TestPowerCutsWhileRangesSplit(t *testing.T) {
+	tier.Integration(t)
 	seed := seed.Of(t)
 	bubble.Test(t, func(t *testing.T) {
 		rounds(t, seed, *roundsFlag, func(tune *core.Tuning) {

@@ -9,6 +9,7 @@ import (
 	"io"
 	"log/slog"
 	"os"
+	"testing"
 	"time"
 
 	"cairn/proto/metapb"
@@ -25,13 +26,16 @@ import (
 // Account is the account that the harness uses.
 var Account = objects.Account{ID: "tester", DisplayName: "tester"}
 
-// EncryptedVariable is an environment variable. If it is set, all stores of the harness encrypt their metadata, and
-// tests encrypt the objects in the buckets that they create, unless a test specifies otherwise. The same tests then
-// also cover the encryption between an object and the drive. If it is empty, nothing is encrypted.
-const EncryptedVariable = "CAIRN_TEST_ENCRYPTED"
+// UnencryptedVariable is an environment variable. Like the product, the stores of the harness encrypt their metadata
+// and objects by default. If it is set, they encrypt nothing unless a test specifies otherwise.
+const UnencryptedVariable = "CAIRN_TEST_UNENCRYPTED"
 
-// Encrypted reports whether EncryptedVariable is set.
-func Encrypted() bool { return os.Getenv(EncryptedVariable) != "" }
+// Encrypted reports whether stores encrypt by default, which they do unless UnencryptedVariable is set.
+func Encrypted() bool { return os.Getenv(UnencryptedVariable) == "" }
+
+// Unencrypted sets UnencryptedVariable until the test ends, for tests that need unencrypted data. They cannot be
+// parallel.
+func Unencrypted(t testing.TB) { t.Setenv(UnencryptedVariable, "1") }
 
 // Options are the options of a store under test.
 type Options struct {

@@ -14,6 +14,7 @@ import (
 
 	"cairn/server/importer"
 	"cairn/test/bubble"
+	"cairn/test/tier"
 )
 
 // denyingReads is the fault of a store that lists objects and does not return their data.
@@ -28,6 +29,7 @@ func denyingReads(w http.ResponseWriter, r *http.Request, next http.Handler) {
 // TestNeedlessCustomerKey checks that a reader's key does not encrypt the copy of an object that has no SSE-C, if the
 // old store ignores that key.
 func TestNeedlessCustomerKey(t *testing.T) {
+	tier.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
 		const prefix = "X-Amz-Server-Side-Encryption-Customer-"
 		w := newWorld(t, 30, 1)
@@ -57,6 +59,7 @@ func TestNeedlessCustomerKey(t *testing.T) {
 // TestPageEndsWithEcho checks that the comparison covers the versions of a key that follow on the next page, if a page
 // ends with the copy of a write in cairn.
 func TestPageEndsWithEcho(t *testing.T) {
+	tier.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
 		w := newWorld(t, 31, 1)
 		w.old.makeBucket("history", versioned)
@@ -84,6 +87,7 @@ func TestPageEndsWithEcho(t *testing.T) {
 // TestUnlistedVersionWithoutData checks that the import ends, and says so, if a version cannot be copied and the
 // comparison does not come across it.
 func TestUnlistedVersionWithoutData(t *testing.T) {
+	tier.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
 		w := newWorld(t, 32, 1)
 		w.old.makeBucket("plain", unversioned)
@@ -111,6 +115,7 @@ func TestUnlistedVersionWithoutData(t *testing.T) {
 // TestKeptMark checks that a client's write in the old store is imported although the client has kept the metadata of
 // the previous object, with cairn's mark in it.
 func TestKeptMark(t *testing.T) {
+	tier.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
 		w := newWorld(t, 34, 1)
 		w.old.makeBucket("plain", unversioned)
@@ -139,6 +144,7 @@ func TestKeptMark(t *testing.T) {
 // TestInclusiveKeyMarker lists a key with more versions than a page has, in a store whose listing begins with the key
 // marker instead of after it.
 func TestInclusiveKeyMarker(t *testing.T) {
+	tier.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
 		w := newWorld(t, 35, 1)
 		w.old.makeBucket("history", versioned)
@@ -167,6 +173,7 @@ func TestInclusiveKeyMarker(t *testing.T) {
 // TestMissingBucketIsNoOutage checks that requests for other buckets still look at the old store after one bucket was
 // deleted there.
 func TestMissingBucketIsNoOutage(t *testing.T) {
+	tier.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
 		w := newWorld(t, 33, 1)
 		w.old.makeBucket("plain", unversioned)

@@ -20,6 +20,8 @@ import (
 	"cairn/cluster/rangestate"
 	"cairn/server/importer"
 	"cairn/test/bubble"
+	"cairn/test/harness"
+	"cairn/test/tier"
 )
 
 // rewriting returns a fault that changes responses.
@@ -39,6 +41,7 @@ func rewriting(change func(r *http.Request, h http.Header, body []byte) []byte) 
 
 // TestDifferencesAreReported introduces every kind of difference, and checks the report and what can be done about it.
 func TestDifferencesAreReported(t *testing.T) {
+	tier.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
 		w := newWorld(t, 7, 1)
 		w.old.makeBucket("b-1", versioned)
@@ -114,6 +117,7 @@ func TestDifferencesAreReported(t *testing.T) {
 
 // TestEmptiedOldStore checks that cairn keeps its copies if the old store is emptied before the import has ended.
 func TestEmptiedOldStore(t *testing.T) {
+	tier.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
 		w := newWorld(t, 8, 1)
 		for _, b := range []string{"emptied", "removed"} {
@@ -135,6 +139,7 @@ func TestEmptiedOldStore(t *testing.T) {
 // TestOutage checks that the import waits for an old store that is unavailable for an hour and says so, and that
 // clients keep working with what cairn has.
 func TestOutage(t *testing.T) {
+	tier.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
 		w := newWorld(t, 9, 1)
 		w.old.makeBucket("plain", unversioned)
@@ -170,6 +175,7 @@ func TestOutage(t *testing.T) {
 
 // TestSimpleStores imports from stores that lack features: versions, tags, reads by part, and dates with milliseconds.
 func TestSimpleStores(t *testing.T) {
+	tier.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
 		w := newWorld(t, 10, 1)
 		w.old.makeBucket("plain", unversioned)
@@ -206,6 +212,7 @@ func TestSimpleStores(t *testing.T) {
 
 // TestInterruptedParts checks that the copy of a large object continues with the part at which it has failed.
 func TestInterruptedParts(t *testing.T) {
+	tier.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
 		w := newWorld(t, 11, 1)
 		w.old.makeBucket("plain", unversioned)
@@ -232,6 +239,7 @@ func TestInterruptedParts(t *testing.T) {
 
 // TestPartsOfDeletedVersions checks that the end of an import frees the parts of a copy that was never completed.
 func TestPartsOfDeletedVersions(t *testing.T) {
+	tier.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
 		w := newWorld(t, 16, 1)
 		w.old.makeBucket("plain", unversioned)
@@ -260,6 +268,7 @@ func TestPartsOfDeletedVersions(t *testing.T) {
 
 // TestRejectedListing checks that a store with versions is not taken for one without after it has rejected a listing.
 func TestRejectedListing(t *testing.T) {
+	tier.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
 		w := newWorld(t, 17, 1)
 		w.old.makeBucket("history", versioned)
@@ -281,6 +290,7 @@ func TestRejectedListing(t *testing.T) {
 
 // TestEchoesOfAnEarlierImport checks that a late copy of a delete marker hides nothing in a second import.
 func TestEchoesOfAnEarlierImport(t *testing.T) {
+	tier.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
 		w := newWorld(t, 18, 1)
 		w.old.makeBucket("history", versioned)
@@ -303,6 +313,7 @@ func TestEchoesOfAnEarlierImport(t *testing.T) {
 
 // TestManyVersions imports a key whose versions fill several pages and have the same date.
 func TestManyVersions(t *testing.T) {
+	tier.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
 		w := newWorld(t, 12, 1)
 		w.old.makeBucket("history", versioned)
@@ -350,6 +361,7 @@ func rejectingHalf(w http.ResponseWriter, r *http.Request, next http.Handler) {
 
 // TestKeysOfBothStores checks which write wins if clients of both stores change a key.
 func TestKeysOfBothStores(t *testing.T) {
+	tier.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
 		w := newWorld(t, 14, 1)
 		w.old.makeBucket("plain", unversioned)
@@ -385,6 +397,8 @@ func TestKeysOfBothStores(t *testing.T) {
 // TestLostAlias checks that verify names an imported version that can no longer be found by its ID, and damaged rows of
 // an import.
 func TestLostAlias(t *testing.T) {
+	tier.Integration(t)
+	harness.Unencrypted(t) // the test opens the metadata database itself
 	bubble.Test(t, func(t *testing.T) {
 		w := newWorld(t, 15, 1)
 		w.old.makeBucket("history", unversioned)

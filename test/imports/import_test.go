@@ -13,6 +13,7 @@ import (
 	"cairn/server/importer"
 	"cairn/server/site"
 	"cairn/test/bubble"
+	"cairn/test/tier"
 )
 
 // TestEverythingArrives checks that clients see the same in both stores at every stage: before anything is listed,
@@ -66,6 +67,7 @@ func TestEverythingArrives(t *testing.T) {
 
 // TestUncopiedVersions checks what clients can do with versions whose data is only in the old store.
 func TestUncopiedVersions(t *testing.T) {
+	tier.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
 		w := newWorld(t, 2, 1)
 		w.old.fill()
@@ -128,6 +130,7 @@ func TestUncopiedVersions(t *testing.T) {
 
 // TestReadVersionsComeFirst checks that a version that a client has read is copied before those that wait.
 func TestReadVersionsComeFirst(t *testing.T) {
+	tier.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
 		w := newWorld(t, 3, 1)
 		w.old.makeBucket("plain", unversioned)
@@ -148,6 +151,7 @@ func TestReadVersionsComeFirst(t *testing.T) {
 // TestGoingBack checks that new writes reach the old store, that they do not return as versions, and that nothing is
 // deleted there.
 func TestGoingBack(t *testing.T) {
+	tier.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
 		w := newWorld(t, 4, 1)
 		w.old.makeBucket("plain", unversioned)
@@ -193,6 +197,7 @@ func TestGoingBack(t *testing.T) {
 
 // TestCancel checks that a canceled import leaves no version without data, and can be started again.
 func TestCancel(t *testing.T) {
+	tier.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
 		w := newWorld(t, 5, 1)
 		w.old.fill()
@@ -255,6 +260,7 @@ func TestBadOptions(t *testing.T) {
 // TestRepeatedStart checks that starting again continues an import whose credentials or site are gone, and never
 // replaces another site.
 func TestRepeatedStart(t *testing.T) {
+	tier.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
 		w := newWorld(t, 13, 1)
 		w.old.makeBucket("plain", unversioned)

@@ -11,12 +11,14 @@ import (
 	"cairn/server/importer"
 	"cairn/test/bubble"
 	"cairn/test/seed"
+	"cairn/test/tier"
 )
 
 // TestClientsKeepWorking lets applications switch one by one, while the old store rejects half of all requests and has
 // a wrong clock, nodes are killed and ranges split. Each application always sees what it has done in either store.
 // CAIRN_SEEDS (default 1) is the number of histories.
 func TestClientsKeepWorking(t *testing.T) {
+	tier.Integration(t)
 	n, _ := strconv.ParseUint(os.Getenv("CAIRN_SEEDS"), 10, 32)
 	first := seed.Of(t)
 	for s := first; s < first+max(n, 1); s++ {

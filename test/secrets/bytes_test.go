@@ -14,6 +14,7 @@ import (
 	"cairn/storage/vfsx"
 	"cairn/test/bubble"
 	"cairn/test/harness"
+	"cairn/test/tier"
 )
 
 // text stands in all bodies here, everywhere.
@@ -47,6 +48,7 @@ func bodies(t *testing.T, c *core.Core, what string, read bool) {
 // TestNoBytes: once a bucket was encrypted where it lies, no file on any drive has a byte of it, also not after a drive
 // was lost and filled again, and after objects went to an archive.
 func TestNoBytes(t *testing.T) {
+	tier.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
 		fs := vfsx.NewMem()
 		start := func() *core.Core {

@@ -17,6 +17,7 @@ import (
 	"cairn/storage/vfsx"
 	"cairn/test/bubble"
 	"cairn/test/harness"
+	"cairn/test/tier"
 )
 
 // What objects say: of buckets that encrypt, and of one that does not.
@@ -108,6 +109,7 @@ func (v *vault) hidden(when string) {
 // TestNoContent: no file on any drive has a plain byte of an encrypted object, whatever became of it: overwritten,
 // archived, restored, made again on an empty drive. What was plain before its bucket was encrypted goes, too.
 func TestNoContent(t *testing.T) {
+	tier.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
 		v := &vault{T: t, fs: vfsx.NewMem()}
 		v.open()

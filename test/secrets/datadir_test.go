@@ -21,6 +21,7 @@ import (
 	"cairn/storage/vfsx"
 	"cairn/test/bubble"
 	"cairn/test/harness"
+	"cairn/test/tier"
 )
 
 const dataDir = "/system/data"
@@ -116,6 +117,7 @@ func (d *disks) read(path string) []byte {
 // TestDataDirectoryIsLost loses the disk with the data directory, and from three drives on one of them as well. What is
 // left opens the store.
 func TestDataDirectoryIsLost(t *testing.T) {
+	tier.Integration(t)
 	for _, n := range []int{1, 2, 3, 5} {
 		for _, encrypt := range []bool{false, true} {
 			t.Run(fmt.Sprintf("%d drives, encrypted metadata %t", n, encrypt), func(t *testing.T) {
@@ -154,6 +156,7 @@ func TestDataDirectoryIsLost(t *testing.T) {
 // TestPackageIsInstalledAgain loses the system disk. The package that is installed then starts an empty store before
 // the drives are configured. It hides neither their data nor their root credentials, unless a client has used it.
 func TestPackageIsInstalledAgain(t *testing.T) {
+	tier.Integration(t)
 	for _, used := range []bool{false, true} {
 		t.Run(fmt.Sprintf("used %t", used), func(t *testing.T) {
 			bubble.Test(t, func(t *testing.T) {
@@ -210,6 +213,7 @@ func TestPackageIsInstalledAgain(t *testing.T) {
 
 // TestOneKeyFileIsLost removes each secret file alone, from a stopped store and from one that runs.
 func TestOneKeyFileIsLost(t *testing.T) {
+	tier.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
 		d := newDisks(t, 3, true)
 		c := d.open()
@@ -242,6 +246,7 @@ func TestOneKeyFileIsLost(t *testing.T) {
 // TestOlderStoreGetsShares opens a store whose drives have no shares, as an older release leaves them, and loses its
 // data directory soon after.
 func TestOlderStoreGetsShares(t *testing.T) {
+	tier.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
 		d := newDisks(t, 3, true)
 		c := d.open()
@@ -263,6 +268,7 @@ func TestOlderStoreGetsShares(t *testing.T) {
 // TestNoNewKeyWithoutProof starts a store without its data directory while only a minority of the drives is there: no
 // new key may take the place of the old one.
 func TestNoNewKeyWithoutProof(t *testing.T) {
+	tier.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
 		d := newDisks(t, 3, false)
 		c := d.open()
@@ -347,6 +353,7 @@ func TestStolenDrive(t *testing.T) {
 // TestSalvageWithoutDataDirectory reads the keys of objects from the drives alone: a majority of them has what opens
 // them.
 func TestSalvageWithoutDataDirectory(t *testing.T) {
+	tier.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
 		d := newDisks(t, 3, false)
 		c := d.open()

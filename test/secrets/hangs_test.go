@@ -13,6 +13,7 @@ import (
 	"cairn/storage/vfsx"
 	"cairn/test/bubble"
 	"cairn/test/harness"
+	"cairn/test/tier"
 )
 
 // hang says which calls to drives do not return.
@@ -27,6 +28,7 @@ type hang struct {
 // TestDrivesHangAtTheStart: a store starts within seconds although calls to some of its drives do not return, says
 // which ones, and uses them when they respond.
 func TestDrivesHangAtTheStart(t *testing.T) {
+	tier.Integration(t)
 	for name, ops := range map[string]vfsx.Op{
 		"all": vfsx.OpAny, "stat": vfsx.OpStat, "open": vfsx.OpOpen, "read": vfsx.OpRead, "list": vfsx.OpList,
 		"create": vfsx.OpCreate, "write": vfsx.OpWrite, "sync": vfsx.OpSync | vfsx.OpSyncDir, "rename": vfsx.OpRename,
@@ -44,6 +46,7 @@ func TestDrivesHangAtTheStart(t *testing.T) {
 // TestDrivesHangWhileTheyAreOpened: the same for calls in the middle. A Pebble whose drive hangs is left behind, so
 // this takes real time.
 func TestDrivesHangWhileTheyAreOpened(t *testing.T) {
+	tier.Integration(t)
 	for i, folder := range []string{"raftlog", "state", "index", "extents"} {
 		for _, after := range []int{0, 10, 60} {
 			t.Run(fmt.Sprintf("%s after %d calls", folder, after), func(t *testing.T) {

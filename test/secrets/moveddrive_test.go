@@ -6,11 +6,13 @@ import (
 
 	"cairn/storage/vfsx"
 	"cairn/test/bubble"
+	"cairn/test/tier"
 )
 
 // TestDrivesChangePlaces: drives keep their keys when they are exchanged with each other while the server is stopped,
 // and when the keys rotate afterwards.
 func TestDrivesChangePlaces(t *testing.T) {
+	tier.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
 		const other = "/data/zone-a/drive-2"
 		fs := vfsx.NewMem()
@@ -36,6 +38,7 @@ func TestDrivesChangePlaces(t *testing.T) {
 // TestKeysInAnEmptyDirectory: released versions wrote keys into an empty directory, which then held files. A new drive
 // is rebuilt there all the same.
 func TestKeysInAnEmptyDirectory(t *testing.T) {
+	tier.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
 		fs := vfsx.NewMem()
 		c := threeDrives(t, fs, true)

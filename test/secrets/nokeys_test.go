@@ -11,11 +11,13 @@ import (
 	"cairn/storage/vfsx"
 	"cairn/test/bubble"
 	"cairn/test/harness"
+	"cairn/test/tier"
 )
 
 // TestNotHealthyWithoutKeys guards this: the key that encrypts all others was gone, so that no encrypted object could
 // be read, and verify and status found nothing wrong.
 func TestNotHealthyWithoutKeys(t *testing.T) {
+	tier.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
 		fs := vfsx.NewMem()
 		start := func() *core.Core {

@@ -11,10 +11,12 @@ import (
 	"cairn/storage/vfsx"
 	"cairn/test/bubble"
 	"cairn/test/harness"
+	"cairn/test/tier"
 )
 
 // TestKeysSafety checks that a store reports a missing seal key, and nothing before it has keys.
 func TestKeysSafety(t *testing.T) {
+	tier.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
 		own, other := seal.NewKey(), seal.NewKey()
 		t.Setenv("CAIRN_SEAL_KEY", hex.EncodeToString(own[:]))
@@ -58,6 +60,7 @@ func TestKeysSafety(t *testing.T) {
 // TestOneDriveHasTheKey checks that a store says so if a single drive is enough to read everything, and that nothing is
 // at risk without an export.
 func TestOneDriveHasTheKey(t *testing.T) {
+	tier.Integration(t)
 	for _, drives := range []int{1, 2, 3} {
 		bubble.Test(t, func(t *testing.T) {
 			d := newDisks(t, drives, false)
@@ -86,6 +89,7 @@ func (d ownDisks) StatID(name string) (vfsx.FileID, error) {
 // TestSystemDiskTakesTheKeys checks that a store with two drives does not claim to survive the loss of any one: if the
 // disk with the data directory fails, the other drive has one of two shares of the keys.
 func TestSystemDiskTakesTheKeys(t *testing.T) {
+	tier.Integration(t)
 	for drives, survives := range map[int]string{2: "nothing: no drive may be lost", 3: "any one drive"} {
 		bubble.Test(t, func(t *testing.T) {
 			c, err := harness.Open(t.Context(), harness.Options{FS: ownDisks{vfsx.NewMem()}, Dir: "/data", Zones: 1, DrivesPerZone: drives, Workers: true})

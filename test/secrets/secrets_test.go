@@ -24,6 +24,7 @@ import (
 	"cairn/storage/vfsx"
 	"cairn/test/bubble"
 	"cairn/test/harness"
+	"cairn/test/tier"
 )
 
 // name stands in the keys, tags and metadata of all objects here.
@@ -140,6 +141,7 @@ func TestNoNames(t *testing.T) {
 // TestLostKey: without the key of its metadata, and without the copies on the drives, a store does not start, changes
 // nothing, and says which file is missing. Who only looks into it leaves it encrypted.
 func TestLostKey(t *testing.T) {
+	tier.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
 		fs := vfsx.NewMem()
 		c := open(t, fs, true)
@@ -200,6 +202,7 @@ func closed(t *testing.T, c *core.Core) {
 
 // TestNoKeys: with a seal key of the operator's, no file of a store has any encryption key as it is.
 func TestNoKeys(t *testing.T) {
+	tier.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
 		own := seal.NewKey()
 		t.Setenv("CAIRN_SEAL_KEY", hex.EncodeToString(own[:]))

@@ -14,6 +14,7 @@ import (
 	"cairn/server/events"
 	"cairn/server/status"
 	"cairn/test/harness"
+	"cairn/test/tier"
 )
 
 // replicationEvents returns the bucket's events of replication, one line for each, in the order in which they occurred.
@@ -47,6 +48,7 @@ func (p *place) replicationEvents() (lines []string) {
 // A failure, a missed threshold and the arrival after it each cause one event. The threshold is that of the version's
 // own rule.
 func TestEvents(t *testing.T) {
+	tier.Integration(t)
 	small(t, func(t *testing.T, w *world) {
 		c, yes := w.east.core(), true
 		w.east.must(c.Events.AddTarget(t.Context(), &metapb.SysTarget{Name: "kept", Kind: "log"}, nil, false))

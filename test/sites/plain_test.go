@@ -26,6 +26,7 @@ import (
 	"cairn/storage"
 	"cairn/test/bubble"
 	"cairn/test/harness"
+	"cairn/test/tier"
 )
 
 // plainWorld runs a test in which east knows west only as a plain S3 store.
@@ -85,6 +86,8 @@ func TestPlainStore(t *testing.T) {
 
 // TestPlainStoreWithFewFeatures: a feature that the store has rejected is not used.
 func TestPlainStoreWithFewFeatures(t *testing.T) {
+	tier.Integration(t)
+	harness.Unencrypted(t) // cairn sends no encrypted objects to a store that rejects encryption
 	plainWorld(t, func(w *world, m *mirror) {
 		var used atomic.Value
 		w.west.intercept(func(rw http.ResponseWriter, r *http.Request) bool {
@@ -111,6 +114,7 @@ func TestPlainStoreWithFewFeatures(t *testing.T) {
 }
 
 func TestPlainProbe(t *testing.T) {
+	tier.Integration(t)
 	plainWorld(t, func(w *world, m *mirror) {
 		m.must(w.west.core().Objects.PutBucketLock(m.Context(), harness.Account, bucket, objects.LockConfig{Mode: "COMPLIANCE", Years: 1}))
 		if rejects := m.probe(bucket); !slices.Equal(rejects, []string{onlyRejected}) {
@@ -148,6 +152,7 @@ func TestPlainProbe(t *testing.T) {
 // TestPlainWithoutEncryption: an encrypted version is stored without encryption only if the operator has allowed it and
 // the store cannot encrypt.
 func TestPlainWithoutEncryption(t *testing.T) {
+	tier.Integration(t)
 	plainWorld(t, func(w *world, m *mirror) {
 		const header = "X-Amz-Server-Side-Encryption"
 		encrypted := func(in *objects.PutInput) { in.Encryption = &objects.EncryptionInput{Mode: metapb.Encryption_SSE_S3} }
@@ -185,6 +190,7 @@ func TestPlainWithoutEncryption(t *testing.T) {
 // TestPlainOutage: changes wait, whether the store is silent or a proxy responds for it. Then only the latest state of
 // each key is sent, including changes that found the queue full.
 func TestPlainOutage(t *testing.T) {
+	tier.Integration(t)
 	plainWorld(t, func(w *world, m *mirror) {
 		rules := m.rules()
 		rules.QueueMax = 8
@@ -225,6 +231,7 @@ func TestPlainOutage(t *testing.T) {
 
 // TestPlainRepeatedEntries sends all entries again in random order, from another node. That must write nothing.
 func TestPlainRepeatedEntries(t *testing.T) {
+	tier.Integration(t)
 	plainWorld(t, func(w *world, m *mirror) {
 		other, rnd := newOtherNode(m), rand.New(rand.NewPCG(1, 2))
 		m.replicate(m.rules())
@@ -268,6 +275,7 @@ func TestPlainRepeatedEntries(t *testing.T) {
 
 // TestPlainLateWrite holds back a former leader's write until the leader has sent a newer state.
 func TestPlainLateWrite(t *testing.T) {
+	tier.Integration(t)
 	for _, c := range []struct {
 		name                      string
 		rejects                   []string
@@ -334,6 +342,7 @@ func TestPlainLateWrite(t *testing.T) {
 
 // TestPlainUploads interrupts uploads.
 func TestPlainUploads(t *testing.T) {
+	tier.Integration(t)
 	plainWorld(t, func(w *world, m *mirror) {
 		m.replicate(m.rules())
 		var firsts atomic.Int32
@@ -388,6 +397,7 @@ func (m *mirror) interruptUploads(broken func(bool)) {
 
 // TestPlainLargeVersionBlocksNothing: entries of small versions whose key has a large one do not stop their lane.
 func TestPlainLargeVersionBlocksNothing(t *testing.T) {
+	tier.Integration(t)
 	plainWorld(t, func(w *world, m *mirror) {
 		m.replicate(m.rules())
 		old := m.put("key", []byte("small"))
@@ -424,6 +434,7 @@ func TestPlainLargeVersionBlocksNothing(t *testing.T) {
 // TestPlainDeletesNeedARule: without rules for deletions, and without proof, nothing is deleted or replaced by older
 // data.
 func TestPlainDeletesNeedARule(t *testing.T) {
+	tier.Integration(t)
 	plainWorld(t, func(w *world, m *mirror) {
 		other, rules := newOtherNode(m), m.rules()
 		rules.Rules[0].DeleteMarkers, rules.Rules[0].VersionDeletes = nil, nil
@@ -457,6 +468,7 @@ func TestPlainDeletesNeedARule(t *testing.T) {
 
 // TestPlainCompareAcrossPages: the versions of one key fill more than a page, and each difference is reported once.
 func TestPlainCompareAcrossPages(t *testing.T) {
+	tier.Integration(t)
 	plainWorld(t, func(w *world, m *mirror) {
 		var writers sync.WaitGroup
 		for range 50 {
@@ -484,6 +496,7 @@ func TestPlainCompareAcrossPages(t *testing.T) {
 
 // TestPlainDeniedKey: a key that the store denies stops neither a walk nor other keys.
 func TestPlainDeniedKey(t *testing.T) {
+	tier.Integration(t)
 	plainWorld(t, func(w *world, m *mirror) {
 		w.west.intercept(func(rw http.ResponseWriter, r *http.Request) bool {
 			if strings.HasSuffix(r.URL.Path, "/denied") {
@@ -504,6 +517,7 @@ func TestPlainDeniedKey(t *testing.T) {
 
 // TestPlainLoops: copies do not circle between two stores, or within one.
 func TestPlainLoops(t *testing.T) {
+	tier.Integration(t)
 	plainWorld(t, func(w *world, m *mirror) {
 		back := newMirror(w.west, site.Site{Name: "east", Endpoint: "http://east:9000", AccessKey: "replicator", SecretKey: w.east.secret})
 		back.register()
@@ -525,6 +539,7 @@ func TestPlainLoops(t *testing.T) {
 
 // TestPlainLocksMustArrive: a locked version does not go to a store or bucket without object lock.
 func TestPlainLocksMustArrive(t *testing.T) {
+	tier.Integration(t)
 	plainWorld(t, func(w *world, m *mirror) {
 		m.replicate(m.rules())
 		m.put("first", nil)

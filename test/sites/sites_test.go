@@ -24,6 +24,7 @@ import (
 	"cairn/test/bubble"
 	"cairn/test/harness"
 	"cairn/test/netcluster/cores"
+	"cairn/test/tier"
 )
 
 // small runs a test on two sites of one node each.
@@ -88,6 +89,7 @@ func TestEveryKindOfVersion(t *testing.T) {
 
 // The status shows an outage with its cause and its lag, and writes do not wait for it.
 func TestOutage(t *testing.T) {
+	tier.Integration(t)
 	small(t, func(t *testing.T, w *world) {
 		w.east.replicate(everything(w.west))
 		w.east.drain()
@@ -119,6 +121,7 @@ func TestOutage(t *testing.T) {
 
 // A version that cannot be sent is reported and retried, and holds up no other.
 func TestFailuresStayAlone(t *testing.T) {
+	tier.Integration(t)
 	small(t, func(t *testing.T, w *world) {
 		w.east.replicate(everything(w.west))
 		var poisoned atomic.Bool
@@ -153,6 +156,7 @@ func TestFailuresStayAlone(t *testing.T) {
 
 // Verify finds every kind of difference, wherever it is in a page, and a resynchronization removes those that it may.
 func TestVerifyFindsDifferences(t *testing.T) {
+	tier.Integration(t)
 	small(t, func(t *testing.T, w *world) {
 		ids := map[string]string{}
 		for i := range 2100 {
@@ -199,6 +203,7 @@ func TestVerifyFindsDifferences(t *testing.T) {
 
 // A destination that has lost its bucket gets everything again, including what it had written itself.
 func TestDestinationStartsAgain(t *testing.T) {
+	tier.Integration(t)
 	small(t, func(t *testing.T, w *world) {
 		w.east.replicate(everything(w.west))
 		w.west.replicate(everything(w.east))
@@ -249,6 +254,7 @@ func (p *place) countBytes() *atomic.Int64 {
 // The limit holds for the store as a whole, and small objects pass large ones. Once the removal of the rule is
 // acknowledged, not one more byte is sent.
 func TestLimitAndRemoval(t *testing.T) {
+	tier.Integration(t)
 	t.Parallel()
 	bubble.Test(t, func(t *testing.T) {
 		const limit = 100_000
@@ -288,6 +294,7 @@ func TestLimitAndRemoval(t *testing.T) {
 
 // An interrupted multipart object continues with the parts that are missing.
 func TestPartsAreNotSentAgain(t *testing.T) {
+	tier.Integration(t)
 	small(t, func(t *testing.T, w *world) {
 		w.east.replicate(everything(w.west))
 		var parts, completes atomic.Int64
@@ -311,6 +318,7 @@ func TestPartsAreNotSentAgain(t *testing.T) {
 }
 
 func TestRulesAreTested(t *testing.T) {
+	tier.Integration(t)
 	small(t, func(t *testing.T, w *world) {
 		rejected := func(cfg *metapb.ReplicationConfig, why string) {
 			t.Helper()
@@ -334,6 +342,7 @@ func TestRulesAreTested(t *testing.T) {
 
 // A sender that cannot learn of the removal of its rule has stopped when the removal is acknowledged.
 func TestRemovalAtANodeThatIsCutOff(t *testing.T) {
+	tier.Integration(t)
 	t.Parallel()
 	bubble.Test(t, func(t *testing.T) {
 		w := newWorld(t, 1, 3)
@@ -361,6 +370,7 @@ func TestRemovalAtANodeThatIsCutOff(t *testing.T) {
 
 // A destination that is full is reported as a whole. Its changes stay pending instead of failing one by one.
 func TestFullDestination(t *testing.T) {
+	tier.Integration(t)
 	small(t, func(t *testing.T, w *world) {
 		w.east.replicate(everything(w.west))
 		w.west.intercept(func(rw http.ResponseWriter, r *http.Request) bool {
@@ -383,6 +393,7 @@ func TestFullDestination(t *testing.T) {
 
 // A rule that begins to replicate deletions of versions leaves what was deleted before at the destination.
 func TestEarlierDeletionsAreNotRepeated(t *testing.T) {
+	tier.Integration(t)
 	small(t, func(t *testing.T, w *world) {
 		backup := everything(w.west)
 		backup.Rules[0].VersionDeletes = nil
@@ -398,6 +409,7 @@ func TestEarlierDeletionsAreNotRepeated(t *testing.T) {
 
 // Only a policy that names the actions of replication grants them, and deletions of versions need their own.
 func TestWhoMayReplicate(t *testing.T) {
+	tier.Integration(t)
 	small(t, func(t *testing.T, w *world) {
 		version := &metapb.ObjectRow{Seq: 1, Nonce: 1, ModifiedMs: 1, Etag: "00"}
 		tombstone := &metapb.ObjectRow{Seq: 1, Nonce: 1, ModifiedMs: 1, RemovedMs: 1}

@@ -23,6 +23,7 @@ import (
 	"cairn/test/netcluster"
 	"cairn/test/netcluster/cores"
 	"cairn/test/seed"
+	"cairn/test/tier"
 )
 
 func fingerprint(data []byte) string {
@@ -171,6 +172,7 @@ func (w *world) faults(rnd *rand.Rand) map[string]func() {
 // TestStorm: both sites accept writes while the link and the nodes fail. CAIRN_ROUNDS (default 1) is how often each
 // fault occurs, and CAIRN_SEEDS (default 1) the number of histories.
 func TestStorm(t *testing.T) {
+	tier.Integration(t)
 	number := func(name string) uint64 {
 		n, _ := strconv.ParseUint(os.Getenv(name), 10, 32)
 		return max(n, 1)

@@ -31,7 +31,7 @@ func planes(t *testing.T, test func(t *testing.T, c *core.Core, b harness.Bucket
 		test(t, c, b)
 	})
 	t.Run("elsewhere", func(t *testing.T) {
-		c, b := open(t)
+		c, b := openShared(t)
 		b.Core = &core.Core{Objects: elsewhere(t, c)}
 		test(t, c, b)
 	})
@@ -80,7 +80,7 @@ func elsewhere(t *testing.T, c *core.Core) *objects.Store {
 		Conn: func(cluster.NodeID) (grpc.ClientConnInterface, error) { return cc, nil },
 	})
 	meta := metaclient.New(metaclient.Config{Groups: router, Elsewhere: router, Topology: c.Controller.Topology, Now: time.Now, Time: c.Groups.Time, Rand: rand.Reader})
-	return objects.New(objects.Config{Meta: meta, Chunks: c.Bodies, Pins: c.Pins})
+	return objects.New(objects.Config{Meta: meta, Chunks: c.Bodies, Crypt: c.Crypt, Keys: sharedKeys(), Pins: c.Pins})
 }
 
 // TestTwoGateways checks that each gateway immediately sees what the other has done, even to buckets.

@@ -19,6 +19,7 @@ import (
 	"cairn/storage/worker"
 	"cairn/test/harness"
 	"cairn/test/seed"
+	"cairn/test/tier"
 )
 
 // aged is a store with objects from before encryption was available.
@@ -36,6 +37,7 @@ func (a *aged) open(fs *vfsx.Mem) {
 	var err error
 	a.Core, err = harness.Open(a.Context(), harness.Options{FS: fs, Dir: "/data", Zones: 3, DrivesPerZone: 1, Tune: func(tune *core.Tuning) { tune.Keys = a.keys }, Config: func(c *config.Config) {
 		c.LifecycleDay = time.Second
+		c.EncryptMetadata = false // it would hide plain text in rows from the search
 	}})
 	if err != nil {
 		a.Fatal(err)
@@ -151,6 +153,7 @@ func openAged(t *testing.T) (*aged, *mrand.Rand) {
 // TestEncryptInPlace checks that existing objects of all kinds are encrypted in place and can still be read. A power
 // failure at any moment loses nothing.
 func TestEncryptInPlace(t *testing.T) {
+	tier.Integration(t)
 	a, rnd := openAged(t)
 	if n := a.wantAll(); n != 0 {
 		t.Fatalf("%d objects are encrypted that nobody wanted to be", n)

@@ -14,12 +14,14 @@ import (
 	"cairn/cluster/rangestate"
 	"cairn/proto/metapb"
 	"cairn/s3api/objects"
+	"cairn/server/config"
 	"cairn/server/core"
 	"cairn/storage"
 	"cairn/storage/errs"
 	"cairn/storage/vfsx"
 	"cairn/test/harness"
 	"cairn/test/seed"
+	"cairn/test/tier"
 )
 
 // encrypting is a store with keys.
@@ -33,7 +35,9 @@ type encrypting struct {
 func openEncrypting(t *testing.T) *encrypting {
 	e := &encrypting{T: t, fs: vfsx.NewMem(), keys: &harness.Keys{Secret: "of the test"}}
 	var err error
-	e.Core, err = harness.Open(t.Context(), harness.Options{FS: e.fs, Dir: "/data", Zones: 3, DrivesPerZone: 1, Tune: func(tune *core.Tuning) { tune.Keys = e.keys }})
+	e.Core, err = harness.Open(t.Context(), harness.Options{FS: e.fs, Dir: "/data", Zones: 3, DrivesPerZone: 1, Tune: func(tune *core.Tuning) { tune.Keys = e.keys }, Config: func(c *config.Config) {
+		c.EncryptMetadata = false // it would hide plain text in rows from the search
+	}})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -230,6 +234,7 @@ func (e *encrypting) check(rnd *mrand.Rand, key storage.Key, o *sealed) {
 // TestEncryptedObjects writes, copies and assembles objects with all kinds of encryption. Reads must match a simple
 // model, and no file of the store may contain any of the data.
 func TestEncryptedObjects(t *testing.T) {
+	tier.Integration(t)
 	e := openEncrypting(t)
 	rnd := mrand.New(mrand.NewPCG(seed.Of(t), 1))
 	all := map[storage.Key]*sealed{}

@@ -265,7 +265,7 @@ func (h *hoard) operations() map[string]cost {
 // with 1000.
 func TestManyVersions(t *testing.T) {
 	// One drive, because the cost of commands is not measured here, and would take three times as long with three voters.
-	c, err := harness.Open(t.Context(), harness.Options{FS: vfsx.NewMem(), Dir: "/data", Zones: 1, DrivesPerZone: 1})
+	c, err := harness.Open(t.Context(), harness.Options{FS: vfsx.NewMem(), Dir: "/data", Zones: 1, DrivesPerZone: 1, Tune: shareKeys})
 	if err != nil {
 		t.Fatal(err)
 	}

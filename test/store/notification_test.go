@@ -157,7 +157,7 @@ func (n *noting) take() []*metapb.RangeCommand {
 
 // TestRequesters checks that commands contain the type of the operation and the caller.
 func TestRequesters(t *testing.T) {
-	c, b := openWith(t, harness.Options{})
+	c, b := openWith(t, harness.Options{Tune: shareKeys})
 	ctx := t.Context()
 	n := &noting{Groups: c.Groups}
 	s := over(c, n)

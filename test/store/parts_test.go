@@ -35,7 +35,7 @@ func (c *counting) Read(ctx context.Context, g cluster.GroupID, fn func(pebble.R
 // TestDownloadOfManyParts checks that a download of many parts reads their rows as it proceeds. It must end with the
 // old bytes even if the object and its bucket are removed meanwhile.
 func TestDownloadOfManyParts(t *testing.T) {
-	c, b := open(t)
+	c, b := openShared(t)
 	ctx := t.Context()
 	groups := &counting{Groups: c.Groups}
 	s := over(c, groups)

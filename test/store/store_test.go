@@ -59,6 +59,18 @@ func openWith(t *testing.T, o harness.Options) (*core.Core, harness.Bucket) {
 	return c, b
 }
 
+// sharedKeys returns the key service of further gateways. All such services derive the same keys.
+func sharedKeys() *harness.Keys { return &harness.Keys{Secret: "of all gateways"} }
+
+// shareKeys makes a store use the keys of its further gateways, so that each can read the objects of the others.
+func shareKeys(tune *core.Tuning) { tune.Keys = sharedKeys() }
+
+// openShared is open for tests that read or write objects through further gateways.
+func openShared(t *testing.T) (*core.Core, harness.Bucket) {
+	t.Helper()
+	return openWith(t, harness.Options{Workers: true, Tune: shareKeys})
+}
+
 // losing is a metadata plane whose responses get lost. The command takes effect, but the client learns only that its
 // result is unknown.
 type losing struct {
@@ -82,7 +94,7 @@ func (l *losing) Propose(ctx context.Context, g cluster.GroupID, data []byte) ([
 // over returns a second gateway of the store, with its own metadata plane.
 func over(c *core.Core, g metaclient.Groups) *objects.Store {
 	meta := metaclient.New(metaclient.Config{Groups: g, Topology: c.Controller.Topology, Now: time.Now, Rand: rand.Reader, RetryMin: time.Millisecond})
-	return objects.New(objects.Config{Meta: meta, Chunks: c.Bodies, Pins: c.Pins})
+	return objects.New(objects.Config{Meta: meta, Chunks: c.Bodies, Crypt: c.Crypt, Keys: sharedKeys(), Pins: c.Pins})
 }
 
 func put(s *objects.Store, ctx context.Context, key, body string, cond objects.Conditions) error {
@@ -91,7 +103,7 @@ func put(s *objects.Store, ctx context.Context, key, body string, cond objects.C
 }
 
 func TestLostAnswers(t *testing.T) {
-	c, b := open(t)
+	c, b := openShared(t)
 	var n atomic.Int64
 	l := &losing{Groups: c.Groups, last: map[cluster.GroupID][]byte{}, lose: func() bool { return n.Add(1)%3 != 0 }}
 	s := over(c, l)
@@ -113,7 +125,7 @@ func TestLostAnswers(t *testing.T) {
 // TestLateRepeat sends a command again after others have changed the key. It must return its first result and change
 // nothing.
 func TestLateRepeat(t *testing.T) {
-	c, b := open(t)
+	c, b := openShared(t)
 	l := &losing{Groups: c.Groups, last: map[cluster.GroupID][]byte{}, lose: func() bool { return false }}
 	s := over(c, l)
 	ctx := t.Context()
@@ -520,6 +532,7 @@ func expect(keys []string, in objects.ListInput) []string {
 // TestNamedSettings checks that a setting that only gateways use is stored by its name, and not before all nodes can
 // store it.
 func TestNamedSettings(t *testing.T) {
+	harness.Unencrypted(t) // the bucket must have no other setting
 	c, _ := open(t)
 	ctx := t.Context()
 	old := objects.New(objects.Config{Meta: metaclient.New(metaclient.Config{Groups: c.Groups, Now: time.Now, Rand: rand.Reader, Topology: func() *cluster.Topology {

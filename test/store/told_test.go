@@ -106,14 +106,14 @@ func (g told) putRules(id string) {
 
 func leased(c *core.Core, l *lookups) *objects.Store {
 	meta := metaclient.New(metaclient.Config{Groups: c.Groups, Topology: c.Controller.Topology, Now: time.Now, Rand: rand.Reader, Lease: l})
-	return objects.New(objects.Config{Meta: meta, Chunks: c.Bodies, Pins: c.Pins})
+	return objects.New(objects.Config{Meta: meta, Chunks: c.Bodies, Crypt: c.Crypt, Keys: sharedKeys(), Pins: c.Pins})
 }
 
 // TestRulesTold checks that reads report the rules that the bucket's range applies, whichever gateway has set them, and
 // that writes report them at most a minute late. For this, the configuration is read only if the rules have changed.
 func TestRulesTold(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
-		c, _ := openWith(t, harness.Options{})
+		c, _ := openWith(t, harness.Options{Tune: shareKeys})
 		l := &lookups{}
 		other, g := told{t, c.Objects}, told{t, leased(c, l)}
 		read := 1 // for the name of the bucket
@@ -182,7 +182,7 @@ func TestRulesTold(t *testing.T) {
 
 // TestRulesOfAnotherBucket checks that the reported rules are not those of an earlier bucket with the same name.
 func TestRulesOfAnotherBucket(t *testing.T) {
-	c, b := openWith(t, harness.Options{})
+	c, b := openWith(t, harness.Options{Tune: shareKeys})
 	other, g := told{t, c.Objects}, told{t, leased(c, &lookups{})}
 	for range 3 {
 		g.putRules("old") // the cached generation is higher than that of the new bucket
