@@ -32,6 +32,7 @@ import (
 	"cairn/storage/errs"
 	"cairn/storage/vfsx"
 	"cairn/test/bubble"
+	"cairn/test/tier"
 )
 
 // mesh is the network between nodes in one process, without a byte on any wire.
@@ -1082,6 +1083,7 @@ func TestDriveReplacedOnNode(t *testing.T) {
 // Nodes are cut off, killed, restarted and lose drives at random. When all is well
 // again, all agree, and nothing is left over. The seed is printed.
 func TestRandomChurn(t *testing.T) {
+	tier.Integration(t)
 	for _, seed := range []uint64{1, 2, 3, 4} {
 		t.Run(fmt.Sprint("seed-", seed), func(t *testing.T) {
 			inMesh(t, func(t *testing.T, m *mesh) {

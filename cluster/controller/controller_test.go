@@ -25,6 +25,7 @@ import (
 	"cairn/storage/errs"
 	"cairn/storage/placement"
 	"cairn/storage/vfsx"
+	"cairn/test/tier"
 )
 
 // node is a configured process that can be started and stopped.
@@ -755,6 +756,7 @@ func TestReplacedDriveComesBack(t *testing.T) {
 // TestCrashInBootstrap cuts the power after every so many changes to the disk
 // while a store is made, and starts again from what the crash left.
 func TestCrashInBootstrap(t *testing.T) {
+	tier.Integration(t)
 	t.Parallel()
 	n := newNode(t, 1, 1, 1)
 	ops := 0
@@ -912,6 +914,7 @@ func TestRottenMetadataIsReplaced(t *testing.T) {
 // TestCrashWhileReplacing cuts the power at points of the replacement of an emptied drive: while it is formatted and
 // opened (160 changes to the disk or so), recorded (20 more), and given new copies of the metadata (to about 370).
 func TestCrashWhileReplacing(t *testing.T) {
+	tier.Integration(t)
 	t.Parallel()
 	for _, at := range []int{1, 8, 16, 32, 64, 96, 120, 146, 158, 162, 166, 170, 178, 182, 186, 200, 230, 250, 262, 300, 330, 360} {
 		t.Run(fmt.Sprint(at), func(t *testing.T) {

@@ -22,6 +22,7 @@ import (
 	"cairn/storage/errs"
 	"cairn/storage/vfsx"
 	"cairn/test/bubble"
+	"cairn/test/tier"
 )
 
 // rangeCell is a cell whose groups are ranges, starting with group 2 and bucket 1, with methods that access them like a
@@ -346,6 +347,7 @@ func TestChildIsBornOnce(t *testing.T) {
 // Repeated power failures while ranges are split and written to. No acknowledged data and no replica is lost, and no
 // two groups have rows of the same keys.
 func TestSplitsAndPowerCuts(t *testing.T) {
+	tier.Integration(t)
 	rounds := 4
 	for seed := range uint64(rounds) {
 		splitsAndPowerCuts(t, seed)

@@ -12,11 +12,15 @@ import (
 	"cairn/cluster"
 	"cairn/storage/vfsx"
 	"cairn/test/bubble"
+	"cairn/test/tier"
 )
 
 // TestChurn adds and removes replicas of several groups on the same drives under load, while leaders change and calls
 // are interrupted at random moments.
-func TestChurn(t *testing.T) { bubble.Test(t, churn) }
+func TestChurn(t *testing.T) {
+	tier.Integration(t)
+	bubble.Test(t, churn)
+}
 
 func churn(t *testing.T) {
 	const rounds = 15

@@ -18,6 +18,7 @@ import (
 	"cairn/storage/errs"
 	"cairn/storage/vfsx"
 	"cairn/test/bubble"
+	"cairn/test/tier"
 )
 
 // driveOf returns the index of the drive that contains a replica.
@@ -92,6 +93,7 @@ func checkTape(t *testing.T, tape []string, acked map[string]uint64) {
 // Power failures at random moments under load, repeatedly on the same drives. Every command that was acknowledged
 // before must exist exactly once, at its position, on all replicas.
 func TestCrashes(t *testing.T) {
+	tier.Integration(t)
 	t.Parallel()
 	seed := seed(t)
 	for _, drives := range []int{1, 3, 5} {

@@ -18,6 +18,7 @@ import (
 	"cairn/storage/errs"
 	"cairn/storage/vfsx"
 	"cairn/test/bubble"
+	"cairn/test/tier"
 )
 
 // fileWitness stores the record in a separate directory.
@@ -349,6 +350,7 @@ func TestPairRecordWaits(t *testing.T) {
 // Random sequences of drive failures, late drives, returns and replacements, with power failures at any moment. No
 // acknowledged data is ever lost, whichever drives are available, and a drive that has all data continues.
 func TestPairHistories(t *testing.T) {
+	tier.Integration(t)
 	rnd := rand.New(rand.NewPCG(seed(t), 1))
 	for n := range 60 {
 		bubble.Test(t, func(t *testing.T) { pairHistory(t, rnd, n) })
@@ -424,6 +426,7 @@ const stepsCut = 24
 // The power fails at every step of the operations of a pair, and only one drive is available afterwards. It either has
 // all acknowledged data or does not continue, and at least one of the two continues.
 func TestPairCutAtEveryStep(t *testing.T) {
+	tier.Integration(t)
 	for name, act := range map[string]func(d *duo){
 		"leader's drive lost":   func(d *duo) { d.drop(d.driveOf(d.waitLeader(1))) },
 		"follower's drive lost": func(d *duo) { d.drop(1 - d.driveOf(d.waitLeader(1))) },

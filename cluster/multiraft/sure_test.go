@@ -7,11 +7,13 @@ import (
 
 	"cairn/cluster"
 	"cairn/test/bubble"
+	"cairn/test/tier"
 )
 
 // TestSureTime checks the result of Time after clocks were changed. Each step sets the clock of a store of one process,
 // or lets a client confirm it.
 func TestSureTime(t *testing.T) {
+	tier.Integration(t)
 	const h, day = time.Hour, 24 * time.Hour
 	type step struct {
 		what  string
@@ -160,6 +162,7 @@ func TestSureTimeOfNodes(t *testing.T) {
 // TestYoungest checks the age of data that was written while the store's time was behind: it counts from the moment at
 // which the store learned the correct time. Data that was written before has the age that its timestamp says.
 func TestYoungest(t *testing.T) {
+	tier.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
 		const day = 24 * time.Hour
 		var clock bubble.Clock

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"cairn/test/ports"
+	"cairn/test/tier"
 )
 
 // container is a directory with the image's commands, and the environment to run them in.
@@ -99,6 +100,7 @@ const (
 
 // TestImage runs the image's commands as real processes. test/dropin does the same in containers.
 func TestImage(t *testing.T) {
+	tier.Integration(t)
 	c := newContainer(t)
 	c.run(
 		step{`mkdir -p old/.minio.sys old/photos; minio server old`, 1, "contains data of MinIO"},

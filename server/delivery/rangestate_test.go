@@ -21,6 +21,7 @@ import (
 	"cairn/server/target"
 	"cairn/storage/errs"
 	"cairn/test/bubble"
+	"cairn/test/tier"
 )
 
 // plane is a metadata plane of rangestate's state machines, with one replica for each range, all in one store.
@@ -300,6 +301,7 @@ func TestOnRangestate(t *testing.T) {
 
 // TestRestoreOnRangestate: events that depend on time reach the target even if there are no writes at that time.
 func TestRestoreOnRangestate(t *testing.T) {
+	tier.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
 		p, to := newPlane(t, &metapb.SysTarget{Name: "a", Kind: "webhook"}), &place{}
 		w := p.worker(to)

@@ -19,6 +19,7 @@ import (
 	"cairn/storage/errs"
 	"cairn/storage/vfsx"
 	"cairn/test/seed"
+	"cairn/test/tier"
 
 	"github.com/cockroachdb/pebble/v2"
 )
@@ -568,6 +569,7 @@ func (c *crasher) scan(d *Drive, live int) {
 }
 
 func TestCrashes(t *testing.T) {
+	tier.Integration(t)
 	seed := seed.Of(t)
 	end := time.Now().Add(time.Duration(*crashSeconds * float64(time.Second)))
 	total := 0

@@ -22,6 +22,7 @@ import (
 	"cairn/storage/errs"
 	"cairn/storage/placement"
 	"cairn/storage/storagetest"
+	"cairn/test/tier"
 )
 
 // six consists of six nodes with one drive each in three zones, and the data path of the first one.
@@ -181,6 +182,7 @@ func (a *at) Read(p []byte) (int, error) {
 // TestNodeDiesDuringPut checks that a node that fails or stops responding during a PUT does not make it fail, and that
 // the written data can be read.
 func TestNodeDiesDuringPut(t *testing.T) {
+	tier.Integration(t)
 	for name, kill := range map[string]func(*sixNode){
 		"dies":   func(n *sixNode) { n.refused.Store(true); n.cut() },
 		"silent": func(n *sixNode) { n.swallow.Store(true) },
@@ -222,6 +224,7 @@ func TestNodeDiesDuringPut(t *testing.T) {
 // TestSilentNodeCostsLittle checks that a node that accepts everything but never responds causes only small delays
 // after the first ones, although its failure is not reported.
 func TestSilentNodeCostsLittle(t *testing.T) {
+	tier.Integration(t)
 	eachBubble(t, func(t *testing.T, w way) {
 		s := newSix(t, w)
 		data := make([]byte, 1<<20)

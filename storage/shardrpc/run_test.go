@@ -14,6 +14,7 @@ import (
 	"cairn/storage"
 	"cairn/storage/errs"
 	"cairn/test/bubble"
+	"cairn/test/tier"
 )
 
 const runBytes = 150_000 // bytes per shard in these tests
@@ -190,6 +191,7 @@ func (h *hook) Write(p []byte) (int, error) {
 // TestNodeFailsDuringGet checks that the failure of a node in the middle of a large GET causes only a short delay for
 // the client, and no data loss.
 func TestNodeFailsDuringGet(t *testing.T) {
+	tier.Integration(t)
 	data := make([]byte, 10<<20+77) // when the node fails, half of its data is still pending
 	_, _ = rand.NewChaCha8([32]byte{1}).Read(data)
 	for name, c := range map[string]struct {

@@ -17,6 +17,7 @@ import (
 	"cairn/server/status"
 	"cairn/storage"
 	"cairn/test/harness"
+	"cairn/test/tier"
 )
 
 // putNoise stores an object in a storage class.
@@ -149,6 +150,7 @@ func TestInventoryAndUsageAgree(t *testing.T) {
 // TestSimulationsHoldTrue simulates rules that are not set yet, for some day. Once they are set, the store must match
 // the simulation on that day, in all ranges.
 func TestSimulationsHoldTrue(t *testing.T) {
+	tier.Integration(t)
 	lifecycleStore(t, func(s *store) {
 		for i := range 12 {
 			s.putNoise(fmt.Sprintf("gone/%d", i), storage.GlacierIR, 2000)

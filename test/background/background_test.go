@@ -30,6 +30,7 @@ import (
 	"cairn/test/bubble"
 	"cairn/test/harness"
 	"cairn/test/seed"
+	"cairn/test/tier"
 )
 
 // store is a store under test.
@@ -279,6 +280,7 @@ func (s *store) upload(key string, sizes ...int) (up objects.Upload, parts []obj
 
 // TestMultipart checks that parts are removed when no object uses them, except while their object is being read.
 func TestMultipart(t *testing.T) {
+	tier.Integration(t)
 	inBubble(t, true, func(s *store) {
 		const part = storage.PartBytesMin
 		up, parts, data := s.upload("multi", part, part+1, 1000, 20_000)
@@ -336,6 +338,7 @@ func (w *slowWriter) Write(p []byte) (int, error) {
 
 // TestSlowRead checks that a read that began before its object was overwritten and deleted ends with the old bytes.
 func TestSlowRead(t *testing.T) {
+	tier.Integration(t)
 	inBubble(t, true, func(s *store) {
 		s.put("slow", 5<<20)
 		want := s.want["slow"]
@@ -426,6 +429,7 @@ func (s *store) orphan(key storage.Key, ago time.Duration) {
 // TestOrphans checks the data of a write that was never committed. It first counts as recent and later as a problem,
 // and only then scrub removes it.
 func TestOrphans(t *testing.T) {
+	tier.Integration(t)
 	inBubble(t, false, func(s *store) {
 		s.fill()
 		s.orphan("young", storage.OrphanAge-time.Hour)
@@ -491,6 +495,7 @@ func TestRepairRows(t *testing.T) {
 // continue, the drives must be rebuilt, and all data must be proven healthy. The test runs in real time, because
 // goroutines that wrote to a lost drive are blocked forever.
 func TestLostZone(t *testing.T) {
+	tier.Integration(t)
 	onStore(t, true, func(s *store) {
 		s.fill()
 		for i, dir := range s.zoneDirs("b") {
@@ -544,6 +549,7 @@ func (s *store) zoneDirs(zone string) (out []string) {
 // TestVerifyBesideClients runs the checker repeatedly while clients write, overwrite and delete, and the workers clean
 // up after them. There must never be a false alarm.
 func TestVerifyBesideClients(t *testing.T) {
+	tier.Integration(t)
 	inBubble(t, true, func(s *store) {
 		start := time.Now()
 		ctx, cancel := context.WithCancel(s.Context())

@@ -13,6 +13,7 @@ import (
 	"cairn/server/core"
 	"cairn/storage/vfsx"
 	"cairn/test/harness"
+	"cairn/test/tier"
 )
 
 // TestOneBadDisk breaks one disk of three: nothing on it returns any more, or everything returns an I/O error. Clients
@@ -20,6 +21,7 @@ import (
 // return when the disk works again. The test does not run in a bubble, since Pebble holds locks while it waits for a
 // disk.
 func TestOneBadDisk(t *testing.T) {
+	tier.Integration(t)
 	for _, hangs := range []bool{true, false} {
 		t.Run(fmt.Sprintf("hangs: %v", hangs), func(t *testing.T) {
 			t.Parallel()

@@ -16,6 +16,7 @@ import (
 	"cairn/storage"
 	"cairn/storage/errs"
 	"cairn/test/harness"
+	"cairn/test/tier"
 )
 
 // prose returns text like that of logs, which compresses to about a quarter.
@@ -118,6 +119,7 @@ func (s *store) packed(key string) (packed int) {
 // TestColdCosts checks that an object in a cold class takes fewer bytes on the drives than the same object in STANDARD,
 // whether it was written there or moved.
 func TestColdCosts(t *testing.T) {
+	tier.Integration(t)
 	lifecycleStore(t, func(s *store) {
 		classes := []storage.StorageClass{storage.Standard, storage.StandardIA, storage.OnezoneIA, storage.GlacierIR, storage.Glacier, storage.DeepArchive}
 		const moved = "moved to GLACIER"
@@ -176,6 +178,7 @@ func TestColdCosts(t *testing.T) {
 
 // TestSmallColdCosts checks that small archived objects are coded, too, if that takes less space than copies.
 func TestSmallColdCosts(t *testing.T) {
+	tier.Integration(t)
 	onStore(t, false, func(s *store) {
 		// Encryption adds less than 256 bytes.
 		sizes := []int{1100, 2048, 4096, storage.CopyArchivesBelow - 256, storage.CopyArchivesBelow, 16384, 65536, storage.ReplicateBelow - 1}
@@ -200,6 +203,7 @@ func TestSmallColdCosts(t *testing.T) {
 // TestColdMultipart checks that the parts of an upload are compressed separately, when they arrive or when they are
 // moved.
 func TestColdMultipart(t *testing.T) {
+	tier.Integration(t)
 	lifecycleStore(t, func(s *store) {
 		for _, class := range []storage.StorageClass{storage.DeepArchive, storage.Standard} {
 			key := storage.Key("multi " + class)

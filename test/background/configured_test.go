@@ -10,12 +10,14 @@ import (
 	"cairn/storage/vfsx"
 	"cairn/test/bubble"
 	"cairn/test/harness"
+	"cairn/test/tier"
 )
 
 // TestFirstDrivesAreConfigured begins with a store in a directory of the data directory, as after an installation of
 // the package, and then adds its first configured drive. The store must keep its data, even if a drive is removed from
 // the configuration again.
 func TestFirstDrivesAreConfigured(t *testing.T) {
+	tier.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
 		fs := vfsx.NewMem()
 		open := func(drives ...string) *core.Core {

@@ -10,6 +10,7 @@ import (
 	"cairn/storage"
 	"cairn/storage/drive"
 	"cairn/test/harness"
+	"cairn/test/tier"
 )
 
 // look returns the part of the status that describes damage.
@@ -22,6 +23,7 @@ func (s *store) look() (status.Redundancy, []status.Drive) {
 // "whole". Damage that was found must be reported until it is repaired, even after a restart, and status must name the
 // drive as one to replace.
 func TestDamageIsKnownUntilMended(t *testing.T) {
+	tier.Integration(t)
 	inBubble(t, false, func(s *store) {
 		s.fill()
 		if r, _ := s.look(); r.Whole || len(r.NotKnown) == 0 {
@@ -83,6 +85,7 @@ func TestDamageIsKnownUntilMended(t *testing.T) {
 // TestLostObjectsAreTold guards against this bug: both copies of a small object were lost, and only a verification
 // noticed it. This test neither reads nor verifies.
 func TestLostObjectsAreTold(t *testing.T) {
+	tier.Integration(t)
 	inBubble(t, false, func(s *store) {
 		s.fill()
 		_, err := s.Objects.PutObject(s.Context(), harness.Account, &objects.PutInput{

@@ -10,12 +10,14 @@ import (
 	"cairn/s3api/objects"
 	"cairn/storage/drive"
 	"cairn/test/harness"
+	"cairn/test/tier"
 )
 
 // TestEncryptedReadFindsRot: large encrypted reads rely on authentication tags instead of the drives' checksums. If a
 // data shard is corrupt, they still return the correct bytes and cause its repair. If too many are, they fail without
 // a wrong byte, and before the first byte if that is in the first stripe.
 func TestEncryptedReadFindsRot(t *testing.T) {
+	tier.Integration(t)
 	for stripe := range 4 {
 		for _, indexes := range [][]int{{0}, {1}, {2}, {0, 2, 4}, {1, 2, 3, 4}} {
 			t.Run(fmt.Sprintf("stripe %d shards %v", stripe, indexes), func(t *testing.T) {

@@ -10,11 +10,13 @@ import (
 	"cairn/server/core"
 	"cairn/storage/vfsx"
 	"cairn/test/harness"
+	"cairn/test/tier"
 )
 
 // TestDrivesAreExchangedWhileInUse: the directories of two drives change places while the store writes, before any call
 // to the disk. Neither drive loses anything, and both are used in their new places.
 func TestDrivesAreExchangedWhileInUse(t *testing.T) {
+	tier.Integration(t)
 	for _, encrypt := range []bool{false, true} {
 		for _, after := range []int{0, 190} {
 			t.Run(fmt.Sprintf("encrypted metadata %v, after %d calls", encrypt, after), func(t *testing.T) {

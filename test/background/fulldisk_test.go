@@ -10,12 +10,14 @@ import (
 	"cairn/server/core"
 	"cairn/storage/vfsx"
 	"cairn/test/harness"
+	"cairn/test/tier"
 )
 
 // TestOthersFillTheDisk has another program fill the file system of all drives and of the data directory. Once there is
 // free space again, everything must work without a restart. The test does not run in a bubble, since a drive that
 // failed leaves goroutines behind that never end.
 func TestOthersFillTheDisk(t *testing.T) {
+	tier.Integration(t)
 	for _, left := range []int64{0, 64 << 10} {
 		t.Run(fmt.Sprintf("%d bytes are left", left), func(t *testing.T) {
 			t.Parallel()

@@ -13,11 +13,13 @@ import (
 	"cairn/storage/vfsx"
 	"cairn/test/bubble"
 	"cairn/test/harness"
+	"cairn/test/tier"
 )
 
 // TestFullDataDirectory fills the file system of the data directory, but not those of the drives. Reads, writes and
 // restarts must work.
 func TestFullDataDirectory(t *testing.T) {
+	tier.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
 		fs := vfsx.NewMem()
 		begin := func() (*core.Core, error) {

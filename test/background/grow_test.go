@@ -19,6 +19,7 @@ import (
 	"cairn/test/bubble"
 	"cairn/test/harness"
 	"cairn/test/seed"
+	"cairn/test/tier"
 )
 
 // smallStore returns a store with one drive, to which more will be added.
@@ -119,6 +120,7 @@ func (s *store) wantVersions(bucket string, all []keptVersion) {
 // TestStoreOfOneDriveGrows checks data of every kind that was stored on a single drive. Once there are three zones, it
 // automatically survives the loss of any of them.
 func TestStoreOfOneDriveGrows(t *testing.T) {
+	tier.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
 		s := smallStore(t, true)
 		s.fill()
@@ -181,6 +183,7 @@ func TestStoreOfOneDriveGrows(t *testing.T) {
 
 // TestGrowingPowerCuts checks that power can fail at any moment while data is being rewritten.
 func TestGrowingPowerCuts(t *testing.T) {
+	tier.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
 		s := smallStore(t, false)
 		for i, n := range []int{2000, 70_000, 140_000, 2_500_000} {
@@ -228,6 +231,7 @@ func TestGrowingPowerCuts(t *testing.T) {
 // TestGrowingWithoutTheOnlyDrive loses and replaces the drive with all data before that data was rewritten. The data
 // must not be given up because no other drive has it: the drive may return, and does.
 func TestGrowingWithoutTheOnlyDrive(t *testing.T) {
+	tier.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
 		s := smallStore(t, false)
 		for i, n := range []int{2000, 140_000, 1_500_000} {

@@ -25,6 +25,7 @@ import (
 	"cairn/test/bubble"
 	"cairn/test/harness"
 	"cairn/test/seed"
+	"cairn/test/tier"
 )
 
 var historiesFlag = flag.Int("histories", 4, "random histories of a bucket with lifecycle rules")
@@ -35,6 +36,7 @@ const historyDay = 10 * time.Minute
 // TestLifecycleHistories applies random operations and random rules to a bucket for days. After each midnight, it
 // compares the bucket with a model that was written from S3's documentation.
 func TestLifecycleHistories(t *testing.T) {
+	tier.Integration(t)
 	first := seed.Of(t)
 	var acted lifecycle.Status
 	enough := func() bool {

@@ -14,6 +14,7 @@ import (
 	"cairn/storage"
 	"cairn/storage/errs"
 	"cairn/test/harness"
+	"cairn/test/tier"
 )
 
 // rulesMeta is the metadata plane that server/core gives to the lifecycle worker, for one bucket. between runs between
@@ -59,6 +60,7 @@ func (m *rulesMeta) Rewrite(context.Context, *metapb.RewriteDataOp) error {
 // TestVersionsThatARuleKeeps has a rule that keeps the newest noncurrent version. While the rule is being carried out,
 // a client undoes its last write.
 func TestVersionsThatARuleKeeps(t *testing.T) {
+	tier.Integration(t)
 	for name, again := range map[string]bool{"the write is taken back": false, "and another one comes": true} {
 		t.Run(name, func(t *testing.T) {
 			inBubble(t, false, func(s *store) {

@@ -10,6 +10,7 @@ import (
 	"cairn/s3api/objects"
 	"cairn/storage"
 	"cairn/test/harness"
+	"cairn/test/tier"
 )
 
 // slowForm is a body whose size is known only near its end, which arrives when the test allows it.
@@ -30,6 +31,7 @@ func (b *slowForm) Rest() (int64, error) {
 // of the new drives does not know data that no row names yet. So the beginnings that were only in that zone are lost,
 // and these forms must not be acknowledged.
 func TestDrivesReplacedDuringForms(t *testing.T) {
+	tier.Integration(t)
 	onStore(t, true, func(s *store) {
 		const forms = 40 // each in a random zone: the probability that none is in the affected zone is one in ten million
 		data, end := s.noise(250_000), make(chan struct{})

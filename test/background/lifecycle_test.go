@@ -20,6 +20,7 @@ import (
 	"cairn/test/bubble"
 	"cairn/test/harness"
 	"cairn/test/seed"
+	"cairn/test/tier"
 )
 
 // aDay is short, because all heartbeats of the store continue during it.
@@ -184,6 +185,7 @@ func TestLifecycleExpires(t *testing.T) {
 
 // TestLifecycleRulesBindAtOnce checks that a rule that was removed or extended before it acted does not act.
 func TestLifecycleRulesBindAtOnce(t *testing.T) {
+	tier.Integration(t)
 	lifecycleStore(t, func(s *store) {
 		s.put("a/x", 5000)
 		s.put("b/x", 5000)
@@ -212,6 +214,7 @@ func TestLifecycleRulesBindAtOnce(t *testing.T) {
 }
 
 func TestLifecycleVersions(t *testing.T) {
+	tier.Integration(t)
 	lifecycleStore(t, func(s *store) {
 		s.versioning(true)
 		r := expiring("k", 1)
@@ -244,6 +247,7 @@ func TestLifecycleVersions(t *testing.T) {
 }
 
 func TestLifecycleAborts(t *testing.T) {
+	tier.Integration(t)
 	lifecycleStore(t, func(s *store) {
 		r := rule("abort", "up/")
 		r.AbortDays = 1
@@ -261,6 +265,7 @@ func TestLifecycleAborts(t *testing.T) {
 
 // TestLifecycleMoves checks that moved data is in the other class and unchanged, and that the old data is removed.
 func TestLifecycleMoves(t *testing.T) {
+	tier.Integration(t)
 	lifecycleStore(t, func(s *store) {
 		s.fill()
 		up, parts, data := s.upload("multi", 5<<20, 6<<20, 100_000)
@@ -330,6 +335,7 @@ func TestLifecycleMoves(t *testing.T) {
 
 // TestLifecycleLocks checks that a lock protects a version from every rule, and that everything else continues.
 func TestLifecycleLocks(t *testing.T) {
+	tier.Integration(t)
 	lifecycleStore(t, func(s *store) {
 		err := s.Objects.CreateBucket(s.Context(), harness.Account, "locks", objects.BucketOptions{Region: "us-east-1", ObjectLock: true, Encrypted: harness.Encrypted()})
 		if err != nil {
@@ -385,6 +391,7 @@ func TestLifecycleLocks(t *testing.T) {
 // TestLifecycleCrash checks that a node that is interrupted anywhere in a move leaves every object healthy, and that
 // the next node completes the move.
 func TestLifecycleCrash(t *testing.T) {
+	tier.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
 		s := &store{T: t, fs: vfsx.NewMem(), rnd: rand.New(rand.NewPCG(seed.Of(t), 0)), want: map[string][]byte{}, day: aDay}
 		s.open(false)
@@ -438,6 +445,7 @@ func TestLifecycleCrash(t *testing.T) {
 
 // TestLifecyclePowerCut checks that power can fail at any moment of a move.
 func TestLifecyclePowerCut(t *testing.T) {
+	tier.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
 		s := &store{T: t, fs: vfsx.NewMem(), rnd: rand.New(rand.NewPCG(seed.Of(t), 0)), want: map[string][]byte{}, day: aDay}
 		s.open(false)
@@ -482,6 +490,7 @@ func TestLifecyclePowerCut(t *testing.T) {
 
 // TestLifecycleSplits checks that objects are found after they have moved to another range.
 func TestLifecycleSplits(t *testing.T) {
+	tier.Integration(t)
 	lifecycleStore(t, func(s *store) {
 		for i := range 20 {
 			s.put(fmt.Sprintf("k%02d", i), 3000)

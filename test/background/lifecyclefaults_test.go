@@ -20,6 +20,7 @@ import (
 	"cairn/test/bubble"
 	"cairn/test/harness"
 	"cairn/test/seed"
+	"cairn/test/tier"
 )
 
 var faultsFlag = flag.Int("faults", 2, "places in a move where each kind of fault strikes")
@@ -66,6 +67,7 @@ func (x *trouble) hook(op vfsx.Op, name string) error {
 // write of each shard, the comparison and the commit. Nothing may be lost or exist twice, and in the end the move must
 // be complete.
 func TestLifecycleFaults(t *testing.T) {
+	tier.Integration(t)
 	for name, kind := range map[string]*trouble{
 		"full":   {ops: vfsx.OpWrite, err: syscall.ENOSPC},
 		"write":  {ops: vfsx.OpWrite | vfsx.OpSync, err: syscall.EIO},
@@ -176,6 +178,7 @@ func (s *store) passLeadership() {
 // TestRestoreFaults checks that an acknowledged restore survives power failures and changes of leaders, expires on
 // time, and leaves nothing behind. Meanwhile, the object moves to another class.
 func TestRestoreFaults(t *testing.T) {
+	tier.Integration(t)
 	faultyStore(t, 20*time.Second, func(s *store) {
 		s.rules(moving("", 0, storage.Glacier))
 		for _, key := range []string{"a", "b", "c"} {

@@ -10,11 +10,13 @@ import (
 
 	"cairn/server/status"
 	"cairn/test/bubble"
+	"cairn/test/tier"
 )
 
 // TestMetadataIsCheckedInTheBackground checks that status reports a missing row without a requested check, and no
 // longer reports it once the row has returned.
 func TestMetadataIsCheckedInTheBackground(t *testing.T) {
+	tier.Integration(t)
 	fs, rows := base(t)
 	if t.Failed() {
 		return

@@ -11,11 +11,13 @@ import (
 	"cairn/storage/vfsx"
 	"cairn/test/bubble"
 	"cairn/test/seed"
+	"cairn/test/tier"
 )
 
 // TestStatusTellsWhatIsAtRisk checks that status keeps the figures of a lost drive and counts its data until that is
 // rebuilt. After that, status no longer mentions it.
 func TestStatusTellsWhatIsAtRisk(t *testing.T) {
+	tier.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
 		s := &store{T: t, fs: vfsx.NewMem(), rnd: rand.New(rand.NewPCG(seed.Of(t), 0)), want: map[string][]byte{}, day: tierDay, zones: 3, drives: 2}
 		s.open(true)
@@ -68,6 +70,7 @@ func TestStatusTellsWhatIsAtRisk(t *testing.T) {
 // TestMovesArePaused checks that while data movement is paused, a drive that is being removed keeps its data, even
 // after restarts. Missing shards must be rebuilt anyway.
 func TestMovesArePaused(t *testing.T) {
+	tier.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
 		all := []string{"a1", "a2", "a3", "b1", "b2", "c1", "c2"}
 		s := &store{T: t, fs: vfsx.NewMem(), rnd: rand.New(rand.NewPCG(seed.Of(t), 0)), want: map[string][]byte{}}

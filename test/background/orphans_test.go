@@ -12,11 +12,13 @@ import (
 	"cairn/storage"
 	"cairn/test/bubble"
 	"cairn/test/harness"
+	"cairn/test/tier"
 )
 
 // TestOrphansOfLostRows removes a row from all replicas. Scrub must not treat the data as that of an interrupted write,
 // and when the row returns, the object is available again.
 func TestOrphansOfLostRows(t *testing.T) {
+	tier.Integration(t)
 	fs, rows := base(t)
 	if t.Failed() {
 		return

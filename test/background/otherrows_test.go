@@ -14,11 +14,13 @@ import (
 	"cairn/storage/vfsx"
 	"cairn/test/bubble"
 	"cairn/test/harness"
+	"cairn/test/tier"
 )
 
 // TestReplicaWithOtherRows changes a row in one replica of a stopped store. verify must report that replica and nothing
 // else, whatever the group and the drive, even if the replica was the leader.
 func TestReplicaWithOtherRows(t *testing.T) {
+	tier.Integration(t)
 	for _, key := range []string{"Snzzz", "c\x00\x00\x00\x00\x00\x00\x00\x01zz"} {
 		for drive := range 5 {
 			t.Run(fmt.Sprintf("%q on drive %d", key[:2], drive), func(t *testing.T) {

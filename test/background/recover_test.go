@@ -20,6 +20,7 @@ import (
 	"cairn/test/bubble"
 	"cairn/test/checker"
 	"cairn/test/seed"
+	"cairn/test/tier"
 )
 
 // copyDir replaces a directory with its content in an image.
@@ -85,6 +86,7 @@ func (s *store) survivors() (left, gone []string) {
 // commands wrote belongs to no object, and is removed when an operator requests it. What they removed is found to be
 // lost. Everything else is unchanged.
 func TestRecoverForgets(t *testing.T) {
+	tier.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
 		s := &store{T: t, fs: vfsx.NewMem(), rnd: rand.New(rand.NewPCG(seed.Of(t), 0)), want: map[string][]byte{}}
 		s.open(true)
@@ -175,6 +177,7 @@ func TestRecoverForgets(t *testing.T) {
 // TestRecoverFindsEncryptedObjects recovers a store from copies of the metadata that have missed the encryption of all
 // objects in place.
 func TestRecoverFindsEncryptedObjects(t *testing.T) {
+	tier.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
 		s := &store{T: t, fs: vfsx.NewMem(), rnd: rand.New(rand.NewPCG(seed.Of(t), 0)), want: map[string][]byte{}}
 		s.open(true)

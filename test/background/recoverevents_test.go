@@ -16,6 +16,7 @@ import (
 	"cairn/test/bubble"
 	"cairn/test/harness"
 	"cairn/test/seed"
+	"cairn/test/tier"
 )
 
 // tailed is an event as a reader of cairn events tail sees it.
@@ -40,6 +41,7 @@ func (s *store) tail(from string) (out []tailed, lost bool, err error) {
 // events of those. Later events must have greater sequencers, and a reader that continues from its position must get
 // all of them.
 func TestEventsAfterRecover(t *testing.T) {
+	tier.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
 		s := &store{T: t, fs: vfsx.NewMem(), rnd: rand.New(rand.NewPCG(seed.Of(t), 0)), want: map[string][]byte{}}
 		s.open(true)

@@ -8,11 +8,13 @@ import (
 	"cairn/server/config"
 	"cairn/server/core"
 	"cairn/storage/vfsx"
+	"cairn/test/tier"
 )
 
 // TestRecoverWhileItRuns removes two of three drives from a running single-node store. The store then has no majority
 // of its metadata and reports that, and 'cairn recover' continues with the remaining copy.
 func TestRecoverWhileItRuns(t *testing.T) {
+	tier.Integration(t)
 	t.Parallel()
 	s := newFew(t, 3)
 	s.tune = func(t *core.Tuning) {
@@ -60,6 +62,7 @@ func TestRecoverWhileItRuns(t *testing.T) {
 
 // TestRecoverWithoutAStore runs 'cairn recover' where there is nothing to recover: it returns an error that says so.
 func TestRecoverWithoutAStore(t *testing.T) {
+	tier.Integration(t)
 	cfg := config.Default()
 	cfg.DataDir = "/empty"
 	if _, err := core.RecoverStopped(t.Context(), cfg, core.Env{FS: vfsx.NewMem()}, nil, true); err == nil {

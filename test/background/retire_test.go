@@ -13,6 +13,7 @@ import (
 	"cairn/test/bubble"
 	"cairn/test/harness"
 	"cairn/test/seed"
+	"cairn/test/tier"
 )
 
 // openOn opens the store on drives named one by one, as ZONE+NUMBER.
@@ -50,6 +51,7 @@ func (s *store) left(path string) {
 // TestDriveIsTakenAway removes a drive by command while power may fail at any moment. Then all data must be healthy
 // without it, and survive the loss of any other drive.
 func TestDriveIsTakenAway(t *testing.T) {
+	tier.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
 		all := []string{"a1", "a2", "a3", "b1", "b2", "c1", "c2"}
 		s := &store{T: t, fs: vfsx.NewMem(), rnd: rand.New(rand.NewPCG(seed.Of(t), 0)), want: map[string][]byte{}}

@@ -13,6 +13,7 @@ import (
 	"cairn/server/status"
 	"cairn/storage"
 	"cairn/test/bubble"
+	"cairn/test/tier"
 )
 
 // onDisks runs test on a fresh store whose disks take time.
@@ -76,6 +77,7 @@ func (s *store) leads(id string) bool {
 // clients nothing once it is known. Status names it, it leads no metadata, it is as full as the others, and it gets
 // everything that it missed when it is fast again.
 func TestSlowDrive(t *testing.T) {
+	tier.Integration(t)
 	for _, x := range []struct {
 		name, why        string
 		read, write, lag float64
@@ -164,6 +166,7 @@ func (s *store) emptied(dir string, beside func()) (did map[string]work, took ti
 // TestRepairSpeed checks that an empty drive is rebuilt as fast as disks allow while nothing else happens. No other
 // drive may do more than its share of the work, and clients may hardly notice.
 func TestRepairSpeed(t *testing.T) {
+	tier.Integration(t)
 	onDisks(t, func(s *store) {
 		for i := range 16 {
 			s.put(fmt.Sprint("large/", i), 5<<20)
@@ -203,6 +206,7 @@ func TestRepairSpeed(t *testing.T) {
 // TestFlappingDrive checks that a drive that repeatedly disappears gets what was written meanwhile, and that no other
 // data is moved or read for it.
 func TestFlappingDrive(t *testing.T) {
+	tier.Integration(t)
 	onDisks(t, func(s *store) {
 		for i := range 300 {
 			s.put(fmt.Sprint("small/", i), 10_000)

@@ -19,6 +19,7 @@ import (
 	"cairn/test/bubble"
 	"cairn/test/harness"
 	"cairn/test/seed"
+	"cairn/test/tier"
 )
 
 // smallDisks is a file system on which each drive has its own disk.
@@ -138,6 +139,7 @@ func (s *store) wantForecast(said []estimate, ended time.Time) {
 // deletes. With an additional empty drive, it soon accepts data again, and in the end all drives are evenly full.
 // Status predicts when that will be.
 func TestFullStoreGetsADrive(t *testing.T) {
+	tier.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
 		s := &store{T: t, fs: vfsx.NewMem(), rnd: rand.New(rand.NewPCG(seed.Of(t), 0)), want: map[string][]byte{}}
 		s.openSmall(10)

@@ -9,11 +9,13 @@ import (
 	"cairn/cluster/sysstate"
 	"cairn/proto/metapb"
 	"cairn/storage"
+	"cairn/test/tier"
 )
 
 // TestMovedPlaceGivesSpaceBack moves every position of a drive to others. In the end, the drive is empty, and the store
 // is unchanged.
 func TestMovedPlaceGivesSpaceBack(t *testing.T) {
+	tier.Integration(t)
 	inBubble(t, true, func(s *store) {
 		s.fill()
 		top := s.Controller.Topology()

@@ -18,6 +18,7 @@ import (
 	"cairn/test/bubble"
 	"cairn/test/harness"
 	"cairn/test/seed"
+	"cairn/test/tier"
 )
 
 const (
@@ -130,6 +131,7 @@ func (s *store) putTieredParts(key string, sizes ...int) {
 // TestTiers checks that data that is not read moves to colder tiers, and returns when it is read, without any rule of
 // the bucket.
 func TestTiers(t *testing.T) {
+	tier.Integration(t)
 	tieredStore(t, true, func(s *store) {
 		s.putTiered("cold", 300_000)
 		s.putTiered("read", 300_000)
@@ -192,6 +194,7 @@ func TestTiers(t *testing.T) {
 // TestArchiveTiers checks that a configuration moves matching objects to the archive tiers. Only a restore returns them
 // from there, permanently.
 func TestArchiveTiers(t *testing.T) {
+	tier.Integration(t)
 	tieredStore(t, true, func(s *store) {
 		s.tiering(&metapb.TieringConfig{Id: "both", Filter: &metapb.LifecycleFilter{Prefix: "a/"}, ArchiveDays: 90, DeepArchiveDays: 180})
 		s.tiering(&metapb.TieringConfig{Id: "off", Disabled: true, ArchiveDays: 90})
@@ -291,6 +294,7 @@ func TestTieringTransitions(t *testing.T) {
 // TestTieringCrash checks that a node that is interrupted anywhere in a change of tiers leaves every object healthy,
 // and that the next node completes the change.
 func TestTieringCrash(t *testing.T) {
+	tier.Integration(t)
 	tieredStore(t, false, func(s *store) {
 		s.putTieredParts("multi", 5<<20, 300_000)
 		for i := range 3 {

@@ -23,6 +23,7 @@ import (
 	"cairn/test/checker"
 	"cairn/test/harness"
 	"cairn/test/seed"
+	"cairn/test/tier"
 )
 
 // few is a single-node store with few drives, each of which can be removed.
@@ -135,6 +136,7 @@ func live(t *testing.T, test func(*few)) {
 // TestTwoDrivesLoseOne checks that either drive can be lost at any time. Writes continue, and all data is available,
 // even after a start without the drive.
 func TestTwoDrivesLoseOne(t *testing.T) {
+	tier.Integration(t)
 	for lost := 1; lost <= 2; lost++ {
 		t.Run(fmt.Sprint(lost), func(t *testing.T) {
 			live(t, func(s *few) {
@@ -161,6 +163,7 @@ func TestTwoDrivesLoseOne(t *testing.T) {
 // TestTwoDrivesOneHangs checks that a drive that does not respond counts as failed after a while, and that writes
 // continue.
 func TestTwoDrivesOneHangs(t *testing.T) {
+	tier.Integration(t)
 	for hung := 1; hung <= 2; hung++ {
 		t.Run(fmt.Sprint(hung), func(t *testing.T) {
 			live(t, func(s *few) {
@@ -196,6 +199,7 @@ func TestTwoDrivesOneHangs(t *testing.T) {
 // TestTwoDrivesOneIsFull has other programs that fill one of the drives to the last byte. Writes must continue, and the
 // drive must return when it has space again.
 func TestTwoDrivesOneIsFull(t *testing.T) {
+	tier.Integration(t)
 	for full := 1; full <= 2; full++ {
 		t.Run(fmt.Sprint(full), func(t *testing.T) {
 			live(t, func(s *few) {
@@ -213,6 +217,7 @@ func TestTwoDrivesOneIsFull(t *testing.T) {
 // TestTwoDrivesForbiddenOrder checks the order that must never work: drive 2 is lost, drive 1 accepts writes alone, and
 // a later start finds only drive 2.
 func TestTwoDrivesForbiddenOrder(t *testing.T) {
+	tier.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
 		s := newFew(t, 2)
 		s.mustOpen()
@@ -277,6 +282,7 @@ func (s *few) loseDataDir() {
 // TestTwoDrivesMountedLate checks that a start waits a moment for a disk that is mounted late. A disk that is mounted
 // even later joins while the store is running.
 func TestTwoDrivesMountedLate(t *testing.T) {
+	tier.Integration(t)
 	for _, late := range []time.Duration{3 * time.Second, time.Minute} {
 		bubble.Test(t, func(t *testing.T) {
 			s := newFew(t, 2)
@@ -307,6 +313,7 @@ func TestTwoDrivesMountedLate(t *testing.T) {
 // TestTwoDrivesUpgradeAndGrow begins with a store of format 2. It has one copy of the metadata, which an earlier
 // version understands, and gets the second one when the format is raised. Then it grows to three drives, and back.
 func TestTwoDrivesUpgradeAndGrow(t *testing.T) {
+	tier.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
 		s := newFew(t, 1)
 		s.tune = func(t *core.Tuning) { t.Controller.Format, t.Controller.KeepFormat = cluster.Format2, true }
@@ -482,6 +489,7 @@ func (h *outages) run() {
 // start. Acknowledged data is available whenever the store is running, deleted data never returns, and one drive that
 // is up to date is enough to start.
 func TestTwoDrivesHistories(t *testing.T) {
+	tier.Integration(t)
 	rnd := rand.New(rand.NewPCG(seed.Of(t), 7))
 	for range 6 {
 		bubble.Test(t, func(t *testing.T) {

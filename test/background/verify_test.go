@@ -28,6 +28,7 @@ import (
 	"cairn/test/bubble"
 	"cairn/test/harness"
 	"cairn/test/iamtest"
+	"cairn/test/tier"
 )
 
 // damaged is a store with data of every kind, and one drive in each of three zones.
@@ -318,6 +319,7 @@ func stateKinds() map[string]stateKind {
 // TestEveryKindOfRowIsDamaged checks that stateKinds is complete. It reads the kinds of rows from the code that defines
 // their keys.
 func TestEveryKindOfRowIsDamaged(t *testing.T) {
+	tier.Integration(t)
 	n := 0
 	for _, c := range []struct{ file, pattern, prefix string }{
 		{"../../cluster/rangestate/keys.go", `(?m)^\tkind\w+ +byte = '(\w)'`, "range "},
@@ -391,6 +393,7 @@ func (d *damaged) damage(r stateRow, garble bool, zones ...string) {
 // TestDamagedRows damages a row of each kind in all replicas. Verify must name it or report what clients miss, and
 // status must no longer call the store healthy.
 func TestDamagedRows(t *testing.T) {
+	tier.Integration(t)
 	fs, rows := base(t)
 	if t.Failed() {
 		return
@@ -470,6 +473,7 @@ func TestDamagedRows(t *testing.T) {
 // TestDamagedReplica damages a row of each kind in one replica. verify --repair, or earlier background work, must
 // replace it with a good copy.
 func TestDamagedReplica(t *testing.T) {
+	tier.Integration(t)
 	fs, rows := base(t)
 	for _, kind := range slices.Sorted(maps.Keys(rows)) {
 		zones := []string{"b"}

@@ -16,6 +16,7 @@ import (
 	"cairn/test/bubble"
 	"cairn/test/harness"
 	"cairn/test/seed"
+	"cairn/test/tier"
 )
 
 // flap has a drive go down and come back. Each time its placement groups get later epochs.
@@ -57,6 +58,7 @@ func (w *world) writes(rnd *rand.Rand, when string) {
 // goes down and comes back in between. The drives remember the epochs of the time between, so the placement groups must
 // get later ones, or the drives refuse all writes.
 func TestWritesAfterRestoringTwice(t *testing.T) {
+	tier.Integration(t)
 	s := seed.Of(t)
 	bubble.Test(t, func(t *testing.T) {
 		rnd := rand.New(rand.NewPCG(s, 1))
@@ -84,6 +86,7 @@ func TestWritesAfterRestoringTwice(t *testing.T) {
 // TestDrivesRememberLaterEpochs: whatever the reason is, drives remember epochs that the metadata is behind. The
 // placement groups go on beyond them.
 func TestDrivesRememberLaterEpochs(t *testing.T) {
+	tier.Integration(t)
 	s := seed.Of(t)
 	bubble.Test(t, func(t *testing.T) {
 		rnd := rand.New(rand.NewPCG(s, 1))
@@ -112,6 +115,7 @@ func TestDrivesRememberLaterEpochs(t *testing.T) {
 // TestDrivesThatWereAway restores twice, each time with other drives. Those of the first time come back when all is
 // over. They have a majority of the metadata that was replaced, which must not take over again.
 func TestDrivesThatWereAway(t *testing.T) {
+	tier.Integration(t)
 	s := seed.Of(t)
 	bubble.Test(t, func(t *testing.T) {
 		rnd := rand.New(rand.NewPCG(s, 1))
@@ -195,6 +199,7 @@ func (w *world) notify() {
 // TestRestoreTwice restores one backup twice. What is written after the second time repeats neither sequencers nor
 // bucket ids of what was written after the first.
 func TestRestoreTwice(t *testing.T) {
+	tier.Integration(t)
 	s := seed.Of(t)
 	bubble.Test(t, func(t *testing.T) {
 		rnd := rand.New(rand.NewPCG(s, 1))

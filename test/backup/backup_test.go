@@ -35,6 +35,7 @@ import (
 	"cairn/test/checker"
 	"cairn/test/harness"
 	"cairn/test/seed"
+	"cairn/test/tier"
 )
 
 // source asks a store of this process as the admin API does.
@@ -319,6 +320,7 @@ func (w *world) relinked() {
 // TestWhatNobodyNamesIsKept: what was written after the backup is on the drives, and scrub would take it for orphans a
 // day later.
 func TestWhatNobodyNamesIsKept(t *testing.T) {
+	tier.Integration(t)
 	s := seed.Of(t)
 	bubble.Test(t, func(t *testing.T) {
 		rnd := rand.New(rand.NewPCG(s, 2))
@@ -365,6 +367,7 @@ func TestWhatNobodyNamesIsKept(t *testing.T) {
 
 // TestSalvage: objects from the frames alone, of a store whose metadata is lost and that also lost a zone's drives.
 func TestSalvage(t *testing.T) {
+	tier.Integration(t)
 	s := seed.Of(t)
 	bubble.Test(t, func(t *testing.T) {
 		rnd := rand.New(rand.NewPCG(s, 3))
@@ -473,6 +476,7 @@ func (b busy) Rows(ctx context.Context, from *backup.Pos, w io.Writer) (backup.A
 // TestHistories: random changes before, during and after the backup, while ranges split. Each key is as it was at one
 // moment of the backup, or, if it was changed later, has lost its data: it never reads as anything else.
 func TestHistories(t *testing.T) {
+	tier.Integration(t)
 	s := seed.Of(t)
 	for round := range uint64(4) {
 		bubble.Test(t, func(t *testing.T) { history(t, rand.New(rand.NewPCG(s, 10+round))) })
@@ -562,6 +566,7 @@ func history(t *testing.T, rnd *rand.Rand) {
 
 // TestPowerCutsWhileBackingUp: what a cut leaves is a whole backup or none.
 func TestPowerCutsWhileBackingUp(t *testing.T) {
+	tier.Integration(t)
 	s := seed.Of(t)
 	bubble.Test(t, func(t *testing.T) {
 		rnd := rand.New(rand.NewPCG(s, 4))
@@ -616,6 +621,7 @@ func restoreState(t *testing.T, fs *vfsx.Mem) (there, done bool) {
 
 // TestPowerCutsWhileRestoring: after a cut the same command makes it whole, and no server starts on half of it.
 func TestPowerCutsWhileRestoring(t *testing.T) {
+	tier.Integration(t)
 	s := seed.Of(t)
 	bubble.Test(t, func(t *testing.T) {
 		rnd := rand.New(rand.NewPCG(s, 5))

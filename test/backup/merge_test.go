@@ -11,6 +11,7 @@ import (
 	"cairn/storage"
 	"cairn/storage/vfsx"
 	"cairn/test/bubble"
+	"cairn/test/tier"
 )
 
 // merging is a source whose first two ranges are merged just before the group at a position is read; nil is the system
@@ -39,6 +40,7 @@ func (s *merging) Rows(ctx context.Context, from *backup.Pos, w io.Writer) (back
 
 // A backup has every key and every counter once, whether a range is merged away before or after it is read.
 func TestBackupOverAMerge(t *testing.T) {
+	tier.Integration(t)
 	for name, at := range map[string]*storage.Key{"before": new(storage.Key("m")), "after": nil} {
 		t.Run(name, func(t *testing.T) {
 			bubble.Test(t, func(t *testing.T) {

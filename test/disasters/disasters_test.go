@@ -29,12 +29,14 @@ import (
 	"cairn/test/bubble"
 	"cairn/test/harness"
 	"cairn/test/seed"
+	"cairn/test/tier"
 )
 
 // TestDisasters runs CAIRN_SEEDS random lives, 4 if that is not set. A failure names the seed that repeats it:
 //
-//	CAIRN_SEED=n CAIRN_SEEDS=1 go test ./test/disasters
+//	CAIRN_TIER=integration CAIRN_SEED=n CAIRN_SEEDS=1 go test ./test/disasters
 func TestDisasters(t *testing.T) {
+	tier.Integration(t)
 	n, first := 4, seed.Of(t)
 	if s := os.Getenv("CAIRN_SEEDS"); s != "" {
 		var err error

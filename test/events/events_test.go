@@ -21,6 +21,7 @@ import (
 	"cairn/test/bubble"
 	"cairn/test/harness"
 	"cairn/test/seed"
+	"cairn/test/tier"
 )
 
 const bucket = "bucket"
@@ -120,6 +121,7 @@ func configure(t *testing.T, c *core.Core) harness.Bucket {
 // TestAnHourAway: writes go on as ever while the target does not answer for an hour, and then everything is delivered,
 // once and in order.
 func TestAnHourAway(t *testing.T) {
+	tier.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
 		in := &inbox{}
 		c := open(t, vfsx.NewMem(), in, 0)
@@ -201,6 +203,7 @@ func (h *history) write(ctx context.Context, c *core.Core, rng *rand.Rand, n int
 // TestHistories: while ranges split, the target takes half of what it gets and the power fails, what comes is what
 // happened, in order.
 func TestHistories(t *testing.T) {
+	tier.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
 		s := seed.Of(t)
 		rng := rand.New(rand.NewPCG(s, 1))

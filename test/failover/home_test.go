@@ -14,6 +14,7 @@ import (
 	"cairn/cluster/netsim"
 	"cairn/server/site"
 	"cairn/test/linear"
+	"cairn/test/tier"
 )
 
 const closed = "does not accept writes"
@@ -78,6 +79,7 @@ func (follower) List(context.Context) (map[string]string, error) { return nil, e
 
 // TestHomeMovesDuringConditionalWrites: the home moves a hundred times, some of them over a link that fails meanwhile.
 func TestHomeMovesDuringConditionalWrites(t *testing.T) {
+	tier.Integration(t)
 	twoSites(t, func(w *world) {
 		w.both("locks")
 		w.west.do("replication home locks --here --yes")
@@ -167,6 +169,7 @@ func TestFirstHome(t *testing.T) {
 }
 
 func TestInterruptedMove(t *testing.T) {
+	tier.Integration(t)
 	twoSites(t, func(w *world) {
 		w.both("docs")
 		w.west.do("replication home docs --here --yes")
@@ -196,6 +199,7 @@ func TestInterruptedMove(t *testing.T) {
 }
 
 func TestForcedFailoverAndReturn(t *testing.T) {
+	tier.Integration(t)
 	twoSites(t, func(w *world) {
 		w.both("docs")
 		w.west.do("replication home docs --here --yes")
@@ -239,6 +243,7 @@ func TestForcedFailoverAndReturn(t *testing.T) {
 // TestCancelBeforeCompletion: a move that was cancelled does not complete, although it then finds all queues empty.
 // Homes with the same number are ordered by their stores, so the test runs in both directions.
 func TestCancelBeforeCompletion(t *testing.T) {
+	tier.Integration(t)
 	twoSites(t, func(w *world) {
 		w.both("docs")
 		w.west.do("replication home docs --here --yes")

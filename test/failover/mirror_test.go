@@ -7,6 +7,7 @@ import (
 
 	"cairn/proto/sitepb"
 	"cairn/server/site"
+	"cairn/test/tier"
 )
 
 const secondary = "this store is a secondary"
@@ -27,6 +28,7 @@ func settings(bucket string) [][2]string {
 }
 
 func TestMirrorPlanAndConsent(t *testing.T) {
+	tier.Integration(t)
 	twoSites(t, func(w *world) {
 		w.west.root.do("PUT plain", "")
 		w.west.root.makeBucket("shared")
@@ -79,6 +81,7 @@ func TestMirrorPlanAndConsent(t *testing.T) {
 }
 
 func TestMirrorFollows(t *testing.T) {
+	tier.Integration(t)
 	twoSites(t, func(w *world) {
 		w.west.do("replication mirror east --enable-versioning --yes")
 		w.west.root.do("PUT docs", "")
@@ -138,6 +141,7 @@ func TestMirrorFollows(t *testing.T) {
 
 // TestLateCall: a call that was delayed cannot bring back what a later one has removed.
 func TestLateCall(t *testing.T) {
+	tier.Integration(t)
 	twoSites(t, func(w *world) {
 		w.west.do("replication mirror east --yes")
 		call := func(at *store, name string, in, out site.Message) error {
@@ -176,6 +180,7 @@ func TestPlannedFailoverOfStore(t *testing.T) {
 
 // TestFailoverOfClusters: any node takes the commands, and all nodes obey when they return.
 func TestFailoverOfClusters(t *testing.T) {
+	tier.Integration(t)
 	twoSitesOf(t, 2, func(w *world) {
 		w.west.do("replication mirror east --enable-versioning --yes")
 		w.west.root.do("PUT docs", "")
@@ -203,6 +208,7 @@ func (w *world) thereAndBack() {
 }
 
 func TestForcedFailoverOfStore(t *testing.T) {
+	tier.Integration(t)
 	twoSites(t, func(w *world) {
 		w.west.do("replication mirror east --enable-versioning --yes")
 		w.west.root.do("PUT docs", "")

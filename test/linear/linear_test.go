@@ -22,6 +22,7 @@ import (
 	"cairn/test/bubble"
 	"cairn/test/harness"
 	"cairn/test/seed"
+	"cairn/test/tier"
 )
 
 var opsFlag = flag.Int("linear.ops", 60, "operations of each client")
@@ -150,10 +151,16 @@ func split(ctx context.Context, c *core.Core, rnd *mrand.Rand) (splits int) {
 }
 
 // TestLostAnswersAndMovedLeaders is one process with three voters and three gateways.
-func TestLostAnswersAndMovedLeaders(t *testing.T) { disturbed(t, false) }
+func TestLostAnswersAndMovedLeaders(t *testing.T) {
+	tier.Integration(t)
+	disturbed(t, false)
+}
 
 // TestSplits is the same with ranges that split meanwhile; each gateway finds out by itself.
-func TestSplits(t *testing.T) { disturbed(t, true) }
+func TestSplits(t *testing.T) {
+	tier.Integration(t)
+	disturbed(t, true)
+}
 
 func disturbed(t *testing.T, splitting bool) {
 	seed := seed.Of(t)

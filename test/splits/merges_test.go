@@ -18,10 +18,12 @@ import (
 	"cairn/test/bubble"
 	"cairn/test/linear"
 	"cairn/test/seed"
+	"cairn/test/tier"
 )
 
 // TestMergeSeeds is TestSeeds with merges, and with trouble between any two of their steps. No replica may be lost.
 func TestMergeSeeds(t *testing.T) {
+	tier.Integration(t)
 	runSeeds(t, 7, splitAll, merge, merge, merge, merge, powerCut, refill, moveLeader)
 }
 
@@ -259,6 +261,7 @@ func (x *merging) mergeWithout(slow int) {
 
 // The frozen rows wait for a replica that is late, although the range is known to be gone and the power is cut.
 func TestFrozenRowsAreKept(t *testing.T) {
+	tier.Integration(t)
 	twoRanges(t, func(w *world, x *merging, slow int) {
 		x.mergeWithout(slow)
 		fs, drive := w.kill(slow)
@@ -269,6 +272,7 @@ func TestFrozenRowsAreKept(t *testing.T) {
 
 // The freeze survives a power cut right after it is confirmed, when no other replica is left to tell of it again.
 func TestFreezeIsDurable(t *testing.T) {
+	tier.Integration(t)
 	twoRanges(t, func(w *world, x *merging, slow int) {
 		if err := errors.Join(x.freeze(), x.confirm()); err != nil {
 			w.t.Fatal(err)
@@ -285,6 +289,7 @@ func TestFreezeIsDurable(t *testing.T) {
 
 // A replica that gets a snapshot instead of the merge replaces the frozen rows.
 func TestSnapshotAfterAMerge(t *testing.T) {
+	tier.Integration(t)
 	twoRanges(t, func(w *world, x *merging, slow int) {
 		x.mergeWithout(slow)
 		fs, drive := w.kill(slow) // so that no message with the merge is still on its way
@@ -299,6 +304,7 @@ func TestSnapshotAfterAMerge(t *testing.T) {
 
 // A drive that lacks the right range or its freeze does not confirm the merge.
 func TestMergeNeedsEveryDrive(t *testing.T) {
+	tier.Integration(t)
 	twoRanges(t, func(w *world, x *merging, slow int) {
 		w.remove(x.m.Right, slow)
 		if err := x.freeze(); err != nil {

@@ -19,6 +19,7 @@ import (
 	"cairn/test/bubble"
 	"cairn/test/harness"
 	"cairn/test/seed"
+	"cairn/test/tier"
 )
 
 // objectCount is the number of objects that a store's counters give.
@@ -126,6 +127,7 @@ func openTwo(t *testing.T, fs *vfsx.Mem) (c *core.Core, b harness.Bucket, right 
 // A merge whose conductor is gone is finished if the left range has decided it, and undone if not. A request waits for
 // that.
 func TestInterruptedMerge(t *testing.T) {
+	tier.Integration(t)
 	for name, decided := range map[string]bool{"frozen": false, "decided": true} {
 		t.Run(name, func(t *testing.T) {
 			bubble.Test(t, func(t *testing.T) {
@@ -174,6 +176,7 @@ func TestInterruptedMerge(t *testing.T) {
 
 // A pass over all ranges sees every counter once, wherever a merge comes in between.
 func TestPassOverAMerge(t *testing.T) {
+	tier.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
 		ctx := t.Context()
 		c, _, _ := openTwo(t, vfsx.NewMem())

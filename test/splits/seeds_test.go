@@ -23,6 +23,7 @@ import (
 	"cairn/test/bubble"
 	"cairn/test/linear"
 	"cairn/test/seed"
+	"cairn/test/tier"
 )
 
 // seedCount is how many seeds TestSeeds runs, from CAIRN_SEED on.
@@ -42,12 +43,13 @@ func seedCount(t *testing.T) uint64 {
 // replicas are filled from snapshots and leaders move, while clients write and read. What they saw can be explained,
 // and in the end every replica says the same. 200 seeds take two minutes:
 //
-//	CAIRN_SEEDS=200 go test ./test/splits -run TestSeeds -count=1 -timeout 30m
+//	CAIRN_TIER=integration CAIRN_SEEDS=200 go test ./test/splits -run TestSeeds -count=1 -timeout 30m
 //
 // CAIRN_SEED=4228518382 loses acknowledged writes if drives that were set back may vote. CAIRN_SEED=4228518417 loses
 // rows if a snapshot is held only against replicas that have started; which start first is chance, so about one run in
 // four shows it, and TestParentOpensLast, with two splits instead of five, did in three of six.
 func TestSeeds(t *testing.T) {
+	tier.Integration(t)
 	runSeeds(t, 6, split, split, powerCut, powerCut, restart, cutOff, refill, moveLeader, lateSplit, lateSplit, setBack)
 }
 
@@ -77,6 +79,7 @@ func runSeeds(t *testing.T, count int, events ...event) {
 // A child's replica that is filled while its parent's on the same drive has yet to open must not lose its rows when
 // that comes to the split.
 func TestParentOpensLast(t *testing.T) {
+	tier.Integration(t)
 	s := seed.Of(t)
 	bubble.Test(t, func(t *testing.T) {
 		w := newWorld(t, s)

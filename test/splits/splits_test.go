@@ -28,6 +28,7 @@ import (
 	"cairn/test/bubble"
 	"cairn/test/harness"
 	"cairn/test/seed"
+	"cairn/test/tier"
 )
 
 // openSmall opens a store whose ranges split at so many rows.
@@ -80,7 +81,10 @@ func (m *model) snapshot() []string {
 
 // More than a thousand keys are written while ranges split a dozen times, and others list, read, delete in bulk and
 // make and remove buckets. In fake time, which passes only while all of them rest: hence their pauses.
-func TestManyRanges(t *testing.T) { bubble.Test(t, manyRanges) }
+func TestManyRanges(t *testing.T) {
+	tier.Integration(t)
+	bubble.Test(t, manyRanges)
+}
 
 func pause(rnd *rand.Rand) { time.Sleep(time.Duration(1+rnd.IntN(5)) * time.Millisecond) }
 
@@ -332,7 +336,10 @@ func buckets(t *testing.T, ctx context.Context, c *core.Core, n int, rnd *rand.R
 }
 
 // A verification of everything finds all well while ranges split under it.
-func TestVerifyWhileSplitting(t *testing.T) { bubble.Test(t, verifyWhileSplitting) }
+func TestVerifyWhileSplitting(t *testing.T) {
+	tier.Integration(t)
+	bubble.Test(t, verifyWhileSplitting)
+}
 
 func verifyWhileSplitting(t *testing.T) {
 	c := openSmall(t, vfsx.NewMem(), 1_000_000)
@@ -376,7 +383,10 @@ func verifyWhileSplitting(t *testing.T) {
 
 // A replica whose bounds are not those of the others is found and stopped; the store goes on, and gets a new one in its
 // place.
-func TestWrongBoundsAreFound(t *testing.T) { bubble.Test(t, wrongBoundsAreFound) }
+func TestWrongBoundsAreFound(t *testing.T) {
+	tier.Integration(t)
+	bubble.Test(t, wrongBoundsAreFound)
+}
 
 func wrongBoundsAreFound(t *testing.T) {
 	fs := vfsx.NewMem()

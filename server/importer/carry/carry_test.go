@@ -17,6 +17,7 @@ import (
 	"cairn/s3api/miniopolicy"
 	"cairn/server/importer/carry"
 	"cairn/server/site"
+	"cairn/test/tier"
 )
 
 // oldStore responds with fixed documents.
@@ -156,6 +157,7 @@ func TestUsers(t *testing.T) {
 }
 
 func TestUsersOfOtherProducts(t *testing.T) {
+	tier.Integration(t)
 	t.Parallel() // it mostly waits between repeated requests
 	b, ctx := newBench(t), t.Context()
 	b.gets(ownRoot, "PUT photos", 200)
@@ -219,6 +221,7 @@ func settingsOf(bucket string) map[string]string {
 
 // TestBucket: the plan, the import and its repetition say the same, whichever request has failed before.
 func TestBucket(t *testing.T) {
+	tier.Integration(t)
 	t.Parallel() // it mostly waits between repeated requests
 	b, ctx := newBench(t), t.Context()
 	old := b.old("MinIO", settingsOf("photos"))

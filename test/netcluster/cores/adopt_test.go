@@ -16,6 +16,7 @@ import (
 	"cairn/test/bubble"
 	"cairn/test/harness"
 	"cairn/test/seed"
+	"cairn/test/tier"
 )
 
 // contents are the digests of all versions in Bucket, by key and version.
@@ -50,6 +51,7 @@ func contents(t *testing.T, c *core.Core) map[string][32]byte {
 // TestOneProcessStaysApart: a store of one process that is to begin a cluster does not do so where it was told to look
 // for another one.
 func TestOneProcessStaysApart(t *testing.T) {
+	tier.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
 		c := New(Options{Zones: 2, NodesPerZone: 1, Seed: seed.Of(t), Logf: t.Logf, Log: *verbose})
 		there, n := c.Nodes[0], c.Nodes[1]
@@ -86,6 +88,7 @@ func TestOneProcessStaysApart(t *testing.T) {
 // TestOneProcessBecomesSixNodes: a store of one process with one drive is started as the first node of a cluster, which
 // others join. It keeps all versions, and its metadata comes to lie on five nodes.
 func TestOneProcessBecomesSixNodes(t *testing.T) {
+	tier.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
 		c := New(Options{Zones: 3, NodesPerZone: 2, Seed: seed.Of(t), Logf: t.Logf, Log: *verbose})
 		first := c.Nodes[0]

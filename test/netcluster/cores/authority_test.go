@@ -22,6 +22,7 @@ import (
 	"cairn/test/linear"
 	"cairn/test/netcluster"
 	"cairn/test/seed"
+	"cairn/test/tier"
 )
 
 // identityOf is what a node's file says now.
@@ -134,6 +135,7 @@ func changedOver(t *testing.T, c *netcluster.Cluster, old pki.Pin) string {
 // at once. In the end all are together, and no node trusts the old authority. (After such a power cut nodes that had
 // new certificates already were refused by those that knew of no new authority.)
 func TestTheAuthorityIsReplaced(t *testing.T) {
+	tier.Integration(t)
 	seed := seed.Of(t)
 	bubble.Test(t, func(t *testing.T) {
 		c := begin(t, Options{Zones: 3, NodesPerZone: 2, Seed: seed})
@@ -186,6 +188,7 @@ func TestTheAuthorityIsReplaced(t *testing.T) {
 // TestANodeIsAwayWhileTheAuthorityIsReplaced: the others go on without it and keep the old authority for it alone, and
 // it gets its certificate when it comes back.
 func TestANodeIsAwayWhileTheAuthorityIsReplaced(t *testing.T) {
+	tier.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
 		c := begin(t, Options{Zones: 3, NodesPerZone: 2, Seed: seed.Of(t)})
 		defer end(t, c)
@@ -218,6 +221,7 @@ func TestANodeIsAwayWhileTheAuthorityIsReplaced(t *testing.T) {
 // TestTheAuthorityIsRecordedAgain: the system group is set back to the first authority, as when what was left of it is
 // recovered. The nodes, which all have certificates of the second one, record that again.
 func TestTheAuthorityIsRecordedAgain(t *testing.T) {
+	tier.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
 		c := begin(t, Options{Zones: 3, NodesPerZone: 1, Seed: seed.Of(t)})
 		defer end(t, c)
@@ -255,6 +259,7 @@ func TestTheAuthorityIsRecordedAgain(t *testing.T) {
 // the middle of the first time, as when an old copy of it is recovered. The nodes, which have certificates of the third
 // authority, can't get those that the group waits for, and record the third one.
 func TestTheAuthorityIsRecordedAgainFromTheMiddle(t *testing.T) {
+	tier.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
 		c := begin(t, Options{Zones: 3, NodesPerZone: 1, Seed: seed.Of(t)})
 		defer end(t, c)

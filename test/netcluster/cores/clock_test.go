@@ -13,6 +13,7 @@ import (
 	"cairn/test/linear"
 	"cairn/test/netcluster"
 	"cairn/test/seed"
+	"cairn/test/tier"
 )
 
 // clocks are how far those of the nodes are ahead.
@@ -81,6 +82,7 @@ func says(t *testing.T, at *netcluster.Node, node string) {
 // All clocks were an hour ahead once, and are right again. Commands were issued by the right clock and refused as too
 // late for that hour: no bucket could be made, no drive reported.
 func TestClocksWereAhead(t *testing.T) {
+	tier.Integration(t)
 	wrongClocks(t, func(t *testing.T, c *netcluster.Cluster, wall *clocks) {
 		wall.set(time.Hour, "a1", "b1", "c1")
 		serves(t, "ahead", c.Nodes...)
@@ -100,6 +102,7 @@ func TestClocksWereAhead(t *testing.T) {
 
 // A node comes back with a clock that is an hour behind: its drives were never reported.
 func TestClockBehind(t *testing.T) {
+	tier.Integration(t)
 	wrongClocks(t, func(t *testing.T, c *netcluster.Cluster, wall *clocks) {
 		n := c.Nodes[2]
 		if err := n.Stop(); err != nil {
@@ -122,6 +125,7 @@ func TestClockBehind(t *testing.T) {
 // One of three nodes is down, and one of the others starts with a clock that is an hour ahead: no majority contradicted
 // it, so that it led and moved the store's time.
 func TestClockAheadWithOneOfThreeDown(t *testing.T) {
+	tier.Integration(t)
 	wrongClocks(t, func(t *testing.T, c *netcluster.Cluster, wall *clocks) {
 		c.Nodes[2].Kill()
 		if err := c.Nodes[0].Stop(); err != nil {

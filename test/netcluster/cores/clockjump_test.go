@@ -11,11 +11,13 @@ import (
 	"cairn/test/linear"
 	"cairn/test/netcluster"
 	"cairn/test/seed"
+	"cairn/test/tier"
 )
 
 // TestClockJumpsAtTheLeader sets the clock of the node that leads a range three years ahead, for half a minute. The
 // other nodes contradict it, so a rule that deletes after 30 days must delete nothing.
 func TestClockJumpsAtTheLeader(t *testing.T) {
+	tier.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
 		wall := &clocks{ahead: map[string]time.Duration{}}
 		c := begin(t, Options{Zones: 3, NodesPerZone: 1, Seed: seed.Of(t), Plaintext: true, Workers: true, Ahead: wall.of})

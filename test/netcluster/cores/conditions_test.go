@@ -10,6 +10,7 @@ import (
 	"cairn/test/bubble"
 	"cairn/test/netcluster"
 	"cairn/test/seed"
+	"cairn/test/tier"
 )
 
 // conditionAt waits until a node's status has a condition, or has it no more.
@@ -33,6 +34,7 @@ func conditionAt(t *testing.T, n *netcluster.Node, id string, there bool) (c sta
 // TestConditionsOfNodes: nodes with other root credentials, nodes that are down, and the loss of a majority are
 // reported by those that run, with advice that works then, until they are over.
 func TestConditionsOfNodes(t *testing.T) {
+	tier.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
 		c := New(Options{Zones: 3, NodesPerZone: 1, Seed: seed.Of(t), Workers: true, Plaintext: true, Logf: t.Logf, Log: *verbose, Root: func(node string) string {
 			if node == "c1" {

@@ -17,6 +17,7 @@ import (
 	"cairn/test/linear"
 	"cairn/test/netcluster"
 	"cairn/test/seed"
+	"cairn/test/tier"
 )
 
 var (
@@ -48,6 +49,7 @@ func end(t *testing.T, c *netcluster.Cluster) {
 
 // TestEveryGatewayReadsWhatAnyAcknowledged is nine nodes without trouble.
 func TestEveryGatewayReadsWhatAnyAcknowledged(t *testing.T) {
+	tier.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
 		c := begin(t, Options{Zones: 3, NodesPerZone: 3, Seed: seed.Of(t)})
 		stores := c.Stores()
@@ -154,12 +156,14 @@ func TestAZoneIsLost(t *testing.T) {
 
 // TestHistories holds six nodes in trouble to linearizability.
 func TestHistories(t *testing.T) {
+	tier.Integration(t)
 	histories(t, []string{"a", "a/", "b", "b/c", "c"}, nil)
 }
 
 // TestHistoriesWhileRangesSplit is TestHistories with ranges that split in two every now and then, until each holds
 // about a key.
 func TestHistoriesWhileRangesSplit(t *testing.T) {
+	tier.Integration(t)
 	histories(t, []string{"a", "a/", "b", "b/c", "c", "d", "d/", "e"}, func(tune *core.Tuning) {
 		tune.Splits.RowsMax = 1
 		tune.SplitEvery = 20 * time.Second

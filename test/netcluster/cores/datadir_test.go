@@ -20,6 +20,7 @@ import (
 	"cairn/test/linear"
 	"cairn/test/netcluster"
 	"cairn/test/seed"
+	"cairn/test/tier"
 )
 
 // loseDataDir removes all that a stopped node has but its drives.
@@ -92,6 +93,7 @@ func restoreKeys(t *testing.T, n *netcluster.Node, plaintext bool, shares ...[]b
 // TestDataDirectoriesAreLost loses the data directories of one node, then of all, while the drives survive. Shares of a
 // majority of the drives give them back, and one drive alone gives nothing.
 func TestDataDirectoriesAreLost(t *testing.T) {
+	tier.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
 		c := begin(t, Options{Zones: 3, NodesPerZone: 1, Seed: seed.Of(t), Workers: true, Config: func(cfg *config.Config) { cfg.EncryptMetadata = true }})
 		body := bytes.Repeat([]byte("secret"), 10_000)
@@ -145,6 +147,7 @@ func TestDataDirectoriesAreLost(t *testing.T) {
 // TestPlaintextNodesReturn loses the data directories of a cluster without TLS. Such nodes have no secret in common:
 // each starts with its own drives alone.
 func TestPlaintextNodesReturn(t *testing.T) {
+	tier.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
 		c := begin(t, Options{Zones: 3, NodesPerZone: 1, Seed: seed.Of(t), Workers: true, Plaintext: true, Config: func(cfg *config.Config) { cfg.EncryptMetadata = true }})
 		if err := c.Stores()[0].Put(t.Context(), "k", []byte("body"), linear.Condition{}); err != nil {

@@ -24,6 +24,7 @@ import (
 	"cairn/test/harness"
 	"cairn/test/netcluster"
 	"cairn/test/seed"
+	"cairn/test/tier"
 )
 
 const (
@@ -37,6 +38,7 @@ const (
 // Acknowledged data stays, and no node is locked out. Package disasters does the same to a store on one machine. A
 // failure names the seed that repeats it.
 func TestDisasters(t *testing.T) {
+	tier.Integration(t)
 	n, first := 1, seed.Of(t)
 	if s := os.Getenv("CAIRN_SEEDS"); s != "" {
 		var err error

@@ -11,6 +11,7 @@ import (
 	"cairn/test/harness"
 	"cairn/test/netcluster"
 	"cairn/test/seed"
+	"cairn/test/tier"
 )
 
 // roundTrip is that between two zones; inside a zone there is none.
@@ -45,6 +46,7 @@ func leaderOfKeys(c *netcluster.Cluster) cluster.Zone {
 // TestRoundTrips counts how often a request waits for another zone. Where the metadata is led in another zone, the way
 // there and back is one more, since a write is committed only once its data is durable.
 func TestRoundTrips(t *testing.T) {
+	tier.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
 		c := begin(t, Options{Zones: 3, NodesPerZone: 2, Seed: seed.Of(t), Plaintext: true})
 		apart(t, c)

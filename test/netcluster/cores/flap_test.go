@@ -12,6 +12,7 @@ import (
 	"cairn/test/harness"
 	"cairn/test/netcluster"
 	"cairn/test/seed"
+	"cairn/test/tier"
 )
 
 // leads reports whether a node leads any metadata, and the system group's leader.
@@ -51,6 +52,7 @@ func longest(ctx context.Context, n *netcluster.Node) (most time.Duration) {
 // TestSilentNode: a node that drops all packets instead of refusing them, the leader of the system group too, costs the
 // clients of others five seconds at most.
 func TestSilentNode(t *testing.T) {
+	tier.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
 		c := begin(t, Options{Zones: 3, NodesPerZone: 2, Seed: seed.Of(t), Plaintext: true})
 		_, leader := leads(c, "")
@@ -83,6 +85,7 @@ func TestSilentNode(t *testing.T) {
 
 // TestFlappingNode: a node that comes and goes every few seconds gets what it missed and leads nothing.
 func TestFlappingNode(t *testing.T) {
+	tier.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
 		c := begin(t, Options{Zones: 3, NodesPerZone: 2, Seed: seed.Of(t), Plaintext: true, Workers: true})
 		flapping, system := c.Nodes[1], cluster.NodeID("")
@@ -128,6 +131,7 @@ func TestFlappingNode(t *testing.T) {
 // TestReadsWaitForALeader: while the nodes find a leader of the system group, for longer than their sessions last,
 // reads wait and none is refused. A node that stays alone says so in the end, instead of letting everybody wait.
 func TestReadsWaitForALeader(t *testing.T) {
+	tier.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
 		c := begin(t, Options{Zones: 3, NodesPerZone: 2, Seed: seed.Of(t), Plaintext: true})
 		body := copyBody(1)

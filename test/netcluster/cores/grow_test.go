@@ -16,12 +16,14 @@ import (
 	"cairn/test/harness"
 	"cairn/test/netcluster"
 	"cairn/test/seed"
+	"cairn/test/tier"
 )
 
 // TestGrowAndShrink: what one node stored alone is written anew over six in three zones, and again over three when one
 // of each zone leaves, of which one is lost: then the placement groups are wider than the store. Nobody asks for
 // either, and any zone may go at the end.
 func TestGrowAndShrink(t *testing.T) {
+	tier.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
 		c := New(Options{Zones: 3, NodesPerZone: 2, Seed: seed.Of(t), Workers: true, Plaintext: true, Logf: t.Logf, Log: *verbose})
 		defer end(t, c)

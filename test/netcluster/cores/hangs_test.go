@@ -13,11 +13,13 @@ import (
 	"cairn/test/bubble"
 	"cairn/test/linear"
 	"cairn/test/seed"
+	"cairn/test/tier"
 )
 
 // TestDriveOfANodeHangs: a node whose drive hangs starts within seconds, serves clients from the others, names the
 // drive, and uses it when it responds.
 func TestDriveOfANodeHangs(t *testing.T) {
+	tier.Integration(t)
 	for name, ops := range map[string]vfsx.Op{"all": vfsx.OpAny, "read": vfsx.OpRead, "write": vfsx.OpWrite, "sync": vfsx.OpSync | vfsx.OpSyncDir} {
 		for _, encrypt := range []bool{false, true} {
 			t.Run(fmt.Sprintf("%s, encrypted metadata %v", name, encrypt), func(t *testing.T) {

@@ -12,11 +12,13 @@ import (
 	"cairn/test/bubble"
 	"cairn/test/netcluster"
 	"cairn/test/seed"
+	"cairn/test/tier"
 )
 
 // TestKeysAreGoodOrBadEverywhere: what one node says of a key every other goes by when the call returns. One that is
 // cut off lets nobody in who was shut out.
 func TestKeysAreGoodOrBadEverywhere(t *testing.T) {
+	tier.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
 		c := begin(t, Options{Zones: 3, NodesPerZone: 1, Seed: seed.Of(t)})
 		identities := func(n *netcluster.Node) *iam.Service { return n.Process().(Node).Core.Identities }

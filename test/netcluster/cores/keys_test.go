@@ -25,6 +25,7 @@ import (
 	"cairn/test/harness"
 	"cairn/test/netcluster"
 	"cairn/test/seed"
+	"cairn/test/tier"
 )
 
 // sealed is an object and the master key that protects it.
@@ -154,6 +155,7 @@ func keyRounds(t *testing.T) int {
 // objects with it and nothing else, and is still there when the nodes come back after that date: their clocks may all
 // be wrong.
 func TestMasterKeysRotateWhileNodesDie(t *testing.T) {
+	tier.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
 		rnd := rand.New(rand.NewPCG(seed.Of(t), 7))
 		text := func() string { k := seal.NewKey(); return hex.EncodeToString(k[:]) }

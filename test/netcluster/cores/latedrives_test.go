@@ -10,11 +10,13 @@ import (
 	"cairn/test/linear"
 	"cairn/test/netcluster"
 	"cairn/test/seed"
+	"cairn/test/tier"
 )
 
 // TestDrivesAreMountedLate: after a power cut the nodes are up 20 s before their drives are mounted. Nothing is lost,
 // whether metadata is encrypted, was until then, or never was, and after another start.
 func TestDrivesAreMountedLate(t *testing.T) {
+	tier.Integration(t)
 	for _, encrypted := range []string{"never", "always", "until then"} {
 		t.Run("encrypted "+encrypted, func(t *testing.T) {
 			bubble.Test(t, func(t *testing.T) { mountedLate(t, encrypted) })

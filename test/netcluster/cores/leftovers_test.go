@@ -18,6 +18,7 @@ import (
 	"cairn/test/harness"
 	"cairn/test/netcluster"
 	"cairn/test/seed"
+	"cairn/test/tier"
 )
 
 const inOneZone = 300 << 10 // bytes, which three drives of a zone hold as 2+1
@@ -85,6 +86,7 @@ func wantOneAnswer(t *testing.T, c *core.Core) {
 // drives and no third one to go to; then the second one is lost for good, and another one takes its place. (The lost
 // one never left: it was awaited for the last copies of what is nobody's.)
 func TestLeftoversKeepNobody(t *testing.T) {
+	tier.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
 		c, first := threeOfAZone(t)
 		defer end(t, c)
@@ -111,6 +113,7 @@ func TestLeftoversKeepNobody(t *testing.T) {
 // alone, while no other drive is there that could take their places. They leave once an operator says that they never
 // return. (They stayed for ever.)
 func TestLostBeyondTheirZone(t *testing.T) {
+	tier.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
 		c, first := threeOfAZone(t)
 		defer end(t, c)

@@ -20,6 +20,7 @@ import (
 	"cairn/test/linear"
 	"cairn/test/netcluster"
 	"cairn/test/seed"
+	"cairn/test/tier"
 )
 
 var prefixesFlag = flag.Int("load.prefixes", 2, "number of prefixes to which the load moves in TestLoadMoves")
@@ -68,6 +69,7 @@ func changesOf(c *netcluster.Cluster) (n int64) {
 // TestWorkIsEven: under uniform load, the steps end, and then no node does more than 1.3 times the average work of any
 // kind. With -v, the test prints the work of each node.
 func TestWorkIsEven(t *testing.T) {
+	tier.Integration(t)
 	for _, perZone := range []int{1, 2} {
 		t.Run(fmt.Sprint(3*perZone, "nodes"), func(t *testing.T) {
 			bubble.Test(t, func(t *testing.T) {
@@ -168,6 +170,7 @@ func (s strictStore) List(ctx context.Context) (map[string]string, error) {
 // TestLoadMoves: a load moves from prefix to prefix. Each prefix is split and led by several nodes, and its ranges
 // merge while the next one is busy. The history is linearizable, and no request fails, even without retries.
 func TestLoadMoves(t *testing.T) {
+	tier.Integration(t)
 	r := linear.NewRecorder()
 	bubble.Test(t, func(t *testing.T) {
 		c := beginBalanced(t, 2, 17)
@@ -233,6 +236,7 @@ func TestLoadMoves(t *testing.T) {
 // TestHistoriesWhileRangesFollowLoad is TestHistories with ranges that react to every request, so that failures
 // interrupt splits, moves and merges.
 func TestHistoriesWhileRangesFollowLoad(t *testing.T) {
+	tier.Integration(t)
 	histories(t, []string{"a", "a/", "b", "b/c", "c", "d", "d/", "e"}, func(tune *core.Tuning) {
 		tune.SplitEvery, tune.LeadersRest = loadPeriod, loadPeriod
 		tune.Load = balancer.Config{Threshold: 1, Every: loadPeriod, Rest: loadPeriod, CopyAfter: loadPeriod, MergeAfter: loadPeriod}

@@ -19,6 +19,7 @@ import (
 	"cairn/test/linear"
 	"cairn/test/netcluster"
 	"cairn/test/seed"
+	"cairn/test/tier"
 )
 
 // putCopies stores small objects in a class that keeps two copies of each.
@@ -74,6 +75,7 @@ func swap(t *testing.T, n *netcluster.Node, dir, kept, other string) {
 // places. (New drives were made there, the old ones never let in again, and what had its copies on those two was lost
 // though both disks were whole.)
 func TestDisksNotMounted(t *testing.T) {
+	tier.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
 		c := begin(t, Options{Zones: 3, NodesPerZone: 2, Seed: seed.Of(t), Workers: true, Plaintext: true})
 		defer end(t, c)
@@ -172,6 +174,7 @@ func TestDisksNotMounted(t *testing.T) {
 // TestDisksNotMountedAfterAPowerCut: all nodes lose their power, and there is no leader until long after the first of
 // the two has started. (The other one still counted as there then.)
 func TestDisksNotMountedAfterAPowerCut(t *testing.T) {
+	tier.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
 		c := begin(t, Options{Zones: 3, NodesPerZone: 2, Seed: seed.Of(t), Workers: true, Plaintext: true})
 		defer end(t, c)
@@ -206,6 +209,7 @@ func TestDisksNotMountedAfterAPowerCut(t *testing.T) {
 // TestALostNodeIsReplaced: a node is lost for good, another one joins in its zone, and the lost one is asked to leave.
 // (What it was being filled with never moved, so it kept all its places, and every group stayed degraded.)
 func TestALostNodeIsReplaced(t *testing.T) {
+	tier.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
 		c := New(Options{Zones: 3, NodesPerZone: 3, Seed: seed.Of(t), Workers: true, Plaintext: true, Logf: t.Logf, Log: *verbose})
 		defer end(t, c)
@@ -267,6 +271,7 @@ func TestALostNodeIsReplaced(t *testing.T) {
 // those two. The nodes that take their places get all the rest; the lost ones stay listed until an operator says that
 // they never return.
 func TestLastCopiesAreGivenUpOnWord(t *testing.T) {
+	tier.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
 		c := New(Options{Zones: 3, NodesPerZone: 3, Seed: seed.Of(t), Workers: true, Plaintext: true, Logf: t.Logf, Log: *verbose})
 		defer end(t, c)

@@ -18,11 +18,13 @@ import (
 	"cairn/test/linear"
 	"cairn/test/netcluster"
 	"cairn/test/seed"
+	"cairn/test/tier"
 )
 
 // TestWipedFirstNode: the node that made the cluster lost its data folder, and is started as it was the first time. It
 // must not begin a second cluster under the eyes of the first.
 func TestWipedFirstNode(t *testing.T) {
+	tier.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
 		c := begin(t, Options{Zones: 3, NodesPerZone: 1, Seed: seed.Of(t)})
 		first := c.Nodes[0]
@@ -69,6 +71,7 @@ func hasHome(t *cluster.Topology, pg *cluster.PG, gone *netcluster.Node) bool {
 // is removed. The placement groups that are as wide as the topology have no other drives to go to, but hold nothing:
 // they keep nobody.
 func TestANodeLeaves(t *testing.T) {
+	tier.Integration(t)
 	for name, lost := range map[string]bool{"running": false, "lost": true} {
 		t.Run(name, func(t *testing.T) {
 			bubble.Test(t, func(t *testing.T) {

@@ -15,6 +15,7 @@ import (
 	"cairn/test/linear"
 	"cairn/test/netcluster"
 	"cairn/test/seed"
+	"cairn/test/tier"
 )
 
 // reshape splits or merges a range at random, at whichever node leads it, and reports whether it has merged one.
@@ -42,6 +43,7 @@ func reshape(ctx context.Context, c *netcluster.Cluster, rnd *rand.Rand, keys []
 // TestHistoriesWhileRangesMerge holds three nodes to linearizability while their ranges split and merge at random:
 // first without trouble, when no request may fail, then with it. In the end, the ranges become one again.
 func TestHistoriesWhileRangesMerge(t *testing.T) {
+	tier.Integration(t)
 	keys := []string{"a", "a/", "b", "b/c", "c", "d"}
 	for round := range *roundsFlag {
 		s, r := seed.Of(t)+uint64(round)<<32, linear.NewRecorder()

@@ -11,12 +11,14 @@ import (
 	"cairn/test/linear"
 	"cairn/test/netcluster"
 	"cairn/test/seed"
+	"cairn/test/tier"
 )
 
 // TestDisksAreMountedAfterTheStart cuts the power of a cluster. The nodes are up 20 s before their disks are mounted:
 // the cluster has no leader, and no node has a topology. Once the disks are there, the cluster must come up without a
 // restart.
 func TestDisksAreMountedAfterTheStart(t *testing.T) {
+	tier.Integration(t)
 	for _, late := range []int{3, 2} {
 		t.Run(fmt.Sprintf("%d of 3 nodes", late), func(t *testing.T) {
 			bubble.Test(t, func(t *testing.T) {

@@ -23,6 +23,7 @@ import (
 	"cairn/test/harness"
 	"cairn/test/netcluster"
 	"cairn/test/seed"
+	"cairn/test/tier"
 )
 
 // guarded is a target that wants the right token.
@@ -96,6 +97,7 @@ func wantSecrets(t *testing.T, name string, c *core.Core, s secrets) {
 // TestBackupFromBeforeOtherAuthorities restores a backup from before the certificate authority was replaced three
 // times. All that an earlier authority's key seals can be used on all nodes, and the newest one is recorded again.
 func TestBackupFromBeforeOtherAuthorities(t *testing.T) {
+	tier.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
 		c := begin(t, Options{Zones: 3, NodesPerZone: 1, Seed: seed.Of(t), Workers: true, Env: withGuarded})
 		defer end(t, c)
@@ -152,6 +154,7 @@ func loseAll(t *testing.T, c *netcluster.Cluster) {
 // moved most of the data to other nodes. All that is in the backup can be read on all nodes, and they are all members
 // again.
 func TestBackupFromBeforeTheCluster(t *testing.T) {
+	tier.Integration(t)
 	for _, rotated := range []bool{false, true} {
 		t.Run(fmt.Sprintf("authority replaced %v", rotated), func(t *testing.T) {
 			bubble.Test(t, func(t *testing.T) { backupFromBeforeTheCluster(t, rotated) })

@@ -22,6 +22,7 @@ import (
 	"cairn/test/harness"
 	"cairn/test/netcluster"
 	"cairn/test/seed"
+	"cairn/test/tier"
 )
 
 const (
@@ -35,6 +36,7 @@ const (
 // deletion is scheduled, a session. Once the clocks are right, all nodes serve, nobody is locked out, and what is due
 // ends.
 func TestRandomClocks(t *testing.T) {
+	tier.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
 		from := seed.Of(t)
 		w := &leaping{T: t, rnd: rand.New(rand.NewPCG(from, 3)), wall: &clocks{ahead: map[string]time.Duration{}}, put: map[string]time.Time{}}

@@ -18,6 +18,7 @@ import (
 	"cairn/test/linear"
 	"cairn/test/netcluster"
 	"cairn/test/seed"
+	"cairn/test/tier"
 )
 
 // source asks a node as the admin API does.
@@ -69,6 +70,7 @@ func restore(t *testing.T, c *netcluster.Cluster, n *netcluster.Node, b *backup.
 // TestRestoreACluster: all nodes have lost their metadata, or all but one that has no majority alone. It is restored on
 // one node, and the others get it from there. While it is there, or nobody knows, nothing is restored.
 func TestRestoreACluster(t *testing.T) {
+	tier.Integration(t)
 	for name, kept := range map[string]bool{"all is lost": false, "a copy is left": true} {
 		t.Run(name, func(t *testing.T) {
 			bubble.Test(t, func(t *testing.T) { restoreACluster(t, kept) })

@@ -12,11 +12,13 @@ import (
 	"cairn/test/bubble"
 	"cairn/test/harness"
 	"cairn/test/seed"
+	"cairn/test/tier"
 )
 
 // TestRepairUsesASlowNetwork: the network between nodes is slower than their drives. An emptied drive is filled with at
 // least four fifths of what the ways to it give.
 func TestRepairUsesASlowNetwork(t *testing.T) {
+	tier.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
 		const rate = 2 << 20 // bytes a second from one node to another
 		c := begin(t, Options{Zones: 3, NodesPerZone: 2, Seed: seed.Of(t), Workers: true, Plaintext: true, Tune: func(tune *core.Tuning) {

@@ -10,12 +10,14 @@ import (
 	"cairn/server/status"
 	"cairn/test/bubble"
 	"cairn/test/seed"
+	"cairn/test/tier"
 )
 
 // TestNodeIsLostDuringAnUpgrade loses one of three nodes permanently before the upgrade is finalized. It must be
 // possible to remove the node, and that must not prevent the upgrade: the first release cannot remove a node whose
 // positions have no other drive in their zone.
 func TestNodeIsLostDuringAnUpgrade(t *testing.T) {
+	tier.Integration(t)
 	for _, c := range []struct {
 		from, to cluster.Format
 		after    time.Duration // Config.FinalizeAfter

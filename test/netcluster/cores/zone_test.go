@@ -13,11 +13,13 @@ import (
 	"cairn/test/harness"
 	"cairn/test/netcluster"
 	"cairn/test/seed"
+	"cairn/test/tier"
 )
 
 // TestAZoneLeaves: all nodes of a zone leave by one command. They are emptied together: nothing moves from one to the
 // other. What was stored is whole on those that stay.
 func TestAZoneLeaves(t *testing.T) {
+	tier.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
 		c := begin(t, Options{Zones: 3, NodesPerZone: 2, Seed: seed.Of(t), Workers: true, Plaintext: true})
 		defer end(t, c)
