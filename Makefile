@@ -1,8 +1,10 @@
 # make help lists the targets.
 GO ?= go
 # A limit, so that a test that hangs fails.
-TEST_TIMEOUT ?= 10m
-E2E_TIMEOUT ?= 30m
+TEST_TIMEOUT ?= 20m
+E2E_TIMEOUT ?= 60m
+# A target that names tests must not skip them. Only the targets of the lower tiers set another value (test/tier).
+export CAIRN_TIER = release
 
 .PHONY: help
 help: ## this list
@@ -26,12 +28,41 @@ run: ## a server on 127.0.0.1:9000, data in ./data
 	$(GO) run ./cmd/cairn server $(ARGS)
 
 .PHONY: test
-test: ## the tests: only Go is needed
-	$(GO) test -timeout $(TEST_TIMEOUT) ./...
+test: ## first tier: package tests and a smoke test for each feature (only Go is needed)
+	CAIRN_TIER= $(GO) test -timeout $(TEST_TIMEOUT) ./...
+
+.PHONY: test-integration
+test-integration: ## the first tier, the fault suites and the model (only Go is needed)
+	CAIRN_TIER=integration $(GO) test -timeout $(TEST_TIMEOUT) ./...
+
+.PHONY: test-e2e
+test-e2e: ## real clients, documented commands, kills, and the upgrade from the last release (make tools; run it on an idle machine)
+	CAIRN_TIER=integration CAIRN_RELEASES=last CAIRN_E2E_ROUNDS=6 $(GO) test -tags e2e -count=1 -timeout $(E2E_TIMEOUT) -v ./test/e2e $(ARGS)
+
+.PHONY: test-race
+test-race: ## the race detector on the first tier of the packages with the most concurrency
+	CAIRN_TIER= $(GO) test -race -timeout $(TEST_TIMEOUT) ./cluster/multiraft ./cluster/rpc ./server/delivery ./storage/chunkio ./storage/drive ./storage/shardrpc
+
+.PHONY: release-check
+release-check: ## every tier and the long runs, one after another, for hours (as root; needs Docker; make tools)
+	$(MAKE) -j1 lint staticcheck
+	$(GO) test -count=1 -timeout 60m ./...
+	$(MAKE) -j1 unencrypted e2e brokers compose install-test race many long
+	test/fuzz.sh
+	LONG=0 test/soak.sh
+	$(MAKE) -j1 sites safeguards model vulnerable
+
+.PHONY: model
+model: ## explore the model of the whole store with new seeds for MINUTES (30)
+	CAIRN_TIER=release $(GO) test -count=1 -timeout 0 -v -run '^TestExplore$$' ./test/model -model.for $${MINUTES:-30}m $(ARGS)
+
+.PHONY: unencrypted
+unencrypted: ## the suites with whole stores again, without encryption
+	CAIRN_TIER=integration CAIRN_TEST_UNENCRYPTED=1 $(GO) test -count=1 -timeout $(TEST_TIMEOUT) ./test/...
 
 .PHONY: race
-race: ## all tests with the race detector (CI runs test/race.sh, the part where it can find something)
-	$(GO) test -race -timeout 20m ./...
+race: ## all tests that need only Go, with the race detector
+	$(GO) test -race -timeout 120m ./...
 
 .PHONY: long
 long: ## longer repetitions: more power cuts, more faults, more comparisons with the model
@@ -62,7 +93,7 @@ durability: ## a store of 20,000 drives, simulated: data movement, repair time a
 	$(GO) run ./test/durability $(ARGS)
 
 .PHONY: e2e
-e2e: ## the binary with real clients and brokers, kills, lost zones (make tools installs them)
+e2e: ## all end-to-end tests: also brokers, lost zones and older releases (make tools)
 	$(GO) test -tags e2e -count=1 -timeout $(E2E_TIMEOUT) -v ./test/e2e
 
 .PHONY: pictures
@@ -79,7 +110,7 @@ e2e-cluster: ## clusters of processes: zones stopped and cut off, kills, histori
 	$(GO) test -tags e2e -count=1 -timeout $(E2E_TIMEOUT) -v -run '^TestCluster' ./test/e2e
 
 .PHONY: torture
-torture: ## 15 minutes of clients while nodes and drives come, go and fail, as root in network namespaces; growing, shrinking (CI makes each change once)
+torture: ## 15 minutes of clients while nodes and drives come, go and fail, as root in network namespaces; growing, shrinking (make e2e makes each change once)
 	CAIRN_TORTURE=$${CAIRN_TORTURE:-15m} $(GO) test -tags e2e -count=1 -timeout 90m -v -run '^(TestTorture|TestGrowAndShrink|TestGrowingAsTold|TestEmptiedDrive)$$' ./test/e2e
 
 .PHONY: moving-load
@@ -98,14 +129,15 @@ safeguards: ## each safeguard against data loss removed in turn: its test must f
 
 .PHONY: upgrade
 upgrade: ## from the released binary to this one and back, with traffic; all released features must remain
-	$(GO) test -tags e2e -count=1 -timeout 10m -v -run 'Upgrade|Released' ./test/e2e
+	$(GO) test -tags e2e -count=1 -timeout $(E2E_TIMEOUT) -v -run 'Upgrade|Release' ./test/e2e
 
 .PHONY: e2e-long
 e2e-long: ## the same with 100 kills and objects of 5 GiB (30 GiB of free disk)
-	CAIRN_E2E_ROUNDS=$${CAIRN_E2E_ROUNDS:-100} $(GO) test -tags 'e2e long' -count=1 -timeout 60m -v ./test/e2e
+	CAIRN_E2E_ROUNDS=$${CAIRN_E2E_ROUNDS:-100} $(GO) test -tags 'e2e long' -count=1 -timeout 120m -v ./test/e2e
 
 .PHONY: compose
 compose: ## compose.yaml with real containers, zones cut off and stopped (needs Docker)
+	test/compose/base.sh local
 	$(GO) test -tags compose -count=1 -timeout $(E2E_TIMEOUT) -v ./test/compose
 
 .PHONY: dropin
@@ -135,6 +167,7 @@ kubernetes: ## the manual's kubectl commands on a real Kubernetes in containers 
 .PHONY: brokers
 brokers: ## event targets with a real RabbitMQ and PostgreSQL (test/tools.sh brokers installs them)
 	$(GO) test -tags brokers -count=1 -timeout $(TEST_TIMEOUT) ./server/target/...
+	$(GO) test -tags e2e -count=1 -timeout $(TEST_TIMEOUT) -run '^TestEventTargets$$' ./test/e2e
 
 .PHONY: openbao
 openbao: ## keys in your own Vault or OpenBao (BAO=its binary), which is killed under load; the manual's commands for it
@@ -153,7 +186,7 @@ originals: ## the scripts that test the image cairn-minio, with the original pro
 migration: ## imports with many random faults, and from a real MinIO with CAIRN_OBJECTS (a million) small objects (MINIO and MC name its binaries)
 	CAIRN_SEEDS=$${CAIRN_SEEDS:-20} CAIRN_VERSIONS=$${CAIRN_VERSIONS:-1000000} $(GO) test -count=1 -timeout $(E2E_TIMEOUT) ./test/imports
 	CAIRN_OBJECTS=$${CAIRN_OBJECTS:-1000000} MINIO_HOST=192.0.2.1 unshare -rn sh -c 'ip link set lo up && ip address add $$MINIO_HOST/32 dev lo && exec "$$@"' - \
-		$(GO) test -tags stores -count=1 -timeout 120m -v -run '^TestMinIO(GoingBack)?$$' ./test/imports
+		$(GO) test -tags stores -count=1 -timeout 120m -v -run '^TestMinIO(GoingBack|Speed)?$$' ./test/imports
 
 .PHONY: import-users
 import-users: ## users and bucket settings of a real MinIO, with the same requests to both stores (MINIO and MC name its binaries)
@@ -176,10 +209,13 @@ bench-micro: ## small benchmarks of the hot path compared with the last release
 	test/bench/micro.sh
 
 .PHONY: lint
-lint: ## gofmt, vet, layering
+lint: vet ## gofmt, vet, layering
+	$(GO) test -count=1 ./test/layering
+
+.PHONY: vet
+vet: ## gofmt and vet
 	@test -z "$$(gofmt -l cmd server storage cluster s3api proto test packaging)" || { gofmt -l cmd server storage cluster s3api proto test packaging; exit 1; }
 	$(GO) vet -tags 'e2e long scale compose brokers dist stores' ./...
-	$(GO) test -count=1 ./test/layering
 
 .PHONY: staticcheck
 staticcheck: ## staticcheck on everything that is new, tests included

@@ -8,6 +8,7 @@
 # (12), SECONDS_DRIVE seconds of power cuts of one drive (20).
 set -euo pipefail
 cd "$(dirname "$0")/.."
+export CAIRN_TIER=release
 
 go test -count=1 -timeout 20m ./test/store -run '^TestVersionsModel$' -store.steps="${STEPS:-100000}"
 go test -tags long -count=1 -timeout 10m -v ./test/store -run '^TestManyUsers$'

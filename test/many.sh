@@ -3,6 +3,7 @@
 # lifecycle rules.
 set -euo pipefail
 cd "$(dirname "$0")/.."
+export CAIRN_TIER=release
 
 objects=${OBJECTS:-200000}
 go test -tags long -count=1 -timeout 10m ./test/store -run '^TestManyVersions'

@@ -6,11 +6,12 @@
 # seed for all of them (random); CAIRN_SEEDS, how many seeds from there on TestSeeds of test/splits runs in each round (200).
 set -euo pipefail
 cd "$(dirname "$0")/.."
+export CAIRN_TIER=release
 
 if [ "${LONG:-1}" != 0 ]; then
   test/long.sh
   test/fuzz.sh
-  go test -race -timeout 30m ./...
+  go test -race -timeout 120m ./...
 fi
 
 minutes=${MINUTES:-30}

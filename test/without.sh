@@ -3,6 +3,7 @@
 #   none      try every rule
 #   PATTERN   try only the rules whose names match this regular expression
 #   --check   run no test; only check that each text and each test still exists, as test/layering does
+export CAIRN_TIER=release # a skipped test would notice nothing
 dir=$(mktemp -d)
 trap 'rm -rf "$dir"' EXIT
 only=${1:-}

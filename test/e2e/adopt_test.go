@@ -21,6 +21,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/s3/types"
 
 	"cairn/server/config"
+	"cairn/test/tier"
 )
 
 // signed counts the requests for a key that come with the signature of a secret; others are refused.
@@ -45,6 +46,7 @@ func signed(t *testing.T, secret, key string) (url string, n *atomic.Int64) {
 // TestClusterFromOneProcess: a store of one process with one of everything is started as the first node of a cluster.
 // Two more join; all is there at each of them, events are still signed, and metadata has come to lie on the three.
 func TestClusterFromOneProcess(t *testing.T) {
+	tier.Release(t)
 	t.Parallel()
 	p := start(t, "--restore-time-max", "1ms")
 	url, told := signed(t, "sesame", "after")

@@ -20,6 +20,8 @@ import (
 	"github.com/aws/aws-sdk-go-v2/aws/middleware"
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 	smithymiddleware "github.com/aws/smithy-go/middleware"
+
+	"cairn/test/tier"
 )
 
 // did is a request that was answered, as its client knows it.
@@ -216,6 +218,7 @@ func TestAudit(t *testing.T) {
 
 // TestClusterAudit: so they do when all nodes are killed at once, and they lie in a bucket as CloudTrail lays them out.
 func TestClusterAudit(t *testing.T) {
+	tier.Release(t)
 	t.Parallel()
 	c := startNodes(t, 3, 1)
 	p := c.all[0]

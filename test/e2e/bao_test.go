@@ -24,11 +24,13 @@ import (
 	"cairn/s3api/kms"
 	"cairn/server/keyservice"
 	"cairn/storage/errs"
+	"cairn/test/tier"
 )
 
 // TestVault: keys lie in a real Vault, which is built here, or in the Vault or OpenBao whose binary BAO names (make
 // openbao). It is killed and started again while clients work, its keys are rotated and taken away.
 func TestVault(t *testing.T) {
+	tier.Release(t)
 	bin := os.Getenv("BAO")
 	if bin == "" {
 		bin = filepath.Join(t.TempDir(), "vault")

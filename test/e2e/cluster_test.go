@@ -34,6 +34,7 @@ import (
 	"cairn/test/linear"
 	"cairn/test/linear/s3store"
 	"cairn/test/seed"
+	"cairn/test/tier"
 )
 
 // stallMax is how long a fault may make the nodes that it did not hit fail or wait. On a
@@ -377,6 +378,7 @@ func TestClusterReadsEverywhere(t *testing.T) {
 // black-holed while clients write; the others serve again soon (see serving), and
 // nothing acknowledged is lost or comes back.
 func TestClusterLosesZones(t *testing.T) {
+	tier.Release(t)
 	t.Parallel()
 	c := startNodes(t, 3, 2)
 	seed := seed.Of(t)
@@ -423,6 +425,7 @@ func TestClusterLosesZones(t *testing.T) {
 
 // TestClusterBlackHoledNode: one node's packets are dropped; the others never stall for long.
 func TestClusterBlackHoledNode(t *testing.T) {
+	tier.Release(t)
 	t.Parallel()
 	c := startNodes(t, 3, 2)
 	for i := range c.all {
@@ -494,6 +497,7 @@ func (c *nodes) leader(role string) *process {
 // TestClusterDisksNotMounted: two nodes of different zones lose their power, and find empty folders where their disks
 // should be. They wait for the disks, say so, and with the disks back nothing is missing.
 func TestClusterDisksNotMounted(t *testing.T) {
+	tier.Release(t)
 	t.Parallel()
 	c := startNodes(t, 3, 2)
 	client := c.all[0].client()
@@ -549,6 +553,7 @@ func TestClusterDisksNotMounted(t *testing.T) {
 }
 
 func TestClusterOneWinner(t *testing.T) {
+	tier.Release(t)
 	c := startNodes(t, 3, 2)
 	rng := rand.New(rand.NewPCG(seed.Of(t), 0))
 	leaders := 0
@@ -636,10 +641,8 @@ func (p *process) leads(role string) bool {
 // TestClusterHistories: histories over all gateways are linearizable while leaders are killed every few seconds, and
 // after cuts. At most one node is down at a time.
 func TestClusterHistories(t *testing.T) {
+	tier.Release(t)
 	t.Parallel()
-	if few(t) {
-		t.Skip("TestTorture holds clients to the same while more goes wrong; make e2e runs both")
-	}
 	c := startNodes(t, 3, 2)
 	seed := seed.Of(t)
 	rng := rand.New(rand.NewPCG(seed, 2))

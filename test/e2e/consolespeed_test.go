@@ -10,6 +10,8 @@ import (
 	"slices"
 	"strconv"
 	"testing"
+
+	"cairn/test/tier"
 )
 
 // seenAt notes when the page shows something to work with, and when its buttons work, in milliseconds since it was
@@ -45,6 +47,7 @@ const firstViewBytes = 300_000
 // TestConsoleFirstView: the first view waits for the page, then for all of its parts at once, then for what it shows,
 // and the next one for less. What that takes is logged: run it alone with -v on a machine with nothing else to do.
 func TestConsoleFirstView(t *testing.T) {
+	tier.Release(t)
 	at := freePorts(t, 1)[0]
 	p := start(t, "--console-listen", at)
 	bucket := newBucket(t, p.endpoint)
@@ -137,6 +140,7 @@ const formSeen = `(() => {
 // TestConsoleFormFirst: the form to sign in is there before the scripts, and keeps what is typed meanwhile. Who has
 // signed in never sees it again.
 func TestConsoleFormFirst(t *testing.T) {
+	tier.Release(t)
 	at := freePorts(t, 1)[0]
 	p := start(t, "--console-listen", at)
 	home := "http://" + at + "/"
@@ -199,6 +203,7 @@ const slowClock = `(() => {
 
 // TestConsoleIdleTab: a tab that is left open asks for little while it can be seen, and for nothing while it can't.
 func TestConsoleIdleTab(t *testing.T) {
+	tier.Release(t)
 	at := freePorts(t, 1)[0]
 	p := start(t, "--console-listen", at)
 	bucket := newBucket(t, p.endpoint)

@@ -17,6 +17,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 
 	"cairn/server/config"
+	"cairn/test/tier"
 )
 
 // disk is a small file system and the place where it is mounted for a drive.
@@ -84,6 +85,7 @@ func (d *disk) fill() {
 // real servers. After each of them all objects, versions, users and keys are there, and nobody had to do anything but
 // to repair the hardware.
 func TestDisasters(t *testing.T) {
+	tier.Release(t)
 	dir := t.TempDir()
 	var disks []*disk
 	flags := []string{"--restore-time-max", "1ms", "--encrypt-metadata"}

@@ -31,6 +31,7 @@ import (
 
 	"cairn/test/brokers"
 	"cairn/test/seed"
+	"cairn/test/tier"
 )
 
 // record is what a record of an event says, every field that S3 documents for what happens here. Others fail the test.
@@ -455,6 +456,7 @@ func (d *doer) compare(t *testing.T, kind string, got []record) {
 // TestEventTargets: all that S3 has events for arrives at every kind of destination, and says what S3's documentation
 // says.
 func TestEventTargets(t *testing.T) {
+	tier.Release(t)
 	all := destinations(t)
 	p := start(t, append(zones(), "--lifecycle-day", ruleDay.String(), "--restore-time-max", "1s")...)
 	bucket := newBucket(t, p.endpoint)
@@ -508,6 +510,7 @@ func TestEventTargets(t *testing.T) {
 // TestClusterEvents: events of a bucket with versions while processes are killed and the receiver is away: what is
 // received is what happened.
 func TestClusterEvents(t *testing.T) {
+	tier.Release(t)
 	t.Parallel()
 	ops, away := 3000, 10*time.Second
 	if s := os.Getenv("CAIRN_E2E_EVENTS"); s != "" { // 20000

@@ -15,6 +15,8 @@ import (
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 	"github.com/aws/aws-sdk-go-v2/service/s3/types"
+
+	"cairn/test/tier"
 )
 
 // leftoverName stands in the keys, tags and metadata of all objects of TestUpgradeLeavesNothing.
@@ -139,6 +141,7 @@ func leave(t *testing.T, p *process) {
 // TestUpgradeLeavesNothing: a store that the released binary filled is encrypted where it lies, with its metadata,
 // while it runs on. Then no file has a byte of what objects said, were called and were said to be.
 func TestUpgradeLeavesNothing(t *testing.T) {
+	tier.Release(t)
 	t.Parallel()
 	p := prepare(t, zones()...).runs(released)
 	p.start()

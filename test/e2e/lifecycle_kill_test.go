@@ -19,11 +19,13 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/s3/types"
 
 	"cairn/test/seed"
+	"cairn/test/tier"
 )
 
 // TestLifecycleKill and TestClusterLifecycleKill: kill -9 in the middle of what rules do, of the only process or of who
 // leads; afterwards exactly what the rules want is gone. CAIRN_E2E_OBJECTS is the number of objects.
 func TestLifecycleKill(t *testing.T) {
+	tier.Release(t)
 	p := start(t, append(zones(), "--lifecycle-day", ruleDay.String())...)
 	k := newRuleKill(t, p.client())
 	k.run(func() *process { return p }, p.client)
@@ -32,6 +34,7 @@ func TestLifecycleKill(t *testing.T) {
 }
 
 func TestClusterLifecycleKill(t *testing.T) {
+	tier.Release(t)
 	t.Parallel()
 	c := startNodes(t, 3, 1, "--lifecycle-day", ruleDay.String())
 	k := newRuleKill(t, c.all[0].client())

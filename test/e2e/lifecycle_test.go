@@ -19,6 +19,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/s3/types"
 
 	"cairn/server/status"
+	"cairn/test/tier"
 )
 
 // ruleDay is a day of the servers' rules, the shortest that there is.
@@ -30,9 +31,7 @@ const ruleMax = 2 * time.Minute
 // TestLifecycle and TestClusterLifecycle walk objects through the storage classes to their end, by aws-cli and with
 // short days.
 func TestLifecycle(t *testing.T) {
-	if few(t) {
-		t.Skip("TestClusterLifecycle takes the same walk on six nodes; make e2e takes both")
-	}
+	tier.Release(t)
 	p := start(t, append(zones(), "--lifecycle-day", ruleDay.String())...)
 	walk(t, []*process{p})
 	p.waitWhole(startTimeout)
@@ -40,6 +39,7 @@ func TestLifecycle(t *testing.T) {
 }
 
 func TestClusterLifecycle(t *testing.T) {
+	tier.Release(t)
 	t.Parallel()
 	c := startNodes(t, 3, 2, "--lifecycle-day", ruleDay.String())
 	walk(t, c.all)

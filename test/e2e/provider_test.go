@@ -12,11 +12,13 @@ import (
 
 	"cairn/s3api/policy"
 	"cairn/server/config"
+	"cairn/test/tier"
 )
 
 // TestProviderRotatesAndFails uses a real identity provider that replaces its keys, fails and returns. Tokens with a
 // key that cairn knows work during the outage, and the new keys replace the old ones afterwards.
 func TestProviderRotatesAndFails(t *testing.T) {
+	tier.Release(t)
 	t.Parallel() // it mostly waits: cairn asks a provider at most every ten seconds
 	p, dex := start(t), startDex(t)
 	account, host := policy.AccountNumber(config.AccountID(config.RootName)), strings.TrimPrefix(dex.URL, "https://")

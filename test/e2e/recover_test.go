@@ -15,6 +15,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 
 	"cairn/server/status"
+	"cairn/test/tier"
 )
 
 // recover runs cairn recover at a server and wants it to succeed.
@@ -84,6 +85,7 @@ func keys(t *testing.T, e endpoint, bucket string) (all []string) {
 // left. Then those that were thought lost come back, all at once, a majority of before: they serve what was written
 // since, and nothing else.
 func TestRecover(t *testing.T) {
+	tier.Release(t)
 	t.Parallel()
 	c := startNodes(t, 3, 2)
 	want := map[string][]byte{}

@@ -21,6 +21,7 @@ import (
 	"time"
 
 	"cairn/server/admin"
+	"cairn/test/tier"
 )
 
 // TestReplicationAsTold runs every command of docs/replication.md, word for word but for addresses, in one shell and
@@ -100,6 +101,7 @@ func TestReplicationAsTold(t *testing.T) {
 
 // TestSiteOfAnOlderRelease: a released binary takes the test of a site for another request, and is still recognized.
 func TestSiteOfAnOlderRelease(t *testing.T) {
+	tier.Release(t)
 	t.Parallel()
 	p := start(t)
 	client := &admin.Client{Base: "http://" + p.admin, AccessKey: p.access, SecretKey: p.secret}

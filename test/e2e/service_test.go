@@ -26,6 +26,8 @@ import (
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 	"github.com/aws/aws-sdk-go-v2/service/s3/types"
+
+	"cairn/test/tier"
 )
 
 // refuses starts a server that must not start and wants the words in what it says.
@@ -315,6 +317,7 @@ func TestVirtualHosts(t *testing.T) {
 // spins or grows. The promises are 0.5% of a core and 100 MiB; docs/benchmarks.md has the figure of
 // a quiet machine, for on a busy one they are no measure: what fails is far above.
 func TestIdle(t *testing.T) {
+	tier.Release(t)
 	p := start(t, zones()...)
 	bucket := newBucket(t, p.endpoint)
 	for i := range 20 {

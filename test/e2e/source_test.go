@@ -7,11 +7,14 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"cairn/test/tier"
 )
 
 // TestFromSource does what docs/install.md says for people with Go and git, word for word but for the clone's address:
 // the binary knows its commit, and works.
 func TestFromSource(t *testing.T) {
+	tier.Release(t)
 	page, err := os.ReadFile(filepath.Join(repoRoot(), "docs", "install.md"))
 	if err != nil {
 		t.Fatal(err)

@@ -24,6 +24,7 @@ import (
 	"cairn/test/linear"
 	"cairn/test/linear/s3store"
 	"cairn/test/seed"
+	"cairn/test/tier"
 	"cairn/test/torture"
 )
 
@@ -38,6 +39,7 @@ import (
 // Where it may (root) each node stands in a network namespace of its own, and cutting it off drops its packets. Else
 // the product's own simulator does it.
 func TestTorture(t *testing.T) {
+	tier.Release(t)
 	t.Parallel()
 	if wired(t) {
 		return

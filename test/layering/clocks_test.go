@@ -9,6 +9,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"cairn/test/tier"
 )
 
 // moment is what is known of a value: whether it may be what a clock shows (wall), whether nothing in it was stored or
@@ -393,6 +395,7 @@ func (m *moments) decides(n ast.Node) bool {
 
 // TestClocks: see clockDecisions.
 func TestClocks(t *testing.T) {
+	tier.Integration(t)
 	m := &moments{
 		Info: types.Info{Types: map[ast.Expr]types.TypeAndValue{}, Uses: map[*ast.Ident]types.Object{}, Defs: map[*ast.Ident]types.Object{}, Selections: map[*ast.SelectorExpr]*types.Selection{}},
 		from: map[any][]source{}, known: map[any]moment{}, literal: map[types.Object]bool{},

@@ -36,6 +36,7 @@ func destroys(call *ast.CallExpr) string {
 // TestProofs holds the code and destroyers together: each function that destroys something is in the list, and each
 // test that the list names exists.
 func TestProofs(t *testing.T) {
+	index := testIndex{}
 	listed, used := destroyers(), map[string]bool{}
 	for _, f := range sources(t) {
 		for _, d := range f.ast.Decls {
@@ -64,7 +65,6 @@ func TestProofs(t *testing.T) {
 			})
 		}
 	}
-	base := root(t)
 	for at, p := range listed {
 		if !used[at] {
 			t.Errorf("%s destroys nothing any more, and needs no entry in test/layering/destroy.go", at)
@@ -73,7 +73,7 @@ func TestProofs(t *testing.T) {
 			t.Errorf("%s: the entry in test/layering/destroy.go does not say what is destroyed, and why it may be", at)
 		}
 		if p.test != "" {
-			checkTests(t, base, at, p.test)
+			checkTests(t, index, at, p.test)
 		}
 	}
 }

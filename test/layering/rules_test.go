@@ -9,8 +9,9 @@ import (
 )
 
 // TestDesignRules holds the comments that cite a design rule and the list of them in docs/design-rules.md together:
-// each rule that is cited is in the list, and each test that the list names exists.
+// each rule that is cited is in the list, and each test that the list names exists and runs in CI.
 func TestDesignRules(t *testing.T) {
+	index := testIndex{}
 	base := root(t)
 	doc, err := os.ReadFile(filepath.Join(base, "docs", "design-rules.md"))
 	if err != nil {
@@ -20,7 +21,7 @@ func TestDesignRules(t *testing.T) {
 	rules := map[string]bool{}
 	for _, row := range regexp.MustCompile(`(?m)^\| (\d+) \| .* \| ([^|]+) \|$`).FindAllStringSubmatch(list, -1) {
 		rules[row[1]] = true
-		checkTests(t, base, row[1], row[2])
+		checkTests(t, index, row[1], row[2])
 	}
 	cited := regexp.MustCompile(`design rules? (\d+)(?:(?:,| and) (\d+))?`)
 	seen := 0
@@ -41,8 +42,8 @@ func TestDesignRules(t *testing.T) {
 	}
 }
 
-// checkTests looks for tests named as in "folder TestOne, TestTwo, other/folder TestThree".
-func checkTests(t *testing.T, base, rule, named string) {
+// checkTests checks that CI runs the tests that are named as in "folder TestOne, TestTwo, other/folder TestThree".
+func checkTests(t *testing.T, index testIndex, rule, named string) {
 	t.Helper()
 	dir, found := "", 0
 	for _, word := range strings.FieldsFunc(named, func(r rune) bool { return r == ' ' || r == ',' }) {
@@ -51,17 +52,10 @@ func checkTests(t *testing.T, base, rule, named string) {
 			continue
 		}
 		found++
-		files, _ := filepath.Glob(filepath.Join(base, dir, "*_test.go"))
-		there := false
-		for _, file := range files {
-			text, err := os.ReadFile(file)
-			if err != nil {
-				t.Fatal(err)
-			}
-			there = there || strings.Contains(string(text), "\nfunc "+word+"(")
-		}
-		if !there {
-			t.Errorf("design rule %s names %s %s, which there is not", rule, dir, word)
+		if test, ok := index.in(t, dir)[word]; !ok {
+			t.Errorf("design rule %s names %s %s, which does not exist", rule, dir, word)
+		} else if why := test.outsideCI(dir); why != "" {
+			t.Errorf("design rule %s names %s %s, which CI must run, but %s", rule, dir, word, why)
 		}
 	}
 	if found == 0 {

@@ -14,11 +14,14 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"cairn/test/tier"
 )
 
 // TestOtherSystems: the command has no type errors on the systems that releases are made for and tests do not run on.
 // Nothing is compiled, and of libraries only the declarations are read: that takes seconds where a build takes minutes.
 func TestOtherSystems(t *testing.T) {
+	tier.Integration(t)
 	c := &checker{set: token.NewFileSet(), parsed: map[string]*ast.File{}} // most files are the same everywhere
 	for _, system := range []string{"windows/amd64", "darwin/arm64"} {     // TestClocks has a look at linux/arm64
 		t.Run(system, func(t *testing.T) { c.check(t, system, nil) })

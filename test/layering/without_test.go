@@ -12,6 +12,7 @@ import (
 // TestRemovalsFitTheCode checks the scripts that remove rules from the code, which take too long for CI: each text that
 // they replace and each test that they run still exists. docs/design-rules.md names the tests of the safeguards.
 func TestRemovalsFitTheCode(t *testing.T) {
+	index := testIndex{}
 	base := root(t)
 	check := func(script string) string {
 		out, err := exec.CommandContext(t.Context(), "bash", filepath.Join(base, script), "--check").CombinedOutput()
@@ -30,7 +31,7 @@ func TestRemovalsFitTheCode(t *testing.T) {
 	rows := map[string]string{}
 	for _, row := range regexp.MustCompile(`(?m)^\| (S\d+) \| .* \| ([^|]+) \|$`).FindAllStringSubmatch(string(doc), -1) {
 		rows[row[1]] = row[2]
-		checkTests(t, base, row[1], row[2])
+		checkTests(t, index, row[1], row[2])
 		if !strings.Contains(found, " "+row[1]+" ") {
 			t.Errorf("test/safeguards.sh removes nothing of %s", row[1])
 		}

@@ -1,0 +1,145 @@
+package layering
+
+import (
+	"go/ast"
+	"go/parser"
+	"go/token"
+	"go/types"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+)
+
+// testSource is a test function with the other functions of its directory.
+type testSource struct {
+	constraint string // of its file, without "//go:build "
+	decl       *ast.FuncDecl
+	helpers    map[string]*ast.FuncDecl
+}
+
+// testIndex contains the tests of the directories that were parsed so far.
+type testIndex map[string]map[string]testSource
+
+// in returns the tests of a directory of the module by name, whatever their build tags.
+func (x testIndex) in(t *testing.T, dir string) map[string]testSource {
+	t.Helper()
+	if tests, ok := x[dir]; ok {
+		return tests
+	}
+	files, err := filepath.Glob(filepath.Join(root(t), dir, "*_test.go"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	tests, helpers := map[string]testSource{}, map[string]*ast.FuncDecl{}
+	for _, file := range files {
+		f, err := parser.ParseFile(token.NewFileSet(), file, nil, parser.ParseComments|parser.SkipObjectResolution)
+		if err != nil {
+			t.Fatal(err)
+		}
+		constraint := ""
+		for _, group := range f.Comments {
+			if text, ok := strings.CutPrefix(group.List[0].Text, "//go:build "); ok && group.Pos() < f.Package {
+				constraint = text
+			}
+		}
+		for _, d := range f.Decls {
+			if fn, ok := d.(*ast.FuncDecl); ok && fn.Recv == nil {
+				helpers[fn.Name.Name] = fn
+				if strings.HasPrefix(fn.Name.Name, "Test") {
+					tests[fn.Name.Name] = testSource{constraint, fn, helpers}
+				}
+			}
+		}
+	}
+	x[dir] = tests
+	return tests
+}
+
+// calls reports whether the test calls one of these functions, directly or through functions of its directory.
+func (s testSource) calls(names ...string) (found bool) {
+	seen := map[*ast.FuncDecl]bool{}
+	var visit func(ast.Node) bool
+	visit = func(n ast.Node) bool {
+		if call, ok := n.(*ast.CallExpr); ok {
+			name := types.ExprString(call.Fun)
+			found = found || slices.Contains(names, name)
+			if fn := s.helpers[name]; fn != nil && !seen[fn] {
+				seen[fn] = true
+				ast.Inspect(fn, visit)
+			}
+		}
+		return !found
+	}
+	ast.Inspect(s.decl, visit)
+	return found
+}
+
+// outsideCI returns the reason why .ci/run may not run the test, or "".
+func (s testSource) outsideCI(dir string) string {
+	switch {
+	case s.constraint != "" && s.constraint != "unix" && (dir != "test/e2e" || s.constraint != "e2e"):
+		return "it has the build constraint " + s.constraint
+	case s.calls("tier.Release"):
+		return "it is in the release tier"
+	case s.calls("t.Skip", "t.Skipf", "t.SkipNow"):
+		return "it can skip itself"
+	}
+	return ""
+}
+
+// TestOutsideCI checks that each way to leave CI is recognized. TestDesignRules and TestRemovalsFitTheCode rely on it.
+func TestOutsideCI(t *testing.T) {
+	index := testIndex{}
+	for _, c := range []struct {
+		dir, test string
+		outside   bool
+	}{
+		{"test/crash", "TestPowerCutsUnencrypted", false},
+		{"test/crash", "TestPowerCuts", false},
+		{"test/e2e", "TestClusterKill", false},
+		{"test/e2e", "TestTorture", true},
+		{"test/e2e", "TestEmptiedDrive", true},
+		{"test/e2e", "TestTerraform", true},
+		{"test/store", "TestManyUsers", true},
+	} {
+		test, ok := index.in(t, c.dir)[c.test]
+		if !ok {
+			t.Errorf("%s has no %s", c.dir, c.test)
+		} else if why := test.outsideCI(c.dir); (why != "") != c.outside {
+			t.Errorf("%s %s: outside CI is %t (%s), want %t", c.dir, c.test, !c.outside, why, c.outside)
+		}
+	}
+}
+
+// TestDocumentedTestsRun checks that a go test command in the documentation sets CAIRN_TIER if it names a test that
+// would otherwise be skipped.
+func TestDocumentedTestsRun(t *testing.T) {
+	index := testIndex{}
+	pages, err := filepath.Glob(filepath.Join(root(t), "docs", "*.md"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	commands := regexp.MustCompile(`(?:CAIRN_TIER=(\w+) (?:\w+=\S+ )*)?go test [^\n\x60]*-run '?([^' ]+)'? [^\n\x60]*?\./([\w/]+)`)
+	found := 0
+	for _, page := range pages {
+		doc, err := os.ReadFile(page)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, m := range commands.FindAllStringSubmatch(string(doc), -1) {
+			found++
+			tier, named := m[1], regexp.MustCompile(m[2])
+			for name, test := range index.in(t, m[3]) {
+				if named.MatchString(name) && (tier == "" && test.calls("tier.Integration") || tier != "release" && test.calls("tier.Release")) {
+					t.Errorf("docs/%s: %s skips %s: set CAIRN_TIER", filepath.Base(page), m[0], name)
+				}
+			}
+		}
+	}
+	if found < 10 {
+		t.Errorf("only %d commands were found: the pattern does not fit the pages", found)
+	}
+}
