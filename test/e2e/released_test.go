@@ -4,27 +4,53 @@ package e2e
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
-	"sync"
 	"syscall"
+	"testing"
 )
 
-// The releases by which stores in the field were made. What they stored and what they offered must keep working.
+// The releases that wrote the stores in the field. Their data must stay readable. test/golden checks their interfaces.
 const (
-	releasedFirst = "26555a0654dd7a178dee277773827feefa5efe67" // format 1
-	releasedLast  = "ecb5e3c0e647d234556fbf69a3d30cbdea8dc79c" // format 2
+	releasedFirst  = "26555a0654dd7a178dee277773827feefa5efe67" // format 1
+	releasedSecond = "ecb5e3c0e647d234556fbf69a3d30cbdea8dc79c" // format 2
+	releasedLast   = "420e29bb41fb4bcf0ad77c977eb7642fdc095f5b" // format 3
 )
 
-// released and releasedLater build these releases.
-var (
-	released      = sync.OnceValues(func() (string, error) { return buildRelease(releasedFirst) })
-	releasedLater = sync.OnceValues(func() (string, error) { return buildRelease(releasedLast) })
-)
+// release is a released commit and the newest data format that it knows.
+type release struct {
+	commit string
+	format uint32
+}
 
-// buildRelease keeps the binary in the user's cache directory: it never changes.
+// releases returns the releases to test, oldest first: all of them, or only the newest with CAIRN_RELEASES=last.
+func releases(t *testing.T) []release {
+	t.Helper()
+	all := []release{{releasedFirst, 1}, {releasedSecond, 2}, {releasedLast, 3}}
+	switch which := os.Getenv("CAIRN_RELEASES"); which {
+	case "", "all":
+	case "last":
+		return all[len(all)-1:]
+	default:
+		t.Fatalf(`CAIRN_RELEASES is %q: use "last" or "all", or unset it`, which)
+	}
+	return all
+}
+
+func (r release) String() string { return r.commit[:8] }
+
+// binary returns the path of the release's binary.
+func (r release) binary() (string, error) { return buildRelease(r.commit) }
+
+// released and releasedLater return the binaries of the two releases that have no replication.
+func released() (string, error)      { return buildRelease(releasedFirst) }
+func releasedLater() (string, error) { return buildRelease(releasedSecond) }
+
+// buildRelease returns the binary of a commit. It keeps the binary in the user's cache directory, because it never
+// changes. The binary gets its name only when it is complete, so an interrupted build is never used.
 func buildRelease(commit string) (string, error) {
 	cache, err := os.UserCacheDir()
 	if err != nil {
@@ -35,7 +61,7 @@ func buildRelease(commit string) (string, error) {
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return "", err
 	}
-	// Tests that run side by side build it once.
+	// Concurrent tests and processes build it once. The kernel releases the lock of a process that is killed.
 	lock, err := os.Create(bin + ".lock")
 	if err != nil {
 		return "", err
@@ -47,11 +73,25 @@ func buildRelease(commit string) (string, error) {
 	if _, err := os.Stat(bin); err == nil {
 		return bin, nil
 	}
-	src, err := os.MkdirTemp(dir, "source-")
+	// The directory is new, because the compiler of a killed test may still write to the previous one.
+	abandoned, _ := filepath.Glob(bin + ".source-*")
+	for _, path := range abandoned {
+		_ = os.RemoveAll(path) // the next build tries again
+	}
+	src, err := os.MkdirTemp(dir, filepath.Base(bin)+".source-")
 	if err != nil {
 		return "", err
 	}
 	defer os.RemoveAll(src)
+	built, err := compileRelease(commit, src)
+	if err != nil {
+		return "", err
+	}
+	return bin, os.Rename(built, bin)
+}
+
+// compileRelease builds a commit in the empty directory src, and returns the path of the binary once it is on disk.
+func compileRelease(commit, src string) (string, error) {
 	git := exec.Command("git", "-C", repoRoot(), "archive", "--format=tar", commit)
 	var tree, why bytes.Buffer
 	git.Stdout, git.Stderr = &tree, &why
@@ -63,10 +103,16 @@ func buildRelease(commit string) (string, error) {
 	if out, err := tar.CombinedOutput(); err != nil {
 		return "", fmt.Errorf("unpacking the released source: %w\n%s", err, out)
 	}
-	build := exec.Command("go", "build", "-trimpath", "-buildvcs=false", "-o", bin+".new", "./cmd/cairn")
+	// Without -trimpath, the build reuses the libraries that the build cache already has for the other tests.
+	bin := filepath.Join(src, "released-binary")
+	build := exec.Command("go", "build", "-buildvcs=false", "-o", bin, "./cmd/cairn")
 	build.Dir = src
 	if out, err := build.CombinedOutput(); err != nil {
 		return "", fmt.Errorf("building the released source: %w\n%s", err, out)
 	}
-	return bin, os.Rename(bin+".new", bin)
+	f, err := os.Open(bin)
+	if err != nil {
+		return "", err
+	}
+	return bin, errors.Join(f.Sync(), f.Close())
 }

@@ -6,6 +6,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"io"
 	"net"
 	"net/http"
 	"os"
@@ -22,6 +23,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/credentials"
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 
+	"cairn/cluster"
 	"cairn/server/status"
 	"cairn/test/seed"
 )
@@ -79,6 +81,31 @@ func (p *process) refuses(bin func() (string, error)) {
 	p.runs(build)
 }
 
+// wantFormatOf checks that the store still has the format of a release, and waits for finalization if there is a newer
+// format.
+func (p *process) wantFormatOf(from release) {
+	p.t.Helper()
+	f, rises := p.status().Format, from.format < uint32(cluster.FormatNewest)
+	if f.Store != from.format || f.Newest != uint32(cluster.FormatNewest) || strings.Contains(f.Waits, "finalize") != rises {
+		p.t.Errorf("before the upgrade is final: %+v, want format %d of %d, waiting for finalization: %t", f, from.format, cluster.FormatNewest, rises)
+	}
+}
+
+// rollBackFinal starts a release on a stopped process whose upgrade is final, and leaves the process stopped. If the
+// format has risen, the release must refuse the store. Otherwise, it must read everything.
+func (e *everything) rollBackFinal(p *process, to release) {
+	e.t.Helper()
+	if to.format < uint32(cluster.FormatNewest) {
+		p.refuses(to.binary)
+		return
+	}
+	p.runs(to.binary).launch()
+	p.waitReady(clusterMax)
+	e.same(p, "under a release with the same format")
+	p.stop(startTimeout)
+	p.runs(build)
+}
+
 // finalize ends the upgrade.
 func (p *process) finalize() {
 	p.t.Helper()
@@ -91,14 +118,11 @@ func (p *process) finalize() {
 }
 
 // TestUpgradeOfOneProcess: a store that a released binary filled is the same under this one and, until the upgrade is
-// final, under the released one again. After that the released one refuses it.
+// final, under the released one again. After that the released one refuses it, if the format has risen.
 func TestUpgradeOfOneProcess(t *testing.T) {
-	for _, from := range []struct {
-		format uint32
-		bin    func() (string, error)
-	}{{1, released}, {2, releasedLater}} {
-		t.Run(fmt.Sprint("format ", from.format), func(t *testing.T) {
-			p := prepare(t, "--zones", "3", "--drives-per-zone", "2", "--restore-time-max", "1ms").runs(from.bin)
+	for _, from := range releases(t) {
+		t.Run(from.String(), func(t *testing.T) {
+			p := prepare(t, "--zones", "3", "--drives-per-zone", "2", "--restore-time-max", "1ms").runs(from.binary)
 			console, password := freePorts(t, 1)[0], ""
 			if from.format >= 2 {
 				p.args = append(p.args, "--console-listen", console)
@@ -108,23 +132,21 @@ func TestUpgradeOfOneProcess(t *testing.T) {
 			if from.format >= 2 {
 				password = p.newPassword("reader")
 			}
-			for _, bin := range []func() (string, error){build, from.bin, build} {
+			for _, bin := range []func() (string, error){build, from.binary, build} {
 				p.stop(startTimeout)
 				p.runs(bin).start()
 				e.same(p, "after a restart")
 			}
-			if f := p.status().Format; f.Store != from.format || f.Newest <= f.Store || !strings.Contains(f.Waits, "finalize") {
-				t.Errorf("before the upgrade is final: %+v", f)
-			}
+			p.wantFormatOf(from)
 			e.complete("open", e.open) // begun by the released binary
 			e.want = e.look()
 			p.finalize()
 			e.same(p, "with the newest format")
 			p.wantClean()
 			p.stop(startTimeout)
-			p.refuses(from.bin)
+			e.rollBackFinal(p, from)
 			p.start()
-			e.same(p, "after the released binary was refused")
+			e.same(p, "after the last attempt to roll back")
 			if from.format == 1 {
 				e.encrypt(p)
 				return
@@ -162,6 +184,29 @@ func signInStatus(t *testing.T, console, user, password string) int {
 	}
 	resp.Body.Close()
 	return resp.StatusCode
+}
+
+// ask sends a request to the admin address, with the root keys if there are any, and returns the status code and the
+// body.
+func (p *process) ask(method, path string) (status int, body string) {
+	p.t.Helper()
+	req, err := http.NewRequestWithContext(p.t.Context(), method, "http://"+p.admin+path, nil)
+	if err != nil {
+		p.t.Fatal(err)
+	}
+	if p.secret != "" {
+		req.SetBasicAuth(p.access, p.secret)
+	}
+	resp, err := http.DefaultClient.Do(req)
+	if err != nil {
+		p.t.Fatal(err)
+	}
+	defer resp.Body.Close()
+	text, err := io.ReadAll(resp.Body)
+	if err != nil {
+		p.t.Fatal(err)
+	}
+	return resp.StatusCode, string(text)
 }
 
 // encrypt has everything encrypted that the released binary stored: it stays the same.
@@ -219,13 +264,18 @@ func (c *nodes) balanced(up []atomic.Bool) *s3.Client {
 // good, one node or one zone after the other, while clients write through a load balancer: no request fails, and
 // everything that was there is the same at every step.
 func TestRollingUpgrade(t *testing.T) {
-	t.Run("format 1", func(t *testing.T) { rollUpgrade(t, 1, released, 2) })
-	t.Run("format 2", func(t *testing.T) { rollUpgrade(t, 2, releasedLater, 1) })
+	for _, from := range releases(t) {
+		perZone := 1
+		if from.format == 1 { // six nodes take long, so only one release has them
+			perZone = 2
+		}
+		t.Run(from.String(), func(t *testing.T) { rollUpgrade(t, from, perZone) })
+	}
 }
 
-func rollUpgrade(t *testing.T, format uint32, released func() (string, error), perZone int) {
+func rollUpgrade(t *testing.T, from release, perZone int) {
 	t.Parallel()
-	c := startNodesOf(t, released, 3, perZone, "--restore-time-max", "1ms")
+	c := startNodesOf(t, from.binary, 3, perZone, "--restore-time-max", "1ms")
 	e := fillStore(t, c.all[0])
 	up := make([]atomic.Bool, len(c.all))
 	for i := range up {
@@ -263,10 +313,8 @@ func rollUpgrade(t *testing.T, format uint32, released func() (string, error), p
 		t.Logf("%s: %s", when, time.Since(began).Round(time.Second))
 	}
 	roll(1, build, "after the upgrade")
-	if f := c.all[0].status().Format; f.Store != format || !strings.Contains(f.Waits, "finalize") {
-		t.Errorf("before the upgrade is final: %+v", f)
-	}
-	roll(perZone, released, "after the way back")
+	c.all[0].wantFormatOf(from)
+	roll(perZone, from.binary, "after the way back")
 	roll(perZone, build, "after the second upgrade")
 	c.all[2].finalize()
 	e.same(c.all[0], "with the newest format")
@@ -283,8 +331,8 @@ func rollUpgrade(t *testing.T, format uint32, released func() (string, error), p
 	c.wantClean()
 	last := c.all[len(c.all)-1]
 	last.stop(startTimeout)
-	last.refuses(released)
+	e.rollBackFinal(last, from)
 	last.launch()
 	last.waitReady(clusterMax)
-	e.same(last, "after the released binary was refused")
+	e.same(last, "after the last attempt to roll back")
 }
