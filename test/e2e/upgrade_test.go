@@ -85,9 +85,18 @@ func (p *process) refuses(bin func() (string, error)) {
 // format.
 func (p *process) wantFormatOf(from release) {
 	p.t.Helper()
-	f, rises := p.status().Format, from.format < uint32(cluster.FormatNewest)
-	if f.Store != from.format || f.Newest != uint32(cluster.FormatNewest) || strings.Contains(f.Waits, "finalize") != rises {
-		p.t.Errorf("before the upgrade is final: %+v, want format %d of %d, waiting for finalization: %t", f, from.format, cluster.FormatNewest, rises)
+	rises := from.format < uint32(cluster.FormatNewest)
+	for end := time.Now().Add(startTimeout); ; time.Sleep(100 * time.Millisecond) {
+		f := p.status().Format
+		same := f.Store == from.format && f.Newest == uint32(cluster.FormatNewest)
+		if same && strings.Contains(f.Waits, "finalize") == rises {
+			return
+		}
+		// After a restart, the reason changes until the versions of all nodes are known. The formats must not.
+		if !same || time.Now().After(end) {
+			p.t.Errorf("before the upgrade is final: %+v, want format %d of %d, waiting for finalization: %t", f, from.format, cluster.FormatNewest, rises)
+			return
+		}
 	}
 }
 
