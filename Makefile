@@ -105,6 +105,10 @@ screenshots: ## every page of the console in both themes and three widths, in bi
 	mkdir -p bin/screenshots
 	CAIRN_E2E_PICTURES=$(CURDIR)/bin/screenshots $(GO) test -tags 'e2e long' -count=1 -timeout 20m -run '^TestConsolePictures$$' ./test/e2e
 
+.PHONY: e2e-console
+e2e-console: ## the web console in Chromium (make tools)
+	$(GO) test -tags e2e -count=1 -timeout $(E2E_TIMEOUT) -v -run '^TestConsole' ./test/e2e
+
 .PHONY: e2e-cluster
 e2e-cluster: ## clusters of processes: zones stopped and cut off, kills, histories
 	$(GO) test -tags e2e -count=1 -timeout $(E2E_TIMEOUT) -v -run '^TestCluster' ./test/e2e

@@ -23,6 +23,8 @@ import (
 
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/service/s3"
+
+	"cairn/test/tier"
 )
 
 // signIn signs in at the console's first page.
@@ -378,6 +380,7 @@ func (e *alarmEar) hears(kind string, beside ...string) {
 // TestConsoleShowsTrouble: a drive that is full and one that is emptied are on the map within ten seconds, and a
 // webhook has heard of them.
 func TestConsoleShowsTrouble(t *testing.T) {
+	tier.Release(t)
 	at, dir := freePorts(t, 1)[0], t.TempDir()
 	small := filepath.Join(dir, "disk-c")
 	if err := os.Mkdir(small, 0o755); err != nil {
@@ -458,6 +461,7 @@ func fillUp(t *testing.T, dir string) string {
 // TestConsoleShowsLostNode: a node that is killed is on the map of another one within ten seconds, and a webhook has
 // heard of it.
 func TestConsoleShowsLostNode(t *testing.T) {
+	tier.Release(t)
 	c := startNodes(t, 3, 1, "--console-listen", "127.0.0.1:0")
 	p := c.all[0]
 	log, err := os.ReadFile(p.log.Name())

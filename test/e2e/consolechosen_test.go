@@ -13,6 +13,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"cairn/test/tier"
 )
 
 // saves has the browser put what this tab downloads into a folder, and answers it.
@@ -69,6 +71,7 @@ func (p *tab) saved(path string) map[string]string {
 // the session has ended. The console has another name than that of this machine, and no TLS: browsers say less of where
 // a form comes from then.
 func TestConsoleDownloadsChosen(t *testing.T) {
+	tier.Release(t)
 	at := freePorts(t, 1)[0]
 	p := start(t, "--console-listen", at)
 	c := p.client()

@@ -12,6 +12,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"cairn/test/tier"
 )
 
 // formTest is a form of the console that changes something that exists: how to open it, and one change of each control.
@@ -280,6 +282,7 @@ func (s *formStage) submit(name string) (problem string) {
 // difference, and each single change makes exactly that one, to all that forms can change. A new form, or a new
 // control, fails here until formTests has it.
 func TestConsoleFormsChangeOnly(t *testing.T) {
+	tier.Release(t)
 	all := formTests()
 	var tested []string
 	for name := range all {

@@ -7,10 +7,13 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"cairn/test/tier"
 )
 
 // TestConsoleFormsLayout: pages and forms fit any width, and the keyboard reaches everything.
 func TestConsoleFormsLayout(t *testing.T) {
+	tier.Release(t)
 	s := newFormStage(t)
 	for name, f := range formTests() {
 		if name == "website-xml" { // another bucket has that
@@ -38,6 +41,7 @@ func TestConsoleFormsLayout(t *testing.T) {
 // TestConsoleMoveKeepsAll: a file that is moved to a folder keeps its name and everything else, and a tag that looks
 // like another notation stays one tag.
 func TestConsoleMoveKeepsAll(t *testing.T) {
+	tier.Release(t)
 	s := newFormStage(t)
 	f := formTests()["tags"]
 	s.opens("tags", f)
@@ -60,6 +64,7 @@ func TestConsoleMoveKeepsAll(t *testing.T) {
 
 // TestConsoleFormsConflict: a form never writes over the change of another user.
 func TestConsoleFormsConflict(t *testing.T) {
+	tier.Release(t)
 	s := newFormStage(t)
 	all := formTests()
 	for name, other := range map[string]string{

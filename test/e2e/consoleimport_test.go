@@ -4,10 +4,13 @@ package e2e
 
 import (
 	"testing"
+
+	"cairn/test/tier"
 )
 
 // TestConsoleImports takes the steps of an import in the browser, from a second store.
 func TestConsoleImports(t *testing.T) {
+	tier.Release(t)
 	at := freePorts(t, 1)[0]
 	p, old := start(t, "--console-listen", at), start(t)
 	versionedBucket(t, old.client(), "photos")

@@ -17,11 +17,13 @@ import (
 
 	"cairn/s3api/policy"
 	"cairn/server/config"
+	"cairn/test/tier"
 )
 
 // TestConsoleLogin has somebody sign in at a real provider of OpenID Connect, with the console below a prefix of a
 // proxy. When the session ends, a second login in another window lets them go on with what they had typed.
 func TestConsoleLogin(t *testing.T) {
+	tier.Release(t)
 	at := freePorts(t, 1)[0]
 	behind := httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: at})
 	proxy := httptest.NewServer(http.StripPrefix("/my/store", behind))

@@ -20,6 +20,8 @@ import (
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 	"github.com/aws/aws-sdk-go-v2/service/s3/types"
+
+	"cairn/test/tier"
 )
 
 // Roles in which tasks are done. Each may do less than the one before.
@@ -73,6 +75,7 @@ type workplace struct {
 // behind a proxy that serves the console below a prefix; as root, as a user with one bucket and as a user with one
 // folder. A task that a role is not allowed to do must not be offered to it.
 func TestConsoleTasks(t *testing.T) {
+	tier.Release(t)
 	at := freePorts(t, 1)[0]
 	p := start(t, "--console-listen", at)
 	proxy := httptest.NewServer(http.StripPrefix("/below/here", httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: at})))

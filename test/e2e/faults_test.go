@@ -21,6 +21,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 
 	"cairn/test/seed"
+	"cairn/test/tier"
 )
 
 // sized hides everything but Read.
@@ -129,6 +130,7 @@ const settle = 10 * time.Second
 // TestZoneLoss removes a zone's folders, metadata replica included, while
 // clients write and read; then gives the server empty folders.
 func TestZoneLoss(t *testing.T) {
+	tier.Release(t)
 	t.Parallel()
 	p := start(t, zones()...)
 	bucket := newBucket(t, p.endpoint)
@@ -229,6 +231,7 @@ func TestZoneLoss(t *testing.T) {
 // TestRot flips bytes in extents of one drive after the other: verify names the
 // object, a GET still answers the right bytes, and the block is healed.
 func TestRot(t *testing.T) {
+	tier.Release(t)
 	p := start(t, zones()...)
 	bucket := newBucket(t, p.endpoint)
 	c := p.client()
@@ -342,6 +345,7 @@ func nonzero(b []byte) (n int) {
 // TestSlowGet reads a large object slowly while it is overwritten and deleted:
 // the old bytes come to the end, and then the space is free.
 func TestSlowGet(t *testing.T) {
+	tier.Release(t)
 	p := start(t, zones()...)
 	bucket := newBucket(t, p.endpoint)
 	c := p.client()

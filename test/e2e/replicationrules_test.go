@@ -17,6 +17,8 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 	"github.com/aws/aws-sdk-go-v2/service/s3/types"
 	"github.com/aws/smithy-go"
+
+	"cairn/test/tier"
 )
 
 // documentedRules have the elements of the examples in the manuals of aws-cli and S3.
@@ -39,6 +41,7 @@ func documentedRules() map[string]string {
 // TestReplicationClients configures replication between two servers with aws-cli and with the requests of Terraform's
 // provider, and watches it in the console.
 func TestReplicationClients(t *testing.T) {
+	tier.Release(t)
 	console := freePorts(t, 1)[0]
 	here, there := start(t, "--console-listen", console), start(t)
 	versioned := func(c *s3.Client, bucket string) {

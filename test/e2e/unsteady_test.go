@@ -15,6 +15,8 @@ import (
 	"github.com/aws/aws-sdk-go-v2/feature/s3/transfermanager"
 	managertypes "github.com/aws/aws-sdk-go-v2/feature/s3/transfermanager/types"
 	"github.com/aws/aws-sdk-go-v2/service/s3"
+
+	"cairn/test/tier"
 )
 
 // line is the way to a server, on which a connection breaks when it is told to.
@@ -89,6 +91,7 @@ func (l *line) breaks(t *testing.T, what string, run func()) {
 // TestBrokenConnections guards this: a connection breaks in the middle of an upload or a download; every client tries
 // again by itself, and what arrives is whole.
 func TestBrokenConnections(t *testing.T) {
+	tier.Release(t)
 	l := newLine(t, anyServer(t, zones()...))
 	dir := t.TempDir()
 	tree := filepath.Join(dir, "tree")
