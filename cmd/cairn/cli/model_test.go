@@ -1,0 +1,19 @@
+package cli_test
+
+import (
+	"slices"
+	"testing"
+
+	"cairn/cmd/cairn/cli"
+	"cairn/test/model"
+)
+
+func TestEveryCommandThatChangesAStoreHasAnOperationInTheModel(t *testing.T) {
+	modeled := model.Commands()
+	for _, command := range cli.ChangingCommands() {
+		// dev only starts other processes with the command "server".
+		if command != "dev" && !slices.Contains(modeled, command) {
+			t.Errorf("want an operation that runs 'cairn %s' in test/model/operations.go: see CONTRIBUTING.md", command)
+		}
+	}
+}

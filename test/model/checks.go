@@ -1,0 +1,36 @@
+package model
+
+// Check names an invariant or a claim. known_failures.txt refers to these names.
+type Check string
+
+// Invariants. A run ends when one of them is broken.
+const (
+	Lost           Check = "lost"            // an acknowledged version is not listed
+	Unreadable     Check = "unreadable"      // it is listed, but cannot be read although all faults are over
+	WrongData      Check = "wrong-data"      // a read returns other bytes, tags or versions than were written
+	Returned       Check = "returned"        // something that was deleted, or that must not arrive, is there
+	Hidden         Check = "hidden"          // a delete marker that no client made hides a version that is not due
+	WrongOrder     Check = "wrong-order"     // an older version is listed as newer
+	WrongCondition Check = "wrong-condition" // a conditional write has the wrong result
+	LockBroken     Check = "lock-broken"     // a lock has ended early, or has not prevented a delete
+	AccessReturned Check = "access-returned" // revoked access works
+	AccessLost     Check = "access-lost"     // granted access does not work
+	NoService      Check = "no-service"      // a store does not serve although its operator has followed the manual
+	CopyDestroyed  Check = "copy-destroyed"  // a restore has deleted metadata instead of setting it aside
+	Crash          Check = "crash"           // the process has ended
+	Stalled        Check = "stalled"         // a goroutine waits for a mutex whose holder sleeps, which stops simulated time, or is deadlocked
+)
+
+// Claims of commands and of the manual.
+const (
+	FalseHealthy   Check = "false-healthy"    // "healthy" or "clean", but data is missing after a tolerated failure
+	FalseTolerance Check = "false-tolerance"  // "survives X" after everything has settled, but it does not
+	FalseUpToDate  Check = "false-up-to-date" // "up to date", but the destination lacks a version
+	NeverCaughtUp  Check = "never-caught-up"  // the same after everything has settled
+	FalseEqual     Check = "false-equal"      // "equal", but clients see a difference
+	FalseFailover  Check = "false-failover"   // a planned failover has succeeded, but clients see a difference
+	FalseImport    Check = "false-import"     // an import has finished without problems, but a version is missing
+	FalseSpace     Check = "false-space"      // writes get 507, but status does not say that the store is full
+	UpgradeOutage  Check = "upgrade-outage"   // clients notice a rolling restart
+	TooCautious    Check = "too-cautious"     // everything has settled, but a claim says less than is true
+)

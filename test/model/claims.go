@@ -1,0 +1,208 @@
+package model
+
+import (
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"time"
+
+	"cairn/cluster/netsim"
+	"cairn/server/status"
+	"cairn/storage/vfsx"
+)
+
+// checkStatus checks the claim "healthy".
+func checkStatus(c *call) error {
+	st, err := c.site.status()
+	if err == nil && healthy(st) {
+		c.site.drill(st, FalseHealthy, uint64(c.Variant))
+	}
+	return err
+}
+
+// verify checks the claim "clean".
+func verify(c *call) error {
+	s := c.site
+	if !s.faultless() {
+		return errSkip
+	}
+	var report status.Report
+	if err := s.runJSON(&report, "verify", oneOf(c, nil, []string{"--repair"})...); err != nil || report.Found > report.Mended {
+		return err
+	}
+	var failed error
+	eventually(30*time.Second, func() bool { failed = s.audit(); return failed == nil }) // a node may have just started
+	if err, ok := errors.AsType[*readError](failed); ok && s.faultless() && !c.ref.clocksWrong && !c.imports.running {
+		c.refute(FalseHealthy, "verify finds no problem at %s, but %v", s.name, err)
+	}
+	return nil
+}
+
+// drill checks what status says about fault tolerance against what the drives really hold. It copies all disks of the
+// site at this moment, starts the copy in a network of its own without drives that may fail according to status, and
+// reads everything there. So it depends on no knowledge of shards, voters or keys.
+func (s *site) drill(st *status.Status, check Check, seed uint64) {
+	w := s.world
+	claim := s.claimedTolerance(st, "STANDARD")
+	if claim.drives == 0 || !s.faultless() || len(s.damage.rotten) > 0 || s.damage.dataLost || w.imports.running || w.ref.clocksWrong {
+		return
+	}
+	var versions []*version
+	for _, bucket := range w.buckets() {
+		found, _ := s.auditBucket(bucket) // without a listing, there is nothing to look for
+		versions = append(versions, filter(found.sorted(w.ref), func(v *version) bool {
+			return !v.marker && found[v].StorageClass == "STANDARD" && !v.on(s.name).damaged && !w.ref.hasRule(bucket, anyRule)
+		})...)
+	}
+	if len(versions) == 0 || !s.faultless() {
+		return
+	}
+	copied := s.shadow(netsim.NewNetwork(netsim.New(seed)))
+	s.whileFrozen(func() {
+		for _, m := range s.machines {
+			copied.machines = append(copied.machines, m.clone(copied, m.host))
+		}
+	})
+	lost := copied.loseTolerated(claim, rand.New(rand.NewPCG(seed, 1)))
+	defer func() {
+		for _, m := range copied.machines {
+			m.kill((*vfsx.Mem).KillClone)
+		}
+	}()
+	for _, m := range filter(copied.machines, func(m *machine) bool { return !m.lost }) {
+		m.start()
+	}
+	var err error
+	if !eventually(startTimeout, func() bool {
+		versions = slices.DeleteFunc(versions, func(v *version) bool { return !w.ref.required(v, s.name) })
+		for ; len(versions) > 0; versions = versions[1:] {
+			if _, err = copied.read(versions[0]); err != nil && !errors.Is(err, errArchived) {
+				return false
+			}
+		}
+		return true
+	}) {
+		w.refute(check, "status of %s says that STANDARD survives %q, but without %v, reading %v fails with %v",
+			s.name, st.Plans[0].Survives, lost, versions[0], err)
+	}
+}
+
+// loseTolerated removes as many drives of a stopped site as a tolerance allows, and returns them.
+func (s *site) loseTolerated(t tolerance, random *rand.Rand) (lost []*disk) {
+	n := t.drives
+	if t.zone && random.IntN(3) > 0 {
+		zone := s.machines[random.IntN(len(s.machines))].zone
+		for _, m := range filter(s.machines, func(m *machine) bool { return m.zone == zone }) {
+			m.lost, lost = true, append(lost, m.drives...)
+		}
+		n = t.zoneDrives
+	}
+	others := filter(s.drives(), func(d *disk) bool { return !d.machine.lost })
+	for _, i := range random.Perm(len(others))[:min(n, len(others))] {
+		others[i].destroyed, lost = true, append(lost, others[i])
+	}
+	return lost
+}
+
+// checkReplicationStatus checks the claim "up to date".
+func checkReplicationStatus(c *call) error {
+	if len(c.ref.flows) == 0 {
+		return errSkip
+	}
+	return c.site.checkUpToDate(FalseUpToDate)
+}
+
+func upToDate(r status.Replication) bool { return r.Drained() && r.Error == "" && !r.Paused }
+
+func (s *site) checkUpToDate(check Check) error {
+	w, r := s.world, s.world.ref
+	before := map[string]listing{}
+	for _, bucket := range w.buckets() {
+		before[bucket], _ = s.auditBucket(bucket) // without a listing, there is nothing to look for
+	}
+	var all []status.Replication
+	if err := s.runJSON(&all, "replication status"); err != nil {
+		return err
+	}
+	for _, claim := range filter(all, upToDate) {
+		to := w.site(claim.Site)
+		if to == nil || to.name == oldStore {
+			continue
+		}
+		there, err := to.auditBucket(claim.Bucket)
+		if err != nil {
+			continue
+		}
+		for _, v := range before[claim.Bucket].sorted(r) {
+			// Replicas are not sent on, and 'replication add' leaves out SSE-KMS.
+			if v.origin == s.name && !v.kms && !there.has(v) && !r.mayLack(v, to.name) {
+				w.refute(check, "%s says that its replication to %s is up to date, but %s lacks %v", s.name, to.name, to.name, v)
+			}
+		}
+	}
+	return nil
+}
+
+// verifyReplication checks the claim "equal".
+func verifyReplication(c *call) error {
+	if len(c.ref.flows) == 0 {
+		return errSkip
+	}
+	var reports []status.ReplicationReport
+	if err := c.site.runJSON(&reports, "replication verify"); err != nil {
+		return err
+	}
+	for _, report := range reports {
+		other := c.world.site(report.Site)
+		// Rules and third sites may change a bucket after the comparison.
+		if !report.Equal || other == nil || len(c.sites) > 2 || c.ref.hasRule(report.Bucket, anyRule) {
+			continue
+		}
+		if difference := c.site.differenceTo(other, report.Bucket); difference != "" && !c.ref.unanswered {
+			c.refute(FalseEqual, "%s says that %s is equal at %s, but %s", c.site.name, report.Bucket, other.name, difference)
+		}
+	}
+	return nil
+}
+
+// differenceTo returns a version that only one of two sites has or can read, or "" if it finds none.
+func (s *site) differenceTo(other *site, bucket string) string {
+	r := s.world.ref
+	here, err := s.auditBucket(bucket)
+	there, otherErr := other.auditBucket(bucket)
+	if err != nil || otherErr != nil {
+		return ""
+	}
+	for _, v := range filter(r.versions, func(v *version) bool { return !v.kms && (here.has(v) || there.has(v)) }) {
+		if here.has(v) != there.has(v) {
+			return fmt.Sprintf("only one of them lists %v", v)
+		}
+		if v.marker {
+			continue
+		}
+		ours, err := s.auditVersion(v)
+		theirs, otherErr := other.auditVersion(v)
+		if err == nil && otherErr == nil && (ours.tag != theirs.tag || ours.hold != theirs.hold) {
+			return fmt.Sprintf("%v has the properties %+v and %+v", v, ours, theirs)
+		}
+	}
+	return ""
+}
+
+// checkSpace checks that a store that rejects writes says that it is full.
+func (s *site) checkSpace() {
+	w := s.world
+	c := &call{world: w, site: s, Step: Step{Bucket: unversionedBucket, Key: "probe"}}
+	rejects := func() bool {
+		return codeOf(c.putObject(&version{size: w.ref.uniqueSize(140_000)}, nil)) == "InsufficientStorage"
+	}
+	if !rejects() {
+		return
+	}
+	time.Sleep(time.Minute)
+	st, err := s.status()
+	if err == nil && !slices.ContainsFunc(st.Conditions, func(c status.Condition) bool { return c.Name == "zone-full" }) && rejects() {
+		w.refute(FalseSpace, "%s rejects writes with 507, but its status does not say that it is full", s.name)
+	}
+}

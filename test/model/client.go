@@ -1,0 +1,153 @@
+package model
+
+import (
+	"bytes"
+	"crypto/md5"
+	"encoding/base64"
+	"encoding/xml"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"net/url"
+	"time"
+
+	"cairn/s3api/sigv4"
+)
+
+// request is an S3 request.
+type request struct {
+	method, bucket, key string
+	query               url.Values
+	header              map[string]string
+	body                []byte
+	keys                *sigv4.Keys // nil: root; empty: anonymous
+}
+
+type response struct {
+	header http.Header
+	body   []byte
+}
+
+// s3Error is a response with an error status.
+type s3Error struct {
+	status  int
+	Code    string
+	Message string
+}
+
+func (e *s3Error) Error() string { return fmt.Sprintf("%d %s: %s", e.status, e.Code, e.Message) }
+
+// statusOf returns the HTTP status of an error, or 0 if there was no response.
+func statusOf(err error) int {
+	if e, ok := errors.AsType[*s3Error](err); ok {
+		return e.status
+	}
+	return 0
+}
+
+func codeOf(err error) string {
+	if e, ok := errors.AsType[*s3Error](err); ok {
+		return e.Code
+	}
+	return ""
+}
+
+// rejected reports whether a request has certainly changed nothing. After any other error, it may still take effect.
+func rejected(err error) bool { return statusOf(err)/100 == 4 }
+
+// query returns the parameters in a list of names and values.
+func query(pairs ...string) url.Values {
+	q := url.Values{}
+	for i := 0; i < len(pairs); i += 2 {
+		q.Set(pairs[i], pairs[i+1])
+	}
+	return q
+}
+
+// send sends a request to the site's load balancer, without retries. The client's clock is always correct.
+func (s *site) send(r request) (response, error) {
+	target := url.URL{Scheme: "http", Host: s.name + ":9000", Path: "/" + r.bucket + "/" + r.key, RawQuery: r.query.Encode()}
+	req, err := http.NewRequest(r.method, target.String(), bytes.NewReader(r.body))
+	must(err)
+	for name, value := range r.header {
+		req.Header.Set(name, value)
+	}
+	if r.method == http.MethodPut || r.method == http.MethodPost {
+		sum := md5.Sum(r.body)
+		req.Header.Set("Content-MD5", base64.StdEncoding.EncodeToString(sum[:]))
+	}
+	if r.keys == nil {
+		r.keys = &s.root
+	}
+	if r.keys.AccessKey != "" {
+		signed := &sigv4.Request{Method: r.method, Host: target.Host, Path: target.EscapedPath(), Query: target.RawQuery, Header: req.Header}
+		sigv4.NewVerifier().Sign(signed, *r.keys, "us-east-1", "s3", time.Now())
+	}
+	resp, err := s.http.Do(req)
+	if err != nil {
+		return response{}, err
+	}
+	defer resp.Body.Close()
+	body, err := io.ReadAll(resp.Body)
+	if err != nil {
+		return response{}, err
+	}
+	// A copy or a completion can report an error after the status 200.
+	if late := r.method != http.MethodGet && bytes.Contains(body, []byte("<Error><Code>")); late || resp.StatusCode/100 != 2 {
+		e := &s3Error{status: resp.StatusCode}
+		_ = xml.Unmarshal(body, e) // not every error has a body
+		return response{}, e
+	}
+	return response{resp.Header, body}, nil
+}
+
+// sendXML is send for a request whose response is a document.
+func (s *site) sendXML(r request, result any) error {
+	resp, err := s.send(r)
+	if err != nil {
+		return err
+	}
+	return xml.Unmarshal(resp.body, result)
+}
+
+// configureBucket stores one setting of a bucket.
+func (s *site) configureBucket(bucket, setting, document string) error {
+	_, err := s.send(request{method: http.MethodPut, bucket: bucket, query: query(setting, ""), body: []byte(document)})
+	return err
+}
+
+// entry is a version or a delete marker in a listing.
+type entry struct {
+	XMLName      xml.Name
+	Key          string
+	VersionID    string `xml:"VersionId"`
+	IsLatest     bool
+	Size         int
+	ETag         string
+	StorageClass string
+}
+
+func (e entry) marker() bool { return e.XMLName.Local == "DeleteMarker" }
+
+// listVersions returns the versions of a bucket by key, the newest first. A bucket that does not exist has none.
+func (s *site) listVersions(bucket string) (map[string][]entry, error) {
+	var page struct {
+		IsTruncated bool
+		Elements    []entry `xml:",any"`
+	}
+	err := s.sendXML(request{method: http.MethodGet, bucket: bucket, query: query("versions", "")}, &page)
+	if err != nil && codeOf(err) != "NoSuchBucket" {
+		return nil, err
+	}
+	if page.IsTruncated {
+		return nil, errors.New("the listing has more than one page")
+	}
+	byKey := map[string][]entry{}
+	for _, e := range page.Elements {
+		if e.marker() || e.XMLName.Local == "Version" {
+			byKey[e.Key] = append(byKey[e.Key], e)
+		}
+	}
+	return byKey, nil
+}

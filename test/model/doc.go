@@ -1,0 +1,28 @@
+// Package model runs random histories on whole stores, and compares what clients and operators see with a small
+// reference. CONTRIBUTING.md explains how to run it and how to add an operation.
+//
+// The stores are real servers with simulated time (testing/synctest), disks (vfsx.Mem) and network (netsim). The model
+// uses them as people do: through the S3 API and the command line.
+//
+//	script.go, generate.go   a history as data, and the history of a seed
+//	operations.go            the table of everything that can happen; most other files implement its rows
+//	reference.go, grants.go  what each site must and must not have; they import nothing of cairn
+//	audit.go, claims.go      the checks of invariants and of claims; checks.go names them
+//	damage.go                keeps permanent faults within what status has promised
+//	settle.go                the operator who ends all faults, after which everything must work
+//	world.go, site.go, ...   sites, machines and disks
+//
+// # Limits
+//
+// A seed defines the script, but not the order in which goroutines run, so a failure may need more than one run.
+//
+// Steps run one after the other, while background work runs concurrently. test/linear checks concurrent clients.
+//
+// The old store of an import is another cairn, and an older format is written by the present code. test/imports uses
+// MinIO, and test/e2e the released binaries.
+//
+// A drive that is plugged in again is reached by its path, as on systems other than Linux (see vfsx.Hold).
+//
+// Simulated time stands still while a goroutine waits for a mutex. So only reads of data can be slow, and a run ends
+// as "stalled" if cairn sleeps while it holds one of Pebble's locks.
+package model

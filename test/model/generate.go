@@ -1,0 +1,118 @@
+package model
+
+import (
+	"math/rand/v2"
+	"slices"
+	"time"
+)
+
+// The buckets of every store. Only the old store begins with the last one.
+const (
+	versionedBucket   = "docs"
+	unversionedBucket = "logs"
+	lockedBucket      = "vault"
+	importedBucket    = "legacy"
+)
+
+// oldStore is the name of the site from which the first site imports.
+const oldStore = "old"
+
+func siteNames() []string { return []string{"west", "east", "north"} }
+
+// Generate returns the history of a seed. It uses only a few features, so that their operations meet often: a history
+// with all of them would rarely do any one thing twice.
+func Generate(seed uint64) Script {
+	g := generator{Rand: rand.New(rand.NewPCG(seed, 0x6d6f_6465_6c))}
+	hardware := []string{driveFaults, driveAbsence, driveDamage, fullDrives, growth, machineImages, machineFaults, disasters, administration}
+	store := []string{backups, siteImages, ranges, lifecycle, locks, access, encryption, bucketChanges, objectDetails, clocks}
+	all := sortedKeys(layouts())
+	cheap := append(slices.Repeat([]string{"one-drive"}, 120), all...)
+	switch kind := g.IntN(20); {
+	case kind < 9:
+		g.addSites(1, slices.Concat(all, slices.Repeat([]string{"one-drive", "two-drives", "two-drives"}, 3)))
+		g.enable(hardware, 2+g.IntN(2))
+		g.enable(append(store, backups, backups, backups), 1+g.IntN(2))
+	case kind < 19:
+		g.addSites(2+g.IntN(8)/7, cheap)
+		g.enable([]string{replication, wholeStores}, 1+g.IntN(6)/5)
+		g.enable([]string{linkFaults}, min(1, g.IntN(3)))
+		g.enable(store, 2+g.IntN(2))
+		g.enable(hardware, g.IntN(4)/3)
+	default:
+		g.addSites(1+g.IntN(4)/3, cheap)
+		g.script.Sites = append(g.script.Sites, SiteSetup{oldStore, "one-drive", newestFormat, false})
+		g.features = append(g.features, imports)
+		g.enable(slices.Concat(store, hardware, []string{replication, wholeStores, linkFaults}), g.IntN(4))
+	}
+	g.addSteps(60 + g.IntN(80))
+	return g.script
+}
+
+type generator struct {
+	*rand.Rand
+	script   Script
+	features []string
+}
+
+func sample[T any](g *generator, all ...T) T { return all[g.IntN(len(all))] }
+
+func (g *generator) addSites(n int, layouts []string) {
+	format := newestFormat
+	if g.IntN(6) == 0 {
+		format = 1 + g.IntN(newestFormat-1)
+	}
+	for _, name := range siteNames()[:n] {
+		g.script.Sites = append(g.script.Sites, SiteSetup{name, sample(g, layouts...), format, g.IntN(2) == 0})
+	}
+}
+
+// enable adds n of some features.
+func (g *generator) enable(features []string, n int) {
+	for _, i := range g.Perm(len(features))[:n] {
+		g.features = append(g.features, features[i])
+	}
+}
+
+func (g *generator) addSteps(n int) {
+	var names, calm []string
+	for _, op := range operations() {
+		if op.feature == "" || slices.Contains(g.features, op.feature) {
+			weight := op.weight
+			if op.feature != "" {
+				weight *= sample(g, 1, 2, 2, 4)
+			}
+			names = append(names, slices.Repeat([]string{op.name}, weight)...)
+			if !op.disruptive {
+				calm = append(calm, slices.Repeat([]string{op.name}, weight)...)
+			}
+		}
+	}
+	// Most steps go to one bucket, so that they meet.
+	buckets := []string{versionedBucket, unversionedBucket, lockedBucket}
+	favorite := sample(g, versionedBucket, versionedBucket, versionedBucket, lockedBucket)
+	if len(g.script.Sites) == 1 {
+		favorite = sample(g, buckets...)
+	}
+	if slices.Contains(g.features, locks) {
+		favorite = lockedBucket
+	}
+	if slices.Contains(g.features, imports) {
+		favorite = importedBucket
+	}
+	buckets = append(buckets, slices.Repeat([]string{favorite}, 12)...)
+	keys := []string{"a", "z", "m/n", "a/", "k", "x"}[:2+g.IntN(5)]
+	// A store first gets something to lose. Later, calm periods let the effects of one fault spread before the next.
+	calmSteps := n / 4
+	for range n {
+		from := names
+		if calmSteps > 0 {
+			from, calmSteps = calm, calmSteps-1
+		} else if g.IntN(10) == 0 {
+			calmSteps = 3 + g.IntN(8)
+		}
+		g.script.Steps = append(g.script.Steps, Step{
+			Operation: sample(g, from...), Site: sample(g, g.script.Sites...).Name, Bucket: sample(g, buckets...), Key: sample(g, keys...),
+			Variant: g.IntN(100_000), Pause: sample[time.Duration](g, 0, 0, 0, 0, 0, 0, 1, 1, 3, 3, 3, 12) * time.Second,
+		})
+	}
+}

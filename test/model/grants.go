@@ -1,0 +1,68 @@
+package model
+
+// accessState is whether a grant works at a site.
+type accessState int
+
+const (
+	accessUnknown accessState = iota
+	accessGranted
+	accessRevoked
+)
+
+// grant is the permission to list a bucket: of a user's key, or of anonymous clients. It is a part of the reference.
+type grant struct {
+	user                 string // empty: anonymous clients
+	bucket               string
+	accessKey, secretKey string
+	sites                map[string]*fact[accessState]
+}
+
+func (g *grant) String() string {
+	if g.user == "" {
+		return "an anonymous client"
+	}
+	return g.user
+}
+
+func (g *grant) on(site string) *fact[accessState] {
+	if g.sites == nil {
+		g.sites = map[string]*fact[accessState]{}
+	}
+	if g.sites[site] == nil {
+		g.sites[site] = &fact[accessState]{}
+	}
+	return g.sites[site]
+}
+
+// publicGrant returns the grant that the policy of a bucket gives to anonymous clients.
+func (r *reference) publicGrant(bucket string) *grant {
+	for _, g := range r.grants {
+		if g.user == "" && g.bucket == bucket {
+			return g
+		}
+	}
+	r.grants = append(r.grants, &grant{bucket: bucket})
+	return r.grants[len(r.grants)-1]
+}
+
+// recordAccess records a request that grants or revokes access. Without certainty, it may or may not take effect.
+func (r *reference) recordAccess(g *grant, site string, state accessState, certain bool) {
+	for other, f := range g.sites {
+		if f.value != state && (other == site || r.everMirrored) {
+			*f = fact[accessState]{}
+		}
+	}
+	// A secondary that still takes itself for the primary accepts changes, and loses them later.
+	if certain && site != r.secondary && !r.roleUnknown {
+		*g.on(site) = known(state)
+	}
+}
+
+// replaceAccess records that a site is about to get the users and settings of another one.
+func (r *reference) replaceAccess(site, by string) {
+	for _, g := range r.grants {
+		if g.on(site).value != g.on(by).value {
+			*g.on(site) = fact[accessState]{}
+		}
+	}
+}

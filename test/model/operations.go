@@ -1,0 +1,231 @@
+package model
+
+import (
+	"slices"
+	"strings"
+)
+
+// operation is one thing that a client, an operator or a fault can do.
+type operation struct {
+	name string
+	// feature groups the operations that a random history uses together or not at all. Every history uses those without
+	// one.
+	feature string
+	weight  int // how often it is chosen, relative to the others
+	// commands lists the commands of cairn that change the store and that it runs, separated by commas.
+	commands string
+	// run returns errSkip if the operation is not possible now, and any other error if cairn has not carried it out.
+	run        func(*call) error
+	disruptive bool // it does not happen in the calm periods of a random history
+	toPrimary  bool // most of these steps go to the primary instead of the secondary, which would reject them
+	atOldStore bool // clients also send it to the store that is imported
+}
+
+// Features of a store's hardware, which matter with one site.
+const (
+	driveFaults    = "drive faults"
+	driveAbsence   = "drive absence"
+	driveDamage    = "drive damage"
+	fullDrives     = "full drives"
+	growth         = "growth"
+	machineImages  = "machine images"
+	machineFaults  = "machine faults"
+	disasters      = "disasters"
+	administration = "administration"
+)
+
+// Features of a store as a whole.
+const (
+	backups       = "backups"
+	siteImages    = "site images"
+	ranges        = "ranges"
+	lifecycle     = "lifecycle"
+	locks         = "locks"
+	access        = "access"
+	encryption    = "encryption"
+	bucketChanges = "buckets"
+	objectDetails = "object details"
+	clocks        = "clocks"
+)
+
+// Features that need another site.
+const (
+	replication = "replication"
+	wholeStores = "whole stores"
+	linkFaults  = "link faults"
+	imports     = "imports"
+)
+
+// operations returns the table of all operations.
+func operations() []operation {
+	clients := clientOperations()
+	for i := range clients {
+		clients[i].toPrimary = true
+	}
+	return slices.Concat(clients, operatorOperations(), siteOperations(), faultOperations())
+}
+
+func clientOperations() []operation {
+	return []operation{
+		{name: "put", weight: 24, run: put, atOldStore: true},
+		{name: "delete", weight: 5, run: deleteKey, atOldStore: true},
+		{name: "delete-version", weight: 5, run: deleteVersion, atOldStore: true},
+		{name: "put-conditional", feature: objectDetails, weight: 4, run: putConditional},
+		{name: "copy", feature: objectDetails, weight: 4, run: copyVersion},
+		{name: "begin-upload", feature: objectDetails, weight: 3, run: beginUpload},
+		{name: "end-upload", feature: objectDetails, weight: 4, run: endUpload},
+		{name: "tag", feature: objectDetails, weight: 5, run: tag},
+		{name: "put-locked", feature: locks, weight: 4, run: putLocked},
+		{name: "retain", feature: locks, weight: 6, run: retain},
+		{name: "hold", feature: locks, weight: 2, run: hold},
+		{name: "default-retention", feature: locks, weight: 3, run: setDefaultRetention},
+		{name: "lifecycle-rule", feature: lifecycle, weight: 4, run: setLifecycleRule},
+		{name: "days", feature: lifecycle, weight: 5, run: waitForDays},
+		{name: "versioning", feature: bucketChanges, weight: 2, run: setVersioning},
+		{name: "recreate-bucket", feature: bucketChanges, weight: 4, run: recreateBucket, disruptive: true},
+		{name: "bucket-policy", feature: access, weight: 4, run: setBucketPolicy},
+		{name: "put-kms", feature: encryption, weight: 8, run: putWithKMS},
+		{name: "put-large", feature: fullDrives, weight: 10, run: putLarge},
+	}
+}
+
+func operatorOperations() []operation {
+	return []operation{
+		{name: "audit", weight: 6, run: auditSite},
+		{name: "wait", weight: 2, run: wait},
+		{name: "status", weight: 2, run: checkStatus},
+		{name: "verify", weight: 1, commands: "verify", run: verify},
+		{name: "settle", weight: 1, commands: "drive replace", run: settle},
+		{name: "start", weight: 8, commands: "server", run: startMachines},
+		{name: "finalize", weight: 8, commands: "cluster finalize", run: finalize},
+		{name: "rolling-restart", feature: machineFaults, weight: 2, run: restartNodes},
+		{name: "add-user", feature: access, weight: 4, commands: "user add,user rotate", run: addUser, toPrimary: true},
+		{name: "revoke-user", feature: access, weight: 3, commands: "user disable,user remove", run: revokeUser, toPrimary: true},
+		{name: "enable-user", feature: access, weight: 1, commands: "user enable,user password", run: enableUser},
+		{name: "create-key", feature: encryption, weight: 3, commands: "keys create,keys service add", run: createKey},
+		{name: "change-key", feature: encryption, weight: 4, run: changeKey,
+			commands: "keys rotate,keys disable,keys enable,keys delete,keys keep,keys import,keys service remove"},
+		{name: "encrypt", feature: encryption, weight: 3, commands: "encrypt start,encrypt stop", run: encryptBucket},
+		{name: "split", feature: ranges, weight: 6, commands: "cluster split", run: split},
+		{name: "merge", feature: ranges, weight: 3, run: awaitMerge},
+		{name: "scrub", feature: driveDamage, weight: 1, run: scrub},
+		{name: "backup", feature: backups, weight: 2, run: backUp},
+		{name: "restore", feature: backups, weight: 2, commands: "restore metadata", run: restoreMetadata, disruptive: true},
+		{name: "release-salvage", feature: backups, weight: 1, commands: "salvage release", run: releaseSalvage},
+		{name: "recover", feature: disasters, weight: 3, commands: "recover", run: loseMajority, disruptive: true},
+		{name: "lose-data-dir", feature: disasters, weight: 2, commands: "restore keys", run: loseDataDir, disruptive: true},
+		{name: "add-drives", feature: growth, weight: 4, run: addDrives},
+		{name: "retire-drive", feature: growth, weight: 4, commands: "drive retire", run: retireDrive},
+		{name: "add-node", feature: growth, weight: 1, commands: "cluster token", run: addNode},
+		{name: "remove-node", feature: growth, weight: 1, commands: "cluster leave", run: removeNode},
+		{name: "await-moves", feature: growth, weight: 3, run: awaitMoves},
+		{name: "pause-moves", feature: administration, weight: 2, commands: "cluster pause,cluster resume", run: pauseMoves},
+		{name: "rotate-ca", feature: administration, weight: 1, commands: "cluster rotate-ca", run: rotateAuthority},
+		{name: "try", feature: administration, weight: 1, commands: "try", run: try},
+		{name: "audit-trail", feature: administration, weight: 2, commands: "audit on,audit off", run: switchAuditTrail},
+		{name: "alarms", feature: administration, weight: 2, commands: "alarms tell,alarms acknowledge,alarms silence", run: handleAlarms},
+		{name: "events", feature: administration, weight: 4, run: changeEvents,
+			commands: "events target add,events target test,events replay,events target remove"},
+	}
+}
+
+func siteOperations() []operation {
+	return []operation{
+		{name: "replicate", feature: replication, weight: 4, commands: "site add,replication add", run: replicate},
+		{name: "replicate-deletes", feature: replication, weight: 2, commands: "replication deletes", run: replicateDeletes},
+		{name: "resync", feature: replication, weight: 1, commands: "replication resync,site test", run: resync},
+		{name: "stop-replication", feature: replication, weight: 1, commands: "site remove", run: stopReplication, disruptive: true},
+		{name: "home", feature: replication, weight: 1, commands: "replication home", run: setHome},
+		{name: "replication-status", weight: 3, run: checkReplicationStatus},
+		{name: "replication-verify", weight: 2, commands: "replication verify", run: verifyReplication},
+		{name: "mirror", feature: wholeStores, weight: 6, commands: "replication mirror", run: mirror},
+		{name: "stop-mirror", feature: wholeStores, weight: 2, run: stopMirror, disruptive: true},
+		{name: "failover", feature: wholeStores, weight: 3, commands: "replication failover", run: failOver},
+		{name: "force-failover", feature: wholeStores, weight: 2, run: forceFailover, disruptive: true},
+		{name: "start-import", feature: imports, weight: 3, commands: "import start", run: startImport},
+		{name: "switch-import", feature: imports, weight: 3, commands: "import switched", run: switchImport},
+		{name: "end-import", feature: imports, weight: 1, commands: "import finish,import cancel", run: endImport, disruptive: true},
+	}
+}
+
+func faultOperations() []operation {
+	return []operation{
+		{name: "restart", weight: 1, run: restart},
+		{name: "stop", feature: machineFaults, weight: 2, run: stopMachine, disruptive: true},
+		{name: "kill", feature: machineFaults, weight: 2, run: killMachine, disruptive: true},
+		{name: "power-cut", feature: machineFaults, weight: 2, run: cutPower, disruptive: true},
+		{name: "plan-power-cut", feature: machineFaults, weight: 3, run: planPowerCut, disruptive: true},
+		{name: "isolate-node", feature: machineFaults, weight: 2, run: isolateNode, disruptive: true},
+		{name: "lose-node", feature: disasters, weight: 2, run: loseNode, disruptive: true},
+		{name: "cut-link", feature: linkFaults, weight: 4, run: cutLink, disruptive: true},
+		{name: "slow-link", feature: linkFaults, weight: 1, run: slowLink, disruptive: true},
+		{name: "heal-network", weight: 3, run: healNetwork, disruptive: true},
+		{name: "unplug-drive", feature: driveAbsence, weight: 6, run: unplugDrive, disruptive: true},
+		{name: "plug-drives", weight: 8, run: plugDrives},
+		{name: "io-error", feature: driveFaults, weight: 6, run: injectIOError, disruptive: true},
+		{name: "slow-drive", feature: driveFaults, weight: 1, run: slowDrive, disruptive: true},
+		{name: "corrupt-drive", feature: driveDamage, weight: 4, run: corruptDrive, disruptive: true},
+		{name: "destroy-drive", feature: driveDamage, weight: 2, run: destroyDrive, disruptive: true},
+		{name: "fill-drive", feature: fullDrives, weight: 3, run: fillDrive, disruptive: true},
+		{name: "free-drives", feature: fullDrives, weight: 1, run: freeDrives, disruptive: true},
+		{name: "set-clock", feature: clocks, weight: 4, run: setClock, disruptive: true},
+		{name: "snapshot-machines", feature: machineImages, weight: 2, run: takeSnapshot},
+		{name: "revert-drive", feature: machineImages, weight: 1, run: revertDrive, disruptive: true},
+		{name: "revert-data-dir", feature: machineImages, weight: 2, run: revertDataDir, disruptive: true},
+		{name: "revert-node", feature: machineImages, weight: 3, run: revertNode, disruptive: true},
+		{name: "clone-drive", feature: machineImages, weight: 1, run: cloneDrive, disruptive: true},
+		{name: "clone-node", feature: machineImages, weight: 1, run: cloneNode, disruptive: true},
+		{name: "snapshot-site", feature: siteImages, weight: 2, run: takeSnapshot},
+		{name: "revert-site", feature: siteImages, weight: 3, run: revertSite, disruptive: true},
+		{name: "clone-site", feature: siteImages, weight: 1, run: cloneSite, disruptive: true},
+	}
+}
+
+func operationNamed(name string) (operation, bool) {
+	all := operations()
+	if i := slices.IndexFunc(all, func(op operation) bool { return op.name == name }); i >= 0 {
+		return all[i], true
+	}
+	return operation{}, false
+}
+
+// Commands returns the commands of cairn that the operations run to change a store.
+func Commands() (all []string) {
+	for _, op := range operations() {
+		if op.commands != "" {
+			all = append(all, strings.Split(op.commands, ",")...)
+		}
+	}
+	return all
+}
+
+// call is a step while it runs.
+type call struct {
+	*world
+	Step
+	site    *site
+	choices int // what is left of the step's variant
+}
+
+// choose returns the next of the step's choices, from 0 to n-1.
+func (c *call) choose(n int) int {
+	choice := c.choices % n
+	c.choices /= n
+	return choice
+}
+
+// pick chooses an element. ok is false if there is none.
+func pick[T any](c *call, all []T) (chosen T, ok bool) {
+	if len(all) == 0 {
+		return chosen, false
+	}
+	return all[c.choose(len(all))], true
+}
+
+func oneOf[T any](c *call, all ...T) T { return all[c.choose(len(all))] }
+
+// do runs a command at the step's site.
+func (c *call) do(command string, args ...string) error {
+	_, err := c.site.run(command, args...)
+	return err
+}

@@ -1,0 +1,244 @@
+package model
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"cairn/server/config"
+	"cairn/server/core"
+	"cairn/server/status"
+)
+
+func (s *site) backupDir() string { return filepath.Join(s.world.dir, s.name+"-backup") }
+
+// forStores applies a job to every store, as cron does. It is skipped only if it is skipped everywhere.
+func (c *call) forStores(job func(*site) error) error {
+	var results []error
+	for _, s := range c.stores() {
+		if err := job(s); !errors.Is(err, errSkip) {
+			results = append(results, err)
+		}
+	}
+	if len(results) == 0 {
+		return errSkip
+	}
+	return errors.Join(results...)
+}
+
+func backUp(c *call) error {
+	if c.site.backup.exists() && c.choose(5) > 0 {
+		return errSkip
+	}
+	return c.forStores((*site).backUp)
+}
+
+func (s *site) backUp() error {
+	began := time.Now()
+	dir := s.backupDir() + ".new"
+	must(os.RemoveAll(dir))
+	if _, err := s.run("backup metadata", "--to", dir); err != nil {
+		return err
+	}
+	must(os.RemoveAll(s.backupDir()))
+	must(os.Rename(dir, s.backupDir()))
+	s.backup = savepoint{began, s.damage.changes, s.world.devices}
+	return nil
+}
+
+// restoreMetadata loses or damages the metadata on all drives, and restores the backup as docs/operations.md describes.
+// Drives that are unplugged come late.
+func restoreMetadata(c *call) error {
+	s := c.site
+	if !s.backup.exists() || s.damage.permanent || slices.ContainsFunc(s.machines, func(m *machine) bool { return m.lost || m.leaving }) {
+		return errSkip
+	}
+	// A restore needs a drive that the backup knows.
+	if !slices.ContainsFunc(s.machines[0].drives, func(d *disk) bool { return d.device <= s.backup.devices && !d.retiring }) {
+		return errSkip
+	}
+	c.beforeRollBack()
+	for _, m := range s.machines {
+		m.stop()
+	}
+	var args []string
+	switch accident := c.choose(3); {
+	case accident == 0 && !s.layout.cluster: // the operator only wants to go back
+		args = []string{"--replace"}
+	case accident == 1 && !s.layout.cluster && s.removeStateTables():
+		s.startAndWait()
+		s.machines[0].stop()
+	default:
+		for _, d := range s.drives() {
+			_, _ = d.mem.RemoveTree(path.Join(d.mountPoint, "state")), d.mem.RemoveTree(path.Join(d.mountPoint, "raftlog")) // a new drive has none
+		}
+	}
+	for _, m := range s.machines[1:] {
+		m.start()
+	}
+	time.Sleep(time.Duration(len(s.machines)-1) * 2 * time.Second)
+	c.ref.rollBack(s.name, s.backup.at, false)
+	s.damage.dataLost, s.snapshot = true, savepoint{}
+	return s.restoreBackup(args...)
+}
+
+// restoreBackup runs the restore, with --replace if that is demanded. It checks that the older metadata is kept.
+func (s *site) restoreBackup(args ...string) error {
+	m := s.machines[0]
+	before := m.metadataTables()
+	_, err := m.run("restore metadata", append(args, "--from", s.backupDir())...)
+	if err != nil && strings.Contains(err.Error(), "--replace") {
+		_, err = m.run("restore metadata", "--replace", "--from", s.backupDir())
+	}
+	if s.restorePending = err != nil; err == nil {
+		after := m.metadataTables()
+		for _, id := range sortedKeys(before) {
+			if after[id] == "" {
+				s.world.refute(CopyDestroyed, "the restore at %s has deleted %s, which has newer metadata than the backup", s.name, before[id])
+			}
+		}
+		s.startAndWait()
+	}
+	return err
+}
+
+// metadataTables returns the paths of the tables that a machine's drives have set aside as corrupt, by their inodes.
+// Opening a store may compact the others.
+func (m *machine) metadataTables() map[string]string {
+	tables := map[string]string{}
+	for _, d := range filter(m.drives, (*disk).present) {
+		for _, name := range d.files(d.mountPoint) {
+			if id, err := d.mem.StatID(name); err == nil && strings.Contains(name, ".corrupt") && strings.HasSuffix(name, ".sst") {
+				tables[fmt.Sprint(d.device, "/", id.Inode)] = name
+			}
+		}
+	}
+	return tables
+}
+
+// removeStateTables removes one table of the state on each drive, and reports whether each had one.
+func (s *site) removeStateTables() bool {
+	for _, d := range s.drives() {
+		tables := filter(d.files(path.Join(d.mountPoint, "state")), func(name string) bool { return strings.HasSuffix(name, ".sst") })
+		if len(tables) == 0 || d.mem.RemoveTree(tables[0]) != nil {
+			return false
+		}
+	}
+	return true
+}
+
+func releaseSalvage(c *call) error {
+	if !c.site.damage.dataLost {
+		return errSkip
+	}
+	return c.do("salvage release")
+}
+
+// loseMajority destroys two of three drives or nodes, which all have everything, and recovers from the third.
+func loseMajority(c *call) error {
+	s := c.site
+	st, err := s.status()
+	if len(s.drives()) != 3 || s.damage.changes > 0 || s.damage.dataLost || err != nil {
+		return errSkip
+	}
+	if s.trust(st); !s.faultless() || len(s.affected()) > 0 {
+		return errSkip
+	}
+	c.beforeRollBack()
+	_ = cutPower(c)
+	survivor := oneOf(c, s.drives()...)
+	for _, d := range filter(s.drives(), func(d *disk) bool { return d != survivor }) {
+		d.destroy()
+		d.machine.lost = d.machine != survivor.machine
+	}
+	for _, v := range c.ref.versions { // only STANDARD has three copies
+		v.on(s.name).damaged = v.on(s.name).damaged || v.fewerCopies || c.ref.hasRule(v.bucket, anyRule)
+	}
+	s.damage.dataLost, s.snapshot = true, savepoint{}
+	if s.layout.cluster {
+		s.startAndWait()
+	}
+	err = s.recoverMetadata()
+	s.startAndWait()
+	return err
+}
+
+// recoverMetadata carries out the plan of 'cairn recover', or repeats a restore that was refused.
+func (s *site) recoverMetadata() error {
+	m := filter(s.machines, func(m *machine) bool { return !m.lost })[0]
+	if !s.layout.cluster || s.restorePending {
+		m.stop()
+	}
+	if s.restorePending {
+		return s.restoreBackup()
+	}
+	var plan status.RecoverPlan
+	if err := m.runJSON(&plan, "recover"); err != nil {
+		return err
+	}
+	until := time.Now()
+	for _, g := range plan.Groups {
+		if g.Refused != "" {
+			return errors.New(g.Refused)
+		}
+		if last := g.Left[0].Until; last != nil && last.Before(until) {
+			until = *last
+		}
+	}
+	if len(plan.Groups) == 0 {
+		return errors.New("there is nothing to recover")
+	}
+	if s.world.ref.clocksWrong {
+		until = s.world.began
+	}
+	// The plan shows the time of the last change that is left, and nothing older may be missing.
+	s.world.ref.rollBack(s.name, until, false)
+	s.damage.dataLost = true
+	_, err := m.run("recover", "--lost", strings.Join(plan.Lost, ","))
+	return err
+}
+
+// loseDataDir empties a data directory, and restores its keys from the drives.
+func loseDataDir(c *call) error {
+	s := c.site
+	m, ok := pick(c, s.running())
+	if !ok || !s.faultless() || s.damage.permanent || s.damage.reshaped || s.damage.dataLost || s.format < 2 {
+		return errSkip
+	}
+	time.Sleep(30 * time.Second) // the drives store a new file within seconds
+	if !s.faultless() {
+		return errors.New("a machine has failed meanwhile")
+	}
+	m.stop()
+	m.system.format()
+	var shares [][]byte
+	for _, d := range filter(s.drives(), func(d *disk) bool { return d.machine != m }) {
+		if f, err := d.mem.Open(path.Join(d.mountPoint, "keys.share")); err == nil {
+			share, err := io.ReadAll(f)
+			must(errors.Join(err, f.Close()))
+			shares = append(shares, share)
+		}
+	}
+	// The command 'restore keys' can only use the real file system, so this calls the function behind it.
+	cfg := config.Default()
+	cfg.DataDir = m.dataDir()
+	if s.layout.cluster {
+		cfg.Node, cfg.Zone = m.name, m.zone
+	}
+	for _, d := range m.drives {
+		cfg.Drives = append(cfg.Drives, config.DriveSpec{Path: d.mountPoint, Zone: m.zone})
+	}
+	p := m.boot()
+	_, err := core.RestoreKeyFiles(p.mounts, &cfg, shares)
+	if err == nil {
+		c.report(Event{Command: "restore keys"})
+	}
+	s.startAndWait()
+	return err
+}

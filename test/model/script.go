@@ -1,0 +1,127 @@
+package model
+
+import (
+	"fmt"
+	"strings"
+	"time"
+)
+
+// Script is one history: a setup and a list of steps. Its text form is what a failure prints, and what the files in
+// testdata contain.
+type Script struct {
+	Sites []SiteSetup
+	Steps []Step
+}
+
+// SiteSetup describes a store before the first step.
+type SiteSetup struct {
+	Name              string // one of siteNames, or oldStore
+	Layout            string // a key of layouts
+	Format            int    // of the data, until the step "finalize"
+	EncryptedMetadata bool   // objects and connections between nodes are always encrypted
+}
+
+// Step is one operation with its arguments. Every argument is valid in every state, so any subset of a script's steps
+// is a script, too. A step whose operation is not possible at that time is skipped.
+type Step struct {
+	Operation string
+	Site      string
+	Bucket    string
+	Key       string
+	Variant   int           // selects among the operation's forms and targets
+	Pause     time.Duration // of simulated time, after the step
+}
+
+const (
+	siteFormat = "site %s layout=%s format=%d encrypted-metadata=%t"
+	stepFormat = "%s %s %s %s variant=%d pause=%s"
+)
+
+func (s SiteSetup) String() string {
+	return fmt.Sprintf(siteFormat, s.Name, s.Layout, s.Format, s.EncryptedMetadata)
+}
+
+func (s Step) String() string {
+	return fmt.Sprintf(stepFormat, s.Operation, s.Site, s.Bucket, s.Key, s.Variant, s.Pause)
+}
+
+func (s Script) String() string {
+	var b strings.Builder
+	for _, site := range s.Sites {
+		fmt.Fprintln(&b, site)
+	}
+	for _, step := range s.Steps {
+		fmt.Fprintln(&b, step)
+	}
+	return b.String()
+}
+
+// ParseScript parses the text form of a script. It ignores empty lines, and comments from # to the end of a line.
+func ParseScript(text string) (Script, error) {
+	var s Script
+	for n, line := range strings.Split(strings.TrimPrefix(text, "\ufeff"), "\n") {
+		line, _, _ = strings.Cut(line, "#")
+		var err error
+		switch line = strings.TrimSpace(line); {
+		case line == "":
+		case strings.HasPrefix(line, "site "):
+			err = s.parseSite(line)
+		default:
+			err = s.parseStep(line)
+		}
+		if err != nil {
+			return Script{}, fmt.Errorf("line %d (%q) is invalid: %w", n+1, line, err)
+		}
+	}
+	if len(s.Sites) == 0 {
+		return Script{}, fmt.Errorf("the script has no site: begin it with a line like %q", SiteSetup{"west", "one-drive", newestFormat, true})
+	}
+	return s, nil
+}
+
+func (s *Script) parseSite(line string) error {
+	var site SiteSetup
+	if _, err := fmt.Sscanf(line, siteFormat, &site.Name, &site.Layout, &site.Format, &site.EncryptedMetadata); err != nil {
+		return fmt.Errorf("want the form %q: %w", siteFormat, err)
+	}
+	if _, ok := layouts()[site.Layout]; !ok {
+		return fmt.Errorf("there is no layout %q", site.Layout)
+	}
+	if s.hasSite(site.Name) {
+		return fmt.Errorf("site %q is defined twice", site.Name)
+	}
+	s.Sites = append(s.Sites, site)
+	return nil
+}
+
+func (s *Script) parseStep(line string) error {
+	var step Step
+	var pause string
+	_, err := fmt.Sscanf(line, stepFormat, &step.Operation, &step.Site, &step.Bucket, &step.Key, &step.Variant, &pause)
+	if err != nil {
+		return fmt.Errorf("want the form %q: %w", stepFormat, err)
+	}
+	if step.Pause, err = time.ParseDuration(pause); err != nil {
+		return err
+	}
+	if _, ok := operationNamed(step.Operation); !ok {
+		return fmt.Errorf("there is no operation %q", step.Operation)
+	}
+	if !s.hasSite(step.Site) {
+		return fmt.Errorf("no earlier line defines site %q", step.Site)
+	}
+	if step.Variant < 0 {
+		return fmt.Errorf("the variant must not be negative")
+	}
+	s.Steps = append(s.Steps, step)
+	return nil
+}
+
+func (s *Script) hasSite(name string) bool {
+	for _, site := range s.Sites {
+		if site.Name == name {
+			return true
+		}
+	}
+	return false
+}

@@ -1,0 +1,183 @@
+package model
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+
+	"cairn/proto/metapb"
+	"cairn/s3api/kms"
+	"cairn/server/status"
+	"cairn/server/target"
+)
+
+// The operations of this file change settings that the reference does not track. None of them may break an invariant.
+
+// eventSink is an event target that accepts everything, so that nothing leaves the process.
+type eventSink struct{}
+
+func openEventTarget(*metapb.SysTarget) (target.Target, error) { return eventSink{}, nil }
+
+func (eventSink) Send(_ context.Context, batch []target.Message) (int, error) { return len(batch), nil }
+func (eventSink) Check(context.Context) error                                 { return nil }
+func (eventSink) Close() error                                                { return nil }
+
+// reversingService is a key service that "encrypts" by reversing the bytes.
+type reversingService struct{}
+
+func openKeyService(*kms.Outside) (kms.Wrapper, error) { return reversingService{}, nil }
+
+func (reversingService) Wrap(_ context.Context, _ string, text []byte) ([]byte, error) {
+	text = slices.Clone(text)
+	slices.Reverse(text)
+	return text, nil
+}
+
+func (s reversingService) Unwrap(ctx context.Context, key string, sealed []byte) ([]byte, error) {
+	return s.Wrap(ctx, key, sealed)
+}
+
+func (c *call) addKeyService(name string) error {
+	return c.do("keys service add", name, "vault", "https://vault.invalid:8200", "--secret", "token=@"+c.writeFile("token", "token"))
+}
+
+func createKey(c *call) error {
+	var args []string
+	if c.choose(3) == 0 {
+		if err := c.addKeyService("vault"); err != nil {
+			return err
+		}
+		args = []string{"--service", "vault", "--remote", "key"}
+	}
+	out, err := c.site.run("keys create", args...)
+	if err == nil {
+		arn, _, _ := strings.Cut(out, "\n")
+		c.site.kmsKeys = append(c.site.kmsKeys, arn)
+	}
+	return err
+}
+
+func changeKey(c *call) error {
+	key, ok := pick(c, c.site.kmsKeys)
+	if !ok {
+		return errSkip
+	}
+	switch c.choose(6) {
+	case 0:
+		return c.do("keys rotate", key)
+	case 1:
+		return c.do("keys disable", key)
+	case 2:
+		return c.do("keys enable", key)
+	case 3:
+		return errors.Join(c.do("keys delete", key), c.do("keys keep", key))
+	case 4:
+		return errors.Join(c.addKeyService("unused"), c.do("keys service remove", "unused"))
+	}
+	file, passphrase := filepath.Join(c.dir, "keys.json"), "@"+c.writeFile("passphrase", "a passphrase that is long enough")
+	must(os.RemoveAll(file))
+	if err := c.do("keys export", file, "--passphrase", passphrase); err != nil {
+		return err
+	}
+	return c.do("keys import", file, "--passphrase", passphrase)
+}
+
+func encryptBucket(c *call) error {
+	return c.do(oneOf(c, "encrypt start", "encrypt start", "encrypt stop"), "--bucket", c.Bucket)
+}
+
+func try(c *call) error { return c.do("try") }
+
+func switchAuditTrail(c *call) error {
+	if c.choose(3) == 0 {
+		return c.do("audit off")
+	}
+	return c.do("audit on", "--file")
+}
+
+const eventTarget = "hook"
+
+func (c *call) addEventTarget() error {
+	return c.do("events target add", eventTarget, "webhook", "--set", "url=https://hook.invalid/", "--replace")
+}
+
+func changeEvents(c *call) error {
+	switch c.choose(4) {
+	case 0:
+		return errors.Join(c.do("events target test", eventTarget), c.do("events replay", eventTarget, "--from", "begin"))
+	case 1:
+		_, err := c.site.send(request{method: http.MethodPut, bucket: c.Bucket, query: query("notification", ""), body: []byte("<NotificationConfiguration/>")})
+		return errors.Join(err, c.do("alarms tell"), c.do("events target remove", eventTarget, "--force"))
+	}
+	if err := c.addEventTarget(); err != nil {
+		return err
+	}
+	return c.site.configureBucket(c.Bucket, "notification", fmt.Sprintf("<NotificationConfiguration><QueueConfiguration>"+
+		"<Queue>arn:aws:sqs:us-east-1:000000000000:%s</Queue><Event>s3:ObjectCreated:*</Event><Event>s3:ObjectRemoved:*</Event>"+
+		"</QueueConfiguration></NotificationConfiguration>", eventTarget))
+}
+
+func handleAlarms(c *call) error {
+	var all status.Alarms
+	if err := errors.Join(c.addEventTarget(), c.do("alarms tell", eventTarget), c.site.runJSON(&all, "alarms list")); err != nil {
+		return err
+	}
+	for _, a := range filter(all.Alarms, func(a status.Alarm) bool { return a.Ended == nil }) {
+		if err := errors.Join(c.do("alarms acknowledge", a.ID), c.do("alarms silence", a.ID)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func pauseMoves(c *call) error { return c.do(oneOf(c, "cluster pause", "cluster resume")) }
+
+func rotateAuthority(c *call) error {
+	if !c.site.layout.cluster {
+		return errSkip
+	}
+	// The manual demands a new copy of the nodes' files afterwards.
+	c.site.snapshot, c.site.backup = savepoint{}, savepoint{}
+	return c.do("cluster rotate-ca")
+}
+
+// ranges returns the metadata groups of objects.
+func (s *site) ranges() []status.Group {
+	st, err := s.status()
+	if err != nil {
+		return nil
+	}
+	return filter(st.Groups, func(g status.Group) bool { return g.Role == "range" })
+}
+
+// split splits a range in the middle. Only the node that leads it can do that.
+func split(c *call) (err error) {
+	g, ok := pick(c, c.site.ranges())
+	if !ok {
+		return errSkip
+	}
+	for _, m := range c.site.running() {
+		if _, err = m.run("cluster split", strconv.FormatUint(g.ID, 10)); err == nil {
+			break
+		}
+	}
+	return err
+}
+
+// awaitMerge waits until two idle ranges have merged.
+func awaitMerge(c *call) error {
+	before := len(c.site.ranges())
+	if before < 2 {
+		return errSkip
+	}
+	if !eventually(2*mergeAfter, func() bool { return len(c.site.ranges()) < before }) {
+		return errors.New("no ranges have merged")
+	}
+	return nil
+}

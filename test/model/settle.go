@@ -1,0 +1,215 @@
+package model
+
+import (
+	"errors"
+	"slices"
+	"time"
+
+	"cairn/server/status"
+	"cairn/storage/vfsx"
+)
+
+// Simulated time that a store gets after its faults have ended.
+const (
+	repairTimeout   = 15 * time.Minute
+	degradedTimeout = 90 * time.Second // for repairs that may never end
+	catchUpTime     = 75 * time.Second // a sender notices a restored destination within a minute
+)
+
+func settle(c *call) error {
+	c.world.settle()
+	return nil
+}
+
+// settle ends all faults except full drives, does what the manual asks of an operator, and waits until background work
+// has ended. Then every site must serve all that it has acknowledged, and its claims must be exact.
+func (w *world) settle() {
+	w.setRules(nil)
+	for _, s := range w.sites {
+		s.endFaults()
+	}
+	for _, s := range w.sites {
+		s.awaitService()
+	}
+	statuses := map[*site]*status.Status{}
+	for _, s := range w.stores() {
+		statuses[s] = s.awaitRepair()
+	}
+	if len(w.ref.flows) > 0 {
+		time.Sleep(catchUpTime)
+		w.learnSecondaryAccess()
+	}
+	for _, s := range w.stores() {
+		var err error
+		if !eventually(3*time.Minute, func() bool { err = s.audit(); return err == nil }) {
+			if _, ok := errors.AsType[*readError](err); ok {
+				w.violate(Unreadable, "%s has settled, but %v", s.name, err)
+			}
+			w.violate(NoService, "%s has settled, but a listing fails with %v", s.name, err)
+		}
+		if len(w.ref.flows) > 0 {
+			_ = s.checkUpToDate(NeverCaughtUp) // a store in an older format has no replication
+		}
+		s.checkSettledStatus(statuses[s])
+	}
+	w.ref.unanswered = false
+}
+
+func (s *site) endFaults() {
+	s.stopClones()
+	s.cutOff = false
+	for _, m := range s.machines {
+		m.clock.Set(0)
+		if m.running() {
+			m.process.changesLeft.Store(-1)
+		}
+		for _, d := range m.drives {
+			d.cure()
+			if d.destroyed { // the operator mounts a new disk
+				s.world.devices++
+				d.destroyed, d.full, d.device, d.image = false, false, s.world.devices, nil
+				d.format()
+				d.unplugged = true
+			}
+			if d.unplugged {
+				d.plug()
+			}
+		}
+	}
+	s.startAll()
+}
+
+func (s *site) startAll() {
+	for _, m := range s.machines {
+		if !m.lost {
+			m.start()
+		}
+	}
+}
+
+func (s *site) serves() bool {
+	return slices.ContainsFunc(s.machines, (*machine).ready)
+}
+
+// awaitService waits until the site serves. If it does not, the operator tries 'cairn recover'.
+func (s *site) awaitService() {
+	serves := func() bool {
+		s.startAll() // as a service manager does
+		return s.serves()
+	}
+	if eventually(startTimeout, serves) {
+		return
+	}
+	for _, d := range s.drives() { // a recovery needs space
+		d.full = false
+		d.mem.SetCapacity(-1)
+	}
+	err := s.recoverMetadata()
+	if !eventually(2*startTimeout, serves) {
+		s.world.violate(NoService, "%s does not serve, and 'cairn recover' returns %v. %s", s.name, err, s.lastExit)
+	}
+}
+
+func (s *site) hasFullDrive() bool {
+	return slices.ContainsFunc(s.drives(), func(d *disk) bool { return d.full || d.nearlyFull() })
+}
+
+func (d *disk) nearlyFull() bool {
+	usage, err := d.mem.GetDiskUsage(d.mountPoint)
+	return err == nil && usage.AvailBytes < reserveBytes+2<<20
+}
+
+// awaitRepair follows the advice of status until that says "healthy", and returns the last status.
+func (s *site) awaitRepair() *status.Status {
+	began, limit := time.Now(), repairTimeout
+	if s.mayStayDegraded() {
+		limit = degradedTimeout
+	}
+	var st *status.Status
+	done := func() bool {
+		var err error
+		s.startAll()
+		if st, err = s.status(); err != nil {
+			return false
+		}
+		s.followAdvice(st, time.Since(began))
+		return healthy(st) && !moving(st) && s.claimsExpectedTolerance(st) && s.faultless() && !slices.ContainsFunc(s.machines, func(m *machine) bool { return !m.ready() })
+	}
+	if eventually(limit, done) && s.damage.reshaped {
+		time.Sleep(catchUpTime) // rewriting begins a minute after the last change
+		s.damage.reshaped = !eventually(limit, done)
+	}
+	return st
+}
+
+// followAdvice replaces lost nodes and drives, and takes out those that have left.
+func (s *site) followAdvice(st *status.Status, waited time.Duration) {
+	if st.Paused {
+		_, _ = s.run("cluster resume") // errors show in the next status, here and below
+	}
+	for _, m := range slices.Clone(s.machines) {
+		member := slices.ContainsFunc(st.Nodes, func(n status.Node) bool { return n.Name == m.name && n.State != "removed" })
+		switch {
+		case (m.lost || m.leaving) && !member && len(st.Nodes) > 0:
+			m.kill((*vfsx.Mem).KillClone)
+			s.remove(m)
+		case m.lost && !m.leaving:
+			m.leaving = true
+			_ = s.join(s.newMachine(m.zone, len(m.drives)))
+			s.reshape()
+			fallthrough
+		case m.lost:
+			_, _ = s.run("cluster leave", m.name, "--force")
+		}
+	}
+	for _, reported := range st.Drives {
+		i := slices.IndexFunc(s.drives(), func(d *disk) bool { return d.mountPoint == reported.Path })
+		if i < 0 {
+			continue
+		}
+		switch d := s.drives()[i]; {
+		case reported.Retired:
+			d.machine.stop()
+			d.machine.drives = filter(d.machine.drives, func(other *disk) bool { return other != d })
+			d.machine.start()
+		case reported.Fails() && !d.machine.lost && !d.retiring && !d.full && waited > 20*time.Second:
+			if _, err := s.run("drive replace", d.argument()); err != nil && waited > 3*time.Minute {
+				_, _ = s.run("drive replace", d.argument(), "--force")
+			}
+		}
+	}
+}
+
+// mayStayDegraded reports whether the site has a reason not to become healthy.
+func (s *site) mayStayDegraded() bool {
+	return s.hasFullDrive() || s.damage.dataLost || !s.damage.exceeded.IsZero() || s.world.ref.clocksWrong
+}
+
+// claimsExpectedTolerance reports whether status promises what the manual does for the site's hardware.
+func (s *site) claimsExpectedTolerance(st *status.Status) bool {
+	claim, want := s.claimedTolerance(st, "STANDARD"), s.layout.expected
+	return s.damage.changes > 0 || claim.drives >= want.drives && (claim.zone || !want.zone)
+}
+
+// checkSettledStatus checks that the status of a settled site is neither too bold nor too cautious.
+func (s *site) checkSettledStatus(st *status.Status) {
+	w := s.world
+	excused := s.mayStayDegraded()
+	if !healthy(st) && !excused {
+		w.refute(TooCautious, "%s has all its data and drives, but its status is not healthy: %v %v %v", s.name, st.Redundancy.Faults, st.Redundancy.NotKnown, st.Warnings)
+	}
+	if healthy(st) && !excused && !s.claimsExpectedTolerance(st) {
+		w.refute(TooCautious, "%s says that it survives %q, want %+v", s.name, st.Plans[0].Survives, s.layout.expected)
+	}
+	check := FalseTolerance
+	if healthy(st) {
+		check = FalseHealthy
+	}
+	if !slices.ContainsFunc(st.Drives, func(d status.Drive) bool { return d.Fails() && !d.Retired }) {
+		s.drill(st, check, uint64(w.ref.writes))
+	}
+	s.trust(st)
+	if s.hasFullDrive() {
+		s.checkSpace()
+	}
+}

@@ -1,0 +1,219 @@
+package model
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net"
+	"net/http"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"cairn/cluster/netsim"
+	"cairn/s3api/sigv4"
+	"cairn/server/status"
+)
+
+// layout is the hardware of a site.
+type layout struct {
+	cluster  bool
+	zones    []string  // of each machine
+	drives   int       // of each machine
+	capacity []int64   // bytes of the first drives; the others have space for everything
+	expected tolerance // what docs/drives.md promises for STANDARD
+}
+
+func layouts() map[string]layout {
+	one, three := []string{"a"}, []string{"a", "b", "c"}
+	return map[string]layout{
+		"one-drive":      {zones: one, drives: 1},
+		"two-drives":     {zones: one, drives: 2, expected: tolerance{drives: 1}},
+		"three-drives":   {zones: one, drives: 3, expected: tolerance{drives: 1}},
+		"six-drives":     {zones: one, drives: 6, expected: tolerance{drives: 2}},
+		"unequal-drives": {zones: one, drives: 6, capacity: []int64{12 << 20, 64 << 20, 128 << 20}, expected: tolerance{drives: 2}},
+		"two-machines":   {cluster: true, zones: []string{"a", "b"}, drives: 1},
+		"one-room":       {cluster: true, zones: []string{"a", "a", "a"}, drives: 3, expected: tolerance{drives: 2}},
+		"three-zones":    {cluster: true, zones: three, drives: 1, expected: tolerance{drives: 1, zone: true}},
+		"three-zones-6":  {cluster: true, zones: three, drives: 2, expected: tolerance{drives: 2, zone: true}},
+	}
+}
+
+// site is one store with its machines.
+type site struct {
+	world             *world
+	name              string
+	layout            layout
+	format            int
+	encryptedMetadata bool
+	root              sigv4.Keys
+	network           *netsim.Network
+	clientHost        *netsim.Host // of clients and operators, who reach every machine
+	http              *http.Client
+	balancer          *loadBalancer
+	machines          []*machine
+	machinesMade      int
+	clones            []*machine // copies that run by mistake
+	lastExit          string     // why a server last ended on its own
+	cutOff            bool       // the network between its machines has a fault
+
+	damage         damage
+	backup         savepoint
+	snapshot       savepoint
+	restorePending bool // its metadata is lost, and the restore was refused
+	kmsKeys        []string
+}
+
+func (w *world) newSite(setup SiteSetup, network *netsim.Network) *site {
+	s := &site{
+		world: w, name: setup.Name, layout: layouts()[setup.Layout], format: setup.Format, encryptedMetadata: setup.EncryptedMetadata,
+		root:    sigv4.Keys{AccessKey: "ROOT" + strings.ToUpper(setup.Name), SecretKey: "secret-of-" + setup.Name},
+		network: network, clientHost: network.Host(netsim.Place{Node: "client", Zone: "clients"}), balancer: &loadBalancer{},
+		damage: damage{affected: map[*disk]bool{}, rotten: map[*disk]bool{}},
+	}
+	// Without keep-alive, each request goes to the next machine.
+	s.http = &http.Client{Timeout: requestTimeout, Transport: &http.Transport{
+		DisableKeepAlives: true,
+		DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
+			return s.balancer.dial(ctx, s.clientHost)
+		},
+	}}
+	return s
+}
+
+// install creates the store, as docs/cluster.md describes it.
+func (s *site) install() error {
+	for i, zone := range s.layout.zones {
+		m := s.newMachine(zone, s.layout.drives)
+		for n, capacity := range s.layout.capacity {
+			m.drives[n].mem.SetCapacity(capacity)
+		}
+		if i > 0 {
+			if err := s.join(m); err != nil {
+				return err
+			}
+			continue
+		}
+		m.bootstrap = "cluster-init: true"
+		m.start()
+		if !eventually(startTimeout, m.ready) {
+			return fmt.Errorf("%s does not start: %s", m.name, s.lastExit)
+		}
+		m.bootstrap = ""
+	}
+	if s.layout.cluster {
+		time.Sleep(15 * time.Second) // until new data uses all nodes; the step "add-node" covers the time before that
+	}
+	return nil
+}
+
+// join starts a new machine with a token of another one.
+func (s *site) join(m *machine) error {
+	token, err := s.run("cluster token", "--valid", "24h")
+	if err != nil {
+		s.remove(m)
+		return err
+	}
+	m.bootstrap = "join-token: " + strings.TrimSpace(token)
+	m.start()
+	if !eventually(startTimeout, m.ready) {
+		return fmt.Errorf("%s does not join: %s", m.name, s.lastExit)
+	}
+	return nil
+}
+
+func (s *site) remove(m *machine) {
+	s.machines = slices.DeleteFunc(s.machines, func(other *machine) bool { return other == m })
+}
+
+// ready reports whether the machine serves clients, as a load balancer checks it.
+func (m *machine) ready() bool {
+	if !m.running() {
+		return false
+	}
+	client := http.Client{Timeout: 5 * time.Second, Transport: &http.Transport{
+		DisableKeepAlives: true,
+		DialContext:       func(ctx context.Context, _, addr string) (net.Conn, error) { return m.site.clientHost.Dial(ctx, addr) },
+	}}
+	response, err := client.Get("http://" + m.host + ":9001/health/ready")
+	if err != nil {
+		return false
+	}
+	defer response.Body.Close()
+	return response.StatusCode == http.StatusOK
+}
+
+func (s *site) running() []*machine { return filter(s.machines, (*machine).running) }
+
+func (s *site) drives() (all []*disk) {
+	for _, m := range s.machines {
+		all = append(all, m.drives...)
+	}
+	return all
+}
+
+// run runs a command on a machine that runs.
+func (s *site) run(command string, args ...string) (string, error) {
+	running := s.running()
+	if len(running) == 0 {
+		return "", errors.New("no machine runs")
+	}
+	if len(running) > 1 {
+		running = append(filter(running, func(m *machine) bool { return !m.leaving && m.ready() }), running...)
+	}
+	return running[0].run(command, args...)
+}
+
+func (m *machine) runJSON(result any, command string, args ...string) error {
+	return runJSON(m.run, result, command, args...)
+}
+
+func (s *site) runJSON(result any, command string, args ...string) error {
+	return runJSON(s.run, result, command, args...)
+}
+
+// runJSON runs a command with --json and decodes its output. It also does so if the command has found problems.
+func runJSON(run func(string, ...string) (string, error), result any, command string, args ...string) error {
+	out, err := run(command, append(args, "--json")...)
+	if decodeErr := json.Unmarshal([]byte(out), result); decodeErr != nil {
+		return errors.Join(err, decodeErr)
+	}
+	return nil
+}
+
+func (s *site) status() (*status.Status, error) {
+	var st status.Status
+	return &st, s.runJSON(&st, "status")
+}
+
+// loadBalancer distributes the connections to a site's S3 address over the machines that run. It is safe for concurrent
+// use.
+type loadBalancer struct {
+	mu    sync.Mutex
+	hosts []string
+	next  int
+}
+
+func (b *loadBalancer) add(host string) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.hosts = append(b.hosts, host)
+}
+
+func (b *loadBalancer) remove(host string) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.hosts = slices.DeleteFunc(b.hosts, func(h string) bool { return h == host })
+}
+
+func (b *loadBalancer) dial(ctx context.Context, from *netsim.Host) (net.Conn, error) {
+	b.mu.Lock()
+	host := "no-machine"
+	if b.next++; len(b.hosts) > 0 {
+		host = b.hosts[b.next%len(b.hosts)]
+	}
+	b.mu.Unlock()
+	return from.Dial(ctx, host+":9000")
+}

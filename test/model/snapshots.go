@@ -1,0 +1,196 @@
+package model
+
+import (
+	"slices"
+	"time"
+
+	"cairn/cluster/netsim"
+	"cairn/storage/vfsx"
+)
+
+// savepoint is when a snapshot or a backup was taken.
+type savepoint struct {
+	at      time.Time // zero: there is none
+	changes int       // damage.changes at that time
+	devices uint64    // disks with higher numbers were added later
+}
+
+func (p savepoint) exists() bool { return !p.at.IsZero() }
+
+// takeSnapshot copies all disks while the stores run, as the nightly backup of virtual machines does.
+func takeSnapshot(c *call) error {
+	if c.site.snapshot.exists() && c.choose(5) > 0 {
+		return errSkip
+	}
+	return c.forStores((*site).takeSnapshot)
+}
+
+func (s *site) takeSnapshot() error {
+	if !s.faultless() || s.damage.permanent {
+		return errSkip
+	}
+	s.snapshot = savepoint{time.Now(), s.damage.changes, s.world.devices}
+	s.whileFrozen(func() {
+		for _, m := range s.machines {
+			for _, d := range m.disks() {
+				d.image = d.mem.KillClone()
+			}
+		}
+	})
+	return nil
+}
+
+// whileFrozen calls fn while no machine of the site can use its disks.
+func (s *site) whileFrozen(fn func()) {
+	for _, m := range s.running() {
+		m.process.gate.Lock()
+		defer m.process.gate.Unlock()
+	}
+	fn()
+}
+
+// revert puts the snapshots of some disks of a machine back. The machine is off afterwards.
+func (m *machine) revert(disks ...*disk) {
+	m.stop()
+	for _, d := range disks {
+		d.load(d.image.KillClone())
+	}
+}
+
+// pickSnapshot chooses a machine whose disks all have a snapshot.
+func (c *call) pickSnapshot() (*machine, bool) {
+	return pick(c, filter(c.site.machines, func(m *machine) bool {
+		return c.site.snapshot.exists() && c.site.snapshot.changes == c.site.damage.changes && !m.lost &&
+			!slices.ContainsFunc(m.disks(), func(d *disk) bool { return d.image == nil || d.destroyed })
+	}))
+}
+
+// revertDrive puts an old image on a drive, which docs/drives.md counts as the loss of that drive.
+func revertDrive(c *call) error {
+	m, ok := c.pickSnapshot()
+	if !ok {
+		return errSkip
+	}
+	d := oneOf(c, m.drives...)
+	if !c.site.allowDamage(d) {
+		return errSkip
+	}
+	m.revert(d)
+	c.site.startAndWait()
+	return nil
+}
+
+// revertDataDir puts an old data directory back. All drives keep their data, so nothing may be lost.
+func revertDataDir(c *call) error {
+	m, ok := c.pickSnapshot()
+	if !ok || c.site.damage.permanent {
+		return errSkip
+	}
+	m.revert(m.system)
+	for _, d := range filter(m.drives, func(d *disk) bool { return d.unplugged }) {
+		d.plug()
+	}
+	c.site.startAndWait()
+	return nil
+}
+
+func revertNode(c *call) error {
+	m, ok := c.pickSnapshot()
+	if !ok || !c.site.layout.cluster || !c.site.allowDamage(m.drives...) {
+		return errSkip
+	}
+	m.revert(m.disks()...)
+	c.site.startAndWait()
+	return nil
+}
+
+// revertSite puts all disks of a site back. It may lose its later changes, but no other site may.
+func revertSite(c *call) error {
+	s := c.site
+	if _, ok := c.pickSnapshot(); !ok || slices.ContainsFunc(s.drives(), func(d *disk) bool { return d.image == nil || !d.present() || d.machine.lost }) {
+		return errSkip
+	}
+	c.beforeRollBack()
+	for _, m := range s.machines {
+		m.revert(m.disks()...)
+	}
+	c.ref.rollBack(s.name, s.snapshot.at, true)
+	if s.backup.at.After(s.snapshot.at) {
+		s.backup = savepoint{}
+	}
+	s.startAndWait()
+	return nil
+}
+
+// beforeRollBack learns what the other sites have, because they must keep it.
+func (c *call) beforeRollBack() {
+	c.learnSecondaryAccess()
+	c.auditOtherSites()
+	c.site.stopClones()
+}
+
+// cloneDrive overwrites a drive with a copy of another one.
+func cloneDrive(c *call) error {
+	to, ok := c.pickDrive()
+	if !ok {
+		return errSkip
+	}
+	from, ok := pick(c, filter(c.site.drives(), func(d *disk) bool { return d != to && d.present() }))
+	if !ok || !c.site.allowDamage(to) {
+		return errSkip
+	}
+	to.machine.stop()
+	var image *vfsx.Mem
+	c.site.whileFrozen(func() { image = from.mem.KillClone() })
+	must(vfsx.MakeDir(image, to.machine.dir))
+	must(image.Rename(from.mountPoint, to.mountPoint))
+	must(vfsx.SyncDir(image, to.machine.dir))
+	to.load(image)
+	c.site.startAndWait()
+	return nil
+}
+
+// startClones starts copies of machines under other addresses. Clients do not use them.
+func (s *site) startClones(machines ...*machine) {
+	s.whileFrozen(func() {
+		for _, m := range machines {
+			s.clones = append(s.clones, m.clone(s.shadow(s.network), m.host+"-clone"))
+		}
+	})
+	for _, clone := range s.clones {
+		clone.start()
+	}
+}
+
+// shadow returns a site with the settings of s, for copies of its machines.
+func (s *site) shadow(network *netsim.Network) *site {
+	shadow := s.world.newSite(SiteSetup{s.name, "", s.format, s.encryptedMetadata}, network)
+	shadow.layout = s.layout
+	return shadow
+}
+
+func (s *site) stopClones() {
+	for _, clone := range s.clones {
+		clone.kill((*vfsx.Mem).KillClone)
+	}
+	s.clones = nil
+}
+
+// cloneNode starts a copy of a node. It may take the place of the original, which then counts as lost.
+func cloneNode(c *call) error {
+	m, ok := pick(c, c.site.running())
+	if !ok || !c.site.layout.cluster || len(c.site.clones) > 0 || !c.site.allowDamage(m.drives...) {
+		return errSkip
+	}
+	c.site.startClones(m)
+	return nil
+}
+
+// cloneSite starts a copy of a single-node store, which reaches the other sites as the original does.
+func cloneSite(c *call) error {
+	if c.site.layout.cluster || len(c.sites) == 1 || !c.site.faultless() {
+		return errSkip
+	}
+	c.site.startClones(c.site.machines...)
+	return nil
+}

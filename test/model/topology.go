@@ -1,0 +1,106 @@
+package model
+
+import (
+	"errors"
+	"slices"
+	"time"
+)
+
+// mayReshape reports whether a careful operator would add or remove hardware now.
+func (s *site) mayReshape() bool { return s.faultless() && !s.damage.permanent }
+
+// drivesMax and machinesMax keep runs cheap.
+const drivesMax, machinesMax = 9, 4
+
+func addDrives(c *call) error {
+	if !c.site.mayReshape() || len(c.site.drives()) >= drivesMax {
+		return errSkip
+	}
+	return c.onMachine(func(m *machine) {
+		m.stop()
+		for range oneOf(c, 1, 1, 2, 3) {
+			m.addDrive()
+		}
+		c.site.reshape()
+		c.site.startAndWait()
+	})
+}
+
+func retireDrive(c *call) error {
+	staying := filter(c.site.drives(), func(d *disk) bool { return !d.retiring })
+	d, ok := pick(c, staying[:min(2, len(staying))]) // old drives go first
+	if !ok || !c.site.mayReshape() || len(filter(d.machine.drives, func(d *disk) bool { return !d.retiring })) < 2 {
+		return errSkip
+	}
+	c.site.reshape()
+	err := c.do("drive retire", d.argument())
+	d.retiring = err == nil
+	return err
+}
+
+func addNode(c *call) error {
+	s := c.site
+	if !s.layout.cluster || !s.mayReshape() || len(s.machines) >= machinesMax {
+		return errSkip
+	}
+	s.reshape()
+	return s.join(s.newMachine(oneOf(c, "a", "b", "c"), s.layout.drives))
+}
+
+func removeNode(c *call) error {
+	s := c.site
+	staying := filter(s.machines[1:], func(m *machine) bool { return !m.leaving })
+	if len(staying) < 2 || !s.mayReshape() {
+		return errSkip
+	}
+	m := oneOf(c, staying...)
+	s.reshape()
+	err := c.do("cluster leave", m.name)
+	m.leaving = err == nil
+	return err
+}
+
+// awaitMoves waits until the data fits the hardware, and takes out what has left.
+func awaitMoves(c *call) error {
+	if !c.site.damage.reshaped || !c.site.faultless() {
+		return errSkip
+	}
+	c.site.awaitRepair()
+	return nil
+}
+
+// finalize ends the upgrade of all stores that have an older format.
+func finalize(c *call) (err error) {
+	old := filter(c.stores(), func(s *site) bool { return s.format < newestFormat })
+	if len(old) == 0 || c.ref.writes < 4 { // the older format must have written something
+		return errSkip
+	}
+	for _, s := range old {
+		_, failed := s.run("cluster finalize")
+		if err = errors.Join(err, failed); failed == nil {
+			s.format = newestFormat
+		}
+	}
+	return err
+}
+
+// restartNodes restarts one node after the other, as an upgrade does. docs/operations.md promises that clients behind a
+// load balancer notice nothing. Two machines cannot keep that promise, and docs/drives.md says so.
+func restartNodes(c *call) error {
+	s := c.site
+	if len(s.machines) < 3 || !s.faultless() || s.damage.reshaped || s.damage.dataLost || s.hasFullDrive() || c.ref.clocksWrong {
+		return errSkip
+	}
+	for _, m := range slices.Clone(s.machines) {
+		if st := s.awaitRepair(); !healthy(st) || s.audit() != nil || !s.faultless() {
+			return errors.New("the store is not ready for an upgrade")
+		}
+		m.stop()
+		var err error
+		if !eventually(30*time.Second, func() bool { err = s.audit(); return err == nil }) && len(s.running()) == len(s.machines)-1 {
+			c.refute(UpgradeOutage, "while only %s is stopped, %v", m.name, err)
+		}
+		s.startAndWait()
+	}
+	return nil
+}

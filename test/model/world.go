@@ -1,0 +1,210 @@
+package model
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"log/slog"
+	"net"
+	"os"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"cairn/cluster"
+	"cairn/cluster/netsim"
+)
+
+// Settings that make slow processes fast enough for a history of minutes.
+const (
+	lifecycleDay       = 20 * time.Second
+	mergeAfter         = 45 * time.Second // of idle ranges
+	placementGroupsMax = 8
+	reserveBytes       = 4 << 20
+)
+
+const newestFormat = int(cluster.FormatNewest)
+
+// Limits of simulated time.
+const (
+	requestTimeout = 20 * time.Second
+	startTimeout   = 90 * time.Second
+)
+
+// Event is what a run reports as it proceeds. Exactly one of Step, Command, Failure and Log is set.
+type Event struct {
+	Step    *Outcome `json:",omitempty"`
+	Command string   `json:",omitempty"` // a command of cairn has succeeded
+	Failure *Failure `json:",omitempty"`
+	Log     string   `json:",omitempty"`
+}
+
+// Outcome is the result of a step. Each step is reported before it starts, and again with Done.
+type Outcome struct {
+	Index   int
+	Done    bool
+	Skipped bool
+	Refusal string // why cairn did not carry it out; that is no failure
+}
+
+// Failure is a broken invariant or a false claim.
+type Failure struct {
+	Check  Check
+	Detail string
+}
+
+// world is all sites of a run, their network, and the reference. Only the goroutine that runs the steps uses it.
+type world struct {
+	dir     string // real, and temporary
+	report  func(Event)
+	logger  *slog.Logger // of the servers
+	began   time.Time
+	sim     *netsim.Sim
+	network *netsim.Network
+	rules   []netsim.Rule
+	sites   []*site
+	devices uint64 // disks created so far
+	ref     *reference
+	failed  map[Check]bool
+	imports importState
+}
+
+// errSkip is the result of an operation that is not possible in the present state. It has changed nothing.
+var errSkip = errors.New("skipped")
+
+// stopRun is the value of the panic that ends a run after a broken invariant.
+type stopRun struct{}
+
+// Run runs a script, lets every site settle, and checks everything once more. It must be called in a bubble. It leaves
+// the servers running, so the process must end afterwards. dir is an empty directory. The servers log to serverLog
+// unless it is nil.
+func Run(script Script, dir string, serverLog io.Writer, report func(Event)) {
+	w := &world{dir: dir, report: report, began: time.Now(), sim: netsim.New(1), ref: newReference(), failed: map[Check]bool{}}
+	w.network, w.logger = netsim.NewNetwork(w.sim), slog.New(slog.DiscardHandler)
+	if serverLog != nil {
+		w.logger = slog.New(slog.NewTextHandler(serverLog, nil))
+	}
+	defer func() {
+		if p := recover(); p != nil && p != (stopRun{}) {
+			panic(p)
+		}
+	}()
+	for _, setup := range script.Sites {
+		w.sites = append(w.sites, w.newSite(setup, w.network))
+	}
+	for _, s := range w.sites {
+		if err := errors.Join(s.install(), s.createBuckets()); err != nil {
+			w.violate(NoService, "site %s cannot be installed: %v", s.name, err)
+		}
+	}
+	for i, step := range script.Steps {
+		w.runStep(i, step)
+	}
+	w.logf("all steps are done")
+	w.settle()
+}
+
+func (w *world) runStep(index int, step Step) {
+	op, _ := operationNamed(step.Operation)
+	outcome := Outcome{Index: index}
+	w.report(Event{Step: &outcome})
+	for _, s := range w.sites {
+		s.observeDamage()
+	}
+	err := errSkip
+	s := w.site(step.Site)
+	if op.toPrimary && s.name == w.ref.secondary && step.Variant%5 > 0 {
+		s = w.site(w.ref.primary)
+	}
+	if op.atOldStore || s.name != oldStore {
+		err = op.run(&call{world: w, Step: step, site: s, choices: step.Variant})
+	}
+	outcome.Done, outcome.Skipped = true, errors.Is(err, errSkip)
+	if err != nil && !outcome.Skipped {
+		outcome.Refusal = err.Error()
+	}
+	w.report(Event{Step: &outcome})
+	if !outcome.Skipped {
+		// The reference orders events by time, so no two steps share a moment.
+		time.Sleep(step.Pause + 10*time.Millisecond)
+	}
+}
+
+func (w *world) site(name string) *site {
+	for _, s := range w.sites {
+		if s.name == name {
+			return s
+		}
+	}
+	return nil
+}
+
+// stores returns the sites under test: all except the old store.
+func (w *world) stores() []*site {
+	return filter(w.sites, func(s *site) bool { return s.name != oldStore })
+}
+
+// dialSites returns a function with which a host reaches the S3 addresses of sites.
+func (w *world) dialSites(from *netsim.Host) func(context.Context, string) (net.Conn, error) {
+	return func(ctx context.Context, addr string) (net.Conn, error) {
+		if s := w.site(strings.TrimSuffix(addr, ":9000")); s != nil {
+			return s.balancer.dial(ctx, from)
+		}
+		return from.Dial(ctx, addr)
+	}
+}
+
+// refute reports a false claim, once for each check. The run continues, because the reference is still right.
+func (w *world) refute(check Check, format string, args ...any) {
+	if !w.failed[check] {
+		w.failed[check] = true
+		w.report(Event{Failure: &Failure{check, w.describe(format, args...)}})
+	}
+}
+
+// violate reports a broken invariant, and ends the run.
+func (w *world) violate(check Check, format string, args ...any) {
+	w.refute(check, format, args...)
+	panic(stopRun{})
+}
+
+func (w *world) logf(format string, args ...any) { w.report(Event{Log: w.describe(format, args...)}) }
+
+func (w *world) describe(format string, args ...any) string {
+	text := strings.ReplaceAll(fmt.Sprintf(format, args...), w.dir, "")
+	return fmt.Sprintf("after %s, %s", time.Since(w.began).Round(100*time.Millisecond), text)
+}
+
+// writeFile creates a real file for a command, and returns its path.
+func (w *world) writeFile(name, content string) string {
+	name = filepath.Join(w.dir, name)
+	must(os.WriteFile(name, []byte(content), 0o600))
+	return name
+}
+
+// eventually reports whether a condition is met within some simulated time. It checks less often the longer it waits.
+func eventually(limit time.Duration, met func() bool) bool {
+	for began := time.Now(); !met(); time.Sleep(min(200*time.Millisecond+time.Since(began)/4, 15*time.Second)) {
+		if time.Since(began) > limit {
+			return false
+		}
+	}
+	return true
+}
+
+// must panics after an error of the model itself.
+func must(err error) {
+	if err != nil {
+		panic(fmt.Sprintf("the model has failed: %v", err))
+	}
+}
+
+func filter[T any](all []T, keep func(T) bool) (kept []T) {
+	for _, v := range all {
+		if keep(v) {
+			kept = append(kept, v)
+		}
+	}
+	return kept
+}
