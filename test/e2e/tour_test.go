@@ -72,9 +72,15 @@ func freshClone(t *testing.T) string {
 // copies; its ports come from the environment. So it meets neither a server nor a tour of somebody's. The server runs
 // in a terminal, as a reader's does: only there it shows the keys.
 func TestTour(t *testing.T) {
-	t.Parallel()
 	server, blocks := tour(t)
 	dir, copies := freshClone(t), filepath.Join(t.TempDir(), "tour")
+	// Compiling a new clone can take minutes. It must neither count as the server's start nor slow down parallel tests.
+	compile := exec.CommandContext(t.Context(), "go", "build", "-o", os.DevNull, "./cmd/cairn")
+	compile.Dir = dir
+	if out, err := compile.CombinedOutput(); err != nil {
+		t.Fatalf("go build: %v\n%s", err, out)
+	}
+	t.Parallel()
 	for i, block := range blocks {
 		blocks[i] = strings.ReplaceAll(block, "/tmp/cairn-tour", copies)
 	}
