@@ -71,11 +71,16 @@ func loadKnownFailures(t *testing.T) []knownFailure {
 	return all
 }
 
+// oldFormat is the trait of a history that begins with an older format.
+const oldFormat = "old-format"
+
 // traits returns the words that the field "needs" can name.
 func traits(s Script) []string {
 	words := operationsIn(s)
 	for _, site := range s.Sites {
-		words = append(words, site.Layout)
+		if words = append(words, site.Layout); site.Format < newestFormat {
+			words = append(words, oldFormat)
+		}
 	}
 	return words
 }

@@ -51,8 +51,8 @@ func TestKnownFailuresNameOnlyWhatExists(t *testing.T) {
 	for _, k := range loadKnownFailures(t) {
 		for _, word := range slices.Concat(k.needs...) {
 			_, isOperation := operationNamed(word)
-			if _, isLayout := layouts()[word]; !isOperation && !isLayout {
-				t.Errorf("%s needs %q, want an operation or a layout", k.name, word)
+			if _, isLayout := layouts()[word]; !isOperation && !isLayout && word != oldFormat {
+				t.Errorf("%s needs %q, want an operation, a layout or %s", k.name, word, oldFormat)
 			}
 		}
 	}
