@@ -24,5 +24,5 @@
 // A drive that is plugged in again is reached by its path, as on systems other than Linux (see vfsx.Hold).
 //
 // Simulated time stands still while a goroutine waits for a mutex. So only reads of data can be slow, and a run ends
-// as "stalled" if cairn sleeps while it holds one of Pebble's locks.
+// as "stalled" if cairn sleeps while it or Pebble holds one.
 package model
