@@ -270,7 +270,7 @@ func (ds *driveStore) pair() (id string, err error) {
 
 // update changes rows of the state and returns when they are durable.
 func (ds *driveStore) update(fn func(*pebble.Batch) error) error {
-	err := ds.state.Do("multiraft.update", func(db *pebble.DB) error {
+	err := ds.state.DoUnpaced("multiraft.update", func(db *pebble.DB) error {
 		b := db.NewBatch()
 		defer b.Close()
 		if err := fn(b); err != nil {
@@ -374,7 +374,7 @@ func (ds *driveStore) close() error {
 	if ds.state == nil {
 		return ds.log.Close()
 	}
-	flush := ds.state.Do("multiraft.close", func(db *pebble.DB) error { return db.Flush() })
+	flush := ds.state.DoUnpaced("multiraft.close", func(db *pebble.DB) error { return db.Flush() })
 	return errors.Join(flush, ds.state.Close(), ds.log.Close())
 }
 

@@ -219,7 +219,7 @@ func (r *replica) runInstall(in install) error {
 // replaceRows clears the spans and writes the rows from the spool. None of this has to be durable yet.
 func (r *replica) replaceRows(in install, path string) (streamHeader, error) {
 	head := new(streamHeader) // not read if Do returns early, because the function may still write to it
-	err := r.ds.state.Do("multiraft.install", func(db *pebble.DB) error {
+	err := r.ds.state.DoUnpaced("multiraft.install", func(db *pebble.DB) error {
 		f, err := r.ds.d.FS.Open(path)
 		if err != nil {
 			return errs.Wrap(errs.Corrupt, "multiraft.install", path, err)

@@ -232,6 +232,14 @@ func (e *Engine) Do(op string, fn func(*pebble.DB) error) error {
 	}
 }
 
+// DoUnpaced is Do for a function that waits for a flush. Its caller may hold locks, so tables are written without
+// pauses until it returns.
+func (e *Engine) DoUnpaced(op string, fn func(*pebble.DB) error) error {
+	resume := e.pacer.suspend()
+	defer resume()
+	return e.Do(op, fn)
+}
+
 // failure returns the error for callers of a failed engine: Corrupt or DriveFailed.
 func (e *Engine) failure(op string) error {
 	return errs.Wrap(errs.KindOf(Classify(e.err)), op, "", e.err)
@@ -242,7 +250,7 @@ func (e *Engine) Close() error {
 	if e.Err() != nil {
 		return nil
 	}
-	return e.Do("raftlog.close", func(db *pebble.DB) error {
+	return e.DoUnpaced("raftlog.close", func(db *pebble.DB) error {
 		// Checksums cover all of a table, but not all of a WAL. And flushed data does not have to be replayed.
 		return errors.Join(db.Flush(), db.Close())
 	})

@@ -21,6 +21,9 @@ type pacer struct {
 	tables map[*Engine]int // being written
 	spare  time.Duration   // time without tables minus time with tables, from 0 to spareMax
 	at     time.Time       // when spare was updated; zero before the first table, so that a start is not delayed
+
+	waiters int           // callers that wait for a flush; there are no pauses meanwhile
+	wake    chan struct{} // closed to end the running pauses; nil until one needs it
 }
 
 // add notes that an engine begins (1) or ends (-1) a table. The tables of a failed engine never end, and do not count.
@@ -52,9 +55,33 @@ func (p *pacer) update() {
 func (p *pacer) pause() {
 	p.mu.Lock()
 	p.update()
-	spare := p.spare
+	if p.spare == 0 || p.waiters > 0 {
+		p.mu.Unlock()
+		return
+	}
+	if p.wake == nil {
+		p.wake = make(chan struct{})
+	}
+	wake := p.wake
 	p.mu.Unlock()
-	if spare > 0 {
-		time.Sleep(tablePause)
+	select {
+	case <-time.After(tablePause):
+	case <-wake:
+	}
+}
+
+// suspend ends the running pauses, and prevents new ones until resume is called.
+func (p *pacer) suspend() (resume func()) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.waiters++
+	if p.wake != nil {
+		close(p.wake)
+		p.wake = nil
+	}
+	return func() {
+		p.mu.Lock()
+		defer p.mu.Unlock()
+		p.waiters--
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2"
@@ -97,4 +98,27 @@ func TestPacerForgetsFailedEngine(t *testing.T) {
 	if e.Fail(errors.New("broken")); len(e.pacer.tables) != 0 {
 		t.Error("the table of a failed engine still counts")
 	}
+}
+
+func TestNothingPausesWhileACallerWaitsForAFlush(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		e := &Engine{pacer: &pacer{spare: spareMax}, failed: make(chan struct{})}
+		began, paused := time.Now(), make(chan struct{})
+		go func() {
+			defer close(paused)
+			e.pacer.pause()
+		}()
+		synctest.Wait()
+		err := e.DoUnpaced("flush", func(*pebble.DB) error {
+			<-paused
+			e.pacer.pause()
+			return nil
+		})
+		if took := time.Since(began); err != nil || took != 0 {
+			t.Errorf("the flush has returned %v after %v, want the running pause to end and no new one", err, took)
+		}
+		if e.pacer.pause(); time.Since(began) != tablePause {
+			t.Errorf("afterwards, a pause takes %v, want %v", time.Since(began), tablePause)
+		}
+	})
 }
