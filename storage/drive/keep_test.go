@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"cairn/storage"
@@ -500,7 +501,9 @@ func TestHealedThenIndexLost(t *testing.T) {
 
 // TestTombstoneOutlivesFrames checks that a removal is remembered while the bytes of the shard are still in an extent,
 // however old it is.
-func TestTombstoneOutlivesFrames(t *testing.T) {
+func TestTombstoneOutlivesFrames(t *testing.T) { bubble.Test(t, tombstoneOutlivesFrames) }
+
+func tombstoneOutlivesFrames(t *testing.T) {
 	m := newMem(t)
 	var clock atomic.Int64
 	clock.Store(1_700_000_000_000)
@@ -511,11 +514,7 @@ func TestTombstoneOutlivesFrames(t *testing.T) {
 	d := told(t, cfg)
 	id := shardID(1, 1, 0)
 	ok(t, put(d, id, 1000))
-	eventually(t, "the first cleaning is over", func() bool {
-		d.keeper.due.Lock()
-		defer d.keeper.due.Unlock()
-		return d.keeper.due.clean.IsZero()
-	})
+	synctest.Wait() // until the cleaning after the start is over, which would clear the frame
 	ok(t, remove(d, id))
 	clock.Add(2 * storage.TombstoneTTL.Milliseconds())
 	for range 20 {
