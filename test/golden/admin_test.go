@@ -120,7 +120,7 @@ func (o *observer) request(s *store, st step) string {
 	document := routeOf(st.do) + " ."
 	var resp response
 	if !eventually(func() bool {
-		resp = s.ask(st.as, line, o.expand(st.body))
+		resp = s.sendAdmin(st.as, line, o.expand(st.body))
 		return regexp.MustCompile(st.until).MatchString(fmt.Sprint(resp.StatusCode, " ", resp.text)) &&
 			o.contains(document, resp.text, st.sends)
 	}) {
@@ -145,7 +145,7 @@ func (o *observer) request(s *store, st step) string {
 		o.admin.add(st.do, "columns="+strings.TrimSpace(header))
 	}
 	if strings.HasSuffix(kind, "json") {
-		o.admin.add(st.do, o.look(st, document, resp.text)...)
+		o.admin.add(st.do, o.checkJSON(st, document, resp.text)...)
 	}
 	return resp.text
 }
@@ -163,8 +163,8 @@ func (o *observer) contains(document, text string, fields []string) bool {
 	return !slices.ContainsFunc(fields, func(field string) bool { return !sent[member(document, field)] })
 }
 
-// look compares JSON with its declaration, and marks its fields as seen. It returns its top-level type and fields.
-func (o *observer) look(st step, document, text string) []string {
+// checkJSON compares JSON with its declaration and marks its fields as seen. It returns its top-level type and fields.
+func (o *observer) checkJSON(st step, document, text string) []string {
 	o.t.Helper()
 	all, err := documents(text)
 	if err != nil {
@@ -220,10 +220,10 @@ func (o *observer) command(s *store, st step) string {
 			o.t.Fatalf("%s: want a type in bodies_test.go for %q", st.do, st.like)
 		}
 		o.output.add(st.do, "json="+st.like)
-		o.output.add(st.do, o.look(st, st.like, out)...)
+		o.output.add(st.do, o.checkJSON(st, st.like, out)...)
 	case slices.Contains(args, "--json"):
 		name, _, _ := strings.Cut(st.do, " -")
-		o.output.add(st.do, o.look(st, name+" .", out)...)
+		o.output.add(st.do, o.checkJSON(st, name+" .", out)...)
 	}
 	return out
 }
@@ -248,7 +248,7 @@ func (o *observer) findRoutes(s *store, powerless keys) {
 		for _, method := range []string{"GET", "PUT", "POST", "DELETE", "PATCH"} {
 			route := method + " " + path
 			line := strings.ReplaceAll(route, "*", "name")
-			resp := s.ask(keys{}, line, "")
+			resp := s.sendAdmin(keys{}, line, "")
 			if resp.StatusCode == http.StatusNotFound || resp.StatusCode == http.StatusMethodNotAllowed {
 				continue
 			}
@@ -257,9 +257,9 @@ func (o *observer) findRoutes(s *store, powerless keys) {
 				continue
 			}
 			scheme, _, _ := strings.Cut(resp.Header.Get("WWW-Authenticate"), " ")
-			resp = s.ask(powerless, line, "")
+			resp = s.sendAdmin(powerless, line, "")
 			o.routes.add(route, "scheme="+scheme, fmt.Sprint("unprivileged=", resp.StatusCode), "needs="+action.FindString(resp.text))
-			if s.ask(otherKeys(), line+"?bucket=of-other", "").StatusCode == http.StatusForbidden {
+			if s.sendAdmin(otherKeys(), line+"?bucket=of-other", "").StatusCode == http.StatusForbidden {
 				o.routes.add(route, "bucket-owner=denied")
 			} else {
 				o.routes.add(route, "bucket-owner=allowed")

@@ -126,7 +126,7 @@ func (o *observer) scrape(s *store) {
 			return possible && want.has(name, "served") && !o.metrics.has(name, "served")
 		}
 		eventually(func() bool {
-			markServed(o.metrics, s.ask(keys{}, "GET /metrics", "").text)
+			markServed(o.metrics, s.sendAdmin(keys{}, "GET /metrics", "").text)
 			return !slices.ContainsFunc(want.subjects(), pending)
 		})
 	}

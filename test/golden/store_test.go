@@ -176,8 +176,8 @@ func (s *store) request(address, line, body string) *http.Request {
 	return req
 }
 
-// ask sends a request such as "GET /v1/status" to the admin API.
-func (s *store) ask(as keys, line, body string) response {
+// sendAdmin sends a request such as "GET /v1/status" to the admin API.
+func (s *store) sendAdmin(as keys, line, body string) response {
 	s.t.Helper()
 	req := s.request(s.admin, line, body)
 	if as != (keys{}) {
