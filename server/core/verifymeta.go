@@ -3,6 +3,7 @@ package core
 import (
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"time"
 
@@ -87,26 +88,62 @@ const (
 	nudgeEvery   = 20 * time.Millisecond
 )
 
-// Replicas implements verify.Meta.
-func (v *verifier) Replicas(ctx context.Context) (out []verify.Replica, err error) {
-	for id := range v.c.Controller.Topology().Groups {
-		contents, err := v.contents(ctx, id)
-		if v.c.Controller.Topology().Merged(id) {
+// moveWait is the time in which every node's topology shows that a replica has joined or left its group.
+const moveWait = 2 * time.Second
+
+// Replicas implements verify.Meta. Nodes respond at different moments, so a replica that joins or leaves its group
+// during the comparison can seem to be missing. Such groups are compared again after the move.
+func (v *verifier) Replicas(ctx context.Context) ([]verify.Replica, error) {
+	members := map[cluster.GroupID][]verify.Replica{}
+	groups := slices.Collect(maps.Keys(v.c.Controller.Topology().Groups))
+	for try := 1; ; try++ {
+		before := v.c.Controller.Topology()
+		var incomplete []cluster.GroupID
+		for _, g := range groups {
+			var err error
+			if members[g], err = v.members(ctx, g); err != nil {
+				return nil, err
+			}
+			if slices.ContainsFunc(members[g], func(r verify.Replica) bool { return r.Err != nil }) {
+				incomplete = append(incomplete, g)
+			}
+		}
+		if len(incomplete) == 0 || try == compareTries {
+			return slices.Concat(slices.Collect(maps.Values(members))...), nil
+		}
+		select {
+		case <-time.After(moveWait):
+		case <-ctx.Done():
+			return nil, ctx.Err()
+		}
+		after := v.c.Controller.Topology()
+		groups = slices.DeleteFunc(incomplete, func(g cluster.GroupID) bool {
+			// A new replica is recorded before it is created, and has no vote until it has caught up.
+			joining := slices.ContainsFunc(members[g], func(r verify.Replica) bool { return r.Err != nil && !r.Voter })
+			return !joining && slices.Equal(before.Groups[g].Replicas, after.Groups[g].Replicas)
+		})
+	}
+}
+
+// members returns the members of a group with their hashes. A group that has been merged has none.
+func (v *verifier) members(ctx context.Context, g cluster.GroupID) (out []verify.Replica, err error) {
+	contents, err := v.contents(ctx, g)
+	if v.c.Controller.Topology().Merged(g) {
+		return nil, nil
+	}
+	if err != nil {
+		return nil, err
+	}
+	for _, c := range contents {
+		if !c.Member {
 			continue
 		}
-		if err != nil {
-			return nil, err
+		r := verify.Replica{Group: g, ID: c.ID, Drive: c.Drive, Voter: c.Voter, Applied: c.Applied, Hash: c.Hash, Err: c.Err}
+		catchingUp := c.State == multiraft.ReplicaRunning && !c.Voter // the checker notes that it was not compared
+		if c.Hash == nil && r.Err == nil && !catchingUp {
+			r.Err = fmt.Errorf("the replica %s is %s", c.ID, c.State)
 		}
-		for _, c := range contents {
-			if !c.Member {
-				continue
-			}
-			r := verify.Replica{Group: id, ID: c.ID, Drive: c.Drive, Voter: c.Voter, Applied: c.Applied, Hash: c.Hash, Err: c.Err}
-			if c.Hash == nil && r.Err == nil {
-				r.Err = fmt.Errorf("the replica %s is %s", c.ID, c.State)
-			}
-			out = append(out, r)
-		}
+		out = append(out, r)
 	}
 	return out, nil
 }
