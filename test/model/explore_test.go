@@ -19,6 +19,7 @@ import (
 var (
 	exploreFor = flag.Duration("model.for", time.Minute, "how long TestExplore tries new seeds")
 	firstSeed  = flag.Uint64("model.seed", 0, "the first seed of TestExplore; 0 takes it from CAIRN_SEED")
+	shrinkRuns = flag.Int("model.shrink", shrinkRunsMax, "how many runs may be spent on shrinking one failure")
 	replayFile = flag.String("model.script", "testdata/smoke.txt", "the script that TestReplay runs")
 )
 
@@ -76,6 +77,7 @@ func TestExplore(t *testing.T) {
 func explore(t *testing.T, first uint64, wanted func(seed uint64) bool) *exploration {
 	known := loadKnownFailures(t)
 	e := &exploration{commands: map[string]bool{}, met: map[[2]string]bool{}, seeds: map[string][]uint64{}}
+	began := time.Now()
 	var started atomic.Uint64
 	var workers sync.WaitGroup
 	for range runtime.GOMAXPROCS(0) {
@@ -87,11 +89,13 @@ func explore(t *testing.T, first uint64, wanted func(seed uint64) bool) *explora
 				}
 				for _, f := range r.failures {
 					if name := explanation(known, f); name != "" {
-						e.addFailure(name, seed)
+						if e.addFailure(name, seed) {
+							t.Logf("after %v, seed %d shows the known failure %s", time.Since(began).Round(time.Second), seed, name)
+						}
 						continue
 					}
 					if e.addFailure("NEW "+string(f.Check), seed) {
-						f = shrink(f, runScript, shrinkRunsMax)
+						f = shrink(f, runScript, *shrinkRuns)
 					}
 					t.Errorf("seed %d breaks the check %q: %s\nSave this as a file, and run it with -run TestReplay -v -model.script FILE:\n\n%s",
 						seed, f.Check, f.Detail, f.script)
