@@ -195,9 +195,9 @@ func signInStatus(t *testing.T, console, user, password string) int {
 	return resp.StatusCode
 }
 
-// ask sends a request to the admin address, with the root keys if there are any, and returns the status code and the
-// body.
-func (p *process) ask(method, path string) (status int, body string) {
+// sendAdmin sends a request to the admin address, with the root keys if there are any, and returns the status code and
+// the body.
+func (p *process) sendAdmin(method, path string) (status int, body string) {
 	p.t.Helper()
 	req, err := http.NewRequestWithContext(p.t.Context(), method, "http://"+p.admin+path, nil)
 	if err != nil {

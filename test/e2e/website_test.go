@@ -63,7 +63,7 @@ func TestWebsite(t *testing.T) {
 	if status, _, _ := ask("/", "Authorization", "AWS4-HMAC-SHA256 Credential="+p.access); status != 403 {
 		t.Errorf("with a key: %d", status)
 	}
-	if _, metrics := p.ask(http.MethodGet, "/metrics"); !strings.Contains(metrics, `cairn_s3_requests_total{operation="WebsiteGet",status="200"}`) {
+	if _, metrics := p.sendAdmin(http.MethodGet, "/metrics"); !strings.Contains(metrics, `cairn_s3_requests_total{operation="WebsiteGet",status="200"}`) {
 		t.Error("the metrics don't know of websites")
 	}
 }

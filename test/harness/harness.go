@@ -26,8 +26,8 @@ import (
 // Account is the account that the harness uses.
 var Account = objects.Account{ID: "tester", DisplayName: "tester"}
 
-// UnencryptedVariable is an environment variable. Like the product, the stores of the harness encrypt their metadata
-// and objects by default. If it is set, they encrypt nothing unless a test specifies otherwise.
+// UnencryptedVariable is an environment variable. By default, the stores of the harness encrypt objects, like the
+// product, and also their metadata. If it is set, they encrypt nothing unless a test specifies otherwise.
 const UnencryptedVariable = "CAIRN_TEST_UNENCRYPTED"
 
 // Encrypted reports whether stores encrypt by default, which they do unless UnencryptedVariable is set.
