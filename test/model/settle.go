@@ -188,7 +188,7 @@ func (s *site) mayStayDegraded() bool {
 // claimsExpectedTolerance reports whether status promises what the manual does for the site's hardware.
 func (s *site) claimsExpectedTolerance(st *status.Status) bool {
 	claim, want := s.claimedTolerance(st, "STANDARD"), s.layout.expected
-	return s.damage.changes > 0 || claim.drives >= want.drives && (claim.zone || !want.zone)
+	return s.damage.changes > 0 || s.format < s.layout.since || claim.drives >= want.drives && (claim.zone || !want.zone)
 }
 
 // checkSettledStatus checks that the status of a settled site is neither too bold nor too cautious.

@@ -24,13 +24,14 @@ type layout struct {
 	drives   int       // of each machine
 	capacity []int64   // bytes of the first drives; the others have space for everything
 	expected tolerance // what docs/drives.md promises for STANDARD
+	since    int       // the first data format with that tolerance
 }
 
 func layouts() map[string]layout {
 	one, three := []string{"a"}, []string{"a", "b", "c"}
 	return map[string]layout{
 		"one-drive":      {zones: one, drives: 1},
-		"two-drives":     {zones: one, drives: 2, expected: tolerance{drives: 1}},
+		"two-drives":     {zones: one, drives: 2, expected: tolerance{drives: 1}, since: 3},
 		"three-drives":   {zones: one, drives: 3, expected: tolerance{drives: 1}},
 		"six-drives":     {zones: one, drives: 6, expected: tolerance{drives: 2}},
 		"unequal-drives": {zones: one, drives: 6, capacity: []int64{12 << 20, 64 << 20, 128 << 20}, expected: tolerance{drives: 2}},
