@@ -12,6 +12,7 @@ import (
 	"cairn/storage"
 	"cairn/storage/errs"
 	"cairn/storage/vfsx"
+	"cairn/test/wait"
 )
 
 const testDir = "/d"
@@ -129,10 +130,5 @@ func remove(d *Drive, ids ...storage.ShardID) error {
 // eventually waits until the keeper has met a condition.
 func eventually(t testing.TB, what string, cond func() bool) {
 	t.Helper()
-	for deadline := time.Now().Add(2 * time.Minute); !cond(); { // enough for a busy machine
-		if time.Now().After(deadline) {
-			t.Fatalf("never: %s", what)
-		}
-		time.Sleep(time.Millisecond)
-	}
+	wait.Until(t, 2*time.Minute, what, cond) // enough for a busy machine
 }

@@ -18,6 +18,7 @@ import (
 	"cairn/storage"
 	"cairn/test/harness"
 	"cairn/test/tier"
+	"cairn/test/wait"
 )
 
 // putNoise stores an object in a storage class.
@@ -188,7 +189,7 @@ func TestSimulationsHoldTrue(t *testing.T) {
 		}
 		s.rules(all...)
 		time.Sleep(time.Until(at))
-		s.eventually("everything is done", aDay, func() bool { return len(simulate(nil, at).Total) == 0 })
+		wait.Until(s.T, aDay, "everything is done", func() bool { return len(simulate(nil, at).Total) == 0 })
 		named := 0
 		for _, r := range out.Rules {
 			for _, a := range r.Actions {

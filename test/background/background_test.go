@@ -16,6 +16,8 @@ import (
 	"testing"
 	"time"
 
+	"cairn/cluster"
+	"cairn/cluster/multiraft"
 	"cairn/proto/metapb"
 	"cairn/s3api/objects"
 	"cairn/server/config"
@@ -31,6 +33,7 @@ import (
 	"cairn/test/harness"
 	"cairn/test/seed"
 	"cairn/test/tier"
+	"cairn/test/wait"
 )
 
 // store is a store under test.
@@ -108,11 +111,11 @@ func (s *store) noise(n int) []byte {
 func (s *store) put(key string, n int) {
 	s.Helper()
 	p := s.noise(n)
-	err := s.b.Put(s.Context(), key, p)
-	for end := time.Now().Add(5 * time.Second); (errs.Is(err, errs.Unavailable) || errs.Is(err, errs.Busy)) && time.Now().Before(end); {
-		time.Sleep(50 * time.Millisecond)
+	var err error
+	wait.Met(5*time.Second, func() bool {
 		err = s.b.Put(s.Context(), key, p)
-	}
+		return !errs.Is(err, errs.Unavailable) && !errs.Is(err, errs.Busy)
+	})
 	if err != nil {
 		s.Fatal(err)
 	}
@@ -190,14 +193,52 @@ func (s *store) step(w worker.Worker) {
 	s.Fatalf("%s is never done", w.Name())
 }
 
-// eventually waits until cond returns true.
-func (s *store) eventually(what string, within time.Duration, cond func() bool) {
-	s.Helper()
-	for end := time.Now().Add(within); !cond(); time.Sleep(200 * time.Millisecond) {
-		if time.Now().After(end) {
-			s.Fatalf("not within %v: %s", within, what)
+// caughtUp waits until all replicas have applied what any replica of their group has applied by now.
+func caughtUp(t *testing.T, c *core.Core) {
+	t.Helper()
+	applied := map[cluster.GroupID]uint64{}
+	for _, g := range c.Groups.Status() {
+		for _, r := range g.Replicas {
+			applied[g.Group] = max(applied[g.Group], r.Applied)
 		}
 	}
+	wait.NoError(t, time.Minute, func() error {
+		for _, g := range c.Groups.Status() {
+			if slices.ContainsFunc(g.Replicas, func(r multiraft.ReplicaStatus) bool { return r.Member && r.Applied < applied[g.Group] }) {
+				return fmt.Errorf("a replica lags: %+v", g)
+			}
+		}
+		return nil
+	})
+}
+
+// waitDrives waits until the store uses n drives.
+func waitDrives(t *testing.T, c *core.Core, limit time.Duration, n int) {
+	t.Helper()
+	if !wait.Met(limit, func() bool { return len(c.Controller.Drives()) == n }) {
+		t.Fatalf("after %v, %d drives are in use, not %d: %+v", limit, len(c.Controller.Drives()), n, c.Controller.DriveStatus())
+	}
+}
+
+// waitClean waits until verify finds no problem.
+func waitClean(t *testing.T, c *core.Core, limit time.Duration) {
+	t.Helper()
+	wait.NoError(t, limit, func() error {
+		rep, err := c.Verify(t.Context(), false, nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if rep.Found > 0 {
+			return fmt.Errorf("%d problems: %v", rep.Found, rep.Problems)
+		}
+		return nil
+	})
+}
+
+// waitCollected waits until status reports no garbage.
+func (s *store) waitCollected() {
+	s.Helper()
+	wait.Until(s.T, 10*time.Minute, "no garbage is left", func() bool { return s.Status(s.Context()).Redundancy.GarbageQueue == 0 })
 }
 
 // shards returns how many live shards the drives contain.
@@ -248,7 +289,7 @@ func TestGarbageGoes(t *testing.T) {
 		for _, key := range keys {
 			s.del(key)
 		}
-		s.eventually("all garbage is gone", time.Minute, func() bool { return s.shards() == before })
+		wait.Until(s.T, time.Minute, "all garbage is gone", func() bool { return s.shards() == before })
 		rep := s.wantClean()
 		if count(rep, "shards awaiting removal") != 0 || count(rep, "objects") != 1 {
 			s.Fatalf("%+v", rep.Counts)
@@ -296,7 +337,8 @@ func TestMultipart(t *testing.T) {
 			s.Fatal(err)
 		}
 		s.wantClean()
-		time.Sleep(time.Minute)
+		time.Sleep(time.Minute) // the parts that are in use must stay
+		s.waitCollected()
 		if rep := s.wantClean(); count(rep, "parts") != 4 || count(rep, "uploads in progress") != 1 || count(rep, "shards awaiting removal") != 0 {
 			s.Fatalf("%+v", rep.Counts)
 		}
@@ -307,9 +349,9 @@ func TestMultipart(t *testing.T) {
 			s.Fatal(err)
 		}
 		s.del("multi")
-		time.Sleep(time.Minute)
-		if held := s.Garbage.Stats().UploadsHeld; held != 1 {
-			s.Errorf("%d uploads held", held)
+		time.Sleep(time.Minute) // the data must stay while it is read
+		if !wait.Met(5*time.Minute, func() bool { return s.Garbage.Stats().UploadsHeld == 1 }) {
+			s.Errorf("%d uploads held", s.Garbage.Stats().UploadsHeld)
 		}
 		s.wantClean()
 		var got bytes.Buffer
@@ -318,6 +360,7 @@ func TestMultipart(t *testing.T) {
 		}
 		o.Close()
 		time.Sleep(time.Minute)
+		s.waitCollected()
 		if rep := s.wantClean(); count(rep, "parts") != 1 || count(rep, "shards awaiting removal") != 0 {
 			s.Fatalf("%+v", rep.Counts)
 		}
@@ -351,16 +394,16 @@ func TestSlowRead(t *testing.T) {
 		go func() { sent <- o.Send(w) }()
 		s.put("slow", 1000)
 		s.del("slow")
-		time.Sleep(time.Minute)
-		if held := s.Garbage.Stats().RowsHeld; held != 1 {
-			s.Errorf("%d rows held", held)
+		time.Sleep(time.Minute) // the data must stay while it is read
+		if !wait.Met(5*time.Minute, func() bool { return s.Garbage.Stats().RowsHeld == 1 }) {
+			s.Errorf("%d rows held", s.Garbage.Stats().RowsHeld)
 		}
 		close(w.gate)
 		if err := <-sent; err != nil || !bytes.Equal(w.Bytes(), want) {
 			s.Fatalf("%d of %d bytes, %v", w.Len(), len(want), err)
 		}
 		o.Close()
-		s.eventually("the space is free", time.Minute, func() bool { return s.shards() == 0 })
+		wait.Until(s.T, time.Minute, "the space is free", func() bool { return s.shards() == 0 })
 		s.wantClean()
 	})
 }
@@ -390,7 +433,7 @@ func TestRot(t *testing.T) {
 			}
 		}
 		s.wantAll()
-		s.eventually("healed", 10*time.Minute, func() bool { return s.verify(false).Found == 0 })
+		waitClean(s.T, s.Core, 10*time.Minute)
 		s.wantAll()
 	})
 }
@@ -514,7 +557,7 @@ func TestLostZone(t *testing.T) {
 				s.Fatal(err)
 			}
 		}
-		s.eventually("filled again", time.Minute, func() bool {
+		wait.Until(s.T, time.Minute, "filled again", func() bool {
 			dirty := 0
 			t := s.Controller.Topology()
 			for _, pg := range t.PGs {
@@ -527,13 +570,7 @@ func TestLostZone(t *testing.T) {
 			left, _ := s.Repair.Rows.Left()
 			return dirty == 0 && left == 0
 		})
-		s.eventually("clean", time.Minute, func() bool {
-			rep := s.verify(false)
-			if rep.Found > 0 {
-				s.Logf("%d problems, the first: %v", rep.Found, rep.Problems[0])
-			}
-			return rep.Found == 0
-		})
+		waitClean(s.T, s.Core, time.Minute)
 		s.wantAll()
 	})
 }

@@ -80,15 +80,7 @@ func badDisk(t *testing.T, hangs bool) {
 		return syscall.EIO
 	})
 	use("broken", 8*time.Second)
-	inUse := func(want int) {
-		t.Helper()
-		for end := time.Now().Add(time.Minute); len(c.Controller.Drives()) != want; time.Sleep(50 * time.Millisecond) {
-			if time.Now().After(end) {
-				t.Fatalf("after a minute, %d drives are in use, not %d: %+v", len(c.Controller.Drives()), want, c.Controller.DriveStatus())
-			}
-		}
-	}
-	inUse(2)
+	waitDrives(t, c, time.Minute, 2)
 	use("without the drive", 8*time.Second)
 	if !hangs {
 		if err := c.Close(); err != nil {
@@ -99,7 +91,7 @@ func badDisk(t *testing.T, hangs bool) {
 		use("started with the broken disk", 8*time.Second)
 	}
 	heal()
-	inUse(3)
+	waitDrives(t, c, time.Minute, 3)
 	use("healed", 5*time.Second)
 	if err := c.Close(); err != nil {
 		t.Error("close:", err)

@@ -144,6 +144,10 @@ func TestColdCosts(t *testing.T) {
 		}
 		s.rules(rules...)
 		time.Sleep(3 * aDay)
+		for _, f := range files {
+			s.waitClass(storage.Glacier, f.name+"/"+moved)
+		}
+		s.waitCollected()
 		table := []string{fmt.Sprintf("%-16s %-12s %9s %9s %6s", "class", "file", "bytes", "on drives", "ratio")}
 		held := s.held()
 		for _, f := range files {
@@ -164,9 +168,6 @@ func TestColdCosts(t *testing.T) {
 			}
 		}
 		s.Log("bytes of an object on six drives in three zones, with all headers and checksums\n" + strings.Join(table, "\n"))
-		for _, f := range files {
-			s.wantClass(f.name+"/"+moved, storage.Glacier)
-		}
 		s.wantClean()
 		s.restoreAll()
 		s.wantAll()
@@ -228,6 +229,8 @@ func TestColdMultipart(t *testing.T) {
 		standard := s.held()["multi STANDARD"]
 		s.rules(moving("multi STANDARD", 1, storage.DeepArchive))
 		time.Sleep(4 * aDay)
+		s.waitClass(storage.DeepArchive, "multi STANDARD")
+		s.waitCollected()
 		held := s.held()
 		for key, p := range s.want {
 			s.wantClass(key, storage.DeepArchive)
@@ -263,7 +266,7 @@ func TestColdRot(t *testing.T) {
 		s.wantAll()
 		s.wantRanges("cold", 10)
 		s.verify(true)
-		s.eventually("healed", 10*time.Minute, func() bool { return s.verify(false).Found == 0 })
+		waitClean(s.T, s.Core, 10*time.Minute)
 		s.wantAll()
 	})
 }

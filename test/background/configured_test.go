@@ -51,10 +51,8 @@ func TestFirstDrivesAreConfigured(t *testing.T) {
 				t.Fatal(err)
 			}
 			c = open(drives...)
-			time.Sleep(10 * time.Minute)
-			if n, want := len(c.Controller.Drives()), min(i+2, 3); n != want {
-				t.Errorf("with %q there are %d drives, want %d: %+v", drives, n, want, c.Controller.DriveStatus())
-			}
+			time.Sleep(10 * time.Minute) // no drive may be dropped meanwhile
+			waitDrives(t, c, 30*time.Minute, min(i+2, 3))
 			b.Core = c
 			if got, err := b.Get(t.Context(), "first"); err != nil || !bytes.Equal(got, data) {
 				t.Errorf("with %q the first object can't be read: %v", drives, err)

@@ -11,6 +11,7 @@ import (
 	"cairn/storage/drive"
 	"cairn/test/harness"
 	"cairn/test/tier"
+	"cairn/test/wait"
 )
 
 // TestEncryptedReadFindsRot: large encrypted reads rely on authentication tags instead of the drives' checksums. If a
@@ -62,7 +63,7 @@ func (s *store) readsRot(stripe int, indexes []int) {
 	if err != nil || !bytes.Equal(got.Bytes(), want) {
 		s.Fatalf("%d of %d bytes, %v", got.Len(), len(want), err)
 	}
-	s.eventually("the first corrupt shard is repaired", 30*time.Second, func() bool {
+	wait.Until(s.T, 30*time.Second, "the first corrupt shard is repaired", func() bool {
 		return slices.ContainsFunc(s.Controller.Drives(), func(d *drive.Drive) bool {
 			return slices.ContainsFunc(s.frames(d), func(f drive.FrameInfo) bool {
 				return int(f.Header.ID.Stripe) == stripe && int(f.Header.ID.Index) == indexes[0] && f.Indexed && f.Err == nil

@@ -11,6 +11,7 @@ import (
 	"cairn/storage/vfsx"
 	"cairn/test/harness"
 	"cairn/test/tier"
+	"cairn/test/wait"
 )
 
 // TestDrivesAreExchangedWhileInUse: the directories of two drives change places while the store writes, before any call
@@ -46,16 +47,9 @@ func exchange(t *testing.T, encrypt bool, after int) {
 	write := func(n int) {
 		for range n {
 			// A write may find too few drives while both are opened again.
-			for try := 0; ; try++ {
-				err := b.Put(t.Context(), fmt.Sprint("key ", written), make([]byte, 300+written%3*100_000))
-				if err == nil {
-					break
-				}
-				if try == 60 {
-					t.Fatal(err)
-				}
-				time.Sleep(time.Second)
-			}
+			wait.NoError(t, 2*time.Minute, func() error {
+				return b.Put(t.Context(), fmt.Sprint("key ", written), make([]byte, 300+written%3*100_000))
+			})
 			written++
 		}
 	}
@@ -83,20 +77,13 @@ func exchange(t *testing.T, encrypt bool, after int) {
 	<-done
 	write(20)
 	for range 2 {
-		for end := time.Now().Add(time.Minute); len(c.Controller.Drives()) != 3; time.Sleep(time.Second) {
-			if time.Now().After(end) {
-				t.Fatalf("not all drives are in use: %+v", c.Controller.DriveStatus())
+		waitDrives(t, c, time.Minute, 3)
+		wait.NoError(t, time.Minute, func() error { // until what the drives missed is repaired
+			if rep, err := c.Verify(t.Context(), false, nil); err != nil || rep.Found > 0 {
+				return fmt.Errorf("%+v %v", rep.Problems, err)
 			}
-		}
-		for end := time.Now().Add(time.Minute); ; time.Sleep(time.Second) { // until what the drives missed is repaired
-			rep, err := c.Verify(t.Context(), false, nil)
-			if err == nil && rep.Found == 0 {
-				break
-			}
-			if time.Now().After(end) {
-				t.Fatalf("%+v %v", rep.Problems, err)
-			}
-		}
+			return nil
+		})
 		for i := range written {
 			if _, err := b.Get(t.Context(), fmt.Sprint("key ", i)); err != nil {
 				t.Errorf("key %d: %v", i, err)

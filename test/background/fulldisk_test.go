@@ -11,6 +11,7 @@ import (
 	"cairn/storage/vfsx"
 	"cairn/test/harness"
 	"cairn/test/tier"
+	"cairn/test/wait"
 )
 
 // TestOthersFillTheDisk has another program fill the file system of all drives and of the data directory. Once there is
@@ -65,14 +66,13 @@ func fullDisk(t *testing.T, left int64) {
 		t.Error("no drive has noticed that the disk is full: this proves nothing")
 	}
 	fs.SetCapacity(-1)
-	for end := time.Now().Add(time.Minute); ; time.Sleep(50 * time.Millisecond) {
+	wait.NoError(t, time.Minute, func() error {
 		err := within(5*time.Second, func(ctx context.Context) error { return b.Put(ctx, "after", body("after")) })
-		if n := len(c.Controller.Drives()); err == nil && n == 3 {
-			break
-		} else if time.Now().After(end) {
-			t.Fatalf("a minute after there is space again, %d of 3 drives are in use, and a write returns: %v", n, err)
+		if n := len(c.Controller.Drives()); err != nil || n != 3 {
+			return fmt.Errorf("with free space, %d of 3 drives are in use, and a write returns: %v", n, err)
 		}
-	}
+		return nil
+	})
 	for i := deleted; i < objects; i++ {
 		key := fmt.Sprint("object", i)
 		if got, err := b.Get(t.Context(), key); err != nil || !bytes.Equal(got, body(key)) {

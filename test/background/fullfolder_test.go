@@ -56,7 +56,7 @@ func TestFullDataDirectory(t *testing.T) {
 		}
 		fs.SetHook(full)
 		check("full")
-		time.Sleep(10 * time.Minute)
+		time.Sleep(10 * time.Minute) // background work meets the full directory
 		if _, err := harness.MakeBucket(t.Context(), c, "another"); err != nil {
 			t.Error(err)
 		}
@@ -73,7 +73,8 @@ func TestFullDataDirectory(t *testing.T) {
 		b.Core = c
 		check("started")
 		fs.SetHook(nil)
-		time.Sleep(10 * time.Minute)
+		time.Sleep(10 * time.Minute) // background work resumes
+		waitDrives(t, c, 30*time.Minute, 3)
 		check("after")
 		if rep, err := c.Verify(t.Context(), false, nil); err != nil || rep.Found > 0 || len(c.Controller.Drives()) != 3 {
 			t.Error(err, rep.Found, rep.Problems, len(c.Controller.Drives()))

@@ -20,6 +20,7 @@ import (
 	"cairn/test/harness"
 	"cairn/test/seed"
 	"cairn/test/tier"
+	"cairn/test/wait"
 )
 
 // smallStore returns a store with one drive, to which more will be added.
@@ -41,7 +42,7 @@ func (s *store) reopen(zones, drives int, workers bool) {
 // lifted waits until all data has the layout of its class, and nothing is left in the previous placement groups.
 func (s *store) lifted() {
 	s.Helper()
-	s.eventually("all is written anew", 20*time.Minute, func() bool {
+	wait.Until(s.T, 20*time.Minute, "all is written anew", func() bool {
 		return s.Controller.Topology().NextPG > 1 && len(plan.Outgrown(s.Controller.Topology())) == 0
 	})
 	st := s.Core.Status(s.Context())
@@ -146,6 +147,7 @@ func TestStoreOfOneDriveGrows(t *testing.T) {
 
 		s.reopen(3, 1, true)
 		time.Sleep(10 * time.Second)
+		wait.Met(time.Minute, func() bool { return s.Status(s.Context()).Redundancy.LiftObjects >= 30 })
 		st := s.Core.Status(s.Context())
 		if p := planOf(&st, storage.Standard); p.Met || p.LiftObjects < 30 || st.Redundancy.LiftBytes < 15<<20 || st.Proof.OK || len(st.Proof.Violations) > 0 {
 			t.Fatalf("as meant too early: %+v %+v %+v", p, st.Redundancy, st.Proof)
@@ -238,7 +240,8 @@ func TestGrowingWithoutTheOnlyDrive(t *testing.T) {
 			s.put(fmt.Sprint("key/", i), n)
 		}
 		s.reopen(3, 1, true)
-		time.Sleep(30 * time.Second) // the metadata is on all three
+		time.Sleep(30 * time.Second) // too short for the data to be rewritten
+		wait.Until(t, time.Minute, "the metadata is on all three drives", func() bool { return s.voters() == 3 })
 		s.close()
 		if err := s.fs.Rename("/data/zone-a/drive-1", "/data/lost"); err != nil {
 			t.Fatal(err)
@@ -247,7 +250,7 @@ func TestGrowingWithoutTheOnlyDrive(t *testing.T) {
 			t.Fatal(err)
 		}
 		s.open(true)
-		time.Sleep(10 * time.Minute)
+		time.Sleep(10 * time.Minute) // the data must not be given up meanwhile
 		if _, err := s.b.Get(t.Context(), "key/1"); err == nil {
 			t.Fatal("it is there: this proves nothing")
 		}
@@ -260,12 +263,13 @@ func TestGrowingWithoutTheOnlyDrive(t *testing.T) {
 			t.Fatal(err)
 		}
 		s.open(true)
-		s.eventually("all is there again", 10*time.Minute, func() bool {
+		wait.Until(s.T, 10*time.Minute, "all is there again", func() bool {
 			_, err := s.b.Get(t.Context(), "key/1")
 			return err == nil
 		})
 		s.wantAll()
 		time.Sleep(20 * time.Minute)
+		wait.Until(t, time.Hour, "all data is rewritten", func() bool { return len(plan.Outgrown(s.Controller.Topology())) == 0 })
 		s.wantClean()
 		s.withoutZone("a", func(s *store) { s.wantAll() })
 	})

@@ -21,12 +21,14 @@ import (
 	"cairn/test/harness"
 	"cairn/test/seed"
 	"cairn/test/tier"
+	"cairn/test/wait"
 )
 
 // aDay is short, because all heartbeats of the store continue during it.
 const aDay = 2 * time.Minute
 
-// lifecycleStore runs test on a fresh store in fake time, with short days.
+// lifecycleStore runs test on a fresh store in fake time, with short days. The test begins at noon. The day on which a
+// rule acts is a promise, so a test of that day sleeps until then and does not wait any longer.
 func lifecycleStore(t *testing.T, test func(s *store)) {
 	bubble.Test(t, func(t *testing.T) {
 		s := &store{T: t, fs: vfsx.NewMem(), rnd: rand.New(rand.NewPCG(seed.Of(t), 0)), want: map[string][]byte{}, day: aDay}
@@ -100,6 +102,15 @@ func (s *store) wantClass(key string, class storage.StorageClass) {
 		s.Fatalf("%s is of class %q, want %q", key, got, class)
 	}
 	s.wantIn(key, row, cmp.Or(class, storage.Standard))
+}
+
+// waitClass waits until a rule has moved these keys to a class, and then checks them like wantClass.
+func (s *store) waitClass(class storage.StorageClass, keys ...string) {
+	s.Helper()
+	for _, key := range keys {
+		wait.Met(5*aDay, func() bool { return s.row(key).GetAttributes().GetStorageClass() == string(class) })
+		s.wantClass(key, class)
+	}
 }
 
 // wantIn checks that the data of a version is in the placement groups of a class.
@@ -237,9 +248,8 @@ func TestLifecycleVersions(t *testing.T) {
 		}
 		r.NoncurrentExpiration.NewerNoncurrent = 0
 		s.rules(r) // the last version is removed, and then the marker, which has no older versions
-		time.Sleep(aDay)
-		if got := s.versions(); len(got) != 0 {
-			s.Fatal(got)
+		if !wait.Met(3*aDay, func() bool { return len(s.versions()) == 0 }) {
+			s.Fatal(s.versions())
 		}
 		delete(s.want, "k")
 		s.wantClean()
@@ -501,10 +511,12 @@ func TestLifecycleSplits(t *testing.T) {
 		}
 		s.put("stays", 200_000)
 		time.Sleep(aDay) // the child is published
+		wait.Until(s.T, 3*aDay, "two ranges", func() bool { return len(s.Meta.AllRanges()) >= 2 })
 		if _, err := s.Splits.Split(s.Context(), cluster.FirstRange, cluster.Pos{}); err != nil {
 			s.Fatal(err)
 		}
 		time.Sleep(2 * aDay)
+		wait.Met(5*aDay, func() bool { st := s.Lifecycle.Status(); return st.Expired >= 20 && st.Transitioned >= 1 })
 		for i := range 20 {
 			if key := fmt.Sprintf("k%02d", i); s.is(key) {
 				s.Fatal(key, "is there")

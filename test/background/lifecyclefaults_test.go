@@ -21,6 +21,7 @@ import (
 	"cairn/test/harness"
 	"cairn/test/seed"
 	"cairn/test/tier"
+	"cairn/test/wait"
 )
 
 var faultsFlag = flag.Int("faults", 2, "places in a move where each kind of fault strikes")
@@ -117,15 +118,13 @@ func (s *store) faults(kind *trouble) {
 			s.open(false) // the store tries a failed drive again when it starts
 			s.rules(moving("", 1, storage.GlacierIR))
 			time.Sleep(10 * time.Second)
+			waitDrives(s.T, s.Core, time.Minute, 6)
 			s.step(s.Repair.Resync)
 			s.step(s.Repair.Rows)
 		}
-		for end := time.Now().Add(aDay); s.row(key).GetAttributes().GetStorageClass() == ""; {
-			if time.Now().After(end) {
-				s.Fatalf("%s is not moved after trouble at %d of %d: %+v", key, x.at, clean.n, s.Lifecycle.Status())
-			}
-			time.Sleep(10 * time.Second)
-			s.step(s.Lifecycle)
+		moved := func() bool { return s.row(key).GetAttributes().GetStorageClass() != "" }
+		if !moved() && !wait.Met(aDay, func() bool { s.step(s.Lifecycle); return moved() }) {
+			s.Fatalf("%s is not moved after trouble at %d of %d: %+v", key, x.at, clean.n, s.Lifecycle.Status())
 		}
 		s.step(s.Garbage)
 		s.wantClass(key, storage.GlacierIR)

@@ -1,6 +1,7 @@
 package background
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -11,6 +12,7 @@ import (
 	"cairn/server/status"
 	"cairn/test/bubble"
 	"cairn/test/tier"
+	"cairn/test/wait"
 )
 
 // TestMetadataIsCheckedInTheBackground checks that status reports a missing row without a requested check, and no
@@ -30,15 +32,13 @@ func TestMetadataIsCheckedInTheBackground(t *testing.T) {
 		d.must(d.open())
 		conditions := func(damaged bool) {
 			t.Helper()
-			for end := time.Now().Add(3 * time.Hour); ; time.Sleep(time.Minute) {
+			wait.NoError(t, 3*time.Hour, func() error {
 				s := d.c.Status(t.Context())
 				if slices.ContainsFunc(s.Conditions, func(c status.Condition) bool { return c.Name == "metadata-damaged" }) == damaged && s.Redundancy.Whole != damaged {
-					return
+					return nil
 				}
-				if time.Now().After(end) {
-					t.Fatalf("damaged: want %v, have %+v and faults %v, not known %q", damaged, s.Conditions, s.Redundancy.Faults, s.Redundancy.NotKnown)
-				}
-			}
+				return fmt.Errorf("damaged: want %v, have %+v and faults %v, not known %q", damaged, s.Conditions, s.Redundancy.Faults, s.Redundancy.NotKnown)
+			})
 		}
 		conditions(true)
 		d.close()

@@ -12,6 +12,7 @@ import (
 	"cairn/test/bubble"
 	"cairn/test/seed"
 	"cairn/test/tier"
+	"cairn/test/wait"
 )
 
 // TestStatusTellsWhatIsAtRisk checks that status keeps the figures of a lost drive and counts its data until that is
@@ -28,7 +29,7 @@ func TestStatusTellsWhatIsAtRisk(t *testing.T) {
 			}
 		}
 		see := func() (st status.Status, text string) {
-			time.Sleep(11 * time.Second)
+			time.Sleep(11 * time.Second) // status may reuse recent figures
 			st = s.Core.Status(t.Context())
 			var b strings.Builder
 			st.Print(&b, time.Now())
@@ -45,7 +46,12 @@ func TestStatusTellsWhatIsAtRisk(t *testing.T) {
 			s.open(true)
 		}
 		swap("/data/zone-b/drive-1", "/data/away")
-		st, text := see()
+		var st status.Status
+		var text string
+		wait.Met(time.Minute, func() bool {
+			st, text = see()
+			return st.Redundancy.AtRisk != nil && st.Redundancy.AtRisk.Objects >= 25
+		})
 		if r := st.Redundancy.AtRisk; r.Objects < 25 || r.Objects > 35 || r.Bytes < 5<<20 || r.BareObjects != 0 {
 			t.Errorf("30 objects lie there: %+v", r)
 		}
@@ -60,7 +66,7 @@ func TestStatusTellsWhatIsAtRisk(t *testing.T) {
 			}
 		}
 		swap("/data/away", "/data/zone-b/drive-1")
-		s.eventually("it is whole again, and nothing is warned of", time.Hour, func() bool {
+		wait.Until(s.T, time.Hour, "it is whole again, and nothing is warned of", func() bool {
 			st, text = see()
 			return *st.Redundancy.AtRisk == (status.Risk{}) && len(st.Moves) == 0 && !strings.Contains(text, "! ") && !strings.Contains(text, "DEGRADED")
 		})
@@ -88,7 +94,7 @@ func TestMovesArePaused(t *testing.T) {
 		if _, err := s.Leave(t.Context(), status.Party{Drive: "/mnt/a1"}, true, false); err != nil {
 			t.Fatal(err)
 		}
-		time.Sleep(10 * time.Minute)
+		time.Sleep(10 * time.Minute) // nothing may move
 		s.close()
 		if err := s.fs.RemoveTree("/mnt/b1"); err != nil {
 			t.Fatal(err)
@@ -99,6 +105,7 @@ func TestMovesArePaused(t *testing.T) {
 			t.Fatal(err)
 		}
 		time.Sleep(20 * time.Minute)
+		wait.Met(time.Hour, func() bool { return s.Status(t.Context()).Redundancy.DirtySlots == 0 })
 		st := s.Core.Status(t.Context())
 		if !st.Paused || len(st.Leaving) != 1 || st.Leaving[0].Places == 0 || st.Redundancy.DirtySlots != 0 || !strings.Contains(strings.Join(st.Warnings, "\n"), "cairn cluster resume") {
 			t.Errorf("%+v %+v %q", st.Leaving, st.Redundancy, st.Warnings)

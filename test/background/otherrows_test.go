@@ -54,6 +54,7 @@ func otherRows(t *testing.T, key string, drive int) {
 		t.Fatal(err)
 	}
 	time.Sleep(time.Minute)
+	caughtUp(t, c)
 	end(c)
 	db, err := pebble.Open(fmt.Sprintf("/data/zone-%c/drive-1/state", 'a'+drive), &pebble.Options{
 		FS: fs, DisableWAL: true, FormatMajorVersion: pebble.FormatWALSyncChunks, Logger: quiet{},
@@ -66,6 +67,7 @@ func otherRows(t *testing.T, key string, drive int) {
 	}
 	c = begin()
 	time.Sleep(time.Minute)
+	caughtUp(t, c)
 	rep, err := c.Verify(t.Context(), false, nil)
 	if err != nil || rep.Found != 1 || rep.Problems[0].Kind != verify.KindReplica {
 		t.Errorf("%v, %d problems: %v %v", err, rep.Found, rep.Problems, rep.Notes)

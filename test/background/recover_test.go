@@ -21,6 +21,7 @@ import (
 	"cairn/test/checker"
 	"cairn/test/seed"
 	"cairn/test/tier"
+	"cairn/test/wait"
 )
 
 // copyDir replaces a directory with its content in an image.
@@ -99,7 +100,7 @@ func TestRecoverForgets(t *testing.T) {
 		s.open(true)
 		before := s.shards()
 		s.del("removed")
-		s.eventually("its shards are gone", time.Minute, func() bool { return s.shards() < before })
+		wait.Until(s.T, time.Minute, "its shards are gone", func() bool { return s.shards() < before })
 		s.put("late", 200_000)
 		delete(s.want, "late")
 		s.close()
@@ -130,10 +131,10 @@ func TestRecoverForgets(t *testing.T) {
 			t.Errorf("what was forgotten: %v", err)
 		}
 		s.put("new", 300_000)
-		s.eventually("the new drives are filled", time.Hour, func() bool { r, _ := s.look(); return r.DirtySlots == 0 })
+		wait.Until(s.T, time.Hour, "the new drives are filled", func() bool { r, _ := s.look(); return r.DirtySlots == 0 })
 
 		rep := s.verify(false)
-		s.eventually("new copies of the metadata, too", time.Hour, func() bool {
+		wait.Until(s.T, time.Hour, "new copies of the metadata, too", func() bool {
 			rep = s.verify(false)
 			return !slices.ContainsFunc(rep.Problems, func(p status.Problem) bool { return p.Key == "" })
 		})
@@ -149,7 +150,7 @@ func TestRecoverForgets(t *testing.T) {
 		if !lost || count(rep, "young shards") == 0 {
 			t.Errorf("%+v %+v", rep.Counts, rep.Problems)
 		}
-		s.eventually("the drives were searched", time.Hour, func() bool { return s.Controller.Topology().Relink == 0 })
+		wait.Until(s.T, time.Hour, "the drives were searched", func() bool { return s.Controller.Topology().Relink == 0 })
 		s.close()
 		time.Sleep(35 * 24 * time.Hour) // until the next scrub is due; the store is closed, because this would take long otherwise
 		s.open(false)
@@ -205,7 +206,7 @@ func TestRecoverFindsEncryptedObjects(t *testing.T) {
 		}
 		s.open(true)
 		s.wantRestored()
-		s.eventually("the new drives are filled", time.Hour, func() bool { r, _ := s.look(); return r.DirtySlots == 0 })
+		wait.Until(s.T, time.Hour, "the new drives are filled", func() bool { r, _ := s.look(); return r.DirtySlots == 0 })
 		s.wantAll()
 	})
 }

@@ -9,6 +9,7 @@ import (
 	"cairn/server/core"
 	"cairn/storage/vfsx"
 	"cairn/test/tier"
+	"cairn/test/wait"
 )
 
 // TestRecoverWhileItRuns removes two of three drives from a running single-node store. The store then has no majority
@@ -35,7 +36,7 @@ func TestRecoverWhileItRuns(t *testing.T) {
 	s.lose(2)
 	s.lose(3)
 	gone := []string{driveDir(2), driveDir(3)}
-	s.eventually("the plan names both drives", time.Minute, func() bool {
+	wait.Until(s.T, time.Minute, "the plan names both drives", func() bool {
 		plan, err := s.PlanRecover(t.Context())
 		return err == nil && len(plan.Groups) == 2 && slices.Equal(plan.Lost, gone)
 	})

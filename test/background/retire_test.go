@@ -1,6 +1,7 @@
 package background
 
 import (
+	"fmt"
 	"math/rand/v2"
 	"strings"
 	"sync"
@@ -14,6 +15,7 @@ import (
 	"cairn/test/harness"
 	"cairn/test/seed"
 	"cairn/test/tier"
+	"cairn/test/wait"
 )
 
 // openOn opens the store on drives named one by one, as ZONE+NUMBER.
@@ -37,15 +39,13 @@ func (s *store) openOn(drives ...string) {
 // left waits until a drive was removed and its directory was released.
 func (s *store) left(path string) {
 	s.Helper()
-	for end := time.Now().Add(time.Hour); ; time.Sleep(time.Second) {
+	wait.NoError(s.T, time.Hour, func() error {
 		st := s.Core.Status(s.Context())
 		if len(st.Leaving) == 0 && strings.Contains(strings.Join(st.Warnings, "\n"), "was retired") {
-			return
+			return nil
 		}
-		if time.Now().After(end) {
-			s.Fatalf("%s does not leave: %+v %+v %v", path, st.Leaving, st.Redundancy, st.Warnings)
-		}
-	}
+		return fmt.Errorf("%s does not leave: %+v %+v %v", path, st.Leaving, st.Redundancy, st.Warnings)
+	})
 }
 
 // TestDriveIsTakenAway removes a drive by command while power may fail at any moment. Then all data must be healthy

@@ -14,6 +14,7 @@ import (
 	"cairn/storage"
 	"cairn/test/bubble"
 	"cairn/test/tier"
+	"cairn/test/wait"
 )
 
 // onDisks runs test on a fresh store whose disks take time.
@@ -107,11 +108,14 @@ func TestSlowDrive(t *testing.T) {
 					t.Error("clients notice it")
 				}
 				k.set(1, 1, 1)
-				s.eventually("it is quick again", 5*time.Minute, func() bool { return !s.driveAt(victim.Path).Slow })
-				time.Sleep(time.Minute)
-				if r := s.Status(s.Context()).Redundancy; r.RepairQueue != 0 || r.DirtySlots != 0 {
-					t.Errorf("%d chunks and %d slots are still to be repaired", r.RepairQueue, r.DirtySlots)
-				}
+				wait.Until(s.T, 5*time.Minute, "it is quick again", func() bool { return !s.driveAt(victim.Path).Slow })
+				time.Sleep(time.Minute) // it must stay quick, and status must count again
+				wait.NoError(t, 5*time.Minute, func() error {
+					if r := s.Status(s.Context()).Redundancy; r.RepairQueue != 0 || r.DirtySlots != 0 {
+						return fmt.Errorf("%d chunks and %d slots are still to be repaired", r.RepairQueue, r.DirtySlots)
+					}
+					return nil
+				})
 				before := k.now()
 				s.clients("after", 100, 50*time.Millisecond)
 				if k.now().since(before).written < 100_000 {
@@ -143,7 +147,7 @@ func (s *store) emptied(dir string, beside func()) (did map[string]work, took ti
 	defer others.Wait()
 	began, ended := time.Time{}, time.Time{}
 	k := s.disks.under(dir)
-	for end := time.Now().Add(10 * time.Minute); ; time.Sleep(20 * time.Millisecond) {
+	for end := time.Now().Add(10 * time.Minute); ; time.Sleep(20 * time.Millisecond) { // often, because this measures the time
 		if time.Now().After(end) {
 			s.Fatal("it is never filled")
 		}
@@ -216,7 +220,7 @@ func TestFlappingDrive(t *testing.T) {
 		}
 		const dir, away = "/data/zone-b/drive-1", "/data/away"
 		all := s.disks.under(dir).now().written
-		time.Sleep(time.Minute)
+		time.Sleep(time.Minute) // the work that these writes cause must not be counted
 		sum := func() (w work) {
 			for _, d := range s.Status(s.Context()).Drives {
 				o := s.disks.under(d.Path).now()
@@ -242,7 +246,7 @@ func TestFlappingDrive(t *testing.T) {
 			s.open(true)
 			time.Sleep(6 * time.Second)
 		}
-		s.eventually("it is whole", 10*time.Minute, func() bool {
+		wait.Until(s.T, 10*time.Minute, "it is whole", func() bool {
 			return !dirty(s.Controller.Topology().PGs) && s.Status(s.Context()).Redundancy.RepairQueue == 0
 		})
 		synctest.Wait()

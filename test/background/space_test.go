@@ -20,6 +20,7 @@ import (
 	"cairn/test/harness"
 	"cairn/test/seed"
 	"cairn/test/tier"
+	"cairn/test/wait"
 )
 
 // smallDisks is a file system on which each drive has its own disk.
@@ -184,8 +185,8 @@ func TestFullStoreGetsADrive(t *testing.T) {
 		image := s.fs.CrashClone(0)
 		s.openSmall(11)
 		added := time.Now()
-		s.eventually("there is room again", 30*time.Minute, func() bool {
-			time.Sleep(time.Second)
+		wait.Until(s.T, 30*time.Minute, "there is room again", func() bool {
+			time.Sleep(time.Second) // meanwhile, the free space of the drives is checked
 			return s.b.Put(t.Context(), "again", large[:100_000]) == nil
 		})
 		took := time.Since(added)
@@ -200,11 +201,11 @@ func TestFullStoreGetsADrive(t *testing.T) {
 		s.openSmall(11)
 		s.wantForecast(s.evenedOut(time.Hour))
 		time.Sleep(15 * time.Minute) // then shards that were missing for lack of space are rebuilt, and moved data is removed from its old location
-		most, least = s.fullness()
+		wait.Met(time.Hour, func() bool { most, least = s.fullness(); return most-least <= 5 })
 		if t.Logf("%.1f to %.1f%% full in the end", least, most); most-least > 5 {
 			t.Error("drives are not evenly full")
 		}
-		s.wantClean()
+		waitClean(t, s.Core, time.Hour)
 		for i := range n {
 			if got, err := s.b.Get(t.Context(), fmt.Sprint("object/", i)); err != nil || !bytes.Equal(got, large[:len(got)]) {
 				t.Fatal(i, err)

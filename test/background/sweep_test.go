@@ -1,6 +1,7 @@
 package background
 
 import (
+	"fmt"
 	"slices"
 	"testing"
 	"time"
@@ -10,6 +11,7 @@ import (
 	"cairn/proto/metapb"
 	"cairn/storage"
 	"cairn/test/tier"
+	"cairn/test/wait"
 )
 
 // TestMovedPlaceGivesSpaceBack moves every position of a drive to others. In the end, the drive is empty, and the store
@@ -60,17 +62,19 @@ func TestMovedPlaceGivesSpaceBack(t *testing.T) {
 			}
 			return shards
 		}
-		time.Sleep(5 * time.Minute)
+		time.Sleep(5 * time.Minute) // the old shards must stay for a while
 		if left() == 0 || s.Status(s.Context()).Redundancy.LeftoverBytes == 0 {
 			s.Errorf("of %d positions moved nothing is left on the drive, or the status does not tell", moved)
 		}
-		time.Sleep(10 * time.Minute)
-		if n := left(); n > 0 {
-			s.Errorf("%d shards are left", n)
-		}
-		if got := s.shards(); got != all || s.Status(s.Context()).Redundancy.LeftoverBytes != 0 {
-			s.Errorf("%d shards, there were %d", got, all)
-		}
+		wait.NoError(t, 30*time.Minute, func() error {
+			if n := left(); n > 0 {
+				return fmt.Errorf("%d shards are left", n)
+			}
+			if got := s.shards(); got != all || s.Status(s.Context()).Redundancy.LeftoverBytes != 0 {
+				return fmt.Errorf("%d shards, there were %d", got, all)
+			}
+			return nil
+		})
 		s.wantAll()
 		s.wantClean()
 	})

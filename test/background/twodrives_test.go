@@ -24,6 +24,7 @@ import (
 	"cairn/test/harness"
 	"cairn/test/seed"
 	"cairn/test/tier"
+	"cairn/test/wait"
 )
 
 // few is a single-node store with few drives, each of which can be removed.
@@ -83,7 +84,7 @@ func (s *few) mustOpen() {
 }
 
 // voters returns the smallest number of running voters in a metadata group.
-func (s *few) voters() (least int) {
+func (s *store) voters() (least int) {
 	least = 99
 	for _, g := range s.Groups.Status() {
 		n := 0
@@ -109,8 +110,8 @@ func (s *few) healthy(voters int) bool {
 
 func (s *few) waitHealthy(voters int) {
 	s.Helper()
-	s.eventually(fmt.Sprintf("healthy with %d voters", voters), 5*time.Minute, func() bool { return s.healthy(voters) })
-	time.Sleep(100 * time.Millisecond) // until the data directory records that
+	wait.Until(s.T, 5*time.Minute, fmt.Sprintf("healthy with %d voters", voters), func() bool { return s.healthy(voters) })
+	time.Sleep(300 * time.Millisecond) // until the data directory records that
 }
 
 func newFew(t *testing.T, drives int) *few {
@@ -178,16 +179,9 @@ func TestTwoDrivesOneHangs(t *testing.T) {
 				})
 				began := time.Now()
 				for i := range 5 {
-					for end := time.Now().Add(time.Minute); ; {
-						key := fmt.Sprint("hung ", i)
-						p := s.noise(3000)
-						if err := s.b.Put(t.Context(), key, p); err == nil {
-							s.want[key] = p
-							break
-						} else if time.Now().After(end) {
-							t.Fatal(err)
-						}
-					}
+					key, p := fmt.Sprint("hung ", i), s.noise(3000)
+					wait.NoError(t, time.Minute, func() error { return s.b.Put(t.Context(), key, p) })
+					s.want[key] = p
 				}
 				t.Logf("%v until five writes succeeded", time.Since(began))
 				s.wantAll()
@@ -324,7 +318,7 @@ func TestTwoDrivesUpgradeAndGrow(t *testing.T) {
 		s.drives = 2
 		s.mustOpen()
 		s.waitHealthy(1)
-		time.Sleep(time.Minute)
+		time.Sleep(time.Minute) // no second voter may appear
 		if _, err := s.fs.Stat("/data/copies.json"); s.voters() != 1 || err == nil {
 			t.Fatalf("%d voters in format 2; %v", s.voters(), err)
 		}
@@ -349,7 +343,7 @@ func TestTwoDrivesUpgradeAndGrow(t *testing.T) {
 				}
 			}
 		}
-		s.eventually("two drives are left", time.Hour, func() bool { return len(s.Controller.Drives()) == 2 && s.voters() == 2 })
+		wait.Until(s.T, time.Hour, "two drives are left", func() bool { return len(s.Controller.Drives()) == 2 && s.voters() == 2 })
 		s.wantAll()
 		s.close()
 		s.lose(1) // drive 3 has everything
@@ -534,6 +528,7 @@ func TestTwoZonesLoseOne(t *testing.T) {
 			t.Cleanup(func() { s.close() })
 			s.fill()
 			time.Sleep(10 * time.Second)
+			wait.Until(t, time.Minute, "a voter in each zone", func() bool { return s.voters() == 2 })
 			s.close()
 			if err := s.fs.Rename(lost, "/away"); err != nil {
 				t.Fatal(err)

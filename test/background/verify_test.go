@@ -363,7 +363,8 @@ func tryBase(t *testing.T) (fs *vfsx.Mem, rows map[string][]stateRow) {
 			t.Fatalf("a sound store: %v, %v", err, rep.Problems)
 		}
 		d.last()
-		time.Sleep(200 * time.Millisecond) // until the other replicas have applied it, too: they would write rows again that are damaged below
+		time.Sleep(200 * time.Millisecond)
+		caughtUp(t, d.c) // a replica that lags would write rows again that are damaged below
 		d.close()
 		rows = map[string][]stateRow{}
 		for _, r := range d.rows("a") {
@@ -437,7 +438,7 @@ func TestDamagedRows(t *testing.T) {
 						}
 						return
 					}
-					time.Sleep(time.Minute)
+					time.Sleep(time.Minute) // background work meets the damage
 					rep, err := d.c.Verify(t.Context(), false, nil)
 					// A replica that has read a damaged row has stopped, and reports which row.
 					text, row := fmt.Sprint(rep.Problems), fmt.Sprintf("row %q", rows[kind][i].key)

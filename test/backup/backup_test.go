@@ -36,6 +36,7 @@ import (
 	"cairn/test/harness"
 	"cairn/test/seed"
 	"cairn/test/tier"
+	"cairn/test/wait"
 )
 
 // source asks a store of this process as the admin API does.
@@ -309,12 +310,15 @@ func (w *world) openIdle() {
 // relinked waits until the drives were searched for what restored objects lack.
 func (w *world) relinked() {
 	w.t.Helper()
-	for w.c.Controller.Topology().Relink != 0 {
+	wait.Until(w.t, time.Hour, "the drives were searched", func() bool {
+		if w.c.Controller.Topology().Relink == 0 {
+			return true
+		}
 		if _, _, err := w.c.Repair.Relink.Step(w.t.Context()); err != nil {
 			w.t.Fatal(err)
 		}
-		time.Sleep(10 * time.Second)
-	}
+		return false
+	})
 }
 
 // TestWhatNobodyNamesIsKept: what was written after the backup is on the drives, and scrub would take it for orphans a
@@ -439,7 +443,7 @@ func TestSalvageEncrypted(t *testing.T) {
 		if _, err := w.c.Keys.Rotate(t.Context(), "store"); err != nil {
 			t.Fatal(err)
 		}
-		time.Sleep(10 * time.Second)
+		time.Sleep(10 * time.Second) // the drives get the keys
 		w.close()
 		w.lose(w.fs)
 		found, err := salvage.Scan(t.Context(), w.readable(), w.drives(), salvage.Filter{}, nil)

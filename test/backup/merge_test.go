@@ -2,6 +2,7 @@ package backup
 
 import (
 	"context"
+	"fmt"
 	"io"
 	"testing"
 	"time"
@@ -12,6 +13,7 @@ import (
 	"cairn/storage/vfsx"
 	"cairn/test/bubble"
 	"cairn/test/tier"
+	"cairn/test/wait"
 )
 
 // merging is a source whose first two ranges are merged just before the group at a position is read; nil is the system
@@ -26,12 +28,8 @@ type merging struct {
 func (s *merging) Rows(ctx context.Context, from *backup.Pos, w io.Writer) (backup.Answer, error) {
 	if !s.done && (from == nil || s.at != nil && string(from.Key) == string(*s.at)) {
 		s.done = true
-		err := s.c.Splits.Merge(ctx, cluster.FirstRange)
-		for try := 0; err != nil && try < 30; try++ { // a replica may lag
-			time.Sleep(time.Second)
-			err = s.c.Splits.Merge(ctx, cluster.FirstRange)
-		}
-		if err != nil {
+		var err error
+		if !wait.Met(time.Minute, func() bool { err = s.c.Splits.Merge(ctx, cluster.FirstRange); return err == nil }) { // a replica may lag
 			s.t.Error(err)
 		}
 	}
@@ -46,11 +44,11 @@ func TestBackupOverAMerge(t *testing.T) {
 			bubble.Test(t, func(t *testing.T) {
 				w := &world{t: t, fs: vfsx.NewMem()}
 				w.open()
-				for _, key := range []storage.Key{"t", "m"} {
+				for i, key := range []storage.Key{"t", "m"} {
 					if _, err := w.c.Splits.Split(t.Context(), cluster.FirstRange, cluster.Pos{Bucket: 1, Key: key}); err != nil {
 						t.Fatal(err)
 					}
-					time.Sleep(time.Second)
+					wait.Until(t, time.Minute, "the new range is published", func() bool { return len(w.c.Meta.AllRanges()) == i+2 })
 				}
 				keys := []string{"a", "n", "z"}
 				for _, key := range keys {
@@ -65,11 +63,12 @@ func TestBackupOverAMerge(t *testing.T) {
 				}
 				w.open()
 				defer w.close()
-				for end := time.Now().Add(time.Minute); len(w.c.Meta.AllRanges()) > 1; time.Sleep(time.Second) {
-					if err := w.c.Splits.Merge(t.Context(), cluster.FirstRange); time.Now().After(end) {
-						t.Fatal(err)
+				wait.NoError(t, time.Minute, func() error {
+					if n := len(w.c.Meta.AllRanges()); n > 1 {
+						return fmt.Errorf("%d ranges, and a merge returns: %v", n, w.c.Splits.Merge(t.Context(), cluster.FirstRange))
 					}
-				}
+					return nil
+				})
 				for _, key := range keys {
 					w.want(key, []byte(key))
 				}

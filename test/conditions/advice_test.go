@@ -25,6 +25,7 @@ import (
 	"cairn/storage/vfsx"
 	"cairn/test/bubble"
 	"cairn/test/tier"
+	"cairn/test/wait"
 )
 
 // recommended finds the commands in a text. They are in quotes.
@@ -91,11 +92,29 @@ func (s *advisedStore) goOn() {
 // until waits until something is the case.
 func (m *machine) until(what string, is func() bool) {
 	m.Helper()
-	for end := time.Now().Add(2 * time.Hour); !is(); time.Sleep(20 * time.Second) {
-		if time.Now().After(end) {
-			m.Fatalf("%s: waited too long. %+v\n%s", what, m.status().Conditions, m.log)
-		}
+	if !wait.Met(2*time.Hour, is) {
+		m.Fatalf("%s: waited too long. %+v\n%s", what, m.status().Conditions, m.log)
 	}
+}
+
+// spread waits until all drives are active, and the metadata survives the loss of any one of at least three zones.
+func (m *machine) spread() {
+	m.Helper()
+	m.until("the metadata is in all zones", func() bool {
+		s := m.status()
+		for _, g := range s.Groups {
+			voters := map[string]int{}
+			for _, r := range g.Replicas {
+				if r.Voter {
+					voters[r.Zone]++
+				}
+				if 2*voters[r.Zone] >= g.Voters {
+					return false
+				}
+			}
+		}
+		return !slices.ContainsFunc(s.Drives, func(d status.Drive) bool { return d.State != "active" })
+	})
 }
 
 // lineOf returns the first line that contains a word, or "".
@@ -169,19 +188,18 @@ func (s *advisedStore) loseMajority() {
 // condition waits until status reports a condition, or no longer reports it.
 func (m *machine) condition(id string, there bool) (found status.Condition) {
 	m.Helper()
-	for end := time.Now().Add(time.Hour); ; time.Sleep(20 * time.Second) {
-		s := m.status()
+	var s status.Status
+	if !wait.Met(time.Hour, func() bool {
+		s = m.status()
 		i := slices.IndexFunc(s.Conditions, func(c status.Condition) bool { return c.ID() == id })
-		if i >= 0 == there {
-			if there {
-				found = s.Conditions[i]
-			}
-			return found
+		if i >= 0 && there {
+			found = s.Conditions[i]
 		}
-		if time.Now().After(end) {
-			m.Fatalf("%s: want it reported: %v. Conditions: %+v\nWarnings: %s\n%s", id, there, s.Conditions, strings.Join(s.Warnings, "\n"), m.log)
-		}
+		return i >= 0 == there
+	}) {
+		m.Fatalf("%s: want it reported: %v. Conditions: %+v\nWarnings: %s\n%s", id, there, s.Conditions, strings.Join(s.Warnings, "\n"), m.log)
 	}
+	return found
 }
 
 // exchange replaces a directory with a copy of one from another file system; nil: with an empty one.
@@ -455,7 +473,7 @@ func advisedStates() []advised {
 		}},
 		{name: "drive of a lost node", nodes: []string{"a1", "b1", "c1", "c2"}, from: "and only it can create a drive there", cause: func(s *advisedStore) {
 			s.nodes["c2"].halt()
-			time.Sleep(time.Minute)
+			s.condition("node-away:c2", true)
 		}, text: func(s *advisedStore) string {
 			_, failed := s.run("cairn drive replace " + cluster.Argument("c2:"+s.nodes["c2"].drive("c", 1)))
 			return failed
@@ -498,7 +516,6 @@ func advisedStates() []advised {
 				s.nodes["c2"].start()
 			}},
 		{name: "first node lost its data directory", from: "so node %s does not create a new one", nodes: []string{"a1", "a2", "b1", "c1"}, cause: func(s *advisedStore) {
-			time.Sleep(2 * time.Minute) // until others have a majority of the metadata
 			s.nodes["a1"].halt()
 			s.machine = s.nodes["b1"]
 			s.condition("node-away:a1", true)
@@ -531,16 +548,10 @@ func advisedStates() []advised {
 // logged waits until the service logs something, and returns the line.
 func (m *machine) logged(what string) string {
 	m.Helper()
-	for end := time.Now().Add(time.Hour); ; time.Sleep(5 * time.Second) {
-		for line := range strings.Lines(m.log.String()) {
-			if strings.Contains(line, what) {
-				return strings.ReplaceAll(line, `\"`, `"`) // the log escapes quotes
-			}
-		}
-		if time.Now().After(end) {
-			m.Fatalf("nothing is logged of %q:\n%s", what, m.log)
-		}
+	if !wait.Met(time.Hour, func() bool { return lineOf(m.log.String(), what) != "" }) {
+		m.Fatalf("nothing is logged of %q:\n%s", what, m.log)
 	}
+	return strings.ReplaceAll(lineOf(m.log.String(), what), `\"`, `"`) // the log escapes quotes
 }
 
 // TestAdvice brings a store into each state, reads what cairn recommends there, and runs exactly that. Then the state
@@ -576,6 +587,9 @@ func (a *advised) run(t *testing.T) {
 	s.fill()
 	if a.nodes != nil {
 		time.Sleep(time.Minute) // until the metadata is on all nodes
+	}
+	if len(a.nodes) >= 3 {
+		s.spread()
 	}
 	a.cause(s)
 	id, said := strings.Replace(a.id, "DRIVE", drive1(s), 1), ""

@@ -34,6 +34,7 @@ import (
 	"cairn/test/bubble"
 	"cairn/test/harness"
 	"cairn/test/tier"
+	"cairn/test/wait"
 )
 
 // row is the document of the alarms.
@@ -196,15 +197,12 @@ func (w *world) wantReported(id string) {
 // wantNothing waits until nothing reports any condition.
 func (w *world) wantNothing(id string) {
 	w.Helper()
-	for end := time.Now().Add(20 * time.Minute); ; time.Sleep(5 * time.Second) {
-		told, mistakes := w.reports(id)
-		if !told && w.core.Ready() == nil {
-			return
+	wait.NoError(w, 20*time.Minute, func() error {
+		if told, mistakes := w.reports(id); told || w.core.Ready() != nil {
+			return fmt.Errorf("%s is reported although its cause is gone: %q", id, mistakes)
 		}
-		if time.Now().After(end) {
-			w.Fatalf("%s is reported although its cause is gone: %q", id, mistakes)
-		}
-	}
+		return nil
+	})
 }
 
 // tightDisk reports that the data directory's file system has only left bytes; 0: the real value.

@@ -33,7 +33,7 @@ func TestStatusKnowsEveryReadyNode(t *testing.T) {
 			}
 			next.launch()
 			all = append(all, next)
-			for end := time.Now().Add(time.Minute); ; time.Sleep(10 * time.Millisecond) {
+			for end := time.Now().Add(time.Minute); ; time.Sleep(10 * time.Millisecond) { // often, to see the first moment
 				if _, failed := next.run("cairn health"); failed == "" {
 					break
 				} else if time.Now().After(end) {

@@ -14,6 +14,7 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -34,6 +35,7 @@ import (
 	"cairn/server/target/kinds"
 	"cairn/storage/vfsx"
 	"cairn/test/harness"
+	"cairn/test/wait"
 )
 
 // machine is a computer with the service, its configuration file and an operator's shell. Everything uses the command
@@ -208,17 +210,29 @@ func (m *machine) start() {
 	m.serving()
 }
 
+// serving waits until the service is ready, and has either opened each of its drives or found the reason why it cannot.
 func (m *machine) serving() {
 	m.Helper()
-	for end := time.Now().Add(10 * time.Minute); ; time.Sleep(time.Second) {
-		_, said := m.run("cairn health")
-		if said == "" {
-			return
-		}
-		if m.hasEnded() || time.Now().After(end) {
-			m.Fatalf("the service does not serve: %s\n%s", said, m.log)
-		}
+	m.await("cairn health")
+	m.until("no drive is being opened", func() bool {
+		return !slices.ContainsFunc(m.status().Drives, func(d status.Drive) bool {
+			return (m.name == "" || d.Node == m.name) && d.State != "removed" && d.Fault == "" && (d.Unknown || d.Fails())
+		})
+	})
+}
+
+// await repeats a command until it succeeds, and returns its output. It gives up early if the service ends.
+func (m *machine) await(line string) (out string) {
+	m.Helper()
+	var failed string
+	wait.Met(10*time.Minute, func() bool {
+		out, failed = m.run(line)
+		return failed == "" || m.hasEnded()
+	})
+	if failed != "" {
+		m.Fatalf("%s: %s\n%s", line, failed, m.log)
 	}
+	return out
 }
 
 func (m *machine) hasEnded() bool {
@@ -241,25 +255,24 @@ func (m *machine) halt() {
 }
 
 // refusal returns why the service does not start: its message when it ends, or while it waits.
-func (m *machine) refusal() string {
+func (m *machine) refusal() (said string) {
 	m.Helper()
 	m.launch()
-	for end := time.Now().Add(15 * time.Minute); time.Now().Before(end); time.Sleep(5 * time.Second) {
+	found := wait.Met(15*time.Minute, func() bool {
 		if m.hasEnded() {
-			m.stop = nil
-			_, last, _ := strings.Cut("\n"+m.log.String(), "\ncairn: ")
-			return last
+			_, said, _ = strings.Cut("\n"+m.log.String(), "\ncairn: ")
+			return true
 		}
-		if _, said := m.run("cairn health"); said == "" {
+		if _, said = m.run("cairn health"); said == "" {
 			m.Fatalf("it serves\n%s", m.log)
-		} else if advice(said) != nil {
-			m.halt()
-			return said
 		}
-	}
+		return advice(said) != nil
+	})
 	m.halt()
-	m.Fatalf("no word of what to do\n%s", m.log)
-	return ""
+	if !found {
+		m.Fatalf("no word of what to do\n%s", m.log)
+	}
+	return said
 }
 
 // run executes a command line as a shell does, and returns its output. failed is its standard error if the exit code is
@@ -319,16 +332,8 @@ func words(line string) (all []string) {
 // status returns the status of the service as soon as it responds.
 func (m *machine) status() (s status.Status) {
 	m.Helper()
-	for end := time.Now().Add(10 * time.Minute); ; time.Sleep(time.Second) {
-		out, failed := m.run("cairn status --json")
-		if failed == "" {
-			m.must(json.Unmarshal([]byte(out), &s))
-			return s
-		}
-		if m.hasEnded() || time.Now().After(end) {
-			m.Fatalf("no status: %s\n%s", failed, m.log)
-		}
-	}
+	m.must(json.Unmarshal([]byte(m.await("cairn status --json")), &s))
+	return s
 }
 
 // s3 sends a request with the root credentials.

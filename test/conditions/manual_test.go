@@ -2,6 +2,7 @@ package conditions
 
 import (
 	"context"
+	"encoding/json"
 	"maps"
 	"os"
 	"path/filepath"
@@ -12,6 +13,7 @@ import (
 	"time"
 
 	"cairn/cluster/netsim"
+	"cairn/server/status"
 	"cairn/test/bubble"
 	"cairn/test/tier"
 )
@@ -88,6 +90,7 @@ func (r *reader) begin(t *testing.T) {
 	}
 	r.fill()
 	time.Sleep(time.Minute) // until all drives are in use
+	r.spread()
 }
 
 // copy takes the value for a placeholder from a text, as a reader does.
@@ -100,6 +103,17 @@ func (r *reader) copy(placeholder, pattern, text string) {
 	r.fills = append(r.fills, placeholder, m[1])
 }
 
+// alarm waits until an alarm is open.
+func (r *reader) alarm(id string) {
+	r.Helper()
+	r.until("the alarm "+id+" is open", func() bool {
+		var all status.Alarms
+		out, _ := r.run("cairn alarms --json")
+		return json.Unmarshal([]byte(out), &all) == nil &&
+			slices.ContainsFunc(all.Alarms, func(a status.Alarm) bool { return a.ID == id && a.Ended == nil })
+	})
+}
+
 // loseDrive begins with a cluster in which b1:/mnt/disk1 contains only other files.
 func (r *reader) loseDrive() {
 	r.begin(r.T)
@@ -110,6 +124,7 @@ func (r *reader) loseDrive() {
 	b.start()
 	r.condition("drive-failing:b1:/mnt/disk1", true)
 	time.Sleep(time.Minute)
+	r.alarm("drive-failing:b1:/mnt/disk1")
 }
 
 // loseNode replaces b1, which has the only copies of some objects, and begins to remove it.
@@ -183,7 +198,7 @@ func before() map[string]func(*reader) {
 		"cairn alarms acknowledge node-away:b1": func(r *reader) {
 			r.nodes["b1"].halt()
 			r.condition("node-away:b1", true)
-			time.Sleep(3 * time.Minute)
+			r.alarm("node-away:b1")
 		},
 		"cairn alarms silence drive-failing:b1:/mnt/disk1": (*reader).loseDrive,
 		"cairn drive replace b1:/mnt/disk1 --plan":         (*reader).loseDrive,

@@ -28,7 +28,9 @@ func (s *advisedStore) unmount(dirs ...string) {
 		s.must(s.fs.Rename(dir, "/away"+dir))
 	}
 	s.launch()
-	s.status()
+	for _, dir := range dirs {
+		s.condition("drive-failing:"+dir, true)
+	}
 }
 
 // remount brings back those drives of unmount that the recommended command has named.

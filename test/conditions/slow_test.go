@@ -55,8 +55,9 @@ func (l layout) run(t *testing.T, test func(*paced)) {
 			}()
 			p.fill()
 			time.Sleep(time.Minute) // until all drives are in use
+			p.spread()
 			client.Go(func() { p.write(stop) })
-			time.Sleep(20 * time.Second)
+			time.Sleep(20 * time.Second) // cairn learns the usual times of the probes
 			test(p)
 		})
 	})

@@ -22,6 +22,7 @@ import (
 	"cairn/test/harness"
 	"cairn/test/seed"
 	"cairn/test/tier"
+	"cairn/test/wait"
 )
 
 const bucket = "bucket"
@@ -150,9 +151,7 @@ func TestAnHourAway(t *testing.T) {
 			t.Errorf("the slowest write took %v while the target was away, %v before", away, there)
 		}
 		in.set(false, false)
-		for end := time.Now().Add(5 * time.Minute); len(in.taken()) < n && time.Now().Before(end); {
-			time.Sleep(time.Second)
-		}
+		wait.Met(5*time.Minute, func() bool { return len(in.taken()) >= n })
 		got := in.taken()
 		if len(got) != n {
 			t.Fatalf("%d of %d came", len(got), n)
@@ -248,10 +247,8 @@ func TestHistories(t *testing.T) {
 				t.Errorf("acknowledged and lost: %s", id)
 			}
 		}
-		for end := time.Now().Add(30 * time.Minute); distinct(in.taken()) < len(happened) && time.Now().Before(end); {
-			time.Sleep(time.Second)
-		}
-		time.Sleep(10 * time.Minute)
+		wait.Met(30*time.Minute, func() bool { return distinct(in.taken()) >= len(happened) })
+		time.Sleep(10 * time.Minute) // nothing wrong may follow
 		check(t, in.taken(), happened)
 		if !enough() {
 			t.Errorf("%d ranges, %d acknowledged: nothing was proven", len(c.Meta.AllRanges()), len(all))

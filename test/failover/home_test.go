@@ -15,6 +15,7 @@ import (
 	"cairn/server/site"
 	"cairn/test/linear"
 	"cairn/test/tier"
+	"cairn/test/wait"
 )
 
 const closed = "does not accept writes"
@@ -108,7 +109,7 @@ func TestHomeMovesDuringConditionalWrites(t *testing.T) {
 				})
 			}
 			moves.Add(1)
-			within(w.T, time.Minute, func() error {
+			wait.NoError(w, time.Minute, func() error {
 				_, err := sites[n%2].run("replication failover locks --yes --wait 800ms --to " + sites[1-n%2].name)
 				return err
 			})
@@ -183,7 +184,7 @@ func TestInterruptedMove(t *testing.T) {
 		for _, then := range []string{"--cancel", "--to east"} {
 			backlog(w.west, w.east, "docs/large", then[2:3])
 			w.interrupt("replication failover docs --to east --yes")
-			time.Sleep(30 * time.Second)
+			time.Sleep(30 * time.Second) // the move must not end without the operator
 			w.west.root.rejects("PUT docs/k", "", closed)
 			w.east.root.rejects("PUT docs/k", "", closed)
 			w.west.condition("replication-moving", true)
@@ -205,7 +206,7 @@ func TestForcedFailoverAndReturn(t *testing.T) {
 		w.west.do("replication home docs --here --yes")
 		w.west.root.do("PUT docs/arrived", "1")
 		written := time.Now()
-		time.Sleep(30 * time.Second)
+		time.Sleep(30 * time.Second) // the sites exchange their times every ten seconds
 		w.cut()
 		lost := time.Now()
 		w.west.root.do("PUT docs/unsent", "2")

@@ -32,6 +32,7 @@ import (
 	"cairn/storage/vfsx"
 	"cairn/test/bubble"
 	"cairn/test/harness"
+	"cairn/test/wait"
 )
 
 // world is two sites that have registered each other with their root credentials.
@@ -118,20 +119,6 @@ func must(t *testing.T, err error) {
 	}
 }
 
-// within fails the test unless try returns nil before some time has passed.
-func within(t *testing.T, d time.Duration, try func() error) {
-	t.Helper()
-	for end := time.Now().Add(d); ; time.Sleep(250 * time.Millisecond) {
-		err := try()
-		if err == nil {
-			return
-		}
-		if time.Now().After(end) {
-			t.Fatalf("after %s: %v", d, err)
-		}
-	}
-}
-
 // says returns an error unless the text or error contains all parts.
 func says(got any, parts ...string) error {
 	for _, part := range parts {
@@ -194,7 +181,7 @@ func (s *store) start() {
 			s.Error(err)
 		}
 	}
-	within(s.T, time.Minute, srv.Ready)
+	wait.NoError(s, time.Minute, srv.Ready)
 }
 
 func (s *store) halt() {
@@ -251,7 +238,7 @@ func (s *store) fails(line string, parts ...string) {
 // shows waits until a command prints the parts.
 func (s *store) shows(line string, parts ...string) {
 	s.Helper()
-	within(s.T, 30*time.Second, func() error {
+	wait.NoError(s, 30*time.Second, func() error {
 		out, _ := s.run(line)
 		return says(out, parts...)
 	})
@@ -260,7 +247,7 @@ func (s *store) shows(line string, parts ...string) {
 // condition waits until the status has a condition, or does not have it.
 func (s *store) condition(name string, want bool) {
 	s.Helper()
-	within(s.T, 30*time.Second, func() error {
+	wait.NoError(s, 30*time.Second, func() error {
 		if has := strings.Contains(s.do("status --json"), `"`+name+`"`); has != want {
 			return fmt.Errorf("condition %s: %v", name, has)
 		}
@@ -318,7 +305,7 @@ func (c client) do(request, body string, header ...string) string {
 // gets waits until the response to a request, or its error, contains the parts.
 func (c client) gets(request string, parts ...string) {
 	c.Helper()
-	within(c.T, 15*time.Second, func() error {
+	wait.NoError(c, 15*time.Second, func() error {
 		out, err := c.try(request, "")
 		return says(fmt.Sprint(out, err), parts...)
 	})

@@ -10,6 +10,8 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+
+	"cairn/test/wait"
 )
 
 // TestReleasedServerBehaviorRemains takes real servers through the scenario.
@@ -119,7 +121,7 @@ func (o *observer) request(s *store, st step) string {
 	line := o.expand(strings.NewReplacer("{", "", "}", "").Replace(withoutRemark(st.do)))
 	document := routeOf(st.do) + " ."
 	var resp response
-	if !eventually(func() bool {
+	if !wait.Met(patience, func() bool {
 		resp = s.sendAdmin(st.as, line, o.expand(st.body))
 		return regexp.MustCompile(st.until).MatchString(fmt.Sprint(resp.StatusCode, " ", resp.text)) &&
 			o.contains(document, resp.text, st.sends)

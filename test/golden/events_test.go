@@ -12,6 +12,7 @@ import (
 
 	"cairn/proto/metapb"
 	"cairn/s3api/notification"
+	"cairn/test/wait"
 )
 
 // TestReleasedEventPayloadsRemain records values as well as fields, because receivers compare names, IDs and versions.
@@ -99,7 +100,7 @@ func (r *receiver) ServeHTTP(w http.ResponseWriter, req *http.Request) {
 
 // await returns the facts of some messages, such as "/s3 ObjectCreated:Put", as soon as they have all arrived.
 func (r *receiver) await(messages ...string) (f facts) {
-	eventually(func() bool {
+	wait.Met(patience, func() bool {
 		r.mu.Lock()
 		defer r.mu.Unlock()
 		f = facts{}

@@ -15,6 +15,7 @@ import (
 
 	"cairn/server/metrics"
 	"cairn/server/status"
+	"cairn/test/wait"
 )
 
 // filler is the value of every string in a filled status. Label values other than this and 1 come from the code.
@@ -125,7 +126,7 @@ func (o *observer) scrape(s *store) {
 			_, possible := o.metrics[name] // waiting cannot bring back a metric that was removed
 			return possible && want.has(name, "served") && !o.metrics.has(name, "served")
 		}
-		eventually(func() bool {
+		wait.Met(patience, func() bool {
 			markServed(o.metrics, s.sendAdmin(keys{}, "GET /metrics", "").text)
 			return !slices.ContainsFunc(want.subjects(), pending)
 		})

@@ -26,6 +26,7 @@ import (
 	"cairn/server/config"
 	"cairn/server/target/kinds"
 	"cairn/test/ports"
+	"cairn/test/wait"
 )
 
 // keys are credentials. The zero value is an anonymous caller.
@@ -36,18 +37,6 @@ func otherKeys() keys { return keys{"OTHERKEY", "other-secret-key"} } // of a se
 
 // patience only bounds a test that fails. No result depends on it.
 const patience = time.Minute
-
-// eventually calls done until it returns true, and reports whether it did.
-func eventually(done func() bool) bool {
-	end := time.Now().Add(patience)
-	for pause := 5 * time.Millisecond; !done(); pause = min(2*pause, 200*time.Millisecond) {
-		if time.Now().After(end) {
-			return false
-		}
-		time.Sleep(pause)
-	}
-	return true
-}
 
 // cairn runs a command line in this process, with the same parts as the binary.
 func cairn(ctx context.Context, args ...string) (code int, stdout, stderr string) {
@@ -139,7 +128,7 @@ func (s *store) start() {
 		<-ended
 	})
 	s.t.Cleanup(s.stop)
-	ready := eventually(func() bool {
+	ready := wait.Met(patience, func() bool {
 		resp, err := s.client.Get("http://" + s.admin + "/health/ready")
 		if err != nil {
 			return ctx.Err() != nil

@@ -49,7 +49,7 @@ func TestNeedlessCustomerKey(t *testing.T) {
 		sum := md5.Sum(key)
 		w.new.do("GET", "plain/k", "", nil, prefix+"Algorithm", "AES256",
 			prefix+"Key", base64.StdEncoding.EncodeToString(key), prefix+"Key-Md5", base64.StdEncoding.EncodeToString(sum[:]))
-		time.Sleep(5 * time.Second)
+		time.Sleep(5 * time.Second) // time for a wrong copy
 		w.old.intercept(nil)
 		w.finish(importer.FinishOptions{}, importer.Finished)
 		w.new.want("plain/k", "", "data")
@@ -124,6 +124,7 @@ func TestKeptMark(t *testing.T) {
 		for _, path := range []string{"plain/k", "history/k"} {
 			w.new.put(path, []byte("first"))
 			time.Sleep(10 * time.Second)
+			w.copied()
 			header, _ := w.old.do("HEAD", path, "", nil)
 			var kept []string
 			for name, values := range header {

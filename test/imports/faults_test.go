@@ -22,6 +22,7 @@ import (
 	"cairn/test/bubble"
 	"cairn/test/harness"
 	"cairn/test/tier"
+	"cairn/test/wait"
 )
 
 // rewriting returns a fault that changes responses.
@@ -210,6 +211,25 @@ func TestSimpleStores(t *testing.T) {
 	})
 }
 
+// uploads returns the number of uploads in the new store, including those of the import.
+func (w *world) uploads() (n int64) {
+	c := w.new.core()
+	must(w.T, c.Meta.ReadGroup(w.Context(), c.Meta.AllRanges()[0].ID, func(v rangestate.Reader) error {
+		counters, err := v.Counters()
+		for _, counter := range counters {
+			n += counter.Row.Uploads
+		}
+		return err
+	}))
+	return n
+}
+
+// awaitUpload waits until the import has begun an upload.
+func (w *world) awaitUpload() {
+	w.Helper()
+	wait.Until(w, 10*time.Minute, "the import has begun an upload", func() bool { return w.uploads() > 0 })
+}
+
 // TestInterruptedParts checks that the copy of a large object continues with the part at which it has failed.
 func TestInterruptedParts(t *testing.T) {
 	tier.Integration(t)
@@ -226,6 +246,7 @@ func TestInterruptedParts(t *testing.T) {
 		})
 		w.start()
 		time.Sleep(20 * time.Second)
+		w.awaitUpload()
 		if _, doc := w.new.do("GET", "plain", "uploads=", nil); bytes.Contains(doc, []byte("<Upload>")) {
 			t.Errorf("clients see the import's upload: %s", doc)
 		}
@@ -247,21 +268,11 @@ func TestPartsOfDeletedVersions(t *testing.T) {
 		w.old.holding(func(r *http.Request) bool { return isRead(r) && r.URL.Query().Get("partNumber") == "2" })
 		w.start()
 		time.Sleep(20 * time.Second)
+		w.awaitUpload()
 		w.new.delete("plain/large", "")
-		uploads := func() (n int64) {
-			c := w.new.core()
-			must(t, c.Meta.ReadGroup(t.Context(), c.Meta.AllRanges()[0].ID, func(v rangestate.Reader) error {
-				counters, err := v.Counters()
-				for _, counter := range counters {
-					n += counter.Row.Uploads
-				}
-				return err
-			}))
-			return n
-		}
-		before := uploads()
-		if w.finish(importer.FinishOptions{}, importer.Finished); before != 1 || uploads() != 0 {
-			t.Errorf("%d uploads before the end, and %d after it", before, uploads())
+		before := w.uploads()
+		if w.finish(importer.FinishOptions{}, importer.Finished); before != 1 || w.uploads() != 0 {
+			t.Errorf("%d uploads before the end, and %d after it", before, w.uploads())
 		}
 	})
 }

@@ -141,7 +141,7 @@ func TestReadVersionsComeFirst(t *testing.T) {
 		w.start()
 		w.until("indexed", indexed)
 		w.new.want("plain/099", "", "data")
-		time.Sleep(5 * time.Second)
+		time.Sleep(5 * time.Second) // it must be copied now, not when its turn comes
 		if left := w.status().Left.Versions; left != 99 {
 			t.Errorf("%d versions are left", left)
 		}
@@ -213,6 +213,7 @@ func TestCancel(t *testing.T) {
 		w.until("indexed", indexed)
 		w.new.put("plain/new", []byte("new"))
 		time.Sleep(10 * time.Second)
+		w.until("copied as far as allowed", func(s *importer.Status) bool { return s.Listed.Versions-s.Left.Versions >= 3 && s.Unsent == 0 })
 		must(t, w.new.core().Imports.Cancel(t.Context()))
 		w.until("canceled", func(s *importer.Status) bool { return s.Phase == importer.Canceled })
 		if keys := lines(w.new.list("plain", false, "", 100)); len(keys) != 4 {

@@ -10,8 +10,10 @@ import (
 
 	"cairn/server/importer"
 	"cairn/test/bubble"
+	"cairn/test/netcluster/cores"
 	"cairn/test/seed"
 	"cairn/test/tier"
+	"cairn/test/wait"
 )
 
 // TestClientsKeepWorking lets applications switch one by one, while the old store rejects half of all requests and has
@@ -65,5 +67,8 @@ func keepWorking(t *testing.T, seed uint64) {
 		writer.checkAll(w.new.client)
 	}
 	time.Sleep(time.Minute) // until the others have connected to a node that has just started
+	for _, n := range w.new.cluster.Nodes {
+		wait.NoError(t, 10*time.Minute, n.Process().(cores.Node).Core.Ready)
+	}
 	w.sound()
 }

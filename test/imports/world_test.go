@@ -23,6 +23,7 @@ import (
 	"cairn/storage"
 	"cairn/test/netcluster"
 	"cairn/test/netcluster/cores"
+	"cairn/test/wait"
 )
 
 // world is an old store and a new one. It must be created in a bubble.
@@ -148,13 +149,7 @@ func options() importer.Options {
 // persist repeats a command while nodes are down.
 func (w *world) persist(command func(*importer.Service) error) {
 	w.Helper()
-	for end := time.Now().Add(5 * time.Minute); ; time.Sleep(time.Second) {
-		if err := command(w.new.core().Imports); err == nil {
-			return
-		} else if time.Now().After(end) {
-			w.Fatal(err)
-		}
-	}
+	wait.NoError(w, 5*time.Minute, func() error { return command(w.new.core().Imports) })
 }
 
 // start starts the import and waits until clients can switch.
@@ -177,15 +172,12 @@ func (w *world) status() (now *importer.Status) {
 	return now
 }
 
-func (w *world) until(what string, met func(*importer.Status) bool) *importer.Status {
+func (w *world) until(what string, met func(*importer.Status) bool) (s *importer.Status) {
 	w.Helper()
-	for end := time.Now().Add(20 * time.Minute); ; time.Sleep(500 * time.Millisecond) {
-		if s := w.status(); met(s) {
-			return s
-		} else if time.Now().After(end) {
-			w.Fatalf("not %s: %+v", what, s)
-		}
+	if !wait.Met(20*time.Minute, func() bool { s = w.status(); return met(s) }) {
+		w.Fatalf("not %s: %+v", what, s)
 	}
+	return s
 }
 
 func indexed(s *importer.Status) bool {
@@ -253,14 +245,12 @@ func (w *world) split(bucket, key string) bool {
 func (w *world) sound() {
 	w.Helper()
 	var report status.Report
-	for end := time.Now().Add(10 * time.Minute); ; time.Sleep(5 * time.Second) { // a node that was down still lacks shards
+	wait.Met(10*time.Minute, func() bool { // a node that was down still lacks shards
 		var err error
 		report, err = w.new.core().Verify(w.Context(), false, nil)
 		must(w.T, err)
-		if time.Now().After(end) || !slices.ContainsFunc(report.Problems, func(p status.Problem) bool { return p.Kind == verify.KindRepairing }) {
-			break
-		}
-	}
+		return !slices.ContainsFunc(report.Problems, func(p status.Problem) bool { return p.Kind == verify.KindRepairing })
+	})
 	for _, p := range report.Problems {
 		if p.Kind != verify.KindZone { // the first node's placement groups are replaced in the background
 			w.Fatal("verify:", p)

@@ -15,6 +15,7 @@ import (
 	"cairn/test/bubble"
 	"cairn/test/harness"
 	"cairn/test/tier"
+	"cairn/test/wait"
 )
 
 // text stands in all bodies here, everywhere.
@@ -77,6 +78,7 @@ func TestNoBytes(t *testing.T) {
 			t.Fatal(err)
 		}
 		time.Sleep(15 * time.Minute)
+		wait.Met(time.Hour, func() bool { return len(find(t, fs, "/data", []byte(text))) == 0 })
 		none("after it was encrypted")
 		bodies(t, c, "new", false)
 		none("after more was written")
@@ -95,6 +97,7 @@ func TestNoBytes(t *testing.T) {
 		}
 		c = start()
 		time.Sleep(15 * time.Minute)
+		waitRebuilt(t, c)
 		none("after a drive was filled again")
 
 		rules := &metapb.LifecycleConfig{Rules: []*metapb.LifecycleRule{{Id: "cold", Filter: &metapb.LifecycleFilter{Prefix: "new"}, Transitions: []*metapb.LifecycleTransition{{Days: 1, StorageClass: "GLACIER"}}}}}
@@ -102,10 +105,11 @@ func TestNoBytes(t *testing.T) {
 			t.Fatal(err)
 		}
 		time.Sleep(10 * time.Minute)
-		o, err := c.Objects.HeadObject(t.Context(), harness.Account, &objects.GetInput{Bucket: "bucket", Key: "new--2"})
-		if err != nil || o.Attributes.StorageClass != "GLACIER" {
-			t.Errorf("it is not archived: %v, %v", o, err)
-		}
+		wait.Until(t, 30*time.Minute, "the object is archived", func() bool {
+			o, err := c.Objects.HeadObject(t.Context(), harness.Account, &objects.GetInput{Bucket: "bucket", Key: "new--2"})
+			must(t, err)
+			return o.Attributes.StorageClass == "GLACIER"
+		})
 		none("after objects were archived")
 		closed(t, c)
 	})

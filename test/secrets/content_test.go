@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -18,6 +19,7 @@ import (
 	"cairn/test/bubble"
 	"cairn/test/harness"
 	"cairn/test/tier"
+	"cairn/test/wait"
 )
 
 // What objects say: of buckets that encrypt, and of one that does not.
@@ -136,6 +138,7 @@ func TestNoContent(t *testing.T) {
 		}
 		v.open()
 		time.Sleep(3 * time.Minute)
+		waitRebuilt(t, v.c)
 		if len(find(t, v.fs, drive+"/extents", []byte(plain))) == 0 { // of three drives each has all large objects; archived ones are small here, once they are compressed
 			t.Error("the drive has nothing minutes after it came back")
 		}
@@ -146,6 +149,9 @@ func TestNoContent(t *testing.T) {
 			t.Fatal(err)
 		}
 		time.Sleep(15 * time.Minute)
+		wait.Met(time.Hour, func() bool {
+			return !slices.ContainsFunc(v.lies(plain), func(path string) bool { return strings.HasSuffix(path, ".extent") })
+		})
 		v.read("old", "a/", plain)
 		for range 2 { // the log of before is there until the next start
 			closed(t, v.c)

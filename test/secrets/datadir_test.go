@@ -22,6 +22,7 @@ import (
 	"cairn/test/bubble"
 	"cairn/test/harness"
 	"cairn/test/tier"
+	"cairn/test/wait"
 )
 
 const dataDir = "/system/data"
@@ -64,7 +65,7 @@ func (d *disks) open() *core.Core {
 	return c
 }
 
-// fill writes encrypted objects and gives the drives time to save the keys.
+// fill writes encrypted objects and gives the drives time to save the keys. docs/keys.md promises that within seconds.
 func (d *disks) fill(c *core.Core) {
 	d.Helper()
 	if _, err := harness.MakeBucket(d.Context(), c, "bucket"); err != nil {
@@ -256,7 +257,9 @@ func TestOlderStoreGetsShares(t *testing.T) {
 			d.remove(d.drive(i) + "/keys.share")
 		}
 		c = d.open()
-		time.Sleep(time.Minute)
+		for i := range d.n {
+			wait.Until(t, time.Minute, "each drive has a share", func() bool { return d.read(d.drive(i)+"/keys.share") != nil })
+		}
 		closed(t, c)
 		d.remove(dataDir)
 		c = d.open()

@@ -14,6 +14,7 @@ import (
 	"cairn/test/bubble"
 	"cairn/test/harness"
 	"cairn/test/tier"
+	"cairn/test/wait"
 )
 
 // hang says which calls to drives do not return.
@@ -65,18 +66,6 @@ func hangs(t *testing.T, h hang) {
 		must(t, err)
 		return c
 	}
-	eventually := func(what string, fn func() string) {
-		t.Helper()
-		for end := time.Now().Add(2 * time.Minute); ; time.Sleep(time.Second) {
-			why := fn()
-			if why == "" {
-				return
-			}
-			if time.Now().After(end) {
-				t.Fatalf("%s: %s", what, why)
-			}
-		}
-	}
 	c := open()
 	write(t, c, "new")
 	closed(t, c)
@@ -114,28 +103,23 @@ func hangs(t *testing.T, h hang) {
 		t.Errorf("the start took %s", took)
 	}
 	if h.after == 0 {
-		eventually("the drives that hang are named", func() string {
+		wait.NoError(t, 2*time.Minute, func() error {
 			for i, d := range c.Controller.DriveStatus() {
 				if hung := i < h.drives; hung != (d.Trouble != "") || hung && !strings.Contains(d.Trouble, "not respond") {
-					return fmt.Sprintf("%s: open %v, %q", d.Path, d.Open, d.Trouble)
+					return fmt.Errorf("%s: hangs %v, open %v, trouble %q", d.Path, hung, d.Open, d.Trouble)
 				}
 			}
-			return ""
+			return nil
 		})
 	}
-	eventually("ready", func() string {
-		if err := c.Ready(); err != nil {
-			return err.Error()
-		}
-		return ""
-	})
+	wait.NoError(t, 2*time.Minute, c.Ready)
 	read(t, c, "new")
 	release()
-	eventually("all drives are used again", func() string {
+	wait.NoError(t, 2*time.Minute, func() error {
 		if n := len(c.Controller.Drives()); n != 5 {
-			return fmt.Sprintf("%d of 5: %+v", n, c.Controller.DriveStatus())
+			return fmt.Errorf("%d of 5 drives are in use: %+v", n, c.Controller.DriveStatus())
 		}
-		return ""
+		return nil
 	})
 	read(t, c, "new")
 	closed(t, c)

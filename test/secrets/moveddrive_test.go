@@ -49,10 +49,8 @@ func TestKeysInAnEmptyDirectory(t *testing.T) {
 		must(t, fs.MkdirAll(lateDrive, 0o755))
 		must(t, fs.Rename("/disk/"+vfsx.FileKeysName, lateDrive+"/"+vfsx.FileKeysName))
 		c = threeDrives(t, fs, true)
-		time.Sleep(10 * time.Minute)
-		if n := len(c.Controller.Drives()); n != 3 {
-			t.Errorf("%d of 3 drives are in use", n)
-		}
+		time.Sleep(10 * time.Minute) // the drive must stay in use
+		waitRebuilt(t, c)
 		read(t, c, "new")
 		closed(t, c)
 	})

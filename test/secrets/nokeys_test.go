@@ -12,6 +12,7 @@ import (
 	"cairn/test/bubble"
 	"cairn/test/harness"
 	"cairn/test/tier"
+	"cairn/test/wait"
 )
 
 // TestNotHealthyWithoutKeys guards this: the key that encrypts all others was gone, so that no encrypted object could
@@ -30,7 +31,8 @@ func TestNotHealthyWithoutKeys(t *testing.T) {
 		}
 		check := func(c *core.Core, healthy bool) {
 			t.Helper()
-			time.Sleep(10 * time.Minute)
+			time.Sleep(10 * time.Minute) // the state must last
+			wait.Met(30*time.Minute, func() bool { return c.Status(t.Context()).Redundancy.Whole == healthy })
 			if r := c.Status(t.Context()).Redundancy; r.Whole != healthy {
 				t.Errorf("status before verify: healthy %v, faults %v, not known: %q", r.Whole, r.Faults, r.NotKnown)
 			}

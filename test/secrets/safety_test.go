@@ -12,6 +12,7 @@ import (
 	"cairn/test/bubble"
 	"cairn/test/harness"
 	"cairn/test/tier"
+	"cairn/test/wait"
 )
 
 // TestKeysSafety checks that a store reports a missing seal key, and nothing before it has keys.
@@ -33,7 +34,8 @@ func TestKeysSafety(t *testing.T) {
 		}
 		safe := func(what string, want bool) {
 			t.Helper()
-			time.Sleep(time.Minute)
+			time.Sleep(time.Minute) // the state must last
+			wait.Met(5*time.Minute, func() bool { s, err := c.KeysSafety(t.Context()); return err != nil || (len(s.Risks) == 0) == want })
 			if s, err := c.KeysSafety(t.Context()); err != nil || (len(s.Risks) == 0) != want || s.Exposed != "" {
 				t.Errorf("%s: %+v, %v", what, s, err)
 			}
@@ -99,7 +101,8 @@ func TestSystemDiskTakesTheKeys(t *testing.T) {
 			defer closed(t, c)
 			check := func(what, survives string) {
 				t.Helper()
-				time.Sleep(time.Minute)
+				time.Sleep(time.Minute) // the state must last
+				wait.Met(5*time.Minute, func() bool { return c.Status(t.Context()).Plans[0].Survives == survives })
 				s := c.Status(t.Context())
 				if got := s.Plans[0].Survives; got != survives {
 					t.Errorf("%d drives, %s: survives %q, want %q; keys %+v", drives, what, got, survives, s.Keys)

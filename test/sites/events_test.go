@@ -15,6 +15,7 @@ import (
 	"cairn/server/status"
 	"cairn/test/harness"
 	"cairn/test/tier"
+	"cairn/test/wait"
 )
 
 // replicationEvents returns the bucket's events of replication, one line for each, in the order in which they occurred.
@@ -63,10 +64,13 @@ func TestEvents(t *testing.T) {
 		then := func(more ...string) {
 			t.Helper()
 			want = append(want, more...)
-			got := w.east.replicationEvents()
-			if slices.Sort(got); !slices.Equal(got, slices.Sorted(slices.Values(want))) {
-				t.Fatalf("events %q, want %q", got, want)
-			}
+			wait.NoError(t, 20*time.Second, func() error { // less than the time until the next threshold
+				got := w.east.replicationEvents()
+				if slices.Sort(got); !slices.Equal(got, slices.Sorted(slices.Values(want))) {
+					return fmt.Errorf("events %q, want %q", got, want)
+				}
+				return nil
+			})
 		}
 		w.east.put("quick-in-time", nil)
 		w.east.drain()

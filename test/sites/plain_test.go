@@ -27,6 +27,7 @@ import (
 	"cairn/test/bubble"
 	"cairn/test/harness"
 	"cairn/test/tier"
+	"cairn/test/wait"
 )
 
 // plainWorld runs a test in which east knows west only as a plain S3 store.
@@ -419,6 +420,7 @@ func TestPlainLargeVersionBlocksNothing(t *testing.T) {
 		time.Sleep(time.Second)
 		m.put("other", []byte("x"))
 		time.Sleep(3 * time.Second)
+		wait.Met(10*time.Second, func() bool { return m.status().Pending == 7 }) // the held request must not time out
 		s := m.status()
 		_, err := w.west.head("other", "")
 		if close(release); err != nil || s.Pending != 7 || s.Failed != 0 {

@@ -124,13 +124,7 @@ func (m *mirror) wantDifferences(want ...string) {
 // until waits for the status to meet a condition. It gives up sooner than a place does, because its time may be real.
 func (m *mirror) until(what string, met func(status.Replication) bool) status.Replication {
 	m.Helper()
-	end := time.Now().Add(m.patience)
-	return m.place.until(what, func(s status.Replication) bool {
-		if m.Helper(); !met(s) && time.Now().After(end) {
-			m.Fatalf("not %s: %+v", what, s)
-		}
-		return met(s)
-	})
+	return m.within(m.patience, what, met)
 }
 
 func (m *mirror) drain() {

@@ -25,6 +25,7 @@ import (
 	"cairn/test/harness"
 	"cairn/test/netcluster/cores"
 	"cairn/test/tier"
+	"cairn/test/wait"
 )
 
 // small runs a test on two sites of one node each.
@@ -260,9 +261,7 @@ func TestLimitAndRemoval(t *testing.T) {
 		const limit = 100_000
 		w := newWorld(t, 1, 3)
 		for _, key := range []string{"b", "c", "d"} {
-			for !w.east.split(key) {
-				time.Sleep(time.Second)
-			}
+			wait.Until(t, 10*time.Minute, "a range is split at "+key, func() bool { return w.east.split(key) })
 		}
 		w.east.killLeader(rand.New(rand.NewPCG(1, 1))) // which spreads the leaders over the nodes
 		w.east.register(w.west, limit)
@@ -352,13 +351,14 @@ func TestRemovalAtANodeThatIsCutOff(t *testing.T) {
 		received := w.west.countBytes()
 		w.east.put("k", content(1, 1<<20)) // it is in the sender's memory for a minute
 		time.Sleep(3 * time.Second)
+		wait.Until(t, 20*time.Second, "the first bytes arrive", func() bool { return received.Load() > 0 })
 		nodes := w.east.cluster.Nodes
 		leader := slices.IndexFunc(nodes, leadsARange)
 		w.east.cluster.CutNode(nodes[leader], true)
 		other := nodes[(leader+1)%len(nodes)].Process().(cores.Node).Core
-		for other.Objects.PutBucketReplication(t.Context(), harness.Account, bucket, nil) != nil {
-			time.Sleep(time.Second)
-		}
+		wait.NoError(t, 10*time.Minute, func() error {
+			return other.Objects.PutBucketReplication(t.Context(), harness.Account, bucket, nil)
+		})
 		before := received.Load()
 		time.Sleep(20 * time.Second)
 		if n := received.Load() - before; n != 0 || before == 0 {
@@ -381,7 +381,8 @@ func TestFullDestination(t *testing.T) {
 			return true
 		})
 		w.east.put("k", nil)
-		time.Sleep(2 * time.Minute)
+		time.Sleep(2 * time.Minute) // the change must not fail
+		w.east.until("reported", func(s status.Replication) bool { return s.Error != "" })
 		if s := w.east.status(); s.Pending != 1 || s.Failed != 0 || !strings.Contains(s.Error, "507") {
 			t.Errorf("%+v", s)
 		}

@@ -24,6 +24,7 @@ import (
 	"cairn/test/harness"
 	"cairn/test/netcluster/cores"
 	"cairn/test/ports"
+	"cairn/test/wait"
 )
 
 const storeAccessKey, storeSecretKey = "replicator", "secret-of-the-store"
@@ -117,13 +118,10 @@ func replicateTo(t *testing.T, addr string, locks bool, features ...string) {
 	if locks {
 		create.Header = http.Header{"X-Amz-Bucket-Object-Lock-Enabled": {"true"}}
 	}
-	for end := time.Now().Add(time.Minute); ; time.Sleep(200 * time.Millisecond) {
-		if _, _, err := m.try(create); err == nil {
-			break
-		} else if time.Now().After(end) {
-			t.Fatal(err)
-		}
-	}
+	wait.NoError(t, time.Minute, func() error {
+		_, _, err := m.try(create)
+		return err
+	})
 	rejects := m.probe(bucket)
 	t.Logf("rejects %q", rejects)
 	for _, feature := range append(features, "tags", "multipart-uploads", "md5-etags") {

@@ -17,6 +17,7 @@ import (
 	"cairn/cluster/netsim"
 	"cairn/proto/metapb"
 	"cairn/s3api/objects"
+	"cairn/server/status"
 	"cairn/storage"
 	"cairn/test/bubble"
 	"cairn/test/harness"
@@ -161,9 +162,7 @@ func (w *world) faults(rnd *rand.Rand) map[string]func() {
 		"west is away until the queue overflows": func() {
 			w.setLink(netsim.Rule{Partition: true})
 			before := w.east.status().Overflows
-			for w.east.status().Overflows < before+10 {
-				time.Sleep(2 * time.Second)
-			}
+			w.east.until("overflowing", func(s status.Replication) bool { return s.Overflows >= before+10 })
 			w.setLink()
 		},
 	}

@@ -24,6 +24,7 @@ import (
 	"cairn/test/harness"
 	"cairn/test/netcluster"
 	"cairn/test/netcluster/cores"
+	"cairn/test/wait"
 )
 
 const bucket = cores.Bucket
@@ -248,13 +249,16 @@ func (p *place) status() status.Replication {
 // until waits for the status to meet a condition.
 func (p *place) until(what string, met func(status.Replication) bool) status.Replication {
 	p.Helper()
-	for end := time.Now().Add(10 * time.Minute); ; time.Sleep(250 * time.Millisecond) {
-		if s := p.status(); met(s) {
-			return s
-		} else if time.Now().After(end) {
-			p.Fatalf("%s: not %s: %+v", p.name, what, s)
-		}
+	return p.within(10*time.Minute, what, met)
+}
+
+// within is until with a limit.
+func (p *place) within(limit time.Duration, what string, met func(status.Replication) bool) (s status.Replication) {
+	p.Helper()
+	if !wait.Met(limit, func() bool { s = p.status(); return met(s) }) {
+		p.Fatalf("%s: not %s: %+v", p.name, what, s)
 	}
+	return s
 }
 
 func (p *place) drain() status.Replication {

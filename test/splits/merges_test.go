@@ -283,7 +283,7 @@ func TestFreezeIsDurable(t *testing.T) {
 			w.t.Fatalf("not merged: %v", err)
 		}
 		w.start(slow, fs, drive)
-		time.Sleep(5 * time.Second)
+		time.Sleep(5 * time.Second) // it runs without news of the right range
 	})
 }
 

@@ -2,6 +2,7 @@ package splits
 
 import (
 	"context"
+	"fmt"
 	"math/rand/v2"
 	"sync"
 	"sync/atomic"
@@ -20,6 +21,7 @@ import (
 	"cairn/test/harness"
 	"cairn/test/seed"
 	"cairn/test/tier"
+	"cairn/test/wait"
 )
 
 // objectCount is the number of objects that a store's counters give.
@@ -36,11 +38,12 @@ func objectCount(ctx context.Context, c *core.Core) (n int64, err error) {
 // mergeAll merges until there is one range, and waits until the others have no replicas.
 func mergeAll(t *testing.T, c *core.Core) {
 	t.Helper()
-	for end := time.Now().Add(time.Minute); len(c.Meta.AllRanges()) > 1 || len(c.Groups.Status()) > 2; time.Sleep(20 * time.Millisecond) {
-		if err := c.Splits.Merge(t.Context(), cluster.FirstRange); time.Now().After(end) {
-			t.Fatalf("%d ranges and %d groups are left: %v", len(c.Meta.AllRanges()), len(c.Groups.Status()), err)
+	wait.NoError(t, time.Minute, func() error {
+		if ranges, groups := len(c.Meta.AllRanges()), len(c.Groups.Status()); ranges > 1 || groups > 2 {
+			return fmt.Errorf("%d ranges and %d groups are left: %v", ranges, groups, c.Splits.Merge(t.Context(), cluster.FirstRange))
 		}
-	}
+		return nil
+	})
 }
 
 // No request fails and no listing is wrong while ranges split and merge all the time.
@@ -120,7 +123,8 @@ func openTwo(t *testing.T, fs *vfsx.Mem) (c *core.Core, b harness.Bucket, right 
 	if err != nil {
 		t.Fatal(err)
 	}
-	time.Sleep(time.Second)
+	time.Sleep(time.Second) // the followers apply the split
+	wait.Until(t, time.Minute, "the new range is published", func() bool { return len(c.Meta.AllRanges()) == 2 })
 	return c, b, right
 }
 

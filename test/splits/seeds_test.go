@@ -24,6 +24,7 @@ import (
 	"cairn/test/linear"
 	"cairn/test/seed"
 	"cairn/test/tier"
+	"cairn/test/wait"
 )
 
 // seedCount is how many seeds TestSeeds runs, from CAIRN_SEED on.
@@ -132,7 +133,7 @@ func runSeed(t *testing.T, s uint64, r *linear.Recorder, count int, events []eve
 // patience bounds, in fake time, what has to happen.
 const patience = 3 * time.Minute
 
-// must repeats what may fail for a while.
+// must repeats what may fail for a while. Unlike package wait, it keeps a fast pace, to hit short gaps between faults.
 func (w *world) must(what string, fn func(ctx context.Context) error) {
 	w.t.Helper()
 	ctx, cancel := context.WithTimeout(w.t.Context(), patience)
@@ -381,10 +382,11 @@ func setBack(w *world, rnd *rand.Rand) {
 	time.Sleep(4 * time.Second)
 	w.start(whole, fs, wholeDrive)
 	time.Sleep(time.Second)
-	w.mu.Lock()
-	refused := p.setBack != nil
-	w.mu.Unlock()
-	if !refused {
+	if !wait.Met(10*time.Second, func() bool {
+		w.mu.Lock()
+		defer w.mu.Unlock()
+		return p.setBack != nil
+	}) {
 		w.t.Errorf("seed %d: the drive of process %d was set back and takes part", w.seed, back)
 		return
 	}

@@ -29,6 +29,7 @@ import (
 	"cairn/test/harness"
 	"cairn/test/seed"
 	"cairn/test/tier"
+	"cairn/test/wait"
 )
 
 // openSmall opens a store whose ranges split at so many rows.
@@ -121,11 +122,8 @@ func manyRanges(t *testing.T) {
 		return
 	}
 	t.Logf("%d ranges when all was written", len(c.Meta.AllRanges()))
-	for end := time.Now().Add(time.Minute); len(c.Meta.AllRanges()) < 12; time.Sleep(50 * time.Millisecond) {
-		if time.Now().After(end) {
-			t.Errorf("%d ranges only", len(c.Meta.AllRanges()))
-			break
-		}
+	if !wait.Met(time.Minute, func() bool { return len(c.Meta.AllRanges()) >= 12 }) {
+		t.Errorf("%d ranges only", len(c.Meta.AllRanges()))
 	}
 	checkListing(t, ctx, b, m)
 	checkFolded(t, ctx, c, m)
@@ -267,9 +265,7 @@ func checkFolded(t *testing.T, ctx context.Context, c *core.Core, m *model) {
 // checkTopology waits until the ranges recorded cover everything without gaps or overlaps.
 func checkTopology(t *testing.T, c *core.Core) {
 	t.Helper()
-	end := time.Now().Add(10 * time.Second)
-	for {
-		bad := ""
+	wait.NoError(t, 10*time.Second, func() error {
 		at := cluster.Pos{}
 		n := 0
 		for next := true; next; {
@@ -283,16 +279,10 @@ func checkTopology(t *testing.T, c *core.Core) {
 			}
 		}
 		if all := len(c.Controller.Topology().Groups) - 1; at != (cluster.Pos{}) || n != all {
-			bad = fmt.Sprintf("ranges follow each other up to %v: %d of %d", at, n, all)
+			return fmt.Errorf("ranges follow each other up to %v: %d of %d", at, n, all)
 		}
-		if bad == "" {
-			return
-		}
-		if time.Now().After(end) {
-			t.Fatal(bad)
-		}
-		time.Sleep(10 * time.Millisecond)
-	}
+		return nil
+	})
 }
 
 // buckets makes a bucket, uses it, tries to remove it while it is used and removes it.
@@ -403,11 +393,8 @@ func wrongBoundsAreFound(t *testing.T) {
 	if _, err := c.Splits.Split(ctx, cluster.FirstRange, cluster.Pos{}); err != nil {
 		t.Fatal(err)
 	}
-	end := time.Now().Add(time.Minute)
-	for behind := true; behind; time.Sleep(5 * time.Millisecond) { // followers learn of the commit a little later
-		if behind = false; time.Now().After(end) {
-			t.Fatal("a follower does not learn of the split")
-		}
+	wait.Until(t, time.Minute, "all followers learn of the split", func() bool {
+		behind := false
 		err := c.Groups.EachReplica(cluster.FirstRange, func(_ cluster.ReplicaID, r pebble.Reader) error {
 			v, err := rangestate.NewView(r, cluster.FirstRange)
 			behind = behind || err == nil && v.Descriptor().End == nil
@@ -416,7 +403,8 @@ func wrongBoundsAreFound(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-	}
+		return !behind
+	})
 	leader := cluster.ReplicaID("")
 	for _, s := range c.Groups.Status() {
 		if s.Group == cluster.FirstRange {
@@ -456,7 +444,7 @@ func wrongBoundsAreFound(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer c.Close()
-	for end := time.Now().Add(2 * time.Minute); ; {
+	wait.NoError(t, 2*time.Minute, func() error {
 		good, gone := 0, true
 		for _, s := range c.Groups.Status() {
 			for _, r := range s.Replicas {
@@ -470,14 +458,11 @@ func wrongBoundsAreFound(t *testing.T) {
 			}
 		}
 		if gone && good == 3 {
-			break
-		}
-		if time.Now().After(end) {
-			t.Fatalf("%s still is of the group: %+v", wrong, c.Groups.Status())
+			return nil
 		}
 		if err := put(ctx, c, "bucket", "0", "y"); err != nil {
 			t.Fatal(err)
 		}
-		time.Sleep(10 * time.Millisecond)
-	}
+		return fmt.Errorf("%s is still in the group: %+v", wrong, c.Groups.Status())
+	})
 }

@@ -20,6 +20,7 @@ import (
 	"cairn/test/harness"
 	"cairn/test/seed"
 	"cairn/test/tier"
+	"cairn/test/wait"
 )
 
 // aged is a store with objects from before encryption was available.
@@ -107,11 +108,10 @@ func (a *aged) wantAll() (encrypted int) {
 			}
 		}
 		var o *objects.Object
-		for end := time.Now().Add(20 * time.Second); ; time.Sleep(5 * time.Millisecond) {
-			if o, err = a.Objects.GetObject(a.Context(), acct, &objects.GetInput{Bucket: "bucket", Key: key}); !errs.Is(err, errs.InvalidObjectState) || time.Now().After(end) {
-				break
-			}
-		}
+		wait.Met(20*time.Second, func() bool {
+			o, err = a.Objects.GetObject(a.Context(), acct, &objects.GetInput{Bucket: "bucket", Key: key})
+			return !errs.Is(err, errs.InvalidObjectState)
+		})
 		var got bytes.Buffer
 		if err == nil {
 			err = o.Send(&got)
@@ -220,7 +220,7 @@ func TestEncryptedObjectsMove(t *testing.T) {
 			t.Fatal(err)
 		}
 		compressed := map[storage.Key]bool{}
-		for end := time.Now().Add(30 * time.Second); ; time.Sleep(50 * time.Millisecond) {
+		wait.NoError(t, 30*time.Second, func() error {
 			if _, _, err := a.Lifecycle.Step(ctx); err != nil {
 				t.Fatal(err)
 			}
@@ -235,13 +235,12 @@ func TestEncryptedObjectsMove(t *testing.T) {
 					there++
 				}
 			}
-			if there == 3 {
-				return compressed
+			if there < 3 {
+				return fmt.Errorf("%d of 3 moved to %s: %+v", there, class, a.Lifecycle.Status())
 			}
-			if time.Now().After(end) {
-				t.Fatalf("%d of 3 moved to %s: %+v", there, class, a.Lifecycle.Status())
-			}
-		}
+			return nil
+		})
+		return compressed
 	}
 	asked := a.keys.Asked()
 	if c := moved(storage.GlacierIR); c["own"] || a.keys.Asked() != asked {
@@ -258,13 +257,11 @@ func TestEncryptedObjectsMove(t *testing.T) {
 		if key == "client" {
 			in.Customer = customer
 		}
-		for end := time.Now().Add(20 * time.Second); ; time.Sleep(5 * time.Millisecond) {
-			o, err := a.Objects.GetObject(ctx, acct, in)
-			if errs.Is(err, errs.InvalidObjectState) && time.Now().Before(end) {
-				continue
-			}
-			(&encrypting{T: t}).wantBytes(o, err, p)
-			break
-		}
+		var o *objects.Object
+		wait.Met(20*time.Second, func() bool {
+			o, err = a.Objects.GetObject(ctx, acct, in)
+			return !errs.Is(err, errs.InvalidObjectState)
+		})
+		(&encrypting{T: t}).wantBytes(o, err, p)
 	}
 }

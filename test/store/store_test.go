@@ -31,6 +31,7 @@ import (
 	"cairn/storage/vfsx"
 	"cairn/test/harness"
 	"cairn/test/seed"
+	"cairn/test/wait"
 )
 
 var acct = harness.Account
@@ -402,18 +403,16 @@ func testMultipart(t *testing.T, c *core.Core, b harness.Bucket) {
 // spaceReturns waits until no drive contains live shards.
 func spaceReturns(t *testing.T, c *core.Core) {
 	t.Helper()
-	var left int64
-	for range 400 {
-		left = 0
+	wait.NoError(t, 20*time.Second, func() error {
+		var left int64
 		for _, d := range c.Controller.Drives() {
 			left += d.Stats().Shards
 		}
-		if left == 0 {
-			return
+		if left > 0 {
+			return fmt.Errorf("%d shards are left", left)
 		}
-		time.Sleep(50 * time.Millisecond)
-	}
-	t.Fatalf("%d shards are still there", left)
+		return nil
+	})
 }
 
 func TestCopy(t *testing.T) { planes(t, testCopy) }

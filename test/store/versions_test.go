@@ -24,6 +24,7 @@ import (
 	"cairn/test/bubble"
 	"cairn/test/harness"
 	"cairn/test/seed"
+	"cairn/test/wait"
 )
 
 // TestVersionsModel runs random operations on an entire store and compares it with a model of what S3 documents. The
@@ -886,10 +887,8 @@ func (w *world) tearDown() {
 		}
 		return n
 	}
-	for end := time.Now().Add(5 * time.Minute); shards() > 0; time.Sleep(time.Second) {
-		if time.Now().After(end) {
-			w.Fatalf("%d shards are left: %q", shards(), w.wantClean())
-		}
+	if !wait.Met(5*time.Minute, func() bool { return shards() == 0 }) {
+		w.Fatalf("%d shards are left: %q", shards(), w.wantClean())
 	}
 	w.wantClean()
 }

@@ -7,7 +7,6 @@ import (
 	"maps"
 	"strings"
 	"testing"
-	"time"
 
 	"cairn/s3api/objects"
 	"cairn/server/config"
@@ -17,6 +16,7 @@ import (
 	"cairn/test/harness"
 	"cairn/test/seed"
 	"cairn/test/tier"
+	"cairn/test/wait"
 )
 
 // contents are the digests of all versions in Bucket, by key and version.
@@ -118,23 +118,21 @@ func TestOneProcessBecomesSixNodes(t *testing.T) {
 		if err := Start(t.Context(), c); err != nil {
 			t.Fatal(err)
 		}
-		for began := time.Now(); ; time.Sleep(time.Second) {
+		wait.NoError(t, patience, func() error {
 			nodes := map[string]int{}
-			top := first.Process().(Node).Core.Controller.Topology()
-			for id, g := range top.Groups {
+			for id, g := range coreAt(first).Controller.Topology().Groups {
 				for _, r := range g.Replicas {
 					if r.Voter {
 						nodes[fmt.Sprintf("group %d", id)]++
 					}
 				}
 			}
-			if want := (map[string]int{"group 1": 5, "group 2": 5}); maps.Equal(nodes, want) {
-				break
+			if want := (map[string]int{"group 1": 5, "group 2": 5}); !maps.Equal(nodes, want) {
+				return fmt.Errorf("voters: %v, want %v", nodes, want)
 			}
-			if time.Since(began) > 2*time.Minute {
-				t.Fatalf("voters: %v", nodes)
-			}
-		}
+			return nil
+		})
+		awaitReady(t, c.Nodes...)
 		for _, n := range c.Nodes {
 			if after := contents(t, n.Process().(Node).Core); !maps.Equal(before, after) {
 				t.Errorf("%s has %d versions, there were %d, or they differ", n.Name, len(after), len(before))

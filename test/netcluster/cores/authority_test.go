@@ -3,6 +3,7 @@ package cores
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"math/rand/v2"
@@ -23,6 +24,7 @@ import (
 	"cairn/test/netcluster"
 	"cairn/test/seed"
 	"cairn/test/tier"
+	"cairn/test/wait"
 )
 
 // identityOf is what a node's file says now.
@@ -47,21 +49,18 @@ func identityOf(t *testing.T, n *netcluster.Node) *pki.Identity {
 // rotate replaces the authority, asked of one node after the other until one can.
 func rotate(t *testing.T, c *netcluster.Cluster) {
 	t.Helper()
-	for end := time.Now().Add(time.Minute); ; time.Sleep(300 * time.Millisecond) {
+	wait.NoError(t, time.Minute, func() error {
+		err := errors.New("no node runs")
 		for _, n := range c.Nodes {
-			p, ok := n.Process().(Node)
-			if !ok {
-				continue
-			}
-			err := p.Core.RotateAuthority(t.Context())
-			if err == nil || errs.Is(err, errs.Conflict) { // begun, also if the answer was lost
-				return
-			}
-			if time.Now().After(end) {
-				t.Fatal(err)
+			if p, ok := n.Process().(Node); ok {
+				err = p.Core.RotateAuthority(t.Context())
+				if err == nil || errs.Is(err, errs.Conflict) { // begun, also if the answer was lost
+					return nil
+				}
 			}
 		}
-	}
+		return err
+	})
 }
 
 // powerCut takes the power of all nodes at once, and gives it back to each after a while of its own, but to one zone
@@ -96,39 +95,38 @@ func powerCut(t *testing.T, c *netcluster.Cluster, rnd *rand.Rand, old pki.Pin) 
 		wg.Wait()
 	}
 	start(false)
-	for end := time.Now().Add(time.Minute); ; time.Sleep(100 * time.Millisecond) {
-		missing := ""
+	wait.NoError(t, time.Minute, func() error {
 		for _, n := range c.Nodes {
-			if p, runs := n.Process().(Node); runs && p.Core.Ready() != nil {
-				missing = fmt.Sprintf("%s does not serve without zone %s: %v", n.Name, dark, p.Core.Ready())
+			if p, runs := n.Process().(Node); runs {
+				if err := p.Core.Ready(); err != nil {
+					return fmt.Errorf("%s does not serve without zone %s: %w", n.Name, dark, err)
+				}
 			}
 		}
-		if missing == "" {
-			break
-		}
-		if time.Now().After(end) {
-			t.Fatal(missing)
-		}
-	}
+		return nil
+	})
 	start(true)
 }
 
-// changedOver says what is missing until all nodes have certificates of another authority than the old one, and the old
-// one is trusted by none; "" is nothing.
-func changedOver(t *testing.T, c *netcluster.Cluster, old pki.Pin) string {
-	for _, n := range c.Nodes {
-		core := n.Process().(Node).Core
-		if err := core.Ready(); err != nil {
-			return fmt.Sprintf("%s is not ready: %v", n.Name, err)
+// awaitNewAuthority waits until all nodes have certificates of another authority than the old one, and none trusts the
+// old one.
+func awaitNewAuthority(t *testing.T, c *netcluster.Cluster, old pki.Pin) {
+	t.Helper()
+	wait.NoError(t, patience, func() error {
+		for _, n := range c.Nodes {
+			core := n.Process().(Node).Core
+			if err := core.Ready(); err != nil {
+				return fmt.Errorf("%s is not ready: %w", n.Name, err)
+			}
+			if a := core.Controller.Topology().Authority; a == nil || len(a.Before) > 0 {
+				return fmt.Errorf("%s knows of no end: %+v", n.Name, a)
+			}
+			if identityOf(t, n).Pin() == old {
+				return fmt.Errorf("%s has a certificate of the old authority", n.Name)
+			}
 		}
-		if a := core.Controller.Topology().Authority; a == nil || len(a.Before) > 0 {
-			return fmt.Sprintf("%s knows of no end: %+v", n.Name, a)
-		}
-		if identityOf(t, n).Pin() == old {
-			return fmt.Sprintf("%s has a certificate of the old authority", n.Name)
-		}
-	}
-	return ""
+		return nil
+	})
 }
 
 // TestTheAuthorityIsReplaced while nodes lose their power and are cut off at random moments, and all lose their power
@@ -160,15 +158,7 @@ func TestTheAuthorityIsReplaced(t *testing.T) {
 			time.Sleep(time.Duration(rnd.IntN(1<<rnd.IntN(12))) * time.Millisecond) // most is done in a few milliseconds
 			powerCut(t, c, rnd, before.Pin())
 		}
-		missing := ""
-		for end := time.Now().Add(3 * time.Minute); ; time.Sleep(time.Second) {
-			if missing = changedOver(t, c, before.Pin()); missing == "" {
-				break
-			}
-			if time.Now().After(end) {
-				t.Fatal(missing)
-			}
-		}
+		awaitNewAuthority(t, c, before.Pin())
 		for _, n := range c.Nodes {
 			if got, err := c.Stores(n)[0].Get(t.Context(), "before"); err != nil || string(got) != string(body) {
 				t.Errorf("%s reads: %v", n.Name, err)
@@ -195,26 +185,24 @@ func TestANodeIsAwayWhileTheAuthorityIsReplaced(t *testing.T) {
 		away, old := c.Nodes[4], identityOf(t, c.Nodes[4]).Pin()
 		away.Kill()
 		rotate(t, c)
-		time.Sleep(time.Minute)
+		time.Sleep(time.Minute) // the old authority must stay
 		first := c.Nodes[0].Process().(Node).Core
-		if a := first.Controller.Topology().Authority; !a.OnlyRenews || !slices.Equal(a.Waiting, []cluster.NodeID{away.Name}) {
-			t.Fatalf("%+v", a)
-		}
+		wait.NoError(t, patience, func() error {
+			if a := first.Controller.Topology().Authority; a == nil || !a.OnlyRenews || !slices.Equal(a.Waiting, []cluster.NodeID{away.Name}) {
+				return fmt.Errorf("authority %+v, want one that waits only for %s", a, away.Name)
+			}
+			return nil
+		})
 		if said := strings.Join(first.Status(t.Context()).Warnings, "\n"); !strings.Contains(said, "cairn cluster leave "+string(away.Name)) {
 			t.Errorf("status does not say what it waits for:\n%s", said)
 		}
 		if err := away.Start(t.Context()); err != nil {
 			t.Fatal(err)
 		}
-		time.Sleep(time.Minute)
-		if missing := changedOver(t, c, old); missing != "" {
-			t.Error(missing)
-		}
+		awaitNewAuthority(t, c, old)
+		old = identityOf(t, away).Pin()
 		rotate(t, c) // and once more
-		time.Sleep(time.Minute)
-		if missing := changedOver(t, c, old); missing != "" {
-			t.Error(missing)
-		}
+		awaitNewAuthority(t, c, old)
 	})
 }
 
@@ -232,9 +220,7 @@ func TestTheAuthorityIsRecordedAgain(t *testing.T) {
 		}
 		rotate(t, c)
 		time.Sleep(time.Minute)
-		if missing := changedOver(t, c, old); missing != "" {
-			t.Fatal(missing)
-		}
+		awaitNewAuthority(t, c, old)
 		second, err := ctl.CA()
 		if err != nil {
 			t.Fatal(err)
@@ -246,12 +232,11 @@ func TestTheAuthorityIsRecordedAgain(t *testing.T) {
 			t.Fatal(err)
 		}
 		time.Sleep(time.Minute)
-		if got, err := ctl.CA(); err != nil || !bytes.Equal(got, second) {
-			t.Errorf("the second authority is not recorded: %v", err)
-		}
-		if missing := changedOver(t, c, old); missing != "" {
-			t.Error(missing)
-		}
+		wait.Until(t, patience, "the second authority is recorded", func() bool {
+			got, err := ctl.CA()
+			return err == nil && bytes.Equal(got, second)
+		})
+		awaitNewAuthority(t, c, old)
 	})
 }
 
@@ -270,11 +255,10 @@ func TestTheAuthorityIsRecordedAgainFromTheMiddle(t *testing.T) {
 		}
 		var second pki.Record
 		for i := range 2 {
+			before := identityOf(t, c.Nodes[1]).Pin()
 			rotate(t, c)
 			time.Sleep(time.Minute)
-			if missing := changedOver(t, c, old); missing != "" {
-				t.Fatal(missing)
-			}
+			awaitNewAuthority(t, c, before)
 			if i == 0 {
 				second, _ = identityOf(t, c.Nodes[1]).Ahead()
 			}
@@ -290,16 +274,15 @@ func TestTheAuthorityIsRecordedAgainFromTheMiddle(t *testing.T) {
 			t.Fatal(err)
 		}
 		time.Sleep(time.Minute)
-		if got, err := ctl.CA(); err != nil || !bytes.Equal(got, third) {
-			t.Errorf("the third authority is not recorded: %v", err)
-		}
-		if missing := changedOver(t, c, old); missing != "" {
-			t.Error(missing)
-		}
+		wait.Until(t, patience, "the third authority is recorded", func() bool {
+			got, err := ctl.CA()
+			return err == nil && bytes.Equal(got, third)
+		})
+		awaitNewAuthority(t, c, old)
 		rotate(t, c) // nothing is in the way
-		time.Sleep(time.Minute)
-		if got, err := ctl.CA(); err != nil || bytes.Equal(got, third) {
-			t.Errorf("the authority cannot be replaced any more: %v", err)
-		}
+		wait.Until(t, patience, "a fourth authority is recorded", func() bool {
+			got, err := ctl.CA()
+			return err == nil && !bytes.Equal(got, third)
+		})
 	})
 }

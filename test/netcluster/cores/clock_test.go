@@ -14,6 +14,7 @@ import (
 	"cairn/test/netcluster"
 	"cairn/test/seed"
 	"cairn/test/tier"
+	"cairn/test/wait"
 )
 
 // clocks are how far those of the nodes are ahead.
@@ -70,13 +71,16 @@ func serves(t *testing.T, what string, nodes ...*netcluster.Node) {
 	}
 }
 
-// says checks that status, asked at a node, names the clock of another one, or none.
+// says waits until status, asked at a node, names the clock of another one, or none.
 func says(t *testing.T, at *netcluster.Node, node string) {
 	t.Helper()
-	all := strings.Join(at.Process().(Node).Core.Status(t.Context()).Warnings, "\n")
-	if node == "" && strings.Contains(all, "clock") || node != "" && !strings.Contains(all, "The clock of node "+node+" is ") {
-		t.Errorf("status at %s says %q, it should name the clock of %q", at.Name, all, node)
-	}
+	wait.NoError(t, time.Minute, func() error {
+		all := strings.Join(at.Process().(Node).Core.Status(t.Context()).Warnings, "\n")
+		if node == "" && strings.Contains(all, "clock") || node != "" && !strings.Contains(all, "The clock of node "+node+" is ") {
+			return fmt.Errorf("status at %s says %q, it should name the clock of %q", at.Name, all, node)
+		}
+		return nil
+	})
 }
 
 // All clocks were an hour ahead once, and are right again. Commands were issued by the right clock and refused as too
@@ -96,6 +100,7 @@ func TestClocksWereAhead(t *testing.T) {
 			t.Fatal(err)
 		}
 		time.Sleep(10 * time.Second)
+		awaitReady(t, c.Nodes...)
 		serves(t, "restarted", c.Nodes...)
 	})
 }
@@ -114,10 +119,10 @@ func TestClockBehind(t *testing.T) {
 			t.Fatal(err)
 		}
 		time.Sleep(10 * time.Second)
+		awaitReady(t, c.Nodes...)
 		serves(t, "behind", c.Nodes...)
 		says(t, c.Nodes[0], "c1")
 		wall.set(0, "c1")
-		time.Sleep(10 * time.Second)
 		says(t, c.Nodes[0], "")
 	})
 }
@@ -136,6 +141,7 @@ func TestClockAheadWithOneOfThreeDown(t *testing.T) {
 			t.Fatal(err)
 		}
 		time.Sleep(10 * time.Second)
+		awaitReady(t, c.Nodes[:2]...)
 		serves(t, "two of three", c.Nodes[:2]...)
 		says(t, c.Nodes[1], "a1")
 		for _, n := range c.Nodes[:2] {

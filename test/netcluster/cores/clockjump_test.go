@@ -12,6 +12,7 @@ import (
 	"cairn/test/netcluster"
 	"cairn/test/seed"
 	"cairn/test/tier"
+	"cairn/test/wait"
 )
 
 // TestClockJumpsAtTheLeader sets the clock of the node that leads a range three years ahead, for half a minute. The
@@ -35,14 +36,18 @@ func TestClockJumpsAtTheLeader(t *testing.T) {
 			t.Fatal(err)
 		}
 		time.Sleep(2 * time.Minute)
-		for _, n := range c.Nodes {
-			for _, g := range n.Process().(Node).Core.Groups.Status() {
-				if g.Group == cluster.FirstRange && g.Local {
-					t.Log("leads:", n.Name)
-					wall.set(3*365*24*time.Hour, string(n.Name))
+		wait.Until(t, patience, "a node leads the range", func() (led bool) {
+			for _, n := range c.Nodes {
+				for _, g := range n.Process().(Node).Core.Groups.Status() {
+					if g.Group == cluster.FirstRange && g.Local {
+						t.Log("leads:", n.Name)
+						wall.set(3*365*24*time.Hour, string(n.Name))
+						led = true
+					}
 				}
 			}
-		}
+			return led
+		})
 		time.Sleep(30 * time.Second)
 		wall.set(0, "a1", "b1", "c1")
 		time.Sleep(time.Minute)

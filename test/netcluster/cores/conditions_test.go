@@ -1,6 +1,7 @@
 package cores
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -11,24 +12,24 @@ import (
 	"cairn/test/netcluster"
 	"cairn/test/seed"
 	"cairn/test/tier"
+	"cairn/test/wait"
 )
 
 // conditionAt waits until a node's status has a condition, or has it no more.
 func conditionAt(t *testing.T, n *netcluster.Node, id string, there bool) (c status.Condition) {
 	t.Helper()
-	for end := time.Now().Add(5 * time.Minute); ; time.Sleep(time.Second) {
-		s := n.Process().(Node).Core.Status(t.Context())
-		i := slices.IndexFunc(s.Conditions, func(c status.Condition) bool { return c.ID() == id })
-		if (i >= 0) == there {
-			if there {
-				c = s.Conditions[i]
-			}
-			return c
+	wait.NoError(t, 5*time.Minute, func() error {
+		all := coreAt(n).Status(t.Context()).Conditions
+		i := slices.IndexFunc(all, func(c status.Condition) bool { return c.ID() == id })
+		if (i >= 0) != there {
+			return fmt.Errorf("%s: %v expected at %s, which has %+v", id, there, n.Name, all)
 		}
-		if time.Now().After(end) {
-			t.Fatalf("%s: %v expected at %s, which has %+v", id, there, n.Name, s.Conditions)
+		if there {
+			c = all[i]
 		}
-	}
+		return nil
+	})
+	return c
 }
 
 // TestConditionsOfNodes: nodes with other root credentials, nodes that are down, and the loss of a majority are
@@ -48,6 +49,7 @@ func TestConditionsOfNodes(t *testing.T) {
 		defer end(t, c)
 		first := c.Nodes[0]
 		time.Sleep(settle)
+		awaitSpread(t, c.Nodes...)
 		conditionAt(t, first, "credentials:c1", true)
 		conditionAt(t, first, "node-away:b1", false)
 		c.Nodes[1].Kill()

@@ -113,7 +113,7 @@ func TestDataDirectoriesAreLost(t *testing.T) {
 			}
 		}
 		put("before")
-		time.Sleep(5 * time.Minute)
+		time.Sleep(5 * time.Minute) // until the drives have copies of the keys
 		for round, lost := range [][]*netcluster.Node{c.Nodes[1:2], c.Nodes} {
 			for _, n := range lost {
 				if err := n.Stop(); err != nil {
@@ -136,6 +136,7 @@ func TestDataDirectoriesAreLost(t *testing.T) {
 				}
 			}
 			time.Sleep(time.Minute)
+			awaitReady(t, c.Nodes...)
 			check("before")
 			put(fmt.Sprint("after", round))
 			check(fmt.Sprint("after", round))
@@ -153,7 +154,7 @@ func TestPlaintextNodesReturn(t *testing.T) {
 		if err := c.Stores()[0].Put(t.Context(), "k", []byte("body"), linear.Condition{}); err != nil {
 			t.Fatal(err)
 		}
-		time.Sleep(time.Minute)
+		time.Sleep(time.Minute) // until the drives have copies of the keys
 		for _, n := range c.Nodes {
 			if err := n.Stop(); err != nil {
 				t.Fatal(err)
@@ -170,6 +171,7 @@ func TestPlaintextNodesReturn(t *testing.T) {
 			}
 		}
 		time.Sleep(time.Minute)
+		awaitReady(t, c.Nodes...)
 		for i, s := range c.Stores() {
 			if got, err := s.Get(t.Context(), "k"); err != nil || string(got) != "body" {
 				t.Errorf("%s reads %q, %v", c.Nodes[i].Name, got, err)

@@ -25,6 +25,7 @@ import (
 	"cairn/test/netcluster"
 	"cairn/test/seed"
 	"cairn/test/tier"
+	"cairn/test/wait"
 )
 
 const (
@@ -237,16 +238,14 @@ func (d *doomed) recovers() {
 
 func (d *doomed) within(what string, fn func(context.Context) error) {
 	d.Helper()
-	for began := time.Now(); ; time.Sleep(time.Second) {
+	var err error
+	if !wait.Met(disasterBack, func() bool {
 		ctx, cancel := context.WithTimeout(d.Context(), 20*time.Second)
-		err := fn(ctx)
-		cancel()
-		if err == nil {
-			return
-		}
-		if time.Since(began) > disasterBack {
-			d.failf("%s after the fault is over: not '%s': %v", disasterBack, what, err)
-		}
+		defer cancel()
+		err = fn(ctx)
+		return err == nil
+	}) {
+		d.failf("%s after the fault is over: not '%s': %v", disasterBack, what, err)
 	}
 }
 

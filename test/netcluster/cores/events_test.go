@@ -19,6 +19,7 @@ import (
 	"cairn/test/harness"
 	"cairn/test/netcluster"
 	"cairn/test/seed"
+	"cairn/test/wait"
 )
 
 // inbox is a target of all nodes, in memory.
@@ -99,8 +100,13 @@ func TestEventsOutliveNodes(t *testing.T) {
 				t.Fatal(err)
 			}
 			time.Sleep(20 * time.Second)
+			awaitReady(t, c.Nodes...)
 		}
-		time.Sleep(time.Minute)
+		time.Sleep(time.Minute) // no event may come twice under another ID
+		wait.Until(t, patience, "no event is queued", func() bool {
+			st, err := at(0).Events.Status(ctx)
+			return err == nil && st.Partial == "" && len(st.Targets) == 1 && st.Targets[0].Queued == 0
+		})
 		box.mu.Lock()
 		defer box.mu.Unlock()
 		for key, n := range acked {

@@ -78,6 +78,7 @@ func TestSilentNode(t *testing.T) {
 			cancel()
 			c.Heal()
 			time.Sleep(settle)
+			awaitReady(t, c.Nodes...)
 		}
 		end(t, c)
 	})

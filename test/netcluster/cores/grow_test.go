@@ -17,6 +17,7 @@ import (
 	"cairn/test/netcluster"
 	"cairn/test/seed"
 	"cairn/test/tier"
+	"cairn/test/wait"
 )
 
 // TestGrowAndShrink: what one node stored alone is written anew over six in three zones, and again over three when one
@@ -58,17 +59,16 @@ func TestGrowAndShrink(t *testing.T) {
 		asked := first.Core
 		within := func(what string, ok func(*cluster.Topology) bool) {
 			t.Helper()
-			for end := time.Now().Add(time.Hour); !ok(asked.Controller.Topology()); time.Sleep(5 * time.Second) {
-				if time.Now().After(end) {
-					st := asked.Status(t.Context())
-					for _, pg := range asked.Controller.Topology().PGs {
-						if pg.Closed || slices.ContainsFunc(pg.DirtySince, func(e storage.Epoch) bool { return e != 0 }) {
-							t.Logf("%+v", pg)
-						}
-					}
-					t.Fatalf("never: %s: %+v %v outgrown %v", what, st.Redundancy, st.Warnings, plan.Outgrown(asked.Controller.Topology()))
+			if wait.Met(time.Hour, func() bool { return ok(asked.Controller.Topology()) }) {
+				return
+			}
+			st := asked.Status(t.Context())
+			for _, pg := range asked.Controller.Topology().PGs {
+				if pg.Closed || slices.ContainsFunc(pg.DirtySince, func(e storage.Epoch) bool { return e != 0 }) {
+					t.Logf("%+v", pg)
 				}
 			}
+			t.Fatalf("never: %s: %+v %v outgrown %v", what, st.Redundancy, st.Warnings, plan.Outgrown(asked.Controller.Topology()))
 		}
 		lies := func(scheme storage.Scheme) func(*cluster.Topology) bool {
 			return func(tp *cluster.Topology) bool {
@@ -97,6 +97,7 @@ func TestGrowAndShrink(t *testing.T) {
 			}
 		}
 		time.Sleep(time.Minute)
+		awaitSpread(t, c.Nodes[0], c.Nodes[2], c.Nodes[4])
 		c.Nodes[0].Kill()
 		time.Sleep(10 * time.Second)
 		for _, i := range []int{2, 4} {

@@ -12,8 +12,10 @@ import (
 	"cairn/storage/vfsx"
 	"cairn/test/bubble"
 	"cairn/test/linear"
+	"cairn/test/netcluster"
 	"cairn/test/seed"
 	"cairn/test/tier"
+	"cairn/test/wait"
 )
 
 // TestDriveOfANodeHangs: a node whose drive hangs starts within seconds, serves clients from the others, names the
@@ -27,6 +29,17 @@ func TestDriveOfANodeHangs(t *testing.T) {
 			})
 		}
 	}
+}
+
+// awaitDrive waits until the only drive of a node works.
+func awaitDrive(t *testing.T, n *netcluster.Node) {
+	t.Helper()
+	wait.NoError(t, patience, func() error {
+		if d := coreAt(n).Controller.DriveStatus()[0]; !d.Open || d.Trouble != "" {
+			return fmt.Errorf("the drive of %s does not work: %+v", n.Name, d)
+		}
+		return nil
+	})
 }
 
 func nodeHangs(t *testing.T, ops vfsx.Op, encrypt bool) {
@@ -62,9 +75,12 @@ func nodeHangs(t *testing.T, ops vfsx.Op, encrypt bool) {
 		t.Errorf("the start took %s", took)
 	}
 	time.Sleep(10 * time.Second)
-	if d := n.Process().(Node).Core.Controller.DriveStatus()[0]; d.Open || !strings.Contains(d.Trouble, "not respond") {
-		t.Errorf("open %v, %q", d.Open, d.Trouble)
-	}
+	wait.NoError(t, time.Minute, func() error {
+		if d := coreAt(n).Controller.DriveStatus()[0]; d.Open || !strings.Contains(d.Trouble, "not respond") {
+			return fmt.Errorf("while it hangs: open %v, %q", d.Open, d.Trouble)
+		}
+		return coreAt(n).Ready()
+	})
 	read := func() {
 		t.Helper()
 		if got, err := store().Get(t.Context(), "k"); err != nil || !bytes.Equal(got, want) {
@@ -73,9 +89,7 @@ func nodeHangs(t *testing.T, ops vfsx.Op, encrypt bool) {
 	}
 	read()
 	release()
-	time.Sleep(5 * time.Minute)
-	if d := n.Process().(Node).Core.Controller.DriveStatus()[0]; !d.Open || d.Trouble != "" {
-		t.Errorf("after it responds: open %v, %q", d.Open, d.Trouble)
-	}
+	time.Sleep(5 * time.Minute) // the drive must stay in use
+	awaitDrive(t, n)
 	read()
 }

@@ -90,6 +90,7 @@ func TestKeysAreGoodOrBadEverywhere(t *testing.T) {
 		}
 		c.Heal()
 		time.Sleep(settle)
+		awaitReady(t, c.Nodes...)
 		if err := at(c.Nodes[1]).DeleteKey(t.Context(), "ann", key.ID); err != nil {
 			t.Fatal(err)
 		}

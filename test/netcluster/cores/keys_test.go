@@ -134,6 +134,7 @@ func (k *keeper) again(pause time.Duration) {
 		k.t.Fatal(err)
 	}
 	time.Sleep(settle)
+	awaitReady(k.t, k.c.Nodes...)
 }
 
 // keyRounds is how many nodes are killed: CAIRN_KEYS_ROUNDS, or few.
@@ -220,6 +221,7 @@ func TestMasterKeysRotateWhileNodesDie(t *testing.T) {
 			k.mu.Unlock()
 		}
 		time.Sleep(settle)
+		awaitReady(t, c.Nodes...)
 		if err := k.any(rnd).Keys.RotateSeal(t.Context()); err != nil {
 			t.Fatal(err)
 		}

@@ -76,11 +76,13 @@ func mountedLate(t *testing.T, encrypted string) {
 		must(n.FS().Rename("/disk", dirs[n]))
 	}
 	time.Sleep(10 * time.Minute)
+	awaitReady(t, c.Nodes...)
 	read("once they are mounted")
 	for _, n := range c.Nodes {
 		must(n.Stop())
 	}
 	start()
 	time.Sleep(2 * time.Minute)
+	awaitReady(t, c.Nodes...)
 	read("after another start")
 }

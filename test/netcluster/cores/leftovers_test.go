@@ -2,6 +2,7 @@ package cores
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 	"strings"
 	"testing"
@@ -19,6 +20,7 @@ import (
 	"cairn/test/netcluster"
 	"cairn/test/seed"
 	"cairn/test/tier"
+	"cairn/test/wait"
 )
 
 const inOneZone = 300 << 10 // bytes, which three drives of a zone hold as 2+1
@@ -33,6 +35,7 @@ func threeOfAZone(t *testing.T) (*netcluster.Cluster, *core.Core) {
 		}
 	}
 	time.Sleep(settle)
+	awaitSpread(t, running(c)...)
 	first := c.Nodes[0].Process().(Node).Core
 	if _, err := harness.MakeBucket(t.Context(), first, Bucket); err != nil {
 		t.Fatal(err)
@@ -50,36 +53,35 @@ func leave(t *testing.T, c *core.Core, word bool, nodes ...*netcluster.Node) {
 		}
 	}
 	for _, n := range nodes {
-		for end := time.Now().Add(8 * time.Minute); c.Controller.Topology().Nodes[n.Name].State != cluster.NodeRemoved; time.Sleep(5 * time.Second) {
-			said := strings.Join(c.Status(t.Context()).Warnings, "\n")
-			if time.Now().After(end) {
-				t.Fatalf("%s is still there: %s", n.Name, said)
+		wait.NoError(t, 8*time.Minute, func() error {
+			if c.Controller.Topology().Nodes[n.Name].State == cluster.NodeRemoved {
+				return nil
 			}
+			said := strings.Join(c.Status(t.Context()).Warnings, "\n")
 			if word && strings.Contains(said, "cairn cluster leave "+string(n.Name)+" --lost") {
 				if err := c.GiveUp(t.Context(), status.Party{Node: string(n.Name)}); err != nil {
 					t.Log(err)
 				}
 			}
-		}
+			return fmt.Errorf("%s is still there: %s", n.Name, said)
+		})
 	}
 }
 
 // wantOneAnswer waits until the data is healthy, and checks that nothing is said to be short or on its way then.
 func wantOneAnswer(t *testing.T, c *core.Core) {
 	t.Helper()
-	for end := time.Now().Add(20 * time.Minute); ; time.Sleep(10 * time.Second) {
+	wait.NoError(t, 20*time.Minute, func() error {
 		s := c.Status(t.Context())
 		r := &s.Redundancy
 		if r.Whole && (r.AtRisk == nil || r.AtRisk.Objects > 0) {
 			t.Fatalf("healthy and short at a time: %+v", r.AtRisk)
 		}
-		if r.Whole && len(s.Moves) == 0 {
-			return
+		if !r.Whole || len(s.Moves) > 0 {
+			return fmt.Errorf("neither healthy nor getting so: at risk %+v, moves %+v, lift %d, %+v", r.AtRisk, s.Moves, r.LiftObjects, r)
 		}
-		if time.Now().After(end) {
-			t.Fatalf("neither healthy nor getting so: at risk %+v, moves %+v, lift %d, %+v", r.AtRisk, s.Moves, r.LiftObjects, r)
-		}
-	}
+		return nil
+	})
 }
 
 // TestLeftoversKeepNobody: in a zone of three nodes writes are cut off. One node is retired, so what they left has two
@@ -105,6 +107,7 @@ func TestLeftoversKeepNobody(t *testing.T) {
 			t.Fatal(err)
 		}
 		time.Sleep(settle)
+		awaitReady(t, c.Nodes[0], c.Nodes[3])
 		leave(t, first, false, c.Nodes[1])
 	})
 }
@@ -134,14 +137,11 @@ func TestLostBeyondTheirZone(t *testing.T) {
 			return text.String()
 		}
 		// They are named as lost, and nobody is waited for or emptied.
-		for end := time.Now().Add(10 * time.Minute); ; time.Sleep(5 * time.Second) {
-			s := told()
-			if strings.Contains(s, "DATA LOST: 40 objects") && !strings.Contains(s, "until drives are back") && !strings.Contains(s, "removing ") {
-				return
+		wait.NoError(t, 10*time.Minute, func() error {
+			if s := told(); !strings.Contains(s, "DATA LOST: 40 objects") || strings.Contains(s, "until drives are back") || strings.Contains(s, "removing ") {
+				return errors.New(s)
 			}
-			if time.Now().After(end) {
-				t.Fatal(s)
-			}
-		}
+			return nil
+		})
 	})
 }

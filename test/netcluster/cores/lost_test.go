@@ -11,6 +11,7 @@ import (
 	"cairn/cluster"
 	"cairn/proto/metapb"
 	"cairn/s3api/objects"
+	"cairn/server/core"
 	"cairn/server/status"
 	"cairn/storage"
 	"cairn/storage/errs"
@@ -20,6 +21,7 @@ import (
 	"cairn/test/netcluster"
 	"cairn/test/seed"
 	"cairn/test/tier"
+	"cairn/test/wait"
 )
 
 // putCopies stores small objects in a class that keeps two copies of each.
@@ -71,6 +73,20 @@ func swap(t *testing.T, n *netcluster.Node, dir, kept, other string) {
 	}
 }
 
+// awaitWarning waits until the warnings of status contain all the texts.
+func awaitWarning(t *testing.T, c *core.Core, texts ...string) {
+	t.Helper()
+	wait.NoError(t, 20*time.Minute, func() error {
+		said := strings.Join(c.Status(t.Context()).Warnings, "\n")
+		for _, text := range texts {
+			if !strings.Contains(said, text) {
+				return fmt.Errorf("status does not say %q:\n%s", text, said)
+			}
+		}
+		return nil
+	})
+}
+
 // TestDisksNotMounted: the disks of two nodes of different zones are missing at a start, and empty folders are in their
 // places. (New drives were made there, the old ones never let in again, and what had its copies on those two was lost
 // though both disks were whole.)
@@ -103,9 +119,7 @@ func TestDisksNotMounted(t *testing.T) {
 		start(2500 * time.Millisecond) // the first is there before the other one is recorded as down
 		ctl := c.Nodes[0].Process().(Node).Core.Controller
 		for _, n := range gone {
-			if said := strings.Join(c.Nodes[0].Process().(Node).Core.Status(t.Context()).Warnings, "\n"); !strings.Contains(said, "cairn drive replace "+string(n.Name)+":"+dirs[n]) {
-				t.Errorf("status does not say what to do about %s:\n%s", n.Name, said)
-			}
+			awaitWarning(t, coreAt(c.Nodes[0]), "cairn drive replace "+string(n.Name)+":"+dirs[n])
 			if _, err := ctl.ReplaceDrive(t.Context(), n.Name, dirs[n], false); !errs.Is(err, errs.Conflict) || !strings.Contains(err.Error(), "last copies") {
 				t.Errorf("%s: the last copies would have been given up: %v", n.Name, err)
 			}
@@ -124,6 +138,7 @@ func TestDisksNotMounted(t *testing.T) {
 			swap(t, n, dirs[n], "bare", "disk")
 		}
 		start(0)
+		awaitReady(t, c.Nodes...)
 		for _, n := range []*netcluster.Node{c.Nodes[0], gone[1]} {
 			if lost := unreadable(t, n, all); len(lost) > 0 {
 				t.Fatalf("the disks are back, and %s cannot read %d objects: %v", n.Name, len(lost), lost[0])
@@ -150,21 +165,16 @@ func TestDisksNotMounted(t *testing.T) {
 			swap(t, n, dirs[n], "new", "disk")
 		}
 		start(0)
-		filled := func() string {
+		wait.NoError(t, 10*time.Minute, func() error {
 			for _, pg := range ctl.Topology().PGs {
 				for i, since := range pg.DirtySince {
 					if since != 0 {
-						return fmt.Sprintf("place %d is not filled: %+v", i, pg)
+						return fmt.Errorf("place %d is not filled: %+v", i, pg)
 					}
 				}
 			}
-			return ""
-		}
-		for end := time.Now().Add(10 * time.Minute); filled() != ""; time.Sleep(2 * time.Second) {
-			if time.Now().After(end) {
-				t.Fatal(filled())
-			}
-		}
+			return nil
+		})
 		if lost := unreadable(t, gone[0], all); len(lost) > 0 {
 			t.Errorf("%d objects cannot be read: %v", len(lost), lost[0])
 		}
@@ -198,10 +208,8 @@ func TestDisksNotMountedAfterAPowerCut(t *testing.T) {
 		for _, n := range []int{0, 1, 2, 4} {
 			start(c.Nodes[n])
 		}
-		time.Sleep(20 * time.Second)
-		if said := strings.Join(c.Nodes[0].Process().(Node).Core.Status(t.Context()).Warnings, "\n"); !strings.Contains(said, "cairn drive replace "+string(first.Name)+":"+dirs[first]) {
-			t.Errorf("%s has a new drive, or status does not say what to do:\n%s", first.Name, said)
-		}
+		time.Sleep(20 * time.Second) // the node must not create a new drive
+		awaitWarning(t, coreAt(c.Nodes[0]), "cairn drive replace "+string(first.Name)+":"+dirs[first])
 		start(last)
 	})
 }
@@ -232,6 +240,7 @@ func TestALostNodeIsReplaced(t *testing.T) {
 			t.Fatal(err)
 		}
 		time.Sleep(settle)
+		awaitSpread(t, running(c)...)
 		putCopies(t, c.Nodes[0], 0, 40)
 		lost.Kill()
 		time.Sleep(settle)
@@ -239,30 +248,26 @@ func TestALostNodeIsReplaced(t *testing.T) {
 			t.Fatal(err)
 		}
 		time.Sleep(settle)
+		awaitReady(t, running(c)...)
 		if _, err := first.Leave(t.Context(), status.Party{Node: string(lost.Name)}, true, false); err != nil {
 			t.Fatal(err)
 		}
-		left := func() string {
+		wait.NoError(t, 10*time.Minute, func() error {
 			tp := first.Controller.Topology()
 			for _, pg := range tp.PGs {
 				for i, id := range pg.Drives {
 					if pg.DirtySince[i] != 0 && hasHome(tp, &pg, lost) {
-						return fmt.Sprintf("place %d, on node %s: %+v", i, tp.Drives[id].Node, pg)
+						return fmt.Errorf("place %d, on node %s: %+v", i, tp.Drives[id].Node, pg)
 					}
 				}
 			}
-			return ""
-		}
-		for end := time.Now().Add(10 * time.Minute); left() != ""; time.Sleep(10 * time.Second) {
-			if time.Now().After(end) {
-				t.Fatal(left())
+			if n := tp.Nodes[lost.Name]; n.State != cluster.NodeRemoved {
+				return fmt.Errorf("%+v: %v", n, first.Status(t.Context()).Warnings)
 			}
-		}
+			return nil
+		})
 		if bad := unreadable(t, joins, 40); len(bad) > 0 {
 			t.Error(bad)
-		}
-		if n := first.Controller.Topology().Nodes[lost.Name]; n.State != cluster.NodeRemoved {
-			t.Errorf("%+v: %v", n, first.Status(t.Context()).Warnings)
 		}
 	})
 }
@@ -285,11 +290,13 @@ func TestLastCopiesAreGivenUpOnWord(t *testing.T) {
 			time.Sleep(settle)
 		}
 		start(0, 1, 3, 4, 6, 7)
+		awaitSpread(t, running(c)...)
 		lost, first := []*netcluster.Node{c.Nodes[4], c.Nodes[7]}, c.Nodes[0].Process().(Node).Core
 		for _, n := range lost {
 			n.Kill()
 		}
 		start(5, 8)
+		awaitReady(t, running(c)...)
 		for _, n := range lost {
 			if err := first.GiveUp(t.Context(), status.Party{Node: string(n.Name)}); !errs.Is(err, errs.Conflict) {
 				t.Errorf("a node that was not asked to leave was given up: %v", err)
@@ -298,42 +305,26 @@ func TestLastCopiesAreGivenUpOnWord(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		await := func(what string, missing func() string) {
-			t.Helper()
-			for end := time.Now().Add(20 * time.Minute); missing() != ""; time.Sleep(5 * time.Second) {
-				if time.Now().After(end) {
-					t.Fatalf("%s: %s", what, missing())
-				}
-			}
-		}
-		await("it is said what is awaited", func() string {
-			said := strings.Join(first.Status(t.Context()).Warnings, "\n")
-			for _, n := range lost {
-				if !strings.Contains(said, "cairn cluster leave "+string(n.Name)+" --lost") {
-					return said
-				}
-			}
-			return ""
-		})
+		awaitWarning(t, first, "cairn cluster leave "+string(lost[0].Name)+" --lost", "cairn cluster leave "+string(lost[1].Name)+" --lost")
 		for _, n := range lost {
-			await("its data is given up", func() string {
+			wait.NoError(t, 20*time.Minute, func() error {
 				err := first.GiveUp(t.Context(), status.Party{Node: string(n.Name)})
 				if errs.Is(err, errs.Unavailable) && strings.Contains(err.Error(), "repeat the command") {
-					return err.Error()
+					return err
 				} else if err != nil {
 					t.Fatal(err)
 				}
-				return ""
+				return nil
 			})
 		}
-		await("they are gone, and the rest is whole", func() string {
+		wait.NoError(t, 20*time.Minute, func() error { // they are gone, and the rest is whole
 			s := first.Status(t.Context())
 			for _, n := range lost {
 				if n := first.Controller.Topology().Nodes[n.Name]; n.State != cluster.NodeRemoved || s.Redundancy.DirtySlots > 0 {
-					return fmt.Sprintf("%+v, %d positions are not filled: %v", n, s.Redundancy.DirtySlots, s.Warnings)
+					return fmt.Errorf("%+v, %d positions are not filled: %v", n, s.Redundancy.DirtySlots, s.Warnings)
 				}
 			}
-			return ""
+			return nil
 		})
 	})
 }

@@ -19,6 +19,7 @@ import (
 	"cairn/test/netcluster"
 	"cairn/test/seed"
 	"cairn/test/tier"
+	"cairn/test/wait"
 )
 
 // TestWipedFirstNode: the node that made the cluster lost its data folder, and is started as it was the first time. It
@@ -114,15 +115,14 @@ func TestANodeLeaves(t *testing.T) {
 					t.Fatal("nothing lies there: this proves nothing")
 				}
 				removed := func() bool { return asked.Controller.Topology().Nodes[gone.Name].State == cluster.NodeRemoved }
-				for end := time.Now().Add(time.Hour); held() > 0 || !removed(); time.Sleep(10 * time.Second) {
-					if time.Now().After(end) {
-						t.Fatalf("%d things lie there still, removed: %v: %v", held(), removed(), asked.Status(t.Context()).Warnings)
-					}
+				if !wait.Met(time.Hour, func() bool { return held() == 0 && removed() }) {
+					t.Fatalf("%d things lie there still, removed: %v: %v", held(), removed(), asked.Status(t.Context()).Warnings)
 				}
 				if err := gone.Stop(); err != nil {
 					t.Error(err)
 				}
 				time.Sleep(time.Minute)
+				awaitReady(t, running(c)...)
 				for _, n := range c.Nodes {
 					if n == gone {
 						continue
@@ -132,9 +132,9 @@ func TestANodeLeaves(t *testing.T) {
 							t.Errorf("%s reads %s: %v", n.Name, key, err)
 						}
 					}
-					if r := n.Process().(Node).Core.Status(t.Context()).Redundancy; r.DirtySlots > 0 {
-						t.Errorf("%s says that %d positions are not filled", n.Name, r.DirtySlots)
-					}
+					wait.Until(t, patience, string(n.Name)+" reports all positions as filled", func() bool {
+						return coreAt(n).Status(t.Context()).Redundancy.DirtySlots == 0
+					})
 				}
 			})
 		})

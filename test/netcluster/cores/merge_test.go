@@ -16,6 +16,7 @@ import (
 	"cairn/test/netcluster"
 	"cairn/test/seed"
 	"cairn/test/tier"
+	"cairn/test/wait"
 )
 
 // reshape splits or merges a range at random, at whichever node leads it, and reports whether it has merged one.
@@ -77,11 +78,14 @@ func TestHistoriesWhileRangesMerge(t *testing.T) {
 				t.Errorf("seed %d: %d requests failed during %d merges", s, open, merges)
 			}
 			run(linear.Workload{Clients: 4, Ops: 40, Timeout: 3 * time.Second, Pause: 1500 * time.Millisecond, Seed: s + 1<<48}, true)
-			for deadline := time.Now().Add(3 * time.Minute); !oneRange(c); time.Sleep(time.Second) {
-				if reshape(t.Context(), c, rnd, keys, 0); time.Now().After(deadline) {
-					t.Errorf("seed %d: ranges or their replicas are left: %+v", s, c.Nodes[0].Process().(Node).Core.Groups.Status())
-					break
+			if !wait.Met(patience, func() bool {
+				if oneRange(c) {
+					return true
 				}
+				reshape(t.Context(), c, rnd, keys, 0)
+				return false
+			}) {
+				t.Errorf("seed %d: ranges or their replicas are left: %+v", s, c.Nodes[0].Process().(Node).Core.Groups.Status())
 			}
 			w := linear.Workload{Stores: c.Stores(), Keys: keys, Clients: 2, Ops: 15, Timeout: time.Minute, Seed: s + 2<<48}
 			w.Run(t.Context(), r)

@@ -31,13 +31,12 @@ func TestDisksAreMountedAfterTheStart(t *testing.T) {
 				time.Sleep(time.Minute)
 				startWithoutDisks(t, c, late, 20*time.Second)
 				time.Sleep(time.Minute)
+				awaitReady(t, c.Nodes...)
 				for _, n := range c.Nodes {
 					if got, err := gatewayOf(n).Get(t.Context(), "k"); err != nil || !bytes.Equal(got, want) {
 						t.Errorf("%s reads %d bytes: %v", n.Name, len(got), err)
 					}
-					if s := n.Process().(Node).Core.Controller.DriveStatus()[0]; !s.Open || s.Trouble != "" {
-						t.Errorf("%s: %+v", n.Name, s)
-					}
+					awaitDrive(t, n)
 				}
 			})
 		})

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"cairn/cluster/plan"
 	"cairn/proto/metapb"
 	"cairn/s3api/credentials"
 	"cairn/s3api/iam"
@@ -24,6 +25,7 @@ import (
 	"cairn/test/netcluster"
 	"cairn/test/seed"
 	"cairn/test/tier"
+	"cairn/test/wait"
 )
 
 // guarded is a target that wants the right token.
@@ -106,8 +108,10 @@ func TestBackupFromBeforeOtherAuthorities(t *testing.T) {
 		time.Sleep(time.Minute) // until the drives have copies of the keys
 		b := backedUp(t, first)
 		for range 3 {
+			before := identityOf(t, first).Pin()
 			rotate(t, c)
-			time.Sleep(2 * time.Minute)
+			awaitNewAuthority(t, c, before)
+			time.Sleep(2 * time.Minute) // until the drives have copies of the keys
 		}
 		newest := identityOf(t, first).Pin()
 		loseAll(t, c)
@@ -118,9 +122,7 @@ func TestBackupFromBeforeOtherAuthorities(t *testing.T) {
 			t.Fatal(err)
 		}
 		time.Sleep(5 * time.Minute)
-		if missing := changedOver(t, c, old); missing != "" {
-			t.Error(missing)
-		}
+		awaitNewAuthority(t, c, old)
 		for _, n := range c.Nodes {
 			if identityOf(t, n).Pin() != newest {
 				t.Errorf("%s has a certificate of another authority than the newest", n.Name)
@@ -197,9 +199,14 @@ func backupFromBeforeTheCluster(t *testing.T, rotated bool) {
 	}
 	defer end(t, c)
 	time.Sleep(time.Hour) // the data is written again for three zones
+	wait.Until(t, time.Hour, "no placement group is outgrown", func() bool {
+		return len(plan.Outgrown(coreAt(first).Controller.Topology())) == 0
+	})
 	if rotated {
+		old := identityOf(t, first).Pin()
 		rotate(t, c)
-		time.Sleep(2 * time.Minute)
+		awaitNewAuthority(t, c, old)
+		time.Sleep(2 * time.Minute) // until the drives have copies of the keys
 	}
 	loseAll(t, c)
 	if err := restore(t, c, first, from, backup.Wish{}); err != nil {
@@ -209,6 +216,7 @@ func backupFromBeforeTheCluster(t *testing.T, rotated bool) {
 		t.Fatal(err)
 	}
 	time.Sleep(10 * time.Minute)
+	awaitReady(t, c.Nodes...)
 	for _, n := range c.Nodes {
 		at := n.Process().(Node).Core
 		if after := contents(t, at); !maps.Equal(before, after) {
@@ -221,8 +229,5 @@ func backupFromBeforeTheCluster(t *testing.T, rotated bool) {
 	}
 	old := identityOf(t, first).Pin()
 	rotate(t, c) // the authority is there again
-	time.Sleep(2 * time.Minute)
-	if missing := changedOver(t, c, old); missing != "" {
-		t.Error(missing)
-	}
+	awaitNewAuthority(t, c, old)
 }

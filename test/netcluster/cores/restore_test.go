@@ -19,6 +19,7 @@ import (
 	"cairn/test/netcluster"
 	"cairn/test/seed"
 	"cairn/test/tier"
+	"cairn/test/wait"
 )
 
 // source asks a node as the admin API does.
@@ -143,6 +144,7 @@ func restoreACluster(t *testing.T, kept bool) {
 	}
 	start(first)
 	time.Sleep(settle)
+	awaitReady(t, c.Nodes...)
 	for _, n := range c.Nodes {
 		for i := range 12 {
 			got, err := c.Stores(n)[0].Get(t.Context(), fmt.Sprint("k", i))
@@ -155,7 +157,7 @@ func restoreACluster(t *testing.T, kept bool) {
 		}
 	}
 	put(10, 20)
-	copies := func() (few string) {
+	wait.NoError(t, patience, func() error {
 		for _, g := range first.Process().(Node).Core.Controller.Topology().Groups {
 			voters := 0
 			for _, r := range g.Replicas { // a copy is recorded before it is made
@@ -164,17 +166,11 @@ func restoreACluster(t *testing.T, kept bool) {
 				}
 			}
 			if voters != 3 {
-				few += fmt.Sprintf("group %d has %d voters; ", g.ID, voters)
+				return fmt.Errorf("group %d has %d voters, want 3", g.ID, voters)
 			}
 		}
-		return few
-	}
-	for end := time.Now().Add(2 * time.Minute); copies() != "" && time.Now().Before(end); {
-		time.Sleep(time.Second)
-	}
-	if few := copies(); few != "" {
-		t.Fatal(few)
-	}
+		return nil
+	})
 	stop(first) // the others can do without it by now
 	if err := c.Stores(last)[0].Put(t.Context(), "after", linear.Value(1).Body(), linear.Condition{}); err != nil {
 		time.Sleep(5 * time.Second) // a leader is found

@@ -72,7 +72,7 @@ func TestRepairUsesASlowNetwork(t *testing.T) {
 		}
 		var began time.Time
 		first := int64(0)
-		for end := time.Now().Add(time.Hour); ; time.Sleep(50 * time.Millisecond) {
+		for end := time.Now().Add(time.Hour); ; time.Sleep(50 * time.Millisecond) { // a fixed pace, because it measures
 			if n := held(); began.IsZero() && n > 0 {
 				began, first = time.Now(), n
 			}

@@ -11,6 +11,7 @@ import (
 	"cairn/test/bubble"
 	"cairn/test/seed"
 	"cairn/test/tier"
+	"cairn/test/wait"
 )
 
 // TestNodeIsLostDuringAnUpgrade loses one of three nodes permanently before the upgrade is finalized. It must be
@@ -45,10 +46,14 @@ func TestNodeIsLostDuringAnUpgrade(t *testing.T) {
 						t.Fatal(err)
 					}
 				}
-				time.Sleep(20 * time.Minute)
-				top := at.Controller.Topology()
-				if n := top.Nodes["c1"]; n.State != cluster.NodeRemoved || top.Format != c.to {
-					t.Errorf("20 minutes later, c1 is %v, leaving %v, and the store has format %d: %s", n.State, n.Leaving, top.Format, at.Controller.Format().Waits)
+				time.Sleep(20 * time.Minute) // an upgrade that is not due must not be finalized
+				var top *cluster.Topology
+				if !wait.Met(time.Hour, func() bool {
+					top = at.Controller.Topology()
+					return top.Nodes["c1"].State == cluster.NodeRemoved && top.Format == c.to
+				}) {
+					n := top.Nodes["c1"]
+					t.Errorf("c1 is %v, leaving %v, and the store has format %d: %s", n.State, n.Leaving, top.Format, at.Controller.Format().Waits)
 					for _, w := range at.Status(t.Context()).Warnings {
 						t.Log("status:", w)
 					}

@@ -43,7 +43,7 @@ func TestAZoneLeaves(t *testing.T) {
 		if _, err := asked.Leave(t.Context(), status.Party{Zone: string(zone)}, true, false); err != nil {
 			t.Fatal(err)
 		}
-		for end := time.Now().Add(time.Hour); ; time.Sleep(200 * time.Millisecond) {
+		for end := time.Now().Add(time.Hour); ; time.Sleep(200 * time.Millisecond) { // often, to see each move
 			tp := asked.Controller.Topology()
 			left := 0
 			for _, n := range tp.SortedNodes() {
@@ -71,6 +71,7 @@ func TestAZoneLeaves(t *testing.T) {
 			}
 		}
 		time.Sleep(time.Minute)
+		awaitReady(t, running(c)...)
 		for _, n := range c.Nodes[:4] {
 			for key, want := range objects {
 				if got, err := bucket(n).Get(t.Context(), key); err != nil || !bytes.Equal(got, want) {
