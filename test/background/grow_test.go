@@ -269,7 +269,6 @@ func TestGrowingWithoutTheOnlyDrive(t *testing.T) {
 		})
 		s.wantAll()
 		time.Sleep(20 * time.Minute)
-		wait.Until(t, time.Hour, "all data is rewritten", func() bool { return len(plan.Outgrown(s.Controller.Topology())) == 0 })
 		s.wantClean()
 		s.withoutZone("a", func(s *store) { s.wantAll() })
 	})

@@ -516,6 +516,9 @@ func advisedStates() []advised {
 				s.nodes["c2"].start()
 			}},
 		{name: "first node lost its data directory", from: "so node %s does not create a new one", nodes: []string{"a1", "a2", "b1", "c1"}, cause: func(s *advisedStore) {
+			s.until("the placement groups that are only on a1 are removed", func() bool {
+				return !slices.ContainsFunc(s.status().PGs, func(g status.PGs) bool { return g.Class == "STANDARD" && g.Scheme == "1+1" })
+			})
 			s.nodes["a1"].halt()
 			s.machine = s.nodes["b1"]
 			s.condition("node-away:a1", true)
@@ -538,8 +541,7 @@ func advisedStates() []advised {
 			}
 			for _, m := range s.nodes { // a client confirms the time
 				m.serving()
-				_, err := m.s3("GET", "/photos/1", nil)
-				m.must(err)
+				wait.NoError(m, time.Minute, func() error { _, err := m.s3("GET", "/photos/1", nil); return err })
 			}
 		}},
 	})

@@ -184,7 +184,7 @@ func (w *world) writeFile(name, content string) string {
 }
 
 // eventually reports whether a condition is met within some simulated time. It checks far less often than
-// package wait, because most conditions here read a whole store, and the number of histories in an hour depends on that.
+// package wait, because most conditions here read a whole store.
 func eventually(limit time.Duration, met func() bool) bool {
 	for began := time.Now(); !met(); time.Sleep(min(200*time.Millisecond+time.Since(began)/4, 15*time.Second)) {
 		if time.Since(began) > limit {
