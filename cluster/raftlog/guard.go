@@ -260,8 +260,11 @@ func (f *guardFile) WriteAt(p []byte, off int64) (n int, err error) {
 	return n, err
 }
 
+// Preallocate returns its error, which Pebble ignores. Some file systems cannot preallocate, and a drive that is full
+// or broken also fails the write that follows.
 func (f *guardFile) Preallocate(off, n int64) error {
-	return f.g.change(func() error { return f.File.Preallocate(off, n) })
+	f.g.enter()
+	return f.File.Preallocate(off, n)
 }
 
 func (f *guardFile) Sync() error {

@@ -2,9 +2,12 @@ package raftlog
 
 import (
 	"sync"
+	"sync/atomic"
+	"syscall"
 	"testing"
 
 	"github.com/cockroachdb/pebble/v2"
+	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"cairn/storage/vfsx"
 )
@@ -60,5 +63,48 @@ func TestPowerCutsAtStart(t *testing.T) {
 			}
 		}
 		t.Logf("start %d: %d cuts", start, len(taken))
+	}
+}
+
+// noPreallocation is a file system whose new files reject fallocate, as old ZFS and NFS do.
+type noPreallocation struct {
+	*vfsx.Mem
+	calls *atomic.Int64
+}
+
+func (fs noPreallocation) Create(name string, c vfs.DiskWriteCategory) (vfs.File, error) {
+	f, err := fs.Mem.Create(name, c)
+	return noPreallocationFile{f, fs.calls}, err
+}
+
+type noPreallocationFile struct {
+	vfs.File
+	calls *atomic.Int64
+}
+
+// Fd is not zero, because Pebble preallocates only real files.
+func (noPreallocationFile) Fd() uintptr { return 1 << 20 }
+
+func (f noPreallocationFile) Preallocate(int64, int64) error {
+	f.calls.Add(1)
+	return syscall.EOPNOTSUPP
+}
+
+func TestEngineWorksWithoutPreallocation(t *testing.T) {
+	fs := noPreallocation{vfsx.NewMem(), new(atomic.Int64)}
+	e, err := OpenEngine(EngineOptions{FS: fs, Dir: "log"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	for range 2 { // Pebble preallocates before the second write
+		if err := e.Do("test", func(db *pebble.DB) error { return db.Set([]byte("key"), []byte("value"), pebble.Sync) }); err != nil {
+			t.Fatalf("want the write to succeed, got %v", err)
+		}
+	}
+	if fs.calls.Load() == 0 {
+		t.Error("want Pebble to try preallocation, or this test proves nothing")
+	}
+	if err := e.Close(); err != nil {
+		t.Error(err)
 	}
 }
