@@ -85,7 +85,7 @@ func EnsureCredentials(dir string) (keys Credentials, created bool, err error) {
 	if err := vfsx.MakeDir(vfsx.OS(), dir); err != nil {
 		return Credentials{}, false, fmt.Errorf("create the data directory: %w", err)
 	}
-	err = keep(dir, keys)
+	err = createCredentials(dir, keys, os.Link)
 	if errors.Is(err, fs.ErrExist) { // another process was first
 		keys, err = ReadCredentials(dir)
 		return keys, false, err
@@ -153,9 +153,9 @@ func (c Credentials) encode() ([]byte, error) {
 	return append(data, '\n'), err
 }
 
-// keep writes the file whole or not at all, and never over another: a link,
-// unlike a rename, fails with fs.ErrExist then.
-func keep(dir string, keys Credentials) error {
+// createCredentials creates CredentialsFile, or returns fs.ErrExist. The file appears complete or not at all, because
+// link gives a finished file its name. On a file system without hard links, it is written in place instead.
+func createCredentials(dir string, keys Credentials, link func(from, to string) error) error {
 	data, err := keys.encode()
 	if err != nil {
 		return err
@@ -165,14 +165,25 @@ func keep(dir string, keys Credentials) error {
 		return err
 	}
 	defer os.Remove(tmp.Name())
-	_, err = tmp.Write(data)
-	if err = errors.Join(err, tmp.Sync(), tmp.Close()); err != nil {
+	if err := writeAndClose(tmp, data); err != nil {
 		return err
 	}
-	if err := os.Link(tmp.Name(), filepath.Join(dir, CredentialsFile)); err != nil {
-		return err
+	path := filepath.Join(dir, CredentialsFile)
+	if link(tmp.Name(), path) != nil { // file systems differ in the error for "no hard links"
+		f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
+		if err != nil {
+			return err
+		}
+		if err := writeAndClose(f, data); err != nil {
+			return errors.Join(err, os.Remove(path))
+		}
 	}
 	return vfsx.SyncDir(vfsx.OS(), dir)
+}
+
+func writeAndClose(f *os.File, data []byte) error {
+	_, err := f.Write(data)
+	return errors.Join(err, f.Sync(), f.Close())
 }
 
 // draw returns n random characters of the alphabet (at most 256), each equally likely.
