@@ -536,7 +536,7 @@ type Stats struct {
 	Extents       int
 	Shards        int64 // live shards
 	LiveBytes     int64 // of live frames, including headers
-	DeadBytes     int64 // of extents: neither live nor file header; includes holes
+	DeadBytes     int64 // of extents: neither live nor file header, and still occupying space
 	Tombstones    int64
 	BadShards     int   // found by failed reads since the start
 	Appends       int64 // since the start, like all following fields
@@ -561,7 +561,7 @@ func (d *Drive) Stats() Stats {
 	s.LiveBytes, s.Shards = d.Held()
 	for _, e := range d.extents.all() {
 		s.Extents++
-		s.DeadBytes += max(0, e.size.Load()-fileHeaderBytes-e.live.Load())
+		s.DeadBytes += max(0, e.size.Load()-fileHeaderBytes-e.live.Load()-e.holes.Load())
 	}
 	if d.Failed() == nil {
 		if u, err := d.fs.GetDiskUsage(d.dir); err == nil {

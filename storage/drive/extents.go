@@ -27,6 +27,7 @@ type extentState struct {
 	touched bool // used by the writer: the row of this extent is written with the current batch
 
 	allocated atomic.Int64 // bytes that the sealed file occupies on the disk; -1: the keeper must query the file system
+	holes     atomic.Int64 // bytes of the file that occupy no space, as of the last query
 
 	// Used by the keeper.
 	stuckAt   int64     // live bytes when a compaction found frames that it could not move; -1: there was no such compaction
@@ -310,4 +311,14 @@ func (t *extents) closeAll() {
 	t.mu.inOrder = nil
 	t.mu.Unlock()
 	closeFiles(last)
+}
+
+// noteHoles records how much of the extent's file occupies no space.
+func (e *extentState) noteHoles(file vfsx.FileID) { e.holes.Store(max(0, file.Bytes-file.Allocated)) }
+
+// measureHoles queries the holes of an extent. It ignores an error, because only the statistics need them.
+func (d *Drive) measureHoles(e *extentState) {
+	if file, err := d.fs.StatID(d.extentPath(e.number)); err == nil {
+		e.noteHoles(file)
+	}
 }

@@ -320,6 +320,7 @@ func (k *keeper) clearExtent(rows []clearRow) error {
 		k.d.Fail(err)
 		return err
 	}
+	k.d.measureHoles(e)
 	return nil
 }
 

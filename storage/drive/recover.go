@@ -201,6 +201,7 @@ func (rc *recovery) extent(number uint32) error {
 	if err := rc.replay(e, f, fi.Size()); err != nil {
 		return err
 	}
+	d.measureHoles(e)
 	e.sealed.Store(true)
 	rc.w.touch(e)
 	return rc.commit()
@@ -216,6 +217,7 @@ func (rc *recovery) sealed(e *extentState) error {
 		rc.d.log.Error("extent file truncated", "extent", e.number, "bytes", id.Bytes, "was", size)
 	}
 	e.allocated.Store(id.Allocated)
+	e.noteHoles(id)
 	return nil
 }
 
