@@ -101,8 +101,8 @@ func (s *Server) Addrs() (s3, admin net.Addr) {
 // Run opens the store and serves requests until ctx ends. Then it stops within ShutdownBound, in this order: listeners,
 // requests in progress, workers, planes, drives.
 func (s *Server) Run(ctx context.Context) (err error) {
-	if s.cfg.MemoryLimit > 0 {
-		debug.SetMemoryLimit(int64(s.cfg.MemoryLimit))
+	if limit := core.SoftMemoryLimit(&s.cfg, os.Getenv("GOMEMLIMIT"), os.DirFS("/")); limit > 0 {
+		debug.SetMemoryLimit(limit)
 	}
 	s.started = s.env.Now()
 	// Listen first, so that an address that is in use is reported before the store is opened.

@@ -100,7 +100,7 @@ type Config struct {
 	BucketGauges    int           `name:"metrics-buckets" env:"CAIRN_METRICS_BUCKETS" default:"${metrics_buckets}" placeholder:"N" group:"limits" help:"Maximum number of buckets with metrics for each bucket (default ${metrics_buckets}). With more buckets, there are only metrics for each storage class. 0 disables metrics for buckets."`
 	BufferBytes     Size          `name:"buffer-bytes" env:"CAIRN_BUFFER_BYTES" default:"${buffer_bytes}" placeholder:"SIZE" group:"limits" help:"Memory for object data in transfer, for all requests together (default ${buffer_bytes})."`
 	CacheBytes      Size          `name:"cache-bytes" env:"CAIRN_CACHE_BYTES" default:"${cache_bytes}" placeholder:"SIZE" group:"limits" help:"Memory for cached metadata and indexes; 0 is 1/32 of the available memory, from 32MiB to 1GiB."`
-	MemoryLimit     Size          `name:"memory-limit" env:"CAIRN_MEMORY_LIMIT" default:"${memory_limit}" placeholder:"SIZE" group:"limits" help:"Soft memory limit of the process (Go runtime); 0 disables it."`
+	MemoryLimit     Size          `name:"memory-limit" env:"CAIRN_MEMORY_LIMIT" default:"${memory_limit}" placeholder:"SIZE" group:"limits" help:"Soft memory limit of the process (Go runtime); 0 is three quarters of the limit of its container, if there is one."`
 	ShutdownBound   time.Duration `name:"shutdown-timeout" env:"CAIRN_SHUTDOWN_TIMEOUT" default:"${shutdown_timeout}" placeholder:"DURATION" group:"limits" help:"How long a shutdown waits for running requests before it aborts them (default ${shutdown_timeout})."`
 
 	LogLevel  string `name:"log-level" env:"CAIRN_LOG_LEVEL" default:"${log_level}" placeholder:"LEVEL" group:"log" help:"debug, info, warn or error (default ${log_level})."`
@@ -359,7 +359,7 @@ func (c *Config) Validate() error {
 		bad("cache-bytes is %s: use at least 1MiB, or 0 for the automatic size", c.CacheBytes)
 	}
 	if c.MemoryLimit != 0 && c.MemoryLimit < 128<<20 {
-		bad("memory-limit is %s: use at least 128MiB, or 0 for none", c.MemoryLimit)
+		bad("memory-limit is %s: use at least 128MiB, or 0 for the default", c.MemoryLimit)
 	}
 	if c.ShutdownBound <= 0 {
 		bad("shutdown-timeout is %s: use a duration like 15s", c.ShutdownBound)

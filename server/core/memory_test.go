@@ -33,3 +33,25 @@ func TestCacheBytes(t *testing.T) {
 		}
 	}
 }
+
+func TestSoftMemoryLimitIsBelowTheContainerLimit(t *testing.T) {
+	const v1, v2 = "sys/fs/cgroup/memory/memory.limit_in_bytes", "sys/fs/cgroup/memory.max"
+	for _, c := range []struct {
+		name, file, text, goMemLimit string
+		flag                         config.Size
+		want                         int64
+	}{
+		{name: "machine", file: "proc/meminfo", text: "MemTotal: 8388608 kB\n"},
+		{name: "container", file: v2, text: "536870912\n", want: 384 << 20},
+		{name: "container without a limit", file: v2, text: "max\n"},
+		{name: "version 1", file: v1, text: "536870912\n", want: 384 << 20},
+		{name: "version 1 without a limit", file: v1, text: "9223372036854771712\n"},
+		{name: "flag", file: v2, text: "536870912\n", flag: 500 << 20, want: 500 << 20},
+		{name: "GOMEMLIMIT", file: v2, text: "536870912\n", goMemLimit: "off"},
+	} {
+		root := fstest.MapFS{c.file: {Data: []byte(c.text)}}
+		if got := SoftMemoryLimit(&config.Config{MemoryLimit: c.flag}, c.goMemLimit, root); got != c.want {
+			t.Errorf("%s: the limit is %d MiB, want %d", c.name, got>>20, c.want>>20)
+		}
+	}
+}
