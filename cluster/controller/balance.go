@@ -252,7 +252,7 @@ func (c *Controller) load(ctx context.Context, t *cluster.Topology, spaces place
 // openRoom creates placement groups on drives with free space for classes whose groups all contain a full drive, if the
 // class is as safe on these drives. Without such groups, large data would be stored as copies, or not at all.
 func (c *Controller) openRoom(ctx context.Context, t *cluster.Topology, spaces placement.Spaces) {
-	full := func(id storage.DriveID) bool { return spaces[id].Full() }
+	full := func(id storage.DriveID) bool { return spaces[id].Refuses() }
 	type kind struct {
 		class storage.StorageClass
 		small bool

@@ -43,9 +43,11 @@ func outgrownOf(t *cluster.Topology, class storage.StorageClass, drives []cluste
 		}
 	}
 	var as [2]bool
-	firstCoded := firstCodedOf(pgs)
+	firstCoded := oldestOf(pgs, func(pg *cluster.PG) bool { return pg.Scheme.K > 1 })
+	firstPlanned := oldestOf(pgs, func(pg *cluster.PG) bool { return !pg.Closed && len(plans) > 0 && pg.Scheme == plans[0].Scheme })
 	for _, pg := range pgs {
-		fits, costly := false, costly(&pg, plans, firstCoded)
+		// A narrower group that is younger than the planned ones was created for the space that full drives leave.
+		fits, costly := false, (pg.Scheme.K == 1 || pg.ID < firstPlanned) && costly(&pg, plans, firstCoded)
 		for i := range plans {
 			if !pg.Closed && !costly && plans[i].Fits(t, &pg) && !Cramped(t, &pg) {
 				fits = true
@@ -79,11 +81,11 @@ func costly(pg *cluster.PG, plans []placement.Plan, firstCoded storage.PGID) boo
 	return false
 }
 
-// firstCodedOf returns the ID of the oldest group with erasure coding, or the maximum if there is none.
-func firstCodedOf(pgs []cluster.PG) storage.PGID {
+// oldestOf returns the ID of the oldest group that matches, or the maximum if there is none.
+func oldestOf(pgs []cluster.PG, matches func(*cluster.PG) bool) storage.PGID {
 	first := storage.PGID(math.MaxUint32)
 	for i := range pgs {
-		if pgs[i].Scheme.K > 1 {
+		if matches(&pgs[i]) {
 			first = min(first, pgs[i].ID)
 		}
 	}

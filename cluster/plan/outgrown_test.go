@@ -69,3 +69,19 @@ func TestCostlyGroupsAreOutgrown(t *testing.T) {
 		}
 	}
 }
+
+func TestGroupsForTheSpaceThatFullDrivesLeaveAreKept(t *testing.T) {
+	d := draw(t)
+	d.grow("a", 6)
+	withSpace := d.SortedDrives()[2:]
+	narrow, err := placement.PlanFor(storage.Standard, withSpace, false)
+	if err != nil {
+		t.Fatal(err)
+	}
+	pg := placement.BuildPGs(narrow, withSpace, 1)[0]
+	pg.ID = d.NextPG
+	d.PGs[pg.ID] = pg
+	if old := Outgrown(d.Topology); len(old) > 0 {
+		t.Errorf("the groups %v are outgrown, want the %v group %d to stay", old, pg.Scheme, pg.ID)
+	}
+}

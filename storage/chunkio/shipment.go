@@ -28,6 +28,7 @@ type shipment struct {
 	slow     uint64 // its drive is slow: pending shards will be stored there later
 	late     uint64 // counted in the lag of its drive
 	left     bool   // the write no longer waits for this shipment; until then, the stripe holds the buffer
+	full     bool   // a drive has rejected its shard for lack of space
 	quorumAt time.Time
 	why      error // error of the last shard that failed
 }
@@ -93,7 +94,8 @@ func (l *slot) readyLocked() bool {
 	} else if l.drive.slow.Load() {
 		s.slow |= bit
 	}
-	if lag > 0 || s.slow&bit != 0 {
+	// After one drive was full, others may be, too. Their lag is then usually this write's own earlier attempt.
+	if (lag > 0 || s.slow&bit != 0) && !errs.Is(s.w.why, errs.DriveFull) {
 		s.lagging |= bit
 	}
 	s.buf.retain()
@@ -172,7 +174,7 @@ func (s *shipment) answerLocked(l *slot, err error) {
 	case errs.Is(err, errs.StaleEpoch):
 		s.why = err // the drive has no problem
 	case errs.Is(err, errs.DriveFull):
-		s.why = err
+		s.why, s.full = err, true
 		l.drive.refusedAsFull()
 	default:
 		s.why = err

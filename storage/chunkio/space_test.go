@@ -3,6 +3,7 @@ package chunkio
 import (
 	"context"
 	"math/rand/v2"
+	"slices"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -57,9 +58,34 @@ func TestWritersPreferRoom(t *testing.T) {
 	}
 }
 
-// TestFullStoreSaysSo checks a store with full zones. With one full zone, data still survives the loss of any one zone.
-// With another full zone, there is no space. Writes of any size are then rejected immediately until the state changes.
-// The last space is reserved for background work.
+// TestFullDriveNeverExcusesAMissingShard uses six drives in one zone, where five shards would be a quorum.
+func TestFullDriveNeverExcusesAMissingShard(t *testing.T) {
+	for _, known := range []bool{true, false} { // whether the writer knows beforehand that the drive is full
+		bubble.Test(t, func(t *testing.T) {
+			var at atomic.Pointer[placement.Spaces]
+			c := newCluster(t, []int{6}, standard, withClock, withSpaces(&at))
+			full := c.order[0].ID
+			c.drives[full].failed = errs.New(errs.DriveFull, "test", "", "")
+			if known {
+				at.Store(c.spaces(func(i int, _ cluster.Drive) int64 { return int64(min(i, 1)) * 50 }))
+			}
+			for _, n := range []int{300_000, 3 << 20, 5000} {
+				for _, ref := range c.mustWrite(make([]byte, n)) {
+					if slices.Contains(c.group(ref).Drives, full) {
+						t.Errorf("known %t: %d bytes are stored as %d+%d without a shard, want a group without the full drive", known, n, ref.K, ref.M)
+					}
+				}
+			}
+			if c.plane.Full(storage.Standard) {
+				t.Errorf("known %t: the store counts as full, want room on the other drives", known)
+			}
+			c.idle()
+		})
+	}
+}
+
+// TestFullStoreSaysSo checks a store in which one of three zones is full, so that no data can get all its shards.
+// Writes of any size are rejected immediately until the state changes. The last space is reserved for background work.
 func TestFullStoreSaysSo(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		var at atomic.Pointer[placement.Spaces]
@@ -69,19 +95,6 @@ func TestFullStoreSaysSo(t *testing.T) {
 		}
 		sizes := []int{5000, 3 << 20}
 		fullFrom(2)
-		for _, n := range sizes {
-			refs := c.mustWrite(make([]byte, n))
-			c.checkPromise(refs)
-			for i, id := range c.group(refs[0]).Drives {
-				if id[0] == 'c' && refs[0].Missing&(1<<i) == 0 {
-					t.Errorf("%d bytes: there is a shard on a full drive", n)
-				}
-			}
-		}
-		if err := c.plane.Room(storage.Standard); err != nil {
-			t.Error(err)
-		}
-		fullFrom(1)
 		start := time.Now()
 		for _, n := range sizes {
 			if _, err := c.write(context.Background(), make([]byte, n), storage.Standard); !errs.Is(err, errs.DriveFull) {
@@ -90,6 +103,9 @@ func TestFullStoreSaysSo(t *testing.T) {
 		}
 		if err := c.plane.Room(storage.Standard); !errs.Is(err, errs.DriveFull) || time.Since(start) > 0 {
 			t.Errorf("%v after %v", err, time.Since(start))
+		}
+		if !c.plane.Full(storage.Standard) {
+			t.Error("want the store to count as full")
 		}
 		fullFrom(3)
 		c.mustWrite(make([]byte, 5000))

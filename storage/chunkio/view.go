@@ -105,6 +105,9 @@ func (n *need) on(g *group) int64 {
 	return bytes + bytes/64 + 512
 }
 
+// exceeds reports whether a drive of a group lacks the space for its part of the chunk.
+func (n *need) exceeds(g *group, d *drive) bool { return d.full(n.on(g), n.by) }
+
 // shun prevents a drive that failed or hangs from being used first for a while. So a node that swallows all packets
 // causes a hedged read only occasionally, not every second.
 func (d *drive) shun() {
@@ -295,14 +298,27 @@ func (p *Plane) Room(class storage.StorageClass) error {
 		return nil // a write reports the problem
 	}
 	if s := v.weighed.Load(); c.judged.Load() != s {
-		full := func(_ *group, d *drive) bool { return d.full(leastRoom, byClient) }
-		c.crowded.Store(!slices.ContainsFunc(c.ranks, func(groups []*group) bool { return !crowded(groups, full) }))
+		c.crowded.Store(c.allCrowded(func(_ *group, d *drive) bool { return d.full(leastRoom, byClient) }))
 		c.judged.Store(s)
 	}
 	if c.crowded.Load() {
 		return noRoom(class)
 	}
 	return nil
+}
+
+// Full reports whether clients cannot upload large objects of a class for lack of space. Small ones may still fit.
+func (p *Plane) Full(class storage.StorageClass) bool {
+	v := p.view()
+	p.weigh(v)
+	c, spaces := v.choiceFor(class, false), v.weighed.Load()
+	return c != nil && len(c.ranks) > 0 && c.allCrowded(func(_ *group, d *drive) bool {
+		return d.full(leastRoom, byClient) || spaces != nil && (*spaces)[d.id].Refuses()
+	})
+}
+
+func (c *choice) allCrowded(full func(*group, *drive) bool) bool {
+	return !slices.ContainsFunc(c.ranks, func(groups []*group) bool { return !crowded(groups, full) })
 }
 
 // leastRoom is the free space required for data that needs no placement group. It is about the size of the smallest
@@ -313,20 +329,20 @@ func noRoom(class storage.StorageClass) error {
 	return errs.New(errs.DriveFull, "chunkio.write", string(class), "the drives are full: delete objects or add drives")
 }
 
-// crowded reports whether no group could accept a write, for lack of space alone.
+// crowded reports whether each of the groups has a full drive.
 func crowded(groups []*group, full func(*group, *drive) bool) bool {
-	for _, g := range groups {
-		roomy := g.active
-		for i, d := range g.drives {
-			if full(g, d) {
-				roomy &^= 1 << i
-			}
-		}
-		if roomy == g.active || g.quorum.Holds(roomy) {
-			return false
+	return !slices.ContainsFunc(groups, func(g *group) bool { return !g.hasFullDrive(full) })
+}
+
+// hasFullDrive reports whether an active drive of the group is full. Such a group gets no new chunks, even if the other
+// drives are a quorum: a drive that is down or late gets its shards later, but a full one may never get them.
+func (g *group) hasFullDrive(full func(*group, *drive) bool) bool {
+	for i, d := range g.drives {
+		if g.active&(1<<i) != 0 && full(g, d) {
+			return true
 		}
 	}
-	return true
+	return false
 }
 
 // choose selects the group for a new chunk. It selects the emptier one of two random groups if all its drives are good.
@@ -343,7 +359,7 @@ func (p *Plane) choose(v *view, n *need) (best *group, try uint64, err error) {
 		if best, try = p.pick(groups, n); best != nil {
 			return best, try, nil
 		}
-		if !crowded(groups, func(g *group, d *drive) bool { return d.full(n.on(g), n.by) }) {
+		if !crowded(groups, n.exceeds) {
 			return nil, 0, errs.New(errs.Unavailable, "chunkio.write", string(n.class), "too few drives are up in every placement group")
 		}
 	}
@@ -359,6 +375,9 @@ func (p *Plane) pick(groups []*group, want *need) (best *group, try uint64) {
 	}
 	for i := range groups {
 		g := groups[(start+i)%len(groups)]
+		if g.hasFullDrive(want.exceeds) {
+			continue
+		}
 		fine, usable := p.condition(g, want)
 		if fine == g.all {
 			return g, fine
@@ -379,10 +398,9 @@ func (p *Plane) pick(groups []*group, want *need) (best *group, try uint64) {
 
 // condition returns which drives of a group are good, and which are usable at all.
 func (p *Plane) condition(g *group, n *need) (fine, usable uint64) {
-	bytes := n.on(g)
 	for i, d := range g.drives {
 		bit := uint64(1) << i
-		if g.active&bit == 0 || d.full(bytes, n.by) || p.cfg.Store(d.id) == nil || slices.Contains(n.avoid, d.id) {
+		if g.active&bit == 0 || p.cfg.Store(d.id) == nil || slices.Contains(n.avoid, d.id) {
 			continue
 		}
 		lag := d.lag.Load()

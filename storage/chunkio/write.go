@@ -50,7 +50,7 @@ type writer struct {
 	early  gathered
 	lane   direction
 	moves  int   // number of placement groups given up since the last stripe was settled
-	why    error // error of the last shard that failed
+	why    error // error of the last shard that failed; written with mu held, so shipments may read it
 	timer  *time.Timer
 	wake   chan struct{} // see poke
 
@@ -354,6 +354,9 @@ func (w *writer) judge(s *stripe) (v verdict, again time.Duration) {
 	v, again = w.judgeLocked(s)
 	if v == waiting {
 		return v, again
+	}
+	if s.ship.full {
+		v = lost // see group.hasFullDrive
 	}
 	if v == settled {
 		s.ship.leaveLocked()

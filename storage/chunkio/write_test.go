@@ -50,6 +50,10 @@ func TestWritesRouteAroundTrouble(t *testing.T) {
 						c.mustRead(refs, data, 0, int64(len(data)))
 						if small := len(data) < storage.ReplicateBelow; small && i > 3 && refs[0].Missing != 0 {
 							t.Errorf("write %d has shards missing, though there are groups without the drive", i)
+						} else if !small && name == "full" {
+							if slices.Contains(c.group(refs[0]).Drives, victim.id) {
+								t.Errorf("write %d uses a group with the full drive, want another one", i)
+							}
 						} else if !small && bits.OnesCount64(refs[0].Missing) != 1 {
 							t.Errorf("write %d in the only set of drives misses shards %b", i, refs[0].Missing)
 						}
