@@ -167,6 +167,12 @@ groups:
         annotations:
           summary: "Drive {{ $labels.subject }} damages data"
           action: "cairn rebuilds the damaged shards. 'cairn drive retire {{ $labels.subject }}' moves its data to other drives. Then replace the disk"
+      - alert: CairnDiskFailing
+        expr: max by (job, subject) (cairn_condition{condition="disk-failing"}) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "A disk of drive {{ $labels.subject }} reports that it is failing"
+          action: "Replace the disk soon. Unless it is part of a RAID, first move the data to other drives: 'cairn drive retire {{ $labels.subject }}'"
       - alert: CairnDriveSlow
         expr: max by (job, subject) (cairn_condition{condition="drive-slow"}) > 0
         for: 1h

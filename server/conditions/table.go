@@ -187,6 +187,12 @@ func ofDisks() []Row {
 		Rules: []Rule{{Alert: "CairnDriveFails"}},
 		find:  drivesRotten,
 	}, {
+		Name: "disk-failing", Severity: status.Warning,
+		When:  "a disk reports that it is failing (SMART)",
+		Title: "A disk of drive %s reports that it is failing",
+		Do:    "Replace the disk soon. Unless it is part of a RAID, first move the data to other drives: 'cairn drive retire %s'",
+		find:  ofDrives(func(d *status.Drive) bool { return d.FailingDisk() != "" }, nil),
+	}, {
 		Name: "drive-slow", Severity: status.Warning, After: time.Hour,
 		When:  "a drive is much slower than its peers for the whole time",
 		Title: "Drive %s is much slower than its peers",

@@ -84,6 +84,8 @@ type Env struct {
 	// Waiting is called with what the start is waiting for, as a text for operators: drives without which the store cannot
 	// start. Nil: only the log contains it.
 	Waiting func(why string)
+	// Disks returns the health of the disks below the file system of a device number; nil: sysfs and smartctl do.
+	Disks func(ctx context.Context, dev uint64) []status.Disk
 	// Tune may change the settings of the parts: tests need small extents and short intervals.
 	Tune func(*Tuning)
 	// MustExist makes Open reject, before it writes anything, a start that would create a store or a drive, and the start
@@ -221,6 +223,7 @@ func Open(ctx context.Context, cfg config.Config, env Env) (*Core, error) {
 			return nil, err
 		}
 	}
+	c.disks.Read = env.Disks
 	c.cache = pebble.NewCache(cacheBytes(&cfg, os.DirFS("/")) + int64(len(tune.Controller.Slots))*writeBuffers)
 	tune.Raft.Cache = c.cache
 	if env.Tune != nil {

@@ -3,6 +3,7 @@ package core
 import (
 	"context"
 	"encoding/json"
+	"fmt"
 	"sync"
 	"time"
 
@@ -71,8 +72,8 @@ func (c *Core) drivesHere() (out []status.Drive) {
 		if d.Open {
 			row.FileSystem = c.figures.FileSystem(c.env.FS, &d.Drive, d.Path)
 			row.Disks = c.disks.Of(row.FileSystem)
-			if row.Trouble == "" {
-				row.Trouble = overview.Dying(row.Disks)
+			if disk := row.FailingDisk(); disk != "" && row.Trouble == "" {
+				row.Trouble = fmt.Sprintf("disk %s reports that it is failing (SMART): replace it", disk)
 			}
 		}
 		if d.Drive.ID.IsZero() {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"maps"
 	"os"
+	"slices"
 	"strconv"
 	"sync/atomic"
 	"time"
@@ -21,9 +22,11 @@ const disksAgain = 10 * time.Minute
 // DiskHealth is the worker that remembers what the disks of this node's drives report about themselves. A disk may
 // respond late, so status never waits for one. The zero value is ready to use.
 type DiskHealth struct {
-	reader smart.Reader
-	asked  time.Time                                // when all disks were queried
-	known  atomic.Pointer[map[string][]status.Disk] // by the file systems of drives that status has shown; nil: not queried yet
+	// Read returns the disks below the file system of a device number; nil: those of this machine.
+	Read func(ctx context.Context, dev uint64) []status.Disk
+
+	asked time.Time                                // when all disks were queried
+	known atomic.Pointer[map[string][]status.Disk] // by the file systems of drives that status has shown; nil: not queried yet
 }
 
 // Name implements worker.Worker.
@@ -31,8 +34,8 @@ func (*DiskHealth) Name() string { return "disks" }
 
 // Step implements worker.Worker.
 func (h *DiskHealth) Step(ctx context.Context) (int64, bool, error) {
-	if h.reader.Sys == nil {
-		h.reader = smart.Reader{Sys: os.DirFS("/sys"), Smartctl: smart.Smartctl}
+	if h.Read == nil {
+		h.Read = (&smart.Reader{Sys: os.DirFS("/sys"), Smartctl: smart.Smartctl}).Disks
 	}
 	known := h.known.Load()
 	if known == nil {
@@ -46,7 +49,7 @@ func (h *DiskHealth) Step(ctx context.Context) (int64, bool, error) {
 			continue
 		}
 		if all || disks == nil {
-			disks = append([]status.Disk{}, h.reader.Disks(ctx, dev)...) // not nil, because it was queried
+			disks = keepFailing(disks, h.Read(ctx, dev))
 			asked++
 		}
 		next[on] = disks
@@ -58,14 +61,17 @@ func (h *DiskHealth) Step(ctx context.Context) (int64, bool, error) {
 	return asked, false, nil
 }
 
-// Dying returns which disk expects to fail soon, and what to do, or "" if none does.
-func Dying(disks []status.Disk) string {
-	for _, d := range disks {
-		if d.Health == status.DiskFailing {
-			return "disk " + d.Device + " reports that it is failing (SMART): replace it"
+// keepFailing returns the new results, which are never nil. A failing disk keeps its last result while it gives no
+// verdict, for example because it sleeps or hangs.
+func keepFailing(before, now []status.Disk) []status.Disk {
+	disks := append([]status.Disk{}, now...)
+	for i, d := range disks {
+		old := slices.IndexFunc(before, func(o status.Disk) bool { return o.Device == d.Device && o.Health == status.DiskFailing })
+		if old >= 0 && d.Health == "" {
+			disks[i] = before[old]
 		}
 	}
-	return ""
+	return disks
 }
 
 // Of returns the disks of a file system, see Figures.FileSystem. The disks of a new file system are queried in the next

@@ -1,12 +1,14 @@
 // Package smart reads what disks report about their own health (SMART): from Linux's sysfs, and through smartctl if it
 // is installed and may read the disk. If a system does not provide a value, it is missing in the result. That is not an
-// error.
+// error. If the verdict of a disk is missing, the result says why.
 package smart
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"io/fs"
 	"os/exec"
 	"slices"
@@ -20,8 +22,8 @@ import (
 // Reader reads the health of disks.
 type Reader struct {
 	Sys fs.FS // /sys
-	// Smartctl runs smartctl with arguments and returns its output; nil: it is not used. The exit status of smartctl
-	// contains bits for its findings, so an error alone means nothing.
+	// Smartctl runs smartctl with arguments and returns its output. The exit status of smartctl contains bits for its
+	// findings, so an error alone means nothing.
 	Smartctl func(ctx context.Context, args ...string) ([]byte, error)
 }
 
@@ -50,8 +52,8 @@ func (r *Reader) Disks(ctx context.Context, dev uint64) (out []status.Disk) {
 		if len(out) == disksMax {
 			break
 		}
-		if d := r.disk(ctx, name); d != (status.Disk{Device: name}) && !slices.ContainsFunc(out, func(o status.Disk) bool { return o.Device == name }) {
-			out = append(out, d)
+		if !slices.ContainsFunc(out, func(o status.Disk) bool { return o.Device == name }) {
+			out = append(out, r.disk(ctx, name))
 		}
 	}
 	return out
@@ -66,7 +68,9 @@ func (r *Reader) below(dir string, depth int) (names []string) {
 		return nil
 	}
 	if field(text, "DEVTYPE=") == "partition" {
-		return r.diskOf(name)
+		if name = r.diskOf(name); name == "" {
+			return nil
+		}
 	}
 	members, _ := fs.ReadDir(r.Sys, "block/"+name+"/slaves") // plain disks have none
 	for _, m := range members {
@@ -86,15 +90,15 @@ func (r *Reader) member(name string, depth int) []string {
 	return nil
 }
 
-// diskOf returns the disk of a partition, whose directory is in that of the disk.
-func (r *Reader) diskOf(partition string) []string {
+// diskOf returns the disk or array whose directory contains a partition, or "" if there is none.
+func (r *Reader) diskOf(partition string) string {
 	disks, _ := fs.ReadDir(r.Sys, "block")
 	for _, d := range disks {
 		if strings.HasPrefix(partition, d.Name()) && r.text("block/"+d.Name()+"/"+partition+"/partition") != "" {
-			return []string{d.Name()}
+			return d.Name()
 		}
 	}
-	return nil
+	return ""
 }
 
 // text reads a small file of sysfs, or returns "" if there is none.
@@ -127,24 +131,42 @@ func (r *Reader) disk(ctx context.Context, name string) status.Disk {
 			}
 		}
 	}
-	if r.Smartctl == nil {
-		return d
-	}
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	out, err := r.Smartctl(ctx, "--json=c", "--all", "--nocheck=standby", "/dev/"+name) // does not wake a sleeping disk
-	if errors.Is(err, exec.ErrNotFound) {
-		return d
+	var s report
+	parseErr := json.Unmarshal(out, &s)
+	if parseErr == nil {
+		s.addTo(&d)
 	}
-	var s answer
-	if json.Unmarshal(out, &s) == nil {
-		s.into(&d)
+	switch {
+	case d.Health != "":
+	case errors.Is(err, exec.ErrNotFound):
+		d.Unchecked = "smartctl is not installed. Install smartmontools 7 or newer."
+	case ctx.Err() != nil:
+		d.Unchecked = fmt.Sprintf("smartctl did not finish within %v.", timeout)
+	case parseErr != nil:
+		d.Unchecked = "smartctl printed no JSON. Install smartmontools 7 or newer."
+	case len(s.Smartctl.Messages) > 0:
+		d.Unchecked = fmt.Sprintf("smartctl says %.200q.", s.Smartctl.Messages[0].String)
+	default:
+		d.Unchecked = "The disk does not support SMART."
 	}
 	return d
 }
 
-// answer contains the parts of smartctl's output that are used.
-type answer struct {
+// report contains the parts of smartctl's output that are used.
+type report struct {
+	Smartctl struct {
+		Messages []struct {
+			String string `json:"string"`
+		} `json:"messages"`
+	} `json:"smartctl"`
+	SCSIModel   string              `json:"scsi_model_name"`
+	SCSIDefects int64               `json:"scsi_grown_defect_list"`
+	SCSIErrors  map[string]struct { // by operation: read, write, verify
+		Uncorrected int64 `json:"total_uncorrected_errors"`
+	} `json:"scsi_error_counter_log"`
 	ModelName    string `json:"model_name"`
 	SerialNumber string `json:"serial_number"`
 	SmartStatus  *struct {
@@ -177,13 +199,8 @@ const (
 	uncorrectable = 198
 )
 
-func (s *answer) into(d *status.Disk) {
-	if s.ModelName != "" {
-		d.Model = s.ModelName
-	}
-	if s.SerialNumber != "" {
-		d.Serial = s.SerialNumber
-	}
+func (s *report) addTo(d *status.Disk) {
+	d.Model, d.Serial = cmp.Or(s.ModelName, s.SCSIModel, d.Model), cmp.Or(s.SerialNumber, d.Serial)
 	if s.SmartStatus != nil {
 		d.Health = status.DiskFailing
 		if s.SmartStatus.Passed {
@@ -193,11 +210,14 @@ func (s *answer) into(d *status.Disk) {
 	if s.Temperature.Current != 0 {
 		d.Celsius = s.Temperature.Current
 	}
-	d.Hours, d.Worn, d.Errors = s.PowerOnTime.Hours, s.NVMe.Used, s.NVMe.Errors
+	d.Hours, d.Worn, d.Errors, d.Reallocated = s.PowerOnTime.Hours, s.NVMe.Used, s.NVMe.Errors, s.SCSIDefects
+	for _, operation := range s.SCSIErrors {
+		d.Errors += operation.Uncorrected
+	}
 	for _, a := range s.ATA.Table {
 		switch a.ID {
 		case reallocated:
-			d.Reallocated = a.Raw.Value
+			d.Reallocated = a.Raw.Value & 0xffff // some disks store other counters in the upper words
 		case pending, uncorrectable:
 			d.Errors = max(d.Errors, a.Raw.Value)
 		}

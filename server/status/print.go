@@ -24,6 +24,7 @@ func (s *Status) PrintAll(w io.Writer, now time.Time) {
 	s.printNodes(w)
 	s.printZones(w)
 	s.printDrives(w)
+	s.printDisks(w)
 	s.printLeaving(w)
 	s.printGroups(w)
 	s.Load.print(w)

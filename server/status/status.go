@@ -152,6 +152,17 @@ type Disk struct {
 	Worn        int    `json:"worn_percent,omitempty"`        // percentage of the writes that a flash disk is designed for
 	Reallocated int64  `json:"reallocated_sectors,omitempty"` // replaced by spare ones
 	Errors      int64  `json:"media_errors,omitempty"`        // sectors, or requests, that could not be read
+	Unchecked   string `json:"unchecked,omitempty"`           // why Health is absent, for operators
+}
+
+// FailingDisk returns the name of a disk of the drive that expects to fail soon, or "" if none does.
+func (d *Drive) FailingDisk() string {
+	for i := range d.Disks {
+		if d.Disks[i].Health == DiskFailing {
+			return d.Disks[i].Device
+		}
+	}
+	return ""
 }
 
 // Joining is the state of a new drive while cairn creates it and the system group records it.

@@ -58,6 +58,21 @@ func (s *Status) printDrives(w io.Writer) {
 	})
 }
 
+// printDisks writes the SMART verdict of each disk, or why there is none.
+func (s *Status) printDisks(w io.Writer) {
+	table(w, "DISKS", func(w io.Writer) {
+		for i := range s.Drives {
+			d := &s.Drives[i]
+			if d.State == "active" && len(d.Disks) == 0 {
+				fmt.Fprintf(w, "  %s\t%s\t-\tNo disk was found. cairn cannot look below ZFS, Btrfs or network file systems.\n", short(d.ID), d.Path)
+			}
+			for _, disk := range d.Disks {
+				fmt.Fprintf(w, "  %s\t%s\t%s\t%s\n", short(d.ID), d.Path, disk.Device, cmp.Or(loud(disk.Health, DiskPassed), disk.Unchecked))
+			}
+		}
+	})
+}
+
 func (s *Status) printGroups(w io.Writer) {
 	table(w, "METADATA", func(w io.Writer) {
 		for _, g := range s.Groups {

@@ -8,9 +8,12 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"cairn/s3api/kms"
+	"cairn/server/core"
+	"cairn/server/status"
 	"cairn/storage/errs"
 	"cairn/storage/vfsx"
 )
@@ -155,6 +158,19 @@ func lossStates() []advised {
 			for _, m := range regexp.MustCompile(`LOST photos/"(\d)"`).FindAllStringSubmatch(s.said, -1) { // only those that status names
 				s.store(int(m[1][0] - '0'))
 			}
+		}},
+		{name: "disk failing", settings: []string{"zones: 3", "drives-per-zone: 2"}, id: "disk-failing:DRIVE", before: func(m *machine) {
+			var reads atomic.Int64
+			m.env = func(env *core.Env) {
+				env.Disks = func(context.Context, uint64) []status.Disk {
+					if reads.Add(1) > 1 {
+						return []status.Disk{{Device: "sda", Unchecked: "It sleeps."}}
+					}
+					return []status.Disk{{Device: "sda", Health: status.DiskFailing}}
+				}
+			}
+		}, cause: func(*advisedStore) {
+			time.Sleep(15 * time.Minute) // the verdict must outlast a check that finds the disk asleep
 		}},
 		{name: "drive slow", settings: []string{"zones: 3", "drives-per-zone: 2"}, id: "drive-slow:DRIVE", from: "slow: %s. It keeps its data", cause: func(s *advisedStore) {
 			// Only the probes take time, which is what cairn judges a drive by. TestSlowDrive slows down everything.
