@@ -11,7 +11,6 @@ import (
 	"net/http"
 	"os"
 	"runtime/debug"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -258,7 +257,6 @@ func (s *Server) serve(ctx context.Context, at listeners, adminAddr net.Addr, fa
 	}
 	s.setState(s3Listener.Addr(), adminAddr, serving)
 	s.env.Logger.Info("serving", append([]any{"s3", s.url(), "admin", "http://" + adminAddr.String(), "store", s.core.Controller.StoreID()}, append(websites.logged(), s.consoleLogged(at.console)...)...)...)
-	s.sayWhatWasNotReached(ctx)
 
 	select {
 	case <-ctx.Done():
@@ -359,25 +357,6 @@ func (s *Server) s3Config() s3api.Config {
 		Failover:     s.core.Failover,
 		Replicas:     s.core.Objects,
 		RemoteSites:  remoteSites{s.core},
-	}
-}
-
-// sayWhatWasNotReached logs, in one line, the storage classes whose fault tolerance target these drives cannot meet.
-// The status contains the reasons.
-func (s *Server) sayWhatWasNotReached(ctx context.Context) {
-	st, err := s.Status(ctx)
-	if err != nil {
-		return
-	}
-	var below []string
-	for _, p := range st.Plans {
-		if !p.Met {
-			below = append(below, p.Class)
-		}
-	}
-	if len(below) > 0 {
-		s.env.Logger.Warn("storage classes miss their fault tolerance targets with these drives: see 'cairn status'", "classes", strings.Join(below, " "),
-			"read", "docs/drives.md, Fault tolerance")
 	}
 }
 

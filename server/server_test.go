@@ -29,23 +29,31 @@ func (l *lines) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// TestOneWarning: if one drive cannot meet the targets of storage classes, the log has a single line about this that
-// refers to further information.
-func TestOneWarning(t *testing.T) {
+func TestStoreWithOneDriveHasNoWarning(t *testing.T) {
 	cfg := config.Default()
 	cfg.DataDir, cfg.Listen, cfg.AdminListen = "/data", "127.0.0.1:0", "127.0.0.1:0"
 	cfg.RootAccessKey, cfg.RootSecretKey = "KEY", "a-long-secret"
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
-	log := &lines{until: "miss their fault tolerance targets", then: cancel}
-	s, err := New(cfg, Env{FS: vfsx.NewMem(), Logger: slog.New(slog.NewTextHandler(log, &slog.HandlerOptions{Level: slog.LevelWarn}))})
+	var s *Server
+	log := &lines{until: "msg=serving", then: func() {
+		go func() {
+			defer cancel()
+			if st, err := s.Status(ctx); err != nil || len(st.Warnings) > 0 || !strings.HasPrefix(st.Protection.Text, "There is one copy") {
+				t.Errorf("want no warning and one copy, got %q, %+v and %v", st.Warnings, st.Protection, err)
+			}
+		}()
+	}}
+	s, err := New(cfg, Env{FS: vfsx.NewMem(), Logger: slog.New(slog.NewTextHandler(log, nil))})
 	if err != nil {
 		t.Fatal(err)
 	}
 	if err := s.Run(ctx); err != nil {
 		t.Fatal(err)
 	}
-	if len(log.all) != 1 || !strings.Contains(log.all[0], `classes="STANDARD STANDARD_IA ONEZONE_IA`) || !strings.Contains(log.all[0], "docs/drives.md") {
-		t.Errorf("%q", log.all)
+	for _, line := range log.all {
+		if !strings.Contains(line, "level=INFO") {
+			t.Errorf("want no warning in the log, got %s", line)
+		}
 	}
 }

@@ -193,7 +193,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "All drives in zone {{ $labels.subject }} are full"
-          action: "cairn stores new data in the other zones only, with fewer copies than its storage class requires: add drives there, or delete objects"
+          action: "Add drives there, or delete objects"
       - alert: CairnRoomEnds
         expr: min by (job) (cairn_room_seconds) < 14 * 86400
         for: 30m

@@ -33,7 +33,7 @@ func TestFound(t *testing.T) {
 		Groups: []status.Group{{ID: 7, Trouble: "bring back b"}, {ID: 8, Leader: "r", Trouble: "stopped"}}, Room: &status.Room{Until: now.Add(13 * 24 * time.Hour)},
 		Redundancy: status.Redundancy{AtRisk: &status.Risk{BareObjects: 3}, LostObjects: 1, Unreadable: 1, Faults: []status.Problem{{Kind: "metadata"}}, Repairing: "one chunk waits"},
 		Proof:      status.Proof{Violations: []string{"x"}}, Leaving: []status.Leaving{{Who: "node gone", Stuck: true, Why: "last copies"}}, Paused: true,
-		Plans:        []status.Plan{{Class: "STANDARD", Why: "few drives", Matters: true}},
+		Protection:   &status.Protection{},
 		Certificates: []status.Certificate{status.NewCertificate(status.CertificateS3, "a", now.Add(24*time.Hour), now)}, Clocks: []string{"node a: its clock is off"},
 		Replication: []status.Replication{{Site: "east", Error: "unreachable"}, {Site: "north", LagSeconds: 901, Failed: 1, Comparison: &status.ReplicationComparison{Differing: 1, Lacking: 1}}},
 		Failover:    &status.Homes{Homes: []status.Home{{Bucket: "b", Moving: true}}, Mirror: &status.Mirror{Site: "east", Error: "unreachable"}},
@@ -87,8 +87,8 @@ func TestDriveOfReturningNode(t *testing.T) {
 }
 
 func TestFullZonesAreNamed(t *testing.T) {
-	for _, c := range []struct{ full, want string }{{"", ""}, {"a1", ""}, {"a1 a2", "zone a "}, {"a1 a2 b1", "zone b "}, {"a1 a2 b1 c1", "The store is full"}} {
-		s := status.Status{Ready: true}
+	for _, c := range []struct{ full, want string }{{"", ""}, {"a1", ""}, {"a1 a2", "zone a "}, {"a1 a2 b1", "zone b "}, {"a1 a2 b1 c1", "The store is full"}, {"a1 uploads", "The store is full"}} {
+		s := status.Status{Ready: true, Space: &status.Space{Full: strings.Contains(c.full, "uploads")}}
 		for _, id := range []string{"a1", "a2", "b1", "c1"} {
 			s.Drives = append(s.Drives, status.Drive{Zone: id[:1], State: "active", BelowReserve: strings.Contains(c.full, id)})
 		}

@@ -220,8 +220,12 @@ func zonesFull(v *View) (all []found) {
 			all = append(all, found{subject: z})
 		}
 	}
-	if len(all) > 0 && len(all) == len(zones) {
-		return []found{{title: "The store is full", text: "Uploads get 507 InsufficientStorage until objects are deleted or drives are added"}}
+	store := found{title: "The store is full", text: "Uploads get 507 InsufficientStorage: delete objects, or add drives (see Full drives in docs/drives.md)"}
+	switch space := v.Status.Space; {
+	case len(all) > 0 && len(all) == len(zones):
+		return []found{store}
+	case space != nil && space.Full:
+		return append([]found{store}, all...)
 	}
 	return all
 }
@@ -297,12 +301,11 @@ func leavesStuck(v *View) (all []found) {
 	return all
 }
 
-func classesShort(v *View) (all []found) {
-	for i := range v.Status.Plans {
-		p := &v.Status.Plans[i]
-		if !p.Met && p.Why != "" && p.Matters {
-			all = append(all, found{subject: p.Class, text: fmt.Sprintf("It should survive %s, but with these drives it survives %s: %s. See docs/drives.md", p.Target, p.Survives, p.Why)})
-		}
+// classesShort finds a cluster that depends on single machines. A store on one machine is as its operator chose it.
+func classesShort(v *View) []found {
+	s := v.Status
+	if len(s.Nodes) < 2 || s.Protection == nil || s.Protection.Planned.Node || len(s.Zones) >= 3 {
+		return nil
 	}
-	return all
+	return []found{{subject: "STANDARD"}}
 }

@@ -71,8 +71,9 @@ func ofData() []Row {
 		find:  zoneRule,
 	}, {
 		Name: "class-short", Severity: status.Notice,
-		When:  "with these drives, a storage class misses its fault tolerance target",
-		Title: "Storage class %s misses its fault tolerance target",
+		When:  "a cluster has fewer than three zones, and does not survive the loss of every machine",
+		Title: "The cluster needs all of its machines",
+		Do:    "If one stops, objects may be unavailable until it is back. Add machines in other zones until there are three zones (docs/cluster.md)",
 		find:  classesShort,
 	}}
 }
@@ -207,9 +208,9 @@ func ofDisks() []Row {
 		find:  ofDrives(func(d *status.Drive) bool { return d.BelowReserve && !d.Unknown }, nil),
 	}, {
 		Name: "zone-full", Severity: status.Critical, After: 10 * time.Second,
-		When:  "all drives of a zone or of the whole store are full",
+		When:  "the store rejects uploads for lack of space, or all drives of a zone are full",
 		Title: "All drives in zone %s are full",
-		Do:    "cairn stores new data in the other zones only, with fewer copies than its storage class requires: add drives there, or delete objects",
+		Do:    "Add drives there, or delete objects",
 		find:  zonesFull,
 	}, {
 		Name: "room", Severity: status.Warning, After: time.Minute,

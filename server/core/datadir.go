@@ -3,11 +3,11 @@ package core
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strconv"
 	"sync/atomic"
 
 	"cairn/server/status"
-	"cairn/storage/placement"
 )
 
 // dirWatch is the worker that checks the disk of the data directory. Nothing else waits for that disk, because it may
@@ -69,13 +69,8 @@ func (c *Core) keysOnDrives() (lost bool) {
 	return c.node == nil && beside > 0 && s.drives-beside < s.need
 }
 
-// keysSurvive returns which failures the encryption keys survive, as far as that depends on drives. An export, a seal
-// key of the operator, and data directories on other nodes or another disk do not depend on them.
-func (c *Core) keysSurvive(k *status.Keys) (s placement.Survival, limits bool) {
-	for i := 0; k != nil && i < len(k.Risks); i++ {
-		if k.Risks[i].ID == riskSystemDisk {
-			return placement.Survival{Zone: -1}, true
-		}
-	}
-	return s, false
+// keysOnOneDisk reports whether the loss of one disk would lose the encryption keys. An export, a seal key of the
+// operator, and data directories on other nodes or another disk prevent that.
+func keysOnOneDisk(k *status.Keys) bool {
+	return k != nil && slices.ContainsFunc(k.Risks, func(r status.KeyRisk) bool { return r.ID == riskSystemDisk })
 }

@@ -10,6 +10,7 @@ import (
 	"cairn/server/status"
 	"cairn/storage/errs"
 	"cairn/storage/garbage"
+	"cairn/storage/placement"
 	"cairn/storage/repair"
 	"cairn/storage/worker"
 )
@@ -17,9 +18,9 @@ import (
 // queueLook is how many rows of a queue the status counts. For a longer queue, it reports that there are more.
 const queueLook = 1000
 
-// redundancy reads the state of the repair queues.
-func (c *Core) redundancy(ctx context.Context, t *cluster.Topology) status.Redundancy {
-	var r status.Redundancy
+// redundancy reads the state of the repair queues. missed is the most shards that a chunk in them lacks; it assumes the
+// worst if a queue cannot be read.
+func (c *Core) redundancy(ctx context.Context, t *cluster.Topology) (r status.Redundancy, missed int) {
 	for _, pg := range t.PGs {
 		for _, since := range pg.DirtySince {
 			if since != 0 {
@@ -32,7 +33,11 @@ func (c *Core) redundancy(ctx context.Context, t *cluster.Topology) status.Redun
 		if rows, err := m.Repairs(ctx, g, repair.RowID{}, queueLook); err == nil {
 			r.RepairQueue += int64(len(rows))
 			r.RepairMore = r.RepairMore || len(rows) == queueLook
+			for _, row := range rows {
+				missed = max(missed, 1, int(row.Row.GetLost()))
+			}
 		} else if !errs.Is(err, errs.Gone) {
+			missed = placement.ShardsMax
 			r.NotKnown = append(r.NotKnown, fmt.Sprintf("pending repairs in range %d of the metadata: it has no reachable leader", g))
 		}
 		if rows, err := m.Garbage(ctx, g, garbage.ID{}, queueLook); err == nil && len(rows) > 0 {
@@ -43,7 +48,7 @@ func (c *Core) redundancy(ctx context.Context, t *cluster.Topology) status.Redun
 			}
 		}
 	}
-	return r
+	return r, missed
 }
 
 // repairing returns how many shards the local workers have repaired since the start of the process, and what they could

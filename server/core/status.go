@@ -35,6 +35,7 @@ func (c *Core) Status(ctx context.Context) status.Status {
 	addReplication := c.replicationStatus(ctx, part)
 	var looks map[cluster.NodeID]*overview.Look
 	fit, old := overview.Outgrown(t)
+	var evidence overview.Evidence
 	within(func(ctx context.Context) {
 		looks = c.looks(ctx, t)
 		s.Unsure = c.unsure() // it may have been noticed meanwhile
@@ -47,18 +48,25 @@ func (c *Core) Status(ctx context.Context) status.Status {
 		s.Load = overview.Load(t, looks, s.Nodes)
 		s.Load.Writes, s.Load.Reads = c.meter.Totals()
 		used := c.withoutVacant(ctx, t)
+		evidence.Topology = used
 		s.PGs = overview.PGs(used)
 		s.Keys = c.keysStatus(ctx)
-		keys, keysLimit := c.keysSurvive(s.Keys)
-		s.Plans = overview.Plans(t, keys, keysLimit)
+		evidence.KeysOnOneDisk = keysOnOneDisk(s.Keys)
 		s.Proof = c.proof(fit, func(pg *cluster.PG) bool { return c.holdsNothing(ctx, pg) })
-		s.Redundancy = c.redundancy(ctx, used)
+		s.Redundancy, evidence.MissedShards = c.redundancy(ctx, used)
 	})
 	overview.AddMoves(t, looks, &s)
 	s.Encrypting = overview.Encrypting(looks)
 	within(func(ctx context.Context) {
-		overview.AddLift(t, old, looks, func(pg *cluster.PG) bool { return c.holdsNothing(ctx, pg) }, &s)
+		evidence.Unrewritten = overview.Unrewritten(t, old, looks, func(pg *cluster.PG) bool { return c.holdsNothing(ctx, pg) })
 	})
+	for _, id := range old {
+		if _, hasData := slices.BinarySearch(evidence.Unrewritten, id); !hasData {
+			delete(evidence.Topology.PGs, id)
+		}
+	}
+	s.Plans = overview.Plans(evidence)
+	overview.AddLift(t, evidence.Unrewritten, looks, &s)
 	within(func(ctx context.Context) { s.Leaving = c.leaving(ctx, t, s.Moves) })
 	within(func(ctx context.Context) { s.Events = c.Events.WaitingHere(ctx) })
 	within(func(ctx context.Context) { s.Usage = c.usage(ctx) })
@@ -80,6 +88,10 @@ func (c *Core) Status(ctx context.Context) status.Status {
 	for i := range s.Plans {
 		s.Plans[i].Matters = overview.Matters(&s.Plans[i], &s.Usage)
 	}
+	s.Protection = overview.Protection(evidence, &s)
+	if spaces := c.Controller.Spaces(); spaces != nil {
+		s.Space = overview.Space(t, *spaces, s.Drives, c.Chunks.Full(storage.Standard))
+	}
 	addReplication(&s)
 	c.addConditions(looks, &s)
 	return s
@@ -88,8 +100,8 @@ func (c *Core) Status(ctx context.Context) status.Status {
 // statusPart is how long one part of status may take, so that a slow part does not take the time of the others.
 const statusPart = 2 * time.Second
 
-// withoutVacant returns the topology without the placement groups that permanently lack a drive, are therefore not
-// written to, and contain nothing that is stored.
+// withoutVacant returns a copy of the topology without the placement groups that permanently lack a drive, are
+// therefore not written to, and contain nothing that is stored.
 func (c *Core) withoutVacant(ctx context.Context, t *cluster.Topology) *cluster.Topology {
 	used := *t
 	used.PGs = maps.Clone(t.PGs)

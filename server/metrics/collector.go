@@ -22,11 +22,12 @@ type statusCollector struct {
 	driveSlow, driveTakes                   *prometheus.Desc
 	zoneUp                                  *prometheus.Desc
 	leader, term, voters, applied           *prometheus.Desc
-	pgs, planMet                            *prometheus.Desc
+	pgs                                     *prometheus.Desc
 	proof, dirty, repair, repaired, garbage *prometheus.Desc
 	garbageAge, leftover                    *prometheus.Desc
 	liftObjects, liftBytes                  *prometheus.Desc
 	damage                                  damageDescs
+	protection                              protectionDescs
 	moves                                   moveDescs
 	load                                    loadDescs
 	condition                               *prometheus.Desc
@@ -63,7 +64,6 @@ func newStatusCollector(look func(context.Context) (status.Status, error)) *stat
 		voters:      d("raft_voters", "Voters of the group.", "group", "role"),
 		applied:     d("raft_applied_index", "Last entry that a replica applied.", "group", "replica", "zone"),
 		pgs:         d("placement_groups", "Placement groups by state.", "class", "scheme", "state"),
-		planMet:     d("class_target_met", "1 if the storage class survives all it means to with these drives.", "class", "scheme"),
 		proof:       d("zone_rule_ok", "1 if the audit of all placement groups proved that no zone holds more shards than the code can lose."),
 		dirty:       d("dirty_slots", "Drives in placement groups that lack shards and are being filled."),
 		repair:      d("repair_queue", "Chunks known to lack a shard."),
@@ -75,6 +75,7 @@ func newStatusCollector(look func(context.Context) (status.Status, error)) *stat
 		liftBytes:   d("lift_bytes", "Bytes of them."),
 		condition:   d("condition", "1 for each thing that is wrong now, as docs/monitoring.md lists them; 0 without a subject if there is none of the kind.", "condition", "subject"),
 		damage:      newDamageDescs(d),
+		protection:  newProtectionDescs(d),
 
 		certificates: newCertificateDesc(d),
 		lifecycle:    newLifecycleDescs(d),
@@ -153,9 +154,7 @@ func (c *statusCollector) Collect(ch chan<- prometheus.Metric) {
 		gauge(c.pgs, float64(p.Degraded), p.Class, p.Scheme, "degraded")
 		gauge(c.pgs, float64(p.Refused), p.Class, p.Scheme, "refused")
 	}
-	for _, p := range s.Plans {
-		gauge(c.planMet, yes(p.Met), p.Class, p.Scheme)
-	}
+	c.protection.collect(ch, &s)
 	gauge(c.proof, yes(s.Proof.OK))
 	gauge(c.dirty, float64(s.Redundancy.DirtySlots))
 	gauge(c.repair, float64(s.Redundancy.RepairQueue))

@@ -1,7 +1,6 @@
 package overview
 
 import (
-	"fmt"
 	"slices"
 	"strings"
 
@@ -49,11 +48,11 @@ func Classes() []storage.StorageClass {
 }
 
 // Plans returns which failures the classes survive: only those that shards, metadata and encryption keys all
-// survive. keysLimit is false if no failure affects the keys.
-func Plans(t *cluster.Topology, keys placement.Survival, keysLimit bool) (out []status.Plan) {
-	drives, others := t.SortedDrives(), metadataSurvives(t)
-	if keysLimit {
-		others = others.And(keys)
+// survive. It assumes that all drives work and have their shards: Protection describes the present state.
+func Plans(e Evidence) (out []status.Plan) {
+	drives, others := e.Topology.SortedDrives(), metadataSurvives(e.Topology)
+	if e.KeysOnOneDisk {
+		others = placement.NoTolerance().Survival
 	}
 	for _, class := range Classes() {
 		large, err := placement.PlanFor(class, drives, false)
@@ -62,7 +61,8 @@ func Plans(t *cluster.Topology, keys placement.Survival, keysLimit bool) (out []
 		}
 		p := status.Plan{Class: string(class), Scheme: large.Scheme.String(), Overhead: float64(large.Scheme.Shards()) / float64(large.Scheme.K)}
 		if promise, err := placement.PromiseOf(class, drives, others); err == nil {
-			p.Survives, p.ShardsSurvive = promise.All.String(), promise.Shards.String()
+			shards := e.limitToUnrewritten(class, promise.Shards)
+			p.Survives, p.ShardsSurvive = shards.And(promise.All).String(), shards.String()
 			p.Met, p.Why = promise.Reached, promise.Why
 		}
 		if target, ok := placement.TargetOf(class); ok {
@@ -74,6 +74,22 @@ func Plans(t *cluster.Topology, keys placement.Survival, keysLimit bool) (out []
 		out = append(out, p)
 	}
 	return out
+}
+
+// limitToUnrewritten lowers what new data of a class survives to what its older data does.
+func (e *Evidence) limitToUnrewritten(class storage.StorageClass, s placement.Survival) placement.Survival {
+	for _, id := range e.Unrewritten {
+		if pg, ok := e.Topology.PGs[id]; ok && placement.SameTarget(pg.Class) == placement.SameTarget(class) {
+			var shards [][]placement.Location
+			for _, drive := range pg.Drives {
+				if d := e.Topology.Drives[drive]; d.State != cluster.DriveRemoved {
+					shards = append(shards, []placement.Location{locationOf(&d)})
+				}
+			}
+			s = s.And(placement.ToleranceOf(shards, int(pg.Scheme.K)).Survival)
+		}
+	}
+	return s
 }
 
 // metadataSurvives returns which failures all groups survive while all their voters are up. Like the plan of a class,
@@ -103,21 +119,13 @@ func metadataSurvives(t *cluster.Topology) placement.Survival {
 
 // targetText returns the failures that a target requires a class to survive.
 func targetText(t placement.Target) string {
-	var parts []string
-	if t.Zones > 0 {
-		parts = append(parts, "any zone")
+	switch {
+	case t.InZone:
+		return "any one drive"
+	case t.Drives > 0:
+		return "any zone and one more drive"
 	}
-	if t.Drives > 0 {
-		more := "one more drive"
-		if t.Drives > 1 {
-			more = fmt.Sprintf("%d more drives", t.Drives)
-		}
-		parts = append(parts, more)
-	}
-	if t.InZone {
-		parts = append(parts, "inside one zone")
-	}
-	return strings.Join(parts, " and ")
+	return "any zone"
 }
 
 // Matters reports whether a class that misses its fault tolerance target is worth a warning: the default class, or one
@@ -144,4 +152,19 @@ func shares(class storage.StorageClass, u *status.Usage) bool {
 		}
 	}
 	return false
+}
+
+// classesInUse returns a function that reports whether the placement groups of a class may contain data.
+func classesInUse(u *status.Usage) func(storage.StorageClass) bool {
+	used, tiered := map[storage.StorageClass]bool{}, false
+	for _, k := range u.Classes {
+		if k.Objects+k.Versions+k.Uploads > 0 {
+			class := storage.StorageClass(k.Class)
+			used[placement.SameTarget(class)] = true
+			tiered = tiered || class == storage.IntelligentTiering // its data may be in any class that uses all zones
+		}
+	}
+	return func(class storage.StorageClass) bool {
+		return u.Partial || used[placement.SameTarget(class)] || tiered && class != storage.OnezoneIA
+	}
 }

@@ -12,7 +12,6 @@ import (
 	"cairn/server/status"
 	"cairn/server/verify"
 	"cairn/storage"
-	"cairn/storage/placement"
 	"cairn/storage/repair"
 )
 
@@ -47,7 +46,7 @@ func AddDamage(t *cluster.Topology, looks map[cluster.NodeID]*Look, names func(s
 	for id, l := range looks {
 		d := l.Damage
 		if d == nil {
-			r.NotKnown = append(r.NotKnown, fmt.Sprintf("damage found by node %s: the node does not report it", id))
+			r.NotKnown = append(r.NotKnown, fmt.Sprintf("whether the drives of node %s are intact: the node does not report its checks", id))
 			continue
 		}
 		for _, h := range d.Shards {
@@ -148,15 +147,7 @@ func nameLost(lost map[string]LostLook, names func(storage.BucketID) string, r *
 // if all drives returned that still can. It counts only classes in which something is stored. Data that permanently
 // lacks drives is lost, and is counted object by object.
 func unreadable(t *cluster.Topology, u *status.Usage) (n int) {
-	used := map[storage.StorageClass]bool{}
-	all := u.Partial
-	for _, k := range u.Classes {
-		if k.Objects+k.Versions+k.Uploads > 0 {
-			class := storage.StorageClass(k.Class)
-			used[placement.SameTarget(class)] = true
-			all = all || class == storage.IntelligentTiering // its data may be in any class
-		}
-	}
+	used := classesInUse(u)
 	for _, pg := range t.PGs {
 		up, away := 0, 0
 		for i, id := range pg.Drives {
@@ -171,7 +162,7 @@ func unreadable(t *cluster.Topology, u *status.Usage) (n int) {
 				away++
 			}
 		}
-		if k := int(pg.Scheme.K); up < k && up+away >= k && (all || used[placement.SameTarget(pg.Class)]) {
+		if k := int(pg.Scheme.K); up < k && up+away >= k && used(pg.Class) {
 			n++
 		}
 	}

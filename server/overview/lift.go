@@ -32,38 +32,51 @@ func Outgrown(t *cluster.Topology) (fit *cluster.Topology, old []storage.PGID) {
 	return &rest, old
 }
 
-// AddLift adds the data that is not stored as its class requires now. A class with such data does not meet its target.
-// empty reports whether a placement group holds no shard.
-func AddLift(t *cluster.Topology, old []storage.PGID, looks map[cluster.NodeID]*Look, empty func(*cluster.PG) bool, s *status.Status) {
+// liftGroups returns what the nodes have counted in outgrown groups.
+func liftGroups(looks map[cluster.NodeID]*Look) map[storage.PGID]repair.LiftGroup {
 	known := map[storage.PGID]repair.LiftGroup{}
 	for _, l := range looks {
-		if l.Lift == nil {
-			continue
-		}
-		s.Redundancy.LiftSeconds = max(s.Redundancy.LiftSeconds, l.Lift.Seconds)
-		for _, g := range l.Lift.Groups {
-			known[g.PG] = g
+		if l.Lift != nil {
+			for _, g := range l.Lift.Groups {
+				known[g.PG] = g
+			}
 		}
 	}
-	groups := 0
-	for _, id := range old {
+	return known
+}
+
+// Unrewritten returns those of the outgrown groups that may still have data. empty reports whether a group holds no
+// shard.
+func Unrewritten(t *cluster.Topology, old []storage.PGID, looks map[cluster.NodeID]*Look, empty func(*cluster.PG) bool) []storage.PGID {
+	known := liftGroups(looks)
+	return slices.DeleteFunc(slices.Clone(old), func(id storage.PGID) bool {
 		pg := t.PGs[id]
 		left, counted := known[id]
-		if counted && left.Chunks == 0 || !counted && empty(&pg) {
-			continue
+		return counted && left.Chunks == 0 || !counted && empty(&pg)
+	})
+}
+
+// AddLift adds the data of the unrewritten groups. A class with such data does not meet its target.
+func AddLift(t *cluster.Topology, unrewritten []storage.PGID, looks map[cluster.NodeID]*Look, s *status.Status) {
+	for _, l := range looks {
+		if l.Lift != nil {
+			s.Redundancy.LiftSeconds = max(s.Redundancy.LiftSeconds, l.Lift.Seconds)
 		}
-		groups++
+	}
+	known := liftGroups(looks)
+	for _, id := range unrewritten {
+		left := known[id]
 		s.Redundancy.LiftObjects += left.Chunks
 		s.Redundancy.LiftBytes += left.Bytes
 		for i := range s.Plans {
-			if p := &s.Plans[i]; placement.SameTarget(storage.StorageClass(p.Class)) == placement.SameTarget(pg.Class) {
+			if p := &s.Plans[i]; placement.SameTarget(storage.StorageClass(p.Class)) == placement.SameTarget(t.PGs[id].Class) {
 				p.Met = false
 				p.LiftObjects, p.LiftBytes = p.LiftObjects+left.Chunks, p.LiftBytes+left.Bytes
 			}
 		}
 	}
-	if groups > 0 {
+	if len(unrewritten) > 0 {
 		s.Proof.OK = false
-		s.Proof.Line += fmt.Sprintf("; %d more hold data in an older layout until it is rewritten", groups)
+		s.Proof.Line += fmt.Sprintf("; %d more hold data in an older layout until it is rewritten", len(unrewritten))
 	}
 }

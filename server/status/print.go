@@ -66,7 +66,7 @@ func (s *Status) printSummary(w io.Writer, now time.Time) {
 		line("load", "%s", load)
 	}
 	s.whoIsUp(line)
-	s.survival(line)
+	s.protection(line)
 	s.redundancy(line)
 	s.moving(line)
 	s.encrypting(line)
@@ -94,7 +94,7 @@ func (s *Status) printAlarm(w io.Writer) {
 		fmt.Fprintf(w, "  ! LOST %s/%q: %s\n", o.Bucket, o.Key, o.Why)
 	}
 	if r.Unreadable > 0 {
-		fmt.Fprintf(w, "UNAVAILABLE: %s with too few drives up to read data: requests for some objects return 503 until drives are back\n", count(r.Unreadable, "placement group"))
+		fmt.Fprintln(w, "UNAVAILABLE: some objects cannot be read (503) until the drives and nodes that are down are back")
 	}
 }
 
@@ -128,6 +128,12 @@ func (s *Status) space() string {
 		}
 	}
 	text := fmt.Sprintf("%s free of %s", Bytes(free), Bytes(total))
+	switch {
+	case s.Space != nil && s.Space.Full:
+		text = fmt.Sprintf("FULL; the drives have %s", text)
+	case s.Space != nil:
+		text = fmt.Sprintf("room for about %s of objects; the drives have %s", Bytes(s.Space.UsableBytes), text)
+	}
 	if slices.ContainsFunc(s.Drives, func(d Drive) bool { return d.Unknown && d.State != "removed" }) {
 		text += ", not counting drives that do not report it"
 	}
@@ -168,53 +174,16 @@ func (s *Status) whoIsUp(line func(what, format string, args ...any)) {
 	}
 }
 
-// survival writes which losses the store survives.
-func (s *Status) survival(line func(what, format string, args ...any)) {
-	var metadata []string
-	for _, g := range s.Groups {
-		if g.Leader == "" {
-			line("metadata", "NO LEADER: metadata cannot be read or changed")
-			metadata = nil
-			break
-		}
-		if !slices.Contains(metadata, g.Survives) {
-			metadata = append(metadata, g.Survives)
-		}
+// protection writes which failures the store survives.
+func (s *Status) protection(line func(what, format string, args ...any)) {
+	if slices.ContainsFunc(s.Groups, func(g Group) bool { return g.Leader == "" }) {
+		line("metadata", "NO LEADER: metadata cannot be read or changed")
 	}
-	if len(metadata) > 0 {
-		text := fmt.Sprintf("survives the loss of %s", metadata[0])
-		for _, less := range metadata[1:] {
-			text = fmt.Sprintf("%s; parts of it: %s", text, less)
-		}
-		line("metadata", "%s", text)
+	if s.Protection != nil {
+		line("protection", "%s", s.Protection.Text)
+	} else if len(s.Plans) > 0 { // the server runs an earlier release
+		line("protection", "%s survives %s", s.Plans[0].Class, s.Plans[0].Survives)
 	}
-	met := 0
-	for i := range s.Plans {
-		if s.Plans[i].Met {
-			met++
-		}
-	}
-	for i := range s.Plans {
-		if p := &s.Plans[i]; p.Class == "STANDARD" || !p.Met && s.uses(p) {
-			text := fmt.Sprintf("%s survives %s", p.Class, p.Survives)
-			switch {
-			case !p.Met:
-				text += ", " + p.mark()
-			case p.ShardsSurvive != "" && p.ShardsSurvive != p.Survives:
-				text += fmt.Sprintf(" (its shards: %s)", p.ShardsSurvive)
-			case met == len(s.Plans):
-				text += "; all targets met"
-			case p.Class == "STANDARD":
-				text += "; target met"
-			}
-			line("classes", "%s", text)
-		}
-	}
-}
-
-// uses reports whether something is stored in a class.
-func (s *Status) uses(p *Plan) bool {
-	return p.LiftObjects > 0 || slices.ContainsFunc(s.Usage.Classes, func(k ClassUsage) bool { return k.Class == p.Class && k.Objects+k.Versions+k.Uploads > 0 })
 }
 
 // faultsPrinted is the maximum number of problems of metadata, keys and contents that are printed.
@@ -228,7 +197,7 @@ func (s *Status) redundancy(line func(what, format string, args ...any)) {
 	switch {
 	case short:
 	case r.Whole && r.Checked != nil:
-		line(what, "healthy: nothing is known to be missing or damaged; everything stored by %s has been read since", moment(*r.Checked))
+		line(what, "healthy; last full check: %s", moment(*r.Checked))
 	case r.Whole:
 		line(what, "healthy: nothing is known to be missing or damaged")
 	}
@@ -243,7 +212,7 @@ func (s *Status) redundancy(line func(what, format string, args ...any)) {
 		line(what, "DEGRADED: %s in placement groups to rebuild", count(r.DirtySlots, "position"))
 	}
 	if r.RepairQueue > 0 {
-		line(what, "DEGRADED: %s with writes that a drive missed", atLeast(r.RepairQueue, r.RepairMore, "chunk"))
+		line(what, "DEGRADED: %s written without all shards", atLeast(r.RepairQueue, r.RepairMore, "object"))
 	}
 	if r.DamagedShards > 0 {
 		line(what, "DAMAGED: %s missing or corrupt; to repair them now, run 'cairn verify --repair'", count(int(r.DamagedShards), "shard"))
@@ -307,7 +276,7 @@ func (p *Plan) mark() string {
 	case p.Met:
 		return "target met"
 	case p.Why != "":
-		return "BELOW TARGET (" + p.Target + "): " + p.Why
+		return fmt.Sprintf("these drives cannot give its target, %s", p.Target)
 	case p.LiftObjects > 0:
 		return "BELOW TARGET: " + lifted(p.LiftObjects, p.LiftBytes)
 	}

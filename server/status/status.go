@@ -22,18 +22,20 @@ type Status struct {
 	Topology   uint64       `json:"topology"`         // version; rises with every change
 	Unsure     string       `json:"unsure,omitempty"` // why the information about other nodes may be outdated: this node has no contact with them
 	Format     Format       `json:"format"`
-	Usage      Usage        `json:"usage"`             // of the whole store
-	Nodes      []Node       `json:"nodes,omitempty"`   // of a cluster, by zone and name
-	Zones      []Zone       `json:"zones"`             // by name
-	Drives     []Drive      `json:"drives"`            // by zone, node and path
-	Leaving    []Leaving    `json:"leaving,omitempty"` // drives and nodes that are being removed
-	Moves      []Move       `json:"moves,omitempty"`   // data that is being moved, the most urgent first; includes Leaving
-	Paused     bool         `json:"paused,omitempty"`  // only data that lacks redundancy is moved, until an operator resumes the rest
-	Room       *Room        `json:"room,omitempty"`    // until when the free space lasts; absent if unknown
-	Groups     []Group      `json:"groups"`            // by ID
-	Load       Load         `json:"load"`              // on the metadata of objects
-	PGs        []PGs        `json:"placement_groups"`  // per class and scheme
-	Plans      []Plan       `json:"plans"`             // what each storage class survives with these drives
+	Usage      Usage        `json:"usage"`                // of the whole store
+	Nodes      []Node       `json:"nodes,omitempty"`      // of a cluster, by zone and name
+	Zones      []Zone       `json:"zones"`                // by name
+	Drives     []Drive      `json:"drives"`               // by zone, node and path
+	Leaving    []Leaving    `json:"leaving,omitempty"`    // drives and nodes that are being removed
+	Moves      []Move       `json:"moves,omitempty"`      // data that is being moved, the most urgent first; includes Leaving
+	Paused     bool         `json:"paused,omitempty"`     // only data that lacks redundancy is moved, until an operator resumes the rest
+	Room       *Room        `json:"room,omitempty"`       // until when the free space lasts; absent if unknown
+	Groups     []Group      `json:"groups"`               // by ID
+	Load       Load         `json:"load"`                 // on the metadata of objects
+	PGs        []PGs        `json:"placement_groups"`     // per class and scheme
+	Plans      []Plan       `json:"plans"`                // what each storage class survives with these drives
+	Protection *Protection  `json:"protection,omitempty"` // absent in 420e29bb and earlier releases
+	Space      *Space       `json:"space,omitempty"`      // absent if unknown
 	Proof      Proof        `json:"zone_proof"`
 	Redundancy Redundancy   `json:"redundancy"`
 	Lifecycle  *Lifecycle   `json:"lifecycle,omitempty"`  // of this node
@@ -210,7 +212,7 @@ type PGs struct {
 type Plan struct {
 	Class    string  `json:"class"`
 	Target   string  `json:"target"`            // the failures that the class should survive
-	Survives string  `json:"survives"`          // the failures that all data in the class survives here, including the smallest objects, which are in the metadata
+	Survives string  `json:"survives"`          // the failures that all data in the class survives while no shard is missing, including the smallest objects, which are in the metadata
 	Scheme   string  `json:"scheme"`            // of large data
 	Small    string  `json:"small"`             // of small data
 	Overhead float64 `json:"overhead"`          // bytes on drives per byte of large data

@@ -24,9 +24,9 @@ func TestPrintSaysWhatIsWrong(t *testing.T) {
 	var b strings.Builder
 	s.PrintAll(&b, now)
 	for _, want := range []string{"NOT READY: no leader", "DOWN", "FULL", "7 shards, 0 B", "when last seen, 1970-01-01 02:46 UTC", "contents unknown", "NO LEADER", "b/ff (catching up)",
-		"BELOW TARGET (any zone and one more drive): three zones", "2 DEGRADED", "1 TAKE NO WRITES", "DEGRADED: about 12000 objects (1.0 GiB) with missing", "AT RISK: 5 objects (1.0 MiB) may be lost",
+		"these drives cannot give its target, any zone and one more drive", "2 DEGRADED", "1 TAKE NO WRITES", "DEGRADED: about 12000 objects (1.0 GiB) with missing", "AT RISK: 5 objects (1.0 MiB) may be lost",
 		"zone rule VIOLATED: pg 7", "\n! copy credentials.json\n", "01234567 ", "up 1m00s", "a (DOWN), b", "unknown: the metadata is unavailable",
-		"about 3000 objects (1.0 GiB) left, 10.0 MiB/s, about 1m42s left", "5.0 GiB left; waiting: repair", "more than 1000 chunks", "more than 1000 removals have to be reclaimed", "full around 1970-01-01 at 1.0 GiB per day"} {
+		"about 3000 objects (1.0 GiB) left, 10.0 MiB/s, about 1m42s left", "5.0 GiB left; waiting: repair", "more than 1000 objects written without all shards", "more than 1000 removals have to be reclaimed", "full around 1970-01-01 at 1.0 GiB per day"} {
 		if !strings.Contains(b.String(), want) {
 			t.Errorf("no %q in\n%s", want, b.String())
 		}
@@ -49,14 +49,15 @@ func TestPrintIsShort(t *testing.T) {
 	for _, class := range []string{"STANDARD", "STANDARD_IA"} {
 		s.Plans = append(s.Plans, Plan{Class: class, Met: true, Survives: "any zone"})
 	}
-	s.Groups = []Group{{ID: 1, Survives: "any zone"}, {ID: 2, Survives: "any zone"}}
+	s.Groups = []Group{{ID: 1, Leader: "r"}, {ID: 2, Leader: "r"}}
+	s.Protection, s.Space = &Protection{Text: "Any one zone can fail."}, &Space{UsableBytes: 1 << 30}
 	var b strings.Builder
 	s.Print(&b, now)
 	got := b.String()
 	if n := strings.Count(got, "\n"); n > 13 || strings.ContainsAny(got, "!") || strings.Contains(got, "DEGRADED") {
 		t.Errorf("%d lines:\n%s", n, got)
 	}
-	for _, want := range []string{"ready", "healthy: nothing", "3 of 3 up", "6 of 6 up in zones a, b, c", "3.0 GiB free of 6.0 GiB", "STANDARD survives any zone; all targets met"} {
+	for _, want := range []string{"ready", "healthy; last full check", "3 of 3 up", "6 of 6 up in zones a, b, c", "room for about 1.0 GiB of objects; the drives have 3.0 GiB free of 6.0 GiB", "protection  Any one zone can fail."} {
 		if !strings.Contains(got, want) {
 			t.Errorf("no %q in\n%s", want, got)
 		}
@@ -73,10 +74,10 @@ func TestLostComesFirst(t *testing.T) {
 		s.Redundancy.Lost = append(s.Redundancy.Lost, LostObject{Bucket: "b", Key: "k\n", Why: "gone"})
 	}
 	s.Print(&b, time.Now())
-	if got := b.String(); !strings.HasPrefix(got, "DATA LOST: 12 objects") || strings.Contains(got, "healthy:") {
+	if got := b.String(); !strings.HasPrefix(got, "DATA LOST: 12 objects") || strings.Contains(got, "healthy") {
 		t.Error(got)
 	}
-	for _, want := range []string{"\nUNAVAILABLE: 1 placement group ", "DAMAGED: 3 shards", "DAMAGED: metadata missing: bucket b: 1 row", `! LOST b/"k\n": gone`, "! and 2 more", "unknown: what node b has found"} {
+	for _, want := range []string{"\nUNAVAILABLE: some objects ", "DAMAGED: 3 shards", "DAMAGED: metadata missing: bucket b: 1 row", `! LOST b/"k\n": gone`, "! and 2 more", "unknown: what node b has found"} {
 		if !strings.Contains(b.String(), want) {
 			t.Errorf("no %q in\n%s", want, b.String())
 		}

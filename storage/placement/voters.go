@@ -89,10 +89,15 @@ func spareVoters(voters []cluster.Drive) (spare int, zones map[cluster.Zone]int)
 			zones[d.Zone]++
 		}
 	}
+	return up - VotersNeeded(voters), zones
+}
+
+// VotersNeeded returns how many of its voters a group needs.
+func VotersNeeded(voters []cluster.Drive) int {
 	if isPair(voters) {
-		return up - 1, zones
+		return 1
 	}
-	return up - (len(voters)/2 + 1), zones
+	return len(voters)/2 + 1
 }
 
 // VotersText describes the result of VotersSurvive for display, and names the zones that must not be lost.

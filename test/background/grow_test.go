@@ -153,8 +153,8 @@ func TestStoreOfOneDriveGrows(t *testing.T) {
 			t.Fatalf("as meant too early: %+v %+v %+v", p, st.Redundancy, st.Proof)
 		}
 		var text strings.Builder
-		st.Print(&text, time.Now())
-		if !strings.Contains(text.String(), "BELOW TARGET: ") || !strings.Contains(text.String(), "still to be rewritten") {
+		st.PrintAll(&text, time.Now())
+		if st.Protection.Drives > 0 || !strings.Contains(text.String(), "BELOW TARGET: ") || !strings.Contains(text.String(), "still to be rewritten") {
 			t.Fatal(text.String())
 		}
 		s.wantClean() // it is not damage

@@ -12,11 +12,11 @@ import (
 	"cairn/storage/vfsx"
 )
 
-// checkStatus checks the claim "healthy".
+// checkStatus checks the claims about protection and health.
 func checkStatus(c *call) error {
 	st, err := c.site.status()
-	if err == nil && healthy(st) {
-		c.site.drill(st, FalseHealthy, uint64(c.Variant))
+	if err == nil {
+		c.site.drill(st, uint64(c.Variant))
 	}
 	return err
 }
@@ -42,9 +42,14 @@ func verify(c *call) error {
 // drill checks what status says about fault tolerance against what the drives really hold. It copies all disks of the
 // site at this moment, starts the copy in a network of its own without drives that may fail according to status, and
 // reads everything there. So it depends on no knowledge of shards, voters or keys.
-func (s *site) drill(st *status.Status, check Check, seed uint64) {
+//
+// The line "protection" must be true at any time. What a class survives must be true whenever the data is healthy.
+func (s *site) drill(st *status.Status, seed uint64) {
 	w := s.world
-	claim := s.claimedTolerance(st, "STANDARD")
+	check, said, claim := FalseTolerance, st.Protection.Text, parseProtection(st.Protection.Text)
+	if healthy(st) && seed%2 == 0 {
+		check, said, claim = FalseHealthy, "STANDARD survives "+st.Plans[0].Survives, s.claimedTolerance(st, "STANDARD")
+	}
 	if claim.drives == 0 || !s.faultless() || len(s.damage.rotten) > 0 || s.damage.dataLost || w.imports.running || w.ref.clocksWrong {
 		return
 	}
@@ -83,17 +88,16 @@ func (s *site) drill(st *status.Status, check Check, seed uint64) {
 		}
 		return true
 	}) {
-		w.refute(check, "status of %s says that STANDARD survives %q, but without %v, reading %v fails with %v",
-			s.name, st.Plans[0].Survives, lost, versions[0], err)
+		w.refute(check, "status of %s says %q, but without %v, reading %v fails with %v", s.name, said, lost, versions[0], err)
 	}
 }
 
 // loseTolerated removes as many drives of a stopped site as a tolerance allows, and returns them.
 func (s *site) loseTolerated(t tolerance, random *rand.Rand) (lost []*disk) {
 	n := t.drives
-	if t.zone && random.IntN(3) > 0 {
-		zone := s.machines[random.IntN(len(s.machines))].zone
-		for _, m := range filter(s.machines, func(m *machine) bool { return m.zone == zone }) {
+	if (t.zone || t.machine) && random.IntN(3) > 0 {
+		victim := s.machines[random.IntN(len(s.machines))]
+		for _, m := range filter(s.machines, func(m *machine) bool { return m == victim || t.zone && m.zone == victim.zone }) {
 			m.lost, lost = true, append(lost, m.drives...)
 		}
 		n = t.zoneDrives

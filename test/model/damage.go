@@ -11,6 +11,7 @@ import (
 // tolerance is the permanent failures that a store survives.
 type tolerance struct {
 	drives     int  // any this many drives
+	machine    bool // or any machine
 	zone       bool // or any zone
 	zoneDrives int  // and this many other drives
 }
@@ -34,6 +35,19 @@ func parseTolerance(text string) (t tolerance, ok bool) {
 		return t, false
 	}
 	return t, t.drives >= 0 && t.zoneDrives >= 0
+}
+
+// parseProtection parses the first sentence of the line "protection", as an operator reads it.
+func parseProtection(text string) (t tolerance) {
+	sentence, _, _ := strings.Cut(text, ". ")
+	if !strings.HasPrefix(sentence, "Any ") {
+		return t
+	}
+	t = tolerance{drives: 1, machine: strings.HasPrefix(sentence, "Any one machine"), zone: strings.HasPrefix(sentence, "Any one zone")}
+	if strings.Contains(sentence, "two drives") {
+		t.drives = 2
+	}
+	return t
 }
 
 // covers reports whether a store with this tolerance survives the loss of some drives.
@@ -136,7 +150,7 @@ func (s *site) allowDamage(drives ...*disk) bool {
 	promise := s.claimedTolerance(st, "STANDARD")
 	for _, class := range []string{"STANDARD_IA", "GLACIER_IR", "GLACIER"} { // objects and lifecycle rules use them
 		t := s.claimedTolerance(st, class)
-		promise = tolerance{min(promise.drives, t.drives), promise.zone && t.zone, min(promise.zoneDrives, t.zoneDrives)}
+		promise = tolerance{drives: min(promise.drives, t.drives), zone: promise.zone && t.zone, zoneDrives: min(promise.zoneDrives, t.zoneDrives)}
 	}
 	if !promise.covers(filter(s.drives(), func(drive *disk) bool { return d.affected[drive] || slices.Contains(drives, drive) })) {
 		return false

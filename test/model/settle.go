@@ -3,6 +3,7 @@ package model
 import (
 	"errors"
 	"slices"
+	"strings"
 	"time"
 
 	"cairn/server/status"
@@ -201,12 +202,12 @@ func (s *site) checkSettledStatus(st *status.Status) {
 	if healthy(st) && !excused && !s.claimsExpectedTolerance(st) {
 		w.refute(TooCautious, "%s says that it survives %q, want %+v", s.name, st.Plans[0].Survives, s.layout.expected)
 	}
-	check := FalseTolerance
-	if healthy(st) {
-		check = FalseHealthy
+	if p := st.Protection; healthy(st) && !excused && p.Tolerance != p.Planned && !moving(st) && s.format == newestFormat &&
+		!strings.Contains(p.Text, "storage class") {
+		w.refute(TooCautious, "%s is healthy and has settled, but says %q, want %+v", s.name, p.Text, p.Planned)
 	}
-	if !slices.ContainsFunc(st.Drives, func(d status.Drive) bool { return d.Fails() && !d.Retired }) {
-		s.drill(st, check, uint64(w.ref.writes))
+	if st.Protection != nil { // otherwise, status has failed
+		s.drill(st, uint64(w.ref.writes))
 	}
 	s.trust(st)
 	if s.hasFullDrive() {

@@ -1,0 +1,227 @@
+package overview
+
+import (
+	"cmp"
+	"fmt"
+	"math"
+	"slices"
+	"strings"
+
+	"cairn/cluster"
+	"cairn/cluster/plan"
+	"cairn/server/status"
+	"cairn/storage"
+	"cairn/storage/placement"
+)
+
+// Evidence is what Protection needs to know about the stored data, in addition to the status.
+type Evidence struct {
+	Topology      *cluster.Topology // without the placement groups that are empty and get no data
+	Unrewritten   []storage.PGID    // outgrown groups that still have data, in order
+	MissedShards  int               // the most shards that a chunk in the repair queue lacks
+	KeysOnOneDisk bool              // the encryption keys would be lost with the disk of the data directory
+}
+
+// Protection returns what may fail now. It begins with the layout of STANDARD, and then takes one kind of weakness
+// after the other into account. Each one that lowers the result adds a sentence. s must be complete otherwise.
+func Protection(e Evidence, s *status.Status) *status.Protection {
+	v := newProtectionView(e, s)
+	planned := v.tolerance()
+	now, reasons := planned, []string(nil)
+	for _, w := range v.weaknesses() {
+		if !w.present || now.Drives == 0 {
+			continue
+		}
+		w.include()
+		if lower := now.And(v.tolerance()); reported(lower) != reported(now) {
+			now, reasons = lower, append(reasons, w.reason)
+		}
+	}
+	first := reported(now).Sentence(len(s.Nodes))
+	if only := v.onlyCopy(); only != "" {
+		first = only
+	}
+	return &status.Protection{Tolerance: reported(now), Planned: reported(planned), Text: strings.Join(append([]string{first}, reasons...), " ")}
+}
+
+func reported(t placement.Tolerance) status.Tolerance {
+	return status.Tolerance{Drives: t.Drives, Node: t.Node, Zone: t.Zone >= 0}
+}
+
+// protectionView is a store as Protection sees it at one step.
+type protectionView struct {
+	Evidence
+	status *status.Status
+	ids    map[string]storage.DriveID // by the IDs in the status
+	drives map[storage.DriveID]*status.Drive
+
+	// The weaknesses that are taken into account so far.
+	otherClasses, olderGroups, sharedDisks, failures, missingShards, hopeless bool
+}
+
+func newProtectionView(e Evidence, s *status.Status) *protectionView {
+	v := &protectionView{Evidence: e, status: s, ids: map[string]storage.DriveID{}, drives: map[storage.DriveID]*status.Drive{}}
+	for id := range e.Topology.Drives {
+		v.ids[id.String()] = id
+	}
+	for i := range s.Drives {
+		if id, ok := v.ids[s.Drives[i].ID]; ok && s.Drives[i].State != "removed" {
+			v.drives[id] = &s.Drives[i]
+		}
+	}
+	return v
+}
+
+// weakness is a reason why data may survive less than the layout of STANDARD does.
+type weakness struct {
+	present bool // false saves the work
+	include func()
+	reason  string
+}
+
+func (v *protectionView) weaknesses() []weakness {
+	s, r := v.status, &v.status.Redundancy
+	hopeless := func() { v.hopeless = true }
+	a, b := v.sharingDrives()
+	silent := slices.IndexFunc(s.Nodes, func(n status.Node) bool { return n.Silent })
+	all := []weakness{
+		{r.LostObjects > 0, hopeless, "Some objects are lost already."},
+		{r.Unreadable > 0, hopeless, "Some objects cannot be read already."},
+		{len(r.Faults) > 0 || r.MoreFaults > 0, hopeless, "Some metadata, keys or contents are damaged already."},
+		{a != "", func() { v.sharedDisks = true }, fmt.Sprintf("%s and %s are on one file system, so they would fail together.", a, b)},
+		{v.KeysOnOneDisk, hopeless, "The encryption keys would be lost with the disk of the data directory."},
+		{len(s.Usage.Classes) > 0, func() { v.otherClasses = true }, "Some objects are in a storage class that survives less than STANDARD."},
+		{len(v.Unrewritten) > 0, func() { v.olderGroups = true }, "Protection is reduced until older objects are rewritten for the current drives."},
+		{true, func() { v.failures = true }, "Protection is reduced until all drives and metadata replicas work again."},
+		{r.DirtySlots > 0 || v.MissedShards > 0 || r.DamagedShards > 0, func() { v.missingShards = true }, "Protection is reduced until missing shards are rebuilt or moved."},
+		{r.RepairMore, hopeless, "So many objects lack shards that cairn has not counted them all."},
+		{s.Unsure != "" || s.Usage.Partial || slices.ContainsFunc(s.Groups, func(g status.Group) bool { return g.Leader == "" }), hopeless,
+			"Some metadata is unavailable, so cairn cannot check more."},
+	}
+	if silent >= 0 {
+		all = append(all, weakness{true, hopeless, fmt.Sprintf("Node %s does not respond, so cairn cannot check more.", s.Nodes[silent].Name)})
+	}
+	return all
+}
+
+// tolerance returns what all placement groups and Raft groups survive.
+func (v *protectionView) tolerance() placement.Tolerance {
+	if v.hopeless || len(v.status.Groups) == 0 {
+		return placement.NoTolerance()
+	}
+	least := placement.Tolerance{Survival: placement.Survival{Drives: math.MaxInt, Zone: math.MaxInt}, Node: true}
+	for i := range v.status.Groups {
+		least = least.And(v.ofVoters(&v.status.Groups[i]))
+	}
+	used := classesInUse(&v.status.Usage)
+	for id, pg := range v.Topology.PGs {
+		class := placement.SameTarget(pg.Class)
+		_, older := slices.BinarySearch(v.Unrewritten, id)
+		if (class == storage.Standard || v.otherClasses && used(class)) && (!older || v.olderGroups) {
+			least = least.And(v.ofShards(&pg))
+		}
+	}
+	return least
+}
+
+func (v *protectionView) ofVoters(g *status.Group) placement.Tolerance {
+	var voters []cluster.Drive
+	var working [][]placement.Location
+	for _, r := range g.Replicas {
+		if id := v.ids[r.Drive]; r.Voter {
+			voters = append(voters, v.Topology.Drives[id])
+			if !v.failures || v.works(id) && (r.State == "leader" || r.State == "follower") {
+				working = append(working, []placement.Location{v.locate(id)})
+			}
+		}
+	}
+	return placement.ToleranceOf(working, placement.VotersNeeded(voters))
+}
+
+func (v *protectionView) ofShards(pg *cluster.PG) placement.Tolerance {
+	need := int(pg.Scheme.K)
+	if v.missingShards { // they may be in any group, at its most valuable positions
+		need += v.MissedShards + int(min(v.status.Redundancy.DamagedShards, placement.ShardsMax))
+	}
+	var complete [][]placement.Location
+	for i, id := range pg.Drives {
+		switch {
+		case v.failures && !v.works(id):
+		case !v.missingShards || pg.DirtySince[i] == 0:
+			complete = append(complete, []placement.Location{v.locate(id)})
+		case plan.ByChoice(v.Topology, pg, i) && v.works(pg.Previous[i]):
+			complete = append(complete, []placement.Location{v.locate(id), v.locate(pg.Previous[i])})
+		}
+	}
+	return placement.ToleranceOf(complete, need)
+}
+
+func (v *protectionView) works(id storage.DriveID) bool {
+	d := v.drives[id]
+	return d != nil && d.State == "active" && !d.Fails()
+}
+
+func (v *protectionView) locate(id storage.DriveID) placement.Location {
+	d := v.Topology.Drives[id]
+	l := locationOf(&d)
+	if row := v.drives[id]; v.sharedDisks && row != nil {
+		l.Disk = cmp.Or(diskOf(row), l.Disk)
+	}
+	return l
+}
+
+// locationOf returns the location of a drive that has a disk of its own.
+func locationOf(d *cluster.Drive) placement.Location {
+	return placement.Location{Disk: string(d.ID[:]), Node: d.Node, Zone: d.Zone}
+}
+
+// diskOf returns a name that drives on the same file system share, or "" if the file system is unknown.
+func diskOf(d *status.Drive) string {
+	if d.FileSystem == "" || d.State == "removed" {
+		return ""
+	}
+	return d.Node + " " + d.FileSystem
+}
+
+// sharingDrives returns the names of two drives on one file system, or "" if there are none.
+func (v *protectionView) sharingDrives() (a, b string) {
+	first := map[string]string{}
+	for i := range v.status.Drives {
+		d := &v.status.Drives[i]
+		if disk := diskOf(d); first[disk] != "" {
+			return first[disk], v.name(d)
+		} else if disk != "" {
+			first[disk] = v.name(d)
+		}
+	}
+	return "", ""
+}
+
+// name returns a drive as commands accept it.
+func (v *protectionView) name(d *status.Drive) string {
+	if len(v.status.Nodes) > 1 {
+		return d.Node + ":" + d.Path
+	}
+	return d.Path
+}
+
+// onlyCopy returns a sentence that names the drive with the only copy of all metadata, or "" if there are others.
+func (v *protectionView) onlyCopy() string {
+	var voter *status.Drive
+	for _, g := range v.status.Groups {
+		for _, r := range g.Replicas {
+			if d := v.drives[v.ids[r.Drive]]; r.Voter && voter != nil && d != voter {
+				return ""
+			} else if r.Voter {
+				voter = d
+			}
+		}
+	}
+	switch {
+	case voter == nil:
+		return ""
+	case len(v.drives) == 1:
+		return fmt.Sprintf("There is one copy: if %s fails, you need your backup.", v.name(voter))
+	}
+	return fmt.Sprintf("There is one copy of the metadata: if %s fails, you need your backup.", v.name(voter))
+}

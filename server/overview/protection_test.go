@@ -1,0 +1,112 @@
+package overview
+
+import (
+	"flag"
+	"fmt"
+	"os"
+	"strings"
+	"testing"
+
+	"cairn/cluster"
+	"cairn/cluster/plan"
+	"cairn/server/status"
+	"cairn/storage"
+	"cairn/storage/placement"
+)
+
+var update = flag.Bool("update", false, "rewrite testdata/protection.txt")
+
+// judgedStore is the input of Protection.
+type judgedStore struct {
+	Evidence
+	status.Status
+}
+
+// newJudgedStore returns a healthy store. Each name is a node whose first letter is its zone.
+func newJudgedStore(t *testing.T, drivesEach int, nodes ...string) *judgedStore {
+	s := &judgedStore{}
+	top := &cluster.Topology{Drives: map[storage.DriveID]cluster.Drive{}, PGs: map[storage.PGID]cluster.PG{}}
+	s.Evidence.Topology = top
+	for _, node := range nodes {
+		s.Nodes = append(s.Nodes, status.Node{Name: node})
+		for n := range drivesEach {
+			d := cluster.Drive{ID: storage.DriveID{byte(len(top.Drives) + 1)}, Node: cluster.NodeID(node), Zone: cluster.Zone(node[:1]), Path: fmt.Sprint("/mnt/", n+1), State: cluster.DriveActive}
+			top.Drives[d.ID] = d
+			s.Drives = append(s.Drives, status.Drive{ID: d.ID.String(), Node: node, Path: d.Path, State: "active", FileSystem: fmt.Sprint(n)})
+		}
+	}
+	for _, class := range []storage.StorageClass{storage.Standard, storage.StandardIA} {
+		for _, small := range []bool{false, true} {
+			p, err := placement.PlanFor(class, top.SortedDrives(), small)
+			if err != nil {
+				t.Fatal(err)
+			}
+			for _, pg := range placement.BuildPGs(p, top.SortedDrives(), 24) {
+				top.PGs[storage.PGID(len(top.PGs)+1)] = pg
+			}
+		}
+	}
+	s.Groups = []status.Group{{Leader: "leader"}}
+	for _, id := range plan.ChooseVoters(top.SortedDrives(), 0, len(nodes) == 1) {
+		s.Groups[0].Replicas = append(s.Groups[0].Replicas, status.Replica{Drive: id.String(), Voter: true, State: "follower"})
+	}
+	return s
+}
+
+// TestProtectionOfEachState compares the sentences with a file that is meant to be read.
+func TestProtectionOfEachState(t *testing.T) {
+	var got strings.Builder
+	show := func(name string, s *judgedStore) {
+		fmt.Fprintf(&got, "%s\n    %s\n", name, Protection(s.Evidence, &s.Status).Text)
+	}
+	for _, n := range []int{1, 2, 3, 4, 6} {
+		show(fmt.Sprintf("one machine, drives: %d", n), newJudgedStore(t, n, "a1"))
+	}
+	show("two machines", newJudgedStore(t, 1, "a1", "b1"))
+	show("three machines in one zone, one drive each", newJudgedStore(t, 1, "a1", "a2", "a3"))
+	show("three machines in one zone, two drives each", newJudgedStore(t, 2, "a1", "a2", "a3"))
+	show("three machines in one zone, four drives each", newJudgedStore(t, 4, "a1", "a2", "a3"))
+	show("three zones, one drive each", newJudgedStore(t, 1, "a1", "b1", "c1"))
+	show("three zones, two drives each", newJudgedStore(t, 2, "a1", "b1", "c1"))
+	for _, state := range []struct {
+		name  string
+		cause func(*judgedStore)
+	}{
+		{"one is down", func(s *judgedStore) { s.Drives[5].State = "down" }},
+		{"one has failed, which is not recorded yet", func(s *judgedStore) { s.Drives[5].Fault = "I/O error" }},
+		{"two are down", func(s *judgedStore) { s.Drives[4].State, s.Drives[5].State = "down", "down" }},
+		{"a voter catches up", func(s *judgedStore) { s.Groups[0].Replicas[0].State = "catching up" }},
+		{"one is being rebuilt", func(s *judgedStore) { s.Evidence.Topology.PGs[1].DirtySince[0], s.Redundancy.DirtySlots = 7, 1 }},
+		{"a write has missed one", func(s *judgedStore) { s.MissedShards = 1 }},
+		{"too many writes have missed one", func(s *judgedStore) { s.MissedShards, s.Redundancy.RepairMore = 1, true }},
+		{"shards are corrupt", func(s *judgedStore) { s.Redundancy.DamagedShards = 40 }},
+		{"two are on one file system", func(s *judgedStore) { s.Drives[1].FileSystem = s.Drives[0].FileSystem }},
+		{"objects are in STANDARD_IA", func(s *judgedStore) { s.Usage.Classes = []status.ClassUsage{{Class: "STANDARD_IA", Objects: 1}} }},
+		{"objects are from the time of the first drive", func(s *judgedStore) {
+			s.Evidence.Topology.PGs[999] = cluster.PG{Class: storage.Standard, Scheme: storage.Scheme{K: 1}, Drives: []storage.DriveID{{1}}}
+			s.Unrewritten = []storage.PGID{999}
+		}},
+		{"the keys are on one disk", func(s *judgedStore) { s.KeysOnOneDisk = true }},
+		{"objects are lost", func(s *judgedStore) { s.Redundancy.LostObjects = 5 }},
+		{"objects cannot be read", func(s *judgedStore) { s.Redundancy.Unreadable = 1 }},
+		{"metadata is damaged", func(s *judgedStore) { s.Redundancy.MoreFaults = 1 }},
+		{"metadata has no leader", func(s *judgedStore) { s.Groups[0].Leader = "" }},
+	} {
+		s := newJudgedStore(t, 6, "a1")
+		state.cause(s)
+		show("six drives: "+state.name, s)
+	}
+	s := newJudgedStore(t, 2, "a1", "b1", "c1")
+	s.Nodes[2].Silent = true
+	show("three zones: a node does not respond", s)
+
+	const file = "testdata/protection.txt"
+	if *update {
+		if err := os.WriteFile(file, []byte(got.String()), 0o644); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if want, err := os.ReadFile(file); err != nil || got.String() != string(want) {
+		t.Errorf("want the text of %s (%v), or run the test with -update. Got:\n%s", file, err, &got)
+	}
+}

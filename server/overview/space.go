@@ -1,0 +1,50 @@
+package overview
+
+import (
+	"slices"
+
+	"cairn/cluster"
+	"cairn/cluster/plan"
+	"cairn/server/status"
+	"cairn/storage"
+	"cairn/storage/placement"
+)
+
+// Space returns the room for further objects, or nil if no drive has reported its space. shardsFull reports whether
+// the write path finds no placement group with space.
+func Space(t *cluster.Topology, spaces placement.Spaces, drives []status.Drive, shardsFull bool) *status.Space {
+	if len(spaces) == 0 {
+		return nil
+	}
+	if shardsFull || metadataFull(t, spaces) {
+		return &status.Space{Full: true}
+	}
+	disks, sharing := map[string]string{}, map[string]int64{}
+	for i := range drives {
+		if disk := diskOf(&drives[i]); disk != "" {
+			disks[drives[i].ID] = disk
+			sharing[disk]++
+		}
+	}
+	homes, free := plan.Homes(t), map[storage.DriveID]int64{}
+	for _, d := range homes {
+		free[d.ID] = spaces[d.ID].ForClients() / max(1, sharing[disks[d.ID.String()]])
+	}
+	s := &status.Space{}
+	for _, layer := range placement.Capacity(homes, free) {
+		s.UsableBytes += layer.Bytes
+	}
+	return s
+}
+
+// metadataFull reports whether a range rejects uploads, because one of its voters is on a drive without space.
+func metadataFull(t *cluster.Topology, spaces placement.Spaces) bool {
+	for id, g := range t.Groups {
+		if id != cluster.SystemGroup && slices.ContainsFunc(g.Replicas, func(r cluster.Replica) bool {
+			return r.Voter && plan.IsUp(t, r.Drive) && spaces[r.Drive].Out()
+		}) {
+			return true
+		}
+	}
+	return false
+}

@@ -1,0 +1,56 @@
+package status
+
+import "fmt"
+
+// Tolerance is a set of alternatives: any one of these failures loses no object and does not stop the store.
+type Tolerance struct {
+	Drives int  `json:"drives"` // any this many drives; drives on one file system count as one
+	Node   bool `json:"node"`   // any one node
+	Zone   bool `json:"zone"`   // any one zone
+}
+
+// Protection is what may fail now, in addition to what has failed already. It holds for the weakest of the stored
+// shards, the metadata and the encryption keys. Corruption that nothing has found yet is not included.
+type Protection struct {
+	Tolerance
+	Planned Tolerance `json:"planned"` // for STANDARD, when each drive is a disk that works and all data is where it belongs
+	Text    string    `json:"text"`    // Tolerance in a sentence, followed by the reasons why it is less than Planned
+}
+
+// Space is the room for further objects.
+type Space struct {
+	UsableBytes int64 `json:"usable_bytes"` // of large STANDARD objects, as users count them; an estimate
+	Full        bool  `json:"full"`         // uploads get 507
+}
+
+// Sentence describes the tolerance of a store with some number of nodes.
+func (t Tolerance) Sentence(nodes int) string {
+	switch drives := spelled(t.Drives); {
+	case t.Drives == 0:
+		return "No drive may fail."
+	case t.Zone && t.Drives == 1:
+		return "Any one zone can fail."
+	case t.Zone:
+		return fmt.Sprintf("Any one zone, or any %s drives, can fail.", drives)
+	case t.Node && t.Drives == 1:
+		return "Any one machine can fail."
+	case t.Node:
+		return fmt.Sprintf("Any one machine, or any %s drives, can fail.", drives)
+	case nodes > 1 && t.Drives == 1:
+		return "Any one drive can fail, but not a whole machine."
+	case nodes > 1:
+		return fmt.Sprintf("Any %s drives can fail, but not a whole machine.", drives)
+	case t.Drives == 1:
+		return "Any one drive can fail."
+	default:
+		return fmt.Sprintf("Any %s drives can fail.", drives)
+	}
+}
+
+// spelled returns a number of drives for a sentence. Five voters limit it to two.
+func spelled(n int) string {
+	if n == 2 {
+		return "two"
+	}
+	return fmt.Sprint(n)
+}

@@ -1,0 +1,81 @@
+package placement
+
+import (
+	"maps"
+	"slices"
+	"sort"
+
+	"cairn/cluster"
+	"cairn/storage"
+)
+
+// Layer is an amount of object data that is stored with one scheme.
+type Layer struct {
+	Scheme storage.Scheme
+	Bytes  int64 // as users count them
+}
+
+// Capacity returns how much data of large STANDARD objects fits into the free bytes of some drives, in the order in
+// which it is written. When drives are full, the others continue with a narrower scheme, as long as that is as safe.
+// The result assumes that data is balanced perfectly, and it ignores metadata.
+func Capacity(drives []cluster.Drive, free map[storage.DriveID]int64) (layers []Layer) {
+	whole, err := PlanFor(storage.Standard, drives, false)
+	if err != nil {
+		return nil
+	}
+	free = maps.Clone(free)
+	for {
+		drives = slices.DeleteFunc(slices.Clone(drives), func(d cluster.Drive) bool { return free[d.ID] <= 0 })
+		p, err := PlanFor(storage.Standard, drives, false)
+		if err != nil || !p.AsSafeAs(whole) {
+			return layers
+		}
+		bytes := p.fill(newPool(drives, p.drive), free) * int64(p.Scheme.K)
+		switch last := len(layers) - 1; {
+		case bytes == 0:
+			return layers
+		case last >= 0 && layers[last].Scheme == p.Scheme:
+			layers[last].Bytes += bytes
+		default:
+			layers = append(layers, Layer{p.Scheme, bytes})
+		}
+	}
+}
+
+// fill subtracts from free what the plan can store in a pool. It returns the bytes of one shard position, summed over
+// all stripes. A drive holds at most that much, because it has at most one shard of a stripe.
+func (p Plan) fill(on pool, free map[storage.DriveID]int64) (position int64) {
+	// offer returns what the drives of a zone could take, and how much of it the zone rule allows.
+	offer := func(z zonePool, position int64) (drives, allowed int64) {
+		for _, d := range z.drives {
+			drives += min(free[d.ID], position)
+		}
+		return drives, min(drives, int64(p.PerZoneMax)*position)
+	}
+	var total int64
+	for _, z := range on.zones {
+		for _, d := range z.drives {
+			total += free[d.ID]
+		}
+	}
+	shards := int64(p.Scheme.Shards())
+	position = int64(sort.Search(int(total/shards), func(below int) bool {
+		position, sum := int64(below)+1, int64(0)
+		for _, z := range on.zones {
+			_, allowed := offer(z, position)
+			sum += allowed
+		}
+		return sum < shards*position
+	}))
+	for _, z := range on.zones {
+		drives, allowed := offer(z, position)
+		for _, d := range z.drives {
+			taken := min(free[d.ID], position)
+			if allowed < drives {
+				taken = int64(float64(taken) * float64(allowed) / float64(drives))
+			}
+			free[d.ID] -= taken
+		}
+	}
+	return position
+}

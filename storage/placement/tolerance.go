@@ -1,0 +1,68 @@
+package placement
+
+import (
+	"maps"
+	"slices"
+
+	"cairn/cluster"
+)
+
+// Location names the failure domains of a drive. Drives that fail together have the same Disk.
+type Location struct {
+	Disk string // unique in the store
+	Node cluster.NodeID
+	Zone cluster.Zone
+}
+
+// Tolerance is the failures that stored shards or voters survive. Unlike a Plan, it describes where they really are.
+// Its Drives counts disks.
+type Tolerance struct {
+	Survival
+	Node bool // any one node
+}
+
+// NoTolerance returns the tolerance of data that survives no failure.
+func NoTolerance() Tolerance { return Tolerance{Survival: nothing} }
+
+// And returns what both survive.
+func (t Tolerance) And(o Tolerance) Tolerance {
+	return Tolerance{t.Survival.And(o.Survival), t.Node && o.Node}
+}
+
+// ToleranceOf returns the failures after which need of some shards or voters remain. Each of them is lost with any of
+// its locations: a shard that is being moved has two, because the old drive has the old data and the new one the rest.
+func ToleranceOf(members [][]Location, need int) Tolerance {
+	spare := len(members) - need
+	if spare <= 0 {
+		return NoTolerance()
+	}
+	disks := lossesBy(members, func(l Location) string { return l.Disk })
+	disksWithin := func(spare int) (n int) {
+		for ; n < len(disks) && disks[n] <= spare; n++ {
+			spare -= disks[n]
+		}
+		return n
+	}
+	t := NoTolerance()
+	if t.Drives = disksWithin(spare); t.Drives == 0 {
+		return t
+	}
+	t.Node = lossesBy(members, func(l Location) cluster.NodeID { return l.Node })[0] <= spare
+	if left := spare - lossesBy(members, func(l Location) cluster.Zone { return l.Zone })[0]; left >= 0 {
+		t.Zone = disksWithin(left)
+	}
+	return t
+}
+
+// lossesBy returns how many members the failure of each domain would lose, the largest number first.
+func lossesBy[D comparable](members [][]Location, domain func(Location) D) []int {
+	lost := map[D]int{}
+	for _, locations := range members {
+		for i, l := range locations {
+			if !slices.ContainsFunc(locations[:i], func(o Location) bool { return domain(o) == domain(l) }) {
+				lost[domain(l)]++
+			}
+		}
+	}
+	return slices.SortedFunc(maps.Values(lost), func(a, b int) int { return b - a })
+}
