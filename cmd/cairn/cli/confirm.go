@@ -25,7 +25,7 @@ const (
 func effects() map[string]effect {
 	return map[string]effect{
 		"server": changes, "dev": changes, "try": changes,
-		"status": reads, "verify": changes, "usage": reads, "inventory": reads, "health": reads, "credentials": reads, "help": reads, "version": reads, "completion": reads, "manual": reads,
+		"status": reads, "verify": changes, "usage": reads, "plan": reads, "inventory": reads, "health": reads, "credentials": reads, "help": reads, "version": reads, "completion": reads, "manual": reads,
 
 		"cluster token": changes, "cluster split": changes, "cluster pause": changes, "cluster resume": changes, "cluster rotate-ca": changes,
 		"cluster leave": removes, "cluster finalize": removes, "drive replace": removes, "drive retire": removes, "recover": removes,

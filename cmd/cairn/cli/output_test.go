@@ -167,7 +167,7 @@ func TestFullDisk(t *testing.T) {
 		"events target test": {"x"}, "events target remove": {"x"}, "events target kinds": nil, "events tail": {"--no-follow"}, "events replay": {"x"},
 		"events dead": {}, "events status": {}, "audit on": {"--file"}, "audit off": {}, "audit status": {}, "audit find": {}, "alarms list": {}, "alarms acknowledge": {"x"}, "alarms silence": {"x"}, "alarms tell": {"x"}, "credentials": nil, "dev": nil, "health": nil, "help": nil, "version": nil,
 		"salvage release": {}, "backup metadata": nil, "restore metadata": nil, "restore keys": {}, "salvage list": nil, "salvage get": nil,
-		"try": nil, "completion": {"bash"}, "manual": {t.TempDir()},
+		"try": nil, "plan": {"4T"}, "completion": {"bash"}, "manual": {t.TempDir()},
 		"keys list": {}, "keys show": {"x"}, "keys create": {}, "keys rotate": {"x"}, "keys disable": {"x"}, "keys enable": {"x"}, "keys delete": {"x"}, "keys keep": {"x"},
 		"keys export": {filepath.Join(t.TempDir(), "new")}, "keys import": {savedIn(t), "--passphrase", "env:PASSPHRASE"}, "keys service add": {"x", "vault", "http://127.0.0.1:1"}, "keys service remove": {"x"},
 	}
@@ -217,7 +217,7 @@ func TestFullDisk(t *testing.T) {
 			args = append(args, "--admin", "http://"+addr)
 		case "try":
 			args = append(args, "--data-dir", dir, "--listen", strings.TrimPrefix(s3.URL, "http://"))
-		case "help", "version", "completion", "manual", "events target kinds":
+		case "help", "version", "completion", "manual", "plan", "events target kinds":
 		default:
 			args = append(args, "--data-dir", dir, "--admin", "http://"+addr+"/")
 		}

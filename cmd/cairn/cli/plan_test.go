@@ -1,0 +1,69 @@
+package cli
+
+import (
+	"encoding/json"
+	"math"
+	"strings"
+	"testing"
+
+	"cairn/server/status"
+)
+
+func runPlan(t *testing.T, args ...string) (code int, stdout, stderr string) {
+	var out, errOut strings.Builder
+	code = Run(t.Context(), append([]string{"plan"}, args...), Deps{Stdout: &out, Stderr: &errOut})
+	return code, out.String(), errOut.String()
+}
+
+func TestPlanPredictsSpaceAndProtection(t *testing.T) {
+	const oneDrive, twoDrives = "Any one drive can fail.", "Any two drives can fail."
+	for _, c := range []struct {
+		line, schemes, protection string
+		usableTB                  float64
+	}{
+		{"4TB", "1+0", "There is one copy", 4},
+		{"4 TB 4000GB", "1+1", oneDrive, 4},
+		{"3,6TiB 3.6t", "1+1", oneDrive, 3.958},
+		{"1TB 8TB", "1+1", oneDrive, 1},
+		{"4TB,4TB, 8TB", "1+2", oneDrive, 4},
+		{"4TB 4TB 4TB 4TB 4TB 4TB", "4+2", twoDrives, 16},
+		{"1TB 4TB 4TB 4TB 4TB 4TB", "4+2 3+2", twoDrives, 13},
+		{"4TB 4TB 4TB 4TB 4TB 4TB 12TB 12TB 12TB 12TB", "6+2 2+2", twoDrives, 48},
+		{"a=4TB b=4TB", "1+1", "There is one copy of the metadata", 4},
+		{"a=4TB,4TB b=4TB,4TB c=4TB 4TB", "3+3", "Any one zone, or any two drives, can fail.", 12},
+		{"a=2TB b=4TB c=12TB", "1+2", "Any one zone can fail.", 2},
+	} {
+		code, out, errOut := runPlan(t, append(strings.Fields(c.line), "--json")...)
+		var p status.Prediction
+		if err := json.Unmarshal([]byte(out), &p); err != nil || code != ExitOK {
+			t.Fatalf("%s: want a prediction, got exit code %d, %v and %s", c.line, code, err, errOut)
+		}
+		var schemes []string
+		for _, l := range p.Layers {
+			schemes = append(schemes, l.Scheme)
+		}
+		if math.Abs(float64(p.UsableBytes)/1e12-c.usableTB) > 0.001 || strings.Join(schemes, " ") != c.schemes || !strings.HasPrefix(p.Protection.Text, c.protection) {
+			t.Errorf("%s: want %v TB as %s and %q, got %s", c.line, c.usableTB, c.schemes, c.protection, out)
+		}
+	}
+}
+
+func TestPlanExplainsBadSizes(t *testing.T) {
+	for input, want := range map[string]string{
+		"":                          "a number with a unit",
+		"4":                         "a number with a unit",
+		"4T 4":                      "a number with a unit",
+		"a=":                        "a number with a unit",
+		"4T\x1b[2J":                 `"4T\x1b[2J"`,
+		"4XB":                       "a number with a unit",
+		"4,000G":                    "ambiguous",
+		"0T":                        "cannot be the size",
+		"99999T":                    "cannot be the size",
+		"a=4T b=4T a=4T":            "occurs twice",
+		strings.Repeat("4T ", 1001): "at most 1000",
+	} {
+		if code, out, errOut := runPlan(t, input); code != ExitUsage || out != "" || !strings.Contains(errOut, want) {
+			t.Errorf("%.30q: want exit code %d and %q, got %d and %q", input, ExitUsage, want, code, errOut)
+		}
+	}
+}
