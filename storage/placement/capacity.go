@@ -24,10 +24,10 @@ func Capacity(drives []cluster.Drive, free map[storage.DriveID]int64) (layers []
 		return nil
 	}
 	free = maps.Clone(free)
-	for {
+	for before := len(drives) + 1; ; before = len(drives) {
 		drives = slices.DeleteFunc(slices.Clone(drives), func(d cluster.Drive) bool { return free[d.ID] <= 0 })
 		p, err := PlanFor(storage.Standard, drives, false)
-		if err != nil || !p.AsSafeAs(whole) {
+		if err != nil || !p.AsSafeAs(whole) || len(drives) == before { // a layer ends because drives are full
 			return layers
 		}
 		bytes := p.fill(newPool(drives, p.drive), free) * int64(p.Scheme.K)
@@ -70,11 +70,11 @@ func (p Plan) fill(on pool, free map[storage.DriveID]int64) (position int64) {
 	for _, z := range on.zones {
 		drives, allowed := offer(z, position)
 		for _, d := range z.drives {
-			taken := min(free[d.ID], position)
-			if allowed < drives {
-				taken = int64(float64(taken) * float64(allowed) / float64(drives))
+			if free[d.ID] <= position {
+				free[d.ID] = 0 // even in a zone with space to spare, so that the number of layers is limited
+			} else {
+				free[d.ID] -= int64(float64(position) * float64(allowed) / float64(max(drives, 1)))
 			}
-			free[d.ID] -= taken
 		}
 	}
 	return position
