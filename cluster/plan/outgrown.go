@@ -46,8 +46,8 @@ func outgrownOf(t *cluster.Topology, class storage.StorageClass, drives []cluste
 	firstCoded := oldestOf(pgs, func(pg *cluster.PG) bool { return pg.Scheme.K > 1 })
 	firstPlanned := oldestOf(pgs, func(pg *cluster.PG) bool { return !pg.Closed && len(plans) > 0 && pg.Scheme == plans[0].Scheme })
 	for _, pg := range pgs {
-		// A narrower group that is younger than the planned ones was created for the space that full drives leave.
-		fits, costly := false, (pg.Scheme.K == 1 || pg.ID < firstPlanned) && costly(&pg, plans, firstCoded)
+		// A costly group that is younger than the planned ones was created for the space that full drives leave.
+		fits, costly := false, pg.ID < firstPlanned && costly(&pg, plans, firstCoded)
 		for i := range plans {
 			if !pg.Closed && !costly && plans[i].Fits(t, &pg) && !Cramped(t, &pg) {
 				fits = true

@@ -52,7 +52,7 @@ func (s *Store) writeBody(ctx context.Context, to target, body io.Reader, size i
 	if late == nil && size > storage.PutBytesMax || late != nil && late.Sure() > storage.PutBytesMax {
 		return nil, errs.Newf(errs.EntityTooLarge, "put", string(owner.Key), "%d bytes in one request, at most %d", size, int64(storage.PutBytesMax))
 	}
-	if size <= storage.InlineBytesMax && s.cfg.Room != nil {
+	if s.cfg.Room != nil {
 		if err := s.cfg.Room(class); err != nil {
 			return nil, err
 		}

@@ -36,8 +36,8 @@ type Config struct {
 	// 24 h.
 	RestoreTimes func(class storage.StorageClass, tier string) time.Duration
 	Day          time.Duration
-	// Room returns DriveFull while the store accepts no more data of a class. So writes that need no drive space of their
-	// own are rejected, too. It must be fast; nil: there is always space.
+	// Room returns DriveFull while the store accepts no more data of a class. It is called before a body is read, even
+	// one that needs no shards. Nil: there is always room.
 	Room func(storage.StorageClass) error
 	// Blocks stores the public access blocks of accounts; nil: no account has one.
 	Blocks Blocks

@@ -166,6 +166,7 @@ type Core struct {
 	room        *overview.RoomWatch
 	dataDir     dirWatch
 	disks       overview.DiskHealth
+	rangeSpace  atomic.Pointer[rangeSpace]
 	found       overview.Findings
 	homes       atomic.Pointer[status.Homes]         // as last read for the status
 	replicated  atomic.Pointer[[]status.Replication] // as last read; read-only
@@ -252,7 +253,7 @@ func Open(ctx context.Context, cfg config.Config, env Env) (*Core, error) {
 			h.Wake()
 		}
 	}
-	oc.Room = c.Chunks.Room
+	oc.Room = c.admitUpload
 	if c.node != nil {
 		oc.MayRead, oc.AwaitRead = c.Controller.InSession, c.Controller.AwaitSession
 	}

@@ -1,7 +1,10 @@
 package core
 
 import (
+	"cairn/cluster"
+	"cairn/server/overview"
 	"cairn/storage"
+	"cairn/storage/errs"
 	"cairn/storage/placement"
 )
 
@@ -21,4 +24,27 @@ const scarceFrom = 0.9
 func (c *Core) scarce(id storage.DriveID) bool {
 	spaces := c.Controller.Spaces()
 	return spaces != nil && (*spaces)[id].Used() >= scarceFrom
+}
+
+// rangeSpace caches whether all ranges are full, for one topology and one report of the drives' space.
+type rangeSpace struct {
+	topology *cluster.Topology
+	spaces   *placement.Spaces
+	full     bool
+}
+
+// admitUpload returns DriveFull if an upload would certainly be rejected for lack of space. That must be known before
+// its shards are written: they would stay as orphans, and a client that retries would fill all other drives.
+func (c *Core) admitUpload(class storage.StorageClass) error {
+	t, spaces := c.Controller.Topology(), c.Controller.Spaces()
+	known := c.rangeSpace.Load()
+	if spaces != nil && (known == nil || known.topology != t || known.spaces != spaces) {
+		full, all := overview.FullRanges(t, *spaces)
+		known = &rangeSpace{t, spaces, full > 0 && full == all}
+		c.rangeSpace.Store(known)
+	}
+	if known != nil && known.full {
+		return errs.New(errs.DriveFull, "put", string(class), "a drive with metadata is full: delete objects or add drives")
+	}
+	return c.Chunks.Room(class)
 }

@@ -10,13 +10,10 @@ import (
 	"cairn/storage/placement"
 )
 
-// Space returns the room for further objects, or nil if no drive has reported its space. shardsFull reports whether
+// Space returns the room for further objects, or nil if a drive has not reported its space. shardsFull reports whether
 // the write path finds no placement group with space.
 func Space(t *cluster.Topology, spaces placement.Spaces, drives []status.Drive, shardsFull bool) *status.Space {
-	if len(spaces) == 0 {
-		return nil
-	}
-	if shardsFull || metadataFull(t, spaces) {
+	if ranges, _ := FullRanges(t, spaces); shardsFull || ranges > 0 {
 		return &status.Space{Full: true}
 	}
 	disks, sharing := map[string]string{}, map[string]int64{}
@@ -28,6 +25,9 @@ func Space(t *cluster.Topology, spaces placement.Spaces, drives []status.Drive, 
 	}
 	homes, free := plan.Homes(t), map[storage.DriveID]int64{}
 	for _, d := range homes {
+		if spaces[d.ID].Total == 0 {
+			return nil
+		}
 		free[d.ID] = spaces[d.ID].ForClients() / max(1, sharing[disks[d.ID.String()]])
 	}
 	s := &status.Space{}
@@ -37,14 +37,16 @@ func Space(t *cluster.Topology, spaces placement.Spaces, drives []status.Drive, 
 	return s
 }
 
-// metadataFull reports whether a range rejects uploads, because one of its voters is on a drive without space.
-func metadataFull(t *cluster.Topology, spaces placement.Spaces) bool {
+// FullRanges returns how many of all ranges reject uploads, because one of their voters is on a drive without space.
+func FullRanges(t *cluster.Topology, spaces placement.Spaces) (full, all int) {
 	for id, g := range t.Groups {
-		if id != cluster.SystemGroup && slices.ContainsFunc(g.Replicas, func(r cluster.Replica) bool {
-			return r.Voter && plan.IsUp(t, r.Drive) && spaces[r.Drive].Out()
-		}) {
-			return true
+		if id == cluster.SystemGroup {
+			continue
+		}
+		all++
+		if slices.ContainsFunc(g.Replicas, func(r cluster.Replica) bool { return r.Voter && plan.IsUp(t, r.Drive) && spaces[r.Drive].Out() }) {
+			full++
 		}
 	}
-	return false
+	return full, all
 }

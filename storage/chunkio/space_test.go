@@ -155,8 +155,17 @@ func TestRefusedAsFull(t *testing.T) {
 				t.Errorf("%v after %v", err, time.Since(start))
 			}
 		}
+		var at atomic.Pointer[placement.Spaces]
+		at.Store(c.spaces(func(int, cluster.Drive) int64 { return 50 }))
+		c.plane.cfg.Spaces = at.Load
+		if err := c.plane.Room(storage.Standard); !errs.Is(err, errs.DriveFull) {
+			t.Errorf("want no room for the smallest objects either, got %v", err)
+		}
 		full(nil)
 		time.Sleep(fullFor + time.Millisecond)
+		if err := c.plane.Room(storage.Standard); err != nil {
+			t.Errorf("want room after the refusals have expired, got %v", err)
+		}
 		c.mustWrite(make([]byte, 5000))
 	})
 }

@@ -297,7 +297,7 @@ func (p *Plane) Room(class storage.StorageClass) error {
 	if c == nil || len(c.ranks) == 0 {
 		return nil // a write reports the problem
 	}
-	if s := v.weighed.Load(); c.judged.Load() != s {
+	if s := v.weighed.Load(); c.judged.Load() != s || c.crowded.Load() { // a drive's refusal expires without new spaces
 		c.crowded.Store(c.allCrowded(func(_ *group, d *drive) bool { return d.full(leastRoom, byClient) }))
 		c.judged.Store(s)
 	}
