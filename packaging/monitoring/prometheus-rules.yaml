@@ -172,7 +172,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "A disk of drive {{ $labels.subject }} reports that it is failing"
-          action: "Replace the disk soon. Unless it is part of a RAID, first move the data to other drives: 'cairn drive retire {{ $labels.subject }}'"
+          action: "Replace the disk soon. Unless it is part of a RAID, first add another drive if you need one, and move the data: 'cairn drive retire {{ $labels.subject }}'"
       - alert: CairnDriveSlow
         expr: max by (job, subject) (cairn_condition{condition="drive-slow"}) > 0
         for: 1h

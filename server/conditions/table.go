@@ -72,8 +72,8 @@ func ofData() []Row {
 	}, {
 		Name: "class-short", Severity: status.Notice,
 		When:  "a cluster has fewer than three zones, and does not survive the loss of every machine",
-		Title: "The cluster needs all of its machines",
-		Do:    "If one stops, objects may be unavailable until it is back. Add machines in other zones until there are three zones (docs/cluster.md)",
+		Title: "Some machines of the cluster must not fail",
+		Do:    "If one of them stops, objects may be unavailable until it is back. Add machines in other zones until there are three zones (docs/cluster.md)",
 		find:  classesShort,
 	}}
 }
@@ -191,7 +191,7 @@ func ofDisks() []Row {
 		Name: "disk-failing", Severity: status.Warning,
 		When:  "a disk reports that it is failing (SMART)",
 		Title: "A disk of drive %s reports that it is failing",
-		Do:    "Replace the disk soon. Unless it is part of a RAID, first move the data to other drives: 'cairn drive retire %s'",
+		Do:    "Replace the disk soon. Unless it is part of a RAID, first add another drive if you need one, and move the data: 'cairn drive retire %s'",
 		find:  ofDrives(func(d *status.Drive) bool { return d.FailingDisk() != "" }, nil),
 	}, {
 		Name: "drive-slow", Severity: status.Warning, After: time.Hour,

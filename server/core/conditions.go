@@ -102,16 +102,18 @@ func (c *Core) addConditions(looks map[cluster.NodeID]*overview.Look, s *status.
 }
 
 // keysStatus returns KeysSafety for status, or nil if there are no keys or their state cannot be determined now.
-func (c *Core) keysStatus(ctx context.Context) *status.Keys {
+// onOneDisk reports whether the loss of one disk may lose the keys.
+func (c *Core) keysStatus(ctx context.Context) (out *status.Keys, onOneDisk bool) {
 	ctx, cancel := context.WithTimeout(ctx, keysWait)
 	defer cancel()
 	k, err := c.KeysSafety(ctx)
 	if err != nil || !k.Made {
-		return nil
+		return nil, err != nil && c.keysOnDrives()
 	}
-	out := &status.Keys{Missing: k.Missing, Exposed: k.Exposed, Exported: overview.TimeOf(k.Exported), Unsaved: k.Unsaved}
+	out = &status.Keys{Missing: k.Missing, Exposed: k.Exposed, Exported: overview.TimeOf(k.Exported), Unsaved: k.Unsaved}
 	for _, r := range k.Risks {
 		out.Risks = append(out.Risks, status.KeyRisk(r))
+		onOneDisk = onOneDisk || r.ID == riskSystemDisk
 	}
-	return out
+	return out, onOneDisk
 }

@@ -3,7 +3,6 @@ package core
 import (
 	"context"
 	"fmt"
-	"slices"
 	"strconv"
 	"sync/atomic"
 
@@ -63,14 +62,8 @@ func (w *dirWatch) text() string {
 }
 
 // keysOnDrives reports whether a failure of the disk with the data directory leaves too few drives to restore the keys,
-// although other drives survive.
+// although other drives survive. Drives that do not work now cannot help.
 func (c *Core) keysOnDrives() (lost bool) {
 	s, beside := c.shares.state.Load(), int(c.dataDir.beside.Load())
-	return c.node == nil && beside > 0 && s.drives-beside < s.need
-}
-
-// keysOnOneDisk reports whether the loss of one disk would lose the encryption keys. An export, a seal key of the
-// operator, and data directories on other nodes or another disk prevent that.
-func keysOnOneDisk(k *status.Keys) bool {
-	return k != nil && slices.ContainsFunc(k.Risks, func(r status.KeyRisk) bool { return r.ID == riskSystemDisk })
+	return c.node == nil && beside > 0 && min(s.drives, len(c.Controller.Drives()))-beside < s.need
 }

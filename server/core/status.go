@@ -50,8 +50,7 @@ func (c *Core) Status(ctx context.Context) status.Status {
 		used := c.withoutVacant(ctx, t)
 		evidence.Topology = used
 		s.PGs = overview.PGs(used)
-		s.Keys = c.keysStatus(ctx)
-		evidence.KeysOnOneDisk = keysOnOneDisk(s.Keys)
+		s.Keys, evidence.KeysOnOneDisk = c.keysStatus(ctx)
 		s.Proof = c.proof(fit, func(pg *cluster.PG) bool { return c.holdsNothing(ctx, pg) })
 		s.Redundancy, evidence.MissedShards = c.redundancy(ctx, used)
 	})

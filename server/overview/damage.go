@@ -74,7 +74,11 @@ func AddDamage(t *cluster.Topology, looks map[cluster.NodeID]*Look, names func(s
 	}
 	slices.SortFunc(r.Scrub, func(a, b status.Scrub) int { return cmp.Compare(a.Node, b.Node) })
 	slices.Sort(r.NotKnown)
-	r.DamagedShards, r.LostObjects = int64(len(shards)), int64(len(lost))
+	var withoutFile int64 // a check may have found the same ones
+	for i := range s.Drives {
+		withoutFile += s.Drives[i].LostShards
+	}
+	r.DamagedShards, r.LostObjects = max(int64(len(shards)), withoutFile), int64(len(lost))
 	nameLost(lost, names, r)
 	for i := range s.Drives {
 		if d := &s.Drives[i]; len(rot[d.ID]) > 0 {

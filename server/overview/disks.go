@@ -67,7 +67,7 @@ func keepFailing(before, now []status.Disk) []status.Disk {
 	disks := append([]status.Disk{}, now...)
 	for i, d := range disks {
 		old := slices.IndexFunc(before, func(o status.Disk) bool { return o.Device == d.Device && o.Health == status.DiskFailing })
-		if old >= 0 && d.Health == "" {
+		if old >= 0 && d.Health == "" && (d.Serial == "" || d.Serial == before[old].Serial) {
 			disks[i] = before[old]
 		}
 	}

@@ -202,12 +202,10 @@ func (s *Status) redundancy(line func(what, format string, args ...any)) {
 		line(what, "healthy: nothing is known to be missing or damaged")
 	}
 	if k := r.AtRisk; k != nil && k.Objects > 0 {
-		more := "; none would be lost if one more drive failed"
 		if k.BareObjects > 0 {
-			more = ""
 			line(what, "AT RISK: %s (%s) may be lost if one more drive fails", about(k.BareObjects, "object"), Bytes(k.BareBytes))
 		}
-		line(what, "DEGRADED: %s (%s) with missing shards or copies%s", about(k.Objects, "object"), Bytes(k.Bytes), more)
+		line(what, "DEGRADED: %s (%s) with missing shards or copies", about(k.Objects, "object"), Bytes(k.Bytes))
 	} else if r.DirtySlots > 0 && k == nil {
 		line(what, "DEGRADED: %s in placement groups to rebuild", count(r.DirtySlots, "position"))
 	}

@@ -127,6 +127,7 @@ type Drive struct {
 	BytesLive    int64      `json:"bytes_live"` // of shards
 	BytesDead    int64      `json:"bytes_dead"` // removed, but not reclaimed yet
 	Shards       int64      `json:"shards"`
+	LostShards   int64      `json:"lost_shards,omitempty"` // of Shards; their files are gone
 	Extents      int64      `json:"extents"`
 	BelowReserve bool       `json:"below_reserve"`           // accepts no more data, only removals
 	Slow         bool       `json:"slow,omitempty"`          // much slower than its peers: other drives are used first

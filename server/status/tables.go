@@ -64,7 +64,7 @@ func (s *Status) printDisks(w io.Writer) {
 		for i := range s.Drives {
 			d := &s.Drives[i]
 			if d.State == "active" && len(d.Disks) == 0 {
-				fmt.Fprintf(w, "  %s\t%s\t-\tNo disk was found. cairn cannot look below ZFS, Btrfs or network file systems.\n", short(d.ID), d.Path)
+				fmt.Fprintf(w, "  %s\t%s\t-\tNo disk is known. cairn looks within a minute, but cannot see below ZFS, Btrfs or network file systems.\n", short(d.ID), d.Path)
 			}
 			for _, disk := range d.Disks {
 				fmt.Fprintf(w, "  %s\t%s\t%s\t%s\n", short(d.ID), d.Path, disk.Device, cmp.Or(loud(disk.Health, DiskPassed), disk.Unchecked))

@@ -539,6 +539,7 @@ type Stats struct {
 	DeadBytes     int64 // of extents: neither live nor file header, and still occupying space
 	Tombstones    int64
 	BadShards     int   // found by failed reads since the start
+	LostShards    int64 // live shards in extent files that do not exist
 	Appends       int64 // since the start, like all following fields
 	AppendedBytes int64
 	Batches       int64 // each is one write with one sync
@@ -561,7 +562,11 @@ func (d *Drive) Stats() Stats {
 	s.LiveBytes, s.Shards = d.Held()
 	for _, e := range d.extents.all() {
 		s.Extents++
-		s.DeadBytes += max(0, e.size.Load()-fileHeaderBytes-e.live.Load()-e.holes.Load())
+		if e.missing.Load() {
+			s.LostShards += e.liveFrames.Load()
+		} else {
+			s.DeadBytes += max(0, e.size.Load()-fileHeaderBytes-e.live.Load()-e.holes.Load())
+		}
 	}
 	if d.Failed() == nil {
 		if u, err := d.fs.GetDiskUsage(d.dir); err == nil {

@@ -2,6 +2,7 @@ package secrets
 
 import (
 	"encoding/hex"
+	"fmt"
 	"strings"
 	"testing"
 	"time"
@@ -119,4 +120,29 @@ func TestSystemDiskTakesTheKeys(t *testing.T) {
 			check("after an export", "any one drive")
 		})
 	}
+}
+
+// TestKeySharesOnAMissingDriveDoNotCount uses four drives, of which three are needed to restore the keys.
+func TestKeySharesOnAMissingDriveDoNotCount(t *testing.T) {
+	tier.Integration(t)
+	bubble.Test(t, func(t *testing.T) {
+		fs := vfsx.NewMem()
+		c, err := harness.Open(t.Context(), harness.Options{FS: ownDisks{fs}, Dir: "/data", Zones: 1, DrivesPerZone: 4, Workers: true})
+		must(t, err)
+		defer closed(t, c)
+		_, err = c.Keys.Create(t.Context(), kms.Spec{})
+		must(t, err)
+		protection := func(want string) {
+			t.Helper()
+			wait.NoError(t, 10*time.Minute, func() error {
+				if got := c.Status(t.Context()).Protection.Text; !strings.Contains(got, want) {
+					return fmt.Errorf("status says %q, want %q", got, want)
+				}
+				return nil
+			})
+		}
+		protection("Any one drive can fail.")
+		must(t, fs.Rename("/data/zone-a/drive-4", "/away"))
+		protection("No drive may fail. The encryption keys would be lost")
+	})
 }
