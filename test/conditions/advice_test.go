@@ -538,8 +538,14 @@ func advisedStates() []advised {
 				m.ahead.Store(int64(pki.CALife - 100*24*time.Hour))
 				m.launch()
 			}
-			for _, m := range s.nodes { // a client confirms the time
+			for _, m := range s.nodes {
 				m.serving()
+			}
+			// A client confirms the time at each node. Until the last one has renewed its certificate, reads can fail.
+			for _, m := range s.nodes {
+				_, _ = m.s3("GET", "/photos/1", nil)
+			}
+			for _, m := range s.nodes {
 				wait.NoError(m, time.Minute, func() error { _, err := m.s3("GET", "/photos/1", nil); return err })
 			}
 		}},
