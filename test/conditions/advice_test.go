@@ -3,6 +3,7 @@ package conditions
 import (
 	"bytes"
 	"encoding/hex"
+	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -542,12 +543,13 @@ func advisedStates() []advised {
 				m.serving()
 			}
 			// A client confirms the time at each node. Until the last one has renewed its certificate, reads can fail.
-			for _, m := range s.nodes {
-				_, _ = m.s3("GET", "/photos/1", nil)
-			}
-			for _, m := range s.nodes {
-				wait.NoError(m, time.Minute, func() error { _, err := m.s3("GET", "/photos/1", nil); return err })
-			}
+			wait.NoError(s, 10*time.Minute, func() (failed error) {
+				for _, m := range s.nodes {
+					_, err := m.s3("GET", "/photos/1", nil)
+					failed = errors.Join(failed, err)
+				}
+				return failed
+			})
 		}},
 	})
 }
