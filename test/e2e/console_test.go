@@ -412,7 +412,7 @@ func TestConsoleShowsTrouble(t *testing.T) {
 		filler := fillUp(t, small)
 		w.until("the drive is full", `document.querySelector('.zone[aria-label="Zone c"] .drive.warn')?.innerText.includes('full')`)
 		seen := time.Since(began)
-		ear.hears("drive-full:"+small, "zone-full:")
+		ear.hears("drive-full:"+small, "zone-full")
 		t.Logf("full: on the map after %v, told after %v", seen.Round(100*time.Millisecond), time.Since(began).Round(100*time.Millisecond))
 		w.checkPage("a full drive")
 		w.shot("full")
@@ -425,7 +425,7 @@ func TestConsoleShowsTrouble(t *testing.T) {
 	began := time.Now()
 	w.until("the drive is marked", `document.querySelector('.zone[aria-label="Zone b"] .drive.bad')`)
 	seen := time.Since(began)
-	ear.hears("drive-failing:"+filepath.Join(dir, "disk-b"), "drive-full:", "zone-full:") // which are over by and by
+	ear.hears("drive-failing:"+filepath.Join(dir, "disk-b"), "drive-full:", "zone-full") // which are over by and by
 	t.Logf("emptied: on the map after %v, told after %v", seen.Round(100*time.Millisecond), time.Since(began).Round(100*time.Millisecond))
 	w.checkPage("a lost drive")
 	w.shot("trouble")
