@@ -99,9 +99,15 @@ type Drive struct {
 	Path        string // the directory on its node, the slot a replacement drive takes over
 	State       DriveState
 	DownSinceMS int64  // range time of the system group, unix ms; 0 unless down
-	Label       string // ssd, hdd, cold or empty
+	Label       string // ssd, hdd, cold, meta or empty
 	Leaving     bool   // being removed: gets no new data. Stays set on the removed drive, to distinguish it from a replaced one
 }
+
+// MetaLabel is the label of drives that hold metadata, but no shards. A node with only such drives is a witness.
+const MetaLabel = "meta"
+
+// HoldsShards reports whether placement groups may use the drive.
+func (d Drive) HoldsShards() bool { return d.Label != MetaLabel }
 
 // PG is a placement group. Shard i of each of its chunks is on Drives[i].
 type PG struct {
@@ -119,6 +125,8 @@ type PG struct {
 	DirtySince []storage.Epoch
 	// Closed groups get no new chunks. Their data is moved to other groups, and then they are removed.
 	Closed bool
+	// Temporary groups take the writes while a drive of the usual groups is down. They are closed when it is back.
+	Temporary bool
 }
 
 // Topology is an immutable snapshot of what the system group has recorded. Share it freely, but never change it.
@@ -132,7 +140,8 @@ type Topology struct {
 	NextPG  storage.PGID // the ID of the next placement group. Lower IDs that are not in PGs belong to removed groups, which were empty
 	Groups  map[GroupID]Group
 
-	Absorbed GroupSet // see Merged
+	Absorbed   GroupSet // see Merged
+	Protection Protection
 
 	Authority *Authority // nil: the cluster's first CA, or none
 	Paused    bool       // data movement is paused, except for data that lacks redundancy

@@ -11,6 +11,7 @@ const (
 	Format1 Format = 1 // the first release
 	Format2 Format = 2
 	Format3 Format = 3
+	Format4 Format = 4
 
-	FormatNewest = Format3 // the newest format that this binary can read and write; it can also read all earlier ones
+	FormatNewest = Format4 // the newest format that this binary can read and write; it can also read all earlier ones
 )

@@ -2,15 +2,12 @@ package controller
 
 import (
 	"context"
-	"log/slog"
 	"slices"
 	"sync"
 	"time"
 
 	"cairn/cluster"
 	"cairn/cluster/plan"
-	"cairn/cluster/sysstate"
-	"cairn/proto/metapb"
 	"cairn/storage"
 	"cairn/storage/errs"
 	"cairn/storage/placement"
@@ -46,6 +43,7 @@ func (c *Controller) balanceLoop(ctx context.Context) {
 	ticker := pulse.NewTicker(c.cfg.Tick)
 	defer ticker.Stop()
 	var b balancing
+	var sized sizeReview
 	for {
 		select {
 		case <-ctx.Done():
@@ -60,9 +58,14 @@ func (c *Controller) balanceLoop(ctx context.Context) {
 			}
 		}
 		t, spaces := c.Topology(), c.Spaces()
-		if t.Format < cluster.Format2 || spaces == nil {
+		if t.Format < cluster.Format2 {
 			continue
 		}
+		c.addOutageGroups(ctx, t)
+		if spaces == nil {
+			continue
+		}
+		c.followSizes(ctx, &sized, t, *spaces)
 		c.openRoom(ctx, t, *spaces)
 		if !t.Paused && !restless(t) {
 			c.balance(ctx, &b, t, *spaces)
@@ -179,7 +182,7 @@ func (c *Controller) redirect(ctx context.Context, t *cluster.Topology, spaces p
 	for _, id := range pg.Drives {
 		load[t.Drives[id].Node]++
 	}
-	most := max(load[from.Node], int(pg.Scheme.M))
+	most := min(max(load[from.Node], int(pg.Scheme.M)), placement.NodeLimit(t, pg))
 	var best cluster.Drive
 	for _, d := range plan.Homes(t) {
 		space, known := spaces[d.ID]
@@ -259,7 +262,7 @@ func (c *Controller) openRoom(ctx context.Context, t *cluster.Topology, spaces p
 	}
 	open, any := map[kind]bool{}, false
 	for _, pg := range t.PGs {
-		if pg.Closed {
+		if pg.Closed || pg.Temporary {
 			continue
 		}
 		if slices.ContainsFunc(pg.Drives, full) {
@@ -271,28 +274,17 @@ func (c *Controller) openRoom(ctx context.Context, t *cluster.Topology, spaces p
 	if !any {
 		return
 	}
-	var rows []*metapb.SysPG
+	var pgs []cluster.PG
 	drives := plan.Homes(t)
 	for _, class := range c.cfg.Classes {
 		for _, small := range []bool{false, true} {
-			on := c.withRoom(class, small, drives)
-			plan, err := placement.PlanFor(class, on, small)
+			on := c.withRoom(t.Protection, class, small, drives)
+			plan, err := placement.PlanFor(t.Protection, class, on, small)
 			if err != nil || open[kind{class, plan.Scheme.K == 1}] || len(on) == len(drives) || slices.ContainsFunc(on, func(d cluster.Drive) bool { return full(d.ID) }) {
 				continue
 			}
-			for _, pg := range placement.BuildPGs(plan, on, roomyGroupsMost) {
-				rows = append(rows, sysstate.PGToRow(&pg))
-			}
+			pgs = append(pgs, placement.BuildPGs(plan, on, roomyGroupsMost)...)
 		}
 	}
-	if len(rows) == 0 {
-		return
-	}
-	if _, err := c.sys(ctx, &metapb.SysCommand{Op: &metapb.SysCommand_PutPgs{PutPgs: &metapb.PutPGsOp{Pgs: rows}}}); err != nil {
-		if ctx.Err() == nil {
-			c.note("room", slog.LevelWarn, "cannot create placement groups without the drives that are full: "+err.Error())
-		}
-		return
-	}
-	c.log.Info("some drives are full, created placement groups without them", "groups", len(rows))
+	c.addGroups(ctx, "the drives that are not full", pgs)
 }

@@ -126,6 +126,9 @@ func (c *Controller) draw() (*intent, error) {
 		drives = append(drives, c.newDrive(s, id))
 		in.Drives = append(in.Drives, intentDrive{ID: hex16(id), Path: s.name, Zone: s.Zone, Label: s.Label})
 	}
+	if c.cfg.Format >= cluster.Format4 {
+		in.AutoDrives = placement.AutoLevel(drives, c.firstSizes(drives)).Drives
+	}
 	voters := plan.ChooseVoters(drives, c.cfg.Voters, c.cfg.pairs(c.cfg.Format))
 	for _, g := range []cluster.GroupID{cluster.SystemGroup, cluster.FirstRange} {
 		for _, d := range voters {
@@ -137,6 +140,22 @@ func (c *Controller) draw() (*intent, error) {
 		}
 	}
 	return in, nil
+}
+
+// firstSizes returns the sizes of a new store's drives, which are in the order of the slots. If a file system does not
+// report its size, all drives count as equal.
+func (c *Controller) firstSizes(drives []cluster.Drive) map[storage.DriveID]int64 {
+	sizes, equal := map[storage.DriveID]int64{}, map[storage.DriveID]int64{}
+	for i, d := range drives {
+		equal[d.ID] = 1 << 40
+		if usage, err := c.cfg.FS.GetDiskUsage(c.slots[i].Path); err == nil && usage.TotalBytes > 0 {
+			sizes[d.ID] = int64(usage.TotalBytes)
+		}
+	}
+	if len(sizes) < len(equal) {
+		return equal
+	}
+	return sizes
 }
 
 // newDrive is a slot's drive as it is recorded first.
@@ -175,7 +194,8 @@ func (c *Controller) birth(in *intent) error {
 
 // birthOp is the first content of the system group. The same intent gives the same op.
 func (c *Controller) birthOp(in *intent) (*metapb.InitStoreOp, []cluster.Group, error) {
-	op := &metapb.InitStoreOp{StoreId: in.StoreID, StoreFormat: uint32(in.Format)}
+	protection := in.protection()
+	op := &metapb.InitStoreOp{StoreId: in.StoreID, StoreFormat: uint32(in.Format), Protection: sysstate.ProtectionToRows(protection)}
 	if cl := c.cfg.Cluster; cl != nil {
 		// No more than the intent knows: a birth that is repeated must write the same.
 		op.Nodes = []*metapb.SysNode{{Id: string(c.cfg.Node), Zone: string(cl.Zone)}}
@@ -207,18 +227,18 @@ func (c *Controller) birthOp(in *intent) (*metapb.InitStoreOp, []cluster.Group, 
 		groups = append(groups, group)
 		op.Groups = append(op.Groups, sysstate.GroupToRow(&group))
 	}
-	pgs, err := c.planPGs(drives)
+	pgs, err := c.planPGs(protection, drives)
 	op.Pgs = pgs
 	return op, groups, err
 }
 
 // planPGs are the placement groups worth having for the classes in use on these drives.
-func (c *Controller) planPGs(drives []cluster.Drive) ([]*metapb.SysPG, error) {
+func (c *Controller) planPGs(protection cluster.Protection, drives []cluster.Drive) ([]*metapb.SysPG, error) {
 	var rows []*metapb.SysPG
 	for _, class := range c.cfg.Classes {
 		for _, small := range []bool{false, true} {
-			on := c.withRoom(class, small, drives)
-			plan, err := placement.PlanFor(class, on, small)
+			on := c.withRoom(protection, class, small, drives)
+			plan, err := placement.PlanFor(protection, class, on, small)
 			if err != nil {
 				return nil, err
 			}

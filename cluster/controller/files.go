@@ -108,6 +108,16 @@ type intent struct {
 	Drives    []intentDrive   `json:"drives"`
 	Replicas  []intentReplica `json:"replicas"`
 	Formatted bool            `json:"formatted"` // all drives are formatted; from now on, an empty one has lost data
+
+	AutoDrives int `json:"auto_drives,omitempty"` // cluster.Level.Drives of the first level; 0 before format 4
+}
+
+// protection returns the first levels of the store.
+func (in *intent) protection() cluster.Protection {
+	if in.AutoDrives == 0 {
+		return cluster.Protection{}
+	}
+	return cluster.Protection{Store: cluster.Level{Mode: cluster.LevelAuto, Drives: in.AutoDrives}}
 }
 
 // readJSON reads a file into v and reports whether it exists. It returns Corrupt if the file cannot be parsed, and

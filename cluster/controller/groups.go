@@ -147,7 +147,7 @@ func (c *Controller) tendGroup(ctx context.Context, st multiraft.GroupStatus) {
 	}
 	members = resolve(rec.Replicas, members)
 	v := &plan.View{
-		Aside: map[storage.DriveID]bool{}, Drives: plan.Homes(t), Want: c.cfg.Voters, Pairs: c.cfg.pairs(t.Format), Now: c.cfg.Groups.Time(), GraceMS: c.cfg.VoterGrace.Milliseconds(),
+		Aside: map[storage.DriveID]bool{}, Drives: plan.Staying(t), Want: c.cfg.Voters, Pairs: c.cfg.pairs(t.Format), Now: c.cfg.Groups.Time(), GraceMS: c.cfg.VoterGrace.Milliseconds(),
 		Swap: c.swap(g),
 		Usable: func(id storage.DriveID) bool {
 			if d := t.Drives[id]; d.Node != c.cfg.Node {

@@ -23,7 +23,7 @@ func TestFlappingDrive(t *testing.T) {
 				top.Drives[id] = cluster.Drive{ID: id, Zone: cluster.Zone(string(z)), Path: id.String(), State: cluster.DriveActive}
 			}
 			for _, small := range []bool{false, true} {
-				p, err := placement.PlanFor(storage.Standard, top.SortedDrives(), small)
+				p, err := placement.PlanFor(top.Protection, storage.Standard, top.SortedDrives(), small)
 				if err != nil {
 					t.Fatal(err)
 				}

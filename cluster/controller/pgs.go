@@ -10,7 +10,7 @@ import (
 // groupsOf returns the existing placement groups that a plan could have created.
 func groupsOf(t *cluster.Topology, p placement.Plan) (have []cluster.PG) {
 	for _, pg := range t.PGs {
-		if pg.Class == p.Class && pg.Scheme == p.Scheme && !pg.Closed && p.Fits(t, &pg) {
+		if pg.Class == p.Class && pg.Scheme == p.Scheme && !pg.Closed && !pg.Temporary && p.Fits(t, &pg) {
 			have = append(have, pg)
 		}
 	}
@@ -30,12 +30,13 @@ func (c *Controller) groupsFor(p placement.Plan, on []cluster.Drive) []cluster.P
 func (c *Controller) fewGroups(t *cluster.Topology, drives []cluster.Drive) bool {
 	for _, class := range c.cfg.Classes {
 		for _, small := range []bool{false, true} {
-			on := c.withRoom(class, small, drives)
-			p, err := placement.PlanFor(class, on, small)
+			on := c.withRoom(t.Protection, class, small, drives)
+			p, err := placement.PlanFor(t.Protection, class, on, small)
 			if err != nil {
 				continue
 			}
-			if want, large := placement.GroupsFor(p, len(on)); large && len(groupsOf(t, p)) < want {
+			want, large := placement.GroupsFor(p, len(on))
+			if have := len(groupsOf(t, p)); large && have < want || have == 0 && placement.HasLevel(t, class) {
 				return true
 			}
 		}

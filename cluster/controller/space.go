@@ -170,15 +170,15 @@ func (l *spaceLog) after(seen uint64) (rows []*nodepb.DriveSpace, upTo uint64) {
 
 // withRoom returns the drives for planning new placement groups of a class. Drives that are full or nearly full are
 // omitted, unless the class would be less safe without them.
-func (c *Controller) withRoom(class storage.StorageClass, small bool, drives []cluster.Drive) []cluster.Drive {
+func (c *Controller) withRoom(protection cluster.Protection, class storage.StorageClass, small bool, drives []cluster.Drive) []cluster.Drive {
 	spaces := c.Spaces()
 	if spaces == nil {
 		return drives
 	}
 	roomy := slices.DeleteFunc(slices.Clone(drives), func(d cluster.Drive) bool { return (*spaces)[d.ID].NearlyFull() })
 	if len(roomy) < len(drives) {
-		all, err := placement.PlanFor(class, drives, small)
-		some, err2 := placement.PlanFor(class, roomy, small)
+		all, err := placement.PlanFor(protection, class, drives, small)
+		some, err2 := placement.PlanFor(protection, class, roomy, small)
 		if err != nil || err2 != nil || !some.AsSafeAs(all) {
 			return drives
 		}

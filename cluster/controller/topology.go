@@ -446,10 +446,11 @@ func (c *Controller) growPGs(ctx context.Context) (ok bool) {
 			used[id] = true
 		}
 	}
-	var set strings.Builder
+	var set strings.Builder // everything on which the plans depend
+	fmt.Fprint(&set, sysstate.ProtectionToRows(t.Protection))
 	fresh := slices.ContainsFunc(c.cfg.Classes, func(class storage.StorageClass) bool { return !has[class] })
 	for _, d := range drives {
-		set.WriteString(d.ID.String())
+		fmt.Fprintf(&set, "%s %s,", d.ID, d.Zone)
 		fresh = fresh || !used[d.ID]
 	}
 	if set.String() == c.planned || ctx.Err() != nil {
@@ -468,7 +469,7 @@ func (c *Controller) growPGs(ctx context.Context) (ok bool) {
 			return true
 		}
 	}
-	pgs, err := c.planPGs(drives)
+	pgs, err := c.planPGs(t.Protection, drives)
 	for len(pgs) > 0 && err == nil {
 		n := min(len(pgs), pgsAtOnce)
 		_, err = c.sys(ctx, &metapb.SysCommand{Op: &metapb.SysCommand_PutPgs{PutPgs: &metapb.PutPGsOp{Pgs: pgs[:n]}}})

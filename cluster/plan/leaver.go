@@ -109,9 +109,14 @@ func Replaced(t *cluster.Topology, d *cluster.Drive) bool {
 	return false
 }
 
-// Homes returns the drives that can receive data: all except leaving drives and drives of leaving nodes.
-func Homes(t *cluster.Topology) []cluster.Drive {
+// Staying returns all drives except leaving drives and drives of leaving nodes.
+func Staying(t *cluster.Topology) []cluster.Drive {
 	return slices.DeleteFunc(t.SortedDrives(), func(d cluster.Drive) bool { return d.Leaving || t.Nodes[d.Node].Leaving })
+}
+
+// Homes returns the drives that can receive shards.
+func Homes(t *cluster.Topology) []cluster.Drive {
+	return slices.DeleteFunc(Staying(t), func(d cluster.Drive) bool { return !d.HoldsShards() })
 }
 
 // drivesOf returns the drives of a node that are not removed.

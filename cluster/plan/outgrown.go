@@ -11,8 +11,8 @@ import (
 
 // Outgrown returns the placement groups whose data is to be rewritten in others of their class, in order. These are the
 // closed groups. If there are better groups for both large and small data, they also include groups that tolerate fewer
-// failures than new groups would, that use much more space, or that have positions on leaving drives and no other
-// drives for them.
+// failures than new groups would, that use much more space, that were made for an outage that is over, or that have
+// positions on leaving drives and no other drives for them.
 func Outgrown(t *cluster.Topology) (ids []storage.PGID) {
 	byClass := map[storage.StorageClass][]cluster.PG{}
 	for _, pg := range t.PGs {
@@ -38,18 +38,23 @@ func Outgrown(t *cluster.Topology) (ids []storage.PGID) {
 func outgrownOf(t *cluster.Topology, class storage.StorageClass, drives []cluster.Drive, pgs []cluster.PG) (old []cluster.PG, served bool) {
 	var plans []placement.Plan
 	for _, small := range []bool{false, true} {
-		if plan, err := placement.PlanFor(class, drives, small); err == nil {
+		if plan, err := placement.PlanFor(t.Protection, class, drives, small); err == nil {
 			plans = append(plans, plan)
 		}
 	}
 	var as [2]bool
+	outage := slices.ContainsFunc(plans, func(p placement.Plan) bool { return placement.InOutage(t, p) })
 	firstCoded := oldestOf(pgs, func(pg *cluster.PG) bool { return pg.Scheme.K > 1 })
 	firstPlanned := oldestOf(pgs, func(pg *cluster.PG) bool { return !pg.Closed && len(plans) > 0 && pg.Scheme == plans[0].Scheme })
 	for _, pg := range pgs {
 		// A costly group that is younger than the planned ones was created for the space that full drives leave.
 		fits, costly := false, pg.ID < firstPlanned && costly(&pg, plans, firstCoded)
 		for i := range plans {
-			if !pg.Closed && !costly && plans[i].Fits(t, &pg) && !Cramped(t, &pg) {
+			switch {
+			case pg.Closed || !plans[i].Fits(t, &pg) || Cramped(t, &pg):
+			case pg.Temporary:
+				fits = outage
+			case !costly:
 				fits = true
 				as[i] = as[i] || (pg.Scheme.K == 1) == (plans[i].Scheme.K == 1)
 			}
@@ -78,14 +83,14 @@ func costly(pg *cluster.PG, plans []placement.Plan, firstCoded storage.PGID) boo
 			return takes(pg.Scheme) >= costlyFrom*takes(plan.Scheme)-1e-9
 		}
 	}
-	return false
+	return len(plans) > 0 && takes(pg.Scheme) >= costlyFrom*takes(plans[0].Scheme)-1e-9 // coded, but now there are only copies
 }
 
 // oldestOf returns the ID of the oldest group that matches, or the maximum if there is none.
 func oldestOf(pgs []cluster.PG, matches func(*cluster.PG) bool) storage.PGID {
 	first := storage.PGID(math.MaxUint32)
 	for i := range pgs {
-		if matches(&pgs[i]) {
+		if !pgs[i].Temporary && matches(&pgs[i]) {
 			first = min(first, pgs[i].ID)
 		}
 	}

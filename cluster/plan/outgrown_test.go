@@ -29,7 +29,7 @@ func (d drawn) grow(zones string, each int) {
 		}
 	}
 	for _, small := range []bool{false, true} {
-		plan, err := placement.PlanFor(storage.Standard, d.SortedDrives(), small)
+		plan, err := placement.PlanFor(cluster.Protection{}, storage.Standard, d.SortedDrives(), small)
 		if err != nil {
 			d.Fatal(err)
 		}
@@ -74,7 +74,7 @@ func TestGroupsForTheSpaceThatFullDrivesLeaveAreKept(t *testing.T) {
 	d := draw(t)
 	d.grow("a", 6)
 	withSpace := d.SortedDrives()[2:]
-	narrow, err := placement.PlanFor(storage.Standard, withSpace, false)
+	narrow, err := placement.PlanFor(cluster.Protection{}, storage.Standard, withSpace, false)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -7,6 +7,7 @@ import (
 
 	"cairn/cluster"
 	"cairn/storage"
+	"cairn/storage/placement"
 )
 
 // IsUp reports whether a drive is recorded as active. The zero ID is not.
@@ -124,15 +125,16 @@ func LastCopies(t *cluster.Topology, id storage.DriveID) (pgs, groups int) {
 }
 
 // HomeOf returns the drive to which position i of a group can move, or the zero value if there is none. The drive is in
-// the same zone, not yet in the group, and on the node with the fewest drives of the group. Among equal drives, each
-// group prefers another one, so that the data of one drive is spread over all others. A drive with another label is
-// used only if the present drive is not active and no other drive has its label.
+// the same zone, not yet in the group, and on the node with the fewest drives of the group, within placement.NodeLimit.
+// Among equal drives, each group prefers another one, so that the data of one drive is spread over all others. A drive
+// with another label is used only if the present drive is not active and no other drive has its label.
 func HomeOf(t *cluster.Topology, pg *cluster.PG, i int) (best cluster.Drive) {
 	from := t.Drives[pg.Drives[i]]
 	load := map[cluster.NodeID]int{}
 	for _, id := range pg.Drives {
 		load[t.Drives[id].Node]++
 	}
+	limit := placement.NodeLimit(t, pg)
 	better := func(a, b cluster.Drive) bool {
 		switch {
 		case b.ID.IsZero():
@@ -149,7 +151,7 @@ func HomeOf(t *cluster.Topology, pg *cluster.PG, i int) (best cluster.Drive) {
 		if d.Zone != from.Zone || d.State != cluster.DriveActive || Leaves(t, d.ID) || d.Label != from.Label && from.State == cluster.DriveActive || slices.Contains(pg.Drives, d.ID) {
 			continue
 		}
-		if better(d, best) {
+		if d.HoldsShards() && (d.Node == from.Node || load[d.Node] < limit) && better(d, best) {
 			best = d
 		}
 	}

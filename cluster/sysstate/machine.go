@@ -240,6 +240,8 @@ func (t *tx) run() error {
 		t.moved = t.moved || t.store.MovesPaused != op.PauseMoves.GetPaused()
 		t.store.MovesPaused = op.PauseMoves.GetPaused()
 		return nil
+	case *metapb.SysCommand_SetProtection:
+		return t.setProtection(op.SetProtection)
 	case *metapb.SysCommand_AdoptPgs:
 		return t.adoptPGs(op.AdoptPgs.GetPgs())
 	case *metapb.SysCommand_Relinked:

@@ -46,7 +46,8 @@ func emptyTopology(st *metapb.SysStore) *cluster.Topology {
 		Groups:  map[cluster.GroupID]cluster.Group{},
 		Paused:  st.GetMovesPaused(),
 
-		Absorbed: st.GetMerged(),
+		Absorbed:   st.GetMerged(),
+		Protection: protectionFromRows(st.GetProtection()),
 	}
 }
 
@@ -123,7 +124,7 @@ func driveFromRow(d *metapb.SysDrive) (cluster.Drive, error) {
 func PGFromRow(pg *metapb.SysPG) (cluster.PG, error) {
 	p := cluster.PG{
 		ID: storage.PGID(pg.Id), Scheme: storage.Scheme{K: uint8(pg.K), M: uint8(pg.M)},
-		Class: storage.StorageClass(pg.StorageClass), Epoch: storage.Epoch(pg.Epoch), Closed: pg.Closed,
+		Class: storage.StorageClass(pg.StorageClass), Epoch: storage.Epoch(pg.Epoch), Closed: pg.Closed, Temporary: pg.Temporary,
 	}
 	if len(pg.Drives) != p.Scheme.Shards() || len(pg.Previous) != len(pg.Drives) || len(pg.DirtySince) != len(pg.Drives) {
 		return p, corrupt(pgKey(pg.Id), errors.New("lists of different lengths"))
@@ -144,7 +145,8 @@ func PGFromRow(pg *metapb.SysPG) (cluster.PG, error) {
 // PGToRow encodes a placement group for PutPGs and UpdatePG. It does not add missing lists.
 func PGToRow(p *cluster.PG) *metapb.SysPG {
 	pg := &metapb.SysPG{
-		Id: uint32(p.ID), K: uint32(p.Scheme.K), M: uint32(p.Scheme.M), StorageClass: string(p.Class), Epoch: uint64(p.Epoch), Closed: p.Closed,
+		Id: uint32(p.ID), K: uint32(p.Scheme.K), M: uint32(p.Scheme.M), StorageClass: string(p.Class), Epoch: uint64(p.Epoch),
+		Closed: p.Closed, Temporary: p.Temporary,
 	}
 	for _, d := range p.Drives {
 		pg.Drives = append(pg.Drives, slices.Clone(d[:]))

@@ -47,7 +47,7 @@ func (t *tx) birth(op *metapb.InitStoreOp) error {
 	if err := checkBirthNodes(op); err != nil {
 		return err
 	}
-	st := &metapb.SysStore{Format: 1, Id: op.StoreId, CreatedMs: t.now, NextBucket: 1, NextGroup: 1, NextPg: 1, StoreFormat: op.StoreFormat}
+	st := &metapb.SysStore{Format: 1, Id: op.StoreId, CreatedMs: t.now, NextBucket: 1, NextGroup: 1, NextPg: 1, StoreFormat: op.StoreFormat, Protection: op.Protection}
 	known := map[storage.DriveID]bool{}
 	for _, d := range op.Drives {
 		id, err := checkDrive(d)
@@ -481,7 +481,7 @@ func (t *tx) driveStarted(op *metapb.DriveStartedOp) error {
 
 // pgShape returns the properties by which PutPGs recognizes two placement groups as the same.
 func pgShape(pg *metapb.SysPG) string {
-	return fmt.Sprintf("%q %d+%d %x", pg.StorageClass, pg.K, pg.M, pg.Drives)
+	return fmt.Sprintf("%q %d+%d %x %t", pg.StorageClass, pg.K, pg.M, pg.Drives, pg.Temporary)
 }
 
 func (t *tx) putPGs(pgs []*metapb.SysPG) error {

@@ -68,7 +68,7 @@ func sixNodes(t *testing.T) *cluster.Topology {
 		id, zone := storage.DriveID{byte(i + 1)}, cluster.Zone(rune('a'+i/2))
 		top.Drives[id] = cluster.Drive{ID: id, Node: cluster.NodeID(fmt.Sprint(zone, i%2+1)), Zone: zone, State: cluster.DriveActive}
 	}
-	plan, err := placement.PlanFor(storage.Standard, top.SortedDrives(), false)
+	plan, err := placement.PlanFor(top.Protection, storage.Standard, top.SortedDrives(), false)
 	if err != nil {
 		t.Fatal(err)
 	}

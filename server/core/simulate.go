@@ -121,7 +121,7 @@ func (c *Core) onDrives() func(class storage.StorageClass, size uint64) int64 {
 		key := fmt.Sprint(class, small)
 		f, ok := factors[key]
 		if !ok {
-			p, err := placement.PlanFor(class, drives, small)
+			p, err := placement.PlanFor(c.Controller.Topology().Protection, class, drives, small)
 			if f = 1; err == nil {
 				f = float64(p.Scheme.Shards()) / float64(p.Scheme.K)
 			}

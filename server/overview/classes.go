@@ -30,7 +30,7 @@ func PGs(t *cluster.Topology) (out []status.PGs) {
 			dirty = dirty || pg.DirtySince[n] != 0
 		}
 		switch {
-		case !placement.Durable(t, &pg, down):
+		case !placement.Durable(t, &pg, 0): // it ignores drives that are down
 			out[i].Refused++
 		case down != 0 || dirty:
 			out[i].Degraded++
@@ -52,15 +52,15 @@ func Classes() []storage.StorageClass {
 func Plans(e Evidence) (out []status.Plan) {
 	drives, others := e.Topology.SortedDrives(), metadataSurvives(e.Topology)
 	if e.KeysOnOneDisk {
-		others = placement.NoTolerance().Survival
+		others = placement.NoTolerance()
 	}
 	for _, class := range Classes() {
-		large, err := placement.PlanFor(class, drives, false)
+		large, err := placement.PlanFor(e.Topology.Protection, class, drives, false)
 		if err != nil {
 			continue
 		}
 		p := status.Plan{Class: string(class), Scheme: large.Scheme.String(), Overhead: float64(large.Scheme.Shards()) / float64(large.Scheme.K)}
-		if promise, err := placement.PromiseOf(class, drives, others); err == nil {
+		if promise, err := placement.PromiseOf(e.Topology.Protection, class, drives, others); err == nil {
 			shards := e.limitToUnrewritten(class, promise.Shards)
 			p.Survives, p.ShardsSurvive = shards.And(promise.All).String(), shards.String()
 			p.Met, p.Why = promise.Reached, promise.Why
@@ -68,7 +68,7 @@ func Plans(e Evidence) (out []status.Plan) {
 		if target, ok := placement.TargetOf(class); ok {
 			p.Target = targetText(target)
 		}
-		if small, err := placement.PlanFor(class, drives, true); err == nil {
+		if small, err := placement.PlanFor(e.Topology.Protection, class, drives, true); err == nil {
 			p.Small = small.Scheme.String()
 		}
 		out = append(out, p)
@@ -86,7 +86,7 @@ func (e *Evidence) limitToUnrewritten(class storage.StorageClass, s placement.Su
 					shards = append(shards, []placement.Location{locationOf(&d)})
 				}
 			}
-			s = s.And(placement.ToleranceOf(shards, int(pg.Scheme.K)).Survival)
+			s = s.And(placement.ToleranceOf(shards, int(pg.Scheme.K)))
 		}
 	}
 	return s

@@ -120,8 +120,8 @@ func PlanLeave(t *cluster.Topology, drives []status.Drive, all []plan.Leaver) (p
 	p.Seconds = float64(p.Bytes) / status.RepairRate
 	was, is := staying(t), metadataOn(t, stay)
 	for _, class := range Classes() {
-		before, err1 := placement.PromiseOf(class, was, metadataOn(t, was))
-		next, err2 := placement.PromiseOf(class, stay, is)
+		before, err1 := placement.PromiseOf(t.Protection, class, was, metadataOn(t, was))
+		next, err2 := placement.PromiseOf(t.Protection, class, stay, is)
 		if err1 == nil && err2 == nil && placement.SameTarget(class) == class && before.All != next.All {
 			p.Weaker = append(p.Weaker, fmt.Sprintf("%s survives %s; now it is %s", class, next.All, before.All))
 		}
@@ -198,7 +198,7 @@ func weigh(t *cluster.Topology, gone map[storage.DriveID]bool, stay []cluster.Dr
 		case n == 0:
 		case plan.Cramped(t, &pg):
 			p.Rewritten++
-			whole := int64(float64(shard) * float64(pg.Scheme.K) * overhead(overheads, &pg, stay))
+			whole := int64(float64(shard) * float64(pg.Scheme.K) * overhead(overheads, t.Protection, &pg, stay))
 			p.Bytes += whole
 			anew += whole - shard*int64(len(pg.Drives)-n) // the other drives reclaim what they have of it now
 		default:
@@ -224,12 +224,12 @@ func weigh(t *cluster.Topology, gone map[storage.DriveID]bool, stay []cluster.Dr
 }
 
 // overhead returns the number of bytes on drives for each byte of a group's data, if it is rewritten on these drives.
-func overhead(known map[string]float64, pg *cluster.PG, on []cluster.Drive) float64 {
+func overhead(known map[string]float64, protection cluster.Protection, pg *cluster.PG, on []cluster.Drive) float64 {
 	small := pg.Scheme.K == 1
 	key := fmt.Sprint(pg.Class, small)
 	if _, ok := known[key]; !ok {
 		known[key] = 1
-		if plan, err := placement.PlanFor(pg.Class, on, small); err == nil {
+		if plan, err := placement.PlanFor(protection, pg.Class, on, small); err == nil {
 			known[key] = float64(plan.Scheme.Shards()) / float64(plan.Scheme.K)
 		}
 	}

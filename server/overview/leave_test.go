@@ -28,7 +28,7 @@ func yard(t *testing.T, free int64, perZone ...int) (*cluster.Topology, []status
 		}
 	}
 	for _, small := range []bool{false, true} {
-		plan, err := placement.PlanFor(storage.Standard, top.SortedDrives(), small)
+		plan, err := placement.PlanFor(top.Protection, storage.Standard, top.SortedDrives(), small)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -77,6 +77,6 @@ func AddLift(t *cluster.Topology, unrewritten []storage.PGID, looks map[cluster.
 	}
 	if len(unrewritten) > 0 {
 		s.Proof.OK = false
-		s.Proof.Line += fmt.Sprintf("; %d more hold data in an older layout until it is rewritten", len(unrewritten))
+		s.Proof.Line += fmt.Sprintf(" Data in an older layout waits to be rewritten in %d more.", len(unrewritten))
 	}
 }

@@ -38,8 +38,9 @@ func Predict(machines []Machine) (status.Prediction, error) {
 		}
 	}
 	drives := t.SortedDrives()
+	t.Protection.Store = placement.AutoLevel(drives, free)
 	for _, small := range []bool{false, true} {
-		p, err := placement.PlanFor(storage.Standard, drives, small)
+		p, err := placement.PlanFor(t.Protection, storage.Standard, drives, small)
 		if err != nil {
 			return out, err
 		}
@@ -54,7 +55,7 @@ func Predict(machines []Machine) (status.Prediction, error) {
 	s.Groups = []status.Group{group}
 	out.Drives, out.Machines, out.Protection = len(drives), len(machines), *Protection(Evidence{Topology: t}, &s)
 	out.UnusedBytes = out.RawBytes
-	for _, l := range placement.Capacity(drives, free) {
+	for _, l := range placement.Capacity(t.Protection, storage.Standard, drives, free) {
 		out.Layers = append(out.Layers, status.Layer{Scheme: l.Scheme.String(), UsableBytes: l.Bytes})
 		out.UsableBytes += l.Bytes
 		out.UnusedBytes -= l.Bytes / int64(l.Scheme.K) * int64(l.Scheme.Shards())

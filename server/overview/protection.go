@@ -44,7 +44,7 @@ func Protection(e Evidence, s *status.Status) *status.Protection {
 	return &status.Protection{Tolerance: reported(now), Planned: reported(planned), Text: strings.Join(append([]string{first}, reasons...), " ")}
 }
 
-func reported(t placement.Tolerance) status.Tolerance {
+func reported(t placement.Survival) status.Tolerance {
 	return status.Tolerance{Drives: t.Drives, Node: t.Node, Zone: t.Zone >= 0}
 }
 
@@ -105,11 +105,11 @@ func (v *protectionView) weaknesses() []weakness {
 }
 
 // tolerance returns what all placement groups and Raft groups survive.
-func (v *protectionView) tolerance() placement.Tolerance {
+func (v *protectionView) tolerance() placement.Survival {
 	if v.hopeless || len(v.status.Groups) == 0 {
 		return placement.NoTolerance()
 	}
-	least := placement.Tolerance{Survival: placement.Survival{Drives: math.MaxInt, Zone: math.MaxInt}, Node: true}
+	least := placement.Survival{Drives: math.MaxInt, Zone: math.MaxInt, Node: true}
 	for i := range v.status.Groups {
 		least = least.And(v.ofVoters(&v.status.Groups[i]))
 	}
@@ -124,7 +124,7 @@ func (v *protectionView) tolerance() placement.Tolerance {
 	return least
 }
 
-func (v *protectionView) ofVoters(g *status.Group) placement.Tolerance {
+func (v *protectionView) ofVoters(g *status.Group) placement.Survival {
 	var voters []cluster.Drive
 	var working [][]placement.Location
 	for _, r := range g.Replicas {
@@ -138,7 +138,7 @@ func (v *protectionView) ofVoters(g *status.Group) placement.Tolerance {
 	return placement.ToleranceOf(working, placement.VotersNeeded(voters))
 }
 
-func (v *protectionView) ofShards(pg *cluster.PG) placement.Tolerance {
+func (v *protectionView) ofShards(pg *cluster.PG) placement.Survival {
 	need := int(pg.Scheme.K)
 	if v.missingShards { // they may be in any group, at its most valuable positions
 		need += v.MissedShards + int(min(v.status.Redundancy.DamagedShards, placement.ShardsMax))

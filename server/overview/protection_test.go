@@ -37,7 +37,7 @@ func newJudgedStore(t *testing.T, drivesEach int, nodes ...string) *judgedStore 
 	}
 	for _, class := range []storage.StorageClass{storage.Standard, storage.StandardIA} {
 		for _, small := range []bool{false, true} {
-			p, err := placement.PlanFor(class, top.SortedDrives(), small)
+			p, err := placement.PlanFor(top.Protection, class, top.SortedDrives(), small)
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -30,11 +30,7 @@ func Space(t *cluster.Topology, spaces placement.Spaces, drives []status.Drive, 
 		}
 		free[d.ID] = spaces[d.ID].ForClients() / max(1, sharing[disks[d.ID.String()]])
 	}
-	s := &status.Space{}
-	for _, layer := range placement.Capacity(homes, free) {
-		s.UsableBytes += layer.Bytes
-	}
-	return s
+	return &status.Space{UsableBytes: placement.UsableBytes(placement.Capacity(t.Protection, storage.Standard, homes, free))}
 }
 
 // FullRanges returns how many of all ranges reject uploads, because one of their voters is on a drive without space.

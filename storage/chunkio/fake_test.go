@@ -246,7 +246,7 @@ func newCluster(t testing.TB, counts []int, classes []storage.StorageClass, opti
 	}
 	for _, class := range classes {
 		for _, small := range []bool{false, true} {
-			plan, err := placement.PlanFor(class, c.order, small)
+			plan, err := placement.PlanFor(cluster.Protection{}, class, c.order, small)
 			if err != nil {
 				t.Fatal(err)
 			}

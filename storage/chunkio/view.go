@@ -2,6 +2,7 @@ package chunkio
 
 import (
 	"context"
+	"maps"
 	"math/bits"
 	"slices"
 	"sync"
@@ -31,7 +32,12 @@ var classes = [...]storage.StorageClass{storage.Standard, storage.StandardIA, st
 // choice contains the groups that may store the chunks of a class.
 type choice struct {
 	once  sync.Once
+	class storage.StorageClass
 	ranks [][]*group // the best groups, followed by others that are as safe, for when the best ones have no space
+
+	// If writers avoid outages (placement.AvoidsOutages), these are the ranks with the temporary groups after the first.
+	detours [][]*group
+	weights atomic.Pointer[groupWeights]
 
 	judged  atomic.Pointer[placement.Spaces] // the spaces from which crowded was computed
 	crowded atomic.Bool                      // no group has space
@@ -239,53 +245,53 @@ func (v *view) choiceFor(class storage.StorageClass, small bool) *choice {
 		j = 1
 	}
 	c := &v.choices[i][j]
-	c.once.Do(func() { c.ranks = v.bestGroups(class, small) })
+	c.once.Do(func() { v.rankGroups(c, class, small) })
 	return c
 }
 
-// bestGroups returns the groups with the scheme of the current plan for the class, followed by others that are as safe.
-// If the drives of a store changed, there may be no such group yet. Then it returns any groups of the class or, if
-// there are none, those of STANDARD, which are as safe as those of any class.
-func (v *view) bestGroups(class storage.StorageClass, small bool) [][]*group {
-	plan, err := placement.PlanFor(class, v.topology.SortedDrives(), small)
+// rankGroups fills in a choice. The groups with the scheme of the current plan for the class come first, followed by
+// others that are as safe. If the drives of a store changed, there may be no such group yet. Then it takes any groups
+// of the class or, if there are none, those of STANDARD.
+func (v *view) rankGroups(c *choice, class storage.StorageClass, small bool) {
+	c.class = class
+	plan, err := placement.PlanFor(v.topology.Protection, class, v.topology.SortedDrives(), small)
 	if err != nil {
-		return nil
+		return
 	}
-	var ranks [3][]*group
-	var poor []*group
-	for _, g := range v.groups {
-		if g.pg.Closed {
+	var planned, similar, others, temporary, poor []*group
+	for _, id := range slices.Sorted(maps.Keys(v.groups)) {
+		g := v.groups[id]
+		if g.pg.Closed || placement.SameTarget(g.pg.Class) != placement.SameTarget(class) {
 			continue
 		}
-		same := placement.SameTarget(g.pg.Class) == placement.SameTarget(class)
-		fits := plan.Fits(v.topology, &g.pg)
 		switch {
-		case fits && g.pg.Scheme == plan.Scheme:
-			ranks[0] = append(ranks[0], g)
-		case fits && (g.pg.Scheme.K == 1) == (plan.Scheme.K == 1):
-			ranks[1] = append(ranks[1], g)
-		case fits: // copies although erasure coding would be better, or vice versa
-			ranks[2] = append(ranks[2], g)
-		case same:
+		case !plan.Fits(v.topology, &g.pg):
 			poor = append(poor, g)
+		case g.pg.Temporary:
+			temporary = append(temporary, g)
+		case g.pg.Scheme == plan.Scheme:
+			planned = append(planned, g)
+		case (g.pg.Scheme.K == 1) == (plan.Scheme.K == 1):
+			similar = append(similar, g)
+		default: // copies although erasure coding would be better, or vice versa
+			others = append(others, g)
 		}
 	}
-	var found [][]*group
-	for _, groups := range ranks {
-		if len(groups) > 0 {
-			found = append(found, groups)
-		}
+	switch c.ranks = withGroups(planned, similar, others); {
+	case len(c.ranks) > 0 && placement.AvoidsOutages(v.topology, class, plan.Scheme):
+		c.detours = withGroups(planned, temporary, similar, others)
+	case len(c.ranks) > 0:
+	case len(poor) > 0:
+		c.ranks = withGroups(poor)
+	case class != storage.Standard:
+		standard := v.choiceFor(storage.Standard, small)
+		c.ranks, c.detours = standard.ranks, standard.detours
 	}
-	if found == nil && len(poor) > 0 {
-		found = [][]*group{poor}
-	}
-	if found == nil && class != storage.Standard {
-		return v.choiceFor(storage.Standard, small).ranks
-	}
-	for _, groups := range found {
-		slices.SortFunc(groups, func(a, b *group) int { return int(a.pg.ID) - int(b.pg.ID) })
-	}
-	return found
+}
+
+// withGroups returns the ranks that are not empty.
+func withGroups(ranks ...[]*group) [][]*group {
+	return slices.DeleteFunc(ranks, func(groups []*group) bool { return len(groups) == 0 })
 }
 
 // Room returns DriveFull while the drives have no space for client data of a class. Callers that store data elsewhere
@@ -345,18 +351,26 @@ func (g *group) hasFullDrive(full func(*group, *drive) bool) bool {
 	return false
 }
 
-// choose selects the group for a new chunk. It selects the emptier one of two random groups if all its drives are good.
-// Otherwise, it selects another group with only good drives or, if there is none, the group with the fewest problematic
-// drives that can reach its quorum. It also returns the shards to write. Errors: Unavailable if there is no suitable
-// group; DriveFull if the reason is a lack of space.
+// choose selects the group for a new chunk. It selects one by weight, or else the emptier one of two random groups, if
+// all its drives are good. Otherwise, it selects another group with only good drives or, if there is none, the group
+// with the fewest problematic drives that can reach its quorum. It also returns the shards to write. Errors:
+// Unavailable if there is no suitable group; DriveFull if the reason is a lack of space.
 func (p *Plane) choose(v *view, n *need) (best *group, try uint64, err error) {
 	p.weigh(v)
 	c := v.choiceFor(n.class, n.small)
 	if c == nil || len(c.ranks) == 0 {
 		return nil, 0, errs.Newf(errs.Unavailable, "chunkio.write", string(n.class), "no placement group for this storage class")
 	}
+	if best = p.pickByWeight(v, c, n); best != nil {
+		return best, best.all, nil
+	}
+	for _, groups := range c.detours {
+		if best, try = p.pick(groups, n, true); best != nil {
+			return best, try, nil
+		}
+	}
 	for _, groups := range c.ranks {
-		if best, try = p.pick(groups, n); best != nil {
+		if best, try = p.pick(groups, n, false); best != nil {
 			return best, try, nil
 		}
 		if !crowded(groups, n.exceeds) {
@@ -366,8 +380,8 @@ func (p *Plane) choose(v *view, n *need) (best *group, try uint64, err error) {
 	return nil, 0, noRoom(n.class)
 }
 
-// pick is choose, limited to these groups.
-func (p *Plane) pick(groups []*group, want *need) (best *group, try uint64) {
+// pick is choose, limited to these groups and, if complete is true, to groups in which every drive is usable.
+func (p *Plane) pick(groups []*group, want *need, complete bool) (best *group, try uint64) {
 	random, n, bestScore := p.cfg.Rand(), uint64(len(groups)), -1
 	start := int(random % n)
 	if other := int(random >> 32 % n); groups[other].load.Load() < groups[start].load.Load() {
@@ -382,7 +396,7 @@ func (p *Plane) pick(groups []*group, want *need) (best *group, try uint64) {
 		if fine == g.all {
 			return g, fine
 		}
-		if !g.quorum.Holds(usable) {
+		if complete && usable != g.all || !g.quorum.Holds(usable) {
 			continue
 		}
 		score := bits.OnesCount64(fine)

@@ -56,6 +56,7 @@ type auditor struct {
 	plans      map[planKey]Plan
 	violations []string
 	byZone     int // groups that survive the loss of any zone
+	byNode     int // other groups that survive the loss of any node
 	inZone     int // groups in one zone, because of their class or the available drives
 	bare       int // groups that survive no failure
 	idle       int // empty groups with a problem
@@ -77,7 +78,6 @@ func shapeOf(t *cluster.Topology, pg *cluster.PG) (s shape, why string) {
 	if pg.Scheme.K == 0 || n > ShardsMax || len(pg.Drives) != n {
 		return s, fmt.Sprintf("%d drives for %d shards", len(pg.Drives), n)
 	}
-	zones := map[cluster.Zone]int{}
 	for i, id := range pg.Drives {
 		d, ok := t.Drives[id]
 		switch {
@@ -86,26 +86,34 @@ func shapeOf(t *cluster.Topology, pg *cluster.PG) (s shape, why string) {
 		case slices.Index(pg.Drives, id) != i:
 			return s, fmt.Sprintf("drive %s holds two shards", id.Short())
 		}
+	}
+	return spreadOf(t, pg), ""
+}
+
+// spreadOf returns the layout of a group's shards, whatever the states of its drives are.
+func spreadOf(t *cluster.Topology, pg *cluster.PG) shape {
+	s := shape{k: int(pg.Scheme.K), n: len(pg.Drives)}
+	zones, nodes := map[cluster.Zone]int{}, map[cluster.NodeID]int{}
+	for _, id := range pg.Drives {
+		d := t.Drives[id]
 		zones[d.Zone]++
+		nodes[d.Node]++
+		s.most, s.onNode = max(s.most, zones[d.Zone]), max(s.onNode, nodes[d.Node])
 	}
-	s = shape{k: int(pg.Scheme.K), n: n, zones: len(zones)}
-	for _, c := range zones {
-		s.most = max(s.most, c)
-	}
-	return s, ""
+	s.zones = len(zones)
+	return s
 }
 
 // judge compares what a layout survives with what is possible, and counts it.
 func (a *auditor) judge(pg *cluster.PG, s shape) string {
-	target, ok := TargetOf(pg.Class)
-	if !ok {
+	if _, ok := TargetOf(pg.Class); !ok {
 		return "no such storage class"
 	}
 	plan, err := a.plan(pg.Class, pg.Scheme.K == 1)
 	if err != nil {
 		return err.Error()
 	}
-	if want := levels(target)[plan.level]; !s.meets(want) {
+	if !s.meets(plan.rule) {
 		return fmt.Sprintf("survives %s, but with the drives at hand it could survive %s", s.survives(), plan.Survives)
 	}
 	switch m := s.n - s.k; {
@@ -113,6 +121,8 @@ func (a *auditor) judge(pg *cluster.PG, s shape) string {
 		a.bare++
 	case s.n-s.most >= s.k:
 		a.byZone++
+	case s.n-s.onNode >= s.k:
+		a.byNode++
 	default:
 		if a.inZone == 0 || m < a.least {
 			a.least = m
@@ -127,34 +137,37 @@ func (a *auditor) plan(class storage.StorageClass, small bool) (Plan, error) {
 	p, ok := a.plans[key]
 	var err error
 	if !ok {
-		if p, err = PlanFor(class, a.drives, small); err == nil {
+		if p, err = PlanFor(a.topology.Protection, class, a.drives, small); err == nil {
 			a.plans[key] = p
 		}
 	}
 	return p, err
 }
 
+// summary returns the result in whole sentences.
 func (a *auditor) summary(groups int) string {
 	if n := len(a.violations); n > 0 {
-		return fmt.Sprintf("zone proof FAILS for %d of %s: %s", n, count(groups, "placement group"), a.violations[0])
+		return fmt.Sprintf("The check FAILS for %d of %s. The first is %s.", n, count(groups, "placement group"), a.violations[0])
 	}
-	var parts []string
-	if a.byZone > 0 {
-		parts = append(parts, fmt.Sprintf("zone proof: %s, no zone holds more shards than its code can lose", count(a.byZone, "placement group")))
+	var sentences []string
+	for _, kind := range []struct {
+		groups int
+		format string
+	}{
+		{a.byZone, "Any one zone can fail in %s."},
+		{a.byNode, "Any one machine can fail in %s."},
+		{a.inZone, "Any " + count(a.least, "drive") + " can fail in %s."},
+		{a.bare, "There is one copy in %s."},
+		{a.idle, "There is no data in %s for earlier drives."},
+	} {
+		if kind.groups > 0 {
+			sentences = append(sentences, fmt.Sprintf(kind.format, count(kind.groups, "placement group")))
+		}
 	}
-	if a.inZone > 0 {
-		parts = append(parts, fmt.Sprintf("drive proof: %s inside one zone, any %s may be lost, but not the zone", count(a.inZone, "placement group"), count(a.least, "drive")))
+	if len(sentences) == 0 {
+		return "There are no placement groups yet."
 	}
-	if a.bare > 0 {
-		parts = append(parts, fmt.Sprintf("no proof: %s with a single copy, losing a drive loses data", count(a.bare, "placement group")))
-	}
-	if a.idle > 0 {
-		parts = append(parts, fmt.Sprintf("%s of earlier drives empty", count(a.idle, "placement group")))
-	}
-	if len(parts) == 0 {
-		return "no placement groups yet"
-	}
-	return strings.Join(parts, "; ")
+	return strings.Join(sentences, " ")
 }
 
 func count(n int, what string) string {

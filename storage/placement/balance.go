@@ -16,6 +16,18 @@ type Load struct {
 	Sizes map[storage.DriveID]map[storage.PGID]int64
 }
 
+// ObjectBytes returns the size of the stored data without parity and copies.
+func (l Load) ObjectBytes(t *cluster.Topology) (sum int64) {
+	for id, pg := range t.PGs {
+		var position int64
+		for _, d := range pg.Drives {
+			position = max(position, l.Sizes[d][id])
+		}
+		sum += position * int64(pg.Scheme.K)
+	}
+	return sum
+}
+
 // Move moves position Index of a placement group to another drive.
 type Move struct {
 	PG       storage.PGID
@@ -48,9 +60,9 @@ func Uneven(t *cluster.Topology, s Spaces, within float64) bool {
 	return false
 }
 
-// settled reports whether a drive is active and not being removed.
+// settled reports whether a drive holds shards, is active and is not being removed.
 func settled(t *cluster.Topology, d *cluster.Drive) bool {
-	return d.State == cluster.DriveActive && !d.Leaving && !t.Nodes[d.Node].Leaving
+	return d.HoldsShards() && d.State == cluster.DriveActive && !d.Leaving && !t.Nodes[d.Node].Leaving
 }
 
 // Balance plans moves that bring the used shares of all drives of the same kind to within the given difference. It
@@ -106,11 +118,12 @@ type position struct {
 
 // lot is a placement group whose positions may move.
 type lot struct {
-	id    storage.PGID
-	on    []*vessel
-	bytes float64 // per position
-	spare int     // number of shards that may be lost
-	most  int     // maximum number of shards per zone that keeps the group as safe as it should be; 0: its positions must not change zones
+	id        storage.PGID
+	on        []*vessel
+	bytes     float64 // per position
+	spare     int     // number of shards that may be lost
+	nodeLimit int     // see NodeLimit
+	most      int     // maximum number of shards per zone that keeps the group as safe as it should be; 0: its positions must not change zones
 }
 
 // reading is the fill level of a vessel when it was added.
@@ -156,7 +169,7 @@ func newBalancer(t *cluster.Topology, l Load, within float64) *balancer {
 			b.addDrive(pools, d, s)
 		}
 	}
-	levels := levelsNow(drives)
+	levels := levelsNow(t.Protection, drives)
 	for _, id := range sortedPGs(t) {
 		pg := t.PGs[id]
 		b.addGroup(t, &pg, l.Sizes, levels)
@@ -215,7 +228,7 @@ func sortedPGs(t *cluster.Topology) []storage.PGID {
 }
 
 // levelsNow returns a function that returns the level that the groups of a class must reach with the available drives.
-func levelsNow(drives []cluster.Drive) func(storage.StorageClass, bool) (level, bool) {
+func levelsNow(protection cluster.Protection, drives []cluster.Drive) func(storage.StorageClass, bool) (level, bool) {
 	type found struct {
 		level
 		ok bool
@@ -224,9 +237,8 @@ func levelsNow(drives []cluster.Drive) func(storage.StorageClass, bool) (level, 
 	return func(class storage.StorageClass, small bool) (level, bool) {
 		f, ok := known[planKey{class, small}]
 		if !ok {
-			if p, err := PlanFor(class, drives, small); err == nil {
-				target, _ := TargetOf(class)
-				f = found{levels(target)[p.level], true}
+			if p, err := PlanFor(protection, class, drives, small); err == nil {
+				f = found{p.rule, true}
 			}
 			known[planKey{class, small}] = f
 		}
@@ -244,7 +256,7 @@ func (b *balancer) addGroup(t *cluster.Topology, pg *cluster.PG, sizes map[stora
 	for _, id := range pg.Drives {
 		most = max(most, sizes[id][pg.ID])
 	}
-	g := &lot{id: pg.ID, bytes: float64(most), spare: int(pg.Scheme.M), on: make([]*vessel, n)}
+	g := &lot{id: pg.ID, bytes: float64(most), spare: int(pg.Scheme.M), nodeLimit: NodeLimit(t, pg), on: make([]*vessel, n)}
 	whole := most > 0 && !pg.Closed
 	for i, id := range pg.Drives {
 		g.on[i] = b.drives[id]
@@ -373,7 +385,7 @@ func (g *lot) mayChangeNode(index int, to cluster.NodeID) bool {
 			there++
 		}
 	}
-	return there <= max(here, g.spare)
+	return there <= min(max(here, g.spare), g.nodeLimit)
 }
 
 // apply simulates a move.

@@ -15,12 +15,8 @@ const searchMax = 20_000 // maximum number of steps in the search for all sets o
 // distributed over all drives. The first data shards of a group are in different zones. IDs are 0, epochs 1. drives
 // must be the drives that were passed to PlanFor.
 func BuildPGs(p Plan, drives []cluster.Drive, max int) []cluster.PG {
-	keep := p.drive
-	if keep == nil {
-		keep = func(cluster.Drive) bool { return true }
-	}
 	var sets [][]cluster.Drive
-	for _, part := range p.parts(newPool(drives, keep)) {
+	for _, part := range p.parts(p.pool(drives)) {
 		all, complete := allSets(part, p, max)
 		if !complete {
 			all = someSets(part, p, max)

@@ -13,33 +13,46 @@ import (
 type Layer struct {
 	Scheme storage.Scheme
 	Bytes  int64 // as users count them
+
+	plan Plan
+	on   pool
+	free map[storage.DriveID]int64 // before the layer is filled
 }
 
-// Capacity returns how much data of large STANDARD objects fits into the free bytes of some drives, in the order in
-// which it is written. When drives are full, the others continue with a narrower scheme, as long as that is as safe.
-// The result assumes that data is balanced perfectly, and it ignores metadata.
-func Capacity(drives []cluster.Drive, free map[storage.DriveID]int64) (layers []Layer) {
-	whole, err := PlanFor(storage.Standard, drives, false)
+// Capacity returns how much data of a class's large objects fits into the free bytes of some drives. The first layer
+// has the scheme of the plan. When drives are used up, the others continue with a narrower scheme, as long as that is
+// as safe. The result assumes that data is distributed perfectly, and it ignores metadata.
+func Capacity(protection cluster.Protection, class storage.StorageClass, drives []cluster.Drive, free map[storage.DriveID]int64) (layers []Layer) {
+	whole, err := PlanFor(protection, class, drives, false)
 	if err != nil {
 		return nil
 	}
 	free = maps.Clone(free)
 	for before := len(drives) + 1; ; before = len(drives) {
 		drives = slices.DeleteFunc(slices.Clone(drives), func(d cluster.Drive) bool { return free[d.ID] <= 0 })
-		p, err := PlanFor(storage.Standard, drives, false)
+		p, err := PlanFor(protection, class, drives, false)
 		if err != nil || !p.AsSafeAs(whole) || len(drives) == before { // a layer ends because drives are full
 			return layers
 		}
-		bytes := p.fill(newPool(drives, p.drive), free) * int64(p.Scheme.K)
+		layer := Layer{Scheme: p.Scheme, plan: p, on: p.pool(drives), free: maps.Clone(free)}
+		layer.Bytes = p.fill(layer.on, free) * int64(p.Scheme.K)
 		switch last := len(layers) - 1; {
-		case bytes == 0:
+		case layer.Bytes == 0:
 			return layers
 		case last >= 0 && layers[last].Scheme == p.Scheme:
-			layers[last].Bytes += bytes
+			layers[last].Bytes += layer.Bytes
 		default:
-			layers = append(layers, Layer{p.Scheme, bytes})
+			layers = append(layers, layer)
 		}
 	}
+}
+
+// UsableBytes returns the sum of the layers.
+func UsableBytes(layers []Layer) (sum int64) {
+	for _, l := range layers {
+		sum += l.Bytes
+	}
+	return sum
 }
 
 // fill subtracts from free what the plan can store in a pool. It returns the bytes of one shard position, summed over

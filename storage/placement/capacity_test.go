@@ -5,6 +5,7 @@ import (
 	"slices"
 	"testing"
 
+	"cairn/cluster"
 	"cairn/storage"
 )
 
@@ -23,7 +24,7 @@ func TestCapacityIsWithinTheCutSetBound(t *testing.T) {
 			sizes = append(sizes, free[d.ID])
 		}
 		slices.Sort(sizes)
-		p, err := PlanFor(storage.Standard, drives, false)
+		p, err := PlanFor(cluster.Protection{}, storage.Standard, drives, false)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -31,7 +32,7 @@ func TestCapacityIsWithinTheCutSetBound(t *testing.T) {
 		for _, size := range sizes[:len(sizes)-min(p.survival.Drives, 2)] {
 			bound += size
 		}
-		for _, l := range Capacity(drives, free) {
+		for _, l := range Capacity(cluster.Protection{}, storage.Standard, drives, free) {
 			usable += l.Bytes
 		}
 		const rounding = 100 // bytes

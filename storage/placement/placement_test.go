@@ -63,7 +63,7 @@ func withDown(t *cluster.Topology, down func(cluster.Drive) bool) *cluster.Topol
 
 func mustPlan(t *testing.T, class storage.StorageClass, drives []cluster.Drive, small bool) Plan {
 	t.Helper()
-	p, err := PlanFor(class, drives, small)
+	p, err := PlanFor(cluster.Protection{}, class, drives, small)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -142,12 +142,12 @@ func TestPlansAreSaidInWords(t *testing.T) {
 }
 
 func TestRefusals(t *testing.T) {
-	if _, err := PlanFor("EXPRESS_ONEZONE", drivesIn(3), false); !errs.Is(err, errs.InvalidStorageClass) {
+	if _, err := PlanFor(cluster.Protection{}, "EXPRESS_ONEZONE", drivesIn(3), false); !errs.Is(err, errs.InvalidStorageClass) {
 		t.Errorf("got %v", err)
 	}
 	gone := drivesIn(1)
 	gone[0].State = cluster.DriveRemoved
-	if _, err := PlanFor(storage.Standard, gone, false); !errs.Is(err, errs.Unavailable) {
+	if _, err := PlanFor(cluster.Protection{}, storage.Standard, gone, false); !errs.Is(err, errs.Unavailable) {
 		t.Errorf("got %v", err)
 	}
 }
@@ -231,7 +231,7 @@ func checkPlan(t *testing.T, p Plan, drives []cluster.Drive, name string) {
 func provePromise(t *testing.T, top *cluster.Topology, pg *cluster.PG, p Plan, name string) {
 	t.Helper()
 	target, _ := TargetOf(p.Class)
-	l := levels(target)[p.level]
+	l := levels(cluster.Protection{}, p.Class)[p.level]
 	n := pg.Scheme.Shards()
 	zoneOf := func(i int) cluster.Zone { return top.Drives[pg.Drives[i]].Zone }
 	lost := []uint64{0}
@@ -240,7 +240,7 @@ func provePromise(t *testing.T, top *cluster.Topology, pg *cluster.PG, p Plan, n
 			lost = append(lost, set)
 		}
 	}
-	if l.zone {
+	if l.domain == ZoneDomain {
 		for _, z := range top.Zones() {
 			var zone uint64
 			for i := range n {

@@ -13,7 +13,8 @@ type Plan struct {
 	Class      storage.StorageClass
 	Small      bool // for chunks shorter than CopiedBelow, which are copied
 	Scheme     storage.Scheme
-	PerZoneMax int    // maximum number of shards of a chunk in one zone
+	Domain     Domain // the largest kind of domain whose loss is survived
+	PerZoneMax int    // maximum number of shards of a chunk in one zone, or on one node if that is the Domain
 	InZone     bool   // all shards of a chunk are in one zone
 	Zones      int    // number of zones with drives for the class
 	Survives   string // for display: "any zone and one more drive"
@@ -21,23 +22,23 @@ type Plan struct {
 	Why        string // the reason if the target is not reached
 
 	survival Survival
-	level    int // index in levels
+	level    int   // index in levels
+	rule     level // levels[level]
 	drive    func(cluster.Drive) bool
 }
 
 // PlanFor returns the plan of a class for the available drives. It ignores removed drives, but includes drives that are
 // down, because a plan outlives an outage. If small is true, it returns the plan for chunks shorter than CopiedBelow,
 // which are copied. Errors: InvalidStorageClass; Unavailable if there are no drives.
-func PlanFor(class storage.StorageClass, drives []cluster.Drive, small bool) (Plan, error) {
+func PlanFor(protection cluster.Protection, class storage.StorageClass, drives []cluster.Drive, small bool) (Plan, error) {
 	target, ok := TargetOf(class)
 	if !ok {
 		return Plan{}, errs.New(errs.InvalidStorageClass, "plan", string(class), "no such storage class")
 	}
 	best := Plan{level: -1}
 	for _, keep := range preferences(target) {
-		p, ok := planOn(target, newPool(drives, keep), small)
+		p, ok := planOn(levels(protection, class), drives, keep, small, target.Cold)
 		if ok && (best.level < 0 || p.level < best.level) {
-			p.drive = keep
 			best = p
 		}
 	}
@@ -45,9 +46,8 @@ func PlanFor(class storage.StorageClass, drives []cluster.Drive, small bool) (Pl
 		return Plan{}, errs.New(errs.Unavailable, "plan", string(class), "there is no drive")
 	}
 	best.Class, best.Small = class, small
-	if best.Reached = best.level == 0; !best.Reached {
-		best.Why = best.lack(target)
-	}
+	best.Why = best.lack(target, protection.Of(SameTarget(class)))
+	best.Reached = best.Why == ""
 	return best, nil
 }
 
@@ -55,21 +55,29 @@ func PlanFor(class storage.StorageClass, drives []cluster.Drive, small bool) (Pl
 // them, unless that reduces fault tolerance.
 func preferences(t Target) []func(cluster.Drive) bool {
 	return []func(cluster.Drive) bool{
-		func(d cluster.Drive) bool { return (d.Label == ColdLabel) == t.Cold },
-		func(cluster.Drive) bool { return true },
+		func(d cluster.Drive) bool { return d.HoldsShards() && (d.Label == ColdLabel) == t.Cold },
+		cluster.Drive.HoldsShards,
 	}
 }
 
-// planOn returns the best level that the pool can reach, with the layout that uses the least space.
-func planOn(t Target, p pool, small bool) (Plan, bool) {
+// planOn returns the best level that the drives for which keep returns true can reach, with the layout that uses the
+// least space.
+func planOn(levels []level, drives []cluster.Drive, keep func(cluster.Drive) bool, small, wide bool) (Plan, bool) {
+	p := newPool(drives, keep)
 	if p.total == 0 {
 		return Plan{}, false
 	}
-	for i, l := range levels(t) {
+	for i, l := range levels {
 		var s shape
 		switch {
-		case l.zone:
-			s = overZones(l, p, small, t.Cold)
+		case l.domain == NodeDomain && l.inZone && len(p.zones) > 1:
+		case l.domain == NodeDomain:
+			s = overZones(l, newPool(byDomain(drives, NodeDomain), keep), small, wide)
+		case l.domain == ZoneDomain:
+			s = overZones(l, p, small, wide)
+			if !p.hasNodeInTwoZones() {
+				s.onNode = s.most
+			}
 		case l.inZone:
 			s = insideOneZone(l, p, small)
 		default:
@@ -78,13 +86,21 @@ func planOn(t Target, p pool, small bool) (Plan, bool) {
 		if s.n == 0 {
 			continue
 		}
-		s.zones = len(p.zones)
 		return Plan{
-			Scheme:     storage.Scheme{K: uint8(s.k), M: uint8(s.n - s.k)},
-			PerZoneMax: s.most, InZone: s.inZone, Zones: len(p.zones), Survives: s.survives(), survival: s.survival(), level: i,
+			Scheme: storage.Scheme{K: uint8(s.k), M: uint8(s.n - s.k)}, Domain: l.domain, PerZoneMax: s.mostIn(l.domain),
+			InZone: s.inZone, Zones: len(p.zones), Survives: s.survives(), survival: s.survival(), level: i, rule: l, drive: keep,
 		}, true
 	}
 	return Plan{}, false
+}
+
+// pool returns the drives among which the plan chooses, grouped by its domain.
+func (p Plan) pool(drives []cluster.Drive) pool {
+	keep := p.drive
+	if keep == nil {
+		keep = cluster.Drive.HoldsShards
+	}
+	return newPool(byDomain(drives, p.Domain), keep)
 }
 
 // overZones distributes shards over zones. It returns the layout that uses the least space for the level. If several
@@ -101,7 +117,10 @@ func overZones(l level, p pool, small, wide bool) (best shape) {
 			if small {
 				k = min(k, 1)
 			}
-			s := shape{k: k, n: n, most: q}
+			s := shape{k: k, n: n, most: q, onNode: n}
+			if l.domain == NodeDomain {
+				s.most, s.onNode, s.zones = n, q, 1
+			}
 			if k >= 1 && s.meets(l) && (best.n == 0 || s.betterThan(best, wide && !small)) {
 				best = s
 			}
@@ -120,7 +139,7 @@ func (s shape) betterThan(o shape, wide bool) bool {
 	if s.n != o.n {
 		return (s.n > o.n) == wide
 	}
-	return s.most < o.most
+	return min(s.most, s.onNode) < min(o.most, o.onNode)
 }
 
 // insideOneZone puts all shards into one zone. The layout is the same for every zone with enough drives, and its width
@@ -149,12 +168,20 @@ func overDrives(l level, drives int, small bool) shape {
 	if l.any == 0 {
 		n = 1 // no redundancy: at least the loss of a drive does not affect data on other drives
 	}
-	return shape{k: n - l.any, n: n, most: n}
+	return shape{k: n - l.any, n: n, most: n, onNode: n}
 }
 
-// lack returns the reason why a plan does not reach its target.
-func (p Plan) lack(t Target) string {
+// lack returns the reason why a plan does not reach the chosen level or the target of its class, or "" if it does.
+func (p Plan) lack(t Target, chosen cluster.Level) string {
 	switch {
+	case p.level == 0, chosen.Mode == cluster.LevelAuto, chosen.Mode == cluster.LevelRedundant:
+		return "" // these modes ask only for what the drives can give
+	case chosen.Mode == cluster.LevelDrives:
+		return fmt.Sprintf("the level %s needs at least %s drives", chosen, number(chosen.Drives+1))
+	case chosen.ExtraDrive:
+		return fmt.Sprintf("the level %s needs three %ss, or two with two drives each", chosen, chosen.Mode)
+	case chosen.Mode != cluster.LevelUnset:
+		return fmt.Sprintf("the level %s needs drives in at least two %ss", chosen, chosen.Mode)
 	case t.InZone:
 		return "surviving any drive inside one zone needs two drives in a zone"
 	case p.Zones < 2:
@@ -185,6 +212,8 @@ func (p Plan) String() string {
 
 func (p Plan) spread() string {
 	switch {
+	case p.Domain == NodeDomain:
+		return fmt.Sprintf("at most %d of %d shards on a node", p.PerZoneMax, p.Scheme.Shards())
 	case p.Zones == 1 && p.Scheme.Shards() == 1:
 		return "on one drive"
 	case p.Zones == 1:
@@ -198,11 +227,11 @@ func (p Plan) spread() string {
 // Proof returns the calculation that proves Survives.
 func (p Plan) Proof() string {
 	k, n := int(p.Scheme.K), p.Scheme.Shards()
-	if p.Zones < 2 || p.InZone || n-p.PerZoneMax < k {
+	if p.Domain == NoDomain {
 		return fmt.Sprintf("a drive holds at most 1 of %d shards; %d lost leave %d, and %d are needed", n, n-k, k, k)
 	}
 	left := n - p.PerZoneMax
-	s := fmt.Sprintf("a zone holds at most %d of %d shards; losing it leaves %d", p.PerZoneMax, n, left)
+	s := fmt.Sprintf("a %s holds at most %d of %d shards; losing it leaves %d", p.Domain, p.PerZoneMax, n, left)
 	if left > k {
 		s += fmt.Sprintf(", %d more drives leave %d", left-k, k)
 	}
@@ -215,10 +244,9 @@ func (p Plan) AsSafeAs(o Plan) bool { return p.level <= o.level }
 // Fits reports whether an existing group is as good as a new one according to this plan: its class has the same target,
 // none of its drives is removed, and its layout reaches the level of the plan.
 func (p Plan) Fits(t *cluster.Topology, pg *cluster.PG) bool {
-	target, ok := TargetOf(p.Class)
-	if !ok || SameTarget(pg.Class) != SameTarget(p.Class) {
+	if SameTarget(pg.Class) != SameTarget(p.Class) {
 		return false
 	}
 	s, why := shapeOf(t, pg)
-	return why == "" && s.meets(levels(target)[p.level])
+	return why == "" && s.meets(p.rule)
 }

@@ -2,6 +2,7 @@ package placement
 
 import (
 	"math/bits"
+	"slices"
 
 	"cairn/cluster"
 	"cairn/storage"
@@ -19,13 +20,20 @@ import (
 //     is one less than the code allows, so that one late or failed drive does not stop writes (2+2: 3 shards). 1+1
 //     requires both copies. This applies as long as A has that many shards.
 //  4. Never fewer than k shards.
+//  5. Once the class has a protection level, a code with one parity shard needs all its shards, although their drives
+//     may have gone down since. Otherwise, the next failure would lose the write, even if the absent drive returns.
+//     Writers use other groups meanwhile: see OutagePGs.
 //
-// So the rule can be satisfied while k drives are active. It is relaxed only for failures that the system group has
-// recorded: a drive that is merely late still counts.
+// If the layout survives the loss of a node but not that of a zone, and the class has a protection level, nodes take
+// the place of zones.
+//
+// Except for rule 5, the quorum can be satisfied while k drives are active. It is relaxed only for failures that the
+// system group has recorded: a drive that is merely late still counts.
 type Quorum struct {
 	k     int
 	least int               // number of required shards
 	alive uint64            // A
+	whole uint64            // all shards, if rule 5 applies
 	zones [ShardsMax]uint64 // the shards in each zone, if the zone rule applies
 	count int               // number of zones
 }
@@ -37,28 +45,14 @@ const ShardsMax = 32
 func NewQuorum(t *cluster.Topology, pg *cluster.PG) Quorum {
 	n := min(pg.Scheme.Shards(), len(pg.Drives), ShardsMax)
 	q := Quorum{k: int(pg.Scheme.K)}
-	var names [ShardsMax]cluster.Zone
-	zoneDown := false
-	for i := range n {
-		d, ok := t.Drives[pg.Drives[i]]
-		if !ok {
-			continue
-		}
-		if d.State == cluster.DriveActive {
-			q.alive |= 1 << i
-		}
-		z := 0
-		for z < q.count && names[z] != d.Zone {
-			z++
-		}
-		if z == q.count {
-			names[z] = d.Zone
-			q.count++
-			zoneDown = zoneDown || t.ZoneDown(d.Zone)
-		}
-		q.zones[z] |= 1 << i
-	}
 	all := uint64(1)<<n - 1
+	zoneDown := q.divide(t, pg.Drives[:n], ZoneDomain)
+	if !q.zoneSafe(all) && HasLevel(t, pg.Class) {
+		zoneDown = q.divide(t, pg.Drives[:n], NodeDomain)
+	}
+	if pg.Scheme.K > 1 && AvoidsOutages(t, pg.Class, pg.Scheme) {
+		q.whole = all
+	}
 	alive := bits.OnesCount64(q.alive)
 	switch {
 	case !q.zoneSafe(all):
@@ -71,6 +65,34 @@ func NewQuorum(t *cluster.Topology, pg *cluster.PG) Quorum {
 		q.least = q.k
 	}
 	return q
+}
+
+// divide records which shards are active, and which share a domain. It reports whether one of their zones, or nodes, is
+// recorded as down.
+func (q *Quorum) divide(t *cluster.Topology, drives []storage.DriveID, by Domain) (down bool) {
+	q.count, q.zones = 0, [ShardsMax]uint64{}
+	var names [ShardsMax]string
+	for i, id := range drives {
+		d, ok := t.Drives[id]
+		if !ok {
+			continue
+		}
+		if d.State == cluster.DriveActive {
+			q.alive |= 1 << i
+		}
+		name := string(d.Zone)
+		if by == NodeDomain {
+			name = string(d.Node)
+		}
+		z := slices.Index(names[:q.count], name)
+		if z < 0 {
+			z, names[q.count] = q.count, name
+			q.count++
+			down = down || by == ZoneDomain && t.ZoneDown(d.Zone) || by == NodeDomain && t.Nodes[d.Node].State == cluster.NodeDown
+		}
+		q.zones[z] |= 1 << i
+	}
+	return down
 }
 
 // zoneSafe reports whether at least k of the shards remain after the loss of any zone.
@@ -86,6 +108,9 @@ func (q *Quorum) zoneSafe(shards uint64) bool {
 // Holds reports whether a write is durable if these shards are on disk (bit i: shard i). Shards on drives that are not
 // recorded as active do not count.
 func (q *Quorum) Holds(durable uint64) bool {
+	if durable&q.whole != q.whole {
+		return false
+	}
 	durable &= q.alive
 	return bits.OnesCount64(durable) >= q.least && q.zoneSafe(durable)
 }

@@ -1,6 +1,9 @@
 package placement
 
-import "cairn/storage"
+import (
+	"cairn/cluster"
+	"cairn/storage"
+)
 
 // Space is the space and the speed of a drive. The zero value means that they are unknown.
 type Space struct {
@@ -54,4 +57,19 @@ func (s Space) Like(o Space) bool {
 	}
 	off := max(s.Free-o.Free, o.Free-s.Free)
 	return off <= min(s.Total/100, o.Free/8)
+}
+
+// Sizes returns the sizes in bytes of those drives that hold shards. known is false if one has not reported its size.
+func (s Spaces) Sizes(drives []cluster.Drive) (sizes map[storage.DriveID]int64, known bool) {
+	sizes = make(map[storage.DriveID]int64, len(drives))
+	for _, d := range drives {
+		if !d.HoldsShards() {
+			continue
+		}
+		if s[d.ID].Total == 0 {
+			return nil, false
+		}
+		sizes[d.ID] = s[d.ID].Total
+	}
+	return sizes, true
 }

@@ -9,8 +9,9 @@ import (
 
 // Survival defines how much may be permanently lost at the same time while all the described data remains readable.
 type Survival struct {
-	Drives int // this many drives, in any combination
-	Zone   int // any one zone and this many other drives; -1: no zone may be lost
+	Drives int  // this many drives, in any combination
+	Zone   int  // any one zone and this many other drives; -1: no zone may be lost
+	Node   bool // any one node
 }
 
 // nothing means that no loss is survived.
@@ -18,7 +19,7 @@ var nothing = Survival{Zone: -1}
 
 // And returns what both survive.
 func (s Survival) And(o Survival) Survival {
-	return Survival{Drives: min(s.Drives, o.Drives), Zone: min(s.Zone, o.Zone)}
+	return Survival{Drives: min(s.Drives, o.Drives), Zone: min(s.Zone, o.Zone), Node: s.Node && o.Node}
 }
 
 // String describes s for display.
@@ -34,6 +35,10 @@ func (s Survival) String() string {
 		return fmt.Sprintf("any zone, or any %s drives", number(s.Drives))
 	case s.Zone == 0:
 		return "any zone"
+	case s.Node && s.Drives > 1:
+		return fmt.Sprintf("any node, or any %s drives", number(s.Drives))
+	case s.Node:
+		return "any node"
 	case s.Drives == 1:
 		return "any one drive"
 	}
@@ -46,7 +51,7 @@ func (s shape) survival() Survival {
 	if m == 0 {
 		return nothing
 	}
-	return Survival{Drives: m, Zone: max(m-s.most, -1)}
+	return Survival{Drives: m, Zone: max(m-s.most, -1), Node: s.onNode <= m}
 }
 
 // Promise is what a storage class survives with the available drives. It is computed for the weakest form in which the
@@ -61,12 +66,12 @@ type Promise struct {
 
 // PromiseOf returns the Promise of a class. metadata is what the metadata survives, see VotersSurvive. The errors are
 // those of PlanFor.
-func PromiseOf(class storage.StorageClass, drives []cluster.Drive, metadata Survival) (Promise, error) {
-	large, err := PlanFor(class, drives, false)
+func PromiseOf(protection cluster.Protection, class storage.StorageClass, drives []cluster.Drive, metadata Survival) (Promise, error) {
+	large, err := PlanFor(protection, class, drives, false)
 	if err != nil {
 		return Promise{}, err
 	}
-	small, err := PlanFor(class, drives, true)
+	small, err := PlanFor(protection, class, drives, true)
 	if err != nil {
 		return Promise{}, err
 	}

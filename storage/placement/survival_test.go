@@ -61,7 +61,7 @@ func holds(t *testing.T, name string, drives []cluster.Drive) (checked int) {
 	}
 	meta := form{"metadata", voters, len(voters)/2 + 1}
 	for _, class := range allClasses {
-		p, err := PromiseOf(class, drives, metadata)
+		p, err := PromiseOf(cluster.Protection{}, class, drives, metadata)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -166,7 +166,7 @@ func TestPromises(t *testing.T) {
 		for _, id := range ids {
 			voters = append(voters, topologyOf(drives).Drives[id])
 		}
-		p, err := PromiseOf(c.class, drives, VotersSurvive(voters))
+		p, err := PromiseOf(cluster.Protection{}, c.class, drives, VotersSurvive(voters))
 		if err != nil || p.All.String() != c.all || p.Shards.String() != c.shards || p.Reached != c.reached || p.Reached == (p.Why != "") {
 			t.Errorf("%s on %v: %+v (%s; %s), %v", c.class, c.counts, p, p.All, p.Shards, err)
 		}

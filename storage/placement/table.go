@@ -37,11 +37,7 @@ func MorePGs(p Plan, drives []cluster.Drive, have []cluster.PG, want int) (out [
 	if len(have) >= want {
 		return nil
 	}
-	keep := p.drive
-	if keep == nil {
-		keep = func(cluster.Drive) bool { return true }
-	}
-	all := newPool(drives, keep)
+	all := p.pool(drives)
 	places := map[storage.DriveID]int{}
 	for _, pg := range have {
 		for _, id := range pg.Drives {

@@ -9,6 +9,8 @@
 // time. If the available drives cannot provide that, the best reachable level is used. levels lists
 // them for each class. A plan contains the level that it reached and what that survives.
 //
+// A store's cluster.Protection selects the levels. With one zone, nodes take the place of zones in everything below.
+//
 // # The zone rule
 //
 // Let q be the largest number of a chunk's shards in one zone, and e the additional drives of the
@@ -30,7 +32,7 @@
 // Every storage class has groups of its own, one set for each target. GLACIER_IR shares those of
 // STANDARD_IA, and DEEP_ARCHIVE those of GLACIER. A set has at most 64 groups for large and 64 for
 // small data, or more in large stores (table.go). A class without a suitable group uses those of
-// STANDARD, which are at least as safe. The groups of ONEZONE_IA are inside one zone, and the audit
+// STANDARD. The groups of ONEZONE_IA are inside one zone, and the audit
 // checks them separately.
 //
 // # Small objects
@@ -108,30 +110,11 @@ func SameTarget(class storage.StorageClass) storage.StorageClass {
 	return class
 }
 
-// level is a step between a target and no fault tolerance. It defines what a layout must survive.
-type level struct {
-	zone   bool // any one zone
-	extra  int  // and this many additional drives at the same time
-	any    int  // any combination of this many drives at the same time (minimum of m)
-	inZone bool // within one zone
-}
-
-// levels returns the levels for a target, best first. The last one can always be reached.
-func levels(t Target) []level {
-	switch {
-	case t.InZone:
-		return []level{{any: 1, inZone: true}, {any: 1}, {}}
-	case t.Drives > 0:
-		return []level{{zone: true, extra: t.Drives, any: 2}, {zone: true, any: 2}, {zone: true, any: 1}, {any: 2}, {any: 1}, {}}
-	default:
-		return []level{{zone: true, any: 1}, {any: 1}, {}}
-	}
-}
-
 // shape describes the distribution of a placement group's shards, as far as it matters for fault tolerance.
 type shape struct {
 	k, n   int
 	most   int // number of shards in the zone that has the most
+	onNode int // number of shards on the node that has the most
 	zones  int // number of zones used
 	inZone bool
 }
@@ -141,7 +124,15 @@ func (s shape) meets(l level) bool {
 	if l.inZone && s.zones != 1 || s.n-s.k < l.any {
 		return false
 	}
-	return !l.zone || s.n-s.most-l.extra >= s.k
+	return l.domain == NoDomain || s.n-s.mostIn(l.domain)-l.extra >= s.k
+}
+
+// mostIn returns the number of shards in the node or zone that has the most.
+func (s shape) mostIn(d Domain) int {
+	if d == NodeDomain {
+		return s.onNode
+	}
+	return s.most
 }
 
 // survives describes for display what a layout survives.
@@ -168,6 +159,18 @@ type pool struct {
 type zonePool struct {
 	name   cluster.Zone
 	drives []cluster.Drive // by node, then path
+}
+
+// byDomain returns the drives as a pool must see them. If nodes are the domain, each node takes the place of a zone.
+func byDomain(drives []cluster.Drive, d Domain) []cluster.Drive {
+	if d != NodeDomain {
+		return drives
+	}
+	drives = slices.Clone(drives)
+	for i := range drives {
+		drives[i].Zone = cluster.Zone(drives[i].Node)
+	}
+	return drives
 }
 
 // newPool groups the drives that are not removed and for which keep returns true.
@@ -224,4 +227,9 @@ func (p pool) room(q int) int {
 		n += min(q, len(z.drives))
 	}
 	return n
+}
+
+// hasNodeInTwoZones reports whether the zones are simulated in one process.
+func (p pool) hasNodeInTwoZones() bool {
+	return len(p.zones) > 1 && p.zones[0].drives[0].Node == p.zones[1].drives[0].Node
 }

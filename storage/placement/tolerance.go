@@ -14,24 +14,13 @@ type Location struct {
 	Zone cluster.Zone
 }
 
-// Tolerance is the failures that stored shards or voters survive. Unlike a Plan, it describes where they really are.
-// Its Drives counts disks.
-type Tolerance struct {
-	Survival
-	Node bool // any one node
-}
+// NoTolerance returns what data survives that survives no failure.
+func NoTolerance() Survival { return nothing }
 
-// NoTolerance returns the tolerance of data that survives no failure.
-func NoTolerance() Tolerance { return Tolerance{Survival: nothing} }
-
-// And returns what both survive.
-func (t Tolerance) And(o Tolerance) Tolerance {
-	return Tolerance{t.Survival.And(o.Survival), t.Node && o.Node}
-}
-
-// ToleranceOf returns the failures after which need of some shards or voters remain. Each of them is lost with any of
-// its locations: a shard that is being moved has two, because the old drive has the old data and the new one the rest.
-func ToleranceOf(members [][]Location, need int) Tolerance {
+// ToleranceOf returns the failures after which need of some shards or voters remain. Unlike a Plan, it describes where
+// they really are, and its Drives counts disks. Each of them is lost with any of its locations: a shard that is being
+// moved has two, because the old drive has the old data and the new one the rest.
+func ToleranceOf(members [][]Location, need int) Survival {
 	spare := len(members) - need
 	if spare <= 0 {
 		return NoTolerance()

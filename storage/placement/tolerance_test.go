@@ -31,7 +31,7 @@ func TestToleranceIsSurvivable(t *testing.T) {
 		survives := func(lost func(Location) bool) bool {
 			return len(slices.DeleteFunc(slices.Clone(members), func(m []Location) bool { return slices.ContainsFunc(m, lost) })) >= need
 		}
-		got, want := ToleranceOf(members, need), Tolerance{Survival{disks, disks}, true}
+		got, want := ToleranceOf(members, need), Survival{disks, disks, true}
 		for set := range uint(1 << disks) {
 			inSet := func(l Location) bool { return set>>slices.Index(locations, l)&1 == 1 }
 			if !survives(inSet) {

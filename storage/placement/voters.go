@@ -70,7 +70,14 @@ func VotersSurvive(voters []cluster.Drive) Survival {
 	for _, n := range zones {
 		most = max(most, n)
 	}
-	return Survival{Drives: spare, Zone: max(spare-most, -1)}
+	nodes, onNode := map[cluster.NodeID]int{}, 0
+	for _, d := range voters {
+		if d.State == cluster.DriveActive {
+			nodes[d.Node]++
+			onNode = max(onNode, nodes[d.Node])
+		}
+	}
+	return Survival{Drives: spare, Zone: max(spare-most, -1), Node: onNode <= spare}
 }
 
 // isPair reports whether a group continues with one of its two voters. Only single-node stores keep two voters on one

@@ -122,7 +122,7 @@ func newSix(t *testing.T, w way) *six {
 func (s *six) open(t *testing.T, client *Client, ids map[storage.DriveID]cluster.NodeID) {
 	top := s.Topology()
 	for _, small := range []bool{false, true} {
-		plan, err := placement.PlanFor(storage.Standard, top.SortedDrives(), small)
+		plan, err := placement.PlanFor(top.Protection, storage.Standard, top.SortedDrives(), small)
 		if err != nil {
 			t.Fatal(err)
 		}

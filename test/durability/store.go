@@ -84,7 +84,7 @@ func (s *store) addNode(zone, n int) {
 // grow makes the placement groups that the controller would make on the drives of now.
 func (s *store) grow() (err error) {
 	drives := s.t.SortedDrives()
-	if s.plan, err = placement.PlanFor(storage.Standard, drives, false); err != nil {
+	if s.plan, err = placement.PlanFor(cluster.Protection{}, storage.Standard, drives, false); err != nil {
 		return err
 	}
 	want, isLarge := placement.GroupsFor(s.plan, len(drives))

@@ -1,0 +1,106 @@
+package cluster
+
+import (
+	"fmt"
+	"maps"
+	"strconv"
+	"strings"
+
+	"cairn/storage"
+)
+
+// LevelMode is the kind of a protection level.
+type LevelMode string
+
+// Modes of protection levels. They are stored, and they are the words of 'cairn protect'.
+const (
+	LevelUnset     LevelMode = ""                // the rules of the formats before 4: zones and drives, but no nodes
+	LevelAuto      LevelMode = "auto"            // zones if there are several, otherwise nodes, otherwise drives
+	LevelNone      LevelMode = "none"            // one copy
+	LevelDrives    LevelMode = "drives"          // any Level.Drives drives
+	LevelNode      LevelMode = "node"            // any one node
+	LevelZone      LevelMode = "zone"            // any one zone
+	LevelRedundant LevelMode = "redundant-disks" // any one node, but one copy on a single machine
+)
+
+// LevelDrivesMax is the largest Level.Drives. Half of the eight shards of a stripe in one zone are then parity.
+const LevelDrivesMax = 4
+
+// Level is the failures that stored shards are meant to survive.
+type Level struct {
+	Mode LevelMode
+	// Drives is the number of drives that may fail in any combination, for LevelDrives and LevelAuto.
+	Drives int
+	// ExtraDrive is set if one more drive may fail together with a node or zone.
+	//
+	// For LevelAuto, Drives and ExtraDrive record what the sizes of the drives have allowed. cairn raises them when the
+	// store grows, but never lowers them.
+	ExtraDrive bool
+}
+
+// ParseLevel parses the result of Level.String, in any case.
+func ParseLevel(text string) (Level, error) {
+	word := strings.ToLower(strings.TrimSpace(text))
+	switch mode, extra := strings.CutSuffix(word, "+drive"); LevelMode(mode) {
+	case LevelNode, LevelZone:
+		return Level{Mode: LevelMode(mode), ExtraDrive: extra}, nil
+	case LevelAuto, LevelNone, LevelRedundant:
+		if !extra {
+			return Level{Mode: LevelMode(mode)}, nil
+		}
+	}
+	if count, ok := strings.CutPrefix(word, "drives="); ok {
+		if n, err := strconv.Atoi(count); err == nil && n >= 1 && n <= LevelDrivesMax {
+			return Level{Mode: LevelDrives, Drives: n}, nil
+		}
+	}
+	return Level{}, fmt.Errorf("%.40q is not a protection level: use auto, none, redundant-disks, drives=1 to drives=%d, node, node+drive, zone or zone+drive", text, LevelDrivesMax)
+}
+
+// String returns the level as 'cairn protect' accepts it, or "" for LevelUnset.
+func (l Level) String() string {
+	switch {
+	case l.Mode == LevelDrives:
+		return fmt.Sprintf("drives=%d", l.Drives)
+	case l.ExtraDrive && l.Mode != LevelAuto:
+		return string(l.Mode) + "+drive"
+	}
+	return string(l.Mode)
+}
+
+// Protection is the levels that a store has recorded. The zero value is that of a store from before format 4, until an
+// operator chooses a level.
+type Protection struct {
+	Store Level
+	// Classes contains the exceptions. Classes that share their placement groups share a key: see placement.SameTarget.
+	Classes map[storage.StorageClass]Level
+}
+
+// Of returns the level for a key of Classes.
+func (p Protection) Of(class storage.StorageClass) Level {
+	if l, ok := p.Classes[class]; ok {
+		return l
+	}
+	return p.Store
+}
+
+// With returns a copy in which a class, or the store if class is "", has another level. LevelAuto removes the exception
+// for a class.
+func (p Protection) With(class storage.StorageClass, l Level) Protection {
+	next := Protection{Store: p.Store, Classes: map[storage.StorageClass]Level{}}
+	maps.Copy(next.Classes, p.Classes)
+	switch {
+	case class == "":
+		next.Store = l
+	case l.Mode == LevelAuto:
+		delete(next.Classes, class)
+	default:
+		next.Classes[class] = l
+	}
+	return next
+}
+
+// Equal reports whether both have the same levels.
+func (p Protection) Equal(o Protection) bool {
+	return p.Store == o.Store && maps.Equal(p.Classes, o.Classes)
+}

@@ -1,0 +1,54 @@
+package sysstate
+
+import (
+	"maps"
+	"slices"
+
+	"cairn/cluster"
+	"cairn/proto/metapb"
+	"cairn/storage"
+	"cairn/storage/errs"
+)
+
+// levelsMax limits the levels of a store: its own, and one for each storage class.
+const levelsMax = 16
+
+// setProtection records the levels. The controller then creates the placement groups for them and closes the others.
+func (t *tx) setProtection(op *metapb.SetProtectionOp) error {
+	if t.store.StoreFormat < uint32(cluster.Format4) {
+		return refuse(errs.Conflict, "the protection cannot be chosen until the upgrade is finalized")
+	}
+	if len(op.GetProtection()) > levelsMax {
+		return refuse(errs.InvalidArgument, "a store has at most %d protection levels", levelsMax)
+	}
+	switch recorded := protectionFromRows(t.store.Protection); {
+	case recorded.Equal(protectionFromRows(op.GetProtection())):
+		return nil
+	case !recorded.Equal(protectionFromRows(op.GetIfProtection())):
+		return refuse(errs.Conflict, "the protection was changed in the meantime: run the command again")
+	}
+	t.store.Protection, t.moved = op.GetProtection(), true
+	return nil
+}
+
+// ProtectionToRows encodes the levels of a store.
+func ProtectionToRows(p cluster.Protection) (rows []*metapb.SysLevel) {
+	add := func(class storage.StorageClass, l cluster.Level) {
+		if l.Mode != cluster.LevelUnset {
+			rows = append(rows, &metapb.SysLevel{StorageClass: string(class), Mode: string(l.Mode), Drives: uint32(l.Drives), ExtraDrive: l.ExtraDrive})
+		}
+	}
+	add("", p.Store)
+	for _, class := range slices.Sorted(maps.Keys(p.Classes)) {
+		add(class, p.Classes[class])
+	}
+	return rows
+}
+
+func protectionFromRows(rows []*metapb.SysLevel) (p cluster.Protection) {
+	for _, r := range rows {
+		l := cluster.Level{Mode: cluster.LevelMode(r.GetMode()), Drives: int(min(r.GetDrives(), cluster.LevelDrivesMax)), ExtraDrive: r.GetExtraDrive()}
+		p = p.With(storage.StorageClass(r.GetStorageClass()), l)
+	}
+	return p
+}

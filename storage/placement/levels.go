@@ -1,0 +1,130 @@
+package placement
+
+import (
+	"slices"
+
+	"cairn/cluster"
+	"cairn/storage"
+)
+
+// Domain is a kind of failure domain above the drive.
+type Domain uint8
+
+// Failure domains.
+const (
+	NoDomain Domain = iota
+	NodeDomain
+	ZoneDomain
+)
+
+func (d Domain) String() string { return [...]string{"drive", "node", "zone"}[d] }
+
+// level is a step between a target and no fault tolerance. It defines what a layout must survive.
+type level struct {
+	domain Domain // any one node or zone
+	extra  int    // and this many additional drives at the same time
+	any    int    // any combination of this many drives at the same time (minimum of m)
+	inZone bool   // within one zone
+}
+
+// levels returns the levels for a class, best first. The last one can always be reached. They do not depend on the
+// drives, so that plans for different drives can be compared.
+func levels(p cluster.Protection, class storage.StorageClass) []level {
+	t, _ := TargetOf(class)
+	l := p.Of(SameTarget(class))
+	switch l.Mode {
+	case cluster.LevelNone:
+		return overAnyDrives(0)
+	case cluster.LevelRedundant:
+		return []level{{domain: ZoneDomain, any: 1}, {domain: NodeDomain, any: 1}, {}}
+	case cluster.LevelDrives:
+		return overAnyDrives(l.Drives)
+	case cluster.LevelNode:
+		return append(overDomain(NodeDomain, l.ExtraDrive, 1), overAnyDrives(1)...)
+	case cluster.LevelZone:
+		return append(overDomain(ZoneDomain, l.ExtraDrive, 1), append(overDomain(NodeDomain, l.ExtraDrive, 1), overAnyDrives(1)...)...)
+	}
+	var all []level
+	if !t.InZone {
+		all = overDomain(ZoneDomain, t.Drives > 0, 1)
+	}
+	drives := 1 + t.Drives
+	if l.Mode == cluster.LevelAuto {
+		drives = min(drives, max(1, l.Drives))
+		nodes := overDomain(NodeDomain, l.ExtraDrive && t.Drives > 0, drives)
+		nodes[0].inZone = t.InZone
+		all = append(all, nodes...)
+	}
+	if t.InZone {
+		all = append(all, level{any: 1, inZone: true})
+	}
+	return append(all, overAnyDrives(drives)...)
+}
+
+// overDomain returns the levels that survive the loss of a domain, best first.
+func overDomain(d Domain, extraDrive bool, drives int) (all []level) {
+	if extraDrive {
+		all, drives = []level{{domain: d, extra: 1, any: 2}}, 2
+	}
+	for ; drives > 0; drives-- {
+		all = append(all, level{domain: d, any: drives})
+	}
+	return all
+}
+
+// overAnyDrives returns the levels from some number of drives down to none.
+func overAnyDrives(drives int) (all []level) {
+	for ; drives >= 0; drives-- {
+		all = append(all, level{any: drives})
+	}
+	return all
+}
+
+// autoShareMin is the share of the raw space that must remain usable for cluster.LevelAuto to protect against a second
+// drive.
+const autoShareMin = 0.4
+
+// AutoLevel returns cluster.LevelAuto for drives of these sizes in bytes: the strongest level that leaves autoShareMin
+// of the space, but at least one node, or one drive on a single machine. It ignores zones, because the levels for
+// several zones do not depend on sizes.
+func AutoLevel(drives []cluster.Drive, sizes map[storage.DriveID]int64) cluster.Level {
+	drives = slices.DeleteFunc(slices.Clone(drives), func(d cluster.Drive) bool { return !d.HoldsShards() })
+	for i := range drives {
+		drives[i].Zone = ""
+	}
+	for _, extra := range []bool{true, false} {
+		l := cluster.Level{Mode: cluster.LevelAuto, Drives: 2, ExtraDrive: extra}
+		p, err := PlanFor(cluster.Protection{Store: l}, storage.Standard, drives, false)
+		if err != nil || p.rule.any < 2 || extra && p.rule.extra == 0 {
+			continue
+		}
+		var raw int64
+		for _, d := range drives {
+			if p.drive(d) {
+				raw += sizes[d.ID]
+			}
+		}
+		if float64(UsableBytes(Capacity(cluster.Protection{Store: l}, storage.Standard, drives, sizes))) >= autoShareMin*float64(raw) {
+			return l
+		}
+	}
+	return cluster.Level{Mode: cluster.LevelAuto, Drives: 1}
+}
+
+// NodeLimit returns how many shards of a group one node may hold after a move. A group that relies on its nodes,
+// because it would not survive the loss of a zone, must stay as safe as it is. Other groups have no limit.
+func NodeLimit(t *cluster.Topology, pg *cluster.PG) int {
+	n, m := pg.Scheme.Shards(), int(pg.Scheme.M)
+	switch t.Protection.Of(SameTarget(pg.Class)).Mode {
+	case cluster.LevelUnset, cluster.LevelNone, cluster.LevelDrives:
+		return n
+	case cluster.LevelAuto:
+		if pg.Class == storage.OnezoneIA && len(t.Zones()) > 1 {
+			return n
+		}
+	}
+	if s := spreadOf(t, pg); s.most > m && s.onNode <= m {
+		return s.onNode
+	}
+	return n
+}
