@@ -143,7 +143,7 @@ func (s *Status) printDetails(w io.Writer) {
 	} else if !s.Proof.OK {
 		rule += " NOT MET YET"
 	}
-	fmt.Fprintf(w, "  %s: %s\n", rule, strings.TrimPrefix(s.Proof.Line, "zone proof: "))
+	fmt.Fprintf(w, "  %s: %s\n", rule, s.Proof.Line)
 	fmt.Fprintf(w, "\nstore %s   format %d\n", s.StoreID, s.Format.Store)
 }
 

@@ -156,7 +156,7 @@ func (a *auditor) summary(groups int) string {
 	}{
 		{a.byZone, "Any one zone can fail in %s."},
 		{a.byNode, "Any one machine can fail in %s."},
-		{a.inZone, "Any " + count(a.least, "drive") + " can fail in %s."},
+		{a.inZone, "Any " + strings.TrimPrefix(Survival{Drives: a.least, Zone: -1}.String(), "any ") + " can fail in %s."},
 		{a.bare, "There is one copy in %s."},
 		{a.idle, "There is no data in %s for earlier drives."},
 	} {

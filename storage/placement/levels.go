@@ -45,13 +45,13 @@ func levels(p cluster.Protection, class storage.StorageClass) []level {
 		return append(overDomain(ZoneDomain, l.ExtraDrive, 1), append(overDomain(NodeDomain, l.ExtraDrive, 1), overAnyDrives(1)...)...)
 	}
 	var all []level
+	drives := 1
 	if !t.InZone {
-		all = overDomain(ZoneDomain, t.Drives > 0, 1)
+		all, drives = overDomain(ZoneDomain, t.Drives > 0, 1), 1+t.Drives
 	}
-	drives := 1 + t.Drives
 	if l.Mode == cluster.LevelAuto {
 		drives = min(drives, max(1, l.Drives))
-		nodes := overDomain(NodeDomain, l.ExtraDrive && t.Drives > 0, drives)
+		nodes := overDomain(NodeDomain, l.ExtraDrive && drives > 1, drives)
 		nodes[0].inZone = t.InZone
 		all = append(all, nodes...)
 	}

@@ -230,8 +230,7 @@ func checkPlan(t *testing.T, p Plan, drives []cluster.Drive, name string) {
 // provePromise records every set of failures that the plan should survive.
 func provePromise(t *testing.T, top *cluster.Topology, pg *cluster.PG, p Plan, name string) {
 	t.Helper()
-	target, _ := TargetOf(p.Class)
-	l := levels(cluster.Protection{}, p.Class)[p.level]
+	l := p.rule
 	n := pg.Scheme.Shards()
 	zoneOf := func(i int) cluster.Zone { return top.Drives[pg.Drives[i]].Zone }
 	lost := []uint64{0}
@@ -382,7 +381,7 @@ func TestSmallCopiesUseEveryCombination(t *testing.T) {
 			t.Errorf("drive %s is read first in %d groups", id.Short(), n)
 		}
 	}
-	if got, want := Audit(topologyOf(drives, pgs)).Summary, "zone proof: 24 placement groups, no zone holds more shards than its code can lose"; got != want {
+	if got, want := Audit(topologyOf(drives, pgs)).Summary, "Any one zone can fail in 24 placement groups."; got != want {
 		t.Errorf("got  %s\nwant %s", got, want)
 	}
 }
@@ -503,9 +502,10 @@ func TestAuditSummaries(t *testing.T) {
 		counts []int
 		want   string
 	}{
-		{[]int{1}, "no proof: 1 placement group with a single copy, losing a drive loses data"},
-		{[]int{4}, "drive proof: 4 placement groups inside one zone, any 2 drives may be lost, but not the zone"},
-		{[]int{1, 1, 1}, "zone proof: 3 placement groups, no zone holds more shards than its code can lose"},
+		{[]int{1}, "There is one copy in 1 placement group."},
+		{[]int{2}, "Any one drive can fail in 2 placement groups."},
+		{[]int{4}, "Any one machine can fail in 4 placement groups."},
+		{[]int{1, 1, 1}, "Any one zone can fail in 3 placement groups."},
 	} {
 		drives := drivesIn(c.counts...)
 		r := Audit(topologyOf(drives, BuildPGs(mustPlan(t, storage.Standard, drives, false), drives, 4)))

@@ -2,6 +2,7 @@ package placement
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 
@@ -135,6 +136,10 @@ func promised(t *testing.T, words string, drives []cluster.Drive) (losses []map[
 					}
 				}
 				add(zone, 0, more)
+			}
+		case part == "any node":
+			for _, first := range drives {
+				add(slices.DeleteFunc(slices.Clone(drives), func(d cluster.Drive) bool { return d.Node != first.Node }), 0, 0)
 			}
 		case f[0] == "any" && numbers[f[1]] > 0:
 			add(nil, 0, numbers[f[1]])

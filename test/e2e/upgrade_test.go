@@ -71,7 +71,7 @@ func (p *process) refuses(bin func() (string, error)) {
 		p.t.Fatal(err)
 	}
 	said := string(text[begin.Size():])
-	if p.cmd.ProcessState.Success() || !strings.Contains(said, "run the newer release") {
+	if p.cmd.ProcessState.Success() || !strings.Contains(said, "run the newer ") {
 		p.t.Errorf("the released binary on a newer store: %s, it says\n%s", p.cmd.ProcessState, said)
 	}
 	if now := drives(); now != was {
