@@ -1,6 +1,7 @@
 package plan
 
 import (
+	"maps"
 	"slices"
 
 	"cairn/cluster"
@@ -11,6 +12,9 @@ import (
 // layerGainMin is the factor by which groups for layers must increase the usable space. Without it, every move of a
 // position could cause new groups.
 const layerGainMin = 1.02
+
+// layerRounds limits how often groups are added for the space that the previous ones leave unused.
+const layerRounds = 3
 
 // LayerPGs returns the placement groups that the classes lack to use unequal drives fully.
 func LayerPGs(t *cluster.Topology, classes []storage.StorageClass, spaces placement.Spaces) (all []cluster.PG) {
@@ -25,19 +29,36 @@ func LayerPGs(t *cluster.Topology, classes []storage.StorageClass, spaces placem
 		if !slices.ContainsFunc(have, func(pg *cluster.PG) bool { return pg.Scheme == p.Scheme }) {
 			continue // groups that are older than those of the plan would count as outgrown
 		}
-		var more []cluster.PG
-		for _, layer := range placement.Capacity(t.Protection, class, drives, sizes) {
-			more = append(more, layer.PGs()...)
-		}
-		before := usable(have, sizes)
-		for i := range more {
-			have = append(have, &more[i])
-		}
-		if usable(have, sizes) > layerGainMin*before {
-			all = append(all, more...)
-		}
+		all = append(all, layerPGs(t.Protection, class, drives, sizes, have)...)
 	}
 	return all
+}
+
+// layerPGs adds groups for the layers of the drives, and then for the space that the groups would leave unused.
+func layerPGs(protection cluster.Protection, class storage.StorageClass, drives []cluster.Drive, sizes map[storage.DriveID]int64, have []*cluster.PG) (best []cluster.PG) {
+	var more []cluster.PG
+	most, left := layerGainMin*usable(have, sizes), sizes
+	for range layerRounds {
+		for _, layer := range placement.Capacity(protection, class, drives, left) {
+			for _, pg := range layer.PGs() {
+				more, have = append(more, pg), append(have, &pg)
+			}
+		}
+		weights := placement.Weights(have, sizes)
+		left = maps.Clone(sizes)
+		sum := 0.0
+		for i, pg := range have {
+			sum += float64(weights[i])
+			for _, id := range pg.Drives {
+				left[id] -= weights[i] / int64(pg.Scheme.K)
+			}
+		}
+		if sum > most {
+			best, most = more, layerGainMin*sum
+		}
+		maps.DeleteFunc(left, func(id storage.DriveID, bytes int64) bool { return bytes < sizes[id]/100 })
+	}
+	return best
 }
 
 // lastingGroups returns the open groups that are as safe as those of a plan and not temporary, in order.
