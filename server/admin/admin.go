@@ -21,6 +21,7 @@
 //	POST /v1/drives/replace?node=n2&path=/mnt/disk1&force=false  JSON (ReplaceAnswer): creates a new drive in place of a lost one
 //	POST /v1/drives/retire?node=n2&drive=/mnt/disk1&leaving=true  as /v1/cluster/leave, for one drive
 //	POST /v1/ranges/split?group=2    JSON (SplitAnswer): splits a range that this process leads
+//	POST /v1/protection?level=node&class=GLACIER&lower=false  sets a protection level; JSON of status.ProtectPlan. GET only plans, or without level lists the levels
 //	GET  /v1/lifecycle  JSON: status.Lifecycle of every node
 //	POST /v1/lifecycle/simulate?bucket=b&at=2027-01-01T00:00:00Z&examples=3  the effect of rules (the body, or the bucket's); lines of JSON (SimulateLine)
 //	GET  /v1/usage?bucket=b  storage usage of one bucket or all; lines of JSON (UsageLine)
@@ -141,6 +142,8 @@ func New(b Backend, cfg Config) http.Handler {
 	mux.HandleFunc("POST /v1/drives/replace", h.may("cairn:ChangeDrives", h.replaceDrive))
 	mux.HandleFunc("POST /v1/drives/retire", h.may("cairn:ChangeDrives", h.retire))
 	mux.HandleFunc("POST /v1/ranges/split", h.may("cairn:SplitRange", h.split))
+	mux.HandleFunc("GET /v1/protection", h.may("cairn:GetStatus", h.protect))
+	mux.HandleFunc("POST /v1/protection", h.may("cairn:ChangeProtection", h.protect))
 	mux.HandleFunc("GET /v1/lifecycle", h.may("cairn:GetLifecycle", h.lifecycle))
 	mux.HandleFunc("POST /v1/lifecycle/simulate", h.may("cairn:SimulateLifecycle", h.simulate))
 	mux.HandleFunc("GET /v1/usage", h.may("cairn:GetUsage", h.usage))

@@ -80,16 +80,21 @@ func Plans(e Evidence) (out []status.Plan) {
 func (e *Evidence) limitToUnrewritten(class storage.StorageClass, s placement.Survival) placement.Survival {
 	for _, id := range e.Unrewritten {
 		if pg, ok := e.Topology.PGs[id]; ok && placement.SameTarget(pg.Class) == placement.SameTarget(class) {
-			var shards [][]placement.Location
-			for _, drive := range pg.Drives {
-				if d := e.Topology.Drives[drive]; d.State != cluster.DriveRemoved {
-					shards = append(shards, []placement.Location{locationOf(&d)})
-				}
-			}
-			s = s.And(placement.ToleranceOf(shards, int(pg.Scheme.K)))
+			s = s.And(layoutSurvives(e.Topology, &pg))
 		}
 	}
 	return s
+}
+
+// layoutSurvives returns what a group survives while each of its drives is a disk that works and has its shards.
+func layoutSurvives(t *cluster.Topology, pg *cluster.PG) placement.Survival {
+	var shards [][]placement.Location
+	for _, drive := range pg.Drives {
+		if d := t.Drives[drive]; d.State != cluster.DriveRemoved {
+			shards = append(shards, []placement.Location{locationOf(&d)})
+		}
+	}
+	return placement.ToleranceOf(shards, int(pg.Scheme.K))
 }
 
 // metadataSurvives returns which failures all groups survive while all their voters are up. Like the plan of a class,

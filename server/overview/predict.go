@@ -3,62 +3,56 @@ package overview
 import (
 	"encoding/binary"
 	"fmt"
+	"slices"
 
 	"cairn/cluster"
 	"cairn/cluster/plan"
 	"cairn/server/status"
 	"cairn/storage"
-	"cairn/storage/placement"
 )
 
-// Machine is a computer that a user considers for a new store. It is a zone of its own.
+// Machine is a computer that a user considers for a new store.
 type Machine struct {
-	Name  string
-	Sizes []int64 // of its drives, in bytes
+	Name    string
+	Zone    cluster.Zone
+	Sizes   []int64 // of its drives, in bytes
+	Witness bool    // it has one drive, for metadata only, and no Sizes
 }
 
-// predictedGroups is the number of placement groups of each kind from which Predict judges the protection.
-const predictedGroups = 64
-
-// Predict returns what a new store on some machines would offer. It lays out the store as a first start does, and then
-// uses the same calculations as status. There must be at least one drive.
-func Predict(machines []Machine) (status.Prediction, error) {
-	t := &cluster.Topology{Drives: map[storage.DriveID]cluster.Drive{}, PGs: map[storage.PGID]cluster.PG{}}
-	var out status.Prediction
-	var s status.Status
-	free := map[storage.DriveID]int64{}
+// Predict returns what a new store with a level would offer on some machines. It lays out the store as a first start
+// does, and then uses the same calculations as status. It fails if the drives cannot give the level.
+func Predict(machines []Machine, level cluster.Level) (out status.Prediction, err error) {
+	h := &hardware{topology: cluster.Topology{Format: cluster.Format4, Drives: map[storage.DriveID]cluster.Drive{}}, sizes: map[storage.DriveID]int64{}}
+	add := func(m Machine, n int, label string) storage.DriveID {
+		d := cluster.Drive{Node: cluster.NodeID(m.Name), Zone: m.Zone, Path: fmt.Sprintf("drive-%d", n+1), Label: label, State: cluster.DriveActive}
+		binary.BigEndian.PutUint32(d.ID[:], uint32(len(h.topology.Drives)+1))
+		h.topology.Drives[d.ID] = d
+		h.status.Drives = append(h.status.Drives, status.Drive{ID: d.ID.String(), Node: m.Name, Zone: string(m.Zone), Path: d.Path, Label: label, State: d.State.String()})
+		return d.ID
+	}
 	for _, m := range machines {
-		s.Nodes = append(s.Nodes, status.Node{Name: m.Name})
+		h.status.Nodes = append(h.status.Nodes, status.Node{Name: m.Name, Zone: string(m.Zone), State: "active"})
+		if m.Witness {
+			add(m, 0, cluster.MetaLabel)
+			out.Witnesses++
+		}
 		for n, size := range m.Sizes {
-			d := cluster.Drive{Node: cluster.NodeID(m.Name), Zone: cluster.Zone(m.Name), Path: fmt.Sprintf("drive-%d", n+1), State: cluster.DriveActive}
-			binary.BigEndian.PutUint32(d.ID[:], uint32(len(t.Drives)+1))
-			t.Drives[d.ID], free[d.ID] = d, size
-			s.Drives = append(s.Drives, status.Drive{ID: d.ID.String(), Node: m.Name, Path: d.Path, State: d.State.String()})
+			h.sizes[add(m, n, "")] = size
 			out.RawBytes += size
 		}
 	}
-	drives := t.SortedDrives()
-	t.Protection.Store = placement.AutoLevel(drives, free)
-	for _, small := range []bool{false, true} {
-		p, err := placement.PlanFor(t.Protection, storage.Standard, drives, small)
-		if err != nil {
-			return out, err
-		}
-		for _, pg := range placement.BuildPGs(p, drives, predictedGroups) {
-			t.PGs[storage.PGID(len(t.PGs)+1)] = pg
-		}
-	}
+	drives := h.topology.SortedDrives()
+	h.homes, h.available = slices.DeleteFunc(slices.Clone(drives), func(d cluster.Drive) bool { return !d.HoldsShards() }), h.sizes
 	group := status.Group{Leader: "any"}
 	for _, id := range plan.ChooseVoters(drives, 0, len(machines) == 1) {
 		group.Replicas = append(group.Replicas, status.Replica{Drive: id.String(), Voter: true, State: "follower"})
 	}
-	s.Groups = []status.Group{group}
-	out.Drives, out.Machines, out.Protection = len(drives), len(machines), *Protection(Evidence{Topology: t}, &s)
-	out.UnusedBytes = out.RawBytes
-	for _, l := range placement.Capacity(t.Protection, storage.Standard, drives, free) {
-		out.Layers = append(out.Layers, status.Layer{Scheme: l.Scheme.String(), UsableBytes: l.Bytes})
-		out.UsableBytes += l.Bytes
-		out.UnusedBytes -= l.Bytes / int64(l.Scheme.K) * int64(l.Scheme.Shards())
+	h.status.Groups = []status.Group{group}
+	p := h.with("", level)
+	if err := h.obstacle(p, storage.Standard); err != nil {
+		return out, err
 	}
+	out.Drives, out.Machines, out.Outcome = len(h.homes), len(machines)-out.Witnesses, h.outcome(p, storage.Standard)
+	out.Alternatives = slices.DeleteFunc(h.alternatives(""), func(o status.Outcome) bool { return o.Level == out.Level })
 	return out, nil
 }

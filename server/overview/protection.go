@@ -26,6 +26,9 @@ type Evidence struct {
 // after the other into account. Each one that lowers the result adds a sentence. s must be complete otherwise.
 func Protection(e Evidence, s *status.Status) *status.Protection {
 	v := newProtectionView(e, s)
+	if chosen := v.oneCopyByChoice(); chosen != "" {
+		return &status.Protection{Text: chosen}
+	}
 	planned := v.tolerance()
 	now, reasons := planned, []string(nil)
 	for _, w := range v.weaknesses() {
@@ -203,6 +206,21 @@ func (v *protectionView) name(d *status.Drive) string {
 		return d.Node + ":" + d.Path
 	}
 	return d.Path
+}
+
+// oneCopyByChoice returns the sentence for a store whose level asks for no redundancy, or "" for other stores. It
+// applies as soon as the level is recorded, because any object may be rewritten from then on.
+func (v *protectionView) oneCopyByChoice() string {
+	t := v.Topology
+	switch t.Protection.Of(storage.Standard).Mode {
+	case cluster.LevelNone:
+		return "There is one copy of each object: if a drive fails, you need your backup."
+	case cluster.LevelRedundant:
+		if p, err := placement.PlanFor(t.Protection, storage.Standard, plan.Homes(t), false); err == nil && p.Scheme.M == 0 {
+			return "cairn keeps one copy and relies on your RAID."
+		}
+	}
+	return ""
 }
 
 // onlyCopy returns a sentence that names the drive with the only copy of all metadata, or "" if there are others.

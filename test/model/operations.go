@@ -119,6 +119,7 @@ func operatorOperations() []operation {
 		{name: "add-node", feature: growth, weight: 1, commands: "cluster token", run: addNode},
 		{name: "remove-node", feature: growth, weight: 1, commands: "cluster leave", run: removeNode},
 		{name: "await-moves", feature: growth, weight: 3, run: awaitMoves},
+		{name: "protect", feature: growth, weight: 3, commands: "protect", run: protect},
 		{name: "pause-moves", feature: administration, weight: 2, commands: "cluster pause,cluster resume", run: pauseMoves},
 		{name: "rotate-ca", feature: administration, weight: 1, commands: "cluster rotate-ca", run: rotateAuthority},
 		{name: "try", feature: administration, weight: 1, commands: "try", run: try},

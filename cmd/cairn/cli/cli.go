@@ -1,6 +1,6 @@
-// Package cli is the commands of the cairn binary: server, status, verify, cluster, drive, plan, recover, user, keys,
-// lifecycle, usage, inventory, backup, restore, salvage, events, site, replication, import, audit, alarms, credentials,
-// dev, health, help, version.
+// Package cli is the commands of the cairn binary: server, status, verify, cluster, drive, plan, protect, recover, user,
+// keys, lifecycle, usage, inventory, backup, restore, salvage, events, site, replication, import, audit, alarms,
+// credentials, dev, health, help, version.
 package cli
 
 import (
@@ -66,6 +66,7 @@ type commands struct {
 	Cluster     clusterCmd     `cmd:"" help:"Add and remove nodes, finish upgrades, pause data movement."`
 	Drive       driveCmd       `cmd:"" help:"Replace or retire a drive."`
 	Plan        planCmd        `cmd:"" help:"Calculate the usable space and protection of drives before you buy them."`
+	Protect     protectCmd     `cmd:"" help:"Show or choose the failures that objects must survive."`
 	Recover     recoverCmd     `cmd:"" help:"Recover metadata after a permanent loss of quorum."`
 	User        userCmd        `cmd:"" help:"Manage users and their access keys."`
 	Keys        keysCmd        `cmd:"" help:"Manage encryption keys."`

@@ -30,7 +30,7 @@ func effects() map[string]effect {
 		"cluster token": changes, "cluster split": changes, "cluster pause": changes, "cluster resume": changes, "cluster rotate-ca": changes,
 		"cluster leave": removes, "cluster finalize": removes, "drive replace": removes, "drive retire": removes, "recover": removes,
 
-		"backup metadata": reads, "restore metadata": removes, "restore keys": changes,
+		"protect": removes, "backup metadata": reads, "restore metadata": removes, "restore keys": changes,
 		"salvage list": reads, "salvage get": reads, "salvage release": removes,
 
 		"user add": changes, "user list": reads, "user show": reads, "user rotate": changes, "user password": changes, "user disable": changes, "user enable": changes, "user remove": removes,

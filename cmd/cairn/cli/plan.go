@@ -3,27 +3,33 @@ package cli
 import (
 	"cmp"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"regexp"
 	"slices"
 	"strings"
 
+	"cairn/cluster"
 	"cairn/server/config"
 	"cairn/server/overview"
 	"cairn/server/status"
 )
 
 type planCmd struct {
-	Drives []string `arg:"" name:"size" help:"The size of each drive. NAME= before a size begins another machine."`
+	Drives []string `arg:"" name:"size" help:"The size of each drive. NAME= before a size begins another machine. NAME=witness is a machine that stores only metadata."`
+	Zones  bool     `name:"zones" help:"Make each machine a zone of its own."`
+	Level  string   `name:"level" default:"auto" placeholder:"LEVEL" help:"The protection level, as for 'cairn protect' (default auto)."`
 	JSON   bool     `name:"json" help:"Print JSON, for programs."`
 }
 
 // Help is shown under the usage line.
 func (planCmd) Help() string {
-	return `Needs no server. Each machine is assumed to be a zone of its own. 4T means 4 TiB; a disk that is sold as 4 TB is 4TB. The result is for large STANDARD objects, before reserves and metadata.
+	return `Needs no server. All machines are in one zone, unless you add --zones. 4T means 4 TiB; a disk that is sold as 4 TB is 4TB. The result is for large STANDARD objects, before reserves and metadata.
 
     cairn plan 4TB 4TB 8TB
-    cairn plan a=4TB,4TB b=8TB c=8TB`
+    cairn plan a=4TB,4TB b=8TB c=8TB
+    cairn plan a=4TB b=4TB w=witness
+    cairn plan --level drives=2 4TB 4TB 4TB 4TB 4TB`
 }
 
 // Run is called by kong.
@@ -32,9 +38,18 @@ func (p *planCmd) Run(d Deps) error {
 	if err != nil {
 		return usage(err)
 	}
-	prediction, err := overview.Predict(machines)
+	level, err := cluster.ParseLevel(p.Level)
 	if err != nil {
-		return err
+		return usage(err)
+	}
+	for i := range machines {
+		if machines[i].Zone = "a"; p.Zones {
+			machines[i].Zone = cluster.Zone(machines[i].Name)
+		}
+	}
+	prediction, err := overview.Predict(machines, level)
+	if err != nil {
+		return usage(err)
 	}
 	if p.JSON {
 		return json.NewEncoder(d.Stdout).Encode(prediction)
@@ -50,9 +65,9 @@ const (
 	planDriveBytesMax = 4 << 50
 )
 
-// parseMachines parses sizes such as "4T 3,6 TiB" or "a=4T,4T b=8T". A comma between digits is a decimal comma.
+// parseMachines parses sizes such as "4T 3,6 TiB" or "a=4T,4T w=witness". A comma between digits is a decimal comma.
 func parseMachines(text string) (machines []overview.Machine, err error) {
-	drive := regexp.MustCompile(`^(?:([\w.-]+)=\s*)?(\d+(?:[.,]\d+)?\s*[A-Za-z]+)(?:[\s,]+|$)`)
+	drive := regexp.MustCompile(`^(?:([\w.-]+)=\s*)?(\d+(?:[.,]\d+)?\s*[A-Za-z]+|witness)(?:[\s,]+|$)`)
 	thousands := regexp.MustCompile(`,\d{3}\D`)
 	for rest, n := strings.TrimSpace(text), 0; rest != "" || n == 0; n++ {
 		if n == planDrivesMax {
@@ -64,6 +79,15 @@ func parseMachines(text string) (machines []overview.Machine, err error) {
 		}
 		rest = rest[len(match[0]):]
 		name, written := match[1], match[2]
+		switch witness := written == "witness"; {
+		case slices.ContainsFunc(machines, func(m overview.Machine) bool { return m.Name == name }):
+			return nil, fmt.Errorf("machine %.40q occurs twice: list its drives together, as in a=4TB,4TB", name)
+		case name == "" && (witness || n > 0 && machines[len(machines)-1].Witness):
+			return nil, errors.New("a witness is a machine of its own without other drives: write a=4TB b=4TB w=witness")
+		case witness:
+			machines = append(machines, overview.Machine{Name: name, Witness: true})
+			continue
+		}
 		if thousands.MatchString(written) {
 			return nil, fmt.Errorf("the comma in %.40q is ambiguous: leave it out, or use a decimal point", written)
 		}
@@ -74,8 +98,6 @@ func parseMachines(text string) (machines []overview.Machine, err error) {
 		switch {
 		case size < planDriveBytesMin || size > planDriveBytesMax:
 			return nil, fmt.Errorf("%.40q cannot be the size of a drive: use %s to %s", written, status.Bytes(planDriveBytesMin), status.Bytes(planDriveBytesMax))
-		case slices.ContainsFunc(machines, func(m overview.Machine) bool { return m.Name == name }):
-			return nil, fmt.Errorf("machine %.40q occurs twice: list its drives together, as in a=4TB,4TB", name)
 		case name != "" || n == 0:
 			machines = append(machines, overview.Machine{Name: cmp.Or(name, "machine-1")})
 		}

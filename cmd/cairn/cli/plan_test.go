@@ -16,22 +16,39 @@ func runPlan(t *testing.T, args ...string) (code int, stdout, stderr string) {
 }
 
 func TestPlanPredictsSpaceAndProtection(t *testing.T) {
-	const oneDrive, twoDrives = "Any one drive can fail.", "Any two drives can fail."
+	const (
+		oneDrive, twoDrives = "Any one drive can fail.", "Any two drives can fail."
+		machine             = "Any one machine can fail."
+		machineOrTwo        = "Any one machine, or any two drives, can fail."
+	)
 	for _, c := range []struct {
 		line, schemes, protection string
 		usableTB                  float64
 	}{
 		{"4TB", "1+0", "There is one copy", 4},
 		{"4 TB 4000GB", "1+1", oneDrive, 4},
-		{"3,6TiB 3.6t", "1+1", oneDrive, 3.958},
-		{"1TB 8TB", "1+1", oneDrive, 1},
-		{"4TB,4TB, 8TB", "1+2", oneDrive, 4},
+		{"4TB 4TB 4TB", "2+1", oneDrive, 8},
+		{"4TB 4TB 4TB 4TB", "2+2", oneDrive, 8},
 		{"4TB 4TB 4TB 4TB 4TB 4TB", "4+2", twoDrives, 16},
+		{"4TB,4TB, 8TB 8TB", "3+1 1+1", oneDrive, 16},
+		{"1TB 2TB 4TB 10TB", "3+1 2+1 1+1", oneDrive, 7},
 		{"1TB 4TB 4TB 4TB 4TB 4TB", "4+2 3+2", twoDrives, 13},
 		{"4TB 4TB 4TB 4TB 4TB 4TB 12TB 12TB 12TB 12TB", "6+2 2+2", twoDrives, 48},
-		{"a=4TB b=4TB", "1+1", "There is one copy of the metadata", 4},
-		{"a=4TB,4TB b=4TB,4TB c=4TB 4TB", "3+3", "Any one zone, or any two drives, can fail.", 12},
-		{"a=2TB b=4TB c=12TB", "1+2", "Any one zone can fail.", 2},
+		{"a=4TB b=4TB", "1+1", "", 4},
+		{"a=4TB,4TB b=4TB,4TB w=witness", "2+2", "", 8},
+		{"a=4TB b=4TB c=4TB", "2+1", machine, 8},
+		{"a=4TB,4TB b=8TB c=8TB", "2+1", machine, 16},
+		{"a=2TB b=4TB c=12TB", "2+1 1+1", machine, 6},
+		{"a=4TB,4TB,4TB,4TB b=4TB,4TB,4TB,4TB c=4TB,4TB,4TB,4TB", "7+5", machineOrTwo, 28},
+		{"--zones a=4TB,4TB b=4TB,4TB c=4TB 4TB", "3+3", "Any one zone, or any two drives, can fail.", 12},
+
+		{"3,6TiB 3.6t", "1+1", oneDrive, 3.958},
+		{"1TB 8TB", "1+1", oneDrive, 1},
+		{"--zones a=2TB b=4TB c=12TB", "1+2", "Any one zone can fail.", 2},
+		{"--level drives=2 4TB 4TB 4TB", "1+2", oneDrive, 4},
+		{"--level none 4TB 8TB", "1+0", "There is one copy of each object", 12},
+		{"--level redundant-disks 4TB", "1+0", "cairn keeps one copy and relies on your RAID.", 4},
+		{"--level redundant-disks a=4TB b=4TB c=4TB", "2+1", machine, 8},
 	} {
 		code, out, errOut := runPlan(t, append(strings.Fields(c.line), "--json")...)
 		var p status.Prediction
@@ -57,6 +74,9 @@ func TestPlanExplainsBadSizes(t *testing.T) {
 		"4T\x1b[2J":                 `"4T\x1b[2J"`,
 		"4XB":                       "a number with a unit",
 		"4,000G":                    "ambiguous",
+		"witness":                   "machine of its own",
+		"a=4T w=witness 4T":         "machine of its own",
+		"w=witness":                 "no drive for objects",
 		"0T":                        "cannot be the size",
 		"99999T":                    "cannot be the size",
 		"a=4T b=4T a=4T":            "occurs twice",
@@ -64,6 +84,14 @@ func TestPlanExplainsBadSizes(t *testing.T) {
 	} {
 		if code, out, errOut := runPlan(t, input); code != ExitUsage || out != "" || !strings.Contains(errOut, want) {
 			t.Errorf("%.30q: want exit code %d and %q, got %d and %q", input, ExitUsage, want, code, errOut)
+		}
+	}
+}
+
+func TestPlanRejectsImpossibleLevels(t *testing.T) {
+	for level, want := range map[string]string{"node": "at least two nodes", "drives=2": "at least three drives", "raid5": "not a protection level"} {
+		if code, out, errOut := runPlan(t, "--level", level, "4T", "4T"); code != ExitUsage || out != "" || !strings.Contains(errOut, want) {
+			t.Errorf("%s: want exit code %d and %q, got %d and %q", level, ExitUsage, want, code, errOut)
 		}
 	}
 }

@@ -1,0 +1,299 @@
+package overview
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"maps"
+	"math"
+	"slices"
+	"strings"
+
+	"cairn/cluster"
+	"cairn/cluster/plan"
+	"cairn/server/status"
+	"cairn/storage"
+	"cairn/storage/errs"
+	"cairn/storage/placement"
+)
+
+// hardware is the drives and voters of a real or an imagined store. It calculates what protection levels give on them.
+type hardware struct {
+	topology      cluster.Topology          // every drive that is not removed is active
+	status        status.Status             // nodes, drives and voters, which all work
+	homes         []cluster.Drive           // see plan.Homes
+	sizes         map[storage.DriveID]int64 // from which the automatic level follows
+	available     map[storage.DriveID]int64 // bytes for shards, including those that are stored
+	keysOnOneDisk bool
+}
+
+// hardwareOf returns the hardware of a store as if nothing had failed. It fails if a drive's size is unknown.
+func hardwareOf(t *cluster.Topology, s *status.Status, spaces placement.Spaces, keysOnOneDisk bool) (*hardware, error) {
+	h := &hardware{topology: *t, keysOnOneDisk: keysOnOneDisk}
+	h.topology.Drives = maps.Clone(t.Drives)
+	for id, d := range t.Drives {
+		if d.State != cluster.DriveRemoved {
+			d.State = cluster.DriveActive
+			h.topology.Drives[id] = d
+		}
+	}
+	h.homes = plan.Homes(&h.topology)
+	var known bool
+	if h.sizes, known = spaces.Sizes(h.homes); !known {
+		return nil, errors.New("not all drives have reported their size: try again when 'cairn status' shows that all drives are up")
+	}
+	h.available = freeBytes(h.homes, spaces, s.Drives)
+	for _, n := range s.Nodes {
+		h.status.Nodes = append(h.status.Nodes, status.Node{Name: n.Name, Zone: n.Zone, State: "active"})
+	}
+	held := map[string]int64{}
+	for _, d := range s.Drives {
+		if d.ID != "" && d.State != "removed" {
+			h.status.Drives = append(h.status.Drives, status.Drive{ID: d.ID, Node: d.Node, Zone: d.Zone, Path: d.Path, Label: d.Label, State: "active", FileSystem: d.FileSystem})
+			held[d.ID] = d.BytesLive + d.BytesDead
+		}
+	}
+	for id := range h.available {
+		h.available[id] += held[id.String()]
+	}
+	for _, g := range s.Groups {
+		g.Leader, g.Replicas = "any", slices.Clone(g.Replicas)
+		for i := range g.Replicas {
+			g.Replicas[i].State = "follower"
+		}
+		h.status.Groups = append(h.status.Groups, g)
+	}
+	return h, nil
+}
+
+// with returns the levels after an operator has chosen one for a class, or for the store if class is "".
+func (h *hardware) with(class storage.StorageClass, l cluster.Level) cluster.Protection {
+	if class == "" && l.Mode == cluster.LevelAuto {
+		l = placement.AutoLevel(h.homes, h.sizes)
+	}
+	return h.topology.Protection.With(class, l)
+}
+
+// predictedGroups is the number of placement groups of each kind from which a level is judged.
+const predictedGroups = 64
+
+// groups returns placement groups like those that the controller creates for a class.
+func (h *hardware) groups(p cluster.Protection, class storage.StorageClass) (pgs []cluster.PG) {
+	for _, small := range []bool{false, true} {
+		if plan, err := placement.PlanFor(p, class, h.homes, small); err == nil {
+			pgs = append(pgs, placement.BuildPGs(plan, h.homes, predictedGroups)...)
+		}
+	}
+	if layers := placement.Capacity(p, class, h.homes, h.available); len(layers) > 1 && placement.HasLevel(&cluster.Topology{Protection: p}, class) {
+		for _, l := range layers[1:] {
+			pgs = append(pgs, l.PGs()...)
+		}
+	}
+	return pgs
+}
+
+// obstacle returns why the drives cannot give a class its level, or nil.
+func (h *hardware) obstacle(p cluster.Protection, class storage.StorageClass) error {
+	promise, err := placement.PromiseOf(p, class, h.homes, placement.NoTolerance())
+	switch {
+	case err != nil:
+		return errors.New("there is no drive for objects")
+	case !promise.Reached && p.Of(class).Mode != cluster.LevelUnset:
+		return errors.New(promise.Why)
+	}
+	return nil
+}
+
+// outcome returns what the levels give a class. Its sentence comes from the same code as that of status.
+func (h *hardware) outcome(p cluster.Protection, class storage.StorageClass) status.Outcome {
+	t, s := h.topology, h.status
+	t.Protection, t.PGs = cluster.Protection{Store: p.Of(class)}, map[storage.PGID]cluster.PG{}
+	for i, pg := range h.groups(p, class) {
+		pg.Class = storage.Standard // Protection judges this class
+		t.PGs[storage.PGID(i+1)] = pg
+	}
+	layers := placement.Capacity(p, class, h.homes, h.available)
+	o := status.Outcome{
+		Level: p.Of(class).String(), UsableBytes: placement.UsableBytes(layers), UnusedBytes: unusedBytes(layers, h.available),
+		Protection: *Protection(Evidence{Topology: &t, KeysOnOneDisk: h.keysOnOneDisk}, &s),
+	}
+	for _, l := range layers {
+		o.Layers = append(o.Layers, status.Layer{Scheme: l.Scheme.String(), UsableBytes: l.Bytes})
+	}
+	return o
+}
+
+// alternatives returns the outcomes of all levels that the drives can give a class, or the store if class is "".
+func (h *hardware) alternatives(class storage.StorageClass) (all []status.Outcome) {
+	levels := []cluster.Level{{Mode: cluster.LevelAuto}, {Mode: cluster.LevelNone}, {Mode: cluster.LevelRedundant}}
+	for n := 1; n <= cluster.LevelDrivesMax; n++ {
+		levels = append(levels, cluster.Level{Mode: cluster.LevelDrives, Drives: n})
+	}
+	for _, mode := range []cluster.LevelMode{cluster.LevelNode, cluster.LevelZone} {
+		levels = append(levels, cluster.Level{Mode: mode}, cluster.Level{Mode: mode, ExtraDrive: true})
+	}
+	shown := cmp.Or(class, storage.Standard)
+	for _, l := range levels {
+		p := h.with(class, l)
+		if class == "" {
+			p.Classes = nil
+		}
+		if h.obstacle(p, shown) == nil {
+			o := h.outcome(p, shown)
+			o.Level = l.String()
+			all = append(all, o)
+		}
+	}
+	return all
+}
+
+// shardsSurvive returns what the shards of a class survive. Unlike an outcome, it ignores voters, keys and shared
+// disks, which do not depend on the level.
+func (h *hardware) shardsSurvive(p cluster.Protection, class storage.StorageClass) placement.Survival {
+	least := placement.Survival{Drives: math.MaxInt, Zone: math.MaxInt, Node: true}
+	for _, pg := range h.groups(p, class) {
+		least = least.And(layoutSurvives(&h.topology, &pg))
+	}
+	return least
+}
+
+// Change is a request to 'cairn protect' that ParseChange has checked.
+type Change struct {
+	Level cluster.Level        // LevelUnset: only show the levels
+	Class storage.StorageClass // a key of cluster.Protection.Classes, or "" for the store
+}
+
+// ParseChange checks the words of a request. Errors: InvalidArgument.
+func ParseChange(q status.ProtectRequest) (c Change, err error) {
+	if q.Level != "" {
+		if c.Level, err = cluster.ParseLevel(q.Level); err != nil {
+			return c, errs.New(errs.InvalidArgument, "protect", "", err.Error())
+		}
+	}
+	if q.Class != "" {
+		class := storage.StorageClass(strings.ToUpper(q.Class))
+		if _, ok := placement.TargetOf(class); !ok {
+			return c, errs.Newf(errs.InvalidArgument, "protect", "", "%.40q is not a storage class: use one of %s", q.Class, strings.Join(sharing(levelKeys()...), ", "))
+		}
+		c.Class = placement.SameTarget(class)
+	}
+	return c, nil
+}
+
+// levelKeys returns the classes that have placement groups, and therefore a level, of their own.
+func levelKeys() []storage.StorageClass {
+	return slices.DeleteFunc(Classes(), func(c storage.StorageClass) bool { return placement.SameTarget(c) != c })
+}
+
+// sharing returns the names of all classes that use the placement groups of some classes.
+func sharing(keys ...storage.StorageClass) (names []string) {
+	for _, class := range append(Classes(), storage.IntelligentTiering, storage.ReducedRedundancy) {
+		if slices.Contains(keys, placement.SameTarget(class)) {
+			names = append(names, string(class))
+		}
+	}
+	return names
+}
+
+func levelsOf(p cluster.Protection) status.Levels {
+	out := status.Levels{Store: p.Store.String()}
+	for _, class := range levelKeys() {
+		if l, ok := p.Classes[class]; ok {
+			out.Exceptions = append(out.Exceptions, status.ClassLevel{Classes: sharing(class), Level: l.String()})
+		}
+	}
+	return out
+}
+
+// fillMax is the share of the usable space that the stored data may take after a change. The rest is for the copies
+// that exist while data is rewritten.
+const fillMax = 0.95
+
+// PlanProtect returns the consequences of a change, and the levels that would have to be recorded.
+func PlanProtect(t *cluster.Topology, s *status.Status, load placement.Load, keysOnOneDisk bool, c Change) (out status.ProtectPlan, next cluster.Protection) {
+	shown := cmp.Or(c.Class, storage.Standard)
+	out = status.ProtectPlan{Levels: levelsOf(t.Protection), Classes: sharing(shown), StoredBytes: load.ObjectBytes(t)}
+	h, err := hardwareOf(t, s, load.Spaces, keysOnOneDisk)
+	if err != nil {
+		out.Refused = err.Error()
+		return out, next
+	}
+	before := h.outcome(t.Protection, shown)
+	out.Before = &before
+	if t.Format < cluster.Format4 {
+		out.Refused = "the protection cannot be chosen until the upgrade is finalized: 'cairn status' shows what it waits for"
+	}
+	if c.Level.Mode == cluster.LevelUnset {
+		out.Alternatives = h.alternatives(c.Class)
+		return out, next
+	}
+	next = h.with(c.Class, c.Level)
+	chosen := next // an exception for STANDARD must not hide that the store's level is impossible
+	if c.Class == "" {
+		chosen.Classes = nil
+	}
+	if err := h.obstacle(chosen, shown); err != nil {
+		out.Refused = fmt.Sprintf("%v: 'cairn protect' lists the levels that these drives can give", err)
+		return out, next
+	}
+	after := h.outcome(next, shown)
+	out.After, out.RewriteBytes = &after, h.rewriteBytes(next, load)
+	for _, class := range levelKeys() {
+		if was := h.shardsSurvive(t.Protection, class); was.And(h.shardsSurvive(next, class)) != was {
+			out.Lowered = append(out.Lowered, sharing(class)...)
+		}
+	}
+	if fill := h.fill(next, load); out.Refused == "" && fill > fillMax && fill > h.fill(t.Protection, load) {
+		out.Refused = fmt.Sprintf("the stored data would take %.0f%% of the usable space, and the limit is %.0f%%: add drives or delete objects first", math.Ceil(100*fill), 100*fillMax)
+	}
+	return out, next
+}
+
+// rewriteBytes returns how much of the stored data is in groups that are outgrown with other levels.
+func (h *hardware) rewriteBytes(p cluster.Protection, load placement.Load) int64 {
+	t := h.topology
+	t.Protection, t.PGs = p, maps.Clone(t.PGs)
+	var last storage.PGID
+	for id := range t.PGs {
+		last = max(last, id)
+	}
+	for _, class := range levelKeys() {
+		for _, pg := range h.groups(p, class) {
+			last++
+			pg.ID = last
+			t.PGs[last] = pg
+		}
+	}
+	old := plan.Outgrown(&t)
+	maps.DeleteFunc(t.PGs, func(id storage.PGID, _ cluster.PG) bool { _, found := slices.BinarySearch(old, id); return !found })
+	return load.ObjectBytes(&t)
+}
+
+// fill returns the share of the usable space that the stored data takes when all of it has the schemes of some levels.
+func (h *hardware) fill(p cluster.Protection, load placement.Load) (share float64) {
+	for _, class := range levelKeys() {
+		large, err := placement.PlanFor(p, class, h.homes, false)
+		small, smallErr := placement.PlanFor(p, class, h.homes, true)
+		if err != nil || smallErr != nil {
+			continue
+		}
+		// Groups with copies contain only small chunks, unless the present levels copy large ones as well.
+		onlySmall := !slices.ContainsFunc(placement.Capacity(h.topology.Protection, class, h.homes, h.available), func(l placement.Layer) bool { return l.Scheme.K == 1 })
+		var bytes float64
+		for id, pg := range h.topology.PGs {
+			if placement.SameTarget(pg.Class) != class {
+				continue
+			}
+			stored := float64(load.ObjectBytes(&cluster.Topology{PGs: map[storage.PGID]cluster.PG{id: pg}}))
+			if onlySmall && pg.Scheme.K == 1 {
+				stored *= overheadOf(small.Scheme) / overheadOf(large.Scheme)
+			}
+			bytes += stored
+		}
+		share += bytes / float64(max(1, placement.UsableBytes(placement.Capacity(p, class, h.homes, h.available))))
+	}
+	return share
+}
+
+// overheadOf returns the bytes on drives for each byte of data.
+func overheadOf(s storage.Scheme) float64 { return float64(s.Shards()) / float64(s.K) }

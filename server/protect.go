@@ -1,0 +1,12 @@
+package server
+
+import (
+	"context"
+
+	"cairn/server/status"
+)
+
+// Protect implements admin.Backend.
+func (s *Server) Protect(ctx context.Context, q status.ProtectRequest) (status.ProtectPlan, error) {
+	return s.core.Protect(ctx, q)
+}
