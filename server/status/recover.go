@@ -3,6 +3,7 @@ package status
 import (
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 	"time"
 
@@ -82,6 +83,15 @@ func (p *RecoverPlan) Print(w io.Writer) {
 		}
 	}
 	fmt.Fprintf(w, "lost:  %s\n", strings.Join(p.Lost, ", "))
-	fmt.Fprintln(w, "If you can, bring back one of them: then no data is lost. If they are permanently lost, cairn recovers the groups from the newest replicas.")
-	fmt.Fprintln(w, "The last writes before the loss may then be missing. Everything up to the last changes shown above is kept.")
+	fmt.Fprintln(w, "If you can, bring back what is lost: then no data is lost.")
+	switch refused := slices.ContainsFunc(p.Groups, func(g RecoverGroup) bool { return g.Refused != "" }); {
+	case p.Next() == nil:
+		fmt.Fprintln(w, "Otherwise, restore a backup: cairn cannot recover any of these groups.")
+	case refused:
+		fmt.Fprintln(w, "Otherwise, restore a backup: cairn can recover only some of these groups, and the data of the others stays unavailable.")
+		fmt.Fprintln(w, "The groups that it can recover may lack the last writes before the loss.")
+	default:
+		fmt.Fprintln(w, "If the loss is permanent, cairn recovers the groups from the newest replicas.")
+		fmt.Fprintln(w, "The last writes before the loss may then be missing. Everything up to the last changes shown above is kept.")
+	}
 }

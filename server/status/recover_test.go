@@ -1,0 +1,20 @@
+package status
+
+import (
+	"strings"
+	"testing"
+)
+
+func TestRecoverPlanPromisesOnlyWhatIsLeft(t *testing.T) {
+	left, gone := RecoverGroup{ID: 1, Left: []RecoverCopy{{Drive: "b:/mnt/1"}}}, RecoverGroup{ID: 2, Refused: "nothing is left"}
+	for _, c := range []struct {
+		groups   []RecoverGroup
+		complete bool
+	}{{[]RecoverGroup{left}, true}, {[]RecoverGroup{left, gone}, false}, {[]RecoverGroup{gone}, false}} {
+		var out strings.Builder
+		(&RecoverPlan{Groups: c.groups, Lost: []string{"a"}}).Print(&out)
+		if text := out.String(); strings.Contains(text, "Everything up to") != c.complete || strings.Contains(text, "restore a backup") == c.complete {
+			t.Errorf("the plan says:\n%s", text)
+		}
+	}
+}
