@@ -111,6 +111,7 @@ func (b *Balancer) collect(ctx context.Context, t *cluster.Topology) map[cluster
 func (b *Balancer) loads(t *cluster.Topology, reports map[cluster.GroupID]reported, now time.Time) (l *plan.Loads, complete bool) {
 	maps.DeleteFunc(b.history, func(g cluster.GroupID, _ *history) bool { _, exists := t.Groups[g]; return !exists })
 	l, complete = &plan.Loads{Drives: t.Drives, MayLead: b.cfg.Placer.MayLead, Threshold: b.cfg.Threshold}, true
+	l.TwoNodes = plan.Primary(t, plan.Staying(t)) != ""
 	l.Swapping = now.Sub(b.swapped) < swapShows
 	b.mu.Lock()
 	splitOff := maps.Clone(b.mu.splitOff)

@@ -109,6 +109,9 @@ func (in *intent) drive(name string) (storage.DriveID, error) {
 
 // draw generates all IDs of a new store.
 func (c *Controller) draw() (*intent, error) {
+	if err := c.checkFirstLabels(); err != nil {
+		return nil, err
+	}
 	store, err := c.newID()
 	if err != nil {
 		return nil, err

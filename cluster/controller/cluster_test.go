@@ -521,7 +521,11 @@ func (m *mesh) settled(voters int, zonesMax int) string {
 			if g.ID == cluster.SystemGroup && len(g.Replicas) != len(m.nodes) {
 				return fmt.Sprintf("the system group has %d replicas", len(g.Replicas))
 			}
-			if g.ID != cluster.SystemGroup && len(g.Replicas) != voters {
+			want := voters
+			if len(m.nodes) == 2 { // the second node has a copy of every range
+				want = 2
+			}
+			if g.ID != cluster.SystemGroup && len(g.Replicas) != want {
 				return fmt.Sprintf("group %d has %d replicas", g.ID, len(g.Replicas))
 			}
 		}

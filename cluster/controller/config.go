@@ -23,7 +23,7 @@ import (
 type Slot struct {
 	Path  string // absolute
 	Zone  cluster.Zone
-	Label string // ssd, hdd, cold or empty
+	Label string // ssd, hdd, cold, meta or empty
 	Named bool   // an operator chose the directory: a missing one may be an unmounted disk, so it is never created
 }
 

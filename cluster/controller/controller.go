@@ -215,6 +215,9 @@ func (c *Controller) start(ctx context.Context) error {
 	c.mu.Lock()
 	c.mu.era = era
 	c.mu.Unlock()
+	if err := c.checkLabelsAtStart(); err != nil {
+		return err
+	}
 	if c.cfg.Cluster != nil {
 		return c.startNode(ctx)
 	}

@@ -436,11 +436,12 @@ func (c *Controller) leaveSlowDrive(ctx context.Context, st multiraft.GroupStatu
 // steadyFor is how often LeadersRest a node has to be there without a break before groups are handed to it.
 const steadyFor = 6
 
-// mayLead reports whether a group may be handed to a replica: not on a drive that is slow or leaves, nor to a node that
-// comes and goes.
+// mayLead reports whether a group may be handed to a replica: not on a drive that is slow or leaves, nor to a witness
+// or a node that comes and goes.
 func (c *Controller) mayLead(t *cluster.Topology, r cluster.Replica) bool {
 	d := t.Drives[r.Drive]
-	return r.Voter && !r.Lost && d.State == cluster.DriveActive && !plan.Leaves(t, d.ID) && !c.slowDrive(d.ID) && c.steady(d.Node)
+	return r.Voter && !r.Lost && d.State == cluster.DriveActive && !plan.Leaves(t, d.ID) && !c.slowDrive(d.ID) && c.steady(d.Node) &&
+		(d.HoldsShards() || !plan.IsWitness(t, d.Node))
 }
 
 func (c *Controller) steady(id cluster.NodeID) bool {

@@ -321,7 +321,10 @@ func (c *Controller) recordSlot(ctx context.Context, s *slot) error {
 		return nil
 	}
 	if pending != nil {
-		_, err := c.sys(ctx, pending)
+		err := c.checkSlotLabel(s)
+		if err == nil {
+			_, err = c.sys(ctx, pending)
+		}
 		if err != nil {
 			if refused(err) {
 				c.failSlot(s, d, err)

@@ -48,10 +48,12 @@ type RangeLoad struct {
 
 func (r *RangeLoad) load() float64 { return Load(r.Writes, r.Reads) }
 
-// changing reports whether a replica of the range is being added or replaced. Four or six voters are never final.
-func (r *RangeLoad) changing() bool {
+// changing reports whether a replica of the range is being added or replaced. Four or six voters are never final. A
+// follower is final only if it is the copy on the second of two nodes.
+func (l *Loads) changing(r *RangeLoad) bool {
 	n := len(r.Replicas)
-	return n > 2 && n%2 == 0 || slices.ContainsFunc(r.Replicas, func(m cluster.Replica) bool { return !m.Voter || m.Lost })
+	follows := l.TwoNodes && n == 2
+	return n > 2 && n%2 == 0 || slices.ContainsFunc(r.Replicas, func(m cluster.Replica) bool { return !m.Voter && !follows || m.Lost })
 }
 
 func (r *RangeLoad) on(id storage.DriveID) bool {
@@ -65,6 +67,7 @@ type Loads struct {
 	MayLead   func(storage.DriveID) bool // reports whether a drive may get a leader or a voter now
 	Threshold float64                    // the load that one node leads before ranges split
 	Swapping  bool                       // a Swap was requested that the ranges may not show yet
+	TwoNodes  bool                       // the store has a Primary
 }
 
 // Swap replaces the voter on one drive with a voter on another one.
@@ -163,7 +166,7 @@ func (b *balance) successors(r *RangeLoad) (out []cluster.Replica) {
 
 // split plans a split if it is possible, and if another node can lead one of the parts.
 func (b *balance) split(r *RangeLoad, share float64) bool {
-	if b.room <= 0 || !r.Divisible || r.changing() || len(b.successors(r)) == 0 {
+	if b.room <= 0 || !r.Divisible || b.changing(r) || len(b.successors(r)) == 0 {
 		return false
 	}
 	b.room--
@@ -226,7 +229,7 @@ func (b *balance) moveLeader() bool {
 
 // copying reports whether any range is getting a replica. Load causes only one copy at a time.
 func (b *balance) copying() bool {
-	return b.Swapping || slices.ContainsFunc(b.Ranges, func(r RangeLoad) bool { return r.changing() })
+	return b.Swapping || slices.ContainsFunc(b.Ranges, func(r RangeLoad) bool { return b.changing(&r) })
 }
 
 // keepsSpread reports whether the voters of a range are distributed over zones and nodes at least as well after a swap.
@@ -365,7 +368,7 @@ func (b *balance) merge() {
 			continue
 		}
 		i++ // each range is in one pair, even while that pair waits: otherwise, its voters could move back and forth
-		if left.Resting || right.Resting || left.changing() || right.changing() || len(left.Replicas) != len(right.Replicas) {
+		if left.Resting || right.Resting || b.changing(left) || b.changing(right) || len(left.Replicas) != len(right.Replicas) {
 			continue
 		}
 		if !slices.ContainsFunc(left.Replicas, func(m cluster.Replica) bool { return !right.on(m.Drive) }) {

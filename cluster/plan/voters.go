@@ -1,6 +1,8 @@
 package plan
 
 import (
+	"cmp"
+	"maps"
 	"slices"
 
 	"cairn/cluster"
@@ -23,6 +25,8 @@ type View struct {
 	Aside   map[storage.DriveID]bool   // drives that get no replica now
 	Want    int                        // number of voters; 0: as many as the drives allow
 	Pairs   bool                       // two voters can continue with one
+	ByNode  bool                       // nodes are failure domains: a cluster from format 4
+	Primary cluster.NodeID             // see Primary
 	Now     cluster.Time               // the time of the store
 	GraceMS int64                      // a drive that has been down for so many milliseconds counts as lost
 	Swap    Swap                       // requested because of load; zero: none
@@ -37,12 +41,10 @@ type Move struct {
 	Why    string // for the log
 }
 
-// Next returns the next move of the group. With followers set, every node without a voter gets one follower. Without,
-// the group has only voters.
+// Next returns the next move of the group. With followers set, and on two nodes, every node without a voter gets one
+// follower. Otherwise, the group ends with only voters.
 func (v *View) Next(followers bool) Move {
-	if !followers {
-		return v.plan()
-	}
+	followers = followers || v.Primary != ""
 	voters, follow := []Member(nil), []Member(nil)
 	for _, m := range v.Members {
 		if m.Voter {
@@ -54,10 +56,14 @@ func (v *View) Next(followers bool) Move {
 	w := *v
 	w.Members, w.Strays = voters, nil
 	m := w.plan()
-	if !m.Add.IsZero() {
+	// When a third node joins, the follower on the second one is the only other copy, so it stays until it votes.
+	growing := v.ByNode && len(voters) < 3 && len(follow) > 0 && !m.Add.IsZero()
+	switch {
+	case !followers && !growing:
+		return v.plan()
+	case !m.Add.IsZero():
 		return v.promote(m, follow)
-	}
-	if m != (Move{}) {
+	case m != Move{}:
 		return m
 	}
 	return v.planFollowers(voters, follow)
@@ -79,15 +85,10 @@ func (v *View) plan() Move {
 		}
 	}
 	many := manyNodes(all)
-	ideal := ChooseVoters(all, v.Want, v.Pairs)
-	perZone, zoneOf := map[cluster.Zone]int{}, map[storage.DriveID]cluster.Zone{}
+	ideal := v.ideal(all)
+	zoneOf := map[storage.DriveID]cluster.Zone{}
 	for _, d := range all {
 		zoneOf[d.ID] = d.Zone
-	}
-	zoneMax := 1
-	for _, id := range ideal {
-		perZone[zoneOf[id]]++
-		zoneMax = max(zoneMax, perZone[zoneOf[id]])
 	}
 
 	var good, lost []Member
@@ -117,7 +118,7 @@ func (v *View) plan() Move {
 		return Move{Remove: lost[0].ID, Why: "its drive is lost"} // one for one: a lost voter must not count in the majority for long
 	}
 	if len(good) < len(ideal) {
-		if d, ok := v.candidate(ideal, host, used, zoneMax); ok {
+		if d, ok := v.candidate(ideal, host, good); ok {
 			return Move{Add: d, Why: "too few copies of the metadata"}
 		}
 		// A working drive whose replica is lost gets a new one after the old one is removed. A replica
@@ -133,9 +134,7 @@ func (v *View) plan() Move {
 		return Move{Remove: lost[0].ID, Why: "its drive is lost"}
 	}
 	if many && len(ideal) > 0 {
-		if m := v.spread(good, len(ideal), host); m != (Move{}) {
-			return m
-		}
+		return v.spread(good, len(ideal), host)
 	}
 	if len(good) > len(ideal) && len(ideal) > 0 {
 		return Move{Remove: v.surplus(good, ideal, used, zoneOf), Why: "there are more copies than needed"}
@@ -143,18 +142,44 @@ func (v *View) plan() Move {
 	return Move{}
 }
 
-// candidate returns the drive for one more voter: preferably an ideal one, in the zone with the fewest voters.
-func (v *View) candidate(ideal []storage.DriveID, host map[storage.DriveID]bool, used map[cluster.Zone]int, zoneMax int) (best storage.DriveID, ok bool) {
-	bestCost := 0
-	for i, d := range v.Drives {
-		if host[d.ID] || !v.Usable(d.ID) || v.Aside[d.ID] || used[d.Zone] >= zoneMax {
+// ideal returns the drives that a new group would get.
+func (v *View) ideal(drives []cluster.Drive) []storage.DriveID {
+	if v.ByNode {
+		return placement.NodeVoters(drives, v.Want, v.Primary)
+	}
+	return ChooseVoters(drives, v.Want, v.Pairs)
+}
+
+// candidate returns the drive for one more voter: preferably an ideal one, in the zone and on the node with the fewest
+// voters. Even during an outage, no zone gets more voters than the ideal ones have in any zone, and no node gets a
+// majority that it need not have.
+func (v *View) candidate(ideal []storage.DriveID, host map[storage.DriveID]bool, good []Member) (best storage.DriveID, ok bool) {
+	zoneMax, nodeMax := 1, len(ideal)/2
+	idealInZone, inZone := map[cluster.Zone]int{}, map[cluster.Zone]int{}
+	idealOnNode, onNode := map[cluster.NodeID]int{}, map[cluster.NodeID]int{}
+	for _, d := range v.Drives {
+		if slices.Contains(ideal, d.ID) {
+			idealInZone[d.Zone]++
+			idealOnNode[d.Node]++
+			zoneMax, nodeMax = max(zoneMax, idealInZone[d.Zone]), max(nodeMax, idealOnNode[d.Node])
+		}
+		if slices.ContainsFunc(good, func(m Member) bool { return m.Drive == d.ID }) {
+			inZone[d.Zone]++
+			if v.ByNode {
+				onNode[d.Node]++
+			}
+		}
+	}
+	var bestCost []int
+	for _, d := range v.Drives {
+		if host[d.ID] || !v.Usable(d.ID) || v.Aside[d.ID] || inZone[d.Zone] >= zoneMax || onNode[d.Node] >= nodeMax {
 			continue
 		}
-		cost := used[d.Zone]*2*len(v.Drives) + i
-		if !slices.Contains(ideal, d.ID) {
-			cost += len(v.Drives)
+		cost := []int{inZone[d.Zone], onNode[d.Node], 1}
+		if slices.Contains(ideal, d.ID) {
+			cost[2] = 0
 		}
-		if !ok || cost < bestCost {
+		if !ok || slices.Compare(cost, bestCost) < 0 {
 			best, bestCost, ok = d.ID, cost, true
 		}
 	}
@@ -195,6 +220,17 @@ func crowd(ds []cluster.Drive) (n int) {
 	return n
 }
 
+// crowd also counts the drives that are not on the primary node. That only decides which of two nodes has the majority.
+func (v *View) crowd(ds []cluster.Drive) int {
+	n := crowd(ds)
+	for _, d := range ds {
+		if v.Primary != "" && d.Node != v.Primary {
+			n++
+		}
+	}
+	return n
+}
+
 // spread returns a move that distributes the voters better over zones and nodes. It adds a voter if that improves the
 // set, and removes the voter that contributes least. There are at least want voters.
 func (v *View) spread(good []Member, want int, host map[storage.DriveID]bool) Move {
@@ -209,7 +245,7 @@ func (v *View) spread(good []Member, want int, host map[storage.DriveID]bool) Mo
 	without := func(set []cluster.Drive) (best, at int) {
 		best, at = -1, -1
 		for i := range set {
-			c := 4*crowd(slices.Concat(set[:i], set[i+1:])) + 2
+			c := 4*v.crowd(slices.Concat(set[:i], set[i+1:])) + 2
 			if !v.Usable(set[i].ID) {
 				c -= 2 // among equal voters, remove one that does not work now
 			} else if set[i].ID == v.Swap.From {
@@ -223,12 +259,16 @@ func (v *View) spread(good []Member, want int, host map[storage.DriveID]bool) Mo
 	}
 	if len(good) > want {
 		_, at := without(set)
+		rest := slices.Concat(set[:at], set[at+1:])
+		if working := slices.DeleteFunc(rest, func(d cluster.Drive) bool { return !v.Usable(d.ID) }); len(working) <= (len(set)-1)/2 {
+			return Move{} // the group would stop until the others are back
+		}
 		return Move{Remove: good[at].ID, Why: "there are more copies than needed"}
 	}
 	if len(good) < want {
 		return Move{}
 	}
-	best, add := crowd(set), storage.DriveID{}
+	best, add := v.crowd(set), storage.DriveID{}
 	for _, d := range v.Drives {
 		if host[d.ID] || !v.Usable(d.ID) || v.Aside[d.ID] {
 			continue
@@ -238,7 +278,7 @@ func (v *View) spread(good []Member, want int, host map[storage.DriveID]bool) Mo
 		if at == len(with)-1 || at < 0 {
 			continue
 		}
-		if c := crowd(slices.Concat(with[:at], with[at+1:])); c < best {
+		if c := v.crowd(slices.Concat(with[:at], with[at+1:])); c < best {
 			best, add = c, d.ID
 		}
 	}
@@ -258,7 +298,7 @@ func (v *View) beginSwap(set []cluster.Drive, byID map[storage.DriveID]cluster.D
 	}
 	after := slices.Clone(set)
 	after[from] = to
-	if crowd(after) > crowd(set) || slices.ContainsFunc(set, func(d cluster.Drive) bool { return !v.Usable(d.ID) }) {
+	if v.crowd(after) > v.crowd(set) || slices.ContainsFunc(set, func(d cluster.Drive) bool { return !v.Usable(d.ID) }) {
 		return Move{}
 	}
 	return Move{Add: to.ID, Why: "the load of the ranges has changed"}
@@ -307,13 +347,82 @@ func (v *View) planFollowers(voters, follow []Member) Move {
 	}
 	for _, d := range v.Drives {
 		if !served[d.Node] && v.Usable(d.ID) && !v.Aside[d.ID] {
-			return Move{Add: d.ID, Follow: true, Why: "its node follows the system group"}
+			return Move{Add: d.ID, Follow: true, Why: "its node has no copy"}
 		}
 	}
 	return Move{}
 }
 
-// ChooseVoters returns the drives for a group's voters. pairs is set if two voters can continue with one.
+// Primary returns the node that has the majority of every group if the drives are on exactly two nodes, from format 4.
+// Otherwise, it returns "". If the groups had their majorities on different nodes, neither node could fail.
+//
+// It is the node with more drives, because that allows more voters, but never a witness. Between equal nodes, the
+// majority stays where the system group has it.
+func Primary(t *cluster.Topology, drives []cluster.Drive) cluster.NodeID {
+	type rank struct{ shards, drives, voters, working int }
+	nodes := map[cluster.NodeID]rank{}
+	for _, d := range drives {
+		n := nodes[d.Node]
+		n.drives++
+		if d.HoldsShards() {
+			n.shards = 1
+		}
+		for _, r := range t.Groups[cluster.SystemGroup].Replicas {
+			if r.Voter && r.Drive == d.ID {
+				n.voters++
+				if !r.Lost && d.State == cluster.DriveActive { // decides while a voter is being replaced
+					n.working++
+				}
+			}
+		}
+		nodes[d.Node] = n
+	}
+	if len(nodes) != 2 || t.Format < cluster.Format4 {
+		return ""
+	}
+	return slices.MaxFunc(slices.Sorted(maps.Keys(nodes)), func(x, y cluster.NodeID) int {
+		a, b := nodes[x], nodes[y]
+		return cmp.Or(a.shards-b.shards, a.drives-b.drives, a.voters-b.voters, a.working-b.working)
+	})
+}
+
+// IsWitness reports whether a node has drives, but none for shards.
+func IsWitness(t *cluster.Topology, node cluster.NodeID) (witness bool) {
+	for _, d := range t.Drives {
+		if d.Node == node && d.State != cluster.DriveRemoved {
+			if d.HoldsShards() {
+				return false
+			}
+			witness = true
+		}
+	}
+	return witness
+}
+
+// IdealReplicas returns the replicas, without IDs, that the controller would give a range if a store had only these
+// drives and all of them worked. A topology without nodes is that of a single-node store. Existing groups may use other
+// drives that survive the same failures.
+func IdealReplicas(t *cluster.Topology, drives []cluster.Drive) (replicas []cluster.Replica) {
+	v := View{
+		Drives: slices.Clone(drives), Usable: func(storage.DriveID) bool { return true },
+		Pairs:  len(t.Nodes) == 0 && !manyNodes(drives) && t.Format >= cluster.Format3,
+		ByNode: manyNodes(drives) && t.Format >= cluster.Format4, Primary: Primary(t, drives),
+	}
+	for i := range v.Drives {
+		v.Drives[i].State = cluster.DriveActive
+	}
+	for _, id := range v.ideal(v.Drives) {
+		replicas = append(replicas, cluster.Replica{Drive: id, Voter: true})
+		v.Members = append(v.Members, Member{Replica: replicas[len(replicas)-1]})
+	}
+	if m := v.planFollowers(v.Members, nil); v.Primary != "" && m.Follow {
+		replicas = append(replicas, cluster.Replica{Drive: m.Add})
+	}
+	return replicas
+}
+
+// ChooseVoters returns the drives for a group's voters on one node, or in a cluster before format 4. pairs is set if
+// two voters can continue with one.
 func ChooseVoters(drives []cluster.Drive, want int, pairs bool) (ids []storage.DriveID) {
 	if pairs {
 		ids, _ = placement.LocalVoters(drives, want)

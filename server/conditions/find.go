@@ -208,7 +208,7 @@ func drivesSlow(v *View) []found {
 func zonesFull(v *View) (all []found) {
 	room, zones := map[string]bool{}, []string(nil)
 	for _, d := range v.Status.Drives {
-		if d.State == "active" {
+		if d.State == "active" && d.HoldsShards() {
 			if _, known := room[d.Zone]; !known {
 				zones = append(zones, d.Zone)
 			}

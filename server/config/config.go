@@ -52,7 +52,7 @@ type Config struct {
 
 	Zones         int         `name:"zones" env:"CAIRN_ZONES" default:"${zones}" placeholder:"N" group:"drives" help:"Number of simulated zones in the data directory: zone-a, zone-b, ... (default ${zones})."`
 	DrivesPerZone int         `name:"drives-per-zone" env:"CAIRN_DRIVES_PER_ZONE" default:"${drives_per_zone}" placeholder:"N" group:"drives" help:"Number of drive directories in each zone: drive-1, drive-2, ... (default ${drives_per_zone})."`
-	Drives        []DriveSpec `name:"drive" env:"CAIRN_DRIVES" sep:";" placeholder:"path=DIR,zone=Z" group:"drives" help:"A drive: a directory on a file system of its own, and its zone. Repeat it for each drive (in the variable, separate drives with ';'). Replaces --zones and --drives-per-zone. Optional: label=ssd|hdd|cold, the type of the drive."`
+	Drives        []DriveSpec `name:"drive" env:"CAIRN_DRIVES" sep:";" placeholder:"path=DIR,zone=Z" group:"drives" help:"A drive: a directory on a file system of its own, and its zone. Repeat it for each drive (in the variable, separate drives with ';'). Replaces --zones and --drives-per-zone. Optional: label=ssd|hdd|cold, the type of the drive, or label=meta for a drive that holds only metadata."`
 
 	// The cluster: see cluster.go. All of it empty is a store of one process.
 	Node             string   `name:"node" env:"CAIRN_NODE" placeholder:"NAME" group:"cluster" help:"This node's name, unique in the cluster and permanent. Without any flag of this section, cairn runs a single-node store."`
@@ -426,8 +426,8 @@ func (c *Config) checkDrives(bad func(string, ...any)) {
 		if !zone.MatchString(d.Zone) {
 			bad("drive %s: zone %q: use lower-case letters, digits, dot, dash and underscore, 63 at most", d.Path, d.Zone)
 		}
-		if !slices.Contains([]string{"", "ssd", "hdd", "cold"}, d.Label) {
-			bad("drive %s: label %q: use ssd, hdd or cold", d.Path, d.Label)
+		if !slices.Contains([]string{"", "ssd", "hdd", "cold", "meta"}, d.Label) {
+			bad("drive %s: label %q: use ssd, hdd, cold or meta", d.Path, d.Label)
 		}
 		for _, e := range list[:i] {
 			if d.Path == e.Path {

@@ -286,7 +286,7 @@ func TestValidate(t *testing.T) {
 		"twice":          {func(c *Config) { c.Drives = []DriveSpec{{Path: "/a"}, {Path: "/a/"}} }, "listed twice"},
 		"nested":         {func(c *Config) { c.Drives = []DriveSpec{{Path: "/a/b"}, {Path: "/a"}} }, "inside the other"},
 		"zone name":      {func(c *Config) { c.Drives = []DriveSpec{{Path: "/a", Zone: "A B"}} }, "zone \"A B\""},
-		"label":          {func(c *Config) { c.Drives = []DriveSpec{{Path: "/a", Label: "nvme"}} }, "ssd, hdd or cold"},
+		"label":          {func(c *Config) { c.Drives = []DriveSpec{{Path: "/a", Label: "nvme"}} }, "ssd, hdd, cold or meta"},
 		"region":         {func(c *Config) { c.Region = "US" }, "region"},
 		"domain":         {func(c *Config) { c.Domains = []string{"S3:9000"} }, "host name without port"},
 		"console":        {func(c *Config) { c.ConsoleListen = c.AdminListen }, "console-listen and admin-listen are both"},

@@ -59,7 +59,8 @@ func DriveID(t *cluster.Topology, text string) (id storage.DriveID) {
 	return id
 }
 
-// Zones sums up the drives of each zone. The space of drives in a zone that share a file system counts once.
+// Zones sums up the drives of each zone. The space of drives in a zone that share a file system counts once, and
+// that of drives for metadata alone does not count.
 func Zones(t *cluster.Topology, drives []status.Drive) (out []status.Zone) {
 	counted := map[string]bool{}
 	for _, name := range t.Zones() {
@@ -70,7 +71,7 @@ func Zones(t *cluster.Topology, drives []status.Drive) (out []status.Zone) {
 				continue
 			}
 			z.Drives++
-			if firstOn(counted, d.Zone, d) {
+			if d.HoldsShards() && firstOn(counted, d.Zone, d) {
 				z.BytesTotal += d.BytesTotal
 				z.BytesFree += d.BytesFree
 			}

@@ -80,11 +80,11 @@ func Groups(t *cluster.Topology, looks map[cluster.NodeID]*Look) (out []status.G
 				drives = append(drives, d)
 			}
 			if r.Err != "" {
-				row.Trouble = fmt.Sprintf("its replica on %s has stopped: %s", place(string(d.Node), r.Drive), r.Err)
+				row.Trouble = fmt.Sprintf("Its replica on %s has stopped: %s", place(string(d.Node), r.Drive), r.Err)
 			}
 		}
 		if g.Leader == "" {
-			row.Trouble = "it has no leader, " + leaderless(&row)
+			row.Trouble = leaderless(&row)
 		}
 		row.Survives = placement.VotersText(drives)
 		out = append(out, row)
@@ -100,10 +100,16 @@ func leaderless(g *status.Group) string {
 			away = append(away, place(r.Node, r.Drive))
 		}
 	}
-	if 2*len(away) < g.Voters {
-		return "but a majority of its voters is up: they elect one within seconds"
+	unreachable := len(away)
+	slices.Sort(away)
+	places := strings.Join(slices.Compact(away), ", ")
+	switch {
+	case 2*unreachable < g.Voters:
+		return "It has no leader, but a majority of its voters is up. They elect one within seconds"
+	case g.Voters == 1:
+		return fmt.Sprintf("Its only voter is on %s, which is unreachable. Bring it back. If it is permanently lost, 'cairn recover' shows how to continue without it", places)
 	}
-	return fmt.Sprintf("because %d of its %d voters are unreachable: bring back %s; if they are permanently lost, 'cairn recover' shows how to continue without them", len(away), g.Voters, strings.Join(away, ", "))
+	return fmt.Sprintf("It has no leader, because only %d of its %d voters can be reached. Bring back %s. After a permanent loss, 'cairn recover' shows how to continue", g.Voters-unreachable, g.Voters, places)
 }
 
 // place returns where a replica is, for operators.

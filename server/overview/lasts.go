@@ -90,7 +90,7 @@ func takenNow(t *cluster.Topology, spaces placement.Spaces, now time.Time) taken
 	s := taken{At: now.Unix(), Used: map[string]int64{}, Moving: len(plan.Outgrown(t)) > 0}
 	drives := fnv.New64a()
 	for _, d := range t.SortedDrives() {
-		if space := spaces[d.ID]; space.Total > 0 && d.State == cluster.DriveActive {
+		if space := spaces[d.ID]; space.Total > 0 && d.State == cluster.DriveActive && d.HoldsShards() {
 			s.Used[string(d.Zone)] += space.Total - space.Free
 			drives.Write(d.ID[:])
 		}
@@ -124,7 +124,7 @@ func (w *RoomWatch) Lasts() *status.Room {
 	}
 	free, coarse := map[string]int64{}, map[string]int64{}
 	for _, d := range t.SortedDrives() {
-		if s := (*spaces)[d.ID]; s.Total > 0 && d.State == cluster.DriveActive {
+		if s := (*spaces)[d.ID]; s.Total > 0 && d.State == cluster.DriveActive && d.HoldsShards() {
 			free[string(d.Zone)] += s.ForClients()
 			coarse[string(d.Zone)] += min(s.Total/100, s.Free/8) // see placement.Space.Like
 		}

@@ -116,7 +116,11 @@ func PlanLeave(t *cluster.Topology, drives []status.Drive, all []plan.Leaver) (p
 		p.Refused, p.Final = []string{"no drive would be left to hold anything: add another one first"}, true
 		return p
 	}
-	weigh(&after, gone, stay, drives, &p)
+	if len(plan.Homes(&after)) == 0 {
+		p.Refused, p.Final = []string{"only drives with the label meta would be left, and they hold no object data: add another drive first"}, true
+		return p
+	}
+	weigh(&after, gone, plan.Homes(&after), drives, &p)
 	p.Seconds = float64(p.Bytes) / status.RepairRate
 	was, is := staying(t), metadataOn(t, stay)
 	for _, class := range Classes() {
@@ -143,12 +147,14 @@ func staying(t *cluster.Topology) []cluster.Drive {
 
 // metadataOn returns which failures the metadata survives with its voters on these drives.
 func metadataOn(t *cluster.Topology, drives []cluster.Drive) placement.Survival {
-	choose := placement.Voters
-	if len(t.Nodes) == 0 && t.Format >= cluster.Format3 { // a single-node store
-		choose = placement.LocalVoters
+	var voters []cluster.Drive
+	for _, r := range plan.IdealReplicas(t, drives) {
+		if d := t.Drives[r.Drive]; r.Voter {
+			d.State = cluster.DriveActive
+			voters = append(voters, d)
+		}
 	}
-	ids, _ := choose(drives, 0)
-	return placement.VotersSurvive(slices.DeleteFunc(slices.Clone(drives), func(d cluster.Drive) bool { return !slices.Contains(ids, d.ID) }))
+	return placement.VotersSurvive(voters)
 }
 
 // spare determines the part of a drive that plans keep free: one part in this many.

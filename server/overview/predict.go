@@ -44,8 +44,8 @@ func Predict(machines []Machine, level cluster.Level) (out status.Prediction, er
 	drives := h.topology.SortedDrives()
 	h.homes, h.available = slices.DeleteFunc(slices.Clone(drives), func(d cluster.Drive) bool { return !d.HoldsShards() }), h.sizes
 	group := status.Group{Leader: "any"}
-	for _, id := range plan.ChooseVoters(drives, 0, len(machines) == 1) {
-		group.Replicas = append(group.Replicas, status.Replica{Drive: id.String(), Voter: true, State: "follower"})
+	for _, r := range plan.IdealReplicas(&h.topology, drives) {
+		group.Replicas = append(group.Replicas, status.Replica{Drive: r.Drive.String(), Voter: r.Voter, State: "follower"})
 	}
 	h.status.Groups = []status.Group{group}
 	p := h.with("", level)

@@ -44,6 +44,9 @@ func Protection(e Evidence, s *status.Status) *status.Protection {
 	if only := v.onlyCopy(); only != "" {
 		first = only
 	}
+	if two := twoMachines(e, s, reported(now)); two != "" {
+		first = two
+	}
 	return &status.Protection{Tolerance: reported(now), Planned: reported(planned), Text: strings.Join(append([]string{first}, reasons...), " ")}
 }
 
@@ -116,15 +119,23 @@ func (v *protectionView) tolerance() placement.Survival {
 	for i := range v.status.Groups {
 		least = least.And(v.ofVoters(&v.status.Groups[i]))
 	}
+	for _, pg := range v.placementGroups() {
+		least = least.And(placement.ToleranceOf(v.shardsOf(&pg)))
+	}
+	return least
+}
+
+// placementGroups returns the groups that are taken into account so far.
+func (v *protectionView) placementGroups() (all []cluster.PG) {
 	used := classesInUse(&v.status.Usage)
 	for id, pg := range v.Topology.PGs {
 		class := placement.SameTarget(pg.Class)
 		_, older := slices.BinarySearch(v.Unrewritten, id)
 		if (class == storage.Standard || v.otherClasses && used(class)) && (!older || v.olderGroups) {
-			least = least.And(v.ofShards(&pg))
+			all = append(all, pg)
 		}
 	}
-	return least
+	return all
 }
 
 func (v *protectionView) ofVoters(g *status.Group) placement.Survival {
@@ -141,12 +152,12 @@ func (v *protectionView) ofVoters(g *status.Group) placement.Survival {
 	return placement.ToleranceOf(working, placement.VotersNeeded(voters))
 }
 
-func (v *protectionView) ofShards(pg *cluster.PG) placement.Survival {
-	need := int(pg.Scheme.K)
+// shardsOf returns the locations of a group's complete shards, and how many of them are needed.
+func (v *protectionView) shardsOf(pg *cluster.PG) (complete [][]placement.Location, need int) {
+	need = int(pg.Scheme.K)
 	if v.missingShards { // they may be in any group, at its most valuable positions
 		need += v.MissedShards + int(min(v.status.Redundancy.DamagedShards, placement.ShardsMax))
 	}
-	var complete [][]placement.Location
 	for i, id := range pg.Drives {
 		switch {
 		case v.failures && !v.works(id):
@@ -156,7 +167,7 @@ func (v *protectionView) ofShards(pg *cluster.PG) placement.Survival {
 			complete = append(complete, []placement.Location{v.locate(id), v.locate(pg.Previous[i])})
 		}
 	}
-	return placement.ToleranceOf(complete, need)
+	return complete, need
 }
 
 func (v *protectionView) works(id storage.DriveID) bool {

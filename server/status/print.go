@@ -122,7 +122,7 @@ func (s *Status) space() string {
 	counted := map[string]bool{} // file systems
 	for i := range s.Drives {
 		d := &s.Drives[i]
-		if key := d.Node + " " + d.FileSystem; d.State != "removed" && (d.FileSystem == "" || !counted[key]) {
+		if key := d.Node + " " + d.FileSystem; d.State != "removed" && d.HoldsShards() && (d.FileSystem == "" || !counted[key]) {
 			counted[key] = true
 			free, total = free+d.BytesFree, total+d.BytesTotal
 		}

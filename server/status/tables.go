@@ -91,7 +91,7 @@ func (s *Status) printGroups(w io.Writer) {
 				}
 				where = append(where, name)
 			}
-			fmt.Fprintf(w, "  group %d\t%s\t%s\t%s\tsurvives %s\t%s\n", g.ID, g.Role, count(g.Voters, "voter"), leader, g.Survives, strings.Join(where, " "))
+			fmt.Fprintf(w, "  group %d\t%s\t%s\t%s\t%s\t%s\n", g.ID, g.Role, count(g.Voters, "voter"), leader, g.Survives, strings.Join(where, " "))
 		}
 	})
 }

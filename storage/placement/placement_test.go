@@ -522,19 +522,19 @@ func TestVoters(t *testing.T) {
 		zones  []int // number of voters in each zone
 		words  string
 	}{
-		{[]int{1}, 0, []int{1}, "nothing: metadata is on one drive"},
-		{[]int{2}, 0, []int{1}, "nothing: metadata is on one drive"},
-		{[]int{3}, 0, []int{3}, "any one drive, but not the zone"},
-		{[]int{6}, 0, []int{5}, "any two drives, but not the zone"},
-		{[]int{1, 1}, 0, []int{1}, "nothing: metadata is on one drive"},
-		{[]int{2, 2}, 0, []int{2, 1}, "any one drive, or any zone but a (two zones have no majority without the larger one)"},
-		{[]int{3, 3}, 0, []int{3, 2}, "any two drives, or any zone but a (two zones have no majority without the larger one)"},
-		{[]int{1, 1, 1}, 0, []int{1, 1, 1}, "any zone, or any one drive"},
-		{[]int{2, 2, 2}, 0, []int{2, 2, 1}, "any zone, or any two drives"},
-		{[]int{2, 2, 2}, 3, []int{1, 1, 1}, "any zone, or any one drive"},
-		{[]int{2, 2, 2}, 1, []int{1}, "nothing: metadata is on one drive"},
-		{[]int{4, 1, 1}, 0, []int{1, 1, 1}, "any zone, or any one drive"},
-		{[]int{1, 1, 1, 1, 1}, 0, []int{1, 1, 1, 1, 1}, "any zone, or any two drives"},
+		{[]int{1}, 0, []int{1}, "Its only voter must not fail."},
+		{[]int{2}, 0, []int{1}, "Its only voter must not fail."},
+		{[]int{3}, 0, []int{3}, "Any one drive can fail."},
+		{[]int{6}, 0, []int{5}, "Any one machine, or any two drives, can fail."},
+		{[]int{1, 1}, 0, []int{1}, "Its only voter must not fail."},
+		{[]int{2, 2}, 0, []int{2, 1}, "Any zone but a, or any one drive, can fail."},
+		{[]int{3, 3}, 0, []int{3, 2}, "Any one machine, any two drives, or any zone but a can fail."},
+		{[]int{1, 1, 1}, 0, []int{1, 1, 1}, "Any one zone, or any one drive, can fail."},
+		{[]int{2, 2, 2}, 0, []int{2, 2, 1}, "Any one zone, or any two drives, can fail."},
+		{[]int{2, 2, 2}, 3, []int{1, 1, 1}, "Any one zone, or any one drive, can fail."},
+		{[]int{2, 2, 2}, 1, []int{1}, "Its only voter must not fail."},
+		{[]int{4, 1, 1}, 0, []int{1, 1, 1}, "Any one zone, or any one drive, can fail."},
+		{[]int{1, 1, 1, 1, 1}, 0, []int{1, 1, 1, 1, 1}, "Any one zone, or any two drives, can fail."},
 	} {
 		drives := drivesIn(c.counts...)
 		ids, words := Voters(drives, c.want)
@@ -571,16 +571,16 @@ func TestLocalVoters(t *testing.T) {
 		voters int
 		words  string
 	}{
-		{[]int{1}, 0, 1, "nothing: metadata is on one drive"},
-		{[]int{2}, 0, 2, "any one drive, but not the zone"},
-		{[]int{2}, 3, 2, "any one drive, but not the zone"},
-		{[]int{2}, 1, 1, "nothing: metadata is on one drive"},
-		{[]int{1, 1}, 0, 2, "any zone, or any one drive"},
-		{[]int{3, 3}, 0, 2, "any zone, or any one drive"},
-		{[]int{1, 4}, 0, 2, "any zone, or any one drive"},
-		{[]int{3, 3}, 3, 3, "any one drive, or any zone but a (two zones have no majority without the larger one)"},
-		{[]int{3}, 0, 3, "any one drive, but not the zone"},
-		{[]int{1, 1, 1}, 0, 3, "any zone, or any one drive"},
+		{[]int{1}, 0, 1, "Its only voter must not fail."},
+		{[]int{2}, 0, 2, "Any one drive can fail."},
+		{[]int{2}, 3, 2, "Any one drive can fail."},
+		{[]int{2}, 1, 1, "Its only voter must not fail."},
+		{[]int{1, 1}, 0, 2, "Any one zone, or any one drive, can fail."},
+		{[]int{3, 3}, 0, 2, "Any one zone, or any one drive, can fail."},
+		{[]int{1, 4}, 0, 2, "Any one zone, or any one drive, can fail."},
+		{[]int{3, 3}, 3, 3, "Any zone but a, or any one drive, can fail."},
+		{[]int{3}, 0, 3, "Any one drive can fail."},
+		{[]int{1, 1, 1}, 0, 3, "Any one zone, or any one drive, can fail."},
 	} {
 		drives := drivesIn(c.counts...)
 		for i := range drives {

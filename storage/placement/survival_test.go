@@ -184,7 +184,7 @@ func TestVotersThatAreDown(t *testing.T) {
 	for _, c := range []struct {
 		down int
 		want string
-	}{{0, "any zone, or any two drives"}, {1, "any one drive, or any zone but b"}, {2, "nothing more: too many of its voters are down"}} {
+	}{{0, "Any one zone, or any two drives, can fail."}, {1, "Any zone but b, or any one drive, can fail."}, {2, "It needs every voter that is up (3 of 5). If one fails, the group stops."}} {
 		voters := drivesIn(2, 2, 1)
 		for i := range c.down {
 			voters[i].State = cluster.DriveDown

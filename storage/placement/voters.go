@@ -21,7 +21,7 @@ const VotersWanted = 5
 func Voters(drives []cluster.Drive, want int) (ids []storage.DriveID, survives string) {
 	p := newPool(drives, func(d cluster.Drive) bool { return d.State != cluster.DriveDown })
 	if p.total == 0 {
-		return nil, "nothing: there is no active drive"
+		return nil, VotersText(nil)
 	}
 	if want <= 0 {
 		want = VotersWanted
@@ -43,6 +43,55 @@ func Voters(drives []cluster.Drive, want int) (ids []storage.DriveID, survives s
 		ids = append(ids, d.ID)
 	}
 	return ids, VotersText(set)
+}
+
+// NodeVoters chooses the drives of a group's voters in a cluster from format 4, where nodes are failure domains as
+// well. With three nodes or more, no node has a majority, even if that leaves three voters instead of five. With two
+// nodes, one of them must have it: that is primary. Unlike Voters, it also chooses drives that are down.
+func NodeVoters(drives []cluster.Drive, want int, primary cluster.NodeID) (ids []storage.DriveID) {
+	perNode, zones := map[cluster.NodeID]int{}, map[cluster.Zone]bool{}
+	drives = slices.Clone(drives)
+	for i, d := range drives {
+		perNode[d.Node]++
+		zones[d.Zone], drives[i].State = true, cluster.DriveActive
+	}
+	if len(perNode) < 2 || len(zones) >= 3 { // zones contain nodes, so no node has more voters than a zone may have
+		ids, _ = Voters(drives, want)
+		return ids
+	}
+	if want <= 0 {
+		want = VotersWanted
+	}
+	fits := func(n int) bool {
+		if len(perNode) == 2 {
+			return perNode[primary] > n/2
+		}
+		places := 0
+		for _, count := range perNode {
+			places += min(count, n/2)
+		}
+		return places >= n
+	}
+	n := min(want, len(drives), VotersWanted)
+	for n > 1 && (n%2 == 0 || !fits(n)) {
+		n--
+	}
+	inZone, onNode := map[cluster.Zone]int{}, map[cluster.NodeID]int{}
+	cost := func(d cluster.Drive) []int {
+		secondary := 1
+		if d.Node == primary {
+			secondary = 0
+		}
+		return []int{inZone[d.Zone], onNode[d.Node], secondary}
+	}
+	for range n {
+		d := slices.MinFunc(drives, func(a, b cluster.Drive) int { return slices.Compare(cost(a), cost(b)) })
+		drives = slices.DeleteFunc(drives, func(o cluster.Drive) bool { return o.ID == d.ID })
+		ids = append(ids, d.ID)
+		inZone[d.Zone]++
+		onNode[d.Node]++
+	}
+	return ids
 }
 
 // LocalVoters chooses the drives of a group's voters in a single-node store, where two voters survive the loss of
@@ -107,14 +156,18 @@ func VotersNeeded(voters []cluster.Drive) int {
 	return len(voters)/2 + 1
 }
 
-// VotersText describes the result of VotersSurvive for display, and names the zones that must not be lost.
+// VotersText describes the result of VotersSurvive in sentences, and names the zones that must not be lost.
 func VotersText(voters []cluster.Drive) string {
 	spare, zones := spareVoters(voters)
-	switch {
-	case len(voters) < 3 && !isPair(voters):
-		return "nothing: metadata is on one drive"
-	case spare <= 0:
-		return "nothing more: too many of its voters are down"
+	switch up := spare + VotersNeeded(voters); {
+	case len(voters) == 0:
+		return "No voter is known."
+	case len(voters) == 1:
+		return "Its only voter must not fail."
+	case spare < 0:
+		return fmt.Sprintf("Too few voters are up: %d of %d.", up, len(voters))
+	case spare == 0:
+		return fmt.Sprintf("It needs every voter that is up (%d of %d). If one fails, the group stops.", up, len(voters))
 	}
 	var fatal []string
 	for z, c := range zones {
@@ -123,16 +176,18 @@ func VotersText(voters []cluster.Drive) string {
 		}
 	}
 	slices.Sort(fatal)
-	what := Survival{Drives: spare, Zone: -1}.String()
-	switch {
-	case len(zones) == 1:
-		return what + ", but not the zone"
+	drives := Survival{Drives: spare, Zone: -1}.String()
+	switch node := VotersSurvive(voters).Node; {
 	case len(fatal) == 0:
-		return "any zone, or " + what
-	case len(fatal) == len(zones):
-		return what + ", but no zone"
-	case len(zones) == 2:
-		return fmt.Sprintf("%s, or any zone but %s (two zones have no majority without the larger one)", what, fatal[0])
+		return fmt.Sprintf("Any one zone, or %s, can fail.", drives)
+	case len(fatal) < len(zones) && node:
+		return fmt.Sprintf("Any one machine, %s, or any zone but %s can fail.", drives, strings.Join(fatal, " and "))
+	case len(fatal) < len(zones):
+		return fmt.Sprintf("Any zone but %s, or %s, can fail.", strings.Join(fatal, " and "), drives)
+	case node:
+		return fmt.Sprintf("Any one machine, or %s, can fail.", drives)
+	case spare == 1:
+		return "Any one drive can fail."
 	}
-	return fmt.Sprintf("%s, or any zone but %s", what, strings.Join(fatal, " and "))
+	return fmt.Sprintf("Any %s drives can fail.", number(spare))
 }

@@ -40,7 +40,7 @@ func parseTolerance(text string) (t tolerance, ok bool) {
 // parseProtection parses the first sentence of the line "protection", as an operator reads it.
 func parseProtection(text string) (t tolerance) {
 	sentence, _, _ := strings.Cut(text, ". ")
-	if !strings.HasPrefix(sentence, "Any ") {
+	if !strings.HasPrefix(sentence, "Any ") && !strings.Contains(sentence, ", or any ") { // "Machine b, or any one drive, ..."
 		return t
 	}
 	t = tolerance{drives: 1, machine: strings.HasPrefix(sentence, "Any one machine"), zone: strings.HasPrefix(sentence, "Any one zone")}

@@ -1,0 +1,73 @@
+package controller
+
+import (
+	"slices"
+
+	"cairn/cluster"
+	"cairn/storage/errs"
+)
+
+// The label cluster.MetaLabel is checked here and not by the system group, because replicas of an earlier version
+// accept any label, and all replicas must apply a command in the same way.
+
+// checkLabel returns Conflict if a slot must not have its label in a store of some format. hasShards is set if the
+// drive, or the one that it replaces, is recorded as a drive for shards.
+func checkLabel(s *slot, format cluster.Format, hasShards bool) error {
+	switch {
+	case s.Label != cluster.MetaLabel:
+		return nil
+	case format < cluster.Format4:
+		return errs.Newf(errs.Conflict, "drive", s.Path, "the label meta needs format 4, and the store has format %d: first upgrade all nodes and run 'cairn cluster finalize'", format)
+	case hasShards:
+		return errs.New(errs.Conflict, "drive", s.Path, "this drive holds shards, so it cannot get the label meta: remove the label, or retire the drive and add an empty one")
+	}
+	return nil
+}
+
+// checkFirstLabels checks the labels of a new store.
+func (c *Controller) checkFirstLabels() error {
+	if !slices.ContainsFunc(c.slots, func(s *slot) bool { return s.Label != cluster.MetaLabel }) {
+		return errs.New(errs.InvalidArgument, "start", "", "all drives have the label meta, so the store could hold no objects: add a drive without it, or join an existing cluster as a witness")
+	}
+	for _, s := range c.slots {
+		if err := checkLabel(s, c.cfg.Format, false); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// checkLabelsAtStart checks the labels against drives.json, so that a wrong one fails the start before anything
+// changes.
+func (c *Controller) checkLabelsAtStart() error {
+	reg, _ := readRegistry(c.cfg.FS, c.cfg.DataDir) // the start reports errors later
+	if reg == nil || len(reg.Drives) == 0 {
+		return nil
+	}
+	for _, s := range c.slots {
+		hasShards := slices.ContainsFunc(reg.Drives, func(r record) bool {
+			return r.Path == s.name && r.State != cluster.DriveRemoved && !r.Unrecorded && r.Label != cluster.MetaLabel
+		})
+		if err := checkLabel(s, cluster.Format(reg.Format), hasShards); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// checkSlotLabel checks a label before it is recorded. This covers nodes that join and drives that have moved.
+func (c *Controller) checkSlotLabel(s *slot) error {
+	if s.Label != cluster.MetaLabel {
+		return nil
+	}
+	t := c.Topology()
+	if t.Version == 0 {
+		return errs.New(errs.Unavailable, "drive", s.Path, "the format of the store is not known yet")
+	}
+	c.mu.Lock()
+	id := s.id
+	c.mu.Unlock()
+	return checkLabel(s, t.Format, slices.ContainsFunc(t.SortedDrives(), func(d cluster.Drive) bool {
+		return d.HoldsShards() && (d.ID == id || d.Node == c.cfg.Node && d.Path == s.name)
+	}))
+}

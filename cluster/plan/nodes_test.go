@@ -1,0 +1,190 @@
+package plan
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"testing"
+
+	"cairn/cluster"
+	"cairn/storage"
+	"cairn/storage/placement"
+)
+
+// machines returns a store with so many drives on the nodes n1, n2, ..., which take turns in some zones.
+func machines(zones int, perNode ...int) *cluster.Topology {
+	t := &cluster.Topology{Format: cluster.Format4, Drives: map[storage.DriveID]cluster.Drive{}, Groups: map[cluster.GroupID]cluster.Group{}}
+	for n, count := range perNode {
+		for i := range count {
+			id := testID(len(t.Drives) + 1)
+			t.Drives[id] = cluster.Drive{
+				ID: id, Node: cluster.NodeID(fmt.Sprint("n", n+1)), Zone: cluster.Zone(rune('a' + n%zones)), Path: fmt.Sprint(i), State: cluster.DriveActive,
+			}
+		}
+	}
+	return t
+}
+
+// step makes the next move of a group as the controller does, and returns it.
+func step(t *cluster.Topology, id cluster.GroupID) Move {
+	g := t.Groups[id]
+	v := View{Drives: Staying(t), ByNode: true, Primary: Primary(t, Staying(t)), Now: cluster.TimeOf(1000), GraceMS: 1000}
+	v.Usable = func(id storage.DriveID) bool { return t.Drives[id].State == cluster.DriveActive }
+	for _, r := range g.Replicas {
+		v.Members = append(v.Members, Member{Replica: r})
+	}
+	m := v.Next(id == cluster.SystemGroup)
+	g.Replicas = slices.DeleteFunc(slices.Clone(g.Replicas), func(r cluster.Replica) bool { return r.ID == m.Remove || r.ID == m.As })
+	if !m.Add.IsZero() {
+		g.Replicas = append(g.Replicas, cluster.Replica{ID: cluster.ReplicaID(m.Add.String()), Drive: m.Add, Voter: !m.Follow})
+	}
+	t.Groups[id] = g
+	return m
+}
+
+func groupOn(drives ...int) (g cluster.Group) {
+	for _, n := range drives {
+		g.Replicas = append(g.Replicas, cluster.Replica{ID: cluster.ReplicaID(testID(n).String()), Drive: testID(n), Voter: true})
+	}
+	return g
+}
+
+func votersOf(t *cluster.Topology, replicas []cluster.Replica) (drives []cluster.Drive, perNode map[cluster.NodeID]int) {
+	perNode = map[cluster.NodeID]int{}
+	for _, r := range replicas {
+		if d := t.Drives[r.Drive]; r.Voter {
+			drives = append(drives, d)
+			perNode[d.Node]++
+		}
+	}
+	return drives, perNode
+}
+
+// From any voters, and with the moves of the groups in any order, all groups end as safe as IdealReplicas says.
+func TestVotersSpreadOverNodes(t *testing.T) {
+	for seed := range uint64(3000) {
+		rng := rand.New(rand.NewPCG(seed, 2))
+		perNode := make([]int, 2+rng.IntN(2)*rng.IntN(5))
+		for i := range perNode {
+			perNode[i] = 1 + rng.IntN(4)
+		}
+		top := machines(1+rng.IntN(3), perNode...)
+		const groups = 3
+		for id := range cluster.GroupID(groups) {
+			on := rng.Perm(len(top.Drives))[:1+rng.IntN(min(5, len(top.Drives)))]
+			for i := range on {
+				on[i]++
+			}
+			top.Groups[cluster.SystemGroup+id] = groupOn(on...)
+		}
+		for quiet, steps := map[cluster.GroupID]bool{}, 0; len(quiet) < groups; steps++ {
+			id := cluster.SystemGroup + cluster.GroupID(rng.IntN(groups))
+			before, _ := votersOf(top, top.Groups[id].Replicas)
+			if quiet[id] = true; step(top, id) != (Move{}) {
+				clear(quiet)
+			}
+			ideal, _ := votersOf(top, IdealReplicas(top, Staying(top)))
+			if after, _ := votersOf(top, top.Groups[id].Replicas); len(after) < min(len(before), len(ideal)) || steps > 500 {
+				t.Fatalf("seed %d: drives %v: step %d leads from %v to %v", seed, perNode, steps, before, after)
+			}
+		}
+		ideal, _ := votersOf(top, IdealReplicas(top, Staying(top)))
+		primary := Primary(top, Staying(top))
+		for id, g := range top.Groups {
+			voters, onNode := votersOf(top, g.Replicas)
+			got := placement.VotersSurvive(voters)
+			second := slices.ContainsFunc(g.Replicas, func(r cluster.Replica) bool { return top.Drives[r.Drive].Node != primary })
+			switch {
+			case len(voters) != len(ideal) || got != placement.VotersSurvive(ideal):
+				t.Fatalf("seed %d: drives %v: group %d has the voters %v, want as good as %v", seed, perNode, id, voters, ideal)
+			case len(perNode) > 2 && !got.Node:
+				t.Fatalf("seed %d: drives %v: a node has the majority of group %d: %v", seed, perNode, id, onNode)
+			case len(perNode) == 2 && (onNode[primary] <= len(voters)/2 || !second):
+				t.Fatalf("seed %d: drives %v: group %d has %v, want a majority on %s and a replica on the other node", seed, perNode, id, g.Replicas, primary)
+			}
+		}
+	}
+}
+
+func TestMovesOfVotersOverNodes(t *testing.T) {
+	change := func(fn func(*cluster.Drive), drives ...int) func(*cluster.Topology) {
+		return func(t *cluster.Topology) {
+			for _, n := range drives {
+				d := t.Drives[testID(n)]
+				fn(&d)
+				t.Drives[d.ID] = d
+			}
+		}
+	}
+	down := func(sinceMS int64, drives ...int) func(*cluster.Topology) {
+		return change(func(d *cluster.Drive) { d.State, d.DownSinceMS = cluster.DriveDown, sinceMS }, drives...)
+	}
+	follower := func(t *cluster.Topology) {
+		g := groupOn(1, 2)
+		g.Replicas[1].Voter = false
+		t.Groups[cluster.FirstRange] = g
+	}
+	for name, c := range map[string]struct {
+		perNode, voters []int
+		change          func(*cluster.Topology)
+		want            string
+	}{
+		"one node has most drives":               {[]int{4, 1, 1}, []int{1, 2, 3, 5, 6}, nil, "[-1 -2]"},
+		"a removal would stop the group":         {[]int{4, 1, 1}, []int{1, 2, 3, 5, 6}, down(999, 5, 6), "[]"},
+		"an outage gives no node a majority":     {[]int{3, 3, 3}, []int{1, 2, 4, 5, 7}, down(0, 7, 8, 9), "[]"},
+		"a second machine joins":                 {[]int{1, 1}, []int{1}, nil, "[follow 2]"},
+		"the majority stays after a recovery":    {[]int{1, 1}, []int{2}, nil, "[follow 1]"},
+		"a larger machine joins":                 {[]int{1, 2}, []int{1}, nil, "[+2 +3]"},
+		"a witness is not the primary":           {[]int{1, 2}, []int{1}, change(func(d *cluster.Drive) { d.Label = cluster.MetaLabel }, 2, 3), "[follow 2]"},
+		"the second machine keeps its only copy": {[]int{1, 1, 1}, []int{1}, follower, "[promote 2 +3]"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			top := machines(1, c.perNode...)
+			top.Groups[cluster.SystemGroup], top.Groups[cluster.FirstRange] = groupOn(c.voters...), groupOn(c.voters...)
+			if c.change != nil {
+				c.change(top)
+			}
+			var moves []string
+			for range 10 {
+				before := top.Groups[cluster.FirstRange].Replicas
+				switch m := step(top, cluster.FirstRange); {
+				case m.Remove != "":
+					moves = append(moves, fmt.Sprint("-", before[slices.IndexFunc(before, func(r cluster.Replica) bool { return r.ID == m.Remove })].Drive[15]))
+				case m.Follow:
+					moves = append(moves, fmt.Sprint("follow ", m.Add[15]))
+				case m.As != "":
+					moves = append(moves, fmt.Sprint("promote ", m.Add[15]))
+				case !m.Add.IsZero():
+					moves = append(moves, fmt.Sprint("+", m.Add[15]))
+				}
+			}
+			if got := fmt.Sprint(moves); got != c.want {
+				t.Errorf("%s, want %s", got, c.want)
+			}
+		})
+	}
+}
+
+// An earlier version would undo the moves.
+func TestVotersIgnoreNodesBeforeFormat4(t *testing.T) {
+	for want, top := range map[int]*cluster.Topology{5: machines(1, 4, 1, 1), 1: machines(1, 1, 1)} {
+		top.Format = cluster.Format3
+		if got := IdealReplicas(top, Staying(top)); len(got) != want || Primary(top, Staying(top)) != "" {
+			t.Errorf("%d drives get the replicas %v, want %d and no primary", len(top.Drives), got, want)
+		}
+	}
+}
+
+func TestRangesMergeWithFollowersOnlyOnTwoNodes(t *testing.T) {
+	for _, two := range []bool{true, false} {
+		l := Loads{Drives: machines(1, 1, 1).Drives, MayLead: func(storage.DriveID) bool { return true }, Threshold: 100, TwoNodes: two}
+		for i := range 2 {
+			g := groupOn(1, 2)
+			g.ID, g.Replicas[1].Voter = cluster.FirstRange+cluster.GroupID(i), false
+			l.Ranges = append(l.Ranges, RangeLoad{Group: g, Leader: "n1", Unused: true})
+		}
+		if steps := l.Steps(); (len(steps) == 1 && steps[0].Merge != 0) != two {
+			t.Errorf("two nodes: %v: the steps are %v", two, steps)
+		}
+	}
+}

@@ -1,0 +1,6 @@
+package status
+
+import "cairn/cluster"
+
+// HoldsShards reports whether the space of the drive is available for objects.
+func (d *Drive) HoldsShards() bool { return d.Label != cluster.MetaLabel }
