@@ -1,6 +1,7 @@
 package config
 
 import (
+	"cmp"
 	"crypto/hmac"
 	"crypto/rand"
 	"crypto/sha256"
@@ -13,6 +14,7 @@ import (
 	"os"
 	"path/filepath"
 	"runtime"
+	"time"
 
 	"cairn/server/textfile"
 	"cairn/storage/vfsx"
@@ -154,7 +156,7 @@ func (c Credentials) encode() ([]byte, error) {
 }
 
 // createCredentials creates CredentialsFile, or returns fs.ErrExist. The file appears complete or not at all, because
-// link gives a finished file its name. On a file system without hard links, it is written in place instead.
+// link gives a finished file its name. On a file system without hard links, it is renamed instead.
 func createCredentials(dir string, keys Credentials, link func(from, to string) error) error {
 	data, err := keys.encode()
 	if err != nil {
@@ -170,15 +172,32 @@ func createCredentials(dir string, keys Credentials, link func(from, to string) 
 	}
 	path := filepath.Join(dir, CredentialsFile)
 	if link(tmp.Name(), path) != nil { // file systems differ in the error for "no hard links"
-		f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
-		if err != nil {
+		if err := renameIfAbsent(tmp.Name(), path); err != nil {
 			return err
-		}
-		if err := writeAndClose(f, data); err != nil {
-			return errors.Join(err, os.Remove(path))
 		}
 	}
 	return vfsx.SyncDir(vfsx.OS(), dir)
+}
+
+// lockTimeout is how long renameIfAbsent waits before it assumes that a crash has left the lock file.
+const lockTimeout = 2 * time.Second
+
+// renameIfAbsent renames a file, or returns fs.ErrExist. A lock file keeps two processes from both finding no target.
+func renameIfAbsent(from, to string) error {
+	lock := to + ".lock"
+	for deadline := time.Now().Add(lockTimeout); time.Now().Before(deadline); time.Sleep(10 * time.Millisecond) {
+		if f, err := os.OpenFile(lock, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600); err == nil {
+			f.Close()
+			break
+		} else if !errors.Is(err, fs.ErrExist) {
+			return err
+		}
+	}
+	defer os.Remove(lock)
+	if _, err := os.Lstat(to); !errors.Is(err, fs.ErrNotExist) {
+		return cmp.Or(err, fs.ErrExist)
+	}
+	return os.Rename(from, to)
 }
 
 func writeAndClose(f *os.File, data []byte) error {

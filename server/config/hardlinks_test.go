@@ -3,8 +3,11 @@ package config
 import (
 	"errors"
 	"io/fs"
+	"os"
+	"path/filepath"
 	"syscall"
 	"testing"
+	"testing/synctest"
 )
 
 func TestCredentialsAreCreatedOnceWithoutHardLinks(t *testing.T) {
@@ -18,5 +21,28 @@ func TestCredentialsAreCreatedOnceWithoutHardLinks(t *testing.T) {
 	}
 	if got, err := ReadCredentials(dir); err != nil || got != first {
 		t.Errorf("want the first credentials, got those of %q and %v", got.AccessKey, err)
+	}
+}
+
+// A crash can leave only the lock file, and that must not prevent the next start.
+func TestCredentialsAreCreatedAfterCrashWithoutHardLinks(t *testing.T) {
+	dir, keys := t.TempDir(), Credentials{AccessKey: "FIRST", SecretKey: "the-first-secret"}
+	if err := os.WriteFile(filepath.Join(dir, CredentialsFile+".lock"), nil, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	var finished os.FileInfo
+	synctest.Test(t, func(t *testing.T) {
+		if err := createCredentials(dir, keys, func(from, _ string) error {
+			finished, _ = os.Stat(from)
+			return syscall.EPERM
+		}); err != nil {
+			t.Fatal(err)
+		}
+	})
+	if info, err := os.Stat(filepath.Join(dir, CredentialsFile)); err != nil || !os.SameFile(info, finished) {
+		t.Errorf("want the file to be complete before it gets its name, got another file (%v)", err)
+	}
+	if entries, err := os.ReadDir(dir); err != nil || len(entries) != 1 {
+		t.Errorf("want only %s, got %v (%v)", CredentialsFile, entries, err)
 	}
 }
