@@ -91,5 +91,13 @@ func addFound(looks []*FoundLook, r *status.Redundancy) {
 	if last == nil {
 		return
 	}
-	r.Faults, r.MoreFaults = append(r.Faults, last.Problems...), r.MoreFaults+last.More
+	r.MoreFaults += last.More
+	for _, p := range last.Problems {
+		if !p.Unchecked {
+			r.Faults = append(r.Faults, p)
+		}
+	}
+	if slices.ContainsFunc(last.Problems, func(p status.Problem) bool { return p.Unchecked }) {
+		r.NotKnown = append(r.NotKnown, "whether all metadata replicas agree: a node was down during the last check; run 'cairn verify' when all nodes are up")
+	}
 }

@@ -49,6 +49,8 @@ type Problem struct {
 	Node    string `json:"node,omitempty"`  // the node that reports it about itself
 	Detail  string `json:"detail"`          // details, and what to do next
 	Mended  bool   `json:"mended,omitempty"`
+
+	Unchecked bool `json:"unchecked,omitempty"` // the node of this replica was down: nothing suggests that it is damaged
 }
 
 // String returns the problem in one line. Keys are quoted, because they can contain anything.
@@ -75,6 +77,19 @@ func (p Problem) String() string {
 	return text
 }
 
+// checked returns the counts that matter to operators. JSON has all of them.
+func (r *Report) checked() string {
+	counts := map[string]int64{}
+	for _, c := range r.Counts {
+		counts[c.What] = c.N
+	}
+	objects, size := count(int(counts["objects"]), "object"), Bytes(counts["bytes on drives"])
+	if versions := counts["noncurrent versions"]; versions > 0 {
+		return fmt.Sprintf("%s and %s (%s on drives)", objects, count(int(versions), "noncurrent version"), size)
+	}
+	return fmt.Sprintf("%s (%s on drives)", objects, size)
+}
+
 // Print writes the report for operators.
 func (r *Report) Print(w io.Writer) {
 	for _, p := range r.Problems {
@@ -90,12 +105,8 @@ func (r *Report) Print(w io.Writer) {
 	for _, n := range r.Notes {
 		fmt.Fprintf(w, "note     %s\n", n)
 	}
-	counts := make([]string, len(r.Counts))
-	for i, c := range r.Counts {
-		counts[i] = fmt.Sprintf("%d %s", c.N, c.What)
-	}
-	if len(counts) > 0 {
-		fmt.Fprintf(w, "checked  %s in %s\n", strings.Join(counts, ", "), r.Finished.Sub(r.Started).Round(time.Millisecond))
+	if len(r.Counts) > 0 {
+		fmt.Fprintf(w, "checked  %s in %s\n", r.checked(), r.Finished.Sub(r.Started).Round(time.Millisecond))
 	}
 	switch {
 	case r.Found == 0:

@@ -86,14 +86,14 @@ func TestLostComesFirst(t *testing.T) {
 
 func TestReportPrint(t *testing.T) {
 	r := Report{Found: 3, Problems: []Problem{{Kind: "shard corrupt", Bucket: "b", Key: "a\nb", Version: "null", Drive: "/d", Zone: "a", Detail: "block 3"}, {Kind: "unreferenced"}},
-		Notes: []string{"n"}, Counts: []Count{{"objects", 5}, {"shards", 30}}, Finished: time.Unix(1, 0), Started: time.Unix(0, 0)}
+		Notes: []string{"n"}, Counts: []Count{{"objects", 5}, {"shards", 30}, {"bytes on drives", 3 << 20}}, Finished: time.Unix(1, 0), Started: time.Unix(0, 0)}
 	var b strings.Builder
 	r.Print(&b)
 	want := `PROBLEM  shard corrupt: b/"a\nb" version null on drive /d in zone a: block 3
 PROBLEM  unreferenced
 PROBLEM  and 1 more
 note     n
-checked  5 objects, 30 shards in 1s
+checked  5 objects (3.0 MiB on drives) in 1s
 verify   3 problems
 `
 	if b.String() != want {

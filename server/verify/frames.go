@@ -16,8 +16,11 @@ func (r *run) scan(ctx context.Context) error {
 	r.unread = map[storage.DriveID]int64{}
 	for id, d := range r.topo.Drives {
 		if _, ok := r.drives[id]; !ok && d.State != cluster.DriveRemoved {
-			r.problem(r.on(status.Problem{Kind: KindDrive, Detail: "it is recorded as " + d.State.String() +
-				" and cannot be read: its data is not verified; bring it back, or put an empty directory in its place to rebuild it"}, id))
+			detail := "the drive was not checked. Bring it back, or put an empty directory in its place to rebuild it"
+			if r.onDownNode(id) {
+				detail = fmt.Sprintf("node %s is down, so the drive was not checked. Start the node and verify again", d.Node)
+			}
+			r.problem(r.on(status.Problem{Kind: KindDrive, Detail: detail}, id))
 		}
 	}
 	sem := make(chan struct{}, r.cfg.Parallel)
@@ -44,6 +47,13 @@ func (r *run) scan(ctx context.Context) error {
 		}
 	}
 	return nil
+}
+
+// onDownNode reports whether a drive cannot be read because its node is down. Then nothing suggests that it is damaged.
+func (r *run) onDownNode(id storage.DriveID) bool {
+	_, readable := r.drives[id]
+	node, inCluster := r.topo.Nodes[r.topo.Drives[id].Node]
+	return !readable && inCluster && node.State == cluster.NodeDown
 }
 
 // scratchError is an error of the scratch data, not of the drive.

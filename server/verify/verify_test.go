@@ -546,3 +546,28 @@ func TestSorter(t *testing.T) {
 		}
 	}
 }
+
+// A stopped node is no reason to replace its drives or replicas.
+func TestNodeDown(t *testing.T) {
+	w := newWorld()
+	w.fill()
+	w.SetState(1, cluster.DriveDown)
+	rep := w.check(t, true, func(c *Config) {
+		top := *c.Topology()
+		for _, d := range top.Drives {
+			if d.State == cluster.DriveDown {
+				top.Nodes = map[cluster.NodeID]cluster.Node{d.Node: {ID: d.Node, State: cluster.NodeDown}}
+				w.replicas = append(w.replicas, Replica{Group: w.replicas[0].Group, Drive: d.ID, Err: errors.New("unreachable")})
+			}
+		}
+		c.Topology = func() *cluster.Topology { return &top }
+	})
+	if len(rep.Problems) != 2 {
+		t.Errorf("want the drive and its replica, got %v", rep.Problems)
+	}
+	for _, p := range rep.Problems {
+		if !strings.HasSuffix(p.Detail, "was not checked. Start the node and verify again") || p.Unchecked != (p.Kind == KindReplica) {
+			t.Errorf("want the advice to start the node, got %s", p)
+		}
+	}
+}
