@@ -76,10 +76,15 @@ func (h *handler) reserves(name string) bool {
 	return reservedBucketName(name)
 }
 
+// openedInBrowser reports whether a person has opened the S3 address itself in a browser.
+func (q *request) openedInBrowser() bool {
+	return q.op.name == "ListBuckets" && q.query == "" && q.hdr("Authorization") == "" && strings.Contains(q.hdr("Accept"), "text/html")
+}
+
 // toConsole redirects a person who has opened the S3 address in a browser. It returns nil for all other requests.
 func (q *request) toConsole() *response {
 	m := q.h.cfg.MinIO
-	if m == nil || m.Console == nil || q.op.name != "ListBuckets" || q.query != "" || q.hdr("Authorization") != "" || !strings.Contains(q.hdr("Accept"), "text/html") {
+	if m == nil || m.Console == nil || !q.openedInBrowser() {
 		return nil
 	}
 	q.set("Location", m.Console(q.r.Host))

@@ -8,6 +8,7 @@ import (
 
 	"cairn/s3api"
 	"cairn/s3api/sts"
+	adminapi "cairn/server/admin"
 	"cairn/server/config"
 	"cairn/server/conns"
 	"cairn/server/console"
@@ -43,7 +44,7 @@ func (s *Server) consoleServer(l net.Listener, api, admin http.Handler) (*http.S
 		return nil, nil, err
 	}
 	limited := conns.Limit(l, s.files.Admin, "console", s.env.Logger)
-	return s.clientServer(h, limited), limited, nil
+	return s.clientServer(adminapi.MarkConsole(h), limited), limited, nil
 }
 
 // signedHere marks requests that the console signs. Their time comes from the clock of this machine, so they must not

@@ -35,7 +35,7 @@ func TestExplain(t *testing.T) {
 		{admin.ExplainQuery{As: "viewer", Action: "s3:PutObject", Resource: "s3://photos/2027/a"}, false, "no statement allows s3:PutObject"},
 		{admin.ExplainQuery{As: "viewer", Action: "iam:CreateUser", Resource: "arn:aws:iam::123456789012:user/x"}, false, "iam:CreateUser"},
 		{admin.ExplainQuery{As: "nobody", Action: "s3:GetObject", Resource: "photos/a"}, false, "!nobody"},
-		{admin.ExplainQuery{As: "viewer", Action: "s3:GetObject", Resource: "other/a"}, false, "!no such bucket"},
+		{admin.ExplainQuery{As: "viewer", Action: "s3:GetObject", Resource: "other/a"}, false, `!bucket "other" does not exist`},
 		{admin.ExplainQuery{As: "viewer", Action: "s3:GetObject", Resource: "photos/a", Context: []string{"x"}}, false, "!KEY=VALUE"},
 		{admin.ExplainQuery{Request: "0123456789ABCDEF"}, false, "!ask the node that handled"},
 	} {

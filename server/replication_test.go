@@ -1,6 +1,7 @@
 package server_test
 
 import (
+	"errors"
 	"regexp"
 	"strings"
 	"testing"
@@ -46,7 +47,8 @@ func TestRulesNeedTheSamePermissions(t *testing.T) {
 	} {
 		for _, action := range []string{"cairn:ChangeReplication", "cairn:UseSite", "s3:PutReplicationConfiguration", "s3:GetObjectVersion"} {
 			deny(action)
-			if err := change(); err == nil || !strings.Contains(err.Error(), action) || !strings.Contains(err.Error(), "(403)") {
+			err := change()
+			if refused, ok := errors.AsType[*admin.RefusedError](err); !ok || refused.Status != 403 || !strings.Contains(refused.Text, action) {
 				t.Errorf("without %s: %v", action, err)
 			}
 		}

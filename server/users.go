@@ -31,7 +31,7 @@ func (s *Server) AddUser(ctx context.Context, u *admin.UserSpec) (k admin.UserKe
 		return err
 	})
 	if errs.Is(err, errs.NoSuchBucket) {
-		return k, errs.Newf(errs.NoSuchBucket, "", u.Bucket, "there is no such bucket: create it first, for example with 'aws s3 mb s3://%s'", u.Bucket)
+		return k, errs.Newf(errs.NoSuchBucket, "", "", "bucket %q does not exist: create it first, for example with 'aws s3 mb s3://%s'", u.Bucket, u.Bucket)
 	}
 	if err != nil {
 		return k, err

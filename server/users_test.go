@@ -136,7 +136,7 @@ func TestUsers(t *testing.T) {
 	_, err = r.admin.AddUser(ctx, &admin.UserSpec{Name: "Viewer", Bucket: "photos"})
 	refused(err, 409, "there is a user of this name already")
 	_, err = r.admin.AddUser(ctx, &admin.UserSpec{Name: "x", Bucket: "none"})
-	refused(err, 404, "no such bucket")
+	refused(err, 404, "does not exist: create it first")
 	_, err = r.admin.AddUser(ctx, &admin.UserSpec{Name: "a b", Bucket: "photos"})
 	refused(err, 400, "alphanumeric")
 	_, err = r.admin.AddUser(ctx, &admin.UserSpec{Name: "x", Bucket: "photos", Prefix: "a\nb"})

@@ -194,7 +194,7 @@ func (c *Controller) recordFirst(ctx context.Context, node *metapb.SysNode, seal
 		}
 		targets = targets[n:]
 	}
-	c.log.Info("the store of one process is the first node of a cluster now", "node", node.Id, "zone", node.Zone, "drives", len(c.slots))
+	c.log.Info("converted single-node store to cluster", "node", node.Id, "zone", node.Zone, "drives", len(c.slots))
 	zones := map[cluster.Zone]bool{}
 	for _, d := range t.SortedDrives() {
 		zones[d.Zone] = true

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"cairn/server/status"
+	"cairn/storage/errs"
 )
 
 // InventoryQuery selects the contents of an inventory, see core.InventoryQuery.
@@ -101,7 +102,7 @@ func (h *handler) usage(w http.ResponseWriter, r *http.Request) {
 		lookupCodes().refuse(w, err)
 		return
 	case err != nil:
-		err = out.send(UsageLine{Error: err.Error()})
+		err = out.send(UsageLine{Error: errs.Message(err)})
 	default:
 		err = out.send(UsageLine{Total: &total})
 	}
@@ -123,7 +124,7 @@ func (h *handler) simulate(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	if q.Rules, err = io.ReadAll(http.MaxBytesReader(w, r.Body, RulesBytesMax)); err != nil {
-		http.Error(w, "the rules: "+err.Error(), http.StatusBadRequest)
+		http.Error(w, "the rules: "+errs.Message(err), http.StatusBadRequest)
 		return
 	}
 	out := lines{w: w}
@@ -143,7 +144,7 @@ func (h *handler) simulate(w http.ResponseWriter, r *http.Request) {
 		lookupCodes().refuse(w, err)
 		return
 	case err != nil:
-		err = out.send(SimulateLine{Error: err.Error()})
+		err = out.send(SimulateLine{Error: errs.Message(err)})
 	default:
 		err = out.send(SimulateLine{Report: &report})
 	}
@@ -184,7 +185,7 @@ func (h *handler) inventory(w http.ResponseWriter, r *http.Request) {
 	case err != nil && !begun:
 		lookupCodes().refuse(w, err)
 	case err != nil:
-		w.Header().Set(errorTrailer, url.QueryEscape(err.Error()))
+		w.Header().Set(errorTrailer, url.QueryEscape(errs.Message(err)))
 	default:
 		w.Header().Set(rowsTrailer, strconv.FormatInt(rows, 10))
 	}

@@ -96,7 +96,7 @@ func TestUsageStreams(t *testing.T) {
 	_, err = c.Usage(t.Context(), "", count)
 	refusal(t, err, http.StatusServiceUnavailable, "range 7")
 	_, err = c.Usage(t.Context(), "none", count)
-	refusal(t, err, http.StatusNotFound, "no such bucket")
+	refusal(t, err, http.StatusNotFound, `bucket "none" does not exist`)
 	a.buckets, n = 10, 0
 	stop := errors.New("full")
 	if _, err = c.Usage(t.Context(), "", func(*status.BucketUsage) error { return stop }); !errors.Is(err, stop) {
@@ -123,7 +123,7 @@ func TestInventoryIsWholeOrAnError(t *testing.T) {
 		refusal(t, err, 200, "no quorum\nin time")
 	}
 	_, err := c.Inventory(t.Context(), InventoryQuery{Bucket: "none"}, io.Discard)
-	refusal(t, err, http.StatusNotFound, "no such bucket")
+	refusal(t, err, http.StatusNotFound, `bucket "none" does not exist`)
 	if a.inventory.All || a.inventory.Fields != nil {
 		t.Errorf("%+v", a.inventory)
 	}

@@ -11,10 +11,10 @@ import (
 	"cairn/cluster/rpc"
 )
 
-// A node has three addresses, and users sometimes confuse them. The responses then name the correct one.
+// A node has several addresses, and users sometimes confuse them. The responses then name the correct one.
 
-// adminAddress explains where the admin API listens.
-const adminAddress = "the admin API has an address of its own: the server's --admin-listen, port 9001 unless it was set"
+// adminAddress is the advice for a client that has reached another service.
+const adminAddress = "Use the server's --admin-listen address, which has port 9001 by default"
 
 // meansS3 reports whether a request was meant for the S3 API: it is signed, or names an SDK.
 func meansS3(r *http.Request) bool {
@@ -32,16 +32,32 @@ func answerS3(w http.ResponseWriter) {
 }
 
 // otherAddress describes the server that responded if it was not the admin API. Otherwise, it returns "".
-func otherAddress(resp *http.Response, text []byte) string {
+func otherAddress(base string, resp *http.Response, text []byte) string {
 	switch {
 	case resp.Header.Get(rpc.AddressHeader) == "cluster":
-		return "that is the cluster address, where only other nodes are served; " + adminAddress
+		return fmt.Sprintf("%s is the cluster address, which serves only other nodes. %s", base, adminAddress)
+	case resp.Header.Get(rpc.AddressHeader) == "console":
+		return fmt.Sprintf("%s is the address of the web console. %s", base, adminAddress)
 	case strings.HasPrefix(resp.Header.Get("Content-Type"), "application/xml"):
-		return "that is the S3 address; " + adminAddress
+		return fmt.Sprintf("%s is the S3 address. %s", base, adminAddress)
 	case strings.Contains(string(text), "HTTP request to an HTTPS server"):
-		return "TLS is spoken there, as the S3 address may do; " + adminAddress + ". If it is behind a proxy with TLS, use https://"
+		return fmt.Sprintf("%s expects TLS, so it may be the S3 address. %s. For a proxy with TLS, use https://", base, adminAddress)
+	case strings.TrimSpace(string(text)) == "404 page not found":
+		return fmt.Sprintf("%s does not know this request. It is not the admin API, or it runs an earlier version of cairn", base)
+	case strings.HasPrefix(resp.Header.Get("Content-Type"), "text/html"):
+		return fmt.Sprintf("%s responded with a web page (%s). It is not the admin API, or a proxy cannot reach the server", base, resp.Status)
 	}
 	return ""
+}
+
+// MarkConsole lets a command that connects to the console h by mistake recognize it.
+func MarkConsole(h http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if strings.HasPrefix(r.URL.Path, "/v1/") || strings.HasPrefix(r.URL.Path, "/health/") {
+			w.Header().Set(rpc.AddressHeader, "console")
+		}
+		h.ServeHTTP(w, r)
+	})
 }
 
 // AddressError reports that an address is malformed or does not belong to an admin API.
@@ -50,15 +66,15 @@ type AddressError struct{ Text string }
 func (e *AddressError) Error() string { return e.Text }
 
 // otherEnd explains an error after which there is no usable response.
-func otherEnd(err error) error {
+func otherEnd(base string, err error) error {
 	text := err.Error()
 	switch {
 	case strings.Contains(text, "server gave HTTP response to HTTPS client"):
-		return &AddressError{"plain HTTP is spoken there: begin with http://"}
+		return &AddressError{fmt.Sprintf("%s does not use TLS. Use http:// instead of https://", base)}
 	case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF), strings.Contains(text, "malformed HTTP"), strings.Contains(text, "connection reset"):
-		return &AddressError{"the service at that address is not the admin API; " + adminAddress}
+		return &AddressError{fmt.Sprintf("the service at %s is not the admin API. %s", base, adminAddress)}
 	case strings.Contains(text, "x509:"), strings.Contains(text, "tls: "):
-		return &AddressError{fmt.Sprintf("the service at that address has an unknown certificate (%v). This may be the cluster address; %s, and plain HTTP", err, adminAddress)}
+		return &AddressError{fmt.Sprintf("the service at %s has an unknown certificate (%v), so it may be the cluster address. %s, with http://", base, err, adminAddress)}
 	}
 	return err
 }

@@ -27,6 +27,10 @@ func TestOtherAddresses(t *testing.T) {
 	defer cluster.Close()
 	secure := httptest.NewTLSServer(http.NotFoundHandler())
 	defer secure.Close()
+	console := httptest.NewServer(MarkConsole(http.NotFoundHandler()))
+	defer console.Close()
+	other := httptest.NewServer(http.NotFoundHandler())
+	defer other.Close()
 	mute, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -43,15 +47,17 @@ func TestOtherAddresses(t *testing.T) {
 		}
 	}()
 	for at, want := range map[string]string{
-		s3.URL:                           "that is the S3 address",
-		cluster.URL:                      "that is the cluster address",
-		"http" + secure.URL[5:]:          "TLS is spoken there",
+		s3.URL:                           "is the S3 address",
+		cluster.URL:                      "is the cluster address",
+		"http" + secure.URL[5:]:          "expects TLS",
 		secure.URL:                       "an unknown certificate",
-		"https" + s3.URL[4:]:             "begin with http://",
+		"https" + s3.URL[4:]:             "does not use TLS. Use http://",
+		console.URL:                      "is the address of the web console",
+		other.URL:                        "does not know this request",
 		"http://" + mute.Addr().String(): "not the admin API",
 	} {
 		_, err := (&Client{Base: at, SecretKey: "SK"}).Status(t.Context())
-		if err == nil || !strings.Contains(err.Error(), want) {
+		if err == nil || !strings.Contains(err.Error(), want) || !strings.Contains(err.Error(), at) {
 			t.Errorf("%s: %v, want %q", at, err, want)
 		}
 	}
@@ -85,4 +91,12 @@ func TestFace(t *testing.T) {
 	if b, _ := io.ReadAll(resp.Body); resp.StatusCode != http.StatusBadRequest || !strings.Contains(string(b), "<Code>InvalidRequest</Code>") || !strings.Contains(string(b), "admin address") {
 		t.Errorf("%d %s", resp.StatusCode, b)
 	}
+}
+
+// statusOf returns the HTTP status of a RefusedError, or 0 for other errors.
+func statusOf(err error) int {
+	if refused, ok := errors.AsType[*RefusedError](err); ok {
+		return refused.Status
+	}
+	return 0
 }

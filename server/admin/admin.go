@@ -89,6 +89,7 @@ import (
 
 	"cairn/server/importer"
 	"cairn/server/status"
+	"cairn/storage/errs"
 )
 
 // Limits for the lifetime of a join token.
@@ -204,7 +205,7 @@ func (h *handler) status(w http.ResponseWriter, r *http.Request) {
 	}
 	s, err := look(r.Context())
 	if err != nil {
-		http.Error(w, err.Error(), http.StatusInternalServerError)
+		http.Error(w, errs.Message(err), http.StatusInternalServerError)
 		return
 	}
 	w.Header().Set("Content-Type", "application/json")
@@ -226,7 +227,7 @@ func (h *handler) token(w http.ResponseWriter, r *http.Request) {
 	}
 	token, err := h.backend.NewToken(r.Context(), valid)
 	if err != nil {
-		http.Error(w, err.Error(), http.StatusServiceUnavailable)
+		http.Error(w, errs.Message(err), http.StatusServiceUnavailable)
 		return
 	}
 	w.Header().Set("Content-Type", "application/json")
@@ -272,7 +273,7 @@ func (h *handler) verify(w http.ResponseWriter, r *http.Request) {
 		return verify(ctx, func(p status.Progress) { send(Line{Progress: &p}) })
 	}()
 	if err != nil {
-		send(Line{Error: err.Error()})
+		send(Line{Error: errs.Message(err)})
 		return
 	}
 	send(Line{Report: &report})

@@ -7,6 +7,7 @@ import (
 	"net/http"
 
 	"cairn/server/status"
+	"cairn/storage/errs"
 )
 
 // AuditAnswer is the response to /v1/audit/records.
@@ -58,7 +59,7 @@ func readJSON(w http.ResponseWriter, r *http.Request, what string, into any) (ok
 	d := json.NewDecoder(r.Body)
 	d.DisallowUnknownFields()
 	if err := d.Decode(into); err != nil {
-		http.Error(w, what+": "+err.Error(), http.StatusBadRequest)
+		http.Error(w, what+": "+errs.Message(err), http.StatusBadRequest)
 		return false
 	}
 	return true

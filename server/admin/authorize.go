@@ -74,13 +74,13 @@ func (h *handler) may(action string, next http.HandlerFunc) http.HandlerFunc {
 			next(w, r.WithContext(context.WithValue(r.Context(), nameKey{}, name)))
 		case errors.As(err, &keys):
 			w.Header().Set("WWW-Authenticate", `Basic realm="cairn"`)
-			http.Error(w, err.Error(), http.StatusUnauthorized)
+			http.Error(w, errs.Message(err), http.StatusUnauthorized)
 		case errs.Is(err, errs.AccessDenied):
-			http.Error(w, err.Error(), http.StatusForbidden)
+			http.Error(w, errs.Message(err), http.StatusForbidden)
 		case errs.Is(err, errs.Busy):
-			http.Error(w, err.Error(), http.StatusTooManyRequests)
+			http.Error(w, errs.Message(err), http.StatusTooManyRequests)
 		default:
-			http.Error(w, err.Error(), http.StatusServiceUnavailable)
+			http.Error(w, errs.Message(err), http.StatusServiceUnavailable)
 		}
 	}
 }

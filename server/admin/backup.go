@@ -54,7 +54,7 @@ func (h *handler) backup(w http.ResponseWriter, r *http.Request) {
 		lookupCodes().refuse(w, err)
 		return
 	}
-	w.Header().Set(errorTrailer, url.QueryEscape(err.Error()))
+	w.Header().Set(errorTrailer, url.QueryEscape(errs.Message(err)))
 }
 
 func (h *handler) release(w http.ResponseWriter, r *http.Request) {

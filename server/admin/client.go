@@ -20,6 +20,7 @@ type Client struct {
 	Base      string // "http://127.0.0.1:9001"
 	AccessKey string
 	SecretKey string
+	KeysFrom  string       // where the keys are configured, for messages
 	HTTP      *http.Client // nil is http.DefaultClient
 }
 
@@ -119,12 +120,12 @@ func (c *Client) send(ctx context.Context, method, path string, body io.Reader) 
 	}
 	resp, err := client.Do(req)
 	if err != nil {
-		return nil, otherEnd(err)
+		return nil, otherEnd(c.Base, err)
 	}
 	if resp.StatusCode != http.StatusOK {
 		defer resp.Body.Close()
 		text, _ := io.ReadAll(io.LimitReader(resp.Body, 4<<10))
-		if other := otherAddress(resp, text); other != "" {
+		if other := otherAddress(c.Base, resp, text); other != "" {
 			text = []byte(other)
 		}
 		return nil, &RefusedError{Status: resp.StatusCode, Text: strings.TrimSpace(string(text))}
@@ -138,4 +139,9 @@ type RefusedError struct {
 	Text   string
 }
 
-func (e *RefusedError) Error() string { return fmt.Sprintf("%s (%d)", e.Text, e.Status) }
+func (e *RefusedError) Error() string {
+	if e.Text == "" {
+		return fmt.Sprintf("the server responded with %d %s", e.Status, http.StatusText(e.Status))
+	}
+	return e.Text
+}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"cairn/server/status"
+	"cairn/storage/errs"
 )
 
 // TargetSpec is the configuration of a target.
@@ -88,7 +89,7 @@ func (h *handler) putEventTarget(w http.ResponseWriter, r *http.Request) {
 	dec := json.NewDecoder(http.MaxBytesReader(w, r.Body, targetBytesMax))
 	dec.DisallowUnknownFields()
 	if err := dec.Decode(spec); err != nil {
-		http.Error(w, "the target: "+err.Error(), http.StatusBadRequest)
+		http.Error(w, "the target: "+errs.Message(err), http.StatusBadRequest)
 		return
 	}
 	if err := h.backend.PutEventTarget(r.Context(), spec); err != nil {
@@ -180,7 +181,7 @@ func (h *handler) endStream(out *batchedLines, w http.ResponseWriter, err error)
 		eventCodes().refuse(w, err)
 		return
 	case err != nil:
-		err = out.send(StreamLine{Error: err.Error()})
+		err = out.send(StreamLine{Error: errs.Message(err)})
 	default:
 		err = out.send(StreamLine{End: true})
 	}
@@ -216,7 +217,7 @@ func (h *handler) replayEvents(w http.ResponseWriter, r *http.Request) {
 		eventCodes().refuse(w, err)
 		return
 	case err != nil:
-		err = out.send(ReplayLine{Done: &p, Error: err.Error()})
+		err = out.send(ReplayLine{Done: &p, Error: errs.Message(err)})
 	default:
 		err = out.send(ReplayLine{Done: &p})
 	}

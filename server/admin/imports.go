@@ -97,7 +97,7 @@ func (h *handler) planImport(w http.ResponseWriter, r *http.Request) {
 		siteCodes().refuse(w, err)
 		return
 	case err != nil:
-		err = out.send(PlanLine{Error: err.Error()})
+		err = out.send(PlanLine{Error: errs.Message(err)})
 	default:
 		err = out.send(PlanLine{Plan: plan})
 	}

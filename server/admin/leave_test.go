@@ -62,7 +62,7 @@ func TestLeave(t *testing.T) {
 		t.Error(err)
 	}
 	for _, who := range []status.Party{{}, {Node: "a", Zone: "b"}} {
-		if _, err := c.Leave(t.Context(), who, true, false); err == nil || !strings.Contains(err.Error(), "(400)") {
+		if _, err := c.Leave(t.Context(), who, true, false); statusOf(err) != 400 {
 			t.Error(who, err)
 		}
 	}

@@ -149,7 +149,7 @@ func (h *handler) verifyReplication(w http.ResponseWriter, r *http.Request) {
 		siteCodes().refuse(w, err)
 		return
 	case err != nil:
-		err = out.send(ComparisonLine{Error: err.Error()})
+		err = out.send(ComparisonLine{Error: errs.Message(err)})
 	default:
 		err = out.send(ComparisonLine{End: true})
 	}

@@ -41,7 +41,7 @@ func (c codes) refuse(w http.ResponseWriter, err error) {
 	case !ok:
 		code = http.StatusServiceUnavailable
 	}
-	http.Error(w, err.Error(), code)
+	http.Error(w, errs.Message(err), code)
 }
 
 // answer sends v as JSON.

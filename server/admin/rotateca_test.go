@@ -3,7 +3,6 @@ package admin
 import (
 	"context"
 	"net/http/httptest"
-	"strings"
 	"testing"
 
 	"cairn/storage/errs"
@@ -28,10 +27,10 @@ func TestRotateCA(t *testing.T) {
 	if err := c.RotateCA(t.Context()); err != nil || b.calls != 1 {
 		t.Error(b.calls, err)
 	}
-	for kind, code := range map[errs.Kind]string{errs.InvalidRequest: "400", errs.Conflict: "409", errs.Unavailable: "503"} {
+	for kind, code := range map[errs.Kind]int{errs.InvalidRequest: 400, errs.Conflict: 409, errs.Unavailable: 503} {
 		b.err = errs.New(kind, "authority", "", "waits for n3")
-		if err := c.RotateCA(t.Context()); err == nil || !strings.Contains(err.Error(), "waits for n3") || !strings.Contains(err.Error(), code) {
-			t.Errorf("%s: %v", code, err)
+		if err := c.RotateCA(t.Context()); statusOf(err) != code || err.Error() != "waits for n3" {
+			t.Errorf("%d: %v", code, err)
 		}
 	}
 	if err := (&Client{Base: s.URL, AccessKey: "AK", SecretKey: "wrong"}).RotateCA(t.Context()); err == nil || b.calls != 4 {

@@ -110,7 +110,7 @@ func (h *handler) users(w http.ResponseWriter, r *http.Request) {
 		userCodes().refuse(w, err)
 		return
 	case err != nil:
-		err = out.send(UserLine{Error: err.Error()})
+		err = out.send(UserLine{Error: errs.Message(err)})
 	default:
 		err = out.send(UserLine{End: true})
 	}

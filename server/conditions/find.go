@@ -74,8 +74,12 @@ func repairStuck(v *View) []found {
 		return nil
 	}
 	do := "'cairn verify --repair' tries again, and lists the objects that you must restore from a backup or delete"
-	if slices.ContainsFunc(s.Drives, func(d status.Drive) bool { return d.State == "down" }) {
+	full := slices.IndexFunc(s.Drives, func(d status.Drive) bool { return d.State == "active" && d.BelowReserve })
+	switch {
+	case slices.ContainsFunc(s.Drives, func(d status.Drive) bool { return d.State == "down" }):
 		do = "Bring back or replace the drives that 'cairn status' shows as down"
+	case full >= 0 && s.Redundancy.LostObjects == 0:
+		do = fmt.Sprintf("No object is known to be lost. Free space on drive %s, or retire it", drivePlace(&s.Drives[full]))
 	}
 	return []found{{text: s.Redundancy.Repairing + ". " + do}}
 }

@@ -507,18 +507,23 @@ const accessKeyPattern = `^[A-Za-z0-9][A-Za-z0-9._@-]{2,127}$`
 
 func (c *Config) checkKeys(bad func(string, ...any)) {
 	access := regexp.MustCompile(accessKeyPattern)
-	check := func(who, key, secret string) {
+	check := func(keyName, key, secretName, secret string) {
 		if !access.MatchString(key) {
-			bad("%s: access key %q: use 3 to 128 letters, digits and . _ @ -", who, key)
+			bad("%s is %q, which is not a valid access key: use 3 to 128 letters, digits and . _ @ -", keyName, key)
 		}
-		if len(secret) < SecretMin || len(secret) > 128 || strings.ContainsFunc(secret, func(r rune) bool { return r <= ' ' || r > '~' }) {
-			bad("%s: the secret key must be %d to 128 printable characters without spaces; in the file one that begins with a sign needs quotes", who, SecretMin)
+		switch {
+		case strings.ContainsFunc(secret, func(r rune) bool { return r <= ' ' || r > '~' }):
+			bad("%s may contain only printable ASCII characters, without spaces", secretName)
+		case secret == "":
+			bad("%s is empty. In the configuration file, put it in quotes if it begins with punctuation", secretName)
+		case len(secret) < SecretMin || len(secret) > 128:
+			bad("%s must have %d to 128 characters, but it has %d", secretName, SecretMin, len(secret))
 		}
 	}
 	if (c.RootAccessKey == "") != (c.RootSecretKey == "") {
 		bad("CAIRN_ROOT_ACCESS_KEY and CAIRN_ROOT_SECRET_KEY (root-access-key and root-secret-key in the file) go together: one of them is not set")
 	} else if c.RootAccessKey != "" {
-		check("root", c.RootAccessKey, c.RootSecretKey)
+		check("CAIRN_ROOT_ACCESS_KEY (root-access-key in the file)", c.RootAccessKey, "CAIRN_ROOT_SECRET_KEY (root-secret-key in the file)", c.RootSecretKey)
 	}
 	if len(c.Accounts) > AccountsMax {
 		bad("%d accounts: %d at most", len(c.Accounts), AccountsMax)
@@ -534,7 +539,7 @@ func (c *Config) checkKeys(bad func(string, ...any)) {
 			bad("account %d has no name", i+1)
 			continue
 		}
-		check(who, a.AccessKey, a.SecretKey)
+		check("the access key of "+who, a.AccessKey, "the secret key of "+who, a.SecretKey)
 		for _, what := range []string{"name " + a.Name, "id " + a.ID, "access key " + a.AccessKey} {
 			if other, ok := seen[what]; ok {
 				bad("%s: the %s is already used by %s", who, what, other)

@@ -309,7 +309,7 @@ func TestValidate(t *testing.T) {
 		"console url":    {func(c *Config) { c.Compat, c.CompatConsoleURL = "minio", "localhost:9001" }, "use a URL"},
 		"tls":            {func(c *Config) { c.TLSCert = "x" }, "go together"},
 		"root half":      {func(c *Config) { c.RootAccessKey = "abc" }, "go together"},
-		"root secret":    {func(c *Config) { c.RootAccessKey, c.RootSecretKey = "abc", "short" }, "secret key must be"},
+		"root secret":    {func(c *Config) { c.RootAccessKey, c.RootSecretKey = "abc", "short" }, "CAIRN_ROOT_SECRET_KEY (root-secret-key in the file) must have 8 to 128 characters, but it has 5"},
 		"access key":     {func(c *Config) { c.RootAccessKey, c.RootSecretKey = "a/b c", "longenough" }, "access key"},
 		"account root":   {func(c *Config) { c.Accounts = []Account{{Name: "root", AccessKey: "abc", SecretKey: "12345678"}} }, "already used by root"},
 		"account twice": {func(c *Config) {

@@ -25,7 +25,7 @@ func (c *Core) sayWhereKeysLie() {
 	case err == nil && len(keys) > 0:
 		log.Warn("generated encryption keys, encrypted with your seal key: without it, nothing encrypted can be read", "seal_key", kms.Fingerprint(keys[0]), "do", "save the keys now with 'cairn keys export keys.json', and keep the file apart from the drives")
 	case drives == 1:
-		log.Warn("generated encryption keys: anyone who takes the only drive can read everything", "do", "use a seal key of your own, or three drives or more")
+		log.Info("generated encryption keys: anyone who takes the only drive can read everything", "do", "use a seal key of your own, or three drives or more")
 	default:
 		log.Info("generated encryption keys: a majority of the drives can restore them", "drives", drives)
 	}

@@ -31,7 +31,7 @@ func (c *Core) Simulate(ctx context.Context, name string, others *metapb.Lifecyc
 	}
 	cfg := cmp.Or(others, row.Lifecycle)
 	if cfg == nil {
-		return out, errs.New(errs.NotFound, "simulate", name, "the bucket has no lifecycle rules: give some to try")
+		return out, errs.Newf(errs.NotFound, "simulate", "", "bucket %q has no lifecycle rules: specify the rules to simulate with --rules FILE", name)
 	}
 	began := time.Now()
 	sim := lifecycle.Simulation{

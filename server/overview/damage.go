@@ -45,6 +45,10 @@ func AddDamage(t *cluster.Topology, looks map[cluster.NodeID]*Look, names func(s
 	drives := repair.DrivesOf(t)
 	for id, l := range looks {
 		d := l.Damage
+		if l.Lost != "" {
+			r.NotKnown = append(r.NotKnown, fmt.Sprintf("whether the drives of node %s are intact: the node does not respond", id))
+			continue
+		}
 		if d == nil {
 			r.NotKnown = append(r.NotKnown, fmt.Sprintf("whether the drives of node %s are intact: the node does not report its checks", id))
 			continue

@@ -126,8 +126,8 @@ func PlanLeave(t *cluster.Topology, drives []status.Drive, all []plan.Leaver) (p
 	for _, class := range Classes() {
 		before, err1 := placement.PromiseOf(t.Protection, class, was, metadataOn(t, was))
 		next, err2 := placement.PromiseOf(t.Protection, class, stay, is)
-		if err1 == nil && err2 == nil && placement.SameTarget(class) == class && before.All != next.All {
-			p.Weaker = append(p.Weaker, fmt.Sprintf("%s survives %s; now it is %s", class, next.All, before.All))
+		if err1 == nil && err2 == nil && placement.SameTarget(class) == class && before.All != next.All && before.All.Drives > 0 {
+			p.Weaker = append(p.Weaker, weakerText(class, before.All, next.All))
 		}
 	}
 	for _, l := range all {
@@ -138,6 +138,14 @@ func PlanLeave(t *cluster.Topology, drives []status.Drive, all []plan.Leaver) (p
 		}
 	}
 	return p
+}
+
+// weakerText describes the fault tolerance that a class loses.
+func weakerText(class storage.StorageClass, now, afterwards placement.Survival) string {
+	if afterwards.Drives == 0 {
+		return fmt.Sprintf("%s will survive no drive failure. Now it survives the loss of %s.", class, now)
+	}
+	return fmt.Sprintf("%s will survive the loss of %s. Now it survives the loss of %s.", class, afterwards, now)
 }
 
 // staying returns the drives that are not being removed.

@@ -146,11 +146,11 @@ func TestPlanRetireToTwoDrives(t *testing.T) {
 		top.Drives[id] = d
 	}
 	p := PlanLeave(top, rows, []plan.Leaver{plan.DriveLeaver(top.Drives[storage.DriveID{1, 1}])})
-	if strings.Contains(strings.Join(p.Weaker, "\n"), "STANDARD survives nothing") || len(p.Refused) > 0 {
+	if strings.Contains(strings.Join(p.Weaker, "\n"), "STANDARD will survive no drive failure") || len(p.Refused) > 0 {
 		t.Errorf("%+v", p)
 	}
 	top.Format = cluster.Format2 // has one replica
-	if p := PlanLeave(top, rows, []plan.Leaver{plan.DriveLeaver(top.Drives[storage.DriveID{1, 1}])}); !strings.Contains(strings.Join(p.Weaker, "\n"), "STANDARD survives nothing") {
+	if p := PlanLeave(top, rows, []plan.Leaver{plan.DriveLeaver(top.Drives[storage.DriveID{1, 1}])}); !strings.Contains(strings.Join(p.Weaker, "\n"), "STANDARD will survive no drive failure") {
 		t.Errorf("%+v", p)
 	}
 }

@@ -2,6 +2,7 @@ package overview
 
 import (
 	"fmt"
+	"strconv"
 	"strings"
 	"time"
 
@@ -38,13 +39,16 @@ func (s *StuckLook) text(names func(storage.BucketID) string) string {
 	what, id, rest := s.What, uint64(0), ""
 	if n, _ := fmt.Sscanf(what, "bucket %d key ", &id); n == 1 { // package repair uses this format for objects
 		_, rest, _ = strings.Cut(what, " key ")
+		if key, err := strconv.QuotedPrefix(rest); err == nil { // the rest is an internal number of the version
+			rest = key
+		}
 		what = names(storage.BucketID(id)) + "/" + rest
 	}
-	count := "one chunk waits"
-	if s.Count > 1 {
-		count = fmt.Sprintf("%d chunks wait", s.Count)
+	since := s.Since.UTC().Format("2006-01-02 15:04 UTC")
+	if s.Count == 1 {
+		return fmt.Sprintf("The repair of %s has been failing since %s: %s", what, since, s.Why)
 	}
-	return fmt.Sprintf("%s to be repaired, %s since %s: %s", count, what, s.Since.UTC().Format(time.RFC3339), s.Why)
+	return fmt.Sprintf("%d repairs are failing. The oldest, of %s, has been failing since %s: %s", s.Count, what, since, s.Why)
 }
 
 // AddStuck adds what could not be repaired yet.

@@ -17,7 +17,7 @@ func TestStuckText(t *testing.T) {
 	}
 	all.Add(&StuckLook{1, "chunk 17", since.Add(time.Hour), "later"})
 	all.Add(&StuckLook{2, `bucket 1 key "a key" version seq 9`, since, "drive /mnt/disk1 is down"})
-	want := `3 chunks wait to be repaired, photos/"a key" version seq 9 since 2026-03-04T05:06:07Z: drive /mnt/disk1 is down`
+	want := `3 repairs are failing. The oldest, of photos/"a key", has been failing since 2026-03-04 05:06 UTC: drive /mnt/disk1 is down`
 	if got := all.text(names); got != want {
 		t.Errorf("got  %s\nwant %s", got, want)
 	}

@@ -5,6 +5,8 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"cairn/storage/errs"
 )
 
 // Problem is an item that could not be repaired yet.
@@ -52,7 +54,7 @@ func (s *stuck[K]) failed(k K, what string, err error) (tries int) {
 // failed records a failed attempt.
 func (p *Problem) failed(now time.Time, lo, hi time.Duration, err error) {
 	p.Tries++
-	p.Next, p.Err = now.Add(delay(lo, hi, p.Tries)), err.Error()
+	p.Next, p.Err = now.Add(delay(lo, hi, p.Tries)), errs.Message(err)
 }
 
 // delay returns the backoff after the given number of consecutive failures. It doubles from lo up to hi.

@@ -86,7 +86,9 @@ type alarmTellCmd struct {
 
 // Help is shown under the usage line.
 func (alarmTellCmd) Help() string {
-	return `  cairn events target add ops mail --set server=smtp.example.com:587 --set from=cairn@example.com --set to=ops@example.com
+	return `Add an event target first, and then name it here:
+
+  cairn events target add ops mail --set server=smtp.example.com:587 --set from=cairn@example.com --set to=ops@example.com
   cairn alarms tell ops`
 }
 

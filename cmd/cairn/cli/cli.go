@@ -164,10 +164,7 @@ func execute(ctx context.Context, args []string, d Deps) (err error) {
 		parsed, err = parser.Parse(args)
 	}
 	if err != nil {
-		if meant := below(parser, args[0]); meant != "" {
-			return usage(fmt.Errorf("%w, did you mean %s?\n(cairn help, cairn help COMMAND)", err, meant))
-		}
-		return usage(fmt.Errorf("%w\n(cairn help, cairn help COMMAND)", err))
+		return usage(explainUsage(parser, args, err))
 	}
 	return carryOut(ctx, parsed, d)
 }
@@ -323,6 +320,6 @@ func newClient(d Deps, cfg *config.Config, at adminAddress) (*admin.Client, erro
 		}
 	}
 	client := at.client(d)
-	client.AccessKey, client.SecretKey = keys.AccessKey, keys.SecretKey
+	client.AccessKey, client.SecretKey, client.KeysFrom = keys.AccessKey, keys.SecretKey, cfg.RootFrom()
 	return client, nil
 }

@@ -176,7 +176,7 @@ func mentions() []string {
 	return []string{
 		"this file was not created by 'cairn keys export'", "keys are brought in by 'cairn keys import'", "run the same 'cairn restore metadata' again",
 		"cairn keys", "cairn keys backup", // these seal keys
-		"(cairn help, cairn help COMMAND)", "This is the admin address of a cairn server", "What cairn status warns of.",
+		"This is the admin address of a cairn server", "What cairn status warns of.",
 	}
 }
 

@@ -170,13 +170,9 @@ func (r *eventReplayCmd) Run(ctx context.Context, d Deps) error {
 
 // explainEvents is explain, but also for errors of a target in the middle of a response, and for local failures.
 func explainEvents(c *admin.Client, err error) error {
-	var refused *admin.RefusedError
 	var told *admin.StreamError
 	var output *outputError
-	switch {
-	case errors.As(err, &refused) && refused.Status != http.StatusUnauthorized:
-		return errors.New(refused.Text)
-	case errors.As(err, &told), errors.As(err, &output):
+	if errors.As(err, &told) || errors.As(err, &output) {
 		return err
 	}
 	return explain(c, err)

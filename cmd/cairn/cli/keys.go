@@ -44,7 +44,7 @@ func (l *keysListCmd) Run(ctx context.Context, d Deps) error {
 	}
 	all, err := client.Keys(ctx)
 	if err != nil {
-		return explainUser(client, err)
+		return explain(client, err)
 	}
 	if l.JSON {
 		return printJSON(d.Stdout, all)
@@ -102,7 +102,7 @@ func (s *keysShowCmd) Run(ctx context.Context, d Deps) error {
 	}
 	k, err := client.Key(ctx, s.Key)
 	if err != nil {
-		return explainUser(client, err)
+		return explain(client, err)
 	}
 	if s.JSON {
 		return printJSON(d.Stdout, k)
@@ -163,7 +163,7 @@ func (c *keysCreateCmd) Run(ctx context.Context, d Deps) error {
 	}
 	k, err := client.AddKey(ctx, &admin.KeySpec{Account: c.Account, Alias: c.Alias, Description: c.Description, Service: c.Service, Remote: c.Remote})
 	if err != nil {
-		return explainUser(client, err)
+		return explain(client, err)
 	}
 	_, err = fmt.Fprintf(d.Stdout, "%s\nBack it up with 'cairn keys export keys.json': without the key, everything that it encrypts is unreadable.\n", k.ARN)
 	return err
@@ -182,7 +182,7 @@ func (o *oneKey) change(ctx context.Context, d Deps, what string, days int) (adm
 	}
 	done, err := client.ChangeKey(ctx, o.Key, what, days)
 	if err != nil {
-		err = explainUser(client, err)
+		err = explain(client, err)
 	}
 	return done, err
 }
@@ -318,7 +318,7 @@ func (a *keysServiceAddCmd) Run(ctx context.Context, d Deps) error {
 		return err
 	}
 	if err := client.PutKeyService(ctx, spec); err != nil {
-		return explainUser(client, err)
+		return explain(client, err)
 	}
 	_, err = fmt.Fprintf(d.Stdout, "added key service %s: to use one of its keys, run 'cairn keys create --service %s --remote KEY'\n", a.Name, a.Name)
 	return err
@@ -337,7 +337,7 @@ func (r *keysServiceRemoveCmd) Run(ctx context.Context, d Deps) error {
 		return err
 	}
 	if err := client.RemoveKeyService(ctx, r.Name); err != nil {
-		return explainUser(client, err)
+		return explain(client, err)
 	}
 	_, err = fmt.Fprintf(d.Stdout, "removed key service %s\n", r.Name)
 	return err

@@ -104,7 +104,7 @@ func (e *keysExportCmd) Run(ctx context.Context, d Deps) error {
 	}
 	text, err := client.ExportKeys(ctx, e.Key)
 	if err != nil {
-		return explainUser(client, err)
+		return explain(client, err)
 	}
 	file, err := saveKeys(text, passphrase)
 	if err != nil {
@@ -204,7 +204,7 @@ func (i *keysImportCmd) Run(ctx context.Context, d Deps) error {
 	}
 	done, err := client.ImportKeys(ctx, text)
 	if err != nil {
-		return explainUser(client, err)
+		return explain(client, err)
 	}
 	if done.Ring {
 		fmt.Fprintln(d.Stdout, "the store can decrypt its keys again; they are now encrypted with the current seal key")

@@ -6,9 +6,11 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"path/filepath"
 	"time"
 
 	"cairn/server/admin"
+	"cairn/server/config"
 )
 
 type statusCmd struct {
@@ -51,16 +53,21 @@ func (s *statusCmd) Run(ctx context.Context, d Deps) error {
 
 // explain adds advice to the error of a server that did not respond or rejected a request.
 func explain(c *admin.Client, err error) error {
-	var refused *admin.RefusedError
-	if errors.As(err, &refused) {
-		if refused.Status == http.StatusUnauthorized {
-			return fmt.Errorf("the server at %s rejected the root credentials. They may belong to a different server: specify the right data directory with --data-dir", c.Base)
-		}
-		return fmt.Errorf("%s: %w", c.Base, err)
+	refused, isRefused := errors.AsType[*admin.RefusedError](err)
+	if isRefused && refused.Status == http.StatusUnauthorized {
+		return credentialsRejected(c.Base, c.KeysFrom)
 	}
-	var address *admin.AddressError
-	if errors.As(err, &address) {
-		return fmt.Errorf("%s: %w", c.Base, err)
+	if _, wrongAddress := errors.AsType[*admin.AddressError](err); isRefused || wrongAddress {
+		return err
 	}
 	return fmt.Errorf("cannot reach the server at %s: %w; check that it is running, and that this is its --admin-listen", c.Base, err)
+}
+
+// credentialsRejected returns the error for root credentials that a server does not accept. from is their source, see
+// config.Config.RootFrom.
+func credentialsRejected(server, from string) error {
+	if filepath.Base(from) == config.CredentialsFile {
+		return fmt.Errorf("the server at %s rejected the root credentials in %s. They may belong to a different server: specify the right data directory with --data-dir", server, from)
+	}
+	return fmt.Errorf("the server at %s rejected the root credentials in %s. Correct them, or check that this is the right server", server, from)
 }

@@ -8,6 +8,7 @@ import (
 	"crypto/rand"
 	"crypto/sha256"
 	"encoding/hex"
+	"encoding/xml"
 	"errors"
 	"fmt"
 	"io"
@@ -76,7 +77,7 @@ func (t *tryCmd) Run(ctx context.Context, d Deps) error {
 		}
 		begin := d.Now()
 		if err := client.roundTrip(ctx); err != nil {
-			return fmt.Errorf("%s: %w", base, err)
+			return explainTry(base, cfg.RootFrom(), err)
 		}
 		took = d.Now().Sub(begin)
 		return nil
@@ -87,6 +88,24 @@ func (t *tryCmd) Run(ctx context.Context, d Deps) error {
 	_, err = fmt.Fprintf(d.Stdout, "%s works: created a bucket, wrote, read and compared two objects, and deleted everything, in %s\n", base, took.Round(time.Millisecond))
 	return err
 }
+
+// explainTry adds advice to the error of a round trip with the credentials from a source.
+func explainTry(server, from string, err error) error {
+	if refused, ok := errors.AsType[*s3Error](err); ok {
+		switch refused.Code {
+		case "InvalidAccessKeyId":
+			return credentialsRejected(server, from)
+		case "SignatureDoesNotMatch":
+			return fmt.Errorf("the server at %s rejected the signature (403 SignatureDoesNotMatch). Either the secret key in %s is wrong, or a proxy changes the Host header or the path", server, from)
+		}
+	}
+	return fmt.Errorf("%s: %w", server, err)
+}
+
+// s3Error is the body of an error response of S3.
+type s3Error struct{ Code, Message string }
+
+func (e *s3Error) Error() string { return e.Code + ": " + e.Message }
 
 // s3Client is as much of a client of S3 as a trial needs.
 type s3Client struct {
@@ -153,6 +172,9 @@ func (c *s3Client) do(ctx context.Context, method, path string, body []byte) ([]
 		return nil, fmt.Errorf("%s %s: %w", method, path, err)
 	}
 	if resp.StatusCode/100 != 2 {
+		if refused := new(s3Error); xml.Unmarshal(got, refused) == nil && refused.Code != "" {
+			return nil, fmt.Errorf("%s %s: %d %w", method, path, resp.StatusCode, refused)
+		}
 		return nil, fmt.Errorf("%s %s: %s: %s", method, path, resp.Status, strings.TrimSpace(string(got[:min(len(got), 1000)])))
 	}
 	return got, nil

@@ -4,12 +4,10 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"io"
 	"maps"
 	"net"
-	"net/http"
 	"net/url"
 	"slices"
 	"strings"
@@ -72,7 +70,7 @@ func (a *userAddCmd) Run(ctx context.Context, d Deps) error {
 	}
 	k, err := client.AddUser(ctx, spec)
 	if err != nil {
-		return explainUser(client, err)
+		return explain(client, err)
 	}
 	return printKey(d.Stdout, client, &k, a.JSON, fmt.Sprintf("aws s3 ls %s", quote("s3://"+a.Bucket+"/"+a.Prefix)))
 }
@@ -144,7 +142,7 @@ func (l *userListCmd) Run(ctx context.Context, d Deps) error {
 		return nil
 	})
 	if err != nil {
-		return explainUser(client, err)
+		return explain(client, err)
 	}
 	if !begun && !l.JSON {
 		fmt.Fprintln(d.Stdout, "there are no users: to create one, run 'cairn user add NAME --bucket BUCKET --read-write'")
@@ -180,7 +178,7 @@ func (s *userShowCmd) Run(ctx context.Context, d Deps) error {
 	}
 	u, err := client.User(ctx, s.Name)
 	if err != nil {
-		return explainUser(client, err)
+		return explain(client, err)
 	}
 	if s.JSON {
 		return printJSON(d.Stdout, u)
@@ -232,7 +230,7 @@ func (r *userRotateCmd) Run(ctx context.Context, d Deps) error {
 	}
 	k, err := client.NewUserKey(ctx, r.Name)
 	if err != nil {
-		return explainUser(client, err)
+		return explain(client, err)
 	}
 	return printKey(d.Stdout, client, &k, r.JSON, "")
 }
@@ -256,7 +254,7 @@ func (c *userPasswordCmd) Run(ctx context.Context, d Deps) error {
 	}
 	p, err := client.NewUserPassword(ctx, c.Name)
 	if err != nil {
-		return explainUser(client, err)
+		return explain(client, err)
 	}
 	if c.JSON {
 		return printJSON(d.Stdout, p)
@@ -304,7 +302,7 @@ func (f *keyFlags) set(ctx context.Context, d Deps, enabled bool, done string) e
 		return err
 	}
 	if err := client.SetUserKeys(ctx, f.Name, f.Key, enabled); err != nil {
-		return explainUser(client, err)
+		return explain(client, err)
 	}
 	_, err = fmt.Fprintf(d.Stdout, "%s is %s\n", f.what(), done)
 	return err
@@ -327,17 +325,8 @@ func (c *userRemoveCmd) Run(ctx context.Context, d Deps) error {
 		return err
 	}
 	if err := client.RemoveUser(ctx, c.Which.Name, c.Which.Key); err != nil {
-		return explainUser(client, err)
+		return explain(client, err)
 	}
 	_, err = fmt.Fprintf(d.Stdout, "removed %s\n", c.Which.what())
 	return err
-}
-
-// explainUser is explain, but for the server's errors about a user or a bucket.
-func explainUser(c *admin.Client, err error) error {
-	var refused *admin.RefusedError
-	if errors.As(err, &refused) && refused.Status != http.StatusUnauthorized {
-		return errors.New(refused.Text)
-	}
-	return explain(c, err)
 }
