@@ -156,7 +156,7 @@ func (c Credentials) encode() ([]byte, error) {
 }
 
 // createCredentials creates CredentialsFile, or returns fs.ErrExist. The file appears complete or not at all, because
-// link gives a finished file its name. On a file system without hard links, it is renamed instead.
+// link gives a finished file its name. On a file system without hard links, createUnderLock does the same.
 func createCredentials(dir string, keys Credentials, link func(from, to string) error) error {
 	data, err := keys.encode()
 	if err != nil {
@@ -172,19 +172,19 @@ func createCredentials(dir string, keys Credentials, link func(from, to string) 
 	}
 	path := filepath.Join(dir, CredentialsFile)
 	if link(tmp.Name(), path) != nil { // file systems differ in the error for "no hard links"
-		if err := renameIfAbsent(tmp.Name(), path); err != nil {
+		if err := createUnderLock(path, data); err != nil {
 			return err
 		}
 	}
 	return vfsx.SyncDir(vfsx.OS(), dir)
 }
 
-// lockTimeout is how long renameIfAbsent waits before it assumes that a crash has left the lock file.
+// lockTimeout is how long createUnderLock waits before it assumes that a crash has left the lock file.
 const lockTimeout = 2 * time.Second
 
-// renameIfAbsent renames a file, or returns fs.ErrExist. A lock file keeps two processes from both finding no target.
-func renameIfAbsent(from, to string) error {
-	lock := to + ".lock"
+// createUnderLock creates a file by renaming, or returns fs.ErrExist. A lock file excludes other processes.
+func createUnderLock(path string, data []byte) error {
+	lock := path + ".lock"
 	for deadline := time.Now().Add(lockTimeout); time.Now().Before(deadline); time.Sleep(10 * time.Millisecond) {
 		if f, err := os.OpenFile(lock, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600); err == nil {
 			f.Close()
@@ -194,10 +194,10 @@ func renameIfAbsent(from, to string) error {
 		}
 	}
 	defer os.Remove(lock)
-	if _, err := os.Lstat(to); !errors.Is(err, fs.ErrNotExist) {
+	if _, err := os.Lstat(path); !errors.Is(err, fs.ErrNotExist) {
 		return cmp.Or(err, fs.ErrExist)
 	}
-	return os.Rename(from, to)
+	return vfsx.ReplacePrivateFile(vfsx.OS(), path, data)
 }
 
 func writeAndClose(f *os.File, data []byte) error {

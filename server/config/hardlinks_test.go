@@ -7,7 +7,8 @@ import (
 	"path/filepath"
 	"syscall"
 	"testing"
-	"testing/synctest"
+
+	"cairn/test/bubble"
 )
 
 func TestCredentialsAreCreatedOnceWithoutHardLinks(t *testing.T) {
@@ -30,17 +31,13 @@ func TestCredentialsAreCreatedAfterCrashWithoutHardLinks(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(dir, CredentialsFile+".lock"), nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	var finished os.FileInfo
-	synctest.Test(t, func(t *testing.T) {
-		if err := createCredentials(dir, keys, func(from, _ string) error {
-			finished, _ = os.Stat(from)
-			return syscall.EPERM
-		}); err != nil {
+	bubble.Test(t, func(t *testing.T) {
+		if err := createCredentials(dir, keys, func(_, _ string) error { return syscall.EPERM }); err != nil {
 			t.Fatal(err)
 		}
 	})
-	if info, err := os.Stat(filepath.Join(dir, CredentialsFile)); err != nil || !os.SameFile(info, finished) {
-		t.Errorf("want the file to be complete before it gets its name, got another file (%v)", err)
+	if got, err := ReadCredentials(dir); err != nil || got != keys {
+		t.Errorf("want the new credentials, got those of %q and %v", got.AccessKey, err)
 	}
 	if entries, err := os.ReadDir(dir); err != nil || len(entries) != 1 {
 		t.Errorf("want only %s, got %v (%v)", CredentialsFile, entries, err)

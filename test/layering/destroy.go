@@ -45,6 +45,7 @@ func destroyers() map[string]proof {
 		"server/backup.Put":               {"the manifest of an older backup", "all files of the new one are durable, and that of the older one is the one read at the beginning", "server/backup TestReplace, test/backup TestPowerCutsWhileBackingUp"},
 		"server/backup.Remove":            {"a file of an older backup", "the manifest that is there does not name it", "server/backup TestReplace"},
 		"server/core.Save":                {"the progress of a worker", derived, ""},
+		"server/config.createUnderLock":   {"a lock file", "it is empty", "server/config TestCredentialsAreCreatedAfterCrashWithoutHardLinks"},
 		"server/config.createCredentials": {"root credentials that could not be saved", scratch, ""},
 		"cmd/cairn/cli.file":              {"a part of a salvaged object that could not be written", scratch, ""},
 		"cmd/cairn-minio/mc.saveAliases":  {"the file of aliases", "the user asked for it", ""},
