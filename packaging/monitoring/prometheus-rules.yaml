@@ -57,6 +57,13 @@ groups:
         annotations:
           summary: "Data is not spread over the zones as it should be"
           action: "cairn moves it automatically. If 'cairn status' still reports it after a day, please report a bug"
+      - alert: CairnLevelUnmet
+        expr: max by (job, subject) (cairn_condition{condition="level-unmet"}) > 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "The drives cannot give the chosen protection level"
+          action: "'cairn status' shows what to do"
       - alert: CairnKeysMissing
         expr: max by (job, subject) (cairn_condition{condition="keys-missing"}) > 0
         for: 30s

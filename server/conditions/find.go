@@ -225,6 +225,9 @@ func zonesFull(v *View) (all []found) {
 		}
 	}
 	store := found{title: "The store is full", text: "Uploads get 507 InsufficientStorage: delete objects, or add drives (see Full drives in docs/drives.md)"}
+	if space := v.Status.Space; space != nil && space.Advice != "" {
+		store.text = "Uploads get 507 InsufficientStorage. " + strings.TrimSuffix(space.Advice, ".")
+	}
 	switch space := v.Status.Space; {
 	case len(all) > 0 && len(all) == len(zones):
 		return []found{store}
@@ -305,9 +308,19 @@ func leavesStuck(v *View) (all []found) {
 	return all
 }
 
+func levelUnmet(v *View) []found {
+	if l := v.Status.Level; l != nil && l.Unmet != "" {
+		return []found{{text: fmt.Sprintf("Objects get less protection, because %s. Add them, or choose a level that 'cairn protect' lists", l.Unmet)}}
+	}
+	return nil
+}
+
 // classesShort finds a cluster that depends on single machines. A store on one machine is as its operator chose it.
 func classesShort(v *View) []found {
 	s := v.Status
+	if l := s.Level; l != nil && (l.Store == string(cluster.LevelNone) || strings.HasPrefix(l.Store, string(cluster.LevelDrives))) {
+		return nil // the operator has chosen a level that ignores machines
+	}
 	if len(s.Nodes) < 2 || s.Protection == nil || s.Protection.Planned.Node || len(s.Zones) >= 3 {
 		return nil
 	}

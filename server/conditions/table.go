@@ -75,6 +75,11 @@ func ofData() []Row {
 		Title: "Some machines of the cluster must not fail",
 		Do:    "If one of them stops, objects may be unavailable until it is back. Add machines in other zones until there are three zones (docs/cluster.md)",
 		find:  classesShort,
+	}, {
+		Name: "level-unmet", Severity: status.Warning, After: time.Minute,
+		When:  "drives or nodes were removed, and the others cannot give the level that was chosen with `cairn protect`",
+		Title: "The drives cannot give the chosen protection level",
+		find:  levelUnmet,
 	}}
 }
 

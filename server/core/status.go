@@ -59,10 +59,15 @@ func (c *Core) Status(ctx context.Context) status.Status {
 	within(func(ctx context.Context) {
 		evidence.Unrewritten = overview.Unrewritten(t, old, looks, func(pg *cluster.PG) bool { return c.holdsNothing(ctx, pg) })
 	})
+	evidence.Outgrown = old
 	for _, id := range old {
-		if _, hasData := slices.BinarySearch(evidence.Unrewritten, id); !hasData {
+		pg := t.PGs[id]
+		if _, hasData := slices.BinarySearch(evidence.Unrewritten, id); !hasData && overview.Abandoned(t, &pg) {
 			delete(evidence.Topology.PGs, id)
 		}
+	}
+	if !slices.ContainsFunc(s.Nodes, func(n status.Node) bool { return n.Silent }) { // otherwise, nothing is promised anyway
+		within(func(ctx context.Context) { evidence.Occupied = overview.Occupied(t, c.Controller.Load(ctx, t)) })
 	}
 	s.Plans = overview.Plans(evidence)
 	overview.AddLift(t, evidence.Unrewritten, looks, &s)
@@ -89,6 +94,7 @@ func (c *Core) Status(ctx context.Context) status.Status {
 	}
 	s.Protection = overview.Protection(evidence, &s)
 	if spaces := c.Controller.Spaces(); spaces != nil {
+		s.Level = overview.Level(t, &s, *spaces)
 		s.Space = overview.Space(t, *spaces, s.Drives, c.Chunks.Full(storage.Standard))
 	}
 	addReplication(&s)

@@ -118,7 +118,9 @@ func (h *hardware) outcome(p cluster.Protection, class storage.StorageClass) sta
 		Protection: *Protection(Evidence{Topology: &t, KeysOnOneDisk: h.keysOnOneDisk}, &s),
 	}
 	for _, l := range layers {
-		o.Layers = append(o.Layers, status.Layer{Scheme: l.Scheme.String(), UsableBytes: l.Bytes})
+		if len(o.Layers) == 0 || l.Bytes > o.UsableBytes/1000 { // the free space of equal drives also differs a little
+			o.Layers = append(o.Layers, status.Layer{Scheme: l.Scheme.String(), UsableBytes: l.Bytes})
+		}
 	}
 	return o
 }
@@ -203,6 +205,52 @@ func levelsOf(p cluster.Protection) status.Levels {
 		}
 	}
 	return out
+}
+
+// Level returns what status says about the levels. s must have its drives and plans.
+func Level(t *cluster.Topology, s *status.Status, spaces placement.Spaces) *status.Level {
+	if len(s.Plans) == 0 {
+		return nil
+	}
+	out := &status.Level{Levels: levelsOf(t.Protection), Schemes: []string{s.Plans[0].Scheme}}
+	for _, p := range s.Plans {
+		if placement.HasLevel(t, storage.StorageClass(p.Class)) {
+			out.Unmet = cmp.Or(out.Unmet, p.Why)
+		}
+	}
+	h, err := hardwareOf(t, s, spaces, false)
+	if err != nil {
+		return out
+	}
+	if placement.NeedsWeights(t.Protection, storage.Standard, h.homes, spaces) {
+		for _, l := range placement.Capacity(t.Protection, storage.Standard, h.homes, h.sizes) {
+			if !slices.Contains(out.Schemes, l.Scheme.String()) {
+				out.Schemes = append(out.Schemes, l.Scheme.String())
+			}
+		}
+	}
+	if t.Format >= cluster.Format4 && !placement.HasLevel(t, storage.Standard) && len(t.Zones()) == 1 { // several zones keep their schemes
+		out.Hint = h.hint()
+	}
+	return out
+}
+
+// hintGainMin is the factor by which the automatic level must increase the usable space to be worth a hint.
+const hintGainMin = 1.2
+
+// hint returns what the automatic level would improve in a store without a level, or "".
+func (h *hardware) hint() string {
+	now, auto := h.topology.Protection, h.with("", cluster.Level{Mode: cluster.LevelAuto})
+	usable := func(p cluster.Protection) int64 {
+		return placement.UsableBytes(placement.Capacity(p, storage.Standard, h.homes, h.available))
+	}
+	switch {
+	case len(h.status.Nodes) > 1 && h.shardsSurvive(auto, storage.Standard).Node && !h.shardsSurvive(now, storage.Standard).Node:
+		return "The level auto would spread each object so that it survives the loss of a machine: see 'cairn protect auto --plan'."
+	case float64(usable(auto)) > hintGainMin*float64(usable(now)):
+		return "The level auto would give more usable space: see 'cairn protect auto --plan'."
+	}
+	return ""
 }
 
 // fillMax is the share of the usable space that the stored data may take after a change. The rest is for the copies

@@ -56,27 +56,58 @@ func Unrewritten(t *cluster.Topology, old []storage.PGID, looks map[cluster.Node
 	})
 }
 
-// AddLift adds the data of the unrewritten groups. A class with such data does not meet its target.
+// Abandoned reports whether the controller may never remove an outgrown group although it is empty, because a drive
+// that it has lost might return.
+//
+// All other outgrown groups limit the protection until they are removed. Being empty or rewritten is not enough: a
+// gateway with an older topology can still write to them, and an upload can still commit the shards that it has there.
+// The controller removes a group only after its drives reject such writes and hold no shard of it.
+func Abandoned(t *cluster.Topology, pg *cluster.PG) bool {
+	return pg.Closed && slices.ContainsFunc(pg.Drives, func(id storage.DriveID) bool {
+		d := t.Drives[id]
+		return d.State == cluster.DriveRemoved || plan.Replaced(t, &d)
+	})
+}
+
+// Occupied returns the classes, as placement.SameTarget names them, whose groups have shards. Unlike the counters of
+// objects, it includes uploads in progress and objects that are being moved to another class.
+func Occupied(t *cluster.Topology, load placement.Load) map[storage.StorageClass]bool {
+	classes := map[storage.StorageClass]bool{}
+	for _, sizes := range load.Sizes {
+		for id, bytes := range sizes {
+			if pg, ok := t.PGs[id]; ok && bytes > 0 {
+				classes[placement.SameTarget(pg.Class)] = true
+			}
+		}
+	}
+	return classes
+}
+
+// AddLift adds the data of the unrewritten groups. A class with such data does not meet its target, unless the
+// groups are temporary: those are as safe as the others.
 func AddLift(t *cluster.Topology, unrewritten []storage.PGID, looks map[cluster.NodeID]*Look, s *status.Status) {
 	for _, l := range looks {
 		if l.Lift != nil {
 			s.Redundancy.LiftSeconds = max(s.Redundancy.LiftSeconds, l.Lift.Seconds)
 		}
 	}
-	known := liftGroups(looks)
+	known, older := liftGroups(looks), 0
 	for _, id := range unrewritten {
-		left := known[id]
+		left, temporary := known[id], t.PGs[id].Temporary
+		if !temporary {
+			older++
+		}
 		s.Redundancy.LiftObjects += left.Chunks
 		s.Redundancy.LiftBytes += left.Bytes
 		for i := range s.Plans {
 			if p := &s.Plans[i]; placement.SameTarget(storage.StorageClass(p.Class)) == placement.SameTarget(t.PGs[id].Class) {
-				p.Met = false
+				p.Met = p.Met && temporary
 				p.LiftObjects, p.LiftBytes = p.LiftObjects+left.Chunks, p.LiftBytes+left.Bytes
 			}
 		}
 	}
-	if len(unrewritten) > 0 {
+	if older > 0 {
 		s.Proof.OK = false
-		s.Proof.Line += fmt.Sprintf(" Data in an older layout waits to be rewritten in %d more.", len(unrewritten))
+		s.Proof.Line += fmt.Sprintf(" Data in an older layout waits to be rewritten in %d more.", older)
 	}
 }

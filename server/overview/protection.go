@@ -16,10 +16,12 @@ import (
 
 // Evidence is what Protection needs to know about the stored data, in addition to the status.
 type Evidence struct {
-	Topology      *cluster.Topology // without the placement groups that are empty and get no data
-	Unrewritten   []storage.PGID    // outgrown groups that still have data, in order
-	MissedShards  int               // the most shards that a chunk in the repair queue lacks
-	KeysOnOneDisk bool              // the encryption keys would be lost with the disk of the data directory
+	Topology      *cluster.Topology             // without the placement groups that are empty and can get no data
+	Unrewritten   []storage.PGID                // outgrown groups that still have data, in order
+	Outgrown      []storage.PGID                // including those without known data, in order
+	Occupied      map[storage.StorageClass]bool // see Occupied
+	MissedShards  int                           // the most shards that a chunk in the repair queue lacks
+	KeysOnOneDisk bool                          // the encryption keys would be lost with the disk of the data directory
 }
 
 // Protection returns what may fail now. It begins with the layout of STANDARD, and then takes one kind of weakness
@@ -62,7 +64,7 @@ type protectionView struct {
 	drives map[storage.DriveID]*status.Drive
 
 	// The weaknesses that are taken into account so far.
-	otherClasses, olderGroups, sharedDisks, failures, missingShards, hopeless bool
+	otherClasses, olderGroups, lateUploads, sharedDisks, failures, missingShards, hopeless bool
 }
 
 func newProtectionView(e Evidence, s *status.Status) *protectionView {
@@ -96,8 +98,9 @@ func (v *protectionView) weaknesses() []weakness {
 		{len(r.Faults) > 0 || r.MoreFaults > 0, hopeless, "Some metadata, keys or contents are damaged already."},
 		{a != "", func() { v.sharedDisks = true }, fmt.Sprintf("%s and %s are on one file system, so they would fail together.", a, b)},
 		{v.KeysOnOneDisk, hopeless, "The encryption keys would be lost with the disk of the data directory."},
-		{len(s.Usage.Classes) > 0, func() { v.otherClasses = true }, "Some objects are in a storage class that survives less than STANDARD."},
+		{len(s.Usage.Classes) > 0 || len(v.Occupied) > 0, func() { v.otherClasses = true }, "Some objects are in a storage class that survives less than STANDARD."},
 		{len(v.Unrewritten) > 0, func() { v.olderGroups = true }, "Protection is reduced until older objects are rewritten for the current drives."},
+		{len(v.Outgrown) > 0, func() { v.lateUploads = true }, "Protection is reduced until no upload can use the previous layout."},
 		{true, func() { v.failures = true }, "Protection is reduced until all drives and metadata replicas work again."},
 		{r.DirtySlots > 0 || v.MissedShards > 0 || r.DamagedShards > 0, func() { v.missingShards = true }, "Protection is reduced until missing shards are rebuilt or moved."},
 		{r.RepairMore, hopeless, "So many objects lack shards that cairn has not counted them all."},
@@ -131,7 +134,11 @@ func (v *protectionView) placementGroups() (all []cluster.PG) {
 	for id, pg := range v.Topology.PGs {
 		class := placement.SameTarget(pg.Class)
 		_, older := slices.BinarySearch(v.Unrewritten, id)
-		if (class == storage.Standard || v.otherClasses && used(class)) && (!older || v.olderGroups) {
+		_, outgrown := slices.BinarySearch(v.Outgrown, id)
+		if older && !v.olderGroups || outgrown && !older && !v.lateUploads {
+			continue
+		}
+		if class == storage.Standard || v.otherClasses && (used(class) || v.Occupied[class]) {
 			all = append(all, pg)
 		}
 	}

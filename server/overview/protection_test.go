@@ -86,6 +86,13 @@ func TestProtectionOfEachState(t *testing.T) {
 			s.Evidence.Topology.PGs[999] = cluster.PG{Class: storage.Standard, Scheme: storage.Scheme{K: 1}, Drives: []storage.DriveID{{1}}}
 			s.Unrewritten = []storage.PGID{999}
 		}},
+		{"a group from the time of the first drive is empty, but not removed yet", func(s *judgedStore) {
+			s.Evidence.Topology.PGs[999] = cluster.PG{Class: storage.Standard, Scheme: storage.Scheme{K: 1}, Drives: []storage.DriveID{{1}}}
+			s.Outgrown = []storage.PGID{999}
+		}},
+		{"an object is being moved to STANDARD_IA", func(s *judgedStore) { s.Occupied = map[storage.StorageClass]bool{storage.StandardIA: true} }},
+		{"the level is none", func(s *judgedStore) { s.Evidence.Topology.Protection.Store.Mode = cluster.LevelNone }},
+		{"the level is redundant-disks", func(s *judgedStore) { s.Evidence.Topology.Protection.Store.Mode = cluster.LevelRedundant }},
 		{"the keys are on one disk", func(s *judgedStore) { s.KeysOnOneDisk = true }},
 		{"objects are lost", func(s *judgedStore) { s.Redundancy.LostObjects = 5 }},
 		{"objects cannot be read", func(s *judgedStore) { s.Redundancy.Unreadable = 1 }},

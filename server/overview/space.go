@@ -1,7 +1,11 @@
 package overview
 
 import (
+	"cmp"
+	"fmt"
+	"maps"
 	"slices"
+	"strings"
 
 	"cairn/cluster"
 	"cairn/cluster/plan"
@@ -13,15 +17,92 @@ import (
 // Space returns the room for further objects, or nil if a drive has not reported its space. shardsFull reports whether
 // the write path finds no placement group with space.
 func Space(t *cluster.Topology, spaces placement.Spaces, drives []status.Drive, shardsFull bool) *status.Space {
-	if ranges, _ := FullRanges(t, spaces); shardsFull || ranges > 0 {
-		return &status.Space{Full: true}
-	}
-	homes := plan.Homes(t)
-	if _, known := spaces.Sizes(homes); !known {
+	ranges, _ := FullRanges(t, spaces)
+	homes, out := plan.Homes(t), &status.Space{Full: shardsFull || ranges > 0}
+	sizes, known := spaces.Sizes(homes)
+	switch {
+	case !known && out.Full:
+		return out
+	case !known:
 		return nil
 	}
 	free := freeBytes(homes, spaces, drives)
-	return &status.Space{UsableBytes: placement.UsableBytes(placement.Capacity(t.Protection, storage.Standard, homes, free))}
+	var total int64
+	for id, size := range sizes {
+		if total += size; out.Full && spaces[id].Refuses() {
+			free[id] = 0
+		}
+	}
+	layers := placement.Capacity(t.Protection, storage.Standard, homes, free)
+	if unused := unusedBytes(layers, free); unused > total/unusedShown {
+		out.UnusedBytes = unused
+	}
+	switch {
+	case !out.Full:
+		out.UsableBytes = placement.UsableBytes(layers)
+	case len(layers) == 0:
+		out.Advice = adviceForSpace(t.Protection, homes, free)
+	case ranges > 0:
+		out.Advice = "A drive that holds metadata has no space left: delete objects, or remove other files from the full drive."
+	}
+	return out
+}
+
+// unusedShown is the part of all drives from which on unusable space is reported: one part in this many. Equal drives
+// also differ a little.
+const unusedShown = 50
+
+// adviceDrivesMax is the largest number of new drives that adviceForSpace tries.
+const adviceDrivesMax = 16
+
+// adviceForSpace returns what gives a full store space again, or "" if it finds nothing. It tries one new drive after
+// the other, in the zones or on the nodes with the least free space first.
+func adviceForSpace(p cluster.Protection, homes []cluster.Drive, free map[storage.DriveID]int64) string {
+	whole, err := placement.PlanFor(p, storage.Standard, homes, false)
+	if err != nil {
+		return ""
+	}
+	domainOf := func(d cluster.Drive) string {
+		return map[placement.Domain]string{placement.NodeDomain: string(d.Node), placement.ZoneDomain: string(d.Zone)}[whole.Domain]
+	}
+	var domains []cluster.Drive // one drive of each
+	room := map[string]int64{}
+	for _, d := range homes {
+		if _, seen := room[domainOf(d)]; !seen {
+			domains = append(domains, d)
+		}
+		room[domainOf(d)] += free[d.ID]
+	}
+	slices.SortStableFunc(domains, func(a, b cluster.Drive) int { return cmp.Compare(room[domainOf(a)], room[domainOf(b)]) })
+	drives, free := slices.Clone(homes), maps.Clone(free)
+	var names []string
+	for n := 1; n <= adviceDrivesMax; n++ {
+		d := domains[(n-1)%len(domains)]
+		d.ID = storage.DriveID{0xff, byte(n)} // real IDs are random
+		drives, names, free[d.ID] = append(drives, d), append(names, domainOf(d)), 1<<40
+		if len(placement.Capacity(p, storage.Standard, drives, free)) > 0 {
+			return adviceText(whole.Domain, names, len(homes), len(domains))
+		}
+	}
+	return ""
+}
+
+// adviceText returns the advice to add one drive to each of the named domains. A name may occur several times.
+func adviceText(kind placement.Domain, names []string, drives, domains int) string {
+	n, place := len(names), map[placement.Domain]string{placement.NodeDomain: "machine", placement.ZoneDomain: "zone"}[kind]
+	switch {
+	case kind == placement.NoDomain && n == 1:
+		return "Delete objects, or add a drive."
+	case drives == 1:
+		return fmt.Sprintf("Delete objects, or add %d drives: a second drive adds a copy, but no space.", n)
+	case kind == placement.NoDomain:
+		return fmt.Sprintf("Delete objects, or add %d drives: fewer add no space, because each object needs several drives.", n)
+	case n == 1:
+		return fmt.Sprintf("Delete objects, or add a drive to %s %s.", place, names[0])
+	case n <= domains:
+		return fmt.Sprintf("Delete objects, or add a drive to each of the %ss %s.", place, strings.Join(names, ", "))
+	}
+	return fmt.Sprintf("Delete objects, or add %d drives, spread evenly over the %ss.", n, place)
 }
 
 // freeBytes returns the space for clients on some drives. Drives on one file system share it evenly.

@@ -42,6 +42,30 @@ type ClassLevel struct {
 	Level   string   `json:"level"`
 }
 
+// Level is what status says about the protection levels.
+type Level struct {
+	Levels
+	Schemes []string `json:"schemes"`         // of large STANDARD objects, the widest first
+	Unmet   string   `json:"unmet,omitempty"` // why the drives do not give a level that an operator has chosen
+	Hint    string   `json:"hint,omitempty"`  // for a store without a level: what the automatic one would improve
+}
+
+// printLevel writes the levels, and the space that they leave unused.
+func (s *Status) printLevel(line func(what, format string, args ...any)) {
+	if l := s.Level; l != nil {
+		line("level", "%s; STANDARD uses %s", levelName(l.Store), strings.Join(l.Schemes, " and "))
+		for _, e := range l.Exceptions {
+			line("level", "%s for %s", e.Level, strings.Join(e.Classes, ", "))
+		}
+		if l.Hint != "" {
+			line("level", "%s", l.Hint)
+		}
+	}
+	if s.Space != nil && s.Space.UnusedBytes > 0 {
+		line("unused", "%s of the larger drives, because data there would have less protection", Bytes(s.Space.UnusedBytes))
+	}
+}
+
 // ProtectPlan is the response to a ProtectRequest.
 type ProtectPlan struct {
 	Levels       Levels    `json:"levels"`                 // before the change

@@ -67,6 +67,7 @@ func (s *Status) printSummary(w io.Writer, now time.Time) {
 	}
 	s.whoIsUp(line)
 	s.protection(line)
+	s.printLevel(line)
 	s.redundancy(line)
 	s.moving(line)
 	s.encrypting(line)

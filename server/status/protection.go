@@ -21,6 +21,9 @@ type Protection struct {
 type Space struct {
 	UsableBytes int64 `json:"usable_bytes"` // of large STANDARD objects, as users count them; an estimate
 	Full        bool  `json:"full"`         // uploads get 507
+
+	UnusedBytes int64  `json:"unused_bytes,omitempty"` // free on the larger drives, but data there would have less protection
+	Advice      string `json:"advice,omitempty"`       // if Full: what helps, in whole sentences
 }
 
 // Sentence describes the tolerance of a store with some number of nodes.

@@ -35,6 +35,7 @@ type Status struct {
 	PGs        []PGs        `json:"placement_groups"`     // per class and scheme
 	Plans      []Plan       `json:"plans"`                // what each storage class survives with these drives
 	Protection *Protection  `json:"protection,omitempty"` // absent in 420e29bb and earlier releases
+	Level      *Level       `json:"level,omitempty"`      // absent in 420e29bb and earlier releases
 	Space      *Space       `json:"space,omitempty"`      // absent if unknown
 	Proof      Proof        `json:"zone_proof"`
 	Redundancy Redundancy   `json:"redundancy"`

@@ -399,6 +399,18 @@ func advisedStates() []advised {
 			s.token(s.nodes["c1"])
 			s.nodes["c1"].start()
 		}},
+		{name: "level out of reach", settings: []string{"drives: [{path: /mnt/a, zone: a}, {path: /mnt/b, zone: a}, {path: /mnt/c, zone: a}]"}, before: func(m *machine) {
+			for _, dir := range []string{"/mnt/a", "/mnt/b", "/mnt/c"} {
+				m.must(m.fs.MkdirAll(dir, 0o755))
+			}
+		}, id: "level-unmet", words: true, cause: func(s *advisedStore) {
+			s.do("cairn protect drives=2")
+			s.do("cairn drive retire /mnt/c")
+			s.condition("drive-retired:/mnt/c", true)
+			s.halt()
+			s.setting("drives", "[{path: /mnt/a, zone: a}, {path: /mnt/b, zone: a}]")
+			s.start()
+		}, last: func(s *advisedStore) { s.do("cairn protect auto") }},
 		{name: "retired drive configured", settings: []string{"drives: [{path: /mnt/a, zone: a}, {path: /mnt/b, zone: a}, {path: /mnt/c, zone: a}]"}, before: func(m *machine) {
 			for _, dir := range []string{"/mnt/a", "/mnt/b", "/mnt/c"} {
 				m.must(m.fs.MkdirAll(dir, 0o755))

@@ -29,6 +29,10 @@ func parseTolerance(text string) (t tolerance, ok bool) {
 		t = tolerance{drives: 1 + number(words[3]), zone: true, zoneDrives: number(words[3])}
 	case strings.HasPrefix(text, "any zone, or any "):
 		t = tolerance{drives: number(words[4]), zone: true}
+	case text == "any node":
+		t = tolerance{drives: 1, machine: true}
+	case strings.HasPrefix(text, "any node, or any "):
+		t = tolerance{drives: number(words[4]), machine: true}
 	case len(words) == 3 && words[0] == "any":
 		t = tolerance{drives: number(words[1])}
 	default:

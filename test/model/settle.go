@@ -203,7 +203,7 @@ func (s *site) checkSettledStatus(st *status.Status) {
 		w.refute(TooCautious, "%s says that it survives %q, want %+v", s.name, st.Plans[0].Survives, s.layout.expected)
 	}
 	if p := st.Protection; healthy(st) && !excused && p.Tolerance != p.Planned && !moving(st) && s.format == newestFormat &&
-		!strings.Contains(p.Text, "storage class") {
+		!strings.Contains(p.Text, "storage class") && !strings.Contains(p.Text, "previous layout") { // shards of a failed upload stay for a day
 		w.refute(TooCautious, "%s is healthy and has settled, but says %q, want %+v", s.name, p.Text, p.Planned)
 	}
 	if st.Protection != nil { // otherwise, status has failed

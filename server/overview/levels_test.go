@@ -1,0 +1,121 @@
+package overview
+
+import (
+	"strings"
+	"testing"
+
+	"cairn/cluster"
+	"cairn/server/status"
+	"cairn/storage"
+	"cairn/storage/placement"
+)
+
+const testDriveBytes = 1 << 40
+
+// filled returns the load of a store whose drives all use some share of their space for large STANDARD objects.
+func (s *judgedStore) filled(share float64) placement.Load {
+	t, used := s.Evidence.Topology, int64(share*testDriveBytes)
+	t.Format = cluster.Format4
+	for id, pg := range t.PGs {
+		pg.ID = id
+		t.PGs[id] = pg
+	}
+	load := placement.Load{Spaces: placement.Spaces{}, Sizes: map[storage.DriveID]map[storage.PGID]int64{}}
+	for id := range t.Drives {
+		load.Spaces[id] = placement.Space{Total: testDriveBytes, Free: testDriveBytes - used}
+		load.Sizes[id] = map[storage.PGID]int64{1: used}
+	}
+	for i := range s.Drives {
+		s.Drives[i].BytesLive = used
+	}
+	return load
+}
+
+func TestPlanProtect(t *testing.T) {
+	for _, c := range []struct {
+		name, level, class string
+		drives             int
+		full               float64
+		cause              func(*judgedStore, placement.Load)
+		after, refused     string
+		lowers, rewrites   bool
+	}{
+		{name: "three copies become 2+1", drives: 3, full: 0.5, level: "auto", after: "2+1", lowers: true, rewrites: true},
+		{name: "same scheme", drives: 6, full: 0.5, level: "drives=2", after: "4+2"},
+		{name: "more parity", drives: 6, full: 0.5, level: "drives=3", after: "3+3", rewrites: true},
+		{name: "another class", drives: 6, full: 0.5, level: "none", class: "glacier_ir", after: "1+0", lowers: true},
+		{name: "a full store may use less space", drives: 6, full: 0.99, level: "none", after: "1+0", lowers: true, rewrites: true},
+		{name: "no space", drives: 6, full: 0.8, level: "drives=3", refused: "107% of the usable space"},
+		{name: "one machine", drives: 6, level: "node", refused: "at least two nodes"},
+		{name: "too few drives", drives: 2, level: "drives=2", refused: "at least three drives"},
+		{name: "a drive is down", drives: 6, level: "auto", refused: "all drives are up", cause: func(_ *judgedStore, l placement.Load) { delete(l.Spaces, storage.DriveID{1}) }},
+		{name: "old format", drives: 6, level: "auto", refused: "finalized", cause: func(s *judgedStore, _ placement.Load) { s.Evidence.Topology.Format = cluster.Format3 }},
+	} {
+		s := newJudgedStore(t, c.drives, "a1")
+		load := s.filled(c.full)
+		if c.cause != nil {
+			c.cause(s, load)
+		}
+		change, err := ParseChange(status.ProtectRequest{Level: c.level, Class: c.class})
+		if err != nil {
+			t.Fatal(err)
+		}
+		p, _ := PlanProtect(s.Evidence.Topology, &s.Status, load, false, change)
+		if !strings.Contains(p.Refused, c.refused) || (p.Refused == "") != (c.refused == "") {
+			t.Errorf("%s: want the refusal %q, got %q", c.name, c.refused, p.Refused)
+		} else if c.refused == "" && (p.After.Layers[0].Scheme != c.after || (len(p.Lowered) > 0) != c.lowers || (p.RewriteBytes > 0) != c.rewrites) {
+			t.Errorf("%s: want %s, lowered %v and rewritten %v, got %+v and %+v", c.name, c.after, c.lowers, c.rewrites, p, p.After)
+		}
+	}
+}
+
+func TestPlanCountsSharedDisksAndKeys(t *testing.T) {
+	s := newJudgedStore(t, 3, "a1")
+	change := Change{Level: cluster.Level{Mode: cluster.LevelDrives, Drives: 1}}
+	if p, _ := PlanProtect(s.Evidence.Topology, &s.Status, s.filled(0), true, change); p.After.Protection.Drives != 0 {
+		t.Errorf("want no tolerance with the keys on one disk, got %+v", p.After)
+	}
+	s.Drives[1].FileSystem = s.Drives[0].FileSystem
+	if p, _ := PlanProtect(s.Evidence.Topology, &s.Status, s.filled(0), false, change); !strings.Contains(p.After.Protection.Text, "one file system") {
+		t.Errorf("want no tolerance with a shared disk, got %+v", p.After)
+	}
+}
+
+func TestUpgradedStoreGetsHintOnlyIfAutoIsBetter(t *testing.T) {
+	for want, stores := range map[string][]*judgedStore{
+		"loss of a machine": {newJudgedStore(t, 4, "a1", "a2", "a3")},
+		"more usable space": {newJudgedStore(t, 3, "a1"), newJudgedStore(t, 1, "a1", "a2", "a3")},
+		"":                  {newJudgedStore(t, 1, "a1"), newJudgedStore(t, 6, "a1"), newJudgedStore(t, 2, "a1", "b1", "c1")},
+	} {
+		for i, s := range stores {
+			s.Status.Plans = Plans(s.Evidence)
+			spaces := s.filled(0).Spaces
+			if l := Level(s.Evidence.Topology, &s.Status, spaces); !strings.Contains(l.Hint, want) || (l.Hint == "") != (want == "") || l.Unmet != "" {
+				t.Errorf("store %d: want the hint %q, got %+v", i, want, l)
+			}
+		}
+	}
+}
+
+func TestFullStoreSaysWhatHelps(t *testing.T) {
+	for _, c := range []struct {
+		store *judgedStore
+		roomy int // drives that have space left
+		want  string
+	}{
+		{newJudgedStore(t, 1, "a1"), 0, "add 2 drives: a second drive adds a copy, but no space."},
+		{newJudgedStore(t, 3, "a1"), 0, "add 2 drives: fewer add no space"},
+		{newJudgedStore(t, 3, "a1"), 1, "add a drive."},
+		{newJudgedStore(t, 1, "a1", "a2", "a3"), 1, "add a drive to machine a2."},
+		{newJudgedStore(t, 2, "a1", "b1", "c1"), 0, "add a drive to each of the zones a, b, c."},
+	} {
+		top, spaces := c.store.Evidence.Topology, c.store.filled(1).Spaces
+		top.Protection.Store = cluster.Level{Mode: cluster.LevelAuto, Drives: 1}
+		for n := range c.roomy {
+			spaces[storage.DriveID{byte(n + 1)}] = placement.Space{Total: 2 * testDriveBytes, Free: testDriveBytes}
+		}
+		if got := Space(top, spaces, c.store.Drives, true); !strings.Contains(got.Advice, c.want) || (got.UnusedBytes > 0) != (c.roomy > 0) {
+			t.Errorf("want %q, got %+v", c.want, got)
+		}
+	}
+}
