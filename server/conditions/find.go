@@ -310,7 +310,7 @@ func leavesStuck(v *View) (all []found) {
 
 func levelUnmet(v *View) []found {
 	if l := v.Status.Level; l != nil && l.Unmet != "" {
-		return []found{{text: fmt.Sprintf("Objects get less protection, because %s. Add them, or choose a level that 'cairn protect' lists", l.Unmet)}}
+		return []found{{text: fmt.Sprintf("Objects get less protection, because %s. Add them, or choose another level: 'cairn protect' lists those that are possible", l.Unmet)}}
 	}
 	return nil
 }

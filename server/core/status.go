@@ -92,6 +92,7 @@ func (c *Core) Status(ctx context.Context) status.Status {
 	for i := range s.Plans {
 		s.Plans[i].Matters = overview.Matters(&s.Plans[i], &s.Usage)
 	}
+	overview.AddComingGroups(evidence.Topology)
 	s.Protection = overview.Protection(evidence, &s)
 	if spaces := c.Controller.Spaces(); spaces != nil {
 		s.Level = overview.Level(t, &s, *spaces)

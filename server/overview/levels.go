@@ -117,6 +117,7 @@ func (h *hardware) outcome(p cluster.Protection, class storage.StorageClass) sta
 		Level: p.Of(class).String(), UsableBytes: placement.UsableBytes(layers), UnusedBytes: unusedBytes(layers, h.available),
 		Protection: *Protection(Evidence{Topology: &t, KeysOnOneDisk: h.keysOnOneDisk}, &s),
 	}
+	o.ShardsSurviveMore = o.Protection.Planned.Drives > 0 && h.shardsSurvive(p, class).Drives > o.Protection.Planned.Drives
 	for _, l := range layers {
 		if len(o.Layers) == 0 || l.Bytes > o.UsableBytes/1000 { // the free space of equal drives also differs a little
 			o.Layers = append(o.Layers, status.Layer{Scheme: l.Scheme.String(), UsableBytes: l.Bytes})
@@ -233,6 +234,31 @@ func Level(t *cluster.Topology, s *status.Status, spaces placement.Spaces) *stat
 		out.Hint = h.hint()
 	}
 	return out
+}
+
+// AddComingGroups adds the placement groups that the controller is about to create to a copy of the topology. So the
+// reported protection falls as soon as a lower level is recorded, before any data is rewritten.
+func AddComingGroups(t *cluster.Topology) {
+	type kind struct {
+		class  storage.StorageClass
+		scheme storage.Scheme
+	}
+	open, last, homes := map[kind]bool{}, storage.PGID(math.MaxUint32), plan.Homes(t)
+	for _, pg := range t.PGs {
+		if !pg.Closed && !pg.Temporary {
+			open[kind{placement.SameTarget(pg.Class), pg.Scheme}] = true
+		}
+	}
+	for _, class := range levelKeys() {
+		for _, small := range []bool{false, true} {
+			if p, err := placement.PlanFor(t.Protection, class, homes, small); err == nil && placement.HasLevel(t, class) && !open[kind{class, p.Scheme}] {
+				for _, pg := range placement.BuildPGs(p, homes, predictedGroups) {
+					t.PGs[last] = pg
+					last--
+				}
+			}
+		}
+	}
 }
 
 // hintGainMin is the factor by which the automatic level must increase the usable space to be worth a hint.

@@ -92,17 +92,17 @@ func adviceText(kind placement.Domain, names []string, drives, domains int) stri
 	n, place := len(names), map[placement.Domain]string{placement.NodeDomain: "machine", placement.ZoneDomain: "zone"}[kind]
 	switch {
 	case kind == placement.NoDomain && n == 1:
-		return "Delete objects, or add a drive."
+		return "To get space, delete objects, or add a drive."
 	case drives == 1:
-		return fmt.Sprintf("Delete objects, or add %d drives: a second drive adds a copy, but no space.", n)
+		return fmt.Sprintf("To get space, delete objects, or add %d drives: a second drive adds a copy, but no space.", n)
 	case kind == placement.NoDomain:
-		return fmt.Sprintf("Delete objects, or add %d drives: fewer add no space, because each object needs several drives.", n)
+		return fmt.Sprintf("To get space, delete objects, or add %d drives: fewer add no space, because each object needs several drives.", n)
 	case n == 1:
-		return fmt.Sprintf("Delete objects, or add a drive to %s %s.", place, names[0])
+		return fmt.Sprintf("To get space, delete objects, or add a drive to %s %s.", place, names[0])
 	case n <= domains:
-		return fmt.Sprintf("Delete objects, or add a drive to each of the %ss %s.", place, strings.Join(names, ", "))
+		return fmt.Sprintf("To get space, delete objects, or add a drive to each of the %ss %s.", place, strings.Join(names, ", "))
 	}
-	return fmt.Sprintf("Delete objects, or add %d drives, spread evenly over the %ss.", n, place)
+	return fmt.Sprintf("To get space, delete objects, or add %d drives, spread evenly over the %ss.", n, place)
 }
 
 // freeBytes returns the space for clients on some drives. Drives on one file system share it evenly.

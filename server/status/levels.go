@@ -14,6 +14,8 @@ type Outcome struct {
 	UnusedBytes int64      `json:"unused_bytes"` // of the drives; data there would have less protection
 	Layers      []Layer    `json:"layers"`       // the widest scheme first
 	Protection  Protection `json:"protection"`
+
+	ShardsSurviveMore bool `json:"shards_survive_more,omitempty"` // the voters of the metadata limit Protection
 }
 
 // Layer is the part of the usable space that has one scheme.
@@ -113,7 +115,11 @@ func (o *Outcome) row() string {
 	for i, l := range o.Layers {
 		schemes[i] = l.Scheme
 	}
-	return strings.Join([]string{levelName(o.Level), strings.Join(schemes, ", "), Bytes(o.UsableBytes), o.Protection.Text}, "\t")
+	text := o.Protection.Text
+	if o.ShardsSurviveMore {
+		text += " The shards survive more, but the metadata does not."
+	}
+	return strings.Join([]string{levelName(o.Level), strings.Join(schemes, ", "), Bytes(o.UsableBytes), text}, "\t")
 }
 
 // printAlternatives writes one row for each outcome, the first one with a label.

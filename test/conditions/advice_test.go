@@ -403,7 +403,7 @@ func advisedStates() []advised {
 			for _, dir := range []string{"/mnt/a", "/mnt/b", "/mnt/c"} {
 				m.must(m.fs.MkdirAll(dir, 0o755))
 			}
-		}, id: "level-unmet", words: true, cause: func(s *advisedStore) {
+		}, id: "level-unmet", cause: func(s *advisedStore) {
 			s.do("cairn protect drives=2")
 			s.do("cairn drive retire /mnt/c")
 			s.condition("drive-retired:/mnt/c", true)

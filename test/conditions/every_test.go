@@ -80,6 +80,7 @@ func untold() map[string]string {
 		"If that site is lost, run":                                  sites, "on the site that is to be its home": sites, "'cairn replication home %s'": sites, "'cairn replication mirror --stop'": sites, "'cairn replication failover --cancel'": sites,
 		"does not replicate, because it has no versioning": sites, "or merge both by repeating": sites,
 		"the store is not ready for an import": upgrade, "an import needs the name of the site": "TestRepeatedStart in test/imports follows it",
+		"see 'cairn protect auto --plan'": "the command changes nothing", "'cairn protect' lists the levels": "the command changes nothing",
 		"the stores have not been compared yet":    "it needs two stores: TestMigrationAsTold runs the command in such a state",
 		"run 'cairn user enable ":                  "TestUsers in server/importer/carry enables such a user",
 		"that 'cairn credentials' shows there":     "the command changes nothing",
