@@ -64,7 +64,7 @@ func (s *Status) printLevel(line func(what, format string, args ...any)) {
 		}
 	}
 	if s.Space != nil && s.Space.UnusedBytes > 0 {
-		line("unused", "%s of the larger drives, because data there would have less protection", Bytes(s.Space.UnusedBytes))
+		line("unused", "%s of the free space, because the other drives lack the space to protect data there", Bytes(s.Space.UnusedBytes))
 	}
 }
 
