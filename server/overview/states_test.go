@@ -298,7 +298,7 @@ func (s *exampleStore) status() *status.Status {
 	for _, d := range out.Drives {
 		spaces[DriveID(top, d.ID)] = placement.Space{Total: d.BytesTotal, Free: max(0, d.BytesFree-1<<30)}
 	}
-	out.Space = Space(top, spaces, out.Drives, s.shardsFull)
+	out.Level, out.Space = Level(top, out, spaces), Space(top, spaces, out.Drives, s.shardsFull)
 	out.Conditions = conditions.Of(conditions.View{Status: out, Now: s.now})
 	out.Warnings = conditions.Warnings(out.Conditions)
 	return out

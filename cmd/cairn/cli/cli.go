@@ -1,5 +1,5 @@
-// Package cli is the commands of the cairn binary: server, status, verify, cluster, drive, plan, protect, recover, user,
-// keys, lifecycle, usage, inventory, backup, restore, salvage, events, site, replication, import, audit, alarms,
+// Package cli is the commands of the cairn binary: server, status, verify, cluster, drive, plan, protect, recover,
+// user, keys, lifecycle, usage, inventory, backup, restore, salvage, events, site, replication, import, audit, alarms,
 // credentials, dev, health, help, version.
 package cli
 
