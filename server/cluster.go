@@ -26,6 +26,11 @@ func (s *Server) Finalize(ctx context.Context) (uint32, error) {
 	return uint32(f), err
 }
 
+// SetZone implements admin.Backend.
+func (s *Server) SetZone(ctx context.Context, change status.ZoneChange) (status.ZonePlan, error) {
+	return s.core.SetZone(ctx, change)
+}
+
 // RotateAuthority implements admin.Backend.
 func (s *Server) RotateAuthority(ctx context.Context) error { return s.core.RotateAuthority(ctx) }
 

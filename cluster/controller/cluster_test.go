@@ -821,7 +821,12 @@ func TestNodeRefusals(t *testing.T) {
 		b1.stop()
 		b1.zone = "z"
 		b1.cfg.Slots[0].Zone = "z"
-		refused("another zone", b1.start(), `belongs to zone "b"`)
+		b1.mustStart()
+		m.within(time.Minute, "b1 is back in its recorded zone", func() string { return m.settled(3, 1) })
+		if zone := b1.p.ctl.Zone(); zone != "b" {
+			t.Errorf("the configuration has moved b1 to zone %s", zone)
+		}
+		b1.stop()
 		b1.zone = "b"
 		b1.cfg.Slots[0].Zone = "b"
 		b1.id = "b9"

@@ -96,6 +96,8 @@ type clustered struct {
 	gone        bool          // a goodbye was said; guarded by call
 	grown       time.Time     // when the drives changed last; record loop only
 	drives      string        // those; record loop only
+
+	startZone atomic.Pointer[cluster.Zone] // that node.json named at the start; nil if there was none
 }
 
 // New makes a controller that knows nothing yet and does nothing, so that what needs
@@ -281,6 +283,7 @@ func (c *Controller) startStore(ctx context.Context) error {
 	}
 	c.refresh(ctx)
 	c.flushRegistry() // before the intent goes
+	c.warnOfConfiguredZones()
 	if c.Topology().Version == 0 {
 		return errs.New(errs.Unavailable, "start", "", "the topology cannot be read")
 	}

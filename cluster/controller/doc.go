@@ -26,7 +26,7 @@
 //   - More slots than drives: new drives join. Fewer: the others stay in use until they are retired
 //     (unlisted.go).
 //   - Anything else is rejected before anything is written, and the error names the directory, the
-//     reason and the next step: drives in the wrong zone, copies of a drive, a second process.
+//     reason and the next step: drives moved to another zone, copies of a drive, a second process.
 //
 // # Files in the data directory
 //

@@ -129,7 +129,7 @@ type Joining struct {
 	Token     []byte // the token's ID
 	Key       []byte // identifies the key that the node will use, so that a repetition is recognized: a hash, at most 255 bytes
 	Node      cluster.NodeID
-	Zone      cluster.Zone
+	Zone      cluster.Zone // empty: the cluster's only zone
 	Addresses []string
 	Version   string
 }
@@ -140,8 +140,12 @@ func (c *Controller) Admit(ctx context.Context, j Joining) ([]cluster.Node, erro
 	if strings.ContainsAny(string(j.Node), "/\\ \t\r\n") || strings.ContainsAny(string(j.Zone), "/\\ \t\r\n") {
 		return nil, errs.Newf(errs.InvalidArgument, "join", string(j.Node), "names of nodes and zones have no spaces and slashes")
 	}
-	_, err := c.sys(ctx, &metapb.SysCommand{Op: &metapb.SysCommand_AddNode{AddNode: &metapb.AddNodeOp{Token: j.Token, Node: &metapb.SysNode{
-		Id: string(j.Node), Zone: string(j.Zone), Addresses: j.Addresses, Version: j.Version, JoinKey: j.Key,
+	zone, err := c.zoneOfJoining(ctx, j)
+	if err != nil {
+		return nil, err
+	}
+	_, err = c.sys(ctx, &metapb.SysCommand{Op: &metapb.SysCommand_AddNode{AddNode: &metapb.AddNodeOp{Token: j.Token, Node: &metapb.SysNode{
+		Id: string(j.Node), Zone: string(zone), Addresses: j.Addresses, Version: j.Version, JoinKey: j.Key,
 	}}}})
 	if err != nil {
 		return nil, err

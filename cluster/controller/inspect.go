@@ -326,14 +326,14 @@ func (s *Situation) checkIdentity(cfg *Config, f *Found) {
 		f.Hold = foreignStore(cfg, f.Path, id.StoreID)
 	case driveNode(cfg, f.Path, id) != "":
 		f.Hold = driveNode(cfg, f.Path, id)
-	case cluster.Zone(id.Zone) != f.Zone:
+	case (s.registry == nil || !s.registry.has(id.DriveID)) && movedToOtherZone(cfg, f.Slot, id.Path, cluster.Zone(id.Zone), nil):
 		f.Hold = otherZone(cfg, f.Zone, id.DriveID, cluster.Zone(id.Zone), id.Path)
 	}
 }
 
 // otherZone says what to do with a drive that was made for another zone than that of its slot.
 func otherZone(cfg *Config, here cluster.Zone, id storage.DriveID, zone cluster.Zone, path string) string {
-	return fmt.Sprintf("is configured in zone %q, but holds drive %s of zone %q (slot %s), where its data was placed: put it back, or configure it with zone=%s", here, id.Short(), zone, cfg.slotPath(path), zone)
+	return fmt.Sprintf("is in zone %q, but holds drive %s of zone %q (slot %s), where its data was placed: put it back, or configure it with zone=%s", here, id.Short(), zone, cfg.slotPath(path), zone)
 }
 
 // sameFolder reports whether two paths lead to the same directory. In that case, the advice to empty the copy would
@@ -419,28 +419,20 @@ func (s *Situation) checkRecords(cfg *Config, recs []record) {
 	for i := range recs {
 		byID[recs[i].ID] = &recs[i]
 	}
-	found, paths := map[storage.DriveID]bool{}, map[string]*Found{}
 	for i := range s.Slots {
 		f := &s.Slots[i]
-		paths[cfg.slotName(f.Path)] = f
 		if f.Err != nil || f.State != drive.Formatted || f.Hold != "" {
 			continue
 		}
 		id := f.Identity
-		found[id.DriveID] = true
 		r := byID[id.DriveID]
 		switch {
 		case r != nil && r.Unrecorded && id.Starts >= r.Starts:
 			delete(byID, id.DriveID) // nothing else is known of it
-		case r != nil && !r.Retired && r.State != cluster.DriveRemoved && r.Zone != f.Zone:
-			f.Hold = otherZone(cfg, f.Zone, id.DriveID, r.Zone, r.Path)
+		case r != nil && !r.Retired && r.State != cluster.DriveRemoved && movedToOtherZone(cfg, f.Slot, r.Path, r.Zone, recs):
+			f.Hold = otherZone(cfg, slotZone(cfg, f.Slot, recs), id.DriveID, r.Zone, r.Path)
 		default:
 			f.Hold = r.hold(cfg, f.Path, id)
-		}
-	}
-	for _, r := range recs {
-		if f := paths[r.Path]; f != nil && f.Hold == "" && r.isUsed() && !found[r.ID] && f.State != drive.Formatted && f.Zone != r.Zone {
-			f.Hold = fmt.Sprintf("is configured in zone %q, but the store has a drive of zone %q there: correct the zone", f.Zone, r.Zone)
 		}
 	}
 }

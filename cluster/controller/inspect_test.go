@@ -321,15 +321,11 @@ func TestInspectHolds(t *testing.T) {
 			s.must(WriteNode(s.fs, "/data", NodeIdentity{StoreID: testStore, Node: "n", Zone: "a"}))
 		}, []string{"node c2", "put it back there", "cairn drive replace n:/data/zone-c/drive-1"}},
 		"a drive in another zone": {func(s *scene) {
-			s.format(1, 2, 3)
-			s.record([]int{1, 2, 3}, 1, 2, 3)
-			s.cfg.Slots[2].Zone = "d"
-		}, []string{`zone "d"`, `of zone "c"`, "put it back", "zone=c"}},
-		"another zone for a lost drive": {func(s *scene) {
 			s.format(1, 2)
+			s.drive("/data/zone-d/drive-1", 3, "c", testStore, 5)
 			s.record([]int{1, 2, 3}, 1, 2, 3)
-			s.cfg.Slots[2].Zone = "d"
-		}, []string{`drive of zone "c"`, "correct the zone"}},
+			s.cfg.Slots[2] = Slot{Path: "/data/zone-d/drive-1", Zone: "d"}
+		}, []string{`zone "d"`, `of zone "c"`, "put it back", "zone=c"}},
 		"a copy of a drive": {func(s *scene) {
 			s.format(1, 2)
 			s.drive("/data/zone-c/drive-1", 1, "a", testStore, 5)

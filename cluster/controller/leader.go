@@ -196,12 +196,12 @@ func (c *Controller) session(ctx context.Context, req *nodepb.SessionRequest) (*
 	}
 	if row.State != uint32(cluster.NodeActive) || !bytes.Equal(row.Incarnation, h.Incarnation) || !slices.Equal(row.Addresses, h.Addresses) || row.Version != h.Version {
 		_, err := c.sys(ctx, &metapb.SysCommand{Op: &metapb.SysCommand_NodeStarted{NodeStarted: &metapb.NodeStartedOp{
-			Node: h.Node, Zone: h.Zone, Incarnation: h.Incarnation, Addresses: h.Addresses, Version: h.Version, IfIncarnation: row.Incarnation,
+			Node: h.Node, Zone: row.Zone, Incarnation: h.Incarnation, Addresses: h.Addresses, Version: h.Version, IfIncarnation: row.Incarnation,
 		}}})
 		if err != nil {
 			return nil, err
 		}
-		c.log.Info("node is up", "node", h.Node, "zone", h.Zone, "addresses", h.Addresses)
+		c.log.Info("node is up", "node", h.Node, "zone", row.Zone, "addresses", h.Addresses)
 		if row, st, err = c.nodeRow(ctx, h.Node); err != nil {
 			return nil, err
 		}
@@ -229,14 +229,11 @@ func (c *Controller) nodeRow(ctx context.Context, node string) (row *metapb.SysN
 	return row, st, err
 }
 
-// checkSession refuses a node that must not act: one that left, one in another zone,
-// or a second process under the name of one that lives.
+// checkSession refuses a node that must not act: one that left, or a second process under the name of one that lives.
 func (c *Controller) checkSession(ctx context.Context, row *metapb.SysNode, h *nodepb.Hello) error {
 	switch {
 	case row.State == uint32(cluster.NodeRemoved):
 		return errs.Newf(errs.Foreign, "session", h.Node, "node %s was removed from this cluster: empty its data directory and its drives and let it join again", h.Node)
-	case row.Zone != h.Zone:
-		return errs.Newf(errs.Conflict, "session", h.Node, "node %s belongs to zone %s, not to zone %s: correct the zone", h.Node, row.Zone, h.Zone)
 	case len(row.Incarnation) == 0 || bytes.Equal(row.Incarnation, h.Incarnation) || row.State != uint32(cluster.NodeActive):
 		return nil
 	}

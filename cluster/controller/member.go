@@ -34,7 +34,7 @@ type Proposer interface {
 
 // Cluster makes a controller one of several. Zone, Conn, Caller, Proposer and Replicas are required.
 type Cluster struct {
-	Zone      cluster.Zone // of this node and all its drives
+	Zone      cluster.Zone // of a new node; afterwards, the system group's record counts (Controller.Zone)
 	Advertise []string     // host:port where the other nodes reach this one, best first
 	Peers     []string     // addresses to try in addition to the known ones, of any nodes
 	Version   string       // of the software, for people
@@ -84,10 +84,9 @@ func (c *Config) completeCluster() error {
 	case c.Groups != nil && (cl.Conn == nil || cl.Caller == nil || cl.Proposer == nil || cl.Replicas == nil):
 		return bad("node %s has no connection to the other nodes", c.Node)
 	}
-	for _, s := range c.Slots {
-		if s.Zone != cl.Zone {
-			return bad("drive %s is in zone %q, but its node %s is in zone %q: all drives of a node must be in its zone", s.Path, s.Zone, c.Node, cl.Zone)
-		}
+	c.Slots = slices.Clone(c.Slots)
+	for i := range c.Slots {
+		c.Slots[i].Zone = cl.Zone
 	}
 	setDefault(&cl.SessionEvery, time.Second)
 	setDefault(&cl.SessionTimeout, 3*time.Second)
@@ -167,11 +166,8 @@ func inspectNode(cfg *Config) (*NodeIdentity, error) {
 		return nil, nil
 	}
 	if id != nil {
-		switch {
-		case id.Node != cfg.Node:
+		if id.Node != cfg.Node {
 			return refuse("the directory belongs to node %q, not to %q: start it with --node %s, or choose another data directory", id.Node, cfg.Node, id.Node)
-		case id.Zone != cfg.Cluster.Zone:
-			return refuse("node %s belongs to zone %q, where its data was placed, not to zone %q: start it with --zone %s. To move it, remove it from the cluster and let it join under another name with empty drives", id.Node, id.Zone, cfg.Cluster.Zone, id.Zone)
 		}
 		return id, nil
 	}
@@ -231,6 +227,11 @@ func (c *Controller) startNode(ctx context.Context) error {
 	c.dropIntent(sit)
 	c.peers.known(id.Peers)
 	c.cl.identity = *id
+	c.cl.startZone.Store(&id.Zone)
+	if id.Zone != c.cfg.Cluster.Zone {
+		c.log.Warn("configured zone ignored, because the node is recorded in another one: update or remove --zone, or run 'cairn cluster set-zone NODE ZONE'",
+			"configured", c.cfg.Cluster.Zone, "zone", id.Zone)
+	}
 	if err := c.openFound(sit); err != nil {
 		return err
 	}
@@ -245,7 +246,7 @@ func (c *Controller) nodeMade(store string) error {
 	return WriteNode(c.cfg.FS, c.cfg.DataDir, c.cl.identity)
 }
 
-// saveNode writes the other nodes' addresses down when they have changed.
+// saveNode writes this node's zone and the other nodes' addresses down when they have changed.
 func (c *Controller) saveNode() {
 	peers := map[cluster.NodeID][]string{}
 	for _, n := range c.Topology().SortedNodes() {
@@ -254,9 +255,10 @@ func (c *Controller) saveNode() {
 		}
 	}
 	if len(peers) == 0 {
-		return
+		peers = c.cl.identity.Peers
 	}
-	same := len(peers) == len(c.cl.identity.Peers)
+	zone := c.Zone()
+	same := zone == c.cl.identity.Zone && len(peers) == len(c.cl.identity.Peers)
 	for id, a := range peers {
 		same = same && slices.Equal(a, c.cl.identity.Peers[id])
 	}
@@ -264,7 +266,7 @@ func (c *Controller) saveNode() {
 		return
 	}
 	next := c.cl.identity
-	next.Peers = peers
+	next.Zone, next.Peers = zone, peers
 	if err := WriteNode(c.cfg.FS, c.cfg.DataDir, next); err != nil {
 		c.noteErr("node", fmt.Sprintf("%s in the data directory cannot be written: %v", nodeName, err))
 		return

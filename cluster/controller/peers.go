@@ -182,7 +182,7 @@ func (c *Controller) leadsSystem() (term uint64, ok bool) {
 
 func (c *Controller) hello() *nodepb.Hello {
 	return c.tellAbility(&nodepb.Hello{
-		StoreId: c.StoreID(), Node: string(c.cfg.Node), Zone: string(c.cfg.Cluster.Zone),
+		StoreId: c.StoreID(), Node: string(c.cfg.Node), Zone: string(c.Zone()),
 		Incarnation: c.cl.incarnation, Addresses: c.cfg.Cluster.Advertise, Version: c.cfg.Cluster.Version,
 	})
 }

@@ -173,9 +173,6 @@ func (c *Controller) replaceHere(ctx context.Context, s *slot, r replaceRequest)
 		poke(c.poked)
 		return bad(errs.Busy, "the previous drive is not recorded as down yet")
 	}
-	if replaces && old.Zone != s.Zone {
-		return bad(errs.Conflict, "the drive recorded there is in zone %q, not %q: correct the configuration", old.Zone, s.Zone)
-	}
 	if replaces && !r.force && !c.knowsOthers() {
 		return bad(errs.Busy, "the node has only just found the cluster, and others that failed together with it may not be recorded as down yet")
 	}

@@ -181,7 +181,7 @@ func (r *restore) look() error {
 			bad = append(bad, fmt.Sprintf("drives %s and %s are copies of one drive (%s): name one of them", where[id.DriveID], s.Path, id.DriveID.Short()))
 		case driveNode(r.cfg, s.Path, id) != "":
 			bad = append(bad, fmt.Sprintf("drive %s %s", s.Path, driveNode(r.cfg, s.Path, id)))
-		case cluster.Zone(id.Zone) != s.Zone:
+		case movedToOtherZone(r.cfg, s, id.Path, cluster.Zone(id.Zone), nil):
 			bad = append(bad, fmt.Sprintf("drive %s is configured in zone %q, but it was created for zone %q: configure it as the server was", s.Path, s.Zone, id.Zone))
 		default:
 			where[id.DriveID] = s.Path
@@ -365,7 +365,7 @@ func (r *restore) build(ctx context.Context) error {
 			fsys, err = vfsx.Hold(r.cfg.FS, f.Path)
 		}
 		if err == nil {
-			err = host.AddDrive(multiraft.Drive{ID: f.Identity.DriveID, Zone: f.Zone, FS: fsys, Dir: dir})
+			err = host.AddDrive(multiraft.Drive{ID: f.Identity.DriveID, FS: fsys, Dir: dir})
 		}
 		if err != nil {
 			return errors.Join(err, host.Close())

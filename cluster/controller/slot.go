@@ -90,6 +90,7 @@ func (c *Controller) openNow(s *slot, ident drive.Identity) (err error) {
 		return err
 	}
 	ident.Starts++
+	ident.Zone = string(c.zoneOfDrive(s, ident.DriveID)) // drive.json cannot change while the drive is open
 	ident.Format = max(ident.Format, int(c.ability().sealed))
 	if err := drive.WriteIdentity(fsys, s.Path, ident); err != nil {
 		return err
@@ -226,7 +227,7 @@ const epochsFirst = 5 * time.Second
 // replaces their replicas.
 func (c *Controller) addToGroups(s *slot, ident drive.Identity, d *drive.Drive) error {
 	return c.cfg.Groups.AddDrive(multiraft.Drive{
-		ID: ident.DriveID, Zone: s.Zone, FS: d.FS(), Dir: s.Path,
+		ID: ident.DriveID, FS: d.FS(), Dir: s.Path,
 		Check: d.Check, Space: d.Space,
 		Fail: func(err error) {
 			d.Fail(err)
@@ -248,7 +249,7 @@ func (c *Controller) recordLocally(s *slot, ident drive.Identity) {
 	reg := registry{Drives: slices.Clone(c.mu.reg.Drives)}
 	r := reg.find(ident.DriveID)
 	if r == nil {
-		reg.Drives = append(reg.Drives, record{ID: ident.DriveID, IDText: ident.DriveID.String(), Zone: s.Zone, State: cluster.DriveActive, Unrecorded: true})
+		reg.Drives = append(reg.Drives, record{ID: ident.DriveID, IDText: ident.DriveID.String(), Zone: cluster.Zone(ident.Zone), State: cluster.DriveActive, Unrecorded: true})
 		r = &reg.Drives[len(reg.Drives)-1]
 	}
 	r.Starts, r.Path = max(r.Starts, ident.Starts), s.name
@@ -470,10 +471,6 @@ func (c *Controller) stepEmpty(ctx context.Context, s *slot) {
 		poke(c.poked) // recorded first, replaced then
 		return
 	}
-	if replaces && old.Zone != s.Zone {
-		c.setTrouble(s, nil, "the drive recorded here is in zone %q, not %q: correct the configuration", old.Zone, s.Zone)
-		return
-	}
 	if replaces && old.Leaving {
 		c.setTrouble(s, nil, "the directory is empty, and drive %s, which was here, is being retired: cairn creates no new one here. If one is to take its place, %s", old.ID.Short(), replaceCommand(&c.cfg, s.Path))
 		return
@@ -524,7 +521,7 @@ func (c *Controller) makeDrive(s *slot, t *cluster.Topology) {
 		c.setTrouble(s, nil, "%v", err)
 		return
 	}
-	ident := drive.Identity{Format: int(t.Format), StoreID: t.StoreID, DriveID: id, Node: string(c.cfg.Node), Zone: string(s.Zone), Path: s.name}
+	ident := drive.Identity{Format: int(t.Format), StoreID: t.StoreID, DriveID: id, Node: string(c.cfg.Node), Zone: string(c.zoneOfDrive(s, id)), Path: s.name}
 	if err := drive.Format(c.cfg.FS, s.Path, ident); err != nil {
 		c.failOpen(s, "cannot create a drive in this empty directory", err)
 		return
@@ -555,17 +552,18 @@ func (c *Controller) stepFormatted(ctx context.Context, s *slot, ident drive.Ide
 	reg := registry{Drives: slices.Clone(c.mu.reg.Drives)}
 	c.mu.Unlock()
 	local := reg.find(ident.DriveID)
+	path, zone := cmp.Or(rec.Path, ident.Path), cmp.Or(rec.Zone, cluster.Zone(ident.Zone))
 	switch {
 	case ident.StoreID == t.StoreID && retired(t, ident.DriveID):
 		c.release(s, ident.DriveID)
-	case ident.StoreID == t.StoreID && known && rec.State == cluster.DriveRemoved && rec.Zone == s.Zone && rec.Node == c.cfg.Node:
+	case ident.StoreID == t.StoreID && known && rec.State == cluster.DriveRemoved && rec.Node == c.cfg.Node:
 		c.takeBack(ctx, s, t, ident)
 	case stays:
 		return // its problem is reported already
 	case ident.StoreID != c.StoreID():
 		c.setTrouble(s, nil, "%s", foreignStore(&c.cfg, s.Path, ident.StoreID))
-	case cluster.Zone(ident.Zone) != s.Zone || known && rec.Zone != s.Zone:
-		c.setTrouble(s, nil, "%s", otherZone(&c.cfg, s.Zone, ident.DriveID, cmp.Or(rec.Zone, cluster.Zone(ident.Zone)), cmp.Or(rec.Path, ident.Path)))
+	case movedToOtherZone(&c.cfg, s.Slot, path, zone, reg.Drives):
+		c.setTrouble(s, nil, "%s", otherZone(&c.cfg, slotZone(&c.cfg, s.Slot, reg.Drives), ident.DriveID, zone, path))
 	case driveNode(&c.cfg, s.Path, ident) != "":
 		c.setTrouble(s, nil, "%s", driveNode(&c.cfg, s.Path, ident))
 	case c.openElsewhere(ident.DriveID, s) && !c.stillThere(ident.DriveID):
@@ -624,9 +622,10 @@ func (c *Controller) setPending(s *slot, cmd *metapb.SysCommand) {
 }
 
 // driveRow returns the row of an open drive as of its previous start. The current start is recorded separately
-// (startCommand).
+// (startCommand). The caller holds c.mu.
 func (c *Controller) driveRow(s *slot, ident drive.Identity) *metapb.SysDrive {
 	d := c.newDrive(s, ident.DriveID)
+	d.Zone = c.zoneOfDriveLocked(s, d.ID)
 	return sysstate.DriveToRow(&d, max(ident.Starts, 1)-1)
 }
 

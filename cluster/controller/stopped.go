@@ -81,7 +81,7 @@ func (s *Stopped) open() error {
 		if err != nil {
 			return errs.Wrap(errs.DriveFailed, "recover", f.Path, err)
 		}
-		if err := s.Host.AddDrive(multiraft.Drive{ID: f.Identity.DriveID, Zone: f.Zone, FS: fsys, Dir: f.Path}); err != nil {
+		if err := s.Host.AddDrive(multiraft.Drive{ID: f.Identity.DriveID, FS: fsys, Dir: f.Path}); err != nil {
 			return err
 		}
 	}

@@ -326,7 +326,9 @@ func (c *Controller) recordSlot(ctx context.Context, s *slot) error {
 			_, err = c.sys(ctx, pending)
 		}
 		if err != nil {
-			if refused(err) {
+			if refused(err) && c.namesOldZone(ctx, s, pending) {
+				c.setPending(s, nil) // the next round makes the command again
+			} else if refused(err) {
 				c.failSlot(s, d, err)
 			}
 			if errs.Is(err, errs.TooLate) { // done or not: it may be done twice
@@ -737,7 +739,7 @@ func (c *Controller) DriveStatus() []DriveStatus {
 		c.mu.Lock()
 		d, id, trouble, starts, left := s.drv, s.id, s.trouble, s.ident.Starts, s.left
 		c.mu.Unlock()
-		st := DriveStatus{Path: s.Path, Open: d != nil, Trouble: trouble, Fault: trouble, Retired: left, Zone: s.Zone, Starts: starts}
+		st := DriveStatus{Path: s.Path, Open: d != nil, Trouble: trouble, Fault: trouble, Retired: left, Zone: c.zoneOfDrive(s, id), Starts: starts}
 		if d != nil {
 			st.Drive, st.Stats = t.Drives[id], d.Stats()
 			st.Speed = s.speedOf(id)

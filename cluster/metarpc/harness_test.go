@@ -152,7 +152,7 @@ func (c *nodes) newNode(i int) *node {
 		t.Fatal(err)
 	}
 	zone := c.topo.Nodes[a.id].Zone
-	a.drive = multiraft.Drive{ID: driveID(i), Zone: zone, FS: fs, Dir: "d"}
+	a.drive = multiraft.Drive{ID: driveID(i), FS: fs, Dir: "d"}
 	if err := a.host.AddDrive(a.drive); err != nil {
 		t.Fatal(err)
 	}

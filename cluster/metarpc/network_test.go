@@ -56,7 +56,7 @@ func (c *nodes) newReal(i int, net *netsim.Network) *node {
 	a := &node{c: c, id: id}
 	a.host, err = multiraft.New(multiraft.Config{Node: id, NewStateMachine: newStateMachine, Remote: trans})
 	must(err)
-	must(a.host.AddDrive(multiraft.Drive{ID: driveID(i), Zone: zone, FS: fs, Dir: "d"}))
+	must(a.host.AddDrive(multiraft.Drive{ID: driveID(i), FS: fs, Dir: "d"}))
 	trans.Register(server, a.host.Transport())
 	Register(server, ServerConfig{Self: id, Host: a.host, Topology: topology, Caller: rpc.Caller})
 	a.router = NewRouter(Config{Self: id, Host: a.host, Topology: topology, Conn: client.ConnOf(rpc.Meta)})

@@ -42,10 +42,9 @@ type Timed interface {
 
 // Drive is a drive that can contain replicas.
 type Drive struct {
-	ID   storage.DriveID
-	Zone cluster.Zone
-	FS   vfs.FS
-	Dir  string // the drive's directory; Dir/raftlog and Dir/state are used
+	ID  storage.DriveID
+	FS  vfs.FS
+	Dir string // the drive's directory; Dir/raftlog and Dir/state are used
 	// Check returns an error if the drive is no longer the one that was opened. It must be cheap: it runs after every
 	// synced commit and before the log is truncated. nil: no check.
 	Check func() error

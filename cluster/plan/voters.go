@@ -139,6 +139,9 @@ func (v *View) plan() Move {
 	if len(good) > len(ideal) && len(ideal) > 0 {
 		return Move{Remove: v.surplus(good, ideal, used, zoneOf), Why: "there are more copies than needed"}
 	}
+	if !many && len(ideal) > 0 {
+		return v.spread(good, len(ideal), host) // the zones of the drives may have changed
+	}
 	return Move{}
 }
 

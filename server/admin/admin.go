@@ -20,6 +20,8 @@
 //	POST /v1/cluster/moves?paused=true  pauses data movement, or resumes it (false); repairs continue
 //	POST /v1/drives/replace?node=n2&path=/mnt/disk1&force=false  JSON (ReplaceAnswer): creates a new drive in place of a lost one
 //	POST /v1/drives/retire?node=n2&drive=/mnt/disk1&leaving=true  as /v1/cluster/leave, for one drive
+//	POST /v1/cluster/zone?node=n2&zone=b&lower=false  changes the zone of a node; JSON of status.ZonePlan. GET only plans
+//	POST /v1/drives/zone?drive=/mnt/disk1&zone=b&lower=false  the same for a drive of a single-node store
 //	POST /v1/ranges/split?group=2    JSON (SplitAnswer): splits a range that this process leads
 //	POST /v1/protection?level=node&class=GLACIER&lower=false  sets a protection level; JSON of status.ProtectPlan. GET only plans, or without level lists the levels
 //	GET  /v1/lifecycle  JSON: status.Lifecycle of every node
@@ -152,6 +154,7 @@ func New(b Backend, cfg Config) http.Handler {
 	mux.HandleFunc("GET /v1/auth/explain", h.may("cairn:ExplainAccess", h.explain))
 	mux.HandleFunc("GET /v1/encrypt", h.may("cairn:GetEncryption", h.encrypt))
 	mux.HandleFunc("POST /v1/encrypt", h.may("cairn:EncryptBucket", h.encrypt))
+	h.handleZones(mux)
 	h.handleAlarms(mux)
 	h.handleEvents(mux)
 	h.handleBackup(mux)

@@ -85,6 +85,10 @@ type Backend interface {
 	// existed only on them. Conflict: they are not down.
 	GiveUp(ctx context.Context, who status.Party) error
 
+	// SetZone changes the zone of a node or drive, or only plans that. Errors: NotFound, InvalidArgument, InvalidRequest
+	// (the wrong kind of store), Conflict (with the reason), Unavailable.
+	SetZone(ctx context.Context, change status.ZoneChange) (status.ZonePlan, error)
+
 	// Recovery of metadata. Errors: InvalidRequest, Conflict, Unavailable.
 
 	// PlanRecover lists the metadata groups without a quorum and their remaining replicas. It changes nothing.

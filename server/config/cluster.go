@@ -25,6 +25,20 @@ func (c *Config) InCluster() bool {
 		c.ClusterListen != "" || c.ClusterAdvertise != "" || c.ClusterPlaintext || c.SimulateNetwork != ""
 }
 
+// DefaultZone is the zone of the drives and nodes of a new store for which none is configured.
+const DefaultZone = "a"
+
+// ValidZone reports whether a zone can have this name.
+func ValidZone(name string) bool { return regexp.MustCompile(zonePattern).MatchString(name) }
+
+// NodeZone returns the zone that is configured for a node of a cluster, directly or with its drives, or "".
+func (c *Config) NodeZone() string {
+	if i := slices.IndexFunc(c.Drives, func(d DriveSpec) bool { return d.Zone != "" }); c.Zone == "" && i >= 0 && c.InCluster() {
+		return c.Drives[i].Zone
+	}
+	return c.Zone
+}
+
 // Advertise returns the cluster address as other nodes reach it. If none was set, that is the port of ClusterListen at
 // its host or, for all interfaces, at this machine's host name. Call it only in a cluster.
 func (c *Config) Advertise() (string, error) {
@@ -73,11 +87,11 @@ func (c *Config) checkCluster(bad func(string, ...any)) {
 		return
 	}
 	name := regexp.MustCompile(zonePattern)
-	for _, n := range []struct{ flag, value, example string }{{"node", c.Node, "n1"}, {"zone", c.Zone, "a"}} {
-		switch {
-		case n.value == "":
-			bad("%s is not set, but another setting of a cluster is: give this node its %s, as in --%s %s", n.flag, n.flag, n.flag, n.example)
-		case !name.MatchString(n.value):
+	if c.Node == "" {
+		bad("a cluster node needs a name: add --node NAME, or remove the cluster settings to run a single-node store")
+	}
+	for _, n := range []struct{ flag, value string }{{"node", c.Node}, {"zone", c.Zone}} {
+		if n.value != "" && !name.MatchString(n.value) {
 			bad("%s is %q: use lower-case letters, digits, dot, dash and underscore, 63 at most", n.flag, n.value)
 		}
 	}
@@ -107,11 +121,11 @@ func (c *Config) checkCluster(bad func(string, ...any)) {
 		}
 	}
 	if c.Zones > 1 {
-		bad("zones is %d on a node of a cluster: it is in one zone, %q; zones simulates several in one process", c.Zones, c.Zone)
+		bad("zones is %d on a node of a cluster: it is in one zone; zones simulates several in one process", c.Zones)
 	}
 	for _, d := range c.Drives {
-		if d.Zone != "" && d.Zone != c.Zone {
-			bad("drive %s: its zone %q is not the node's, %q: leave the drive's zone out", d.Path, d.Zone, c.Zone)
+		if d.Zone != "" && d.Zone != c.NodeZone() {
+			bad("drive %s: its zone %q is not the node's, %q: leave the drive's zone out", d.Path, d.Zone, c.NodeZone())
 		}
 	}
 }

@@ -87,8 +87,7 @@ func TestClusterRefused(t *testing.T) {
 		change func(*Config)
 		want   string
 	}{
-		"no node":       {func(c *Config) { c.Node = "" }, "node is not set"},
-		"no zone":       {func(c *Config) { c.Zone = "" }, "zone is not set"},
+		"no node":       {func(c *Config) { c.Node = "" }, "needs a name: add --node NAME"},
 		"node name":     {func(c *Config) { c.Node = "Node 1" }, "node is \"Node 1\""},
 		"zone name":     {func(c *Config) { c.Zone = "a/b" }, "zone is \"a/b\""},
 		"listen":        {func(c *Config) { c.ClusterListen = "9002" }, "cluster-listen is \"9002\""},

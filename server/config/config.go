@@ -52,11 +52,11 @@ type Config struct {
 
 	Zones         int         `name:"zones" env:"CAIRN_ZONES" default:"${zones}" placeholder:"N" group:"drives" help:"Number of simulated zones in the data directory: zone-a, zone-b, ... (default ${zones})."`
 	DrivesPerZone int         `name:"drives-per-zone" env:"CAIRN_DRIVES_PER_ZONE" default:"${drives_per_zone}" placeholder:"N" group:"drives" help:"Number of drive directories in each zone: drive-1, drive-2, ... (default ${drives_per_zone})."`
-	Drives        []DriveSpec `name:"drive" env:"CAIRN_DRIVES" sep:";" placeholder:"path=DIR,zone=Z" group:"drives" help:"A drive: a directory on a file system of its own, and its zone. Repeat it for each drive (in the variable, separate drives with ';'). Replaces --zones and --drives-per-zone. Optional: label=ssd|hdd|cold, the type of the drive, or label=meta for a drive that holds only metadata."`
+	Drives        []DriveSpec `name:"drive" env:"CAIRN_DRIVES" sep:";" placeholder:"path=DIR" group:"drives" help:"A drive: a directory on a file system of its own. Repeat it for each drive (in the variable, separate drives with ';'). Replaces --zones and --drives-per-zone. Optional, after commas: zone=NAME, the zone of a new drive in a single-node store; label=ssd|hdd|cold, the type of the drive, or label=meta for a drive that holds only metadata."`
 
 	// The cluster: see cluster.go. All of it empty is a store of one process.
 	Node             string   `name:"node" env:"CAIRN_NODE" placeholder:"NAME" group:"cluster" help:"This node's name, unique in the cluster and permanent. Without any flag of this section, cairn runs a single-node store."`
-	Zone             string   `name:"zone" env:"CAIRN_ZONE" placeholder:"NAME" group:"cluster" help:"The zone of this node and its drives."`
+	Zone             string   `name:"zone" env:"CAIRN_ZONE" placeholder:"NAME" group:"cluster" help:"The zone of a new node and its drives. Not needed if all nodes are in one place. To change it later, use 'cairn cluster set-zone'."`
 	ClusterInit      bool     `name:"cluster-init" env:"CAIRN_CLUSTER_INIT" group:"cluster" help:"Create a new cluster with this as its first node. Has no effect after the node belongs to that cluster. Rejected if the node has other data or, with --join, if a node of a cluster responds."`
 	Join             []string `name:"join" env:"CAIRN_JOIN" placeholder:"HOST:PORT,..." group:"cluster" help:"Cluster addresses of existing nodes, as many as you know. Required for the first start, useful afterwards."`
 	JoinToken        string   `name:"join-token" env:"CAIRN_JOIN_TOKEN" placeholder:"TOKEN|@FILE" group:"cluster" help:"Join token from 'cairn cluster token' on an existing node, or @ and a file that contains it. Required only for the first start."`
@@ -131,9 +131,9 @@ type DriveSpec struct {
 	Label string `yaml:"label"`
 }
 
-// UnmarshalText reads path=DIR,zone=Z[,label=L].
+// UnmarshalText reads path=DIR[,zone=Z][,label=L].
 func (d *DriveSpec) UnmarshalText(text []byte) error {
-	const want = "want path=DIR,zone=ZONE, as in --drive path=/mnt/disk1,zone=a"
+	const want = "want path=DIR[,zone=ZONE][,label=LABEL], as in --drive path=/mnt/disk1"
 	*d = DriveSpec{}
 	if strings.TrimSpace(string(text)) == "" { // after the last ';' of a list; Complete drops it
 		return nil
@@ -217,7 +217,7 @@ func (c *Config) DriveList() ([]DriveSpec, error) {
 		}
 		list[i].Path = path
 		if list[i].Zone == "" {
-			list[i].Zone = cmp.Or(c.Zone, "a")
+			list[i].Zone = cmp.Or(c.NodeZone(), DefaultZone)
 		}
 	}
 	return list, nil

@@ -137,6 +137,8 @@ func (e *Env) SetDefaults() {
 // Core is a running store without its network interfaces: the metadata plane and the data plane, the meaning of S3, and
 // the background workers.
 type Core struct {
+	zone cluster.Zone // as configured for a node of a cluster; may be empty
+
 	Controller  *controller.Controller
 	Groups      *multiraft.Host
 	Meta        *metaclient.Client
@@ -382,7 +384,7 @@ func (c *Core) tuning() (Tuning, error) {
 	if err != nil {
 		return Tuning{}, err
 	}
-	drives, err := c.cfg.DriveList()
+	drives, err := driveList(c.env.FS, c.cfg)
 	if err != nil {
 		return Tuning{}, err
 	}
@@ -391,6 +393,7 @@ func (c *Core) tuning() (Tuning, error) {
 		dirs = append(dirs, d.Path)
 	}
 	c.env.FS = vfsx.Answering(c.env.FS, dirs)
+	c.zone = cluster.Zone(c.cfg.NodeZone()) // before unlisted drives are added to the configuration
 	slots := c.slots(drives)
 	more, err := c.unlisted(dir, slots)
 	if err != nil {
@@ -428,8 +431,9 @@ func (c *Core) tuning() (Tuning, error) {
 
 // slots returns the slots of drives.
 func (c *Core) slots(drives []config.DriveSpec) (slots []controller.Slot) {
-	for _, d := range drives {
-		slots = append(slots, controller.Slot{Path: d.Path, Zone: cluster.Zone(d.Zone), Label: d.Label, Named: len(c.cfg.Drives) > 0})
+	for i, d := range drives {
+		named := len(c.cfg.Drives) > 0
+		slots = append(slots, controller.Slot{Path: d.Path, Zone: cluster.Zone(d.Zone), Label: d.Label, Named: named, DefaultZone: named && c.cfg.Drives[i].Zone == ""})
 	}
 	return slots
 }
@@ -443,7 +447,6 @@ func (c *Core) unlisted(dir string, slots []controller.Slot) ([]controller.Slot,
 	var dirs []string
 	for i := range more {
 		s := &more[i]
-		s.Zone = cmp.Or(cluster.Zone(c.cfg.Zone), s.Zone)
 		dirs = append(dirs, s.Path)
 		c.env.Logger.Warn("using a drive that is not configured, because the store has data there: add it to the configuration, or remove it with 'cairn drive retire "+cluster.Argument(s.Path)+"'", "path", s.Path, "zone", s.Zone)
 	}

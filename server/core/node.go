@@ -57,7 +57,6 @@ type Dial func(ctx context.Context, addr string) (net.Conn, error)
 type node struct {
 	c        *Core
 	self     cluster.NodeID
-	zone     cluster.Zone
 	storeID  string
 	identity atomic.Pointer[pki.Identity] // nil in plaintext
 	saving   sync.Mutex                   // held while node.pem is written
@@ -83,14 +82,14 @@ type node struct {
 // process is no node yet, openNode joins a cluster or creates one. It adds what the controller needs to tune.
 func openNode(ctx context.Context, c *Core, tune *Tuning) (_ *node, err error) {
 	cfg := &tune.Controller
-	n := &node{c: c, self: cluster.NodeID(c.cfg.Node), zone: cluster.Zone(c.cfg.Zone), dial: c.env.Dial, replaced: make(chan struct{}, 1)}
+	n := &node{c: c, self: cluster.NodeID(c.cfg.Node), dial: c.env.Dial, replaced: make(chan struct{}, 1)}
 	advertise, err := c.cfg.Advertise()
 	if err != nil {
 		return nil, err
 	}
 	cfg.Node = n.self
 	cfg.Cluster = &controller.Cluster{
-		Zone: n.zone, Advertise: []string{advertise}, Peers: c.cfg.Join, Version: c.env.Version, Init: c.cfg.ClusterInit,
+		Zone: c.startZone(), Advertise: []string{advertise}, Peers: c.cfg.Join, Version: c.env.Version, Init: c.cfg.ClusterInit,
 		Conn:   func(id cluster.NodeID) (grpc.ClientConnInterface, error) { return n.client.Conn(id, rpc.Meta) },
 		Caller: rpc.Caller, Proposer: n, Replicas: n, Store: n.store, SessionEnded: c.Pins.Abort,
 		LeadersRest:  tune.LeadersRest,
@@ -157,7 +156,7 @@ func (n *node) simulate(bg context.Context, cfg *controller.Config) error {
 		}
 		return n.c.Controller.Topology()
 	})
-	n.dial = Dial(n.sim.Dialer(netsim.Place{Node: n.self, Zone: n.zone}, locate, netsim.DialFunc(dial)))
+	n.dial = Dial(n.sim.Dialer(netsim.Place{Node: n.self, Zone: cfg.Cluster.Zone}, locate, netsim.DialFunc(dial)))
 	n.running.Go(func() {
 		n.sim.Watch(bg, file, time.Second, func(r netsim.Rules, err error) {
 			if err != nil {
@@ -390,7 +389,7 @@ func (n *node) join(ctx context.Context, cfg *controller.Config, advertise strin
 	defer cancel()
 	joined, err := rpc.Join(ctx, rpc.JoinConfig{
 		Dialer: n.dialer(), Token: token, Addresses: n.c.cfg.Join, Plaintext: n.c.cfg.ClusterPlaintext,
-		Node:     &nodepb.NodeInfo{Node: string(n.self), Zone: string(n.zone), Addresses: []string{advertise}, Software: n.c.env.Version},
+		Node:     &nodepb.NodeInfo{Node: string(n.self), Zone: string(n.c.zone), Addresses: []string{advertise}, Software: n.c.env.Version},
 		Progress: func(err error) { log.Warn("not admitted yet, will retry", "err", err) },
 	})
 	if errs.Is(err, errs.AccessDenied) {
@@ -412,9 +411,11 @@ func (n *node) join(ctx context.Context, cfg *controller.Config, advertise strin
 	for _, o := range joined.Nodes {
 		if o.Node != string(n.self) {
 			peers[cluster.NodeID(o.Node)] = o.Addresses
+		} else {
+			cfg.Cluster.Zone = cluster.Zone(o.Zone)
 		}
 	}
-	return controller.WriteNode(n.c.env.FS, cfg.DataDir, controller.NodeIdentity{Format: 1, StoreID: n.storeID, Node: n.self, Zone: n.zone, Peers: peers})
+	return controller.WriteNode(n.c.env.FS, cfg.DataDir, controller.NodeIdentity{Format: 1, StoreID: n.storeID, Node: n.self, Zone: cfg.Cluster.Zone, Peers: peers})
 }
 
 func (n *node) dialer() rpc.Dialer {
@@ -589,7 +590,7 @@ func (n *node) distance(id storage.DriveID) int {
 	switch {
 	case d.Node == n.self:
 		return 0
-	case d.Zone == n.zone:
+	case d.Zone == n.c.Controller.Zone():
 		return 1
 	}
 	return 2
@@ -599,7 +600,7 @@ func (n *node) distance(id storage.DriveID) int {
 // node of a cluster.
 func (c *Core) NewToken(ctx context.Context, valid time.Duration) (string, error) {
 	if c.node == nil {
-		return "", errs.New(errs.InvalidRequest, "token", "", "this server is not a node of a cluster: one begins with --node, --zone and --cluster-init")
+		return "", errs.New(errs.InvalidRequest, "token", "", "this server is not a node of a cluster: one begins with --node and --cluster-init")
 	}
 	return c.node.newToken(ctx, valid)
 }

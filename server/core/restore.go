@@ -41,7 +41,7 @@ func RestoreMetadata(ctx context.Context, cfg config.Config, env Env, from *back
 	switch {
 	case cfg.InCluster():
 		tune.Controller.Node = cluster.NodeID(cfg.Node)
-		tune.Controller.Cluster = &controller.Cluster{Zone: cluster.Zone(cfg.Zone)}
+		tune.Controller.Cluster = &controller.Cluster{Zone: c.startZone()}
 		o.Raft.Node = tune.Controller.Node
 		o.Others = func(ctx context.Context, t *cluster.Topology) (controller.Others, error) {
 			return c.askOthers(ctx, t, wish)
@@ -105,7 +105,7 @@ func (c *Core) zoneOf(ctx context.Context, client *rpc.Client, t *cluster.Topolo
 	if err != nil {
 		return "", "", err
 	}
-	hello := &nodepb.Hello{StoreId: t.StoreID, Node: c.cfg.Node, Zone: c.cfg.Zone, Addresses: []string{advertise}, Version: c.env.Version}
+	hello := &nodepb.Hello{StoreId: t.StoreID, Node: c.cfg.Node, Zone: string(c.startZone()), Addresses: []string{advertise}, Version: c.env.Version}
 	answer, err := nodepb.NewMemberClient(conn).Announce(ctx, &nodepb.AnnounceRequest{Hello: hello})
 	if err != nil {
 		return "", "", errs.Newf(errs.Unavailable, "restore", "", "node %s does not report its zone: run the command again (%v)", id, err)
@@ -126,7 +126,7 @@ func (c *Core) authorityOfDrives(id *pki.Identity) (*metapb.SysCA, error) {
 	if err != nil {
 		return nil, err
 	}
-	drives, err := c.cfg.DriveList()
+	drives, err := driveList(c.env.FS, c.cfg)
 	if err != nil {
 		return nil, err
 	}

@@ -37,7 +37,7 @@ func RestoreKeyFiles(fs vfsx.FS, cfg *config.Config, others [][]byte) (out KeyFi
 		}
 		more = append(more, f)
 	}
-	drives, err := cfg.DriveList()
+	drives, err := driveList(fs, *cfg)
 	if err != nil {
 		return out, err
 	}
@@ -162,7 +162,7 @@ func (c *Core) restoreKeyFiles() error {
 // neverMade returns an error unless the drives prove that a store never had a secret file: then it may be generated.
 // The error is Corrupt: with Unavailable, reads of the metadata would be retried for seconds.
 func (c *Core) neverMade(name string) error {
-	drives, err := c.cfg.DriveList()
+	drives, err := driveList(c.env.FS, c.cfg)
 	if err != nil {
 		return err
 	}

@@ -19,6 +19,12 @@ import (
 // Status returns the state of the whole store. The caller adds the state of its network interfaces. What cannot be read
 // now (no leader) is reported as unknown.
 func (c *Core) Status(ctx context.Context) status.Status {
+	s, _ := c.statusWithEvidence(ctx)
+	return s
+}
+
+// statusWithEvidence also returns what the protection in the status was calculated from.
+func (c *Core) statusWithEvidence(ctx context.Context) (status.Status, overview.Evidence) {
 	t := c.Controller.Latest(ctx)
 	s := status.Status{StoreID: c.Controller.StoreID(), Node: string(c.nodeID()), Topology: t.Version, Version: c.env.Version, Unsure: c.unsure(), Paused: t.Paused}
 	part := statusPart
@@ -100,7 +106,7 @@ func (c *Core) Status(ctx context.Context) status.Status {
 	}
 	addReplication(&s)
 	c.addConditions(looks, &s)
-	return s
+	return s, evidence
 }
 
 // statusPart is how long one part of status may take, so that a slow part does not take the time of the others.

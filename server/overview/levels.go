@@ -323,8 +323,8 @@ func PlanProtect(t *cluster.Topology, s *status.Status, load placement.Load, key
 	return out, next
 }
 
-// rewriteBytes returns how much of the stored data is in groups that are outgrown with other levels.
-func (h *hardware) rewriteBytes(p cluster.Protection, load placement.Load) int64 {
+// withPlannedGroups returns the topology after the controller has added the groups for some levels.
+func (h *hardware) withPlannedGroups(p cluster.Protection) cluster.Topology {
 	t := h.topology
 	t.Protection, t.PGs = p, maps.Clone(t.PGs)
 	var last storage.PGID
@@ -334,10 +334,16 @@ func (h *hardware) rewriteBytes(p cluster.Protection, load placement.Load) int64
 	for _, class := range levelKeys() {
 		for _, pg := range h.groups(p, class) {
 			last++
-			pg.ID = last
+			pg.ID, pg.DirtySince, pg.Previous = last, make([]storage.Epoch, len(pg.Drives)), make([]storage.DriveID, len(pg.Drives))
 			t.PGs[last] = pg
 		}
 	}
+	return t
+}
+
+// rewriteBytes returns how much of the stored data is in groups that are outgrown with other levels.
+func (h *hardware) rewriteBytes(p cluster.Protection, load placement.Load) int64 {
+	t := h.withPlannedGroups(p)
 	old := plan.Outgrown(&t)
 	maps.DeleteFunc(t.PGs, func(id storage.PGID, _ cluster.PG) bool { _, found := slices.BinarySearch(old, id); return !found })
 	return load.ObjectBytes(&t)

@@ -95,14 +95,20 @@ func (s *site) drill(st *status.Status, seed uint64) {
 // loseTolerated removes as many drives of a stopped site as a tolerance allows, and returns them.
 func (s *site) loseTolerated(t tolerance, random *rand.Rand) (lost []*disk) {
 	n := t.drives
-	if (t.zone || t.machine) && random.IntN(3) > 0 {
+	if all := s.drives(); t.zone && !s.layout.cluster {
+		zone := all[random.IntN(len(all))].inZone()
+		for _, d := range filter(all, func(d *disk) bool { return d.inZone() == zone }) {
+			d.destroyed, lost = true, append(lost, d)
+		}
+		n = t.zoneDrives
+	} else if (t.zone || t.machine) && random.IntN(3) > 0 {
 		victim := s.machines[random.IntN(len(s.machines))]
 		for _, m := range filter(s.machines, func(m *machine) bool { return m == victim || t.zone && m.zone == victim.zone }) {
 			m.lost, lost = true, append(lost, m.drives...)
 		}
 		n = t.zoneDrives
 	}
-	others := filter(s.drives(), func(d *disk) bool { return !d.machine.lost })
+	others := filter(s.drives(), func(d *disk) bool { return !d.machine.lost && !d.destroyed })
 	for _, i := range random.Perm(len(others))[:min(n, len(others))] {
 		others[i].destroyed, lost = true, append(lost, others[i])
 	}

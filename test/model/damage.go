@@ -57,7 +57,7 @@ func parseProtection(text string) (t tolerance) {
 // covers reports whether a store with this tolerance survives the loss of some drives.
 func (t tolerance) covers(lost []*disk) bool {
 	return len(lost) <= t.drives || t.zone && slices.ContainsFunc(lost, func(in *disk) bool {
-		return len(filter(lost, func(d *disk) bool { return d.machine.zone != in.machine.zone })) <= t.zoneDrives
+		return len(filter(lost, func(d *disk) bool { return d.inZone() != in.inZone() })) <= t.zoneDrives
 	})
 }
 

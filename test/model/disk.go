@@ -27,6 +27,7 @@ type disk struct {
 	destroyed  bool
 	full       bool
 	retiring   bool
+	zone       string // see followZones; empty: that of the machine
 }
 
 func (w *world) newDisk(m *machine, mountPoint string) *disk {

@@ -243,7 +243,7 @@ func (m *machine) stop() {
 func (m *machine) clone(s *site, host string) *machine {
 	c := &machine{site: s, name: m.name, host: host, zone: m.zone, dir: m.dir}
 	for _, d := range m.disks() {
-		copied := &disk{machine: c, mountPoint: d.mountPoint, device: d.device, mem: d.mem.KillClone(), unplugged: !d.present()}
+		copied := &disk{machine: c, mountPoint: d.mountPoint, device: d.device, zone: d.zone, mem: d.mem.KillClone(), unplugged: !d.present()}
 		if d == m.system {
 			c.system = copied
 		} else {

@@ -118,6 +118,7 @@ func operatorOperations() []operation {
 		{name: "retire-drive", feature: growth, weight: 4, commands: "drive retire", run: retireDrive},
 		{name: "add-node", feature: growth, weight: 1, commands: "cluster token", run: addNode},
 		{name: "remove-node", feature: growth, weight: 1, commands: "cluster leave", run: removeNode},
+		{name: "set-zone", feature: growth, weight: 2, commands: "cluster set-zone,drive set-zone", run: setZone},
 		{name: "await-moves", feature: growth, weight: 3, run: awaitMoves},
 		{name: "protect", feature: growth, weight: 3, commands: "protect", run: protect},
 		{name: "pause-moves", feature: administration, weight: 2, commands: "cluster pause,cluster resume", run: pauseMoves},

@@ -44,6 +44,8 @@ func layouts() map[string]layout {
 
 // site is one store with its machines.
 type site struct {
+	rezoned bool // a zone may have been changed
+
 	world             *world
 	name              string
 	layout            layout
@@ -186,7 +188,9 @@ func runJSON(run func(string, ...string) (string, error), result any, command st
 
 func (s *site) status() (*status.Status, error) {
 	var st status.Status
-	return &st, s.runJSON(&st, "status")
+	err := s.runJSON(&st, "status")
+	s.followZones(&st)
+	return &st, err
 }
 
 // loadBalancer distributes the connections to a site's S3 address over the machines that run. It is safe for concurrent

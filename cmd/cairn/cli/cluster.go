@@ -18,6 +18,8 @@ type clusterCmd struct {
 	Split splitCmd `cmd:"" help:"Split a metadata range now."`
 	Leave leaveCmd `cmd:"" help:"Remove a node from the cluster after moving its data to other nodes."`
 
+	SetZone nodeZoneCmd `cmd:"" name:"set-zone" help:"Change the zone of a node and its drives."`
+
 	Pause  pauseCmd  `cmd:"" help:"Pause data movement, but not repairs."`
 	Resume resumeCmd `cmd:"" help:"Resume data movement."`
 

@@ -50,6 +50,7 @@ func TestConfirm(t *testing.T) {
 		"salvage release": {"salvage release"}, "user remove": {"user remove ann", "user remove ann --key OLDKEY"}, "keys delete": {"keys delete payments"}, "keys service remove": {"keys service remove vault"},
 		"site add": {"site add east --endpoint https://east.example.com --access-key KEY --secret-key-file " + secretFile(t, "secret") + " --replace"}, "site remove": {"site remove east"},
 		"replication home": {"replication home b --here", "replication home b --none"}, "replication failover": {"replication failover b --to east", "replication failover --force"},
+		"cluster set-zone": {"cluster set-zone b1 c"}, "drive set-zone": {"drive set-zone /mnt/disk1 c"},
 		"protect": {"protect none"}, "import finish": {"import finish --no-wait"}, "import cancel": {"import cancel --no-wait"},
 		"replication mirror": {"replication mirror east", "replication mirror --stop"},
 		"events target add":  {"events target add ops log --replace"}, "events target remove": {"events target remove ops", "events target remove ops --force"}, "alarms tell": {"alarms tell", "alarms tell --room-days 5"},
@@ -64,7 +65,7 @@ func TestConfirm(t *testing.T) {
 		if r.Method != http.MethodGet {
 			changed++
 		}
-		_, _ = w.Write([]byte(`{"lowered": ["STANDARD"], "delete_at": "2027-01-02T15:04:05Z"}`))
+		_, _ = w.Write([]byte(`{"lowers": true, "lowered": ["STANDARD"], "delete_at": "2027-01-02T15:04:05Z"}`))
 	}))
 	defer server.Close()
 	dir := t.TempDir()
@@ -99,7 +100,7 @@ func TestConfirm(t *testing.T) {
 				}
 				continue
 			}
-			released := !strings.HasPrefix(line, "site ") && !strings.HasPrefix(line, "replication ") && !strings.HasPrefix(line, "import ") && !strings.HasPrefix(line, "protect ")
+			released := !strings.HasPrefix(line, "site ") && !strings.HasPrefix(line, "replication ") && !strings.HasPrefix(line, "import ") && !strings.HasPrefix(line, "protect ") && !strings.Contains(line, "set-zone")
 			if did, errOut := try(line, "", false); did != released || !strings.Contains(errOut, "This ") || !strings.Contains(errOut, "add --yes") {
 				t.Errorf("%s in a script: done %v\n%s", line, did, errOut)
 			}
@@ -119,7 +120,7 @@ func TestConfirm(t *testing.T) {
 			})
 		}
 	}
-	for _, line := range []string{"cluster leave b1 --plan", "cluster leave b1 --stay", "cluster leave", "drive retire /d --plan", "drive replace /d --plan", "recover", "recover --lost b1 --plan", "events target add ops log", "alarms tell ops", "replication home b", "replication failover --force --plan", "replication failover --cancel", "protect", "protect none --plan", "status"} {
+	for _, line := range []string{"cluster leave b1 --plan", "cluster leave b1 --stay", "cluster leave", "drive retire /d --plan", "drive replace /d --plan", "recover", "recover --lost b1 --plan", "events target add ops log", "alarms tell ops", "replication home b", "replication failover --force --plan", "replication failover --cancel", "protect", "protect none --plan", "cluster set-zone b1 c --plan", "status"} {
 		if _, errOut := try(line, "", true); strings.Contains(errOut, "[y/N]") {
 			t.Errorf("%s asks for confirmation:\n%s", line, errOut)
 		}

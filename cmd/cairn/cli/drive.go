@@ -10,6 +10,7 @@ import (
 type driveCmd struct {
 	Replace driveReplaceCmd `cmd:"" help:"Create a new, empty drive in the directory of a lost one, and rebuild its data."`
 	Retire  driveRetireCmd  `cmd:"" help:"Remove a drive from the store after moving its data to other drives."`
+	SetZone driveZoneCmd    `cmd:"" name:"set-zone" help:"Change the zone of a drive in a single-node store."`
 }
 
 type driveReplaceCmd struct {

@@ -34,6 +34,9 @@ func (*all) PlanLeave(context.Context, status.Party) (status.LeavePlan, error) {
 func (*all) Leave(context.Context, status.Party, bool, bool) (status.LeavePlan, error) {
 	return status.LeavePlan{}, nil
 }
+func (*all) SetZone(context.Context, status.ZoneChange) (status.ZonePlan, error) {
+	return status.ZonePlan{}, nil
+}
 func (*all) GiveUp(context.Context, status.Party) error         { return nil }
 func (*all) Finalize(context.Context) (uint32, error)           { return 2, nil }
 func (*all) RotateAuthority(context.Context) error              { return nil }
@@ -160,6 +163,7 @@ func TestFullDisk(t *testing.T) {
 	arguments := map[string][]string{ // by command; those without need none
 		"import plan": old, "import start": old, "import status": {}, "import switched": {}, "import finish": {}, "import report": {}, "import cancel": {},
 		"server": nil, "status": {}, "verify": {}, "cluster token": {}, "cluster split": {"2"}, "cluster leave": {"n2"}, "cluster finalize": {}, "cluster rotate-ca": {}, "recover": {}, "cluster pause": {}, "cluster resume": {}, "drive replace": {"n1:/mnt"}, "drive retire": {"n1:/mnt"},
+		"cluster set-zone": {"n2", "b"}, "drive set-zone": {"/mnt", "b"},
 		"encrypt start": {"--bucket", "b"}, "encrypt stop": {"--all"}, "encrypt status": {},
 		"site add":  {"x", "--endpoint", "https://x.example.com", "--access-key", "KEY", "--secret-key-file", secretFile(t, "secret")},
 		"site list": {}, "site test": {"x"}, "site remove": {"x"}, "replication add": {"b", "x"}, "replication status": {},

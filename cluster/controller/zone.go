@@ -1,0 +1,187 @@
+package controller
+
+import (
+	"cmp"
+	"context"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"cairn/cluster"
+	"cairn/proto/metapb"
+	"cairn/storage"
+	"cairn/storage/drive"
+	"cairn/storage/errs"
+	"cairn/storage/vfsx"
+)
+
+// The configuration chooses the zone of a new node or drive only. From then on, the system group's record counts.
+// node.json and drives.json follow it when the topology is published, and drive.json when the drive is next opened. A
+// start accepts any of them out of date, so a crash between these steps is harmless.
+
+// SetZone changes the zone of a node, or of a drive of a single-node store, if the topology still has the given
+// version. Errors: Conflict (it has not, or the store's format is older than 4), NotFound, Unavailable.
+func (c *Controller) SetZone(ctx context.Context, node cluster.NodeID, id storage.DriveID, zone cluster.Zone, version uint64) error {
+	if c.Topology().Format < cluster.Format4 { // an older replica would not know the command
+		return errs.New(errs.Conflict, "set-zone", "", "a zone cannot be changed until the upgrade is finalized: 'cairn status' shows what it waits for")
+	}
+	op := &metapb.SetZoneOp{Node: string(node), Zone: string(zone), IfVersion: version}
+	if !id.IsZero() {
+		op.Drive = id[:]
+	}
+	if _, err := c.sys(ctx, &metapb.SysCommand{Op: &metapb.SysCommand_SetZone{SetZone: op}}); err != nil {
+		return err
+	}
+	c.refresh(ctx)
+	poke(c.poked)
+	return nil
+}
+
+// Zone returns the zone of this node of a cluster.
+func (c *Controller) Zone() cluster.Zone {
+	if n, ok := c.Topology().Nodes[c.cfg.Node]; ok && n.State != cluster.NodeRemoved {
+		return n.Zone
+	}
+	if zone := c.cl.startZone.Load(); zone != nil {
+		return *zone
+	}
+	return c.cfg.Cluster.Zone
+}
+
+// zoneOfDrive returns the zone that a drive in a slot has, or gets if it is new.
+func (c *Controller) zoneOfDrive(s *slot, id storage.DriveID) cluster.Zone {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.zoneOfDriveLocked(s, id)
+}
+
+func (c *Controller) zoneOfDriveLocked(s *slot, id storage.DriveID) cluster.Zone {
+	if c.cfg.Cluster != nil {
+		return c.Zone()
+	}
+	if c.mu.reg.has(id) {
+		return c.mu.reg.find(id).Zone
+	}
+	return slotZone(&c.cfg, s.Slot, c.mu.reg.Drives)
+}
+
+// recordedZone returns the zone of the drive that is recorded in a slot, or "" if there is none.
+func recordedZone(cfg *Config, s Slot, recs []record) cluster.Zone {
+	if i := slices.IndexFunc(recs, func(r record) bool { return r.isUsed() && r.Path == cfg.slotName(s.Path) }); i >= 0 {
+		return recs[i].Zone
+	}
+	return ""
+}
+
+// slotZone returns the zone of a new drive in a slot of a single-node store.
+func slotZone(cfg *Config, s Slot, recs []record) cluster.Zone {
+	return cmp.Or(recordedZone(cfg, s, recs), s.Zone)
+}
+
+// movedToOtherZone reports whether a drive that belongs to a path and a zone was put into a slot of another zone. It
+// would then fail with other drives than its shards were placed for.
+func movedToOtherZone(cfg *Config, s Slot, path string, zone cluster.Zone, recs []record) bool {
+	if cfg.Cluster != nil || path == cfg.slotName(s.Path) || zone == s.Zone {
+		return false
+	}
+	if here := recordedZone(cfg, s, recs); here != "" {
+		return here != zone
+	}
+	return !s.DefaultZone
+}
+
+// warnOfConfiguredZones logs the drives of a single-node store whose configured zone has no effect.
+func (c *Controller) warnOfConfiguredZones() {
+	recs := c.recordsOf(c.Topology())
+	for _, s := range c.slots {
+		if zone := slotZone(&c.cfg, s.Slot, recs); s.Named && !s.DefaultZone && zone != s.Zone {
+			c.log.Warn("configured zone ignored, because the drive is recorded in another one: update or remove zone= of --drive, or run 'cairn drive set-zone DRIVE ZONE'",
+				"path", s.Path, "configured", s.Zone, "zone", zone)
+		}
+	}
+}
+
+// namesOldZone reports whether a command that records the drive in a slot was made before its zone changed.
+func (c *Controller) namesOldZone(ctx context.Context, s *slot, cmd *metapb.SysCommand) bool {
+	row := cmp.Or(cmd.GetPutDrive().GetDrive(), cmd.GetReplaceDrive().GetNew())
+	if row == nil || c.Renew(ctx) != nil {
+		return false
+	}
+	c.saveRegistry()
+	return cluster.Zone(row.Zone) != c.zoneOfDrive(s, storage.DriveID(row.Id))
+}
+
+// zoneOfJoining returns the zone that a node joins.
+func (c *Controller) zoneOfJoining(ctx context.Context, j Joining) (cluster.Zone, error) {
+	if j.Zone != "" {
+		return j.Zone, nil
+	}
+	t, err := c.readTopology(ctx)
+	if err != nil {
+		return "", err
+	}
+	var zones []cluster.Zone
+	for _, n := range t.SortedNodes() {
+		if n.ID == j.Node { // a repetition, or a name that the system group rejects
+			return n.Zone, nil
+		}
+		zones = append(zones, n.Zone)
+	}
+	if zones = slices.Compact(zones); len(zones) == 1 {
+		return zones[0], nil
+	}
+	// The token is not checked yet, so the error does not name the zones.
+	return "", errs.Newf(errs.InvalidArgument, "join", string(j.Node), "the cluster has several zones, so node %s needs one: add --zone NAME. 'cairn status --all' on a member lists the zones", j.Node)
+}
+
+// LocalZone returns the zone that the files in a data directory name: that of its node, or the only one of its
+// single-node store or of a store whose creation was interrupted. It returns "" if there is none, and if the files
+// cannot be read, which the start reports.
+func LocalZone(fsys vfsx.FS, dataDir string) cluster.Zone {
+	if id, err := readNode(fsys, dataDir); err == nil && id != nil {
+		return id.Zone
+	}
+	var zones []cluster.Zone
+	if reg, err := readRegistry(fsys, dataDir); err == nil && reg != nil {
+		for _, r := range reg.Drives {
+			if r.isUsed() {
+				zones = append(zones, r.Zone)
+			}
+		}
+	} else if in, err := readIntent(fsys, dataDir); err == nil && in != nil {
+		for _, d := range in.Drives {
+			zones = append(zones, d.Zone)
+		}
+	}
+	if zones = slices.Compact(zones); len(zones) == 1 {
+		return zones[0]
+	}
+	return ""
+}
+
+// DirectoryZones returns each NAME for which a node has a drive at zone-NAME/drive-1 in its data directory. Such
+// directories keep their names when the zone changes.
+func DirectoryZones(fsys vfsx.FS, dataDir string, node cluster.NodeID) (names []string) {
+	add := func(path string) {
+		if name, ok := strings.CutPrefix(filepath.Dir(path), "zone-"); ok && filepath.Base(path) == "drive-1" {
+			names = append(names, name)
+		}
+	}
+	if id, err := readNode(fsys, dataDir); err == nil && id != nil {
+		if reg, err := readRegistry(fsys, dataDir); err == nil && reg != nil {
+			for _, r := range reg.Drives { // the directory of a lost drive may be missing
+				add(r.Path)
+			}
+		}
+	}
+	entries, _ := fsys.List(dataDir) // the start reports a data directory that cannot be read
+	for _, entry := range entries {
+		if path := filepath.Join(entry, "drive-1"); strings.HasPrefix(entry, "zone-") {
+			if id, err := drive.ReadIdentity(fsys, filepath.Join(dataDir, path)); err == nil && id.Node == string(node) {
+				add(path)
+			}
+		}
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
+}

@@ -1,0 +1,120 @@
+package overview
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"math"
+	"slices"
+
+	"cairn/cluster"
+	"cairn/cluster/plan"
+	"cairn/server/status"
+	"cairn/storage"
+	"cairn/storage/placement"
+)
+
+// ZoneChangeObstacle returns why no zone can be changed now, or "". The effect of a change can only be predicted, and
+// the data rewritten, while all shards are in place.
+func ZoneChangeObstacle(t *cluster.Topology, s *status.Status) string {
+	if t.Format < cluster.Format4 {
+		return "a zone cannot be changed until the upgrade is finalized: 'cairn status' shows what it waits for"
+	}
+	if leavers := plan.Leavers(t); len(leavers) > 0 {
+		return fmt.Sprintf("a zone cannot be changed while %s is being removed: wait until 'cairn status' no longer lists it", leavers[0].Name)
+	}
+	for _, n := range s.Nodes {
+		if n.Silent || n.State != cluster.NodeActive.String() {
+			return fmt.Sprintf("a zone cannot be changed while node %s is down: start it, or remove it with 'cairn cluster leave %s'", n.Name, n.Name)
+		}
+	}
+	for _, d := range t.SortedDrives() {
+		if d.State != cluster.DriveActive {
+			return fmt.Sprintf("a zone cannot be changed while drive %s:%s is down: bring it back, replace it or retire it first", d.Node, d.Path)
+		}
+	}
+	if r := &s.Redundancy; r.DirtySlots > 0 || r.RepairQueue > 0 || r.DamagedShards > 0 {
+		return "a zone cannot be changed while shards are being repaired or moved: wait until 'cairn status' shows that this has finished"
+	}
+	return ""
+}
+
+// PlanZone determines the effect of putting a node with its drives, or one drive, into a zone. s, e and load describe
+// the store now. voters is the configured number of voters, or 0. It fails if the size of a drive is unknown.
+func PlanZone(e Evidence, s *status.Status, load placement.Load, who plan.Leaver, zone cluster.Zone, voters int) (status.ZonePlan, error) {
+	p := status.ZonePlan{Who: who.Name, From: string(who.Zone), To: string(zone), Now: *s.Protection, Immediately: *s.Protection, Finally: *s.Protection}
+	if who.Zone == zone {
+		return p, nil
+	}
+	t := inZone(e.Topology, who, zone)
+	before, beforeErr := hardwareOf(e.Topology, s, load.Spaces, e.KeysOnOneDisk)
+	after, err := hardwareOf(t, s, load.Spaces, e.KeysOnOneDisk)
+	if err = cmp.Or(beforeErr, err); err != nil {
+		return p, err
+	}
+	if i := slices.IndexFunc(after.homes, func(d cluster.Drive) bool { _, counted := load.Sizes[d.ID]; return !counted }); i >= 0 {
+		return p, fmt.Errorf("drive %s:%s does not report its contents: check 'cairn status' and try again", after.homes[i].Node, after.homes[i].Path)
+	}
+	if fill := after.fill(t.Protection, load); fill > fillMax && fill > before.fill(t.Protection, load) {
+		p.Refused = fmt.Sprintf("with these zones, the stored data would take %.0f%% of the usable space, and the limit is %.0f%%: add drives to the smallest zone, or delete objects first", math.Ceil(100*fill), 100*fillMax)
+	}
+
+	t.PGs = after.withPlannedGroups(t.Protection).PGs
+	e.Topology, e.Unrewritten = t, nil
+	for _, id := range plan.Outgrown(t) {
+		if bytes := load.ObjectBytes(&cluster.Topology{PGs: map[storage.PGID]cluster.PG{id: t.PGs[id]}}); bytes > 0 {
+			e.Unrewritten, p.RewriteBytes = append(e.Unrewritten, id), p.RewriteBytes+bytes
+		} else {
+			delete(t.PGs, id)
+		}
+	}
+	p.Immediately = *Protection(e, s)
+
+	for _, id := range e.Unrewritten {
+		delete(t.PGs, id)
+	}
+	e.Unrewritten = nil
+	settled := *s
+	settled.Groups = []status.Group{settledVoters(t, s, voters)}
+	p.Finally = *Protection(e, &settled)
+	p.Lowers = lostTolerance(p.Now.Tolerance, p.Immediately.Tolerance) || lostTolerance(p.Now.Tolerance, p.Finally.Tolerance)
+	return p, nil
+}
+
+func lostTolerance(before, after status.Tolerance) bool {
+	return after.Drives < before.Drives || before.Node && !after.Node || before.Zone && !after.Zone
+}
+
+// inZone returns a copy of a topology in which a node or a drive has another zone.
+func inZone(t *cluster.Topology, who plan.Leaver, zone cluster.Zone) *cluster.Topology {
+	next := *t
+	next.Nodes, next.Drives = maps.Clone(t.Nodes), maps.Clone(t.Drives)
+	for _, id := range who.Drives {
+		d := next.Drives[id]
+		d.Zone = zone
+		next.Drives[id] = d
+	}
+	if n, ok := next.Nodes[who.Node]; ok {
+		n.Zone = zone
+		next.Nodes[n.ID] = n
+	}
+	return &next
+}
+
+// settledVoters returns a metadata group whose voters have moved to where they belong in a topology.
+func settledVoters(t *cluster.Topology, s *status.Status, voters int) status.Group {
+	group, drives := status.Group{Leader: "any"}, plan.Homes(t)
+	ids := plan.ChooseVoters(drives, voters, len(s.Nodes) == 0)
+	if len(s.Nodes) > 1 {
+		ids = placement.NodeVoters(drives, voters, plan.Primary(t, drives))
+	}
+	for _, id := range ids {
+		group.Replicas = append(group.Replicas, status.Replica{Drive: id.String(), Voter: true, State: "follower"})
+	}
+	for _, r := range plan.IdealReplicas(t, drives) {
+		if !r.Voter && !slices.Contains(ids, r.Drive) { // the copy on the second of two nodes
+			group.Replicas = append(group.Replicas, status.Replica{Drive: r.Drive.String(), State: "follower"})
+		}
+	}
+	return group
+}

@@ -1,0 +1,57 @@
+package overview
+
+import (
+	"strings"
+	"testing"
+
+	"cairn/cluster"
+	"cairn/cluster/plan"
+	"cairn/server/status"
+	"cairn/storage"
+	"cairn/storage/placement"
+)
+
+// TestPlanZone: six nodes in three zones store 3+3. With three of them in one zone, they need more space.
+func TestPlanZone(t *testing.T) {
+	for free, refused := range map[int64]bool{900 << 20: false, 1 << 20: true} {
+		top, rows := yard(t, free, 2, 2, 2)
+		s := &status.Status{Drives: rows}
+		load := placement.Load{Spaces: placement.Spaces{}, Sizes: map[storage.DriveID]map[storage.PGID]int64{}}
+		for i, d := range top.SortedDrives() {
+			rows[i].State = "active"
+			s.Nodes = append(s.Nodes, status.Node{Name: string(d.Node), State: "active"})
+			load.Spaces[d.ID], load.Sizes[d.ID] = placement.Space{Total: 1 << 30, Free: free}, map[storage.PGID]int64{1: 60 << 20}
+		}
+		s.Groups = []status.Group{settledVoters(top, s, 0)}
+		s.Protection = Protection(Evidence{Topology: top}, s)
+		p, err := PlanZone(Evidence{Topology: top}, s, load, plan.NodeLeaver(top, "c2"), "a", 0)
+		if err != nil || !p.Now.Zone || !p.Finally.Zone || p.RewriteBytes != 180<<20 || (p.Refused != "") != refused {
+			t.Errorf("%d bytes free: %+v, %v", free, p, err)
+		}
+		if top.Nodes["c2"].Zone != "c" {
+			t.Error("the plan has changed the topology")
+		}
+	}
+}
+
+func TestZoneChangeObstacle(t *testing.T) {
+	for want, change := range map[string]func(*cluster.Topology, *status.Status){
+		"":          func(*cluster.Topology, *status.Status) {},
+		"finalized": func(top *cluster.Topology, _ *status.Status) { top.Format = cluster.Format3 },
+		"repaired":  func(_ *cluster.Topology, s *status.Status) { s.Redundancy.RepairQueue = 1 },
+		"or moved":  func(_ *cluster.Topology, s *status.Status) { s.Redundancy.DirtySlots = 1 },
+		"b1 is down": func(_ *cluster.Topology, s *status.Status) {
+			s.Nodes = []status.Node{{Name: "b1", State: "active", Silent: true}}
+		},
+		"node a1 is being removed": func(top *cluster.Topology, _ *status.Status) {
+			top.Nodes["a1"] = cluster.Node{ID: "a1", Zone: "a", State: cluster.NodeActive, Leaving: true}
+		},
+	} {
+		top, rows := yard(t, 1<<20, 1, 1, 1)
+		s := &status.Status{Drives: rows}
+		change(top, s)
+		if got := ZoneChangeObstacle(top, s); !strings.Contains(got, want) || (got == "") != (want == "") {
+			t.Errorf("%q, want %q", got, want)
+		}
+	}
+}

@@ -1,0 +1,50 @@
+package status
+
+import (
+	"fmt"
+	"io"
+)
+
+// ZoneChange is a request to change the zone of a node, or of a drive of a single-node store.
+type ZoneChange struct {
+	Node  string // either this
+	Drive string // or this, as in Party
+	Zone  string
+	Plan  bool // change nothing
+	Lower bool // the operator accepts less protection
+}
+
+// ZonePlan is the effect of a ZoneChange.
+type ZonePlan struct {
+	Who  string `json:"who"` // "node b1" or "drive /mnt/disk1"
+	From string `json:"from"`
+	To   string `json:"to"`
+
+	Now         Protection `json:"now"`
+	Immediately Protection `json:"immediately"` // with the new zone, before any data or metadata has moved
+	Finally     Protection `json:"finally"`     // after the rewrite
+	Lowers      bool       `json:"lowers"`      // some failure that is survived now is not survived at one of these times
+
+	RewriteBytes int64  `json:"rewrite_bytes"` // as users count them; an estimate
+	Refused      string `json:"refused,omitempty"`
+}
+
+// Print writes the plan for operators.
+func (p *ZonePlan) Print(w io.Writer) {
+	if p.From == p.To {
+		fmt.Fprintf(w, "%s is already in zone %s\n", p.Who, p.To)
+		return
+	}
+	fmt.Fprintf(w, "%s moves from zone %s to zone %s\n", p.Who, p.From, p.To)
+	fmt.Fprintf(w, "  now                %s\n", p.Now.Text)
+	fmt.Fprintf(w, "  after the change   %s\n", p.Immediately.Text)
+	fmt.Fprintf(w, "  after the rewrite  %s\n", p.Finally.Text)
+	if p.RewriteBytes == 0 {
+		fmt.Fprintln(w, "  rewrite            No objects need to be rewritten.")
+	} else {
+		fmt.Fprintf(w, "  rewrite            cairn rewrites about %s of objects in the background.\n", Bytes(p.RewriteBytes))
+	}
+	if p.Refused != "" {
+		fmt.Fprintf(w, "! %s\n", p.Refused)
+	}
+}
