@@ -251,6 +251,9 @@ func TestVotersMoveWhenTheFormatRises(t *testing.T) {
 			t.Helper()
 			wait.NoError(t, patience, func() error {
 				top := at.Controller.Topology()
+				if len(top.Groups) == 0 {
+					return errors.New("the node has no topology yet")
+				}
 				for _, g := range top.Groups {
 					if top.Format != format || len(g.Replicas) != want || slices.ContainsFunc(g.Replicas, func(r cluster.Replica) bool { return !r.Voter }) {
 						return fmt.Errorf("format %d: group %d has %v, want %d voters in format %d", top.Format, g.ID, g.Replicas, want, format)
