@@ -151,7 +151,6 @@ func (c *nodes) newNode(i int) *node {
 	if a.host, err = multiraft.New(multiraft.Config{Node: a.id, NewStateMachine: newStateMachine, Remote: raftEnd{a}}); err != nil {
 		t.Fatal(err)
 	}
-	zone := c.topo.Nodes[a.id].Zone
 	a.drive = multiraft.Drive{ID: driveID(i), FS: fs, Dir: "d"}
 	if err := a.host.AddDrive(a.drive); err != nil {
 		t.Fatal(err)
