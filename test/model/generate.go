@@ -64,6 +64,11 @@ func (g *generator) addSites(n int, layouts []string) {
 	for _, name := range siteNames()[:n] {
 		g.script.Sites = append(g.script.Sites, SiteSetup{name, sample(g, layouts...), format, g.IntN(2) == 0})
 	}
+	if slices.ContainsFunc(g.script.Sites, func(s SiteSetup) bool { return s.Layout == witnessLayout }) {
+		for i := range g.script.Sites {
+			g.script.Sites[i].Format = newestFormat // earlier formats have no witnesses
+		}
+	}
 }
 
 // enable adds n of some features.

@@ -39,6 +39,7 @@ type machine struct {
 	dir       string
 	system    *disk // has the data directory
 	drives    []*disk
+	witness   bool // its drives have the label meta
 	clock     bubble.Clock
 	bootstrap string   // the setting with which it creates or joins its cluster, until it has done so
 	process   *process // nil: the machine is off
@@ -96,8 +97,12 @@ func (m *machine) configure() {
 		fmt.Sprint("reserve: ", reserveBytes), "cache-bytes: 4MiB", "buffer-bytes: 32MiB",
 		fmt.Sprint("lifecycle-day: ", lifecycleDay), fmt.Sprint("encrypt-metadata: ", s.encryptedMetadata), "drives:",
 	}
+	label := ""
+	if m.witness {
+		label = ", label: " + cluster.MetaLabel
+	}
 	for _, d := range m.drives {
-		lines = append(lines, fmt.Sprintf("  - {path: %s, zone: %s}", d.mountPoint, m.zone))
+		lines = append(lines, fmt.Sprintf("  - {path: %s, zone: %s%s}", d.mountPoint, m.zone, label))
 	}
 	if s.layout.cluster {
 		lines = append(lines, "node: "+m.name, "zone: "+m.zone, "cluster-listen: "+m.host+":9002", "cluster-advertise: "+m.host+":9002", m.bootstrap)

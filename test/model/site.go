@@ -22,10 +22,13 @@ type layout struct {
 	cluster  bool
 	zones    []string  // of each machine
 	drives   int       // of each machine
+	witness  bool      // the last machine has only one drive, with the label meta
 	capacity []int64   // bytes of the first drives; the others have space for everything
 	expected tolerance // what docs/drives.md promises for STANDARD
 	since    int       // the first data format with that tolerance
 }
+
+const witnessLayout = "two-machines-witness"
 
 func layouts() map[string]layout {
 	one, three := []string{"a"}, []string{"a", "b", "c"}
@@ -36,6 +39,7 @@ func layouts() map[string]layout {
 		"six-drives":     {zones: one, drives: 6, expected: tolerance{drives: 2}},
 		"unequal-drives": {zones: one, drives: 6, capacity: []int64{12 << 20, 64 << 20, 128 << 20}, expected: tolerance{drives: 2}},
 		"two-machines":   {cluster: true, zones: []string{"a", "b"}, drives: 1},
+		witnessLayout:    {cluster: true, zones: []string{"a", "a", "a"}, drives: 2, witness: true, expected: tolerance{drives: 2}},
 		"one-room":       {cluster: true, zones: []string{"a", "a", "a"}, drives: 3, expected: tolerance{drives: 2}},
 		"three-zones":    {cluster: true, zones: three, drives: 1, expected: tolerance{drives: 1, zone: true}},
 		"three-zones-6":  {cluster: true, zones: three, drives: 2, expected: tolerance{drives: 2, zone: true}},
@@ -89,7 +93,12 @@ func (w *world) newSite(setup SiteSetup, network *netsim.Network) *site {
 // install creates the store, as docs/cluster.md describes it.
 func (s *site) install() error {
 	for i, zone := range s.layout.zones {
-		m := s.newMachine(zone, s.layout.drives)
+		drives, witness := s.layout.drives, s.layout.witness && i == len(s.layout.zones)-1
+		if witness {
+			drives = 1
+		}
+		m := s.newMachine(zone, drives)
+		m.witness = witness
 		for n, capacity := range s.layout.capacity {
 			m.drives[n].mem.SetCapacity(capacity)
 		}
