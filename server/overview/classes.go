@@ -59,14 +59,11 @@ func Plans(e Evidence) (out []status.Plan) {
 		if err != nil {
 			continue
 		}
-		p := status.Plan{Class: string(class), Scheme: large.Scheme.String(), Overhead: float64(large.Scheme.Shards()) / float64(large.Scheme.K)}
+		p := status.Plan{Class: string(class), Scheme: large.Scheme.String(), Target: large.Target, Overhead: float64(large.Scheme.Shards()) / float64(large.Scheme.K)}
 		if promise, err := placement.PromiseOf(e.Topology.Protection, class, drives, others); err == nil {
 			shards := e.limitToUnrewritten(class, promise.Shards)
 			p.Survives, p.ShardsSurvive = shards.And(promise.All).String(), shards.String()
 			p.Met, p.Why = promise.Reached, promise.Why
-		}
-		if target, ok := placement.TargetOf(class); ok {
-			p.Target = targetText(target)
 		}
 		if small, err := placement.PlanFor(e.Topology.Protection, class, drives, true); err == nil {
 			p.Small = small.Scheme.String()
@@ -122,19 +119,8 @@ func metadataSurvives(t *cluster.Topology) placement.Survival {
 	return *least
 }
 
-// targetText returns the failures that a target requires a class to survive.
-func targetText(t placement.Target) string {
-	switch {
-	case t.InZone:
-		return "any one drive"
-	case t.Drives > 0:
-		return "any zone and one more drive"
-	}
-	return "any zone"
-}
-
-// Matters reports whether a class that misses its fault tolerance target is worth a warning: the default class, or one
-// that contains something.
+// Matters reports whether a class is the default one or contains something. Of the classes that share their placement
+// groups, only one matters.
 func Matters(p *status.Plan, u *status.Usage) bool {
 	class := storage.StorageClass(p.Class)
 	if class == storage.Standard {
@@ -148,8 +134,7 @@ func Matters(p *status.Plan, u *status.Usage) bool {
 	return false
 }
 
-// shares reports whether a class contains something, so that a warning about it covers the classes with the same
-// target.
+// shares reports whether a class contains something, so that it stands for the classes with the same target.
 func shares(class storage.StorageClass, u *status.Usage) bool {
 	for _, k := range u.Classes {
 		if k.Class == string(class) && k.Objects+k.Versions+k.Uploads > 0 {

@@ -27,6 +27,19 @@ type level struct {
 	inZone bool   // within one zone
 }
 
+// String returns the failures that a layout at the level survives.
+func (l level) String() string {
+	switch {
+	case l.extra > 0:
+		return "any " + l.domain.String() + " and one more drive"
+	case l.domain != NoDomain:
+		return "any " + l.domain.String()
+	case l.any == 0:
+		return "no failure"
+	}
+	return Survival{Drives: l.any, Zone: -1}.String()
+}
+
 // levels returns the levels for a class, best first. The last one can always be reached. They do not depend on the
 // drives, so that plans for different drives can be compared.
 func levels(p cluster.Protection, class storage.StorageClass) []level {

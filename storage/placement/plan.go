@@ -18,6 +18,7 @@ type Plan struct {
 	InZone     bool   // all shards of a chunk are in one zone
 	Zones      int    // number of zones with drives for the class
 	Survives   string // for display: "any zone and one more drive"
+	Target     string // for display: what it should survive
 	Reached    bool   // the target of the class is fully reached
 	Why        string // the reason if the target is not reached
 
@@ -46,7 +47,10 @@ func PlanFor(protection cluster.Protection, class storage.StorageClass, drives [
 		return Plan{}, errs.New(errs.Unavailable, "plan", string(class), "there is no drive")
 	}
 	best.Class, best.Small = class, small
-	best.Why = best.lack(target, protection.Of(SameTarget(class)))
+	best.Why, best.Target = best.lack(target, protection.Of(SameTarget(class))), best.rule.String()
+	if best.Why != "" {
+		best.Target = levels(protection, class)[0].String()
+	}
 	best.Reached = best.Why == ""
 	return best, nil
 }

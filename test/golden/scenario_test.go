@@ -12,6 +12,7 @@ import (
 	"regexp"
 	"strings"
 
+	"cairn/cluster"
 	"cairn/test/ports"
 )
 
@@ -47,6 +48,13 @@ func (o *observer) scenario() {
 	o.removals(west)
 	o.findRoutes(west, keys{"ANNKEY", "ann-secret-key"})
 	o.offline(fresh)
+	o.upgraded(startStoreOfFormat(t, cluster.Format3, "zones: 1"))
+}
+
+// upgraded asks a store without a protection level. In one zone, it misses the targets of its classes, and says why.
+func (o *observer) upgraded(s *store) {
+	o.run(s, step{do: "GET /v1/status (upgraded)", varies: true, sends: []string{"plans[].why"}})
+	s.stop()
 }
 
 // keep stores the first group of a regular expression as the value of $name.

@@ -20,10 +20,12 @@ import (
 	"github.com/aws/aws-sdk-go-v2/aws"
 	v4 "github.com/aws/aws-sdk-go-v2/aws/signer/v4"
 
+	"cairn/cluster"
 	"cairn/cmd/cairn/cli"
 	"cairn/server"
 	"cairn/server/backup"
 	"cairn/server/config"
+	"cairn/server/core"
 	"cairn/server/target/kinds"
 	"cairn/test/ports"
 	"cairn/test/wait"
@@ -40,11 +42,16 @@ const patience = time.Minute
 
 // cairn runs a command line in this process, with the same parts as the binary.
 func cairn(ctx context.Context, args ...string) (code int, stdout, stderr string) {
+	return cairnWithFormat(ctx, cluster.FormatNewest, args...)
+}
+
+// cairnWithFormat is cairn, but a server that it starts creates a store of the given format.
+func cairnWithFormat(ctx context.Context, format cluster.Format, args ...string) (code int, stdout, stderr string) {
 	var out, why strings.Builder
 	code = cli.Run(ctx, args, cli.Deps{
 		Version: "golden", Stdout: &out, Stderr: &why, Now: time.Now,
 		Serve: func(ctx context.Context, cfg config.Config, _ *slog.Logger) error {
-			s, err := server.New(cfg, server.Env{Version: "golden", Kinds: kinds.All()})
+			s, err := server.New(cfg, server.Env{Version: "golden", Kinds: kinds.All(), Tune: func(t *core.Tuning) { t.Controller.Format = format }})
 			if err != nil {
 				return err
 			}
@@ -66,12 +73,18 @@ type store struct {
 	s3, admin string // addresses
 	client    *http.Client
 	stop      func()
+	format    cluster.Format
 }
 
 // startStore starts a server from a configuration file with some more lines.
 func startStore(t *testing.T, more string) *store {
 	t.Helper()
-	s := &store{t: t, dir: t.TempDir(), s3: ports.Reserve(t), admin: ports.Reserve(t)}
+	return startStoreOfFormat(t, cluster.FormatNewest, more)
+}
+
+func startStoreOfFormat(t *testing.T, format cluster.Format, more string) *store {
+	t.Helper()
+	s := &store{t: t, format: format, dir: t.TempDir(), s3: ports.Reserve(t), admin: ports.Reserve(t)}
 	s.client = &http.Client{Transport: &http.Transport{}, Timeout: patience}
 	root, other := rootKeys(), otherKeys()
 	text := fmt.Sprintf(`data-dir: %q
@@ -117,7 +130,7 @@ func (s *store) start() {
 	ended := make(chan struct{})
 	go func() {
 		defer close(ended)
-		if code, _, why := cairn(ctx, "server", "--config", s.configFile()); code != 0 {
+		if code, _, why := cairnWithFormat(ctx, s.format, "server", "--config", s.configFile()); code != 0 {
 			s.t.Errorf("cairn server: got exit code %d, want 0: %s", code, why)
 		}
 		cancel()

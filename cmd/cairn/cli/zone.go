@@ -20,7 +20,7 @@ type zoneFlags struct {
 
 type nodeZoneCmd struct {
 	zoneFlags `embed:""`
-	Node      string `arg:"" name:"node" help:"The name of the node, as shown by 'cairn status --all'."`
+	Node      string `arg:"" name:"node" help:"The node whose zone changes, as shown by 'cairn status --all'."`
 	Zone      string `arg:"" name:"zone" help:"Its new zone, which need not exist yet."`
 }
 

@@ -97,8 +97,8 @@ type protectionHistory struct {
 	claims int      // steps after which something might fail
 }
 
-// TestEveryLossThatStatusAllowsIsSurvived runs random histories on random hardware. After each step, every loss that the
-// printed sentence allows is tried on a ledger. At the end, the sentence must allow as much as the level promises.
+// TestEveryLossThatStatusAllowsIsSurvived runs random histories on random hardware. After each step, every loss that
+// the printed sentence allows is tried on a ledger. At the end, the sentence must allow as much as the level promises.
 func TestEveryLossThatStatusAllowsIsSurvived(t *testing.T) {
 	tier.Integration(t)
 	for n := range uint64(*protectionHistories) {
@@ -322,7 +322,16 @@ func (h *protectionHistory) protect() string {
 	})
 }
 
-func (h *protectionHistory) changeZone() string { return "SETZONE" }
+func (h *protectionHistory) changeZone() string {
+	node, zone := string(h.anyNode().Name), string(rune('a'+h.rnd.IntN(3)))
+	return h.ask("move "+node+" to zone "+zone, func(ctx context.Context, c *core.Core) error {
+		_, err := c.SetZone(ctx, status.ZoneChange{Node: node, Zone: zone, Lower: true})
+		if err == nil {
+			h.zones[node] = zone
+		}
+		return err
+	})
+}
 
 // readLedger returns the ledger of the present moment.
 func (h *protectionHistory) readLedger(ctx context.Context, cores []*core.Core) (*ledger, error) {
