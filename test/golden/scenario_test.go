@@ -200,7 +200,7 @@ func (o *observer) buckets(s *store) {
 		{do: "POST /v1/verify?repair=maybe"},
 		{do: "POST /v1/cluster/moves?paused=true (so that there is a warning)"},
 		{do: "GET /v1/status", varies: true, sends: []string{"drives[]", "events", "groups[].leader", "groups[].replicas[].node",
-			"lifecycle", "lifecycle.day", "nodes", "nodes[].version", "plans[].why", "usage.classes", "warnings"}},
+			"lifecycle", "lifecycle.day", "nodes", "nodes[].version", "usage.classes", "warnings"}},
 		{do: "POST /v1/cluster/moves?paused=false (after the warning)"},
 		{do: "GET /v1/status?age=3s", varies: true},
 		{do: "GET /v1/status?age=soon"},

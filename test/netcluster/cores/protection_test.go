@@ -87,14 +87,15 @@ func (f disksFS) GetDiskUsage(name string) (vfs.DiskUsage, error) {
 type protectionHistory struct {
 	*testing.T
 	*netcluster.Cluster
-	rnd    *rand.Rand
-	disks  diskTable
-	dirs   map[string][]string // the drives of each node
-	zones  map[string]string   // of each node
-	joined []*netcluster.Node
-	keys   []string
-	cures  []func() // end the faults of drives
-	claims int      // steps after which something might fail
+	rnd     *rand.Rand
+	disks   diskTable
+	dirs    map[string][]string // the drives of each node
+	zones   map[string]string   // of each node
+	joined  []*netcluster.Node
+	keys    []string
+	cures   []func() // end the faults of drives
+	orphans bool     // a failed write may have left shards
+	claims  int      // steps after which something might fail
 }
 
 // TestEveryLossThatStatusAllowsIsSurvived runs random histories on random hardware. After each step, every loss that
@@ -202,6 +203,7 @@ func (h *protectionHistory) write() string {
 		if err == nil {
 			h.keys = append(h.keys, key)
 		}
+		h.orphans = h.orphans || err != nil
 		return err
 	})
 }
@@ -389,6 +391,9 @@ func (h *protectionHistory) settle() {
 			return errors.New("drives still leave, or groups are still to be closed")
 		}
 		p := c.Status(h.Context()).Protection
+		if h.orphans && strings.HasSuffix(p.Text, "until no upload can use the previous layout.") {
+			return nil // that takes storage.OrphanAge
+		}
 		if len(h.joined) >= 3 && len(zones) == 1 && !p.Node || len(zones) >= 3 && !p.Zone {
 			return fmt.Errorf("status says %q, want %d machines in %d zones to survive one of them", p.Text, len(h.joined), len(zones))
 		}
