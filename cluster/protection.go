@@ -26,16 +26,16 @@ const (
 // LevelDrivesMax is the largest Level.Drives. Half of the eight shards of a stripe in one zone are then parity.
 const LevelDrivesMax = 4
 
-// Level is the failures that stored shards are meant to survive.
+// Level is the failures that stored shards are meant to survive. For LevelAuto, its fields record what the drives have
+// allowed. cairn raises them when the store grows and its data fits, but never lowers them.
 type Level struct {
 	Mode LevelMode
 	// Drives is the number of drives that may fail in any combination, for LevelDrives and LevelAuto.
 	Drives int
 	// ExtraDrive is set if one more drive may fail together with a node or zone.
-	//
-	// For LevelAuto, Drives and ExtraDrive record what the sizes of the drives have allowed. cairn raises them when the
-	// store grows, but never lowers them.
 	ExtraDrive bool
+	// Nodes is set if LevelAuto spreads shards over the nodes of a single zone.
+	Nodes bool
 }
 
 // ParseLevel parses the result of Level.String, in any case.

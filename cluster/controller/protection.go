@@ -3,7 +3,6 @@ package controller
 import (
 	"context"
 	"log/slog"
-	"slices"
 	"time"
 
 	"cairn/cluster"
@@ -15,10 +14,9 @@ import (
 	"cairn/storage/placement"
 )
 
-const (
-	sizeReviewEvery = time.Minute // while the topology stays the same: file systems can grow, and data can be deleted
-	raiseFillMax    = 0.9         // share of the usable space that shards may take for the automatic level to rise
-)
+// sizeReviewEvery is the interval of followSizes while the topology stays the same: file systems can grow, and data can
+// be deleted.
+const sizeReviewEvery = time.Minute
 
 // SetProtection replaces the levels from with those of to. Groups that do not reach them are closed afterwards, and
 // their data is rewritten. Errors: Conflict (the levels are no longer from, or the store's format is older than 4),
@@ -61,18 +59,16 @@ func (c *Controller) followSizes(ctx context.Context, last *sizeReview, t *clust
 // whether it did.
 func (c *Controller) raiseAutoLevel(ctx context.Context, t *cluster.Topology, spaces placement.Spaces, drives []cluster.Drive, sizes map[storage.DriveID]int64) bool {
 	now := t.Protection.Store
-	if now.Mode != cluster.LevelAuto || now.ExtraDrive || len(t.Zones()) > 1 {
+	if now.Mode != cluster.LevelAuto || now.ExtraDrive {
 		return false
 	}
 	best := placement.AutoLevel(drives, sizes)
-	if best.Drives <= now.Drives && !best.ExtraDrive {
+	best.Drives, best.Nodes = max(best.Drives, now.Drives), best.Nodes || now.Nodes
+	if best == now {
 		return false
 	}
 	next, load := t.Protection.With("", best), c.load(ctx, t, spaces)
-	if slices.ContainsFunc(drives, func(d cluster.Drive) bool { _, counted := load.Sizes[d.ID]; return !counted }) {
-		return false
-	}
-	if float64(load.ObjectBytes(t)) > raiseFillMax*float64(placement.UsableBytes(placement.Capacity(next, storage.Standard, drives, sizes))) {
+	if !plan.FitsEasily(t, next, load) {
 		return false
 	}
 	if err := c.SetProtection(ctx, t.Protection, next); err != nil {
@@ -81,7 +77,7 @@ func (c *Controller) raiseAutoLevel(ctx context.Context, t *cluster.Topology, sp
 		}
 		return false
 	}
-	c.log.Info("the drives allow more protection, raised it", "drives", best.Drives, "node_and_drive", best.ExtraDrive)
+	c.log.Info("the drives allow more protection, raised it", "drives", best.Drives, "node", best.Nodes, "node_and_drive", best.ExtraDrive)
 	return true
 }
 

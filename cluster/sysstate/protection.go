@@ -35,7 +35,7 @@ func (t *tx) setProtection(op *metapb.SetProtectionOp) error {
 func ProtectionToRows(p cluster.Protection) (rows []*metapb.SysLevel) {
 	add := func(class storage.StorageClass, l cluster.Level) {
 		if l.Mode != cluster.LevelUnset {
-			rows = append(rows, &metapb.SysLevel{StorageClass: string(class), Mode: string(l.Mode), Drives: uint32(l.Drives), ExtraDrive: l.ExtraDrive})
+			rows = append(rows, &metapb.SysLevel{StorageClass: string(class), Mode: string(l.Mode), Drives: uint32(l.Drives), ExtraDrive: l.ExtraDrive, Nodes: l.Nodes})
 		}
 	}
 	add("", p.Store)
@@ -47,7 +47,7 @@ func ProtectionToRows(p cluster.Protection) (rows []*metapb.SysLevel) {
 
 func protectionFromRows(rows []*metapb.SysLevel) (p cluster.Protection) {
 	for _, r := range rows {
-		l := cluster.Level{Mode: cluster.LevelMode(r.GetMode()), Drives: int(min(r.GetDrives(), cluster.LevelDrivesMax)), ExtraDrive: r.GetExtraDrive()}
+		l := cluster.Level{Mode: cluster.LevelMode(r.GetMode()), Drives: int(min(r.GetDrives(), cluster.LevelDrivesMax)), ExtraDrive: r.GetExtraDrive(), Nodes: r.GetNodes()}
 		p = p.With(storage.StorageClass(r.GetStorageClass()), l)
 	}
 	return p

@@ -13326,6 +13326,7 @@ type SysLevel struct {
 	Mode          string                 `protobuf:"bytes,2,opt,name=mode,proto3" json:"mode,omitempty"`
 	Drives        uint32                 `protobuf:"varint,3,opt,name=drives,proto3" json:"drives,omitempty"`
 	ExtraDrive    bool                   `protobuf:"varint,4,opt,name=extra_drive,json=extraDrive,proto3" json:"extra_drive,omitempty"`
+	Nodes         bool                   `protobuf:"varint,5,opt,name=nodes,proto3" json:"nodes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -13384,6 +13385,13 @@ func (x *SysLevel) GetDrives() uint32 {
 func (x *SysLevel) GetExtraDrive() bool {
 	if x != nil {
 		return x.ExtraDrive
+	}
+	return false
+}
+
+func (x *SysLevel) GetNodes() bool {
+	if x != nil {
+		return x.Nodes
 	}
 	return false
 }
@@ -18618,13 +18626,14 @@ const file_proto_metapb_meta_proto_rawDesc = "" +
 	"protection\x18d \x03(\v2\x17.cairn.meta.v1.SysLevelR\n" +
 	"protection\x12\x1b\n" +
 	"\trelink_ms\x18< \x01(\x03R\brelinkMs\x12$\n" +
-	"\x0ekeep_before_ms\x18\x16 \x01(\x03R\fkeepBeforeMs\"|\n" +
+	"\x0ekeep_before_ms\x18\x16 \x01(\x03R\fkeepBeforeMs\"\x92\x01\n" +
 	"\bSysLevel\x12#\n" +
 	"\rstorage_class\x18\x01 \x01(\tR\fstorageClass\x12\x12\n" +
 	"\x04mode\x18\x02 \x01(\tR\x04mode\x12\x16\n" +
 	"\x06drives\x18\x03 \x01(\rR\x06drives\x12\x1f\n" +
 	"\vextra_drive\x18\x04 \x01(\bR\n" +
-	"extraDrive\"C\n" +
+	"extraDrive\x12\x14\n" +
+	"\x05nodes\x18\x05 \x01(\bR\x05nodes\"C\n" +
 	"\vSysIdentity\x12\x1e\n" +
 	"\n" +
 	"generation\x18\x01 \x01(\x04R\n" +

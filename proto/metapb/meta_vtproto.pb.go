@@ -4247,6 +4247,7 @@ func (m *SysLevel) CloneVT() *SysLevel {
 	r.Mode = m.Mode
 	r.Drives = m.Drives
 	r.ExtraDrive = m.ExtraDrive
+	r.Nodes = m.Nodes
 	if len(m.unknownFields) > 0 {
 		r.unknownFields = make([]byte, len(m.unknownFields))
 		copy(r.unknownFields, m.unknownFields)
@@ -12693,6 +12694,9 @@ func (this *SysLevel) EqualVT(that *SysLevel) bool {
 		return false
 	}
 	if this.ExtraDrive != that.ExtraDrive {
+		return false
+	}
+	if this.Nodes != that.Nodes {
 		return false
 	}
 	return string(this.unknownFields) == string(that.unknownFields)
@@ -27262,6 +27266,16 @@ func (m *SysLevel) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
 	}
+	if m.Nodes {
+		i--
+		if m.Nodes {
+			dAtA[i] = 1
+		} else {
+			dAtA[i] = 0
+		}
+		i--
+		dAtA[i] = 0x28
+	}
 	if m.ExtraDrive {
 		i--
 		if m.ExtraDrive {
@@ -36561,6 +36575,9 @@ func (m *SysLevel) SizeVT() (n int) {
 		n += 1 + protohelpers.SizeOfVarint(uint64(m.Drives))
 	}
 	if m.ExtraDrive {
+		n += 2
+	}
+	if m.Nodes {
 		n += 2
 	}
 	n += len(m.unknownFields)
@@ -67662,6 +67679,26 @@ func (m *SysLevel) UnmarshalVT(dAtA []byte) error {
 				}
 			}
 			m.ExtraDrive = bool(v != 0)
+		case 5:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field Nodes", wireType)
+			}
+			var v int
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				v |= int(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+			m.Nodes = bool(v != 0)
 		default:
 			iNdEx = preIndex
 			skippy, err := protohelpers.Skip(dAtA[iNdEx:])

@@ -71,9 +71,9 @@ func ofData() []Row {
 		find:  zoneRule,
 	}, {
 		Name: "class-short", Severity: status.Notice,
-		When:  "a cluster has fewer than three zones, and does not survive the loss of every machine",
+		When:  "a cluster does not survive the loss of every machine, usually because it has no protection level since an upgrade",
 		Title: "Some machines of the cluster must not fail",
-		Do:    "If one of them stops, objects may be unavailable until it is back. Add machines in other zones until there are three zones (docs/cluster.md)",
+		Do:    "If one of them stops, objects may be unavailable until it is back. 'cairn protect' shows which levels would change that (docs/cluster.md)",
 		find:  classesShort,
 	}, {
 		Name: "level-unmet", Severity: status.Warning, After: time.Minute,

@@ -230,7 +230,7 @@ func Level(t *cluster.Topology, s *status.Status, spaces placement.Spaces) *stat
 			}
 		}
 	}
-	if t.Format >= cluster.Format4 && !placement.HasLevel(t, storage.Standard) && len(t.Zones()) == 1 { // several zones keep their schemes
+	if t.Format >= cluster.Format4 && len(t.Zones()) == 1 { // several zones keep their schemes
 		out.Hint = h.hint()
 	}
 	return out
@@ -264,16 +264,18 @@ func AddComingGroups(t *cluster.Topology) {
 // hintGainMin is the factor by which the automatic level must increase the usable space to be worth a hint.
 const hintGainMin = 1.2
 
-// hint returns what the automatic level would improve in a store without a level, or "".
+// hint returns what the automatic level would improve in a store without a level, or in one whose level has not risen
+// because its data would not fit easily. Otherwise, it returns "".
 func (h *hardware) hint() string {
 	now, auto := h.topology.Protection, h.with("", cluster.Level{Mode: cluster.LevelAuto})
 	usable := func(p cluster.Protection) int64 {
 		return placement.UsableBytes(placement.Capacity(p, storage.Standard, h.homes, h.available))
 	}
-	switch {
+	switch mode := now.Of(storage.Standard).Mode; {
+	case mode != cluster.LevelUnset && mode != cluster.LevelAuto:
 	case len(h.status.Nodes) > 1 && h.shardsSurvive(auto, storage.Standard).Node && !h.shardsSurvive(now, storage.Standard).Node:
 		return "The level auto would spread each object so that it survives the loss of a machine: see 'cairn protect auto --plan'."
-	case float64(usable(auto)) > hintGainMin*float64(usable(now)):
+	case mode == cluster.LevelUnset && float64(usable(auto)) > hintGainMin*float64(usable(now)):
 		return "The level auto would give more usable space: see 'cairn protect auto --plan'."
 	}
 	return ""

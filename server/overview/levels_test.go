@@ -110,7 +110,7 @@ func TestFullStoreSaysWhatHelps(t *testing.T) {
 		{newJudgedStore(t, 2, "a1", "b1", "c1"), 0, "add a drive to each of the zones a, b, c."},
 	} {
 		top, spaces := c.store.Evidence.Topology, c.store.filled(1).Spaces
-		top.Protection.Store = cluster.Level{Mode: cluster.LevelAuto, Drives: 1}
+		top.Protection.Store = cluster.Level{Mode: cluster.LevelAuto, Drives: 1, Nodes: true}
 		for n := range c.roomy {
 			spaces[storage.DriveID{byte(n + 1)}] = placement.Space{Total: 2 * testDriveBytes, Free: testDriveBytes}
 		}

@@ -64,6 +64,8 @@ func levels(p cluster.Protection, class storage.StorageClass) []level {
 	}
 	if l.Mode == cluster.LevelAuto {
 		drives = min(drives, max(1, l.Drives))
+	}
+	if l.Nodes {
 		nodes := overDomain(NodeDomain, l.ExtraDrive && drives > 1, drives)
 		nodes[0].inZone = t.InZone
 		all = append(all, nodes...)
@@ -102,11 +104,12 @@ const autoShareMin = 0.4
 // several zones do not depend on sizes.
 func AutoLevel(drives []cluster.Drive, sizes map[storage.DriveID]int64) cluster.Level {
 	drives = slices.DeleteFunc(slices.Clone(drives), func(d cluster.Drive) bool { return !d.HoldsShards() })
+	nodes := false
 	for i := range drives {
-		drives[i].Zone = ""
+		drives[i].Zone, nodes = "", nodes || drives[i].Node != drives[0].Node
 	}
 	for _, extra := range []bool{true, false} {
-		l := cluster.Level{Mode: cluster.LevelAuto, Drives: 2, ExtraDrive: extra}
+		l := cluster.Level{Mode: cluster.LevelAuto, Drives: 2, ExtraDrive: extra, Nodes: nodes}
 		p, err := PlanFor(cluster.Protection{Store: l}, storage.Standard, drives, false)
 		if err != nil || p.rule.any < 2 || extra && p.rule.extra == 0 {
 			continue
@@ -121,18 +124,18 @@ func AutoLevel(drives []cluster.Drive, sizes map[storage.DriveID]int64) cluster.
 			return l
 		}
 	}
-	return cluster.Level{Mode: cluster.LevelAuto, Drives: 1}
+	return cluster.Level{Mode: cluster.LevelAuto, Drives: 1, Nodes: nodes}
 }
 
 // NodeLimit returns how many shards of a group one node may hold after a move. A group that relies on its nodes,
 // because it would not survive the loss of a zone, must stay as safe as it is. Other groups have no limit.
 func NodeLimit(t *cluster.Topology, pg *cluster.PG) int {
 	n, m := pg.Scheme.Shards(), int(pg.Scheme.M)
-	switch t.Protection.Of(SameTarget(pg.Class)).Mode {
+	switch l := t.Protection.Of(SameTarget(pg.Class)); l.Mode {
 	case cluster.LevelUnset, cluster.LevelNone, cluster.LevelDrives:
 		return n
 	case cluster.LevelAuto:
-		if pg.Class == storage.OnezoneIA && len(t.Zones()) > 1 {
+		if !l.Nodes || pg.Class == storage.OnezoneIA && len(t.Zones()) > 1 {
 			return n
 		}
 	}

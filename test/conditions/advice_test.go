@@ -394,11 +394,6 @@ func advisedStates() []advised {
 		}},
 		{name: "wrong clock", nodes: []string{"a1", "b1", "c1"}, id: "clock:node c1", words: true, cause: func(s *advisedStore) { s.nodes["c1"].ahead.Store(int64(time.Hour)) },
 			last: func(s *advisedStore) { s.nodes["c1"].ahead.Store(0) }},
-		{name: "too few zones", nodes: []string{"a1", "b1"}, id: "class-short:STANDARD", words: true, cause: func(*advisedStore) {}, last: func(s *advisedStore) {
-			s.nodes["c1"] = addNode(s.T, s.network, "c1")
-			s.token(s.nodes["c1"])
-			s.nodes["c1"].start()
-		}},
 		{name: "level out of reach", settings: []string{"drives: [{path: /mnt/a, zone: a}, {path: /mnt/b, zone: a}, {path: /mnt/c, zone: a}]"}, before: func(m *machine) {
 			for _, dir := range []string{"/mnt/a", "/mnt/b", "/mnt/c"} {
 				m.must(m.fs.MkdirAll(dir, 0o755))

@@ -22,6 +22,7 @@ import (
 // unadvised are the conditions without a state in advisedStates, with the reason.
 func unadvised() map[string]string {
 	return map[string]string{
+		"class-short":       "it needs a store of an earlier release: TestOneCommandProtectsStoresOfFormat3 follows its advice",
 		"down":              "TestInstall in test/dist follows its advice with systemd",
 		"replication-store": "TestMirrorPlanAndConsent in test/failover follows its advice", "replication-moving": "TestInterruptedMove in test/failover follows its advice",
 	}

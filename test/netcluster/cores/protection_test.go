@@ -402,3 +402,34 @@ func (h *protectionHistory) settle() {
 	h.checkSentence()
 	h.Logf("the ledger confirmed %d sentences about %d objects", h.claims, len(h.keys))
 }
+
+func TestSmallSecondMachineDoesNotFillTheStore(t *testing.T) {
+	tier.Integration(t)
+	bubble.Test(t, func(t *testing.T) {
+		o := machines(t, false, 4, 1)
+		o.Plaintext = true
+		c := newMachines(t, o)
+		defer end(t, c)
+		c.Nodes[1].FS().SetCapacity(48 << 20)
+		if err := c.Nodes[0].Start(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		b, err := harness.MakeBucket(t.Context(), coreAt(c.Nodes[0]), Bucket)
+		if err != nil {
+			t.Fatal(err)
+		}
+		body := make([]byte, 4<<20)
+		for i := range 15 {
+			if err := b.Put(t.Context(), fmt.Sprint("k", i), body); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if err := c.Nodes[1].Start(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(5 * time.Minute) // a rewrite would have filled the small drive by now
+		if err := b.Put(t.Context(), "new", body); err != nil {
+			t.Errorf("got %v, want writes to continue although a mirror on the second machine would not fit", err)
+		}
+	})
+}
