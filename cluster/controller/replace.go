@@ -183,6 +183,9 @@ func (c *Controller) replaceHere(ctx context.Context, s *slot, r replaceRequest)
 	case found == drive.Missing && err == nil:
 		return bad(errs.NotFound, "directory does not exist: mount a disk there, or create the directory")
 	}
+	if c.zoneOfDrive(s, old.ID) == "" {
+		return bad(errs.Conflict, needsZone)
+	}
 	why := c.loss(t, s, old, found)
 	if r.plan {
 		return planText(t, s, old, why), nil

@@ -90,7 +90,7 @@ func (c *Controller) openNow(s *slot, ident drive.Identity) (err error) {
 		return err
 	}
 	ident.Starts++
-	ident.Zone = string(c.zoneOfDrive(s, ident.DriveID)) // drive.json cannot change while the drive is open
+	ident.Zone = cmp.Or(string(c.zoneOfDrive(s, ident.DriveID)), ident.Zone) // drive.json cannot change while the drive is open
 	ident.Format = max(ident.Format, int(c.ability().sealed))
 	if err := drive.WriteIdentity(fsys, s.Path, ident); err != nil {
 		return err
@@ -521,7 +521,12 @@ func (c *Controller) makeDrive(s *slot, t *cluster.Topology) {
 		c.setTrouble(s, nil, "%v", err)
 		return
 	}
-	ident := drive.Identity{Format: int(t.Format), StoreID: t.StoreID, DriveID: id, Node: string(c.cfg.Node), Zone: string(c.zoneOfDrive(s, id)), Path: s.name}
+	zone := c.zoneOfDrive(s, id)
+	if zone == "" {
+		c.setTrouble(s, nil, needsZone)
+		return
+	}
+	ident := drive.Identity{Format: int(t.Format), StoreID: t.StoreID, DriveID: id, Node: string(c.cfg.Node), Zone: string(zone), Path: s.name}
 	if err := drive.Format(c.cfg.FS, s.Path, ident); err != nil {
 		c.failOpen(s, "cannot create a drive in this empty directory", err)
 		return
@@ -625,7 +630,7 @@ func (c *Controller) setPending(s *slot, cmd *metapb.SysCommand) {
 // (startCommand). The caller holds c.mu.
 func (c *Controller) driveRow(s *slot, ident drive.Identity) *metapb.SysDrive {
 	d := c.newDrive(s, ident.DriveID)
-	d.Zone = c.zoneOfDriveLocked(s, d.ID)
+	d.Zone = cmp.Or(c.zoneOfDriveLocked(s, d.ID), cluster.Zone(ident.Zone))
 	return sysstate.DriveToRow(&d, max(ident.Starts, 1)-1)
 }
 

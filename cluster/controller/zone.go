@@ -48,7 +48,8 @@ func (c *Controller) Zone() cluster.Zone {
 	return c.cfg.Cluster.Zone
 }
 
-// zoneOfDrive returns the zone that a drive in a slot has, or gets if it is new.
+// zoneOfDrive returns the zone that a drive in a slot has, or gets if it is new. It returns "" if the
+// operator must choose one.
 func (c *Controller) zoneOfDrive(s *slot, id storage.DriveID) cluster.Zone {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -62,8 +63,45 @@ func (c *Controller) zoneOfDriveLocked(s *slot, id storage.DriveID) cluster.Zone
 	if c.mu.reg.has(id) {
 		return c.mu.reg.find(id).Zone
 	}
-	return slotZone(&c.cfg, s.Slot, c.mu.reg.Drives)
+	recs := c.mu.reg.Drives
+	// An older release would reject a drive without a configured zone that is not in the default one.
+	if !s.DefaultZone || max(cluster.Format(c.mu.reg.Format), c.Topology().Format) < cluster.Format4 {
+		return slotZone(&c.cfg, s.Slot, recs)
+	}
+	return cmp.Or(recordedZone(&c.cfg, s.Slot, recs), impliedZone(&c.cfg, s.Zone, recs))
 }
+
+// impliedZone returns the zone of an additional drive for which none is configured, or "" if several are possible. A
+// guess could create a zone, which changes the schemes of all data.
+func impliedZone(cfg *Config, defaultZone cluster.Zone, recs []record) cluster.Zone {
+	var all, unconfigured []cluster.Zone
+	for _, r := range recs {
+		if r.isUsed() {
+			all = append(all, r.Zone)
+		}
+	}
+	if len(all) == 0 { // a new store
+		return defaultZone
+	}
+	for _, s := range cfg.Slots {
+		switch zone := recordedZone(cfg, s, recs); {
+		case s.DefaultZone && zone != "":
+			unconfigured = append(unconfigured, zone)
+		case !s.DefaultZone && zone == "": // the result must not depend on which new drive is recorded first
+			all = append(all, s.Zone)
+		}
+	}
+	if slices.Equal(slices.Compact(unconfigured), []cluster.Zone{defaultZone}) { // the configuration relies on the default
+		return defaultZone
+	}
+	if all = slices.Compact(all); len(all) == 1 {
+		return all[0]
+	}
+	return ""
+}
+
+// needsZone is the reason why no drive is created in a slot for which zoneOfDrive returns "".
+const needsZone = "the store has several zones, so a new drive needs one: add zone=NAME to its --drive setting and restart cairn"
 
 // recordedZone returns the zone of the drive that is recorded in a slot, or "" if there is none.
 func recordedZone(cfg *Config, s Slot, recs []record) cluster.Zone {
@@ -73,7 +111,7 @@ func recordedZone(cfg *Config, s Slot, recs []record) cluster.Zone {
 	return ""
 }
 
-// slotZone returns the zone of a new drive in a slot of a single-node store.
+// slotZone returns the recorded zone of a slot of a single-node store, or else the configured one.
 func slotZone(cfg *Config, s Slot, recs []record) cluster.Zone {
 	return cmp.Or(recordedZone(cfg, s, recs), s.Zone)
 }
