@@ -95,8 +95,38 @@ func (s *Status) printAlarm(w io.Writer) {
 		fmt.Fprintf(w, "  ! LOST %s/%q: %s\n", o.Bucket, o.Key, o.Why)
 	}
 	if r.Unreadable > 0 {
-		fmt.Fprintln(w, "UNAVAILABLE: some objects cannot be read (503) until the drives and nodes that are down are back")
+		fmt.Fprintf(w, "UNAVAILABLE: some objects cannot be read (503); bring back %s\n", s.down())
 	}
+}
+
+// downPrinted is the maximum number of nodes and drives that the first line names.
+const downPrinted = 5
+
+// down names the nodes that are down, and the drives that are down on other nodes.
+func (s *Status) down() string {
+	var names []string
+	nodeDown := map[string]bool{}
+	for _, n := range s.Nodes {
+		if n.State == "down" || n.State == "active" && n.Silent {
+			names, nodeDown[n.Name] = append(names, "node "+n.Name), true
+		}
+	}
+	for i := range s.Drives {
+		switch d := &s.Drives[i]; {
+		case nodeDown[d.Node] || d.State != "down" && (d.State != "active" || !d.Fails()):
+		case len(s.Nodes) > 1:
+			names = append(names, "drive "+d.Node+":"+d.Path)
+		default:
+			names = append(names, "drive "+d.Path)
+		}
+	}
+	switch {
+	case len(names) == 0:
+		return "the drives and nodes that are down"
+	case len(names) > downPrinted:
+		return fmt.Sprintf("%s and %d more", strings.Join(names[:downPrinted], ", "), len(names)-downPrinted)
+	}
+	return strings.Join(names, ", ")
 }
 
 // stored describes what is stored. What could not be read is unknown, not zero.

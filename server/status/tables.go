@@ -96,15 +96,23 @@ func (s *Status) printGroups(w io.Writer) {
 	})
 }
 
+// tolerance describes which failures the class survives.
+func (p *Plan) tolerance() string {
+	text := "survives " + p.Survives
+	if strings.HasPrefix(p.Survives, "nothing") {
+		text = "no drive may fail"
+	}
+	if p.ShardsSurvive != "" && p.ShardsSurvive != p.Survives {
+		text += ", because of the metadata or keys; the shards survive " + p.ShardsSurvive
+	}
+	return text
+}
+
 func (s *Status) printPlans(w io.Writer) {
 	table(w, "STORAGE CLASSES", func(w io.Writer) {
 		for i := range s.Plans {
 			p := &s.Plans[i]
-			survives := p.Survives
-			if p.ShardsSurvive != "" && p.ShardsSurvive != p.Survives {
-				survives = fmt.Sprintf("%s (its shards: %s)", p.Survives, p.ShardsSurvive)
-			}
-			fmt.Fprintf(w, "  %s\t%s, small %s\t%.2f bytes per byte\tsurvives %s\t%s\n", p.Class, p.Scheme, p.Small, p.Overhead, survives, p.mark())
+			fmt.Fprintf(w, "  %s\t%s, small %s\t%.2f bytes per byte\t%s\t%s\n", p.Class, p.Scheme, p.Small, p.Overhead, p.tolerance(), p.mark())
 		}
 	})
 	table(w, "PLACEMENT GROUPS", func(w io.Writer) {

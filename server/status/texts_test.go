@@ -1,0 +1,26 @@
+package status
+
+import "testing"
+
+func TestToleranceOfPlan(t *testing.T) {
+	const nothing = "nothing: no drive may be lost"
+	for want, p := range map[string]Plan{
+		"survives any zone": {Survives: "any zone", ShardsSurvive: "any zone"},
+		"no drive may fail": {Survives: nothing, ShardsSurvive: nothing},
+		"no drive may fail, because of the metadata or keys; the shards survive any node": {Survives: nothing, ShardsSurvive: "any node"},
+	} {
+		if got := p.tolerance(); got != want {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	}
+}
+
+func TestDownNamesNodesAndOtherDrives(t *testing.T) {
+	s := Status{
+		Nodes:  []Node{{Name: "a1", State: "active"}, {Name: "b1", State: "down"}},
+		Drives: []Drive{{Node: "a1", Path: "/1", State: "active"}, {Node: "a1", Path: "/2", State: "down"}, {Node: "b1", Path: "/1", State: "down"}},
+	}
+	if got, want := s.down(), "node b1, drive a1:/2"; got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
