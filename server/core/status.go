@@ -98,8 +98,7 @@ func (c *Core) statusWithEvidence(ctx context.Context) (status.Status, overview.
 	for i := range s.Plans {
 		s.Plans[i].Matters = overview.Matters(&s.Plans[i], &s.Usage)
 	}
-	overview.AddComingGroups(evidence.Topology)
-	s.Protection = overview.Protection(evidence, &s)
+	s.Protection = overview.Protection(evidence.WithComingGroups(), &s)
 	if spaces := c.Controller.Spaces(); spaces != nil {
 		s.Level = overview.Level(t, &s, *spaces)
 		s.Space = overview.Space(t, *spaces, s.Drives, c.Chunks.Full(storage.Standard))

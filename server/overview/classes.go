@@ -146,15 +146,15 @@ func shares(class storage.StorageClass, u *status.Usage) bool {
 
 // classesInUse returns a function that reports whether the placement groups of a class may contain data.
 func classesInUse(u *status.Usage) func(storage.StorageClass) bool {
-	used, tiered := map[storage.StorageClass]bool{}, false
-	for _, k := range u.Classes {
-		if k.Objects+k.Versions+k.Uploads > 0 {
-			class := storage.StorageClass(k.Class)
-			used[placement.SameTarget(class)] = true
-			tiered = tiered || class == storage.IntelligentTiering // its data may be in any class that uses all zones
-		}
-	}
 	return func(class storage.StorageClass) bool {
-		return u.Partial || used[placement.SameTarget(class)] || tiered && class != storage.OnezoneIA
+		return u.Partial || slices.ContainsFunc(u.Classes, func(k status.ClassUsage) bool {
+			return k.Objects+k.Versions+k.Uploads > 0 && usesGroupsOf(storage.StorageClass(k.Class), class)
+		})
 	}
+}
+
+// usesGroupsOf reports whether objects of a class may be in the placement groups of another one. The tiers of
+// INTELLIGENT_TIERING use those of all classes that span the zones.
+func usesGroupsOf(class, other storage.StorageClass) bool {
+	return placement.SameTarget(class) == placement.SameTarget(other) || class == storage.IntelligentTiering && other != storage.OnezoneIA
 }

@@ -24,12 +24,13 @@ type hardware struct {
 	homes         []cluster.Drive           // see plan.Homes
 	sizes         map[storage.DriveID]int64 // from which the automatic level follows
 	available     map[storage.DriveID]int64 // bytes for shards, including those that are stored
+	usage         status.Usage
 	keysOnOneDisk bool
 }
 
 // hardwareOf returns the hardware of a store as if nothing had failed. It fails if a drive's size is unknown.
 func hardwareOf(t *cluster.Topology, s *status.Status, spaces placement.Spaces, keysOnOneDisk bool) (*hardware, error) {
-	h := &hardware{topology: *t, keysOnOneDisk: keysOnOneDisk}
+	h := &hardware{topology: *t, usage: s.Usage, keysOnOneDisk: keysOnOneDisk}
 	h.topology.Drives = maps.Clone(t.Drives)
 	for id, d := range t.Drives {
 		if d.State != cluster.DriveRemoved {
@@ -191,7 +192,7 @@ func levelKeys() []storage.StorageClass {
 // sharing returns the names of all classes that use the placement groups of some classes.
 func sharing(keys ...storage.StorageClass) (names []string) {
 	for _, class := range append(Classes(), storage.IntelligentTiering, storage.ReducedRedundancy) {
-		if slices.Contains(keys, placement.SameTarget(class)) {
+		if slices.ContainsFunc(keys, func(key storage.StorageClass) bool { return usesGroupsOf(class, key) }) {
 			names = append(names, string(class))
 		}
 	}
@@ -236,9 +237,12 @@ func Level(t *cluster.Topology, s *status.Status, spaces placement.Spaces) *stat
 	return out
 }
 
-// AddComingGroups adds the placement groups that the controller is about to create to a copy of the topology. So the
-// reported protection falls as soon as a lower level is recorded, before any data is rewritten.
-func AddComingGroups(t *cluster.Topology) {
+// WithComingGroups returns a copy of the evidence with the placement groups that the controller is about to create. So
+// the reported protection falls as soon as a lower level is recorded, before any data is rewritten. The IDs of these
+// groups are invented, so the copy is only for Protection.
+func (e Evidence) WithComingGroups() Evidence {
+	t := new(*e.Topology)
+	e.Topology, t.PGs = t, maps.Clone(t.PGs)
 	type kind struct {
 		class  storage.StorageClass
 		scheme storage.Scheme
@@ -259,6 +263,7 @@ func AddComingGroups(t *cluster.Topology) {
 			}
 		}
 	}
+	return e
 }
 
 // hintGainMin is the factor by which the automatic level must increase the usable space to be worth a hint.
@@ -280,10 +285,6 @@ func (h *hardware) hint() string {
 	}
 	return ""
 }
-
-// fillMax is the share of the usable space that the stored data may take after a change. The rest is for the copies
-// that exist while data is rewritten.
-const fillMax = 0.95
 
 // PlanProtect returns the consequences of a change, and the levels that would have to be recorded.
 func PlanProtect(t *cluster.Topology, s *status.Status, load placement.Load, keysOnOneDisk bool, c Change) (out status.ProtectPlan, next cluster.Protection) {
@@ -314,13 +315,12 @@ func PlanProtect(t *cluster.Topology, s *status.Status, load placement.Load, key
 	}
 	after := h.outcome(next, shown)
 	out.After, out.RewriteBytes = &after, h.rewriteBytes(next, load)
-	for _, class := range levelKeys() {
-		if was := h.shardsSurvive(t.Protection, class); was.And(h.shardsSurvive(next, class)) != was {
-			out.Lowered = append(out.Lowered, sharing(class)...)
-		}
-	}
-	if fill := h.fill(next, load); out.Refused == "" && fill > fillMax && fill > h.fill(t.Protection, load) {
-		out.Refused = fmt.Sprintf("the stored data would take %.0f%% of the usable space, and the limit is %.0f%%: add drives or delete objects first", math.Ceil(100*fill), 100*fillMax)
+	out.Lowered = sharing(slices.DeleteFunc(levelKeys(), func(class storage.StorageClass) bool {
+		was := h.shardsSurvive(t.Protection, class)
+		return was.And(h.shardsSurvive(next, class)) == was
+	})...)
+	if why := h.overflow(h, next, load); out.Refused == "" && why != "" {
+		out.Refused = why + ": add drives or delete objects first"
 	}
 	return out, next
 }
@@ -350,32 +350,3 @@ func (h *hardware) rewriteBytes(p cluster.Protection, load placement.Load) int64
 	maps.DeleteFunc(t.PGs, func(id storage.PGID, _ cluster.PG) bool { _, found := slices.BinarySearch(old, id); return !found })
 	return load.ObjectBytes(&t)
 }
-
-// fill returns the share of the usable space that the stored data takes when all of it has the schemes of some levels.
-func (h *hardware) fill(p cluster.Protection, load placement.Load) (share float64) {
-	for _, class := range levelKeys() {
-		large, err := placement.PlanFor(p, class, h.homes, false)
-		small, smallErr := placement.PlanFor(p, class, h.homes, true)
-		if err != nil || smallErr != nil {
-			continue
-		}
-		// Groups with copies contain only small chunks, unless the present levels copy large ones as well.
-		onlySmall := !slices.ContainsFunc(placement.Capacity(h.topology.Protection, class, h.homes, h.available), func(l placement.Layer) bool { return l.Scheme.K == 1 })
-		var bytes float64
-		for id, pg := range h.topology.PGs {
-			if placement.SameTarget(pg.Class) != class {
-				continue
-			}
-			stored := float64(load.ObjectBytes(&cluster.Topology{PGs: map[storage.PGID]cluster.PG{id: pg}}))
-			if onlySmall && pg.Scheme.K == 1 {
-				stored *= overheadOf(small.Scheme) / overheadOf(large.Scheme)
-			}
-			bytes += stored
-		}
-		share += bytes / float64(max(1, placement.UsableBytes(placement.Capacity(p, class, h.homes, h.available))))
-	}
-	return share
-}
-
-// overheadOf returns the bytes on drives for each byte of data.
-func overheadOf(s storage.Scheme) float64 { return float64(s.Shards()) / float64(s.K) }

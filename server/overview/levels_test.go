@@ -123,8 +123,7 @@ func TestFullStoreSaysWhatHelps(t *testing.T) {
 func TestProtectionFallsBeforeWeakerGroupsExist(t *testing.T) {
 	s := newJudgedStore(t, 6, "a1")
 	s.Evidence.Topology.Protection.Store = cluster.Level{Mode: cluster.LevelDrives, Drives: 1}
-	AddComingGroups(s.Evidence.Topology)
-	if got := Protection(s.Evidence, &s.Status); got.Drives != 1 {
+	if got := Protection(s.Evidence.WithComingGroups(), &s.Status); got.Drives != 1 {
 		t.Errorf("want one drive, got %+v", got)
 	}
 }

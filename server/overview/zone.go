@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"maps"
-	"math"
 	"slices"
 
 	"cairn/cluster"
@@ -55,12 +54,21 @@ func PlanZone(e Evidence, s *status.Status, load placement.Load, who plan.Leaver
 	if i := slices.IndexFunc(after.homes, func(d cluster.Drive) bool { _, counted := load.Sizes[d.ID]; return !counted }); i >= 0 {
 		return p, fmt.Errorf("drive %s:%s does not report its contents: check 'cairn status' and try again", after.homes[i].Node, after.homes[i].Path)
 	}
-	if fill := after.fill(t.Protection, load); fill > fillMax && fill > before.fill(t.Protection, load) {
-		p.Refused = fmt.Sprintf("with these zones, the stored data would take %.0f%% of the usable space, and the limit is %.0f%%: add drives to the smallest zone, or delete objects first", math.Ceil(100*fill), 100*fillMax)
+	if why := before.overflow(after, t.Protection, load); why != "" {
+		p.Refused = "with these zones, " + why + ": add drives to the smallest zone, or delete objects first"
+	}
+	now, lowered := toleranceByClass(e, s), []storage.StorageClass(nil)
+	predict := func(s *status.Status) status.Protection {
+		for class, then := range toleranceByClass(e, s) {
+			if lostTolerance(now[class], then) {
+				lowered = append(lowered, class)
+			}
+		}
+		return *Protection(e, s)
 	}
 
 	t.PGs = after.withPlannedGroups(t.Protection).PGs
-	e.Topology, e.Unrewritten = t, nil
+	e.Topology, e.Unrewritten, e.Outgrown = t, nil, nil
 	for _, id := range plan.Outgrown(t) {
 		if bytes := load.ObjectBytes(&cluster.Topology{PGs: map[storage.PGID]cluster.PG{id: t.PGs[id]}}); bytes > 0 {
 			e.Unrewritten, p.RewriteBytes = append(e.Unrewritten, id), p.RewriteBytes+bytes
@@ -68,7 +76,7 @@ func PlanZone(e Evidence, s *status.Status, load placement.Load, who plan.Leaver
 			delete(t.PGs, id)
 		}
 	}
-	p.Immediately = *Protection(e, s)
+	p.Immediately = predict(s)
 
 	for _, id := range e.Unrewritten {
 		delete(t.PGs, id)
@@ -76,9 +84,31 @@ func PlanZone(e Evidence, s *status.Status, load placement.Load, who plan.Leaver
 	e.Unrewritten = nil
 	settled := *s
 	settled.Groups = []status.Group{settledVoters(t, s, voters)}
-	p.Finally = *Protection(e, &settled)
-	p.Lowers = lostTolerance(p.Now.Tolerance, p.Immediately.Tolerance) || lostTolerance(p.Now.Tolerance, p.Finally.Tolerance)
+	p.Finally = predict(&settled)
+	p.Lowers, p.Lowered = len(lowered) > 0, sharing(lowered...)
 	return p, nil
+}
+
+// toleranceByClass returns what STANDARD and each other class with data survive. The protection of the store is that
+// of its weakest class, so it does not show what the others lose.
+func toleranceByClass(e Evidence, s *status.Status) map[storage.StorageClass]status.Tolerance {
+	all, used, out := e.Topology, classesInUse(&s.Usage), map[storage.StorageClass]status.Tolerance{}
+	for _, class := range levelKeys() {
+		if class != storage.Standard && !used(class) && !e.Occupied[class] {
+			continue
+		}
+		t := *all
+		t.Protection, t.PGs = cluster.Protection{Store: all.Protection.Of(class)}, map[storage.PGID]cluster.PG{}
+		for id, pg := range all.PGs {
+			if placement.SameTarget(pg.Class) == class {
+				pg.Class = storage.Standard // Protection judges this class
+				t.PGs[id] = pg
+			}
+		}
+		e.Topology = &t
+		out[class] = Protection(e, s).Tolerance
+	}
+	return out
 }
 
 func lostTolerance(before, after status.Tolerance) bool {

@@ -3,6 +3,7 @@ package status
 import (
 	"fmt"
 	"io"
+	"strings"
 )
 
 // ZoneChange is a request to change the zone of a node, or of a drive of a single-node store.
@@ -25,6 +26,8 @@ type ZonePlan struct {
 	Finally     Protection `json:"finally"`     // after the rewrite
 	Lowers      bool       `json:"lowers"`      // some failure that is survived now is not survived at one of these times
 
+	Lowered []string `json:"lowered,omitempty"` // the classes to which Lowers applies
+
 	RewriteBytes int64  `json:"rewrite_bytes"` // as users count them; an estimate
 	Refused      string `json:"refused,omitempty"`
 }
@@ -39,6 +42,9 @@ func (p *ZonePlan) Print(w io.Writer) {
 	fmt.Fprintf(w, "  now                %s\n", p.Now.Text)
 	fmt.Fprintf(w, "  after the change   %s\n", p.Immediately.Text)
 	fmt.Fprintf(w, "  after the rewrite  %s\n", p.Finally.Text)
+	if len(p.Lowered) > 0 {
+		fmt.Fprintf(w, "  less protection    %s\n", strings.Join(p.Lowered, ", "))
+	}
 	if p.RewriteBytes == 0 {
 		fmt.Fprintln(w, "  rewrite            No objects need to be rewritten.")
 	} else {
