@@ -92,10 +92,10 @@ func TestVotersSpreadOverNodes(t *testing.T) {
 		primary := Primary(top, Staying(top))
 		for id, g := range top.Groups {
 			voters, onNode := votersOf(top, g.Replicas)
-			got := placement.VotersSurvive(voters)
+			got := placement.VotersSurvive(voters, false)
 			second := slices.ContainsFunc(g.Replicas, func(r cluster.Replica) bool { return top.Drives[r.Drive].Node != primary })
 			switch {
-			case len(voters) != len(ideal) || got != placement.VotersSurvive(ideal):
+			case len(voters) != len(ideal) || got != placement.VotersSurvive(ideal, false):
 				t.Fatalf("seed %d: drives %v: group %d has the voters %v, want as good as %v", seed, perNode, id, voters, ideal)
 			case len(perNode) > 2 && !got.Node:
 				t.Fatalf("seed %d: drives %v: a node has the majority of group %d: %v", seed, perNode, id, onNode)

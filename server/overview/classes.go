@@ -107,14 +107,14 @@ func metadataSurvives(t *cluster.Topology) placement.Survival {
 				voters = append(voters, d)
 			}
 		}
-		s := placement.VotersSurvive(voters)
+		s := placement.VotersSurvive(voters, placement.HasPairs(t))
 		if least != nil {
 			s = least.And(s)
 		}
 		least = &s
 	}
 	if least == nil {
-		return placement.VotersSurvive(nil)
+		return placement.VotersSurvive(nil, false)
 	}
 	return *least
 }

@@ -86,7 +86,7 @@ func Groups(t *cluster.Topology, looks map[cluster.NodeID]*Look) (out []status.G
 		if g.Leader == "" {
 			row.Trouble = leaderless(&row)
 		}
-		row.Survives = placement.VotersText(drives)
+		row.Survives = placement.VotersText(drives, placement.HasPairs(t))
 		out = append(out, row)
 	}
 	return out

@@ -162,7 +162,7 @@ func metadataOn(t *cluster.Topology, drives []cluster.Drive) placement.Survival 
 			voters = append(voters, d)
 		}
 	}
-	return placement.VotersSurvive(voters)
+	return placement.VotersSurvive(voters, placement.HasPairs(t))
 }
 
 // spare determines the part of a drive that plans keep free: one part in this many.

@@ -156,7 +156,7 @@ func (v *protectionView) ofVoters(g *status.Group) placement.Survival {
 			}
 		}
 	}
-	return placement.ToleranceOf(working, placement.VotersNeeded(voters))
+	return placement.ToleranceOf(working, placement.VotersNeeded(voters, placement.HasPairs(v.Topology)))
 }
 
 // shardsOf returns the locations of a group's complete shards, and how many of them are needed.

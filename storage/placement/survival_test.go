@@ -53,7 +53,7 @@ func holds(t *testing.T, name string, drives []cluster.Drive) (checked int) {
 	for _, id := range ids {
 		voters = append(voters, byID[id])
 	}
-	metadata := VotersSurvive(voters)
+	metadata := VotersSurvive(voters, false)
 	// Each form of data, with its drives and the number of drives that it needs.
 	type form struct {
 		name  string
@@ -171,7 +171,7 @@ func TestPromises(t *testing.T) {
 		for _, id := range ids {
 			voters = append(voters, topologyOf(drives).Drives[id])
 		}
-		p, err := PromiseOf(cluster.Protection{}, c.class, drives, VotersSurvive(voters))
+		p, err := PromiseOf(cluster.Protection{}, c.class, drives, VotersSurvive(voters, false))
 		if err != nil || p.All.String() != c.all || p.Shards.String() != c.shards || p.Reached != c.reached || p.Reached == (p.Why != "") {
 			t.Errorf("%s on %v: %+v (%s; %s), %v", c.class, c.counts, p, p.All, p.Shards, err)
 		}
@@ -189,7 +189,7 @@ func TestVotersThatAreDown(t *testing.T) {
 		for i := range c.down {
 			voters[i].State = cluster.DriveDown
 		}
-		if got := VotersText(voters); got != c.want {
+		if got := VotersText(voters, false); got != c.want {
 			t.Errorf("%d down: %s", c.down, got)
 		}
 	}

@@ -21,7 +21,7 @@ const VotersWanted = 5
 func Voters(drives []cluster.Drive, want int) (ids []storage.DriveID, survives string) {
 	p := newPool(drives, func(d cluster.Drive) bool { return d.State != cluster.DriveDown })
 	if p.total == 0 {
-		return nil, VotersText(nil)
+		return nil, VotersText(nil, false)
 	}
 	if want <= 0 {
 		want = VotersWanted
@@ -42,7 +42,7 @@ func Voters(drives []cluster.Drive, want int) (ids []storage.DriveID, survives s
 	for _, d := range set {
 		ids = append(ids, d.ID)
 	}
-	return ids, VotersText(set)
+	return ids, VotersText(set, false)
 }
 
 // NodeVoters chooses the drives of a group's voters in a cluster from format 4, where nodes are failure domains as
@@ -105,13 +105,13 @@ func LocalVoters(drives []cluster.Drive, want int) (ids []storage.DriveID, survi
 	}
 	set := chooseSet(p, max(1, 3-len(p.zones)), 2, nil, nil)
 	slices.SortStableFunc(set, func(a, b cluster.Drive) int { return compare(a.Zone, b.Zone) })
-	return []storage.DriveID{set[0].ID, set[1].ID}, VotersText(set)
+	return []storage.DriveID{set[0].ID, set[1].ID}, VotersText(set, true)
 }
 
 // VotersSurvive returns what a Raft group with voters on these drives survives. A majority of all voters must remain,
-// or either one of two voters on the same node. Voters on inactive drives count as already lost.
-func VotersSurvive(voters []cluster.Drive) Survival {
-	spare, zones := spareVoters(voters)
+// or either one of two voters if the store has pairs (HasPairs). Voters on inactive drives count as already lost.
+func VotersSurvive(voters []cluster.Drive, pairs bool) Survival {
+	spare, zones := spareVoters(voters, pairs)
 	if spare <= 0 {
 		return nothing
 	}
@@ -129,14 +129,12 @@ func VotersSurvive(voters []cluster.Drive) Survival {
 	return Survival{Drives: spare, Zone: max(spare-most, -1), Node: onNode <= spare}
 }
 
-// isPair reports whether a group continues with one of its two voters. Only single-node stores keep two voters on one
-// node.
-func isPair(voters []cluster.Drive) bool {
-	return len(voters) == 2 && voters[0].Node == voters[1].Node
-}
+// HasPairs reports whether a group with two voters on one node continues with either. That is so only in a single-node
+// store. A cluster needs both, even if they are on the same node.
+func HasPairs(t *cluster.Topology) bool { return len(t.Nodes) == 0 }
 
 // spareVoters returns how many more voters may be lost, and the number of active voters in each zone.
-func spareVoters(voters []cluster.Drive) (spare int, zones map[cluster.Zone]int) {
+func spareVoters(voters []cluster.Drive, pairs bool) (spare int, zones map[cluster.Zone]int) {
 	up := 0
 	zones = map[cluster.Zone]int{}
 	for _, d := range voters {
@@ -145,21 +143,21 @@ func spareVoters(voters []cluster.Drive) (spare int, zones map[cluster.Zone]int)
 			zones[d.Zone]++
 		}
 	}
-	return up - VotersNeeded(voters), zones
+	return up - VotersNeeded(voters, pairs), zones
 }
 
 // VotersNeeded returns how many of its voters a group needs.
-func VotersNeeded(voters []cluster.Drive) int {
-	if isPair(voters) {
+func VotersNeeded(voters []cluster.Drive, pairs bool) int {
+	if pairs && len(voters) == 2 && voters[0].Node == voters[1].Node {
 		return 1
 	}
 	return len(voters)/2 + 1
 }
 
 // VotersText describes the result of VotersSurvive in sentences, and names the zones that must not be lost.
-func VotersText(voters []cluster.Drive) string {
-	spare, zones := spareVoters(voters)
-	switch up := spare + VotersNeeded(voters); {
+func VotersText(voters []cluster.Drive, pairs bool) string {
+	spare, zones := spareVoters(voters, pairs)
+	switch up := spare + VotersNeeded(voters, pairs); {
 	case len(voters) == 0:
 		return "No voter is known."
 	case len(voters) == 1:
@@ -177,7 +175,7 @@ func VotersText(voters []cluster.Drive) string {
 	}
 	slices.Sort(fatal)
 	drives := Survival{Drives: spare, Zone: -1}.String()
-	switch node := VotersSurvive(voters).Node; {
+	switch node := VotersSurvive(voters, pairs).Node; {
 	case len(fatal) == 0:
 		return fmt.Sprintf("Any one zone, or %s, can fail.", drives)
 	case len(fatal) < len(zones) && node:
