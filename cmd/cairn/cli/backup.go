@@ -258,7 +258,7 @@ type restoreMetadataCmd struct {
 func (restoreMetadataCmd) Help() string {
 	return `For a store that has lost all replicas of its metadata, but whose drives still have their data. Stop the server, run this command with the server's own flags or configuration file, then start the server. In a cluster, do this on one node while cairn runs on all others; they receive the metadata from that node.
 
-Objects return to their state at the time of the backup. Data that was written later is still on the drives: 'cairn salvage list' shows it, and cairn keeps it until you run 'cairn salvage release'. Objects that were deleted or overwritten after the backup have lost their data: 'cairn verify' lists them.
+Objects, protection levels and zones return to their state at the time of the backup. Data that was written later is still on the drives: 'cairn salvage list' shows it, and cairn keeps it until you run 'cairn salvage release'. Objects that were deleted or overwritten after the backup have lost their data: 'cairn verify' lists them.
 
   cairn restore metadata --from /backup/monday --data-dir /var/lib/cairn`
 }
@@ -272,6 +272,7 @@ type restoreSummary struct {
 	Copies  []string  `json:"copies"`
 	Missing []string  `json:"missing,omitempty"`
 	Aside   string    `json:"aside,omitempty"`
+	restoredLevels
 }
 
 // Run is called by kong.
@@ -292,6 +293,10 @@ func (r *restoreMetadataCmd) Run(ctx context.Context, d Deps) error {
 	if err != nil {
 		return err
 	}
+	protection, err := b.Protection(ctx)
+	if err != nil {
+		return err
+	}
 	done, err := d.RestoreMetadata(ctx, cfg, b, backup.Wish{Replace: r.Replace, Lost: r.Lost}, tellBytes(d, "restoring"))
 	if errs.Is(err, errs.InvalidArgument) {
 		return usage(err)
@@ -299,7 +304,7 @@ func (r *restoreMetadataCmd) Run(ctx context.Context, d Deps) error {
 	if err != nil {
 		return err
 	}
-	s := restoreSummary{b.Store, b.Ended, done.Buckets, done.Drives, done.Copies, done.Missing, done.Aside}
+	s := restoreSummary{b.Store, b.Ended, done.Buckets, done.Drives, done.Copies, done.Missing, done.Aside, newRestoredLevels(protection)}
 	if r.JSON {
 		return json.NewEncoder(d.Stdout).Encode(s)
 	}
@@ -310,6 +315,7 @@ func (r *restoreMetadataCmd) Run(ctx context.Context, d Deps) error {
 	if s.Aside != "" {
 		fmt.Fprintf(d.Stdout, "the previous metadata is in the directory %s of each drive: delete it when the store works as expected\n", s.Aside)
 	}
+	fmt.Fprint(d.Stdout, s.text())
 	_, err = fmt.Fprintln(d.Stdout, "Now start the server. 'cairn verify' then lists objects that lost their data after the backup; 'cairn salvage list DRIVE...' lists data that was written after it.")
 	return err
 }

@@ -1,0 +1,57 @@
+package cli
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"cairn/cluster"
+	"cairn/server/backup"
+	"cairn/storage"
+)
+
+// restoredLevels is the protection levels in a backup, in the words of 'cairn protect'.
+type restoredLevels struct {
+	Level       string                          `json:"level,omitempty"` // empty if the store had none
+	ClassLevels map[storage.StorageClass]string `json:"class_levels,omitempty"`
+}
+
+func newRestoredLevels(p cluster.Protection) restoredLevels {
+	l := restoredLevels{Level: p.Store.String(), ClassLevels: map[storage.StorageClass]string{}}
+	for class, level := range p.Classes {
+		l.ClassLevels[class] = level.String()
+	}
+	return l
+}
+
+// text warns that a restore undoes later changes of levels and zones. cairn cannot know those changes: they were in
+// the metadata that was lost.
+func (l restoredLevels) text() string {
+	levels := []string{"not set"}
+	if l.Level != "" {
+		levels[0] = l.Level
+	}
+	for _, class := range slices.Sorted(maps.Keys(l.ClassLevels)) {
+		levels = append(levels, fmt.Sprintf("%s for %s", l.ClassLevels[class], class))
+	}
+	return fmt.Sprintf(`Protection level in the backup: %s
+A restored store has the protection levels and zones of the backup, and cairn rewrites data to match them. If you have changed them since, change them again right after the start: 'cairn protect LEVEL', 'cairn drive set-zone DRIVE ZONE' or 'cairn cluster set-zone NODE ZONE'.
+`, strings.Join(levels, "; "))
+}
+
+// showPlan implements planner. It leaves the errors of a backup that cannot be read to Run.
+func (r *restoreMetadataCmd) showPlan(ctx context.Context, d Deps) error {
+	if r.removal() == "" || r.Yes {
+		return nil // nothing is asked, and the result says the same
+	}
+	if from, err := r.Elsewhere.place(r.From, d.Now); err == nil {
+		if b, err := backup.Open(ctx, from); err == nil {
+			if p, err := b.Protection(ctx); err == nil {
+				fmt.Fprint(d.Stderr, newRestoredLevels(p).text())
+			}
+		}
+	}
+	return nil
+}
