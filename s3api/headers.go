@@ -280,7 +280,7 @@ func (q *request) storageClass() (string, error) {
 		return "", nil
 	}
 	switch c := storage.StorageClass(v[0]); {
-	case c == storage.Standard, c == storage.ReducedRedundancy: // there is none less safe: it is stored, and shown, as STANDARD
+	case c == storage.Standard, c == storage.ReducedRedundancy: // it is stored, and shown, as STANDARD
 		return "", nil
 	case storable(c):
 		return v[0], nil

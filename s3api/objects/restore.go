@@ -120,3 +120,9 @@ func (s *Store) dayAfter(ms int64) int64 {
 	day := s.cfg.Day.Milliseconds()
 	return (ms + day - 1) / day * day
 }
+
+// PlacementClass returns the class whose placement groups store the data of a version, or of an upload, which has no
+// tiering.
+func PlacementClass(a *metapb.Attributes, t *metapb.Tiering) storage.StorageClass {
+	return lifecycle.PlaceOf(putClass(a), t.GetTier())
+}

@@ -48,8 +48,8 @@ func (c *Core) drivesComplete(ctx context.Context) bool {
 	return true
 }
 
-// Written implements repair.RelinkMeta.
-func (m relinkMeta) Written(ctx context.Context, owner storage.Owner) (w repair.WrittenRow, err error) {
+// Written implements repair.RelinkMeta and repair.LiftMeta.
+func (m ranges) Written(ctx context.Context, owner storage.Owner) (w repair.WrittenRow, err error) {
 	err = m.meta.Read(ctx, owner.Bucket, owner.Key, func(v rangestate.Reader) error {
 		w = repair.WrittenRow{}
 		_, holder, err := v.FindHolder(owner, storage.ChunkID{})
@@ -58,45 +58,56 @@ func (m relinkMeta) Written(ctx context.Context, owner storage.Owner) (w repair.
 		}
 		if holder.UploadSeq != 0 {
 			part, err := v.Part(owner.Bucket, owner.Key, storage.Seq(holder.UploadSeq), int(holder.Part))
-			if err == nil {
-				w = repair.WrittenRow{Row: holder, Data: part.Data, Size: part.Size, ETag: part.Etag}
+			if err != nil {
+				return err
 			}
+			a, tiering, err := objectOfUpload(v, owner, holder.UploadSeq)
+			w = repair.WrittenRow{Row: holder, Data: part.Data, Class: objects.PlacementClass(a, tiering), Size: part.Size, ETag: part.Etag}
 			if part.GetData().GetSeal() != nil {
-				w.Encryption, err = encryptionOf(v, owner, holder.UploadSeq)
+				w.Encryption = a.GetEncryption()
 			}
 			return err
 		}
 		row, err := v.VersionBySeq(owner.Bucket, owner.Key, storage.Seq(holder.VersionSeq))
 		if err == nil {
 			a := row.GetAttributes()
-			w = repair.WrittenRow{Row: holder, Data: row.Data, Class: storage.StorageClass(a.GetStorageClass()), Size: row.Size, ETag: rangestate.ContentETag(row), Encryption: a.GetEncryption()}
+			w = repair.WrittenRow{Row: holder, Data: row.Data, Class: objects.PlacementClass(a, row.GetTiering()), Size: row.Size, ETag: rangestate.ContentETag(row), Encryption: a.GetEncryption()}
 		}
 		return err
 	})
-	switch errs.KindOf(err) {
-	case errs.NoSuchKey, errs.NoSuchVersion, errs.NoSuchUpload, errs.NoSuchBucket, errs.InvalidPart, errs.NotFound:
-		if err != nil {
-			return repair.WrittenRow{}, nil
-		}
+	if isRemoved(err) {
+		return repair.WrittenRow{}, nil
 	}
 	return w, err
 }
 
-// encryptionOf returns how the multipart object is encrypted that an upload has created or will create.
-func encryptionOf(v rangestate.Reader, owner storage.Owner, upload uint64) (*metapb.Encryption, error) {
+// isRemoved reports whether a read has failed because its row no longer exists.
+func isRemoved(err error) bool {
+	switch errs.KindOf(err) {
+	case errs.NoSuchKey, errs.NoSuchVersion, errs.NoSuchUpload, errs.NoSuchBucket, errs.InvalidPart, errs.NotFound:
+		return err != nil
+	}
+	return false
+}
+
+// objectOfUpload returns the attributes and the tiering of the object that an upload has created or will create.
+func objectOfUpload(v rangestate.Reader, owner storage.Owner, upload uint64) (*metapb.Attributes, *metapb.Tiering, error) {
 	after := (*storage.VersionID)(nil)
 	for key := ""; ; {
 		page, err := v.ListVersions(owner.Bucket, string(owner.Key), "", key, after, listedVersions)
 		if err != nil {
-			return nil, err
+			return nil, nil, err
 		}
 		for _, listed := range page.Rows {
 			if listed.Key != owner.Key {
 				break // those of the key itself come first
 			}
 			row, err := v.VersionBySeq(owner.Bucket, owner.Key, storage.Seq(listed.Row.Seq))
-			if err == nil && row.GetData().GetUploadSeq() == upload {
-				return row.GetAttributes().GetEncryption(), nil
+			if err != nil && !isRemoved(err) { // the caller must not take the object for one without a class
+				return nil, nil, err
+			}
+			if row.GetData().GetUploadSeq() == upload {
+				return row.GetAttributes(), row.GetTiering(), nil
 			}
 		}
 		if key, after = page.NextKey, page.NextVersion; !page.Truncated || key != string(owner.Key) {
@@ -106,10 +117,10 @@ func encryptionOf(v rangestate.Reader, owner storage.Owner, upload uint64) (*met
 	page, err := v.ListUploads(owner.Bucket, string(owner.Key), "", "", 0, listedVersions)
 	for _, u := range page.Uploads {
 		if u.Key == owner.Key && u.Row.Seq == upload {
-			return u.Row.GetAttributes().GetEncryption(), nil
+			return u.Row.GetAttributes(), nil, nil
 		}
 	}
-	return nil, err
+	return nil, nil, err
 }
 
 const listedVersions = 1000

@@ -27,6 +27,7 @@ import (
 	"cairn/storage/crypt"
 	"cairn/storage/errs"
 	"cairn/storage/pins"
+	"cairn/storage/placement"
 	"cairn/storage/rewrite"
 )
 
@@ -325,7 +326,7 @@ func (w *Worker) try(ctx context.Context, b Bucket, v *version) (bytes int64, ch
 		return -1, false, nil
 	}
 	pin.Hold(v.write)
-	j := &job{w: w, bucket: b, key: v.key, wrap: pin.Writer}
+	j := &job{w: w, bucket: b, key: v.key, class: objects.PlacementClass(row.GetAttributes(), row.GetTiering()), wrap: pin.Writer}
 	op := &metapb.RewriteDataOp{
 		Bucket: uint64(b.ID), Key: []byte(v.key), VersionSeq: uint64(v.seq), WriteId: row.WriteId, Encryption: &metapb.Encryption{Mode: metapb.Encryption_SSE_S3},
 	}
@@ -349,6 +350,7 @@ type job struct {
 	w      *Worker
 	bucket Bucket
 	key    storage.Key
+	class  storage.StorageClass      // whose placement groups the version uses
 	wrap   func(io.Writer) io.Writer // ends a read that was aborted
 }
 
@@ -384,7 +386,7 @@ func (j *job) rewrite(ctx context.Context, op *metapb.RewriteDataOp, data *metap
 	if got := rewrite.SizeOf(data); got != uint64(at.Size) {
 		return false, errs.Newf(errs.Corrupt, "encrypt", string(j.key), "the row names %d of %d bytes", got, at.Size)
 	}
-	r := &rewrite.Job{Owner: at.Owner, Class: storage.Standard, Data: data, Op: op, Moves: func(*metapb.ChunkRef) bool { return true }, Wrap: j.wrap}
+	r := &rewrite.Job{Owner: at.Owner, Class: j.class, Data: data, Op: op, Moves: func(*metapb.ChunkRef) bool { return true }, Wrap: j.wrap}
 	if at.Size > 0 {
 		to, seal, inline, err := j.w.cfg.Keys.Encrypting(ctx, &objects.Held{Bucket: j.bucket.ID, BucketName: j.bucket.Name, Data: data, Place: at})
 		if err != nil {
@@ -392,9 +394,10 @@ func (j *job) rewrite(ctx context.Context, op *metapb.RewriteDataOp, data *metap
 		}
 		r.To, r.Seal, r.Inline = to, seal, inline
 	}
-	if chunks := data.GetChunks(); len(chunks) > 0 { // in its current location, whatever the version's class and tier
-		if pg, ok := j.w.cfg.Topology().PGs[storage.PGID(chunks[0].Pg)]; ok {
-			r.Class = pg.Class
+	if chunks := data.GetChunks(); len(chunks) > 0 {
+		t := j.w.cfg.Topology()
+		if pg, ok := t.PGs[storage.PGID(chunks[0].Pg)]; ok {
+			r.Class = placement.RewriteClass(t, pg.Class, j.class)
 		}
 	}
 	_, ok, err := j.w.rewriter.Do(ctx, r)

@@ -309,8 +309,8 @@ func (c *copying) propose(ctx context.Context, op *metapb.RewriteDataOp) (outcom
 }
 
 // liesRight reports whether data is in placement groups of the class, or would be stored again where it is now. The
-// latter applies to bytes in the row itself, and to chunks if the class has no groups of its own (it is then as safe as
-// STANDARD).
+// latter applies to bytes in the row itself, and to chunks if the class has no groups of its own and uses those of
+// STANDARD.
 func (c *copying) liesRight(data *metapb.Data) bool {
 	t := c.w.cfg.Topology()
 	target := placement.SameTarget(c.move.action.Class)
@@ -328,5 +328,5 @@ func (c *copying) liesRight(data *metapb.Data) bool {
 			return false
 		}
 	}
-	return in(storage.Standard)
+	return placement.MayUseStandard(t.Protection, target) && in(storage.Standard)
 }

@@ -251,7 +251,7 @@ func (v *view) choiceFor(class storage.StorageClass, small bool) *choice {
 
 // rankGroups fills in a choice. The groups with the scheme of the current plan for the class come first, followed by
 // others that are as safe. If the drives of a store changed, there may be no such group yet. Then it takes any groups
-// of the class or, if there are none, those of STANDARD.
+// of the class or, if there are none, those of STANDARD, provided that both have the same protection level.
 func (v *view) rankGroups(c *choice, class storage.StorageClass, small bool) {
 	c.class = class
 	plan, err := placement.PlanFor(v.topology.Protection, class, v.topology.SortedDrives(), small)
@@ -283,7 +283,7 @@ func (v *view) rankGroups(c *choice, class storage.StorageClass, small bool) {
 	case len(c.ranks) > 0:
 	case len(poor) > 0:
 		c.ranks = withGroups(poor)
-	case class != storage.Standard:
+	case class != storage.Standard && placement.MayUseStandard(v.topology.Protection, class):
 		standard := v.choiceFor(storage.Standard, small)
 		c.ranks, c.detours = standard.ranks, standard.detours
 	}

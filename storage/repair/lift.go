@@ -13,6 +13,7 @@ import (
 	"cairn/proto/metapb"
 	"cairn/storage"
 	"cairn/storage/errs"
+	"cairn/storage/placement"
 	"cairn/storage/rewrite"
 )
 
@@ -20,6 +21,8 @@ import (
 type LiftMeta interface {
 	// Holder returns the version or part that refers to the chunk, in the form of a repair row, or nil if there is none.
 	Holder(ctx context.Context, owner storage.Owner, chunk storage.ChunkID) (*metapb.RepairRow, error)
+	// Written is the same method as in RelinkMeta.
+	Written(ctx context.Context, owner storage.Owner) (WrittenRow, error)
 	// Data is the same method as in Meta.
 	Data(ctx context.Context, row Row) (*metapb.Data, error)
 	// Refers is the same method as in Referrer.
@@ -368,8 +371,12 @@ func (l *Lift) lift(ctx context.Context, run *liftRun, c *chunk, keys *locks) (l
 		if !slices.ContainsFunc(data.GetChunks(), is) {
 			continue
 		}
+		w, err := l.cfg.Meta.Written(ctx, h.Owner)
+		if err != nil {
+			return false, err
+		}
 		_, ok, err := l.cfg.Rewriter.Do(ctx, &rewrite.Job{
-			Owner: h.Owner, Class: run.pg.Class, Data: data, Moves: is,
+			Owner: h.Owner, Class: placement.RewriteClass(l.cfg.Topology(), run.pg.Class, cmp.Or(w.Class, run.pg.Class)), Data: data, Moves: is,
 			Op: &metapb.RewriteDataOp{
 				Bucket: uint64(h.Owner.Bucket), Key: []byte(h.Owner.Key), VersionSeq: holder.VersionSeq, UploadSeq: holder.UploadSeq, Part: holder.Part,
 				WriteId: holder.WriteId,

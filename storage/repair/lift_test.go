@@ -45,6 +45,10 @@ func (w *liftWorld) Write(_ context.Context, req chunkio.WriteRequest) ([]*metap
 	return []*metapb.ChunkRef{w.Cluster.Write(req.Owner, w.to, time.Now().UnixMilli(), p, 0)}, nil
 }
 
+func (w *liftWorld) Written(context.Context, storage.Owner) (WrittenRow, error) {
+	return WrittenRow{Class: storage.Standard}, nil
+}
+
 func (w *liftWorld) Holder(ctx context.Context, o storage.Owner, chunk storage.ChunkID) (*metapb.RepairRow, error) {
 	ref, err := w.Ref(ctx, o, chunk)
 	if err != nil || ref == nil {

@@ -36,7 +36,7 @@ type RelinkMeta interface {
 type WrittenRow struct {
 	Row   *metapb.RepairRow
 	Data  *metapb.Data
-	Class storage.StorageClass // storage class of the version; empty for a part
+	Class storage.StorageClass // whose placement groups the version or upload uses
 
 	Size       uint64
 	ETag       string
@@ -387,9 +387,9 @@ func (r *Relink) look(ctx context.Context, pg storage.PGID, all []chunk, c *chun
 			r.run.hold(h.Owner, ref, r.cfg.HeldMax) // its drives are not recorded again yet, or are lost
 			return nil
 		}
-		if row.StorageClass = string(w.Class); w.Class == "" {
-			row.StorageClass = string(storage.Standard)
-		}
+		// The drives do not record the class of a group. This one is wrong if the object has changed its class since the
+		// backup, so rewrites do not rely on it (placement.RewriteClass).
+		row.StorageClass = string(w.Class)
 		if err := r.cfg.Meta.Adopt(ctx, row); err != nil {
 			return err
 		}

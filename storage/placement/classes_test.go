@@ -1,0 +1,42 @@
+package placement
+
+import (
+	"testing"
+
+	"cairn/cluster"
+	"cairn/storage"
+)
+
+func TestRewriteClass(t *testing.T) {
+	top := &cluster.Topology{Drives: map[storage.DriveID]cluster.Drive{}}
+	for _, d := range drivesIn(2, 2, 2) {
+		top.Drives[d.ID] = d
+	}
+	saferIA := cluster.Protection{Store: cluster.Level{Mode: cluster.LevelNone}}.With(storage.StandardIA, cluster.Level{Mode: cluster.LevelZone})
+	for _, c := range []struct {
+		protection          cluster.Protection
+		group, object, want storage.StorageClass
+	}{
+		{cluster.Protection{}, storage.Standard, storage.StandardIA, storage.Standard},
+		{cluster.Protection{}, storage.OnezoneIA, storage.Glacier, storage.Glacier},
+		{saferIA, storage.Standard, storage.GlacierIR, storage.GlacierIR},
+		{saferIA, storage.StandardIA, storage.Standard, storage.StandardIA},
+	} {
+		top.Protection = c.protection
+		if got := RewriteClass(top, c.group, c.object); got != c.want {
+			t.Errorf("%+v: %s", c, got)
+		}
+	}
+}
+
+func TestTwoVotersOnOneNode(t *testing.T) {
+	voters := drivesIn(2)
+	voters[1].Node = voters[0].Node
+	if got := VotersSurvive(voters, HasPairs(&cluster.Topology{})); got.Drives != 1 {
+		t.Errorf("a single-node store survives %s", got)
+	}
+	pairs := HasPairs(&cluster.Topology{Nodes: map[cluster.NodeID]cluster.Node{voters[0].Node: {}}})
+	if got := VotersSurvive(voters, pairs); got != nothing || VotersNeeded(voters, pairs) != 2 {
+		t.Errorf("a cluster survives %s: %s", got, VotersText(voters, pairs))
+	}
+}
