@@ -147,7 +147,11 @@ func newExampleStore(t *testing.T, drivesEach int, nodes string) *exampleStore {
 	if nodes == "" {
 		s.addNode("node-1", "a", drivesEach)
 	}
-	drives := s.top.SortedDrives()
+	drives, sizes := s.top.SortedDrives(), map[storage.DriveID]int64{}
+	for _, d := range drives {
+		sizes[d.ID] = 4 << 40
+	}
+	s.top.Protection.Store = placement.AutoLevel(drives, sizes)
 	for _, small := range []bool{false, true} {
 		p, err := placement.PlanFor(s.top.Protection, storage.Standard, drives, small)
 		if err != nil {
@@ -159,8 +163,9 @@ func newExampleStore(t *testing.T, drivesEach int, nodes string) *exampleStore {
 	}
 	for _, id := range []cluster.GroupID{cluster.SystemGroup, cluster.SystemGroup + 1} {
 		g := cluster.Group{ID: id}
-		for _, drive := range plan.ChooseVoters(drives, 0, nodes == "") {
-			g.Replicas = append(g.Replicas, cluster.Replica{ID: cluster.ReplicaID(drive.String()), Drive: drive, Voter: true})
+		for _, r := range plan.IdealReplicas(s.top, drives) {
+			r.ID = cluster.ReplicaID(r.Drive.String())
+			g.Replicas = append(g.Replicas, r)
 		}
 		s.top.Groups[id] = g
 	}
@@ -273,7 +278,8 @@ func (s *exampleStore) status() *status.Status {
 	}
 	out := &status.Status{
 		Version: "1.0.0", StoreID: "0123abcd", Node: string(s.nodes[0]), S3: "http://127.0.0.1:9000", Started: s.now.Add(-72 * time.Hour), Unsure: s.unsure,
-		Ready: s.first().NotReady == "", NotReady: s.first().NotReady,
+		Format: status.Format{Store: uint32(top.Format), Newest: uint32(top.Format)},
+		Ready:  s.first().NotReady == "", NotReady: s.first().NotReady,
 		Usage: status.Usage{Buckets: 1, Objects: 900, Bytes: 90 << 30, Classes: []status.ClassUsage{{Class: "STANDARD", Objects: 900}}},
 	}
 	if !out.Ready {
