@@ -26,7 +26,7 @@ import (
 	"cairn/server/status"
 	"cairn/test/seed"
 	"cairn/test/tier"
-	"cairn/test/wait"
+	waitfor "cairn/test/wait" // the package has a function wait
 )
 
 const (
@@ -149,7 +149,7 @@ func (h *hardware) awaitProtection(want status.Tolerance) (s status.Status) {
 			h.t.Logf("the last protection was %+v", s.Protection)
 		}
 	}()
-	wait.Until(h.t, rewriteMax, fmt.Sprintf("status reports the tolerance %+v", want), func() bool {
+	waitfor.Until(h.t, rewriteMax, fmt.Sprintf("status reports the tolerance %+v", want), func() bool {
 		time.Sleep(500 * time.Millisecond) // each status is a process
 		s = h.all[0].status()
 		return s.Protection != nil && s.Protection.Tolerance == want && s.Proof.OK && len(s.Drives) == len(slices.Concat(h.disks...))
@@ -212,7 +212,7 @@ func (h *hardware) readWithoutDisks(lost, objects int) {
 func (h *hardware) readWithoutMachine(m, objects int) {
 	other := h.all[(m+1)%len(h.all)]
 	h.all[m].kill()
-	wait.Until(h.t, clusterMax, "another machine serves", func() bool {
+	waitfor.Until(h.t, clusterMax, "another machine serves", func() bool {
 		_, err := other.once().HeadObject(h.t.Context(), &s3.HeadObjectInput{Bucket: &h.bucket, Key: aws.String("0")})
 		return err == nil
 	})
@@ -320,14 +320,14 @@ func TestOneCommandProtectsStoresOfFormat3(t *testing.T) {
 			h := startHardware(t, release{releasedLast, 3}.binary, c.layout, zone)
 			first := h.all[0]
 			scheme := func() string { return first.status().Plans[0].Scheme }
-			wait.Until(t, rewriteMax, "the release uses all drives", func() bool { s := first.status(); return s.Plans[0].Scheme == c.schemeBefore && s.Proof.OK })
+			waitfor.Until(t, rewriteMax, "the release uses all drives", func() bool { s := first.status(); return s.Plans[0].Scheme == c.schemeBefore && s.Proof.OK })
 			e := fillStore(t, first)
 			stopAll(t, h.all)
 			for _, p := range h.all {
 				p.runs(build)
 			}
 			startAll(h.all)
-			wait.Until(t, clusterMax, "the upgrade is final", func() bool { code, _, _ := first.cairn("finalize"); return code == 0 })
+			waitfor.Until(t, clusterMax, "the upgrade is final", func() bool { code, _, _ := first.cairn("finalize"); return code == 0 })
 			h.awaitProtection(c.before)
 			if _, out, _ := first.cairn("status"); scheme() != c.schemeBefore || !strings.Contains(out, "cairn protect auto") {
 				t.Errorf("after the upgrade, want %s and the command that improves it:\n%s", c.schemeBefore, out)
@@ -336,7 +336,7 @@ func TestOneCommandProtectsStoresOfFormat3(t *testing.T) {
 				if code, out, why := first.admins("protect", "auto", "--yes"); code != 0 {
 					t.Fatalf("cairn protect auto: exit %d: %s%s", code, out, why)
 				}
-				wait.Until(t, clusterMax, "the scheme is "+c.schemeAfter, func() bool { return scheme() == c.schemeAfter })
+				waitfor.Until(t, clusterMax, "the scheme is "+c.schemeAfter, func() bool { return scheme() == c.schemeAfter })
 				h.awaitProtection(c.after)
 			})
 			last := h.all[len(h.all)-1]
