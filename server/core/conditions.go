@@ -110,7 +110,7 @@ func (c *Core) keysStatus(ctx context.Context) (out *status.Keys, onOneDisk bool
 	if err != nil || !k.Made {
 		return nil, err != nil && c.keysOnDrives()
 	}
-	out = &status.Keys{Missing: k.Missing, Exposed: k.Exposed, Exported: overview.TimeOf(k.Exported), Unsaved: k.Unsaved}
+	out = &status.Keys{Missing: k.Missing, Exposed: k.Exposed, Exported: overview.TimeOf(k.Exported), Unsaved: k.Unsaved, SharesNeeded: k.SharesNeeded}
 	for _, r := range k.Risks {
 		out.Risks = append(out.Risks, status.KeyRisk(r))
 		onOneDisk = onOneDisk || r.ID == riskSystemDisk

@@ -19,6 +19,8 @@ type KeysSafety struct {
 	Exposed  string
 	Exported time.Time // of the last 'cairn keys export' of all keys; zero: never, or not known
 	Unsaved  []string  // IDs of master keys that were created or rotated after that
+	// SharesNeeded is the same field as in status.Keys.
+	SharesNeeded int
 }
 
 // riskSystemDisk is the ID of the risk that one failed disk takes both drives and the keys of the others.
@@ -60,6 +62,9 @@ func (c *Core) KeysSafety(ctx context.Context) (out KeysSafety, err error) {
 		out.Risks = []KeyRisk{{"data-directory", "the data directory " + c.cfg.DataDir, "all encrypted objects", "bring all drives back, so that they can save the keys, or run 'cairn keys export keys.json'"}}
 	case !root.Operators && !exported && c.keysOnDrives():
 		out.Risks = []KeyRisk{{riskSystemDisk, "the disk with the data directory " + c.cfg.DataDir, "all encrypted objects, although the other drives still have them", "run 'cairn keys export keys.json', and keep the file apart from the drives, or add drives"}}
+	}
+	if !root.Operators && !exported && c.node == nil && c.dataDir.beside.Load() > 0 {
+		out.SharesNeeded = shares.need
 	}
 	if own, err := c.cfg.SealKeys(); err == nil && len(own) == 0 && shares.drives == 1 {
 		out.Exposed = "the store has only one drive, which therefore has the whole key: whoever takes that drive can read all encrypted objects. Use a seal key of your own (docs/keys.md), or three drives or more"

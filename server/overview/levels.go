@@ -31,7 +31,7 @@ type hardware struct {
 // hardwareOf returns the hardware of a store as if nothing had failed. It fails if a drive's size is unknown.
 func hardwareOf(t *cluster.Topology, s *status.Status, spaces placement.Spaces, keysOnOneDisk bool) (*hardware, error) {
 	h := &hardware{topology: *t, usage: s.Usage, keysOnOneDisk: keysOnOneDisk}
-	h.topology.Drives = maps.Clone(t.Drives)
+	h.topology.Drives, h.status.Keys = maps.Clone(t.Drives), s.Keys
 	for id, d := range t.Drives {
 		if d.State != cluster.DriveRemoved {
 			d.State = cluster.DriveActive

@@ -64,7 +64,7 @@ type protectionView struct {
 	drives map[storage.DriveID]*status.Drive
 
 	// The weaknesses that are taken into account so far.
-	otherClasses, olderGroups, lateUploads, sharedDisks, failures, missingShards, hopeless bool
+	otherClasses, olderGroups, lateUploads, sharedDisks, keyShares, failures, missingShards, hopeless bool
 }
 
 func newProtectionView(e Evidence, s *status.Status) *protectionView {
@@ -96,8 +96,10 @@ func (v *protectionView) weaknesses() []weakness {
 		{r.LostObjects > 0, hopeless, "Some objects are lost already."},
 		{r.Unreadable > 0, hopeless, "Some objects cannot be read already."},
 		{len(r.Faults) > 0 || r.MoreFaults > 0, hopeless, "Some metadata, keys or contents are damaged already."},
-		{a != "", func() { v.sharedDisks = true }, fmt.Sprintf("%s and %s are on one file system, so they would fail together.", a, b)},
+		{a != "", func() { v.sharedDisks = true }, fmt.Sprintf("%s and %s are on one file system, so they would fail together: mount the missing disk, or retire one of them.", a, b)},
 		{v.KeysOnOneDisk, hopeless, "The encryption keys would be lost with the disk of the data directory."},
+		{s.Keys != nil && s.Keys.SharesNeeded > 0, func() { v.keyShares = true },
+			"A larger loss could include the data directory and too many shares of the encryption keys: save them with 'cairn keys export FILE'."},
 		{len(s.Usage.Classes) > 0 || len(v.Occupied) > 0, func() { v.otherClasses = true }, "Some objects are in a storage class that survives less than STANDARD."},
 		{len(v.Unrewritten) > 0, func() { v.olderGroups = true }, "Protection is reduced until older objects are rewritten for the current drives."},
 		{len(v.Outgrown) > 0, func() { v.lateUploads = true }, "Protection is reduced until no upload can use the previous layout."},
@@ -121,6 +123,9 @@ func (v *protectionView) tolerance() placement.Survival {
 	least := placement.Survival{Drives: math.MaxInt, Zone: math.MaxInt, Node: true}
 	for i := range v.status.Groups {
 		least = least.And(v.ofVoters(&v.status.Groups[i]))
+	}
+	if v.keyShares {
+		least = least.And(v.ofKeyShares())
 	}
 	for _, pg := range v.placementGroups() {
 		least = least.And(placement.ToleranceOf(v.shardsOf(&pg)))
@@ -157,6 +162,18 @@ func (v *protectionView) ofVoters(g *status.Group) placement.Survival {
 		}
 	}
 	return placement.ToleranceOf(working, placement.VotersNeeded(voters, placement.HasPairs(v.Topology)))
+}
+
+// ofKeyShares returns what the shares of the keys survive. Any loss may include the data directory, which has the keys
+// themselves.
+func (v *protectionView) ofKeyShares() placement.Survival {
+	var shares [][]placement.Location
+	for id := range v.drives {
+		if !v.failures || v.works(id) {
+			shares = append(shares, []placement.Location{v.locate(id)})
+		}
+	}
+	return placement.ToleranceOf(shares, v.status.Keys.SharesNeeded)
 }
 
 // shardsOf returns the locations of a group's complete shards, and how many of them are needed.
@@ -243,6 +260,9 @@ func (v *protectionView) oneCopyByChoice() string {
 
 // onlyCopy returns a sentence that names the drive with the only copy of all metadata, or "" if there are others.
 func (v *protectionView) onlyCopy() string {
+	if !slices.ContainsFunc(v.status.Groups, func(g status.Group) bool { return len(g.Replicas) < 2 }) {
+		return "" // 'cairn recover' can continue with the replicas that do not vote
+	}
 	var voter *status.Drive
 	for _, g := range v.status.Groups {
 		for _, r := range g.Replicas {

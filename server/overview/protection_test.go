@@ -35,6 +35,22 @@ func newJudgedStore(t *testing.T, drivesEach int, nodes ...string) *judgedStore 
 			s.Drives = append(s.Drives, status.Drive{ID: d.ID.String(), Node: node, Path: d.Path, State: "active", FileSystem: fmt.Sprint(n)})
 		}
 	}
+	s.layOut(t)
+	return s
+}
+
+func (s *judgedStore) putLastDriveInZone(t *testing.T, zone cluster.Zone) {
+	top := s.Evidence.Topology
+	d := top.SortedDrives()[len(top.Drives)-1]
+	d.Zone = zone
+	top.Drives[d.ID] = d
+	s.layOut(t)
+}
+
+// layOut replaces the placement groups and voters by those that the drives should have.
+func (s *judgedStore) layOut(t *testing.T) {
+	top := s.Evidence.Topology
+	clear(top.PGs)
 	for _, class := range []storage.StorageClass{storage.Standard, storage.StandardIA} {
 		for _, small := range []bool{false, true} {
 			p, err := placement.PlanFor(top.Protection, class, top.SortedDrives(), small)
@@ -47,10 +63,9 @@ func newJudgedStore(t *testing.T, drivesEach int, nodes ...string) *judgedStore 
 		}
 	}
 	s.Groups = []status.Group{{Leader: "leader"}}
-	for _, id := range plan.ChooseVoters(top.SortedDrives(), 0, len(nodes) == 1) {
+	for _, id := range plan.ChooseVoters(top.SortedDrives(), 0, len(s.Nodes) == 1) {
 		s.Groups[0].Replicas = append(s.Groups[0].Replicas, status.Replica{Drive: id.String(), Voter: true, State: "follower"})
 	}
-	return s
 }
 
 // TestProtectionOfEachState compares the sentences with a file that is meant to be read.
@@ -68,6 +83,11 @@ func TestProtectionOfEachState(t *testing.T) {
 	show("three machines in one zone, four drives each", newJudgedStore(t, 4, "a1", "a2", "a3"))
 	show("three zones, one drive each", newJudgedStore(t, 1, "a1", "b1", "c1"))
 	show("three zones, two drives each", newJudgedStore(t, 2, "a1", "b1", "c1"))
+	inTwoZones := newJudgedStore(t, 3, "a1")
+	inTwoZones.putLastDriveInZone(t, "b")
+	show("one machine, two drives in one zone and one in another", inTwoZones)
+	inTwoZones.Keys = &status.Keys{SharesNeeded: 2}
+	show("the same, with the data directory on one of these disks", inTwoZones)
 	for _, state := range []struct {
 		name  string
 		cause func(*judgedStore)

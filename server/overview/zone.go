@@ -133,7 +133,7 @@ func inZone(t *cluster.Topology, who plan.Leaver, zone cluster.Zone) *cluster.To
 
 // settledVoters returns a metadata group whose voters have moved to where they belong in a topology.
 func settledVoters(t *cluster.Topology, s *status.Status, voters int) status.Group {
-	group, drives := status.Group{Leader: "any"}, plan.Homes(t)
+	group, drives := status.Group{Leader: "any"}, plan.Staying(t) // including witnesses
 	ids := plan.ChooseVoters(drives, voters, len(s.Nodes) == 0)
 	if len(s.Nodes) > 1 {
 		ids = placement.NodeVoters(drives, voters, plan.Primary(t, drives))

@@ -55,3 +55,19 @@ func TestZoneChangeObstacle(t *testing.T) {
 		}
 	}
 }
+
+func TestPlanZoneCountsTheVoterOfAWitness(t *testing.T) {
+	top, _ := yard(t, 1<<20, 1, 1, 1)
+	s := &status.Status{}
+	for i, d := range top.SortedDrives() {
+		if i == 2 {
+			d.Label = cluster.MetaLabel
+			top.Drives[d.ID] = d
+		}
+		s.Nodes = append(s.Nodes, status.Node{Name: string(d.Node), State: "active"})
+	}
+	replicas := settledVoters(top, s, 0).Replicas
+	if len(replicas) != 3 || !replicas[2].Voter {
+		t.Errorf("two machines and a witness get the replicas %+v, want three voters", replicas)
+	}
+}

@@ -40,6 +40,9 @@ type Keys struct {
 	Exposed  string     `json:"exposed,omitempty"`  // how one stolen drive would reveal encrypted objects
 	Exported *time.Time `json:"exported,omitempty"` // by the latest 'cairn keys export'
 	Unsaved  []string   `json:"unsaved,omitempty"`  // IDs of keys that were created or rotated after that
+	// SharesNeeded is the number of drives that restore the keys after the loss of the data directory. It is set only if
+	// that directory is on the disk of a drive, and the keys have no other copy.
+	SharesNeeded int `json:"shares_needed,omitempty"`
 }
 
 // KeyRisk is a loss that would make encrypted objects permanently unreadable.

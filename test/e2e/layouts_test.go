@@ -30,7 +30,7 @@ import (
 )
 
 const (
-	layoutUnit        = 200 << 20 // bytes that stand for 1 TB in a layout
+	layoutUnit        = 100 << 20 // bytes that stand for 1 TB in a layout
 	layoutObjectBytes = 4 << 20
 	rewriteMax        = 8 * time.Minute // groups are closed a minute after a change, and rewritten while clients write
 )
@@ -229,6 +229,7 @@ func TestLayoutsHoldWhatPlanPredicts(t *testing.T) {
 		"4/4", "4,4/4,4/w", "4/4/4", "4,4/8/8", "2/4/12", "4,4,4,4/4,4,4,4/4,4,4,4", "zones 4,4/4,4/4,4",
 	} {
 		t.Run(strings.ReplaceAll(layout, "/", "|"), func(t *testing.T) {
+			t.Parallel() // most of the time is spent waiting
 			zone, flags := noZone, []string(nil)
 			layout, zoned := strings.CutPrefix(layout, "zones ")
 			if zoned {
@@ -313,6 +314,7 @@ func TestOneCommandProtectsStoresOfFormat3(t *testing.T) {
 		{"4,4,4,4/4,4,4,4/4,4,4,4", "6+2", "7+5", status.Tolerance{Drives: 2}, status.Tolerance{Drives: 2, Node: true}},
 	} {
 		t.Run(strings.ReplaceAll(c.layout, "/", "|"), func(t *testing.T) {
+			t.Parallel() // most of the time is spent waiting
 			zone := noZone
 			if strings.Contains(c.layout, "/") {
 				zone = func(int) string { return "room" }
