@@ -27,14 +27,14 @@ const (
 const LevelDrivesMax = 4
 
 // Level is the failures that stored shards are meant to survive. For LevelAuto, its fields record what the drives have
-// allowed. cairn raises them when the store grows and its data fits, but never lowers them.
+// allowed: see plan.FollowDrives.
 type Level struct {
 	Mode LevelMode
 	// Drives is the number of drives that may fail in any combination, for LevelDrives and LevelAuto.
 	Drives int
 	// ExtraDrive is set if one more drive may fail together with a node or zone.
 	ExtraDrive bool
-	// Nodes is set if LevelAuto spreads shards over the nodes of a single zone.
+	// Nodes is set if LevelAuto or LevelRedundant spreads shards over the nodes of a single zone.
 	Nodes bool
 }
 

@@ -3,6 +3,8 @@ package controller
 import (
 	"context"
 	"log/slog"
+	"maps"
+	"slices"
 	"time"
 
 	"cairn/cluster"
@@ -33,52 +35,47 @@ func (c *Controller) SetProtection(ctx context.Context, from, to cluster.Protect
 	return nil
 }
 
-// sizeReview records when followSizes has last done its work.
+// sizeReview records what followSizes has last worked on.
 type sizeReview struct {
-	version uint64 // of the topology
-	at      time.Time
+	version uint64 // of the topology for which groups were added
+	sizes   map[storage.DriveID]int64
+	at      time.Time // when the level was reviewed for sizes
 }
 
 // followSizes adapts the automatic level and the placement groups to the sizes of the drives.
 func (c *Controller) followSizes(ctx context.Context, last *sizeReview, t *cluster.Topology, spaces placement.Spaces) {
-	if t.Format < cluster.Format4 || t.Version == last.version && time.Since(last.at) < sizeReviewEvery {
+	if t.Format < cluster.Format4 {
 		return
 	}
-	drives := plan.Homes(t)
-	sizes, known := spaces.Sizes(drives)
+	sizes, known := spaces.Sizes(plan.Homes(t))
 	if !known {
 		return
 	}
-	*last = sizeReview{t.Version, time.Now()}
-	if !c.raiseAutoLevel(ctx, t, spaces, drives, sizes) {
+	if !maps.Equal(sizes, last.sizes) || time.Since(last.at) >= sizeReviewEvery {
+		next, decided := plan.FollowDrives(t, sizes, func() placement.Load { return c.load(ctx, t, spaces) })
+		if !next.Equal(t.Protection) {
+			c.adaptLevel(ctx, t.Protection, next)
+			return
+		}
+		down := slices.ContainsFunc(plan.Homes(t), func(d cluster.Drive) bool { return d.State == cluster.DriveDown })
+		if decided || down { // otherwise, a drive that has just joined will respond soon
+			*last = sizeReview{sizes: sizes, at: time.Now()}
+		}
+	}
+	if t.Version != last.version {
+		last.version = t.Version
 		c.addGroups(ctx, "unequal drives", plan.LayerPGs(t, c.cfg.Classes, spaces))
 	}
 }
 
-// raiseAutoLevel raises the automatic level if the drives allow more now, and if the stored data would fit. It reports
-// whether it did.
-func (c *Controller) raiseAutoLevel(ctx context.Context, t *cluster.Topology, spaces placement.Spaces, drives []cluster.Drive, sizes map[storage.DriveID]int64) bool {
-	now := t.Protection.Store
-	if now.Mode != cluster.LevelAuto || now.ExtraDrive {
-		return false
-	}
-	best := placement.AutoLevel(drives, sizes)
-	best.Drives, best.Nodes = max(best.Drives, now.Drives), best.Nodes || now.Nodes
-	if best == now {
-		return false
-	}
-	next, load := t.Protection.With("", best), c.load(ctx, t, spaces)
-	if !plan.FitsEasily(t, next, load) {
-		return false
-	}
-	if err := c.SetProtection(ctx, t.Protection, next); err != nil {
+func (c *Controller) adaptLevel(ctx context.Context, from, to cluster.Protection) {
+	if err := c.SetProtection(ctx, from, to); err != nil {
 		if ctx.Err() == nil {
-			c.note("protection", slog.LevelWarn, "cannot raise the protection for the new drives yet: "+err.Error())
+			c.note("protection", slog.LevelWarn, "cannot adapt the protection to the drives yet: "+err.Error())
 		}
-		return false
+		return
 	}
-	c.log.Info("the drives allow more protection, raised it", "drives", best.Drives, "node", best.Nodes, "node_and_drive", best.ExtraDrive)
-	return true
+	c.log.Info("adapted the protection to the drives", "drives", to.Store.Drives, "node", to.Store.Nodes, "node_and_drive", to.Store.ExtraDrive)
 }
 
 // addOutageGroups creates the temporary placement groups that writers need while a drive is down.

@@ -18,13 +18,17 @@ const layerRounds = 3
 
 // LayerPGs returns the placement groups that the classes lack to use unequal drives fully.
 func LayerPGs(t *cluster.Topology, classes []storage.StorageClass, spaces placement.Spaces) (all []cluster.PG) {
-	drives := Homes(t)
-	sizes, _ := spaces.Sizes(drives)
+	homes := Homes(t)
 	for _, class := range classes {
-		p, err := placement.PlanFor(t.Protection, class, drives, false)
-		if err != nil || !placement.NeedsWeights(t.Protection, class, drives, spaces) {
+		p, err := placement.PlanFor(t.Protection, class, homes, false)
+		if err != nil {
 			continue
 		}
+		drives := p.Preferred(homes)
+		if !placement.NeedsWeights(t.Protection, class, drives, spaces) {
+			continue
+		}
+		sizes, _ := spaces.Sizes(drives)
 		have := lastingGroups(t, p)
 		if !slices.ContainsFunc(have, func(pg *cluster.PG) bool { return pg.Scheme == p.Scheme }) {
 			continue // groups that are older than those of the plan would count as outgrown

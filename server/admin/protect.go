@@ -16,7 +16,7 @@ import (
 // protect changes a level if the method is POST. GET only plans.
 func (h *handler) protect(w http.ResponseWriter, r *http.Request) {
 	q := status.ProtectRequest{Level: r.FormValue("level"), Class: r.FormValue("class"), Lower: r.FormValue("lower") == "true"}
-	q.Plan = r.Method != http.MethodPost || r.Form.Has("plan") && r.FormValue("plan") != "false"
+	q.Plan = onlyPlans(r)
 	if q.Level == "" && !q.Plan {
 		http.Error(w, "level must be a protection level, such as auto", http.StatusBadRequest)
 		return
@@ -44,4 +44,10 @@ func (c *Client) Protect(ctx context.Context, q status.ProtectRequest) (plan sta
 		return plan, fmt.Errorf("plan from %s: %w", c.Base, err)
 	}
 	return plan, nil
+}
+
+// onlyPlans reports whether a request must change nothing. Any value of plan except "false" counts, so that a typing
+// error does no harm.
+func onlyPlans(r *http.Request) bool {
+	return r.Method != http.MethodPost || r.FormValue("plan") != "false" && r.Form.Has("plan")
 }

@@ -30,7 +30,7 @@ func (h *handler) driveZone(w http.ResponseWriter, r *http.Request) {
 
 func (h *handler) setZone(w http.ResponseWriter, r *http.Request, change status.ZoneChange) {
 	change.Zone, change.Lower = r.FormValue("zone"), r.FormValue("lower") == "true"
-	change.Plan = r.Method != http.MethodPost || r.FormValue("plan") == "true" // as the neighboring routes accept it
+	change.Plan = onlyPlans(r)
 	plan, err := h.backend.SetZone(r.Context(), change)
 	if err != nil {
 		codes{

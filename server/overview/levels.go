@@ -72,6 +72,9 @@ func (h *hardware) with(class storage.StorageClass, l cluster.Level) cluster.Pro
 	if class == "" && l.Mode == cluster.LevelAuto {
 		l = placement.AutoLevel(h.homes, h.sizes)
 	}
+	if l.Mode == cluster.LevelRedundant { // the controller changes this later, but only for the store
+		l.Nodes = class != "" || placement.AutoLevel(h.homes, h.sizes).Nodes
+	}
 	return h.topology.Protection.With(class, l)
 }
 
@@ -280,7 +283,10 @@ func (h *hardware) hint() string {
 	case mode != cluster.LevelUnset && mode != cluster.LevelAuto:
 	case len(h.status.Nodes) > 1 && h.shardsSurvive(auto, storage.Standard).Node && !h.shardsSurvive(now, storage.Standard).Node:
 		return "The level auto would spread each object so that it survives the loss of a machine: see 'cairn protect auto --plan'."
-	case mode == cluster.LevelUnset && float64(usable(auto)) > hintGainMin*float64(usable(now)):
+	case float64(usable(auto)) <= hintGainMin*float64(usable(now)):
+	case mode == cluster.LevelAuto:
+		return "The level was set for earlier drives. Choosing it again would give more usable space, but less protection: see 'cairn protect auto --plan'."
+	default:
 		return "The level auto would give more usable space: see 'cairn protect auto --plan'."
 	}
 	return ""

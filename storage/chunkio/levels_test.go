@@ -96,3 +96,25 @@ func TestUnequalDrivesFillAtTheSameRate(t *testing.T) {
 		}
 	}
 }
+
+func TestOutageNeverLeavesOneCopy(t *testing.T) {
+	for _, want := range []errs.Kind{errs.DriveFull, errs.Unavailable} { // what is wrong with a second drive
+		bubble.Test(t, func(t *testing.T) {
+			var at atomic.Pointer[placement.Spaces]
+			c := newCluster(t, []int{3}, nil, withClock, withSpaces(&at))
+			c.protectOneDrive()
+			c.recordDown(c.order[0].ID)
+			if want == errs.DriveFull {
+				at.Store(c.spaces(func(i int, _ cluster.Drive) int64 { return []int64{50, 0, 50}[i] }))
+			} else {
+				c.drives[c.order[1].ID].failed = errs.New(errs.Unavailable, "test", "", "")
+			}
+			for _, n := range []int{3 << 20, 5000} {
+				if _, err := c.write(t.Context(), make([]byte, n), storage.Standard); !errs.Is(err, want) {
+					t.Errorf("%d bytes with one drive left: got %v, want %v", n, err, want)
+				}
+			}
+			c.idle()
+		})
+	}
+}

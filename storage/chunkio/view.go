@@ -32,7 +32,7 @@ var classes = [...]storage.StorageClass{storage.Standard, storage.StandardIA, st
 // choice contains the groups that may store the chunks of a class.
 type choice struct {
 	once  sync.Once
-	class storage.StorageClass
+	plan  placement.Plan
 	ranks [][]*group // the best groups, followed by others that are as safe, for when the best ones have no space
 
 	// If writers avoid outages (placement.AvoidsOutages), these are the ranks with the temporary groups after the first.
@@ -148,6 +148,7 @@ func (p *Plane) view() *view {
 		return v
 	}
 	v := &view{plane: p, topology: t, groups: make(map[storage.PGID]*group, len(t.PGs))}
+	bothCopies := map[storage.StorageClass]bool{}
 	for id, pg := range t.PGs {
 		n := pg.Scheme.Shards()
 		if pg.Scheme.K == 0 || n > placement.ShardsMax || len(pg.Drives) != n {
@@ -160,6 +161,14 @@ func (p *Plane) view() *view {
 			g.drives[i] = p.drive(id)
 			if t.Drives[id].State == cluster.DriveActive {
 				g.active |= 1 << i
+			}
+		}
+		if g.active != g.all && pg.Scheme == (storage.Scheme{K: 1, M: 1}) {
+			if _, known := bothCopies[pg.Class]; !known {
+				bothCopies[pg.Class] = placement.NeedsBothCopies(t, pg.Class)
+			}
+			if bothCopies[pg.Class] {
+				g.quorum.RequireAll(n)
 			}
 		}
 		v.groups[id] = g
@@ -253,11 +262,11 @@ func (v *view) choiceFor(class storage.StorageClass, small bool) *choice {
 // others that are as safe. If the drives of a store changed, there may be no such group yet. Then it takes any groups
 // of the class or, if there are none, those of STANDARD, provided that both have the same protection level.
 func (v *view) rankGroups(c *choice, class storage.StorageClass, small bool) {
-	c.class = class
 	plan, err := placement.PlanFor(v.topology.Protection, class, v.topology.SortedDrives(), small)
 	if err != nil {
 		return
 	}
+	c.plan = plan
 	var planned, similar, others, temporary, poor []*group
 	for _, id := range slices.Sorted(maps.Keys(v.groups)) {
 		g := v.groups[id]
@@ -285,7 +294,7 @@ func (v *view) rankGroups(c *choice, class storage.StorageClass, small bool) {
 		c.ranks = withGroups(poor)
 	case class != storage.Standard && placement.MayUseStandard(v.topology.Protection, class):
 		standard := v.choiceFor(storage.Standard, small)
-		c.ranks, c.detours = standard.ranks, standard.detours
+		c.plan, c.ranks, c.detours = standard.plan, standard.ranks, standard.detours
 	}
 }
 
@@ -373,11 +382,17 @@ func (p *Plane) choose(v *view, n *need) (best *group, try uint64, err error) {
 		if best, try = p.pick(groups, n, false); best != nil {
 			return best, try, nil
 		}
-		if !crowded(groups, n.exceeds) {
+		if !crowded(groups, n.exceeds) && !detoursCrowded(c, n) {
 			return nil, 0, errs.New(errs.Unavailable, "chunkio.write", string(n.class), "too few drives are up in every placement group")
 		}
 	}
 	return nil, 0, noRoom(n.class)
+}
+
+// detoursCrowded reports whether there are groups that an outage does not affect, and each of them has a full drive.
+func detoursCrowded(c *choice, n *need) bool {
+	working := slices.DeleteFunc(slices.Concat(c.detours...), func(g *group) bool { return g.active != g.all })
+	return len(working) > 0 && crowded(working, n.exceeds)
 }
 
 // pick is choose, limited to these groups and, if complete is true, to groups in which every drive is usable.

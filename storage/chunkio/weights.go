@@ -61,7 +61,8 @@ func (c *choice) currentWeights(v *view, small bool) *groupWeights {
 
 func (c *choice) computeWeights(t *cluster.Topology, spaces *placement.Spaces, small bool) *groupWeights {
 	w := &groupWeights{spaces: spaces}
-	if !placement.NeedsWeights(t.Protection, c.class, t.SortedDrives(), *spaces) {
+	drives := c.plan.Preferred(t.SortedDrives())
+	if !placement.NeedsWeights(t.Protection, c.plan.Class, drives, *spaces) {
 		return w
 	}
 	groups := slices.Concat(c.ranks...)
@@ -72,8 +73,8 @@ func (c *choice) computeWeights(t *cluster.Topology, spaces *placement.Spaces, s
 	for i, g := range groups {
 		pgs[i] = &g.pg
 	}
-	for id, s := range *spaces {
-		free[id] = s.ForClients()
+	for _, d := range drives {
+		free[d.ID] = (*spaces)[d.ID].ForClients()
 	}
 	var sum int64
 	for i, weight := range placement.Weights(pgs, free) {

@@ -49,6 +49,9 @@ func levels(p cluster.Protection, class storage.StorageClass) []level {
 	case cluster.LevelNone:
 		return overAnyDrives(0)
 	case cluster.LevelRedundant:
+		if !l.Nodes {
+			return []level{{domain: ZoneDomain, any: 1}, {}}
+		}
 		return []level{{domain: ZoneDomain, any: 1}, {domain: NodeDomain, any: 1}, {}}
 	case cluster.LevelDrives:
 		return overAnyDrives(l.Drives)

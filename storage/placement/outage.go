@@ -45,9 +45,8 @@ func OutagePGs(t *cluster.Topology, p Plan, drives []cluster.Drive) []cluster.PG
 	if !InOutage(t, p) {
 		return nil
 	}
-	active := slices.DeleteFunc(slices.Clone(drives), func(d cluster.Drive) bool { return d.State != cluster.DriveActive })
-	narrower, err := PlanFor(t.Protection, p.Class, active, p.Small)
-	if err != nil || !narrower.AsSafeAs(p) || hasWorkingGroup(t, narrower, true) {
+	narrower, active, ok := detour(t, p, drives)
+	if !ok || hasWorkingGroup(t, narrower, true) {
 		return nil
 	}
 	pgs := BuildPGs(narrower, active, outageGroupsMax)
@@ -55,4 +54,23 @@ func OutagePGs(t *cluster.Topology, p Plan, drives []cluster.Drive) []cluster.PG
 		pgs[i].Temporary = true
 	}
 	return pgs
+}
+
+// detour returns the active ones of some drives, and their plan. ok is false if it is not as safe as p.
+func detour(t *cluster.Topology, p Plan, drives []cluster.Drive) (narrower Plan, active []cluster.Drive, ok bool) {
+	active = slices.DeleteFunc(slices.Clone(drives), func(d cluster.Drive) bool { return !settled(t, &d) })
+	narrower, err := PlanFor(t.Protection, p.Class, active, p.Small)
+	return narrower, active, err == nil && narrower.AsSafeAs(p)
+}
+
+// NeedsBothCopies reports whether a write to a 1+1 group of a class must not do without one copy, because the active
+// drives could hold two. Only stores with two drives or two machines continue with one copy.
+func NeedsBothCopies(t *cluster.Topology, class storage.StorageClass) bool {
+	drives := t.SortedDrives()
+	p, err := PlanFor(t.Protection, class, drives, true)
+	if err != nil || !AvoidsOutages(t, class, p.Scheme) {
+		return false
+	}
+	_, _, ok := detour(t, p, drives)
+	return ok
 }

@@ -2,6 +2,7 @@ package placement
 
 import (
 	"fmt"
+	"slices"
 
 	"cairn/cluster"
 	"cairn/storage"
@@ -96,6 +97,12 @@ func planOn(levels []level, drives []cluster.Drive, keep func(cluster.Drive) boo
 		}, true
 	}
 	return Plan{}, false
+}
+
+// Preferred returns those of some drives that the plan uses. The others have the wrong label, and take data only when
+// these are full.
+func (p Plan) Preferred(drives []cluster.Drive) []cluster.Drive {
+	return slices.DeleteFunc(slices.Clone(drives), func(d cluster.Drive) bool { return !p.drive(d) })
 }
 
 // pool returns the drives among which the plan chooses, grouped by its domain.

@@ -22,7 +22,7 @@ import (
 //  4. Never fewer than k shards.
 //  5. Once the class has a protection level, a code with one parity shard needs all its shards, although their drives
 //     may have gone down since. Otherwise, the next failure would lose the write, even if the absent drive returns.
-//     Writers use other groups meanwhile: see OutagePGs.
+//     Writers use other groups meanwhile: see OutagePGs. For two copies, see NeedsBothCopies.
 //
 // If the layout survives the loss of a node but not that of a zone, and the class has a protection level, nodes take
 // the place of zones.
@@ -51,7 +51,7 @@ func NewQuorum(t *cluster.Topology, pg *cluster.PG) Quorum {
 		zoneDown = q.divide(t, pg.Drives[:n], NodeDomain)
 	}
 	if pg.Scheme.K > 1 && AvoidsOutages(t, pg.Class, pg.Scheme) {
-		q.whole = all
+		q.RequireAll(n)
 	}
 	alive := bits.OnesCount64(q.alive)
 	switch {
@@ -66,6 +66,9 @@ func NewQuorum(t *cluster.Topology, pg *cluster.PG) Quorum {
 	}
 	return q
 }
+
+// RequireAll applies rule 5 to a group of n shards.
+func (q *Quorum) RequireAll(n int) { q.whole = 1<<n - 1 }
 
 // divide records which shards are active, and which share a domain. It reports whether one of their zones, or nodes, is
 // recorded as down.
