@@ -441,7 +441,7 @@ func advisedStates() []advised {
 				s.goOn()
 				s.start()
 			}},
-		{name: "majority of the nodes lost", nodes: []string{"a1", "b1", "c1"}, id: "metadata:1", from: "if they are permanently lost, 'cairn recover' shows", lost: true, cause: func(s *advisedStore) {
+		{name: "majority of the nodes lost", nodes: []string{"a1", "b1", "c1"}, id: "metadata:1", from: "After a permanent loss, 'cairn recover' shows", lost: true, cause: func(s *advisedStore) {
 			s.nodes["b1"].halt()
 			s.nodes["c1"].halt()
 		}, last: (*advisedStore).goOn},

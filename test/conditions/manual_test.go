@@ -159,6 +159,17 @@ func (r *reader) single() {
 	r.fill()
 }
 
+// twoDisks begins with a single node whose drives are in one zone.
+func (r *reader) twoDisks() {
+	r.end()
+	r.machine = newMachine(r.T, "drives: [{path: /mnt/disk1}, {path: /mnt/disk2}]")
+	r.must(r.fs.MkdirAll("/mnt/disk1", 0o755))
+	r.must(r.fs.MkdirAll("/mnt/disk2", 0o755))
+	r.nodes = map[string]*machine{"": r.machine}
+	r.start()
+	r.fill()
+}
+
 func (r *reader) end() {
 	for _, m := range r.nodes {
 		m.halt()
@@ -176,8 +187,10 @@ func before() map[string]func(*reader) {
 		}
 	}
 	return map[string]func(*reader){
-		"cairn audit on": bucket("audit"),
-		"cairn verify":   (*reader).single,
+		"cairn audit on":       bucket("audit"),
+		"cairn drive set-zone": (*reader).twoDisks,
+		"cairn drive retire":   func(r *reader) { r.begin(r.T) },
+		"cairn verify":         (*reader).single,
 		"cairn keys import": func(r *reader) {
 			_, code, _ := strings.Cut(r.last, "passphrase  ")
 			file(r, "passphrase.txt", strings.Fields(code)[0])

@@ -109,6 +109,9 @@ func (h *hardware) shareCredentials(p *process) {
 	}
 }
 
+// layoutName returns the name of a test. It becomes part of paths, which must have no commas in --drive.
+func layoutName(layout string) string { return strings.NewReplacer(",", "+", "/", "_").Replace(layout) }
+
 func noZone(int) string { return "" }
 
 // predict returns what 'cairn plan' says about a layout.
@@ -152,7 +155,10 @@ func (h *hardware) awaitProtection(want status.Tolerance) (s status.Status) {
 	waitfor.Until(h.t, rewriteMax, fmt.Sprintf("status reports the tolerance %+v", want), func() bool {
 		time.Sleep(500 * time.Millisecond) // each status is a process
 		s = h.all[0].status()
-		return s.Protection != nil && s.Protection.Tolerance == want && s.Proof.OK && len(s.Drives) == len(slices.Concat(h.disks...))
+		if s.Protection == nil || len(h.all) == 2 && !strings.HasPrefix(s.Protection.Text, "Machine n2 can fail.") {
+			return false // the tolerance of two machines is that of one
+		}
+		return s.Protection.Tolerance == want && s.Proof.OK && len(s.Drives) == len(slices.Concat(h.disks...))
 	})
 	return s
 }
@@ -228,7 +234,7 @@ func TestLayoutsHoldWhatPlanPredicts(t *testing.T) {
 		"4", "4,4", "4,4,4", "4,4,4,4", "4,4,4,4,4,4", "4,4,8,8", "1,2,4,10", "1,4,4,4,4,4", "4,4,4,4,4,4,12,12,12,12",
 		"4/4", "4,4/4,4/w", "4/4/4", "4,4/8/8", "2/4/12", "4,4,4,4/4,4,4,4/4,4,4,4", "zones 4,4/4,4/4,4",
 	} {
-		t.Run(strings.ReplaceAll(layout, "/", "|"), func(t *testing.T) {
+		t.Run(layoutName(layout), func(t *testing.T) {
 			t.Parallel() // most of the time is spent waiting
 			zone, flags := noZone, []string(nil)
 			layout, zoned := strings.CutPrefix(layout, "zones ")
@@ -313,7 +319,7 @@ func TestOneCommandProtectsStoresOfFormat3(t *testing.T) {
 		{"4,4,8,8", "2+2", "3+1", status.Tolerance{Drives: 1}, status.Tolerance{Drives: 1}},
 		{"4,4,4,4/4,4,4,4/4,4,4,4", "6+2", "7+5", status.Tolerance{Drives: 2}, status.Tolerance{Drives: 2, Node: true}},
 	} {
-		t.Run(strings.ReplaceAll(c.layout, "/", "|"), func(t *testing.T) {
+		t.Run(layoutName(c.layout), func(t *testing.T) {
 			t.Parallel() // most of the time is spent waiting
 			zone := noZone
 			if strings.Contains(c.layout, "/") {
