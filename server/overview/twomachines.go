@@ -17,6 +17,9 @@ func twoMachines(e Evidence, s *status.Status, now status.Tolerance) string {
 	if len(s.Nodes) != 2 || len(s.Groups) == 0 || s.Keys != nil && s.Keys.Missing != "" {
 		return ""
 	}
+	if r := &s.Redundancy; r.AtRisk != nil && r.AtRisk.Objects > 0 {
+		return "" // it is measured on the drives, and does not say which machine lacks the shards
+	}
 	v := newProtectionView(e, s)
 	for _, w := range v.weaknesses() {
 		if w.present {

@@ -31,14 +31,18 @@ func TestTwoMachinesCanFailOnlyWithAllCopies(t *testing.T) {
 		}
 	}
 	for name, cause := range map[string]func(*judgedStore){
-		"a range has no copy":           func(s *judgedStore) { s.Groups[1].Replicas = s.Groups[1].Replicas[:1] },
-		"a copy catches up":             func(s *judgedStore) { s.Groups[1].Replicas[1].State = "catching up" },
-		"a range needs both":            func(s *judgedStore) { s.Groups[1].Replicas[1].Voter = true },
-		"the majorities are not on one": func(s *judgedStore) { s.Groups[1].Replicas[0].Voter, s.Groups[1].Replicas[1].Voter = false, true },
-		"the second drive is down":      func(s *judgedStore) { s.Drives[1].State = "down" },
-		"a write has missed a drive":    func(s *judgedStore) { s.MissedShards = 1 },
-		"a node is silent":              func(s *judgedStore) { s.Nodes[1].Silent = true },
-		"the keys cannot be opened":     func(s *judgedStore) { s.Keys = &status.Keys{Missing: "no seal key"} },
+		"a range has no copy":              func(s *judgedStore) { s.Groups[1].Replicas = s.Groups[1].Replicas[:1] },
+		"a copy catches up":                func(s *judgedStore) { s.Groups[1].Replicas[1].State = "catching up" },
+		"a range needs both":               func(s *judgedStore) { s.Groups[1].Replicas[1].Voter = true },
+		"the majorities are not on one":    func(s *judgedStore) { s.Groups[1].Replicas[0].Voter, s.Groups[1].Replicas[1].Voter = false, true },
+		"the second drive is down":         func(s *judgedStore) { s.Drives[1].State = "down" },
+		"a write has missed a drive":       func(s *judgedStore) { s.MissedShards = 1 },
+		"objects lack shards":              func(s *judgedStore) { s.Redundancy.AtRisk = &status.Risk{Objects: 30} },
+		"a shard is damaged":               func(s *judgedStore) { s.Redundancy.DamagedShards = 1 },
+		"the first drive is being filled":  func(s *judgedStore) { s.Redundancy.DirtySlots, s.Evidence.Topology.PGs[1].DirtySince[0] = 1, 7 },
+		"the second drive is being filled": func(s *judgedStore) { s.Redundancy.DirtySlots, s.Evidence.Topology.PGs[1].DirtySince[1] = 1, 7 },
+		"a node is silent":                 func(s *judgedStore) { s.Nodes[1].Silent = true },
+		"the keys cannot be opened":        func(s *judgedStore) { s.Keys = &status.Keys{Missing: "no seal key"} },
 		"old objects have one copy": func(s *judgedStore) {
 			pg := s.Evidence.Topology.PGs[1]
 			pg.Scheme, pg.Drives = storage.Scheme{K: 1}, pg.Drives[:1]
