@@ -182,7 +182,9 @@ func ParseChange(q status.ProtectRequest) (c Change, err error) {
 		if _, ok := placement.TargetOf(class); !ok {
 			return c, errs.Newf(errs.InvalidArgument, "protect", "", "%.40q is not a storage class: use one of %s", q.Class, strings.Join(sharing(levelKeys()...), ", "))
 		}
-		c.Class = placement.SameTarget(class)
+		if c.Class = placement.SameTarget(class); c.Class != class && q.Level != "" {
+			return c, errs.Newf(errs.InvalidArgument, "protect", "", "%s has no level of its own, but shares that of %s: to change both, use --class %[2]s", class, c.Class)
+		}
 	}
 	return c, nil
 }

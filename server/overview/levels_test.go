@@ -43,7 +43,7 @@ func TestPlanProtect(t *testing.T) {
 		{name: "three copies become 2+1", drives: 3, full: 0.5, level: "auto", after: "2+1", lowers: true, rewrites: true},
 		{name: "same scheme", drives: 6, full: 0.5, level: "drives=2", after: "4+2"},
 		{name: "more parity", drives: 6, full: 0.5, level: "drives=3", after: "3+3", rewrites: true},
-		{name: "another class", drives: 6, full: 0.5, level: "none", class: "glacier_ir", after: "1+0", lowers: true},
+		{name: "another class", drives: 6, full: 0.5, level: "none", class: "standard_ia", after: "1+0", lowers: true},
 		{name: "a full store may use less space", drives: 6, full: 0.99, level: "none", after: "1+0", lowers: true, rewrites: true},
 		{name: "no space", drives: 6, full: 0.8, level: "drives=3", refused: "107% of the usable space"},
 		{name: "one machine", drives: 6, level: "node", refused: "at least two nodes"},
@@ -125,5 +125,16 @@ func TestProtectionFallsBeforeWeakerGroupsExist(t *testing.T) {
 	s.Evidence.Topology.Protection.Store = cluster.Level{Mode: cluster.LevelDrives, Drives: 1}
 	if got := Protection(s.Evidence.WithComingGroups(), &s.Status); got.Drives != 1 {
 		t.Errorf("want one drive, got %+v", got)
+	}
+}
+
+func TestClassThatSharesALevelCannotChangeIt(t *testing.T) {
+	for class, owner := range map[string]string{"reduced_redundancy": "STANDARD", "INTELLIGENT_TIERING": "STANDARD", "GLACIER_IR": "STANDARD_IA", "DEEP_ARCHIVE": "GLACIER"} {
+		if _, err := ParseChange(status.ProtectRequest{Level: "none", Class: class}); err == nil || !strings.HasSuffix(err.Error(), "--class "+owner) {
+			t.Errorf("%s: want a refusal that names %s, got %v", class, owner, err)
+		}
+		if c, err := ParseChange(status.ProtectRequest{Class: class}); err != nil || string(c.Class) != owner {
+			t.Errorf("%s: want to see the levels of %s, got %+v, %v", class, owner, c, err)
+		}
 	}
 }
