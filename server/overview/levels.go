@@ -271,6 +271,11 @@ func (e Evidence) WithComingGroups() Evidence {
 	return e
 }
 
+// usableBytes returns the space for STANDARD objects with some levels.
+func (h *hardware) usableBytes(p cluster.Protection) int64 {
+	return placement.UsableBytes(placement.Capacity(p, storage.Standard, h.homes, h.available))
+}
+
 // hintGainMin is the factor by which the automatic level must increase the usable space to be worth a hint.
 const hintGainMin = 1.2
 
@@ -278,14 +283,11 @@ const hintGainMin = 1.2
 // because its data would not fit easily. Otherwise, it returns "".
 func (h *hardware) hint() string {
 	now, auto := h.topology.Protection, h.with("", cluster.Level{Mode: cluster.LevelAuto})
-	usable := func(p cluster.Protection) int64 {
-		return placement.UsableBytes(placement.Capacity(p, storage.Standard, h.homes, h.available))
-	}
 	switch mode := now.Of(storage.Standard).Mode; {
 	case mode != cluster.LevelUnset && mode != cluster.LevelAuto:
 	case len(h.status.Nodes) > 1 && h.shardsSurvive(auto, storage.Standard).Node && !h.shardsSurvive(now, storage.Standard).Node:
 		return "The level auto would spread each object so that it survives the loss of a machine: see 'cairn protect auto --plan'."
-	case float64(usable(auto)) <= hintGainMin*float64(usable(now)):
+	case float64(h.usableBytes(auto)) <= hintGainMin*float64(h.usableBytes(now)):
 	case mode == cluster.LevelAuto:
 		return "The level was set for earlier drives. Choosing it again would give more usable space, but less protection: see 'cairn protect auto --plan'."
 	default:

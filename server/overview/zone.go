@@ -54,6 +54,7 @@ func PlanZone(e Evidence, s *status.Status, load placement.Load, who plan.Leaver
 	if i := slices.IndexFunc(after.homes, func(d cluster.Drive) bool { _, counted := load.Sizes[d.ID]; return !counted }); i >= 0 {
 		return p, fmt.Errorf("drive %s:%s does not report its contents: check 'cairn status' and try again", after.homes[i].Node, after.homes[i].Path)
 	}
+	p.UsableBytesNow, p.UsableBytesFinally = before.usableBytes(t.Protection), after.usableBytes(t.Protection)
 	if why := before.overflow(after, t.Protection, load); why != "" {
 		p.Refused = "with these zones, " + why + ": add drives to the smallest zone, or delete objects first"
 	}

@@ -28,6 +28,12 @@ func TestPlanZone(t *testing.T) {
 		if err != nil || !p.Now.Zone || !p.Finally.Zone || p.RewriteBytes != 180<<20 || (p.Refused != "") != refused {
 			t.Errorf("%d bytes free: %+v, %v", free, p, err)
 		}
+		var text strings.Builder
+		p.Print(&text)
+		want := status.Bytes(p.UsableBytesNow) + " now, " + status.Bytes(p.UsableBytesFinally) + " after"
+		if !refused && (p.UsableBytesFinally <= 0 || p.UsableBytesFinally >= p.UsableBytesNow || !strings.Contains(text.String(), want)) {
+			t.Errorf("want less usable space afterwards, got:\n%s", &text)
+		}
 		if top.Nodes["c2"].Zone != "c" {
 			t.Error("the plan has changed the topology")
 		}

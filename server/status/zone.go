@@ -28,6 +28,9 @@ type ZonePlan struct {
 
 	Lowered []string `json:"lowered,omitempty"` // the classes to which Lowers applies
 
+	UsableBytesNow     int64 `json:"usable_bytes_now"` // for STANDARD, including what is stored
+	UsableBytesFinally int64 `json:"usable_bytes_finally"`
+
 	RewriteBytes int64  `json:"rewrite_bytes"` // as users count them; an estimate
 	Refused      string `json:"refused,omitempty"`
 }
@@ -45,6 +48,7 @@ func (p *ZonePlan) Print(w io.Writer) {
 	if len(p.Lowered) > 0 {
 		fmt.Fprintf(w, "  less protection    %s\n", strings.Join(p.Lowered, ", "))
 	}
+	fmt.Fprintf(w, "  usable space       %s now, %s after the rewrite\n", Bytes(p.UsableBytesNow), Bytes(p.UsableBytesFinally))
 	if p.RewriteBytes == 0 {
 		fmt.Fprintln(w, "  rewrite            No objects need to be rewritten.")
 	} else {
