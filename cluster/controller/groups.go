@@ -157,7 +157,7 @@ func (c *Controller) tendGroup(ctx context.Context, st multiraft.GroupStatus) {
 			return open && t.Drives[id].State == cluster.DriveActive && c.recordedStart(s)
 		},
 	}
-	v.ByNode, v.Primary = c.cfg.Cluster != nil && t.Format >= cluster.Format4, plan.Primary(t, v.Drives)
+	v.ByNode, v.Primary = c.cfg.Cluster != nil && plan.VotersByNode(t, v.Drives), plan.Primary(t, v.Drives)
 	for k := range c.groups.aside {
 		if k.group == g {
 			v.Aside[k.drive] = true

@@ -14,6 +14,7 @@ import (
 // machines returns a store with so many drives on the nodes n1, n2, ..., which take turns in some zones.
 func machines(zones int, perNode ...int) *cluster.Topology {
 	t := &cluster.Topology{Format: cluster.Format4, Drives: map[storage.DriveID]cluster.Drive{}, Groups: map[cluster.GroupID]cluster.Group{}}
+	t.Protection.Store.Mode = cluster.LevelAuto
 	for n, count := range perNode {
 		for i := range count {
 			id := testID(len(t.Drives) + 1)
@@ -28,7 +29,7 @@ func machines(zones int, perNode ...int) *cluster.Topology {
 // step makes the next move of a group as the controller does, and returns it.
 func step(t *cluster.Topology, id cluster.GroupID) Move {
 	g := t.Groups[id]
-	v := View{Drives: Staying(t), ByNode: true, Primary: Primary(t, Staying(t)), Now: cluster.TimeOf(1000), GraceMS: 1000}
+	v := View{Drives: Staying(t), ByNode: VotersByNode(t, Staying(t)), Primary: Primary(t, Staying(t)), Now: cluster.TimeOf(1000), GraceMS: 1000}
 	v.Usable = func(id storage.DriveID) bool { return t.Drives[id].State == cluster.DriveActive }
 	for _, r := range g.Replicas {
 		v.Members = append(v.Members, Member{Replica: r})
@@ -137,6 +138,7 @@ func TestMovesOfVotersOverNodes(t *testing.T) {
 		"a larger machine joins":                 {[]int{1, 2}, []int{1}, nil, "[+2 +3]"},
 		"a witness is not the primary":           {[]int{1, 2}, []int{1}, change(func(d *cluster.Drive) { d.Label = cluster.MetaLabel }, 2, 3), "[follow 2]"},
 		"the second machine keeps its only copy": {[]int{1, 1, 1}, []int{1}, follower, "[promote 2 +3]"},
+		"it also keeps it without a level":       {[]int{1, 1, 1}, []int{1}, func(t *cluster.Topology) { follower(t); t.Protection = cluster.Protection{} }, "[promote 2 +3]"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			top := machines(1, c.perNode...)
@@ -185,6 +187,19 @@ func TestRangesMergeWithFollowersOnlyOnTwoNodes(t *testing.T) {
 		}
 		if steps := l.Steps(); (len(steps) == 1 && steps[0].Merge != 0) != two {
 			t.Errorf("two nodes: %v: the steps are %v", two, steps)
+		}
+	}
+}
+
+func TestUpgradedStoreKeepsItsVotersUntilItHasALevel(t *testing.T) {
+	witness := machines(1, 3, 1, 1)
+	d := witness.Drives[testID(5)]
+	d.Label = cluster.MetaLabel
+	witness.Drives[d.ID] = d
+	for want, top := range map[int]*cluster.Topology{5: machines(1, 3, 1, 1), 3: witness, 2: machines(1, 1, 1)} {
+		top.Protection = cluster.Protection{}
+		if got := IdealReplicas(top, Staying(top)); len(got) != want {
+			t.Errorf("%d drives get the replicas %v, want %d", len(top.Drives), got, want)
 		}
 	}
 }

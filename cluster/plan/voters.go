@@ -25,7 +25,7 @@ type View struct {
 	Aside   map[storage.DriveID]bool   // drives that get no replica now
 	Want    int                        // number of voters; 0: as many as the drives allow
 	Pairs   bool                       // two voters can continue with one
-	ByNode  bool                       // nodes are failure domains: a cluster from format 4
+	ByNode  bool                       // nodes are failure domains: see VotersByNode
 	Primary cluster.NodeID             // see Primary
 	Now     cluster.Time               // the time of the store
 	GraceMS int64                      // a drive that has been down for so many milliseconds counts as lost
@@ -57,7 +57,7 @@ func (v *View) Next(followers bool) Move {
 	w.Members, w.Strays = voters, nil
 	m := w.plan()
 	// When a third node joins, the follower on the second one is the only other copy, so it stays until it votes.
-	growing := v.ByNode && len(voters) < 3 && len(follow) > 0 && !m.Add.IsZero()
+	growing := manyNodes(v.Drives) && len(voters) < 3 && len(follow) > 0 && !m.Add.IsZero()
 	switch {
 	case !followers && !growing:
 		return v.plan()
@@ -389,6 +389,17 @@ func Primary(t *cluster.Topology, drives []cluster.Drive) cluster.NodeID {
 	})
 }
 
+// VotersByNode reports whether a cluster with these drives spreads its voters over nodes. That can cost voters, and
+// gains nothing while the shards do not survive a node. So with three or more nodes, an upgraded store waits until its
+// operator chooses a level or adds a witness.
+func VotersByNode(t *cluster.Topology, drives []cluster.Drive) bool {
+	nodes, witness := map[cluster.NodeID]bool{}, false
+	for _, d := range drives {
+		nodes[d.Node], witness = true, witness || !d.HoldsShards()
+	}
+	return t.Format >= cluster.Format4 && (len(nodes) < 3 || witness || placement.HasLevel(t, storage.Standard))
+}
+
 // IsWitness reports whether a node has drives, but none for shards.
 func IsWitness(t *cluster.Topology, node cluster.NodeID) (witness bool) {
 	for _, d := range t.Drives {
@@ -409,7 +420,7 @@ func IdealReplicas(t *cluster.Topology, drives []cluster.Drive) (replicas []clus
 	v := View{
 		Drives: slices.Clone(drives), Usable: func(storage.DriveID) bool { return true },
 		Pairs:  len(t.Nodes) == 0 && !manyNodes(drives) && t.Format >= cluster.Format3,
-		ByNode: manyNodes(drives) && t.Format >= cluster.Format4, Primary: Primary(t, drives),
+		ByNode: manyNodes(drives) && VotersByNode(t, drives), Primary: Primary(t, drives),
 	}
 	for i := range v.Drives {
 		v.Drives[i].State = cluster.DriveActive
@@ -424,8 +435,8 @@ func IdealReplicas(t *cluster.Topology, drives []cluster.Drive) (replicas []clus
 	return replicas
 }
 
-// ChooseVoters returns the drives for a group's voters on one node, or in a cluster before format 4. pairs is set if
-// two voters can continue with one.
+// ChooseVoters returns the drives for a group's voters on one node, or in a cluster without VotersByNode. pairs is set
+// if two voters can continue with one.
 func ChooseVoters(drives []cluster.Drive, want int, pairs bool) (ids []storage.DriveID) {
 	if pairs {
 		ids, _ = placement.LocalVoters(drives, want)

@@ -108,9 +108,29 @@ func (h *hardware) obstacle(p cluster.Protection, class storage.StorageClass) er
 	return nil
 }
 
+// votersWith returns the metadata groups that the store will have with some levels. The first level of an upgraded
+// store moves its voters.
+func (h *hardware) votersWith(p cluster.Protection) []status.Group {
+	next, drives := h.topology, plan.Staying(&h.topology)
+	if next.Protection = p; placement.HasLevel(&next, storage.Standard) {
+		next.Format = max(next.Format, cluster.Format4) // a plan is also shown before the upgrade is finalized
+	}
+	if len(h.status.Nodes) < 2 || len(h.status.Groups) == 0 || plan.VotersByNode(&next, drives) == plan.VotersByNode(&h.topology, drives) {
+		return h.status.Groups
+	}
+	voters := 0 // not more than now, because --meta-voters may limit them
+	for _, r := range h.status.Groups[0].Replicas {
+		if r.Voter {
+			voters++
+		}
+	}
+	return []status.Group{settledVoters(&next, &h.status, max(1, voters))}
+}
+
 // outcome returns what the levels give a class. Its sentence comes from the same code as that of status.
 func (h *hardware) outcome(p cluster.Protection, class storage.StorageClass) status.Outcome {
 	t, s := h.topology, h.status
+	s.Groups = h.votersWith(p)
 	t.Protection, t.PGs = cluster.Protection{Store: p.Of(class)}, map[storage.PGID]cluster.PG{}
 	for i, pg := range h.groups(p, class) {
 		pg.Class = storage.Standard // Protection judges this class

@@ -1,6 +1,7 @@
 package overview
 
 import (
+	"slices"
 	"strings"
 	"testing"
 
@@ -135,6 +136,24 @@ func TestClassThatSharesALevelCannotChangeIt(t *testing.T) {
 		}
 		if c, err := ParseChange(status.ProtectRequest{Class: class}); err != nil || string(c.Class) != owner {
 			t.Errorf("%s: want to see the levels of %s, got %+v, %v", class, owner, c, err)
+		}
+	}
+}
+
+func TestPlanOfFirstLevelMovesTheVoters(t *testing.T) {
+	for _, format := range []cluster.Format{cluster.Format3, cluster.Format4} {
+		s := newJudgedStore(t, 3, "a1", "a2", "a3")
+		top := s.Evidence.Topology
+		for _, id := range []storage.DriveID{{5}, {6}, {8}, {9}} { // 3, 1 and 1 drives are left
+			delete(top.Drives, id)
+			s.Drives = slices.DeleteFunc(s.Drives, func(d status.Drive) bool { return d.ID == id.String() })
+		}
+		s.layOut(t)
+		load := s.filled(0)
+		top.Format = format
+		p, _ := PlanProtect(top, &s.Status, load, false, Change{Level: cluster.Level{Mode: cluster.LevelAuto}})
+		if now, after := p.Before.Protection, p.After.Protection; now.Drives != 2 || now.Node || after.Drives != 1 || !after.Node {
+			t.Errorf("format %d: want two drives now and one machine afterwards, got %+v and %+v", format, now, after)
 		}
 	}
 }

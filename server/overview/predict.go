@@ -23,6 +23,7 @@ type Machine struct {
 // does, and then uses the same calculations as status. It fails if the drives cannot give the level.
 func Predict(machines []Machine, level cluster.Level) (out status.Prediction, err error) {
 	h := &hardware{topology: cluster.Topology{Format: cluster.Format4, Drives: map[storage.DriveID]cluster.Drive{}}, sizes: map[storage.DriveID]int64{}}
+	h.topology.Protection.Store.Mode = cluster.LevelAuto // a new store has a level, which decides where its voters go
 	add := func(m Machine, n int, label string) storage.DriveID {
 		d := cluster.Drive{Node: cluster.NodeID(m.Name), Zone: m.Zone, Path: fmt.Sprintf("drive-%d", n+1), Label: label, State: cluster.DriveActive}
 		binary.BigEndian.PutUint32(d.ID[:], uint32(len(h.topology.Drives)+1))

@@ -136,7 +136,7 @@ func inZone(t *cluster.Topology, who plan.Leaver, zone cluster.Zone) *cluster.To
 func settledVoters(t *cluster.Topology, s *status.Status, voters int) status.Group {
 	group, drives := status.Group{Leader: "any"}, plan.Staying(t) // including witnesses
 	ids := plan.ChooseVoters(drives, voters, len(s.Nodes) == 0)
-	if len(s.Nodes) > 1 {
+	if len(s.Nodes) > 1 && plan.VotersByNode(t, drives) {
 		ids = placement.NodeVoters(drives, voters, plan.Primary(t, drives))
 	}
 	for _, id := range ids {

@@ -14,6 +14,7 @@ import (
 	"cairn/cluster/multiraft"
 	"cairn/server/config"
 	"cairn/server/core"
+	"cairn/server/status"
 	"cairn/storage"
 	"cairn/test/bubble"
 	"cairn/test/linear"
@@ -237,7 +238,7 @@ func checkWitness(t *testing.T, c *netcluster.Cluster, n *netcluster.Node) {
 	})
 }
 
-func TestVotersMoveWhenTheFormatRises(t *testing.T) {
+func TestVotersMoveWhenAnUpgradedStoreGetsALevel(t *testing.T) {
 	tier.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
 		o := machines(t, false, 4, 1, 1)
@@ -263,6 +264,12 @@ func TestVotersMoveWhenTheFormatRises(t *testing.T) {
 			})
 		}
 		awaitVoters(cluster.Format3, 5)
+		awaitVoters(cluster.FormatNewest, 5)
+		time.Sleep(5 * time.Minute) // the upgrade alone must not move them
+		awaitVoters(cluster.FormatNewest, 5)
+		if _, err := at.Protect(t.Context(), status.ProtectRequest{Level: "auto", Lower: true}); err != nil {
+			t.Fatal(err)
+		}
 		awaitVoters(cluster.FormatNewest, 3)
 		c.Nodes[0].Kill()
 		wait.NoError(t, time.Minute, func() error {
