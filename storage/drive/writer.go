@@ -19,6 +19,7 @@ const (
 	batchRequestsMax = 256 // per write: with three buffers each, they fit into one pwritev
 	spaceCheckBytes  = 64 << 20
 	spaceCheckEvery  = time.Second
+	spaceCheckParts  = 64       // a query of the free space is good for one part in this many of the space above the reserve
 	tombstonesMax    = 64 << 10 // entries per frame
 
 	releasedMS = 0 // RemovedMS of a tombstone in the writer that means: the shards of the chunk are released, the chunk is not removed
@@ -189,7 +190,7 @@ func (w *writer) stage(r *request) {
 }
 
 func (w *writer) stageShard(r *request) {
-	if _, ok := w.inBatch[r.id]; ok {
+	if _, ok := w.inBatch[r.id]; ok || w.waitsForSpaceQuery(r) {
 		w.carry = append(w.carry, r)
 		return
 	}
@@ -199,6 +200,12 @@ func (w *writer) stageShard(r *request) {
 	}
 	w.inBatch[r.id] = struct{}{}
 	w.shards = append(w.shards, r)
+}
+
+// waitsForSpaceQuery reports whether r must wait for the next batch: it needs a new query of the free space, which
+// would not count the shards of this batch.
+func (w *writer) waitsForSpaceQuery(r *request) bool {
+	return r.kind == kindAppend && w.d.cfg.ReserveBytes > 0 && len(w.shards) > 0 && w.spaceLeft < int64(r.bytes())
 }
 
 // admit checks whether a shard may be written.
@@ -265,8 +272,9 @@ func (w *writer) staleEpoch(r *request, told storage.Epoch) error {
 	return errs.Newf(errs.StaleEpoch, "drive.append", r.id.String(), "epoch %d; the drive knows %d", r.epoch, told)
 }
 
-// room reports whether n bytes can be appended without using the reserve. It queries the file system once per second or
-// per 64 MiB, because other programs may write there, too.
+// room reports whether n bytes can be appended without using the reserve. Other drives and programs may write to the
+// same file system, so the drive spends only a small part of the free space before it queries it again: at most 64 MiB,
+// for at most a second, and a single shard close to the reserve.
 func (w *writer) room(n int64) bool {
 	if w.d.cfg.ReserveBytes <= 0 {
 		return true
@@ -278,7 +286,8 @@ func (w *writer) room(n int64) bool {
 			return true // the write itself will detect a lack of space
 		}
 		w.spaceAt = now
-		w.spaceLeft = min(int64(usage.AvailBytes)-w.d.cfg.ReserveBytes, max(n, spaceCheckBytes))
+		above := int64(usage.AvailBytes) - w.d.cfg.ReserveBytes
+		w.spaceLeft = min(above, max(n, min(above/spaceCheckParts, spaceCheckBytes)))
 	}
 	full := w.spaceLeft < n
 	w.d.counters.full.Store(full)
