@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"cairn/cluster"
+	"cairn/storage"
 	"cairn/storage/errs"
 )
 
@@ -51,8 +52,27 @@ func (c *Controller) checkLabelsAtStart() error {
 		if err := checkLabel(s, cluster.Format(reg.Format), hasShards); err != nil {
 			return err
 		}
+		if s.Label != cluster.MetaLabel && slices.ContainsFunc(reg.Drives, func(r record) bool {
+			return r.Path == s.name && r.State != cluster.DriveRemoved && !r.Retired && r.Label == cluster.MetaLabel
+		}) {
+			c.log.Warn("drive keeps its recorded label meta: add label=meta to its configuration, or, to store shards there, retire the drive and add an empty one",
+				"path", s.Path, "configured", s.Label)
+		}
 	}
 	return nil
+}
+
+// labelOfDriveLocked returns the label to record for a drive in a slot. A drive keeps the label meta whatever is
+// configured: otherwise one start without it would put shards on a witness, which could then not get the label back.
+func (c *Controller) labelOfDriveLocked(s *slot, id storage.DriveID) string {
+	rec, known := c.Topology().Drives[id]
+	if !known && c.mu.reg.has(id) {
+		rec.Label = c.mu.reg.find(id).Label
+	}
+	if !rec.HoldsShards() {
+		return cluster.MetaLabel
+	}
+	return s.Label
 }
 
 // checkSlotLabel checks a label before it is recorded. This covers nodes that join and drives that have moved.

@@ -631,6 +631,7 @@ func (c *Controller) setPending(s *slot, cmd *metapb.SysCommand) {
 func (c *Controller) driveRow(s *slot, ident drive.Identity) *metapb.SysDrive {
 	d := c.newDrive(s, ident.DriveID)
 	d.Zone = cmp.Or(c.zoneOfDriveLocked(s, d.ID), cluster.Zone(ident.Zone))
+	d.Label = c.labelOfDriveLocked(s, d.ID)
 	return sysstate.DriveToRow(&d, max(ident.Starts, 1)-1)
 }
 

@@ -356,7 +356,7 @@ func (c *Controller) noteMoved(s *slot) {
 	t := c.Topology()
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if rec, ok := t.Drives[s.id]; ok && s.drv != nil && s.pending == nil && (rec.Path != s.name || rec.Label != s.Label) {
+	if rec, ok := t.Drives[s.id]; ok && s.drv != nil && s.pending == nil && (rec.Path != s.name || rec.Label != c.labelOfDriveLocked(s, s.id)) {
 		s.pending = &metapb.SysCommand{Op: &metapb.SysCommand_PutDrive{PutDrive: &metapb.PutDriveOp{Drive: c.driveRow(s, s.ident)}}}
 	}
 }
