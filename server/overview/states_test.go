@@ -305,6 +305,7 @@ func (s *exampleStore) status() *status.Status {
 		spaces[DriveID(top, d.ID)] = placement.Space{Total: d.BytesTotal, Free: max(0, d.BytesFree-1<<30)}
 	}
 	out.Level, out.Space = Level(top, out, spaces), Space(top, spaces, out.Drives, s.shardsFull)
+	AddMovesToAdvice(out)
 	out.Conditions = conditions.Of(conditions.View{Status: out, Now: s.now})
 	out.Warnings = conditions.Warnings(out.Conditions)
 	return out
