@@ -49,7 +49,7 @@ func startHardware(t *testing.T, bin func() (string, error), layout string, zone
 	h := &hardware{nodes: &nodes{t: t}}
 	for m, sizes := range machines {
 		name := fmt.Sprint("n", m+1)
-		args := h.addDisks(dir, name, sizes)
+		args := append(h.addDisks(dir, name, sizes), "--restore-time-max", "1ms") // for fillStore
 		if len(machines) > 1 {
 			addr := freePorts(t, 1)[0]
 			args = append(args, "--node", name, "--cluster-listen", addr, "--cluster-advertise", addr)
