@@ -92,8 +92,12 @@ func restartNodes(c *call) error {
 		return errSkip
 	}
 	for _, m := range slices.Clone(s.machines) {
-		if st := s.awaitRepair(); !healthy(st) || s.audit() != nil || !s.faultless() {
+		st := s.awaitRepair()
+		if !healthy(st) || s.audit() != nil || !s.faultless() {
 			return errors.New("the store is not ready for an upgrade")
+		}
+		if len(st.Zones) == 1 && st.Level != nil && st.Level.Store == "" {
+			return errors.New("a store of an earlier format ignores the machines of its only zone until it gets a level")
 		}
 		m.stop()
 		var err error
