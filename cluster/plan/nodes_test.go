@@ -14,7 +14,7 @@ import (
 // machines returns a store with so many drives on the nodes n1, n2, ..., which take turns in some zones.
 func machines(zones int, perNode ...int) *cluster.Topology {
 	t := &cluster.Topology{Format: cluster.Format4, Drives: map[storage.DriveID]cluster.Drive{}, Groups: map[cluster.GroupID]cluster.Group{}}
-	t.Protection.Store.Mode = cluster.LevelAuto
+	t.Protection.Store = cluster.Level{Mode: cluster.LevelAuto, Drives: 1, Nodes: true}
 	for n, count := range perNode {
 		for i := range count {
 			id := testID(len(t.Drives) + 1)

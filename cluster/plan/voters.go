@@ -390,14 +390,18 @@ func Primary(t *cluster.Topology, drives []cluster.Drive) cluster.NodeID {
 }
 
 // VotersByNode reports whether a cluster with these drives spreads its voters over nodes. That can cost voters, and
-// gains nothing while the shards do not survive a node. So with three or more nodes, an upgraded store waits until its
-// operator chooses a level or adds a witness.
+// gains nothing while the shards do not survive a node. So with three or more nodes, it needs a level that spreads the
+// shards over nodes or zones, or a witness.
 func VotersByNode(t *cluster.Topology, drives []cluster.Drive) bool {
 	nodes, witness := map[cluster.NodeID]bool{}, false
 	for _, d := range drives {
 		nodes[d.Node], witness = true, witness || !d.HoldsShards()
 	}
-	return t.Format >= cluster.Format4 && (len(nodes) < 3 || witness || placement.HasLevel(t, storage.Standard))
+	if t.Format < cluster.Format4 || len(nodes) < 3 || witness {
+		return t.Format >= cluster.Format4
+	}
+	p, err := placement.PlanFor(t.Protection, storage.Standard, drives, true)
+	return err == nil && placement.HasLevel(t, storage.Standard) && p.Domain != placement.NoDomain
 }
 
 // IsWitness reports whether a node has drives, but none for shards.

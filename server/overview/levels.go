@@ -175,7 +175,7 @@ func (h *hardware) alternatives(class storage.StorageClass) (all []status.Outcom
 }
 
 // shardsSurvive returns what the shards of a class survive. Unlike an outcome, it ignores voters, keys and shared
-// disks, which do not depend on the level.
+// disks.
 func (h *hardware) shardsSurvive(p cluster.Protection, class storage.StorageClass) placement.Survival {
 	least := placement.Survival{Drives: math.MaxInt, Zone: math.MaxInt, Node: true}
 	for _, pg := range h.groups(p, class) {
@@ -346,6 +346,9 @@ func PlanProtect(t *cluster.Topology, s *status.Status, load placement.Load, key
 	after := h.outcome(next, shown)
 	out.After, out.RewriteBytes = &after, h.rewriteBytes(next, load)
 	out.Lowered = sharing(slices.DeleteFunc(levelKeys(), func(class storage.StorageClass) bool {
+		if class == shown && lostTolerance(before.Protection.Tolerance, after.Protection.Tolerance) {
+			return false // spreading the voters over nodes can reduce their number
+		}
 		was := h.shardsSurvive(t.Protection, class)
 		return was.And(h.shardsSurvive(next, class)) == was
 	})...)
