@@ -212,7 +212,10 @@ func DirectoryZones(fsys vfsx.FS, dataDir string, node cluster.NodeID) (names []
 			}
 		}
 	}
-	entries, _ := fsys.List(dataDir) // the start reports a data directory that cannot be read
+	var entries []string
+	if len(names) == 0 { // otherwise, the start must not wait for a drive that hangs
+		entries, _ = fsys.List(dataDir) // the start reports a data directory that cannot be read
+	}
 	for _, entry := range entries {
 		if path := filepath.Join(entry, "drive-1"); strings.HasPrefix(entry, "zone-") {
 			if id, err := drive.ReadIdentity(fsys, filepath.Join(dataDir, path)); err == nil && id.Node == string(node) {
