@@ -19,6 +19,8 @@ func destroyers() map[string]proof {
 		// Files of drives and data directories.
 		"storage/vfsx.replace":            {"the file that has the name", "the new one is durable beside it; whoever may hold the only copy of a key uses ReplaceSeen", "storage/vfsx TestReplaceFile, TestReplaceSeen"},
 		"storage/vfsx.rewrite":            {"a file of metadata that is encrypted with another key", "its new form is durable beside it, nobody writes the old one, and it still exists", "storage/vfsx TestEncryptedCrash"},
+		"storage/aside.rename":            {"nothing: files are moved into a directory beside them", "their new name was free", "storage/aside TestMoveNeverOverwrites, TestMoveKeepsItsOrderInAPowerCut"},
+		"storage/aside.Free":              {"what was set aside", "List returns it; whoever calls Free is in this table", "storage/aside TestOnlyEntriesAreListedAndFreed"},
 		"storage/drive.PutAside":          {"nothing: files are moved into a directory beside them", "an operator replaces the drive", "storage/drive TestFormatAndInspect"},
 		"storage/drive.WriteIdentity":     {"drive.json", "it was read from this drive by the caller, who holds the drive's lock", "storage/drive TestFormatIsDurable"},
 		"storage/drive.begin":             {"an extent that could not be begun", scratch, ""},

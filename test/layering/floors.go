@@ -44,6 +44,7 @@ func floors() map[string]string {
 		// 2: the local disk, and the state machines.
 		"storage/vfsx":         "2a",
 		"cluster/netsim":       "2a",
+		"storage/aside":        "2b",
 		"storage/extent":       "2b",
 		"server/audit/journal": "2b",
 		"storage/drive":        "2c",
