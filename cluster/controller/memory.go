@@ -2,15 +2,13 @@ package controller
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"io/fs"
 	"log/slog"
-	"path/filepath"
 
 	"cairn/cluster"
 	"cairn/proto/metapb"
 	"cairn/storage"
+	"cairn/storage/aside"
 	"cairn/storage/drive"
 	"cairn/storage/errs"
 	"cairn/storage/vfsx"
@@ -87,46 +85,16 @@ func (c *Controller) enterEra(fsys vfsx.FS, s *slot, ident *drive.Identity) erro
 	if ident.Era == era {
 		return nil
 	}
-	aside, err := putMetadataAside(fsys, s.Path, asideName(&c.cfg))
+	entry := aside.Name(aside.Restore, c.cfg.Now())
+	moved, err := aside.Move(fsys, s.Path, entry, stores()...)
 	if err != nil {
-		return errs.Wrap(errs.DriveFailed, "open", s.Path, err)
+		return err
 	}
-	if aside != "" {
-		c.log.Warn("metadata set aside: a backup was restored while this drive was down", "drive", ident.DriveID.Short(), "path", s.Path, "directory", aside)
+	if moved {
+		c.log.Warn("metadata set aside: a backup was restored while this drive was down", "drive", ident.DriveID.Short(), "path", s.Path, "directory", entry)
 	}
 	ident.Era = era
 	return nil
-}
-
-// asideName is the name of a directory for metadata that is replaced now.
-func asideName(cfg *Config) string {
-	return drive.AsideName("metadata-" + cfg.Now().UTC().Format("20060102T150405"))
-}
-
-// putMetadataAside moves the metadata of a drive to a subdirectory and returns its name, or "" if there was no
-// metadata. It may be interrupted at any point and repeated.
-func putMetadataAside(fsys vfsx.FS, dir, aside string) (string, error) {
-	moved := false
-	for _, name := range stores() {
-		_, err := fsys.Stat(filepath.Join(dir, name))
-		if errors.Is(err, fs.ErrNotExist) {
-			continue
-		}
-		if err == nil && !moved {
-			err = vfsx.MakeDir(fsys, filepath.Join(dir, aside))
-		}
-		if err == nil {
-			err = fsys.Rename(filepath.Join(dir, name), filepath.Join(dir, aside, name))
-		}
-		if err != nil {
-			return "", err
-		}
-		moved = true
-	}
-	if !moved {
-		return "", nil
-	}
-	return aside, errors.Join(vfsx.SyncDir(fsys, filepath.Join(dir, aside)), vfsx.SyncDir(fsys, dir))
 }
 
 // compared is a drive whose memory was compared with the table, and the era of then.

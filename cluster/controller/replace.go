@@ -193,7 +193,7 @@ func (c *Controller) replaceHere(ctx context.Context, s *slot, r replaceRequest)
 	if why != "" && !r.force {
 		return bad(errs.Conflict, "%s; --force does it anyway", why)
 	}
-	aside, err := drive.PutAside(c.cfg.FS, s.Path, c.cfg.Now().UTC().Format("20060102T150405Z"))
+	aside, err := drive.PutAside(c.cfg.FS, s.Path, c.cfg.Now())
 	if err != nil {
 		return "", err
 	}
@@ -207,7 +207,7 @@ func (c *Controller) replaceHere(ctx context.Context, s *slot, r replaceRequest)
 	}
 	told := fmt.Sprintf("a new drive, %s, is being rebuilt at %s: 'cairn status' shows the progress", id.Short(), s.Path)
 	if aside != "" {
-		told += fmt.Sprintf(". The previous files are in %s: delete them when 'cairn status' reports the data as healthy", filepath.Join(s.Path, aside))
+		told += fmt.Sprintf(". The previous files are in %s: 'cairn status' shows how to free them", filepath.Join(s.Path, aside))
 	}
 	return told, nil
 }

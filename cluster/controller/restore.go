@@ -7,6 +7,7 @@ import (
 	"io"
 	"io/fs"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/cockroachdb/pebble/v2"
@@ -17,6 +18,7 @@ import (
 	"cairn/cluster/sysstate"
 	"cairn/proto/metapb"
 	"cairn/storage"
+	"cairn/storage/aside"
 	"cairn/storage/drive"
 	"cairn/storage/errs"
 	"cairn/storage/placement"
@@ -25,12 +27,10 @@ import (
 
 // If a store has lost all of its metadata, it is recreated from a backup, on drives that still have their extents:
 //
-//  1. New stores are filled in a folder of their own on each drive that gets a voter (restoreFolder). Until they are
-//  whole nothing
-//     else has changed, and a try that failed or was cut off leaves nothing but that folder, which the next one clears.
-//  2. restore.json in the data folder says that they take the place of the old ones, which are put aside. A process
-//  that
-//     finds it does not start: the restoring is to be repeated, whatever it had come to.
+//  1. New stores are filled in a directory of their own on each drive that gets a voter (restoreFolder). Until they are
+//     complete, nothing else has changed. A failed attempt leaves only that directory, which the next one clears.
+//  2. restore.json in the data directory says that they replace the old ones, which are set aside whatever they seem
+//     to contain. A server that finds this file does not start: the restore must be repeated.
 //
 // The groups are created with new replicas and the rows of the backup. IDs that were issued after the backup are not
 // issued again, even after several restores: a restore begins an era after all that the drives remember (cluster.Era,
@@ -87,9 +87,9 @@ type Restored struct {
 // restoring is restore.json.
 type restoring struct {
 	Format int    `json:"format"`
-	Aside  string `json:"aside"`          // contains the previous metadata of the drives; the metadata in the usual place is new
+	Aside  string `json:"aside"`          // the entry for the previous metadata of the drives
 	Era    uint64 `json:"era,omitempty"`  // cluster.Era that begins
-	Done   bool   `json:"done,omitempty"` // the file stays, from format 3 on: the data directory remembers the era even if other drives are mounted by the next restore
+	Done   bool   `json:"done,omitempty"` // the file stays if needsEra: the data directory remembers the era even if other drives are mounted by the next restore
 }
 
 // checkRestored refuses a start on metadata that is only half in place. It returns the era that began with the last
@@ -110,7 +110,7 @@ func Restore(ctx context.Context, cfg Config, from RestoreSource, o RestoreOptio
 	if err := cfg.complete(); err != nil {
 		return out, err
 	}
-	r := &restore{cfg: &cfg, from: from, o: &o, out: &out, hollow: map[string]bool{}}
+	r := &restore{cfg: &cfg, from: from, o: &o, out: &out}
 	if err := r.look(); err != nil {
 		return out, err
 	}
@@ -147,8 +147,7 @@ type restore struct {
 	out       *Restored
 	found     []Found
 	locks     []io.Closer
-	hollow    map[string]bool // drives whose state has no replica: such a one is made by each start, and nothing is lost with it
-	before    *restoring      // a swap that was cut off
+	before    *restoring // a swap that was cut off
 	system    sysstate.Described
 	ranges    []rangestate.Described
 	voters    []storage.DriveID
@@ -253,7 +252,6 @@ func (r *restore) lock() error {
 	}
 	for _, f := range r.found {
 		groups, err := multiraft.Holds(r.cfg.FS, f.Path)
-		r.hollow[f.Path] = err == nil && len(groups) == 0
 		if err == nil && len(groups) > 0 && !r.o.Replace {
 			return errs.Newf(errs.Conflict, "restore", f.Path, "this drive has metadata (%d groups): if the server starts with it, it needs no backup. To restore the backup anyway and discard all later changes, add --replace: it sets the metadata aside", len(groups))
 		}
@@ -489,7 +487,7 @@ func (r *restore) clear() {
 
 // stores returns the directories of the metadata plane on a drive.
 func stores() []string {
-	return []string{"raftlog", "state", "raftspool", "raftlog.corrupt", "state.corrupt", "raftlog.corrupt-2", "state.corrupt-2", "raftlog.damaged", "state.damaged"}
+	return []string{"raftlog", "state", "raftspool", "raftlog.damaged", "state.damaged"}
 }
 
 // swap puts the new stores into the places of the old ones. It may be cut off anywhere, and is repeated with new stores
@@ -497,7 +495,7 @@ func stores() []string {
 func (r *restore) swap() error {
 	fsys, marker := r.cfg.FS, filepath.Join(r.cfg.DataDir, restoreName)
 	if r.before == nil {
-		r.before = &restoring{Format: 1, Aside: asideName(r.cfg)}
+		r.before = &restoring{Format: 1, Aside: aside.Name(aside.Restore, r.cfg.Now())}
 	}
 	r.before.Era = uint64(r.era)
 	if err := writeJSON(fsys, marker, r.before); err != nil {
@@ -519,39 +517,26 @@ func (r *restore) swap() error {
 	}
 	r.before.Done = true
 	err := writeJSON(fsys, marker, r.before)
-	if !r.remembers() {
+	if !r.needsEra() {
 		err = removeFile(fsys, marker)
 	}
 	if err != nil {
 		return errs.Wrap(errs.DriveFailed, "restore", marker, err)
 	}
-	for _, f := range r.found { // only now: while it exists, a repeated restore can identify the new stores
-		aside := filepath.Join(f.Path, r.before.Aside)
-		if old, err := fsys.List(aside); err == nil && len(old) == 0 {
-			_ = fsys.Remove(aside)
-		} else if err == nil {
-			r.out.Aside = r.before.Aside
-		}
-	}
 	return nil
 }
 
+// swapDrive sets the stores of a drive aside and puts the new ones in their place. That includes the stores of an
+// interrupted attempt: nothing proves that they are not the old ones.
 func (r *restore) swapDrive(dir string) error {
 	fsys := r.cfg.FS
-	aside := filepath.Join(dir, r.before.Aside)
-	if _, err := fsys.Stat(aside); errors.Is(err, fs.ErrNotExist) {
-		if err := r.putAside(dir, aside); err != nil {
-			return err
-		}
-	} else if err != nil {
+	if _, err := aside.Move(fsys, dir, r.before.Aside, stores()...); err != nil {
 		return err
 	}
-	fresh := filepath.Join(dir, restoreFolder)
-	for _, name := range stores() { // left by an earlier attempt
-		if err := fsys.RemoveAll(filepath.Join(dir, name)); err != nil {
-			return err
-		}
+	if _, err := fsys.Stat(filepath.Join(dir, r.before.Aside)); err == nil {
+		r.out.Aside = r.before.Aside
 	}
+	fresh := filepath.Join(dir, restoreFolder)
 	for _, name := range []string{"raftlog", "state"} {
 		if err := fsys.Rename(filepath.Join(fresh, name), filepath.Join(dir, name)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return err
@@ -560,35 +545,31 @@ func (r *restore) swapDrive(dir string) error {
 	return errors.Join(fsys.RemoveAll(fresh), vfsx.SyncDir(fsys, dir))
 }
 
-// remembers reports whether files may name the era: an earlier release would forget it again, or not start.
-func (r *restore) remembers() bool {
-	return cluster.Format(r.system.Store.StoreFormat) >= cluster.Format3
+// needsEra reports whether the drives must record the new era. Releases before format 3 would forget it again, so that
+// locks them out (enter). For their backups, it is therefore done only if they are locked out already, or if a drive is
+// away: without the era, its old metadata would lead the same groups when it returns.
+func (r *restore) needsEra() bool {
+	if cluster.Format(r.system.Store.StoreFormat) >= cluster.Format3 || len(r.out.Missing) > 0 {
+		return true
+	}
+	here := map[storage.DriveID]bool{}
+	for _, f := range r.found {
+		if here[f.Identity.DriveID] = true; cluster.Format(f.Identity.Format) >= cluster.Format3 {
+			return true
+		}
+	}
+	return slices.ContainsFunc(r.system.Drives, func(d cluster.Drive) bool {
+		return !here[d.ID] && d.State != cluster.DriveRemoved && (r.single || d.Node == r.cfg.Node)
+	})
 }
 
 // enter records on a drive that its metadata belongs to the new era. This distinguishes it from drives that were down
 // (enterEra).
 func (r *restore) enter(f *Found) error {
-	if !r.remembers() {
+	if !r.needsEra() {
 		return nil
 	}
 	ident := f.Identity
-	ident.Era = uint64(r.era)
+	ident.Era, ident.Format = uint64(r.era), max(ident.Format, int(cluster.Format3))
 	return drive.WriteIdentity(r.cfg.FS, f.Path, ident)
-}
-
-// putAside moves the old stores into a directory that appears when all are in it.
-func (r *restore) putAside(dir, aside string) error {
-	fsys, tmp := r.cfg.FS, aside+".tmp"
-	if err := vfsx.MakeDir(fsys, tmp); err != nil {
-		return err
-	}
-	for _, name := range stores() {
-		if r.hollow[dir] {
-			break // swapDrive removes them
-		}
-		if err := fsys.Rename(filepath.Join(dir, name), filepath.Join(tmp, name)); err != nil && !errors.Is(err, fs.ErrNotExist) {
-			return err
-		}
-	}
-	return errors.Join(vfsx.SyncDir(fsys, tmp), fsys.Rename(tmp, aside), vfsx.SyncDir(fsys, dir))
 }

@@ -6,12 +6,10 @@ import (
 	"path/filepath"
 	"slices"
 
+	"cairn/storage/aside"
 	"cairn/storage/errs"
 	"cairn/storage/vfsx"
 )
-
-// unusedPrefix begins the name of the directory that MakeWay fills, in the data directory.
-const unusedPrefix = "unused-"
 
 // IsSetAside reports whether MakeWay has moved the drives of this store, the first of its names, so that only the rest
 // is left to do. Until then the store may still be started and used, and needs a new proof.
@@ -19,7 +17,7 @@ func IsSetAside(fsys vfsx.FS, dataDir, storeID, drives string) (bool, error) {
 	for _, look := range []struct {
 		name  string
 		there bool
-	}{{unusedPrefix + storeID, true}, {drives, false}} {
+	}{{aside.UnusedName(storeID), true}, {drives, false}} {
 		_, err := fsys.Stat(filepath.Join(dataDir, look.name))
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return false, errs.Wrap(errs.DriveFailed, "start", dataDir, err)
@@ -47,35 +45,7 @@ func HasDriveIn(fsys vfsx.FS, dataDir string, dirs []string) (bool, error) {
 // except the controller's own. The drives move first, so that the store cannot be used from then on. drives.json moves
 // last: until then, a repeated call continues.
 func MakeWay(fsys vfsx.FS, dataDir, storeID string, names []string) (string, error) {
-	aside := filepath.Join(dataDir, unusedPrefix+storeID)
-	if err := fsys.MkdirAll(aside, 0o700); err != nil {
-		return "", errs.Wrap(errs.DriveFailed, "start", aside, err)
-	}
-	if err := vfsx.SyncDir(fsys, dataDir); err != nil {
-		return "", errs.Wrap(errs.DriveFailed, "start", dataDir, err)
-	}
-	names = append(names[:len(names):len(names)], copiesName)
-	for _, step := range [][]string{names[:1], names[1:], {registryName}} {
-		for _, name := range step {
-			if err := moveAside(fsys, dataDir, aside, name); err != nil {
-				return "", err
-			}
-		}
-		if err := errors.Join(vfsx.SyncDir(fsys, aside), vfsx.SyncDir(fsys, dataDir)); err != nil {
-			return "", errs.Wrap(errs.DriveFailed, "start", dataDir, err)
-		}
-	}
-	return aside, nil
-}
-
-func moveAside(fsys vfsx.FS, dataDir, aside, name string) error {
-	to := filepath.Join(aside, name)
-	for _, err := fsys.Stat(to); err == nil; _, err = fsys.Stat(to) { // of a call that was interrupted
-		to += "~"
-	}
-	err := fsys.Rename(filepath.Join(dataDir, name), to)
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil
-	}
-	return errs.Wrap(errs.DriveFailed, "start", filepath.Join(dataDir, name), err)
+	entry := aside.UnusedName(storeID)
+	_, err := aside.Move(fsys, dataDir, entry, slices.Concat(names, []string{copiesName, registryName})...)
+	return filepath.Join(dataDir, entry), err
 }

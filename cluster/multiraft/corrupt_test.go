@@ -4,16 +4,17 @@ import (
 	"errors"
 	"log/slog"
 	"testing"
+	"time"
 
+	"cairn/storage/aside"
 	"cairn/storage/errs"
 	"cairn/storage/vfsx"
 )
 
-// TestFirstCorruptStoreIsKept finds a store corrupt three times. The data of the first corrupt store must never be
-// removed.
-func TestFirstCorruptStoreIsKept(t *testing.T) {
-	fs := vfsx.NewMem()
-	ds := &driveStore{h: &Host{cfg: Config{Logger: slog.New(slog.DiscardHandler)}}, d: Drive{FS: fs, Dir: "/drive"}}
+// TestEveryCorruptStoreIsKept: any of them may have the only copy of something.
+func TestEveryCorruptStoreIsKept(t *testing.T) {
+	fs, now := vfsx.NewMem(), time.Now()
+	ds := &driveStore{h: &Host{cfg: Config{Now: func() time.Time { return now }, Logger: slog.New(slog.DiscardHandler)}}, d: Drive{FS: fs, Dir: "/drive"}}
 	for _, content := range []string{"first", "second", "third"} {
 		if err := vfsx.MakeDir(fs, "/drive/state"); err != nil {
 			t.Fatal(err)
@@ -32,7 +33,8 @@ func TestFirstCorruptStoreIsKept(t *testing.T) {
 			t.Fatal(opened, err)
 		}
 	}
-	for name, want := range map[string]string{"state.corrupt": "first", "state.corrupt-2": "third"} {
+	entry := aside.Name(aside.Corrupt, now)
+	for name, want := range map[string]string{entry + "/state": "first", entry + "/state~": "second", entry + "/state~~": "third"} {
 		if got, _, err := vfsx.ReadSeen(fs, "/drive/"+name+"/rows", 99); string(got) != want || err != nil {
 			t.Errorf("%s holds %q, want %q: %v", name, got, want, err)
 		}

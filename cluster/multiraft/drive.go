@@ -16,6 +16,7 @@ import (
 
 	"cairn/cluster"
 	"cairn/cluster/raftlog"
+	"cairn/storage/aside"
 	"cairn/storage/errs"
 )
 
@@ -142,17 +143,8 @@ func (ds *driveStore) begin() error {
 // start.
 const damageNote = ".damaged"
 
-// corruptName returns the path to which an unusable store is moved. The first such store is always kept, because it may
-// contain the only copy of some data. The stores that replaced it were filled from other replicas. Of these, only the
-// latest is kept, so that a drive that keeps damaging them does not fill up.
-func corruptName(fs vfs.FS, dir string) string {
-	name := dir + ".corrupt"
-	if _, err := fs.Stat(name); err == nil {
-		name += "-2"
-	}
-	return name
-}
-
+// openOrReplace opens a store. If that is corrupt, it sets the store aside and opens an empty one. Even the second
+// corrupt store of a drive may have the only copy of something, so each of them is kept.
 func (ds *driveStore) openOrReplace(name string, open func(dir string) error) error {
 	fs, dir := ds.d.FS, ds.path(name)
 	damage := errors.New("it was found while the store was in use")
@@ -162,17 +154,10 @@ func (ds *driveStore) openOrReplace(name string, open func(dir string) error) er
 			return damage
 		}
 	}
-	bad := corruptName(fs, dir)
-	ds.h.driveLogger(ds.d).Error("metadata store corrupt, its replicas are lost and must be replaced", "store", dir, "kept", bad, "err", damage)
-	err := fs.RemoveAll(bad)
-	if _, e := fs.Stat(dir); e == nil && err == nil {
-		err = fs.Rename(dir, bad)
-	}
-	if noted == nil {
-		err = errors.Join(err, fs.Remove(dir+damageNote))
-	}
-	if err = errors.Join(err, syncDir(fs, ds.d.Dir)); err != nil {
-		return errs.Wrap(errs.DriveFailed, "multiraft.open", dir, err)
+	entry := aside.Name(aside.Corrupt, ds.h.cfg.Now())
+	ds.h.driveLogger(ds.d).Error("metadata store corrupt, its replicas are lost and must be replaced", "store", dir, "kept", ds.path(entry), "err", damage)
+	if _, err := aside.Move(fs, ds.d.Dir, entry, name, name+damageNote); err != nil {
+		return err
 	}
 	return open(dir)
 }

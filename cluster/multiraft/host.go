@@ -122,8 +122,8 @@ func (h *Host) openDrives() []*driveStore {
 	return slices.Collect(maps.Values(h.mu.drives))
 }
 
-// AddDrive opens a drive's log and state and starts the replicas recorded there. It moves a corrupt store aside (to
-// raftlog.corrupt or state.corrupt) and reports its replicas as lost. Errors: Conflict (the drive is already open),
+// AddDrive opens a drive's log and state and starts the replicas recorded there. It sets a corrupt store aside (see
+// package aside) and reports its replicas as lost. Errors: Conflict (the drive is already open),
 // DriveFailed, Closed.
 //
 // A drive that hangs does not delay any other: AddDrive opens its stores without the lock, and DropDrive ends the steps

@@ -10,6 +10,7 @@ import (
 	"cairn/cluster/controller"
 	"cairn/cluster/seal"
 	"cairn/server/config"
+	"cairn/storage/aside"
 	"cairn/storage/drive"
 	"cairn/storage/errs"
 	"cairn/storage/vfsx"
@@ -28,7 +29,7 @@ func (c *Core) encryptMetadata(dataDir string, drives []config.DriveSpec) error 
 	}
 	dirs := []vfsx.EncryptedDir{{Path: dataDir, Files: []string{damageName, foundName}}}
 	for _, d := range drives {
-		dirs = append(dirs, vfsx.EncryptedDir{Path: d.Path, Folders: metadataFolders(), Aside: drive.AsideName(""), Drive: true})
+		dirs = append(dirs, vfsx.EncryptedDir{Path: d.Path, Folders: metadataFolders(), Aside: aside.Prefix, Drive: true})
 	}
 	plain := c.env.FS
 	ready := &c.formats

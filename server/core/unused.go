@@ -1,6 +1,7 @@
 package core
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -13,6 +14,7 @@ import (
 	"cairn/cluster/controller"
 	"cairn/cluster/sysstate"
 	"cairn/server/config"
+	"cairn/storage/aside"
 	"cairn/storage/drive"
 	"cairn/storage/errs"
 	"cairn/storage/vfsx"
@@ -46,6 +48,12 @@ func (c *Core) setUnusedAside(ctx context.Context, joins bool) error {
 	}
 	// The store's drives come first, see controller.IsSetAside.
 	names := []string{"zone-a", usersKey().name, eventKeyName, metadataKey().name, clockName, damageName, foundName, scrubName, roomName, vfsx.FileKeysName}
+	if credentials { // otherwise they stay: they may have been copied from another node
+		names = append(names, config.CredentialsFile)
+	}
+	if owner != "" {
+		names = c.withoutRestoredKeys(id, names)
+	}
 	begun, err := controller.IsSetAside(c.env.FS, c.cfg.DataDir, id, names[0])
 	if err != nil {
 		return err
@@ -58,14 +66,42 @@ func (c *Core) setUnusedAside(ctx context.Context, joins bool) error {
 			return nil
 		}
 	}
-	if credentials { // otherwise they stay: they may have been copied from another node
-		names = append(names, config.CredentialsFile)
-	}
-	aside, err := controller.MakeWay(c.env.FS, c.cfg.DataDir, id, names)
+	dir, err := controller.MakeWay(c.env.FS, c.cfg.DataDir, id, names)
 	if err == nil {
-		c.env.Logger.Warn("moved the unused single-node store in the data directory aside. You can delete it", "directory", aside)
+		c.env.Logger.Warn("moved the unused single-node store in the data directory aside", "directory", dir)
 	}
 	return err
+}
+
+// withoutRestoredKeys removes the secret files from names that an operator has put back for the configured drives. Such
+// a file is the one that these drives have a copy of, or it has replaced the one that the unused store has a copy of.
+func (c *Core) withoutRestoredKeys(unusedID string, names []string) []string {
+	drives, _ := c.cfg.DriveList() // otherStore has read them, and the start reports any error
+	own, _ := c.cfg.SealKeys()
+	var dirs []string
+	for _, d := range drives {
+		dirs = append(dirs, d.Path)
+	}
+	fs, data := vfsx.Answering(c.env.FS, dirs), c.cfg.DataDir
+	theirs := slices.DeleteFunc(readShares(fs, dirs), func(f *shareFile) bool { return f.Store == unusedID })
+	wanted := openCopies(theirs, nil, secretsIn(fs, data), own)
+	drive := filepath.Join(names[0], "drive-1")
+	unused := openCopies(readShares(fs, []string{filepath.Join(data, drive), filepath.Join(data, aside.UnusedName(unusedID), drive)}), nil, nil, own)
+	return slices.DeleteFunc(names, func(name string) bool {
+		if !slices.Contains(soleSecrets(), name) {
+			return false
+		}
+		content, err := readSmall(fs, filepath.Join(data, name))
+		if err != nil {
+			return false
+		}
+		same := func(o openedCopy) bool { return bytes.Equal(o.saved.Files[name], content) }
+		has := func(o openedCopy) bool { return o.saved.Files[name] != nil }
+		if slices.ContainsFunc(wanted, has) {
+			return slices.ContainsFunc(wanted, same)
+		}
+		return slices.ContainsFunc(unused, has) && !slices.ContainsFunc(unused, same)
+	})
 }
 
 // otherStore returns the store that all configured drives with data belong to, and whether they have a copy of its root

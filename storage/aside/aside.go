@@ -27,7 +27,7 @@ import (
 // not, and a second call continues. Errors: DriveFailed, InvalidArgument (List would not find the entry).
 func Move(fsys vfs.FS, dir, entry string, names ...string) (moved bool, err error) {
 	const op = "aside.move"
-	if reasonOf(entry) == "" {
+	if ReasonOf(entry) == "" {
 		return false, errs.Newf(errs.InvalidArgument, op, dir, "%q is not a name for files that are set aside", entry)
 	}
 	target := fsys.PathJoin(dir, entry)

@@ -27,7 +27,7 @@ func List(fsys vfs.FS, dir string) (entries []Entry, err error) {
 	}
 	slices.Sort(names)
 	for _, name := range names {
-		if reason := reasonOf(name); reason != "" {
+		if reason := ReasonOf(name); reason != "" {
 			entries = append(entries, Entry{fsys.PathJoin(dir, name), reason})
 		}
 	}

@@ -36,9 +36,9 @@ func Name(reason Reason, now time.Time) string {
 // UnusedName returns the name of the entry for an unused store. It has no time, so that a later start finds it.
 func UnusedName(storeID string) string { return "unused-" + storeID }
 
-// reasonOf returns the reason that the name of an entry stands for, or "" for any other name. The patterns are strict,
+// ReasonOf returns the reason that the name of an entry stands for, or "" for any other name. The patterns are strict,
 // because Free deletes what they match.
-func reasonOf(name string) Reason {
+func ReasonOf(name string) Reason {
 	const stamp = `\d{8}T\d{6}`
 	for reason, pattern := range map[Reason]string{
 		Corrupt:  Prefix + `corrupt-` + stamp + `|(state|raftlog)\.corrupt(-2)?`, // the latter are of earlier releases

@@ -10,6 +10,7 @@ import (
 
 	"cairn/cluster"
 	"cairn/storage"
+	"cairn/storage/aside"
 	"cairn/storage/errs"
 	"cairn/storage/extent"
 	"cairn/storage/vfsx"
@@ -95,7 +96,7 @@ func Inspect(fs vfsx.FS, dir string) (State, Identity, error) {
 				state = ForeignFiles
 			}
 		default:
-			if !strings.HasPrefix(name, asidePrefix) && !isKeyFile(name) {
+			if !strings.HasPrefix(name, aside.Prefix) && !isKeyFile(name) {
 				state = ForeignFiles
 			}
 		}

@@ -8,6 +8,7 @@ import (
 
 	"cairn/server/config"
 	"cairn/server/core"
+	"cairn/storage/aside"
 	"cairn/storage/vfsx"
 	"cairn/test/harness"
 	"cairn/test/tier"
@@ -98,7 +99,7 @@ func exchange(t *testing.T, encrypt bool, after int) {
 				t.Fatal(err)
 			}
 			for _, name := range names {
-				if name == "raftlog.corrupt" || name == "state.corrupt" || name == "index.rebuild" {
+				if aside.ReasonOf(name) != "" || name == "index.rebuild" {
 					t.Errorf("drive %d has %s", i+1, name)
 				}
 			}

@@ -21,7 +21,6 @@ func destroyers() map[string]proof {
 		"storage/vfsx.rewrite":            {"a file of metadata that is encrypted with another key", "its new form is durable beside it, nobody writes the old one, and it still exists", "storage/vfsx TestEncryptedCrash"},
 		"storage/aside.rename":            {"nothing: files are moved into a directory beside them", "their new name was free", "storage/aside TestMoveNeverOverwrites, TestMoveKeepsItsOrderInAPowerCut"},
 		"storage/aside.Free":              {"what was set aside", "List returns it; whoever calls Free is in this table", "storage/aside TestOnlyEntriesAreListedAndFreed"},
-		"storage/drive.PutAside":          {"nothing: files are moved into a directory beside them", "an operator replaces the drive", "storage/drive TestFormatAndInspect"},
 		"storage/drive.WriteIdentity":     {"drive.json", "it was read from this drive by the caller, who holds the drive's lock", "storage/drive TestFormatIsDurable"},
 		"storage/drive.begin":             {"an extent that could not be begun", scratch, ""},
 		"storage/drive.unknown":           {"an extent without a whole header", "no frame is written before the header is durable", "storage/drive TestTornBatch"},
@@ -30,10 +29,8 @@ func destroyers() map[string]proof {
 		"storage/drive.noteRotten":        {"a marker that the index is to be rebuilt", scratch, ""},
 		"storage/drive.openIndex":         {"the index of a drive", "extents have all of it: " + derived, "storage/drive TestIndexRottenAnywhere"},
 		"cluster/controller.writeJSON":    {"drives.json and files like it", derived, ""},
-		"cluster/controller.moveAside":    {"nothing: a single-node store is moved into a directory beside it", "it has no rows but those of its first start", "server/core TestUnusedStoreMakesWay"},
 		"cluster/controller.removeFile":   {"files that say what is under way", "it is done", "server/core TestInterruptedInit"},
 		"cluster/controller.probe":        {"the file by which a directory was tried", scratch, ""},
-		"cluster/multiraft.openOrReplace": {"an older store that was set aside as corrupt", "the first one always stays", "cluster/multiraft TestFirstCorruptStoreIsKept"},
 		"cluster/multiraft.receive":       {"a stream of a snapshot", scratch, ""},
 		"cluster/multiraft.spool":         {"a stream of a snapshot", scratch, ""},
 		"cluster/multiraft.removeSpool":   {"a stream that no install needs any more", scratch, ""},
@@ -61,11 +58,8 @@ func destroyers() map[string]proof {
 		"server/links.Revoke": {"a link", "its creator, or the account of its creator, asks for it", "server/links TestWhoManagesLinks"},
 
 		// Restored metadata.
-		"cluster/controller.putAside":         {"nothing: the old metadata is moved into a directory beside it", "the restored metadata is complete and durable", "test/backup TestPowerCutsWhileRestoring"},
-		"cluster/controller.swapDrive":        {"what an interrupted restore put there", "the metadata from before is set aside already", "test/backup TestPowerCutsWhileRestoring"},
-		"cluster/controller.swap":             {"an empty directory", scratch, ""},
-		"cluster/controller.putMetadataAside": {"nothing: it moves metadata that a restore has replaced", "the drive was away during the restore, which the other drives remember", "test/backup TestDrivesThatWereAway"},
-		"cluster/controller.clear":            {"what a try to restore left", scratch, ""},
+		"cluster/controller.swapDrive": {"the directory in which the restored stores were built", "they have left it, for names that aside.Move has just vacated", "test/backup TestPowerCutsWhileRestoring, TestRestoreDeletesNoMetadata"},
+		"cluster/controller.clear":     {"what a try to restore left", scratch, ""},
 
 		// Replicas of the metadata.
 		"cluster/multiraft.RemoveReplica": {"a replica of a group", "the group's leader has committed a configuration without it", "cluster/multiraft TestRemovalThatIsNotCommitted"},

@@ -14,6 +14,7 @@ import (
 	"cairn/server/config"
 	"cairn/server/core"
 	"cairn/server/status"
+	"cairn/storage/aside"
 )
 
 func (s *site) backupDir() string { return filepath.Join(s.world.dir, s.name+"-backup") }
@@ -108,13 +109,13 @@ func (s *site) restoreBackup(args ...string) error {
 	return err
 }
 
-// metadataTables returns the paths of the tables that a machine's drives have set aside as corrupt, by their inodes.
+// metadataTables returns the paths of the tables that a machine's drives have set aside, by their inodes.
 // Opening a store may compact the others.
 func (m *machine) metadataTables() map[string]string {
 	tables := map[string]string{}
 	for _, d := range filter(m.drives, (*disk).present) {
 		for _, name := range d.files(d.mountPoint) {
-			if id, err := d.mem.StatID(name); err == nil && strings.Contains(name, ".corrupt") && strings.HasSuffix(name, ".sst") {
+			if id, err := d.mem.StatID(name); err == nil && strings.Contains(name, "/"+aside.Prefix) && strings.HasSuffix(name, ".sst") {
 				tables[fmt.Sprint(d.device, "/", id.Inode)] = name
 			}
 		}

@@ -212,6 +212,43 @@ func TestPackageIsInstalledAgain(t *testing.T) {
 	}
 }
 
+// TestRestoredKeysStay loses the system disk and the shares. The package that is installed then starts an empty store,
+// and the operator copies the saved keys over its files. They must not be set aside with that store.
+func TestRestoredKeysStay(t *testing.T) {
+	tier.Integration(t)
+	for _, sharesLeft := range []int{0, 1} {
+		t.Run(fmt.Sprintf("%d of 3 shares", sharesLeft), func(t *testing.T) {
+			bubble.Test(t, func(t *testing.T) {
+				d := newDisks(t, 3, false)
+				c := d.open()
+				d.fill(c)
+				closed(t, c)
+				const name = dataDir + "/identities.key"
+				saved := d.read(name)
+				d.remove(dataDir)
+				for i := sharesLeft; i < d.n; i++ {
+					d.remove(d.drive(i) + "/keys.share")
+				}
+				c, err := harness.Open(t.Context(), harness.Options{FS: d.fs, Dir: dataDir, Zones: 1, DrivesPerZone: 1, Workers: true, Config: func(cfg *config.Config) { cfg.EncryptMetadata = false }})
+				if err != nil {
+					t.Fatal(err)
+				}
+				time.Sleep(time.Minute)
+				closed(t, c)
+				if err := vfsx.ReplacePrivateFile(d.fs, name, saved); err != nil {
+					t.Fatal(err)
+				}
+				c = d.open()
+				defer closed(t, c)
+				if !bytes.Equal(d.read(name), saved) {
+					t.Error("identities.key is no longer the file that the operator has restored")
+				}
+				d.check(c)
+			})
+		})
+	}
+}
+
 // TestOneKeyFileIsLost removes each secret file alone, from a stopped store and from one that runs.
 func TestOneKeyFileIsLost(t *testing.T) {
 	tier.Integration(t)

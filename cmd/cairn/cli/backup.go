@@ -313,7 +313,7 @@ func (r *restoreMetadataCmd) Run(ctx context.Context, d Deps) error {
 		fmt.Fprintf(d.Stdout, "no drive of this store found at %s\n", strings.Join(s.Missing, ", "))
 	}
 	if s.Aside != "" {
-		fmt.Fprintf(d.Stdout, "the previous metadata is in the directory %s of each drive: delete it when the store works as expected\n", s.Aside)
+		fmt.Fprintf(d.Stdout, "the previous metadata is in the directory %s of each drive: 'cairn status' shows how to free it\n", s.Aside)
 	}
 	fmt.Fprint(d.Stdout, s.text())
 	_, err = fmt.Fprintln(d.Stdout, "Now start the server. 'cairn verify' then lists objects that lost their data after the backup; 'cairn salvage list DRIVE...' lists data that was written after it.")
