@@ -96,7 +96,7 @@ func (n *node) start() error {
 	host, err := multiraft.New(multiraft.Config{
 		Node: "node-1", Now: n.now, NewStateMachine: NewStateMachine,
 		HeartbeatTimeout: 200 * time.Millisecond, CommitTimeout: 50 * time.Millisecond,
-		LogMemTableBytes: 256 << 10, StateMemTableBytes: 256 << 10, Witness: NewWitness(n.fs, "/data"),
+		LogMemTableBytes: 256 << 10, StateMemTableBytes: 256 << 10,
 	})
 	if err != nil {
 		return err

@@ -55,6 +55,7 @@ type groupWork struct {
 	strays  map[cluster.ReplicaID]int       // how many times in a row a replica here was not recorded
 	leading map[cluster.GroupID]leading     // groups whose leader is here
 	handed  map[cluster.GroupID]time.Time   // see leaveSlowDrive
+	paired  bool                            // see allowPairs
 }
 
 func newGroupWork() groupWork {
@@ -181,6 +182,9 @@ func (c *Controller) tendGroup(ctx context.Context, st multiraft.GroupStatus) {
 		}
 	}
 	for _, m := range members {
+		if s := state[m.ID]; v.Pairs && !m.Voter && s != multiraft.ReplicaRunning && s != multiraft.ReplicaEmpty {
+			v.Aside[m.Drive] = true // it cannot catch up now
+		}
 		here := c.cfg.Cluster == nil || t.Drives[m.Drive].Node == c.cfg.Node
 		v.Members = append(v.Members, plan.Member{Replica: m, Lost: m.Lost || here && c.isLost(m, state[m.ID], v.Usable(m.Drive))})
 	}

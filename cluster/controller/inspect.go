@@ -473,12 +473,13 @@ func (s *Situation) checkQuorum(cfg *Config, here map[string]bool) {
 			}
 			missing = append(missing, name)
 		}
-		if len(missing) == 1 && mayContinue(cfg, s.registry, &g) {
-			continue
-		}
-		if len(missing) > 0 && len(missing) >= len(g.Voters)-len(g.Voters)/2 {
+		if g.lacksMajority(here) {
 			s.Waits = fmt.Sprintf("the store waits for drives: %d of %d copies of the metadata (group %d) are missing. Bring back %s. If they are permanently lost, 'cairn recover' shows how to continue without them",
 				len(missing), len(g.Voters), g.ID, strings.Join(missing, ", "))
+			if len(missing) == 1 && len(g.Voters) == 2 {
+				s.Waits = fmt.Sprintf("the store waits for a drive: one of the two copies of the metadata (group %d) is missing, and the other one may lack the latest changes. Bring back %s. If it is permanently lost, 'cairn recover' shows how to continue without it",
+					g.ID, missing[0])
+			}
 			for _, f := range s.Slots {
 				if why := cmp.Or(f.Hold, errText(f.Err)); why != "" {
 					s.Waits += fmt.Sprintf(". Drive %s: %s", f.Path, why)
@@ -487,6 +488,12 @@ func (s *Situation) checkQuorum(cfg *Config, here map[string]bool) {
 			return // the other groups say the same
 		}
 	}
+}
+
+// lacksMajority reports whether too few voters are on the given drives.
+func (g *groupRecord) lacksMajority(here map[string]bool) bool {
+	missing := len(slices.DeleteFunc(slices.Clone(g.Voters), func(v string) bool { return here[v] }))
+	return missing > 0 && missing >= len(g.Voters)-len(g.Voters)/2
 }
 
 func errText(err error) string {

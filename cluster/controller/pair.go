@@ -1,69 +1,58 @@
 package controller
 
 import (
+	"cmp"
 	"context"
-	"errors"
 	"fmt"
-	"io"
-	"io/fs"
 	"path/filepath"
 	"slices"
 	"strings"
 	"time"
 
 	"cairn/cluster"
-	"cairn/cluster/multiraft"
 	"cairn/storage/drive"
 	"cairn/storage/errs"
-	"cairn/storage/vfsx"
 )
 
-// copiesName is the file in the data directory that says which copies of the metadata may continue alone
-// (multiraft.Witness). Stores begin it with format 3, since earlier releases would change voters without it.
+// copiesName is a file in the data directory in which earlier releases recorded the drives that may continue alone.
 const copiesName = "copies.json"
-
-// copiesFile is that file.
-type copiesFile struct {
-	fs  vfsx.FS
-	dir string
-}
-
-// NewWitness is the multiraft.Witness of a single-node store.
-func NewWitness(fsys vfsx.FS, dataDir string) multiraft.Witness { return copiesFile{fsys, dataDir} }
-
-func (w copiesFile) Read() ([]byte, error) {
-	f, err := w.fs.Open(filepath.Join(w.dir, copiesName))
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil, nil
-	}
-	if err != nil {
-		return nil, err
-	}
-	defer f.Close()
-	return io.ReadAll(io.LimitReader(f, fileBytesMax))
-}
-
-func (w copiesFile) Write(b []byte) error {
-	return vfsx.ReplaceFile(w.fs, filepath.Join(w.dir, copiesName), b)
-}
 
 // pairs reports whether groups with two voters can continue with one, in a store of this format.
 func (c *Config) pairs(f cluster.Format) bool { return c.Cluster == nil && f >= cluster.Format3 }
 
 // allowPairs has groups with two voters continue with one, once files name a format that keeps earlier releases from
-// opening the store.
+// opening the store. It is called by the start and then by the group loop.
 func (c *Controller) allowPairs(named cluster.Format) {
-	if c.cfg.pairs(named) {
-		c.cfg.Groups.ContinueAlone()
+	if c.groups.paired || !c.cfg.pairs(named) {
+		return
 	}
+	// After a rollback, the previous release would trust the file, and continue with a drive that is outdated by then.
+	if path := filepath.Join(c.cfg.DataDir, copiesName); named == cluster.Format3 {
+		if err := removeFile(c.cfg.FS, path); err != nil {
+			c.noteErr(copiesName, fmt.Sprintf("cannot remove %s: %v. Until it is removed, the store stops if one of two drives fails", path, err))
+			return
+		}
+	}
+	c.groups.paired = true
+	c.cfg.Groups.ContinueAlone()
 }
 
-// inspectPatiently is inspect, but gives a disk that is mounted late some time: a group that continues without one of
-// its two voters copies everything again when that returns.
+// lostItsVote reports whether a group of a single-node store has taken the vote from a replica. The topology records
+// that later, and a start must not wait for such a replica.
+func (c *Controller) lostItsVote(g cluster.GroupID, id cluster.ReplicaID) bool {
+	if _, led := c.cfg.Groups.LeaderOf(g); c.cfg.Cluster != nil || !led {
+		return false
+	}
+	members, _ := c.cfg.Groups.Members(g) // none after an error
+	return len(members) > 0 && !slices.ContainsFunc(members, func(m cluster.Replica) bool { return m.ID == id && m.Voter })
+}
+
+// inspectPatiently is inspect, but gives a disk that is mounted late some time. It may be newer than one that was put
+// back from a snapshot, and a group does not change its history once it serves.
 func (c *Controller) inspectPatiently(ctx context.Context) (*Situation, error) {
 	for end := time.Now().Add(c.cfg.PairWait); ; {
 		sit, err := inspect(&c.cfg)
-		if err != nil || !sit.halfHere() || !time.Now().Before(end) {
+		if err != nil || !sit.mayLackNewerDrive() || !time.Now().Before(end) {
 			return sit, err
 		}
 		select {
@@ -85,22 +74,18 @@ func (s *Situation) here() map[string]bool {
 	return here
 }
 
-// halfHere reports whether one of the two voters of a group is missing.
-func (s *Situation) halfHere() bool {
-	if s.registry == nil || s.Kind != ExistingStore {
+// mayLackNewerDrive reports whether the store would start without one of its drives, and with a group that may have
+// only one voter. drives.json may be as old as that voter.
+func (s *Situation) mayLackNewerDrive() bool {
+	if s.Kind != ExistingStore || s.Waits != "" || len(s.Refusals) > 0 {
 		return false
 	}
-	here := s.here()
-	return slices.ContainsFunc(s.registry.Groups, func(g groupRecord) bool {
-		return len(g.Voters) == 2 && here[g.Voters[0]] != here[g.Voters[1]]
+	if r := s.registry; r != nil && (r.Format < int(cluster.Format3) || !slices.ContainsFunc(r.Groups, func(g groupRecord) bool { return len(g.Voters) == 1 })) {
+		return false
+	}
+	return slices.ContainsFunc(s.Slots, func(f Found) bool {
+		return (f.Err != nil || f.State != drive.Formatted) && (s.registry == nil || s.recorded(f.name) || f.Named && f.State == drive.Missing)
 	})
-}
-
-// mayContinue reports whether a group may start with one of its two voters. The metadata plane decides when the drive
-// is open.
-func mayContinue(cfg *Config, reg *registry, g *groupRecord) bool {
-	_, err := cfg.FS.Stat(filepath.Join(cfg.DataDir, copiesName))
-	return err == nil && len(g.Voters) == 2 && reg.Format >= int(cluster.Format3)
 }
 
 // waitLeaders waits until the first two groups have leaders.
@@ -127,12 +112,9 @@ func (c *Controller) leaderless(g cluster.GroupID, why string, err error) error 
 			bad = append(bad, s.Path)
 		}
 	}
-	what := "all configured drives are present"
+	why = cmp.Or(why, "too few of its copies can be reached")
+	text := fmt.Sprintf("metadata group %d cannot start: %s. All configured drives are present. If the store has another one, configure it. Otherwise, 'cairn recover' shows how to continue with the newest copy", g, why)
 	if len(bad) > 0 {
-		what = "these drives are missing: " + strings.Join(bad, ", ")
-	}
-	text := fmt.Sprintf("group %d of the metadata finds no leader, because too few of its copies can be reached; %s", g, what)
-	if why != "" && len(bad) > 0 {
 		text = fmt.Sprintf("metadata group %d cannot start: %s. Bring back the drive at %s. If it is permanently lost, 'cairn recover' shows how to continue without it", g, why, strings.Join(bad, ", "))
 	}
 	return &errs.Error{Kind: errs.Unavailable, Op: "start", Err: err, Detail: text}

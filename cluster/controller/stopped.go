@@ -4,6 +4,7 @@ import (
 	"errors"
 	"io"
 	"path/filepath"
+	"slices"
 
 	"github.com/cockroachdb/pebble/v2"
 
@@ -25,6 +26,7 @@ type Stopped struct {
 
 	cfg   Config
 	reg   *registry
+	here  map[string]bool // see Situation.here
 	locks []io.Closer
 }
 
@@ -57,7 +59,7 @@ func (s *Stopped) open() error {
 	if sit.Kind != ExistingStore {
 		return errs.Newf(errs.InvalidArgument, "recover", s.cfg.DataDir, "there is no store here: specify the server's data directory and drives")
 	}
-	s.reg = sit.registry
+	s.reg, s.here = sit.registry, sit.here()
 	if err := s.lock(s.cfg.DataDir); err != nil {
 		return err
 	}
@@ -122,6 +124,33 @@ func (s *Stopped) Recovered(g cluster.GroupID, sole storage.DriveID) error {
 			s.reg.Groups[i].Voters = []string{sole.String()}
 		}
 	}
+	return errs.Wrap(errs.DriveFailed, "recover", s.cfg.DataDir, writeJSON(s.cfg.FS, filepath.Join(s.cfg.DataDir, registryName), s.reg))
+}
+
+// Awaited returns the groups for which a start waits, according to drives.json, each with its missing drives.
+func (s *Stopped) Awaited() map[cluster.GroupID][]cluster.Drive {
+	awaited := map[cluster.GroupID][]cluster.Drive{}
+	if s.reg == nil {
+		return awaited
+	}
+	for _, g := range s.reg.Groups {
+		if !g.lacksMajority(s.here) {
+			continue
+		}
+		awaited[g.ID] = nil
+		for _, d := range s.reg.Drives {
+			if slices.Contains(g.Voters, d.IDText) && !s.here[d.IDText] {
+				awaited[g.ID] = append(awaited[g.ID], cluster.Drive{ID: d.ID, Path: d.Path})
+			}
+		}
+	}
+	return awaited
+}
+
+// Forget removes the voters of a group from drives.json, because the drives have shown that they are outdated. The next
+// start records them again.
+func (s *Stopped) Forget(g cluster.GroupID) error {
+	s.reg.Groups = slices.DeleteFunc(s.reg.Groups, func(r groupRecord) bool { return r.ID == g })
 	return errs.Wrap(errs.DriveFailed, "recover", s.cfg.DataDir, writeJSON(s.cfg.FS, filepath.Join(s.cfg.DataDir, registryName), s.reg))
 }
 

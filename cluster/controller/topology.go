@@ -630,7 +630,7 @@ func (c *Controller) saveRegistry() {
 	for _, id := range slices.Sorted(maps.Keys(t.Groups)) {
 		g := groupRecord{ID: id}
 		for _, r := range t.Groups[id].Replicas {
-			if r.Voter {
+			if r.Voter && !c.lostItsVote(id, r.ID) {
 				g.Voters = append(g.Voters, r.Drive.String())
 			}
 		}

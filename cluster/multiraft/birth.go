@@ -236,6 +236,9 @@ func (r *replica) deliverChildren(children []newborn) {
 				r.h.cfg.Logger.Error("failed to start replica created by a split", "replica", n.rec.Replica, "drive", r.ds.d.ID.Short(), "err", err)
 				return
 			}
+			if n.fresh {
+				r.inherit(n.rec.Replica)
+			}
 			r.pokeSnapshot() // after the snapshot, a crash can no longer roll back the split
 			r.raise(n)
 		})

@@ -71,7 +71,6 @@ type Config struct {
 	TableBounds     [][]byte                           // raw keys at which state stores end their tables, in ascending order; default: none
 	Cache           *pebble.Cache                      // shared block cache; default: one of 32 MiB
 	Remote          Transport                          // to replicas on other nodes; nil: all replicas are in this process
-	Witness         Witness                            // lets a pair of voters continue with one drive (pair.go); not with a Remote. Nil: a majority is needed
 
 	// HeartbeatTimeout is how long a follower hears nothing before it starts an election, plus a random time of up to
 	// twice as long. A leader sends about 7 heartbeats in this time. It must be the same in all processes. Default: 4 s
@@ -126,9 +125,6 @@ func (c *Config) setDefaults() error {
 		return errs.New(errs.InvalidArgument, "multiraft.new", "", "NewStateMachine is missing")
 	}
 	def(&c.Logger, slog.New(slog.DiscardHandler))
-	if c.Witness != nil && c.Remote != nil {
-		return errs.New(errs.InvalidArgument, "multiraft.new", "", "a Witness needs all replicas in one process")
-	}
 	if c.Now == nil {
 		c.Now = time.Now
 	}

@@ -40,6 +40,7 @@ type driveStore struct {
 	closed   chan struct{} // closed when the stores of a dropped drive are closed
 	installs sync.Mutex    // held during an install, so that the rows of two groups never end up in the same place
 	starts   starts
+	kept     map[cluster.ReplicaID]point // the logs in the latest copy that was set aside; protected by the host's lock
 
 	mu struct {
 		sync.Mutex
@@ -401,9 +402,6 @@ func (ds *driveStore) startReplicas() error {
 	if err != nil {
 		return err
 	}
-	if err := ds.h.loadRecord(); err != nil {
-		return err
-	}
 	ready, err := ds.prepareAll(inLog, inState)
 	if err == nil {
 		ds.clearSpool() // before any replica receives a snapshot
@@ -411,7 +409,9 @@ func (ds *driveStore) startReplicas() error {
 	for len(ready) > 0 && err == nil {
 		r := ready[0]
 		ready = ready[1:]
-		err = ds.settle(r.g.id, r.id, r.run())
+		if !r.compareHistories() {
+			err = ds.settle(r.g.id, r.id, r.run())
+		}
 	}
 	for _, r := range ready {
 		r.abandon(err)
@@ -445,12 +445,6 @@ func (ds *driveStore) prepareAll(inLog, inState map[cluster.GroupID]record) (rea
 			why, l = "its log is gone", s
 		case l.Replica != s.Replica:
 			why = fmt.Sprintf("the state is of %s", s.Replica)
-		}
-		if sole, err := ds.isSole(g, l.Replica); err != nil {
-			return ready, err
-		} else if sole && ds.h.isGivenUp(g, l.Replica) {
-			ds.setLost(g, l.Replica, errGivenUp)
-			continue
 		}
 		var r *replica
 		if why == "" {

@@ -33,7 +33,7 @@ func TestDropDriveWhileReplicasComeAndGo(t *testing.T) {
 			r := cluster.Replica{ID: "g1-new", Drive: driveID(3), Voter: true}
 			for range 5 { // some of the steps belong to the creation, others to the removal
 				_ = c.h.CreateReplica(1, r)
-				_ = c.h.DestroyReplica(Removal{1, r.ID})
+				_ = c.h.DestroyReplica(Removal{group: 1, replica: r.ID})
 			}
 			select {
 			case <-dropped:

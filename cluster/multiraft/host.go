@@ -67,7 +67,7 @@ func New(cfg Config) (*Host, error) {
 	}
 	h.fileCache = pebble.NewFileCache(1, h.cfg.OpenTablesMax)
 	h.compactions = raftlog.NewCompactions(cfg.CompactionsMax)
-	h.pairs.init()
+	h.pairs.wake = make(chan struct{}, 1)
 	h.mu.drives = map[storage.DriveID]*driveStore{}
 	h.mu.opening = map[storage.DriveID]chan struct{}{}
 	h.mu.dropped = map[string]*driveStore{}

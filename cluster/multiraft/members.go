@@ -43,7 +43,7 @@ func (h *Host) Members(id cluster.GroupID) ([]cluster.Replica, error) {
 
 // AddReplica adds a replica to a group. The replica joins as a non-voter, gets the state as a snapshot and, if r.Voter
 // is set, becomes a voter once it has caught up. Call AddReplica in the process of the leader. It may be repeated with
-// the same r after any error. r.ID must never have been used before. If its drive is in this process, AddReplica
+// the same r after any error. r.ID must be new, or name a non-voter. If its drive is in this process, AddReplica
 // creates the replica, empty. Otherwise, CreateReplica must have been called in the drive's process. Errors: NotLeader,
 // Conflict (the drive has another replica of the group), Unavailable (ctx ended, or the leader changed), Timeout (for
 // half a minute, the replica received nothing that it did not have yet), DriveFailed.
@@ -52,13 +52,14 @@ func (h *Host) AddReplica(ctx context.Context, id cluster.GroupID, r cluster.Rep
 	if err != nil {
 		return err
 	}
-	if h.cfg.Remote == nil || h.drive(r.Drive) != nil {
+	member, voter := lead.memberOf(r.ID)
+	// A member was created before. If its drive has lost it, it must not return under its ID.
+	if !member && (h.cfg.Remote == nil || h.drive(r.Drive) != nil) {
 		if err := h.CreateReplica(id, r); err != nil {
 			return err
 		}
 	}
 	sid, addr := raft.ServerID(r.ID), raft.ServerAddress(r.ID)
-	member, voter := lead.memberOf(r.ID)
 	if !member {
 		if err := lead.change(ctx, func() raft.Future { return lead.raft.AddNonvoter(sid, addr, 0, 0) }); err != nil {
 			return err
@@ -153,7 +154,7 @@ func (h *Host) RemoveReplica(ctx context.Context, id cluster.GroupID, rid cluste
 	if err := lead.change(ctx, lead.changeVoters(rid, false, leave)); err != nil {
 		return err
 	}
-	return h.DestroyReplica(Removal{id, rid})
+	return h.DestroyReplica(Removal{id, rid, otherCopies(h.groupStatus(id), rid, h.cfg.Remote != nil)})
 }
 
 // Removal proves that a group continues without one of its replicas: a majority of its voters has committed a
@@ -162,6 +163,7 @@ func (h *Host) RemoveReplica(ctx context.Context, id cluster.GroupID, rid cluste
 type Removal struct {
 	group   cluster.GroupID
 	replica cluster.ReplicaID
+	others  int // members that may have the rows
 }
 
 // ProveRemoval returns the proof that a replica is no longer in its group, whichever node has the leader. status
@@ -185,7 +187,7 @@ func ProveRemoval(ctx context.Context, id cluster.GroupID, rid cluster.ReplicaID
 	if before.Leader != after.Leader || before.Term != after.Term {
 		return Removal{}, errs.New(errs.Unavailable, "multiraft.proveRemoval", string(rid), "the leader changed")
 	}
-	return Removal{id, rid}, nil
+	return Removal{id, rid, otherCopies(after, rid, true)}, nil
 }
 
 // leaderWithout returns the status of a group, and an error unless the group has a leader whose configuration lacks the
@@ -207,7 +209,8 @@ func leaderWithout(ctx context.Context, id cluster.GroupID, rid cluster.ReplicaI
 	return st, err
 }
 
-// DestroyReplica stops a replica on a local drive and removes its rows. It does nothing if the replica is not in this
+// DestroyReplica stops a replica on a local drive and removes its rows, after setting them aside if they may be
+// needed (keep.go). It does nothing if the replica is not in this
 // process. It may be repeated after any error. Errors: InvalidArgument (the proof is empty), DriveFailed, Unavailable
 // (the replica has been told to stop, but has not stopped yet), Busy (it has stopped, but a merge may need its rows).
 func (h *Host) DestroyReplica(out Removal) error {
@@ -218,15 +221,16 @@ func (h *Host) DestroyReplica(out Removal) error {
 	h.admin.Lock()
 	defer h.admin.Unlock()
 	for _, ds := range h.openDrives() {
-		if err := ds.remove(id, rid); err != nil {
+		if err := ds.remove(id, rid, func() error { return ds.keep(id, rid, out.others) }); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// remove stops a replica and destroys it, if it is on this drive. The caller holds the host's lock.
-func (ds *driveStore) remove(id cluster.GroupID, rid cluster.ReplicaID) error {
+// remove stops a replica and destroys it, if it is on this drive. In between, it calls keep, unless that is nil.
+// The caller holds the host's lock.
+func (ds *driveStore) remove(id cluster.GroupID, rid cluster.ReplicaID, keep func() error) error {
 	r, lost, held := ds.replicaOf(id)
 	switch {
 	case r != nil && r.id == rid:
@@ -252,6 +256,9 @@ func (ds *driveStore) remove(id cluster.GroupID, rid cluster.ReplicaID) error {
 		return errs.New(errs.Unavailable, "multiraft.destroy", string(rid), "the drive is closing")
 	}
 	err := ds.release(id)
+	if err == nil && keep != nil {
+		err = keep()
+	}
 	if err == nil {
 		err = ds.destroy(id, rid)
 	}

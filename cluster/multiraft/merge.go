@@ -286,11 +286,11 @@ func (h *Host) dropGroup(ds *driveStore, g cluster.GroupID) error {
 	defer h.admin.Unlock()
 	switch r, lost, held := ds.replicaOf(g); {
 	case r != nil:
-		return ds.remove(g, r.id)
+		return ds.remove(g, r.id, nil)
 	case lost.why != nil:
-		return ds.remove(g, lost.id)
+		return ds.remove(g, lost.id, nil)
 	case held.Replica != "":
-		return ds.remove(g, held.Replica)
+		return ds.remove(g, held.Replica, nil)
 	}
 	return nil
 }

@@ -2,7 +2,6 @@ package multiraft
 
 import (
 	"fmt"
-	"maps"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -11,73 +10,56 @@ import (
 	"github.com/hashicorp/raft"
 
 	"cairn/cluster"
-	"cairn/storage/errs"
 )
 
 // A single-node store with two drives has two voters in each group, one on each drive: a pair. Raft commits with both,
-// so either has everything that was acknowledged, but neither is a majority without the other. Nevertheless, a pair can
-// continue with one drive: the remaining replica gets the votes and acknowledgements that it needs from a stand-in for
-// the other one, until the group has removed that replica.
+// so either has everything that was acknowledged, but neither is a majority without the other. Nevertheless, a pair
+// continues if one drive fails while the process runs: the remaining replica gets the votes and acknowledgements that
+// it needs from a stand-in, until the group has demoted the missing replica to a non-voter. That replica keeps its
+// data. When it returns, it catches up like any other, and is promoted again.
 //
-// The danger is the order of events over several starts. Drive B fails, and A continues alone and acknowledges writes.
-// Later, only B is available. B cannot know that it is outdated. So a record that is separate from both drives
-// (Config.Witness) lists the replicas that may continue alone. For each group, these are the replicas that each have
-// everything that was ever acknowledged. They are called whole. The rules:
+// The danger is this order: drive B fails, A continues alone and acknowledges writes, and later only B is available. B
+// cannot know that it is outdated. So only a replica that this process has seen to have everything gets a stand-in. It
+// is called current. The rules:
 //
-//  1. A replica that is not recorded as whole gets no stand-in. Without a record, no replica does.
-//  2. Before a group can commit without a replica, the record no longer names it. This holds for stand-ins (lookAtRest)
-//     and for every change of the voters (changeVoters).
-//  3. A replica is recorded as whole only if it has everything that was committed before, and the group cannot commit
-//     without it (whole).
-//  4. A stand-in responds only to the replica to which the record was reduced.
+//  1. A replica becomes current when its group, with at most two voters and without a stand-in, commits a barrier
+//     (barrier). It then has everything from before, and the group cannot commit without it.
+//  2. Before the group can commit without a replica, that is no longer current. This holds for stand-ins
+//     (examinePair) and for every change of the voters (changeVoters).
+//  3. A replica that stops is no longer current. Nothing of this is stored, so no file can be outdated.
 //
-// By 2 and 3, each replica in the record has everything. By 4, every majority includes A once the record names A alone:
-// either A gets responses from the stand-in, or B returns and needs A's. So without A, no replica is elected and
-// nothing is acknowledged, even if B was only slow, or returns while it has a stand-in. Its return needs no
-// coordination: the group removes it, and it joins again as an empty replica under a new ID (design rule 1). For the
-// same reason, reads stay linearizable: if A's term is still the one in which it leads, no replica was elected after it
-// (confirm).
+// A stand-in responds only to the one current replica A. So without A, no replica is elected and nothing is
+// acknowledged, even if B returns while it has a stand-in. For the same reason, reads stay linearizable: if A's term is
+// still the one in which it leads, no replica was elected after it (confirm).
 //
-// A crash between two steps leaves a record that names too few replicas, never too many:
-//
-//   - The record was reduced to A, and A has done nothing yet: B cannot start alone, although it has everything. If
-//     both are available, the group continues as before, and the record names B again.
-//   - A replica has become a voter, and the record does not name it yet: it cannot continue alone.
-//
-// A group that was created by a split has no entry at first, and needs none: it still has its original voters and has
-// committed everything with both. So both are whole. That holds only if every older group has an entry. Therefore a new
-// record is written only when the leaders of all groups are in this process.
-//
-// After Recover, the group continues with a replica that an operator chose, and the record names only that. The other
-// one may be the only voter by its own configuration, and would then need no other replica. So a replica that is the
-// only voter does not start if the record names another one (isGivenUp).
-//
-// If the record is lost, or is on the drive that failed, no replica continues alone. Then an operator decides
-// (Recover).
+// After a start, A continues alone if its log makes it the only voter. One of two voters waits for the other one, or
+// for an operator (Recover). history.go deals with drives that were put back from a snapshot.
 
-// pairPatience is how long a pair waits for a voter that may still start, and for its second drive if the first has
-// just returned. Waiting saves work, and nothing else depends on it: a voter that returns later is copied again.
+// pairPatience is how long a pair waits for a voter that may still start. Waiting saves work, and nothing else depends
+// on it.
 const pairPatience = 10 * time.Second
 
 // pairs is what a host knows about its pairs.
 type pairs struct {
-	lock     lock // protects the fields below and writes of the record; never held while waiting for a drive or a replica
-	record   wholeRecord
-	changing map[cluster.GroupID]int         // changes of voters whose outcome is not known
-	late     map[cluster.ReplicaID]time.Time // voters that may still start, and since when the host has been waiting for them
-
-	allowed  atomic.Pointer[time.Time] // when ContinueAlone was called
-	wake     chan struct{}
-	standIns sync.Map // cluster.ReplicaID of the missing replica -> *replica that gets the stand-in's responses
-	waits    atomic.Pointer[map[cluster.GroupID]Waiting]
+	mu      sync.Mutex  // protects the pairState of all groups
+	allowed atomic.Bool // ContinueAlone was called
+	wake    chan struct{}
 }
 
-func (p *pairs) init() {
-	p.lock, p.wake = make(lock, 1), make(chan struct{}, 1)
-	p.changing, p.late = map[cluster.GroupID]int{}, map[cluster.ReplicaID]time.Time{}
+// pairState is what a host knows about the voters of one group.
+type pairState struct {
+	current  []*replica
+	acted    bool      // the group may have committed something, so its replicas cannot inherit
+	changes  uint64    // counts the changes of voters that were begun
+	changing int       // changes whose outcome is not known
+	checking bool      // a barrier is in progress that will set current
+	awaited  time.Time // since when a voter that may still start is missing
+	waiting  Waiting
+
+	standIn atomic.Pointer[standIn] // may be read without the lock
 }
 
-// poke has the pairs examined: a replica stopped, a leader was elected, or the voters of a group changed.
+// poke has the pairs examined: a replica started or stopped, a leader was elected, or the voters of a group changed.
 func (p *pairs) poke() {
 	select {
 	case p.wake <- struct{}{}:
@@ -86,15 +68,13 @@ func (p *pairs) poke() {
 }
 
 // ContinueAlone allows pairs to continue with one drive. The caller must have added all drives that exist: from now on,
-// a missing drive counts as failed. ContinueAlone returns once each pair that lacks a drive continues, or cannot
-// (Waiting). Without a Witness, and when repeated, it does nothing.
+// a missing drive counts as failed. With a Remote, and when repeated, ContinueAlone does nothing.
 func (h *Host) ContinueAlone() {
-	now := time.Now()
-	if h.cfg.Witness == nil || !h.pairs.allowed.CompareAndSwap(nil, &now) {
+	if h.cfg.Remote != nil || h.pairs.allowed.Swap(true) {
 		return
 	}
 	again := h.examinePairs()
-	go h.pairLoop(again) // ends when the host closes. Close does not wait for the witness's disk
+	go h.pairLoop(again) // ends when the host closes
 }
 
 // Waiting is the reason why a group that lacks a voter does not continue. The zero value: nothing prevents it.
@@ -104,18 +84,20 @@ type Waiting struct {
 }
 
 // Waiting returns the latest known reason why a group does not continue.
-func (h *Host) Waiting(g cluster.GroupID) Waiting {
-	if w := h.pairs.waits.Load(); w != nil {
-		return (*w)[g]
+func (h *Host) Waiting(id cluster.GroupID) Waiting {
+	h.pairs.mu.Lock()
+	defer h.pairs.mu.Unlock()
+	if g := h.group(id, false); g != nil {
+		return g.pair.waiting
 	}
 	return Waiting{}
 }
 
-func (h *Host) pairLoop(again time.Duration) {
+func (h *Host) pairLoop(again bool) {
 	for {
 		var retry <-chan time.Time
-		if again > 0 {
-			retry = time.After(again)
+		if again {
+			retry = time.After(time.Second)
 		}
 		select {
 		case <-h.pairs.wake:
@@ -127,85 +109,53 @@ func (h *Host) pairLoop(again time.Duration) {
 	}
 }
 
-// verdict is what has to be done for a group.
-type verdict struct {
-	settled bool           // whole is the group's entry from now on
-	whole   []wholeReplica // nil: it has none, and needs none
-	alone   *replica       // continues without gone, once that is recorded
-	gone    cluster.ReplicaID
-	waits   Waiting // why no replica continues
-}
-
-// examinePairs records which replicas are whole, and lets pairs that lack a drive continue. It returns the time after
-// which it must be called again; 0: only after a poke.
-func (h *Host) examinePairs() (again time.Duration) {
-	p := &h.pairs
-	p.lock.Lock()
-	defer p.lock.Unlock()
-	if err := p.record.read(h); err != nil {
-		h.cfg.Logger.Warn("failed to read the record of up-to-date metadata replicas", "err", err)
-		return time.Second
-	}
-	next, complete := p.record.clone(), true
-	waits, alone := map[cluster.GroupID]Waiting{}, []verdict(nil)
-	h.groups.Range(func(k, v any) bool {
-		id, d := k.(cluster.GroupID), h.examinePair(v.(*group))
-		if d.settled && d.whole != nil {
-			next[id] = d.whole
-		}
-		if d.waits.Why != "" {
-			waits[id] = d.waits
-		}
-		if d.alone != nil {
-			alone = append(alone, d)
-		}
-		complete = complete && d.settled
+// examinePairs examines all groups, and reports whether one of them waits.
+func (h *Host) examinePairs() (waits bool) {
+	h.pairs.mu.Lock()
+	defer h.pairs.mu.Unlock()
+	h.groups.Range(func(_, v any) bool {
+		g := v.(*group)
+		g.pair.waiting = h.examinePair(g)
+		waits = waits || g.pair.waiting.Why != ""
 		return true
 	})
-	if h.closed.Load() {
-		return 0 // checked only now: the result above may only reflect that the replicas stop, one after the other
-	}
-	var err error
-	if p.record.exists() || complete && len(next) > 0 {
-		err = p.record.write(h, next)
-	}
-	for _, d := range alone {
-		if err != nil {
-			waits[d.alone.g.id] = Waiting{Why: fmt.Sprintf("cannot record that it continues with one drive: %v", err)}
-			continue
-		}
-		h.standIn(d.alone, d.gone)
-	}
-	p.waits.Store(&waits)
-	if err != nil {
-		h.cfg.Logger.Warn("failed to save the record of up-to-date metadata replicas", "err", err)
-	}
-	if err != nil || len(waits) > 0 {
-		return time.Second
-	}
-	return 0
+	return waits
 }
 
-// examinePair examines one group. It waits for no drive. The caller holds pairs.lock.
-func (h *Host) examinePair(g *group) verdict {
-	r := g.spokesman()
+// examinePair lets a group continue without a missing voter, or returns why it does not. It waits for no drive. The
+// caller holds pairs.mu.
+func (h *Host) examinePair(g *group) Waiting {
+	r, p := g.spokesman(), &g.pair
 	if r == nil {
-		if h.hasGivenUp(g.id) {
-			return verdict{waits: Waiting{errGivenUp.Detail, true}}
+		return Waiting{}
+	}
+	here, all := r.votersHere()
+	if here > all/2 {
+		p.awaited = time.Time{}
+		r.checkCurrent()
+		return Waiting{}
+	}
+	voters := r.voters()
+	if len(voters) != 2 || !slices.Contains(voters, r.id) || r.markerPoint().Index == 0 {
+		return Waiting{Why: fmt.Sprintf("%d of its %d voters are missing", all-here, all)}
+	}
+	gone := voters[1-slices.Index(voters, r.id)]
+	if h.mayStart(g.id, gone) {
+		if p.awaited.IsZero() {
+			p.awaited = time.Now()
 		}
-		return verdict{settled: !h.hasReplica(g.id)} // there may only be a subscriber
-	}
-	here, voters := r.votersHere()
-	if here > voters/2 {
-		if g.leader.Load() != r || h.pairs.changing[g.id] > 0 {
-			return verdict{} // examined again when there is a leader, and when the change is decided
+		if time.Since(p.awaited) < pairPatience {
+			return Waiting{Why: "one of its two voters has not started yet"}
 		}
-		return r.whole()
 	}
-	if _, voter := r.memberOf(r.id); voters != 2 || !voter || r.markerPoint().Index == 0 {
-		return verdict{waits: Waiting{Why: fmt.Sprintf("%d of its %d voters are missing", voters-here, voters)}}
+	if !slices.Contains(p.current, r) {
+		return Waiting{"one of its two copies is missing, and the other one may lack the latest changes", true}
 	}
-	return h.examineRest(r)
+	if !h.closed.Load() { // checked only now: the replicas of a host that closes stop one after the other
+		p.current, p.acted = []*replica{r}, true
+		r.continueWithout(gone)
+	}
+	return Waiting{}
 }
 
 // spokesman returns the local replica whose configuration is used to examine a group: the leader; without one, a voter;
@@ -225,45 +175,8 @@ func (g *group) spokesman() (best *replica) {
 	return best
 }
 
-// examineRest examines a pair of which only r runs.
-func (h *Host) examineRest(r *replica) (d verdict) {
-	p := &h.pairs
-	for _, s := range r.configuration().Servers {
-		if s.Suffrage == raft.Voter && s.ID != raft.ServerID(r.id) {
-			d.gone = cluster.ReplicaID(s.ID)
-		}
-	}
-	entry, ok := p.record.whole[r.g.id]
-	switch {
-	case !p.record.exists():
-		return verdict{waits: Waiting{"one of its two drives is missing, and there is no record of which drive is up to date", true}}
-	case ok && !slices.ContainsFunc(entry, r.isWhole):
-		return verdict{waits: Waiting{"the drive with its latest changes is missing, and the other one is outdated", true}}
-	}
-	drive := ""
-	for _, w := range entry {
-		if w.ID == d.gone {
-			drive = w.Drive
-		}
-	}
-	alone := r.raft.State() != raft.Leader && r.raft.LastContact().IsZero() // since it started
-	if since := r.ds.since; alone && since.After(*p.allowed.Load()) && time.Since(since) < pairPatience {
-		return verdict{waits: Waiting{Why: "one of its two drives has just returned, and the other one may follow"}}
-	}
-	if h.mayStart(r.g.id, d.gone, drive) {
-		since, awaited := p.late[d.gone]
-		if !awaited {
-			since = time.Now()
-			p.late[d.gone] = since
-		}
-		if time.Since(since) < pairPatience {
-			return verdict{waits: Waiting{Why: "one of its two voters has not started yet"}}
-		}
-	}
-	delete(p.late, d.gone)
-	d.settled, d.whole, d.alone = true, []wholeReplica{r.asWhole()}, r
-	return d
-}
+// voters returns the voters of the latest configuration that r knows.
+func (r *replica) voters() []cluster.ReplicaID { return toConfiguration(0, r.configuration()).voters() }
 
 // hasReplica reports whether a drive here has a replica of a group, whether it runs or not.
 func (h *Host) hasReplica(g cluster.GroupID) bool {
@@ -280,9 +193,8 @@ func (ds *driveStore) replicaOf(g cluster.GroupID) (*replica, lostReplica, recor
 	return ds.mu.replicas[g], ds.mu.lost[g], ds.mu.held[g]
 }
 
-// mayStart reports whether a voter that does not run may still start automatically. drive is its drive; empty: not
-// known.
-func (h *Host) mayStart(g cluster.GroupID, id cluster.ReplicaID, drive string) bool {
+// mayStart reports whether a voter that does not run may still start automatically.
+func (h *Host) mayStart(g cluster.GroupID, id cluster.ReplicaID) bool {
 	return slices.ContainsFunc(h.openDrives(), func(ds *driveStore) bool {
 		select {
 		case <-ds.failed:
@@ -296,179 +208,122 @@ func (h *Host) mayStart(g cluster.GroupID, id cluster.ReplicaID, drive string) b
 		case held.Replica != "":
 			return held.Replica == id
 		}
-		return lost.why == nil && (drive == "" || drive == ds.d.ID.String()) // it may be created by a split that this drive has not applied yet
+		// A split that this drive has not applied yet may create it, unless the group has worked already.
+		return lost.why == nil && !h.group(g, true).pair.acted
 	})
 }
 
-// whole examines a group that r leads: it finds the replicas of which each has everything that the group acknowledged.
-//
-// The leader has applied a barrier of its term, and no change of the voters is uncommitted, so its latest configuration
-// is committed. If that has two voters, neither of which has a stand-in, both acknowledged the barrier. So both have
-// everything before it, and the group commits everything after it with both. The caller holds pairs.lock, so that
-// neither a stand-in nor a change of the voters can occur before the record is written.
-func (r *replica) whole() (d verdict) {
-	term := r.readTerm.Load()
-	var voters []cluster.ReplicaID
-	for _, s := range r.configuration().Servers {
-		if s.Suffrage == raft.Voter {
-			voters = append(voters, cluster.ReplicaID(s.ID))
-		}
+// ---- current replicas ----
+
+// barrier commits a barrier in the group that r leads, and notes which replicas it proves to be current.
+func (r *replica) barrier() error {
+	p := &r.g.pair
+	r.h.pairs.mu.Lock()
+	voters, changes := r.pairVoters(), p.changes
+	quiet := p.changing == 0 && p.standIn.Load() == nil
+	r.h.pairs.mu.Unlock()
+	if err := r.ask(r.ctx, "multiraft.barrier", func() raft.Future { return r.raft.Barrier(0) }); err != nil {
+		return err
 	}
-	if term == 0 || !r.leads(term) {
-		return verdict{}
+	r.h.pairs.mu.Lock()
+	defer r.h.pairs.mu.Unlock()
+	// A stand-in is given only for a voter that has stopped.
+	stopped := slices.ContainsFunc(voters, func(v *replica) bool { return v.isCut.Load() })
+	if p.acted = true; quiet && p.changes == changes && voters != nil && !stopped {
+		p.current = voters
 	}
-	d.settled, d.whole = true, []wholeReplica{}
-	if len(voters) > 2 {
-		return d // a majority continues, and one replica may lack something
-	}
-	for _, id := range voters {
+	return nil
+}
+
+// pairVoters returns the voters of r's group if there are at most two, and all of them run in this process.
+func (r *replica) pairVoters() (voters []*replica) {
+	for i, id := range r.voters() {
 		v := r.h.replica(id)
-		if _, out := r.h.pairs.standIns.Load(id); v == nil || out {
-			return verdict{}
+		if v == nil || i >= 2 {
+			return nil
 		}
-		d.whole = append(d.whole, v.asWhole())
+		voters = append(voters, v)
 	}
-	return d
+	return voters
+}
+
+// checkCurrent begins a barrier if r leads, and that would make another voter current. The caller holds pairs.mu.
+func (r *replica) checkCurrent() {
+	p := &r.g.pair
+	if r.readTerm.Load() == 0 || p.checking || p.changing > 0 || p.standIn.Load() != nil {
+		return // examined again when that has ended
+	}
+	if !slices.ContainsFunc(r.pairVoters(), func(v *replica) bool { return !slices.Contains(p.current, v) }) {
+		return
+	}
+	p.checking = true
+	r.h.spawn(func() {
+		if r.barrier() != nil {
+			time.Sleep(10 * time.Millisecond) // a transfer of the leadership rejects barriers for a while
+		}
+		r.h.pairs.mu.Lock()
+		p.checking = false
+		r.h.pairs.mu.Unlock()
+		r.h.pairs.poke()
+	})
+}
+
+// inherit makes a replica that r's split has just created current, if r is and the new group has done nothing yet.
+// Otherwise, a drive that fails during a split would stop the new group.
+func (r *replica) inherit(child cluster.ReplicaID) {
+	r.h.pairs.mu.Lock()
+	defer r.h.pairs.mu.Unlock()
+	if c := r.h.replica(child); c != nil && !c.g.pair.acted && slices.Contains(r.g.pair.current, r) {
+		c.g.pair.current = append(c.g.pair.current, c)
+	}
+	r.h.pairs.poke()
+}
+
+// noteRestart records that a replica of the group has run before.
+func (h *Host) noteRestart(g *group) {
+	h.pairs.mu.Lock()
+	defer h.pairs.mu.Unlock()
+	g.pair.acted = true
+}
+
+// isCurrent reports whether r is known to have everything that its group has acknowledged.
+func (r *replica) isCurrent() bool {
+	r.h.pairs.mu.Lock()
+	defer r.h.pairs.mu.Unlock()
+	return slices.Contains(r.g.pair.current, r)
 }
 
 // ---- changes of the voters ----
 
 // changeVoters wraps a change after which id is a voter of the group that r leads (joins), or no longer is. Before the
-// change begins, it removes from the record any replica without which the group will then be able to commit.
+// change begins, any replica without which the group will then be able to commit stops being current.
 func (r *replica) changeVoters(id cluster.ReplicaID, joins bool, start func() raft.Future) func() raft.Future {
-	if _, voter := r.memberOf(id); r.h.cfg.Witness == nil || voter == joins {
+	if _, voter := r.memberOf(id); r.h.cfg.Remote != nil || voter == joins {
 		return start
 	}
 	return func() raft.Future {
-		if err := r.beginChange(id, joins); err != nil {
-			return refusedFuture{err}
-		}
+		p := &r.g.pair
+		r.h.pairs.mu.Lock()
+		// Two of three can commit without the third. Changes may overlap, so two that join count as three.
+		three := joins && len(r.voters())+p.changing >= 2
+		p.current = slices.DeleteFunc(p.current, func(v *replica) bool { return three || v.id == id })
+		p.acted, p.changes, p.changing = true, p.changes+1, p.changing+1
+		r.h.pairs.mu.Unlock()
 		return decidedFuture{start(), r}
 	}
 }
 
-func (r *replica) beginChange(id cluster.ReplicaID, joins bool) error {
-	p, g := &r.h.pairs, r.g.id
-	p.lock.Lock()
-	defer p.lock.Unlock()
-	if err := p.record.read(r.h); err != nil {
-		return err
-	}
-	if p.record.exists() {
-		var voters []wholeReplica
-		n := 0
-		for _, s := range r.configuration().Servers {
-			if s.Suffrage != raft.Voter {
-				continue
-			}
-			n++
-			if v := r.h.replica(cluster.ReplicaID(s.ID)); v != nil {
-				voters = append(voters, v.asWhole())
-			}
-		}
-		keep, ok := p.record.whole[g]
-		if !ok {
-			keep = voters // its original voters
-		}
-		if n > 2 || n == 2 && joins {
-			keep = nil // two of three can commit without the third
-		}
-		next := p.record.clone()
-		next[g] = append([]wholeReplica{}, slices.DeleteFunc(slices.Clone(keep), func(w wholeReplica) bool { return w.ID == id })...)
-		if err := p.record.write(r.h, next); err != nil {
-			return err
-		}
-	}
-	p.changing[g]++
-	return nil
-}
-
-// endChange is called when the outcome of a change is known. Its caller may have given up long before.
-func (r *replica) endChange() {
-	p := &r.h.pairs
-	p.lock.Lock()
-	if p.changing[r.g.id]--; p.changing[r.g.id] == 0 {
-		delete(p.changing, r.g.id)
-	}
-	p.lock.Unlock()
-	p.poke()
-}
-
-// decidedFuture ends a change of r's group when its outcome is known.
+// decidedFuture ends a change of r's group when its outcome is known. Its caller may have given up long before.
 type decidedFuture struct {
 	raft.Future
 	r *replica
 }
 
 func (f decidedFuture) Error() error {
-	defer f.r.endChange()
-	return f.Future.Error()
-}
-
-// refusedFuture is a change that was not begun.
-type refusedFuture struct{ err error }
-
-func (f refusedFuture) Error() error { return f.err }
-
-// errGivenUp is the reason why a replica does not start if isGivenUp returns true for it. Nothing on its drive changes.
-var errGivenUp = errs.New(errs.Foreign, "multiraft.start", "", "the record in the data directory says that the group continues on another drive. If the data directory is from an old backup, remove copies.json from it")
-
-// hasGivenUp reports whether a drive here has a replica of a group that was given up.
-func (h *Host) hasGivenUp(g cluster.GroupID) bool {
-	return slices.ContainsFunc(h.openDrives(), func(ds *driveStore) bool {
-		_, lost, _ := ds.replicaOf(g)
-		return lost.why == error(errGivenUp)
-	})
-}
-
-// loadRecord reads the record before the first replica of a drive starts.
-func (h *Host) loadRecord() error {
-	if h.cfg.Witness == nil {
-		return nil
-	}
-	h.pairs.lock.Lock()
-	defer h.pairs.lock.Unlock()
-	if err := h.pairs.record.read(h); err != nil {
-		return errs.Wrap(errs.Unavailable, "multiraft.witness", "", err)
-	}
-	return nil
-}
-
-// isGivenUp reports whether a group continues without a replica that is its only voter by its own configuration. An
-// entry without replicas means nothing: the last voters may have left one after the other.
-func (h *Host) isGivenUp(g cluster.GroupID, id cluster.ReplicaID) bool {
-	if h.cfg.Witness == nil {
-		return false
-	}
-	h.pairs.lock.Lock()
-	defer h.pairs.lock.Unlock()
-	entry := h.pairs.record.whole[g]
-	return len(entry) > 0 && !slices.ContainsFunc(entry, func(w wholeReplica) bool { return w.ID == id })
-}
-
-// isSole reports whether a replica that does not run yet is the only voter by the configuration that it has applied.
-func (ds *driveStore) isSole(g cluster.GroupID, id cluster.ReplicaID) (bool, error) {
-	var c configuration
-	if _, err := ds.rowJSON(rowKey(g, rowConfig), &c); err != nil {
-		return false, err
-	}
-	voters := slices.DeleteFunc(c.Servers, func(s server) bool { return !s.Voter })
-	return len(voters) == 1 && voters[0].ID == id, nil
-}
-
-// recordSole records that r's group continues with r alone, as an operator decided. If there is no record, recordSole
-// does not create one.
-func (r *replica) recordSole() error {
-	p := &r.h.pairs
-	if r.h.cfg.Witness == nil {
-		return nil
-	}
-	p.lock.Lock()
-	defer p.lock.Unlock()
-	if err := p.record.read(r.h); err != nil || !p.record.exists() {
-		return err
-	}
-	next := maps.Clone(p.record.whole)
-	next[r.g.id] = []wholeReplica{r.asWhole()}
-	return p.record.write(r.h, next)
+	err := f.Future.Error()
+	f.r.h.pairs.mu.Lock()
+	f.r.g.pair.changing--
+	f.r.h.pairs.mu.Unlock()
+	f.r.h.pairs.poke()
+	return err
 }

@@ -5,14 +5,14 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"io"
 	"math/rand/v2"
 	"slices"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"testing"
 	"time"
+
+	"github.com/hashicorp/raft"
 
 	"cairn/cluster"
 	"cairn/storage/errs"
@@ -21,48 +21,16 @@ import (
 	"cairn/test/tier"
 )
 
-// fileWitness stores the record in a separate directory.
-type fileWitness struct {
-	fs     *vfsx.Mem
-	broken atomic.Bool
-}
-
-const witnessFile = "/witness/copies.json"
-
-func (w *fileWitness) Read() ([]byte, error) {
-	f, err := w.fs.Open(witnessFile)
-	if err != nil {
-		return nil, nil
-	}
-	defer f.Close()
-	return io.ReadAll(f)
-}
-
-func (w *fileWitness) Write(b []byte) error {
-	if w.broken.Load() {
-		return errors.New("no space left")
-	}
-	return vfsx.ReplaceFile(w.fs, witnessFile, b)
-}
-
 // duo is a group with one replica on each of two drives, and the process that uses them.
 type duo struct {
 	*cell
-	w    *fileWitness
 	here [2]bool // open drives
-	last int     // number of the last replica ID
 }
 
 // newDuo opens the existing drives, like a start.
-func newDuo(t *testing.T, fs *vfsx.Mem, last int, drives ...int) *duo {
+func newDuo(t *testing.T, fs *vfsx.Mem, drives ...int) *duo {
 	t.Helper()
-	if err := errors.Join(fs.MkdirAll("/witness", 0o755), syncDir(fs, "/")); err != nil {
-		t.Fatal(err)
-	}
-	d := &duo{w: &fileWitness{fs: fs}, last: last}
-	cfg := fastConfig()
-	cfg.Witness = d.w
-	d.cell = newCell(t, fs, 0, cfg)
+	d := &duo{cell: newCell(t, fs, 0, fastConfig())}
 	for _, i := range drives {
 		d.add(i)
 	}
@@ -87,40 +55,21 @@ func (d *duo) restart(seed uint64, drives ...int) *duo {
 	d.t.Helper()
 	fs := d.fs.CrashClone(seed)
 	d.close()
-	next := newDuo(d.t.(*testing.T), fs, d.last, drives...)
+	next := newDuo(d.t.(*testing.T), fs, drives...)
 	next.h.ContinueAlone()
 	return next
 }
 
-// heal does the work of the controller: it destroys replicas that were removed from the group, and creates a new one
-// where there is none.
+// heal does the work of the controller: it promotes a replica that has returned.
 func (d *duo) heal() {
 	d.t.Helper()
-	members, err := d.h.Members(1)
-	if err != nil {
-		return
-	}
+	members, _ := d.h.Members(1)
 	ctx, cancel := context.WithTimeout(context.Background(), 20*time.Second)
 	defer cancel()
-	has := map[int]bool{}
 	for _, m := range members {
-		if !m.Voter {
-			_ = d.h.RemoveReplica(ctx, 1, m.ID)
-		} else if !m.Drive.IsZero() {
-			has[int(m.Drive[0])-1] = true
-		}
-	}
-	for _, g := range d.h.Status() {
-		for _, r := range g.Replicas {
-			if !r.Member && !r.Drive.IsZero() && g.Local {
-				_ = d.h.RemoveReplica(ctx, 1, r.ID)
-			}
-		}
-	}
-	for i, here := range d.here {
-		if here && !has[i] {
-			d.last++
-			_ = d.h.AddReplica(ctx, 1, cluster.Replica{ID: cluster.MakeReplicaID(1, uint64(d.last)), Drive: driveID(i), Voter: true})
+		if !m.Voter && !m.Drive.IsZero() {
+			m.Voter = true
+			_ = d.h.AddReplica(ctx, 1, m)
 		}
 	}
 }
@@ -142,19 +91,12 @@ func (d *duo) put(cmd string, wait time.Duration) (n uint64, ok bool) {
 	return 0, false
 }
 
-// whole returns the drives that have all data according to the record.
-func (d *duo) whole() (drives []int) {
-	b, err := d.w.Read()
-	var rows wholeRows
-	if err != nil || b == nil || parseRow(b, &rows) != nil {
-		return nil
-	}
-	for _, g := range rows.Groups {
-		for _, w := range g.Whole {
-			for i := range 2 {
-				if w.Drive == driveID(i).String() {
-					drives = append(drives, i)
-				}
+// current returns the drives that may continue alone.
+func (d *duo) current() (drives []int) {
+	if g := d.h.group(1, false); g != nil {
+		for _, r := range g.replicas() {
+			if r.isCurrent() {
+				drives = append(drives, d.driveOf(r))
 			}
 		}
 	}
@@ -162,26 +104,56 @@ func (d *duo) whole() (drives []int) {
 	return drives
 }
 
-func (d *duo) waitWhole(drives ...int) {
+func (d *duo) waitCurrent(drives ...int) {
 	d.t.Helper()
-	for end := time.Now().Add(patience); !slices.Equal(d.whole(), drives); time.Sleep(10 * time.Millisecond) {
+	for end := time.Now().Add(patience); !slices.Equal(d.current(), drives); time.Sleep(10 * time.Millisecond) {
 		if time.Now().After(end) {
-			d.t.Fatalf("the record names %v, want %v; %+v", d.whole(), drives, d.h.Status())
+			d.t.Fatalf("drives %v are current, want %v; %+v", d.current(), drives, d.h.Status())
 		}
+	}
+}
+
+// leave removes a drive, and waits until the other one is the only voter.
+func (d *duo) leave(i int) {
+	d.t.Helper()
+	d.drop(i)
+	time.Sleep(time.Second)
+}
+
+// rejoin waits until both drives are current.
+func (d *duo) rejoin() {
+	d.t.Helper()
+	d.waitLeader(1)
+	time.Sleep(time.Second)
+	d.heal()
+	d.waitCurrent(0, 1)
+}
+
+func (d *duo) wantTape(want ...string) {
+	d.t.Helper()
+	if got := d.tape(1); !slices.Equal(got, want) {
+		d.t.Fatalf("the group has %q, want %q", got, want)
+	}
+}
+
+func (d *duo) wantWaiting() {
+	d.t.Helper()
+	if _, ok := d.put("alone", 10*time.Second); ok || !d.h.Waiting(1).Drive {
+		d.t.Fatalf("one of two voters must wait for the other: write accepted %t, %+v", ok, d.h.Waiting(1))
 	}
 }
 
 func startDuo(t *testing.T) *duo {
 	t.Helper()
-	d := newDuo(t, vfsx.NewMem(), 2, 0, 1)
+	d := newDuo(t, vfsx.NewMem(), 0, 1)
 	d.birth(testGroup(1, 0, 1))
 	d.h.ContinueAlone()
-	d.waitWhole(0, 1)
+	d.waitCurrent(0, 1)
 	return d
 }
 
-// Whichever drive fails and whichever was the leader: writes continue within moments, no data is lost, and the drive
-// joins again when it returns.
+// Whichever drive fails and whichever was the leader: writes continue within moments, no data is lost, and the same
+// replica catches up when it returns, from the log or from a snapshot.
 func TestPairContinues(t *testing.T) {
 	for _, lost := range []string{"leader", "follower"} {
 		bubble.Test(t, func(t *testing.T) {
@@ -199,15 +171,18 @@ func TestPairContinues(t *testing.T) {
 				if took := time.Since(began); took > time.Second {
 					t.Errorf("%v without writes after the drive of the %s was lost", took, lost)
 				}
-				d.waitWhole(1 - gone)
+				d.waitCurrent(1 - gone)
+				d.fill(1, 1000*round, 400*(round%2))
 				d.add(gone)
-				for len(d.whole()) < 2 {
-					d.heal()
-					time.Sleep(time.Second)
-				}
+				d.rejoin()
 			}
-			if got := d.waitEqual(1, 2); len(got) != 8 {
-				t.Errorf("%q", got)
+			if got := d.waitEqual(1, 2); len(got) != 808 {
+				t.Errorf("the group has %d commands, want 808", len(got))
+			}
+			for _, r := range testGroup(1, 0, 1).Replicas {
+				if d.h.replica(r.ID) == nil {
+					t.Errorf("replica %s was replaced, want it to catch up", r.ID)
+				}
 			}
 		})
 	}
@@ -218,137 +193,108 @@ func TestPairForbiddenOrder(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		d := startDuo(t)
 		d.propose(1, "both")
-		d.drop(1)
+		d.leave(1)
 		d.propose(1, "alone")
+		d.drop(0)
+		d.add(1)
+		d.wantWaiting()
 		d = d.restart(1, 1)
-		if _, ok := d.put("lost", 10*time.Second); ok || !strings.Contains(d.h.Waiting(1).Why, "outdated") {
-			t.Fatalf("the drive that was left behind continues alone; %q", d.h.Waiting(1).Why)
-		}
+		d.wantWaiting()
 		d.add(0)
 		d.propose(1, "again")
-		if got := d.tape(1); !slices.Equal(got, []string{"both", "alone", "again"}) {
-			t.Errorf("%q", got)
-		}
-		// A may continue, even if it is alone from the start.
+		d.wantTape("both", "alone", "again")
 		d = d.restart(2, 0)
-		d.propose(1, "alone from the start")
-		// Without the record, neither drive may continue.
-		if err := d.fs.Remove(witnessFile); err != nil {
-			t.Fatal(err)
-		}
+		d.propose(1, "the only voter starts alone")
 		d.close()
 	})
 }
 
-// Without a record, neither drive continues alone until both have been available again.
-func TestPairWithoutRecord(t *testing.T) {
+// After a start, neither of two voters continues alone until both have been available.
+func TestPairNeedsBothToStart(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		d := startDuo(t)
 		d.propose(1, "both")
-		if err := errors.Join(d.fs.Remove(witnessFile), syncDir(d.fs, "/witness")); err != nil {
-			t.Fatal(err)
-		}
 		d = d.restart(1, 0)
-		if _, ok := d.put("alone", 10*time.Second); ok || !strings.Contains(d.h.Waiting(1).Why, "no record") {
-			t.Fatalf("it continues without a record; %q", d.h.Waiting(1).Why)
-		}
+		d.wantWaiting()
 		d.add(1)
 		d.propose(1, "both again")
-		d.waitWhole(0, 1)
+		d.waitCurrent(0, 1)
 		d.drop(0)
 		d.propose(1, "alone")
 		d.close()
 	})
 }
 
-// While the record cannot be written, neither drive continues alone. When it can be written again, the pair continues
-// automatically.
-func TestPairRecordFails(t *testing.T) {
+// A replica stops being current before the group can commit without it.
+func TestPairChangesOfVoters(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		d := startDuo(t)
 		defer d.close()
-		d.w.broken.Store(true)
-		d.drop(1)
-		if _, ok := d.put("alone", 10*time.Second); ok || !strings.Contains(d.h.Waiting(1).Why, "no space left") {
-			t.Fatalf("it continues though that could not be recorded; %q", d.h.Waiting(1).Why)
+		third := cluster.Replica{ID: cluster.MakeReplicaID(1, 9), Drive: driveID(2), Voter: true}
+		if err := errors.Join(d.h.AddDrive(d.drive(2)), d.h.AddReplica(testCtx(t, patience), 1, third)); err != nil {
+			t.Fatal(err)
 		}
-		d.w.broken.Store(false)
-		d.propose(1, "later")
-		d.waitWhole(0)
-	})
-}
-
-// No voter is removed and no third one is added before the record is reduced, because from then on the group commits
-// without one of the recorded voters.
-func TestPairRecordComesFirst(t *testing.T) {
-	third := cluster.Replica{ID: cluster.MakeReplicaID(1, 9), Drive: driveID(2), Voter: true}
-	second := testGroup(1, 1).Replicas[0].ID
-	for name, change := range map[string]func(d *duo, wait time.Duration) error{
-		"a third voter joins": func(d *duo, wait time.Duration) error { return d.h.AddReplica(testCtx(d.t, wait), 1, third) },
-		"a voter leaves":      func(d *duo, wait time.Duration) error { return d.h.RemoveReplica(testCtx(d.t, wait), 1, second) },
-	} {
-		bubble.Test(t, func(t *testing.T) {
-			d := startDuo(t)
-			defer d.close()
-			if err := d.h.AddDrive(d.drive(2)); err != nil {
-				t.Fatal(err)
-			}
-			d.w.broken.Store(true)
-			if err := change(d, 10*time.Second); err == nil {
-				t.Errorf("%s, and the record still names two", name)
-			}
-			d.w.broken.Store(false)
-			if err := change(d, patience); err != nil {
-				t.Fatal(err)
-			}
-			if name == "a voter leaves" {
-				d.waitWhole(0)
-				return
-			}
-			d.waitWhole() // any of the three may lack some data
-			if err := d.h.RemoveReplica(testCtx(t, patience), 1, third.ID); err != nil {
-				t.Fatal(err)
-			}
-			d.waitWhole(0, 1)
-		})
-	}
-}
-
-// While a change of the voters is uncommitted, or a voter has a temporary replacement, no drive is added to the record.
-func TestPairRecordWaits(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
-		d := startDuo(t)
-		defer d.close()
+		if got := d.current(); len(got) > 0 {
+			t.Errorf("drives %v are current, although any of three may lack something", got)
+		}
+		if err := d.h.RemoveReplica(testCtx(t, patience), 1, third.ID); err != nil {
+			t.Fatal(err)
+		}
+		d.waitCurrent(0, 1)
 		lead := d.waitLeader(1)
-		for name, set := range map[string]func(on bool){
-			"change": func(on bool) {
-				d.h.pairs.changing[1] = map[bool]int{true: 1}[on]
-			},
-			"stand-in": func(on bool) {
-				if d.h.pairs.standIns.Clear(); on {
-					d.h.pairs.standIns.Store(testGroup(1, 1-d.driveOf(lead)).Replicas[0].ID, lead)
-				}
-			},
-		} {
-			d.h.pairs.lock.Lock()
-			set(true)
-			if err := d.h.pairs.record.write(d.h, map[cluster.GroupID][]wholeReplica{1: {lead.asWhole()}}); err != nil {
-				t.Fatal(err)
+		other := testGroup(1, 0, 1).Replicas[1-d.driveOf(lead)].ID
+		_ = lead.changeVoters(other, false, func() raft.Future {
+			if got := d.current(); !slices.Equal(got, []int{d.driveOf(lead)}) {
+				t.Errorf("drives %v are current when a removal begins, want only the one that stays", got)
 			}
-			d.h.pairs.lock.Unlock()
-			d.h.examinePairs()
-			if got := d.whole(); len(got) != 1 {
-				t.Errorf("%s: the record names %v", name, got)
+			return lead.raft.Barrier(0)
+		})().Error()
+		d.waitCurrent(0, 1)
+	})
+}
+
+// A recovery that is interrupted at any step leaves a group that waits, or that has applied the command of the
+// recovery.
+func TestPairRecoveryCutAtEveryStep(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		d := startDuo(t)
+		d.propose(1, "both")
+		d.leave(1)
+		d = d.restart(1, 1)
+		var mu sync.Mutex
+		var cuts []*vfsx.Mem
+		d.fs.SetHook(func(op vfsx.Op, _ string) error {
+			mu.Lock()
+			defer mu.Unlock()
+			if op&vfsx.OpMutate != 0 {
+				cuts = append(cuts, d.fs.KillClone())
 			}
-			set(false)
-			d.h.examinePairs()
-			d.waitWhole(0, 1)
+			return nil
+		})
+		if err := d.h.Recover(testCtx(t, patience), 1, testGroup(1, 0, 1).Replicas[1].ID, nil, []byte("era")); err != nil {
+			t.Fatal(err)
+		}
+		d.waitLeader(1)
+		d.fs.SetHook(nil)
+		d.close()
+		continued := 0
+		for _, fs := range cuts {
+			one := newDuo(t, fs, 1)
+			one.h.ContinueAlone()
+			if _, ok := one.put("after", 5*time.Second); ok {
+				continued++
+				one.wantTape("both", "era", "after")
+			}
+			one.close()
+		}
+		if continued == 0 || continued == len(cuts) {
+			t.Errorf("the group continues after %d of %d cuts, want some of them", continued, len(cuts))
 		}
 	})
 }
 
-// Random sequences of drive failures, late drives, returns and replacements, with power failures at any moment. No
-// acknowledged data is ever lost, whichever drives are available, and a drive that has all data continues.
+// Random sequences of drive failures, late drives and returns, with power failures at any moment. No
+// acknowledged data is ever lost, whichever drives are available. The group continues with a current drive, or both.
 func TestPairHistories(t *testing.T) {
 	tier.Integration(t)
 	rnd := rand.New(rand.NewPCG(seed(t), 1))
@@ -400,9 +346,9 @@ func pairHistory(t *testing.T, rnd *rand.Rand, n int) {
 			d = d.restart(rnd.Uint64(), drives...)
 		}
 		time.Sleep(time.Duration(rnd.IntN(3)) * time.Duration(rnd.IntN(1000)) * time.Millisecond)
-		may := d.whole()
-		able := slices.ContainsFunc(may, func(i int) bool { return d.here[i] })
-		tell("here %v, whole %v", d.here, may)
+		may := d.current()
+		able := len(may) > 0 || d.here == [2]bool{true, true}
+		tell("here %v, current %v", d.here, may)
 		if !able {
 			continue
 		}
@@ -420,11 +366,11 @@ func pairHistory(t *testing.T, rnd *rand.Rand, n int) {
 	}
 }
 
-// stepsCut is the number of file system operations that are tested, starting with the first one on the record.
+// stepsCut is the number of file system operations that are tested.
 const stepsCut = 24
 
 // The power fails at every step of the operations of a pair, and only one drive is available afterwards. It either has
-// all acknowledged data or does not continue, and at least one of the two continues.
+// all acknowledged data or does not continue, and both together continue.
 func TestPairCutAtEveryStep(t *testing.T) {
 	tier.Integration(t)
 	for name, act := range map[string]func(d *duo){
@@ -432,11 +378,9 @@ func TestPairCutAtEveryStep(t *testing.T) {
 		"follower's drive lost": func(d *duo) { d.drop(1 - d.driveOf(d.waitLeader(1))) },
 		"joins again": func(d *duo) {
 			d.add(1)
-			for range 4 {
-				d.heal()
-			}
+			d.heal()
 		},
-		"leaves": func(d *duo) { _ = d.h.RemoveReplica(testCtx(d.t, patience), 1, testGroup(1, 1).Replicas[0].ID) },
+		"leaves": func(d *duo) { _ = d.h.RemoveReplica(testCtx(d.t, patience), 1, testGroup(1, 0, 1).Replicas[1].ID) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -453,18 +397,17 @@ func cutDuring(t *testing.T, act func(*duo), alone bool, at int) {
 	if d.propose(1, "first"); alone {
 		d.drop(1)
 		d.propose(1, "alone")
-		d.waitWhole(0)
+		time.Sleep(time.Second)
 	}
 	var mu sync.Mutex
 	var left *vfsx.Mem
 	var acked map[string]uint64
 	w := d.writers(1, "w", 3)
 	time.Sleep(5 * time.Millisecond)
-	begun := false
-	d.fs.SetHook(func(op vfsx.Op, path string) error {
+	d.fs.SetHook(func(op vfsx.Op, _ string) error {
 		mu.Lock()
 		defer mu.Unlock()
-		if begun = begun || strings.HasPrefix(path, "/witness"); begun && op&vfsx.OpMutate != 0 {
+		if op&vfsx.OpMutate != 0 {
 			if at--; at == 0 {
 				acked = w.soFar()
 				left = d.fs.CrashClone(1)
@@ -480,17 +423,19 @@ func cutDuring(t *testing.T, act func(*duo), alone bool, at int) {
 	if left == nil {
 		t.Fatal("there are fewer steps")
 	}
-	continues := 0
-	for i := range 2 {
-		one := newDuo(t, left.CrashClone(2), d.last, i)
-		one.h.ContinueAlone()
-		if _, ok := one.put("after", 3*time.Second); ok {
-			continues++
-			checkTape(t, one.tape(1), acked)
+	for _, drives := range [][]int{{0}, {1}, {0, 1}} {
+		next := newDuo(t, left.CrashClone(2), drives...)
+		next.h.ContinueAlone()
+		if _, ok := next.put("after", 5*time.Second); ok {
+			checkTape(t, next.tape(1), acked)
+		} else if len(drives) == 2 {
+			t.Errorf("the group does not continue with both drives: %+v", next.h.Status())
 		}
-		one.close()
-	}
-	if continues == 0 {
-		t.Error("neither drive continues")
+		for _, r := range next.h.groupStatus(1).Replicas {
+			if r.State == ReplicaLost {
+				t.Errorf("a power failure must not exclude a replica: %+v", r)
+			}
+		}
+		next.close()
 	}
 }

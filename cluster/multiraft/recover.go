@@ -167,6 +167,9 @@ func (ds *driveStore) loadOuts() error {
 		if err := parseRow(b, &row); err != nil {
 			return err
 		}
+		if slices.ContainsFunc(row.Kept, ds.h.outs.has) && !slices.ContainsFunc(row.Kept, func(id cluster.ReplicaID) bool { return !ds.h.outs.has(id) }) {
+			continue // each of two drives was recovered without the other. If both bans counted, no replica would be left
+		}
 		ds.h.outs.add(row)
 		for _, id := range row.Out { // a replica on a drive that was opened before may lead alone, and would never learn of the ban
 			if r := ds.h.replica(id); r != nil && ds.h.outs.has(id) {
@@ -203,6 +206,16 @@ func (h *Host) awaitNoLeader(ctx context.Context, id cluster.ReplicaID) {
 // Closed.
 func (h *Host) Recover(ctx context.Context, g cluster.GroupID, id cluster.ReplicaID, out []cluster.ReplicaID, command []byte) error {
 	h.awaitNoLeader(ctx, id)
+	return h.recover(ctx, g, id, out, command, false)
+}
+
+// Overrule is Recover for a group that may have a leader, because its replica is the only voter by a configuration that
+// may be outdated. It is for a store that does not serve. Each call applies the command.
+func (h *Host) Overrule(ctx context.Context, g cluster.GroupID, id cluster.ReplicaID, out []cluster.ReplicaID, command []byte) error {
+	return h.recover(ctx, g, id, out, command, true)
+}
+
+func (h *Host) recover(ctx context.Context, g cluster.GroupID, id cluster.ReplicaID, out []cluster.ReplicaID, command []byte, always bool) error {
 	h.admin.Lock()
 	defer h.admin.Unlock()
 	bad := func(kind errs.Kind, why string) error { return errs.New(kind, "multiraft.recover", string(id), why) }
@@ -216,10 +229,10 @@ func (h *Host) Recover(ctx context.Context, g cluster.GroupID, id cluster.Replic
 		return bad(errs.Conflict, "the replica is empty: it waits for its first snapshot")
 	}
 	members := r.configuration().Servers
-	if len(members) == 1 && members[0].ID == raft.ServerID(id) {
+	if !always && len(members) == 1 && members[0].ID == raft.ServerID(id) {
 		return nil
 	}
-	if _, l := r.raft.LeaderWithID(); l != "" {
+	if _, l := r.raft.LeaderWithID(); !always && l != "" {
 		return bad(errs.Conflict, "the group has a leader, so it has a majority: there is nothing to recover")
 	}
 	ds := r.ds
@@ -232,9 +245,6 @@ func (h *Host) Recover(ctx context.Context, g cluster.GroupID, id cluster.Replic
 		out = append(out, cluster.ReplicaID(m.ID))
 	}
 	out = slices.DeleteFunc(out, func(o cluster.ReplicaID) bool { return o == id })
-	if err := r.recordSole(); err != nil {
-		return err
-	}
 	row, _ := h.outs.add(outRow{Group: g, Out: out, Kept: []cluster.ReplicaID{id}})
 	if err := ds.saveOut(row); err != nil {
 		return err
@@ -347,6 +357,12 @@ func (ds *driveStore) clearOut(g cluster.GroupID) error {
 	ds.mu.Unlock()
 	if lost.why == nil || !ds.h.outs.has(lost.id) {
 		return nil
+	}
+	if err := ds.release(g); err != nil {
+		return err
+	}
+	if err := ds.keep(g, lost.id, 0); err != nil {
+		return err
 	}
 	if err := ds.destroy(g, lost.id); err != nil {
 		return err

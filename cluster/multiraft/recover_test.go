@@ -94,7 +94,7 @@ func TestRecover(t *testing.T) {
 		// They are replaced by replicas with new IDs.
 		for i := range lost {
 			h := o.cells[i].h
-			if err := h.DestroyReplica(Removal{1, o.g.Replicas[i].ID}); err != nil {
+			if err := h.DestroyReplica(Removal{group: 1, replica: o.g.Replicas[i].ID}); err != nil {
 				t.Fatal(err)
 			}
 			fresh := cluster.Replica{ID: cluster.MakeReplicaID(1, uint64(10+i)), Drive: driveID(i), Voter: true}

@@ -87,7 +87,7 @@ func TestProofOfARemoval(t *testing.T) {
 			answers = answers[1:]
 			return st, nil
 		}, func(context.Context) error { return c.commit })
-		if errs.KindOf(err) != c.want || (err == nil) != (out == Removal{1, gone}) {
+		if errs.KindOf(err) != c.want || (err == nil) != (out.group == 1 && out.replica == gone) {
 			t.Errorf("%s: %+v, %v", c.what, out, err)
 		}
 	}

@@ -20,6 +20,7 @@ type group struct {
 	leader  atomic.Pointer[replica] // the local replica that leads, or nil
 	freed   atomic.Uint64           // newest term whose local leader has stopped or given up its lease
 	changed broadcast               // leader or replicas changed, or the leader can serve reads now
+	pair    pairState
 
 	mu struct {
 		sync.Mutex
@@ -182,10 +183,11 @@ func (ds *driveStore) prepareReplica(gid cluster.GroupID, rec record, newborn bo
 	if a, ok := r.sm.(Absorber); ok {
 		a.OnAbsorb(r.absorb)
 	}
-	r.here, r.away, r.instead = way{r, receiver{r.h}}, way{r, r.h.cfg.Remote}, way{r, standIn{r}}
+	r.here, r.away, r.instead = way{r, receiver{r.h}}, way{r, r.h.cfg.Remote}, way{r, standIn{r: r}}
 	r.ctx, r.cancel = context.WithCancel(context.Background())
 	if !newborn {
 		r.holdUntil = r.started.Add(ds.h.cfg.VoteHold)
+		ds.h.noteRestart(r.g)
 	}
 	var err error
 	if err = ds.markBorn(rec); err != nil {
@@ -488,7 +490,7 @@ func (r *replica) observe(o *raft.Observation) bool {
 func (r *replica) becomeReadable() {
 	term := r.raft.CurrentTerm()
 	for r.leads(term) {
-		if err := r.ask(r.ctx, "multiraft.barrier", func() raft.Future { return r.raft.Barrier(0) }); err == nil {
+		if r.barrier() == nil {
 			// Terms only increase, so the barrier was in this very term.
 			if r.leads(term) {
 				raise(&r.readTerm, term) // by now, it may lead in a later term

@@ -93,6 +93,15 @@ func toConfiguration(index uint64, c raft.Configuration) configuration {
 	return out
 }
 
+func (c configuration) voters() (ids []cluster.ReplicaID) {
+	for _, s := range c.Servers {
+		if s.Voter {
+			ids = append(ids, s.ID)
+		}
+	}
+	return ids
+}
+
 func (c configuration) raft() raft.Configuration {
 	var out raft.Configuration
 	for _, s := range c.Servers {

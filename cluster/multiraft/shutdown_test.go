@@ -41,7 +41,7 @@ func TestStoppedBeforeItsBarrierIsApplied(t *testing.T) {
 			began := time.Now()
 			go func() {
 				if destroy {
-					stopped <- c.h.DestroyReplica(Removal{1, g.Replicas[0].ID})
+					stopped <- c.h.DestroyReplica(Removal{group: 1, replica: g.Replicas[0].ID})
 				} else {
 					stopped <- c.h.Close()
 				}
@@ -83,11 +83,11 @@ func TestDestroyIsNotForEver(t *testing.T) {
 		if _, err := c.h.Propose(ctx, 1, []byte("second")); !errs.Is(err, errs.OutcomeUnknown) {
 			t.Fatal(err)
 		}
-		if err := c.h.DestroyReplica(Removal{1, g.Replicas[0].ID}); !errs.Is(err, errs.Unavailable) {
+		if err := c.h.DestroyReplica(Removal{group: 1, replica: g.Replicas[0].ID}); !errs.Is(err, errs.Unavailable) {
 			t.Errorf("destroyed: %v", err)
 		}
 		close(held)
-		if err := c.h.DestroyReplica(Removal{1, g.Replicas[0].ID}); err != nil {
+		if err := c.h.DestroyReplica(Removal{group: 1, replica: g.Replicas[0].ID}); err != nil {
 			t.Error(err)
 		}
 		c.close()

@@ -10,39 +10,42 @@ import (
 	"cairn/cluster"
 )
 
-// stoodInFor reports whether a stand-in responds to r in place of a replica.
-func (r *replica) stoodInFor(gone cluster.ReplicaID) bool {
-	v, ok := r.h.pairs.standIns.Load(gone)
-	return ok && v.(*replica) == r
+// standIn is the Transport to a missing replica, for the replica that continues without it. It agrees to everything.
+type standIn struct {
+	r    *replica
+	gone cluster.ReplicaID
 }
 
-// standIn lets r continue without its peer, and makes the group remove the peer. The record must name r alone. standIn
-// does not wait.
-func (h *Host) standIn(r *replica, gone cluster.ReplicaID) {
-	if v, there := h.pairs.standIns.Swap(gone, r); there && v.(*replica) == r {
-		return
-	}
+// stoodInFor reports whether a stand-in responds to r in place of a replica.
+func (r *replica) stoodInFor(gone cluster.ReplicaID) bool {
+	s := r.g.pair.standIn.Load()
+	return s != nil && *s == standIn{r, gone}
+}
+
+// continueWithout gives r a stand-in for its peer until the group has demoted that. r must be the only current replica.
+// continueWithout does not wait.
+func (r *replica) continueWithout(gone cluster.ReplicaID) {
+	h, s := r.h, &standIn{r, gone}
+	r.g.pair.standIn.Store(s)
 	h.cfg.Logger.Warn("metadata group continues with one drive", "group", r.g.id, "replica", r.id, "drive", r.ds.d.ID.Short(), "without", gone)
 	h.peersChanged.signal() // messages may be waiting for the peer
-	r.spawn(func() {
-		defer h.pairs.standIns.CompareAndDelete(gone, r)
+	h.spawn(func() {
 		h.kick(r.g.id, true)
-		for !r.isCut.Load() && !r.leaveBehind(gone) {
+		for !r.isCut.Load() && !r.demote(gone) {
 		}
+		r.g.pair.standIn.CompareAndSwap(s, nil)
 		h.pairs.poke()
 	})
 }
 
-// leaveBehind tries to remove a replica that has a stand-in, and reports whether the group continues without it. If
-// there is no leader, it waits a while for one.
-func (r *replica) leaveBehind(gone cluster.ReplicaID) bool {
+// demote tries to take the vote from a replica that has a stand-in, and reports whether that is committed. If there is
+// no leader, it waits a while for one.
+func (r *replica) demote(gone cluster.ReplicaID) bool {
 	changed := r.g.changed.wait()
-	if lead := r.g.leader.Load(); lead != nil {
-		remove := func() raft.Future { return lead.raft.RemoveServer(raft.ServerID(gone), 0, 0) }
-		if member, _ := lead.memberOf(gone); !member { // an earlier attempt has begun the removal: if a later entry is committed, so is the removal
-			remove = func() raft.Future { return lead.raft.Barrier(0) }
-		}
-		if lead.change(r.ctx, lead.changeVoters(gone, false, remove)) == nil {
+	if r.g.leader.Load() == r {
+		// If an earlier attempt has begun the change, this one commits the same configuration again.
+		start := func() raft.Future { return r.raft.DemoteVoter(raft.ServerID(gone), 0, 0) }
+		if r.change(r.ctx, r.changeVoters(gone, false, start)) == nil {
 			return true
 		}
 	}
@@ -56,9 +59,6 @@ func (r *replica) leaveBehind(gone cluster.ReplicaID) bool {
 	}
 	return false
 }
-
-// standIn is the Transport to a missing replica, for the replica that continues without it. It agrees to everything.
-type standIn struct{ r *replica }
 
 func (standIn) AppendEntries(_ context.Context, _ Envelope, req *raft.AppendEntriesRequest) (*raft.AppendEntriesResponse, error) {
 	return &raft.AppendEntriesResponse{RPCHeader: req.RPCHeader, Term: req.Term, LastLog: req.PrevLogEntry + uint64(len(req.Entries)), Success: true}, nil
@@ -88,22 +88,19 @@ func (standIn) TimeoutNow(_ context.Context, e Envelope, _ uint64) error {
 	return errGone("multiraft.timeoutNow", e.To)
 }
 
-// ballot asks a voter for a vote. If there is a Witness, ballot waits for a missing voter until ctx ends, because that
-// may get a stand-in.
+// ballot asks a voter for a vote. Without a Remote, ballot waits for a missing voter until ctx ends, because that may
+// get a stand-in.
 func (t *trans) ballot(ctx context.Context, id raft.ServerID, ask func(to *way, e Envelope) error) error {
 	for {
 		to, e := t.route(id)
 		if to == nil {
-			if t.r.h.cfg.Witness == nil {
-				return errGone("multiraft.vote", e.To)
-			}
 			if _, err := t.awaitPeer(ctx, id); err != nil {
 				return err
 			}
 			continue
 		}
 		err := ask(to, e)
-		if err == nil || t.r.h.cfg.Witness == nil || ctx.Err() != nil || t.r.h.replica(e.To) != nil {
+		if err == nil || t.r.h.cfg.Remote != nil || ctx.Err() != nil || t.r.h.replica(e.To) != nil {
 			return err
 		}
 	}

@@ -251,7 +251,7 @@ func (t *trans) route(id raft.ServerID) (*way, Envelope) {
 		e.For = r.ds.remembers(log)
 	}
 	switch {
-	case r.stoodInFor(e.To): // even if the replica has returned: the group removes it first
+	case r.stoodInFor(e.To): // even if the replica has returned: the group demotes it first
 		return &r.instead, e
 	case r.h.replica(e.To) != nil:
 		return &r.here, e

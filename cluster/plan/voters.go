@@ -59,6 +59,8 @@ func (v *View) Next(followers bool) Move {
 	// When a third node joins, the follower on the second one is the only other copy, so it stays until it votes.
 	growing := manyNodes(v.Drives) && len(voters) < 3 && len(follow) > 0 && !m.Add.IsZero()
 	switch {
+	case v.Pairs && len(voters) == 1 && len(follow) > 0 && len(v.Strays) == 0:
+		return v.rejoin(m, follow[0])
 	case !followers && !growing:
 		return v.plan()
 	case !m.Add.IsZero():
@@ -67,6 +69,30 @@ func (v *View) Next(followers bool) Move {
 		return m
 	}
 	return v.planFollowers(voters, follow)
+}
+
+// rejoin returns the next move of a pair that has continued without a replica, which is now a non-voter. m is the move
+// of its only voter. The non-voter is the only other copy, so it stays until it votes again or has a successor.
+func (v *View) rejoin(m Move, out Member) Move {
+	zones := map[storage.DriveID]cluster.Zone{}
+	all := slices.Clone(v.Drives)
+	for i := range all {
+		zones[all[i].ID], all[i].State = all[i].Zone, cluster.DriveActive
+	}
+	zone, stays := zones[out.Drive]
+	switch ideal := v.ideal(all); {
+	case out.Lost:
+		return Move{Remove: out.ID, Why: "it lost its data"}
+	case !m.Add.IsZero() && stays && zone == zones[m.Add] && v.Usable(out.Drive) && !v.Aside[out.Drive]:
+		return Move{Add: out.Drive, As: out.ID, Why: "its drive is back"}
+	case m != Move{}:
+		return m
+	case !stays:
+		return Move{Remove: out.ID, Why: "its drive is lost"}
+	case len(ideal) == 1 && ideal[0] != out.Drive:
+		return Move{Remove: out.ID, Why: "there are more copies than needed"}
+	}
+	return Move{}
 }
 
 // plan returns the next move of the voters. It adds a replica before it removes one, so that a group never has less

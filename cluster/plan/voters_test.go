@@ -307,3 +307,29 @@ func TestFollowers(t *testing.T) {
 		})
 	}
 }
+
+// The replica without which a pair has continued is the only other copy. It stays until it votes again, or is replaced.
+func TestNonVoterOfAPairStays(t *testing.T) {
+	for name, c := range map[string]struct {
+		drives []cluster.Drive
+		change func(w *world)
+		want   Move
+	}{
+		"its drive is down for long": {zoned(2), func(w *world) { w.down(2, 0) }, Move{}},
+		"the voter's drive leaves":   {zoned(2), func(w *world) { w.down(2, 0); w.leave(1) }, Move{}},
+		"it does not run yet":        {zoned(2), func(w *world) { w.v.Aside = map[storage.DriveID]bool{testID(2): true} }, Move{}},
+		"its drive is back":          {zoned(2), func(*world) {}, Move{Add: testID(2), As: "r2"}},
+		"its zone has another drive": {zoned(1, 2), func(w *world) { w.down(2, 0) }, Move{Add: testID(3)}},
+		"its drive was replaced":     {zoned(2), func(w *world) { w.replace(2, 3) }, Move{Add: testID(3)}},
+		"its drive was retired":      {zoned(2), func(w *world) { w.leave(2) }, Move{Remove: "r2"}},
+		"it has lost its data":       {zoned(2), func(w *world) { w.v.Members[1].Lost = true }, Move{Remove: "r2"}},
+	} {
+		w := newWorld(t, c.drives, 1, 2)
+		w.v.Pairs, w.v.Members[1].Voter = true, false
+		c.change(w)
+		got := w.v.Next(false)
+		if got.Why = ""; got != c.want {
+			t.Errorf("%s: the move is %+v, want %+v", name, got, c.want)
+		}
+	}
+}

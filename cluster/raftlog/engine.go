@@ -59,6 +59,7 @@ type EngineOptions struct {
 // process ends.
 type Engine struct {
 	db     *pebble.DB
+	dir    string
 	fs     *guardFS
 	sched  *dbCompactions
 	pacer  *pacer
@@ -81,7 +82,7 @@ func OpenEngine(o EngineOptions) (*Engine, error) {
 	if o.Compactions == nil {
 		o.Compactions = NewCompactions(1)
 	}
-	e := &Engine{pacer: &o.Compactions.pacer, onFail: o.OnFail, failed: make(chan struct{})}
+	e := &Engine{dir: o.Dir, pacer: &o.Compactions.pacer, onFail: o.OnFail, failed: make(chan struct{})}
 	e.fs = newGuardFS(o.FS, e, o.Logger)
 	e.sched = o.Compactions.forDB()
 	if err := mkdirSynced(o.FS, o.Dir); err != nil {

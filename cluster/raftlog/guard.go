@@ -215,8 +215,14 @@ func (g *guardFS) RemoveAll(name string) error {
 	return g.outlast(func() error { return g.FS.RemoveAll(name) })
 }
 
+// Link does not fail the engine, because some file systems have no hard links. Pebble then copies the file, unless it
+// recognizes the error.
 func (g *guardFS) Link(old, name string) error {
-	return g.change(func() error { return g.FS.Link(old, name) })
+	g.enter()
+	if err := g.FS.Link(old, name); err != nil {
+		return errors.New(err.Error())
+	}
+	return g.leave(nil)
 }
 
 func (g *guardFS) Rename(old, name string) error {

@@ -113,6 +113,8 @@ type Tuning struct {
 	LeadersRest time.Duration
 	// RelinkHeld is HeldMax of repair.RelinkConfig.
 	RelinkHeld int
+	// ScrubMetadataAfter is the time from the start to the first scrub of the metadata; 0 is 15 minutes.
+	ScrubMetadataAfter time.Duration
 }
 
 // SetDefaults sets missing values.
@@ -422,9 +424,6 @@ func (c *Core) tuning() (Tuning, error) {
 		OpenTablesMax: c.env.TableFiles,
 	}
 	t.Raft.Kept = keptClock(c.clockFile())
-	if !c.cfg.InCluster() {
-		t.Raft.Witness = controller.NewWitness(c.env.FS, dir)
-	}
 	t.Chunks = chunkio.Config{BufferBytesMax: int64(c.cfg.BufferBytes), Logger: c.env.Logger}
 	return t, nil
 }
@@ -517,6 +516,7 @@ func (c *Core) makeWorkers(tune *Tuning) error {
 	if !tune.Workers {
 		return nil
 	}
+	scrubAfter := cmp.Or(tune.ScrubMetadataAfter, metadataScrubFirst)
 	for _, w := range []struct {
 		worker  worker.Worker
 		options worker.Options
@@ -534,6 +534,7 @@ func (c *Core) makeWorkers(tune *Tuning) error {
 		{c.clock, worker.Options{Interval: clockEvery}},
 		{&c.dataDir, worker.Options{Interval: 4 * time.Second}},
 		{&c.disks, worker.Options{Interval: overview.DisksEvery}},
+		{&metadataScrub{c: c, first: scrubAfter}, worker.Options{Interval: scrubAfter / 3, BackoffMax: time.Hour}},
 		{&metadataCheck{c: c}, worker.Options{Interval: 5 * time.Minute, BackoffMax: time.Hour}},
 		{c.Repair.Known, worker.Options{Interval: 10 * time.Second}},
 		{c.Repair.Census, worker.Options{Interval: 5 * time.Second, BackoffMax: time.Minute, Rate: censusRate}},

@@ -124,6 +124,9 @@ type recovery struct {
 	nodes  map[cluster.NodeID]metarpc.Standing
 	folder func(cluster.Drive) string // names a drive of a single-node store
 	memory *cluster.Memory            // of all drives that were asked, and of what was recovered already
+	// blocked are groups of a stopped store that seem to have a majority and still prevent its start, each with the drives
+	// that the operator must give up.
+	blocked map[cluster.GroupID][]string
 }
 
 // remember adds what the drives of all nodes remember, so that nothing is counted or assigned twice.
@@ -224,8 +227,11 @@ func (r *recovery) plan() (p status.RecoverPlan) {
 	}
 	for _, id := range r.groups() {
 		left, voters, there, led := r.of(id)
-		if led || there > len(voters)/2 {
+		if (led || there > len(voters)/2) && r.blocked[id] == nil {
 			continue
+		}
+		for _, name := range r.blocked[id] {
+			gone[name] = true
 		}
 		g := status.RecoverGroup{ID: uint64(id), Voters: len(voters), Holds: "objects"}
 		if id == cluster.SystemGroup {

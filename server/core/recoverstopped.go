@@ -3,6 +3,7 @@ package core
 import (
 	"context"
 	"errors"
+	"time"
 
 	"cairn/cluster"
 	"cairn/cluster/controller"
@@ -37,8 +38,13 @@ func RecoverStopped(ctx context.Context, cfg config.Config, env Env, lost []stri
 	ctx, cancel := context.WithTimeout(ctx, recoverWait)
 	defer cancel()
 	from := sole(host, func() *cluster.Topology { return s.Topology }, s.Folder)
+	from.recover = func(ctx context.Context, _ cluster.NodeID, g cluster.GroupID, id cluster.ReplicaID, out []cluster.ReplicaID, command []byte) error {
+		return host.Overrule(ctx, g, id, out, command)
+	}
+	blocked := blockedGroups(ctx, s, from)
 	for round := 0; ; round++ {
 		r := from.ask(ctx, &s.Memory)
+		r.blocked = blocked
 		plan := r.plan()
 		if round == 0 {
 			first = plan
@@ -60,7 +66,34 @@ func RecoverStopped(ctx context.Context, cfg config.Config, env Env, lost []stri
 		if err := host.WaitLeader(ctx, g); err != nil {
 			return first, err
 		}
+		delete(blocked, g)
 	}
+}
+
+// electionWait is how long a group with a majority gets to elect a leader. It covers several election timeouts.
+const electionWait = 30 * time.Second
+
+// blockedGroups returns recovery.blocked. A majority by a replica's own configuration is not enough for a start in two
+// cases: drives.json knows of another voter, so the only one here may be from a snapshot; or the voters disagree about
+// their group, and elect no leader.
+func blockedGroups(ctx context.Context, s *controller.Stopped, from *survivors) map[cluster.GroupID][]string {
+	electing, cancel := context.WithTimeout(ctx, electionWait)
+	defer cancel()
+	r, awaited, blocked := from.ask(ctx, &s.Memory), s.Awaited(), map[cluster.GroupID][]string{}
+	for _, id := range r.groups() {
+		left, voters, there, _ := r.of(id)
+		switch {
+		case len(voters) == 1 || there <= len(voters)/2:
+			for _, d := range awaited[id] {
+				blocked[id] = append(blocked[id], s.Folder(d))
+			}
+		case len(left) == there && s.Host.WaitLeader(electing, id) != nil:
+			for _, older := range left[1:] {
+				blocked[id] = append(blocked[id], r.place(older.Drive))
+			}
+		}
+	}
+	return blocked
 }
 
 // note records which groups have a single voter now. Otherwise, the next start would look for a majority of the
@@ -74,6 +107,11 @@ func (r *recovery) note(s *controller.Stopped) error {
 					return err
 				}
 			}
+		}
+	}
+	for id := range s.Awaited() { // it has a leader with other voters, or was merged into another group
+		if err := s.Forget(id); err != nil {
+			return err
 		}
 	}
 	return nil

@@ -17,6 +17,7 @@ import (
 	"cairn/cluster/multiraft"
 	"cairn/server/config"
 	"cairn/server/core"
+	"cairn/server/status"
 	"cairn/storage"
 	"cairn/storage/vfsx"
 	"cairn/test/bubble"
@@ -83,6 +84,53 @@ func (s *few) mustOpen() {
 	}
 }
 
+// recover runs 'cairn recover' on the stopped store: without names, it only returns the plan.
+func (s *few) recover(lost ...string) status.RecoverPlan {
+	s.Helper()
+	cfg := config.Default()
+	cfg.DataDir, cfg.Zones, cfg.DrivesPerZone = "/data", max(1, s.zones), s.drives
+	plan, err := core.RecoverStopped(s.Context(), cfg, core.Env{FS: s.fs}, lost, len(lost) == 0)
+	if err != nil {
+		s.Fatal(err)
+	}
+	return plan
+}
+
+// wantNoStart checks that the store does not start, and that both the error and 'cairn recover' say how to continue.
+func (s *few) wantNoStart(missing int) {
+	s.Helper()
+	if err := s.tryOpen(); err == nil || !strings.Contains(err.Error(), "cairn recover") {
+		s.Fatalf("the start returns %v, want a refusal that names 'cairn recover'", err)
+	}
+	if plan := s.recover(); !slices.Equal(plan.Lost, []string{driveDir(missing)}) {
+		s.Fatalf("the plan is %+v, want one that gives up drive %d", plan, missing)
+	}
+}
+
+// waitAlone waits until all groups have one voter.
+func (s *few) waitAlone() {
+	s.Helper()
+	wait.Until(s.T, time.Minute, "one voter in each group", func() bool {
+		for _, g := range s.Controller.Topology().Groups {
+			if len(slices.DeleteFunc(slices.Clone(g.Replicas), func(r cluster.Replica) bool { return !r.Voter })) != 1 {
+				return false
+			}
+		}
+		return true
+	})
+}
+
+// failMetadata makes the groups continue without a drive, which leaves no goroutines behind. Stop the store soon.
+func (s *few) failMetadata(i int) {
+	s.Helper()
+	for _, d := range s.Controller.Drives() {
+		if d.Dir() == driveDir(i) {
+			<-s.Groups.DropDrive(d.Identity().DriveID)
+		}
+	}
+	s.waitAlone()
+}
+
 // voters returns the smallest number of running voters in a metadata group.
 func (s *store) voters() (least int) {
 	least = 99
@@ -111,7 +159,7 @@ func (s *few) healthy(voters int) bool {
 func (s *few) waitHealthy(voters int) {
 	s.Helper()
 	wait.Until(s.T, 5*time.Minute, fmt.Sprintf("healthy with %d voters", voters), func() bool { return s.healthy(voters) })
-	time.Sleep(300 * time.Millisecond) // until the data directory records that
+	time.Sleep(300 * time.Millisecond) // until both drives are known to be current
 }
 
 func newFew(t *testing.T, drives int) *few {
@@ -126,7 +174,7 @@ func live(t *testing.T, test func(*few)) {
 	t.Parallel()
 	s := newFew(t, 2)
 	s.tune = func(t *core.Tuning) {
-		t.Controller.Tick, t.Controller.HangAfter = 100*time.Millisecond, 2*time.Second
+		t.Controller.Tick, t.Controller.HangAfter, t.Controller.PairWait = 100*time.Millisecond, 2*time.Second, time.Second
 	}
 	s.mustOpen()
 	t.Cleanup(func() { s.close() })
@@ -146,6 +194,7 @@ func TestTwoDrivesLoseOne(t *testing.T) {
 				s.put("alone", 50_000)
 				s.fill()
 				s.wantAll()
+				s.waitAlone()
 				s.close()
 				s.mustOpen()
 				s.put("alone from the start", 50_000)
@@ -218,19 +267,11 @@ func TestTwoDrivesForbiddenOrder(t *testing.T) {
 		t.Cleanup(func() { s.close() })
 		s.waitHealthy(2)
 		s.put("both", 50_000)
-		s.close()
-		s.lose(2)
-		s.mustOpen()
+		s.failMetadata(2)
 		s.put("alone", 500)
 		s.close()
 		s.lose(1)
-		s.bring(2)
-		began := time.Now()
-		err := s.tryOpen()
-		if err == nil || !strings.Contains(err.Error(), driveDir(1)) || !strings.Contains(err.Error(), "cairn recover") {
-			t.Fatalf("a start with the drive that was left behind: %v", err)
-		}
-		t.Logf("after %v: %v", time.Since(began), err)
+		s.wantNoStart(1)
 		s.bring(1)
 		s.mustOpen()
 		s.wantAll()
@@ -252,10 +293,6 @@ func TestTwoDrivesForbiddenOrder(t *testing.T) {
 		s.mustOpen()
 		s.wantAll()
 		s.waitHealthy(2)
-		s.close()
-		s.lose(1) // and now one is enough again
-		s.mustOpen()
-		s.wantAll()
 	})
 }
 
@@ -273,11 +310,10 @@ func (s *few) loseDataDir() {
 	}
 }
 
-// TestTwoDrivesMountedLate checks that a start waits a moment for a disk that is mounted late. A disk that is mounted
-// even later joins while the store is running.
+// TestTwoDrivesMountedLate checks that a start waits for a disk that is mounted late.
 func TestTwoDrivesMountedLate(t *testing.T) {
 	tier.Integration(t)
-	for _, late := range []time.Duration{3 * time.Second, time.Minute} {
+	for _, late := range []time.Duration{3 * time.Second, 30 * time.Second} {
 		bubble.Test(t, func(t *testing.T) {
 			s := newFew(t, 2)
 			s.mustOpen()
@@ -290,12 +326,8 @@ func TestTwoDrivesMountedLate(t *testing.T) {
 			defer mounted.Stop()
 			began := time.Now()
 			s.mustOpen()
-			if took := time.Since(began); took > 15*time.Second {
-				t.Errorf("a start without one drive took %v", took)
-			}
-			time.Sleep(3 * time.Second)
-			if alone := s.voters() == 1; alone != (late > 10*time.Second) {
-				t.Errorf("%v late, and %d voters", late, s.voters())
+			if took := time.Since(began); took > late+3*time.Second || s.voters() != 2 {
+				t.Errorf("with a drive that is %v late, the start took %v and has %d voters, want both at once", late, took, s.voters())
 			}
 			s.put("after", 50_000)
 			s.waitHealthy(2)
@@ -319,8 +351,8 @@ func TestTwoDrivesUpgradeAndGrow(t *testing.T) {
 		s.mustOpen()
 		s.waitHealthy(1)
 		time.Sleep(time.Minute) // no second voter may appear
-		if _, err := s.fs.Stat("/data/copies.json"); s.voters() != 1 || err == nil {
-			t.Fatalf("%d voters in format 2; %v", s.voters(), err)
+		if s.voters() != 1 {
+			t.Fatalf("%d voters in format 2", s.voters())
 		}
 		s.close()
 		s.tune, s.config = nil, func(c *config.Config) { c.FinalizeAfter = time.Hour }
@@ -347,6 +379,7 @@ func TestTwoDrivesUpgradeAndGrow(t *testing.T) {
 		s.wantAll()
 		s.close()
 		s.lose(1) // drive 3 has everything
+		s.recover(driveDir(1))
 		s.mustOpen()
 		s.put("alone", 3000)
 		s.wantAll()
@@ -359,6 +392,7 @@ type outages struct {
 	chk      *checker.Checker
 	upToDate [2]bool // drives that certainly have all metadata
 	healthy  bool    // and all data
+	blank    bool    // a drive was replaced since the store last ran
 	told     []string
 }
 
@@ -401,7 +435,7 @@ func (h *outages) prepare() (here [2]bool, anyLate bool, late func()) {
 			if err := errors.Join(h.fs.MkdirAll(driveDir(i+1), 0o755), vfsx.SyncDir(h.fs, "/data/zone-a"), vfsx.SyncDir(h.fs, "/away")); err != nil {
 				h.Fatal(err)
 			}
-			h.upToDate[i], h.healthy = false, false
+			h.upToDate[i], h.healthy, h.blank = false, false, true
 		default:
 			h.move(driveDir(i+1), awayDir(i+1))
 			after, before, fs := time.Duration(h.rnd.IntN(30_000))*time.Millisecond, late, h.fs
@@ -427,13 +461,18 @@ func (h *outages) run() {
 	h.tell("start with %v; up to date %v, healthy %v", here, h.upToDate, h.healthy)
 	late()
 	if err := h.tryOpen(); err != nil {
-		if here[0] && h.upToDate[0] || here[1] && h.upToDate[1] {
-			h.Fatalf("a drive that is up to date is there, and the store does not start: %v", err)
+		if here == [2]bool{true, true} && !h.blank {
+			h.Fatalf("both drives are there, and the store does not start: %v", err)
 		}
 		h.tell("%v", err)
 		time.Sleep(30 * time.Second) // until the late ones are there
-		return
+		if !(here[0] && h.upToDate[0] || here[1] && h.upToDate[1]) {
+			return
+		}
+		h.recover(h.recover().Lost...) // the operator knows that the remaining drive is up to date
+		h.mustOpen()
 	}
+	h.blank = false
 	var mu sync.Mutex
 	var left *vfsx.Mem
 	var known *checker.Checker
@@ -481,7 +520,7 @@ func (h *outages) run() {
 
 // TestTwoDrivesHistories runs histories of power failures, and of drives that are missing, late or replaced at the next
 // start. Acknowledged data is available whenever the store is running, deleted data never returns, and one drive that
-// is up to date is enough to start.
+// is up to date is enough to recover.
 func TestTwoDrivesHistories(t *testing.T) {
 	tier.Integration(t)
 	rnd := rand.New(rand.NewPCG(seed.Of(t), 7))
@@ -508,6 +547,9 @@ func TestTwoDrivesHistories(t *testing.T) {
 			for i := range 2 {
 				h.move(awayDir(i+1), driveDir(i+1))
 			}
+			if h.blank {
+				h.recover(h.recover().Lost...)
+			}
 			h.mustOpen()
 			h.waitHealthy(2)
 			if err := h.chk.Verify(t.Context(), h.b); err != nil {
@@ -522,8 +564,8 @@ func TestTwoDrivesHistories(t *testing.T) {
 func TestTwoZonesLoseOne(t *testing.T) {
 	for _, lost := range []string{"/data/zone-a", "/data/zone-b"} {
 		bubble.Test(t, func(t *testing.T) {
-			s := newStore(t)
-			s.zones, s.drives = 2, 2
+			s := newFew(t, 2)
+			s.zones = 2
 			s.open(true)
 			t.Cleanup(func() { s.close() })
 			s.fill()
@@ -533,6 +575,7 @@ func TestTwoZonesLoseOne(t *testing.T) {
 			if err := s.fs.Rename(lost, "/away"); err != nil {
 				t.Fatal(err)
 			}
+			s.recover(s.recover().Lost...)
 			s.open(true)
 			s.wantAll()
 			s.put("alone", 500)
@@ -542,7 +585,7 @@ func TestTwoZonesLoseOne(t *testing.T) {
 }
 
 // TestTwoDrivesRecover has an operator who gives up the drive with the latest changes. The store continues with the
-// other drive, and never again uses the one that was given up.
+// other drive, and sets aside the metadata of the one that was given up.
 func TestTwoDrivesRecover(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		s := newFew(t, 2)
@@ -550,41 +593,23 @@ func TestTwoDrivesRecover(t *testing.T) {
 		t.Cleanup(func() { s.close() })
 		s.waitHealthy(2)
 		s.put("both", 500)
-		s.close()
-		s.lose(2)
-		s.mustOpen()
+		s.failMetadata(2)
 		s.put("given up", 500)
 		delete(s.want, "given up")
-		time.Sleep(5 * time.Second)
 		s.close()
 		s.lose(1)
-		s.bring(2)
-		cfg := config.Default()
-		cfg.DataDir, cfg.Zones, cfg.DrivesPerZone = "/data", 1, 2
-		if _, err := core.RecoverStopped(t.Context(), cfg, core.Env{FS: s.fs}, []string{driveDir(1)}, false); err != nil {
-			t.Fatal(err)
-		}
+		s.recover(driveDir(1))
 		s.mustOpen()
 		s.wantAll()
 		s.put("after", 500)
 		s.close()
 		s.lose(2)
 		s.bring(1)
-		for _, name := range []string{"", "/data/drives.json"} { // this file also prevents the start, if it exists
-			if name != "" {
-				if err := s.fs.Remove(name); err != nil {
-					t.Fatal(err)
-				}
-			}
-			if err := s.tryOpen(); err == nil {
-				t.Fatal("the drive that was given up continues")
-			} else {
-				t.Log(err)
-			}
-		}
+		s.wantNoStart(2)
 		s.bring(2)
 		s.mustOpen()
 		s.waitHealthy(2)
 		s.wantAll()
+		s.wantAside(1, 1)
 	})
 }

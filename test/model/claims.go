@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"slices"
+	"strings"
 	"time"
 
 	"cairn/cluster/netsim"
@@ -76,6 +77,12 @@ func (s *site) drill(st *status.Status, seed uint64) {
 		}
 	}()
 	for _, m := range filter(copied.machines, func(m *machine) bool { return !m.lost }) {
+		// A single-node store that stops with two voters, and starts with one, asks for 'cairn recover'.
+		var plan status.RecoverPlan
+		if !s.layout.cluster && m.runJSON(&plan, "recover") == nil && len(plan.Groups) > 0 &&
+			!slices.ContainsFunc(plan.Groups, func(g status.RecoverGroup) bool { return g.Voters > 2 }) {
+			_, _ = m.run("recover", "--lost", strings.Join(plan.Lost, ",")) // an error shows below
+		}
 		m.start()
 	}
 	var err error

@@ -1,0 +1,93 @@
+package multiraft
+
+import (
+	"cairn/cluster"
+	"cairn/storage/aside"
+	"cairn/storage/errs"
+)
+
+// A group that has committed the removal of a replica no longer needs its vote. That does not prove that its rows are
+// superfluous, so in two cases they are set aside before the replica is destroyed:
+//
+//   - The replica is banned. Its group was recovered without it, and may lack its last entries.
+//   - Fewer than two other replicas are left. The only one may have damage that no read has found yet. With more, a
+//     replica that works is removed only after its successor was filled, for which all rows were read and checked.
+//
+// All groups of a drive share its stores. So cairn keeps a copy of both, which consists mostly of hard links.
+
+// copyDir is where the copy is made. It begins like the name of a store, so that its files are encrypted.
+const copyDir = "state.copy"
+
+// otherCopies counts the other members of a group that have its rows, as far as its leader's process knows.
+func otherCopies(st GroupStatus, but cluster.ReplicaID, remote bool) (n int) {
+	for _, r := range st.Replicas {
+		if r.Member && r.ID != but && (r.State == ReplicaRunning || remote && r.State == ReplicaAway) {
+			n++
+		}
+	}
+	return n
+}
+
+// mayBeNeeded reports whether a replica that is about to be destroyed must be set aside first.
+func (ds *driveStore) mayBeNeeded(g cluster.GroupID, id cluster.ReplicaID, others int) (bool, error) {
+	if banned := ds.h.outs.has(id); banned || others >= 2 {
+		return banned, nil
+	}
+	filled, err := ds.row(rowKey(g, rowMarker)) // it may be empty, or its state was set aside as corrupt
+	return filled != nil, err
+}
+
+// keep sets a copy of the drive's stores aside, if a stopped replica may be needed and no earlier copy has it. The
+// caller holds the host's lock.
+func (ds *driveStore) keep(g cluster.GroupID, id cluster.ReplicaID, others int) error {
+	needed, err := ds.mayBeNeeded(g, id, others)
+	if err != nil || !needed {
+		return err
+	}
+	ends, err := ds.logEnds()
+	if end, copied := ds.kept[id]; err != nil || copied && end == ends[id] {
+		return err
+	}
+	fs, entry := ds.d.FS, aside.Name(aside.Outdated, ds.h.cfg.Now())
+	err = ds.call(func() error { return fs.RemoveAll(ds.path(copyDir)) }) // of an attempt that was interrupted
+	if err == nil {
+		err = ds.state.Checkpoint(ds.path(copyDir, "state")) // first, because a state must not be ahead of its log
+	}
+	if err == nil {
+		err = ds.log.Engine().Checkpoint(ds.path(copyDir, "raftlog"))
+	}
+	if err == nil {
+		err = ds.call(func() error {
+			_, err := aside.Move(fs, ds.d.Dir, entry, copyDir)
+			return err
+		})
+	}
+	if err != nil {
+		return errs.Wrap(errs.DriveFailed, "multiraft.keep", string(id), err)
+	}
+	ds.kept = ends
+	ds.h.driveLogger(ds.d).Warn("metadata set aside before a replica is removed", "replica", id, "directory", ds.path(entry))
+	return nil
+}
+
+// logEnds returns where the logs of the drive's replicas end.
+func (ds *driveStore) logEnds() (map[cluster.ReplicaID]point, error) {
+	rows, err := ds.log.MetaPrefix(recordPrefix)
+	if err != nil {
+		return nil, err
+	}
+	ends := map[cluster.ReplicaID]point{}
+	for _, b := range rows {
+		var rec record
+		if err := parseRow(b, &rec); err != nil {
+			return nil, err
+		}
+		view, err := ds.log.View(string(rec.Replica))
+		if err != nil {
+			return nil, err
+		}
+		index, term := view.Last()
+		ends[rec.Replica] = point{index, term}
+	}
+	return ends, nil
+}
