@@ -39,6 +39,11 @@ func (s *Server) PauseMoves(ctx context.Context, paused bool) error {
 	return s.core.Controller.PauseMoves(ctx, paused)
 }
 
+// FreeAside implements admin.Backend.
+func (s *Server) FreeAside(ctx context.Context, node, path string) error {
+	return s.core.FreeAside(ctx, cluster.NodeID(node), path)
+}
+
 // ReplaceDrive implements admin.Backend.
 func (s *Server) ReplaceDrive(ctx context.Context, node, path string, force bool) (string, error) {
 	return s.core.Controller.ReplaceDrive(ctx, cluster.NodeID(node), path, force)

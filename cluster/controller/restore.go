@@ -280,7 +280,7 @@ func (r *restore) plan(ctx context.Context) error {
 	}
 	var drives []cluster.Drive
 	for _, d := range r.system.Drives {
-		if here[d.ID] {
+		if here[d.ID] && d.State != cluster.DriveRemoved { // a start does not use a retired or replaced drive
 			d.State = cluster.DriveActive
 			drives = append(drives, d)
 		}

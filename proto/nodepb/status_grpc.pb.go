@@ -21,8 +21,9 @@ import (
 const _ = grpc.SupportPackageIsVersion9
 
 const (
-	Status_Look_FullMethodName = "/cairn.node.Status/Look"
-	Status_Scan_FullMethodName = "/cairn.node.Status/Scan"
+	Status_Look_FullMethodName      = "/cairn.node.Status/Look"
+	Status_Scan_FullMethodName      = "/cairn.node.Status/Scan"
+	Status_FreeAside_FullMethodName = "/cairn.node.Status/FreeAside"
 )
 
 // StatusClient is the client API for Status service.
@@ -32,6 +33,8 @@ type StatusClient interface {
 	Look(ctx context.Context, in *LookRequest, opts ...grpc.CallOption) (*LookAnswer, error)
 	// Scan reads a drive from end to end, verifies it and tells what is there, for the checker.
 	Scan(ctx context.Context, in *ScanRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[ScanPage], error)
+	// FreeAside deletes a directory that the node has set aside. A release that does not know it lists no such directory.
+	FreeAside(ctx context.Context, in *FreeAsideRequest, opts ...grpc.CallOption) (*FreeAsideResponse, error)
 }
 
 type statusClient struct {
@@ -71,6 +74,16 @@ func (c *statusClient) Scan(ctx context.Context, in *ScanRequest, opts ...grpc.C
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
 type Status_ScanClient = grpc.ServerStreamingClient[ScanPage]
 
+func (c *statusClient) FreeAside(ctx context.Context, in *FreeAsideRequest, opts ...grpc.CallOption) (*FreeAsideResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(FreeAsideResponse)
+	err := c.cc.Invoke(ctx, Status_FreeAside_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // StatusServer is the server API for Status service.
 // All implementations must embed UnimplementedStatusServer
 // for forward compatibility.
@@ -78,6 +91,8 @@ type StatusServer interface {
 	Look(context.Context, *LookRequest) (*LookAnswer, error)
 	// Scan reads a drive from end to end, verifies it and tells what is there, for the checker.
 	Scan(*ScanRequest, grpc.ServerStreamingServer[ScanPage]) error
+	// FreeAside deletes a directory that the node has set aside. A release that does not know it lists no such directory.
+	FreeAside(context.Context, *FreeAsideRequest) (*FreeAsideResponse, error)
 	mustEmbedUnimplementedStatusServer()
 }
 
@@ -93,6 +108,9 @@ func (UnimplementedStatusServer) Look(context.Context, *LookRequest) (*LookAnswe
 }
 func (UnimplementedStatusServer) Scan(*ScanRequest, grpc.ServerStreamingServer[ScanPage]) error {
 	return status.Error(codes.Unimplemented, "method Scan not implemented")
+}
+func (UnimplementedStatusServer) FreeAside(context.Context, *FreeAsideRequest) (*FreeAsideResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method FreeAside not implemented")
 }
 func (UnimplementedStatusServer) mustEmbedUnimplementedStatusServer() {}
 func (UnimplementedStatusServer) testEmbeddedByValue()                {}
@@ -144,6 +162,24 @@ func _Status_Scan_Handler(srv interface{}, stream grpc.ServerStream) error {
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
 type Status_ScanServer = grpc.ServerStreamingServer[ScanPage]
 
+func _Status_FreeAside_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(FreeAsideRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(StatusServer).FreeAside(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Status_FreeAside_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(StatusServer).FreeAside(ctx, req.(*FreeAsideRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // Status_ServiceDesc is the grpc.ServiceDesc for Status service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -154,6 +190,10 @@ var Status_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "Look",
 			Handler:    _Status_Look_Handler,
+		},
+		{
+			MethodName: "FreeAside",
+			Handler:    _Status_FreeAside_Handler,
 		},
 	},
 	Streams: []grpc.StreamDesc{

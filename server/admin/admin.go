@@ -20,6 +20,7 @@
 //	POST /v1/cluster/moves?paused=true  pauses data movement, or resumes it (false); repairs continue
 //	POST /v1/drives/replace?node=n2&path=/mnt/disk1&force=false  JSON (ReplaceAnswer): creates a new drive in place of a lost one
 //	POST /v1/drives/retire?node=n2&drive=/mnt/disk1&leaving=true  as /v1/cluster/leave, for one drive
+//	POST /v1/aside/free?node=n2&path=/mnt/disk1/replaced-TIME  deletes a directory that status lists as set aside
 //	POST /v1/cluster/zone?node=n2&zone=b&lower=false  changes the zone of a node; JSON of status.ZonePlan. GET only plans
 //	POST /v1/drives/zone?drive=/mnt/disk1&zone=b&lower=false  the same for a drive of a single-node store
 //	POST /v1/ranges/split?group=2    JSON (SplitAnswer): splits a range that this process leads
@@ -144,6 +145,7 @@ func New(b Backend, cfg Config) http.Handler {
 	mux.HandleFunc("POST /v1/cluster/moves", h.may("cairn:PauseMoves", h.moves))
 	mux.HandleFunc("POST /v1/drives/replace", h.may("cairn:ChangeDrives", h.replaceDrive))
 	mux.HandleFunc("POST /v1/drives/retire", h.may("cairn:ChangeDrives", h.retire))
+	mux.HandleFunc("POST /v1/aside/free", h.may("cairn:FreeSetAside", h.freeAside))
 	mux.HandleFunc("POST /v1/ranges/split", h.may("cairn:SplitRange", h.split))
 	mux.HandleFunc("GET /v1/protection", h.may("cairn:GetStatus", h.protect))
 	mux.HandleFunc("POST /v1/protection", h.may("cairn:ChangeProtection", h.protect))

@@ -68,6 +68,9 @@ type Backend interface {
 	ReplaceDrive(ctx context.Context, node, path string, force bool) (told string, err error)
 	// PlanReplace describes what ReplaceDrive would do now, and changes nothing. It returns the same errors.
 	PlanReplace(ctx context.Context, node, path string) (told string, err error)
+	// FreeAside deletes a directory that a node has set aside. An empty node means the node that receives the call.
+	// Errors: NotFound (status does not list it), Conflict (the store may still need it), Unavailable.
+	FreeAside(ctx context.Context, node, path string) error
 	// Protect shows the protection levels, plans a change of one, or records it. Errors: InvalidArgument, Conflict (the
 	// change is refused, or lowers the protection without confirmation), Unavailable.
 	Protect(ctx context.Context, q status.ProtectRequest) (status.ProtectPlan, error)

@@ -170,6 +170,7 @@ type Core struct {
 	room        *overview.RoomWatch
 	dataDir     dirWatch
 	disks       overview.DiskHealth
+	aside       asideList
 	rangeSpace  atomic.Pointer[rangeSpace]
 	found       overview.Findings
 	homes       atomic.Pointer[status.Homes]         // as last read for the status
@@ -229,6 +230,7 @@ func Open(ctx context.Context, cfg config.Config, env Env) (*Core, error) {
 		}
 	}
 	c.disks.Read = env.Disks
+	c.aside.c = c
 	c.cache = pebble.NewCache(cacheBytes(&cfg, os.DirFS("/")) + int64(len(tune.Controller.Slots))*writeBuffers)
 	tune.Raft.Cache = c.cache
 	if env.Tune != nil {
@@ -535,6 +537,7 @@ func (c *Core) makeWorkers(tune *Tuning) error {
 		{&c.dataDir, worker.Options{Interval: 4 * time.Second}},
 		{&c.disks, worker.Options{Interval: overview.DisksEvery}},
 		{&metadataScrub{c: c, first: scrubAfter}, worker.Options{Interval: scrubAfter / 3, BackoffMax: time.Hour}},
+		{&c.aside, worker.Options{Interval: asideEvery}},
 		{&metadataCheck{c: c}, worker.Options{Interval: 5 * time.Minute, BackoffMax: time.Hour}},
 		{c.Repair.Known, worker.Options{Interval: 10 * time.Second}},
 		{c.Repair.Census, worker.Options{Interval: 5 * time.Second, BackoffMax: time.Minute, Rate: censusRate}},

@@ -50,6 +50,7 @@ func (c *Core) lookHere() *overview.Look {
 		l.Lift = c.liftHere()
 		l.Encrypting = c.encryptingHere()
 		l.Audit = c.Audit.Here()
+		l.SetAside = c.aside.here()
 		l.Shares = c.shares.state.Load().split
 	}
 	return l

@@ -38,7 +38,16 @@ func (c *Core) encryptMetadata(dataDir string, drives []config.DriveSpec) error 
 	if !c.serves {
 		may = func(dir string) bool { return vfsx.HasFileKeys(plain, dir) && ready.of(dir) }
 	}
-	fs, err := vfsx.NewEncrypted(plain, vfsx.EncryptedConfig{Dirs: dirs, Write: c.cfg.EncryptMetadata || !c.serves, Ready: may, Seals: c.metadataSeals})
+	cfg := vfsx.EncryptedConfig{Dirs: dirs, Write: c.cfg.EncryptMetadata || !c.serves, Ready: may, Seals: c.metadataSeals}
+	fs, err := vfsx.NewEncrypted(plain, cfg)
+	if err != nil && c.cfg.InCluster() {
+		// No drive opens. If they are those of other nodes, this node must still start: only it can replace them.
+		for i := range dirs {
+			id, err := drive.ReadIdentity(plain, dirs[i].Path)
+			dirs[i].Foreign = err == nil && id.Node != c.cfg.Node && id.Node != "node-1" // the drives of a former single-node store
+		}
+		fs, err = vfsx.NewEncrypted(plain, cfg)
+	}
 	if err != nil {
 		return errs.Wrap(errs.InvalidArgument, "start", "encrypted metadata", err)
 	}

@@ -178,7 +178,7 @@ func (r *recovery) silent(lost []string) (names []string) {
 func (r *recovery) left(wish backup.Wish) (map[cluster.GroupID][]cluster.ReplicaID, error) {
 	var why []string
 	if names := r.silent(wish.Lost); len(names) > 0 {
-		why = append(why, fmt.Sprintf("%s: unreachable, so it may still have the metadata. Start cairn there and leave it running, although it cannot serve clients yet. Name permanently lost nodes with --lost %s",
+		why = append(why, fmt.Sprintf("%s: unreachable, so it may still have the metadata. Start cairn there and leave it running, although it cannot serve clients yet. Name nodes that are permanently lost, or were removed after the backup, with --lost %s",
 			strings.Join(names, ", "), strings.Join(append(slices.Clone(wish.Lost), names...), ",")))
 	}
 	for _, name := range wish.Lost {

@@ -62,6 +62,7 @@ func (c *Core) statusWithEvidence(ctx context.Context) (status.Status, overview.
 	})
 	overview.AddMoves(t, looks, &s)
 	s.Encrypting = overview.Encrypting(looks)
+	s.SetAside = overview.SetAside(looks, c.node != nil)
 	within(func(ctx context.Context) {
 		evidence.Unrewritten = overview.Unrewritten(t, old, looks, func(pg *cluster.PG) bool { return c.holdsNothing(ctx, pg) })
 	})

@@ -13,13 +13,13 @@ import (
 // Print writes what an operator who is woken at night needs first, as of now: whether clients are served, what to do,
 // and how safe the data is meanwhile. A healthy store takes a dozen lines.
 func (s *Status) Print(w io.Writer, now time.Time) {
-	s.printSummary(w, now)
+	s.printSummary(w, now, false)
 	fmt.Fprintf(w, "\nStore %s. For every node, drive, storage class and metadata replica, run 'cairn status --all'.\n", s.StoreID)
 }
 
 // PrintAll writes the same as Print, and all other details.
 func (s *Status) PrintAll(w io.Writer, now time.Time) {
-	s.printSummary(w, now)
+	s.printSummary(w, now, true)
 	s.printCertificates(w)
 	s.printNodes(w)
 	s.printZones(w)
@@ -32,7 +32,7 @@ func (s *Status) PrintAll(w io.Writer, now time.Time) {
 	s.printDetails(w)
 }
 
-func (s *Status) printSummary(w io.Writer, now time.Time) {
+func (s *Status) printSummary(w io.Writer, now time.Time, all bool) {
 	s.printAlarm(w)
 	state := "ready"
 	if !s.Ready {
@@ -73,6 +73,7 @@ func (s *Status) printSummary(w io.Writer, now time.Time) {
 	s.encrypting(line)
 	s.replicating(line)
 	s.importing(line)
+	s.setAside(line, all)
 	if s.Format.Store < s.Format.Newest {
 		line("format", "%d; the upgrade to format %d is not finalized: %s", s.Format.Store, s.Format.Newest, cmp.Or(s.Format.Waits, "finalizing now"))
 	}

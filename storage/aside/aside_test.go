@@ -3,6 +3,7 @@ package aside
 import (
 	"errors"
 	"fmt"
+	"os"
 	"path"
 	"slices"
 	"testing"
@@ -132,5 +133,21 @@ func TestOnlyEntriesAreListedAndFreed(t *testing.T) {
 	}
 	if names, _ := fsys.List("/d"); len(names) != len(others) {
 		t.Errorf("%q are left, want %q", names, others)
+	}
+}
+
+func TestFreeFollowsNoLink(t *testing.T) {
+	fsys, dir := vfsx.OS(), t.TempDir()
+	entry := path.Join(dir, Name(Replaced, noon()))
+	write(t, fsys, dir+"/state/rows", "in use")
+	write(t, fsys, entry+"/sub/file", "old")
+	if err := os.Symlink(dir+"/state", entry+"/link"); err != nil {
+		t.Fatal(err)
+	}
+	if err := Free(fsys, dir, entry); err != nil {
+		t.Fatal(err)
+	}
+	if names, _ := fsys.List(dir); len(names) != 1 || read(fsys, dir+"/state/rows") != "in use" {
+		t.Errorf("%q are left, want only state with its file", names)
 	}
 }

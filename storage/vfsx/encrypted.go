@@ -35,6 +35,7 @@ type EncryptedDir struct {
 	Files   []string // files in it whose names begin with one of these are metadata
 	Aside   string   // exception: a subdirectory whose name begins with this was put aside and is not changed. Empty: there is none
 	Drive   bool     // one of several drives: if its keys cannot be decrypted, the others are used without it
+	Foreign bool     // the drive belongs to another node, so its keys do not show whether the seal keys are right
 }
 
 // Encrypted is a file system that encrypts metadata with AES-256 in counter mode. Each drive has its own key, and each
@@ -106,6 +107,7 @@ func (e *Encrypted) check() error {
 	opened := false
 	for i, k := range e.dirs {
 		switch err := failed[i]; {
+		case k.dir.Foreign:
 		case errors.As(err, new(*sealedError)):
 			if !k.dir.Drive {
 				return err

@@ -25,6 +25,10 @@ func destroys(call *ast.CallExpr) string {
 		if args == 1 {
 			return name
 		}
+	case "Free": // aside.Free
+		if args == 3 {
+			return name
+		}
 	case "Rename", "Delete":
 		if args == 2 {
 			return name
@@ -74,6 +78,37 @@ func TestProofs(t *testing.T) {
 		}
 		if p.test != "" {
 			checkTests(t, index, at, p.test)
+		}
+	}
+}
+
+// TestMetadataIsSetAside: recovery code must not delete a store, however sure it is. So only the listed functions may
+// remove whole directories, and none of them removes metadata that was ever in use. Renames are limited by TestOnce.
+func TestMetadataIsSetAside(t *testing.T) {
+	allowed := map[string]string{
+		"storage/drive.openIndex":      "the index of a drive's shards",
+		"server/verify.close":          "the files of a running check",
+		"cluster/multiraft.keep":       "an incomplete copy of stores that are still in place",
+		"cluster/controller.clear":     "the stores that a restore was building",
+		"cluster/controller.swapDrive": "the empty directory in which a restore has built its stores",
+	}
+	listed := destroyers()
+	for _, f := range sources(t) {
+		for _, d := range f.ast.Decls {
+			fn, ok := d.(*ast.FuncDecl)
+			if !ok || fn.Body == nil {
+				continue
+			}
+			at := f.pkg.rel() + "." + fn.Name.Name
+			if why := listed[at].because; allowed[at] != "" || why == fileSystem {
+				continue
+			}
+			ast.Inspect(fn.Body, func(n ast.Node) bool {
+				if call, ok := n.(*ast.CallExpr); ok && destroys(call) == "RemoveAll" {
+					t.Errorf("%s: %s removes a whole directory: if it may contain metadata, call aside.Move instead", f.pos(call), at)
+				}
+				return true
+			})
 		}
 	}
 }

@@ -17,6 +17,7 @@ const (
 	AccessLost     Check = "access-lost"     // granted access does not work
 	NoService      Check = "no-service"      // a store does not serve although its operator has followed the manual
 	CopyDestroyed  Check = "copy-destroyed"  // a restore has deleted metadata instead of setting it aside
+	NotFreed       Check = "not-freed"       // what was set aside remains after the command that frees it
 	Crash          Check = "crash"           // the process has ended
 	Stalled        Check = "stalled"         // a goroutine waits for a mutex whose holder sleeps, which stops simulated time, or is deadlocked
 )

@@ -112,6 +112,7 @@ func operatorOperations() []operation {
 		{name: "backup", feature: backups, weight: 2, run: backUp},
 		{name: "restore", feature: backups, weight: 2, commands: "restore metadata", run: restoreMetadata, disruptive: true},
 		{name: "release-salvage", feature: backups, weight: 1, commands: "salvage release", run: releaseSalvage},
+		{name: "free-aside", feature: backups, weight: 1, commands: "aside free", run: freeAside},
 		{name: "recover", feature: disasters, weight: 3, commands: "recover", run: loseMajority, disruptive: true},
 		{name: "lose-data-dir", feature: disasters, weight: 2, commands: "restore keys", run: loseDataDir, disruptive: true},
 		{name: "add-drives", feature: growth, weight: 4, run: addDrives},

@@ -49,7 +49,10 @@ func (s *site) backUp() error {
 	}
 	must(os.RemoveAll(s.backupDir()))
 	must(os.Rename(dir, s.backupDir()))
-	s.backup = savepoint{began, s.damage.changes, s.world.devices}
+	s.backup = savepoint{at: began, changes: s.damage.changes, devices: s.world.devices}
+	for _, m := range s.machines {
+		s.backup.nodes = append(s.backup.nodes, m.name)
+	}
 	return nil
 }
 
@@ -93,9 +96,15 @@ func restoreMetadata(c *call) error {
 func (s *site) restoreBackup(args ...string) error {
 	m := s.machines[0]
 	before := m.metadataTables()
-	_, err := m.run("restore metadata", append(args, "--from", s.backupDir())...)
+	args = append(args, "--from", s.backupDir())
+	for _, name := range s.backup.nodes { // the backup cannot know that they have left since
+		if !slices.ContainsFunc(s.machines, func(m *machine) bool { return m.name == name }) {
+			args = append(args, "--lost", name)
+		}
+	}
+	_, err := m.run("restore metadata", args...)
 	if err != nil && strings.Contains(err.Error(), "--replace") {
-		_, err = m.run("restore metadata", "--replace", "--from", s.backupDir())
+		_, err = m.run("restore metadata", append(args, "--replace")...)
 	}
 	if s.restorePending = err != nil; err == nil {
 		after := m.metadataTables()
@@ -139,6 +148,24 @@ func releaseSalvage(c *call) error {
 		return errSkip
 	}
 	return c.do("salvage release")
+}
+
+// freeAside runs the command that status shows for something that was set aside. Nothing that clients see may change.
+func freeAside(c *call) error {
+	st, err := c.site.status()
+	entry, ok := pick(c, st.SetAside)
+	if err != nil || !ok {
+		return errSkip
+	}
+	if err := c.do("aside free", strings.TrimPrefix(entry.Command, "cairn aside free ")); err != nil {
+		return err
+	}
+	for _, d := range filter(c.site.drives(), (*disk).present) {
+		if _, err := d.mem.Stat(entry.Path); err == nil && (entry.Node == "" || entry.Node == d.machine.name) {
+			c.world.refute(NotFreed, "%s still exists after 'cairn aside free'", entry.Path)
+		}
+	}
+	return nil
 }
 
 // loseMajority destroys two of three drives or nodes, which all have everything, and recovers from the third.

@@ -163,6 +163,11 @@ func (s *site) followAdvice(st *status.Status, waited time.Duration) {
 			_, _ = s.run("cluster leave", m.name, "--force")
 		}
 	}
+	for _, n := range st.Nodes { // a restore has brought back a node that had left
+		if n.State == "down" && !n.Leaving && !slices.ContainsFunc(s.machines, func(m *machine) bool { return m.name == n.Name }) {
+			_, _ = s.run("cluster leave", n.Name, "--force")
+		}
+	}
 	for _, reported := range st.Drives {
 		i := slices.IndexFunc(s.drives(), func(d *disk) bool { return d.mountPoint == reported.Path })
 		if i < 0 {

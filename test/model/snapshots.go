@@ -13,6 +13,7 @@ type savepoint struct {
 	at      time.Time // zero: there is none
 	changes int       // damage.changes at that time
 	devices uint64    // disks with higher numbers were added later
+	nodes   []string  // of a backup: the machines at that time
 }
 
 func (p savepoint) exists() bool { return !p.at.IsZero() }
@@ -29,7 +30,7 @@ func (s *site) takeSnapshot() error {
 	if !s.faultless() || s.damage.permanent {
 		return errSkip
 	}
-	s.snapshot = savepoint{time.Now(), s.damage.changes, s.world.devices}
+	s.snapshot = savepoint{at: time.Now(), changes: s.damage.changes, devices: s.world.devices}
 	s.whileFrozen(func() {
 		for _, m := range s.machines {
 			for _, d := range m.disks() {

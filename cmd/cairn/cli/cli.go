@@ -77,6 +77,7 @@ type commands struct {
 	Backup      backupCmd      `cmd:"" help:"Back up the metadata of a running store."`
 	Restore     restoreCmd     `cmd:"" help:"Restore lost metadata from a backup, or a lost data directory from the drives."`
 	Salvage     salvageCmd     `cmd:"" help:"Read objects directly from drives, without metadata."`
+	Aside       asideCmd       `cmd:"" help:"Delete metadata that cairn has set aside."`
 	Events      eventsCmd      `cmd:"" help:"Manage event targets; read and replay events."`
 	Site        siteCmd        `cmd:"" help:"Register other stores as destinations of replication."`
 	Replication replicationCmd `cmd:"" help:"Replicate buckets to other sites; show the lag; compare sites."`

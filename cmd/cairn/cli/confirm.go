@@ -32,7 +32,7 @@ func effects() map[string]effect {
 
 		"protect": removes, "backup metadata": reads, "restore metadata": removes, "restore keys": changes,
 		"cluster set-zone": removes, "drive set-zone": removes,
-		"salvage list": reads, "salvage get": reads, "salvage release": removes,
+		"salvage list": reads, "salvage get": reads, "salvage release": removes, "aside free": removes,
 
 		"user add": changes, "user list": reads, "user show": reads, "user rotate": changes, "user password": changes, "user disable": changes, "user enable": changes, "user remove": removes,
 

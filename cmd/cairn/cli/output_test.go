@@ -27,7 +27,8 @@ type all struct {
 func (a *all) NewToken(ctx context.Context, valid time.Duration) (string, error) {
 	return a.member.NewToken(ctx, valid)
 }
-func (*all) PauseMoves(context.Context, bool) error { return nil }
+func (*all) PauseMoves(context.Context, bool) error          { return nil }
+func (*all) FreeAside(context.Context, string, string) error { return nil }
 func (*all) PlanLeave(context.Context, status.Party) (status.LeavePlan, error) {
 	return status.LeavePlan{}, nil
 }
@@ -163,7 +164,7 @@ func TestFullDisk(t *testing.T) {
 	arguments := map[string][]string{ // by command; those without need none
 		"import plan": old, "import start": old, "import status": {}, "import switched": {}, "import finish": {}, "import report": {}, "import cancel": {},
 		"server": nil, "status": {}, "verify": {}, "cluster token": {}, "cluster split": {"2"}, "cluster leave": {"n2"}, "cluster finalize": {}, "cluster rotate-ca": {}, "recover": {}, "cluster pause": {}, "cluster resume": {}, "drive replace": {"n1:/mnt"}, "drive retire": {"n1:/mnt"},
-		"cluster set-zone": {"n2", "b"}, "drive set-zone": {"/mnt", "b"},
+		"cluster set-zone": {"n2", "b"}, "drive set-zone": {"/mnt", "b"}, "aside free": {"n1:/mnt/state.corrupt"},
 		"encrypt start": {"--bucket", "b"}, "encrypt stop": {"--all"}, "encrypt status": {},
 		"site add":  {"x", "--endpoint", "https://x.example.com", "--access-key", "KEY", "--secret-key-file", secretFile(t, "secret")},
 		"site list": {}, "site test": {"x"}, "site remove": {"x"}, "replication add": {"b", "x"}, "replication status": {},

@@ -1,0 +1,41 @@
+package cli
+
+import (
+	"context"
+	"fmt"
+)
+
+type asideCmd struct {
+	Free asideFreeCmd `cmd:"" help:"Delete a directory that cairn has set aside."`
+}
+
+type asideFreeCmd struct {
+	yesFlag   `embed:""`
+	Flags     adminFlags `embed:""`
+	Directory string     `arg:"" name:"node:path" help:"The directory, as shown by 'cairn status'. Without NODE: a directory of the node at --admin-listen."`
+}
+
+// Help is shown under the usage line.
+func (asideFreeCmd) Help() string {
+	return `cairn keeps corrupt, outdated and replaced metadata, and 'cairn status' lists it. This command first reads and compares all replicas of the current metadata. It deletes nothing unless they are healthy and complete.
+
+  cairn aside free b1:/mnt/disk1/replaced-20260304T120000Z`
+}
+
+func (f *asideFreeCmd) removal() string {
+	return fmt.Sprintf("This permanently deletes %s. After a restore or a recovery, it may have the only copy of the changes that were lost.", f.Directory)
+}
+
+// Run is called by kong.
+func (f *asideFreeCmd) Run(ctx context.Context, d Deps) error {
+	client, err := f.Flags.client(d)
+	if err != nil {
+		return err
+	}
+	node, path := nodeAndPath(f.Directory)
+	if err := client.FreeAside(ctx, node, path); err != nil {
+		return explain(client, err)
+	}
+	_, err = fmt.Fprintf(d.Stdout, "deleted %s\n", f.Directory)
+	return err
+}

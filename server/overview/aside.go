@@ -1,0 +1,23 @@
+package overview
+
+import (
+	"maps"
+	"slices"
+
+	"cairn/cluster"
+	"cairn/server/status"
+)
+
+// SetAside returns what all nodes have set aside, by node. Only the nodes of a cluster are named.
+func SetAside(looks map[cluster.NodeID]*Look, inCluster bool) (all []status.SetAside) {
+	for _, node := range slices.Sorted(maps.Keys(looks)) {
+		for _, a := range looks[node].SetAside {
+			if inCluster {
+				a.Node = string(node)
+			}
+			a.Command = status.FreeCommand(a.Node, a.Path)
+			all = append(all, a)
+		}
+	}
+	return all
+}
