@@ -441,6 +441,16 @@ func advisedStates() []advised {
 				s.goOn()
 				s.start()
 			}},
+		{name: "one of two drives lost", settings: []string{"zones: 1", "drives-per-zone: 2"}, from: "one of the two copies of the metadata", says: "one of the two copies of the metadata", cause: func(s *advisedStore) {
+			s.until("both drives have the metadata", func() bool {
+				return !slices.ContainsFunc(s.status().Groups, func(g status.Group) bool { return g.Voters != 2 })
+			})
+			s.halt()
+			s.must(s.fs.RemoveTree(s.drive("a", 2)))
+		}, text: func(s *advisedStore) string { return s.refusal() }, last: func(s *advisedStore) {
+			s.goOn()
+			s.start()
+		}},
 		{name: "majority of the nodes lost", nodes: []string{"a1", "b1", "c1"}, id: "metadata:1", from: "After a permanent loss, 'cairn recover' shows", lost: true, cause: func(s *advisedStore) {
 			s.nodes["b1"].halt()
 			s.nodes["c1"].halt()

@@ -11,6 +11,7 @@ import (
 
 	"cairn/cluster/netsim"
 	"cairn/server/config"
+	"cairn/server/status"
 	"cairn/test/bubble"
 	"cairn/test/tier"
 )
@@ -50,7 +51,7 @@ func TestSentences(t *testing.T) {
 		}
 	}
 	t.Chdir(t.TempDir())
-	for _, story := range []func(*testing.T, func(*machine, string)){storeSentences, siteSentences} {
+	for _, story := range []func(*testing.T, func(*machine, string)){storeSentences, asideSentences, siteSentences} {
 		bubble.Test(t, func(t *testing.T) {
 			story(t, func(m *machine, line string) {
 				t.Helper()
@@ -72,7 +73,7 @@ func TestSentences(t *testing.T) {
 // fills reports whether a command line has the words of a mention in the same order. A word in capital letters stands
 // for any value.
 func fills(line, mention string) bool {
-	want := strings.Fields(strings.ReplaceAll(mention, " ...", ""))
+	want := strings.Fields(strings.NewReplacer(" ...", "", "[NODE:]", "NODE:").Replace(mention))
 	for _, word := range strings.Fields(line) {
 		if len(want) > 0 && (word == want[0] || regexp.MustCompile(`^[A-Z:]+$`).MatchString(want[0]) && word[0] != '-') {
 			want = want[1:]
@@ -107,6 +108,28 @@ func storeSentences(t *testing.T, told func(*machine, string)) {
 	} {
 		told(r.machine, line)
 		time.Sleep(time.Second)
+	}
+}
+
+// asideSentences frees a directory of the node that gets the command, and one of another node.
+func asideSentences(t *testing.T, told func(*machine, string)) {
+	const dir = "/mnt/disk1/state.corrupt"
+	r := &reader{}
+	r.begin(t)
+	defer r.end()
+	r.until("the metadata has all of its voters", func() bool {
+		return !slices.ContainsFunc(r.status().Groups, func(g status.Group) bool { return g.Voters < 5 })
+	})
+	for node, argument := range map[string]string{"a1": dir, "b1": "b1:" + dir} {
+		m := r.nodes[node]
+		m.must(m.fs.MkdirAll(dir, 0o755))
+		m.write(dir+"/rows", "old")
+		r.until("status lists the directory", func() bool { return len(r.status().SetAside) == 1 })
+		told(r.machine, "cairn aside free "+argument)
+		if _, err := m.fs.Stat(dir); err == nil {
+			t.Errorf("%s still exists on %s, want it deleted", dir, node)
+		}
+		r.until("status no longer lists the directory", func() bool { return len(r.status().SetAside) == 0 })
 	}
 }
 
