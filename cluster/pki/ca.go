@@ -127,6 +127,10 @@ const sealedFor = "cairn ca"
 
 // Seal encodes the CA and its key for the system group, as sealed PEM blocks. Every call returns different bytes.
 func (ca *CA) Seal(k SealKey) ([]byte, error) {
+	return ca.sealWith(&k)
+}
+
+func (ca *CA) sealWith(k *SealKey) ([]byte, error) {
 	const op = "pki.seal"
 	der, err := x509.MarshalPKCS8PrivateKey(ca.key)
 	if err != nil {
@@ -139,6 +143,10 @@ func (ca *CA) Seal(k SealKey) ([]byte, error) {
 
 // Unseal is the inverse of Seal.
 func Unseal(sealed []byte, k SealKey) (*CA, error) {
+	return unsealWith(sealed, &k)
+}
+
+func unsealWith(sealed []byte, k *SealKey) (*CA, error) {
 	const op = "pki.unseal"
 	plain, err := k.Open(sealed, sealedFor)
 	if err != nil {

@@ -49,6 +49,10 @@ type Identity struct {
 
 // NewIdentity combines certificates (DER) and a key.
 func NewIdentity(cert, ca []byte, key *ecdsa.PrivateKey, seal SealKey) (*Identity, error) {
+	return identityOf(cert, ca, key, &seal)
+}
+
+func identityOf(cert, ca []byte, key *ecdsa.PrivateKey, seal *SealKey) (*Identity, error) {
 	const op = "pki.identity"
 	leaf, err := x509.ParseCertificate(cert)
 	if err != nil {
@@ -68,12 +72,12 @@ func NewIdentity(cert, ca []byte, key *ecdsa.PrivateKey, seal SealKey) (*Identit
 	if !root.IsCA || leaf.CheckSignatureFrom(root) != nil {
 		return nil, errs.New(errs.Foreign, op, string(node), "the certificate is not signed by the CA in the same file")
 	}
-	id := &Identity{Node: node, StoreID: store, Seal: seal, leaf: leaf, ca: root, key: key}
+	id := &Identity{Node: node, StoreID: store, Seal: *seal, leaf: leaf, ca: root, key: key}
 	return id, id.know(nil)
 }
 
 // Identity combines an issued certificate with its key.
-func (is Issued) Identity(key *ecdsa.PrivateKey) (*Identity, error) {
+func (is *Issued) Identity(key *ecdsa.PrivateKey) (*Identity, error) {
 	id, err := NewIdentity(is.Certificate, is.CA, key, is.Seal)
 	if err == nil {
 		err = id.follow(is.Record, false)
@@ -97,6 +101,10 @@ func (id *Identity) follow(r Record, over bool) error {
 
 // NewNode returns the identity of a node whose process has the CA: the node that creates the store.
 func (ca *CA) NewNode(node cluster.NodeID, seal SealKey, now time.Time) (*Identity, error) {
+	return ca.newNode(node, &seal, now)
+}
+
+func (ca *CA) newNode(node cluster.NodeID, seal *SealKey, now time.Time) (*Identity, error) {
 	key, csr, err := NewRequest(node)
 	if err != nil {
 		return nil, err
@@ -105,7 +113,7 @@ func (ca *CA) NewNode(node cluster.NodeID, seal SealKey, now time.Time) (*Identi
 	if err != nil {
 		return nil, err
 	}
-	return NewIdentity(cert, ca.Cert(), key, seal)
+	return identityOf(cert, ca.Cert(), key, seal)
 }
 
 // Encode returns the identity as a file of PEM blocks: the node's certificate, the CA's, the node's key and the seal
@@ -206,6 +214,10 @@ func (id *Identity) Request() (*ecdsa.PrivateKey, []byte, error) { return NewReq
 // trusted to provide the CA. The exception is a CA older than the node's own, because other nodes accept no
 // certificates of such a CA from a node that has a newer one.
 func (id *Identity) Renewed(is Issued, key *ecdsa.PrivateKey) (*Identity, error) {
+	return id.renewed(&is, key)
+}
+
+func (id *Identity) renewed(is *Issued, key *ecdsa.PrivateKey) (*Identity, error) {
 	const op = "pki.renew"
 	if is.CA == nil {
 		is.CA, is.Seal, is.Record = id.ca.Raw, id.Seal, Record{}

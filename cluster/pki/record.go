@@ -33,6 +33,10 @@ type Successor struct {
 
 // Succeed creates a CA that replaces this one. seal is the key that opens this one.
 func (ca *CA) Succeed(seal SealKey, now time.Time) (*Successor, error) {
+	return ca.succeed(&seal, now)
+}
+
+func (ca *CA) succeed(seal *SealKey, now time.Time) (*Successor, error) {
 	next, err := makeCA(ca.storeID, numberOf(ca.cert)+1, now)
 	if err != nil {
 		return nil, err
@@ -50,7 +54,7 @@ func (ca *CA) Succeed(seal SealKey, now time.Time) (*Successor, error) {
 }
 
 // openKey opens a seal key that was sealed with another one.
-func openKey(sealed []byte, with SealKey) (k SealKey, err error) {
+func openKey(sealed []byte, with *SealKey) (k SealKey, err error) {
 	b, err := with.Open(sealed, sealedKeyFor)
 	if err == nil && copy(k[:], b) != len(k) {
 		err = errs.New(errs.Corrupt, "pki.open_key", "", "a seal key of another length")
@@ -74,7 +78,7 @@ func (id *Identity) Open(r Record) (*Signer, error) {
 	seal, follows, over := id.Seal, bytes.Equal(r.Before, id.ca.Raw), false
 	switch {
 	case follows:
-		if k, err := openKey(r.NextKey, id.Seal); err == nil {
+		if k, err := openKey(r.NextKey, &id.Seal); err == nil {
 			seal = k
 		}
 	case id.record.Sealed != nil && !bytes.Equal(r.Certificate, id.ca.Raw):
@@ -90,7 +94,7 @@ func (id *Identity) Open(r Record) (*Signer, error) {
 		return nil, errs.New(errs.Foreign, op, string(id.Node), "the store has another CA than this node trusts")
 	}
 	s := &Signer{CA: ca, Seal: seal}
-	if k, err := openKey(r.KeyBefore, seal); !over && len(r.KeyBefore) > 0 && err == nil {
+	if k, err := openKey(r.KeyBefore, &seal); !over && len(r.KeyBefore) > 0 && err == nil {
 		s.Before = &k
 	}
 	switch {

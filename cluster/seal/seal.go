@@ -10,10 +10,23 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
+	"log/slog"
 )
 
 // Key seals and opens secrets.
+//
+// A stack trace prints the arguments of each call, except for calls that were inlined. So a function takes a key by
+// value only if it does nothing but pass on its address, which the compiler inlines.
 type Key [32]byte
+
+// hidden is printed instead of a key.
+const hidden = "[key]"
+
+// Format implements fmt.Formatter, and hides the key.
+func (Key) Format(f fmt.State, _ rune) { fmt.Fprint(f, hidden) }
+
+// LogValue implements slog.LogValuer, and hides the key.
+func (Key) LogValue() slog.Value { return slog.StringValue(hidden) }
 
 // NewKey returns a random key.
 func NewKey() Key {
@@ -26,7 +39,9 @@ func NewKey() Key {
 const format = 1
 
 // Seal seals a secret for a purpose. It can only be opened for the same purpose. Every call returns different bytes.
-func (k Key) Seal(secret []byte, purpose string) []byte {
+func (k Key) Seal(secret []byte, purpose string) []byte { return k.seal(secret, purpose) }
+
+func (k *Key) seal(secret []byte, purpose string) []byte {
 	aead := k.aead()
 	out := make([]byte, 1+aead.NonceSize(), 1+aead.NonceSize()+len(secret)+aead.Overhead())
 	out[0] = format
@@ -36,7 +51,9 @@ func (k Key) Seal(secret []byte, purpose string) []byte {
 
 // Open is the inverse of Seal. The texts of its errors continue a sentence that begins with the name of what was
 // sealed.
-func (k Key) Open(sealed []byte, purpose string) ([]byte, error) {
+func (k Key) Open(sealed []byte, purpose string) ([]byte, error) { return k.open(sealed, purpose) }
+
+func (k *Key) open(sealed []byte, purpose string) ([]byte, error) {
 	aead := k.aead()
 	n := 1 + aead.NonceSize()
 	switch {
@@ -52,7 +69,7 @@ func (k Key) Open(sealed []byte, purpose string) ([]byte, error) {
 	return secret, nil
 }
 
-func (k Key) aead() cipher.AEAD {
+func (k *Key) aead() cipher.AEAD {
 	block, err := aes.NewCipher(k[:])
 	if err != nil {
 		panic(err) // AES accepts a key of 32 bytes

@@ -23,12 +23,14 @@ const elements = len(Key{}) / 2
 // Share returns share x of the key, of which any need shares reconstruct the key. All randomness of a split comes from
 // seed: with the key and the seed, every share can be computed again. A seed must be used for only one key, one value
 // of need, and one way of distributing the shares.
-func (k Key) Share(seed Key, need int, x uint16) Share {
+func (k Key) Share(seed Key, need int, x uint16) Share { return k.share(&seed, need, x) }
+
+func (k *Key) share(seed *Key, need int, x uint16) Share {
 	var sum Key
 	for i := need - 1; i > 0; i-- { // the polynomial at x, from its highest power down to the key
 		h := hmac.New(sha256.New, seed[:])
 		h.Write(binary.BigEndian.AppendUint32([]byte("cairn share"), uint32(i)))
-		sum.addMul(Key(h.Sum(nil)), 1)
+		sum.addMul((*Key)(h.Sum(nil)), 1)
 		sum = sum.times(x)
 	}
 	sum.addMul(k, 1)
@@ -52,20 +54,20 @@ func Join(shares []Share) (k Key, err error) {
 				factor = mul(factor, mul(o.X, inverse(o.X^s.X)))
 			}
 		}
-		k.addMul(Key(s.Y), factor)
+		k.addMul((*Key)(s.Y), factor)
 	}
 	return k, nil
 }
 
 // addMul adds other, multiplied by a factor, to k.
-func (k *Key) addMul(other Key, factor uint16) {
-	other = other.times(factor)
+func (k *Key) addMul(other *Key, factor uint16) {
+	product := other.times(factor)
 	for i := range k {
-		k[i] ^= other[i]
+		k[i] ^= product[i]
 	}
 }
 
-func (k Key) times(factor uint16) (out Key) {
+func (k *Key) times(factor uint16) (out Key) {
 	for i := range elements {
 		binary.BigEndian.PutUint16(out[2*i:], mul(binary.BigEndian.Uint16(k[2*i:]), factor))
 	}

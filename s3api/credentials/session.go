@@ -82,12 +82,12 @@ func (f *Finder) Issue(ctx context.Context, s *Session) (Temporary, error) {
 	var random [10]byte
 	rand.Read(random[:]) // never fails
 	t.AccessKey = "ASIA" + base32.StdEncoding.EncodeToString(random[:])
-	t.SecretKey = secretOf(key, t.AccessKey)
-	t.Token = base64.RawURLEncoding.EncodeToString(tokenKey(key, t.AccessKey).Seal(packed, purposeSession))
+	t.SecretKey = secretOf(&key, t.AccessKey)
+	t.Token = base64.RawURLEncoding.EncodeToString(tokenKey(&key, t.AccessKey).Seal(packed, purposeSession))
 	return t, nil
 }
 
-func derive(key seal.Key, label, accessKey string) []byte {
+func derive(key *seal.Key, label, accessKey string) []byte {
 	h := hmac.New(sha256.New, key[:])
 	h.Write([]byte(label + "\x00" + accessKey))
 	return h.Sum(nil)
@@ -95,12 +95,12 @@ func derive(key seal.Key, label, accessKey string) []byte {
 
 // tokenKey returns the key that seals the only token of an access key. So a token works only with its own access key,
 // and no nonce is ever used twice.
-func tokenKey(key seal.Key, accessKey string) seal.Key {
+func tokenKey(key *seal.Key, accessKey string) seal.Key {
 	return seal.Key(derive(key, labelToken, accessKey))
 }
 
 // secretOf returns the secret of a session's access key. It has 40 characters, as at AWS.
-func secretOf(key seal.Key, accessKey string) string {
+func secretOf(key *seal.Key, accessKey string) string {
 	return base64.StdEncoding.EncodeToString(derive(key, labelSecret, accessKey)[:30])
 }
 
@@ -208,7 +208,7 @@ func (f *Finder) open(ctx context.Context, accessKey, token string) (*opened, er
 	if err != nil {
 		return nil, err
 	}
-	packed, err := tokenKey(key, accessKey).Open(sealed, purposeSession)
+	packed, err := tokenKey(&key, accessKey).Open(sealed, purposeSession)
 	if err != nil {
 		return nil, bad("it is of another access key or another store, or was altered")
 	}
@@ -216,7 +216,7 @@ func (f *Finder) open(ctx context.Context, accessKey, token string) (*opened, er
 	if err != nil {
 		return nil, bad("it contains fields that this version does not know: " + err.Error())
 	}
-	o = &opened{Session: *s, secret: secretOf(key, accessKey)}
+	o = &opened{Session: *s, secret: secretOf(&key, accessKey)}
 	if s.Policy != "" {
 		if o.own, err = policy.ParseIdentity([]byte(s.Policy)); err != nil {
 			return nil, bad("this release does not know all of its session policy: " + err.Error())

@@ -67,7 +67,7 @@ func (d *Directory) Adopt(ctx context.Context, a Adoption) (err error) {
 			}
 		}
 		if a.Key != nil {
-			if err := d.putKey(t, e, *a.Key, seals); err != nil {
+			if err := d.putKey(t, e, *a.Key, &seals); err != nil {
 				return err
 			}
 		}

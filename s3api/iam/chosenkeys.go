@@ -56,7 +56,7 @@ func (d *Directory) PutKey(ctx context.Context, user string, k ChosenKey) error 
 	if err != nil {
 		return err
 	}
-	return d.update3(ctx, KindUser, user, func(t *rows.Tx, u *Entity) error { return d.putKey(t, u, k, seals) })
+	return d.update3(ctx, KindUser, user, func(t *rows.Tx, u *Entity) error { return d.putKey(t, u, k, &seals) })
 }
 
 func (d *Directory) sealsFor(ctx context.Context, k ChosenKey) (seal.Key, error) {
@@ -66,7 +66,7 @@ func (d *Directory) sealsFor(ctx context.Context, k ChosenKey) (seal.Key, error)
 	return d.s.IdentityKey(ctx)
 }
 
-func (d *Directory) putKey(t *rows.Tx, u *Entity, k ChosenKey, seals seal.Key) error {
+func (d *Directory) putKey(t *rows.Tx, u *Entity, k ChosenKey, seals *seal.Key) error {
 	row := &keyRow{Account: d.number, User: u.ID, Secret: seals.Seal([]byte(k.Secret), secretPurpose(k.ID)), Inactive: k.Inactive, Created: d.s.Now(), Expires: k.Expires.UTC()}
 	if slices.Contains(u.Keys, k.ID) {
 		if old, err := rows.Get[keyRow](t, secretKey(k.ID)); err == nil && old != nil { // a damaged one is replaced

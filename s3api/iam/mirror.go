@@ -77,7 +77,7 @@ func (s *Service) Export(r sysstate.Reader) (map[string][]byte, error) {
 					if err != nil {
 						return nil, err
 					}
-					if value, err = unsealed(key, id.Key, value); err != nil {
+					if value, err = unsealed(&key, id.Key, value); err != nil {
 						s.damaged(id.Key, err)
 						continue
 					}
@@ -89,7 +89,7 @@ func (s *Service) Export(r sysstate.Reader) (map[string][]byte, error) {
 	return all, nil
 }
 
-func unsealed(with seal.Key, key string, value []byte) (_ []byte, err error) {
+func unsealed(with *seal.Key, key string, value []byte) (_ []byte, err error) {
 	row := rowOf(key)
 	if err := decode(key, value, row); err != nil {
 		return nil, err
@@ -104,6 +104,10 @@ func unsealed(with seal.Key, key string, value []byte) (_ []byte, err error) {
 // Import writes a row from Export of another store, or removes it if value is empty. with is the result of IdentityKey.
 // It adds up to two rows to the transaction. InvalidArgument: this store cannot read the row, and nothing was changed.
 func Import(t *rows.Tx, with seal.Key, key string, value []byte) error {
+	return importWith(t, &with, key, value)
+}
+
+func importWith(t *rows.Tx, with *seal.Key, key string, value []byte) error {
 	kind, _, cut := strings.Cut(key, "/")
 	if !cut || !slices.Contains(exportedKinds(), kind) {
 		return errs.New(errs.InvalidArgument, operation, key, "the secondary does not know this kind of row: upgrade it")

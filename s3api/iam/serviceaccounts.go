@@ -43,7 +43,7 @@ func (d *Directory) UpdateService(ctx context.Context, user string, s ServiceAcc
 			return refuse(InvalidInput, "The user %s is not a service account", u.Name)
 		}
 		s.Parent, u.Service = u.Service.Parent, &s
-		return d.putKey(t, u, k, seals)
+		return d.putKey(t, u, k, &seals)
 	})
 }
 

@@ -53,7 +53,7 @@ func (s *Service) Export(ctx context.Context, ids ...string) ([]byte, error) {
 		found++
 		err := decode(key, value, row)
 		if err == nil {
-			row.Versions, err = plainVersions(ring, id, row.Versions)
+			row.Versions, err = plainVersions(&ring, id, row.Versions)
 		} else {
 			row = &masterRow{}
 		}
@@ -76,7 +76,7 @@ func (s *Service) Export(ctx context.Context, ids ...string) ([]byte, error) {
 }
 
 // plainVersions returns the versions that can be decrypted, with their plain keys, and an error for the others.
-func plainVersions(ring seal.Key, id string, versions []version) (plain []version, damaged error) {
+func plainVersions(ring *seal.Key, id string, versions []version) (plain []version, damaged error) {
 	for _, v := range versions {
 		key, err := ring.Open(v.Key, versionPurpose(id, v.Number))
 		if err != nil {
@@ -115,7 +115,7 @@ func (s *Service) Import(ctx context.Context, text []byte) (out Imported, err er
 		if k.ID != storeID && !isID(k.ID) {
 			return out, refuse(Validation, "The backup is damaged")
 		}
-		if err := s.importKey(ctx, ring, k, &out); err != nil {
+		if err := s.importKey(ctx, &ring, k, &out); err != nil {
 			return out, err
 		}
 	}
@@ -139,11 +139,11 @@ func (s *Service) importRing(ctx context.Context, ring []byte) (done bool, err e
 		if !errs.Is(err, errs.Corrupt) {
 			return err
 		}
-		if err := s.isRingOf(t, seal.Key(ring)); err != nil {
+		if err := s.isRingOf(t, (*seal.Key)(ring)); err != nil {
 			return err
 		}
 		done = true
-		return s.sealRing(t, seal.Key(ring))
+		return s.sealRing(t, (*seal.Key)(ring))
 	})
 	if done {
 		s.memory.forget()
@@ -152,7 +152,7 @@ func (s *Service) importRing(ctx context.Context, ring []byte) (done bool, err e
 }
 
 // isRingOf rejects a ring key that decrypts no master key, if there are any. A single damaged key proves nothing.
-func (s *Service) isRingOf(t *tx, ring seal.Key) error {
+func (s *Service) isRingOf(t *tx, ring *seal.Key) error {
 	for after, any := "", false; ; {
 		page, more, err := t.r.IdentityPage(mastersPrefix, after, pageMax)
 		if err != nil {
@@ -176,7 +176,7 @@ func (s *Service) isRingOf(t *tx, ring seal.Key) error {
 }
 
 // importKey restores one key. If the key exists, everything that only the store has, such as newer versions, stays.
-func (s *Service) importKey(ctx context.Context, ring seal.Key, k *saved, out *Imported) error {
+func (s *Service) importKey(ctx context.Context, ring *seal.Key, k *saved, out *Imported) error {
 	if len(k.Row.Versions) == 0 && k.Row.Service == "" || slices.ContainsFunc(k.Row.Versions, func(v version) bool { return len(v.Key) != len(secret{}) }) {
 		return refuse(Validation, "The backup is damaged")
 	}
@@ -234,7 +234,7 @@ func (m *master) isOther(saved []version) bool {
 // Two versions with the same number are different ones if the metadata was restored from before a rotation. Clients may
 // have envelopes of each. The last version, which seals now, stays the last unless it cannot be decrypted or the backup
 // has newer ones.
-func restored(ring seal.Key, id string, now, saved []version) []version {
+func restored(ring *seal.Key, id string, now, saved []version) []version {
 	var damaged, sound, older, newer []version
 	known, seals := map[string]int{}, false // sound versions by number and key; the last can be decrypted
 	name := func(v version, plain []byte) string {
@@ -270,7 +270,7 @@ func restored(ring seal.Key, id string, now, saved []version) []version {
 	return slices.Concat(damaged, sound[:last], older, sound[last:], newer)
 }
 
-func sealVersions(ring seal.Key, id string, plain []version) []version {
+func sealVersions(ring *seal.Key, id string, plain []version) []version {
 	out := slices.Clone(plain)
 	for i, v := range plain {
 		out[i].Key = ring.Seal(v.Key, versionPurpose(id, v.Number))

@@ -125,7 +125,7 @@ func (c *checking) checkMasters(ctx context.Context) error {
 		if !c.opens {
 			return true, nil
 		}
-		m := c.open(c.ring, id, row)
+		m := c.open(&c.ring, id, row)
 		if m.damaged != nil {
 			c.found(key, reason(m.damaged))
 		}

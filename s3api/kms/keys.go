@@ -120,7 +120,7 @@ func (s *Service) create(ctx context.Context, spec Spec, alias string) (*Key, er
 	}
 	row := &masterRow{Account: spec.Account, Created: now, Description: spec.Description, Tags: spec.Tags, Service: spec.Service, Remote: spec.Remote, Managed: alias == managedAlias}
 	if spec.Service == "" {
-		row.Versions = []version{newVersion(ring, id, 1, now)}
+		row.Versions = []version{newVersion(&ring, id, 1, now)}
 	} else if err := s.tryRemote(ctx, spec.Service, spec.Remote); err != nil {
 		return nil, err
 	}

@@ -125,19 +125,19 @@ func (s *Service) byID(ctx context.Context, id string) (*master, error) {
 				if row == nil {
 					return nil, noKey(id)
 				}
-				return s.open(ring, id, row), nil
+				return s.open(&ring, id, row), nil
 			})
 		if id != storeID || !Is(err, NotFound) {
 			return m, err
 		}
-		if err := s.makeStores(ctx, ring); err != nil {
+		if err := s.makeStores(ctx, &ring); err != nil {
 			return nil, err
 		}
 	}
 }
 
 // makeStores creates the store's own master key if there is none.
-func (s *Service) makeStores(ctx context.Context, ring seal.Key) error {
+func (s *Service) makeStores(ctx context.Context, ring *seal.Key) error {
 	now, err := s.storeTime(ctx)
 	if err != nil {
 		return err
@@ -155,14 +155,14 @@ func versionPurpose(id string, n uint32) string {
 	return "kms key " + id + " " + string(binary.BigEndian.AppendUint32(nil, n))
 }
 
-func newVersion(ring seal.Key, id string, n uint32, made time.Time) version {
+func newVersion(ring *seal.Key, id string, n uint32, made time.Time) version {
 	k := seal.NewKey()
 	return version{Number: n, Key: ring.Seal(k[:], versionPurpose(id, n)), Made: made}
 }
 
 // open returns the master key of a row. If a version cannot be decrypted, only data sealed with that version is
 // unreadable. A policy that cannot be parsed denies everything, because it may have contained a denial.
-func (s *Service) open(ring seal.Key, id string, row *masterRow) *master {
+func (s *Service) open(ring *seal.Key, id string, row *masterRow) *master {
 	m := &master{id: id, row: row, versions: map[uint32][]*secret{}}
 	if id != storeID {
 		m.arn = s.arn(row.Account, "key/"+id)

@@ -67,7 +67,7 @@ func (s *Service) ringKey(ctx context.Context) (key seal.Key, err error) {
 			return err
 		}
 		key, drawn = made, true
-		return s.sealRing(t, made)
+		return s.sealRing(t, &made)
 	})
 	if err == nil && drawn && kept {
 		s.cfg.Logger.Warn("restored metadata has no encryption keys, using those from the drives")
@@ -115,7 +115,7 @@ func (s *Service) takeKept(ctx context.Context, why error) (key seal.Key, err er
 	return key, why
 }
 
-func (s *Service) sealRing(t *tx, ring seal.Key) error {
+func (s *Service) sealRing(t *tx, ring *seal.Key) error {
 	keys, _, err := s.roots()
 	if err != nil {
 		return err
@@ -222,6 +222,10 @@ func (s *Service) Root(ctx context.Context) (out Root, err error) {
 
 // Fingerprint returns a short identifier of a key that does not reveal the key.
 func Fingerprint(k seal.Key) string {
+	return fingerprintOf(&k)
+}
+
+func fingerprintOf(k *seal.Key) string {
 	sum := sha256.Sum256(append([]byte("cairn fingerprint\x00"), k[:]...))
 	return hex.EncodeToString(sum[:8])
 }

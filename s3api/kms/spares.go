@@ -50,7 +50,7 @@ const (
 // spareKey returns the key that seals the recovery copies of data keys, and its name. For the store's own master key,
 // it derives from the ring key, because older versions of that master key are dropped. For other master keys, it
 // derives from a version and becomes unavailable when the master key is deleted.
-func spareKey(ring seal.Key, id string, v uint32, key []byte) (crypt.SpareName, [32]byte) {
+func spareKey(ring *seal.Key, id string, v uint32, key []byte) (crypt.SpareName, *[32]byte) {
 	var name crypt.SpareName
 	if id == storeID {
 		key = ring[:]
@@ -60,12 +60,12 @@ func spareKey(ring seal.Key, id string, v uint32, key []byte) (crypt.SpareName, 
 	}
 	h := hmac.New(sha256.New, key)
 	h.Write([]byte("cairn spare keys 1"))
-	return name, [32]byte(h.Sum(nil))
+	return name, (*[32]byte)(h.Sum(nil))
 }
 
 // makeSpare returns the key that seals the recovery copies of data keys that the current version of a master key
 // protects.
-func makeSpare(ring seal.Key, m *master) *crypt.Spare {
+func makeSpare(ring *seal.Key, m *master) *crypt.Spare {
 	if m.row.Service != "" || len(m.row.Versions) == 0 {
 		s := &crypt.Spare{Kind: crypt.SpareOfService}
 		copy(s.Name[:], idBytes(m.id))
@@ -73,7 +73,8 @@ func makeSpare(ring seal.Key, m *master) *crypt.Spare {
 	}
 	last := m.row.Versions[len(m.row.Versions)-1].Number
 	s := &crypt.Spare{Kind: crypt.SpareOfStore}
-	s.Name, s.By = spareKey(ring, m.id, last, m.last[:])
+	name, by := spareKey(ring, m.id, last, m.last[:])
+	s.Name, s.By = name, *by
 	return s
 }
 
@@ -108,20 +109,20 @@ func (k SpareKeys) Find(name crypt.SpareName) [][32]byte { return k[name] }
 func (k SpareKeys) Add(others SpareKeys) {
 	for name, keys := range others {
 		for _, by := range keys {
-			k.add(name, by)
+			k.add(name, &by)
 		}
 	}
 }
 
-func (k SpareKeys) add(name crypt.SpareName, by [32]byte) {
-	if !slices.Contains(k[name], by) {
-		k[name] = append(k[name], by)
+func (k SpareKeys) add(name crypt.SpareName, by *[32]byte) {
+	if !slices.Contains(k[name], *by) {
+		k[name] = append(k[name], *by)
 	}
 }
 
 // addRing adds the keys that derive from a ring key and from the master keys sealed with it. It skips damaged ones:
 // other drives may have undamaged copies.
-func (k SpareKeys) addRing(ring seal.Key, keys []spareOwner) {
+func (k SpareKeys) addRing(ring *seal.Key, keys []spareOwner) {
 	k.add(spareKey(ring, storeID, 0, nil))
 	for _, m := range keys {
 		for _, v := range m.Versions {
@@ -141,7 +142,7 @@ func OpenSpares(file []byte, seals []seal.Key) (SpareKeys, error) {
 	out := SpareKeys{}
 	for _, g := range f.groups(0) {
 		if ring, _ := openAny(seals, g.Ring); ring != nil {
-			out.addRing(*ring, g.Keys)
+			out.addRing(ring, g.Keys)
 		}
 	}
 	if len(out) == 0 {
@@ -160,10 +161,10 @@ func SparesOfBackup(text []byte) (SpareKeys, error) {
 		return nil, errors.New("this is a backup of single keys: one of all is needed")
 	}
 	ring, out := seal.Key(b.Ring), SpareKeys{}
-	out.add(spareKey(ring, storeID, 0, nil))
+	out.add(spareKey(&ring, storeID, 0, nil))
 	for _, k := range b.Keys {
 		for _, v := range k.Row.Versions {
-			out.add(spareKey(ring, k.ID, v.Number, v.Key))
+			out.add(spareKey(&ring, k.ID, v.Number, v.Key))
 		}
 	}
 	return out, nil

@@ -97,7 +97,7 @@ func copyKey(secret []byte) seal.Key { return labelled(secret, "cairn: copies of
 
 // withSealKey returns the copy key for a store whose operator has a seal key: without that, a majority of the drives is
 // not enough.
-func withSealKey(k, own seal.Key) seal.Key {
+func withSealKey(k, own *seal.Key) seal.Key {
 	return labelled(slices.Concat(k[:], own[:]), "cairn: copies of a data directory, sealed, 1")
 }
 
@@ -203,7 +203,7 @@ func openCopies(files, others []*shareFile, secrets [][]byte, own []seal.Key) (o
 			if !ok || slices.ContainsFunc(out, func(o openedCopy) bool { return o.copy.Key == c.Key && o.copy.Version == c.Version && o.node == f.Node }) {
 				continue
 			}
-			if saved, err := c.open(f.Store, k, own); err == nil {
+			if saved, err := c.open(f.Store, &k, own); err == nil {
 				out = append(out, openedCopy{c, *saved, f.Node})
 			}
 		}
@@ -212,12 +212,12 @@ func openCopies(files, others []*shareFile, secrets [][]byte, own []seal.Key) (o
 	return out
 }
 
-func (c *shareCopy) open(store string, k seal.Key, own []seal.Key) (*savedFiles, error) {
-	with := []seal.Key{k}
+func (c *shareCopy) open(store string, k *seal.Key, own []seal.Key) (*savedFiles, error) {
+	with := []seal.Key{*k}
 	if c.SealKey != "" {
 		with = nil
 		for _, o := range own {
-			with = append(with, withSealKey(k, o))
+			with = append(with, withSealKey(k, &o))
 		}
 	}
 	for _, k := range with {
@@ -253,7 +253,7 @@ func shortOf(files, others []*shareFile, own []seal.Key) string {
 		}
 		c := &f.Copies[0]
 		if k, ok := keys[c.Key]; ok {
-			if _, err := c.open(f.Store, k, own); err != nil {
+			if _, err := c.open(f.Store, &k, own); err != nil {
 				return err.Error()
 			}
 			continue

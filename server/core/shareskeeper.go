@@ -140,7 +140,7 @@ func (p *sharePlan) current(files []*shareFile, found []openedCopy) (shareCopy, 
 	k := copyKey(p.secrets[0])
 	c := shareCopy{Key: kms.Fingerprint(k), Drives: p.here}
 	if len(p.own) > 0 {
-		c.SealKey, k = kms.Fingerprint(p.own[0]), withSealKey(k, p.own[0])
+		c.SealKey, k = kms.Fingerprint(p.own[0]), withSealKey(&k, &p.own[0])
 	}
 	for _, f := range files {
 		for _, o := range f.Copies {

@@ -39,18 +39,18 @@ type fileKey struct {
 	block cipher.Block
 }
 
-func newFileKey(id fileKeyID, made time.Time, plain seal.Key) *fileKey {
+func newFileKey(id fileKeyID, made time.Time, plain *seal.Key) *fileKey {
 	block, err := aes.NewCipher(plain[:])
 	if err != nil {
 		panic(err) // AES accepts every 32-byte key
 	}
-	return &fileKey{id, made, plain, block}
+	return &fileKey{id, made, *plain, block}
 }
 
 func generateFileKey() *fileKey {
 	var id fileKeyID
 	rand.Read(id[:]) // never fails
-	return newFileKey(id, time.Now().UTC().Truncate(time.Second), seal.NewKey())
+	return newFileKey(id, time.Now().UTC().Truncate(time.Second), new(seal.NewKey()))
 }
 
 // keyRing is the content of a key file. A keyRing is never changed, only replaced.
@@ -255,7 +255,7 @@ func openFileKey(j *fileKeyJSON, seals []seal.Key) (k *fileKey, by int, err erro
 	}
 	for i, s := range seals {
 		if plain, err := s.Open(j.Sealed, fileKeysPurpose+j.ID); err == nil && len(plain) == len(seal.Key{}) {
-			return newFileKey(fileKeyID(id), j.Made, seal.Key(plain)), i, nil
+			return newFileKey(fileKeyID(id), j.Made, (*seal.Key)(plain)), i, nil
 		}
 	}
 	return nil, 0, errors.New("the metadata in this directory is encrypted, and no seal key opens its keys: also give the seal key that was used when the directory was last in use")

@@ -16,6 +16,7 @@ import (
 func once() map[string]map[string]string {
 	return map[string]map[string]string{
 		"cipher.NewGCM": {
+			"storage/widegcm":  "the reference of its self-test",
 			"cluster/seal":     "all secrets that are kept",
 			"cluster/rpc":      "lanes between nodes",
 			"s3api/kms":        "what KMS answers to Encrypt, whose form AWS gives",
@@ -111,7 +112,7 @@ func called(call *ast.CallExpr) string {
 
 // byLibraries are methods that only libraries call, by an interface of theirs.
 const byLibraries = `AppendEntriesPipeline AuthType BeforeResolve Cancel ClientHandshake Consumer CumulativeStats DecodePeer Describe EncodePeer
-	Fatalf GetLevel ImpliedArgs Infof IsError IsInfo IsTrace IsWarn Less MarshalText MarshalXML MeasureCPU OverrideServerName Persist Ping ResetNamed
+	Fatalf GetLevel ImpliedArgs Infof IsError IsInfo IsTrace IsWarn Less LogValue MarshalText MarshalXML MeasureCPU OverrideServerName Persist Ping ResetNamed
 	ServerHandshake SetHeartbeatHandler SetLevel StandardLogger StandardWriter TrySchedule UnmarshalJSON Unregister UpdateGetAllowedWithoutPermission Visit`
 
 // TestUnused finds functions and methods that nothing calls, tests included. It goes by their names, so one that shares

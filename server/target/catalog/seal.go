@@ -8,12 +8,20 @@ import (
 
 // Seal seals a secret of a target; Unseal is its inverse.
 func Seal(k seal.Key, targetName, setting, secret string) []byte {
+	return sealWith(&k, targetName, setting, secret)
+}
+
+func sealWith(k *seal.Key, targetName, setting, secret string) []byte {
 	return k.Seal([]byte(secret), purpose(targetName, setting))
 }
 
 // Unseal returns all secrets of a target. Corrupt: a secret was sealed with another key, or for another target or
 // setting, or is damaged.
 func Unseal(k seal.Key, t *metapb.SysTarget) (map[string]string, error) {
+	return unsealWith(&k, t)
+}
+
+func unsealWith(k *seal.Key, t *metapb.SysTarget) (map[string]string, error) {
 	secrets := make(map[string]string, len(t.GetSecrets()))
 	for _, s := range t.GetSecrets() {
 		plain, err := k.Open(s.Sealed, purpose(t.Name, s.Name))
