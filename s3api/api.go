@@ -191,6 +191,8 @@ type Config struct {
 	ObjectOwnership string
 	// EncryptBuckets encrypts new objects in new buckets with SSE-S3, as soon as the store's format allows it.
 	EncryptBuckets bool
+	// StandardSHA256 turns off cairn's own assembly for the signatures of chunks.
+	StandardSHA256 bool
 	// CustomerKeysOverHTTP accepts SSE-C keys even if others could read them on the network: without TLS, from other
 	// machines.
 	CustomerKeysOverHTTP bool

@@ -85,6 +85,7 @@ func (q *request) openBody(sizeMax int64, dflt bool) (*body, error) {
 		}
 		b.size = n
 		b.chunks = sigv4.NewChunkReader(b.src, q.payload, q.seed)
+		b.chunks.Standard = q.h.cfg.StandardSHA256
 		b.src = b.chunks
 	} else if q.hdr("X-Amz-Decoded-Content-Length") != "" {
 		// The body has frames, but nothing that was signed describes them: they would be stored with the data.

@@ -350,7 +350,7 @@ func (s *Server) s3Config() s3api.Config {
 		XMLBytesMax: max(16<<20, int64(s.cfg.BufferBytes)/3*2),
 		Logger:      s.env.Logger, Metrics: s.metrics,
 		Accounts: finder.Account, AccountExists: finder.AccountExists, Principal: s.core.Identities.Principal, PolicyNow: s.core.Identities.PolicyNow, Credentials: finder, Query: asked, JSON: spoken, Refusals: &s.refusals, Audit: s.core.Audit,
-		AccountName: finder.AccountName, ObjectOwnership: s.cfg.ObjectOwnership,
+		AccountName: finder.AccountName, ObjectOwnership: s.cfg.ObjectOwnership, StandardSHA256: s.core.StandardCrypto(),
 		EncryptBuckets: s.cfg.DefaultEncryption == config.EncryptAES256, CustomerKeysOverHTTP: s.cfg.CustomerKeysOverHTTP,
 		Expiry:       s.core.Expiry,
 		Destinations: s.core.Events,

@@ -16,6 +16,7 @@ import (
 	"cairn/cluster"
 	"cairn/cluster/pki"
 	"cairn/storage/errs"
+	"cairn/storage/widegcm"
 )
 
 // ClientConfig configures a Client. Zero durations and limits mean the defaults.
@@ -34,6 +35,7 @@ type ClientConfig struct {
 	Software string // for display only
 	Logger   *slog.Logger
 	Now      func() time.Time // used to check certificates; default time.Now
+	WideGCM  *widegcm.Guard   // encrypts lanes; nil: the standard library does
 
 	ConnectTimeout time.Duration // of one attempt, including all addresses; default 2 s
 	ConnectWait    time.Duration // how long calls wait for an attempt before they fail; they wait for the first one until it ends; default 1 s

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"cairn/storage/errs"
+	"cairn/storage/widegcm"
 )
 
 // Limits of a lane.
@@ -74,9 +75,13 @@ type Lane struct {
 }
 
 // NewLane turns a connection into a lane. secrets are those of both directions, or nil without TLS. dialled means that
-// this end made the call.
+// this end made the call. The lane uses only the standard library's AES-GCM.
 func NewLane(conn net.Conn, secrets []byte, dialled bool) (*Lane, error) {
-	l := &Lane{conn: conn, buffers: &sync.Pool{}}
+	return newLane(conn, secrets, dialled, nil)
+}
+
+func newLane(conn net.Conn, secrets []byte, dialled bool, wide *widegcm.Guard) (*Lane, error) {
+	l := &Lane{conn: conn, buffers: &sync.Pool{}, in: sealer{wide: wide}, out: sealer{wide: wide}}
 	var there, back []byte
 	if secrets != nil {
 		there, back = secrets[:secretBytes], secrets[secretBytes:]
@@ -94,7 +99,7 @@ func NewLane(conn net.Conn, secrets []byte, dialled bool) (*Lane, error) {
 }
 
 // laneOver turns a connection into a lane after its greetings. conn is raw, or TLS over it.
-func laneOver(raw, conn net.Conn, dialled bool) (*Lane, error) {
+func laneOver(raw, conn net.Conn, dialled bool, wide *widegcm.Guard) (*Lane, error) {
 	if a, ok := conn.(*abrupt); ok {
 		conn = a.Conn
 	}
@@ -105,7 +110,7 @@ func laneOver(raw, conn net.Conn, dialled bool) (*Lane, error) {
 			return nil, err
 		}
 	}
-	return NewLane(raw, secrets, dialled)
+	return newLane(raw, secrets, dialled, wide)
 }
 
 // Close closes the lane. Goroutines that read or write get an error.

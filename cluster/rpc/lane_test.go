@@ -16,6 +16,7 @@ import (
 	"cairn/cluster"
 	"cairn/cluster/pki"
 	"cairn/storage/errs"
+	"cairn/storage/widegcm"
 	"cairn/test/bubble"
 )
 
@@ -159,7 +160,7 @@ func TestLaneIsDamaged(t *testing.T) {
 	for _, secrets := range [][]byte{nil, bytes.Repeat([]byte{3}, 2*secretBytes)} {
 		a, b := net.Pipe()
 		var at atomic.Int64
-		from, err := NewLane(flipping{a, &at}, secrets, true)
+		from, err := newLane(flipping{a, &at}, secrets, true, widegcm.NewGuard())
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -46,7 +46,7 @@ func (c *Client) Lane(ctx context.Context, node cluster.NodeID, service string, 
 	if err != nil {
 		return nil, errs.Wrap(errs.Unavailable, "rpc.lane", string(node), err)
 	}
-	l, err := laneOver(made.wire.Conn, made.conn, true)
+	l, err := laneOver(made.wire.Conn, made.conn, true, c.cfg.WideGCM)
 	if err != nil {
 		_ = made.wire.Close()
 		return nil, err
@@ -169,7 +169,7 @@ type lanes struct {
 
 // dispatch serves a connection as a lane from now on.
 func (s *Server) dispatch(raw, conn net.Conn, p Peer) error {
-	l, err := laneOver(raw, conn, false)
+	l, err := laneOver(raw, conn, false, s.cfg.WideGCM)
 	if err != nil {
 		return err
 	}

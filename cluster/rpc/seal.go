@@ -19,6 +19,7 @@ import (
 // of the piece, so no piece can be left out, repeated or moved.
 type sealer struct {
 	secret []byte // nil: without TLS
+	wide   *widegcm.Guard
 	aead   cipher.AEAD
 	nonce  [12]byte
 	count  uint64 // number of pieces so far
@@ -72,7 +73,7 @@ func (s *sealer) newKey() error {
 	if err != nil {
 		return errs.Wrap(errs.Unavailable, "rpc.lane", "", err)
 	}
-	s.aead = widegcm.Widen(s.aead, key)
+	s.aead = s.wide.Widen(s.aead, key)
 	return nil
 }
 

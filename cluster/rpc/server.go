@@ -23,6 +23,7 @@ import (
 	"cairn/cluster/pki"
 	"cairn/proto/nodepb"
 	"cairn/storage/errs"
+	"cairn/storage/widegcm"
 )
 
 // Limits of a server.
@@ -59,6 +60,7 @@ type ServerConfig struct {
 	Software string // for display only
 	Logger   *slog.Logger
 	Now      func() time.Time // used to check certificates; default time.Now
+	WideGCM  *widegcm.Guard   // encrypts lanes; nil: the standard library does
 
 	ConnsMax int // of members; default 4096; further ones are rejected with Busy
 	CallsMax int // in flight, including streams; default 16384; further ones are rejected with Busy

@@ -147,6 +147,12 @@ groups:
         annotations:
           summary: "The clock of {{ $labels.subject }} is wrong or unconfirmed"
           action: "'cairn status' shows what to do"
+      - alert: CairnCryptoFault
+        expr: max by (job, subject) (cairn_condition{condition="crypto-fault"}) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "Node {{ $labels.subject }} has failed a cryptographic self-test"
+          action: "'cairn status' shows what to do"
       - alert: CairnAudit
         expr: max by (job, subject) (cairn_condition{condition="audit"}) > 0
         for: 10m

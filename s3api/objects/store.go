@@ -48,6 +48,8 @@ type Config struct {
 	// ManyAccesses, if not nil, is called when FlushAccesses should run soon. It is called often, and in the path of a
 	// read.
 	ManyAccesses func()
+	// StandardMD5 turns off cairn's own assembly for MD5.
+	StandardMD5 bool
 }
 
 // Blocks stores what accounts, named by their canonical user IDs, forbid the public in all their buckets. *iam.Service
@@ -88,7 +90,7 @@ func New(cfg Config) *Store {
 		cfg.Day = 24 * time.Hour
 	}
 	s := &Store{cfg: cfg, retrieved: newRetrieved()}
-	s.buckets.max = cfg.BucketCacheMax
+	s.buckets.max, s.md5s.Standard = cfg.BucketCacheMax, cfg.StandardMD5
 	return s
 }
 

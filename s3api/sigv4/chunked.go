@@ -30,6 +30,8 @@ const emptySHA256 = "e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b785
 // ended. All other errors come from the source or are of type *Error (IncompleteBody, SignatureDoesNotMatch,
 // MalformedTrailerError). A ChunkReader is not safe for concurrent use.
 type ChunkReader struct {
+	Standard bool // every chunk is hashed individually, by the standard library
+
 	src      io.Reader
 	err      error // sticky
 	left     int64 // data bytes of the current chunk not yet read

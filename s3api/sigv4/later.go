@@ -102,7 +102,13 @@ func (c *ChunkReader) sawWhole(p []byte) int {
 	for ; n < min(most, len(due), len(p)/size) && !due[n].proven && due[n].left == due[0].left; n++ {
 		data[n] = p[n*size : (n+1)*size]
 	}
-	checksum.SHA256Each(sums[:n], data[:n])
+	if c.Standard {
+		for i := range n {
+			sums[i] = sha256.Sum256(data[i])
+		}
+	} else {
+		checksum.SHA256Each(sums[:n], data[:n])
+	}
 	for i := range n {
 		c.settle(&due[i], &sums[i])
 	}

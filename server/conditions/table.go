@@ -162,6 +162,11 @@ func ofNodes() []Row {
 		Title: "The clock of %s is wrong or unconfirmed",
 		find:  clocks,
 	}, {
+		Name: "crypto-fault", Severity: status.Critical,
+		When:  "cairn's own AES-GCM has failed a self-test, so the processor, the memory or the build is faulty",
+		Title: "Node %s has failed a cryptographic self-test",
+		find:  reported("crypto-fault"),
+	}, {
 		Name: "audit", Severity: status.Warning, After: 10 * time.Minute,
 		When:  "audit records cannot be delivered, or were dropped",
 		Title: "Audit records of node %s are not delivered",

@@ -26,6 +26,7 @@ func (c *Core) troublesHere(keysMissing string) (all []status.Trouble) {
 	}
 	add("keys-missing", "", keysMissing)
 	add("data-directory-full", "", c.dataDir.text())
+	add("crypto-fault", "", assemblyTrouble(c.WideGCM.Fault()))
 	add("audit", "", auditTrouble(c.Audit.Here()))
 	for _, s := range c.Keys.ServiceStates() {
 		add("key-service", s.Name, keyServiceTrouble(&s, c.env.Now()))

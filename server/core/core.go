@@ -51,6 +51,7 @@ import (
 	"cairn/storage/placement"
 	"cairn/storage/repair"
 	"cairn/storage/vfsx"
+	"cairn/storage/widegcm"
 	"cairn/storage/worker"
 )
 
@@ -147,6 +148,7 @@ type Core struct {
 	Chunks      *chunkio.Plane
 	Bodies      *compress.Plane // Chunks with compression, for writing and reading objects
 	Crypt       *crypt.Crypt    // between Bodies and Chunks, for encrypted data
+	WideGCM     *widegcm.Guard  // nil: cairn's own AES-GCM is not used
 	Pins        *pins.Registry
 	Objects     *objects.Store
 	Workers     *worker.Runner
@@ -213,6 +215,9 @@ type RepairWorkers struct {
 func Open(ctx context.Context, cfg config.Config, env Env) (*Core, error) {
 	env.SetDefaults()
 	c := &Core{cfg: cfg, env: env, Pins: pins.New(), serves: !env.MustExist}
+	if err := c.chooseCryptography(); err != nil {
+		return nil, err
+	}
 	c.shares = newShareKeeper(c)
 	if !env.MustExist { // before anything reads the directories
 		if err := c.setUnusedAside(ctx, cfg.InCluster() && cfg.JoinToken != "" && !cfg.ClusterInit); err != nil {
@@ -250,7 +255,7 @@ func Open(ctx context.Context, cfg config.Config, env Env) (*Core, error) {
 		c.cache.Unref()
 		return nil, err
 	}
-	oc := objects.Config{Meta: c.Meta, Chunks: c.Bodies, Crypt: c.Crypt, Keys: tune.Keys, Pins: c.Pins, Logger: env.Logger, Region: cfg.Region, RestoreTimes: c.restoreTime, Day: c.LifecycleDay()}
+	oc := objects.Config{Meta: c.Meta, Chunks: c.Bodies, Crypt: c.Crypt, Keys: tune.Keys, Pins: c.Pins, Logger: env.Logger, Region: cfg.Region, RestoreTimes: c.restoreTime, Day: c.LifecycleDay(), StandardMD5: c.StandardCrypto()}
 	if c.foreignKeys = oc.Keys; oc.Keys == nil {
 		oc.Keys = objectKeys{c.Keys}
 	}
@@ -349,6 +354,7 @@ func (c *Core) openPlanes(ctx context.Context, tune *Tuning) (err error) {
 		return err
 	}
 	c.Crypt = crypt.New(c.Chunks, int64(c.cfg.BufferBytes)/4)
+	c.Crypt.Wide = c.WideGCM
 	if c.node != nil {
 		c.node.serve()
 	}

@@ -18,7 +18,7 @@ import (
 
 // lookHere returns the state of this node.
 func (c *Core) lookHere() *overview.Look {
-	l := &overview.Look{Drives: c.drivesHere(), Version: c.env.Version, Format: cluster.FormatNewest, Clock: c.Groups.ClockTrouble(), Certificates: c.certificatesHere(), Root: c.env.Root}
+	l := &overview.Look{Drives: c.drivesHere(), Version: c.env.Version, Format: cluster.FormatNewest, Clock: c.Groups.ClockTrouble(), Certificates: c.certificatesHere(), Root: c.env.Root, Assembly: c.assemblyHere()}
 	if err := c.served(); err != nil {
 		l.NotReady = err.Error()
 	}

@@ -441,11 +441,11 @@ func (n *node) connect(cfg *controller.Config) (err error) {
 	store := func() string { return n.storeID }
 	format := func() cluster.Format { return c.Controller.Topology().Format }
 	n.client = rpc.NewClient(rpc.ClientConfig{
-		Self: n.self, StoreID: store, Format: format, Identity: identity, Dial: n.dial, Software: c.env.Version, Logger: c.env.Logger, Now: n.now,
+		Self: n.self, StoreID: store, Format: format, Identity: identity, Dial: n.dial, Software: c.env.Version, Logger: c.env.Logger, Now: n.now, WideGCM: c.WideGCM,
 		Addresses: func(id cluster.NodeID) []string { return c.Controller.Addresses(id) },
 	})
 	n.server = rpc.NewServer(rpc.ServerConfig{
-		Self: n.self, StoreID: store, Format: format, Identity: identity, Software: c.env.Version, Logger: c.env.Logger, Now: n.now,
+		Self: n.self, StoreID: store, Format: format, Identity: identity, Software: c.env.Version, Logger: c.env.Logger, Now: n.now, WideGCM: c.WideGCM,
 		Admit: func(id cluster.NodeID) error { return c.Controller.Member(id) },
 	})
 	resolve := func(g cluster.GroupID, r cluster.ReplicaID) (cluster.NodeID, bool) { return c.Controller.Resolve(g, r) }

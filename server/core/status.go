@@ -90,6 +90,7 @@ func (c *Core) statusWithEvidence(ctx context.Context) (status.Status, overview.
 	for class, n := range c.Objects.Retrieved() {
 		s.Retrieved[string(class)] = n
 	}
+	s.Assembly = c.assemblyHere()
 	s.Room = c.room.Lasts()
 	s.Clocks = overview.ClockWarnings(looks)
 	s.Warnings = c.restoredWarnings(c.Controller.Topology())

@@ -36,6 +36,7 @@ type Look struct {
 	Certificates []status.Certificate `json:"certificates,omitempty"`
 	Encrypting   []status.Encrypting  `json:"encrypting,omitempty"`
 	SetAside     []status.SetAside    `json:"set_aside,omitempty"`
+	Assembly     []string             `json:"assembly,omitempty"` // see status.Status
 	Audit        *status.AuditNode    `json:"audit,omitempty"`
 	Shares       string               `json:"shares,omitempty"`  // identifies the split of the default key that the drives of the node have
 	Traffic      *status.Traffic      `json:"traffic,omitempty"` // only if requested, and then alone

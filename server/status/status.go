@@ -55,10 +55,11 @@ type Status struct {
 	Import              *Import       `json:"import,omitempty"`               // nil: none is running
 	Failover            *Homes        `json:"failover,omitempty"`             // the role of the store, and only the homes that are moving
 
-	Conditions []Condition `json:"conditions,omitempty"` // all current problems, the most severe first; the warnings contain those that the summary does not show
-	Troubles   []Trouble   `json:"troubles,omitempty"`   // that nodes report about themselves
-	Keys       *Keys       `json:"keys,omitempty"`       // absent if the store has no encryption keys, or if that is unknown
-	SetAside   []SetAside  `json:"set_aside,omitempty"`  // of all nodes that respond, by node
+	Conditions []Condition `json:"conditions,omitempty"`      // all current problems, the most severe first; the warnings contain those that the summary does not show
+	Troubles   []Trouble   `json:"troubles,omitempty"`        // that nodes report about themselves
+	Keys       *Keys       `json:"keys,omitempty"`            // absent if the store has no encryption keys, or if that is unknown
+	SetAside   []SetAside  `json:"set_aside,omitempty"`       // of all nodes that respond, by node
+	Assembly   []string    `json:"crypto_assembly,omitempty"` // algorithms for which this node uses cairn's own assembly instead of the standard library
 
 	Clocks       []string      `json:"clocks,omitempty"`        // nodes whose clocks are wrong, each with what to do; also among the warnings
 	Certificates []Certificate `json:"certificates,omitempty"`  // by purpose and node
@@ -88,7 +89,8 @@ type Node struct {
 	DownSince *time.Time `json:"down_since,omitempty"`
 	Addresses []string   `json:"addresses"`
 	Version   string     `json:"version,omitempty"`
-	Format    uint32     `json:"format,omitempty"` // the newest that its software version can read and write; missing if it does not respond
+	Format    uint32     `json:"format,omitempty"`          // the newest that its software version can read and write; missing if it does not respond
+	Assembly  []string   `json:"crypto_assembly,omitempty"` // see Status; also missing if it does not respond, or runs 420e29bb or an earlier release
 }
 
 // Format is the format that the store's nodes write; releases raise it. docs/operations.md describes how an upgrade is

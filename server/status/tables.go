@@ -153,6 +153,15 @@ func (s *Status) printDetails(w io.Writer) {
 	}
 	fmt.Fprintf(w, "  %s: %s\n", rule, s.Proof.Line)
 	fmt.Fprintf(w, "\nstore %s   format %d\n", s.StoreID, s.Format.Store)
+	fmt.Fprintf(w, "cryptography on this node: %s\n", s.cryptography())
+}
+
+// cryptography says which implementations this node uses.
+func (s *Status) cryptography() string {
+	if len(s.Assembly) == 0 {
+		return "Go's standard library"
+	}
+	return fmt.Sprintf("cairn's own assembly (%s) and Go's standard library", strings.Join(s.Assembly, ", "))
 }
 
 // printScrub sums up the scrubs of the nodes.

@@ -21,6 +21,8 @@ const (
 // goroutine then also computes the other waiting hashes. The zero value is ready for use. MD5s is safe for concurrent
 // use.
 type MD5s struct {
+	Standard bool // every hash is computed individually, by the standard library
+
 	mu       sync.Mutex
 	computed *sync.Cond // signals progress of a hash; nil before the first large hash is created
 	large    int        // number of hashes of large bodies in use
@@ -43,7 +45,7 @@ type MD5 struct {
 
 // New returns the hash of a body of about size bytes.
 func (m *MD5s) New(size int64) *MD5 {
-	h := &MD5{from: m, sum: md5.New(), large: size >= md5LargeMin}
+	h := &MD5{from: m, sum: md5.New(), large: size >= md5LargeMin && !m.Standard}
 	if h.large {
 		m.mu.Lock()
 		defer m.mu.Unlock()

@@ -83,6 +83,7 @@ import (
 	"cairn/storage"
 	"cairn/storage/chunkio"
 	"cairn/storage/errs"
+	"cairn/storage/widegcm"
 )
 
 const (
@@ -222,6 +223,9 @@ type Chunks interface {
 
 // Crypt creates planes. It is safe for concurrent use.
 type Crypt struct {
+	// Wide decrypts large reads; nil: the standard library does. It must not change after the first read.
+	Wide *widegcm.Guard
+
 	chunks  Chunks
 	buffers buffers
 	memory  memory

@@ -20,6 +20,7 @@ import (
 	"cairn/storage/compress"
 	"cairn/storage/errs"
 	"cairn/storage/rewrite"
+	"cairn/storage/widegcm"
 	"cairn/test/bubble"
 	"cairn/test/seed"
 )
@@ -115,6 +116,7 @@ func TestRanges(t *testing.T) {
 	rnd := rand.New(rand.NewPCG(seed.Of(t), 1))
 	f := newFake(rnd)
 	c, plane := New(f, ahead), f.compress(t)
+	c.Wide = widegcm.NewGuard()
 	sizes := []int{1, opened - 1, opened, opened + 1, 4 * opened, 64<<10 - 64, 64 << 10}
 	for range 40 {
 		sizes = append(sizes, 1+rnd.IntN(1<<20))
@@ -287,6 +289,7 @@ func TestNothingMoves(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			f := newFake(rnd)
 			c, key := New(f, ahead), NewKey()
+			c.Wide = widegcm.NewGuard()
 			body := text(rnd, 1<<20)
 			write := func(k *Key) []*metapb.ChunkRef {
 				refs, err := c.With(k, nil).Write(t.Context(), chunkio.WriteRequest{Size: int64(len(body)), Body: bytes.NewReader(body)})

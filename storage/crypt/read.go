@@ -9,7 +9,6 @@ import (
 	"cairn/storage"
 	"cairn/storage/chunkio"
 	"cairn/storage/errs"
-	"cairn/storage/widegcm"
 )
 
 // widenFrom is the number of bytes from which a read saves more time with package widegcm than it needs to set it up.
@@ -34,30 +33,31 @@ func (p *Plane) Read(ctx context.Context, dst io.Writer, owner storage.Owner, re
 	if n == 0 {
 		return nil
 	}
+	aead := p.key.aead
+	if n >= widenFrom {
+		aead = p.crypt.Wide.Widen(aead, p.key.raw[:])
+	}
 	if n <= storage.StripeBytes {
-		_, err := p.read(ctx, dst, owner, refs, off, n)
+		_, err := p.read(ctx, aead, dst, owner, refs, off, n)
 		return err
 	}
 	// A segment's tag detects more than the checksums of the drives. They are needed only to find out which shard is
-	// corrupt, so that other shards replace it.
-	o, err := p.read(chunkio.Authenticating(ctx), dst, owner, refs, off, n)
+	// corrupt, so that other shards replace it. The repeated read uses only the standard library.
+	o, err := p.read(chunkio.Authenticating(ctx), aead, dst, owner, refs, off, n)
 	if o.rejected {
-		_, err = p.read(ctx, dst, owner, refs, off+n-o.left, o.left)
+		_, err = p.read(ctx, p.key.aead, dst, owner, refs, off+n-o.left, o.left)
 	}
 	return err
 }
 
 // read is Read for a valid range that is not empty. It also returns how far it got.
-func (p *Plane) read(ctx context.Context, dst io.Writer, owner storage.Owner, refs []*metapb.ChunkRef, off, n int64) (*opening, error) {
+func (p *Plane) read(ctx context.Context, aead cipher.AEAD, dst io.Writer, owner storage.Owner, refs []*metapb.ChunkRef, off, n int64) (*opening, error) {
 	for off >= int64(refs[0].CodedBytes()) {
 		off -= int64(refs[0].CodedBytes())
 		refs = refs[1:]
 	}
 	first := (off + int64(refs[0].SpareHere())) / opened
-	o := &opening{plane: p, aead: p.key.aead, dst: dst, refs: refs, segment: first, skip: off, left: n}
-	if n >= widenFrom {
-		o.aead = widegcm.Widen(p.key.aead, p.key.raw[:])
-	}
+	o := &opening{plane: p, aead: aead, dst: dst, refs: refs, segment: first, skip: off, left: n}
 	if first > 0 {
 		o.skip += int64(refs[0].SpareHere()) - first*opened
 	}

@@ -8,7 +8,7 @@ import (
 
 // setPowers computes the powers of the hash key h. hashGroups reverses the bytes of each block and multiplies as
 // POLYVAL does. That gives GHASH if the key is reversed, too, and multiplied by x (RFC 8452, appendix A).
-func setPowers(powers *[groupBlocks]block, h block) {
+func setPowers(powers *[groupBlocks]block, h *block) {
 	high, low := binary.BigEndian.Uint64(h[:8]), binary.BigEndian.Uint64(h[8:])
 	carry := -(high >> 63)
 	var power block // in the byte order of messages

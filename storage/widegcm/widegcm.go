@@ -7,7 +7,8 @@
 //   - The assembly has three loops without special cases, for groups of 32 blocks. Shorter data is
 //     padded in Go.
 //   - No branch and no memory address depends on a key or on data.
-//   - Each key is compared with the standard library before it is used.
+//   - A server uses it only through a Guard. That compares it with the standard library at the start,
+//     for each key, and for each rejected message, and stops using it after the first difference.
 //
 // The standard library is used instead in FIPS 140 mode, with the build tag purego, and with
 // GODEBUG=cpu.avx512vl=off.
@@ -47,7 +48,7 @@ type aead struct {
 // Widen returns a faster equivalent of std, or std itself if there is none. std must be the result of cipher.NewGCM for
 // key. Widen takes about as long as std needs for 20 KiB.
 func Widen(std cipher.AEAD, key []byte) cipher.AEAD {
-	if !supported() || fips140.Enabled() || len(key) != 16 && len(key) != 32 {
+	if !usable() || len(key) != 16 && len(key) != 32 {
 		return std
 	}
 	if a := newAEAD(std, key); a.agrees() {
@@ -56,12 +57,14 @@ func Widen(std cipher.AEAD, key []byte) cipher.AEAD {
 	return std
 }
 
+func usable() bool { return supported() && !fips140.Enabled() }
+
 func newAEAD(std cipher.AEAD, key []byte) *aead {
 	a := &aead{AEAD: std}
 	a.expand(key)
 	var h block
 	a.crypt(h[:], h[:], block{})
-	setPowers(&a.powers, h)
+	setPowers(&a.powers, &h)
 	return a
 }
 
@@ -88,17 +91,19 @@ func (a *aead) Seal(dst, nonce, plain, additional []byte) []byte {
 	return a.seal(dst, nonce, plain, additional)
 }
 
-// seal is Seal for at least two groups.
+// seal is Seal without the standard library.
 func (a *aead) seal(dst, nonce, plain, additional []byte) []byte {
 	all := slices.Grow(dst, len(plain)+tagBytes)[:len(dst)+len(plain)+tagBytes]
+	checkOverlap(all[len(dst):], plain, additional)
 	encrypted, whole := all[len(dst):][:len(plain)], len(plain)/groupBytes*groupBytes
 	var sum block
 	hash(&a.powers, &sum, additional)
 	// The hash needs the encrypted data, so it is one group behind.
-	a.crypt(encrypted[:groupBytes], plain[:groupBytes], counter(nonce, 0))
-	a.cryptAndHash(encrypted[groupBytes:whole], plain[groupBytes:whole], counter(nonce, groupBytes), &sum, encrypted[:whole-groupBytes])
+	lead := min(groupBytes, whole)
+	a.crypt(encrypted[:lead], plain[:lead], counter(nonce, 0))
+	a.cryptAndHash(encrypted[lead:whole], plain[lead:whole], counter(nonce, lead), &sum, encrypted[:whole-lead])
 	a.crypt(encrypted[whole:], plain[whole:], counter(nonce, whole))
-	hash(&a.powers, &sum, encrypted[whole-groupBytes:])
+	hash(&a.powers, &sum, encrypted[whole-lead:])
 	a.finish(&sum, nonce, len(plain), len(additional))
 	copy(all[len(all)-tagBytes:], sum[:])
 	return all
@@ -106,12 +111,18 @@ func (a *aead) seal(dst, nonce, plain, additional []byte) []byte {
 
 // Open implements cipher.AEAD. If the message is not authentic, it clears its output, as the standard library does.
 func (a *aead) Open(dst, nonce, sealed, additional []byte) ([]byte, error) {
-	length := len(sealed) - tagBytes
-	if !handles(nonce, length, additional) {
+	if !handles(nonce, len(sealed)-tagBytes, additional) {
 		return a.AEAD.Open(dst, nonce, sealed, additional)
 	}
+	return a.open(dst, nonce, sealed, additional)
+}
+
+// open is Open without the standard library.
+func (a *aead) open(dst, nonce, sealed, additional []byte) ([]byte, error) {
+	length := len(sealed) - tagBytes
 	all := slices.Grow(dst, length)[:len(dst)+length]
 	plain, whole := all[len(dst):], length/groupBytes*groupBytes
+	checkOverlap(plain, sealed, additional)
 	var sum block
 	hash(&a.powers, &sum, additional)
 	a.cryptAndHash(plain[:whole], sealed[:whole], counter(nonce, 0), &sum, sealed[:whole])
@@ -125,8 +136,11 @@ func (a *aead) Open(dst, nonce, sealed, additional []byte) ([]byte, error) {
 	return all, nil
 }
 
-// cryptAndHash is crypt and hash for slices of the same length, which is a positive multiple of groupBytes.
+// cryptAndHash is crypt and hash for slices of the same length, which is a multiple of groupBytes.
 func (a *aead) cryptAndHash(dst, src []byte, first block, sum *block, data []byte) {
+	if len(src) == 0 {
+		return
+	}
 	cryptAndHashGroups(&a.words, a.rounds, &first, &dst[0], &src[0], &a.powers, sum, &data[0], len(src)/groupBytes)
 }
 

@@ -1,0 +1,40 @@
+package core
+
+import (
+	"crypto/aes"
+	"crypto/cipher"
+	"strings"
+	"testing"
+
+	"cairn/server/config"
+)
+
+func TestStandardCryptoTurnsOffAllAssembly(t *testing.T) {
+	c := &Core{cfg: config.Config{StandardCrypto: true}}
+	if err := c.chooseCryptography(); err != nil || c.WideGCM != nil || len(c.assemblyHere()) > 0 {
+		t.Errorf("assembly: %v, error: %v", c.assemblyHere(), err)
+	}
+}
+
+func TestFailedSelfTestIsReported(t *testing.T) {
+	c := &Core{}
+	if err := c.chooseCryptography(); err != nil || assemblyTrouble(c.WideGCM.Fault()) != "" {
+		t.Fatal(err, c.WideGCM.Fault())
+	}
+	if !c.WideGCM.On() {
+		t.Skip("this processor does not run the assembly")
+	}
+	block, err := aes.NewCipher(make([]byte, 16))
+	if err != nil {
+		t.Fatal(err)
+	}
+	std, err := cipher.NewGCM(block)
+	if err != nil {
+		t.Fatal(err)
+	}
+	c.WideGCM.Widen(std, make([]byte, 32)) // another key gives other results, as a faulty processor would
+	text, names := assemblyTrouble(c.WideGCM.Fault()), strings.Join(c.assemblyHere(), " ")
+	if !strings.Contains(text, "--standard-crypto") || strings.Contains(names, "AES-GCM") {
+		t.Errorf("trouble: %q, assembly: %s", text, names)
+	}
+}
