@@ -264,6 +264,7 @@ func TestLimitAndRemoval(t *testing.T) {
 			wait.Until(t, 10*time.Minute, "a range is split at "+key, func() bool { return w.east.split(key) })
 		}
 		w.east.killLeader(rand.New(rand.NewPCG(1, 1))) // which spreads the leaders over the nodes
+		w.east.awaitReady()
 		w.east.register(w.west, limit)
 		w.east.replicate(everything(w.west))
 		w.east.drain()

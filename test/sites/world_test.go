@@ -96,6 +96,15 @@ func (p *place) core() *core.Core {
 	}
 }
 
+// awaitReady waits until every node serves clients. In a new cluster, the first node is the only voter, so the others
+// lose their sessions while it is down, and rightly refuse requests until they have reconnected.
+func (p *place) awaitReady() {
+	p.Helper()
+	for _, n := range p.cluster.Nodes {
+		wait.NoError(p, time.Minute, n.Process().(cores.Node).Core.Ready)
+	}
+}
+
 // ServeHTTP passes a request of the other site to any node.
 func (p *place) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	c := p.core()
