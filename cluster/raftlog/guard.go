@@ -168,7 +168,26 @@ func (g *guardFS) OpenReadWrite(name string, c vfs.DiskWriteCategory, opts ...vf
 }
 
 func (g *guardFS) OpenDir(name string) (vfs.File, error) {
-	return g.open(g.look, func() (vfs.File, error) { return g.FS.OpenDir(name) })
+	f, err := g.open(g.look, func() (vfs.File, error) { return g.FS.OpenDir(name) })
+	if err != nil {
+		return nil, err
+	}
+	return guardDir{f, g}, nil
+}
+
+// guardDir is an open directory of a guardFS.
+type guardDir struct {
+	vfs.File
+	g *guardFS
+}
+
+// Sync never returns an error, even while Pebble is opening: Pebble panics if it cannot sync after moving a marker.
+func (d guardDir) Sync() error {
+	if err := d.File.Sync(); err != nil {
+		d.g.e.Fail(err)
+		select {}
+	}
+	return nil
 }
 
 // ReuseForWrite consists of two changes, so that the second one can be repeated alone.

@@ -90,7 +90,26 @@ func (f *indexFS) ReuseForWrite(old, name string, c vfs.DiskWriteCategory) (vfs.
 }
 
 func (f *indexFS) OpenDir(name string) (vfs.File, error) {
-	return f.file(func() (vfs.File, error) { return f.FS.OpenDir(name) })
+	dir, err := f.file(func() (vfs.File, error) { return f.FS.OpenDir(name) })
+	if err != nil {
+		return nil, err
+	}
+	return indexDir{dir, f.d}, nil
+}
+
+// indexDir is the open directory of the index.
+type indexDir struct {
+	vfs.File
+	d *Drive
+}
+
+// Sync fails the drive and blocks forever after an error: Pebble panics if it cannot sync after moving a marker.
+func (f indexDir) Sync() error {
+	if err := f.File.Sync(); err != nil {
+		f.d.Fail(errs.Wrap(errs.DriveFailed, "drive.index", f.d.dir, err))
+		select {}
+	}
+	return nil
 }
 
 func (f *indexFS) Link(old, name string) error {
