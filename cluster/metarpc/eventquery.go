@@ -69,7 +69,7 @@ func (v asked) answerOutbox(q *nodepb.EventsQuery) (*nodepb.QueryAnswer, error) 
 // answerEventState returns the state of the outbox. Its size is limited by the maximum number of targets.
 func (v asked) answerEventState() (*nodepb.QueryAnswer, error) {
 	st, err := v.EventState()
-	ans := &nodepb.QueryAnswer{EventLog: st.Log, EventTimersThere: st.Timers}
+	ans := &nodepb.QueryAnswer{EventLog: st.Log, EventTimersThere: st.Timers, MergedOutboxes: st.Merged}
 	for _, t := range st.Targets {
 		ans.EventTargets = append(ans.EventTargets, &nodepb.EventTargetItem{Name: t.Name, Row: t.Row})
 	}

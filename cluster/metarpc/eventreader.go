@@ -39,7 +39,7 @@ func (v *rangeReader) EventState() (rangestate.EventState, error) {
 	if err != nil {
 		return rangestate.EventState{}, err
 	}
-	st := rangestate.EventState{Log: orEmpty(ans.EventLog), Timers: ans.EventTimersThere}
+	st := rangestate.EventState{Log: orEmpty(ans.EventLog), Timers: ans.EventTimersThere, Merged: ans.MergedOutboxes}
 	for _, pb := range ans.EventTargets {
 		st.Targets = append(st.Targets, rangestate.EventTarget{Name: pb.Name, Row: orEmpty(pb.Row)})
 	}

@@ -2,7 +2,6 @@ package metarpc
 
 import (
 	"context"
-	"maps"
 	"sync"
 	"time"
 
@@ -11,7 +10,9 @@ import (
 	"cairn/cluster"
 	"cairn/cluster/multiraft"
 	"cairn/cluster/rangestate"
+	"cairn/proto/metapb"
 	"cairn/proto/nodepb"
+	"cairn/storage"
 	"cairn/storage/errs"
 )
 
@@ -20,39 +21,55 @@ const recoverTimeout = time.Minute
 
 // addEnds adds the ends of their logs to the replicas.
 func addEnds(ans *nodepb.GroupStatusAnswer, host Host) {
-	ends := host.Ends()
+	s := StandingHere(host)
 	for _, g := range ans.Groups {
-		gens := generations(host, cluster.GroupID(g.Group), ends)
 		for _, r := range g.Replicas {
-			e := ends[cluster.ReplicaID(r.Id)]
-			r.EndTerm, r.EndIndex, r.EndMs, r.Generation = e.Term, e.Index, e.TimeMS, gens[cluster.ReplicaID(r.Id)]
+			id := cluster.ReplicaID(r.Id)
+			e := s.Ends[id]
+			r.EndTerm, r.EndIndex, r.EndMs, r.Generation, r.Outlook = e.Term, e.Index, e.TimeMS, s.Generations[id], s.Outlooks[id]
 		}
 	}
-}
-
-// generations returns the generations that the bounds of a range's local replicas will have when each has applied its
-// whole log. Splits that will be rejected count, too.
-func generations(host Host, g cluster.GroupID, ends map[cluster.ReplicaID]multiraft.End) map[cluster.ReplicaID]uint64 {
-	out := map[cluster.ReplicaID]uint64{}
-	if g == cluster.SystemGroup {
-		return out
-	}
-	_ = host.EachReplica(g, func(id cluster.ReplicaID, r pebble.Reader) error { // a replica that cannot be read has none
-		if v, err := rangestate.NewView(r, g); err == nil {
-			out[id] = v.Range().Generation + uint64(ends[id].Births)
-		}
-		return nil
-	})
-	return out
 }
 
 // StandingHere returns what this process reports about its replicas.
 func StandingHere(host Host) Standing {
-	s := Standing{Groups: host.Status(), Ends: host.Ends(), Generations: map[cluster.ReplicaID]uint64{}}
+	s := Standing{Groups: host.Status(), Ends: host.Ends(), Generations: map[cluster.ReplicaID]uint64{}, Outlooks: map[cluster.ReplicaID]*nodepb.RangeOutlook{}}
+	frozen := map[storage.DriveID][]*metapb.RangeDescriptor{}
 	for _, g := range s.Groups {
-		maps.Copy(s.Generations, generations(host, g.Group, s.Ends))
+		for _, rep := range g.Replicas {
+			if _, runs := s.Ends[rep.ID]; !runs || g.Group == cluster.SystemGroup {
+				continue
+			}
+			_ = host.Foresee(rep.ID, rangestate.ChangesDescriptor, func(r pebble.Reader) error { // a replica that cannot be read has no outlook
+				if _, known := frozen[rep.Drive]; !known {
+					frozen[rep.Drive], _ = rangestate.FrozenRanges(r) // rows that cannot be read are of no use to a merge
+				}
+				if o, err := outlook(r, g.Group, frozen[rep.Drive]); err == nil {
+					s.Outlooks[rep.ID], s.Generations[rep.ID] = o, o.Range.Generation
+				}
+				return nil
+			})
+		}
 	}
 	return s
+}
+
+// outlook describes a range in the state of a drive, which has these frozen ranges.
+func outlook(r pebble.Reader, g cluster.GroupID, frozen []*metapb.RangeDescriptor) (*nodepb.RangeOutlook, error) {
+	v, err := rangestate.NewView(r, g)
+	if err != nil {
+		return nil, err
+	}
+	o := &nodepb.RangeOutlook{Range: v.Descriptor()}
+	for _, d := range frozen {
+		if f := d.Frozen; f.Into == uint64(g) && f.IntoGeneration == o.Range.Generation {
+			o.Frozen = d
+			if op, err := rangestate.PlanMerge(r, g, cluster.Merge{Generation: f.IntoGeneration, Right: cluster.GroupID(d.Group), RightGeneration: d.Generation}); err == nil {
+				o.Merge = op
+			}
+		}
+	}
+	return o, nil
 }
 
 // Recover implements nodepb.MetaServer.
@@ -67,7 +84,7 @@ func (s *Server) Recover(ctx context.Context, req *nodepb.RecoverRequest) (*node
 		s.cfg.Host.PutOut(g, out)
 		return &nodepb.RecoverAnswer{}, nil
 	}
-	return &nodepb.RecoverAnswer{}, s.cfg.Host.Recover(ctx, g, cluster.ReplicaID(req.Replica), out, req.Command)
+	return &nodepb.RecoverAnswer{}, s.cfg.Host.Recover(ctx, g, cluster.ReplicaID(req.Replica), out, req.Commands...)
 }
 
 func replicaIDs(ids []string) (out []cluster.ReplicaID) {
@@ -79,7 +96,7 @@ func replicaIDs(ids []string) (out []cluster.ReplicaID) {
 
 // Recover makes a replica on a node the only voter of its group; see multiraft.Host.Recover. If id is empty, the node
 // is only informed which replicas must never act again.
-func (r *Router) Recover(ctx context.Context, node cluster.NodeID, g cluster.GroupID, id cluster.ReplicaID, out []cluster.ReplicaID, command []byte) error {
+func (r *Router) Recover(ctx context.Context, node cluster.NodeID, g cluster.GroupID, id cluster.ReplicaID, out []cluster.ReplicaID, commands ...[]byte) error {
 	ctx, cancel := context.WithTimeout(ctx, recoverTimeout)
 	defer cancel()
 	if node == r.cfg.Self {
@@ -87,13 +104,13 @@ func (r *Router) Recover(ctx context.Context, node cluster.NodeID, g cluster.Gro
 			r.cfg.Host.PutOut(g, out)
 			return nil
 		}
-		return r.cfg.Host.Recover(ctx, g, id, out, command)
+		return r.cfg.Host.Recover(ctx, g, id, out, commands...)
 	}
 	m, err := r.at(node)
 	if err != nil {
 		return err
 	}
-	req := &nodepb.RecoverRequest{Group: uint64(g), Replica: string(id), Command: command}
+	req := &nodepb.RecoverRequest{Group: uint64(g), Replica: string(id), Commands: commands}
 	for _, o := range out {
 		req.Out = append(req.Out, string(o))
 	}
@@ -107,8 +124,9 @@ type Standing struct {
 	Ends   map[cluster.ReplicaID]multiraft.End
 	// Generations are those of ranges' bounds, as the replicas will have them. They are never lower than the current ones.
 	Generations map[cluster.ReplicaID]uint64
-	Memory      cluster.Memory // of its drives; a node of format 2 reports nothing
-	Err         error          // the node does not respond
+	Outlooks    map[cluster.ReplicaID]*nodepb.RangeOutlook // of ranges; a node of format 3 reports only generations
+	Memory      cluster.Memory                             // of its drives; a node of format 2 reports nothing
+	Err         error                                      // the node does not respond
 }
 
 // Standings asks all nodes of the topology for their groups and the ends of their logs, each for at most wait.
@@ -144,12 +162,13 @@ func (r *Router) standing(ctx context.Context, node cluster.NodeID) (s Standing)
 	}
 	s.Memory = cluster.Memory{Era: cluster.Era(ans.Era), BornMS: ans.BornMs}
 	s.Ends, s.Generations = map[cluster.ReplicaID]multiraft.End{}, map[cluster.ReplicaID]uint64{}
+	s.Outlooks = map[cluster.ReplicaID]*nodepb.RangeOutlook{}
 	for _, pb := range ans.Groups {
 		s.Groups = append(s.Groups, groupFromPB(pb))
 		for _, p := range pb.Replicas {
 			if p.EndIndex != 0 {
 				s.Ends[cluster.ReplicaID(p.Id)] = multiraft.End{Term: p.EndTerm, Index: p.EndIndex, TimeMS: p.EndMs}
-				s.Generations[cluster.ReplicaID(p.Id)] = p.Generation
+				s.Generations[cluster.ReplicaID(p.Id)], s.Outlooks[cluster.ReplicaID(p.Id)] = p.Generation, p.Outlook
 			}
 		}
 	}

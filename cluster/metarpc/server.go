@@ -30,8 +30,8 @@ type Host interface {
 	RemoveReplica(ctx context.Context, g cluster.GroupID, r cluster.ReplicaID) error
 	TransferLeader(ctx context.Context, g cluster.GroupID, to cluster.ReplicaID) error
 	Ends() map[cluster.ReplicaID]multiraft.End
-	EachReplica(id cluster.GroupID, fn func(cluster.ReplicaID, pebble.Reader) error) error
-	Recover(ctx context.Context, g cluster.GroupID, id cluster.ReplicaID, out []cluster.ReplicaID, command []byte) error
+	Recover(ctx context.Context, g cluster.GroupID, id cluster.ReplicaID, out []cluster.ReplicaID, commands ...[]byte) error
+	Foresee(id cluster.ReplicaID, matters func(command []byte) bool, fn func(pebble.Reader) error) error
 	PutOut(g cluster.GroupID, ids []cluster.ReplicaID)
 }
 

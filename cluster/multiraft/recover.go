@@ -197,25 +197,25 @@ func (h *Host) awaitNoLeader(ctx context.Context, id cluster.ReplicaID) {
 }
 
 // Recover makes a local replica the only member of its group, which has permanently lost a majority of its voters. It
-// bans all other known members, and those in out. If there is a command, it is the first one that the group applies
-// afterwards, in the same step as the change.
+// bans all other known members, and those in out. The commands that are not empty are the first ones that the group
+// applies afterwards, in the same step as the change. The new configuration is the entry after the replica's End.
 //
 // The replica must be the newest one that remains (Ends), and the caller must know that the others never come back.
 // Recover may be repeated after any error; if the group is already recovered, it changes nothing. Errors: NotFound (no
 // such replica runs here), Conflict (the group has a leader, or the replica is empty), DriveFailed, Unavailable,
 // Closed.
-func (h *Host) Recover(ctx context.Context, g cluster.GroupID, id cluster.ReplicaID, out []cluster.ReplicaID, command []byte) error {
+func (h *Host) Recover(ctx context.Context, g cluster.GroupID, id cluster.ReplicaID, out []cluster.ReplicaID, commands ...[]byte) error {
 	h.awaitNoLeader(ctx, id)
-	return h.recover(ctx, g, id, out, command, false)
+	return h.recover(ctx, g, id, out, commands, false)
 }
 
 // Overrule is Recover for a group that may have a leader, because its replica is the only voter by a configuration that
-// may be outdated. It is for a store that does not serve. Each call applies the command.
-func (h *Host) Overrule(ctx context.Context, g cluster.GroupID, id cluster.ReplicaID, out []cluster.ReplicaID, command []byte) error {
-	return h.recover(ctx, g, id, out, command, true)
+// may be outdated. It is for a store that does not serve. Each call applies the commands.
+func (h *Host) Overrule(ctx context.Context, g cluster.GroupID, id cluster.ReplicaID, out []cluster.ReplicaID, commands ...[]byte) error {
+	return h.recover(ctx, g, id, out, commands, true)
 }
 
-func (h *Host) recover(ctx context.Context, g cluster.GroupID, id cluster.ReplicaID, out []cluster.ReplicaID, command []byte, always bool) error {
+func (h *Host) recover(ctx context.Context, g cluster.GroupID, id cluster.ReplicaID, out []cluster.ReplicaID, commands [][]byte, always bool) error {
 	h.admin.Lock()
 	defer h.admin.Unlock()
 	bad := func(kind errs.Kind, why string) error { return errs.New(kind, "multiraft.recover", string(id), why) }
@@ -262,7 +262,7 @@ func (h *Host) recover(ctx context.Context, g cluster.GroupID, id cluster.Replic
 	case <-ctx.Done():
 		return bad(errs.Unavailable, "it has not stopped yet: restart the node to reopen its drive, and try again")
 	}
-	if err := ds.makeSole(r, command); err != nil {
+	if err := ds.makeSole(r, commands); err != nil {
 		return err
 	}
 	var rec record
@@ -281,8 +281,8 @@ func (h *Host) recover(ctx context.Context, g cluster.GroupID, id cluster.Replic
 	return nil
 }
 
-// makeSole writes the new configuration, and the command, into the log of a replica that is stopped.
-func (ds *driveStore) makeSole(r *replica, command []byte) error {
+// makeSole writes the new configuration, and the commands, into the log of a replica that is stopped.
+func (ds *driveStore) makeSole(r *replica, commands [][]byte) error {
 	view, err := ds.log.View(string(r.id))
 	if err != nil {
 		return err
@@ -296,9 +296,11 @@ func (ds *driveStore) makeSole(r *replica, command []byte) error {
 	term++ // no replica was elected in this term here
 	sole := configuration{Servers: []server{{r.id, true}}}
 	logs := []*raft.Log{{Index: index, Term: term, Type: raft.LogConfiguration, Data: raft.EncodeConfiguration(sole.raft())}}
-	if len(command) > 0 {
-		now := max(ds.h.nowMS(), r.timeMS.Load())
-		logs = append(logs, &raft.Log{Index: index + 1, Term: term, Type: raft.LogCommand, Data: encodeEntry(now, command)})
+	now := max(ds.h.nowMS(), r.timeMS.Load())
+	for _, command := range commands {
+		if len(command) > 0 {
+			logs = append(logs, &raft.Log{Index: index + uint64(len(logs)), Term: term, Type: raft.LogCommand, Data: encodeEntry(now, command)})
+		}
 	}
 	return view.Extend(term, logs)
 }
@@ -308,7 +310,6 @@ func (ds *driveStore) makeSole(r *replica, command []byte) error {
 type End struct {
 	Term, Index uint64
 	TimeMS      int64 // when the last command in it was proposed, by the group's time; 0: not known
-	Births      int   // commands that can create a group and are not applied yet
 }
 
 // Before reports whether o is further ahead.
@@ -336,12 +337,6 @@ func (h *Host) Ends() map[cluster.ReplicaID]End {
 			if c, err := decodeEntry(&l); l.Type == raft.LogCommand && err == nil {
 				e.TimeMS = max(e.TimeMS, c.TimeMS)
 				break
-			}
-		}
-		for i := max(first, r.applied.Load()+1); i <= index; i++ {
-			var l raft.Log
-			if (logs{r.view, r}).GetLog(i, &l) == nil && l.Type == raft.LogCommand && len(l.Data) > 0 && l.Data[0] == birthFormat {
-				e.Births++
 			}
 		}
 		out[r.id] = e

@@ -60,7 +60,7 @@ func Restored(key, value []byte, era cluster.Era, has func(storage.BucketID) boo
 	switch key[groupHeadLen-1] {
 	case subCheck: // from replicas that no longer exist
 		return nil, false, nil
-	case subCounter, subQueue, subWaiting, subFailed:
+	case subCounter, subQueue, subWaiting, subFailed, subRequeued:
 		if len(key) < groupHeadLen+8 {
 			return nil, false, corrupt(key, errMalformed)
 		}

@@ -41,8 +41,11 @@
 //	'G' G 'f' B to 0 seq(8)  QueueEntry that has failed; to is the destination of replication.
 //	'G' G 'g' seq(8) n(4)    GarbageRow.
 //	'G' G 'h'                CheckRow: the hash of the bounds at the last CheckBounds.
-//	'G' G 'l'                EventLogRow: the outbox as a whole. None before the first event.
+//	'G' G 'i' B to 0 change(8) version(8) rawkey
+//	                         8 bytes: sequence of the QueueEntry that a walk has added for this change of a version.
+//	'G' G 'l'                EventLogRow: the outbox as a whole. None before the first event of the range's keys.
 //	'G' G 'm' group(8)       empty: the range has taken over this group in a merge.
+//	'G' G 'n'                MergedOutboxes: the newest events of such groups.
 //	'G' G 'p' target         EventTargetRow: the progress of the range with a target.
 //	'G' G 'q' B target       EventCounterRow.
 //	'G' G 'r' B to 0         QueueRow: a replication queue as a whole.
@@ -142,7 +145,8 @@
 //
 // A full queue takes no entry, but records from which sequence a walk has to look for changes. The child of a split
 // gets such a walk for all that its parent has not sent yet. Lifecycle rules do not remove a version that a destination
-// still waits for, and a bucket is not deleted before its queues are empty.
+// still waits for, and a bucket is not deleted before its queues are empty. A walk queues versions under new
+// sequences, because those of their changes are not unique after a merge (see requeued.go).
 //
 // PutReplica merges a version from another site. Sites converge because the result does not depend on the order or the
 // number of these commands:
@@ -263,7 +267,8 @@
 //   - Merge, in the left range at that generation, widens its descriptor. It reads the right range's
 //     rows from the same state. The rows within the bounds stay where they are, including outcomes.
 //     Sequence, time and version number become the higher of both. Counters are added up, garbage
-//     gets new sequences, and ChildRows and idle queues move. The right range's own rows are deleted.
+//     gets new sequences, and ChildRows and idle queues move. The sequence of the newest event is
+//     remembered. The right range's own rows are deleted.
 //   - SettleMerge, in the left range, reports whether that has happened, and otherwise ends the
 //     generation. Only then may Thaw let the right range continue.
 //

@@ -50,9 +50,10 @@ type EventTarget struct {
 
 // EventState describes the outbox of a range as a whole.
 type EventState struct {
-	Log     *metapb.EventLogRow // never nil
-	Targets []EventTarget       // targets that ever had an event in the range or were held there, sorted by name
-	Timers  bool                // there are timers, which cause events later
+	Log     *metapb.EventLogRow    // never nil
+	Targets []EventTarget          // targets that ever had an event in the range or were held there, sorted by name
+	Timers  bool                   // there are timers, which cause events later
+	Merged  []*metapb.MergedOutbox // ranges that had events and were merged into this one
 }
 
 // EventCounter contains the counts of a bucket's events for a target. Bucket 0 stands for all deleted buckets.
@@ -140,6 +141,11 @@ func (v *View) EventState() (s EventState, err error) {
 	if _, err := getRow(r, appendGroup(nil, v.group, subLog), s.Log); err != nil {
 		return EventState{}, err
 	}
+	var merged metapb.MergedOutboxes
+	if _, err := getRow(r, appendGroup(nil, v.group, subOutboxes), &merged); err != nil {
+		return EventState{}, err
+	}
+	s.Merged = merged.Ranges
 	err = eachTarget(r, v.group, func(name []byte, row *metapb.EventTargetRow) {
 		s.Targets = append(s.Targets, EventTarget{string(name), row})
 	})

@@ -25,7 +25,9 @@ func (m *Machine) undelivered() ([]*metapb.EventsWait, error) {
 		return nil, err
 	}
 	var out []*metapb.EventsWait
-	if log.Newest != 0 {
+	if had, err := m.hadEvents(log); err != nil {
+		return nil, err
+	} else if had {
 		out = append(out, &metapb.EventsWait{Group: uint64(m.group), Seq: m.clock.Seq})
 	}
 	if log.WaitGroup != 0 {
@@ -35,6 +37,18 @@ func (m *Machine) undelivered() ([]*metapb.EventsWait, error) {
 		out = append(out, &metapb.EventsWait{Group: w.Group, Seq: w.Seq})
 	}
 	return out, nil
+}
+
+// hadEvents reports whether receivers may have seen sequencers for the keys of this range. From format 4 on, that
+// includes events that were written while the keys belonged to a parent, or to a range that was merged into this one.
+func (m *Machine) hadEvents(log *metapb.EventLogRow) (bool, error) {
+	if log.Newest != 0 || m.format < cluster.Format4 {
+		return log.Newest != 0, nil
+	}
+	if m.desc.Absorbed != 0 || m.outbox.logDirty {
+		return true, nil
+	}
+	return m.get(appendGroup(nil, m.group, subLog), &metapb.EventLogRow{})
 }
 
 // waitFor makes the events of a bucket that gets its first notification configuration in this range wait for those of
@@ -61,14 +75,19 @@ func (m *Machine) waitFor(row, old *metapb.BucketRow) error {
 }
 
 // waitForParent makes a new child range deliver nothing until its parent has delivered the events that it had at the
-// split, and until the waits of the parent are over. Nothing is written if the parent never had an event and does not
-// wait itself.
+// split, and until the waits of the parent are over. Nothing is written if the parent's keys never had an event and it
+// does not wait itself.
 func (m *Machine) waitForParent(child cluster.GroupID) error {
 	log, err := m.readLog()
-	if err != nil || log.Newest == 0 && log.WaitGroup == 0 && len(log.Waits) == 0 {
+	if err != nil {
 		return err
 	}
-	row := &metapb.EventLogRow{Format: 1, WaitGroup: uint64(m.group), WaitSeq: m.clock.Seq}
+	row := &metapb.EventLogRow{Format: 1}
+	if log.Newest != 0 || log.WaitGroup != 0 || len(log.Waits) > 0 {
+		row.WaitGroup, row.WaitSeq = uint64(m.group), m.clock.Seq
+	} else if had, err := m.hadEvents(log); err != nil || !had {
+		return err
+	}
 	for _, w := range log.Waits {
 		row.Waits = append(row.Waits, &metapb.EventsWait{Group: w.Group, Seq: w.Seq}) // all events of the child are later
 	}

@@ -132,6 +132,7 @@ func groupRowName(key []byte) string {
 		subChild: "child range", subCounter: "counter", subDescriptor: "descriptor", subCheck: "last check of bounds", subLog: "event log", subTarget: "event target", subTold: "event counter",
 		subSweep: "progress of expiry", subClock: "clock", subDead: "undeliverable event",
 		subQueue: "replication queue", subWaiting: "replication entry", subFailed: "failed replication entry",
+		subRequeued: "index of a replication entry", subOutboxes: "event logs of merged ranges",
 	}[key[groupHeadLen-1]]
 	if !ok {
 		return fmt.Sprintf("row %q", key)
@@ -179,6 +180,12 @@ func (x *Examiner) group(key, value []byte) {
 		}
 	case subQueue, subWaiting, subFailed:
 		x.queueRow(key, value)
+	case subOutboxes:
+		x.decode(key, value, &metapb.MergedOutboxes{})
+	case subRequeued:
+		if len(value) != 8 {
+			x.found(groupRowName(key), "the row is damaged")
+		}
 	case subSweep, subMerged:
 	default:
 		x.found(groupRowName(key), "this release does not know rows of that kind")

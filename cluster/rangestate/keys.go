@@ -38,8 +38,10 @@ const (
 	subFailed     byte = 'f' // entries of replication queues
 	subGarbage    byte = 'g'
 	subCheck      byte = 'h'
+	subRequeued   byte = 'i' // finds the entries that walks have added to replication queues
 	subLog        byte = 'l'
 	subMerged     byte = 'm'
+	subOutboxes   byte = 'n' // of merged ranges
 	subTarget     byte = 'p'
 	subTold       byte = 'q' // counters of events
 	subQueue      byte = 'r'

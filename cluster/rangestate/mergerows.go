@@ -51,7 +51,7 @@ func immovable(r pebble.Reader, group cluster.GroupID) (why string, err error) {
 			}
 		case subDead:
 			why = "the range keeps undeliverable events"
-		case subWaiting, subFailed:
+		case subWaiting, subFailed, subRequeued:
 			why = replicatingDetail
 		case subQueue:
 			var q metapb.QueueRow
@@ -63,6 +63,7 @@ func immovable(r pebble.Reader, group cluster.GroupID) (why string, err error) {
 			if rows, bytes = rows+1, bytes+len(value); rows > RowsMax || bytes > mergeBytesMax {
 				why = "the range has more garbage and counters than one command can move"
 			}
+		case subOutboxes: // its size is limited
 		case subDescriptor, subClock, subCheck, subMerged, subSweep, subTarget: // they end with the range
 		default:
 			why = fmt.Sprintf("the range has rows of kind %q, which a merge would lose", sub)
@@ -125,6 +126,9 @@ func (m *Machine) takeOver(right *metapb.RangeDescriptor) error {
 	m.clock.Seq, m.clock.TimeMs, m.clock.Version = max(m.clock.Seq, c.GetSeq()), max(m.clock.TimeMs, c.GetTimeMs()), max(m.clock.Version, c.GetVersion())
 	m.clockDirty = true
 	err := eachGroupRow(m.b, group, func(sub byte, raw, value []byte) (bool, error) { return true, m.takeRow(sub, raw, value) })
+	if err == nil && m.format >= cluster.Format4 {
+		err = m.takeOutboxes(group)
+	}
 	if err != nil {
 		return err
 	}
@@ -167,6 +171,28 @@ func (m *Machine) takeRow(sub byte, raw, value []byte) error {
 		return m.takeQueue(raw, value)
 	}
 	return nil
+}
+
+// mergedOutboxesMax is the number of merged ranges whose newest events a range remembers.
+const mergedOutboxesMax = 256
+
+// takeOutboxes remembers where the events of another range have ended, and those of the ranges that it has taken over.
+// Readers learn from that whether they have missed some.
+func (m *Machine) takeOutboxes(right cluster.GroupID) error {
+	var own, taken metapb.MergedOutboxes
+	var log metapb.EventLogRow
+	key := appendGroup(nil, m.group, subOutboxes)
+	_, err1 := m.get(key, &own)
+	_, err2 := m.get(appendGroup(nil, right, subOutboxes), &taken)
+	_, err3 := m.get(appendGroup(nil, right, subLog), &log)
+	if log.Newest != 0 {
+		taken.Ranges = append(taken.Ranges, &metapb.MergedOutbox{Group: uint64(right), Newest: log.Newest})
+	}
+	if err := errors.Join(err1, err2, err3); err != nil || len(taken.Ranges) == 0 {
+		return err
+	}
+	all := append(own.Ranges, taken.Ranges...)
+	return m.put(key, &metapb.MergedOutboxes{Ranges: all[max(0, len(all)-mergedOutboxesMax):]})
 }
 
 func (m *Machine) takeTold(id toldID, raw, value []byte) error {

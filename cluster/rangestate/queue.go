@@ -200,7 +200,7 @@ func (m *Machine) dropQueue(id queueID) error {
 		return err
 	}
 	delete(m.queues, id)
-	for _, sub := range []byte{subFailed, subWaiting} {
+	for _, sub := range []byte{subFailed, subRequeued, subWaiting} {
 		if start := id.key(nil, m.group, sub); q.Waiting+q.Failed > 0 {
 			if err := m.b.DeleteRange(start, prefixEnd(slices.Clone(start)), nil); err != nil {
 				return err
@@ -244,7 +244,7 @@ func (m *Machine) handQueuesOn(child cluster.GroupID, childBounds bounds) error 
 		if q.Walk != nil {
 			m.requestWalk(its, q.Walk, s.OldestMs)
 		}
-		first, _, err := firstEntries(m.b, m.group, id, q)
+		first, err := firstChange(m.b, m.group, id, q)
 		if err != nil {
 			return err
 		}

@@ -152,6 +152,9 @@ func sendStatus(r pebble.Reader, group cluster.GroupID, b *metapb.BucketRow, key
 			return 0, err
 		}
 		one, err := entryStatus(r, group, id, q, row.GetSync().GetChange())
+		if err == nil && one == metapb.ReplicationStatus_NOT_REPLICATED {
+			one, err = requeuedStatus(r, group, id, q, key, row)
+		}
 		if err != nil {
 			return 0, err
 		}

@@ -1,6 +1,7 @@
 package rangestate
 
 import (
+	"errors"
 	"slices"
 
 	"cairn/proto/metapb"
@@ -89,7 +90,7 @@ func (m *Machine) entryDone(id queueID, q *metapb.QueueRow, seq uint64, res *met
 	q.Bytes -= entryBytes(e)
 	q.Sent++
 	q.SentBytes += entryBytes(e)
-	if err := m.del(m.key); err != nil || !e.Late {
+	if err := errors.Join(m.del(m.key), m.dropRequeued(id, e)); err != nil || !e.Late {
 		return err
 	}
 	return m.tellEntry(notification.ReplicationAfterThreshold, id, e, res)

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 
+	"cairn/cluster"
 	"cairn/proto/metapb"
 	"cairn/s3api/replication"
 	"cairn/storage"
@@ -90,7 +91,7 @@ func (m *Machine) walked(op *metapb.WalkedOp) (*metapb.RangeResult, error) {
 	return &metapb.RangeResult{Ok: true}, m.catchUp(id, q)
 }
 
-// requeue queues a version under the sequence of its last change, unless that entry exists.
+// requeue queues a version, unless it has an entry for its last change.
 func (m *Machine) requeue(id queueID, q *metapb.QueueRow, at *metapb.VersionPos) error {
 	if !contains(&m.bounds, id.bucket, at.GetKey()) {
 		return nil // the child of the split has its own walk
@@ -104,6 +105,8 @@ func (m *Machine) requeue(id queueID, q *metapb.QueueRow, at *metapb.VersionPos)
 		if err := m.store(id.bucket, at.Key, row, isCurrent); err != nil {
 			return err
 		}
+	} else if m.format >= cluster.Format4 {
+		return m.queueAgain(id, q, at.Key, row)
 	}
 	q.Walked = max(q.Walked, row.Sync.Change) // also if the entry exists: it has the time of a later change
 	if e, _, err := m.entry(id, row.Sync.Change); err != nil || e != nil {

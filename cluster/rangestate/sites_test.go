@@ -50,7 +50,7 @@ func newSite(t testing.TB, number int) *mSite {
 func (s *mSite) at(g cluster.GroupID, op any) *metapb.RangeResult {
 	s.t.Helper()
 	cmd := s.command(op)
-	cmd.Version, cmd.Site, cmd.SureMs = 3, s.number, s.now
+	cmd.Version, cmd.Site, cmd.SureMs = CommandVersion, s.number, s.now
 	return s.in(g, cmd)
 }
 

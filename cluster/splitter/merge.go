@@ -127,6 +127,9 @@ func (s *Splitter) planMerge(ctx context.Context, g cluster.GroupID, m cluster.M
 		op, err = rangestate.PlanMerge(snap, g, m)
 		return errors.Join(err, snap.Close())
 	})
+	if err == nil && len(op.Queues) > 0 && s.cfg.Topology().Format < cluster.Format4 { // walks of format 3 skip versions after such a merge
+		return nil, errs.New(errs.Busy, "merge", "", "the ranges share a replicated bucket, and the upgrade is not final yet")
+	}
 	return op, err
 }
 

@@ -836,7 +836,7 @@ func (x ExpireEntry_What) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use ExpireEntry_What.Descriptor instead.
 func (ExpireEntry_What) EnumDescriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{86, 0}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{88, 0}
 }
 
 // Writer is who wrote a version into the old store, as its metadata shows.
@@ -889,7 +889,7 @@ func (x ImportEntry_Writer) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use ImportEntry_Writer.Descriptor instead.
 func (ImportEntry_Writer) EnumDescriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{112, 0}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{114, 0}
 }
 
 type NotificationRule_Kind int32
@@ -941,7 +941,7 @@ func (x NotificationRule_Kind) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use NotificationRule_Kind.Descriptor instead.
 func (NotificationRule_Kind) EnumDescriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{139, 0}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{141, 0}
 }
 
 type IdentityChange_Change int32
@@ -990,7 +990,7 @@ func (x IdentityChange_Change) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use IdentityChange_Change.Descriptor instead.
 func (IdentityChange_Change) EnumDescriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{197, 0}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{199, 0}
 }
 
 // ChunkRef names one chunk of an object or part and where it lies.
@@ -4687,6 +4687,7 @@ type QueueEntry struct {
 	Attempts      uint32                 `protobuf:"varint,6,opt,name=attempts,proto3" json:"attempts,omitempty"`           // that failed
 	Late          bool                   `protobuf:"varint,7,opt,name=late,proto3" json:"late,omitempty"`                   // the event OperationMissedThreshold was written
 	Update        bool                   `protobuf:"varint,8,opt,name=update,proto3" json:"update,omitempty"`               // only properties have changed: the size does not count as bytes to send
+	Change        uint64                 `protobuf:"varint,9,opt,name=change,proto3" json:"change,omitempty"`               // the version's VersionSync.change, if a walk has queued it under a later sequence; from format 4 on
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4775,6 +4776,13 @@ func (x *QueueEntry) GetUpdate() bool {
 		return x.Update
 	}
 	return false
+}
+
+func (x *QueueEntry) GetChange() uint64 {
+	if x != nil {
+		return x.Change
+	}
+	return 0
 }
 
 // VersionPos is a position among the versions of a bucket, which are ordered by key and then from newest to oldest.
@@ -5703,6 +5711,104 @@ func (x *EventLogRow) GetWaits() []*EventsWait {
 	return nil
 }
 
+// MergedOutboxes names the latest ranges that had events and were merged into this one, the oldest first. None of their
+// events is kept. A row of the group, from format 4 on.
+type MergedOutboxes struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Ranges        []*MergedOutbox        `protobuf:"bytes,1,rep,name=ranges,proto3" json:"ranges,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *MergedOutboxes) Reset() {
+	*x = MergedOutboxes{}
+	mi := &file_proto_metapb_meta_proto_msgTypes[54]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *MergedOutboxes) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*MergedOutboxes) ProtoMessage() {}
+
+func (x *MergedOutboxes) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_metapb_meta_proto_msgTypes[54]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use MergedOutboxes.ProtoReflect.Descriptor instead.
+func (*MergedOutboxes) Descriptor() ([]byte, []int) {
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{54}
+}
+
+func (x *MergedOutboxes) GetRanges() []*MergedOutbox {
+	if x != nil {
+		return x.Ranges
+	}
+	return nil
+}
+
+type MergedOutbox struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Group         uint64                 `protobuf:"varint,1,opt,name=group,proto3" json:"group,omitempty"`
+	Newest        uint64                 `protobuf:"varint,2,opt,name=newest,proto3" json:"newest,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *MergedOutbox) Reset() {
+	*x = MergedOutbox{}
+	mi := &file_proto_metapb_meta_proto_msgTypes[55]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *MergedOutbox) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*MergedOutbox) ProtoMessage() {}
+
+func (x *MergedOutbox) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_metapb_meta_proto_msgTypes[55]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use MergedOutbox.ProtoReflect.Descriptor instead.
+func (*MergedOutbox) Descriptor() ([]byte, []int) {
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{55}
+}
+
+func (x *MergedOutbox) GetGroup() uint64 {
+	if x != nil {
+		return x.Group
+	}
+	return 0
+}
+
+func (x *MergedOutbox) GetNewest() uint64 {
+	if x != nil {
+		return x.Newest
+	}
+	return 0
+}
+
 // DeadEventRow is an event that its target refused for good. A row of the group.
 type DeadEventRow struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -5716,7 +5822,7 @@ type DeadEventRow struct {
 
 func (x *DeadEventRow) Reset() {
 	*x = DeadEventRow{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[54]
+	mi := &file_proto_metapb_meta_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5728,7 +5834,7 @@ func (x *DeadEventRow) String() string {
 func (*DeadEventRow) ProtoMessage() {}
 
 func (x *DeadEventRow) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[54]
+	mi := &file_proto_metapb_meta_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5741,7 +5847,7 @@ func (x *DeadEventRow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeadEventRow.ProtoReflect.Descriptor instead.
 func (*DeadEventRow) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{54}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *DeadEventRow) GetFormat() uint32 {
@@ -5785,7 +5891,7 @@ type EventTimerRow struct {
 
 func (x *EventTimerRow) Reset() {
 	*x = EventTimerRow{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[55]
+	mi := &file_proto_metapb_meta_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5797,7 +5903,7 @@ func (x *EventTimerRow) String() string {
 func (*EventTimerRow) ProtoMessage() {}
 
 func (x *EventTimerRow) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[55]
+	mi := &file_proto_metapb_meta_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5810,7 +5916,7 @@ func (x *EventTimerRow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EventTimerRow.ProtoReflect.Descriptor instead.
 func (*EventTimerRow) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{55}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *EventTimerRow) GetFormat() uint32 {
@@ -5854,7 +5960,7 @@ type Conditions struct {
 
 func (x *Conditions) Reset() {
 	*x = Conditions{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[56]
+	mi := &file_proto_metapb_meta_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5866,7 +5972,7 @@ func (x *Conditions) String() string {
 func (*Conditions) ProtoMessage() {}
 
 func (x *Conditions) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[56]
+	mi := &file_proto_metapb_meta_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5879,7 +5985,7 @@ func (x *Conditions) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Conditions.ProtoReflect.Descriptor instead.
 func (*Conditions) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{56}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *Conditions) GetIfMatch() []string {
@@ -5974,7 +6080,7 @@ type RangeCommand struct {
 
 func (x *RangeCommand) Reset() {
 	*x = RangeCommand{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[57]
+	mi := &file_proto_metapb_meta_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5986,7 +6092,7 @@ func (x *RangeCommand) String() string {
 func (*RangeCommand) ProtoMessage() {}
 
 func (x *RangeCommand) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[57]
+	mi := &file_proto_metapb_meta_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5999,7 +6105,7 @@ func (x *RangeCommand) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RangeCommand.ProtoReflect.Descriptor instead.
 func (*RangeCommand) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{57}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *RangeCommand) GetVersion() uint32 {
@@ -6646,7 +6752,7 @@ type PutBucketOp struct {
 
 func (x *PutBucketOp) Reset() {
 	*x = PutBucketOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[58]
+	mi := &file_proto_metapb_meta_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6658,7 +6764,7 @@ func (x *PutBucketOp) String() string {
 func (*PutBucketOp) ProtoMessage() {}
 
 func (x *PutBucketOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[58]
+	mi := &file_proto_metapb_meta_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6671,7 +6777,7 @@ func (x *PutBucketOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutBucketOp.ProtoReflect.Descriptor instead.
 func (*PutBucketOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{58}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *PutBucketOp) GetRow() *BucketRow {
@@ -6700,7 +6806,7 @@ type FenceBucketOp struct {
 
 func (x *FenceBucketOp) Reset() {
 	*x = FenceBucketOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[59]
+	mi := &file_proto_metapb_meta_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6712,7 +6818,7 @@ func (x *FenceBucketOp) String() string {
 func (*FenceBucketOp) ProtoMessage() {}
 
 func (x *FenceBucketOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[59]
+	mi := &file_proto_metapb_meta_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6725,7 +6831,7 @@ func (x *FenceBucketOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FenceBucketOp.ProtoReflect.Descriptor instead.
 func (*FenceBucketOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{59}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *FenceBucketOp) GetBucket() uint64 {
@@ -6767,7 +6873,7 @@ type DropBucketOp struct {
 
 func (x *DropBucketOp) Reset() {
 	*x = DropBucketOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[60]
+	mi := &file_proto_metapb_meta_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6779,7 +6885,7 @@ func (x *DropBucketOp) String() string {
 func (*DropBucketOp) ProtoMessage() {}
 
 func (x *DropBucketOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[60]
+	mi := &file_proto_metapb_meta_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6792,7 +6898,7 @@ func (x *DropBucketOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DropBucketOp.ProtoReflect.Descriptor instead.
 func (*DropBucketOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{60}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *DropBucketOp) GetBucket() uint64 {
@@ -6831,7 +6937,7 @@ type SplitOp struct {
 
 func (x *SplitOp) Reset() {
 	*x = SplitOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[61]
+	mi := &file_proto_metapb_meta_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6843,7 +6949,7 @@ func (x *SplitOp) String() string {
 func (*SplitOp) ProtoMessage() {}
 
 func (x *SplitOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[61]
+	mi := &file_proto_metapb_meta_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6856,7 +6962,7 @@ func (x *SplitOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SplitOp.ProtoReflect.Descriptor instead.
 func (*SplitOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{61}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *SplitOp) GetChild() uint64 {
@@ -6906,7 +7012,7 @@ type FreezeOp struct {
 
 func (x *FreezeOp) Reset() {
 	*x = FreezeOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[62]
+	mi := &file_proto_metapb_meta_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6918,7 +7024,7 @@ func (x *FreezeOp) String() string {
 func (*FreezeOp) ProtoMessage() {}
 
 func (x *FreezeOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[62]
+	mi := &file_proto_metapb_meta_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6931,7 +7037,7 @@ func (x *FreezeOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FreezeOp.ProtoReflect.Descriptor instead.
 func (*FreezeOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{62}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *FreezeOp) GetGeneration() uint64 {
@@ -6969,7 +7075,7 @@ type MergeOp struct {
 
 func (x *MergeOp) Reset() {
 	*x = MergeOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[63]
+	mi := &file_proto_metapb_meta_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6981,7 +7087,7 @@ func (x *MergeOp) String() string {
 func (*MergeOp) ProtoMessage() {}
 
 func (x *MergeOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[63]
+	mi := &file_proto_metapb_meta_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6994,7 +7100,7 @@ func (x *MergeOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MergeOp.ProtoReflect.Descriptor instead.
 func (*MergeOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{63}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *MergeOp) GetGeneration() uint64 {
@@ -7049,7 +7155,7 @@ type SettleMergeOp struct {
 
 func (x *SettleMergeOp) Reset() {
 	*x = SettleMergeOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[64]
+	mi := &file_proto_metapb_meta_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7061,7 +7167,7 @@ func (x *SettleMergeOp) String() string {
 func (*SettleMergeOp) ProtoMessage() {}
 
 func (x *SettleMergeOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[64]
+	mi := &file_proto_metapb_meta_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7074,7 +7180,7 @@ func (x *SettleMergeOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SettleMergeOp.ProtoReflect.Descriptor instead.
 func (*SettleMergeOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{64}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *SettleMergeOp) GetGeneration() uint64 {
@@ -7101,7 +7207,7 @@ type ThawOp struct {
 
 func (x *ThawOp) Reset() {
 	*x = ThawOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[65]
+	mi := &file_proto_metapb_meta_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7113,7 +7219,7 @@ func (x *ThawOp) String() string {
 func (*ThawOp) ProtoMessage() {}
 
 func (x *ThawOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[65]
+	mi := &file_proto_metapb_meta_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7126,7 +7232,7 @@ func (x *ThawOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ThawOp.ProtoReflect.Descriptor instead.
 func (*ThawOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{65}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *ThawOp) GetInto() uint64 {
@@ -7156,7 +7262,7 @@ type ChildReplica struct {
 
 func (x *ChildReplica) Reset() {
 	*x = ChildReplica{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[66]
+	mi := &file_proto_metapb_meta_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7168,7 +7274,7 @@ func (x *ChildReplica) String() string {
 func (*ChildReplica) ProtoMessage() {}
 
 func (x *ChildReplica) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[66]
+	mi := &file_proto_metapb_meta_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7181,7 +7287,7 @@ func (x *ChildReplica) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChildReplica.ProtoReflect.Descriptor instead.
 func (*ChildReplica) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{66}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *ChildReplica) GetParent() string {
@@ -7226,7 +7332,7 @@ type ChildRow struct {
 
 func (x *ChildRow) Reset() {
 	*x = ChildRow{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[67]
+	mi := &file_proto_metapb_meta_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7238,7 +7344,7 @@ func (x *ChildRow) String() string {
 func (*ChildRow) ProtoMessage() {}
 
 func (x *ChildRow) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[67]
+	mi := &file_proto_metapb_meta_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7251,7 +7357,7 @@ func (x *ChildRow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChildRow.ProtoReflect.Descriptor instead.
 func (*ChildRow) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{67}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *ChildRow) GetFormat() uint32 {
@@ -7299,7 +7405,7 @@ type CheckBoundsOp struct {
 
 func (x *CheckBoundsOp) Reset() {
 	*x = CheckBoundsOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[68]
+	mi := &file_proto_metapb_meta_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7311,7 +7417,7 @@ func (x *CheckBoundsOp) String() string {
 func (*CheckBoundsOp) ProtoMessage() {}
 
 func (x *CheckBoundsOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[68]
+	mi := &file_proto_metapb_meta_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7324,7 +7430,7 @@ func (x *CheckBoundsOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckBoundsOp.ProtoReflect.Descriptor instead.
 func (*CheckBoundsOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{68}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *CheckBoundsOp) GetVoters() []string {
@@ -7347,7 +7453,7 @@ type JudgeBoundsOp struct {
 
 func (x *JudgeBoundsOp) Reset() {
 	*x = JudgeBoundsOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[69]
+	mi := &file_proto_metapb_meta_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7359,7 +7465,7 @@ func (x *JudgeBoundsOp) String() string {
 func (*JudgeBoundsOp) ProtoMessage() {}
 
 func (x *JudgeBoundsOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[69]
+	mi := &file_proto_metapb_meta_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7372,7 +7478,7 @@ func (x *JudgeBoundsOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JudgeBoundsOp.ProtoReflect.Descriptor instead.
 func (*JudgeBoundsOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{69}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *JudgeBoundsOp) GetCheck() []byte {
@@ -7409,7 +7515,7 @@ type CheckRow struct {
 
 func (x *CheckRow) Reset() {
 	*x = CheckRow{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[70]
+	mi := &file_proto_metapb_meta_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7421,7 +7527,7 @@ func (x *CheckRow) String() string {
 func (*CheckRow) ProtoMessage() {}
 
 func (x *CheckRow) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[70]
+	mi := &file_proto_metapb_meta_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7434,7 +7540,7 @@ func (x *CheckRow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckRow.ProtoReflect.Descriptor instead.
 func (*CheckRow) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{70}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *CheckRow) GetFormat() uint32 {
@@ -7485,7 +7591,7 @@ type PutObjectOp struct {
 
 func (x *PutObjectOp) Reset() {
 	*x = PutObjectOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[71]
+	mi := &file_proto_metapb_meta_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7497,7 +7603,7 @@ func (x *PutObjectOp) String() string {
 func (*PutObjectOp) ProtoMessage() {}
 
 func (x *PutObjectOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[71]
+	mi := &file_proto_metapb_meta_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7510,7 +7616,7 @@ func (x *PutObjectOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutObjectOp.ProtoReflect.Descriptor instead.
 func (*PutObjectOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{71}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *PutObjectOp) GetBucket() uint64 {
@@ -7559,7 +7665,7 @@ type DeleteObjectsOp struct {
 
 func (x *DeleteObjectsOp) Reset() {
 	*x = DeleteObjectsOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[72]
+	mi := &file_proto_metapb_meta_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7571,7 +7677,7 @@ func (x *DeleteObjectsOp) String() string {
 func (*DeleteObjectsOp) ProtoMessage() {}
 
 func (x *DeleteObjectsOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[72]
+	mi := &file_proto_metapb_meta_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7584,7 +7690,7 @@ func (x *DeleteObjectsOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteObjectsOp.ProtoReflect.Descriptor instead.
 func (*DeleteObjectsOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{72}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *DeleteObjectsOp) GetBucket() uint64 {
@@ -7624,7 +7730,7 @@ type DeleteEntry struct {
 
 func (x *DeleteEntry) Reset() {
 	*x = DeleteEntry{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[73]
+	mi := &file_proto_metapb_meta_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7636,7 +7742,7 @@ func (x *DeleteEntry) String() string {
 func (*DeleteEntry) ProtoMessage() {}
 
 func (x *DeleteEntry) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[73]
+	mi := &file_proto_metapb_meta_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7649,7 +7755,7 @@ func (x *DeleteEntry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteEntry.ProtoReflect.Descriptor instead.
 func (*DeleteEntry) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{73}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *DeleteEntry) GetKey() []byte {
@@ -7719,7 +7825,7 @@ type CreateUploadOp struct {
 
 func (x *CreateUploadOp) Reset() {
 	*x = CreateUploadOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[74]
+	mi := &file_proto_metapb_meta_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7731,7 +7837,7 @@ func (x *CreateUploadOp) String() string {
 func (*CreateUploadOp) ProtoMessage() {}
 
 func (x *CreateUploadOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[74]
+	mi := &file_proto_metapb_meta_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7744,7 +7850,7 @@ func (x *CreateUploadOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateUploadOp.ProtoReflect.Descriptor instead.
 func (*CreateUploadOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{74}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *CreateUploadOp) GetBucket() uint64 {
@@ -7781,7 +7887,7 @@ type PutPartOp struct {
 
 func (x *PutPartOp) Reset() {
 	*x = PutPartOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[75]
+	mi := &file_proto_metapb_meta_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7793,7 +7899,7 @@ func (x *PutPartOp) String() string {
 func (*PutPartOp) ProtoMessage() {}
 
 func (x *PutPartOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[75]
+	mi := &file_proto_metapb_meta_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7806,7 +7912,7 @@ func (x *PutPartOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutPartOp.ProtoReflect.Descriptor instead.
 func (*PutPartOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{75}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *PutPartOp) GetBucket() uint64 {
@@ -7865,7 +7971,7 @@ type CompleteUploadOp struct {
 
 func (x *CompleteUploadOp) Reset() {
 	*x = CompleteUploadOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[76]
+	mi := &file_proto_metapb_meta_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7877,7 +7983,7 @@ func (x *CompleteUploadOp) String() string {
 func (*CompleteUploadOp) ProtoMessage() {}
 
 func (x *CompleteUploadOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[76]
+	mi := &file_proto_metapb_meta_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7890,7 +7996,7 @@ func (x *CompleteUploadOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CompleteUploadOp.ProtoReflect.Descriptor instead.
 func (*CompleteUploadOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{76}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *CompleteUploadOp) GetBucket() uint64 {
@@ -7997,7 +8103,7 @@ type AbortUploadOp struct {
 
 func (x *AbortUploadOp) Reset() {
 	*x = AbortUploadOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[77]
+	mi := &file_proto_metapb_meta_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8009,7 +8115,7 @@ func (x *AbortUploadOp) String() string {
 func (*AbortUploadOp) ProtoMessage() {}
 
 func (x *AbortUploadOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[77]
+	mi := &file_proto_metapb_meta_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8022,7 +8128,7 @@ func (x *AbortUploadOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AbortUploadOp.ProtoReflect.Descriptor instead.
 func (*AbortUploadOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{77}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *AbortUploadOp) GetBucket() uint64 {
@@ -8086,7 +8192,7 @@ type UpdateVersionOp struct {
 
 func (x *UpdateVersionOp) Reset() {
 	*x = UpdateVersionOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[78]
+	mi := &file_proto_metapb_meta_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8098,7 +8204,7 @@ func (x *UpdateVersionOp) String() string {
 func (*UpdateVersionOp) ProtoMessage() {}
 
 func (x *UpdateVersionOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[78]
+	mi := &file_proto_metapb_meta_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8111,7 +8217,7 @@ func (x *UpdateVersionOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateVersionOp.ProtoReflect.Descriptor instead.
 func (*UpdateVersionOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{78}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *UpdateVersionOp) GetBucket() uint64 {
@@ -8258,7 +8364,7 @@ type SetACL struct {
 
 func (x *SetACL) Reset() {
 	*x = SetACL{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[79]
+	mi := &file_proto_metapb_meta_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8270,7 +8376,7 @@ func (x *SetACL) String() string {
 func (*SetACL) ProtoMessage() {}
 
 func (x *SetACL) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[79]
+	mi := &file_proto_metapb_meta_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8283,7 +8389,7 @@ func (x *SetACL) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetACL.ProtoReflect.Descriptor instead.
 func (*SetACL) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{79}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *SetACL) GetAcl() *ACL {
@@ -8304,7 +8410,7 @@ type Retention struct {
 
 func (x *Retention) Reset() {
 	*x = Retention{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[80]
+	mi := &file_proto_metapb_meta_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8316,7 +8422,7 @@ func (x *Retention) String() string {
 func (*Retention) ProtoMessage() {}
 
 func (x *Retention) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[80]
+	mi := &file_proto_metapb_meta_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8329,7 +8435,7 @@ func (x *Retention) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Retention.ProtoReflect.Descriptor instead.
 func (*Retention) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{80}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *Retention) GetMode() string {
@@ -8389,7 +8495,7 @@ type RewriteDataOp struct {
 
 func (x *RewriteDataOp) Reset() {
 	*x = RewriteDataOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[81]
+	mi := &file_proto_metapb_meta_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8401,7 +8507,7 @@ func (x *RewriteDataOp) String() string {
 func (*RewriteDataOp) ProtoMessage() {}
 
 func (x *RewriteDataOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[81]
+	mi := &file_proto_metapb_meta_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8414,7 +8520,7 @@ func (x *RewriteDataOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RewriteDataOp.ProtoReflect.Descriptor instead.
 func (*RewriteDataOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{81}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *RewriteDataOp) GetBucket() uint64 {
@@ -8546,7 +8652,7 @@ type ChangeTier struct {
 
 func (x *ChangeTier) Reset() {
 	*x = ChangeTier{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[82]
+	mi := &file_proto_metapb_meta_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8558,7 +8664,7 @@ func (x *ChangeTier) String() string {
 func (*ChangeTier) ProtoMessage() {}
 
 func (x *ChangeTier) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[82]
+	mi := &file_proto_metapb_meta_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8571,7 +8677,7 @@ func (x *ChangeTier) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeTier.ProtoReflect.Descriptor instead.
 func (*ChangeTier) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{82}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *ChangeTier) GetTo() Tiering_Tier {
@@ -8600,7 +8706,7 @@ type TouchOp struct {
 
 func (x *TouchOp) Reset() {
 	*x = TouchOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[83]
+	mi := &file_proto_metapb_meta_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8612,7 +8718,7 @@ func (x *TouchOp) String() string {
 func (*TouchOp) ProtoMessage() {}
 
 func (x *TouchOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[83]
+	mi := &file_proto_metapb_meta_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8625,7 +8731,7 @@ func (x *TouchOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TouchOp.ProtoReflect.Descriptor instead.
 func (*TouchOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{83}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{85}
 }
 
 func (x *TouchOp) GetEntries() []*TouchEntry {
@@ -8648,7 +8754,7 @@ type TouchEntry struct {
 
 func (x *TouchEntry) Reset() {
 	*x = TouchEntry{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[84]
+	mi := &file_proto_metapb_meta_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8660,7 +8766,7 @@ func (x *TouchEntry) String() string {
 func (*TouchEntry) ProtoMessage() {}
 
 func (x *TouchEntry) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[84]
+	mi := &file_proto_metapb_meta_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8673,7 +8779,7 @@ func (x *TouchEntry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TouchEntry.ProtoReflect.Descriptor instead.
 func (*TouchEntry) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{84}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{86}
 }
 
 func (x *TouchEntry) GetBucket() uint64 {
@@ -8725,7 +8831,7 @@ type ExpireOp struct {
 
 func (x *ExpireOp) Reset() {
 	*x = ExpireOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[85]
+	mi := &file_proto_metapb_meta_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8737,7 +8843,7 @@ func (x *ExpireOp) String() string {
 func (*ExpireOp) ProtoMessage() {}
 
 func (x *ExpireOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[85]
+	mi := &file_proto_metapb_meta_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8750,7 +8856,7 @@ func (x *ExpireOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExpireOp.ProtoReflect.Descriptor instead.
 func (*ExpireOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{85}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{87}
 }
 
 func (x *ExpireOp) GetBucket() uint64 {
@@ -8790,7 +8896,7 @@ type ExpireEntry struct {
 
 func (x *ExpireEntry) Reset() {
 	*x = ExpireEntry{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[86]
+	mi := &file_proto_metapb_meta_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8802,7 +8908,7 @@ func (x *ExpireEntry) String() string {
 func (*ExpireEntry) ProtoMessage() {}
 
 func (x *ExpireEntry) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[86]
+	mi := &file_proto_metapb_meta_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8815,7 +8921,7 @@ func (x *ExpireEntry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExpireEntry.ProtoReflect.Descriptor instead.
 func (*ExpireEntry) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{86}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{88}
 }
 
 func (x *ExpireEntry) GetWhat() ExpireEntry_What {
@@ -8888,7 +8994,7 @@ type Judged struct {
 
 func (x *Judged) Reset() {
 	*x = Judged{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[87]
+	mi := &file_proto_metapb_meta_proto_msgTypes[89]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8900,7 +9006,7 @@ func (x *Judged) String() string {
 func (*Judged) ProtoMessage() {}
 
 func (x *Judged) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[87]
+	mi := &file_proto_metapb_meta_proto_msgTypes[89]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8913,7 +9019,7 @@ func (x *Judged) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Judged.ProtoReflect.Descriptor instead.
 func (*Judged) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{87}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{89}
 }
 
 func (x *Judged) GetModifiedMs() int64 {
@@ -8953,7 +9059,7 @@ type DropGarbageOp struct {
 
 func (x *DropGarbageOp) Reset() {
 	*x = DropGarbageOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[88]
+	mi := &file_proto_metapb_meta_proto_msgTypes[90]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8965,7 +9071,7 @@ func (x *DropGarbageOp) String() string {
 func (*DropGarbageOp) ProtoMessage() {}
 
 func (x *DropGarbageOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[88]
+	mi := &file_proto_metapb_meta_proto_msgTypes[90]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8978,7 +9084,7 @@ func (x *DropGarbageOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DropGarbageOp.ProtoReflect.Descriptor instead.
 func (*DropGarbageOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{88}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{90}
 }
 
 func (x *DropGarbageOp) GetIds() []*GarbageID {
@@ -8998,7 +9104,7 @@ type GarbageID struct {
 
 func (x *GarbageID) Reset() {
 	*x = GarbageID{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[89]
+	mi := &file_proto_metapb_meta_proto_msgTypes[91]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9010,7 +9116,7 @@ func (x *GarbageID) String() string {
 func (*GarbageID) ProtoMessage() {}
 
 func (x *GarbageID) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[89]
+	mi := &file_proto_metapb_meta_proto_msgTypes[91]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9023,7 +9129,7 @@ func (x *GarbageID) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GarbageID.ProtoReflect.Descriptor instead.
 func (*GarbageID) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{89}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{91}
 }
 
 func (x *GarbageID) GetSeq() uint64 {
@@ -9053,7 +9159,7 @@ type ExpandDoomedOp struct {
 
 func (x *ExpandDoomedOp) Reset() {
 	*x = ExpandDoomedOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[90]
+	mi := &file_proto_metapb_meta_proto_msgTypes[92]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9065,7 +9171,7 @@ func (x *ExpandDoomedOp) String() string {
 func (*ExpandDoomedOp) ProtoMessage() {}
 
 func (x *ExpandDoomedOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[90]
+	mi := &file_proto_metapb_meta_proto_msgTypes[92]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9078,7 +9184,7 @@ func (x *ExpandDoomedOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExpandDoomedOp.ProtoReflect.Descriptor instead.
 func (*ExpandDoomedOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{90}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{92}
 }
 
 func (x *ExpandDoomedOp) GetRowsMax() uint32 {
@@ -9106,7 +9212,7 @@ type DoomedID struct {
 
 func (x *DoomedID) Reset() {
 	*x = DoomedID{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[91]
+	mi := &file_proto_metapb_meta_proto_msgTypes[93]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9118,7 +9224,7 @@ func (x *DoomedID) String() string {
 func (*DoomedID) ProtoMessage() {}
 
 func (x *DoomedID) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[91]
+	mi := &file_proto_metapb_meta_proto_msgTypes[93]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9131,7 +9237,7 @@ func (x *DoomedID) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DoomedID.ProtoReflect.Descriptor instead.
 func (*DoomedID) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{91}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{93}
 }
 
 func (x *DoomedID) GetBucket() uint64 {
@@ -9164,7 +9270,7 @@ type SweepOp struct {
 
 func (x *SweepOp) Reset() {
 	*x = SweepOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[92]
+	mi := &file_proto_metapb_meta_proto_msgTypes[94]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9176,7 +9282,7 @@ func (x *SweepOp) String() string {
 func (*SweepOp) ProtoMessage() {}
 
 func (x *SweepOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[92]
+	mi := &file_proto_metapb_meta_proto_msgTypes[94]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9189,7 +9295,7 @@ func (x *SweepOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SweepOp.ProtoReflect.Descriptor instead.
 func (*SweepOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{92}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{94}
 }
 
 func (x *SweepOp) GetRowsMax() uint32 {
@@ -9208,7 +9314,7 @@ type DropRepairOp struct {
 
 func (x *DropRepairOp) Reset() {
 	*x = DropRepairOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[93]
+	mi := &file_proto_metapb_meta_proto_msgTypes[95]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9220,7 +9326,7 @@ func (x *DropRepairOp) String() string {
 func (*DropRepairOp) ProtoMessage() {}
 
 func (x *DropRepairOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[93]
+	mi := &file_proto_metapb_meta_proto_msgTypes[95]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9233,7 +9339,7 @@ func (x *DropRepairOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DropRepairOp.ProtoReflect.Descriptor instead.
 func (*DropRepairOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{93}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{95}
 }
 
 func (x *DropRepairOp) GetIds() []*RepairID {
@@ -9254,7 +9360,7 @@ type RepairID struct {
 
 func (x *RepairID) Reset() {
 	*x = RepairID{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[94]
+	mi := &file_proto_metapb_meta_proto_msgTypes[96]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9266,7 +9372,7 @@ func (x *RepairID) String() string {
 func (*RepairID) ProtoMessage() {}
 
 func (x *RepairID) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[94]
+	mi := &file_proto_metapb_meta_proto_msgTypes[96]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9279,7 +9385,7 @@ func (x *RepairID) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RepairID.ProtoReflect.Descriptor instead.
 func (*RepairID) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{94}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{96}
 }
 
 func (x *RepairID) GetBucket() uint64 {
@@ -9311,7 +9417,7 @@ type TickOp struct {
 
 func (x *TickOp) Reset() {
 	*x = TickOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[95]
+	mi := &file_proto_metapb_meta_proto_msgTypes[97]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9323,7 +9429,7 @@ func (x *TickOp) String() string {
 func (*TickOp) ProtoMessage() {}
 
 func (x *TickOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[95]
+	mi := &file_proto_metapb_meta_proto_msgTypes[97]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9336,7 +9442,7 @@ func (x *TickOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TickOp.ProtoReflect.Descriptor instead.
 func (*TickOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{95}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{97}
 }
 
 // AckEventsOp moves the cursor of a target on. Conflict: it is not at from any more, or to lies behind the newest event.
@@ -9353,7 +9459,7 @@ type AckEventsOp struct {
 
 func (x *AckEventsOp) Reset() {
 	*x = AckEventsOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[96]
+	mi := &file_proto_metapb_meta_proto_msgTypes[98]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9365,7 +9471,7 @@ func (x *AckEventsOp) String() string {
 func (*AckEventsOp) ProtoMessage() {}
 
 func (x *AckEventsOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[96]
+	mi := &file_proto_metapb_meta_proto_msgTypes[98]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9378,7 +9484,7 @@ func (x *AckEventsOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AckEventsOp.ProtoReflect.Descriptor instead.
 func (*AckEventsOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{96}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{98}
 }
 
 func (x *AckEventsOp) GetTarget() string {
@@ -9426,7 +9532,7 @@ type DeadEvent struct {
 
 func (x *DeadEvent) Reset() {
 	*x = DeadEvent{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[97]
+	mi := &file_proto_metapb_meta_proto_msgTypes[99]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9438,7 +9544,7 @@ func (x *DeadEvent) String() string {
 func (*DeadEvent) ProtoMessage() {}
 
 func (x *DeadEvent) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[97]
+	mi := &file_proto_metapb_meta_proto_msgTypes[99]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9451,7 +9557,7 @@ func (x *DeadEvent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeadEvent.ProtoReflect.Descriptor instead.
 func (*DeadEvent) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{97}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{99}
 }
 
 func (x *DeadEvent) GetSeq() uint64 {
@@ -9478,7 +9584,7 @@ type HoldEventsOp struct {
 
 func (x *HoldEventsOp) Reset() {
 	*x = HoldEventsOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[98]
+	mi := &file_proto_metapb_meta_proto_msgTypes[100]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9490,7 +9596,7 @@ func (x *HoldEventsOp) String() string {
 func (*HoldEventsOp) ProtoMessage() {}
 
 func (x *HoldEventsOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[98]
+	mi := &file_proto_metapb_meta_proto_msgTypes[100]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9503,7 +9609,7 @@ func (x *HoldEventsOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HoldEventsOp.ProtoReflect.Descriptor instead.
 func (*HoldEventsOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{98}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{100}
 }
 
 func (x *HoldEventsOp) GetTarget() string {
@@ -9530,7 +9636,7 @@ type TrimEventsOp struct {
 
 func (x *TrimEventsOp) Reset() {
 	*x = TrimEventsOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[99]
+	mi := &file_proto_metapb_meta_proto_msgTypes[101]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9542,7 +9648,7 @@ func (x *TrimEventsOp) String() string {
 func (*TrimEventsOp) ProtoMessage() {}
 
 func (x *TrimEventsOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[99]
+	mi := &file_proto_metapb_meta_proto_msgTypes[101]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9555,7 +9661,7 @@ func (x *TrimEventsOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TrimEventsOp.ProtoReflect.Descriptor instead.
 func (*TrimEventsOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{99}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{101}
 }
 
 func (x *TrimEventsOp) GetTo() uint64 {
@@ -9581,7 +9687,7 @@ type FireTimersOp struct {
 
 func (x *FireTimersOp) Reset() {
 	*x = FireTimersOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[100]
+	mi := &file_proto_metapb_meta_proto_msgTypes[102]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9593,7 +9699,7 @@ func (x *FireTimersOp) String() string {
 func (*FireTimersOp) ProtoMessage() {}
 
 func (x *FireTimersOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[100]
+	mi := &file_proto_metapb_meta_proto_msgTypes[102]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9606,7 +9712,7 @@ func (x *FireTimersOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FireTimersOp.ProtoReflect.Descriptor instead.
 func (*FireTimersOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{100}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{102}
 }
 
 func (x *FireTimersOp) GetIds() []*EventTimerID {
@@ -9627,7 +9733,7 @@ type EventTimerID struct {
 
 func (x *EventTimerID) Reset() {
 	*x = EventTimerID{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[101]
+	mi := &file_proto_metapb_meta_proto_msgTypes[103]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9639,7 +9745,7 @@ func (x *EventTimerID) String() string {
 func (*EventTimerID) ProtoMessage() {}
 
 func (x *EventTimerID) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[101]
+	mi := &file_proto_metapb_meta_proto_msgTypes[103]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9652,7 +9758,7 @@ func (x *EventTimerID) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EventTimerID.ProtoReflect.Descriptor instead.
 func (*EventTimerID) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{101}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{103}
 }
 
 func (x *EventTimerID) GetBucket() uint64 {
@@ -9686,7 +9792,7 @@ type DropDeadEventsOp struct {
 
 func (x *DropDeadEventsOp) Reset() {
 	*x = DropDeadEventsOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[102]
+	mi := &file_proto_metapb_meta_proto_msgTypes[104]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9698,7 +9804,7 @@ func (x *DropDeadEventsOp) String() string {
 func (*DropDeadEventsOp) ProtoMessage() {}
 
 func (x *DropDeadEventsOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[102]
+	mi := &file_proto_metapb_meta_proto_msgTypes[104]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9711,7 +9817,7 @@ func (x *DropDeadEventsOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DropDeadEventsOp.ProtoReflect.Descriptor instead.
 func (*DropDeadEventsOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{102}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{104}
 }
 
 func (x *DropDeadEventsOp) GetTarget() string {
@@ -9738,7 +9844,7 @@ type EventsReadyOp struct {
 
 func (x *EventsReadyOp) Reset() {
 	*x = EventsReadyOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[103]
+	mi := &file_proto_metapb_meta_proto_msgTypes[105]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9750,7 +9856,7 @@ func (x *EventsReadyOp) String() string {
 func (*EventsReadyOp) ProtoMessage() {}
 
 func (x *EventsReadyOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[103]
+	mi := &file_proto_metapb_meta_proto_msgTypes[105]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9763,7 +9869,7 @@ func (x *EventsReadyOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EventsReadyOp.ProtoReflect.Descriptor instead.
 func (*EventsReadyOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{103}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{105}
 }
 
 func (x *EventsReadyOp) GetWaitSeq() uint64 {
@@ -9790,7 +9896,7 @@ type RecoveredOp struct {
 
 func (x *RecoveredOp) Reset() {
 	*x = RecoveredOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[104]
+	mi := &file_proto_metapb_meta_proto_msgTypes[106]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9802,7 +9908,7 @@ func (x *RecoveredOp) String() string {
 func (*RecoveredOp) ProtoMessage() {}
 
 func (x *RecoveredOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[104]
+	mi := &file_proto_metapb_meta_proto_msgTypes[106]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9815,7 +9921,7 @@ func (x *RecoveredOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecoveredOp.ProtoReflect.Descriptor instead.
 func (*RecoveredOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{104}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{106}
 }
 
 func (x *RecoveredOp) GetEra() uint64 {
@@ -9837,7 +9943,7 @@ type PutReplicaOp struct {
 
 func (x *PutReplicaOp) Reset() {
 	*x = PutReplicaOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[105]
+	mi := &file_proto_metapb_meta_proto_msgTypes[107]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9849,7 +9955,7 @@ func (x *PutReplicaOp) String() string {
 func (*PutReplicaOp) ProtoMessage() {}
 
 func (x *PutReplicaOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[105]
+	mi := &file_proto_metapb_meta_proto_msgTypes[107]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9862,7 +9968,7 @@ func (x *PutReplicaOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutReplicaOp.ProtoReflect.Descriptor instead.
 func (*PutReplicaOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{105}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{107}
 }
 
 func (x *PutReplicaOp) GetBucket() uint64 {
@@ -9903,7 +10009,7 @@ type SettleEntriesOp struct {
 
 func (x *SettleEntriesOp) Reset() {
 	*x = SettleEntriesOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[106]
+	mi := &file_proto_metapb_meta_proto_msgTypes[108]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9915,7 +10021,7 @@ func (x *SettleEntriesOp) String() string {
 func (*SettleEntriesOp) ProtoMessage() {}
 
 func (x *SettleEntriesOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[106]
+	mi := &file_proto_metapb_meta_proto_msgTypes[108]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9928,7 +10034,7 @@ func (x *SettleEntriesOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SettleEntriesOp.ProtoReflect.Descriptor instead.
 func (*SettleEntriesOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{106}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{108}
 }
 
 func (x *SettleEntriesOp) GetBucket() uint64 {
@@ -9997,7 +10103,7 @@ type FailedEntry struct {
 
 func (x *FailedEntry) Reset() {
 	*x = FailedEntry{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[107]
+	mi := &file_proto_metapb_meta_proto_msgTypes[109]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10009,7 +10115,7 @@ func (x *FailedEntry) String() string {
 func (*FailedEntry) ProtoMessage() {}
 
 func (x *FailedEntry) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[107]
+	mi := &file_proto_metapb_meta_proto_msgTypes[109]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10022,7 +10128,7 @@ func (x *FailedEntry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FailedEntry.ProtoReflect.Descriptor instead.
 func (*FailedEntry) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{107}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{109}
 }
 
 func (x *FailedEntry) GetSeq() uint64 {
@@ -10055,7 +10161,7 @@ type WalkedOp struct {
 
 func (x *WalkedOp) Reset() {
 	*x = WalkedOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[108]
+	mi := &file_proto_metapb_meta_proto_msgTypes[110]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10067,7 +10173,7 @@ func (x *WalkedOp) String() string {
 func (*WalkedOp) ProtoMessage() {}
 
 func (x *WalkedOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[108]
+	mi := &file_proto_metapb_meta_proto_msgTypes[110]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10080,7 +10186,7 @@ func (x *WalkedOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WalkedOp.ProtoReflect.Descriptor instead.
 func (*WalkedOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{108}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{110}
 }
 
 func (x *WalkedOp) GetBucket() uint64 {
@@ -10145,7 +10251,7 @@ type ResyncOp struct {
 
 func (x *ResyncOp) Reset() {
 	*x = ResyncOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[109]
+	mi := &file_proto_metapb_meta_proto_msgTypes[111]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10157,7 +10263,7 @@ func (x *ResyncOp) String() string {
 func (*ResyncOp) ProtoMessage() {}
 
 func (x *ResyncOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[109]
+	mi := &file_proto_metapb_meta_proto_msgTypes[111]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10170,7 +10276,7 @@ func (x *ResyncOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResyncOp.ProtoReflect.Descriptor instead.
 func (*ResyncOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{109}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{111}
 }
 
 func (x *ResyncOp) GetBucket() uint64 {
@@ -10214,7 +10320,7 @@ type ImportOp struct {
 
 func (x *ImportOp) Reset() {
 	*x = ImportOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[110]
+	mi := &file_proto_metapb_meta_proto_msgTypes[112]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10226,7 +10332,7 @@ func (x *ImportOp) String() string {
 func (*ImportOp) ProtoMessage() {}
 
 func (x *ImportOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[110]
+	mi := &file_proto_metapb_meta_proto_msgTypes[112]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10239,7 +10345,7 @@ func (x *ImportOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImportOp.ProtoReflect.Descriptor instead.
 func (*ImportOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{110}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{112}
 }
 
 func (x *ImportOp) GetBucket() uint64 {
@@ -10274,7 +10380,7 @@ type ImportKey struct {
 
 func (x *ImportKey) Reset() {
 	*x = ImportKey{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[111]
+	mi := &file_proto_metapb_meta_proto_msgTypes[113]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10286,7 +10392,7 @@ func (x *ImportKey) String() string {
 func (*ImportKey) ProtoMessage() {}
 
 func (x *ImportKey) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[111]
+	mi := &file_proto_metapb_meta_proto_msgTypes[113]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10299,7 +10405,7 @@ func (x *ImportKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImportKey.ProtoReflect.Descriptor instead.
 func (*ImportKey) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{111}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{113}
 }
 
 func (x *ImportKey) GetKey() []byte {
@@ -10334,7 +10440,7 @@ type ImportEntry struct {
 
 func (x *ImportEntry) Reset() {
 	*x = ImportEntry{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[112]
+	mi := &file_proto_metapb_meta_proto_msgTypes[114]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10346,7 +10452,7 @@ func (x *ImportEntry) String() string {
 func (*ImportEntry) ProtoMessage() {}
 
 func (x *ImportEntry) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[112]
+	mi := &file_proto_metapb_meta_proto_msgTypes[114]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10359,7 +10465,7 @@ func (x *ImportEntry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImportEntry.ProtoReflect.Descriptor instead.
 func (*ImportEntry) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{112}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{114}
 }
 
 func (x *ImportEntry) GetRow() *ObjectRow {
@@ -10401,7 +10507,7 @@ type AmendImportOp struct {
 
 func (x *AmendImportOp) Reset() {
 	*x = AmendImportOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[113]
+	mi := &file_proto_metapb_meta_proto_msgTypes[115]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10413,7 +10519,7 @@ func (x *AmendImportOp) String() string {
 func (*AmendImportOp) ProtoMessage() {}
 
 func (x *AmendImportOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[113]
+	mi := &file_proto_metapb_meta_proto_msgTypes[115]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10426,7 +10532,7 @@ func (x *AmendImportOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AmendImportOp.ProtoReflect.Descriptor instead.
 func (*AmendImportOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{113}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{115}
 }
 
 func (x *AmendImportOp) GetBucket() uint64 {
@@ -10524,7 +10630,7 @@ type RangeResult struct {
 
 func (x *RangeResult) Reset() {
 	*x = RangeResult{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[114]
+	mi := &file_proto_metapb_meta_proto_msgTypes[116]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10536,7 +10642,7 @@ func (x *RangeResult) String() string {
 func (*RangeResult) ProtoMessage() {}
 
 func (x *RangeResult) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[114]
+	mi := &file_proto_metapb_meta_proto_msgTypes[116]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10549,7 +10655,7 @@ func (x *RangeResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RangeResult.ProtoReflect.Descriptor instead.
 func (*RangeResult) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{114}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{116}
 }
 
 func (x *RangeResult) GetKind() uint32 {
@@ -10765,7 +10871,7 @@ type SysDrive struct {
 
 func (x *SysDrive) Reset() {
 	*x = SysDrive{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[115]
+	mi := &file_proto_metapb_meta_proto_msgTypes[117]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10777,7 +10883,7 @@ func (x *SysDrive) String() string {
 func (*SysDrive) ProtoMessage() {}
 
 func (x *SysDrive) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[115]
+	mi := &file_proto_metapb_meta_proto_msgTypes[117]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10790,7 +10896,7 @@ func (x *SysDrive) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SysDrive.ProtoReflect.Descriptor instead.
 func (*SysDrive) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{115}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{117}
 }
 
 func (x *SysDrive) GetId() []byte {
@@ -10874,7 +10980,7 @@ type SysPG struct {
 
 func (x *SysPG) Reset() {
 	*x = SysPG{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[116]
+	mi := &file_proto_metapb_meta_proto_msgTypes[118]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10886,7 +10992,7 @@ func (x *SysPG) String() string {
 func (*SysPG) ProtoMessage() {}
 
 func (x *SysPG) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[116]
+	mi := &file_proto_metapb_meta_proto_msgTypes[118]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10899,7 +11005,7 @@ func (x *SysPG) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SysPG.ProtoReflect.Descriptor instead.
 func (*SysPG) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{116}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{118}
 }
 
 func (x *SysPG) GetId() uint32 {
@@ -10988,7 +11094,7 @@ type SysGroup struct {
 
 func (x *SysGroup) Reset() {
 	*x = SysGroup{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[117]
+	mi := &file_proto_metapb_meta_proto_msgTypes[119]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11000,7 +11106,7 @@ func (x *SysGroup) String() string {
 func (*SysGroup) ProtoMessage() {}
 
 func (x *SysGroup) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[117]
+	mi := &file_proto_metapb_meta_proto_msgTypes[119]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11013,7 +11119,7 @@ func (x *SysGroup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SysGroup.ProtoReflect.Descriptor instead.
 func (*SysGroup) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{117}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{119}
 }
 
 func (x *SysGroup) GetId() uint64 {
@@ -11084,7 +11190,7 @@ type SysReplica struct {
 
 func (x *SysReplica) Reset() {
 	*x = SysReplica{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[118]
+	mi := &file_proto_metapb_meta_proto_msgTypes[120]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11096,7 +11202,7 @@ func (x *SysReplica) String() string {
 func (*SysReplica) ProtoMessage() {}
 
 func (x *SysReplica) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[118]
+	mi := &file_proto_metapb_meta_proto_msgTypes[120]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11109,7 +11215,7 @@ func (x *SysReplica) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SysReplica.ProtoReflect.Descriptor instead.
 func (*SysReplica) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{118}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{120}
 }
 
 func (x *SysReplica) GetId() string {
@@ -11159,7 +11265,7 @@ type SysNode struct {
 
 func (x *SysNode) Reset() {
 	*x = SysNode{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[119]
+	mi := &file_proto_metapb_meta_proto_msgTypes[121]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11171,7 +11277,7 @@ func (x *SysNode) String() string {
 func (*SysNode) ProtoMessage() {}
 
 func (x *SysNode) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[119]
+	mi := &file_proto_metapb_meta_proto_msgTypes[121]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11184,7 +11290,7 @@ func (x *SysNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SysNode.ProtoReflect.Descriptor instead.
 func (*SysNode) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{119}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{121}
 }
 
 func (x *SysNode) GetId() string {
@@ -11270,7 +11376,7 @@ type SysToken struct {
 
 func (x *SysToken) Reset() {
 	*x = SysToken{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[120]
+	mi := &file_proto_metapb_meta_proto_msgTypes[122]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11282,7 +11388,7 @@ func (x *SysToken) String() string {
 func (*SysToken) ProtoMessage() {}
 
 func (x *SysToken) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[120]
+	mi := &file_proto_metapb_meta_proto_msgTypes[122]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11295,7 +11401,7 @@ func (x *SysToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SysToken.ProtoReflect.Descriptor instead.
 func (*SysToken) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{120}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{122}
 }
 
 func (x *SysToken) GetId() []byte {
@@ -11345,7 +11451,7 @@ type SysCA struct {
 
 func (x *SysCA) Reset() {
 	*x = SysCA{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[121]
+	mi := &file_proto_metapb_meta_proto_msgTypes[123]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11357,7 +11463,7 @@ func (x *SysCA) String() string {
 func (*SysCA) ProtoMessage() {}
 
 func (x *SysCA) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[121]
+	mi := &file_proto_metapb_meta_proto_msgTypes[123]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11370,7 +11476,7 @@ func (x *SysCA) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SysCA.ProtoReflect.Descriptor instead.
 func (*SysCA) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{121}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{123}
 }
 
 func (x *SysCA) GetFormat() uint32 {
@@ -11451,7 +11557,7 @@ type SysTopology struct {
 
 func (x *SysTopology) Reset() {
 	*x = SysTopology{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[122]
+	mi := &file_proto_metapb_meta_proto_msgTypes[124]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11463,7 +11569,7 @@ func (x *SysTopology) String() string {
 func (*SysTopology) ProtoMessage() {}
 
 func (x *SysTopology) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[122]
+	mi := &file_proto_metapb_meta_proto_msgTypes[124]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11476,7 +11582,7 @@ func (x *SysTopology) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SysTopology.ProtoReflect.Descriptor instead.
 func (*SysTopology) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{122}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{124}
 }
 
 func (x *SysTopology) GetStore() *SysStore {
@@ -11554,7 +11660,7 @@ type SysBucket struct {
 
 func (x *SysBucket) Reset() {
 	*x = SysBucket{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[123]
+	mi := &file_proto_metapb_meta_proto_msgTypes[125]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11566,7 +11672,7 @@ func (x *SysBucket) String() string {
 func (*SysBucket) ProtoMessage() {}
 
 func (x *SysBucket) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[123]
+	mi := &file_proto_metapb_meta_proto_msgTypes[125]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11579,7 +11685,7 @@ func (x *SysBucket) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SysBucket.ProtoReflect.Descriptor instead.
 func (*SysBucket) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{123}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{125}
 }
 
 func (x *SysBucket) GetFormat() uint32 {
@@ -11769,7 +11875,7 @@ type ReplicationConfig struct {
 
 func (x *ReplicationConfig) Reset() {
 	*x = ReplicationConfig{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[124]
+	mi := &file_proto_metapb_meta_proto_msgTypes[126]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11781,7 +11887,7 @@ func (x *ReplicationConfig) String() string {
 func (*ReplicationConfig) ProtoMessage() {}
 
 func (x *ReplicationConfig) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[124]
+	mi := &file_proto_metapb_meta_proto_msgTypes[126]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11794,7 +11900,7 @@ func (x *ReplicationConfig) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplicationConfig.ProtoReflect.Descriptor instead.
 func (*ReplicationConfig) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{124}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{126}
 }
 
 func (x *ReplicationConfig) GetRole() string {
@@ -11848,7 +11954,7 @@ type ReplicationRule struct {
 
 func (x *ReplicationRule) Reset() {
 	*x = ReplicationRule{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[125]
+	mi := &file_proto_metapb_meta_proto_msgTypes[127]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11860,7 +11966,7 @@ func (x *ReplicationRule) String() string {
 func (*ReplicationRule) ProtoMessage() {}
 
 func (x *ReplicationRule) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[125]
+	mi := &file_proto_metapb_meta_proto_msgTypes[127]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11873,7 +11979,7 @@ func (x *ReplicationRule) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplicationRule.ProtoReflect.Descriptor instead.
 func (*ReplicationRule) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{125}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{127}
 }
 
 func (x *ReplicationRule) GetId() string {
@@ -12036,7 +12142,7 @@ type BucketHome struct {
 
 func (x *BucketHome) Reset() {
 	*x = BucketHome{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[126]
+	mi := &file_proto_metapb_meta_proto_msgTypes[128]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12048,7 +12154,7 @@ func (x *BucketHome) String() string {
 func (*BucketHome) ProtoMessage() {}
 
 func (x *BucketHome) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[126]
+	mi := &file_proto_metapb_meta_proto_msgTypes[128]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12061,7 +12167,7 @@ func (x *BucketHome) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BucketHome.ProtoReflect.Descriptor instead.
 func (*BucketHome) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{126}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{128}
 }
 
 func (x *BucketHome) GetNumber() uint64 {
@@ -12103,7 +12209,7 @@ type SysGone struct {
 
 func (x *SysGone) Reset() {
 	*x = SysGone{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[127]
+	mi := &file_proto_metapb_meta_proto_msgTypes[129]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12115,7 +12221,7 @@ func (x *SysGone) String() string {
 func (*SysGone) ProtoMessage() {}
 
 func (x *SysGone) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[127]
+	mi := &file_proto_metapb_meta_proto_msgTypes[129]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12128,7 +12234,7 @@ func (x *SysGone) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SysGone.ProtoReflect.Descriptor instead.
 func (*SysGone) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{127}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{129}
 }
 
 func (x *SysGone) GetFormat() uint32 {
@@ -12156,7 +12262,7 @@ type BucketSetting struct {
 
 func (x *BucketSetting) Reset() {
 	*x = BucketSetting{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[128]
+	mi := &file_proto_metapb_meta_proto_msgTypes[130]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12168,7 +12274,7 @@ func (x *BucketSetting) String() string {
 func (*BucketSetting) ProtoMessage() {}
 
 func (x *BucketSetting) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[128]
+	mi := &file_proto_metapb_meta_proto_msgTypes[130]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12181,7 +12287,7 @@ func (x *BucketSetting) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BucketSetting.ProtoReflect.Descriptor instead.
 func (*BucketSetting) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{128}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{130}
 }
 
 func (x *BucketSetting) GetName() string {
@@ -12218,7 +12324,7 @@ type SysTarget struct {
 
 func (x *SysTarget) Reset() {
 	*x = SysTarget{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[129]
+	mi := &file_proto_metapb_meta_proto_msgTypes[131]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12230,7 +12336,7 @@ func (x *SysTarget) String() string {
 func (*SysTarget) ProtoMessage() {}
 
 func (x *SysTarget) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[129]
+	mi := &file_proto_metapb_meta_proto_msgTypes[131]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12243,7 +12349,7 @@ func (x *SysTarget) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SysTarget.ProtoReflect.Descriptor instead.
 func (*SysTarget) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{129}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{131}
 }
 
 func (x *SysTarget) GetFormat() uint32 {
@@ -12334,7 +12440,7 @@ type SealedKV struct {
 
 func (x *SealedKV) Reset() {
 	*x = SealedKV{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[130]
+	mi := &file_proto_metapb_meta_proto_msgTypes[132]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12346,7 +12452,7 @@ func (x *SealedKV) String() string {
 func (*SealedKV) ProtoMessage() {}
 
 func (x *SealedKV) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[130]
+	mi := &file_proto_metapb_meta_proto_msgTypes[132]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12359,7 +12465,7 @@ func (x *SealedKV) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SealedKV.ProtoReflect.Descriptor instead.
 func (*SealedKV) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{130}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{132}
 }
 
 func (x *SealedKV) GetName() string {
@@ -12391,7 +12497,7 @@ type TieringConfig struct {
 
 func (x *TieringConfig) Reset() {
 	*x = TieringConfig{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[131]
+	mi := &file_proto_metapb_meta_proto_msgTypes[133]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12403,7 +12509,7 @@ func (x *TieringConfig) String() string {
 func (*TieringConfig) ProtoMessage() {}
 
 func (x *TieringConfig) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[131]
+	mi := &file_proto_metapb_meta_proto_msgTypes[133]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12416,7 +12522,7 @@ func (x *TieringConfig) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TieringConfig.ProtoReflect.Descriptor instead.
 func (*TieringConfig) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{131}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{133}
 }
 
 func (x *TieringConfig) GetId() string {
@@ -12472,7 +12578,7 @@ type LifecycleConfig struct {
 
 func (x *LifecycleConfig) Reset() {
 	*x = LifecycleConfig{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[132]
+	mi := &file_proto_metapb_meta_proto_msgTypes[134]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12484,7 +12590,7 @@ func (x *LifecycleConfig) String() string {
 func (*LifecycleConfig) ProtoMessage() {}
 
 func (x *LifecycleConfig) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[132]
+	mi := &file_proto_metapb_meta_proto_msgTypes[134]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12497,7 +12603,7 @@ func (x *LifecycleConfig) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LifecycleConfig.ProtoReflect.Descriptor instead.
 func (*LifecycleConfig) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{132}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{134}
 }
 
 func (x *LifecycleConfig) GetRules() []*LifecycleRule {
@@ -12530,7 +12636,7 @@ type LifecycleRule struct {
 
 func (x *LifecycleRule) Reset() {
 	*x = LifecycleRule{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[133]
+	mi := &file_proto_metapb_meta_proto_msgTypes[135]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12542,7 +12648,7 @@ func (x *LifecycleRule) String() string {
 func (*LifecycleRule) ProtoMessage() {}
 
 func (x *LifecycleRule) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[133]
+	mi := &file_proto_metapb_meta_proto_msgTypes[135]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12555,7 +12661,7 @@ func (x *LifecycleRule) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LifecycleRule.ProtoReflect.Descriptor instead.
 func (*LifecycleRule) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{133}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{135}
 }
 
 func (x *LifecycleRule) GetId() string {
@@ -12633,7 +12739,7 @@ type LifecycleFilter struct {
 
 func (x *LifecycleFilter) Reset() {
 	*x = LifecycleFilter{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[134]
+	mi := &file_proto_metapb_meta_proto_msgTypes[136]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12645,7 +12751,7 @@ func (x *LifecycleFilter) String() string {
 func (*LifecycleFilter) ProtoMessage() {}
 
 func (x *LifecycleFilter) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[134]
+	mi := &file_proto_metapb_meta_proto_msgTypes[136]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12658,7 +12764,7 @@ func (x *LifecycleFilter) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LifecycleFilter.ProtoReflect.Descriptor instead.
 func (*LifecycleFilter) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{134}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{136}
 }
 
 func (x *LifecycleFilter) GetPrefix() string {
@@ -12736,7 +12842,7 @@ type LifecycleTransition struct {
 
 func (x *LifecycleTransition) Reset() {
 	*x = LifecycleTransition{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[135]
+	mi := &file_proto_metapb_meta_proto_msgTypes[137]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12748,7 +12854,7 @@ func (x *LifecycleTransition) String() string {
 func (*LifecycleTransition) ProtoMessage() {}
 
 func (x *LifecycleTransition) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[135]
+	mi := &file_proto_metapb_meta_proto_msgTypes[137]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12761,7 +12867,7 @@ func (x *LifecycleTransition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LifecycleTransition.ProtoReflect.Descriptor instead.
 func (*LifecycleTransition) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{135}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{137}
 }
 
 func (x *LifecycleTransition) GetDays() uint32 {
@@ -12803,7 +12909,7 @@ type LifecycleExpiration struct {
 
 func (x *LifecycleExpiration) Reset() {
 	*x = LifecycleExpiration{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[136]
+	mi := &file_proto_metapb_meta_proto_msgTypes[138]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12815,7 +12921,7 @@ func (x *LifecycleExpiration) String() string {
 func (*LifecycleExpiration) ProtoMessage() {}
 
 func (x *LifecycleExpiration) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[136]
+	mi := &file_proto_metapb_meta_proto_msgTypes[138]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12828,7 +12934,7 @@ func (x *LifecycleExpiration) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LifecycleExpiration.ProtoReflect.Descriptor instead.
 func (*LifecycleExpiration) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{136}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{138}
 }
 
 func (x *LifecycleExpiration) GetDays() uint32 {
@@ -12862,7 +12968,7 @@ type LifecycleNoncurrentExpiration struct {
 
 func (x *LifecycleNoncurrentExpiration) Reset() {
 	*x = LifecycleNoncurrentExpiration{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[137]
+	mi := &file_proto_metapb_meta_proto_msgTypes[139]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12874,7 +12980,7 @@ func (x *LifecycleNoncurrentExpiration) String() string {
 func (*LifecycleNoncurrentExpiration) ProtoMessage() {}
 
 func (x *LifecycleNoncurrentExpiration) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[137]
+	mi := &file_proto_metapb_meta_proto_msgTypes[139]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12887,7 +12993,7 @@ func (x *LifecycleNoncurrentExpiration) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LifecycleNoncurrentExpiration.ProtoReflect.Descriptor instead.
 func (*LifecycleNoncurrentExpiration) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{137}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{139}
 }
 
 func (x *LifecycleNoncurrentExpiration) GetDays() uint32 {
@@ -12915,7 +13021,7 @@ type NotificationConfig struct {
 
 func (x *NotificationConfig) Reset() {
 	*x = NotificationConfig{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[138]
+	mi := &file_proto_metapb_meta_proto_msgTypes[140]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12927,7 +13033,7 @@ func (x *NotificationConfig) String() string {
 func (*NotificationConfig) ProtoMessage() {}
 
 func (x *NotificationConfig) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[138]
+	mi := &file_proto_metapb_meta_proto_msgTypes[140]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12940,7 +13046,7 @@ func (x *NotificationConfig) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NotificationConfig.ProtoReflect.Descriptor instead.
 func (*NotificationConfig) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{138}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{140}
 }
 
 func (x *NotificationConfig) GetRules() []*NotificationRule {
@@ -12971,7 +13077,7 @@ type NotificationRule struct {
 
 func (x *NotificationRule) Reset() {
 	*x = NotificationRule{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[139]
+	mi := &file_proto_metapb_meta_proto_msgTypes[141]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12983,7 +13089,7 @@ func (x *NotificationRule) String() string {
 func (*NotificationRule) ProtoMessage() {}
 
 func (x *NotificationRule) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[139]
+	mi := &file_proto_metapb_meta_proto_msgTypes[141]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12996,7 +13102,7 @@ func (x *NotificationRule) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NotificationRule.ProtoReflect.Descriptor instead.
 func (*NotificationRule) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{139}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{141}
 }
 
 func (x *NotificationRule) GetId() string {
@@ -13054,7 +13160,7 @@ type PublicAccessBlock struct {
 
 func (x *PublicAccessBlock) Reset() {
 	*x = PublicAccessBlock{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[140]
+	mi := &file_proto_metapb_meta_proto_msgTypes[142]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13066,7 +13172,7 @@ func (x *PublicAccessBlock) String() string {
 func (*PublicAccessBlock) ProtoMessage() {}
 
 func (x *PublicAccessBlock) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[140]
+	mi := &file_proto_metapb_meta_proto_msgTypes[142]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13079,7 +13185,7 @@ func (x *PublicAccessBlock) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PublicAccessBlock.ProtoReflect.Descriptor instead.
 func (*PublicAccessBlock) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{140}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{142}
 }
 
 func (x *PublicAccessBlock) GetBlockPublicAcls() bool {
@@ -13122,7 +13228,7 @@ type BucketLock struct {
 
 func (x *BucketLock) Reset() {
 	*x = BucketLock{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[141]
+	mi := &file_proto_metapb_meta_proto_msgTypes[143]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13134,7 +13240,7 @@ func (x *BucketLock) String() string {
 func (*BucketLock) ProtoMessage() {}
 
 func (x *BucketLock) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[141]
+	mi := &file_proto_metapb_meta_proto_msgTypes[143]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13147,7 +13253,7 @@ func (x *BucketLock) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BucketLock.ProtoReflect.Descriptor instead.
 func (*BucketLock) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{141}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{143}
 }
 
 func (x *BucketLock) GetMode() string {
@@ -13193,7 +13299,7 @@ type SysStore struct {
 
 func (x *SysStore) Reset() {
 	*x = SysStore{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[142]
+	mi := &file_proto_metapb_meta_proto_msgTypes[144]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13205,7 +13311,7 @@ func (x *SysStore) String() string {
 func (*SysStore) ProtoMessage() {}
 
 func (x *SysStore) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[142]
+	mi := &file_proto_metapb_meta_proto_msgTypes[144]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13218,7 +13324,7 @@ func (x *SysStore) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SysStore.ProtoReflect.Descriptor instead.
 func (*SysStore) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{142}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{144}
 }
 
 func (x *SysStore) GetFormat() uint32 {
@@ -13333,7 +13439,7 @@ type SysLevel struct {
 
 func (x *SysLevel) Reset() {
 	*x = SysLevel{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[143]
+	mi := &file_proto_metapb_meta_proto_msgTypes[145]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13345,7 +13451,7 @@ func (x *SysLevel) String() string {
 func (*SysLevel) ProtoMessage() {}
 
 func (x *SysLevel) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[143]
+	mi := &file_proto_metapb_meta_proto_msgTypes[145]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13358,7 +13464,7 @@ func (x *SysLevel) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SysLevel.ProtoReflect.Descriptor instead.
 func (*SysLevel) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{143}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{145}
 }
 
 func (x *SysLevel) GetStorageClass() string {
@@ -13407,7 +13513,7 @@ type SysIdentity struct {
 
 func (x *SysIdentity) Reset() {
 	*x = SysIdentity{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[144]
+	mi := &file_proto_metapb_meta_proto_msgTypes[146]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13419,7 +13525,7 @@ func (x *SysIdentity) String() string {
 func (*SysIdentity) ProtoMessage() {}
 
 func (x *SysIdentity) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[144]
+	mi := &file_proto_metapb_meta_proto_msgTypes[146]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13432,7 +13538,7 @@ func (x *SysIdentity) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SysIdentity.ProtoReflect.Descriptor instead.
 func (*SysIdentity) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{144}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{146}
 }
 
 func (x *SysIdentity) GetGeneration() uint64 {
@@ -13506,7 +13612,7 @@ type SysCommand struct {
 
 func (x *SysCommand) Reset() {
 	*x = SysCommand{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[145]
+	mi := &file_proto_metapb_meta_proto_msgTypes[147]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13518,7 +13624,7 @@ func (x *SysCommand) String() string {
 func (*SysCommand) ProtoMessage() {}
 
 func (x *SysCommand) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[145]
+	mi := &file_proto_metapb_meta_proto_msgTypes[147]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13531,7 +13637,7 @@ func (x *SysCommand) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SysCommand.ProtoReflect.Descriptor instead.
 func (*SysCommand) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{145}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{147}
 }
 
 func (x *SysCommand) GetVersion() uint32 {
@@ -14227,7 +14333,7 @@ type InitStoreOp struct {
 
 func (x *InitStoreOp) Reset() {
 	*x = InitStoreOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[146]
+	mi := &file_proto_metapb_meta_proto_msgTypes[148]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14239,7 +14345,7 @@ func (x *InitStoreOp) String() string {
 func (*InitStoreOp) ProtoMessage() {}
 
 func (x *InitStoreOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[146]
+	mi := &file_proto_metapb_meta_proto_msgTypes[148]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14252,7 +14358,7 @@ func (x *InitStoreOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InitStoreOp.ProtoReflect.Descriptor instead.
 func (*InitStoreOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{146}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{148}
 }
 
 func (x *InitStoreOp) GetStoreId() string {
@@ -14320,7 +14426,7 @@ type PutDriveOp struct {
 
 func (x *PutDriveOp) Reset() {
 	*x = PutDriveOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[147]
+	mi := &file_proto_metapb_meta_proto_msgTypes[149]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14332,7 +14438,7 @@ func (x *PutDriveOp) String() string {
 func (*PutDriveOp) ProtoMessage() {}
 
 func (x *PutDriveOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[147]
+	mi := &file_proto_metapb_meta_proto_msgTypes[149]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14345,7 +14451,7 @@ func (x *PutDriveOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutDriveOp.ProtoReflect.Descriptor instead.
 func (*PutDriveOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{147}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{149}
 }
 
 func (x *PutDriveOp) GetDrive() *SysDrive {
@@ -14365,7 +14471,7 @@ type SetDriveStateOp struct {
 
 func (x *SetDriveStateOp) Reset() {
 	*x = SetDriveStateOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[148]
+	mi := &file_proto_metapb_meta_proto_msgTypes[150]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14377,7 +14483,7 @@ func (x *SetDriveStateOp) String() string {
 func (*SetDriveStateOp) ProtoMessage() {}
 
 func (x *SetDriveStateOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[148]
+	mi := &file_proto_metapb_meta_proto_msgTypes[150]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14390,7 +14496,7 @@ func (x *SetDriveStateOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetDriveStateOp.ProtoReflect.Descriptor instead.
 func (*SetDriveStateOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{148}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{150}
 }
 
 func (x *SetDriveStateOp) GetDrive() []byte {
@@ -14417,7 +14523,7 @@ type ReplaceDriveOp struct {
 
 func (x *ReplaceDriveOp) Reset() {
 	*x = ReplaceDriveOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[149]
+	mi := &file_proto_metapb_meta_proto_msgTypes[151]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14429,7 +14535,7 @@ func (x *ReplaceDriveOp) String() string {
 func (*ReplaceDriveOp) ProtoMessage() {}
 
 func (x *ReplaceDriveOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[149]
+	mi := &file_proto_metapb_meta_proto_msgTypes[151]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14442,7 +14548,7 @@ func (x *ReplaceDriveOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplaceDriveOp.ProtoReflect.Descriptor instead.
 func (*ReplaceDriveOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{149}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{151}
 }
 
 func (x *ReplaceDriveOp) GetOld() []byte {
@@ -14473,7 +14579,7 @@ type ReturnDriveOp struct {
 
 func (x *ReturnDriveOp) Reset() {
 	*x = ReturnDriveOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[150]
+	mi := &file_proto_metapb_meta_proto_msgTypes[152]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14485,7 +14591,7 @@ func (x *ReturnDriveOp) String() string {
 func (*ReturnDriveOp) ProtoMessage() {}
 
 func (x *ReturnDriveOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[150]
+	mi := &file_proto_metapb_meta_proto_msgTypes[152]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14498,7 +14604,7 @@ func (x *ReturnDriveOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReturnDriveOp.ProtoReflect.Descriptor instead.
 func (*ReturnDriveOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{150}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{152}
 }
 
 func (x *ReturnDriveOp) GetDrive() []byte {
@@ -14532,7 +14638,7 @@ type LeaveDriveOp struct {
 
 func (x *LeaveDriveOp) Reset() {
 	*x = LeaveDriveOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[151]
+	mi := &file_proto_metapb_meta_proto_msgTypes[153]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14544,7 +14650,7 @@ func (x *LeaveDriveOp) String() string {
 func (*LeaveDriveOp) ProtoMessage() {}
 
 func (x *LeaveDriveOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[151]
+	mi := &file_proto_metapb_meta_proto_msgTypes[153]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14557,7 +14663,7 @@ func (x *LeaveDriveOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaveDriveOp.ProtoReflect.Descriptor instead.
 func (*LeaveDriveOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{151}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{153}
 }
 
 func (x *LeaveDriveOp) GetDrive() []byte {
@@ -14586,7 +14692,7 @@ type RemoveDriveOp struct {
 
 func (x *RemoveDriveOp) Reset() {
 	*x = RemoveDriveOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[152]
+	mi := &file_proto_metapb_meta_proto_msgTypes[154]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14598,7 +14704,7 @@ func (x *RemoveDriveOp) String() string {
 func (*RemoveDriveOp) ProtoMessage() {}
 
 func (x *RemoveDriveOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[152]
+	mi := &file_proto_metapb_meta_proto_msgTypes[154]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14611,7 +14717,7 @@ func (x *RemoveDriveOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveDriveOp.ProtoReflect.Descriptor instead.
 func (*RemoveDriveOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{152}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{154}
 }
 
 func (x *RemoveDriveOp) GetDrive() []byte {
@@ -14645,7 +14751,7 @@ type ClosePGsOp struct {
 
 func (x *ClosePGsOp) Reset() {
 	*x = ClosePGsOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[153]
+	mi := &file_proto_metapb_meta_proto_msgTypes[155]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14657,7 +14763,7 @@ func (x *ClosePGsOp) String() string {
 func (*ClosePGsOp) ProtoMessage() {}
 
 func (x *ClosePGsOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[153]
+	mi := &file_proto_metapb_meta_proto_msgTypes[155]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14670,7 +14776,7 @@ func (x *ClosePGsOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClosePGsOp.ProtoReflect.Descriptor instead.
 func (*ClosePGsOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{153}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{155}
 }
 
 func (x *ClosePGsOp) GetPgs() []uint32 {
@@ -14696,7 +14802,7 @@ type RemovePGsOp struct {
 
 func (x *RemovePGsOp) Reset() {
 	*x = RemovePGsOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[154]
+	mi := &file_proto_metapb_meta_proto_msgTypes[156]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14708,7 +14814,7 @@ func (x *RemovePGsOp) String() string {
 func (*RemovePGsOp) ProtoMessage() {}
 
 func (x *RemovePGsOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[154]
+	mi := &file_proto_metapb_meta_proto_msgTypes[156]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14721,7 +14827,7 @@ func (x *RemovePGsOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemovePGsOp.ProtoReflect.Descriptor instead.
 func (*RemovePGsOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{154}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{156}
 }
 
 func (x *RemovePGsOp) GetPgs() []*PGAt {
@@ -14741,7 +14847,7 @@ type PGAt struct {
 
 func (x *PGAt) Reset() {
 	*x = PGAt{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[155]
+	mi := &file_proto_metapb_meta_proto_msgTypes[157]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14753,7 +14859,7 @@ func (x *PGAt) String() string {
 func (*PGAt) ProtoMessage() {}
 
 func (x *PGAt) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[155]
+	mi := &file_proto_metapb_meta_proto_msgTypes[157]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14766,7 +14872,7 @@ func (x *PGAt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PGAt.ProtoReflect.Descriptor instead.
 func (*PGAt) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{155}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{157}
 }
 
 func (x *PGAt) GetId() uint32 {
@@ -14797,7 +14903,7 @@ type FirstNodeOp struct {
 
 func (x *FirstNodeOp) Reset() {
 	*x = FirstNodeOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[156]
+	mi := &file_proto_metapb_meta_proto_msgTypes[158]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14809,7 +14915,7 @@ func (x *FirstNodeOp) String() string {
 func (*FirstNodeOp) ProtoMessage() {}
 
 func (x *FirstNodeOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[156]
+	mi := &file_proto_metapb_meta_proto_msgTypes[158]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14822,7 +14928,7 @@ func (x *FirstNodeOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FirstNodeOp.ProtoReflect.Descriptor instead.
 func (*FirstNodeOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{156}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{158}
 }
 
 func (x *FirstNodeOp) GetNode() *SysNode {
@@ -14858,7 +14964,7 @@ type RotateCAOp struct {
 
 func (x *RotateCAOp) Reset() {
 	*x = RotateCAOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[157]
+	mi := &file_proto_metapb_meta_proto_msgTypes[159]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14870,7 +14976,7 @@ func (x *RotateCAOp) String() string {
 func (*RotateCAOp) ProtoMessage() {}
 
 func (x *RotateCAOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[157]
+	mi := &file_proto_metapb_meta_proto_msgTypes[159]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14883,7 +14989,7 @@ func (x *RotateCAOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RotateCAOp.ProtoReflect.Descriptor instead.
 func (*RotateCAOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{157}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{159}
 }
 
 func (x *RotateCAOp) GetNext() *SysCA {
@@ -14914,7 +15020,7 @@ type StepCAOp struct {
 
 func (x *StepCAOp) Reset() {
 	*x = StepCAOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[158]
+	mi := &file_proto_metapb_meta_proto_msgTypes[160]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14926,7 +15032,7 @@ func (x *StepCAOp) String() string {
 func (*StepCAOp) ProtoMessage() {}
 
 func (x *StepCAOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[158]
+	mi := &file_proto_metapb_meta_proto_msgTypes[160]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14939,7 +15045,7 @@ func (x *StepCAOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StepCAOp.ProtoReflect.Descriptor instead.
 func (*StepCAOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{158}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{160}
 }
 
 func (x *StepCAOp) GetCertificate() []byte {
@@ -14991,7 +15097,7 @@ type SetZoneOp struct {
 
 func (x *SetZoneOp) Reset() {
 	*x = SetZoneOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[159]
+	mi := &file_proto_metapb_meta_proto_msgTypes[161]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15003,7 +15109,7 @@ func (x *SetZoneOp) String() string {
 func (*SetZoneOp) ProtoMessage() {}
 
 func (x *SetZoneOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[159]
+	mi := &file_proto_metapb_meta_proto_msgTypes[161]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15016,7 +15122,7 @@ func (x *SetZoneOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetZoneOp.ProtoReflect.Descriptor instead.
 func (*SetZoneOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{159}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{161}
 }
 
 func (x *SetZoneOp) GetNode() string {
@@ -15058,7 +15164,7 @@ type SetProtectionOp struct {
 
 func (x *SetProtectionOp) Reset() {
 	*x = SetProtectionOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[160]
+	mi := &file_proto_metapb_meta_proto_msgTypes[162]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15070,7 +15176,7 @@ func (x *SetProtectionOp) String() string {
 func (*SetProtectionOp) ProtoMessage() {}
 
 func (x *SetProtectionOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[160]
+	mi := &file_proto_metapb_meta_proto_msgTypes[162]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15083,7 +15189,7 @@ func (x *SetProtectionOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetProtectionOp.ProtoReflect.Descriptor instead.
 func (*SetProtectionOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{160}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{162}
 }
 
 func (x *SetProtectionOp) GetProtection() []*SysLevel {
@@ -15109,7 +15215,7 @@ type PauseMovesOp struct {
 
 func (x *PauseMovesOp) Reset() {
 	*x = PauseMovesOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[161]
+	mi := &file_proto_metapb_meta_proto_msgTypes[163]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15121,7 +15227,7 @@ func (x *PauseMovesOp) String() string {
 func (*PauseMovesOp) ProtoMessage() {}
 
 func (x *PauseMovesOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[161]
+	mi := &file_proto_metapb_meta_proto_msgTypes[163]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15134,7 +15240,7 @@ func (x *PauseMovesOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseMovesOp.ProtoReflect.Descriptor instead.
 func (*PauseMovesOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{161}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{163}
 }
 
 func (x *PauseMovesOp) GetPaused() bool {
@@ -15153,7 +15259,7 @@ type PutPGsOp struct {
 
 func (x *PutPGsOp) Reset() {
 	*x = PutPGsOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[162]
+	mi := &file_proto_metapb_meta_proto_msgTypes[164]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15165,7 +15271,7 @@ func (x *PutPGsOp) String() string {
 func (*PutPGsOp) ProtoMessage() {}
 
 func (x *PutPGsOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[162]
+	mi := &file_proto_metapb_meta_proto_msgTypes[164]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15178,7 +15284,7 @@ func (x *PutPGsOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutPGsOp.ProtoReflect.Descriptor instead.
 func (*PutPGsOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{162}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{164}
 }
 
 func (x *PutPGsOp) GetPgs() []*SysPG {
@@ -15199,7 +15305,7 @@ type UpdatePGOp struct {
 
 func (x *UpdatePGOp) Reset() {
 	*x = UpdatePGOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[163]
+	mi := &file_proto_metapb_meta_proto_msgTypes[165]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15211,7 +15317,7 @@ func (x *UpdatePGOp) String() string {
 func (*UpdatePGOp) ProtoMessage() {}
 
 func (x *UpdatePGOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[163]
+	mi := &file_proto_metapb_meta_proto_msgTypes[165]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15224,7 +15330,7 @@ func (x *UpdatePGOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdatePGOp.ProtoReflect.Descriptor instead.
 func (*UpdatePGOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{163}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{165}
 }
 
 func (x *UpdatePGOp) GetPg() *SysPG {
@@ -15259,7 +15365,7 @@ type LostOne struct {
 
 func (x *LostOne) Reset() {
 	*x = LostOne{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[164]
+	mi := &file_proto_metapb_meta_proto_msgTypes[166]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15271,7 +15377,7 @@ func (x *LostOne) String() string {
 func (*LostOne) ProtoMessage() {}
 
 func (x *LostOne) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[164]
+	mi := &file_proto_metapb_meta_proto_msgTypes[166]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15284,7 +15390,7 @@ func (x *LostOne) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LostOne.ProtoReflect.Descriptor instead.
 func (*LostOne) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{164}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{166}
 }
 
 func (x *LostOne) GetNode() string {
@@ -15310,7 +15416,7 @@ type PutGroupOp struct {
 
 func (x *PutGroupOp) Reset() {
 	*x = PutGroupOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[165]
+	mi := &file_proto_metapb_meta_proto_msgTypes[167]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15322,7 +15428,7 @@ func (x *PutGroupOp) String() string {
 func (*PutGroupOp) ProtoMessage() {}
 
 func (x *PutGroupOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[165]
+	mi := &file_proto_metapb_meta_proto_msgTypes[167]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15335,7 +15441,7 @@ func (x *PutGroupOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutGroupOp.ProtoReflect.Descriptor instead.
 func (*PutGroupOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{165}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{167}
 }
 
 func (x *PutGroupOp) GetGroup() *SysGroup {
@@ -15354,7 +15460,7 @@ type CreateBucketOp struct {
 
 func (x *CreateBucketOp) Reset() {
 	*x = CreateBucketOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[166]
+	mi := &file_proto_metapb_meta_proto_msgTypes[168]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15366,7 +15472,7 @@ func (x *CreateBucketOp) String() string {
 func (*CreateBucketOp) ProtoMessage() {}
 
 func (x *CreateBucketOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[166]
+	mi := &file_proto_metapb_meta_proto_msgTypes[168]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15379,7 +15485,7 @@ func (x *CreateBucketOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateBucketOp.ProtoReflect.Descriptor instead.
 func (*CreateBucketOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{166}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{168}
 }
 
 func (x *CreateBucketOp) GetBucket() *SysBucket {
@@ -15401,7 +15507,7 @@ type SetBucketStateOp struct {
 
 func (x *SetBucketStateOp) Reset() {
 	*x = SetBucketStateOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[167]
+	mi := &file_proto_metapb_meta_proto_msgTypes[169]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15413,7 +15519,7 @@ func (x *SetBucketStateOp) String() string {
 func (*SetBucketStateOp) ProtoMessage() {}
 
 func (x *SetBucketStateOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[167]
+	mi := &file_proto_metapb_meta_proto_msgTypes[169]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15426,7 +15532,7 @@ func (x *SetBucketStateOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetBucketStateOp.ProtoReflect.Descriptor instead.
 func (*SetBucketStateOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{167}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{169}
 }
 
 func (x *SetBucketStateOp) GetBucket() uint64 {
@@ -15467,7 +15573,7 @@ type RemoveBucketOp struct {
 
 func (x *RemoveBucketOp) Reset() {
 	*x = RemoveBucketOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[168]
+	mi := &file_proto_metapb_meta_proto_msgTypes[170]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15479,7 +15585,7 @@ func (x *RemoveBucketOp) String() string {
 func (*RemoveBucketOp) ProtoMessage() {}
 
 func (x *RemoveBucketOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[168]
+	mi := &file_proto_metapb_meta_proto_msgTypes[170]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15492,7 +15598,7 @@ func (x *RemoveBucketOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveBucketOp.ProtoReflect.Descriptor instead.
 func (*RemoveBucketOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{168}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{170}
 }
 
 func (x *RemoveBucketOp) GetBucket() uint64 {
@@ -15535,7 +15641,7 @@ type SetBucketConfigOp struct {
 
 func (x *SetBucketConfigOp) Reset() {
 	*x = SetBucketConfigOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[169]
+	mi := &file_proto_metapb_meta_proto_msgTypes[171]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15547,7 +15653,7 @@ func (x *SetBucketConfigOp) String() string {
 func (*SetBucketConfigOp) ProtoMessage() {}
 
 func (x *SetBucketConfigOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[169]
+	mi := &file_proto_metapb_meta_proto_msgTypes[171]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15560,7 +15666,7 @@ func (x *SetBucketConfigOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetBucketConfigOp.ProtoReflect.Descriptor instead.
 func (*SetBucketConfigOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{169}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{171}
 }
 
 func (x *SetBucketConfigOp) GetBucket() uint64 {
@@ -15677,7 +15783,7 @@ type SetImport struct {
 
 func (x *SetImport) Reset() {
 	*x = SetImport{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[170]
+	mi := &file_proto_metapb_meta_proto_msgTypes[172]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15689,7 +15795,7 @@ func (x *SetImport) String() string {
 func (*SetImport) ProtoMessage() {}
 
 func (x *SetImport) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[170]
+	mi := &file_proto_metapb_meta_proto_msgTypes[172]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15702,7 +15808,7 @@ func (x *SetImport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetImport.ProtoReflect.Descriptor instead.
 func (*SetImport) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{170}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{172}
 }
 
 func (x *SetImport) GetImport() *BucketImport {
@@ -15723,7 +15829,7 @@ type ChangeTags struct {
 
 func (x *ChangeTags) Reset() {
 	*x = ChangeTags{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[171]
+	mi := &file_proto_metapb_meta_proto_msgTypes[173]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15735,7 +15841,7 @@ func (x *ChangeTags) String() string {
 func (*ChangeTags) ProtoMessage() {}
 
 func (x *ChangeTags) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[171]
+	mi := &file_proto_metapb_meta_proto_msgTypes[173]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15748,7 +15854,7 @@ func (x *ChangeTags) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeTags.ProtoReflect.Descriptor instead.
 func (*ChangeTags) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{171}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{173}
 }
 
 func (x *ChangeTags) GetPut() []*KV {
@@ -15777,7 +15883,7 @@ type SetSetting struct {
 
 func (x *SetSetting) Reset() {
 	*x = SetSetting{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[172]
+	mi := &file_proto_metapb_meta_proto_msgTypes[174]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15789,7 +15895,7 @@ func (x *SetSetting) String() string {
 func (*SetSetting) ProtoMessage() {}
 
 func (x *SetSetting) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[172]
+	mi := &file_proto_metapb_meta_proto_msgTypes[174]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15802,7 +15908,7 @@ func (x *SetSetting) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetSetting.ProtoReflect.Descriptor instead.
 func (*SetSetting) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{172}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{174}
 }
 
 func (x *SetSetting) GetName() string {
@@ -15836,7 +15942,7 @@ type SetNotification struct {
 
 func (x *SetNotification) Reset() {
 	*x = SetNotification{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[173]
+	mi := &file_proto_metapb_meta_proto_msgTypes[175]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15848,7 +15954,7 @@ func (x *SetNotification) String() string {
 func (*SetNotification) ProtoMessage() {}
 
 func (x *SetNotification) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[173]
+	mi := &file_proto_metapb_meta_proto_msgTypes[175]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15861,7 +15967,7 @@ func (x *SetNotification) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetNotification.ProtoReflect.Descriptor instead.
 func (*SetNotification) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{173}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{175}
 }
 
 func (x *SetNotification) GetConfig() *NotificationConfig {
@@ -15883,7 +15989,7 @@ type SetTiering struct {
 
 func (x *SetTiering) Reset() {
 	*x = SetTiering{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[174]
+	mi := &file_proto_metapb_meta_proto_msgTypes[176]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15895,7 +16001,7 @@ func (x *SetTiering) String() string {
 func (*SetTiering) ProtoMessage() {}
 
 func (x *SetTiering) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[174]
+	mi := &file_proto_metapb_meta_proto_msgTypes[176]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15908,7 +16014,7 @@ func (x *SetTiering) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetTiering.ProtoReflect.Descriptor instead.
 func (*SetTiering) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{174}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{176}
 }
 
 func (x *SetTiering) GetPut() *TieringConfig {
@@ -15934,7 +16040,7 @@ type SetLifecycle struct {
 
 func (x *SetLifecycle) Reset() {
 	*x = SetLifecycle{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[175]
+	mi := &file_proto_metapb_meta_proto_msgTypes[177]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15946,7 +16052,7 @@ func (x *SetLifecycle) String() string {
 func (*SetLifecycle) ProtoMessage() {}
 
 func (x *SetLifecycle) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[175]
+	mi := &file_proto_metapb_meta_proto_msgTypes[177]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15959,7 +16065,7 @@ func (x *SetLifecycle) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetLifecycle.ProtoReflect.Descriptor instead.
 func (*SetLifecycle) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{175}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{177}
 }
 
 func (x *SetLifecycle) GetConfig() *LifecycleConfig {
@@ -15978,7 +16084,7 @@ type SetPublicAccessBlock struct {
 
 func (x *SetPublicAccessBlock) Reset() {
 	*x = SetPublicAccessBlock{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[176]
+	mi := &file_proto_metapb_meta_proto_msgTypes[178]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15990,7 +16096,7 @@ func (x *SetPublicAccessBlock) String() string {
 func (*SetPublicAccessBlock) ProtoMessage() {}
 
 func (x *SetPublicAccessBlock) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[176]
+	mi := &file_proto_metapb_meta_proto_msgTypes[178]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16003,7 +16109,7 @@ func (x *SetPublicAccessBlock) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetPublicAccessBlock.ProtoReflect.Descriptor instead.
 func (*SetPublicAccessBlock) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{176}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{178}
 }
 
 func (x *SetPublicAccessBlock) GetBlock() *PublicAccessBlock {
@@ -16024,7 +16130,7 @@ type SetOwnershipControls struct {
 
 func (x *SetOwnershipControls) Reset() {
 	*x = SetOwnershipControls{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[177]
+	mi := &file_proto_metapb_meta_proto_msgTypes[179]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16036,7 +16142,7 @@ func (x *SetOwnershipControls) String() string {
 func (*SetOwnershipControls) ProtoMessage() {}
 
 func (x *SetOwnershipControls) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[177]
+	mi := &file_proto_metapb_meta_proto_msgTypes[179]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16049,7 +16155,7 @@ func (x *SetOwnershipControls) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetOwnershipControls.ProtoReflect.Descriptor instead.
 func (*SetOwnershipControls) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{177}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{179}
 }
 
 func (x *SetOwnershipControls) GetDeleted() bool {
@@ -16076,7 +16182,7 @@ type BucketRowsDoneOp struct {
 
 func (x *BucketRowsDoneOp) Reset() {
 	*x = BucketRowsDoneOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[178]
+	mi := &file_proto_metapb_meta_proto_msgTypes[180]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16088,7 +16194,7 @@ func (x *BucketRowsDoneOp) String() string {
 func (*BucketRowsDoneOp) ProtoMessage() {}
 
 func (x *BucketRowsDoneOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[178]
+	mi := &file_proto_metapb_meta_proto_msgTypes[180]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16101,7 +16207,7 @@ func (x *BucketRowsDoneOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BucketRowsDoneOp.ProtoReflect.Descriptor instead.
 func (*BucketRowsDoneOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{178}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{180}
 }
 
 func (x *BucketRowsDoneOp) GetBucket() uint64 {
@@ -16128,7 +16234,7 @@ type DriveStartedOp struct {
 
 func (x *DriveStartedOp) Reset() {
 	*x = DriveStartedOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[179]
+	mi := &file_proto_metapb_meta_proto_msgTypes[181]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16140,7 +16246,7 @@ func (x *DriveStartedOp) String() string {
 func (*DriveStartedOp) ProtoMessage() {}
 
 func (x *DriveStartedOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[179]
+	mi := &file_proto_metapb_meta_proto_msgTypes[181]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16153,7 +16259,7 @@ func (x *DriveStartedOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DriveStartedOp.ProtoReflect.Descriptor instead.
 func (*DriveStartedOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{179}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{181}
 }
 
 func (x *DriveStartedOp) GetDrive() []byte {
@@ -16180,7 +16286,7 @@ type AddNodeOp struct {
 
 func (x *AddNodeOp) Reset() {
 	*x = AddNodeOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[180]
+	mi := &file_proto_metapb_meta_proto_msgTypes[182]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16192,7 +16298,7 @@ func (x *AddNodeOp) String() string {
 func (*AddNodeOp) ProtoMessage() {}
 
 func (x *AddNodeOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[180]
+	mi := &file_proto_metapb_meta_proto_msgTypes[182]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16205,7 +16311,7 @@ func (x *AddNodeOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddNodeOp.ProtoReflect.Descriptor instead.
 func (*AddNodeOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{180}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{182}
 }
 
 func (x *AddNodeOp) GetNode() *SysNode {
@@ -16236,7 +16342,7 @@ type NodeStartedOp struct {
 
 func (x *NodeStartedOp) Reset() {
 	*x = NodeStartedOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[181]
+	mi := &file_proto_metapb_meta_proto_msgTypes[183]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16248,7 +16354,7 @@ func (x *NodeStartedOp) String() string {
 func (*NodeStartedOp) ProtoMessage() {}
 
 func (x *NodeStartedOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[181]
+	mi := &file_proto_metapb_meta_proto_msgTypes[183]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16261,7 +16367,7 @@ func (x *NodeStartedOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeStartedOp.ProtoReflect.Descriptor instead.
 func (*NodeStartedOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{181}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{183}
 }
 
 func (x *NodeStartedOp) GetNode() string {
@@ -16315,7 +16421,7 @@ type NodesDownOp struct {
 
 func (x *NodesDownOp) Reset() {
 	*x = NodesDownOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[182]
+	mi := &file_proto_metapb_meta_proto_msgTypes[184]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16327,7 +16433,7 @@ func (x *NodesDownOp) String() string {
 func (*NodesDownOp) ProtoMessage() {}
 
 func (x *NodesDownOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[182]
+	mi := &file_proto_metapb_meta_proto_msgTypes[184]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16340,7 +16446,7 @@ func (x *NodesDownOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodesDownOp.ProtoReflect.Descriptor instead.
 func (*NodesDownOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{182}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{184}
 }
 
 func (x *NodesDownOp) GetNodes() []*NodeRef {
@@ -16360,7 +16466,7 @@ type NodeRef struct {
 
 func (x *NodeRef) Reset() {
 	*x = NodeRef{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[183]
+	mi := &file_proto_metapb_meta_proto_msgTypes[185]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16372,7 +16478,7 @@ func (x *NodeRef) String() string {
 func (*NodeRef) ProtoMessage() {}
 
 func (x *NodeRef) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[183]
+	mi := &file_proto_metapb_meta_proto_msgTypes[185]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16385,7 +16491,7 @@ func (x *NodeRef) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeRef.ProtoReflect.Descriptor instead.
 func (*NodeRef) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{183}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{185}
 }
 
 func (x *NodeRef) GetNode() string {
@@ -16412,7 +16518,7 @@ type LeaveNodeOp struct {
 
 func (x *LeaveNodeOp) Reset() {
 	*x = LeaveNodeOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[184]
+	mi := &file_proto_metapb_meta_proto_msgTypes[186]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16424,7 +16530,7 @@ func (x *LeaveNodeOp) String() string {
 func (*LeaveNodeOp) ProtoMessage() {}
 
 func (x *LeaveNodeOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[184]
+	mi := &file_proto_metapb_meta_proto_msgTypes[186]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16437,7 +16543,7 @@ func (x *LeaveNodeOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaveNodeOp.ProtoReflect.Descriptor instead.
 func (*LeaveNodeOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{184}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{186}
 }
 
 func (x *LeaveNodeOp) GetNode() string {
@@ -16466,7 +16572,7 @@ type RemoveNodeOp struct {
 
 func (x *RemoveNodeOp) Reset() {
 	*x = RemoveNodeOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[185]
+	mi := &file_proto_metapb_meta_proto_msgTypes[187]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16478,7 +16584,7 @@ func (x *RemoveNodeOp) String() string {
 func (*RemoveNodeOp) ProtoMessage() {}
 
 func (x *RemoveNodeOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[185]
+	mi := &file_proto_metapb_meta_proto_msgTypes[187]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16491,7 +16597,7 @@ func (x *RemoveNodeOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveNodeOp.ProtoReflect.Descriptor instead.
 func (*RemoveNodeOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{185}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{187}
 }
 
 func (x *RemoveNodeOp) GetNode() string {
@@ -16525,7 +16631,7 @@ type PutTokenOp struct {
 
 func (x *PutTokenOp) Reset() {
 	*x = PutTokenOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[186]
+	mi := &file_proto_metapb_meta_proto_msgTypes[188]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16537,7 +16643,7 @@ func (x *PutTokenOp) String() string {
 func (*PutTokenOp) ProtoMessage() {}
 
 func (x *PutTokenOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[186]
+	mi := &file_proto_metapb_meta_proto_msgTypes[188]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16550,7 +16656,7 @@ func (x *PutTokenOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutTokenOp.ProtoReflect.Descriptor instead.
 func (*PutTokenOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{186}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{188}
 }
 
 func (x *PutTokenOp) GetId() []byte {
@@ -16577,7 +16683,7 @@ type PutCAOp struct {
 
 func (x *PutCAOp) Reset() {
 	*x = PutCAOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[187]
+	mi := &file_proto_metapb_meta_proto_msgTypes[189]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16589,7 +16695,7 @@ func (x *PutCAOp) String() string {
 func (*PutCAOp) ProtoMessage() {}
 
 func (x *PutCAOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[187]
+	mi := &file_proto_metapb_meta_proto_msgTypes[189]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16602,7 +16708,7 @@ func (x *PutCAOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutCAOp.ProtoReflect.Descriptor instead.
 func (*PutCAOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{187}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{189}
 }
 
 func (x *PutCAOp) GetSealed() []byte {
@@ -16634,7 +16740,7 @@ type SetReplicasOp struct {
 
 func (x *SetReplicasOp) Reset() {
 	*x = SetReplicasOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[188]
+	mi := &file_proto_metapb_meta_proto_msgTypes[190]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16646,7 +16752,7 @@ func (x *SetReplicasOp) String() string {
 func (*SetReplicasOp) ProtoMessage() {}
 
 func (x *SetReplicasOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[188]
+	mi := &file_proto_metapb_meta_proto_msgTypes[190]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16659,7 +16765,7 @@ func (x *SetReplicasOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetReplicasOp.ProtoReflect.Descriptor instead.
 func (*SetReplicasOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{188}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{190}
 }
 
 func (x *SetReplicasOp) GetGroup() uint64 {
@@ -16714,7 +16820,7 @@ type OutdoEpochsOp struct {
 
 func (x *OutdoEpochsOp) Reset() {
 	*x = OutdoEpochsOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[189]
+	mi := &file_proto_metapb_meta_proto_msgTypes[191]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16726,7 +16832,7 @@ func (x *OutdoEpochsOp) String() string {
 func (*OutdoEpochsOp) ProtoMessage() {}
 
 func (x *OutdoEpochsOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[189]
+	mi := &file_proto_metapb_meta_proto_msgTypes[191]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16739,7 +16845,7 @@ func (x *OutdoEpochsOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OutdoEpochsOp.ProtoReflect.Descriptor instead.
 func (*OutdoEpochsOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{189}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{191}
 }
 
 func (x *OutdoEpochsOp) GetPgs() []*PGAt {
@@ -16760,7 +16866,7 @@ type AdoptPGsOp struct {
 
 func (x *AdoptPGsOp) Reset() {
 	*x = AdoptPGsOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[190]
+	mi := &file_proto_metapb_meta_proto_msgTypes[192]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16772,7 +16878,7 @@ func (x *AdoptPGsOp) String() string {
 func (*AdoptPGsOp) ProtoMessage() {}
 
 func (x *AdoptPGsOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[190]
+	mi := &file_proto_metapb_meta_proto_msgTypes[192]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16785,7 +16891,7 @@ func (x *AdoptPGsOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AdoptPGsOp.ProtoReflect.Descriptor instead.
 func (*AdoptPGsOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{190}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{192}
 }
 
 func (x *AdoptPGsOp) GetPgs() []*SysPG {
@@ -16804,7 +16910,7 @@ type RelinkedOp struct {
 
 func (x *RelinkedOp) Reset() {
 	*x = RelinkedOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[191]
+	mi := &file_proto_metapb_meta_proto_msgTypes[193]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16816,7 +16922,7 @@ func (x *RelinkedOp) String() string {
 func (*RelinkedOp) ProtoMessage() {}
 
 func (x *RelinkedOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[191]
+	mi := &file_proto_metapb_meta_proto_msgTypes[193]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16829,7 +16935,7 @@ func (x *RelinkedOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RelinkedOp.ProtoReflect.Descriptor instead.
 func (*RelinkedOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{191}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{193}
 }
 
 func (x *RelinkedOp) GetIfRelinkMs() int64 {
@@ -16849,7 +16955,7 @@ type ReplicaLostOp struct {
 
 func (x *ReplicaLostOp) Reset() {
 	*x = ReplicaLostOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[192]
+	mi := &file_proto_metapb_meta_proto_msgTypes[194]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16861,7 +16967,7 @@ func (x *ReplicaLostOp) String() string {
 func (*ReplicaLostOp) ProtoMessage() {}
 
 func (x *ReplicaLostOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[192]
+	mi := &file_proto_metapb_meta_proto_msgTypes[194]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16874,7 +16980,7 @@ func (x *ReplicaLostOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplicaLostOp.ProtoReflect.Descriptor instead.
 func (*ReplicaLostOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{192}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{194}
 }
 
 func (x *ReplicaLostOp) GetGroup() uint64 {
@@ -16901,7 +17007,7 @@ type PutTargetOp struct {
 
 func (x *PutTargetOp) Reset() {
 	*x = PutTargetOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[193]
+	mi := &file_proto_metapb_meta_proto_msgTypes[195]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16913,7 +17019,7 @@ func (x *PutTargetOp) String() string {
 func (*PutTargetOp) ProtoMessage() {}
 
 func (x *PutTargetOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[193]
+	mi := &file_proto_metapb_meta_proto_msgTypes[195]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16926,7 +17032,7 @@ func (x *PutTargetOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutTargetOp.ProtoReflect.Descriptor instead.
 func (*PutTargetOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{193}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{195}
 }
 
 func (x *PutTargetOp) GetTarget() *SysTarget {
@@ -16953,7 +17059,7 @@ type RemoveTargetOp struct {
 
 func (x *RemoveTargetOp) Reset() {
 	*x = RemoveTargetOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[194]
+	mi := &file_proto_metapb_meta_proto_msgTypes[196]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16965,7 +17071,7 @@ func (x *RemoveTargetOp) String() string {
 func (*RemoveTargetOp) ProtoMessage() {}
 
 func (x *RemoveTargetOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[194]
+	mi := &file_proto_metapb_meta_proto_msgTypes[196]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16978,7 +17084,7 @@ func (x *RemoveTargetOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveTargetOp.ProtoReflect.Descriptor instead.
 func (*RemoveTargetOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{194}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{196}
 }
 
 func (x *RemoveTargetOp) GetName() string {
@@ -17007,7 +17113,7 @@ type RaiseFormatOp struct {
 
 func (x *RaiseFormatOp) Reset() {
 	*x = RaiseFormatOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[195]
+	mi := &file_proto_metapb_meta_proto_msgTypes[197]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17019,7 +17125,7 @@ func (x *RaiseFormatOp) String() string {
 func (*RaiseFormatOp) ProtoMessage() {}
 
 func (x *RaiseFormatOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[195]
+	mi := &file_proto_metapb_meta_proto_msgTypes[197]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17032,7 +17138,7 @@ func (x *RaiseFormatOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RaiseFormatOp.ProtoReflect.Descriptor instead.
 func (*RaiseFormatOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{195}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{197}
 }
 
 func (x *RaiseFormatOp) GetFormat() uint32 {
@@ -17060,7 +17166,7 @@ type ChangeIdentitiesOp struct {
 
 func (x *ChangeIdentitiesOp) Reset() {
 	*x = ChangeIdentitiesOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[196]
+	mi := &file_proto_metapb_meta_proto_msgTypes[198]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17072,7 +17178,7 @@ func (x *ChangeIdentitiesOp) String() string {
 func (*ChangeIdentitiesOp) ProtoMessage() {}
 
 func (x *ChangeIdentitiesOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[196]
+	mi := &file_proto_metapb_meta_proto_msgTypes[198]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17085,7 +17191,7 @@ func (x *ChangeIdentitiesOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeIdentitiesOp.ProtoReflect.Descriptor instead.
 func (*ChangeIdentitiesOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{196}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{198}
 }
 
 func (x *ChangeIdentitiesOp) GetChanges() []*IdentityChange {
@@ -17115,7 +17221,7 @@ type IdentityChange struct {
 
 func (x *IdentityChange) Reset() {
 	*x = IdentityChange{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[197]
+	mi := &file_proto_metapb_meta_proto_msgTypes[199]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17127,7 +17233,7 @@ func (x *IdentityChange) String() string {
 func (*IdentityChange) ProtoMessage() {}
 
 func (x *IdentityChange) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[197]
+	mi := &file_proto_metapb_meta_proto_msgTypes[199]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17140,7 +17246,7 @@ func (x *IdentityChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use IdentityChange.ProtoReflect.Descriptor instead.
 func (*IdentityChange) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{197}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{199}
 }
 
 func (x *IdentityChange) GetKey() string {
@@ -17187,7 +17293,7 @@ type ReleaseUnnamedOp struct {
 
 func (x *ReleaseUnnamedOp) Reset() {
 	*x = ReleaseUnnamedOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[198]
+	mi := &file_proto_metapb_meta_proto_msgTypes[200]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17199,7 +17305,7 @@ func (x *ReleaseUnnamedOp) String() string {
 func (*ReleaseUnnamedOp) ProtoMessage() {}
 
 func (x *ReleaseUnnamedOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[198]
+	mi := &file_proto_metapb_meta_proto_msgTypes[200]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17212,7 +17318,7 @@ func (x *ReleaseUnnamedOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReleaseUnnamedOp.ProtoReflect.Descriptor instead.
 func (*ReleaseUnnamedOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{198}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{200}
 }
 
 type NewGroupOp struct {
@@ -17223,7 +17329,7 @@ type NewGroupOp struct {
 
 func (x *NewGroupOp) Reset() {
 	*x = NewGroupOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[199]
+	mi := &file_proto_metapb_meta_proto_msgTypes[201]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17235,7 +17341,7 @@ func (x *NewGroupOp) String() string {
 func (*NewGroupOp) ProtoMessage() {}
 
 func (x *NewGroupOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[199]
+	mi := &file_proto_metapb_meta_proto_msgTypes[201]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17248,7 +17354,7 @@ func (x *NewGroupOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NewGroupOp.ProtoReflect.Descriptor instead.
 func (*NewGroupOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{199}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{201}
 }
 
 type PutRangesOp struct {
@@ -17260,7 +17366,7 @@ type PutRangesOp struct {
 
 func (x *PutRangesOp) Reset() {
 	*x = PutRangesOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[200]
+	mi := &file_proto_metapb_meta_proto_msgTypes[202]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17272,7 +17378,7 @@ func (x *PutRangesOp) String() string {
 func (*PutRangesOp) ProtoMessage() {}
 
 func (x *PutRangesOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[200]
+	mi := &file_proto_metapb_meta_proto_msgTypes[202]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17285,7 +17391,7 @@ func (x *PutRangesOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutRangesOp.ProtoReflect.Descriptor instead.
 func (*PutRangesOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{200}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{202}
 }
 
 func (x *PutRangesOp) GetRanges() []*SysGroup {
@@ -17312,7 +17418,7 @@ type SysResult struct {
 
 func (x *SysResult) Reset() {
 	*x = SysResult{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[201]
+	mi := &file_proto_metapb_meta_proto_msgTypes[203]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17324,7 +17430,7 @@ func (x *SysResult) String() string {
 func (*SysResult) ProtoMessage() {}
 
 func (x *SysResult) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[201]
+	mi := &file_proto_metapb_meta_proto_msgTypes[203]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17337,7 +17443,7 @@ func (x *SysResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SysResult.ProtoReflect.Descriptor instead.
 func (*SysResult) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{201}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{203}
 }
 
 func (x *SysResult) GetKind() uint32 {
@@ -17824,7 +17930,7 @@ const file_proto_metapb_meta_proto_rawDesc = "" +
 	"\x02id\x18\x05 \x01(\x04R\x02id\x12\x18\n" +
 	"\arunning\x18\x06 \x01(\x04R\arunning\x12/\n" +
 	"\x05after\x18\a \x01(\v2\x19.cairn.meta.v1.VersionPosR\x05after\x12\x1a\n" +
-	"\bexamined\x18\b \x01(\x04R\bexamined\"\xca\x01\n" +
+	"\bexamined\x18\b \x01(\x04R\bexamined\"\xe2\x01\n" +
 	"\n" +
 	"QueueEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\fR\x03key\x12\x1f\n" +
@@ -17835,7 +17941,8 @@ const file_proto_metapb_meta_proto_rawDesc = "" +
 	"\x05error\x18\x05 \x01(\tR\x05error\x12\x1a\n" +
 	"\battempts\x18\x06 \x01(\rR\battempts\x12\x12\n" +
 	"\x04late\x18\a \x01(\bR\x04late\x12\x16\n" +
-	"\x06update\x18\b \x01(\bR\x06update\"0\n" +
+	"\x06update\x18\b \x01(\bR\x06update\x12\x16\n" +
+	"\x06change\x18\t \x01(\x04R\x06change\"0\n" +
 	"\n" +
 	"VersionPos\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\fR\x03key\x12\x10\n" +
@@ -17909,7 +18016,12 @@ const file_proto_metapb_meta_proto_rawDesc = "" +
 	"wait_group\x18\x05 \x01(\x04R\twaitGroup\x12\x19\n" +
 	"\bwait_seq\x18\x06 \x01(\x04R\awaitSeq\x12\x16\n" +
 	"\x06newest\x18\a \x01(\x04R\x06newest\x12/\n" +
-	"\x05waits\x18\b \x03(\v2\x19.cairn.meta.v1.EventsWaitR\x05waits\"\x80\x01\n" +
+	"\x05waits\x18\b \x03(\v2\x19.cairn.meta.v1.EventsWaitR\x05waits\"E\n" +
+	"\x0eMergedOutboxes\x123\n" +
+	"\x06ranges\x18\x01 \x03(\v2\x1b.cairn.meta.v1.MergedOutboxR\x06ranges\"<\n" +
+	"\fMergedOutbox\x12\x14\n" +
+	"\x05group\x18\x01 \x01(\x04R\x05group\x12\x16\n" +
+	"\x06newest\x18\x02 \x01(\x04R\x06newest\"\x80\x01\n" +
 	"\fDeadEventRow\x12\x16\n" +
 	"\x06format\x18\x01 \x01(\rR\x06format\x12-\n" +
 	"\x05event\x18\x02 \x01(\v2\x17.cairn.meta.v1.EventRowR\x05event\x12\x14\n" +
@@ -18995,7 +19107,7 @@ func file_proto_metapb_meta_proto_rawDescGZIP() []byte {
 }
 
 var file_proto_metapb_meta_proto_enumTypes = make([]protoimpl.EnumInfo, 18)
-var file_proto_metapb_meta_proto_msgTypes = make([]protoimpl.MessageInfo, 202)
+var file_proto_metapb_meta_proto_msgTypes = make([]protoimpl.MessageInfo, 204)
 var file_proto_metapb_meta_proto_goTypes = []any{
 	(Compression)(0),                      // 0: cairn.meta.v1.Compression
 	(ChecksumAlgorithm)(0),                // 1: cairn.meta.v1.ChecksumAlgorithm
@@ -19069,154 +19181,156 @@ var file_proto_metapb_meta_proto_goTypes = []any{
 	(*EventTargetRow)(nil),                // 69: cairn.meta.v1.EventTargetRow
 	(*EventCounterRow)(nil),               // 70: cairn.meta.v1.EventCounterRow
 	(*EventLogRow)(nil),                   // 71: cairn.meta.v1.EventLogRow
-	(*DeadEventRow)(nil),                  // 72: cairn.meta.v1.DeadEventRow
-	(*EventTimerRow)(nil),                 // 73: cairn.meta.v1.EventTimerRow
-	(*Conditions)(nil),                    // 74: cairn.meta.v1.Conditions
-	(*RangeCommand)(nil),                  // 75: cairn.meta.v1.RangeCommand
-	(*PutBucketOp)(nil),                   // 76: cairn.meta.v1.PutBucketOp
-	(*FenceBucketOp)(nil),                 // 77: cairn.meta.v1.FenceBucketOp
-	(*DropBucketOp)(nil),                  // 78: cairn.meta.v1.DropBucketOp
-	(*SplitOp)(nil),                       // 79: cairn.meta.v1.SplitOp
-	(*FreezeOp)(nil),                      // 80: cairn.meta.v1.FreezeOp
-	(*MergeOp)(nil),                       // 81: cairn.meta.v1.MergeOp
-	(*SettleMergeOp)(nil),                 // 82: cairn.meta.v1.SettleMergeOp
-	(*ThawOp)(nil),                        // 83: cairn.meta.v1.ThawOp
-	(*ChildReplica)(nil),                  // 84: cairn.meta.v1.ChildReplica
-	(*ChildRow)(nil),                      // 85: cairn.meta.v1.ChildRow
-	(*CheckBoundsOp)(nil),                 // 86: cairn.meta.v1.CheckBoundsOp
-	(*JudgeBoundsOp)(nil),                 // 87: cairn.meta.v1.JudgeBoundsOp
-	(*CheckRow)(nil),                      // 88: cairn.meta.v1.CheckRow
-	(*PutObjectOp)(nil),                   // 89: cairn.meta.v1.PutObjectOp
-	(*DeleteObjectsOp)(nil),               // 90: cairn.meta.v1.DeleteObjectsOp
-	(*DeleteEntry)(nil),                   // 91: cairn.meta.v1.DeleteEntry
-	(*CreateUploadOp)(nil),                // 92: cairn.meta.v1.CreateUploadOp
-	(*PutPartOp)(nil),                     // 93: cairn.meta.v1.PutPartOp
-	(*CompleteUploadOp)(nil),              // 94: cairn.meta.v1.CompleteUploadOp
-	(*AbortUploadOp)(nil),                 // 95: cairn.meta.v1.AbortUploadOp
-	(*UpdateVersionOp)(nil),               // 96: cairn.meta.v1.UpdateVersionOp
-	(*SetACL)(nil),                        // 97: cairn.meta.v1.SetACL
-	(*Retention)(nil),                     // 98: cairn.meta.v1.Retention
-	(*RewriteDataOp)(nil),                 // 99: cairn.meta.v1.RewriteDataOp
-	(*ChangeTier)(nil),                    // 100: cairn.meta.v1.ChangeTier
-	(*TouchOp)(nil),                       // 101: cairn.meta.v1.TouchOp
-	(*TouchEntry)(nil),                    // 102: cairn.meta.v1.TouchEntry
-	(*ExpireOp)(nil),                      // 103: cairn.meta.v1.ExpireOp
-	(*ExpireEntry)(nil),                   // 104: cairn.meta.v1.ExpireEntry
-	(*Judged)(nil),                        // 105: cairn.meta.v1.Judged
-	(*DropGarbageOp)(nil),                 // 106: cairn.meta.v1.DropGarbageOp
-	(*GarbageID)(nil),                     // 107: cairn.meta.v1.GarbageID
-	(*ExpandDoomedOp)(nil),                // 108: cairn.meta.v1.ExpandDoomedOp
-	(*DoomedID)(nil),                      // 109: cairn.meta.v1.DoomedID
-	(*SweepOp)(nil),                       // 110: cairn.meta.v1.SweepOp
-	(*DropRepairOp)(nil),                  // 111: cairn.meta.v1.DropRepairOp
-	(*RepairID)(nil),                      // 112: cairn.meta.v1.RepairID
-	(*TickOp)(nil),                        // 113: cairn.meta.v1.TickOp
-	(*AckEventsOp)(nil),                   // 114: cairn.meta.v1.AckEventsOp
-	(*DeadEvent)(nil),                     // 115: cairn.meta.v1.DeadEvent
-	(*HoldEventsOp)(nil),                  // 116: cairn.meta.v1.HoldEventsOp
-	(*TrimEventsOp)(nil),                  // 117: cairn.meta.v1.TrimEventsOp
-	(*FireTimersOp)(nil),                  // 118: cairn.meta.v1.FireTimersOp
-	(*EventTimerID)(nil),                  // 119: cairn.meta.v1.EventTimerID
-	(*DropDeadEventsOp)(nil),              // 120: cairn.meta.v1.DropDeadEventsOp
-	(*EventsReadyOp)(nil),                 // 121: cairn.meta.v1.EventsReadyOp
-	(*RecoveredOp)(nil),                   // 122: cairn.meta.v1.RecoveredOp
-	(*PutReplicaOp)(nil),                  // 123: cairn.meta.v1.PutReplicaOp
-	(*SettleEntriesOp)(nil),               // 124: cairn.meta.v1.SettleEntriesOp
-	(*FailedEntry)(nil),                   // 125: cairn.meta.v1.FailedEntry
-	(*WalkedOp)(nil),                      // 126: cairn.meta.v1.WalkedOp
-	(*ResyncOp)(nil),                      // 127: cairn.meta.v1.ResyncOp
-	(*ImportOp)(nil),                      // 128: cairn.meta.v1.ImportOp
-	(*ImportKey)(nil),                     // 129: cairn.meta.v1.ImportKey
-	(*ImportEntry)(nil),                   // 130: cairn.meta.v1.ImportEntry
-	(*AmendImportOp)(nil),                 // 131: cairn.meta.v1.AmendImportOp
-	(*RangeResult)(nil),                   // 132: cairn.meta.v1.RangeResult
-	(*SysDrive)(nil),                      // 133: cairn.meta.v1.SysDrive
-	(*SysPG)(nil),                         // 134: cairn.meta.v1.SysPG
-	(*SysGroup)(nil),                      // 135: cairn.meta.v1.SysGroup
-	(*SysReplica)(nil),                    // 136: cairn.meta.v1.SysReplica
-	(*SysNode)(nil),                       // 137: cairn.meta.v1.SysNode
-	(*SysToken)(nil),                      // 138: cairn.meta.v1.SysToken
-	(*SysCA)(nil),                         // 139: cairn.meta.v1.SysCA
-	(*SysTopology)(nil),                   // 140: cairn.meta.v1.SysTopology
-	(*SysBucket)(nil),                     // 141: cairn.meta.v1.SysBucket
-	(*ReplicationConfig)(nil),             // 142: cairn.meta.v1.ReplicationConfig
-	(*ReplicationRule)(nil),               // 143: cairn.meta.v1.ReplicationRule
-	(*BucketHome)(nil),                    // 144: cairn.meta.v1.BucketHome
-	(*SysGone)(nil),                       // 145: cairn.meta.v1.SysGone
-	(*BucketSetting)(nil),                 // 146: cairn.meta.v1.BucketSetting
-	(*SysTarget)(nil),                     // 147: cairn.meta.v1.SysTarget
-	(*SealedKV)(nil),                      // 148: cairn.meta.v1.SealedKV
-	(*TieringConfig)(nil),                 // 149: cairn.meta.v1.TieringConfig
-	(*LifecycleConfig)(nil),               // 150: cairn.meta.v1.LifecycleConfig
-	(*LifecycleRule)(nil),                 // 151: cairn.meta.v1.LifecycleRule
-	(*LifecycleFilter)(nil),               // 152: cairn.meta.v1.LifecycleFilter
-	(*LifecycleTransition)(nil),           // 153: cairn.meta.v1.LifecycleTransition
-	(*LifecycleExpiration)(nil),           // 154: cairn.meta.v1.LifecycleExpiration
-	(*LifecycleNoncurrentExpiration)(nil), // 155: cairn.meta.v1.LifecycleNoncurrentExpiration
-	(*NotificationConfig)(nil),            // 156: cairn.meta.v1.NotificationConfig
-	(*NotificationRule)(nil),              // 157: cairn.meta.v1.NotificationRule
-	(*PublicAccessBlock)(nil),             // 158: cairn.meta.v1.PublicAccessBlock
-	(*BucketLock)(nil),                    // 159: cairn.meta.v1.BucketLock
-	(*SysStore)(nil),                      // 160: cairn.meta.v1.SysStore
-	(*SysLevel)(nil),                      // 161: cairn.meta.v1.SysLevel
-	(*SysIdentity)(nil),                   // 162: cairn.meta.v1.SysIdentity
-	(*SysCommand)(nil),                    // 163: cairn.meta.v1.SysCommand
-	(*InitStoreOp)(nil),                   // 164: cairn.meta.v1.InitStoreOp
-	(*PutDriveOp)(nil),                    // 165: cairn.meta.v1.PutDriveOp
-	(*SetDriveStateOp)(nil),               // 166: cairn.meta.v1.SetDriveStateOp
-	(*ReplaceDriveOp)(nil),                // 167: cairn.meta.v1.ReplaceDriveOp
-	(*ReturnDriveOp)(nil),                 // 168: cairn.meta.v1.ReturnDriveOp
-	(*LeaveDriveOp)(nil),                  // 169: cairn.meta.v1.LeaveDriveOp
-	(*RemoveDriveOp)(nil),                 // 170: cairn.meta.v1.RemoveDriveOp
-	(*ClosePGsOp)(nil),                    // 171: cairn.meta.v1.ClosePGsOp
-	(*RemovePGsOp)(nil),                   // 172: cairn.meta.v1.RemovePGsOp
-	(*PGAt)(nil),                          // 173: cairn.meta.v1.PGAt
-	(*FirstNodeOp)(nil),                   // 174: cairn.meta.v1.FirstNodeOp
-	(*RotateCAOp)(nil),                    // 175: cairn.meta.v1.RotateCAOp
-	(*StepCAOp)(nil),                      // 176: cairn.meta.v1.StepCAOp
-	(*SetZoneOp)(nil),                     // 177: cairn.meta.v1.SetZoneOp
-	(*SetProtectionOp)(nil),               // 178: cairn.meta.v1.SetProtectionOp
-	(*PauseMovesOp)(nil),                  // 179: cairn.meta.v1.PauseMovesOp
-	(*PutPGsOp)(nil),                      // 180: cairn.meta.v1.PutPGsOp
-	(*UpdatePGOp)(nil),                    // 181: cairn.meta.v1.UpdatePGOp
-	(*LostOne)(nil),                       // 182: cairn.meta.v1.LostOne
-	(*PutGroupOp)(nil),                    // 183: cairn.meta.v1.PutGroupOp
-	(*CreateBucketOp)(nil),                // 184: cairn.meta.v1.CreateBucketOp
-	(*SetBucketStateOp)(nil),              // 185: cairn.meta.v1.SetBucketStateOp
-	(*RemoveBucketOp)(nil),                // 186: cairn.meta.v1.RemoveBucketOp
-	(*SetBucketConfigOp)(nil),             // 187: cairn.meta.v1.SetBucketConfigOp
-	(*SetImport)(nil),                     // 188: cairn.meta.v1.SetImport
-	(*ChangeTags)(nil),                    // 189: cairn.meta.v1.ChangeTags
-	(*SetSetting)(nil),                    // 190: cairn.meta.v1.SetSetting
-	(*SetNotification)(nil),               // 191: cairn.meta.v1.SetNotification
-	(*SetTiering)(nil),                    // 192: cairn.meta.v1.SetTiering
-	(*SetLifecycle)(nil),                  // 193: cairn.meta.v1.SetLifecycle
-	(*SetPublicAccessBlock)(nil),          // 194: cairn.meta.v1.SetPublicAccessBlock
-	(*SetOwnershipControls)(nil),          // 195: cairn.meta.v1.SetOwnershipControls
-	(*BucketRowsDoneOp)(nil),              // 196: cairn.meta.v1.BucketRowsDoneOp
-	(*DriveStartedOp)(nil),                // 197: cairn.meta.v1.DriveStartedOp
-	(*AddNodeOp)(nil),                     // 198: cairn.meta.v1.AddNodeOp
-	(*NodeStartedOp)(nil),                 // 199: cairn.meta.v1.NodeStartedOp
-	(*NodesDownOp)(nil),                   // 200: cairn.meta.v1.NodesDownOp
-	(*NodeRef)(nil),                       // 201: cairn.meta.v1.NodeRef
-	(*LeaveNodeOp)(nil),                   // 202: cairn.meta.v1.LeaveNodeOp
-	(*RemoveNodeOp)(nil),                  // 203: cairn.meta.v1.RemoveNodeOp
-	(*PutTokenOp)(nil),                    // 204: cairn.meta.v1.PutTokenOp
-	(*PutCAOp)(nil),                       // 205: cairn.meta.v1.PutCAOp
-	(*SetReplicasOp)(nil),                 // 206: cairn.meta.v1.SetReplicasOp
-	(*OutdoEpochsOp)(nil),                 // 207: cairn.meta.v1.OutdoEpochsOp
-	(*AdoptPGsOp)(nil),                    // 208: cairn.meta.v1.AdoptPGsOp
-	(*RelinkedOp)(nil),                    // 209: cairn.meta.v1.RelinkedOp
-	(*ReplicaLostOp)(nil),                 // 210: cairn.meta.v1.ReplicaLostOp
-	(*PutTargetOp)(nil),                   // 211: cairn.meta.v1.PutTargetOp
-	(*RemoveTargetOp)(nil),                // 212: cairn.meta.v1.RemoveTargetOp
-	(*RaiseFormatOp)(nil),                 // 213: cairn.meta.v1.RaiseFormatOp
-	(*ChangeIdentitiesOp)(nil),            // 214: cairn.meta.v1.ChangeIdentitiesOp
-	(*IdentityChange)(nil),                // 215: cairn.meta.v1.IdentityChange
-	(*ReleaseUnnamedOp)(nil),              // 216: cairn.meta.v1.ReleaseUnnamedOp
-	(*NewGroupOp)(nil),                    // 217: cairn.meta.v1.NewGroupOp
-	(*PutRangesOp)(nil),                   // 218: cairn.meta.v1.PutRangesOp
-	(*SysResult)(nil),                     // 219: cairn.meta.v1.SysResult
+	(*MergedOutboxes)(nil),                // 72: cairn.meta.v1.MergedOutboxes
+	(*MergedOutbox)(nil),                  // 73: cairn.meta.v1.MergedOutbox
+	(*DeadEventRow)(nil),                  // 74: cairn.meta.v1.DeadEventRow
+	(*EventTimerRow)(nil),                 // 75: cairn.meta.v1.EventTimerRow
+	(*Conditions)(nil),                    // 76: cairn.meta.v1.Conditions
+	(*RangeCommand)(nil),                  // 77: cairn.meta.v1.RangeCommand
+	(*PutBucketOp)(nil),                   // 78: cairn.meta.v1.PutBucketOp
+	(*FenceBucketOp)(nil),                 // 79: cairn.meta.v1.FenceBucketOp
+	(*DropBucketOp)(nil),                  // 80: cairn.meta.v1.DropBucketOp
+	(*SplitOp)(nil),                       // 81: cairn.meta.v1.SplitOp
+	(*FreezeOp)(nil),                      // 82: cairn.meta.v1.FreezeOp
+	(*MergeOp)(nil),                       // 83: cairn.meta.v1.MergeOp
+	(*SettleMergeOp)(nil),                 // 84: cairn.meta.v1.SettleMergeOp
+	(*ThawOp)(nil),                        // 85: cairn.meta.v1.ThawOp
+	(*ChildReplica)(nil),                  // 86: cairn.meta.v1.ChildReplica
+	(*ChildRow)(nil),                      // 87: cairn.meta.v1.ChildRow
+	(*CheckBoundsOp)(nil),                 // 88: cairn.meta.v1.CheckBoundsOp
+	(*JudgeBoundsOp)(nil),                 // 89: cairn.meta.v1.JudgeBoundsOp
+	(*CheckRow)(nil),                      // 90: cairn.meta.v1.CheckRow
+	(*PutObjectOp)(nil),                   // 91: cairn.meta.v1.PutObjectOp
+	(*DeleteObjectsOp)(nil),               // 92: cairn.meta.v1.DeleteObjectsOp
+	(*DeleteEntry)(nil),                   // 93: cairn.meta.v1.DeleteEntry
+	(*CreateUploadOp)(nil),                // 94: cairn.meta.v1.CreateUploadOp
+	(*PutPartOp)(nil),                     // 95: cairn.meta.v1.PutPartOp
+	(*CompleteUploadOp)(nil),              // 96: cairn.meta.v1.CompleteUploadOp
+	(*AbortUploadOp)(nil),                 // 97: cairn.meta.v1.AbortUploadOp
+	(*UpdateVersionOp)(nil),               // 98: cairn.meta.v1.UpdateVersionOp
+	(*SetACL)(nil),                        // 99: cairn.meta.v1.SetACL
+	(*Retention)(nil),                     // 100: cairn.meta.v1.Retention
+	(*RewriteDataOp)(nil),                 // 101: cairn.meta.v1.RewriteDataOp
+	(*ChangeTier)(nil),                    // 102: cairn.meta.v1.ChangeTier
+	(*TouchOp)(nil),                       // 103: cairn.meta.v1.TouchOp
+	(*TouchEntry)(nil),                    // 104: cairn.meta.v1.TouchEntry
+	(*ExpireOp)(nil),                      // 105: cairn.meta.v1.ExpireOp
+	(*ExpireEntry)(nil),                   // 106: cairn.meta.v1.ExpireEntry
+	(*Judged)(nil),                        // 107: cairn.meta.v1.Judged
+	(*DropGarbageOp)(nil),                 // 108: cairn.meta.v1.DropGarbageOp
+	(*GarbageID)(nil),                     // 109: cairn.meta.v1.GarbageID
+	(*ExpandDoomedOp)(nil),                // 110: cairn.meta.v1.ExpandDoomedOp
+	(*DoomedID)(nil),                      // 111: cairn.meta.v1.DoomedID
+	(*SweepOp)(nil),                       // 112: cairn.meta.v1.SweepOp
+	(*DropRepairOp)(nil),                  // 113: cairn.meta.v1.DropRepairOp
+	(*RepairID)(nil),                      // 114: cairn.meta.v1.RepairID
+	(*TickOp)(nil),                        // 115: cairn.meta.v1.TickOp
+	(*AckEventsOp)(nil),                   // 116: cairn.meta.v1.AckEventsOp
+	(*DeadEvent)(nil),                     // 117: cairn.meta.v1.DeadEvent
+	(*HoldEventsOp)(nil),                  // 118: cairn.meta.v1.HoldEventsOp
+	(*TrimEventsOp)(nil),                  // 119: cairn.meta.v1.TrimEventsOp
+	(*FireTimersOp)(nil),                  // 120: cairn.meta.v1.FireTimersOp
+	(*EventTimerID)(nil),                  // 121: cairn.meta.v1.EventTimerID
+	(*DropDeadEventsOp)(nil),              // 122: cairn.meta.v1.DropDeadEventsOp
+	(*EventsReadyOp)(nil),                 // 123: cairn.meta.v1.EventsReadyOp
+	(*RecoveredOp)(nil),                   // 124: cairn.meta.v1.RecoveredOp
+	(*PutReplicaOp)(nil),                  // 125: cairn.meta.v1.PutReplicaOp
+	(*SettleEntriesOp)(nil),               // 126: cairn.meta.v1.SettleEntriesOp
+	(*FailedEntry)(nil),                   // 127: cairn.meta.v1.FailedEntry
+	(*WalkedOp)(nil),                      // 128: cairn.meta.v1.WalkedOp
+	(*ResyncOp)(nil),                      // 129: cairn.meta.v1.ResyncOp
+	(*ImportOp)(nil),                      // 130: cairn.meta.v1.ImportOp
+	(*ImportKey)(nil),                     // 131: cairn.meta.v1.ImportKey
+	(*ImportEntry)(nil),                   // 132: cairn.meta.v1.ImportEntry
+	(*AmendImportOp)(nil),                 // 133: cairn.meta.v1.AmendImportOp
+	(*RangeResult)(nil),                   // 134: cairn.meta.v1.RangeResult
+	(*SysDrive)(nil),                      // 135: cairn.meta.v1.SysDrive
+	(*SysPG)(nil),                         // 136: cairn.meta.v1.SysPG
+	(*SysGroup)(nil),                      // 137: cairn.meta.v1.SysGroup
+	(*SysReplica)(nil),                    // 138: cairn.meta.v1.SysReplica
+	(*SysNode)(nil),                       // 139: cairn.meta.v1.SysNode
+	(*SysToken)(nil),                      // 140: cairn.meta.v1.SysToken
+	(*SysCA)(nil),                         // 141: cairn.meta.v1.SysCA
+	(*SysTopology)(nil),                   // 142: cairn.meta.v1.SysTopology
+	(*SysBucket)(nil),                     // 143: cairn.meta.v1.SysBucket
+	(*ReplicationConfig)(nil),             // 144: cairn.meta.v1.ReplicationConfig
+	(*ReplicationRule)(nil),               // 145: cairn.meta.v1.ReplicationRule
+	(*BucketHome)(nil),                    // 146: cairn.meta.v1.BucketHome
+	(*SysGone)(nil),                       // 147: cairn.meta.v1.SysGone
+	(*BucketSetting)(nil),                 // 148: cairn.meta.v1.BucketSetting
+	(*SysTarget)(nil),                     // 149: cairn.meta.v1.SysTarget
+	(*SealedKV)(nil),                      // 150: cairn.meta.v1.SealedKV
+	(*TieringConfig)(nil),                 // 151: cairn.meta.v1.TieringConfig
+	(*LifecycleConfig)(nil),               // 152: cairn.meta.v1.LifecycleConfig
+	(*LifecycleRule)(nil),                 // 153: cairn.meta.v1.LifecycleRule
+	(*LifecycleFilter)(nil),               // 154: cairn.meta.v1.LifecycleFilter
+	(*LifecycleTransition)(nil),           // 155: cairn.meta.v1.LifecycleTransition
+	(*LifecycleExpiration)(nil),           // 156: cairn.meta.v1.LifecycleExpiration
+	(*LifecycleNoncurrentExpiration)(nil), // 157: cairn.meta.v1.LifecycleNoncurrentExpiration
+	(*NotificationConfig)(nil),            // 158: cairn.meta.v1.NotificationConfig
+	(*NotificationRule)(nil),              // 159: cairn.meta.v1.NotificationRule
+	(*PublicAccessBlock)(nil),             // 160: cairn.meta.v1.PublicAccessBlock
+	(*BucketLock)(nil),                    // 161: cairn.meta.v1.BucketLock
+	(*SysStore)(nil),                      // 162: cairn.meta.v1.SysStore
+	(*SysLevel)(nil),                      // 163: cairn.meta.v1.SysLevel
+	(*SysIdentity)(nil),                   // 164: cairn.meta.v1.SysIdentity
+	(*SysCommand)(nil),                    // 165: cairn.meta.v1.SysCommand
+	(*InitStoreOp)(nil),                   // 166: cairn.meta.v1.InitStoreOp
+	(*PutDriveOp)(nil),                    // 167: cairn.meta.v1.PutDriveOp
+	(*SetDriveStateOp)(nil),               // 168: cairn.meta.v1.SetDriveStateOp
+	(*ReplaceDriveOp)(nil),                // 169: cairn.meta.v1.ReplaceDriveOp
+	(*ReturnDriveOp)(nil),                 // 170: cairn.meta.v1.ReturnDriveOp
+	(*LeaveDriveOp)(nil),                  // 171: cairn.meta.v1.LeaveDriveOp
+	(*RemoveDriveOp)(nil),                 // 172: cairn.meta.v1.RemoveDriveOp
+	(*ClosePGsOp)(nil),                    // 173: cairn.meta.v1.ClosePGsOp
+	(*RemovePGsOp)(nil),                   // 174: cairn.meta.v1.RemovePGsOp
+	(*PGAt)(nil),                          // 175: cairn.meta.v1.PGAt
+	(*FirstNodeOp)(nil),                   // 176: cairn.meta.v1.FirstNodeOp
+	(*RotateCAOp)(nil),                    // 177: cairn.meta.v1.RotateCAOp
+	(*StepCAOp)(nil),                      // 178: cairn.meta.v1.StepCAOp
+	(*SetZoneOp)(nil),                     // 179: cairn.meta.v1.SetZoneOp
+	(*SetProtectionOp)(nil),               // 180: cairn.meta.v1.SetProtectionOp
+	(*PauseMovesOp)(nil),                  // 181: cairn.meta.v1.PauseMovesOp
+	(*PutPGsOp)(nil),                      // 182: cairn.meta.v1.PutPGsOp
+	(*UpdatePGOp)(nil),                    // 183: cairn.meta.v1.UpdatePGOp
+	(*LostOne)(nil),                       // 184: cairn.meta.v1.LostOne
+	(*PutGroupOp)(nil),                    // 185: cairn.meta.v1.PutGroupOp
+	(*CreateBucketOp)(nil),                // 186: cairn.meta.v1.CreateBucketOp
+	(*SetBucketStateOp)(nil),              // 187: cairn.meta.v1.SetBucketStateOp
+	(*RemoveBucketOp)(nil),                // 188: cairn.meta.v1.RemoveBucketOp
+	(*SetBucketConfigOp)(nil),             // 189: cairn.meta.v1.SetBucketConfigOp
+	(*SetImport)(nil),                     // 190: cairn.meta.v1.SetImport
+	(*ChangeTags)(nil),                    // 191: cairn.meta.v1.ChangeTags
+	(*SetSetting)(nil),                    // 192: cairn.meta.v1.SetSetting
+	(*SetNotification)(nil),               // 193: cairn.meta.v1.SetNotification
+	(*SetTiering)(nil),                    // 194: cairn.meta.v1.SetTiering
+	(*SetLifecycle)(nil),                  // 195: cairn.meta.v1.SetLifecycle
+	(*SetPublicAccessBlock)(nil),          // 196: cairn.meta.v1.SetPublicAccessBlock
+	(*SetOwnershipControls)(nil),          // 197: cairn.meta.v1.SetOwnershipControls
+	(*BucketRowsDoneOp)(nil),              // 198: cairn.meta.v1.BucketRowsDoneOp
+	(*DriveStartedOp)(nil),                // 199: cairn.meta.v1.DriveStartedOp
+	(*AddNodeOp)(nil),                     // 200: cairn.meta.v1.AddNodeOp
+	(*NodeStartedOp)(nil),                 // 201: cairn.meta.v1.NodeStartedOp
+	(*NodesDownOp)(nil),                   // 202: cairn.meta.v1.NodesDownOp
+	(*NodeRef)(nil),                       // 203: cairn.meta.v1.NodeRef
+	(*LeaveNodeOp)(nil),                   // 204: cairn.meta.v1.LeaveNodeOp
+	(*RemoveNodeOp)(nil),                  // 205: cairn.meta.v1.RemoveNodeOp
+	(*PutTokenOp)(nil),                    // 206: cairn.meta.v1.PutTokenOp
+	(*PutCAOp)(nil),                       // 207: cairn.meta.v1.PutCAOp
+	(*SetReplicasOp)(nil),                 // 208: cairn.meta.v1.SetReplicasOp
+	(*OutdoEpochsOp)(nil),                 // 209: cairn.meta.v1.OutdoEpochsOp
+	(*AdoptPGsOp)(nil),                    // 210: cairn.meta.v1.AdoptPGsOp
+	(*RelinkedOp)(nil),                    // 211: cairn.meta.v1.RelinkedOp
+	(*ReplicaLostOp)(nil),                 // 212: cairn.meta.v1.ReplicaLostOp
+	(*PutTargetOp)(nil),                   // 213: cairn.meta.v1.PutTargetOp
+	(*RemoveTargetOp)(nil),                // 214: cairn.meta.v1.RemoveTargetOp
+	(*RaiseFormatOp)(nil),                 // 215: cairn.meta.v1.RaiseFormatOp
+	(*ChangeIdentitiesOp)(nil),            // 216: cairn.meta.v1.ChangeIdentitiesOp
+	(*IdentityChange)(nil),                // 217: cairn.meta.v1.IdentityChange
+	(*ReleaseUnnamedOp)(nil),              // 218: cairn.meta.v1.ReleaseUnnamedOp
+	(*NewGroupOp)(nil),                    // 219: cairn.meta.v1.NewGroupOp
+	(*PutRangesOp)(nil),                   // 220: cairn.meta.v1.PutRangesOp
+	(*SysResult)(nil),                     // 221: cairn.meta.v1.SysResult
 }
 var file_proto_metapb_meta_proto_depIdxs = []int32{
 	0,   // 0: cairn.meta.v1.ChunkRef.compression:type_name -> cairn.meta.v1.Compression
@@ -19245,21 +19359,21 @@ var file_proto_metapb_meta_proto_depIdxs = []int32{
 	30,  // 23: cairn.meta.v1.ObjectRow.origin:type_name -> cairn.meta.v1.Origin
 	11,  // 24: cairn.meta.v1.Origin.proof:type_name -> cairn.meta.v1.Origin.Proof
 	12,  // 25: cairn.meta.v1.BucketImport.state:type_name -> cairn.meta.v1.BucketImport.State
-	143, // 26: cairn.meta.v1.BucketImport.write_back:type_name -> cairn.meta.v1.ReplicationRule
+	145, // 26: cairn.meta.v1.BucketImport.write_back:type_name -> cairn.meta.v1.ReplicationRule
 	2,   // 27: cairn.meta.v1.VersionSync.status:type_name -> cairn.meta.v1.ReplicationStatus
 	13,  // 28: cairn.meta.v1.Tiering.tier:type_name -> cairn.meta.v1.Tiering.Tier
 	26,  // 29: cairn.meta.v1.UploadRow.attributes:type_name -> cairn.meta.v1.Attributes
-	159, // 30: cairn.meta.v1.UploadRow.default_lock:type_name -> cairn.meta.v1.BucketLock
+	161, // 30: cairn.meta.v1.UploadRow.default_lock:type_name -> cairn.meta.v1.BucketLock
 	23,  // 31: cairn.meta.v1.PartRow.checksums:type_name -> cairn.meta.v1.Checksum
 	19,  // 32: cairn.meta.v1.PartRow.data:type_name -> cairn.meta.v1.Data
 	39,  // 33: cairn.meta.v1.ManifestRow.parts:type_name -> cairn.meta.v1.ManifestPart
 	23,  // 34: cairn.meta.v1.CompletedUploadRow.checksums:type_name -> cairn.meta.v1.Checksum
 	3,   // 35: cairn.meta.v1.BucketRow.versioning:type_name -> cairn.meta.v1.Versioning
 	43,  // 36: cairn.meta.v1.BucketRow.events:type_name -> cairn.meta.v1.BucketEvents
-	142, // 37: cairn.meta.v1.BucketRow.replication:type_name -> cairn.meta.v1.ReplicationConfig
-	144, // 38: cairn.meta.v1.BucketRow.home:type_name -> cairn.meta.v1.BucketHome
+	144, // 37: cairn.meta.v1.BucketRow.replication:type_name -> cairn.meta.v1.ReplicationConfig
+	146, // 38: cairn.meta.v1.BucketRow.home:type_name -> cairn.meta.v1.BucketHome
 	33,  // 39: cairn.meta.v1.BucketRow.import:type_name -> cairn.meta.v1.BucketImport
-	156, // 40: cairn.meta.v1.BucketEvents.config:type_name -> cairn.meta.v1.NotificationConfig
+	158, // 40: cairn.meta.v1.BucketEvents.config:type_name -> cairn.meta.v1.NotificationConfig
 	44,  // 41: cairn.meta.v1.BucketEvents.after:type_name -> cairn.meta.v1.EventsWait
 	18,  // 42: cairn.meta.v1.GarbageRow.chunks:type_name -> cairn.meta.v1.ChunkRef
 	51,  // 43: cairn.meta.v1.RangeDescriptor.start:type_name -> cairn.meta.v1.PosPB
@@ -19280,245 +19394,246 @@ var file_proto_metapb_meta_proto_depIdxs = []int32{
 	56,  // 58: cairn.meta.v1.EntriesPage.queue:type_name -> cairn.meta.v1.QueueRow
 	58,  // 59: cairn.meta.v1.EntriesPage.entries:type_name -> cairn.meta.v1.QueueEntry
 	44,  // 60: cairn.meta.v1.EventLogRow.waits:type_name -> cairn.meta.v1.EventsWait
-	54,  // 61: cairn.meta.v1.DeadEventRow.event:type_name -> cairn.meta.v1.EventRow
-	68,  // 62: cairn.meta.v1.RangeCommand.requester:type_name -> cairn.meta.v1.Requester
-	76,  // 63: cairn.meta.v1.RangeCommand.put_bucket:type_name -> cairn.meta.v1.PutBucketOp
-	77,  // 64: cairn.meta.v1.RangeCommand.fence_bucket:type_name -> cairn.meta.v1.FenceBucketOp
-	78,  // 65: cairn.meta.v1.RangeCommand.drop_bucket:type_name -> cairn.meta.v1.DropBucketOp
-	89,  // 66: cairn.meta.v1.RangeCommand.put_object:type_name -> cairn.meta.v1.PutObjectOp
-	90,  // 67: cairn.meta.v1.RangeCommand.delete_objects:type_name -> cairn.meta.v1.DeleteObjectsOp
-	92,  // 68: cairn.meta.v1.RangeCommand.create_upload:type_name -> cairn.meta.v1.CreateUploadOp
-	93,  // 69: cairn.meta.v1.RangeCommand.put_part:type_name -> cairn.meta.v1.PutPartOp
-	94,  // 70: cairn.meta.v1.RangeCommand.complete_upload:type_name -> cairn.meta.v1.CompleteUploadOp
-	95,  // 71: cairn.meta.v1.RangeCommand.abort_upload:type_name -> cairn.meta.v1.AbortUploadOp
-	99,  // 72: cairn.meta.v1.RangeCommand.rewrite_data:type_name -> cairn.meta.v1.RewriteDataOp
-	96,  // 73: cairn.meta.v1.RangeCommand.update_version:type_name -> cairn.meta.v1.UpdateVersionOp
-	103, // 74: cairn.meta.v1.RangeCommand.expire:type_name -> cairn.meta.v1.ExpireOp
-	101, // 75: cairn.meta.v1.RangeCommand.touch:type_name -> cairn.meta.v1.TouchOp
-	106, // 76: cairn.meta.v1.RangeCommand.drop_garbage:type_name -> cairn.meta.v1.DropGarbageOp
-	108, // 77: cairn.meta.v1.RangeCommand.expand_doomed:type_name -> cairn.meta.v1.ExpandDoomedOp
-	110, // 78: cairn.meta.v1.RangeCommand.sweep:type_name -> cairn.meta.v1.SweepOp
-	111, // 79: cairn.meta.v1.RangeCommand.drop_repair:type_name -> cairn.meta.v1.DropRepairOp
-	113, // 80: cairn.meta.v1.RangeCommand.tick:type_name -> cairn.meta.v1.TickOp
-	79,  // 81: cairn.meta.v1.RangeCommand.split:type_name -> cairn.meta.v1.SplitOp
-	86,  // 82: cairn.meta.v1.RangeCommand.check_bounds:type_name -> cairn.meta.v1.CheckBoundsOp
-	87,  // 83: cairn.meta.v1.RangeCommand.judge_bounds:type_name -> cairn.meta.v1.JudgeBoundsOp
-	114, // 84: cairn.meta.v1.RangeCommand.ack_events:type_name -> cairn.meta.v1.AckEventsOp
-	116, // 85: cairn.meta.v1.RangeCommand.hold_events:type_name -> cairn.meta.v1.HoldEventsOp
-	117, // 86: cairn.meta.v1.RangeCommand.trim_events:type_name -> cairn.meta.v1.TrimEventsOp
-	118, // 87: cairn.meta.v1.RangeCommand.fire_timers:type_name -> cairn.meta.v1.FireTimersOp
-	120, // 88: cairn.meta.v1.RangeCommand.drop_dead_events:type_name -> cairn.meta.v1.DropDeadEventsOp
-	121, // 89: cairn.meta.v1.RangeCommand.events_ready:type_name -> cairn.meta.v1.EventsReadyOp
-	122, // 90: cairn.meta.v1.RangeCommand.recovered:type_name -> cairn.meta.v1.RecoveredOp
-	123, // 91: cairn.meta.v1.RangeCommand.put_replica:type_name -> cairn.meta.v1.PutReplicaOp
-	124, // 92: cairn.meta.v1.RangeCommand.settle_entries:type_name -> cairn.meta.v1.SettleEntriesOp
-	126, // 93: cairn.meta.v1.RangeCommand.walked:type_name -> cairn.meta.v1.WalkedOp
-	127, // 94: cairn.meta.v1.RangeCommand.resync:type_name -> cairn.meta.v1.ResyncOp
-	128, // 95: cairn.meta.v1.RangeCommand.import:type_name -> cairn.meta.v1.ImportOp
-	131, // 96: cairn.meta.v1.RangeCommand.amend_import:type_name -> cairn.meta.v1.AmendImportOp
-	80,  // 97: cairn.meta.v1.RangeCommand.freeze:type_name -> cairn.meta.v1.FreezeOp
-	81,  // 98: cairn.meta.v1.RangeCommand.merge:type_name -> cairn.meta.v1.MergeOp
-	82,  // 99: cairn.meta.v1.RangeCommand.settle_merge:type_name -> cairn.meta.v1.SettleMergeOp
-	83,  // 100: cairn.meta.v1.RangeCommand.thaw:type_name -> cairn.meta.v1.ThawOp
-	42,  // 101: cairn.meta.v1.PutBucketOp.row:type_name -> cairn.meta.v1.BucketRow
-	51,  // 102: cairn.meta.v1.SplitOp.at:type_name -> cairn.meta.v1.PosPB
-	84,  // 103: cairn.meta.v1.SplitOp.replicas:type_name -> cairn.meta.v1.ChildReplica
-	42,  // 104: cairn.meta.v1.MergeOp.bucket:type_name -> cairn.meta.v1.BucketRow
-	65,  // 105: cairn.meta.v1.MergeOp.queues:type_name -> cairn.meta.v1.QueueState
-	51,  // 106: cairn.meta.v1.ChildRow.start:type_name -> cairn.meta.v1.PosPB
-	51,  // 107: cairn.meta.v1.ChildRow.end:type_name -> cairn.meta.v1.PosPB
-	84,  // 108: cairn.meta.v1.ChildRow.replicas:type_name -> cairn.meta.v1.ChildReplica
-	87,  // 109: cairn.meta.v1.CheckRow.found:type_name -> cairn.meta.v1.JudgeBoundsOp
-	29,  // 110: cairn.meta.v1.PutObjectOp.row:type_name -> cairn.meta.v1.ObjectRow
-	74,  // 111: cairn.meta.v1.PutObjectOp.conditions:type_name -> cairn.meta.v1.Conditions
-	91,  // 112: cairn.meta.v1.DeleteObjectsOp.entries:type_name -> cairn.meta.v1.DeleteEntry
-	74,  // 113: cairn.meta.v1.DeleteEntry.conditions:type_name -> cairn.meta.v1.Conditions
-	37,  // 114: cairn.meta.v1.CreateUploadOp.row:type_name -> cairn.meta.v1.UploadRow
-	38,  // 115: cairn.meta.v1.PutPartOp.row:type_name -> cairn.meta.v1.PartRow
-	39,  // 116: cairn.meta.v1.CompleteUploadOp.parts:type_name -> cairn.meta.v1.ManifestPart
-	23,  // 117: cairn.meta.v1.CompleteUploadOp.checksums:type_name -> cairn.meta.v1.Checksum
-	74,  // 118: cairn.meta.v1.CompleteUploadOp.conditions:type_name -> cairn.meta.v1.Conditions
-	29,  // 119: cairn.meta.v1.CompleteUploadOp.replica:type_name -> cairn.meta.v1.ObjectRow
-	131, // 120: cairn.meta.v1.CompleteUploadOp.imported:type_name -> cairn.meta.v1.AmendImportOp
-	25,  // 121: cairn.meta.v1.UpdateVersionOp.tags:type_name -> cairn.meta.v1.Tags
-	98,  // 122: cairn.meta.v1.UpdateVersionOp.retention:type_name -> cairn.meta.v1.Retention
-	36,  // 123: cairn.meta.v1.UpdateVersionOp.restore:type_name -> cairn.meta.v1.Restore
-	97,  // 124: cairn.meta.v1.UpdateVersionOp.acl:type_name -> cairn.meta.v1.SetACL
-	27,  // 125: cairn.meta.v1.SetACL.acl:type_name -> cairn.meta.v1.ACL
-	19,  // 126: cairn.meta.v1.RewriteDataOp.data:type_name -> cairn.meta.v1.Data
-	18,  // 127: cairn.meta.v1.RewriteDataOp.release:type_name -> cairn.meta.v1.ChunkRef
-	100, // 128: cairn.meta.v1.RewriteDataOp.tier:type_name -> cairn.meta.v1.ChangeTier
-	21,  // 129: cairn.meta.v1.RewriteDataOp.encryption:type_name -> cairn.meta.v1.Encryption
-	105, // 130: cairn.meta.v1.RewriteDataOp.judged:type_name -> cairn.meta.v1.Judged
-	13,  // 131: cairn.meta.v1.ChangeTier.to:type_name -> cairn.meta.v1.Tiering.Tier
-	102, // 132: cairn.meta.v1.TouchOp.entries:type_name -> cairn.meta.v1.TouchEntry
-	104, // 133: cairn.meta.v1.ExpireOp.entries:type_name -> cairn.meta.v1.ExpireEntry
-	14,  // 134: cairn.meta.v1.ExpireEntry.what:type_name -> cairn.meta.v1.ExpireEntry.What
-	105, // 135: cairn.meta.v1.ExpireEntry.judged:type_name -> cairn.meta.v1.Judged
-	107, // 136: cairn.meta.v1.DropGarbageOp.ids:type_name -> cairn.meta.v1.GarbageID
-	109, // 137: cairn.meta.v1.ExpandDoomedOp.only:type_name -> cairn.meta.v1.DoomedID
-	112, // 138: cairn.meta.v1.DropRepairOp.ids:type_name -> cairn.meta.v1.RepairID
-	115, // 139: cairn.meta.v1.AckEventsOp.dead:type_name -> cairn.meta.v1.DeadEvent
-	119, // 140: cairn.meta.v1.FireTimersOp.ids:type_name -> cairn.meta.v1.EventTimerID
-	44,  // 141: cairn.meta.v1.EventsReadyOp.waits:type_name -> cairn.meta.v1.EventsWait
-	29,  // 142: cairn.meta.v1.PutReplicaOp.row:type_name -> cairn.meta.v1.ObjectRow
-	125, // 143: cairn.meta.v1.SettleEntriesOp.failed:type_name -> cairn.meta.v1.FailedEntry
-	59,  // 144: cairn.meta.v1.WalkedOp.from:type_name -> cairn.meta.v1.VersionPos
-	59,  // 145: cairn.meta.v1.WalkedOp.to:type_name -> cairn.meta.v1.VersionPos
-	59,  // 146: cairn.meta.v1.WalkedOp.versions:type_name -> cairn.meta.v1.VersionPos
-	129, // 147: cairn.meta.v1.ImportOp.keys:type_name -> cairn.meta.v1.ImportKey
-	130, // 148: cairn.meta.v1.ImportKey.entries:type_name -> cairn.meta.v1.ImportEntry
-	29,  // 149: cairn.meta.v1.ImportEntry.row:type_name -> cairn.meta.v1.ObjectRow
-	15,  // 150: cairn.meta.v1.ImportEntry.writer:type_name -> cairn.meta.v1.ImportEntry.Writer
-	26,  // 151: cairn.meta.v1.AmendImportOp.describe:type_name -> cairn.meta.v1.Attributes
-	29,  // 152: cairn.meta.v1.AmendImportOp.fill:type_name -> cairn.meta.v1.ObjectRow
-	23,  // 153: cairn.meta.v1.RangeResult.checksums:type_name -> cairn.meta.v1.Checksum
-	132, // 154: cairn.meta.v1.RangeResult.entries:type_name -> cairn.meta.v1.RangeResult
-	135, // 155: cairn.meta.v1.RangeResult.ranges:type_name -> cairn.meta.v1.SysGroup
-	44,  // 156: cairn.meta.v1.RangeResult.waits:type_name -> cairn.meta.v1.EventsWait
-	4,   // 157: cairn.meta.v1.RangeResult.replica:type_name -> cairn.meta.v1.ReplicaOutcome
-	5,   // 158: cairn.meta.v1.RangeResult.imported:type_name -> cairn.meta.v1.ImportOutcome
-	42,  // 159: cairn.meta.v1.RangeResult.kept:type_name -> cairn.meta.v1.BucketRow
-	51,  // 160: cairn.meta.v1.SysGroup.start:type_name -> cairn.meta.v1.PosPB
-	51,  // 161: cairn.meta.v1.SysGroup.end:type_name -> cairn.meta.v1.PosPB
-	136, // 162: cairn.meta.v1.SysGroup.replicas:type_name -> cairn.meta.v1.SysReplica
-	160, // 163: cairn.meta.v1.SysTopology.store:type_name -> cairn.meta.v1.SysStore
-	137, // 164: cairn.meta.v1.SysTopology.nodes:type_name -> cairn.meta.v1.SysNode
-	133, // 165: cairn.meta.v1.SysTopology.drives:type_name -> cairn.meta.v1.SysDrive
-	134, // 166: cairn.meta.v1.SysTopology.pgs:type_name -> cairn.meta.v1.SysPG
-	135, // 167: cairn.meta.v1.SysTopology.groups:type_name -> cairn.meta.v1.SysGroup
-	139, // 168: cairn.meta.v1.SysTopology.ca:type_name -> cairn.meta.v1.SysCA
-	6,   // 169: cairn.meta.v1.SysBucket.state:type_name -> cairn.meta.v1.BucketState
-	3,   // 170: cairn.meta.v1.SysBucket.versioning:type_name -> cairn.meta.v1.Versioning
-	159, // 171: cairn.meta.v1.SysBucket.default_lock:type_name -> cairn.meta.v1.BucketLock
-	24,  // 172: cairn.meta.v1.SysBucket.tags:type_name -> cairn.meta.v1.KV
-	158, // 173: cairn.meta.v1.SysBucket.public_access_block:type_name -> cairn.meta.v1.PublicAccessBlock
-	150, // 174: cairn.meta.v1.SysBucket.lifecycle:type_name -> cairn.meta.v1.LifecycleConfig
-	149, // 175: cairn.meta.v1.SysBucket.tiering:type_name -> cairn.meta.v1.TieringConfig
-	156, // 176: cairn.meta.v1.SysBucket.notification:type_name -> cairn.meta.v1.NotificationConfig
-	146, // 177: cairn.meta.v1.SysBucket.settings:type_name -> cairn.meta.v1.BucketSetting
-	27,  // 178: cairn.meta.v1.SysBucket.acl:type_name -> cairn.meta.v1.ACL
-	44,  // 179: cairn.meta.v1.SysBucket.events_after:type_name -> cairn.meta.v1.EventsWait
-	142, // 180: cairn.meta.v1.SysBucket.replication:type_name -> cairn.meta.v1.ReplicationConfig
-	144, // 181: cairn.meta.v1.SysBucket.home:type_name -> cairn.meta.v1.BucketHome
-	33,  // 182: cairn.meta.v1.SysBucket.import:type_name -> cairn.meta.v1.BucketImport
-	143, // 183: cairn.meta.v1.ReplicationConfig.rules:type_name -> cairn.meta.v1.ReplicationRule
-	152, // 184: cairn.meta.v1.ReplicationRule.filter:type_name -> cairn.meta.v1.LifecycleFilter
-	44,  // 185: cairn.meta.v1.SysGone.events_after:type_name -> cairn.meta.v1.EventsWait
-	24,  // 186: cairn.meta.v1.SysTarget.settings:type_name -> cairn.meta.v1.KV
-	148, // 187: cairn.meta.v1.SysTarget.secrets:type_name -> cairn.meta.v1.SealedKV
-	7,   // 188: cairn.meta.v1.SysTarget.when_full:type_name -> cairn.meta.v1.WhenFull
-	152, // 189: cairn.meta.v1.TieringConfig.filter:type_name -> cairn.meta.v1.LifecycleFilter
-	151, // 190: cairn.meta.v1.LifecycleConfig.rules:type_name -> cairn.meta.v1.LifecycleRule
-	152, // 191: cairn.meta.v1.LifecycleRule.filter:type_name -> cairn.meta.v1.LifecycleFilter
-	153, // 192: cairn.meta.v1.LifecycleRule.transitions:type_name -> cairn.meta.v1.LifecycleTransition
-	153, // 193: cairn.meta.v1.LifecycleRule.noncurrent_transitions:type_name -> cairn.meta.v1.LifecycleTransition
-	154, // 194: cairn.meta.v1.LifecycleRule.expiration:type_name -> cairn.meta.v1.LifecycleExpiration
-	155, // 195: cairn.meta.v1.LifecycleRule.noncurrent_expiration:type_name -> cairn.meta.v1.LifecycleNoncurrentExpiration
-	24,  // 196: cairn.meta.v1.LifecycleFilter.tags:type_name -> cairn.meta.v1.KV
-	157, // 197: cairn.meta.v1.NotificationConfig.rules:type_name -> cairn.meta.v1.NotificationRule
-	16,  // 198: cairn.meta.v1.NotificationRule.kind:type_name -> cairn.meta.v1.NotificationRule.Kind
-	161, // 199: cairn.meta.v1.SysStore.protection:type_name -> cairn.meta.v1.SysLevel
-	164, // 200: cairn.meta.v1.SysCommand.init_store:type_name -> cairn.meta.v1.InitStoreOp
-	165, // 201: cairn.meta.v1.SysCommand.put_drive:type_name -> cairn.meta.v1.PutDriveOp
-	166, // 202: cairn.meta.v1.SysCommand.set_drive_state:type_name -> cairn.meta.v1.SetDriveStateOp
-	167, // 203: cairn.meta.v1.SysCommand.replace_drive:type_name -> cairn.meta.v1.ReplaceDriveOp
-	180, // 204: cairn.meta.v1.SysCommand.put_pgs:type_name -> cairn.meta.v1.PutPGsOp
-	181, // 205: cairn.meta.v1.SysCommand.update_pg:type_name -> cairn.meta.v1.UpdatePGOp
-	183, // 206: cairn.meta.v1.SysCommand.put_group:type_name -> cairn.meta.v1.PutGroupOp
-	184, // 207: cairn.meta.v1.SysCommand.create_bucket:type_name -> cairn.meta.v1.CreateBucketOp
-	185, // 208: cairn.meta.v1.SysCommand.set_bucket_state:type_name -> cairn.meta.v1.SetBucketStateOp
-	186, // 209: cairn.meta.v1.SysCommand.remove_bucket:type_name -> cairn.meta.v1.RemoveBucketOp
-	187, // 210: cairn.meta.v1.SysCommand.set_bucket_config:type_name -> cairn.meta.v1.SetBucketConfigOp
-	196, // 211: cairn.meta.v1.SysCommand.bucket_rows_done:type_name -> cairn.meta.v1.BucketRowsDoneOp
-	197, // 212: cairn.meta.v1.SysCommand.drive_started:type_name -> cairn.meta.v1.DriveStartedOp
-	217, // 213: cairn.meta.v1.SysCommand.new_group:type_name -> cairn.meta.v1.NewGroupOp
-	218, // 214: cairn.meta.v1.SysCommand.put_ranges:type_name -> cairn.meta.v1.PutRangesOp
-	198, // 215: cairn.meta.v1.SysCommand.add_node:type_name -> cairn.meta.v1.AddNodeOp
-	199, // 216: cairn.meta.v1.SysCommand.node_started:type_name -> cairn.meta.v1.NodeStartedOp
-	200, // 217: cairn.meta.v1.SysCommand.nodes_down:type_name -> cairn.meta.v1.NodesDownOp
-	202, // 218: cairn.meta.v1.SysCommand.leave_node:type_name -> cairn.meta.v1.LeaveNodeOp
-	203, // 219: cairn.meta.v1.SysCommand.remove_node:type_name -> cairn.meta.v1.RemoveNodeOp
-	204, // 220: cairn.meta.v1.SysCommand.put_token:type_name -> cairn.meta.v1.PutTokenOp
-	205, // 221: cairn.meta.v1.SysCommand.put_ca:type_name -> cairn.meta.v1.PutCAOp
-	206, // 222: cairn.meta.v1.SysCommand.set_replicas:type_name -> cairn.meta.v1.SetReplicasOp
-	210, // 223: cairn.meta.v1.SysCommand.replica_lost:type_name -> cairn.meta.v1.ReplicaLostOp
-	211, // 224: cairn.meta.v1.SysCommand.put_target:type_name -> cairn.meta.v1.PutTargetOp
-	212, // 225: cairn.meta.v1.SysCommand.remove_target:type_name -> cairn.meta.v1.RemoveTargetOp
-	213, // 226: cairn.meta.v1.SysCommand.raise_format:type_name -> cairn.meta.v1.RaiseFormatOp
-	168, // 227: cairn.meta.v1.SysCommand.return_drive:type_name -> cairn.meta.v1.ReturnDriveOp
-	169, // 228: cairn.meta.v1.SysCommand.leave_drive:type_name -> cairn.meta.v1.LeaveDriveOp
-	170, // 229: cairn.meta.v1.SysCommand.remove_drive:type_name -> cairn.meta.v1.RemoveDriveOp
-	171, // 230: cairn.meta.v1.SysCommand.close_pgs:type_name -> cairn.meta.v1.ClosePGsOp
-	172, // 231: cairn.meta.v1.SysCommand.remove_pgs:type_name -> cairn.meta.v1.RemovePGsOp
-	174, // 232: cairn.meta.v1.SysCommand.first_node:type_name -> cairn.meta.v1.FirstNodeOp
-	175, // 233: cairn.meta.v1.SysCommand.rotate_ca:type_name -> cairn.meta.v1.RotateCAOp
-	176, // 234: cairn.meta.v1.SysCommand.step_ca:type_name -> cairn.meta.v1.StepCAOp
-	179, // 235: cairn.meta.v1.SysCommand.pause_moves:type_name -> cairn.meta.v1.PauseMovesOp
-	216, // 236: cairn.meta.v1.SysCommand.release_unnamed:type_name -> cairn.meta.v1.ReleaseUnnamedOp
-	214, // 237: cairn.meta.v1.SysCommand.change_identities:type_name -> cairn.meta.v1.ChangeIdentitiesOp
-	207, // 238: cairn.meta.v1.SysCommand.outdo_epochs:type_name -> cairn.meta.v1.OutdoEpochsOp
-	208, // 239: cairn.meta.v1.SysCommand.adopt_pgs:type_name -> cairn.meta.v1.AdoptPGsOp
-	209, // 240: cairn.meta.v1.SysCommand.relinked:type_name -> cairn.meta.v1.RelinkedOp
-	178, // 241: cairn.meta.v1.SysCommand.set_protection:type_name -> cairn.meta.v1.SetProtectionOp
-	177, // 242: cairn.meta.v1.SysCommand.set_zone:type_name -> cairn.meta.v1.SetZoneOp
-	133, // 243: cairn.meta.v1.InitStoreOp.drives:type_name -> cairn.meta.v1.SysDrive
-	134, // 244: cairn.meta.v1.InitStoreOp.pgs:type_name -> cairn.meta.v1.SysPG
-	135, // 245: cairn.meta.v1.InitStoreOp.groups:type_name -> cairn.meta.v1.SysGroup
-	137, // 246: cairn.meta.v1.InitStoreOp.nodes:type_name -> cairn.meta.v1.SysNode
-	161, // 247: cairn.meta.v1.InitStoreOp.protection:type_name -> cairn.meta.v1.SysLevel
-	133, // 248: cairn.meta.v1.PutDriveOp.drive:type_name -> cairn.meta.v1.SysDrive
-	133, // 249: cairn.meta.v1.ReplaceDriveOp.new:type_name -> cairn.meta.v1.SysDrive
-	173, // 250: cairn.meta.v1.RemovePGsOp.pgs:type_name -> cairn.meta.v1.PGAt
-	137, // 251: cairn.meta.v1.FirstNodeOp.node:type_name -> cairn.meta.v1.SysNode
-	147, // 252: cairn.meta.v1.FirstNodeOp.targets:type_name -> cairn.meta.v1.SysTarget
-	139, // 253: cairn.meta.v1.RotateCAOp.next:type_name -> cairn.meta.v1.SysCA
-	147, // 254: cairn.meta.v1.StepCAOp.targets:type_name -> cairn.meta.v1.SysTarget
-	161, // 255: cairn.meta.v1.SetProtectionOp.protection:type_name -> cairn.meta.v1.SysLevel
-	161, // 256: cairn.meta.v1.SetProtectionOp.if_protection:type_name -> cairn.meta.v1.SysLevel
-	134, // 257: cairn.meta.v1.PutPGsOp.pgs:type_name -> cairn.meta.v1.SysPG
-	134, // 258: cairn.meta.v1.UpdatePGOp.pg:type_name -> cairn.meta.v1.SysPG
-	182, // 259: cairn.meta.v1.UpdatePGOp.lost:type_name -> cairn.meta.v1.LostOne
-	135, // 260: cairn.meta.v1.PutGroupOp.group:type_name -> cairn.meta.v1.SysGroup
-	141, // 261: cairn.meta.v1.CreateBucketOp.bucket:type_name -> cairn.meta.v1.SysBucket
-	6,   // 262: cairn.meta.v1.SetBucketStateOp.from:type_name -> cairn.meta.v1.BucketState
-	6,   // 263: cairn.meta.v1.SetBucketStateOp.to:type_name -> cairn.meta.v1.BucketState
-	44,  // 264: cairn.meta.v1.RemoveBucketOp.waits:type_name -> cairn.meta.v1.EventsWait
-	3,   // 265: cairn.meta.v1.SetBucketConfigOp.versioning:type_name -> cairn.meta.v1.Versioning
-	159, // 266: cairn.meta.v1.SetBucketConfigOp.lock:type_name -> cairn.meta.v1.BucketLock
-	25,  // 267: cairn.meta.v1.SetBucketConfigOp.tags:type_name -> cairn.meta.v1.Tags
-	194, // 268: cairn.meta.v1.SetBucketConfigOp.public_access_block:type_name -> cairn.meta.v1.SetPublicAccessBlock
-	195, // 269: cairn.meta.v1.SetBucketConfigOp.ownership_controls:type_name -> cairn.meta.v1.SetOwnershipControls
-	193, // 270: cairn.meta.v1.SetBucketConfigOp.lifecycle:type_name -> cairn.meta.v1.SetLifecycle
-	192, // 271: cairn.meta.v1.SetBucketConfigOp.tiering:type_name -> cairn.meta.v1.SetTiering
-	191, // 272: cairn.meta.v1.SetBucketConfigOp.notification:type_name -> cairn.meta.v1.SetNotification
-	190, // 273: cairn.meta.v1.SetBucketConfigOp.setting:type_name -> cairn.meta.v1.SetSetting
-	97,  // 274: cairn.meta.v1.SetBucketConfigOp.acl:type_name -> cairn.meta.v1.SetACL
-	189, // 275: cairn.meta.v1.SetBucketConfigOp.change_tags:type_name -> cairn.meta.v1.ChangeTags
-	142, // 276: cairn.meta.v1.SetBucketConfigOp.replication:type_name -> cairn.meta.v1.ReplicationConfig
-	144, // 277: cairn.meta.v1.SetBucketConfigOp.home:type_name -> cairn.meta.v1.BucketHome
-	188, // 278: cairn.meta.v1.SetBucketConfigOp.import:type_name -> cairn.meta.v1.SetImport
-	33,  // 279: cairn.meta.v1.SetImport.import:type_name -> cairn.meta.v1.BucketImport
-	24,  // 280: cairn.meta.v1.ChangeTags.put:type_name -> cairn.meta.v1.KV
-	156, // 281: cairn.meta.v1.SetNotification.config:type_name -> cairn.meta.v1.NotificationConfig
-	149, // 282: cairn.meta.v1.SetTiering.put:type_name -> cairn.meta.v1.TieringConfig
-	150, // 283: cairn.meta.v1.SetLifecycle.config:type_name -> cairn.meta.v1.LifecycleConfig
-	158, // 284: cairn.meta.v1.SetPublicAccessBlock.block:type_name -> cairn.meta.v1.PublicAccessBlock
-	137, // 285: cairn.meta.v1.AddNodeOp.node:type_name -> cairn.meta.v1.SysNode
-	201, // 286: cairn.meta.v1.NodesDownOp.nodes:type_name -> cairn.meta.v1.NodeRef
-	136, // 287: cairn.meta.v1.SetReplicasOp.replicas:type_name -> cairn.meta.v1.SysReplica
-	173, // 288: cairn.meta.v1.OutdoEpochsOp.pgs:type_name -> cairn.meta.v1.PGAt
-	134, // 289: cairn.meta.v1.AdoptPGsOp.pgs:type_name -> cairn.meta.v1.SysPG
-	147, // 290: cairn.meta.v1.PutTargetOp.target:type_name -> cairn.meta.v1.SysTarget
-	215, // 291: cairn.meta.v1.ChangeIdentitiesOp.changes:type_name -> cairn.meta.v1.IdentityChange
-	17,  // 292: cairn.meta.v1.IdentityChange.change:type_name -> cairn.meta.v1.IdentityChange.Change
-	135, // 293: cairn.meta.v1.PutRangesOp.ranges:type_name -> cairn.meta.v1.SysGroup
-	141, // 294: cairn.meta.v1.SysResult.bucket:type_name -> cairn.meta.v1.SysBucket
-	295, // [295:295] is the sub-list for method output_type
-	295, // [295:295] is the sub-list for method input_type
-	295, // [295:295] is the sub-list for extension type_name
-	295, // [295:295] is the sub-list for extension extendee
-	0,   // [0:295] is the sub-list for field type_name
+	73,  // 61: cairn.meta.v1.MergedOutboxes.ranges:type_name -> cairn.meta.v1.MergedOutbox
+	54,  // 62: cairn.meta.v1.DeadEventRow.event:type_name -> cairn.meta.v1.EventRow
+	68,  // 63: cairn.meta.v1.RangeCommand.requester:type_name -> cairn.meta.v1.Requester
+	78,  // 64: cairn.meta.v1.RangeCommand.put_bucket:type_name -> cairn.meta.v1.PutBucketOp
+	79,  // 65: cairn.meta.v1.RangeCommand.fence_bucket:type_name -> cairn.meta.v1.FenceBucketOp
+	80,  // 66: cairn.meta.v1.RangeCommand.drop_bucket:type_name -> cairn.meta.v1.DropBucketOp
+	91,  // 67: cairn.meta.v1.RangeCommand.put_object:type_name -> cairn.meta.v1.PutObjectOp
+	92,  // 68: cairn.meta.v1.RangeCommand.delete_objects:type_name -> cairn.meta.v1.DeleteObjectsOp
+	94,  // 69: cairn.meta.v1.RangeCommand.create_upload:type_name -> cairn.meta.v1.CreateUploadOp
+	95,  // 70: cairn.meta.v1.RangeCommand.put_part:type_name -> cairn.meta.v1.PutPartOp
+	96,  // 71: cairn.meta.v1.RangeCommand.complete_upload:type_name -> cairn.meta.v1.CompleteUploadOp
+	97,  // 72: cairn.meta.v1.RangeCommand.abort_upload:type_name -> cairn.meta.v1.AbortUploadOp
+	101, // 73: cairn.meta.v1.RangeCommand.rewrite_data:type_name -> cairn.meta.v1.RewriteDataOp
+	98,  // 74: cairn.meta.v1.RangeCommand.update_version:type_name -> cairn.meta.v1.UpdateVersionOp
+	105, // 75: cairn.meta.v1.RangeCommand.expire:type_name -> cairn.meta.v1.ExpireOp
+	103, // 76: cairn.meta.v1.RangeCommand.touch:type_name -> cairn.meta.v1.TouchOp
+	108, // 77: cairn.meta.v1.RangeCommand.drop_garbage:type_name -> cairn.meta.v1.DropGarbageOp
+	110, // 78: cairn.meta.v1.RangeCommand.expand_doomed:type_name -> cairn.meta.v1.ExpandDoomedOp
+	112, // 79: cairn.meta.v1.RangeCommand.sweep:type_name -> cairn.meta.v1.SweepOp
+	113, // 80: cairn.meta.v1.RangeCommand.drop_repair:type_name -> cairn.meta.v1.DropRepairOp
+	115, // 81: cairn.meta.v1.RangeCommand.tick:type_name -> cairn.meta.v1.TickOp
+	81,  // 82: cairn.meta.v1.RangeCommand.split:type_name -> cairn.meta.v1.SplitOp
+	88,  // 83: cairn.meta.v1.RangeCommand.check_bounds:type_name -> cairn.meta.v1.CheckBoundsOp
+	89,  // 84: cairn.meta.v1.RangeCommand.judge_bounds:type_name -> cairn.meta.v1.JudgeBoundsOp
+	116, // 85: cairn.meta.v1.RangeCommand.ack_events:type_name -> cairn.meta.v1.AckEventsOp
+	118, // 86: cairn.meta.v1.RangeCommand.hold_events:type_name -> cairn.meta.v1.HoldEventsOp
+	119, // 87: cairn.meta.v1.RangeCommand.trim_events:type_name -> cairn.meta.v1.TrimEventsOp
+	120, // 88: cairn.meta.v1.RangeCommand.fire_timers:type_name -> cairn.meta.v1.FireTimersOp
+	122, // 89: cairn.meta.v1.RangeCommand.drop_dead_events:type_name -> cairn.meta.v1.DropDeadEventsOp
+	123, // 90: cairn.meta.v1.RangeCommand.events_ready:type_name -> cairn.meta.v1.EventsReadyOp
+	124, // 91: cairn.meta.v1.RangeCommand.recovered:type_name -> cairn.meta.v1.RecoveredOp
+	125, // 92: cairn.meta.v1.RangeCommand.put_replica:type_name -> cairn.meta.v1.PutReplicaOp
+	126, // 93: cairn.meta.v1.RangeCommand.settle_entries:type_name -> cairn.meta.v1.SettleEntriesOp
+	128, // 94: cairn.meta.v1.RangeCommand.walked:type_name -> cairn.meta.v1.WalkedOp
+	129, // 95: cairn.meta.v1.RangeCommand.resync:type_name -> cairn.meta.v1.ResyncOp
+	130, // 96: cairn.meta.v1.RangeCommand.import:type_name -> cairn.meta.v1.ImportOp
+	133, // 97: cairn.meta.v1.RangeCommand.amend_import:type_name -> cairn.meta.v1.AmendImportOp
+	82,  // 98: cairn.meta.v1.RangeCommand.freeze:type_name -> cairn.meta.v1.FreezeOp
+	83,  // 99: cairn.meta.v1.RangeCommand.merge:type_name -> cairn.meta.v1.MergeOp
+	84,  // 100: cairn.meta.v1.RangeCommand.settle_merge:type_name -> cairn.meta.v1.SettleMergeOp
+	85,  // 101: cairn.meta.v1.RangeCommand.thaw:type_name -> cairn.meta.v1.ThawOp
+	42,  // 102: cairn.meta.v1.PutBucketOp.row:type_name -> cairn.meta.v1.BucketRow
+	51,  // 103: cairn.meta.v1.SplitOp.at:type_name -> cairn.meta.v1.PosPB
+	86,  // 104: cairn.meta.v1.SplitOp.replicas:type_name -> cairn.meta.v1.ChildReplica
+	42,  // 105: cairn.meta.v1.MergeOp.bucket:type_name -> cairn.meta.v1.BucketRow
+	65,  // 106: cairn.meta.v1.MergeOp.queues:type_name -> cairn.meta.v1.QueueState
+	51,  // 107: cairn.meta.v1.ChildRow.start:type_name -> cairn.meta.v1.PosPB
+	51,  // 108: cairn.meta.v1.ChildRow.end:type_name -> cairn.meta.v1.PosPB
+	86,  // 109: cairn.meta.v1.ChildRow.replicas:type_name -> cairn.meta.v1.ChildReplica
+	89,  // 110: cairn.meta.v1.CheckRow.found:type_name -> cairn.meta.v1.JudgeBoundsOp
+	29,  // 111: cairn.meta.v1.PutObjectOp.row:type_name -> cairn.meta.v1.ObjectRow
+	76,  // 112: cairn.meta.v1.PutObjectOp.conditions:type_name -> cairn.meta.v1.Conditions
+	93,  // 113: cairn.meta.v1.DeleteObjectsOp.entries:type_name -> cairn.meta.v1.DeleteEntry
+	76,  // 114: cairn.meta.v1.DeleteEntry.conditions:type_name -> cairn.meta.v1.Conditions
+	37,  // 115: cairn.meta.v1.CreateUploadOp.row:type_name -> cairn.meta.v1.UploadRow
+	38,  // 116: cairn.meta.v1.PutPartOp.row:type_name -> cairn.meta.v1.PartRow
+	39,  // 117: cairn.meta.v1.CompleteUploadOp.parts:type_name -> cairn.meta.v1.ManifestPart
+	23,  // 118: cairn.meta.v1.CompleteUploadOp.checksums:type_name -> cairn.meta.v1.Checksum
+	76,  // 119: cairn.meta.v1.CompleteUploadOp.conditions:type_name -> cairn.meta.v1.Conditions
+	29,  // 120: cairn.meta.v1.CompleteUploadOp.replica:type_name -> cairn.meta.v1.ObjectRow
+	133, // 121: cairn.meta.v1.CompleteUploadOp.imported:type_name -> cairn.meta.v1.AmendImportOp
+	25,  // 122: cairn.meta.v1.UpdateVersionOp.tags:type_name -> cairn.meta.v1.Tags
+	100, // 123: cairn.meta.v1.UpdateVersionOp.retention:type_name -> cairn.meta.v1.Retention
+	36,  // 124: cairn.meta.v1.UpdateVersionOp.restore:type_name -> cairn.meta.v1.Restore
+	99,  // 125: cairn.meta.v1.UpdateVersionOp.acl:type_name -> cairn.meta.v1.SetACL
+	27,  // 126: cairn.meta.v1.SetACL.acl:type_name -> cairn.meta.v1.ACL
+	19,  // 127: cairn.meta.v1.RewriteDataOp.data:type_name -> cairn.meta.v1.Data
+	18,  // 128: cairn.meta.v1.RewriteDataOp.release:type_name -> cairn.meta.v1.ChunkRef
+	102, // 129: cairn.meta.v1.RewriteDataOp.tier:type_name -> cairn.meta.v1.ChangeTier
+	21,  // 130: cairn.meta.v1.RewriteDataOp.encryption:type_name -> cairn.meta.v1.Encryption
+	107, // 131: cairn.meta.v1.RewriteDataOp.judged:type_name -> cairn.meta.v1.Judged
+	13,  // 132: cairn.meta.v1.ChangeTier.to:type_name -> cairn.meta.v1.Tiering.Tier
+	104, // 133: cairn.meta.v1.TouchOp.entries:type_name -> cairn.meta.v1.TouchEntry
+	106, // 134: cairn.meta.v1.ExpireOp.entries:type_name -> cairn.meta.v1.ExpireEntry
+	14,  // 135: cairn.meta.v1.ExpireEntry.what:type_name -> cairn.meta.v1.ExpireEntry.What
+	107, // 136: cairn.meta.v1.ExpireEntry.judged:type_name -> cairn.meta.v1.Judged
+	109, // 137: cairn.meta.v1.DropGarbageOp.ids:type_name -> cairn.meta.v1.GarbageID
+	111, // 138: cairn.meta.v1.ExpandDoomedOp.only:type_name -> cairn.meta.v1.DoomedID
+	114, // 139: cairn.meta.v1.DropRepairOp.ids:type_name -> cairn.meta.v1.RepairID
+	117, // 140: cairn.meta.v1.AckEventsOp.dead:type_name -> cairn.meta.v1.DeadEvent
+	121, // 141: cairn.meta.v1.FireTimersOp.ids:type_name -> cairn.meta.v1.EventTimerID
+	44,  // 142: cairn.meta.v1.EventsReadyOp.waits:type_name -> cairn.meta.v1.EventsWait
+	29,  // 143: cairn.meta.v1.PutReplicaOp.row:type_name -> cairn.meta.v1.ObjectRow
+	127, // 144: cairn.meta.v1.SettleEntriesOp.failed:type_name -> cairn.meta.v1.FailedEntry
+	59,  // 145: cairn.meta.v1.WalkedOp.from:type_name -> cairn.meta.v1.VersionPos
+	59,  // 146: cairn.meta.v1.WalkedOp.to:type_name -> cairn.meta.v1.VersionPos
+	59,  // 147: cairn.meta.v1.WalkedOp.versions:type_name -> cairn.meta.v1.VersionPos
+	131, // 148: cairn.meta.v1.ImportOp.keys:type_name -> cairn.meta.v1.ImportKey
+	132, // 149: cairn.meta.v1.ImportKey.entries:type_name -> cairn.meta.v1.ImportEntry
+	29,  // 150: cairn.meta.v1.ImportEntry.row:type_name -> cairn.meta.v1.ObjectRow
+	15,  // 151: cairn.meta.v1.ImportEntry.writer:type_name -> cairn.meta.v1.ImportEntry.Writer
+	26,  // 152: cairn.meta.v1.AmendImportOp.describe:type_name -> cairn.meta.v1.Attributes
+	29,  // 153: cairn.meta.v1.AmendImportOp.fill:type_name -> cairn.meta.v1.ObjectRow
+	23,  // 154: cairn.meta.v1.RangeResult.checksums:type_name -> cairn.meta.v1.Checksum
+	134, // 155: cairn.meta.v1.RangeResult.entries:type_name -> cairn.meta.v1.RangeResult
+	137, // 156: cairn.meta.v1.RangeResult.ranges:type_name -> cairn.meta.v1.SysGroup
+	44,  // 157: cairn.meta.v1.RangeResult.waits:type_name -> cairn.meta.v1.EventsWait
+	4,   // 158: cairn.meta.v1.RangeResult.replica:type_name -> cairn.meta.v1.ReplicaOutcome
+	5,   // 159: cairn.meta.v1.RangeResult.imported:type_name -> cairn.meta.v1.ImportOutcome
+	42,  // 160: cairn.meta.v1.RangeResult.kept:type_name -> cairn.meta.v1.BucketRow
+	51,  // 161: cairn.meta.v1.SysGroup.start:type_name -> cairn.meta.v1.PosPB
+	51,  // 162: cairn.meta.v1.SysGroup.end:type_name -> cairn.meta.v1.PosPB
+	138, // 163: cairn.meta.v1.SysGroup.replicas:type_name -> cairn.meta.v1.SysReplica
+	162, // 164: cairn.meta.v1.SysTopology.store:type_name -> cairn.meta.v1.SysStore
+	139, // 165: cairn.meta.v1.SysTopology.nodes:type_name -> cairn.meta.v1.SysNode
+	135, // 166: cairn.meta.v1.SysTopology.drives:type_name -> cairn.meta.v1.SysDrive
+	136, // 167: cairn.meta.v1.SysTopology.pgs:type_name -> cairn.meta.v1.SysPG
+	137, // 168: cairn.meta.v1.SysTopology.groups:type_name -> cairn.meta.v1.SysGroup
+	141, // 169: cairn.meta.v1.SysTopology.ca:type_name -> cairn.meta.v1.SysCA
+	6,   // 170: cairn.meta.v1.SysBucket.state:type_name -> cairn.meta.v1.BucketState
+	3,   // 171: cairn.meta.v1.SysBucket.versioning:type_name -> cairn.meta.v1.Versioning
+	161, // 172: cairn.meta.v1.SysBucket.default_lock:type_name -> cairn.meta.v1.BucketLock
+	24,  // 173: cairn.meta.v1.SysBucket.tags:type_name -> cairn.meta.v1.KV
+	160, // 174: cairn.meta.v1.SysBucket.public_access_block:type_name -> cairn.meta.v1.PublicAccessBlock
+	152, // 175: cairn.meta.v1.SysBucket.lifecycle:type_name -> cairn.meta.v1.LifecycleConfig
+	151, // 176: cairn.meta.v1.SysBucket.tiering:type_name -> cairn.meta.v1.TieringConfig
+	158, // 177: cairn.meta.v1.SysBucket.notification:type_name -> cairn.meta.v1.NotificationConfig
+	148, // 178: cairn.meta.v1.SysBucket.settings:type_name -> cairn.meta.v1.BucketSetting
+	27,  // 179: cairn.meta.v1.SysBucket.acl:type_name -> cairn.meta.v1.ACL
+	44,  // 180: cairn.meta.v1.SysBucket.events_after:type_name -> cairn.meta.v1.EventsWait
+	144, // 181: cairn.meta.v1.SysBucket.replication:type_name -> cairn.meta.v1.ReplicationConfig
+	146, // 182: cairn.meta.v1.SysBucket.home:type_name -> cairn.meta.v1.BucketHome
+	33,  // 183: cairn.meta.v1.SysBucket.import:type_name -> cairn.meta.v1.BucketImport
+	145, // 184: cairn.meta.v1.ReplicationConfig.rules:type_name -> cairn.meta.v1.ReplicationRule
+	154, // 185: cairn.meta.v1.ReplicationRule.filter:type_name -> cairn.meta.v1.LifecycleFilter
+	44,  // 186: cairn.meta.v1.SysGone.events_after:type_name -> cairn.meta.v1.EventsWait
+	24,  // 187: cairn.meta.v1.SysTarget.settings:type_name -> cairn.meta.v1.KV
+	150, // 188: cairn.meta.v1.SysTarget.secrets:type_name -> cairn.meta.v1.SealedKV
+	7,   // 189: cairn.meta.v1.SysTarget.when_full:type_name -> cairn.meta.v1.WhenFull
+	154, // 190: cairn.meta.v1.TieringConfig.filter:type_name -> cairn.meta.v1.LifecycleFilter
+	153, // 191: cairn.meta.v1.LifecycleConfig.rules:type_name -> cairn.meta.v1.LifecycleRule
+	154, // 192: cairn.meta.v1.LifecycleRule.filter:type_name -> cairn.meta.v1.LifecycleFilter
+	155, // 193: cairn.meta.v1.LifecycleRule.transitions:type_name -> cairn.meta.v1.LifecycleTransition
+	155, // 194: cairn.meta.v1.LifecycleRule.noncurrent_transitions:type_name -> cairn.meta.v1.LifecycleTransition
+	156, // 195: cairn.meta.v1.LifecycleRule.expiration:type_name -> cairn.meta.v1.LifecycleExpiration
+	157, // 196: cairn.meta.v1.LifecycleRule.noncurrent_expiration:type_name -> cairn.meta.v1.LifecycleNoncurrentExpiration
+	24,  // 197: cairn.meta.v1.LifecycleFilter.tags:type_name -> cairn.meta.v1.KV
+	159, // 198: cairn.meta.v1.NotificationConfig.rules:type_name -> cairn.meta.v1.NotificationRule
+	16,  // 199: cairn.meta.v1.NotificationRule.kind:type_name -> cairn.meta.v1.NotificationRule.Kind
+	163, // 200: cairn.meta.v1.SysStore.protection:type_name -> cairn.meta.v1.SysLevel
+	166, // 201: cairn.meta.v1.SysCommand.init_store:type_name -> cairn.meta.v1.InitStoreOp
+	167, // 202: cairn.meta.v1.SysCommand.put_drive:type_name -> cairn.meta.v1.PutDriveOp
+	168, // 203: cairn.meta.v1.SysCommand.set_drive_state:type_name -> cairn.meta.v1.SetDriveStateOp
+	169, // 204: cairn.meta.v1.SysCommand.replace_drive:type_name -> cairn.meta.v1.ReplaceDriveOp
+	182, // 205: cairn.meta.v1.SysCommand.put_pgs:type_name -> cairn.meta.v1.PutPGsOp
+	183, // 206: cairn.meta.v1.SysCommand.update_pg:type_name -> cairn.meta.v1.UpdatePGOp
+	185, // 207: cairn.meta.v1.SysCommand.put_group:type_name -> cairn.meta.v1.PutGroupOp
+	186, // 208: cairn.meta.v1.SysCommand.create_bucket:type_name -> cairn.meta.v1.CreateBucketOp
+	187, // 209: cairn.meta.v1.SysCommand.set_bucket_state:type_name -> cairn.meta.v1.SetBucketStateOp
+	188, // 210: cairn.meta.v1.SysCommand.remove_bucket:type_name -> cairn.meta.v1.RemoveBucketOp
+	189, // 211: cairn.meta.v1.SysCommand.set_bucket_config:type_name -> cairn.meta.v1.SetBucketConfigOp
+	198, // 212: cairn.meta.v1.SysCommand.bucket_rows_done:type_name -> cairn.meta.v1.BucketRowsDoneOp
+	199, // 213: cairn.meta.v1.SysCommand.drive_started:type_name -> cairn.meta.v1.DriveStartedOp
+	219, // 214: cairn.meta.v1.SysCommand.new_group:type_name -> cairn.meta.v1.NewGroupOp
+	220, // 215: cairn.meta.v1.SysCommand.put_ranges:type_name -> cairn.meta.v1.PutRangesOp
+	200, // 216: cairn.meta.v1.SysCommand.add_node:type_name -> cairn.meta.v1.AddNodeOp
+	201, // 217: cairn.meta.v1.SysCommand.node_started:type_name -> cairn.meta.v1.NodeStartedOp
+	202, // 218: cairn.meta.v1.SysCommand.nodes_down:type_name -> cairn.meta.v1.NodesDownOp
+	204, // 219: cairn.meta.v1.SysCommand.leave_node:type_name -> cairn.meta.v1.LeaveNodeOp
+	205, // 220: cairn.meta.v1.SysCommand.remove_node:type_name -> cairn.meta.v1.RemoveNodeOp
+	206, // 221: cairn.meta.v1.SysCommand.put_token:type_name -> cairn.meta.v1.PutTokenOp
+	207, // 222: cairn.meta.v1.SysCommand.put_ca:type_name -> cairn.meta.v1.PutCAOp
+	208, // 223: cairn.meta.v1.SysCommand.set_replicas:type_name -> cairn.meta.v1.SetReplicasOp
+	212, // 224: cairn.meta.v1.SysCommand.replica_lost:type_name -> cairn.meta.v1.ReplicaLostOp
+	213, // 225: cairn.meta.v1.SysCommand.put_target:type_name -> cairn.meta.v1.PutTargetOp
+	214, // 226: cairn.meta.v1.SysCommand.remove_target:type_name -> cairn.meta.v1.RemoveTargetOp
+	215, // 227: cairn.meta.v1.SysCommand.raise_format:type_name -> cairn.meta.v1.RaiseFormatOp
+	170, // 228: cairn.meta.v1.SysCommand.return_drive:type_name -> cairn.meta.v1.ReturnDriveOp
+	171, // 229: cairn.meta.v1.SysCommand.leave_drive:type_name -> cairn.meta.v1.LeaveDriveOp
+	172, // 230: cairn.meta.v1.SysCommand.remove_drive:type_name -> cairn.meta.v1.RemoveDriveOp
+	173, // 231: cairn.meta.v1.SysCommand.close_pgs:type_name -> cairn.meta.v1.ClosePGsOp
+	174, // 232: cairn.meta.v1.SysCommand.remove_pgs:type_name -> cairn.meta.v1.RemovePGsOp
+	176, // 233: cairn.meta.v1.SysCommand.first_node:type_name -> cairn.meta.v1.FirstNodeOp
+	177, // 234: cairn.meta.v1.SysCommand.rotate_ca:type_name -> cairn.meta.v1.RotateCAOp
+	178, // 235: cairn.meta.v1.SysCommand.step_ca:type_name -> cairn.meta.v1.StepCAOp
+	181, // 236: cairn.meta.v1.SysCommand.pause_moves:type_name -> cairn.meta.v1.PauseMovesOp
+	218, // 237: cairn.meta.v1.SysCommand.release_unnamed:type_name -> cairn.meta.v1.ReleaseUnnamedOp
+	216, // 238: cairn.meta.v1.SysCommand.change_identities:type_name -> cairn.meta.v1.ChangeIdentitiesOp
+	209, // 239: cairn.meta.v1.SysCommand.outdo_epochs:type_name -> cairn.meta.v1.OutdoEpochsOp
+	210, // 240: cairn.meta.v1.SysCommand.adopt_pgs:type_name -> cairn.meta.v1.AdoptPGsOp
+	211, // 241: cairn.meta.v1.SysCommand.relinked:type_name -> cairn.meta.v1.RelinkedOp
+	180, // 242: cairn.meta.v1.SysCommand.set_protection:type_name -> cairn.meta.v1.SetProtectionOp
+	179, // 243: cairn.meta.v1.SysCommand.set_zone:type_name -> cairn.meta.v1.SetZoneOp
+	135, // 244: cairn.meta.v1.InitStoreOp.drives:type_name -> cairn.meta.v1.SysDrive
+	136, // 245: cairn.meta.v1.InitStoreOp.pgs:type_name -> cairn.meta.v1.SysPG
+	137, // 246: cairn.meta.v1.InitStoreOp.groups:type_name -> cairn.meta.v1.SysGroup
+	139, // 247: cairn.meta.v1.InitStoreOp.nodes:type_name -> cairn.meta.v1.SysNode
+	163, // 248: cairn.meta.v1.InitStoreOp.protection:type_name -> cairn.meta.v1.SysLevel
+	135, // 249: cairn.meta.v1.PutDriveOp.drive:type_name -> cairn.meta.v1.SysDrive
+	135, // 250: cairn.meta.v1.ReplaceDriveOp.new:type_name -> cairn.meta.v1.SysDrive
+	175, // 251: cairn.meta.v1.RemovePGsOp.pgs:type_name -> cairn.meta.v1.PGAt
+	139, // 252: cairn.meta.v1.FirstNodeOp.node:type_name -> cairn.meta.v1.SysNode
+	149, // 253: cairn.meta.v1.FirstNodeOp.targets:type_name -> cairn.meta.v1.SysTarget
+	141, // 254: cairn.meta.v1.RotateCAOp.next:type_name -> cairn.meta.v1.SysCA
+	149, // 255: cairn.meta.v1.StepCAOp.targets:type_name -> cairn.meta.v1.SysTarget
+	163, // 256: cairn.meta.v1.SetProtectionOp.protection:type_name -> cairn.meta.v1.SysLevel
+	163, // 257: cairn.meta.v1.SetProtectionOp.if_protection:type_name -> cairn.meta.v1.SysLevel
+	136, // 258: cairn.meta.v1.PutPGsOp.pgs:type_name -> cairn.meta.v1.SysPG
+	136, // 259: cairn.meta.v1.UpdatePGOp.pg:type_name -> cairn.meta.v1.SysPG
+	184, // 260: cairn.meta.v1.UpdatePGOp.lost:type_name -> cairn.meta.v1.LostOne
+	137, // 261: cairn.meta.v1.PutGroupOp.group:type_name -> cairn.meta.v1.SysGroup
+	143, // 262: cairn.meta.v1.CreateBucketOp.bucket:type_name -> cairn.meta.v1.SysBucket
+	6,   // 263: cairn.meta.v1.SetBucketStateOp.from:type_name -> cairn.meta.v1.BucketState
+	6,   // 264: cairn.meta.v1.SetBucketStateOp.to:type_name -> cairn.meta.v1.BucketState
+	44,  // 265: cairn.meta.v1.RemoveBucketOp.waits:type_name -> cairn.meta.v1.EventsWait
+	3,   // 266: cairn.meta.v1.SetBucketConfigOp.versioning:type_name -> cairn.meta.v1.Versioning
+	161, // 267: cairn.meta.v1.SetBucketConfigOp.lock:type_name -> cairn.meta.v1.BucketLock
+	25,  // 268: cairn.meta.v1.SetBucketConfigOp.tags:type_name -> cairn.meta.v1.Tags
+	196, // 269: cairn.meta.v1.SetBucketConfigOp.public_access_block:type_name -> cairn.meta.v1.SetPublicAccessBlock
+	197, // 270: cairn.meta.v1.SetBucketConfigOp.ownership_controls:type_name -> cairn.meta.v1.SetOwnershipControls
+	195, // 271: cairn.meta.v1.SetBucketConfigOp.lifecycle:type_name -> cairn.meta.v1.SetLifecycle
+	194, // 272: cairn.meta.v1.SetBucketConfigOp.tiering:type_name -> cairn.meta.v1.SetTiering
+	193, // 273: cairn.meta.v1.SetBucketConfigOp.notification:type_name -> cairn.meta.v1.SetNotification
+	192, // 274: cairn.meta.v1.SetBucketConfigOp.setting:type_name -> cairn.meta.v1.SetSetting
+	99,  // 275: cairn.meta.v1.SetBucketConfigOp.acl:type_name -> cairn.meta.v1.SetACL
+	191, // 276: cairn.meta.v1.SetBucketConfigOp.change_tags:type_name -> cairn.meta.v1.ChangeTags
+	144, // 277: cairn.meta.v1.SetBucketConfigOp.replication:type_name -> cairn.meta.v1.ReplicationConfig
+	146, // 278: cairn.meta.v1.SetBucketConfigOp.home:type_name -> cairn.meta.v1.BucketHome
+	190, // 279: cairn.meta.v1.SetBucketConfigOp.import:type_name -> cairn.meta.v1.SetImport
+	33,  // 280: cairn.meta.v1.SetImport.import:type_name -> cairn.meta.v1.BucketImport
+	24,  // 281: cairn.meta.v1.ChangeTags.put:type_name -> cairn.meta.v1.KV
+	158, // 282: cairn.meta.v1.SetNotification.config:type_name -> cairn.meta.v1.NotificationConfig
+	151, // 283: cairn.meta.v1.SetTiering.put:type_name -> cairn.meta.v1.TieringConfig
+	152, // 284: cairn.meta.v1.SetLifecycle.config:type_name -> cairn.meta.v1.LifecycleConfig
+	160, // 285: cairn.meta.v1.SetPublicAccessBlock.block:type_name -> cairn.meta.v1.PublicAccessBlock
+	139, // 286: cairn.meta.v1.AddNodeOp.node:type_name -> cairn.meta.v1.SysNode
+	203, // 287: cairn.meta.v1.NodesDownOp.nodes:type_name -> cairn.meta.v1.NodeRef
+	138, // 288: cairn.meta.v1.SetReplicasOp.replicas:type_name -> cairn.meta.v1.SysReplica
+	175, // 289: cairn.meta.v1.OutdoEpochsOp.pgs:type_name -> cairn.meta.v1.PGAt
+	136, // 290: cairn.meta.v1.AdoptPGsOp.pgs:type_name -> cairn.meta.v1.SysPG
+	149, // 291: cairn.meta.v1.PutTargetOp.target:type_name -> cairn.meta.v1.SysTarget
+	217, // 292: cairn.meta.v1.ChangeIdentitiesOp.changes:type_name -> cairn.meta.v1.IdentityChange
+	17,  // 293: cairn.meta.v1.IdentityChange.change:type_name -> cairn.meta.v1.IdentityChange.Change
+	137, // 294: cairn.meta.v1.PutRangesOp.ranges:type_name -> cairn.meta.v1.SysGroup
+	143, // 295: cairn.meta.v1.SysResult.bucket:type_name -> cairn.meta.v1.SysBucket
+	296, // [296:296] is the sub-list for method output_type
+	296, // [296:296] is the sub-list for method input_type
+	296, // [296:296] is the sub-list for extension type_name
+	296, // [296:296] is the sub-list for extension extendee
+	0,   // [0:296] is the sub-list for field type_name
 }
 
 func init() { file_proto_metapb_meta_proto_init() }
@@ -19526,7 +19641,7 @@ func file_proto_metapb_meta_proto_init() {
 	if File_proto_metapb_meta_proto != nil {
 		return
 	}
-	file_proto_metapb_meta_proto_msgTypes[57].OneofWrappers = []any{
+	file_proto_metapb_meta_proto_msgTypes[59].OneofWrappers = []any{
 		(*RangeCommand_PutBucket)(nil),
 		(*RangeCommand_FenceBucket)(nil),
 		(*RangeCommand_DropBucket)(nil),
@@ -19566,15 +19681,15 @@ func file_proto_metapb_meta_proto_init() {
 		(*RangeCommand_SettleMerge)(nil),
 		(*RangeCommand_Thaw)(nil),
 	}
-	file_proto_metapb_meta_proto_msgTypes[78].OneofWrappers = []any{
+	file_proto_metapb_meta_proto_msgTypes[80].OneofWrappers = []any{
 		(*UpdateVersionOp_Tags)(nil),
 		(*UpdateVersionOp_Retention)(nil),
 		(*UpdateVersionOp_LegalHold)(nil),
 		(*UpdateVersionOp_Restore)(nil),
 		(*UpdateVersionOp_Acl)(nil),
 	}
-	file_proto_metapb_meta_proto_msgTypes[125].OneofWrappers = []any{}
-	file_proto_metapb_meta_proto_msgTypes[145].OneofWrappers = []any{
+	file_proto_metapb_meta_proto_msgTypes[127].OneofWrappers = []any{}
+	file_proto_metapb_meta_proto_msgTypes[147].OneofWrappers = []any{
 		(*SysCommand_InitStore)(nil),
 		(*SysCommand_PutDrive)(nil),
 		(*SysCommand_SetDriveState)(nil),
@@ -19625,7 +19740,7 @@ func file_proto_metapb_meta_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_proto_metapb_meta_proto_rawDesc), len(file_proto_metapb_meta_proto_rawDesc)),
 			NumEnums:      18,
-			NumMessages:   202,
+			NumMessages:   204,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

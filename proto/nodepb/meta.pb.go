@@ -2552,7 +2552,8 @@ type QueryAnswer struct {
 	Versions          *metapb.VersionsPage       `protobuf:"bytes,50,opt,name=versions,proto3" json:"versions,omitempty"`
 	Queues            *metapb.QueuesPage         `protobuf:"bytes,51,opt,name=queues,proto3" json:"queues,omitempty"`
 	Entries           *metapb.EntriesPage        `protobuf:"bytes,52,opt,name=entries,proto3" json:"entries,omitempty"`
-	Rows              []byte                     `protobuf:"bytes,60,opt,name=rows,proto3" json:"rows,omitempty"` // raw rows: length of the key (uvarint), key, length of the value (uvarint), value
+	MergedOutboxes    []*metapb.MergedOutbox     `protobuf:"bytes,53,rep,name=merged_outboxes,json=mergedOutboxes,proto3" json:"merged_outboxes,omitempty"` // event_state
+	Rows              []byte                     `protobuf:"bytes,60,opt,name=rows,proto3" json:"rows,omitempty"`                                           // raw rows: length of the key (uvarint), key, length of the value (uvarint), value
 	unknownFields     protoimpl.UnknownFields
 	sizeCache         protoimpl.SizeCache
 }
@@ -2835,6 +2836,13 @@ func (x *QueryAnswer) GetQueues() *metapb.QueuesPage {
 func (x *QueryAnswer) GetEntries() *metapb.EntriesPage {
 	if x != nil {
 		return x.Entries
+	}
+	return nil
+}
+
+func (x *QueryAnswer) GetMergedOutboxes() []*metapb.MergedOutbox {
+	if x != nil {
+		return x.MergedOutboxes
 	}
 	return nil
 }
@@ -4138,10 +4146,11 @@ type ReplicaStatus struct {
 	Err     *Error                 `protobuf:"bytes,7,opt,name=err,proto3" json:"err,omitempty"`
 	Hash    []byte                 `protobuf:"bytes,8,opt,name=hash,proto3" json:"hash,omitempty"` // of Contents
 	// How far its log goes, if GroupStatusRequest.ends: see multiraft.End.
-	EndTerm       uint64 `protobuf:"varint,40,opt,name=end_term,json=endTerm,proto3" json:"end_term,omitempty"`
-	EndIndex      uint64 `protobuf:"varint,41,opt,name=end_index,json=endIndex,proto3" json:"end_index,omitempty"`
-	EndMs         int64  `protobuf:"varint,42,opt,name=end_ms,json=endMs,proto3" json:"end_ms,omitempty"`
-	Generation    uint64 `protobuf:"varint,43,opt,name=generation,proto3" json:"generation,omitempty"` // of its range's bounds, at the end of its log, about: never less than it is
+	EndTerm       uint64        `protobuf:"varint,40,opt,name=end_term,json=endTerm,proto3" json:"end_term,omitempty"`
+	EndIndex      uint64        `protobuf:"varint,41,opt,name=end_index,json=endIndex,proto3" json:"end_index,omitempty"`
+	EndMs         int64         `protobuf:"varint,42,opt,name=end_ms,json=endMs,proto3" json:"end_ms,omitempty"`
+	Generation    uint64        `protobuf:"varint,43,opt,name=generation,proto3" json:"generation,omitempty"` // of its range's bounds, at the end of its log, about: never less than it is
+	Outlook       *RangeOutlook `protobuf:"bytes,44,opt,name=outlook,proto3" json:"outlook,omitempty"`        // absent from releases of format 3 and earlier
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4260,6 +4269,74 @@ func (x *ReplicaStatus) GetGeneration() uint64 {
 	return 0
 }
 
+func (x *ReplicaStatus) GetOutlook() *RangeOutlook {
+	if x != nil {
+		return x.Outlook
+	}
+	return nil
+}
+
+// RangeOutlook is what a range will be when a replica has applied its whole log.
+type RangeOutlook struct {
+	state         protoimpl.MessageState  `protogen:"open.v1"`
+	Range         *metapb.RangeDescriptor `protobuf:"bytes,1,opt,name=range,proto3" json:"range,omitempty"`
+	Frozen        *metapb.RangeDescriptor `protobuf:"bytes,2,opt,name=frozen,proto3" json:"frozen,omitempty"` // the next range, if the drive has it frozen for this one
+	Merge         *metapb.MergeOp         `protobuf:"bytes,3,opt,name=merge,proto3" json:"merge,omitempty"`   // takes that range over; absent: it is not possible
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RangeOutlook) Reset() {
+	*x = RangeOutlook{}
+	mi := &file_proto_nodepb_meta_proto_msgTypes[49]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RangeOutlook) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RangeOutlook) ProtoMessage() {}
+
+func (x *RangeOutlook) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_nodepb_meta_proto_msgTypes[49]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RangeOutlook.ProtoReflect.Descriptor instead.
+func (*RangeOutlook) Descriptor() ([]byte, []int) {
+	return file_proto_nodepb_meta_proto_rawDescGZIP(), []int{49}
+}
+
+func (x *RangeOutlook) GetRange() *metapb.RangeDescriptor {
+	if x != nil {
+		return x.Range
+	}
+	return nil
+}
+
+func (x *RangeOutlook) GetFrozen() *metapb.RangeDescriptor {
+	if x != nil {
+		return x.Frozen
+	}
+	return nil
+}
+
+func (x *RangeOutlook) GetMerge() *metapb.MergeOp {
+	if x != nil {
+		return x.Merge
+	}
+	return nil
+}
+
 type ContentsRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Group         uint64                 `protobuf:"varint,1,opt,name=group,proto3" json:"group,omitempty"`
@@ -4270,7 +4347,7 @@ type ContentsRequest struct {
 
 func (x *ContentsRequest) Reset() {
 	*x = ContentsRequest{}
-	mi := &file_proto_nodepb_meta_proto_msgTypes[49]
+	mi := &file_proto_nodepb_meta_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4282,7 +4359,7 @@ func (x *ContentsRequest) String() string {
 func (*ContentsRequest) ProtoMessage() {}
 
 func (x *ContentsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_nodepb_meta_proto_msgTypes[49]
+	mi := &file_proto_nodepb_meta_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4295,7 +4372,7 @@ func (x *ContentsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ContentsRequest.ProtoReflect.Descriptor instead.
 func (*ContentsRequest) Descriptor() ([]byte, []int) {
-	return file_proto_nodepb_meta_proto_rawDescGZIP(), []int{49}
+	return file_proto_nodepb_meta_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *ContentsRequest) GetGroup() uint64 {
@@ -4321,7 +4398,7 @@ type ContentsAnswer struct {
 
 func (x *ContentsAnswer) Reset() {
 	*x = ContentsAnswer{}
-	mi := &file_proto_nodepb_meta_proto_msgTypes[50]
+	mi := &file_proto_nodepb_meta_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4333,7 +4410,7 @@ func (x *ContentsAnswer) String() string {
 func (*ContentsAnswer) ProtoMessage() {}
 
 func (x *ContentsAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_nodepb_meta_proto_msgTypes[50]
+	mi := &file_proto_nodepb_meta_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4346,7 +4423,7 @@ func (x *ContentsAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ContentsAnswer.ProtoReflect.Descriptor instead.
 func (*ContentsAnswer) Descriptor() ([]byte, []int) {
-	return file_proto_nodepb_meta_proto_rawDescGZIP(), []int{50}
+	return file_proto_nodepb_meta_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *ContentsAnswer) GetReplicas() []*ReplicaStatus {
@@ -4366,7 +4443,7 @@ type GroupStatusRequest struct {
 
 func (x *GroupStatusRequest) Reset() {
 	*x = GroupStatusRequest{}
-	mi := &file_proto_nodepb_meta_proto_msgTypes[51]
+	mi := &file_proto_nodepb_meta_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4378,7 +4455,7 @@ func (x *GroupStatusRequest) String() string {
 func (*GroupStatusRequest) ProtoMessage() {}
 
 func (x *GroupStatusRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_nodepb_meta_proto_msgTypes[51]
+	mi := &file_proto_nodepb_meta_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4391,7 +4468,7 @@ func (x *GroupStatusRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupStatusRequest.ProtoReflect.Descriptor instead.
 func (*GroupStatusRequest) Descriptor() ([]byte, []int) {
-	return file_proto_nodepb_meta_proto_rawDescGZIP(), []int{51}
+	return file_proto_nodepb_meta_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *GroupStatusRequest) GetGroup() uint64 {
@@ -4420,7 +4497,7 @@ type GroupStatusAnswer struct {
 
 func (x *GroupStatusAnswer) Reset() {
 	*x = GroupStatusAnswer{}
-	mi := &file_proto_nodepb_meta_proto_msgTypes[52]
+	mi := &file_proto_nodepb_meta_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4432,7 +4509,7 @@ func (x *GroupStatusAnswer) String() string {
 func (*GroupStatusAnswer) ProtoMessage() {}
 
 func (x *GroupStatusAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_nodepb_meta_proto_msgTypes[52]
+	mi := &file_proto_nodepb_meta_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4445,7 +4522,7 @@ func (x *GroupStatusAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupStatusAnswer.ProtoReflect.Descriptor instead.
 func (*GroupStatusAnswer) Descriptor() ([]byte, []int) {
-	return file_proto_nodepb_meta_proto_rawDescGZIP(), []int{52}
+	return file_proto_nodepb_meta_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *GroupStatusAnswer) GetGroups() []*GroupState {
@@ -4470,18 +4547,19 @@ func (x *GroupStatusAnswer) GetBornMs() int64 {
 }
 
 type RecoverRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Group         uint64                 `protobuf:"varint,1,opt,name=group,proto3" json:"group,omitempty"`
-	Replica       string                 `protobuf:"bytes,2,opt,name=replica,proto3" json:"replica,omitempty"` // empty: only out counts
-	Out           []string               `protobuf:"bytes,3,rep,name=out,proto3" json:"out,omitempty"`         // replicas of the group that never act again
-	Command       []byte                 `protobuf:"bytes,4,opt,name=command,proto3" json:"command,omitempty"` // the first that the group applies afterwards
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	Group   uint64                 `protobuf:"varint,1,opt,name=group,proto3" json:"group,omitempty"`
+	Replica string                 `protobuf:"bytes,2,opt,name=replica,proto3" json:"replica,omitempty"` // empty: only out counts
+	Out     []string               `protobuf:"bytes,3,rep,name=out,proto3" json:"out,omitempty"`         // replicas of the group that never act again
+	// The first that the group applies afterwards. A node that reports no RangeOutlook takes only one.
+	Commands      [][]byte `protobuf:"bytes,4,rep,name=commands,proto3" json:"commands,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *RecoverRequest) Reset() {
 	*x = RecoverRequest{}
-	mi := &file_proto_nodepb_meta_proto_msgTypes[53]
+	mi := &file_proto_nodepb_meta_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4493,7 +4571,7 @@ func (x *RecoverRequest) String() string {
 func (*RecoverRequest) ProtoMessage() {}
 
 func (x *RecoverRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_nodepb_meta_proto_msgTypes[53]
+	mi := &file_proto_nodepb_meta_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4506,7 +4584,7 @@ func (x *RecoverRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecoverRequest.ProtoReflect.Descriptor instead.
 func (*RecoverRequest) Descriptor() ([]byte, []int) {
-	return file_proto_nodepb_meta_proto_rawDescGZIP(), []int{53}
+	return file_proto_nodepb_meta_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *RecoverRequest) GetGroup() uint64 {
@@ -4530,9 +4608,9 @@ func (x *RecoverRequest) GetOut() []string {
 	return nil
 }
 
-func (x *RecoverRequest) GetCommand() []byte {
+func (x *RecoverRequest) GetCommands() [][]byte {
 	if x != nil {
-		return x.Command
+		return x.Commands
 	}
 	return nil
 }
@@ -4545,7 +4623,7 @@ type RecoverAnswer struct {
 
 func (x *RecoverAnswer) Reset() {
 	*x = RecoverAnswer{}
-	mi := &file_proto_nodepb_meta_proto_msgTypes[54]
+	mi := &file_proto_nodepb_meta_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4557,7 +4635,7 @@ func (x *RecoverAnswer) String() string {
 func (*RecoverAnswer) ProtoMessage() {}
 
 func (x *RecoverAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_nodepb_meta_proto_msgTypes[54]
+	mi := &file_proto_nodepb_meta_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4570,7 +4648,7 @@ func (x *RecoverAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecoverAnswer.ProtoReflect.Descriptor instead.
 func (*RecoverAnswer) Descriptor() ([]byte, []int) {
-	return file_proto_nodepb_meta_proto_rawDescGZIP(), []int{54}
+	return file_proto_nodepb_meta_proto_rawDescGZIP(), []int{55}
 }
 
 type GroupState struct {
@@ -4586,7 +4664,7 @@ type GroupState struct {
 
 func (x *GroupState) Reset() {
 	*x = GroupState{}
-	mi := &file_proto_nodepb_meta_proto_msgTypes[55]
+	mi := &file_proto_nodepb_meta_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4598,7 +4676,7 @@ func (x *GroupState) String() string {
 func (*GroupState) ProtoMessage() {}
 
 func (x *GroupState) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_nodepb_meta_proto_msgTypes[55]
+	mi := &file_proto_nodepb_meta_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4611,7 +4689,7 @@ func (x *GroupState) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupState.ProtoReflect.Descriptor instead.
 func (*GroupState) Descriptor() ([]byte, []int) {
-	return file_proto_nodepb_meta_proto_rawDescGZIP(), []int{55}
+	return file_proto_nodepb_meta_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *GroupState) GetGroup() uint64 {
@@ -4823,7 +4901,7 @@ const file_proto_nodepb_meta_proto_rawDesc = "" +
 	"\x05limit\x18\x02 \x01(\rR\x05limit\"m\n" +
 	"\x0eEventTimerItem\x12+\n" +
 	"\x02id\x18\x01 \x01(\v2\x1b.cairn.meta.v1.EventTimerIDR\x02id\x12.\n" +
-	"\x03row\x18\x02 \x01(\v2\x1c.cairn.meta.v1.EventTimerRowR\x03row\"\xa5\r\n" +
+	"\x03row\x18\x02 \x01(\v2\x1c.cairn.meta.v1.EventTimerRowR\x03row\"\xeb\r\n" +
 	"\vQueryAnswer\x12\x17\n" +
 	"\atime_ms\x18\x01 \x01(\x03R\x06timeMs\x12\x10\n" +
 	"\x03seq\x18\x02 \x01(\x04R\x03seq\x124\n" +
@@ -4864,7 +4942,8 @@ const file_proto_nodepb_meta_proto_rawDesc = "" +
 	"\x06holder\x181 \x01(\v2\x18.cairn.meta.v1.RepairRowR\x06holder\x127\n" +
 	"\bversions\x182 \x01(\v2\x1b.cairn.meta.v1.VersionsPageR\bversions\x121\n" +
 	"\x06queues\x183 \x01(\v2\x19.cairn.meta.v1.QueuesPageR\x06queues\x124\n" +
-	"\aentries\x184 \x01(\v2\x1a.cairn.meta.v1.EntriesPageR\aentries\x12\x12\n" +
+	"\aentries\x184 \x01(\v2\x1a.cairn.meta.v1.EntriesPageR\aentries\x12D\n" +
+	"\x0fmerged_outboxes\x185 \x03(\v2\x1b.cairn.meta.v1.MergedOutboxR\x0emergedOutboxes\x12\x12\n" +
 	"\x04rows\x18< \x01(\fR\x04rows\"\x94\x02\n" +
 	"\aSegment\x12\x12\n" +
 	"\x04part\x18\x01 \x01(\rR\x04part\x12\x19\n" +
@@ -4968,7 +5047,7 @@ const file_proto_nodepb_meta_proto_rawDesc = "" +
 	"\n" +
 	"\x06REMOVE\x10\x02\x12\f\n" +
 	"\bTRANSFER\x10\x03\"\x14\n" +
-	"\x12ChangeMemberAnswer\"\xbb\x02\n" +
+	"\x12ChangeMemberAnswer\"\xef\x02\n" +
 	"\rReplicaStatus\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x14\n" +
 	"\x05drive\x18\x02 \x01(\fR\x05drive\x12\x16\n" +
@@ -4983,7 +5062,12 @@ const file_proto_nodepb_meta_proto_rawDesc = "" +
 	"\x06end_ms\x18* \x01(\x03R\x05endMs\x12\x1e\n" +
 	"\n" +
 	"generation\x18+ \x01(\x04R\n" +
-	"generation\"7\n" +
+	"generation\x122\n" +
+	"\aoutlook\x18, \x01(\v2\x18.cairn.node.RangeOutlookR\aoutlook\"\xaa\x01\n" +
+	"\fRangeOutlook\x124\n" +
+	"\x05range\x18\x01 \x01(\v2\x1e.cairn.meta.v1.RangeDescriptorR\x05range\x126\n" +
+	"\x06frozen\x18\x02 \x01(\v2\x1e.cairn.meta.v1.RangeDescriptorR\x06frozen\x12,\n" +
+	"\x05merge\x18\x03 \x01(\v2\x16.cairn.meta.v1.MergeOpR\x05merge\"7\n" +
 	"\x0fContentsRequest\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\x04R\x05group\x12\x0e\n" +
 	"\x02at\x18\x02 \x01(\x04R\x02at\"G\n" +
@@ -4995,12 +5079,12 @@ const file_proto_nodepb_meta_proto_rawDesc = "" +
 	"\x11GroupStatusAnswer\x12.\n" +
 	"\x06groups\x18\x01 \x03(\v2\x16.cairn.node.GroupStateR\x06groups\x12\x10\n" +
 	"\x03era\x18( \x01(\x04R\x03era\x12\x17\n" +
-	"\aborn_ms\x18) \x01(\x03R\x06bornMs\"l\n" +
+	"\aborn_ms\x18) \x01(\x03R\x06bornMs\"n\n" +
 	"\x0eRecoverRequest\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\x04R\x05group\x12\x18\n" +
 	"\areplica\x18\x02 \x01(\tR\areplica\x12\x10\n" +
-	"\x03out\x18\x03 \x03(\tR\x03out\x12\x18\n" +
-	"\acommand\x18\x04 \x01(\fR\acommand\"\x0f\n" +
+	"\x03out\x18\x03 \x03(\tR\x03out\x12\x1a\n" +
+	"\bcommands\x18\x04 \x03(\fR\bcommands\"\x0f\n" +
 	"\rRecoverAnswer\"\x9b\x01\n" +
 	"\n" +
 	"GroupState\x12\x14\n" +
@@ -5034,7 +5118,7 @@ func file_proto_nodepb_meta_proto_rawDescGZIP() []byte {
 }
 
 var file_proto_nodepb_meta_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_proto_nodepb_meta_proto_msgTypes = make([]protoimpl.MessageInfo, 56)
+var file_proto_nodepb_meta_proto_msgTypes = make([]protoimpl.MessageInfo, 57)
 var file_proto_nodepb_meta_proto_goTypes = []any{
 	(ChangeMemberRequest_Change)(0),   // 0: cairn.node.ChangeMemberRequest.Change
 	(*ProposeRequest)(nil),            // 1: cairn.node.ProposeRequest
@@ -5086,46 +5170,49 @@ var file_proto_nodepb_meta_proto_goTypes = []any{
 	(*ChangeMemberRequest)(nil),       // 47: cairn.node.ChangeMemberRequest
 	(*ChangeMemberAnswer)(nil),        // 48: cairn.node.ChangeMemberAnswer
 	(*ReplicaStatus)(nil),             // 49: cairn.node.ReplicaStatus
-	(*ContentsRequest)(nil),           // 50: cairn.node.ContentsRequest
-	(*ContentsAnswer)(nil),            // 51: cairn.node.ContentsAnswer
-	(*GroupStatusRequest)(nil),        // 52: cairn.node.GroupStatusRequest
-	(*GroupStatusAnswer)(nil),         // 53: cairn.node.GroupStatusAnswer
-	(*RecoverRequest)(nil),            // 54: cairn.node.RecoverRequest
-	(*RecoverAnswer)(nil),             // 55: cairn.node.RecoverAnswer
-	(*GroupState)(nil),                // 56: cairn.node.GroupState
-	(*metapb.VersionsQuery)(nil),      // 57: cairn.meta.v1.VersionsQuery
-	(*metapb.QueuesQuery)(nil),        // 58: cairn.meta.v1.QueuesQuery
-	(*metapb.EntriesQuery)(nil),       // 59: cairn.meta.v1.EntriesQuery
-	(*metapb.ObjectRow)(nil),          // 60: cairn.meta.v1.ObjectRow
-	(*metapb.DoomedID)(nil),           // 61: cairn.meta.v1.DoomedID
-	(*metapb.RepairID)(nil),           // 62: cairn.meta.v1.RepairID
-	(*metapb.UploadRow)(nil),          // 63: cairn.meta.v1.UploadRow
-	(*metapb.EventRow)(nil),           // 64: cairn.meta.v1.EventRow
-	(*metapb.EventTargetRow)(nil),     // 65: cairn.meta.v1.EventTargetRow
-	(*metapb.EventCounterRow)(nil),    // 66: cairn.meta.v1.EventCounterRow
-	(*metapb.DeadEventRow)(nil),       // 67: cairn.meta.v1.DeadEventRow
-	(*metapb.EventTimerID)(nil),       // 68: cairn.meta.v1.EventTimerID
-	(*metapb.EventTimerRow)(nil),      // 69: cairn.meta.v1.EventTimerRow
-	(*metapb.RangeDescriptor)(nil),    // 70: cairn.meta.v1.RangeDescriptor
-	(*metapb.BucketRow)(nil),          // 71: cairn.meta.v1.BucketRow
-	(*metapb.PartRow)(nil),            // 72: cairn.meta.v1.PartRow
-	(*metapb.CompletedUploadRow)(nil), // 73: cairn.meta.v1.CompletedUploadRow
-	(*metapb.ChunkRef)(nil),           // 74: cairn.meta.v1.ChunkRef
-	(*metapb.EventLogRow)(nil),        // 75: cairn.meta.v1.EventLogRow
-	(*metapb.RepairRow)(nil),          // 76: cairn.meta.v1.RepairRow
-	(*metapb.VersionsPage)(nil),       // 77: cairn.meta.v1.VersionsPage
-	(*metapb.QueuesPage)(nil),         // 78: cairn.meta.v1.QueuesPage
-	(*metapb.EntriesPage)(nil),        // 79: cairn.meta.v1.EntriesPage
-	(*metapb.Seal)(nil),               // 80: cairn.meta.v1.Seal
-	(*metapb.GarbageRow)(nil),         // 81: cairn.meta.v1.GarbageRow
-	(*metapb.DoomedRow)(nil),          // 82: cairn.meta.v1.DoomedRow
-	(*metapb.CounterRow)(nil),         // 83: cairn.meta.v1.CounterRow
-	(*Error)(nil),                     // 84: cairn.node.Error
-	(*metapb.ManifestRow)(nil),        // 85: cairn.meta.v1.ManifestRow
-	(*metapb.SysIdentity)(nil),        // 86: cairn.meta.v1.SysIdentity
-	(*metapb.SysStore)(nil),           // 87: cairn.meta.v1.SysStore
-	(*metapb.SysBucket)(nil),          // 88: cairn.meta.v1.SysBucket
-	(*metapb.SysTarget)(nil),          // 89: cairn.meta.v1.SysTarget
+	(*RangeOutlook)(nil),              // 50: cairn.node.RangeOutlook
+	(*ContentsRequest)(nil),           // 51: cairn.node.ContentsRequest
+	(*ContentsAnswer)(nil),            // 52: cairn.node.ContentsAnswer
+	(*GroupStatusRequest)(nil),        // 53: cairn.node.GroupStatusRequest
+	(*GroupStatusAnswer)(nil),         // 54: cairn.node.GroupStatusAnswer
+	(*RecoverRequest)(nil),            // 55: cairn.node.RecoverRequest
+	(*RecoverAnswer)(nil),             // 56: cairn.node.RecoverAnswer
+	(*GroupState)(nil),                // 57: cairn.node.GroupState
+	(*metapb.VersionsQuery)(nil),      // 58: cairn.meta.v1.VersionsQuery
+	(*metapb.QueuesQuery)(nil),        // 59: cairn.meta.v1.QueuesQuery
+	(*metapb.EntriesQuery)(nil),       // 60: cairn.meta.v1.EntriesQuery
+	(*metapb.ObjectRow)(nil),          // 61: cairn.meta.v1.ObjectRow
+	(*metapb.DoomedID)(nil),           // 62: cairn.meta.v1.DoomedID
+	(*metapb.RepairID)(nil),           // 63: cairn.meta.v1.RepairID
+	(*metapb.UploadRow)(nil),          // 64: cairn.meta.v1.UploadRow
+	(*metapb.EventRow)(nil),           // 65: cairn.meta.v1.EventRow
+	(*metapb.EventTargetRow)(nil),     // 66: cairn.meta.v1.EventTargetRow
+	(*metapb.EventCounterRow)(nil),    // 67: cairn.meta.v1.EventCounterRow
+	(*metapb.DeadEventRow)(nil),       // 68: cairn.meta.v1.DeadEventRow
+	(*metapb.EventTimerID)(nil),       // 69: cairn.meta.v1.EventTimerID
+	(*metapb.EventTimerRow)(nil),      // 70: cairn.meta.v1.EventTimerRow
+	(*metapb.RangeDescriptor)(nil),    // 71: cairn.meta.v1.RangeDescriptor
+	(*metapb.BucketRow)(nil),          // 72: cairn.meta.v1.BucketRow
+	(*metapb.PartRow)(nil),            // 73: cairn.meta.v1.PartRow
+	(*metapb.CompletedUploadRow)(nil), // 74: cairn.meta.v1.CompletedUploadRow
+	(*metapb.ChunkRef)(nil),           // 75: cairn.meta.v1.ChunkRef
+	(*metapb.EventLogRow)(nil),        // 76: cairn.meta.v1.EventLogRow
+	(*metapb.RepairRow)(nil),          // 77: cairn.meta.v1.RepairRow
+	(*metapb.VersionsPage)(nil),       // 78: cairn.meta.v1.VersionsPage
+	(*metapb.QueuesPage)(nil),         // 79: cairn.meta.v1.QueuesPage
+	(*metapb.EntriesPage)(nil),        // 80: cairn.meta.v1.EntriesPage
+	(*metapb.MergedOutbox)(nil),       // 81: cairn.meta.v1.MergedOutbox
+	(*metapb.Seal)(nil),               // 82: cairn.meta.v1.Seal
+	(*metapb.GarbageRow)(nil),         // 83: cairn.meta.v1.GarbageRow
+	(*metapb.DoomedRow)(nil),          // 84: cairn.meta.v1.DoomedRow
+	(*metapb.CounterRow)(nil),         // 85: cairn.meta.v1.CounterRow
+	(*Error)(nil),                     // 86: cairn.node.Error
+	(*metapb.ManifestRow)(nil),        // 87: cairn.meta.v1.ManifestRow
+	(*metapb.SysIdentity)(nil),        // 88: cairn.meta.v1.SysIdentity
+	(*metapb.SysStore)(nil),           // 89: cairn.meta.v1.SysStore
+	(*metapb.SysBucket)(nil),          // 90: cairn.meta.v1.SysBucket
+	(*metapb.SysTarget)(nil),          // 91: cairn.meta.v1.SysTarget
+	(*metapb.MergeOp)(nil),            // 92: cairn.meta.v1.MergeOp
 }
 var file_proto_nodepb_meta_proto_depIdxs = []int32{
 	4,   // 0: cairn.node.QueryRequest.info:type_name -> cairn.node.InfoQuery
@@ -5157,115 +5244,120 @@ var file_proto_nodepb_meta_proto_depIdxs = []int32{
 	27,  // 26: cairn.node.QueryRequest.event_counters:type_name -> cairn.node.EventCountersQuery
 	28,  // 27: cairn.node.QueryRequest.dead_events:type_name -> cairn.node.DeadEventsQuery
 	30,  // 28: cairn.node.QueryRequest.event_timers:type_name -> cairn.node.EventTimersQuery
-	57,  // 29: cairn.node.QueryRequest.versions:type_name -> cairn.meta.v1.VersionsQuery
-	58,  // 30: cairn.node.QueryRequest.queues:type_name -> cairn.meta.v1.QueuesQuery
-	59,  // 31: cairn.node.QueryRequest.entries:type_name -> cairn.meta.v1.EntriesQuery
+	58,  // 29: cairn.node.QueryRequest.versions:type_name -> cairn.meta.v1.VersionsQuery
+	59,  // 30: cairn.node.QueryRequest.queues:type_name -> cairn.meta.v1.QueuesQuery
+	60,  // 31: cairn.node.QueryRequest.entries:type_name -> cairn.meta.v1.EntriesQuery
 	4,   // 32: cairn.node.QueryRequest.rows:type_name -> cairn.node.InfoQuery
 	6,   // 33: cairn.node.ObjectQuery.version:type_name -> cairn.node.IDPair
-	60,  // 34: cairn.node.SegmentsQuery.row:type_name -> cairn.meta.v1.ObjectRow
-	60,  // 35: cairn.node.PartExtentQuery.row:type_name -> cairn.meta.v1.ObjectRow
-	60,  // 36: cairn.node.ObjectPartsQuery.row:type_name -> cairn.meta.v1.ObjectRow
+	61,  // 34: cairn.node.SegmentsQuery.row:type_name -> cairn.meta.v1.ObjectRow
+	61,  // 35: cairn.node.PartExtentQuery.row:type_name -> cairn.meta.v1.ObjectRow
+	61,  // 36: cairn.node.ObjectPartsQuery.row:type_name -> cairn.meta.v1.ObjectRow
 	6,   // 37: cairn.node.ListQuery.after_id:type_name -> cairn.node.IDPair
 	6,   // 38: cairn.node.UploadQuery.id:type_name -> cairn.node.IDPair
 	6,   // 39: cairn.node.PartsQuery.id:type_name -> cairn.node.IDPair
-	61,  // 40: cairn.node.DoomedQuery.after:type_name -> cairn.meta.v1.DoomedID
-	62,  // 41: cairn.node.RepairsQuery.after:type_name -> cairn.meta.v1.RepairID
+	62,  // 40: cairn.node.DoomedQuery.after:type_name -> cairn.meta.v1.DoomedID
+	63,  // 41: cairn.node.RepairsQuery.after:type_name -> cairn.meta.v1.RepairID
 	19,  // 42: cairn.node.SurveyQuery.after:type_name -> cairn.node.SurveyPos
-	60,  // 43: cairn.node.SurveyRow.object:type_name -> cairn.meta.v1.ObjectRow
-	63,  // 44: cairn.node.SurveyRow.upload:type_name -> cairn.meta.v1.UploadRow
-	64,  // 45: cairn.node.EventItem.row:type_name -> cairn.meta.v1.EventRow
-	65,  // 46: cairn.node.EventTargetItem.row:type_name -> cairn.meta.v1.EventTargetRow
-	66,  // 47: cairn.node.EventCounterItem.row:type_name -> cairn.meta.v1.EventCounterRow
+	61,  // 43: cairn.node.SurveyRow.object:type_name -> cairn.meta.v1.ObjectRow
+	64,  // 44: cairn.node.SurveyRow.upload:type_name -> cairn.meta.v1.UploadRow
+	65,  // 45: cairn.node.EventItem.row:type_name -> cairn.meta.v1.EventRow
+	66,  // 46: cairn.node.EventTargetItem.row:type_name -> cairn.meta.v1.EventTargetRow
+	67,  // 47: cairn.node.EventCounterItem.row:type_name -> cairn.meta.v1.EventCounterRow
 	26,  // 48: cairn.node.EventCountersQuery.after:type_name -> cairn.node.EventCounterItem
-	67,  // 49: cairn.node.DeadEventItem.row:type_name -> cairn.meta.v1.DeadEventRow
-	68,  // 50: cairn.node.EventTimersQuery.after:type_name -> cairn.meta.v1.EventTimerID
-	68,  // 51: cairn.node.EventTimerItem.id:type_name -> cairn.meta.v1.EventTimerID
-	69,  // 52: cairn.node.EventTimerItem.row:type_name -> cairn.meta.v1.EventTimerRow
-	70,  // 53: cairn.node.QueryAnswer.range:type_name -> cairn.meta.v1.RangeDescriptor
-	71,  // 54: cairn.node.QueryAnswer.bucket:type_name -> cairn.meta.v1.BucketRow
-	60,  // 55: cairn.node.QueryAnswer.object:type_name -> cairn.meta.v1.ObjectRow
+	68,  // 49: cairn.node.DeadEventItem.row:type_name -> cairn.meta.v1.DeadEventRow
+	69,  // 50: cairn.node.EventTimersQuery.after:type_name -> cairn.meta.v1.EventTimerID
+	69,  // 51: cairn.node.EventTimerItem.id:type_name -> cairn.meta.v1.EventTimerID
+	70,  // 52: cairn.node.EventTimerItem.row:type_name -> cairn.meta.v1.EventTimerRow
+	71,  // 53: cairn.node.QueryAnswer.range:type_name -> cairn.meta.v1.RangeDescriptor
+	72,  // 54: cairn.node.QueryAnswer.bucket:type_name -> cairn.meta.v1.BucketRow
+	61,  // 55: cairn.node.QueryAnswer.object:type_name -> cairn.meta.v1.ObjectRow
 	33,  // 56: cairn.node.QueryAnswer.segments:type_name -> cairn.node.Segment
 	34,  // 57: cairn.node.QueryAnswer.listed:type_name -> cairn.node.ListedRow
 	6,   // 58: cairn.node.QueryAnswer.next_id:type_name -> cairn.node.IDPair
-	63,  // 59: cairn.node.QueryAnswer.upload:type_name -> cairn.meta.v1.UploadRow
-	72,  // 60: cairn.node.QueryAnswer.parts:type_name -> cairn.meta.v1.PartRow
-	73,  // 61: cairn.node.QueryAnswer.completed:type_name -> cairn.meta.v1.CompletedUploadRow
+	64,  // 59: cairn.node.QueryAnswer.upload:type_name -> cairn.meta.v1.UploadRow
+	73,  // 60: cairn.node.QueryAnswer.parts:type_name -> cairn.meta.v1.PartRow
+	74,  // 61: cairn.node.QueryAnswer.completed:type_name -> cairn.meta.v1.CompletedUploadRow
 	35,  // 62: cairn.node.QueryAnswer.items:type_name -> cairn.node.Listed
-	74,  // 63: cairn.node.QueryAnswer.chunk:type_name -> cairn.meta.v1.ChunkRef
+	75,  // 63: cairn.node.QueryAnswer.chunk:type_name -> cairn.meta.v1.ChunkRef
 	36,  // 64: cairn.node.QueryAnswer.counters:type_name -> cairn.node.CounterItem
 	37,  // 65: cairn.node.QueryAnswer.walk:type_name -> cairn.node.WalkItem
 	21,  // 66: cairn.node.QueryAnswer.survey:type_name -> cairn.node.SurveyRow
 	19,  // 67: cairn.node.QueryAnswer.survey_next:type_name -> cairn.node.SurveyPos
 	24,  // 68: cairn.node.QueryAnswer.events:type_name -> cairn.node.EventItem
-	75,  // 69: cairn.node.QueryAnswer.event_log:type_name -> cairn.meta.v1.EventLogRow
+	76,  // 69: cairn.node.QueryAnswer.event_log:type_name -> cairn.meta.v1.EventLogRow
 	25,  // 70: cairn.node.QueryAnswer.event_targets:type_name -> cairn.node.EventTargetItem
 	26,  // 71: cairn.node.QueryAnswer.event_counters:type_name -> cairn.node.EventCounterItem
 	26,  // 72: cairn.node.QueryAnswer.event_counters_next:type_name -> cairn.node.EventCounterItem
 	29,  // 73: cairn.node.QueryAnswer.dead_events:type_name -> cairn.node.DeadEventItem
 	31,  // 74: cairn.node.QueryAnswer.event_timers:type_name -> cairn.node.EventTimerItem
-	76,  // 75: cairn.node.QueryAnswer.holder:type_name -> cairn.meta.v1.RepairRow
-	77,  // 76: cairn.node.QueryAnswer.versions:type_name -> cairn.meta.v1.VersionsPage
-	78,  // 77: cairn.node.QueryAnswer.queues:type_name -> cairn.meta.v1.QueuesPage
-	79,  // 78: cairn.node.QueryAnswer.entries:type_name -> cairn.meta.v1.EntriesPage
-	74,  // 79: cairn.node.Segment.chunks:type_name -> cairn.meta.v1.ChunkRef
-	80,  // 80: cairn.node.Segment.seal:type_name -> cairn.meta.v1.Seal
-	60,  // 81: cairn.node.ListedRow.object:type_name -> cairn.meta.v1.ObjectRow
-	63,  // 82: cairn.node.ListedRow.upload:type_name -> cairn.meta.v1.UploadRow
-	81,  // 83: cairn.node.Listed.garbage:type_name -> cairn.meta.v1.GarbageRow
-	82,  // 84: cairn.node.Listed.doomed:type_name -> cairn.meta.v1.DoomedRow
-	76,  // 85: cairn.node.Listed.repair:type_name -> cairn.meta.v1.RepairRow
-	83,  // 86: cairn.node.CounterItem.row:type_name -> cairn.meta.v1.CounterRow
-	84,  // 87: cairn.node.WalkItem.err:type_name -> cairn.node.Error
-	60,  // 88: cairn.node.WalkItem.object:type_name -> cairn.meta.v1.ObjectRow
-	63,  // 89: cairn.node.WalkItem.upload:type_name -> cairn.meta.v1.UploadRow
-	72,  // 90: cairn.node.WalkItem.part:type_name -> cairn.meta.v1.PartRow
-	85,  // 91: cairn.node.WalkItem.manifest:type_name -> cairn.meta.v1.ManifestRow
-	81,  // 92: cairn.node.WalkItem.garbage:type_name -> cairn.meta.v1.GarbageRow
-	82,  // 93: cairn.node.WalkItem.doomed:type_name -> cairn.meta.v1.DoomedRow
-	76,  // 94: cairn.node.WalkItem.repair:type_name -> cairn.meta.v1.RepairRow
-	4,   // 95: cairn.node.SysQueryRequest.store:type_name -> cairn.node.InfoQuery
-	4,   // 96: cairn.node.SysQueryRequest.time:type_name -> cairn.node.InfoQuery
-	41,  // 97: cairn.node.SysQueryRequest.list_buckets:type_name -> cairn.node.SysListQuery
-	41,  // 98: cairn.node.SysQueryRequest.pending_buckets:type_name -> cairn.node.SysListQuery
-	4,   // 99: cairn.node.SysQueryRequest.count_buckets:type_name -> cairn.node.InfoQuery
-	41,  // 100: cairn.node.SysQueryRequest.targets:type_name -> cairn.node.SysListQuery
-	39,  // 101: cairn.node.SysQueryRequest.identities:type_name -> cairn.node.IdentityKeys
-	41,  // 102: cairn.node.SysQueryRequest.identity_page:type_name -> cairn.node.SysListQuery
-	86,  // 103: cairn.node.IdentityItem.row:type_name -> cairn.meta.v1.SysIdentity
-	87,  // 104: cairn.node.SysQueryAnswer.store:type_name -> cairn.meta.v1.SysStore
-	88,  // 105: cairn.node.SysQueryAnswer.buckets:type_name -> cairn.meta.v1.SysBucket
-	89,  // 106: cairn.node.SysQueryAnswer.targets:type_name -> cairn.meta.v1.SysTarget
-	40,  // 107: cairn.node.SysQueryAnswer.identities:type_name -> cairn.node.IdentityItem
-	0,   // 108: cairn.node.ChangeMemberRequest.change:type_name -> cairn.node.ChangeMemberRequest.Change
-	84,  // 109: cairn.node.ReplicaStatus.err:type_name -> cairn.node.Error
-	49,  // 110: cairn.node.ContentsAnswer.replicas:type_name -> cairn.node.ReplicaStatus
-	56,  // 111: cairn.node.GroupStatusAnswer.groups:type_name -> cairn.node.GroupState
-	49,  // 112: cairn.node.GroupState.replicas:type_name -> cairn.node.ReplicaStatus
-	1,   // 113: cairn.node.Meta.Propose:input_type -> cairn.node.ProposeRequest
-	3,   // 114: cairn.node.Meta.Query:input_type -> cairn.node.QueryRequest
-	3,   // 115: cairn.node.Meta.QueryAll:input_type -> cairn.node.QueryRequest
-	38,  // 116: cairn.node.Meta.SysQuery:input_type -> cairn.node.SysQueryRequest
-	43,  // 117: cairn.node.Meta.Leader:input_type -> cairn.node.LeaderRequest
-	47,  // 118: cairn.node.Meta.ChangeMember:input_type -> cairn.node.ChangeMemberRequest
-	45,  // 119: cairn.node.Meta.CreateReplica:input_type -> cairn.node.ReplicaRequest
-	50,  // 120: cairn.node.Meta.Contents:input_type -> cairn.node.ContentsRequest
-	52,  // 121: cairn.node.Meta.GroupStatus:input_type -> cairn.node.GroupStatusRequest
-	54,  // 122: cairn.node.Meta.Recover:input_type -> cairn.node.RecoverRequest
-	2,   // 123: cairn.node.Meta.Propose:output_type -> cairn.node.ProposeAnswer
-	32,  // 124: cairn.node.Meta.Query:output_type -> cairn.node.QueryAnswer
-	32,  // 125: cairn.node.Meta.QueryAll:output_type -> cairn.node.QueryAnswer
-	42,  // 126: cairn.node.Meta.SysQuery:output_type -> cairn.node.SysQueryAnswer
-	44,  // 127: cairn.node.Meta.Leader:output_type -> cairn.node.LeaderAnswer
-	48,  // 128: cairn.node.Meta.ChangeMember:output_type -> cairn.node.ChangeMemberAnswer
-	46,  // 129: cairn.node.Meta.CreateReplica:output_type -> cairn.node.ReplicaAnswer
-	51,  // 130: cairn.node.Meta.Contents:output_type -> cairn.node.ContentsAnswer
-	53,  // 131: cairn.node.Meta.GroupStatus:output_type -> cairn.node.GroupStatusAnswer
-	55,  // 132: cairn.node.Meta.Recover:output_type -> cairn.node.RecoverAnswer
-	123, // [123:133] is the sub-list for method output_type
-	113, // [113:123] is the sub-list for method input_type
-	113, // [113:113] is the sub-list for extension type_name
-	113, // [113:113] is the sub-list for extension extendee
-	0,   // [0:113] is the sub-list for field type_name
+	77,  // 75: cairn.node.QueryAnswer.holder:type_name -> cairn.meta.v1.RepairRow
+	78,  // 76: cairn.node.QueryAnswer.versions:type_name -> cairn.meta.v1.VersionsPage
+	79,  // 77: cairn.node.QueryAnswer.queues:type_name -> cairn.meta.v1.QueuesPage
+	80,  // 78: cairn.node.QueryAnswer.entries:type_name -> cairn.meta.v1.EntriesPage
+	81,  // 79: cairn.node.QueryAnswer.merged_outboxes:type_name -> cairn.meta.v1.MergedOutbox
+	75,  // 80: cairn.node.Segment.chunks:type_name -> cairn.meta.v1.ChunkRef
+	82,  // 81: cairn.node.Segment.seal:type_name -> cairn.meta.v1.Seal
+	61,  // 82: cairn.node.ListedRow.object:type_name -> cairn.meta.v1.ObjectRow
+	64,  // 83: cairn.node.ListedRow.upload:type_name -> cairn.meta.v1.UploadRow
+	83,  // 84: cairn.node.Listed.garbage:type_name -> cairn.meta.v1.GarbageRow
+	84,  // 85: cairn.node.Listed.doomed:type_name -> cairn.meta.v1.DoomedRow
+	77,  // 86: cairn.node.Listed.repair:type_name -> cairn.meta.v1.RepairRow
+	85,  // 87: cairn.node.CounterItem.row:type_name -> cairn.meta.v1.CounterRow
+	86,  // 88: cairn.node.WalkItem.err:type_name -> cairn.node.Error
+	61,  // 89: cairn.node.WalkItem.object:type_name -> cairn.meta.v1.ObjectRow
+	64,  // 90: cairn.node.WalkItem.upload:type_name -> cairn.meta.v1.UploadRow
+	73,  // 91: cairn.node.WalkItem.part:type_name -> cairn.meta.v1.PartRow
+	87,  // 92: cairn.node.WalkItem.manifest:type_name -> cairn.meta.v1.ManifestRow
+	83,  // 93: cairn.node.WalkItem.garbage:type_name -> cairn.meta.v1.GarbageRow
+	84,  // 94: cairn.node.WalkItem.doomed:type_name -> cairn.meta.v1.DoomedRow
+	77,  // 95: cairn.node.WalkItem.repair:type_name -> cairn.meta.v1.RepairRow
+	4,   // 96: cairn.node.SysQueryRequest.store:type_name -> cairn.node.InfoQuery
+	4,   // 97: cairn.node.SysQueryRequest.time:type_name -> cairn.node.InfoQuery
+	41,  // 98: cairn.node.SysQueryRequest.list_buckets:type_name -> cairn.node.SysListQuery
+	41,  // 99: cairn.node.SysQueryRequest.pending_buckets:type_name -> cairn.node.SysListQuery
+	4,   // 100: cairn.node.SysQueryRequest.count_buckets:type_name -> cairn.node.InfoQuery
+	41,  // 101: cairn.node.SysQueryRequest.targets:type_name -> cairn.node.SysListQuery
+	39,  // 102: cairn.node.SysQueryRequest.identities:type_name -> cairn.node.IdentityKeys
+	41,  // 103: cairn.node.SysQueryRequest.identity_page:type_name -> cairn.node.SysListQuery
+	88,  // 104: cairn.node.IdentityItem.row:type_name -> cairn.meta.v1.SysIdentity
+	89,  // 105: cairn.node.SysQueryAnswer.store:type_name -> cairn.meta.v1.SysStore
+	90,  // 106: cairn.node.SysQueryAnswer.buckets:type_name -> cairn.meta.v1.SysBucket
+	91,  // 107: cairn.node.SysQueryAnswer.targets:type_name -> cairn.meta.v1.SysTarget
+	40,  // 108: cairn.node.SysQueryAnswer.identities:type_name -> cairn.node.IdentityItem
+	0,   // 109: cairn.node.ChangeMemberRequest.change:type_name -> cairn.node.ChangeMemberRequest.Change
+	86,  // 110: cairn.node.ReplicaStatus.err:type_name -> cairn.node.Error
+	50,  // 111: cairn.node.ReplicaStatus.outlook:type_name -> cairn.node.RangeOutlook
+	71,  // 112: cairn.node.RangeOutlook.range:type_name -> cairn.meta.v1.RangeDescriptor
+	71,  // 113: cairn.node.RangeOutlook.frozen:type_name -> cairn.meta.v1.RangeDescriptor
+	92,  // 114: cairn.node.RangeOutlook.merge:type_name -> cairn.meta.v1.MergeOp
+	49,  // 115: cairn.node.ContentsAnswer.replicas:type_name -> cairn.node.ReplicaStatus
+	57,  // 116: cairn.node.GroupStatusAnswer.groups:type_name -> cairn.node.GroupState
+	49,  // 117: cairn.node.GroupState.replicas:type_name -> cairn.node.ReplicaStatus
+	1,   // 118: cairn.node.Meta.Propose:input_type -> cairn.node.ProposeRequest
+	3,   // 119: cairn.node.Meta.Query:input_type -> cairn.node.QueryRequest
+	3,   // 120: cairn.node.Meta.QueryAll:input_type -> cairn.node.QueryRequest
+	38,  // 121: cairn.node.Meta.SysQuery:input_type -> cairn.node.SysQueryRequest
+	43,  // 122: cairn.node.Meta.Leader:input_type -> cairn.node.LeaderRequest
+	47,  // 123: cairn.node.Meta.ChangeMember:input_type -> cairn.node.ChangeMemberRequest
+	45,  // 124: cairn.node.Meta.CreateReplica:input_type -> cairn.node.ReplicaRequest
+	51,  // 125: cairn.node.Meta.Contents:input_type -> cairn.node.ContentsRequest
+	53,  // 126: cairn.node.Meta.GroupStatus:input_type -> cairn.node.GroupStatusRequest
+	55,  // 127: cairn.node.Meta.Recover:input_type -> cairn.node.RecoverRequest
+	2,   // 128: cairn.node.Meta.Propose:output_type -> cairn.node.ProposeAnswer
+	32,  // 129: cairn.node.Meta.Query:output_type -> cairn.node.QueryAnswer
+	32,  // 130: cairn.node.Meta.QueryAll:output_type -> cairn.node.QueryAnswer
+	42,  // 131: cairn.node.Meta.SysQuery:output_type -> cairn.node.SysQueryAnswer
+	44,  // 132: cairn.node.Meta.Leader:output_type -> cairn.node.LeaderAnswer
+	48,  // 133: cairn.node.Meta.ChangeMember:output_type -> cairn.node.ChangeMemberAnswer
+	46,  // 134: cairn.node.Meta.CreateReplica:output_type -> cairn.node.ReplicaAnswer
+	52,  // 135: cairn.node.Meta.Contents:output_type -> cairn.node.ContentsAnswer
+	54,  // 136: cairn.node.Meta.GroupStatus:output_type -> cairn.node.GroupStatusAnswer
+	56,  // 137: cairn.node.Meta.Recover:output_type -> cairn.node.RecoverAnswer
+	128, // [128:138] is the sub-list for method output_type
+	118, // [118:128] is the sub-list for method input_type
+	118, // [118:118] is the sub-list for extension type_name
+	118, // [118:118] is the sub-list for extension extendee
+	0,   // [0:118] is the sub-list for field type_name
 }
 
 func init() { file_proto_nodepb_meta_proto_init() }
@@ -5329,7 +5421,7 @@ func file_proto_nodepb_meta_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_proto_nodepb_meta_proto_rawDesc), len(file_proto_nodepb_meta_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   56,
+			NumMessages:   57,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

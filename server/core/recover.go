@@ -15,6 +15,7 @@ import (
 	"cairn/cluster/metarpc"
 	"cairn/cluster/multiraft"
 	"cairn/proto/metapb"
+	"cairn/proto/nodepb"
 	"cairn/server/status"
 	"cairn/storage"
 	"cairn/storage/errs"
@@ -29,19 +30,23 @@ const (
 // store, running or stopped.
 type survivors struct {
 	topology  func() *cluster.Topology
+	renew     func(ctx context.Context) error // makes topology return everything that the system group has recorded
 	standings func(ctx context.Context) map[cluster.NodeID]metarpc.Standing
 	// recover makes a replica its group's only voter; see multiraft.Host.Recover. With an empty ID, the node only learns
 	// which replicas never act again.
-	recover func(ctx context.Context, node cluster.NodeID, g cluster.GroupID, id cluster.ReplicaID, out []cluster.ReplicaID, command []byte) error
+	recover func(ctx context.Context, node cluster.NodeID, g cluster.GroupID, id cluster.ReplicaID, out []cluster.ReplicaID, commands ...[]byte) error
 	folder  func(cluster.Drive) string // names a drive of a single-node store; nil in a cluster
 }
 
 func (c *Core) survivors() *survivors {
 	if c.node == nil {
-		return sole(c.Groups, c.Controller.Topology, c.Controller.Folder)
+		s := sole(c.Groups, c.Controller.Topology, c.Controller.Folder)
+		s.renew = c.Controller.Renew
+		return s
 	}
 	return &survivors{
 		topology: c.Controller.Topology,
+		renew:    c.Controller.Renew,
 		standings: func(ctx context.Context) map[cluster.NodeID]metarpc.Standing {
 			return c.node.router.Standings(ctx, standingWait)
 		},
@@ -56,8 +61,8 @@ func sole(host *multiraft.Host, topology func() *cluster.Topology, folder func(c
 		standings: func(context.Context) map[cluster.NodeID]metarpc.Standing {
 			return map[cluster.NodeID]metarpc.Standing{soleNode(topology()): metarpc.StandingHere(host)}
 		},
-		recover: func(ctx context.Context, _ cluster.NodeID, g cluster.GroupID, id cluster.ReplicaID, out []cluster.ReplicaID, command []byte) error {
-			return host.Recover(ctx, g, id, out, command)
+		recover: func(ctx context.Context, _ cluster.NodeID, g cluster.GroupID, id cluster.ReplicaID, out []cluster.ReplicaID, commands ...[]byte) error {
+			return host.Recover(ctx, g, id, out, commands...)
 		},
 		folder: folder,
 	}
@@ -85,6 +90,9 @@ func (c *Core) Recover(ctx context.Context, lost []string) (first status.Recover
 	from, memory := c.survivors(), c.Controller.Memory()
 	for round := 0; ; round++ {
 		r := from.ask(ctx, &memory)
+		if err := from.catchUp(ctx, r); err != nil {
+			return first, err
+		}
 		plan := r.plan()
 		if round == 0 {
 			first = plan
@@ -140,8 +148,9 @@ func (r *recovery) remember() {
 // standing is a replica as its node reports it.
 type standing struct {
 	multiraft.ReplicaStatus
-	end multiraft.End
-	gen uint64 // of its range's bounds
+	end     multiraft.End
+	gen     uint64               // of its range's bounds
+	outlook *nodepb.RangeOutlook // nil: the node does not report it
 }
 
 // groups returns the groups that are recorded or that any node has, except ranges that were merged into others.
@@ -155,7 +164,8 @@ func (r *recovery) groups() []cluster.GroupID {
 			all[g.Group] = true
 		}
 	}
-	maps.DeleteFunc(all, func(id cluster.GroupID, _ bool) bool { return r.t.Merged(id) })
+	absorbed := r.absorbed()
+	maps.DeleteFunc(all, func(id cluster.GroupID, _ bool) bool { return r.t.Merged(id) || absorbed[id] })
 	return slices.Sorted(maps.Keys(all))
 }
 
@@ -182,7 +192,7 @@ func (r *recovery) of(id cluster.GroupID) (left []standing, voters []cluster.Rep
 				}
 				state[rep.ID], config[rep.ID] = rep.State, vs
 				if end, ok := n.Ends[rep.ID]; ok && rep.State == multiraft.ReplicaRunning {
-					left = append(left, standing{rep, end, n.Generations[rep.ID]})
+					left = append(left, standing{rep, end, n.Generations[rep.ID], n.Outlooks[rep.ID]})
 				}
 			}
 		}
@@ -246,11 +256,10 @@ func (r *recovery) plan() (p status.RecoverPlan) {
 			g.Left = append(g.Left, copied)
 		}
 		g.VotersLeft = there
-		if rec := r.t.Groups[id]; len(left) > 0 && left[0].gen < rec.Generation {
-			g.Refused = fmt.Sprintf("the newest copy of group %d is from before the range was last split, so it would serve keys that now belong to another range: bring back one of the others, or restore its data from a backup", id)
-		}
 		if len(left) == 0 {
 			g.Refused = fmt.Sprintf("nothing is left of group %d: only a backup has its data", id)
+		} else if id != cluster.SystemGroup {
+			g.Refused = r.outdatedBounds(id, left[0])
 		}
 		for _, rep := range r.t.Groups[id].Replicas {
 			node := r.t.Drives[rep.Drive].Node
@@ -319,17 +328,21 @@ func (r *recovery) next(plan status.RecoverPlan, lost []string, first bool) (*st
 func (r *recovery) carryOut(ctx context.Context, to *survivors, id cluster.GroupID) error {
 	sole, out := r.choose(id)
 	node := r.nodeOf(sole.ID)
+	commands, err := r.toRecordedBounds(id, sole)
+	if err != nil {
+		return err
+	}
 	command, err := r.command(id, sole, out)
 	if err != nil {
 		return err
 	}
-	if err := to.recover(ctx, node, id, sole.ID, out, command); err != nil {
+	if err := to.recover(ctx, node, id, sole.ID, out, append(commands, command)...); err != nil {
 		return errs.Newf(errs.KindOf(err), "recover", "", "group %d, on node %s: %v; repeat the command to continue", id, node, err)
 	}
 	var wg sync.WaitGroup
 	for other, n := range r.nodes {
 		if n.Err == nil && other != node {
-			wg.Go(func() { _ = to.recover(ctx, other, id, "", out, nil) }) // it learns of it from the topology, too
+			wg.Go(func() { _ = to.recover(ctx, other, id, "", out) }) // it learns of it from the topology, too
 		}
 	}
 	wg.Wait()
@@ -360,7 +373,7 @@ func (r *recovery) nodeOf(id cluster.ReplicaID) cluster.NodeID {
 	return ""
 }
 
-// command returns the first command that a group applies when it continues with one replica, or nil if there is none.
+// command returns the command that a group applies when it continues with one replica, or nil if there is none.
 // The system group begins an era with it, and ranges leap within that era.
 func (r *recovery) command(id cluster.GroupID, sole standing, out []cluster.ReplicaID) ([]byte, error) {
 	format, command := uint32(max(cluster.Format1, r.t.Format)), make([]byte, len(storage.CommandID{}))

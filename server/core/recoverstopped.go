@@ -5,9 +5,12 @@ import (
 	"errors"
 	"time"
 
+	"github.com/cockroachdb/pebble/v2"
+
 	"cairn/cluster"
 	"cairn/cluster/controller"
 	"cairn/cluster/multiraft"
+	"cairn/cluster/sysstate"
 	"cairn/server/config"
 	"cairn/server/status"
 	"cairn/storage/errs"
@@ -38,13 +41,28 @@ func RecoverStopped(ctx context.Context, cfg config.Config, env Env, lost []stri
 	ctx, cancel := context.WithTimeout(ctx, recoverWait)
 	defer cancel()
 	from := sole(host, func() *cluster.Topology { return s.Topology }, s.Folder)
-	from.recover = func(ctx context.Context, _ cluster.NodeID, g cluster.GroupID, id cluster.ReplicaID, out []cluster.ReplicaID, command []byte) error {
-		return host.Overrule(ctx, g, id, out, command)
+	from.recover = func(ctx context.Context, _ cluster.NodeID, g cluster.GroupID, id cluster.ReplicaID, out []cluster.ReplicaID, commands ...[]byte) error {
+		return host.Overrule(ctx, g, id, out, commands...)
+	}
+	from.renew = func(ctx context.Context) error {
+		if err := host.WaitLeader(ctx, cluster.SystemGroup); err != nil {
+			return err
+		}
+		return host.Read(ctx, cluster.SystemGroup, func(r pebble.Reader) error {
+			t, err := sysstate.Topology(r)
+			if err == nil {
+				s.Topology = t
+			}
+			return err
+		})
 	}
 	blocked := blockedGroups(ctx, s, from)
 	for round := 0; ; round++ {
 		r := from.ask(ctx, &s.Memory)
 		r.blocked = blocked
+		if err := from.catchUp(ctx, r); err != nil {
+			return first, err
+		}
 		plan := r.plan()
 		if round == 0 {
 			first = plan

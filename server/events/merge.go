@@ -35,6 +35,8 @@ type eventMerge struct {
 	lost  bool     // some events after at are no longer kept
 	logs  []*mergeLog
 	limit int // events in a page; 0: mergeEvents
+	// merged contains the newest events of ranges that were merged into others. None of their events is kept.
+	merged Position
 }
 
 // Limits for the rows that a merge holds.
@@ -101,13 +103,36 @@ func (m *eventMerge) fill(ctx context.Context) error {
 			}
 		}
 	}
+	m.passMerged()
 	return nil
 }
 
-// know adds new ranges, and forgets those that no longer exist.
+// state returns the state of an outbox, and notes the ranges that were merged into its range.
+func (m *eventMerge) state(r rangestate.Reader) (rangestate.EventState, error) {
+	st, err := r.EventState()
+	if m.merged == nil {
+		m.merged = Position{}
+	}
+	for _, o := range st.Merged {
+		m.merged[cluster.GroupID(o.Group)] = o.Newest
+	}
+	return st, err
+}
+
+// passMerged moves the position past the events of merged ranges, and notes if it has skipped some.
+func (m *eventMerge) passMerged() {
+	for g, newest := range m.merged {
+		if m.at[g] < newest && !slices.ContainsFunc(m.logs, func(l *mergeLog) bool { return l.g == g && len(l.items) > 0 }) {
+			m.at[g], m.lost = newest, true
+		}
+	}
+}
+
+// know adds new ranges, and forgets those that no longer exist. If they had events, the position keeps naming them: it
+// proves that the reader has missed none.
 func (m *eventMerge) know() {
 	m.logs = slices.DeleteFunc(m.logs, func(l *mergeLog) bool {
-		if l.gone {
+		if l.gone && m.at[l.g] == 0 {
 			delete(m.at, l.g)
 		}
 		return l.gone
@@ -158,7 +183,7 @@ func (m *eventMerge) page(ctx context.Context, l *mergeLog) error {
 		if page, err = r.Events(&q); err != nil {
 			return err
 		}
-		st, err := r.EventState()
+		st, err := m.state(r)
 		trimmed = st.Log.GetTrimmed()
 		return err
 	})
@@ -197,7 +222,7 @@ func (m *eventMerge) begin(ctx context.Context, at func(rangestate.Reader, *rang
 	m.at = Position{}
 	for _, g := range m.meta.AllRanges() {
 		err := m.meta.Read(ctx, g, func(r rangestate.Reader) error {
-			st, err := r.EventState()
+			st, err := m.state(r)
 			if err != nil {
 				return err
 			}
@@ -207,6 +232,9 @@ func (m *eventMerge) begin(ctx context.Context, at func(rangestate.Reader, *rang
 		if unlessMerged(err) != nil {
 			return err
 		}
+	}
+	for g, newest := range m.merged {
+		m.at[g] = cmp.Or(m.at[g], newest)
 	}
 	return nil
 }

@@ -148,6 +148,9 @@ func (e *Events) from(ctx context.Context, m *eventMerge, from string) error {
 	}
 	kept := now.Add(-e.cfg.Retention)
 	return m.begin(ctx, func(r rangestate.Reader, st *rangestate.EventState) (uint64, error) {
+		if len(st.Merged) > 0 && at.Before(kept) {
+			m.lost = true
+		}
 		seq, err := before(r, st, at.UnixMilli())
 		if err != nil || st.Log.GetTrimmed() == 0 || seq > st.Log.GetTrimmed() {
 			return seq, err
@@ -200,7 +203,7 @@ func (m *eventMerge) now(ctx context.Context) (Position, error) {
 	ends := Position{}
 	for _, g := range m.meta.AllRanges() {
 		err := m.meta.Read(ctx, g, func(r rangestate.Reader) error {
-			st, err := r.EventState()
+			st, err := m.state(r)
 			ends[g] = st.Log.GetNewest()
 			return err
 		})

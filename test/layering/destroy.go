@@ -130,7 +130,7 @@ func destroyers() map[string]proof {
 		// Buckets, objects and events.
 		"cluster/sysstate.removeBucket":     {"a bucket", "it is being deleted, and every range was fenced while it was empty", "test/store TestDeleteBucketAgainstWriters"},
 		"cluster/sysstate.removeMerged":     {"the record of a range", "another range has committed the merge with it", "cluster/sysstate TestRangesOfMerges"},
-		"cluster/rangestate.takeOver":       {"the group rows of a frozen range", "the same command adds them to the range that takes over its keys", "cluster/rangestate TestMergeTakesRowsOver"},
+		"cluster/rangestate.takeOver":       {"the group rows of a frozen range", "the same command adds counters, garbage, children and queues to the range that takes over its keys; the others describe events that are all gone, or the range itself", "cluster/rangestate TestMergeTakesRowsOver"},
 		"cluster/sysstate.removePGs":        {"placement groups", "they are closed, at the epoch at which all their drives were found empty", "cluster/sysstate TestClosedGroups"},
 		"cluster/sysstate.removeTarget":     {"an event target", "no bucket names it, unless the operator drops its events", "test/store TestTargetWithEventsToCome"},
 		"cluster/rangestate.del":            {"a row", "whoever calls it is in this table", ""},
@@ -139,7 +139,8 @@ func destroyers() map[string]proof {
 		"cluster/rangestate.removeNewest":   {"the current version", "as for remove", "cluster/rangestate TestExpireCurrent"},
 		"cluster/rangestate.erase":          {"a version", "a client or the tombstone of another site named it, a later null version replaces it, or an import removes it because it has no data or an operator asked for that; no lock protects it", "cluster/rangestate TestRetention, TestDefaultRetentionOfReplicas, test/imports TestEmptiedOldStore"},
 		"cluster/rangestate.place":          {"the row of the current version", "the same command makes it a noncurrent version", "cluster/rangestate TestSitesConverge"},
-		"cluster/rangestate.entryDone":      {"an entry of a replication queue", "the destination has acknowledged a state that was read after the entry was written", "cluster/rangestate TestSitesConverge"},
+		"cluster/rangestate.entryDone":      {"an entry of a replication queue", "the destination has acknowledged a state that was read after the entry was written, and no later entry has its sequence", "cluster/rangestate TestSitesConverge, TestWalkKeepsTheStatusForOtherDestinations"},
+		"cluster/rangestate.dropRequeued":   {"the index row of an entry of a replication queue", "the same command removes the entry", "cluster/rangestate TestWalkKeepsTheStatusForOtherDestinations"},
 		"cluster/rangestate.entryFailed":    {"a waiting entry of a replication queue", "the same command makes it a failed one", "test/sites TestFailuresStayAlone"},
 		"cluster/rangestate.dropQueue":      {"a replication queue", "no rule names its destination, or the child of a split has a walk for it", "cluster/rangestate TestRemovedRuleDropsItsQueue, TestQueueFollowsItsBucket"},
 		"cluster/rangestate.dropRows":       {"tombstones, aliases and what an import remembers", "the bucket is dropped and had sent all its changes, or its import has ended", "cluster/rangestate TestBucketWaitsForReplication"},
