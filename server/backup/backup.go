@@ -69,6 +69,8 @@ type Answer struct {
 	AtMS        int64  `json:"at_ms"`         // the group's time, unix ms
 	Rows        int64  `json:"rows"`
 	Bytes       int64  `json:"bytes"`
+	// Next is the group of the range that began at End at that moment; 0: not known. Manifests do not contain it.
+	Next uint64 `json:"next,omitempty"`
 }
 
 // Pos is a position in the key space.

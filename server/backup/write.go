@@ -73,6 +73,9 @@ func (w *writer) write(from Source) (*Manifest, error) {
 	m := &Manifest{Format: Format, Software: w.o.Software, Began: w.began}
 	for next, backs := (&Pos{}), 0; ; {
 		g, err := w.group(from, next)
+		if err == nil && next != nil && len(m.Groups) > 0 {
+			err = follows(&m.Groups[len(m.Groups)-1], &g)
+		}
 		if errs.Is(err, errs.Conflict) && w.err == nil && len(m.Groups) > 0 && backs < backsMax {
 			next, backs = w.back(m), backs+1
 			continue
@@ -90,6 +93,9 @@ func (w *writer) write(from Source) (*Manifest, error) {
 			break
 		}
 		next = g.End
+	}
+	for i := range m.Groups {
+		m.Groups[i].Next = 0
 	}
 	m.Ended = w.o.Now().UTC()
 	if err := m.check(); err != nil {
@@ -109,8 +115,17 @@ func (w *writer) write(from Source) (*Manifest, error) {
 	return m, w.to.Put(w.ctx, ManifestName, b)
 }
 
-// back takes the last range out of the manifest and returns its start. No range begins at its end any more, because it
-// has taken over the next one. Its new pieces replace the old ones.
+// follows returns Conflict unless g is the range that came after another one when that was read. Otherwise, that one
+// has since got the counters and garbage of g's keys in a merge, and was split again at the same key.
+func follows(before, g *Group) error {
+	if before.Next != 0 && before.Next != g.Group {
+		return errs.New(errs.Conflict, "backup", "", "ranges were merged meanwhile; run it again")
+	}
+	return nil
+}
+
+// back takes the last range out of the manifest and returns its start, because it has taken over the next one since it
+// was read. Its new pieces replace the old ones.
 func (w *writer) back(m *Manifest) *Pos {
 	g := m.Groups[len(m.Groups)-1]
 	m.Groups, m.Rows, m.Bytes = m.Groups[:len(m.Groups)-1], m.Rows-g.Rows, m.Bytes-g.Bytes

@@ -76,8 +76,24 @@ func (c *Core) BackupRows(ctx context.Context, from *backup.Pos, w io.Writer, re
 	}
 	if end := posOf(g.End); end.Bucket != 0 || len(end.Key) > 0 {
 		ans.End = &end
+		ans.Next, err = c.rangeAfter(ctx, &of.Descriptor)
 	}
-	return ans, nil
+	return ans, err
+}
+
+// rangeAfter returns the group of the range that began at the end of d when d was read. Unavailable: a merge has made
+// that unknown.
+func (c *Core) rangeAfter(ctx context.Context, d *metapb.RangeDescriptor) (uint64, error) {
+	start, end := posOf(d.Start), posOf(d.End)
+	var now *metapb.RangeDescriptor
+	next, err := c.descriptorFrom(ctx, &end)
+	if err == nil {
+		now, err = c.descriptorFrom(ctx, &start)
+	}
+	if errs.Is(err, errs.Conflict) || err == nil && (now.Group != d.Group || now.Absorbed != d.Absorbed) {
+		return 0, errs.New(errs.Unavailable, "backup", "", "the range was merged while it was read: begin again")
+	}
+	return next.GetGroup(), err
 }
 
 func posOf(p *metapb.PosPB) backup.Pos { return backup.Pos{Bucket: p.GetBucket(), Key: p.GetKey()} }
@@ -87,19 +103,25 @@ func errNoRangeBegins() error {
 }
 
 // rangeFrom returns the group of the range that begins at a position, or Conflict if there is none.
-func (c *Core) rangeFrom(ctx context.Context, from *backup.Pos) (g cluster.GroupID, err error) {
+func (c *Core) rangeFrom(ctx context.Context, from *backup.Pos) (cluster.GroupID, error) {
+	d, err := c.descriptorFrom(ctx, from)
+	return cluster.GroupID(d.GetGroup()), err
+}
+
+// descriptorFrom is like rangeFrom, but returns the descriptor.
+func (c *Core) descriptorFrom(ctx context.Context, from *backup.Pos) (d *metapb.RangeDescriptor, err error) {
 	at := cluster.Pos{Bucket: storage.BucketID(from.Bucket), Key: storage.Key(from.Key)}
 	err = c.Meta.Read(ctx, at.Bucket, at.Key, func(v rangestate.Reader) error {
 		if err := v.Check(at); err != nil {
 			return err
 		}
 		info, err := v.Info()
-		if g = cluster.GroupID(info.Descriptor.GetGroup()); err == nil && info.Bounds.Start != at {
+		if d = info.Descriptor; err == nil && info.Bounds.Start != at {
 			return errNoRangeBegins()
 		}
 		return err
 	})
-	return g, err
+	return d, err
 }
 
 // eachRow calls fn with all rows of a group as of one moment, no matter which node leads the group.
