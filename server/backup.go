@@ -7,6 +7,7 @@ import (
 	"cairn/server/backup"
 	"cairn/server/config"
 	"cairn/server/core"
+	"cairn/server/status"
 )
 
 // BackupRows implements admin.Backend.
@@ -21,3 +22,11 @@ func RestoreMetadata(ctx context.Context, cfg config.Config, env Env, from *back
 
 // ReleaseUnnamed implements admin.Backend.
 func (s *Server) ReleaseUnnamed(ctx context.Context) (bool, error) { return s.core.ReleaseUnnamed(ctx) }
+
+// ForceReleaseUnnamed implements admin.Backend.
+func (s *Server) ForceReleaseUnnamed(ctx context.Context) (bool, error) {
+	return s.core.ForceReleaseUnnamed(ctx)
+}
+
+// Relink implements admin.Backend.
+func (s *Server) Relink(ctx context.Context) (status.Relinked, error) { return s.core.Relink(ctx) }

@@ -54,6 +54,7 @@ func TestCredentialRoutes(t *testing.T) {
 		{"DELETE /v1/users/{name}", "/v1/users/boss", ""},
 		{"POST /v1/cluster/token", "/v1/cluster/token", ""},
 		{"GET /v1/backup/metadata", "/v1/backup/metadata", ""},
+		{"POST /v1/backup/relink", "/v1/backup/relink", ""},
 		{"POST /v1/backup/release", "/v1/backup/release", ""},
 		{"POST /v1/keysbackup", "/v1/keysbackup", ""},
 		{"PUT /v1/sites/{name}", "/v1/sites/east", "{}"},

@@ -29,6 +29,11 @@ func putOut(g *metapb.SysGroup, ids []string) (news bool) {
 func (t *tx) keepUnnamed() {
 	t.store.KeepBeforeMs = max(t.store.KeepBeforeMs, t.now+storage.OrphanAge.Milliseconds())
 	t.store.RelinkMs, t.moved = 1, true
+	if t.cmd.Version >= uint32(cluster.Format4) {
+		// Any time in January 1970 is before all chunks. Each recovery takes another one, so that a search that began
+		// earlier cannot end this one.
+		t.store.RelinkMs += int64(t.store.Version % 1e9)
+	}
 }
 
 // leapStore advances the store's own counters into an era, beyond all values that were issued before.

@@ -92,3 +92,16 @@ func TestOutdoEpochs(t *testing.T) {
 		t.Errorf("a command of format 2: %v", res)
 	}
 }
+
+// TestEarlierSearchCannotEndALaterOne recovers twice. The search that began between both must not count for the second.
+func TestEarlierSearchCannotEndALaterOne(t *testing.T) {
+	s := newSim(t)
+	s.recovered(cluster.Format4, 1)
+	first := s.topology().Relink
+	s.recovered(cluster.Format4, 2)
+	s.n++
+	s.apply(&metapb.SysCommand{Version: uint32(cluster.Format4), Id: cid(s.n), Op: &metapb.SysCommand_Relinked{Relinked: &metapb.RelinkedOp{IfRelinkMs: first}}})
+	if s.topology().Relink == 0 {
+		t.Error("the first search has ended the second one")
+	}
+}

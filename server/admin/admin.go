@@ -71,7 +71,8 @@
 //	DELETE /v1/keyservices/NAME  removes it
 //	POST /v1/keysbackup  keys, encrypted for the caller; PUT restores them, encrypted with the key that GET returns
 //	GET  /v1/backup/metadata?bucket=0&key=  the rows of the range that begins there, or with system=true of the system group; complete if the trailer X-Cairn-Backup is present
-//	POST /v1/backup/release  JSON (ReleaseAnswer): data that no restored metadata names may be deleted
+//	POST /v1/backup/relink  JSON (status.Relinked): searches the drives for the data of restored objects
+//	POST /v1/backup/release?force=true  JSON (ReleaseAnswer): data that no restored metadata names may be deleted
 //	GET  /debug/pprof/  profiles
 //
 // Health and metrics need no credentials. Everything else needs HTTP Basic authentication with an

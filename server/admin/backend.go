@@ -107,6 +107,10 @@ type Backend interface {
 	BackupRows(ctx context.Context, from *backup.Pos, w io.Writer, ready func()) (backup.Answer, error)
 	// ReleaseUnnamed stops keeping data that no restored metadata names. It returns false if no such data was kept.
 	ReleaseUnnamed(ctx context.Context) (bool, error)
+	// ForceReleaseUnnamed does the same even if objects lack data.
+	ForceReleaseUnnamed(ctx context.Context) (bool, error)
+	// Relink searches the drives for the data of restored objects, and returns the objects that still lack data.
+	Relink(ctx context.Context) (status.Relinked, error)
 
 	// Usage and simulation. These calls may take long. They end when ctx ends.
 

@@ -10,6 +10,7 @@ import (
 	"strconv"
 
 	"cairn/server/backup"
+	"cairn/server/status"
 	"cairn/storage/errs"
 )
 
@@ -24,6 +25,7 @@ type ReleaseAnswer struct {
 func (h *handler) handleBackup(mux *http.ServeMux) {
 	mux.HandleFunc("GET /v1/backup/metadata", h.may("cairn:BackupMetadata", h.backup))
 	mux.HandleFunc("POST /v1/backup/release", h.may("cairn:BackupMetadata", h.release))
+	mux.HandleFunc("POST /v1/backup/relink", h.may("cairn:BackupMetadata", h.relink))
 }
 
 func (h *handler) backup(w http.ResponseWriter, r *http.Request) {
@@ -57,10 +59,30 @@ func (h *handler) backup(w http.ResponseWriter, r *http.Request) {
 	w.Header().Set(errorTrailer, url.QueryEscape(errs.Message(err)))
 }
 
-func (h *handler) release(w http.ResponseWriter, r *http.Request) {
-	released, err := h.backend.ReleaseUnnamed(r.Context())
+// salvageCodes returns the statuses of the routes that follow a restore. Clients repeat a request after 503.
+func salvageCodes() codes {
+	c := lookupCodes()
+	c[errs.InvalidState] = http.StatusConflict
+	return c
+}
+
+func (h *handler) relink(w http.ResponseWriter, r *http.Request) {
+	found, err := h.backend.Relink(r.Context())
 	if err != nil {
-		lookupCodes().refuse(w, err)
+		salvageCodes().refuse(w, err)
+		return
+	}
+	h.answer(w, found)
+}
+
+func (h *handler) release(w http.ResponseWriter, r *http.Request) {
+	release := h.backend.ReleaseUnnamed
+	if r.URL.Query().Get("force") == "true" {
+		release = h.backend.ForceReleaseUnnamed
+	}
+	released, err := release(r.Context())
+	if err != nil {
+		salvageCodes().refuse(w, err)
 		return
 	}
 	w.Header().Set("Content-Type", "application/json")
@@ -103,7 +125,29 @@ func (c *Client) Rows(ctx context.Context, from *backup.Pos, w io.Writer) (ans b
 
 // ReleaseUnnamed stops keeping data that no restored metadata names. It returns false if no such data was kept.
 func (c *Client) ReleaseUnnamed(ctx context.Context) (bool, error) {
-	resp, err := c.call(ctx, http.MethodPost, "/v1/backup/release")
+	return c.release(ctx, "")
+}
+
+// ForceReleaseUnnamed is like ReleaseUnnamed, even if objects lack data.
+func (c *Client) ForceReleaseUnnamed(ctx context.Context) (bool, error) {
+	return c.release(ctx, "?force=true")
+}
+
+// Relink searches the drives for the data of restored objects, and returns the objects that still lack data.
+func (c *Client) Relink(ctx context.Context) (found status.Relinked, err error) {
+	resp, err := c.call(ctx, http.MethodPost, "/v1/backup/relink")
+	if err != nil {
+		return found, err
+	}
+	defer resp.Body.Close()
+	if err := json.NewDecoder(io.LimitReader(resp.Body, 16<<20)).Decode(&found); err != nil {
+		return found, fmt.Errorf("relink at %s: %w", c.Base, err)
+	}
+	return found, nil
+}
+
+func (c *Client) release(ctx context.Context, query string) (bool, error) {
+	resp, err := c.call(ctx, http.MethodPost, "/v1/backup/release"+query)
 	if err != nil {
 		return false, err
 	}

@@ -144,23 +144,6 @@ func (c *Core) eachRow(ctx context.Context, g cluster.GroupID, fn func(key, valu
 	return err
 }
 
-// ReleaseUnnamed ends the retention of chunks that no row names and that are from before the metadata was restored. It
-// returns false if there was no such retention.
-func (c *Core) ReleaseUnnamed(ctx context.Context) (bool, error) {
-	t := c.Controller.Topology()
-	if t.KeepMS == 0 {
-		return false, nil
-	}
-	if t.Relink != 0 {
-		return false, errs.New(errs.Conflict, "release", "", "cairn is still searching the drives for the data of restored objects: 'cairn status' shows when it is done")
-	}
-	if t.Format < cluster.Format2 {
-		return false, errs.New(errs.Unavailable, "release", "", "the upgrade is not final yet: run 'cairn cluster finalize'")
-	}
-	_, err := c.Meta.Sys(ctx, &metapb.SysCommand{Version: uint32(t.Format), Op: &metapb.SysCommand_ReleaseUnnamed{ReleaseUnnamed: &metapb.ReleaseUnnamedOp{}}})
-	return err == nil, err
-}
-
 // restoredWarnings returns what is left to do after a restore.
 func (c *Core) restoredWarnings(t *cluster.Topology) []string {
 	if t.KeepMS == 0 {

@@ -33,7 +33,8 @@ func (c *Core) makeKnown(m ranges) {
 // and about a tenth of a core.
 const censusRate = 1000
 
-// named lists the chunks that versions name, bucket by bucket: see repair.Named. It supports one walk at a time.
+// named lists the chunks that versions and uploads name, bucket by bucket: see repair.Named. It supports one walk at a
+// time.
 type named struct {
 	c       *Core
 	buckets []storage.BucketID // of the walk in progress, in order; found through the counters
@@ -76,7 +77,7 @@ func (n *named) Named(ctx context.Context, after repair.Place) (chunks []repair.
 	id := after.Bucket
 	var from *rangestate.LifecyclePos
 	if after.Key != "" {
-		from = &rangestate.LifecyclePos{Key: after.Key, Seq: after.Seq}
+		from = &rangestate.LifecyclePos{Key: after.Key, Seq: after.Seq, Upload: after.Upload}
 	} else {
 		i, _ := slices.BinarySearch(n.buckets, id+1)
 		if i == len(n.buckets) {
@@ -84,7 +85,7 @@ func (n *named) Named(ctx context.Context, after repair.Place) (chunks []repair.
 		}
 		id = n.buckets[i]
 	}
-	rows, pos, err := n.c.survey(ctx, rangestate.SurveyQuery{Bucket: id, After: from})
+	rows, pos, err := n.c.survey(ctx, rangestate.SurveyQuery{Bucket: id, After: from, Uploads: true})
 	next = repair.Place{Bucket: id}
 	if errs.Is(err, errs.NoSuchBucket) {
 		return nil, next, nil // deleted meanwhile
@@ -93,18 +94,23 @@ func (n *named) Named(ctx context.Context, after repair.Place) (chunks []repair.
 		return nil, after, err
 	}
 	if pos != nil {
-		next.Key, next.Seq = pos.Key, pos.Seq
+		next.Key, next.Seq, next.Upload = pos.Key, pos.Seq, pos.Upload
 	}
 	for i := range rows {
 		row := &rows[i]
-		if row.Object == nil || row.Object.DeleteMarker || row.Inline || row.Object.Size == 0 {
-			continue
+		at := repair.Place{Bucket: id, Key: storage.Key(row.Key), Seq: storage.Seq(row.Object.GetSeq())}
+		switch {
+		case row.Upload != nil:
+			at.Seq, at.Upload = storage.Seq(row.Upload.Seq), true
+			chunks, err = n.addUpload(ctx, chunks, id, row)
+		case row.Object != nil && !row.Object.DeleteMarker && !row.Inline && row.Object.Size > 0:
+			chunks, err = n.add(ctx, chunks, id, row)
 		}
-		if chunks, err = n.add(ctx, chunks, id, row); err != nil {
+		if err != nil {
 			return nil, after, err
 		}
 		if len(chunks) >= namedMax && i < len(rows)-1 {
-			next.Key, next.Seq = storage.Key(row.Key), storage.Seq(row.Object.Seq)
+			next = at
 			break
 		}
 	}
@@ -123,6 +129,10 @@ func (n *named) add(ctx context.Context, chunks []repair.NamedChunk, b storage.B
 		if err != nil {
 			return err
 		}
+		version := "null"
+		if !object.NullVersion {
+			version = rangestate.IDOf(object).String()
+		}
 		for off, size := int64(0), int64(object.Size); off < size; {
 			segs, err := v.Segments(b, key, object, off, size-off, partRowsBytes)
 			if err != nil || len(segs) == 0 {
@@ -130,7 +140,7 @@ func (n *named) add(ctx context.Context, chunks []repair.NamedChunk, b storage.B
 			}
 			for i := range segs {
 				for _, ref := range segs[i].Chunks {
-					chunks = append(chunks, repair.NamedChunk{Owner: storage.Owner{Bucket: b, Key: key, Write: segs[i].Write}, Ref: ref})
+					chunks = append(chunks, repair.NamedChunk{Owner: storage.Owner{Bucket: b, Key: key, Write: segs[i].Write}, Ref: ref, Version: version})
 				}
 				off += segs[i].Length
 			}
@@ -142,6 +152,39 @@ func (n *named) add(ctx context.Context, chunks []repair.NamedChunk, b storage.B
 		if err != nil {
 			return chunks[:begin], nil // deleted meanwhile; verify reports damaged rows
 		}
+	}
+	return chunks, err
+}
+
+// partsAtOnce is the number of parts of an upload that are read at a time.
+const partsAtOnce = 1000
+
+// addUpload adds the chunks of an upload in progress.
+func (n *named) addUpload(ctx context.Context, chunks []repair.NamedChunk, b storage.BucketID, row *rangestate.LifecycleRow) ([]repair.NamedChunk, error) {
+	key, id, begin := storage.Key(row.Key), storage.UploadID{Seq: storage.Seq(row.Upload.Seq), Nonce: row.Upload.Nonce}, len(chunks)
+	err := n.c.Meta.Read(ctx, b, key, func(v rangestate.Reader) error {
+		chunks = chunks[:begin]
+		for after := 0; ; {
+			parts, more, err := v.Parts(b, key, id, after, partsAtOnce)
+			for _, listed := range parts {
+				p, err := v.Part(b, key, id.Seq, int(listed.Number)) // a listing omits the data
+				if err != nil {
+					return err
+				}
+				owner := storage.Owner{Bucket: b, Key: key}
+				copy(owner.Write[:], p.WriteId)
+				for _, ref := range p.GetData().GetChunks() {
+					chunks = append(chunks, repair.NamedChunk{Owner: owner, Ref: ref, Upload: id.String()})
+				}
+				after = int(listed.Number)
+			}
+			if err != nil || !more {
+				return err
+			}
+		}
+	})
+	if isRemoved(err) || errs.Is(err, errs.Corrupt) {
+		return chunks[:begin], nil // ended meanwhile; verify reports damaged rows
 	}
 	return chunks, err
 }

@@ -1,12 +1,14 @@
 package core
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
 
 	"cairn/cluster"
 	"cairn/cluster/rangestate"
+	"cairn/cluster/sysstate"
 	"cairn/proto/metapb"
 	"cairn/s3api/objects"
 	"cairn/server/status"
@@ -157,6 +159,16 @@ func (m relinkMeta) Adopt(ctx context.Context, pg *metapb.SysPG) error {
 	return err
 }
 
+// Move implements repair.RelinkMeta.
+func (m relinkMeta) Move(ctx context.Context, pg *cluster.PG, i int, drive, previous storage.DriveID) error {
+	next := *pg
+	next.Drives, next.Previous, next.DirtySince = slices.Clone(pg.Drives), slices.Clone(pg.Previous), slices.Clone(pg.DirtySince)
+	next.Drives[i], next.Previous[i], next.DirtySince[i] = drive, previous, 1
+	op := &metapb.UpdatePGOp{Pg: sysstate.PGToRow(&next), IfEpoch: uint64(pg.Epoch)}
+	err := m.sys(ctx, &metapb.SysCommand{Op: &metapb.SysCommand_UpdatePg{UpdatePg: op}})
+	return cmp.Or(err, m.c.Controller.Renew(ctx))
+}
+
 // Relinked implements repair.RelinkMeta.
 func (m relinkMeta) Relinked(ctx context.Context, sinceMS int64) error {
 	return m.sys(ctx, &metapb.SysCommand{Op: &metapb.SysCommand_Relinked{Relinked: &metapb.RelinkedOp{IfRelinkMs: sinceMS}}})
@@ -169,10 +181,10 @@ func (m relinkMeta) sys(ctx context.Context, cmd *metapb.SysCommand) error {
 
 // relinking returns the progress of the search for data that restored objects lack, or "" if there is no search.
 func (c *Core) relinking(t *cluster.Topology) string {
-	if t.Relink == 0 {
+	s := c.Repair.Relink.Stats()
+	if t.Relink == 0 && !s.Busy {
 		return ""
 	}
-	s := c.Repair.Relink.Stats()
 	text := fmt.Sprintf("the metadata was restored from a backup or recovered: cairn is searching the drives for data that was moved or written again since (%d chunks checked, %d objects linked). Some objects may be unreadable until it is done", s.Looked, s.Linked)
 	switch {
 	case t.Format < cluster.Format3:

@@ -14,11 +14,13 @@ import (
 type NamedChunk struct {
 	Owner storage.Owner
 	Ref   *metapb.ChunkRef
+
+	Version, Upload string // the ID that clients see: of its version, or of its upload in progress
 }
 
 // Named iterates over all chunks to which rows refer.
 type Named interface {
-	// Named returns the chunks of some versions after a place, and the place from which to continue. The zero place comes
+	// Named returns the chunks of some rows after a place, and the place from which to continue. The zero place comes
 	// before all others, and is returned at the end. The caller may keep places, but not beyond a restart.
 	Named(ctx context.Context, after Place) (chunks []NamedChunk, next Place, err error)
 }
@@ -28,6 +30,7 @@ type Place struct {
 	Bucket storage.BucketID
 	Key    storage.Key
 	Seq    storage.Seq
+	Upload bool // Seq is an upload's
 }
 
 // CensusConfig is the configuration of a Census. All fields except Here and Now are required.

@@ -28,7 +28,7 @@ func (w *world) Named(_ context.Context, after Place) ([]NamedChunk, Place, erro
 		return nil, Place{}, nil
 	}
 	o := w.rows[keys[0]]
-	return []NamedChunk{{storage.Owner{Bucket: 1, Key: keys[0], Write: o.write}, o.data.Chunks[0]}}, Place{Key: keys[0]}, nil
+	return []NamedChunk{{Owner: storage.Owner{Bucket: 1, Key: keys[0], Write: o.write}, Ref: o.data.Chunks[0]}}, Place{Key: keys[0]}, nil
 }
 
 func (w *world) known(file Progress) *Known {

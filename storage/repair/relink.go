@@ -2,6 +2,7 @@ package repair
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"log/slog"
 	"maps"
@@ -26,6 +27,9 @@ type RelinkMeta interface {
 	Written(ctx context.Context, owner storage.Owner) (WrittenRow, error)
 	// Adopt records a placement group again. When it returns, the topology contains the group.
 	Adopt(ctx context.Context, pg *metapb.SysPG) error
+	// Move gives position i of a group other drives, and marks it as dirty. previous may be zero. When Move returns, the
+	// topology contains the change. It returns Conflict if the group has changed.
+	Move(ctx context.Context, pg *cluster.PG, i int, drive, previous storage.DriveID) error
 	// Rewrite proposes the command RewriteData. It returns Conflict if the data was changed since it was read.
 	Rewrite(ctx context.Context, op *metapb.RewriteDataOp) error
 	// Relinked ends the search that began with a restore.
@@ -69,8 +73,11 @@ type RelinkConfig struct {
 // class, is in other chunks of the same write. Relink reads the lists of the drives, determines the owners of the
 // chunks, and updates the rows to refer to the existing chunks.
 //
-// Relink changes a row only if the row's data is certainly lost, and the replacement is complete and certainly belongs
-// to the row (see assembly). Until Relink has seen all drives, no chunk without references may be released.
+// Shards that have moved to other drives within their placement group keep their chunk: see gather.
+//
+// Relink changes a row only if its data cannot be read or repaired, and the replacement is complete and certainly
+// belongs to the row (see assembly). While the store keeps chunks without references, Relink searches again whenever
+// the drives change and after each start. The end of a search proves nothing about the objects: Lacking checks them.
 //
 // Most writes have one chunk, and are linked when it is found. The chunks of larger writes are collected until the end
 // of a pass. If there are too many, the pass keeps those with the lowest write IDs, and the next pass continues with
@@ -82,26 +89,47 @@ type Relink struct {
 	round  relinkRound
 	since  time.Time // the drives have not changed since then
 	warner warner
+	wait   time.Duration // before the next round, if this one fails
+	clean  *relinkRound  // the latest round, if it has neither changed anything nor failed
 	mu     struct {
 		sync.Mutex
 		stats RelinkStats
 	}
 }
 
+// relinkScope is what the result of a search depends on.
+type relinkScope struct {
+	keepMS, sinceMS int64
+	drives          []storage.DriveID // active drives
+	recorded        int               // drives that are not removed
+}
+
+func scopeOf(t *cluster.Topology) relinkScope {
+	return relinkScope{t.KeepMS, t.Relink, upDrives(t), len(t.SortedDrives())}
+}
+
+// covers reports whether a search that began with s has seen all that one would see that begins now.
+func (s relinkScope) covers(t *cluster.Topology) bool {
+	now := scopeOf(t)
+	return s.keepMS == now.keepMS && (s.sinceMS == now.sinceMS || now.sinceMS == 0) && s.recorded == now.recorded && slices.Equal(s.drives, now.drives)
+}
+
 // relinkRound contains the results of the passes in a round.
 type relinkRound struct {
-	drives []storage.DriveID // drives that were queried
-	from   storage.WriteID   // writes before this ID are done
-	failed int               // chunks that could not be handled now
-	unsure []storage.Owner   // writes whose data on the drives is incomplete or uncertain; at most unsureTold
-	more   int64             // number of further such writes
-	linked int64             // value of RelinkStats.Linked at the start of the round
+	scope   relinkScope
+	from    storage.WriteID // writes before this ID are done
+	failed  error           // why a chunk could not be handled now
+	unsure  []storage.Owner // writes whose data on the drives is incomplete or uncertain; at most unsureTold
+	more    int64           // number of further such writes
+	changes int64           // value of RelinkStats.Linked plus Moved at the start of the round
 }
 
 // RelinkStats contains statistics since the start of the process.
 type RelinkStats struct {
 	Looked int64 // checked chunks
 	Linked int64 // linked versions and parts
+	Moved  int64 // positions and shards that were found on other drives
+	Busy   bool  // a search is running
 	Unsure int64 // versions and parts in the latest pass whose data on the drives is incomplete or uncertain
 	Waits  bool  // waiting for drives that are down
 }
@@ -115,7 +143,6 @@ type relinkRun struct {
 	srcs    []*source // for pgs[0]; nil if it has not begun
 	from    storage.ChunkID
 	spares  func(crypt.SpareName) [][32]byte
-	failed  int
 
 	pending map[storage.Owner][]*metapb.ChunkRef // chunks of writes that are not complete yet
 	held    int                                  // number of chunks in pending
@@ -173,21 +200,64 @@ func (r *Relink) count(fn func(*RelinkStats)) {
 // Step checks some chunks.
 func (r *Relink) Step(ctx context.Context) (done int64, more bool, err error) {
 	t := r.cfg.Topology()
-	if t.Relink == 0 || t.Format < cluster.Format3 || r.cfg.Here != nil && !r.cfg.Here() {
+	idle := t.Relink == 0 && t.KeepMS == 0 || t.Format < cluster.Format3 || r.cfg.Here != nil && !r.cfg.Here()
+	searched := !idle && r.searched(t)
+	waits := !idle && len(upDrives(t)) != len(t.SortedDrives())
+	r.count(func(s *RelinkStats) { s.Busy, s.Waits = !idle && !searched, waits })
+	switch {
+	case idle:
 		r.run = nil
 		return 0, false, nil
+	case r.run == nil && time.Now().Before(r.next) && r.round.scope.covers(t):
+		return 0, false, nil
+	case searched && (t.Relink == 0 || waits):
+		return 0, false, nil
+	case searched:
+		return 0, false, r.finish(ctx)
 	}
-	if r.run == nil {
-		if time.Now().Before(r.next) {
-			return 0, false, nil
+	done, _, err = r.advance(ctx)
+	return done, err == nil, err
+}
+
+// searched reports whether another round would find nothing new.
+func (r *Relink) searched(t *cluster.Topology) bool {
+	return r.run == nil && r.clean != nil && r.clean.scope.covers(t)
+}
+
+// searchTries is the number of failed rounds after which Search gives up. Some fail because the worker was faster.
+const searchTries = 5
+
+// Search searches all active drives once more, independently of the worker, and returns its own statistics.
+func (r *Relink) Search(ctx context.Context) (RelinkStats, error) {
+	own := NewRelink(r.cfg)
+	for tries := 0; !own.searched(r.cfg.Topology()); {
+		_, failed, err := own.advance(ctx)
+		if err = cmp.Or(ctx.Err(), err, failed); err == nil {
+			continue
 		}
-		if r.run, err = r.begin(ctx, t); err != nil {
-			return 0, false, err
+		if tries++; tries == searchTries {
+			return own.Stats(), err
+		}
+		select {
+		case <-time.After(time.Second):
+		case <-ctx.Done():
+			return own.Stats(), ctx.Err()
+		}
+	}
+	return own.Stats(), nil
+}
+
+// advance continues the search for StepTime, or to the end of a pass. failed is set if a round has ended and must be
+// repeated.
+func (r *Relink) advance(ctx context.Context) (done int64, failed, err error) {
+	if r.run == nil {
+		if r.run, err = r.begin(ctx, r.cfg.Topology()); err != nil {
+			return 0, nil, err
 		}
 	}
 	for start := time.Now(); time.Since(start) < r.cfg.StepTime; {
 		if len(r.run.pgs) == 0 && len(r.run.pending) == 0 {
-			return done, false, r.end(ctx)
+			return done, r.end(), nil
 		}
 		pass := r.page
 		if len(r.run.pgs) == 0 {
@@ -196,10 +266,10 @@ func (r *Relink) Step(ctx context.Context) (done int64, more bool, err error) {
 		n, err := pass(ctx)
 		if done += n; err != nil {
 			r.run, r.next = nil, time.Now().Add(r.cfg.Retry)
-			return done, false, err
+			return done, nil, err
 		}
 	}
-	return done, true, nil
+	return done, nil, nil
 }
 
 // begin queries all active drives for the placement groups of which they have data.
@@ -218,8 +288,9 @@ func (r *Relink) begin(ctx context.Context, t *cluster.Topology) (*relinkRun, er
 			run.holders[pg] = append(run.holders[pg], id)
 		}
 	}
-	if !slices.Equal(run.drives, r.round.drives) {
-		r.round, r.since = relinkRound{drives: run.drives, linked: r.Stats().Linked}, time.Now()
+	if !r.round.scope.covers(t) {
+		r.newRound(scopeOf(t))
+		r.since, r.wait, r.clean = time.Now(), r.cfg.Retry, nil
 	}
 	run.writes[0] = r.round.from
 	var err error
@@ -240,41 +311,44 @@ func upDrives(t *cluster.Topology) (ids []storage.DriveID) {
 	return ids
 }
 
-// end completes a pass. The search ends when a round has covered all existing drives.
-func (r *Relink) end(ctx context.Context) error {
-	run, t := r.run, r.cfg.Topology()
-	r.run, r.next = nil, time.Now().Add(r.cfg.Retry)
-	round := &r.round
-	round.failed += run.failed
-	waits := len(run.drives) != len(t.SortedDrives())
-	r.count(func(s *RelinkStats) { s.Unsure, s.Waits = int64(len(round.unsure))+round.more, waits })
-	if !slices.Equal(run.drives, upDrives(t)) {
-		r.next = time.Time{} // drives were added or removed
-		return nil
-	}
-	if round.from = run.writes[1]; !round.from.IsZero() {
-		r.next = time.Time{}
-		return nil
-	}
-	over := *round
-	*round = relinkRound{drives: over.drives, linked: r.Stats().Linked}
-	if waits || over.failed > 0 || time.Since(r.since) < r.cfg.Settle && !r.complete(ctx, &over) {
-		return nil
-	}
-	for _, owner := range over.unsure { // the log does not list an entire store: the total number follows below
-		r.cfg.Logger.Warn("restored object lacks data, no certain match found on the drives", "bucket", owner.Bucket, "key", string(owner.Key), "write", owner.Write)
-	}
-	if err := r.cfg.Meta.Relinked(ctx, run.since); err != nil {
-		return err
-	}
-	r.cfg.Logger.Info("finished linking restored objects to data on the drives", "linked", r.Stats().Linked, "unsure", int64(len(over.unsure))+over.more)
-	return nil
+func (r *Relink) newRound(scope relinkScope) {
+	s := r.Stats()
+	r.round = relinkRound{scope: scope, changes: s.Linked + s.Moved}
 }
 
-// complete reports whether another round would find nothing new: this round has linked nothing, there is no uncertain
-// data, and there are no other drives.
-func (r *Relink) complete(ctx context.Context, round *relinkRound) bool {
-	return round.linked == r.Stats().Linked && len(round.unsure) == 0 && round.more == 0 && r.cfg.Complete != nil && r.cfg.Complete(ctx)
+// end completes a pass. If that completes a round, it returns the reason why the round has failed, if any.
+func (r *Relink) end() error {
+	r.round.from = r.run.writes[1]
+	r.run, r.next = nil, time.Time{}
+	over := r.round
+	r.count(func(s *RelinkStats) { s.Unsure = int64(len(over.unsure)) + over.more })
+	if !over.from.IsZero() {
+		return nil
+	}
+	switch r.newRound(over.scope); {
+	case over.failed != nil:
+		r.next, r.wait = time.Now().Add(r.wait), min(2*r.wait, 30*r.cfg.Retry)
+	case over.changes == r.round.changes: // otherwise, the changes may have made more data readable
+		r.clean = &over
+	}
+	return over.failed
+}
+
+// finish records the end of the first search, unless more drives are likely to appear.
+func (r *Relink) finish(ctx context.Context) error {
+	unsure := int64(len(r.clean.unsure)) + r.clean.more
+	if time.Since(r.since) < r.cfg.Settle && (unsure > 0 || r.cfg.Complete == nil || !r.cfg.Complete(ctx)) {
+		return nil
+	}
+	r.next = time.Now().Add(r.cfg.Retry)
+	if err := r.cfg.Meta.Relinked(ctx, r.clean.scope.sinceMS); err != nil {
+		return err
+	}
+	for _, owner := range r.clean.unsure { // the log does not list an entire store: the total number follows below
+		r.cfg.Logger.Warn("restored object lacks data, no certain match found on the drives", "bucket", owner.Bucket, "key", string(owner.Key), "write", owner.Write)
+	}
+	r.cfg.Logger.Info("finished linking restored objects to data on the drives", "linked", r.Stats().Linked, "unsure", unsure)
+	return nil
 }
 
 // settle assembles one write after all its chunks were seen.
@@ -283,15 +357,15 @@ func (r *Relink) settle(ctx context.Context) (done int64, err error) {
 	for owner, found := range run.pending {
 		delete(run.pending, owner)
 		w, err := r.cfg.Meta.Written(ctx, owner)
-		var lost []*metapb.ChunkRef
+		var lost, doubtful []*metapb.ChunkRef
 		if err == nil && w.Row != nil {
-			lost, err = r.lost(ctx, owner, w.Data)
+			lost, doubtful, err = r.lost(ctx, owner, w.Data)
 		}
-		if err == nil && len(lost) > 0 {
+		if err == nil && len(lost)+len(doubtful) > 0 {
 			t := r.cfg.Topology()
 			found = slices.DeleteFunc(found, func(ref *metapb.ChunkRef) bool { _, known := t.PGs[storage.PGID(ref.Pg)]; return !known })
 			var linked bool
-			if linked, err = r.link(ctx, owner, &w, lost, found); err == nil && !linked {
+			if linked, err = r.replace(ctx, owner, &w, lost, doubtful, found); err == nil && !linked {
 				r.round.lacks(owner)
 			}
 		}
@@ -311,14 +385,14 @@ func (r *relinkRound) lacks(owner storage.Owner) {
 	}
 }
 
-// failed records that a write must be checked again, unless it was removed in the meantime. It returns only errors of
+// failed records that a write must be checked again, unless it was removed or is corrupt. It returns only errors of
 // ctx.
 func (r *Relink) failed(ctx context.Context, err error, args ...any) error {
 	if ctx.Err() != nil {
 		return ctx.Err()
 	}
-	if k := errs.KindOf(err); err != nil && k != errs.Gone && k != errs.NotFound {
-		r.run.failed++
+	if k := errs.KindOf(err); err != nil && k != errs.Gone && k != errs.NotFound && k != errs.Corrupt {
+		r.round.failed = err
 		r.warner.warn("failed to link data of restored object, will retry", append(args, "err", err)...)
 	}
 	return nil
@@ -336,7 +410,7 @@ func (r *Relink) page(ctx context.Context) (done int64, err error) {
 			}
 			run.srcs = append(run.srcs, &source{drive: id, store: store})
 		}
-		run.from = storage.NewChunkID(run.since, 0)
+		run.from = storage.ChunkID{}
 	}
 	chunks, next, last, err := page(ctx, pg, run.srcs, run.from, r.cfg.PageMax)
 	if err != nil {
@@ -360,74 +434,131 @@ func (r *Relink) page(ctx context.Context) (done int64, err error) {
 	return done, nil
 }
 
-// look links a chunk to the row of its write if the write has no other chunk. Otherwise, it keeps the chunk until the
-// end of the pass.
+// look makes a chunk readable if a row names or needs it. It links a needed chunk to the row of its write if the write
+// has no other chunk. Otherwise, it keeps the chunk until the end of the pass.
 func (r *Relink) look(ctx context.Context, pg storage.PGID, all []chunk, c *chunk) error {
-	h, err := c.header(ctx, pg, nil)
-	if err != nil || h.Layout.Length <= 0 {
-		return err
+	group, known := r.cfg.Topology().PGs[pg]
+	if first := storage.NewChunkID(r.run.since, 0); known && bytes.Compare(c.id[:], first[:]) < 0 && c.placed(&group).enough(c.stripes(), int(group.Scheme.K)) {
+		return nil // it is older than the backup, and has not moved
 	}
-	ref := refOf(&h, h.Epoch)
-	if !c.enough(stripesOf(ref), int(ref.K)) {
-		return nil
+	h, err := c.header(ctx, pg, nil)
+	if err != nil {
+		return err
 	}
 	w, err := r.cfg.Meta.Written(ctx, h.Owner)
-	if err != nil || w.Row == nil || slices.ContainsFunc(w.Data.GetChunks(), func(ref *metapb.ChunkRef) bool { return bytes.Equal(ref.Id, c.id[:]) }) {
+	if err != nil || w.Row == nil {
 		return err
 	}
-	if _, known := r.run.pending[h.Owner]; !known {
-		if lost, err := r.lost(ctx, h.Owner, w.Data); err != nil || len(lost) == 0 {
+	if i := slices.IndexFunc(w.Data.GetChunks(), func(ref *metapb.ChunkRef) bool { return bytes.Equal(ref.Id, c.id[:]) }); i >= 0 {
+		return r.locate(ctx, all, c, &h, w.Class, w.Data.Chunks[i])
+	}
+	ref := refOf(&h, h.Epoch)
+	if h.Layout.Length <= 0 || !c.enough(stripesOf(ref), int(ref.K)) {
+		return nil
+	}
+	var lost, doubtful []*metapb.ChunkRef
+	if _, held := r.run.pending[h.Owner]; !held || w.Size <= storage.ChunkBytesMax {
+		if lost, doubtful, err = r.lost(ctx, h.Owner, w.Data); err != nil || len(lost)+len(doubtful) == 0 {
 			return err
 		}
 	}
-	t := r.cfg.Topology()
-	if _, known := t.PGs[pg]; !known {
-		row := r.forgotten(t, pg, all, &h)
-		if row == nil {
-			r.run.hold(h.Owner, ref, r.cfg.HeldMax) // its drives are not recorded again yet, or are lost
+	if err := r.locate(ctx, all, c, &h, w.Class, ref); err != nil {
+		return err
+	}
+	if group, known = r.cfg.Topology().PGs[pg]; known { // otherwise, its drives are not recorded again yet, or are lost
+		if !c.placed(&group).enough(stripesOf(ref), int(ref.K)) {
 			return nil
 		}
-		// The drives do not record the class of a group. This one is wrong if the object has changed its class since the
-		// backup, so rewrites do not rely on it (placement.RewriteClass).
-		row.StorageClass = string(w.Class)
-		if err := r.cfg.Meta.Adopt(ctx, row); err != nil {
-			return err
-		}
-		t = r.cfg.Topology()
-	}
-	ref.Missing = missingOf(t.PGs[pg].Drives, c, stripesOf(ref))
-	if w.Size <= storage.ChunkBytesMax {
-		if linked, err := r.link(ctx, h.Owner, &w, w.Data.Chunks, []*metapb.ChunkRef{ref}); linked || err != nil {
-			return err
+		ref.Missing = missingOf(&group, c, stripesOf(ref))
+		if w.Size <= storage.ChunkBytesMax {
+			if linked, err := r.replace(ctx, h.Owner, &w, lost, doubtful, []*metapb.ChunkRef{ref}); linked || err != nil {
+				return err
+			}
 		}
 	}
 	r.run.hold(h.Owner, ref, r.cfg.HeldMax)
 	return nil
 }
 
-// lost returns the chunks in data that certainly have too few remaining shards. After an error, nothing is known.
-func (r *Relink) lost(ctx context.Context, owner storage.Owner, data *metapb.Data) (lost []*metapb.ChunkRef, err error) {
-	x := examiner{topology: r.cfg.Topology(), stores: r.cfg.Stores, refers: r.cfg.Meta}
-	for _, ref := range data.GetChunks() {
-		d, err := x.examine(ctx, owner, ref, 1<<(ref.K+ref.M)-1)
-		if err != nil {
-			return nil, err
+// locate changes the table so that readers find a chunk, as far as that is possible.
+func (r *Relink) locate(ctx context.Context, all []chunk, c *chunk, h *storage.ShardHeader, class storage.StorageClass, ref *metapb.ChunkRef) error {
+	t := r.cfg.Topology()
+	if _, known := t.PGs[h.ID.PG]; !known {
+		row := r.forgotten(t, h.ID.PG, all, h)
+		if row == nil || !c.enough(stripesOf(ref), int(ref.K)) {
+			return nil
 		}
-		if d.Lost {
-			lost = append(lost, ref)
+		// The drives do not record the class of a group. This one is wrong if the object has changed its class since the
+		// backup, so rewrites do not rely on it (placement.RewriteClass).
+		row.StorageClass = string(class)
+		if err := r.cfg.Meta.Adopt(ctx, row); err != nil {
+			return err
 		}
 	}
-	return lost, nil
+	return r.gather(ctx, c, ref)
+}
+
+// lost returns the chunks in data that certainly have too few remaining shards. The doubtful ones cannot be repaired,
+// or cannot be read without drives that are down. After an error, nothing is known.
+func (r *Relink) lost(ctx context.Context, owner storage.Owner, data *metapb.Data) (lost, doubtful []*metapb.ChunkRef, err error) {
+	x := examiner{topology: r.cfg.Topology(), stores: r.cfg.Stores, refers: r.cfg.Meta}
+	for _, ref := range data.GetChunks() {
+		why, err := x.lack(ctx, owner, ref)
+		if err != nil {
+			return nil, nil, err
+		}
+		if why == "" {
+			continue
+		}
+		if d, _ := x.examine(ctx, owner, ref, 1<<(ref.K+ref.M)-1); d.Lost {
+			lost = append(lost, ref)
+		} else {
+			doubtful = append(doubtful, ref)
+		}
+	}
+	return lost, doubtful, nil
+}
+
+// replace links found chunks instead of the lost ones and, if possible, the doubtful ones.
+//
+// A doubtful chunk may still be the best copy. So its replacement is read completely first, and must be from before the
+// restore: a running worker may be about to discard a later one.
+func (r *Relink) replace(ctx context.Context, owner storage.Owner, w *WrittenRow, lost, doubtful, found []*metapb.ChunkRef) (bool, error) {
+	x := examiner{topology: r.cfg.Topology(), stores: r.cfg.Stores, deep: true}
+	restoredMS := x.topology.KeepMS - storage.OrphanAge.Milliseconds()
+	var free, proven []*metapb.ChunkRef
+	for _, ref := range found {
+		id := storage.ChunkID(ref.Id)
+		// The collector removes the chunks of a garbage row, even if another row names them.
+		if garbage, _, err := r.cfg.Meta.Refers(ctx, owner, id); err != nil {
+			return false, err
+		} else if garbage {
+			continue
+		}
+		if free = append(free, ref); len(doubtful) == 0 || id.BirthMS() > restoredMS {
+			continue
+		}
+		if why, err := x.lack(ctx, owner, ref); err != nil {
+			return false, err
+		} else if why == "" {
+			proven = append(proven, ref)
+		}
+	}
+	if len(proven) > 0 {
+		if linked, err := r.link(ctx, owner, w, slices.Concat(lost, doubtful), proven); linked || err != nil {
+			return linked, err
+		}
+	}
+	if len(lost) == 0 || len(free) == 0 {
+		return false, nil
+	}
+	return r.link(ctx, owner, w, lost, free)
 }
 
 // missingOf returns a bit mask of the shards that the drives of a group do not list for all stripes.
-func missingOf(drives []storage.DriveID, c *chunk, stripes int) (missing uint64) {
-	for i, id := range drives {
-		for _, have := range c.found(stripes, &id) {
-			if have&(1<<i) == 0 {
-				missing |= 1 << i
-			}
-		}
+func missingOf(pg *cluster.PG, c *chunk, stripes int) (missing uint64) {
+	for _, have := range c.placed(pg).found(stripes, nil) {
+		missing |= (1<<len(pg.Drives) - 1) &^ have
 	}
 	return missing
 }
@@ -447,7 +578,7 @@ func (r *Relink) forgotten(t *cluster.Topology, pg storage.PGID, all []chunk, h 
 	row := &metapb.SysPG{Id: uint32(pg), K: uint32(h.Layout.Scheme.K), M: uint32(h.Layout.Scheme.M), Previous: make([][]byte, n), DirtySince: make([]uint64, n)}
 	row.Epoch = cluster.EraOf(t.Version).Count(uint64(h.Epoch))
 	for i := range drives {
-		if drives[i].IsZero() {
+		if drives[i].IsZero() || slices.Contains(drives[:i], drives[i]) { // a drive may have had several positions
 			free := slices.IndexFunc(r.run.drives, func(id storage.DriveID) bool { return !slices.Contains(drives, id) })
 			if free < 0 {
 				return nil

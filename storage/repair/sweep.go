@@ -403,30 +403,37 @@ func (s *Sweep) bring(ctx context.Context, run *sweepRun, c *chunk, ref *metapb.
 		if to == nil || storage.PGID(ref.Pg) != run.pg {
 			return errs.New(errs.Unavailable, "", id.String(), "no other drive has this shard, and there is none to take it")
 		}
-		h, err := headerOf(ctx, run.store, id)
-		if err != nil {
-			return err
-		}
-		p, back := make([]byte, sh.bytes), make([]byte, sh.bytes)
-		if err := run.store.ReadAt(ctx, id, 0, p); err != nil {
-			return err
-		}
-		h.Epoch = run.epoch
-		err = to.Append(ctx, h, p, nil)
-		if err == nil {
-			err = to.ReadAt(ctx, id, 0, back)
-		}
-		switch {
-		case errs.Is(err, errs.Gone):
+		if err := copyShard(ctx, run.store, to, id, sh.bytes, run.epoch); errs.Is(err, errs.Gone) {
 			return nil
-		case err != nil:
+		} else if err != nil {
 			return err
-		case !bytes.Equal(p, back):
-			return errs.New(errs.Corrupt, "", id.String(), "the shard reads otherwise on the drive that took over")
 		}
 		s.mu.Lock()
 		s.mu.stats.Brought++
 		s.mu.Unlock()
+	}
+	return nil
+}
+
+// copyShard copies a shard of n bytes to another drive, and reads it back.
+func copyShard(ctx context.Context, from, to storage.ShardStore, id storage.ShardID, n int, epoch storage.Epoch) error {
+	h, err := headerOf(ctx, from, id)
+	if err != nil {
+		return err
+	}
+	p, back := make([]byte, n), make([]byte, n)
+	if err := from.ReadAt(ctx, id, 0, p); err != nil {
+		return err
+	}
+	h.Epoch = epoch
+	if err := to.Append(ctx, h, p, nil); err != nil {
+		return err
+	}
+	if err := to.ReadAt(ctx, id, 0, back); err != nil {
+		return err
+	}
+	if !bytes.Equal(p, back) {
+		return errs.New(errs.Corrupt, "", id.String(), "the shard reads otherwise on the drive that took over")
 	}
 	return nil
 }

@@ -151,6 +151,7 @@ func TestRecoverForgets(t *testing.T) {
 			t.Errorf("%+v %+v", rep.Counts, rep.Problems)
 		}
 		wait.Until(s.T, time.Hour, "the drives were searched", func() bool { return s.Controller.Topology().Relink == 0 })
+		time.Sleep(5 * time.Minute) // replicas move to the new drives, which a verification cannot follow
 		s.close()
 		time.Sleep(35 * 24 * time.Hour) // until the next scrub is due; the store is closed, because this would take long otherwise
 		s.open(false)
@@ -162,10 +163,13 @@ func TestRecoverForgets(t *testing.T) {
 		if rep := s.verify(false); slices.ContainsFunc(rep.Problems, func(p status.Problem) bool { return p.Kind == verify.KindUnreferenced }) {
 			t.Errorf("what the forgotten write left is not kept: %+v", rep.Problems)
 		}
+		if released, err := s.ReleaseUnnamed(t.Context()); err == nil || released {
+			t.Fatal("released although an object lacks data")
+		}
+		s.del("removed")
 		if released, err := s.ReleaseUnnamed(t.Context()); err != nil || !released {
 			t.Fatal(released, err)
 		}
-		s.del("removed")
 		if rep := s.verify(false); !slices.ContainsFunc(rep.Problems, func(p status.Problem) bool { return p.Kind == verify.KindUnreferenced && p.Key == "late" }) {
 			t.Errorf("nobody finds what the forgotten write left: %+v", rep.Problems)
 		}

@@ -19,6 +19,8 @@ import (
 // sentencesElsewhere returns the commands in sentences that other tests run, because they need real processes.
 func sentencesElsewhere() []string {
 	return []string{
+		// These two need a restore: testdata/release-after-lost-data.txt in test/model.
+		"cairn salvage relink", "cairn salvage release --force",
 		"cairn lifecycle simulate photos --rules -", // TestSentencesAsTold in test/e2e
 		"cairn dev --simulate-network rules.json",   // TestServersAsTold in test/dist, like the next one
 		"cairn server --node c1 --zone c --join-token @c1.token --drive path=/mnt/disk1 --drive path=/mnt/disk2",

@@ -50,6 +50,7 @@ func bodies() map[string]body {
 		"GET /v1/auth/explain":        {nil, status.Explanation{}},
 		"GET /v1/encrypt":             {nil, []status.Encrypting{}},
 		"POST /v1/encrypt":            {nil, admin.EncryptAnswer{}},
+		"POST /v1/backup/relink":      {nil, status.Relinked{}},
 		"POST /v1/backup/release":     {nil, admin.ReleaseAnswer{}},
 
 		"GET /v1/events/targets": {nil, []status.EventTarget{}},

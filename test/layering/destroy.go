@@ -74,10 +74,10 @@ func destroyers() map[string]proof {
 		"cluster/raftlog.encode":          {"entries of the Raft log", "Raft asks for it, and the state has flushed what they changed", "cluster/multiraft TestLogIsTruncated"},
 
 		// Shards.
-		"storage/drive.putTombstone":  {"shards of a chunk", "a tombstone that names the chunk is durable; the collector proves that no row and no reader needs it", "storage/drive TestTombstoneOutlivesFrames"},
-		"storage/drive.clearRange":    {"frames of removed shards", "their removal is durable in the index and in the extents", "storage/drive TestTombstoneOutlivesFrames"},
+		"storage/drive.putTombstone":  {"shards of a chunk", "a tombstone that names the chunk is durable; a garbage row names it, no reader holds it, and Relink links no such chunk; or it is an orphan; or Sweep has found it on the drive that took over", "storage/drive TestTombstoneOutlivesFrames"},
+		"storage/drive.clearRange":    {"frames of removed shards, and what a rejected write left", "their removal is durable in the index and in the extents; a rejected write was never acknowledged", "storage/drive TestTombstoneOutlivesFrames"},
 		"storage/drive.cleanSome":     {"rows that say what is to be cleared", "it is cleared and synced", "storage/drive TestModel"},
-		"storage/drive.forget":        {"tombstones", "no frame that they cover is left", "storage/drive TestTombstonesAge"},
+		"storage/drive.forget":        {"tombstones", "no frame that they cover waits to be cleared, and they are older than TombstoneTTL", "storage/drive TestTombstonesAge"},
 		"storage/drive.unlink":        {"an extent", "nothing in it is alive, and that is durable", "storage/drive TestModel"},
 		"storage/drive.forgetExtents": {"rows of an extent", "its file is gone", "storage/drive TestLostExtent"},
 		"storage/drive.lost":          {"rows of an extent without a file", "nothing in it was alive", "storage/drive TestLostExtent"},

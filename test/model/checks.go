@@ -31,6 +31,7 @@ const (
 	FalseEqual     Check = "false-equal"      // "equal", but clients see a difference
 	FalseFailover  Check = "false-failover"   // a planned failover has succeeded, but clients see a difference
 	FalseImport    Check = "false-import"     // an import has finished without problems, but a version is missing
+	FalseRelease   Check = "false-release"    // 'salvage release' has succeeded without --force, but a version cannot be read
 	FalseSpace     Check = "false-space"      // writes get 507, but status does not say that the store is full
 	UpgradeOutage  Check = "upgrade-outage"   // clients notice a rolling restart
 	TooCautious    Check = "too-cautious"     // everything has settled, but a claim says less than is true

@@ -143,11 +143,37 @@ func (s *site) removeStateTables() bool {
 	return true
 }
 
-func releaseSalvage(c *call) error {
+func relink(c *call) error {
 	if !c.site.damage.dataLost {
 		return errSkip
 	}
-	return c.do("salvage release")
+	return c.do("salvage relink")
+}
+
+// releaseSalvage releases the data that no row names, and follows the advice of a refusal. Without --force, success
+// claims that no version lacks data.
+func releaseSalvage(c *call) error {
+	s := c.site
+	if !s.damage.dataLost {
+		return errSkip
+	}
+	out, err := s.run("salvage release")
+	if err != nil && strings.Contains(err.Error(), "--force") && s.faultless() {
+		_ = c.do("salvage relink") // it fails while objects lack data
+		return c.do("salvage release", "--force")
+	}
+	if err != nil || !strings.HasPrefix(out, "released") || s.damage.permanent { // it does not look for corrupt bytes
+		return err
+	}
+	for _, bucket := range s.world.buckets() {
+		found, _ := s.auditBucket(bucket) // without a listing, there is nothing to check
+		for _, v := range filter(found.sorted(c.ref), func(v *version) bool { return !v.marker && !v.kms }) {
+			if _, err := s.read(v); codeOf(err) == "InternalError" && s.faultless() {
+				c.world.refute(FalseRelease, "%s has released its unnamed data, but reading %v fails with %v", s.name, v, err)
+			}
+		}
+	}
+	return nil
 }
 
 // freeAside runs the command that status shows for something that was set aside. Nothing that clients see may change.

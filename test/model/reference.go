@@ -58,6 +58,7 @@ type presence struct {
 	seen         time.Time // it was acknowledged or listed
 	deleted      time.Time // its removal was acknowledged or observed, so it must never be listed again
 	mayBeDeleted time.Time // a client has sent its delete to this site
+	bucketEnded  time.Time // its bucket was last deleted there, which frees its data even if another site sends it again
 	deleteSent   bool      // another site may replicate its delete to this one
 	damaged      bool      // its data may be lost, because faults have exceeded the promise
 	tags         fact[int] // index of the oldest tag change that it may still show
@@ -164,6 +165,7 @@ func (r *reference) recordBucketDelete(site, bucket string, acknowledged bool) {
 		!slices.ContainsFunc(r.flows, func(f *flow) bool { return f.to == site && f.bucket == bucket })
 	r.bucketsEnded[[2]string{site, bucket}] = true
 	for _, v := range filter(r.versions, func(v *version) bool { return v.bucket == bucket }) {
+		v.on(site).bucketEnded = time.Now()
 		if p := v.on(site); !ended {
 			p.seen, p.deleted, p.mayBeDeleted = time.Time{}, time.Time{}, time.Time{}
 			p.tags, p.retention, p.hold = fact[int]{}, fact[retention]{}, fact[bool]{}
@@ -244,7 +246,7 @@ func (r *reference) precedes(a, b *version) bool {
 func (r *reference) rollBack(site string, t time.Time, dataKept bool) {
 	for _, v := range r.versions {
 		p := v.on(site)
-		if !dataKept && r.removable(v, site) {
+		if !dataKept && (r.removable(v, site) || !p.bucketEnded.Before(t)) {
 			p.damaged = true
 		}
 		if !p.seen.Before(t) {

@@ -32,7 +32,7 @@ func effects() map[string]effect {
 
 		"protect": removes, "backup metadata": reads, "restore metadata": removes, "restore keys": changes,
 		"cluster set-zone": removes, "drive set-zone": removes,
-		"salvage list": reads, "salvage get": reads, "salvage release": removes, "aside free": removes,
+		"salvage list": reads, "salvage get": reads, "salvage relink": changes, "salvage release": removes, "aside free": removes,
 
 		"user add": changes, "user list": reads, "user show": reads, "user rotate": changes, "user password": changes, "user disable": changes, "user enable": changes, "user remove": removes,
 
@@ -176,7 +176,10 @@ func (r *restoreMetadataCmd) removal() string {
 	return fmt.Sprintf("This replaces the store's metadata with the backup in %s. All later changes are lost.", r.From)
 }
 
-func (*salvageReleaseCmd) removal() string {
+func (r *salvageReleaseCmd) removal() string {
+	if r.Force {
+		return "This permanently deletes all data that no object refers to. Objects that lack data can then no longer be linked to it, even if a missing drive returns."
+	}
 	return "This permanently deletes all data that was written after the backup from which the metadata was restored, unless an object refers to it."
 }
 

@@ -144,6 +144,7 @@ func (*all) EndTrail(context.Context) error                    { return nil }
 func (*all) FindRecords(context.Context, *status.AuditQuery) (admin.AuditAnswer, error) {
 	return admin.AuditAnswer{Records: []status.AuditRecord{{ID: "x", Record: []byte("{}")}}}, nil
 }
+func (*all) Relink(context.Context) (status.Relinked, error)           { return status.Relinked{}, nil }
 func (*all) ReleaseUnnamed(context.Context) (bool, error)              { return true, nil }
 func (*all) Alarms(context.Context) (status.Alarms, error)             { return status.Alarms{}, nil }
 func (*all) ConfigureAlarms(context.Context, status.Alarms) error      { return nil }
@@ -174,7 +175,7 @@ func TestFullDisk(t *testing.T) {
 		"user add": {"x", "--bucket", "b", "--read-only"}, "user list": {}, "user show": {"x"}, "user rotate": {"x"}, "user password": {"x"}, "user disable": {"x"}, "user enable": {"x"}, "user remove": {"x"}, "events target add": {"x", "log"}, "events target list": {},
 		"events target test": {"x"}, "events target remove": {"x"}, "events target kinds": nil, "events tail": {"--no-follow"}, "events replay": {"x"},
 		"events dead": {}, "events status": {}, "audit on": {"--file"}, "audit off": {}, "audit status": {}, "audit find": {}, "alarms list": {}, "alarms acknowledge": {"x"}, "alarms silence": {"x"}, "alarms tell": {"x"}, "credentials": nil, "dev": nil, "health": nil, "help": nil, "version": nil,
-		"salvage release": {}, "backup metadata": nil, "restore metadata": nil, "restore keys": {}, "salvage list": nil, "salvage get": nil,
+		"salvage release": {}, "salvage relink": {}, "backup metadata": nil, "restore metadata": nil, "restore keys": {}, "salvage list": nil, "salvage get": nil,
 		"try": nil, "plan": {"4T"}, "protect": {"auto"}, "completion": {"bash"}, "manual": {t.TempDir()},
 		"keys list": {}, "keys show": {"x"}, "keys create": {}, "keys rotate": {"x"}, "keys disable": {"x"}, "keys enable": {"x"}, "keys delete": {"x"}, "keys keep": {"x"},
 		"keys export": {filepath.Join(t.TempDir(), "new")}, "keys import": {savedIn(t), "--passphrase", "env:PASSPHRASE"}, "keys service add": {"x", "vault", "http://127.0.0.1:1"}, "keys service remove": {"x"},

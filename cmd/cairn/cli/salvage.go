@@ -34,6 +34,7 @@ import (
 type salvageCmd struct {
 	List    salvageListCmd    `cmd:"" help:"List the objects on drives, without metadata."`
 	Get     salvageGetCmd     `cmd:"" help:"Copy objects from drives to a directory."`
+	Relink  salvageRelinkCmd  `cmd:"" help:"After a restore: search the drives for the data of objects again."`
 	Release salvageReleaseCmd `cmd:"" help:"After a restore: delete data that belongs to no object."`
 }
 
@@ -397,12 +398,13 @@ func isUnavailable(err error) bool {
 
 type salvageReleaseCmd struct {
 	yesFlag `embed:""`
+	Force   bool       `name:"force" help:"Release the data even if objects lack data after a last search. They stay unreadable."`
 	Flags   adminFlags `embed:""`
 }
 
 // Help is shown under the usage line.
 func (salvageReleaseCmd) Help() string {
-	return `After 'cairn restore metadata', the drives keep all data that was written after the backup, although no object refers to it. First copy the data that you need with 'cairn salvage get'. Then run this command: the next scrub deletes the rest.`
+	return `After 'cairn restore metadata', the drives keep all data that was written after the backup, although no object refers to it. First copy the data that you need with 'cairn salvage get'. Then run this command: the next scrub deletes the rest. The command first checks all objects and uploads, and refuses while one of them lacks data or a drive is down.`
 }
 
 // Run is called by kong.
@@ -411,8 +413,12 @@ func (r *salvageReleaseCmd) Run(ctx context.Context, d Deps) error {
 	if err != nil {
 		return err
 	}
-	released, err := client.ReleaseUnnamed(ctx)
-	for end, told := d.Now().Add(releaseWait), false; isUnavailable(err) && d.Now().Before(end); released, err = client.ReleaseUnnamed(ctx) {
+	release := client.ReleaseUnnamed
+	if r.Force {
+		release = client.ForceReleaseUnnamed
+	}
+	released, err := release(ctx)
+	for end, told := d.Now().Add(releaseWait), false; isUnavailable(err) && d.Now().Before(end); released, err = release(ctx) {
 		if !told {
 			told = true
 			fmt.Fprintln(d.Stderr, "waiting: cairn is still searching the drives for data that restored objects need ('cairn status' shows the progress)")
