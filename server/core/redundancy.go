@@ -3,6 +3,7 @@ package core
 import (
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"cairn/cluster"
@@ -65,7 +66,7 @@ func (c *Core) repairing() (done int64, stuck *overview.StuckLook) {
 		worker.Worker
 		Problems() []repair.Problem
 	}{c.Repair.Rows, c.Repair.Healer, c.Repair.Resync, c.Repair.Scrub} {
-		if all := w.Problems(); len(all) > 0 {
+		if all := slices.DeleteFunc(w.Problems(), func(p repair.Problem) bool { return p.Passing }); len(all) > 0 {
 			stuck.Add(&overview.StuckLook{Count: len(all), What: all[0].What, Since: all[0].Since, Why: all[0].Err})
 		}
 	}

@@ -16,6 +16,8 @@ type Problem struct {
 	Since time.Time // time of the first failure
 	Next  time.Time // time of the next attempt; zero if none is planned
 	Tries int
+	// Passing means that the node and a drive had different topologies, which usually ends within seconds.
+	Passing bool
 }
 
 // stuck remembers items that failed, each with its own backoff. When it is full, every new item replaces another one,
@@ -55,7 +57,11 @@ func (s *stuck[K]) failed(k K, what string, err error) (tries int) {
 func (p *Problem) failed(now time.Time, lo, hi time.Duration, err error) {
 	p.Tries++
 	p.Next, p.Err = now.Add(delay(lo, hi, p.Tries)), errs.Message(err)
+	p.Passing = errs.Is(err, errs.StaleEpoch) && now.Sub(p.Since) < passingMax
 }
+
+// passingMax is for how long attempts may fail because of differing topologies before operators should know.
+const passingMax = time.Minute
 
 // delay returns the backoff after the given number of consecutive failures. It doubles from lo up to hi.
 func delay(lo, hi time.Duration, tries int) time.Duration {
