@@ -13,7 +13,12 @@ import (
 // closed groups. If there are better groups for both large and small data, they also include groups that tolerate fewer
 // failures than new groups would, that use much more space, that were made for an outage that is over, or that have
 // positions on leaving drives and no other drives for them.
-func Outgrown(t *cluster.Topology) (ids []storage.PGID) {
+func Outgrown(t *cluster.Topology) []storage.PGID { return outgrown(t, false) }
+
+// SoonOutgrown is Outgrown as if the better groups existed already. Right after drives have joined, they do not.
+func SoonOutgrown(t *cluster.Topology) []storage.PGID { return outgrown(t, true) }
+
+func outgrown(t *cluster.Topology, soon bool) (ids []storage.PGID) {
 	byClass := map[storage.StorageClass][]cluster.PG{}
 	for _, pg := range t.PGs {
 		class := placement.SameTarget(pg.Class)
@@ -23,7 +28,7 @@ func Outgrown(t *cluster.Topology) (ids []storage.PGID) {
 	for class, pgs := range byClass {
 		old, served := outgrownOf(t, class, drives, pgs)
 		for _, pg := range old {
-			if served || pg.Closed {
+			if served || soon || pg.Closed {
 				ids = append(ids, pg.ID)
 			}
 		}

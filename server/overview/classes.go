@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"cairn/cluster"
+	"cairn/cluster/plan"
 	"cairn/server/status"
 	"cairn/storage"
 	"cairn/storage/placement"
@@ -53,6 +54,11 @@ func Plans(e Evidence) (out []status.Plan) {
 	drives, others := e.Topology.SortedDrives(), metadataSurvives(e.Topology)
 	if e.KeysOnOneDisk {
 		others = placement.NoTolerance()
+	}
+	for _, id := range plan.SoonOutgrown(e.Topology) { // until there are better groups, all data of the class is in these
+		if !slices.Contains(e.Outgrown, id) && e.Occupied[placement.SameTarget(e.Topology.PGs[id].Class)] {
+			e.Unrewritten = append(slices.Clip(e.Unrewritten), id)
+		}
 	}
 	for _, class := range Classes() {
 		large, err := placement.PlanFor(e.Topology.Protection, class, drives, false)
