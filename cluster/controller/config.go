@@ -81,6 +81,9 @@ type Config struct {
 	// Forsaken reports whether all data in a closed placement group belongs to interrupted writes; see package repair. nil
 	// always reports false.
 	Forsaken func(context.Context, *cluster.Topology, *cluster.PG) bool
+	// Unreferred reports whether the metadata proves that no object has data in these placement groups. nil always reports
+	// false.
+	Unreferred func(context.Context, []storage.PGID) bool
 
 	Format cluster.Format // of a new store; 0 is the newest
 	// FinalizeAfter is how long all nodes must run versions that support a newer format before the store adopts it. Until

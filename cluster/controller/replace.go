@@ -11,6 +11,7 @@ import (
 	"cairn/cluster/plan"
 	"cairn/proto/metapb"
 	"cairn/proto/nodepb"
+	"cairn/storage"
 	"cairn/storage/drive"
 	"cairn/storage/errs"
 )
@@ -186,7 +187,7 @@ func (c *Controller) replaceHere(ctx context.Context, s *slot, r replaceRequest)
 	if c.zoneOfDrive(s, old.ID) == "" {
 		return bad(errs.Conflict, needsZone)
 	}
-	why := c.loss(t, s, old, found)
+	why := c.loss(ctx, t, s, old, found)
 	if r.plan {
 		return planText(t, s, old, why), nil
 	}
@@ -233,12 +234,12 @@ func planText(t *cluster.Topology, s *slot, old cluster.Drive, inTheWay string) 
 }
 
 // loss says what may be lost if a new drive takes the place of old, the one recorded in the slot.
-func (c *Controller) loss(t *cluster.Topology, s *slot, old cluster.Drive, found drive.State) string {
+func (c *Controller) loss(ctx context.Context, t *cluster.Topology, s *slot, old cluster.Drive, found drive.State) string {
 	pgs, groups := plan.LastCopies(t, old.ID)
 	if found != drive.Empty {
 		pgs += plan.AloneOn(t, old.ID)
 	}
-	if pgs+groups > 0 {
+	if groups > 0 || pgs > 0 && !c.onlyEmptyGroups(ctx, t, old.ID) {
 		then := "bring back the drives that are down, and wait until all rebuilds have finished"
 		if plan.Awaited(t, old.ID) {
 			then = "other drives are being rebuilt and need this one: bring it back in its latest state"
@@ -252,4 +253,19 @@ func (c *Controller) loss(t *cluster.Topology, s *slot, old cluster.Drive, found
 		return why + ": mount the new disk first, or the drive fills the file system that contains the directory"
 	}
 	return ""
+}
+
+// onlyEmptyGroups reports whether all placement groups that depend on a drive are proven to be empty.
+func (c *Controller) onlyEmptyGroups(ctx context.Context, t *cluster.Topology, id storage.DriveID) bool {
+	ctx, cancel := context.WithTimeout(ctx, replaceWait/2)
+	defer cancel()
+	var pgs []storage.PGID
+	for _, pg := range t.PGs {
+		one := *t
+		one.PGs, one.Groups = map[storage.PGID]cluster.PG{pg.ID: pg}, nil
+		if last, _ := plan.LastCopies(&one, id); last+plan.AloneOn(&one, id) > 0 {
+			pgs = append(pgs, pg.ID)
+		}
+	}
+	return c.cfg.Unreferred != nil && c.cfg.Unreferred(ctx, pgs)
 }

@@ -56,6 +56,8 @@ type slot struct {
 	last    storage.DriveID                // recorded in the slot last
 	left    bool                           // that one was retired: the directory is left alone
 	given   bool                           // the start continued without the drive while it was being opened
+
+	rowsRead time.Time // see emptyByNow; only the slot's loop uses it
 }
 
 // openNow opens the formatted drive in the slot and passes it to the planes. The data plane sees it once the topology
@@ -484,12 +486,22 @@ func (c *Controller) stepEmpty(ctx context.Context, s *slot) {
 	if replaces && !emptied && !c.knowsOthers() {
 		return
 	}
-	if pgs, groups := plan.LastCopies(t, old.ID); replaces && !emptied && pgs+groups > 0 {
+	if pgs, groups := plan.LastCopies(t, old.ID); replaces && !emptied && (groups > 0 || pgs > 0 && !c.emptyByNow(ctx, t, s, old.ID)) {
 		c.setTrouble(s, nil, "the directory is empty, and drive %s, which was here, may have the last copies of some data (%d placement groups, %d groups of metadata), because other drives are down or being rebuilt: bring them back. To give up permanently lost data, run %s",
 			old.ID.Short(), pgs, groups, replaceCommand(&c.cfg, s.Path, "--force"))
 		return
 	}
 	c.makeDrive(s, t)
+}
+
+// emptyByNow is onlyEmptyGroups for a slot that waits. That reads all metadata, so it is tried only now and then.
+func (c *Controller) emptyByNow(ctx context.Context, t *cluster.Topology, s *slot, id storage.DriveID) bool {
+	const every = 10 * time.Minute
+	if time.Since(s.rowsRead) < every {
+		return false
+	}
+	s.rowsRead = time.Now()
+	return c.onlyEmptyGroups(ctx, t, id)
 }
 
 // mountAwaited reports whether a drive belongs in the slot and nothing is known yet of why it is not there.

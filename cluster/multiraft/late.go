@@ -84,3 +84,14 @@ func (h *Host) Youngest(ms int64) int64 {
 func (h *Host) KeptClock() KeptClock {
 	return KeptClock{h.Time().UnixMilli(), *h.clocks.late.Load()}
 }
+
+// With returns the cautious combination of two records: the earlier time, and all rows that either knows to be late.
+func (k KeptClock) With(other KeptClock) KeptClock {
+	if k.SureMS == 0 || other.SureMS != 0 && other.SureMS < k.SureMS {
+		k.SureMS = other.SureMS
+	}
+	for _, l := range other.Late {
+		k.Late = addLate(k.Late, l)
+	}
+	return k
+}

@@ -98,6 +98,11 @@ func ofKeys() []Row {
 		Do:    "Run 'cairn keys export keys.json', and keep the file apart from the drives",
 		find:  keysUnsaved,
 	}, {
+		Name: "old-key-shares", Severity: status.Notice,
+		When:  "drives or keys have changed while a drive is down, so the other drives keep their previous key shares",
+		Title: "The drives of node %s still have previous key shares",
+		find:  reported("old-key-shares"),
+	}, {
 		Name: "key-service", Severity: status.Critical, After: time.Minute,
 		When:  "a key service is unreachable or rejects requests, or its token expires soon",
 		Title: "Key service %s needs attention",

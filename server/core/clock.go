@@ -7,22 +7,29 @@ import (
 	"slices"
 	"time"
 
+	"cairn/cluster/controller"
 	"cairn/cluster/multiraft"
+	"cairn/storage/drive"
+	"cairn/storage/vfsx"
 )
 
 // clockKeeper is the worker that saves the store's time, so that the next start knows from which point on the time must
-// be proven again (multiraft.Host.Time). If the file or the last minutes of it are lost, everything expires later,
+// be proven again (multiraft.Host.Time). Without that record, a start could only trust the dates of rows, which
+// follow clocks that may be ahead. So each drive has a copy. If the last minutes are lost, everything expires later,
 // never earlier.
 type clockKeeper struct {
 	groups *multiraft.Host
 	file   progressFile
 	kept   multiraft.KeptClock
+	drives func() []*drive.Drive
+	copied map[*drive.Drive]bool // have what is in the file
 }
 
 const (
 	clockEvery    = 30 * time.Second
 	clockSaved    = 10 * time.Minute // how far the time in the file is behind, at most
 	clockBytesMax = 64 << 10
+	clockCopyName = "clock.copy" // on each drive; storage/drive knows it
 )
 
 // clockFile returns the file in which a node saves the store's time.
@@ -38,16 +45,55 @@ func keptClock(file progressFile) (kept multiraft.KeptClock) {
 	return kept
 }
 
+// lastClock returns what the previous process knew about the time. It reads the drives only if the data directory has
+// no record.
+func (c *Core) lastClock(slots []controller.Slot) multiraft.KeptClock {
+	if kept := keptClock(c.clockFile()); kept.SureMS != 0 {
+		return kept
+	}
+	var dirs []string
+	for _, s := range slots {
+		dirs = append(dirs, s.Path)
+	}
+	kept := clockOfDrives(vfsx.Answering(c.env.FS, dirs), dirs)
+	if kept.SureMS != 0 {
+		c.env.Logger.Warn("store's time restored from the drives: objects may expire later", "missing", clockName)
+	}
+	return kept
+}
+
+// clockOfDrives combines the copies in these directories.
+func clockOfDrives(fs vfsx.FS, dirs []string) (kept multiraft.KeptClock) {
+	for _, dir := range dirs {
+		kept = kept.With(keptClock(progressFile{fs, filepath.Join(dir, clockCopyName), clockBytesMax}))
+	}
+	return kept
+}
+
 // Name implements worker.Worker.
 func (*clockKeeper) Name() string { return "clock" }
 
 // Step implements worker.Worker.
 func (k *clockKeeper) Step(context.Context) (int64, bool, error) {
 	now := k.groups.KeptClock()
-	if passed := now.SureMS - k.kept.SureMS; 0 <= passed && passed < clockSaved.Milliseconds() && slices.Equal(now.Late, k.kept.Late) {
-		return 0, false, nil
+	var err error
+	if passed := now.SureMS - k.kept.SureMS; passed < 0 || passed >= clockSaved.Milliseconds() || !slices.Equal(now.Late, k.kept.Late) {
+		k.copied, err = nil, k.save(now)
 	}
-	return 0, false, k.save(now)
+	k.copyToDrives(now)
+	return 0, false, err
+}
+
+// copyToDrives writes the copies that are due. A drive that fails is reported elsewhere, and tried again next time.
+func (k *clockKeeper) copyToDrives(now multiraft.KeptClock) {
+	if now.SureMS == 0 {
+		return
+	}
+	copied := map[*drive.Drive]bool{}
+	for _, d := range k.drives() {
+		copied[d] = k.copied[d] || d.Failed() == nil && replaceKeys(d, clockCopyName, clockBytesMax, func([]byte) ([]byte, error) { return json.Marshal(now) }) == nil
+	}
+	k.copied = copied
 }
 
 func (k *clockKeeper) save(now multiraft.KeptClock) error {

@@ -25,6 +25,7 @@ func (c *Core) troublesHere(keysMissing string) (all []status.Trouble) {
 		}
 	}
 	add("keys-missing", "", keysMissing)
+	add("old-key-shares", "", c.shares.state.Load().oldSharesTrouble(c.Controller.Topology()))
 	add("data-directory-full", "", c.dataDir.text())
 	add("crypto-fault", "", assemblyTrouble(c.WideGCM.Fault()))
 	add("audit", "", auditTrouble(c.Audit.Here()))

@@ -166,35 +166,36 @@ type Core struct {
 	Failover    *failover.Service
 	Imports     *importer.Service
 
-	meter       balancer.Meter
-	balancer    *balancer.Balancer
-	moves       *overview.MovesWatch
-	room        *overview.RoomWatch
-	dataDir     dirWatch
-	disks       overview.DiskHealth
-	aside       asideList
-	rangeSpace  atomic.Pointer[rangeSpace]
-	found       overview.Findings
-	homes       atomic.Pointer[status.Homes]         // as last read for the status
-	replicated  atomic.Pointer[[]status.Replication] // as last read; read-only
-	importing   atomic.Pointer[status.Import]        // as last read; read-only
-	figures     overview.Figures
-	proofs      overview.Proofs
-	able        atomic.Pointer[able]
-	cfg         config.Config
-	env         Env
-	serves      bool            // opened as a server, whose configuration determines whether metadata is encrypted; other processes leave that as it is
-	encrypted   *vfsx.Encrypted // env.FS
-	formats     formats         // where metadata may be encrypted
-	cache       *pebble.Cache
-	node        *node       // nil in a single-node store
-	made        atomic.Bool // all of the above is ready
-	stopWatch   func()      // nil without workers
-	clock       *clockKeeper
-	foreignKeys objects.Keys // see Tuning.Keys
-	soleKeys    sync.Mutex   // held while a key that seals secrets is read or created, see soleKey
-	shares      *shareKeeper
-	exports     exports
+	meter          balancer.Meter
+	balancer       *balancer.Balancer
+	moves          *overview.MovesWatch
+	room           *overview.RoomWatch
+	dataDir        dirWatch
+	disks          overview.DiskHealth
+	aside          asideList
+	rangeSpace     atomic.Pointer[rangeSpace]
+	found          overview.Findings
+	homes          atomic.Pointer[status.Homes]         // as last read for the status
+	replicated     atomic.Pointer[[]status.Replication] // as last read; read-only
+	importing      atomic.Pointer[status.Import]        // as last read; read-only
+	figures        overview.Figures
+	proofs         overview.Proofs
+	able           atomic.Pointer[able]
+	cfg            config.Config
+	env            Env
+	serves         bool            // opened as a server, whose configuration determines whether metadata is encrypted; other processes leave that as it is
+	encrypted      *vfsx.Encrypted // env.FS
+	formats        formats         // where metadata may be encrypted
+	cache          *pebble.Cache
+	node           *node       // nil in a single-node store
+	made           atomic.Bool // all of the above is ready
+	stopWatch      func()      // nil without workers
+	clock          *clockKeeper
+	foreignKeys    objects.Keys                            // see Tuning.Keys
+	openKeyService func(*kms.Outside) (kms.Wrapper, error) // see Tuning.OpenKeyService
+	soleKeys       sync.Mutex                              // held while a key that seals secrets is read or created, see soleKey
+	shares         *shareKeeper
+	exports        exports
 }
 
 // RepairWorkers are the parts of package repair.
@@ -312,12 +313,12 @@ func (c *Core) openPlanes(ctx context.Context, tune *Tuning) (err error) {
 	if c.Groups, err = multiraft.New(tune.Raft); err != nil {
 		return err
 	}
-	c.clock = &clockKeeper{groups: c.Groups, file: c.clockFile()}
+	c.clock = &clockKeeper{groups: c.Groups, file: c.clockFile(), drives: func() []*drive.Drive { return c.Controller.Drives() }}
 	tune.Controller.Groups, tune.Controller.Drive = c.Groups, c.openDrives(tune)
 	if c.node != nil {
 		c.node.setGroups(c.metered())
 	}
-	tune.Controller.Forsaken = c.forsaken
+	tune.Controller.Forsaken, tune.Controller.Unreferred = c.forsaken, c.unreferred
 	if c.Controller, err = controller.New(tune.Controller); err != nil {
 		return err
 	}
@@ -431,7 +432,7 @@ func (c *Core) tuning() (Tuning, error) {
 		Node: "node-1", Now: c.env.Now, Logger: c.env.Logger, NewStateMachine: controller.NewStateMachine, TableBounds: rangestate.TableBounds(),
 		OpenTablesMax: c.env.TableFiles,
 	}
-	t.Raft.Kept = keptClock(c.clockFile())
+	t.Raft.Kept = c.lastClock(slots)
 	t.Chunks = chunkio.Config{BufferBytesMax: int64(c.cfg.BufferBytes), Logger: c.env.Logger}
 	return t, nil
 }

@@ -11,6 +11,7 @@ func (c *Core) makeKeys(open func(*kms.Outside) (kms.Wrapper, error)) {
 	if open == nil {
 		open = keyservice.Open
 	}
+	c.openKeyService = open
 	c.Keys = kms.New(kms.Config{Meta: c.Meta, Root: c.cfg.SealKeys, Seal: c.identityKeys, Open: open, Region: c.cfg.Region, Now: c.env.Now, Time: c.Groups.Time, Logger: c.env.Logger, Made: c.sayWhereKeysLie, Kept: c.keptSpares})
 }
 

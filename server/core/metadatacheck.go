@@ -17,8 +17,9 @@ import (
 // metadataCheck is the worker that finds damaged metadata before a request needs it. Where the system group is led, it
 // reads every row once a day, and more often while something is damaged, so that status reflects a repair.
 type metadataCheck struct {
-	c     *Core
-	began time.Time // of the latest check here
+	c        *Core
+	began    time.Time // of the latest check here
+	caughtUp time.Time // start of the check whose findings the latest one here began with
 }
 
 const (
@@ -46,9 +47,13 @@ func (w *metadataCheck) Step(ctx context.Context) (int64, bool, error) {
 		every = metadataCheckAgain
 	}
 	now := c.env.Now()
-	if recent := func(at time.Time) bool { return !at.After(now) && now.Sub(at) < every }; recent(last.At) || recent(w.began) {
+	// What a verification could not reach is checked as soon as everything is back, and after that at the usual pace.
+	unchecked := slices.ContainsFunc(last.Problems, func(p status.Problem) bool { return p.Unchecked }) && allUp(c.Controller.Topology())
+	catchUp := unchecked && !w.knows(last.At)
+	if recent := func(at time.Time) bool { return !at.After(now) && now.Sub(at) < every }; !catchUp && (recent(last.At) || recent(w.began)) {
 		return 0, false, nil
 	}
+	w.caughtUp = last.At
 	w.began = now
 	ctx = chunkio.Background(ctx)
 	found, err := c.rowsWrong(ctx)
@@ -59,19 +64,44 @@ func (w *metadataCheck) Step(ctx context.Context) (int64, bool, error) {
 		}
 		found, err = c.rowsWrong(ctx)
 	}
+	var replicas []status.Problem
+	if err == nil && unchecked {
+		replicas, err = c.replicasWrong(ctx)
+	}
 	if err != nil {
 		w.began = time.Time{}
 		return 0, false, err
 	}
-	known := slices.DeleteFunc(last.Problems, func(p status.Problem) bool { return !beyondRows(p.Kind) })
-	c.found.Set(now, append(known, found...))
+	known := slices.DeleteFunc(last.Problems, func(p status.Problem) bool { return !beyondRows(p.Kind) || unchecked && p.Kind == verify.KindReplica })
+	c.found.Set(now, slices.Concat(known, replicas, found))
 	return int64(len(found)), false, nil
 }
+
+// knows reports whether the check that began at this time is the latest one here, or the one before it.
+func (w *metadataCheck) knows(at time.Time) bool { return at.Equal(w.began) || at.Equal(w.caughtUp) }
 
 // rowsWrong returns the problems of the metadata, as its leaders have it.
 func (c *Core) rowsWrong(ctx context.Context) ([]status.Problem, error) {
 	meta := c.newVerifier(false)
 	return verify.Rows(ctx, verify.Config{Topology: c.Controller.Topology, Meta: slowly{meta}, Others: meta.others, Now: c.env.Now, BucketName: c.bucketNames(ctx)})
+}
+
+// replicasWrong compares the replicas of all groups. If a node has only just returned, it tries again a little later.
+func (c *Core) replicasWrong(ctx context.Context) ([]status.Problem, error) {
+	cfg := verify.Config{Topology: c.Controller.Topology, Meta: c.newVerifier(false), Now: c.env.Now}
+	if found, err := verify.Replicas(ctx, cfg); err != nil || len(found) == 0 {
+		return nil, err
+	}
+	select {
+	case <-time.After(metadataCheckConfirm):
+	case <-ctx.Done():
+	}
+	return verify.Replicas(ctx, cfg)
+}
+
+// allUp reports whether no drive is recorded as down.
+func allUp(t *cluster.Topology) bool {
+	return !slices.ContainsFunc(t.SortedDrives(), func(d cluster.Drive) bool { return d.State == cluster.DriveDown })
 }
 
 // beyondRows reports whether only a complete verification finds problems of a kind. Then only another one can show that

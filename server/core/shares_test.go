@@ -38,8 +38,10 @@ type shareModel struct {
 	secret []byte       // identities.key
 
 	promised []*testDrive        // any majority of them can restore the data directory
+	need     int                 // that majority, which includes drives that were down
 	secrets  [][]byte            // as it was then, or later
 	lost     map[*testDrive]bool // removed and destroyed drives
+	removed  int                 // how many of them, since all drives were last up
 }
 
 func (m *shareModel) ok(err error) {
@@ -83,9 +85,10 @@ func (m *shareModel) act() {
 				gone++
 			}
 		}
-		if len(m.drives) > 1 && len(m.promised)-gone >= majority(len(m.promised)) {
+		if len(m.drives) > 1 && len(m.promised)-gone >= m.need {
 			m.drives = slices.DeleteFunc(m.drives, func(o *testDrive) bool { return o == d })
 			m.lost[d] = true
+			m.removed++
 			m.ok(m.fs.RemoveAll(d.dir))
 		}
 	case 3, 4:
@@ -114,7 +117,10 @@ func (m *shareModel) keep() {
 		_, more, err = m.keeper.carryOut(m.fs, p, up, nil)
 		m.ok(err)
 		if len(up) == len(m.drives) {
-			m.promised, m.secrets = slices.Clone(m.drives), [][]byte{m.secret}
+			m.promised, m.need, m.secrets = slices.Clone(m.drives), majority(len(up)), [][]byte{m.secret}
+			m.removed = 0
+		} else if need := majority(len(m.drives)); m.removed >= need-1 && len(up) > need { // the old shares may go early
+			m.promised, m.need = slices.DeleteFunc(slices.Clone(m.drives), func(d *testDrive) bool { return *d.away }), need
 		}
 	}
 }
@@ -141,7 +147,7 @@ func (m *shareModel) check(when string) {
 	m.Helper()
 	left := slices.DeleteFunc(slices.Clone(m.promised), func(d *testDrive) bool { return m.lost[d] })
 	m.rnd.Shuffle(len(left), func(i, j int) { left[i], left[j] = left[j], left[i] })
-	left = left[:majority(len(m.promised))]
+	left = left[:m.need]
 	got := m.restores(m.fs.CrashClone(m.rnd.Uint64()), left)
 	if !slices.ContainsFunc(m.secrets, func(k []byte) bool { return bytes.Equal(k, got) }) {
 		m.Fatalf("%s: %d of %d drives do not give back the key", when, len(left), len(m.promised))

@@ -12,6 +12,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"cairn/cluster"
 	"cairn/cluster/seal"
 	"cairn/s3api/kms"
 	"cairn/server/config"
@@ -178,7 +179,8 @@ func (p *sharePlan) current(files []*shareFile, found []openedCopy) (shareCopy, 
 
 // next returns the file that a drive should have. have is the number of drives that have a share of the current split,
 // and known are the copy keys whose copies were taken over. Older shares and copies are removed when all drives have
-// the new ones.
+// the new ones. If drives are replaced while another one is down, an older share is also removed before it could leave
+// the store as the last one that its split needs, provided that the current split can spare a drive.
 func (p *sharePlan) next(old *shareFile, id storage.DriveID, c shareCopy, have int, known map[string]bool) *shareFile {
 	at, _ := slices.BinarySearchFunc(p.drives, id, func(a, b storage.DriveID) int { return bytes.Compare(a[:], b[:]) })
 	need, split := majority(len(p.drives)), splitName(c.Key, p.drives)
@@ -195,8 +197,13 @@ func (p *sharePlan) next(old *shareFile, id storage.DriveID, c shareCopy, have i
 	for _, o := range old.Copies {
 		switch {
 		case o.Key == c.Key:
-			for _, s := range o.Shares {
-				if needed(s) {
+			newer, left := len(p.drives), 0 // at least so many drives have left since the split
+			for _, s := range o.Shares {    // the newest first
+				if s.Split != split && s.Drives >= newer {
+					left += max(1, s.Drives-newer)
+				}
+				newer = s.Drives
+				if addsUp := left > 0 && left >= s.Need-1 && s.Drives == len(p.drives); needed(s) && (!addsUp || have <= need) {
 					out.Copies[0].Shares = append(out.Copies[0].Shares, s)
 				}
 			}
@@ -364,4 +371,12 @@ func (k *shareKeeper) others(ctx context.Context, split string) (have int) {
 		}
 	}
 	return have
+}
+
+// oldSharesTrouble returns a warning if drives of this node must keep older shares until a drive that is down returns.
+func (s *shareState) oldSharesTrouble(t *cluster.Topology) string {
+	if !s.former || allUp(t) {
+		return ""
+	}
+	return "They stay until the drives that are down have returned or were replaced. Until then, drives that you remove can add up to the store's key: erase them before you give them away"
 }

@@ -140,7 +140,11 @@ func (v *verifier) members(ctx context.Context, g cluster.GroupID) (out []verify
 		}
 		r := verify.Replica{Group: g, ID: c.ID, Drive: c.Drive, Voter: c.Voter, Applied: c.Applied, Hash: c.Hash, Err: c.Err}
 		catchingUp := c.State == multiraft.ReplicaRunning && !c.Voter // the checker notes that it was not compared
-		if c.Hash == nil && r.Err == nil && !catchingUp {
+		switch {
+		case c.Hash != nil || r.Err != nil || catchingUp:
+		case c.State == multiraft.ReplicaAway:
+			r.Err = errs.Newf(errs.Unavailable, "", "", "the replica %s is away", c.ID)
+		default:
 			r.Err = fmt.Errorf("the replica %s is %s", c.ID, c.State)
 		}
 		out = append(out, r)

@@ -17,7 +17,6 @@ import (
 	"cairn/s3api/iam"
 	"cairn/s3api/kms"
 	"cairn/s3api/objects"
-	"cairn/server/keyservice"
 	"cairn/server/status"
 	"cairn/server/verify"
 	"cairn/storage"
@@ -57,7 +56,7 @@ func (v *verifier) others(ctx context.Context, found func(status.Problem)) error
 		return context.Cause(ctx)
 	}
 	if err != nil {
-		found(status.Problem{Kind: verify.KindMetadata, Detail: "the system group cannot be read: " + err.Error()})
+		found(status.Problem{Kind: verify.KindMetadata, Unchecked: errs.Is(err, errs.Unavailable), Detail: "the system group cannot be read: " + err.Error()})
 		return nil
 	}
 	return v.checkBuckets(ctx, suspects, found)
@@ -99,7 +98,7 @@ func (v *verifier) checkKeys(ctx context.Context, r pebble.Reader, found func(st
 	keys := kms.New(kms.Config{
 		Meta: meta, Root: v.c.cfg.SealKeys, Seal: v.c.presentKeys, Region: v.c.cfg.Region, Now: v.c.env.Now, Logger: slog.New(slog.DiscardHandler),
 		Open: func(o *kms.Outside) (kms.Wrapper, error) {
-			w, err := keyservice.Open(o)
+			w, err := v.c.openKeyService(o)
 			return once{w, o.Name, asked}, err
 		},
 	})
@@ -122,6 +121,10 @@ func (v *verifier) checkKeys(ctx context.Context, r pebble.Reader, found func(st
 		_, err := store.DataKey(ctx, &s) // no other call: the key that seals new ones may not exist yet
 		// Keys that an operator disabled or deleted are no fault.
 		if err == nil || errors.Is(err, errAsked) || kms.Is(err, kms.Disabled) || kms.Is(err, kms.InvalidState) || kms.Is(err, kms.NotFound) || !ring && v.c.foreignKeys == nil {
+			continue
+		}
+		if kms.Is(err, kms.DependencyTimeout) {
+			found(status.Problem{Kind: verify.KindKeys, Unchecked: true, Bucket: s.BucketName, Key: string(s.Place.Owner.Key), Detail: fmt.Sprintf("its data key was not checked: %v", err)})
 			continue
 		}
 		found(status.Problem{Kind: verify.KindKeys, Bucket: s.BucketName, Key: string(s.Place.Owner.Key), Detail: fmt.Sprintf("its data key cannot be decrypted, and probably none that the same key protects: %v", err)})

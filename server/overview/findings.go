@@ -97,7 +97,10 @@ func addFound(looks []*FoundLook, r *status.Redundancy) {
 			r.Faults = append(r.Faults, p)
 		}
 	}
-	if slices.ContainsFunc(last.Problems, func(p status.Problem) bool { return p.Unchecked }) {
+	if slices.ContainsFunc(last.Problems, func(p status.Problem) bool { return p.Unchecked && p.Kind == verify.KindKeys }) {
+		r.NotKnown = append(r.NotKnown, "whether all data keys can be decrypted: a key service did not respond during the last check; run 'cairn verify' again")
+	}
+	if slices.ContainsFunc(last.Problems, func(p status.Problem) bool { return p.Unchecked && p.Kind != verify.KindKeys }) {
 		r.NotKnown = append(r.NotKnown, "whether all metadata replicas agree: a node was down during the last check; run 'cairn verify' when all nodes are up")
 	}
 }

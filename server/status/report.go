@@ -50,7 +50,7 @@ type Problem struct {
 	Detail  string `json:"detail"`          // details, and what to do next
 	Mended  bool   `json:"mended,omitempty"`
 
-	Unchecked bool `json:"unchecked,omitempty"` // the node of this replica was down: nothing suggests that it is damaged
+	Unchecked bool `json:"unchecked,omitempty"` // the replica or key service was unreachable: nothing suggests damage
 }
 
 // String returns the problem in one line. Keys are quoted, because they can contain anything.

@@ -8,12 +8,23 @@ import (
 
 	"cairn/cluster"
 	"cairn/server/status"
+	"cairn/storage/errs"
 )
 
 // odd is a replica that differs from most others of its group, or cannot be read.
 type odd struct {
 	Replica
 	why string
+}
+
+// Replicas only compares the replicas of every group, and returns their problems.
+func Replicas(ctx context.Context, cfg Config) ([]status.Problem, error) {
+	r := newRun(cfg)
+	err := r.checkReplicas(ctx)
+	if err == nil {
+		err = r.reportReplicas(ctx)
+	}
+	return r.report.Problems, err
 }
 
 // checkReplicas compares the contents of the replicas of every group. A majority of the voters must be readable and
@@ -46,12 +57,15 @@ func (r *run) checkReplicas(ctx context.Context) error {
 // group compares the replicas of a group, and returns one that matches most voters, or nil if there is none. Replicas
 // with the same rows match, whatever their index.
 func (r *run) group(g cluster.GroupID, replicas []Replica) *Replica {
-	votes, voters := map[string]int{}, 0
+	votes, voters, absent := map[string]int{}, 0, 0
 	var best *Replica
 	for i := range replicas {
 		x := &replicas[i]
 		if x.Voter {
 			voters++
+		}
+		if x.Voter && r.absent(x) {
+			absent++
 		}
 		if x.Err != nil {
 			r.odd = append(r.odd, odd{*x, x.Err.Error()})
@@ -65,7 +79,7 @@ func (r *run) group(g cluster.GroupID, replicas []Replica) *Replica {
 		}
 	}
 	if best == nil || votes[string(best.Hash)] <= voters/2 {
-		r.problem(status.Problem{Kind: KindReplica, Detail: fmt.Sprintf("group %d: no majority of its %d voters can be read and holds the same; run the check again when less is written", g, voters)})
+		r.problem(status.Problem{Kind: KindReplica, Unchecked: absent > 0 && len(votes) <= 1, Detail: fmt.Sprintf("group %d: no majority of its %d voters can be read and holds the same; run the check again when less is written", g, voters)})
 		if r.faulty[g] = true; best == nil {
 			return nil
 		}
@@ -85,6 +99,12 @@ func (r *run) group(g cluster.GroupID, replicas []Replica) *Replica {
 	return best
 }
 
+// absent reports whether a replica could not be reached, which says nothing about its contents. A node that has just
+// stopped is not recorded as down yet.
+func (r *run) absent(x *Replica) bool {
+	return x.Err != nil && (errs.Is(x.Err, errs.Unavailable) || errs.Is(x.Err, errs.Timeout) || r.onDownNode(x.Drive))
+}
+
 // reportReplicas reports the replicas that differ and, if requested, replaces them. It replaces one only if the others
 // are intact, because rows that they lack may exist only in the replica that differs.
 func (r *run) reportReplicas(ctx context.Context) error {
@@ -94,6 +114,9 @@ func (r *run) reportReplicas(ctx context.Context) error {
 		case x.Err != nil && r.onDownNode(x.Drive):
 			p.Unchecked = true
 			p.Detail = fmt.Sprintf("node %s is down, so its replica of group %d was not checked. Start the node and verify again", r.topo.Drives[x.Drive].Node, x.Group)
+		case r.absent(&x.Replica):
+			p.Unchecked = true
+			p.Detail = fmt.Sprintf("the replica of group %d was not checked (%s). Bring back its node or drive, and verify again", x.Group, x.why)
 		case r.cfg.Mend == nil:
 			p.Detail += "; 'cairn verify --repair' replaces it with a copy of the others"
 		case !sound:

@@ -571,3 +571,22 @@ func TestNodeDown(t *testing.T) {
 		}
 	}
 }
+
+// A node that has just stopped is not recorded as down yet. Its replica is neither damaged nor to be replaced.
+func TestUnreachableReplicaIsNotDamaged(t *testing.T) {
+	for stopped := 1; stopped <= 2; stopped++ {
+		w := newWorld()
+		for i := range stopped {
+			w.replicas[i].Err = errs.New(errs.Unavailable, "rpc", "b1", "connection refused")
+		}
+		rep := w.check(t, true)
+		if len(rep.Problems) == 0 {
+			t.Errorf("%d stopped: the check is clean", stopped)
+		}
+		for _, p := range rep.Problems {
+			if !p.Unchecked || strings.Contains(p.Detail, "replace") {
+				t.Errorf("%d stopped: %s", stopped, p)
+			}
+		}
+	}
+}

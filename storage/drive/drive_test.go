@@ -194,7 +194,7 @@ func TestFormatAndInspect(t *testing.T) {
 			_, err := ReadIdentity(fs, dir)
 			wantKind(t, err, errs.NotFound)
 			ok(t, fs.MkdirAll(dir+"/lost+found", 0o755))
-			for _, name := range []string{"objects.keys", "keys.share"} { // written while the disk was unmounted
+			for _, name := range []string{"objects.keys", "keys.share", "clock.copy"} { // written while the disk was unmounted
 				ok(t, vfsx.ReplaceFile(fs, dir+"/"+name, []byte("{}")))
 			}
 			inspect(Empty)

@@ -111,7 +111,7 @@ func isKeyFile(name string) bool {
 		return true
 	}
 	name = strings.TrimSuffix(name, ".tmp")
-	return name == "objects.keys" || name == "keys.share"
+	return name == "objects.keys" || name == "keys.share" || name == "clock.copy"
 }
 
 // failed wraps an I/O error of a drive that is not open: as Busy for lack of file descriptors or memory, otherwise as

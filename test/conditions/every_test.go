@@ -23,6 +23,7 @@ import (
 func unadvised() map[string]string {
 	return map[string]string{
 		"class-short":       "it needs a store of an earlier release: TestOneCommandProtectsStoresOfFormat3 follows its advice",
+		"old-key-shares":    "it ends with the condition drive-failing: TestOldSharesAreReportedWhileADriveIsDown",
 		"crypto-fault":      "it needs a faulty processor: TestFailedSelfTestIsReported simulates one",
 		"down":              "TestInstall in test/dist follows its advice with systemd",
 		"replication-store": "TestMirrorPlanAndConsent in test/failover follows its advice", "replication-moving": "TestInterruptedMove in test/failover follows its advice",
