@@ -44,7 +44,7 @@
 //	'G' G 'i' B to 0 change(8) version(8) rawkey
 //	                         8 bytes: sequence of the QueueEntry that a walk has added for this change of a version.
 //	'G' G 'l'                EventLogRow: the outbox as a whole. None before the first event of the range's keys.
-//	'G' G 'm' group(8)       empty: the range has taken over this group in a merge.
+//	'G' G 'm' group(8)       the range has taken over this group in a merge. Empty, unless that wrote the next row.
 //	'G' G 'n'                MergedOutboxes: the newest events of such groups.
 //	'G' G 'p' target         EventTargetRow: the progress of the range with a target.
 //	'G' G 'q' B target       EventCounterRow.

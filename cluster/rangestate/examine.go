@@ -2,8 +2,10 @@ package rangestate
 
 import (
 	"bytes"
+	"crypto/sha256"
 	"encoding/binary"
 	"fmt"
+	"slices"
 	"strings"
 
 	"cairn/cluster"
@@ -37,12 +39,17 @@ type Examiner struct {
 	letters map[string]uint64
 	targets map[string]*metapb.EventTargetRow
 	queues  map[queueID]*queueCheck
+
+	needsOutboxes, hasOutboxes bool // the row about the event logs of merged ranges
 }
 
 // queueCheck contains what the rows of a group say about a replication queue.
 type queueCheck struct {
 	row             *metapb.QueueRow // nil: not seen
 	waiting, failed uint64
+	// index is the sum of the checksums of the index rows that the entries need, minus those that exist. A queue may
+	// have a million entries, so the rows are not kept.
+	index uint64
 }
 
 func (x *Examiner) queue(id queueID) *queueCheck {
@@ -52,22 +59,34 @@ func (x *Examiner) queue(id queueID) *queueCheck {
 	return x.queues[id]
 }
 
-// queueRow checks the row or an entry of a replication queue.
+// queueRow checks the row, an entry or an index row of a replication queue.
 func (x *Examiner) queueRow(key, value []byte) {
-	id, _, ok := cutQueue(key)
+	id, rest, ok := cutQueue(key)
 	switch sub := key[groupHeadLen-1]; {
 	case !ok:
 		x.found(groupRowName(key), "the key is damaged")
 	case sub == subQueue:
 		x.queue(id).row = &metapb.QueueRow{}
 		x.decode(key, value, x.queue(id).row)
-	case sub == subWaiting:
-		x.queue(id).waiting++
-		x.decode(key, value, &metapb.QueueEntry{})
+	case sub == subRequeued:
+		x.queue(id).index -= indexChecksum(key, value)
 	default:
-		x.queue(id).failed++
-		x.decode(key, value, &metapb.QueueEntry{})
+		q, e := x.queue(id), &metapb.QueueEntry{}
+		if sub == subWaiting {
+			q.waiting++
+		} else {
+			q.failed++
+		}
+		if x.decode(key, value, e) && e.Change != 0 {
+			group := cluster.GroupID(binary.BigEndian.Uint64(key[1:]))
+			q.index += indexChecksum(id.requeuedKey(group, e.Change, e.VersionSeq, e.Key), rest)
+		}
 	}
+}
+
+func indexChecksum(key, value []byte) uint64 {
+	sum := sha256.Sum256(slices.Concat(key, value))
+	return binary.BigEndian.Uint64(sum[:])
 }
 
 // NewExaminer returns an Examiner for one group. It calls found for problems with rows that have no Item.
@@ -178,15 +197,14 @@ func (x *Examiner) group(key, value []byte) {
 		if target, _, ok := bytes.Cut(rest, []byte{0}); ok {
 			x.letters[string(target)]++
 		}
-	case subQueue, subWaiting, subFailed:
+	case subQueue, subWaiting, subFailed, subRequeued:
 		x.queueRow(key, value)
 	case subOutboxes:
+		x.hasOutboxes = true
 		x.decode(key, value, &metapb.MergedOutboxes{})
-	case subRequeued:
-		if len(value) != 8 {
-			x.found(groupRowName(key), "the row is damaged")
-		}
-	case subSweep, subMerged:
+	case subMerged:
+		x.needsOutboxes = x.needsOutboxes || len(value) > 0
+	case subSweep:
 	default:
 		x.found(groupRowName(key), "this release does not know rows of that kind")
 	}
@@ -245,12 +263,17 @@ func (x *Examiner) End() error {
 	if x.log.Rows != x.events {
 		x.found("event log", fmt.Sprintf("it counts %d events, and there are %d", x.log.Rows, x.events))
 	}
+	if x.needsOutboxes && !x.hasOutboxes {
+		x.found("event logs of merged ranges", "the row is missing")
+	}
 	for id, q := range x.queues {
 		switch what := fmt.Sprintf("replication queue of bucket %d to %s", id.bucket, id.destination); {
 		case q.row == nil:
 			x.found(what, "the row is missing")
 		case q.row.Waiting != q.waiting || q.row.Failed != q.failed:
 			x.found(what, fmt.Sprintf("it counts %d waiting and %d failed entries, and there are %d and %d", q.row.Waiting, q.row.Failed, q.waiting, q.failed))
+		case q.index != 0:
+			x.found(what, "its index does not match its entries")
 		}
 	}
 	for name, n := range x.queued {

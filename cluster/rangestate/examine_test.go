@@ -115,24 +115,49 @@ func TestExamineReplication(t *testing.T) {
 	a.at(testGroup, &metapb.SettleEntriesOp{Bucket: 1, Destination: to, Failed: []*metapb.FailedEntry{{Seq: a.entries(testGroup, to, false).Seqs[0], Error: "no"}}})
 	res := a.write("deleted")
 	a.on("deleted", a.deleteVersion(1, "deleted", storage.VersionID{Seq: storage.Seq(res.VersionSeq), Nonce: res.VersionNonce}))
+	// A walk queues a version for a second destination, with an index row.
+	walked := []*metapb.VersionPos{{Key: []byte("walked"), Seq: a.write("walked").VersionSeq}}
+	c := newSite(t, 3)
+	a.configure(nil, b, c)
+	to = c.name + "/b"
+	a.at(testGroup, &metapb.WalkedOp{Bucket: 1, Destination: to, Running: a.entries(testGroup, to, false).Queue.Walk.Running, Versions: walked})
+	wantDamageFound(t, a.db, "h", "Gf", "Gi", "Gr", "Gw")
+}
+
+// TestExamineMergedOutboxes checks that the Examiner finds a damaged or missing row about the events of merged ranges.
+func TestExamineMergedOutboxes(t *testing.T) {
+	f := newFamily(t)
+	f.notified(1, metapb.Versioning_VERSIONING_NEVER, everything())
+	right := f.split(testGroup, 1, "m")
+	f.must(right, f.put(1, "n", 10))
+	state := got(f.viewOf(right).EventState())
+	f.must(right, &metapb.AckEventsOp{Target: "q", From: state.Targets[0].Row.Cursor, To: state.Log.Newest})
+	f.must(right, &metapb.TrimEventsOp{To: state.Log.Newest})
+	f.merge(testGroup, right)
+	wantDamageFound(t, f.db, "Gn")
+}
+
+// wantDamageFound damages and removes each row of some kinds in turn, and checks that the Examiner notices.
+func wantDamageFound(t *testing.T, db *pebble.DB, kinds ...string) {
+	t.Helper()
 	problems := func(r pebble.Reader) int {
 		found, _ := examined(t, r, map[CounterOf]*metapb.CounterRow{}, testGroup)
 		return len(found)
 	}
-	if problems(a.db) > 0 {
+	if problems(db) > 0 {
 		t.Fatal("a problem is reported in a sound range")
 	}
 	tried := map[string]bool{}
-	for _, row := range dump(t, a.db) {
+	for _, row := range dump(t, db) {
 		key, kind := []byte(row[0]), string(row[0][:1])
 		if kind == "G" {
 			kind += string(key[groupHeadLen-1])
 		}
-		if !slices.Contains([]string{"h", "Gf", "Gr", "Gw"}, kind) {
+		if !slices.Contains(kinds, kind) {
 			continue
 		}
 		tried[kind] = true
-		batch := a.db.NewIndexedBatch()
+		batch := db.NewIndexedBatch()
 		must(t, batch.Set(key, append([]byte{0xff}, row[1]...), nil))
 		if problems(batch) == 0 {
 			t.Errorf("a damaged row of the kind %s is not found", kind)
@@ -143,7 +168,7 @@ func TestExamineReplication(t *testing.T) {
 		}
 		must(t, batch.Close())
 	}
-	if len(tried) != 4 {
+	if len(tried) != len(kinds) {
 		t.Errorf("only these kinds were tried: %v", tried)
 	}
 }

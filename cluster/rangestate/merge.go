@@ -1,7 +1,6 @@
 package rangestate
 
 import (
-	"errors"
 	"fmt"
 	"slices"
 
@@ -156,7 +155,7 @@ func (m *Machine) absorb(e *cluster.Entry, op *metapb.MergeOp) (*metapb.RangeRes
 	if err != nil {
 		return nil, err
 	}
-	if err := errors.Join(m.takeOver(right), m.b.Set(mergedKey(m.group, op.Right), nil, nil)); err != nil {
+	if err := m.takeOver(right); err != nil {
 		return nil, err
 	}
 	m.desc.End, m.desc.Absorbed = right.End, op.Right

@@ -119,15 +119,19 @@ func sameHistory(a, b *metapb.QueueState) bool {
 	return a.Destination == b.GetDestination() && a.Row.Since == b.GetRow().GetSince() && a.Row.Mark == b.GetRow().GetMark()
 }
 
-// takeOver adds the group rows of a frozen range to this one's and deletes them. The rows within its bounds stay where
-// they are.
+// takeOver adds the group rows of a frozen range to this one's, deletes them, and records the merge. The rows within
+// its bounds stay where they are.
 func (m *Machine) takeOver(right *metapb.RangeDescriptor) error {
 	group, c := cluster.GroupID(right.Group), right.Frozen.Clock
 	m.clock.Seq, m.clock.TimeMs, m.clock.Version = max(m.clock.Seq, c.GetSeq()), max(m.clock.TimeMs, c.GetTimeMs()), max(m.clock.Version, c.GetVersion())
 	m.clockDirty = true
 	err := eachGroupRow(m.b, group, func(sub byte, raw, value []byte) (bool, error) { return true, m.takeRow(sub, raw, value) })
+	var mark []byte // not empty if there are outboxes to remember, so that an Examiner misses their row
 	if err == nil && m.format >= cluster.Format4 {
-		err = m.takeOutboxes(group)
+		var taken bool
+		if taken, err = m.takeOutboxes(group); taken {
+			mark = []byte{1}
+		}
 	}
 	if err != nil {
 		return err
@@ -141,7 +145,7 @@ func (m *Machine) takeOver(right *metapb.RangeDescriptor) error {
 		last = childKey(m.group, right.End.Bucket, right.End.Key)
 	}
 	rows := appendBE64([]byte{kindGroup}, right.Group)
-	return errors.Join(err,
+	return errors.Join(err, m.b.Set(mergedKey(m.group, right.Group), mark, nil),
 		m.b.DeleteRange(childKey(m.group, right.Start.Bucket, right.Start.Key), last, nil),
 		m.b.DeleteRange(rows, prefixEnd(slices.Clone(rows)), nil))
 }
@@ -177,8 +181,8 @@ func (m *Machine) takeRow(sub byte, raw, value []byte) error {
 const mergedOutboxesMax = 256
 
 // takeOutboxes remembers where the events of another range have ended, and those of the ranges that it has taken over.
-// Readers learn from that whether they have missed some.
-func (m *Machine) takeOutboxes(right cluster.GroupID) error {
+// Readers learn from that whether they have missed some. It reports whether any of these ranges had events.
+func (m *Machine) takeOutboxes(right cluster.GroupID) (bool, error) {
 	var own, taken metapb.MergedOutboxes
 	var log metapb.EventLogRow
 	key := appendGroup(nil, m.group, subOutboxes)
@@ -189,10 +193,10 @@ func (m *Machine) takeOutboxes(right cluster.GroupID) error {
 		taken.Ranges = append(taken.Ranges, &metapb.MergedOutbox{Group: uint64(right), Newest: log.Newest})
 	}
 	if err := errors.Join(err1, err2, err3); err != nil || len(taken.Ranges) == 0 {
-		return err
+		return false, err
 	}
 	all := append(own.Ranges, taken.Ranges...)
-	return m.put(key, &metapb.MergedOutboxes{Ranges: all[max(0, len(all)-mergedOutboxesMax):]})
+	return true, m.put(key, &metapb.MergedOutboxes{Ranges: all[max(0, len(all)-mergedOutboxesMax):]})
 }
 
 func (m *Machine) takeTold(id toldID, raw, value []byte) error {
