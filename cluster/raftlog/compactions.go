@@ -38,6 +38,7 @@ func (c *Compactions) forDB() *dbCompactions { return &dbCompactions{c: c} }
 type dbCompactions struct {
 	c        *Compactions
 	db       pebble.DBForCompaction
+	started  bool // the DB is open: see flushWAL
 	running  int
 	waiting  bool // a request was rejected since it last had nothing to do
 	granting bool // a goroutine is asking the DB
@@ -54,6 +55,14 @@ func (s *dbCompactions) Register(_ int, db pebble.DBForCompaction) {
 	if !s.gone {
 		s.c.mu.dbs = append(s.c.mu.dbs, s)
 	}
+}
+
+// start allows compactions once the DB is open.
+func (s *dbCompactions) start() {
+	s.c.mu.Lock()
+	defer s.c.mu.Unlock()
+	s.started = true
+	s.c.grantLocked()
 }
 
 // Unregister waits until no call into the DB is in progress.
@@ -91,7 +100,7 @@ func (s *dbCompactions) TrySchedule() (bool, pebble.CompactionGrantHandle) {
 }
 
 func (s *dbCompactions) takeLocked() bool {
-	if s.gone || s.db == nil || s.c.mu.running >= s.c.mu.max || s.running >= s.db.GetAllowedWithoutPermission() {
+	if s.gone || !s.started || s.c.mu.running >= s.c.mu.max || s.running >= s.db.GetAllowedWithoutPermission() {
 		return false
 	}
 	s.running++

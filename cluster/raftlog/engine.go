@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"os"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2"
@@ -47,6 +48,8 @@ type EngineOptions struct {
 	Logger        *slog.Logger      // nil discards
 	// OnFail is called at most once, in its own goroutine, when the engine fails.
 	OnFail func(error)
+
+	idle bool // no compactions and no table statistics
 }
 
 // Engine is a Pebble on a drive that may fail without taking the process down.
@@ -54,8 +57,10 @@ type EngineOptions struct {
 // After a failed write, Pebble calls Logger.Fatalf, panics while it holds a mutex, or retries endlessly. If Fatalf
 // returns, Pebble continues as if the data was synced. So an Engine never lets Pebble see such an error: the file
 // system and the logger that it gives to Pebble block the goroutine forever and mark the Engine as failed. From then
-// on, no change reaches the drive (not even the removal of old files), the lock file is released, and another Engine
-// may open the directory. A failed Engine is never closed: its few blocked goroutines and its memory stay until the
+// on, no change reaches the drive (not even the removal of old files), no file is opened, the lock file is released,
+// and another Engine may open the directory.
+//
+// A failed Engine is never closed: its few blocked goroutines and its memory stay until the
 // process ends.
 type Engine struct {
 	db     *pebble.DB
@@ -65,9 +70,31 @@ type Engine struct {
 	pacer  *pacer
 	onFail func(error)
 
+	compactionFailed atomic.Bool // the next background error is that of a compaction
+
 	once   sync.Once
 	failed chan struct{} // closed when failed
 	err    error         // why; valid once failed is closed
+}
+
+// flushWAL moves the records of a store's WAL into tables. It must precede OpenEngine after a crash.
+//
+// If pebble.Open fails, it frees its caches without waiting for its goroutines, which then end the process. So none may
+// start before it has succeeded. Compactions wait for their scheduler, but only an option keeps Pebble from collecting
+// the statistics of the tables that it has just flushed.
+func flushWAL(o EngineOptions) error {
+	o.idle = true
+	e, err := OpenEngine(o)
+	if err != nil {
+		return err
+	}
+	if err := e.Close(); err != nil {
+		e.Fail(err)
+	}
+	if e.Err() != nil {
+		return e.failure("raftlog.open " + o.Dir)
+	}
+	return nil
 }
 
 // OpenEngine opens or creates a Pebble in o.Dir. Errors: Corrupt (the store is damaged and counts as lost), DriveFailed
@@ -116,23 +143,27 @@ func OpenEngine(o EngineOptions) (*Engine, error) {
 		return nil, e.failure("raftlog.open " + o.Dir)
 	}
 	e.fs.armed.Store(true)
+	e.sched.start()
 	return e, nil
 }
 
 func (e *Engine) pebbleOptions(o EngineOptions) *pebble.Options {
 	lg := engineLogger{e: e, log: o.Logger}
 	po := &pebble.Options{
-		FS:                    e.fs,
-		Cache:                 o.Cache,
-		FileCache:             o.FileCache,
-		DisableWAL:            o.DisableWAL,
-		FormatMajorVersion:    formatVersion,
-		MemTableSize:          o.MemTableBytes,
-		L0CompactionThreshold: 8, // a compaction out of level 0 may rewrite all of the next level, so it should bring much
-		L0StopWritesThreshold: 24,
-		Logger:                lg,
+		FS:                          e.fs,
+		Cache:                       o.Cache,
+		FileCache:                   o.FileCache,
+		DisableWAL:                  o.DisableWAL,
+		FormatMajorVersion:          formatVersion,
+		MemTableSize:                o.MemTableBytes,
+		L0CompactionThreshold:       8, // a compaction out of level 0 may rewrite all of the next level, so it should bring much
+		L0StopWritesThreshold:       24,
+		DisableTableStats:           o.idle,
+		DisableAutomaticCompactions: o.idle,
+		Logger:                      lg,
 		EventListener: &pebble.EventListener{
 			BackgroundError: e.backgroundError,
+			CompactionEnd:   func(i pebble.CompactionInfo) { e.compactionFailed.Store(i.Err != nil) },
 			DataCorruption:  func(i pebble.DataCorruptionInfo) { e.Fail(fmt.Errorf("corrupt: %s: %w", i.Path, i.Details)) },
 		},
 		// The stores are small and constantly written to: a second compaction would only take a core from requests.
@@ -174,14 +205,19 @@ func (e *Engine) pebbleOptions(o EngineOptions) *pebble.Options {
 	return po
 }
 
+// retryPause is the time between two attempts of a failed engine to collect table statistics.
+const retryPause = 5 * time.Second
+
 // backgroundError marks the engine as failed. It also slows down what Pebble retries without a pause. That is table
-// statistics: flushes are blocked in the file system, and compactions get no permission any more.
+// statistics: flushes are blocked in the file system, and compactions get no permission any more. It must not pause
+// after a compaction, because Pebble then holds its mutex.
 func (e *Engine) backgroundError(err error) {
+	locked := e.compactionFailed.Swap(false)
 	if vfsx.IsShortage(err) {
 		return // temporary; see guardFS
 	}
-	if e.Err() != nil {
-		time.Sleep(5 * time.Second)
+	if e.Err() != nil && !locked {
+		time.Sleep(retryPause)
 	}
 	e.Fail(fmt.Errorf("background: %w", err))
 }

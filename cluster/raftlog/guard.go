@@ -155,8 +155,17 @@ func (g *guardFS) Create(name string, c vfs.DiskWriteCategory) (vfs.File, error)
 	return f, err
 }
 
+// errAbandoned is the result of opening a file after the engine has failed.
+var errAbandoned = errors.New("the store has failed")
+
+// Open fails once the engine has failed, because the name may then belong to a new store in the same directory. Pebble
+// would take that store's table for its own, and panic. The check comes last, because the call may take long.
 func (g *guardFS) Open(name string, opts ...vfs.OpenOption) (vfs.File, error) {
 	f, err := g.open(g.look, func() (vfs.File, error) { return g.FS.Open(name, opts...) })
+	if err == nil && g.e.Err() != nil {
+		_ = f.Close() // nothing was written
+		return nil, errAbandoned
+	}
 	if err == nil && isTable(name) && slices.Contains(opts, vfs.SequentialReadsOption) {
 		f = &tableReader{File: f}
 	}

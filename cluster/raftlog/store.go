@@ -74,13 +74,20 @@ func Open(o Options) (*Store, error) {
 		closing: make(chan struct{}),
 		stopped: make(chan struct{}),
 	}
-	if err := checkWAL(o.FS, o.Dir); err != nil {
+	unflushed, err := checkWAL(o.FS, o.Dir)
+	if err != nil {
 		return nil, err
 	}
-	e, err := OpenEngine(EngineOptions{
+	options := EngineOptions{
 		FS: o.FS, Dir: o.Dir, MemTableBytes: o.MemTableBytes, Cache: o.Cache, FileCache: o.FileCache,
 		Compactions: o.Compactions, Logger: o.Logger, OnFail: o.OnFail,
-	})
+	}
+	if unflushed {
+		if err := flushWAL(options); err != nil {
+			return nil, err
+		}
+	}
+	e, err := OpenEngine(options)
 	if err != nil {
 		return nil, err
 	}

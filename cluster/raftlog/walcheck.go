@@ -37,15 +37,17 @@ const (
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// checkWAL checks the WALs of a store that is not open for damage. Errors: Corrupt, DriveFailed.
-func checkWAL(fs vfs.FS, dir string) error {
+// checkWAL checks the WALs of a store that is not open for damage. It also reports whether they may contain records
+// that no table has yet. Errors: Corrupt, DriveFailed.
+func checkWAL(fs vfs.FS, dir string) (unflushed bool, err error) {
 	names, err := fs.List(dir)
 	if errors.Is(err, os.ErrNotExist) {
-		return nil // a new store
+		return false, nil // a new store
 	}
 	if err != nil {
-		return errs.Wrap(errs.DriveFailed, "raftlog.checkWAL", dir, err)
+		return false, errs.Wrap(errs.DriveFailed, "raftlog.checkWAL", dir, err)
 	}
+	var newest uint64
 	for _, n := range names {
 		base, ok := strings.CutSuffix(n, ".log")
 		if !ok {
@@ -58,13 +60,22 @@ func checkWAL(fs vfs.FS, dir string) error {
 		path := fs.PathJoin(dir, n)
 		b, err := readFile(fs, path)
 		if err != nil {
-			return errs.Wrap(errs.DriveFailed, "raftlog.checkWAL", path, err)
+			return false, errs.Wrap(errs.DriveFailed, "raftlog.checkWAL", path, err)
 		}
 		if end, next := walDamage(b, uint32(num)); next >= 0 {
-			return errs.Wrap(errs.Corrupt, "raftlog.checkWAL", path, fmt.Errorf("damaged at %d: a record that was written later begins at %d", end, next))
+			return false, errs.Wrap(errs.Corrupt, "raftlog.checkWAL", path, fmt.Errorf("damaged at %d: a record that was written later begins at %d", end, next))
+		}
+		if num >= newest {
+			newest, unflushed = num, !walClosedEmpty(b, uint32(num))
 		}
 	}
-	return nil
+	return unflushed, nil
+}
+
+// walClosedEmpty reports whether log num begins with the header that ends a log: one with the next number. Close leaves
+// the newest log so, after it has flushed the others.
+func walClosedEmpty(b []byte, num uint32) bool {
+	return len(b) >= walHeader && binary.LittleEndian.Uint32(b[7:]) == num+1
 }
 
 func readFile(fs vfs.FS, path string) ([]byte, error) {

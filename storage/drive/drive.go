@@ -26,9 +26,8 @@ type Config struct {
 	Dir      string
 	Identity Identity // if DriveID is set and Dir contains another drive, Open returns Foreign
 
-	Cache     *pebble.Cache              // shared by all Pebble instances of a process; nil: a small separate one
-	FileCache *pebble.FileCache          // likewise
-	Scheduler pebble.CompactionScheduler // for this Pebble only; nil: one compaction at a time, no ticker
+	Cache     *pebble.Cache     // shared by all Pebble instances of a process; nil: a small separate one
+	FileCache *pebble.FileCache // likewise
 
 	Names  Names // encrypts the keys of objects in frames; nil: they are stored in plain text
 	Logger *slog.Logger

@@ -246,10 +246,10 @@ func openIndex(d *Drive) (*index, error) {
 			DataCorruption:  func(i pebble.DataCorruptionInfo) { d.indexRotten(i.Details) },
 		},
 	}
-	opts.Experimental.CompactionScheduler = d.cfg.Scheduler
-	if opts.Experimental.CompactionScheduler == nil {
-		opts.Experimental.CompactionScheduler = &scheduler{}
-	}
+	// If Open fails, it frees its caches without waiting for compactions, which then end the process. So it takes their turn.
+	compactions := &scheduler{}
+	compactions.mu.running = true
+	opts.Experimental.CompactionScheduler = compactions
 	for i := range opts.Levels {
 		opts.Levels[i].FilterPolicy = bloom.FilterPolicy(10) // every append looks up a shard that does not exist
 	}
@@ -259,6 +259,7 @@ func openIndex(d *Drive) (*index, error) {
 	if err != nil {
 		return nil, err
 	}
+	compactions.Done()
 	return &index{db: db, stallAt: memTablesMax * uint64(d.cfg.MemTableBytes)}, nil
 }
 

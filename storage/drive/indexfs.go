@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"strings"
 	"sync"
 	"time"
 
@@ -19,8 +20,8 @@ import (
 // caller gets Busy.
 const readPatience = 200 * time.Millisecond
 
-// pauseAfterError delays the return of failed writes of the index, because Pebble immediately repeats a failed flush,
-// forever.
+// pauseAfterError delays the return of a failed write of a table, because Pebble immediately repeats a failed flush,
+// forever. Other changes have no pause: Pebble makes some of them while it holds its mutex.
 const pauseAfterError = 100 * time.Millisecond
 
 // indexFS is the file system that the index's Pebble uses. Once the drive has failed, indexFS makes no more changes, so
@@ -29,7 +30,8 @@ const pauseAfterError = 100 * time.Millisecond
 // fails the drive.
 type indexFS struct {
 	vfs.FS
-	d *Drive
+	d     *Drive
+	table bool // it is used to write one table
 }
 
 // change runs a change of the file system that may be repeated.
@@ -48,11 +50,14 @@ func (f *indexFS) once(fn func() error) error {
 			f.d.Fail(errs.Wrap(errs.DriveFailed, "drive.index", f.d.dir, err))
 		}
 	}
-	time.Sleep(pauseAfterError)
+	if f.table {
+		time.Sleep(pauseAfterError)
+	}
 	return err
 }
 
-func (f *indexFS) file(fn func() (vfs.File, error)) (file vfs.File, err error) {
+func (f *indexFS) file(name string, fn func() (vfs.File, error)) (file vfs.File, err error) {
+	f = &indexFS{FS: f.FS, d: f.d, table: strings.HasSuffix(name, ".sst")}
 	err = f.change(func() error {
 		file, err = fn()
 		return err
@@ -64,20 +69,28 @@ func (f *indexFS) file(fn func() (vfs.File, error)) (file vfs.File, err error) {
 }
 
 func (f *indexFS) Create(name string, c vfs.DiskWriteCategory) (vfs.File, error) {
-	return f.file(func() (vfs.File, error) { return f.FS.Create(name, c) })
+	return f.file(name, func() (vfs.File, error) { return f.FS.Create(name, c) })
 }
 
 func (f *indexFS) OpenReadWrite(name string, c vfs.DiskWriteCategory, o ...vfs.OpenOption) (vfs.File, error) {
-	return f.file(func() (vfs.File, error) { return f.FS.OpenReadWrite(name, c, o...) })
+	return f.file(name, func() (vfs.File, error) { return f.FS.OpenReadWrite(name, c, o...) })
 }
 
-// Open waits for a file descriptor for up to readPatience.
+// Open waits for a file descriptor for up to readPatience. It fails once the drive has failed, because the name may then
+// belong to a new index. Pebble would take that table for its own, and panic.
 func (f *indexFS) Open(name string, opts ...vfs.OpenOption) (file vfs.File, err error) {
 	began := time.Now()
 	err = vfsx.Outlast(f.FS, f.d.log, func() bool { return time.Since(began) > readPatience }, func() error {
 		file, err = f.FS.Open(name, opts...)
 		return err
 	})
+	if failure := f.d.Failed(); failure != nil {
+		if err == nil {
+			_ = file.Close() // nothing was written
+		}
+		time.Sleep(pauseAfterError) // Pebble also repeats its table statistics
+		return nil, failure
+	}
 	return file, err
 }
 
@@ -90,7 +103,7 @@ func (f *indexFS) ReuseForWrite(old, name string, c vfs.DiskWriteCategory) (vfs.
 }
 
 func (f *indexFS) OpenDir(name string) (vfs.File, error) {
-	dir, err := f.file(func() (vfs.File, error) { return f.FS.OpenDir(name) })
+	dir, err := f.file(name, func() (vfs.File, error) { return f.FS.OpenDir(name) })
 	if err != nil {
 		return nil, err
 	}
