@@ -56,6 +56,7 @@ type Controller struct {
 	cancel  context.CancelFunc
 	loops   sync.WaitGroup // slot, main and group loops
 	closes  sync.WaitGroup // closings of failed drives, which may hang
+	fences  sync.Map       // storage.DriveID -> *vfsx.Fence of its latest opening
 
 	regMu sync.Mutex // held over writing the registry
 	// Full while held: mutexes would not do, since others wait for a drive or a leader in them.

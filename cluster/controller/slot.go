@@ -81,6 +81,9 @@ func (c *Controller) openNow(s *slot, ident drive.Identity) (err error) {
 	} else if now.DriveID != ident.DriveID || now.Starts != ident.Starts {
 		return errs.New(errs.Gone, "open", s.Path, "another drive has taken its place")
 	}
+	if fsys, err = c.fence(fsys, s.Path, ident.DriveID); err != nil {
+		return err
+	}
 	cfg := drive.Config{FS: fsys, Dir: s.Path, Logger: c.log}
 	if c.cfg.Drive != nil {
 		c.cfg.Drive(&cfg)
