@@ -34,11 +34,19 @@ func (s silence) Addr() net.Addr            { return &net.TCPAddr{} }
 
 // openAdopted opens a data directory as a single-node store, or as node a1 of a cluster that it creates.
 func openAdopted(t *testing.T, fs vfsx.FS, node bool, drives ...config.DriveSpec) (*Core, error) {
+	if node {
+		return openAs(t, fs, "a1", drives...)
+	}
+	return openAs(t, fs, "", drives...)
+}
+
+// openAs is openAdopted with the name of the node, or "" for a single-node store.
+func openAs(t *testing.T, fs vfsx.FS, node string, drives ...config.DriveSpec) (*Core, error) {
 	cfg := config.Default()
 	cfg.DataDir, cfg.CacheBytes, cfg.BufferBytes, cfg.Reserve = "/data", 4<<20, 32<<20, 1
 	cfg.Drives = drives
-	if node {
-		cfg.Node, cfg.Zone, cfg.ClusterInit, cfg.ClusterListen, cfg.ClusterAdvertise = "a1", "a", true, "a1:9002", "a1:9002"
+	if node != "" {
+		cfg.Node, cfg.Zone, cfg.ClusterInit, cfg.ClusterListen, cfg.ClusterAdvertise = node, "a", true, "a1:9002", "a1:9002"
 	}
 	return Open(t.Context(), cfg, Env{
 		FS: fs,
@@ -90,24 +98,30 @@ func holds(t *testing.T, c *Core, what string) {
 	}
 }
 
+// storeToAdopt returns a stopped single-node store with what holds checks.
+func storeToAdopt(t *testing.T) *vfsx.Mem {
+	fs := vfsx.NewMem()
+	c, err := openAdopted(t, fs, false)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := c.Objects.CreateBucket(t.Context(), objects.Account{ID: "owner"}, "mine", objects.BucketOptions{Region: "us-east-1"}); err != nil {
+		t.Fatal(err)
+	}
+	hook := &metapb.SysTarget{Name: "hook", Kind: "webhook", Settings: []*metapb.KV{{Name: "url", Value: "http://127.0.0.1:1/"}}}
+	if err := c.Events.AddTarget(t.Context(), hook, map[string]string{"secret": "sesame"}, false); err != nil {
+		t.Fatal(err)
+	}
+	holds(t, c, "one process")
+	return fs
+}
+
 // TestAdoptCutOff: the power fails at every step of the start that makes a single-node store the first node of a
 // cluster. The next start continues. A start without the cluster's settings opens the store as before, or reports how
 // to continue.
 func TestAdoptCutOff(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
-		fs := vfsx.NewMem()
-		c, err := openAdopted(t, fs, false)
-		if err != nil {
-			t.Fatal(err)
-		}
-		if err := c.Objects.CreateBucket(t.Context(), objects.Account{ID: "owner"}, "mine", objects.BucketOptions{Region: "us-east-1"}); err != nil {
-			t.Fatal(err)
-		}
-		hook := &metapb.SysTarget{Name: "hook", Kind: "webhook", Settings: []*metapb.KV{{Name: "url", Value: "http://127.0.0.1:1/"}}}
-		if err := c.Events.AddTarget(t.Context(), hook, map[string]string{"secret": "sesame"}, false); err != nil {
-			t.Fatal(err)
-		}
-		holds(t, c, "one process")
+		fs := storeToAdopt(t)
 
 		type cut struct {
 			at string
@@ -123,16 +137,14 @@ func TestAdoptCutOff(t *testing.T) {
 			}
 			return nil
 		})
-		c, err = openAdopted(t, fs, true)
+		c, err := openAdopted(t, fs, true)
 		fs.SetHook(nil)
 		if err != nil {
 			t.Fatal(err)
 		}
 		holds(t, c, "adopted")
-		for _, name := range []string{sealedName, eventKeyName} {
-			if _, err := fs.Stat("/data/" + name); !errors.Is(err, iofs.ErrNotExist) {
-				t.Errorf("%s is left: %v", name, err)
-			}
+		if _, err := fs.Stat("/data/" + sealedName); !errors.Is(err, iofs.ErrNotExist) {
+			t.Errorf("%s is left: %v", sealedName, err)
 		}
 		opened, refused := 0, 0
 		for _, at := range cuts {
@@ -151,6 +163,48 @@ func TestAdoptCutOff(t *testing.T) {
 		}
 		if opened < 3 || refused < 3 {
 			t.Errorf("of %d starts %d opened the store as before, %d said how to go on", len(cuts), opened, refused)
+		}
+	})
+}
+
+// TestInterruptedAdoptionKeepsItsKey: the secrets of targets are sealed with the key of the new CA before the node is
+// complete. No later start may replace that key.
+func TestInterruptedAdoptionKeepsItsKey(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		fs := storeToAdopt(t)
+		for _, fault := range []vfsx.Fault{{Ops: vfsx.OpRename, Path: "/data/node.json"}, {Ops: vfsx.OpRead, Path: "/data/" + sealedName}} {
+			fault.Err = errors.New("it fails")
+			cancel := fs.Inject(fault)
+			if c, err := openAs(t, fs, "a1"); err == nil {
+				t.Fatal("opened despite an error of", fault.Path, c.Close())
+			}
+			cancel()
+		}
+		c, err := openAs(t, fs, "renamed")
+		if err != nil {
+			t.Fatal(err)
+		}
+		holds(t, c, "under another name")
+	})
+}
+
+// TestNewClusterOverwritesNoCertificate: an operator has restored only node.pem, and the drives are not mounted.
+func TestNewClusterOverwritesNoCertificate(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		old, fs := vfsx.NewMem(), vfsx.NewMem()
+		c, err := openAs(t, old, "a1")
+		if err != nil {
+			t.Fatal(err)
+		}
+		file, err := readSmall(old, "/data/"+identityName)
+		if err = errors.Join(err, c.Close(), putKeyFile(fs, "/data", identityName, file)); err != nil {
+			t.Fatal(err)
+		}
+		if c, err = openAs(t, fs, "a1"); err == nil {
+			err = c.Close()
+		}
+		if now, _ := readSmall(fs, "/data/"+identityName); string(now) != string(file) || !strings.Contains(fmt.Sprint(err), "cairn restore keys") {
+			t.Errorf("the file must stay, and the start must give advice: %v", err)
 		}
 	})
 }

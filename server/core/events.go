@@ -129,6 +129,9 @@ func (c *Core) unsealFormer(t *metapb.SysTarget) (secrets map[string]string, err
 	keys := c.formerKeys(eventKeyName, eventKeyLabel)
 	if c.node != nil {
 		keys = append(c.node.eventKeys()[1:], keys...)
+		if k, err := c.soleEventKey(false); err == nil { // this node was a single-node store
+			keys = append(keys, k)
+		}
 	}
 	err = errs.New(errs.Corrupt, "seal key", t.Name, "no key of this store opens the secrets of the target: set it up again with --replace")
 	for _, key := range keys {

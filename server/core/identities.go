@@ -1,6 +1,7 @@
 package core
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"slices"
@@ -12,6 +13,7 @@ import (
 	"cairn/s3api/iam"
 	"cairn/server/config"
 	"cairn/server/target/catalog"
+	"cairn/storage/errs"
 	"cairn/storage/vfsx"
 )
 
@@ -79,10 +81,9 @@ func (c *Core) formerKeys(file, label string) (keys []seal.Key) {
 
 // takeOverIdentities seals the key of the users' secrets and the store's encryption keys with the cluster's key, if
 // another one seals them: this node was a single-node store, or the metadata was restored from a backup from before the
-// CA was replaced. Until then, nodes that joined later cannot read them. The key of the single-node store is removed
-// when nothing needs it any longer.
+// CA was replaced. Until then, nodes that joined later cannot read them. Then it removes the key files of the
+// single-node store.
 func (n *node) takeOverIdentities(ctx context.Context) {
-	fs, path := n.c.env.FS, n.path(usersKey().name)
 	for pause := changeoverEvery; ctx.Err() == nil; pause = min(2*pause, takeOverMost) {
 		err := n.c.Identities.Reseal(ctx)
 		if err == nil {
@@ -91,8 +92,8 @@ func (n *node) takeOverIdentities(ctx context.Context) {
 		if err == nil {
 			err = n.takeOverTargets(ctx)
 		}
-		if _, serr := fs.Stat(path); err == nil && serr == nil {
-			err = errors.Join(fs.Remove(path), vfsx.SyncDir(fs, n.c.cfg.DataDir))
+		if err == nil {
+			err = errors.Join(n.removeSoleKey(usersKey().name), n.removeSoleKey(eventKeyName))
 		}
 		if err == nil {
 			return
@@ -105,7 +106,23 @@ func (n *node) takeOverIdentities(ctx context.Context) {
 	}
 }
 
-// takeOverTargets does the same for the secrets of event targets.
+// removeSoleKey removes a key file of the single-node store that this node was, if all its drives have that very key:
+// a backup from that time needs it. Error: Busy (they do not have it yet).
+func (n *node) removeSoleKey(name string) error {
+	k, err := n.c.readSoleKey(soleKey{name: name})
+	if errs.Is(err, errs.NotFound) || errs.Is(err, errs.Corrupt) { // an operator may still repair a damaged file
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	if s := n.c.shares.state.Load(); s.split == "" || !slices.ContainsFunc(s.keys[name], func(b []byte) bool { return bytes.Equal(b, k[:]) }) {
+		return errs.New(errs.Busy, "seal key", name, "the drives have no copy of the key yet")
+	}
+	return errors.Join(n.c.env.FS.Remove(n.path(name)), vfsx.SyncDir(n.c.env.FS, n.c.cfg.DataDir))
+}
+
+// takeOverTargets is takeOverIdentities for the secrets of event targets.
 func (n *node) takeOverTargets(ctx context.Context) error {
 	var targets []*metapb.SysTarget
 	if err := n.c.Meta.System(ctx, func(r sysstate.Reader) (err error) {

@@ -40,14 +40,33 @@ func TestUsersOfAnAdoptedStore(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+		if _, err := c.eventKey(true); err != nil {
+			t.Fatal(err)
+		}
+		wantFiles := func(what string, there bool) {
+			t.Helper()
+			for _, name := range []string{usersKey().name, eventKeyName} {
+				if _, err := fs.Stat("/data/" + name); errors.Is(err, iofs.ErrNotExist) == there {
+					t.Errorf("%s: %s should exist: %v; the result is %v", what, name, there, err)
+				}
+			}
+		}
 		for _, what := range []string{"one process", "adopted", "started again"} {
 			if got, err := c.Identities.Credential(t.Context(), key.ID); err != nil || got.Secret != secret {
 				t.Errorf("%s: %q %v", what, got.Secret, err)
 			}
-			time.Sleep(time.Minute)
-			if _, err := fs.Stat("/data/" + usersKey().name); errors.Is(err, iofs.ErrNotExist) != (what != "one process") {
-				t.Errorf("%s: the file with the key: %v", what, err)
+			if what != "one process" { // a store of an earlier release has no shares
+				time.Sleep(time.Minute)
+				wantFiles(what, what == "adopted")
+				if _, _, err := c.shares.Step(t.Context()); err != nil {
+					t.Fatal(err)
+				}
+				if len(c.shares.state.Load().keys[usersKey().name]) != 1 || len(c.shares.state.Load().keys[eventKeyName]) != 1 {
+					t.Errorf("%s: the drives lack keys that an old backup needs", what)
+				}
 			}
+			time.Sleep(2 * time.Minute)
+			wantFiles(what, what == "one process")
 			if err := c.Close(); err != nil {
 				t.Error(err)
 			}

@@ -306,17 +306,13 @@ func (n *node) found(ctx context.Context) error {
 	return nil
 }
 
-// makeAuthority creates the cluster CA and this node's certificate, or continues with those of an interrupted start. If
-// the store has no ID yet, makeAuthority takes it from that certificate or generates one.
+// makeAuthority creates the cluster CA and this node's certificate, or continues with the CA of an interrupted start.
+// If the store has no ID yet, makeAuthority takes it from that CA or generates one.
 func (n *node) makeAuthority() error {
-	fs, now, plaintext := n.c.env.FS, n.c.env.Now(), n.c.cfg.ClusterPlaintext
-	if b, err := readSmall(fs, n.path(identityName)); err == nil && !plaintext {
-		id, err := pki.Decode(b)
-		sealed, err2 := readSmall(fs, n.path(sealedName))
-		if err == nil && err2 == nil && id.Node == n.self && (n.storeID == "" || id.StoreID == n.storeID) {
-			n.storeID, n.sealed = id.StoreID, sealed
-			n.setIdentity(id)
-			return nil
+	now, plaintext := n.c.env.Now(), n.c.cfg.ClusterPlaintext
+	if !plaintext {
+		if resumed, err := n.resumeAuthority(); resumed || err != nil {
+			return err
 		}
 	}
 	if n.storeID == "" {
@@ -337,7 +333,7 @@ func (n *node) makeAuthority() error {
 	if n.sealed, err = ca.Seal(seal); err != nil {
 		return err
 	}
-	if err := vfsx.ReplacePrivateFile(fs, n.path(sealedName), n.sealed); err != nil {
+	if err := vfsx.ReplacePrivateFile(n.c.env.FS, n.path(sealedName), n.sealed); err != nil {
 		return err
 	}
 	id, err := ca.NewNode(n.self, seal, now)
@@ -347,22 +343,51 @@ func (n *node) makeAuthority() error {
 	return n.saveIdentity(id)
 }
 
+// resumeAuthority continues with the CA of an interrupted start, even under another node name: secrets may be sealed
+// with its key already. It returns false without an error only if there is no certificate, or if that is of a store
+// that was never completed.
+func (n *node) resumeAuthority() (resumed bool, err error) {
+	fs, path := n.c.env.FS, n.path(identityName)
+	b, err := readSmall(fs, path)
+	if errors.Is(err, iofs.ErrNotExist) {
+		return false, nil
+	}
+	var id *pki.Identity
+	var sealed []byte
+	if err == nil {
+		id, err = pki.Decode(b)
+	}
+	if err == nil {
+		sealed, err = readSmall(fs, n.path(sealedName))
+	}
+	if err != nil {
+		return false, errs.Newf(errs.InvalidArgument, "start", path, "a new cluster would overwrite this file, which may contain the key of another one (%v). If the node belongs to a cluster, mount its drives and run 'cairn restore keys' (docs/keys.md). Otherwise, move the file away", err)
+	}
+	ca, err := pki.Unseal(sealed, id.Seal)
+	if err != nil || n.storeID != "" && id.StoreID != n.storeID {
+		return false, nil
+	}
+	n.storeID, n.sealed = id.StoreID, sealed
+	if id.Node == n.self {
+		n.setIdentity(id)
+		return true, nil
+	}
+	if id, err = ca.NewNode(n.self, id.Seal, n.c.env.Now()); err != nil {
+		return false, err
+	}
+	return true, n.saveIdentity(id)
+}
+
 // made is called when the controller has started. If this node was creating a store, that exists now and contains the
-// CA, whose key seals the secrets of event targets. So made removes the files that are no longer needed. An interrupted
-// start may have left them, too.
+// CA. So made removes its file, which an interrupted start may have left, too.
 func (n *node) made() {
-	fs := n.c.env.FS
-	for _, name := range []string{sealedName, eventKeyName} {
-		err := fs.Remove(n.path(name))
-		if errors.Is(err, iofs.ErrNotExist) {
-			continue
-		}
-		if err == nil {
-			err = vfsx.SyncDir(fs, n.c.cfg.DataDir)
-		}
-		if err != nil {
-			n.c.env.Logger.Warn("failed to remove file that is no longer needed", "path", n.path(name), "err", err)
-		}
+	fs, path := n.c.env.FS, n.path(sealedName)
+	err := fs.Remove(path)
+	if err == nil {
+		err = vfsx.SyncDir(fs, n.c.cfg.DataDir)
+	}
+	if err != nil && !errors.Is(err, iofs.ErrNotExist) {
+		n.c.env.Logger.Warn("failed to remove file that is no longer needed", "path", path, "err", err)
 	}
 }
 
