@@ -215,3 +215,18 @@ func TestAmendImportFillsOrRemoves(t *testing.T) {
 	op.Fill.Data, op.Fill.Size = w.data(10)
 	wantRejected(t, "data with a removal", w.on("k", op), errs.InvalidArgument)
 }
+
+// The locks of an imported version are unknown until it is described. Another site must not replace it before that.
+func TestReplicaSparesAnUndescribedNullVersion(t *testing.T) {
+	w := newImportWorld(t, 1, metapb.Versioning_VERSIONING_NEVER)
+	w.must("", &metapb.PutBucketOp{Row: &metapb.BucketRow{Id: 1, Generation: w.id(), Versioning: metapb.Versioning_VERSIONING_ENABLED, ObjectLock: true, Import: &metapb.BucketImport{}}})
+	w.writeOld("a")
+	w.must("a", w.listing("a", w.old["a"]))
+	have := w.live()[0].Row
+	later := &metapb.ObjectRow{Seq: have.Seq + 1, Nonce: 1, NullVersion: true, DeleteMarker: true, ModifiedMs: have.ModifiedMs + 1}
+	wantRejected(t, "a later null version", w.receive("a", later.CloneVT()), errs.ObjectLocked)
+	w.must("a", &metapb.AmendImportOp{Bucket: 1, Key: []byte("a"), VersionSeq: have.Seq, WriteId: have.WriteId, Describe: &metapb.Attributes{ContentType: "a/b"}})
+	if res := w.receive("a", later); !res.Ok {
+		t.Error("without a lock:", res)
+	}
+}

@@ -3,6 +3,7 @@ package rangestate
 import (
 	"cmp"
 
+	"cairn/cluster"
 	"cairn/proto/metapb"
 	"cairn/s3api/notification"
 	"cairn/storage"
@@ -231,7 +232,7 @@ func (m *Machine) insertReplica(b *metapb.BucketRow, key []byte, row *metapb.Obj
 	case null != nil && cmp.Or(cmp.Compare(null.ModifiedMs, row.ModifiedMs), cmp.Compare(null.Seq, row.Seq)) > 0:
 		syncOf(row).Replica = true
 		return merged(metapb.ReplicaOutcome_REPLICA_KNOWN), false, m.entomb(b.Id, key, row)
-	case null != nil && m.locked(null, false):
+	case null != nil && (m.locked(null, false) || m.format >= cluster.Format4 && mayBeLocked(b, null)):
 		return refuse(errs.ObjectLocked, "a lock protects the null version that this one would replace at the destination"), false, nil
 	case row.DeleteMarker:
 		created = notification.ObjectRemovedDeleteMarkerCreated
