@@ -43,7 +43,7 @@ type capture struct {
 // Contents hashes the rows of every local replica of a group, at the same applied index if possible. This works if the
 // group is quiet for a moment, or if each replica takes a snapshot as it passes an index slightly ahead. Contents reads
 // all rows of the group once per replica. It lists replicas in other processes without a hash. Errors: NotFound (the
-// group has no replica here), Unavailable (a replica was stopped in the meantime), DriveFailed, ctx's.
+// group has no replica here), Unavailable (the host was closed in the meantime), DriveFailed, ctx's.
 func (h *Host) Contents(ctx context.Context, id cluster.GroupID) ([]Content, error) {
 	return h.ContentsAt(ctx, id, 0)
 }
@@ -52,6 +52,16 @@ func (h *Host) Contents(ctx context.Context, id cluster.GroupID) ([]Content, err
 // compared; 0: now. If not all local replicas pass the index in time, each Content contains the index at which it was
 // taken.
 func (h *Host) ContentsAt(ctx context.Context, id cluster.GroupID, at uint64) ([]Content, error) {
+	for {
+		out, err := h.contentsAt(ctx, id, at)
+		// A replica that stops, for example because it has moved, ends the attempt. The next one leaves it out.
+		if !errs.Is(err, errs.Unavailable) || ctx.Err() != nil || h.closed.Load() {
+			return out, err
+		}
+	}
+}
+
+func (h *Host) contentsAt(ctx context.Context, id cluster.GroupID, at uint64) ([]Content, error) {
 	g := h.group(id, false)
 	if g == nil {
 		return nil, errs.Newf(errs.NotFound, "multiraft.contents", "", "group %d is not here", id)

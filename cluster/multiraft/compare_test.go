@@ -3,6 +3,7 @@ package multiraft
 import (
 	"context"
 	"fmt"
+	"slices"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -85,6 +86,32 @@ func TestCloseEndsContents(t *testing.T) {
 		}
 		if err := <-done; !errs.Is(err, errs.Unavailable) {
 			t.Errorf("Contents: %v", err)
+		}
+	})
+}
+
+// TestContentsWhileAReplicaLeaves: the removal of one replica must not end the comparison of the others.
+func TestContentsWhileAReplicaLeaves(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		c := newCell(t, vfsx.NewMem(), 3, Config{})
+		c.birth(testGroup(1, 0, 1, 2))
+		c.propose(1, "first")
+		defer c.close()
+		time.Sleep(5 * time.Second)
+		g := c.h.group(1, false)
+		leaves := g.replicas()[slices.IndexFunc(g.replicas(), func(r *replica) bool { return r != g.leader.Load() })]
+		c.propose(1, "second") // followers apply it later, and Contents waits for that
+		var remover sync.WaitGroup
+		remover.Go(func() {
+			time.Sleep(time.Millisecond)
+			if err := c.h.RemoveReplica(t.Context(), 1, leaves.id); err != nil {
+				t.Error(err)
+			}
+		})
+		all, err := c.h.Contents(t.Context(), 1)
+		remover.Wait()
+		if all = slices.DeleteFunc(all, func(c Content) bool { return c.ID == leaves.id || c.Hash == nil }); err != nil || len(all) != 2 {
+			t.Errorf("%d of the 2 other replicas were read: %v", len(all), err)
 		}
 	})
 }

@@ -151,7 +151,6 @@ func TestRecoverForgets(t *testing.T) {
 			t.Errorf("%+v %+v", rep.Counts, rep.Problems)
 		}
 		wait.Until(s.T, time.Hour, "the drives were searched", func() bool { return s.Controller.Topology().Relink == 0 })
-		time.Sleep(5 * time.Minute) // replicas move to the new drives, which a verification cannot follow
 		s.close()
 		time.Sleep(35 * 24 * time.Hour) // until the next scrub is due; the store is closed, because this would take long otherwise
 		s.open(false)
