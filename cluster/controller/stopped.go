@@ -90,14 +90,30 @@ func (s *Stopped) open() error {
 	if s.Memory, err = recall(&s.cfg, open); err != nil {
 		return err
 	}
-	err = s.Host.ReadLocal(cluster.SystemGroup, func(r pebble.Reader) (err error) {
-		s.Topology, err = sysstate.Topology(r)
-		return err
-	})
-	if err != nil {
+	if err := s.readTopology(); err != nil {
 		return errs.Newf(errs.Unavailable, "recover", s.cfg.DataDir, "no replica of the system group is left on the remaining drives (%v): only a backup has its data", err)
 	}
 	return nil
+}
+
+// readTopology reads the topology as the newest log of the system group has it. After a power cut, the state may not
+// know yet on which drive a missing voter is, and an operator could not name that.
+func (s *Stopped) readTopology() error {
+	read := func(r pebble.Reader) (err error) {
+		s.Topology, err = sysstate.Topology(r)
+		return err
+	}
+	members, _ := s.Host.Members(cluster.SystemGroup) // none after an error
+	ends, newest := s.Host.Ends(), cluster.ReplicaID("")
+	for _, m := range members {
+		if ends[newest].Before(ends[m.ID]) {
+			newest = m.ID
+		}
+	}
+	if s.Host.Foresee(newest, func([]byte) bool { return true }, read) == nil {
+		return nil
+	}
+	return s.Host.ReadLocal(cluster.SystemGroup, read) // another replica may still be of use
 }
 
 func (s *Stopped) lock(dir string) error {

@@ -229,7 +229,7 @@ func (r *recovery) leaderless() cluster.GroupID {
 }
 
 func (r *recovery) plan() (p status.RecoverPlan) {
-	gone := map[string]bool{}
+	gone, missing := map[string]bool{}, []string(nil)
 	for id, n := range r.nodes {
 		if n.Err != nil {
 			gone[string(id)] = true
@@ -267,10 +267,18 @@ func (r *recovery) plan() (p status.RecoverPlan) {
 				gone[r.place(rep.Drive)] = true // a drive of a node that responds
 			}
 		}
+		for _, v := range voters {
+			if !slices.ContainsFunc(left, func(l standing) bool { return l.ID == v }) {
+				missing = append(missing, string(v))
+			}
+		}
 		p.Groups = append(p.Groups, g)
 	}
 	if len(p.Groups) > 0 {
 		p.Lost = slices.Sorted(maps.Keys(gone))
+	}
+	if len(p.Lost) == 0 { // an outdated topology does not know their drives, and a recovery needs a name
+		p.Lost = missing
 	}
 	return p
 }

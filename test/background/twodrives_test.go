@@ -613,3 +613,61 @@ func TestTwoDrivesRecover(t *testing.T) {
 		s.wantAside(1, 1)
 	})
 }
+
+// TestTwoDrivesPowerCutWhileOneJoins cuts the power at each step by which a drive gets its votes, and then loses that
+// drive. The other one has everything, so the store must start, or 'cairn recover' must know what to give up.
+func TestTwoDrivesPowerCutWhileOneJoins(t *testing.T) {
+	tier.Integration(t)
+	for _, how := range []string{"new", "given up"} {
+		t.Run(how, func(t *testing.T) {
+			bubble.Test(t, func(t *testing.T) {
+				s := newFew(t, 2)
+				s.mustOpen()
+				t.Cleanup(func() { s.close() })
+				s.waitHealthy(2)
+				s.put("before", 500)
+				s.close()
+				s.lose(2)
+				s.recover(driveDir(2))
+				if how == "given up" {
+					s.bring(2)
+				} else if err := errors.Join(s.fs.RemoveTree(awayDir(2)), s.fs.MkdirAll(driveDir(2), 0o755)); err != nil {
+					t.Fatal(err)
+				}
+				if err := errors.Join(vfsx.SyncDir(s.fs, "/away"), vfsx.SyncDir(s.fs, "/data/zone-a")); err != nil {
+					t.Fatal(err)
+				}
+				var mu sync.Mutex
+				var cuts []*vfsx.Mem
+				fs := s.fs
+				fs.SetHook(func(op vfsx.Op, name string) error {
+					if op == vfsx.OpSync && strings.HasPrefix(name, driveDir(1)+"/raftlog") {
+						mu.Lock()
+						defer mu.Unlock()
+						cuts = append(cuts, fs.CrashClone(uint64(len(cuts))))
+					}
+					return nil
+				})
+				s.mustOpen()
+				s.waitHealthy(2)
+				s.close()
+				fs.SetHook(nil)
+				for i, cut := range cuts {
+					s.fs = cut
+					s.lose(2)
+					if err := s.tryOpen(); err != nil {
+						plan := s.recover()
+						if !slices.Equal(plan.Lost, []string{driveDir(2)}) {
+							t.Errorf("cut %d of %d: the plan is %+v, after %v", i, len(cuts), plan, err)
+							continue
+						}
+						s.recover(plan.Lost...)
+						s.mustOpen()
+					}
+					s.wantAll()
+					s.close()
+				}
+			})
+		})
+	}
+}
