@@ -56,10 +56,16 @@ type Drive struct {
 	// nil: no callback.
 	Fail func(error)
 	// SetBack is called, once after an AddDrive, if the drive is not the one that others remember: an old image of it was
-	// restored, or another copy of it is running. The error's kind is Foreign, and its text says which. From then on, and
-	// after every later start, no replica on the drive votes, leads, accepts entries or serves reads. The drive can only
-	// be added again as an empty drive. nil: no callback.
+	// restored, or another copy of it is running. The error's kind is Foreign, and its text says which. From then on, no
+	// replica on the drive votes, leads, accepts entries or serves reads. The drive must be added again with empty stores.
+	// nil: no callback.
 	SetBack func(error)
+	// RolledBack is for the drives of a pair, whose logs history.go compares. If it is set, a drive that lacks a
+	// checkpoint keeps its replicas, and RolledBack is called instead of SetBack. It must not wait. The owner then calls
+	// AcceptRollback.
+	RolledBack func(error)
+	// Writes returns a number that grows when the drive stores data beside the metadata; see Checkpoint. nil: it has none.
+	Writes func() uint64
 }
 
 // Config configures a Host; the zero value of a field is its default.

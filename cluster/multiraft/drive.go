@@ -42,6 +42,8 @@ type driveStore struct {
 	starts   starts
 	kept     map[cluster.ReplicaID]point // the logs in the latest copy that was set aside; protected by the host's lock
 
+	checkpoints checkpoints
+
 	mu struct {
 		sync.Mutex
 		replicas map[cluster.GroupID]*replica

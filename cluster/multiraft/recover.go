@@ -240,6 +240,9 @@ func (h *Host) recover(ctx context.Context, g cluster.GroupID, id cluster.Replic
 		return bad(errs.Closed, "")
 	}
 	defer ds.users.leave()
+	if err := ds.acceptRollback(); err != nil { // a lost node that returns may have witnessed a later state
+		return err
+	}
 	out = slices.Clone(out)
 	for _, m := range members {
 		out = append(out, cluster.ReplicaID(m.ID))

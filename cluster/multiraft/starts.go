@@ -41,8 +41,8 @@ import (
 // A rejected drive never acts again (driveStore.refuse). A drive that remembers nothing of another one accepts it. It
 // also accepts a sender that does not name its start, because that is from a release without starts. When a drive has
 // started, it informs the others immediately, while it grants no votes yet (Config.VoteHold). So they can object first,
-// and will remember the start. One case cannot be detected by counting starts: an image that is restored before the
-// drive was started again after the image was taken.
+// and will remember the start. Counting starts cannot detect an image that was taken during the drive's last start:
+// checkpoints.go does that.
 
 // Start identifies one start of a drive.
 type Start struct {
@@ -53,7 +53,7 @@ type Start struct {
 
 const (
 	marksMax     = 256 // marks of its latest starts that a drive keeps
-	meetingTries = 4   // attempts to send a message that ends in a meeting: once more for what each side learns, and once more for a start in between
+	meetingTries = 5   // attempts to send a message that ends in a meeting: once more for what each side learns, for a checkpoint, and for a start in between
 	meetingsMax  = 64  // peers in other processes that a drive informs of its start; the others learn of it from the first message
 )
 
@@ -70,6 +70,11 @@ type startRow struct {
 	Count   uint64   `json:"count"`
 	Marks   []uint64 `json:"marks"` // of the latest starts; the last one belongs to Count
 	Refused string   `json:"refused,omitempty"`
+
+	// Checkpoints has the number that each of the latest starts has reached; the last one belongs to Count. A release
+	// without checkpoints drops the list.
+	Checkpoints []uint64 `json:"checkpoints,omitempty"`
+	Accepted    uint64   `json:"accepted,omitempty"` // the start in which a rollback was last accepted
 }
 
 // seenRow is what a drive remembers about another one.
@@ -86,7 +91,7 @@ type starts struct {
 	meeting lock                             // held to change seen
 
 	refused atomic.Pointer[errs.Error] // set once the drive is rejected and must not act any more
-	once    sync.Once                  // for refuse
+	once    sync.Once                  // for shutOut
 	told    sync.Once                  // for informing the owner
 }
 
@@ -113,6 +118,9 @@ func (ds *driveStore) beginStart(log string) error {
 	s.own.Marks = append(s.own.Marks, rand.Uint64())
 	s.own.Marks = s.own.Marks[max(0, len(s.own.Marks)-marksMax):]
 	s.self = Start{id, s.own.Count, s.own.Marks[len(s.own.Marks)-1]}
+	if err := ds.loadCheckpoints(); err != nil {
+		return err
+	}
 	if s.own.Refused != "" {
 		s.refused.Store(ds.refusal(s.own.Refused))
 	}
@@ -210,13 +218,20 @@ func (ds *driveStore) isRefused() error {
 
 // refuse permanently ends the drive's part in everything, because it is not the drive that others remember. It does not
 // wait.
-func (ds *driveStore) refuse(why string) {
+func (ds *driveStore) refuse(why string) { ds.shutOut(why, true) }
+
+// reject is refuse until the drive is started again.
+func (ds *driveStore) reject(why string) { ds.shutOut(why, false) }
+
+func (ds *driveStore) shutOut(why string, permanently bool) {
 	ds.starts.once.Do(func() {
 		err := ds.refusal(why)
 		ds.starts.refused.Store(err) // before the cut, so that no replica starts after it
-		ds.h.driveLogger(ds.d).Error("drive rejected, because it is not the one that other drives remember: add it again as an empty drive", "dir", ds.d.Dir, "err", why)
+		ds.h.driveLogger(ds.d).Error("drive rejected, because it is not the one that other drives remember", "dir", ds.d.Dir, "err", why)
 		groups := ds.cutAll(err)
-		if ds.users.enter() {
+		if !permanently {
+			ds.tellRefused()
+		} else if ds.users.enter() {
 			go func() {
 				defer ds.users.leave()
 				row := ds.starts.own
@@ -248,13 +263,15 @@ type meeting struct {
 	mine  Start // current start of the receiver
 	yours Start // the start that the receiver remembers of the sender; zero if it accepts the message's
 	twice bool  // that start still runs
+
+	checkpoint uint64 // the highest that the receiver has witnessed in yours
 }
 
 const opMeeting = "multiraft.meeting"
 
 // err returns the meeting in the form in which it is sent over the network.
 func (m meeting) err() error {
-	text := fmt.Sprintf("%x %x %x %x %x %x %t", m.mine.Log, m.mine.Count, m.mine.Mark, m.yours.Log, m.yours.Count, m.yours.Mark, m.twice)
+	text := fmt.Sprintf("%x %x %x %x %x %x %t %x", m.mine.Log, m.mine.Count, m.mine.Mark, m.yours.Log, m.yours.Count, m.yours.Mark, m.twice, m.checkpoint)
 	return errs.New(errs.Foreign, opMeeting, text, "the message is of another start of a drive")
 }
 
@@ -271,8 +288,8 @@ func meetingOf(err error) (m meeting, ok bool) {
 	}
 	var e *errs.Error
 	errors.As(err, &e)
-	n, _ := fmt.Sscanf(e.Subject, "%x %x %x %x %x %x %t", &m.mine.Log, &m.mine.Count, &m.mine.Mark, &m.yours.Log, &m.yours.Count, &m.yours.Mark, &m.twice)
-	return m, n == 7
+	n, _ := fmt.Sscanf(e.Subject, "%x %x %x %x %x %x %t %x", &m.mine.Log, &m.mine.Count, &m.mine.Mark, &m.yours.Log, &m.yours.Count, &m.yours.Mark, &m.twice, &m.checkpoint)
+	return m, n >= 7 // earlier releases send no checkpoint
 }
 
 // hears returns an error for a message that is not between the current starts of both sides.
@@ -288,10 +305,13 @@ func (r *replica) hears(ctx context.Context, e *Envelope) error {
 		ds.refuse(why)
 		return errGone(opMeeting, r.id)
 	}
+	if !ds.compareCheckpoint(Checkpoint{Start: e.For, Number: e.ForCheckpoint}) {
+		return errGone(opMeeting, r.id)
+	}
 	m := meeting{mine: ds.starts.self}
-	known := ds.remembers(e.By.Log)
-	if known == (Start{}) || known != e.By && e.By.Count > known.Count && e.Before == known {
-		if m.twice = known.Log != 0 && r.runs(ctx, e.From, known); !m.twice {
+	known, last := ds.remembers(e.By.Log), ds.lastKnownBeside(e.By)
+	if known != e.By && (last.Start == Start{} || e.By.Count > last.Start.Count && e.Before == last.Start) {
+		if m.twice = last.Start.Log != 0 && r.runs(ctx, e.From, last.Start); !m.twice {
 			if err := ds.remember(ctx, known, e.By); err != nil {
 				return err
 			}
@@ -299,7 +319,7 @@ func (r *replica) hears(ctx context.Context, e *Envelope) error {
 		}
 	}
 	if known != e.By {
-		m.yours = known
+		m.yours, m.checkpoint = last.Start, last.Number
 	} else if e.For == m.mine {
 		return nil
 	}
@@ -340,17 +360,18 @@ func (r *replica) learns(ctx context.Context, e *Envelope, err error, try int) b
 		ds.refuse(why)
 		return false
 	}
-	e.Before = m.yours
-	known := ds.remembers(m.mine.Log)
-	if known != m.mine && (known == Start{} || known == e.For) { // the receiver has seen the start that is remembered here, and its current start is later
-		if ds.remember(ctx, known, m.mine) != nil {
-			return false
-		}
-		known = m.mine
+	if !ds.compareCheckpoint(Checkpoint{Start: m.yours, Number: m.checkpoint}) {
+		return false
 	}
+	e.Before = m.yours
 	r.places.put(e.To, m.mine.Log)
-	e.For = known
-	return true
+	known, last := ds.remembers(m.mine.Log), ds.lastKnownBeside(m.mine)
+	if known != m.mine && last.Start != (Start{}) && (e.For != last.Start || e.ForCheckpoint < last.Number) {
+		e.For, e.ForCheckpoint = last.Start, last.Number // the receiver must see it before its current start is accepted
+		return true
+	}
+	e.For, e.ForCheckpoint = m.mine, 0
+	return known == m.mine || ds.remember(ctx, known, m.mine) == nil
 }
 
 // places records on which drives, identified by their logs, the peers of a replica are. The zero value is ready to use.
@@ -394,6 +415,12 @@ func (ds *driveStore) meetHere() {
 		}
 		if why := o.contradicts(ds.remembers(o.starts.self.Log)); why != "" {
 			o.refuse(why)
+			continue
+		}
+		if !ds.compareCheckpoint(o.witnessedOf(ds.d.ID)) {
+			return
+		}
+		if !o.compareCheckpoint(ds.witnessedOf(o.d.ID)) {
 			continue
 		}
 		for _, pair := range [][2]*driveStore{{ds, o}, {o, ds}} {

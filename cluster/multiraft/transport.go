@@ -19,6 +19,8 @@ type Envelope struct {
 	By     Start // of the sender's drive; see starts.go
 	For    Start // of the receiver's drive, as the sender remembers it
 	Before Start // of the sender's drive, as the receiver said that it remembers it
+
+	ForCheckpoint uint64 // the highest that the sender has witnessed in For; only set after a meeting
 }
 
 // Transport carries Raft messages between replicas in different processes. Host.Transport is the receiving end: a

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"log/slog"
 	"sync"
+	"sync/atomic"
 
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -45,6 +46,7 @@ type Store struct {
 	closing chan struct{}
 	stopped chan struct{} // the committer has ended
 	once    sync.Once
+	changes atomic.Uint64 // see Changes
 }
 
 // request is one caller's change. It waits for a commit that it shares with others.
@@ -211,6 +213,9 @@ func (r *request) encode(b *pebble.Batch) error {
 // do commits r and returns once it is durable. Errors: DriveFailed, Corrupt; r may be durable even then.
 func (s *Store) do(r *request) error {
 	r.done = make(chan error, 1)
+	if r.view != nil {
+		defer s.changes.Add(1)
+	}
 	select {
 	case s.reqs <- r:
 	case <-s.e.Failed():
@@ -223,6 +228,9 @@ func (s *Store) do(r *request) error {
 		return s.e.failure("raftlog.commit")
 	}
 }
+
+// Changes counts the changes of the views since the store was opened.
+func (s *Store) Changes() uint64 { return s.changes.Load() }
 
 func metaKey(name string) []byte { return append([]byte{'M'}, name...) }
 

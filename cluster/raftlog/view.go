@@ -354,7 +354,7 @@ func (v *View) DeleteRange(min, max uint64) error {
 // Set implements raft.StableStore. When it returns, the value is durable.
 func (v *View) Set(key, val []byte) error {
 	c := append([]byte{}, val...)
-	err := v.s.do(&request{rows: []row{{v.stableKey(string(key)), c}}, bytes: len(val) + 64})
+	err := v.s.do(&request{view: v, rows: []row{{v.stableKey(string(key)), c}}, bytes: len(val) + 64})
 	if err != nil {
 		<-v.cut // raft would panic on an error; after the cut, no message of the replica gets out
 	}

@@ -16,14 +16,16 @@ import (
 func fromEnvelope(e multiraft.Envelope, h raft.RPCHeader) *nodepb.RaftEnvelope {
 	return &nodepb.RaftEnvelope{Group: uint64(e.Group), From: string(e.From), To: string(e.To), Protocol: uint32(h.ProtocolVersion),
 		ByLog: e.By.Log, ByCount: e.By.Count, ByMark: e.By.Mark, ForLog: e.For.Log, ForCount: e.For.Count, ForMark: e.For.Mark,
-		BeforeLog: e.Before.Log, BeforeCount: e.Before.Count, BeforeMark: e.Before.Mark}
+		BeforeLog: e.Before.Log, BeforeCount: e.Before.Count, BeforeMark: e.Before.Mark, ForCheckpoint: e.ForCheckpoint}
 }
 
 func toEnvelope(e *nodepb.RaftEnvelope) multiraft.Envelope {
 	return multiraft.Envelope{Group: cluster.GroupID(e.GetGroup()), From: cluster.ReplicaID(e.GetFrom()), To: cluster.ReplicaID(e.GetTo()),
 		By:     multiraft.Start{Log: e.GetByLog(), Count: e.GetByCount(), Mark: e.GetByMark()},
 		For:    multiraft.Start{Log: e.GetForLog(), Count: e.GetForCount(), Mark: e.GetForMark()},
-		Before: multiraft.Start{Log: e.GetBeforeLog(), Count: e.GetBeforeCount(), Mark: e.GetBeforeMark()}}
+		Before: multiraft.Start{Log: e.GetBeforeLog(), Count: e.GetBeforeCount(), Mark: e.GetBeforeMark()},
+
+		ForCheckpoint: e.GetForCheckpoint()}
 }
 
 // header returns what raft expects of a sender: its ID and address are the replica ID.

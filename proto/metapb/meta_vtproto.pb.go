@@ -3421,6 +3421,7 @@ func (m *SysDrive) CloneVT() *SysDrive {
 	r.Label = m.Label
 	r.Starts = m.Starts
 	r.Leaving = m.Leaving
+	r.RolledBackMs = m.RolledBackMs
 	if rhs := m.Id; rhs != nil {
 		tmpBytes := make([]byte, len(rhs))
 		copy(tmpBytes, rhs)
@@ -4736,6 +4737,15 @@ func (m *SysCommand_SetZone) CloneVT() isSysCommand_Op {
 	return r
 }
 
+func (m *SysCommand_ReadmitImage) CloneVT() isSysCommand_Op {
+	if m == nil {
+		return (*SysCommand_ReadmitImage)(nil)
+	}
+	r := new(SysCommand_ReadmitImage)
+	r.ReadmitImage = m.ReadmitImage.CloneVT()
+	return r
+}
+
 func (m *InitStoreOp) CloneVT() *InitStoreOp {
 	if m == nil {
 		return (*InitStoreOp)(nil)
@@ -4879,6 +4889,29 @@ func (m *ReturnDriveOp) CloneVT() *ReturnDriveOp {
 }
 
 func (m *ReturnDriveOp) CloneMessageVT() proto.Message {
+	return m.CloneVT()
+}
+
+func (m *ReadmitImageOp) CloneVT() *ReadmitImageOp {
+	if m == nil {
+		return (*ReadmitImageOp)(nil)
+	}
+	r := new(ReadmitImageOp)
+	r.Starts = m.Starts
+	r.KeepReplicas = m.KeepReplicas
+	if rhs := m.Drive; rhs != nil {
+		tmpBytes := make([]byte, len(rhs))
+		copy(tmpBytes, rhs)
+		r.Drive = tmpBytes
+	}
+	if len(m.unknownFields) > 0 {
+		r.unknownFields = make([]byte, len(m.unknownFields))
+		copy(r.unknownFields, m.unknownFields)
+	}
+	return r
+}
+
+func (m *ReadmitImageOp) CloneMessageVT() proto.Message {
 	return m.CloneVT()
 }
 
@@ -5988,6 +6021,7 @@ func (m *SysResult) CloneVT() *SysResult {
 	r.Bucket = m.Bucket.CloneVT()
 	r.Version = m.Version
 	r.Group = m.Group
+	r.Starts = m.Starts
 	r.Config = m.Config
 	if rhs := m.PgIds; rhs != nil {
 		tmpContainer := make([]uint32, len(rhs))
@@ -11470,6 +11504,9 @@ func (this *SysDrive) EqualVT(that *SysDrive) bool {
 	if this.Leaving != that.Leaving {
 		return false
 	}
+	if this.RolledBackMs != that.RolledBackMs {
+		return false
+	}
 	return string(this.unknownFields) == string(that.unknownFields)
 }
 
@@ -13941,6 +13978,31 @@ func (this *SysCommand_SetZone) EqualVT(thatIface isSysCommand_Op) bool {
 	return true
 }
 
+func (this *SysCommand_ReadmitImage) EqualVT(thatIface isSysCommand_Op) bool {
+	that, ok := thatIface.(*SysCommand_ReadmitImage)
+	if !ok {
+		return false
+	}
+	if this == that {
+		return true
+	}
+	if this == nil && that != nil || this != nil && that == nil {
+		return false
+	}
+	if p, q := this.ReadmitImage, that.ReadmitImage; p != q {
+		if p == nil {
+			p = &ReadmitImageOp{}
+		}
+		if q == nil {
+			q = &ReadmitImageOp{}
+		}
+		if !p.EqualVT(q) {
+			return false
+		}
+	}
+	return true
+}
+
 func (this *InitStoreOp) EqualVT(that *InitStoreOp) bool {
 	if this == that {
 		return true
@@ -14134,6 +14196,31 @@ func (this *ReturnDriveOp) EqualVT(that *ReturnDriveOp) bool {
 
 func (this *ReturnDriveOp) EqualMessageVT(thatMsg proto.Message) bool {
 	that, ok := thatMsg.(*ReturnDriveOp)
+	if !ok {
+		return false
+	}
+	return this.EqualVT(that)
+}
+func (this *ReadmitImageOp) EqualVT(that *ReadmitImageOp) bool {
+	if this == that {
+		return true
+	} else if this == nil || that == nil {
+		return false
+	}
+	if string(this.Drive) != string(that.Drive) {
+		return false
+	}
+	if this.Starts != that.Starts {
+		return false
+	}
+	if this.KeepReplicas != that.KeepReplicas {
+		return false
+	}
+	return string(this.unknownFields) == string(that.unknownFields)
+}
+
+func (this *ReadmitImageOp) EqualMessageVT(thatMsg proto.Message) bool {
+	that, ok := thatMsg.(*ReadmitImageOp)
 	if !ok {
 		return false
 	}
@@ -15562,6 +15649,9 @@ func (this *SysResult) EqualVT(that *SysResult) bool {
 		return false
 	}
 	if this.Config != that.Config {
+		return false
+	}
+	if this.Starts != that.Starts {
 		return false
 	}
 	return string(this.unknownFields) == string(that.unknownFields)
@@ -24933,6 +25023,13 @@ func (m *SysDrive) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
 	}
+	if m.RolledBackMs != 0 {
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.RolledBackMs))
+		i--
+		dAtA[i] = 0x2
+		i--
+		dAtA[i] = 0xc0
+	}
 	if m.Leaving {
 		i--
 		if m.Leaving {
@@ -28742,6 +28839,33 @@ func (m *SysCommand_SetZone) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	return len(dAtA) - i, nil
 }
+func (m *SysCommand_ReadmitImage) MarshalToVT(dAtA []byte) (int, error) {
+	size := m.SizeVT()
+	return m.MarshalToSizedBufferVT(dAtA[:size])
+}
+
+func (m *SysCommand_ReadmitImage) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
+	i := len(dAtA)
+	if m.ReadmitImage != nil {
+		size, err := m.ReadmitImage.MarshalToSizedBufferVT(dAtA[:i])
+		if err != nil {
+			return 0, err
+		}
+		i -= size
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(size))
+		i--
+		dAtA[i] = 0xa
+		i--
+		dAtA[i] = 0x82
+	} else {
+		i = protohelpers.EncodeVarint(dAtA, i, 0)
+		i--
+		dAtA[i] = 0xa
+		i--
+		dAtA[i] = 0x82
+	}
+	return len(dAtA) - i, nil
+}
 func (m *InitStoreOp) MarshalVT() (dAtA []byte, err error) {
 	if m == nil {
 		return nil, nil
@@ -29043,6 +29167,61 @@ func (m *ReturnDriveOp) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		i = protohelpers.EncodeVarint(dAtA, i, uint64(len(m.Path)))
 		i--
 		dAtA[i] = 0x12
+	}
+	if len(m.Drive) > 0 {
+		i -= len(m.Drive)
+		copy(dAtA[i:], m.Drive)
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(len(m.Drive)))
+		i--
+		dAtA[i] = 0xa
+	}
+	return len(dAtA) - i, nil
+}
+
+func (m *ReadmitImageOp) MarshalVT() (dAtA []byte, err error) {
+	if m == nil {
+		return nil, nil
+	}
+	size := m.SizeVT()
+	dAtA = make([]byte, size)
+	n, err := m.MarshalToSizedBufferVT(dAtA[:size])
+	if err != nil {
+		return nil, err
+	}
+	return dAtA[:n], nil
+}
+
+func (m *ReadmitImageOp) MarshalToVT(dAtA []byte) (int, error) {
+	size := m.SizeVT()
+	return m.MarshalToSizedBufferVT(dAtA[:size])
+}
+
+func (m *ReadmitImageOp) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
+	if m == nil {
+		return 0, nil
+	}
+	i := len(dAtA)
+	_ = i
+	var l int
+	_ = l
+	if m.unknownFields != nil {
+		i -= len(m.unknownFields)
+		copy(dAtA[i:], m.unknownFields)
+	}
+	if m.KeepReplicas {
+		i--
+		if m.KeepReplicas {
+			dAtA[i] = 1
+		} else {
+			dAtA[i] = 0
+		}
+		i--
+		dAtA[i] = 0x18
+	}
+	if m.Starts != 0 {
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.Starts))
+		i--
+		dAtA[i] = 0x10
 	}
 	if len(m.Drive) > 0 {
 		i -= len(m.Drive)
@@ -31767,6 +31946,13 @@ func (m *SysResult) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	if m.unknownFields != nil {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
+	}
+	if m.Starts != 0 {
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.Starts))
+		i--
+		dAtA[i] = 0x2
+		i--
+		dAtA[i] = 0xc0
 	}
 	if m.Config != 0 {
 		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.Config))
@@ -35812,6 +35998,9 @@ func (m *SysDrive) SizeVT() (n int) {
 	if m.Leaving {
 		n += 3
 	}
+	if m.RolledBackMs != 0 {
+		n += 2 + protohelpers.SizeOfVarint(uint64(m.RolledBackMs))
+	}
 	n += len(m.unknownFields)
 	return n
 }
@@ -37454,6 +37643,20 @@ func (m *SysCommand_SetZone) SizeVT() (n int) {
 	}
 	return n
 }
+func (m *SysCommand_ReadmitImage) SizeVT() (n int) {
+	if m == nil {
+		return 0
+	}
+	var l int
+	_ = l
+	if m.ReadmitImage != nil {
+		l = m.ReadmitImage.SizeVT()
+		n += 2 + l + protohelpers.SizeOfVarint(uint64(l))
+	} else {
+		n += 3
+	}
+	return n
+}
 func (m *InitStoreOp) SizeVT() (n int) {
 	if m == nil {
 		return 0
@@ -37571,6 +37774,26 @@ func (m *ReturnDriveOp) SizeVT() (n int) {
 	l = len(m.Instead)
 	if l > 0 {
 		n += 1 + l + protohelpers.SizeOfVarint(uint64(l))
+	}
+	n += len(m.unknownFields)
+	return n
+}
+
+func (m *ReadmitImageOp) SizeVT() (n int) {
+	if m == nil {
+		return 0
+	}
+	var l int
+	_ = l
+	l = len(m.Drive)
+	if l > 0 {
+		n += 1 + l + protohelpers.SizeOfVarint(uint64(l))
+	}
+	if m.Starts != 0 {
+		n += 1 + protohelpers.SizeOfVarint(uint64(m.Starts))
+	}
+	if m.KeepReplicas {
+		n += 2
 	}
 	n += len(m.unknownFields)
 	return n
@@ -38590,6 +38813,9 @@ func (m *SysResult) SizeVT() (n int) {
 	}
 	if m.Config != 0 {
 		n += 2 + protohelpers.SizeOfVarint(uint64(m.Config))
+	}
+	if m.Starts != 0 {
+		n += 2 + protohelpers.SizeOfVarint(uint64(m.Starts))
 	}
 	n += len(m.unknownFields)
 	return n
@@ -61627,6 +61853,25 @@ func (m *SysDrive) UnmarshalVT(dAtA []byte) error {
 				}
 			}
 			m.Leaving = bool(v != 0)
+		case 40:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field RolledBackMs", wireType)
+			}
+			m.RolledBackMs = 0
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				m.RolledBackMs |= int64(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
 		default:
 			iNdEx = preIndex
 			skippy, err := protohelpers.Skip(dAtA[iNdEx:])
@@ -70110,6 +70355,47 @@ func (m *SysCommand) UnmarshalVT(dAtA []byte) error {
 				m.Op = &SysCommand_SetZone{SetZone: v}
 			}
 			iNdEx = postIndex
+		case 160:
+			if wireType != 2 {
+				return fmt.Errorf("proto: wrong wireType = %d for field ReadmitImage", wireType)
+			}
+			var msglen int
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				msglen |= int(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+			if msglen < 0 {
+				return protohelpers.ErrInvalidLength
+			}
+			postIndex := iNdEx + msglen
+			if postIndex < 0 {
+				return protohelpers.ErrInvalidLength
+			}
+			if postIndex > l {
+				return io.ErrUnexpectedEOF
+			}
+			if oneof, ok := m.Op.(*SysCommand_ReadmitImage); ok {
+				if err := oneof.ReadmitImage.UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+					return err
+				}
+			} else {
+				v := &ReadmitImageOp{}
+				if err := v.UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+					return err
+				}
+				m.Op = &SysCommand_ReadmitImage{ReadmitImage: v}
+			}
+			iNdEx = postIndex
 		default:
 			iNdEx = preIndex
 			skippy, err := protohelpers.Skip(dAtA[iNdEx:])
@@ -70879,6 +71165,130 @@ func (m *ReturnDriveOp) UnmarshalVT(dAtA []byte) error {
 				m.Instead = []byte{}
 			}
 			iNdEx = postIndex
+		default:
+			iNdEx = preIndex
+			skippy, err := protohelpers.Skip(dAtA[iNdEx:])
+			if err != nil {
+				return err
+			}
+			if (skippy < 0) || (iNdEx+skippy) < 0 {
+				return protohelpers.ErrInvalidLength
+			}
+			if (iNdEx + skippy) > l {
+				return io.ErrUnexpectedEOF
+			}
+			m.unknownFields = append(m.unknownFields, dAtA[iNdEx:iNdEx+skippy]...)
+			iNdEx += skippy
+		}
+	}
+
+	if iNdEx > l {
+		return io.ErrUnexpectedEOF
+	}
+	return nil
+}
+func (m *ReadmitImageOp) UnmarshalVT(dAtA []byte) error {
+	l := len(dAtA)
+	iNdEx := 0
+	for iNdEx < l {
+		preIndex := iNdEx
+		var wire uint64
+		for shift := uint(0); ; shift += 7 {
+			if shift >= 64 {
+				return protohelpers.ErrIntOverflow
+			}
+			if iNdEx >= l {
+				return io.ErrUnexpectedEOF
+			}
+			b := dAtA[iNdEx]
+			iNdEx++
+			wire |= uint64(b&0x7F) << shift
+			if b < 0x80 {
+				break
+			}
+		}
+		fieldNum := int32(wire >> 3)
+		wireType := int(wire & 0x7)
+		if wireType == 4 {
+			return fmt.Errorf("proto: ReadmitImageOp: wiretype end group for non-group")
+		}
+		if fieldNum <= 0 {
+			return fmt.Errorf("proto: ReadmitImageOp: illegal tag %d (wire type %d)", fieldNum, wire)
+		}
+		switch fieldNum {
+		case 1:
+			if wireType != 2 {
+				return fmt.Errorf("proto: wrong wireType = %d for field Drive", wireType)
+			}
+			var byteLen int
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				byteLen |= int(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+			if byteLen < 0 {
+				return protohelpers.ErrInvalidLength
+			}
+			postIndex := iNdEx + byteLen
+			if postIndex < 0 {
+				return protohelpers.ErrInvalidLength
+			}
+			if postIndex > l {
+				return io.ErrUnexpectedEOF
+			}
+			m.Drive = append(m.Drive[:0], dAtA[iNdEx:postIndex]...)
+			if m.Drive == nil {
+				m.Drive = []byte{}
+			}
+			iNdEx = postIndex
+		case 2:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field Starts", wireType)
+			}
+			m.Starts = 0
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				m.Starts |= uint64(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+		case 3:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field KeepReplicas", wireType)
+			}
+			var v int
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				v |= int(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+			m.KeepReplicas = bool(v != 0)
 		default:
 			iNdEx = preIndex
 			skippy, err := protohelpers.Skip(dAtA[iNdEx:])
@@ -77317,6 +77727,25 @@ func (m *SysResult) UnmarshalVT(dAtA []byte) error {
 				b := dAtA[iNdEx]
 				iNdEx++
 				m.Config |= uint64(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+		case 40:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field Starts", wireType)
+			}
+			m.Starts = 0
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				m.Starts |= uint64(b&0x7F) << shift
 				if b < 0x80 {
 					break
 				}

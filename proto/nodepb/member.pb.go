@@ -245,6 +245,7 @@ type AnnounceResponse struct {
 	Known         []*Hello               `protobuf:"bytes,3,rep,name=known,proto3" json:"known,omitempty"`                                   // whom the answering node knows; at most 4096
 	SystemLeader  string                 `protobuf:"bytes,4,opt,name=system_leader,json=systemLeader,proto3" json:"system_leader,omitempty"` // node, as far as known
 	Out           []*HelloReplica        `protobuf:"bytes,40,rep,name=out,proto3" json:"out,omitempty"`                                      // of the caller's replicas, those that never act again: their groups were recovered without them
+	Rejected      string                 `protobuf:"bytes,41,opt,name=rejected,proto3" json:"rejected,omitempty"`                            // why the caller must never act as its node again: it is a clone
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -314,15 +315,23 @@ func (x *AnnounceResponse) GetOut() []*HelloReplica {
 	return nil
 }
 
+func (x *AnnounceResponse) GetRejected() string {
+	if x != nil {
+		return x.Rejected
+	}
+	return ""
+}
+
 type SessionRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Hello         *Hello                 `protobuf:"bytes,1,opt,name=hello,proto3" json:"hello,omitempty"`
-	Config        uint64                 `protobuf:"varint,2,opt,name=config,proto3" json:"config,omitempty"`      // that the node's copy of the system group has reached
-	Topology      uint64                 `protobuf:"varint,3,opt,name=topology,proto3" json:"topology,omitempty"`  // version it works with
-	Goodbye       bool                   `protobuf:"varint,4,opt,name=goodbye,proto3" json:"goodbye,omitempty"`    // the node is about to stop: it is recorded as down at once
-	Finalize      bool                   `protobuf:"varint,20,opt,name=finalize,proto3" json:"finalize,omitempty"` // an operator wants the newest format final now
-	Drives        []*DriveSpace          `protobuf:"bytes,21,rep,name=drives,proto3" json:"drives,omitempty"`      // of the node, as they are now
-	Spaces        uint64                 `protobuf:"varint,22,opt,name=spaces,proto3" json:"spaces,omitempty"`     // that of the last answer with drives
+	Config        uint64                 `protobuf:"varint,2,opt,name=config,proto3" json:"config,omitempty"`                      // that the node's copy of the system group has reached
+	Topology      uint64                 `protobuf:"varint,3,opt,name=topology,proto3" json:"topology,omitempty"`                  // version it works with
+	Goodbye       bool                   `protobuf:"varint,4,opt,name=goodbye,proto3" json:"goodbye,omitempty"`                    // the node is about to stop: it is recorded as down at once
+	Finalize      bool                   `protobuf:"varint,20,opt,name=finalize,proto3" json:"finalize,omitempty"`                 // an operator wants the newest format final now
+	Drives        []*DriveSpace          `protobuf:"bytes,21,rep,name=drives,proto3" json:"drives,omitempty"`                      // of the node, as they are now
+	Spaces        uint64                 `protobuf:"varint,22,opt,name=spaces,proto3" json:"spaces,omitempty"`                     // that of the last answer with drives
+	JoinedMs      int64                  `protobuf:"varint,40,opt,name=joined_ms,json=joinedMs,proto3" json:"joined_ms,omitempty"` // as the node learned it with its first session; 0: not known
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -406,6 +415,13 @@ func (x *SessionRequest) GetSpaces() uint64 {
 	return 0
 }
 
+func (x *SessionRequest) GetJoinedMs() int64 {
+	if x != nil {
+		return x.JoinedMs
+	}
+	return 0
+}
+
 type SessionResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Granted       bool                   `protobuf:"varint,1,opt,name=granted,proto3" json:"granted,omitempty"`
@@ -418,6 +434,8 @@ type SessionResponse struct {
 	FormatWaits   string                 `protobuf:"bytes,22,opt,name=format_waits,json=formatWaits,proto3" json:"format_waits,omitempty"`                                                                  // why the newest format is not final, for people
 	Drives        []*DriveSpace          `protobuf:"bytes,23,rep,name=drives,proto3" json:"drives,omitempty"`                                                                                               // of other nodes, as far as the leader has heard of them; not in every answer
 	Spaces        uint64                 `protobuf:"varint,24,opt,name=spaces,proto3" json:"spaces,omitempty"`                                                                                              // counts what the leader has heard of drives, up to what drives tells; meaningful to it only
+	JoinedMs      int64                  `protobuf:"varint,40,opt,name=joined_ms,json=joinedMs,proto3" json:"joined_ms,omitempty"`                                                                          // when the machine that has the node's name now joined the cluster
+	Rejected      string                 `protobuf:"bytes,41,opt,name=rejected,proto3" json:"rejected,omitempty"`                                                                                           // why the caller must never act as its node again: another machine has joined under the name
 	ClocksMs      map[string]int64       `protobuf:"bytes,6,rep,name=clocks_ms,json=clocksMs,proto3" json:"clocks_ms,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"` // what the leader's wall clock shows now, unix ms, and what those of other nodes must
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -521,6 +539,20 @@ func (x *SessionResponse) GetSpaces() uint64 {
 		return x.Spaces
 	}
 	return 0
+}
+
+func (x *SessionResponse) GetJoinedMs() int64 {
+	if x != nil {
+		return x.JoinedMs
+	}
+	return 0
+}
+
+func (x *SessionResponse) GetRejected() string {
+	if x != nil {
+		return x.Rejected
+	}
+	return ""
 }
 
 func (x *SessionResponse) GetClocksMs() map[string]int64 {
@@ -975,6 +1007,195 @@ func (x *ReplaceDriveResponse) GetTold() string {
 	return ""
 }
 
+// Checkpoint is a multiraft.Checkpoint.
+type Checkpoint struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Drive         []byte                 `protobuf:"bytes,1,opt,name=drive,proto3" json:"drive,omitempty"`
+	Log           uint64                 `protobuf:"fixed64,2,opt,name=log,proto3" json:"log,omitempty"`
+	Start         uint64                 `protobuf:"varint,3,opt,name=start,proto3" json:"start,omitempty"`
+	Mark          uint64                 `protobuf:"fixed64,4,opt,name=mark,proto3" json:"mark,omitempty"`
+	Number        uint64                 `protobuf:"varint,5,opt,name=number,proto3" json:"number,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Checkpoint) Reset() {
+	*x = Checkpoint{}
+	mi := &file_proto_nodepb_member_proto_msgTypes[15]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Checkpoint) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Checkpoint) ProtoMessage() {}
+
+func (x *Checkpoint) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_nodepb_member_proto_msgTypes[15]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Checkpoint.ProtoReflect.Descriptor instead.
+func (*Checkpoint) Descriptor() ([]byte, []int) {
+	return file_proto_nodepb_member_proto_rawDescGZIP(), []int{15}
+}
+
+func (x *Checkpoint) GetDrive() []byte {
+	if x != nil {
+		return x.Drive
+	}
+	return nil
+}
+
+func (x *Checkpoint) GetLog() uint64 {
+	if x != nil {
+		return x.Log
+	}
+	return 0
+}
+
+func (x *Checkpoint) GetStart() uint64 {
+	if x != nil {
+		return x.Start
+	}
+	return 0
+}
+
+func (x *Checkpoint) GetMark() uint64 {
+	if x != nil {
+		return x.Mark
+	}
+	return 0
+}
+
+func (x *Checkpoint) GetNumber() uint64 {
+	if x != nil {
+		return x.Number
+	}
+	return 0
+}
+
+type WitnessRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Hello         *Hello                 `protobuf:"bytes,1,opt,name=hello,proto3" json:"hello,omitempty"`
+	Latest        []*Checkpoint          `protobuf:"bytes,2,rep,name=latest,proto3" json:"latest,omitempty"`                   // of the caller's drives
+	Compared      []*Checkpoint          `protobuf:"bytes,3,rep,name=compared,proto3" json:"compared,omitempty"`               // from an earlier response: the drives have reached these
+	AskOnly       bool                   `protobuf:"varint,4,opt,name=ask_only,json=askOnly,proto3" json:"ask_only,omitempty"` // nothing is recorded
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *WitnessRequest) Reset() {
+	*x = WitnessRequest{}
+	mi := &file_proto_nodepb_member_proto_msgTypes[16]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *WitnessRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*WitnessRequest) ProtoMessage() {}
+
+func (x *WitnessRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_nodepb_member_proto_msgTypes[16]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use WitnessRequest.ProtoReflect.Descriptor instead.
+func (*WitnessRequest) Descriptor() ([]byte, []int) {
+	return file_proto_nodepb_member_proto_rawDescGZIP(), []int{16}
+}
+
+func (x *WitnessRequest) GetHello() *Hello {
+	if x != nil {
+		return x.Hello
+	}
+	return nil
+}
+
+func (x *WitnessRequest) GetLatest() []*Checkpoint {
+	if x != nil {
+		return x.Latest
+	}
+	return nil
+}
+
+func (x *WitnessRequest) GetCompared() []*Checkpoint {
+	if x != nil {
+		return x.Compared
+	}
+	return nil
+}
+
+func (x *WitnessRequest) GetAskOnly() bool {
+	if x != nil {
+		return x.AskOnly
+	}
+	return false
+}
+
+type WitnessResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Earlier       []*Checkpoint          `protobuf:"bytes,1,rep,name=earlier,proto3" json:"earlier,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *WitnessResponse) Reset() {
+	*x = WitnessResponse{}
+	mi := &file_proto_nodepb_member_proto_msgTypes[17]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *WitnessResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*WitnessResponse) ProtoMessage() {}
+
+func (x *WitnessResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_nodepb_member_proto_msgTypes[17]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use WitnessResponse.ProtoReflect.Descriptor instead.
+func (*WitnessResponse) Descriptor() ([]byte, []int) {
+	return file_proto_nodepb_member_proto_rawDescGZIP(), []int{17}
+}
+
+func (x *WitnessResponse) GetEarlier() []*Checkpoint {
+	if x != nil {
+		return x.Earlier
+	}
+	return nil
+}
+
 var File_proto_nodepb_member_proto protoreflect.FileDescriptor
 
 const file_proto_nodepb_member_proto_rawDesc = "" +
@@ -996,13 +1217,14 @@ const file_proto_nodepb_member_proto_rawDesc = "" +
 	"\x02id\x18\x02 \x01(\tR\x02id\"p\n" +
 	"\x0fAnnounceRequest\x12'\n" +
 	"\x05hello\x18\x01 \x01(\v2\x11.cairn.node.HelloR\x05hello\x124\n" +
-	"\breplicas\x18\x02 \x03(\v2\x18.cairn.node.HelloReplicaR\breplicas\"\xeb\x01\n" +
+	"\breplicas\x18\x02 \x03(\v2\x18.cairn.node.HelloReplicaR\breplicas\"\x87\x02\n" +
 	"\x10AnnounceResponse\x12'\n" +
 	"\x05hello\x18\x01 \x01(\v2\x11.cairn.node.HelloR\x05hello\x124\n" +
 	"\breplicas\x18\x02 \x03(\v2\x18.cairn.node.HelloReplicaR\breplicas\x12'\n" +
 	"\x05known\x18\x03 \x03(\v2\x11.cairn.node.HelloR\x05known\x12#\n" +
 	"\rsystem_leader\x18\x04 \x01(\tR\fsystemLeader\x12*\n" +
-	"\x03out\x18( \x03(\v2\x18.cairn.node.HelloReplicaR\x03out\"\xeb\x01\n" +
+	"\x03out\x18( \x03(\v2\x18.cairn.node.HelloReplicaR\x03out\x12\x1a\n" +
+	"\brejected\x18) \x01(\tR\brejected\"\x88\x02\n" +
 	"\x0eSessionRequest\x12'\n" +
 	"\x05hello\x18\x01 \x01(\v2\x11.cairn.node.HelloR\x05hello\x12\x16\n" +
 	"\x06config\x18\x02 \x01(\x04R\x06config\x12\x1a\n" +
@@ -1010,7 +1232,8 @@ const file_proto_nodepb_member_proto_rawDesc = "" +
 	"\agoodbye\x18\x04 \x01(\bR\agoodbye\x12\x1a\n" +
 	"\bfinalize\x18\x14 \x01(\bR\bfinalize\x12.\n" +
 	"\x06drives\x18\x15 \x03(\v2\x16.cairn.node.DriveSpaceR\x06drives\x12\x16\n" +
-	"\x06spaces\x18\x16 \x01(\x04R\x06spaces\"\xbb\x03\n" +
+	"\x06spaces\x18\x16 \x01(\x04R\x06spaces\x12\x1b\n" +
+	"\tjoined_ms\x18( \x01(\x03R\bjoinedMs\"\xf4\x03\n" +
 	"\x0fSessionResponse\x12\x18\n" +
 	"\agranted\x18\x01 \x01(\bR\agranted\x12#\n" +
 	"\rsystem_leader\x18\x02 \x01(\tR\fsystemLeader\x12\x16\n" +
@@ -1021,7 +1244,9 @@ const file_proto_nodepb_member_proto_rawDesc = "" +
 	"\x04seal\x18\x15 \x01(\rR\x04seal\x12!\n" +
 	"\fformat_waits\x18\x16 \x01(\tR\vformatWaits\x12.\n" +
 	"\x06drives\x18\x17 \x03(\v2\x16.cairn.node.DriveSpaceR\x06drives\x12\x16\n" +
-	"\x06spaces\x18\x18 \x01(\x04R\x06spaces\x12F\n" +
+	"\x06spaces\x18\x18 \x01(\x04R\x06spaces\x12\x1b\n" +
+	"\tjoined_ms\x18( \x01(\x03R\bjoinedMs\x12\x1a\n" +
+	"\brejected\x18) \x01(\tR\brejected\x12F\n" +
 	"\tclocks_ms\x18\x06 \x03(\v2).cairn.node.SessionResponse.ClocksMsEntryR\bclocksMs\x1a;\n" +
 	"\rClocksMsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
@@ -1050,14 +1275,29 @@ const file_proto_nodepb_member_proto_rawDesc = "" +
 	"\x05force\x18\x03 \x01(\bR\x05force\x12\x13\n" +
 	"\x04plan\x18\x96\x01 \x01(\bR\x04plan\"*\n" +
 	"\x14ReplaceDriveResponse\x12\x12\n" +
-	"\x04told\x18\x01 \x01(\tR\x04told2\xbe\x03\n" +
+	"\x04told\x18\x01 \x01(\tR\x04told\"v\n" +
+	"\n" +
+	"Checkpoint\x12\x14\n" +
+	"\x05drive\x18\x01 \x01(\fR\x05drive\x12\x10\n" +
+	"\x03log\x18\x02 \x01(\x06R\x03log\x12\x14\n" +
+	"\x05start\x18\x03 \x01(\x04R\x05start\x12\x12\n" +
+	"\x04mark\x18\x04 \x01(\x06R\x04mark\x12\x16\n" +
+	"\x06number\x18\x05 \x01(\x04R\x06number\"\xb8\x01\n" +
+	"\x0eWitnessRequest\x12'\n" +
+	"\x05hello\x18\x01 \x01(\v2\x11.cairn.node.HelloR\x05hello\x12.\n" +
+	"\x06latest\x18\x02 \x03(\v2\x16.cairn.node.CheckpointR\x06latest\x122\n" +
+	"\bcompared\x18\x03 \x03(\v2\x16.cairn.node.CheckpointR\bcompared\x12\x19\n" +
+	"\bask_only\x18\x04 \x01(\bR\aaskOnly\"C\n" +
+	"\x0fWitnessResponse\x120\n" +
+	"\aearlier\x18\x01 \x03(\v2\x16.cairn.node.CheckpointR\aearlier2\x82\x04\n" +
 	"\x06Member\x12E\n" +
 	"\bAnnounce\x12\x1b.cairn.node.AnnounceRequest\x1a\x1c.cairn.node.AnnounceResponse\x12B\n" +
 	"\aSession\x12\x1a.cairn.node.SessionRequest\x1a\x1b.cairn.node.SessionResponse\x12E\n" +
 	"\bTopology\x12\x1b.cairn.node.TopologyRequest\x1a\x1c.cairn.node.TopologyResponse\x12N\n" +
 	"\vAwaitConfig\x12\x1e.cairn.node.AwaitConfigRequest\x1a\x1f.cairn.node.AwaitConfigResponse\x12?\n" +
 	"\x06Notify\x12\x19.cairn.node.NotifyRequest\x1a\x1a.cairn.node.NotifyResponse\x12Q\n" +
-	"\fReplaceDrive\x12\x1f.cairn.node.ReplaceDriveRequest\x1a .cairn.node.ReplaceDriveResponseB\x14Z\x12cairn/proto/nodepbb\x06proto3"
+	"\fReplaceDrive\x12\x1f.cairn.node.ReplaceDriveRequest\x1a .cairn.node.ReplaceDriveResponse\x12B\n" +
+	"\aWitness\x12\x1a.cairn.node.WitnessRequest\x1a\x1b.cairn.node.WitnessResponseB\x14Z\x12cairn/proto/nodepbb\x06proto3"
 
 var (
 	file_proto_nodepb_member_proto_rawDescOnce sync.Once
@@ -1071,7 +1311,7 @@ func file_proto_nodepb_member_proto_rawDescGZIP() []byte {
 	return file_proto_nodepb_member_proto_rawDescData
 }
 
-var file_proto_nodepb_member_proto_msgTypes = make([]protoimpl.MessageInfo, 16)
+var file_proto_nodepb_member_proto_msgTypes = make([]protoimpl.MessageInfo, 19)
 var file_proto_nodepb_member_proto_goTypes = []any{
 	(*Hello)(nil),                // 0: cairn.node.Hello
 	(*HelloReplica)(nil),         // 1: cairn.node.HelloReplica
@@ -1088,7 +1328,10 @@ var file_proto_nodepb_member_proto_goTypes = []any{
 	(*NotifyResponse)(nil),       // 12: cairn.node.NotifyResponse
 	(*ReplaceDriveRequest)(nil),  // 13: cairn.node.ReplaceDriveRequest
 	(*ReplaceDriveResponse)(nil), // 14: cairn.node.ReplaceDriveResponse
-	nil,                          // 15: cairn.node.SessionResponse.ClocksMsEntry
+	(*Checkpoint)(nil),           // 15: cairn.node.Checkpoint
+	(*WitnessRequest)(nil),       // 16: cairn.node.WitnessRequest
+	(*WitnessResponse)(nil),      // 17: cairn.node.WitnessResponse
+	nil,                          // 18: cairn.node.SessionResponse.ClocksMsEntry
 }
 var file_proto_nodepb_member_proto_depIdxs = []int32{
 	0,  // 0: cairn.node.AnnounceRequest.hello:type_name -> cairn.node.Hello
@@ -1100,25 +1343,31 @@ var file_proto_nodepb_member_proto_depIdxs = []int32{
 	0,  // 6: cairn.node.SessionRequest.hello:type_name -> cairn.node.Hello
 	6,  // 7: cairn.node.SessionRequest.drives:type_name -> cairn.node.DriveSpace
 	6,  // 8: cairn.node.SessionResponse.drives:type_name -> cairn.node.DriveSpace
-	15, // 9: cairn.node.SessionResponse.clocks_ms:type_name -> cairn.node.SessionResponse.ClocksMsEntry
+	18, // 9: cairn.node.SessionResponse.clocks_ms:type_name -> cairn.node.SessionResponse.ClocksMsEntry
 	0,  // 10: cairn.node.ReplaceDriveRequest.hello:type_name -> cairn.node.Hello
-	2,  // 11: cairn.node.Member.Announce:input_type -> cairn.node.AnnounceRequest
-	4,  // 12: cairn.node.Member.Session:input_type -> cairn.node.SessionRequest
-	7,  // 13: cairn.node.Member.Topology:input_type -> cairn.node.TopologyRequest
-	9,  // 14: cairn.node.Member.AwaitConfig:input_type -> cairn.node.AwaitConfigRequest
-	11, // 15: cairn.node.Member.Notify:input_type -> cairn.node.NotifyRequest
-	13, // 16: cairn.node.Member.ReplaceDrive:input_type -> cairn.node.ReplaceDriveRequest
-	3,  // 17: cairn.node.Member.Announce:output_type -> cairn.node.AnnounceResponse
-	5,  // 18: cairn.node.Member.Session:output_type -> cairn.node.SessionResponse
-	8,  // 19: cairn.node.Member.Topology:output_type -> cairn.node.TopologyResponse
-	10, // 20: cairn.node.Member.AwaitConfig:output_type -> cairn.node.AwaitConfigResponse
-	12, // 21: cairn.node.Member.Notify:output_type -> cairn.node.NotifyResponse
-	14, // 22: cairn.node.Member.ReplaceDrive:output_type -> cairn.node.ReplaceDriveResponse
-	17, // [17:23] is the sub-list for method output_type
-	11, // [11:17] is the sub-list for method input_type
-	11, // [11:11] is the sub-list for extension type_name
-	11, // [11:11] is the sub-list for extension extendee
-	0,  // [0:11] is the sub-list for field type_name
+	0,  // 11: cairn.node.WitnessRequest.hello:type_name -> cairn.node.Hello
+	15, // 12: cairn.node.WitnessRequest.latest:type_name -> cairn.node.Checkpoint
+	15, // 13: cairn.node.WitnessRequest.compared:type_name -> cairn.node.Checkpoint
+	15, // 14: cairn.node.WitnessResponse.earlier:type_name -> cairn.node.Checkpoint
+	2,  // 15: cairn.node.Member.Announce:input_type -> cairn.node.AnnounceRequest
+	4,  // 16: cairn.node.Member.Session:input_type -> cairn.node.SessionRequest
+	7,  // 17: cairn.node.Member.Topology:input_type -> cairn.node.TopologyRequest
+	9,  // 18: cairn.node.Member.AwaitConfig:input_type -> cairn.node.AwaitConfigRequest
+	11, // 19: cairn.node.Member.Notify:input_type -> cairn.node.NotifyRequest
+	13, // 20: cairn.node.Member.ReplaceDrive:input_type -> cairn.node.ReplaceDriveRequest
+	16, // 21: cairn.node.Member.Witness:input_type -> cairn.node.WitnessRequest
+	3,  // 22: cairn.node.Member.Announce:output_type -> cairn.node.AnnounceResponse
+	5,  // 23: cairn.node.Member.Session:output_type -> cairn.node.SessionResponse
+	8,  // 24: cairn.node.Member.Topology:output_type -> cairn.node.TopologyResponse
+	10, // 25: cairn.node.Member.AwaitConfig:output_type -> cairn.node.AwaitConfigResponse
+	12, // 26: cairn.node.Member.Notify:output_type -> cairn.node.NotifyResponse
+	14, // 27: cairn.node.Member.ReplaceDrive:output_type -> cairn.node.ReplaceDriveResponse
+	17, // 28: cairn.node.Member.Witness:output_type -> cairn.node.WitnessResponse
+	22, // [22:29] is the sub-list for method output_type
+	15, // [15:22] is the sub-list for method input_type
+	15, // [15:15] is the sub-list for extension type_name
+	15, // [15:15] is the sub-list for extension extendee
+	0,  // [0:15] is the sub-list for field type_name
 }
 
 func init() { file_proto_nodepb_member_proto_init() }
@@ -1132,7 +1381,7 @@ func file_proto_nodepb_member_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_proto_nodepb_member_proto_rawDesc), len(file_proto_nodepb_member_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   16,
+			NumMessages:   19,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -28,6 +28,7 @@ const (
 	Member_AwaitConfig_FullMethodName  = "/cairn.node.Member/AwaitConfig"
 	Member_Notify_FullMethodName       = "/cairn.node.Member/Notify"
 	Member_ReplaceDrive_FullMethodName = "/cairn.node.Member/ReplaceDrive"
+	Member_Witness_FullMethodName      = "/cairn.node.Member/Witness"
 )
 
 // MemberClient is the client API for Member service.
@@ -47,6 +48,8 @@ type MemberClient interface {
 	Notify(ctx context.Context, in *NotifyRequest, opts ...grpc.CallOption) (*NotifyResponse, error)
 	// ReplaceDrive is an operator's word that a drive of the node is lost: a new one is made in its folder.
 	ReplaceDrive(ctx context.Context, in *ReplaceDriveRequest, opts ...grpc.CallOption) (*ReplaceDriveResponse, error)
+	// Witness records how far the caller's drives have come, so that a rollback is detected. It needs no quorum.
+	Witness(ctx context.Context, in *WitnessRequest, opts ...grpc.CallOption) (*WitnessResponse, error)
 }
 
 type memberClient struct {
@@ -117,6 +120,16 @@ func (c *memberClient) ReplaceDrive(ctx context.Context, in *ReplaceDriveRequest
 	return out, nil
 }
 
+func (c *memberClient) Witness(ctx context.Context, in *WitnessRequest, opts ...grpc.CallOption) (*WitnessResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(WitnessResponse)
+	err := c.cc.Invoke(ctx, Member_Witness_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // MemberServer is the server API for Member service.
 // All implementations must embed UnimplementedMemberServer
 // for forward compatibility.
@@ -134,6 +147,8 @@ type MemberServer interface {
 	Notify(context.Context, *NotifyRequest) (*NotifyResponse, error)
 	// ReplaceDrive is an operator's word that a drive of the node is lost: a new one is made in its folder.
 	ReplaceDrive(context.Context, *ReplaceDriveRequest) (*ReplaceDriveResponse, error)
+	// Witness records how far the caller's drives have come, so that a rollback is detected. It needs no quorum.
+	Witness(context.Context, *WitnessRequest) (*WitnessResponse, error)
 	mustEmbedUnimplementedMemberServer()
 }
 
@@ -161,6 +176,9 @@ func (UnimplementedMemberServer) Notify(context.Context, *NotifyRequest) (*Notif
 }
 func (UnimplementedMemberServer) ReplaceDrive(context.Context, *ReplaceDriveRequest) (*ReplaceDriveResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ReplaceDrive not implemented")
+}
+func (UnimplementedMemberServer) Witness(context.Context, *WitnessRequest) (*WitnessResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method Witness not implemented")
 }
 func (UnimplementedMemberServer) mustEmbedUnimplementedMemberServer() {}
 func (UnimplementedMemberServer) testEmbeddedByValue()                {}
@@ -291,6 +309,24 @@ func _Member_ReplaceDrive_Handler(srv interface{}, ctx context.Context, dec func
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Member_Witness_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(WitnessRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(MemberServer).Witness(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Member_Witness_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(MemberServer).Witness(ctx, req.(*WitnessRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // Member_ServiceDesc is the grpc.ServiceDesc for Member service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -321,6 +357,10 @@ var Member_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "ReplaceDrive",
 			Handler:    _Member_ReplaceDrive_Handler,
+		},
+		{
+			MethodName: "Witness",
+			Handler:    _Member_Witness_Handler,
 		},
 	},
 	Streams:  []grpc.StreamDesc{},

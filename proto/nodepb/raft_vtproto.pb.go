@@ -49,6 +49,11 @@ func (m *RaftEnvelope) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
 	}
+	if m.ForCheckpoint != 0 {
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.ForCheckpoint))
+		i--
+		dAtA[i] = 0x70
+	}
 	if m.BeforeMark != 0 {
 		i -= 8
 		binary.LittleEndian.PutUint64(dAtA[i:], uint64(m.BeforeMark))
@@ -1250,6 +1255,9 @@ func (m *RaftEnvelope) SizeVT() (n int) {
 	if m.BeforeMark != 0 {
 		n += 9
 	}
+	if m.ForCheckpoint != 0 {
+		n += 1 + protohelpers.SizeOfVarint(uint64(m.ForCheckpoint))
+	}
 	n += len(m.unknownFields)
 	return n
 }
@@ -1911,6 +1919,25 @@ func (m *RaftEnvelope) UnmarshalVT(dAtA []byte) error {
 			}
 			m.BeforeMark = uint64(binary.LittleEndian.Uint64(dAtA[iNdEx:]))
 			iNdEx += 8
+		case 14:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field ForCheckpoint", wireType)
+			}
+			m.ForCheckpoint = 0
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				m.ForCheckpoint |= uint64(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
 		default:
 			iNdEx = preIndex
 			skippy, err := protohelpers.Skip(dAtA[iNdEx:])
