@@ -101,6 +101,8 @@ type Drive struct {
 	DownSinceMS int64  // range time of the system group, unix ms; 0 unless down
 	Label       string // ssd, hdd, cold, meta or empty
 	Leaving     bool   // being removed: gets no new data. Stays set on the removed drive, to distinguish it from a replaced one
+
+	RolledBackMS int64 // when an old image of it was last readmitted, unix ms; 0: never
 }
 
 // MetaLabel is the label of drives that hold metadata, but no shards. A node with only such drives is a witness.

@@ -20,7 +20,7 @@ type cause struct {
 	name string // of the row, for tests and docs/drives.md
 	is   func(error) bool
 	// first is the pause before the drive is tried again, in units of Config.Tick. It doubles with each failure in a row,
-	// up to most. If most is 0, the drive that is in the directory now is never tried again.
+	// up to most. If most is 0, the drive that is in the directory now is not opened again as it is (see readmitImage).
 	first, most int
 	then        func(cfg *Config, path string) string // cairn's next step, or advice for the operator
 }
@@ -28,7 +28,7 @@ type cause struct {
 // causes are in the order in which they are checked: an error can match several rows.
 var causes = [...]cause{
 	{"other copy", func(err error) bool { return hasKind(err, errs.Foreign) }, 0, 0, func(cfg *Config, path string) string {
-		return "If you cannot restore its latest state, " + replaceCommand(cfg, path) + " sets it aside and rebuilds the drive there"
+		return "If it does not catch up, and you cannot restore its latest state, " + replaceCommand(cfg, path) + " sets it aside and rebuilds the drive there"
 	}},
 	{"files gone", isGone, 0, 60, says("cairn uses the drive again when its files are back")},
 	{"no space", vfsx.IsNoSpace, 1, 60, says("cairn uses the drive again when the file system has free space: delete what other programs have stored there, or raise the quota")},

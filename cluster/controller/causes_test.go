@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"io/fs"
 	"slices"
-	"strings"
 	"syscall"
 	"testing"
 	"time"
@@ -21,11 +20,10 @@ type outage struct {
 	cause string     // row of causes
 	fault vfsx.Fault // as long as the cause lasts
 	err   error      // that the drive fails with
-	stays bool       // it is not opened again by itself
 }
 
 var outages = []outage{
-	{cause: "other copy", err: errs.New(errs.Foreign, "test", "", "an old image was put back"), stays: true},
+	{cause: "other copy", err: errs.New(errs.Foreign, "test", "", "an old image was put back")},
 	{cause: "files gone", fault: vfsx.Fault{Err: fs.ErrNotExist}, err: fs.ErrNotExist},
 	{cause: "no space", fault: vfsx.Fault{Ops: vfsx.OpWrite | vfsx.OpCreate, Err: syscall.ENOSPC}, err: syscall.ENOSPC},
 	{cause: "no space", fault: vfsx.Fault{Ops: vfsx.OpSync, Err: syscall.EDQUOT}, err: syscall.EDQUOT},
@@ -77,7 +75,7 @@ func (o outage) run(t *testing.T) {
 		end = n.fs.Inject(o.fault)
 	}
 	n.ctl.failSlot(n.ctl.slots[1], open, err)
-	if o.fault.Err != nil || o.stays {
+	if o.fault.Err != nil {
 		n.eventually("out of use", func() string {
 			if d := n.drive(2); d.State != cluster.DriveDown {
 				return fmt.Sprintf("%+v", d)
@@ -91,18 +89,15 @@ func (o outage) run(t *testing.T) {
 		}
 	}
 	end()
-	if !o.stays {
-		n.eventually("in use again", n.settled)
-		if n.drive(2).ID != before.ID {
-			t.Error("it was replaced by a new drive")
-		}
-		if err := n.append(2); err != nil {
-			t.Error(err)
-		}
-		return
+	n.eventually("in use again", n.settled)
+	if n.drive(2).ID != before.ID {
+		t.Error("it was replaced by a new drive")
 	}
-	if s := n.ctl.DriveStatus()[1]; !strings.Contains(s.Trouble, "cairn drive replace") {
-		t.Errorf("%+v", s)
+	if image := o.cause == "other copy"; image != (n.drive(2).RolledBackMS != 0) {
+		t.Errorf("%+v: want it to be readmitted as an old image: %v", n.drive(2), image)
+	}
+	if err := n.append(2); err != nil {
+		t.Error(err)
 	}
 }
 

@@ -51,6 +51,11 @@ type Groups interface {
 	Members(g cluster.GroupID) ([]cluster.Replica, error)
 	PutOut(g cluster.GroupID, ids []cluster.ReplicaID)
 	Out(g cluster.GroupID) []cluster.ReplicaID
+	Checkpoint(ctx context.Context)
+	Checkpoints() []multiraft.Checkpoint
+	Witness(latest, compared []multiraft.Checkpoint, record bool) (earlier []multiraft.Checkpoint)
+	CompareCheckpoints(witnessed []multiraft.Checkpoint) (compared []multiraft.Checkpoint)
+	AcceptRollback(id storage.DriveID) error
 	ContinueAlone()
 	Waiting(g cluster.GroupID) multiraft.Waiting
 	Close() error

@@ -42,6 +42,9 @@ type Controller struct {
 	peers peerTable
 	table sessions
 
+	witnesses witnesses
+	opened    atomic.Bool // Start has opened the drives
+
 	spaces  knownSpaces
 	evening atomic.Bool // by the plan to even drives out more has to move than has been begun
 
@@ -76,6 +79,7 @@ type Controller struct {
 		backs    map[cluster.NodeID]time.Time   // nodes that were down, and when they were seen to be back
 		lost     map[storage.DriveID]time.Time  // drives that are not active, and when that was first seen here
 		swaps    map[cluster.GroupID]wantedSwap // see MoveVoter
+		clones   map[cluster.NodeID]clone
 		leavers  departures
 		closed   bool
 		sealed   cluster.Format // that drives.json names on disk
@@ -99,6 +103,7 @@ type clustered struct {
 	drives      string        // those; record loop only
 
 	startZone atomic.Pointer[cluster.Zone] // that node.json named at the start; nil if there was none
+	joinedMS  atomic.Int64                 // see NodeIdentity.JoinedMS
 }
 
 // New makes a controller that knows nothing yet and does nothing, so that what needs
@@ -116,7 +121,8 @@ func New(cfg Config) (*Controller, error) {
 	c.peers.nodes, c.peers.replicas = map[cluster.NodeID]*peer{}, map[cluster.ReplicaID]cluster.NodeID{}
 	c.mu.notes, c.mu.swaps = map[string]string{}, map[cluster.GroupID]wantedSwap{}
 	c.mu.downs, c.mu.backs, c.mu.lost = map[cluster.NodeID]time.Time{}, map[cluster.NodeID]time.Time{}, map[storage.DriveID]time.Time{}
-	c.mu.subs = map[int]chan struct{}{}
+	c.mu.subs, c.mu.clones = map[int]chan struct{}{}, map[cluster.NodeID]clone{}
+	c.witnesses.nodes = map[cluster.NodeID]*witness{}
 	c.stores.Store(&map[storage.DriveID]*drive.Drive{})
 	c.topology.Store(&cluster.Topology{})
 	c.clearing, c.publishing, c.cl.call = make(chan struct{}, 1), make(chan struct{}, 1), make(chan struct{}, 1)
@@ -156,6 +162,7 @@ func (c *Controller) Start(ctx context.Context) error {
 	}
 	run, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	c.cancel = cancel
+	c.opened.Store(true)
 	for _, s := range c.slots {
 		c.loops.Go(func() { c.watchSlot(run, s) })
 	}
@@ -166,6 +173,7 @@ func (c *Controller) Start(ctx context.Context) error {
 	c.loops.Go(func() { c.balanceLoop(run) })
 	c.loops.Go(func() { c.leaveLoop(run) })
 	c.loops.Go(func() { c.speedLoop(run) })
+	c.loops.Go(func() { c.checkpointLoop(run) })
 	if !c.cfg.KeepFormat {
 		c.loops.Go(func() { c.formatLoop(run) })
 		c.loops.Go(func() { c.liftLoop(run) })
@@ -459,6 +467,9 @@ func (c *Controller) Close() error {
 	done := make(chan struct{})
 	go func() { c.loops.Wait(); close(done) }() // ends with the loops; a hung drive may keep one
 	c.waitBounded(done, "loops")
+	if c.opened.Load() {
+		c.lastCheckpoint()
+	}
 	err := c.cfg.Groups.Close()
 	c.mu.Lock()
 	c.stores.Store(&map[storage.DriveID]*drive.Drive{})

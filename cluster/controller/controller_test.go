@@ -654,12 +654,14 @@ func TestMovedWithinZone(t *testing.T) {
 	})
 }
 
-// A drive that was set back to an old image is not opened, the store goes on without it, and on the operator's word a
-// new one is made in its folder. Without drives.json only the system group can tell that it is old.
+// Before format 4, a drive that was set back to an old image is not opened, the store goes on without it, and on the
+// operator's word a new one is made in its folder. Without drives.json only the system group can tell that it is old.
 func TestOldImageIsReplaced(t *testing.T) {
 	t.Parallel()
 	for _, forgot := range []bool{false, true} {
-		n := newNode(t, 1, 1, 1).mustStart()
+		n := newNode(t, 1, 1, 1)
+		n.cfg.Format, n.cfg.KeepFormat = cluster.Format3, true
+		n.mustStart()
 		old := n.drive(2)
 		n.stop()
 		ident, err := drive.ReadIdentity(n.fs, n.path(2))

@@ -21,8 +21,9 @@
 //     its data. This requires that no disk can be missing there (mounts.go) and that the others
 //     have all of its data. Otherwise, an operator must replace the drive (replace.go).
 //   - A drive that was replaced: it takes its slot and its positions again (replace.go).
-//   - A directory with other files, a drive of another store, an outdated image of a drive: the
-//     store starts without it and reports that.
+//   - A directory with other files, or a drive of another store: the store starts without it and
+//     reports that.
+//   - An outdated image of a drive: the store starts without it, then lets it catch up (rollback.go).
 //   - More slots than drives: new drives join. Fewer: the others stay in use until they are retired
 //     (unlisted.go).
 //   - Anything else is rejected before anything is written, and the error names the directory, the
@@ -36,6 +37,7 @@
 //	                        (design rule 1). Written again if it is lost.
 //	bootstrap.json          exists only while a new store is being created: all IDs that were
 //	                        generated, so that a start after a crash continues and creates no second store.
+//	rejected.txt            why this machine must never act as its node again (clones.go).
 //
 // # While running
 //
@@ -56,7 +58,8 @@
 //   - Every node has a session with the node that leads the system group, which keeps the sessions
 //     in memory. A node that is silent for SessionTimeout is recorded as down together with its
 //     drives. A node that stops reports that. A new leader gives all nodes LeaderGrace to appear.
-//     The name of a node belongs to the process with the live session: a second process gets none.
+//     The name of a node belongs to the process with the live session: a second process gets none,
+//     and stays out if it proves to be a clone (clones.go).
 //   - The topology comes from the node's own copy of the system group, as a voter or a follower.
 //     Without a copy, or if it lags, the node asks the leader.
 //   - Each node records the states of its own drives, and which of its replicas are lost. The

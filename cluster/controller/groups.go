@@ -147,18 +147,14 @@ func (c *Controller) tendGroup(ctx context.Context, st multiraft.GroupStatus) {
 		return // no leader now
 	}
 	members = resolve(rec.Replicas, members)
-	v := &plan.View{
-		Aside: map[storage.DriveID]bool{}, Drives: plan.Staying(t), Want: c.cfg.Voters, Pairs: c.cfg.pairs(t.Format), Now: c.cfg.Groups.Time(), GraceMS: c.cfg.VoterGrace.Milliseconds(),
-		Swap: c.swap(g),
-		Usable: func(id storage.DriveID) bool {
-			if d := t.Drives[id]; d.Node != c.cfg.Node {
-				return d.State == cluster.DriveActive && t.Nodes[d.Node].State == cluster.NodeActive
-			}
-			s, open := c.slotOf(id)
-			return open && t.Drives[id].State == cluster.DriveActive && c.recordedStart(s)
-		},
-	}
-	v.ByNode, v.Primary = c.cfg.Cluster != nil && plan.VotersByNode(t, v.Drives), plan.Primary(t, v.Drives)
+	v := c.replicaView(t, func(id storage.DriveID) bool {
+		if d := t.Drives[id]; d.Node != c.cfg.Node {
+			return d.State == cluster.DriveActive && t.Nodes[d.Node].State == cluster.NodeActive
+		}
+		s, open := c.slotOf(id)
+		return open && t.Drives[id].State == cluster.DriveActive && c.recordedStart(s)
+	})
+	v.Swap = c.swap(g)
 	for k := range c.groups.aside {
 		if k.group == g {
 			v.Aside[k.drive] = true
@@ -198,6 +194,16 @@ func (c *Controller) tendGroup(ctx context.Context, st multiraft.GroupStatus) {
 	}
 	c.groups.moving[g] = next
 	c.loops.Go(func() { c.runMove(ctx, rec, members, next) })
+}
+
+// replicaView returns the part of a view that all groups have in common.
+func (c *Controller) replicaView(t *cluster.Topology, usable func(storage.DriveID) bool) *plan.View {
+	v := &plan.View{
+		Aside: map[storage.DriveID]bool{}, Drives: plan.Staying(t), Want: c.cfg.Voters, Pairs: c.cfg.pairs(t.Format),
+		Now: c.cfg.Groups.Time(), GraceMS: c.cfg.VoterGrace.Milliseconds(), Usable: usable,
+	}
+	v.ByNode, v.Primary = c.cfg.Cluster != nil && plan.VotersByNode(t, v.Drives), plan.Primary(t, v.Drives)
+	return v
 }
 
 // copies are the moves under way that make a replica.

@@ -357,11 +357,6 @@ func foreignStore(cfg *Config, path, store string) string {
 	return fmt.Sprintf("holds a drive of another store (%s): bring back the right one. If that is lost, %s sets this one aside and rebuilds the drive there", store, replaceCommand(cfg, path))
 }
 
-func oldImage(cfg *Config, path string, id drive.Identity, starts uint64) string {
-	return fmt.Sprintf("holds an old image or a copy of drive %s (it counts %d starts, the store knows of %d), so its contents cannot be trusted: bring back the drive in its latest state. If that is lost, %s sets the image aside and rebuilds the drive there",
-		id.DriveID.Short(), id.Starts, starts, replaceCommand(cfg, path))
-}
-
 // missingFolder returns advice for a drive directory that an operator configured and that does not exist.
 func missingFolder(path string) string {
 	if strings.Contains(path, "/~") {
@@ -432,14 +427,14 @@ func (s *Situation) checkRecords(cfg *Config, recs []record) {
 		case r != nil && !r.Retired && r.State != cluster.DriveRemoved && movedToOtherZone(cfg, f.Slot, r.Path, r.Zone, recs):
 			f.Hold = otherZone(cfg, slotZone(cfg, f.Slot, recs), id.DriveID, r.Zone, r.Path)
 		default:
-			f.Hold = r.hold(cfg, f.Path, id)
+			f.Hold = r.hold(id)
 		}
 	}
 }
 
 // hold returns why a drive that was found in a slot must not be opened, judging by its record; "" if it may be. A drive
 // without a record is new, or replaces another one and was not recorded in time.
-func (r *record) hold(cfg *Config, path string, found drive.Identity) string {
+func (r *record) hold(found drive.Identity) string {
 	switch {
 	case r == nil || r.Unrecorded && found.Starts >= r.Starts:
 		return ""
@@ -448,7 +443,7 @@ func (r *record) hold(cfg *Config, path string, found drive.Identity) string {
 	case r.State == cluster.DriveRemoved:
 		return fmt.Sprintf("holds drive %s, which was replaced by another one: it is readmitted once the system group has a leader", found.DriveID.Short())
 	case found.Starts < r.Starts:
-		return oldImage(cfg, path, found, r.Starts)
+		return oldImage(found, r.Starts) + ", so its metadata cannot be trusted"
 	}
 	return ""
 }

@@ -303,7 +303,7 @@ func TestInspectHolds(t *testing.T) {
 			s.record([]int{1, 2, 3}, 1, 2, 3)
 			s.reg.Drives[1].Starts = 9
 			s.write()
-		}, []string{"old image", "5 starts", "9", "cairn drive replace node-1:/data/zone-b/drive-1"}},
+		}, []string{"old image", "5 starts", "9"}},
 		"an old image of a replacement that was never recorded": {func(s *scene) {
 			s.format(1, 2)
 			s.drive("/data/zone-c/drive-1", 7, "c", testStore, 1)

@@ -117,6 +117,9 @@ func (s memberServer) Announce(ctx context.Context, req *nodepb.AnnounceRequest)
 		// It asks itself, or whether its name is in use.
 		return &nodepb.AnnounceResponse{Hello: c.hello()}, nil
 	}
+	if why := c.cloneRejection(ctx, req.Hello); why != "" {
+		return &nodepb.AnnounceResponse{Hello: c.hello(), Rejected: why}, nil
+	}
 	c.peers.heard(req.Hello, req.Replicas)
 	resp := &nodepb.AnnounceResponse{Hello: c.hello(), Replicas: c.replicasHere(), SystemLeader: string(c.systemLeader())}
 	resp.Out = c.outOf(req.Replicas)
@@ -191,6 +194,9 @@ func (c *Controller) session(ctx context.Context, req *nodepb.SessionRequest) (*
 	if newest := abilityOf(h).newest; uint32(newest) < st.StoreFormat {
 		return nil, errs.Newf(errs.Conflict, "session", h.Node, "the store has format %d, and the version on node %s only supports formats up to %d: upgrade that node", st.StoreFormat, h.Node, newest)
 	}
+	if why := formerMachineRejection(req, row); why != "" {
+		return &nodepb.SessionResponse{Rejected: why}, nil
+	}
 	if err := c.checkSession(ctx, row, h); err != nil {
 		return nil, err
 	}
@@ -213,7 +219,7 @@ func (c *Controller) session(ctx context.Context, req *nodepb.SessionRequest) (*
 	}
 	c.table.grantLocked(id, h.Incarnation, asked)
 	c.table.acked[id] = max(c.table.acked[id], req.Config)
-	resp := &nodepb.SessionResponse{Granted: true, Config: st.Config, Topology: st.Version, LeaseMs: c.cfg.Cluster.ConfigLease.Milliseconds(), ClocksMs: c.clocksHere()}
+	resp := &nodepb.SessionResponse{Granted: true, Config: st.Config, Topology: st.Version, LeaseMs: c.cfg.Cluster.ConfigLease.Milliseconds(), ClocksMs: c.clocksHere(), JoinedMs: row.JoinedMs}
 	c.answerSpaces(term, req, resp)
 	return c.table.grantFormat(req, resp), nil
 }
@@ -240,7 +246,11 @@ func (c *Controller) checkSession(ctx context.Context, row *metapb.SysNode, h *n
 	c.table.mu.Lock()
 	s := c.table.nodes[cluster.NodeID(h.Node)]
 	lives := s != nil && bytes.Equal(s.incarnation, row.Incarnation) && time.Since(s.seen) < c.cfg.Cluster.SessionTimeout
+	awaited := s == nil && time.Since(c.table.since) < c.cfg.Cluster.LeaderGrace
 	c.table.mu.Unlock()
+	if awaited && !slices.Equal(row.Addresses, h.Addresses) { // otherwise, a clone could win the race to a new leader
+		return errs.Newf(errs.Unavailable, "session", h.Node, "node %s may still run at %v; waiting for it to show up", h.Node, row.Addresses)
+	}
 	if !lives {
 		return nil
 	}
@@ -249,18 +259,11 @@ func (c *Controller) checkSession(ctx context.Context, row *metapb.SysNode, h *n
 	if !slices.Equal(row.Addresses, h.Addresses) {
 		return running // at one address there cannot be two
 	}
-	ctx, cancel := context.WithTimeout(ctx, callTimeout/2)
-	defer cancel()
-	conn, err := c.cfg.Cluster.Conn(cluster.NodeID(h.Node))
-	if err == nil {
-		var resp *nodepb.AnnounceResponse
-		resp, err = nodepb.NewMemberClient(conn).Announce(ctx, &nodepb.AnnounceRequest{Hello: c.hello()})
-		if err == nil && bytes.Equal(resp.Hello.GetIncarnation(), row.Incarnation) {
-			return running
-		}
-		if err == nil && bytes.Equal(resp.Hello.GetIncarnation(), h.Incarnation) {
-			return nil
-		}
+	switch responds := c.incarnationAt(ctx, cluster.NodeID(h.Node)); {
+	case bytes.Equal(responds, row.Incarnation):
+		return running
+	case responds != nil && bytes.Equal(responds, h.Incarnation):
+		return nil
 	}
 	return errs.Newf(errs.Unavailable, "session", h.Node, "the process that acted as node %s before may still run; waiting until its session is over", h.Node)
 }

@@ -107,6 +107,8 @@ type NodeIdentity struct {
 	Node    cluster.NodeID              `json:"node"`
 	Zone    cluster.Zone                `json:"zone"`
 	Peers   map[cluster.NodeID][]string `json:"peers,omitempty"` // addresses of the other nodes, as known last
+	// JoinedMS tells this machine from a later one with the same name. It is learned with the first session.
+	JoinedMS int64 `json:"joined_ms,omitempty"`
 }
 
 func readNode(fsys vfsx.FS, dir string) (*NodeIdentity, error) {
@@ -211,6 +213,9 @@ func (c *Controller) startNode(ctx context.Context) error {
 		}
 		return c.startStore(ctx)
 	}
+	if err := checkNotRejected(&c.cfg); err != nil {
+		return err
+	}
 	sit, err := inspect(&c.cfg)
 	if err != nil {
 		return err
@@ -228,6 +233,7 @@ func (c *Controller) startNode(ctx context.Context) error {
 	c.peers.known(id.Peers)
 	c.cl.identity = *id
 	c.cl.startZone.Store(&id.Zone)
+	c.cl.joinedMS.Store(id.JoinedMS)
 	if id.Zone != c.cfg.Cluster.Zone {
 		c.log.Warn("configured zone ignored, because the node is recorded in another one: update or remove --zone, or run 'cairn cluster set-zone NODE ZONE'",
 			"configured", c.cfg.Cluster.Zone, "zone", id.Zone)
@@ -257,8 +263,8 @@ func (c *Controller) saveNode() {
 	if len(peers) == 0 {
 		peers = c.cl.identity.Peers
 	}
-	zone := c.Zone()
-	same := zone == c.cl.identity.Zone && len(peers) == len(c.cl.identity.Peers)
+	zone, joined := c.Zone(), c.cl.joinedMS.Load()
+	same := zone == c.cl.identity.Zone && joined == c.cl.identity.JoinedMS && len(peers) == len(c.cl.identity.Peers)
 	for id, a := range peers {
 		same = same && slices.Equal(a, c.cl.identity.Peers[id])
 	}
@@ -266,7 +272,7 @@ func (c *Controller) saveNode() {
 		return
 	}
 	next := c.cl.identity
-	next.Zone, next.Peers = zone, peers
+	next.Zone, next.Peers, next.JoinedMS = zone, peers, joined
 	if err := WriteNode(c.cfg.FS, c.cfg.DataDir, next); err != nil {
 		c.noteErr("node", fmt.Sprintf("%s in the data directory cannot be written: %v", nodeName, err))
 		return

@@ -227,6 +227,12 @@ func (c *Controller) announceTo(ctx context.Context, conn grpc.ClientConnInterfa
 	if h.GetStoreId() != c.StoreID() || h.GetNode() != string(to) {
 		return
 	}
+	if resp.Rejected != "" {
+		c.cl.call <- struct{}{}
+		defer func() { <-c.cl.call }()
+		c.stayOut(resp.Rejected)
+		return
+	}
 	c.note("announce "+string(to), slog.LevelInfo, "")
 	for _, r := range resp.Out {
 		c.cfg.Groups.PutOut(cluster.GroupID(r.Group), []cluster.ReplicaID{cluster.ReplicaID(r.Id)})

@@ -227,7 +227,7 @@ func (c *Controller) renew(ctx context.Context) bool {
 			return false
 		}
 		sent := time.Now()
-		req := c.tellSpaces(&nodepb.SessionRequest{Hello: c.hello(), Topology: c.Topology().Version, Config: c.configTold()})
+		req := c.tellSpaces(&nodepb.SessionRequest{Hello: c.hello(), Topology: c.Topology().Version, Config: c.configTold(), JoinedMs: c.cl.joinedMS.Load()})
 		resp, err := c.askSession(ctx, to, req)
 		if err != nil {
 			c.sessionFailed(ctx, to, err)
@@ -235,6 +235,10 @@ func (c *Controller) renew(ctx context.Context) bool {
 		}
 		if resp.Granted {
 			c.sessionGranted(sent, resp)
+			return true
+		}
+		if resp.Rejected != "" {
+			c.stayOut(resp.Rejected)
 			return true
 		}
 		next := cluster.NodeID(resp.SystemLeader)
@@ -315,6 +319,7 @@ func (c *Controller) sessionGranted(sent time.Time, resp *nodepb.SessionResponse
 	l.refusal, l.formatWaits = "", resp.FormatWaits
 	l.first = cmp.Or(l.first, resp.Topology)
 	c.mu.Unlock()
+	c.cl.joinedMS.CompareAndSwap(0, resp.JoinedMs)
 	c.seal(cluster.Format(resp.Seal))
 	c.note("session", slog.LevelInfo, "")
 	c.heardOf(resp.Topology)

@@ -37,6 +37,8 @@ type slot struct {
 	retries retries      // slot loop only
 	since   atomic.Int64 // unix ns of the start of a check that has not ended; 0 is none
 
+	rolledBack atomic.Pointer[error] // see recordRollback
+
 	drv     *drive.Drive    // open; nil if not
 	id      storage.DriveID // of drv, or of the drive that was open here last
 	ident   drive.Identity
@@ -76,10 +78,8 @@ func (c *Controller) openNow(s *slot, ident drive.Identity) (err error) {
 			lock.Close()
 		}
 	}()
-	if now, err := drive.ReadIdentity(fsys, s.Path); err != nil {
+	if err := stillHolds(fsys, s.Path, ident); err != nil {
 		return err
-	} else if now.DriveID != ident.DriveID || now.Starts != ident.Starts {
-		return errs.New(errs.Gone, "open", s.Path, "another drive has taken its place")
 	}
 	if fsys, err = c.fence(fsys, s.Path, ident.DriveID); err != nil {
 		return err
@@ -140,6 +140,15 @@ func (c *Controller) openNow(s *slot, ident drive.Identity) (err error) {
 	c.changeStores(func(open map[storage.DriveID]*drive.Drive) { open[ident.DriveID] = d })
 	s.retries.opened = time.Now()
 	return nil
+}
+
+// stillHolds returns an error unless a directory has the drive that was found there.
+func stillHolds(fsys vfsx.FS, path string, found drive.Identity) error {
+	now, err := drive.ReadIdentity(fsys, path)
+	if err == nil && (now.DriveID != found.DriveID || now.Starts != found.Starts) {
+		return errs.New(errs.Gone, "open", path, "another drive has taken its place")
+	}
+	return err
 }
 
 // openSlot is openNow, but does not wait for a drive that hangs: it returns Timeout, and the slot's loop opens the
@@ -231,9 +240,11 @@ const epochsFirst = 5 * time.Second
 // addToGroups passes the drive to the metadata plane, which sets damaged stores aside automatically. The group loop
 // replaces their replicas.
 func (c *Controller) addToGroups(s *slot, ident drive.Identity, d *drive.Drive) error {
+	s.rolledBack.Store(nil)
 	return c.cfg.Groups.AddDrive(multiraft.Drive{
 		ID: ident.DriveID, FS: d.FS(), Dir: s.Path,
-		Check: d.Check, Space: d.Space,
+		Check: d.Check, Space: d.Space, RolledBack: c.pairRollback(s),
+		Writes: func() uint64 { return uint64(d.AppendedBytes()) },
 		Fail: func(err error) {
 			d.Fail(err)
 			poke(s.poke)
@@ -568,7 +579,8 @@ func (c *Controller) stepFormatted(ctx context.Context, s *slot, ident drive.Ide
 	}
 	rec, known := t.Drives[ident.DriveID]
 	c.mu.Lock()
-	stays := s.fail != nil && s.ident == ident && !s.gone && causeOf(s.fail).most == 0
+	fail := s.fail
+	stays := fail != nil && s.ident == ident && !s.gone && causeOf(fail).most == 0
 	reg := registry{Drives: slices.Clone(c.mu.reg.Drives)}
 	c.mu.Unlock()
 	local := reg.find(ident.DriveID)
@@ -578,7 +590,7 @@ func (c *Controller) stepFormatted(ctx context.Context, s *slot, ident drive.Ide
 		c.release(s, ident.DriveID)
 	case ident.StoreID == t.StoreID && known && rec.State == cluster.DriveRemoved && rec.Node == c.cfg.Node:
 		c.takeBack(ctx, s, t, ident)
-	case stays:
+	case stays && !known:
 		return // its problem is reported already
 	case ident.StoreID != c.StoreID():
 		c.setTrouble(s, nil, "%s", foreignStore(&c.cfg, s.Path, ident.StoreID))
@@ -590,12 +602,16 @@ func (c *Controller) stepFormatted(ctx context.Context, s *slot, ident drive.Ide
 		return // the two have changed places, and the other slot finds that out now
 	case c.openElsewhere(ident.DriveID, s):
 		c.setTrouble(s, nil, "is a copy of drive %s, which is in use elsewhere: empty the directory", ident.DriveID.Short())
-	case local != nil && ident.Starts < local.Starts:
-		c.setTrouble(s, nil, "%s", oldImage(&c.cfg, s.Path, ident, local.Starts))
 	case known && rec.Node != c.cfg.Node:
 		c.setTrouble(s, nil, "holds drive %s of node %s", ident.DriveID.Short(), rec.Node)
-	case !known && err != nil && local.hold(&c.cfg, s.Path, ident) != "":
-		c.setTrouble(s, nil, "%s", local.hold(&c.cfg, s.Path, ident))
+	case stays:
+		c.readmitImage(ctx, s, t, err == nil, ident, fmt.Sprintf("holds an old image or a copy of drive %s", ident.DriveID.Short()))
+	case local != nil && ident.Starts < local.Starts && known:
+		c.readmitImage(ctx, s, t, err == nil, ident, oldImage(ident, local.Starts))
+	case local != nil && ident.Starts < local.Starts:
+		c.setTrouble(s, nil, "%s. The drive was never in use: %s sets it aside and creates a new drive there", oldImage(ident, local.Starts), replaceCommand(&c.cfg, s.Path))
+	case !known && err != nil && local.hold(ident) != "":
+		c.setTrouble(s, nil, "%s", local.hold(ident))
 	case !known && err == nil:
 		if old, ok := c.recorded(t, s); ok && old.State != cluster.DriveDown {
 			poke(c.poked)

@@ -366,8 +366,11 @@ func (c *Controller) recordStart(ctx context.Context, s *slot) error {
 	c.mu.Lock()
 	d, start := s.drv, s.start
 	c.mu.Unlock()
-	if d == nil || start == nil {
+	if d == nil {
 		return nil
+	}
+	if err := c.recordRollback(ctx, s, d); err != nil || start == nil {
+		return err
 	}
 	if _, err := c.sys(ctx, start); err != nil {
 		c.mu.Lock()
@@ -383,6 +386,9 @@ func (c *Controller) recordStart(ctx context.Context, s *slot) error {
 		case errs.Is(err, errs.Foreign) && late:
 			// The recorded start may be this one: the next start will show that.
 			c.failSlot(s, d, errs.Newf(errs.Timeout, "record", s.Path, "its start was not recorded in time: it is opened again (%v)", err))
+		case errs.Is(err, errs.Foreign):
+			err = errs.New(errs.Foreign, "record", s.Path, "the store has rejected the drive's start, because it is an old image or a copy, or was removed")
+			c.failSlot(s, d, err)
 		case refused(err):
 			c.failSlot(s, d, err)
 		}
@@ -729,6 +735,9 @@ type DriveStatus struct {
 	Stats   drive.Stats // if Open
 	Speed   placement.Speed
 	Slow    time.Time // since when it is much slower than its peers; zero: it is as quick now
+
+	RolledBack time.Time // when it was readmitted as an old image; zero: never, or long ago
+	CatchingUp bool      // since then, it lacks shards, or the metadata lacks replicas
 }
 
 // DriveStatus returns the state of every slot, in the configured order.
@@ -749,6 +758,7 @@ func (c *Controller) DriveStatus() []DriveStatus {
 		} else if rec, ok := c.recorded(t, s); ok {
 			st.Drive = rec
 		}
+		st.RolledBack, st.CatchingUp = c.recentRollback(t, st.Drive.ID)
 		out[i] = st
 	}
 	return out

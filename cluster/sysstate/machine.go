@@ -244,6 +244,8 @@ func (t *tx) run() error {
 		return t.setProtection(op.SetProtection)
 	case *metapb.SysCommand_SetZone:
 		return t.setZone(op.SetZone)
+	case *metapb.SysCommand_ReadmitImage:
+		return t.readmitImage(op.ReadmitImage)
 	case *metapb.SysCommand_AdoptPgs:
 		return t.adoptPGs(op.AdoptPgs.GetPgs())
 	case *metapb.SysCommand_Relinked:

@@ -214,6 +214,18 @@ groups:
         annotations:
           summary: "The drives will be full in {{ $value | humanizeDuration }}"
           action: "Add drives, or delete objects"
+      - alert: CairnDriveRolledBack
+        expr: max by (job, subject) (cairn_condition{condition="drive-rolled-back"}) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "Drive {{ $labels.subject }} was rolled back to an earlier state"
+          action: "It is catching up, and its old metadata has no vote. Do not stop other drives or nodes until 'cairn status' says that the data is healthy"
+      - alert: CairnNodeCloned
+        expr: max by (job, subject) (cairn_condition{condition="node-cloned"}) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "A clone of node {{ $labels.subject }} was started"
+          action: "'cairn status' shows what to do"
       - alert: CairnReplicationInterrupted
         expr: max by (job, subject) (cairn_condition{condition="replication-interrupted"}) > 0
         for: 5m

@@ -28,7 +28,7 @@ func TestFound(t *testing.T) {
 	}
 	ill := status.Status{
 		Nodes: []status.Node{{Name: "a", State: "active", Silent: true}, {Name: "n", State: "active", NotReady: "full", Trouble: "full"}, {Name: "gone", State: "down", Leaving: true}},
-		Drives: []status.Drive{{Path: "/away", State: "down", Node: "a"}, {Path: "/1", State: "none", Node: "b"}, {Path: "/2", State: "active", Rotten: 12, Trouble: "12 corrupt shards found"},
+		Drives: []status.Drive{{Path: "/away", State: "down", Node: "a"}, {Path: "/image", State: "active", RolledBack: &now, CatchingUp: true}, {Path: "/1", State: "none", Node: "b"}, {Path: "/2", State: "active", Rotten: 12, Trouble: "12 corrupt shards found"},
 			{Path: "/3", State: "active", Slow: true, SlowSince: &now, Trouble: "slow"}, {Path: "/4", State: "active", BelowReserve: true, Zone: "z"}, {Path: "/5", State: "active", Slow: true, Disks: []status.Disk{{Device: "sda", Health: status.DiskFailing}}}, {Path: "/6", State: "none", Retired: true, Trouble: "take it out"}},
 		Groups: []status.Group{{ID: 7, Trouble: "bring back b"}, {ID: 8, Leader: "r", Trouble: "stopped"}}, Room: &status.Room{Until: now.Add(13 * 24 * time.Hour)},
 		Redundancy: status.Redundancy{AtRisk: &status.Risk{BareObjects: 3}, LostObjects: 1, Unreadable: 1, Faults: []status.Problem{{Kind: "metadata"}}, Repairing: "one chunk waits"},
@@ -41,7 +41,7 @@ func TestFound(t *testing.T) {
 		Import:      &status.Import{Error: "unreachable", Failed: 1},
 		Keys:        &status.Keys{Risks: []status.KeyRisk{{ID: "seal-key", Failure: "your seal key", Loses: "all", Do: "export"}}},
 	}
-	for _, name := range []string{"keys-missing", "key-service", "data-directory-full", "credentials", "audit", "crypto-fault", "old-key-shares"} {
+	for _, name := range []string{"keys-missing", "key-service", "data-directory-full", "credentials", "audit", "crypto-fault", "old-key-shares", "node-cloned"} {
 		ill.Troubles = append(ill.Troubles, status.Trouble{Name: name, Node: "x", Text: "why"})
 	}
 	all := Of(View{Status: &ill, Events: &status.Events{Targets: []status.EventLoad{{Target: "t", Kind: "webhook", OldestSeconds: 301}, {Target: "gone", OldestSeconds: 900}}}, Now: now})

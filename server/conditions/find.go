@@ -205,6 +205,14 @@ func drivesRetired(v *View) []found {
 	return ofDrives(func(d *status.Drive) bool { return d.Retired }, func(d *status.Drive, f *found) { f.text = d.Trouble })(v)
 }
 
+func drivesRolledBack(v *View) []found {
+	return ofDrives(func(d *status.Drive) bool { return d.RolledBack != nil && !d.Fails() }, func(d *status.Drive, f *found) {
+		if f.since = d.RolledBack; !d.CatchingUp {
+			f.severity, f.text = status.Notice, "It has caught up with the other drives. Unless you restored a snapshot, check whether its disk or virtual machine loses writes"
+		}
+	})(v)
+}
+
 func drivesSlow(v *View) []found {
 	return ofDrives(func(d *status.Drive) bool { return d.SlowSince != nil && !d.Fails() }, func(d *status.Drive, f *found) { f.text, f.since = d.Trouble, d.SlowSince })(v)
 }

@@ -234,6 +234,17 @@ func ofDisks() []Row {
 		Rules: []Rule{{Alert: "CairnRoomEnds", Expr: `min by (job) (cairn_room_seconds) < 14 * 86400`, For: "30m", Summary: "The drives will be full in {{ $value | humanizeDuration }}", Action: "Add drives, or delete objects"}},
 		find:  room,
 	}, {
+		Name: "drive-rolled-back", Severity: status.Warning,
+		When:  "an old snapshot or a copy took the place of a drive. After it has caught up, a notice remains for a day",
+		Title: "Drive %s was rolled back to an earlier state",
+		Do:    "It is catching up, and its old metadata has no vote. Do not stop other drives or nodes until 'cairn status' says that the data is healthy",
+		find:  drivesRolledBack,
+	}, {
+		Name: "node-cloned", Severity: status.Warning,
+		When:  "a copy of a running node was started within the last hour",
+		Title: "A clone of node %s was started",
+		find:  reported("node-cloned"),
+	}, {
 		Name: "drive-retired", Severity: status.Notice,
 		When:  "the configuration still names a drive that was retired",
 		Title: "Drive %s was retired",

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"cairn/cluster"
@@ -29,6 +30,9 @@ func (c *Core) troublesHere(keysMissing string) (all []status.Trouble) {
 	add("data-directory-full", "", c.dataDir.text())
 	add("crypto-fault", "", assemblyTrouble(c.WideGCM.Fault()))
 	add("audit", "", auditTrouble(c.Audit.Here()))
+	for node, addresses := range c.Controller.Clones() {
+		add("node-cloned", string(node), fmt.Sprintf("cairn has rejected the clone at %s, which stays out of the cluster. Shut it down", strings.Join(addresses, ", ")))
+	}
 	for _, s := range c.Keys.ServiceStates() {
 		add("key-service", s.Name, keyServiceTrouble(&s, c.env.Now()))
 	}

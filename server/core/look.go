@@ -66,6 +66,7 @@ func (c *Core) drivesHere() (out []status.Drive) {
 		row := status.Drive{
 			ID: d.Drive.ID.String(), Node: string(d.Drive.Node), Zone: string(d.Drive.Zone), Path: d.Path, Label: d.Drive.Label,
 			State: d.Drive.State.String(), Trouble: d.Trouble, Fault: d.Fault, Retired: d.Retired, SlowSince: overview.TimeOf(d.Slow),
+			RolledBack: overview.TimeOf(d.RolledBack), CatchingUp: d.CatchingUp,
 			BytesTotal: d.Stats.TotalBytes, BytesFree: d.Stats.FreeBytes, BytesLive: d.Stats.LiveBytes, BytesDead: d.Stats.DeadBytes,
 			Shards: d.Stats.Shards, LostShards: d.Stats.LostShards, Extents: int64(d.Stats.Extents), BelowReserve: fullDrive(spaces[d.Drive.ID], d.Stats.Full),
 			Slow: d.Speed.Slow, ReadSeconds: d.Speed.Takes[placement.SmallRead].Seconds(), WriteSeconds: d.Speed.Takes[placement.SmallWrite].Seconds(),

@@ -81,6 +81,9 @@ func AddDamage(t *cluster.Topology, looks map[cluster.NodeID]*Look, names func(s
 	var withoutFile int64 // a check may have found the same ones
 	for i := range s.Drives {
 		withoutFile += s.Drives[i].LostShards
+		if d := &s.Drives[i]; d.CatchingUp {
+			r.NotKnown = append(r.NotKnown, fmt.Sprintf("what drive %s lacks: it was rolled back, and is catching up", d.ID[:min(len(d.ID), 8)]))
+		}
 	}
 	r.DamagedShards, r.LostObjects = max(int64(len(shards)), withoutFile), int64(len(lost))
 	nameLost(lost, names, r)

@@ -140,6 +140,8 @@ type Drive struct {
 	WriteSeconds float64    `json:"write_seconds,omitempty"` // duration of a small write with its sync; 0 if nothing was written recently
 	Rotten       int64      `json:"rotten,omitempty"`        // different shards found damaged on it, including repaired ones; counted up to 64
 	Disks        []Disk     `json:"disks,omitempty"`         // the disks of the file system, as far as the system reports them
+	RolledBack   *time.Time `json:"rolled_back,omitempty"`   // when an old image of it was readmitted, within the last day
+	CatchingUp   bool       `json:"catching_up,omitempty"`   // since then, it lacks shards, or the metadata lacks replicas
 }
 
 // Values of Disk.Health.

@@ -70,8 +70,8 @@ func NewCensus(cfg CensusConfig) *Census {
 // Name returns the name of the worker.
 func (c *Census) Name() string { return "census" }
 
-// DrivesOf returns a checksum of the drives of all placement groups. It changes if a drive was replaced, or was removed
-// without a replacement.
+// DrivesOf returns a checksum of the drives of all placement groups. It changes if a drive was replaced, rolled
+// back, or removed without a replacement.
 func DrivesOf(t *cluster.Topology) uint64 {
 	ids := map[storage.DriveID]bool{}
 	for _, pg := range t.PGs {
@@ -87,7 +87,7 @@ func DrivesOf(t *cluster.Topology) uint64 {
 		for _, b := range id {
 			h = (h ^ uint64(b)) * 1099511628211
 		}
-		sum += h
+		sum += h + uint64(t.Drives[id].RolledBackMS)
 	}
 	return sum
 }

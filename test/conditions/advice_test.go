@@ -295,7 +295,7 @@ func advisedStates() []advised {
 	failing := func(name string, cause func(*advisedStore)) advised {
 		return advised{name: name, settings: three, id: "drive-failing:DRIVE", cause: func(s *advisedStore) { s.halt(); cause(s); s.start() }}
 	}
-	return slices.Concat(keyServiceStates(), spaceStates(), lossStates(), siteStates(), importStates(), serviceStates(), repairStates(), []advised{
+	return slices.Concat(keyServiceStates(), spaceStates(), lossStates(), siteStates(), importStates(), serviceStates(), repairStates(), rollbackStates(), []advised{
 		{name: "paused", id: "paused", cause: func(s *advisedStore) { s.do("cairn cluster pause") }},
 		failing("strange files", func(s *advisedStore) {
 			s.exchange(drive1(s), nil, "")
@@ -306,14 +306,6 @@ func advisedStates() []advised {
 			other.start()
 			other.halt()
 			s.exchange(drive1(s), other.fs, drive1(&advisedStore{machine: other}))
-		}),
-		failing("old image", func(s *advisedStore) {
-			image := s.fs.CrashClone(1)
-			s.start()
-			_, err := s.s3("PUT", "/photos/later", make([]byte, 300_000))
-			s.must(err)
-			s.halt()
-			s.exchange(drive1(s), image, drive1(s))
 		}),
 		{name: "seal key lost", before: ownKey, id: "keys-missing:node-1", from: "no seal key of this node opens the store's keys", cause: func(s *advisedStore) {
 			s.export()

@@ -48,7 +48,7 @@ func asToldWith(t *testing.T, p *process, env []string, mark string, replace ...
 }
 
 // TestGrowingAsTold does what docs/operations.md says of growing, replacing and shrinking: a node joins, one of its
-// drives is set back to an old image and replaced, the nodes get a new authority, the other drive is taken away, and
+// drives loses its identity and is replaced, the nodes get a new authority, the other drive is taken away, and
 // then the node.
 func TestGrowingAsTold(t *testing.T) {
 	long(t)
@@ -73,27 +73,26 @@ func TestGrowingAsTold(t *testing.T) {
 	f.enter(c)
 	f.until("the node has joined", changeMax, f.unfinished)
 
-	drive, image := c.drives[0], filepath.Join(f.dir, "image")
-	c.stop(startTimeout)
-	copyTree(t, drive, image)
-	c.start()
+	drive := c.drives[0]
 	put(t, a.client(), bucket, "since", body)
-	f.until("the drives have all that they missed", changeMax, f.unfinished) // or one of them may be needed for the other
 	c.stop(startTimeout)
-	if err := os.RemoveAll(drive); err != nil {
-		t.Fatal(err)
-	}
-	if err := os.Rename(image, drive); err != nil {
+	if err := os.Remove(filepath.Join(drive, "drive.json")); err != nil {
 		t.Fatal(err)
 	}
 	c.launch()
-	f.until("the old image is noticed", changeMax, func(s *status.Status) string {
+	f.until("the lost drive is noticed", changeMax, func(s *status.Status) string {
 		for _, d := range s.Drives {
 			if d.Path == drive && strings.Contains(d.Trouble, "cairn drive replace") {
 				return ""
 			}
 		}
-		return "nobody says so"
+		return "no drive has that advice"
+	})
+	f.until("the other drives have all that they missed", changeMax, func(*status.Status) string { // or this one may be needed
+		if plan := f.must("drive", "replace", "c1:"+drive, "--plan"); strings.Contains(plan, "IN THE WAY") {
+			return plan
+		}
+		return ""
 	})
 	asTold(t, a.process, "replace", "/mnt/disk1", drive)
 	f.until("the drive is replaced", changeMax, f.unfinished)

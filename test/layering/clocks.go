@@ -40,9 +40,10 @@ func clockDecisions() map[string]string {
 		"cluster/sysstate.outcome":   "outcomes of commands end when repeats are refused, by the same clock",
 		"cluster/sysstate.remember":  dated,
 		// Chunks are dated by the same clock. One that is behind keeps more.
-		"cluster/sysstate.keepUnnamed": dated,
-		"cluster/controller.Undecided": "a status recommends the last resort a few minutes early or late",
-		"server/backup.lookForOlder":   "a backup that is taken for interrupted fails, and the complete one there stays",
+		"cluster/sysstate.keepUnnamed":      dated,
+		"cluster/controller.recentRollback": "a status mentions a rollback for a little more or less than a day",
+		"cluster/controller.Undecided":      "a status recommends the last resort a few minutes early or late",
+		"server/backup.lookForOlder":        "a backup that is taken for interrupted fails, and the complete one there stays",
 
 		// Object lock, restores, tiers.
 		"storage.VersionNumber":           "numbers rise whatever the clock says",

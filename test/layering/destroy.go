@@ -31,6 +31,7 @@ func destroyers() map[string]proof {
 		"storage/drive.openIndex":         {"the index of a drive", "extents have all of it: " + derived, "storage/drive TestIndexRottenAnywhere"},
 		"cluster/controller.writeJSON":    {"drives.json, and the files that name the node or say what is under way", "they contain no keys and no rows, and the new one is durable beside the old one", "storage/vfsx TestReplaceFile"},
 		"cluster/controller.removeFile":   {"files that say what is under way, copies.json, and drives.json after a restore", "it is done; only earlier releases read copies.json; the next start derives drives.json from the restored metadata", "server/core TestInterruptedInit"},
+		"cluster/controller.stayOut":      {"rejected.txt", "a node that has this file does not start, so there is no earlier one", "cluster/controller TestRejectedCloneStaysOut"},
 		"cluster/controller.probe":        {"the file by which a directory was tried", scratch, ""},
 		"cluster/multiraft.receive":       {"a stream of a snapshot", scratch, ""},
 		"cluster/multiraft.spool":         {"a stream of a snapshot", scratch, ""},

@@ -1,0 +1,134 @@
+package controller
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"maps"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2"
+
+	"cairn/cluster"
+	"cairn/cluster/sysstate"
+	"cairn/proto/metapb"
+	"cairn/proto/nodepb"
+	"cairn/storage/errs"
+	"cairn/storage/vfsx"
+)
+
+// A process that must not act as its node would get the name as soon as the rightful one restarts. So it records its
+// rejection in the data directory, closes its drives, and does not start again.
+
+const (
+	rejectedName     = "rejected.txt"
+	rejectedBytesMax = 4096
+	cloneShown       = time.Hour // how long Clones mentions a clone
+)
+
+// clone is a process that this node has rejected as a clone.
+type clone struct {
+	addresses []string
+	at        time.Time
+}
+
+// cloneRejection returns why a process that announces itself must stay out, or "". It is a clone if the process that is
+// recorded for its node still responds, at other addresses. Every node checks this, because a clone of the system
+// group's leader cannot reach that leader.
+func (c *Controller) cloneRejection(ctx context.Context, h *nodepb.Hello) string {
+	id := cluster.NodeID(h.Node)
+	if n := c.Topology().Nodes[id]; n.State != cluster.NodeActive || slices.Equal(n.Addresses, h.Addresses) || !c.connected() {
+		return ""
+	}
+	var row *metapb.SysNode
+	err := c.cfg.Groups.ReadLocal(cluster.SystemGroup, func(r pebble.Reader) (err error) {
+		row, err = sysstate.Node(r, id)
+		return err
+	})
+	if err != nil || bytes.Equal(row.Incarnation, h.Incarnation) {
+		return ""
+	}
+	if running := c.incarnationAt(ctx, id); running == nil || !bytes.Equal(running, row.Incarnation) {
+		return ""
+	}
+	c.log.Error("clone of a running node rejected", "node", id, "addresses", h.Addresses)
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.mu.clones[id] = clone{h.Addresses, time.Now()}
+	return fmt.Sprintf("This machine is a clone, because node %s was running elsewhere at the same time", id)
+}
+
+// incarnationAt returns the incarnation of the process that responds at a node's addresses, or nil if none does.
+func (c *Controller) incarnationAt(ctx context.Context, id cluster.NodeID) []byte {
+	ctx, cancel := context.WithTimeout(ctx, callTimeout/2)
+	defer cancel()
+	conn, err := c.cfg.Cluster.Conn(id)
+	if err != nil {
+		return nil
+	}
+	resp, _ := nodepb.NewMemberClient(conn).Announce(ctx, &nodepb.AnnounceRequest{Hello: c.hello(), Replicas: c.replicasHere()})
+	return resp.GetHello().GetIncarnation()
+}
+
+// formerMachineRejection returns why a machine that joined before the present one of its name must stay out, or "".
+func formerMachineRejection(req *nodepb.SessionRequest, row *metapb.SysNode) string {
+	if req.JoinedMs == 0 || req.JoinedMs >= row.JoinedMs { // the row may be from a backup
+		return ""
+	}
+	return fmt.Sprintf("This machine was removed from the cluster, and another one has joined as node %s", row.Id)
+}
+
+// Clones returns the addresses of the clones that this node has recently rejected, by the name that they used.
+func (c *Controller) Clones() map[cluster.NodeID][]string {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	maps.DeleteFunc(c.mu.clones, func(_ cluster.NodeID, c clone) bool { return time.Since(c.at) > cloneShown })
+	all := map[cluster.NodeID][]string{}
+	for id, clone := range c.mu.clones {
+		all[id] = clone.addresses
+	}
+	return all
+}
+
+// stayOut ends this process's part in the cluster. The caller holds cl.call.
+func (c *Controller) stayOut(why string) {
+	if c.cl.gone {
+		return
+	}
+	c.cl.gone = true
+	text := rejectedText(&c.cfg, why)
+	c.mu.Lock()
+	c.mu.lease.refusal = text
+	for _, s := range c.slots {
+		s.left = true
+	}
+	c.mu.Unlock()
+	c.noteErr("session", text)
+	for _, s := range c.slots {
+		c.mu.Lock()
+		d := s.drv
+		c.mu.Unlock()
+		c.closeSlot(s, d, nil, text)
+	}
+	if err := vfsx.ReplaceFile(c.cfg.FS, filepath.Join(c.cfg.DataDir, rejectedName), []byte(why+"\n")); err != nil {
+		c.log.Error("failed to record the rejection: do not start this machine again", "err", err)
+	}
+}
+
+// checkNotRejected returns an error if the cluster has rejected this data directory.
+func checkNotRejected(cfg *Config) error {
+	path := filepath.Join(cfg.DataDir, rejectedName)
+	why, _, err := vfsx.ReadSeen(cfg.FS, path, rejectedBytesMax)
+	if err != nil || why == nil {
+		return errs.Wrap(errs.DriveFailed, "start", path, err)
+	}
+	return errs.New(errs.InvalidArgument, "start", "", rejectedText(cfg, strings.TrimSpace(string(why))))
+}
+
+func rejectedText(cfg *Config, why string) string {
+	return fmt.Sprintf("%s. To use it as a new node, empty its data directory and drives, and let it join under another name. If it is a clone that should take the place of the other machine, shut that one down permanently, delete %s, and restart this one",
+		why, filepath.Join(cfg.DataDir, rejectedName))
+}

@@ -1,0 +1,68 @@
+package sysstate
+
+import (
+	"cairn/cluster"
+	"cairn/proto/metapb"
+	"cairn/storage/errs"
+)
+
+// startsLeap is added to the start counter of a readmitted image. Every other copy of the drive then counts as an old
+// image, even if it was started more often.
+const startsLeap = 1000
+
+// readmitImage accepts an old image as the drive. Nothing is known about what it lacks, so all its shards are compared
+// with the other drives.
+func (t *tx) readmitImage(op *metapb.ReadmitImageOp) error {
+	if t.cmd.Version < uint32(cluster.Format4) {
+		return refuse(errs.InvalidRequest, "the command needs format %d", cluster.Format4)
+	}
+	d, err := t.known(op.GetDrive())
+	if err != nil {
+		return err
+	}
+	if !op.KeepReplicas {
+		if d.State != uint32(cluster.DriveDown) {
+			return refuse(errs.Conflict, "drive %x is in use", d.Id)
+		}
+		if err := t.loseReplicasOn(d.Id); err != nil {
+			return err
+		}
+		d.Starts = max(d.Starts, op.Starts) + startsLeap
+	}
+	d.RolledBackMs, t.res.Starts, t.moved = t.now, d.Starts, true
+	if err := put(t.b, driveKey(d.Id), d); err != nil {
+		return err
+	}
+	return t.eachPG(func(pg *metapb.SysPG) bool {
+		hit := false
+		for i := range pg.Drives {
+			// A drive that a position is leaving is the source of what the new one still lacks.
+			if sameDrive(pg.Drives[i], d.Id) || sameDrive(pg.Previous[i], d.Id) {
+				pg.DirtySince[i], hit = 1, true
+			}
+		}
+		if hit {
+			pg.Epoch++
+		}
+		return hit
+	})
+}
+
+// loseReplicasOn marks all replicas on a drive as lost.
+func (t *tx) loseReplicasOn(drive []byte) error {
+	var lost []*metapb.ReplicaLostOp
+	err := rows(t.b, kindGroup, func() *metapb.SysGroup { return &metapb.SysGroup{} }, func(g *metapb.SysGroup) error {
+		for _, r := range g.Replicas {
+			if sameDrive(r.Drive, drive) {
+				lost = append(lost, &metapb.ReplicaLostOp{Group: g.Id, Replica: r.Id})
+			}
+		}
+		return nil
+	})
+	for _, op := range lost {
+		if err == nil {
+			err = t.replicaLost(op)
+		}
+	}
+	return err
+}
