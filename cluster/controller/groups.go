@@ -226,7 +226,7 @@ func (c *Controller) runMove(ctx context.Context, rec cluster.Group, members []c
 			rec = c.Topology().Groups[rec.ID]
 			c.record(ctx, rec, resolve(rec.Replicas, members), subject)
 		}
-	} else if ctx.Err() == nil {
+	} else if ctx.Err() == nil && !errs.Is(err, errs.NotLeader) { // the next leader continues
 		c.note(subject, slog.LevelWarn, fmt.Sprintf("cannot replace a metadata replica of group %d: %v", rec.ID, err))
 	}
 	c.groups.moved <- moved{rec.ID, next.Add, err != nil, aside} // has room for all moves

@@ -3,6 +3,7 @@ package multiraft
 import (
 	"context"
 	"errors"
+	"slices"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2"
@@ -138,10 +139,14 @@ func (r *replica) change(ctx context.Context, start func() raft.Future) error {
 }
 
 // RemoveReplica removes a replica from its group, if it is a member, and then deletes its rows, if its drive is in this
-// process. Call it in the process of the leader; a leader may remove itself. RemoveReplica also clears a lost replica.
-// It may be repeated after any error. Errors: NotLeader, Unavailable, DriveFailed.
+// process. Call it in the process of the leader. A leader may remove itself, but one of two voters first hands over its
+// leadership. RemoveReplica also clears a lost replica. It may be repeated after any error. Errors: NotLeader,
+// Unavailable, DriveFailed.
 func (h *Host) RemoveReplica(ctx context.Context, id cluster.GroupID, rid cluster.ReplicaID) error {
-	lead, err := h.leader("multiraft.removeReplica", id)
+	lead, err := h.leader(opRemove, id)
+	if err == nil && lead.id == rid {
+		lead, err = lead.remover(ctx)
+	}
 	if err != nil {
 		return err
 	}
@@ -155,6 +160,35 @@ func (h *Host) RemoveReplica(ctx context.Context, id cluster.GroupID, rid cluste
 		return err
 	}
 	return h.DestroyReplica(Removal{id, rid, otherCopies(h.groupStatus(id), rid, h.cfg.Remote != nil)})
+}
+
+const opRemove = "multiraft.removeReplica"
+
+// remover returns the local leader that may remove the leader r. That is r itself, unless it is one of two voters. If r
+// then lost its leadership before the other voter had the change, the group would never have a leader again: r would no
+// longer campaign, and its longer log would forbid it to vote for the other one.
+func (r *replica) remover(ctx context.Context) (*replica, error) {
+	others := slices.DeleteFunc(r.voters(), func(id cluster.ReplicaID) bool { return id == r.id })
+	if len(others) != 1 {
+		return r, nil
+	}
+	if err := r.transfer(ctx, others[0]); err != nil {
+		return nil, err
+	}
+	election := time.NewTimer(r.h.cfg.HeartbeatTimeout)
+	defer election.Stop()
+	for r.h.replica(others[0]) != nil {
+		changed := r.g.changed.wait()
+		if lead := r.g.leader.Load(); lead != nil && lead != r {
+			return lead, nil
+		}
+		select {
+		case <-changed:
+		case <-election.C:
+			return nil, r.g.notLeader(opRemove)
+		}
+	}
+	return nil, r.g.notLeader(opRemove)
 }
 
 // Removal proves that a group continues without one of its replicas: a majority of its voters has committed a

@@ -9,6 +9,8 @@ import (
 	"cairn/cluster"
 	"cairn/storage/errs"
 	"cairn/storage/vfsx"
+	"cairn/test/bubble"
+	"cairn/test/wait"
 )
 
 // TestRemovalThatIsNotCommitted starts the removal of one of three replicas while another one cannot write to its log,
@@ -51,6 +53,34 @@ func TestRemovalThatIsNotCommitted(t *testing.T) {
 		t.Errorf("%d commands", distinct(got))
 	}
 	c.close()
+}
+
+// TestInterruptedRemovalOfTheLeaderOfTwoVoters removes the leader while it cannot reach the only other voter.
+func TestInterruptedRemovalOfTheLeaderOfTwoVoters(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		o := newTrio(t, fastConfig())
+		remove := func(at, i int) error {
+			return o.cells[at].h.RemoveReplica(testCtx(t, time.Second), 1, o.g.Replicas[i].ID)
+		}
+		lead := o.leader()
+		other, third := (lead+1)%3, (lead+2)%3
+		if err := remove(lead, third); err != nil {
+			t.Fatal(err)
+		}
+		o.part([2]int{lead, other})
+		if remove(lead, lead) == nil {
+			t.Error("want an error while the other voter is unreachable")
+		}
+		o.restart(lead, 1) // it would otherwise deliver the change late
+		o.part()
+		wait.Until(t, time.Minute, "the other voter has removed the leader", func() bool {
+			return remove(lead, lead) == nil || remove(other, lead) == nil
+		})
+		o.cells[other].propose(1, "alone")
+		for _, c := range o.cells {
+			c.close()
+		}
+	})
 }
 
 // TestProofOfARemoval checks which responses of a group prove that it continues without a replica.
