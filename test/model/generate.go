@@ -28,6 +28,11 @@ func Generate(seed uint64) Script {
 	all := sortedKeys(layouts())
 	cheap := append(slices.Repeat([]string{"one-drive"}, 120), all...)
 	switch kind := g.IntN(20); {
+	case kind < 3: // accidents that go back in time, while ranges split and merge
+		g.addSites(1, slices.Concat(all, []string{"one-drive", "two-drives", "two-drives", "three-drives", "three-zones"}))
+		g.features = append(g.features, ranges)
+		g.enable([]string{backups, disasters, machineImages, siteImages}, 2+g.IntN(3))
+		g.enable([]string{driveFaults, driveAbsence, machineFaults, growth}, g.IntN(2))
 	case kind < 9:
 		g.addSites(1, slices.Concat(all, slices.Repeat([]string{"one-drive", "two-drives", "two-drives"}, 3)))
 		g.enable(hardware, 2+g.IntN(2))

@@ -108,6 +108,29 @@ func TestSeedsGiveTheSameScriptsAndUseEveryOperationAndLayout(t *testing.T) {
 	}
 }
 
+func TestSeedsMixMergesWithEveryAccidentOnSmallAndLargeStores(t *testing.T) {
+	met := map[[2]string]bool{}
+	for seed := range uint64(500) {
+		if script := Generate(seed); len(script.Sites) == 1 && slices.Contains(traits(script), "merge") {
+			for _, name := range operationsIn(script) {
+				met[[2]string{script.Sites[0].Layout, name}] = true
+			}
+		}
+	}
+	for layout, accidents := range map[string]string{
+		"one-drive":    "restore revert-data-dir revert-site",
+		"two-drives":   "restore recover revert-data-dir revert-drive revert-site clone-drive",
+		"three-drives": "restore recover revert-data-dir revert-drive revert-site clone-drive",
+		"three-zones":  "restore recover revert-data-dir revert-drive revert-node revert-site clone-drive clone-node",
+	} {
+		for name := range strings.FieldsSeq(accidents) {
+			if !met[[2]string{layout, name}] {
+				t.Errorf("want one of 500 seeds to have both merge and %s on %s", name, layout)
+			}
+		}
+	}
+}
+
 func TestInvalidScriptsAreRejectedWithTheirCause(t *testing.T) {
 	const site = "site west layout=one-drive format=3 encrypted-metadata=true\n"
 	for text, want := range map[string]string{

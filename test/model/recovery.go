@@ -14,6 +14,7 @@ import (
 	"cairn/server/config"
 	"cairn/server/core"
 	"cairn/server/status"
+	"cairn/storage"
 	"cairn/storage/aside"
 )
 
@@ -41,6 +42,7 @@ func backUp(c *call) error {
 }
 
 func (s *site) backUp() error {
+	st, _ := s.status() // without it, the backup is not known to have any drive
 	began := time.Now()
 	dir := s.backupDir() + ".new"
 	must(os.RemoveAll(dir))
@@ -49,7 +51,12 @@ func (s *site) backUp() error {
 	}
 	must(os.RemoveAll(s.backupDir()))
 	must(os.Rename(dir, s.backupDir()))
-	s.backup = savepoint{at: began, changes: s.damage.changes, devices: s.world.devices}
+	s.backup = savepoint{at: began, changes: s.damage.changes}
+	for _, d := range s.drives() { // a new drive is recorded some seconds after its start
+		if slices.ContainsFunc(st.Drives, func(r status.Drive) bool { return r.Path == d.mountPoint && r.State == "active" }) {
+			s.backup.drives = append(s.backup.drives, d.device)
+		}
+	}
 	for _, m := range s.machines {
 		s.backup.nodes = append(s.backup.nodes, m.name)
 	}
@@ -64,7 +71,8 @@ func restoreMetadata(c *call) error {
 		return errSkip
 	}
 	// A restore needs a drive that the backup knows.
-	if !slices.ContainsFunc(s.machines[0].drives, func(d *disk) bool { return d.device <= s.backup.devices && !d.retiring }) {
+	known := func(d *disk) bool { return slices.Contains(s.backup.drives, d.device) && !d.retiring && !d.destroyed }
+	if !slices.ContainsFunc(s.machines[0].drives, known) {
 		return errSkip
 	}
 	c.beforeRollBack()
@@ -194,11 +202,14 @@ func freeAside(c *call) error {
 	return nil
 }
 
-// loseMajority destroys two of three drives or nodes, which all have everything, and recovers from the third.
+// loseMajority destroys all but one of two or three drives or nodes, which all have the metadata, and recovers from the
+// last one.
 func loseMajority(c *call) error {
 	s := c.site
 	st, err := s.status()
-	if len(s.drives()) != 3 || s.damage.changes > 0 || s.damage.dataLost || err != nil {
+	lost := len(s.drives()) - 1
+	pair := lost == 1 && (s.format == newestFormat || !s.layout.cluster && s.format >= s.layout.since)
+	if lost != 2 && !pair || s.damage.changes > 0 || s.damage.dataLost || err != nil {
 		return errSkip
 	}
 	if s.trust(st); !s.faultless() || len(s.affected()) > 0 {
@@ -211,8 +222,11 @@ func loseMajority(c *call) error {
 		d.destroy()
 		d.machine.lost = d.machine != survivor.machine
 	}
-	for _, v := range c.ref.versions { // only STANDARD has three copies
-		v.on(s.name).damaged = v.on(s.name).damaged || v.fewerCopies || c.ref.hasRule(v.bucket, anyRule)
+	// STANDARD may have a copy on every drive, but 2+1 leaves only the objects that are in the metadata.
+	shards, _ := parseTolerance(st.Plans[0].ShardsSurvive)
+	for _, v := range c.ref.versions {
+		survives := shards.drives >= lost || v.size <= storage.InlineBytesMax
+		v.on(s.name).damaged = v.on(s.name).damaged || !survives || v.fewerCopies || c.ref.hasRule(v.bucket, anyRule)
 	}
 	s.damage.dataLost, s.snapshot = true, savepoint{}
 	if s.layout.cluster {

@@ -14,6 +14,7 @@ type savepoint struct {
 	changes int       // damage.changes at that time
 	devices uint64    // disks with higher numbers were added later
 	nodes   []string  // of a backup: the machines at that time
+	drives  []uint64  // of a backup: the devices that it certainly knows
 }
 
 func (p savepoint) exists() bool { return !p.at.IsZero() }
