@@ -33,11 +33,24 @@ func verify(c *call) error {
 		return err
 	}
 	var failed error
-	eventually(30*time.Second, func() bool { failed = s.audit(); return failed == nil }) // a node may have just started
+	eventually(30*time.Second, func() bool { // a node may have just started
+		s.bypassRemovedNodes()
+		failed = s.audit()
+		return failed == nil
+	})
 	if err, ok := errors.AsType[*readError](failed); ok && s.faultless() && !c.ref.clocksWrong && !c.imports.running {
 		c.refute(FalseHealthy, "verify finds no problem at %s, but %v", s.name, err)
 	}
 	return nil
+}
+
+// bypassRemovedNodes takes the machines that have left the cluster out of the load balancer. They reject all requests.
+func (s *site) bypassRemovedNodes() {
+	for _, m := range filter(s.machines, func(m *machine) bool { return m.leaving }) {
+		if st, err := s.status(); err == nil && m.removed(st) {
+			s.balancer.remove(m.host)
+		}
+	}
 }
 
 // drill checks what status says about fault tolerance against what the drives really hold. It copies all disks of the

@@ -143,15 +143,19 @@ func (s *site) awaitRepair() *status.Status {
 	return st
 }
 
+// removed reports whether a status says that the machine is no longer a node of its cluster.
+func (m *machine) removed(st *status.Status) bool {
+	return len(st.Nodes) > 0 && !slices.ContainsFunc(st.Nodes, func(n status.Node) bool { return n.Name == m.name && n.State != "removed" })
+}
+
 // followAdvice replaces lost nodes and drives, and takes out those that have left.
 func (s *site) followAdvice(st *status.Status, waited time.Duration) {
 	if st.Paused {
 		_, _ = s.run("cluster resume") // errors show in the next status, here and below
 	}
 	for _, m := range slices.Clone(s.machines) {
-		member := slices.ContainsFunc(st.Nodes, func(n status.Node) bool { return n.Name == m.name && n.State != "removed" })
 		switch {
-		case (m.lost || m.leaving) && !member && len(st.Nodes) > 0:
+		case (m.lost || m.leaving) && m.removed(st):
 			m.kill((*vfsx.Mem).KillClone)
 			s.remove(m)
 		case m.lost && !m.leaving:
