@@ -289,7 +289,11 @@ func (e *Engine) Close() error {
 	}
 	return e.DoUnpaced("raftlog.close", func(db *pebble.DB) error {
 		// Checksums cover all of a table, but not all of a WAL. And flushed data does not have to be replayed.
-		return errors.Join(db.Flush(), db.Close())
+		err := db.Flush()
+		if failed := e.Err(); failed != nil {
+			return failed // the work that followed the flush may have stopped for ever with Pebble's mutex
+		}
+		return errors.Join(err, db.Close())
 	})
 }
 
