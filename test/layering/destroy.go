@@ -53,7 +53,7 @@ func destroyers() map[string]proof {
 		"cmd/cairn-minio/mc.removeExtra":  {"a file in the target of a mirror", "the user asked for it, and the whole source was read without it", "cmd/cairn-minio TestImage"},
 		"cmd/cairn/cli.writeNew":          {"a file that could not be written", scratch, ""},
 		"cmd/cairn/cli.writeWhole":        {"the file that the user named", "the user asked for it", ""},
-		"cmd/cairn/cli.tokenFile":         {"the file that the user named for a join token", "the user asked for it", ""},
+		"cmd/cairn/cli.tokenFile":         {"the file that the user named for a join token", "it is empty", ""},
 
 		// Share links.
 		"server/links.Create": {"links that have expired", "the store's own time has reached their expiration date", "server/links TestLinksAreLimited"},
@@ -122,7 +122,7 @@ func destroyers() map[string]proof {
 		"server/core.writeIdentity":         {"the certificate of a node, with the cluster's key", "the new one was signed by the cluster for this node; or the node belongs to no cluster, and an operator has it join one; or as for makeAuthority", "test/netcluster/cores TestTheAuthorityIsReplaced"},
 		"server/config.PutCredentials":      {"the root credentials of a node", "they are those of the cluster that the node joins, or that cairn dev starts; they encrypt nothing", ""},
 		"s3api/kms.remove":                  {"a master key", "its deletion is still scheduled and due by the store's time, in the same transaction", "s3api/kms TestCancelledWhileItIsDeleted"},
-		"s3api/iam.*":                       {"users, groups, roles and policies", "a caller with the permission named it, and the transaction fails if the row has changed", "cluster/sysstate TestIdentities"},
+		"s3api/iam.*":                       {"users, groups, roles, policies and records of sign-outs", "a caller with the permission named it, the primary site has removed it, or the record has expired or is damaged; the transaction fails if the row has changed", "cluster/sysstate TestIdentities"},
 		"cluster/sysstate.changeIdentities": {"a row of users, keys or the audit trail", "it has the generation that the caller read, unless the command waives that", "cluster/sysstate TestIdentities"},
 		"cluster/sysstate.rotateCA":         {"unused join tokens, and the private key of the old authority", "the caller has read that very authority, no earlier replacement is under way, and the new row has its certificate", "cluster/sysstate TestRotateCA"},
 		"cluster/sysstate.firstNode":        {"the node and the certificate authority of an interrupted attempt", "no process has acted as that node, and the same command records the new one", "cluster/sysstate TestFirstNode"},
