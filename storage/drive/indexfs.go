@@ -30,8 +30,8 @@ const pauseAfterError = 100 * time.Millisecond
 // fails the drive.
 type indexFS struct {
 	vfs.FS
-	d     *Drive
-	table bool // it is used to write one table
+	d    *Drive
+	name string // of the file whose changes it runs, without its directory; empty: of none
 }
 
 // change runs a change of the file system that may be repeated.
@@ -43,21 +43,26 @@ func (f *indexFS) change(fn func() error) error {
 func (f *indexFS) once(fn func() error) error {
 	err := f.d.Failed()
 	if err == nil {
-		if err = fn(); err == nil || errors.Is(err, os.ErrNotExist) {
-			return err
+		if err = fn(); err == nil {
+			return nil
 		}
-		if !vfsx.IsNoSpace(err) && f.d.running.Load() {
+		if !errors.Is(err, os.ErrNotExist) && !vfsx.IsNoSpace(err) && f.d.running.Load() {
 			f.d.Fail(errs.Wrap(errs.DriveFailed, "drive.index", f.d.dir, err))
 		}
 	}
-	if f.table {
+	if strings.HasSuffix(f.name, ".sst") {
 		time.Sleep(pauseAfterError)
+	}
+	if (strings.HasPrefix(f.name, "MANIFEST-") || strings.HasPrefix(f.name, "marker.manifest.")) && !vfsx.IsShortage(err) {
+		// Pebble would take its mutex and call Fatalf, so that every other call would wait for the mutex forever.
+		f.d.Fail(errs.Wrap(errs.DriveFailed, "drive.index", f.d.dir, err))
+		select {}
 	}
 	return err
 }
 
 func (f *indexFS) file(name string, fn func() (vfs.File, error)) (file vfs.File, err error) {
-	f = &indexFS{FS: f.FS, d: f.d, table: strings.HasSuffix(name, ".sst")}
+	f = &indexFS{FS: f.FS, d: f.d, name: f.PathBase(name)}
 	err = f.change(func() error {
 		file, err = fn()
 		return err

@@ -64,3 +64,19 @@ func TestIndexOfAFailedDriveOpensNothingAndPausesOnlyForTables(t *testing.T) {
 		}
 	})
 }
+
+// It runs in real time, because Pebble stays blocked.
+func TestFailedManifestLeavesPebblesMutexFree(t *testing.T) {
+	fs := newMem(t)
+	d := told(t, small(fs))
+	ok(t, d.enter()) // as a read does; the index stays open meanwhile
+	defer d.gate.leave()
+	fs.Inject(vfsx.Fault{Ops: vfsx.OpSync, Path: "MANIFEST-", Err: syscall.EIO})
+	if d.flushIndex(ctx) || d.Failed() == nil {
+		t.Fatal("want the drive to fail")
+	}
+	time.Sleep(100 * time.Millisecond) // to show that the flush does not take the mutex
+	var free atomic.Bool
+	go func() { free.Store(d.index.db.NewSnapshot().Close() == nil) }()
+	eventually(t, "Pebble's mutex is free", free.Load)
+}

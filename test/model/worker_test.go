@@ -10,6 +10,7 @@ import (
 	"os/exec"
 	"regexp"
 	"runtime"
+	"runtime/pprof"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -62,6 +63,9 @@ func work(t *testing.T, dir string) {
 				continue
 			}
 			if waits := stalledGoroutines(); waits != "" {
+				if serverLog != nil { // the holder of the mutex may be any of them
+					_ = pprof.Lookup("goroutine").WriteTo(serverLog, 2)
+				}
 				report(Event{Failure: &Failure{Stalled, waits}})
 				os.Exit(0)
 			}
