@@ -135,6 +135,8 @@ type recovery struct {
 	// blocked are groups of a stopped store that seem to have a majority and still prevent its start, each with the drives
 	// that the operator must give up.
 	blocked map[cluster.GroupID][]string
+	// unplaced means that the last plan names replicas as lost, because it knows none of their drives.
+	unplaced bool
 }
 
 // remember adds what the drives of all nodes remember, so that nothing is counted or assigned twice.
@@ -277,7 +279,7 @@ func (r *recovery) plan() (p status.RecoverPlan) {
 	if len(p.Groups) > 0 {
 		p.Lost = slices.Sorted(maps.Keys(gone))
 	}
-	if len(p.Lost) == 0 { // an outdated topology does not know their drives, and a recovery needs a name
+	if r.unplaced = len(p.Lost) == 0; r.unplaced { // an outdated topology does not know their drives, and a recovery needs a name
 		p.Lost = missing
 	}
 	return p
@@ -319,6 +321,9 @@ func (r *recovery) agree(gone, named []string, first bool) (why []string) {
 // next returns the group to continue with. Conflict: the operator's names differ from the plan, or no remaining replica
 // can continue.
 func (r *recovery) next(plan status.RecoverPlan, lost []string, first bool) (*status.RecoverGroup, error) {
+	if r.unplaced && !first { // such as the child of an unrecorded split: the first plan named the drive of its parent instead
+		plan.Lost = nil
+	}
 	why := r.agree(plan.Lost, lost, first)
 	g := plan.Next()
 	if g == nil {

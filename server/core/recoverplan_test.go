@@ -24,4 +24,11 @@ func TestPlanNamesAVoterThatTheTopologyLacks(t *testing.T) {
 	if _, err := r.next(plan, plan.Lost, true); err != nil || !slices.Equal(plan.Lost, []string{"g1-new"}) {
 		t.Errorf("the plan names %q: %v", plan.Lost, err)
 	}
+	// While other groups were in the plan, it named only their drives.
+	if _, err := r.next(plan, []string{"/disk1"}, false); err != nil {
+		t.Errorf("want a recovery that has begun to continue, got %v", err)
+	}
+	if _, err := r.next(plan, []string{"/disk1"}, true); err == nil {
+		t.Error("want no recovery to begin with other names than the plan has")
+	}
 }
