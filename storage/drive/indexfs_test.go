@@ -77,6 +77,6 @@ func TestFailedManifestLeavesPebblesMutexFree(t *testing.T) {
 	}
 	time.Sleep(100 * time.Millisecond) // to show that the flush does not take the mutex
 	var free atomic.Bool
-	go func() { free.Store(d.index.db.NewSnapshot().Close() == nil) }()
+	go func() { free.Store(d.index.db.NewSnapshot() != nil) }() // closing it would wait for the manifest
 	eventually(t, "Pebble's mutex is free", free.Load)
 }
