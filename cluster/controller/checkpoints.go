@@ -95,17 +95,25 @@ func (c *Controller) checkpoint(ctx context.Context) {
 	}
 }
 
-// witnessNodes returns the other nodes that have a voter of the system group, or of a group with a replica on self.
+// witnessNodes returns the other nodes that may have a newer copy of something than self: those with a replica of a
+// group in which self votes, and those with a voter of a group of which it has a replica. The system group's voters are
+// witnesses of all nodes.
 func witnessNodes(t *cluster.Topology, self cluster.NodeID) map[cluster.NodeID]bool {
 	nodes := map[cluster.NodeID]bool{}
 	for id, g := range t.Groups {
-		shared := id == cluster.SystemGroup || slices.ContainsFunc(g.Replicas, func(r cluster.Replica) bool { return t.Drives[r.Drive].Node == self })
+		member, votes := id == cluster.SystemGroup, false
 		for _, r := range g.Replicas {
-			if node := t.Drives[r.Drive].Node; shared && r.Voter && node != self {
-				nodes[node] = true
+			if t.Drives[r.Drive].Node == self {
+				member, votes = true, votes || r.Voter
+			}
+		}
+		for _, r := range g.Replicas {
+			if votes || member && r.Voter {
+				nodes[t.Drives[r.Drive].Node] = true
 			}
 		}
 	}
+	delete(nodes, self)
 	return nodes
 }
 

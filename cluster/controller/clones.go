@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"maps"
 	"path/filepath"
-	"slices"
 	"strings"
 	"time"
 
@@ -36,11 +35,11 @@ type clone struct {
 }
 
 // cloneRejection returns why a process that announces itself must stay out, or "". It is a clone if the process that is
-// recorded for its node still responds, at other addresses. Every node checks this, because a clone of the system
+// recorded for its node still responds. Every node checks this, because a clone of the system
 // group's leader cannot reach that leader.
 func (c *Controller) cloneRejection(ctx context.Context, h *nodepb.Hello) string {
 	id := cluster.NodeID(h.Node)
-	if n := c.Topology().Nodes[id]; n.State != cluster.NodeActive || slices.Equal(n.Addresses, h.Addresses) || !c.connected() {
+	if c.Topology().Nodes[id].State != cluster.NodeActive || !c.connected() {
 		return ""
 	}
 	var row *metapb.SysNode

@@ -96,16 +96,13 @@ func (c *Controller) renewImage(s *slot, ident drive.Identity, starts uint64) (d
 	return ident, drive.WriteIdentity(fsys, s.Path, ident)
 }
 
-// pairRollback returns the multiraft.Drive.RolledBack of a slot, or nil unless the store has at most two drives. There,
-// the other drive is no majority, so the image keeps its replicas.
-func (c *Controller) pairRollback(s *slot) func(error) {
-	if c.cfg.Cluster != nil || len(c.slots) > 2 {
+// onlyForPairs returns report as the multiraft.Drive.RolledBack of a store with at most two drives, and otherwise nil.
+// There, the other drive is no majority, so an old image keeps its replicas.
+func (c *Config) onlyForPairs(report func(error)) func(error) {
+	if c.Cluster != nil || len(c.Slots) > 2 {
 		return nil
 	}
-	return func(why error) {
-		s.rolledBack.Store(&why)
-		poke(c.poked)
-	}
+	return report
 }
 
 // recordRollback has the shards of a pair's drive compared with the other one, if it was rolled back.

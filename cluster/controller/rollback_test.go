@@ -30,9 +30,9 @@ func (m *mesh) change() {
 	time.Sleep(3 * time.Second)
 }
 
-// clone returns a copy of a running node at another address.
-func (n *member1) clone() *member1 {
-	return &member1{m: n.m, id: n.id, zone: n.zone, addr: "clone:9002", fs: n.fs.KillClone(), cfg: n.cfg, log: &lines{}}
+// clone returns a copy of a running node.
+func (n *member1) clone(address string) *member1 {
+	return &member1{m: n.m, id: n.id, zone: n.zone, addr: address, fs: n.fs.KillClone(), cfg: n.cfg, log: &lines{}}
 }
 
 // replicasOn returns the recorded replicas of a node.
@@ -117,12 +117,12 @@ func TestRolledBackMajorityKeepsItsMetadataAndWaits(t *testing.T) {
 }
 
 func TestRejectedCloneStaysOut(t *testing.T) {
-	for _, name := range []cluster.NodeID{"a1", "b1", "c1"} {
+	for name, address := range map[cluster.NodeID]string{"a1": "clone:9002", "b1": "clone:9002", "c1": "c1:9002"} {
 		t.Run(string(name), func(t *testing.T) {
 			inMesh(t, func(t *testing.T, m *mesh) {
 				m.three()
 				original := m.n(name)
-				clone := original.clone().mustStart()
+				clone := original.clone(address).mustStart()
 				time.Sleep(5 * time.Second)
 				if !slices.ContainsFunc(m.alive(), func(p *process) bool { return len(p.ctl.Clones()[name]) == 1 }) {
 					t.Error("no node reports the clone")

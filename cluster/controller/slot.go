@@ -243,7 +243,11 @@ func (c *Controller) addToGroups(s *slot, ident drive.Identity, d *drive.Drive) 
 	s.rolledBack.Store(nil)
 	return c.cfg.Groups.AddDrive(multiraft.Drive{
 		ID: ident.DriveID, FS: d.FS(), Dir: s.Path,
-		Check: d.Check, Space: d.Space, RolledBack: c.pairRollback(s),
+		Check: d.Check, Space: d.Space,
+		RolledBack: c.cfg.onlyForPairs(func(why error) {
+			s.rolledBack.Store(&why)
+			poke(c.poked)
+		}),
 		Writes: func() uint64 { return uint64(d.AppendedBytes()) },
 		Fail: func(err error) {
 			d.Fail(err)

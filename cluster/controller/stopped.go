@@ -83,7 +83,8 @@ func (s *Stopped) open() error {
 		if err != nil {
 			return errs.Wrap(errs.DriveFailed, "recover", f.Path, err)
 		}
-		if err := s.Host.AddDrive(multiraft.Drive{ID: f.Identity.DriveID, FS: fsys, Dir: f.Path}); err != nil {
+		ignore := s.cfg.onlyForPairs(func(error) {}) // the next start notices it again
+		if err := s.Host.AddDrive(multiraft.Drive{ID: f.Identity.DriveID, FS: fsys, Dir: f.Path, RolledBack: ignore}); err != nil {
 			return err
 		}
 	}

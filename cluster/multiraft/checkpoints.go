@@ -282,14 +282,18 @@ func (ds *driveStore) compareCheckpoint(w Checkpoint) bool {
 	if last != nil && *last < w.Number && w.Start.Count >= accepted || w.Start == ds.starts.self && !ds.checkpoints.passed(w.Number) {
 		why = "an old image of it was put back: it lacks changes that other drives have seen"
 	}
-	switch {
-	case why == "":
-	case ds.d.RolledBack == nil:
+	if why != "" && !ds.reportRollback(why) {
 		ds.reject(why)
-	case !ds.checkpoints.reported.Swap(true):
-		ds.d.RolledBack(ds.refusal(why))
 	}
 	return ds.isRefused() == nil
+}
+
+// reportRollback informs the owner of a pair's drive, once. It returns false for other drives, which must stop.
+func (ds *driveStore) reportRollback(why string) bool {
+	if ds.d.RolledBack != nil && !ds.checkpoints.reported.Swap(true) {
+		ds.d.RolledBack(ds.refusal(why))
+	}
+	return ds.d.RolledBack != nil
 }
 
 // AcceptRollback makes the present state of a drive the valid one: checkpoints of its earlier starts no longer count

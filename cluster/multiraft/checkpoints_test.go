@@ -116,6 +116,42 @@ func TestRolledBackVoterElectsNoLeader(t *testing.T) {
 	})
 }
 
+// The only witness of a rollback is down, so the image and a follower that missed a command continue without it.
+func TestReplicaOfAnotherHistoryIsBanned(t *testing.T) {
+	for _, sameTerm := range []bool{false, true} {
+		t.Run(fmt.Sprint("same term ", sameTerm), func(t *testing.T) {
+			bubble.Test(t, func(t *testing.T) {
+				o := newTrio(t, Config{})
+				l := o.leader()
+				witness, old, behind := l, (l+1)%3, (l+2)%3
+				time.Sleep(time.Second)
+				o.part([2]int{behind, witness}, [2]int{behind, old})
+				image := o.cells[old].fs.KillClone()
+				if sameTerm { // both branches begin with an election
+					witness, old, image = old, witness, o.cells[l].fs.KillClone()
+					if err := o.transfer(l, witness); err != nil {
+						t.Fatal(err)
+					}
+				}
+				o.cells[witness].waitLeader(1)
+				o.cells[witness].propose(1, "set k lost")
+				o.part([2]int{witness, old}, [2]int{witness, behind})
+				o.cells[old].fs = image
+				o.restart(old, 1)
+				time.Sleep(time.Minute)
+				o.propose("set k fork")
+				o.propose("set other fork")
+				o.part()
+				time.Sleep(time.Minute)
+				if s := o.cells[witness].stateOn(witness, 1); s.State != ReplicaLost || len(o.cells[witness].h.Out(1)) != 1 {
+					t.Errorf("the replica with the other history is %+v, want it banned", s)
+				}
+				o.close()
+			})
+		})
+	}
+}
+
 func TestResumedProcessDoesNotRepeatCheckpoints(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		o := newTrio(t, Config{})

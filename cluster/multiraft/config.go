@@ -60,8 +60,8 @@ type Drive struct {
 	// replica on the drive votes, leads, accepts entries or serves reads. The drive must be added again with empty stores.
 	// nil: no callback.
 	SetBack func(error)
-	// RolledBack is for the drives of a pair, whose logs history.go compares. If it is set, a drive that lacks a
-	// checkpoint keeps its replicas, and RolledBack is called instead of SetBack. It must not wait. The owner then calls
+	// RolledBack is for the two drives of a pair, between which only their logs decide (history.go). If it is set, an old
+	// image keeps its replicas, and RolledBack is called instead of SetBack. It must not wait. The owner then calls
 	// AcceptRollback.
 	RolledBack func(error)
 	// Writes returns a number that grows when the drive stores data beside the metadata; see Checkpoint. nil: it has none.

@@ -301,6 +301,9 @@ func (r *replica) hears(ctx context.Context, e *Envelope) error {
 	if r.isCut.Load() { // its drive may have been restarted since
 		return errGone(opMeeting, r.id)
 	}
+	if ds.d.RolledBack != nil { // of a pair: meetHere and history.go have compared the two
+		return nil
+	}
 	if why := ds.contradicts(e.For); why != "" {
 		ds.refuse(why)
 		return errGone(opMeeting, r.id)
@@ -409,18 +412,10 @@ func (ds *driveStore) meetHere() {
 		return
 	}
 	for _, o := range ds.h.openDrives() {
-		if why := ds.contradicts(o.remembers(ds.starts.self.Log)); why != "" {
-			ds.refuse(why)
+		if !ds.compareWithMemoryOf(o) {
 			return
 		}
-		if why := o.contradicts(ds.remembers(o.starts.self.Log)); why != "" {
-			o.refuse(why)
-			continue
-		}
-		if !ds.compareCheckpoint(o.witnessedOf(ds.d.ID)) {
-			return
-		}
-		if !o.compareCheckpoint(ds.witnessedOf(o.d.ID)) {
+		if !o.compareWithMemoryOf(ds) {
 			continue
 		}
 		for _, pair := range [][2]*driveStore{{ds, o}, {o, ds}} {
@@ -432,6 +427,14 @@ func (ds *driveStore) meetHere() {
 			})
 		}
 	}
+}
+
+// compareWithMemoryOf reports whether the drive may still act, given what another one remembers of it.
+func (ds *driveStore) compareWithMemoryOf(o *driveStore) bool {
+	if why := ds.contradicts(o.remembers(ds.starts.self.Log)); why != "" && !ds.reportRollback(why) {
+		ds.refuse(why)
+	}
+	return ds.compareCheckpoint(o.witnessedOf(ds.d.ID))
 }
 
 // meetElsewhere informs drives in other processes of this drive's start. It ignores those that do not respond in time.

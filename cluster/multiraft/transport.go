@@ -21,6 +21,7 @@ type Envelope struct {
 	Before Start // of the sender's drive, as the receiver said that it remembers it
 
 	ForCheckpoint uint64 // the highest that the sender has witnessed in For; only set after a meeting
+	PreviousSum   uint64 // of the entry before those of an append, until the receiver has accepted one; see forks.go
 }
 
 // Transport carries Raft messages between replicas in different processes. Host.Transport is the receiving end: a
@@ -124,6 +125,10 @@ func (t receiver) AppendEntries(ctx context.Context, e Envelope, req *raft.Appen
 	r, err := t.to(ctx, "multiraft.append", e)
 	if err != nil {
 		return nil, err
+	}
+	if r.forked(&e, req) {
+		r.leaveFork()
+		return nil, errGone("multiraft.append", r.id)
 	}
 	if t.h.cfg.Remote != nil && req.Term >= r.raft.CurrentTerm() {
 		r.promise.extend(req.Term, t.h.cfg.HeartbeatTimeout) // before raft sees it; see lease.go
@@ -358,7 +363,7 @@ func (t *trans) AppendEntries(id raft.ServerID, _ raft.ServerAddress, req *raft.
 				return err
 			}
 		}
-		sent = time.Now()
+		sent, e.PreviousSum = time.Now(), r.previousSum(e.To, req)
 		var err error
 		a, err = to.AppendEntries(ctx, e, req)
 		if err == nil {

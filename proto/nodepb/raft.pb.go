@@ -41,6 +41,7 @@ type RaftEnvelope struct {
 	BeforeCount   uint64 `protobuf:"varint,12,opt,name=before_count,json=beforeCount,proto3" json:"before_count,omitempty"`
 	BeforeMark    uint64 `protobuf:"fixed64,13,opt,name=before_mark,json=beforeMark,proto3" json:"before_mark,omitempty"`
 	ForCheckpoint uint64 `protobuf:"varint,14,opt,name=for_checkpoint,json=forCheckpoint,proto3" json:"for_checkpoint,omitempty"` // the highest that the sender has witnessed in that start of the receiver's drive
+	PreviousSum   uint64 `protobuf:"varint,15,opt,name=previous_sum,json=previousSum,proto3" json:"previous_sum,omitempty"`       // checksum of the entry before those of an append; 0: not told
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -169,6 +170,13 @@ func (x *RaftEnvelope) GetBeforeMark() uint64 {
 func (x *RaftEnvelope) GetForCheckpoint() uint64 {
 	if x != nil {
 		return x.ForCheckpoint
+	}
+	return 0
+}
+
+func (x *RaftEnvelope) GetPreviousSum() uint64 {
+	if x != nil {
+		return x.PreviousSum
 	}
 	return 0
 }
@@ -1384,7 +1392,7 @@ var File_proto_nodepb_raft_proto protoreflect.FileDescriptor
 const file_proto_nodepb_raft_proto_rawDesc = "" +
 	"\n" +
 	"\x17proto/nodepb/raft.proto\x12\n" +
-	"cairn.node\x1a\x17proto/nodepb/node.proto\"\x8a\x03\n" +
+	"cairn.node\x1a\x17proto/nodepb/node.proto\"\xad\x03\n" +
 	"\fRaftEnvelope\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\x04R\x05group\x12\x12\n" +
 	"\x04from\x18\x02 \x01(\tR\x04from\x12\x0e\n" +
@@ -1402,7 +1410,8 @@ const file_proto_nodepb_raft_proto_rawDesc = "" +
 	"\fbefore_count\x18\f \x01(\x04R\vbeforeCount\x12\x1f\n" +
 	"\vbefore_mark\x18\r \x01(\x06R\n" +
 	"beforeMark\x12%\n" +
-	"\x0efor_checkpoint\x18\x0e \x01(\x04R\rforCheckpoint\"\xa7\x01\n" +
+	"\x0efor_checkpoint\x18\x0e \x01(\x04R\rforCheckpoint\x12!\n" +
+	"\fprevious_sum\x18\x0f \x01(\x04R\vpreviousSum\"\xa7\x01\n" +
 	"\tRaftEntry\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\x12\x12\n" +
 	"\x04term\x18\x02 \x01(\x04R\x04term\x12\x12\n" +

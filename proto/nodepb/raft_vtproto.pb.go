@@ -49,6 +49,11 @@ func (m *RaftEnvelope) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
 	}
+	if m.PreviousSum != 0 {
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.PreviousSum))
+		i--
+		dAtA[i] = 0x78
+	}
 	if m.ForCheckpoint != 0 {
 		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.ForCheckpoint))
 		i--
@@ -1258,6 +1263,9 @@ func (m *RaftEnvelope) SizeVT() (n int) {
 	if m.ForCheckpoint != 0 {
 		n += 1 + protohelpers.SizeOfVarint(uint64(m.ForCheckpoint))
 	}
+	if m.PreviousSum != 0 {
+		n += 1 + protohelpers.SizeOfVarint(uint64(m.PreviousSum))
+	}
 	n += len(m.unknownFields)
 	return n
 }
@@ -1934,6 +1942,25 @@ func (m *RaftEnvelope) UnmarshalVT(dAtA []byte) error {
 				b := dAtA[iNdEx]
 				iNdEx++
 				m.ForCheckpoint |= uint64(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+		case 15:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field PreviousSum", wireType)
+			}
+			m.PreviousSum = 0
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				m.PreviousSum |= uint64(b&0x7F) << shift
 				if b < 0x80 {
 					break
 				}

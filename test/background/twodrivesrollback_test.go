@@ -311,3 +311,41 @@ func TestMetadataScrubKeepsTheLastCopies(t *testing.T) {
 		}
 	})
 }
+
+// TestTwoDrivesNewerOneIsLate checks that a store keeps what clients have seen, however the rollback shows.
+func TestTwoDrivesNewerOneIsLate(t *testing.T) {
+	for _, name := range []string{"same start", "restarted"} {
+		t.Run(name, func(t *testing.T) {
+			live(t, func(s *few) {
+				s.put("doc", 500)
+				s.lose(2)
+				s.waitAlone()
+				time.Sleep(500 * time.Millisecond)
+				image := s.fs.KillClone()
+				s.bring(2)
+				s.waitHealthy(2)
+				if name == "restarted" {
+					s.restart()
+				}
+				s.put("large", 300_000)
+				delete(s.want, "large") // only the drive that is late knows it
+				time.Sleep(time.Second)
+				s.close()
+				s.revertDataDir(image)
+				s.revert(image, driveDir(1))
+				s.lose(2)
+				s.mustOpen()
+				s.put("seen", 500)
+				s.bring(2)
+				time.Sleep(20 * time.Second)
+				if d := s.Controller.DriveStatus()[0]; !d.Open {
+					s.Fatalf("the drive that serves has stopped: %s", d.Trouble)
+				}
+				if s.Controller.Topology().KeepMS == 0 {
+					s.Error("the data of the newer drive is not kept")
+				}
+				s.wantAll()
+			})
+		})
+	}
+}

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"cairn/cluster/netsim"
 	"cairn/server/status"
 	"cairn/storage/vfsx"
 	"cairn/test/bubble"
@@ -126,6 +127,37 @@ func TestRolledBackNodeCatchesUp(t *testing.T) {
 		time.Sleep(10 * time.Second)
 		if _, err := s.s3("GET", "/photos/later", nil); err != nil {
 			t.Errorf("without another zone: %v", err)
+		}
+	})
+}
+
+// The other machine has no vote, but the newer copy.
+func TestRolledBackVoterOfTwoMachinesStops(t *testing.T) {
+	tier.Integration(t)
+	t.Chdir(t.TempDir())
+	bubble.Test(t, func(t *testing.T) {
+		network := netsim.NewNetwork(netsim.New(1))
+		a1, b1 := addNode(t, network, "a1"), addNode(t, network, "b1")
+		a1.setting("drives-per-zone", "1")
+		b1.setting("drives-per-zone", "1")
+		a1.setting("cluster-init", "true")
+		a1.start()
+		defer a1.halt()
+		a1.token(b1)
+		b1.start()
+		defer b1.halt()
+		s := &advisedStore{machine: a1, nodes: map[string]*machine{"a1": a1, "b1": b1}}
+		s.fill()
+		time.Sleep(time.Minute)
+		s.rollBackNodes("a1")
+		time.Sleep(30 * time.Second)
+		s.machine = b1
+		s.said = s.do("cairn recover")
+		s.goOn()
+		s.condition("drive-rolled-back:a1:"+a1.drive("a", 1), true)
+		s.caughtUp()
+		if _, err := s.s3("GET", "/photos/later", nil); err != nil {
+			t.Errorf("the object that the image lacks: %v", err)
 		}
 	})
 }
