@@ -198,6 +198,9 @@ func (s *site) mayStayDegraded() bool {
 // claimsExpectedTolerance reports whether status promises what the manual does for the site's hardware.
 func (s *site) claimsExpectedTolerance(st *status.Status) bool {
 	claim, want := s.claimedTolerance(st, "STANDARD"), s.layout.expected
+	if s.layout.capacity != nil && s.format == newestFormat {
+		want.drives = 1 // three copies on the three large drives would leave less than the 40% that the level auto demands
+	}
 	return s.damage.changes > 0 || s.format < s.layout.since || claim.drives >= want.drives && (claim.zone || !want.zone)
 }
 
@@ -209,7 +212,7 @@ func (s *site) checkSettledStatus(st *status.Status) {
 		w.refute(TooCautious, "%s has all its data and drives, but its status is not healthy: %v %v %v", s.name, st.Redundancy.Faults, st.Redundancy.NotKnown, st.Warnings)
 	}
 	if healthy(st) && !excused && !s.claimsExpectedTolerance(st) {
-		w.refute(TooCautious, "%s says that it survives %q, want %+v", s.name, st.Plans[0].Survives, s.layout.expected)
+		w.refute(TooCautious, "%s says that it survives %q, want %+v: %+v", s.name, st.Plans[0].Survives, s.layout.expected, st.Plans[0])
 	}
 	if p := st.Protection; healthy(st) && !excused && p.Tolerance != p.Planned && !moving(st) && s.format == newestFormat &&
 		!strings.Contains(p.Text, "storage class") && !strings.Contains(p.Text, "previous layout") { // shards of a failed upload stay for a day
