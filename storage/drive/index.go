@@ -246,7 +246,8 @@ func openIndex(d *Drive) (*index, error) {
 			DataCorruption:  func(i pebble.DataCorruptionInfo) { d.indexRotten(i.Details) },
 		},
 	}
-	// If Open fails, it frees its caches without waiting for compactions, which then end the process. So it takes their turn.
+	// If Open fails, it frees its caches without waiting for compactions, which then end the process. So it takes their
+	// turn.
 	compactions := &scheduler{}
 	compactions.mu.running = true
 	opts.Experimental.CompactionScheduler = compactions

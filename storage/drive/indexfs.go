@@ -81,8 +81,8 @@ func (f *indexFS) OpenReadWrite(name string, c vfs.DiskWriteCategory, o ...vfs.O
 	return f.file(name, func() (vfs.File, error) { return f.FS.OpenReadWrite(name, c, o...) })
 }
 
-// Open waits for a file descriptor for up to readPatience. It fails once the drive has failed, because the name may then
-// belong to a new index. Pebble would take that table for its own, and panic.
+// Open waits for a file descriptor for up to readPatience. It fails once the drive has failed, because the name may
+// then belong to a new index. Pebble would take that table for its own, and panic.
 func (f *indexFS) Open(name string, opts ...vfs.OpenOption) (file vfs.File, err error) {
 	began := time.Now()
 	err = vfsx.Outlast(f.FS, f.d.log, func() bool { return time.Since(began) > readPatience }, func() error {

@@ -6,12 +6,12 @@ import (
 	"sync/atomic"
 	"syscall"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2"
 
 	"cairn/storage/vfsx"
+	"cairn/test/bubble"
 )
 
 // A failed pebble.Open frees the caches without waiting for a compaction, which then ends the process.
@@ -48,7 +48,7 @@ func TestFailedOpenStartsNoCompaction(t *testing.T) {
 }
 
 func TestIndexOfAFailedDriveOpensNothingAndPausesOnlyForTables(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		d := open(t, small(newMem(t)))
 		d.Fail(syscall.EIO)
 		fs := &indexFS{FS: d.fs, d: d}
