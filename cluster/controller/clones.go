@@ -57,7 +57,7 @@ func (c *Controller) cloneRejection(ctx context.Context, h *nodepb.Hello) string
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.mu.clones[id] = clone{h.Addresses, time.Now()}
-	return fmt.Sprintf("This machine is a clone, because node %s was running elsewhere at the same time", id)
+	return fmt.Sprintf("This machine counts as a clone, because the cluster was using another one as node %s", id)
 }
 
 // incarnationAt returns the incarnation of the process that responds at a node's addresses, or nil if none does.
@@ -128,6 +128,6 @@ func checkNotRejected(cfg *Config) error {
 }
 
 func rejectedText(cfg *Config, why string) string {
-	return fmt.Sprintf("%s. To use it as a new node, empty its data directory and drives, and let it join under another name. If it is a clone that should take the place of the other machine, shut that one down permanently, delete %s, and restart this one",
+	return fmt.Sprintf("%s. If this is the original, or a clone that should replace the other machine, shut that one down permanently, delete %s, and restart this one. Otherwise, keep its drives until 'cairn status' says that the data is healthy. You can then empty them and the data directory, and let it join under another name",
 		why, filepath.Join(cfg.DataDir, rejectedName))
 }

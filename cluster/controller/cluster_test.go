@@ -843,7 +843,7 @@ func TestNodeRefusals(t *testing.T) {
 			t.Fatal(err)
 		}
 		time.Sleep(10 * time.Second)
-		if why := twin.p.ctl.NotReady(); !strings.Contains(why, "is a clone") {
+		if why := twin.p.ctl.NotReady(); !strings.Contains(why, "counts as a clone") {
 			t.Errorf("the twin says %q", why)
 		}
 		if why := m.settled(3, 1); why != "" {

@@ -56,6 +56,7 @@ type Groups interface {
 	Witness(latest, compared []multiraft.Checkpoint, record bool) (earlier []multiraft.Checkpoint)
 	CompareCheckpoints(witnessed []multiraft.Checkpoint) (compared []multiraft.Checkpoint)
 	AcceptRollback(id storage.DriveID) error
+	Rejected(id storage.DriveID) error
 	ContinueAlone()
 	Waiting(g cluster.GroupID) multiraft.Waiting
 	Close() error

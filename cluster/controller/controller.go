@@ -357,8 +357,12 @@ func (c *Controller) openEnough(ctx context.Context) (*Situation, error) {
 func (c *Controller) findsNoLeader(sit *Situation) {
 	open := map[string]bool{}
 	c.mu.Lock()
-	for _, s := range c.slots {
-		if s.drv != nil {
+	for i, s := range c.slots {
+		switch {
+		case s.drv == nil:
+		case c.cfg.Groups.Rejected(s.id) != nil:
+			sit.Slots[i].Hold = "holds an old image, which lacks changes that another drive has seen"
+		default:
 			open[s.id.String()] = true
 		}
 	}

@@ -132,7 +132,7 @@ func (c *Controller) recordRollback(ctx context.Context, s *slot, d *drive.Drive
 }
 
 // recentRollback returns when a drive was readmitted as an old image, or zero if that was long ago, and whether it
-// still lacks shards, or the metadata lacks replicas.
+// still lacks shards, or its zone lacks replicas.
 func (c *Controller) recentRollback(t *cluster.Topology, id storage.DriveID) (at time.Time, catchingUp bool) {
 	ms := t.Drives[id].RolledBackMS
 	if at = time.UnixMilli(ms); ms == 0 || c.cfg.Groups.Now().Sub(at) > rollbackShown {
@@ -147,9 +147,12 @@ func (c *Controller) recentRollback(t *cluster.Topology, id storage.DriveID) (at
 	for _, g := range t.Groups {
 		v.Members = nil
 		for _, r := range g.Replicas {
+			if r.Drive == id && r.Lost {
+				return at, true
+			}
 			v.Members = append(v.Members, plan.Member{Replica: r, Lost: r.Lost})
 		}
-		if v.Next(g.ID == cluster.SystemGroup && c.cfg.Cluster != nil) != (plan.Move{}) {
+		if next := v.Next(g.ID == cluster.SystemGroup && c.cfg.Cluster != nil); t.Drives[next.Add].Zone == t.Drives[id].Zone {
 			return at, true
 		}
 	}

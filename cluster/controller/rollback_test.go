@@ -129,7 +129,7 @@ func TestRejectedCloneStaysOut(t *testing.T) {
 				}
 				original.stop()
 				time.Sleep(20 * time.Second)
-				if why := clone.p.ctl.NotReady(); !strings.Contains(why, "is a clone") {
+				if why := clone.p.ctl.NotReady(); !strings.Contains(why, "counts as a clone") {
 					t.Errorf("the clone says %q, want its rejection", why)
 				}
 				clone.stop()

@@ -243,7 +243,13 @@ func (c *Controller) addToGroups(s *slot, ident drive.Identity, d *drive.Drive) 
 	s.rolledBack.Store(nil)
 	return c.cfg.Groups.AddDrive(multiraft.Drive{
 		ID: ident.DriveID, FS: d.FS(), Dir: s.Path,
-		Check: d.Check, Space: d.Space,
+		Space: d.Space,
+		Check: func() error {
+			if err := d.Check(); !hasKind(err, errs.Foreign) {
+				return err
+			}
+			return nil // an old image still works, so its stores can be closed instead of abandoned
+		},
 		RolledBack: c.cfg.onlyForPairs(func(why error) {
 			s.rolledBack.Store(&why)
 			poke(c.poked)

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"cairn/cluster"
 	"cairn/storage"
 	"cairn/storage/errs"
 )
@@ -49,6 +50,8 @@ type checkpointRow struct {
 	Format    int          `json:"format"`
 	Own       Checkpoint   `json:"own"`
 	Witnessed []Checkpoint `json:"witnessed,omitempty"`
+	// Applied has the index that each replica had applied. After a crash, its state may be further behind (forks.go).
+	Applied map[cluster.ReplicaID]uint64 `json:"applied,omitempty"`
 }
 
 // checkpoints is what a drive knows about checkpoints.
@@ -57,6 +60,8 @@ type checkpoints struct {
 	reported atomic.Bool   // Drive.RolledBack was called, and AcceptRollback has not been yet
 	writing  atomic.Bool   // held to write the row, and to use changes
 	changes  uint64        // see driveStore.changes; as of the latest checkpoint
+
+	applied map[cluster.ReplicaID]uint64 // as found at the start; never changed
 
 	mu        sync.Mutex
 	numbers   []uint64 // the latest durable ones of the current start, in ascending order; never empty
@@ -103,6 +108,7 @@ func (ds *driveStore) loadCheckpoints() error {
 	}
 	c := &ds.checkpoints
 	c.accepted.Store(own.Accepted)
+	c.applied = row.Applied
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.numbers, c.witnessed = []uint64{0}, map[storage.DriveID]Checkpoint{}
@@ -180,6 +186,7 @@ func (ds *driveStore) beginCheckpoint(done chan<- struct{}) bool {
 	row.Witnessed, c.unsaved = slices.Collect(maps.Values(c.witnessed)), false
 	go func() {
 		defer ds.users.leave()
+		row.Applied = ds.appliedIndexes()
 		if ds.log.SetMeta(checkpointName, encodeRow(row)) == nil { // an error fails the drive
 			c.add(row.Own.Number)
 			c.changes = changes
@@ -188,6 +195,27 @@ func (ds *driveStore) beginCheckpoint(done chan<- struct{}) bool {
 		done <- struct{}{}
 	}()
 	return true
+}
+
+func (ds *driveStore) appliedIndexes() map[cluster.ReplicaID]uint64 {
+	ds.mu.Lock()
+	defer ds.mu.Unlock()
+	all := make(map[cluster.ReplicaID]uint64, len(ds.mu.replicas))
+	for _, r := range ds.mu.replicas {
+		all[r.id] = r.everApplied()
+	}
+	return all
+}
+
+// everApplied returns the highest index that the replica is known to have applied, in this start or an earlier one.
+func (r *replica) everApplied() uint64 { return max(r.applied.Load(), r.ds.checkpoints.applied[r.id]) }
+
+// Rejected returns why an open drive must not act any more, or nil.
+func (h *Host) Rejected(id storage.DriveID) error {
+	if ds := h.drive(id); ds != nil {
+		return ds.isRefused()
+	}
+	return nil
 }
 
 // Checkpoints returns the latest checkpoints of the drives here that are not known to be rolled back.

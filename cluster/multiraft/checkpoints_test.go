@@ -118,8 +118,8 @@ func TestRolledBackVoterElectsNoLeader(t *testing.T) {
 
 // The only witness of a rollback is down, so the image and a follower that missed a command continue without it.
 func TestReplicaOfAnotherHistoryIsBanned(t *testing.T) {
-	for _, sameTerm := range []bool{false, true} {
-		t.Run(fmt.Sprint("same term ", sameTerm), func(t *testing.T) {
+	for _, name := range []string{"other term", "same term", "after a power cut"} {
+		t.Run(name, func(t *testing.T) {
 			bubble.Test(t, func(t *testing.T) {
 				o := newTrio(t, Config{})
 				l := o.leader()
@@ -127,7 +127,7 @@ func TestReplicaOfAnotherHistoryIsBanned(t *testing.T) {
 				time.Sleep(time.Second)
 				o.part([2]int{behind, witness}, [2]int{behind, old})
 				image := o.cells[old].fs.KillClone()
-				if sameTerm { // both branches begin with an election
+				if name == "same term" { // both branches begin with an election
 					witness, old, image = old, witness, o.cells[l].fs.KillClone()
 					if err := o.transfer(l, witness); err != nil {
 						t.Fatal(err)
@@ -136,6 +136,10 @@ func TestReplicaOfAnotherHistoryIsBanned(t *testing.T) {
 				o.cells[witness].waitLeader(1)
 				o.cells[witness].propose(1, "set k lost")
 				o.part([2]int{witness, old}, [2]int{witness, behind})
+				if name == "after a power cut" { // its state forgets the command
+					o.cells[witness].checkpoint()
+					o.restart(witness, 1)
+				}
 				o.cells[old].fs = image
 				o.restart(old, 1)
 				time.Sleep(time.Minute)

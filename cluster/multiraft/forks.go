@@ -40,7 +40,7 @@ func (r *replica) forked(e *Envelope, req *raft.AppendEntriesRequest) bool {
 	if continues || IsHeartbeat(req) || r.h.cfg.Remote == nil && len(r.voters()) <= 2 {
 		return false
 	}
-	applied := r.applied.Load() // before the term: a leader of that term or a later one has all these entries
+	applied := r.everApplied() // before the term: a leader of that term or a later one has all these entries
 	if req.Term < r.raft.CurrentTerm() {
 		return false
 	}

@@ -31,7 +31,7 @@ func (c *Core) troublesHere(keysMissing string) (all []status.Trouble) {
 	add("crypto-fault", "", assemblyTrouble(c.WideGCM.Fault()))
 	add("audit", "", auditTrouble(c.Audit.Here()))
 	for node, addresses := range c.Controller.Clones() {
-		add("node-cloned", string(node), fmt.Sprintf("cairn has rejected the clone at %s, which stays out of the cluster. Shut it down", strings.Join(addresses, ", ")))
+		add("node-cloned", string(node), fmt.Sprintf("cairn has rejected the clone at %s, which stays out of the cluster. Shut it down. If that machine is the original, its log says how to bring it back", strings.Join(addresses, ", ")))
 	}
 	for _, s := range c.Keys.ServiceStates() {
 		add("key-service", s.Name, keyServiceTrouble(&s, c.env.Now()))

@@ -104,6 +104,33 @@ func TestRolledBackDriveCatchesUp(t *testing.T) {
 	}
 }
 
+func TestStoreWithTwoOfThreeDrivesRolledBackSaysWhatToDo(t *testing.T) {
+	tier.Integration(t)
+	t.Chdir(t.TempDir())
+	bubble.Test(t, func(t *testing.T) {
+		s := &advisedStore{machine: newMachine(t, "zones: 3", "drives-per-zone: 1")}
+		s.start()
+		defer s.halt()
+		s.fill()
+		image := s.snapshotThenWrite(s.machine)[0]
+		s.halt()
+		for _, dir := range []string{s.drive("a", 1), s.drive("b", 1)} {
+			s.exchange(dir, image, dir)
+		}
+		s.launch()
+		time.Sleep(3 * time.Second)
+		if _, said := s.run("cairn health"); !strings.Contains(said, "old image") || !strings.Contains(said, "cairn recover") {
+			t.Errorf("the waiting server says %q, want the cause and the command", said)
+		}
+		s.halt()
+		s.said = s.do("cairn recover")
+		s.goOn()
+		s.start()
+		s.condition("drive-rolled-back:"+s.drive("a", 1), true)
+		s.wantFilled()
+	})
+}
+
 func TestRolledBackNodeCatchesUp(t *testing.T) {
 	tier.Integration(t)
 	t.Chdir(t.TempDir())
@@ -183,7 +210,7 @@ func TestCloneIsReported(t *testing.T) {
 			t.Errorf("the condition does not name the clone's address: %s", c.Text)
 		}
 		clone.halt()
-		if said := clone.refusal(); !strings.Contains(said, "is a clone") {
+		if said := clone.refusal(); !strings.Contains(said, "counts as a clone") {
 			t.Errorf("the clone's restart says %q, want its rejection", said)
 		}
 	})

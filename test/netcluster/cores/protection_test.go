@@ -87,15 +87,14 @@ func (f disksFS) GetDiskUsage(name string) (vfs.DiskUsage, error) {
 type protectionHistory struct {
 	*testing.T
 	*netcluster.Cluster
-	rnd     *rand.Rand
-	disks   diskTable
-	dirs    map[string][]string // the drives of each node
-	zones   map[string]string   // of each node
-	joined  []*netcluster.Node
-	keys    []string
-	cures   []func() // end the faults of drives
-	orphans bool     // a failed write may have left shards
-	claims  int      // steps after which something might fail
+	rnd    *rand.Rand
+	disks  diskTable
+	dirs   map[string][]string // the drives of each node
+	zones  map[string]string   // of each node
+	joined []*netcluster.Node
+	keys   []string
+	cures  []func() // end the faults of drives
+	claims int      // steps after which something might fail
 }
 
 // TestEveryLossThatStatusAllowsIsSurvived runs random histories on random hardware. After each step, every loss that
@@ -203,7 +202,6 @@ func (h *protectionHistory) write() string {
 		if err == nil {
 			h.keys = append(h.keys, key)
 		}
-		h.orphans = h.orphans || err != nil
 		return err
 	})
 }
@@ -372,6 +370,21 @@ func (h *protectionHistory) checkSentence() {
 	h.Fatalf("status says %q, but %s", text, why)
 }
 
+// hasOrphans reports whether outgrown groups still have shards. Even a write that succeeded may have left some with an
+// earlier attempt.
+func (h *protectionHistory) hasOrphans() (found bool) {
+	for _, c := range h.cores() {
+		for _, d := range c.Controller.Drives() {
+			for _, pg := range plan.Outgrown(c.Controller.Topology()) {
+				if err := d.List(h.Context(), pg, storage.ChunkID{}, func(storage.ShardInfo) bool { found = true; return false }); err != nil {
+					h.Fatal(err)
+				}
+			}
+		}
+	}
+	return found
+}
+
 // settle ends all faults, chooses the automatic level, and expects as much protection as the hardware allows.
 func (h *protectionHistory) settle() {
 	h.heal()
@@ -391,7 +404,7 @@ func (h *protectionHistory) settle() {
 			return errors.New("drives still leave, or groups are still to be closed")
 		}
 		p := c.Status(h.Context()).Protection
-		if h.orphans && strings.HasSuffix(p.Text, "until no upload can use the previous layout.") {
+		if strings.HasSuffix(p.Text, "until no upload can use the previous layout.") && h.hasOrphans() {
 			return nil // that takes storage.OrphanAge
 		}
 		if len(h.joined) >= 3 && len(zones) == 1 && !p.Node || len(zones) >= 3 && !p.Zone {
