@@ -454,6 +454,9 @@ func (s *Situation) checkQuorum(cfg *Config, here map[string]bool) {
 	if cfg.Cluster != nil || cfg.stopped || s.registry == nil {
 		return // the others may have one; or it is to be recovered without
 	}
+	if s.registryIsOutdated(here) {
+		return // the logs of the drives know the voters
+	}
 	for _, g := range s.registry.Groups {
 		var missing []string
 		for _, v := range g.Voters {
@@ -483,6 +486,12 @@ func (s *Situation) checkQuorum(cfg *Config, here map[string]bool) {
 			return // the other groups say the same
 		}
 	}
+}
+
+// registryIsOutdated reports whether all configured drives are here, and drives.json is older than one of them. Its
+// voters may then be on drives that were replaced long ago. A drive that is merely no longer configured proves nothing.
+func (s *Situation) registryIsOutdated(here map[string]bool) bool {
+	return len(here) == len(s.Slots) && slices.ContainsFunc(s.Slots, func(f Found) bool { return !s.registry.has(f.Identity.DriveID) })
 }
 
 // lacksMajority reports whether too few voters are on the given drives.

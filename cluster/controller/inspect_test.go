@@ -192,6 +192,16 @@ func TestInspect(t *testing.T) {
 			s.record([]int{1, 2, 3}, 1, 2, 3)
 			s.cfg.Slots = s.cfg.Slots[:2]
 		}, ExistingStore, nil},
+		"the second voter is no longer configured": {[]int{2}, func(s *scene) {
+			s.format(1, 2)
+			s.record([]int{1, 2}, 1, 2)
+			s.cfg.Slots = s.cfg.Slots[:1]
+		}, ExistingStore, []string{"Bring back /data/zone-a/drive-2"}},
+		"the second voter was replaced after drives.json was written": {[]int{2}, func(s *scene) {
+			s.format(1)
+			s.drive("/data/zone-a/drive-2", 7, "a", testStore, 1)
+			s.record([]int{1, 2}, 1, 2)
+		}, ExistingStore, nil},
 		"more drives configured": {[]int{1, 1, 1}, func(s *scene) { s.format(1); s.record([]int{1}, 1) }, ExistingStore, nil},
 		"a replacement was never recorded and is gone": {[]int{1, 1, 1}, func(s *scene) {
 			s.format(1, 2)

@@ -3,6 +3,7 @@ package core
 import (
 	"context"
 	"errors"
+	"slices"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2"
@@ -63,15 +64,15 @@ func RecoverStopped(ctx context.Context, cfg config.Config, env Env, lost []stri
 		if err := from.catchUp(ctx, r); err != nil {
 			return first, err
 		}
-		plan := r.plan()
+		plan := withAwaited(r.plan(), s)
 		if round == 0 {
 			first = plan
 		}
-		if len(plan.Groups) == 0 {
-			return first, r.note(s) // again, if an earlier run was interrupted
-		}
 		if planned {
 			return first, nil
+		}
+		if len(plan.Groups) == 0 {
+			return first, r.note(s) // again, if an earlier run was interrupted
 		}
 		next, err := r.next(plan, lost, round == 0)
 		if err != nil {
@@ -86,6 +87,22 @@ func RecoverStopped(ctx context.Context, cfg config.Config, env Env, lost []stri
 		}
 		delete(blocked, g)
 	}
+}
+
+// withAwaited adds the drives for which a start waits although all groups have a majority. drives.json is outdated then,
+// and only a recovery corrects it.
+func withAwaited(plan status.RecoverPlan, s *controller.Stopped) status.RecoverPlan {
+	if len(plan.Groups) > 0 {
+		return plan
+	}
+	for _, drives := range s.Awaited() {
+		for _, d := range drives {
+			plan.Lost, plan.Outdated = append(plan.Lost, s.Folder(d)), true
+		}
+	}
+	slices.Sort(plan.Lost)
+	plan.Lost = slices.Compact(plan.Lost)
+	return plan
 }
 
 // electionWait is how long a group with a majority gets to elect a leader. It covers several election timeouts.

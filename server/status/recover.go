@@ -15,6 +15,8 @@ import (
 type RecoverPlan struct {
 	Groups []RecoverGroup `json:"groups"`
 	Lost   []string       `json:"lost"` // what is unreachable: nodes, and drives as NODE:DIRECTORY
+	// Outdated means that all groups have a quorum, but the data directory has older voters, on the drives in Lost.
+	Outdated bool `json:"outdated,omitempty"`
 }
 
 // RecoverGroup is a metadata group that has no quorum.
@@ -54,6 +56,12 @@ func (p *RecoverPlan) Command() string {
 
 // Print writes the plan for operators.
 func (p *RecoverPlan) Print(w io.Writer) {
+	if p.Outdated {
+		fmt.Fprintln(w, "all metadata groups have a quorum, but drives.json in the data directory is outdated")
+		fmt.Fprintf(w, "It lists voters on these missing drives: %s\n", strings.Join(p.Lost, ", "))
+		fmt.Fprintln(w, "If you can, bring them back. Otherwise, the recovery corrects that file, and changes no metadata.")
+		return
+	}
 	if len(p.Groups) == 0 {
 		fmt.Fprintln(w, "all metadata groups have a quorum: there is nothing to recover")
 		return

@@ -92,7 +92,7 @@ func (s *site) drill(st *status.Status, seed uint64) {
 	for _, m := range filter(copied.machines, func(m *machine) bool { return !m.lost }) {
 		// A single-node store that stops with two voters, and starts with one, asks for 'cairn recover'.
 		var plan status.RecoverPlan
-		if !s.layout.cluster && m.runJSON(&plan, "recover") == nil && len(plan.Groups) > 0 &&
+		if !s.layout.cluster && m.runJSON(&plan, "recover") == nil && (len(plan.Groups) > 0 || plan.Outdated) &&
 			!slices.ContainsFunc(plan.Groups, func(g status.RecoverGroup) bool { return g.Voters > 2 }) {
 			_, _ = m.run("recover", "--lost", strings.Join(plan.Lost, ",")) // an error shows below
 		}

@@ -250,6 +250,10 @@ func (s *site) recoverMetadata() error {
 	if err := m.runJSON(&plan, "recover"); err != nil {
 		return err
 	}
+	if plan.Outdated { // this loses nothing
+		_, err := m.run("recover", "--lost", strings.Join(plan.Lost, ","))
+		return err
+	}
 	until := time.Now()
 	for _, g := range plan.Groups {
 		if g.Refused != "" {

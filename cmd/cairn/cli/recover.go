@@ -77,6 +77,10 @@ func (r *recoverCmd) Run(ctx context.Context, d Deps) error {
 	plan.Print(d.Stdout)
 	told := fmt.Sprintf("nothing was changed. To start the recovery: %s", plan.Command())
 	switch {
+	case plan.Outdated:
+		if !planned {
+			told = "done: drives.json is corrected. Start the server"
+		}
 	case len(plan.Groups) == 0 || planned && plan.Next() == nil:
 		return nil
 	case !planned:
