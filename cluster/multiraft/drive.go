@@ -32,6 +32,8 @@ type driveStore struct {
 	users *gate     // readers of state
 	since time.Time // when it was opened
 
+	damage atomic.Pointer[[]Damage] // found by the latest complete scrub
+
 	noteOnce sync.Once
 	failOnce sync.Once
 	failed   chan struct{}

@@ -1,8 +1,11 @@
 package multiraft
 
 import (
+	"cmp"
 	"context"
+	"slices"
 
+	"cairn/cluster"
 	"cairn/cluster/raftlog"
 	"cairn/storage"
 	"cairn/storage/errs"
@@ -20,31 +23,80 @@ type Damage struct {
 // checksum is wrong. It changes nothing, so the replicas continue. It calls rest after each table. Error: ctx's.
 func (h *Host) Scrub(ctx context.Context, rest func()) (found []Damage, err error) {
 	for _, ds := range h.openDrives() {
-		for _, store := range []*raftlog.Engine{ds.state, ds.log.Engine()} {
-			if err := ds.scrub(ctx, store, rest); errs.Is(err, errs.Corrupt) {
-				found = append(found, Damage{ds.d.ID, err, store})
-			}
-		}
+		damage, _ := ds.scrub(ctx, rest)
+		found = append(found, damage...)
 	}
 	return found, ctx.Err()
 }
 
-// scrub checks one store. An error of the drive fails the store, as it does in any other read.
-func (ds *driveStore) scrub(ctx context.Context, store *raftlog.Engine, rest func()) error {
+// Intact scrubs without a pause, and returns the running replicas whose drives it has read completely without finding
+// damage. A successful read of a replica proves less, because it may come from the cache. Error: ctx's.
+func (h *Host) Intact(ctx context.Context) (ids []cluster.ReplicaID, err error) {
+	var sound []*driveStore
+	for _, ds := range h.openDrives() {
+		if damage, complete := ds.scrub(ctx, func() {}); complete && len(damage) == 0 {
+			sound = append(sound, ds)
+		}
+	}
+	groups, open := h.Status(), h.openDrives()
+	for _, g := range groups {
+		for _, r := range g.Replicas {
+			if r.State == ReplicaRunning && slices.ContainsFunc(sound, func(ds *driveStore) bool {
+				return ds.d.ID == r.Drive && slices.Contains(open, ds) && ds.state.Err() == nil && ds.log.Engine().Err() == nil
+			}) {
+				ids = append(ids, r.ID)
+			}
+		}
+	}
+	return ids, ctx.Err()
+}
+
+// Damaged returns the open stores in which the latest scrub has found damage.
+func (h *Host) Damaged() (found []Damage) {
+	for _, ds := range h.openDrives() {
+		if damage := ds.damage.Load(); damage != nil {
+			found = append(found, *damage...)
+		}
+	}
+	return found
+}
+
+// scrub checks both stores of a drive, and records the result for Damaged. complete is false if it was interrupted.
+func (ds *driveStore) scrub(ctx context.Context, rest func()) (found []Damage, complete bool) {
+	complete = true
+	for _, store := range []*raftlog.Engine{ds.state, ds.log.Engine()} {
+		if err := ds.scrubStore(ctx, store, rest); errs.Is(err, errs.Corrupt) {
+			found = append(found, Damage{ds.d.ID, err, store})
+		} else if err != nil {
+			complete = false
+		}
+	}
+	if complete {
+		ds.damage.Store(&found)
+	}
+	return found, complete
+}
+
+// scrubStore checks one store. An error of the drive fails the store, as it does in any other read.
+func (ds *driveStore) scrubStore(ctx context.Context, store *raftlog.Engine, rest func()) error {
+	closed := errs.New(errs.Closed, "multiraft.scrub", ds.d.Dir, "the drive was closed")
 	if !ds.users.enter() {
-		return nil
+		return closed
 	}
 	tables, err := store.Tables()
 	ds.users.leave()
 	for _, table := range tables {
-		if err != nil || ctx.Err() != nil || !ds.users.enter() {
+		if err != nil || ctx.Err() != nil {
 			break
+		}
+		if !ds.users.enter() {
+			return closed
 		}
 		err = store.CheckTable(table)
 		ds.users.leave()
 		rest()
 	}
-	return err
+	return cmp.Or(err, ctx.Err())
 }
 
 // Discard gives up the damaged store, as if a read had found the damage: its drive fails (Drive.Fail), and the next

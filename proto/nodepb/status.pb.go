@@ -23,6 +23,86 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
+type ScrubMetadataRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ScrubMetadataRequest) Reset() {
+	*x = ScrubMetadataRequest{}
+	mi := &file_proto_nodepb_status_proto_msgTypes[0]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ScrubMetadataRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ScrubMetadataRequest) ProtoMessage() {}
+
+func (x *ScrubMetadataRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_nodepb_status_proto_msgTypes[0]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ScrubMetadataRequest.ProtoReflect.Descriptor instead.
+func (*ScrubMetadataRequest) Descriptor() ([]byte, []int) {
+	return file_proto_nodepb_status_proto_rawDescGZIP(), []int{0}
+}
+
+type ScrubMetadataResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Intact        []string               `protobuf:"bytes,1,rep,name=intact,proto3" json:"intact,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ScrubMetadataResponse) Reset() {
+	*x = ScrubMetadataResponse{}
+	mi := &file_proto_nodepb_status_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ScrubMetadataResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ScrubMetadataResponse) ProtoMessage() {}
+
+func (x *ScrubMetadataResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_nodepb_status_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ScrubMetadataResponse.ProtoReflect.Descriptor instead.
+func (*ScrubMetadataResponse) Descriptor() ([]byte, []int) {
+	return file_proto_nodepb_status_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *ScrubMetadataResponse) GetIntact() []string {
+	if x != nil {
+		return x.Intact
+	}
+	return nil
+}
+
 type FreeAsideRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Path          string                 `protobuf:"bytes,1,opt,name=path,proto3" json:"path,omitempty"`
@@ -32,7 +112,7 @@ type FreeAsideRequest struct {
 
 func (x *FreeAsideRequest) Reset() {
 	*x = FreeAsideRequest{}
-	mi := &file_proto_nodepb_status_proto_msgTypes[0]
+	mi := &file_proto_nodepb_status_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -44,7 +124,7 @@ func (x *FreeAsideRequest) String() string {
 func (*FreeAsideRequest) ProtoMessage() {}
 
 func (x *FreeAsideRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_nodepb_status_proto_msgTypes[0]
+	mi := &file_proto_nodepb_status_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -57,7 +137,7 @@ func (x *FreeAsideRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FreeAsideRequest.ProtoReflect.Descriptor instead.
 func (*FreeAsideRequest) Descriptor() ([]byte, []int) {
-	return file_proto_nodepb_status_proto_rawDescGZIP(), []int{0}
+	return file_proto_nodepb_status_proto_rawDescGZIP(), []int{2}
 }
 
 func (x *FreeAsideRequest) GetPath() string {
@@ -75,7 +155,7 @@ type FreeAsideResponse struct {
 
 func (x *FreeAsideResponse) Reset() {
 	*x = FreeAsideResponse{}
-	mi := &file_proto_nodepb_status_proto_msgTypes[1]
+	mi := &file_proto_nodepb_status_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -87,7 +167,7 @@ func (x *FreeAsideResponse) String() string {
 func (*FreeAsideResponse) ProtoMessage() {}
 
 func (x *FreeAsideResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_nodepb_status_proto_msgTypes[1]
+	mi := &file_proto_nodepb_status_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -100,7 +180,7 @@ func (x *FreeAsideResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FreeAsideResponse.ProtoReflect.Descriptor instead.
 func (*FreeAsideResponse) Descriptor() ([]byte, []int) {
-	return file_proto_nodepb_status_proto_rawDescGZIP(), []int{1}
+	return file_proto_nodepb_status_proto_rawDescGZIP(), []int{3}
 }
 
 type ScanRequest struct {
@@ -112,7 +192,7 @@ type ScanRequest struct {
 
 func (x *ScanRequest) Reset() {
 	*x = ScanRequest{}
-	mi := &file_proto_nodepb_status_proto_msgTypes[2]
+	mi := &file_proto_nodepb_status_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -124,7 +204,7 @@ func (x *ScanRequest) String() string {
 func (*ScanRequest) ProtoMessage() {}
 
 func (x *ScanRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_nodepb_status_proto_msgTypes[2]
+	mi := &file_proto_nodepb_status_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -137,7 +217,7 @@ func (x *ScanRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScanRequest.ProtoReflect.Descriptor instead.
 func (*ScanRequest) Descriptor() ([]byte, []int) {
-	return file_proto_nodepb_status_proto_rawDescGZIP(), []int{2}
+	return file_proto_nodepb_status_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *ScanRequest) GetDrive() []byte {
@@ -156,7 +236,7 @@ type ScanPage struct {
 
 func (x *ScanPage) Reset() {
 	*x = ScanPage{}
-	mi := &file_proto_nodepb_status_proto_msgTypes[3]
+	mi := &file_proto_nodepb_status_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -168,7 +248,7 @@ func (x *ScanPage) String() string {
 func (*ScanPage) ProtoMessage() {}
 
 func (x *ScanPage) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_nodepb_status_proto_msgTypes[3]
+	mi := &file_proto_nodepb_status_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -181,7 +261,7 @@ func (x *ScanPage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScanPage.ProtoReflect.Descriptor instead.
 func (*ScanPage) Descriptor() ([]byte, []int) {
-	return file_proto_nodepb_status_proto_rawDescGZIP(), []int{3}
+	return file_proto_nodepb_status_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *ScanPage) GetFrames() []*ScanFrame {
@@ -203,7 +283,7 @@ type ScanFrame struct {
 
 func (x *ScanFrame) Reset() {
 	*x = ScanFrame{}
-	mi := &file_proto_nodepb_status_proto_msgTypes[4]
+	mi := &file_proto_nodepb_status_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -215,7 +295,7 @@ func (x *ScanFrame) String() string {
 func (*ScanFrame) ProtoMessage() {}
 
 func (x *ScanFrame) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_nodepb_status_proto_msgTypes[4]
+	mi := &file_proto_nodepb_status_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -228,7 +308,7 @@ func (x *ScanFrame) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScanFrame.ProtoReflect.Descriptor instead.
 func (*ScanFrame) Descriptor() ([]byte, []int) {
-	return file_proto_nodepb_status_proto_rawDescGZIP(), []int{4}
+	return file_proto_nodepb_status_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *ScanFrame) GetHeader() *ShardHeader {
@@ -270,7 +350,7 @@ type LookRequest struct {
 
 func (x *LookRequest) Reset() {
 	*x = LookRequest{}
-	mi := &file_proto_nodepb_status_proto_msgTypes[5]
+	mi := &file_proto_nodepb_status_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -282,7 +362,7 @@ func (x *LookRequest) String() string {
 func (*LookRequest) ProtoMessage() {}
 
 func (x *LookRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_nodepb_status_proto_msgTypes[5]
+	mi := &file_proto_nodepb_status_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -295,7 +375,7 @@ func (x *LookRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LookRequest.ProtoReflect.Descriptor instead.
 func (*LookRequest) Descriptor() ([]byte, []int) {
-	return file_proto_nodepb_status_proto_rawDescGZIP(), []int{5}
+	return file_proto_nodepb_status_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *LookRequest) GetAudit() []byte {
@@ -322,7 +402,7 @@ type LookAnswer struct {
 
 func (x *LookAnswer) Reset() {
 	*x = LookAnswer{}
-	mi := &file_proto_nodepb_status_proto_msgTypes[6]
+	mi := &file_proto_nodepb_status_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -334,7 +414,7 @@ func (x *LookAnswer) String() string {
 func (*LookAnswer) ProtoMessage() {}
 
 func (x *LookAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_nodepb_status_proto_msgTypes[6]
+	mi := &file_proto_nodepb_status_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -347,7 +427,7 @@ func (x *LookAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LookAnswer.ProtoReflect.Descriptor instead.
 func (*LookAnswer) Descriptor() ([]byte, []int) {
-	return file_proto_nodepb_status_proto_rawDescGZIP(), []int{6}
+	return file_proto_nodepb_status_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *LookAnswer) GetJson() []byte {
@@ -369,7 +449,10 @@ var File_proto_nodepb_status_proto protoreflect.FileDescriptor
 const file_proto_nodepb_status_proto_rawDesc = "" +
 	"\n" +
 	"\x19proto/nodepb/status.proto\x12\n" +
-	"cairn.node\x1a\x17proto/nodepb/node.proto\x1a\x18proto/nodepb/shard.proto\"&\n" +
+	"cairn.node\x1a\x17proto/nodepb/node.proto\x1a\x18proto/nodepb/shard.proto\"\x16\n" +
+	"\x14ScrubMetadataRequest\"/\n" +
+	"\x15ScrubMetadataResponse\x12\x16\n" +
+	"\x06intact\x18\x01 \x03(\tR\x06intact\"&\n" +
 	"\x10FreeAsideRequest\x12\x12\n" +
 	"\x04path\x18\x01 \x01(\tR\x04path\"\x13\n" +
 	"\x11FreeAsideResponse\"#\n" +
@@ -388,11 +471,12 @@ const file_proto_nodepb_status_proto_rawDesc = "" +
 	"\n" +
 	"LookAnswer\x12\x12\n" +
 	"\x04json\x18\x01 \x01(\fR\x04json\x12\x15\n" +
-	"\x05audit\x18\xd2\x01 \x01(\fR\x05audit2\xc4\x01\n" +
+	"\x05audit\x18\xd2\x01 \x01(\fR\x05audit2\x9a\x02\n" +
 	"\x06Status\x127\n" +
 	"\x04Look\x12\x17.cairn.node.LookRequest\x1a\x16.cairn.node.LookAnswer\x127\n" +
 	"\x04Scan\x12\x17.cairn.node.ScanRequest\x1a\x14.cairn.node.ScanPage0\x01\x12H\n" +
-	"\tFreeAside\x12\x1c.cairn.node.FreeAsideRequest\x1a\x1d.cairn.node.FreeAsideResponseB\x14Z\x12cairn/proto/nodepbb\x06proto3"
+	"\tFreeAside\x12\x1c.cairn.node.FreeAsideRequest\x1a\x1d.cairn.node.FreeAsideResponse\x12T\n" +
+	"\rScrubMetadata\x12 .cairn.node.ScrubMetadataRequest\x1a!.cairn.node.ScrubMetadataResponseB\x14Z\x12cairn/proto/nodepbb\x06proto3"
 
 var (
 	file_proto_nodepb_status_proto_rawDescOnce sync.Once
@@ -406,33 +490,37 @@ func file_proto_nodepb_status_proto_rawDescGZIP() []byte {
 	return file_proto_nodepb_status_proto_rawDescData
 }
 
-var file_proto_nodepb_status_proto_msgTypes = make([]protoimpl.MessageInfo, 7)
+var file_proto_nodepb_status_proto_msgTypes = make([]protoimpl.MessageInfo, 9)
 var file_proto_nodepb_status_proto_goTypes = []any{
-	(*FreeAsideRequest)(nil),  // 0: cairn.node.FreeAsideRequest
-	(*FreeAsideResponse)(nil), // 1: cairn.node.FreeAsideResponse
-	(*ScanRequest)(nil),       // 2: cairn.node.ScanRequest
-	(*ScanPage)(nil),          // 3: cairn.node.ScanPage
-	(*ScanFrame)(nil),         // 4: cairn.node.ScanFrame
-	(*LookRequest)(nil),       // 5: cairn.node.LookRequest
-	(*LookAnswer)(nil),        // 6: cairn.node.LookAnswer
-	(*ShardHeader)(nil),       // 7: cairn.node.ShardHeader
-	(*Error)(nil),             // 8: cairn.node.Error
+	(*ScrubMetadataRequest)(nil),  // 0: cairn.node.ScrubMetadataRequest
+	(*ScrubMetadataResponse)(nil), // 1: cairn.node.ScrubMetadataResponse
+	(*FreeAsideRequest)(nil),      // 2: cairn.node.FreeAsideRequest
+	(*FreeAsideResponse)(nil),     // 3: cairn.node.FreeAsideResponse
+	(*ScanRequest)(nil),           // 4: cairn.node.ScanRequest
+	(*ScanPage)(nil),              // 5: cairn.node.ScanPage
+	(*ScanFrame)(nil),             // 6: cairn.node.ScanFrame
+	(*LookRequest)(nil),           // 7: cairn.node.LookRequest
+	(*LookAnswer)(nil),            // 8: cairn.node.LookAnswer
+	(*ShardHeader)(nil),           // 9: cairn.node.ShardHeader
+	(*Error)(nil),                 // 10: cairn.node.Error
 }
 var file_proto_nodepb_status_proto_depIdxs = []int32{
-	4, // 0: cairn.node.ScanPage.frames:type_name -> cairn.node.ScanFrame
-	7, // 1: cairn.node.ScanFrame.header:type_name -> cairn.node.ShardHeader
-	8, // 2: cairn.node.ScanFrame.error:type_name -> cairn.node.Error
-	5, // 3: cairn.node.Status.Look:input_type -> cairn.node.LookRequest
-	2, // 4: cairn.node.Status.Scan:input_type -> cairn.node.ScanRequest
-	0, // 5: cairn.node.Status.FreeAside:input_type -> cairn.node.FreeAsideRequest
-	6, // 6: cairn.node.Status.Look:output_type -> cairn.node.LookAnswer
-	3, // 7: cairn.node.Status.Scan:output_type -> cairn.node.ScanPage
-	1, // 8: cairn.node.Status.FreeAside:output_type -> cairn.node.FreeAsideResponse
-	6, // [6:9] is the sub-list for method output_type
-	3, // [3:6] is the sub-list for method input_type
-	3, // [3:3] is the sub-list for extension type_name
-	3, // [3:3] is the sub-list for extension extendee
-	0, // [0:3] is the sub-list for field type_name
+	6,  // 0: cairn.node.ScanPage.frames:type_name -> cairn.node.ScanFrame
+	9,  // 1: cairn.node.ScanFrame.header:type_name -> cairn.node.ShardHeader
+	10, // 2: cairn.node.ScanFrame.error:type_name -> cairn.node.Error
+	7,  // 3: cairn.node.Status.Look:input_type -> cairn.node.LookRequest
+	4,  // 4: cairn.node.Status.Scan:input_type -> cairn.node.ScanRequest
+	2,  // 5: cairn.node.Status.FreeAside:input_type -> cairn.node.FreeAsideRequest
+	0,  // 6: cairn.node.Status.ScrubMetadata:input_type -> cairn.node.ScrubMetadataRequest
+	8,  // 7: cairn.node.Status.Look:output_type -> cairn.node.LookAnswer
+	5,  // 8: cairn.node.Status.Scan:output_type -> cairn.node.ScanPage
+	3,  // 9: cairn.node.Status.FreeAside:output_type -> cairn.node.FreeAsideResponse
+	1,  // 10: cairn.node.Status.ScrubMetadata:output_type -> cairn.node.ScrubMetadataResponse
+	7,  // [7:11] is the sub-list for method output_type
+	3,  // [3:7] is the sub-list for method input_type
+	3,  // [3:3] is the sub-list for extension type_name
+	3,  // [3:3] is the sub-list for extension extendee
+	0,  // [0:3] is the sub-list for field type_name
 }
 
 func init() { file_proto_nodepb_status_proto_init() }
@@ -448,7 +536,7 @@ func file_proto_nodepb_status_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_proto_nodepb_status_proto_rawDesc), len(file_proto_nodepb_status_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   7,
+			NumMessages:   9,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -21,9 +21,10 @@ import (
 const _ = grpc.SupportPackageIsVersion9
 
 const (
-	Status_Look_FullMethodName      = "/cairn.node.Status/Look"
-	Status_Scan_FullMethodName      = "/cairn.node.Status/Scan"
-	Status_FreeAside_FullMethodName = "/cairn.node.Status/FreeAside"
+	Status_Look_FullMethodName          = "/cairn.node.Status/Look"
+	Status_Scan_FullMethodName          = "/cairn.node.Status/Scan"
+	Status_FreeAside_FullMethodName     = "/cairn.node.Status/FreeAside"
+	Status_ScrubMetadata_FullMethodName = "/cairn.node.Status/ScrubMetadata"
 )
 
 // StatusClient is the client API for Status service.
@@ -35,6 +36,9 @@ type StatusClient interface {
 	Scan(ctx context.Context, in *ScanRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[ScanPage], error)
 	// FreeAside deletes a directory that the node has set aside. A release that does not know it lists no such directory.
 	FreeAside(ctx context.Context, in *FreeAsideRequest, opts ...grpc.CallOption) (*FreeAsideResponse, error)
+	// ScrubMetadata reads all metadata tables of the node from its drives. The replicas of a release that does not know it
+	// do not count as intact.
+	ScrubMetadata(ctx context.Context, in *ScrubMetadataRequest, opts ...grpc.CallOption) (*ScrubMetadataResponse, error)
 }
 
 type statusClient struct {
@@ -84,6 +88,16 @@ func (c *statusClient) FreeAside(ctx context.Context, in *FreeAsideRequest, opts
 	return out, nil
 }
 
+func (c *statusClient) ScrubMetadata(ctx context.Context, in *ScrubMetadataRequest, opts ...grpc.CallOption) (*ScrubMetadataResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ScrubMetadataResponse)
+	err := c.cc.Invoke(ctx, Status_ScrubMetadata_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // StatusServer is the server API for Status service.
 // All implementations must embed UnimplementedStatusServer
 // for forward compatibility.
@@ -93,6 +107,9 @@ type StatusServer interface {
 	Scan(*ScanRequest, grpc.ServerStreamingServer[ScanPage]) error
 	// FreeAside deletes a directory that the node has set aside. A release that does not know it lists no such directory.
 	FreeAside(context.Context, *FreeAsideRequest) (*FreeAsideResponse, error)
+	// ScrubMetadata reads all metadata tables of the node from its drives. The replicas of a release that does not know it
+	// do not count as intact.
+	ScrubMetadata(context.Context, *ScrubMetadataRequest) (*ScrubMetadataResponse, error)
 	mustEmbedUnimplementedStatusServer()
 }
 
@@ -111,6 +128,9 @@ func (UnimplementedStatusServer) Scan(*ScanRequest, grpc.ServerStreamingServer[S
 }
 func (UnimplementedStatusServer) FreeAside(context.Context, *FreeAsideRequest) (*FreeAsideResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method FreeAside not implemented")
+}
+func (UnimplementedStatusServer) ScrubMetadata(context.Context, *ScrubMetadataRequest) (*ScrubMetadataResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method ScrubMetadata not implemented")
 }
 func (UnimplementedStatusServer) mustEmbedUnimplementedStatusServer() {}
 func (UnimplementedStatusServer) testEmbeddedByValue()                {}
@@ -180,6 +200,24 @@ func _Status_FreeAside_Handler(srv interface{}, ctx context.Context, dec func(in
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Status_ScrubMetadata_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ScrubMetadataRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(StatusServer).ScrubMetadata(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Status_ScrubMetadata_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(StatusServer).ScrubMetadata(ctx, req.(*ScrubMetadataRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // Status_ServiceDesc is the grpc.ServiceDesc for Status service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -194,6 +232,10 @@ var Status_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "FreeAside",
 			Handler:    _Status_FreeAside_Handler,
+		},
+		{
+			MethodName: "ScrubMetadata",
+			Handler:    _Status_ScrubMetadata_Handler,
 		},
 	},
 	Streams: []grpc.StreamDesc{

@@ -19,8 +19,8 @@ import (
 	"cairn/storage/placement"
 )
 
-// FreeAside deletes a directory that a node has set aside, after that node has read and compared all replicas of the
-// metadata. node "" is this node. Errors: NotFound (no such node, or status does not list the path), Conflict (the
+// FreeAside deletes a directory that a node has set aside, after that node has scrubbed and compared all replicas of
+// the metadata. node "" is this node. Errors: NotFound (no such node, or status does not list the path), Conflict (the
 // store may still need it), Unavailable.
 func (c *Core) FreeAside(ctx context.Context, node cluster.NodeID, path string) error {
 	if node == "" || node == c.nodeID() {
@@ -53,11 +53,10 @@ func (c *Core) freeAsideHere(ctx context.Context, path string) error {
 	s := c.Status(ctx)
 	why := unhealthy(&s, entries[i].Reason)
 	if why == "" {
-		replicas, err := c.newVerifier(false).Replicas(ctx)
-		if err != nil {
+		var err error
+		if why, err = c.checkReplicas(ctx); err != nil {
 			return errs.Newf(errs.Unavailable, "free", "", "cannot compare the replicas of the metadata, so nothing was deleted: try again (%v)", err)
 		}
-		why = unverified(c.Controller.Topology(), c.cfg.MetaVoters, replicas)
 	}
 	if why != "" {
 		return errs.Newf(errs.Conflict, "free", "", "the store may still need %s: %s. Run the command again when 'cairn status' and 'cairn verify' report no problem", path, why)
@@ -69,6 +68,30 @@ func (c *Core) freeAsideHere(ctx context.Context, path string) error {
 	c.aside.forget(path)
 	c.env.Logger.Info("deleted files that were set aside", "directory", path)
 	return nil
+}
+
+// checkReplicas scrubs and compares all replicas of the metadata, and returns why they do not suffice, or "".
+func (c *Core) checkReplicas(ctx context.Context) (why string, err error) {
+	// A replica that stops during the check may be missing in a later topology.
+	t := c.Controller.Topology()
+	intact, err := c.intactReplicas(ctx)
+	if err != nil {
+		return "", err
+	}
+	// The scrub comes first, because a comparison that reads a damaged block fails its drive.
+	for _, g := range slices.Sorted(maps.Keys(t.Groups)) {
+		if slices.ContainsFunc(t.Groups[g].Replicas, func(r cluster.Replica) bool { return !intact[r.ID] }) {
+			return fmt.Sprintf("a replica of metadata group %d is damaged or unreachable", g), nil
+		}
+	}
+	replicas, err := c.newVerifier(false).Replicas(ctx)
+	if err != nil {
+		return "", err
+	}
+	if slices.ContainsFunc(replicas, func(r verify.Replica) bool { return !intact[r.ID] }) {
+		return "a replica of the metadata was added during the check", nil
+	}
+	return unverified(t, c.cfg.MetaVoters, replicas), nil
 }
 
 // unhealthy returns the problem in a status that forbids freeing an entry, or "".
@@ -91,6 +114,11 @@ func unhealthy(s *status.Status, reason aside.Reason) string {
 func unverified(t *cluster.Topology, voters int, replicas []verify.Replica) string {
 	want, _ := placement.Voters(plan.Staying(t), voters)
 	for _, g := range slices.Sorted(maps.Keys(t.Groups)) {
+		for _, rec := range t.Groups[g].Replicas {
+			if !slices.ContainsFunc(replicas, func(r verify.Replica) bool { return r.ID == rec.ID }) {
+				return fmt.Sprintf("a replica of metadata group %d stopped during the check", g)
+			}
+		}
 		var hash []byte
 		have := 0
 		for _, r := range replicas {

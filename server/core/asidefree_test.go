@@ -32,6 +32,14 @@ func TestFreeingNeedsAllReplicasAlike(t *testing.T) {
 	}
 }
 
+// The comparison leaves out a replica that stops, and its group may have enough voters without it.
+func TestFreeingNeedsEveryRecordedReplica(t *testing.T) {
+	top := &cluster.Topology{Groups: map[cluster.GroupID]cluster.Group{1: {ID: 1, Replicas: []cluster.Replica{{ID: "left"}, {ID: "stopped"}}}}}
+	if unverified(top, 0, []verify.Replica{{Group: 1, ID: "left", Voter: true, Hash: []byte("rows")}}) == "" {
+		t.Error("a recorded replica was not compared, want a refusal")
+	}
+}
+
 func TestFreeingAReplacedDriveNeedsHealthyData(t *testing.T) {
 	s := &status.Status{Ready: true}
 	if why := unhealthy(s, aside.Corrupt); why != "" {

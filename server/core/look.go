@@ -44,7 +44,7 @@ func (c *Core) lookHere() *overview.Look {
 		lc := c.lifecycleHere()
 		l.Lifecycle = &lc
 		l.Events = c.Events.WorkersHere()
-		l.Damage = c.damageHere()
+		l.Damage, l.DamagedMetadata = c.damageHere(), c.damagedMetadataHere()
 		l.Found, l.Keys = c.found.Latest(), c.keysMissing()
 		l.Troubles = c.troublesHere(l.Keys)
 		l.Lift = c.liftHere()

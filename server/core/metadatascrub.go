@@ -2,12 +2,20 @@ package core
 
 import (
 	"context"
+	"fmt"
 	"slices"
+	"strings"
+	"sync"
 	"time"
 
 	"cairn/cluster"
 	"cairn/cluster/multiraft"
+	"cairn/cluster/rpc"
+	"cairn/proto/nodepb"
+	"cairn/server/status"
+	"cairn/server/verify"
 	"cairn/storage"
+	"cairn/storage/errs"
 	"cairn/storage/placement"
 )
 
@@ -17,6 +25,7 @@ type metadataScrub struct {
 	c     *Core
 	first time.Duration // see metadataScrubFirst
 	next  time.Time     // zero before the first step
+	again time.Time     // earliest time for another attempt to replace known damage
 }
 
 // metadataScrubFirst is the time from a start to the first scrub, so that a node that restarts daily is scrubbed, too.
@@ -31,7 +40,8 @@ func (w *metadataScrub) Step(ctx context.Context) (int64, bool, error) {
 	if w.next.IsZero() {
 		w.next = rested.Add(w.first)
 	}
-	if rested.Before(w.next) {
+	// The scrubs of intactReplicas find damage, too.
+	if rested.Before(w.next) && (rested.Before(w.again) || len(c.Groups.Damaged()) == 0) {
 		return 0, false, nil
 	}
 	found, err := c.Groups.Scrub(ctx, func() {
@@ -42,32 +52,108 @@ func (w *metadataScrub) Step(ctx context.Context) (int64, bool, error) {
 		return 0, false, err
 	}
 	w.next = time.Now().Add(metadataCheckEvery)
-	var damaged []storage.DriveID
-	for _, d := range found {
-		damaged = append(damaged, d.Drive)
+	if len(found) == 0 {
+		return 0, false, nil
+	}
+	w.again = time.Now().Add(metadataCheckAgain)
+	// Another node may be about to discard its own store, so only replicas that were just read count.
+	intact, err := c.intactReplicas(ctx)
+	if err != nil {
+		return 0, false, err
 	}
 	for _, d := range found {
-		if continuesWithout(c.Controller.Topology(), c.Groups.Status(), d.Drive, damaged) {
+		if continuesWithout(c.Controller.Topology(), c.Groups.Status(), d.Drive, intact) {
 			c.env.Logger.Error("metadata damaged, replacing it from the other replicas", "drive", d.Drive.Short(), "err", d.Err)
 			d.Discard()
 			continue
 		}
 		// The rest of the store is still readable, and may be the only copy.
-		c.env.Logger.Error("metadata damaged, and too few intact replicas are available to replace it: bring back missing drives, and run 'cairn verify'", "drive", d.Drive.Short(), "err", d.Err)
-		w.next = time.Now().Add(metadataCheckAgain)
+		c.env.Logger.Error("metadata damaged, and too few intact replicas are available to replace it: back up the metadata, and bring back missing drives", "drive", d.Drive.Short(), "err", d.Err)
 	}
 	return int64(len(found)), false, nil
 }
 
-// continuesWithout reports whether every group with a replica on a drive has enough working voters on undamaged drives.
+// metadataScrubWait limits the time in which another node reads all of its metadata without a pause.
+const metadataScrubWait = time.Hour
+
+// intactReplicas scrubs the metadata on all nodes now, and returns the replicas that run on undamaged drives. The
+// replicas of a node that does not respond are missing. Error: ctx's.
+func (c *Core) intactReplicas(ctx context.Context) (map[cluster.ReplicaID]bool, error) {
+	var (
+		mu     sync.Mutex
+		wg     sync.WaitGroup
+		intact = map[cluster.ReplicaID]bool{}
+	)
+	for id, n := range c.Controller.Topology().Nodes {
+		if c.node == nil || id == c.node.self || n.State == cluster.NodeRemoved {
+			continue
+		}
+		wg.Go(func() {
+			ids, err := c.node.scrubMetadata(ctx, id)
+			if err != nil {
+				c.env.Logger.Warn("cannot scrub metadata of another node", "peer", id, "err", err)
+			}
+			mu.Lock()
+			defer mu.Unlock()
+			for _, id := range ids {
+				intact[cluster.ReplicaID(id)] = true
+			}
+		})
+	}
+	here, _ := c.Groups.Intact(ctx) // its error is ctx's
+	wg.Wait()
+	for _, id := range here {
+		intact[id] = true
+	}
+	return intact, ctx.Err()
+}
+
+func (n *node) scrubMetadata(ctx context.Context, id cluster.NodeID) (intact []string, err error) {
+	conn, err := n.client.Conn(id, rpc.Meta)
+	if err != nil {
+		return nil, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, metadataScrubWait)
+	defer cancel()
+	resp, err := nodepb.NewStatusClient(conn).ScrubMetadata(ctx, &nodepb.ScrubMetadataRequest{})
+	return resp.GetIntact(), err
+}
+
+// ScrubMetadata implements nodepb.StatusServer.
+func (s lookServer) ScrubMetadata(ctx context.Context, _ *nodepb.ScrubMetadataRequest) (*nodepb.ScrubMetadataResponse, error) {
+	if !s.c.made.Load() {
+		return nil, errs.New(errs.Unavailable, "scrub", "", "the node is still starting: try again")
+	}
+	ids, err := s.c.Groups.Intact(ctx)
+	resp := &nodepb.ScrubMetadataResponse{}
+	for _, id := range ids {
+		resp.Intact = append(resp.Intact, string(id))
+	}
+	return resp, err
+}
+
+// damagedMetadataHere returns the damage that the latest scrub has found on this node's drives, for status.
+func (c *Core) damagedMetadataHere() (problems []status.Problem) {
+	t := c.Controller.Topology()
+	for _, d := range c.Groups.Damaged() {
+		problems = append(problems, status.Problem{
+			Kind: verify.KindReplica, Drive: c.Controller.Folder(t.Drives[d.Drive]),
+			Detail: fmt.Sprintf("the scrub of node %s found a damaged table (%v). cairn replaces it when enough other replicas are intact. If this message stays, run 'cairn backup metadata' before you restart a node, and bring back missing drives", c.nodeID(), d.Err),
+		})
+	}
+	slices.SortStableFunc(problems, func(a, b status.Problem) int { return strings.Compare(a.Drive, b.Drive) })
+	return problems
+}
+
+// continuesWithout reports whether every group with a replica on a drive has enough intact voters on other drives.
 // local is the status of the groups in this process, which is newer than the topology.
-func continuesWithout(t *cluster.Topology, local []multiraft.GroupStatus, drive storage.DriveID, damaged []storage.DriveID) bool {
+func continuesWithout(t *cluster.Topology, local []multiraft.GroupStatus, drive storage.DriveID, intact map[cluster.ReplicaID]bool) bool {
 	for _, g := range local {
 		if !slices.ContainsFunc(g.Replicas, func(r multiraft.ReplicaStatus) bool { return r.Drive == drive }) {
 			continue
 		}
 		var voters []cluster.Drive
-		intact := 0
+		left := 0
 		for _, r := range g.Replicas {
 			if !r.Voter {
 				continue
@@ -79,11 +165,11 @@ func continuesWithout(t *cluster.Topology, local []multiraft.GroupStatus, drive 
 					works = !rec.Lost && d.Node != t.Drives[drive].Node
 				}
 			}
-			if voters = append(voters, d); works && d.State == cluster.DriveActive && !slices.Contains(damaged, d.ID) {
-				intact++
+			if voters = append(voters, d); works && d.State == cluster.DriveActive && d.ID != drive && intact[r.ID] {
+				left++
 			}
 		}
-		if g.Leader == "" || intact < placement.VotersNeeded(voters, placement.HasPairs(t)) {
+		if g.Leader == "" || left < placement.VotersNeeded(voters, placement.HasPairs(t)) {
 			return false
 		}
 	}

@@ -89,8 +89,8 @@ func RecoverStopped(ctx context.Context, cfg config.Config, env Env, lost []stri
 	}
 }
 
-// withAwaited adds the drives for which a start waits although all groups have a majority. drives.json is outdated then,
-// and only a recovery corrects it.
+// withAwaited adds the drives for which a start waits although all groups have a majority. drives.json is outdated
+// then, and only a recovery corrects it.
 func withAwaited(plan status.RecoverPlan, s *controller.Stopped) status.RecoverPlan {
 	if len(plan.Groups) > 0 {
 		return plan

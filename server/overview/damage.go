@@ -120,6 +120,7 @@ func addFaults(looks map[cluster.NodeID]*Look, r *status.Redundancy) {
 	var found []*FoundLook
 	for _, id := range slices.Sorted(maps.Keys(looks)) {
 		l := looks[id]
+		r.Faults = append(r.Faults, l.DamagedMetadata...)
 		if found = append(found, l.Found); l.Keys != "" {
 			r.Faults = append(r.Faults, status.Problem{Kind: verify.KindKeys, Node: string(id), Detail: fmt.Sprintf("node %s cannot read encrypted data: %s", id, l.Keys)})
 		}

@@ -41,6 +41,8 @@ type Look struct {
 	Shares       string               `json:"shares,omitempty"`  // identifies the split of the default key that the drives of the node have
 	Traffic      *status.Traffic      `json:"traffic,omitempty"` // only if requested, and then alone
 
+	DamagedMetadata []status.Problem `json:"damaged_metadata,omitempty"` // found by the latest scrub of its drives
+
 	Lost string `json:"-"` // why the node did not report
 }
 
