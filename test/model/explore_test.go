@@ -4,6 +4,7 @@ import (
 	"flag"
 	"fmt"
 	"os"
+	"regexp"
 	"runtime"
 	"slices"
 	"strings"
@@ -17,10 +18,11 @@ import (
 )
 
 var (
-	exploreFor = flag.Duration("model.for", time.Minute, "how long TestExplore tries new seeds")
-	firstSeed  = flag.Uint64("model.seed", 0, "the first seed of TestExplore; 0 takes it from CAIRN_SEED")
-	shrinkRuns = flag.Int("model.shrink", shrinkRunsMax, "how many runs may be spent on shrinking one failure")
-	replayFile = flag.String("model.script", "testdata/smoke.txt", "the script that TestReplay runs")
+	exploreFor  = flag.Duration("model.for", time.Minute, "how long TestExplore tries new seeds")
+	firstSeed   = flag.Uint64("model.seed", 0, "the first seed of TestExplore; 0 takes it from CAIRN_SEED")
+	shrinkRuns  = flag.Int("model.shrink", shrinkRunsMax, "how many runs may be spent on shrinking one failure")
+	scriptsWith = flag.String("model.with", "", "TestExplore skips seeds whose script does not match this regular expression")
+	replayFile  = flag.String("model.script", "testdata/smoke.txt", "the script that TestReplay runs")
 )
 
 const (
@@ -77,13 +79,17 @@ func TestExplore(t *testing.T) {
 func explore(t *testing.T, first uint64, wanted func(seed uint64) bool) *exploration {
 	known := loadKnownFailures(t)
 	e := &exploration{commands: map[string]bool{}, met: map[[2]string]bool{}, seeds: map[string][]uint64{}}
-	began := time.Now()
+	selected, began := regexp.MustCompile(*scriptsWith), time.Now()
 	var started atomic.Uint64
 	var workers sync.WaitGroup
 	for range runtime.GOMAXPROCS(0) {
 		workers.Go(func() {
 			for seed := first + started.Add(1) - 1; wanted(seed); seed = first + started.Add(1) - 1 {
-				r := runScript(Generate(seed))
+				script := Generate(seed)
+				if !selected.MatchString(script.String()) {
+					continue
+				}
+				r := runScript(script)
 				if runs := e.addRun(r); runs%100 == 0 {
 					t.Logf("%d histories are done", runs)
 				}
