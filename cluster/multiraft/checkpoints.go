@@ -187,7 +187,8 @@ func (ds *driveStore) beginCheckpoint(done chan<- struct{}) bool {
 	go func() {
 		defer ds.users.leave()
 		row.Applied = ds.appliedIndexes()
-		if ds.log.SetMeta(checkpointName, encodeRow(row)) == nil { // an error fails the drive
+		// A drive that was taken away while idle can still be closed. A failed write would abandon its stores.
+		if (ds.d.Check == nil || ds.d.Check() == nil) && ds.log.SetMeta(checkpointName, encodeRow(row)) == nil {
 			c.add(row.Own.Number)
 			c.changes = changes
 		}
