@@ -138,7 +138,7 @@ func (c *Core) damagedMetadataHere() (problems []status.Problem) {
 	for _, d := range c.Groups.Damaged() {
 		problems = append(problems, status.Problem{
 			Kind: verify.KindReplica, Drive: c.Controller.Folder(t.Drives[d.Drive]),
-			Detail: fmt.Sprintf("the scrub of node %s found a damaged table (%v). cairn replaces it when enough other replicas are intact. If this message stays, run 'cairn backup metadata' before you restart a node, and bring back missing drives", c.nodeID(), d.Err),
+			Detail: fmt.Sprintf("the scrub of node %s found a damaged table (%v). cairn replaces it when enough other replicas are intact. If this message stays, run 'cairn backup metadata --to DIRECTORY' before you restart a node, and bring back missing drives", c.nodeID(), d.Err),
 		})
 	}
 	slices.SortStableFunc(problems, func(a, b status.Problem) int { return strings.Compare(a.Drive, b.Drive) })
