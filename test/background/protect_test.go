@@ -82,6 +82,9 @@ type ownDisks struct{ *vfsx.Mem }
 
 func (d ownDisks) StatID(name string) (vfsx.FileID, error) {
 	id, err := d.Mem.StatID(name)
+	if strings.HasSuffix(name, vfsx.FileKeysName) {
+		return id, err // it is compared with the ID of the open file
+	}
 	if _, drive, ok := strings.Cut(name, "drive-"); ok {
 		id.Dev = 100 + uint64(drive[0])
 	}

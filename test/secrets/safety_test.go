@@ -83,6 +83,9 @@ type ownDisks struct{ *vfsx.Mem }
 // StatID implements vfsx.FS.
 func (d ownDisks) StatID(name string) (vfsx.FileID, error) {
 	id, err := d.Mem.StatID(name)
+	if strings.HasSuffix(name, vfsx.FileKeysName) {
+		return id, err // it is compared with the ID of the open file
+	}
 	if _, drive, is := strings.Cut(name, "drive-"); is { // an open drive has another path than in the configuration, see vfsx.Hold
 		id.Dev = uint64(drive[0] - '0')
 	}
