@@ -13,6 +13,9 @@ import (
 //   - Fewer than two other replicas are left. The only one may have damage that no read has found yet. With more, a
 //     replica that works is removed only after its successor was filled, for which all rows were read and checked.
 //
+// A replica whose rows differ from those of the others may have writes that they lack, however many of them agree. Only
+// a comparison shows that, so the caller that has compared them uses SetAside before it has the replica removed.
+//
 // All groups of a drive share its stores. So cairn keeps a copy of both, which consists mostly of hard links.
 
 // copyDir is where the copy is made. It begins like the name of a store, so that its files are encrypted.
@@ -37,13 +40,34 @@ func (ds *driveStore) mayBeNeeded(g cluster.GroupID, id cluster.ReplicaID, other
 	return filled != nil, err
 }
 
-// keep sets a copy of the drive's stores aside, if a stopped replica may be needed and no earlier copy has it. The
-// caller holds the host's lock.
+// keep sets a copy of the drive's stores aside, if a stopped replica may be needed. The caller holds the host's lock.
 func (ds *driveStore) keep(g cluster.GroupID, id cluster.ReplicaID, others int) error {
 	needed, err := ds.mayBeNeeded(g, id, others)
 	if err != nil || !needed {
 		return err
 	}
+	return ds.copyAside(id)
+}
+
+// SetAside sets a copy of a running local replica aside. Errors: NotFound (it does not run here), DriveFailed,
+// Unavailable.
+func (h *Host) SetAside(id cluster.ReplicaID) error {
+	h.admin.Lock()
+	defer h.admin.Unlock()
+	r := h.replica(id)
+	if r == nil {
+		return errs.New(errs.NotFound, "multiraft.keep", string(id), "the replica does not run on this node")
+	}
+	if !r.ds.users.enter() {
+		return errs.New(errs.Unavailable, "multiraft.keep", string(id), "the drive is closing")
+	}
+	defer r.ds.users.leave()
+	return r.ds.copyAside(id)
+}
+
+// copyAside sets a copy of the drive's stores aside, unless an earlier copy has all of the replica. The caller holds
+// the host's lock.
+func (ds *driveStore) copyAside(id cluster.ReplicaID) error {
 	ends, err := ds.logEnds()
 	if end, copied := ds.kept[id]; err != nil || copied && end == ends[id] {
 		return err

@@ -183,6 +183,86 @@ func (*FreeAsideResponse) Descriptor() ([]byte, []int) {
 	return file_proto_nodepb_status_proto_rawDescGZIP(), []int{3}
 }
 
+type SetAsideRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Replica       string                 `protobuf:"bytes,1,opt,name=replica,proto3" json:"replica,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SetAsideRequest) Reset() {
+	*x = SetAsideRequest{}
+	mi := &file_proto_nodepb_status_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SetAsideRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SetAsideRequest) ProtoMessage() {}
+
+func (x *SetAsideRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_nodepb_status_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SetAsideRequest.ProtoReflect.Descriptor instead.
+func (*SetAsideRequest) Descriptor() ([]byte, []int) {
+	return file_proto_nodepb_status_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *SetAsideRequest) GetReplica() string {
+	if x != nil {
+		return x.Replica
+	}
+	return ""
+}
+
+type SetAsideResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SetAsideResponse) Reset() {
+	*x = SetAsideResponse{}
+	mi := &file_proto_nodepb_status_proto_msgTypes[5]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SetAsideResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SetAsideResponse) ProtoMessage() {}
+
+func (x *SetAsideResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_nodepb_status_proto_msgTypes[5]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SetAsideResponse.ProtoReflect.Descriptor instead.
+func (*SetAsideResponse) Descriptor() ([]byte, []int) {
+	return file_proto_nodepb_status_proto_rawDescGZIP(), []int{5}
+}
+
 type ScanRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Drive         []byte                 `protobuf:"bytes,1,opt,name=drive,proto3" json:"drive,omitempty"`
@@ -192,7 +272,7 @@ type ScanRequest struct {
 
 func (x *ScanRequest) Reset() {
 	*x = ScanRequest{}
-	mi := &file_proto_nodepb_status_proto_msgTypes[4]
+	mi := &file_proto_nodepb_status_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -204,7 +284,7 @@ func (x *ScanRequest) String() string {
 func (*ScanRequest) ProtoMessage() {}
 
 func (x *ScanRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_nodepb_status_proto_msgTypes[4]
+	mi := &file_proto_nodepb_status_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -217,7 +297,7 @@ func (x *ScanRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScanRequest.ProtoReflect.Descriptor instead.
 func (*ScanRequest) Descriptor() ([]byte, []int) {
-	return file_proto_nodepb_status_proto_rawDescGZIP(), []int{4}
+	return file_proto_nodepb_status_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *ScanRequest) GetDrive() []byte {
@@ -236,7 +316,7 @@ type ScanPage struct {
 
 func (x *ScanPage) Reset() {
 	*x = ScanPage{}
-	mi := &file_proto_nodepb_status_proto_msgTypes[5]
+	mi := &file_proto_nodepb_status_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -248,7 +328,7 @@ func (x *ScanPage) String() string {
 func (*ScanPage) ProtoMessage() {}
 
 func (x *ScanPage) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_nodepb_status_proto_msgTypes[5]
+	mi := &file_proto_nodepb_status_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -261,7 +341,7 @@ func (x *ScanPage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScanPage.ProtoReflect.Descriptor instead.
 func (*ScanPage) Descriptor() ([]byte, []int) {
-	return file_proto_nodepb_status_proto_rawDescGZIP(), []int{5}
+	return file_proto_nodepb_status_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *ScanPage) GetFrames() []*ScanFrame {
@@ -283,7 +363,7 @@ type ScanFrame struct {
 
 func (x *ScanFrame) Reset() {
 	*x = ScanFrame{}
-	mi := &file_proto_nodepb_status_proto_msgTypes[6]
+	mi := &file_proto_nodepb_status_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -295,7 +375,7 @@ func (x *ScanFrame) String() string {
 func (*ScanFrame) ProtoMessage() {}
 
 func (x *ScanFrame) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_nodepb_status_proto_msgTypes[6]
+	mi := &file_proto_nodepb_status_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -308,7 +388,7 @@ func (x *ScanFrame) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScanFrame.ProtoReflect.Descriptor instead.
 func (*ScanFrame) Descriptor() ([]byte, []int) {
-	return file_proto_nodepb_status_proto_rawDescGZIP(), []int{6}
+	return file_proto_nodepb_status_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *ScanFrame) GetHeader() *ShardHeader {
@@ -350,7 +430,7 @@ type LookRequest struct {
 
 func (x *LookRequest) Reset() {
 	*x = LookRequest{}
-	mi := &file_proto_nodepb_status_proto_msgTypes[7]
+	mi := &file_proto_nodepb_status_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -362,7 +442,7 @@ func (x *LookRequest) String() string {
 func (*LookRequest) ProtoMessage() {}
 
 func (x *LookRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_nodepb_status_proto_msgTypes[7]
+	mi := &file_proto_nodepb_status_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -375,7 +455,7 @@ func (x *LookRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LookRequest.ProtoReflect.Descriptor instead.
 func (*LookRequest) Descriptor() ([]byte, []int) {
-	return file_proto_nodepb_status_proto_rawDescGZIP(), []int{7}
+	return file_proto_nodepb_status_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *LookRequest) GetAudit() []byte {
@@ -402,7 +482,7 @@ type LookAnswer struct {
 
 func (x *LookAnswer) Reset() {
 	*x = LookAnswer{}
-	mi := &file_proto_nodepb_status_proto_msgTypes[8]
+	mi := &file_proto_nodepb_status_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -414,7 +494,7 @@ func (x *LookAnswer) String() string {
 func (*LookAnswer) ProtoMessage() {}
 
 func (x *LookAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_nodepb_status_proto_msgTypes[8]
+	mi := &file_proto_nodepb_status_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -427,7 +507,7 @@ func (x *LookAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LookAnswer.ProtoReflect.Descriptor instead.
 func (*LookAnswer) Descriptor() ([]byte, []int) {
-	return file_proto_nodepb_status_proto_rawDescGZIP(), []int{8}
+	return file_proto_nodepb_status_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *LookAnswer) GetJson() []byte {
@@ -455,7 +535,10 @@ const file_proto_nodepb_status_proto_rawDesc = "" +
 	"\x06intact\x18\x01 \x03(\tR\x06intact\"&\n" +
 	"\x10FreeAsideRequest\x12\x12\n" +
 	"\x04path\x18\x01 \x01(\tR\x04path\"\x13\n" +
-	"\x11FreeAsideResponse\"#\n" +
+	"\x11FreeAsideResponse\"+\n" +
+	"\x0fSetAsideRequest\x12\x18\n" +
+	"\areplica\x18\x01 \x01(\tR\areplica\"\x12\n" +
+	"\x10SetAsideResponse\"#\n" +
 	"\vScanRequest\x12\x14\n" +
 	"\x05drive\x18\x01 \x01(\fR\x05drive\"9\n" +
 	"\bScanPage\x12-\n" +
@@ -471,12 +554,13 @@ const file_proto_nodepb_status_proto_rawDesc = "" +
 	"\n" +
 	"LookAnswer\x12\x12\n" +
 	"\x04json\x18\x01 \x01(\fR\x04json\x12\x15\n" +
-	"\x05audit\x18\xd2\x01 \x01(\fR\x05audit2\x9a\x02\n" +
+	"\x05audit\x18\xd2\x01 \x01(\fR\x05audit2\xe1\x02\n" +
 	"\x06Status\x127\n" +
 	"\x04Look\x12\x17.cairn.node.LookRequest\x1a\x16.cairn.node.LookAnswer\x127\n" +
 	"\x04Scan\x12\x17.cairn.node.ScanRequest\x1a\x14.cairn.node.ScanPage0\x01\x12H\n" +
 	"\tFreeAside\x12\x1c.cairn.node.FreeAsideRequest\x1a\x1d.cairn.node.FreeAsideResponse\x12T\n" +
-	"\rScrubMetadata\x12 .cairn.node.ScrubMetadataRequest\x1a!.cairn.node.ScrubMetadataResponseB\x14Z\x12cairn/proto/nodepbb\x06proto3"
+	"\rScrubMetadata\x12 .cairn.node.ScrubMetadataRequest\x1a!.cairn.node.ScrubMetadataResponse\x12E\n" +
+	"\bSetAside\x12\x1b.cairn.node.SetAsideRequest\x1a\x1c.cairn.node.SetAsideResponseB\x14Z\x12cairn/proto/nodepbb\x06proto3"
 
 var (
 	file_proto_nodepb_status_proto_rawDescOnce sync.Once
@@ -490,34 +574,38 @@ func file_proto_nodepb_status_proto_rawDescGZIP() []byte {
 	return file_proto_nodepb_status_proto_rawDescData
 }
 
-var file_proto_nodepb_status_proto_msgTypes = make([]protoimpl.MessageInfo, 9)
+var file_proto_nodepb_status_proto_msgTypes = make([]protoimpl.MessageInfo, 11)
 var file_proto_nodepb_status_proto_goTypes = []any{
 	(*ScrubMetadataRequest)(nil),  // 0: cairn.node.ScrubMetadataRequest
 	(*ScrubMetadataResponse)(nil), // 1: cairn.node.ScrubMetadataResponse
 	(*FreeAsideRequest)(nil),      // 2: cairn.node.FreeAsideRequest
 	(*FreeAsideResponse)(nil),     // 3: cairn.node.FreeAsideResponse
-	(*ScanRequest)(nil),           // 4: cairn.node.ScanRequest
-	(*ScanPage)(nil),              // 5: cairn.node.ScanPage
-	(*ScanFrame)(nil),             // 6: cairn.node.ScanFrame
-	(*LookRequest)(nil),           // 7: cairn.node.LookRequest
-	(*LookAnswer)(nil),            // 8: cairn.node.LookAnswer
-	(*ShardHeader)(nil),           // 9: cairn.node.ShardHeader
-	(*Error)(nil),                 // 10: cairn.node.Error
+	(*SetAsideRequest)(nil),       // 4: cairn.node.SetAsideRequest
+	(*SetAsideResponse)(nil),      // 5: cairn.node.SetAsideResponse
+	(*ScanRequest)(nil),           // 6: cairn.node.ScanRequest
+	(*ScanPage)(nil),              // 7: cairn.node.ScanPage
+	(*ScanFrame)(nil),             // 8: cairn.node.ScanFrame
+	(*LookRequest)(nil),           // 9: cairn.node.LookRequest
+	(*LookAnswer)(nil),            // 10: cairn.node.LookAnswer
+	(*ShardHeader)(nil),           // 11: cairn.node.ShardHeader
+	(*Error)(nil),                 // 12: cairn.node.Error
 }
 var file_proto_nodepb_status_proto_depIdxs = []int32{
-	6,  // 0: cairn.node.ScanPage.frames:type_name -> cairn.node.ScanFrame
-	9,  // 1: cairn.node.ScanFrame.header:type_name -> cairn.node.ShardHeader
-	10, // 2: cairn.node.ScanFrame.error:type_name -> cairn.node.Error
-	7,  // 3: cairn.node.Status.Look:input_type -> cairn.node.LookRequest
-	4,  // 4: cairn.node.Status.Scan:input_type -> cairn.node.ScanRequest
+	8,  // 0: cairn.node.ScanPage.frames:type_name -> cairn.node.ScanFrame
+	11, // 1: cairn.node.ScanFrame.header:type_name -> cairn.node.ShardHeader
+	12, // 2: cairn.node.ScanFrame.error:type_name -> cairn.node.Error
+	9,  // 3: cairn.node.Status.Look:input_type -> cairn.node.LookRequest
+	6,  // 4: cairn.node.Status.Scan:input_type -> cairn.node.ScanRequest
 	2,  // 5: cairn.node.Status.FreeAside:input_type -> cairn.node.FreeAsideRequest
 	0,  // 6: cairn.node.Status.ScrubMetadata:input_type -> cairn.node.ScrubMetadataRequest
-	8,  // 7: cairn.node.Status.Look:output_type -> cairn.node.LookAnswer
-	5,  // 8: cairn.node.Status.Scan:output_type -> cairn.node.ScanPage
-	3,  // 9: cairn.node.Status.FreeAside:output_type -> cairn.node.FreeAsideResponse
-	1,  // 10: cairn.node.Status.ScrubMetadata:output_type -> cairn.node.ScrubMetadataResponse
-	7,  // [7:11] is the sub-list for method output_type
-	3,  // [3:7] is the sub-list for method input_type
+	4,  // 7: cairn.node.Status.SetAside:input_type -> cairn.node.SetAsideRequest
+	10, // 8: cairn.node.Status.Look:output_type -> cairn.node.LookAnswer
+	7,  // 9: cairn.node.Status.Scan:output_type -> cairn.node.ScanPage
+	3,  // 10: cairn.node.Status.FreeAside:output_type -> cairn.node.FreeAsideResponse
+	1,  // 11: cairn.node.Status.ScrubMetadata:output_type -> cairn.node.ScrubMetadataResponse
+	5,  // 12: cairn.node.Status.SetAside:output_type -> cairn.node.SetAsideResponse
+	8,  // [8:13] is the sub-list for method output_type
+	3,  // [3:8] is the sub-list for method input_type
 	3,  // [3:3] is the sub-list for extension type_name
 	3,  // [3:3] is the sub-list for extension extendee
 	0,  // [0:3] is the sub-list for field type_name
@@ -536,7 +624,7 @@ func file_proto_nodepb_status_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_proto_nodepb_status_proto_rawDesc), len(file_proto_nodepb_status_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   9,
+			NumMessages:   11,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -25,6 +25,7 @@ const (
 	Status_Scan_FullMethodName          = "/cairn.node.Status/Scan"
 	Status_FreeAside_FullMethodName     = "/cairn.node.Status/FreeAside"
 	Status_ScrubMetadata_FullMethodName = "/cairn.node.Status/ScrubMetadata"
+	Status_SetAside_FullMethodName      = "/cairn.node.Status/SetAside"
 )
 
 // StatusClient is the client API for Status service.
@@ -39,6 +40,8 @@ type StatusClient interface {
 	// ScrubMetadata reads all metadata tables of the node from its drives. The replicas of a release that does not know it
 	// do not count as intact.
 	ScrubMetadata(ctx context.Context, in *ScrubMetadataRequest, opts ...grpc.CallOption) (*ScrubMetadataResponse, error)
+	// SetAside sets a copy of a running metadata replica aside, before the checker has it replaced.
+	SetAside(ctx context.Context, in *SetAsideRequest, opts ...grpc.CallOption) (*SetAsideResponse, error)
 }
 
 type statusClient struct {
@@ -98,6 +101,16 @@ func (c *statusClient) ScrubMetadata(ctx context.Context, in *ScrubMetadataReque
 	return out, nil
 }
 
+func (c *statusClient) SetAside(ctx context.Context, in *SetAsideRequest, opts ...grpc.CallOption) (*SetAsideResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(SetAsideResponse)
+	err := c.cc.Invoke(ctx, Status_SetAside_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // StatusServer is the server API for Status service.
 // All implementations must embed UnimplementedStatusServer
 // for forward compatibility.
@@ -110,6 +123,8 @@ type StatusServer interface {
 	// ScrubMetadata reads all metadata tables of the node from its drives. The replicas of a release that does not know it
 	// do not count as intact.
 	ScrubMetadata(context.Context, *ScrubMetadataRequest) (*ScrubMetadataResponse, error)
+	// SetAside sets a copy of a running metadata replica aside, before the checker has it replaced.
+	SetAside(context.Context, *SetAsideRequest) (*SetAsideResponse, error)
 	mustEmbedUnimplementedStatusServer()
 }
 
@@ -131,6 +146,9 @@ func (UnimplementedStatusServer) FreeAside(context.Context, *FreeAsideRequest) (
 }
 func (UnimplementedStatusServer) ScrubMetadata(context.Context, *ScrubMetadataRequest) (*ScrubMetadataResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ScrubMetadata not implemented")
+}
+func (UnimplementedStatusServer) SetAside(context.Context, *SetAsideRequest) (*SetAsideResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method SetAside not implemented")
 }
 func (UnimplementedStatusServer) mustEmbedUnimplementedStatusServer() {}
 func (UnimplementedStatusServer) testEmbeddedByValue()                {}
@@ -218,6 +236,24 @@ func _Status_ScrubMetadata_Handler(srv interface{}, ctx context.Context, dec fun
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Status_SetAside_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(SetAsideRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(StatusServer).SetAside(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Status_SetAside_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(StatusServer).SetAside(ctx, req.(*SetAsideRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // Status_ServiceDesc is the grpc.ServiceDesc for Status service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -236,6 +272,10 @@ var Status_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "ScrubMetadata",
 			Handler:    _Status_ScrubMetadata_Handler,
+		},
+		{
+			MethodName: "SetAside",
+			Handler:    _Status_SetAside_Handler,
 		},
 	},
 	Streams: []grpc.StreamDesc{

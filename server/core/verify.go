@@ -7,8 +7,10 @@ import (
 
 	"cairn/cluster"
 	"cairn/cluster/plan"
+	"cairn/cluster/rpc"
 	"cairn/cluster/sysstate"
 	"cairn/proto/metapb"
+	"cairn/proto/nodepb"
 	"cairn/server/status"
 	"cairn/server/verify"
 	"cairn/storage"
@@ -64,6 +66,24 @@ func (c *Core) Verify(ctx context.Context, mend bool, progress func(status.Progr
 		c.found.Set(began, report.Problems)
 	}
 	return *report, err
+}
+
+// setReplicaAside has the node of a replica set a copy of it aside.
+func (c *Core) setReplicaAside(ctx context.Context, r verify.Replica) error {
+	node := c.Controller.Topology().Drives[r.Drive].Node
+	if c.node == nil || node == c.nodeID() {
+		return c.Groups.SetAside(r.ID)
+	}
+	conn, err := c.node.client.Conn(node, rpc.Meta)
+	if err == nil {
+		_, err = nodepb.NewStatusClient(conn).SetAside(ctx, &nodepb.SetAsideRequest{Replica: string(r.ID)})
+	}
+	return err
+}
+
+// SetAside implements nodepb.StatusServer.
+func (s lookServer) SetAside(_ context.Context, req *nodepb.SetAsideRequest) (*nodepb.SetAsideResponse, error) {
+	return &nodepb.SetAsideResponse{}, s.c.Groups.SetAside(cluster.ReplicaID(req.Replica))
 }
 
 // scanner returns a function that reads a drive's frames as the checker needs them.

@@ -232,8 +232,14 @@ const (
 )
 
 // replace records a replica as lost. The group then gets a new one, which is filled from the others. replace returns
-// when the new replica has the same content as the others.
+// when the new replica has the same content as the others. A replica that can be read is set aside first, because it
+// may be the only one with some writes.
 func (v *verifier) replace(ctx context.Context, r verify.Replica) error {
+	if r.Err == nil {
+		if err := v.c.setReplicaAside(ctx, r); err != nil {
+			return fmt.Errorf("its rows must be set aside first: %w", err)
+		}
+	}
 	_, err := v.meta.Sys(ctx, &metapb.SysCommand{Op: &metapb.SysCommand_ReplicaLost{ReplicaLost: &metapb.ReplicaLostOp{Group: uint64(r.Group), Replica: string(r.ID)}}})
 	if err != nil {
 		return err

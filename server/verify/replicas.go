@@ -126,6 +126,9 @@ func (r *run) reportReplicas(ctx context.Context) error {
 				p.Detail += "; it could not be replaced: " + err.Error()
 			} else {
 				p.Detail, p.Mended = p.Detail+"; it was replaced with a copy of the others", true
+				if x.Err == nil {
+					p.Detail += ", and its own rows were set aside: 'cairn status' lists the directory"
+				}
 			}
 		}
 		r.problem(p)

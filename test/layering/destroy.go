@@ -65,8 +65,8 @@ func destroyers() map[string]proof {
 
 		// Replicas of the metadata.
 		"cluster/multiraft.RemoveReplica": {"a replica of a group", "the group's leader has committed a configuration without it", "cluster/multiraft TestRemovalThatIsNotCommitted"},
-		"cluster/multiraft.keep":          {"a copy of the stores that was not completed", "no replica is destroyed before its copy is set aside", "cluster/multiraft TestLastOtherReplicaIsSetAside"},
-		"cluster/multiraft.destroy":       {"the rows of a replica", "a Removal, which only a committed configuration gives, or a ban; it is set aside if it is banned or one of the last two. Or it never acted, or its range was merged into another one. No merge on the drive needs its rows", "cluster/multiraft TestProofOfARemoval, TestLastOtherReplicaIsSetAside, TestLateNewerReplicaIsSetAside, test/splits TestFrozenRowsAreKept"},
+		"cluster/multiraft.copyAside":     {"a copy of the stores that was not completed", "no replica is destroyed before its copy is set aside", "cluster/multiraft TestLastOtherReplicaIsSetAside"},
+		"cluster/multiraft.destroy":       {"the rows of a replica", "a Removal, which only a committed configuration gives, or a ban; it is set aside if it is banned, one of the last two, or replaced because its rows differ. Or it never acted, or its range was merged into another one. No merge on the drive needs its rows", "cluster/multiraft TestProofOfARemoval, TestLastOtherReplicaIsSetAside, TestLateNewerReplicaIsSetAside, test/conditions TestDifferingReplicaIsSetAside, test/splits TestFrozenRowsAreKept"},
 		"cluster/controller.sweepStrays":  {"a replica that no topology records", "a Removal: its group has a majority without it", "cluster/controller TestLastCopyIsNoStray"},
 		"cluster/multiraft.bear":          {"rows of a range that was split off", "the split gives this drive no replica of the child, or that replica was removed before the split is replayed", "cluster/multiraft TestNoRowsWithoutAChild"},
 		"cluster/multiraft.clearAbsorbed": {"the frozen rows of a range", "the same batch begins to install a durable snapshot from after their merge", "test/splits TestSnapshotAfterAMerge"},

@@ -88,7 +88,7 @@ func TestMetadataIsSetAside(t *testing.T) {
 	allowed := map[string]string{
 		"storage/drive.openIndex":      "the index of a drive's shards",
 		"server/verify.close":          "the files of a running check",
-		"cluster/multiraft.keep":       "an incomplete copy of stores that are still in place",
+		"cluster/multiraft.copyAside":  "an incomplete copy of stores that are still in place",
 		"cluster/controller.clear":     "the stores that a restore was building",
 		"cluster/controller.swapDrive": "the empty directory in which a restore has built its stores",
 	}
