@@ -96,6 +96,7 @@ func AddDamage(t *cluster.Topology, looks map[cluster.NodeID]*Look, names func(s
 	}
 	r.Unreadable = unreadable(t, &s.Usage)
 	addFaults(looks, r)
+	working := addFailing(t, looks, s)
 	switch {
 	case !verified.IsZero():
 		r.Checked = TimeOf(verified)
@@ -112,7 +113,34 @@ func AddDamage(t *cluster.Topology, looks map[cluster.NodeID]*Look, names func(s
 		}
 	}
 	noRisk := r.AtRisk != nil && r.AtRisk.Objects == 0
-	r.Whole = noRisk && r.DirtySlots == 0 && r.RepairQueue == 0 && r.DamagedShards == 0 && r.LostObjects == 0 && r.Unreadable == 0 && len(r.Faults) == 0 && r.MoreFaults == 0 && len(r.NotKnown) == 0
+	r.Whole = noRisk && working && r.DirtySlots == 0 && r.RepairQueue == 0 && r.DamagedShards == 0 && r.LostObjects == 0 && r.Unreadable == 0 && len(r.Faults) == 0 && r.MoreFaults == 0 && len(r.NotKnown) == 0
+}
+
+// addFailing reports whether all drives with positions work. All other figures follow the topology, which records a
+// failure only later, so it adds those that the topology takes for active to what is not known.
+func addFailing(t *cluster.Topology, looks map[cluster.NodeID]*Look, s *status.Status) (working bool) {
+	placed := map[storage.DriveID]bool{}
+	for _, pg := range t.PGs {
+		for _, id := range pg.Drives {
+			placed[id] = true
+		}
+	}
+	working = true
+	for _, d := range t.SortedDrives() {
+		if !placed[d.ID] {
+			continue
+		}
+		l, id := looks[d.Node], d.ID.String()
+		switch {
+		case d.State != cluster.DriveActive:
+			working = false
+		case l == nil || l.Lost != "": // its node is reported
+		case !slices.ContainsFunc(l.Drives, func(o status.Drive) bool { return o.ID == id && !o.Fails() }):
+			working = false
+			s.Redundancy.NotKnown = append(s.Redundancy.NotKnown, fmt.Sprintf("what drive %s lacks: it does not work", d.ID.Short()))
+		}
+	}
+	return working
 }
 
 // addFaults adds problems that do not concern shards.

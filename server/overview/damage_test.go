@@ -52,3 +52,27 @@ func TestDamageOfAllNodes(t *testing.T) {
 		t.Errorf("two have found something: %+v, %+v", r, d)
 	}
 }
+
+// The topology takes a drive for active until its node can have the failure recorded.
+func TestNotHealthyWhileADriveFails(t *testing.T) {
+	id := storage.DriveID{1}
+	for name, c := range map[string]struct {
+		recorded cluster.DriveState
+		told     status.Drive
+	}{
+		"works":     {cluster.DriveActive, status.Drive{ID: id.String(), State: "active"}},
+		"old image": {cluster.DriveActive, status.Drive{ID: id.String(), State: "active", Fault: "holds an old image"}},
+		"not found": {cluster.DriveActive, status.Drive{State: "none"}},
+		"down":      {cluster.DriveDown, status.Drive{ID: id.String(), State: "down"}},
+	} {
+		top := &cluster.Topology{
+			Drives: map[storage.DriveID]cluster.Drive{id: {ID: id, Node: "a", State: c.recorded}},
+			PGs:    map[storage.PGID]cluster.PG{1: {ID: 1, Scheme: storage.Scheme{K: 1}, Drives: []storage.DriveID{id}}},
+		}
+		look := &Look{Drives: []status.Drive{c.told}, Damage: &DamageLook{Verified: time.Unix(5000, 0), Drives: repair.DrivesOf(top)}}
+		s := status.Status{Redundancy: status.Redundancy{AtRisk: &status.Risk{}}}
+		if AddDamage(top, map[cluster.NodeID]*Look{"a": look}, nil, &s); s.Redundancy.Whole != (name == "works") {
+			t.Errorf("%s: %+v", name, s.Redundancy)
+		}
+	}
+}

@@ -75,10 +75,10 @@ func Zones(t *cluster.Topology, drives []status.Drive) (out []status.Zone) {
 				z.BytesTotal += d.BytesTotal
 				z.BytesFree += d.BytesFree
 			}
-			switch d.State {
-			case cluster.DriveActive.String():
+			switch {
+			case d.State == cluster.DriveActive.String() && !d.Fails():
 				z.Active++
-			case status.Unknown:
+			case d.State == status.Unknown:
 				unknown++
 			}
 		}
