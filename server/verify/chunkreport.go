@@ -26,11 +26,17 @@ func (r *run) reportChunk(ctx context.Context, c *chunk, n *named, ref *metapb.C
 		r.unread[pg.Drives[at.index]]++
 	}
 	r.mu.Unlock()
-	if s, left := worstStripe(ref, x); left < int(ref.K) {
-		about(KindLost, "stripe %d has %d good shards and %d are needed: bring back the drives that are not readable, or restore the object from a backup", s, left, ref.K)
+	good := func(at place) bool { return x.good[at] || x.elsewhere[at] }
+	possible := func(at place) bool {
+		return good(at) || x.unread[at] && r.unchecked(pg.Drives[at.index]) || at.index < len(pg.Previous) && r.unchecked(pg.Previous[at.index])
+	}
+	if s, left := worstStripe(ref, possible); left < int(ref.K) {
+		about(KindLost, "stripe %d has at most %d good shards and %d are needed: put back a removed drive that has the others, or restore the object from a backup", s, left, ref.K)
 		if r.cfg.OnLost != nil {
-			r.cfg.OnLost(n.owner, ref, fmt.Sprintf("stripe %d has %d good shards and %d are needed", s, left, ref.K))
+			r.cfg.OnLost(n.owner, ref, fmt.Sprintf("stripe %d has at most %d good shards and %d are needed", s, left, ref.K))
 		}
+	} else if s, left := worstStripe(ref, good); left < int(ref.K) {
+		about(KindDrive, "stripe %d has %d good shards and %d are needed, but drives that were not checked may have more. Bring them back and verify again", s, left, ref.K)
 	}
 	for _, i := range indexesOf(x.missing) {
 		stripes, first := stripesOf(x.missing, i)
@@ -104,14 +110,14 @@ func (r *run) reportFrames(c *chunk, n *named, ref *metapb.ChunkRef, what string
 	})
 }
 
-// worstStripe returns the stripe with the fewest intact shards.
-func worstStripe(ref *metapb.ChunkRef, x *exam) (stripe, good int) {
+// worstStripe returns the stripe with the fewest shards that count as intact.
+func worstStripe(ref *metapb.ChunkRef, intact func(place) bool) (stripe, good int) {
 	l := layoutOf(ref)
 	good = l.Scheme.Shards()
 	for s := range l.Stripes() {
 		n := 0
 		for i := range l.Scheme.Shards() {
-			if x.good[place{s, i}] || x.elsewhere[place{s, i}] {
+			if intact(place{s, i}) {
 				n++
 			}
 		}

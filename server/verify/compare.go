@@ -259,6 +259,9 @@ func (r *run) lookAgain(ctx context.Context, c *chunk, n *named, ref *metapb.Chu
 		switch {
 		case ctx.Err() != nil:
 			return ctx.Err()
+		case err != nil && r.partial[pg.Drives[at.index]] && !x.missing[at].corrupt: // the scan may not have reached it
+			x.unread[at] = true
+			delete(x.missing, at)
 		case err != nil: // it cannot be checked: the result of the scan stays
 		case bad == nil:
 			x.good[at] = true

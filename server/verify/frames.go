@@ -13,7 +13,7 @@ import (
 
 // scan records every live frame of every drive.
 func (r *run) scan(ctx context.Context) error {
-	r.unread = map[storage.DriveID]int64{}
+	r.unread, r.partial = map[storage.DriveID]int64{}, map[storage.DriveID]bool{}
 	for id, d := range r.topo.Drives {
 		if _, ok := r.drives[id]; !ok && d.State != cluster.DriveRemoved {
 			detail := "the drive was not checked. Bring it back, or put an empty directory in its place to rebuild it"
@@ -43,10 +43,18 @@ func (r *run) scan(ctx context.Context) error {
 		case errors.As(err, new(scratchError)):
 			return err
 		default:
-			r.problem(r.on(status.Problem{Kind: KindDrive, Detail: err.Error() + "; its unread data counts as missing until it is read again"}, d.ID))
+			r.partial[d.ID] = true
+			r.problem(r.on(status.Problem{Kind: KindDrive, Detail: err.Error() + "; the rest of the drive was not checked. Bring it back and verify again"}, d.ID))
 		}
 	}
 	return nil
+}
+
+// unchecked reports whether a drive may have shards that the scan has not seen.
+func (r *run) unchecked(id storage.DriveID) bool {
+	_, read := r.drives[id]
+	d, recorded := r.cfg.Topology().Drives[id]
+	return recorded && d.State != cluster.DriveRemoved && (!read || r.partial[id])
 }
 
 // onDownNode reports whether a drive cannot be read because its node is down. Then nothing suggests that it is damaged.

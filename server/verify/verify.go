@@ -240,6 +240,7 @@ type run struct {
 	topo    *cluster.Topology // at the start
 	old     map[storage.PGID]bool
 	drives  map[storage.DriveID]int
+	partial map[storage.DriveID]bool // drives whose scan has failed
 	scratch *scratch
 	away    error // why a range could not be read, unless it is damaged
 

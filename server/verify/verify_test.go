@@ -590,3 +590,24 @@ func TestUnreachableReplicaIsNotDamaged(t *testing.T) {
 		}
 	}
 }
+
+// Drives that were not read, or not to their end, may still have the shards.
+func TestUncheckedDrivesLoseNothing(t *testing.T) {
+	for _, down := range []bool{true, false} {
+		w := newWorld()
+		w.fill()
+		for n := byte(1); down && n <= 5; n++ {
+			w.SetState(n, cluster.DriveDown)
+		}
+		rep := w.check(t, false, func(c *Config) {
+			c.Deep = false
+			c.OnLost = func(o storage.Owner, _ *metapb.ChunkRef, why string) { t.Errorf("%s is lost: %s", o.Key, why) }
+			for i := range len(c.Drives) - 1 {
+				c.Drives[i].Scan = func(context.Context, func(Frame) error) error { return errors.New("the drive is not open") }
+			}
+		})
+		if rep.Found == 0 || len(w.bad) > 0 || slices.ContainsFunc(rep.Problems, func(p status.Problem) bool { return p.Kind != KindDrive }) {
+			t.Errorf("want only drives that were not read, got %v and the bad shards %v", rep.Problems, w.bad)
+		}
+	}
+}
