@@ -500,7 +500,7 @@ func (c *Core) makeWorkers(tune *Tuning) error {
 	c.Repair = RepairWorkers{
 		Known: known, Census: c.Repair.Census, Lift: c.makeLift(m, complete.check), Relink: c.makeRelink(m, tune.RelinkHeld),
 		Rows:   repair.NewRows(repair.RowsConfig{Meta: m, Plane: plane, Topology: c.Controller.Topology, Logger: log}),
-		Resync: repair.NewResync(repair.ResyncConfig{Slots: &urgent{Controller: c.Controller}, Stores: stores, Local: c.Controller.Local, Plane: plane, Refers: m, Logger: log, Now: rangeTime}),
+		Resync: repair.NewResync(repair.ResyncConfig{Slots: &urgent{Controller: c.Controller}, Stores: stores, Local: c.Controller.Local, Plane: plane, Refers: m, Known: known, Logger: log, Now: rangeTime}),
 		Scrub: repair.NewScrub(repair.ScrubConfig{
 			Topology: c.Controller.Topology, Stores: stores, Local: c.Controller.Local, Plane: plane, Refers: m, Complete: complete.check, Known: known,
 			Progress: progressFile{c.env.FS, filepath.Join(c.cfg.DataDir, scrubName), 64 << 10}, Logger: log, Now: rangeTime,

@@ -56,6 +56,8 @@ type Census struct {
 	last   bool
 	under  bool   // a pass is in progress
 	drives uint64 // the drives when the pass began, see DrivesOf
+	unsure bool   // the pass has met a chunk whose state depends on drives that did not respond
+	next   time.Time
 }
 
 // NewCensus returns a Census.
@@ -71,7 +73,8 @@ func NewCensus(cfg CensusConfig) *Census {
 func (c *Census) Name() string { return "census" }
 
 // DrivesOf returns a checksum of the drives of all placement groups. It changes if a drive was replaced, rolled
-// back, or removed without a replacement.
+// back, or removed without a replacement. It also changes with a restore or a recovery, whose rows may name shards
+// that these drives no longer have.
 func DrivesOf(t *cluster.Topology) uint64 {
 	ids := map[storage.DriveID]bool{}
 	for _, pg := range t.PGs {
@@ -81,7 +84,7 @@ func DrivesOf(t *cluster.Topology) uint64 {
 			}
 		}
 	}
-	sum := uint64(1)
+	sum := 1 + uint64(t.KeepMS)
 	for id := range ids { // independent of the order
 		h := uint64(14695981039346656037)
 		for _, b := range id {
@@ -102,6 +105,12 @@ func filling(t *cluster.Topology) bool {
 	return false
 }
 
+// searching reports whether Relink may still find data that rows lack.
+func searching(t *cluster.Topology) bool { return t.Relink != 0 && t.Format >= cluster.Format3 }
+
+// censusRetry is the time after which a pass is repeated that could not check every chunk.
+const censusRetry = 30 * time.Second
+
 // censusStep is the number of chunks after which a step ends.
 const censusStep = 64
 
@@ -109,22 +118,25 @@ const censusStep = 64
 func (c *Census) Step(ctx context.Context) (done int64, more bool, err error) {
 	t := c.cfg.Topology()
 	drives := DrivesOf(t)
-	if c.cfg.Here != nil && !c.cfg.Here() {
+	if c.cfg.Here != nil && !c.cfg.Here() || searching(t) {
 		c.under = false
 		return 0, false, nil
 	}
 	if !c.under || drives != c.drives {
 		l := c.cfg.Known.looked()
-		if filling(t) || len(t.PGs) == 0 || l.Drives == drives && min(cluster.Ago(l.Counted, c.cfg.Now()), cluster.Ago(l.Verified, c.cfg.Now())) < c.cfg.Every {
+		if filling(t) || time.Now().Before(c.next) || len(t.PGs) == 0 || l.Drives == drives && min(cluster.Ago(l.Counted, c.cfg.Now()), cluster.Ago(l.Verified, c.cfg.Now())) < c.cfg.Every {
 			return 0, false, nil
 		}
-		c.under, c.drives, c.at, c.chunks, c.last = true, drives, Place{}, nil, false
+		c.under, c.drives, c.at, c.chunks, c.last, c.unsure = true, drives, Place{}, nil, false, false
 	}
 	for done < censusStep {
 		if len(c.chunks) == 0 {
 			if c.last {
-				c.under = false
-				c.cfg.Known.counted(c.drives)
+				if c.under = false; c.unsure {
+					c.next = time.Now().Add(censusRetry)
+				} else {
+					c.cfg.Known.counted(c.drives)
+				}
 				c.cfg.Known.Save(true)
 				return done, false, nil
 			}
@@ -148,8 +160,8 @@ func (c *Census) Step(ctx context.Context) (done int64, more bool, err error) {
 // count checks whether the shards that reads use exist for a chunk. If one is missing, it checks what is left.
 func (c *Census) count(ctx context.Context, t *cluster.Topology, n *NamedChunk) error {
 	x := examiner{topology: t, stores: c.cfg.Stores, refers: c.cfg.Refers}
-	d, _ := x.examine(ctx, n.Owner, n.Ref, (1<<n.Ref.K-1)&^n.Ref.Missing)
-	if ctx.Err() != nil || d.Shards == 0 && !d.Lost {
+	d, unsure := x.examine(ctx, n.Owner, n.Ref, (1<<n.Ref.K-1)&^n.Ref.Missing)
+	if ctx.Err() != nil || d.Shards == 0 && !d.Lost && (unsure == nil || x.readable(ctx, n.Owner, n.Ref)) {
 		return ctx.Err()
 	}
 	// The chunk may have been removed or moved since its row was read.
@@ -158,8 +170,12 @@ func (c *Census) count(ctx context.Context, t *cluster.Topology, n *NamedChunk) 
 		return err
 	}
 	x.topology = c.cfg.Topology()
-	if d, err = x.confirm(ctx, n.Owner, ref, 1<<(ref.K+ref.M)-1); d.Shards == 0 && !d.Lost {
-		return ctx.Err() // or its state cannot be determined now: the next pass does that
+	d, unsure = x.confirm(ctx, n.Owner, ref, 1<<(ref.K+ref.M)-1)
+	if !d.Lost && (d.Shards != 0 || unsure != nil) && !x.readable(ctx, n.Owner, ref) {
+		c.unsure = true
+	}
+	if d.Shards == 0 && !d.Lost {
+		return ctx.Err()
 	}
 	pg := x.topology.PGs[storage.PGID(ref.Pg)]
 	if !d.Lost && slices.ContainsFunc(indexesOf(d.Shards), func(i int) bool { return pg.DirtySince[i] != 0 }) {
@@ -168,4 +184,15 @@ func (c *Census) count(ctx context.Context, t *cluster.Topology, n *NamedChunk) 
 	d.Mend = true
 	c.cfg.Known.Found(d)
 	return ctx.Err()
+}
+
+// readable reports whether drives that respond have enough shards of the first stripe of a chunk.
+func (x *examiner) readable(ctx context.Context, owner storage.Owner, ref *metapb.ChunkRef) bool {
+	pg, intact := x.topology.PGs[storage.PGID(ref.Pg)], 0
+	for i := 0; i < min(len(pg.Drives), int(ref.K+ref.M)) && intact < int(ref.K); i++ {
+		if h, _ := x.shard(ctx, owner, ref, &pg, 0, i); h == good {
+			intact++
+		}
+	}
+	return intact == int(ref.K)
 }

@@ -74,6 +74,7 @@ type Known struct {
 		rot    map[storage.DriveID]*Rot
 		more   time.Time // when damage was last found that is not recorded; zero if all damage is recorded
 		looked looked
+		scope  knownScope
 		change uint64 // number of changes
 	}
 	saved   uint64 // the value of change when the file was last saved
@@ -84,6 +85,13 @@ type Known struct {
 type known struct {
 	Damage
 	tried Problem
+}
+
+// knownScope is what a verdict on a chunk depends on, apart from its shards.
+type knownScope struct {
+	drives uint64 // DrivesOf
+	active []storage.DriveID
+	relink int64
 }
 
 // looked contains the times of the latest complete checks.
@@ -285,6 +293,7 @@ func (k *Known) Problems() []Problem { return nil }
 // Step checks one chunk again, and repairs it if allowed.
 func (k *Known) Step(ctx context.Context) (done int64, more bool, err error) {
 	defer k.Save(false)
+	k.rescope(k.cfg.Topology())
 	d, ok := k.due()
 	if !ok {
 		k.forget()
@@ -315,6 +324,21 @@ func (k *Known) Step(ctx context.Context) (done int64, more bool, err error) {
 	e.tried.failed(time.Now(), knownBackoffMin, knownBackoffMax, err)
 	k.warner.warn("damage not repaired yet", "what", chunkName(e.Owner, e.Chunk), "lost", e.Lost, "err", err)
 	return 0, true, nil
+}
+
+// rescope ends the backoff of all records if the drives have changed, or a search after a restore has ended. The
+// operator acts on the list of lost objects, so an outdated verdict must not stand for up to an hour.
+func (k *Known) rescope(t *cluster.Topology) {
+	now := knownScope{DrivesOf(t), upDrives(t), t.Relink}
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if was := k.mu.scope; was.drives == now.drives && was.relink == now.relink && slices.Equal(was.active, now.active) {
+		return
+	}
+	k.mu.scope = now
+	for _, e := range k.mu.damage {
+		e.tried = Problem{}
+	}
 }
 
 // due returns the chunk that has waited longest for a check.
@@ -364,6 +388,25 @@ func (k *Known) again(ctx context.Context, d *Damage) (Damage, error) {
 		shards = 1<<(ref.K+ref.M) - 1
 	}
 	return x.confirm(ctx, d.Owner, ref, shards)
+}
+
+// suspect records a chunk that could not be rebuilt, if it is lost.
+func (k *Known) suspect(ctx context.Context, owner storage.Owner, chunk storage.ChunkID) {
+	if k == nil {
+		return
+	}
+	t := k.cfg.Topology()
+	if searching(t) {
+		return
+	}
+	ref, err := k.cfg.Refers.Ref(ctx, owner, chunk)
+	if err != nil || ref == nil {
+		return
+	}
+	x := examiner{topology: t, stores: k.cfg.Stores, refers: k.cfg.Refers}
+	if d, _ := x.confirm(ctx, owner, ref, 1<<(ref.K+ref.M)-1); d.Lost {
+		k.Found(d)
+	}
 }
 
 // examiner checks the shards of a chunk.

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"cairn/cluster"
 	"cairn/storage"
 	"cairn/storage/errs"
 	"cairn/test/bubble"
@@ -164,6 +165,47 @@ func TestGivenUpIsKnown(t *testing.T) {
 		w.wantWhole(t)
 		if len(k.Summary().Damage) != 0 {
 			t.Fatalf("%+v", k.Summary())
+		}
+	})
+}
+
+// TestVerdictIsCheckedWhenDrivesReturn checks that a lost chunk whose drives are back does not wait for its backoff.
+func TestVerdictIsCheckedWhenDrivesReturn(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		w := newWorld(3, 1)
+		o := w.put("k", w.AddPG(storage.Scheme{K: 1, M: 1}, 1, 2), 5000, 0)
+		w.SetState(1, cluster.DriveDown)
+		w.SetState(2, cluster.DriveDown)
+		k := w.known(nil)
+		k.Found(Damage{Owner: storage.Owner{Bucket: 1, Key: "k", Write: o.write}, Chunk: storage.ChunkID(o.data.Chunks[0].Id), Lost: true})
+		_, _, _ = k.Step(t.Context())
+		w.SetState(1, cluster.DriveActive)
+		w.SetState(2, cluster.DriveActive)
+		if _, _, _ = k.Step(t.Context()); len(k.Summary().Damage) != 0 {
+			t.Errorf("the verdict stands: %+v", k.Summary())
+		}
+	})
+}
+
+// TestCensusWithoutDrivesDoesNotCount checks that a pass is repeated if it could not tell whether a chunk is lost.
+func TestCensusWithoutDrivesDoesNotCount(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		w := newWorld(3, 1)
+		pg := w.AddPG(storage.Scheme{K: 1, M: 1}, 1, 2)
+		id := storage.ShardID{PG: pg, Chunk: storage.ChunkID(w.put("k", pg, 5000, 0).data.Chunks[0].Id)}
+		w.Drive(1).Drop(id)
+		id.Index = 1
+		w.Drive(2).Drop(id)
+		k, stores := w.known(nil), Stores(func(storage.DriveID) storage.ShardStore { return nil })
+		c := NewCensus(CensusConfig{Known: k, Named: w, Topology: w.Topology, Stores: func(id storage.DriveID) storage.ShardStore { return stores(id) }, Refers: w})
+		if _, _, _ = c.Step(t.Context()); !k.Summary().Counted.IsZero() || len(k.Summary().Damage) != 0 {
+			t.Fatalf("no drive has responded: %+v", k.Summary())
+		}
+		stores = w.Store
+		time.Sleep(censusRetry)
+		settle(t, c)
+		if s := k.Summary(); s.Counted.IsZero() || len(s.Damage) != 1 || !s.Damage[0].Lost {
+			t.Errorf("want one lost chunk: %+v", s)
 		}
 	})
 }

@@ -29,7 +29,9 @@ func (s *advisedStore) snapshotThenWrite(machines ...*machine) (images []*vfsx.M
 // caughtUp waits until the data is healthy after a rollback, and checks that this is true.
 func (s *advisedStore) caughtUp() {
 	s.Helper()
-	s.until("the data is healthy", func() bool { return strings.Contains(strings.Join(strings.Fields(s.do("cairn status")), " "), "data healthy") })
+	s.until("the data is healthy", func() bool {
+		return strings.Contains(strings.Join(strings.Fields(s.do("cairn status")), " "), "data healthy")
+	})
 	if c := s.status().Conditions; slices.ContainsFunc(c, func(c status.Condition) bool { return c.Name == "drive-rolled-back" && c.Severity != status.Notice }) {
 		s.Fatalf("the data is healthy while a drive is catching up: %+v", c)
 	}
