@@ -96,38 +96,42 @@ func (c *Controller) renewImage(s *slot, ident drive.Identity, starts uint64) (d
 	return ident, drive.WriteIdentity(fsys, s.Path, ident)
 }
 
-// onlyForPairs returns report as the multiraft.Drive.RolledBack of a store with at most two drives, and otherwise nil.
-// There, the other drive is no majority, so an old image keeps its replicas.
-func (c *Config) onlyForPairs(report func(error)) func(error) {
-	if c.Cluster != nil || len(c.Slots) > 2 {
-		return nil
-	}
-	return report
+// isPair returns multiraft.Drive.Pair.
+func (c *Config) isPair() bool { return c.Cluster == nil && len(c.Slots) <= 2 }
+
+// rollback is a report of multiraft.Drive.RolledBack.
+type rollback struct {
+	why  error
+	lost bool
 }
 
-// recordRollback has the shards of a pair's drive compared with the other one, if it was rolled back.
+// recordRollback has the shards of an old image that keeps its replicas compared with the other drives.
 func (c *Controller) recordRollback(ctx context.Context, s *slot, d *drive.Drive) error {
-	why := s.rolledBack.Load()
-	if why == nil {
+	found := s.rolledBack.Load()
+	if found == nil {
 		return nil
 	}
 	t, err := c.readTopology(ctx)
 	if err != nil {
 		return err
 	}
-	if t.Format < cluster.Format4 {
-		c.failSlot(s, d, *why)
-		return *why
-	}
 	id := d.ID()
-	if _, err := c.sys(ctx, readmitCommand(&metapb.ReadmitImageOp{Drive: id[:], KeepReplicas: true})); err != nil {
-		return err
+	switch {
+	case t.Format >= cluster.Format4:
+		if _, err := c.sys(ctx, readmitCommand(&metapb.ReadmitImageOp{Drive: id[:], KeepReplicas: true, MetadataLost: found.lost})); err != nil {
+			return err
+		}
+		c.log.Warn("drive was rolled back, comparing its data with other drives", "drive", id.Short(), "path", s.Path)
+	case found.lost: // the store has no other metadata
+		c.log.Error("drive with the only metadata was rolled back, so later writes are missing: run 'cairn verify'", "drive", id.Short(), "path", s.Path)
+	default:
+		c.failSlot(s, d, found.why)
+		return found.why
 	}
-	c.log.Warn("drive was rolled back, comparing its data with other drives", "drive", id.Short(), "path", s.Path)
 	if err := c.cfg.Groups.AcceptRollback(id); err != nil {
 		return err
 	}
-	s.rolledBack.CompareAndSwap(why, nil)
+	s.rolledBack.CompareAndSwap(found, nil)
 	return nil
 }
 

@@ -37,7 +37,7 @@ type slot struct {
 	retries retries      // slot loop only
 	since   atomic.Int64 // unix ns of the start of a check that has not ended; 0 is none
 
-	rolledBack atomic.Pointer[error] // see recordRollback
+	rolledBack atomic.Pointer[rollback] // see recordRollback
 
 	drv     *drive.Drive    // open; nil if not
 	id      storage.DriveID // of drv, or of the drive that was open here last
@@ -243,17 +243,17 @@ func (c *Controller) addToGroups(s *slot, ident drive.Identity, d *drive.Drive) 
 	s.rolledBack.Store(nil)
 	return c.cfg.Groups.AddDrive(multiraft.Drive{
 		ID: ident.DriveID, FS: d.FS(), Dir: s.Path,
-		Space: d.Space,
+		Space: d.Space, Pair: c.cfg.isPair(),
 		Check: func() error {
 			if err := d.Check(); !hasKind(err, errs.Foreign) {
 				return err
 			}
 			return nil // an old image still works, so its stores can be closed instead of abandoned
 		},
-		RolledBack: c.cfg.onlyForPairs(func(why error) {
-			s.rolledBack.Store(&why)
+		RolledBack: func(why error, lost bool) {
+			s.rolledBack.Store(&rollback{why, lost})
 			poke(c.poked)
-		}),
+		},
 		Writes: func() uint64 { return uint64(d.AppendedBytes()) },
 		Fail: func(err error) {
 			d.Fail(err)

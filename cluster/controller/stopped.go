@@ -83,8 +83,7 @@ func (s *Stopped) open() error {
 		if err != nil {
 			return errs.Wrap(errs.DriveFailed, "recover", f.Path, err)
 		}
-		ignore := s.cfg.onlyForPairs(func(error) {}) // the next start notices it again
-		if err := s.Host.AddDrive(multiraft.Drive{ID: f.Identity.DriveID, FS: fsys, Dir: f.Path, RolledBack: ignore}); err != nil {
+		if err := s.Host.AddDrive(multiraft.Drive{ID: f.Identity.DriveID, FS: fsys, Dir: f.Path, Pair: s.cfg.isPair()}); err != nil {
 			return err
 		}
 	}

@@ -1,6 +1,7 @@
 package multiraft
 
 import (
+	"bytes"
 	"context"
 	"maps"
 	"math/rand/v2"
@@ -36,6 +37,8 @@ type Checkpoint struct {
 	Drive  storage.DriveID `json:"drive"`
 	Start  Start           `json:"start"`
 	Number uint64          `json:"number"` // within the start; 0 until the drive has stored something
+	// Sole is set if the drive had the only replicas of its groups. Drives without replicas witness these checkpoints.
+	Sole bool `json:"sole,omitempty"`
 }
 
 const (
@@ -157,10 +160,11 @@ func (h *Host) Checkpoint(ctx context.Context) {
 		case <-ctx.Done():
 		}
 	}
+	slices.SortFunc(drives, func(a, b *driveStore) int { return bytes.Compare(a.d.ID[:], b.d.ID[:]) })
 	for _, c := range h.Checkpoints() {
-		for _, ds := range drives {
-			if ds.d.ID != c.Drive && ds.isWitness() {
-				ds.witness(ds.witnessedOf(c.Drive), c) // meetHere has compared them
+		for i, ds := range drives {
+			if was := ds.witnessedOf(c.Drive); ds.d.ID != c.Drive && (ds.isWitness() || was.Sole || c.Sole && i < 2) {
+				ds.witness(was, c) // meetHere has compared them
 			}
 		}
 	}
@@ -173,7 +177,7 @@ func (ds *driveStore) beginCheckpoint(done chan<- struct{}) bool {
 		return false
 	}
 	changes := ds.changes()
-	row := checkpointRow{Format: rowFormat, Own: Checkpoint{ds.d.ID, ds.starts.self, c.latest()}}
+	row := checkpointRow{Format: rowFormat, Own: Checkpoint{Drive: ds.d.ID, Start: ds.starts.self, Number: c.latest()}}
 	if changes != c.changes {
 		row.Own.Number += 1 + rand.Uint64N(numberStepMax)
 	}
@@ -223,7 +227,7 @@ func (h *Host) Rejected(id storage.DriveID) error {
 func (h *Host) Checkpoints() (all []Checkpoint) {
 	for _, ds := range h.openDrives() {
 		if ds.trusted() {
-			all = append(all, Checkpoint{ds.d.ID, ds.starts.self, ds.checkpoints.latest()})
+			all = append(all, Checkpoint{ds.d.ID, ds.starts.self, ds.checkpoints.latest(), ds.isSole()})
 		}
 	}
 	return all
@@ -236,13 +240,23 @@ func (ds *driveStore) isWitness() bool {
 	return len(ds.mu.replicas) > 0
 }
 
+// isSole reports whether the drive has replicas, and each is the only member of its group.
+func (ds *driveStore) isSole() bool {
+	ds.mu.Lock()
+	replicas := slices.Collect(maps.Values(ds.mu.replicas))
+	ds.mu.Unlock()
+	return len(replicas) > 0 && !slices.ContainsFunc(replicas, func(r *replica) bool {
+		return ds.h.replica(r.id) != r || len(r.configuration().Servers) != 1
+	})
+}
+
 // witness records a checkpoint of another drive, if the recorded one is still was.
 func (ds *driveStore) witness(was, now Checkpoint) {
 	c := &ds.checkpoints
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	have, known := c.witnessed[now.Drive]
-	stale := was.Start == now.Start && was.Number >= now.Number
+	stale := was.Start == now.Start && (was.Number > now.Number || was == now)
 	if have == was && !stale && (known || len(c.witnessed) < witnessedMax) {
 		c.witnessed[now.Drive], c.unsaved = now, true
 	}
@@ -311,18 +325,22 @@ func (ds *driveStore) compareCheckpoint(w Checkpoint) bool {
 	if last != nil && *last < w.Number && w.Start.Count >= accepted || w.Start == ds.starts.self && !ds.checkpoints.passed(w.Number) {
 		why = "an old image of it was put back: it lacks changes that other drives have seen"
 	}
-	if why != "" && !ds.reportRollback(why) {
+	switch {
+	case why == "":
+	case ds.d.Pair || w.Sole:
+		ds.reportRollback(why, w.Sole)
+	default:
 		ds.reject(why)
 	}
 	return ds.isRefused() == nil
 }
 
-// reportRollback informs the owner of a pair's drive, once. It returns false for other drives, which must stop.
-func (ds *driveStore) reportRollback(why string) bool {
-	if ds.d.RolledBack != nil && !ds.checkpoints.reported.Swap(true) {
-		ds.d.RolledBack(ds.refusal(why))
+// reportRollback informs the owner of an old image that keeps its replicas.
+func (ds *driveStore) reportRollback(why string, lost bool) {
+	ds.checkpoints.reported.Store(true)
+	if ds.d.RolledBack != nil {
+		ds.d.RolledBack(ds.refusal(why), lost)
 	}
-	return ds.d.RolledBack != nil
 }
 
 // AcceptRollback makes the present state of a drive the valid one: checkpoints of its earlier starts no longer count

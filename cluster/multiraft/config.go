@@ -60,10 +60,12 @@ type Drive struct {
 	// replica on the drive votes, leads, accepts entries or serves reads. The drive must be added again with empty stores.
 	// nil: no callback.
 	SetBack func(error)
-	// RolledBack is for the two drives of a pair, between which only their logs decide (history.go). If it is set, an old
-	// image keeps its replicas, and RolledBack is called instead of SetBack. It must not wait. The owner then calls
-	// AcceptRollback.
-	RolledBack func(error)
+	// RolledBack is called instead of SetBack if an old image keeps its replicas: in a pair, and if it had the only replicas
+	// of its groups, whose later changes are then lost. It must not wait. The owner then calls AcceptRollback. nil: no
+	// callback.
+	RolledBack func(why error, lost bool)
+	// Pair is set if the store has no more than two drives. Only their logs decide between them (history.go).
+	Pair bool
 	// Writes returns a number that grows when the drive stores data beside the metadata; see Checkpoint. nil: it has none.
 	Writes func() uint64
 }

@@ -76,6 +76,25 @@ func (o *outs) add(row outRow) (all outRow, news bool) {
 	return all, news
 }
 
+// liftMutual lifts the bans of a group if each of two drives was recovered without the other, and reports whether it
+// did. row is from the second drive. Their logs then decide (history.go), not the order in which they were opened.
+func (o *outs) liftMutual(row outRow) bool {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	all := o.groups[row.Group]
+	banned := func(id cluster.ReplicaID) bool { return slices.Contains(row.Kept, id) }
+	bans := func(id cluster.ReplicaID) bool { return slices.Contains(row.Out, id) }
+	if !slices.ContainsFunc(all.Out, banned) || !slices.ContainsFunc(all.Kept, bans) {
+		return false
+	}
+	all.Out, all.Kept = slices.DeleteFunc(slices.Clone(all.Out), banned), slices.DeleteFunc(slices.Clone(all.Kept), bans)
+	o.groups[row.Group] = all
+	for _, id := range row.Kept {
+		o.all.Delete(id)
+	}
+	return true
+}
+
 func (o *outs) has(id cluster.ReplicaID) bool {
 	_, ok := o.all.Load(id)
 	return ok
@@ -166,6 +185,9 @@ func (ds *driveStore) loadOuts() error {
 		var row outRow
 		if err := parseRow(b, &row); err != nil {
 			return err
+		}
+		if ds.d.Pair && ds.h.outs.liftMutual(row) {
+			continue
 		}
 		if slices.ContainsFunc(row.Kept, ds.h.outs.has) && !slices.ContainsFunc(row.Kept, func(id cluster.ReplicaID) bool { return !ds.h.outs.has(id) }) {
 			continue // each of two drives was recovered without the other. If both bans counted, no replica would be left

@@ -301,7 +301,7 @@ func (r *replica) hears(ctx context.Context, e *Envelope) error {
 	if r.isCut.Load() { // its drive may have been restarted since
 		return errGone(opMeeting, r.id)
 	}
-	if ds.d.RolledBack != nil { // of a pair: meetHere and history.go have compared the two
+	if ds.d.Pair { // meetHere and history.go have compared the two
 		return nil
 	}
 	if why := ds.contradicts(e.For); why != "" {
@@ -431,10 +431,15 @@ func (ds *driveStore) meetHere() {
 
 // compareWithMemoryOf reports whether the drive may still act, given what another one remembers of it.
 func (ds *driveStore) compareWithMemoryOf(o *driveStore) bool {
-	if why := ds.contradicts(o.remembers(ds.starts.self.Log)); why != "" && !ds.reportRollback(why) {
+	witnessed := o.witnessedOf(ds.d.ID)
+	switch why := ds.contradicts(o.remembers(ds.starts.self.Log)); {
+	case why == "":
+	case ds.d.Pair || witnessed.Sole:
+		ds.reportRollback(why, witnessed.Sole)
+	default:
 		ds.refuse(why)
 	}
-	return ds.compareCheckpoint(o.witnessedOf(ds.d.ID))
+	return ds.compareCheckpoint(witnessed)
 }
 
 // meetElsewhere informs drives in other processes of this drive's start. It ignores those that do not respond in time.

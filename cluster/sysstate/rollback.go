@@ -29,6 +29,9 @@ func (t *tx) readmitImage(op *metapb.ReadmitImageOp) error {
 		}
 		d.Starts = max(d.Starts, op.Starts) + startsLeap
 	}
+	if op.MetadataLost {
+		t.keepUnnamed()
+	}
 	d.RolledBackMs, t.res.Starts, t.moved = t.now, d.Starts, true
 	if err := put(t.b, driveKey(d.Id), d); err != nil {
 		return err

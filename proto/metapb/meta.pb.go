@@ -14659,6 +14659,7 @@ type ReadmitImageOp struct {
 	Drive         []byte                 `protobuf:"bytes,1,opt,name=drive,proto3" json:"drive,omitempty"`
 	Starts        uint64                 `protobuf:"varint,2,opt,name=starts,proto3" json:"starts,omitempty"`
 	KeepReplicas  bool                   `protobuf:"varint,3,opt,name=keep_replicas,json=keepReplicas,proto3" json:"keep_replicas,omitempty"`
+	MetadataLost  bool                   `protobuf:"varint,4,opt,name=metadata_lost,json=metadataLost,proto3" json:"metadata_lost,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -14710,6 +14711,13 @@ func (x *ReadmitImageOp) GetStarts() uint64 {
 func (x *ReadmitImageOp) GetKeepReplicas() bool {
 	if x != nil {
 		return x.KeepReplicas
+	}
+	return false
+}
+
+func (x *ReadmitImageOp) GetMetadataLost() bool {
+	if x != nil {
+		return x.MetadataLost
 	}
 	return false
 }
@@ -18930,11 +18938,12 @@ const file_proto_metapb_meta_proto_rawDesc = "" +
 	"\rReturnDriveOp\x12\x14\n" +
 	"\x05drive\x18\x01 \x01(\fR\x05drive\x12\x12\n" +
 	"\x04path\x18\x02 \x01(\tR\x04path\x12\x18\n" +
-	"\ainstead\x18\x03 \x01(\fR\ainstead\"c\n" +
+	"\ainstead\x18\x03 \x01(\fR\ainstead\"\x88\x01\n" +
 	"\x0eReadmitImageOp\x12\x14\n" +
 	"\x05drive\x18\x01 \x01(\fR\x05drive\x12\x16\n" +
 	"\x06starts\x18\x02 \x01(\x04R\x06starts\x12#\n" +
-	"\rkeep_replicas\x18\x03 \x01(\bR\fkeepReplicas\">\n" +
+	"\rkeep_replicas\x18\x03 \x01(\bR\fkeepReplicas\x12#\n" +
+	"\rmetadata_lost\x18\x04 \x01(\bR\fmetadataLost\">\n" +
 	"\fLeaveDriveOp\x12\x14\n" +
 	"\x05drive\x18\x01 \x01(\fR\x05drive\x12\x18\n" +
 	"\aleaving\x18\x02 \x01(\bR\aleaving\"T\n" +

@@ -4899,6 +4899,7 @@ func (m *ReadmitImageOp) CloneVT() *ReadmitImageOp {
 	r := new(ReadmitImageOp)
 	r.Starts = m.Starts
 	r.KeepReplicas = m.KeepReplicas
+	r.MetadataLost = m.MetadataLost
 	if rhs := m.Drive; rhs != nil {
 		tmpBytes := make([]byte, len(rhs))
 		copy(tmpBytes, rhs)
@@ -14214,6 +14215,9 @@ func (this *ReadmitImageOp) EqualVT(that *ReadmitImageOp) bool {
 		return false
 	}
 	if this.KeepReplicas != that.KeepReplicas {
+		return false
+	}
+	if this.MetadataLost != that.MetadataLost {
 		return false
 	}
 	return string(this.unknownFields) == string(that.unknownFields)
@@ -29208,6 +29212,16 @@ func (m *ReadmitImageOp) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
 	}
+	if m.MetadataLost {
+		i--
+		if m.MetadataLost {
+			dAtA[i] = 1
+		} else {
+			dAtA[i] = 0
+		}
+		i--
+		dAtA[i] = 0x20
+	}
 	if m.KeepReplicas {
 		i--
 		if m.KeepReplicas {
@@ -37793,6 +37807,9 @@ func (m *ReadmitImageOp) SizeVT() (n int) {
 		n += 1 + protohelpers.SizeOfVarint(uint64(m.Starts))
 	}
 	if m.KeepReplicas {
+		n += 2
+	}
+	if m.MetadataLost {
 		n += 2
 	}
 	n += len(m.unknownFields)
@@ -71289,6 +71306,26 @@ func (m *ReadmitImageOp) UnmarshalVT(dAtA []byte) error {
 				}
 			}
 			m.KeepReplicas = bool(v != 0)
+		case 4:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field MetadataLost", wireType)
+			}
+			var v int
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				v |= int(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+			m.MetadataLost = bool(v != 0)
 		default:
 			iNdEx = preIndex
 			skippy, err := protohelpers.Skip(dAtA[iNdEx:])

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -348,4 +349,50 @@ func TestTwoDrivesNewerOneIsLate(t *testing.T) {
 			})
 		})
 	}
+}
+
+// TestTwoDrivesBothWereRecovered checks that the drive with the latest writes wins, whichever is opened first.
+func TestTwoDrivesBothWereRecovered(t *testing.T) {
+	for slow := 1; slow <= 2; slow++ {
+		t.Run(fmt.Sprint("drive ", slow, " is slow"), func(t *testing.T) {
+			withPair(t, func(s *few) {
+				s.close()
+				s.lose(2)
+				s.recover(driveDir(2))
+				s.mustOpen()
+				time.Sleep(10 * time.Second)
+				s.close()
+				s.lose(1)
+				s.bring(2)
+				s.recover(driveDir(1))
+				s.mustOpen()
+				s.put("doc", 600)
+				s.put("large", 300_000)
+				s.close()
+				s.bring(1)
+				for range 2 { // the bans are still on the drives at the next start
+					s.slowOpen(slow)
+					s.mustOpen()
+					s.wantAll()
+					s.waitHealthy(2)
+					s.close()
+				}
+			})
+		})
+	}
+}
+
+// slowOpen makes a drive open its metadata 100 ms after the other one.
+func (s *few) slowOpen(i int) {
+	var once sync.Once
+	s.fs.SetHook(func(_ vfsx.Op, path string) error {
+		first := false
+		if strings.HasPrefix(path, driveDir(i)+"/raftlog/") {
+			once.Do(func() { first = true })
+		}
+		if first {
+			time.Sleep(100 * time.Millisecond)
+		}
+		return nil
+	})
 }

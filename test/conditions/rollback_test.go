@@ -191,6 +191,30 @@ func TestRolledBackVoterOfTwoMachinesStops(t *testing.T) {
 	})
 }
 
+func TestRollbackOfTheOnlyReplicaIsReported(t *testing.T) {
+	tier.Integration(t)
+	t.Chdir(t.TempDir())
+	bubble.Test(t, func(t *testing.T) {
+		s := &advisedStore{machine: newCluster(t, []string{"a1"})["a1"]}
+		defer s.halt()
+		s.fill()
+		time.Sleep(time.Minute)
+		replicas, dir := s.status().Groups[0].Replicas, ""
+		for _, d := range s.status().Drives {
+			if len(replicas) == 1 && d.ID == replicas[0].Drive {
+				dir = d.Path
+			}
+		}
+		image := s.snapshotThenWrite(s.machine)[0]
+		s.halt()
+		s.exchange(dir, image, dir)
+		s.start()
+		s.condition("drive-rolled-back:a1:"+dir, true)
+		s.until("status says that writes are missing", func() bool { return strings.Contains(s.do("cairn status"), "writes may be missing") })
+		s.wantFilled()
+	})
+}
+
 func TestCloneIsReported(t *testing.T) {
 	tier.Integration(t)
 	t.Chdir(t.TempDir())
