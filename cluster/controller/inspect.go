@@ -448,6 +448,9 @@ func (r *record) hold(found drive.Identity) string {
 	return ""
 }
 
+// SaysOldImage reports whether a DriveStatus.Fault, which may be from another node, is that of a rejected old image.
+func SaysOldImage(fault string) bool { return strings.Contains(fault, "an old image") }
+
 // checkQuorum finds out whether the store has to wait for drives, because without them it finds no leader. here are
 // those that it can use.
 func (s *Situation) checkQuorum(cfg *Config, here map[string]bool) {

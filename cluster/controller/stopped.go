@@ -2,9 +2,11 @@ package controller
 
 import (
 	"errors"
+	"fmt"
 	"io"
 	"path/filepath"
 	"slices"
+	"strings"
 
 	"github.com/cockroachdb/pebble/v2"
 
@@ -28,6 +30,8 @@ type Stopped struct {
 	reg   *registry
 	here  map[string]bool // see Situation.here
 	locks []io.Closer
+
+	rejected, images []Found // see Rejected and Images
 }
 
 // OpenStopped opens the remains of a store. It changes no more than a start of the metadata plane does. Errors:
@@ -68,32 +72,124 @@ func (s *Stopped) open() error {
 		return err
 	}
 	era = max(era, eraOf(sit.Slots))
-	var open []Found
+	var open, held []Found
 	for _, f := range sit.Slots {
-		if f.Err != nil || f.State != drive.Formatted || f.Hold != "" {
+		image := s.isHeldImage(f)
+		if f.Err != nil || f.State != drive.Formatted || f.Hold != "" && !image {
 			continue
 		}
 		if err := s.lock(f.Path); err != nil {
 			return err
 		}
-		if open = append(open, f); f.Identity.Era < era {
-			continue // its metadata was replaced while it was down
+		if !image {
+			open = append(open, f)
 		}
-		fsys, err := vfsx.Hold(s.cfg.FS, f.Path)
-		if err != nil {
-			return errs.Wrap(errs.DriveFailed, "recover", f.Path, err)
+		switch {
+		case f.Identity.Era < era: // its metadata was replaced while it was down
+		case image:
+			held = append(held, f)
+		default:
+			if err := s.add(f, false); err != nil {
+				return err
+			}
 		}
-		if err := s.Host.AddDrive(multiraft.Drive{ID: f.Identity.DriveID, FS: fsys, Dir: f.Path, Pair: s.cfg.isPair()}); err != nil {
+	}
+	s.rejected = slices.Concat(held, slices.DeleteFunc(slices.Clone(open), func(f Found) bool { return !s.isRejected(f) }))
+	if s.readTopology() != nil {
+		if err := s.openImages(); err != nil {
 			return err
 		}
+		open = append(open, held...)
 	}
 	if s.Memory, err = recall(&s.cfg, open); err != nil {
 		return err
 	}
-	if err := s.readTopology(); err != nil {
-		return errs.Newf(errs.Unavailable, "recover", s.cfg.DataDir, "no replica of the system group is left on the remaining drives (%v): only a backup has its data", err)
+	if err = s.readTopology(); err == nil {
+		return nil
+	}
+	advice := "only a backup has its data"
+	if len(s.rejected) > 0 {
+		advice = fmt.Sprintf("other drives reject the old images in %s. To continue with these images, disconnect the drives that were not put back, and repeat the command", strings.Join(s.Rejected(), ", "))
+	}
+	return errs.Newf(errs.Unavailable, "recover", s.cfg.DataDir, "no replica of the system group is left on the remaining drives (%v): %s", err, advice)
+}
+
+func (s *Stopped) add(f Found, ignoreRefusal bool) error {
+	fsys, err := vfsx.Hold(s.cfg.FS, f.Path)
+	if err != nil {
+		return errs.Wrap(errs.DriveFailed, "recover", f.Path, err)
+	}
+	return s.Host.AddDrive(multiraft.Drive{ID: f.Identity.DriveID, FS: fsys, Dir: f.Path, IgnoreRefusal: ignoreRefusal, Pair: s.cfg.isPair()})
+}
+
+// isHeldImage reports whether only the start counter in drives.json speaks against a drive.
+func (s *Stopped) isHeldImage(f Found) bool {
+	if s.reg == nil || f.Hold == "" {
+		return false
+	}
+	r := s.reg.find(f.Identity.DriveID)
+	return r != nil && r.isUsed() && f.Hold == r.hold(f.Identity)
+}
+
+func (s *Stopped) isRejected(f Found) bool { return s.Host.Rejected(f.Identity.DriveID) != nil }
+
+// openImages opens the old images, because nothing newer is left. They may still reject each other.
+func (s *Stopped) openImages() error {
+	for _, f := range s.rejected {
+		<-s.Host.DropDrive(f.Identity.DriveID)
+	}
+	all := s.rejected
+	for _, f := range all {
+		if err := s.add(f, true); err != nil {
+			return err
+		}
+	}
+	s.rejected = nil
+	for _, f := range all {
+		if s.isRejected(f) {
+			s.rejected = append(s.rejected, f)
+			continue
+		}
+		s.images, s.here[f.Identity.DriveID.String()] = append(s.images, f), true
 	}
 	return nil
+}
+
+// Rejected returns the directories of the old images that a recovery does not use.
+func (s *Stopped) Rejected() []string { return pathsOf(s.rejected) }
+
+// Images returns the directories of the old images that are open because nothing newer is left.
+func (s *Stopped) Images() []string { return pathsOf(s.images) }
+
+func pathsOf(all []Found) (paths []string) {
+	for _, f := range all {
+		paths = append(paths, f.Path)
+	}
+	slices.Sort(paths)
+	return paths
+}
+
+// AcceptImages lets the next start use the drives of Images.
+func (s *Stopped) AcceptImages() error {
+	held := false
+	for _, f := range s.images {
+		if f.Hold != "" {
+			s.reg.find(f.Identity.DriveID).Starts, held = f.Identity.Starts, true
+		}
+		if len(s.cfg.Slots) > 2 { // a pair stores no refusal, and its next start must still notice which image is older
+			if err := s.Host.AcceptRollback(f.Identity.DriveID); err != nil {
+				return err
+			}
+		}
+	}
+	if !held {
+		return nil
+	}
+	return s.writeRegistry()
+}
+
+func (s *Stopped) writeRegistry() error {
+	return errs.Wrap(errs.DriveFailed, "recover", s.cfg.DataDir, writeJSON(s.cfg.FS, filepath.Join(s.cfg.DataDir, registryName), s.reg))
 }
 
 // readTopology reads the topology as the newest log of the system group has it. After a power cut, the state may not
@@ -140,7 +236,7 @@ func (s *Stopped) Recovered(g cluster.GroupID, sole storage.DriveID) error {
 			s.reg.Groups[i].Voters = []string{sole.String()}
 		}
 	}
-	return errs.Wrap(errs.DriveFailed, "recover", s.cfg.DataDir, writeJSON(s.cfg.FS, filepath.Join(s.cfg.DataDir, registryName), s.reg))
+	return s.writeRegistry()
 }
 
 // Awaited returns the groups for which a start waits, according to drives.json, each with its missing drives.
@@ -167,7 +263,7 @@ func (s *Stopped) Awaited() map[cluster.GroupID][]cluster.Drive {
 // start records them again.
 func (s *Stopped) Forget(g cluster.GroupID) error {
 	s.reg.Groups = slices.DeleteFunc(s.reg.Groups, func(r groupRecord) bool { return r.ID == g })
-	return errs.Wrap(errs.DriveFailed, "recover", s.cfg.DataDir, writeJSON(s.cfg.FS, filepath.Join(s.cfg.DataDir, registryName), s.reg))
+	return s.writeRegistry()
 }
 
 // Close closes everything.

@@ -356,7 +356,7 @@ func (h *Host) AcceptRollback(id storage.DriveID) error {
 
 func (ds *driveStore) acceptRollback() error {
 	row := ds.starts.own
-	row.Accepted = row.Count
+	row.Accepted, row.Refused = row.Count, "" // see Drive.IgnoreRefusal
 	if e := ds.starts.refused.Load(); e != nil {
 		return e
 	}

@@ -121,7 +121,7 @@ func (ds *driveStore) beginStart(log string) error {
 	if err := ds.loadCheckpoints(); err != nil {
 		return err
 	}
-	if s.own.Refused != "" {
+	if s.own.Refused != "" && !ds.d.IgnoreRefusal {
 		s.refused.Store(ds.refusal(s.own.Refused))
 	}
 	if err := ds.log.SetMeta(startName, encodeRow(s.own)); err != nil {

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"cairn/cluster"
+	"cairn/cluster/controller"
 	"cairn/cluster/metarpc"
 	"cairn/cluster/multiraft"
 	"cairn/proto/metapb"
@@ -77,7 +78,25 @@ func (s *survivors) ask(ctx context.Context, memory *cluster.Memory) *recovery {
 
 // PlanRecover returns the metadata groups that have no quorum, and what is left of them.
 func (c *Core) PlanRecover(ctx context.Context) (status.RecoverPlan, error) {
-	return c.survivors().ask(ctx, &cluster.Memory{}).plan(), nil
+	r := c.survivors().ask(ctx, &cluster.Memory{})
+	return c.withRejected(ctx, r, r.plan()), nil
+}
+
+// withRejected adds the drives that are present, but rejected as old images. They are closed, so only the status of
+// their nodes tells them from missing ones.
+func (c *Core) withRejected(ctx context.Context, r *recovery, plan status.RecoverPlan) status.RecoverPlan {
+	if len(plan.Groups) == 0 {
+		return plan
+	}
+	ctx, cancel := context.WithTimeout(ctx, standingWait)
+	defer cancel()
+	for _, d := range c.driveStatus(r.t, c.looks(ctx, r.t), true) {
+		if id, err := storage.ParseDriveID(d.ID); err == nil && controller.SaysOldImage(d.Fault) {
+			plan.Rejected = append(plan.Rejected, r.place(id))
+		}
+	}
+	slices.Sort(plan.Rejected)
+	return plan
 }
 
 // Recover makes every group that has lost its majority continue with the newest remaining replica. lost names
@@ -95,7 +114,7 @@ func (c *Core) Recover(ctx context.Context, lost []string) (first status.Recover
 		}
 		plan := r.plan()
 		if round == 0 {
-			first = plan
+			first = c.withRejected(ctx, r, plan)
 		}
 		if len(plan.Groups) == 0 {
 			if waits := r.leaderless(); waits != 0 && round > 0 {

@@ -64,7 +64,7 @@ func RecoverStopped(ctx context.Context, cfg config.Config, env Env, lost []stri
 		if err := from.catchUp(ctx, r); err != nil {
 			return first, err
 		}
-		plan := withAwaited(r.plan(), s)
+		plan := withImages(withAwaited(r.plan(), s), s)
 		if round == 0 {
 			first = plan
 		}
@@ -72,6 +72,12 @@ func RecoverStopped(ctx context.Context, cfg config.Config, env Env, lost []stri
 			return first, nil
 		}
 		if len(plan.Groups) == 0 {
+			if why := r.agree(plan.Lost, lost, false); round == 0 && len(plan.Images) > 0 && len(why) > 0 {
+				return first, errs.Newf(errs.Conflict, "recover", "", "only old images are left: to continue with them, run %s", plan.Command())
+			}
+			if err := s.AcceptImages(); err != nil {
+				return first, err
+			}
 			return first, r.note(s) // again, if an earlier run was interrupted
 		}
 		next, err := r.next(plan, lost, round == 0)
@@ -102,6 +108,18 @@ func withAwaited(plan status.RecoverPlan, s *controller.Stopped) status.RecoverP
 	}
 	slices.Sort(plan.Lost)
 	plan.Lost = slices.Compact(plan.Lost)
+	return plan
+}
+
+// withImages adds the old images. The operator must name those that the store continues with, too: their latest state
+// is lost.
+func withImages(plan status.RecoverPlan, s *controller.Stopped) status.RecoverPlan {
+	if plan.Images = s.Images(); len(plan.Images) > 0 {
+		plan.Lost, plan.Outdated = slices.Compact(slices.Sorted(slices.Values(append(plan.Lost, plan.Images...)))), false
+	}
+	if len(plan.Groups) > 0 || len(plan.Images) > 0 {
+		plan.Rejected = s.Rejected()
+	}
 	return plan
 }
 

@@ -17,6 +17,11 @@ type RecoverPlan struct {
 	Lost   []string       `json:"lost"` // what is unreachable: nodes, and drives as NODE:DIRECTORY
 	// Outdated means that all groups have a quorum, but the data directory has older voters, on the drives in Lost.
 	Outdated bool `json:"outdated,omitempty"`
+	// Rejected are drives that are present, but were rejected as old images. They may have served clients since they were
+	// put back, and the recovery gives up those writes.
+	Rejected []string `json:"rejected,omitempty"`
+	// Images are old images with which the store continues, because nothing newer is left. They are in Lost, too.
+	Images []string `json:"images,omitempty"`
 }
 
 // RecoverGroup is a metadata group that has no quorum.
@@ -62,7 +67,7 @@ func (p *RecoverPlan) Print(w io.Writer) {
 		fmt.Fprintln(w, "If you can, bring them back. Otherwise, the recovery corrects that file, and changes no metadata.")
 		return
 	}
-	if len(p.Groups) == 0 {
+	if len(p.Groups) == 0 && len(p.Images) == 0 {
 		fmt.Fprintln(w, "all metadata groups have a quorum: there is nothing to recover")
 		return
 	}
@@ -77,6 +82,8 @@ func (p *RecoverPlan) Print(w io.Writer) {
 				replica = fmt.Sprintf("%s, last change %s", c.Drive, c.Until.UTC().Format("2006-01-02 15:04:05 UTC"))
 			}
 			switch {
+			case i == 0 && g.Refused == "" && len(p.Rejected) > 0: // a rejected drive may have later changes
+				fmt.Fprintf(w, "  %s: used for the recovery\n", replica)
 			case i == 0 && g.Refused != "":
 				fmt.Fprintf(w, "  %s: the newest\n", replica)
 			case i == 0:
@@ -90,16 +97,42 @@ func (p *RecoverPlan) Print(w io.Writer) {
 			}
 		}
 	}
-	fmt.Fprintf(w, "lost:  %s\n", strings.Join(p.Lost, ", "))
-	fmt.Fprintln(w, "If you can, bring back what is lost: then no data is lost.")
+	present := slices.Concat(p.Rejected, p.Images)
+	missing := slices.DeleteFunc(slices.Clone(p.Lost), func(name string) bool { return slices.Contains(present, name) })
+	if len(missing) > 0 {
+		fmt.Fprintf(w, "lost:  %s\n", strings.Join(missing, ", "))
+	}
+	if len(present) == 0 {
+		fmt.Fprintln(w, "If you can, bring back what is lost: then no data is lost.")
+	} else {
+		p.printImages(w)
+	}
 	switch refused := slices.ContainsFunc(p.Groups, func(g RecoverGroup) bool { return g.Refused != "" }); {
+	case len(p.Groups) == 0:
 	case p.Next() == nil:
 		fmt.Fprintln(w, "Otherwise, restore a backup: cairn cannot recover any of these groups.")
 	case refused:
 		fmt.Fprintln(w, "Otherwise, restore a backup: cairn can recover only some of these groups, and the data of the others stays unavailable.")
 		fmt.Fprintln(w, "The groups that it can recover may lack the last writes before the loss.")
+	case len(present) > 0:
+		fmt.Fprintln(w, "Otherwise, cairn recovers the groups from the replicas shown above.")
 	default:
 		fmt.Fprintln(w, "If the loss is permanent, cairn recovers the groups from the newest replicas.")
 		fmt.Fprintln(w, "The last writes before the loss may then be missing. Everything up to the last changes shown above is kept.")
 	}
+}
+
+// printImages says which writes are at stake if drives were put back from snapshots.
+func (p *RecoverPlan) printImages(w io.Writer) {
+	if len(p.Images) > 0 {
+		fmt.Fprintf(w, "only old images are left: %s\n", strings.Join(p.Images, ", "))
+		fmt.Fprintln(w, "The recovery continues with these images, and gives up all writes that they lack.")
+		fmt.Fprintln(w, "In --lost, their names mean that their latest state is lost.")
+	}
+	if len(p.Rejected) > 0 {
+		fmt.Fprintf(w, "present, but rejected as old images: %s\n", strings.Join(p.Rejected, ", "))
+		fmt.Fprintln(w, "CAUTION: if these drives served clients after they were put back, the recovery gives up those writes.")
+		fmt.Fprintln(w, "To keep those writes instead, do not start this recovery: see \"Two histories\" in docs/operations.md.")
+	}
+	fmt.Fprintln(w, "If you can, bring back all drives in their latest state.")
 }

@@ -126,9 +126,43 @@ func TestStoreWithTwoOfThreeDrivesRolledBackSaysWhatToDo(t *testing.T) {
 		}
 		s.halt()
 		s.said = s.do("cairn recover")
+		s.wantRejected(s.drive("a", 1) + ", " + s.drive("b", 1))
 		s.goOn()
 		s.start()
 		s.condition("drive-rolled-back:"+s.drive("a", 1), true)
+		s.wantFilled()
+	})
+}
+
+// wantRejected checks that the plan of a recovery does not pass old images off as missing drives.
+func (s *advisedStore) wantRejected(drives string) {
+	s.Helper()
+	if !strings.Contains(s.said, "rejected as old images: "+drives) || !strings.Contains(s.said, "gives up those writes") ||
+		strings.Contains(s.said, "no data is lost") {
+		s.Errorf("the plan does not warn of the writes on %s:\n%s", drives, s.said)
+	}
+}
+
+func TestStoreWithAllDrivesRolledBackSaysWhatToDo(t *testing.T) {
+	tier.Integration(t)
+	t.Chdir(t.TempDir())
+	bubble.Test(t, func(t *testing.T) {
+		s := &advisedStore{machine: newMachine(t, "zones: 3", "drives-per-zone: 1")}
+		s.start()
+		defer s.halt()
+		s.fill()
+		s.halt()
+		image := s.fs.KillClone()
+		s.start()
+		s.halt()
+		for _, zone := range []string{"a", "b", "c"} {
+			s.exchange(s.drive(zone, 1), image, s.drive(zone, 1))
+		}
+		if s.said = s.do("cairn recover"); !strings.Contains(s.said, "only old images are left") {
+			t.Errorf("the plan does not mention old images:\n%s", s.said)
+		}
+		s.goOn()
+		s.start()
 		s.wantFilled()
 	})
 }
@@ -182,6 +216,7 @@ func TestRolledBackVoterOfTwoMachinesStops(t *testing.T) {
 		time.Sleep(30 * time.Second)
 		s.machine = b1
 		s.said = s.do("cairn recover")
+		s.wantRejected("a1:")
 		s.goOn()
 		s.condition("drive-rolled-back:a1:"+a1.drive("a", 1), true)
 		s.caughtUp()

@@ -81,6 +81,10 @@ func (r *recoverCmd) Run(ctx context.Context, d Deps) error {
 		if !planned {
 			told = "done: drives.json is corrected. Start the server"
 		}
+	case len(plan.Groups) == 0 && len(plan.Images) > 0:
+		if !planned {
+			told = "done: the store continues with the old images. Start the server, then run 'cairn verify'"
+		}
 	case len(plan.Groups) == 0 || planned && plan.Next() == nil:
 		return nil
 	case !planned:
