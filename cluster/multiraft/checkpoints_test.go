@@ -135,13 +135,14 @@ func TestReplicaOfAnotherHistoryIsBanned(t *testing.T) {
 				}
 				o.cells[witness].waitLeader(1)
 				o.cells[witness].propose(1, "set k lost")
-				o.part([2]int{witness, old}, [2]int{witness, behind})
+				o.part([2]int{witness, old}, [2]int{witness, behind}, [2]int{old, behind})
 				if name == "after a power cut" { // its state forgets the command
 					o.cells[witness].checkpoint()
 					o.restart(witness, 1)
 				}
 				o.cells[old].fs = image
 				o.restart(old, 1)
+				o.part([2]int{witness, old}, [2]int{witness, behind}) // only now, so that the command reaches no other replica
 				time.Sleep(time.Minute)
 				o.propose("set k fork")
 				o.propose("set other fork")
