@@ -60,9 +60,9 @@ type Drive struct {
 	// replica on the drive votes, leads, accepts entries or serves reads. The drive must be added again with empty stores.
 	// nil: no callback.
 	SetBack func(error)
-	// RolledBack is called instead of SetBack if an old image keeps its replicas: in a pair, and if it had the only replicas
-	// of its groups, whose later changes are then lost. It must not wait. The owner then calls AcceptRollback. nil: no
-	// callback.
+	// RolledBack is called instead of SetBack if an old image keeps its replicas: in a pair, and if it had the only
+	// replicas of its groups, whose later changes are then lost. It must not wait. The owner then calls AcceptRollback.
+	// nil: no callback.
 	RolledBack func(why error, lost bool)
 	// Pair is set if the store has no more than two drives. Only their logs decide between them (history.go).
 	Pair bool
