@@ -2,18 +2,67 @@ package s3api
 
 import (
 	"context"
+	"errors"
+	"slices"
 
+	"cairn/proto/metapb"
 	"cairn/proto/sitepb"
 	"cairn/s3api/objects"
 	"cairn/s3api/s3err"
+	"cairn/storage/errs"
 )
 
 // Failover handles what other sites send about homes and whole stores: *failover.Service.
 type Failover interface {
 	// Serve handles a call without a bucket, and authorizes it. It returns the encoded response.
 	Serve(ctx context.Context, acct objects.Account, call string, message []byte) ([]byte, error)
-	// Vouch returns the account with which a call acts on a bucket.
-	Vouch(ctx context.Context, acct objects.Account, bucket string) (objects.Account, error)
+	// Admit checks the fence of a call on a bucket, and returns the account with which the call acts on it.
+	Admit(ctx context.Context, acct objects.Account, bucket, call string, f *sitepb.Fence) (objects.Account, error)
+	// Acknowledge returns the fence of the response to such a call. It may change the mark in state, which may be nil.
+	Acknowledge(ctx context.Context, acct objects.Account, bucket, call string, f *sitepb.Fence, state *sitepb.BucketState) (*sitepb.Fence, error)
+}
+
+// admitCall sets the account and the fence of a call on a bucket.
+func (q *request) admitCall(name string, call *siteCall) (err error) {
+	if call.acct = q.acct; q.h.cfg.Failover == nil {
+		return nil
+	}
+	if call.fence, err = sitepb.FenceOf(call.message); err != nil {
+		return malformedCall()
+	}
+	call.acct, err = q.h.cfg.Failover.Admit(q.r.Context(), q.acct, q.bucket, name, call.fence)
+	if e := (*errs.Error)(nil); errors.As(err, &e) && e.Kind == errs.Busy { // the other site's status shows the reason
+		return &s3err.Error{Code: s3err.SlowDown, Message: e.Detail, Err: err}
+	}
+	return err
+}
+
+// acknowledge encodes the response to a call on a bucket. The call's fence counts only if the response shows that the
+// caller may replicate.
+func (q *request) acknowledge(name string, call *siteCall, out siteMessage) ([]byte, error) {
+	var state *sitepb.BucketState
+	var allowed bool
+	stored := func(r *sitepb.Result) bool { return r.GetOutcome() != metapb.ReplicaOutcome_REPLICA_REJECTED }
+	switch out := out.(type) {
+	case *sitepb.BucketState:
+		state, allowed = out, true
+	case *sitepb.PutResponse:
+		state, allowed = out.State, out.State != nil || slices.ContainsFunc(out.Results, stored)
+	case *sitepb.Result:
+		allowed = name == sitepb.CallComplete && stored(out)
+	}
+	if !allowed || call.fence == nil {
+		return out.MarshalVT()
+	}
+	fence, err := q.h.cfg.Failover.Acknowledge(q.r.Context(), q.acct, q.bucket, name, call.fence, state)
+	if err != nil {
+		return nil, err
+	}
+	encoded, err := out.MarshalVT()
+	if err != nil {
+		return nil, err
+	}
+	return sitepb.WithFence(encoded, fence)
 }
 
 // callStore handles the calls of other sites that name no bucket.

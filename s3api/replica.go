@@ -35,6 +35,7 @@ const replicasAtOnce = 32
 // siteCall is the body of a call from another site: a message, and the data that it announces.
 type siteCall struct {
 	acct    objects.Account // with which it acts on the bucket
+	fence   *sitepb.Fence   // nil: it has none
 	message []byte
 	data    []byte    // if the body is small enough to be read at once
 	stream  io.Reader // otherwise; the message is verified only when this has ended
@@ -59,11 +60,8 @@ func replicate(q *request) (*response, error) {
 	if err != nil {
 		return nil, err
 	}
-	call.acct = q.acct
-	if f := q.h.cfg.Failover; f != nil {
-		if call.acct, err = f.Vouch(q.r.Context(), q.acct, q.bucket); err != nil {
-			return nil, err
-		}
+	if err := q.admitCall(name, call); err != nil {
+		return nil, err
 	}
 	out, err := handle(q, call)
 	if message := lacking(err); message != "" {
@@ -71,7 +69,7 @@ func replicate(q *request) (*response, error) {
 	} else if err != nil {
 		return nil, err
 	}
-	encoded, err := out.MarshalVT()
+	encoded, err := q.acknowledge(name, call, out)
 	q.out.B, q.resp.xml, q.resp.other = append(q.out.B[:0], encoded...), true, sitepb.ContentType
 	return q.ok(), err
 }

@@ -14,7 +14,7 @@ import (
 
 // Replication implements admin.Backend.
 func (s *Server) Replication(ctx context.Context, bucket string) ([]status.Replication, error) {
-	return s.core.Replication.Status(ctx, bucket)
+	return s.core.Replication.TestedStatus(ctx, bucket)
 }
 
 // AddReplication implements admin.Backend.

@@ -334,6 +334,12 @@ func (c *Client) StoreID() string { return c.cfg.Topology().StoreID }
 // Era returns how often the store's metadata was restored or recovered.
 func (c *Client) Era() cluster.Era { return cluster.EraOf(c.cfg.Topology().Version) }
 
+// Recovery returns a number that changes whenever a group may have lost commands in a restore or a recovery, or 0.
+func (c *Client) Recovery() int64 { return c.cfg.Topology().KeepMS }
+
+// ClockMS returns the time of this node's clock, in unix ms. Unlike NowMS, it goes back when the clock is corrected.
+func (c *Client) ClockMS() int64 { return c.cfg.Now().UnixMilli() }
+
 // Time returns the store's proven time.
 func (c *Client) Time() cluster.Time { return c.cfg.Time() }
 

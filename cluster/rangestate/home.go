@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"slices"
 
+	"cairn/cluster"
 	"cairn/proto/metapb"
 	"cairn/storage/errs"
 )
@@ -37,6 +38,16 @@ func closed(b *metapb.BucketRow) *metapb.RangeResult {
 // another site. This site may be behind: at the home, the version may be current again.
 func deletesAtHome(b *metapb.BucketRow) bool {
 	return b.GetHome().GetClosed() && slices.ContainsFunc(b.GetReplication().GetRules(), (*metapb.ReplicationRule).GetVersionDeletes)
+}
+
+// receptive is like live, for replicas. A call of the other store of a pair may have been admitted before the bucket
+// was replaced or became independent. Such a bucket has no home, so nothing arrives once 'mirror --stop' has returned.
+func (m *Machine) receptive(bucket uint64) (*metapb.BucketRow, *metapb.RangeResult, error) {
+	b, refused, err := m.live(bucket)
+	if refused == nil && err == nil && m.format >= cluster.Format4 && m.mirrored != 0 && (m.mirrored != bucket || b.GetHome().GetStore() == "") {
+		refused = refuse(errs.InvalidState, "the bucket no longer replicates with the whole store")
+	}
+	return b, refused, err
 }
 
 // writable is like live, for commands of clients that create, change or delete a version.

@@ -66,6 +66,7 @@ type memory struct {
 	sure      int64             // a time that has certainly been reached, unix ms, from the current command
 	format    cluster.Format    // version of the current command
 	site      storage.Site      // from the current command
+	mirrored  uint64            // see metapb.RangeCommand
 	queued    bool              // the current command has given a replication sender work
 
 	b       *pebble.Batch // of the current Apply
@@ -265,7 +266,7 @@ func (m *Machine) applyOne(e *cluster.Entry) ([]byte, error) {
 		return m.encode(refuse(errs.InvalidArgument, "malformed command id"))
 	}
 	m.day, m.requester, m.sure = cmd.DayMs, cmd.Requester, m.sureOf(&cmd)
-	m.format, m.site = cluster.Format(cmd.Version), storage.Site(cmd.Site)
+	m.format, m.site, m.mirrored = cluster.Format(cmd.Version), storage.Site(cmd.Site), cmd.Mirrored
 	out, err := m.dispatch(e, &cmd)
 	if err != nil {
 		return nil, err

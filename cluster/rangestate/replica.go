@@ -113,7 +113,7 @@ func merged(outcome metapb.ReplicaOutcome) *metapb.RangeResult {
 
 // merge merges a row from another site. inserted is true if the row, with its data, is a version of the key now.
 func (m *Machine) merge(bucket uint64, key []byte, row *metapb.ObjectRow, created notification.Type) (res *metapb.RangeResult, inserted bool, err error) {
-	b, refused, err := m.live(bucket)
+	b, refused, err := m.receptive(bucket)
 	if refused != nil || err != nil {
 		return refused, false, err
 	}

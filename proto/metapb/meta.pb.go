@@ -6033,6 +6033,7 @@ type RangeCommand struct {
 	Requester *Requester             `protobuf:"bytes,7,opt,name=requester,proto3" json:"requester,omitempty"`                // for events; absent where nobody asked, or nobody wants events of the bucket
 	SureMs    int64                  `protobuf:"varint,8,opt,name=sure_ms,json=sureMs,proto3" json:"sure_ms,omitempty"`       // a time that has surely come (cluster.Time of the proposing node); from version 3 on, retention ends by it. 0: the node does not know the time
 	Site      uint32                 `protobuf:"varint,9,opt,name=site,proto3" json:"site,omitempty"`                         // storage.SiteOf the store, for version numbers; from version 3 on
+	Mirrored  uint64                 `protobuf:"varint,100,opt,name=mirrored,proto3" json:"mirrored,omitempty"`               // of a replica: the bucket that replicated with the whole store when its call was admitted; from version 4 on
 	// Types that are valid to be assigned to Op:
 	//
 	//	*RangeCommand_PutBucket
@@ -6153,6 +6154,13 @@ func (x *RangeCommand) GetSureMs() int64 {
 func (x *RangeCommand) GetSite() uint32 {
 	if x != nil {
 		return x.Site
+	}
+	return 0
+}
+
+func (x *RangeCommand) GetMirrored() uint64 {
+	if x != nil {
+		return x.Mirrored
 	}
 	return 0
 }
@@ -18142,7 +18150,7 @@ const file_proto_metapb_meta_proto_rawDesc = "" +
 	"\rif_none_match\x18\x02 \x03(\tR\vifNoneMatch\x12/\n" +
 	"\x14if_match_modified_ms\x18\x03 \x01(\x03R\x11ifMatchModifiedMs\x12\"\n" +
 	"\rif_match_size\x18\x04 \x01(\x03R\vifMatchSize\x12$\n" +
-	"\x0ehas_match_size\x18\x05 \x01(\bR\fhasMatchSize\"\xf5\x13\n" +
+	"\x0ehas_match_size\x18\x05 \x01(\bR\fhasMatchSize\"\x91\x14\n" +
 	"\fRangeCommand\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\rR\aversion\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\fR\x02id\x12\x1b\n" +
@@ -18150,7 +18158,8 @@ const file_proto_metapb_meta_proto_rawDesc = "" +
 	"\x06day_ms\x18\x06 \x01(\x03R\x05dayMs\x126\n" +
 	"\trequester\x18\a \x01(\v2\x18.cairn.meta.v1.RequesterR\trequester\x12\x17\n" +
 	"\asure_ms\x18\b \x01(\x03R\x06sureMs\x12\x12\n" +
-	"\x04site\x18\t \x01(\rR\x04site\x12;\n" +
+	"\x04site\x18\t \x01(\rR\x04site\x12\x1a\n" +
+	"\bmirrored\x18d \x01(\x04R\bmirrored\x12;\n" +
 	"\n" +
 	"put_bucket\x18\n" +
 	" \x01(\v2\x1a.cairn.meta.v1.PutBucketOpH\x00R\tputBucket\x12A\n" +

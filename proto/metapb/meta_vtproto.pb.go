@@ -1561,6 +1561,7 @@ func (m *RangeCommand) CloneVT() *RangeCommand {
 	r.Requester = m.Requester.CloneVT()
 	r.SureMs = m.SureMs
 	r.Site = m.Site
+	r.Mirrored = m.Mirrored
 	if rhs := m.Id; rhs != nil {
 		tmpBytes := make([]byte, len(rhs))
 		copy(tmpBytes, rhs)
@@ -8377,6 +8378,9 @@ func (this *RangeCommand) EqualVT(that *RangeCommand) bool {
 		return false
 	}
 	if this.Site != that.Site {
+		return false
+	}
+	if this.Mirrored != that.Mirrored {
 		return false
 	}
 	return string(this.unknownFields) == string(that.unknownFields)
@@ -20127,6 +20131,13 @@ func (m *RangeCommand) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 			return 0, err
 		}
 		i -= size
+	}
+	if m.Mirrored != 0 {
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.Mirrored))
+		i--
+		dAtA[i] = 0x6
+		i--
+		dAtA[i] = 0xa0
 	}
 	if m.Site != 0 {
 		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.Site))
@@ -33908,6 +33919,9 @@ func (m *RangeCommand) SizeVT() (n int) {
 	}
 	if vtmsg, ok := m.Op.(interface{ SizeVT() int }); ok {
 		n += vtmsg.SizeVT()
+	}
+	if m.Mirrored != 0 {
+		n += 2 + protohelpers.SizeOfVarint(uint64(m.Mirrored))
 	}
 	n += len(m.unknownFields)
 	return n
@@ -52278,6 +52292,25 @@ func (m *RangeCommand) UnmarshalVT(dAtA []byte) error {
 				m.Op = &RangeCommand_Thaw{Thaw: v}
 			}
 			iNdEx = postIndex
+		case 100:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field Mirrored", wireType)
+			}
+			m.Mirrored = 0
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				m.Mirrored |= uint64(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
 		default:
 			iNdEx = preIndex
 			skippy, err := protohelpers.Skip(dAtA[iNdEx:])

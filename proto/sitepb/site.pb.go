@@ -34,6 +34,7 @@ type Hello struct {
 	Store         string                 `protobuf:"bytes,1,opt,name=store,proto3" json:"store,omitempty"`
 	TimeMs        int64                  `protobuf:"varint,2,opt,name=time_ms,json=timeMs,proto3" json:"time_ms,omitempty"`
 	Format        uint32                 `protobuf:"varint,3,opt,name=format,proto3" json:"format,omitempty"`
+	ClockMs       int64                  `protobuf:"varint,4,opt,name=clock_ms,json=clockMs,proto3" json:"clock_ms,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -89,6 +90,13 @@ func (x *Hello) GetFormat() uint32 {
 	return 0
 }
 
+func (x *Hello) GetClockMs() int64 {
+	if x != nil {
+		return x.ClockMs
+	}
+	return 0
+}
+
 // BucketState describes the called store and its bucket.
 type BucketState struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -100,6 +108,7 @@ type BucketState struct {
 	Versioning    bool               `protobuf:"varint,4,opt,name=versioning,proto3" json:"versioning,omitempty"` // is enabled
 	ObjectLock    bool               `protobuf:"varint,5,opt,name=object_lock,json=objectLock,proto3" json:"object_lock,omitempty"`
 	Home          *metapb.BucketHome `protobuf:"bytes,6,opt,name=home,proto3" json:"home,omitempty"`
+	ClockMs       int64              `protobuf:"varint,7,opt,name=clock_ms,json=clockMs,proto3" json:"clock_ms,omitempty"` // unlike time_ms, it goes back when a clock is corrected; 0: an older release
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -174,6 +183,13 @@ func (x *BucketState) GetHome() *metapb.BucketHome {
 		return x.Home
 	}
 	return nil
+}
+
+func (x *BucketState) GetClockMs() int64 {
+	if x != nil {
+		return x.ClockMs
+	}
+	return 0
 }
 
 // The call "state" checks the permissions, and returns a BucketState.
@@ -867,11 +883,12 @@ var File_proto_sitepb_site_proto protoreflect.FileDescriptor
 
 const file_proto_sitepb_site_proto_rawDesc = "" +
 	"\n" +
-	"\x17proto/sitepb/site.proto\x12\rcairn.site.v1\x1a\x17proto/metapb/meta.proto\"N\n" +
+	"\x17proto/sitepb/site.proto\x12\rcairn.site.v1\x1a\x17proto/metapb/meta.proto\"i\n" +
 	"\x05Hello\x12\x14\n" +
 	"\x05store\x18\x01 \x01(\tR\x05store\x12\x17\n" +
 	"\atime_ms\x18\x02 \x01(\x03R\x06timeMs\x12\x16\n" +
-	"\x06format\x18\x03 \x01(\rR\x06format\"\xc0\x01\n" +
+	"\x06format\x18\x03 \x01(\rR\x06format\x12\x19\n" +
+	"\bclock_ms\x18\x04 \x01(\x03R\aclockMs\"\xdb\x01\n" +
 	"\vBucketState\x12\x14\n" +
 	"\x05store\x18\x01 \x01(\tR\x05store\x12\x12\n" +
 	"\x04mark\x18\x02 \x01(\tR\x04mark\x12\x17\n" +
@@ -881,7 +898,8 @@ const file_proto_sitepb_site_proto_rawDesc = "" +
 	"versioning\x12\x1f\n" +
 	"\vobject_lock\x18\x05 \x01(\bR\n" +
 	"objectLock\x12-\n" +
-	"\x04home\x18\x06 \x01(\v2\x19.cairn.meta.v1.BucketHomeR\x04home\"9\n" +
+	"\x04home\x18\x06 \x01(\v2\x19.cairn.meta.v1.BucketHomeR\x04home\x12\x19\n" +
+	"\bclock_ms\x18\a \x01(\x03R\aclockMs\"9\n" +
 	"\fStateRequest\x12)\n" +
 	"\x05needs\x18\x01 \x03(\v2\x13.cairn.site.v1.NeedR\x05needs\"\x87\x01\n" +
 	"\x04Need\x12\x16\n" +

@@ -71,9 +71,11 @@ type Config struct {
 	Seal func() ([]seal.Key, error)
 	// Reserved reports whether an access key belongs to an account of the configuration; nil: none does.
 	Reserved func(accessKey string) bool
-	Region   string           // of the store, recorded with the last use of access keys; "": us-east-1
-	Now      func() time.Time // nil: time.Now
-	Logger   *slog.Logger     // nil: slog.Default
+	// Closed returns why users and permissions cannot be changed at present, or ""; nil: they can.
+	Closed func(context.Context) (string, error)
+	Region string           // of the store, recorded with the last use of access keys; "": us-east-1
+	Now    func() time.Time // nil: time.Now
+	Logger *slog.Logger     // nil: slog.Default
 }
 
 // Keys returns the credentials of access keys.

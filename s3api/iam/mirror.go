@@ -35,8 +35,18 @@ func readOnly(t *rows.Tx) (string, error) {
 	return row.Why, nil
 }
 
-// ReadOnly returns the message of SetReadOnly, or "".
+func (s *Service) closed(ctx context.Context) (why string, err error) {
+	if s.cfg.Closed == nil {
+		return "", nil
+	}
+	return s.cfg.Closed(ctx)
+}
+
+// ReadOnly returns the message of Config.Closed or SetReadOnly, or "".
 func (s *Service) ReadOnly(ctx context.Context) (why string, err error) {
+	if why, err = s.closed(ctx); why != "" || err != nil {
+		return why, err
+	}
 	err = s.view(ctx, func(t *rows.Tx) error {
 		why, err = readOnly(t)
 		return err

@@ -23,6 +23,11 @@ func (s *Service) view(ctx context.Context, fn func(*rows.Tx) error) error {
 
 // change is changeLocal for users and permissions, about which another store may decide.
 func (s *Service) change(ctx context.Context, fn func(*rows.Tx) error) error {
+	if why, err := s.closed(ctx); err != nil {
+		return err
+	} else if why != "" {
+		return refuse(UnmodifiableEntity, "%s", why)
+	}
 	return s.changeLocal(ctx, func(t *rows.Tx) error {
 		if why, err := readOnly(t); err != nil {
 			return err

@@ -48,6 +48,9 @@ func (s *Store) DeleteObjects(ctx context.Context, acct Account, bucket string, 
 		if len(sent) == 0 {
 			return nil
 		}
+		if err := s.mayWrite(ctx, &b); err != nil {
+			return err
+		}
 		results, err := s.cfg.Meta.Delete(ctx, requester(acct), op)
 		if err != nil {
 			return err

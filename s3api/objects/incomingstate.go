@@ -23,7 +23,7 @@ func (s *Store) takesReplicas(bucket string) error {
 
 // Hello describes this store to another site.
 func (s *Store) Hello() *sitepb.Hello {
-	return &sitepb.Hello{Store: s.cfg.Meta.StoreID(), TimeMs: s.cfg.Meta.NowMS(), Format: s.cfg.Meta.CommandVersion()}
+	return &sitepb.Hello{Store: s.cfg.Meta.StoreID(), TimeMs: s.cfg.Meta.NowMS(), ClockMs: s.cfg.Meta.ClockMS(), Format: s.cfg.Meta.CommandVersion()}
 }
 
 // ReplicaState describes a bucket to another site. It returns AccessDenied unless the caller is allowed to send all
@@ -45,9 +45,18 @@ func (s *Store) ReplicaState(ctx context.Context, acct Account, bucket string, n
 		}
 	}
 	return &sitepb.BucketState{
-		Store: s.cfg.Meta.StoreID(), Mark: fmt.Sprintf("%s-%d-%d", s.cfg.Meta.StoreID(), s.cfg.Meta.Era(), b.ID), TimeMs: s.cfg.Meta.NowMS(),
+		Store: s.cfg.Meta.StoreID(), Mark: s.mark(&b), TimeMs: s.cfg.Meta.NowMS(), ClockMs: s.cfg.Meta.ClockMS(),
 		Versioning: b.Versioning == metapb.Versioning_VERSIONING_ENABLED, ObjectLock: b.Lock.Enabled, Home: b.Home,
 	}, nil
+}
+
+// mark returns sitepb.BucketState.Mark. A range that is recovered by itself begins no era.
+func (s *Store) mark(b *Bucket) string {
+	mark := fmt.Sprintf("%s-%d-%d", s.cfg.Meta.StoreID(), s.cfg.Meta.Era(), b.ID)
+	if recovery := s.cfg.Meta.Recovery(); recovery != 0 {
+		return fmt.Sprintf("%s-%d", mark, recovery)
+	}
+	return mark
 }
 
 // mayReceive returns an error unless the caller is allowed to send what a rule needs.

@@ -6,6 +6,7 @@ import (
 
 	"cairn/cluster"
 	"cairn/proto/metapb"
+	"cairn/storage"
 	"cairn/storage/errs"
 )
 
@@ -26,6 +27,21 @@ func LocalSetting(name string) bool {
 
 // Internal returns the account with which the store itself acts for a bucket's owner. No policy applies to it.
 func Internal(owner string) Account { return Account{ID: owner, internal: true} }
+
+// Mirroring returns the account for a call that replicates a bucket with the whole store. Ranges store its replicas
+// only in that bucket, and only until that replication is stopped.
+func (a Account) Mirroring(b storage.BucketID) Account {
+	a.mirrored = b
+	return a
+}
+
+// mayWrite returns an error if this store is the home of a bucket, but may lack some of its writes.
+func (s *Store) mayWrite(ctx context.Context, b *Bucket) error {
+	if b.Home == nil || b.Home.Closed || b.Home.Store == "" || s.cfg.MayWrite == nil {
+		return nil
+	}
+	return s.cfg.MayWrite(ctx)
+}
 
 // Is reports whether the caller is the account with that ID, and not one of its users.
 func (a Account) Is(id string) bool { return a.itself(id) }

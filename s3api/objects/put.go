@@ -274,6 +274,9 @@ func (s *Store) precheck(ctx context.Context, b Bucket, key storage.Key, c Condi
 	if len(c.IfMatch) == 0 && len(c.IfNoneMatch) == 0 {
 		return nil
 	}
+	if err := s.mayWrite(ctx, &b); err != nil {
+		return err
+	}
 	if err := s.look(ctx, &b, key, "", Need{Certain: true}); err != nil {
 		return err
 	}

@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"cairn/cluster"
 	"cairn/cluster/metaclient"
 	"cairn/cluster/rangestate"
 	"cairn/proto/metapb"
@@ -43,6 +44,8 @@ type Config struct {
 	Blocks Blocks
 	// ReadOnly returns why clients cannot create buckets or change those with MirrorSetting, or ""; nil: they can.
 	ReadOnly func(context.Context) (string, error)
+	// MayWrite returns why clients cannot write to the buckets whose home is this store; nil: they can.
+	MayWrite func(context.Context) error
 	// OldStore returns the store from which buckets are imported; nil: none is.
 	OldStore func() OldStore
 	// ManyAccesses, if not nil, is called when FlushAccesses should run soon. It is called often, and in the path of a
@@ -338,6 +341,13 @@ func requester(acct Account) *metapb.Requester {
 
 // do proposes a command that changes an object for an account; see metaclient.Client.Do.
 func (s *Store) do(ctx context.Context, acct Account, b Bucket, key storage.Key, cmd *metapb.RangeCommand) (*metapb.RangeResult, error) {
+	if cmd.GetPutReplica() == nil && cmd.GetCompleteUpload().GetReplica() == nil {
+		if err := s.mayWrite(ctx, &b); err != nil {
+			return nil, err
+		}
+	} else if s.cfg.Meta.CommandVersion() >= uint32(cluster.Format4) {
+		cmd.Mirrored = uint64(acct.mirrored)
+	}
 	cmd.Requester = requester(acct)
 	return s.cfg.Meta.Do(ctx, b.ID, key, cmd)
 }

@@ -36,7 +36,8 @@ type Account struct {
 	Identity    *policy.Identity // caller within the account; nil: the account itself, or an anonymous client if ID is ""
 	Request     Request          // its request; the zero value if there is none
 
-	internal bool // see Internal
+	internal bool             // see Internal
+	mirrored storage.BucketID // see Mirroring
 }
 
 // Request contains what authorization uses, and what events report about the request that caused them, in addition to

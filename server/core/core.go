@@ -270,6 +270,7 @@ func Open(ctx context.Context, cfg config.Config, env Env) (*Core, error) {
 		oc.MayRead, oc.AwaitRead = c.Controller.InSession, c.Controller.AwaitSession
 	}
 	oc.Blocks, oc.ReadOnly = c.Identities, c.Identities.ReadOnly
+	oc.MayWrite = func(ctx context.Context) error { return c.Failover.MayWrite(ctx) }
 	oc.OldStore = func() objects.OldStore { return c.Imports }
 	c.Objects = objects.New(oc)
 	c.makeReplication()

@@ -22,8 +22,8 @@ func (c *Core) makeReplication() {
 		},
 	})
 	c.Replication = replicate.New(replicate.Config{
-		Reconcile: c.Failover.Reconcile,
-		Meta:      c.Meta, Objects: c.Objects, Sites: c.Sites, Led: ranges{c.Meta, c.Groups}.Ranges, Open: c.openDestination, Now: c.env.Now, Logger: c.env.Logger,
+		Reconcile: c.Failover.Reconcile, Fence: c.Failover.Fence,
+		Meta: c.Meta, Objects: c.Objects, Sites: c.Sites, Led: ranges{c.Meta, c.Groups}.Ranges, Open: c.openDestination, Now: c.env.Now, Logger: c.env.Logger,
 	})
 	c.Imports = importer.New(importer.Config{
 		Meta: c.Meta, Objects: c.Objects, Sites: c.Sites, Carrier: sync.OnceValue(c.carrier), Queues: c.Replication.Status, Leads: c.leadsSystem, Now: c.env.Now, Logger: c.env.Logger,

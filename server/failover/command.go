@@ -53,7 +53,10 @@ func (s *Service) Do(ctx context.Context, in status.Failover) (status.FailoverPl
 	if c.sites, err = s.cfg.Sites.List(ctx); err != nil {
 		return c.plan, err
 	}
-	if err := c.prepare(ctx); err != nil || in.Plan {
+	if err = c.prepare(ctx); err == nil {
+		err = c.overrule(ctx)
+	}
+	if err != nil || in.Plan {
 		c.plan.Result = ""
 		return c.plan, err
 	}

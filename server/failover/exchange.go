@@ -56,8 +56,9 @@ func (s *Service) exchange(ctx context.Context, d directory, buckets []*metapb.S
 				for _, o := range some {
 					in.Buckets = append(in.Buckets, &sitepb.HomeOffer{Bucket: o.bucket, From: o.b.Name, Home: o.b.Home})
 				}
+				var reply *sitepb.Fence
 				if err == nil {
-					err = s.call(ctx, at, sitepb.CallHomes, in, out)
+					reply, err = s.ask(ctx, at, sitepb.CallHomes, in, out)
 				}
 				if err == nil && (out.Store != d.store(at) || len(out.Buckets) != len(some)) {
 					err = otherStore(at)
@@ -65,6 +66,10 @@ func (s *Service) exchange(ctx context.Context, d directory, buckets []*metapb.S
 				_ = each(some, func(i int, o offer) error { // errors are those of the answers
 					if o.err = err; err == nil && sysstate.CompareHomes(out.Buckets[i].Home, o.b.Home) > 0 {
 						_, o.err = s.adopt(ctx, d, o.b.Name, out.Buckets[i].Home)
+					}
+					if o.err == nil && reply.GetYields() && out.Buckets[i].GetHome().GetStore() == o.store && sysstate.CompareHomes(out.Buckets[i].Home, o.b.Home) >= 0 {
+						s.cfg.Logger.Warn("taking over as the home from a site that has gone back in time", "bucket", o.b.Name, "site", at)
+						o.err = s.force(ctx, d, []*metapb.SysBucket{o.b})
 					}
 					if o.err == nil {
 						o.HomeState = out.Buckets[i]
@@ -101,6 +106,10 @@ func (s *Service) serveHomes(ctx context.Context, acct objects.Account, in *site
 	if err != nil {
 		return nil, err
 	}
+	st, err := s.present(ctx)
+	if err != nil {
+		return nil, err
+	}
 	out := &sitepb.HomesResponse{Store: s.self()}
 	for _, b := range buckets {
 		state := &sitepb.HomeState{}
@@ -108,7 +117,7 @@ func (s *Service) serveHomes(ctx context.Context, acct objects.Account, in *site
 			continue
 		}
 		q := queues.to(d, b, in.To)
-		state.Member, state.Home, state.Drained = true, b.Home, q == nil || q.Drained()
+		state.Member, state.Home, state.Drained = true, b.Home, st.closed() == "" && (q == nil || q.Drained())
 		if q != nil && !q.Paused && !q.CompleteUntil.IsZero() {
 			state.CompleteMs = q.CompleteUntil.UnixMilli()
 		}

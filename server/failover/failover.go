@@ -11,11 +11,19 @@
 // A primary store also replicates its users and bucket settings to a secondary store. It compares hashes and sends what
 // differs, so there is no log that could lose or reorder a change. The role of the primary moves like a home.
 //
+// Every call has a fence (sitepb.Fence). With it, a receiver rejects the objects of another bucket or of a former peer,
+// and holds back those whose policies have not arrived (fence.go). A store also learns from it that it has gone back in
+// time (history.go), and then lets its peer take over (standing.go).
+//
 // Rows in the system group (package rows):
 //
-//	homes/BUCKETID   homeRow
-//	mirror/role      roleRow
-//	mirror/state     stateRow
+//	history/doubt         doubtRow
+//	history/own           historyRow
+//	history/peers/STORE   peerRow
+//	history/strangers     peerRow
+//	homes/BUCKETID        homeRow
+//	mirror/role           roleRow
+//	mirror/state          stateRow
 package failover
 
 import (
@@ -25,6 +33,7 @@ import (
 	"log/slog"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -78,18 +87,27 @@ type Service struct {
 	cfg  Config
 	turn chan struct{} // has an element during a round
 
+	greeting chan struct{} // is closed when greet has ended
+	stood    atomic.Pointer[cachedStanding]
+	stamping chan struct{} // has an element while a stamp is written
+	stamped  bool          // this process has begun a run; guarded by stamping
+
 	mu        sync.Mutex
 	strangers map[string]time.Time // see Reconcile
 	summed    summary              // see summary
 }
 
 // New returns a Service. It does nothing periodically before Run.
-func New(cfg Config) *Service { return &Service{cfg: cfg, turn: make(chan struct{}, 1)} }
+func New(cfg Config) *Service {
+	return &Service{cfg: cfg, turn: make(chan struct{}, 1), greeting: make(chan struct{}), stamping: make(chan struct{}, 1)}
+}
 
 // Run stays in contact with other sites until ctx ends.
 func (s *Service) Run(ctx context.Context) {
 	var loops sync.WaitGroup
 	defer loops.Wait()
+	s.greet(ctx)
+	loops.Go(func() { s.repeat(ctx, lookEvery, (&doubting{Service: s}).step) })
 	loops.Go(func() { s.repeat(ctx, contactEvery, s.heartbeat) })
 	s.repeat(ctx, lookEvery, (&mirroring{Service: s}).step)
 }
@@ -152,18 +170,19 @@ func malformed() error {
 	return errs.New(errs.InvalidRequest, operation, "", "the call of the other site is malformed")
 }
 
-// Serve handles a call of failover.proto from another site.
-func (s *Service) Serve(ctx context.Context, acct objects.Account, call string, message []byte) ([]byte, error) {
-	if err := s.ready(); err != nil {
-		return nil, err
-	}
+func needsRoot() error {
+	return errs.New(errs.InvalidRequest, operation, "", "whole stores replicate only with root credentials: register the site with those of its store")
+}
+
+// dispatch authorizes and handles a call of failover.proto.
+func (s *Service) dispatch(ctx context.Context, acct objects.Account, call string, message []byte) ([]byte, error) {
 	if call == sitepb.CallHomes {
 		return serve(ctx, message, func(ctx context.Context, in *sitepb.HomesRequest) (*sitepb.HomesResponse, error) {
 			return s.serveHomes(ctx, acct, in)
 		})
 	}
 	if !acct.Is(s.cfg.Accounts[0].ID) {
-		return nil, errs.New(errs.InvalidRequest, operation, "", "whole stores replicate only with root credentials: register the site with those of its store")
+		return nil, needsRoot()
 	}
 	switch call {
 	case sitepb.CallRole:
@@ -195,14 +214,20 @@ func serve[T any, In interface {
 
 // call makes a call to a site.
 func (s *Service) call(ctx context.Context, at, name string, in, out site.Message) error {
+	_, err := s.ask(ctx, at, name, in, out)
+	return err
+}
+
+// ask is like call, and returns the fence of the response. That is nil unless the registered store has sent one.
+func (s *Service) ask(ctx context.Context, at, name string, in, out site.Message) (reply *sitepb.Fence, err error) {
 	link, err := s.cfg.Sites.Link(ctx, at)
 	if err == nil {
-		err = link.Call(ctx, &site.Call{Name: name, In: in, Out: out})
+		err = link.Fenced(outgoing{Service: s, to: link.Site.Store, reply: func(f *sitepb.Fence) { reply = f }}).Call(ctx, &site.Call{Name: name, In: in, Out: out})
 	}
 	if err != nil {
-		return fmt.Errorf("site %s: %s", at, printable(err.Error()))
+		return nil, fmt.Errorf("site %s: %s", at, printable(err.Error()))
 	}
-	return nil
+	return reply, nil
 }
 
 func otherStore(at string) error {

@@ -76,24 +76,24 @@ func digest(value []byte) []byte {
 	return sum[:]
 }
 
-// hash returns one hash of all items. It reads them only if the configuration has changed.
-func (s *Service) hash(ctx context.Context) ([]byte, error) {
+// summary returns one hash of all items. It reads them only if the configuration has changed.
+func (s *Service) summary(ctx context.Context) (summary, error) {
 	var store *metapb.SysStore
 	if err := s.cfg.Meta.Configuration(ctx, func(r sysstate.Reader) (err error) {
 		store, err = r.Store()
 		return err
 	}); err != nil {
-		return nil, err
+		return summary{}, err
 	}
 	s.mu.Lock()
 	known := s.summed
 	s.mu.Unlock()
 	if known.hash != nil && known.config == store.Config {
-		return known.hash, nil
+		return known, nil
 	}
 	snap, err := s.snapshot(ctx)
 	if err != nil {
-		return nil, err
+		return summary{}, err
 	}
 	sum := sha256.New()
 	for _, key := range slices.Sorted(maps.Keys(snap.items)) {
@@ -102,7 +102,7 @@ func (s *Service) hash(ctx context.Context) ([]byte, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.summed = summary{snap.config, sum.Sum(nil)}
-	return s.summed.hash, nil
+	return s.summed, nil
 }
 
 // replicated returns the part of a bucket's row that both stores have.

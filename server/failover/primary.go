@@ -100,6 +100,11 @@ func (s *Service) releaseAll(ctx context.Context) error {
 
 // lead is the primary's part of a round. equal is the result of its contact.
 func (s *Service) lead(ctx context.Context, role *roleRow, equal bool) (_ bool, problems []string, err error) {
+	if st, err := s.present(ctx); err != nil {
+		return false, nil, err
+	} else if st.apart() != "" {
+		return false, nil, refuse("%s", st.apart())
+	}
 	buckets, err := s.buckets(ctx)
 	if err != nil {
 		return false, nil, err
@@ -117,12 +122,12 @@ func (s *Service) lead(ctx context.Context, role *roleRow, equal bool) (_ bool, 
 	if err := each(buckets, func(_ int, b *metapb.SysBucket) error { return unlessDeleted(s.enrol(ctx, b)) }); err != nil {
 		return false, nil, err
 	}
-	rejected, err := s.push(ctx, role)
+	sent, rejected, err := s.push(ctx, role)
 	if err != nil {
 		return false, nil, err
 	}
-	_, equal, err = s.contact(ctx, role)
-	return equal, append(rejected, problems...), err
+	met, err := s.meetPeer(ctx, role, sent)
+	return met.equal, append(rejected, problems...), err
 }
 
 func unlessDeleted(err error) error {
@@ -172,23 +177,23 @@ func (s *Service) listing(ctx context.Context, at string, plan bool) (all map[st
 }
 
 // push makes the secondary's items equal to this store's, and returns why it has rejected some.
-func (s *Service) push(ctx context.Context, role *roleRow) (problems []string, err error) {
+func (s *Service) push(ctx context.Context, role *roleRow) (sent push, problems []string, err error) {
 	theirs, ticket, err := s.listing(ctx, role.Site, false)
 	if err != nil {
-		return nil, err
+		return sent, nil, err
 	}
 	snap, err := s.snapshot(ctx)
 	if err != nil {
-		return nil, err
+		return sent, nil, err
 	}
 	rejected := map[string]bool{}
 	for items := differences(snap, theirs); len(items) > 0; {
 		in, out := &sitepb.ApplyRequest{Store: s.self(), Ticket: ticket, Items: items[:batch(items)]}, &sitepb.ApplyResponse{}
 		if err := s.call(ctx, role.Site, sitepb.CallApply, in, out); err != nil {
-			return nil, err
+			return sent, nil, err
 		}
 		if len(out.Problems) != len(in.Items) {
-			return nil, fmt.Errorf("site %s returned %d results for %d changes", role.Site, len(out.Problems), len(in.Items))
+			return sent, nil, fmt.Errorf("site %s returned %d results for %d changes", role.Site, len(out.Problems), len(in.Items))
 		}
 		for i, p := range out.Problems {
 			if p != "" {
@@ -203,7 +208,7 @@ func (s *Service) push(ctx context.Context, role *roleRow) (problems []string, e
 			confirmed = append(confirmed, b)
 		}
 	}
-	return problems, each(confirmed, func(_ int, b *metapb.SysBucket) error {
+	return push{ticket, snap.config}, problems, each(confirmed, func(_ int, b *metapb.SysBucket) error {
 		if withRule(b, role.Site) == nil {
 			return nil
 		}

@@ -3,6 +3,7 @@ package failover
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"time"
 
 	"cairn/cluster/sysstate"
@@ -34,6 +35,8 @@ type stateRow struct {
 	Error    string    `json:"error,omitempty"`
 	Since    time.Time `json:"since,omitzero"`
 	Problems []string  `json:"problems,omitempty"`
+	// Synced is the primary's count of configuration changes up to which this secondary has received everything.
+	Synced uint64 `json:"synced,omitempty" since:"4"`
 }
 
 func (r *roleRow) active() bool { return r.Primary != "" }
@@ -94,7 +97,7 @@ func (s *Service) changeRole(ctx context.Context, fn func(*roleRow) error) (role
 		if !before.active() {
 			*state = stateRow{Ticket: state.Ticket}
 		}
-		state.Ticket++
+		state.Ticket, state.Synced = state.Ticket+1, 0
 		return cmp.Or(t.Put(roleKey, role), t.Put(stateKey, state), iam.SetReadOnly(t, role.readOnly()))
 	})
 	return role, err
@@ -136,24 +139,52 @@ func (s *Service) adoptRole(ctx context.Context, from string, theirs *sitepb.Rol
 
 // contact exchanges roles with the other store, and reports whether both have the same settings.
 func (s *Service) contact(ctx context.Context, role *roleRow) (now *roleRow, equal bool, err error) {
-	hash, err := s.hash(ctx)
+	met, err := s.meetPeer(ctx, role, push{})
+	return cmp.Or(met.role, role), met.equal, err
+}
+
+// push identifies the calls "apply" that have sent everything as of a count of configuration changes.
+type push struct{ ticket, config uint64 }
+
+// meeting is the result of a contact.
+type meeting struct {
+	role             *roleRow
+	equal, remembers bool // see sitepb.Fence for the second one
+}
+
+// meetPeer is contact after a push, which may be empty. If the other store has gone back in time, this one takes over.
+func (s *Service) meetPeer(ctx context.Context, role *roleRow, sent push) (meeting, error) {
+	sum, err := s.summary(ctx)
 	if err != nil {
-		return role, false, err
+		return meeting{}, err
 	}
-	out := &sitepb.RoleResponse{}
-	if err := s.call(ctx, role.Site, sitepb.CallRole, &sitepb.RoleRequest{Store: s.self(), Role: role.wire(), Hash: hash}, out); err != nil {
-		return role, false, err
-	}
+	in, out := &sitepb.RoleRequest{Store: s.self(), Role: role.wire(), Hash: sum.hash, Config: cmp.Or(sent.config, sum.config), Ticket: sent.ticket}, &sitepb.RoleResponse{}
+	reply, err := s.ask(ctx, role.Site, sitepb.CallRole, in, out)
 	switch {
+	case err != nil:
+		return meeting{}, err
 	case out.Store != role.Peer:
-		return role, false, otherStore(role.Site)
+		return meeting{}, s.replaced(role)
 	case out.Role == nil:
-		return role, false, refuse("site %s does not replicate with this store: run 'cairn replication mirror %s' on the primary, or 'cairn replication mirror --stop' here", role.Site, role.Site)
+		return meeting{}, refuse("site %s does not replicate with this store: run 'cairn replication mirror %s' on the primary, or 'cairn replication mirror --stop' here", role.Site, role.Site)
 	}
-	if now, err = s.adoptRole(ctx, out.Store, out.Role); err != nil {
-		return role, false, err
+	now, err := s.adoptRole(ctx, out.Store, out.Role)
+	if err == nil && reply.GetYields() && now.active() {
+		now, err = s.takeOver(ctx, now)
 	}
-	return now, string(hash) == string(out.Hash), nil
+	if err != nil {
+		return meeting{}, err
+	}
+	return meeting{now, string(sum.hash) == string(out.Hash), reply.GetRemembers()}, nil
+}
+
+// replaced returns the error for a site whose endpoint leads to another store than the peer.
+func (s *Service) replaced(role *roleRow) error {
+	first := ""
+	if role.Primary != s.self() {
+		first = "run 'cairn replication failover --force' here, "
+	}
+	return fmt.Errorf("site %s is another store now. If the old one is lost, %sregister the new one with --replace, and run 'cairn replication mirror %[1]s'. Otherwise, correct the endpoint", role.Site, first)
 }
 
 func (s *Service) serveRole(ctx context.Context, in *sitepb.RoleRequest) (*sitepb.RoleResponse, error) {
@@ -162,12 +193,19 @@ func (s *Service) serveRole(ctx context.Context, in *sitepb.RoleRequest) (*sitep
 	if err != nil || role.Peer != in.Store || in.Store == "" {
 		return out, err
 	}
-	out.Role = role.wire()
-	if out.Hash, err = s.hash(ctx); err != nil || !role.follows(in.Store) || string(out.Hash) != string(in.Hash) {
+	sum, err := s.summary(ctx)
+	if out.Role, out.Hash = role.wire(), sum.hash; err != nil || !role.follows(in.Store) {
 		return out, err
 	}
-	return out, s.changeState(ctx, func(_ *roleRow, state *stateRow) error {
-		state.Equal = s.cfg.Now().UTC()
+	equal := string(out.Hash) == string(in.Hash)
+	return out, s.changeState(ctx, func(role *roleRow, state *stateRow) error {
+		if equal {
+			state.Equal = s.cfg.Now().UTC()
+		}
+		if role.Number == in.Role.GetNumber() && (equal || in.Ticket != 0 && in.Ticket == state.Ticket) {
+			state.Synced = in.Config
+		}
+		state.Synced = min(state.Synced, in.Config) // the count of a primary goes back with a snapshot
 		return nil
 	})
 }

@@ -240,8 +240,15 @@ func (s *Service) drop(ctx context.Context, b *metapb.SysBucket) error {
 	if !errs.Is(err, errs.BucketNotEmpty) {
 		return err
 	}
+	if err := s.release(ctx, b); err != nil {
+		return err
+	}
+	// It may have had only queued deletes, which the primary no longer takes.
+	if err := s.cfg.Objects.DeleteBucket(ctx, objects.Internal(b.Owner), b.Name); !errs.Is(err, errs.BucketNotEmpty) {
+		return err
+	}
 	s.cfg.Logger.Warn("bucket missing on the primary but not empty here, kept as a local bucket", "bucket", b.Name)
-	return s.release(ctx, b)
+	return nil
 }
 
 // configure gives a bucket the replicated settings of want.

@@ -1,6 +1,7 @@
 package replicate
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -16,7 +17,7 @@ import (
 
 // test tests a destination of a bucket for its enabled rules.
 func (s *Service) test(ctx context.Context, b *metapb.SysBucket, destination string, rules []*metapb.ReplicationRule) (*sitepb.BucketState, error) {
-	to, err := s.open(ctx, destination)
+	to, err := s.open(ctx, b, destination)
 	if err != nil {
 		return nil, err
 	}
@@ -25,7 +26,9 @@ func (s *Service) test(ctx context.Context, b *metapb.SysBucket, destination str
 	if err != nil {
 		return nil, err
 	}
-	apart := time.Duration(state.TimeMs-s.cfg.Meta.NowMS()) * time.Millisecond
+	// The time of ranges does not go back with a clock. That harms only if it is this store's, which dates the versions.
+	apart := time.Duration(cmp.Or(state.ClockMs, state.TimeMs)-s.cfg.Meta.ClockMS()) * time.Millisecond
+	ahead := time.Duration(s.cfg.Meta.NowMS()-state.TimeMs-rangestate.AheadMaxMS) * time.Millisecond
 	switch {
 	case state.Store != "" && !state.Versioning:
 		return nil, errors.New("the destination bucket does not have versioning enabled: enable it there")
@@ -33,6 +36,8 @@ func (s *Service) test(ctx context.Context, b *metapb.SysBucket, destination str
 		return nil, errors.New("the bucket has object lock, and the destination bucket does not: enable it there")
 	case state.TimeMs != 0 && apart.Abs() > rangestate.AheadMaxMS*time.Millisecond:
 		return nil, fmt.Errorf("the clocks of the two sites differ by %s, and at most 10 minutes are allowed: correct the wrong one", apart.Abs().Round(time.Minute))
+	case state.TimeMs != 0 && ahead > 0:
+		return nil, fmt.Errorf("a clock of this store was ahead, and its versions are dated in the future: check the clocks of all nodes. Replication continues by itself in %s", ahead.Truncate(time.Minute)+time.Minute)
 	}
 	return state, s.check(ctx, src, state)
 }
@@ -60,7 +65,7 @@ func (s *Service) CheckRules(ctx context.Context, bucket string, cfg *metapb.Rep
 		rules := replication.RulesTo(cfg, destination)
 		// Rules that stay as they are need no test, so that others can be changed during an outage.
 		if len(rules) == 0 || sameRules(rules, replication.RulesTo(b.Replication, destination)) {
-			if _, err := s.open(ctx, destination); !errs.Is(err, errs.NotFound) {
+			if _, err := s.open(ctx, b, destination); !errs.Is(err, errs.NotFound) {
 				continue
 			}
 		}

@@ -68,6 +68,7 @@ type Source struct {
 	Home        *metapb.BucketHome
 	ObjectLock  bool
 
+	row     *metapb.SysBucket
 	keys    *keyLocks
 	objects *objects.Store
 	meta    *metaclient.Client
@@ -76,7 +77,7 @@ type Source struct {
 func (s *Service) source(b *metapb.SysBucket, destination string) *Source {
 	return &Source{
 		Bucket: storage.BucketID(b.Id), Name: b.Name, Destination: destination, Store: s.cfg.Meta.StoreID(), Home: b.Home, ObjectLock: b.ObjectLock,
-		keys: &s.keys, objects: s.cfg.Objects, meta: s.cfg.Meta,
+		row: b, keys: &s.keys, objects: s.cfg.Objects, meta: s.cfg.Meta,
 	}
 }
 

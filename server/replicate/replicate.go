@@ -33,7 +33,7 @@ import (
 	"cairn/storage/pulse"
 )
 
-// Config configures a Service. All fields except Reconcile are required.
+// Config configures a Service. All fields except Reconcile and Fence are required.
 type Config struct {
 	Meta    *metaclient.Client
 	Objects *objects.Store
@@ -43,8 +43,10 @@ type Config struct {
 	Open func(link *site.Link, bucket string) Destination
 	// Reconcile is called when a bucket and its destination at a site have different homes; nil: nothing happens.
 	Reconcile func(ctx context.Context, bucket, site string)
-	Now       func() time.Time
-	Logger    *slog.Logger
+	// Fence returns the link with which a bucket calls a destination at a cairn site; nil: calls have no fences.
+	Fence  func(link *site.Link, b *metapb.SysBucket, destination string) *site.Link
+	Now    func() time.Time
+	Logger *slog.Logger
 }
 
 // How often the queues of the ranges are read. A write through this node does not wait for that.
@@ -55,7 +57,9 @@ const (
 	lookLinger = 20 * time.Millisecond // after a write, so that one batch takes several
 	// testEvery is how often a destination is tested while there is nothing to send. That reveals expired credentials and
 	// restored sites.
-	testEvery  = time.Minute
+	testEvery = time.Minute
+	// probeEvery is how often one destination at each cairn site is tested. If it has another mark, all are.
+	probeEvery = 10 * time.Second
 	shareEvery = 2 * time.Second
 	queuesPage = 1000
 )
@@ -77,9 +81,19 @@ type Service struct {
 
 	// Only Run uses these.
 	senders map[queueID]*sender
-	tested  map[queueID]time.Time
+	tested  map[queueID]lastTest
+	probes  map[string]probe // by site
 	shared  time.Time
 }
+
+// lastTest is when a queue has last got a sender, and its mark at the last look.
+type lastTest struct {
+	at   time.Time
+	mark string
+}
+
+// probe is when a queue to a site has last got a sender, and when one has last had another mark.
+type probe struct{ at, changed time.Time }
 
 // queueID identifies a queue.
 type queueID struct {
@@ -92,7 +106,7 @@ type queueID struct {
 func New(cfg Config) *Service {
 	return &Service{
 		cfg: cfg, poke: make(chan struct{}, 1), batches: make(turn, nodeBatchesMax), large: make(turn, nodeLargeMax),
-		senders: map[queueID]*sender{}, tested: map[queueID]time.Time{},
+		senders: map[queueID]*sender{}, tested: map[queueID]lastTest{}, probes: map[string]probe{},
 	}
 }
 
@@ -186,11 +200,18 @@ func (s *Service) attend(ctx context.Context, running *sync.WaitGroup, id queueI
 		delete(s.senders, id)
 	}
 	work := hasWork(q) || q.Error != ""
-	if d == nil && (work || time.Since(s.tested[id]) >= testEvery) {
+	at, _ := replication.Split(id.destination)
+	last, p := s.tested[id], s.probes[at]
+	if last.mark != "" && last.mark != q.Mark {
+		p.changed = time.Now()
+	}
+	suspect := q.Mark != "" && (last.at.Before(p.changed) || time.Since(p.at) >= probeEvery)
+	if d == nil && (work || suspect || time.Since(last.at) >= testEvery) {
 		d = newSender(ctx, s, id)
-		s.senders[id], s.tested[id] = d, time.Now()
+		s.senders[id], last.at, p.at = d, time.Now(), time.Now()
 		running.Go(d.run)
 	}
+	s.tested[id], s.probes[at] = lastTest{last.at, q.Mark}, p
 	if d != nil {
 		d.observe(q, work)
 	}
@@ -266,12 +287,15 @@ func (s *Service) bucket(ctx context.Context, id storage.BucketID, name string) 
 	return b, err
 }
 
-// open returns a destination with the current settings of its site.
-func (s *Service) open(ctx context.Context, destination string) (Destination, error) {
+// open returns a destination of a bucket with the current settings of its site.
+func (s *Service) open(ctx context.Context, b *metapb.SysBucket, destination string) (Destination, error) {
 	name, bucket := replication.Split(destination)
 	link, err := s.cfg.Sites.Link(ctx, name)
 	if err != nil {
 		return nil, err
+	}
+	if link.Site.Kind == site.Cairn && s.cfg.Fence != nil {
+		link = s.cfg.Fence(link, b, destination)
 	}
 	return s.cfg.Open(link, bucket), nil
 }

@@ -177,13 +177,19 @@ func sameRules(a, b []*metapb.ReplicationRule) bool {
 	return slices.EqualFunc(a, b, (*metapb.ReplicationRule).EqualVT)
 }
 
+func isMirrorRule(r *metapb.ReplicationRule) bool { return r.Id == objects.MirrorRule }
+
 // connect returns both ends of the queue with their current settings.
 func (d *sender) connect(ctx context.Context) (*Source, Destination, error) {
 	b, err := d.svc.bucket(ctx, d.id.bucket, "")
 	if err != nil {
 		return nil, nil, err
 	}
-	to, err := d.svc.open(ctx, d.id.destination)
+	// The range learns of a removal later. Until then, the rule's changes would pass for those of an ordinary one.
+	if slices.ContainsFunc(d.rules, isMirrorRule) && !slices.ContainsFunc(b.Replication.GetRules(), isMirrorRule) {
+		return nil, nil, errRulesChanged
+	}
+	to, err := d.svc.open(ctx, b, d.id.destination)
 	return d.svc.source(b, d.id.destination), to, err
 }
 

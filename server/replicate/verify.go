@@ -110,7 +110,7 @@ func (v *verifier) count(page *Page) {
 // compare returns the differences of a page that clients can see.
 func (v *verifier) compare(ctx context.Context, page *Page) ([]Difference, error) {
 	for try, pause := 1, retryMin; ; try, pause = try+1, 2*pause {
-		to, err := v.svc.open(ctx, v.src.Destination)
+		to, err := v.svc.open(ctx, v.src.row, v.src.Destination)
 		if err != nil {
 			return nil, err
 		}

@@ -1,12 +1,16 @@
 package site
 
 import (
+	"cmp"
 	"context"
 	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
 	"net/http"
+	"net/http/httptrace"
+	"sync/atomic"
+	"syscall"
 
 	"cairn/proto/sitepb"
 )
@@ -30,9 +34,50 @@ type Call struct {
 // ErrNoReplication means that a site does not understand cairn's calls.
 var ErrNoReplication = errors.New("the site is not a cairn store that supports replication: upgrade it, or register it with --kind s3")
 
-// Call makes a call once and decodes the response into c.Out.
-func (l *Link) Call(ctx context.Context, c *Call) error {
+// Fencer provides and receives the fences of calls. An error fails the call.
+type Fencer interface {
+	// Before returns the fence of a call that is about to be made.
+	Before(ctx context.Context, call string) (*sitepb.Fence, error)
+	// After receives the fence of the response, or nil if the site has sent none.
+	After(ctx context.Context, theirs *sitepb.Fence) error
+}
+
+// Fenced returns a link that shares everything with l, and whose calls have fences.
+func (l *Link) Fenced(f Fencer) *Link {
+	fenced := *l
+	fenced.fencer = f
+	return &fenced
+}
+
+// encode returns the message of a call with its fence.
+func (l *Link) encode(ctx context.Context, c *Call) ([]byte, error) {
 	message, err := c.In.MarshalVT()
+	if err != nil || l.fencer == nil {
+		return message, err
+	}
+	fence, err := l.fencer.Before(ctx, c.Name)
+	if err != nil {
+		return nil, err
+	}
+	return sitepb.WithFence(message, fence)
+}
+
+// doAfresh repeats a request that has failed on an idle connection, because a site that was reset has forgotten all of
+// them. Every call may be repeated. A stream is left to its sender.
+func (l *Link) doAfresh(ctx context.Context, r *Request) (http.Header, []byte, error) {
+	var idle atomic.Bool
+	traced := httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{GotConn: func(c httptrace.GotConnInfo) { idle.Store(c.WasIdle) }})
+	header, out, err := l.Do(traced, r, sitepb.BatchBytesMax)
+	if r.Stream != nil || !idle.Load() || !errors.Is(err, syscall.ECONNRESET) {
+		return header, out, err
+	}
+	l.transport.CloseIdleConnections()
+	return l.Do(ctx, r, sitepb.BatchBytesMax)
+}
+
+// Call makes a call and decodes the response into c.Out.
+func (l *Link) Call(ctx context.Context, c *Call) error {
+	message, err := l.encode(ctx, c)
 	if err != nil {
 		return err
 	}
@@ -53,7 +98,7 @@ func (l *Link) Call(ctx context.Context, c *Call) error {
 			return c.Stream(w)
 		}
 	}
-	header, out, err := l.Do(ctx, r, sitepb.BatchBytesMax)
+	header, out, err := l.doAfresh(ctx, r)
 	var e *Error
 	switch {
 	case errors.As(err, &e) && (e.Status == http.StatusPreconditionFailed || e.Status == http.StatusMethodNotAllowed || e.Code == "MalformedPOSTRequest" || e.Code == "RequestIsNotMultiPartContent"):
@@ -63,8 +108,12 @@ func (l *Link) Call(ctx context.Context, c *Call) error {
 	case header.Get("Content-Type") != sitepb.ContentType:
 		return ErrNoReplication
 	}
-	if err := c.Out.UnmarshalVT(out); err != nil {
+	fence, err := sitepb.FenceOf(out)
+	if err = cmp.Or(err, c.Out.UnmarshalVT(out)); err != nil {
 		return fmt.Errorf("malformed response of the site: %w", err)
 	}
-	return nil
+	if l.fencer == nil {
+		return nil
+	}
+	return l.fencer.After(ctx, fence)
 }

@@ -40,6 +40,7 @@ type Link struct {
 	signer    *sigv4.Verifier
 	now       func() time.Time
 	pace      *pace
+	fencer    Fencer // nil: calls have no fence
 }
 
 // NewLink returns a link to a site. It does not connect yet. dial may be nil.

@@ -1,6 +1,7 @@
 package site
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -100,7 +101,7 @@ func (l *Link) tryCairn(ctx context.Context, t *Trial) error {
 	case hello.Format < uint32(cluster.Format3):
 		return errors.New("the site cannot receive replicas until its upgrade is final: run 'cairn cluster finalize' there")
 	}
-	t.Store, t.Ahead = hello.Store, time.UnixMilli(hello.TimeMs).Sub(l.now())+t.RoundTrip/2
+	t.Store, t.Ahead = hello.Store, time.UnixMilli(cmp.Or(hello.ClockMs, hello.TimeMs)).Sub(l.now())+t.RoundTrip/2
 	return nil
 }
 
