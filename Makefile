@@ -193,8 +193,8 @@ migration: ## imports with many random faults, and from a real MinIO with CAIRN_
 		$(GO) test -tags stores -count=1 -timeout 120m -v -run '^TestMinIO(GoingBack|Speed)?$$' ./test/imports
 
 .PHONY: import-users
-import-users: ## users and bucket settings of a real MinIO, with the same requests to both stores (MINIO and MC name its binaries)
-	$(GO) test -tags stores -count=1 -timeout $(TEST_TIMEOUT) -v -run '^TestMinIO$$' ./server/importer/carry
+import-users: ## users and bucket settings of a real MinIO, with the same requests to both stores, CAIRN_PAIRS (2,000) of them random (MINIO and MC name its binaries)
+	$(GO) test -tags stores -count=1 -timeout $(TEST_TIMEOUT) -v -run '^Test(MinIO|RandomPolicies)$$' ./server/importer/carry
 
 .PHONY: conformance
 conformance: ## the public Ceph S3 suite with AWS's responses against one process (S3TESTS=a checkout of it; AWS=0: with its own)

@@ -6,58 +6,93 @@ import (
 	"strings"
 )
 
-// s3Actions returns MinIO's S3 actions. The value lists the other actions of cairn for the requests that MinIO decides
-// by that action. "-" means that cairn has no such requests.
-func s3Actions() map[string]string {
-	all := map[string]string{
-		"GetObject":           "GetObjectVersion",
-		"GetObjectVersion":    "GetObject",
-		"DeleteObject":        "DeleteObjectVersion",
-		"GetObjectTagging":    "GetObjectVersionTagging",
-		"PutObjectTagging":    "PutObjectVersionTagging",
-		"DeleteObjectTagging": "DeleteObjectVersionTagging",
-		"ListBucket":          "ListBucketVersions",
-		"GetBucketPolicy":     "GetBucketAcl GetObjectAcl GetObjectVersionAcl",
-		"GetBucketTagging":    "ListTagsForResource",
-		"PutBucketTagging":    "TagResource UntagResource",
-	}
-	for name := range strings.FieldsSeq(`AbortMultipartUpload BypassGovernanceRetention CreateBucket DeleteBucket DeleteBucketPolicy DeleteObjectVersion DeleteObjectVersionTagging
-		GetBucketCors GetBucketLocation GetBucketNotification GetBucketObjectLockConfiguration GetBucketPolicyStatus GetBucketVersioning GetEncryptionConfiguration
-		GetLifecycleConfiguration GetObjectAttributes GetObjectLegalHold GetObjectRetention GetObjectVersionAttributes GetObjectVersionForReplication GetObjectVersionTagging
-		GetReplicationConfiguration ListAllMyBuckets ListBucketMultipartUploads ListBucketVersions ListMultipartUploadParts PutBucketCors PutBucketNotification
-		PutBucketObjectLockConfiguration PutBucketPolicy PutBucketVersioning PutEncryptionConfiguration PutLifecycleConfiguration PutObject PutObjectLegalHold PutObjectRetention
-		PutObjectVersionTagging PutReplicationConfiguration ReplicateDelete ReplicateObject ReplicateTags RestoreObject`) {
-		all[name] = ""
-	}
-	for name := range strings.FieldsSeq(`DeleteBucketCors ForceDeleteBucket HeadBucket ListenBucketNotification ListenNotification PutObjectFanOut ResetBucketReplicationState`) {
-		all[name] = "-"
-	}
-	return all
+// rule says how MinIO decides the requests for some actions of cairn. Its fields are lists of S3 actions without their
+// prefix, separated by spaces.
+type rule struct {
+	own  string // of cairn
+	by   string // MinIO allows the requests if it allows one of these
+	with string // and also this one
+	veto string // and does not deny this one
+	// guard has no effect on the requests in MinIO, but a Deny of it is meant to stop them.
+	guard string
 }
 
-// alsoDenied returns the actions with which a user could evade a Deny of a MinIO action, because cairn has more ways to
-// the same effect.
-func alsoDenied(action string) string {
-	switch action {
-	case "PutBucketPolicy":
-		return `PutBucketAcl PutObjectAcl PutObjectVersionAcl PutBucketOwnershipControls PutBucketPublicAccessBlock PutAccountPublicAccessBlock PutBucketWebsite
-			DeleteBucketWebsite PutBucketLogging PutBucketAbac`
-	case "PutObject":
-		return "UpdateObjectEncryption"
-	case "DeleteBucketCors":
-		return "PutBucketCors"
+// Actions of cairn for which MinIO looks at another resource.
+const (
+	listBuckets    = "s3:ListAllMyBuckets"
+	readObjectACL  = "GetObjectAcl GetObjectVersionAcl"
+	writeObjectACL = "PutObjectAcl PutObjectVersionAcl"
+)
+
+// rules returns the rules for all actions except those above. TestRandomPolicies in package carry compares their effect
+// with a real MinIO.
+func (t *translator) rules() []rule {
+	all := []rule{
+		{own: "GetObject GetObjectVersion", by: "GetObject"},
+		{own: "GetObjectVersionAttributes", by: "GetObjectVersionAttributes", with: "GetObjectVersion"},
+		{own: "GetObjectVersionTagging", by: "GetObjectTagging", guard: "GetObjectVersionTagging"},
+		{own: "PutObjectVersionTagging", by: "PutObjectTagging", guard: "PutObjectVersionTagging"},
+		{own: "DeleteObjectVersionTagging", by: "DeleteObjectTagging", guard: "DeleteObjectVersionTagging"},
+		{own: "ListBucketVersions", by: "ListBucket ListBucketVersions"},
+		{own: "GetBucketAcl GetBucketWebsite GetBucketLogging GetAccelerateConfiguration GetBucketRequestPayment", by: "GetBucketPolicy"},
+		{own: "ListTagsForResource", by: "GetBucketTagging"},
+		{own: "TagResource UntagResource", by: "PutBucketTagging"},
+		{own: "PutBucketCors", by: "PutBucketCors", guard: "DeleteBucketCors"},
+		// cairn has more ways to the same effect, with which a user could evade a Deny.
+		{own: "UpdateObjectEncryption", veto: "PutObject"},
+		{own: `PutBucketAcl PutBucketOwnershipControls PutBucketPublicAccessBlock PutAccountPublicAccessBlock PutBucketWebsite DeleteBucketWebsite PutBucketLogging
+			PutBucketAbac`, veto: "PutBucketPolicy"},
 	}
-	return ""
+	versions := rule{own: "DeleteObjectVersion", by: "DeleteObject"}
+	switch {
+	case t.bucket != "":
+		versions.guard = versions.own
+	case t.limit:
+		versions.with = versions.own
+	default:
+		versions.veto = versions.own
+	}
+	for name := range strings.FieldsSeq(sameActions) {
+		all = append(all, rule{own: name, by: name})
+	}
+	return append(all, versions)
 }
 
-// grantsNothing reports whether MinIO reads an action at most in a Deny.
-func grantsNothing(action string) bool {
-	switch action {
-	case "DeleteObjectVersion", "GetObjectVersionTagging", "PutObjectVersionTagging", "DeleteObjectVersionTagging":
-		return true
+// MinIO's S3 actions.
+const (
+	// sameActions mean the same in cairn.
+	sameActions = `AbortMultipartUpload BypassGovernanceRetention CreateBucket DeleteBucket DeleteBucketPolicy DeleteObject DeleteObjectTagging GetBucketCors GetBucketLocation
+		GetBucketNotification GetBucketObjectLockConfiguration GetBucketPolicy GetBucketPolicyStatus GetBucketTagging GetBucketVersioning GetEncryptionConfiguration
+		GetLifecycleConfiguration GetObjectAttributes GetObjectLegalHold GetObjectRetention GetObjectTagging GetObjectVersionForReplication GetReplicationConfiguration ListBucket
+		ListBucketMultipartUploads ListMultipartUploadParts PutBucketNotification PutBucketObjectLockConfiguration PutBucketPolicy PutBucketTagging PutBucketVersioning
+		PutEncryptionConfiguration PutLifecycleConfiguration PutObject PutObjectLegalHold PutObjectRetention PutObjectTagging PutReplicationConfiguration ReplicateDelete
+		ReplicateObject ReplicateTags RestoreObject`
+	// foreignActions do not exist in cairn.
+	foreignActions = "DeleteBucketCors ForceDeleteBucket ListenBucketNotification ListenNotification PutObjectFanOut ResetBucketReplicationState"
+	knownActions   = sameActions + " " + foreignActions + ` DeleteObjectVersion DeleteObjectVersionTagging GetObject GetObjectVersion GetObjectVersionAttributes
+		GetObjectVersionTagging HeadBucket ListAllMyBuckets ListBucketVersions PutBucketCors PutObjectVersionTagging`
+)
+
+// prefixed returns the actions in a list of a rule.
+func prefixed(names string) (list []string) {
+	for name := range strings.FieldsSeq(names) {
+		list = append(list, "s3:"+name)
 	}
-	return false
+	return list
 }
+
+// covers reports whether MinIO applies the statement to one of its S3 actions.
+func (s *original) covers(name string) bool {
+	in := func(patterns []string) bool {
+		return slices.ContainsFunc(patterns, func(p string) bool {
+			return matches(p, "s3:"+name) || name == "GetObject" && p == "s3:GetObjectVersion"
+		})
+	}
+	return name != "" && (in(s.Action) || len(s.NotAction) > 0 && !in(s.NotAction))
+}
+
+// coversOnly reports whether MinIO applies the statement to one action, but not to the other.
+func (s *original) coversOnly(name, other string) bool { return s.covers(name) && !s.covers(other) }
 
 // administration returns the actions of cairn for MinIO's admin: and kms: actions. Only admin:* changes users: the
 // actions of IAM would also reach the keys of the account itself.
@@ -87,84 +122,99 @@ func matches(pattern, action string) bool {
 	return is
 }
 
-// actions returns the S3 actions of a statement and the others.
-func (t *translator) actions(s *original) (s3, others []string) {
-	known := s3Actions()
-	if len(s.NotAction) > 0 {
-		for name := range known {
-			if !slices.ContainsFunc(s.NotAction, func(p string) bool { return matches(p, "s3:"+name) }) {
-				s3 = append(s3, t.s3Action(name, known[name], false)...)
-			}
-		}
-		if t.deny && t.bucket == "" && !slices.Contains(s.NotAction, "admin:*") {
-			others = []string{"cairn:*", "iam:*"}
-		}
-		if !t.deny { // an excluded action must not return as a part of another one
-			s3 = slices.DeleteFunc(s3, func(a string) bool {
-				return slices.ContainsFunc(s.NotAction, func(p string) bool { return matches(p, a) })
-			})
-		}
-	}
-	for _, pattern := range sorted(s.Action) {
-		service, _, _ := strings.Cut(pattern, ":")
-		switch {
-		case pattern == "*" && t.deny && t.bucket == "":
-			s3, others = append(s3, "s3:*"), append(others, "cairn:*", "iam:*")
-		case pattern == "*" || pattern == "s3:*":
-			s3 = append(s3, "s3:*")
-		case t.bucket == "" && (service == "admin" || service == "kms" || service == "sts"):
-			others = append(others, t.otherAction(service, pattern)...)
-		default:
-			s3 = append(s3, t.s3Pattern(pattern, known)...)
-		}
-	}
-	if slices.Contains(s3, "s3:*") {
-		return []string{"s3:*"}, sorted(others)
-	}
-	// Without ListAllMyBuckets, MinIO lists the buckets for which a user has one of these actions.
-	listing, locating := slices.Contains(s3, "s3:ListBucket"), slices.Contains(s3, "s3:GetBucketLocation")
-	if t.bucket == "" && len(s.Condition) == 0 && (listing && locating || !t.deny && (listing || locating)) {
-		s3 = append(s3, "s3:ListAllMyBuckets")
-	}
-	return sorted(s3), sorted(others)
-}
-
-func (t *translator) s3Pattern(pattern string, known map[string]string) (list []string) {
-	found := false
-	for name, also := range known {
-		if matches(pattern, "s3:"+name) {
-			found, list = true, append(list, t.s3Action(name, also, pattern == "s3:"+name)...)
-		}
-	}
-	switch {
-	case found:
-	case t.deny:
-		t.note("the action %s is unknown, so the statement denies all S3 actions", pattern)
-		return []string{"s3:*"}
-	default:
-		t.note("the action %s is unknown and is left out", pattern)
-	}
-	return list
-}
-
-// s3Action returns the actions of cairn for one of MinIO. named is whether the statement has it without wildcards.
-func (t *translator) s3Action(name, also string, named bool) (list []string) {
-	names := name + " " + also
-	switch {
-	case also == "-":
-		if names = ""; named && name != "HeadBucket" { // MinIO ignores that one, too
-			t.note("cairn has no action s3:%s", name)
-		}
-	case !t.deny && (grantsNothing(name) || !named && strings.HasPrefix(name, "Replicate")): // cairn grants these only by name
+// otherActions returns the actions of a statement that do not belong to S3.
+func (t *translator) otherActions(s *original) (list []string) {
+	if t.bucket != "" {
 		return nil
 	}
-	if t.deny {
-		names += " " + alsoDenied(name)
+	if t.deny && (slices.Contains(s.Action, "*") || len(s.NotAction) > 0 && !slices.Contains(s.NotAction, "admin:*")) {
+		list = []string{"cairn:*", "iam:*"}
 	}
-	for name := range strings.FieldsSeq(names) {
-		list = append(list, "s3:"+name)
+	for _, pattern := range sorted(s.Action) {
+		if service := serviceOf(pattern); service != "s3" {
+			list = append(list, t.otherAction(service, pattern)...)
+		} else if pattern == "*" && !t.deny {
+			t.note("the action * allows only S3 requests in cairn: add admin:* for administration")
+		}
 	}
-	return list
+	return sorted(list)
+}
+
+// serviceOf returns the service for whose actions a pattern is meant.
+func serviceOf(pattern string) string {
+	if service, _, _ := strings.Cut(pattern, ":"); service == "admin" || service == "kms" || service == "sts" {
+		return service
+	}
+	return "s3"
+}
+
+// isEverything reports whether a statement applies to all S3 actions. It notes the actions that cairn does not have.
+func (t *translator) isEverything(s *original) (all bool) {
+	for _, pattern := range sorted(s.Action) {
+		switch {
+		case pattern == "*" || pattern == "s3:*":
+			all = true
+		case t.bucket == "" && serviceOf(pattern) != "s3":
+		case slices.Contains(prefixed(foreignActions), pattern):
+			t.note("cairn has no action %s", pattern)
+		case slices.ContainsFunc(prefixed(knownActions), func(known string) bool { return matches(pattern, known) }):
+		case t.deny:
+			t.note("the action %s is unknown, so the statement denies all S3 actions", pattern)
+			all = true
+		default:
+			t.note("the action %s is unknown and is left out", pattern)
+		}
+	}
+	return all
+}
+
+// s3Actions returns the actions of cairn that the rules give for a statement.
+func (t *translator) s3Actions(s *original) (list []string) {
+	for _, r := range t.rules() {
+		if t.deny && t.denies(s, r) || !t.deny && t.allows(s, r) {
+			list = append(list, prefixed(r.own)...)
+		}
+	}
+	switch {
+	case t.deny && s.coversOnly("ListBucket", "HeadBucket"):
+		t.note("a Deny of s3:ListBucket also denies HeadBucket in cairn")
+	case !t.deny && s.coversOnly("HeadBucket", "ListBucket"):
+		t.note("HeadBucket needs s3:ListBucket in cairn")
+	}
+	return sorted(list)
+}
+
+func (t *translator) allows(s *original, r rule) bool {
+	switch {
+	case !slices.ContainsFunc(strings.Fields(r.by), s.covers):
+		return false
+	case r.with != "" && !s.covers(r.with):
+		t.note("s3:%s is left out, because MinIO allows it only with both s3:%s and s3:%s: put them into one statement", r.own, r.by, r.with)
+		return false
+	case strings.HasPrefix(r.own, "Replicate"): // cairn grants these only by name
+		return slices.Contains(s.Action, "s3:"+r.own)
+	}
+	// The actions that NotAction excludes must not return as a part of another one.
+	if r.own != r.by && (r.guard != "" || r.veto != "") && slices.ContainsFunc(s.NotAction, func(p string) bool { return matches(p, "s3:"+r.own) }) {
+		t.note("NotAction also excludes s3:%s in cairn", r.own)
+		return false
+	}
+	return true
+}
+
+func (t *translator) denies(s *original, r rule) bool {
+	by := strings.Fields(r.by)
+	some := slices.ContainsFunc(by, s.covers)
+	switch {
+	case some && slices.ContainsFunc(by, func(name string) bool { return !s.covers(name) }):
+		t.note("it denies s3:%s in cairn, which MinIO allows with either s3:%s", r.own, strings.Join(by, " or s3:"))
+	case some, s.covers(r.with), s.covers(r.veto):
+	case s.covers(r.guard):
+		t.note("it denies s3:%s in cairn, which MinIO decides by s3:%s alone", r.own, r.by)
+	default:
+		return false
+	}
+	return true
 }
 
 func (t *translator) otherAction(service, pattern string) []string {

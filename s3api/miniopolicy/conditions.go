@@ -5,7 +5,10 @@ import (
 	"encoding/json"
 	"fmt"
 	"maps"
+	"slices"
 	"strings"
+
+	"cairn/s3api/policy"
 )
 
 // conditions contains the values by operator and key.
@@ -21,46 +24,203 @@ func (c conditions) with(operator, key string, values []string) conditions {
 	return out
 }
 
-// conditions adds the conditions of the original to a statement. It reports whether the statement remains.
-func (t *translator) conditions(to *statement, s *original) bool {
+// meaning is what a condition key of MinIO contains in the requests for some actions. If key and values are empty,
+// the requests do not have it.
+type meaning struct {
+	actions []string // of cairn; nil: all others
+	key     string   // of cairn, with the same values
+	blank   bool     // where cairn has no value, MinIO has an empty one
+	preset  string   // cairn has this value in some requests for which MinIO has none
+	values  []string // instead of key: it is the same in all requests
+	unknown bool     // cairn cannot find it out
+}
+
+// Actions of cairn whose requests have the same condition keys.
+const (
+	reading     = "GetObject GetObjectVersion"
+	listing     = "ListBucket ListBucketVersions"
+	readingTags = reading + " GetObjectTagging GetObjectVersionTagging DeleteObjectTagging DeleteObjectVersionTagging"
+	writingTags = "PutObject PutObjectTagging PutObjectVersionTagging"
+	locking     = "PutObjectRetention PutObjectLegalHold BypassGovernanceRetention"
+	onVersions  = "GetObjectVersion GetObjectVersionAcl GetObjectVersionAttributes GetObjectVersionTagging PutObjectVersionAcl PutObjectVersionTagging " +
+		"DeleteObjectVersion DeleteObjectVersionTagging"
+)
+
+// meanings returns the meanings of a key. The last one is for all other actions. caveat is a difference that remains.
+// It assumes that a request has no headers or parameters without an effect, with which a client of MinIO can meet
+// conditions.
+func (t *translator) meanings(operator, key string) (list []meaning, caveat string) {
+	same := func(actions string) meaning { return meaning{actions: prefixed(actions), key: key} }
+	unknown := func(actions string) meaning { return meaning{actions: prefixed(actions), unknown: true} }
+	absent, empty := meaning{}, meaning{values: []string{""}}
+	switch name, tag, _ := strings.Cut(key, "/"); name {
+	case "aws:userid", "aws:username", "s3:authType", "s3:signatureversion":
+		if t.bucket != "" {
+			return []meaning{empty}, ""
+		}
+		return []meaning{{key: strings.Replace(key, "userid", "username", 1)}}, ""
+	case "aws:SourceIp":
+		return []meaning{{key: key}}, "aws:SourceIp is the address of the connection in cairn, not X-Forwarded-For: check it if clients use a proxy"
+	case "aws:SecureTransport", "aws:CurrentTime", "aws:EpochTime", "s3:signatureAge":
+		return []meaning{{key: key}}, ""
+	case "aws:UserAgent", "aws:Referer":
+		return []meaning{{key: key, blank: true}}, ""
+	case "s3:x-amz-content-sha256":
+		return []meaning{unknown("GetBucketObjectLockConfiguration PutBucketObjectLockConfiguration"), {key: key, preset: "UNSIGNED-PAYLOAD"}}, ""
+	case "s3:prefix", "s3:delimiter":
+		ofBuckets := meaning{actions: []string{listBuckets}, values: []string{map[string]string{"s3:delimiter": "/"}[key]}}
+		return []meaning{same(listing), unknown("ListBucketMultipartUploads"), ofBuckets, absent}, ""
+	case "s3:max-keys":
+		return []meaning{{actions: prefixed(listing), key: key, preset: "1000"}, absent}, ""
+	case "s3:versionid":
+		return []meaning{{actions: prefixed(onVersions), key: key, blank: true}, unknown(locking + " GetObjectRetention GetObjectLegalHold RestoreObject PutObject"), empty},
+			"cairn also checks s3:versionid for each object of DeleteObjects"
+	case "s3:ExistingObjectTag", "s3:RequestObjectTag": // MinIO has one set of tags for both
+		return []meaning{{actions: prefixed(readingTags), key: "s3:ExistingObjectTag/" + tag}, {actions: prefixed(writingTags), key: "s3:RequestObjectTag/" + tag}, unknown(locking), absent},
+			"cairn ignores the case of tag names, and also checks the tags of an object to copy it or to read its attributes"
+	case "s3:RequestObjectTagKeys":
+		return []meaning{same(writingTags), unknown(readingTags + " " + locking), absent}, ""
+	case "s3:x-amz-copy-source":
+		if operator != "Null" { // MinIO has the header as the client has encoded it
+			return []meaning{unknown(reading + " PutObject"), absent}, ""
+		}
+		return []meaning{same("PutObject"), unknown(reading), absent}, ""
+	case "s3:x-amz-metadata-directive", "s3:x-amz-server-side-encryption-customer-algorithm":
+		return []meaning{same("PutObject"), unknown(reading), absent}, ""
+	case "s3:x-amz-storage-class", "s3:x-amz-server-side-encryption", "s3:x-amz-server-side-encryption-aws-kms-key-id":
+		return []meaning{same("PutObject"), unknown(locking), absent}, ""
+	case "s3:object-lock-mode", "s3:object-lock-retain-until-date":
+		return []meaning{same("PutObject PutObjectRetention"), unknown("PutObjectLegalHold BypassGovernanceRetention"), absent}, ""
+	case "s3:object-lock-remaining-retention-days":
+		return []meaning{same("PutObjectRetention"), unknown("BypassGovernanceRetention"), absent}, "cairn also checks " + key + " for the retention of an upload"
+	case "s3:object-lock-legal-hold":
+		return []meaning{same("PutObject"), unknown(locking), absent}, ""
+	}
+	return []meaning{unknown("")}, ""
+}
+
+// ownOperator returns the operator of cairn that has the same results as one of MinIO.
+func ownOperator(operator string) string {
+	qualifier, name, qualified := strings.Cut(operator, ":")
+	if !qualified {
+		qualifier, name = "", operator
+	}
+	switch {
+	case name == "NumericNotEquals", name == "DateNotEquals": // not met without a value
+		return "ForAnyValue:" + name
+	case name == "BinaryEquals": // MinIO decodes the values
+		return ""
+	case !strings.HasPrefix(name, "String"):
+		return name
+	case !strings.HasPrefix(name, "StringNot"):
+		return operator
+	case qualifier == "ForAllValues": // MinIO negates the result for all values, not that for each
+		return "ForAnyValue:" + name
+	}
+	return name
+}
+
+// given is the value of every condition key.
+type given []string
+
+// Condition implements policy.Keys.
+func (g given) Condition(string) []string { return g }
+
+// condition is a condition of MinIO with the operator of cairn.
+type condition struct {
+	operator string
+	values   []string
+}
+
+// isMet reports whether the condition holds for the values of a request. valid is false if cairn rejects it.
+func (c condition) isMet(got ...string) (met, valid bool) {
+	s := statement{Effect: "Allow", Action: []string{"s3:*"}, Resource: []string{"*"}, Condition: conditions{c.operator: {"aws:Referer": c.values}}}
+	p, err := policy.ParseIdentity([]byte(encode([]statement{s})))
+	if err != nil {
+		return false, false
+	}
+	id := &policy.Identity{Account: "account", ARN: "user", Name: "user", Policies: []*policy.Policy{p}}
+	return policy.Decide(id, id.Account, nil, &policy.Request{Action: "s3:GetObject", Bucket: "bucket", Keys: given(got)}).Allowed, true
+}
+
+// conditions returns a statement with the conditions of the original. It is split where its actions need different
+// ones.
+func (t *translator) conditions(whole statement, s *original) []statement {
+	list := []statement{whole}
 	for _, operator := range keysOf(s.Condition) {
 		for _, key := range keysOf(s.Condition[operator]) {
-			own, known := conditionKey(key)
 			values, understood := conditionValues(s.Condition[operator][key])
-			next := *to
-			next.Condition = to.Condition.with(operator, own, values)
-			switch {
-			case known && understood && to.Condition[operator][own] == nil && t.check(next) == nil:
-				*to = next
-				if own == "aws:SourceIp" {
-					t.note("aws:SourceIp is the address of the connection in cairn, not X-Forwarded-For: check it if clients use a proxy")
+			c := condition{ownOperator(operator), values}
+			meanings, caveat := t.meanings(operator, key)
+			if _, valid := c.isMet(); !understood || !valid {
+				meanings = []meaning{{unknown: true}}
+			} else if caveat != "" {
+				t.note("%s", caveat)
+			}
+			var next []statement
+			for _, rest := range list {
+				for _, m := range meanings {
+					var part statement
+					part, rest = rest.split(m.actions)
+					if part = t.fitting(part); part.hasActions() && t.restrict(&part, c, m, fmt.Sprintf("the condition %s on %s", operator, key)) {
+						next = append(next, part)
+					}
 				}
-			case t.deny:
-				t.note("cairn cannot check the condition %s on %s, so the statement denies without it", operator, key)
-			default:
-				t.note("cairn cannot check the condition %s on %s, so what depends on it is not allowed", operator, key)
-				return false
+			}
+			list = next
+		}
+	}
+	return list
+}
+
+// restrict adds a condition to a statement. It reports whether the statement remains.
+func (t *translator) restrict(to *statement, c condition, m meaning, what string) bool {
+	add := func(operator string, values ...string) {
+		old := to.Condition[operator][m.key]
+		m.unknown = m.unknown || old != nil && !slices.Equal(old, values)
+		to.Condition = to.Condition.with(operator, m.key, values)
+	}
+	before := to.Condition
+	without, _ := c.isMet()
+	switch blank, _ := c.isMet(""); {
+	case m.unknown:
+	case m.key == "":
+		met, _ := c.isMet(m.values...)
+		// The decision about the whole list of buckets has no values.
+		if !slices.Equal(m.actions, []string{listBuckets}) || to.ofEachBucket || met == without {
+			return met
+		}
+		if m.unknown = !to.ofList; !m.unknown {
+			return without
+		}
+	case m.blank && c.operator == "Null":
+		return blank
+	case m.blank && blank && !without:
+		add(c.operator+"IfExists", c.values...)
+	case m.blank && !blank && without:
+		add(c.operator, c.values...)
+		add("Null", "false")
+	default:
+		add(c.operator, c.values...)
+		if preset, _ := c.isMet(m.preset); m.preset != "" && preset != without {
+			t.note("cairn takes a missing %s for %s, so %s allows less", m.key, m.preset, what)
+			if m.unknown = m.unknown || t.deny && without; !t.deny && preset {
+				add("StringNotEquals", m.preset)
 			}
 		}
 	}
-	return true
-}
-
-// conditionKey returns the key of cairn that has the same values as one of MinIO.
-func conditionKey(key string) (own string, known bool) {
-	name, _, _ := strings.Cut(key, "/")
-	switch name {
-	case "aws:userid":
-		return "aws:username", true
-	case "aws:username", "aws:SourceIp", "aws:SecureTransport", "aws:UserAgent", "aws:Referer", "aws:CurrentTime", "aws:EpochTime",
-		"s3:prefix", "s3:delimiter", "s3:max-keys", "s3:versionid", "s3:authType", "s3:signatureversion", "s3:signatureAge", "s3:LocationConstraint",
-		"s3:x-amz-copy-source", "s3:x-amz-metadata-directive", "s3:x-amz-storage-class", "s3:x-amz-content-sha256",
-		"s3:x-amz-server-side-encryption", "s3:x-amz-server-side-encryption-customer-algorithm", "s3:x-amz-server-side-encryption-aws-kms-key-id",
-		"s3:object-lock-mode", "s3:object-lock-legal-hold", "s3:object-lock-retain-until-date", "s3:object-lock-remaining-retention-days",
-		"s3:ExistingObjectTag", "s3:RequestObjectTag", "s3:RequestObjectTagKeys":
-		return key, true
+	if !m.unknown && t.check(*to) == nil {
+		return true
 	}
-	return key, false
+	if to.Condition = before; m.actions != nil {
+		what += " for " + strings.Join(to.Action, ", ")
+	}
+	if t.deny {
+		t.note("cairn cannot check %s, so the statement denies without it", what)
+	} else {
+		t.note("cairn cannot check %s, so what depends on it is not allowed", what)
+	}
+	return t.deny
 }
 
 func conditionValues(text json.RawMessage) (values []string, understood bool) {

@@ -18,6 +18,9 @@ type ServiceAccount struct {
 	Expires   time.Time // zero: never
 
 	Name, Description string
+
+	// ParentPolicies contains the documents of the policies that apply to Parent, if they are known. It is not stored.
+	ParentPolicies [][]byte
 }
 
 // stored returns the parts that IAM stores, except the parent.
@@ -25,8 +28,8 @@ func (s *ServiceAccount) stored() (row iam.ServiceAccount, key iam.ChosenKey, no
 	row = iam.ServiceAccount{Title: s.Name, Description: s.Description}
 	if doc := []byte(s.Policy); !isBlank(doc) {
 		var t Translation
-		t, err = Translate(doc)
-		row.Limit, row.Source, notes = t.Text, string(withoutBOM(doc)), t.Notes
+		t, err = (&translator{limit: true}).identity(doc, s.ParentPolicies)
+		row.Limit, row.Source, notes = t.Text, string(withoutBOM(doc)), append(t.Notes, t.TagNotes(false)...)
 	}
 	return row, iam.ChosenKey{ID: s.AccessKey, Secret: s.Secret, Inactive: s.Disabled, Expires: s.Expires}, notes, err
 }
@@ -35,6 +38,12 @@ func (s *ServiceAccount) stored() (row iam.ServiceAccount, key iam.ChosenKey, no
 func (s *ServiceAccount) Notes() ([]string, error) {
 	_, _, notes, err := s.stored()
 	return notes, err
+}
+
+// Limit returns the translation of the policy, or "" if there is none.
+func (s *ServiceAccount) Limit() string {
+	row, _, _, _ := s.stored() // Notes returns the error
+	return row.Limit
 }
 
 // parentID returns iam.ServiceAccount.Parent for a user.

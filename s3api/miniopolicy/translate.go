@@ -4,8 +4,9 @@
 // MinIO's policies look like those of AWS, but several parts have another meaning:
 //
 //   - One action often covers several of AWS. For example, s3:GetObject also reads versions.
-//   - The resource BUCKET/* includes the bucket itself.
+//   - In a policy of users, the resource BUCKET/* includes the bucket itself.
 //   - A bucket policy applies only to anonymous requests.
+//   - Condition keys exist for other actions, and some operators treat missing or several values differently.
 //   - admin: and kms: actions have no resource, and aws:userid is the user's name.
 //
 // A translation never allows more than the original. If a part of a statement is not understood, an Allow loses what
@@ -28,19 +29,58 @@ import (
 type Translation struct {
 	Text  string   // "": a bucket policy of which nothing remains
 	Notes []string // the differences from the original, as sentences without a full stop
-	// PutsWithoutTags is set if the policy allows uploads, but not setting tags. MinIO then accepts tags in an upload, and
-	// cairn does not. It is not in Notes, because it is common and affects few clients.
-	PutsWithoutTags bool
+	// Uploads is set if the policy allows uploads.
+	Uploads bool
+
+	putsWithoutTags, readsWithoutTags bool
+}
+
+// TagNotes returns the permissions for tags that only cairn requires, and that the policy may lack. They are not in
+// Notes, because that is common and affects few clients. uploads is whether another policy lets its users upload.
+func (t *Translation) TagNotes(uploads bool) (notes []string) {
+	if t.putsWithoutTags {
+		notes = append(notes, "uploads with tags also need s3:PutObjectTagging in cairn")
+	}
+	if t.readsWithoutTags && (uploads || t.Uploads) {
+		notes = append(notes, "copies of objects with tags also need s3:GetObjectTagging in cairn")
+	}
+	return notes
 }
 
 // statement is a statement of the result.
 type statement struct {
 	Effect      string
 	Principal   map[string][]string `json:",omitempty"`
-	Action      []string
-	Resource    []string   `json:",omitempty"`
-	NotResource []string   `json:",omitempty"`
-	Condition   conditions `json:",omitempty"`
+	Action      []string            `json:",omitempty"`
+	NotAction   []string            `json:",omitempty"` // of S3: the resources exclude all others
+	Resource    []string            `json:",omitempty"`
+	NotResource []string            `json:",omitempty"`
+	Condition   conditions          `json:",omitempty"`
+
+	ofList, ofEachBucket bool // it applies to only one of the decisions of ListBuckets
+}
+
+func (s *statement) hasActions() bool { return len(s.Action)+len(s.NotAction) > 0 }
+
+// split returns the statement for some actions, and for the others. nil stands for all actions.
+func (s statement) split(actions []string) (part, rest statement) {
+	part, rest = s, s
+	switch {
+	case actions == nil:
+		rest.Action, rest.NotAction = nil, nil
+	case len(s.NotAction) > 0 || slices.Contains(s.Action, "s3:*"):
+		part.Action, part.NotAction = except(actions, s.NotAction), nil
+		rest.Action, rest.NotAction = nil, sorted(slices.Concat(s.NotAction, actions))
+	default:
+		rest.Action = except(s.Action, actions)
+		part.Action = except(s.Action, rest.Action)
+	}
+	return part, rest
+}
+
+// except returns the texts of a list that the other one does not have, sorted.
+func except(list, other []string) []string {
+	return slices.DeleteFunc(sorted(list), func(s string) bool { return slices.Contains(other, s) })
 }
 
 // original is a statement of MinIO.
@@ -66,6 +106,8 @@ func (l *texts) UnmarshalJSON(text []byte) error {
 // translator translates one document.
 type translator struct {
 	bucket string // "": a policy of users
+	limit  bool   // it is the policy of a service account
+	read   []*original
 	out    []statement
 	notes  []string
 	number int  // of the current statement
@@ -80,11 +122,14 @@ func (t *translator) note(format string, args ...any) {
 
 // Translate translates a policy of users, groups or service accounts. MalformedPolicyDocument (see iam.Refusal): the
 // document is not a policy at all.
-func Translate(doc []byte) (Translation, error) {
-	t := &translator{}
+func Translate(doc []byte) (Translation, error) { return (&translator{}).identity(doc, nil) }
+
+// identity translates a policy that is not a bucket's. ofParent contains the policies that it limits.
+func (t *translator) identity(doc []byte, ofParent [][]byte) (Translation, error) {
 	if err := t.document(doc); err != nil {
 		return Translation{}, err
 	}
+	t.alternatives(ofParent)
 	if len(t.out) == 0 { // a policy needs a statement, and this action needs no permission
 		t.out = []statement{{Effect: "Allow", Action: []string{"sts:GetCallerIdentity"}, Resource: []string{"*"}}}
 	}
@@ -97,23 +142,42 @@ func TranslateBucket(bucket string, doc []byte) (Translation, error) {
 	if err := t.document(doc); err != nil || len(t.out) == 0 {
 		return Translation{Notes: t.notes}, err
 	}
-	// Without a Deny, users gain only what they could do anonymously, and the policy stays as tools recognize it.
-	if slices.ContainsFunc(t.out, func(s statement) bool { return s.Effect == "Deny" }) {
-		for i := range t.out {
-			t.out[i].Condition = t.out[i].Condition.with("StringEqualsIgnoreCase", "aws:PrincipalType", []string{"Anonymous"})
-		}
+	for i := range t.out {
+		t.out[i].Condition = t.out[i].Condition.with("StringEqualsIgnoreCase", "aws:PrincipalType", []string{"Anonymous"})
 	}
 	return t.result()
+}
+
+// has reports whether the original has a statement with this effect for one action, but not for the other.
+func (t *translator) has(effect, name, other string) bool {
+	return slices.ContainsFunc(t.read, func(s *original) bool { return s.Effect == effect && s.coversOnly(name, other) })
+}
+
+// alternatives denies the requests for which MinIO accepts either of two actions, if the policy of a service account
+// allows one and its parent's the other. MinIO wants both to allow the same one.
+func (t *translator) alternatives(ofParent [][]byte) {
+	parent := &translator{}
+	for _, doc := range ofParent {
+		_ = parent.document(doc) // a user with a malformed policy is disabled
+	}
+	t.deny = true
+	for _, r := range []struct{ other, own, what string }{{"ListBucketVersions", "s3:ListBucketVersions", "versions"}, {"GetBucketLocation", listBuckets, "single buckets"}} {
+		if t.has("Allow", "ListBucket", r.other) && parent.has("Allow", r.other, "ListBucket") || t.has("Allow", r.other, "ListBucket") && parent.has("Allow", "ListBucket", r.other) {
+			t.out = append(t.out, t.on(scope{patterns: []string{anyBucket}}, statement{Action: []string{r.own}}))
+			t.notes = append(t.notes, fmt.Sprintf("it cannot list %s, because its policy and its user's differ in s3:ListBucket and s3:%s", r.what, r.other))
+		}
+	}
 }
 
 func (t *translator) result() (Translation, error) {
 	if err := t.check(t.out...); err != nil {
 		return Translation{}, iam.Malformed(err)
 	}
-	allows := func(action string) bool {
-		return slices.ContainsFunc(t.out, func(s statement) bool { return s.Effect == "Allow" && slices.Contains(s.Action, action) })
-	}
-	return Translation{encode(t.out), t.notes, allows("s3:PutObject") && !allows("s3:PutObjectTagging")}, nil
+	lacks := func(action, tags string) bool { return t.has("Allow", action, tags) || t.has("Deny", tags, action) }
+	return Translation{
+		Text: encode(t.out), Notes: t.notes, Uploads: t.has("Allow", "PutObject", ""),
+		putsWithoutTags: lacks("PutObject", "PutObjectTagging"), readsWithoutTags: lacks("GetObject", "GetObjectTagging"),
+	}, nil
 }
 
 func encode(list []statement) string {
@@ -211,6 +275,7 @@ func (t *translator) document(doc []byte) error {
 		if err != nil {
 			t.notUnderstood(err)
 		} else {
+			t.read = append(t.read, &s)
 			t.statement(&s)
 		}
 	}
@@ -234,7 +299,6 @@ func (t *translator) notUnderstood(why error) {
 func everybody() map[string][]string { return map[string][]string{"AWS": {"*"}} }
 
 func (t *translator) statement(s *original) {
-	base := statement{Effect: s.Effect}
 	if t.bucket != "" {
 		var named struct{ AWS texts }
 		if json.Unmarshal(s.Principal, &named) != nil {
@@ -244,41 +308,103 @@ func (t *translator) statement(s *original) {
 			t.note("it is left out, because MinIO applies bucket policies only to anonymous requests, and it does not name them")
 			return
 		}
-		base.Principal = everybody()
 	}
-	s3, others := t.actions(s)
-	if len(others) > 0 {
-		admin := base
-		admin.Action, admin.Resource = others, []string{"*"}
-		if t.deny || len(s.NotResource) == 0 && !slices.ContainsFunc(s.Resource, isLimited) {
-			t.add(admin, s)
-		} else {
-			t.note("administration of single resources is not allowed: grant it with a policy for cairn")
+	switch others := t.otherActions(s); {
+	case len(others) == 0:
+	case t.deny || len(s.NotResource) == 0 && !slices.ContainsFunc(s.Resource, isLimited):
+		t.add(statement{Effect: s.Effect, Action: others, Resource: []string{"*"}}, s)
+	default:
+		t.note("administration of single resources is not allowed: grant it with a policy for cairn")
+	}
+	all := t.isEverything(s)
+	if !all && !slices.ContainsFunc(strings.Fields(knownActions), s.covers) {
+		return
+	}
+	sc, main := t.scopeOf(s), statement{Action: []string{"s3:*"}}
+	if !all {
+		main.Action = t.s3Actions(s)
+		t.addBucketList(sc, s)
+	}
+	// MinIO decides about the ACLs of objects by their bucket.
+	if !all || !sc.isWhole() {
+		var acls []string
+		if all || s.covers("GetBucketPolicy") {
+			acls = prefixed(readObjectACL)
 		}
+		if _, main = main.split(prefixed(readObjectACL)); !t.deny {
+			_, main = main.split(prefixed(writeObjectACL))
+		} else if all || s.covers("PutBucketPolicy") {
+			acls = append(acls, prefixed(writeObjectACL)...)
+		}
+		t.add(t.on(sc.objects(t.deny), statement{Action: acls}), s)
 	}
-	if base.Action = s3; len(s3) == 0 || !t.resources(&base, s) {
+	if t.bucket != "" && !t.deny {
+		main = t.forAnonymous(sc, main)
+	}
+	t.add(t.on(sc, main), s)
+}
+
+// forAnonymous returns an Allow of a bucket policy without the actions that one of the stores refuses to anonymous
+// callers.
+func (t *translator) forAnonymous(sc scope, s statement) statement {
+	if part, _ := s.split(prefixed("GetBucketPolicy PutBucketPolicy DeleteBucketPolicy")); part.hasActions() && (sc.not || len(sc.objects(true).patterns) > 0) {
+		t.note("cairn does not let anonymous callers read or change the bucket policy")
+	}
+	part, rest := s.split(prefixed("PutObjectRetention"))
+	if part.hasActions() {
+		t.note("anonymous callers cannot upload objects with a retention, because that permission would also let them change it")
+	}
+	return rest
+}
+
+// addBucketList adds the statements for ListBuckets. Without s3:ListAllMyBuckets, MinIO lists the buckets for which a
+// user has s3:ListBucket or s3:GetBucketLocation.
+func (t *translator) addBucketList(sc scope, s *original) {
+	if t.bucket != "" {
 		return
 	}
-	if t.bucket == "" {
-		t.add(base, s)
+	whole := s.covers("ListAllMyBuckets") && sc.hasList()
+	if whole {
+		t.add(t.on(scope{patterns: []string{anyBucket}, not: true}, statement{Action: []string{listBuckets}, ofList: true}), s)
+	}
+	lists, locates := s.covers("ListBucket"), s.covers("GetBucketLocation")
+	if !lists && !locates {
 		return
 	}
-	// In a bucket policy, each action must fit the resources and support the conditions.
-	for _, action := range s3 {
-		one := base
-		if one.Action = []string{action}; t.check(one) == nil {
-			t.add(one, s)
+	each, exact := sc.buckets()
+	if exact = exact || whole; !exact || t.deny && lists != locates {
+		t.note("ListBuckets can show fewer buckets in cairn")
+	}
+	if exact || t.deny {
+		t.add(t.on(each, statement{Action: []string{listBuckets}, ofEachBucket: !each.hasList()}), s)
+	}
+}
+
+// add appends a statement with the conditions of the original, unless it applies to no request.
+func (t *translator) add(whole statement, s *original) {
+	if !whole.hasActions() || len(whole.Resource)+len(whole.NotResource) == 0 {
+		return
+	}
+	if whole = t.fitting(whole); whole.hasActions() {
+		for _, next := range t.conditions(whole, s) {
+			t.join(next)
 		}
 	}
 }
 
-// add appends a statement with the conditions of the original. It joins the previous statement if only the actions
-// differ.
-func (t *translator) add(next statement, s *original) {
-	if !t.conditions(&next, s) {
-		return
+// fitting returns a statement without the actions that do not fit its resources. A bucket policy must not have them.
+func (t *translator) fitting(s statement) statement {
+	if t.bucket != "" {
+		s.Action = slices.DeleteFunc(slices.Clone(s.Action), func(action string) bool {
+			return t.check(statement{Effect: s.Effect, Principal: s.Principal, Action: []string{action}, Resource: s.Resource, NotResource: s.NotResource}) != nil
+		})
 	}
-	if n := len(t.out) - 1; n >= 0 {
+	return s
+}
+
+// join appends a statement. It joins the previous one if only the actions differ.
+func (t *translator) join(next statement) {
+	if n := len(t.out) - 1; n >= 0 && len(next.Action) > 0 {
 		last := t.out[n]
 		if last.Action = next.Action; encode([]statement{last}) == encode([]statement{next}) {
 			t.out[n].Action = sorted(append(t.out[n].Action, next.Action...))

@@ -48,8 +48,8 @@ func TestTranslate(t *testing.T) {
 		{"only versions", `{'Effect':'Allow','Action':'s3:DeleteObjectVersion','Resource':'@*'}`, "", "DeleteObjectVersion a/k", ""},
 		{"ACLs do not evade", all + `{'Effect':'Deny','Action':'s3:PutBucketPolicy','Resource':'@*'}`, "", "PutBucketAcl a", ""},
 		{"a pattern", `{'Effect':'Allow','Action':'s3:Put*','Resource':'@*'}`, "PutObject a/k", "PutBucketAcl a, GetObject a/k", ""},
-		{"a star is S3", `{'Effect':'Allow','Action':'*','Resource':'*'}`, "PutObject a/k", "iam:CreateUser", ""},
-		{"NotAction", `{'Effect':'Allow','NotAction':'s3:DeleteObjectVersion','Resource':'*'}`, "DeleteObject a/k", "DeleteObjectVersion a/k, iam:CreateUser, ReplicateObject a/k", ""},
+		{"a star is S3", `{'Effect':'Allow','Action':'*','Resource':'*'}`, "PutObject a/k", "iam:CreateUser", "only S3"},
+		{"NotAction", `{'Effect':'Allow','NotAction':'s3:DeleteObjectVersion','Resource':'*'}`, "DeleteObject a/k", "DeleteObjectVersion a/k, iam:CreateUser, ReplicateObject a/k", "also excludes"},
 		{"NotResource", `{'Effect':'Allow','Action':'s3:*','NotResource':'@a/*'}`, "ListBucket b", "ListBucket a, GetObject a/k", ""},
 		{"inner wildcard", `{'Effect':'Allow','Action':'s3:*','Resource':'@*-logs/*'}`, "GetObject a-logs/k", "GetObject b/my-logs", "allows less"},
 		{"variables", `{'Effect':'Allow','Action':'s3:*','Resource':['@a/${aws:userid}/*','@b/${jwt:sub}/*']}`, "GetObject a/ann/k", "GetObject a/bob/k, GetObject b/ann/k", "allows less"},
@@ -86,7 +86,7 @@ func TestTranslate(t *testing.T) {
 
 // TestBucketPolicyIsForAnonymousCallers: its Deny does not lock out users, and signing a request does not evade it.
 func TestBucketPolicyIsForAnonymousCallers(t *testing.T) {
-	got, err := miniopolicy.TranslateBucket("pub", document(`{'Effect':'Allow','Principal':{'AWS':['*']},'Action':['s3:GetObject','s3:ListBucket'],'Resource':'@pub/*'},
+	got, err := miniopolicy.TranslateBucket("pub", document(`{'Effect':'Allow','Principal':{'AWS':['*']},'Action':['s3:GetObject','s3:ListBucket'],'Resource':['@pub','@pub/*']},
 		{'Effect':'Deny','Principal':'*','Action':'s3:GetObject','Resource':'@pub/secret/*'},
 		{'Effect':'Allow','Principal':{'AWS':'arn:aws:iam:::user/ann'},'Action':'s3:*','Resource':'@pub/*'}`))
 	if err != nil || len(got.Notes) != 1 {

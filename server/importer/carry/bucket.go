@@ -47,6 +47,8 @@ type change struct {
 	requests []*site.Request
 	// present reports whether cairn's document is a setting of the bucket, and the same one; nil: they are compared.
 	present func(own *element) (there, same bool)
+
+	own string // see Item; compare sets it
 }
 
 // Bucket creates a bucket of the old store in cairn, with its settings. Without apply, it changes nothing and returns
@@ -142,7 +144,7 @@ func (b *bucket) put(ctx context.Context, apply bool, r *site.Request) (refused 
 }
 
 func (b *bucket) note(kind string, outcome Outcome, why string) {
-	b.items = append(b.items, Item{kind, b.name, outcome, why})
+	b.items = append(b.items, Item{Kind: kind, Name: b.name, Outcome: outcome, Why: why})
 }
 
 // create creates the bucket, and reports whether it can exist in cairn.
@@ -185,6 +187,7 @@ func (b *bucket) read(ctx context.Context, s *setting) ([]byte, error) {
 		return nil, nil
 	case isDenied(err) && !s.essential:
 		b.note(s.kind, Skipped, "the credentials are not allowed to read it in the old store")
+		b.items[len(b.items)-1].State = unreadable
 		b.unguarded = b.unguarded || s.query == "policy"
 		return nil, nil
 	case err != nil:
@@ -224,12 +227,20 @@ func (b *bucket) carry(ctx context.Context, s setting) error {
 	if s.query == "policy" && (item.Outcome == Skipped || item.Outcome == Kept) {
 		b.unguarded = true
 	}
+	// The import follows the versioning, and reads the lifecycle rules when it ends.
+	if root := parse(c.doc); root != nil && s.query != "versioning" && s.query != "lifecycle" {
+		item.State = hashOf([]byte(root.canonical()))
+	} else if root == nil && c.doc != nil {
+		item.State = hashOf(c.doc)
+	}
 	b.items = append(b.items, item)
 	return nil
 }
 
 func (b *bucket) set(ctx context.Context, s *setting, c *change) (Item, error) {
-	not := func(outcome Outcome, why string) (Item, error) { return Item{s.kind, b.name, outcome, why}, nil }
+	not := func(outcome Outcome, why string) (Item, error) {
+		return Item{Kind: s.kind, Name: b.name, Outcome: outcome, Why: why, own: c.own}, nil
+	}
 	switch {
 	case c.doc == nil && len(c.differences) == 0:
 		return Item{}, nil
@@ -260,7 +271,9 @@ func (b *bucket) set(ctx context.Context, s *setting, c *change) (Item, error) {
 			return not(Skipped, "cairn rejects it: "+refused)
 		}
 	}
-	return arrived(s.kind, b.name, c.differences...), nil
+	item := arrived(s.kind, b.name, c.differences...)
+	item.missing = !b.apply
+	return item, nil
 }
 
 // compare reports whether the bucket has the setting in cairn, and whether it is the same.
@@ -275,6 +288,7 @@ func (b *bucket) compare(ctx context.Context, s *setting, c *change) (there, sam
 	case err != nil:
 		return false, false, own(err)
 	case root == nil:
+		c.own = hashOf(doc)
 		return true, bytes.Equal(doc, c.doc), nil
 	case c.present != nil:
 		there, same = c.present(root)

@@ -3,7 +3,8 @@
 //
 // It keeps no state. Each user, group, policy and setting is created in one step, and only if cairn does not have it.
 // So a call can be repeated after a crash. It overwrites nothing, but creates again what an operator has deleted only
-// in cairn. If cairn cannot reproduce the permissions of a user, the user is imported disabled.
+// in cairn. If cairn cannot reproduce the permissions of a user, the user is imported disabled. A caller that keeps
+// the items (see Record) can later ask what has changed in the old store.
 package carry
 
 import (
@@ -32,6 +33,11 @@ type Item struct {
 	Name    string  `json:"name"` // for a setting: its bucket
 	Outcome Outcome `json:"outcome"`
 	Why     string  `json:"why,omitempty"`
+	// State is a hash of what the old store has, by which Changes notices a change there. "": it is not compared.
+	State string `json:"state,omitempty"`
+
+	missing bool   // cairn does not have it, and would get it with apply
+	own     string // like State, for a bucket policy that cairn has instead
 }
 
 // KindBucket is the kind of the item for a bucket itself.
@@ -40,9 +46,9 @@ const KindBucket = "bucket"
 // arrived returns the item for something that is imported, with these differences.
 func arrived(kind, name string, differences ...string) Item {
 	if len(differences) == 0 {
-		return Item{kind, name, Imported, ""}
+		return Item{Kind: kind, Name: name, Outcome: Imported}
 	}
-	return Item{kind, name, Changed, strings.Join(differences, "; ")}
+	return Item{Kind: kind, Name: name, Outcome: Changed, Why: strings.Join(differences, "; ")}
 }
 
 // S3 makes a request about a bucket of cairn, and returns the body of the response. An error response is a

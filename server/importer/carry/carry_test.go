@@ -100,12 +100,12 @@ func exported() map[string]string {
 		"policies": `{'readwrite':` + all + `,'home':` + document(`{'Effect':'Allow','Action':['s3:*'],'Resource':['@photos/${aws:username}/*']}`) +
 			`,'taken':` + document(`{'Effect':'Allow','Action':['s3:GetObject'],'Resource':['@*']}`) + `,'future':{'Version':'2030-01-01'}}`,
 		"users": "{" + strings.Join([]string{user("ann", "enabled"), user("bob", "disabled"), user("cat", "enabled"), user("dan", "enabled"), user("eve", "enabled"),
-			user("fay", "enabled"), user("a:b", "enabled")}, ",") + "}",
-		"groups": `{'devs':{'status':'enabled','members':['fay']},'off':{'status':'disabled','members':['ann']}}`,
+			user("fay", "enabled"), user("gus", "enabled"), user("a:b", "enabled")}, ",") + "}",
+		"groups": `{'devs':{'status':'enabled','members':['fay']},'off':{'status':'disabled','members':['gus']}}`,
 		"svcaccts": "{" + strings.Join([]string{service("app", "fay", `,'sessionPolicy':`+document(`{'Effect':'Allow','Action':'s3:ListBucket','Resource':'@*'}`)),
 			service("ofroot", oldRoot, ""), service("ofeve", "eve", ""), service("ofcat", "cat", ""), service("ldap", "uid=x", ""), service("past", "fay", `,'expiration':'2001-01-01T00:00:00Z'`),
 			service("lost", "fay", `,'claims':{'sa-policy':'embedded-policy'}`)}, ",") + "}",
-		"user_mappings":  `{'ann':{'policy':'home,gone'},'bob':{'policy':'readwrite'},'cat':{'policy':'taken'},'dan':{'policy':'readwrite,future'}}`,
+		"user_mappings":  `{'ann':{'policy':'home,gone'},'bob':{'policy':'readwrite'},'cat':{'policy':'taken'},'gus':{'policy':'readwrite'},'dan':{'policy':'readwrite,future'}}`,
 		"group_mappings": `{'devs':{'policy':'readwrite'},'off':{'policy':'readwrite'},'cn=x':{'policy':'readwrite'}}`,
 	}
 }
@@ -124,7 +124,7 @@ func TestUsers(t *testing.T) {
 	old := b.old("MinIO", map[string]string{"/minio/admin/v3/export-iam": zipped(exported())})
 	expect := b.lists("policy readwrite: imported", "policy home: imported", "policy taken: kept", "policy future: skipped", "group devs: imported", "group off: imported", "group cn=x: skipped",
 		"user ann: changed: gone does not exist", "user bob: imported", "user cat: changed: cairn user enable cat", "user dan: changed: disabled", "user eve: kept: another secret", "user fay: imported",
-		"user a:b: skipped", "user oldroot: imported", "service account app: imported", "service account ofroot: imported", "service account past: imported", "service account ofcat: imported",
+		"user gus: changed: group off is disabled", "user a:b: skipped", "user oldroot: imported", "service account app: imported", "service account ofroot: imported", "service account past: imported", "service account ofcat: imported",
 		"service account ofeve: skipped", "service account ldap: skipped", "service account lost: skipped")
 	old.failsAtEachStep(t, func() ([]carry.Item, error) { return b.Users(ctx, old.Link, false) })
 	expect(b.Users(ctx, old.Link, false))
@@ -133,7 +133,7 @@ func TestUsers(t *testing.T) {
 	}
 	expect(b.Users(ctx, old.Link, true))
 	expect(b.Users(ctx, old.Link, true))
-	for key, allowed := range map[string]string{"ann": "own", "bob": "", "cat": "", "dan": "", "fay": "own list", "app": "list", "past": "", "ofeve": "", "ofcat": "", oldRoot: "own list", "ofroot": "own list"} {
+	for key, allowed := range map[string]string{"ann": "own", "bob": "", "cat": "", "dan": "", "gus": "", "fay": "own list", "app": "list", "past": "", "ofeve": "", "ofcat": "", oldRoot: "own list", "ofroot": "own list"} {
 		for what, request := range map[string]string{"own": "PUT photos/" + key + "/k", "list": "GET photos"} {
 			b.gets(key, request, map[bool]int{true: 200, false: 403}[strings.Contains(allowed, what)])
 		}

@@ -41,7 +41,7 @@ func readExport(ctx context.Context, link *site.Link, prefix string) (*accounts,
 		return nil, err
 	}
 	if refused != "" {
-		a.skip(kindUsers, "all", refused+": import with the root key of the old store, and upgrade a MinIO from before July 2022")
+		a.skip(kindUsers, allUsers, refused+": import with the root key of the old store, and upgrade a MinIO from before July 2022")
 		return a, nil
 	}
 	e, err := unzip(body)

@@ -174,7 +174,10 @@ func TestMinIO(t *testing.T) {
 		b.must(err)
 		items = append(items, more...)
 	}
-	b.lists("policy diagnostics: changed", "policy writeonly: changed: PutObjectTagging", "policy onlyPutObject: changed", "bucket policy photos: changed: anonymous", "encryption other: changed", "quota other: skipped")(
+	b.lists("policy diagnostics: changed", "policy writeonly: changed: PutObjectTagging", "policy onlyPutObject: changed", "bucket policy photos: changed: anonymous", "encryption other: changed", "quota other: skipped",
+		"policy noGetObjectTagging: changed: copies", "policy readonly: changed: copies", "policy noPutObjectTagging: changed: uploads", "policy tagged: changed: case of tag names",
+		"policy noGetObjectVersionTagging: changed", "policy noPutObjectVersionTagging: changed", "policy noListBucket: changed: HeadBucket", "policy noListBucketVersions: changed",
+		"policy noGetBucketLocation: changed: fewer buckets", "user former: changed: group old is disabled")(
 		slices.DeleteFunc(items, func(it carry.Item) bool { return it.Outcome == carry.Imported }), nil)
 	b.gets(ownRoot, "GET locked?object-lock=", 200, "GOVERNANCE")
 
@@ -215,9 +218,9 @@ func stricter() map[string][]string {
 		// cairn requires s3:PutObjectTagging for an upload with tags.
 		"writeonly": {"PUT photos/tagged"}, "onlyPutObject": {"PUT photos/tagged"}, "noPutObjectTagging": {"PUT photos/tagged"},
 		// MinIO ignores the Deny, or accepts another action instead.
-		"noGetObjectVersionTagging": {"GET photos/k?tagging=&versionId=V"}, "noPutObjectVersionTagging": {"PUT photos/k?tagging=&versionId=V"}, "noListAllMyBuckets": {"GET "},
+		"noGetObjectVersionTagging": {"GET photos/k?tagging=&versionId=V"}, "noPutObjectVersionTagging": {"PUT photos/k?tagging=&versionId=V"},
 		"noListBucket": {"GET photos?versions=", "HEAD photos"}, "noListBucketVersions": {"GET photos?versions="},
 		// ACLs have no effect in MinIO.
-		"bucket": {"GET photos/k?acl="}, "onlyPutBucketPolicy": {"PUT photos?acl="},
+		"onlyPutBucketPolicy": {"PUT photos?acl="},
 	}
 }

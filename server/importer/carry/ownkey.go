@@ -27,6 +27,7 @@ func readOwnKey(ctx context.Context, link *site.Link, product string) (*accounts
 		where = "the old store does not export its users"
 	}
 	a, key := newAccounts(), link.Site.AccessKey
+	a.guessed = true
 	a.skip(kindUsers, "others", where+": "+addByHand)
 	name := "imported-" + key
 	a.policies[name] = bucketsPolicy(list.Names, "s3:*")

@@ -94,7 +94,7 @@ func (b *bucket) policy(_ context.Context, doc []byte) (change, error) {
 	case t.Text == "":
 		return change{differences: t.Notes}, nil
 	}
-	return change{doc: []byte(t.Text), differences: t.Notes}, nil
+	return change{doc: []byte(t.Text), differences: append(t.Notes, t.TagNotes(false)...)}, nil
 }
 
 // publicGrants returns the grants of an ACL to all users or to all authenticated users, as headers. others names the

@@ -1,6 +1,7 @@
 package carry
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -21,6 +22,7 @@ type accounts struct {
 	services []miniopolicy.ServiceAccount
 	remarks  map[string][]string // differences that the reader has found, by access key
 	items    []Item              // what the reader has left out
+	guessed  bool                // the old store does not reveal its users
 }
 
 func newAccounts() *accounts {
@@ -28,7 +30,7 @@ func newAccounts() *accounts {
 }
 
 func (a *accounts) skip(kind, name, why string) {
-	a.items = append(a.items, Item{kind, name, Skipped, why})
+	a.items = append(a.items, Item{Kind: kind, Name: name, Outcome: Skipped, Why: why})
 }
 
 // Kinds of items.
@@ -86,23 +88,29 @@ type people struct {
 }
 
 func (p *people) run(ctx context.Context) error {
+	uploads := p.ofUploaders()
 	for _, name := range slices.Sorted(maps.Keys(p.policies)) {
-		if err := p.record(kindPolicy, name)(p.policy(ctx, name)); err != nil {
+		if err := p.record(kindPolicy, name, translated(p.policies[name]))(p.policy(ctx, name, uploads[name])); err != nil {
 			return err
 		}
 	}
 	for _, g := range p.groups {
-		if err := p.record(kindGroup, g.Name)(p.group(ctx, g)); err != nil {
+		if err := p.record(kindGroup, g.Name, fmt.Sprint(g.Disabled, sorted(g.Policies)))(p.group(ctx, g)); err != nil {
 			return err
 		}
 	}
 	for _, u := range p.users {
-		if err := p.record(kindUser, u.Name)(p.user(ctx, u)); err != nil {
+		state := fmt.Sprint(u.Disabled, sorted(u.Policies), sorted(u.Groups))
+		if slices.Contains(u.Policies, administrator) { // only an import with the root key shows it
+			state = ""
+		}
+		if err := p.record(kindUser, u.Name, state)(p.user(ctx, u)); err != nil {
 			return err
 		}
 	}
 	for _, s := range p.services {
-		if err := p.record(kindService, s.AccessKey)(p.service(ctx, s)); err != nil {
+		s.ParentPolicies = p.documentsOf(s.Parent)
+		if err := p.record(kindService, s.AccessKey, fmt.Sprint(s.Disabled, s.Expires.Unix(), s.Parent, s.Limit()))(p.service(ctx, s)); err != nil {
 			return err
 		}
 	}
@@ -115,37 +123,87 @@ type result struct {
 	differences []string // of an imported one
 	unusable    bool     // it does not have the permissions that it has in the old store
 	silent      bool     // it needs no item
+	missing     bool     // cairn does not have it yet
 }
 
 // record returns a function that turns the result for an entity into its item. It returns errors that can be
-// temporary.
-func (p *people) record(kind, name string) func(result, error) error {
+// temporary. state describes the entity in the old store.
+func (p *people) record(kind, name, state string) func(result, error) error {
 	return func(r result, err error) error {
+		item := arrived(kind, name, r.differences...)
 		p.usable[[2]string{kind, name}] = err == nil && !r.unusable
 		switch refusal, _ := errors.AsType[*iam.Refusal](err); {
 		case refusal != nil && (refusal.Code == iam.ConcurrentModification || refusal.Code == iam.UnmodifiableEntity):
 			return err
 		case errs.Is(err, errs.InvalidArgument), errs.Is(err, errs.InvalidState):
-			p.skip(kind, name, err.Error())
+			item.Outcome, item.Why = Skipped, err.Error()
 		case err != nil:
 			return err
 		case r.kept != "":
-			p.items = append(p.items, Item{kind, name, Kept, r.kept})
-		case !r.silent:
-			p.items = append(p.items, arrived(kind, name, r.differences...))
+			item.Outcome, item.Why = Kept, r.kept
+		case r.silent:
+			return nil
 		}
+		if item.missing = r.missing && !p.apply; state != "" && !p.guessed {
+			item.State = hashOf(fmt.Append(nil, state, r.kept == otherSecret)) // a hash of the secret would help to guess it
+		}
+		p.items = append(p.items, item)
 		return nil
 	}
 }
 
-func (p *people) policy(ctx context.Context, name string) (r result, err error) {
+func sorted(list []string) []string { return slices.Compact(slices.Sorted(slices.Values(list))) }
+
+// translated returns a text that is the same for equal policies. MinIO exports lists in any order.
+func translated(doc []byte) string {
+	t, err := miniopolicy.Translate(doc)
+	return fmt.Sprint(t.Text, t.Notes, err)
+}
+
+// policiesOf returns the names of the policies that a user has in the old store, including those of its groups.
+func (a *accounts) policiesOf(u miniopolicy.User) []string {
+	names := slices.Clone(u.Policies)
+	for _, g := range a.groups {
+		if slices.Contains(u.Groups, g.Name) {
+			names = append(names, g.Policies...)
+		}
+	}
+	return names
+}
+
+// documentsOf returns the policies that a user has in the old store.
+func (a *accounts) documentsOf(user string) (docs [][]byte) {
+	if i := slices.IndexFunc(a.users, func(u miniopolicy.User) bool { return u.Name == user }); i >= 0 {
+		for _, name := range a.policiesOf(a.users[i]) {
+			docs = append(docs, a.policies[name])
+		}
+	}
+	return docs
+}
+
+// ofUploaders returns the policies of the users that one of their policies allows to upload.
+func (a *accounts) ofUploaders() map[string]bool {
+	uploads, found := map[string]bool{}, map[string]bool{}
+	for name, doc := range a.policies {
+		t, _ := miniopolicy.Translate(doc) // a malformed one allows nothing
+		uploads[name] = t.Uploads
+	}
+	for _, u := range a.users {
+		if names := a.policiesOf(u); slices.ContainsFunc(names, func(name string) bool { return uploads[name] }) {
+			for _, name := range names {
+				found[name] = true
+			}
+		}
+	}
+	return found
+}
+
+func (p *people) policy(ctx context.Context, name string, uploads bool) (r result, err error) {
 	t, err := miniopolicy.Translate(p.policies[name])
 	if err != nil {
 		return r, err
 	}
-	if r.differences = t.Notes; t.PutsWithoutTags {
-		r.differences = append(r.differences, "uploads with tags also need s3:PutObjectTagging in cairn")
-	}
+	r.differences = append(t.Notes, t.TagNotes(uploads)...)
 	switch own, err := p.m.Policy(ctx, name); {
 	case err != nil && !errs.Is(err, errs.NotFound):
 		return r, err
@@ -158,6 +216,7 @@ func (p *people) policy(ctx context.Context, name string) (r result, err error) 
 		_, err = p.m.PutPolicy(ctx, name, p.policies[name])
 		return r, err
 	}
+	r.missing = true
 	return r, nil
 }
 
@@ -173,7 +232,7 @@ const administrator = ",root,"
 // resolve returns the policies or groups among names that cairn has as the old store has them, sorted. It makes r
 // unusable if one is missing, because that one may have denied something.
 func (p *people) resolve(r *result, kind string, names []string, quota int) (own []string) {
-	for _, name := range slices.Compact(slices.Sorted(slices.Values(names))) {
+	for _, name := range sorted(names) {
 		switch usable, known := p.usable[[2]string{kind, name}]; {
 		case name == administrator:
 			own = append(own, "AdministratorAccess")
@@ -203,6 +262,7 @@ func (p *people) group(ctx context.Context, g miniopolicy.Group) (r result, err 
 	case errs.Is(err, errs.NotFound) && p.apply:
 		return r, p.m.CreateGroup(ctx, g)
 	case errs.Is(err, errs.NotFound):
+		r.missing = true
 		return r, nil
 	case err != nil:
 		return r, err
@@ -254,6 +314,11 @@ func (p *people) user(ctx context.Context, u miniopolicy.User) (r result, err er
 		return r, nil
 	}
 	r.differences = p.remarks[u.Name]
+	for _, g := range p.groups { // in cairn, the user would lose only the policies of that group, and with them its Denies
+		if g.Disabled && slices.Contains(u.Groups, g.Name) {
+			r.unusable, r.differences = true, append(r.differences, "its group "+g.Name+" is disabled, so it has no permissions in MinIO")
+		}
+	}
 	u.Policies, u.Groups = p.resolve(&r, kindPolicy, u.Policies, iam.AdoptedAttachedMax), p.resolve(&r, kindGroup, u.Groups, iam.AdoptedGroupsMax)
 	if r.unusable {
 		u.Disabled, r.differences = true, append(r.differences, p.advice(ctx, u.Name))
@@ -262,7 +327,7 @@ func (p *people) user(ctx context.Context, u miniopolicy.User) (r result, err er
 	case err != nil:
 		return r, err
 	case !there: // its service accounts have no permissions while it is disabled
-		if r.unusable = false; p.apply {
+		if r.unusable, r.missing = false, true; p.apply {
 			err = p.m.CreateUser(ctx, u)
 		}
 		return r, err
@@ -292,6 +357,9 @@ func (p *people) service(ctx context.Context, s miniopolicy.ServiceAccount) (r r
 		if errs.Is(err, errs.NotFound) || err == nil && (own.Disabled != s.Disabled || !own.Expires.Equal(s.Expires)) {
 			return result{kept: "cairn has this access key with another state or expiry"}, nil
 		}
+		if own.ParentPolicies = s.ParentPolicies; err == nil && (own.Limit() != s.Limit() || cmp.Or(own.Parent, p.rootKey) != s.Parent) {
+			return result{kept: "cairn has this access key with another policy or user"}, nil
+		}
 		r.differences, _ = s.Notes()
 		return r, err
 	}
@@ -303,6 +371,7 @@ func (p *people) service(ctx context.Context, s miniopolicy.ServiceAccount) (r r
 	case s.Parent == p.rootKey:
 		s.Parent = ""
 	}
+	r.missing = true
 	if r.differences, err = s.Notes(); err == nil && p.apply {
 		_, err = p.m.CreateServiceAccount(ctx, s)
 	}
