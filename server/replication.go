@@ -3,6 +3,7 @@ package server
 import (
 	"context"
 	"errors"
+	"slices"
 	"strings"
 
 	"cairn/s3api/objects"
@@ -17,20 +18,40 @@ func (s *Server) Replication(ctx context.Context, bucket string) ([]status.Repli
 	return s.core.Replication.TestedStatus(ctx, bucket)
 }
 
-// AddReplication implements admin.Backend.
-func (s *Server) AddReplication(ctx context.Context, bucket, to string, deletes bool) error {
+// ReplicationGaps implements admin.Backend.
+func (s *Server) ReplicationGaps(ctx context.Context, bucket string) ([]status.ReplicationGap, error) {
+	return s.core.Failover.Gaps(ctx, bucket)
+}
+
+// newDestination returns the destination that SITE or SITE/BUCKET names, and the account that adds a rule for it.
+func (s *Server) newDestination(ctx context.Context, bucket, to string) (destination string, by objects.Account, err error) {
 	name, remote, named := strings.Cut(to, "/")
 	if !named {
 		remote = bucket
 	}
 	if !plainBucket(remote) {
-		return badBucket(remote)
+		return "", by, badBucket(remote)
 	}
-	by, err := s.ruleChanger(ctx, bucket, name)
+	by, err = s.ruleChanger(ctx, bucket, name)
+	return name + "/" + remote, by, err
+}
+
+// PlanReplication implements admin.Backend.
+func (s *Server) PlanReplication(ctx context.Context, bucket, to string) (status.MergePlan, error) {
+	destination, by, err := s.newDestination(ctx, bucket, to)
+	if err != nil {
+		return status.MergePlan{}, err
+	}
+	return s.core.Replication.PlanRule(ctx, by, bucket, destination)
+}
+
+// AddReplication implements admin.Backend.
+func (s *Server) AddReplication(ctx context.Context, bucket, to string, deletes bool) error {
+	destination, by, err := s.newDestination(ctx, bucket, to)
 	if err != nil {
 		return err
 	}
-	return s.core.Replication.AddRule(ctx, by, bucket, name+"/"+remote, deletes)
+	return s.core.Replication.AddRule(ctx, by, bucket, destination, deletes)
 }
 
 // ReplicateDeletes implements admin.Backend.
@@ -87,14 +108,29 @@ const failuresMax = 5
 
 // VerifyReplication implements admin.Backend. A destination that cannot be compared does not keep the others from it.
 func (s *Server) VerifyReplication(ctx context.Context, bucket, at string, fn func(admin.ComparisonLine)) error {
-	all, err := s.core.Replication.Destinations(ctx, bucket, at)
+	found, err := s.core.Failover.Gaps(ctx, bucket)
 	if err != nil {
+		return err
+	}
+	found = slices.DeleteFunc(found, func(g status.ReplicationGap) bool { return at != "" && g.Site != at })
+	take := func(bucket, at string) (texts []string) {
+		found = slices.DeleteFunc(found, func(g status.ReplicationGap) bool {
+			if g.Bucket == bucket && g.Site == at {
+				texts = append(texts, g.Text)
+			}
+			return g.Bucket == bucket && g.Site == at
+		})
+		return texts
+	}
+	all, err := s.core.Replication.Destinations(ctx, bucket, at)
+	if err != nil && (len(found) == 0 || !errs.Is(err, errs.NotFound)) {
 		return err
 	}
 	var failed []error
 	for _, r := range all {
 		report, err := s.core.Replication.Compare(ctx, r.Bucket, r.Destination(), func(p status.ReplicationReport) { fn(admin.ComparisonLine{Progress: &p}) })
-		if err == nil {
+		if report.Gaps = take(r.Bucket, r.Site); err == nil {
+			report.Equal = report.Equal && len(report.Gaps) == 0
 			fn(admin.ComparisonLine{Report: &report})
 			continue
 		}
@@ -102,6 +138,10 @@ func (s *Server) VerifyReplication(ctx context.Context, bucket, at string, fn fu
 		if len(failed) == failuresMax || ctx.Err() != nil {
 			break
 		}
+	}
+	for len(found) > 0 {
+		g := found[0]
+		fn(admin.ComparisonLine{Report: &status.ReplicationReport{Bucket: g.Bucket, Site: g.Site, Gaps: take(g.Bucket, g.Site)}})
 	}
 	return errors.Join(failed...)
 }

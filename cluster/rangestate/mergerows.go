@@ -222,5 +222,6 @@ func (m *Machine) takeQueue(raw, value []byte) error {
 		return m.put(id.key(nil, m.group, subQueue), &row)
 	}
 	q.Sent, q.SentBytes, q.Overflows = q.Sent+row.Sent, q.SentBytes+row.SentBytes, q.Overflows+row.Overflows
+	q.Omitted += row.Omitted
 	return nil
 }

@@ -115,7 +115,8 @@ func (m *Machine) changed(b *metapb.BucketRow, key []byte, row *metapb.ObjectRow
 	var seq uint64
 	for _, destination := range m.destinations(b) {
 		rule := replication.RuleFor(b.Replication, destination, key, row)
-		if rule == nil || row.GetSync().GetReplica() && !rule.GetReplicaChanges() || rule.WriteBack && row.Origin != nil && !update {
+		omitted := rule == nil || row.GetSync().GetReplica() && !rule.GetReplicaChanges()
+		if omitted && m.format < cluster.Format4 || !omitted && rule.WriteBack && row.Origin != nil && !update {
 			continue
 		}
 		id := queueID{b.Id, destination}
@@ -125,6 +126,10 @@ func (m *Machine) changed(b *metapb.BucketRow, key []byte, row *metapb.ObjectRow
 		}
 		if q == nil {
 			return corrupt(m.key, errNoQueue)
+		}
+		if omitted { // so that a failover knows whether its comparison still holds
+			q.Omitted++
+			continue
 		}
 		if seq == 0 {
 			seq = m.nextSeq()
@@ -255,7 +260,7 @@ func (m *Machine) handQueuesOn(child cluster.GroupID, childBounds bounds) error 
 			w.Running = w.Id
 		}
 		if _, kept := m.bounds.bucketStart(s.Bucket); !kept {
-			its.Sent, its.SentBytes, its.Overflows = q.Sent, q.SentBytes, q.Overflows
+			its.Sent, its.SentBytes, its.Overflows, its.Omitted = q.Sent, q.SentBytes, q.Overflows, q.Omitted
 			if err := m.dropQueue(id); err != nil {
 				return err
 			}

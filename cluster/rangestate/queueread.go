@@ -151,10 +151,7 @@ func sendStatus(r pebble.Reader, group cluster.GroupID, b *metapb.BucketRow, key
 		if err != nil {
 			return 0, err
 		}
-		one, err := entryStatus(r, group, id, q, row.GetSync().GetChange())
-		if err == nil && one == metapb.ReplicationStatus_NOT_REPLICATED {
-			one, err = requeuedStatus(r, group, id, q, key, row)
-		}
+		one, err := queuedStatus(r, group, id, q, key, row)
 		if err != nil {
 			return 0, err
 		}
@@ -164,6 +161,15 @@ func sendStatus(r pebble.Reader, group cluster.GroupID, b *metapb.BucketRow, key
 		status = max(status, one)
 	}
 	return status, nil
+}
+
+// queuedStatus returns PENDING or FAILED if the queue has an entry for the last change of a version.
+func queuedStatus(r pebble.Reader, group cluster.GroupID, id queueID, q *metapb.QueueRow, key []byte, row *metapb.ObjectRow) (metapb.ReplicationStatus, error) {
+	status, err := entryStatus(r, group, id, q, row.GetSync().GetChange())
+	if err != nil || status != metapb.ReplicationStatus_NOT_REPLICATED {
+		return status, err
+	}
+	return requeuedStatus(r, group, id, q, key, row)
 }
 
 // entryStatus returns PENDING or FAILED if the queue has an entry with this sequence. Entries move from waiting to
@@ -217,8 +223,25 @@ func (v *View) withStatus(b *metapb.BucketRow, key []byte, row *metapb.ObjectRow
 	return err
 }
 
-// unsent reports whether a destination still waits for a version.
+// unsent reports whether a destination still waits for a version, even if its rule is disabled at present.
 func (m *Machine) unsent(b *metapb.BucketRow, key []byte, row *metapb.ObjectRow) (bool, error) {
 	status, err := sendStatus(m.b, m.group, b, key, row, m.readQueue)
-	return status == metapb.ReplicationStatus_PENDING || status == metapb.ReplicationStatus_FAILED, err
+	waits := status == metapb.ReplicationStatus_PENDING || status == metapb.ReplicationStatus_FAILED
+	if waits || err != nil || m.format < cluster.Format4 {
+		return waits, err
+	}
+	for _, destination := range m.destinations(b) {
+		if !replication.Suspended(b.Replication, destination, key, row) {
+			continue
+		}
+		id := queueID{b.Id, destination}
+		q, err := m.readQueue(id)
+		if err == nil {
+			status, err = queuedStatus(m.b, m.group, id, q, key, row)
+		}
+		if err != nil || status != metapb.ReplicationStatus_NOT_REPLICATED || WalkKeeps(q, row) {
+			return err == nil, err
+		}
+	}
+	return false, nil
 }

@@ -45,6 +45,13 @@ func WalkSelects(q *metapb.QueueRow, rule *metapb.ReplicationRule, row *metapb.O
 		w.Site != 0 && row.GetSync().GetReplica() && storage.NumberSite(storage.Seq(row.Seq)) == storage.Site(w.Site-1)
 }
 
+// WalkKeeps reports whether the walk of a queue has to queue a row whose rule is disabled. Its change would be in the
+// queue if that had not been full or split, and a disabled rule keeps its queued changes.
+func WalkKeeps(q *metapb.QueueRow, row *metapb.ObjectRow) bool {
+	s := row.GetSync()
+	return missed(q, row) && s.Change > q.Since && !s.Existing
+}
+
 // missed reports whether a change of a row is left to the queue's walk.
 func missed(q *metapb.QueueRow, row *metapb.ObjectRow) bool {
 	from, s := q.GetWalk().GetFrom(), row.GetSync()

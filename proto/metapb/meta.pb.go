@@ -4422,6 +4422,7 @@ type QueueRow struct {
 	Error         string                 `protobuf:"bytes,15,opt,name=error,proto3" json:"error,omitempty"`                        // why nothing can be sent at present; empty: the last attempt reached the destination
 	ErrorMs       int64                  `protobuf:"varint,16,opt,name=error_ms,json=errorMs,proto3" json:"error_ms,omitempty"`    // range time since which there is an error
 	Mark          string                 `protobuf:"bytes,17,opt,name=mark,proto3" json:"mark,omitempty"`                          // of the destination, see sitepb.BucketState; empty: not known yet
+	Omitted       uint64                 `protobuf:"varint,18,opt,name=omitted,proto3" json:"omitted,omitempty"`                   // changes that no enabled rule selected; only rises. From format 4 on
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4573,6 +4574,13 @@ func (x *QueueRow) GetMark() string {
 		return x.Mark
 	}
 	return ""
+}
+
+func (x *QueueRow) GetOmitted() uint64 {
+	if x != nil {
+		return x.Omitted
+	}
+	return 0
 }
 
 // ReplicationWalk is a pass over a range's versions in a bucket. It queues those that any of its first four fields selects.
@@ -18011,7 +18019,7 @@ const file_proto_metapb_meta_proto_rawDesc = "" +
 	"request_ms\x18\x03 \x01(\x03R\trequestMs\x12+\n" +
 	"\x11threshold_minutes\x18\x04 \x01(\rR\x10thresholdMinutes\x12\x18\n" +
 	"\afailure\x18\x05 \x01(\tR\afailure\x12\x1c\n" +
-	"\toperation\x18\x06 \x01(\tR\toperation\"\xc9\x03\n" +
+	"\toperation\x18\x06 \x01(\tR\toperation\"\xe3\x03\n" +
 	"\bQueueRow\x12\x16\n" +
 	"\x06format\x18\x01 \x01(\rR\x06format\x12\x14\n" +
 	"\x05since\x18\x02 \x01(\x04R\x05since\x12\x12\n" +
@@ -18031,7 +18039,8 @@ const file_proto_metapb_meta_proto_rawDesc = "" +
 	"\bbackfill\x18\x0e \x01(\bR\bbackfill\x12\x14\n" +
 	"\x05error\x18\x0f \x01(\tR\x05error\x12\x19\n" +
 	"\berror_ms\x18\x10 \x01(\x03R\aerrorMs\x12\x12\n" +
-	"\x04mark\x18\x11 \x01(\tR\x04mark\"\xde\x01\n" +
+	"\x04mark\x18\x11 \x01(\tR\x04mark\x12\x18\n" +
+	"\aomitted\x18\x12 \x01(\x04R\aomitted\"\xde\x01\n" +
 	"\x0fReplicationWalk\x12\x12\n" +
 	"\x04from\x18\x01 \x01(\x04R\x04from\x12\x1a\n" +
 	"\bexisting\x18\x02 \x01(\bR\bexisting\x12\x10\n" +

@@ -1066,6 +1066,7 @@ func (m *QueueRow) CloneVT() *QueueRow {
 	r.Error = m.Error
 	r.ErrorMs = m.ErrorMs
 	r.Mark = m.Mark
+	r.Omitted = m.Omitted
 	if len(m.unknownFields) > 0 {
 		r.unknownFields = make([]byte, len(m.unknownFields))
 		copy(r.unknownFields, m.unknownFields)
@@ -7642,6 +7643,9 @@ func (this *QueueRow) EqualVT(that *QueueRow) bool {
 		return false
 	}
 	if this.Mark != that.Mark {
+		return false
+	}
+	if this.Omitted != that.Omitted {
 		return false
 	}
 	return string(this.unknownFields) == string(that.unknownFields)
@@ -18705,6 +18709,13 @@ func (m *QueueRow) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	if m.unknownFields != nil {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
+	}
+	if m.Omitted != 0 {
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.Omitted))
+		i--
+		dAtA[i] = 0x1
+		i--
+		dAtA[i] = 0x90
 	}
 	if len(m.Mark) > 0 {
 		i -= len(m.Mark)
@@ -33369,6 +33380,9 @@ func (m *QueueRow) SizeVT() (n int) {
 	if l > 0 {
 		n += 2 + l + protohelpers.SizeOfVarint(uint64(l))
 	}
+	if m.Omitted != 0 {
+		n += 2 + protohelpers.SizeOfVarint(uint64(m.Omitted))
+	}
 	n += len(m.unknownFields)
 	return n
 }
@@ -47328,6 +47342,25 @@ func (m *QueueRow) UnmarshalVT(dAtA []byte) error {
 			}
 			m.Mark = string(dAtA[iNdEx:postIndex])
 			iNdEx = postIndex
+		case 18:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field Omitted", wireType)
+			}
+			m.Omitted = 0
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				m.Omitted |= uint64(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
 		default:
 			iNdEx = preIndex
 			skippy, err := protohelpers.Skip(dAtA[iNdEx:])

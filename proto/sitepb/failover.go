@@ -7,4 +7,6 @@ const (
 	CallJoin  = "join"
 	CallItems = "items"
 	CallApply = "apply"
+
+	CallVersions = "versions"
 )

@@ -960,11 +960,65 @@ func (x *ApplyResponse) GetProblems() []string {
 	return nil
 }
 
+// The call "versions" is the call "compare" for a bucket of any account that does not replicate yet. It serves the plan
+// of a merge.
+type VersionsRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Bucket        string                 `protobuf:"bytes,1,opt,name=bucket,proto3" json:"bucket,omitempty"`
+	Page          *CompareRequest        `protobuf:"bytes,2,opt,name=page,proto3" json:"page,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *VersionsRequest) Reset() {
+	*x = VersionsRequest{}
+	mi := &file_proto_sitepb_failover_proto_msgTypes[15]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *VersionsRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*VersionsRequest) ProtoMessage() {}
+
+func (x *VersionsRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_sitepb_failover_proto_msgTypes[15]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use VersionsRequest.ProtoReflect.Descriptor instead.
+func (*VersionsRequest) Descriptor() ([]byte, []int) {
+	return file_proto_sitepb_failover_proto_rawDescGZIP(), []int{15}
+}
+
+func (x *VersionsRequest) GetBucket() string {
+	if x != nil {
+		return x.Bucket
+	}
+	return ""
+}
+
+func (x *VersionsRequest) GetPage() *CompareRequest {
+	if x != nil {
+		return x.Page
+	}
+	return nil
+}
+
 var File_proto_sitepb_failover_proto protoreflect.FileDescriptor
 
 const file_proto_sitepb_failover_proto_rawDesc = "" +
 	"\n" +
-	"\x1bproto/sitepb/failover.proto\x12\rcairn.site.v1\x1a\x17proto/metapb/meta.proto\"h\n" +
+	"\x1bproto/sitepb/failover.proto\x12\rcairn.site.v1\x1a\x17proto/metapb/meta.proto\x1a\x17proto/sitepb/site.proto\"h\n" +
 	"\fHomesRequest\x12\x14\n" +
 	"\x05store\x18\x01 \x01(\tR\x05store\x12\x0e\n" +
 	"\x02to\x18\x02 \x01(\tR\x02to\x122\n" +
@@ -1032,7 +1086,10 @@ const file_proto_sitepb_failover_proto_rawDesc = "" +
 	"\x06ticket\x18\x02 \x01(\x04R\x06ticket\x12)\n" +
 	"\x05items\x18\x03 \x03(\v2\x13.cairn.site.v1.ItemR\x05items\"+\n" +
 	"\rApplyResponse\x12\x1a\n" +
-	"\bproblems\x18\x01 \x03(\tR\bproblemsB\x14Z\x12cairn/proto/sitepbb\x06proto3"
+	"\bproblems\x18\x01 \x03(\tR\bproblems\"\\\n" +
+	"\x0fVersionsRequest\x12\x16\n" +
+	"\x06bucket\x18\x01 \x01(\tR\x06bucket\x121\n" +
+	"\x04page\x18\x02 \x01(\v2\x1d.cairn.site.v1.CompareRequestR\x04pageB\x14Z\x12cairn/proto/sitepbb\x06proto3"
 
 var (
 	file_proto_sitepb_failover_proto_rawDescOnce sync.Once
@@ -1046,7 +1103,7 @@ func file_proto_sitepb_failover_proto_rawDescGZIP() []byte {
 	return file_proto_sitepb_failover_proto_rawDescData
 }
 
-var file_proto_sitepb_failover_proto_msgTypes = make([]protoimpl.MessageInfo, 15)
+var file_proto_sitepb_failover_proto_msgTypes = make([]protoimpl.MessageInfo, 16)
 var file_proto_sitepb_failover_proto_goTypes = []any{
 	(*HomesRequest)(nil),      // 0: cairn.site.v1.HomesRequest
 	(*HomeOffer)(nil),         // 1: cairn.site.v1.HomeOffer
@@ -1063,28 +1120,31 @@ var file_proto_sitepb_failover_proto_goTypes = []any{
 	(*ItemDigest)(nil),        // 12: cairn.site.v1.ItemDigest
 	(*ApplyRequest)(nil),      // 13: cairn.site.v1.ApplyRequest
 	(*ApplyResponse)(nil),     // 14: cairn.site.v1.ApplyResponse
-	(*metapb.BucketHome)(nil), // 15: cairn.meta.v1.BucketHome
-	(*metapb.SysBucket)(nil),  // 16: cairn.meta.v1.SysBucket
+	(*VersionsRequest)(nil),   // 15: cairn.site.v1.VersionsRequest
+	(*metapb.BucketHome)(nil), // 16: cairn.meta.v1.BucketHome
+	(*metapb.SysBucket)(nil),  // 17: cairn.meta.v1.SysBucket
+	(*CompareRequest)(nil),    // 18: cairn.site.v1.CompareRequest
 }
 var file_proto_sitepb_failover_proto_depIdxs = []int32{
 	1,  // 0: cairn.site.v1.HomesRequest.buckets:type_name -> cairn.site.v1.HomeOffer
-	15, // 1: cairn.site.v1.HomeOffer.home:type_name -> cairn.meta.v1.BucketHome
+	16, // 1: cairn.site.v1.HomeOffer.home:type_name -> cairn.meta.v1.BucketHome
 	3,  // 2: cairn.site.v1.HomesResponse.buckets:type_name -> cairn.site.v1.HomeState
-	15, // 3: cairn.site.v1.HomeState.home:type_name -> cairn.meta.v1.BucketHome
+	16, // 3: cairn.site.v1.HomeState.home:type_name -> cairn.meta.v1.BucketHome
 	4,  // 4: cairn.site.v1.RoleRequest.role:type_name -> cairn.site.v1.Role
 	4,  // 5: cairn.site.v1.RoleResponse.role:type_name -> cairn.site.v1.Role
 	4,  // 6: cairn.site.v1.JoinRequest.role:type_name -> cairn.site.v1.Role
 	9,  // 7: cairn.site.v1.JoinRequest.merges:type_name -> cairn.site.v1.Item
 	4,  // 8: cairn.site.v1.JoinResponse.role:type_name -> cairn.site.v1.Role
-	15, // 9: cairn.site.v1.Item.home:type_name -> cairn.meta.v1.BucketHome
+	16, // 9: cairn.site.v1.Item.home:type_name -> cairn.meta.v1.BucketHome
 	12, // 10: cairn.site.v1.ItemsResponse.items:type_name -> cairn.site.v1.ItemDigest
-	16, // 11: cairn.site.v1.ItemDigest.bucket:type_name -> cairn.meta.v1.SysBucket
+	17, // 11: cairn.site.v1.ItemDigest.bucket:type_name -> cairn.meta.v1.SysBucket
 	9,  // 12: cairn.site.v1.ApplyRequest.items:type_name -> cairn.site.v1.Item
-	13, // [13:13] is the sub-list for method output_type
-	13, // [13:13] is the sub-list for method input_type
-	13, // [13:13] is the sub-list for extension type_name
-	13, // [13:13] is the sub-list for extension extendee
-	0,  // [0:13] is the sub-list for field type_name
+	18, // 13: cairn.site.v1.VersionsRequest.page:type_name -> cairn.site.v1.CompareRequest
+	14, // [14:14] is the sub-list for method output_type
+	14, // [14:14] is the sub-list for method input_type
+	14, // [14:14] is the sub-list for extension type_name
+	14, // [14:14] is the sub-list for extension extendee
+	0,  // [0:14] is the sub-list for field type_name
 }
 
 func init() { file_proto_sitepb_failover_proto_init() }
@@ -1092,13 +1152,14 @@ func file_proto_sitepb_failover_proto_init() {
 	if File_proto_sitepb_failover_proto != nil {
 		return
 	}
+	file_proto_sitepb_site_proto_init()
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_proto_sitepb_failover_proto_rawDesc), len(file_proto_sitepb_failover_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   15,
+			NumMessages:   16,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -27,6 +27,56 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
+// Detail selects the fields of digests. Each level includes the previous one.
+type Detail int32
+
+const (
+	Detail_DETAIL_BASIC Detail = 0 // fields 1 to 8, which is all that release 420e29bb knows
+	Detail_DETAIL_FULL  Detail = 1 // fields 9 to 14
+	Detail_DETAIL_EXACT Detail = 2 // what an ordinary destination may choose for itself: fields 15 and 16
+)
+
+// Enum value maps for Detail.
+var (
+	Detail_name = map[int32]string{
+		0: "DETAIL_BASIC",
+		1: "DETAIL_FULL",
+		2: "DETAIL_EXACT",
+	}
+	Detail_value = map[string]int32{
+		"DETAIL_BASIC": 0,
+		"DETAIL_FULL":  1,
+		"DETAIL_EXACT": 2,
+	}
+)
+
+func (x Detail) Enum() *Detail {
+	p := new(Detail)
+	*p = x
+	return p
+}
+
+func (x Detail) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (Detail) Descriptor() protoreflect.EnumDescriptor {
+	return file_proto_sitepb_site_proto_enumTypes[0].Descriptor()
+}
+
+func (Detail) Type() protoreflect.EnumType {
+	return &file_proto_sitepb_site_proto_enumTypes[0]
+}
+
+func (x Detail) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use Detail.Descriptor instead.
+func (Detail) EnumDescriptor() ([]byte, []int) {
+	return file_proto_sitepb_site_proto_rawDescGZIP(), []int{0}
+}
+
 // The call "hello" has no bucket and no body: GET /?replica=hello. It needs valid credentials, but no permission.
 // POST / belongs to IAM and STS. Older releases and other stores take the call for ListBuckets.
 type Hello struct {
@@ -663,6 +713,7 @@ type CompareRequest struct {
 	After         *metapb.VersionPos     `protobuf:"bytes,1,opt,name=after,proto3" json:"after,omitempty"`
 	Through       *metapb.VersionPos     `protobuf:"bytes,2,opt,name=through,proto3" json:"through,omitempty"`
 	Hash          []byte                 `protobuf:"bytes,3,opt,name=hash,proto3" json:"hash,omitempty"` // SHA-256 over the digests of the sender's versions
+	Detail        Detail                 `protobuf:"varint,4,opt,name=detail,proto3,enum=cairn.site.v1.Detail" json:"detail,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -718,11 +769,20 @@ func (x *CompareRequest) GetHash() []byte {
 	return nil
 }
 
+func (x *CompareRequest) GetDetail() Detail {
+	if x != nil {
+		return x.Detail
+	}
+	return Detail_DETAIL_BASIC
+}
+
 type CompareResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Equal         bool                   `protobuf:"varint,1,opt,name=equal,proto3" json:"equal,omitempty"`
 	Digests       []*Digest              `protobuf:"bytes,2,rep,name=digests,proto3" json:"digests,omitempty"` // unless equal: the first ones, tombstones included
 	More          bool                   `protobuf:"varint,3,opt,name=more,proto3" json:"more,omitempty"`
+	Detail        Detail                 `protobuf:"varint,4,opt,name=detail,proto3,enum=cairn.site.v1.Detail" json:"detail,omitempty"`    // of the digests
+	IgnoresAcls   bool                   `protobuf:"varint,5,opt,name=ignores_acls,json=ignoresAcls,proto3" json:"ignores_acls,omitempty"` // the bucket's owner owns all objects, and they have no ACLs
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -778,19 +838,42 @@ func (x *CompareResponse) GetMore() bool {
 	return false
 }
 
+func (x *CompareResponse) GetDetail() Detail {
+	if x != nil {
+		return x.Detail
+	}
+	return Detail_DETAIL_BASIC
+}
+
+func (x *CompareResponse) GetIgnoresAcls() bool {
+	if x != nil {
+		return x.IgnoresAcls
+	}
+	return false
+}
+
 // Digest identifies the state of a version.
 type Digest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Key           []byte                 `protobuf:"bytes,1,opt,name=key,proto3" json:"key,omitempty"`
-	Seq           uint64                 `protobuf:"varint,2,opt,name=seq,proto3" json:"seq,omitempty"`
-	Nonce         uint64                 `protobuf:"fixed64,3,opt,name=nonce,proto3" json:"nonce,omitempty"`
-	NullVersion   bool                   `protobuf:"varint,4,opt,name=null_version,json=nullVersion,proto3" json:"null_version,omitempty"`
-	Removed       bool                   `protobuf:"varint,5,opt,name=removed,proto3" json:"removed,omitempty"`
-	Content       []byte                 `protobuf:"bytes,6,opt,name=content,proto3" json:"content,omitempty"`       // hash of what never changes: date, size, ETag, checksums, headers
-	Properties    []byte                 `protobuf:"bytes,7,opt,name=properties,proto3" json:"properties,omitempty"` // hash of tags, legal hold and retention
-	Changes       []byte                 `protobuf:"bytes,8,opt,name=changes,proto3" json:"changes,omitempty"`       // hash of the numbers of the last changes of properties
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state       protoimpl.MessageState `protogen:"open.v1"`
+	Key         []byte                 `protobuf:"bytes,1,opt,name=key,proto3" json:"key,omitempty"`
+	Seq         uint64                 `protobuf:"varint,2,opt,name=seq,proto3" json:"seq,omitempty"`
+	Nonce       uint64                 `protobuf:"fixed64,3,opt,name=nonce,proto3" json:"nonce,omitempty"`
+	NullVersion bool                   `protobuf:"varint,4,opt,name=null_version,json=nullVersion,proto3" json:"null_version,omitempty"`
+	Removed     bool                   `protobuf:"varint,5,opt,name=removed,proto3" json:"removed,omitempty"`
+	Content     []byte                 `protobuf:"bytes,6,opt,name=content,proto3" json:"content,omitempty"`       // hash of what never changes: date, size, ETag, checksums, headers
+	Properties  []byte                 `protobuf:"bytes,7,opt,name=properties,proto3" json:"properties,omitempty"` // hash of tags, legal hold and retention
+	Changes     []byte                 `protobuf:"bytes,8,opt,name=changes,proto3" json:"changes,omitempty"`       // hash of the numbers of the last changes of properties
+	Owner       string                 `protobuf:"bytes,9,opt,name=owner,proto3" json:"owner,omitempty"`           // empty: the bucket's owner
+	Acl         []byte                 `protobuf:"bytes,10,opt,name=acl,proto3" json:"acl,omitempty"`              // hash of the grants; empty: none are in effect
+	Parts       []byte                 `protobuf:"bytes,11,opt,name=parts,proto3" json:"parts,omitempty"`          // hash of the numbers, sizes, ETags and checksums of the parts; empty: there are none
+	// The next three are also part of content. They are for the plan of a merge.
+	ModifiedMs       int64  `protobuf:"varint,12,opt,name=modified_ms,json=modifiedMs,proto3" json:"modified_ms,omitempty"`
+	DeleteMarker     bool   `protobuf:"varint,13,opt,name=delete_marker,json=deleteMarker,proto3" json:"delete_marker,omitempty"`
+	Etag             string `protobuf:"bytes,14,opt,name=etag,proto3" json:"etag,omitempty"`
+	DefaultRetention []byte `protobuf:"bytes,15,opt,name=default_retention,json=defaultRetention,proto3" json:"default_retention,omitempty"` // hash of a retention that only this replica has
+	KmsKey           string `protobuf:"bytes,16,opt,name=kms_key,json=kmsKey,proto3" json:"kms_key,omitempty"`                               // ID of the key of a version with SSE-KMS; empty for alias/aws/s3
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *Digest) Reset() {
@@ -879,6 +962,62 @@ func (x *Digest) GetChanges() []byte {
 	return nil
 }
 
+func (x *Digest) GetOwner() string {
+	if x != nil {
+		return x.Owner
+	}
+	return ""
+}
+
+func (x *Digest) GetAcl() []byte {
+	if x != nil {
+		return x.Acl
+	}
+	return nil
+}
+
+func (x *Digest) GetParts() []byte {
+	if x != nil {
+		return x.Parts
+	}
+	return nil
+}
+
+func (x *Digest) GetModifiedMs() int64 {
+	if x != nil {
+		return x.ModifiedMs
+	}
+	return 0
+}
+
+func (x *Digest) GetDeleteMarker() bool {
+	if x != nil {
+		return x.DeleteMarker
+	}
+	return false
+}
+
+func (x *Digest) GetEtag() string {
+	if x != nil {
+		return x.Etag
+	}
+	return ""
+}
+
+func (x *Digest) GetDefaultRetention() []byte {
+	if x != nil {
+		return x.DefaultRetention
+	}
+	return nil
+}
+
+func (x *Digest) GetKmsKey() string {
+	if x != nil {
+		return x.KmsKey
+	}
+	return ""
+}
+
 var File_proto_sitepb_site_proto protoreflect.FileDescriptor
 
 const file_proto_sitepb_site_proto_rawDesc = "" +
@@ -929,15 +1068,18 @@ const file_proto_sitepb_site_proto_rawDesc = "" +
 	"\x04part\x18\x03 \x01(\v2\x16.cairn.meta.v1.PartRowR\x04part\"[\n" +
 	"\x0fCompleteRequest\x120\n" +
 	"\aversion\x18\x01 \x01(\v2\x16.cairn.site.v1.VersionR\aversion\x12\x16\n" +
-	"\x06upload\x18\x02 \x01(\tR\x06upload\"\x8a\x01\n" +
+	"\x06upload\x18\x02 \x01(\tR\x06upload\"\xb9\x01\n" +
 	"\x0eCompareRequest\x12/\n" +
 	"\x05after\x18\x01 \x01(\v2\x19.cairn.meta.v1.VersionPosR\x05after\x123\n" +
 	"\athrough\x18\x02 \x01(\v2\x19.cairn.meta.v1.VersionPosR\athrough\x12\x12\n" +
-	"\x04hash\x18\x03 \x01(\fR\x04hash\"l\n" +
+	"\x04hash\x18\x03 \x01(\fR\x04hash\x12-\n" +
+	"\x06detail\x18\x04 \x01(\x0e2\x15.cairn.site.v1.DetailR\x06detail\"\xbe\x01\n" +
 	"\x0fCompareResponse\x12\x14\n" +
 	"\x05equal\x18\x01 \x01(\bR\x05equal\x12/\n" +
 	"\adigests\x18\x02 \x03(\v2\x15.cairn.site.v1.DigestR\adigests\x12\x12\n" +
-	"\x04more\x18\x03 \x01(\bR\x04more\"\xd3\x01\n" +
+	"\x04more\x18\x03 \x01(\bR\x04more\x12-\n" +
+	"\x06detail\x18\x04 \x01(\x0e2\x15.cairn.site.v1.DetailR\x06detail\x12!\n" +
+	"\fignores_acls\x18\x05 \x01(\bR\vignoresAcls\"\xb1\x03\n" +
 	"\x06Digest\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\fR\x03key\x12\x10\n" +
 	"\x03seq\x18\x02 \x01(\x04R\x03seq\x12\x14\n" +
@@ -948,7 +1090,21 @@ const file_proto_sitepb_site_proto_rawDesc = "" +
 	"\n" +
 	"properties\x18\a \x01(\fR\n" +
 	"properties\x12\x18\n" +
-	"\achanges\x18\b \x01(\fR\achangesB\x14Z\x12cairn/proto/sitepbb\x06proto3"
+	"\achanges\x18\b \x01(\fR\achanges\x12\x14\n" +
+	"\x05owner\x18\t \x01(\tR\x05owner\x12\x10\n" +
+	"\x03acl\x18\n" +
+	" \x01(\fR\x03acl\x12\x14\n" +
+	"\x05parts\x18\v \x01(\fR\x05parts\x12\x1f\n" +
+	"\vmodified_ms\x18\f \x01(\x03R\n" +
+	"modifiedMs\x12#\n" +
+	"\rdelete_marker\x18\r \x01(\bR\fdeleteMarker\x12\x12\n" +
+	"\x04etag\x18\x0e \x01(\tR\x04etag\x12+\n" +
+	"\x11default_retention\x18\x0f \x01(\fR\x10defaultRetention\x12\x17\n" +
+	"\akms_key\x18\x10 \x01(\tR\x06kmsKey*=\n" +
+	"\x06Detail\x12\x10\n" +
+	"\fDETAIL_BASIC\x10\x00\x12\x0f\n" +
+	"\vDETAIL_FULL\x10\x01\x12\x10\n" +
+	"\fDETAIL_EXACT\x10\x02B\x14Z\x12cairn/proto/sitepbb\x06proto3"
 
 var (
 	file_proto_sitepb_site_proto_rawDescOnce sync.Once
@@ -962,45 +1118,49 @@ func file_proto_sitepb_site_proto_rawDescGZIP() []byte {
 	return file_proto_sitepb_site_proto_rawDescData
 }
 
+var file_proto_sitepb_site_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
 var file_proto_sitepb_site_proto_msgTypes = make([]protoimpl.MessageInfo, 13)
 var file_proto_sitepb_site_proto_goTypes = []any{
-	(*Hello)(nil),              // 0: cairn.site.v1.Hello
-	(*BucketState)(nil),        // 1: cairn.site.v1.BucketState
-	(*StateRequest)(nil),       // 2: cairn.site.v1.StateRequest
-	(*Need)(nil),               // 3: cairn.site.v1.Need
-	(*Version)(nil),            // 4: cairn.site.v1.Version
-	(*PutRequest)(nil),         // 5: cairn.site.v1.PutRequest
-	(*PutResponse)(nil),        // 6: cairn.site.v1.PutResponse
-	(*Result)(nil),             // 7: cairn.site.v1.Result
-	(*PartRequest)(nil),        // 8: cairn.site.v1.PartRequest
-	(*CompleteRequest)(nil),    // 9: cairn.site.v1.CompleteRequest
-	(*CompareRequest)(nil),     // 10: cairn.site.v1.CompareRequest
-	(*CompareResponse)(nil),    // 11: cairn.site.v1.CompareResponse
-	(*Digest)(nil),             // 12: cairn.site.v1.Digest
-	(*metapb.BucketHome)(nil),  // 13: cairn.meta.v1.BucketHome
-	(*metapb.ObjectRow)(nil),   // 14: cairn.meta.v1.ObjectRow
-	(metapb.ReplicaOutcome)(0), // 15: cairn.meta.v1.ReplicaOutcome
-	(*metapb.PartRow)(nil),     // 16: cairn.meta.v1.PartRow
-	(*metapb.VersionPos)(nil),  // 17: cairn.meta.v1.VersionPos
+	(Detail)(0),                // 0: cairn.site.v1.Detail
+	(*Hello)(nil),              // 1: cairn.site.v1.Hello
+	(*BucketState)(nil),        // 2: cairn.site.v1.BucketState
+	(*StateRequest)(nil),       // 3: cairn.site.v1.StateRequest
+	(*Need)(nil),               // 4: cairn.site.v1.Need
+	(*Version)(nil),            // 5: cairn.site.v1.Version
+	(*PutRequest)(nil),         // 6: cairn.site.v1.PutRequest
+	(*PutResponse)(nil),        // 7: cairn.site.v1.PutResponse
+	(*Result)(nil),             // 8: cairn.site.v1.Result
+	(*PartRequest)(nil),        // 9: cairn.site.v1.PartRequest
+	(*CompleteRequest)(nil),    // 10: cairn.site.v1.CompleteRequest
+	(*CompareRequest)(nil),     // 11: cairn.site.v1.CompareRequest
+	(*CompareResponse)(nil),    // 12: cairn.site.v1.CompareResponse
+	(*Digest)(nil),             // 13: cairn.site.v1.Digest
+	(*metapb.BucketHome)(nil),  // 14: cairn.meta.v1.BucketHome
+	(*metapb.ObjectRow)(nil),   // 15: cairn.meta.v1.ObjectRow
+	(metapb.ReplicaOutcome)(0), // 16: cairn.meta.v1.ReplicaOutcome
+	(*metapb.PartRow)(nil),     // 17: cairn.meta.v1.PartRow
+	(*metapb.VersionPos)(nil),  // 18: cairn.meta.v1.VersionPos
 }
 var file_proto_sitepb_site_proto_depIdxs = []int32{
-	13, // 0: cairn.site.v1.BucketState.home:type_name -> cairn.meta.v1.BucketHome
-	3,  // 1: cairn.site.v1.StateRequest.needs:type_name -> cairn.site.v1.Need
-	14, // 2: cairn.site.v1.Version.row:type_name -> cairn.meta.v1.ObjectRow
-	4,  // 3: cairn.site.v1.PutRequest.versions:type_name -> cairn.site.v1.Version
-	1,  // 4: cairn.site.v1.PutResponse.state:type_name -> cairn.site.v1.BucketState
-	7,  // 5: cairn.site.v1.PutResponse.results:type_name -> cairn.site.v1.Result
-	15, // 6: cairn.site.v1.Result.outcome:type_name -> cairn.meta.v1.ReplicaOutcome
-	16, // 7: cairn.site.v1.PartRequest.part:type_name -> cairn.meta.v1.PartRow
-	4,  // 8: cairn.site.v1.CompleteRequest.version:type_name -> cairn.site.v1.Version
-	17, // 9: cairn.site.v1.CompareRequest.after:type_name -> cairn.meta.v1.VersionPos
-	17, // 10: cairn.site.v1.CompareRequest.through:type_name -> cairn.meta.v1.VersionPos
-	12, // 11: cairn.site.v1.CompareResponse.digests:type_name -> cairn.site.v1.Digest
-	12, // [12:12] is the sub-list for method output_type
-	12, // [12:12] is the sub-list for method input_type
-	12, // [12:12] is the sub-list for extension type_name
-	12, // [12:12] is the sub-list for extension extendee
-	0,  // [0:12] is the sub-list for field type_name
+	14, // 0: cairn.site.v1.BucketState.home:type_name -> cairn.meta.v1.BucketHome
+	4,  // 1: cairn.site.v1.StateRequest.needs:type_name -> cairn.site.v1.Need
+	15, // 2: cairn.site.v1.Version.row:type_name -> cairn.meta.v1.ObjectRow
+	5,  // 3: cairn.site.v1.PutRequest.versions:type_name -> cairn.site.v1.Version
+	2,  // 4: cairn.site.v1.PutResponse.state:type_name -> cairn.site.v1.BucketState
+	8,  // 5: cairn.site.v1.PutResponse.results:type_name -> cairn.site.v1.Result
+	16, // 6: cairn.site.v1.Result.outcome:type_name -> cairn.meta.v1.ReplicaOutcome
+	17, // 7: cairn.site.v1.PartRequest.part:type_name -> cairn.meta.v1.PartRow
+	5,  // 8: cairn.site.v1.CompleteRequest.version:type_name -> cairn.site.v1.Version
+	18, // 9: cairn.site.v1.CompareRequest.after:type_name -> cairn.meta.v1.VersionPos
+	18, // 10: cairn.site.v1.CompareRequest.through:type_name -> cairn.meta.v1.VersionPos
+	0,  // 11: cairn.site.v1.CompareRequest.detail:type_name -> cairn.site.v1.Detail
+	13, // 12: cairn.site.v1.CompareResponse.digests:type_name -> cairn.site.v1.Digest
+	0,  // 13: cairn.site.v1.CompareResponse.detail:type_name -> cairn.site.v1.Detail
+	14, // [14:14] is the sub-list for method output_type
+	14, // [14:14] is the sub-list for method input_type
+	14, // [14:14] is the sub-list for extension type_name
+	14, // [14:14] is the sub-list for extension extendee
+	0,  // [0:14] is the sub-list for field type_name
 }
 
 func init() { file_proto_sitepb_site_proto_init() }
@@ -1013,13 +1173,14 @@ func file_proto_sitepb_site_proto_init() {
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_proto_sitepb_site_proto_rawDesc), len(file_proto_sitepb_site_proto_rawDesc)),
-			NumEnums:      0,
+			NumEnums:      1,
 			NumMessages:   13,
 			NumExtensions: 0,
 			NumServices:   0,
 		},
 		GoTypes:           file_proto_sitepb_site_proto_goTypes,
 		DependencyIndexes: file_proto_sitepb_site_proto_depIdxs,
+		EnumInfos:         file_proto_sitepb_site_proto_enumTypes,
 		MessageInfos:      file_proto_sitepb_site_proto_msgTypes,
 	}.Build()
 	File_proto_sitepb_site_proto = out.File

@@ -1,14 +1,12 @@
 package objects
 
 import (
-	"bytes"
 	"context"
 	"fmt"
 
 	"cairn/cluster"
 	"cairn/proto/metapb"
 	"cairn/proto/sitepb"
-	"cairn/s3api/replication"
 	"cairn/storage"
 	"cairn/storage/errs"
 )
@@ -81,9 +79,6 @@ func (s *Store) mayReceive(ctx context.Context, acct Account, b *Bucket, n *site
 	return err
 }
 
-// comparedMax is how many rows a comparison reads. It is twice a sender's page, so that tombstones rarely matter.
-const comparedMax = 2000
-
 // CompareReplicas compares a page of another site's versions with those of a bucket.
 func (s *Store) CompareReplicas(ctx context.Context, acct Account, bucket string, in *sitepb.CompareRequest) (out *sitepb.CompareResponse, err error) {
 	if err := s.takesReplicas(bucket); err != nil {
@@ -94,18 +89,8 @@ func (s *Store) CompareReplicas(ctx context.Context, acct Account, bucket string
 	}
 	acct.Request.Action, acct.Request.Also = "s3:ListBucketVersions", nil
 	err = s.withBucket(ctx, acct, bucket, "", func(b Bucket) error {
-		rows, more, err := s.cfg.Meta.Versions(ctx, b.ID, in.GetAfter(), in.GetThrough(), comparedMax)
-		if err != nil {
-			return err
-		}
-		out = &sitepb.CompareResponse{More: more}
-		for _, r := range rows {
-			out.Digests = append(out.Digests, replication.DigestOf(r.Key, r.Row))
-		}
-		if !more && bytes.Equal(replication.PageHash(out.Digests), in.GetHash()) {
-			out = &sitepb.CompareResponse{Equal: true}
-		}
-		return nil
+		out, err = s.comparePage(ctx, &b, in)
+		return err
 	})
 	return out, err
 }

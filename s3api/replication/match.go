@@ -50,7 +50,17 @@ func Suspended(cfg *metapb.ReplicationConfig, destination string, key []byte, ro
 	return ruleFor(cfg, destination, key, row, false) == nil && ruleFor(cfg, destination, key, row, true) != nil
 }
 
-func ruleFor(cfg *metapb.ReplicationConfig, destination string, key []byte, row *metapb.ObjectRow, disabledToo bool) (best *metapb.ReplicationRule) {
+// OmitsKMS reports whether a rule would send a version to a destination, if that did not have SSE-KMS.
+func OmitsKMS(cfg *metapb.ReplicationConfig, destination string, key []byte, row *metapb.ObjectRow) bool {
+	if row.GetAttributes().GetEncryption().GetMode() != metapb.Encryption_SSE_KMS {
+		return false
+	}
+	rule := matching(cfg, destination, key, row, false)
+	return rule != nil && !rule.GetKmsObjects()
+}
+
+// matching returns the rule with the highest priority among those whose filter matches, or nil.
+func matching(cfg *metapb.ReplicationConfig, destination string, key []byte, row *metapb.ObjectRow, disabledToo bool) (best *metapb.ReplicationRule) {
 	site, bucket := Split(destination)
 	for _, r := range cfg.GetRules() {
 		if r.GetSite() == site && r.GetBucket() == bucket && (disabledToo || !r.GetDisabled()) &&
@@ -58,6 +68,11 @@ func ruleFor(cfg *metapb.ReplicationConfig, destination string, key []byte, row 
 			best = r
 		}
 	}
+	return best
+}
+
+func ruleFor(cfg *metapb.ReplicationConfig, destination string, key []byte, row *metapb.ObjectRow, disabledToo bool) *metapb.ReplicationRule {
+	best := matching(cfg, destination, key, row, disabledToo)
 	switch {
 	case row.GetRemovedMs() != 0:
 		if !best.GetVersionDeletes() {

@@ -134,7 +134,48 @@ func DigestOf(key []byte, row *metapb.ObjectRow) *sitepb.Digest {
 	return d
 }
 
+// ACLHash returns the hash of an ACL for a digest, or nil if there is no ACL.
+func ACLHash(acl *metapb.ACL) []byte {
+	if acl == nil {
+		return nil
+	}
+	var f fields
+	for _, g := range acl.Grants {
+		f.numbers(uint64(g.GetGrantee()), uint64(g.GetPermission()))
+		f.texts(g.GetAccount())
+	}
+	return f.sum()
+}
+
+// PartsHash returns the hash of the parts of a multipart object for a digest. The version's own ETag and checksum do
+// not cover them, because a replica gets these from its source.
+func PartsHash(parts []*metapb.PartRow) []byte {
+	var f fields
+	for _, p := range parts {
+		f.numbers(uint64(p.Number), p.Size, uint64(len(p.Checksums)))
+		f.texts(p.Etag)
+		for _, c := range p.Checksums {
+			f.numbers(uint64(c.Algorithm))
+			f.texts(string(c.Value))
+		}
+	}
+	return f.sum()
+}
+
+// DefaultRetentionHash returns the hash of a retention that a replica has got from its bucket, or nil if it has none.
+func DefaultRetentionHash(row *metapb.ObjectRow) []byte {
+	a := row.GetAttributes()
+	if !row.GetSync().GetDefaultRetention() || a.GetLockMode() == "" {
+		return nil
+	}
+	var f fields
+	f.texts(a.LockMode)
+	f.numbers(uint64(a.LockUntilMs))
+	return f.sum()
+}
+
 // PageHash returns the hash of a page of digests. Tombstones do not count: a site that never had a version has none.
+// Details count only if a version has any, so most pages have the same hash at every level of detail.
 func PageHash(digests []*sitepb.Digest) []byte {
 	h := sha256.New()
 	var f fields
@@ -143,6 +184,10 @@ func PageHash(digests []*sitepb.Digest) []byte {
 			f = f[:0]
 			f.numbers(d.Seq, d.Nonce, flag(d.NullVersion))
 			f.texts(string(d.Key), string(d.Content), string(d.Properties), string(d.Changes))
+			if len(d.Owner)+len(d.Acl)+len(d.Parts)+len(d.DefaultRetention)+len(d.KmsKey) > 0 {
+				f.numbers(0) // no version has this number
+				f.texts(d.Owner, string(d.Acl), string(d.Parts), string(d.DefaultRetention), d.KmsKey)
+			}
 			_, _ = h.Write(f) // never fails
 		}
 	}

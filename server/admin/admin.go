@@ -44,6 +44,8 @@
 //	PUT  /v1/sites/NAME  tests and registers it; the body is JSON (SiteSpec), the response status.SiteTest; DELETE removes it
 //	POST /v1/sites/NAME/test?bucket=b  JSON of status.SiteTest; 502 with the reason if it fails
 //	GET  /v1/replication?bucket=b  JSON: status.Replication of every destination
+//	GET  /v1/replication/gaps?bucket=b  JSON: every status.ReplicationGap; asks other sites
+//	GET  /v1/replication/plan?bucket=b&to=east/b  JSON of status.MergePlan: the effects of the next route
 //	POST /v1/replication/rules?bucket=b&to=east/b&deletes=false  adds a rule for everything in the bucket
 //	POST /v1/replication/deletes?bucket=b&on=true  turns the replication of deletes of versions on or off
 //	POST /v1/replication/resync?bucket=b&site=east  JSON (ResyncAnswer): starts to send what the destinations lack

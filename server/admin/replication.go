@@ -10,6 +10,7 @@ import (
 	"net/http"
 	"net/url"
 	"strconv"
+	"strings"
 	"time"
 
 	"cairn/server/status"
@@ -28,6 +29,10 @@ type ReplicationBackend interface {
 	RemoveSite(ctx context.Context, name string) error
 	// Replication returns the destinations of a bucket, or of all buckets if bucket is "".
 	Replication(ctx context.Context, bucket string) ([]status.Replication, error)
+	// ReplicationGaps asks other sites what the queues of a bucket, or of all buckets, do not show.
+	ReplicationGaps(ctx context.Context, bucket string) ([]status.ReplicationGap, error)
+	// PlanReplication returns the effects of AddReplication on the keys that the destination has.
+	PlanReplication(ctx context.Context, bucket, to string) (status.MergePlan, error)
 	// AddReplication adds a rule for everything in a bucket. to is SITE or SITE/BUCKET.
 	AddReplication(ctx context.Context, bucket, to string, deletes bool) error
 	// ReplicateDeletes turns the replication of deletes of versions on or off.
@@ -99,6 +104,13 @@ func (h *handler) handleReplication(mux *http.ServeMux) {
 		all, err := h.backend.Replication(r.Context(), r.URL.Query().Get("bucket"))
 		return append([]status.Replication{}, all...), err // never null
 	}))
+	mux.HandleFunc("GET /v1/replication/gaps", with("cairn:GetReplication", func(r *http.Request) (any, error) {
+		all, err := h.backend.ReplicationGaps(r.Context(), r.URL.Query().Get("bucket"))
+		return append([]status.ReplicationGap{}, all...), err // never null
+	}))
+	mux.HandleFunc("GET /v1/replication/plan", with("cairn:ChangeReplication", ofBucket(func(ctx context.Context, bucket string, q url.Values) (any, error) {
+		return h.backend.PlanReplication(ctx, bucket, q.Get("to"))
+	})))
 	mux.HandleFunc("POST /v1/replication/rules", with("cairn:ChangeReplication", ofBucket(func(ctx context.Context, bucket string, q url.Values) (any, error) {
 		deletes, err := strconv.ParseBool(q.Get("deletes"))
 		if err != nil && q.Has("deletes") {
@@ -187,6 +199,29 @@ func (c *Client) RemoveSite(ctx context.Context, name string) error {
 // Replication requests the state of a bucket's destinations, or of all if bucket is "".
 func (c *Client) Replication(ctx context.Context, bucket string) (out []status.Replication, err error) {
 	return out, c.askJSON(ctx, http.MethodGet, "/v1/replication?bucket="+url.QueryEscape(bucket), nil, &out)
+}
+
+// ReplicationGaps requests what the queues of a bucket, or of all buckets, do not show.
+func (c *Client) ReplicationGaps(ctx context.Context, bucket string) (out []status.ReplicationGap, err error) {
+	err = c.askJSON(ctx, http.MethodGet, "/v1/replication/gaps?bucket="+url.QueryEscape(bucket), nil, &out)
+	return out, unlessOlder(err)
+}
+
+// PlanReplication requests the effects of AddReplication on the keys that the destination has.
+func (c *Client) PlanReplication(ctx context.Context, bucket, to string) (out status.MergePlan, err error) {
+	err = c.askJSON(ctx, http.MethodGet, "/v1/replication/plan?"+url.Values{"bucket": {bucket}, "to": {to}}.Encode(), nil, &out)
+	if err != nil && unlessOlder(err) == nil {
+		return status.MergePlan{Unknown: []string{"The server runs an older release, which cannot list the keys that the destination already has."}}, nil
+	}
+	return out, err
+}
+
+// unlessOlder returns nil if the server's release does not have the route.
+func unlessOlder(err error) error {
+	if e := (*RefusedError)(nil); errors.As(err, &e) && e.Status == http.StatusNotFound && strings.Contains(e.Text, "404 page not found") {
+		return nil
+	}
+	return err
 }
 
 // AddReplication adds a rule for everything in a bucket. to is SITE or SITE/BUCKET.

@@ -28,7 +28,7 @@ func ofReplication() []Row {
 		When:  "a site has rejected some versions, or they cannot be read",
 		Title: "Some versions cannot be replicated to site %s",
 		find: ofSites(func(r *status.Replication) bool { return r.Failed > 0 }, func(r *status.Replication, f *found) {
-			f.text = fmt.Sprintf("'cairn replication status %s' lists them with the reasons. cairn retries them: remove the cause, or delete these versions", r.Bucket)
+			f.text = fmt.Sprintf("'cairn replication status %s' lists them with the reasons. cairn retries them: remove the cause. This store may have their only copy", r.Bucket)
 		}),
 	}, {
 		Name: "replication-differs", Severity: status.Warning,

@@ -20,6 +20,7 @@ func (c *Core) makeReplication() {
 		Queues: func(ctx context.Context, bucket string) ([]status.Replication, error) {
 			return c.Replication.Status(ctx, bucket)
 		},
+		Replication: func() *replicate.Service { return c.Replication },
 	})
 	c.Replication = replicate.New(replicate.Config{
 		Reconcile: c.Failover.Reconcile, Fence: c.Failover.Fence,

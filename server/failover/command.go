@@ -26,7 +26,10 @@ type command struct {
 	status.Failover
 	sites directory
 	plan  status.FailoverPlan
-	run   func(context.Context) error
+	// first precedes run, and may be nil. It changes nothing, and Wait does not limit it.
+	first  func(context.Context) error
+	run    func(context.Context) error
+	proofs map[uint64]*proof // by the IDs of their buckets
 }
 
 func (c *command) step(format string, args ...any) {
@@ -60,7 +63,12 @@ func (s *Service) Do(ctx context.Context, in status.Failover) (status.FailoverPl
 		c.plan.Result = ""
 		return c.plan, err
 	}
-	ctx, cancel := context.WithTimeout(ctx, cmp.Or(in.Wait, waitDefault))
+	if c.first != nil {
+		if err := c.first(ctx); err != nil {
+			return status.FailoverPlan{}, err
+		}
+	}
+	ctx, cancel := context.WithTimeout(ctx, c.wait())
 	defer cancel()
 	if err := c.run(ctx); err != nil {
 		return status.FailoverPlan{}, err
@@ -68,6 +76,8 @@ func (s *Service) Do(ctx context.Context, in status.Failover) (status.FailoverPl
 	s.cfg.Logger.Info("home or role changed", "action", in.Action, "bucket", in.Bucket, "site", in.Site)
 	return c.plan, nil
 }
+
+func (c *command) wait() time.Duration { return cmp.Or(c.Wait, waitDefault) }
 
 func (c *command) prepare(ctx context.Context) error {
 	if needs := c.Action == status.FailoverMove || c.Action == status.FailoverMirror; needs != (c.Site != "") {
@@ -113,6 +123,9 @@ func (c *command) tell(ctx context.Context, buckets ...*metapb.SysBucket) {
 func (c *command) survey(ctx context.Context, buckets []*metapb.SysBucket, to string) error {
 	for i, answers := range c.exchange(ctx, c.sites, buckets, to, "") {
 		b, shared := buckets[i], false
+		if b.Import != nil && to != c.self() {
+			return importing(b)
+		}
 		for _, a := range answers {
 			switch {
 			case a.err != nil:
@@ -177,8 +190,10 @@ func (c *command) stepDrain(ctx context.Context, buckets []*metapb.SysBucket) er
 	var changes, bytes uint64
 	for _, b := range buckets {
 		if q := queues.to(c.sites, b, c.sites.store(c.Site)); q != nil {
-			if changes, bytes = changes+q.Pending+q.Failed, bytes+q.PendingBytes; q.Failed > 0 || q.Walking {
-				c.warn("Bucket %s has failed changes or is being compared with site %s. The move waits for that.", b.Name, c.Site)
+			if changes, bytes = changes+q.Pending+q.Failed, bytes+q.PendingBytes; q.Failed > 0 {
+				c.warn("Changes of bucket %s have failed to reach site %s: see 'cairn replication status %[1]s'.", b.Name, c.Site)
+			} else if q.Walking {
+				c.warn("Bucket %s is being scanned for versions that site %s lacks. The move waits for that.", b.Name, c.Site)
 			}
 		}
 	}
@@ -197,7 +212,7 @@ func (c *command) firstHome(ctx context.Context, b *metapb.SysBucket) error {
 	c.plan.Result = fmt.Sprintf("this site is the home of bucket %s", b.Name)
 	c.run = func(ctx context.Context) error {
 		defer c.tell(ctx, b)
-		return c.move(ctx, c.sites, one, c.self())
+		return c.move(ctx, one, c.self())
 	}
 	return c.survey(ctx, one, c.self())
 }
@@ -240,11 +255,12 @@ func (c *command) moveBucket(ctx context.Context, b *metapb.SysBucket) error {
 	if err := c.survey(ctx, one, to); err != nil {
 		return err
 	}
+	c.stepProve(ctx, one)
 	c.step("Stop writes to bucket %s on this site.", b.Name)
 	err := c.stepDrain(ctx, one)
 	c.step("Accept writes on site %s only.", c.Site)
 	c.run = func(ctx context.Context) error {
-		if err := c.move(ctx, c.sites, one, to); err != nil {
+		if err := c.move(ctx, one, to); err != nil {
 			return err
 		}
 		return c.handOver(ctx, c.sites, one, c.Site)

@@ -12,6 +12,8 @@ import (
 	"cairn/proto/metapb"
 	"cairn/proto/sitepb"
 	"cairn/s3api/objects"
+	"cairn/server/site"
+	"cairn/server/status"
 )
 
 // mirror makes this store the primary of a site.
@@ -46,6 +48,9 @@ func (c *command) mirror(ctx context.Context) error {
 	c.step("Replicate all present and future buckets with their settings in both directions, with their home here. Deletes of versions replicate, too.")
 	c.planIdentities(snap, theirs, there.Accounts)
 	merges, err := c.planBuckets(snap, theirs)
+	if err == nil && c.Plan {
+		err = c.planMerges(ctx, merges)
+	}
 	c.run = func(ctx context.Context) error {
 		next := &sitepb.Role{Number: max(role.Number, there.Role.GetNumber()) + 1, Primary: c.self(), Versioning: c.Versioning}
 		if _, err := c.join(ctx, c.Site, &sitepb.JoinRequest{Role: next, Merges: merges}); err != nil {
@@ -60,6 +65,9 @@ func (c *command) mirror(ctx context.Context) error {
 		}); err != nil {
 			return err
 		}
+		if err := c.confirmLocal(ctx, snap, theirs); err != nil {
+			return fmt.Errorf("%w; repeat the command", err)
+		}
 		c.plan.Result = fmt.Sprintf("this store is the primary of site %s: 'cairn replication status' shows the progress", c.Site)
 		if await(ctx, func() error { _, _, err := c.round(ctx); return err }) != nil {
 			c.plan.Result += ", because not all users and buckets have arrived yet"
@@ -67,6 +75,31 @@ func (c *command) mirror(ctx context.Context) error {
 		return nil
 	}
 	return err
+}
+
+// planMerges adds the keys to the plan on which the merges of buckets have an effect.
+func (c *command) planMerges(ctx context.Context, merges []*sitepb.Item) error {
+	if len(merges) == 0 {
+		return nil
+	}
+	link, err := c.cfg.Sites.Link(ctx, c.Site)
+	if err != nil {
+		return err
+	}
+	c.plan.Merge = &status.MergePlan{}
+	for _, item := range merges {
+		if err := c.cfg.Replication().PlanMerge(ctx, c.plan.Merge, item.Key, c.Site+"/"+item.Key, true, func(ctx context.Context, in *sitepb.CompareRequest) (*sitepb.CompareResponse, error) {
+			out := &sitepb.CompareResponse{}
+			return out, link.Call(ctx, &site.Call{Name: sitepb.CallVersions, In: &sitepb.VersionsRequest{Bucket: item.Key, Page: in}, Out: out})
+		}); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (s *Service) serveVersions(ctx context.Context, in *sitepb.VersionsRequest) (*sitepb.CompareResponse, error) {
+	return s.cfg.Objects.CompareForMerge(ctx, in.Bucket, in.Page)
 }
 
 func roleOvertaken() error {
@@ -103,8 +136,7 @@ func (c *command) planBuckets(snap *snapshot, theirs map[string]*sitepb.ItemDige
 				continue
 			}
 		}
-		enc := &metapb.BucketEncryption{}
-		if enc.UnmarshalVT(settingOf(b, objects.EncryptionSetting).GetValue()) == nil && enc.Master != "" {
+		if objects.DefaultEncryption(b).GetMaster() != "" {
 			keyed = append(keyed, b.Name)
 		}
 		if other == nil || originOf(other) == c.origin(b) {
@@ -150,9 +182,7 @@ func (c *command) paired(ctx context.Context) (role *roleRow, state *stateRow, b
 		return nil, nil, nil, refuse("this store does not replicate as a whole: specify a bucket, or see 'cairn replication mirror --help'")
 	}
 	buckets, err = c.buckets(ctx)
-	return role, state, slices.DeleteFunc(buckets, func(b *metapb.SysBucket) bool {
-		return originOf(b) == "" || !slices.ContainsFunc(b.Replication.GetRules(), isMirrorRule)
-	}), err
+	return role, state, slices.DeleteFunc(buckets, func(b *metapb.SysBucket) bool { return !mirrored(b) }), err
 }
 
 func (c *command) homedHere(buckets []*metapb.SysBucket) []*metapb.SysBucket {
@@ -205,10 +235,13 @@ func (c *command) moveStore(ctx context.Context) error {
 	if err := c.survey(ctx, here, role.Peer); err != nil {
 		return err
 	}
+	c.stepProve(ctx, here)
 	if role.Primary == c.self() {
 		c.step("Stop changes of users, permissions and buckets, and wait until site %s has them all.", c.Site)
 		for _, p := range state.Problems {
-			c.warn("Not included: %s.", p)
+			if !isKeyProblem(p) { // stepProve has asked the site again
+				c.warn("Not included: %s.", p)
+			}
 		}
 	}
 	c.step("Stop writes to the buckets whose home is here: %d.", len(here))
@@ -240,7 +273,7 @@ func (c *command) handOverStore(ctx context.Context) error {
 		_, _, buckets, err = c.paired(ctx)
 	}
 	if err == nil {
-		err = c.move(ctx, c.sites, c.homedHere(buckets), frozen.Peer)
+		err = c.move(ctx, c.homedHere(buckets), frozen.Peer)
 	}
 	ending, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanUpTimeout)
 	defer cancel()

@@ -3,7 +3,8 @@
 // A bucket's home (metapb.BucketHome) is the only site that accepts its writes. Homes are ordered by their number, and
 // on every contact the lower one gives way. A number and a store always mean the same thing, so a write of a home that
 // is late or repeated changes nothing. A planned move takes two numbers. The first one closes the home. The second one
-// names its successor, after all queues to that site are empty. One row decides between a successor and a cancellation.
+// names its successor, after all queues to that site are empty and the sites are proved equal (proof.go). One row
+// decides between a successor and a cancellation.
 //
 // Two buckets share a home only if each has a replication rule to the other. So a bucket that only receives, for
 // example an archive of several sites, is never closed.
@@ -22,6 +23,7 @@
 //	history/peers/STORE   peerRow
 //	history/strangers     peerRow
 //	homes/BUCKETID        homeRow
+//	mirror/local          localRow
 //	mirror/role           roleRow
 //	mirror/state          stateRow
 package failover
@@ -46,6 +48,7 @@ import (
 	"cairn/s3api/iam"
 	"cairn/s3api/objects"
 	"cairn/s3api/rows"
+	"cairn/server/replicate"
 	"cairn/server/site"
 	"cairn/server/status"
 	"cairn/storage/errs"
@@ -62,9 +65,11 @@ type Config struct {
 	Accounts   []iam.Account // the root account first
 	// Queues returns the state of replication of a bucket, or of all buckets for "".
 	Queues func(ctx context.Context, bucket string) ([]status.Replication, error)
-	Leads  func() bool // reports whether this node does the periodic work of the store
-	Now    func() time.Time
-	Logger *slog.Logger
+	// Replication compares buckets with other sites. It is created after this service.
+	Replication func() *replicate.Service
+	Leads       func() bool // reports whether this node does the periodic work of the store
+	Now         func() time.Time
+	Logger      *slog.Logger
 }
 
 const (
@@ -193,6 +198,8 @@ func (s *Service) dispatch(ctx context.Context, acct objects.Account, call strin
 		return serve(ctx, message, s.serveItems)
 	case sitepb.CallApply:
 		return serve(ctx, message, s.serveApply)
+	case sitepb.CallVersions:
+		return serve(ctx, message, s.serveVersions)
 	}
 	return nil, errs.New(errs.NotImplemented, operation, "", "this release does not know the call: upgrade the site")
 }

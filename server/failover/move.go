@@ -15,15 +15,22 @@ import (
 const cleanUpTimeout = 30 * time.Second
 
 // move moves the homes of buckets from this store to the store to, without losing a write. For buckets without a home,
-// to is this store. If the queues are not empty before ctx ends, the homes stay here and open again.
-func (s *Service) move(ctx context.Context, d directory, buckets []*metapb.SysBucket, to string) error {
+// to is this store. If the sites are not equal before ctx ends, the homes stay here and open again.
+func (c *command) move(ctx context.Context, buckets []*metapb.SysBucket, to string) error {
+	s, d := c.Service, c.sites
+	if err := c.prove(ctx, buckets); err != nil { // those that were created during the comparison
+		return err
+	}
 	closed := make([]*metapb.SysBucket, len(buckets))
 	err := each(buckets, func(i int, b *metapb.SysBucket) (err error) {
 		closed[i], err = s.close(ctx, d, b.Name)
 		return err
 	})
 	if err == nil {
-		err = await(ctx, func() error { return s.drained(ctx, d, closed, to) })
+		err = await(ctx, func() error { return c.drained(ctx, closed, to) })
+	}
+	if err == nil {
+		err = await(ctx, func() error { return c.confirm(ctx, closed) })
 	}
 	if err != nil {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanUpTimeout)
@@ -55,7 +62,8 @@ func overtaken(bucket string) error {
 }
 
 // drained returns nil if all sites have closed the buckets, and the store to has all their writes.
-func (s *Service) drained(ctx context.Context, d directory, closed []*metapb.SysBucket, to string) error {
+func (c *command) drained(ctx context.Context, closed []*metapb.SysBucket, to string) error {
+	s, d := c.Service, c.sites
 	queues, err := s.queues(ctx, closed)
 	if err != nil {
 		return err
@@ -66,8 +74,10 @@ func (s *Service) drained(ctx context.Context, d directory, closed []*metapb.Sys
 		case to == s.self():
 		case q == nil || q.Paused:
 			return refuse("bucket %s no longer has an enabled rule to site %s", b.Name, d.title(to))
-		case !q.Drained():
-			return fmt.Errorf("not all changes of bucket %s have arrived at site %s: see 'cairn replication status %s', or allow more time with --wait", b.Name, d.title(to), b.Name)
+		case b.Import != nil:
+			return importing(b)
+		case q.Pending > 0 || q.Walking || q.Failed > 0 && !c.AllowDifferences:
+			return notArrived(b, d.title(to))
 		}
 	}
 	for i, answers := range s.exchange(ctx, d, closed, to, "") {
@@ -88,6 +98,10 @@ func (s *Service) drained(ctx context.Context, d directory, closed []*metapb.Sys
 		}
 	}
 	return nil
+}
+
+func notArrived(b *metapb.SysBucket, at string) error {
+	return fmt.Errorf("not all changes of bucket %s have arrived at site %s: see 'cairn replication status %[1]s', or allow more time with --wait", b.Name, at)
 }
 
 func noMember(bucket, at string) error {

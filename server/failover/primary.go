@@ -109,13 +109,15 @@ func (s *Service) lead(ctx context.Context, role *roleRow, equal bool) (_ bool, 
 	if err != nil {
 		return false, nil, err
 	}
+	keys := s.keyProblems(ctx, role, buckets)
 	buckets = slices.DeleteFunc(buckets, func(b *metapb.SysBucket) bool {
 		if b.Versioning != metapb.Versioning_VERSIONING_ENABLED && !role.Versioning {
-			problems = append(problems, fmt.Sprintf("bucket %s does not replicate, because it has no versioning: enable that, or run 'cairn replication mirror %s --enable-versioning'", b.Name, role.Site))
+			problems = append(problems, withoutVersioning(b, role))
 			return true
 		}
 		return b.State != metapb.BucketState_BUCKET_ACTIVE || originOf(b) != "" && b.Home.GetStore() != "" && withRule(b, role.Site) == nil
 	})
+	problems = append(problems, keys...)
 	if equal && len(buckets) == 0 {
 		return true, problems, nil
 	}

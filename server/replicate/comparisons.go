@@ -61,7 +61,7 @@ func (s *Service) Destinations(ctx context.Context, bucket, site string) ([]stat
 	if err != nil {
 		return nil, err
 	}
-	all = slices.DeleteFunc(all, func(r status.Replication) bool { return r.Paused || site != "" && r.Site != site })
+	all = slices.DeleteFunc(all, func(r status.Replication) bool { return r.Paused || r.WriteBack || site != "" && r.Site != site })
 	switch {
 	case len(all) > 0:
 		return all, nil
@@ -105,7 +105,7 @@ func explains(before, after []status.Replication, destination string, differing 
 		if r.Destination() != destination {
 			continue
 		}
-		if r.Walking {
+		if r.Walking || r.Importing {
 			return true
 		}
 		queued = max(queued, r.Pending+r.Failed)
@@ -176,7 +176,7 @@ func (s *Service) compareDue(ctx context.Context, here func() bool, failed map[s
 // due reports whether a destination is to be compared now. One that is known to be incomplete waits.
 func due(r *status.Replication, created, now time.Time) bool {
 	switch c := r.Comparison; {
-	case r.Paused || r.Error != "" || r.Walking:
+	case r.Paused || r.WriteBack || r.Error != "" || r.Walking || r.Importing:
 		return false
 	case c == nil:
 		return now.Sub(created) >= compareEvery

@@ -48,6 +48,11 @@ type Page struct {
 	Rules          *metapb.ReplicationConfig // read-only
 	// Only contains the rows in which a walk is interested, in their order; nil: all, and what only the destination has.
 	Only []*metapb.VersionPos
+	// Exact means that clients must see no difference at all, as in a whole store. Versions count even if no rule selects
+	// them, and so does what an ordinary destination may choose for itself. Only cairn sites support it.
+	Exact bool
+	// Basic is a result: the site's release compares no owners, ACLs and parts.
+	Basic bool
 }
 
 // Difference is a version that differs between a bucket and a destination.
@@ -57,6 +62,8 @@ type Difference struct {
 	VersionID string
 	Kind      string // one of status.Differs*; "": only the numbers of the last changes differ
 	Fixable   bool   // sending the version may remove the difference
+
+	changes []byte // see sitepb.Digest
 }
 
 // Source is the local bucket of a queue.

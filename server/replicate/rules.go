@@ -7,16 +7,38 @@ import (
 	"cairn/proto/metapb"
 	"cairn/s3api/objects"
 	"cairn/s3api/replication"
+	"cairn/server/site"
+	"cairn/server/status"
 	"cairn/storage/errs"
 )
 
 // AddRule adds a rule that sends everything in a bucket to a destination, including existing objects. If an earlier
 // call has added one, it is replaced. by is the account that changes the bucket; without an ID, its owner.
 func (s *Service) AddRule(ctx context.Context, by objects.Account, bucket, destination string, deletes bool) error {
-	name, remote := replication.Split(destination)
+	name, _ := replication.Split(destination)
 	if _, err := s.cfg.Sites.Get(ctx, name); err != nil {
 		return err
 	}
+	return s.changeRules(ctx, by, bucket, adding(bucket, destination, deletes))
+}
+
+// PlanRule returns the errors of AddRule, or its effects on the keys that the destination has. It changes nothing.
+func (s *Service) PlanRule(ctx context.Context, by objects.Account, bucket, destination string) (plan status.MergePlan, err error) {
+	name, _ := replication.Split(destination)
+	at, err := s.cfg.Sites.Get(ctx, name)
+	if err != nil {
+		return plan, err
+	}
+	if _, _, err := s.changedRules(ctx, by, bucket, adding(bucket, destination, false)); err != nil || at.Kind != site.Cairn {
+		return plan, err
+	}
+	err = s.PlanMerge(ctx, &plan, bucket, destination, false, nil)
+	return plan, err
+}
+
+// adding returns the change of AddRule.
+func adding(bucket, destination string, deletes bool) func(*metapb.ReplicationConfig) error {
+	name, remote := replication.Split(destination)
 	rule := &metapb.ReplicationRule{
 		Id: "all-to-" + name + "-" + remote, Filter: &metapb.LifecycleFilter{}, Site: name, Bucket: remote, Arn: replication.ARN(name, remote),
 		DeleteMarkers: new(true), Existing: new(true), ReplicaChanges: new(true),
@@ -24,7 +46,7 @@ func (s *Service) AddRule(ctx context.Context, by objects.Account, bucket, desti
 	if deletes {
 		rule.VersionDeletes = new(true)
 	}
-	return s.changeRules(ctx, by, bucket, func(cfg *metapb.ReplicationConfig) error {
+	return func(cfg *metapb.ReplicationConfig) error {
 		for _, r := range cfg.Rules {
 			switch {
 			case r.GetFilter().GetInRule():
@@ -49,7 +71,7 @@ func (s *Service) AddRule(ctx context.Context, by objects.Account, bucket, desti
 			return errs.Newf(errs.InvalidState, "replication", bucket, "a bucket has at most %d destinations: remove one first", replication.DestinationsMax)
 		}
 		return nil
-	})
+	}
 }
 
 func noDeletes(bucket string) error {
@@ -86,29 +108,35 @@ func noRules(bucket string) error {
 // changeRules changes a copy of a bucket's rules, tests their destinations, and stores them. Of two concurrent changes,
 // the later one wins, as with PutBucketReplication.
 func (s *Service) changeRules(ctx context.Context, by objects.Account, bucket string, change func(*metapb.ReplicationConfig) error) error {
-	b, err := s.bucket(ctx, 0, bucket)
+	by, cfg, err := s.changedRules(ctx, by, bucket, change)
 	if err != nil {
 		return err
+	}
+	return s.cfg.Objects.PutBucketReplication(ctx, by, bucket, cfg)
+}
+
+// changedRules returns the rules that changeRules stores, and the account that does it.
+func (s *Service) changedRules(ctx context.Context, by objects.Account, bucket string, change func(*metapb.ReplicationConfig) error) (objects.Account, *metapb.ReplicationConfig, error) {
+	b, err := s.bucket(ctx, 0, bucket)
+	if err != nil {
+		return by, nil, err
 	}
 	if by.ID == "" {
 		by.ID = b.Owner
 	}
 	by.Request.Action = "s3:PutReplicationConfiguration"
 	if _, err := s.cfg.Objects.HeadBucket(ctx, by, bucket); err != nil {
-		return err
+		return by, nil, err
 	}
 	if b.Versioning != metapb.Versioning_VERSIONING_ENABLED {
-		return errs.Newf(errs.InvalidState, "replication", bucket, "replication requires versioning: run 'aws s3api put-bucket-versioning --bucket %s --versioning-configuration Status=Enabled'", bucket)
+		return by, nil, errs.Newf(errs.InvalidState, "replication", bucket, "replication requires versioning: run 'aws s3api put-bucket-versioning --bucket %s --versioning-configuration Status=Enabled'", bucket)
 	}
 	cfg := b.Replication.CloneVT()
 	if cfg == nil {
 		cfg = &metapb.ReplicationConfig{}
 	}
 	if err := change(cfg); err != nil {
-		return err
+		return by, nil, err
 	}
-	if err := s.CheckRules(ctx, bucket, cfg); err != nil {
-		return err
-	}
-	return s.cfg.Objects.PutBucketReplication(ctx, by, bucket, cfg)
+	return by, cfg, s.CheckRules(ctx, bucket, cfg)
 }

@@ -4,12 +4,16 @@ import (
 	"cmp"
 	"context"
 	"maps"
+	"math"
 	"slices"
 	"time"
 
 	"cairn/cluster"
+	"cairn/cluster/rangestate"
 	"cairn/proto/metapb"
+	"cairn/s3api/objects"
 	"cairn/s3api/replication"
+	"cairn/server/site"
 	"cairn/server/status"
 	"cairn/storage"
 	"cairn/storage/errs"
@@ -34,6 +38,10 @@ func (s *Service) Status(ctx context.Context, bucket string) ([]status.Replicati
 	}
 	// Every change that was acknowledged before now is in a queue that is read afterwards, or has arrived.
 	nowMS, now := s.cfg.Meta.NowMS(), s.cfg.Now()
+	uncopied, err := s.uncopied(ctx) // before the queues, to which an import moves its versions
+	if err != nil {
+		return nil, err
+	}
 	queues, err := s.allQueues(ctx, query)
 	if err != nil {
 		return nil, err
@@ -52,6 +60,12 @@ func (s *Service) Status(ctx context.Context, bucket string) ([]status.Replicati
 			return nil, err
 		}
 		r := summary(b, id.destination, queues[id], nowMS, now)
+		back := b.Import.GetWriteBack()
+		if r.WriteBack = back != nil && replication.Destination(back) == id.destination; b.Import != nil && !r.WriteBack {
+			if r.Uncopied = uncopied[id.bucket]; r.Uncopied > 0 || !b.Import.Indexed {
+				r.Importing, r.CompleteUntil = true, time.Time{}
+			}
+		}
 		r.Homeless = b.Home.GetStore() == ""
 		r.At, r.Comparison = now.UTC(), compared[comparisonKey(b, id.destination)]
 		all = append(all, r)
@@ -60,6 +74,33 @@ func (s *Service) Status(ctx context.Context, bucket string) ([]status.Replicati
 		return cmp.Or(cmp.Compare(a.Bucket, b.Bucket), cmp.Compare(a.Site, b.Site), cmp.Compare(a.RemoteBucket, b.RemoteBucket))
 	})
 	return all, nil
+}
+
+// uncopied returns how many versions of each bucket an import has listed and not copied yet. They are in no queue.
+func (s *Service) uncopied(ctx context.Context) (map[storage.BucketID]uint64, error) {
+	sites, err := s.cfg.Sites.List(ctx)
+	if err != nil || !slices.ContainsFunc(sites, func(at site.Site) bool { return at.Kind == site.S3 }) { // the old store is one
+		return nil, err
+	}
+	sums := map[storage.BucketID]uint64{}
+	// All ranges count: one that was split keeps the counts of the keys that it has handed on.
+	return sums, s.cfg.Meta.ReadAll(ctx, 0, func() { clear(sums) }, func(g cluster.GroupID) error {
+		var counters []rangestate.Counter
+		err := s.cfg.Meta.ReadGroup(ctx, g, func(v rangestate.Reader) (err error) {
+			counters, err = v.CountersOf(1, math.MaxUint64)
+			return err
+		})
+		for _, c := range counters {
+			sums[c.Bucket] += uint64(c.Row.Remote)
+		}
+		return err
+	})
+}
+
+// omitsDefault reports whether a bucket encrypts with SSE-KMS by default, and one of the rules leaves such objects out.
+func omitsDefault(b *metapb.SysBucket, rules []*metapb.ReplicationRule) bool {
+	return objects.DefaultEncryption(b).GetMode() == metapb.Encryption_SSE_KMS &&
+		slices.ContainsFunc(rules, func(r *metapb.ReplicationRule) bool { return !r.GetKmsObjects() })
 }
 
 // allQueues returns the queues of all ranges by bucket and destination. It follows the ranges' own bounds, because the
@@ -80,7 +121,7 @@ func (s *Service) allQueues(ctx context.Context, query *metapb.QueuesQuery) (map
 // summary adds up the queues of one bucket and destination. nowMS is the range time at now.
 func summary(b *metapb.SysBucket, destination string, queues []*metapb.QueueState, nowMS int64, now time.Time) status.Replication {
 	rules := replication.RulesTo(replication.WithWriteBack(b), destination)
-	r := status.Replication{Bucket: b.Name, Paused: len(rules) == 0, ThresholdMinutes: lowestThreshold(rules)}
+	r := status.Replication{Bucket: b.Name, Paused: len(rules) == 0, ThresholdMinutes: lowestThreshold(rules), OmitsKMS: omitsDefault(b, rules)}
 	r.Site, r.RemoteBucket = replication.Split(destination)
 	at := func(ms int64) time.Time {
 		return now.Add(time.Duration(min(ms-nowMS, 0)) * time.Millisecond).UTC().Truncate(time.Millisecond)
@@ -90,6 +131,7 @@ func summary(b *metapb.SysBucket, destination string, queues []*metapb.QueueStat
 		row := q.Row
 		r.Pending, r.Failed, r.PendingBytes = r.Pending+row.Waiting, r.Failed+row.Failed, r.PendingBytes+row.Bytes
 		r.Sent, r.SentBytes, r.Overflows = r.Sent+row.Sent, r.SentBytes+row.SentBytes, r.Overflows+row.Overflows
+		r.Omitted += row.Omitted
 		r.Walking, r.Examined = r.Walking || row.Walk != nil, r.Examined+row.GetWalk().GetExamined()
 		oldest, backfill = min(oldest, cmp.Or(q.OldestMs, nowMS)), backfill || q.Backfill
 		if row.Error != "" && (r.Error == "" || at(row.ErrorMs).Before(r.ErrorSince)) {

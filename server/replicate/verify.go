@@ -3,7 +3,10 @@ package replicate
 import (
 	"context"
 	"slices"
+	"sync/atomic"
 	"time"
+
+	"golang.org/x/sync/errgroup"
 
 	"cairn/cluster/rangestate"
 	"cairn/proto/metapb"
@@ -14,40 +17,23 @@ import (
 const (
 	differencesShown = 1000
 	// A difference may be a change that is on its way. So it counts only if it is still there after these pauses.
-	recheckPause = time.Second
-	rechecks     = 3
-	verifyTries  = 5 // of one page, before an error of the link ends the comparison
+	recheckPause   = time.Second
+	rechecks       = 3
+	rechecksAtOnce = 16
+	verifyTries    = 5 // of one page, before an error of the link ends the comparison
 )
 
 // Verify compares every version of a bucket with a destination, and changes nothing. It compares the metadata of both
 // sites, which includes the checksums of the data; 'cairn verify' checks on each site that the data is intact. progress
 // is called after each page, and may be nil.
 func (s *Service) Verify(ctx context.Context, bucket, destination string, progress func(status.ReplicationReport)) (status.ReplicationReport, error) {
-	b, err := s.bucket(ctx, 0, bucket)
-	if err == nil {
-		err = hasDestination(b, destination)
-	}
+	v, err := s.verifier(ctx, bucket, destination)
 	if err != nil {
 		return status.ReplicationReport{}, err
 	}
-	v := &verifier{svc: s, src: s.source(b, destination), rules: b.Replication}
-	v.report.Bucket = bucket
-	v.report.Site, v.report.RemoteBucket = replication.Split(destination)
 	// Versions that only the destination has are counted apart. A backup has many, which must not hide what it lacks.
 	var lacking, surplus suspects
-	for after, more := (*metapb.VersionPos)(nil), true; more; {
-		page := &Page{After: after, Rules: v.rules}
-		if page.Rows, more, err = v.src.Rows(ctx, after, nil, pageRows); err != nil {
-			return v.report, err
-		}
-		if more {
-			page.Through = posOf(page.Rows[len(page.Rows)-1])
-		}
-		diffs, err := v.compare(ctx, page)
-		if err != nil {
-			return v.report, err
-		}
-		v.count(page)
+	if err := v.scan(ctx, func(diffs []Difference) {
 		for _, d := range diffs {
 			if d.Kind == status.DiffersExtra || d.Kind == status.DiffersNotDeleted && !d.Fixable {
 				surplus.add(d)
@@ -55,10 +41,11 @@ func (s *Service) Verify(ctx context.Context, bucket, destination string, progre
 				lacking.add(d)
 			}
 		}
-		v.report.Differing = lacking.count + surplus.count
-		if after = page.Through; progress != nil {
+		if v.report.Differing = lacking.count + surplus.count; progress != nil {
 			progress(v.report)
 		}
+	}); err != nil {
+		return v.report, err
 	}
 	for _, kind := range []*suspects{&lacking, &surplus} {
 		if err := v.recheck(ctx, kind); err != nil {
@@ -86,19 +73,62 @@ func (s *suspects) add(d Difference) {
 	}
 }
 
-// verifier is the state of one Verify.
+// verifier is the state of one comparison.
 type verifier struct {
 	svc    *Service
 	src    *Source
-	rules  *metapb.ReplicationConfig
+	bucket *metapb.SysBucket
+	exact  bool // see Page
+	basic  atomic.Bool
 	report status.ReplicationReport
 }
 
+func (s *Service) verifier(ctx context.Context, bucket, destination string) (*verifier, error) {
+	b, err := s.bucket(ctx, 0, bucket)
+	if err == nil {
+		err = hasDestination(b, destination)
+	}
+	if err != nil {
+		return nil, err
+	}
+	v := &verifier{svc: s, src: s.source(b, destination), bucket: b}
+
+	v.report.Bucket = bucket
+	v.report.Site, v.report.RemoteBucket = replication.Split(destination)
+	return v, nil
+}
+
+func (v *verifier) page(after, through *metapb.VersionPos) *Page {
+	return &Page{After: after, Through: through, Rules: v.bucket.Replication, Exact: v.exact}
+}
+
+// scan compares the whole bucket, and calls fn with the differences of each page.
+func (v *verifier) scan(ctx context.Context, fn func([]Difference)) (err error) {
+	for after, more := (*metapb.VersionPos)(nil), true; more; {
+		page := v.page(after, nil)
+		if page.Rows, more, err = v.src.Rows(ctx, after, nil, pageRows); err != nil {
+			return err
+		}
+		if more {
+			page.Through = posOf(page.Rows[len(page.Rows)-1])
+		}
+		diffs, err := v.compare(ctx, page)
+		if err != nil {
+			return err
+		}
+		v.count(page)
+		fn(diffs)
+		after = page.Through
+	}
+	return nil
+}
+
 func (v *verifier) count(page *Page) {
+	v.report.Basic = v.basic.Load()
 	for _, r := range page.Rows {
 		switch {
 		case r.Row.RemovedMs != 0:
-		case v.src.RuleFor(page, r) == nil:
+		case !v.exact && v.src.RuleFor(page, r) == nil:
 			v.report.Skipped++
 		default:
 			v.report.Compared++
@@ -115,10 +145,27 @@ func (v *verifier) compare(ctx context.Context, page *Page) ([]Difference, error
 			return nil, err
 		}
 		diffs, err := to.Compare(ctx, v.src, page)
-		if err == nil || try == verifyTries || !sleep(ctx, pause) {
-			return slices.DeleteFunc(diffs, func(d Difference) bool { return d.Kind == "" }), err
+		if err != nil && try < verifyTries && sleep(ctx, pause) {
+			continue
+		}
+		if page.Basic {
+			v.basic.Store(true)
+		}
+		if _, cairn := to.(peer); !cairn {
+			diffs = append(diffs, v.omitted(page)...)
+		}
+		return slices.DeleteFunc(diffs, func(d Difference) bool { return d.Kind == "" }), err
+	}
+}
+
+// omitted returns the current versions of a page that a site of kind s3 never gets because of their SSE-KMS.
+func (v *verifier) omitted(page *Page) (diffs []Difference) {
+	for _, r := range page.Rows {
+		if r.Row.NoncurrentMs == 0 && replication.OmitsKMS(page.Rules, v.src.Destination, r.Key, r.Row) {
+			diffs = append(diffs, difference(replication.DigestOf(r.Key, r.Row), status.DiffersOmitted, false))
 		}
 	}
+	return diffs
 }
 
 // recheck keeps only the differences that remain. It looks again only if it knows all of them.
@@ -127,25 +174,36 @@ func (v *verifier) recheck(ctx context.Context, s *suspects) error {
 		if !sleep(ctx, recheckPause) {
 			return context.Cause(ctx)
 		}
-		var still []Difference
-		for _, d := range s.first {
-			page := &Page{After: rangestate.Before(d.Key), Through: &metapb.VersionPos{Key: d.Key}, Rules: v.rules}
+		now, err := v.again(ctx, s.first)
+		if err != nil {
+			return err
+		}
+		s.first = slices.DeleteFunc(now, func(d Difference) bool { return d.Kind == "" })
+		s.count = uint64(len(s.first))
+	}
+	return nil
+}
+
+// again compares the versions of some differences again, and returns the result for each; no kind: it is equal now.
+func (v *verifier) again(ctx context.Context, before []Difference) ([]Difference, error) {
+	now := make([]Difference, len(before))
+	calls, ctx := errgroup.WithContext(ctx)
+	calls.SetLimit(rechecksAtOnce)
+	for i, d := range before {
+		calls.Go(func() (err error) {
+			page := v.page(rangestate.Before(d.Key), &metapb.VersionPos{Key: d.Key})
 			if d.Seq != 0 && d.Seq+1 != 0 {
 				page.After.Seq, page.Through.Seq = d.Seq+1, d.Seq
 			}
-			var err error
 			if page.Rows, _, err = v.src.Rows(ctx, page.After, page.Through, pageRows); err != nil {
 				return err
 			}
 			diffs, err := v.compare(ctx, page)
-			if err != nil {
-				return err
-			}
 			if len(diffs) > 0 {
-				still = append(still, diffs[0])
+				now[i] = diffs[0]
 			}
-		}
-		s.first, s.count = still, uint64(len(still))
+			return err
+		})
 	}
-	return nil
+	return now, calls.Wait()
 }

@@ -7,6 +7,7 @@ import (
 
 	"cairn/cluster/rangestate"
 	"cairn/proto/metapb"
+	"cairn/s3api/replication"
 	"cairn/storage/errs"
 )
 
@@ -99,6 +100,9 @@ func (d *sender) lacking(ctx context.Context, q *metapb.QueueRow, page *Page) (a
 	var selected []*metapb.VersionPos
 	for _, r := range page.Rows {
 		switch {
+		case rangestate.Remote(r.Row): // it is queued when the import has copied its data
+		case rangestate.WalkKeeps(q, r.Row) && replication.Suspended(page.Rules, src.Destination, r.Key, r.Row):
+			all = append(all, posOf(r))
 		case !rangestate.WalkSelects(q, src.RuleFor(page, r), r.Row):
 		case r.Row.RemovedMs != 0: // even if the destination has nothing: a third site may be about to send it the version
 			all = append(all, posOf(r))

@@ -46,13 +46,15 @@ const (
 type Failover struct {
 	Action, Bucket, Site string
 	Versioning           bool          // for FailoverMirror: enable it on all present and future buckets
+	AllowDifferences     bool          // for FailoverMove: do not compare the sites, and do not wait for changes that have failed
 	Plan                 bool          // change nothing
 	Wait                 time.Duration // for other sites; 0: one minute
 }
 
 // FailoverPlan describes the effect of a Failover in whole sentences.
 type FailoverPlan struct {
-	Steps    []string `json:"steps"`
-	Warnings []string `json:"warnings,omitempty"` // what is or may be lost
-	Result   string   `json:"result,omitempty"`   // empty if only the plan was requested
+	Steps    []string   `json:"steps"`
+	Warnings []string   `json:"warnings,omitempty"` // what is or may be lost
+	Merge    *MergePlan `json:"merge,omitempty"`
+	Result   string     `json:"result,omitempty"` // empty if only the plan was requested
 }

@@ -16,6 +16,9 @@ func (p *FailoverPlan) Print(w io.Writer) {
 	for _, warning := range p.Warnings {
 		fmt.Fprintf(w, "! %s\n", warning)
 	}
+	if p.Merge != nil {
+		p.Merge.Print(w)
+	}
 }
 
 // Print writes the role of the store and a table of homes. It writes nothing if there are none.

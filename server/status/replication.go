@@ -7,7 +7,8 @@ type Replication struct {
 	Bucket       string `json:"bucket"`
 	Site         string `json:"site"`
 	RemoteBucket string `json:"remote_bucket"`
-	Paused       bool   `json:"paused,omitempty"` // all rules for the destination are disabled
+	Paused       bool   `json:"paused,omitempty"`     // all rules for the destination are disabled
+	WriteBack    bool   `json:"write_back,omitempty"` // the destination is the old store of an import
 
 	Pending      uint64  `json:"pending"`       // changes in the queues that have not failed
 	Failed       uint64  `json:"failed"`        // changes that have failed; they are retried
@@ -21,10 +22,15 @@ type Replication struct {
 	Walking          bool   `json:"walking,omitempty"`
 	Examined         uint64 `json:"examined,omitempty"`          // versions that the walk has examined
 	ThresholdMinutes uint32 `json:"threshold_minutes,omitempty"` // lowest of the rules; 0: they have none
+	// Importing means that an import has not listed or copied all versions yet. They are queued when it has copied them.
+	Importing bool   `json:"importing,omitempty"`
+	Uncopied  uint64 `json:"uncopied,omitempty"`  // versions that it has listed
+	OmitsKMS  bool   `json:"omits_kms,omitempty"` // the bucket's default encryption is SSE-KMS, and a rule leaves such objects out
 
 	Sent      uint64 `json:"sent"` // changes since the destination was added
 	SentBytes uint64 `json:"sent_bytes"`
-	Overflows uint64 `json:"overflows"` // changes that found a queue full and were left to a walk
+	Overflows uint64 `json:"overflows"`         // changes that found a queue full and were left to a walk
+	Omitted   uint64 `json:"omitted,omitempty"` // changes that no enabled rule selected
 
 	Error      string               `json:"error,omitempty"` // why nothing can be sent at present
 	ErrorSince time.Time            `json:"error_since,omitzero"`
@@ -46,7 +52,17 @@ type ReplicationComparison struct {
 }
 
 // Drained reports whether everything has arrived.
-func (r *Replication) Drained() bool { return r.Pending == 0 && r.Failed == 0 && !r.Walking }
+func (r *Replication) Drained() bool {
+	return r.Pending == 0 && r.Failed == 0 && !r.Walking && !r.Importing
+}
+
+// ReplicationGap is a reason why two sites are not equal that the queues of this store do not show.
+type ReplicationGap struct {
+	Bucket  string `json:"bucket"`
+	Site    string `json:"site"`
+	Text    string `json:"text"`              // the reason and what to do
+	Pending bool   `json:"pending,omitempty"` // it can end without an operator
+}
 
 // ReplicationFailure is a change that the destination has rejected, or whose object cannot be read.
 type ReplicationFailure struct {
@@ -60,8 +76,10 @@ type ReplicationFailure struct {
 const (
 	DiffersMissing    = "missing"     // the destination does not have the version
 	DiffersExtra      = "extra"       // only the destination has the version
-	DiffersContent    = "content"     // date, size, ETag, checksum or headers
+	DiffersContent    = "content"     // date, size, ETag, checksum, headers or parts
 	DiffersProperties = "properties"  // tags, legal hold or retention
+	DiffersAccess     = "access"      // owner, ACL or KMS key
+	DiffersOmitted    = "omitted"     // the destination does not have the version, and no rule sends it
 	DiffersDeleted    = "deleted"     // the version was deleted at the destination, and is never sent again
 	DiffersNotDeleted = "not-deleted" // the version was deleted here, and the destination still has it
 )
@@ -85,6 +103,34 @@ type ReplicationReport struct {
 	Differing    uint64 `json:"differing"`
 	Lacking      uint64 `json:"lacking"`          // of Differing: all except versions that only the destination has, and that no rule removes
 	Behind       bool   `json:"behind,omitempty"` // changes that had not arrived yet may explain all of Lacking
+	Basic        bool   `json:"basic,omitempty"`  // the site's release compares no owners, ACLs and parts
 
+	Gaps        []string                `json:"gaps,omitempty"`        // see ReplicationGap. Without RemoteBucket, they are why nothing was compared
 	Differences []ReplicationDifference `json:"differences,omitempty"` // the first ones
+}
+
+// MergePlan contains the effects of merging buckets of two sites on the keys that both have.
+type MergePlan struct {
+	Changed uint64      `json:"changed"`        // keys that get another current version, and keep their present one
+	Lost    uint64      `json:"lost"`           // keys that permanently lose a version
+	Same    uint64      `json:"same"`           // keys that are in neither count because both versions have the same ETag
+	Keys    []MergedKey `json:"keys,omitempty"` // the first ones of each count
+	// Unknown contains the reasons why the keys of some buckets cannot be listed.
+	Unknown []string `json:"unknown,omitempty"`
+}
+
+// Effects of a merge on a key.
+const (
+	MergeLost     = "lost"     // its null version is permanently replaced
+	MergeReplaced = "replaced" // another version becomes current
+	MergeHidden   = "hidden"   // a delete marker becomes current
+	MergeReturns  = "returns"  // it is deleted now, and a version becomes current
+)
+
+// MergedKey is the effect of a merge on a key at one site.
+type MergedKey struct {
+	Bucket string `json:"bucket"`
+	Key    string `json:"key"`
+	Site   string `json:"site,omitempty"` // empty: this store
+	Effect string `json:"effect"`
 }

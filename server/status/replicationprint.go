@@ -43,6 +43,10 @@ func (r *Replication) state() string {
 		return fmt.Sprintf("scanning (%d)", r.Examined)
 	case r.Pending > 0:
 		return "sending"
+	case r.Importing:
+		return fmt.Sprintf("importing (%d)", r.Uncopied)
+	case r.OmitsKMS:
+		return "WITHOUT SSE-KMS"
 	}
 	return "up to date"
 }
@@ -99,13 +103,16 @@ func (r *Replication) problems() (lines []string) {
 		add("! The lag is above %s. Check the network, and the bandwidth limit in 'cairn site list'.", span(r.Threshold()))
 	}
 	if r.Failed > 0 {
-		add("! %s failed. cairn retries every few minutes: remove the cause, or delete the version.", count(int(r.Failed), "change"))
+		add("! %s failed. cairn retries every few minutes: remove the cause. This store may have the only copy of these versions.", count(int(r.Failed), "change"))
 		for _, f := range r.Failures {
 			add("  %q, %s: %s", f.Key, count(int(f.Attempts), "attempt"), f.Error)
 		}
 		if more := int(r.Failed) - len(r.Failures); more > 0 {
 			add("  and %d more", more)
 		}
+	}
+	if r.OmitsKMS {
+		add("! The bucket encrypts with SSE-KMS by default, and its rules leave such objects out. Name a key at the destination with PutBucketReplication.")
 	}
 	if r.Differs() {
 		add("! The comparison of %s found %s. To list them, run 'cairn replication verify %s'.", moment(r.Comparison.At), count(int(r.Comparison.Differing), "difference"), r.Bucket)
@@ -115,13 +122,29 @@ func (r *Replication) problems() (lines []string) {
 
 // Print writes the result of a comparison, with what to do about each kind of difference.
 func (r *ReplicationReport) Print(w io.Writer) {
+	for _, gap := range r.Gaps {
+		fmt.Fprintf(w, "! %s\n", gap)
+	}
+	if r.RemoteBucket == "" && len(r.Gaps) > 0 {
+		return
+	}
 	pair := fmt.Sprintf("%s and %s/%s", r.Bucket, r.Site, r.RemoteBucket)
 	compared := fmt.Sprintf("%s (%s) compared", count(int(r.Compared), "version"), Bytes(int64(r.Bytes)))
 	if r.Skipped > 0 {
 		compared += fmt.Sprintf(", %d selected by no rule", r.Skipped)
 	}
-	if r.Equal {
+	if r.Basic {
+		compared += ", without owners, ACLs and parts, because the site runs an older release"
+	}
+	switch {
+	case r.Equal && r.Skipped > 0:
+		fmt.Fprintf(w, "%s are equal in what the rules select: %s\n", pair, compared)
+		return
+	case r.Equal:
 		fmt.Fprintf(w, "%s are equal: %s\n", pair, compared)
+		return
+	case r.Differing == 0:
+		fmt.Fprintf(w, "%s have the same versions at present: %s\n", pair, compared)
 		return
 	}
 	fmt.Fprintf(w, "%s differ: %s, %s\n", pair, count(int(r.Differing), "difference"), compared)
@@ -142,10 +165,12 @@ func (r *ReplicationReport) Print(w io.Writer) {
 	for _, advice := range [][2]string{
 		{DiffersMissing, "the destination does not have the version: " + resync},
 		{DiffersProperties, "tags, legal hold or retention differ: " + resync + ". If the destination has the later change, repeat the change here"},
-		{DiffersContent, "date, size, checksum or headers differ: run 'cairn verify' on both sites, and write the object again"},
-		{DiffersExtra, "only the destination has the version: replicate in the other direction, or delete it there"},
-		{DiffersDeleted, "the version was deleted at the destination, and is never sent again: delete it here, or copy it to a new version"},
-		{DiffersNotDeleted, fmt.Sprintf("the version was deleted here: delete it at the destination, or run 'cairn replication deletes %s on' and then resync", r.Bucket)},
+		{DiffersAccess, "owner, ACL or KMS key differ: " + resync + ". If that does not help, set the ACL again, or copy the object to a new version"},
+		{DiffersContent, "date, size, checksum, headers or parts differ: run 'cairn verify' on both sites, and write the object again"},
+		{DiffersOmitted, "only this store has the version, because no rule sends it. Objects with SSE-KMS need a rule that names a key at the destination"},
+		{DiffersExtra, "the destination may have the only copy of the version. To get it, " + resync + " there, with a rule back to this store"},
+		{DiffersDeleted, "the version was deleted at the destination, so this may be its only copy. It is never sent again: to replicate it, copy it to a new version"},
+		{DiffersNotDeleted, fmt.Sprintf("the version was deleted here, and the destination may have the last copy. Only if all these deletes were intended, run 'cairn replication deletes %s on' and then resync", r.Bucket)},
 	} {
 		if kinds[advice[0]] {
 			fmt.Fprintf(w, "%s: %s.\n", advice[0], advice[1])
@@ -168,6 +193,7 @@ func (s *Status) replicating(line func(what, format string, args ...any)) {
 		buckets[r.Bucket], sites[r.Site] = true, true
 		sum.Pending, sum.PendingBytes = sum.Pending+r.Pending+r.Failed, sum.PendingBytes+r.PendingBytes
 		sum.LagSeconds, sum.Walking = max(sum.LagSeconds, r.LagSeconds), sum.Walking || r.Walking
+		sum.Importing = sum.Importing || r.Importing
 		if len(r.problems()) > 0 {
 			troubled++
 		}
@@ -180,6 +206,8 @@ func (s *Status) replicating(line func(what, format string, args ...any)) {
 		state = fmt.Sprintf("%s (%s) pending, lag %s", count(int(sum.Pending), "change"), Bytes(int64(sum.PendingBytes)), span(duration(sum.LagSeconds)))
 	case sum.Walking:
 		state = "scanning for versions to send"
+	case sum.Importing:
+		state = "waiting for the import"
 	case troubled > 0:
 		state = "nothing pending"
 	}
@@ -199,4 +227,28 @@ func (r *Replication) Progress() string {
 		return fmt.Sprintf("%s: %q: %s", text, r.Failures[0].Key, r.Failures[0].Error)
 	}
 	return text
+}
+
+// Print writes the keys on which a merge has an effect. It writes nothing if there are none.
+func (p *MergePlan) Print(w io.Writer) {
+	for _, why := range p.Unknown {
+		fmt.Fprintf(w, "! %s\n", why)
+	}
+	if p.Lost > 0 {
+		fmt.Fprintf(w, "! Keys that permanently lose a version: %d. Both sites have a version from before versioning, and only the later one is kept. To keep both, first enable versioning, and copy the earlier one to another key.\n", p.Lost)
+	}
+	if p.Changed > 0 {
+		fmt.Fprintf(w, "! Keys that get another current version: %d. The present one becomes noncurrent, so lifecycle rules may expire it.\n", p.Changed)
+	}
+	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
+	for _, k := range p.Keys {
+		fmt.Fprintf(t, "  %s\t%s\t%q\n", k.Effect, cmp.Or(k.Site, "this store"), k.Bucket+"/"+k.Key)
+	}
+	t.Flush()
+	if more := int(p.Lost+p.Changed) - len(p.Keys); more > 0 {
+		fmt.Fprintf(w, "  and %d more\n", more)
+	}
+	if p.Same > 0 {
+		fmt.Fprintf(w, "Keys with the same data on both sites, which get the date and metadata of the later version: %d.\n", p.Same)
+	}
 }

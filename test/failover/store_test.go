@@ -39,7 +39,9 @@ import (
 type world struct {
 	*testing.T
 	sim        *netsim.Sim
+	network    *netsim.Network
 	west, east *store
+	others     []*store // see third
 }
 
 // store is a single-node store or a node, with its operator's shell.
@@ -62,6 +64,12 @@ func twoSitesOf(t *testing.T, nodes int, test func(w *world)) {
 		w := &world{T: t, sim: netsim.New(1)}
 		defer w.sim.Close()
 		network := netsim.NewNetwork(w.sim)
+		w.network = network
+		defer func() {
+			for _, s := range w.others {
+				s.halt()
+			}
+		}()
 		for _, at := range []struct {
 			name string
 			last **store

@@ -64,6 +64,8 @@ func bodies() map[string]body {
 		"PUT /v1/sites/*":             {admin.SiteSpec{}, status.SiteTest{}},
 		"POST /v1/sites/*/test":       {nil, status.SiteTest{}},
 		"GET /v1/replication":         {nil, []status.Replication{}},
+		"GET /v1/replication/gaps":    {nil, []status.ReplicationGap{}},
+		"GET /v1/replication/plan":    {nil, status.MergePlan{}},
 		"POST /v1/replication/resync": {nil, admin.ResyncAnswer{}},
 		"POST /v1/replication/verify": {nil, admin.ComparisonLine{}},
 		"GET /v1/homes":               {nil, status.Homes{}},

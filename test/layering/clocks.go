@@ -53,6 +53,7 @@ func clockDecisions() map[string]string {
 		"cluster/rangestate.add":          "as for number",
 		"cluster/rangestate.versionBySeq": "as for number",
 		"server/importer.sawDate":         "it measures clocks",
+		"server/failover.catchUp":         "it only chooses when to compare again, and empty queues end a move",
 		"server/replicate.summary":        shown,
 		"server/replicate/plain.*":        "it takes the destination's clock, by which that store itself ends a retention",
 		"server/replicate.test":           "it reports the difference, and the changes stay queued",

@@ -80,7 +80,7 @@ func floors() map[string]string {
 		"storage/worker":     "6a",
 		"server/site":        "6a",
 		"server/replicate":   "6b",
-		"server/failover":    "6b",
+		"server/failover":    "6c",
 		"storage/garbage":    "6b",
 		"storage/repair":     "6b",
 		"server/verify":      "6b",

@@ -43,7 +43,7 @@ func (s *site) replicateTo(other *site, bucket string, deletes bool) error {
 	if err := s.register(other); err != nil {
 		return err
 	}
-	args := []string{bucket, other.name}
+	args := []string{bucket, other.name, "--allow-loss"}
 	if deletes {
 		args = append(args, "--deletes")
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"cairn/server/admin"
@@ -122,8 +123,10 @@ func (h *homeCmd) Run(ctx context.Context, d Deps) error {
 	return err
 }
 
-// printHomes adds the homes and the role of the store to 'cairn replication status'.
-func printHomes(ctx context.Context, d Deps, client *admin.Client, bucket string) error {
+const gapsShown = 20
+
+// printHomes adds the homes, the role of the store and the gaps to 'cairn replication status'.
+func printHomes(ctx context.Context, d Deps, client *admin.Client, bucket string, gaps []status.ReplicationGap) error {
 	ctx, cancel := context.WithTimeout(ctx, statusTimeout)
 	defer cancel()
 	homes, err := client.Homes(ctx, bucket)
@@ -134,6 +137,15 @@ func printHomes(ctx context.Context, d Deps, client *admin.Client, bucket string
 		fmt.Fprintln(d.Stdout)
 		homes.Print(d.Stdout)
 	}
+	gaps = slices.DeleteFunc(gaps, func(g status.ReplicationGap) bool {
+		return homes.Mirror != nil && slices.Contains(homes.Mirror.Problems, g.Text)
+	})
+	for _, g := range gaps[:min(len(gaps), gapsShown)] {
+		fmt.Fprintf(d.Stdout, "! %s\n", g.Text)
+	}
+	if more := len(gaps) - gapsShown; more > 0 {
+		fmt.Fprintf(d.Stdout, "! and %d more\n", more)
+	}
 	return nil
 }
 
@@ -143,15 +155,16 @@ type failoverCmd struct {
 	To            string `name:"to" placeholder:"SITE" help:"Move to this site without losing anything. Run it on the present home or primary."`
 	Force         bool   `name:"force" help:"Move to this site although the other one is lost."`
 	Cancel        bool   `name:"cancel" help:"End a move that was interrupted, and accept writes here again."`
+	Differences   bool   `name:"allow-differences" help:"With --to: do not compare the sites, and do not wait for changes that have failed."`
 }
 
 // Help is shown under the usage line.
 func (failoverCmd) Help() string {
-	return `With --to, this site stops writes, waits until the other site has everything, and hands over. If that takes longer than --wait, it accepts writes again. With --force, the plan shows what may be missing. When the lost site returns, it stops writes and sends what it had not sent. To fail back, use --to in the other direction.`
+	return `With --to, this site first compares all versions with the other site. If they are equal, it stops writes, waits for the last changes, and hands over. If those take longer than --wait, it accepts writes again. With --force, the plan shows what may be missing. When the lost site returns, it stops writes and sends what it had not sent. To fail back, use --to in the other direction.`
 }
 
 func (f *failoverCmd) request() status.Failover {
-	return status.Failover{Bucket: f.Bucket, Site: f.To, Action: action(map[string]bool{status.FailoverMove: f.To != "", status.FailoverForce: f.Force, status.FailoverCancel: f.Cancel})}
+	return status.Failover{Bucket: f.Bucket, Site: f.To, AllowDifferences: f.Differences, Action: action(map[string]bool{status.FailoverMove: f.To != "", status.FailoverForce: f.Force, status.FailoverCancel: f.Cancel})}
 }
 
 func (f *failoverCmd) removal() string { return f.confirmed(f.request()) }
@@ -165,6 +178,8 @@ func (f *failoverCmd) Run(ctx context.Context, d Deps) error {
 	switch {
 	case f.request().Action == "":
 		return usage(errors.New("specify one of --to SITE (on the present home), --force (on the site that takes over) and --cancel"))
+	case f.Differences && f.To == "":
+		return usage(errors.New("--allow-differences needs --to"))
 	case f.Plan:
 		return nil
 	}

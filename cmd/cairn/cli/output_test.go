@@ -101,6 +101,14 @@ func (*all) VerifyReplication(_ context.Context, _, _ string, fn func(admin.Comp
 	fn(admin.ComparisonLine{Report: &status.ReplicationReport{Differing: 1}})
 	return nil
 }
+func (*all) ReplicationGaps(context.Context, string) ([]status.ReplicationGap, error) {
+	return nil, nil
+}
+
+func (*all) PlanReplication(context.Context, string, string) (status.MergePlan, error) {
+	return status.MergePlan{}, nil
+}
+
 func (*all) Homes(context.Context, string) (status.Homes, error) { return status.Homes{}, nil }
 func (*all) Failover(context.Context, status.Failover) (status.FailoverPlan, error) {
 	return status.FailoverPlan{}, nil

@@ -28,11 +28,13 @@ type replicationAddCmd struct {
 	Bucket  string     `arg:"" name:"bucket" help:"The bucket. It must have versioning enabled."`
 	To      string     `arg:"" name:"site" help:"SITE, or SITE/BUCKET if the destination bucket has another name."`
 	Deletes bool       `name:"deletes" help:"Also replicate permanent deletes of versions."`
+	Plan    bool       `name:"plan" help:"Only list the keys of the destination that would change."`
+	Loss    bool       `name:"allow-loss" help:"Add the rule even if keys of the destination permanently lose a version."`
 }
 
 // Help is shown under the usage line.
 func (replicationAddCmd) Help() string {
-	return `Tests the destination, and adds one rule for existing and new objects, delete markers, and changes of replicas. The bucket's other rules stay. For prefixes, tags, storage classes or objects with SSE-KMS, use 'aws s3api put-bucket-replication' (docs/replication.md).`
+	return `Tests the destination, and lists its keys that get another current version. Then it adds one rule for existing and new objects, delete markers, and changes of replicas. The bucket's other rules stay. For prefixes, tags, storage classes or objects with SSE-KMS, use 'aws s3api put-bucket-replication' (docs/replication.md).`
 }
 
 // Run is called by kong.
@@ -40,6 +42,19 @@ func (a *replicationAddCmd) Run(ctx context.Context, d Deps) error {
 	client, err := a.Flags.client(d)
 	if err != nil {
 		return err
+	}
+	plan, err := client.PlanReplication(ctx, a.Bucket, a.To)
+	if err != nil {
+		return explainEvents(client, err)
+	}
+	switch plan.Print(d.Stdout); {
+	case a.Plan && plan.Lost+plan.Changed == 0 && len(plan.Unknown) == 0:
+		_, err := fmt.Fprintln(d.Stdout, "cairn found no version at the destination that the rule would replace.")
+		return err
+	case a.Plan:
+		return nil
+	case plan.Lost > 0 && !a.Loss:
+		return errors.New("nothing was changed, because the destination would lose versions: copy them to other keys there, or add --allow-loss")
 	}
 	if err := client.AddReplication(ctx, a.Bucket, a.To, a.Deletes); err != nil {
 		return explainEvents(client, err)
@@ -59,7 +74,9 @@ type replicationStatusCmd struct {
 
 // Help is shown under the usage line.
 func (replicationStatusCmd) Help() string {
-	return `Any node reports for the whole store. The lag is the age of the oldest change that has not arrived. Every change that was acknowledged before the time "complete until" has arrived.`
+	return `Any node reports for the whole store. The lag is the age of the oldest change that has not arrived. Every change that was acknowledged before the time "complete until" has arrived.
+
+--wait also waits for the writes that another site has not sent to a home here. It fails if a bucket of a whole store does not replicate.`
 }
 
 // Pauses between the requests of --wait.
@@ -81,14 +98,56 @@ func (s *replicationStatusCmd) Run(ctx context.Context, d Deps) error {
 	if err != nil {
 		return err
 	}
+	var gaps []status.ReplicationGap
 	if s.Wait {
-		all, err = s.wait(ctx, d, client, all)
+		began := time.Now()
+		if gaps, err = s.waitForGaps(ctx, d, client, began); err == nil {
+			if all, err = s.look(ctx, client); err == nil { // with the buckets that have got their rule meanwhile
+				all, err = s.wait(ctx, d, client, all, began)
+			}
+		}
+		if i := slices.IndexFunc(gaps, func(g status.ReplicationGap) bool { return !g.Pending }); i >= 0 {
+			err = errors.Join(err, errors.New(gaps[i].Text))
+		}
+	} else if !s.JSON {
+		gaps, err = s.gaps(ctx, client)
 	}
 	if s.JSON {
 		return errors.Join(printJSON(d.Stdout, all), err)
 	}
 	status.PrintReplication(d.Stdout, all)
-	return errors.Join(err, printHomes(ctx, d, client, s.Bucket))
+	return errors.Join(err, printHomes(ctx, d, client, s.Bucket, gaps))
+}
+
+func (s *replicationStatusCmd) gaps(ctx context.Context, client *admin.Client) ([]status.ReplicationGap, error) {
+	gaps, err := client.ReplicationGaps(ctx, s.Bucket) // the server limits the time for other sites
+	if err != nil {
+		return nil, explainEvents(client, err)
+	}
+	return gaps, nil
+}
+
+// waitForGaps waits until only gaps are left that need an operator, and returns the last ones.
+func (s *replicationStatusCmd) waitForGaps(ctx context.Context, d Deps, client *admin.Client, began time.Time) ([]status.ReplicationGap, error) {
+	for pause, shown := waitPauseMin, began; ; pause = min(2*pause, waitPauseMax) {
+		gaps, err := s.gaps(ctx, client)
+		i := slices.IndexFunc(gaps, func(g status.ReplicationGap) bool { return g.Pending })
+		if i < 0 {
+			return gaps, err
+		}
+		if s.Timeout > 0 && time.Since(began) >= s.Timeout {
+			return gaps, fmt.Errorf("not all changes have arrived after %s: %s", s.Timeout, gaps[i].Text)
+		}
+		if time.Since(shown) >= progressEvery {
+			shown = time.Now()
+			fmt.Fprintf(d.Stderr, "waiting: %s\n", gaps[i].Text)
+		}
+		select {
+		case <-time.After(pause):
+		case <-ctx.Done():
+			return gaps, context.Cause(ctx)
+		}
+	}
 }
 
 func (s *replicationStatusCmd) look(ctx context.Context, client *admin.Client) ([]status.Replication, error) {
@@ -103,12 +162,12 @@ func (s *replicationStatusCmd) look(ctx context.Context, client *admin.Client) (
 
 // wait returns the last status, even with an error. It uses only the server's clock, and ends although clients continue
 // to write.
-func (s *replicationStatusCmd) wait(ctx context.Context, d Deps, client *admin.Client, all []status.Replication) ([]status.Replication, error) {
+func (s *replicationStatusCmd) wait(ctx context.Context, d Deps, client *admin.Client, all []status.Replication, began time.Time) ([]status.Replication, error) {
 	if len(all) == 0 {
 		return all, errors.New("there is nothing to wait for without replication rules")
 	}
-	goal, began := all[0].At, time.Now()
-	for pause, shown := waitPauseMin, began; ; pause = min(2*pause, waitPauseMax) {
+	goal := all[0].At
+	for pause, shown := waitPauseMin, time.Now(); ; pause = min(2*pause, waitPauseMax) {
 		behind := slices.DeleteFunc(slices.Clone(all), func(r status.Replication) bool { return r.Drained() || r.CompleteUntil.After(goal) })
 		if len(behind) == 0 {
 			return all, nil
@@ -152,7 +211,7 @@ type replicationVerifyCmd struct {
 func (replicationVerifyCmd) Help() string {
 	return `Compares the metadata of every version, including the checksums of its data, and sends no objects. To check that the data on a site is intact, run 'cairn verify' there. cairn also compares the sites automatically once a month.
 
-The exit code is 0 if all are equal, 3 if any differ, and 1 if any cannot be compared.`
+The exit code is 0 if all are equal, 3 if any differ or a bucket of a whole store does not replicate, and 1 if any cannot be compared.`
 }
 
 // Run is called by kong.

@@ -1,0 +1,239 @@
+package failover
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"cairn/cluster"
+	"cairn/cluster/sysstate"
+	"cairn/proto/metapb"
+	"cairn/proto/sitepb"
+	"cairn/s3api/objects"
+	"cairn/s3api/rows"
+	"cairn/server/status"
+)
+
+const (
+	localKey = "mirror/local"
+	// localMax keeps the row small. Further buckets count as not replicated.
+	localMax = 500
+
+	askPerBucket = 50 * time.Millisecond // added to tellTimeout
+	// echoTime is how long a site may take to send what it has just queued. It queues the deletes that it receives.
+	echoTime = time.Second
+)
+
+// localRow contains the buckets that only the secondary had when an operator confirmed the plan of 'mirror'. Any other
+// bucket that only the secondary has was meant to replicate, and may be left over from a forced failover.
+type localRow struct {
+	Buckets []string `json:"buckets,omitempty"`
+}
+
+// confirmLocal records the buckets of the secondary that the plan has left as they are.
+func (s *Service) confirmLocal(ctx context.Context, snap *snapshot, theirs map[string]*sitepb.ItemDigest) error {
+	if s.cfg.Meta.CommandVersion() < uint32(cluster.Format4) {
+		return nil
+	}
+	row := &localRow{}
+	for key, item := range theirs {
+		if item.Bucket != nil && snap.buckets[key] == nil {
+			row.Buckets = append(row.Buckets, strings.TrimPrefix(key, bucketPrefix))
+		}
+	}
+	slices.Sort(row.Buckets)
+	row.Buckets = row.Buckets[:min(len(row.Buckets), localMax)]
+	return rows.Change(ctx, quiet{s.cfg.Meta}, operation, func(t *rows.Tx) error { return t.Put(localKey, row) })
+}
+
+// Gaps returns the reasons why another site differs from a bucket, or for "" from the store, although the queues here
+// may be empty. It asks the other sites.
+func (s *Service) Gaps(ctx context.Context, bucket string) (gaps []status.ReplicationGap, err error) {
+	d, err := s.cfg.Sites.List(ctx)
+	if err != nil || len(d) == 0 {
+		return nil, err
+	}
+	buckets := make([]*metapb.SysBucket, 1)
+	if bucket == "" {
+		buckets, err = s.buckets(ctx)
+	} else {
+		buckets[0], err = s.bucket(ctx, bucket)
+	}
+	if err != nil {
+		return nil, err
+	}
+	role, state, err := s.role(ctx)
+	if err != nil {
+		return nil, err
+	}
+	var local *localRow
+	if err := s.cfg.Meta.System(ctx, func(r sysstate.Reader) (err error) {
+		local, err = rows.GetOrNew[localRow](rows.New(r, operation), localKey)
+		return err
+	}); err != nil {
+		return nil, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, tellTimeout+time.Duration(len(buckets))*askPerBucket)
+	defer cancel()
+	if role.active() {
+		gaps = s.unreplicated(role, state, buckets, bucket != "")
+	}
+	if role.Primary == s.self() {
+		gaps = append(gaps, s.keyGaps(ctx, role, buckets)...)
+		if bucket == "" {
+			gaps = append(gaps, s.stranded(ctx, role, buckets, local)...)
+		}
+	}
+	here := slices.DeleteFunc(buckets, func(b *metapb.SysBucket) bool { return b.Home.GetStore() != s.self() })
+	return append(gaps, s.backlogs(ctx, d, here, "")...), nil
+}
+
+func mirrored(b *metapb.SysBucket) bool {
+	return originOf(b) != "" && slices.ContainsFunc(b.Replication.GetRules(), isMirrorRule)
+}
+
+// unreplicated returns the buckets of a whole store that do not have its rule. If an operator has named the bucket,
+// rules of its own count, too.
+func (s *Service) unreplicated(role *roleRow, state *stateRow, buckets []*metapb.SysBucket, named bool) (gaps []status.ReplicationGap) {
+	for _, b := range buckets {
+		if mirrored(b) || b.State != metapb.BucketState_BUCKET_ACTIVE {
+			continue
+		}
+		g := status.ReplicationGap{Bucket: b.Name, Site: role.Site}
+		problem := slices.IndexFunc(state.Problems, func(p string) bool { return strings.HasPrefix(p, "bucket "+b.Name+" does not replicate:") })
+		switch primary := role.Primary == s.self(); {
+		case !primary && originOf(b) == "":
+			g.Text = fmt.Sprintf("bucket %s does not replicate, because only this store has it and is the secondary: copy its objects to a bucket at site %s", b.Name, role.Site)
+		case primary && b.Versioning != metapb.Versioning_VERSIONING_ENABLED && !role.Versioning:
+			g.Text = withoutVersioning(b, role)
+		case primary && problem >= 0:
+			g.Text = state.Problems[problem]
+		default:
+			g.Text, g.Pending = fmt.Sprintf("bucket %s does not replicate with site %s yet", b.Name, role.Site), true
+		}
+		if g.Pending || !named || len(b.Replication.GetRules()) == 0 {
+			gaps = append(gaps, g)
+		}
+	}
+	return gaps
+}
+
+func withoutVersioning(b *metapb.SysBucket, role *roleRow) string {
+	return fmt.Sprintf("bucket %s does not replicate, because it has no versioning: enable that, or run 'cairn replication mirror %s --enable-versioning'", b.Name, role.Site)
+}
+
+// stranded returns the buckets that only the secondary has, unless an operator has confirmed that.
+func (s *Service) stranded(ctx context.Context, role *roleRow, mine []*metapb.SysBucket, local *localRow) (gaps []status.ReplicationGap) {
+	known := map[string]bool{}
+	for _, b := range mine {
+		known[b.Name] = true
+	}
+	for in, more := (&sitepb.ItemsRequest{Store: s.self(), Plan: true, After: bucketPrefix}), true; more; {
+		out := &sitepb.ItemsResponse{}
+		if err := s.call(ctx, role.Site, sitepb.CallItems, in, out); err != nil {
+			return append(gaps, status.ReplicationGap{Site: role.Site, Pending: true, Text: fmt.Sprintf("the secondary may have buckets that this store lacks, and does not respond: %v", err)})
+		}
+		more = false
+		for _, item := range out.Items {
+			name, ok := strings.CutPrefix(item.Key, bucketPrefix)
+			if !ok || item.Key <= in.After {
+				return gaps
+			}
+			if in.After, more = item.Key, out.More; known[name] || item.Bucket == nil || slices.Contains(local.Buckets, name) {
+				continue
+			}
+			g := status.ReplicationGap{Bucket: printable(name), Site: role.Site, Pending: originOf(item.Bucket) != ""}
+			if g.Pending {
+				g.Text = fmt.Sprintf("site %s has not learned yet that this store does not have bucket %s", role.Site, g.Bucket)
+			} else {
+				g.Text = fmt.Sprintf("bucket %s does not replicate, because only site %s has it. To merge it, create it here and run 'cairn replication mirror %[2]s'. To leave it there, only run that command", g.Bucket, role.Site)
+			}
+			gaps = append(gaps, g)
+		}
+	}
+	return gaps
+}
+
+// backlogs returns the sites that may have unsent writes of buckets whose home is here. If only is not "", it is the
+// only site that is asked.
+func (s *Service) backlogs(ctx context.Context, d directory, buckets []*metapb.SysBucket, only string) (gaps []status.ReplicationGap) {
+	// A site that has answered is closed. So its writes are older than its time after the first answer.
+	closedMS := map[string]int64{}
+	for again := false; ; again = true {
+		var behind []*metapb.SysBucket
+		silent := map[string]bool{}
+		for i, answers := range s.exchange(ctx, d, buckets, s.self(), only) {
+			b := buckets[i]
+			for _, a := range answers {
+				g := status.ReplicationGap{Bucket: b.Name, Site: a.site, Pending: true}
+				switch {
+				case mirrored(b) && !slices.ContainsFunc(b.Replication.Rules, func(r *metapb.ReplicationRule) bool { return isMirrorRule(r) && r.Site == a.site }) && !a.GetMember():
+					continue // a third site
+				case a.err != nil && silent[a.site]:
+					continue
+				case a.err != nil:
+					silent[a.site] = true
+					g.Text = fmt.Sprintf("site %s may have writes that it has not sent, and does not respond (%v): check the site", a.site, a.err)
+				case !a.Member || a.Drained || closedMS[a.site] != 0 && a.CompleteMs > closedMS[a.site]:
+					continue
+				case !again:
+					if closedMS[a.site] == 0 {
+						state, _ := s.cfg.Replication().State(ctx, b, a.destination()) // without it, only an empty queue counts
+						closedMS[a.site] = state.GetTimeMs()
+					}
+					if !slices.Contains(behind, b) {
+						behind = append(behind, b)
+					}
+					continue
+				default:
+					g.Text = fmt.Sprintf("site %s has not sent all its changes of bucket %s, and may have their only copy: see 'cairn replication status' there", a.site, a.bucket)
+				}
+				gaps = append(gaps, g)
+			}
+		}
+		if len(behind) == 0 {
+			return gaps
+		}
+		_ = sleep(ctx, echoTime) // the next exchange reports the end of ctx
+		buckets = behind
+	}
+}
+
+const keyProblemPrefix = "KMS key "
+
+func isKeyProblem(text string) bool { return strings.HasPrefix(text, keyProblemPrefix) }
+
+// keyGaps returns the buckets of a whole store to which clients could not write at the other store, because that cannot
+// use the key of their default encryption. A store that does not respond has none: other checks report it.
+func (s *Service) keyGaps(ctx context.Context, role *roleRow, buckets []*metapb.SysBucket) (gaps []status.ReplicationGap) {
+	asked := map[[2]string]string{}
+	for _, b := range buckets {
+		key := objects.DefaultEncryption(b).GetMaster()
+		if key == "" || !role.active() || !mirrored(b) {
+			continue
+		}
+		why, known := asked[[2]string{b.Owner, key}]
+		if !known {
+			var err error
+			if why, err = s.cfg.Replication().TestKey(ctx, b, role.Site+"/"+b.Name, key); err != nil {
+				continue
+			}
+			asked[[2]string{b.Owner, key}] = why
+		}
+		if why != "" {
+			gaps = append(gaps, status.ReplicationGap{Bucket: b.Name, Site: role.Site, Text: fmt.Sprintf(
+				keyProblemPrefix+"%s of bucket %s cannot be used at site %s (%s), so writes would fail there: export it here, import and enable it there, and give it the same aliases (docs/keys.md)", key, b.Name, role.Site, why)})
+		}
+	}
+	return gaps
+}
+
+// keyProblems returns the texts of keyGaps.
+func (s *Service) keyProblems(ctx context.Context, role *roleRow, buckets []*metapb.SysBucket) (problems []string) {
+	for _, g := range s.keyGaps(ctx, role, buckets) {
+		problems = append(problems, g.Text)
+	}
+	return problems
+}
