@@ -97,6 +97,17 @@ func (id *Identity) Over() (*Identity, bool) {
 	return &next, true
 }
 
+// Retired returns how many of the cluster's CAs no node trusts any more, as far as this identity knows.
+func (id *Identity) Retired() int {
+	if id.record.Sealed != nil && !id.over {
+		return numberOf(id.ca) - 2
+	}
+	return numberOf(id.ca) - 1
+}
+
+// Among reports whether the node's CA is one of the cluster's first n.
+func (id *Identity) Among(n int) bool { return numberOf(id.ca) <= n }
+
 // Trusts reports whether a connection may continue that began with this certificate at the other end, when the
 // certificate was good for everything. It must accept everything that Verify accepts now, or the other end would
 // reconnect again and again.

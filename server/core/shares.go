@@ -56,6 +56,7 @@ type shareCopy struct {
 	SealKey string       `json:"seal_key,omitempty"` // fingerprint of the operator's seal key, which is needed as well
 	Files   []string     `json:"files"`              // their names
 	Version int64        `json:"version"`            // a newer copy has a higher one
+	Retired int          `json:"retired,omitempty"`  // pki.Identity.Retired of node.pem; it outranks Version
 	Drives  int          `json:"drives"`             // that have the copy
 	Sealed  []byte       `json:"sealed"`             // savedFiles
 	Shares  []driveShare `json:"shares"`             // of the copy key, the current one first
@@ -208,7 +209,9 @@ func openCopies(files, others []*shareFile, secrets [][]byte, own []seal.Key) (o
 			}
 		}
 	}
-	slices.SortStableFunc(out, func(a, b openedCopy) int { return cmp.Compare(b.copy.Version, a.copy.Version) })
+	slices.SortStableFunc(out, func(a, b openedCopy) int {
+		return cmp.Or(cmp.Compare(b.copy.Retired, a.copy.Retired), cmp.Compare(b.copy.Version, a.copy.Version))
+	})
 	return out
 }
 

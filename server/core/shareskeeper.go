@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"cairn/cluster"
+	"cairn/cluster/pki"
 	"cairn/cluster/seal"
 	"cairn/s3api/kms"
 	"cairn/server/config"
@@ -159,6 +160,9 @@ func (p *sharePlan) current(files []*shareFile, found []openedCopy) (shareCopy, 
 			c.Files = append(c.Files, name)
 		}
 	}
+	if id, err := pki.Decode(saved.Files[identityName]); err == nil {
+		c.Retired = id.Retired()
+	}
 	for _, o := range found {
 		saved.addKeys(o.saved.Keys)
 	}
@@ -169,7 +173,7 @@ func (p *sharePlan) current(files []*shareFile, found []openedCopy) (shareCopy, 
 	}
 	for _, o := range found {
 		same, err := json.Marshal(&o.saved)
-		if err == nil && bytes.Equal(same, plain) && o.copy.Key == c.Key && o.copy.SealKey == c.SealKey && o.copy.Drives == c.Drives {
+		if err == nil && bytes.Equal(same, plain) && o.copy.Key == c.Key && o.copy.SealKey == c.SealKey && o.copy.Drives == c.Drives && o.copy.Retired == c.Retired {
 			return o.copy, saved, nil
 		}
 	}

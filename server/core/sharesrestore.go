@@ -2,6 +2,8 @@ package core
 
 import (
 	"errors"
+	"fmt"
+	"hash/crc32"
 	iofs "io/fs"
 	"maps"
 	"path/filepath"
@@ -10,6 +12,7 @@ import (
 
 	"cairn/cluster"
 	"cairn/cluster/controller"
+	"cairn/cluster/pki"
 	"cairn/cluster/seal"
 	"cairn/server/config"
 	"cairn/storage/drive"
@@ -17,17 +20,18 @@ import (
 	"cairn/storage/vfsx"
 )
 
-// KeyFiles lists the secret files of a data directory that were missing, and what became of them.
+// KeyFiles lists the secret files of a data directory that were missing or outdated, and what became of them.
 type KeyFiles struct {
 	Restored []string // from the copies on the drives
 	Lost     []string // the drives have a copy of them, which cannot be opened
 	Why      string   // why the copy cannot be opened
+	Outdated bool     // node.pem is still there, although its CA was retired. It is among the lost files
 }
 
 // RestoreKeyFiles restores the secret files that are missing in the data directory, from the copies on the drives. It
-// must run before anything that generates such a file. It does not change existing files. others are files keys.share
-// of other nodes: a cluster whose nodes have all lost their data directories needs them. Errors: those of the data
-// directory, and Corrupt (others).
+// must run before anything that generates such a file. It does not change existing files, except a node.pem of a
+// retired CA. others are files keys.share of other nodes: a cluster whose nodes have all lost their data directories
+// needs them. Errors: those of the data directory, and Corrupt (others).
 func RestoreKeyFiles(fs vfsx.FS, cfg *config.Config, others [][]byte) (out KeyFiles, err error) {
 	var more []*shareFile
 	for _, b := range others {
@@ -56,6 +60,10 @@ func RestoreKeyFiles(fs vfsx.FS, cfg *config.Config, others [][]byte) (out KeyFi
 		return out, nil // the start is rejected with the reason
 	}
 	missing, err := missingFiles(fs, cfg.DataDir, files)
+	retired := retiredAuthorities(files)
+	if out.Outdated = hasRetiredIdentity(fs, cfg.DataDir, retired); out.Outdated {
+		missing = append(missing, identityName)
+	}
 	if err != nil || len(missing) == 0 {
 		return out, err
 	}
@@ -65,17 +73,46 @@ func RestoreKeyFiles(fs vfsx.FS, cfg *config.Config, others [][]byte) (out KeyFi
 	}
 	found := openCopies(files, more, secretsIn(fs, cfg.DataDir), own)
 	for _, name := range missing {
-		i := slices.IndexFunc(found, func(o openedCopy) bool { return o.saved.Files[name] != nil })
+		i := slices.IndexFunc(found, func(o openedCopy) bool {
+			return o.saved.Files[name] != nil && (name != identityName || !isRetired(o.saved.Files[name], retired))
+		})
 		if i < 0 {
 			out.Lost, out.Why = append(out.Lost, name), shortOf(files, more, own)
 			continue
 		}
-		if err := putKeyFile(fs, cfg.DataDir, name, found[i].saved.Files[name]); err != nil {
+		put := putKeyFile
+		if name == identityName && out.Outdated {
+			put, out.Outdated = replaceKeyFile, false
+		}
+		if err := put(fs, cfg.DataDir, name, found[i].saved.Files[name]); err != nil {
 			return out, err
 		}
 		out.Restored = append(out.Restored, name)
 	}
 	return out, nil
+}
+
+// retiredAuthorities returns how many of the cluster's CAs the drives know to be retired. It needs no key.
+func retiredAuthorities(files []*shareFile) (retired int) {
+	for _, f := range files {
+		for _, c := range f.Copies {
+			retired = max(retired, c.Retired)
+		}
+	}
+	return retired
+}
+
+// isRetired reports whether the content of a node.pem is from one of the retired CAs.
+func isRetired(pem []byte, retired int) bool {
+	id, err := pki.Decode(pem)
+	return err == nil && id.Among(retired)
+}
+
+// hasRetiredIdentity reports whether a data directory is from before a CA was replaced. Its node.pem then opens none of
+// the store's keys.
+func hasRetiredIdentity(fs vfsx.FS, dataDir string, retired int) bool {
+	b, err := readSmall(fs, filepath.Join(dataDir, identityName))
+	return err == nil && isRetired(b, retired)
 }
 
 // restorePlainNode writes node.json into the empty data directory of a node without TLS. That is no secret: the drives
@@ -150,11 +187,29 @@ func putKeyFile(fs vfsx.FS, dataDir, name string, data []byte) error {
 	return errs.Wrap(errs.Other, "write a key file", name, err)
 }
 
+// replaceKeyFile replaces a secret file in a data directory. It keeps the previous one under a name that ends with its
+// checksum.
+func replaceKeyFile(fs vfsx.FS, dataDir, name string, data []byte) error {
+	path := filepath.Join(dataDir, name)
+	old, seen, err := vfsx.ReadSeen(fs, path, smallMax)
+	if err == nil {
+		err = putKeyFile(fs, dataDir, fmt.Sprintf("%s.old-%08x", name, crc32.ChecksumIEEE(old)), old)
+	}
+	if err == nil {
+		_, err = vfsx.ReplaceSeen(fs, path, data, seen)
+	}
+	return errs.Wrap(errs.Other, "replace a key file", name, err)
+}
+
 // restoreKeyFiles is RestoreKeyFiles for a start.
 func (c *Core) restoreKeyFiles() error {
 	out, err := RestoreKeyFiles(c.env.FS, &c.cfg, nil)
 	if len(out.Restored) > 0 {
 		c.env.Logger.Warn("restored missing key files from the drives", "directory", c.cfg.DataDir, "files", strings.Join(out.Restored, ", "))
+	}
+	if err == nil && out.Outdated {
+		return errs.Newf(errs.InvalidArgument, "start", filepath.Join(c.cfg.DataDir, identityName),
+			"the file is from before the cluster CA was replaced, so it opens none of the store's keys. The drives have the current one. Run 'cairn restore keys' with the files keys.share of other nodes' drives (docs/keys.md)")
 	}
 	return err
 }
