@@ -68,7 +68,7 @@ func checkSole(cfg *Config, reg *registry) error {
 		return errs.Newf(errs.InvalidArgument, "start", cfg.DataDir, format, args...)
 	}
 	if !cfg.Cluster.Init {
-		return refuse("this directory contains a single-node store. With --cluster-init, it becomes the first node of a cluster and keeps its data. It cannot join an existing cluster: to join one, choose an empty data directory and empty drives for node %s", cfg.Node)
+		return refuse("this directory contains a single-node store. With --cluster-init, it becomes the first node of a cluster and keeps its data. If the store has already become a cluster and this machine was put back from an older snapshot, do not use --cluster-init, because that would create a second cluster. To join an existing cluster, keep these drives, and choose an empty data directory and empty drives for node %s", cfg.Node)
 	}
 	configured := map[string]bool{}
 	for _, s := range cfg.Slots {

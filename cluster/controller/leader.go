@@ -123,7 +123,7 @@ func (s memberServer) Announce(ctx context.Context, req *nodepb.AnnounceRequest)
 	c.peers.heard(req.Hello, req.Replicas)
 	resp := &nodepb.AnnounceResponse{Hello: c.hello(), Replicas: c.replicasHere(), SystemLeader: string(c.systemLeader())}
 	resp.Out = c.outOf(req.Replicas)
-	for _, id := range c.others() {
+	for _, id := range c.OtherNodes() {
 		resp.Known = append(resp.Known, &nodepb.Hello{Node: string(id), Addresses: c.Addresses(id)})
 	}
 	return resp, nil

@@ -133,8 +133,9 @@ func (c *Controller) Resolve(g cluster.GroupID, id cluster.ReplicaID) (cluster.N
 	return n, ok
 }
 
-// others returns the known nodes except this one.
-func (c *Controller) others() []cluster.NodeID {
+// OtherNodes returns the known nodes except this one: those of the topology, and those that an outdated or missing
+// topology lacks, but node.json or an announcement has named.
+func (c *Controller) OtherNodes() []cluster.NodeID {
 	set := map[cluster.NodeID]bool{}
 	for _, n := range c.Topology().SortedNodes() {
 		set[n.ID] = true
@@ -205,7 +206,7 @@ func (c *Controller) announce(ctx context.Context) {
 	defer cancel()
 	req := &nodepb.AnnounceRequest{Hello: c.hello(), Replicas: c.replicasHere()}
 	var wg sync.WaitGroup
-	for _, id := range c.others() {
+	for _, id := range c.OtherNodes() {
 		wg.Go(func() {
 			if conn, err := c.cfg.Cluster.Conn(id); err == nil {
 				c.announceTo(ctx, conn, req, id)

@@ -353,7 +353,7 @@ func (c *Controller) goodbye() {
 	c.cl.call <- struct{}{} // no renewal is in progress now, which could arrive after the goodbye
 	defer func() { <-c.cl.call }()
 	c.cl.gone = true
-	if !c.connected() || len(c.others()) == 0 {
+	if !c.connected() || len(c.OtherNodes()) == 0 {
 		return
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), callTimeout)

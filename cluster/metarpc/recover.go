@@ -127,24 +127,22 @@ type Standing struct {
 	Outlooks    map[cluster.ReplicaID]*nodepb.RangeOutlook // of ranges; a node of format 3 reports only generations
 	Memory      cluster.Memory                             // of its drives; a node of format 2 reports nothing
 	Err         error                                      // the node does not respond
+	Denies      bool                                       // with Err: the node runs, but one of the two rejects the other's certificate
 }
 
-// Standings asks all nodes of the topology for their groups and the ends of their logs, each for at most wait.
-func (r *Router) Standings(ctx context.Context, wait time.Duration) map[cluster.NodeID]Standing {
+// Standings asks this node and others for their groups and the ends of their logs, each for at most wait.
+func (r *Router) Standings(ctx context.Context, others []cluster.NodeID, wait time.Duration) map[cluster.NodeID]Standing {
 	ctx, cancel := context.WithTimeout(ctx, wait)
 	defer cancel()
 	out := map[cluster.NodeID]Standing{r.cfg.Self: StandingHere(r.cfg.Host)}
 	var mu sync.Mutex
 	var wg sync.WaitGroup
-	for _, n := range r.cfg.Topology().SortedNodes() {
-		if n.ID == r.cfg.Self || n.State == cluster.NodeRemoved {
-			continue
-		}
+	for _, id := range others {
 		wg.Go(func() {
-			s := r.standing(ctx, n.ID)
+			s := r.standing(ctx, id)
 			mu.Lock()
 			defer mu.Unlock()
-			out[n.ID] = s
+			out[id] = s
 		})
 	}
 	wg.Wait()
@@ -158,7 +156,7 @@ func (r *Router) standing(ctx context.Context, node cluster.NodeID) (s Standing)
 	}
 	ans, err := m.GroupStatus(ctx, &nodepb.GroupStatusRequest{Ends: true})
 	if err != nil {
-		return Standing{Err: errs.Wrap(errs.Unavailable, "metarpc.status", string(node), err)}
+		return Standing{Err: errs.Wrap(errs.Unavailable, "metarpc.status", string(node), err), Denies: errs.Is(err, errs.AccessDenied)}
 	}
 	s.Memory = cluster.Memory{Era: cluster.Era(ans.Era), BornMS: ans.BornMs}
 	s.Ends, s.Generations = map[cluster.ReplicaID]multiraft.End{}, map[cluster.ReplicaID]uint64{}

@@ -30,6 +30,7 @@ const (
 // survivors are the processes that a recovery can ask: the nodes of a cluster, or the only process of a single-node
 // store, running or stopped.
 type survivors struct {
+	self      cluster.NodeID // "" in a single-node store
 	topology  func() *cluster.Topology
 	renew     func(ctx context.Context) error // makes topology return everything that the system group has recorded
 	standings func(ctx context.Context) map[cluster.NodeID]metarpc.Standing
@@ -46,10 +47,11 @@ func (c *Core) survivors() *survivors {
 		return s
 	}
 	return &survivors{
+		self:     c.node.self,
 		topology: c.Controller.Topology,
 		renew:    c.Controller.Renew,
 		standings: func(ctx context.Context) map[cluster.NodeID]metarpc.Standing {
-			return c.node.router.Standings(ctx, standingWait)
+			return c.node.router.Standings(ctx, c.Controller.OtherNodes(), standingWait)
 		},
 		recover: c.node.router.Recover,
 	}
@@ -71,7 +73,7 @@ func sole(host *multiraft.Host, topology func() *cluster.Topology, folder func(c
 
 // ask returns what the survivors know now.
 func (s *survivors) ask(ctx context.Context, memory *cluster.Memory) *recovery {
-	r := &recovery{t: s.topology(), nodes: s.standings(ctx), folder: s.folder, memory: memory}
+	r := &recovery{t: s.topology(), self: s.self, nodes: s.standings(ctx), folder: s.folder, memory: memory}
 	r.remember()
 	return r
 }
@@ -148,6 +150,7 @@ func sleep(ctx context.Context, d time.Duration) bool {
 // recovery is what is known about the groups at one moment.
 type recovery struct {
 	t      *cluster.Topology
+	self   cluster.NodeID // that asks; "" in a single-node store
 	nodes  map[cluster.NodeID]metarpc.Standing
 	folder func(cluster.Drive) string // names a drive of a single-node store
 	memory *cluster.Memory            // of all drives that were asked, and of what was recovered already
@@ -277,11 +280,7 @@ func (r *recovery) plan() (p status.RecoverPlan) {
 			g.Left = append(g.Left, copied)
 		}
 		g.VotersLeft = there
-		if len(left) == 0 {
-			g.Refused = fmt.Sprintf("nothing is left of group %d: only a backup has its data", id)
-		} else if id != cluster.SystemGroup {
-			g.Refused = r.outdatedBounds(id, left[0])
-		}
+		g.Refused = r.obstacle(id, left)
 		for _, rep := range r.t.Groups[id].Replicas {
 			node := r.t.Drives[rep.Drive].Node
 			if s, known := r.nodes[node]; known && s.Err == nil && slices.Contains(voters, rep.ID) && !slices.ContainsFunc(left, func(l standing) bool { return l.ID == rep.ID }) {
@@ -302,6 +301,25 @@ func (r *recovery) plan() (p status.RecoverPlan) {
 		p.Lost = missing
 	}
 	return p
+}
+
+// obstacle returns why a group cannot continue with the newest of the replicas that are left, or "" if it can.
+func (r *recovery) obstacle(id cluster.GroupID, left []standing) string {
+	if len(left) == 0 {
+		if silent := r.silent(nil); len(silent) > 0 {
+			return fmt.Sprintf("no node that responds has a copy of group %d. Bring back %s if you can. Otherwise, only a backup has its data", id, strings.Join(silent, ", "))
+		}
+		return fmt.Sprintf("nothing is left of group %d: only a backup has its data", id)
+	}
+	// Without the drives and the format of the store, this node can neither name what is lost nor make the commands.
+	node := r.nodeOf(left[0].ID)
+	if _, known := r.t.Nodes[node]; !known && r.self != "" && node != r.self {
+		return fmt.Sprintf("node %s has a copy of the metadata that this node lacks: run 'cairn recover' there", node)
+	}
+	if id != cluster.SystemGroup {
+		return r.outdatedBounds(id, left[0])
+	}
+	return ""
 }
 
 // place returns the name of a drive for operators.
@@ -325,6 +343,9 @@ func (r *recovery) agree(gone, named []string, first bool) (why []string) {
 		}
 	}
 	for _, name := range named {
+		if n := r.nodes[cluster.NodeID(name)]; n.Denies {
+			why = append(why, fmt.Sprintf("%s is running, but has no connection to this node (%v). Correct that, or shut %s down permanently", name, n.Err, name))
+		}
 		if slices.Contains(gone, name) || !first {
 			continue
 		}

@@ -8,6 +8,7 @@ import (
 	"cairn/cluster/metarpc"
 	"cairn/cluster/multiraft"
 	"cairn/storage"
+	"cairn/storage/errs"
 )
 
 // Without a name in the plan, 'cairn recover' could only repeat the plan.
@@ -30,5 +31,14 @@ func TestPlanNamesAVoterThatTheTopologyLacks(t *testing.T) {
 	}
 	if _, err := r.next(plan, []string{"/disk1"}, true); err == nil {
 		t.Error("want no recovery to begin with other names than the plan has")
+	}
+}
+
+func TestANodeThatDeniesAccessCannotBeNamedAsLost(t *testing.T) {
+	for _, denies := range []bool{false, true} {
+		r := &recovery{nodes: map[cluster.NodeID]metarpc.Standing{"b1": {Err: errs.New(errs.Unavailable, "status", "b1", ""), Denies: denies}}}
+		if why := r.agree([]string{"b1"}, []string{"b1"}, true); (len(why) > 0) != denies {
+			t.Errorf("with Denies=%v, the objections are %q, want one only if the node runs", denies, why)
+		}
 	}
 }

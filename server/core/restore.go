@@ -71,9 +71,15 @@ func (c *Core) askOthers(ctx context.Context, t *cluster.Topology, wish backup.W
 	defer client.Close()
 	others.Authority = func() (*metapb.SysCA, error) { return c.authorityOfDrives(id) }
 	router := metarpc.NewRouter(metarpc.Config{Self: cluster.NodeID(c.cfg.Node), Host: host, Conn: client.ConnOf(rpc.Meta), Topology: func() *cluster.Topology { return t }})
+	var nodes []cluster.NodeID
+	for _, n := range t.SortedNodes() {
+		if string(n.ID) != c.cfg.Node && n.State != cluster.NodeRemoved {
+			nodes = append(nodes, n.ID)
+		}
+	}
 	r := recovery{t: t, memory: &others.Memory}
 	for end := time.Now().Add(othersWait); ; { // a node that was started a moment ago may not listen yet
-		r.nodes = router.Standings(ctx, standingWait)
+		r.nodes = router.Standings(ctx, nodes, standingWait)
 		if len(r.silent(wish.Lost)) == 0 || time.Now().After(end) || !sleep(ctx, 200*time.Millisecond) {
 			break
 		}
@@ -184,7 +190,7 @@ func (r *recovery) left(wish backup.Wish) (map[cluster.GroupID][]cluster.Replica
 	for _, name := range wish.Lost {
 		if n, ok := r.nodes[cluster.NodeID(name)]; !ok {
 			why = append(why, fmt.Sprintf("the backup knows no other node %q: leave it out of --lost", name))
-		} else if n.Err == nil {
+		} else if n.Err == nil || n.Denies {
 			why = append(why, fmt.Sprintf("%s responds, so it is not lost: leave it out of --lost", name))
 		}
 	}
