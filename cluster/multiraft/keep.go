@@ -21,6 +21,9 @@ import (
 // copyDir is where the copy is made. It begins like the name of a store, so that its files are encrypted.
 const copyDir = "state.copy"
 
+// enoughCopies is how many other copies of its rows make a replica dispensable.
+const enoughCopies = 2
+
 // otherCopies counts the other members of a group that have its rows, as far as its leader's process knows.
 func otherCopies(st GroupStatus, but cluster.ReplicaID, remote bool) (n int) {
 	for _, r := range st.Replicas {
@@ -33,7 +36,7 @@ func otherCopies(st GroupStatus, but cluster.ReplicaID, remote bool) (n int) {
 
 // mayBeNeeded reports whether a replica that is about to be destroyed must be set aside first.
 func (ds *driveStore) mayBeNeeded(g cluster.GroupID, id cluster.ReplicaID, others int) (bool, error) {
-	if banned := ds.h.outs.has(id); banned || others >= 2 {
+	if banned := ds.h.outs.has(id); banned || others >= enoughCopies {
 		return banned, nil
 	}
 	filled, err := ds.row(rowKey(g, rowMarker)) // it may be empty, or its state was set aside as corrupt

@@ -284,15 +284,19 @@ func (h *Host) dropGroup(ds *driveStore, g cluster.GroupID) error {
 		return nil
 	}
 	defer h.admin.Unlock()
+	var id cluster.ReplicaID
 	switch r, lost, held := ds.replicaOf(g); {
 	case r != nil:
-		return ds.remove(g, r.id, nil)
+		id = r.id
 	case lost.why != nil:
-		return ds.remove(g, lost.id, nil)
+		id = lost.id
 	case held.Replica != "":
-		return ds.remove(g, held.Replica, nil)
+		id = held.Replica
+	default:
+		return nil
 	}
-	return nil
+	// The merge has taken over the rows, but not the changes that only a banned replica has.
+	return ds.remove(g, id, func() error { return ds.keep(g, id, enoughCopies) })
 }
 
 // forget frees the local part of a group, unless it has a replica here.
