@@ -83,7 +83,7 @@ func (c *Controller) renewImage(s *slot, ident drive.Identity, starts uint64) (d
 		return ident, err
 	}
 	defer lock.Close()
-	if err := stillHolds(fsys, s.Path, ident); err != nil {
+	if err := checkSameDrive(fsys, s.Path, ident); err != nil {
 		return ident, err
 	}
 	if fsys, err = c.fence(fsys, s.Path, ident.DriveID); err != nil {

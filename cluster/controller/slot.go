@@ -78,7 +78,7 @@ func (c *Controller) openNow(s *slot, ident drive.Identity) (err error) {
 			lock.Close()
 		}
 	}()
-	if err := stillHolds(fsys, s.Path, ident); err != nil {
+	if err := checkSameDrive(fsys, s.Path, ident); err != nil {
 		return err
 	}
 	if fsys, err = c.fence(fsys, s.Path, ident.DriveID); err != nil {
@@ -142,8 +142,8 @@ func (c *Controller) openNow(s *slot, ident drive.Identity) (err error) {
 	return nil
 }
 
-// stillHolds returns an error unless a directory has the drive that was found there.
-func stillHolds(fsys vfsx.FS, path string, found drive.Identity) error {
+// checkSameDrive returns an error unless a directory has the drive that was found there.
+func checkSameDrive(fsys vfsx.FS, path string, found drive.Identity) error {
 	now, err := drive.ReadIdentity(fsys, path)
 	if err == nil && (now.DriveID != found.DriveID || now.Starts != found.Starts) {
 		return errs.New(errs.Gone, "open", path, "another drive has taken its place")

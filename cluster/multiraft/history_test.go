@@ -146,6 +146,25 @@ func TestLateNewerReplicaIsSetAside(t *testing.T) {
 	}
 }
 
+func TestOnlyABannedReplicaOfAMergedRangeIsSetAside(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		d := startDuo(t)
+		defer d.close()
+		d.propose(1, "both")
+		time.Sleep(time.Second)
+		d.h.PutOut(1, []cluster.ReplicaID{pairID(1)})
+		time.Sleep(time.Second)
+		for _, ds := range d.h.openDrives() {
+			if err := d.h.dropGroup(ds, 1); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if member, banned := d.keptTape(0), d.keptTape(1); member != nil || !slices.Equal(banned, []string{"both"}) {
+			t.Errorf("%q of the member and %q of the banned replica were set aside, want only the latter", member, banned)
+		}
+	})
+}
+
 // If each drive was recovered without the other, one of them still continues.
 func TestPairRecoveredTwice(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {

@@ -76,9 +76,9 @@ func (o *outs) add(row outRow) (all outRow, news bool) {
 	return all, news
 }
 
-// liftMutual lifts the bans of a group if each of two drives was recovered without the other, and reports whether it
+// resolveMutualBans lifts the bans of a group if each of two drives was recovered without the other, and reports whether it
 // did. row is from the second drive. Their logs then decide (history.go), not the order in which they were opened.
-func (o *outs) liftMutual(row outRow) bool {
+func (o *outs) resolveMutualBans(row outRow) bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	all := o.groups[row.Group]
@@ -186,7 +186,7 @@ func (ds *driveStore) loadOuts() error {
 		if err := parseRow(b, &row); err != nil {
 			return err
 		}
-		if ds.d.Pair && ds.h.outs.liftMutual(row) {
+		if ds.d.Pair && ds.h.outs.resolveMutualBans(row) {
 			continue
 		}
 		if slices.ContainsFunc(row.Kept, ds.h.outs.has) && !slices.ContainsFunc(row.Kept, func(id cluster.ReplicaID) bool { return !ds.h.outs.has(id) }) {
