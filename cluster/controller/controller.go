@@ -48,6 +48,8 @@ type Controller struct {
 	spaces  knownSpaces
 	evening atomic.Bool // by the plan to even drives out more has to move than has been begun
 
+	emptySearched time.Time // when giveUpEmpty last read the metadata; only leaveLoop uses it
+
 	config      atomic.Uint64             // the newest that the system group's leader knows this node to use; see ConfigMark
 	configUntil atomic.Pointer[time.Time] // end of the lease on it
 

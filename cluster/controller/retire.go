@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"maps"
 	"slices"
 	"time"
 
@@ -103,6 +104,7 @@ func (c *Controller) seeOut(ctx context.Context, t *cluster.Topology, all []plan
 			return
 		}
 		l := &all[i]
+		c.giveUpEmpty(ctx, t, l)
 		why := c.vacate(ctx, t, l)
 		idle := []uint32(nil)
 		if why != "" {
@@ -186,7 +188,7 @@ func (c *Controller) GiveUp(ctx context.Context, who plan.Leaver) error {
 		if i < 0 || slices.ContainsFunc(all[i].Drives, func(id storage.DriveID) bool { return t.Drives[id].State == cluster.DriveActive }) || who.Drive.IsZero() && t.Nodes[who.Node].State != cluster.NodeDown {
 			return errs.Newf(errs.Conflict, "leave", "", "%s is not down, or is not being removed: cairn can move its data, so nothing needs to be given up", who.Name)
 		}
-		again, err := c.giveUpPlaces(ctx, t, &all[i])
+		again, err := c.giveUpPlaces(ctx, t, &all[i], slices.Collect(maps.Keys(t.PGs)))
 		if err != nil {
 			return err
 		}
@@ -212,10 +214,46 @@ func (c *Controller) giveUpRest(ctx context.Context, t *cluster.Topology, l *pla
 	return err
 }
 
-// giveUpPlaces gives one place of each group to another drive without asking the one before. again: there may be more.
-func (c *Controller) giveUpPlaces(ctx context.Context, t *cluster.Topology, l *plan.Leaver) (again bool, err error) {
+// Limits for the search of giveUpEmpty, which reads all metadata.
+const (
+	emptySearchEvery = 10 * time.Minute
+	emptySearchWait  = 30 * time.Second
+)
+
+// giveUpEmpty ends the wait for lost drives in placement groups that depend on them, if the metadata proves that these
+// groups have no data. So operators need --lost only if they do give up something.
+func (c *Controller) giveUpEmpty(ctx context.Context, t *cluster.Topology, l *plan.Leaver) {
+	if c.cfg.Unreferred == nil || t.Format < cluster.Format2 || time.Since(c.emptySearched) < emptySearchEvery ||
+		slices.ContainsFunc(l.Drives, func(id storage.DriveID) bool { return !c.isGone(id) }) {
+		return
+	}
+	pgs := plan.Dependent(t, l.Drives)
+	if len(pgs) == 0 {
+		return
+	}
+	c.emptySearched = time.Now()
+	ctx, cancel := context.WithTimeout(ctx, emptySearchWait)
+	defer cancel()
+	if !c.cfg.Unreferred(ctx, pgs) {
+		return
+	}
+	for range giveUpRounds {
+		again, err := c.giveUpPlaces(ctx, t, l, pgs)
+		if err == nil && again {
+			t, err = c.readTopology(ctx)
+		}
+		if err != nil || !again {
+			return // after an error, the next search continues
+		}
+	}
+}
+
+// giveUpPlaces gives one place of each of these groups to another drive without asking the one before. again: there may
+// be more.
+func (c *Controller) giveUpPlaces(ctx context.Context, t *cluster.Topology, l *plan.Leaver, pgs []storage.PGID) (again bool, err error) {
 	mine := l.Drives
-	for _, pg := range t.PGs {
+	for _, id := range pgs {
+		pg := t.PGs[id]
 		for i, id := range pg.Drives {
 			to, before := plan.Position{Drive: id, Since: 1}, pg.Previous[i]
 			if slices.Contains(mine, id) {

@@ -270,3 +270,13 @@ func EachPosition(t *cluster.Topology, drives []storage.DriveID, goneMS int64, f
 		}
 	}
 }
+
+// Dependent returns the placement groups whose last copies of something may be on these drives.
+func Dependent(t *cluster.Topology, drives []storage.DriveID) (pgs []storage.PGID) {
+	EachPosition(t, drives, 0, func(pg *cluster.PG, _ int, why Obstacle) {
+		if why == lastCopy && !slices.Contains(pgs, pg.ID) {
+			pgs = append(pgs, pg.ID)
+		}
+	})
+	return pgs
+}
