@@ -102,6 +102,10 @@ func (r *reference) identify(bucket string, e entry, site string) *version {
 		// Null markers cannot be told apart, and rules make them as well.
 		candidates = filter(candidates, func(v *version) bool { return v.on(site).deleted.IsZero() })
 	}
+	if e.marker() && !r.clocksWrong {
+		// A rule's marker must not pass for a later delete that got no response. Dates may be rounded down to seconds.
+		candidates = filter(candidates, func(v *version) bool { return v.id != "" || v.at.Before(e.LastModified.Add(time.Second)) })
+	}
 	for _, id := range []string{e.VersionID, ""} {
 		if i := slices.IndexFunc(candidates, func(v *version) bool { return v.id == id }); i >= 0 {
 			candidates[i].id = e.VersionID

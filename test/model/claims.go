@@ -220,19 +220,23 @@ func (s *site) differenceTo(other *site, bucket string) string {
 	return ""
 }
 
-// checkSpace checks that a store that rejects writes says that it is full.
+// checkSpace checks that a store that rejects a write says that it is full, or has no room for that write.
 func (s *site) checkSpace() {
 	w := s.world
 	c := &call{world: w, site: s, Step: Step{Bucket: unversionedBucket, Key: "probe"}}
+	const size = 140_000
 	rejects := func() bool {
-		return codeOf(c.putObject(&version{size: w.ref.uniqueSize(140_000)}, nil)) == "InsufficientStorage"
+		return codeOf(c.putObject(&version{size: w.ref.uniqueSize(size)}, nil)) == "InsufficientStorage"
 	}
 	if !rejects() {
 		return
 	}
 	time.Sleep(time.Minute)
 	st, err := s.status()
-	if err == nil && !slices.ContainsFunc(st.Conditions, func(c status.Condition) bool { return c.Name == "zone-full" }) && rejects() {
+	if err != nil || st.Space != nil && !st.Space.Full && st.Space.UsableBytes < size {
+		return
+	}
+	if !slices.ContainsFunc(st.Conditions, func(c status.Condition) bool { return c.Name == "zone-full" }) && rejects() {
 		w.refute(FalseSpace, "%s rejects writes with 507, but its status does not say that it is full", s.name)
 	}
 }

@@ -126,6 +126,7 @@ type entry struct {
 	Size         int
 	ETag         string
 	StorageClass string
+	LastModified time.Time
 }
 
 func (e entry) marker() bool { return e.XMLName.Local == "DeleteMarker" }

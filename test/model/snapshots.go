@@ -12,6 +12,7 @@ import (
 type savepoint struct {
 	at      time.Time // zero: there is none
 	changes int       // damage.changes at that time
+	format  int       // of a snapshot: the format of the store
 	devices uint64    // disks with higher numbers were added later
 	nodes   []string  // of a backup: the machines at that time
 	drives  []uint64  // of a backup: the devices that it certainly knows
@@ -31,7 +32,7 @@ func (s *site) takeSnapshot() error {
 	if !s.faultless() || s.damage.permanent {
 		return errSkip
 	}
-	s.snapshot = savepoint{at: time.Now(), changes: s.damage.changes, devices: s.world.devices}
+	s.snapshot = savepoint{at: time.Now(), changes: s.damage.changes, format: s.format, devices: s.world.devices}
 	s.whileFrozen(func() {
 		for _, m := range s.machines {
 			for _, d := range m.disks() {
@@ -117,6 +118,7 @@ func revertSite(c *call) error {
 		m.revert(m.disks()...)
 	}
 	c.ref.rollBack(s.name, s.snapshot.at, true)
+	s.format = s.snapshot.format
 	if s.backup.at.After(s.snapshot.at) {
 		s.backup = savepoint{}
 	}
