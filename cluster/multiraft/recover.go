@@ -76,8 +76,9 @@ func (o *outs) add(row outRow) (all outRow, news bool) {
 	return all, news
 }
 
-// resolveMutualBans lifts the bans of a group if each of two drives was recovered without the other, and reports whether it
-// did. row is from the second drive. Their logs then decide (history.go), not the order in which they were opened.
+// resolveMutualBans lifts the bans of a group if each of two drives was recovered without the other, and reports
+// whether it did. row is from the second drive. Their logs then decide (history.go), not the order in which they were
+// opened.
 func (o *outs) resolveMutualBans(row outRow) bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()
