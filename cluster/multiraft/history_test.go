@@ -159,8 +159,10 @@ func TestOnlyABannedReplicaOfAMergedRangeIsSetAside(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		if member, banned := d.keptTape(0), d.keptTape(1); member != nil || !slices.Equal(banned, []string{"both"}) {
-			t.Errorf("%q of the member and %q of the banned replica were set aside, want only the latter", member, banned)
+		for drive, want := range []int{0, 1} {
+			if entries, err := aside.List(d.fs, d.dir(drive)); err != nil || len(entries) != want {
+				t.Errorf("drive %d has set aside %v (%v), want %d entries", drive, entries, err, want)
+			}
 		}
 	})
 }

@@ -291,6 +291,10 @@ func TestLastCopiesAreGivenUpOnWord(t *testing.T) {
 		}
 		start(0, 1, 3, 4, 6, 7)
 		awaitSpread(t, running(c)...)
+		if _, err := harness.MakeBucket(t.Context(), coreAt(c.Nodes[0]), Bucket); err != nil {
+			t.Fatal(err)
+		}
+		putCopies(t, c.Nodes[0], 0, 300) // empty groups would need no word
 		lost, first := []*netcluster.Node{c.Nodes[4], c.Nodes[7]}, c.Nodes[0].Process().(Node).Core
 		for _, n := range lost {
 			n.Kill()
