@@ -115,6 +115,7 @@ func destroyers() map[string]proof {
 		"storage/vfsx.removeLeftovers":      {"what an interrupted ReplaceSeen left", scratch, ""},
 		"storage/vfsx.folder":               {"what an interrupted rewrite left", scratch, ""},
 		"server/core.putKeyFile":            {"nothing: it makes a file only where there is none", "the directory was read", "test/secrets TestNoNewKeyWithoutProof"},
+		"server/core.replaceKeyFile":        {"a node.pem of a retired CA", "the drives have a later one, and the previous file was saved under another name", "test/netcluster/cores TestDataDirectoriesFromBeforeANewCAGetTheirKeysBack"},
 		"server/core.replaceKeys":           {"the keys that a drive keeps, and its copy of the clock", "that very file was read. The new one has all keys that can be read in it, except deleted master keys and shares that newer ones replace", "test/backup TestKeysSinceTheBackup, server/core TestSharesSurvive"},
 		"server/core.removeSoleKey":         {"a key file of a single-node store that became a cluster", "what it encrypted is encrypted with the cluster's key, and all drives of the node have a copy of that very key", "server/core TestUsersOfAnAdoptedStore"},
 		"server/core.made":                  {"the sealed certificate authority of a store that was being created", "the store exists, and has it in its metadata", "server/core TestInterruptedInit"},
