@@ -192,6 +192,10 @@ migration: ## imports with many random faults, and from a real MinIO with CAIRN_
 	CAIRN_OBJECTS=$${CAIRN_OBJECTS:-1000000} MINIO_HOST=192.0.2.1 unshare -rn sh -c 'ip link set lo up && ip address add $$MINIO_HOST/32 dev lo && exec "$$@"' - \
 		$(GO) test -tags stores -count=1 -timeout 120m -v -run '^TestMinIO(GoingBack|Speed)?$$' ./test/imports
 
+.PHONY: import-witness
+import-witness: ## imports from a real MinIO and Versity gateway with restarts behind a proxy, checked with boto3 (MINIO and VERSITYGW name the binaries)
+	$(GO) test -tags stores -count=1 -timeout $(E2E_TIMEOUT) -v -run '^TestWitness$$' ./test/imports
+
 .PHONY: import-users
 import-users: ## users and bucket settings of a real MinIO, with the same requests to both stores, CAIRN_PAIRS (2,000) of them random (MINIO and MC name its binaries)
 	$(GO) test -tags stores -count=1 -timeout $(TEST_TIMEOUT) -v -run '^Test(MinIO|RandomPolicies)$$' ./server/importer/carry

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"cairn/server/admin"
+	"cairn/server/importer"
 	"cairn/server/replicate/plain"
 	"cairn/server/site"
 	"cairn/server/status"
@@ -153,6 +154,11 @@ func (s *Server) RemoveSite(ctx context.Context, name string) error {
 	rules, err := s.rulesTo(ctx, name)
 	if err != nil {
 		return err
+	}
+	if len(rules) > 0 && name == importer.SiteName {
+		if s, err := s.core.Imports.Status(ctx); err == nil && !s.Phase.Ended() {
+			return errs.New(errs.InvalidState, "site", name, "an import uses this site, and removes it when it ends: see 'cairn import status'")
+		}
 	}
 	if len(rules) > 0 {
 		return errs.Newf(errs.InvalidState, "site", name, "a replication rule of the bucket %s names the site. Remove all such rules first: 'cairn replication status' lists them, and 'aws s3api delete-bucket-replication --bucket %[1]s' removes those of that bucket", rules[0].Bucket)

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"math"
 
+	"cairn/cluster"
 	"cairn/proto/metapb"
 	"cairn/storage"
 	"cairn/storage/errs"
@@ -33,6 +34,19 @@ func ContentETag(row *metapb.ObjectRow) string {
 		return ""
 	}
 	return row.Etag
+}
+
+// ClientChanges returns the numbers of the last changes that clients of cairn have made to a version's tags, legal hold
+// and retention. 0: the property is as it was written, or as the old store has it.
+func ClientChanges(row *metapb.ObjectRow) (tags, hold, retention uint64) {
+	unless := func(last, imported uint64) uint64 {
+		if last == imported {
+			return 0
+		}
+		return last
+	}
+	s, o := row.GetSync(), row.GetOrigin()
+	return unless(s.GetTagsAt(), o.GetTagsAt()), unless(s.GetHoldAt(), o.GetHoldAt()), unless(s.GetRetentionAt(), o.GetRetentionAt())
 }
 
 // countRemote adds a version to the counters of remote versions, or subtracts it if sign is -1.
@@ -69,6 +83,14 @@ func (m *Machine) noteChange(b *metapb.BucketRow, key []byte, what clientChange)
 		row.MarkerMs = cmp.Or(row.MarkerMs, m.since())
 	}
 	return m.putImportRow(b.Id, key, row)
+}
+
+// noteRemoval records that a client has removed a version. The old store then gets a copy of the one below it.
+func (m *Machine) noteRemoval(b *metapb.BucketRow, key []byte) error {
+	if m.format < cluster.Format4 {
+		return nil
+	}
+	return m.noteChange(b, key, changedProperty)
 }
 
 // importRow returns what the import knows about a key, which may be nothing.
@@ -133,6 +155,8 @@ func (m *Machine) checkImport(op *metapb.ImportOp) string {
 				return "malformed ID of an imported version"
 			case row.Data != nil || row.RemovedMs != 0 || row.Size > storage.ObjectBytesMax || row.Origin.Remote == row.DeleteMarker:
 				return "an imported version comes without data"
+			case e.CheckOnly && m.format < cluster.Format4:
+				return "the command needs a later format"
 			case row.DeleteMarker && row.Size != 0, !row.DeleteMarker && len(row.WriteId) != idLen:
 				return "malformed write id"
 			}
@@ -182,7 +206,7 @@ func (m *Machine) importKey(b *metapb.BucketRow, k *metapb.ImportKey, listedMS i
 		if e := k.Entries[i]; highest[i] != 0 {
 			seq, err := in.number(e, older, highest[i])
 			if err == nil {
-				res.Entries[i], err = in.add(e.Row, seq, highest[i])
+				res.Entries[i], err = in.add(e, seq, highest[i])
 			}
 			if err != nil {
 				return nil, err
@@ -260,9 +284,11 @@ func (in *keyImport) judge(e *metapb.ImportEntry) (*metapb.RangeResult, error) {
 	case mayEcho && e.Writer == metapb.ImportEntry_UNKNOWN:
 		return imported(metapb.ImportOutcome_IMPORT_NEEDS_WRITER, 0), nil
 	case mayEcho && e.Writer == metapb.ImportEntry_CAIRN:
-		return imported(metapb.ImportOutcome_IMPORT_KNOWN, 0), in.skip(row)
+		return imported(metapb.ImportOutcome_IMPORT_KNOWN, 0), in.skip(e)
 	case in.bucket.Versioning == metapb.Versioning_VERSIONING_NEVER && (!row.NullVersion || row.DeleteMarker):
 		return refuse(errs.InvalidState, "the bucket has versioning in the old store, and not in cairn"), nil
+	case e.CheckOnly:
+		return imported(metapb.ImportOutcome_IMPORT_LACKING, 0), nil
 	}
 	return imported(metapb.ImportOutcome_IMPORT_ADDED, 0), nil
 }
@@ -287,33 +313,41 @@ func (in *keyImport) judgeNull(e *metapb.ImportEntry) (*metapb.RangeResult, erro
 	case have != nil && have.Origin == nil:
 		replacedMS = have.ModifiedMs
 	case have != nil && have.Etag == row.Etag && have.ModifiedMs == row.ModifiedMs: // from an earlier import
-		return imported(metapb.ImportOutcome_IMPORT_KNOWN, have.Seq), in.sawNull(row, have.Seq)
+		return imported(metapb.ImportOutcome_IMPORT_KNOWN, have.Seq), in.sawNull(e, have.Seq)
 	}
 	if in.bucket.Versioning != metapb.Versioning_VERSIONING_ENABLED {
 		replacedMS = max(replacedMS, seen.WrittenMs)
 	}
-	if replacedMS != 0 && replacedMS >= e.AtMs {
-		return imported(metapb.ImportOutcome_IMPORT_KNOWN, 0), in.skip(row)
+	switch {
+	case replacedMS == 0 || replacedMS < e.AtMs:
+		return nil, nil
+	case e.CheckOnly:
+		return imported(metapb.ImportOutcome_IMPORT_REPLACED, 0), nil
 	}
-	return nil, nil
+	return imported(metapb.ImportOutcome_IMPORT_KNOWN, 0), in.skip(e)
 }
 
 // skip records that a version of the old store is not needed.
-func (in *keyImport) skip(row *metapb.ObjectRow) error {
-	if row.NullVersion {
-		return in.sawNull(row, 0)
+func (in *keyImport) skip(e *metapb.ImportEntry) error {
+	if e.Row.NullVersion || e.CheckOnly {
+		return in.sawNull(e, 0)
 	}
-	return in.putAlias(in.bucket.Id, in.name, row.Origin.VersionId, nil)
+	return in.putAlias(in.bucket.Id, in.name, e.Row.Origin.VersionId, nil)
 }
 
-func (in *keyImport) sawNull(row *metapb.ObjectRow, seq uint64) error {
+// sawNull records the null version of the old store, unless the entry is only checked.
+func (in *keyImport) sawNull(e *metapb.ImportEntry, seq uint64) error {
+	if e.CheckOnly {
+		return nil
+	}
+	row := e.Row
 	in.row.NullSeenMs, in.row.NullEtag, in.row.NullModifiedMs, in.row.NullSeq = in.since(), row.Etag, row.ModifiedMs, seq
 	return in.putImportRow(in.bucket.Id, in.name, in.row)
 }
 
 // add inserts a version with the number seq, or with the next free one up to highest, or else with a lower one.
-func (in *keyImport) add(row *metapb.ObjectRow, seq, highest uint64) (*metapb.RangeResult, error) {
-	b := in.bucket
+func (in *keyImport) add(e *metapb.ImportEntry, seq, highest uint64) (*metapb.RangeResult, error) {
+	b, row := in.bucket, e.Row
 	if row.NullVersion {
 		null, isCurrent, err := in.findVersion(b.Id, in.name, storage.VersionID{})
 		switch {
@@ -356,5 +390,5 @@ func (in *keyImport) add(row *metapb.ObjectRow, seq, highest uint64) (*metapb.Ra
 	if err := in.place(b, in.name, row); err != nil || !row.NullVersion {
 		return imported(metapb.ImportOutcome_IMPORT_ADDED, seq), err
 	}
-	return imported(metapb.ImportOutcome_IMPORT_ADDED, seq), in.sawNull(row, seq)
+	return imported(metapb.ImportOutcome_IMPORT_ADDED, seq), in.sawNull(e, seq)
 }

@@ -2,7 +2,9 @@ package rangestate
 
 import (
 	"cmp"
+	"slices"
 
+	"cairn/cluster"
 	"cairn/proto/metapb"
 	"cairn/storage/errs"
 )
@@ -73,7 +75,12 @@ func (m *Machine) amend(b *metapb.BucketRow, op *metapb.AmendImportOp, have *met
 	case !b.ObjectLock && (said.LegalHold || said.LockMode != ""):
 		return refuse(errs.InvalidRequest, "the version has a lock, and the bucket in cairn does not have object lock enabled"), nil
 	}
-	m.describe(have, said)
+	if m.describe(have, said) {
+		// This is no update for the old store, which the change comes from.
+		if err := m.changed(withoutWriteBack(b), op.Key, have, true); err != nil {
+			return nil, err
+		}
+	}
 	if op.Fill != nil {
 		if err := m.fill(b, op.Key, have, op.Fill); err != nil {
 			return nil, err
@@ -82,21 +89,47 @@ func (m *Machine) amend(b *metapb.BucketRow, op *metapb.AmendImportOp, have *met
 	return &metapb.RangeResult{Ok: true}, m.store(b.Id, op.Key, have, isCurrent)
 }
 
-// describe gives a version the attributes that it has in the old store. Changes by clients of cairn stay.
-func (m *Machine) describe(row *metapb.ObjectRow, said *metapb.Attributes) {
+// withoutWriteBack returns what changed needs of a bucket, without the rule that sends changes to the old store.
+func withoutWriteBack(b *metapb.BucketRow) *metapb.BucketRow {
+	out := &metapb.BucketRow{Id: b.Id, Versioning: b.Versioning, Replication: b.Replication.CloneVT()}
+	if r := out.Replication; r != nil {
+		r.Rules = slices.DeleteFunc(r.Rules, (*metapb.ReplicationRule).GetWriteBack)
+	}
+	return out
+}
+
+// describe gives a version the attributes that it has in the old store. Changes by clients of cairn stay. It reports
+// whether other sites need the change: they may have the version once it has its data, and accept only numbered
+// changes.
+func (m *Machine) describe(row *metapb.ObjectRow, said *metapb.Attributes) (numbered bool) {
 	row.Attributes = cmp.Or(row.Attributes, &metapb.Attributes{})
-	a, at := row.Attributes, row.GetSync()
+	a, o := row.Attributes, row.Origin
 	a.ContentType, a.RawContentType, a.Headers, a.User = said.ContentType, said.RawContentType, said.Headers, said.User
-	if at.GetTagsAt() == 0 {
+	numbers := m.format >= cluster.Format4 && !Remote(row)
+	tags, hold, retention := ClientChanges(row)
+	if tags == 0 {
+		if numbers && !slices.EqualFunc(a.Tags, said.Tags, (*metapb.KV).EqualVT) {
+			o.TagsAt, numbered = m.nextVersion(), true
+			syncOf(row).TagsAt = o.TagsAt
+		}
 		a.Tags = said.Tags
 	}
-	if at.GetHoldAt() == 0 {
+	if hold == 0 {
+		if numbers && a.LegalHold != said.LegalHold {
+			o.HoldAt, numbered = m.nextVersion(), true
+			syncOf(row).HoldAt = o.HoldAt
+		}
 		a.LegalHold = said.LegalHold
 	}
-	if at.GetRetentionAt() == 0 && !m.retained(a, &metapb.Retention{Mode: said.LockMode, UntilMs: said.LockUntilMs, BypassGovernance: true}) {
+	if retention == 0 && !m.retained(a, &metapb.Retention{Mode: said.LockMode, UntilMs: said.LockUntilMs, BypassGovernance: true}) {
+		if numbers && (a.LockMode != said.LockMode || a.LockUntilMs != said.LockUntilMs) {
+			o.RetentionAt, numbered = m.nextVersion(), true
+			syncOf(row).RetentionAt = o.RetentionAt
+		}
 		a.LockMode, a.LockUntilMs = said.LockMode, said.LockUntilMs
 	}
-	row.Origin.Described = true
+	o.Described = true
+	return numbered
 }
 
 // fill gives a remote version its data. The caller must store the row.

@@ -615,6 +615,9 @@ func (m *Machine) deleteVersion(b *metapb.BucketRow, bucket uint64, e *metapb.De
 	if err := m.erase(b, e.Key, row, isCurrent); err != nil {
 		return nil, err
 	}
+	if err := m.noteRemoval(b, e.Key); err != nil {
+		return nil, err
+	}
 	nameVersion(res, b, row)
 	res.DeleteMarker = row.DeleteMarker
 	return res, m.tell(&told, bucket, e.Key, nil, res)

@@ -189,6 +189,9 @@ func (t *tx) setBucketConfig(op *metapb.SetBucketConfigOp) error {
 		if err := t.setLifecycle(bk, op.Lifecycle.Config); err != nil {
 			return err
 		}
+		if bk.Import != nil && t.cmd.Version >= uint32(cluster.Format4) {
+			bk.Import.OwnLifecycle = true
+		}
 	}
 	if op.Notification != nil {
 		if err := t.setNotification(bk, op.Notification.Config); err != nil {

@@ -34,7 +34,10 @@ func (t *tx) setReplication(bk *metapb.SysBucket, op *metapb.SetBucketConfigOp) 
 		return refuse(errs.Conflict, "the bucket has a later home")
 	}
 	if op.Import != nil {
-		bk.Import = op.Import.Import
+		own := bk.Import.GetOwnLifecycle() // a client may have set it since the import has read the bucket
+		if bk.Import = op.Import.Import; own && bk.Import != nil {
+			bk.Import.OwnLifecycle = true
+		}
 	}
 	if op.Home != nil {
 		bk.Home = op.Home

@@ -315,6 +315,9 @@ const (
 	ImportOutcome_IMPORT_NEEDS_WRITER ImportOutcome = 3
 	ImportOutcome_IMPORT_DOUBTFUL     ImportOutcome = 4 // it may come from cairn, and could then hide a later write: it is not added
 	ImportOutcome_IMPORT_STALE        ImportOutcome = 5 // a listing that may be newer has found another null version
+	// Only with check_only:
+	ImportOutcome_IMPORT_LACKING  ImportOutcome = 6 // it would be added
+	ImportOutcome_IMPORT_REPLACED ImportOutcome = 7 // it is a null version that was not seen before, and a later write in cairn has replaced it
 )
 
 // Enum value maps for ImportOutcome.
@@ -326,6 +329,8 @@ var (
 		3: "IMPORT_NEEDS_WRITER",
 		4: "IMPORT_DOUBTFUL",
 		5: "IMPORT_STALE",
+		6: "IMPORT_LACKING",
+		7: "IMPORT_REPLACED",
 	}
 	ImportOutcome_value = map[string]int32{
 		"IMPORT_REJECTED":     0,
@@ -334,6 +339,8 @@ var (
 		"IMPORT_NEEDS_WRITER": 3,
 		"IMPORT_DOUBTFUL":     4,
 		"IMPORT_STALE":        5,
+		"IMPORT_LACKING":      6,
+		"IMPORT_REPLACED":     7,
 	}
 )
 
@@ -2071,11 +2078,15 @@ func (x *ObjectRow) GetOutcome() uint64 {
 
 // Origin describes a version that was imported from another store.
 type Origin struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	VersionId     string                 `protobuf:"bytes,1,opt,name=version_id,json=versionId,proto3" json:"version_id,omitempty"` // by which clients know it, here too; empty for a null version
-	Remote        bool                   `protobuf:"varint,2,opt,name=remote,proto3" json:"remote,omitempty"`                       // only the old store has its data
-	Described     bool                   `protobuf:"varint,3,opt,name=described,proto3" json:"described,omitempty"`                 // it has its attributes. Before that, only the storage class is known
-	Proof         Origin_Proof           `protobuf:"varint,4,opt,name=proof,proto3,enum=cairn.meta.v1.Origin_Proof" json:"proof,omitempty"`
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	VersionId string                 `protobuf:"bytes,1,opt,name=version_id,json=versionId,proto3" json:"version_id,omitempty"` // by which clients know it, here too; empty for a null version
+	Remote    bool                   `protobuf:"varint,2,opt,name=remote,proto3" json:"remote,omitempty"`                       // only the old store has its data
+	Described bool                   `protobuf:"varint,3,opt,name=described,proto3" json:"described,omitempty"`                 // it has its attributes. Before that, only the storage class is known
+	Proof     Origin_Proof           `protobuf:"varint,4,opt,name=proof,proto3,enum=cairn.meta.v1.Origin_Proof" json:"proof,omitempty"`
+	// Format 4: the numbers in VersionSync that stand for changes in the old store, not for those of clients.
+	TagsAt        uint64 `protobuf:"varint,5,opt,name=tags_at,json=tagsAt,proto3" json:"tags_at,omitempty"`
+	HoldAt        uint64 `protobuf:"varint,6,opt,name=hold_at,json=holdAt,proto3" json:"hold_at,omitempty"`
+	RetentionAt   uint64 `protobuf:"varint,7,opt,name=retention_at,json=retentionAt,proto3" json:"retention_at,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2136,6 +2147,27 @@ func (x *Origin) GetProof() Origin_Proof {
 		return x.Proof
 	}
 	return Origin_NONE
+}
+
+func (x *Origin) GetTagsAt() uint64 {
+	if x != nil {
+		return x.TagsAt
+	}
+	return 0
+}
+
+func (x *Origin) GetHoldAt() uint64 {
+	if x != nil {
+		return x.HoldAt
+	}
+	return 0
+}
+
+func (x *Origin) GetRetentionAt() uint64 {
+	if x != nil {
+		return x.RetentionAt
+	}
+	return 0
 }
 
 // AliasRow leads from a version ID of another store to the version. During an import it outlives the version, so that this is not imported again.
@@ -2305,8 +2337,9 @@ func (x *ImportKeyRow) GetNullSeq() uint64 {
 type BucketImport struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	State         BucketImport_State     `protobuf:"varint,1,opt,name=state,proto3,enum=cairn.meta.v1.BucketImport_State" json:"state,omitempty"`
-	Indexed       bool                   `protobuf:"varint,2,opt,name=indexed,proto3" json:"indexed,omitempty"`                     // the old store's bucket has been listed completely at least once
-	WriteBack     *ReplicationRule       `protobuf:"bytes,3,opt,name=write_back,json=writeBack,proto3" json:"write_back,omitempty"` // sends new writes to the old store; absent: nothing is sent
+	Indexed       bool                   `protobuf:"varint,2,opt,name=indexed,proto3" json:"indexed,omitempty"`                               // the old store's bucket has been listed completely at least once
+	WriteBack     *ReplicationRule       `protobuf:"bytes,3,opt,name=write_back,json=writeBack,proto3" json:"write_back,omitempty"`           // sends new writes to the old store; absent: nothing is sent
+	OwnLifecycle  bool                   `protobuf:"varint,4,opt,name=own_lifecycle,json=ownLifecycle,proto3" json:"own_lifecycle,omitempty"` // format 4: it had objects before, or a client has set its rules, so it does not get those of the old store
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2360,6 +2393,13 @@ func (x *BucketImport) GetWriteBack() *ReplicationRule {
 		return x.WriteBack
 	}
 	return nil
+}
+
+func (x *BucketImport) GetOwnLifecycle() bool {
+	if x != nil {
+		return x.OwnLifecycle
+	}
+	return false
 }
 
 // VersionSync is what replication needs to know about a version.
@@ -10450,6 +10490,7 @@ type ImportEntry struct {
 	Row           *ObjectRow             `protobuf:"bytes,1,opt,name=row,proto3" json:"row,omitempty"`                // without seq
 	AtMs          int64                  `protobuf:"varint,2,opt,name=at_ms,json=atMs,proto3" json:"at_ms,omitempty"` // its date, corrected for the old store's clock
 	Writer        ImportEntry_Writer     `protobuf:"varint,3,opt,name=writer,proto3,enum=cairn.meta.v1.ImportEntry_Writer" json:"writer,omitempty"`
+	CheckOnly     bool                   `protobuf:"varint,4,opt,name=check_only,json=checkOnly,proto3" json:"check_only,omitempty"` // format 4: it gets a result, and changes nothing
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -10503,6 +10544,13 @@ func (x *ImportEntry) GetWriter() ImportEntry_Writer {
 		return x.Writer
 	}
 	return ImportEntry_UNKNOWN
+}
+
+func (x *ImportEntry) GetCheckOnly() bool {
+	if x != nil {
+		return x.CheckOnly
+	}
+	return false
 }
 
 // AmendImportOp changes an imported version. Conflict: it is no longer there with this write ID.
@@ -17763,13 +17811,16 @@ const file_proto_metapb_meta_proto_rawDesc = "" +
 	"\n" +
 	"removed_ms\x18\x13 \x01(\x03R\tremovedMs\x12-\n" +
 	"\x06origin\x18\x14 \x01(\v2\x15.cairn.meta.v1.OriginR\x06origin\x12\x18\n" +
-	"\aoutcome\x18\x15 \x01(\x04R\aoutcome\"\xd6\x01\n" +
+	"\aoutcome\x18\x15 \x01(\x04R\aoutcome\"\xab\x02\n" +
 	"\x06Origin\x12\x1d\n" +
 	"\n" +
 	"version_id\x18\x01 \x01(\tR\tversionId\x12\x16\n" +
 	"\x06remote\x18\x02 \x01(\bR\x06remote\x12\x1c\n" +
 	"\tdescribed\x18\x03 \x01(\bR\tdescribed\x121\n" +
-	"\x05proof\x18\x04 \x01(\x0e2\x1b.cairn.meta.v1.Origin.ProofR\x05proof\"D\n" +
+	"\x05proof\x18\x04 \x01(\x0e2\x1b.cairn.meta.v1.Origin.ProofR\x05proof\x12\x17\n" +
+	"\atags_at\x18\x05 \x01(\x04R\x06tagsAt\x12\x17\n" +
+	"\ahold_at\x18\x06 \x01(\x04R\x06holdAt\x12!\n" +
+	"\fretention_at\x18\a \x01(\x04R\vretentionAt\"D\n" +
 	"\x05Proof\x12\b\n" +
 	"\x04NONE\x10\x00\x12\a\n" +
 	"\x03MD5\x10\x01\x12\f\n" +
@@ -17793,12 +17844,13 @@ const file_proto_metapb_meta_proto_rawDesc = "" +
 	"nullSeenMs\x12\x1b\n" +
 	"\tnull_etag\x18\x06 \x01(\tR\bnullEtag\x12(\n" +
 	"\x10null_modified_ms\x18\a \x01(\x03R\x0enullModifiedMs\x12\x19\n" +
-	"\bnull_seq\x18\b \x01(\x04R\anullSeq\"\xcf\x01\n" +
+	"\bnull_seq\x18\b \x01(\x04R\anullSeq\"\xf4\x01\n" +
 	"\fBucketImport\x127\n" +
 	"\x05state\x18\x01 \x01(\x0e2!.cairn.meta.v1.BucketImport.StateR\x05state\x12\x18\n" +
 	"\aindexed\x18\x02 \x01(\bR\aindexed\x12=\n" +
 	"\n" +
-	"write_back\x18\x03 \x01(\v2\x1e.cairn.meta.v1.ReplicationRuleR\twriteBack\"-\n" +
+	"write_back\x18\x03 \x01(\v2\x1e.cairn.meta.v1.ReplicationRuleR\twriteBack\x12#\n" +
+	"\rown_lifecycle\x18\x04 \x01(\bR\fownLifecycle\"-\n" +
 	"\x05State\x12\n" +
 	"\n" +
 	"\x06SHARED\x10\x00\x12\f\n" +
@@ -18533,11 +18585,13 @@ const file_proto_metapb_meta_proto_rawDesc = "" +
 	"\tImportKey\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\fR\x03key\x124\n" +
 	"\aentries\x18\x02 \x03(\v2\x1a.cairn.meta.v1.ImportEntryR\aentries\x12\x1b\n" +
-	"\tnewer_seq\x18\x03 \x01(\x04R\bnewerSeq\"\xc3\x01\n" +
+	"\tnewer_seq\x18\x03 \x01(\x04R\bnewerSeq\"\xe2\x01\n" +
 	"\vImportEntry\x12*\n" +
 	"\x03row\x18\x01 \x01(\v2\x18.cairn.meta.v1.ObjectRowR\x03row\x12\x13\n" +
 	"\x05at_ms\x18\x02 \x01(\x03R\x04atMs\x129\n" +
-	"\x06writer\x18\x03 \x01(\x0e2!.cairn.meta.v1.ImportEntry.WriterR\x06writer\"8\n" +
+	"\x06writer\x18\x03 \x01(\x0e2!.cairn.meta.v1.ImportEntry.WriterR\x06writer\x12\x1d\n" +
+	"\n" +
+	"check_only\x18\x04 \x01(\bR\tcheckOnly\"8\n" +
 	"\x06Writer\x12\v\n" +
 	"\aUNKNOWN\x10\x00\x12\n" +
 	"\n" +
@@ -19206,14 +19260,16 @@ const file_proto_metapb_meta_proto_rawDesc = "" +
 	"\x0eREPLICA_STORED\x10\x01\x12\x11\n" +
 	"\rREPLICA_KNOWN\x10\x02\x12\x16\n" +
 	"\x12REPLICA_NEEDS_DATA\x10\x03\x12\x11\n" +
-	"\rREPLICA_AHEAD\x10\x04*\x88\x01\n" +
+	"\rREPLICA_AHEAD\x10\x04*\xb1\x01\n" +
 	"\rImportOutcome\x12\x13\n" +
 	"\x0fIMPORT_REJECTED\x10\x00\x12\x10\n" +
 	"\fIMPORT_ADDED\x10\x01\x12\x10\n" +
 	"\fIMPORT_KNOWN\x10\x02\x12\x17\n" +
 	"\x13IMPORT_NEEDS_WRITER\x10\x03\x12\x13\n" +
 	"\x0fIMPORT_DOUBTFUL\x10\x04\x12\x10\n" +
-	"\fIMPORT_STALE\x10\x05*J\n" +
+	"\fIMPORT_STALE\x10\x05\x12\x12\n" +
+	"\x0eIMPORT_LACKING\x10\x06\x12\x13\n" +
+	"\x0fIMPORT_REPLACED\x10\a*J\n" +
 	"\vBucketState\x12\x13\n" +
 	"\x0fBUCKET_CREATING\x10\x00\x12\x11\n" +
 	"\rBUCKET_ACTIVE\x10\x01\x12\x13\n" +

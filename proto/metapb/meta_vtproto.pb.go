@@ -384,6 +384,9 @@ func (m *Origin) CloneVT() *Origin {
 	r.Remote = m.Remote
 	r.Described = m.Described
 	r.Proof = m.Proof
+	r.TagsAt = m.TagsAt
+	r.HoldAt = m.HoldAt
+	r.RetentionAt = m.RetentionAt
 	if len(m.unknownFields) > 0 {
 		r.unknownFields = make([]byte, len(m.unknownFields))
 		copy(r.unknownFields, m.unknownFields)
@@ -446,6 +449,7 @@ func (m *BucketImport) CloneVT() *BucketImport {
 	r.State = m.State
 	r.Indexed = m.Indexed
 	r.WriteBack = m.WriteBack.CloneVT()
+	r.OwnLifecycle = m.OwnLifecycle
 	if len(m.unknownFields) > 0 {
 		r.unknownFields = make([]byte, len(m.unknownFields))
 		copy(r.unknownFields, m.unknownFields)
@@ -3299,6 +3303,7 @@ func (m *ImportEntry) CloneVT() *ImportEntry {
 	r.Row = m.Row.CloneVT()
 	r.AtMs = m.AtMs
 	r.Writer = m.Writer
+	r.CheckOnly = m.CheckOnly
 	if len(m.unknownFields) > 0 {
 		r.unknownFields = make([]byte, len(m.unknownFields))
 		copy(r.unknownFields, m.unknownFields)
@@ -6601,6 +6606,15 @@ func (this *Origin) EqualVT(that *Origin) bool {
 	if this.Proof != that.Proof {
 		return false
 	}
+	if this.TagsAt != that.TagsAt {
+		return false
+	}
+	if this.HoldAt != that.HoldAt {
+		return false
+	}
+	if this.RetentionAt != that.RetentionAt {
+		return false
+	}
 	return string(this.unknownFields) == string(that.unknownFields)
 }
 
@@ -6689,6 +6703,9 @@ func (this *BucketImport) EqualVT(that *BucketImport) bool {
 		return false
 	}
 	if !this.WriteBack.EqualVT(that.WriteBack) {
+		return false
+	}
+	if this.OwnLifecycle != that.OwnLifecycle {
 		return false
 	}
 	return string(this.unknownFields) == string(that.unknownFields)
@@ -11272,6 +11289,9 @@ func (this *ImportEntry) EqualVT(that *ImportEntry) bool {
 		return false
 	}
 	if this.Writer != that.Writer {
+		return false
+	}
+	if this.CheckOnly != that.CheckOnly {
 		return false
 	}
 	return string(this.unknownFields) == string(that.unknownFields)
@@ -16704,6 +16724,21 @@ func (m *Origin) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
 	}
+	if m.RetentionAt != 0 {
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.RetentionAt))
+		i--
+		dAtA[i] = 0x38
+	}
+	if m.HoldAt != 0 {
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.HoldAt))
+		i--
+		dAtA[i] = 0x30
+	}
+	if m.TagsAt != 0 {
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.TagsAt))
+		i--
+		dAtA[i] = 0x28
+	}
 	if m.Proof != 0 {
 		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.Proof))
 		i--
@@ -16892,6 +16927,16 @@ func (m *BucketImport) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	if m.unknownFields != nil {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
+	}
+	if m.OwnLifecycle {
+		i--
+		if m.OwnLifecycle {
+			dAtA[i] = 1
+		} else {
+			dAtA[i] = 0
+		}
+		i--
+		dAtA[i] = 0x20
 	}
 	if m.WriteBack != nil {
 		size, err := m.WriteBack.MarshalToSizedBufferVT(dAtA[:i])
@@ -24602,6 +24647,16 @@ func (m *ImportEntry) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	if m.unknownFields != nil {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
+	}
+	if m.CheckOnly {
+		i--
+		if m.CheckOnly {
+			dAtA[i] = 1
+		} else {
+			dAtA[i] = 0
+		}
+		i--
+		dAtA[i] = 0x20
 	}
 	if m.Writer != 0 {
 		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.Writer))
@@ -32496,6 +32551,15 @@ func (m *Origin) SizeVT() (n int) {
 	if m.Proof != 0 {
 		n += 1 + protohelpers.SizeOfVarint(uint64(m.Proof))
 	}
+	if m.TagsAt != 0 {
+		n += 1 + protohelpers.SizeOfVarint(uint64(m.TagsAt))
+	}
+	if m.HoldAt != 0 {
+		n += 1 + protohelpers.SizeOfVarint(uint64(m.HoldAt))
+	}
+	if m.RetentionAt != 0 {
+		n += 1 + protohelpers.SizeOfVarint(uint64(m.RetentionAt))
+	}
 	n += len(m.unknownFields)
 	return n
 }
@@ -32569,6 +32633,9 @@ func (m *BucketImport) SizeVT() (n int) {
 	if m.WriteBack != nil {
 		l = m.WriteBack.SizeVT()
 		n += 1 + l + protohelpers.SizeOfVarint(uint64(l))
+	}
+	if m.OwnLifecycle {
+		n += 2
 	}
 	n += len(m.unknownFields)
 	return n
@@ -35848,6 +35915,9 @@ func (m *ImportEntry) SizeVT() (n int) {
 	}
 	if m.Writer != 0 {
 		n += 1 + protohelpers.SizeOfVarint(uint64(m.Writer))
+	}
+	if m.CheckOnly {
+		n += 2
 	}
 	n += len(m.unknownFields)
 	return n
@@ -41642,6 +41712,63 @@ func (m *Origin) UnmarshalVT(dAtA []byte) error {
 					break
 				}
 			}
+		case 5:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field TagsAt", wireType)
+			}
+			m.TagsAt = 0
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				m.TagsAt |= uint64(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+		case 6:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field HoldAt", wireType)
+			}
+			m.HoldAt = 0
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				m.HoldAt |= uint64(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+		case 7:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field RetentionAt", wireType)
+			}
+			m.RetentionAt = 0
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				m.RetentionAt |= uint64(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
 		default:
 			iNdEx = preIndex
 			skippy, err := protohelpers.Skip(dAtA[iNdEx:])
@@ -42083,6 +42210,26 @@ func (m *BucketImport) UnmarshalVT(dAtA []byte) error {
 				return err
 			}
 			iNdEx = postIndex
+		case 4:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field OwnLifecycle", wireType)
+			}
+			var v int
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				v |= int(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+			m.OwnLifecycle = bool(v != 0)
 		default:
 			iNdEx = preIndex
 			skippy, err := protohelpers.Skip(dAtA[iNdEx:])
@@ -60663,6 +60810,26 @@ func (m *ImportEntry) UnmarshalVT(dAtA []byte) error {
 					break
 				}
 			}
+		case 4:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field CheckOnly", wireType)
+			}
+			var v int
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				v |= int(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+			m.CheckOnly = bool(v != 0)
 		default:
 			iNdEx = preIndex
 			skippy, err := protohelpers.Skip(dAtA[iNdEx:])

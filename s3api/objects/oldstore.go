@@ -56,7 +56,7 @@ type Fetched struct {
 	Attributes     *metapb.Attributes // without the storage class
 	Checksums      []*metapb.Checksum
 	Offset, Length int64
-	Parts          int           // only for a part
+	Parts          int           // 0: it is not a multipart object
 	Body           io.ReadCloser // nil without Fetch.Data. It ends with an error if it is not complete
 }
 
@@ -206,9 +206,9 @@ func (s *Store) fetch(ctx context.Context, b Bucket, in *GetInput, row *metapb.O
 		a = cmp.Or(row.Attributes, &metapb.Attributes{})
 	}
 	a.StorageClass, a.Encryption = row.GetAttributes().GetStorageClass(), got.Attributes.Encryption
-	o.Attributes, o.Checksums = a, got.Checksums
+	o.Attributes, o.Checksums, o.Parts = a, got.Checksums, got.Parts // a composite checksum ends with the number of parts
 	if f.Part > 0 {
-		o.Offset, o.Length, o.Parts, o.Partial = got.Offset, got.Length, got.Parts, true
+		o.Offset, o.Length, o.Partial = got.Offset, got.Length, true
 	}
 	if got.Body != nil {
 		o.send = func(w io.Writer) error {

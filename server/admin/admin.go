@@ -56,7 +56,8 @@
 //	GET  /v1/import     JSON of importer.Status; /v1/import/report: of importer.Report
 //	POST /v1/import/plan  what an import would do; the body is JSON (importer.Options); lines of JSON (PlanLine)
 //	POST /v1/import/start  starts it, with the same body; switched and cancel have none
-//	POST /v1/import/finish?remove-deleted=false&accept-problems=false  begins to finish it
+//	POST /v1/import/compare  compares both stores; lines of JSON, with progress and then importer.Report
+//	POST /v1/import/finish?remove-deleted=false&merge-late=false&accept-problems=false  begins to finish it
 //	GET  /v1/users      every user; lines of JSON (UserLine)
 //	POST /v1/users      creates a user for one bucket; the body is JSON (UserSpec), the response UserKey
 //	GET  /v1/users/NAME  JSON (User); DELETE removes it, or with key=K one of its keys

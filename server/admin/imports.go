@@ -23,6 +23,13 @@ type PlanLine struct {
 	Error    string          `json:"error,omitempty"`
 }
 
+// importLine is a PlanLine, or a line of the response to /v1/import/compare, which ends with a report instead of a
+// plan.
+type importLine struct {
+	PlanLine
+	Report *importer.Report `json:"report,omitempty"`
+}
+
 func (h *handler) handleImport(mux *http.ServeMux) {
 	imports := h.cfg.Imports
 	routes := h.jsonRoutes(siteBytesMax, siteCodes())
@@ -35,6 +42,7 @@ func (h *handler) handleImport(mux *http.ServeMux) {
 	mux.HandleFunc("GET /v1/import", with("cairn:GetImport", func(r *http.Request) (any, error) { return imports.Status(r.Context()) }))
 	mux.HandleFunc("GET /v1/import/report", with("cairn:GetImport", func(r *http.Request) (any, error) { return imports.Report(r.Context()) }))
 	mux.HandleFunc("POST /v1/import/plan", h.may("cairn:Import", h.planImport))
+	mux.HandleFunc("POST /v1/import/compare", h.may("cairn:Import", h.compareImport))
 	mux.HandleFunc("POST /v1/import/start", with("cairn:Import", func(r *http.Request) (any, error) {
 		o, err := importOptions(r.Body)
 		if err != nil {
@@ -46,10 +54,10 @@ func (h *handler) handleImport(mux *http.ServeMux) {
 	// The options are in the query, so that the audit trail shows who has accepted problems.
 	mux.HandleFunc("POST /v1/import/finish", with("cairn:Import", func(r *http.Request) (any, error) {
 		var o importer.FinishOptions
-		flags := map[string]*bool{"remove-deleted": &o.RemoveDeleted, "accept-problems": &o.AcceptProblems}
+		flags := map[string]*bool{"remove-deleted": &o.RemoveDeleted, "merge-late": &o.MergeLate, "accept-problems": &o.AcceptProblems}
 		for name, values := range r.URL.Query() {
 			if flags[name] == nil || values[0] != "true" && values[0] != "false" {
-				return nil, errs.New(errs.InvalidArgument, "import", name, "the parameters are remove-deleted and accept-problems, each true or false")
+				return nil, errs.New(errs.InvalidArgument, "import", name, "the parameters are remove-deleted, merge-late and accept-problems, each true or false")
 			}
 			*flags[name] = values[0] == "true"
 		}
@@ -68,21 +76,34 @@ func importOptions(body io.Reader) (o importer.Options, err error) {
 	return o, errs.Wrap(errs.InvalidArgument, "import", "", d.Decode(&o))
 }
 
-// planImport streams its response because listing the old store may take hours. It ends when the client disconnects.
 func (h *handler) planImport(w http.ResponseWriter, r *http.Request) {
-	o, err := importOptions(http.MaxBytesReader(w, r.Body, siteBytesMax))
+	h.streamImport(w, r, func(ctx context.Context, progress func(importer.Count)) (last importLine, err error) {
+		o, err := importOptions(http.MaxBytesReader(w, r.Body, siteBytesMax))
+		if err == nil {
+			last.Plan, err = h.cfg.Imports.Plan(ctx, o, progress)
+		}
+		return last, err
+	})
+}
+
+func (h *handler) compareImport(w http.ResponseWriter, r *http.Request) {
+	h.streamImport(w, r, func(ctx context.Context, progress func(importer.Count)) (last importLine, err error) {
+		last.Report, err = h.cfg.Imports.Compare(ctx, progress)
+		return last, err
+	})
+}
+
+// streamImport streams a response because listing the old store may take hours. It ends when the client disconnects.
+func (h *handler) streamImport(w http.ResponseWriter, r *http.Request, run func(context.Context, func(importer.Count)) (importLine, error)) {
 	if h.cfg.Imports == nil {
-		err = noImports()
-	}
-	if err != nil {
-		siteCodes().refuse(w, err)
+		siteCodes().refuse(w, noImports())
 		return
 	}
 	ctx, cancel := context.WithCancel(r.Context())
 	defer cancel()
 	var mu sync.Mutex // buckets can be listed concurrently
 	out, last := lines{w: w}, time.Now()
-	plan, err := h.cfg.Imports.Plan(ctx, o, func(c importer.Count) {
+	result, err := run(ctx, func(c importer.Count) {
 		mu.Lock()
 		defer mu.Unlock()
 		if time.Since(last) < time.Second {
@@ -99,10 +120,10 @@ func (h *handler) planImport(w http.ResponseWriter, r *http.Request) {
 	case err != nil:
 		err = out.send(PlanLine{Error: errs.Message(err)})
 	default:
-		err = out.send(PlanLine{Plan: plan})
+		err = out.send(result)
 	}
 	if err != nil {
-		h.cfg.Logger.Debug("import plan not sent", "error", err)
+		h.cfg.Logger.Debug("import result not sent", "error", err)
 	}
 }
 
@@ -114,27 +135,39 @@ func (c *Client) PlanImport(ctx context.Context, o *importer.Options, progress f
 	if err != nil {
 		return nil, err
 	}
-	resp, err := c.send(ctx, http.MethodPost, "/v1/import/plan", bytes.NewReader(b))
+	last, err := c.streamImport(ctx, "/v1/import/plan", bytes.NewReader(b), progress)
+	return last.Plan, err
+}
+
+// CompareImport requests a comparison of both stores that changes nothing, and calls progress with the totals so far.
+func (c *Client) CompareImport(ctx context.Context, progress func(importer.Count)) (*importer.Report, error) {
+	last, err := c.streamImport(ctx, "/v1/import/compare", nil, progress)
+	return last.Report, err
+}
+
+// streamImport returns the last line of a response.
+func (c *Client) streamImport(ctx context.Context, path string, body io.Reader, progress func(importer.Count)) (none importLine, err error) {
+	resp, err := c.send(ctx, http.MethodPost, path, body)
 	if err != nil {
-		return nil, err
+		return none, err
 	}
 	defer resp.Body.Close()
 	lines := bufio.NewScanner(resp.Body)
 	lines.Buffer(nil, reportBytesMax)
 	for lines.Scan() {
-		var l PlanLine
+		var l importLine
 		switch err := json.Unmarshal(lines.Bytes(), &l); {
 		case err != nil:
-			return nil, &StreamCutError{err}
+			return none, &StreamCutError{err}
 		case l.Error != "":
-			return nil, &StreamError{l.Error}
-		case l.Plan != nil:
-			return l.Plan, nil
+			return none, &StreamError{l.Error}
+		case l.Plan != nil, l.Report != nil:
+			return l, nil
 		case l.Progress != nil:
 			progress(*l.Progress)
 		}
 	}
-	return nil, &StreamCutError{errors.Join(lines.Err(), io.ErrUnexpectedEOF)}
+	return none, &StreamCutError{errors.Join(lines.Err(), io.ErrUnexpectedEOF)}
 }
 
 // StartImport starts an import.
@@ -159,7 +192,11 @@ func (c *Client) ImportSwitched(ctx context.Context) error {
 
 // FinishImport begins to finish the import.
 func (c *Client) FinishImport(ctx context.Context, o importer.FinishOptions) error {
-	return c.askJSON(ctx, http.MethodPost, fmt.Sprintf("/v1/import/finish?remove-deleted=%t&accept-problems=%t", o.RemoveDeleted, o.AcceptProblems), nil, nil)
+	path := fmt.Sprintf("/v1/import/finish?remove-deleted=%t&accept-problems=%t", o.RemoveDeleted, o.AcceptProblems)
+	if o.MergeLate { // older servers reject the parameter
+		path += "&merge-late=true"
+	}
+	return c.askJSON(ctx, http.MethodPost, path, nil, nil)
 }
 
 // ImportReport requests the result of the last comparison of both stores.

@@ -34,7 +34,7 @@ func (c *Core) makeReplication() {
 // openDestination returns a bucket at a site, for the kind of that site.
 func (c *Core) openDestination(link *site.Link, bucket string) replicate.Destination {
 	if link.Site.Kind == site.S3 && link.Site.Name == importer.SiteName {
-		return c.Imports.Guard(plain.Open(link, bucket))
+		return plain.OpenGuarded(link, bucket, c.Imports.Guard)
 	}
 	if link.Site.Kind == site.S3 {
 		return plain.Open(link, bucket)

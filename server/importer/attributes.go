@@ -10,6 +10,7 @@ import (
 	"time"
 	"unicode/utf8"
 
+	"cairn/cluster/rangestate"
 	"cairn/proto/metapb"
 	"cairn/storage/checksum"
 )
@@ -76,10 +77,11 @@ func sorted(all []*metapb.KV) []*metapb.KV {
 
 // outdated reports whether a version has other tags or locks in the old store, which no client has changed in cairn.
 func outdated(row *metapb.ObjectRow, said *metapb.Attributes) bool {
-	a, changed := row.GetAttributes(), row.GetSync()
-	return changed.GetTagsAt() == 0 && !slices.EqualFunc(a.GetTags(), said.Tags, (*metapb.KV).EqualVT) ||
-		changed.GetHoldAt() == 0 && a.GetLegalHold() != said.LegalHold ||
-		changed.GetRetentionAt() == 0 && (a.GetLockMode() != said.LockMode || a.GetLockUntilMs() != said.LockUntilMs)
+	a := row.GetAttributes()
+	tags, hold, retention := rangestate.ClientChanges(row)
+	return tags == 0 && !slices.EqualFunc(a.GetTags(), said.Tags, (*metapb.KV).EqualVT) ||
+		hold == 0 && a.GetLegalHold() != said.LegalHold ||
+		retention == 0 && (a.GetLockMode() != said.LockMode || a.GetLockUntilMs() != said.LockUntilMs)
 }
 
 // checksumsOf returns the checksum in the headers of a whole version, if there is one.

@@ -1,113 +1,340 @@
 package importer
 
 import (
+	"cmp"
 	"context"
+	"fmt"
 	"net/http"
 	"sync"
+	"time"
 
 	"golang.org/x/sync/errgroup"
 
 	"cairn/cluster/rangestate"
 	"cairn/proto/metapb"
+	"cairn/s3api/objects"
 	"cairn/storage"
 	"cairn/storage/errs"
 )
 
-// comparison is what a pass finds out about a bucket, or about one page of it.
-type comparison struct {
+const (
+	compareTries = 6 // of a page, while an operator waits for the result
+
+	whyChanging  = "it keeps changing in the old store: a client still writes there"
+	whyLateRules = "its lifecycle rules were changed in the old store after clients had switched"
+)
+
+// Compare implements Operations.
+func (s *Service) Compare(ctx context.Context, progress func(Count)) (*Report, error) {
+	j, err := s.job(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if j.Phase != Running && j.Phase != Blocked && j.Phase != Finishing {
+		return nil, errs.Newf(errs.InvalidState, "import", "", "the import is %s, so the stores cannot be compared: see 'cairn import status'", j.Phase)
+	}
+	var before Count // of the buckets that are done
+	report, err := s.compareAll(ctx, j, func(row *bucketRow) (*findings, error) {
+		c := &comparison{s: s, job: j, row: row}
+		c.persist = func(ctx context.Context, step func(context.Context) error) error {
+			if progress != nil {
+				progress(Count{before.Versions + c.found.listed.Versions, before.Bytes + c.found.listed.Bytes})
+			}
+			for try := 1; ; try++ {
+				err := step(ctx)
+				if !temporary(err) && !errs.Is(err, errs.Unavailable) || try == compareTries || !sleep(ctx, waitMin<<(try-1), nil) {
+					return err
+				}
+			}
+		}
+		defer func() { before.addAll(c.found.listed) }()
+		return c.run(ctx)
+	})
+	if fromSource(err) {
+		return nil, errs.New(errs.Unavailable, "import", "", "the stores cannot be compared: "+explain(err))
+	} else if err != nil {
+		return nil, err
+	}
+	notes, err := get[Notes](ctx, s, notesKey)
+	if notes != nil {
+		report.Notes = *notes
+	}
+	return report, err
+}
+
+// compareAll returns the report on all buckets, each of which it passes to compare.
+func (s *Service) compareAll(ctx context.Context, j *job, compare func(*bucketRow) (*findings, error)) (*Report, error) {
+	src, err := s.source(ctx)
+	if err != nil {
+		return nil, err
+	}
+	begun, others, err := s.newBuckets(ctx, src, j)
+	if err != nil {
+		return nil, err
+	}
+	counts, err := src.usage(ctx)
+	if err != nil {
+		return nil, err
+	}
+	report := &Report{Endpoint: j.Endpoint, Time: s.cfg.Now().UTC().Truncate(time.Second), Buckets: []BucketReport{}, Limits: limitsOf(j.Product)}
+	for _, name := range others {
+		if j.Switched {
+			report.Problems.add(Problem{Kind: ProblemLate, Bucket: name, Why: "the bucket was created in the old store after clients had switched"})
+		} else {
+			report.Problems.add(Problem{Kind: ProblemMissing, Bucket: name, Why: "the bucket has not been imported yet"})
+		}
+	}
+	for _, row := range begun {
+		if row.Skipped != "" {
+			report.Problems.add(Problem{Kind: ProblemUnsupported, Bucket: row.Name, Why: row.Skipped})
+			continue
+		}
+		found, err := compare(row)
+		if err != nil {
+			return nil, err
+		}
+		report.Buckets = append(report.Buckets, BucketReport{row.Name, found.Verified})
+		report.Total.addAll(&found.Verified)
+		report.Problems.addAll(&found.problems)
+		counts.check(row.Name, found, cmp.Or(row.CutoffMS, j.CutoffMS), report)
+	}
+	if limit := counts.limit(); limit != "" {
+		report.Limits = append(report.Limits, limit)
+	}
+	return report, nil
+}
+
+// findings is what a comparison finds out about a bucket, or about a part of it.
+type findings struct {
 	Verified
 	problems Problems
-	// unsettled means that the old store has changed since the last pass, so that another one may find fewer problems.
+	listed   Count // versions that the old store has, without delete markers
+	// As MinIO counts them: keys, and versions or delete markers. Both include what a read has found, or what
+	// the old store may have counted before it was deleted.
+	keys, entries int64
+	// unsettled means that one of the stores has changed, so that another comparison may find fewer problems.
 	unsettled bool
-	last      *round // the last attempt to copy
 }
 
-func (c *comparison) addAll(o *comparison) {
-	c.Verified.addAll(&o.Verified)
-	c.problems.addAll(&o.problems)
-	c.unsettled = c.unsettled || o.unsettled
+func (f *findings) addAll(o *findings) {
+	f.Verified.addAll(&o.Verified)
+	f.problems.addAll(&o.problems)
+	f.listed.addAll(o.listed)
+	f.keys, f.entries, f.unsettled = f.keys+o.keys, f.entries+o.entries, f.unsettled || o.unsettled
 }
 
-// deleted handles a version that only cairn still has.
-func (p *pass) deleted(ctx context.Context, found *comparison, key string, row *metapb.ObjectRow) error {
-	problem := Problem{Kind: ProblemDeleted, Bucket: p.row.Name, Key: key, VersionID: row.Origin.VersionId, Why: "it was deleted in the old store, and cairn keeps its copy"}
-	if rangestate.Remote(row) {
-		found.NotCopied.add(int64(row.Size))
-		problem.Kind, problem.Why = ProblemUnreadable, "it has disappeared from the old store before it was copied"
-	} else if p.job.Finish.RemoveDeleted {
-		err := p.forget(ctx, p.bucket, key, row, true)
-		if !errs.Is(err, errs.ObjectLocked) {
+// see counts an entry that the old store has, or had.
+func (f *findings) see(e *entry, exists bool) {
+	if exists && !e.marker {
+		f.listed.add(e.size)
+	}
+	if e.latest {
+		f.keys++
+	}
+	f.entries++
+}
+
+// tally collects the findings of concurrent checks.
+type tally struct {
+	mu sync.Mutex
+	findings
+}
+
+// count adds what check finds out about an entry, and the problem that it returns, if any.
+func (t *tally) count(bucket string, e *entry, check func(*findings) (kind, why string, err error)) error {
+	one := &findings{}
+	kind, why, err := check(one)
+	if kind != "" {
+		one.problems.add(e.problem(kind, bucket, why))
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.addAll(one)
+	return err
+}
+
+// comparison compares a bucket once.
+type comparison struct {
+	s   *Service
+	job *job
+	row *bucketRow
+	// persist runs a step, and repeats it after errors that may end.
+	persist func(context.Context, func(context.Context) error) error
+	// copies is the last attempt to copy the versions; nil: the copy is still under way.
+	copies *round
+	// mends lets the comparison import the versions that the passes have missed, and do what the operator has asked for.
+	// If it changes anything, its findings are unsettled. nil: it changes nothing.
+	mends *FinishOptions
+
+	bucket *objects.Bucket
+	found  findings
+	cross  crosscheck
+}
+
+func (c *comparison) cutoffMS() int64 {
+	if shared(c.bucket) {
+		return c.job.CutoffMS
+	}
+	return cmp.Or(c.row.CutoffMS, c.job.CutoffMS)
+}
+
+// early reports whether an entry was certainly written before clients had switched.
+func (c *comparison) early(src *source, e *entry) bool {
+	return c.cutoffMS() != 0 && !src.late(e, c.cutoffMS()-skewMinMS)
+}
+
+func (c *comparison) mergesLate() bool { return c.mends != nil && c.mends.MergeLate }
+
+func (c *comparison) run(ctx context.Context) (*findings, error) {
+	b, err := c.s.cfg.Objects.ImportedBucket(ctx, c.row.Name)
+	if c.bucket = &b; err == nil && b.Import != nil {
+		if err = c.compare(ctx); err == nil {
+			return &c.found, nil
+		}
+	}
+	if err != nil && !bucketGone(err) {
+		return nil, err
+	}
+	left, err := c.s.remote(ctx, 0)
+	c.found = findings{Verified: Verified{NotCopied: left[b.ID]}}
+	c.found.problems.add(Problem{Kind: ProblemDiffers, Bucket: c.row.Name, Why: "the bucket was deleted in one of the stores, so they cannot be compared"})
+	return &c.found, err
+}
+
+func (c *comparison) compare(ctx context.Context) error {
+	for p := (&scan{s: c.s, bucket: c.bucket, at: &cursor{}, metadata: true}); !p.done; {
+		if err := c.persist(ctx, func(ctx context.Context) error { return c.compareNext(ctx, p) }); err != nil {
 			return err
 		}
-		problem.Why = "it was deleted in the old store, and a lock protects its copy in cairn"
 	}
-	found.problems.add(problem)
+	if err := c.crosscheck(ctx); err != nil {
+		return err
+	}
+	return c.persist(ctx, func(ctx context.Context) error {
+		src, err := c.s.source(ctx)
+		if err != nil || c.bucket.Import.OwnLifecycle || c.job.Phase == Finishing && c.job.Finish.MergeLate {
+			return err
+		}
+		hash, err := src.lifecycle(ctx, c.row.Name)
+		if err == nil && c.row.lateRules(hash) {
+			c.found.problems.add(Problem{Kind: ProblemLate, Bucket: c.row.Name, Why: whyLateRules})
+		}
+		return err
+	})
+}
+
+// prepare makes a merge a part of the comparison.
+func (c *comparison) prepare(m *merge) *merge {
+	m.checks = true
+	m.admits = func(i int) bool {
+		return c.mergesLate() || c.mends != nil && c.early(m.src, &m.page.entries[i]) && !m.rivals[i]
+	}
+	return m
+}
+
+// compareNext accounts for the next page of the listing, and for the rows that belong to it. After an error, nothing
+// has been counted.
+func (c *comparison) compareNext(ctx context.Context, p *scan) error {
+	m, err := p.next(ctx)
+	if err != nil {
+		return err
+	}
+	t := &tally{}
+	c.prepare(m).unlisted = func(ctx context.Context, key string, row *metapb.ObjectRow, exists bool) error {
+		e := entryOf(key, row)
+		return t.count(c.row.Name, &e, func(found *findings) (kind, why string, err error) {
+			if found.see(&e, exists); !exists {
+				return c.compareDeleted(ctx, key, row, found)
+			}
+			if !rangestate.Remote(row) { // otherwise, it is a problem anyway
+				c.cross.unlisted(e)
+			}
+			return c.compareKnown(ctx, m.src, &e, row, found)
+		})
+	}
+	if err := p.merge(ctx, m); err != nil {
+		return err
+	}
+	if len(m.page.entries) > 0 { // a listing with metadata needs no reads, so one for each page checks it
+		m.page.entries[0].said = nil
+	}
+	if err := c.account(ctx, m, t, func(int) bool { return true }); err != nil {
+		return err
+	}
+	p.advance(m)
 	return nil
 }
 
-// compare accounts for every entry of a page that has been merged.
-func (p *pass) compare(ctx context.Context, m *merge, found *comparison) error {
-	var mu sync.Mutex
-	checks, checking := errgroup.WithContext(ctx)
+// account checks some entries of a page that has been merged, and adds the results to the findings together with t.
+func (c *comparison) account(ctx context.Context, m *merge, t *tally, wanted func(i int) bool) error {
+	checks, ctx := errgroup.WithContext(ctx)
 	checks.SetLimit(headsAtOnce)
 	for i := range m.page.entries {
-		e, row := &m.page.entries[i], m.rows[i]
-		count := func(one *comparison, kind, why string, err error) error {
-			mu.Lock()
-			defer mu.Unlock()
-			if found.addAll(one); kind != "" {
-				found.problems.add(e.problem(kind, p.row.Name, why))
-			}
-			return err
+		e := &m.page.entries[i]
+		if !wanted(i) {
+			continue
 		}
 		checks.Go(func() error {
-			one := &comparison{}
-			if row == nil {
-				kind, why, err := p.compareNew(checking, e, m.results[i], one)
-				return count(one, kind, why, err)
-			}
-			kind, why, err := p.compareKnown(checking, m.src, e, row, one)
-			return count(one, kind, why, err)
+			return t.count(c.row.Name, e, func(found *findings) (kind, why string, err error) {
+				if found.see(e, true); m.rows[i] == nil {
+					return c.compareNew(ctx, m, i, found)
+				}
+				return c.compareKnown(ctx, m.src, e, m.rows[i], found)
+			})
 		})
 	}
-	return checks.Wait()
+	if err := checks.Wait(); err != nil {
+		return err
+	}
+	for i := range m.page.entries {
+		if m.rows[i] == nil {
+			c.cross.account(&m.page.entries[i])
+		}
+	}
+	c.found.addAll(&t.findings)
+	return nil
+}
+
+// compareDeleted accounts for a version that only cairn still has. It returns its problem, if there is one.
+func (c *comparison) compareDeleted(ctx context.Context, key string, row *metapb.ObjectRow, found *findings) (kind, why string, err error) {
+	switch {
+	case rangestate.Remote(row):
+		found.NotCopied.add(int64(row.Size))
+		return ProblemUnreadable, "it has disappeared from the old store before it was copied", nil
+	case c.copies == nil || !c.job.Finish.RemoveDeleted:
+		return ProblemDeleted, "it was deleted in the old store, and cairn keeps its copy", nil
+	case c.mends != nil:
+		if err := c.s.forget(ctx, c.bucket, key, row, true); !errs.Is(err, errs.ObjectLocked) {
+			found.unsettled = true
+			return "", "", err
+		}
+	}
+	return ProblemDeleted, "it was deleted in the old store, and a lock protects its copy in cairn", nil
 }
 
 // compareKnown accounts for an entry that has a row. It returns its problem, if there is one.
-func (p *pass) compareKnown(ctx context.Context, src *source, e *entry, row *metapb.ObjectRow, found *comparison) (kind, why string, err error) {
+func (c *comparison) compareKnown(ctx context.Context, src *source, e *entry, row *metapb.ObjectRow, found *findings) (kind, why string, err error) {
 	switch {
 	case !e.same(row):
-		return ProblemDiffers, "its size, date or ETag in the old store has changed since it was imported", nil
+		return ProblemDiffers, "its size or ETag in the old store has changed since it was imported", nil
 	case e.marker:
 		found.Markers++
 		return "", "", nil
 	case rangestate.Remote(row):
-		id := copyID{p.bucket.ID, storage.Key(e.key), row.Seq}
 		found.NotCopied.add(e.size)
-		found.unsettled = p.check.last.why[id] == nil && len(p.check.last.why) < failuresKept
-		if kind, why = e.obstacle(src); kind == "" {
-			kind, why = p.check.last.problemOf(id)
+		kind, why = e.obstacle(src)
+		if c.copies == nil {
+			return cmp.Or(kind, ProblemMissing), cmp.Or(why, "its data has not been copied yet"), nil
+		}
+		id := copyID{c.bucket.ID, storage.Key(e.key), row.Seq}
+		if found.unsettled = c.copies.why[id] == nil && len(c.copies.why) < failuresKept; kind == "" {
+			kind, why = c.copies.problemOf(id)
 		}
 		return kind, why, nil
 	}
 	if e.said == nil || outdated(row, e.said) {
-		a, err := src.head(ctx, src.refOf(p.row.Name, e.key, row))
-		switch {
-		case hasStatus(err, http.StatusBadRequest) && row.Attributes.GetEncryption().GetMode() == metapb.Encryption_SSE_C: // only its client can read its metadata
-		case err == nil && !a.is(row) && a.marked(): // a client has just replaced it in cairn
-		case hasStatus(err, http.StatusNotFound), err == nil && !a.mayBe(row):
-			found.unsettled = true
-			kind, why = ProblemDiffers, whyChanging
-		case temporary(err):
+		if kind, why, err = c.compareProperties(ctx, src, e, row, found); err != nil {
 			return "", "", err
-		case err != nil:
-			kind, why = ProblemDiffers, "its tags and locks cannot be compared: "+explain(err)
-		default:
-			if err := p.describe(ctx, src, p.bucket, row, a); errs.Is(err, errs.InvalidRequest) {
-				kind, why = ProblemDiffers, err.Error()
-			} else if err != nil {
-				return "", "", err
-			}
 		}
 	}
 	switch row.Origin.Proof {
@@ -122,24 +349,83 @@ func (p *pass) compareKnown(ctx context.Context, src *source, e *entry, row *met
 	return kind, why, nil
 }
 
-const whyChanging = "it keeps changing in the old store: a client still writes there"
+// compareProperties reads a version that has been copied, and compares its tags and locks.
+func (c *comparison) compareProperties(ctx context.Context, src *source, e *entry, row *metapb.ObjectRow, found *findings) (kind, why string, err error) {
+	var said *metapb.Attributes
+	a, err := src.head(ctx, src.refOf(c.row.Name, e.key, row))
+	switch {
+	case hasStatus(err, http.StatusBadRequest) && row.Attributes.GetEncryption().GetMode() == metapb.Encryption_SSE_C: // only its client can read its metadata
+		return "", "", nil
+	case err == nil && !a.is(row) && a.marked(): // a client has just replaced it in cairn
+		return "", "", nil
+	case hasStatus(err, http.StatusNotFound), err == nil && !a.mayBe(row):
+		found.unsettled = true
+		return ProblemDiffers, whyChanging, nil
+	case err == nil:
+		said, err = src.attributes(ctx, a)
+	}
+	switch {
+	case temporary(err):
+		return "", "", err
+	case err != nil:
+		return ProblemDiffers, "its tags and locks cannot be compared: " + explain(err), nil
+	case !outdated(row, said):
+		return "", "", nil
+	}
+	// A client may have changed them in cairn since the row was read.
+	if row, err = c.s.version(ctx, c.bucket, storage.Key(e.key), row.Seq); err != nil || row.GetOrigin() == nil || !outdated(row, said) {
+		return "", "", err
+	}
+	switch {
+	case shared(c.bucket):
+		return ProblemMissing, "a change of its tags or locks has not been imported yet", nil
+	case c.mergesLate():
+		found.unsettled = true
+		if err := c.s.amend(ctx, c.bucket, e.key, row, &metapb.AmendImportOp{Describe: said}); !errs.Is(err, errs.InvalidRequest) {
+			return "", "", err
+		}
+		fallthrough
+	case c.copies != nil && c.job.Finish.MergeLate:
+		return ProblemDiffers, "it has other locks in the old store, which cairn cannot apply: its COMPLIANCE retention is longer, or its bucket has no object lock", nil
+	}
+	return ProblemLate, "its tags or locks were changed in the old store after clients had switched", nil
+}
 
 // compareNew accounts for an entry without a row, by its range's result. It returns its problem, if there is one.
-func (p *pass) compareNew(ctx context.Context, e *entry, res *metapb.RangeResult, found *comparison) (kind, why string, err error) {
+func (c *comparison) compareNew(ctx context.Context, m *merge, i int, found *findings) (kind, why string, err error) {
+	e, res := &m.page.entries[i], m.results[i]
+	replaced := res.GetImported() == metapb.ImportOutcome_IMPORT_REPLACED
+	if e.unfit() == "" && !e.marker && (res == nil || replaced && m.src.late(e, c.cutoffMS())) {
+		writer, err := m.writer(ctx, e)
+		if err != nil {
+			return "", "", err
+		}
+		replaced = writer != metapb.ImportEntry_CLIENT
+	}
 	switch {
-	case res == nil:
+	case e.unfit() != "":
 		kind, why = ProblemUnsupported, e.unfit()
-	case !res.Ok:
-		kind, why = ProblemDiffers, res.Detail
-	case res.Imported == metapb.ImportOutcome_IMPORT_KNOWN:
+	case replaced, res.GetImported() == metapb.ImportOutcome_IMPORT_KNOWN:
 		found.Changed++
 		return "", "", nil
+	case res == nil:
+		kind, why = ProblemMissing, "cairn lacks it, and cannot tell whether a client has deleted it: finish the upgrade with 'cairn cluster finalize'"
+	case !res.Ok:
+		kind, why = ProblemDiffers, res.Detail
 	case res.Imported == metapb.ImportOutcome_IMPORT_DOUBTFUL:
-		return p.compareDoubtful(ctx, e, found)
-	default:
+		return c.compareDoubtful(ctx, m.src, e, found)
+	case res.Imported != metapb.ImportOutcome_IMPORT_LACKING && res.Imported != metapb.ImportOutcome_IMPORT_REPLACED:
 		kind, why, found.unsettled = ProblemDiffers, whyChanging, true
+	case shared(c.bucket) && !m.src.late(e, c.cutoffMS()):
+		kind, why = ProblemMissing, "it has not been imported yet"
+	case c.early(m.src, e) && !m.rivals[i]:
+		kind, why = ProblemMissing, "the old store has left it out of an earlier listing: 'cairn import finish' imports it"
+	case e.marker:
+		kind, why = ProblemLate, "a client or a lifecycle rule has added this delete marker in the old store after clients had switched"
+	default:
+		kind, why = ProblemLate, fmt.Sprintf("it was written to the old store after clients had switched (%s)", time.UnixMilli(e.modifiedMS).UTC().Format(time.RFC3339))
 	}
-	if !e.marker {
+	if !e.marker && kind != ProblemLate { // a late version is no part of the import
 		found.NotCopied.add(e.size)
 	}
 	return kind, why, nil
@@ -147,9 +433,9 @@ func (p *pass) compareNew(ctx context.Context, e *entry, res *metapb.RangeResult
 
 // compareDoubtful accounts for an entry that may be the copy of a write in cairn. That matters only if clients of the
 // two stores see different states of its key.
-func (p *pass) compareDoubtful(ctx context.Context, e *entry, found *comparison) (kind, why string, err error) {
+func (c *comparison) compareDoubtful(ctx context.Context, src *source, e *entry, found *findings) (kind, why string, err error) {
 	key := []byte(e.key)
-	rows, _, err := p.cfg.Meta.Versions(ctx, p.bucket.ID, rangestate.Before(key), &metapb.VersionPos{Key: key}, 1)
+	rows, _, err := c.s.cfg.Meta.Versions(ctx, c.bucket.ID, rangestate.Before(key), &metapb.VersionPos{Key: key}, 1)
 	if err != nil {
 		return "", "", err
 	}
@@ -158,7 +444,7 @@ func (p *pass) compareDoubtful(ctx context.Context, e *entry, found *comparison)
 		found.Changed++
 		return "", "", nil
 	}
-	if behind, err := p.behind(ctx, e, rows[0].Row); behind || err != nil {
+	if behind, err := c.behind(ctx, src, e, rows[0].Row); behind || err != nil {
 		found.Changed++
 		return "", "", err
 	}
@@ -170,18 +456,23 @@ func (p *pass) compareDoubtful(ctx context.Context, e *entry, found *comparison)
 
 // behind reports whether the old store's latest version of a key comes before cairn's newest row: that is dated later,
 // is still on its way there, or has arrived since the listing.
-func (p *pass) behind(ctx context.Context, e *entry, newest *metapb.ObjectRow) (bool, error) {
-	src, err := p.source(ctx)
-	if err != nil || newest.ModifiedMs >= e.modifiedMS-src.skewMS.Load() {
+func (c *comparison) behind(ctx context.Context, src *source, e *entry, newest *metapb.ObjectRow) (bool, error) {
+	if newest.ModifiedMs >= e.modifiedMS-src.skewMS.Load() {
+		return true, nil
+	}
+	row, err := c.s.row(ctx, c.bucket, storage.Key(e.key), "")
+	if err != nil || row.GetSeq() != newest.Seq {
 		return true, err
 	}
-	row, err := p.Service.row(ctx, p.bucket, storage.Key(e.key), "")
-	if err != nil || row.GetSeq() != newest.Seq || row.GetSync().GetStatus() == metapb.ReplicationStatus_PENDING || row.GetSync().GetStatus() == metapb.ReplicationStatus_FAILED {
-		return true, err
-	}
-	a, err := src.head(ctx, ref{bucket: p.row.Name, key: e.key})
-	if temporary(err) {
+	a, err := src.head(ctx, ref{bucket: c.row.Name, key: e.key})
+	switch status := row.GetSync().GetStatus(); {
+	case temporary(err):
 		return false, err
+	case err == nil && a.markedSeq() > row.Seq: // a restore has lost that write, or a client has made it just now
+		now, err := c.s.row(ctx, c.bucket, storage.Key(e.key), "")
+		return now.GetSeq() != row.Seq, err
+	case row.Origin == nil && (status == metapb.ReplicationStatus_PENDING || status == metapb.ReplicationStatus_FAILED):
+		return true, nil
 	}
 	return err == nil && (e.marker || a.etag() != e.etag), nil
 }

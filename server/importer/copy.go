@@ -86,7 +86,7 @@ func (s *Service) copy(ctx context.Context, b *objects.Bucket, key storage.Key, 
 	if t.arrival != nil {
 		_ = t.arrival.Abort(ctx) // otherwise, the end of the import does
 	}
-	if b.Import.GetState() == metapb.BucketImport_SHARED {
+	if shared(b) {
 		if err := s.refresh(ctx, src, b, key, rangestate.IDOf(row).String()); err != nil {
 			return err
 		}

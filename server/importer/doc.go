@@ -6,7 +6,12 @@
 //
 // Until the operator says that all clients have switched, some may still write to the old store. So every request first
 // looks there for its key, or for its page of a listing (look.go). Data that has not been copied is read from the old
-// store, and copied next. New writes go back to the old store by a replication rule that sends no permanent deletes.
+// store, and copied next. New writes go back to the old store by a replication rule, with a guard that checks
+// each of them (writeback.go).
+//
+// After that, one last pass imports what was written before the cutoff. Later changes in the old store are reported,
+// and merged only on request. The report comes from a comparison that changes nothing (compare.go). It does not trust
+// the listing that the passes use, and checks it against other sources (crosscheck.go).
 //
 // The old store is never trusted with a delete: if it lacks a version that cairn has copied, the copy stays and is
 // reported. Otherwise, an operator who empties the old store too early would empty cairn as well.

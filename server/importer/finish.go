@@ -10,19 +10,21 @@ import (
 
 	"cairn/proto/metapb"
 	"cairn/s3api/objects"
-	"cairn/server/importer/carry"
 	"cairn/storage/errs"
 )
 
 // comparisonsMax is how often a bucket is compared while it keeps changing.
 const comparisonsMax = 4
 
+// mergesLate reports whether the operator has asked for the late changes of the old store.
+func (w *work) mergesLate() bool { return w.job.Phase == Finishing && w.job.Finish.MergeLate }
+
 // finish copies the rest and compares the stores. If the result allows it, a second turn releases the buckets.
 func (w *work) finish(ctx context.Context) error {
 	if w.job.Verified {
 		return w.end(ctx, Finished)
 	}
-	if err := w.listAll(ctx, func(b *metapb.BucketImport) bool { return !b.Indexed }); err != nil {
+	if err := w.listAll(ctx); err != nil {
 		return err
 	}
 	report, err := w.verify(ctx)
@@ -86,61 +88,35 @@ func (w *work) reportUnseen(ctx context.Context, report *Report, buckets []*obje
 	return w.putReport(ctx, w.job.Turn, *report)
 }
 
-// verify copies the rest and compares all buckets.
+// verify copies the rest and compares all buckets. The report comes from comparisons that have changed nothing.
 func (w *work) verify(ctx context.Context) (*Report, error) {
 	last, err := w.copyRest(ctx)
 	if err != nil {
 		return nil, err
 	}
-	begun, err := all[bucketRow](ctx, w.Service, bucketPrefix)
-	if err != nil {
-		return nil, err
-	}
-	report := &Report{Endpoint: w.job.Endpoint, Time: w.cfg.Now().UTC().Truncate(time.Second)}
-	for _, row := range begun {
-		if row.Skipped != "" {
-			report.Problems.add(Problem{Kind: ProblemUnsupported, Bucket: row.Name, Why: row.Skipped})
-			continue
-		}
-		var found *comparison
+	return w.compareAll(ctx, w.job, func(row *bucketRow) (found *findings, err error) {
 		for n := 1; ; n++ {
-			if found, err = w.compareBucket(ctx, row, last); err != nil {
+			c := &comparison{s: w.Service, job: w.job, row: row, persist: w.persistPage, copies: last}
+			if n < comparisonsMax {
+				c.mends = &w.job.Finish
+			}
+			done := w.does(listing, "comparing "+row.Name)
+			found, err = c.run(ctx)
+			if done(); err != nil {
 				return nil, err
 			}
 			if !found.unsettled || n == comparisonsMax {
-				break
+				if row.Verified = &found.Verified; found.listed.Versions > 0 {
+					row.Listed = found.listed
+				}
+				return found, w.put(ctx, w.job.Turn, bucketPrefix+row.Name, row)
 			}
 			sleep(ctx, waitMin, nil)
 			if last, err = w.copyRest(ctx); err != nil {
 				return nil, err
 			}
 		}
-		row.Verified = &found.Verified
-		if err := w.put(ctx, w.job.Turn, bucketPrefix+row.Name, row); err != nil {
-			return nil, err
-		}
-		report.Total.addAll(row.Verified)
-		report.Problems.addAll(&found.problems)
-	}
-	return report, nil
-}
-
-// compareBucket compares a bucket once. last is the last attempt to copy its versions.
-func (w *work) compareBucket(ctx context.Context, row *bucketRow, last *round) (*comparison, error) {
-	b, err := w.cfg.Objects.ImportedBucket(ctx, row.Name)
-	found := &comparison{last: last}
-	if err == nil && b.Import != nil {
-		if err = (&pass{work: w, bucket: &b, row: row, check: found}).run(ctx); err == nil {
-			return found, nil
-		}
-	}
-	if err != nil && !bucketGone(err) {
-		return nil, err
-	}
-	left, err := w.remote(ctx, 0)
-	found = &comparison{Verified: Verified{NotCopied: left[b.ID]}}
-	found.problems.add(Problem{Kind: ProblemDiffers, Bucket: row.Name, Why: "the bucket was deleted in one of the stores, so they cannot be compared"})
-	return found, err
+	})
 }
 
 // close keeps further versions of the old store out of all buckets, and returns these.
@@ -175,7 +151,7 @@ func (w *work) end(ctx context.Context, phase Phase) error {
 			return err
 		}
 		if phase == Finished {
-			if err := w.carryLifecycle(ctx, b.Name); err != nil {
+			if err := w.carryLifecycle(ctx, b); err != nil {
 				return err
 			}
 		}
@@ -198,21 +174,4 @@ func (w *work) forgetRemote(ctx context.Context, b *objects.Bucket) error {
 		return ctx.Err()
 	})
 	return errors.Join(removals.Wait(), err)
-}
-
-// carryLifecycle gives a bucket its lifecycle rules. The notes have counted them since the start.
-func (w *work) carryLifecycle(ctx context.Context, bucket string) error {
-	src, err := w.source(ctx)
-	if err != nil {
-		return err
-	}
-	return w.note(ctx, func(notes *Notes) error {
-		imported := notes.Imported
-		notes.Imported = nil
-		err := w.carry(notes, func(c *carry.Carrier) ([]carry.Item, error) { return c.Lifecycle(ctx, src.link, bucket) })
-		if notes.Imported = imported; bucketGone(err) {
-			return nil
-		}
-		return err
-	})
 }

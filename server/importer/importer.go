@@ -56,7 +56,8 @@ type knownSource struct {
 	at time.Time
 }
 
-// sourceAge is how long a node keeps using the old store's settings.
+// sourceAge is how long a node keeps using the old store's settings. It is shorter than skewMinMS, so every node knows
+// a cutoff before its time has come.
 const sourceAge = time.Second
 
 // source returns the old store of the running import.
@@ -72,16 +73,17 @@ func (s *Service) source(ctx context.Context) (*source, error) {
 	if err != nil {
 		return nil, err
 	}
+	j, err := s.job(ctx)
+	if err != nil {
+		return nil, err
+	}
 	now := &knownSource{at: time.Now()}
 	if last != nil && last.link == link {
 		now.source = last.source
 	} else {
-		j, err := s.job(ctx)
-		if err != nil {
-			return nil, err
-		}
 		now.source = newSource(link, j.Product, s.cfg.Meta.NowMS)
 	}
+	now.cutoffMS.Store(j.CutoffMS)
 	s.known.Store(now)
 	return now.source, nil
 }

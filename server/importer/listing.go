@@ -43,6 +43,9 @@ type entry struct {
 type position struct {
 	Key     string `json:"key,omitempty"` // as the old store has returned it, which may be more than a key
 	Version string `json:"version,omitempty"`
+
+	token string    // continues a listing of objects, instead of Key
+	last  [2]string // key and ID of the entry before it, which some stores repeat
 }
 
 // query selects a page of a listing.
@@ -51,6 +54,7 @@ type query struct {
 	after                     position
 	max                       int
 	metadata                  bool // include entry.said, if the store can
+	objects                   bool // list the current objects instead of the versions
 }
 
 // page is the result of a query.
@@ -78,6 +82,7 @@ type listDocument struct {
 	IsTruncated                        bool
 	EncodingType                       string
 	NextKeyMarker, NextVersionIdMarker string
+	NextContinuationToken              string
 	Prefixes                           []string      `xml:"CommonPrefixes>Prefix"`
 	Elements                           []listElement `xml:",any"` // keeps the order of versions and delete markers
 }
@@ -98,7 +103,7 @@ type listElement struct {
 
 // list returns a page of versions. A store without versions lists its objects instead.
 func (src *source) list(ctx context.Context, q query) (*page, error) {
-	plain := src.noVersions.Load()
+	plain := q.objects || src.noVersions.Load()
 	q.metadata = q.metadata && src.product == carry.MinIO
 	p, doc := &page{listedMS: src.nowMS()}, &listDocument{}
 	err := src.decode(ctx, &site.Request{Bucket: q.bucket, Query: q.encode(plain)}, doc)
@@ -119,10 +124,48 @@ func (src *source) list(ctx context.Context, q query) (*page, error) {
 	if err := p.fill(doc, plain); err != nil {
 		return nil, sourceError{&malformedError{err}}
 	}
-	if p.next != nil && (*p.next == q.after || p.next.Key == "") {
+	if p.next != nil && q.objects {
+		p.next.token = doc.NextContinuationToken
+	}
+	if n := len(p.entries); p.next != nil && n > 0 {
+		p.next.last = [2]string{p.entries[n-1].key, p.entries[n-1].id}
+	}
+	if len(p.entries) > 0 && q.after.last[0] != "" && q.after.last == [2]string{p.entries[0].key, p.entries[0].id} {
+		p.entries = p.entries[1:]
+	}
+	if p.next != nil && (*p.next == q.after || p.next.Key == "" && p.next.token == "") {
 		return nil, sourceError{&malformedError{errors.New("the listing does not advance")}}
 	}
+	// Without a cached listing, MinIO stops after max-keys objects, including some before the marker, and reports the end.
+	if p.next == nil && !plain && src.product == carry.MinIO && q.after.Key != "" && !strings.HasSuffix(q.after.Key, minioNewListing) {
+		if i := strings.LastIndex(q.after.Key, minioTag); i >= 0 {
+			q.after.Key = q.after.Key[:i]
+		}
+		q.after.Key += minioNewListing
+		return src.list(ctx, q)
+	}
 	return p, nil
+}
+
+// MinIO appends a tag to the key in a marker, which names a cached listing or asks for a new one.
+const (
+	minioTag        = "[minio_cache:v2,"
+	minioNewListing = minioTag + "return:]"
+)
+
+// find returns the entry of the current version in an answer.
+func (src *source) find(ctx context.Context, a *answer) (entry, error) {
+	said := a.entry()
+	p, err := src.list(ctx, query{bucket: a.bucket, prefix: a.key, max: firstPage})
+	if err != nil {
+		return said, err
+	}
+	for _, e := range p.entries {
+		if e.key == said.key && e.id == said.id && !e.marker && e.size == said.size && max(e.modifiedMS-said.modifiedMS, said.modifiedMS-e.modifiedMS) < 1000 {
+			return e, nil
+		}
+	}
+	return said, nil
 }
 
 func (q *query) encode(plain bool) string {
@@ -137,7 +180,9 @@ func (q *query) encode(plain bool) string {
 	} else {
 		add("version-id-marker", q.after.Version)
 	}
-	add(keyAfter, q.after.Key)
+	if add("continuation-token", q.after.token); q.after.token == "" {
+		add(keyAfter, q.after.Key)
+	}
 	add("prefix", q.prefix)
 	add("delimiter", q.delimiter)
 	if q.metadata {
@@ -202,13 +247,13 @@ func (p *page) fill(doc *listDocument, plain bool) (err error) {
 // their order. Otherwise, the order of the listing counts, because dates may be equal.
 func (p *page) order() {
 	byKey := func(a, b entry) int { return strings.Compare(a.key, b.key) }
-	changes := 0
+	changes, rises := 0, false
 	for i := 1; i < len(p.entries); i++ {
-		if p.entries[i].marker != p.entries[i-1].marker {
-			changes++
+		if a, b := &p.entries[i-1], &p.entries[i]; a.marker != b.marker {
+			changes, rises = changes+1, a.key == b.key && b.modifiedMS > a.modifiedMS
 		}
 	}
-	apart := changes == 1 && !slices.IsSortedFunc(p.entries, byKey)
+	apart := changes == 1 && (rises || !slices.IsSortedFunc(p.entries, byKey))
 	slices.SortStableFunc(p.entries, func(a, b entry) int {
 		switch {
 		case a.key != b.key:
@@ -257,9 +302,15 @@ func (e *entry) unfit() string {
 	return ""
 }
 
-// same reports whether an imported row has the state that the listing shows.
+// same reports whether an imported row has the state that the listing shows. The date counts only for a current null
+// version, which may have been written again: the Versity gateway changes it when a version becomes noncurrent.
 func (e *entry) same(row *metapb.ObjectRow) bool {
-	return e.marker == row.DeleteMarker && e.etag == row.Etag && e.size == int64(row.Size) && e.modifiedMS == row.ModifiedMs
+	return e.marker == row.DeleteMarker && e.etag == row.Etag && e.size == int64(row.Size) && (e.modifiedMS == row.ModifiedMs || e.id != "" || !e.latest)
+}
+
+// entryOf returns the entry from which a row was imported.
+func entryOf(key string, row *metapb.ObjectRow) entry {
+	return entry{key: key, id: row.Origin.VersionId, marker: row.DeleteMarker, latest: row.NoncurrentMs == 0, modifiedMS: row.ModifiedMs, size: int64(row.Size), etag: row.Etag}
 }
 
 func (e *entry) problem(kind, bucket, why string) Problem {

@@ -81,7 +81,7 @@ func forClient(err error) error {
 
 // Look implements objects.OldStore.
 func (s *Service) Look(ctx context.Context, b *objects.Bucket, key storage.Key, version string, need objects.Need) error {
-	if b.Import.GetState() == metapb.BucketImport_SHARED {
+	if shared(b) {
 		if err := s.ask(ctx, b, need.Certain, func(ctx context.Context, src *source) error { return s.refresh(ctx, src, b, key, version) }); err != nil {
 			return err
 		}
@@ -144,14 +144,15 @@ func (s *Service) refresh(ctx context.Context, src *source, b *objects.Bucket, k
 	if err != nil || native && version != "" {
 		return err
 	}
+	askedMS := src.nowMS()
 	a, err := src.head(ctx, ref{b.Name, string(key), version})
 	switch e := response(err); {
 	case err == nil && native:
-		if echo, err := s.isEcho(ctx, src, b, a); echo || err != nil {
+		if echo, err := s.echoOf(ctx, src, b, a); echo != noEcho || err != nil {
 			return err
 		}
 	case err == nil && row != nil && a.is(row):
-		if !row.Origin.Described {
+		if cutoff := src.cutoffMS.Load(); !row.Origin.Described || cutoff != 0 && askedMS >= cutoff { // changes of tags have no date
 			return nil
 		}
 		return s.describe(ctx, src, b, row, a)
@@ -165,7 +166,9 @@ func (s *Service) refresh(ctx context.Context, src *source, b *objects.Bucket, k
 	case row == nil || native || !row.DeleteMarker && !rangestate.Remote(row):
 		return nil
 	}
-	err = s.walk(ctx, src, b, objects.Listing{Prefix: string(key), Versions: true, Max: 1}, func(through string) (bool, error) {
+	listed := false
+	saw := func(p *page) { listed = listed || len(p.entries) > 0 && p.entries[0].key == string(key) }
+	err = s.walkPages(ctx, src, b, objects.Listing{Prefix: string(key), Versions: true, Max: 1}, saw, func(through string) (bool, error) {
 		if through > string(key) {
 			return true, nil
 		}
@@ -175,7 +178,11 @@ func (s *Service) refresh(ctx context.Context, src *source, b *objects.Bucket, k
 	if hasStatus(err, http.StatusBadRequest) { // it cannot have such a key
 		return nil
 	}
-	return err
+	if err != nil || listed || a == nil {
+		return err
+	}
+	// MinIO serves K/x but does not list it while K has a version.
+	return s.newMerge(src, b, &page{entries: []entry{a.entry()}, listedMS: askedMS}, 0).add(ctx)
 }
 
 // Cover implements objects.OldStore.
@@ -191,6 +198,11 @@ func (s *Service) Cover(ctx context.Context, b *objects.Bucket, l objects.Listin
 
 // walk merges pages of the old store's listing until that is enough.
 func (s *Service) walk(ctx context.Context, src *source, b *objects.Bucket, l objects.Listing, enough func(string) (bool, error)) error {
+	return s.walkPages(ctx, src, b, l, func(*page) {}, enough)
+}
+
+// walkPages is walk, and calls saw with each page.
+func (s *Service) walkPages(ctx context.Context, src *source, b *objects.Bucket, l objects.Listing, saw func(*page), enough func(string) (bool, error)) error {
 	q := query{bucket: b.Name, prefix: l.Prefix, delimiter: l.Delimiter, after: position{Key: l.After}, max: min(max(l.Max+1, firstPage), pageMax)}
 	after := metapb.VersionPos{Key: []byte(l.After)} // the same position among the rows
 	if l.VersionAfter != "" {
@@ -212,6 +224,7 @@ func (s *Service) walk(ctx context.Context, src *source, b *objects.Bucket, l ob
 		if err != nil {
 			return err
 		}
+		saw(p)
 		seq, err := s.mergePage(ctx, src, b, l, p, &after)
 		if err != nil || p.next == nil {
 			return err

@@ -7,8 +7,8 @@ import (
 	"strings"
 
 	"golang.org/x/sync/errgroup"
-	"golang.org/x/sync/semaphore"
 
+	"cairn/cluster"
 	"cairn/cluster/rangestate"
 	"cairn/proto/metapb"
 	"cairn/s3api/objects"
@@ -30,21 +30,30 @@ type merge struct {
 	page   *page
 	// newerSeq is the number of the version before the page's first one, if both have the same key.
 	newerSeq uint64
-	// gone is called, one at a time, for a version that the old store no longer has and that is kept; nil: these are not
-	// looked for.
-	gone func(ctx context.Context, key string, row *metapb.ObjectRow) error
+	// admits reports whether the entry with this index may be imported.
+	admits func(i int) bool
+	// checks means that the merge is part of a comparison. It removes no row, and has results for the entries that it does
+	// not admit, except before format 4.
+	checks bool
+	// unlisted is called for a row that the page lacks and that is kept, with whether the old store still has the version.
+	// The calls are concurrent. nil: these rows are not looked for.
+	unlisted func(ctx context.Context, key string, row *metapb.ObjectRow, exists bool) error
 
 	index map[[2]string]int // of the entries, by key and ID
 	// For each entry:
 	rows    []*metapb.ObjectRow   // that was imported for it before; nil: none
+	rivals  []bool                // another null version was imported for its key
 	results []*metapb.RangeResult // of add; nil: it was not needed
 }
 
+// newMerge returns a merge that admits what clients have written before they switched. The bucket's last pass has
+// imported all of that.
 func (s *Service) newMerge(src *source, b *objects.Bucket, p *page, newerSeq uint64) *merge {
 	m := &merge{
 		s: s, src: src, bucket: b, page: p, newerSeq: newerSeq, index: make(map[[2]string]int, len(p.entries)),
-		rows: make([]*metapb.ObjectRow, len(p.entries)), results: make([]*metapb.RangeResult, len(p.entries)),
+		rows: make([]*metapb.ObjectRow, len(p.entries)), results: make([]*metapb.RangeResult, len(p.entries)), rivals: make([]bool, len(p.entries)),
 	}
+	m.admits = func(i int) bool { return shared(b) && !src.late(&p.entries[i], src.cutoffMS.Load()) }
 	p.entries = slices.DeleteFunc(p.entries, func(e entry) bool { // a version that moves while it is listed may appear twice
 		_, twice := m.index[[2]string{e.key, e.id}]
 		if !twice {
@@ -55,9 +64,14 @@ func (s *Service) newMerge(src *source, b *objects.Bucket, p *page, newerSeq uin
 	return m
 }
 
+// shared reports whether a bucket has not had its last pass yet.
+func shared(b *objects.Bucket) bool { return b.Import.GetState() == metapb.BucketImport_SHARED }
+
+// hasFormat4 reports whether the ranges can check entries, and the rows of the import can have all their fields.
+func (s *Service) hasFormat4() bool { return s.cfg.Meta.CommandVersion() >= uint32(cluster.Format4) }
+
 // see matches rows with the page's entries. The old store may have deleted the others.
 func (m *merge) see(ctx context.Context, rows []*metapb.KeyedRow) error {
-	one := semaphore.NewWeighted(1)
 	checks, ctx := errgroup.WithContext(ctx)
 	checks.SetLimit(headsAtOnce)
 	for _, r := range rows {
@@ -70,12 +84,13 @@ func (m *merge) see(ctx context.Context, rows []*metapb.KeyedRow) error {
 		case listed && m.page.entries[i].same(row):
 			m.rows[i] = row
 		case listed && row.NullVersion: // the range decides which one is newer
-		case listed && m.droppable(row):
+			m.rivals[i] = true
+		case listed && m.droppable(row) && !m.checks:
 			checks.Go(func() error { return m.s.forget(ctx, m.bucket, key, row, false) })
 		case listed:
 			m.rows[i] = row
-		case m.droppable(row) || m.gone != nil:
-			checks.Go(func() error { return m.missing(ctx, key, row, one) })
+		case m.droppable(row) || m.unlisted != nil:
+			checks.Go(func() error { return m.missing(ctx, key, row) })
 		}
 	}
 	return checks.Wait()
@@ -84,25 +99,25 @@ func (m *merge) see(ctx context.Context, rows []*metapb.KeyedRow) error {
 // droppable reports whether a row only reflects the old store, where clients may still delete. Then it follows a
 // delete, which loses nothing. Later, a missing version is a loss, and its row stays as the evidence.
 func (m *merge) droppable(row *metapb.ObjectRow) bool {
-	return m.bucket.Import.GetState() == metapb.BucketImport_SHARED && (row.DeleteMarker || rangestate.Remote(row))
+	return shared(m.bucket) && (row.DeleteMarker || rangestate.Remote(row))
 }
 
 // missing handles a row that the page lacks. The row may be newer than the page, so the old store is asked again.
-func (m *merge) missing(ctx context.Context, key string, row *metapb.ObjectRow, one *semaphore.Weighted) error {
+func (m *merge) missing(ctx context.Context, key string, row *metapb.ObjectRow) error {
 	_, err := m.src.head(ctx, m.src.refOf(m.bucket.Name, key, row))
-	switch e := response(err); {
+	e := response(err)
+	exists := e == nil || e.Status != http.StatusNotFound || row.DeleteMarker && e.Header.Get("X-Amz-Delete-Marker") == "true"
+	switch {
 	case temporary(err):
 		return err
-	case e == nil || e.Status != http.StatusNotFound || row.DeleteMarker && e.Header.Get("X-Amz-Delete-Marker") == "true":
+	case !exists && m.droppable(row) && m.checks: // the next pass removes it
 		return nil
-	case m.droppable(row):
+	case !exists && m.droppable(row):
 		return m.s.forget(ctx, m.bucket, key, row, false)
+	case m.unlisted == nil:
+		return nil
 	}
-	if err := one.Acquire(ctx, 1); err != nil {
-		return err
-	}
-	defer one.Release(1)
-	return m.gone(ctx, key, row)
+	return m.unlisted(ctx, key, row, exists)
 }
 
 // add proposes the versions of all keys that have an entry without a row.
@@ -112,7 +127,7 @@ func (m *merge) add(ctx context.Context) error {
 	for from, to := 0, 0; from < len(entries); from = to {
 		var run []int
 		for to = from; to < len(entries) && entries[to].key == entries[from].key; to++ {
-			if entries[to].unfit() == "" {
+			if entries[to].unfit() == "" && (m.rows[to] != nil || m.admits(to) || m.checks && m.s.hasFormat4()) {
 				run = append(run, to)
 			}
 		}
@@ -154,12 +169,14 @@ func (m *merge) writer(ctx context.Context, e *entry) (metapb.ImportEntry_Writer
 	case err != nil:
 		return 0, err
 	}
-	echo, err := m.s.isEcho(ctx, m.src, m.bucket, a)
+	echo, err := m.s.echoOf(ctx, m.src, m.bucket, a)
 	switch _, sure := plain.Marked(e.key, a.header); {
 	case err != nil:
 		return 0, err
-	case echo: // if that has replaced the listed version, nothing is left to import
+	case echo == sureEcho: // if that has replaced the listed version, nothing is left to import
 		return metapb.ImportEntry_CAIRN, nil
+	case echo == likelyEcho:
+		return metapb.ImportEntry_EITHER, nil
 	case !a.mayBe(row):
 		return metapb.ImportEntry_UNKNOWN, nil
 	case sure:
@@ -168,20 +185,31 @@ func (m *merge) writer(ctx context.Context, e *entry) (metapb.ImportEntry_Writer
 	return metapb.ImportEntry_EITHER, nil
 }
 
-// isEcho reports whether a version in the old store is the copy of one in cairn. Its mark alone does not prove that:
-// some clients keep an object's metadata when they replace its data.
-func (s *Service) isEcho(ctx context.Context, src *source, b *objects.Bucket, a *answer) (bool, error) {
+// echo says whether a version in the old store is the copy of one in cairn. Its mark alone does not prove that: some
+// clients keep an object's metadata when they replace its data.
+type echo int
+
+const (
+	noEcho     echo = iota
+	likelyEcho      // cairn no longer has the marked version: a client has replaced it, or a restore has lost it
+	sureEcho
+)
+
+func (s *Service) echoOf(ctx context.Context, src *source, b *objects.Bucket, a *answer) (echo, error) {
 	of, _ := plain.Marked(a.key, a.header)
 	if of.IsNull() {
-		return false, nil
+		return noEcho, nil
 	}
 	row, err := s.version(ctx, b, storage.Key(a.key), uint64(of.Seq))
 	if row == nil || row.Nonce != of.Nonce {
-		return true, err
+		return likelyEcho, err
 	}
 	hashes := (src.product == carry.MinIO || src.product == carry.AWS) && a.header.Get(encryptionHeader) == "" &&
 		row.Attributes.GetEncryption() == nil && isMD5(a.etag()) && isMD5(rangestate.ContentETag(row))
-	return a.size == int64(row.Size) && (!hashes || strings.EqualFold(a.etag(), row.Etag)), nil
+	if a.size != int64(row.Size) || hashes && !strings.EqualFold(a.etag(), row.Etag) {
+		return noEcho, nil
+	}
+	return sureEcho, nil
 }
 
 // rowOf returns the row of a new version.
@@ -195,7 +223,9 @@ func (m *merge) rowOf(e *entry) *metapb.ObjectRow {
 	}
 	write := m.s.cfg.Meta.NewWriteID()
 	row.WriteId = write[:]
-	if class := storage.StorageClass(e.class); class != storage.Standard && class != "" && class.Supported() {
+	class := storage.StorageClass(e.class)
+	tier := m.src.product == carry.MinIO && class != storage.ReducedRedundancy // a remote tier can have any name, even GLACIER
+	if class != storage.Standard && class != "" && class.Supported() && !tier {
 		row.Attributes = &metapb.Attributes{StorageClass: e.class}
 	}
 	return row
@@ -211,8 +241,11 @@ func (m *merge) propose(ctx context.Context, runs [][]int, writers []metapb.Impo
 			k.NewerSeq = m.newerSeq
 		}
 		for _, i := range run {
-			e := &m.page.entries[i]
-			k.Entries = append(k.Entries, &metapb.ImportEntry{Row: m.rowOf(e), AtMs: e.modifiedMS - skew, Writer: writers[i]})
+			e := m.page.entries[i]
+			if m.rows[i] != nil { // the range knows it by its first date
+				e.modifiedMS = m.rows[i].ModifiedMs
+			}
+			k.Entries = append(k.Entries, &metapb.ImportEntry{Row: m.rowOf(&e), AtMs: e.modifiedMS - skew, Writer: writers[i], CheckOnly: !m.admits(i) && m.s.hasFormat4()})
 		}
 		keys = append(keys, k)
 	}

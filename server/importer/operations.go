@@ -30,6 +30,9 @@ func (s *Service) connect(ctx context.Context, o Options) (*source, []string, er
 	}
 	for try := 0; ; try++ {
 		link, err := s.cfg.Sites.Try(at)
+		if e, ok := errors.AsType[*errs.Error](err); ok && e.Kind == errs.InvalidArgument { // the operator has named no site
+			return nil, nil, errs.New(e.Kind, "import", "", strings.NewReplacer("the site", "the old store", "replicated objects", "objects").Replace(e.Detail))
+		}
 		if err != nil {
 			return nil, nil, err
 		}
@@ -44,7 +47,7 @@ func (s *Service) connect(ctx context.Context, o Options) (*source, []string, er
 			continue
 		}
 		if fromSource(err) {
-			err = invalid("%s", explain(err))
+			err = explainOptions(err)
 		}
 		return nil, nil, err
 	}
@@ -88,6 +91,11 @@ func (s *Service) Start(ctx context.Context, o Options) error {
 	if err != nil {
 		return err
 	}
+	if !last.Phase.Ended() && !o.ResetOptions {
+		if o, err = s.keepOptions(ctx, o, last); err != nil {
+			return err
+		}
+	}
 	src, names, err := s.connect(ctx, o)
 	if err != nil {
 		return err
@@ -97,16 +105,16 @@ func (s *Service) Start(ctx context.Context, o Options) error {
 	if err := s.mayStart(ctx, last, &at, names); err != nil {
 		return err
 	}
-	encrypts := true
+	encrypts, conditions := true, true
 	if !o.NoWriteBack && len(names) > 0 {
-		if encrypts, err = src.encrypts(ctx, names[0]); hasStatus(err, http.StatusForbidden) {
+		if encrypts, conditions, err = src.probe(ctx, names[0]); hasStatus(err, http.StatusForbidden) {
 			return invalid("the credentials cannot write to the old store: use its root credentials, or add --no-write-back")
 		} else if err != nil {
 			return invalid("%s", explain(err))
 		}
 	}
 	// Clients could not have asked such a store for encryption, so what they write now may go there without it.
-	at.Rejects, at.AllowUnencrypted = plain.Untested(encrypts), !encrypts
+	at.Rejects, at.AllowUnencrypted = plain.Untested(encrypts, conditions), !encrypts
 	if last.Phase.Ended() {
 		if err := s.clear(ctx, last.Turn, rowPrefix); err != nil {
 			return err
@@ -122,12 +130,34 @@ func (s *Service) Start(ctx context.Context, o Options) error {
 		if j.Turn == 0 || j.Phase.Ended() {
 			*j = job{Turn: j.Turn, Started: s.cfg.Now().UTC().Truncate(time.Second)}
 		}
+		if len(j.Buckets) > 0 && (len(o.Buckets) == 0 || slices.ContainsFunc(names, func(name string) bool { return !slices.Contains(j.Buckets, name) })) {
+			j.Switched, j.CutoffMS = false, 0 // the clients of the added buckets still have to switch
+		}
 		j.Phase, j.Endpoint, j.Product, j.Users, j.WriteBack, j.Buckets = Preparing, at.Endpoint, src.product, !o.NoUsers, !o.NoWriteBack, nil
 		if len(o.Buckets) > 0 {
 			j.Buckets = names
 		}
 		return true, nil
 	})
+}
+
+// keepOptions returns o with the options of a running import that it omits. Named buckets are added to its buckets.
+func (s *Service) keepOptions(ctx context.Context, o Options, j *job) (Options, error) {
+	o.NoUsers, o.NoWriteBack = o.NoUsers || !j.Users, o.NoWriteBack || !j.WriteBack
+	if o.Buckets = slices.Concat(o.Buckets, j.Buckets); len(j.Buckets) == 0 {
+		o.Buckets = nil
+	}
+	o.Buckets = slices.Compact(slices.Sorted(slices.Values(o.Buckets)))
+	was, err := s.cfg.Sites.Get(ctx, SiteName)
+	if errs.Is(err, errs.NotFound) || errs.Is(err, errs.Corrupt) { // the start is repeated to register it again
+		return o, nil
+	}
+	at := &o.Site
+	at.BytesPerSecond, at.Region = cmp.Or(at.BytesPerSecond, was.BytesPerSecond), cmp.Or(at.Region, was.Region)
+	if strings.TrimSuffix(at.Endpoint, "/") == was.Endpoint {
+		at.CA, at.Plaintext, at.VirtualHost = cmp.Or(at.CA, was.CA), at.Plaintext || was.Plaintext, at.VirtualHost || was.VirtualHost
+	}
+	return o, err
 }
 
 // mayStart checks that an import from this site does not take the place of another one.
@@ -168,15 +198,24 @@ func (s *Service) running(ctx context.Context, change func(*job) (bool, error)) 
 
 // Switched implements Operations.
 func (s *Service) Switched(ctx context.Context) error {
-	return s.running(ctx, func(j *job) (bool, error) {
+	var cutoffMS int64
+	err := s.running(ctx, func(j *job) (bool, error) {
 		was := j.Switched
-		j.Switched = true
+		j.switchOver(s.cfg.Meta.NowMS())
+		cutoffMS = j.CutoffMS
 		return !was, nil
 	})
+	if err == nil { // everything that is written after the response is late
+		sleep(ctx, time.Duration(min(cutoffMS-s.cfg.Meta.NowMS(), 2*skewMinMS))*time.Millisecond, nil)
+	}
+	return err
 }
 
 // Finish implements Operations.
 func (s *Service) Finish(ctx context.Context, o FinishOptions) error {
+	if o.MergeLate && !s.hasFormat4() {
+		return errs.New(errs.NotImplemented, "import", "", "the store is not ready for --merge-late: finish its upgrade with 'cairn cluster finalize'")
+	}
 	return s.running(ctx, func(j *job) (bool, error) {
 		switch {
 		case j.Phase == Preparing, j.Phase == Canceling:
@@ -184,7 +223,8 @@ func (s *Service) Finish(ctx context.Context, o FinishOptions) error {
 		case j.Phase == Finishing && (j.Finish == o || j.Verified):
 			return false, nil
 		}
-		j.Phase, j.Switched, j.Finish = Finishing, true, o
+		j.switchOver(s.cfg.Meta.NowMS())
+		j.Phase, j.Finish = Finishing, o
 		return true, nil
 	})
 }

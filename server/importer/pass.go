@@ -6,9 +6,12 @@ import (
 	"slices"
 	"time"
 
+	"golang.org/x/sync/errgroup"
+
 	"cairn/cluster/rangestate"
 	"cairn/proto/metapb"
 	"cairn/s3api/objects"
+	"cairn/storage/errs"
 )
 
 const (
@@ -21,7 +24,7 @@ const (
 func (w *work) keepListing(ctx context.Context) error {
 	for {
 		began := time.Now()
-		if err := w.listAll(ctx, func(b *metapb.BucketImport) bool { return b.State == metapb.BucketImport_SHARED }); err != nil || w.job.Switched {
+		if err := w.listAll(ctx); err != nil || w.job.Switched {
 			return err
 		}
 		if !sleep(ctx, max(restMin, 9*time.Since(began)), nil) {
@@ -30,8 +33,8 @@ func (w *work) keepListing(ctx context.Context) error {
 	}
 }
 
-// listAll runs a pass over each bucket that needs one, first over those that never had one.
-func (w *work) listAll(ctx context.Context, needs func(*metapb.BucketImport) bool) error {
+// listAll runs a pass over each bucket that has not had its last one, first over those that never had one.
+func (w *work) listAll(ctx context.Context) error {
 	src, err := w.source(ctx)
 	if err != nil {
 		return err
@@ -44,9 +47,9 @@ func (w *work) listAll(ctx context.Context, needs func(*metapb.BucketImport) boo
 	begun = slices.DeleteFunc(begun, func(b *bucketRow) bool { return b.Skipped != "" })
 	slices.SortStableFunc(begun, func(a, b *bucketRow) int { return int(min(a.Listed.Versions, 1) - min(b.Listed.Versions, 1)) })
 	for _, row := range begun {
-		b, err := w.align(ctx, src, row.Name)
-		if err == nil && needs(b.Import) {
-			err = (&pass{work: w, bucket: b, row: row}).run(ctx)
+		b, err := w.align(ctx, src, row.Name, false)
+		if err == nil && shared(b) {
+			err = w.pass(ctx, b, row)
 		}
 		if err != nil && !bucketGone(err) { // the comparison reports that
 			return err
@@ -55,110 +58,163 @@ func (w *work) listAll(ctx context.Context, needs func(*metapb.BucketImport) boo
 	return nil
 }
 
-// pass merges the whole listing of a bucket.
-type pass struct {
-	*work
-	bucket *objects.Bucket
-	row    *bucketRow
-	check  *comparison // nil: the pass only imports
+// persistPage is persist for a step that concerns a bucket. It gives up if one of the stores no longer has that.
+func (w *work) persistPage(ctx context.Context, step func(context.Context) error) error {
+	var gone error
+	err := w.persist(ctx, func(ctx context.Context) (err error) {
+		if err = step(ctx); bucketGone(err) {
+			gone, err = err, nil
+		}
+		return err
+	})
+	if err == nil {
+		w.succeeded()
+	}
+	return cmp.Or(err, gone)
 }
 
-// run continues the bucket's last pass if it can, and otherwise starts a new one.
-func (p *pass) run(ctx context.Context) error {
-	verb := "listing "
-	if p.check != nil {
-		verb = "comparing "
+// pass merges the whole listing of a bucket. It continues the last pass if it can.
+func (w *work) pass(ctx context.Context, b *objects.Bucket, row *bucketRow) error {
+	defer w.does(listing, "listing "+row.Name)()
+	final := w.job.Switched
+	if row.Pass == nil || row.Pass.Final != final {
+		row.Pass = &cursor{Final: final}
 	}
-	defer p.does(listing, verb+p.row.Name)()
-	if p.row.Pass == nil || p.row.Pass.Final != p.job.Switched || p.check != nil {
-		p.row.Pass = &cursor{Final: p.job.Switched}
-	}
-	stored := time.Now()
-	for more := true; more; {
-		var gone error
-		if err := p.persist(ctx, func(ctx context.Context) (err error) {
-			if more, err = p.step(ctx); bucketGone(err) {
-				gone, err = err, nil
-			}
-			return err
-		}); err != nil {
+	if final && row.Pass.After == (position{}) {
+		src, err := w.source(ctx)
+		if err == nil {
+			row.CutoffMS = w.job.CutoffMS
+			row.Lifecycle, err = src.lifecycle(ctx, row.Name)
+		}
+		if err != nil {
 			return err
 		}
-		if gone != nil {
-			return gone
+	}
+	p, stored := &scan{s: w.Service, bucket: b, at: row.Pass, metadata: final}, time.Now()
+	for !p.done {
+		if err := w.persistPage(ctx, func(ctx context.Context) error { return w.mergeNext(ctx, p) }); err != nil {
+			return err
 		}
-		if p.succeeded(); more && p.check == nil && time.Since(stored) >= checkpointEvery {
-			if err := p.put(ctx, p.job.Turn, bucketPrefix+p.row.Name, p.row); err != nil {
+		if !p.done && time.Since(stored) >= checkpointEvery {
+			if err := w.put(ctx, w.job.Turn, bucketPrefix+row.Name, row); err != nil {
 				return err
 			}
 			stored = time.Now()
 		}
 	}
-	err := p.mark(ctx, p.bucket, func(to *metapb.BucketImport) {
-		if to.Indexed = true; p.job.Switched {
+	// The row comes first: no pass follows the last one.
+	row.Listed, row.Pass = row.Pass.Count, nil
+	if err := w.put(ctx, w.job.Turn, bucketPrefix+row.Name, row); err != nil {
+		return err
+	}
+	return w.mark(ctx, b, func(to *metapb.BucketImport) {
+		if to.Indexed = true; final {
 			to.State = metapb.BucketImport_SWITCHED
 		}
 	})
+}
+
+// mergeNext merges the next page of a pass.
+func (w *work) mergeNext(ctx context.Context, p *scan) error {
+	m, err := p.next(ctx)
 	if err != nil {
 		return err
 	}
-	p.row.Listed, p.row.Pass = p.row.Pass.Count, nil
-	return p.put(ctx, p.job.Turn, bucketPrefix+p.row.Name, p.row)
+	m.admits = func(i int) bool { return w.mergesLate() || !m.src.late(&m.page.entries[i], w.job.CutoffMS) }
+	if err := p.merge(ctx, m); err != nil {
+		return err
+	}
+	if p.at.Final {
+		if err := m.followProperties(ctx); err != nil {
+			return err
+		}
+	}
+	if slices.ContainsFunc(m.results, func(r *metapb.RangeResult) bool { return r.GetImported() == metapb.ImportOutcome_IMPORT_ADDED }) {
+		signal(w.added)
+	}
+	p.advance(m)
+	return nil
 }
 
-// step merges the next page, and reports whether another one follows. After an error, nothing has been counted.
-func (p *pass) step(ctx context.Context) (more bool, err error) {
-	src, err := p.source(ctx)
-	if err != nil {
-		return false, err
-	}
-	at := p.row.Pass
-	page, err := src.list(ctx, query{bucket: p.row.Name, after: at.After, max: pageMax, metadata: p.check != nil})
-	if err != nil {
-		return false, err
-	}
-	m, found := p.newMerge(src, p.bucket, page, 0), &comparison{}
-	if len(page.entries) > 0 && page.entries[0].key == at.Key {
-		m.newerSeq = at.Seq
-	}
-	if p.check != nil {
-		m.gone = func(ctx context.Context, key string, row *metapb.ObjectRow) error {
-			return p.deleted(ctx, found, key, row)
+// followProperties imports the changes of tags and locks of the page's versions.
+func (m *merge) followProperties(ctx context.Context) error {
+	heads, ctx := errgroup.WithContext(ctx)
+	heads.SetLimit(headsAtOnce)
+	for i := range m.page.entries {
+		e, row := &m.page.entries[i], m.rows[i]
+		if !row.GetOrigin().GetDescribed() || e.marker || e.said != nil && !outdated(row, e.said) {
+			continue
 		}
+		heads.Go(func() error {
+			a, err := m.src.head(ctx, m.src.refOf(m.bucket.Name, e.key, row))
+			if err == nil && a.is(row) {
+				err = m.s.describe(ctx, m.src, m.bucket, row, a)
+			}
+			switch { // the comparison reports what concerns only this version
+			case temporary(err):
+				return m.src.reach(ctx, m.bucket.Name)
+			case fromSource(err), errs.Is(err, errs.InvalidRequest):
+				return nil
+			}
+			return err
+		})
 	}
+	return heads.Wait()
+}
+
+// scan reads the listing of a bucket page by page, next to its rows.
+type scan struct {
+	s        *Service
+	bucket   *objects.Bucket
+	at       *cursor
+	metadata bool // see query
+	done     bool
+}
+
+// next returns a merge for the next page.
+func (p *scan) next(ctx context.Context) (*merge, error) {
+	src, err := p.s.source(ctx)
+	if err != nil {
+		return nil, err
+	}
+	page, err := src.list(ctx, query{bucket: p.bucket.Name, after: p.at.After, max: pageMax, metadata: p.metadata})
+	if err != nil {
+		return nil, err
+	}
+	m := p.s.newMerge(src, p.bucket, page, 0)
+	if len(page.entries) > 0 && page.entries[0].key == p.at.Key {
+		m.newerSeq = p.at.Seq
+	}
+	return m, nil
+}
+
+func (p *scan) merge(ctx context.Context, m *merge) error {
 	if err := p.seeRows(ctx, m); err != nil {
-		return false, err
+		return err
 	}
-	if err := m.add(ctx); err != nil {
-		return false, err
-	}
-	if p.check != nil {
-		if err := p.compare(ctx, m, found); err != nil {
-			return false, err
-		}
-		p.check.addAll(found)
-	}
-	for i, e := range page.entries {
+	return m.add(ctx)
+}
+
+// advance counts a page that has been merged, and moves past it.
+func (p *scan) advance(m *merge) {
+	at := p.at
+	for _, e := range m.page.entries {
 		if !e.marker {
 			at.Count.add(e.size)
 		}
-		if m.results[i].GetImported() == metapb.ImportOutcome_IMPORT_ADDED {
-			signal(p.added)
-		}
 	}
-	if last := page.last(); last != "" && last >= at.Key {
+	if last := m.page.last(); last != "" && last >= at.Key {
 		// The page may have only entries without a row for its last key. Then all rows of that key are still to come.
 		at.Key, at.Seq = last, cmp.Or(m.lastSeq(), rangestate.Before(nil).Seq)
 	}
-	if page.next != nil {
-		at.After = *page.next
+	if p.done = m.page.next == nil; !p.done {
+		at.After = *m.page.next
 	}
-	return page.next != nil, nil
 }
 
 // seeRows passes the rows to a merge that lie between the previous page and the end of its own.
-func (p *pass) seeRows(ctx context.Context, m *merge) error {
-	at := p.row.Pass
+func (p *scan) seeRows(ctx context.Context, m *merge) error {
+	at := p.at
 	var after, through *metapb.VersionPos
 	var last entry
 	if at.Key != "" {
@@ -174,7 +230,7 @@ func (p *pass) seeRows(ctx context.Context, m *merge) error {
 	for more := true; more; {
 		var rows []*metapb.KeyedRow
 		var err error
-		if rows, more, err = p.cfg.Meta.Versions(ctx, p.bucket.ID, after, through, pageMax+pageMax/8); err != nil {
+		if rows, more, err = p.s.cfg.Meta.Versions(ctx, p.bucket.ID, after, through, pageMax+pageMax/8); err != nil {
 			return err
 		}
 		if more {

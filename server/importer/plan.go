@@ -2,6 +2,7 @@ package importer
 
 import (
 	"context"
+	"net/http"
 
 	"cairn/proto/metapb"
 	"cairn/server/importer/carry"
@@ -25,7 +26,7 @@ func (s *Service) Plan(ctx context.Context, o Options, progress func(Count)) (*P
 		err = s.planBucket(ctx, src, names[i], p, progress)
 	}
 	if fromSource(err) {
-		err = invalid("%s", explain(err))
+		err = explainOptions(err)
 	}
 	if err != nil {
 		return nil, err
@@ -44,21 +45,35 @@ func (s *Service) carry(notes *Notes, call func(*carry.Carrier) ([]carry.Item, e
 	return err
 }
 
-// carryBucket is carry for the settings of a bucket. It returns why cairn cannot have the bucket, or "".
-func (s *Service) carryBucket(ctx context.Context, src *source, name string, apply bool, notes *Notes) (skipped string, err error) {
+// carryBucket is carry for the settings of a bucket. It returns why cairn cannot have the bucket, or "", and whether
+// the bucket has objects from before the import.
+func (s *Service) carryBucket(ctx context.Context, src *source, name string, apply bool, notes *Notes) (skipped string, used bool, err error) {
+	b, err := s.cfg.Objects.ImportedBucket(ctx, name)
+	if err != nil && !errs.Is(err, errs.NoSuchBucket) {
+		return "", false, err
+	}
 	err = s.carry(notes, func(c *carry.Carrier) ([]carry.Item, error) {
 		items, err := c.Bucket(ctx, src.link, name, apply)
-		if len(items) > 0 && items[0].Outcome == carry.Skipped {
-			skipped = items[0].Why
+		for i := range items {
+			switch it := &items[i]; {
+			case i == 0 && it.Outcome == carry.Skipped:
+				skipped = it.Why
+			case i == 0 && it.Outcome == carry.Kept && b.Import != nil && !b.Import.OwnLifecycle: // the import has brought its objects
+				it.Outcome, it.Why = carry.Imported, ""
+			case i == 0:
+				used = it.Outcome == carry.Kept
+			case it.Kind == kindLifecycle && (used || b.Import.GetOwnLifecycle()) && it.Outcome != carry.Kept:
+				*it = ownLifecycle(name)
+			}
 		}
 		return items, err
 	})
-	return skipped, err
+	return skipped, used, err
 }
 
 // planBucket adds a bucket to a plan.
 func (s *Service) planBucket(ctx context.Context, src *source, name string, plan *Plan, progress func(Count)) error {
-	skipped, err := s.carryBucket(ctx, src, name, false, &plan.Notes)
+	skipped, _, err := s.carryBucket(ctx, src, name, false, &plan.Notes)
 	if skipped != "" {
 		plan.Problems.add(Problem{Kind: ProblemUnsupported, Bucket: name, Why: skipped})
 	}
@@ -69,7 +84,7 @@ func (s *Service) planBucket(ctx context.Context, src *source, name string, plan
 	if src.decode(ctx, &site.Request{Bucket: name, Query: "max-uploads=1&uploads="}, &uploads) == nil && len(uploads.Upload) > 0 {
 		plan.Notes.add(carry.Item{Kind: "multipart uploads", Name: name, Outcome: carry.Skipped, Why: "uploads that are in progress when their client switches must be started again"})
 	}
-	b := BucketPlan{Name: name}
+	b, tried := BucketPlan{Name: name}, false
 	for q := (query{bucket: name, max: pageMax, metadata: true}); ; {
 		p, err := src.list(ctx, q)
 		if err != nil {
@@ -77,7 +92,12 @@ func (s *Service) planBucket(ctx context.Context, src *source, name string, plan
 		}
 		for i := range p.entries {
 			e := &p.entries[i]
-			if kind, why := e.obstacle(src); kind != "" {
+			kind, why := e.obstacle(src)
+			if kind == "" && !e.marker && !tried { // a store may list what it does not return
+				kind, why = src.tryRead(ctx, name, e)
+				tried = true
+			}
+			if kind != "" {
 				plan.Problems.add(e.problem(kind, name, why))
 			}
 			if e.marker {
@@ -96,6 +116,21 @@ func (s *Service) planBucket(ctx context.Context, src *source, name string, plan
 		}
 		q.after = *p.next
 	}
+}
+
+// tryRead returns the problem with reading a version's attributes as the copy does, if any.
+func (src *source) tryRead(ctx context.Context, bucket string, e *entry) (kind, why string) {
+	a, err := src.head(ctx, src.refOf(bucket, e.key, &metapb.ObjectRow{NullVersion: e.id == "", Origin: &metapb.Origin{VersionId: e.id}}))
+	if err == nil {
+		_, err = src.attributes(ctx, a)
+	}
+	switch {
+	case err == nil, temporary(err):
+		return "", ""
+	case hasStatus(err, http.StatusBadRequest):
+		return ProblemCustomerKey, whyCustomerKey
+	}
+	return ProblemUnreadable, "the plan has tried one object of this bucket, and cannot read it: " + ofOldStore(err)
 }
 
 const (

@@ -18,7 +18,7 @@ func (w *work) prepare(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	names, err := w.wanted(ctx, src)
+	names, err := w.job.wanted(ctx, src)
 	if err != nil {
 		return err
 	}
@@ -41,9 +41,9 @@ func (w *work) prepare(ctx context.Context) error {
 }
 
 // wanted returns the buckets of the old store that the job includes.
-func (w *work) wanted(ctx context.Context, src *source) ([]string, error) {
-	if len(w.job.Buckets) > 0 {
-		return w.job.Buckets, nil
+func (j *job) wanted(ctx context.Context, src *source) ([]string, error) {
+	if len(j.Buckets) > 0 {
+		return j.Buckets, nil
 	}
 	return src.buckets(ctx)
 }
@@ -57,22 +57,23 @@ func (w *work) adopt(ctx context.Context, src *source, name string, notes *Notes
 	if row == nil {
 		row = &bucketRow{Name: name}
 	}
-	if row.Skipped, err = w.carryBucket(ctx, src, name, true, notes); err != nil {
+	skipped, used, err := w.carryBucket(ctx, src, name, true, notes)
+	if err != nil {
 		return err
 	}
-	row.Skipped = clip(row.Skipped)
+	row.Skipped = clip(skipped)
 	// The row comes first: it is how the end of the import finds the bucket.
 	if err := w.put(ctx, w.job.Turn, bucketPrefix+name, row); err != nil || row.Skipped != "" {
 		return err
 	}
 	w.succeeded()
-	_, err = w.align(ctx, src, name)
+	_, err = w.align(ctx, src, name, used)
 	return err
 }
 
 // align marks a bucket as being imported, and follows changes of its versioning in the old store. It returns the
-// bucket.
-func (w *work) align(ctx context.Context, src *source, name string) (*objects.Bucket, error) {
+// bucket. used means that the bucket had objects before the import.
+func (w *work) align(ctx context.Context, src *source, name string, used bool) (*objects.Bucket, error) {
 	b, err := w.cfg.Objects.ImportedBucket(ctx, name)
 	if err != nil {
 		return nil, err
@@ -88,8 +89,9 @@ func (w *work) align(ctx context.Context, src *source, name string) (*objects.Bu
 	}
 	return &b, w.mark(ctx, &b, func(to *metapb.BucketImport) {
 		if to.WriteBack = nil; w.job.WriteBack {
-			to.WriteBack = writeBackRule(name, there)
+			to.WriteBack = writeBackRule(name, there, w.hasFormat4())
 		}
+		to.OwnLifecycle = to.OwnLifecycle || used && w.hasFormat4()
 		if to.State == metapb.BucketImport_CLOSED { // an attempt to end the import has failed
 			to.State = metapb.BucketImport_SWITCHED
 		}
@@ -98,7 +100,7 @@ func (w *work) align(ctx context.Context, src *source, name string) (*objects.Bu
 
 // mark changes the state of a bucket's import, in b too.
 func (w *work) mark(ctx context.Context, b *objects.Bucket, change func(*metapb.BucketImport)) error {
-	to := &metapb.BucketImport{State: b.Import.GetState(), Indexed: b.Import.GetIndexed(), WriteBack: b.Import.GetWriteBack()}
+	to := &metapb.BucketImport{State: b.Import.GetState(), Indexed: b.Import.GetIndexed(), WriteBack: b.Import.GetWriteBack(), OwnLifecycle: b.Import.GetOwnLifecycle()}
 	if change(to); to.EqualVT(b.Import) {
 		return nil
 	}
@@ -120,18 +122,27 @@ func (w *work) setImport(ctx context.Context, b *objects.Bucket, to *metapb.Buck
 	return nil
 }
 
+// newBuckets returns the buckets that the import has begun, and the names of the others that it includes.
+func (s *Service) newBuckets(ctx context.Context, src *source, j *job) (begun []*bucketRow, names []string, err error) {
+	if names, err = j.wanted(ctx, src); err != nil {
+		return nil, nil, err
+	}
+	begun, err = all[bucketRow](ctx, s, bucketPrefix)
+	return begun, slices.DeleteFunc(slices.Clone(names), func(name string) bool {
+		return slices.ContainsFunc(begun, func(b *bucketRow) bool { return b.Name == name })
+	}), err
+}
+
 // discover adopts the buckets that are new in the old store, and returns all that the import has begun.
 func (w *work) discover(ctx context.Context, src *source) ([]*bucketRow, error) {
-	names, err := w.wanted(ctx, src)
-	if err != nil {
-		return nil, err
-	}
-	begun, err := all[bucketRow](ctx, w.Service, bucketPrefix)
-	names = slices.DeleteFunc(slices.Clone(names), func(name string) bool {
-		return slices.ContainsFunc(begun, func(b *bucketRow) bool { return b.Name == name })
-	})
+	begun, names, err := w.newBuckets(ctx, src, w.job)
 	if err != nil || len(names) == 0 {
 		return begun, err
+	}
+	if w.job.Switched && len(begun) > 0 && !w.mergesLate() {
+		if buckets, err := w.imported(ctx); err != nil || !slices.ContainsFunc(buckets, shared) { // after the last pass, they are late
+			return begun, err
+		}
 	}
 	err = w.note(ctx, func(notes *Notes) error {
 		for _, name := range names {

@@ -1,6 +1,7 @@
 package importer
 
 import (
+	"cmp"
 	"context"
 	"crypto/md5"
 	"encoding/base64"
@@ -36,6 +37,7 @@ type source struct {
 	nowMS   func() int64
 
 	skewMS     atomic.Int64              // how far its clock is ahead
+	cutoffMS   atomic.Int64              // see job
 	noVersions atomic.Bool               // it cannot list versions
 	noTags     atomic.Bool               // it has no tags
 	failed     atomic.Pointer[time.Time] // when a request last found it unreachable
@@ -75,7 +77,22 @@ func blame(err error) error {
 	if err == nil {
 		return nil
 	}
+	if bareNotFound(err) {
+		err = &site.Error{Status: http.StatusBadGateway, Message: "a proxy has responded with 404 in its place", Header: response(err).Header}
+	}
 	return sourceError{err}
+}
+
+// bareNotFound reports whether nothing shows that a 404 comes from an S3 store. Some proxies respond so while the store
+// behind them is down.
+func bareNotFound(err error) bool {
+	e := response(err)
+	return e != nil && e.Status == http.StatusNotFound && e.Code == "" && e.Header.Get("X-Amz-Request-Id") == "" && e.Header.Get("X-Amz-Delete-Marker") == ""
+}
+
+// late reports whether an entry was written after a cutoff, which is 0 if there is none.
+func (src *source) late(e *entry, cutoffMS int64) bool {
+	return cutoffMS != 0 && e.modifiedMS-src.skewMS.Load() >= cutoffMS
 }
 
 // sawDate learns the old store's time from the response to a request that began at a time.
@@ -101,6 +118,15 @@ func (src *source) open(ctx context.Context, r *site.Request) (resp *http.Respon
 		}
 		return err
 	})
+	if r.Method == http.MethodHead && bareNotFound(err) { // only the response to a GET has an error code
+		get := *r
+		get.Method = http.MethodGet
+		if resp, err = src.open(ctx, &get); err == nil {
+			_ = resp.Body.Close() // the headers are those of a HEAD
+			resp.Body = http.NoBody
+		}
+		return resp, err
+	}
 	return resp, blame(err)
 }
 
@@ -225,6 +251,16 @@ func (src *source) get(ctx context.Context, r ref, f objects.Fetch, size int64) 
 		r.id = "" // a store without versions. The caller compares the answer with its row
 		return src.get(ctx, r, f, size)
 	}
+	if r.id == "null" && hasStatus(err, http.StatusNotFound) && src.mayMissNull() {
+		switch a, failed := src.get(ctx, ref{r.bucket, r.key, ""}, f, size); {
+		case failed == nil && a.version() == "":
+			return a, nil
+		case failed == nil:
+			a.close()
+		case temporary(failed):
+			err = failed
+		}
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -237,6 +273,10 @@ func (src *source) get(ctx context.Context, r ref, f objects.Fetch, size int64) 
 	}
 	return a, nil
 }
+
+// mayMissNull reports whether the store may list the ID null for a current version that it finds only without an ID, as
+// the Versity gateway does.
+func (src *source) mayMissNull() bool { return src.product != carry.MinIO && src.product != carry.AWS }
 
 // head is get without the data.
 func (src *source) head(ctx context.Context, r ref) (*answer, error) {
@@ -270,7 +310,17 @@ func (a *answer) mayBe(row *metapb.ObjectRow) bool {
 		return a.version() == row.Origin.VersionId || a.version() == "" && a.id == row.Origin.VersionId
 	}
 	date, err := http.ParseTime(a.header.Get("Last-Modified"))
-	return a.version() == "" && (err != nil || date.Sub(time.UnixMilli(row.ModifiedMs)).Abs() < time.Second)
+	redated := a.id == "null" && row.NoncurrentMs != 0 && a.etag() == row.Etag // see entry.same
+	return a.version() == "" && (err != nil || redated || date.Sub(time.UnixMilli(row.ModifiedMs)).Abs() < time.Second)
+}
+
+// entry returns the version of an answer as a listing would show it, but with a date in whole seconds.
+func (a *answer) entry() entry {
+	date, _ := http.ParseTime(a.header.Get("Last-Modified"))
+	return entry{
+		key: a.key, id: cmp.Or(a.version(), plainID(a.id)), latest: a.id == "", modifiedMS: max(date.UnixMilli(), 1), size: a.size, etag: a.etag(),
+		class: a.header.Get("X-Amz-Storage-Class"),
+	}
 }
 
 // is reports whether the answer is certainly about this version.
@@ -279,9 +329,12 @@ func (a *answer) is(row *metapb.ObjectRow) bool {
 }
 
 // marked reports whether cairn has written the version.
-func (a *answer) marked() bool {
+func (a *answer) marked() bool { return a.markedSeq() != 0 }
+
+// markedSeq returns the number of the version in cairn of which this one is marked as a copy, or 0.
+func (a *answer) markedSeq() uint64 {
 	of, _ := plain.Marked(a.key, a.header)
-	return !of.IsNull()
+	return uint64(of.Seq)
 }
 
 // needsKey reports whether the old store says that a version can only be read with its customer's key.
@@ -310,6 +363,11 @@ func (src *source) tags(ctx context.Context, a *answer) (tags []*metapb.KV, err 
 		r.id = id
 	}
 	err = src.decode(ctx, r.request(http.MethodGet, "tagging="), &doc)
+	if r.id == "null" && hasStatus(err, http.StatusNotFound) && src.mayMissNull() {
+		if found, failed := src.head(ctx, ref{r.bucket, r.key, ""}); failed == nil && found.version() == "" {
+			err = src.decode(ctx, found.request(http.MethodGet, "tagging="), &doc)
+		}
+	}
 	if e := response(err); e != nil && e.Code == "NoSuchTagSet" {
 		return nil, nil
 	}
@@ -323,12 +381,20 @@ func (src *source) tags(ctx context.Context, a *answer) (tags []*metapb.KV, err 
 	return sorted(tags), err
 }
 
+// explainOptions is explain for a command that has just been given the old store's address and credentials.
+func explainOptions(err error) error {
+	if e := response(err); e != nil && e.Status == http.StatusForbidden && e.Code != "RequestTimeTooSkewed" {
+		return invalid("the old store denies access (%s): specify its root credentials with --access-key and --secret-key-file", cmp.Or(e.Code, http.StatusText(e.Status)))
+	}
+	return invalid("%s", explain(err))
+}
+
 // explain returns an error of the old store with what to do about it.
 func explain(err error) string {
 	switch e := response(err); {
 	case !fromSource(err):
 		return err.Error()
-	case errors.As(err, new(*malformedError)):
+	case isMalformed(err):
 	case e == nil:
 		return "the connection to the old store fails: " + ofOldStore(err)
 	case e.Code == "RequestTimeTooSkewed":
@@ -343,3 +409,6 @@ func explain(err error) string {
 func ofOldStore(err error) string {
 	return strings.ReplaceAll(err.Error(), "the site", "the old store")
 }
+
+// isMalformed reports whether a response was not the expected document.
+func isMalformed(err error) bool { return errors.As(err, new(*malformedError)) }

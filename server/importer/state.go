@@ -44,6 +44,17 @@ type job struct {
 	Verified  bool          `json:"verified,omitempty"` // the report is final, and the buckets are being released
 	Started   time.Time     `json:"started"`
 	Ended     time.Time     `json:"ended,omitzero"`
+	// CutoffMS is the range time after which writes to the old store are late; 0: there is none yet.
+	CutoffMS int64 `json:"cutoff_ms,omitempty" since:"4"`
+}
+
+// switchOver records that all clients have switched at a range time. Their last writes may be dated a little later,
+// because the old store's clock is not known exactly. The cutoff is a whole second, because some listings have no finer
+// dates.
+func (j *job) switchOver(nowMS int64) {
+	if !j.Switched {
+		j.Switched, j.CutoffMS = true, (nowMS+skewMinMS+999)/1000*1000
+	}
 }
 
 // progress is what only the background work knows.
@@ -63,6 +74,10 @@ type bucketRow struct {
 	Listed   Count     `json:"listed"`            // by the last complete pass
 	Pass     *cursor   `json:"pass,omitempty"`    // nil: none is under way
 	Verified *Verified `json:"verified,omitempty"`
+	// CutoffMS is that of the job when the bucket had its last pass. Adding buckets gives the job a new one.
+	CutoffMS int64 `json:"cutoff_ms,omitempty" since:"4"`
+	// Lifecycle is a hash of the old store's lifecycle rules at that time; "": it is not known.
+	Lifecycle string `json:"lifecycle,omitempty" since:"4"`
 }
 
 // cursor is the progress of a pass.
@@ -250,6 +265,6 @@ func (s *Service) putReport(ctx context.Context, turn int64, r Report) error {
 			return err
 		}
 	}
-	r.Problems.First = nil
+	r.Problems.First, r.Buckets = nil, nil
 	return s.put(ctx, turn, reportKey, &r)
 }

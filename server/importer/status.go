@@ -2,11 +2,14 @@ package importer
 
 import (
 	"context"
+	"fmt"
 	"math"
+	"slices"
 
 	"cairn/cluster"
 	"cairn/cluster/rangestate"
 	"cairn/proto/metapb"
+	"cairn/server/status"
 	"cairn/storage"
 	"cairn/storage/errs"
 )
@@ -126,6 +129,13 @@ func (s *Service) Report(ctx context.Context) (*Report, error) {
 	if r == nil {
 		return nil, errs.New(errs.NotFound, "import", "", "the stores have not been compared yet: 'cairn import finish' does that")
 	}
+	if len(r.Limits) == 0 { // before format 4, the row has none
+		j, err := s.job(ctx)
+		if err != nil {
+			return nil, err
+		}
+		r.Limits = limitsOf(j.Product)
+	}
 	if notes, err := get[Notes](ctx, s, notesKey); err != nil {
 		return nil, err
 	} else if notes != nil {
@@ -149,4 +159,39 @@ func (s *Service) Report(ctx context.Context) (*Report, error) {
 		}
 	}
 	return r, nil
+}
+
+// KindNotImported is the kind of the problem that 'cairn verify' reports about an import.
+const KindNotImported = "not imported"
+
+// Verify adds the versions that only the old store has to the report of 'cairn verify'. They are a problem while that
+// store does not respond: it may have been turned off before a backup from during the import was restored.
+func (s *Service) Verify(ctx context.Context, report *status.Report) error {
+	j, err := get[job](ctx, s, jobKey)
+	if err != nil || j == nil || j.Phase.Ended() {
+		return err
+	}
+	now, err := s.Status(ctx)
+	if err != nil {
+		return err
+	}
+	i := slices.IndexFunc(now.Buckets, func(b BucketStatus) bool { return b.Left.Versions > 0 || !b.Indexed })
+	if report.Importing = i >= 0; !report.Importing {
+		return nil
+	}
+	limited, cancel := context.WithTimeout(ctx, lookTimeout)
+	defer cancel()
+	src, err := s.source(limited)
+	if err == nil {
+		err = src.reach(limited, now.Buckets[i].Name)
+	}
+	text := fmt.Sprintf("the import from %s is not complete, and only that store has the data of some versions (found so far: %d)", j.Endpoint, now.Left.Versions)
+	if err == nil {
+		report.Notes = append(report.Notes, text+". See 'cairn import status'")
+		return nil
+	}
+	if report.Found++; len(report.Problems) < status.ProblemsMax {
+		report.Problems = append(report.Problems, status.Problem{Kind: KindNotImported, Detail: fmt.Sprintf("%s. They cannot be read now: %s. Start the old store again", text, explain(err))})
+	}
+	return ctx.Err()
 }

@@ -16,13 +16,16 @@ type Operations interface {
 	// called with the totals so far.
 	Plan(ctx context.Context, o Options, progress func(Count)) (*Plan, error)
 	// Start records the import and returns. Clients can switch when the phase is no longer Preparing. Start can be
-	// repeated for the same endpoint, for example with other credentials: then it imports new users, too.
+	// repeated, for example with other credentials: then it imports new users, too, and keeps the options that o omits.
 	Start(ctx context.Context, o Options) error
 	// Status returns the state of the running import, or of the last one. NotFound: there was none.
 	Status(ctx context.Context) (*Status, error)
 	// Switched records that no client writes to the old store any more. After one more pass, requests no longer look there
-	// for changes.
+	// for changes. What is written there after Switched has returned is imported only with FinishOptions.MergeLate.
 	Switched(ctx context.Context) error
+	// Compare compares the stores as Finish does, and changes nothing. progress, if not nil, is called with the totals so
+	// far.
+	Compare(ctx context.Context, progress func(Count)) (*Report, error)
 	// Finish implies Switched and returns at once. When everything is copied, the stores are compared. Then the phase
 	// becomes Finished, or Blocked if there are problems that o does not accept.
 	Finish(ctx context.Context, o FinishOptions) error
@@ -42,12 +45,16 @@ type Options struct {
 	Buckets     []string  `json:"buckets,omitempty"`       // empty: all, including those that are created during the import
 	NoUsers     bool      `json:"no_users,omitempty"`      // leave out users, groups, policies and access keys
 	NoWriteBack bool      `json:"no_write_back,omitempty"` // do not send new writes to the old store
+	// ResetOptions makes a repeated start use the defaults for omitted options, instead of those of the running import.
+	ResetOptions bool `json:"reset_options,omitempty"`
 }
 
 // FinishOptions says what to do about problems.
 type FinishOptions struct {
 	// RemoveDeleted removes the copies of versions that were deleted in the old store (ProblemDeleted).
 	RemoveDeleted bool `json:"remove_deleted,omitempty"`
+	// MergeLate imports what was changed in the old store after clients had switched (ProblemLate).
+	MergeLate bool `json:"merge_late,omitempty" since:"4"`
 	// AcceptProblems finishes in spite of problems. Versions that could not be copied disappear from cairn.
 	AcceptProblems bool `json:"accept_problems,omitempty"`
 }
@@ -150,6 +157,8 @@ type Report struct {
 	Buckets  []BucketReport `json:"buckets"`
 	Notes    Notes          `json:"notes"`
 	Problems Problems       `json:"problems"`
+	// Limits says what the comparison cannot find, in sentences.
+	Limits []string `json:"limits,omitempty" since:"4"`
 }
 
 // BucketReport is the part of a report about one bucket.
@@ -196,4 +205,7 @@ const (
 	ProblemWrongETag   = "wrong-etag"   // it was copied as the old store returns it
 	ProblemDeleted     = "deleted"      // in the old store, after it was copied
 	ProblemDiffers     = "differs"      // the stores have different states
+	ProblemLate        = "late"         // it was written or changed in the old store after clients had switched
+	ProblemMissing     = "missing"      // cairn does not have it yet
+	ProblemUnlisted    = "unlisted"     // the old store has objects that its listings leave out
 )

@@ -30,6 +30,8 @@ type Report struct {
 	Mended   int64     `json:"mended,omitempty"`   // those that were repaired, if the verification was to repair them
 	Problems []Problem `json:"problems,omitempty"` // at most ProblemsMax
 	Notes    []string  `json:"notes,omitempty"`    // useful information that is no problem
+	// Importing means that the old store of an import has data that this store lacks, and that was not checked.
+	Importing bool `json:"importing,omitempty"`
 }
 
 // Count is the number of checked items of one kind.
@@ -109,6 +111,8 @@ func (r *Report) Print(w io.Writer) {
 		fmt.Fprintf(w, "checked  %s in %s\n", r.checked(), r.Finished.Sub(r.Started).Round(time.Millisecond))
 	}
 	switch {
+	case r.Found == 0 && r.Importing:
+		fmt.Fprintln(w, "verify   clean so far: all data in this store is intact, but the import has not copied everything yet")
 	case r.Found == 0:
 		fmt.Fprintln(w, "verify   clean: all data, metadata and keys are complete, intact and in the right zones")
 	case r.Mended > 0:

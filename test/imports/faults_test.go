@@ -91,7 +91,9 @@ func TestDifferencesAreReported(t *testing.T) {
 		w.old.put("b-2/k", []byte("late"))
 
 		lasting := []string{"unreadable b-1/vanishes", "unreadable b-1/denied", "unreadable b-1/unsteady", "unreadable b-1/short", "wrong-etag b-1/wrong"}
-		report := w.finish(importer.FinishOptions{}, importer.Blocked, append(lasting, "deleted b-1/deleted")...)
+		w.finish(importer.FinishOptions{}, importer.Blocked, append(lasting, "deleted b-1/deleted", "late b-1/retagged", "late b-1/late", "late b-2/")...)
+		w.new.want("b-1/late", "", absent)
+		report := w.finish(importer.FinishOptions{MergeLate: true}, importer.Blocked, append(lasting, "deleted b-1/deleted")...)
 		if v := report.Total; v.ByHash.Versions != 5 || v.ByLength.Versions != 1 || v.WrongETag.Versions != 1 || v.NotCopied.Versions != 4 {
 			t.Errorf("report %+v", v)
 		}

@@ -281,8 +281,8 @@ func migrate(m *migration, many int) {
 	t.Logf("compared in %v", time.Since(began).Round(time.Second))
 	problems := m.report(3).Problems
 	problems.First = slices.DeleteFunc(problems.First, func(p importer.Problem) bool { return p.Bucket == "app-plain" && p.Kind == importer.ProblemDeleted })
-	wantProblems(t, problems, "deleted changing/deleted")
-	m.run("cairn import finish --yes --remove-deleted", 0)
+	wantProblems(t, problems, "deleted changing/deleted", "late changing/retagged", "late changing/late")
+	m.run("cairn import finish --yes --remove-deleted --merge-late", 0)
 	ws.stop()
 	if v := m.report(0).Total; v.ByHash.Versions < int64(many) || v.ByLength.Versions != 1 {
 		t.Errorf("report %+v", v)

@@ -30,6 +30,7 @@ import (
 type world struct {
 	*testing.T
 	old, new *place
+	network  *netsim.Network
 }
 
 // place is a cluster behind a load balancer, with a client.
@@ -52,7 +53,7 @@ func newSkewedWorld(t *testing.T, seed uint64, nodes int, ahead time.Duration) *
 	sim := netsim.New(seed)
 	network := netsim.NewNetwork(sim)
 	t.Cleanup(sim.Close)
-	return &world{t, newPlace(t, "old", network, seed, 1, ahead), newPlace(t, "new", network, seed+1, nodes, 0)}
+	return &world{t, newPlace(t, "old", network, seed, 1, ahead), newPlace(t, "new", network, seed+1, nodes, 0), network}
 }
 
 func newPlace(t *testing.T, name string, network *netsim.Network, seed uint64, nodes int, ahead time.Duration) *place {

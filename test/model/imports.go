@@ -1,10 +1,17 @@
 package model
 
+import (
+	"slices"
+	"time"
+)
+
 // importState is the state of the import of the old store into the first site.
 type importState struct {
 	started  bool
 	running  bool
-	switched bool // the operator has declared that no client writes to the old store
+	switched bool       // the operator has declared that no client writes to the old store
+	late     []*version // written there after that, and not merged
+	merging  bool       // a finish with --merge-late may still be under way
 }
 
 func startImport(c *call) error {
@@ -28,6 +35,29 @@ func switchImport(c *call) error {
 	return err
 }
 
+// compareImport checks the claim of a comparison that finds no problem.
+func compareImport(c *call) error {
+	if !c.imports.running {
+		return errSkip
+	}
+	if _, err := c.sites[0].run("import compare"); err != nil {
+		return err
+	}
+	return c.checkImported("a comparison has found no problem")
+}
+
+// checkImported refutes a claim unless the first site has all that the old store must have.
+func (c *call) checkImported(claim string) error {
+	r, to := c.ref, c.sites[0]
+	found, err := to.auditBucket(importedBucket)
+	for _, v := range r.versions {
+		if err == nil && v.origin == oldStore && r.required(v, oldStore) && !found.has(v) && (!r.mayLack(v, to.name) || !v.marker && slices.Contains(c.imports.late, v)) {
+			c.refute(FalseImport, "%s, but %s lacks %v", claim, to.name, v)
+		}
+	}
+	return err
+}
+
 // endImport cancels the import, or finishes it and checks its report.
 func endImport(c *call) error {
 	r, to := c.ref, c.sites[0]
@@ -42,15 +72,17 @@ func endImport(c *call) error {
 		_, err := to.run("import cancel", "--timeout", "1m")
 		return err
 	}
-	if _, err := to.run("import finish", "--timeout", "1m"); err != nil {
+	args := []string{"--timeout", "1m"}
+	if len(c.imports.late) > 0 && c.choose(2) == 0 {
+		for _, v := range c.imports.late {
+			v.on(to.name).deleted = time.Time{}
+		}
+		c.imports.late, args = nil, append(args, "--merge-late")
+	}
+	if _, err := to.run("import finish", args...); err != nil {
+		c.imports.merging = c.imports.merging || slices.Contains(args, "--merge-late")
 		return err
 	}
 	c.imports.running, c.imports.switched = false, true
-	found, err := to.auditBucket(importedBucket)
-	for _, v := range r.versions {
-		if err == nil && v.origin == oldStore && r.required(v, oldStore) && !found.has(v) && !r.mayLack(v, to.name) {
-			c.refute(FalseImport, "the import has finished without problems, but %s lacks %v", to.name, v)
-		}
-	}
-	return err
+	return c.checkImported("the import has finished without problems")
 }

@@ -32,7 +32,8 @@ func (c *call) write(v *version, r request) error {
 		id = cmp.Or(resp.header.Get("X-Amz-Version-Id"), nullID)
 	}
 	c.ref.recordWrite(v, id)
-	if c.site.name == oldStore && c.imports.switched {
+	if c.site.name == oldStore && c.imports.switched && !c.imports.merging {
+		c.imports.late = append(c.imports.late, v)
 		v.on(c.sites[0].name).deleted = time.Now() // later changes in the old store appear only in the report
 	}
 	return err

@@ -148,6 +148,7 @@ func siteOperations() []operation {
 		{name: "force-failover", feature: wholeStores, weight: 2, run: forceFailover, disruptive: true},
 		{name: "start-import", feature: imports, weight: 3, commands: "import start", run: startImport},
 		{name: "switch-import", feature: imports, weight: 3, commands: "import switched", run: switchImport},
+		{name: "compare-import", feature: imports, weight: 2, run: compareImport},
 		{name: "end-import", feature: imports, weight: 1, commands: "import finish,import cancel", run: endImport, disruptive: true},
 	}
 }

@@ -48,7 +48,7 @@ func effects() map[string]effect {
 		"replication add": changes, "replication status": reads, "replication verify": changes, "replication resync": changes, "replication deletes": changes,
 		"replication home": removes, "replication failover": removes, "replication mirror": removes,
 
-		"import plan": reads, "import start": changes, "import status": reads, "import switched": changes, "import finish": removes, "import report": reads, "import cancel": removes,
+		"import plan": reads, "import start": changes, "import status": reads, "import switched": changes, "import compare": reads, "import finish": removes, "import report": reads, "import cancel": removes,
 
 		"audit on": changes, "audit off": changes, "audit status": reads, "audit find": reads, "auth explain": reads,
 		"alarms list": reads, "alarms acknowledge": changes, "alarms silence": changes, "alarms tell": removes,

@@ -19,6 +19,7 @@ type importCmd struct {
 	Start    importStartCmd    `cmd:"" help:"Import users, buckets and objects from another S3 store."`
 	Status   importStatusCmd   `cmd:"" help:"Show the progress of the import."`
 	Switched importSwitchedCmd `cmd:"" help:"Declare that no client writes to the old store any more."`
+	Compare  importCompareCmd  `cmd:"" help:"Compare both stores without changing them."`
 	Finish   importFinishCmd   `cmd:"" help:"Copy the rest, compare both stores, and end the import."`
 	Report   importReportCmd   `cmd:"" help:"Show how the imported objects were verified."`
 	Cancel   importCancelCmd   `cmd:"" help:"End the import without copying the rest."`
@@ -90,13 +91,7 @@ func (p *importPlanCmd) Run(ctx context.Context, d Deps) error {
 	if err != nil {
 		return err
 	}
-	shown := time.Now()
-	plan, err := client.PlanImport(ctx, o, func(c importer.Count) {
-		if time.Since(shown) >= progressEvery {
-			shown = time.Now()
-			fmt.Fprintf(d.Stderr, "listing the old store: %s so far\n", versions(c))
-		}
-	})
+	plan, err := client.PlanImport(ctx, o, listingProgress(d))
 	if err != nil {
 		return explainImport(client, err)
 	}
@@ -106,6 +101,47 @@ func (p *importPlanCmd) Run(ctx context.Context, d Deps) error {
 		printImportPlan(d.Stdout, plan)
 	}
 	return cmp.Or(err, problemsCode(&plan.Problems))
+}
+
+// listingProgress returns a function that shows how much of the old store has been listed.
+func listingProgress(d Deps) func(importer.Count) {
+	shown := time.Now()
+	return func(c importer.Count) {
+		if time.Since(shown) >= progressEvery {
+			shown = time.Now()
+			fmt.Fprintf(d.Stderr, "listing the old store: %s so far\n", versions(c))
+		}
+	}
+}
+
+type importCompareCmd struct {
+	Flags adminFlags `embed:""`
+	JSON  bool       `name:"json" help:"Print JSON, for programs."`
+}
+
+// Help is shown under the usage line.
+func (importCompareCmd) Help() string {
+	return `Makes the comparison of 'cairn import finish' at any time during an import. It changes neither store, nor the import. It lists the old store in three ways, reads single objects, and checks MinIO's own counts.
+
+The exit code is 3 if there are problems. Versions that are not copied yet count as problems.`
+}
+
+// Run is called by kong.
+func (c *importCompareCmd) Run(ctx context.Context, d Deps) error {
+	client, err := c.Flags.client(d)
+	if err != nil {
+		return err
+	}
+	r, err := client.CompareImport(ctx, listingProgress(d))
+	if err != nil {
+		return explainImport(client, err)
+	}
+	if c.JSON {
+		err = printJSON(d.Stdout, r)
+	} else {
+		printImportReport(d.Stdout, r)
+	}
+	return cmp.Or(err, problemsCode(&r.Problems))
 }
 
 // importWait are the flags of commands that wait for the server.
@@ -179,6 +215,7 @@ func interrupted(s *importer.Status) error {
 type importStartCmd struct {
 	Flags  adminFlags    `embed:""`
 	Old    oldStoreFlags `embed:""`
+	Reset  bool          `name:"reset-options" help:"If an import is running, use the defaults for the options that you omit, instead of keeping its options."`
 	NoWait bool          `name:"no-wait" help:"Return before clients can switch."`
 	Wait   importWait    `embed:""`
 }
@@ -189,7 +226,7 @@ func (importStartCmd) Help() string {
 
   cairn import start --endpoint https://minio.example.com:9000 --access-key KEY --secret-key-file minio.secret
 
-Repeat the command to change the credentials, or to import new users.`
+Repeat the command to change the credentials, or to import new users. The import keeps the options that you omit, and --bucket adds to its buckets.`
 }
 
 // Run is called by kong.
@@ -202,6 +239,7 @@ func (c *importStartCmd) Run(ctx context.Context, d Deps) error {
 	if err != nil {
 		return err
 	}
+	o.ResetOptions = c.Reset
 	if err := client.StartImport(ctx, o); err != nil {
 		return explainImport(client, err)
 	}
@@ -256,7 +294,7 @@ type importSwitchedCmd struct {
 
 // Help is shown under the usage line.
 func (importSwitchedCmd) Help() string {
-	return `Until then, cairn checks the old store for changes before it responds to a request, which makes requests slower. Afterwards, cairn lists the old store once more and stops checking. Later changes there appear only in the report.`
+	return `Until then, cairn checks the old store for changes before it responds to a request, which makes requests slower. Afterwards, cairn lists the old store once more and stops checking. Later changes there appear only in the report, unless you finish with --merge-late. Only permanent deletes and changes of tags and locks have no date: that last listing still follows them.`
 }
 
 // Run is called by kong.
@@ -276,6 +314,7 @@ type importFinishCmd struct {
 	yesFlag        `embed:""`
 	Flags          adminFlags `embed:""`
 	RemoveDeleted  bool       `name:"remove-deleted" help:"Delete the copies of versions that were deleted in the old store after they were copied."`
+	MergeLate      bool       `name:"merge-late" help:"Import the writes, delete markers, tags, locks and lifecycle rules that reached the old store after 'cairn import switched'."`
 	AcceptProblems bool       `name:"accept-problems" help:"Finish in spite of problems. Versions that could not be copied disappear from cairn."`
 	NoWait         bool       `name:"no-wait" help:"Return immediately. 'cairn import status' shows the progress."`
 	Wait           importWait `embed:""`
@@ -285,13 +324,16 @@ type importFinishCmd struct {
 func (importFinishCmd) Help() string {
 	return `Waits until everything is copied, compares both stores, and prints the report. Then cairn no longer uses the old store, and applies the imported lifecycle rules.
 
-If the comparison finds problems, the import continues as before, and the exit code is 3.`
+If the comparison finds problems, the import continues, and the exit code is 3. In any case, the command implies 'cairn import switched'. To see the report first, run 'cairn import compare'.`
 }
 
 func (c *importFinishCmd) removal() string {
 	text := "This ends the import. New writes no longer reach the old store, and the imported lifecycle rules begin to delete objects."
 	if c.RemoveDeleted {
 		text += " Versions that were deleted in the old store are permanently deleted in cairn."
+	}
+	if c.MergeLate {
+		text += " Late writes and deletes in the old store replace or hide objects in cairn."
 	}
 	if c.AcceptProblems {
 		text += " Versions that could not be copied disappear from cairn, and stay only in the old store."
@@ -305,7 +347,7 @@ func (c *importFinishCmd) Run(ctx context.Context, d Deps) error {
 	if err != nil {
 		return err
 	}
-	if err := client.FinishImport(ctx, importer.FinishOptions{RemoveDeleted: c.RemoveDeleted, AcceptProblems: c.AcceptProblems}); err != nil {
+	if err := client.FinishImport(ctx, importer.FinishOptions{RemoveDeleted: c.RemoveDeleted, MergeLate: c.MergeLate, AcceptProblems: c.AcceptProblems}); err != nil {
 		return explainImport(client, err)
 	}
 	s, err := c.Wait.until(ctx, d, client, !c.NoWait, func(s *importer.Status) bool { return s.Phase == importer.Blocked || s.Phase.Ended() })
@@ -315,14 +357,15 @@ func (c *importFinishCmd) Run(ctx context.Context, d Deps) error {
 	if c.NoWait || s.Phase == importer.Canceled {
 		return cmp.Or(c.Wait.print(d, s), interrupted(s))
 	}
-	if _, err := showReport(ctx, d, client, c.Wait.JSON); err != nil {
+	report, err := showReport(ctx, d, client, c.Wait.JSON)
+	if err != nil {
 		return err
 	}
 	if s.Phase == importer.Blocked {
-		return &codedError{ExitProblems, errors.New("the import is not finished. " + adviceWhenBlocked)}
+		return &codedError{ExitProblems, errors.New("the import is not finished. " + adviceOn(&report.Problems))}
 	}
 	if !c.Wait.JSON {
-		_, err = fmt.Fprintln(d.Stdout, "\nThe import is finished. cairn no longer uses the old store.")
+		_, err = fmt.Fprintln(d.Stdout, "\nThe import is finished. cairn no longer uses the old store. Before you turn that off, make a new backup with 'cairn backup metadata --to DIR': earlier backups still need it.")
 	}
 	return err
 }

@@ -70,7 +70,11 @@ func (f fakeImports) Finish(_ context.Context, o importer.FinishOptions) error {
 }
 
 func (f fakeImports) Report(context.Context) (*importer.Report, error) {
-	return &importer.Report{Problems: f.problems}, nil
+	return &importer.Report{Problems: f.problems, Limits: []string{"No listing finds it."}}, nil
+}
+
+func (f fakeImports) Compare(ctx context.Context, _ func(importer.Count)) (*importer.Report, error) {
+	return f.Report(ctx)
 }
 func (fakeImports) Switched(context.Context) error { return nil }
 func (fakeImports) Cancel(context.Context) error   { return nil }
@@ -97,6 +101,11 @@ func TestImportCommands(t *testing.T) {
 		{"status --timeout 1m", phases(), ExitUsage, "--timeout"},
 		{"status --wait", &importing{phases: []importer.Phase{importer.Preparing, importer.Running}, failed: 1}, ExitProblems, "FAILED"},
 		{"switched", phases(), ExitOK, "recorded"},
+		{"compare", phases(), ExitOK, "No listing finds it."},
+		{"compare", &importing{problems: problems}, ExitProblems, "2 problems"},
+		{"start --reset-options" + old, phases(importer.Running), ExitOK, "Point your clients at cairn now"},
+		{"finish --yes", &importing{phases: []importer.Phase{importer.Blocked}, problems: importer.Problems{ByKind: map[string]int64{"late": 1}}}, ExitProblems, "add --merge-late"},
+		{"finish --yes --merge-late", phases(importer.Finished), ExitOK, "make a new backup"},
 		{"finish", phases(importer.Finished), ExitUsage, "--yes"},
 		{"finish --yes", &importing{phases: []importer.Phase{importer.Finishing, importer.Blocked}, problems: problems}, ExitProblems, `photos/"a\nb"`},
 		{"finish --yes --accept-problems", &importing{phases: []importer.Phase{importer.Finishing, importer.Finished}, problems: problems}, ExitOK, "is finished"},
@@ -110,10 +119,10 @@ func TestImportCommands(t *testing.T) {
 			t.Errorf("%s: exit %d, want %d and %q:\n%s", c.line, code, c.code, c.says, text)
 		}
 		c.server.mu.Lock()
-		if o := c.server.options; strings.HasPrefix(c.line, "start") && (o.SecretKey != "hunter2" || o.Site.AccessKey != "KEY") {
+		if o := c.server.options; strings.HasPrefix(c.line, "start") && (o.SecretKey != "hunter2" || o.Site.AccessKey != "KEY" || o.ResetOptions != strings.Contains(c.line, "reset")) {
 			t.Errorf("%s: the server got %+v", c.line, o)
 		}
-		if o := c.server.finish; (o != nil) != strings.HasPrefix(c.line, "finish --yes") || o != nil && *o != (importer.FinishOptions{AcceptProblems: strings.Contains(c.line, "accept")}) {
+		if o := c.server.finish; (o != nil) != strings.HasPrefix(c.line, "finish --yes") || o != nil && *o != (importer.FinishOptions{AcceptProblems: strings.Contains(c.line, "accept"), MergeLate: strings.Contains(c.line, "merge")}) {
 			t.Errorf("%s: the server got %+v", c.line, o)
 		}
 		c.server.mu.Unlock()

@@ -17,7 +17,17 @@ import (
 // importLinesMax limits each list that is printed for people. JSON has more.
 const importLinesMax = 50
 
-const adviceWhenBlocked = "Remove the causes of the problems, and repeat 'cairn import finish'. To finish without the affected versions, add --accept-problems"
+// adviceOn says how to finish an import with these problems.
+func adviceOn(p *importer.Problems) string {
+	text := "Remove the causes of the problems, and repeat 'cairn import finish'."
+	if p.ByKind[importer.ProblemDeleted] > 0 {
+		text += " To delete the copies of what was deleted in the old store, add --remove-deleted."
+	}
+	if p.ByKind[importer.ProblemLate] > 0 {
+		text += " To import the late changes of the old store, add --merge-late."
+	}
+	return text + " To finish with what cairn has now, add --accept-problems"
+}
 
 // foreign returns a text from the old store without characters that a terminal or a table would interpret.
 func foreign(text string) string {
@@ -178,7 +188,7 @@ func nextImportStep(s *importer.Status) string {
 	case s.Phase == importer.Running:
 		return "When you no longer need to go back to the old store, run 'cairn import finish'."
 	case s.Phase == importer.Blocked:
-		return adviceWhenBlocked + "."
+		return "The comparison has found problems, which 'cairn import report' lists. Remove their causes, and repeat 'cairn import finish'."
 	case s.Phase == importer.Finished:
 		return "cairn no longer uses the old store. 'cairn import report' shows how the objects were verified."
 	}
@@ -203,7 +213,10 @@ func printImportReport(w io.Writer, r *importer.Report) {
 	}
 	fmt.Fprintf(t, "  delete markers\t%d\n  changed in cairn since\t%d\n", r.Total.Markers, r.Total.Changed)
 	_ = t.Flush() // see output
-	fmt.Fprintln(w, "\nThe IDs, dates, ETags, sizes, tags and locks of all versions were compared.")
+	fmt.Fprintln(w, "\nThe IDs, ETags, sizes, tags and locks of all listed versions were compared.")
+	for _, limit := range r.Limits {
+		fmt.Fprintln(w, foreign(limit))
+	}
 	printRows(w, "BUCKET|BY HASH|BY LENGTH|WRONG ETAG|NOT COPIED|DELETE MARKERS", r.Buckets, 0, func(b *importer.BucketReport) []any {
 		return []any{b.Name, b.ByHash.Versions, b.ByLength.Versions, b.WrongETag.Versions, b.NotCopied.Versions, b.Markers}
 	})

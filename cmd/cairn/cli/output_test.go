@@ -171,7 +171,7 @@ func TestFullDisk(t *testing.T) {
 	defer full.Close()
 	old := []string{"--endpoint", "https://x.example.com", "--access-key", "KEY", "--secret-key-file", secretFile(t, "secret")}
 	arguments := map[string][]string{ // by command; those without need none
-		"import plan": old, "import start": old, "import status": {}, "import switched": {}, "import finish": {}, "import report": {}, "import cancel": {},
+		"import plan": old, "import start": old, "import status": {}, "import switched": {}, "import compare": {}, "import finish": {}, "import report": {}, "import cancel": {},
 		"server": nil, "status": {}, "verify": {}, "cluster token": {}, "cluster split": {"2"}, "cluster leave": {"n2"}, "cluster finalize": {}, "cluster rotate-ca": {}, "recover": {}, "cluster pause": {}, "cluster resume": {}, "drive replace": {"n1:/mnt"}, "drive retire": {"n1:/mnt"},
 		"cluster set-zone": {"n2", "b"}, "drive set-zone": {"/mnt", "b"}, "aside free": {"n1:/mnt/state.corrupt"},
 		"encrypt start": {"--bucket", "b"}, "encrypt stop": {"--all"}, "encrypt status": {},

@@ -77,14 +77,15 @@ function nextSteps(s, draw) {
     running: s.switched ? 'Finish the import when you no longer need to go back to the old store.' : 'Point your clients at cairn now. Then confirm that they have switched.',
     finishing: 'cairn copies the rest and compares both stores.',
     blocked: 'The comparison found problems. Remove their causes and finish again, or accept them.',
-    finished: 'cairn no longer uses the old store.',
+    finished: 'cairn no longer uses the old store. Make a new metadata backup before you turn that off.',
   }[s.phase];
   const finish = () => dialog('Finish the import', (d) => form([
     h('p', null, 'cairn copies the rest and compares both stores. Then new writes no longer reach the old store, and the imported lifecycle rules begin to delete objects.'),
     s.phase === 'blocked' && [
       tick('Delete versions that were deleted in the old store', 'deleted', { help: 'Their copies in cairn are deleted permanently.' }),
+      tick('Import late changes of the old store', 'late', { help: 'Writes and deletes from after the switch replace or hide objects in cairn.' }),
       tick('Accept the problems', 'accept', { help: 'Versions that could not be copied disappear from cairn, and stay only in the old store.' })],
-  ], 'Finish', (v) => post(`finish?remove-deleted=${!!v.deleted}&accept-problems=${!!v.accept}`), { dialog: d, kind: 'danger' }));
+  ], 'Finish', (v) => post(`finish?remove-deleted=${!!v.deleted}&merge-late=${!!v.late}&accept-problems=${!!v.accept}`), { dialog: d, kind: 'danger' }));
   return [advice && h('p', null, advice), h('div', { class: 'row' },
     open && !s.switched && step('Clients have switched', () => ask('Have all clients switched?',
       'cairn lists the old store once more, and then stops checking it for changes. Later changes there appear only in the report.', 'Confirm', () => post('switched'), { kind: 'main' }), 'main'),
@@ -120,7 +121,7 @@ function problems(p) {
 
 function verified(r) {
   const t = r.total;
-  return card(`Report of ${when(r.time)}`, h('p', null, 'The IDs, dates, ETags, sizes, tags and locks of all versions were compared.'),
+  return card(`Report of ${when(r.time)}`, h('p', null, ['The IDs, ETags, sizes, tags and locks of all listed versions were compared.', ...r.limits || []].join(' ')),
     facts([
       ['Verified by hash', versions(t.by_hash)],
       t.by_length.versions > 0 && ['Verified by length', `${versions(t.by_length)}: the old store has no hash of their data`],
@@ -134,7 +135,7 @@ function verified(r) {
 
 const optionsOf = (v) => JSON.stringify({
   site: { endpoint: v.endpoint.trim(), region: v.region.trim(), access_key: v.key.trim(), ca: v.ca.trim(), plaintext: !!v.plain },
-  secret_key: v.secret.trim(), buckets: v.buckets.split(/[\s,]+/).filter(Boolean), no_users: !v.users, no_write_back: !v.back,
+  secret_key: v.secret.trim(), buckets: v.buckets.split(/[\s,]+/).filter(Boolean), no_users: !v.users, no_write_back: !v.back, reset_options: true,
 });
 
 // plan asks for the old store, and shows what an import would do before it starts. A running import is started again without a plan.

@@ -137,7 +137,7 @@ func (b *bucket) decide(k *key) (action, string) {
 		return leave, status.DiffersExtra
 	case k.remote == nil:
 		return write, status.DiffersMissing
-	case !b.sameContent(k):
+	case !b.sameContent(k) && !b.isOrigin(k):
 		return write, status.DiffersContent
 	}
 	return properties, ""

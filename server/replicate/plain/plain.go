@@ -53,12 +53,13 @@ type bucket struct {
 	name    string
 	rejects []string // read-only
 
-	allowUnencrypted bool // see site.Site
+	allowUnencrypted bool  // see site.Site
+	guard            Guard // may be nil
 }
 
 // Open returns a bucket of an S3 store as a destination.
 func Open(link *site.Link, name string) replicate.Destination {
-	return &bucket{link, name, link.Site.Rejects, link.Site.AllowUnencrypted}
+	return &bucket{link, name, link.Site.Rejects, link.Site.AllowUnencrypted, nil}
 }
 
 func (b *bucket) has(feature string) bool { return !slices.Contains(b.rejects, feature) }

@@ -29,12 +29,13 @@ func (b *bucket) updates(ctx context.Context, k *key) (all []*site.Request, err 
 		all = append(all, pieceOf([]byte(body)).request(k.name, k.remote.query(subresource), header))
 	}
 	a, got := k.want.GetAttributes(), k.remote.header
-	if on := a.GetLegalHold(); on && got.Get(holdHeader) != "ON" {
+	ownTags, ownHold, ownRetention := b.ownProperties(k)
+	if on := a.GetLegalHold(); ownHold && on && got.Get(holdHeader) != "ON" {
 		update("legal-hold", "LegalHold", "<Status>ON</Status>", nil)
-	} else if !on && got.Get(holdHeader) == "ON" && k.want.GetSync().GetHoldAt() != 0 { // otherwise it was set at the destination
+	} else if ownHold && !on && got.Get(holdHeader) == "ON" && k.want.GetSync().GetHoldAt() != 0 { // otherwise it was set at the destination
 		update("legal-hold", "LegalHold", "<Status>OFF</Status>", nil)
 	}
-	if differs, weaker := k.retentionDiffers(); differs {
+	if differs, weaker := k.retentionDiffers(); differs && ownRetention {
 		content, header := "", http.Header{}
 		if mode, until := k.retention(); mode != "" {
 			content = "<Mode>" + mode + "</Mode><RetainUntilDate>" + until.Format(time.RFC3339) + "</RetainUntilDate>"
@@ -45,7 +46,7 @@ func (b *bucket) updates(ctx context.Context, k *key) (all []*site.Request, err 
 		update("retention", "Retention", content, header)
 	}
 	// Not every store counts the tags in the response to HEAD.
-	if count := got.Get("X-Amz-Tagging-Count"); !b.has(featureTags) || len(a.GetTags()) == 0 && k.want.GetSync().GetTagsAt() == 0 && (count == "" || count == "0") {
+	if count := got.Get("X-Amz-Tagging-Count"); !ownTags || !b.has(featureTags) || len(a.GetTags()) == 0 && k.want.GetSync().GetTagsAt() == 0 && (count == "" || count == "0") {
 		return all, nil
 	}
 	tags, err := b.tags(ctx, k.name, k.remote)

@@ -122,7 +122,9 @@ func (t *transfer) converge(ctx context.Context) error {
 		default:
 			return errs.New(errs.Busy, "replicate", "", "the copy still differs after several writes: either the key changes constantly, or the site does not keep its tags, locks or deletion")
 		}
-		if err := step(); err != nil && !overtaken(err) {
+		if err := step(); errors.Is(err, ErrLeave) {
+			return nil
+		} else if err != nil && !overtaken(err) {
 			return err
 		}
 	}
@@ -144,16 +146,16 @@ func (t *transfer) next(ctx context.Context, k *key) (step func() error, err err
 	case k.remote != nil && k.want != nil && k.remote.version == idOf(k.want).String() && t.name == t.src.Name:
 		return nil, errSameBucket
 	case act == remove:
-		return func() error {
+		return t.guarded(ctx, k, func() error {
 			_, _, err := t.do(ctx, &site.Request{Method: http.MethodDelete, Key: t.key, Header: t.condition(featureIfDelete, k.remote)})
 			t.fenced = false
 			return err
-		}, nil
+		}), nil
 	case act == write && k.remote != nil && t.unencrypted(k) && (k.remote.mark == idOf(k.want) || t.written == idOf(k.want)):
 		return nil, errors.New("the site has stored the copy without encryption: delete it there, and register the site again with --replace")
 	case act == write && !(t.written == idOf(k.want) && t.holdsWritten(k) && k.remote.size == k.want.Size):
 		// A copy that was just written may differ because the store changes a header. Writing it again would not help.
-		return func() error { return t.write(ctx, k) }, nil
+		return t.guarded(ctx, k, func() error { return t.write(ctx, k) }), nil
 	}
 	updates, err := t.updates(ctx, k)
 	if err != nil || len(updates) == 0 {

@@ -9,8 +9,11 @@ import (
 
 // Untested returns site.Site.Rejects for a store that must not get the objects of Probe. It leaves the features that
 // all stores have, or that only a version which needs them uses.
-func Untested(encrypts bool) []string {
-	rejects := []string{featureRedirects, featureChecksums, featureETags, featurePathKeys, featureIfPut, featureIfComplete, featureIfDelete}
+func Untested(encrypts, conditions bool) []string {
+	rejects := []string{featureRedirects, featureChecksums, featureETags, featurePathKeys, featureIfDelete}
+	if !conditions {
+		rejects = append(rejects, featureIfPut, featureIfComplete)
+	}
 	for _, class := range append(storage.MinimumClasses(), storage.IntelligentTiering, storage.ReducedRedundancy) {
 		rejects = append(rejects, featureClass+string(class))
 	}
