@@ -41,6 +41,24 @@ type siteCall struct {
 	stream  io.Reader // otherwise; the message is verified only when this has ended
 }
 
+// siteKeys contains the condition keys of a call from another site. Its message says what it does. So its query and its
+// S3 headers, which have no effect, must not satisfy a condition.
+type siteKeys struct{ q *request }
+
+// Condition implements policy.Keys.
+func (k siteKeys) Condition(name string) []string {
+	switch name {
+	case "s3:authtype", "s3:signatureversion", "s3:signatureage", "s3:tlsversion", "s3:x-amz-content-sha256":
+	case "s3:max-keys":
+		return []string{itoa(listMax)}
+	default:
+		if strings.HasPrefix(name, "s3:") {
+			return nil
+		}
+	}
+	return k.q.Condition(name)
+}
+
 // siteMessage is a message of package sitepb.
 type siteMessage interface{ MarshalVT() ([]byte, error) }
 
@@ -63,6 +81,7 @@ func replicate(q *request) (*response, error) {
 	if err := q.admitCall(name, call); err != nil {
 		return nil, err
 	}
+	call.acct.Request.Keys, call.acct.Request.VersionID, call.acct.Request.UploadID = siteKeys{q}, "", ""
 	out, err := handle(q, call)
 	if message := lacking(err); message != "" {
 		return nil, &s3err.Error{Code: s3err.AccessDenied, Message: message, Err: err}

@@ -45,3 +45,12 @@ func NumberAfter(n Seq, ms int64) Seq { return n + Seq(ms)<<numberBits }
 func ImportedNumber(ms int64) Seq {
 	return Seq(min(max(ms, 1), numberMSMax))<<numberBits | 1<<(numberBits-1)
 }
+
+// CounterLimit is above the numbers of formats before 3, and below those of all times since 1971.
+const CounterLimit Seq = 1 << 56
+
+// DatedNumber returns a version number for a version of an earlier format, which has a counter and the date ms. It is
+// below all numbers of that millisecond. Versions with the same date keep the order of their counters.
+func DatedNumber(counter Seq, ms int64) Seq {
+	return Seq(min(max(ms, 1), numberMSMax)-1)<<numberBits | counter&(1<<numberBits-1)
+}

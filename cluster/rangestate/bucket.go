@@ -130,7 +130,9 @@ func (m *Machine) fenceBucket(cmd *metapb.RangeCommand, op *metapb.FenceBucketOp
 		empty, err := m.empty(op.Bucket, !op.Uploads)
 		empty = empty && row.GetImport() == nil // the old store may have more
 		if err == nil && empty {                // otherwise, the last deletes would never reach the other site
-			empty, err = m.drained(row)
+			if empty, err = m.drained(row); err == nil && !empty {
+				return &metapb.RangeResult{Ok: true, Unsent: m.format >= cluster.Format4}, nil
+			}
 		}
 		if err != nil || !empty {
 			return &metapb.RangeResult{Ok: true}, err

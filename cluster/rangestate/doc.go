@@ -153,9 +153,14 @@
 //
 //   - A version is inserted at the position of its number, unless it or its tombstone exists.
 //   - Tags, ACL, legal hold and retention each have the number of their last change, and the higher one wins. A
-//     COMPLIANCE retention counts as if it had been set at its end.
+//     COMPLIANCE retention counts as if it had been set at its end. A change weakens a lock only with the sender's
+//     rights, and a retention only if its client has asked for a bypass. Otherwise, the longer one gets a new number.
 //   - A tombstone removes its version, unless a lock protects that here: then the command is rejected, and the sender
 //     repeats it. Tombstones stay as long as their bucket, so no absence of a site is too long.
+//   - The marker of a lifecycle rule is directly above the version that it expires. The tombstone of a rule has its
+//     condition. A site at which that is false keeps the version, and sends it back with a number that overrules the
+//     tombstone. Nothing overrules the tombstone of a client.
+//   - If the counters of earlier formats contradict the dates, the versions get new numbers (see bydate.go).
 //   - Of two null versions, the later one stays, and the other one gets a tombstone.
 //
 // Replicas are not queued again, except by a walk. Removals always are, which ends at the first site that knows them.

@@ -122,8 +122,12 @@ func (m *Machine) expireCurrent(b *metapb.BucketRow, bucket uint64, e *metapb.Ex
 	if gone := h.replaced(b); gone != nil && m.locked(gone, false) {
 		return refuse(errs.ObjectLocked, ""), nil
 	}
+	seq, err := m.expiryNumber(b, e.Key, h.cur)
+	if err != nil {
+		return nil, err
+	}
 	told := removal{notification.LifecycleExpirationDelete, notification.LifecycleExpirationDeleteMarkerCreated}
-	return m.deleteNewest(b, bucket, e.Key, h, e.MarkerNonce, e.MarkerOwner, told)
+	return m.deleteNewest(b, bucket, e.Key, h, newMarker{seq, e.MarkerNonce, e.MarkerOwner}, told)
 }
 
 // expireOther removes a noncurrent version (also a noncurrent delete marker), or a delete marker that is the only
@@ -159,9 +163,16 @@ func (m *Machine) expireOther(b *metapb.BucketRow, bucket uint64, e *metapb.Expi
 	if deletesAtHome(b) {
 		return refuse(errs.ObjectLocked, "the bucket's home site expires the version"), nil
 	}
+	condition, waits, err := m.expiryCondition(b, e, row)
+	if waits || err != nil {
+		return refuse(errs.Busy, "the change that has made the version due has not been replicated yet"), err
+	}
 	told, refused, err := m.ask(b, notification.LifecycleExpirationDelete, bucket, e.Key)
 	if refused != nil || err != nil {
 		return refused, err
+	}
+	if condition != nil {
+		syncOf(row).Expiry = condition
 	}
 	if err := m.remove(bucket, e.Key, row, false); err != nil {
 		return nil, err

@@ -42,7 +42,7 @@ func (m *Machine) growth(r pebble.Reader, cmd *metapb.RangeCommand) (g cluster.G
 			return cluster.GrowthNone, true
 		}
 		return cluster.GrowthLarge, true
-	case *metapb.RangeCommand_Walked:
+	case *metapb.RangeCommand_Walked, *metapb.RangeCommand_OrderByDate:
 		return cluster.GrowthSmall, true
 	case *metapb.RangeCommand_UpdateVersion:
 		return updateGrowth(op.UpdateVersion), true

@@ -100,7 +100,7 @@ func TestGrowthOfEveryCommand(t *testing.T) {
 	s := newStore(t)
 	grows := map[string]cluster.Growth{ // the others remove data, or other work depends on them
 		"put_object": cluster.GrowthLarge, "create_upload": cluster.GrowthLarge, "put_part": cluster.GrowthLarge, "complete_upload": cluster.GrowthLarge,
-		"update_version": cluster.GrowthSmall, "put_replica": cluster.GrowthLarge, "walked": cluster.GrowthSmall,
+		"update_version": cluster.GrowthSmall, "put_replica": cluster.GrowthLarge, "walked": cluster.GrowthSmall, "order_by_date": cluster.GrowthSmall,
 		"import": cluster.GrowthLarge, "amend_import": cluster.GrowthLarge,
 	}
 	ops := (&metapb.RangeCommand{}).ProtoReflect().Descriptor().Oneofs().ByName("op").Fields()

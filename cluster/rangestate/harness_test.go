@@ -136,6 +136,8 @@ func (s *store) command(op any) *metapb.RangeCommand {
 		cmd.Version, cmd.Op = CommandVersion, &metapb.RangeCommand_Thaw{Thaw: op}
 	case *metapb.TickOp:
 		cmd.Op = &metapb.RangeCommand_Tick{Tick: op}
+	case *metapb.OrderByDateOp:
+		cmd.Op = &metapb.RangeCommand_OrderByDate{OrderByDate: op}
 	case *metapb.PutReplicaOp:
 		cmd.Op = &metapb.RangeCommand_PutReplica{PutReplica: op}
 	case *metapb.SettleEntriesOp:

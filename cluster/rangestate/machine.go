@@ -305,6 +305,8 @@ func (m *Machine) dispatch(e *cluster.Entry, cmd *metapb.RangeCommand) ([]byte, 
 		return m.dropBucket(cmd, op.DropBucket)
 	case *metapb.RangeCommand_PutReplica:
 		return m.putReplica(cmd, op.PutReplica)
+	case *metapb.RangeCommand_OrderByDate:
+		return m.orderByDate(op.OrderByDate)
 	case *metapb.RangeCommand_Resync:
 		return m.resync(cmd, op.Resync)
 	case *metapb.RangeCommand_Import:

@@ -31,7 +31,7 @@ func (m *Machine) nextVersion() uint64 {
 // highestNumber returns the latest version number in a row.
 func highestNumber(row *metapb.ObjectRow) uint64 {
 	s := row.GetSync()
-	return max(row.Seq, s.GetTagsAt(), s.GetAclAt(), s.GetHoldAt(), s.GetRetentionAt())
+	return max(row.Seq, s.GetTagsAt(), s.GetAclAt(), s.GetHoldAt(), s.GetRetentionAt(), s.GetBypassAt(), s.GetRemovedAt(), s.GetKeptAt())
 }
 
 // observe makes all later numbers higher than those in a row from another site. It returns false, and changes nothing,
@@ -73,7 +73,7 @@ func (m *Machine) stamp(op *metapb.UpdateVersionOp, row *metapb.ObjectRow) bool 
 	case *metapb.UpdateVersionOp_LegalHold:
 		s.HoldAt = n
 	case *metapb.UpdateVersionOp_Retention:
-		s.RetentionAt, s.DefaultRetention = n, false
+		m.stampRetention(s, n, op.GetRetention().GetBypassGovernance())
 	}
 	return true
 }

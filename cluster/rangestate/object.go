@@ -514,16 +514,22 @@ func (m *Machine) deleteEntry(op *metapb.DeleteObjectsOp, e *metapb.DeleteEntry)
 	if b.Versioning == metapb.Versioning_VERSIONING_NEVER && h.cur == nil {
 		return &metapb.RangeResult{Ok: true}, m.noteChange(b, e.Key, wroteObject) // the old store may have the object
 	}
-	return m.deleteNewest(b, op.Bucket, e.Key, h, e.MarkerNonce, op.Owner, removal{notification.ObjectRemovedDelete, notification.ObjectRemovedDeleteMarkerCreated})
+	return m.deleteNewest(b, op.Bucket, e.Key, h, newMarker{nonce: e.MarkerNonce, owner: op.Owner}, removal{notification.ObjectRemovedDelete, notification.ObjectRemovedDeleteMarkerCreated})
 }
 
 // removal contains the event types of a delete without a version ID: for a deleted object, and for a new delete marker.
 type removal struct{ gone, marker notification.Type }
 
-// deleteNewest removes the current version in a bucket that never had versioning. In other buckets it adds a delete
-// marker with this nonce and owner as the newest version. The caller must have checked that no locked version is
-// replaced.
-func (m *Machine) deleteNewest(b *metapb.BucketRow, bucket uint64, key []byte, h heads, nonce uint64, owner string, told removal) (*metapb.RangeResult, error) {
+// newMarker describes a delete marker that a command may add.
+type newMarker struct {
+	seq   uint64 // 0: the next version number
+	nonce uint64
+	owner string
+}
+
+// deleteNewest removes the current version in a bucket that never had versioning. In other buckets it adds the delete
+// marker as the newest version. The caller must have checked that no locked version is replaced.
+func (m *Machine) deleteNewest(b *metapb.BucketRow, bucket uint64, key []byte, h heads, marker newMarker, told removal) (*metapb.RangeResult, error) {
 	kind := told.marker
 	if b.Versioning == metapb.Versioning_VERSIONING_NEVER {
 		kind = told.gone
@@ -532,14 +538,14 @@ func (m *Machine) deleteNewest(b *metapb.BucketRow, bucket uint64, key []byte, h
 	if refused != nil || err != nil {
 		return refused, err
 	}
-	res, err := m.removeNewest(b, bucket, key, h, nonce, owner)
+	res, err := m.removeNewest(b, bucket, key, h, marker)
 	if err != nil {
 		return nil, err
 	}
 	return res, m.tell(&e, bucket, key, nil, res)
 }
 
-func (m *Machine) removeNewest(b *metapb.BucketRow, bucket uint64, key []byte, h heads, nonce uint64, owner string) (*metapb.RangeResult, error) {
+func (m *Machine) removeNewest(b *metapb.BucketRow, bucket uint64, key []byte, h heads, marker newMarker) (*metapb.RangeResult, error) {
 	if err := m.supersede(b, bucket, key, h); err != nil {
 		return nil, err
 	}
@@ -555,13 +561,18 @@ func (m *Machine) removeNewest(b *metapb.BucketRow, bucket uint64, key []byte, h
 	if err := m.noteChange(b, key, wroteMarker); err != nil {
 		return nil, err
 	}
-	return m.putMarker(b, bucket, key, nonce, owner)
+	return m.putMarker(b, bucket, key, marker)
 }
 
 // putMarker writes a delete marker as the newest version.
-func (m *Machine) putMarker(b *metapb.BucketRow, bucket uint64, key []byte, nonce uint64, owner string) (*metapb.RangeResult, error) {
+func (m *Machine) putMarker(b *metapb.BucketRow, bucket uint64, key []byte, marker newMarker) (*metapb.RangeResult, error) {
+	if next := m.nextVersion(); marker.seq == 0 {
+		marker.seq = next
+	} else {
+		m.clock.Version = max(next, marker.seq)
+	}
 	row := &metapb.ObjectRow{
-		Format: 1, Seq: m.nextVersion(), Nonce: nonce, DeleteMarker: true, ModifiedMs: m.now(), Owner: owner,
+		Format: 1, Seq: marker.seq, Nonce: marker.nonce, DeleteMarker: true, ModifiedMs: m.now(), Owner: marker.owner,
 		NullVersion: b.Versioning == metapb.Versioning_VERSIONING_SUSPENDED,
 	}
 	if err := m.changed(b, key, row, false); err != nil {
@@ -588,7 +599,8 @@ func (m *Machine) putMarker(b *metapb.BucketRow, bucket uint64, key []byte, nonc
 
 // deleteVersion permanently removes one version.
 func (m *Machine) deleteVersion(b *metapb.BucketRow, bucket uint64, e *metapb.DeleteEntry) (*metapb.RangeResult, error) {
-	row, isCurrent, err := m.findVersion(bucket, e.Key, storage.VersionID{Seq: storage.Seq(e.VersionSeq), Nonce: e.VersionNonce, Foreign: e.ForeignId})
+	id := storage.VersionID{Seq: storage.Seq(e.VersionSeq), Nonce: e.VersionNonce, Foreign: e.ForeignId}
+	row, isCurrent, err := m.findVersion(bucket, e.Key, id)
 	if err != nil {
 		return nil, err
 	}
@@ -603,7 +615,7 @@ func (m *Machine) deleteVersion(b *metapb.BucketRow, bucket uint64, e *metapb.De
 	if row == nil {
 		res.VersionSeq, res.VersionNonce, res.ForeignId = e.VersionSeq, e.VersionNonce, e.ForeignId
 		res.NullVersion = e.VersionSeq == 0 && e.VersionNonce == 0 && e.ForeignId == ""
-		return res, nil
+		return res, m.deleteAgain(b, e.Key, id, e.BypassGovernance)
 	}
 	if m.locked(row, e.BypassGovernance) || mayBeLocked(b, row) {
 		return refuse(errs.ObjectLocked, ""), nil
@@ -612,6 +624,7 @@ func (m *Machine) deleteVersion(b *metapb.BucketRow, bucket uint64, e *metapb.De
 	if refused != nil || err != nil {
 		return refused, err
 	}
+	m.stampBypass(b, row, e.BypassGovernance)
 	if err := m.erase(b, e.Key, row, isCurrent); err != nil {
 		return nil, err
 	}

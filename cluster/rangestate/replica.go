@@ -2,6 +2,7 @@ package rangestate
 
 import (
 	"cmp"
+	"errors"
 
 	"cairn/cluster"
 	"cairn/proto/metapb"
@@ -46,7 +47,7 @@ func (m *Machine) putReplica(cmd *metapb.RangeCommand, op *metapb.PutReplicaOp) 
 		row.Data = cmp.Or(row.Data, &metapb.Data{})
 		row.Data.Generation = 1
 	}
-	res, inserted, err := m.merge(op.Bucket, op.Key, row, notification.ObjectCreatedPut)
+	res, inserted, err := m.merge(op.Bucket, op.Key, row, op.Rights, notification.ObjectCreatedPut)
 	switch {
 	case err != nil:
 	case inserted:
@@ -90,7 +91,7 @@ func (m *Machine) completeReplica(op *metapb.CompleteUploadOp, up *metapb.Upload
 	row.Attributes = cmp.Or(row.Attributes, &metapb.Attributes{})
 	row.Attributes.StorageClass, row.Attributes.Encryption = up.GetAttributes().GetStorageClass(), up.GetAttributes().GetEncryption()
 	row.WriteId, row.Data = up.WriteId, &metapb.Data{Generation: 1, UploadSeq: up.Seq, Parts: uint32(len(op.Parts))}
-	res, inserted, err := m.merge(op.Bucket, op.Key, row, notification.ObjectCreatedCompleteMultipartUpload)
+	res, inserted, err := m.merge(op.Bucket, op.Key, row, op.ReplicaRights, notification.ObjectCreatedCompleteMultipartUpload)
 	if err != nil || !res.Ok {
 		return res, err
 	}
@@ -111,11 +112,21 @@ func merged(outcome metapb.ReplicaOutcome) *metapb.RangeResult {
 	return &metapb.RangeResult{Ok: true, Replica: outcome}
 }
 
+func numberTaken() *metapb.RangeResult {
+	return refuse(errs.Conflict, "the destination has another version of the key with the same number: write the object again")
+}
+
 // merge merges a row from another site. inserted is true if the row, with its data, is a version of the key now.
-func (m *Machine) merge(bucket uint64, key []byte, row *metapb.ObjectRow, created notification.Type) (res *metapb.RangeResult, inserted bool, err error) {
+func (m *Machine) merge(bucket uint64, key []byte, row *metapb.ObjectRow, rights *metapb.ReplicaRights, created notification.Type) (res *metapb.RangeResult, inserted bool, err error) {
 	b, refused, err := m.receptive(bucket)
 	if refused != nil || err != nil {
 		return refused, false, err
+	}
+	if m.format < cluster.Format4 { // as in releases that do not know these fields
+		if rights = nil; row.Sync != nil {
+			s := row.Sync
+			s.BypassAt, s.RemovedAt, s.Expiry, s.KeptAt, s.Counter = nil, 0, nil, 0, 0
+		}
 	}
 	a := row.GetAttributes()
 	switch {
@@ -128,47 +139,118 @@ func (m *Machine) merge(bucket uint64, key []byte, row *metapb.ObjectRow, create
 		res.Replica = metapb.ReplicaOutcome_REPLICA_AHEAD
 		return res, false, nil
 	}
-	have, isCurrent, err := m.versionOrTombstone(bucket, key, row.Seq)
+	byDate, refused, err := m.align(b, key, row)
+	if refused != nil || err != nil {
+		return refused, false, err
+	}
+	if res, inserted, err = m.mergeAligned(b, key, row, rights, created); err != nil {
+		return nil, false, err
+	}
+	res.ByDate = byDate
+	return res, inserted, nil
+}
+
+// mergeAligned is merge for a row that has the number of its position here.
+func (m *Machine) mergeAligned(b *metapb.BucketRow, key []byte, row *metapb.ObjectRow, rights *metapb.ReplicaRights, created notification.Type) (res *metapb.RangeResult, inserted bool, err error) {
+	have, isCurrent, err := m.versionOrTombstone(b.Id, key, row.Seq)
+	removes := row.RemovedMs != 0
 	switch {
 	case err != nil:
-		return nil, false, err
-	case have == nil && row.RemovedMs != 0: // the version may still be on its way from a third site
+	case have == nil && removes: // the version may still be on its way from a third site
 		syncOf(row).Replica = true
-		return merged(metapb.ReplicaOutcome_REPLICA_STORED), false, m.entomb(bucket, key, row)
+		res, err = merged(metapb.ReplicaOutcome_REPLICA_STORED), errors.Join(m.entomb(b.Id, key, row), m.abortReplica(b.Id, key, row))
 	case have == nil:
-		return m.insertReplica(b, key, row, created)
-	case have.Nonce != row.Nonce && row.RemovedMs == 0:
-		return refuse(errs.Conflict, "the destination has another version of the key with the same number: write the object again"), false, nil
-	case have.Nonce != row.Nonce || have.RemovedMs != 0:
-		return merged(metapb.ReplicaOutcome_REPLICA_KNOWN), false, nil
+		return m.insertReplica(b, key, row, rights, created, false)
+	case !m.sameVersion(have, row) && !removes:
+		res = numberTaken()
+	case !m.sameVersion(have, row):
+		res = merged(metapb.ReplicaOutcome_REPLICA_KNOWN)
+	case have.RemovedMs != 0 && removes:
+		res, err = m.mergeTombstones(b.Id, key, have, row)
+	case have.RemovedMs != 0 && overrules(row, have):
+		return m.insertReplica(b, key, row, rights, created, true)
+	case have.RemovedMs != 0:
+		res = merged(metapb.ReplicaOutcome_REPLICA_KNOWN)
+	case removes:
+		res, err = m.removeReplica(b, key, have, isCurrent, row, rights)
+	default:
+		res, err = m.updateReplica(b, key, have, isCurrent, row, rights)
 	}
-	res, err = m.updateReplica(b, key, have, isCurrent, row)
 	return res, false, err
 }
 
-// updateReplica merges the properties of a row from another site into the same version here, and removes the version if
-// the row is a tombstone. No other site can bypass a lock.
-func (m *Machine) updateReplica(b *metapb.BucketRow, key []byte, have *metapb.ObjectRow, isCurrent bool, row *metapb.ObjectRow) (*metapb.RangeResult, error) {
-	tagsAt := have.GetSync().GetTagsAt()
-	changed := mergeProperties(have, row)
+// abortReplica aborts the interrupted transfer of a version that was removed. No client can see its upload.
+func (m *Machine) abortReplica(bucket uint64, key []byte, tomb *metapb.ObjectRow) error {
+	if m.format < cluster.Format4 || tomb.DeleteMarker {
+		return nil
+	}
+	var found *metapb.UploadRow
+	start, end := keySpan(kindUpload, bucket, key)
+	n := 0
+	err := m.iterate(start, end, func(raw []byte, value func() ([]byte, error)) (bool, error) {
+		up := &metapb.UploadRow{}
+		err := decode(raw, value, up)
+		if n++; up.Imported && up.Nonce == tomb.Nonce {
+			found = up
+		}
+		return found == nil && n < searchedMax, err
+	})
+	if err == nil && found != nil {
+		_, err = m.abort(bucket, key, found)
+	}
+	return err
+}
+
+// removeReplica removes a version for its tombstone from another site, unless a lock protects it or the condition of
+// its expiry is false here.
+func (m *Machine) removeReplica(b *metapb.BucketRow, key []byte, have *metapb.ObjectRow, isCurrent bool, tomb *metapb.ObjectRow, rights *metapb.ReplicaRights) (*metapb.RangeResult, error) {
+	if overrules(have, tomb) {
+		return merged(metapb.ReplicaOutcome_REPLICA_KNOWN), nil
+	}
+	if tomb.GetSync().GetExpiry() != nil {
+		if holds, err := m.expiryHolds(b.Id, key, have, tomb); err != nil {
+			return nil, err
+		} else if !holds {
+			return merged(metapb.ReplicaOutcome_REPLICA_KNOWN), m.keep(b, key, have, isCurrent)
+		}
+	}
+	mergeProperties(have, tomb, rights)
+	if refused := m.protection(have, tomb, rights); refused != nil {
+		return refused, nil
+	}
+	e, refused, err := m.ask(b, notification.ObjectRemovedDelete, b.Id, key)
+	if refused != nil || err != nil {
+		return refused, err
+	}
+	s := syncOf(have)
+	if s.Replica = true; m.format >= cluster.Format4 {
+		from := syncOf(tomb)
+		s.BypassAt, s.RemovedAt, s.Expiry = from.BypassAt, from.RemovedAt, from.Expiry
+	}
+	if err := m.erase(b, key, have, isCurrent); err != nil {
+		return nil, err
+	}
 	res := merged(metapb.ReplicaOutcome_REPLICA_STORED)
 	nameVersion(res, b, have)
-	if row.RemovedMs != 0 {
-		if m.locked(have, false) {
-			return refuse(errs.ObjectLocked, "a lock protects the version at the destination"), nil
-		}
-		e, refused, err := m.ask(b, notification.ObjectRemovedDelete, b.Id, key)
-		if refused != nil || err != nil {
-			return refused, err
-		}
-		syncOf(have).Replica = true
-		if err := m.erase(b, key, have, isCurrent); err != nil {
-			return nil, err
-		}
-		return res, m.tell(&e, b.Id, key, nil, res)
+	return res, m.tell(&e, b.Id, key, nil, res)
+}
+
+// updateReplica merges the properties of a row from another site into the same version here. If it must reject the
+// change of a lock, it still makes the others, which may add protection.
+func (m *Machine) updateReplica(b *metapb.BucketRow, key []byte, have *metapb.ObjectRow, isCurrent bool, row *metapb.ObjectRow, rights *metapb.ReplicaRights) (*metapb.RangeResult, error) {
+	tagsAt := have.GetSync().GetTagsAt()
+	changed := mergeProperties(have, row, rights)
+	locks := m.mergeLocks(have, row, rights)
+	res := merged(metapb.ReplicaOutcome_REPLICA_KNOWN)
+	if changed = changed || locks.changed || locks.overruled; changed {
+		res.Replica = metapb.ReplicaOutcome_REPLICA_STORED
+		nameVersion(res, b, have)
+	}
+	if locks.refused != "" {
+		res = refuse(errs.ObjectLocked, locks.refused)
 	}
 	if !changed {
-		return merged(metapb.ReplicaOutcome_REPLICA_KNOWN), nil
+		return res, nil
 	}
 	if have.GetSync().GetTagsAt() != tagsAt {
 		e, refused, err := m.ask(b, notification.ObjectTaggingPut, b.Id, key)
@@ -179,48 +261,44 @@ func (m *Machine) updateReplica(b *metapb.BucketRow, key []byte, have *metapb.Ob
 			return nil, err
 		}
 	}
+	if locks.overruled { // so the longer retention becomes the later one on all sites
+		m.stampRetention(have.Sync, m.nextVersion(), false)
+		if err := m.announce(b, key, have); err != nil {
+			return nil, err
+		}
+	}
 	return res, m.store(b.Id, key, have, isCurrent)
 }
 
-// mergeProperties gives have the later state of each mutable property, and reports whether it has changed.
-func mergeProperties(have, row *metapb.ObjectRow) (changed bool) {
+// mergeProperties gives have the later state of each mutable property except its locks, and reports whether it has
+// changed.
+func mergeProperties(have, row *metapb.ObjectRow, rights *metapb.ReplicaRights) (changed bool) {
+	from, at := row.GetAttributes(), row.GetSync()
+	if at.GetKeptAt() > have.GetSync().GetKeptAt() {
+		syncOf(have).KeptAt, changed = at.KeptAt, true
+	}
+	if rights.GetOwner() && have.GetSync().GetReplica() && have.Owner != row.Owner { // earlier formats did not keep it
+		have.Owner, changed = row.Owner, true
+	}
 	if have.DeleteMarker {
-		return false
+		if have.Nonce != row.Nonce && cmp.Or(cmp.Compare(row.ModifiedMs, have.ModifiedMs), cmp.Compare(row.Nonce, have.Nonce)) > 0 { // see sameVersion
+			have.Nonce, have.ModifiedMs, changed = row.Nonce, row.ModifiedMs, true
+		}
+		return changed
 	}
 	have.Attributes = cmp.Or(have.Attributes, &metapb.Attributes{})
 	a, s := have.Attributes, syncOf(have)
-	from, at := row.GetAttributes(), row.GetSync()
 	if at.GetTagsAt() > s.TagsAt {
 		a.Tags, s.TagsAt, changed = from.GetTags(), at.TagsAt, true
 	}
 	if at.GetAclAt() > s.AclAt {
 		a.Acl, s.AclAt, changed = from.GetAcl(), at.AclAt, true
 	}
-	if at.GetHoldAt() > s.HoldAt {
-		a.LegalHold, s.HoldAt, changed = from.GetLegalHold(), at.HoldAt, true
-	}
-	if at.GetRetentionAt() != 0 && laterRetention(row, have) {
-		a.LockMode, a.LockUntilMs, changed = from.GetLockMode(), from.GetLockUntilMs(), true
-		s.RetentionAt, s.DefaultRetention = at.RetentionAt, false
-	}
 	return changed
 }
 
-// laterRetention reports whether the retention of x replaces that of y. A COMPLIANCE retention counts as if it had been
-// set at its end. So only a longer one replaces it, or a change that was made after it had ended.
-func laterRetention(x, y *metapb.ObjectRow) bool {
-	rank := func(row *metapb.ObjectRow) int64 {
-		ms := storage.NumberMS(storage.Seq(row.GetSync().GetRetentionAt()))
-		if a := row.GetAttributes(); a.GetLockMode() == compliance {
-			return max(ms, a.LockUntilMs)
-		}
-		return ms
-	}
-	return cmp.Or(cmp.Compare(rank(x), rank(y)), cmp.Compare(x.GetSync().GetRetentionAt(), y.GetSync().GetRetentionAt())) > 0
-}
-
-// insertReplica adds a version that this site does not know.
-func (m *Machine) insertReplica(b *metapb.BucketRow, key []byte, row *metapb.ObjectRow, created notification.Type) (res *metapb.RangeResult, inserted bool, err error) {
+// insertReplica adds a version that this site does not know or, if revived is set, one that overrules its tombstone.
+func (m *Machine) insertReplica(b *metapb.BucketRow, key []byte, row *metapb.ObjectRow, rights *metapb.ReplicaRights, created notification.Type, revived bool) (res *metapb.RangeResult, inserted bool, err error) {
 	var null *metapb.ObjectRow // a key has only one null version
 	var nullIsCurrent bool
 	if row.NullVersion {
@@ -248,7 +326,14 @@ func (m *Machine) insertReplica(b *metapb.BucketRow, key []byte, row *metapb.Obj
 			return nil, false, err
 		}
 	}
-	m.adopt(b, row)
+	if m.adopt(b, row, rights); revived {
+		if err := m.revive(b, key, row); err != nil {
+			return nil, false, err
+		}
+	}
+	if err := m.restoreMarker(b, key, row); err != nil {
+		return nil, false, err
+	}
 	if err := m.place(b, key, row); err != nil {
 		return nil, false, err
 	}
@@ -261,13 +346,16 @@ func (m *Machine) insertReplica(b *metapb.BucketRow, key []byte, row *metapb.Obj
 }
 
 // adopt resets the parts of a row that are local to a site, and applies the bucket's default retention.
-func (m *Machine) adopt(b *metapb.BucketRow, row *metapb.ObjectRow) {
+func (m *Machine) adopt(b *metapb.BucketRow, row *metapb.ObjectRow, rights *metapb.ReplicaRights) {
 	row.Format, row.NoncurrentMs, row.ClassSinceMs, row.Restore, row.Tiering = 1, 0, 0, nil, nil
 	s := row.GetSync()
 	row.Sync = &metapb.VersionSync{Replica: true, TagsAt: s.GetTagsAt(), AclAt: s.GetAclAt(), HoldAt: s.GetHoldAt(), RetentionAt: s.GetRetentionAt()}
+	if s != nil {
+		row.Sync.BypassAt, row.Sync.KeptAt, row.Sync.Counter = s.BypassAt, s.KeptAt, s.Counter
+	}
 	if row.DeleteMarker {
 		row.Attributes = nil
-	} else if b.ObjectLock && b.DefaultLockMode != "" && row.GetAttributes().GetLockMode() == "" && s.GetRetentionAt() == 0 {
+	} else if b.ObjectLock && !rights.GetExact() && b.DefaultLockMode != "" && row.GetAttributes().GetLockMode() == "" && s.GetRetentionAt() == 0 {
 		row.Attributes = m.retain(row.Attributes, b.DefaultLockMode, b.DefaultLockDays, b.DefaultLockYears)
 		row.Sync.DefaultRetention = true
 	}
@@ -306,22 +394,33 @@ func (m *Machine) place(b *metapb.BucketRow, key []byte, row *metapb.ObjectRow) 
 		}
 	}
 	isCurrent := row.NoncurrentMs == 0 && !row.DeleteMarker
-	switch c.Bytes += int64(row.Size); {
-	case isCurrent:
-		c.Objects++
-	case row.DeleteMarker:
-		c.Markers++
-	default:
-		c.Versions++
-	}
+	countVersion(c, row, isCurrent, 1)
 	if err := m.store(b.Id, key, row, isCurrent); err != nil || isCurrent || !row.NullVersion {
 		return err
 	}
 	return m.putNull(b.Id, key, row.Seq)
 }
 
+// countVersion adds a version to the counters of its class, or subtracts it if sign is -1.
+func countVersion(c *metapb.CounterRow, row *metapb.ObjectRow, isCurrent bool, sign int64) {
+	switch c.Bytes += sign * int64(row.Size); {
+	case isCurrent:
+		c.Objects += sign
+	case row.DeleteMarker:
+		c.Markers += sign
+	default:
+		c.Versions += sign
+	}
+}
+
 // store writes the row of a version or tombstone.
 func (m *Machine) store(bucket uint64, key []byte, row *metapb.ObjectRow, isCurrent bool) error {
+	m.rowKey(bucket, key, row, isCurrent)
+	return m.put(m.key, row)
+}
+
+// rowKey sets m.key to the raw key of a version or tombstone.
+func (m *Machine) rowKey(bucket uint64, key []byte, row *metapb.ObjectRow, isCurrent bool) {
 	switch {
 	case row.RemovedMs != 0:
 		m.key = appendSeqRow(m.key[:0], kindRemoved, bucket, key, row.Seq)
@@ -330,7 +429,6 @@ func (m *Machine) store(bucket uint64, key []byte, row *metapb.ObjectRow, isCurr
 	default:
 		m.key = appendSeqRow(m.key[:0], kindVersion, bucket, key, row.Seq)
 	}
-	return m.put(m.key, row)
 }
 
 // versionBySeq returns the version with this number, or nil, and whether it is the current one.

@@ -104,6 +104,8 @@ func TestLifecycleWaitsForReplication(t *testing.T) {
 	a.at(testGroup, &metapb.SettleEntriesOp{Bucket: 1, Destination: to, Failed: []*metapb.FailedEntry{{Seq: seq, Error: "no"}}})
 	wantRejected(t, "failed", expire(), errs.ObjectLocked)
 	a.at(testGroup, &metapb.SettleEntriesOp{Bucket: 1, Destination: to, Done: []uint64{seq}})
+	wantRejected(t, "still current at the destination", expire(), errs.Busy)
+	a.at(testGroup, &metapb.SettleEntriesOp{Bucket: 1, Destination: to, Done: a.entries(testGroup, to, false).Seqs})
 	if res := expire(); !res.Ok {
 		t.Fatal(res)
 	}

@@ -20,14 +20,16 @@ const minuteMS = 60_000
 // mSite is the state machines of one site, with bucket 1.
 type mSite struct {
 	*family
-	name   string
-	number uint32
-	skew   int64 // of its clock, ms
-	rules  *metapb.ReplicationConfig
-	had    map[mName]*metapb.ObjectRow // the last state of every version that it has shown
-	gone   map[mName]bool
-	writes []mWrite // of its clients
-	chunks int      // that commands have brought
+	name    string
+	number  uint32
+	skew    int64 // of its clock, ms
+	rules   *metapb.ReplicationConfig
+	had     map[mName]*metapb.ObjectRow // the last state of every version that it has shown
+	gone    map[mName]bool
+	removed map[mName]bool        // by its clients
+	writes  []mWrite              // of its clients
+	chunks  int                   // that commands have brought
+	rights  *metapb.ReplicaRights // of the other sites
 }
 
 type mName struct {
@@ -35,13 +37,16 @@ type mName struct {
 	seq uint64
 }
 
+// nameOf returns the name of a version, which stays when its key is ordered by date.
+func nameOf(r *metapb.KeyedRow) mName { return mName{string(r.Key), replication.Portable(r.Row).Seq} }
+
 type mWrite struct {
 	mName
 	ms int64
 }
 
 func newSite(t testing.TB, number int) *mSite {
-	s := &mSite{family: newFamily(t), name: fmt.Sprint("s", number), number: uint32(number), had: map[mName]*metapb.ObjectRow{}, gone: map[mName]bool{}}
+	s := &mSite{family: newFamily(t), name: fmt.Sprint("s", number), number: uint32(number), had: map[mName]*metapb.ObjectRow{}, gone: map[mName]bool{}, removed: map[mName]bool{}}
 	s.ids = uint64(number) << 32 // nonces differ between sites
 	return s
 }
@@ -113,6 +118,20 @@ func (s *mSite) rows() (all []*metapb.KeyedRow) {
 // row returns a version or its tombstone, or nil.
 func (s *mSite) row(n mName) *metapb.ObjectRow {
 	s.t.Helper()
+	if n.seq >= uint64(storage.CounterLimit) {
+		return s.rowAt(n)
+	}
+	for _, r := range s.rows() {
+		if nameOf(r) == n {
+			return r.Row
+		}
+	}
+	return nil
+}
+
+// rowAt is like row, for a position.
+func (s *mSite) rowAt(n mName) *metapb.ObjectRow {
+	s.t.Helper()
 	page, err := s.viewOf(s.route(cluster.Pos{Bucket: 1, Key: storage.Key(n.key)})).Versions(&metapb.VersionsQuery{
 		Bucket: 1, After: &metapb.VersionPos{Key: []byte(n.key), Seq: n.seq + 1}, Through: &metapb.VersionPos{Key: []byte(n.key), Seq: n.seq}, Limit: 1,
 	})
@@ -142,7 +161,7 @@ func (s *mSite) entries(g cluster.GroupID, destination string, failed bool) *met
 // receive merges a row from another site, with data if that is needed.
 func (s *mSite) receive(key string, row *metapb.ObjectRow) *metapb.RangeResult {
 	s.t.Helper()
-	op := &metapb.PutReplicaOp{Bucket: 1, Key: []byte(key), Row: replication.Portable(row).CloneVT()}
+	op := &metapb.PutReplicaOp{Bucket: 1, Key: []byte(key), Row: replication.Portable(row).CloneVT(), Rights: s.rights}
 	if row.Size > 0 {
 		op.Row.WriteId = s.id16()
 		op.Row.Data, _ = s.data(int(row.Size))
@@ -158,10 +177,21 @@ func (s *mSite) write(key string) *metapb.RangeResult {
 }
 
 func idOfRow(row *metapb.ObjectRow) storage.VersionID {
-	if row.NullVersion {
-		return storage.VersionID{}
+	return IDOf(replication.Portable(row))
+}
+
+// expire lets a lifecycle rule act on a version: it hides the current one, and removes any other.
+func (s *mSite) expire(r *metapb.KeyedRow) *metapb.RangeResult {
+	s.t.Helper()
+	b, err := s.viewOf(s.route(cluster.Pos{Bucket: 1, Key: storage.Key(r.Key)})).Bucket(1)
+	must(s.t, err)
+	e := &metapb.ExpireEntry{What: metapb.ExpireEntry_CURRENT, Key: r.Key, VersionSeq: r.Row.Seq, VersionNonce: r.Row.Nonce, MarkerNonce: s.id(), TagsHash: TagsHash(r.Row.GetAttributes().GetTags())}
+	if r.Row.NoncurrentMs != 0 {
+		e.What = metapb.ExpireEntry_NONCURRENT
+	} else if r.Row.DeleteMarker {
+		e.What = metapb.ExpireEntry_MARKER
 	}
-	return storage.VersionID{Seq: storage.Seq(row.Seq), Nonce: row.Nonce}
+	return s.on(string(r.Key), &metapb.ExpireOp{Bucket: 1, ConfigGeneration: b.Generation, Entries: []*metapb.ExpireEntry{e}}).Entries[0]
 }
 
 func (s *mSite) update(r *metapb.KeyedRow, op *metapb.UpdateVersionOp) *metapb.RangeResult {
@@ -178,6 +208,7 @@ type mesh struct {
 	now      int64
 	messages []func()
 	deleted  map[mName]bool // by any client
+	expired  map[mName]bool // on any site; another one may have kept it
 	seen     map[string]int
 	null     mWrite // the latest null version
 }
@@ -199,7 +230,7 @@ var meshKeys = []string{"a", "a", "a\x00", "b", "c/d", "m", "z"}
 // client makes one random change on a site.
 func (w *mesh) client(s *mSite) {
 	key, live := meshKeys[w.rnd.IntN(len(meshKeys))], s.live()
-	kind := w.rnd.IntN(10)
+	kind := w.rnd.IntN(13)
 	if kind < 3 || len(live) == 0 {
 		res := s.write(key)
 		if kind == 0 {
@@ -217,28 +248,37 @@ func (w *mesh) client(s *mSite) {
 	switch kind {
 	case 3, 4:
 		if s.on(string(r.Key), s.deleteVersion(1, string(r.Key), idOfRow(r.Row))).Entries[0].Ok {
-			w.deleted[mName{string(r.Key), r.Row.Seq}] = true
+			w.deleted[nameOf(r)], s.removed[nameOf(r)] = true, true
 			w.seen["deleted"]++
 		}
 	case 5, 6:
 		r = live[w.rnd.IntN(min(len(live), 3))] // so that changes of one version meet
 		s.update(r, &metapb.UpdateVersionOp{Change: &metapb.UpdateVersionOp_Tags{Tags: &metapb.Tags{Tags: []*metapb.KV{{Name: "t", Value: fmt.Sprint(w.rnd.IntN(3))}}}}})
+	case 10, 11, 12:
+		if s.expire(r).Ok && (r.Row.NoncurrentMs != 0 || r.Row.DeleteMarker) {
+			w.expired[nameOf(r)] = true
+			w.seen["expired"]++
+		}
 	case 7:
 		s.update(r, &metapb.UpdateVersionOp{Change: &metapb.UpdateVersionOp_LegalHold{LegalHold: w.rnd.IntN(2) == 0}})
 	default:
-		retention := &metapb.Retention{Mode: []string{governance, compliance}[w.rnd.IntN(2)], UntilMs: s.now + 1 + w.rnd.Int64N(20*minuteMS), BypassGovernance: true}
+		retention := &metapb.Retention{Mode: []string{governance, compliance}[w.rnd.IntN(2)], UntilMs: s.now + 1 + w.rnd.Int64N(20*minuteMS), BypassGovernance: w.rnd.IntN(2) == 0}
 		s.update(r, &metapb.UpdateVersionOp{Change: &metapb.UpdateVersionOp_Retention{Retention: retention}})
 	}
 }
 
 // send puts the present state of an entry's version on the network. Its response is another message.
 func (w *mesh) send(s *mSite, g cluster.GroupID, destination string, seq uint64, e *metapb.QueueEntry) {
-	row := s.row(mName{string(e.Key), e.VersionSeq})
+	row := s.rowAt(mName{string(e.Key), e.VersionSeq})
+	if row == nil && s.row(mName{string(e.Key), e.VersionSeq}) != nil { // it has the number of its date now
+		s.at(g, &metapb.SettleEntriesOp{Bucket: 1, Destination: destination, Done: []uint64{seq}})
+		return
+	}
 	if row == nil {
 		w.t.Fatalf("%s has an entry for %q %d, and no row", s.name, e.Key, e.VersionSeq)
 	}
 	w.messages = append(w.messages, func() {
-		to, name := w.site(destination), mName{string(e.Key), e.VersionSeq}
+		to, name := w.site(destination), nameOf(&metapb.KeyedRow{Key: e.Key, Row: row})
 		before := to.row(name)
 		res := to.receive(name.key, row)
 		if before.GetAttributes().GetLegalHold() && before.RemovedMs == 0 && before.Sync.GetHoldAt() > row.GetSync().GetHoldAt() && to.row(name).RemovedMs != 0 {
@@ -251,7 +291,13 @@ func (w *mesh) send(s *mSite, g cluster.GroupID, destination string, seq uint64,
 			}
 			op.Done, op.Failed = nil, []*metapb.FailedEntry{{Seq: seq, Error: res.Detail}}
 		}
-		w.messages = append(w.messages, func() { s.at(g, op) })
+		w.messages = append(w.messages, func() {
+			if res.ByDate {
+				s.on(name.key, &metapb.OrderByDateOp{Bucket: 1, Key: e.Key})
+				w.seen["by date"]++
+			}
+			s.at(g, op)
+		})
 	})
 }
 
@@ -271,7 +317,7 @@ func (w *mesh) walk(s *mSite, g cluster.GroupID, q *metapb.QueueState) {
 		if page.More {
 			op.To = at
 		}
-		theirs := w.site(q.Destination).row(mName{string(r.Key), r.Row.Seq})
+		theirs := w.site(q.Destination).rowAt(mName{string(r.Key), r.Row.Seq})
 		if WalkSelects(q.Row, replication.RuleFor(s.rules, q.Destination, r.Key, r.Row), r.Row) && (theirs == nil || digestText(r.Key, theirs) != digestText(r.Key, r.Row)) {
 			op.Versions = append(op.Versions, at)
 		}
@@ -318,8 +364,10 @@ func (w *mesh) network() {
 func (w *mesh) watch(s *mSite) {
 	now := map[mName]bool{}
 	for _, r := range s.live() {
-		n := mName{string(r.Key), r.Row.Seq}
-		if s.gone[n] {
+		n := nameOf(r)
+		if s.gone[n] && w.expired[n] && !s.removed[n] {
+			w.seen["revived"]++
+		} else if s.gone[n] {
 			w.t.Fatalf("%s: the deleted version %v has returned", s.name, n)
 		}
 		if ms := storage.NumberMS(storage.Seq(highestNumber(r.Row))); ms > s.now+AheadMaxMS+1000 {
@@ -407,9 +455,10 @@ func (w *mesh) drain() {
 }
 
 func runMesh(t *testing.T, seed uint64, seen map[string]int) {
-	w := &mesh{t: t, rnd: rand.New(rand.NewPCG(seed, 30)), now: 1_700_000_000_000, deleted: map[mName]bool{}, seen: seen}
+	w := &mesh{t: t, rnd: rand.New(rand.NewPCG(seed, 30)), now: 1_700_000_000_000, deleted: map[mName]bool{}, expired: map[mName]bool{}, seen: seen}
 	for i := range 2 + int(seed%2) {
 		s := newSite(t, i+1)
+		s.rights = &metapb.ReplicaRights{ReleaseHold: true, ShortenRetention: true, BypassGovernance: true}
 		s.skew = w.rnd.Int64N(8*minuteMS) - 4*minuteMS
 		w.sites = append(w.sites, s)
 	}
@@ -465,13 +514,13 @@ func (w *mesh) compare() {
 	for _, s := range w.sites {
 		first := w.sites[0]
 		for _, r := range append(first.live(), s.live()...) {
-			n := mName{string(r.Key), r.Row.Seq}
+			n := nameOf(r)
 			if a, b := first.row(n), s.row(n); a == nil || b == nil || digestText(r.Key, a) != digestText(r.Key, b) {
 				w.t.Fatalf("%v on %s:\n%v\nand on %s:\n%v", n, first.name, a, s.name, b)
 			}
 		}
 		for _, write := range append(slices.Clone(s.writes), w.null) {
-			if removed := s.row(write.mName).RemovedMs != 0; removed != w.deleted[write.mName] {
+			if removed := s.row(write.mName).RemovedMs != 0; removed != w.deleted[write.mName] && (!removed || !w.expired[write.mName]) {
 				w.t.Fatalf("%s: %v was deleted by a client: %v; is deleted: %v", s.name, write, !removed, removed)
 			}
 		}
@@ -507,7 +556,7 @@ func TestSitesConverge(t *testing.T) {
 	for seed := range *meshSeeds {
 		t.Run(fmt.Sprint("seed", seed), func(t *testing.T) { runMesh(t, seed, seen) })
 	}
-	for _, what := range []string{"deleted", "walked", "overflows", "split", "REPLICA_STORED", "REPLICA_KNOWN", "REPLICA_AHEAD", "REPLICA_REJECTED", "PENDING", "COMPLETED"} {
+	for _, what := range []string{"deleted", "expired", "by date", "walked", "overflows", "split", "REPLICA_STORED", "REPLICA_KNOWN", "REPLICA_AHEAD", "REPLICA_REJECTED", "PENDING", "COMPLETED"} {
 		if seen[what] == 0 && !t.Failed() && *meshSeeds >= 6 && len(seen) > 0 {
 			t.Errorf("the histories never had the case %s", what)
 		}

@@ -788,7 +788,7 @@ func (x Tiering_Tier) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Tiering_Tier.Descriptor instead.
 func (Tiering_Tier) EnumDescriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{17, 0}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{20, 0}
 }
 
 type ExpireEntry_What int32
@@ -843,7 +843,7 @@ func (x ExpireEntry_What) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use ExpireEntry_What.Descriptor instead.
 func (ExpireEntry_What) EnumDescriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{88, 0}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{91, 0}
 }
 
 // Writer is who wrote a version into the old store, as its metadata shows.
@@ -896,7 +896,7 @@ func (x ImportEntry_Writer) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use ImportEntry_Writer.Descriptor instead.
 func (ImportEntry_Writer) EnumDescriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{114, 0}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{117, 0}
 }
 
 type NotificationRule_Kind int32
@@ -948,7 +948,7 @@ func (x NotificationRule_Kind) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use NotificationRule_Kind.Descriptor instead.
 func (NotificationRule_Kind) EnumDescriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{141, 0}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{144, 0}
 }
 
 type IdentityChange_Change int32
@@ -997,7 +997,7 @@ func (x IdentityChange_Change) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use IdentityChange_Change.Descriptor instead.
 func (IdentityChange_Change) EnumDescriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{200, 0}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{203, 0}
 }
 
 // ChunkRef names one chunk of an object or part and where it lies.
@@ -2415,8 +2415,16 @@ type VersionSync struct {
 	RetentionAt      uint64            `protobuf:"varint,7,opt,name=retention_at,json=retentionAt,proto3" json:"retention_at,omitempty"`
 	DefaultRetention bool              `protobuf:"varint,8,opt,name=default_retention,json=defaultRetention,proto3" json:"default_retention,omitempty"` // the retention of this replica is its bucket's default, which the source does not have
 	Status           ReplicationStatus `protobuf:"varint,9,opt,name=status,proto3,enum=cairn.meta.v1.ReplicationStatus" json:"status,omitempty"`        // never stored: View.Object derives it
-	unknownFields    protoimpl.UnknownFields
-	sizeCache        protoimpl.SizeCache
+	// The others are from format 4 on.
+	// Version number of the last change or delete for which a client asked to bypass a GOVERNANCE retention. 0: there was
+	// none. Absent: an earlier format has changed the retention, or nothing has.
+	BypassAt      *uint64          `protobuf:"varint,10,opt,name=bypass_at,json=bypassAt,proto3,oneof" json:"bypass_at,omitempty"`
+	RemovedAt     uint64           `protobuf:"varint,11,opt,name=removed_at,json=removedAt,proto3" json:"removed_at,omitempty"` // of a tombstone: version number of the removal, at the site that decided it
+	Expiry        *ExpiryCondition `protobuf:"bytes,12,opt,name=expiry,proto3" json:"expiry,omitempty"`                         // of a tombstone: a lifecycle rule has removed the version
+	KeptAt        uint64           `protobuf:"varint,13,opt,name=kept_at,json=keptAt,proto3" json:"kept_at,omitempty"`          // version number at which a site last found the condition of an expiry false
+	Counter       uint64           `protobuf:"varint,14,opt,name=counter,proto3" json:"counter,omitempty"`                      // the number from before format 3, if the version has got that of its date (rangestate/bydate.go)
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *VersionSync) Reset() {
@@ -2512,6 +2520,233 @@ func (x *VersionSync) GetStatus() ReplicationStatus {
 	return ReplicationStatus_NOT_REPLICATED
 }
 
+func (x *VersionSync) GetBypassAt() uint64 {
+	if x != nil && x.BypassAt != nil {
+		return *x.BypassAt
+	}
+	return 0
+}
+
+func (x *VersionSync) GetRemovedAt() uint64 {
+	if x != nil {
+		return x.RemovedAt
+	}
+	return 0
+}
+
+func (x *VersionSync) GetExpiry() *ExpiryCondition {
+	if x != nil {
+		return x.Expiry
+	}
+	return nil
+}
+
+func (x *VersionSync) GetKeptAt() uint64 {
+	if x != nil {
+		return x.KeptAt
+	}
+	return 0
+}
+
+func (x *VersionSync) GetCounter() uint64 {
+	if x != nil {
+		return x.Counter
+	}
+	return 0
+}
+
+// ExpiryCondition is what must be true at another site for the tombstone of a lifecycle rule to remove its version.
+type ExpiryCondition struct {
+	state           protoimpl.MessageState `protogen:"open.v1"`
+	Successor       uint64                 `protobuf:"varint,1,opt,name=successor,proto3" json:"successor,omitempty"`                                    // number of the version that made it noncurrent; 0: it is a delete marker that hides nothing
+	NewerNoncurrent uint32                 `protobuf:"varint,2,opt,name=newer_noncurrent,json=newerNoncurrent,proto3" json:"newer_noncurrent,omitempty"` // as in Judged
+	TagsHash        uint64                 `protobuf:"fixed64,3,opt,name=tags_hash,json=tagsHash,proto3" json:"tags_hash,omitempty"`                     // as in ExpireEntry
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
+}
+
+func (x *ExpiryCondition) Reset() {
+	*x = ExpiryCondition{}
+	mi := &file_proto_metapb_meta_proto_msgTypes[17]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ExpiryCondition) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ExpiryCondition) ProtoMessage() {}
+
+func (x *ExpiryCondition) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_metapb_meta_proto_msgTypes[17]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ExpiryCondition.ProtoReflect.Descriptor instead.
+func (*ExpiryCondition) Descriptor() ([]byte, []int) {
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{17}
+}
+
+func (x *ExpiryCondition) GetSuccessor() uint64 {
+	if x != nil {
+		return x.Successor
+	}
+	return 0
+}
+
+func (x *ExpiryCondition) GetNewerNoncurrent() uint32 {
+	if x != nil {
+		return x.NewerNoncurrent
+	}
+	return 0
+}
+
+func (x *ExpiryCondition) GetTagsHash() uint64 {
+	if x != nil {
+		return x.TagsHash
+	}
+	return 0
+}
+
+// ReplicaRights is what the sender of a replica may do besides adding it. From format 4 on.
+type ReplicaRights struct {
+	state            protoimpl.MessageState `protogen:"open.v1"`
+	ReleaseHold      bool                   `protobuf:"varint,1,opt,name=release_hold,json=releaseHold,proto3" json:"release_hold,omitempty"`
+	ShortenRetention bool                   `protobuf:"varint,2,opt,name=shorten_retention,json=shortenRetention,proto3" json:"shorten_retention,omitempty"` // of the mode GOVERNANCE
+	BypassGovernance bool                   `protobuf:"varint,3,opt,name=bypass_governance,json=bypassGovernance,proto3" json:"bypass_governance,omitempty"` // to delete a version
+	Exact            bool                   `protobuf:"varint,4,opt,name=exact,proto3" json:"exact,omitempty"`                                               // both buckets are the same one of a whole store: the replica gets no default retention
+	Owner            bool                   `protobuf:"varint,5,opt,name=owner,proto3" json:"owner,omitempty"`                                               // the row names the account that has written the version, which is not the bucket's owner
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
+}
+
+func (x *ReplicaRights) Reset() {
+	*x = ReplicaRights{}
+	mi := &file_proto_metapb_meta_proto_msgTypes[18]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ReplicaRights) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ReplicaRights) ProtoMessage() {}
+
+func (x *ReplicaRights) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_metapb_meta_proto_msgTypes[18]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ReplicaRights.ProtoReflect.Descriptor instead.
+func (*ReplicaRights) Descriptor() ([]byte, []int) {
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{18}
+}
+
+func (x *ReplicaRights) GetReleaseHold() bool {
+	if x != nil {
+		return x.ReleaseHold
+	}
+	return false
+}
+
+func (x *ReplicaRights) GetShortenRetention() bool {
+	if x != nil {
+		return x.ShortenRetention
+	}
+	return false
+}
+
+func (x *ReplicaRights) GetBypassGovernance() bool {
+	if x != nil {
+		return x.BypassGovernance
+	}
+	return false
+}
+
+func (x *ReplicaRights) GetExact() bool {
+	if x != nil {
+		return x.Exact
+	}
+	return false
+}
+
+func (x *ReplicaRights) GetOwner() bool {
+	if x != nil {
+		return x.Owner
+	}
+	return false
+}
+
+// OrderByDateOp gives the versions of a key from before format 3 the numbers of their dates. It can be repeated, and must
+// be while its result has more. From format 4 on.
+type OrderByDateOp struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Bucket        uint64                 `protobuf:"varint,1,opt,name=bucket,proto3" json:"bucket,omitempty"`
+	Key           []byte                 `protobuf:"bytes,2,opt,name=key,proto3" json:"key,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *OrderByDateOp) Reset() {
+	*x = OrderByDateOp{}
+	mi := &file_proto_metapb_meta_proto_msgTypes[19]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *OrderByDateOp) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*OrderByDateOp) ProtoMessage() {}
+
+func (x *OrderByDateOp) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_metapb_meta_proto_msgTypes[19]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use OrderByDateOp.ProtoReflect.Descriptor instead.
+func (*OrderByDateOp) Descriptor() ([]byte, []int) {
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{19}
+}
+
+func (x *OrderByDateOp) GetBucket() uint64 {
+	if x != nil {
+		return x.Bucket
+	}
+	return 0
+}
+
+func (x *OrderByDateOp) GetKey() []byte {
+	if x != nil {
+		return x.Key
+	}
+	return nil
+}
+
 // Tiering is where in INTELLIGENT_TIERING a version is, and when its bytes were last asked for.
 type Tiering struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -2525,7 +2760,7 @@ type Tiering struct {
 
 func (x *Tiering) Reset() {
 	*x = Tiering{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[17]
+	mi := &file_proto_metapb_meta_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2537,7 +2772,7 @@ func (x *Tiering) String() string {
 func (*Tiering) ProtoMessage() {}
 
 func (x *Tiering) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[17]
+	mi := &file_proto_metapb_meta_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2550,7 +2785,7 @@ func (x *Tiering) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Tiering.ProtoReflect.Descriptor instead.
 func (*Tiering) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{17}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *Tiering) GetTier() Tiering_Tier {
@@ -2582,7 +2817,7 @@ type Restore struct {
 
 func (x *Restore) Reset() {
 	*x = Restore{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[18]
+	mi := &file_proto_metapb_meta_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2594,7 +2829,7 @@ func (x *Restore) String() string {
 func (*Restore) ProtoMessage() {}
 
 func (x *Restore) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[18]
+	mi := &file_proto_metapb_meta_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2607,7 +2842,7 @@ func (x *Restore) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Restore.ProtoReflect.Descriptor instead.
 func (*Restore) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{18}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *Restore) GetRequestedMs() int64 {
@@ -2651,14 +2886,14 @@ type UploadRow struct {
 	Bytes         uint64                 `protobuf:"varint,9,opt,name=bytes,proto3" json:"bytes,omitempty"`                                // sum of its parts' sizes, kept by the range
 	Parts         uint32                 `protobuf:"varint,10,opt,name=parts,proto3" json:"parts,omitempty"`                               // number of its parts, kept by the range
 	DefaultLock   *BucketLock            `protobuf:"bytes,11,opt,name=default_lock,json=defaultLock,proto3" json:"default_lock,omitempty"` // the bucket's default retention when it began, which its object gets. Absent, of format 1: that of the bucket at its end
-	Imported      bool                   `protobuf:"varint,12,opt,name=imported,proto3" json:"imported,omitempty"`                         // it receives the data of an imported version, and does not exist for clients. From format 3 on
+	Imported      bool                   `protobuf:"varint,12,opt,name=imported,proto3" json:"imported,omitempty"`                         // it receives the data of an imported version or, from format 4 on, of a replica, and does not exist for clients. From format 3 on
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *UploadRow) Reset() {
 	*x = UploadRow{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[19]
+	mi := &file_proto_metapb_meta_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2670,7 +2905,7 @@ func (x *UploadRow) String() string {
 func (*UploadRow) ProtoMessage() {}
 
 func (x *UploadRow) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[19]
+	mi := &file_proto_metapb_meta_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2683,7 +2918,7 @@ func (x *UploadRow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UploadRow.ProtoReflect.Descriptor instead.
 func (*UploadRow) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{19}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *UploadRow) GetFormat() uint32 {
@@ -2786,7 +3021,7 @@ type PartRow struct {
 
 func (x *PartRow) Reset() {
 	*x = PartRow{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[20]
+	mi := &file_proto_metapb_meta_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2798,7 +3033,7 @@ func (x *PartRow) String() string {
 func (*PartRow) ProtoMessage() {}
 
 func (x *PartRow) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[20]
+	mi := &file_proto_metapb_meta_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2811,7 +3046,7 @@ func (x *PartRow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartRow.ProtoReflect.Descriptor instead.
 func (*PartRow) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{20}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *PartRow) GetFormat() uint32 {
@@ -2880,7 +3115,7 @@ type ManifestPart struct {
 
 func (x *ManifestPart) Reset() {
 	*x = ManifestPart{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[21]
+	mi := &file_proto_metapb_meta_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2892,7 +3127,7 @@ func (x *ManifestPart) String() string {
 func (*ManifestPart) ProtoMessage() {}
 
 func (x *ManifestPart) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[21]
+	mi := &file_proto_metapb_meta_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2905,7 +3140,7 @@ func (x *ManifestPart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ManifestPart.ProtoReflect.Descriptor instead.
 func (*ManifestPart) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{21}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *ManifestPart) GetNumber() uint32 {
@@ -2935,7 +3170,7 @@ type ManifestRow struct {
 
 func (x *ManifestRow) Reset() {
 	*x = ManifestRow{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[22]
+	mi := &file_proto_metapb_meta_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2947,7 +3182,7 @@ func (x *ManifestRow) String() string {
 func (*ManifestRow) ProtoMessage() {}
 
 func (x *ManifestRow) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[22]
+	mi := &file_proto_metapb_meta_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2960,7 +3195,7 @@ func (x *ManifestRow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ManifestRow.ProtoReflect.Descriptor instead.
 func (*ManifestRow) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{22}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *ManifestRow) GetFormat() uint32 {
@@ -3011,7 +3246,7 @@ type CompletedUploadRow struct {
 
 func (x *CompletedUploadRow) Reset() {
 	*x = CompletedUploadRow{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[23]
+	mi := &file_proto_metapb_meta_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3023,7 +3258,7 @@ func (x *CompletedUploadRow) String() string {
 func (*CompletedUploadRow) ProtoMessage() {}
 
 func (x *CompletedUploadRow) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[23]
+	mi := &file_proto_metapb_meta_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3036,7 +3271,7 @@ func (x *CompletedUploadRow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CompletedUploadRow.ProtoReflect.Descriptor instead.
 func (*CompletedUploadRow) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{23}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *CompletedUploadRow) GetFormat() uint32 {
@@ -3140,7 +3375,7 @@ type BucketRow struct {
 
 func (x *BucketRow) Reset() {
 	*x = BucketRow{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[24]
+	mi := &file_proto_metapb_meta_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3152,7 +3387,7 @@ func (x *BucketRow) String() string {
 func (*BucketRow) ProtoMessage() {}
 
 func (x *BucketRow) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[24]
+	mi := &file_proto_metapb_meta_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3165,7 +3400,7 @@ func (x *BucketRow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BucketRow.ProtoReflect.Descriptor instead.
 func (*BucketRow) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{24}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *BucketRow) GetFormat() uint32 {
@@ -3287,7 +3522,7 @@ type BucketEvents struct {
 
 func (x *BucketEvents) Reset() {
 	*x = BucketEvents{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[25]
+	mi := &file_proto_metapb_meta_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3299,7 +3534,7 @@ func (x *BucketEvents) String() string {
 func (*BucketEvents) ProtoMessage() {}
 
 func (x *BucketEvents) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[25]
+	mi := &file_proto_metapb_meta_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3312,7 +3547,7 @@ func (x *BucketEvents) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BucketEvents.ProtoReflect.Descriptor instead.
 func (*BucketEvents) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{25}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *BucketEvents) GetName() string {
@@ -3363,7 +3598,7 @@ type EventsWait struct {
 
 func (x *EventsWait) Reset() {
 	*x = EventsWait{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[26]
+	mi := &file_proto_metapb_meta_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3375,7 +3610,7 @@ func (x *EventsWait) String() string {
 func (*EventsWait) ProtoMessage() {}
 
 func (x *EventsWait) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[26]
+	mi := &file_proto_metapb_meta_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3388,7 +3623,7 @@ func (x *EventsWait) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EventsWait.ProtoReflect.Descriptor instead.
 func (*EventsWait) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{26}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *EventsWait) GetGroup() uint64 {
@@ -3423,7 +3658,7 @@ type OutcomeRow struct {
 
 func (x *OutcomeRow) Reset() {
 	*x = OutcomeRow{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[27]
+	mi := &file_proto_metapb_meta_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3435,7 +3670,7 @@ func (x *OutcomeRow) String() string {
 func (*OutcomeRow) ProtoMessage() {}
 
 func (x *OutcomeRow) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[27]
+	mi := &file_proto_metapb_meta_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3448,7 +3683,7 @@ func (x *OutcomeRow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OutcomeRow.ProtoReflect.Descriptor instead.
 func (*OutcomeRow) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{27}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *OutcomeRow) GetAtMs() int64 {
@@ -3480,7 +3715,7 @@ type DoomedRow struct {
 
 func (x *DoomedRow) Reset() {
 	*x = DoomedRow{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[28]
+	mi := &file_proto_metapb_meta_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3492,7 +3727,7 @@ func (x *DoomedRow) String() string {
 func (*DoomedRow) ProtoMessage() {}
 
 func (x *DoomedRow) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[28]
+	mi := &file_proto_metapb_meta_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3505,7 +3740,7 @@ func (x *DoomedRow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DoomedRow.ProtoReflect.Descriptor instead.
 func (*DoomedRow) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{28}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *DoomedRow) GetFormat() uint32 {
@@ -3559,7 +3794,7 @@ type GarbageRow struct {
 
 func (x *GarbageRow) Reset() {
 	*x = GarbageRow{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[29]
+	mi := &file_proto_metapb_meta_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3571,7 +3806,7 @@ func (x *GarbageRow) String() string {
 func (*GarbageRow) ProtoMessage() {}
 
 func (x *GarbageRow) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[29]
+	mi := &file_proto_metapb_meta_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3584,7 +3819,7 @@ func (x *GarbageRow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GarbageRow.ProtoReflect.Descriptor instead.
 func (*GarbageRow) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{29}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *GarbageRow) GetFormat() uint32 {
@@ -3652,7 +3887,7 @@ type RepairRow struct {
 
 func (x *RepairRow) Reset() {
 	*x = RepairRow{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[30]
+	mi := &file_proto_metapb_meta_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3664,7 +3899,7 @@ func (x *RepairRow) String() string {
 func (*RepairRow) ProtoMessage() {}
 
 func (x *RepairRow) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[30]
+	mi := &file_proto_metapb_meta_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3677,7 +3912,7 @@ func (x *RepairRow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RepairRow.ProtoReflect.Descriptor instead.
 func (*RepairRow) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{30}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *RepairRow) GetFormat() uint32 {
@@ -3745,7 +3980,7 @@ type RangeDescriptor struct {
 
 func (x *RangeDescriptor) Reset() {
 	*x = RangeDescriptor{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[31]
+	mi := &file_proto_metapb_meta_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3757,7 +3992,7 @@ func (x *RangeDescriptor) String() string {
 func (*RangeDescriptor) ProtoMessage() {}
 
 func (x *RangeDescriptor) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[31]
+	mi := &file_proto_metapb_meta_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3770,7 +4005,7 @@ func (x *RangeDescriptor) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RangeDescriptor.ProtoReflect.Descriptor instead.
 func (*RangeDescriptor) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{31}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *RangeDescriptor) GetFormat() uint32 {
@@ -3841,7 +4076,7 @@ type Frozen struct {
 
 func (x *Frozen) Reset() {
 	*x = Frozen{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[32]
+	mi := &file_proto_metapb_meta_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3853,7 +4088,7 @@ func (x *Frozen) String() string {
 func (*Frozen) ProtoMessage() {}
 
 func (x *Frozen) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[32]
+	mi := &file_proto_metapb_meta_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3866,7 +4101,7 @@ func (x *Frozen) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Frozen.ProtoReflect.Descriptor instead.
 func (*Frozen) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{32}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *Frozen) GetInto() uint64 {
@@ -3900,7 +4135,7 @@ type PosPB struct {
 
 func (x *PosPB) Reset() {
 	*x = PosPB{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[33]
+	mi := &file_proto_metapb_meta_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3912,7 +4147,7 @@ func (x *PosPB) String() string {
 func (*PosPB) ProtoMessage() {}
 
 func (x *PosPB) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[33]
+	mi := &file_proto_metapb_meta_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3925,7 +4160,7 @@ func (x *PosPB) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PosPB.ProtoReflect.Descriptor instead.
 func (*PosPB) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{33}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *PosPB) GetBucket() uint64 {
@@ -3955,7 +4190,7 @@ type GroupClock struct {
 
 func (x *GroupClock) Reset() {
 	*x = GroupClock{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[34]
+	mi := &file_proto_metapb_meta_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3967,7 +4202,7 @@ func (x *GroupClock) String() string {
 func (*GroupClock) ProtoMessage() {}
 
 func (x *GroupClock) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[34]
+	mi := &file_proto_metapb_meta_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3980,7 +4215,7 @@ func (x *GroupClock) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupClock.ProtoReflect.Descriptor instead.
 func (*GroupClock) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{34}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *GroupClock) GetSeq() uint64 {
@@ -4032,7 +4267,7 @@ type CounterRow struct {
 
 func (x *CounterRow) Reset() {
 	*x = CounterRow{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[35]
+	mi := &file_proto_metapb_meta_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4044,7 +4279,7 @@ func (x *CounterRow) String() string {
 func (*CounterRow) ProtoMessage() {}
 
 func (x *CounterRow) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[35]
+	mi := &file_proto_metapb_meta_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4057,7 +4292,7 @@ func (x *CounterRow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CounterRow.ProtoReflect.Descriptor instead.
 func (*CounterRow) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{35}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *CounterRow) GetObjects() int64 {
@@ -4169,7 +4404,7 @@ type EventRow struct {
 
 func (x *EventRow) Reset() {
 	*x = EventRow{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[36]
+	mi := &file_proto_metapb_meta_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4181,7 +4416,7 @@ func (x *EventRow) String() string {
 func (*EventRow) ProtoMessage() {}
 
 func (x *EventRow) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[36]
+	mi := &file_proto_metapb_meta_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4194,7 +4429,7 @@ func (x *EventRow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EventRow.ProtoReflect.Descriptor instead.
 func (*EventRow) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{36}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *EventRow) GetFormat() uint32 {
@@ -4372,7 +4607,7 @@ type ReplicationEvent struct {
 
 func (x *ReplicationEvent) Reset() {
 	*x = ReplicationEvent{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[37]
+	mi := &file_proto_metapb_meta_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4384,7 +4619,7 @@ func (x *ReplicationEvent) String() string {
 func (*ReplicationEvent) ProtoMessage() {}
 
 func (x *ReplicationEvent) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[37]
+	mi := &file_proto_metapb_meta_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4397,7 +4632,7 @@ func (x *ReplicationEvent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplicationEvent.ProtoReflect.Descriptor instead.
 func (*ReplicationEvent) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{37}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *ReplicationEvent) GetRule() string {
@@ -4469,7 +4704,7 @@ type QueueRow struct {
 
 func (x *QueueRow) Reset() {
 	*x = QueueRow{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[38]
+	mi := &file_proto_metapb_meta_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4481,7 +4716,7 @@ func (x *QueueRow) String() string {
 func (*QueueRow) ProtoMessage() {}
 
 func (x *QueueRow) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[38]
+	mi := &file_proto_metapb_meta_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4494,7 +4729,7 @@ func (x *QueueRow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueueRow.ProtoReflect.Descriptor instead.
 func (*QueueRow) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{38}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *QueueRow) GetFormat() uint32 {
@@ -4640,7 +4875,7 @@ type ReplicationWalk struct {
 
 func (x *ReplicationWalk) Reset() {
 	*x = ReplicationWalk{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[39]
+	mi := &file_proto_metapb_meta_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4652,7 +4887,7 @@ func (x *ReplicationWalk) String() string {
 func (*ReplicationWalk) ProtoMessage() {}
 
 func (x *ReplicationWalk) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[39]
+	mi := &file_proto_metapb_meta_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4665,7 +4900,7 @@ func (x *ReplicationWalk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplicationWalk.ProtoReflect.Descriptor instead.
 func (*ReplicationWalk) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{39}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *ReplicationWalk) GetFrom() uint64 {
@@ -4742,7 +4977,7 @@ type QueueEntry struct {
 
 func (x *QueueEntry) Reset() {
 	*x = QueueEntry{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[40]
+	mi := &file_proto_metapb_meta_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4754,7 +4989,7 @@ func (x *QueueEntry) String() string {
 func (*QueueEntry) ProtoMessage() {}
 
 func (x *QueueEntry) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[40]
+	mi := &file_proto_metapb_meta_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4767,7 +5002,7 @@ func (x *QueueEntry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueueEntry.ProtoReflect.Descriptor instead.
 func (*QueueEntry) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{40}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *QueueEntry) GetKey() []byte {
@@ -4844,7 +5079,7 @@ type VersionPos struct {
 
 func (x *VersionPos) Reset() {
 	*x = VersionPos{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[41]
+	mi := &file_proto_metapb_meta_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4856,7 +5091,7 @@ func (x *VersionPos) String() string {
 func (*VersionPos) ProtoMessage() {}
 
 func (x *VersionPos) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[41]
+	mi := &file_proto_metapb_meta_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4869,7 +5104,7 @@ func (x *VersionPos) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VersionPos.ProtoReflect.Descriptor instead.
 func (*VersionPos) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{41}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *VersionPos) GetKey() []byte {
@@ -4899,7 +5134,7 @@ type VersionsQuery struct {
 
 func (x *VersionsQuery) Reset() {
 	*x = VersionsQuery{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[42]
+	mi := &file_proto_metapb_meta_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4911,7 +5146,7 @@ func (x *VersionsQuery) String() string {
 func (*VersionsQuery) ProtoMessage() {}
 
 func (x *VersionsQuery) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[42]
+	mi := &file_proto_metapb_meta_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4924,7 +5159,7 @@ func (x *VersionsQuery) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VersionsQuery.ProtoReflect.Descriptor instead.
 func (*VersionsQuery) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{42}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *VersionsQuery) GetBucket() uint64 {
@@ -4966,7 +5201,7 @@ type VersionsPage struct {
 
 func (x *VersionsPage) Reset() {
 	*x = VersionsPage{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[43]
+	mi := &file_proto_metapb_meta_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4978,7 +5213,7 @@ func (x *VersionsPage) String() string {
 func (*VersionsPage) ProtoMessage() {}
 
 func (x *VersionsPage) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[43]
+	mi := &file_proto_metapb_meta_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4991,7 +5226,7 @@ func (x *VersionsPage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VersionsPage.ProtoReflect.Descriptor instead.
 func (*VersionsPage) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{43}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *VersionsPage) GetRows() []*KeyedRow {
@@ -5025,7 +5260,7 @@ type KeyedRow struct {
 
 func (x *KeyedRow) Reset() {
 	*x = KeyedRow{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[44]
+	mi := &file_proto_metapb_meta_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5037,7 +5272,7 @@ func (x *KeyedRow) String() string {
 func (*KeyedRow) ProtoMessage() {}
 
 func (x *KeyedRow) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[44]
+	mi := &file_proto_metapb_meta_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5050,7 +5285,7 @@ func (x *KeyedRow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KeyedRow.ProtoReflect.Descriptor instead.
 func (*KeyedRow) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{44}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *KeyedRow) GetKey() []byte {
@@ -5081,7 +5316,7 @@ type QueuesQuery struct {
 
 func (x *QueuesQuery) Reset() {
 	*x = QueuesQuery{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[45]
+	mi := &file_proto_metapb_meta_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5093,7 +5328,7 @@ func (x *QueuesQuery) String() string {
 func (*QueuesQuery) ProtoMessage() {}
 
 func (x *QueuesQuery) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[45]
+	mi := &file_proto_metapb_meta_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5106,7 +5341,7 @@ func (x *QueuesQuery) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueuesQuery.ProtoReflect.Descriptor instead.
 func (*QueuesQuery) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{45}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *QueuesQuery) GetBucket() uint64 {
@@ -5154,7 +5389,7 @@ type QueuesPage struct {
 
 func (x *QueuesPage) Reset() {
 	*x = QueuesPage{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[46]
+	mi := &file_proto_metapb_meta_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5166,7 +5401,7 @@ func (x *QueuesPage) String() string {
 func (*QueuesPage) ProtoMessage() {}
 
 func (x *QueuesPage) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[46]
+	mi := &file_proto_metapb_meta_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5179,7 +5414,7 @@ func (x *QueuesPage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueuesPage.ProtoReflect.Descriptor instead.
 func (*QueuesPage) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{46}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *QueuesPage) GetQueues() []*QueueState {
@@ -5210,7 +5445,7 @@ type QueueState struct {
 
 func (x *QueueState) Reset() {
 	*x = QueueState{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[47]
+	mi := &file_proto_metapb_meta_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5222,7 +5457,7 @@ func (x *QueueState) String() string {
 func (*QueueState) ProtoMessage() {}
 
 func (x *QueueState) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[47]
+	mi := &file_proto_metapb_meta_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5235,7 +5470,7 @@ func (x *QueueState) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueueState.ProtoReflect.Descriptor instead.
 func (*QueueState) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{47}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *QueueState) GetBucket() uint64 {
@@ -5294,7 +5529,7 @@ type EntriesQuery struct {
 
 func (x *EntriesQuery) Reset() {
 	*x = EntriesQuery{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[48]
+	mi := &file_proto_metapb_meta_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5306,7 +5541,7 @@ func (x *EntriesQuery) String() string {
 func (*EntriesQuery) ProtoMessage() {}
 
 func (x *EntriesQuery) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[48]
+	mi := &file_proto_metapb_meta_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5319,7 +5554,7 @@ func (x *EntriesQuery) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EntriesQuery.ProtoReflect.Descriptor instead.
 func (*EntriesQuery) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{48}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *EntriesQuery) GetBucket() uint64 {
@@ -5368,7 +5603,7 @@ type EntriesPage struct {
 
 func (x *EntriesPage) Reset() {
 	*x = EntriesPage{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[49]
+	mi := &file_proto_metapb_meta_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5380,7 +5615,7 @@ func (x *EntriesPage) String() string {
 func (*EntriesPage) ProtoMessage() {}
 
 func (x *EntriesPage) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[49]
+	mi := &file_proto_metapb_meta_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5393,7 +5628,7 @@ func (x *EntriesPage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EntriesPage.ProtoReflect.Descriptor instead.
 func (*EntriesPage) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{49}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *EntriesPage) GetQueue() *QueueRow {
@@ -5430,7 +5665,7 @@ type Requester struct {
 
 func (x *Requester) Reset() {
 	*x = Requester{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[50]
+	mi := &file_proto_metapb_meta_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5442,7 +5677,7 @@ func (x *Requester) String() string {
 func (*Requester) ProtoMessage() {}
 
 func (x *Requester) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[50]
+	mi := &file_proto_metapb_meta_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5455,7 +5690,7 @@ func (x *Requester) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Requester.ProtoReflect.Descriptor instead.
 func (*Requester) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{50}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *Requester) GetPrincipal() string {
@@ -5502,7 +5737,7 @@ type EventTargetRow struct {
 
 func (x *EventTargetRow) Reset() {
 	*x = EventTargetRow{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[51]
+	mi := &file_proto_metapb_meta_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5514,7 +5749,7 @@ func (x *EventTargetRow) String() string {
 func (*EventTargetRow) ProtoMessage() {}
 
 func (x *EventTargetRow) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[51]
+	mi := &file_proto_metapb_meta_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5527,7 +5762,7 @@ func (x *EventTargetRow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EventTargetRow.ProtoReflect.Descriptor instead.
 func (*EventTargetRow) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{51}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *EventTargetRow) GetFormat() uint32 {
@@ -5593,7 +5828,7 @@ type EventCounterRow struct {
 
 func (x *EventCounterRow) Reset() {
 	*x = EventCounterRow{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[52]
+	mi := &file_proto_metapb_meta_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5605,7 +5840,7 @@ func (x *EventCounterRow) String() string {
 func (*EventCounterRow) ProtoMessage() {}
 
 func (x *EventCounterRow) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[52]
+	mi := &file_proto_metapb_meta_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5618,7 +5853,7 @@ func (x *EventCounterRow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EventCounterRow.ProtoReflect.Descriptor instead.
 func (*EventCounterRow) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{52}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *EventCounterRow) GetQueued() int64 {
@@ -5675,7 +5910,7 @@ type EventLogRow struct {
 
 func (x *EventLogRow) Reset() {
 	*x = EventLogRow{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[53]
+	mi := &file_proto_metapb_meta_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5687,7 +5922,7 @@ func (x *EventLogRow) String() string {
 func (*EventLogRow) ProtoMessage() {}
 
 func (x *EventLogRow) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[53]
+	mi := &file_proto_metapb_meta_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5700,7 +5935,7 @@ func (x *EventLogRow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EventLogRow.ProtoReflect.Descriptor instead.
 func (*EventLogRow) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{53}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *EventLogRow) GetFormat() uint32 {
@@ -5770,7 +6005,7 @@ type MergedOutboxes struct {
 
 func (x *MergedOutboxes) Reset() {
 	*x = MergedOutboxes{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[54]
+	mi := &file_proto_metapb_meta_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5782,7 +6017,7 @@ func (x *MergedOutboxes) String() string {
 func (*MergedOutboxes) ProtoMessage() {}
 
 func (x *MergedOutboxes) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[54]
+	mi := &file_proto_metapb_meta_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5795,7 +6030,7 @@ func (x *MergedOutboxes) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MergedOutboxes.ProtoReflect.Descriptor instead.
 func (*MergedOutboxes) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{54}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *MergedOutboxes) GetRanges() []*MergedOutbox {
@@ -5815,7 +6050,7 @@ type MergedOutbox struct {
 
 func (x *MergedOutbox) Reset() {
 	*x = MergedOutbox{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[55]
+	mi := &file_proto_metapb_meta_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5827,7 +6062,7 @@ func (x *MergedOutbox) String() string {
 func (*MergedOutbox) ProtoMessage() {}
 
 func (x *MergedOutbox) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[55]
+	mi := &file_proto_metapb_meta_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5840,7 +6075,7 @@ func (x *MergedOutbox) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MergedOutbox.ProtoReflect.Descriptor instead.
 func (*MergedOutbox) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{55}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *MergedOutbox) GetGroup() uint64 {
@@ -5870,7 +6105,7 @@ type DeadEventRow struct {
 
 func (x *DeadEventRow) Reset() {
 	*x = DeadEventRow{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[56]
+	mi := &file_proto_metapb_meta_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5882,7 +6117,7 @@ func (x *DeadEventRow) String() string {
 func (*DeadEventRow) ProtoMessage() {}
 
 func (x *DeadEventRow) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[56]
+	mi := &file_proto_metapb_meta_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5895,7 +6130,7 @@ func (x *DeadEventRow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeadEventRow.ProtoReflect.Descriptor instead.
 func (*DeadEventRow) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{56}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *DeadEventRow) GetFormat() uint32 {
@@ -5939,7 +6174,7 @@ type EventTimerRow struct {
 
 func (x *EventTimerRow) Reset() {
 	*x = EventTimerRow{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[57]
+	mi := &file_proto_metapb_meta_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5951,7 +6186,7 @@ func (x *EventTimerRow) String() string {
 func (*EventTimerRow) ProtoMessage() {}
 
 func (x *EventTimerRow) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[57]
+	mi := &file_proto_metapb_meta_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5964,7 +6199,7 @@ func (x *EventTimerRow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EventTimerRow.ProtoReflect.Descriptor instead.
 func (*EventTimerRow) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{57}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *EventTimerRow) GetFormat() uint32 {
@@ -6008,7 +6243,7 @@ type Conditions struct {
 
 func (x *Conditions) Reset() {
 	*x = Conditions{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[58]
+	mi := &file_proto_metapb_meta_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6020,7 +6255,7 @@ func (x *Conditions) String() string {
 func (*Conditions) ProtoMessage() {}
 
 func (x *Conditions) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[58]
+	mi := &file_proto_metapb_meta_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6033,7 +6268,7 @@ func (x *Conditions) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Conditions.ProtoReflect.Descriptor instead.
 func (*Conditions) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{58}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *Conditions) GetIfMatch() []string {
@@ -6118,6 +6353,7 @@ type RangeCommand struct {
 	//	*RangeCommand_Resync
 	//	*RangeCommand_Import
 	//	*RangeCommand_AmendImport
+	//	*RangeCommand_OrderByDate
 	//	*RangeCommand_Freeze
 	//	*RangeCommand_Merge
 	//	*RangeCommand_SettleMerge
@@ -6129,7 +6365,7 @@ type RangeCommand struct {
 
 func (x *RangeCommand) Reset() {
 	*x = RangeCommand{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[59]
+	mi := &file_proto_metapb_meta_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6141,7 +6377,7 @@ func (x *RangeCommand) String() string {
 func (*RangeCommand) ProtoMessage() {}
 
 func (x *RangeCommand) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[59]
+	mi := &file_proto_metapb_meta_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6154,7 +6390,7 @@ func (x *RangeCommand) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RangeCommand.ProtoReflect.Descriptor instead.
 func (*RangeCommand) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{59}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *RangeCommand) GetVersion() uint32 {
@@ -6526,6 +6762,15 @@ func (x *RangeCommand) GetAmendImport() *AmendImportOp {
 	return nil
 }
 
+func (x *RangeCommand) GetOrderByDate() *OrderByDateOp {
+	if x != nil {
+		if x, ok := x.Op.(*RangeCommand_OrderByDate); ok {
+			return x.OrderByDate
+		}
+	}
+	return nil
+}
+
 func (x *RangeCommand) GetFreeze() *FreezeOp {
 	if x != nil {
 		if x, ok := x.Op.(*RangeCommand_Freeze); ok {
@@ -6702,6 +6947,10 @@ type RangeCommand_AmendImport struct {
 	AmendImport *AmendImportOp `protobuf:"bytes,75,opt,name=amend_import,json=amendImport,proto3,oneof"`
 }
 
+type RangeCommand_OrderByDate struct {
+	OrderByDate *OrderByDateOp `protobuf:"bytes,78,opt,name=order_by_date,json=orderByDate,proto3,oneof"` // from format 4 on
+}
+
 type RangeCommand_Freeze struct {
 	Freeze *FreezeOp `protobuf:"bytes,80,opt,name=freeze,proto3,oneof"`
 }
@@ -6786,6 +7035,8 @@ func (*RangeCommand_Import) isRangeCommand_Op() {}
 
 func (*RangeCommand_AmendImport) isRangeCommand_Op() {}
 
+func (*RangeCommand_OrderByDate) isRangeCommand_Op() {}
+
 func (*RangeCommand_Freeze) isRangeCommand_Op() {}
 
 func (*RangeCommand_Merge) isRangeCommand_Op() {}
@@ -6808,7 +7059,7 @@ type PutBucketOp struct {
 
 func (x *PutBucketOp) Reset() {
 	*x = PutBucketOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[60]
+	mi := &file_proto_metapb_meta_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6820,7 +7071,7 @@ func (x *PutBucketOp) String() string {
 func (*PutBucketOp) ProtoMessage() {}
 
 func (x *PutBucketOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[60]
+	mi := &file_proto_metapb_meta_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6833,7 +7084,7 @@ func (x *PutBucketOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutBucketOp.ProtoReflect.Descriptor instead.
 func (*PutBucketOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{60}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *PutBucketOp) GetRow() *BucketRow {
@@ -6862,7 +7113,7 @@ type FenceBucketOp struct {
 
 func (x *FenceBucketOp) Reset() {
 	*x = FenceBucketOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[61]
+	mi := &file_proto_metapb_meta_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6874,7 +7125,7 @@ func (x *FenceBucketOp) String() string {
 func (*FenceBucketOp) ProtoMessage() {}
 
 func (x *FenceBucketOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[61]
+	mi := &file_proto_metapb_meta_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6887,7 +7138,7 @@ func (x *FenceBucketOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FenceBucketOp.ProtoReflect.Descriptor instead.
 func (*FenceBucketOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{61}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *FenceBucketOp) GetBucket() uint64 {
@@ -6929,7 +7180,7 @@ type DropBucketOp struct {
 
 func (x *DropBucketOp) Reset() {
 	*x = DropBucketOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[62]
+	mi := &file_proto_metapb_meta_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6941,7 +7192,7 @@ func (x *DropBucketOp) String() string {
 func (*DropBucketOp) ProtoMessage() {}
 
 func (x *DropBucketOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[62]
+	mi := &file_proto_metapb_meta_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6954,7 +7205,7 @@ func (x *DropBucketOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DropBucketOp.ProtoReflect.Descriptor instead.
 func (*DropBucketOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{62}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *DropBucketOp) GetBucket() uint64 {
@@ -6993,7 +7244,7 @@ type SplitOp struct {
 
 func (x *SplitOp) Reset() {
 	*x = SplitOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[63]
+	mi := &file_proto_metapb_meta_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7005,7 +7256,7 @@ func (x *SplitOp) String() string {
 func (*SplitOp) ProtoMessage() {}
 
 func (x *SplitOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[63]
+	mi := &file_proto_metapb_meta_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7018,7 +7269,7 @@ func (x *SplitOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SplitOp.ProtoReflect.Descriptor instead.
 func (*SplitOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{63}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *SplitOp) GetChild() uint64 {
@@ -7068,7 +7319,7 @@ type FreezeOp struct {
 
 func (x *FreezeOp) Reset() {
 	*x = FreezeOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[64]
+	mi := &file_proto_metapb_meta_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7080,7 +7331,7 @@ func (x *FreezeOp) String() string {
 func (*FreezeOp) ProtoMessage() {}
 
 func (x *FreezeOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[64]
+	mi := &file_proto_metapb_meta_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7093,7 +7344,7 @@ func (x *FreezeOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FreezeOp.ProtoReflect.Descriptor instead.
 func (*FreezeOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{64}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *FreezeOp) GetGeneration() uint64 {
@@ -7131,7 +7382,7 @@ type MergeOp struct {
 
 func (x *MergeOp) Reset() {
 	*x = MergeOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[65]
+	mi := &file_proto_metapb_meta_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7143,7 +7394,7 @@ func (x *MergeOp) String() string {
 func (*MergeOp) ProtoMessage() {}
 
 func (x *MergeOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[65]
+	mi := &file_proto_metapb_meta_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7156,7 +7407,7 @@ func (x *MergeOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MergeOp.ProtoReflect.Descriptor instead.
 func (*MergeOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{65}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *MergeOp) GetGeneration() uint64 {
@@ -7211,7 +7462,7 @@ type SettleMergeOp struct {
 
 func (x *SettleMergeOp) Reset() {
 	*x = SettleMergeOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[66]
+	mi := &file_proto_metapb_meta_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7223,7 +7474,7 @@ func (x *SettleMergeOp) String() string {
 func (*SettleMergeOp) ProtoMessage() {}
 
 func (x *SettleMergeOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[66]
+	mi := &file_proto_metapb_meta_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7236,7 +7487,7 @@ func (x *SettleMergeOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SettleMergeOp.ProtoReflect.Descriptor instead.
 func (*SettleMergeOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{66}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *SettleMergeOp) GetGeneration() uint64 {
@@ -7263,7 +7514,7 @@ type ThawOp struct {
 
 func (x *ThawOp) Reset() {
 	*x = ThawOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[67]
+	mi := &file_proto_metapb_meta_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7275,7 +7526,7 @@ func (x *ThawOp) String() string {
 func (*ThawOp) ProtoMessage() {}
 
 func (x *ThawOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[67]
+	mi := &file_proto_metapb_meta_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7288,7 +7539,7 @@ func (x *ThawOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ThawOp.ProtoReflect.Descriptor instead.
 func (*ThawOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{67}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *ThawOp) GetInto() uint64 {
@@ -7318,7 +7569,7 @@ type ChildReplica struct {
 
 func (x *ChildReplica) Reset() {
 	*x = ChildReplica{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[68]
+	mi := &file_proto_metapb_meta_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7330,7 +7581,7 @@ func (x *ChildReplica) String() string {
 func (*ChildReplica) ProtoMessage() {}
 
 func (x *ChildReplica) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[68]
+	mi := &file_proto_metapb_meta_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7343,7 +7594,7 @@ func (x *ChildReplica) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChildReplica.ProtoReflect.Descriptor instead.
 func (*ChildReplica) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{68}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *ChildReplica) GetParent() string {
@@ -7388,7 +7639,7 @@ type ChildRow struct {
 
 func (x *ChildRow) Reset() {
 	*x = ChildRow{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[69]
+	mi := &file_proto_metapb_meta_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7400,7 +7651,7 @@ func (x *ChildRow) String() string {
 func (*ChildRow) ProtoMessage() {}
 
 func (x *ChildRow) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[69]
+	mi := &file_proto_metapb_meta_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7413,7 +7664,7 @@ func (x *ChildRow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChildRow.ProtoReflect.Descriptor instead.
 func (*ChildRow) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{69}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *ChildRow) GetFormat() uint32 {
@@ -7461,7 +7712,7 @@ type CheckBoundsOp struct {
 
 func (x *CheckBoundsOp) Reset() {
 	*x = CheckBoundsOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[70]
+	mi := &file_proto_metapb_meta_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7473,7 +7724,7 @@ func (x *CheckBoundsOp) String() string {
 func (*CheckBoundsOp) ProtoMessage() {}
 
 func (x *CheckBoundsOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[70]
+	mi := &file_proto_metapb_meta_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7486,7 +7737,7 @@ func (x *CheckBoundsOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckBoundsOp.ProtoReflect.Descriptor instead.
 func (*CheckBoundsOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{70}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *CheckBoundsOp) GetVoters() []string {
@@ -7509,7 +7760,7 @@ type JudgeBoundsOp struct {
 
 func (x *JudgeBoundsOp) Reset() {
 	*x = JudgeBoundsOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[71]
+	mi := &file_proto_metapb_meta_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7521,7 +7772,7 @@ func (x *JudgeBoundsOp) String() string {
 func (*JudgeBoundsOp) ProtoMessage() {}
 
 func (x *JudgeBoundsOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[71]
+	mi := &file_proto_metapb_meta_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7534,7 +7785,7 @@ func (x *JudgeBoundsOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JudgeBoundsOp.ProtoReflect.Descriptor instead.
 func (*JudgeBoundsOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{71}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *JudgeBoundsOp) GetCheck() []byte {
@@ -7571,7 +7822,7 @@ type CheckRow struct {
 
 func (x *CheckRow) Reset() {
 	*x = CheckRow{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[72]
+	mi := &file_proto_metapb_meta_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7583,7 +7834,7 @@ func (x *CheckRow) String() string {
 func (*CheckRow) ProtoMessage() {}
 
 func (x *CheckRow) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[72]
+	mi := &file_proto_metapb_meta_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7596,7 +7847,7 @@ func (x *CheckRow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckRow.ProtoReflect.Descriptor instead.
 func (*CheckRow) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{72}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *CheckRow) GetFormat() uint32 {
@@ -7647,7 +7898,7 @@ type PutObjectOp struct {
 
 func (x *PutObjectOp) Reset() {
 	*x = PutObjectOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[73]
+	mi := &file_proto_metapb_meta_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7659,7 +7910,7 @@ func (x *PutObjectOp) String() string {
 func (*PutObjectOp) ProtoMessage() {}
 
 func (x *PutObjectOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[73]
+	mi := &file_proto_metapb_meta_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7672,7 +7923,7 @@ func (x *PutObjectOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutObjectOp.ProtoReflect.Descriptor instead.
 func (*PutObjectOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{73}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *PutObjectOp) GetBucket() uint64 {
@@ -7721,7 +7972,7 @@ type DeleteObjectsOp struct {
 
 func (x *DeleteObjectsOp) Reset() {
 	*x = DeleteObjectsOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[74]
+	mi := &file_proto_metapb_meta_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7733,7 +7984,7 @@ func (x *DeleteObjectsOp) String() string {
 func (*DeleteObjectsOp) ProtoMessage() {}
 
 func (x *DeleteObjectsOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[74]
+	mi := &file_proto_metapb_meta_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7746,7 +7997,7 @@ func (x *DeleteObjectsOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteObjectsOp.ProtoReflect.Descriptor instead.
 func (*DeleteObjectsOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{74}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *DeleteObjectsOp) GetBucket() uint64 {
@@ -7786,7 +8037,7 @@ type DeleteEntry struct {
 
 func (x *DeleteEntry) Reset() {
 	*x = DeleteEntry{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[75]
+	mi := &file_proto_metapb_meta_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7798,7 +8049,7 @@ func (x *DeleteEntry) String() string {
 func (*DeleteEntry) ProtoMessage() {}
 
 func (x *DeleteEntry) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[75]
+	mi := &file_proto_metapb_meta_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7811,7 +8062,7 @@ func (x *DeleteEntry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteEntry.ProtoReflect.Descriptor instead.
 func (*DeleteEntry) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{75}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *DeleteEntry) GetKey() []byte {
@@ -7881,7 +8132,7 @@ type CreateUploadOp struct {
 
 func (x *CreateUploadOp) Reset() {
 	*x = CreateUploadOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[76]
+	mi := &file_proto_metapb_meta_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7893,7 +8144,7 @@ func (x *CreateUploadOp) String() string {
 func (*CreateUploadOp) ProtoMessage() {}
 
 func (x *CreateUploadOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[76]
+	mi := &file_proto_metapb_meta_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7906,7 +8157,7 @@ func (x *CreateUploadOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateUploadOp.ProtoReflect.Descriptor instead.
 func (*CreateUploadOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{76}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *CreateUploadOp) GetBucket() uint64 {
@@ -7943,7 +8194,7 @@ type PutPartOp struct {
 
 func (x *PutPartOp) Reset() {
 	*x = PutPartOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[77]
+	mi := &file_proto_metapb_meta_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7955,7 +8206,7 @@ func (x *PutPartOp) String() string {
 func (*PutPartOp) ProtoMessage() {}
 
 func (x *PutPartOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[77]
+	mi := &file_proto_metapb_meta_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7968,7 +8219,7 @@ func (x *PutPartOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutPartOp.ProtoReflect.Descriptor instead.
 func (*PutPartOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{77}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *PutPartOp) GetBucket() uint64 {
@@ -8019,7 +8270,8 @@ type CompleteUploadOp struct {
 	Conditions       *Conditions            `protobuf:"bytes,9,opt,name=conditions,proto3" json:"conditions,omitempty"`
 	VersionNonce     uint64                 `protobuf:"fixed64,10,opt,name=version_nonce,json=versionNonce,proto3" json:"version_nonce,omitempty"`
 	PartsDigest      []byte                 `protobuf:"bytes,11,opt,name=parts_digest,json=partsDigest,proto3" json:"parts_digest,omitempty"`
-	Replica          *ObjectRow             `protobuf:"bytes,12,opt,name=replica,proto3" json:"replica,omitempty"`   // the upload has the data of this version from another site, as in PutReplicaOp; from format 3 on
+	Replica          *ObjectRow             `protobuf:"bytes,12,opt,name=replica,proto3" json:"replica,omitempty"` // the upload has the data of this version from another site, as in PutReplicaOp; from format 3 on
+	ReplicaRights    *ReplicaRights         `protobuf:"bytes,18,opt,name=replica_rights,json=replicaRights,proto3" json:"replica_rights,omitempty"`
 	Imported         *AmendImportOp         `protobuf:"bytes,13,opt,name=imported,proto3" json:"imported,omitempty"` // the upload has the data of this imported version; from format 3 on
 	unknownFields    protoimpl.UnknownFields
 	sizeCache        protoimpl.SizeCache
@@ -8027,7 +8279,7 @@ type CompleteUploadOp struct {
 
 func (x *CompleteUploadOp) Reset() {
 	*x = CompleteUploadOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[78]
+	mi := &file_proto_metapb_meta_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8039,7 +8291,7 @@ func (x *CompleteUploadOp) String() string {
 func (*CompleteUploadOp) ProtoMessage() {}
 
 func (x *CompleteUploadOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[78]
+	mi := &file_proto_metapb_meta_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8052,7 +8304,7 @@ func (x *CompleteUploadOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CompleteUploadOp.ProtoReflect.Descriptor instead.
 func (*CompleteUploadOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{78}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *CompleteUploadOp) GetBucket() uint64 {
@@ -8139,6 +8391,13 @@ func (x *CompleteUploadOp) GetReplica() *ObjectRow {
 	return nil
 }
 
+func (x *CompleteUploadOp) GetReplicaRights() *ReplicaRights {
+	if x != nil {
+		return x.ReplicaRights
+	}
+	return nil
+}
+
 func (x *CompleteUploadOp) GetImported() *AmendImportOp {
 	if x != nil {
 		return x.Imported
@@ -8159,7 +8418,7 @@ type AbortUploadOp struct {
 
 func (x *AbortUploadOp) Reset() {
 	*x = AbortUploadOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[79]
+	mi := &file_proto_metapb_meta_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8171,7 +8430,7 @@ func (x *AbortUploadOp) String() string {
 func (*AbortUploadOp) ProtoMessage() {}
 
 func (x *AbortUploadOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[79]
+	mi := &file_proto_metapb_meta_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8184,7 +8443,7 @@ func (x *AbortUploadOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AbortUploadOp.ProtoReflect.Descriptor instead.
 func (*AbortUploadOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{79}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *AbortUploadOp) GetBucket() uint64 {
@@ -8248,7 +8507,7 @@ type UpdateVersionOp struct {
 
 func (x *UpdateVersionOp) Reset() {
 	*x = UpdateVersionOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[80]
+	mi := &file_proto_metapb_meta_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8260,7 +8519,7 @@ func (x *UpdateVersionOp) String() string {
 func (*UpdateVersionOp) ProtoMessage() {}
 
 func (x *UpdateVersionOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[80]
+	mi := &file_proto_metapb_meta_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8273,7 +8532,7 @@ func (x *UpdateVersionOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateVersionOp.ProtoReflect.Descriptor instead.
 func (*UpdateVersionOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{80}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *UpdateVersionOp) GetBucket() uint64 {
@@ -8420,7 +8679,7 @@ type SetACL struct {
 
 func (x *SetACL) Reset() {
 	*x = SetACL{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[81]
+	mi := &file_proto_metapb_meta_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8432,7 +8691,7 @@ func (x *SetACL) String() string {
 func (*SetACL) ProtoMessage() {}
 
 func (x *SetACL) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[81]
+	mi := &file_proto_metapb_meta_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8445,7 +8704,7 @@ func (x *SetACL) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetACL.ProtoReflect.Descriptor instead.
 func (*SetACL) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{81}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *SetACL) GetAcl() *ACL {
@@ -8466,7 +8725,7 @@ type Retention struct {
 
 func (x *Retention) Reset() {
 	*x = Retention{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[82]
+	mi := &file_proto_metapb_meta_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8478,7 +8737,7 @@ func (x *Retention) String() string {
 func (*Retention) ProtoMessage() {}
 
 func (x *Retention) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[82]
+	mi := &file_proto_metapb_meta_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8491,7 +8750,7 @@ func (x *Retention) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Retention.ProtoReflect.Descriptor instead.
 func (*Retention) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{82}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{85}
 }
 
 func (x *Retention) GetMode() string {
@@ -8551,7 +8810,7 @@ type RewriteDataOp struct {
 
 func (x *RewriteDataOp) Reset() {
 	*x = RewriteDataOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[83]
+	mi := &file_proto_metapb_meta_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8563,7 +8822,7 @@ func (x *RewriteDataOp) String() string {
 func (*RewriteDataOp) ProtoMessage() {}
 
 func (x *RewriteDataOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[83]
+	mi := &file_proto_metapb_meta_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8576,7 +8835,7 @@ func (x *RewriteDataOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RewriteDataOp.ProtoReflect.Descriptor instead.
 func (*RewriteDataOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{83}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{86}
 }
 
 func (x *RewriteDataOp) GetBucket() uint64 {
@@ -8708,7 +8967,7 @@ type ChangeTier struct {
 
 func (x *ChangeTier) Reset() {
 	*x = ChangeTier{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[84]
+	mi := &file_proto_metapb_meta_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8720,7 +8979,7 @@ func (x *ChangeTier) String() string {
 func (*ChangeTier) ProtoMessage() {}
 
 func (x *ChangeTier) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[84]
+	mi := &file_proto_metapb_meta_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8733,7 +8992,7 @@ func (x *ChangeTier) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeTier.ProtoReflect.Descriptor instead.
 func (*ChangeTier) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{84}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{87}
 }
 
 func (x *ChangeTier) GetTo() Tiering_Tier {
@@ -8762,7 +9021,7 @@ type TouchOp struct {
 
 func (x *TouchOp) Reset() {
 	*x = TouchOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[85]
+	mi := &file_proto_metapb_meta_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8774,7 +9033,7 @@ func (x *TouchOp) String() string {
 func (*TouchOp) ProtoMessage() {}
 
 func (x *TouchOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[85]
+	mi := &file_proto_metapb_meta_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8787,7 +9046,7 @@ func (x *TouchOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TouchOp.ProtoReflect.Descriptor instead.
 func (*TouchOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{85}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{88}
 }
 
 func (x *TouchOp) GetEntries() []*TouchEntry {
@@ -8810,7 +9069,7 @@ type TouchEntry struct {
 
 func (x *TouchEntry) Reset() {
 	*x = TouchEntry{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[86]
+	mi := &file_proto_metapb_meta_proto_msgTypes[89]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8822,7 +9081,7 @@ func (x *TouchEntry) String() string {
 func (*TouchEntry) ProtoMessage() {}
 
 func (x *TouchEntry) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[86]
+	mi := &file_proto_metapb_meta_proto_msgTypes[89]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8835,7 +9094,7 @@ func (x *TouchEntry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TouchEntry.ProtoReflect.Descriptor instead.
 func (*TouchEntry) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{86}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{89}
 }
 
 func (x *TouchEntry) GetBucket() uint64 {
@@ -8887,7 +9146,7 @@ type ExpireOp struct {
 
 func (x *ExpireOp) Reset() {
 	*x = ExpireOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[87]
+	mi := &file_proto_metapb_meta_proto_msgTypes[90]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8899,7 +9158,7 @@ func (x *ExpireOp) String() string {
 func (*ExpireOp) ProtoMessage() {}
 
 func (x *ExpireOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[87]
+	mi := &file_proto_metapb_meta_proto_msgTypes[90]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8912,7 +9171,7 @@ func (x *ExpireOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExpireOp.ProtoReflect.Descriptor instead.
 func (*ExpireOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{87}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{90}
 }
 
 func (x *ExpireOp) GetBucket() uint64 {
@@ -8952,7 +9211,7 @@ type ExpireEntry struct {
 
 func (x *ExpireEntry) Reset() {
 	*x = ExpireEntry{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[88]
+	mi := &file_proto_metapb_meta_proto_msgTypes[91]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8964,7 +9223,7 @@ func (x *ExpireEntry) String() string {
 func (*ExpireEntry) ProtoMessage() {}
 
 func (x *ExpireEntry) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[88]
+	mi := &file_proto_metapb_meta_proto_msgTypes[91]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8977,7 +9236,7 @@ func (x *ExpireEntry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExpireEntry.ProtoReflect.Descriptor instead.
 func (*ExpireEntry) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{88}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{91}
 }
 
 func (x *ExpireEntry) GetWhat() ExpireEntry_What {
@@ -9050,7 +9309,7 @@ type Judged struct {
 
 func (x *Judged) Reset() {
 	*x = Judged{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[89]
+	mi := &file_proto_metapb_meta_proto_msgTypes[92]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9062,7 +9321,7 @@ func (x *Judged) String() string {
 func (*Judged) ProtoMessage() {}
 
 func (x *Judged) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[89]
+	mi := &file_proto_metapb_meta_proto_msgTypes[92]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9075,7 +9334,7 @@ func (x *Judged) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Judged.ProtoReflect.Descriptor instead.
 func (*Judged) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{89}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{92}
 }
 
 func (x *Judged) GetModifiedMs() int64 {
@@ -9115,7 +9374,7 @@ type DropGarbageOp struct {
 
 func (x *DropGarbageOp) Reset() {
 	*x = DropGarbageOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[90]
+	mi := &file_proto_metapb_meta_proto_msgTypes[93]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9127,7 +9386,7 @@ func (x *DropGarbageOp) String() string {
 func (*DropGarbageOp) ProtoMessage() {}
 
 func (x *DropGarbageOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[90]
+	mi := &file_proto_metapb_meta_proto_msgTypes[93]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9140,7 +9399,7 @@ func (x *DropGarbageOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DropGarbageOp.ProtoReflect.Descriptor instead.
 func (*DropGarbageOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{90}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{93}
 }
 
 func (x *DropGarbageOp) GetIds() []*GarbageID {
@@ -9160,7 +9419,7 @@ type GarbageID struct {
 
 func (x *GarbageID) Reset() {
 	*x = GarbageID{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[91]
+	mi := &file_proto_metapb_meta_proto_msgTypes[94]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9172,7 +9431,7 @@ func (x *GarbageID) String() string {
 func (*GarbageID) ProtoMessage() {}
 
 func (x *GarbageID) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[91]
+	mi := &file_proto_metapb_meta_proto_msgTypes[94]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9185,7 +9444,7 @@ func (x *GarbageID) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GarbageID.ProtoReflect.Descriptor instead.
 func (*GarbageID) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{91}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{94}
 }
 
 func (x *GarbageID) GetSeq() uint64 {
@@ -9215,7 +9474,7 @@ type ExpandDoomedOp struct {
 
 func (x *ExpandDoomedOp) Reset() {
 	*x = ExpandDoomedOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[92]
+	mi := &file_proto_metapb_meta_proto_msgTypes[95]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9227,7 +9486,7 @@ func (x *ExpandDoomedOp) String() string {
 func (*ExpandDoomedOp) ProtoMessage() {}
 
 func (x *ExpandDoomedOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[92]
+	mi := &file_proto_metapb_meta_proto_msgTypes[95]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9240,7 +9499,7 @@ func (x *ExpandDoomedOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExpandDoomedOp.ProtoReflect.Descriptor instead.
 func (*ExpandDoomedOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{92}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{95}
 }
 
 func (x *ExpandDoomedOp) GetRowsMax() uint32 {
@@ -9268,7 +9527,7 @@ type DoomedID struct {
 
 func (x *DoomedID) Reset() {
 	*x = DoomedID{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[93]
+	mi := &file_proto_metapb_meta_proto_msgTypes[96]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9280,7 +9539,7 @@ func (x *DoomedID) String() string {
 func (*DoomedID) ProtoMessage() {}
 
 func (x *DoomedID) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[93]
+	mi := &file_proto_metapb_meta_proto_msgTypes[96]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9293,7 +9552,7 @@ func (x *DoomedID) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DoomedID.ProtoReflect.Descriptor instead.
 func (*DoomedID) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{93}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{96}
 }
 
 func (x *DoomedID) GetBucket() uint64 {
@@ -9326,7 +9585,7 @@ type SweepOp struct {
 
 func (x *SweepOp) Reset() {
 	*x = SweepOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[94]
+	mi := &file_proto_metapb_meta_proto_msgTypes[97]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9338,7 +9597,7 @@ func (x *SweepOp) String() string {
 func (*SweepOp) ProtoMessage() {}
 
 func (x *SweepOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[94]
+	mi := &file_proto_metapb_meta_proto_msgTypes[97]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9351,7 +9610,7 @@ func (x *SweepOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SweepOp.ProtoReflect.Descriptor instead.
 func (*SweepOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{94}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{97}
 }
 
 func (x *SweepOp) GetRowsMax() uint32 {
@@ -9370,7 +9629,7 @@ type DropRepairOp struct {
 
 func (x *DropRepairOp) Reset() {
 	*x = DropRepairOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[95]
+	mi := &file_proto_metapb_meta_proto_msgTypes[98]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9382,7 +9641,7 @@ func (x *DropRepairOp) String() string {
 func (*DropRepairOp) ProtoMessage() {}
 
 func (x *DropRepairOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[95]
+	mi := &file_proto_metapb_meta_proto_msgTypes[98]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9395,7 +9654,7 @@ func (x *DropRepairOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DropRepairOp.ProtoReflect.Descriptor instead.
 func (*DropRepairOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{95}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{98}
 }
 
 func (x *DropRepairOp) GetIds() []*RepairID {
@@ -9416,7 +9675,7 @@ type RepairID struct {
 
 func (x *RepairID) Reset() {
 	*x = RepairID{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[96]
+	mi := &file_proto_metapb_meta_proto_msgTypes[99]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9428,7 +9687,7 @@ func (x *RepairID) String() string {
 func (*RepairID) ProtoMessage() {}
 
 func (x *RepairID) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[96]
+	mi := &file_proto_metapb_meta_proto_msgTypes[99]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9441,7 +9700,7 @@ func (x *RepairID) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RepairID.ProtoReflect.Descriptor instead.
 func (*RepairID) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{96}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{99}
 }
 
 func (x *RepairID) GetBucket() uint64 {
@@ -9473,7 +9732,7 @@ type TickOp struct {
 
 func (x *TickOp) Reset() {
 	*x = TickOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[97]
+	mi := &file_proto_metapb_meta_proto_msgTypes[100]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9485,7 +9744,7 @@ func (x *TickOp) String() string {
 func (*TickOp) ProtoMessage() {}
 
 func (x *TickOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[97]
+	mi := &file_proto_metapb_meta_proto_msgTypes[100]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9498,7 +9757,7 @@ func (x *TickOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TickOp.ProtoReflect.Descriptor instead.
 func (*TickOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{97}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{100}
 }
 
 // AckEventsOp moves the cursor of a target on. Conflict: it is not at from any more, or to lies behind the newest event.
@@ -9515,7 +9774,7 @@ type AckEventsOp struct {
 
 func (x *AckEventsOp) Reset() {
 	*x = AckEventsOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[98]
+	mi := &file_proto_metapb_meta_proto_msgTypes[101]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9527,7 +9786,7 @@ func (x *AckEventsOp) String() string {
 func (*AckEventsOp) ProtoMessage() {}
 
 func (x *AckEventsOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[98]
+	mi := &file_proto_metapb_meta_proto_msgTypes[101]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9540,7 +9799,7 @@ func (x *AckEventsOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AckEventsOp.ProtoReflect.Descriptor instead.
 func (*AckEventsOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{98}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{101}
 }
 
 func (x *AckEventsOp) GetTarget() string {
@@ -9588,7 +9847,7 @@ type DeadEvent struct {
 
 func (x *DeadEvent) Reset() {
 	*x = DeadEvent{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[99]
+	mi := &file_proto_metapb_meta_proto_msgTypes[102]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9600,7 +9859,7 @@ func (x *DeadEvent) String() string {
 func (*DeadEvent) ProtoMessage() {}
 
 func (x *DeadEvent) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[99]
+	mi := &file_proto_metapb_meta_proto_msgTypes[102]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9613,7 +9872,7 @@ func (x *DeadEvent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeadEvent.ProtoReflect.Descriptor instead.
 func (*DeadEvent) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{99}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{102}
 }
 
 func (x *DeadEvent) GetSeq() uint64 {
@@ -9640,7 +9899,7 @@ type HoldEventsOp struct {
 
 func (x *HoldEventsOp) Reset() {
 	*x = HoldEventsOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[100]
+	mi := &file_proto_metapb_meta_proto_msgTypes[103]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9652,7 +9911,7 @@ func (x *HoldEventsOp) String() string {
 func (*HoldEventsOp) ProtoMessage() {}
 
 func (x *HoldEventsOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[100]
+	mi := &file_proto_metapb_meta_proto_msgTypes[103]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9665,7 +9924,7 @@ func (x *HoldEventsOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HoldEventsOp.ProtoReflect.Descriptor instead.
 func (*HoldEventsOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{100}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{103}
 }
 
 func (x *HoldEventsOp) GetTarget() string {
@@ -9692,7 +9951,7 @@ type TrimEventsOp struct {
 
 func (x *TrimEventsOp) Reset() {
 	*x = TrimEventsOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[101]
+	mi := &file_proto_metapb_meta_proto_msgTypes[104]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9704,7 +9963,7 @@ func (x *TrimEventsOp) String() string {
 func (*TrimEventsOp) ProtoMessage() {}
 
 func (x *TrimEventsOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[101]
+	mi := &file_proto_metapb_meta_proto_msgTypes[104]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9717,7 +9976,7 @@ func (x *TrimEventsOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TrimEventsOp.ProtoReflect.Descriptor instead.
 func (*TrimEventsOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{101}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{104}
 }
 
 func (x *TrimEventsOp) GetTo() uint64 {
@@ -9743,7 +10002,7 @@ type FireTimersOp struct {
 
 func (x *FireTimersOp) Reset() {
 	*x = FireTimersOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[102]
+	mi := &file_proto_metapb_meta_proto_msgTypes[105]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9755,7 +10014,7 @@ func (x *FireTimersOp) String() string {
 func (*FireTimersOp) ProtoMessage() {}
 
 func (x *FireTimersOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[102]
+	mi := &file_proto_metapb_meta_proto_msgTypes[105]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9768,7 +10027,7 @@ func (x *FireTimersOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FireTimersOp.ProtoReflect.Descriptor instead.
 func (*FireTimersOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{102}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{105}
 }
 
 func (x *FireTimersOp) GetIds() []*EventTimerID {
@@ -9789,7 +10048,7 @@ type EventTimerID struct {
 
 func (x *EventTimerID) Reset() {
 	*x = EventTimerID{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[103]
+	mi := &file_proto_metapb_meta_proto_msgTypes[106]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9801,7 +10060,7 @@ func (x *EventTimerID) String() string {
 func (*EventTimerID) ProtoMessage() {}
 
 func (x *EventTimerID) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[103]
+	mi := &file_proto_metapb_meta_proto_msgTypes[106]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9814,7 +10073,7 @@ func (x *EventTimerID) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EventTimerID.ProtoReflect.Descriptor instead.
 func (*EventTimerID) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{103}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{106}
 }
 
 func (x *EventTimerID) GetBucket() uint64 {
@@ -9848,7 +10107,7 @@ type DropDeadEventsOp struct {
 
 func (x *DropDeadEventsOp) Reset() {
 	*x = DropDeadEventsOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[104]
+	mi := &file_proto_metapb_meta_proto_msgTypes[107]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9860,7 +10119,7 @@ func (x *DropDeadEventsOp) String() string {
 func (*DropDeadEventsOp) ProtoMessage() {}
 
 func (x *DropDeadEventsOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[104]
+	mi := &file_proto_metapb_meta_proto_msgTypes[107]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9873,7 +10132,7 @@ func (x *DropDeadEventsOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DropDeadEventsOp.ProtoReflect.Descriptor instead.
 func (*DropDeadEventsOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{104}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{107}
 }
 
 func (x *DropDeadEventsOp) GetTarget() string {
@@ -9900,7 +10159,7 @@ type EventsReadyOp struct {
 
 func (x *EventsReadyOp) Reset() {
 	*x = EventsReadyOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[105]
+	mi := &file_proto_metapb_meta_proto_msgTypes[108]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9912,7 +10171,7 @@ func (x *EventsReadyOp) String() string {
 func (*EventsReadyOp) ProtoMessage() {}
 
 func (x *EventsReadyOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[105]
+	mi := &file_proto_metapb_meta_proto_msgTypes[108]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9925,7 +10184,7 @@ func (x *EventsReadyOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EventsReadyOp.ProtoReflect.Descriptor instead.
 func (*EventsReadyOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{105}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{108}
 }
 
 func (x *EventsReadyOp) GetWaitSeq() uint64 {
@@ -9952,7 +10211,7 @@ type RecoveredOp struct {
 
 func (x *RecoveredOp) Reset() {
 	*x = RecoveredOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[106]
+	mi := &file_proto_metapb_meta_proto_msgTypes[109]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9964,7 +10223,7 @@ func (x *RecoveredOp) String() string {
 func (*RecoveredOp) ProtoMessage() {}
 
 func (x *RecoveredOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[106]
+	mi := &file_proto_metapb_meta_proto_msgTypes[109]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9977,7 +10236,7 @@ func (x *RecoveredOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecoveredOp.ProtoReflect.Descriptor instead.
 func (*RecoveredOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{106}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{109}
 }
 
 func (x *RecoveredOp) GetEra() uint64 {
@@ -9993,13 +10252,14 @@ type PutReplicaOp struct {
 	Bucket        uint64                 `protobuf:"varint,1,opt,name=bucket,proto3" json:"bucket,omitempty"`
 	Key           []byte                 `protobuf:"bytes,2,opt,name=key,proto3" json:"key,omitempty"`
 	Row           *ObjectRow             `protobuf:"bytes,3,opt,name=row,proto3" json:"row,omitempty"` // with its number and date. Without write_id it has no data: it can only change a version that exists
+	Rights        *ReplicaRights         `protobuf:"bytes,8,opt,name=rights,proto3" json:"rights,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *PutReplicaOp) Reset() {
 	*x = PutReplicaOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[107]
+	mi := &file_proto_metapb_meta_proto_msgTypes[110]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10011,7 +10271,7 @@ func (x *PutReplicaOp) String() string {
 func (*PutReplicaOp) ProtoMessage() {}
 
 func (x *PutReplicaOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[107]
+	mi := &file_proto_metapb_meta_proto_msgTypes[110]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10024,7 +10284,7 @@ func (x *PutReplicaOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutReplicaOp.ProtoReflect.Descriptor instead.
 func (*PutReplicaOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{107}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{110}
 }
 
 func (x *PutReplicaOp) GetBucket() uint64 {
@@ -10048,6 +10308,13 @@ func (x *PutReplicaOp) GetRow() *ObjectRow {
 	return nil
 }
 
+func (x *PutReplicaOp) GetRights() *ReplicaRights {
+	if x != nil {
+		return x.Rights
+	}
+	return nil
+}
+
 // SettleEntriesOp records the results of sending. Entries that do not exist are skipped, so it may be repeated. At most 1000 entries.
 type SettleEntriesOp struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -10065,7 +10332,7 @@ type SettleEntriesOp struct {
 
 func (x *SettleEntriesOp) Reset() {
 	*x = SettleEntriesOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[108]
+	mi := &file_proto_metapb_meta_proto_msgTypes[111]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10077,7 +10344,7 @@ func (x *SettleEntriesOp) String() string {
 func (*SettleEntriesOp) ProtoMessage() {}
 
 func (x *SettleEntriesOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[108]
+	mi := &file_proto_metapb_meta_proto_msgTypes[111]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10090,7 +10357,7 @@ func (x *SettleEntriesOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SettleEntriesOp.ProtoReflect.Descriptor instead.
 func (*SettleEntriesOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{108}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{111}
 }
 
 func (x *SettleEntriesOp) GetBucket() uint64 {
@@ -10159,7 +10426,7 @@ type FailedEntry struct {
 
 func (x *FailedEntry) Reset() {
 	*x = FailedEntry{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[109]
+	mi := &file_proto_metapb_meta_proto_msgTypes[112]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10171,7 +10438,7 @@ func (x *FailedEntry) String() string {
 func (*FailedEntry) ProtoMessage() {}
 
 func (x *FailedEntry) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[109]
+	mi := &file_proto_metapb_meta_proto_msgTypes[112]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10184,7 +10451,7 @@ func (x *FailedEntry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FailedEntry.ProtoReflect.Descriptor instead.
 func (*FailedEntry) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{109}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{112}
 }
 
 func (x *FailedEntry) GetSeq() uint64 {
@@ -10217,7 +10484,7 @@ type WalkedOp struct {
 
 func (x *WalkedOp) Reset() {
 	*x = WalkedOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[110]
+	mi := &file_proto_metapb_meta_proto_msgTypes[113]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10229,7 +10496,7 @@ func (x *WalkedOp) String() string {
 func (*WalkedOp) ProtoMessage() {}
 
 func (x *WalkedOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[110]
+	mi := &file_proto_metapb_meta_proto_msgTypes[113]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10242,7 +10509,7 @@ func (x *WalkedOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WalkedOp.ProtoReflect.Descriptor instead.
 func (*WalkedOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{110}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{113}
 }
 
 func (x *WalkedOp) GetBucket() uint64 {
@@ -10307,7 +10574,7 @@ type ResyncOp struct {
 
 func (x *ResyncOp) Reset() {
 	*x = ResyncOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[111]
+	mi := &file_proto_metapb_meta_proto_msgTypes[114]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10319,7 +10586,7 @@ func (x *ResyncOp) String() string {
 func (*ResyncOp) ProtoMessage() {}
 
 func (x *ResyncOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[111]
+	mi := &file_proto_metapb_meta_proto_msgTypes[114]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10332,7 +10599,7 @@ func (x *ResyncOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResyncOp.ProtoReflect.Descriptor instead.
 func (*ResyncOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{111}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{114}
 }
 
 func (x *ResyncOp) GetBucket() uint64 {
@@ -10376,7 +10643,7 @@ type ImportOp struct {
 
 func (x *ImportOp) Reset() {
 	*x = ImportOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[112]
+	mi := &file_proto_metapb_meta_proto_msgTypes[115]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10388,7 +10655,7 @@ func (x *ImportOp) String() string {
 func (*ImportOp) ProtoMessage() {}
 
 func (x *ImportOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[112]
+	mi := &file_proto_metapb_meta_proto_msgTypes[115]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10401,7 +10668,7 @@ func (x *ImportOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImportOp.ProtoReflect.Descriptor instead.
 func (*ImportOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{112}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{115}
 }
 
 func (x *ImportOp) GetBucket() uint64 {
@@ -10436,7 +10703,7 @@ type ImportKey struct {
 
 func (x *ImportKey) Reset() {
 	*x = ImportKey{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[113]
+	mi := &file_proto_metapb_meta_proto_msgTypes[116]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10448,7 +10715,7 @@ func (x *ImportKey) String() string {
 func (*ImportKey) ProtoMessage() {}
 
 func (x *ImportKey) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[113]
+	mi := &file_proto_metapb_meta_proto_msgTypes[116]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10461,7 +10728,7 @@ func (x *ImportKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImportKey.ProtoReflect.Descriptor instead.
 func (*ImportKey) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{113}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{116}
 }
 
 func (x *ImportKey) GetKey() []byte {
@@ -10497,7 +10764,7 @@ type ImportEntry struct {
 
 func (x *ImportEntry) Reset() {
 	*x = ImportEntry{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[114]
+	mi := &file_proto_metapb_meta_proto_msgTypes[117]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10509,7 +10776,7 @@ func (x *ImportEntry) String() string {
 func (*ImportEntry) ProtoMessage() {}
 
 func (x *ImportEntry) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[114]
+	mi := &file_proto_metapb_meta_proto_msgTypes[117]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10522,7 +10789,7 @@ func (x *ImportEntry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImportEntry.ProtoReflect.Descriptor instead.
 func (*ImportEntry) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{114}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{117}
 }
 
 func (x *ImportEntry) GetRow() *ObjectRow {
@@ -10571,7 +10838,7 @@ type AmendImportOp struct {
 
 func (x *AmendImportOp) Reset() {
 	*x = AmendImportOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[115]
+	mi := &file_proto_metapb_meta_proto_msgTypes[118]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10583,7 +10850,7 @@ func (x *AmendImportOp) String() string {
 func (*AmendImportOp) ProtoMessage() {}
 
 func (x *AmendImportOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[115]
+	mi := &file_proto_metapb_meta_proto_msgTypes[118]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10596,7 +10863,7 @@ func (x *AmendImportOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AmendImportOp.ProtoReflect.Descriptor instead.
 func (*AmendImportOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{115}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{118}
 }
 
 func (x *AmendImportOp) GetBucket() uint64 {
@@ -10686,15 +10953,17 @@ type RangeResult struct {
 	Queued        bool           `protobuf:"varint,24,opt,name=queued,proto3" json:"queued,omitempty"`                                     // it added entries to a replication queue, or started a walk
 	ForeignId     string         `protobuf:"bytes,25,opt,name=foreign_id,json=foreignId,proto3" json:"foreign_id,omitempty"`               // Origin.version_id of the version named
 	Imported      ImportOutcome  `protobuf:"varint,26,opt,name=imported,proto3,enum=cairn.meta.v1.ImportOutcome" json:"imported,omitempty"`
-	Merged        bool           `protobuf:"varint,40,opt,name=merged,proto3" json:"merged,omitempty"` // SettleMerge: the right range is a part of this one
-	Kept          *BucketRow     `protobuf:"bytes,60,opt,name=kept,proto3" json:"kept,omitempty"`      // PutBucket: the row before, of which more was kept than the system group knows since it was recovered
+	ByDate        bool           `protobuf:"varint,33,opt,name=by_date,json=byDate,proto3" json:"by_date,omitempty"` // PutReplica, and CompleteUpload of a replica: the key is ordered by date, see OrderByDateOp
+	Unsent        bool           `protobuf:"varint,34,opt,name=unsent,proto3" json:"unsent,omitempty"`               // FenceBucket: the range has no version of the bucket, but changes that wait for replication
+	Merged        bool           `protobuf:"varint,40,opt,name=merged,proto3" json:"merged,omitempty"`               // SettleMerge: the right range is a part of this one
+	Kept          *BucketRow     `protobuf:"bytes,60,opt,name=kept,proto3" json:"kept,omitempty"`                    // PutBucket: the row before, of which more was kept than the system group knows since it was recovered
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *RangeResult) Reset() {
 	*x = RangeResult{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[116]
+	mi := &file_proto_metapb_meta_proto_msgTypes[119]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10706,7 +10975,7 @@ func (x *RangeResult) String() string {
 func (*RangeResult) ProtoMessage() {}
 
 func (x *RangeResult) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[116]
+	mi := &file_proto_metapb_meta_proto_msgTypes[119]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10719,7 +10988,7 @@ func (x *RangeResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RangeResult.ProtoReflect.Descriptor instead.
 func (*RangeResult) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{116}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{119}
 }
 
 func (x *RangeResult) GetKind() uint32 {
@@ -10904,6 +11173,20 @@ func (x *RangeResult) GetImported() ImportOutcome {
 	return ImportOutcome_IMPORT_REJECTED
 }
 
+func (x *RangeResult) GetByDate() bool {
+	if x != nil {
+		return x.ByDate
+	}
+	return false
+}
+
+func (x *RangeResult) GetUnsent() bool {
+	if x != nil {
+		return x.Unsent
+	}
+	return false
+}
+
 func (x *RangeResult) GetMerged() bool {
 	if x != nil {
 		return x.Merged
@@ -10936,7 +11219,7 @@ type SysDrive struct {
 
 func (x *SysDrive) Reset() {
 	*x = SysDrive{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[117]
+	mi := &file_proto_metapb_meta_proto_msgTypes[120]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10948,7 +11231,7 @@ func (x *SysDrive) String() string {
 func (*SysDrive) ProtoMessage() {}
 
 func (x *SysDrive) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[117]
+	mi := &file_proto_metapb_meta_proto_msgTypes[120]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10961,7 +11244,7 @@ func (x *SysDrive) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SysDrive.ProtoReflect.Descriptor instead.
 func (*SysDrive) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{117}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{120}
 }
 
 func (x *SysDrive) GetId() []byte {
@@ -11052,7 +11335,7 @@ type SysPG struct {
 
 func (x *SysPG) Reset() {
 	*x = SysPG{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[118]
+	mi := &file_proto_metapb_meta_proto_msgTypes[121]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11064,7 +11347,7 @@ func (x *SysPG) String() string {
 func (*SysPG) ProtoMessage() {}
 
 func (x *SysPG) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[118]
+	mi := &file_proto_metapb_meta_proto_msgTypes[121]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11077,7 +11360,7 @@ func (x *SysPG) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SysPG.ProtoReflect.Descriptor instead.
 func (*SysPG) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{118}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{121}
 }
 
 func (x *SysPG) GetId() uint32 {
@@ -11166,7 +11449,7 @@ type SysGroup struct {
 
 func (x *SysGroup) Reset() {
 	*x = SysGroup{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[119]
+	mi := &file_proto_metapb_meta_proto_msgTypes[122]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11178,7 +11461,7 @@ func (x *SysGroup) String() string {
 func (*SysGroup) ProtoMessage() {}
 
 func (x *SysGroup) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[119]
+	mi := &file_proto_metapb_meta_proto_msgTypes[122]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11191,7 +11474,7 @@ func (x *SysGroup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SysGroup.ProtoReflect.Descriptor instead.
 func (*SysGroup) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{119}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{122}
 }
 
 func (x *SysGroup) GetId() uint64 {
@@ -11262,7 +11545,7 @@ type SysReplica struct {
 
 func (x *SysReplica) Reset() {
 	*x = SysReplica{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[120]
+	mi := &file_proto_metapb_meta_proto_msgTypes[123]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11274,7 +11557,7 @@ func (x *SysReplica) String() string {
 func (*SysReplica) ProtoMessage() {}
 
 func (x *SysReplica) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[120]
+	mi := &file_proto_metapb_meta_proto_msgTypes[123]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11287,7 +11570,7 @@ func (x *SysReplica) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SysReplica.ProtoReflect.Descriptor instead.
 func (*SysReplica) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{120}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{123}
 }
 
 func (x *SysReplica) GetId() string {
@@ -11337,7 +11620,7 @@ type SysNode struct {
 
 func (x *SysNode) Reset() {
 	*x = SysNode{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[121]
+	mi := &file_proto_metapb_meta_proto_msgTypes[124]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11349,7 +11632,7 @@ func (x *SysNode) String() string {
 func (*SysNode) ProtoMessage() {}
 
 func (x *SysNode) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[121]
+	mi := &file_proto_metapb_meta_proto_msgTypes[124]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11362,7 +11645,7 @@ func (x *SysNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SysNode.ProtoReflect.Descriptor instead.
 func (*SysNode) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{121}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{124}
 }
 
 func (x *SysNode) GetId() string {
@@ -11448,7 +11731,7 @@ type SysToken struct {
 
 func (x *SysToken) Reset() {
 	*x = SysToken{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[122]
+	mi := &file_proto_metapb_meta_proto_msgTypes[125]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11460,7 +11743,7 @@ func (x *SysToken) String() string {
 func (*SysToken) ProtoMessage() {}
 
 func (x *SysToken) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[122]
+	mi := &file_proto_metapb_meta_proto_msgTypes[125]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11473,7 +11756,7 @@ func (x *SysToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SysToken.ProtoReflect.Descriptor instead.
 func (*SysToken) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{122}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{125}
 }
 
 func (x *SysToken) GetId() []byte {
@@ -11523,7 +11806,7 @@ type SysCA struct {
 
 func (x *SysCA) Reset() {
 	*x = SysCA{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[123]
+	mi := &file_proto_metapb_meta_proto_msgTypes[126]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11535,7 +11818,7 @@ func (x *SysCA) String() string {
 func (*SysCA) ProtoMessage() {}
 
 func (x *SysCA) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[123]
+	mi := &file_proto_metapb_meta_proto_msgTypes[126]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11548,7 +11831,7 @@ func (x *SysCA) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SysCA.ProtoReflect.Descriptor instead.
 func (*SysCA) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{123}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{126}
 }
 
 func (x *SysCA) GetFormat() uint32 {
@@ -11629,7 +11912,7 @@ type SysTopology struct {
 
 func (x *SysTopology) Reset() {
 	*x = SysTopology{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[124]
+	mi := &file_proto_metapb_meta_proto_msgTypes[127]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11641,7 +11924,7 @@ func (x *SysTopology) String() string {
 func (*SysTopology) ProtoMessage() {}
 
 func (x *SysTopology) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[124]
+	mi := &file_proto_metapb_meta_proto_msgTypes[127]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11654,7 +11937,7 @@ func (x *SysTopology) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SysTopology.ProtoReflect.Descriptor instead.
 func (*SysTopology) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{124}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{127}
 }
 
 func (x *SysTopology) GetStore() *SysStore {
@@ -11732,7 +12015,7 @@ type SysBucket struct {
 
 func (x *SysBucket) Reset() {
 	*x = SysBucket{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[125]
+	mi := &file_proto_metapb_meta_proto_msgTypes[128]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11744,7 +12027,7 @@ func (x *SysBucket) String() string {
 func (*SysBucket) ProtoMessage() {}
 
 func (x *SysBucket) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[125]
+	mi := &file_proto_metapb_meta_proto_msgTypes[128]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11757,7 +12040,7 @@ func (x *SysBucket) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SysBucket.ProtoReflect.Descriptor instead.
 func (*SysBucket) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{125}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{128}
 }
 
 func (x *SysBucket) GetFormat() uint32 {
@@ -11947,7 +12230,7 @@ type ReplicationConfig struct {
 
 func (x *ReplicationConfig) Reset() {
 	*x = ReplicationConfig{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[126]
+	mi := &file_proto_metapb_meta_proto_msgTypes[129]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11959,7 +12242,7 @@ func (x *ReplicationConfig) String() string {
 func (*ReplicationConfig) ProtoMessage() {}
 
 func (x *ReplicationConfig) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[126]
+	mi := &file_proto_metapb_meta_proto_msgTypes[129]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11972,7 +12255,7 @@ func (x *ReplicationConfig) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplicationConfig.ProtoReflect.Descriptor instead.
 func (*ReplicationConfig) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{126}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{129}
 }
 
 func (x *ReplicationConfig) GetRole() string {
@@ -12026,7 +12309,7 @@ type ReplicationRule struct {
 
 func (x *ReplicationRule) Reset() {
 	*x = ReplicationRule{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[127]
+	mi := &file_proto_metapb_meta_proto_msgTypes[130]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12038,7 +12321,7 @@ func (x *ReplicationRule) String() string {
 func (*ReplicationRule) ProtoMessage() {}
 
 func (x *ReplicationRule) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[127]
+	mi := &file_proto_metapb_meta_proto_msgTypes[130]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12051,7 +12334,7 @@ func (x *ReplicationRule) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplicationRule.ProtoReflect.Descriptor instead.
 func (*ReplicationRule) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{127}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{130}
 }
 
 func (x *ReplicationRule) GetId() string {
@@ -12214,7 +12497,7 @@ type BucketHome struct {
 
 func (x *BucketHome) Reset() {
 	*x = BucketHome{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[128]
+	mi := &file_proto_metapb_meta_proto_msgTypes[131]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12226,7 +12509,7 @@ func (x *BucketHome) String() string {
 func (*BucketHome) ProtoMessage() {}
 
 func (x *BucketHome) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[128]
+	mi := &file_proto_metapb_meta_proto_msgTypes[131]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12239,7 +12522,7 @@ func (x *BucketHome) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BucketHome.ProtoReflect.Descriptor instead.
 func (*BucketHome) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{128}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{131}
 }
 
 func (x *BucketHome) GetNumber() uint64 {
@@ -12281,7 +12564,7 @@ type SysGone struct {
 
 func (x *SysGone) Reset() {
 	*x = SysGone{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[129]
+	mi := &file_proto_metapb_meta_proto_msgTypes[132]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12293,7 +12576,7 @@ func (x *SysGone) String() string {
 func (*SysGone) ProtoMessage() {}
 
 func (x *SysGone) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[129]
+	mi := &file_proto_metapb_meta_proto_msgTypes[132]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12306,7 +12589,7 @@ func (x *SysGone) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SysGone.ProtoReflect.Descriptor instead.
 func (*SysGone) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{129}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{132}
 }
 
 func (x *SysGone) GetFormat() uint32 {
@@ -12334,7 +12617,7 @@ type BucketSetting struct {
 
 func (x *BucketSetting) Reset() {
 	*x = BucketSetting{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[130]
+	mi := &file_proto_metapb_meta_proto_msgTypes[133]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12346,7 +12629,7 @@ func (x *BucketSetting) String() string {
 func (*BucketSetting) ProtoMessage() {}
 
 func (x *BucketSetting) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[130]
+	mi := &file_proto_metapb_meta_proto_msgTypes[133]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12359,7 +12642,7 @@ func (x *BucketSetting) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BucketSetting.ProtoReflect.Descriptor instead.
 func (*BucketSetting) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{130}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{133}
 }
 
 func (x *BucketSetting) GetName() string {
@@ -12396,7 +12679,7 @@ type SysTarget struct {
 
 func (x *SysTarget) Reset() {
 	*x = SysTarget{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[131]
+	mi := &file_proto_metapb_meta_proto_msgTypes[134]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12408,7 +12691,7 @@ func (x *SysTarget) String() string {
 func (*SysTarget) ProtoMessage() {}
 
 func (x *SysTarget) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[131]
+	mi := &file_proto_metapb_meta_proto_msgTypes[134]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12421,7 +12704,7 @@ func (x *SysTarget) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SysTarget.ProtoReflect.Descriptor instead.
 func (*SysTarget) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{131}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{134}
 }
 
 func (x *SysTarget) GetFormat() uint32 {
@@ -12512,7 +12795,7 @@ type SealedKV struct {
 
 func (x *SealedKV) Reset() {
 	*x = SealedKV{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[132]
+	mi := &file_proto_metapb_meta_proto_msgTypes[135]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12524,7 +12807,7 @@ func (x *SealedKV) String() string {
 func (*SealedKV) ProtoMessage() {}
 
 func (x *SealedKV) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[132]
+	mi := &file_proto_metapb_meta_proto_msgTypes[135]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12537,7 +12820,7 @@ func (x *SealedKV) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SealedKV.ProtoReflect.Descriptor instead.
 func (*SealedKV) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{132}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{135}
 }
 
 func (x *SealedKV) GetName() string {
@@ -12569,7 +12852,7 @@ type TieringConfig struct {
 
 func (x *TieringConfig) Reset() {
 	*x = TieringConfig{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[133]
+	mi := &file_proto_metapb_meta_proto_msgTypes[136]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12581,7 +12864,7 @@ func (x *TieringConfig) String() string {
 func (*TieringConfig) ProtoMessage() {}
 
 func (x *TieringConfig) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[133]
+	mi := &file_proto_metapb_meta_proto_msgTypes[136]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12594,7 +12877,7 @@ func (x *TieringConfig) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TieringConfig.ProtoReflect.Descriptor instead.
 func (*TieringConfig) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{133}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{136}
 }
 
 func (x *TieringConfig) GetId() string {
@@ -12650,7 +12933,7 @@ type LifecycleConfig struct {
 
 func (x *LifecycleConfig) Reset() {
 	*x = LifecycleConfig{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[134]
+	mi := &file_proto_metapb_meta_proto_msgTypes[137]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12662,7 +12945,7 @@ func (x *LifecycleConfig) String() string {
 func (*LifecycleConfig) ProtoMessage() {}
 
 func (x *LifecycleConfig) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[134]
+	mi := &file_proto_metapb_meta_proto_msgTypes[137]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12675,7 +12958,7 @@ func (x *LifecycleConfig) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LifecycleConfig.ProtoReflect.Descriptor instead.
 func (*LifecycleConfig) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{134}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{137}
 }
 
 func (x *LifecycleConfig) GetRules() []*LifecycleRule {
@@ -12708,7 +12991,7 @@ type LifecycleRule struct {
 
 func (x *LifecycleRule) Reset() {
 	*x = LifecycleRule{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[135]
+	mi := &file_proto_metapb_meta_proto_msgTypes[138]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12720,7 +13003,7 @@ func (x *LifecycleRule) String() string {
 func (*LifecycleRule) ProtoMessage() {}
 
 func (x *LifecycleRule) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[135]
+	mi := &file_proto_metapb_meta_proto_msgTypes[138]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12733,7 +13016,7 @@ func (x *LifecycleRule) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LifecycleRule.ProtoReflect.Descriptor instead.
 func (*LifecycleRule) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{135}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{138}
 }
 
 func (x *LifecycleRule) GetId() string {
@@ -12811,7 +13094,7 @@ type LifecycleFilter struct {
 
 func (x *LifecycleFilter) Reset() {
 	*x = LifecycleFilter{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[136]
+	mi := &file_proto_metapb_meta_proto_msgTypes[139]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12823,7 +13106,7 @@ func (x *LifecycleFilter) String() string {
 func (*LifecycleFilter) ProtoMessage() {}
 
 func (x *LifecycleFilter) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[136]
+	mi := &file_proto_metapb_meta_proto_msgTypes[139]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12836,7 +13119,7 @@ func (x *LifecycleFilter) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LifecycleFilter.ProtoReflect.Descriptor instead.
 func (*LifecycleFilter) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{136}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{139}
 }
 
 func (x *LifecycleFilter) GetPrefix() string {
@@ -12914,7 +13197,7 @@ type LifecycleTransition struct {
 
 func (x *LifecycleTransition) Reset() {
 	*x = LifecycleTransition{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[137]
+	mi := &file_proto_metapb_meta_proto_msgTypes[140]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12926,7 +13209,7 @@ func (x *LifecycleTransition) String() string {
 func (*LifecycleTransition) ProtoMessage() {}
 
 func (x *LifecycleTransition) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[137]
+	mi := &file_proto_metapb_meta_proto_msgTypes[140]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12939,7 +13222,7 @@ func (x *LifecycleTransition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LifecycleTransition.ProtoReflect.Descriptor instead.
 func (*LifecycleTransition) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{137}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{140}
 }
 
 func (x *LifecycleTransition) GetDays() uint32 {
@@ -12981,7 +13264,7 @@ type LifecycleExpiration struct {
 
 func (x *LifecycleExpiration) Reset() {
 	*x = LifecycleExpiration{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[138]
+	mi := &file_proto_metapb_meta_proto_msgTypes[141]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12993,7 +13276,7 @@ func (x *LifecycleExpiration) String() string {
 func (*LifecycleExpiration) ProtoMessage() {}
 
 func (x *LifecycleExpiration) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[138]
+	mi := &file_proto_metapb_meta_proto_msgTypes[141]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13006,7 +13289,7 @@ func (x *LifecycleExpiration) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LifecycleExpiration.ProtoReflect.Descriptor instead.
 func (*LifecycleExpiration) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{138}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{141}
 }
 
 func (x *LifecycleExpiration) GetDays() uint32 {
@@ -13040,7 +13323,7 @@ type LifecycleNoncurrentExpiration struct {
 
 func (x *LifecycleNoncurrentExpiration) Reset() {
 	*x = LifecycleNoncurrentExpiration{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[139]
+	mi := &file_proto_metapb_meta_proto_msgTypes[142]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13052,7 +13335,7 @@ func (x *LifecycleNoncurrentExpiration) String() string {
 func (*LifecycleNoncurrentExpiration) ProtoMessage() {}
 
 func (x *LifecycleNoncurrentExpiration) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[139]
+	mi := &file_proto_metapb_meta_proto_msgTypes[142]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13065,7 +13348,7 @@ func (x *LifecycleNoncurrentExpiration) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LifecycleNoncurrentExpiration.ProtoReflect.Descriptor instead.
 func (*LifecycleNoncurrentExpiration) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{139}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{142}
 }
 
 func (x *LifecycleNoncurrentExpiration) GetDays() uint32 {
@@ -13093,7 +13376,7 @@ type NotificationConfig struct {
 
 func (x *NotificationConfig) Reset() {
 	*x = NotificationConfig{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[140]
+	mi := &file_proto_metapb_meta_proto_msgTypes[143]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13105,7 +13388,7 @@ func (x *NotificationConfig) String() string {
 func (*NotificationConfig) ProtoMessage() {}
 
 func (x *NotificationConfig) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[140]
+	mi := &file_proto_metapb_meta_proto_msgTypes[143]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13118,7 +13401,7 @@ func (x *NotificationConfig) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NotificationConfig.ProtoReflect.Descriptor instead.
 func (*NotificationConfig) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{140}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{143}
 }
 
 func (x *NotificationConfig) GetRules() []*NotificationRule {
@@ -13149,7 +13432,7 @@ type NotificationRule struct {
 
 func (x *NotificationRule) Reset() {
 	*x = NotificationRule{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[141]
+	mi := &file_proto_metapb_meta_proto_msgTypes[144]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13161,7 +13444,7 @@ func (x *NotificationRule) String() string {
 func (*NotificationRule) ProtoMessage() {}
 
 func (x *NotificationRule) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[141]
+	mi := &file_proto_metapb_meta_proto_msgTypes[144]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13174,7 +13457,7 @@ func (x *NotificationRule) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NotificationRule.ProtoReflect.Descriptor instead.
 func (*NotificationRule) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{141}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{144}
 }
 
 func (x *NotificationRule) GetId() string {
@@ -13232,7 +13515,7 @@ type PublicAccessBlock struct {
 
 func (x *PublicAccessBlock) Reset() {
 	*x = PublicAccessBlock{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[142]
+	mi := &file_proto_metapb_meta_proto_msgTypes[145]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13244,7 +13527,7 @@ func (x *PublicAccessBlock) String() string {
 func (*PublicAccessBlock) ProtoMessage() {}
 
 func (x *PublicAccessBlock) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[142]
+	mi := &file_proto_metapb_meta_proto_msgTypes[145]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13257,7 +13540,7 @@ func (x *PublicAccessBlock) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PublicAccessBlock.ProtoReflect.Descriptor instead.
 func (*PublicAccessBlock) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{142}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{145}
 }
 
 func (x *PublicAccessBlock) GetBlockPublicAcls() bool {
@@ -13300,7 +13583,7 @@ type BucketLock struct {
 
 func (x *BucketLock) Reset() {
 	*x = BucketLock{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[143]
+	mi := &file_proto_metapb_meta_proto_msgTypes[146]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13312,7 +13595,7 @@ func (x *BucketLock) String() string {
 func (*BucketLock) ProtoMessage() {}
 
 func (x *BucketLock) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[143]
+	mi := &file_proto_metapb_meta_proto_msgTypes[146]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13325,7 +13608,7 @@ func (x *BucketLock) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BucketLock.ProtoReflect.Descriptor instead.
 func (*BucketLock) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{143}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{146}
 }
 
 func (x *BucketLock) GetMode() string {
@@ -13371,7 +13654,7 @@ type SysStore struct {
 
 func (x *SysStore) Reset() {
 	*x = SysStore{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[144]
+	mi := &file_proto_metapb_meta_proto_msgTypes[147]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13383,7 +13666,7 @@ func (x *SysStore) String() string {
 func (*SysStore) ProtoMessage() {}
 
 func (x *SysStore) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[144]
+	mi := &file_proto_metapb_meta_proto_msgTypes[147]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13396,7 +13679,7 @@ func (x *SysStore) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SysStore.ProtoReflect.Descriptor instead.
 func (*SysStore) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{144}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{147}
 }
 
 func (x *SysStore) GetFormat() uint32 {
@@ -13511,7 +13794,7 @@ type SysLevel struct {
 
 func (x *SysLevel) Reset() {
 	*x = SysLevel{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[145]
+	mi := &file_proto_metapb_meta_proto_msgTypes[148]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13523,7 +13806,7 @@ func (x *SysLevel) String() string {
 func (*SysLevel) ProtoMessage() {}
 
 func (x *SysLevel) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[145]
+	mi := &file_proto_metapb_meta_proto_msgTypes[148]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13536,7 +13819,7 @@ func (x *SysLevel) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SysLevel.ProtoReflect.Descriptor instead.
 func (*SysLevel) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{145}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{148}
 }
 
 func (x *SysLevel) GetStorageClass() string {
@@ -13585,7 +13868,7 @@ type SysIdentity struct {
 
 func (x *SysIdentity) Reset() {
 	*x = SysIdentity{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[146]
+	mi := &file_proto_metapb_meta_proto_msgTypes[149]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13597,7 +13880,7 @@ func (x *SysIdentity) String() string {
 func (*SysIdentity) ProtoMessage() {}
 
 func (x *SysIdentity) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[146]
+	mi := &file_proto_metapb_meta_proto_msgTypes[149]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13610,7 +13893,7 @@ func (x *SysIdentity) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SysIdentity.ProtoReflect.Descriptor instead.
 func (*SysIdentity) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{146}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{149}
 }
 
 func (x *SysIdentity) GetGeneration() uint64 {
@@ -13685,7 +13968,7 @@ type SysCommand struct {
 
 func (x *SysCommand) Reset() {
 	*x = SysCommand{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[147]
+	mi := &file_proto_metapb_meta_proto_msgTypes[150]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13697,7 +13980,7 @@ func (x *SysCommand) String() string {
 func (*SysCommand) ProtoMessage() {}
 
 func (x *SysCommand) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[147]
+	mi := &file_proto_metapb_meta_proto_msgTypes[150]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13710,7 +13993,7 @@ func (x *SysCommand) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SysCommand.ProtoReflect.Descriptor instead.
 func (*SysCommand) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{147}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{150}
 }
 
 func (x *SysCommand) GetVersion() uint32 {
@@ -14421,7 +14704,7 @@ type InitStoreOp struct {
 
 func (x *InitStoreOp) Reset() {
 	*x = InitStoreOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[148]
+	mi := &file_proto_metapb_meta_proto_msgTypes[151]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14433,7 +14716,7 @@ func (x *InitStoreOp) String() string {
 func (*InitStoreOp) ProtoMessage() {}
 
 func (x *InitStoreOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[148]
+	mi := &file_proto_metapb_meta_proto_msgTypes[151]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14446,7 +14729,7 @@ func (x *InitStoreOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InitStoreOp.ProtoReflect.Descriptor instead.
 func (*InitStoreOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{148}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{151}
 }
 
 func (x *InitStoreOp) GetStoreId() string {
@@ -14514,7 +14797,7 @@ type PutDriveOp struct {
 
 func (x *PutDriveOp) Reset() {
 	*x = PutDriveOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[149]
+	mi := &file_proto_metapb_meta_proto_msgTypes[152]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14526,7 +14809,7 @@ func (x *PutDriveOp) String() string {
 func (*PutDriveOp) ProtoMessage() {}
 
 func (x *PutDriveOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[149]
+	mi := &file_proto_metapb_meta_proto_msgTypes[152]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14539,7 +14822,7 @@ func (x *PutDriveOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutDriveOp.ProtoReflect.Descriptor instead.
 func (*PutDriveOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{149}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{152}
 }
 
 func (x *PutDriveOp) GetDrive() *SysDrive {
@@ -14559,7 +14842,7 @@ type SetDriveStateOp struct {
 
 func (x *SetDriveStateOp) Reset() {
 	*x = SetDriveStateOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[150]
+	mi := &file_proto_metapb_meta_proto_msgTypes[153]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14571,7 +14854,7 @@ func (x *SetDriveStateOp) String() string {
 func (*SetDriveStateOp) ProtoMessage() {}
 
 func (x *SetDriveStateOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[150]
+	mi := &file_proto_metapb_meta_proto_msgTypes[153]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14584,7 +14867,7 @@ func (x *SetDriveStateOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetDriveStateOp.ProtoReflect.Descriptor instead.
 func (*SetDriveStateOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{150}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{153}
 }
 
 func (x *SetDriveStateOp) GetDrive() []byte {
@@ -14611,7 +14894,7 @@ type ReplaceDriveOp struct {
 
 func (x *ReplaceDriveOp) Reset() {
 	*x = ReplaceDriveOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[151]
+	mi := &file_proto_metapb_meta_proto_msgTypes[154]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14623,7 +14906,7 @@ func (x *ReplaceDriveOp) String() string {
 func (*ReplaceDriveOp) ProtoMessage() {}
 
 func (x *ReplaceDriveOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[151]
+	mi := &file_proto_metapb_meta_proto_msgTypes[154]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14636,7 +14919,7 @@ func (x *ReplaceDriveOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplaceDriveOp.ProtoReflect.Descriptor instead.
 func (*ReplaceDriveOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{151}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{154}
 }
 
 func (x *ReplaceDriveOp) GetOld() []byte {
@@ -14667,7 +14950,7 @@ type ReturnDriveOp struct {
 
 func (x *ReturnDriveOp) Reset() {
 	*x = ReturnDriveOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[152]
+	mi := &file_proto_metapb_meta_proto_msgTypes[155]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14679,7 +14962,7 @@ func (x *ReturnDriveOp) String() string {
 func (*ReturnDriveOp) ProtoMessage() {}
 
 func (x *ReturnDriveOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[152]
+	mi := &file_proto_metapb_meta_proto_msgTypes[155]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14692,7 +14975,7 @@ func (x *ReturnDriveOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReturnDriveOp.ProtoReflect.Descriptor instead.
 func (*ReturnDriveOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{152}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{155}
 }
 
 func (x *ReturnDriveOp) GetDrive() []byte {
@@ -14730,7 +15013,7 @@ type ReadmitImageOp struct {
 
 func (x *ReadmitImageOp) Reset() {
 	*x = ReadmitImageOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[153]
+	mi := &file_proto_metapb_meta_proto_msgTypes[156]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14742,7 +15025,7 @@ func (x *ReadmitImageOp) String() string {
 func (*ReadmitImageOp) ProtoMessage() {}
 
 func (x *ReadmitImageOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[153]
+	mi := &file_proto_metapb_meta_proto_msgTypes[156]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14755,7 +15038,7 @@ func (x *ReadmitImageOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadmitImageOp.ProtoReflect.Descriptor instead.
 func (*ReadmitImageOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{153}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{156}
 }
 
 func (x *ReadmitImageOp) GetDrive() []byte {
@@ -14796,7 +15079,7 @@ type LeaveDriveOp struct {
 
 func (x *LeaveDriveOp) Reset() {
 	*x = LeaveDriveOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[154]
+	mi := &file_proto_metapb_meta_proto_msgTypes[157]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14808,7 +15091,7 @@ func (x *LeaveDriveOp) String() string {
 func (*LeaveDriveOp) ProtoMessage() {}
 
 func (x *LeaveDriveOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[154]
+	mi := &file_proto_metapb_meta_proto_msgTypes[157]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14821,7 +15104,7 @@ func (x *LeaveDriveOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaveDriveOp.ProtoReflect.Descriptor instead.
 func (*LeaveDriveOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{154}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{157}
 }
 
 func (x *LeaveDriveOp) GetDrive() []byte {
@@ -14850,7 +15133,7 @@ type RemoveDriveOp struct {
 
 func (x *RemoveDriveOp) Reset() {
 	*x = RemoveDriveOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[155]
+	mi := &file_proto_metapb_meta_proto_msgTypes[158]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14862,7 +15145,7 @@ func (x *RemoveDriveOp) String() string {
 func (*RemoveDriveOp) ProtoMessage() {}
 
 func (x *RemoveDriveOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[155]
+	mi := &file_proto_metapb_meta_proto_msgTypes[158]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14875,7 +15158,7 @@ func (x *RemoveDriveOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveDriveOp.ProtoReflect.Descriptor instead.
 func (*RemoveDriveOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{155}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{158}
 }
 
 func (x *RemoveDriveOp) GetDrive() []byte {
@@ -14909,7 +15192,7 @@ type ClosePGsOp struct {
 
 func (x *ClosePGsOp) Reset() {
 	*x = ClosePGsOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[156]
+	mi := &file_proto_metapb_meta_proto_msgTypes[159]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14921,7 +15204,7 @@ func (x *ClosePGsOp) String() string {
 func (*ClosePGsOp) ProtoMessage() {}
 
 func (x *ClosePGsOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[156]
+	mi := &file_proto_metapb_meta_proto_msgTypes[159]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14934,7 +15217,7 @@ func (x *ClosePGsOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClosePGsOp.ProtoReflect.Descriptor instead.
 func (*ClosePGsOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{156}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{159}
 }
 
 func (x *ClosePGsOp) GetPgs() []uint32 {
@@ -14960,7 +15243,7 @@ type RemovePGsOp struct {
 
 func (x *RemovePGsOp) Reset() {
 	*x = RemovePGsOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[157]
+	mi := &file_proto_metapb_meta_proto_msgTypes[160]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14972,7 +15255,7 @@ func (x *RemovePGsOp) String() string {
 func (*RemovePGsOp) ProtoMessage() {}
 
 func (x *RemovePGsOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[157]
+	mi := &file_proto_metapb_meta_proto_msgTypes[160]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14985,7 +15268,7 @@ func (x *RemovePGsOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemovePGsOp.ProtoReflect.Descriptor instead.
 func (*RemovePGsOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{157}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{160}
 }
 
 func (x *RemovePGsOp) GetPgs() []*PGAt {
@@ -15005,7 +15288,7 @@ type PGAt struct {
 
 func (x *PGAt) Reset() {
 	*x = PGAt{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[158]
+	mi := &file_proto_metapb_meta_proto_msgTypes[161]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15017,7 +15300,7 @@ func (x *PGAt) String() string {
 func (*PGAt) ProtoMessage() {}
 
 func (x *PGAt) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[158]
+	mi := &file_proto_metapb_meta_proto_msgTypes[161]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15030,7 +15313,7 @@ func (x *PGAt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PGAt.ProtoReflect.Descriptor instead.
 func (*PGAt) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{158}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{161}
 }
 
 func (x *PGAt) GetId() uint32 {
@@ -15061,7 +15344,7 @@ type FirstNodeOp struct {
 
 func (x *FirstNodeOp) Reset() {
 	*x = FirstNodeOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[159]
+	mi := &file_proto_metapb_meta_proto_msgTypes[162]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15073,7 +15356,7 @@ func (x *FirstNodeOp) String() string {
 func (*FirstNodeOp) ProtoMessage() {}
 
 func (x *FirstNodeOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[159]
+	mi := &file_proto_metapb_meta_proto_msgTypes[162]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15086,7 +15369,7 @@ func (x *FirstNodeOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FirstNodeOp.ProtoReflect.Descriptor instead.
 func (*FirstNodeOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{159}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{162}
 }
 
 func (x *FirstNodeOp) GetNode() *SysNode {
@@ -15122,7 +15405,7 @@ type RotateCAOp struct {
 
 func (x *RotateCAOp) Reset() {
 	*x = RotateCAOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[160]
+	mi := &file_proto_metapb_meta_proto_msgTypes[163]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15134,7 +15417,7 @@ func (x *RotateCAOp) String() string {
 func (*RotateCAOp) ProtoMessage() {}
 
 func (x *RotateCAOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[160]
+	mi := &file_proto_metapb_meta_proto_msgTypes[163]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15147,7 +15430,7 @@ func (x *RotateCAOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RotateCAOp.ProtoReflect.Descriptor instead.
 func (*RotateCAOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{160}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{163}
 }
 
 func (x *RotateCAOp) GetNext() *SysCA {
@@ -15178,7 +15461,7 @@ type StepCAOp struct {
 
 func (x *StepCAOp) Reset() {
 	*x = StepCAOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[161]
+	mi := &file_proto_metapb_meta_proto_msgTypes[164]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15190,7 +15473,7 @@ func (x *StepCAOp) String() string {
 func (*StepCAOp) ProtoMessage() {}
 
 func (x *StepCAOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[161]
+	mi := &file_proto_metapb_meta_proto_msgTypes[164]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15203,7 +15486,7 @@ func (x *StepCAOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StepCAOp.ProtoReflect.Descriptor instead.
 func (*StepCAOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{161}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{164}
 }
 
 func (x *StepCAOp) GetCertificate() []byte {
@@ -15255,7 +15538,7 @@ type SetZoneOp struct {
 
 func (x *SetZoneOp) Reset() {
 	*x = SetZoneOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[162]
+	mi := &file_proto_metapb_meta_proto_msgTypes[165]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15267,7 +15550,7 @@ func (x *SetZoneOp) String() string {
 func (*SetZoneOp) ProtoMessage() {}
 
 func (x *SetZoneOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[162]
+	mi := &file_proto_metapb_meta_proto_msgTypes[165]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15280,7 +15563,7 @@ func (x *SetZoneOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetZoneOp.ProtoReflect.Descriptor instead.
 func (*SetZoneOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{162}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{165}
 }
 
 func (x *SetZoneOp) GetNode() string {
@@ -15322,7 +15605,7 @@ type SetProtectionOp struct {
 
 func (x *SetProtectionOp) Reset() {
 	*x = SetProtectionOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[163]
+	mi := &file_proto_metapb_meta_proto_msgTypes[166]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15334,7 +15617,7 @@ func (x *SetProtectionOp) String() string {
 func (*SetProtectionOp) ProtoMessage() {}
 
 func (x *SetProtectionOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[163]
+	mi := &file_proto_metapb_meta_proto_msgTypes[166]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15347,7 +15630,7 @@ func (x *SetProtectionOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetProtectionOp.ProtoReflect.Descriptor instead.
 func (*SetProtectionOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{163}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{166}
 }
 
 func (x *SetProtectionOp) GetProtection() []*SysLevel {
@@ -15373,7 +15656,7 @@ type PauseMovesOp struct {
 
 func (x *PauseMovesOp) Reset() {
 	*x = PauseMovesOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[164]
+	mi := &file_proto_metapb_meta_proto_msgTypes[167]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15385,7 +15668,7 @@ func (x *PauseMovesOp) String() string {
 func (*PauseMovesOp) ProtoMessage() {}
 
 func (x *PauseMovesOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[164]
+	mi := &file_proto_metapb_meta_proto_msgTypes[167]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15398,7 +15681,7 @@ func (x *PauseMovesOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseMovesOp.ProtoReflect.Descriptor instead.
 func (*PauseMovesOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{164}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{167}
 }
 
 func (x *PauseMovesOp) GetPaused() bool {
@@ -15417,7 +15700,7 @@ type PutPGsOp struct {
 
 func (x *PutPGsOp) Reset() {
 	*x = PutPGsOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[165]
+	mi := &file_proto_metapb_meta_proto_msgTypes[168]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15429,7 +15712,7 @@ func (x *PutPGsOp) String() string {
 func (*PutPGsOp) ProtoMessage() {}
 
 func (x *PutPGsOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[165]
+	mi := &file_proto_metapb_meta_proto_msgTypes[168]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15442,7 +15725,7 @@ func (x *PutPGsOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutPGsOp.ProtoReflect.Descriptor instead.
 func (*PutPGsOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{165}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{168}
 }
 
 func (x *PutPGsOp) GetPgs() []*SysPG {
@@ -15463,7 +15746,7 @@ type UpdatePGOp struct {
 
 func (x *UpdatePGOp) Reset() {
 	*x = UpdatePGOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[166]
+	mi := &file_proto_metapb_meta_proto_msgTypes[169]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15475,7 +15758,7 @@ func (x *UpdatePGOp) String() string {
 func (*UpdatePGOp) ProtoMessage() {}
 
 func (x *UpdatePGOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[166]
+	mi := &file_proto_metapb_meta_proto_msgTypes[169]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15488,7 +15771,7 @@ func (x *UpdatePGOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdatePGOp.ProtoReflect.Descriptor instead.
 func (*UpdatePGOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{166}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{169}
 }
 
 func (x *UpdatePGOp) GetPg() *SysPG {
@@ -15523,7 +15806,7 @@ type LostOne struct {
 
 func (x *LostOne) Reset() {
 	*x = LostOne{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[167]
+	mi := &file_proto_metapb_meta_proto_msgTypes[170]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15535,7 +15818,7 @@ func (x *LostOne) String() string {
 func (*LostOne) ProtoMessage() {}
 
 func (x *LostOne) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[167]
+	mi := &file_proto_metapb_meta_proto_msgTypes[170]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15548,7 +15831,7 @@ func (x *LostOne) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LostOne.ProtoReflect.Descriptor instead.
 func (*LostOne) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{167}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{170}
 }
 
 func (x *LostOne) GetNode() string {
@@ -15574,7 +15857,7 @@ type PutGroupOp struct {
 
 func (x *PutGroupOp) Reset() {
 	*x = PutGroupOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[168]
+	mi := &file_proto_metapb_meta_proto_msgTypes[171]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15586,7 +15869,7 @@ func (x *PutGroupOp) String() string {
 func (*PutGroupOp) ProtoMessage() {}
 
 func (x *PutGroupOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[168]
+	mi := &file_proto_metapb_meta_proto_msgTypes[171]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15599,7 +15882,7 @@ func (x *PutGroupOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutGroupOp.ProtoReflect.Descriptor instead.
 func (*PutGroupOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{168}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{171}
 }
 
 func (x *PutGroupOp) GetGroup() *SysGroup {
@@ -15618,7 +15901,7 @@ type CreateBucketOp struct {
 
 func (x *CreateBucketOp) Reset() {
 	*x = CreateBucketOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[169]
+	mi := &file_proto_metapb_meta_proto_msgTypes[172]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15630,7 +15913,7 @@ func (x *CreateBucketOp) String() string {
 func (*CreateBucketOp) ProtoMessage() {}
 
 func (x *CreateBucketOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[169]
+	mi := &file_proto_metapb_meta_proto_msgTypes[172]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15643,7 +15926,7 @@ func (x *CreateBucketOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateBucketOp.ProtoReflect.Descriptor instead.
 func (*CreateBucketOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{169}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{172}
 }
 
 func (x *CreateBucketOp) GetBucket() *SysBucket {
@@ -15665,7 +15948,7 @@ type SetBucketStateOp struct {
 
 func (x *SetBucketStateOp) Reset() {
 	*x = SetBucketStateOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[170]
+	mi := &file_proto_metapb_meta_proto_msgTypes[173]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15677,7 +15960,7 @@ func (x *SetBucketStateOp) String() string {
 func (*SetBucketStateOp) ProtoMessage() {}
 
 func (x *SetBucketStateOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[170]
+	mi := &file_proto_metapb_meta_proto_msgTypes[173]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15690,7 +15973,7 @@ func (x *SetBucketStateOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetBucketStateOp.ProtoReflect.Descriptor instead.
 func (*SetBucketStateOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{170}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{173}
 }
 
 func (x *SetBucketStateOp) GetBucket() uint64 {
@@ -15731,7 +16014,7 @@ type RemoveBucketOp struct {
 
 func (x *RemoveBucketOp) Reset() {
 	*x = RemoveBucketOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[171]
+	mi := &file_proto_metapb_meta_proto_msgTypes[174]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15743,7 +16026,7 @@ func (x *RemoveBucketOp) String() string {
 func (*RemoveBucketOp) ProtoMessage() {}
 
 func (x *RemoveBucketOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[171]
+	mi := &file_proto_metapb_meta_proto_msgTypes[174]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15756,7 +16039,7 @@ func (x *RemoveBucketOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveBucketOp.ProtoReflect.Descriptor instead.
 func (*RemoveBucketOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{171}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{174}
 }
 
 func (x *RemoveBucketOp) GetBucket() uint64 {
@@ -15799,7 +16082,7 @@ type SetBucketConfigOp struct {
 
 func (x *SetBucketConfigOp) Reset() {
 	*x = SetBucketConfigOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[172]
+	mi := &file_proto_metapb_meta_proto_msgTypes[175]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15811,7 +16094,7 @@ func (x *SetBucketConfigOp) String() string {
 func (*SetBucketConfigOp) ProtoMessage() {}
 
 func (x *SetBucketConfigOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[172]
+	mi := &file_proto_metapb_meta_proto_msgTypes[175]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15824,7 +16107,7 @@ func (x *SetBucketConfigOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetBucketConfigOp.ProtoReflect.Descriptor instead.
 func (*SetBucketConfigOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{172}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{175}
 }
 
 func (x *SetBucketConfigOp) GetBucket() uint64 {
@@ -15941,7 +16224,7 @@ type SetImport struct {
 
 func (x *SetImport) Reset() {
 	*x = SetImport{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[173]
+	mi := &file_proto_metapb_meta_proto_msgTypes[176]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15953,7 +16236,7 @@ func (x *SetImport) String() string {
 func (*SetImport) ProtoMessage() {}
 
 func (x *SetImport) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[173]
+	mi := &file_proto_metapb_meta_proto_msgTypes[176]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15966,7 +16249,7 @@ func (x *SetImport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetImport.ProtoReflect.Descriptor instead.
 func (*SetImport) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{173}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{176}
 }
 
 func (x *SetImport) GetImport() *BucketImport {
@@ -15987,7 +16270,7 @@ type ChangeTags struct {
 
 func (x *ChangeTags) Reset() {
 	*x = ChangeTags{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[174]
+	mi := &file_proto_metapb_meta_proto_msgTypes[177]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15999,7 +16282,7 @@ func (x *ChangeTags) String() string {
 func (*ChangeTags) ProtoMessage() {}
 
 func (x *ChangeTags) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[174]
+	mi := &file_proto_metapb_meta_proto_msgTypes[177]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16012,7 +16295,7 @@ func (x *ChangeTags) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeTags.ProtoReflect.Descriptor instead.
 func (*ChangeTags) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{174}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{177}
 }
 
 func (x *ChangeTags) GetPut() []*KV {
@@ -16041,7 +16324,7 @@ type SetSetting struct {
 
 func (x *SetSetting) Reset() {
 	*x = SetSetting{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[175]
+	mi := &file_proto_metapb_meta_proto_msgTypes[178]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16053,7 +16336,7 @@ func (x *SetSetting) String() string {
 func (*SetSetting) ProtoMessage() {}
 
 func (x *SetSetting) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[175]
+	mi := &file_proto_metapb_meta_proto_msgTypes[178]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16066,7 +16349,7 @@ func (x *SetSetting) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetSetting.ProtoReflect.Descriptor instead.
 func (*SetSetting) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{175}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{178}
 }
 
 func (x *SetSetting) GetName() string {
@@ -16100,7 +16383,7 @@ type SetNotification struct {
 
 func (x *SetNotification) Reset() {
 	*x = SetNotification{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[176]
+	mi := &file_proto_metapb_meta_proto_msgTypes[179]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16112,7 +16395,7 @@ func (x *SetNotification) String() string {
 func (*SetNotification) ProtoMessage() {}
 
 func (x *SetNotification) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[176]
+	mi := &file_proto_metapb_meta_proto_msgTypes[179]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16125,7 +16408,7 @@ func (x *SetNotification) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetNotification.ProtoReflect.Descriptor instead.
 func (*SetNotification) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{176}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{179}
 }
 
 func (x *SetNotification) GetConfig() *NotificationConfig {
@@ -16147,7 +16430,7 @@ type SetTiering struct {
 
 func (x *SetTiering) Reset() {
 	*x = SetTiering{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[177]
+	mi := &file_proto_metapb_meta_proto_msgTypes[180]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16159,7 +16442,7 @@ func (x *SetTiering) String() string {
 func (*SetTiering) ProtoMessage() {}
 
 func (x *SetTiering) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[177]
+	mi := &file_proto_metapb_meta_proto_msgTypes[180]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16172,7 +16455,7 @@ func (x *SetTiering) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetTiering.ProtoReflect.Descriptor instead.
 func (*SetTiering) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{177}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{180}
 }
 
 func (x *SetTiering) GetPut() *TieringConfig {
@@ -16198,7 +16481,7 @@ type SetLifecycle struct {
 
 func (x *SetLifecycle) Reset() {
 	*x = SetLifecycle{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[178]
+	mi := &file_proto_metapb_meta_proto_msgTypes[181]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16210,7 +16493,7 @@ func (x *SetLifecycle) String() string {
 func (*SetLifecycle) ProtoMessage() {}
 
 func (x *SetLifecycle) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[178]
+	mi := &file_proto_metapb_meta_proto_msgTypes[181]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16223,7 +16506,7 @@ func (x *SetLifecycle) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetLifecycle.ProtoReflect.Descriptor instead.
 func (*SetLifecycle) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{178}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{181}
 }
 
 func (x *SetLifecycle) GetConfig() *LifecycleConfig {
@@ -16242,7 +16525,7 @@ type SetPublicAccessBlock struct {
 
 func (x *SetPublicAccessBlock) Reset() {
 	*x = SetPublicAccessBlock{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[179]
+	mi := &file_proto_metapb_meta_proto_msgTypes[182]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16254,7 +16537,7 @@ func (x *SetPublicAccessBlock) String() string {
 func (*SetPublicAccessBlock) ProtoMessage() {}
 
 func (x *SetPublicAccessBlock) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[179]
+	mi := &file_proto_metapb_meta_proto_msgTypes[182]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16267,7 +16550,7 @@ func (x *SetPublicAccessBlock) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetPublicAccessBlock.ProtoReflect.Descriptor instead.
 func (*SetPublicAccessBlock) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{179}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{182}
 }
 
 func (x *SetPublicAccessBlock) GetBlock() *PublicAccessBlock {
@@ -16288,7 +16571,7 @@ type SetOwnershipControls struct {
 
 func (x *SetOwnershipControls) Reset() {
 	*x = SetOwnershipControls{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[180]
+	mi := &file_proto_metapb_meta_proto_msgTypes[183]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16300,7 +16583,7 @@ func (x *SetOwnershipControls) String() string {
 func (*SetOwnershipControls) ProtoMessage() {}
 
 func (x *SetOwnershipControls) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[180]
+	mi := &file_proto_metapb_meta_proto_msgTypes[183]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16313,7 +16596,7 @@ func (x *SetOwnershipControls) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetOwnershipControls.ProtoReflect.Descriptor instead.
 func (*SetOwnershipControls) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{180}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{183}
 }
 
 func (x *SetOwnershipControls) GetDeleted() bool {
@@ -16340,7 +16623,7 @@ type BucketRowsDoneOp struct {
 
 func (x *BucketRowsDoneOp) Reset() {
 	*x = BucketRowsDoneOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[181]
+	mi := &file_proto_metapb_meta_proto_msgTypes[184]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16352,7 +16635,7 @@ func (x *BucketRowsDoneOp) String() string {
 func (*BucketRowsDoneOp) ProtoMessage() {}
 
 func (x *BucketRowsDoneOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[181]
+	mi := &file_proto_metapb_meta_proto_msgTypes[184]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16365,7 +16648,7 @@ func (x *BucketRowsDoneOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BucketRowsDoneOp.ProtoReflect.Descriptor instead.
 func (*BucketRowsDoneOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{181}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{184}
 }
 
 func (x *BucketRowsDoneOp) GetBucket() uint64 {
@@ -16392,7 +16675,7 @@ type DriveStartedOp struct {
 
 func (x *DriveStartedOp) Reset() {
 	*x = DriveStartedOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[182]
+	mi := &file_proto_metapb_meta_proto_msgTypes[185]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16404,7 +16687,7 @@ func (x *DriveStartedOp) String() string {
 func (*DriveStartedOp) ProtoMessage() {}
 
 func (x *DriveStartedOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[182]
+	mi := &file_proto_metapb_meta_proto_msgTypes[185]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16417,7 +16700,7 @@ func (x *DriveStartedOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DriveStartedOp.ProtoReflect.Descriptor instead.
 func (*DriveStartedOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{182}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{185}
 }
 
 func (x *DriveStartedOp) GetDrive() []byte {
@@ -16444,7 +16727,7 @@ type AddNodeOp struct {
 
 func (x *AddNodeOp) Reset() {
 	*x = AddNodeOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[183]
+	mi := &file_proto_metapb_meta_proto_msgTypes[186]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16456,7 +16739,7 @@ func (x *AddNodeOp) String() string {
 func (*AddNodeOp) ProtoMessage() {}
 
 func (x *AddNodeOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[183]
+	mi := &file_proto_metapb_meta_proto_msgTypes[186]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16469,7 +16752,7 @@ func (x *AddNodeOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddNodeOp.ProtoReflect.Descriptor instead.
 func (*AddNodeOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{183}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{186}
 }
 
 func (x *AddNodeOp) GetNode() *SysNode {
@@ -16500,7 +16783,7 @@ type NodeStartedOp struct {
 
 func (x *NodeStartedOp) Reset() {
 	*x = NodeStartedOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[184]
+	mi := &file_proto_metapb_meta_proto_msgTypes[187]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16512,7 +16795,7 @@ func (x *NodeStartedOp) String() string {
 func (*NodeStartedOp) ProtoMessage() {}
 
 func (x *NodeStartedOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[184]
+	mi := &file_proto_metapb_meta_proto_msgTypes[187]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16525,7 +16808,7 @@ func (x *NodeStartedOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeStartedOp.ProtoReflect.Descriptor instead.
 func (*NodeStartedOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{184}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{187}
 }
 
 func (x *NodeStartedOp) GetNode() string {
@@ -16579,7 +16862,7 @@ type NodesDownOp struct {
 
 func (x *NodesDownOp) Reset() {
 	*x = NodesDownOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[185]
+	mi := &file_proto_metapb_meta_proto_msgTypes[188]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16591,7 +16874,7 @@ func (x *NodesDownOp) String() string {
 func (*NodesDownOp) ProtoMessage() {}
 
 func (x *NodesDownOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[185]
+	mi := &file_proto_metapb_meta_proto_msgTypes[188]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16604,7 +16887,7 @@ func (x *NodesDownOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodesDownOp.ProtoReflect.Descriptor instead.
 func (*NodesDownOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{185}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{188}
 }
 
 func (x *NodesDownOp) GetNodes() []*NodeRef {
@@ -16624,7 +16907,7 @@ type NodeRef struct {
 
 func (x *NodeRef) Reset() {
 	*x = NodeRef{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[186]
+	mi := &file_proto_metapb_meta_proto_msgTypes[189]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16636,7 +16919,7 @@ func (x *NodeRef) String() string {
 func (*NodeRef) ProtoMessage() {}
 
 func (x *NodeRef) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[186]
+	mi := &file_proto_metapb_meta_proto_msgTypes[189]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16649,7 +16932,7 @@ func (x *NodeRef) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeRef.ProtoReflect.Descriptor instead.
 func (*NodeRef) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{186}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{189}
 }
 
 func (x *NodeRef) GetNode() string {
@@ -16676,7 +16959,7 @@ type LeaveNodeOp struct {
 
 func (x *LeaveNodeOp) Reset() {
 	*x = LeaveNodeOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[187]
+	mi := &file_proto_metapb_meta_proto_msgTypes[190]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16688,7 +16971,7 @@ func (x *LeaveNodeOp) String() string {
 func (*LeaveNodeOp) ProtoMessage() {}
 
 func (x *LeaveNodeOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[187]
+	mi := &file_proto_metapb_meta_proto_msgTypes[190]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16701,7 +16984,7 @@ func (x *LeaveNodeOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaveNodeOp.ProtoReflect.Descriptor instead.
 func (*LeaveNodeOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{187}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{190}
 }
 
 func (x *LeaveNodeOp) GetNode() string {
@@ -16730,7 +17013,7 @@ type RemoveNodeOp struct {
 
 func (x *RemoveNodeOp) Reset() {
 	*x = RemoveNodeOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[188]
+	mi := &file_proto_metapb_meta_proto_msgTypes[191]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16742,7 +17025,7 @@ func (x *RemoveNodeOp) String() string {
 func (*RemoveNodeOp) ProtoMessage() {}
 
 func (x *RemoveNodeOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[188]
+	mi := &file_proto_metapb_meta_proto_msgTypes[191]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16755,7 +17038,7 @@ func (x *RemoveNodeOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveNodeOp.ProtoReflect.Descriptor instead.
 func (*RemoveNodeOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{188}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{191}
 }
 
 func (x *RemoveNodeOp) GetNode() string {
@@ -16789,7 +17072,7 @@ type PutTokenOp struct {
 
 func (x *PutTokenOp) Reset() {
 	*x = PutTokenOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[189]
+	mi := &file_proto_metapb_meta_proto_msgTypes[192]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16801,7 +17084,7 @@ func (x *PutTokenOp) String() string {
 func (*PutTokenOp) ProtoMessage() {}
 
 func (x *PutTokenOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[189]
+	mi := &file_proto_metapb_meta_proto_msgTypes[192]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16814,7 +17097,7 @@ func (x *PutTokenOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutTokenOp.ProtoReflect.Descriptor instead.
 func (*PutTokenOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{189}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{192}
 }
 
 func (x *PutTokenOp) GetId() []byte {
@@ -16841,7 +17124,7 @@ type PutCAOp struct {
 
 func (x *PutCAOp) Reset() {
 	*x = PutCAOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[190]
+	mi := &file_proto_metapb_meta_proto_msgTypes[193]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16853,7 +17136,7 @@ func (x *PutCAOp) String() string {
 func (*PutCAOp) ProtoMessage() {}
 
 func (x *PutCAOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[190]
+	mi := &file_proto_metapb_meta_proto_msgTypes[193]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16866,7 +17149,7 @@ func (x *PutCAOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutCAOp.ProtoReflect.Descriptor instead.
 func (*PutCAOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{190}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{193}
 }
 
 func (x *PutCAOp) GetSealed() []byte {
@@ -16898,7 +17181,7 @@ type SetReplicasOp struct {
 
 func (x *SetReplicasOp) Reset() {
 	*x = SetReplicasOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[191]
+	mi := &file_proto_metapb_meta_proto_msgTypes[194]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16910,7 +17193,7 @@ func (x *SetReplicasOp) String() string {
 func (*SetReplicasOp) ProtoMessage() {}
 
 func (x *SetReplicasOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[191]
+	mi := &file_proto_metapb_meta_proto_msgTypes[194]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16923,7 +17206,7 @@ func (x *SetReplicasOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetReplicasOp.ProtoReflect.Descriptor instead.
 func (*SetReplicasOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{191}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{194}
 }
 
 func (x *SetReplicasOp) GetGroup() uint64 {
@@ -16978,7 +17261,7 @@ type OutdoEpochsOp struct {
 
 func (x *OutdoEpochsOp) Reset() {
 	*x = OutdoEpochsOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[192]
+	mi := &file_proto_metapb_meta_proto_msgTypes[195]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16990,7 +17273,7 @@ func (x *OutdoEpochsOp) String() string {
 func (*OutdoEpochsOp) ProtoMessage() {}
 
 func (x *OutdoEpochsOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[192]
+	mi := &file_proto_metapb_meta_proto_msgTypes[195]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17003,7 +17286,7 @@ func (x *OutdoEpochsOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OutdoEpochsOp.ProtoReflect.Descriptor instead.
 func (*OutdoEpochsOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{192}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{195}
 }
 
 func (x *OutdoEpochsOp) GetPgs() []*PGAt {
@@ -17024,7 +17307,7 @@ type AdoptPGsOp struct {
 
 func (x *AdoptPGsOp) Reset() {
 	*x = AdoptPGsOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[193]
+	mi := &file_proto_metapb_meta_proto_msgTypes[196]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17036,7 +17319,7 @@ func (x *AdoptPGsOp) String() string {
 func (*AdoptPGsOp) ProtoMessage() {}
 
 func (x *AdoptPGsOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[193]
+	mi := &file_proto_metapb_meta_proto_msgTypes[196]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17049,7 +17332,7 @@ func (x *AdoptPGsOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AdoptPGsOp.ProtoReflect.Descriptor instead.
 func (*AdoptPGsOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{193}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{196}
 }
 
 func (x *AdoptPGsOp) GetPgs() []*SysPG {
@@ -17068,7 +17351,7 @@ type RelinkedOp struct {
 
 func (x *RelinkedOp) Reset() {
 	*x = RelinkedOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[194]
+	mi := &file_proto_metapb_meta_proto_msgTypes[197]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17080,7 +17363,7 @@ func (x *RelinkedOp) String() string {
 func (*RelinkedOp) ProtoMessage() {}
 
 func (x *RelinkedOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[194]
+	mi := &file_proto_metapb_meta_proto_msgTypes[197]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17093,7 +17376,7 @@ func (x *RelinkedOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RelinkedOp.ProtoReflect.Descriptor instead.
 func (*RelinkedOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{194}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{197}
 }
 
 func (x *RelinkedOp) GetIfRelinkMs() int64 {
@@ -17113,7 +17396,7 @@ type ReplicaLostOp struct {
 
 func (x *ReplicaLostOp) Reset() {
 	*x = ReplicaLostOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[195]
+	mi := &file_proto_metapb_meta_proto_msgTypes[198]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17125,7 +17408,7 @@ func (x *ReplicaLostOp) String() string {
 func (*ReplicaLostOp) ProtoMessage() {}
 
 func (x *ReplicaLostOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[195]
+	mi := &file_proto_metapb_meta_proto_msgTypes[198]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17138,7 +17421,7 @@ func (x *ReplicaLostOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplicaLostOp.ProtoReflect.Descriptor instead.
 func (*ReplicaLostOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{195}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{198}
 }
 
 func (x *ReplicaLostOp) GetGroup() uint64 {
@@ -17165,7 +17448,7 @@ type PutTargetOp struct {
 
 func (x *PutTargetOp) Reset() {
 	*x = PutTargetOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[196]
+	mi := &file_proto_metapb_meta_proto_msgTypes[199]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17177,7 +17460,7 @@ func (x *PutTargetOp) String() string {
 func (*PutTargetOp) ProtoMessage() {}
 
 func (x *PutTargetOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[196]
+	mi := &file_proto_metapb_meta_proto_msgTypes[199]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17190,7 +17473,7 @@ func (x *PutTargetOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutTargetOp.ProtoReflect.Descriptor instead.
 func (*PutTargetOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{196}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{199}
 }
 
 func (x *PutTargetOp) GetTarget() *SysTarget {
@@ -17217,7 +17500,7 @@ type RemoveTargetOp struct {
 
 func (x *RemoveTargetOp) Reset() {
 	*x = RemoveTargetOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[197]
+	mi := &file_proto_metapb_meta_proto_msgTypes[200]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17229,7 +17512,7 @@ func (x *RemoveTargetOp) String() string {
 func (*RemoveTargetOp) ProtoMessage() {}
 
 func (x *RemoveTargetOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[197]
+	mi := &file_proto_metapb_meta_proto_msgTypes[200]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17242,7 +17525,7 @@ func (x *RemoveTargetOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveTargetOp.ProtoReflect.Descriptor instead.
 func (*RemoveTargetOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{197}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{200}
 }
 
 func (x *RemoveTargetOp) GetName() string {
@@ -17271,7 +17554,7 @@ type RaiseFormatOp struct {
 
 func (x *RaiseFormatOp) Reset() {
 	*x = RaiseFormatOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[198]
+	mi := &file_proto_metapb_meta_proto_msgTypes[201]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17283,7 +17566,7 @@ func (x *RaiseFormatOp) String() string {
 func (*RaiseFormatOp) ProtoMessage() {}
 
 func (x *RaiseFormatOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[198]
+	mi := &file_proto_metapb_meta_proto_msgTypes[201]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17296,7 +17579,7 @@ func (x *RaiseFormatOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RaiseFormatOp.ProtoReflect.Descriptor instead.
 func (*RaiseFormatOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{198}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{201}
 }
 
 func (x *RaiseFormatOp) GetFormat() uint32 {
@@ -17324,7 +17607,7 @@ type ChangeIdentitiesOp struct {
 
 func (x *ChangeIdentitiesOp) Reset() {
 	*x = ChangeIdentitiesOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[199]
+	mi := &file_proto_metapb_meta_proto_msgTypes[202]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17336,7 +17619,7 @@ func (x *ChangeIdentitiesOp) String() string {
 func (*ChangeIdentitiesOp) ProtoMessage() {}
 
 func (x *ChangeIdentitiesOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[199]
+	mi := &file_proto_metapb_meta_proto_msgTypes[202]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17349,7 +17632,7 @@ func (x *ChangeIdentitiesOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeIdentitiesOp.ProtoReflect.Descriptor instead.
 func (*ChangeIdentitiesOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{199}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{202}
 }
 
 func (x *ChangeIdentitiesOp) GetChanges() []*IdentityChange {
@@ -17379,7 +17662,7 @@ type IdentityChange struct {
 
 func (x *IdentityChange) Reset() {
 	*x = IdentityChange{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[200]
+	mi := &file_proto_metapb_meta_proto_msgTypes[203]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17391,7 +17674,7 @@ func (x *IdentityChange) String() string {
 func (*IdentityChange) ProtoMessage() {}
 
 func (x *IdentityChange) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[200]
+	mi := &file_proto_metapb_meta_proto_msgTypes[203]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17404,7 +17687,7 @@ func (x *IdentityChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use IdentityChange.ProtoReflect.Descriptor instead.
 func (*IdentityChange) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{200}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{203}
 }
 
 func (x *IdentityChange) GetKey() string {
@@ -17451,7 +17734,7 @@ type ReleaseUnnamedOp struct {
 
 func (x *ReleaseUnnamedOp) Reset() {
 	*x = ReleaseUnnamedOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[201]
+	mi := &file_proto_metapb_meta_proto_msgTypes[204]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17463,7 +17746,7 @@ func (x *ReleaseUnnamedOp) String() string {
 func (*ReleaseUnnamedOp) ProtoMessage() {}
 
 func (x *ReleaseUnnamedOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[201]
+	mi := &file_proto_metapb_meta_proto_msgTypes[204]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17476,7 +17759,7 @@ func (x *ReleaseUnnamedOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReleaseUnnamedOp.ProtoReflect.Descriptor instead.
 func (*ReleaseUnnamedOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{201}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{204}
 }
 
 type NewGroupOp struct {
@@ -17487,7 +17770,7 @@ type NewGroupOp struct {
 
 func (x *NewGroupOp) Reset() {
 	*x = NewGroupOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[202]
+	mi := &file_proto_metapb_meta_proto_msgTypes[205]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17499,7 +17782,7 @@ func (x *NewGroupOp) String() string {
 func (*NewGroupOp) ProtoMessage() {}
 
 func (x *NewGroupOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[202]
+	mi := &file_proto_metapb_meta_proto_msgTypes[205]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17512,7 +17795,7 @@ func (x *NewGroupOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NewGroupOp.ProtoReflect.Descriptor instead.
 func (*NewGroupOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{202}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{205}
 }
 
 type PutRangesOp struct {
@@ -17524,7 +17807,7 @@ type PutRangesOp struct {
 
 func (x *PutRangesOp) Reset() {
 	*x = PutRangesOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[203]
+	mi := &file_proto_metapb_meta_proto_msgTypes[206]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17536,7 +17819,7 @@ func (x *PutRangesOp) String() string {
 func (*PutRangesOp) ProtoMessage() {}
 
 func (x *PutRangesOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[203]
+	mi := &file_proto_metapb_meta_proto_msgTypes[206]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17549,7 +17832,7 @@ func (x *PutRangesOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutRangesOp.ProtoReflect.Descriptor instead.
 func (*PutRangesOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{203}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{206}
 }
 
 func (x *PutRangesOp) GetRanges() []*SysGroup {
@@ -17577,7 +17860,7 @@ type SysResult struct {
 
 func (x *SysResult) Reset() {
 	*x = SysResult{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[204]
+	mi := &file_proto_metapb_meta_proto_msgTypes[207]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17589,7 +17872,7 @@ func (x *SysResult) String() string {
 func (*SysResult) ProtoMessage() {}
 
 func (x *SysResult) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[204]
+	mi := &file_proto_metapb_meta_proto_msgTypes[207]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17602,7 +17885,7 @@ func (x *SysResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SysResult.ProtoReflect.Descriptor instead.
 func (*SysResult) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{204}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{207}
 }
 
 func (x *SysResult) GetKind() uint32 {
@@ -17856,7 +18139,7 @@ const file_proto_metapb_meta_proto_rawDesc = "" +
 	"\x06SHARED\x10\x00\x12\f\n" +
 	"\bSWITCHED\x10\x01\x12\n" +
 	"\n" +
-	"\x06CLOSED\x10\x02\"\xae\x02\n" +
+	"\x06CLOSED\x10\x02\"\xe8\x03\n" +
 	"\vVersionSync\x12\x16\n" +
 	"\x06change\x18\x01 \x01(\x04R\x06change\x12\x1a\n" +
 	"\bexisting\x18\x02 \x01(\bR\bexisting\x12\x18\n" +
@@ -17866,7 +18149,29 @@ const file_proto_metapb_meta_proto_rawDesc = "" +
 	"\ahold_at\x18\x06 \x01(\x04R\x06holdAt\x12!\n" +
 	"\fretention_at\x18\a \x01(\x04R\vretentionAt\x12+\n" +
 	"\x11default_retention\x18\b \x01(\bR\x10defaultRetention\x128\n" +
-	"\x06status\x18\t \x01(\x0e2 .cairn.meta.v1.ReplicationStatusR\x06status\"\xb5\x01\n" +
+	"\x06status\x18\t \x01(\x0e2 .cairn.meta.v1.ReplicationStatusR\x06status\x12 \n" +
+	"\tbypass_at\x18\n" +
+	" \x01(\x04H\x00R\bbypassAt\x88\x01\x01\x12\x1d\n" +
+	"\n" +
+	"removed_at\x18\v \x01(\x04R\tremovedAt\x126\n" +
+	"\x06expiry\x18\f \x01(\v2\x1e.cairn.meta.v1.ExpiryConditionR\x06expiry\x12\x17\n" +
+	"\akept_at\x18\r \x01(\x04R\x06keptAt\x12\x18\n" +
+	"\acounter\x18\x0e \x01(\x04R\acounterB\f\n" +
+	"\n" +
+	"_bypass_at\"w\n" +
+	"\x0fExpiryCondition\x12\x1c\n" +
+	"\tsuccessor\x18\x01 \x01(\x04R\tsuccessor\x12)\n" +
+	"\x10newer_noncurrent\x18\x02 \x01(\rR\x0fnewerNoncurrent\x12\x1b\n" +
+	"\ttags_hash\x18\x03 \x01(\x06R\btagsHash\"\xb8\x01\n" +
+	"\rReplicaRights\x12!\n" +
+	"\frelease_hold\x18\x01 \x01(\bR\vreleaseHold\x12+\n" +
+	"\x11shorten_retention\x18\x02 \x01(\bR\x10shortenRetention\x12+\n" +
+	"\x11bypass_governance\x18\x03 \x01(\bR\x10bypassGovernance\x12\x14\n" +
+	"\x05exact\x18\x04 \x01(\bR\x05exact\x12\x14\n" +
+	"\x05owner\x18\x05 \x01(\bR\x05owner\"9\n" +
+	"\rOrderByDateOp\x12\x16\n" +
+	"\x06bucket\x18\x01 \x01(\x04R\x06bucket\x12\x10\n" +
+	"\x03key\x18\x02 \x01(\fR\x03key\"\xb5\x01\n" +
 	"\aTiering\x12/\n" +
 	"\x04tier\x18\x01 \x01(\x0e2\x1b.cairn.meta.v1.Tiering.TierR\x04tier\x12\x1f\n" +
 	"\vaccessed_ms\x18\x02 \x01(\x03R\n" +
@@ -18211,7 +18516,7 @@ const file_proto_metapb_meta_proto_rawDesc = "" +
 	"\rif_none_match\x18\x02 \x03(\tR\vifNoneMatch\x12/\n" +
 	"\x14if_match_modified_ms\x18\x03 \x01(\x03R\x11ifMatchModifiedMs\x12\"\n" +
 	"\rif_match_size\x18\x04 \x01(\x03R\vifMatchSize\x12$\n" +
-	"\x0ehas_match_size\x18\x05 \x01(\bR\fhasMatchSize\"\x91\x14\n" +
+	"\x0ehas_match_size\x18\x05 \x01(\bR\fhasMatchSize\"\xd5\x14\n" +
 	"\fRangeCommand\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\rR\aversion\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\fR\x02id\x12\x1b\n" +
@@ -18264,7 +18569,8 @@ const file_proto_metapb_meta_proto_rawDesc = "" +
 	"\x06walked\x18H \x01(\v2\x17.cairn.meta.v1.WalkedOpH\x00R\x06walked\x121\n" +
 	"\x06resync\x18I \x01(\v2\x17.cairn.meta.v1.ResyncOpH\x00R\x06resync\x121\n" +
 	"\x06import\x18J \x01(\v2\x17.cairn.meta.v1.ImportOpH\x00R\x06import\x12A\n" +
-	"\famend_import\x18K \x01(\v2\x1c.cairn.meta.v1.AmendImportOpH\x00R\vamendImport\x121\n" +
+	"\famend_import\x18K \x01(\v2\x1c.cairn.meta.v1.AmendImportOpH\x00R\vamendImport\x12B\n" +
+	"\rorder_by_date\x18N \x01(\v2\x1c.cairn.meta.v1.OrderByDateOpH\x00R\vorderByDate\x121\n" +
 	"\x06freeze\x18P \x01(\v2\x17.cairn.meta.v1.FreezeOpH\x00R\x06freeze\x12.\n" +
 	"\x05merge\x18Q \x01(\v2\x16.cairn.meta.v1.MergeOpH\x00R\x05merge\x12A\n" +
 	"\fsettle_merge\x18R \x01(\v2\x1c.cairn.meta.v1.SettleMergeOpH\x00R\vsettleMerge\x12+\n" +
@@ -18376,7 +18682,7 @@ const file_proto_metapb_meta_proto_rawDesc = "" +
 	"\n" +
 	"upload_seq\x18\x03 \x01(\x04R\tuploadSeq\x12!\n" +
 	"\fupload_nonce\x18\x04 \x01(\x06R\vuploadNonce\x12(\n" +
-	"\x03row\x18\x05 \x01(\v2\x16.cairn.meta.v1.PartRowR\x03row\"\x9a\x04\n" +
+	"\x03row\x18\x05 \x01(\v2\x16.cairn.meta.v1.PartRowR\x03row\"\xdf\x04\n" +
 	"\x10CompleteUploadOp\x12\x16\n" +
 	"\x06bucket\x18\x01 \x01(\x04R\x06bucket\x12\x10\n" +
 	"\x03key\x18\x02 \x01(\fR\x03key\x12\x1d\n" +
@@ -18393,7 +18699,8 @@ const file_proto_metapb_meta_proto_rawDesc = "" +
 	"\rversion_nonce\x18\n" +
 	" \x01(\x06R\fversionNonce\x12!\n" +
 	"\fparts_digest\x18\v \x01(\fR\vpartsDigest\x122\n" +
-	"\areplica\x18\f \x01(\v2\x18.cairn.meta.v1.ObjectRowR\areplica\x128\n" +
+	"\areplica\x18\f \x01(\v2\x18.cairn.meta.v1.ObjectRowR\areplica\x12C\n" +
+	"\x0ereplica_rights\x18\x12 \x01(\v2\x1c.cairn.meta.v1.ReplicaRightsR\rreplicaRights\x128\n" +
 	"\bimported\x18\r \x01(\v2\x1c.cairn.meta.v1.AmendImportOpR\bimported\"\xa3\x01\n" +
 	"\rAbortUploadOp\x12\x16\n" +
 	"\x06bucket\x18\x01 \x01(\x04R\x06bucket\x12\x10\n" +
@@ -18546,11 +18853,12 @@ const file_proto_metapb_meta_proto_rawDesc = "" +
 	"\bwait_seq\x18\x01 \x01(\x04R\awaitSeq\x12/\n" +
 	"\x05waits\x18\x02 \x03(\v2\x19.cairn.meta.v1.EventsWaitR\x05waits\"\x1f\n" +
 	"\vRecoveredOp\x12\x10\n" +
-	"\x03era\x18\x01 \x01(\x04R\x03era\"d\n" +
+	"\x03era\x18\x01 \x01(\x04R\x03era\"\x9a\x01\n" +
 	"\fPutReplicaOp\x12\x16\n" +
 	"\x06bucket\x18\x01 \x01(\x04R\x06bucket\x12\x10\n" +
 	"\x03key\x18\x02 \x01(\fR\x03key\x12*\n" +
-	"\x03row\x18\x03 \x01(\v2\x18.cairn.meta.v1.ObjectRowR\x03row\"\xe5\x01\n" +
+	"\x03row\x18\x03 \x01(\v2\x18.cairn.meta.v1.ObjectRowR\x03row\x124\n" +
+	"\x06rights\x18\b \x01(\v2\x1c.cairn.meta.v1.ReplicaRightsR\x06rights\"\xe5\x01\n" +
 	"\x0fSettleEntriesOp\x12\x16\n" +
 	"\x06bucket\x18\x01 \x01(\x04R\x06bucket\x12 \n" +
 	"\vdestination\x18\x02 \x01(\tR\vdestination\x12\x12\n" +
@@ -18608,7 +18916,7 @@ const file_proto_metapb_meta_proto_rawDesc = "" +
 	"\bdescribe\x18\x05 \x01(\v2\x19.cairn.meta.v1.AttributesR\bdescribe\x12,\n" +
 	"\x04fill\x18\x06 \x01(\v2\x18.cairn.meta.v1.ObjectRowR\x04fill\x12\x16\n" +
 	"\x06forget\x18\a \x01(\bR\x06forget\x12\x18\n" +
-	"\adiscard\x18\b \x01(\bR\adiscard\"\xaf\a\n" +
+	"\adiscard\x18\b \x01(\bR\adiscard\"\xe0\a\n" +
 	"\vRangeResult\x12\x12\n" +
 	"\x04kind\x18\x01 \x01(\rR\x04kind\x12\x0e\n" +
 	"\x02ok\x18\x02 \x01(\bR\x02ok\x12\x16\n" +
@@ -18639,7 +18947,9 @@ const file_proto_metapb_meta_proto_rawDesc = "" +
 	"\x06queued\x18\x18 \x01(\bR\x06queued\x12\x1d\n" +
 	"\n" +
 	"foreign_id\x18\x19 \x01(\tR\tforeignId\x128\n" +
-	"\bimported\x18\x1a \x01(\x0e2\x1c.cairn.meta.v1.ImportOutcomeR\bimported\x12\x16\n" +
+	"\bimported\x18\x1a \x01(\x0e2\x1c.cairn.meta.v1.ImportOutcomeR\bimported\x12\x17\n" +
+	"\aby_date\x18! \x01(\bR\x06byDate\x12\x16\n" +
+	"\x06unsent\x18\" \x01(\bR\x06unsent\x12\x16\n" +
 	"\x06merged\x18( \x01(\bR\x06merged\x12,\n" +
 	"\x04kept\x18< \x01(\v2\x18.cairn.meta.v1.BucketRowR\x04kept\"\xfe\x01\n" +
 	"\bSysDrive\x12\x0e\n" +
@@ -19291,7 +19601,7 @@ func file_proto_metapb_meta_proto_rawDescGZIP() []byte {
 }
 
 var file_proto_metapb_meta_proto_enumTypes = make([]protoimpl.EnumInfo, 18)
-var file_proto_metapb_meta_proto_msgTypes = make([]protoimpl.MessageInfo, 205)
+var file_proto_metapb_meta_proto_msgTypes = make([]protoimpl.MessageInfo, 208)
 var file_proto_metapb_meta_proto_goTypes = []any{
 	(Compression)(0),                      // 0: cairn.meta.v1.Compression
 	(ChecksumAlgorithm)(0),                // 1: cairn.meta.v1.ChecksumAlgorithm
@@ -19328,194 +19638,197 @@ var file_proto_metapb_meta_proto_goTypes = []any{
 	(*ImportKeyRow)(nil),                  // 32: cairn.meta.v1.ImportKeyRow
 	(*BucketImport)(nil),                  // 33: cairn.meta.v1.BucketImport
 	(*VersionSync)(nil),                   // 34: cairn.meta.v1.VersionSync
-	(*Tiering)(nil),                       // 35: cairn.meta.v1.Tiering
-	(*Restore)(nil),                       // 36: cairn.meta.v1.Restore
-	(*UploadRow)(nil),                     // 37: cairn.meta.v1.UploadRow
-	(*PartRow)(nil),                       // 38: cairn.meta.v1.PartRow
-	(*ManifestPart)(nil),                  // 39: cairn.meta.v1.ManifestPart
-	(*ManifestRow)(nil),                   // 40: cairn.meta.v1.ManifestRow
-	(*CompletedUploadRow)(nil),            // 41: cairn.meta.v1.CompletedUploadRow
-	(*BucketRow)(nil),                     // 42: cairn.meta.v1.BucketRow
-	(*BucketEvents)(nil),                  // 43: cairn.meta.v1.BucketEvents
-	(*EventsWait)(nil),                    // 44: cairn.meta.v1.EventsWait
-	(*OutcomeRow)(nil),                    // 45: cairn.meta.v1.OutcomeRow
-	(*DoomedRow)(nil),                     // 46: cairn.meta.v1.DoomedRow
-	(*GarbageRow)(nil),                    // 47: cairn.meta.v1.GarbageRow
-	(*RepairRow)(nil),                     // 48: cairn.meta.v1.RepairRow
-	(*RangeDescriptor)(nil),               // 49: cairn.meta.v1.RangeDescriptor
-	(*Frozen)(nil),                        // 50: cairn.meta.v1.Frozen
-	(*PosPB)(nil),                         // 51: cairn.meta.v1.PosPB
-	(*GroupClock)(nil),                    // 52: cairn.meta.v1.GroupClock
-	(*CounterRow)(nil),                    // 53: cairn.meta.v1.CounterRow
-	(*EventRow)(nil),                      // 54: cairn.meta.v1.EventRow
-	(*ReplicationEvent)(nil),              // 55: cairn.meta.v1.ReplicationEvent
-	(*QueueRow)(nil),                      // 56: cairn.meta.v1.QueueRow
-	(*ReplicationWalk)(nil),               // 57: cairn.meta.v1.ReplicationWalk
-	(*QueueEntry)(nil),                    // 58: cairn.meta.v1.QueueEntry
-	(*VersionPos)(nil),                    // 59: cairn.meta.v1.VersionPos
-	(*VersionsQuery)(nil),                 // 60: cairn.meta.v1.VersionsQuery
-	(*VersionsPage)(nil),                  // 61: cairn.meta.v1.VersionsPage
-	(*KeyedRow)(nil),                      // 62: cairn.meta.v1.KeyedRow
-	(*QueuesQuery)(nil),                   // 63: cairn.meta.v1.QueuesQuery
-	(*QueuesPage)(nil),                    // 64: cairn.meta.v1.QueuesPage
-	(*QueueState)(nil),                    // 65: cairn.meta.v1.QueueState
-	(*EntriesQuery)(nil),                  // 66: cairn.meta.v1.EntriesQuery
-	(*EntriesPage)(nil),                   // 67: cairn.meta.v1.EntriesPage
-	(*Requester)(nil),                     // 68: cairn.meta.v1.Requester
-	(*EventTargetRow)(nil),                // 69: cairn.meta.v1.EventTargetRow
-	(*EventCounterRow)(nil),               // 70: cairn.meta.v1.EventCounterRow
-	(*EventLogRow)(nil),                   // 71: cairn.meta.v1.EventLogRow
-	(*MergedOutboxes)(nil),                // 72: cairn.meta.v1.MergedOutboxes
-	(*MergedOutbox)(nil),                  // 73: cairn.meta.v1.MergedOutbox
-	(*DeadEventRow)(nil),                  // 74: cairn.meta.v1.DeadEventRow
-	(*EventTimerRow)(nil),                 // 75: cairn.meta.v1.EventTimerRow
-	(*Conditions)(nil),                    // 76: cairn.meta.v1.Conditions
-	(*RangeCommand)(nil),                  // 77: cairn.meta.v1.RangeCommand
-	(*PutBucketOp)(nil),                   // 78: cairn.meta.v1.PutBucketOp
-	(*FenceBucketOp)(nil),                 // 79: cairn.meta.v1.FenceBucketOp
-	(*DropBucketOp)(nil),                  // 80: cairn.meta.v1.DropBucketOp
-	(*SplitOp)(nil),                       // 81: cairn.meta.v1.SplitOp
-	(*FreezeOp)(nil),                      // 82: cairn.meta.v1.FreezeOp
-	(*MergeOp)(nil),                       // 83: cairn.meta.v1.MergeOp
-	(*SettleMergeOp)(nil),                 // 84: cairn.meta.v1.SettleMergeOp
-	(*ThawOp)(nil),                        // 85: cairn.meta.v1.ThawOp
-	(*ChildReplica)(nil),                  // 86: cairn.meta.v1.ChildReplica
-	(*ChildRow)(nil),                      // 87: cairn.meta.v1.ChildRow
-	(*CheckBoundsOp)(nil),                 // 88: cairn.meta.v1.CheckBoundsOp
-	(*JudgeBoundsOp)(nil),                 // 89: cairn.meta.v1.JudgeBoundsOp
-	(*CheckRow)(nil),                      // 90: cairn.meta.v1.CheckRow
-	(*PutObjectOp)(nil),                   // 91: cairn.meta.v1.PutObjectOp
-	(*DeleteObjectsOp)(nil),               // 92: cairn.meta.v1.DeleteObjectsOp
-	(*DeleteEntry)(nil),                   // 93: cairn.meta.v1.DeleteEntry
-	(*CreateUploadOp)(nil),                // 94: cairn.meta.v1.CreateUploadOp
-	(*PutPartOp)(nil),                     // 95: cairn.meta.v1.PutPartOp
-	(*CompleteUploadOp)(nil),              // 96: cairn.meta.v1.CompleteUploadOp
-	(*AbortUploadOp)(nil),                 // 97: cairn.meta.v1.AbortUploadOp
-	(*UpdateVersionOp)(nil),               // 98: cairn.meta.v1.UpdateVersionOp
-	(*SetACL)(nil),                        // 99: cairn.meta.v1.SetACL
-	(*Retention)(nil),                     // 100: cairn.meta.v1.Retention
-	(*RewriteDataOp)(nil),                 // 101: cairn.meta.v1.RewriteDataOp
-	(*ChangeTier)(nil),                    // 102: cairn.meta.v1.ChangeTier
-	(*TouchOp)(nil),                       // 103: cairn.meta.v1.TouchOp
-	(*TouchEntry)(nil),                    // 104: cairn.meta.v1.TouchEntry
-	(*ExpireOp)(nil),                      // 105: cairn.meta.v1.ExpireOp
-	(*ExpireEntry)(nil),                   // 106: cairn.meta.v1.ExpireEntry
-	(*Judged)(nil),                        // 107: cairn.meta.v1.Judged
-	(*DropGarbageOp)(nil),                 // 108: cairn.meta.v1.DropGarbageOp
-	(*GarbageID)(nil),                     // 109: cairn.meta.v1.GarbageID
-	(*ExpandDoomedOp)(nil),                // 110: cairn.meta.v1.ExpandDoomedOp
-	(*DoomedID)(nil),                      // 111: cairn.meta.v1.DoomedID
-	(*SweepOp)(nil),                       // 112: cairn.meta.v1.SweepOp
-	(*DropRepairOp)(nil),                  // 113: cairn.meta.v1.DropRepairOp
-	(*RepairID)(nil),                      // 114: cairn.meta.v1.RepairID
-	(*TickOp)(nil),                        // 115: cairn.meta.v1.TickOp
-	(*AckEventsOp)(nil),                   // 116: cairn.meta.v1.AckEventsOp
-	(*DeadEvent)(nil),                     // 117: cairn.meta.v1.DeadEvent
-	(*HoldEventsOp)(nil),                  // 118: cairn.meta.v1.HoldEventsOp
-	(*TrimEventsOp)(nil),                  // 119: cairn.meta.v1.TrimEventsOp
-	(*FireTimersOp)(nil),                  // 120: cairn.meta.v1.FireTimersOp
-	(*EventTimerID)(nil),                  // 121: cairn.meta.v1.EventTimerID
-	(*DropDeadEventsOp)(nil),              // 122: cairn.meta.v1.DropDeadEventsOp
-	(*EventsReadyOp)(nil),                 // 123: cairn.meta.v1.EventsReadyOp
-	(*RecoveredOp)(nil),                   // 124: cairn.meta.v1.RecoveredOp
-	(*PutReplicaOp)(nil),                  // 125: cairn.meta.v1.PutReplicaOp
-	(*SettleEntriesOp)(nil),               // 126: cairn.meta.v1.SettleEntriesOp
-	(*FailedEntry)(nil),                   // 127: cairn.meta.v1.FailedEntry
-	(*WalkedOp)(nil),                      // 128: cairn.meta.v1.WalkedOp
-	(*ResyncOp)(nil),                      // 129: cairn.meta.v1.ResyncOp
-	(*ImportOp)(nil),                      // 130: cairn.meta.v1.ImportOp
-	(*ImportKey)(nil),                     // 131: cairn.meta.v1.ImportKey
-	(*ImportEntry)(nil),                   // 132: cairn.meta.v1.ImportEntry
-	(*AmendImportOp)(nil),                 // 133: cairn.meta.v1.AmendImportOp
-	(*RangeResult)(nil),                   // 134: cairn.meta.v1.RangeResult
-	(*SysDrive)(nil),                      // 135: cairn.meta.v1.SysDrive
-	(*SysPG)(nil),                         // 136: cairn.meta.v1.SysPG
-	(*SysGroup)(nil),                      // 137: cairn.meta.v1.SysGroup
-	(*SysReplica)(nil),                    // 138: cairn.meta.v1.SysReplica
-	(*SysNode)(nil),                       // 139: cairn.meta.v1.SysNode
-	(*SysToken)(nil),                      // 140: cairn.meta.v1.SysToken
-	(*SysCA)(nil),                         // 141: cairn.meta.v1.SysCA
-	(*SysTopology)(nil),                   // 142: cairn.meta.v1.SysTopology
-	(*SysBucket)(nil),                     // 143: cairn.meta.v1.SysBucket
-	(*ReplicationConfig)(nil),             // 144: cairn.meta.v1.ReplicationConfig
-	(*ReplicationRule)(nil),               // 145: cairn.meta.v1.ReplicationRule
-	(*BucketHome)(nil),                    // 146: cairn.meta.v1.BucketHome
-	(*SysGone)(nil),                       // 147: cairn.meta.v1.SysGone
-	(*BucketSetting)(nil),                 // 148: cairn.meta.v1.BucketSetting
-	(*SysTarget)(nil),                     // 149: cairn.meta.v1.SysTarget
-	(*SealedKV)(nil),                      // 150: cairn.meta.v1.SealedKV
-	(*TieringConfig)(nil),                 // 151: cairn.meta.v1.TieringConfig
-	(*LifecycleConfig)(nil),               // 152: cairn.meta.v1.LifecycleConfig
-	(*LifecycleRule)(nil),                 // 153: cairn.meta.v1.LifecycleRule
-	(*LifecycleFilter)(nil),               // 154: cairn.meta.v1.LifecycleFilter
-	(*LifecycleTransition)(nil),           // 155: cairn.meta.v1.LifecycleTransition
-	(*LifecycleExpiration)(nil),           // 156: cairn.meta.v1.LifecycleExpiration
-	(*LifecycleNoncurrentExpiration)(nil), // 157: cairn.meta.v1.LifecycleNoncurrentExpiration
-	(*NotificationConfig)(nil),            // 158: cairn.meta.v1.NotificationConfig
-	(*NotificationRule)(nil),              // 159: cairn.meta.v1.NotificationRule
-	(*PublicAccessBlock)(nil),             // 160: cairn.meta.v1.PublicAccessBlock
-	(*BucketLock)(nil),                    // 161: cairn.meta.v1.BucketLock
-	(*SysStore)(nil),                      // 162: cairn.meta.v1.SysStore
-	(*SysLevel)(nil),                      // 163: cairn.meta.v1.SysLevel
-	(*SysIdentity)(nil),                   // 164: cairn.meta.v1.SysIdentity
-	(*SysCommand)(nil),                    // 165: cairn.meta.v1.SysCommand
-	(*InitStoreOp)(nil),                   // 166: cairn.meta.v1.InitStoreOp
-	(*PutDriveOp)(nil),                    // 167: cairn.meta.v1.PutDriveOp
-	(*SetDriveStateOp)(nil),               // 168: cairn.meta.v1.SetDriveStateOp
-	(*ReplaceDriveOp)(nil),                // 169: cairn.meta.v1.ReplaceDriveOp
-	(*ReturnDriveOp)(nil),                 // 170: cairn.meta.v1.ReturnDriveOp
-	(*ReadmitImageOp)(nil),                // 171: cairn.meta.v1.ReadmitImageOp
-	(*LeaveDriveOp)(nil),                  // 172: cairn.meta.v1.LeaveDriveOp
-	(*RemoveDriveOp)(nil),                 // 173: cairn.meta.v1.RemoveDriveOp
-	(*ClosePGsOp)(nil),                    // 174: cairn.meta.v1.ClosePGsOp
-	(*RemovePGsOp)(nil),                   // 175: cairn.meta.v1.RemovePGsOp
-	(*PGAt)(nil),                          // 176: cairn.meta.v1.PGAt
-	(*FirstNodeOp)(nil),                   // 177: cairn.meta.v1.FirstNodeOp
-	(*RotateCAOp)(nil),                    // 178: cairn.meta.v1.RotateCAOp
-	(*StepCAOp)(nil),                      // 179: cairn.meta.v1.StepCAOp
-	(*SetZoneOp)(nil),                     // 180: cairn.meta.v1.SetZoneOp
-	(*SetProtectionOp)(nil),               // 181: cairn.meta.v1.SetProtectionOp
-	(*PauseMovesOp)(nil),                  // 182: cairn.meta.v1.PauseMovesOp
-	(*PutPGsOp)(nil),                      // 183: cairn.meta.v1.PutPGsOp
-	(*UpdatePGOp)(nil),                    // 184: cairn.meta.v1.UpdatePGOp
-	(*LostOne)(nil),                       // 185: cairn.meta.v1.LostOne
-	(*PutGroupOp)(nil),                    // 186: cairn.meta.v1.PutGroupOp
-	(*CreateBucketOp)(nil),                // 187: cairn.meta.v1.CreateBucketOp
-	(*SetBucketStateOp)(nil),              // 188: cairn.meta.v1.SetBucketStateOp
-	(*RemoveBucketOp)(nil),                // 189: cairn.meta.v1.RemoveBucketOp
-	(*SetBucketConfigOp)(nil),             // 190: cairn.meta.v1.SetBucketConfigOp
-	(*SetImport)(nil),                     // 191: cairn.meta.v1.SetImport
-	(*ChangeTags)(nil),                    // 192: cairn.meta.v1.ChangeTags
-	(*SetSetting)(nil),                    // 193: cairn.meta.v1.SetSetting
-	(*SetNotification)(nil),               // 194: cairn.meta.v1.SetNotification
-	(*SetTiering)(nil),                    // 195: cairn.meta.v1.SetTiering
-	(*SetLifecycle)(nil),                  // 196: cairn.meta.v1.SetLifecycle
-	(*SetPublicAccessBlock)(nil),          // 197: cairn.meta.v1.SetPublicAccessBlock
-	(*SetOwnershipControls)(nil),          // 198: cairn.meta.v1.SetOwnershipControls
-	(*BucketRowsDoneOp)(nil),              // 199: cairn.meta.v1.BucketRowsDoneOp
-	(*DriveStartedOp)(nil),                // 200: cairn.meta.v1.DriveStartedOp
-	(*AddNodeOp)(nil),                     // 201: cairn.meta.v1.AddNodeOp
-	(*NodeStartedOp)(nil),                 // 202: cairn.meta.v1.NodeStartedOp
-	(*NodesDownOp)(nil),                   // 203: cairn.meta.v1.NodesDownOp
-	(*NodeRef)(nil),                       // 204: cairn.meta.v1.NodeRef
-	(*LeaveNodeOp)(nil),                   // 205: cairn.meta.v1.LeaveNodeOp
-	(*RemoveNodeOp)(nil),                  // 206: cairn.meta.v1.RemoveNodeOp
-	(*PutTokenOp)(nil),                    // 207: cairn.meta.v1.PutTokenOp
-	(*PutCAOp)(nil),                       // 208: cairn.meta.v1.PutCAOp
-	(*SetReplicasOp)(nil),                 // 209: cairn.meta.v1.SetReplicasOp
-	(*OutdoEpochsOp)(nil),                 // 210: cairn.meta.v1.OutdoEpochsOp
-	(*AdoptPGsOp)(nil),                    // 211: cairn.meta.v1.AdoptPGsOp
-	(*RelinkedOp)(nil),                    // 212: cairn.meta.v1.RelinkedOp
-	(*ReplicaLostOp)(nil),                 // 213: cairn.meta.v1.ReplicaLostOp
-	(*PutTargetOp)(nil),                   // 214: cairn.meta.v1.PutTargetOp
-	(*RemoveTargetOp)(nil),                // 215: cairn.meta.v1.RemoveTargetOp
-	(*RaiseFormatOp)(nil),                 // 216: cairn.meta.v1.RaiseFormatOp
-	(*ChangeIdentitiesOp)(nil),            // 217: cairn.meta.v1.ChangeIdentitiesOp
-	(*IdentityChange)(nil),                // 218: cairn.meta.v1.IdentityChange
-	(*ReleaseUnnamedOp)(nil),              // 219: cairn.meta.v1.ReleaseUnnamedOp
-	(*NewGroupOp)(nil),                    // 220: cairn.meta.v1.NewGroupOp
-	(*PutRangesOp)(nil),                   // 221: cairn.meta.v1.PutRangesOp
-	(*SysResult)(nil),                     // 222: cairn.meta.v1.SysResult
+	(*ExpiryCondition)(nil),               // 35: cairn.meta.v1.ExpiryCondition
+	(*ReplicaRights)(nil),                 // 36: cairn.meta.v1.ReplicaRights
+	(*OrderByDateOp)(nil),                 // 37: cairn.meta.v1.OrderByDateOp
+	(*Tiering)(nil),                       // 38: cairn.meta.v1.Tiering
+	(*Restore)(nil),                       // 39: cairn.meta.v1.Restore
+	(*UploadRow)(nil),                     // 40: cairn.meta.v1.UploadRow
+	(*PartRow)(nil),                       // 41: cairn.meta.v1.PartRow
+	(*ManifestPart)(nil),                  // 42: cairn.meta.v1.ManifestPart
+	(*ManifestRow)(nil),                   // 43: cairn.meta.v1.ManifestRow
+	(*CompletedUploadRow)(nil),            // 44: cairn.meta.v1.CompletedUploadRow
+	(*BucketRow)(nil),                     // 45: cairn.meta.v1.BucketRow
+	(*BucketEvents)(nil),                  // 46: cairn.meta.v1.BucketEvents
+	(*EventsWait)(nil),                    // 47: cairn.meta.v1.EventsWait
+	(*OutcomeRow)(nil),                    // 48: cairn.meta.v1.OutcomeRow
+	(*DoomedRow)(nil),                     // 49: cairn.meta.v1.DoomedRow
+	(*GarbageRow)(nil),                    // 50: cairn.meta.v1.GarbageRow
+	(*RepairRow)(nil),                     // 51: cairn.meta.v1.RepairRow
+	(*RangeDescriptor)(nil),               // 52: cairn.meta.v1.RangeDescriptor
+	(*Frozen)(nil),                        // 53: cairn.meta.v1.Frozen
+	(*PosPB)(nil),                         // 54: cairn.meta.v1.PosPB
+	(*GroupClock)(nil),                    // 55: cairn.meta.v1.GroupClock
+	(*CounterRow)(nil),                    // 56: cairn.meta.v1.CounterRow
+	(*EventRow)(nil),                      // 57: cairn.meta.v1.EventRow
+	(*ReplicationEvent)(nil),              // 58: cairn.meta.v1.ReplicationEvent
+	(*QueueRow)(nil),                      // 59: cairn.meta.v1.QueueRow
+	(*ReplicationWalk)(nil),               // 60: cairn.meta.v1.ReplicationWalk
+	(*QueueEntry)(nil),                    // 61: cairn.meta.v1.QueueEntry
+	(*VersionPos)(nil),                    // 62: cairn.meta.v1.VersionPos
+	(*VersionsQuery)(nil),                 // 63: cairn.meta.v1.VersionsQuery
+	(*VersionsPage)(nil),                  // 64: cairn.meta.v1.VersionsPage
+	(*KeyedRow)(nil),                      // 65: cairn.meta.v1.KeyedRow
+	(*QueuesQuery)(nil),                   // 66: cairn.meta.v1.QueuesQuery
+	(*QueuesPage)(nil),                    // 67: cairn.meta.v1.QueuesPage
+	(*QueueState)(nil),                    // 68: cairn.meta.v1.QueueState
+	(*EntriesQuery)(nil),                  // 69: cairn.meta.v1.EntriesQuery
+	(*EntriesPage)(nil),                   // 70: cairn.meta.v1.EntriesPage
+	(*Requester)(nil),                     // 71: cairn.meta.v1.Requester
+	(*EventTargetRow)(nil),                // 72: cairn.meta.v1.EventTargetRow
+	(*EventCounterRow)(nil),               // 73: cairn.meta.v1.EventCounterRow
+	(*EventLogRow)(nil),                   // 74: cairn.meta.v1.EventLogRow
+	(*MergedOutboxes)(nil),                // 75: cairn.meta.v1.MergedOutboxes
+	(*MergedOutbox)(nil),                  // 76: cairn.meta.v1.MergedOutbox
+	(*DeadEventRow)(nil),                  // 77: cairn.meta.v1.DeadEventRow
+	(*EventTimerRow)(nil),                 // 78: cairn.meta.v1.EventTimerRow
+	(*Conditions)(nil),                    // 79: cairn.meta.v1.Conditions
+	(*RangeCommand)(nil),                  // 80: cairn.meta.v1.RangeCommand
+	(*PutBucketOp)(nil),                   // 81: cairn.meta.v1.PutBucketOp
+	(*FenceBucketOp)(nil),                 // 82: cairn.meta.v1.FenceBucketOp
+	(*DropBucketOp)(nil),                  // 83: cairn.meta.v1.DropBucketOp
+	(*SplitOp)(nil),                       // 84: cairn.meta.v1.SplitOp
+	(*FreezeOp)(nil),                      // 85: cairn.meta.v1.FreezeOp
+	(*MergeOp)(nil),                       // 86: cairn.meta.v1.MergeOp
+	(*SettleMergeOp)(nil),                 // 87: cairn.meta.v1.SettleMergeOp
+	(*ThawOp)(nil),                        // 88: cairn.meta.v1.ThawOp
+	(*ChildReplica)(nil),                  // 89: cairn.meta.v1.ChildReplica
+	(*ChildRow)(nil),                      // 90: cairn.meta.v1.ChildRow
+	(*CheckBoundsOp)(nil),                 // 91: cairn.meta.v1.CheckBoundsOp
+	(*JudgeBoundsOp)(nil),                 // 92: cairn.meta.v1.JudgeBoundsOp
+	(*CheckRow)(nil),                      // 93: cairn.meta.v1.CheckRow
+	(*PutObjectOp)(nil),                   // 94: cairn.meta.v1.PutObjectOp
+	(*DeleteObjectsOp)(nil),               // 95: cairn.meta.v1.DeleteObjectsOp
+	(*DeleteEntry)(nil),                   // 96: cairn.meta.v1.DeleteEntry
+	(*CreateUploadOp)(nil),                // 97: cairn.meta.v1.CreateUploadOp
+	(*PutPartOp)(nil),                     // 98: cairn.meta.v1.PutPartOp
+	(*CompleteUploadOp)(nil),              // 99: cairn.meta.v1.CompleteUploadOp
+	(*AbortUploadOp)(nil),                 // 100: cairn.meta.v1.AbortUploadOp
+	(*UpdateVersionOp)(nil),               // 101: cairn.meta.v1.UpdateVersionOp
+	(*SetACL)(nil),                        // 102: cairn.meta.v1.SetACL
+	(*Retention)(nil),                     // 103: cairn.meta.v1.Retention
+	(*RewriteDataOp)(nil),                 // 104: cairn.meta.v1.RewriteDataOp
+	(*ChangeTier)(nil),                    // 105: cairn.meta.v1.ChangeTier
+	(*TouchOp)(nil),                       // 106: cairn.meta.v1.TouchOp
+	(*TouchEntry)(nil),                    // 107: cairn.meta.v1.TouchEntry
+	(*ExpireOp)(nil),                      // 108: cairn.meta.v1.ExpireOp
+	(*ExpireEntry)(nil),                   // 109: cairn.meta.v1.ExpireEntry
+	(*Judged)(nil),                        // 110: cairn.meta.v1.Judged
+	(*DropGarbageOp)(nil),                 // 111: cairn.meta.v1.DropGarbageOp
+	(*GarbageID)(nil),                     // 112: cairn.meta.v1.GarbageID
+	(*ExpandDoomedOp)(nil),                // 113: cairn.meta.v1.ExpandDoomedOp
+	(*DoomedID)(nil),                      // 114: cairn.meta.v1.DoomedID
+	(*SweepOp)(nil),                       // 115: cairn.meta.v1.SweepOp
+	(*DropRepairOp)(nil),                  // 116: cairn.meta.v1.DropRepairOp
+	(*RepairID)(nil),                      // 117: cairn.meta.v1.RepairID
+	(*TickOp)(nil),                        // 118: cairn.meta.v1.TickOp
+	(*AckEventsOp)(nil),                   // 119: cairn.meta.v1.AckEventsOp
+	(*DeadEvent)(nil),                     // 120: cairn.meta.v1.DeadEvent
+	(*HoldEventsOp)(nil),                  // 121: cairn.meta.v1.HoldEventsOp
+	(*TrimEventsOp)(nil),                  // 122: cairn.meta.v1.TrimEventsOp
+	(*FireTimersOp)(nil),                  // 123: cairn.meta.v1.FireTimersOp
+	(*EventTimerID)(nil),                  // 124: cairn.meta.v1.EventTimerID
+	(*DropDeadEventsOp)(nil),              // 125: cairn.meta.v1.DropDeadEventsOp
+	(*EventsReadyOp)(nil),                 // 126: cairn.meta.v1.EventsReadyOp
+	(*RecoveredOp)(nil),                   // 127: cairn.meta.v1.RecoveredOp
+	(*PutReplicaOp)(nil),                  // 128: cairn.meta.v1.PutReplicaOp
+	(*SettleEntriesOp)(nil),               // 129: cairn.meta.v1.SettleEntriesOp
+	(*FailedEntry)(nil),                   // 130: cairn.meta.v1.FailedEntry
+	(*WalkedOp)(nil),                      // 131: cairn.meta.v1.WalkedOp
+	(*ResyncOp)(nil),                      // 132: cairn.meta.v1.ResyncOp
+	(*ImportOp)(nil),                      // 133: cairn.meta.v1.ImportOp
+	(*ImportKey)(nil),                     // 134: cairn.meta.v1.ImportKey
+	(*ImportEntry)(nil),                   // 135: cairn.meta.v1.ImportEntry
+	(*AmendImportOp)(nil),                 // 136: cairn.meta.v1.AmendImportOp
+	(*RangeResult)(nil),                   // 137: cairn.meta.v1.RangeResult
+	(*SysDrive)(nil),                      // 138: cairn.meta.v1.SysDrive
+	(*SysPG)(nil),                         // 139: cairn.meta.v1.SysPG
+	(*SysGroup)(nil),                      // 140: cairn.meta.v1.SysGroup
+	(*SysReplica)(nil),                    // 141: cairn.meta.v1.SysReplica
+	(*SysNode)(nil),                       // 142: cairn.meta.v1.SysNode
+	(*SysToken)(nil),                      // 143: cairn.meta.v1.SysToken
+	(*SysCA)(nil),                         // 144: cairn.meta.v1.SysCA
+	(*SysTopology)(nil),                   // 145: cairn.meta.v1.SysTopology
+	(*SysBucket)(nil),                     // 146: cairn.meta.v1.SysBucket
+	(*ReplicationConfig)(nil),             // 147: cairn.meta.v1.ReplicationConfig
+	(*ReplicationRule)(nil),               // 148: cairn.meta.v1.ReplicationRule
+	(*BucketHome)(nil),                    // 149: cairn.meta.v1.BucketHome
+	(*SysGone)(nil),                       // 150: cairn.meta.v1.SysGone
+	(*BucketSetting)(nil),                 // 151: cairn.meta.v1.BucketSetting
+	(*SysTarget)(nil),                     // 152: cairn.meta.v1.SysTarget
+	(*SealedKV)(nil),                      // 153: cairn.meta.v1.SealedKV
+	(*TieringConfig)(nil),                 // 154: cairn.meta.v1.TieringConfig
+	(*LifecycleConfig)(nil),               // 155: cairn.meta.v1.LifecycleConfig
+	(*LifecycleRule)(nil),                 // 156: cairn.meta.v1.LifecycleRule
+	(*LifecycleFilter)(nil),               // 157: cairn.meta.v1.LifecycleFilter
+	(*LifecycleTransition)(nil),           // 158: cairn.meta.v1.LifecycleTransition
+	(*LifecycleExpiration)(nil),           // 159: cairn.meta.v1.LifecycleExpiration
+	(*LifecycleNoncurrentExpiration)(nil), // 160: cairn.meta.v1.LifecycleNoncurrentExpiration
+	(*NotificationConfig)(nil),            // 161: cairn.meta.v1.NotificationConfig
+	(*NotificationRule)(nil),              // 162: cairn.meta.v1.NotificationRule
+	(*PublicAccessBlock)(nil),             // 163: cairn.meta.v1.PublicAccessBlock
+	(*BucketLock)(nil),                    // 164: cairn.meta.v1.BucketLock
+	(*SysStore)(nil),                      // 165: cairn.meta.v1.SysStore
+	(*SysLevel)(nil),                      // 166: cairn.meta.v1.SysLevel
+	(*SysIdentity)(nil),                   // 167: cairn.meta.v1.SysIdentity
+	(*SysCommand)(nil),                    // 168: cairn.meta.v1.SysCommand
+	(*InitStoreOp)(nil),                   // 169: cairn.meta.v1.InitStoreOp
+	(*PutDriveOp)(nil),                    // 170: cairn.meta.v1.PutDriveOp
+	(*SetDriveStateOp)(nil),               // 171: cairn.meta.v1.SetDriveStateOp
+	(*ReplaceDriveOp)(nil),                // 172: cairn.meta.v1.ReplaceDriveOp
+	(*ReturnDriveOp)(nil),                 // 173: cairn.meta.v1.ReturnDriveOp
+	(*ReadmitImageOp)(nil),                // 174: cairn.meta.v1.ReadmitImageOp
+	(*LeaveDriveOp)(nil),                  // 175: cairn.meta.v1.LeaveDriveOp
+	(*RemoveDriveOp)(nil),                 // 176: cairn.meta.v1.RemoveDriveOp
+	(*ClosePGsOp)(nil),                    // 177: cairn.meta.v1.ClosePGsOp
+	(*RemovePGsOp)(nil),                   // 178: cairn.meta.v1.RemovePGsOp
+	(*PGAt)(nil),                          // 179: cairn.meta.v1.PGAt
+	(*FirstNodeOp)(nil),                   // 180: cairn.meta.v1.FirstNodeOp
+	(*RotateCAOp)(nil),                    // 181: cairn.meta.v1.RotateCAOp
+	(*StepCAOp)(nil),                      // 182: cairn.meta.v1.StepCAOp
+	(*SetZoneOp)(nil),                     // 183: cairn.meta.v1.SetZoneOp
+	(*SetProtectionOp)(nil),               // 184: cairn.meta.v1.SetProtectionOp
+	(*PauseMovesOp)(nil),                  // 185: cairn.meta.v1.PauseMovesOp
+	(*PutPGsOp)(nil),                      // 186: cairn.meta.v1.PutPGsOp
+	(*UpdatePGOp)(nil),                    // 187: cairn.meta.v1.UpdatePGOp
+	(*LostOne)(nil),                       // 188: cairn.meta.v1.LostOne
+	(*PutGroupOp)(nil),                    // 189: cairn.meta.v1.PutGroupOp
+	(*CreateBucketOp)(nil),                // 190: cairn.meta.v1.CreateBucketOp
+	(*SetBucketStateOp)(nil),              // 191: cairn.meta.v1.SetBucketStateOp
+	(*RemoveBucketOp)(nil),                // 192: cairn.meta.v1.RemoveBucketOp
+	(*SetBucketConfigOp)(nil),             // 193: cairn.meta.v1.SetBucketConfigOp
+	(*SetImport)(nil),                     // 194: cairn.meta.v1.SetImport
+	(*ChangeTags)(nil),                    // 195: cairn.meta.v1.ChangeTags
+	(*SetSetting)(nil),                    // 196: cairn.meta.v1.SetSetting
+	(*SetNotification)(nil),               // 197: cairn.meta.v1.SetNotification
+	(*SetTiering)(nil),                    // 198: cairn.meta.v1.SetTiering
+	(*SetLifecycle)(nil),                  // 199: cairn.meta.v1.SetLifecycle
+	(*SetPublicAccessBlock)(nil),          // 200: cairn.meta.v1.SetPublicAccessBlock
+	(*SetOwnershipControls)(nil),          // 201: cairn.meta.v1.SetOwnershipControls
+	(*BucketRowsDoneOp)(nil),              // 202: cairn.meta.v1.BucketRowsDoneOp
+	(*DriveStartedOp)(nil),                // 203: cairn.meta.v1.DriveStartedOp
+	(*AddNodeOp)(nil),                     // 204: cairn.meta.v1.AddNodeOp
+	(*NodeStartedOp)(nil),                 // 205: cairn.meta.v1.NodeStartedOp
+	(*NodesDownOp)(nil),                   // 206: cairn.meta.v1.NodesDownOp
+	(*NodeRef)(nil),                       // 207: cairn.meta.v1.NodeRef
+	(*LeaveNodeOp)(nil),                   // 208: cairn.meta.v1.LeaveNodeOp
+	(*RemoveNodeOp)(nil),                  // 209: cairn.meta.v1.RemoveNodeOp
+	(*PutTokenOp)(nil),                    // 210: cairn.meta.v1.PutTokenOp
+	(*PutCAOp)(nil),                       // 211: cairn.meta.v1.PutCAOp
+	(*SetReplicasOp)(nil),                 // 212: cairn.meta.v1.SetReplicasOp
+	(*OutdoEpochsOp)(nil),                 // 213: cairn.meta.v1.OutdoEpochsOp
+	(*AdoptPGsOp)(nil),                    // 214: cairn.meta.v1.AdoptPGsOp
+	(*RelinkedOp)(nil),                    // 215: cairn.meta.v1.RelinkedOp
+	(*ReplicaLostOp)(nil),                 // 216: cairn.meta.v1.ReplicaLostOp
+	(*PutTargetOp)(nil),                   // 217: cairn.meta.v1.PutTargetOp
+	(*RemoveTargetOp)(nil),                // 218: cairn.meta.v1.RemoveTargetOp
+	(*RaiseFormatOp)(nil),                 // 219: cairn.meta.v1.RaiseFormatOp
+	(*ChangeIdentitiesOp)(nil),            // 220: cairn.meta.v1.ChangeIdentitiesOp
+	(*IdentityChange)(nil),                // 221: cairn.meta.v1.IdentityChange
+	(*ReleaseUnnamedOp)(nil),              // 222: cairn.meta.v1.ReleaseUnnamedOp
+	(*NewGroupOp)(nil),                    // 223: cairn.meta.v1.NewGroupOp
+	(*PutRangesOp)(nil),                   // 224: cairn.meta.v1.PutRangesOp
+	(*SysResult)(nil),                     // 225: cairn.meta.v1.SysResult
 }
 var file_proto_metapb_meta_proto_depIdxs = []int32{
 	0,   // 0: cairn.meta.v1.ChunkRef.compression:type_name -> cairn.meta.v1.Compression
@@ -19538,288 +19851,292 @@ var file_proto_metapb_meta_proto_depIdxs = []int32{
 	26,  // 17: cairn.meta.v1.ObjectRow.attributes:type_name -> cairn.meta.v1.Attributes
 	23,  // 18: cairn.meta.v1.ObjectRow.checksums:type_name -> cairn.meta.v1.Checksum
 	19,  // 19: cairn.meta.v1.ObjectRow.data:type_name -> cairn.meta.v1.Data
-	36,  // 20: cairn.meta.v1.ObjectRow.restore:type_name -> cairn.meta.v1.Restore
-	35,  // 21: cairn.meta.v1.ObjectRow.tiering:type_name -> cairn.meta.v1.Tiering
+	39,  // 20: cairn.meta.v1.ObjectRow.restore:type_name -> cairn.meta.v1.Restore
+	38,  // 21: cairn.meta.v1.ObjectRow.tiering:type_name -> cairn.meta.v1.Tiering
 	34,  // 22: cairn.meta.v1.ObjectRow.sync:type_name -> cairn.meta.v1.VersionSync
 	30,  // 23: cairn.meta.v1.ObjectRow.origin:type_name -> cairn.meta.v1.Origin
 	11,  // 24: cairn.meta.v1.Origin.proof:type_name -> cairn.meta.v1.Origin.Proof
 	12,  // 25: cairn.meta.v1.BucketImport.state:type_name -> cairn.meta.v1.BucketImport.State
-	145, // 26: cairn.meta.v1.BucketImport.write_back:type_name -> cairn.meta.v1.ReplicationRule
+	148, // 26: cairn.meta.v1.BucketImport.write_back:type_name -> cairn.meta.v1.ReplicationRule
 	2,   // 27: cairn.meta.v1.VersionSync.status:type_name -> cairn.meta.v1.ReplicationStatus
-	13,  // 28: cairn.meta.v1.Tiering.tier:type_name -> cairn.meta.v1.Tiering.Tier
-	26,  // 29: cairn.meta.v1.UploadRow.attributes:type_name -> cairn.meta.v1.Attributes
-	161, // 30: cairn.meta.v1.UploadRow.default_lock:type_name -> cairn.meta.v1.BucketLock
-	23,  // 31: cairn.meta.v1.PartRow.checksums:type_name -> cairn.meta.v1.Checksum
-	19,  // 32: cairn.meta.v1.PartRow.data:type_name -> cairn.meta.v1.Data
-	39,  // 33: cairn.meta.v1.ManifestRow.parts:type_name -> cairn.meta.v1.ManifestPart
-	23,  // 34: cairn.meta.v1.CompletedUploadRow.checksums:type_name -> cairn.meta.v1.Checksum
-	3,   // 35: cairn.meta.v1.BucketRow.versioning:type_name -> cairn.meta.v1.Versioning
-	43,  // 36: cairn.meta.v1.BucketRow.events:type_name -> cairn.meta.v1.BucketEvents
-	144, // 37: cairn.meta.v1.BucketRow.replication:type_name -> cairn.meta.v1.ReplicationConfig
-	146, // 38: cairn.meta.v1.BucketRow.home:type_name -> cairn.meta.v1.BucketHome
-	33,  // 39: cairn.meta.v1.BucketRow.import:type_name -> cairn.meta.v1.BucketImport
-	158, // 40: cairn.meta.v1.BucketEvents.config:type_name -> cairn.meta.v1.NotificationConfig
-	44,  // 41: cairn.meta.v1.BucketEvents.after:type_name -> cairn.meta.v1.EventsWait
-	18,  // 42: cairn.meta.v1.GarbageRow.chunks:type_name -> cairn.meta.v1.ChunkRef
-	51,  // 43: cairn.meta.v1.RangeDescriptor.start:type_name -> cairn.meta.v1.PosPB
-	51,  // 44: cairn.meta.v1.RangeDescriptor.end:type_name -> cairn.meta.v1.PosPB
-	50,  // 45: cairn.meta.v1.RangeDescriptor.frozen:type_name -> cairn.meta.v1.Frozen
-	52,  // 46: cairn.meta.v1.Frozen.clock:type_name -> cairn.meta.v1.GroupClock
-	68,  // 47: cairn.meta.v1.EventRow.requester:type_name -> cairn.meta.v1.Requester
-	55,  // 48: cairn.meta.v1.EventRow.replication:type_name -> cairn.meta.v1.ReplicationEvent
-	57,  // 49: cairn.meta.v1.QueueRow.walk:type_name -> cairn.meta.v1.ReplicationWalk
-	59,  // 50: cairn.meta.v1.ReplicationWalk.after:type_name -> cairn.meta.v1.VersionPos
-	59,  // 51: cairn.meta.v1.VersionsQuery.after:type_name -> cairn.meta.v1.VersionPos
-	59,  // 52: cairn.meta.v1.VersionsQuery.through:type_name -> cairn.meta.v1.VersionPos
-	62,  // 53: cairn.meta.v1.VersionsPage.rows:type_name -> cairn.meta.v1.KeyedRow
-	29,  // 54: cairn.meta.v1.KeyedRow.row:type_name -> cairn.meta.v1.ObjectRow
-	65,  // 55: cairn.meta.v1.QueuesPage.queues:type_name -> cairn.meta.v1.QueueState
-	56,  // 56: cairn.meta.v1.QueueState.row:type_name -> cairn.meta.v1.QueueRow
-	58,  // 57: cairn.meta.v1.QueueState.failed:type_name -> cairn.meta.v1.QueueEntry
-	56,  // 58: cairn.meta.v1.EntriesPage.queue:type_name -> cairn.meta.v1.QueueRow
-	58,  // 59: cairn.meta.v1.EntriesPage.entries:type_name -> cairn.meta.v1.QueueEntry
-	44,  // 60: cairn.meta.v1.EventLogRow.waits:type_name -> cairn.meta.v1.EventsWait
-	73,  // 61: cairn.meta.v1.MergedOutboxes.ranges:type_name -> cairn.meta.v1.MergedOutbox
-	54,  // 62: cairn.meta.v1.DeadEventRow.event:type_name -> cairn.meta.v1.EventRow
-	68,  // 63: cairn.meta.v1.RangeCommand.requester:type_name -> cairn.meta.v1.Requester
-	78,  // 64: cairn.meta.v1.RangeCommand.put_bucket:type_name -> cairn.meta.v1.PutBucketOp
-	79,  // 65: cairn.meta.v1.RangeCommand.fence_bucket:type_name -> cairn.meta.v1.FenceBucketOp
-	80,  // 66: cairn.meta.v1.RangeCommand.drop_bucket:type_name -> cairn.meta.v1.DropBucketOp
-	91,  // 67: cairn.meta.v1.RangeCommand.put_object:type_name -> cairn.meta.v1.PutObjectOp
-	92,  // 68: cairn.meta.v1.RangeCommand.delete_objects:type_name -> cairn.meta.v1.DeleteObjectsOp
-	94,  // 69: cairn.meta.v1.RangeCommand.create_upload:type_name -> cairn.meta.v1.CreateUploadOp
-	95,  // 70: cairn.meta.v1.RangeCommand.put_part:type_name -> cairn.meta.v1.PutPartOp
-	96,  // 71: cairn.meta.v1.RangeCommand.complete_upload:type_name -> cairn.meta.v1.CompleteUploadOp
-	97,  // 72: cairn.meta.v1.RangeCommand.abort_upload:type_name -> cairn.meta.v1.AbortUploadOp
-	101, // 73: cairn.meta.v1.RangeCommand.rewrite_data:type_name -> cairn.meta.v1.RewriteDataOp
-	98,  // 74: cairn.meta.v1.RangeCommand.update_version:type_name -> cairn.meta.v1.UpdateVersionOp
-	105, // 75: cairn.meta.v1.RangeCommand.expire:type_name -> cairn.meta.v1.ExpireOp
-	103, // 76: cairn.meta.v1.RangeCommand.touch:type_name -> cairn.meta.v1.TouchOp
-	108, // 77: cairn.meta.v1.RangeCommand.drop_garbage:type_name -> cairn.meta.v1.DropGarbageOp
-	110, // 78: cairn.meta.v1.RangeCommand.expand_doomed:type_name -> cairn.meta.v1.ExpandDoomedOp
-	112, // 79: cairn.meta.v1.RangeCommand.sweep:type_name -> cairn.meta.v1.SweepOp
-	113, // 80: cairn.meta.v1.RangeCommand.drop_repair:type_name -> cairn.meta.v1.DropRepairOp
-	115, // 81: cairn.meta.v1.RangeCommand.tick:type_name -> cairn.meta.v1.TickOp
-	81,  // 82: cairn.meta.v1.RangeCommand.split:type_name -> cairn.meta.v1.SplitOp
-	88,  // 83: cairn.meta.v1.RangeCommand.check_bounds:type_name -> cairn.meta.v1.CheckBoundsOp
-	89,  // 84: cairn.meta.v1.RangeCommand.judge_bounds:type_name -> cairn.meta.v1.JudgeBoundsOp
-	116, // 85: cairn.meta.v1.RangeCommand.ack_events:type_name -> cairn.meta.v1.AckEventsOp
-	118, // 86: cairn.meta.v1.RangeCommand.hold_events:type_name -> cairn.meta.v1.HoldEventsOp
-	119, // 87: cairn.meta.v1.RangeCommand.trim_events:type_name -> cairn.meta.v1.TrimEventsOp
-	120, // 88: cairn.meta.v1.RangeCommand.fire_timers:type_name -> cairn.meta.v1.FireTimersOp
-	122, // 89: cairn.meta.v1.RangeCommand.drop_dead_events:type_name -> cairn.meta.v1.DropDeadEventsOp
-	123, // 90: cairn.meta.v1.RangeCommand.events_ready:type_name -> cairn.meta.v1.EventsReadyOp
-	124, // 91: cairn.meta.v1.RangeCommand.recovered:type_name -> cairn.meta.v1.RecoveredOp
-	125, // 92: cairn.meta.v1.RangeCommand.put_replica:type_name -> cairn.meta.v1.PutReplicaOp
-	126, // 93: cairn.meta.v1.RangeCommand.settle_entries:type_name -> cairn.meta.v1.SettleEntriesOp
-	128, // 94: cairn.meta.v1.RangeCommand.walked:type_name -> cairn.meta.v1.WalkedOp
-	129, // 95: cairn.meta.v1.RangeCommand.resync:type_name -> cairn.meta.v1.ResyncOp
-	130, // 96: cairn.meta.v1.RangeCommand.import:type_name -> cairn.meta.v1.ImportOp
-	133, // 97: cairn.meta.v1.RangeCommand.amend_import:type_name -> cairn.meta.v1.AmendImportOp
-	82,  // 98: cairn.meta.v1.RangeCommand.freeze:type_name -> cairn.meta.v1.FreezeOp
-	83,  // 99: cairn.meta.v1.RangeCommand.merge:type_name -> cairn.meta.v1.MergeOp
-	84,  // 100: cairn.meta.v1.RangeCommand.settle_merge:type_name -> cairn.meta.v1.SettleMergeOp
-	85,  // 101: cairn.meta.v1.RangeCommand.thaw:type_name -> cairn.meta.v1.ThawOp
-	42,  // 102: cairn.meta.v1.PutBucketOp.row:type_name -> cairn.meta.v1.BucketRow
-	51,  // 103: cairn.meta.v1.SplitOp.at:type_name -> cairn.meta.v1.PosPB
-	86,  // 104: cairn.meta.v1.SplitOp.replicas:type_name -> cairn.meta.v1.ChildReplica
-	42,  // 105: cairn.meta.v1.MergeOp.bucket:type_name -> cairn.meta.v1.BucketRow
-	65,  // 106: cairn.meta.v1.MergeOp.queues:type_name -> cairn.meta.v1.QueueState
-	51,  // 107: cairn.meta.v1.ChildRow.start:type_name -> cairn.meta.v1.PosPB
-	51,  // 108: cairn.meta.v1.ChildRow.end:type_name -> cairn.meta.v1.PosPB
-	86,  // 109: cairn.meta.v1.ChildRow.replicas:type_name -> cairn.meta.v1.ChildReplica
-	89,  // 110: cairn.meta.v1.CheckRow.found:type_name -> cairn.meta.v1.JudgeBoundsOp
-	29,  // 111: cairn.meta.v1.PutObjectOp.row:type_name -> cairn.meta.v1.ObjectRow
-	76,  // 112: cairn.meta.v1.PutObjectOp.conditions:type_name -> cairn.meta.v1.Conditions
-	93,  // 113: cairn.meta.v1.DeleteObjectsOp.entries:type_name -> cairn.meta.v1.DeleteEntry
-	76,  // 114: cairn.meta.v1.DeleteEntry.conditions:type_name -> cairn.meta.v1.Conditions
-	37,  // 115: cairn.meta.v1.CreateUploadOp.row:type_name -> cairn.meta.v1.UploadRow
-	38,  // 116: cairn.meta.v1.PutPartOp.row:type_name -> cairn.meta.v1.PartRow
-	39,  // 117: cairn.meta.v1.CompleteUploadOp.parts:type_name -> cairn.meta.v1.ManifestPart
-	23,  // 118: cairn.meta.v1.CompleteUploadOp.checksums:type_name -> cairn.meta.v1.Checksum
-	76,  // 119: cairn.meta.v1.CompleteUploadOp.conditions:type_name -> cairn.meta.v1.Conditions
-	29,  // 120: cairn.meta.v1.CompleteUploadOp.replica:type_name -> cairn.meta.v1.ObjectRow
-	133, // 121: cairn.meta.v1.CompleteUploadOp.imported:type_name -> cairn.meta.v1.AmendImportOp
-	25,  // 122: cairn.meta.v1.UpdateVersionOp.tags:type_name -> cairn.meta.v1.Tags
-	100, // 123: cairn.meta.v1.UpdateVersionOp.retention:type_name -> cairn.meta.v1.Retention
-	36,  // 124: cairn.meta.v1.UpdateVersionOp.restore:type_name -> cairn.meta.v1.Restore
-	99,  // 125: cairn.meta.v1.UpdateVersionOp.acl:type_name -> cairn.meta.v1.SetACL
-	27,  // 126: cairn.meta.v1.SetACL.acl:type_name -> cairn.meta.v1.ACL
-	19,  // 127: cairn.meta.v1.RewriteDataOp.data:type_name -> cairn.meta.v1.Data
-	18,  // 128: cairn.meta.v1.RewriteDataOp.release:type_name -> cairn.meta.v1.ChunkRef
-	102, // 129: cairn.meta.v1.RewriteDataOp.tier:type_name -> cairn.meta.v1.ChangeTier
-	21,  // 130: cairn.meta.v1.RewriteDataOp.encryption:type_name -> cairn.meta.v1.Encryption
-	107, // 131: cairn.meta.v1.RewriteDataOp.judged:type_name -> cairn.meta.v1.Judged
-	13,  // 132: cairn.meta.v1.ChangeTier.to:type_name -> cairn.meta.v1.Tiering.Tier
-	104, // 133: cairn.meta.v1.TouchOp.entries:type_name -> cairn.meta.v1.TouchEntry
-	106, // 134: cairn.meta.v1.ExpireOp.entries:type_name -> cairn.meta.v1.ExpireEntry
-	14,  // 135: cairn.meta.v1.ExpireEntry.what:type_name -> cairn.meta.v1.ExpireEntry.What
-	107, // 136: cairn.meta.v1.ExpireEntry.judged:type_name -> cairn.meta.v1.Judged
-	109, // 137: cairn.meta.v1.DropGarbageOp.ids:type_name -> cairn.meta.v1.GarbageID
-	111, // 138: cairn.meta.v1.ExpandDoomedOp.only:type_name -> cairn.meta.v1.DoomedID
-	114, // 139: cairn.meta.v1.DropRepairOp.ids:type_name -> cairn.meta.v1.RepairID
-	117, // 140: cairn.meta.v1.AckEventsOp.dead:type_name -> cairn.meta.v1.DeadEvent
-	121, // 141: cairn.meta.v1.FireTimersOp.ids:type_name -> cairn.meta.v1.EventTimerID
-	44,  // 142: cairn.meta.v1.EventsReadyOp.waits:type_name -> cairn.meta.v1.EventsWait
-	29,  // 143: cairn.meta.v1.PutReplicaOp.row:type_name -> cairn.meta.v1.ObjectRow
-	127, // 144: cairn.meta.v1.SettleEntriesOp.failed:type_name -> cairn.meta.v1.FailedEntry
-	59,  // 145: cairn.meta.v1.WalkedOp.from:type_name -> cairn.meta.v1.VersionPos
-	59,  // 146: cairn.meta.v1.WalkedOp.to:type_name -> cairn.meta.v1.VersionPos
-	59,  // 147: cairn.meta.v1.WalkedOp.versions:type_name -> cairn.meta.v1.VersionPos
-	131, // 148: cairn.meta.v1.ImportOp.keys:type_name -> cairn.meta.v1.ImportKey
-	132, // 149: cairn.meta.v1.ImportKey.entries:type_name -> cairn.meta.v1.ImportEntry
-	29,  // 150: cairn.meta.v1.ImportEntry.row:type_name -> cairn.meta.v1.ObjectRow
-	15,  // 151: cairn.meta.v1.ImportEntry.writer:type_name -> cairn.meta.v1.ImportEntry.Writer
-	26,  // 152: cairn.meta.v1.AmendImportOp.describe:type_name -> cairn.meta.v1.Attributes
-	29,  // 153: cairn.meta.v1.AmendImportOp.fill:type_name -> cairn.meta.v1.ObjectRow
-	23,  // 154: cairn.meta.v1.RangeResult.checksums:type_name -> cairn.meta.v1.Checksum
-	134, // 155: cairn.meta.v1.RangeResult.entries:type_name -> cairn.meta.v1.RangeResult
-	137, // 156: cairn.meta.v1.RangeResult.ranges:type_name -> cairn.meta.v1.SysGroup
-	44,  // 157: cairn.meta.v1.RangeResult.waits:type_name -> cairn.meta.v1.EventsWait
-	4,   // 158: cairn.meta.v1.RangeResult.replica:type_name -> cairn.meta.v1.ReplicaOutcome
-	5,   // 159: cairn.meta.v1.RangeResult.imported:type_name -> cairn.meta.v1.ImportOutcome
-	42,  // 160: cairn.meta.v1.RangeResult.kept:type_name -> cairn.meta.v1.BucketRow
-	51,  // 161: cairn.meta.v1.SysGroup.start:type_name -> cairn.meta.v1.PosPB
-	51,  // 162: cairn.meta.v1.SysGroup.end:type_name -> cairn.meta.v1.PosPB
-	138, // 163: cairn.meta.v1.SysGroup.replicas:type_name -> cairn.meta.v1.SysReplica
-	162, // 164: cairn.meta.v1.SysTopology.store:type_name -> cairn.meta.v1.SysStore
-	139, // 165: cairn.meta.v1.SysTopology.nodes:type_name -> cairn.meta.v1.SysNode
-	135, // 166: cairn.meta.v1.SysTopology.drives:type_name -> cairn.meta.v1.SysDrive
-	136, // 167: cairn.meta.v1.SysTopology.pgs:type_name -> cairn.meta.v1.SysPG
-	137, // 168: cairn.meta.v1.SysTopology.groups:type_name -> cairn.meta.v1.SysGroup
-	141, // 169: cairn.meta.v1.SysTopology.ca:type_name -> cairn.meta.v1.SysCA
-	6,   // 170: cairn.meta.v1.SysBucket.state:type_name -> cairn.meta.v1.BucketState
-	3,   // 171: cairn.meta.v1.SysBucket.versioning:type_name -> cairn.meta.v1.Versioning
-	161, // 172: cairn.meta.v1.SysBucket.default_lock:type_name -> cairn.meta.v1.BucketLock
-	24,  // 173: cairn.meta.v1.SysBucket.tags:type_name -> cairn.meta.v1.KV
-	160, // 174: cairn.meta.v1.SysBucket.public_access_block:type_name -> cairn.meta.v1.PublicAccessBlock
-	152, // 175: cairn.meta.v1.SysBucket.lifecycle:type_name -> cairn.meta.v1.LifecycleConfig
-	151, // 176: cairn.meta.v1.SysBucket.tiering:type_name -> cairn.meta.v1.TieringConfig
-	158, // 177: cairn.meta.v1.SysBucket.notification:type_name -> cairn.meta.v1.NotificationConfig
-	148, // 178: cairn.meta.v1.SysBucket.settings:type_name -> cairn.meta.v1.BucketSetting
-	27,  // 179: cairn.meta.v1.SysBucket.acl:type_name -> cairn.meta.v1.ACL
-	44,  // 180: cairn.meta.v1.SysBucket.events_after:type_name -> cairn.meta.v1.EventsWait
-	144, // 181: cairn.meta.v1.SysBucket.replication:type_name -> cairn.meta.v1.ReplicationConfig
-	146, // 182: cairn.meta.v1.SysBucket.home:type_name -> cairn.meta.v1.BucketHome
-	33,  // 183: cairn.meta.v1.SysBucket.import:type_name -> cairn.meta.v1.BucketImport
-	145, // 184: cairn.meta.v1.ReplicationConfig.rules:type_name -> cairn.meta.v1.ReplicationRule
-	154, // 185: cairn.meta.v1.ReplicationRule.filter:type_name -> cairn.meta.v1.LifecycleFilter
-	44,  // 186: cairn.meta.v1.SysGone.events_after:type_name -> cairn.meta.v1.EventsWait
-	24,  // 187: cairn.meta.v1.SysTarget.settings:type_name -> cairn.meta.v1.KV
-	150, // 188: cairn.meta.v1.SysTarget.secrets:type_name -> cairn.meta.v1.SealedKV
-	7,   // 189: cairn.meta.v1.SysTarget.when_full:type_name -> cairn.meta.v1.WhenFull
-	154, // 190: cairn.meta.v1.TieringConfig.filter:type_name -> cairn.meta.v1.LifecycleFilter
-	153, // 191: cairn.meta.v1.LifecycleConfig.rules:type_name -> cairn.meta.v1.LifecycleRule
-	154, // 192: cairn.meta.v1.LifecycleRule.filter:type_name -> cairn.meta.v1.LifecycleFilter
-	155, // 193: cairn.meta.v1.LifecycleRule.transitions:type_name -> cairn.meta.v1.LifecycleTransition
-	155, // 194: cairn.meta.v1.LifecycleRule.noncurrent_transitions:type_name -> cairn.meta.v1.LifecycleTransition
-	156, // 195: cairn.meta.v1.LifecycleRule.expiration:type_name -> cairn.meta.v1.LifecycleExpiration
-	157, // 196: cairn.meta.v1.LifecycleRule.noncurrent_expiration:type_name -> cairn.meta.v1.LifecycleNoncurrentExpiration
-	24,  // 197: cairn.meta.v1.LifecycleFilter.tags:type_name -> cairn.meta.v1.KV
-	159, // 198: cairn.meta.v1.NotificationConfig.rules:type_name -> cairn.meta.v1.NotificationRule
-	16,  // 199: cairn.meta.v1.NotificationRule.kind:type_name -> cairn.meta.v1.NotificationRule.Kind
-	163, // 200: cairn.meta.v1.SysStore.protection:type_name -> cairn.meta.v1.SysLevel
-	166, // 201: cairn.meta.v1.SysCommand.init_store:type_name -> cairn.meta.v1.InitStoreOp
-	167, // 202: cairn.meta.v1.SysCommand.put_drive:type_name -> cairn.meta.v1.PutDriveOp
-	168, // 203: cairn.meta.v1.SysCommand.set_drive_state:type_name -> cairn.meta.v1.SetDriveStateOp
-	169, // 204: cairn.meta.v1.SysCommand.replace_drive:type_name -> cairn.meta.v1.ReplaceDriveOp
-	183, // 205: cairn.meta.v1.SysCommand.put_pgs:type_name -> cairn.meta.v1.PutPGsOp
-	184, // 206: cairn.meta.v1.SysCommand.update_pg:type_name -> cairn.meta.v1.UpdatePGOp
-	186, // 207: cairn.meta.v1.SysCommand.put_group:type_name -> cairn.meta.v1.PutGroupOp
-	187, // 208: cairn.meta.v1.SysCommand.create_bucket:type_name -> cairn.meta.v1.CreateBucketOp
-	188, // 209: cairn.meta.v1.SysCommand.set_bucket_state:type_name -> cairn.meta.v1.SetBucketStateOp
-	189, // 210: cairn.meta.v1.SysCommand.remove_bucket:type_name -> cairn.meta.v1.RemoveBucketOp
-	190, // 211: cairn.meta.v1.SysCommand.set_bucket_config:type_name -> cairn.meta.v1.SetBucketConfigOp
-	199, // 212: cairn.meta.v1.SysCommand.bucket_rows_done:type_name -> cairn.meta.v1.BucketRowsDoneOp
-	200, // 213: cairn.meta.v1.SysCommand.drive_started:type_name -> cairn.meta.v1.DriveStartedOp
-	220, // 214: cairn.meta.v1.SysCommand.new_group:type_name -> cairn.meta.v1.NewGroupOp
-	221, // 215: cairn.meta.v1.SysCommand.put_ranges:type_name -> cairn.meta.v1.PutRangesOp
-	201, // 216: cairn.meta.v1.SysCommand.add_node:type_name -> cairn.meta.v1.AddNodeOp
-	202, // 217: cairn.meta.v1.SysCommand.node_started:type_name -> cairn.meta.v1.NodeStartedOp
-	203, // 218: cairn.meta.v1.SysCommand.nodes_down:type_name -> cairn.meta.v1.NodesDownOp
-	205, // 219: cairn.meta.v1.SysCommand.leave_node:type_name -> cairn.meta.v1.LeaveNodeOp
-	206, // 220: cairn.meta.v1.SysCommand.remove_node:type_name -> cairn.meta.v1.RemoveNodeOp
-	207, // 221: cairn.meta.v1.SysCommand.put_token:type_name -> cairn.meta.v1.PutTokenOp
-	208, // 222: cairn.meta.v1.SysCommand.put_ca:type_name -> cairn.meta.v1.PutCAOp
-	209, // 223: cairn.meta.v1.SysCommand.set_replicas:type_name -> cairn.meta.v1.SetReplicasOp
-	213, // 224: cairn.meta.v1.SysCommand.replica_lost:type_name -> cairn.meta.v1.ReplicaLostOp
-	214, // 225: cairn.meta.v1.SysCommand.put_target:type_name -> cairn.meta.v1.PutTargetOp
-	215, // 226: cairn.meta.v1.SysCommand.remove_target:type_name -> cairn.meta.v1.RemoveTargetOp
-	216, // 227: cairn.meta.v1.SysCommand.raise_format:type_name -> cairn.meta.v1.RaiseFormatOp
-	170, // 228: cairn.meta.v1.SysCommand.return_drive:type_name -> cairn.meta.v1.ReturnDriveOp
-	172, // 229: cairn.meta.v1.SysCommand.leave_drive:type_name -> cairn.meta.v1.LeaveDriveOp
-	173, // 230: cairn.meta.v1.SysCommand.remove_drive:type_name -> cairn.meta.v1.RemoveDriveOp
-	174, // 231: cairn.meta.v1.SysCommand.close_pgs:type_name -> cairn.meta.v1.ClosePGsOp
-	175, // 232: cairn.meta.v1.SysCommand.remove_pgs:type_name -> cairn.meta.v1.RemovePGsOp
-	177, // 233: cairn.meta.v1.SysCommand.first_node:type_name -> cairn.meta.v1.FirstNodeOp
-	178, // 234: cairn.meta.v1.SysCommand.rotate_ca:type_name -> cairn.meta.v1.RotateCAOp
-	179, // 235: cairn.meta.v1.SysCommand.step_ca:type_name -> cairn.meta.v1.StepCAOp
-	182, // 236: cairn.meta.v1.SysCommand.pause_moves:type_name -> cairn.meta.v1.PauseMovesOp
-	219, // 237: cairn.meta.v1.SysCommand.release_unnamed:type_name -> cairn.meta.v1.ReleaseUnnamedOp
-	217, // 238: cairn.meta.v1.SysCommand.change_identities:type_name -> cairn.meta.v1.ChangeIdentitiesOp
-	210, // 239: cairn.meta.v1.SysCommand.outdo_epochs:type_name -> cairn.meta.v1.OutdoEpochsOp
-	211, // 240: cairn.meta.v1.SysCommand.adopt_pgs:type_name -> cairn.meta.v1.AdoptPGsOp
-	212, // 241: cairn.meta.v1.SysCommand.relinked:type_name -> cairn.meta.v1.RelinkedOp
-	181, // 242: cairn.meta.v1.SysCommand.set_protection:type_name -> cairn.meta.v1.SetProtectionOp
-	180, // 243: cairn.meta.v1.SysCommand.set_zone:type_name -> cairn.meta.v1.SetZoneOp
-	171, // 244: cairn.meta.v1.SysCommand.readmit_image:type_name -> cairn.meta.v1.ReadmitImageOp
-	135, // 245: cairn.meta.v1.InitStoreOp.drives:type_name -> cairn.meta.v1.SysDrive
-	136, // 246: cairn.meta.v1.InitStoreOp.pgs:type_name -> cairn.meta.v1.SysPG
-	137, // 247: cairn.meta.v1.InitStoreOp.groups:type_name -> cairn.meta.v1.SysGroup
-	139, // 248: cairn.meta.v1.InitStoreOp.nodes:type_name -> cairn.meta.v1.SysNode
-	163, // 249: cairn.meta.v1.InitStoreOp.protection:type_name -> cairn.meta.v1.SysLevel
-	135, // 250: cairn.meta.v1.PutDriveOp.drive:type_name -> cairn.meta.v1.SysDrive
-	135, // 251: cairn.meta.v1.ReplaceDriveOp.new:type_name -> cairn.meta.v1.SysDrive
-	176, // 252: cairn.meta.v1.RemovePGsOp.pgs:type_name -> cairn.meta.v1.PGAt
-	139, // 253: cairn.meta.v1.FirstNodeOp.node:type_name -> cairn.meta.v1.SysNode
-	149, // 254: cairn.meta.v1.FirstNodeOp.targets:type_name -> cairn.meta.v1.SysTarget
-	141, // 255: cairn.meta.v1.RotateCAOp.next:type_name -> cairn.meta.v1.SysCA
-	149, // 256: cairn.meta.v1.StepCAOp.targets:type_name -> cairn.meta.v1.SysTarget
-	163, // 257: cairn.meta.v1.SetProtectionOp.protection:type_name -> cairn.meta.v1.SysLevel
-	163, // 258: cairn.meta.v1.SetProtectionOp.if_protection:type_name -> cairn.meta.v1.SysLevel
-	136, // 259: cairn.meta.v1.PutPGsOp.pgs:type_name -> cairn.meta.v1.SysPG
-	136, // 260: cairn.meta.v1.UpdatePGOp.pg:type_name -> cairn.meta.v1.SysPG
-	185, // 261: cairn.meta.v1.UpdatePGOp.lost:type_name -> cairn.meta.v1.LostOne
-	137, // 262: cairn.meta.v1.PutGroupOp.group:type_name -> cairn.meta.v1.SysGroup
-	143, // 263: cairn.meta.v1.CreateBucketOp.bucket:type_name -> cairn.meta.v1.SysBucket
-	6,   // 264: cairn.meta.v1.SetBucketStateOp.from:type_name -> cairn.meta.v1.BucketState
-	6,   // 265: cairn.meta.v1.SetBucketStateOp.to:type_name -> cairn.meta.v1.BucketState
-	44,  // 266: cairn.meta.v1.RemoveBucketOp.waits:type_name -> cairn.meta.v1.EventsWait
-	3,   // 267: cairn.meta.v1.SetBucketConfigOp.versioning:type_name -> cairn.meta.v1.Versioning
-	161, // 268: cairn.meta.v1.SetBucketConfigOp.lock:type_name -> cairn.meta.v1.BucketLock
-	25,  // 269: cairn.meta.v1.SetBucketConfigOp.tags:type_name -> cairn.meta.v1.Tags
-	197, // 270: cairn.meta.v1.SetBucketConfigOp.public_access_block:type_name -> cairn.meta.v1.SetPublicAccessBlock
-	198, // 271: cairn.meta.v1.SetBucketConfigOp.ownership_controls:type_name -> cairn.meta.v1.SetOwnershipControls
-	196, // 272: cairn.meta.v1.SetBucketConfigOp.lifecycle:type_name -> cairn.meta.v1.SetLifecycle
-	195, // 273: cairn.meta.v1.SetBucketConfigOp.tiering:type_name -> cairn.meta.v1.SetTiering
-	194, // 274: cairn.meta.v1.SetBucketConfigOp.notification:type_name -> cairn.meta.v1.SetNotification
-	193, // 275: cairn.meta.v1.SetBucketConfigOp.setting:type_name -> cairn.meta.v1.SetSetting
-	99,  // 276: cairn.meta.v1.SetBucketConfigOp.acl:type_name -> cairn.meta.v1.SetACL
-	192, // 277: cairn.meta.v1.SetBucketConfigOp.change_tags:type_name -> cairn.meta.v1.ChangeTags
-	144, // 278: cairn.meta.v1.SetBucketConfigOp.replication:type_name -> cairn.meta.v1.ReplicationConfig
-	146, // 279: cairn.meta.v1.SetBucketConfigOp.home:type_name -> cairn.meta.v1.BucketHome
-	191, // 280: cairn.meta.v1.SetBucketConfigOp.import:type_name -> cairn.meta.v1.SetImport
-	33,  // 281: cairn.meta.v1.SetImport.import:type_name -> cairn.meta.v1.BucketImport
-	24,  // 282: cairn.meta.v1.ChangeTags.put:type_name -> cairn.meta.v1.KV
-	158, // 283: cairn.meta.v1.SetNotification.config:type_name -> cairn.meta.v1.NotificationConfig
-	151, // 284: cairn.meta.v1.SetTiering.put:type_name -> cairn.meta.v1.TieringConfig
-	152, // 285: cairn.meta.v1.SetLifecycle.config:type_name -> cairn.meta.v1.LifecycleConfig
-	160, // 286: cairn.meta.v1.SetPublicAccessBlock.block:type_name -> cairn.meta.v1.PublicAccessBlock
-	139, // 287: cairn.meta.v1.AddNodeOp.node:type_name -> cairn.meta.v1.SysNode
-	204, // 288: cairn.meta.v1.NodesDownOp.nodes:type_name -> cairn.meta.v1.NodeRef
-	138, // 289: cairn.meta.v1.SetReplicasOp.replicas:type_name -> cairn.meta.v1.SysReplica
-	176, // 290: cairn.meta.v1.OutdoEpochsOp.pgs:type_name -> cairn.meta.v1.PGAt
-	136, // 291: cairn.meta.v1.AdoptPGsOp.pgs:type_name -> cairn.meta.v1.SysPG
-	149, // 292: cairn.meta.v1.PutTargetOp.target:type_name -> cairn.meta.v1.SysTarget
-	218, // 293: cairn.meta.v1.ChangeIdentitiesOp.changes:type_name -> cairn.meta.v1.IdentityChange
-	17,  // 294: cairn.meta.v1.IdentityChange.change:type_name -> cairn.meta.v1.IdentityChange.Change
-	137, // 295: cairn.meta.v1.PutRangesOp.ranges:type_name -> cairn.meta.v1.SysGroup
-	143, // 296: cairn.meta.v1.SysResult.bucket:type_name -> cairn.meta.v1.SysBucket
-	297, // [297:297] is the sub-list for method output_type
-	297, // [297:297] is the sub-list for method input_type
-	297, // [297:297] is the sub-list for extension type_name
-	297, // [297:297] is the sub-list for extension extendee
-	0,   // [0:297] is the sub-list for field type_name
+	35,  // 28: cairn.meta.v1.VersionSync.expiry:type_name -> cairn.meta.v1.ExpiryCondition
+	13,  // 29: cairn.meta.v1.Tiering.tier:type_name -> cairn.meta.v1.Tiering.Tier
+	26,  // 30: cairn.meta.v1.UploadRow.attributes:type_name -> cairn.meta.v1.Attributes
+	164, // 31: cairn.meta.v1.UploadRow.default_lock:type_name -> cairn.meta.v1.BucketLock
+	23,  // 32: cairn.meta.v1.PartRow.checksums:type_name -> cairn.meta.v1.Checksum
+	19,  // 33: cairn.meta.v1.PartRow.data:type_name -> cairn.meta.v1.Data
+	42,  // 34: cairn.meta.v1.ManifestRow.parts:type_name -> cairn.meta.v1.ManifestPart
+	23,  // 35: cairn.meta.v1.CompletedUploadRow.checksums:type_name -> cairn.meta.v1.Checksum
+	3,   // 36: cairn.meta.v1.BucketRow.versioning:type_name -> cairn.meta.v1.Versioning
+	46,  // 37: cairn.meta.v1.BucketRow.events:type_name -> cairn.meta.v1.BucketEvents
+	147, // 38: cairn.meta.v1.BucketRow.replication:type_name -> cairn.meta.v1.ReplicationConfig
+	149, // 39: cairn.meta.v1.BucketRow.home:type_name -> cairn.meta.v1.BucketHome
+	33,  // 40: cairn.meta.v1.BucketRow.import:type_name -> cairn.meta.v1.BucketImport
+	161, // 41: cairn.meta.v1.BucketEvents.config:type_name -> cairn.meta.v1.NotificationConfig
+	47,  // 42: cairn.meta.v1.BucketEvents.after:type_name -> cairn.meta.v1.EventsWait
+	18,  // 43: cairn.meta.v1.GarbageRow.chunks:type_name -> cairn.meta.v1.ChunkRef
+	54,  // 44: cairn.meta.v1.RangeDescriptor.start:type_name -> cairn.meta.v1.PosPB
+	54,  // 45: cairn.meta.v1.RangeDescriptor.end:type_name -> cairn.meta.v1.PosPB
+	53,  // 46: cairn.meta.v1.RangeDescriptor.frozen:type_name -> cairn.meta.v1.Frozen
+	55,  // 47: cairn.meta.v1.Frozen.clock:type_name -> cairn.meta.v1.GroupClock
+	71,  // 48: cairn.meta.v1.EventRow.requester:type_name -> cairn.meta.v1.Requester
+	58,  // 49: cairn.meta.v1.EventRow.replication:type_name -> cairn.meta.v1.ReplicationEvent
+	60,  // 50: cairn.meta.v1.QueueRow.walk:type_name -> cairn.meta.v1.ReplicationWalk
+	62,  // 51: cairn.meta.v1.ReplicationWalk.after:type_name -> cairn.meta.v1.VersionPos
+	62,  // 52: cairn.meta.v1.VersionsQuery.after:type_name -> cairn.meta.v1.VersionPos
+	62,  // 53: cairn.meta.v1.VersionsQuery.through:type_name -> cairn.meta.v1.VersionPos
+	65,  // 54: cairn.meta.v1.VersionsPage.rows:type_name -> cairn.meta.v1.KeyedRow
+	29,  // 55: cairn.meta.v1.KeyedRow.row:type_name -> cairn.meta.v1.ObjectRow
+	68,  // 56: cairn.meta.v1.QueuesPage.queues:type_name -> cairn.meta.v1.QueueState
+	59,  // 57: cairn.meta.v1.QueueState.row:type_name -> cairn.meta.v1.QueueRow
+	61,  // 58: cairn.meta.v1.QueueState.failed:type_name -> cairn.meta.v1.QueueEntry
+	59,  // 59: cairn.meta.v1.EntriesPage.queue:type_name -> cairn.meta.v1.QueueRow
+	61,  // 60: cairn.meta.v1.EntriesPage.entries:type_name -> cairn.meta.v1.QueueEntry
+	47,  // 61: cairn.meta.v1.EventLogRow.waits:type_name -> cairn.meta.v1.EventsWait
+	76,  // 62: cairn.meta.v1.MergedOutboxes.ranges:type_name -> cairn.meta.v1.MergedOutbox
+	57,  // 63: cairn.meta.v1.DeadEventRow.event:type_name -> cairn.meta.v1.EventRow
+	71,  // 64: cairn.meta.v1.RangeCommand.requester:type_name -> cairn.meta.v1.Requester
+	81,  // 65: cairn.meta.v1.RangeCommand.put_bucket:type_name -> cairn.meta.v1.PutBucketOp
+	82,  // 66: cairn.meta.v1.RangeCommand.fence_bucket:type_name -> cairn.meta.v1.FenceBucketOp
+	83,  // 67: cairn.meta.v1.RangeCommand.drop_bucket:type_name -> cairn.meta.v1.DropBucketOp
+	94,  // 68: cairn.meta.v1.RangeCommand.put_object:type_name -> cairn.meta.v1.PutObjectOp
+	95,  // 69: cairn.meta.v1.RangeCommand.delete_objects:type_name -> cairn.meta.v1.DeleteObjectsOp
+	97,  // 70: cairn.meta.v1.RangeCommand.create_upload:type_name -> cairn.meta.v1.CreateUploadOp
+	98,  // 71: cairn.meta.v1.RangeCommand.put_part:type_name -> cairn.meta.v1.PutPartOp
+	99,  // 72: cairn.meta.v1.RangeCommand.complete_upload:type_name -> cairn.meta.v1.CompleteUploadOp
+	100, // 73: cairn.meta.v1.RangeCommand.abort_upload:type_name -> cairn.meta.v1.AbortUploadOp
+	104, // 74: cairn.meta.v1.RangeCommand.rewrite_data:type_name -> cairn.meta.v1.RewriteDataOp
+	101, // 75: cairn.meta.v1.RangeCommand.update_version:type_name -> cairn.meta.v1.UpdateVersionOp
+	108, // 76: cairn.meta.v1.RangeCommand.expire:type_name -> cairn.meta.v1.ExpireOp
+	106, // 77: cairn.meta.v1.RangeCommand.touch:type_name -> cairn.meta.v1.TouchOp
+	111, // 78: cairn.meta.v1.RangeCommand.drop_garbage:type_name -> cairn.meta.v1.DropGarbageOp
+	113, // 79: cairn.meta.v1.RangeCommand.expand_doomed:type_name -> cairn.meta.v1.ExpandDoomedOp
+	115, // 80: cairn.meta.v1.RangeCommand.sweep:type_name -> cairn.meta.v1.SweepOp
+	116, // 81: cairn.meta.v1.RangeCommand.drop_repair:type_name -> cairn.meta.v1.DropRepairOp
+	118, // 82: cairn.meta.v1.RangeCommand.tick:type_name -> cairn.meta.v1.TickOp
+	84,  // 83: cairn.meta.v1.RangeCommand.split:type_name -> cairn.meta.v1.SplitOp
+	91,  // 84: cairn.meta.v1.RangeCommand.check_bounds:type_name -> cairn.meta.v1.CheckBoundsOp
+	92,  // 85: cairn.meta.v1.RangeCommand.judge_bounds:type_name -> cairn.meta.v1.JudgeBoundsOp
+	119, // 86: cairn.meta.v1.RangeCommand.ack_events:type_name -> cairn.meta.v1.AckEventsOp
+	121, // 87: cairn.meta.v1.RangeCommand.hold_events:type_name -> cairn.meta.v1.HoldEventsOp
+	122, // 88: cairn.meta.v1.RangeCommand.trim_events:type_name -> cairn.meta.v1.TrimEventsOp
+	123, // 89: cairn.meta.v1.RangeCommand.fire_timers:type_name -> cairn.meta.v1.FireTimersOp
+	125, // 90: cairn.meta.v1.RangeCommand.drop_dead_events:type_name -> cairn.meta.v1.DropDeadEventsOp
+	126, // 91: cairn.meta.v1.RangeCommand.events_ready:type_name -> cairn.meta.v1.EventsReadyOp
+	127, // 92: cairn.meta.v1.RangeCommand.recovered:type_name -> cairn.meta.v1.RecoveredOp
+	128, // 93: cairn.meta.v1.RangeCommand.put_replica:type_name -> cairn.meta.v1.PutReplicaOp
+	129, // 94: cairn.meta.v1.RangeCommand.settle_entries:type_name -> cairn.meta.v1.SettleEntriesOp
+	131, // 95: cairn.meta.v1.RangeCommand.walked:type_name -> cairn.meta.v1.WalkedOp
+	132, // 96: cairn.meta.v1.RangeCommand.resync:type_name -> cairn.meta.v1.ResyncOp
+	133, // 97: cairn.meta.v1.RangeCommand.import:type_name -> cairn.meta.v1.ImportOp
+	136, // 98: cairn.meta.v1.RangeCommand.amend_import:type_name -> cairn.meta.v1.AmendImportOp
+	37,  // 99: cairn.meta.v1.RangeCommand.order_by_date:type_name -> cairn.meta.v1.OrderByDateOp
+	85,  // 100: cairn.meta.v1.RangeCommand.freeze:type_name -> cairn.meta.v1.FreezeOp
+	86,  // 101: cairn.meta.v1.RangeCommand.merge:type_name -> cairn.meta.v1.MergeOp
+	87,  // 102: cairn.meta.v1.RangeCommand.settle_merge:type_name -> cairn.meta.v1.SettleMergeOp
+	88,  // 103: cairn.meta.v1.RangeCommand.thaw:type_name -> cairn.meta.v1.ThawOp
+	45,  // 104: cairn.meta.v1.PutBucketOp.row:type_name -> cairn.meta.v1.BucketRow
+	54,  // 105: cairn.meta.v1.SplitOp.at:type_name -> cairn.meta.v1.PosPB
+	89,  // 106: cairn.meta.v1.SplitOp.replicas:type_name -> cairn.meta.v1.ChildReplica
+	45,  // 107: cairn.meta.v1.MergeOp.bucket:type_name -> cairn.meta.v1.BucketRow
+	68,  // 108: cairn.meta.v1.MergeOp.queues:type_name -> cairn.meta.v1.QueueState
+	54,  // 109: cairn.meta.v1.ChildRow.start:type_name -> cairn.meta.v1.PosPB
+	54,  // 110: cairn.meta.v1.ChildRow.end:type_name -> cairn.meta.v1.PosPB
+	89,  // 111: cairn.meta.v1.ChildRow.replicas:type_name -> cairn.meta.v1.ChildReplica
+	92,  // 112: cairn.meta.v1.CheckRow.found:type_name -> cairn.meta.v1.JudgeBoundsOp
+	29,  // 113: cairn.meta.v1.PutObjectOp.row:type_name -> cairn.meta.v1.ObjectRow
+	79,  // 114: cairn.meta.v1.PutObjectOp.conditions:type_name -> cairn.meta.v1.Conditions
+	96,  // 115: cairn.meta.v1.DeleteObjectsOp.entries:type_name -> cairn.meta.v1.DeleteEntry
+	79,  // 116: cairn.meta.v1.DeleteEntry.conditions:type_name -> cairn.meta.v1.Conditions
+	40,  // 117: cairn.meta.v1.CreateUploadOp.row:type_name -> cairn.meta.v1.UploadRow
+	41,  // 118: cairn.meta.v1.PutPartOp.row:type_name -> cairn.meta.v1.PartRow
+	42,  // 119: cairn.meta.v1.CompleteUploadOp.parts:type_name -> cairn.meta.v1.ManifestPart
+	23,  // 120: cairn.meta.v1.CompleteUploadOp.checksums:type_name -> cairn.meta.v1.Checksum
+	79,  // 121: cairn.meta.v1.CompleteUploadOp.conditions:type_name -> cairn.meta.v1.Conditions
+	29,  // 122: cairn.meta.v1.CompleteUploadOp.replica:type_name -> cairn.meta.v1.ObjectRow
+	36,  // 123: cairn.meta.v1.CompleteUploadOp.replica_rights:type_name -> cairn.meta.v1.ReplicaRights
+	136, // 124: cairn.meta.v1.CompleteUploadOp.imported:type_name -> cairn.meta.v1.AmendImportOp
+	25,  // 125: cairn.meta.v1.UpdateVersionOp.tags:type_name -> cairn.meta.v1.Tags
+	103, // 126: cairn.meta.v1.UpdateVersionOp.retention:type_name -> cairn.meta.v1.Retention
+	39,  // 127: cairn.meta.v1.UpdateVersionOp.restore:type_name -> cairn.meta.v1.Restore
+	102, // 128: cairn.meta.v1.UpdateVersionOp.acl:type_name -> cairn.meta.v1.SetACL
+	27,  // 129: cairn.meta.v1.SetACL.acl:type_name -> cairn.meta.v1.ACL
+	19,  // 130: cairn.meta.v1.RewriteDataOp.data:type_name -> cairn.meta.v1.Data
+	18,  // 131: cairn.meta.v1.RewriteDataOp.release:type_name -> cairn.meta.v1.ChunkRef
+	105, // 132: cairn.meta.v1.RewriteDataOp.tier:type_name -> cairn.meta.v1.ChangeTier
+	21,  // 133: cairn.meta.v1.RewriteDataOp.encryption:type_name -> cairn.meta.v1.Encryption
+	110, // 134: cairn.meta.v1.RewriteDataOp.judged:type_name -> cairn.meta.v1.Judged
+	13,  // 135: cairn.meta.v1.ChangeTier.to:type_name -> cairn.meta.v1.Tiering.Tier
+	107, // 136: cairn.meta.v1.TouchOp.entries:type_name -> cairn.meta.v1.TouchEntry
+	109, // 137: cairn.meta.v1.ExpireOp.entries:type_name -> cairn.meta.v1.ExpireEntry
+	14,  // 138: cairn.meta.v1.ExpireEntry.what:type_name -> cairn.meta.v1.ExpireEntry.What
+	110, // 139: cairn.meta.v1.ExpireEntry.judged:type_name -> cairn.meta.v1.Judged
+	112, // 140: cairn.meta.v1.DropGarbageOp.ids:type_name -> cairn.meta.v1.GarbageID
+	114, // 141: cairn.meta.v1.ExpandDoomedOp.only:type_name -> cairn.meta.v1.DoomedID
+	117, // 142: cairn.meta.v1.DropRepairOp.ids:type_name -> cairn.meta.v1.RepairID
+	120, // 143: cairn.meta.v1.AckEventsOp.dead:type_name -> cairn.meta.v1.DeadEvent
+	124, // 144: cairn.meta.v1.FireTimersOp.ids:type_name -> cairn.meta.v1.EventTimerID
+	47,  // 145: cairn.meta.v1.EventsReadyOp.waits:type_name -> cairn.meta.v1.EventsWait
+	29,  // 146: cairn.meta.v1.PutReplicaOp.row:type_name -> cairn.meta.v1.ObjectRow
+	36,  // 147: cairn.meta.v1.PutReplicaOp.rights:type_name -> cairn.meta.v1.ReplicaRights
+	130, // 148: cairn.meta.v1.SettleEntriesOp.failed:type_name -> cairn.meta.v1.FailedEntry
+	62,  // 149: cairn.meta.v1.WalkedOp.from:type_name -> cairn.meta.v1.VersionPos
+	62,  // 150: cairn.meta.v1.WalkedOp.to:type_name -> cairn.meta.v1.VersionPos
+	62,  // 151: cairn.meta.v1.WalkedOp.versions:type_name -> cairn.meta.v1.VersionPos
+	134, // 152: cairn.meta.v1.ImportOp.keys:type_name -> cairn.meta.v1.ImportKey
+	135, // 153: cairn.meta.v1.ImportKey.entries:type_name -> cairn.meta.v1.ImportEntry
+	29,  // 154: cairn.meta.v1.ImportEntry.row:type_name -> cairn.meta.v1.ObjectRow
+	15,  // 155: cairn.meta.v1.ImportEntry.writer:type_name -> cairn.meta.v1.ImportEntry.Writer
+	26,  // 156: cairn.meta.v1.AmendImportOp.describe:type_name -> cairn.meta.v1.Attributes
+	29,  // 157: cairn.meta.v1.AmendImportOp.fill:type_name -> cairn.meta.v1.ObjectRow
+	23,  // 158: cairn.meta.v1.RangeResult.checksums:type_name -> cairn.meta.v1.Checksum
+	137, // 159: cairn.meta.v1.RangeResult.entries:type_name -> cairn.meta.v1.RangeResult
+	140, // 160: cairn.meta.v1.RangeResult.ranges:type_name -> cairn.meta.v1.SysGroup
+	47,  // 161: cairn.meta.v1.RangeResult.waits:type_name -> cairn.meta.v1.EventsWait
+	4,   // 162: cairn.meta.v1.RangeResult.replica:type_name -> cairn.meta.v1.ReplicaOutcome
+	5,   // 163: cairn.meta.v1.RangeResult.imported:type_name -> cairn.meta.v1.ImportOutcome
+	45,  // 164: cairn.meta.v1.RangeResult.kept:type_name -> cairn.meta.v1.BucketRow
+	54,  // 165: cairn.meta.v1.SysGroup.start:type_name -> cairn.meta.v1.PosPB
+	54,  // 166: cairn.meta.v1.SysGroup.end:type_name -> cairn.meta.v1.PosPB
+	141, // 167: cairn.meta.v1.SysGroup.replicas:type_name -> cairn.meta.v1.SysReplica
+	165, // 168: cairn.meta.v1.SysTopology.store:type_name -> cairn.meta.v1.SysStore
+	142, // 169: cairn.meta.v1.SysTopology.nodes:type_name -> cairn.meta.v1.SysNode
+	138, // 170: cairn.meta.v1.SysTopology.drives:type_name -> cairn.meta.v1.SysDrive
+	139, // 171: cairn.meta.v1.SysTopology.pgs:type_name -> cairn.meta.v1.SysPG
+	140, // 172: cairn.meta.v1.SysTopology.groups:type_name -> cairn.meta.v1.SysGroup
+	144, // 173: cairn.meta.v1.SysTopology.ca:type_name -> cairn.meta.v1.SysCA
+	6,   // 174: cairn.meta.v1.SysBucket.state:type_name -> cairn.meta.v1.BucketState
+	3,   // 175: cairn.meta.v1.SysBucket.versioning:type_name -> cairn.meta.v1.Versioning
+	164, // 176: cairn.meta.v1.SysBucket.default_lock:type_name -> cairn.meta.v1.BucketLock
+	24,  // 177: cairn.meta.v1.SysBucket.tags:type_name -> cairn.meta.v1.KV
+	163, // 178: cairn.meta.v1.SysBucket.public_access_block:type_name -> cairn.meta.v1.PublicAccessBlock
+	155, // 179: cairn.meta.v1.SysBucket.lifecycle:type_name -> cairn.meta.v1.LifecycleConfig
+	154, // 180: cairn.meta.v1.SysBucket.tiering:type_name -> cairn.meta.v1.TieringConfig
+	161, // 181: cairn.meta.v1.SysBucket.notification:type_name -> cairn.meta.v1.NotificationConfig
+	151, // 182: cairn.meta.v1.SysBucket.settings:type_name -> cairn.meta.v1.BucketSetting
+	27,  // 183: cairn.meta.v1.SysBucket.acl:type_name -> cairn.meta.v1.ACL
+	47,  // 184: cairn.meta.v1.SysBucket.events_after:type_name -> cairn.meta.v1.EventsWait
+	147, // 185: cairn.meta.v1.SysBucket.replication:type_name -> cairn.meta.v1.ReplicationConfig
+	149, // 186: cairn.meta.v1.SysBucket.home:type_name -> cairn.meta.v1.BucketHome
+	33,  // 187: cairn.meta.v1.SysBucket.import:type_name -> cairn.meta.v1.BucketImport
+	148, // 188: cairn.meta.v1.ReplicationConfig.rules:type_name -> cairn.meta.v1.ReplicationRule
+	157, // 189: cairn.meta.v1.ReplicationRule.filter:type_name -> cairn.meta.v1.LifecycleFilter
+	47,  // 190: cairn.meta.v1.SysGone.events_after:type_name -> cairn.meta.v1.EventsWait
+	24,  // 191: cairn.meta.v1.SysTarget.settings:type_name -> cairn.meta.v1.KV
+	153, // 192: cairn.meta.v1.SysTarget.secrets:type_name -> cairn.meta.v1.SealedKV
+	7,   // 193: cairn.meta.v1.SysTarget.when_full:type_name -> cairn.meta.v1.WhenFull
+	157, // 194: cairn.meta.v1.TieringConfig.filter:type_name -> cairn.meta.v1.LifecycleFilter
+	156, // 195: cairn.meta.v1.LifecycleConfig.rules:type_name -> cairn.meta.v1.LifecycleRule
+	157, // 196: cairn.meta.v1.LifecycleRule.filter:type_name -> cairn.meta.v1.LifecycleFilter
+	158, // 197: cairn.meta.v1.LifecycleRule.transitions:type_name -> cairn.meta.v1.LifecycleTransition
+	158, // 198: cairn.meta.v1.LifecycleRule.noncurrent_transitions:type_name -> cairn.meta.v1.LifecycleTransition
+	159, // 199: cairn.meta.v1.LifecycleRule.expiration:type_name -> cairn.meta.v1.LifecycleExpiration
+	160, // 200: cairn.meta.v1.LifecycleRule.noncurrent_expiration:type_name -> cairn.meta.v1.LifecycleNoncurrentExpiration
+	24,  // 201: cairn.meta.v1.LifecycleFilter.tags:type_name -> cairn.meta.v1.KV
+	162, // 202: cairn.meta.v1.NotificationConfig.rules:type_name -> cairn.meta.v1.NotificationRule
+	16,  // 203: cairn.meta.v1.NotificationRule.kind:type_name -> cairn.meta.v1.NotificationRule.Kind
+	166, // 204: cairn.meta.v1.SysStore.protection:type_name -> cairn.meta.v1.SysLevel
+	169, // 205: cairn.meta.v1.SysCommand.init_store:type_name -> cairn.meta.v1.InitStoreOp
+	170, // 206: cairn.meta.v1.SysCommand.put_drive:type_name -> cairn.meta.v1.PutDriveOp
+	171, // 207: cairn.meta.v1.SysCommand.set_drive_state:type_name -> cairn.meta.v1.SetDriveStateOp
+	172, // 208: cairn.meta.v1.SysCommand.replace_drive:type_name -> cairn.meta.v1.ReplaceDriveOp
+	186, // 209: cairn.meta.v1.SysCommand.put_pgs:type_name -> cairn.meta.v1.PutPGsOp
+	187, // 210: cairn.meta.v1.SysCommand.update_pg:type_name -> cairn.meta.v1.UpdatePGOp
+	189, // 211: cairn.meta.v1.SysCommand.put_group:type_name -> cairn.meta.v1.PutGroupOp
+	190, // 212: cairn.meta.v1.SysCommand.create_bucket:type_name -> cairn.meta.v1.CreateBucketOp
+	191, // 213: cairn.meta.v1.SysCommand.set_bucket_state:type_name -> cairn.meta.v1.SetBucketStateOp
+	192, // 214: cairn.meta.v1.SysCommand.remove_bucket:type_name -> cairn.meta.v1.RemoveBucketOp
+	193, // 215: cairn.meta.v1.SysCommand.set_bucket_config:type_name -> cairn.meta.v1.SetBucketConfigOp
+	202, // 216: cairn.meta.v1.SysCommand.bucket_rows_done:type_name -> cairn.meta.v1.BucketRowsDoneOp
+	203, // 217: cairn.meta.v1.SysCommand.drive_started:type_name -> cairn.meta.v1.DriveStartedOp
+	223, // 218: cairn.meta.v1.SysCommand.new_group:type_name -> cairn.meta.v1.NewGroupOp
+	224, // 219: cairn.meta.v1.SysCommand.put_ranges:type_name -> cairn.meta.v1.PutRangesOp
+	204, // 220: cairn.meta.v1.SysCommand.add_node:type_name -> cairn.meta.v1.AddNodeOp
+	205, // 221: cairn.meta.v1.SysCommand.node_started:type_name -> cairn.meta.v1.NodeStartedOp
+	206, // 222: cairn.meta.v1.SysCommand.nodes_down:type_name -> cairn.meta.v1.NodesDownOp
+	208, // 223: cairn.meta.v1.SysCommand.leave_node:type_name -> cairn.meta.v1.LeaveNodeOp
+	209, // 224: cairn.meta.v1.SysCommand.remove_node:type_name -> cairn.meta.v1.RemoveNodeOp
+	210, // 225: cairn.meta.v1.SysCommand.put_token:type_name -> cairn.meta.v1.PutTokenOp
+	211, // 226: cairn.meta.v1.SysCommand.put_ca:type_name -> cairn.meta.v1.PutCAOp
+	212, // 227: cairn.meta.v1.SysCommand.set_replicas:type_name -> cairn.meta.v1.SetReplicasOp
+	216, // 228: cairn.meta.v1.SysCommand.replica_lost:type_name -> cairn.meta.v1.ReplicaLostOp
+	217, // 229: cairn.meta.v1.SysCommand.put_target:type_name -> cairn.meta.v1.PutTargetOp
+	218, // 230: cairn.meta.v1.SysCommand.remove_target:type_name -> cairn.meta.v1.RemoveTargetOp
+	219, // 231: cairn.meta.v1.SysCommand.raise_format:type_name -> cairn.meta.v1.RaiseFormatOp
+	173, // 232: cairn.meta.v1.SysCommand.return_drive:type_name -> cairn.meta.v1.ReturnDriveOp
+	175, // 233: cairn.meta.v1.SysCommand.leave_drive:type_name -> cairn.meta.v1.LeaveDriveOp
+	176, // 234: cairn.meta.v1.SysCommand.remove_drive:type_name -> cairn.meta.v1.RemoveDriveOp
+	177, // 235: cairn.meta.v1.SysCommand.close_pgs:type_name -> cairn.meta.v1.ClosePGsOp
+	178, // 236: cairn.meta.v1.SysCommand.remove_pgs:type_name -> cairn.meta.v1.RemovePGsOp
+	180, // 237: cairn.meta.v1.SysCommand.first_node:type_name -> cairn.meta.v1.FirstNodeOp
+	181, // 238: cairn.meta.v1.SysCommand.rotate_ca:type_name -> cairn.meta.v1.RotateCAOp
+	182, // 239: cairn.meta.v1.SysCommand.step_ca:type_name -> cairn.meta.v1.StepCAOp
+	185, // 240: cairn.meta.v1.SysCommand.pause_moves:type_name -> cairn.meta.v1.PauseMovesOp
+	222, // 241: cairn.meta.v1.SysCommand.release_unnamed:type_name -> cairn.meta.v1.ReleaseUnnamedOp
+	220, // 242: cairn.meta.v1.SysCommand.change_identities:type_name -> cairn.meta.v1.ChangeIdentitiesOp
+	213, // 243: cairn.meta.v1.SysCommand.outdo_epochs:type_name -> cairn.meta.v1.OutdoEpochsOp
+	214, // 244: cairn.meta.v1.SysCommand.adopt_pgs:type_name -> cairn.meta.v1.AdoptPGsOp
+	215, // 245: cairn.meta.v1.SysCommand.relinked:type_name -> cairn.meta.v1.RelinkedOp
+	184, // 246: cairn.meta.v1.SysCommand.set_protection:type_name -> cairn.meta.v1.SetProtectionOp
+	183, // 247: cairn.meta.v1.SysCommand.set_zone:type_name -> cairn.meta.v1.SetZoneOp
+	174, // 248: cairn.meta.v1.SysCommand.readmit_image:type_name -> cairn.meta.v1.ReadmitImageOp
+	138, // 249: cairn.meta.v1.InitStoreOp.drives:type_name -> cairn.meta.v1.SysDrive
+	139, // 250: cairn.meta.v1.InitStoreOp.pgs:type_name -> cairn.meta.v1.SysPG
+	140, // 251: cairn.meta.v1.InitStoreOp.groups:type_name -> cairn.meta.v1.SysGroup
+	142, // 252: cairn.meta.v1.InitStoreOp.nodes:type_name -> cairn.meta.v1.SysNode
+	166, // 253: cairn.meta.v1.InitStoreOp.protection:type_name -> cairn.meta.v1.SysLevel
+	138, // 254: cairn.meta.v1.PutDriveOp.drive:type_name -> cairn.meta.v1.SysDrive
+	138, // 255: cairn.meta.v1.ReplaceDriveOp.new:type_name -> cairn.meta.v1.SysDrive
+	179, // 256: cairn.meta.v1.RemovePGsOp.pgs:type_name -> cairn.meta.v1.PGAt
+	142, // 257: cairn.meta.v1.FirstNodeOp.node:type_name -> cairn.meta.v1.SysNode
+	152, // 258: cairn.meta.v1.FirstNodeOp.targets:type_name -> cairn.meta.v1.SysTarget
+	144, // 259: cairn.meta.v1.RotateCAOp.next:type_name -> cairn.meta.v1.SysCA
+	152, // 260: cairn.meta.v1.StepCAOp.targets:type_name -> cairn.meta.v1.SysTarget
+	166, // 261: cairn.meta.v1.SetProtectionOp.protection:type_name -> cairn.meta.v1.SysLevel
+	166, // 262: cairn.meta.v1.SetProtectionOp.if_protection:type_name -> cairn.meta.v1.SysLevel
+	139, // 263: cairn.meta.v1.PutPGsOp.pgs:type_name -> cairn.meta.v1.SysPG
+	139, // 264: cairn.meta.v1.UpdatePGOp.pg:type_name -> cairn.meta.v1.SysPG
+	188, // 265: cairn.meta.v1.UpdatePGOp.lost:type_name -> cairn.meta.v1.LostOne
+	140, // 266: cairn.meta.v1.PutGroupOp.group:type_name -> cairn.meta.v1.SysGroup
+	146, // 267: cairn.meta.v1.CreateBucketOp.bucket:type_name -> cairn.meta.v1.SysBucket
+	6,   // 268: cairn.meta.v1.SetBucketStateOp.from:type_name -> cairn.meta.v1.BucketState
+	6,   // 269: cairn.meta.v1.SetBucketStateOp.to:type_name -> cairn.meta.v1.BucketState
+	47,  // 270: cairn.meta.v1.RemoveBucketOp.waits:type_name -> cairn.meta.v1.EventsWait
+	3,   // 271: cairn.meta.v1.SetBucketConfigOp.versioning:type_name -> cairn.meta.v1.Versioning
+	164, // 272: cairn.meta.v1.SetBucketConfigOp.lock:type_name -> cairn.meta.v1.BucketLock
+	25,  // 273: cairn.meta.v1.SetBucketConfigOp.tags:type_name -> cairn.meta.v1.Tags
+	200, // 274: cairn.meta.v1.SetBucketConfigOp.public_access_block:type_name -> cairn.meta.v1.SetPublicAccessBlock
+	201, // 275: cairn.meta.v1.SetBucketConfigOp.ownership_controls:type_name -> cairn.meta.v1.SetOwnershipControls
+	199, // 276: cairn.meta.v1.SetBucketConfigOp.lifecycle:type_name -> cairn.meta.v1.SetLifecycle
+	198, // 277: cairn.meta.v1.SetBucketConfigOp.tiering:type_name -> cairn.meta.v1.SetTiering
+	197, // 278: cairn.meta.v1.SetBucketConfigOp.notification:type_name -> cairn.meta.v1.SetNotification
+	196, // 279: cairn.meta.v1.SetBucketConfigOp.setting:type_name -> cairn.meta.v1.SetSetting
+	102, // 280: cairn.meta.v1.SetBucketConfigOp.acl:type_name -> cairn.meta.v1.SetACL
+	195, // 281: cairn.meta.v1.SetBucketConfigOp.change_tags:type_name -> cairn.meta.v1.ChangeTags
+	147, // 282: cairn.meta.v1.SetBucketConfigOp.replication:type_name -> cairn.meta.v1.ReplicationConfig
+	149, // 283: cairn.meta.v1.SetBucketConfigOp.home:type_name -> cairn.meta.v1.BucketHome
+	194, // 284: cairn.meta.v1.SetBucketConfigOp.import:type_name -> cairn.meta.v1.SetImport
+	33,  // 285: cairn.meta.v1.SetImport.import:type_name -> cairn.meta.v1.BucketImport
+	24,  // 286: cairn.meta.v1.ChangeTags.put:type_name -> cairn.meta.v1.KV
+	161, // 287: cairn.meta.v1.SetNotification.config:type_name -> cairn.meta.v1.NotificationConfig
+	154, // 288: cairn.meta.v1.SetTiering.put:type_name -> cairn.meta.v1.TieringConfig
+	155, // 289: cairn.meta.v1.SetLifecycle.config:type_name -> cairn.meta.v1.LifecycleConfig
+	163, // 290: cairn.meta.v1.SetPublicAccessBlock.block:type_name -> cairn.meta.v1.PublicAccessBlock
+	142, // 291: cairn.meta.v1.AddNodeOp.node:type_name -> cairn.meta.v1.SysNode
+	207, // 292: cairn.meta.v1.NodesDownOp.nodes:type_name -> cairn.meta.v1.NodeRef
+	141, // 293: cairn.meta.v1.SetReplicasOp.replicas:type_name -> cairn.meta.v1.SysReplica
+	179, // 294: cairn.meta.v1.OutdoEpochsOp.pgs:type_name -> cairn.meta.v1.PGAt
+	139, // 295: cairn.meta.v1.AdoptPGsOp.pgs:type_name -> cairn.meta.v1.SysPG
+	152, // 296: cairn.meta.v1.PutTargetOp.target:type_name -> cairn.meta.v1.SysTarget
+	221, // 297: cairn.meta.v1.ChangeIdentitiesOp.changes:type_name -> cairn.meta.v1.IdentityChange
+	17,  // 298: cairn.meta.v1.IdentityChange.change:type_name -> cairn.meta.v1.IdentityChange.Change
+	140, // 299: cairn.meta.v1.PutRangesOp.ranges:type_name -> cairn.meta.v1.SysGroup
+	146, // 300: cairn.meta.v1.SysResult.bucket:type_name -> cairn.meta.v1.SysBucket
+	301, // [301:301] is the sub-list for method output_type
+	301, // [301:301] is the sub-list for method input_type
+	301, // [301:301] is the sub-list for extension type_name
+	301, // [301:301] is the sub-list for extension extendee
+	0,   // [0:301] is the sub-list for field type_name
 }
 
 func init() { file_proto_metapb_meta_proto_init() }
@@ -19827,7 +20144,8 @@ func file_proto_metapb_meta_proto_init() {
 	if File_proto_metapb_meta_proto != nil {
 		return
 	}
-	file_proto_metapb_meta_proto_msgTypes[59].OneofWrappers = []any{
+	file_proto_metapb_meta_proto_msgTypes[16].OneofWrappers = []any{}
+	file_proto_metapb_meta_proto_msgTypes[62].OneofWrappers = []any{
 		(*RangeCommand_PutBucket)(nil),
 		(*RangeCommand_FenceBucket)(nil),
 		(*RangeCommand_DropBucket)(nil),
@@ -19862,20 +20180,21 @@ func file_proto_metapb_meta_proto_init() {
 		(*RangeCommand_Resync)(nil),
 		(*RangeCommand_Import)(nil),
 		(*RangeCommand_AmendImport)(nil),
+		(*RangeCommand_OrderByDate)(nil),
 		(*RangeCommand_Freeze)(nil),
 		(*RangeCommand_Merge)(nil),
 		(*RangeCommand_SettleMerge)(nil),
 		(*RangeCommand_Thaw)(nil),
 	}
-	file_proto_metapb_meta_proto_msgTypes[80].OneofWrappers = []any{
+	file_proto_metapb_meta_proto_msgTypes[83].OneofWrappers = []any{
 		(*UpdateVersionOp_Tags)(nil),
 		(*UpdateVersionOp_Retention)(nil),
 		(*UpdateVersionOp_LegalHold)(nil),
 		(*UpdateVersionOp_Restore)(nil),
 		(*UpdateVersionOp_Acl)(nil),
 	}
-	file_proto_metapb_meta_proto_msgTypes[127].OneofWrappers = []any{}
-	file_proto_metapb_meta_proto_msgTypes[147].OneofWrappers = []any{
+	file_proto_metapb_meta_proto_msgTypes[130].OneofWrappers = []any{}
+	file_proto_metapb_meta_proto_msgTypes[150].OneofWrappers = []any{
 		(*SysCommand_InitStore)(nil),
 		(*SysCommand_PutDrive)(nil),
 		(*SysCommand_SetDriveState)(nil),
@@ -19927,7 +20246,7 @@ func file_proto_metapb_meta_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_proto_metapb_meta_proto_rawDesc), len(file_proto_metapb_meta_proto_rawDesc)),
 			NumEnums:      18,
-			NumMessages:   205,
+			NumMessages:   208,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

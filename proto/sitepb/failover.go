@@ -4,6 +4,7 @@ package sitepb
 const (
 	CallHomes = "homes"
 	CallRole  = "role"
+	CallKeys  = "keys"
 	CallJoin  = "join"
 	CallItems = "items"
 	CallApply = "apply"

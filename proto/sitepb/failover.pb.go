@@ -1014,6 +1014,68 @@ func (x *VersionsRequest) GetPage() *CompareRequest {
 	return nil
 }
 
+// The call "keys" describes KMS keys, without their material. An item has the ID and the description of a key. The
+// response is an ApplyResponse. Release 420e29bb does not know the call.
+type KeysRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Store         string                 `protobuf:"bytes,1,opt,name=store,proto3" json:"store,omitempty"`
+	Role          *Role                  `protobuf:"bytes,2,opt,name=role,proto3" json:"role,omitempty"`
+	Keys          []*Item                `protobuf:"bytes,3,rep,name=keys,proto3" json:"keys,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *KeysRequest) Reset() {
+	*x = KeysRequest{}
+	mi := &file_proto_sitepb_failover_proto_msgTypes[16]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *KeysRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*KeysRequest) ProtoMessage() {}
+
+func (x *KeysRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_sitepb_failover_proto_msgTypes[16]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use KeysRequest.ProtoReflect.Descriptor instead.
+func (*KeysRequest) Descriptor() ([]byte, []int) {
+	return file_proto_sitepb_failover_proto_rawDescGZIP(), []int{16}
+}
+
+func (x *KeysRequest) GetStore() string {
+	if x != nil {
+		return x.Store
+	}
+	return ""
+}
+
+func (x *KeysRequest) GetRole() *Role {
+	if x != nil {
+		return x.Role
+	}
+	return nil
+}
+
+func (x *KeysRequest) GetKeys() []*Item {
+	if x != nil {
+		return x.Keys
+	}
+	return nil
+}
+
 var File_proto_sitepb_failover_proto protoreflect.FileDescriptor
 
 const file_proto_sitepb_failover_proto_rawDesc = "" +
@@ -1089,7 +1151,11 @@ const file_proto_sitepb_failover_proto_rawDesc = "" +
 	"\bproblems\x18\x01 \x03(\tR\bproblems\"\\\n" +
 	"\x0fVersionsRequest\x12\x16\n" +
 	"\x06bucket\x18\x01 \x01(\tR\x06bucket\x121\n" +
-	"\x04page\x18\x02 \x01(\v2\x1d.cairn.site.v1.CompareRequestR\x04pageB\x14Z\x12cairn/proto/sitepbb\x06proto3"
+	"\x04page\x18\x02 \x01(\v2\x1d.cairn.site.v1.CompareRequestR\x04page\"u\n" +
+	"\vKeysRequest\x12\x14\n" +
+	"\x05store\x18\x01 \x01(\tR\x05store\x12'\n" +
+	"\x04role\x18\x02 \x01(\v2\x13.cairn.site.v1.RoleR\x04role\x12'\n" +
+	"\x04keys\x18\x03 \x03(\v2\x13.cairn.site.v1.ItemR\x04keysB\x14Z\x12cairn/proto/sitepbb\x06proto3"
 
 var (
 	file_proto_sitepb_failover_proto_rawDescOnce sync.Once
@@ -1103,7 +1169,7 @@ func file_proto_sitepb_failover_proto_rawDescGZIP() []byte {
 	return file_proto_sitepb_failover_proto_rawDescData
 }
 
-var file_proto_sitepb_failover_proto_msgTypes = make([]protoimpl.MessageInfo, 16)
+var file_proto_sitepb_failover_proto_msgTypes = make([]protoimpl.MessageInfo, 17)
 var file_proto_sitepb_failover_proto_goTypes = []any{
 	(*HomesRequest)(nil),      // 0: cairn.site.v1.HomesRequest
 	(*HomeOffer)(nil),         // 1: cairn.site.v1.HomeOffer
@@ -1121,30 +1187,33 @@ var file_proto_sitepb_failover_proto_goTypes = []any{
 	(*ApplyRequest)(nil),      // 13: cairn.site.v1.ApplyRequest
 	(*ApplyResponse)(nil),     // 14: cairn.site.v1.ApplyResponse
 	(*VersionsRequest)(nil),   // 15: cairn.site.v1.VersionsRequest
-	(*metapb.BucketHome)(nil), // 16: cairn.meta.v1.BucketHome
-	(*metapb.SysBucket)(nil),  // 17: cairn.meta.v1.SysBucket
-	(*CompareRequest)(nil),    // 18: cairn.site.v1.CompareRequest
+	(*KeysRequest)(nil),       // 16: cairn.site.v1.KeysRequest
+	(*metapb.BucketHome)(nil), // 17: cairn.meta.v1.BucketHome
+	(*metapb.SysBucket)(nil),  // 18: cairn.meta.v1.SysBucket
+	(*CompareRequest)(nil),    // 19: cairn.site.v1.CompareRequest
 }
 var file_proto_sitepb_failover_proto_depIdxs = []int32{
 	1,  // 0: cairn.site.v1.HomesRequest.buckets:type_name -> cairn.site.v1.HomeOffer
-	16, // 1: cairn.site.v1.HomeOffer.home:type_name -> cairn.meta.v1.BucketHome
+	17, // 1: cairn.site.v1.HomeOffer.home:type_name -> cairn.meta.v1.BucketHome
 	3,  // 2: cairn.site.v1.HomesResponse.buckets:type_name -> cairn.site.v1.HomeState
-	16, // 3: cairn.site.v1.HomeState.home:type_name -> cairn.meta.v1.BucketHome
+	17, // 3: cairn.site.v1.HomeState.home:type_name -> cairn.meta.v1.BucketHome
 	4,  // 4: cairn.site.v1.RoleRequest.role:type_name -> cairn.site.v1.Role
 	4,  // 5: cairn.site.v1.RoleResponse.role:type_name -> cairn.site.v1.Role
 	4,  // 6: cairn.site.v1.JoinRequest.role:type_name -> cairn.site.v1.Role
 	9,  // 7: cairn.site.v1.JoinRequest.merges:type_name -> cairn.site.v1.Item
 	4,  // 8: cairn.site.v1.JoinResponse.role:type_name -> cairn.site.v1.Role
-	16, // 9: cairn.site.v1.Item.home:type_name -> cairn.meta.v1.BucketHome
+	17, // 9: cairn.site.v1.Item.home:type_name -> cairn.meta.v1.BucketHome
 	12, // 10: cairn.site.v1.ItemsResponse.items:type_name -> cairn.site.v1.ItemDigest
-	17, // 11: cairn.site.v1.ItemDigest.bucket:type_name -> cairn.meta.v1.SysBucket
+	18, // 11: cairn.site.v1.ItemDigest.bucket:type_name -> cairn.meta.v1.SysBucket
 	9,  // 12: cairn.site.v1.ApplyRequest.items:type_name -> cairn.site.v1.Item
-	18, // 13: cairn.site.v1.VersionsRequest.page:type_name -> cairn.site.v1.CompareRequest
-	14, // [14:14] is the sub-list for method output_type
-	14, // [14:14] is the sub-list for method input_type
-	14, // [14:14] is the sub-list for extension type_name
-	14, // [14:14] is the sub-list for extension extendee
-	0,  // [0:14] is the sub-list for field type_name
+	19, // 13: cairn.site.v1.VersionsRequest.page:type_name -> cairn.site.v1.CompareRequest
+	4,  // 14: cairn.site.v1.KeysRequest.role:type_name -> cairn.site.v1.Role
+	9,  // 15: cairn.site.v1.KeysRequest.keys:type_name -> cairn.site.v1.Item
+	16, // [16:16] is the sub-list for method output_type
+	16, // [16:16] is the sub-list for method input_type
+	16, // [16:16] is the sub-list for extension type_name
+	16, // [16:16] is the sub-list for extension extendee
+	0,  // [0:16] is the sub-list for field type_name
 }
 
 func init() { file_proto_sitepb_failover_proto_init() }
@@ -1159,7 +1228,7 @@ func file_proto_sitepb_failover_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_proto_sitepb_failover_proto_rawDesc), len(file_proto_sitepb_failover_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   16,
+			NumMessages:   17,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

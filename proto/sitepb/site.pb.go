@@ -360,11 +360,12 @@ func (x *Need) GetKmsKey() string {
 type Version struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Key   []byte                 `protobuf:"bytes,1,opt,name=key,proto3" json:"key,omitempty"`
-	// row has nothing that is local to a site: no data, write ID, owner, restore or tier. Its storage class and encryption
-	// (mode and master key) are those that the replica is to have.
+	// row has nothing that is local to a site: no data, write ID, restore or tier. Its storage class and encryption (mode
+	// and master key) are those that the replica is to have. It has an owner only in a whole store.
 	Row           *metapb.ObjectRow `protobuf:"bytes,2,opt,name=row,proto3" json:"row,omitempty"`
-	WithData      bool              `protobuf:"varint,3,opt,name=with_data,json=withData,proto3" json:"with_data,omitempty"` // row.size bytes follow the request, in the order of the versions
-	Parts         uint32            `protobuf:"varint,4,opt,name=parts,proto3" json:"parts,omitempty"`                       // of a multipart object, whose data is sent with the calls "part" and "complete"
+	WithData      bool              `protobuf:"varint,3,opt,name=with_data,json=withData,proto3" json:"with_data,omitempty"`   // row.size bytes follow the request, in the order of the versions
+	Parts         uint32            `protobuf:"varint,4,opt,name=parts,proto3" json:"parts,omitempty"`                         // of a multipart object, whose data is sent with the calls "part" and "complete"
+	SourceKey     string            `protobuf:"bytes,8,opt,name=source_key,json=sourceKey,proto3" json:"source_key,omitempty"` // in a whole store: ARN of the KMS key at the source, for a row that names none
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -425,6 +426,13 @@ func (x *Version) GetParts() uint32 {
 		return x.Parts
 	}
 	return 0
+}
+
+func (x *Version) GetSourceKey() string {
+	if x != nil {
+		return x.SourceKey
+	}
+	return ""
 }
 
 // The call "put" merges versions into the bucket.
@@ -531,6 +539,7 @@ type Result struct {
 	// For a multipart object that needs data: its upload, and the parts that an earlier attempt has left.
 	Upload        string   `protobuf:"bytes,3,opt,name=upload,proto3" json:"upload,omitempty"`
 	Parts         []uint32 `protobuf:"varint,4,rep,packed,name=parts,proto3" json:"parts,omitempty"`
+	ByDate        bool     `protobuf:"varint,8,opt,name=by_date,json=byDate,proto3" json:"by_date,omitempty"` // the destination orders the key by date, and the sender must follow: see OrderByDateOp
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -591,6 +600,13 @@ func (x *Result) GetParts() []uint32 {
 		return x.Parts
 	}
 	return nil
+}
+
+func (x *Result) GetByDate() bool {
+	if x != nil {
+		return x.ByDate
+	}
+	return false
 }
 
 // The call "part" stores one part of a multipart object. Its data follows the request. The response is a Result.
@@ -655,10 +671,12 @@ func (x *PartRequest) GetPart() *metapb.PartRow {
 }
 
 // The call "complete" turns the parts into the version. The response is a Result.
+// etags are those of the parts, in their order. Release 420e29bb does not send them.
 type CompleteRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Version       *Version               `protobuf:"bytes,1,opt,name=version,proto3" json:"version,omitempty"`
 	Upload        string                 `protobuf:"bytes,2,opt,name=upload,proto3" json:"upload,omitempty"`
+	Etags         []string               `protobuf:"bytes,8,rep,name=etags,proto3" json:"etags,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -705,6 +723,13 @@ func (x *CompleteRequest) GetUpload() string {
 		return x.Upload
 	}
 	return ""
+}
+
+func (x *CompleteRequest) GetEtags() []string {
+	if x != nil {
+		return x.Etags
+	}
+	return nil
 }
 
 // The call "compare" compares the versions after one position and up to another one. Tombstones do not count.
@@ -1045,30 +1070,34 @@ const file_proto_sitepb_site_proto_rawDesc = "" +
 	"\x06prefix\x18\x01 \x01(\tR\x06prefix\x12%\n" +
 	"\x0edelete_markers\x18\x02 \x01(\bR\rdeleteMarkers\x12'\n" +
 	"\x0fversion_deletes\x18\x03 \x01(\bR\x0eversionDeletes\x12\x17\n" +
-	"\akms_key\x18\x04 \x01(\tR\x06kmsKey\"z\n" +
+	"\akms_key\x18\x04 \x01(\tR\x06kmsKey\"\x99\x01\n" +
 	"\aVersion\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\fR\x03key\x12*\n" +
 	"\x03row\x18\x02 \x01(\v2\x18.cairn.meta.v1.ObjectRowR\x03row\x12\x1b\n" +
 	"\twith_data\x18\x03 \x01(\bR\bwithData\x12\x14\n" +
-	"\x05parts\x18\x04 \x01(\rR\x05parts\"@\n" +
+	"\x05parts\x18\x04 \x01(\rR\x05parts\x12\x1d\n" +
+	"\n" +
+	"source_key\x18\b \x01(\tR\tsourceKey\"@\n" +
 	"\n" +
 	"PutRequest\x122\n" +
 	"\bversions\x18\x01 \x03(\v2\x16.cairn.site.v1.VersionR\bversions\"p\n" +
 	"\vPutResponse\x120\n" +
 	"\x05state\x18\x01 \x01(\v2\x1a.cairn.site.v1.BucketStateR\x05state\x12/\n" +
-	"\aresults\x18\x02 \x03(\v2\x15.cairn.site.v1.ResultR\aresults\"\x85\x01\n" +
+	"\aresults\x18\x02 \x03(\v2\x15.cairn.site.v1.ResultR\aresults\"\x9e\x01\n" +
 	"\x06Result\x127\n" +
 	"\aoutcome\x18\x01 \x01(\x0e2\x1d.cairn.meta.v1.ReplicaOutcomeR\aoutcome\x12\x14\n" +
 	"\x05error\x18\x02 \x01(\tR\x05error\x12\x16\n" +
 	"\x06upload\x18\x03 \x01(\tR\x06upload\x12\x14\n" +
-	"\x05parts\x18\x04 \x03(\rR\x05parts\"c\n" +
+	"\x05parts\x18\x04 \x03(\rR\x05parts\x12\x17\n" +
+	"\aby_date\x18\b \x01(\bR\x06byDate\"c\n" +
 	"\vPartRequest\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\fR\x03key\x12\x16\n" +
 	"\x06upload\x18\x02 \x01(\tR\x06upload\x12*\n" +
-	"\x04part\x18\x03 \x01(\v2\x16.cairn.meta.v1.PartRowR\x04part\"[\n" +
+	"\x04part\x18\x03 \x01(\v2\x16.cairn.meta.v1.PartRowR\x04part\"q\n" +
 	"\x0fCompleteRequest\x120\n" +
 	"\aversion\x18\x01 \x01(\v2\x16.cairn.site.v1.VersionR\aversion\x12\x16\n" +
-	"\x06upload\x18\x02 \x01(\tR\x06upload\"\xb9\x01\n" +
+	"\x06upload\x18\x02 \x01(\tR\x06upload\x12\x14\n" +
+	"\x05etags\x18\b \x03(\tR\x05etags\"\xb9\x01\n" +
 	"\x0eCompareRequest\x12/\n" +
 	"\x05after\x18\x01 \x01(\v2\x19.cairn.meta.v1.VersionPosR\x05after\x123\n" +
 	"\athrough\x18\x02 \x01(\v2\x19.cairn.meta.v1.VersionPosR\athrough\x12\x12\n" +

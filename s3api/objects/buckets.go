@@ -547,12 +547,15 @@ func (s *Store) DeleteBucket(ctx context.Context, acct Account, name string) err
 // is put at the same moment.
 func (s *Store) fencesUploads() bool { return s.cfg.Meta.CommandVersion() >= uint32(cluster.Format3) }
 
+// unsentChanges begins as package s3err expects it to.
+const unsentChanges = "changes of the bucket have not been replicated yet: wait until 'cairn replication status' shows that they have arrived, or remove its replication rules"
+
 // finishDelete continues the deletion of a bucket whose row says that it is being deleted. Other gateways may do this
 // at the same time, with another result. The gateway that first drops or lifts the fence of the bucket's first range
 // decides, and the others follow (see package rangestate).
 func (s *Store) finishDelete(ctx context.Context, row *metapb.SysBucket) error {
 	s.buckets.drop(row.Name)
-	empty, err := s.fence(ctx, row)
+	empty, unsent, err := s.fence(ctx, row)
 	if err != nil {
 		return err // FinishBuckets continues
 	}
@@ -573,6 +576,9 @@ func (s *Store) finishDelete(ctx context.Context, row *metapb.SysBucket) error {
 	if err != nil {
 		return err
 	}
+	if unsent {
+		return errs.New(errs.BucketNotEmpty, "bucket", row.Name, unsentChanges)
+	}
 	if row.Versioning != metapb.Versioning_VERSIONING_NEVER {
 		return errs.New(errs.BucketNotEmpty, "bucket", row.Name, "versions or delete markers are left, or changes that have not been replicated yet")
 	}
@@ -580,8 +586,8 @@ func (s *Store) finishDelete(ctx context.Context, row *metapb.SysBucket) error {
 }
 
 // fence fences the bucket in all ranges. It returns false if a range is not empty, or if another gateway has lifted a
-// fence.
-func (s *Store) fence(ctx context.Context, row *metapb.SysBucket) (empty bool, err error) {
+// fence. unsent means that this range has only changes that wait for replication.
+func (s *Store) fence(ctx context.Context, row *metapb.SysBucket) (empty, unsent bool, err error) {
 	empty = true
 	err = s.cfg.Meta.EachRange(ctx, storage.BucketID(row.Id), func(from []byte) *metapb.RangeCommand {
 		return &metapb.RangeCommand{Op: &metapb.RangeCommand_FenceBucket{FenceBucket: &metapb.FenceBucketOp{Bucket: row.Id, From: from, Generation: row.Generation, Uploads: s.fencesUploads()}}}
@@ -593,11 +599,11 @@ func (s *Store) fence(ctx context.Context, row *metapb.SysBucket) (empty bool, e
 			empty = false
 			return false, nil
 		case err == nil:
-			empty = res.Empty
+			empty, unsent = res.Empty, res.Unsent
 		}
 		return empty, err
 	})
-	return empty, err
+	return empty, unsent, err
 }
 
 // remove drops the bucket from all ranges, where it is fenced, and then from the system group. Conflict: another

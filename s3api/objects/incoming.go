@@ -7,11 +7,17 @@ import (
 	"crypto/md5"
 	"hash"
 	"io"
+	"math"
 	"slices"
+	"strconv"
+	"strings"
+	"time"
 
+	"cairn/cluster"
 	"cairn/cluster/rangestate"
 	"cairn/proto/metapb"
 	"cairn/proto/sitepb"
+	"cairn/s3api/policy"
 	"cairn/s3api/replication"
 	"cairn/storage"
 	"cairn/storage/checksum"
@@ -33,9 +39,80 @@ func (a Account) toReplicate(row *metapb.ObjectRow) Account {
 	return a
 }
 
+// IsInternal reports whether the account is one of Internal.
+func (a Account) IsInternal() bool { return a.internal }
+
+// replicaRights returns what the caller may do to a version that exists here. A change that weakens a lock needs the
+// permissions of the request with the same effect. Only the range knows whether it does.
+func (s *Store) replicaRights(ctx context.Context, acct Account, b *Bucket, key storage.Key, row *metapb.ObjectRow) (*metapb.ReplicaRights, error) {
+	if acct.internal {
+		return &metapb.ReplicaRights{ReleaseHold: true, ShortenRetention: true, BypassGovernance: true, Exact: true, Owner: row.Owner != b.Owner}, nil
+	}
+	const bypass = "s3:BypassGovernanceRetention"
+	rights, sync := &metapb.ReplicaRights{}, row.GetSync()
+	for _, r := range []struct {
+		right   *bool
+		asked   bool
+		actions []string
+	}{
+		{&rights.ReleaseHold, sync.GetHoldAt() != 0, []string{"s3:PutObjectLegalHold"}},
+		{&rights.ShortenRetention, sync.GetRetentionAt() != 0, []string{"s3:PutObjectRetention", bypass}},
+		{&rights.BypassGovernance, sync.GetBypassAt() != 0 && row.RemovedMs != 0, []string{bypass}},
+	} {
+		if !r.asked || !b.Lock.Enabled {
+			continue
+		}
+		acct.Request.Action, acct.Request.Also = r.actions[0], r.actions[1:]
+		err := s.authorize(ctx, acct, b, key)
+		if err != nil && !errs.Is(err, errs.AccessDenied) {
+			return nil, err
+		}
+		*r.right = err == nil
+	}
+	return rights, nil
+}
+
+// replicaKeys contains the condition keys that a client's request for a version would have.
+type replicaKeys struct {
+	policy.Keys
+	row   *metapb.ObjectRow
+	nowMS int64
+}
+
+// Condition implements policy.Keys.
+func (k replicaKeys) Condition(name string) []string {
+	a := k.row.GetAttributes()
+	if tag, is := strings.CutPrefix(name, "s3:requestobjecttag/"); is {
+		return policy.TagValue(a.GetTags(), TagOf, tag)
+	}
+	switch retained := a.GetLockMode() != ""; {
+	case name == "s3:requestobjecttagkeys":
+		var names []string
+		for _, t := range a.GetTags() {
+			names = append(names, t.Name)
+		}
+		return names
+	case name == "s3:versionid":
+		return []string{rangestate.IDOf(k.row).String()}
+	case name == "s3:object-lock-legal-hold" && a.GetLegalHold():
+		return []string{"ON"}
+	case name == "s3:object-lock-legal-hold" && k.row.GetSync().GetHoldAt() != 0:
+		return []string{"OFF"}
+	case name == "s3:object-lock-mode" && retained:
+		return []string{a.LockMode}
+	case name == "s3:object-lock-retain-until-date" && retained:
+		return []string{msTime(a.LockUntilMs).UTC().Format(time.RFC3339)}
+	case name == "s3:object-lock-remaining-retention-days" && retained:
+		return []string{strconv.FormatFloat(math.Ceil(float64(a.LockUntilMs-k.nowMS)/float64(24*time.Hour/time.Millisecond)), 'f', 0, 64)}
+	case k.Keys == nil:
+		return nil
+	}
+	return k.Keys.Condition(name)
+}
+
 // withReplica checks a version from another site and the permission to store it. Then it calls fn with the row that the
-// version is to have here, still without data and encryption.
-func (s *Store) withReplica(ctx context.Context, acct Account, bucket string, v *sitepb.Version, fn func(b Bucket, row *metapb.ObjectRow) error) error {
+// version is to have here, still without data and encryption, and with the caller's rights.
+func (s *Store) withReplica(ctx context.Context, acct Account, bucket string, v *sitepb.Version, fn func(Bucket, *metapb.ObjectRow, *metapb.ReplicaRights) error) error {
 	if err := s.takesReplicas(bucket); err != nil {
 		return err
 	}
@@ -43,11 +120,13 @@ func (s *Store) withReplica(ctx context.Context, acct Account, bucket string, v 
 		return errs.New(errs.InvalidArgument, "replica", "", detail)
 	}
 	key := storage.Key(v.Key)
+	acct.Request.Keys = replicaKeys{acct.Request.Keys, v.Row, s.cfg.Meta.NowMS()}
+	acct.Request.VersionID = rangestate.IDOf(v.Row).String()
 	return s.withBucket(ctx, acct.toReplicate(v.Row), bucket, key, func(b Bucket) error {
 		if err := s.mayReplaceNull(ctx, acct, b, key, v.Row); err != nil {
 			return err
 		}
-		if v.Row.GetOrigin().GetVersionId() != "" && !b.ForeignIDs {
+		if v.Row.GetOrigin().GetVersionId() != "" && v.Row.RemovedMs == 0 && !b.ForeignIDs {
 			op := &metapb.SetBucketConfigOp{Setting: &metapb.SetSetting{Name: ForeignIDsSetting, Value: []byte{1}}}
 			if err := s.configure(ctx, Internal(b.Owner), b.Name, op); err != nil {
 				return err
@@ -55,12 +134,18 @@ func (s *Store) withReplica(ctx context.Context, acct Account, bucket string, v 
 		}
 		b = s.current(ctx, b)
 		row := replication.Portable(v.Row)
-		row.Owner = b.Owner
+		if row.Owner = b.Owner; acct.internal { // only a whole store has the same accounts
+			row.Owner = cmp.Or(v.Row.Owner, b.Owner)
+		}
+		rights, err := s.replicaRights(ctx, acct, &b, key, row)
+		if err != nil {
+			return err
+		}
 		if row.DeleteMarker || row.RemovedMs != 0 {
-			return fn(b, row)
+			return fn(b, row, rights)
 		}
 		row.Attributes = cmp.Or(row.Attributes, &metapb.Attributes{})
-		if a := row.Attributes; !b.aclsCount() || publicACL(a.Acl) && b.Forbids().BlockPublicAcls {
+		if a := row.Attributes; !rights.Exact && (!b.aclsCount() || publicACL(a.Acl) && b.Forbids().BlockPublicAcls) {
 			a.Acl = nil
 		}
 		class := putClass(v.Row.GetAttributes())
@@ -70,7 +155,7 @@ func (s *Store) withReplica(ctx context.Context, acct Account, bucket string, v 
 		if class != storage.Standard {
 			row.Attributes.StorageClass = string(class)
 		}
-		return fn(b, row)
+		return fn(b, row, rights)
 	})
 }
 
@@ -95,8 +180,11 @@ func (s *Store) mayReplaceNull(ctx context.Context, acct Account, b Bucket, key 
 
 // replicaEncryption returns the encryption that a version from another site asks for. A version that is encrypted at
 // its source is always encrypted here.
-func replicaEncryption(acct Account, b *Bucket, v *sitepb.Version) *EncryptionInput {
+func (s *Store) replicaEncryption(acct Account, b *Bucket, v *sitepb.Version) *EncryptionInput {
 	switch enc := v.Row.GetAttributes().GetEncryption(); {
+	case enc.GetMode() == metapb.Encryption_SSE_KMS && acct.internal && v.SourceKey != "" && s.cfg.Meta.CommandVersion() >= uint32(cluster.Format4):
+		// A whole store has the keys of its peer. Their policies may depend on the context.
+		return &EncryptionInput{Mode: enc.Mode, Master: v.SourceKey, Context: enc.Context, BucketKey: &enc.BucketKey}
 	case enc.GetMode() == metapb.Encryption_SSE_KMS:
 		return &EncryptionInput{Mode: enc.Mode, Master: enc.Master}
 	case acct.internal && b.Encryption.GetMode() == metapb.Encryption_SSE_KMS:
@@ -112,7 +200,7 @@ func replicaEncryption(acct Account, b *Bucket, v *sitepb.Version) *EncryptionIn
 // after it. For a multipart object that is missing here, the result names an upload for PutReplicaPart.
 func (s *Store) PutReplica(ctx context.Context, acct Account, bucket string, v *sitepb.Version, body io.Reader) (out *sitepb.Result, err error) {
 	key := storage.Key(v.GetKey())
-	err = s.withReplica(ctx, acct, bucket, v, func(b Bucket, row *metapb.ObjectRow) error {
+	err = s.withReplica(ctx, acct, bucket, v, func(b Bucket, row *metapb.ObjectRow, rights *metapb.ReplicaRights) error {
 		if v.WithData {
 			if body == nil {
 				return errOtherBucket("replica", &b)
@@ -123,7 +211,7 @@ func (s *Store) PutReplica(ctx context.Context, acct Account, bucket string, v *
 				return err
 			}
 		}
-		res, err := s.do(ctx, acct, b, key, &metapb.RangeCommand{Op: &metapb.RangeCommand_PutReplica{PutReplica: &metapb.PutReplicaOp{Bucket: uint64(b.ID), Key: v.Key, Row: row}}})
+		res, err := s.do(ctx, acct, b, key, &metapb.RangeCommand{Op: &metapb.RangeCommand_PutReplica{PutReplica: &metapb.PutReplicaOp{Bucket: uint64(b.ID), Key: v.Key, Row: row, Rights: rights}}})
 		if out, err = replicaResult(res, err); err == nil && out.Outcome == metapb.ReplicaOutcome_REPLICA_NEEDS_DATA && v.Parts > 0 {
 			err = s.replicaUpload(ctx, acct, b, v, row, out)
 		}
@@ -136,13 +224,13 @@ func replicaResult(res *metapb.RangeResult, err error) (*sitepb.Result, error) {
 	if err != nil && res.GetReplica() != metapb.ReplicaOutcome_REPLICA_AHEAD {
 		return nil, err
 	}
-	return &sitepb.Result{Outcome: res.Replica, Error: res.Detail}, nil
+	return &sitepb.Result{Outcome: res.Replica, Error: res.Detail, ByDate: res.ByDate}, nil
 }
 
 // writeReplica stores the data of a version, and adds it to its row.
 func (s *Store) writeReplica(ctx context.Context, acct Account, b *Bucket, v *sitepb.Version, row *metapb.ObjectRow, body io.Reader) error {
 	key := storage.Key(v.Key)
-	enc, seal, err := s.encrypt(ctx, acct, b, key, replicaEncryption(acct, b, v))
+	enc, seal, err := s.encrypt(ctx, acct, b, key, s.replicaEncryption(acct, b, v))
 	if err != nil {
 		return err
 	}

@@ -3,7 +3,9 @@ package objects
 import (
 	"context"
 	"io"
+	"slices"
 
+	"cairn/cluster"
 	"cairn/cluster/rangestate"
 	"cairn/proto/metapb"
 	"cairn/proto/sitepb"
@@ -15,6 +17,21 @@ import (
 // replicaUploadsMax is how many uploads of a key are searched for an interrupted transfer.
 const replicaUploadsMax = 1000
 
+// hidesReplicaUploads reports whether the uploads of replicas do not exist for clients. Nodes of the previous release
+// would not find them either.
+func (s *Store) hidesReplicaUploads() bool {
+	return s.cfg.Meta.CommandVersion() >= uint32(cluster.Format4)
+}
+
+// receivingUpload is Reader.Upload for the uploads of replicas.
+func (s *Store) receivingUpload(r rangestate.Reader, b Bucket, key storage.Key, id storage.UploadID) (*metapb.UploadRow, error) {
+	up, err := r.Upload(b.ID, key, id)
+	if err == nil && !up.Imported && s.hidesReplicaUploads() {
+		return nil, errs.New(errs.NoSuchUpload, "replica", string(key), "")
+	}
+	return up, err
+}
+
 // replicaUpload adds the upload for a multipart object from another site to out. The upload has the nonce of the
 // version, so a later attempt finds it and continues with the missing parts.
 func (s *Store) replicaUpload(ctx context.Context, acct Account, b Bucket, v *sitepb.Version, row *metapb.ObjectRow, out *sitepb.Result) error {
@@ -23,7 +40,7 @@ func (s *Store) replicaUpload(ctx context.Context, acct Account, b Bucket, v *si
 	err := s.viewOf(ctx, b, key, func(r rangestate.Reader) error {
 		page, err := r.ListUploads(b.ID, string(key), "", "", 0, replicaUploadsMax)
 		for _, u := range page.Uploads {
-			if u.Key != key || u.Row.Nonce != id.Nonce {
+			if u.Key != key || u.Row.Nonce != id.Nonce || !u.Row.Imported && s.hidesReplicaUploads() {
 				continue
 			}
 			id.Seq, out.Parts = storage.Seq(u.Row.Seq), nil
@@ -37,14 +54,17 @@ func (s *Store) replicaUpload(ctx context.Context, acct Account, b Bucket, v *si
 	})
 	if err == nil && id.Seq == 0 {
 		var enc *metapb.Encryption
-		if enc, _, err = s.encrypt(ctx, acct, &b, key, replicaEncryption(acct, &b, v)); err != nil {
+		if enc, _, err = s.encrypt(ctx, acct, &b, key, s.replicaEncryption(acct, &b, v)); err != nil {
 			return err
 		}
 		w := s.cfg.Meta.NewWriteID()
 		var res *metapb.RangeResult
 		res, err = s.cfg.Meta.Do(ctx, b.ID, key, &metapb.RangeCommand{Op: &metapb.RangeCommand_CreateUpload{CreateUpload: &metapb.CreateUploadOp{
 			Bucket: uint64(b.ID), Key: v.Key,
-			Row: &metapb.UploadRow{Format: 1, Nonce: id.Nonce, WriteId: w[:], Owner: b.Owner, Attributes: &metapb.Attributes{StorageClass: row.Attributes.StorageClass, Encryption: enc}},
+			Row: &metapb.UploadRow{
+				Format: 1, Nonce: id.Nonce, WriteId: w[:], Owner: b.Owner, Imported: s.hidesReplicaUploads(),
+				Attributes: &metapb.Attributes{StorageClass: row.Attributes.StorageClass, Encryption: enc},
+			},
 		}}})
 		id.Seq = storage.Seq(res.GetVersionSeq())
 	}
@@ -63,7 +83,11 @@ func (s *Store) PutReplicaPart(ctx context.Context, acct Account, bucket string,
 		return errs.New(errs.InvalidArgument, "replica", "", "malformed part")
 	}
 	return s.withBucket(ctx, acct.toReplicate(nil), bucket, key, func(b Bucket) error {
-		up, err := s.readUpload(ctx, b, key, id) // as in UploadPart
+		var up *metapb.UploadRow
+		err := s.viewOf(ctx, b, key, func(r rangestate.Reader) (err error) {
+			up, err = s.receivingUpload(r, b, key, id)
+			return err
+		})
 		if err != nil {
 			return err
 		}
@@ -89,24 +113,32 @@ func (s *Store) CompleteReplica(ctx context.Context, acct Account, bucket string
 	}
 	v := in.GetVersion()
 	key := storage.Key(v.GetKey())
-	err = s.withReplica(ctx, acct, bucket, v, func(b Bucket, row *metapb.ObjectRow) error {
-		op := &metapb.CompleteUploadOp{Bucket: uint64(b.ID), Key: v.Key, UploadSeq: uint64(id.Seq), UploadNonce: id.Nonce, Replica: row}
-		err := s.viewOf(ctx, b, key, func(r rangestate.Reader) error {
-			up, err := r.Upload(b.ID, key, id)
-			if err != nil {
+	err = s.withReplica(ctx, acct, bucket, v, func(b Bucket, row *metapb.ObjectRow, rights *metapb.ReplicaRights) error {
+		op := &metapb.CompleteUploadOp{Bucket: uint64(b.ID), Key: v.Key, UploadSeq: uint64(id.Seq), UploadNonce: id.Nonce, Replica: row, ReplicaRights: rights}
+		var up *metapb.UploadRow
+		var etags []string
+		err := s.viewOf(ctx, b, key, func(r rangestate.Reader) (err error) {
+			if up, err = s.receivingUpload(r, b, key, id); err != nil {
 				return err
 			}
 			parts, _, err := r.Parts(b.ID, key, id, 0, storage.PartNumberMax)
-			op.UploadGeneration, op.Parts = up.Generation, nil
+			op.UploadGeneration, op.Parts, etags = up.Generation, nil, nil
 			for _, p := range parts {
 				op.Parts = append(op.Parts, &metapb.ManifestPart{Number: p.Number, Size: p.Size})
+				etags = append(etags, p.Etag)
 			}
 			return err
 		})
 		if err != nil {
 			return err
 		}
-		if id.Nonce != row.Nonce || len(op.Parts) != int(v.Parts) {
+		foreign := len(op.Parts) > int(v.Parts) || len(etags) == len(in.Etags) && !slices.Equal(etags, in.Etags)
+		if foreign && id.Nonce == row.Nonce { // the sender would skip these parts in every attempt
+			if err := s.abort(ctx, b, key, up); err != nil {
+				return err
+			}
+		}
+		if foreign || id.Nonce != row.Nonce || len(op.Parts) != int(v.Parts) {
 			return errs.New(errs.InvalidPart, "replica", string(key), "the upload does not have the parts of the version")
 		}
 		out, err = replicaResult(s.do(ctx, acct, b, key, &metapb.RangeCommand{Op: &metapb.RangeCommand_CompleteUpload{CompleteUpload: op}}))

@@ -5,6 +5,7 @@ import (
 	"io"
 	"math"
 
+	"cairn/cluster"
 	"cairn/cluster/rangestate"
 	"cairn/proto/metapb"
 	"cairn/storage"
@@ -82,6 +83,20 @@ func outgoingRow(v rangestate.Reader, id storage.BucketID, key storage.Key, seq 
 
 // Close releases the version's data.
 func (o *Outgoing) Close() { o.pin.Release() }
+
+// OrderByDate gives the key's versions from before format 3 the order that a destination has chosen for them. Before
+// format 4 it does nothing, and comparisons report the difference.
+func (o *Outgoing) OrderByDate(ctx context.Context) error {
+	for more := o.s.cfg.Meta.CommandVersion() >= uint32(cluster.Format4); more; {
+		op := &metapb.OrderByDateOp{Bucket: uint64(o.bucket.ID), Key: []byte(o.Key)}
+		res, err := o.s.cfg.Meta.Do(ctx, o.bucket.ID, o.Key, &metapb.RangeCommand{Op: &metapb.RangeCommand_OrderByDate{OrderByDate: op}})
+		if err != nil {
+			return err
+		}
+		more = res.More
+	}
+	return nil
+}
 
 // Parts returns the parts of a multipart object, without their data.
 func (o *Outgoing) Parts(ctx context.Context) (parts []*metapb.PartRow, err error) {

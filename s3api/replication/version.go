@@ -1,6 +1,7 @@
 package replication
 
 import (
+	"cmp"
 	"encoding/binary"
 	"slices"
 	"strings"
@@ -31,6 +32,13 @@ func Portable(row *metapb.ObjectRow) *metapb.ObjectRow {
 	s := row.GetSync()
 	if s.GetTagsAt()|s.GetAclAt()|s.GetHoldAt()|s.GetRetentionAt() != 0 {
 		out.Sync = &metapb.VersionSync{TagsAt: s.TagsAt, AclAt: s.AclAt, HoldAt: s.HoldAt, RetentionAt: s.RetentionAt}
+	}
+	if s != nil && (s.BypassAt != nil || s.RemovedAt|s.KeptAt|s.Counter != 0) {
+		out.Sync = cmp.Or(out.Sync, &metapb.VersionSync{})
+		out.Sync.BypassAt, out.Sync.RemovedAt, out.Sync.Expiry, out.Sync.KeptAt, out.Sync.Counter = s.BypassAt, s.RemovedAt, s.Expiry, s.KeptAt, s.Counter
+		if s.Counter != 0 { // sites of earlier releases know the version by this number
+			out.Seq, out.Origin = s.Counter, nil
+		}
 	}
 	if a := row.GetAttributes(); a != nil {
 		out.Attributes = &metapb.Attributes{

@@ -8,6 +8,9 @@ import (
 
 const versionsLeft = "The bucket you tried to delete is not empty. You must delete all versions in the bucket."
 
+// changesLeft is cairn's own, because AWS does not wait for replication. Most clients show nothing but this sentence.
+const changesLeft = "The bucket you tried to delete has changes that have not been replicated yet. Wait until they have arrived, or remove its replication rules."
+
 // sentences returns AWS's sentences for a code, in addition to the default message. A sentence that ends with a space
 // is the beginning of one that contains values. open means that AWS uses many sentences with the code, so that cairn's
 // own message can replace an unknown one.
@@ -16,7 +19,7 @@ func (c Code) sentences() (list []string, open bool) {
 	case AccessForbidden:
 		return []string{"CORSResponse: "}, false
 	case BucketNotEmpty:
-		return []string{versionsLeft}, false
+		return []string{versionsLeft, changesLeft}, false
 	case IncompleteBody:
 		return []string{"The request body terminated unexpectedly"}, false
 	case UserKeyMustBeSpecified:
@@ -48,6 +51,8 @@ func sentenceOf(e *errs.Error) string {
 	switch {
 	case e.Kind == errs.ObjectLocked:
 		return "Access Denied because object protected by object lock."
+	case e.Kind == errs.BucketNotEmpty && strings.HasPrefix(e.Detail, "changes of the bucket"):
+		return changesLeft
 	case e.Kind == errs.BucketNotEmpty && e.Detail != "":
 		return versionsLeft
 	case e.Kind == errs.InvalidRequest && e.Detail == "the bucket has no object lock configuration":

@@ -238,6 +238,7 @@ func (c *Core) makeLifecycle(m ranges) (*lifecycle.Worker, worker.Options) {
 		Meta: lifecycleMeta{m, c}, Plane: c.Bodies, Pins: c.Pins, Topology: c.Controller.Topology, BirthMS: c.Meta.NowMS,
 		Day: day, Time: c.Groups.Time, Youngest: c.Groups.Youngest, Rand: c.Meta.Random64, Logger: c.env.Logger,
 		Opened:     func(ctx context.Context, h *objects.Held) (rewrite.Plane, error) { return c.Objects.Opened(ctx, h) },
+		Confirm:    c.Failover.Confirmer().Confirm,
 		RoundEvery: min(time.Minute, max(day/10, 100*time.Millisecond)), RulesMax: lifecycleRulesMax,
 	}
 	if c.node != nil {

@@ -109,7 +109,9 @@ type Config struct {
 	MayRead func() bool // called after a read is registered; false while this node must not read; nil: always true
 	// Opened returns the data plane for encrypted data whose key is available, so that the data can be compressed, or
 	// stored without compression. With an error, the data is moved as it is stored. nil: this is always so.
-	Opened   func(ctx context.Context, h *objects.Held) (rewrite.Plane, error)
+	Opened func(ctx context.Context, h *objects.Held) (rewrite.Plane, error)
+	// Confirm returns an error if another site may have taken over a bucket. Then no version of it expires. nil: none can.
+	Confirm  func(ctx context.Context, bucket string) error
 	Topology func() *cluster.Topology
 	BirthMS  func() int64 // the last known range time: the birth time of chunks
 	Day      time.Duration
@@ -142,6 +144,9 @@ func (c *Config) setDefaults() {
 	}
 	if c.Youngest == nil {
 		c.Youngest = func(ms int64) int64 { return ms }
+	}
+	if c.Confirm == nil {
+		c.Confirm = func(context.Context, string) error { return nil }
 	}
 	if c.Rand == nil {
 		c.Rand = rand.Uint64

@@ -3,6 +3,7 @@ package lifecycle
 import (
 	"context"
 	"slices"
+	"sync"
 
 	"cairn/cluster"
 	"cairn/cluster/rangestate"
@@ -220,18 +221,23 @@ var errNotFinal = errs.New(errs.Unavailable, "lifecycle", "", "noncurrent versio
 func (w *Worker) isFinal() bool { return w.cfg.Topology().Format >= cluster.Format3 }
 
 // ready returns the removals that can be carried out now. The others are at the end of the page.
-func (p *page) ready() []dueEnd {
-	if p.w.isFinal() {
-		return p.due
-	}
+func (p *page) ready(ctx context.Context) []dueEnd {
+	confirm := sync.OnceValue(func() error { return p.w.cfg.Confirm(ctx, p.bucket.Name) })
 	var now, later []dueEnd
 	for _, d := range p.due {
-		if d.entry.What != metapb.ExpireEntry_NONCURRENT {
+		var why error
+		switch what := d.entry.What; {
+		case what == metapb.ExpireEntry_NONCURRENT && !p.w.isFinal():
+			why = errNotFinal
+		case what != metapb.ExpireEntry_UPLOAD: // each site has its own uploads
+			why = confirm()
+		}
+		if why == nil {
 			now = append(now, d)
 			continue
 		}
 		later = append(later, d)
-		p.w.status.waits(p.bucket, d.action, errNotFinal)
+		p.w.status.waits(p.bucket, d.action, why)
 		p.w.round.failed = true
 	}
 	p.due = append(now, later...)
@@ -241,7 +247,7 @@ func (p *page) ready() []dueEnd {
 // end carries out the removals of the page. An error means that the page must be scanned again. done includes what was
 // done before the error.
 func (p *page) end(ctx context.Context) (done int64, err error) {
-	for batch := range slices.Chunk(p.ready(), rangestate.ExpireEntriesMax) {
+	for batch := range slices.Chunk(p.ready(ctx), rangestate.ExpireEntriesMax) {
 		op := &metapb.ExpireOp{Bucket: uint64(p.bucket.ID), ConfigGeneration: p.bucket.Generation}
 		for _, d := range batch {
 			op.Entries = append(op.Entries, d.entry)

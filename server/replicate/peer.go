@@ -14,6 +14,7 @@ import (
 
 	"cairn/proto/metapb"
 	"cairn/proto/sitepb"
+	"cairn/s3api/objects"
 	"cairn/s3api/replication"
 	"cairn/server/site"
 )
@@ -56,13 +57,20 @@ func (t *transfer) small() bool { return t.v.Row.Size <= smallBytesMax && t.wire
 
 // wireVersion returns a version as the destination is to store it.
 func wireVersion(v *Version) *sitepb.Version {
-	row := replication.Portable(v.Row)
+	row, wholeStore := replication.Portable(v.Row), v.Rule.Id == objects.MirrorRule
+	out := &sitepb.Version{Key: []byte(v.Key), Row: row, Parts: v.Row.GetData().GetParts()}
+	if wholeStore {
+		row.Owner = v.Row.Owner
+	}
 	if !row.DeleteMarker && row.RemovedMs == 0 {
 		row.Attributes = cmp.Or(row.Attributes, &metapb.Attributes{})
 		a, from := row.Attributes, v.Row.GetAttributes()
 		a.StorageClass = cmp.Or(v.Rule.StorageClass, from.GetStorageClass())
 		if mode := from.GetEncryption().GetMode(); mode == metapb.Encryption_SSE_KMS {
 			a.Encryption = &metapb.Encryption{Mode: mode, Master: v.Rule.KmsKey}
+			if wholeStore && v.Rule.KmsKey == "" {
+				out.SourceKey, a.Encryption.Context, a.Encryption.BucketKey = from.Encryption.Master, from.Encryption.Context, from.Encryption.BucketKey
+			}
 		} else if mode != metapb.Encryption_NONE {
 			a.Encryption = &metapb.Encryption{Mode: metapb.Encryption_SSE_S3}
 		}
@@ -70,7 +78,7 @@ func wireVersion(v *Version) *sitepb.Version {
 			a.Acl = nil
 		}
 	}
-	return &sitepb.Version{Key: []byte(v.Key), Row: row, Parts: v.Row.GetData().GetParts()}
+	return out
 }
 
 // Send implements Destination. New small versions go with their data. All others are first offered without it, because
@@ -109,6 +117,11 @@ func (p peer) Send(ctx context.Context, src *Source, changes []*Change) (state *
 				return nil, err
 			}
 			t.Err = err
+		}
+	}
+	for _, t := range all {
+		if t.Err == nil && t.result.GetByDate() {
+			t.Err = t.v.OrderByDate(ctx)
 		}
 	}
 	return state, nil
@@ -231,8 +244,11 @@ func (p peer) sendParts(ctx context.Context, t *transfer) error {
 	if err := cmp.Or(sends.Wait(), ctx.Err()); err != nil {
 		return err
 	}
-	out := &sitepb.Result{}
-	if err := p.link.Call(ctx, &site.Call{Bucket: p.bucket, Name: sitepb.CallComplete, In: &sitepb.CompleteRequest{Version: t.wire, Upload: t.result.Upload}, Out: out}); err != nil {
+	in, out := &sitepb.CompleteRequest{Version: t.wire, Upload: t.result.Upload}, &sitepb.Result{}
+	for _, part := range parts {
+		in.Etags = append(in.Etags, part.Etag)
+	}
+	if err := p.link.Call(ctx, &site.Call{Bucket: p.bucket, Name: sitepb.CallComplete, In: in, Out: out}); err != nil {
 		return err
 	}
 	t.Err = rejection(out, false)

@@ -1,0 +1,278 @@
+package rangestate
+
+import (
+	"cmp"
+	"encoding/binary"
+	"slices"
+
+	"cairn/cluster"
+	"cairn/proto/metapb"
+	"cairn/storage"
+	"cairn/storage/errs"
+)
+
+// Versions from before format 3 have counters for numbers, and the counters of two sites are unrelated. If they would
+// put the versions of a key into the wrong order, or two at the same position, both sites give them numbers that follow
+// from their dates. The versions keep their IDs. Between sites they also keep their counters, by which a site of an
+// earlier release knows them. Keys without such a conflict stay as they are.
+
+// renumberMax is how many rows of a key one command moves.
+const renumberMax = 1000
+
+// counted reports whether the number of a version or tombstone is still a counter.
+func counted(row *metapb.ObjectRow) bool {
+	return row.Seq < uint64(storage.CounterLimit) && row.Origin == nil && dated(row) >= uint64(storage.CounterLimit)
+}
+
+func dated(row *metapb.ObjectRow) uint64 {
+	return uint64(storage.DatedNumber(storage.Seq(row.Seq), row.ModifiedMs))
+}
+
+// rank returns the number that a row has when its key is ordered by date.
+func rank(row *metapb.ObjectRow) uint64 {
+	if counted(row) {
+		return dated(row)
+	}
+	return row.Seq
+}
+
+// date gives a row that is counted the number of its date.
+func date(row *metapb.ObjectRow) {
+	id := IDOf(row)
+	syncOf(row).Counter, row.Seq = row.Seq, dated(row)
+	if !row.NullVersion {
+		row.Origin = &metapb.Origin{VersionId: id.String(), Described: true, Proof: metapb.Origin_MD5}
+	}
+}
+
+// align gives a row from another site the number that it has or needs here. It orders the key by date if the row
+// requires that, and then returns byDate.
+func (m *Machine) align(b *metapb.BucketRow, key []byte, row *metapb.ObjectRow) (byDate bool, refused *metapb.RangeResult, err error) {
+	if m.format < cluster.Format4 {
+		return false, nil, nil
+	}
+	datedThere := row.GetSync().GetCounter() != 0
+	if datedThere {
+		row.Sync.Counter = 0
+	}
+	if counted(row) {
+		moved, _, err := m.versionOrTombstone(b.Id, key, dated(row))
+		if err != nil {
+			return false, nil, err
+		}
+		have, _, err := m.versionOrTombstone(b.Id, key, row.Seq)
+		if err != nil {
+			return false, nil, err
+		}
+		byDate = datedThere || moved != nil && moved.Nonce == row.Nonce || have != nil && have.Nonce != row.Nonce
+		if have != nil && !byDate {
+			return false, nil, nil
+		}
+	}
+	if !byDate && row.RemovedMs == 0 {
+		byDate, err = m.misplaced(b.Id, key, row)
+	}
+	if !byDate || err != nil {
+		return false, nil, err
+	}
+	res, err := m.renumber(b, key)
+	switch {
+	case err != nil || !res.Ok:
+		return false, res, err
+	case res.More:
+		return false, refuse(errs.Busy, "the versions of the key are being ordered by date"), nil
+	case counted(row):
+		date(row)
+	}
+	return true, nil, nil
+}
+
+// misplaced reports whether the number of a new version would contradict the date of one of its neighbors. Of two null
+// versions only one stays, so they are no neighbors.
+func (m *Machine) misplaced(bucket uint64, key []byte, row *metapb.ObjectRow) (bool, error) {
+	rival := func(other *metapb.ObjectRow) bool { return row.NullVersion && other.GetNullVersion() }
+	older, err := m.current(bucket, key)
+	if err == nil && (older == nil || older.Seq >= row.Seq) {
+		older, err = newestBelow(m.b, bucket, key, row.Seq)
+	}
+	if err == nil && rival(older) {
+		older, err = newestBelow(m.b, bucket, key, older.Seq)
+	}
+	if err != nil || older != nil && rank(older) > rank(row) {
+		return err == nil, err
+	}
+	if !counted(row) {
+		return false, nil
+	}
+	newer, err := m.successor(bucket, key, row.Seq)
+	if err == nil && rival(newer) {
+		newer, err = m.successor(bucket, key, newer.Seq)
+	}
+	return newer != nil && rank(newer) < rank(row), err
+}
+
+// orderByDate does for a source what its destination has done to a key.
+func (m *Machine) orderByDate(op *metapb.OrderByDateOp) ([]byte, error) {
+	if detail := checkKey(op.GetBucket(), op.GetKey()); detail != "" {
+		return m.encode(refuse(errs.InvalidArgument, detail))
+	}
+	if m.format < cluster.Format4 {
+		return m.encode(refuse(errs.InvalidArgument, "the command needs a later format"))
+	}
+	if !contains(&m.bounds, op.Bucket, op.Key) {
+		return m.wrongRange(op.Bucket, op.Key)
+	}
+	b, res, err := m.live(op.Bucket)
+	switch {
+	case res != nil || err != nil:
+	case b.Versioning != metapb.Versioning_VERSIONING_ENABLED:
+		res = refuse(errs.InvalidState, "the bucket does not have versioning enabled")
+	default:
+		res, err = m.renumber(b, op.Key)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return m.encode(res)
+}
+
+// renumber moves the counted versions and tombstones of a key to the numbers of their dates. It begins with the newest,
+// so that their order is right even while the result says that there are more.
+func (m *Machine) renumber(b *metapb.BucketRow, key []byte) (*metapb.RangeResult, error) {
+	seqs, err := m.countedRows(b.Id, key)
+	if err != nil {
+		return nil, err
+	}
+	for _, seq := range seqs[:min(len(seqs), renumberMax)] {
+		row, isCurrent, err := m.versionOrTombstone(b.Id, key, seq) // the last move may have made it current
+		if err != nil {
+			return nil, err
+		}
+		if taken, _, err := m.versionOrTombstone(b.Id, key, dated(row)); taken != nil || err != nil {
+			return numberTaken(), err
+		}
+		if err := m.move(b, key, row, isCurrent); err != nil {
+			return nil, err
+		}
+	}
+	return &metapb.RangeResult{Ok: true, More: len(seqs) > renumberMax}, nil
+}
+
+// countedRows returns the numbers of the counted versions of a key, newest first, and then those of its tombstones. It
+// stops when it has more than renumberMax.
+func (m *Machine) countedRows(bucket uint64, key []byte) (seqs []uint64, err error) {
+	cur, err := m.current(bucket, key)
+	if cur != nil && counted(cur) {
+		seqs = append(seqs, cur.Seq)
+	}
+	for _, kind := range []byte{kindVersion, kindRemoved} {
+		if err != nil {
+			break
+		}
+		prefix, end := keySpan(kind, bucket, key)
+		start := binary.BigEndian.AppendUint64(slices.Clone(prefix), ^uint64(storage.CounterLimit))
+		err = m.iterate(start, end, func(raw []byte, value func() ([]byte, error)) (bool, error) {
+			var row metapb.ObjectRow
+			err := decode(raw, value, &row)
+			if err == nil && counted(&row) {
+				seqs = append(seqs, row.Seq)
+			}
+			return len(seqs) <= renumberMax, err
+		})
+	}
+	return seqs, err
+}
+
+// move gives a counted row the number of its date, together with all that names the row by its number.
+func (m *Machine) move(b *metapb.BucketRow, key []byte, row *metapb.ObjectRow, isCurrent bool) error {
+	// Its entries in the queues no longer find it. A destination that has it must also learn of its new position, but an
+	// old tombstone must not delete anything now.
+	unsent, err := m.unsent(b, key, row)
+	if err != nil {
+		return err
+	}
+	queue := unsent || row.RemovedMs == 0 && row.GetSync().GetChange() != 0
+	counter := row.Seq
+	if err := m.detach(b, key, row, isCurrent); err != nil {
+		return err
+	}
+	if date(row); queue {
+		if err := m.announce(b, key, row); err != nil {
+			return err
+		}
+	}
+	if unsent {
+		if err := m.stayBehind(b, row.Sync.Change); err != nil {
+			return err
+		}
+	}
+	if row.RemovedMs != 0 {
+		return m.store(b.Id, key, row, false)
+	}
+	row.NoncurrentMs = 0
+	if err := m.place(b, key, row); err != nil {
+		return err
+	}
+	if err := m.moveTimer(b.Id, key, counter, row.Seq); err != nil {
+		return err
+	}
+	return m.repair(b.Id, key, &metapb.RepairRow{VersionSeq: row.Seq, WriteId: row.WriteId}, row.GetData().GetChunks())
+}
+
+// stayBehind keeps the lag of a bucket's queues until the entry with this sequence is sent, which stands for an older
+// one.
+func (m *Machine) stayBehind(b *metapb.BucketRow, seq uint64) error {
+	for _, destination := range m.destinations(b) {
+		id := queueID{b.Id, destination}
+		q, err := m.queue(id)
+		if err != nil || q == nil {
+			return err
+		}
+		_, ms, err := firstEntries(m.b, m.group, id, q)
+		if err != nil {
+			return err
+		}
+		if ms != 0 {
+			q.BehindMs, q.Walked = min(cmp.Or(q.BehindMs, ms), ms), max(q.Walked, seq)
+		}
+	}
+	return nil
+}
+
+// detach takes a row out of its key. For a version, it is the reverse of place.
+func (m *Machine) detach(b *metapb.BucketRow, key []byte, row *metapb.ObjectRow, isCurrent bool) error {
+	if m.rowKey(b.Id, key, row, isCurrent); row.RemovedMs != 0 {
+		return m.del(m.key)
+	}
+	if err := m.del(m.key); err != nil {
+		return err
+	}
+	c, err := m.count(b.Id, row.GetAttributes().GetStorageClass())
+	if err != nil {
+		return err
+	}
+	countVersion(c, row, isCurrent, -1)
+	if row.NullVersion && !isCurrent {
+		if err := m.delNull(b.Id, key); err != nil {
+			return err
+		}
+	}
+	if row.NoncurrentMs != 0 {
+		return nil
+	}
+	return m.promote(b.Id, key, row.Seq)
+}
+
+func (m *Machine) moveTimer(bucket uint64, key []byte, from, to uint64) error {
+	t, err := m.timer(bucket, key, from)
+	if t == nil {
+		return err
+	}
+	m.key = appendSeqRow(m.key[:0], kindTimer, bucket, key, from)
+	if err := m.del(m.key); err != nil {
+		return err
+	}
+	t.VersionSeq = to
+	m.key = appendSeqRow(m.key[:0], kindTimer, bucket, key, to)
+	return m.put(m.key, t)
+}

@@ -1,0 +1,62 @@
+package failover
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"cairn/cluster/sysstate"
+	"cairn/proto/metapb"
+)
+
+// confirmWait limits how long the peers of a bucket are asked.
+const confirmWait = 10 * time.Second
+
+// Confirmer checks that a bucket's home is still here, before work that no client has asked for. After a forced
+// failover, operators can keep clients away from the old home, but not its lifecycle rules. It is not safe for
+// concurrent use.
+type Confirmer struct {
+	s *Service
+	// silent has the last failure of each site, so that not every bucket waits for a site that is down.
+	silent map[string]silence
+}
+
+type silence struct {
+	at  time.Time
+	err error
+}
+
+// Confirmer returns a new Confirmer.
+func (s *Service) Confirmer() *Confirmer { return &Confirmer{s, map[string]silence{}} }
+
+// Confirm exchanges the home of a bucket with all its peers, if the home is here. It returns an error if one of them
+// does not respond. If one has a higher home, the bucket gets it, and its ranges reject what was decided before.
+func (c *Confirmer) Confirm(ctx context.Context, bucket string) error {
+	ctx, cancel := context.WithTimeout(ctx, confirmWait)
+	defer cancel()
+	var b *metapb.SysBucket
+	err := c.s.cfg.Meta.Configuration(ctx, func(r sysstate.Reader) (err error) {
+		b, err = r.BucketByName(bucket)
+		return err
+	})
+	if err != nil || b.Home.GetStore() != c.s.self() {
+		return err
+	}
+	var d directory
+	d, err = c.s.cfg.Sites.List(ctx)
+	if err != nil {
+		return err
+	}
+	for _, p := range d.peers(b) {
+		if last := c.silent[p.site]; time.Since(last.at) < contactEvery {
+			return last.err
+		}
+	}
+	for _, a := range c.s.exchange(ctx, d, []*metapb.SysBucket{b}, c.s.self(), "")[0] {
+		if a.err != nil {
+			err = fmt.Errorf("no version expires until site %s responds, because it may have taken over the bucket: restore the connection, or stop replicating to it (%w)", a.site, a.err)
+			c.silent[a.site] = silence{time.Now(), err}
+		}
+	}
+	return err
+}
