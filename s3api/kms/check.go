@@ -153,7 +153,7 @@ func (c *checking) checkAliases(ctx context.Context) error {
 		return err
 	}
 	for id, m := range c.masters {
-		if m != nil && m.row.Managed && !leads[id] {
+		if m != nil && m.row.Managed && !m.row.Adopted && !leads[id] {
 			c.found(aliasKey(policy.AccountNumber(m.row.Account), strings.TrimPrefix(managedAlias, aliasPrefix)), "no alias leads to the account's own key "+m.arn+": new objects get another key")
 		}
 	}

@@ -147,7 +147,7 @@ func (s *Service) create(ctx context.Context, spec Spec, alias string) (*Key, er
 			if there = err == nil && old != nil; there || err != nil && !errs.Is(err, errs.Corrupt) { // a damaged one is replaced
 				return err
 			}
-			if err := t.put(to, &aliasRow{id, now, now}); err != nil {
+			if err := t.put(to, &aliasRow{Key: id, Created: now, Updated: now}); err != nil {
 				return err
 			}
 		}
@@ -331,6 +331,7 @@ func (s *Service) edit(ctx context.Context, id string, fn func(*masterRow) error
 		if err := fn(row); err != nil {
 			return err
 		}
+		s.touch(row)
 		return t.put(masterKey(id), row)
 	})
 }
@@ -395,6 +396,7 @@ func (s *Service) SetPolicy(ctx context.Context, id, text string, who Asker) err
 		if err != nil {
 			return err
 		}
+		s.touch(row)
 		return t.put(masterKey(id), row)
 	})
 }

@@ -130,6 +130,7 @@ type Asker struct {
 	Keys     policy.Keys      // condition keys of the request; nil: none
 	Named    string           // the key as the request names it; "": it names none
 	ViaS3    bool             // the request came to S3
+	Internal bool             // the store itself acts for the account, and no policy applies
 }
 
 // Find returns the ARN of the master key that a request or the configuration of a bucket names, if the caller is
@@ -151,8 +152,10 @@ func (s *Service) Find(ctx context.Context, who Asker, master string) (arn strin
 		return "", err
 	}
 	who.ViaS3, who.Named = true, master
-	if err := s.may(ctx, who, m); err != nil {
-		return "", err
+	if !who.Internal {
+		if err := s.may(ctx, who, m); err != nil {
+			return "", err
+		}
 	}
 	return m.arn, m.usable()
 }

@@ -54,6 +54,10 @@ type masterRow struct {
 	// Principals maps the ARNs of the users and roles in Policy to their unique IDs: see iam.Bind. An ARN without an ID
 	// matches by name.
 	Principals map[string]string `json:"principals,omitempty" since:"3"`
+	// Adopted means that the key was created for one of another store: see Adopt.
+	Adopted bool `json:"adopted,omitempty" since:"4"`
+	// Changed is when an operator or client last changed the key, here or at the primary.
+	Changed time.Time `json:"changed,omitzero" since:"4"`
 }
 
 // version is one version of a master key of this store.
@@ -75,6 +79,7 @@ type aliasRow struct {
 	Key     string    `json:"key"`
 	Created time.Time `json:"created"`
 	Updated time.Time `json:"updated"`
+	Adopted bool      `json:"adopted,omitempty" since:"4"` // the primary has this alias, and decides about it
 }
 
 // bucketRow stores a bucket key.

@@ -60,6 +60,7 @@ type Config struct {
 	Meta       *metaclient.Client
 	Objects    *objects.Store
 	Identities *iam.Service
+	Keys       Keys
 	Sites      *site.Registry
 	Region     string
 	Accounts   []iam.Account // the root account first
@@ -91,6 +92,7 @@ const (
 type Service struct {
 	cfg  Config
 	turn chan struct{} // has an element during a round
+	keys sentKeys      // guarded by turn
 
 	greeting chan struct{} // is closed when greet has ended
 	stood    atomic.Pointer[cachedStanding]
@@ -192,6 +194,8 @@ func (s *Service) dispatch(ctx context.Context, acct objects.Account, call strin
 	switch call {
 	case sitepb.CallRole:
 		return serve(ctx, message, s.serveRole)
+	case sitepb.CallKeys:
+		return serve(ctx, message, s.serveKeys)
 	case sitepb.CallJoin:
 		return serve(ctx, message, s.serveJoin)
 	case sitepb.CallItems:

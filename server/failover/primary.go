@@ -55,6 +55,7 @@ func (s *Service) round(ctx context.Context) (equal bool, problems []string, err
 	}
 	began := s.cfg.Now().UTC()
 	if role.active() {
+		s.sendKeys(ctx, role) // first, because the contact releases the objects that wait for this store's settings
 		role, equal, err = s.contact(ctx, role)
 	}
 	if !role.active() {

@@ -1,0 +1,93 @@
+package failover
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"time"
+
+	"cairn/cluster"
+	"cairn/proto/sitepb"
+	"cairn/storage/errs"
+)
+
+// Keys is the part of *kms.Service with which two stores share their KMS keys.
+type Keys interface {
+	Descriptions(ctx context.Context) (map[string][]byte, error)
+	Adopt(ctx context.Context, id string, description []byte, fromPrimary bool) error
+	DropAliases(ctx context.Context, descriptions map[string][]byte) error
+}
+
+const (
+	keysMax = 16 // of one call: a key's policy has up to 32 KiB
+	// keysAgainAfter is how often all keys are sent, because the other store may have lost them.
+	keysAgainAfter = time.Minute
+)
+
+// sentKeys contains the hashes of the descriptions that the other store has acknowledged under a role.
+type sentKeys struct {
+	role   roleRow
+	since  time.Time
+	hashes map[string]string
+}
+
+// sendKeys sends the descriptions of KMS keys that have changed. The secondary sends them too, because it may have
+// objects that the primary has yet to get. The caller must have the turn.
+//
+// An error does not fail the round: an earlier release does not know the call, and encrypts replicas with its default
+// key. A later one rejects the replicas of a key that it lacks, and status reports those.
+func (s *Service) sendKeys(ctx context.Context, role *roleRow) {
+	if s.keys.role != *role || time.Since(s.keys.since) > keysAgainAfter {
+		s.keys = sentKeys{*role, time.Now(), map[string]string{}}
+	}
+	all, err := s.cfg.Keys.Descriptions(ctx)
+	maps.DeleteFunc(all, func(id string, text []byte) bool { return s.keys.hashes[id] == string(digest(text)) })
+	for ids := range slices.Chunk(slices.Sorted(maps.Keys(all)), keysMax) {
+		in, out := &sitepb.KeysRequest{Store: s.self(), Role: role.wire()}, &sitepb.ApplyResponse{}
+		for _, id := range ids {
+			in.Keys = append(in.Keys, &sitepb.Item{Key: id, Value: all[id]})
+		}
+		if err == nil {
+			err = s.call(ctx, role.Site, sitepb.CallKeys, in, out)
+		}
+		for i, problem := range out.Problems[:min(len(out.Problems), len(ids))] {
+			if s.keys.hashes[ids[i]] = string(digest(all[ids[i]])); problem != "" {
+				s.cfg.Logger.Warn("other site rejected a KMS key", "site", role.Site, "key", ids[i], "err", printable(problem))
+			}
+		}
+	}
+	if err != nil && ctx.Err() == nil {
+		s.cfg.Logger.Debug("cannot send KMS keys to the other site, will retry", "site", role.Site, "err", err)
+	}
+}
+
+func (s *Service) serveKeys(ctx context.Context, in *sitepb.KeysRequest) (*sitepb.ApplyResponse, error) {
+	if len(in.Keys) > keysMax {
+		return nil, malformed()
+	}
+	if s.cfg.Meta.CommandVersion() < uint32(cluster.Format4) {
+		return nil, errs.New(errs.NotImplemented, operation, "", "the store cannot take KMS keys until its upgrade is final: run 'cairn cluster finalize' there")
+	}
+	role, err := s.adoptRole(ctx, in.Store, in.Role)
+	if err != nil {
+		return nil, err
+	}
+	if !role.active() || role.Peer != in.Store || role.Number != in.Role.GetNumber() {
+		return nil, refuse("the stores do not agree on their roles yet")
+	}
+	out, all := &sitepb.ApplyResponse{Problems: make([]string, len(in.Keys))}, map[string][]byte{}
+	for i, key := range in.Keys {
+		switch err := s.cfg.Keys.Adopt(ctx, key.Key, key.Value, role.follows(in.Store)); {
+		case err == nil:
+			all[key.Key] = key.Value
+		case errs.Is(err, errs.InvalidArgument), errs.Is(err, errs.Corrupt): // it must not hold up the other keys
+			out.Problems[i] = err.Error()
+		default:
+			return nil, err
+		}
+	}
+	if !role.follows(in.Store) {
+		return out, nil
+	}
+	return out, s.cfg.Keys.DropAliases(ctx, all)
+}

@@ -1,0 +1,77 @@
+package failover
+
+import (
+	"strings"
+	"testing"
+	"time"
+)
+
+func (c client) putWithKey(path, body, key string) {
+	c.Helper()
+	c.do("PUT "+path, body, "x-amz-server-side-encryption", "aws:kms", "x-amz-server-side-encryption-aws-kms-key-id", key)
+}
+
+func (s *store) createKey(alias string) (arn string) {
+	arn, _, _ = strings.Cut(s.do("keys create --alias "+alias), "\n")
+	return arn
+}
+
+func TestKMSKeyProtectsItsObjectsOnTheSecondary(t *testing.T) {
+	twoSites(t, func(w *world) {
+		w.mirrored("docs")
+		key := w.west.addUser("ann", "docs")
+		w.west.createKey("payroll")
+		w.west.root.putWithKey("docs/k", "salaries", "alias/payroll")
+		w.west.drain()
+		time.Sleep(2 * time.Second)
+		for _, s := range []*store{w.west, w.east} {
+			s.wantsCurrent("docs/k", "salaries")
+			s.as(key.AccessKey, key.SecretKey).rejects("GET docs/k", "", "AccessDenied")
+		}
+		w.west.do("keys disable alias/payroll")
+		w.east.root.gets("GET docs/k", "KMS.DisabledException")
+		w.west.do("keys enable alias/payroll")
+		w.east.root.gets("GET docs/k", "salaries")
+
+		w.west.do("replication failover --to east --yes")
+		w.east.root.putWithKey("docs/later", "bonus", "alias/payroll")
+		w.east.drain()
+		w.west.wantsCurrent("docs/later", "bonus")
+	})
+}
+
+// Neither store can take the other one's key away permanently, and the secondary decides only for itself.
+func TestKMSKeyIsDeletedOnlyByItsOwnStore(t *testing.T) {
+	twoSites(t, func(w *world) {
+		w.mirrored("docs")
+		w.west.createKey("payroll")
+		w.west.root.putWithKey("docs/k", "salaries", "alias/payroll")
+		w.west.drain()
+		w.east.do("keys disable alias/payroll")
+		time.Sleep(2 * time.Minute)
+		w.west.wantsCurrent("docs/k", "salaries")
+		w.east.root.rejects("GET docs/k", "", "KMS.DisabledException")
+
+		w.west.do("keys delete alias/payroll --yes")
+		time.Sleep(15 * time.Second)
+		w.east.do("keys enable alias/payroll")
+		w.east.root.gets("GET docs/k", "salaries")
+	})
+}
+
+func TestOldPrimaryBringsItsKMSKey(t *testing.T) {
+	twoSites(t, func(w *world) {
+		w.mirrored("docs")
+		w.west.drain()
+		w.cut()
+		arn := w.west.createKey("payroll")
+		w.west.root.putWithKey("docs/k", "salaries", "alias/payroll")
+		w.east.do("replication failover --force --yes")
+		w.heal()
+		time.Sleep(time.Minute)
+		w.east.wantsCurrent("docs/k", "salaries")
+		w.east.do("keys disable " + arn)
+		w.east.root.gets("GET docs/k", "KMS.DisabledException")
+		w.west.root.gets("GET docs/k", "KMS.DisabledException")
+	})
+}
