@@ -36,6 +36,11 @@ func rank(row *metapb.ObjectRow) uint64 {
 	return row.Seq
 }
 
+// Rank returns the number by which a version with this number and date is ordered among those of other sites.
+func Rank(seq uint64, modifiedMS int64) uint64 {
+	return rank(&metapb.ObjectRow{Seq: seq, ModifiedMs: modifiedMS})
+}
+
 // date gives a row that is counted the number of its date.
 func date(row *metapb.ObjectRow) {
 	id := IDOf(row)

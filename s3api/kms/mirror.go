@@ -25,6 +25,20 @@ func (s *Service) touch(row *masterRow) {
 	row.Changed = latest(s.cfg.Now().UTC(), row.Changed.Add(time.Millisecond))
 }
 
+// SharedID returns the ID of a key, which is the same on both stores. It returns "" for a key of alias/aws/s3: replicas
+// of earlier releases have that of their own store, which protects them equally.
+func (s *Service) SharedID(ctx context.Context, arn string) (string, error) {
+	_, id, _ := strings.Cut(arn, ":key/")
+	m, err := s.byID(ctx, id)
+	switch {
+	case Is(err, NotFound), errs.Is(err, errs.Corrupt):
+		return id, nil
+	case err != nil || m.row.Managed:
+		return "", err
+	}
+	return id, nil
+}
+
 // Descriptions returns the descriptions of all master keys by their IDs, for Adopt at another store. A key whose
 // deletion is scheduled counts as disabled: each store deletes only on the command of its own operator.
 func (s *Service) Descriptions(ctx context.Context) (map[string][]byte, error) {

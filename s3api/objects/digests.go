@@ -3,6 +3,7 @@ package objects
 import (
 	"bytes"
 	"context"
+	"errors"
 	"slices"
 
 	"golang.org/x/sync/errgroup"
@@ -75,6 +76,12 @@ func (s *Store) digests(ctx context.Context, b *Bucket, rows []*metapb.KeyedRow,
 		}
 		if detail >= sitepb.Detail_DETAIL_EXACT {
 			d.DefaultRetention = replication.DefaultRetentionHash(r.Row)
+			if arn := r.Row.GetAttributes().GetEncryption().GetMaster(); arn != "" && s.cfg.KeyID != nil {
+				var err error
+				if d.KmsKey, err = s.cfg.KeyID(ctx, arn); err != nil {
+					return nil, errors.Join(err, reads.Wait())
+				}
+			}
 		}
 		if r.Row.GetData().GetParts() > 0 {
 			reads.Go(func() (err error) {

@@ -53,6 +53,8 @@ type Config struct {
 	ManyAccesses func()
 	// StandardMD5 turns off cairn's own assembly for MD5.
 	StandardMD5 bool
+	// KeyID returns how sites name a KMS key when they compare versions: see kms.Service.SharedID. nil: they do not.
+	KeyID func(ctx context.Context, arn string) (string, error)
 }
 
 // Blocks stores what accounts, named by their canonical user IDs, forbid the public in all their buckets. *iam.Service

@@ -258,7 +258,7 @@ func Open(ctx context.Context, cfg config.Config, env Env) (*Core, error) {
 	}
 	oc := objects.Config{Meta: c.Meta, Chunks: c.Bodies, Crypt: c.Crypt, Keys: tune.Keys, Pins: c.Pins, Logger: env.Logger, Region: cfg.Region, RestoreTimes: c.restoreTime, Day: c.LifecycleDay(), StandardMD5: c.StandardCrypto()}
 	if c.foreignKeys = oc.Keys; oc.Keys == nil {
-		oc.Keys = objectKeys{c.Keys}
+		oc.Keys, oc.KeyID = objectKeys{c.Keys}, c.Keys.SharedID
 	}
 	oc.ManyAccesses = func() {
 		if h := c.Workers.Handle(accessFlusher{}.Name()); h != nil {

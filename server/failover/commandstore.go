@@ -168,7 +168,7 @@ func (c *command) planBuckets(snap *snapshot, theirs map[string]*sitepb.ItemDige
 		c.warn("Both stores have these buckets: %s. Their objects are merged, and the settings of this store replace those of site %s, including lifecycle rules.", listed(merged), c.Site)
 	}
 	if len(keyed) > 0 {
-		c.warn("KMS keys do not replicate. After a failover, writes to these buckets fail unless site %s has their key ('cairn keys export FILE'): %s.", c.Site, listed(keyed))
+		c.warn("Site %s gets the KMS keys of these buckets, but generates its own key material, even for keys in a key service that it does not have: %s.", c.Site, listed(keyed))
 	}
 	return merges, nil
 }

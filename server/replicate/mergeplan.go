@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"slices"
 
+	"cairn/cluster/rangestate"
 	"cairn/proto/metapb"
 	"cairn/proto/sitepb"
 	"cairn/s3api/replication"
@@ -147,7 +148,7 @@ func later(a, b *sitepb.Digest) bool {
 	if storage.NumberMS(storage.Seq(max(a.Seq, b.Seq))) < time2020MS { // both are from before format 3
 		return laterDate(a, b)
 	}
-	return a.Seq > b.Seq
+	return rangestate.Rank(a.Seq, a.ModifiedMs) > rangestate.Rank(b.Seq, b.ModifiedMs)
 }
 
 const time2020MS = 1_577_836_800_000

@@ -105,10 +105,16 @@ func (p peer) Compare(ctx context.Context, src *Source, page *Page) (diffs []Dif
 		if !mine.Removed && !expected(page.Rows[i]) {
 			return true
 		}
+		sync := page.Rows[i].Row.GetSync()
 		if theirs != nil {
 			excuse(mine, theirs, rule, pairs.last, page.Exact)
+			if sync.GetReplica() { // only the other site knows whether its rule has named the key here
+				theirs.KmsKey = mine.KmsKey
+			}
 		}
 		if d, differs := differenceOf(mine, theirs, rule != nil); differs {
+			// A version that was kept against an expiry overrules its tombstone.
+			d.Fixable = d.Fixable || d.Kind == status.DiffersDeleted && rule != nil && sync.GetKeptAt() != 0
 			diffs = append(diffs, d)
 		}
 		return true
@@ -150,13 +156,15 @@ func differenceOf(mine, theirs *sitepb.Digest, selected bool) (d Difference, dif
 	case mine.Removed:
 		// Also if no rule sends deletions: the sites are not equal then.
 		return difference(mine, status.DiffersNotDeleted, selected), theirs != nil && !theirs.Removed
+	case theirs != nil && mine.Nonce != theirs.Nonce: // another version, as with the counters of earlier formats
+		return differenceOf(mine, nil, selected)
 	case theirs == nil && !selected:
 		return difference(mine, status.DiffersOmitted, false), true
 	case theirs == nil:
 		return difference(mine, status.DiffersMissing, true), true
 	case theirs.Removed:
 		return difference(mine, status.DiffersDeleted, false), true
-	case mine.Nonce != theirs.Nonce || mine.NullVersion != theirs.NullVersion || !bytes.Equal(mine.Content, theirs.Content) || !bytes.Equal(mine.Parts, theirs.Parts):
+	case mine.NullVersion != theirs.NullVersion || !bytes.Equal(mine.Content, theirs.Content) || !bytes.Equal(mine.Parts, theirs.Parts):
 		return difference(mine, status.DiffersContent, false), true
 	case !bytes.Equal(mine.Properties, theirs.Properties) || !bytes.Equal(mine.DefaultRetention, theirs.DefaultRetention):
 		return difference(mine, status.DiffersProperties, selected), true

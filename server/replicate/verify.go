@@ -10,6 +10,7 @@ import (
 
 	"cairn/cluster/rangestate"
 	"cairn/proto/metapb"
+	"cairn/s3api/objects"
 	"cairn/s3api/replication"
 	"cairn/server/status"
 )
@@ -92,7 +93,7 @@ func (s *Service) verifier(ctx context.Context, bucket, destination string) (*ve
 		return nil, err
 	}
 	v := &verifier{svc: s, src: s.source(b, destination), bucket: b}
-
+	v.exact = slices.ContainsFunc(replication.RulesTo(b.Replication, destination), func(r *metapb.ReplicationRule) bool { return r.Id == objects.MirrorRule })
 	v.report.Bucket = bucket
 	v.report.Site, v.report.RemoteBucket = replication.Split(destination)
 	return v, nil

@@ -75,3 +75,24 @@ func TestOldPrimaryBringsItsKMSKey(t *testing.T) {
 		w.west.root.gets("GET docs/k", "KMS.DisabledException")
 	})
 }
+
+// The replica was made before the stores became a pair, with another key.
+func TestVerifyReportsAReplicaWithAnotherKMSKey(t *testing.T) {
+	twoSites(t, func(w *world) {
+		w.west.root.makeBucket("docs")
+		w.east.root.makeBucket("docs")
+		w.west.createKey("payroll")
+		w.west.root.putWithKey("docs/k", "salaries", "alias/payroll")
+		w.west.root.do("PUT docs?replication", "<ReplicationConfiguration><Role>arn:aws:iam::1:role/r</Role><Rule><Priority>1</Priority><Status>Enabled</Status><Filter/>"+
+			"<DeleteMarkerReplication><Status>Enabled</Status></DeleteMarkerReplication><ExistingObjectReplication><Status>Enabled</Status></ExistingObjectReplication>"+
+			"<SourceSelectionCriteria><SseKmsEncryptedObjects><Status>Enabled</Status></SseKmsEncryptedObjects></SourceSelectionCriteria>"+
+			"<Destination><Bucket>arn:aws:s3:east::docs</Bucket><EncryptionConfiguration><ReplicaKmsKeyID>"+w.east.createKey("backup")+
+			"</ReplicaKmsKeyID></EncryptionConfiguration></Destination></Rule></ReplicationConfiguration>")
+		w.west.drain()
+		w.west.do("replication verify docs", "are equal")
+		w.west.root.do("DELETE docs?replication", "")
+		w.west.do("replication mirror east --yes")
+		w.west.drain()
+		w.west.fails("replication verify docs", "access")
+	})
+}
