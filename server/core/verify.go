@@ -64,7 +64,7 @@ func (c *Core) Verify(ctx context.Context, mend bool, progress func(status.Progr
 	known.Save(true)
 	if err == nil {
 		c.found.Set(began, report.Problems)
-		err = c.Imports.Verify(ctx, report) // an import has its own alarms
+		c.Imports.Verify(ctx, report) // an import has its own alarms
 	}
 	return *report, err
 }

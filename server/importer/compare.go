@@ -402,6 +402,15 @@ func (c *comparison) compareNew(ctx context.Context, m *merge, i int, found *fin
 		}
 		replaced = writer != metapb.ImportEntry_CLIENT
 	}
+	if res == nil && e.marker && e.unfit() == "" { // before format 4, the range cannot say that it may be the copy of a marker in cairn
+		row, err := c.s.row(ctx, c.bucket, storage.Key(e.key), "")
+		if err != nil {
+			return "", "", err
+		}
+		if row != nil && row.Origin == nil {
+			return c.compareDoubtful(ctx, m.src, e, found)
+		}
+	}
 	switch {
 	case e.unfit() != "":
 		kind, why = ProblemUnsupported, e.unfit()

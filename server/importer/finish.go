@@ -95,6 +95,7 @@ func (w *work) verify(ctx context.Context) (*Report, error) {
 		return nil, err
 	}
 	return w.compareAll(ctx, w.job, func(row *bucketRow) (found *findings, err error) {
+		var keys, entries int64 // the old store's counts may still include what an earlier comparison has removed
 		for n := 1; ; n++ {
 			c := &comparison{s: w.Service, job: w.job, row: row, persist: w.persistPage, copies: last}
 			if n < comparisonsMax {
@@ -105,7 +106,8 @@ func (w *work) verify(ctx context.Context) (*Report, error) {
 			if done(); err != nil {
 				return nil, err
 			}
-			if !found.unsettled || n == comparisonsMax {
+			keys, entries = max(keys, found.keys), max(entries, found.entries)
+			if found.keys, found.entries = keys, entries; !found.unsettled || n == comparisonsMax {
 				if row.Verified = &found.Verified; found.listed.Versions > 0 {
 					row.Listed = found.listed
 				}

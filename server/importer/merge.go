@@ -223,9 +223,8 @@ func (m *merge) rowOf(e *entry) *metapb.ObjectRow {
 	}
 	write := m.s.cfg.Meta.NewWriteID()
 	row.WriteId = write[:]
-	class := storage.StorageClass(e.class)
-	tier := m.src.product == carry.MinIO && class != storage.ReducedRedundancy // a remote tier can have any name, even GLACIER
-	if class != storage.Standard && class != "" && class.Supported() && !tier {
+	// MinIO lists the name of a remote tier, which can be GLACIER although it serves the version.
+	if class := storage.StorageClass(e.class); class != storage.Standard && class.Supported() && m.src.product != carry.MinIO {
 		row.Attributes = &metapb.Attributes{StorageClass: e.class}
 	}
 	return row

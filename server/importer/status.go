@@ -166,18 +166,18 @@ const KindNotImported = "not imported"
 
 // Verify adds the versions that only the old store has to the report of 'cairn verify'. They are a problem while that
 // store does not respond: it may have been turned off before a backup from during the import was restored.
-func (s *Service) Verify(ctx context.Context, report *status.Report) error {
-	j, err := get[job](ctx, s, jobKey)
-	if err != nil || j == nil || j.Phase.Ended() {
-		return err
-	}
+func (s *Service) Verify(ctx context.Context, report *status.Report) {
 	now, err := s.Status(ctx)
+	if errs.Is(err, errs.NotFound) || err == nil && now.Phase.Ended() {
+		return
+	}
 	if err != nil {
-		return err
+		report.Notes = append(report.Notes, "cannot check whether an import still needs its old store: "+err.Error())
+		return
 	}
 	i := slices.IndexFunc(now.Buckets, func(b BucketStatus) bool { return b.Left.Versions > 0 || !b.Indexed })
 	if report.Importing = i >= 0; !report.Importing {
-		return nil
+		return
 	}
 	limited, cancel := context.WithTimeout(ctx, lookTimeout)
 	defer cancel()
@@ -185,13 +185,12 @@ func (s *Service) Verify(ctx context.Context, report *status.Report) error {
 	if err == nil {
 		err = src.reach(limited, now.Buckets[i].Name)
 	}
-	text := fmt.Sprintf("the import from %s is not complete, and only that store has the data of some versions (found so far: %d)", j.Endpoint, now.Left.Versions)
+	text := fmt.Sprintf("the import from %s is not complete, and only that store has the data of some versions (found so far: %d)", now.Endpoint, now.Left.Versions)
 	if err == nil {
 		report.Notes = append(report.Notes, text+". See 'cairn import status'")
-		return nil
+		return
 	}
 	if report.Found++; len(report.Problems) < status.ProblemsMax {
 		report.Problems = append(report.Problems, status.Problem{Kind: KindNotImported, Detail: fmt.Sprintf("%s. They cannot be read now: %s. Start the old store again", text, explain(err))})
 	}
-	return ctx.Err()
 }

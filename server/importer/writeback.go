@@ -161,6 +161,8 @@ func (s *Service) mayCover(ctx context.Context, src *source, b *objects.Bucket, 
 	earlier := e.modifiedMS-src.skewMS.Load() <= row.ModifiedMs
 	switch res := m.results[0]; {
 	case res.GetImported() == metapb.ImportOutcome_IMPORT_KNOWN, res.GetImported() == metapb.ImportOutcome_IMPORT_ADDED:
+	case res.GetImported() == metapb.ImportOutcome_IMPORT_NEEDS_WRITER, res.GetImported() == metapb.ImportOutcome_IMPORT_STALE:
+		return plain.ErrChanged
 	case res.GetImported() == metapb.ImportOutcome_IMPORT_DOUBTFUL && row.Origin == nil: // its metadata has no room for the mark
 	case earlier && (e.id != "" || res == nil): // it stays as a version, or the range cannot check it
 	default:

@@ -102,10 +102,6 @@ func TestCountsOfMinIO(t *testing.T) {
 		count := func(objects int) {
 			usage.Store(fmt.Sprintf(`{"lastUpdate":%q,"bucketsUsageInfo":{"plain":{"objectsCount":%d}}}`, time.Now().Format(time.RFC3339), objects))
 		}
-		asMinIO := rewriting(func(_ *http.Request, h http.Header, body []byte) []byte {
-			h.Set("Server", "MinIO")
-			return body
-		})
 		w.old.intercept(func(rw http.ResponseWriter, r *http.Request, next http.Handler) {
 			if r.URL.Path == "/minio/admin/v3/datausageinfo" {
 				fmt.Fprint(rw, usage.Load())
@@ -218,5 +214,43 @@ func TestMarkersListedApart(t *testing.T) {
 		w.finish(importer.FinishOptions{}, importer.Finished)
 		w.new.delete("history/k", last)
 		w.new.want("history/k", "", absent)
+	})
+}
+
+// asMinIO is the fault of a store that says that it is MinIO.
+func asMinIO(w http.ResponseWriter, r *http.Request, next http.Handler) {
+	rewriting(func(_ *http.Request, h http.Header, body []byte) []byte {
+		h.Set("Server", "MinIO")
+		return body
+	})(w, r, next)
+}
+
+// TestListingThatEndsEarly imports from a store that, like MinIO without its cache, reports the end of a listing after
+// a marker unless that asks for a new listing.
+func TestListingThatEndsEarly(t *testing.T) {
+	tier.Integration(t)
+	bubble.Test(t, func(t *testing.T) {
+		w := newWorld(t, 62, 1)
+		w.old.makeBucket("plain", unversioned)
+		for i := range 40 {
+			w.old.put(fmt.Sprintf("plain/%02d", i), nil)
+		}
+		w.old.intercept(func(rw http.ResponseWriter, r *http.Request, next http.Handler) {
+			q := r.URL.Query()
+			switch key, fresh := strings.CutSuffix(q.Get("key-marker"), "[minio_cache:v2,return:]"); {
+			case isPass(r):
+				<-r.Context().Done()
+			case fresh:
+				q.Set("key-marker", key)
+				_, doc, _ := w.old.once("GET", "plain", q.Encode(), nil)
+				_, _ = rw.Write(doc)
+			case key != "":
+				fmt.Fprint(rw, "<ListVersionsResult/>")
+			default:
+				asMinIO(rw, r, next)
+			}
+		})
+		w.start(func(o *importer.Options) { o.NoUsers = true })
+		same(t, "objects", lines(w.new.list("plain", false, "", 5)), lines(w.old.list("plain", false, "", 5)))
 	})
 }

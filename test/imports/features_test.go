@@ -182,3 +182,39 @@ func TestChangesReachSecondSite(t *testing.T) {
 		same(t, "the old store", w.old.view("locked"), want)
 	})
 }
+
+// TestTierNamedGlacier checks that the name of MinIO's remote tier does not archive its objects.
+func TestTierNamedGlacier(t *testing.T) {
+	tier.Integration(t)
+	bubble.Test(t, func(t *testing.T) {
+		w := newWorld(t, 64, 1)
+		w.old.makeBucket("plain", unversioned)
+		w.old.put("plain/k", []byte("data"))
+		w.old.intercept(rewriting(func(_ *http.Request, h http.Header, body []byte) []byte {
+			h.Set("Server", "MinIO")
+			return bytes.ReplaceAll(body, []byte(">STANDARD<"), []byte(">GLACIER<"))
+		}))
+		w.start(func(o *importer.Options) { o.NoUsers = true })
+		w.finish(importer.FinishOptions{}, importer.Finished)
+		w.new.want("plain/k", "", "data")
+	})
+}
+
+// TestPlanReadsAnObject checks that the plan notices a store that lists objects and does not return them.
+func TestPlanReadsAnObject(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		w := newWorld(t, 65, 1)
+		w.old.makeBucket("plain", unversioned)
+		w.old.put("plain/k", []byte("data"))
+		w.old.intercept(func(rw http.ResponseWriter, r *http.Request, next http.Handler) {
+			if r.URL.Path == "/plain/k" {
+				rw.WriteHeader(http.StatusForbidden)
+				return
+			}
+			next.ServeHTTP(rw, r)
+		})
+		plan, err := w.new.core().Imports.Plan(t.Context(), options(), nil)
+		must(t, err)
+		wantProblems(t, plan.Problems, "unreadable plain/k")
+	})
+}

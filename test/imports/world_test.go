@@ -49,19 +49,24 @@ type fault func(w http.ResponseWriter, r *http.Request, next http.Handler)
 func newWorld(t *testing.T, seed uint64, nodes int) *world { return newSkewedWorld(t, seed, nodes, 0) }
 
 // newSkewedWorld is newWorld with an old store whose clock is ahead.
-func newSkewedWorld(t *testing.T, seed uint64, nodes int, ahead time.Duration) *world {
+func newSkewedWorld(t *testing.T, seed uint64, nodes int, ahead time.Duration, tune ...func(*core.Tuning)) *world {
 	sim := netsim.New(seed)
 	network := netsim.NewNetwork(sim)
 	t.Cleanup(sim.Close)
-	return &world{t, newPlace(t, "old", network, seed, 1, ahead), newPlace(t, "new", network, seed+1, nodes, 0), network}
+	return &world{t, newPlace(t, "old", network, seed, 1, ahead), newPlace(t, "new", network, seed+1, nodes, 0, tune...), network}
 }
 
-func newPlace(t *testing.T, name string, network *netsim.Network, seed uint64, nodes int, ahead time.Duration) *place {
+func newPlace(t *testing.T, name string, network *netsim.Network, seed uint64, nodes int, ahead time.Duration, tune ...func(*core.Tuning)) *place {
 	p := &place{handlers: map[*core.Core]http.Handler{}}
 	host := network.Host(netsim.Place{Node: cluster.NodeID(name), Zone: cluster.Zone(name)})
 	p.cluster = cores.New(cores.Options{
 		Zones: nodes, NodesPerZone: 1, Seed: seed, Workers: name == "new", Plaintext: true, Log: os.Getenv("CAIRN_LOG") != "",
 		Env: func(env *core.Env) { env.DialSite = host.Dial }, Ahead: func(string) time.Duration { return ahead },
+		Tune: func(t *core.Tuning) {
+			for _, change := range tune {
+				change(t)
+			}
+		},
 	})
 	listener, err := host.Listen(name + ":9000")
 	must(t, err)

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"cairn/server/importer"
+	"cairn/storage"
 	"cairn/test/bubble"
 	"cairn/test/tier"
 )
@@ -166,5 +167,29 @@ func TestStoreThatRedatesVersions(t *testing.T) {
 			w.new.want(path, "", "new")
 			w.old.want(path, "", "new")
 		}
+	})
+}
+
+// TestWriteThatARestoreHasLost checks that the report names a key for which the old store has the copy of a later write
+// than cairn knows, as after the restore of a backup.
+func TestWriteThatARestoreHasLost(t *testing.T) {
+	tier.Integration(t)
+	bubble.Test(t, func(t *testing.T) {
+		w := newWorld(t, 66, 1)
+		w.old.makeBucket("plain", unversioned)
+		w.start()
+		w.switched()
+		w.new.put("plain/k", []byte("before the backup"))
+		time.Sleep(time.Minute)
+		mark := w.old.metadataOf("plain/k")
+		text, hash, _ := strings.Cut(mark[1], "-")
+		id, err := storage.ParseVersionID(text)
+		must(t, err)
+		id.Seq, id.Nonce = id.Seq+1, id.Nonce+1
+		w.old.put("plain/k", []byte("after the backup"), mark[0], id.String()+"-"+hash)
+		w.new.tag("plain/k", "", "sends the key")
+		time.Sleep(time.Minute)
+		w.finish(importer.FinishOptions{}, importer.Blocked, "differs plain/k")
+		w.old.want("plain/k", "", "after the backup")
 	})
 }
