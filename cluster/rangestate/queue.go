@@ -116,7 +116,7 @@ func (m *Machine) changed(b *metapb.BucketRow, key []byte, row *metapb.ObjectRow
 	for _, destination := range m.destinations(b) {
 		rule := replication.RuleFor(b.Replication, destination, key, row)
 		omitted := rule == nil || row.GetSync().GetReplica() && !rule.GetReplicaChanges()
-		if omitted && m.format < cluster.Format4 || !omitted && rule.WriteBack && row.Origin != nil && !update {
+		if omitted && m.format < cluster.Format4 || !omitted && rule.WriteBack && row.Origin != nil && row.RemovedMs == 0 && !update {
 			continue
 		}
 		id := queueID{b.Id, destination}

@@ -238,7 +238,7 @@ func (p *scan) seeRows(ctx context.Context, m *merge) error {
 		}
 		// The last key may have a million older versions, which belong to later pages.
 		for i, r := range rows {
-			if o := r.Row.Origin; o == nil || string(r.Key) != last.key {
+			if o := r.Row.Origin; o == nil || r.Row.RemovedMs != 0 || string(r.Key) != last.key {
 				continue
 			} else if _, listed := m.index[[2]string{last.key, o.VersionId}]; o.VersionId == last.id {
 				rows, more = rows[:i+1], false
