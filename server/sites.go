@@ -51,6 +51,11 @@ func (s *Server) PutSite(ctx context.Context, name string, spec *admin.SiteSpec)
 		return status.SiteTest{}, errs.New(errs.InvalidState, "site", name, "the site exists: add --replace to change it")
 	}
 	test, err := s.testSite(ctx, &at, spec.Bucket)
+	if err != nil && old >= 0 && at.CA == "" && all[old].CA != "" && all[old].Endpoint == at.Endpoint { // new keys for the same site
+		at.CA = all[old].CA
+		test, err = s.testSite(ctx, &at, spec.Bucket)
+		test.Notes = append(test.Notes, "The site keeps the certificate authority with which it was registered")
+	}
 	if err != nil {
 		return test, err
 	}
@@ -58,7 +63,11 @@ func (s *Server) PutSite(ctx context.Context, name string, spec *admin.SiteSpec)
 		test.Notes = append(test.Notes, fmt.Sprintf("The site is in region %s, not %s: cairn uses %[1]s", at.Region, spec.Region))
 	}
 	if old >= 0 && all[old].Store != "" && all[old].Store != at.Store {
-		test.Notes = append(test.Notes, fmt.Sprintf("The site was store %s before. cairn sends the new store all versions that it lacks", all[old].Store))
+		next := "cairn sends the new store all versions that it lacks"
+		if homes, err := s.core.Failover.Troubles(ctx); err == nil && homes.Mirror != nil && homes.Mirror.Site == name {
+			next = "To fill the new store, make sure that this one is the primary, and run 'cairn replication mirror " + name + "'"
+		}
+		test.Notes = append(test.Notes, fmt.Sprintf("The site was store %s before. %s", all[old].Store, next))
 	}
 	return test, s.core.Sites.Put(ctx, at, spec.Replace)
 }

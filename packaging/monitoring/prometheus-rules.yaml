@@ -260,6 +260,13 @@ groups:
         annotations:
           summary: "The store does not replicate completely with site {{ $labels.subject }}"
           action: "'cairn status' shows what to do"
+      - alert: CairnReplicationRestored
+        expr: max by (job, subject) (cairn_condition{condition="replication-restored"}) > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "The restored store waits for another site"
+          action: "'cairn replication status' says why. Start the other site or, if it is lost, run 'cairn replication failover --force' here"
       - alert: CairnReplicationMoving
         expr: max by (job, subject) (cairn_condition{condition="replication-moving"}) > 0
         for: 5m

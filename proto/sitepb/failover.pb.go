@@ -206,6 +206,7 @@ type HomeState struct {
 	Home          *metapb.BucketHome `protobuf:"bytes,2,opt,name=home,proto3" json:"home,omitempty"` // in force in all ranges before the next two fields were read
 	Drained       bool               `protobuf:"varint,3,opt,name=drained,proto3" json:"drained,omitempty"`
 	CompleteMs    int64              `protobuf:"varint,4,opt,name=complete_ms,json=completeMs,proto3" json:"complete_ms,omitempty"` // every change that was acknowledged before this time has arrived; 0: unknown
+	Marks         []string           `protobuf:"bytes,100,rep,name=marks,proto3" json:"marks,omitempty"`                            // of the destination, to which these two refer: see BucketState
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -266,6 +267,13 @@ func (x *HomeState) GetCompleteMs() int64 {
 		return x.CompleteMs
 	}
 	return 0
+}
+
+func (x *HomeState) GetMarks() []string {
+	if x != nil {
+		return x.Marks
+	}
+	return nil
 }
 
 // Role names the primary of two stores. Roles are ordered like homes.
@@ -1091,13 +1099,14 @@ const file_proto_sitepb_failover_proto_rawDesc = "" +
 	"\x04home\x18\x03 \x01(\v2\x19.cairn.meta.v1.BucketHomeR\x04home\"Y\n" +
 	"\rHomesResponse\x12\x14\n" +
 	"\x05store\x18\x01 \x01(\tR\x05store\x122\n" +
-	"\abuckets\x18\x02 \x03(\v2\x18.cairn.site.v1.HomeStateR\abuckets\"\x8d\x01\n" +
+	"\abuckets\x18\x02 \x03(\v2\x18.cairn.site.v1.HomeStateR\abuckets\"\xa3\x01\n" +
 	"\tHomeState\x12\x16\n" +
 	"\x06member\x18\x01 \x01(\bR\x06member\x12-\n" +
 	"\x04home\x18\x02 \x01(\v2\x19.cairn.meta.v1.BucketHomeR\x04home\x12\x18\n" +
 	"\adrained\x18\x03 \x01(\bR\adrained\x12\x1f\n" +
 	"\vcomplete_ms\x18\x04 \x01(\x03R\n" +
-	"completeMs\"X\n" +
+	"completeMs\x12\x14\n" +
+	"\x05marks\x18d \x03(\tR\x05marks\"X\n" +
 	"\x04Role\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x04R\x06number\x12\x18\n" +
 	"\aprimary\x18\x02 \x01(\tR\aprimary\x12\x1e\n" +

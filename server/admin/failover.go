@@ -56,6 +56,11 @@ func (h *handler) failover(r *http.Request) (_ any, err error) {
 			return nil, errs.New(errs.InvalidArgument, "", "", "allow-differences must be true or false")
 		}
 	}
+	if q.Has("force") {
+		if in.Force, err = strconv.ParseBool(q.Get("force")); err != nil {
+			return nil, errs.New(errs.InvalidArgument, "", "", "force must be true or false")
+		}
+	}
 	if q.Has("wait") {
 		if in.Wait, err = time.ParseDuration(q.Get("wait")); err != nil {
 			return nil, errs.New(errs.InvalidArgument, "", "", "wait must be a duration like 5m")
@@ -79,6 +84,9 @@ func (c *Client) Failover(ctx context.Context, in status.Failover) (out status.F
 	q := url.Values{"action": {in.Action}, "bucket": {in.Bucket}, "site": {in.Site}, "versioning": {strconv.FormatBool(in.Versioning)}, "wait": {in.Wait.String()}}
 	if in.AllowDifferences {
 		q.Set("allow-differences", "true")
+	}
+	if in.Force {
+		q.Set("force", "true")
 	}
 	err = c.askJSON(ctx, method, failoverPath(in.Action)+"?"+q.Encode(), nil, &out)
 	return out, err

@@ -43,6 +43,12 @@ func ofReplication() []Row {
 		Title: "The store does not replicate completely with site %s",
 		find:  mirrorProblem,
 	}, {
+		Name: "replication-restored", Severity: status.Critical, After: time.Minute,
+		When:  "the store was restored, and accepts no writes to replicated buckets until another site responds",
+		Title: "The restored store waits for another site",
+		Do:    "'cairn replication status' says why. Start the other site or, if it is lost, run 'cairn replication failover --force' here",
+		find:  func(v *View) []found { return one(v.Status.Failover != nil && v.Status.Failover.Closed != "") },
+	}, {
 		Name: "replication-moving", Severity: status.Critical, After: 5 * time.Minute,
 		When:  "a failover has not finished, so no site accepts writes",
 		Title: "A failover has stopped writes",

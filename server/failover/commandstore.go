@@ -20,15 +20,11 @@ import (
 func (c *command) mirror(ctx context.Context) error {
 	to := c.sites.store(c.Site)
 	role, _, err := c.role(ctx)
-	switch {
-	case err != nil:
+	if err == nil {
+		err = c.mayMirror(ctx, role)
+	}
+	if err != nil {
 		return err
-	case role.follows(role.Peer):
-		return refuse("this store is the secondary of site %s: run the command there, or see 'cairn replication failover --help'", role.Site)
-	case role.active() && role.Peer != to:
-		return refuse("this store is the primary of site %s, and can have only one secondary: run 'cairn replication mirror --stop' first", role.Site)
-	case role.Moving:
-		return refuse("a failover is in progress: repeat it, or run 'cairn replication failover --cancel'")
 	}
 	there, err := c.join(ctx, c.Site, &sitepb.JoinRequest{})
 	if err != nil {
@@ -40,6 +36,9 @@ func (c *command) mirror(ctx context.Context) error {
 	}
 	snap, err := c.snapshot(ctx)
 	if err != nil {
+		return err
+	}
+	if err := c.checkDirection(snap, theirs); err != nil {
 		return err
 	}
 	c.Versioning = c.Versioning || role.active() && role.Versioning

@@ -63,6 +63,10 @@ func (s *Service) exchange(ctx context.Context, d directory, buckets []*metapb.S
 				if err == nil && (out.Store != d.store(at) || len(out.Buckets) != len(some)) {
 					err = otherStore(at)
 				}
+				var life string
+				if err == nil {
+					_, life, err = s.meet(ctx, contactWith{})
+				}
 				_ = each(some, func(i int, o offer) error { // errors are those of the answers
 					if o.err = err; err == nil && sysstate.CompareHomes(out.Buckets[i].Home, o.b.Home) > 0 {
 						_, o.err = s.adopt(ctx, d, o.b.Name, out.Buckets[i].Home)
@@ -70,6 +74,9 @@ func (s *Service) exchange(ctx context.Context, d directory, buckets []*metapb.S
 					if o.err == nil && reply.GetYields() && out.Buckets[i].GetHome().GetStore() == o.store && sysstate.CompareHomes(out.Buckets[i].Home, o.b.Home) >= 0 {
 						s.cfg.Logger.Warn("taking over as the home from a site that has gone back in time", "bucket", o.b.Name, "site", at)
 						o.err = s.force(ctx, d, []*metapb.SysBucket{o.b})
+					}
+					if o.err == nil && to == s.self() {
+						o.err = s.discount(ctx, o.b, out.Buckets[i], life)
 					}
 					if o.err == nil {
 						o.HomeState = out.Buckets[i]
@@ -81,6 +88,19 @@ func (s *Service) exchange(ctx context.Context, d directory, buckets []*metapb.S
 	}
 	calls.Wait()
 	return answers
+}
+
+// discount removes what a peer claims about its queues to a bucket if it has not noticed yet that the bucket may have
+// lost versions. life is that of this store.
+func (s *Service) discount(ctx context.Context, b *metapb.SysBucket, theirs *sitepb.HomeState, life string) error {
+	if len(theirs.Marks) == 0 {
+		return nil
+	}
+	state, err := s.cfg.Objects.ReplicaState(ctx, objects.Internal(b.Owner), b.Name, []*sitepb.Need{{}})
+	if err == nil && !slices.Equal(theirs.Marks, []string{markInLife(state.Mark, life)}) {
+		theirs.Drained, theirs.CompleteMs = false, 0
+	}
+	return err
 }
 
 func (s *Service) serveHomes(ctx context.Context, acct objects.Account, in *sitepb.HomesRequest) (*sitepb.HomesResponse, error) {
@@ -118,7 +138,10 @@ func (s *Service) serveHomes(ctx context.Context, acct objects.Account, in *site
 		}
 		q := queues.to(d, b, in.To)
 		state.Member, state.Home, state.Drained = true, b.Home, st.closed() == "" && (q == nil || q.Drained())
-		if q != nil && !q.Paused && !q.CompleteUntil.IsZero() {
+		if q == nil || q.Paused {
+			continue
+		}
+		if state.Marks = q.Marks; !q.CompleteUntil.IsZero() {
 			state.CompleteMs = q.CompleteUntil.UnixMilli()
 		}
 	}

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 	"time"
 
@@ -203,10 +202,18 @@ func (s *Service) Acknowledge(ctx context.Context, acct objects.Account, bucket,
 		return nil, err
 	}
 	mine, life, err := s.meet(ctx, contactWith{store: store, theirs: f, changes: carriesChanges(call)})
-	if life != "" && state != nil {
-		state.Mark = fmt.Sprintf("%s-%s", state.Mark, life)
+	if state != nil {
+		state.Mark = markInLife(state.Mark, life)
 	}
 	return mine, err
+}
+
+// markInLife returns the mark that a bucket has in a life of this store.
+func markInLife(mark, life string) string {
+	if life == "" {
+		return mark
+	}
+	return mark + "-" + life
 }
 
 // trusted returns the store that a fence names, or "" if the caller may not speak for it. Its word can make this store
@@ -250,13 +257,17 @@ func (s *Service) Serve(ctx context.Context, acct objects.Account, call string, 
 	}
 	// This comes first, so that a store knows that it is behind before the call gives it a role or a home.
 	c := contactWith{store: f.Store}
-	if store, err := s.trusted(ctx, acct, "", f); err != nil {
-		return nil, err
-	} else if store != "" {
-		c.theirs = f
-	}
-	if len(c.store) > idBytesMax {
+	var homes sitepb.HomesRequest
+	if len(c.store) > idBytesMax || call == sitepb.CallHomes && (homes.UnmarshalVT(message) != nil || len(homes.Buckets) > offersMax) {
 		return nil, malformed()
+	}
+	for _, offer := range append([]*sitepb.HomeOffer{{}}, homes.Buckets...) {
+		if store, err := s.trusted(ctx, acct, offer.Bucket, f); unlessDeleted(err) != nil {
+			return nil, err
+		} else if store != "" {
+			c.theirs = f
+			break
+		}
 	}
 	mine, _, err := s.meet(ctx, c)
 	if err != nil {

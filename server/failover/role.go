@@ -94,7 +94,7 @@ func (s *Service) changeRole(ctx context.Context, fn func(*roleRow) error) (role
 		if err := fn(role); err != nil || *role == before {
 			return err
 		}
-		if !before.active() {
+		if !before.active() || before.Peer != role.Peer {
 			*state = stateRow{Ticket: state.Ticket}
 		}
 		state.Ticket, state.Synced = state.Ticket+1, 0
@@ -164,7 +164,7 @@ func (s *Service) meetPeer(ctx context.Context, role *roleRow, sent push) (meeti
 	case err != nil:
 		return meeting{}, err
 	case out.Store != role.Peer:
-		return meeting{}, s.replaced(role)
+		return meeting{}, s.replaced(ctx, role)
 	case out.Role == nil:
 		return meeting{}, refuse("site %s does not replicate with this store: run 'cairn replication mirror %s' on the primary, or 'cairn replication mirror --stop' here", role.Site, role.Site)
 	}
@@ -179,12 +179,15 @@ func (s *Service) meetPeer(ctx context.Context, role *roleRow, sent push) (meeti
 }
 
 // replaced returns the error for a site whose endpoint leads to another store than the peer.
-func (s *Service) replaced(role *roleRow) error {
-	first := ""
+func (s *Service) replaced(ctx context.Context, role *roleRow) error {
+	next := "run 'cairn replication mirror " + role.Site + "' here"
 	if role.Primary != s.self() {
-		first = "run 'cairn replication failover --force' here, "
+		next = "run 'cairn replication failover --force' and then 'cairn replication mirror " + role.Site + "' here"
 	}
-	return fmt.Errorf("site %s is another store now. If the old one is lost, %sregister the new one with --replace, and run 'cairn replication mirror %[1]s'. Otherwise, correct the endpoint", role.Site, first)
+	if d, err := s.cfg.Sites.List(ctx); err == nil && directory(d).store(role.Site) == role.Peer {
+		next = "register it with --replace, and " + next
+	}
+	return fmt.Errorf("site %s is another store now: to fill it with the data of this one, %s. If the old store still exists, correct the endpoint instead", role.Site, next)
 }
 
 func (s *Service) serveRole(ctx context.Context, in *sitepb.RoleRequest) (*sitepb.RoleResponse, error) {

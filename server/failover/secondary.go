@@ -49,7 +49,7 @@ func (s *Service) serveJoin(ctx context.Context, in *sitepb.JoinRequest) (*sitep
 	role, err := s.changeRole(ctx, func(r *roleRow) error {
 		switch {
 		case r.active() && !r.follows(in.Store):
-			return refuse("it already replicates as a whole with its site %s: run 'cairn replication mirror --stop' there first", r.Site)
+			return refuse("it already replicates as a whole with its site %s. To replace that site with this store, run 'cairn replication mirror %[1]s' there. To discard its users, run 'cairn replication mirror --stop' there first", r.Site)
 		case in.Role == nil:
 		case in.Role.Primary != in.Store || in.Role.Number > numberMax || !r.below(in.Role):
 			return malformed()

@@ -200,6 +200,15 @@ func (s *Service) Closed(ctx context.Context) (string, error) {
 	return st.closed(), nil
 }
 
+// closedStatus returns status.Homes.Closed.
+func (s *Service) closedStatus(ctx context.Context) (string, error) {
+	st, err := s.standing(ctx)
+	if err != nil {
+		return "", err
+	}
+	return st.closed(), nil
+}
+
 // greet asks the peers once after the start of this node.
 func (s *Service) greet(ctx context.Context) {
 	defer close(s.greeting)
@@ -279,7 +288,7 @@ func (s *Service) resolve(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	shared, err := s.askHomes(ctx)
+	shared, err := s.askHomes(ctx, len(asked.Behind) > 0)
 	if err != nil {
 		return err
 	}
@@ -299,7 +308,9 @@ func (s *Service) resolve(ctx context.Context) error {
 
 // askHomes exchanges the homes that are here, and returns the stores that may share one that is still here. It fails
 // unless one site that shares it has responded for each. So a site that only keeps a copy does not count.
-func (s *Service) askHomes(ctx context.Context) (shared map[string]bool, err error) {
+//
+// A store that is behind asks about all buckets, because a home may have moved here in the time that it has lost.
+func (s *Service) askHomes(ctx context.Context, behind bool) (shared map[string]bool, err error) {
 	d, err := s.cfg.Sites.List(ctx)
 	if err != nil {
 		return nil, err
@@ -308,7 +319,7 @@ func (s *Service) askHomes(ctx context.Context) (shared map[string]bool, err err
 	if err != nil {
 		return nil, err
 	}
-	buckets = slices.DeleteFunc(buckets, func(b *metapb.SysBucket) bool { return b.Home.GetStore() != s.self() })
+	buckets = slices.DeleteFunc(buckets, func(b *metapb.SysBucket) bool { return !behind && b.Home.GetStore() != s.self() })
 	shared = map[string]bool{}
 	for i, answers := range s.exchange(ctx, d, buckets, s.self(), "") {
 		home, heard := buckets[i].Home, originOf(buckets[i]) != ""
@@ -318,11 +329,12 @@ func (s *Service) askHomes(ctx context.Context) (shared map[string]bool, err err
 				home = a.Home
 			}
 		}
-		if !heard && failed != nil {
+		here := home.GetStore() == s.self()
+		if here && !heard && failed != nil {
 			return nil, failed
 		}
 		for _, a := range answers {
-			shared[a.store] = shared[a.store] || home.Store == s.self() && (a.err != nil || a.Member)
+			shared[a.store] = shared[a.store] || a.err != nil || here && a.Member
 		}
 	}
 	return shared, nil
@@ -357,11 +369,11 @@ func (s *Service) takeOver(ctx context.Context, role *roleRow) (*roleRow, error)
 // store's doubts. It accepts the loss of another site's changes only if the store knows of them, and the plan says so.
 func (c *command) overrule(ctx context.Context) error {
 	st, err := c.present(ctx)
-	if err != nil || c.Action != status.FailoverForce && (c.Action != status.FailoverMirror || st.role.active()) {
+	if err != nil || c.Action != status.FailoverForce && (c.Action != status.FailoverMirror || st.role.active() && st.role.Peer == c.sites.store(c.Site)) {
 		return err
 	}
 	whole := c.Bucket == ""
-	known := st.role.active() && (st.Diverged || slices.Contains(st.Behind, st.role.Peer))
+	known := c.Action == status.FailoverForce && st.role.active() && (st.Diverged || slices.Contains(st.Behind, st.role.Peer))
 	switch {
 	case known && !whole && st.closed() != "":
 		return refuse("%s", st.closed())
@@ -376,9 +388,9 @@ func (c *command) overrule(ctx context.Context) error {
 			now.Era = now.era
 			now.Behind = slices.DeleteFunc(now.Behind, func(store string) bool { return slices.Contains(st.Behind, store) })
 			switch {
-			case known && whole:
+			case known && whole, c.Action == status.FailoverMirror:
 				now.Alone, now.Diverged = "", false
-			case c.Action == status.FailoverForce && !known:
+			case !known:
 				now.Alone = forced
 			}
 		}); err != nil {

@@ -41,7 +41,10 @@ func (s *Service) Status(ctx context.Context, bucket string) (out status.Homes, 
 		out.Homes = append(out.Homes, h)
 	}
 	slices.SortFunc(out.Homes, func(a, b status.Home) int { return strings.Compare(a.Bucket, b.Bucket) })
-	out.Mirror, err = s.mirrorStatus(ctx, buckets)
+	if out.Mirror, err = s.mirrorStatus(ctx, buckets); err != nil {
+		return out, err
+	}
+	out.Closed, err = s.closedStatus(ctx)
 	return out, err
 }
 
@@ -61,7 +64,10 @@ func (s *Service) Troubles(ctx context.Context) (out status.Homes, err error) {
 	}); err != nil {
 		return out, err
 	}
-	out.Mirror, err = s.mirrorStatus(ctx, nil)
+	if out.Mirror, err = s.mirrorStatus(ctx, nil); err != nil {
+		return out, err
+	}
+	out.Closed, err = s.closedStatus(ctx)
 	return out, err
 }
 

@@ -129,6 +129,9 @@ func summary(b *metapb.SysBucket, destination string, queues []*metapb.QueueStat
 	oldest, backfill := nowMS, false
 	for _, q := range queues {
 		row := q.Row
+		if row.Mark != "" && !slices.Contains(r.Marks, row.Mark) {
+			r.Marks = append(r.Marks, row.Mark)
+		}
 		r.Pending, r.Failed, r.PendingBytes = r.Pending+row.Waiting, r.Failed+row.Failed, r.PendingBytes+row.Bytes
 		r.Sent, r.SentBytes, r.Overflows = r.Sent+row.Sent, r.SentBytes+row.SentBytes, r.Overflows+row.Overflows
 		r.Omitted += row.Omitted

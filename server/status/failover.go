@@ -29,6 +29,7 @@ type Mirror struct {
 type Homes struct {
 	Homes  []Home  `json:"homes"`
 	Mirror *Mirror `json:"mirror,omitempty"`
+	Closed string  `json:"closed,omitempty"` // why the homes that are here accept no writes: the store was restored
 }
 
 // Actions of a Failover. Those that take a bucket apply to the whole store without one, except for the first two.
@@ -47,6 +48,7 @@ type Failover struct {
 	Action, Bucket, Site string
 	Versioning           bool          // for FailoverMirror: enable it on all present and future buckets
 	AllowDifferences     bool          // for FailoverMove: do not compare the sites, and do not wait for changes that have failed
+	Force                bool          // for FailoverMirror: although this store is empty and the site is in use
 	Plan                 bool          // change nothing
 	Wait                 time.Duration // for other sites; 0: one minute
 }

@@ -26,6 +26,9 @@ func (h *Homes) Print(w io.Writer) {
 	if h.Mirror != nil {
 		h.Mirror.print(w)
 	}
+	if h.Closed != "" && (h.Mirror == nil || h.Mirror.Error != h.Closed) {
+		fmt.Fprintf(w, "! Writes are stopped, because %s.\n", h.Closed)
+	}
 	if len(h.Homes) == 0 {
 		return
 	}

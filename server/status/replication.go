@@ -36,6 +36,8 @@ type Replication struct {
 	ErrorSince time.Time            `json:"error_since,omitzero"`
 	Failures   []ReplicationFailure `json:"failures,omitempty"` // the first ones
 
+	Marks []string `json:"-"` // of the destination, as the queues know it: see sitepb.BucketState
+
 	Homeless   bool                   `json:"homeless,omitempty"`   // the bucket has no home site, so several sites may accept its writes
 	At         time.Time              `json:"at"`                   // when the queues were read
 	Comparison *ReplicationComparison `json:"comparison,omitempty"` // the last one

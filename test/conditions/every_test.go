@@ -22,13 +22,14 @@ import (
 // unadvised are the conditions without a state in advisedStates, with the reason.
 func unadvised() map[string]string {
 	return map[string]string{
-		"class-short":       "it needs a store of an earlier release: TestOneCommandProtectsStoresOfFormat3 follows its advice",
-		"old-key-shares":    "it ends with the condition drive-failing: TestOldSharesAreReportedWhileADriveIsDown",
-		"drive-rolled-back": "it ends without a command: TestRolledBackDriveCatchesUp",
-		"node-cloned":       "it ends without a command: TestCloneIsReported",
-		"crypto-fault":      "it needs a faulty processor: TestFailedSelfTestIsReported simulates one",
-		"down":              "TestInstall in test/dist follows its advice with systemd",
-		"replication-store": "TestMirrorPlanAndConsent in test/failover follows its advice", "replication-moving": "TestInterruptedMove in test/failover follows its advice",
+		"class-short":          "it needs a store of an earlier release: TestOneCommandProtectsStoresOfFormat3 follows its advice",
+		"old-key-shares":       "it ends with the condition drive-failing: TestOldSharesAreReportedWhileADriveIsDown",
+		"drive-rolled-back":    "it ends without a command: TestRolledBackDriveCatchesUp",
+		"node-cloned":          "it ends without a command: TestCloneIsReported",
+		"crypto-fault":         "it needs a faulty processor: TestFailedSelfTestIsReported simulates one",
+		"down":                 "TestInstall in test/dist follows its advice with systemd",
+		"replication-restored": "TestRestoredPrimaryWaitsForItsSecondary in test/failover follows its advice",
+		"replication-store":    "TestMirrorPlanAndConsent in test/failover follows its advice", "replication-moving": "TestInterruptedMove in test/failover follows its advice",
 	}
 }
 

@@ -30,6 +30,7 @@ import (
 //	# on east                 the following commands go to that store
 //	# west fails              its process is killed
 //	# west returns            it is started again
+//	# west is replaced        an empty store with other credentials takes its address
 //	COMMAND  # prints: TEXT   a line of the command's output begins with TEXT
 //	COMMAND  # fails: TEXT    the command fails, and its output contains TEXT
 func TestReplicationAsTold(t *testing.T) {
@@ -50,9 +51,17 @@ func TestReplicationAsTold(t *testing.T) {
 		script += string(m[1])
 	}
 	dir, stores := t.TempDir(), map[string]*process{"west": start(t), "east": start(t)}
+	describe := func(name string) {
+		p := stores[name]
+		env := fmt.Sprintf("export AWS_ACCESS_KEY_ID='%s' AWS_SECRET_ACCESS_KEY='%s' AWS_ENDPOINT_URL=%s CAIRN_DATA_DIR='%s' CAIRN_ADMIN_LISTEN=%s\n", p.access, p.secret, p.url(), p.data, p.admin)
+		if err := os.WriteFile(filepath.Join(dir, name+".env"), []byte(env), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
 	for name, p := range stores {
+		describe(name)
 		script = strings.ReplaceAll(script, "--endpoint https://s3."+name+".example.com", behindTLS(t, p, filepath.Join(dir, name+".pem")))
-		script = strings.ReplaceAll(script, "# on "+name+"\n", fmt.Sprintf("export AWS_ACCESS_KEY_ID='%s' AWS_SECRET_ACCESS_KEY='%s' AWS_ENDPOINT_URL=%s CAIRN_DATA_DIR='%s' CAIRN_ADMIN_LISTEN=%s\n", p.access, p.secret, p.url(), p.data, p.admin))
+		script = strings.ReplaceAll(script, "# on "+name+"\n", ". ./"+name+".env\n")
 	}
 	if m := regexp.MustCompile(`(?m)^.*(--endpoint\S* https://s3\.|^# on ).*$`).FindString(script); m != "" {
 		t.Fatalf("this is neither west nor east: %s", m)
@@ -63,7 +72,7 @@ func TestReplicationAsTold(t *testing.T) {
 	}
 	script = prints.ReplaceAllString(script, `{ $1; } | tee said; grep -q -e '^$2' said`)
 	script = regexp.MustCompile(`(?m)^([^#\n]+?) +# fails: ([^'\n]+)$`).ReplaceAllString(script, `if { $1; } 2>&1 | tee said; then exit 1; fi; grep -qF -e '$2' said`)
-	script = regexp.MustCompile(`(?m)^# (west|east) (fails|returns)$`).ReplaceAllString(script, `echo '@@ $1 $2'; read -r`)
+	script = regexp.MustCompile(`(?m)^# (west|east) (?:is )?(fails|returns|replaced)$`).ReplaceAllString(script, `echo '@@ $1 $2'; read -r`)
 
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
 	defer cancel()
@@ -85,10 +94,16 @@ func TestReplicationAsTold(t *testing.T) {
 	for lines := bufio.NewScanner(output); lines.Scan(); {
 		fmt.Fprintln(&said, lines.Text())
 		if words := strings.Fields(lines.Text()); len(words) == 3 && words[0] == "@@" {
-			if p := stores[words[1]]; words[2] == "fails" {
+			switch p := stores[words[1]]; words[2] {
+			case "fails":
 				p.kill()
-			} else {
+			case "returns":
 				p.start()
+			default:
+				p.kill()
+				p.data = filepath.Join(t.TempDir(), "data")
+				p.start()
+				describe(words[1])
 			}
 			fmt.Fprintln(proceed)
 		}

@@ -1,9 +1,12 @@
 package failover
 
 import (
+	"encoding/json"
 	"testing"
 	"time"
 
+	"cairn/server/config"
+	"cairn/server/status"
 	"cairn/test/tier"
 	"cairn/test/wait"
 )
@@ -255,6 +258,7 @@ func TestRestoredPrimaryWaitsForItsSecondary(t *testing.T) {
 		w.west.root.rejects("PUT docs?policy", publicPolicy, advice)
 		w.west.fails("user add ann --read-write --bucket docs", advice)
 		w.west.do("replication status", "was restored")
+		w.west.condition("replication-restored", true)
 		w.west.restart()
 		w.west.root.rejects("PUT docs/k", "", advice)
 		w.west.do("replication failover --force --yes", "was restored")
@@ -310,4 +314,70 @@ func TestPrimaryLearnsOfItsLossLate(t *testing.T) {
 			})
 		})
 	}
+}
+
+// The home has moved here after the snapshot, and the sites have no root credentials of each other. The delay decides
+// which call comes first.
+func TestRevertedSiteDoesNotResumeALaterHome(t *testing.T) {
+	tier.Integration(t)
+	t.Parallel()
+	for _, delay := range []time.Duration{0, 3 * time.Second, 6 * time.Second, 9 * time.Second} {
+		t.Run(delay.String(), func(t *testing.T) { revertBehindLaterHome(t, delay) })
+	}
+}
+
+func revertBehindLaterHome(t *testing.T, delay time.Duration) {
+	twoSites(t, func(w *world) {
+		for _, s := range []*store{w.west, w.east} {
+			s.root.makeBucket("docs")
+			s.root.do("PUT docs?policy", `{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Principal":{"AWS":"`+config.AccountID("other")+`"},
+				"Action":["s3:ReplicateObject","s3:ReplicateTags","s3:ReplicateDelete","s3:ListBucketVersions"],"Resource":["arn:aws:s3:::docs","arn:aws:s3:::docs/*"]}]}`)
+		}
+		w.west.register(w.east, w.east.other())
+		w.east.register(w.west, w.west.other())
+		w.west.do("replication add docs east")
+		w.east.do("replication add docs west")
+		w.west.do("replication home docs --here --yes")
+		revert := w.east.snapshot()
+		w.west.do("replication failover docs --to east --yes")
+		must(w.T, w.east.root.lock(string(make([]byte, 900<<10))))
+		w.east.drain()
+		w.west.register(w.east, w.east.other(), "--limit 20KiB/s") // the lock returns slowly
+		w.east.halt()
+		time.Sleep(delay)
+		revert()
+		for end := time.Now().Add(25 * time.Second); time.Now().Before(end); time.Sleep(250 * time.Millisecond) {
+			if w.east.root.lock("second holder") == nil {
+				w.Fatal("If-None-Match has succeeded twice")
+			}
+		}
+		w.west.root.do("PUT docs/k", "")
+		w.west.drain()
+	})
+}
+
+// The plan of a forced failover must not count on writes that the restore has removed.
+func TestRestoredSecondaryKnowsWhatItLacks(t *testing.T) {
+	goingBack(t, func(w *world, save func(*store) func()) {
+		w.mirrored("docs")
+		goBack := save(w.east)
+		time.Sleep(time.Second)
+		written := time.Now()
+		w.west.root.do("PUT docs/k", string(make([]byte, 600<<10)))
+		w.west.drain()
+		w.west.register(w.east, w.east.root, "--limit 20KiB/s")
+		for n := range 3 { // the link returns at different moments of the sites' periods
+			w.cut()
+			goBack()
+			time.Sleep(time.Duration(20+3*n) * time.Second)
+			w.heal()
+			time.Sleep(15 * time.Second)
+			var homes status.Homes
+			must(w.T, json.Unmarshal([]byte(w.east.do("replication home --json")), &homes))
+			if _, err := w.east.root.try("HEAD docs/k", ""); err != nil && homes.Homes[0].CompleteUntil.After(written) {
+				w.Fatalf("the secondary lacks a write of %s, and claims to have all until %s", written, homes.Homes[0].CompleteUntil)
+			}
+			w.west.drain()
+		}
+	})
 }

@@ -9,6 +9,7 @@ import (
 	"os"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -41,6 +42,7 @@ type place struct {
 	*testing.T
 	name    string
 	cluster *netcluster.Cluster
+	ahead   atomic.Int64 // how far its clocks are ahead, in nanoseconds
 
 	mu       sync.Mutex
 	handlers map[*core.Core]http.Handler
@@ -64,7 +66,7 @@ func newPlace(t *testing.T, name string, network *netsim.Network, seed uint64, n
 	host := network.Host(netsim.Place{Node: cluster.NodeID(name), Zone: cluster.Zone(name)})
 	p.cluster = cores.New(cores.Options{
 		Zones: nodes, NodesPerZone: 1, Seed: seed, Workers: true, Plaintext: true, Log: os.Getenv("CAIRN_LOG") != "",
-		Env: func(env *core.Env) { env.DialSite = host.Dial },
+		Env: func(env *core.Env) { env.DialSite = host.Dial }, Ahead: func(string) time.Duration { return time.Duration(p.ahead.Load()) },
 	})
 	listener, err := host.Listen(name + ":9000")
 	p.must(err)

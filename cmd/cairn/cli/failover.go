@@ -191,6 +191,7 @@ type mirrorCmd struct {
 	Site          string `arg:"" optional:"" name:"site" help:"The site that becomes the secondary."`
 	Versioning    bool   `name:"enable-versioning" help:"Enable versioning on all present and future buckets. Without versioning, a bucket does not replicate."`
 	Stop          bool   `name:"stop" help:"Make both stores independent again. Run it on either one."`
+	Force         bool   `name:"force" help:"Replace the users of the site although this store is empty."`
 }
 
 // Help is shown under the usage line.
@@ -199,7 +200,7 @@ func (mirrorCmd) Help() string {
 }
 
 func (m *mirrorCmd) request() status.Failover {
-	return status.Failover{Site: m.Site, Versioning: m.Versioning, Action: action(map[string]bool{status.FailoverMirror: m.Site != "" || m.Versioning && m.Stop, status.FailoverStop: m.Stop})}
+	return status.Failover{Site: m.Site, Versioning: m.Versioning, Force: m.Force, Action: action(map[string]bool{status.FailoverMirror: m.Site != "" || m.Versioning && m.Stop, status.FailoverStop: m.Stop})}
 }
 
 func (m *mirrorCmd) removal() string { return m.confirmed(m.request()) }

@@ -72,7 +72,11 @@ func (a *siteAddCmd) Run(ctx context.Context, d Deps) error {
 		return printJSON(d.Stdout, test)
 	}
 	test.Print(d.Stdout)
-	_, err = fmt.Fprintf(d.Stdout, "registered site %s: to replicate a bucket to it, run 'cairn replication add BUCKET %[1]s'\n", a.Name)
+	next := fmt.Sprintf("to replicate a bucket to it, run 'cairn replication add BUCKET %s'", a.Name)
+	if a.Replace {
+		next = "'cairn replication status' shows what replicates to it"
+	}
+	_, err = fmt.Fprintf(d.Stdout, "registered site %s: %s\n", a.Name, next)
 	return err
 }
 
