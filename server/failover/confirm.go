@@ -58,5 +58,8 @@ func (c *Confirmer) Confirm(ctx context.Context, bucket string) error {
 			c.silent[a.site] = silence{time.Now(), err}
 		}
 	}
-	return err
+	if err != nil {
+		return err
+	}
+	return c.s.MayWrite(ctx) // the peers may have shown that this store has gone back in time
 }

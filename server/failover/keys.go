@@ -29,6 +29,8 @@ type sentKeys struct {
 	role   roleRow
 	since  time.Time
 	hashes map[string]string
+	// stamped contains the hashes for which this process has issued a stamp. A repetition is no change.
+	stamped map[string]string
 }
 
 // sendKeys sends the descriptions of KMS keys that have changed. The secondary sends them too, because it may have
@@ -38,10 +40,13 @@ type sentKeys struct {
 // key. A later one rejects the replicas of a key that it lacks, and status reports those.
 func (s *Service) sendKeys(ctx context.Context, role *roleRow) {
 	if s.keys.role != *role || time.Since(s.keys.since) > keysAgainAfter {
-		s.keys = sentKeys{*role, time.Now(), map[string]string{}}
+		s.keys = sentKeys{*role, time.Now(), map[string]string{}, s.keys.stamped}
 	}
 	all, err := s.cfg.Keys.Descriptions(ctx)
 	maps.DeleteFunc(all, func(id string, text []byte) bool { return s.keys.hashes[id] == string(digest(text)) })
+	if err == nil && len(all) > 0 && role.Primary == s.self() {
+		err = s.fenceKeys(ctx, role, all)
+	}
 	for ids := range slices.Chunk(slices.Sorted(maps.Keys(all)), keysMax) {
 		in, out := &sitepb.KeysRequest{Store: s.self(), Role: role.wire()}, &sitepb.ApplyResponse{}
 		for _, id := range ids {
@@ -59,6 +64,27 @@ func (s *Service) sendKeys(ctx context.Context, role *roleRow) {
 	if err != nil && ctx.Err() == nil {
 		s.cfg.Logger.Debug("cannot send KMS keys to the other site, will retry", "site", role.Site, "err", err)
 	}
+}
+
+// fenceKeys returns nil if the primary may send descriptions of keys. One that has gone back in time must learn that
+// first, or it would enable keys again that were disabled since.
+func (s *Service) fenceKeys(ctx context.Context, role *roleRow, descriptions map[string][]byte) error {
+	if err := s.call(ctx, role.Site, sitepb.CallHomes, &sitepb.HomesRequest{Store: s.self()}, &sitepb.HomesResponse{}); err != nil {
+		return err
+	}
+	if err := s.mayLead(ctx); err != nil {
+		return err
+	}
+	stamped := map[string]string{}
+	maps.Copy(stamped, s.keys.stamped)
+	for id, text := range descriptions {
+		stamped[id] = string(digest(text))
+	}
+	_, _, err := s.meet(ctx, contactWith{changes: !maps.Equal(stamped, s.keys.stamped)})
+	if err == nil {
+		s.keys.stamped = stamped
+	}
+	return err
 }
 
 func (s *Service) serveKeys(ctx context.Context, in *sitepb.KeysRequest) (*sitepb.ApplyResponse, error) {

@@ -101,10 +101,8 @@ func (s *Service) releaseAll(ctx context.Context) error {
 
 // lead is the primary's part of a round. equal is the result of its contact.
 func (s *Service) lead(ctx context.Context, role *roleRow, equal bool) (_ bool, problems []string, err error) {
-	if st, err := s.present(ctx); err != nil {
+	if err := s.mayLead(ctx); err != nil {
 		return false, nil, err
-	} else if st.apart() != "" {
-		return false, nil, refuse("%s", st.apart())
 	}
 	buckets, err := s.buckets(ctx)
 	if err != nil {

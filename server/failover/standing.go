@@ -200,6 +200,15 @@ func (s *Service) Closed(ctx context.Context) (string, error) {
 	return st.closed(), nil
 }
 
+// mayLead returns InvalidState if the primary must not send its settings, because the secondary may have later ones.
+func (s *Service) mayLead(ctx context.Context) error {
+	st, err := s.present(ctx)
+	if err == nil && st.apart() != "" {
+		return refuse("%s", st.apart())
+	}
+	return err
+}
+
 // closedStatus returns status.Homes.Closed.
 func (s *Service) closedStatus(ctx context.Context) (string, error) {
 	st, err := s.standing(ctx)

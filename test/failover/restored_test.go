@@ -381,3 +381,46 @@ func TestRestoredSecondaryKnowsWhatItLacks(t *testing.T) {
 		}
 	})
 }
+
+func TestRestoredPrimaryEnablesNoKMSKey(t *testing.T) {
+	goingBack(t, func(w *world, save func(*store) func()) {
+		w.mirrored("docs")
+		w.west.createKey("payroll")
+		w.west.root.putWithKey("docs/k", "salaries", "alias/payroll")
+		w.west.drain()
+		time.Sleep(5 * time.Second)
+		goBack := save(w.west)
+		w.west.do("keys disable alias/payroll")
+		w.east.root.gets("GET docs/k", "KMS.DisabledException")
+		w.cut()
+		goBack()
+		time.Sleep(10 * time.Second)
+		w.heal()
+		for range 60 {
+			time.Sleep(time.Second)
+			w.east.root.rejects("GET docs/k", "", "KMS.DisabledException")
+		}
+		w.west.root.rejects("GET docs/k", "", "KMS.DisabledException")
+	})
+}
+
+// The version that the restored primary takes for noncurrent has become current again.
+func TestRestoredPrimaryExpiresNothing(t *testing.T) {
+	goingBack(t, func(w *world, save func(*store) func()) {
+		w.shortenDays()
+		w.mirrored("docs")
+		w.west.root.do("PUT docs?lifecycle", lifecycleRule(expireNoncurrent(3)))
+		w.west.root.do("PUT docs/k", "good")
+		w.west.root.do("PUT docs/k", "bad")
+		w.west.drain()
+		goBack := save(w.west)
+		w.west.root.do("DELETE docs/k?versionId="+w.west.root.ids("docs", "k")[0], "")
+		w.west.drain()
+		w.west.halt()
+		time.Sleep(5 * lifecycleDay)
+		goBack()
+		time.Sleep(4 * lifecycleDay)
+		w.east.wantsCurrent("docs/k", "good")
+		w.west.wantsCurrent("docs/k", "good")
+	})
+}
