@@ -3,7 +3,6 @@ package controller
 import (
 	"context"
 	"fmt"
-	"slices"
 	"time"
 
 	"cairn/cluster"
@@ -21,7 +20,7 @@ import (
 // worthless, but its shards are as good as ever, and may be the last copies. So it is readmitted: its metadata is set
 // aside, its groups create new replicas, and resync compares all its shards with the other drives.
 
-// rollbackShown is how long DriveStatus mentions a rollback.
+// rollbackShown is how long DriveStatus mentions a rollback of a drive that has caught up.
 const rollbackShown = 24 * time.Hour
 
 // readmitImage brings an old image back into use. why says how it was recognized. current reports whether t is the
@@ -139,13 +138,21 @@ func (c *Controller) recordRollback(ctx context.Context, s *slot, d *drive.Drive
 // still lacks shards, or its zone lacks replicas.
 func (c *Controller) recentRollback(t *cluster.Topology, id storage.DriveID) (at time.Time, catchingUp bool) {
 	ms := t.Drives[id].RolledBackMS
-	if at = time.UnixMilli(ms); ms == 0 || c.cfg.Groups.Now().Sub(at) > rollbackShown {
+	if ms == 0 {
 		return time.Time{}, false
 	}
+	at = time.UnixMilli(ms)
+	recent := c.cfg.Groups.Now().Sub(at) <= rollbackShown
 	for _, pg := range t.PGs {
-		if i := slices.Index(pg.Drives, id); i >= 0 && pg.DirtySince[i] == 1 && pg.Previous[i].IsZero() {
-			return at, true
+		for i, since := range pg.DirtySince { // as the command ReadmitImage has set it
+			moves := !pg.Previous[i].IsZero()
+			if !moves && since == 1 && pg.Drives[i] == id || recent && moves && since == 2 && (pg.Drives[i] == id || pg.Previous[i] == id) {
+				return at, true
+			}
 		}
+	}
+	if !recent {
+		return time.Time{}, false
 	}
 	v := c.replicaView(t, func(id storage.DriveID) bool { return plan.IsUp(t, id) })
 	for _, g := range t.Groups {

@@ -42,6 +42,9 @@ func (t *tx) readmitImage(op *metapb.ReadmitImageOp) error {
 			// A drive that a position is leaving is the source of what the new one still lacks.
 			if sameDrive(pg.Drives[i], d.Id) || sameDrive(pg.Previous[i], d.Id) {
 				pg.DirtySince[i], hit = 1, true
+				if len(pg.Previous[i]) > 0 {
+					pg.DirtySince[i] = 2 // during a move, 1 would say that the two drives together have all shards
+				}
 			}
 		}
 		if hit {
