@@ -43,6 +43,7 @@ type driveStore struct {
 	installs sync.Mutex    // held during an install, so that the rows of two groups never end up in the same place
 	starts   starts
 	kept     map[cluster.ReplicaID]point // the logs in the latest copy that was set aside; protected by the host's lock
+	keptIn   string                      // the entry with that copy; protected likewise
 
 	checkpoints checkpoints
 

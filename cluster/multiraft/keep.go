@@ -72,10 +72,17 @@ func (h *Host) SetAside(id cluster.ReplicaID) error {
 // the host's lock.
 func (ds *driveStore) copyAside(id cluster.ReplicaID) error {
 	ends, err := ds.logEnds()
-	if end, copied := ds.kept[id]; err != nil || copied && end == ends[id] {
+	if err != nil {
 		return err
 	}
 	fs, entry := ds.d.FS, aside.Name(aside.Outdated, ds.h.cfg.Now())
+	stillThere := func() error { // an operator may have freed it
+		_, err := fs.Stat(ds.path(ds.keptIn))
+		return err
+	}
+	if end, copied := ds.kept[id]; copied && end == ends[id] && ds.call(stillThere) == nil {
+		return nil
+	}
 	err = ds.call(func() error { return fs.RemoveAll(ds.path(copyDir)) }) // of an attempt that was interrupted
 	if err == nil {
 		err = ds.state.Checkpoint(ds.path(copyDir, "state")) // first, because a state must not be ahead of its log
@@ -92,7 +99,7 @@ func (ds *driveStore) copyAside(id cluster.ReplicaID) error {
 	if err != nil {
 		return errs.Wrap(errs.DriveFailed, "multiraft.keep", string(id), err)
 	}
-	ds.kept = ends
+	ds.kept, ds.keptIn = ends, entry
 	ds.h.driveLogger(ds.d).Warn("metadata set aside before a replica is removed", "replica", id, "directory", ds.path(entry))
 	return nil
 }

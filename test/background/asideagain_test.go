@@ -1,0 +1,33 @@
+package background
+
+import (
+	"testing"
+
+	"cairn/cluster"
+	"cairn/storage/aside"
+)
+
+// A copy that the operator has freed must not count as set aside.
+func TestAFreedCopyIsSetAsideAgain(t *testing.T) {
+	withPair(t, func(s *few) {
+		var id cluster.ReplicaID
+		var dir string
+		for _, g := range s.Groups.Status() {
+			if g.Group == cluster.FirstRange {
+				id, dir = g.Replicas[0].ID, s.Controller.Folder(s.Controller.Topology().Drives[g.Replicas[0].Drive])
+			}
+		}
+		for round := range 3 {
+			if err := s.Groups.SetAside(id); err != nil {
+				s.Fatal(err)
+			}
+			entries, _ := aside.List(s.fs, dir)
+			if len(entries) != 1 {
+				s.Fatalf("round %d: SetAside has succeeded, but the drive has %d entries, want 1", round, len(entries))
+			}
+			if err := s.FreeAside(s.Context(), "", entries[0].Path); err != nil {
+				s.Fatal(err)
+			}
+		}
+	})
+}
