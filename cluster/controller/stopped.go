@@ -14,6 +14,7 @@ import (
 	"cairn/cluster/multiraft"
 	"cairn/cluster/sysstate"
 	"cairn/storage"
+	"cairn/storage/aside"
 	"cairn/storage/drive"
 	"cairn/storage/errs"
 	"cairn/storage/vfsx"
@@ -32,6 +33,7 @@ type Stopped struct {
 	locks []io.Closer
 
 	rejected, images []Found // see Rejected and Images
+	witnesses        []Found // drives without replicas, which are closed so that they do not reject the images
 }
 
 // OpenStopped opens the remains of a store. It changes no more than a start of the metadata plane does. Errors:
@@ -96,7 +98,7 @@ func (s *Stopped) open() error {
 	}
 	s.rejected = slices.Concat(held, slices.DeleteFunc(slices.Clone(open), func(f Found) bool { return !s.isRejected(f) }))
 	if s.readTopology() != nil {
-		if err := s.openImages(); err != nil {
+		if err := s.openImages(open); err != nil {
 			return err
 		}
 		open = append(open, held...)
@@ -109,7 +111,7 @@ func (s *Stopped) open() error {
 	}
 	advice := "only a backup has its data"
 	if len(s.rejected) > 0 {
-		advice = fmt.Sprintf("other drives reject the old images in %s. To continue with these images, disconnect the drives that were not put back, and repeat the command", strings.Join(s.Rejected(), ", "))
+		advice = fmt.Sprintf("other drives reject the old images in %s. To continue with these images, disconnect the drives with metadata that were not put back, and repeat the command", strings.Join(s.Rejected(), ", "))
 	}
 	return errs.Newf(errs.Unavailable, "recover", s.cfg.DataDir, "no replica of the system group is left on the remaining drives (%v): %s", err, advice)
 }
@@ -134,8 +136,16 @@ func (s *Stopped) isHeldImage(f Found) bool {
 func (s *Stopped) isRejected(f Found) bool { return s.Host.Rejected(f.Identity.DriveID) != nil }
 
 // openImages opens the old images, because nothing newer is left. They may still reject each other.
-func (s *Stopped) openImages() error {
-	for _, f := range s.rejected {
+func (s *Stopped) openImages(open []Found) error {
+	if len(s.rejected) == 0 {
+		return nil
+	}
+	for _, f := range open {
+		if !s.cfg.isPair() && !s.isRejected(f) && !s.Host.HasReplicas(f.Identity.DriveID) {
+			s.witnesses = append(s.witnesses, f)
+		}
+	}
+	for _, f := range slices.Concat(s.rejected, s.witnesses) {
 		<-s.Host.DropDrive(f.Identity.DriveID)
 	}
 	all := s.rejected
@@ -177,15 +187,29 @@ func (s *Stopped) AcceptImages() error {
 			s.reg.find(f.Identity.DriveID).Starts, held = f.Identity.Starts, true
 		}
 		if len(s.cfg.Slots) > 2 { // a pair stores no refusal, and its next start must still notice which image is older
-			if err := s.Host.AcceptRollback(f.Identity.DriveID); err != nil {
+			if err := s.Host.AdoptImage(f.Identity.DriveID); err != nil {
 				return err
 			}
 		}
 	}
-	if !held {
-		return nil
+	if err := s.resetWitnesses(); err != nil || !held {
+		return err
 	}
 	return s.writeRegistry()
+}
+
+// resetWitnesses makes the drives without replicas forget the later state of the images. They keep their shards.
+func (s *Stopped) resetWitnesses() error {
+	for _, f := range s.witnesses {
+		fsys, err := vfsx.Hold(s.cfg.FS, f.Path)
+		if err == nil {
+			_, err = aside.Move(fsys, f.Path, aside.Name(aside.Outdated, s.cfg.Now()), stores()...)
+		}
+		if err != nil {
+			return errs.Wrap(errs.DriveFailed, "recover", f.Path, err)
+		}
+	}
+	return nil
 }
 
 func (s *Stopped) writeRegistry() error {

@@ -17,7 +17,7 @@ import (
 // Starts (starts.go) do not reveal an image that was taken during the drive's last start. So a drive also counts
 // checkpoints within each start. The owner calls Host.Checkpoint about once a second, and each drive that has stored
 // anything since the last call durably raises its number. Only then is the number passed to witnesses: the drives with
-// replicas in this process and, through the owner, in others (Host.Witness).
+// replicas in this process and, through the owner, in others (Host.Witness), and some without replicas in this one.
 //
 // A drive keeps the last number of each of its recent starts. If a witness knows a higher one, the drive was rolled
 // back. The drive itself draws that conclusion. Both kinds of exchange show it the witnessed checkpoint before they
@@ -37,15 +37,18 @@ type Checkpoint struct {
 	Drive  storage.DriveID `json:"drive"`
 	Start  Start           `json:"start"`
 	Number uint64          `json:"number"` // within the start; 0 until the drive has stored something
-	// Sole is set if the drive had the only replicas of its groups. Drives without replicas witness these checkpoints.
+	// Sole is set if the drive had the only replicas of its groups. Its old image is then not rejected.
 	Sole bool `json:"sole,omitempty"`
 }
 
 const (
 	checkpointName = "checkpoint" // row of the log
 	witnessedMax   = 4096         // drives whose checkpoints a drive keeps; a store has no more
-	numberStepMax  = 1 << 20      // of the random step between two checkpoints
-	numbersMax     = 256          // latest numbers of the current start that a drive keeps
+	// spareWitnesses is how many drives without replicas witness the others in their process, in case all drives with
+	// replicas are put back together. The other drives are spared the writes.
+	spareWitnesses = 2
+	numberStepMax  = 1 << 20 // of the random step between two checkpoints
+	numbersMax     = 256     // latest numbers of the current start that a drive keeps
 )
 
 // checkpointRow has the latest checkpoint of a drive, and those that it has witnessed.
@@ -161,9 +164,14 @@ func (h *Host) Checkpoint(ctx context.Context) {
 		}
 	}
 	slices.SortFunc(drives, func(a, b *driveStore) int { return bytes.Compare(a.d.ID[:], b.d.ID[:]) })
-	for _, c := range h.Checkpoints() {
-		for i, ds := range drives {
-			if was := ds.witnessedOf(c.Drive); ds.d.ID != c.Drive && (ds.isWitness() || was.Sole || c.Sole && i < 2) {
+	latest, spare := h.Checkpoints(), spareWitnesses
+	for _, ds := range drives {
+		witnesses := ds.hasReplicas()
+		if !witnesses && spare > 0 {
+			witnesses, spare = true, spare-1
+		}
+		for _, c := range latest {
+			if was := ds.witnessedOf(c.Drive); ds.d.ID != c.Drive && (witnesses || was.Sole) {
 				ds.witness(was, c) // meetHere has compared them
 			}
 		}
@@ -233,8 +241,13 @@ func (h *Host) Checkpoints() (all []Checkpoint) {
 	return all
 }
 
-// isWitness reports whether the drive keeps the checkpoints of others. Drives without replicas are spared the writes.
-func (ds *driveStore) isWitness() bool {
+// HasReplicas reports whether a drive is open and has replicas, or had some until it was rejected.
+func (h *Host) HasReplicas(id storage.DriveID) bool {
+	ds := h.drive(id)
+	return ds != nil && ds.hasReplicas()
+}
+
+func (ds *driveStore) hasReplicas() bool {
 	ds.mu.Lock()
 	defer ds.mu.Unlock()
 	return len(ds.mu.replicas) > 0
@@ -288,7 +301,7 @@ func (ds *driveStore) lastKnownBeside(now Start) Checkpoint {
 // with the result.
 func (h *Host) Witness(latest, compared []Checkpoint, record bool) (earlier []Checkpoint) {
 	for _, ds := range h.openDrives() {
-		if !ds.isWitness() {
+		if !ds.hasReplicas() {
 			continue
 		}
 		for _, now := range latest {
@@ -345,18 +358,24 @@ func (ds *driveStore) reportRollback(why string, lost bool) {
 
 // AcceptRollback makes the present state of a drive the valid one: checkpoints of its earlier starts no longer count
 // against it. Errors: DriveFailed.
-func (h *Host) AcceptRollback(id storage.DriveID) error {
+func (h *Host) AcceptRollback(id storage.DriveID) error { return h.acceptRollback(id, false) }
+
+// AdoptImage is AcceptRollback for an owner that cannot record the rollback now. Drive.RolledBack reports it at each
+// later start, until AcceptRollback is called.
+func (h *Host) AdoptImage(id storage.DriveID) error { return h.acceptRollback(id, true) }
+
+func (h *Host) acceptRollback(id storage.DriveID, unrecorded bool) error {
 	ds := h.drive(id)
 	if ds == nil || !ds.users.enter() {
 		return errs.New(errs.DriveFailed, "multiraft.acceptRollback", id.Short(), "the drive is not open")
 	}
 	defer ds.users.leave()
-	return ds.acceptRollback()
+	return ds.acceptRollback(unrecorded)
 }
 
-func (ds *driveStore) acceptRollback() error {
+func (ds *driveStore) acceptRollback(unrecorded bool) error {
 	row := ds.starts.own
-	row.Accepted, row.Refused = row.Count, "" // see Drive.IgnoreRefusal
+	row.Accepted, row.Unrecorded, row.Refused = row.Count, unrecorded, "" // see Drive.IgnoreRefusal
 	if e := ds.starts.refused.Load(); e != nil {
 		return e
 	}

@@ -74,7 +74,8 @@ type startRow struct {
 	// Checkpoints has the number that each of the latest starts has reached; the last one belongs to Count. A release
 	// without checkpoints drops the list.
 	Checkpoints []uint64 `json:"checkpoints,omitempty"`
-	Accepted    uint64   `json:"accepted,omitempty"` // the start in which a rollback was last accepted
+	Accepted    uint64   `json:"accepted,omitempty"`   // the start in which a rollback was last accepted
+	Unrecorded  bool     `json:"unrecorded,omitempty"` // see Host.AdoptImage
 }
 
 // seenRow is what a drive remembers about another one.
@@ -410,6 +411,9 @@ func (p *places) put(id cluster.ReplicaID, log uint64) {
 func (ds *driveStore) meetHere() {
 	if ds.isRefused() != nil {
 		return
+	}
+	if ds.starts.own.Unrecorded {
+		ds.reportRollback("an old image of it was put back, and a recovery has accepted it", true)
 	}
 	for _, o := range ds.h.openDrives() {
 		if !ds.compareWithMemoryOf(o) {
