@@ -261,6 +261,7 @@ func (s *Server) serve(ctx context.Context, at listeners, adminAddr net.Addr, fa
 	select {
 	case <-ctx.Done():
 	case err = <-failed:
+	case err = <-s.core.Controller.Rejected():
 	}
 	s.setState(s3Listener.Addr(), adminAddr, stopping)
 	stop, cancel := context.WithTimeout(context.WithoutCancel(ctx), s.cfg.ShutdownBound)

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -15,12 +16,13 @@ import (
 	"cairn/cluster/sysstate"
 	"cairn/proto/metapb"
 	"cairn/proto/nodepb"
+	"cairn/storage"
 	"cairn/storage/errs"
 	"cairn/storage/vfsx"
 )
 
 // A process that must not act as its node would get the name as soon as the rightful one restarts. So it records its
-// rejection in the data directory, closes its drives, and does not start again.
+// rejection in the data directory, closes its drives, stops, and does not start again.
 
 const (
 	rejectedName     = "rejected.txt"
@@ -73,12 +75,31 @@ func (c *Controller) incarnationAt(ctx context.Context, id cluster.NodeID) []byt
 }
 
 // formerMachineRejection returns why a machine that joined before the present one of its name must stay out, or "".
-func formerMachineRejection(req *nodepb.SessionRequest, row *metapb.SysNode) string {
-	if req.JoinedMs == 0 || req.JoinedMs >= row.JoinedMs { // the row may be from a backup
+func formerMachineRejection(t *cluster.Topology, req *nodepb.SessionRequest, row *metapb.SysNode) string {
+	former := req.JoinedMs < row.JoinedMs // the row may be from a backup
+	if req.JoinedMs == 0 {
+		former = hasOnlyRemovedDrives(t, req)
+	}
+	if !former {
 		return ""
 	}
 	return fmt.Sprintf("This machine was removed from the cluster, and another one has joined as node %s", row.Id)
 }
+
+// hasOnlyRemovedDrives reports whether all drives of a machine were removed, and its node has others now. That
+// identifies a machine that an earlier release has removed.
+func hasOnlyRemovedDrives(t *cluster.Topology, req *nodepb.SessionRequest) bool {
+	for _, id := range req.DriveIds {
+		if len(id) != len(storage.DriveID{}) || t.Drives[storage.DriveID(id)].State != cluster.DriveRemoved {
+			return false
+		}
+	}
+	return len(req.DriveIds) > 0 && slices.ContainsFunc(t.SortedDrives(), func(d cluster.Drive) bool { return string(d.Node) == req.Hello.Node })
+}
+
+// Rejected delivers the reason if the cluster rejects this machine. The process must then stop: its certificate still
+// lets it act in the name of the rightful one.
+func (c *Controller) Rejected() <-chan error { return c.cl.rejected }
 
 // Clones returns the addresses of the clones that this node has recently rejected, by the name that they used.
 func (c *Controller) Clones() map[cluster.NodeID][]string {
@@ -115,6 +136,7 @@ func (c *Controller) stayOut(why string) {
 	if err := vfsx.ReplaceFile(c.cfg.FS, filepath.Join(c.cfg.DataDir, rejectedName), []byte(why+"\n")); err != nil {
 		c.log.Error("failed to record the rejection: do not start this machine again", "err", err)
 	}
+	c.cl.rejected <- errs.New(errs.InvalidArgument, "start", "", text) // once, because of cl.gone
 }
 
 // checkNotRejected returns an error if the cluster has rejected this data directory.

@@ -100,6 +100,8 @@ type clustered struct {
 	identity    NodeIdentity  // changed by start and main loop only
 	incarnation []byte        // 16 random bytes that identify this process
 	call        chan struct{} // full during a call for a session (not a mutex, because fake time stops while one is awaited)
+	foundDrives [][]byte      // IDs of the drives that the start has found
+	rejected    chan error    // see Rejected
 	gone        bool          // a goodbye was said; guarded by call
 	grown       time.Time     // when the drives changed last; record loop only
 	drives      string        // those; record loop only
@@ -127,6 +129,7 @@ func New(cfg Config) (*Controller, error) {
 	c.witnesses.nodes = map[cluster.NodeID]*witness{}
 	c.stores.Store(&map[storage.DriveID]*drive.Drive{})
 	c.topology.Store(&cluster.Topology{})
+	c.cl.rejected = make(chan error, 1)
 	c.clearing, c.publishing, c.cl.call = make(chan struct{}, 1), make(chan struct{}, 1), make(chan struct{}, 1)
 	var propose metaclient.Groups = cfg.Groups
 	if cfg.Cluster != nil {

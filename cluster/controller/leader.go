@@ -194,7 +194,7 @@ func (c *Controller) session(ctx context.Context, req *nodepb.SessionRequest) (*
 	if newest := abilityOf(h).newest; uint32(newest) < st.StoreFormat {
 		return nil, errs.Newf(errs.Conflict, "session", h.Node, "the store has format %d, and the version on node %s only supports formats up to %d: upgrade that node", st.StoreFormat, h.Node, newest)
 	}
-	if why := formerMachineRejection(req, row); why != "" {
+	if why := formerMachineRejection(c.Topology(), req, row); why != "" {
 		return &nodepb.SessionResponse{Rejected: why}, nil
 	}
 	if err := c.checkSession(ctx, row, h); err != nil {

@@ -234,6 +234,11 @@ func (c *Controller) startNode(ctx context.Context) error {
 	c.cl.identity = *id
 	c.cl.startZone.Store(&id.Zone)
 	c.cl.joinedMS.Store(id.JoinedMS)
+	for _, f := range sit.Slots {
+		if f.Err == nil && f.State == drive.Formatted {
+			c.cl.foundDrives = append(c.cl.foundDrives, f.Identity.DriveID[:])
+		}
+	}
 	if id.Zone != c.cfg.Cluster.Zone {
 		c.log.Warn("configured zone ignored, because the node is recorded in another one: update or remove --zone, or run 'cairn cluster set-zone NODE ZONE'",
 			"configured", c.cfg.Cluster.Zone, "zone", id.Zone)

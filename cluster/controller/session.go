@@ -228,6 +228,9 @@ func (c *Controller) renew(ctx context.Context) bool {
 		}
 		sent := time.Now()
 		req := c.tellSpaces(&nodepb.SessionRequest{Hello: c.hello(), Topology: c.Topology().Version, Config: c.configTold(), JoinedMs: c.cl.joinedMS.Load()})
+		if req.JoinedMs == 0 {
+			req.DriveIds = c.cl.foundDrives
+		}
 		resp, err := c.askSession(ctx, to, req)
 		if err != nil {
 			c.sessionFailed(ctx, to, err)

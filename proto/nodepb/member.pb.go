@@ -332,6 +332,7 @@ type SessionRequest struct {
 	Drives        []*DriveSpace          `protobuf:"bytes,21,rep,name=drives,proto3" json:"drives,omitempty"`                      // of the node, as they are now
 	Spaces        uint64                 `protobuf:"varint,22,opt,name=spaces,proto3" json:"spaces,omitempty"`                     // that of the last answer with drives
 	JoinedMs      int64                  `protobuf:"varint,40,opt,name=joined_ms,json=joinedMs,proto3" json:"joined_ms,omitempty"` // as the node learned it with its first session; 0: not known
+	DriveIds      [][]byte               `protobuf:"bytes,41,rep,name=drive_ids,json=driveIds,proto3" json:"drive_ids,omitempty"`  // without joined_ms: the drives that the machine had at its start
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -420,6 +421,13 @@ func (x *SessionRequest) GetJoinedMs() int64 {
 		return x.JoinedMs
 	}
 	return 0
+}
+
+func (x *SessionRequest) GetDriveIds() [][]byte {
+	if x != nil {
+		return x.DriveIds
+	}
+	return nil
 }
 
 type SessionResponse struct {
@@ -1224,7 +1232,7 @@ const file_proto_nodepb_member_proto_rawDesc = "" +
 	"\x05known\x18\x03 \x03(\v2\x11.cairn.node.HelloR\x05known\x12#\n" +
 	"\rsystem_leader\x18\x04 \x01(\tR\fsystemLeader\x12*\n" +
 	"\x03out\x18( \x03(\v2\x18.cairn.node.HelloReplicaR\x03out\x12\x1a\n" +
-	"\brejected\x18) \x01(\tR\brejected\"\x88\x02\n" +
+	"\brejected\x18) \x01(\tR\brejected\"\xa5\x02\n" +
 	"\x0eSessionRequest\x12'\n" +
 	"\x05hello\x18\x01 \x01(\v2\x11.cairn.node.HelloR\x05hello\x12\x16\n" +
 	"\x06config\x18\x02 \x01(\x04R\x06config\x12\x1a\n" +
@@ -1233,7 +1241,8 @@ const file_proto_nodepb_member_proto_rawDesc = "" +
 	"\bfinalize\x18\x14 \x01(\bR\bfinalize\x12.\n" +
 	"\x06drives\x18\x15 \x03(\v2\x16.cairn.node.DriveSpaceR\x06drives\x12\x16\n" +
 	"\x06spaces\x18\x16 \x01(\x04R\x06spaces\x12\x1b\n" +
-	"\tjoined_ms\x18( \x01(\x03R\bjoinedMs\"\xf4\x03\n" +
+	"\tjoined_ms\x18( \x01(\x03R\bjoinedMs\x12\x1b\n" +
+	"\tdrive_ids\x18) \x03(\fR\bdriveIds\"\xf4\x03\n" +
 	"\x0fSessionResponse\x12\x18\n" +
 	"\agranted\x18\x01 \x01(\bR\agranted\x12#\n" +
 	"\rsystem_leader\x18\x02 \x01(\tR\fsystemLeader\x12\x16\n" +
