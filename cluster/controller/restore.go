@@ -287,7 +287,7 @@ func (r *restore) plan(ctx context.Context) error {
 	}
 	r.voters, _ = placement.Voters(drives, r.cfg.Voters)
 	if len(r.voters) == 0 {
-		text := "none of these drives was in the store when it was backed up: take a newer backup, or read the objects from the drives ('cairn salvage list DRIVE...')"
+		text := "none of these drives was in the store when it was backed up. Configure a drive of that time as well, even one that was retired since, or use a newer backup. Otherwise, read the objects from the drives ('cairn salvage list DRIVE...')"
 		if r.single {
 			text = "the backup is from before the store became a cluster, and none of these drives was in it: restore it on the first node of the cluster, which was that store, or take a newer backup"
 		}

@@ -111,6 +111,12 @@ func (s *site) restoreBackup(args ...string) error {
 		}
 	}
 	_, err := m.run("restore metadata", args...)
+	for _, name := range s.backup.nodes { // its removal was complete before the model has noticed that
+		if i := slices.Index(args, name); i > 0 && err != nil && strings.Contains(err.Error(), `knows no other node "`+name+`"`) {
+			args = slices.Delete(args, i-1, i+1)
+			_, err = m.run("restore metadata", args...)
+		}
+	}
 	if err != nil && strings.Contains(err.Error(), "--replace") {
 		_, err = m.run("restore metadata", append(args, "--replace")...)
 	}

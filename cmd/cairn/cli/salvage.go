@@ -421,7 +421,7 @@ func (r *salvageReleaseCmd) Run(ctx context.Context, d Deps) error {
 	for end, told := d.Now().Add(releaseWait), false; isUnavailable(err) && d.Now().Before(end); released, err = release(ctx) {
 		if !told {
 			told = true
-			fmt.Fprintln(d.Stderr, "waiting: cairn is still searching the drives for data that restored objects need ('cairn status' shows the progress)")
+			fmt.Fprintf(d.Stderr, "waiting for the server: %v\n", err)
 		}
 		select {
 		case <-ctx.Done():
