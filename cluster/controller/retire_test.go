@@ -2,6 +2,7 @@ package controller
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"sync"
@@ -208,7 +209,7 @@ func TestLostDriveIsBack(t *testing.T) {
 		t.Fatal(err)
 	}
 	l := plan.DriveLeaver(seen.Drives[id])
-	if _, err := n.ctl.giveUpPlaces(t.Context(), seen, &l); err != nil {
+	if _, err := n.ctl.giveUpPlaces(t.Context(), seen, &l, slices.Collect(maps.Keys(seen.PGs))); err != nil {
 		t.Fatal(err)
 	}
 	if err := n.ctl.giveUpRest(t.Context(), seen, &l); err != nil && !errs.Is(err, errs.Conflict) && !errs.Is(err, errs.Unavailable) {
