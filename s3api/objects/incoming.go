@@ -172,7 +172,7 @@ func (s *Store) mayReplaceNull(ctx context.Context, acct Account, b Bucket, key 
 		}
 		return err
 	})
-	if err != nil || have == nil || have.Seq == row.Seq {
+	if err != nil || have == nil || replication.Portable(have).Seq == row.Seq && have.Nonce == row.Nonce {
 		return err
 	}
 	return s.authorize(ctx, acct.toDelete(&DeleteItem{VersionID: "null"}), &b, key)

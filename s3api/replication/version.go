@@ -62,6 +62,8 @@ func CheckVersion(v *sitepb.Version) string {
 		return "a key has 1 to 1024 bytes of UTF-8"
 	case row.GetSeq() == 0 || row.ModifiedMs <= 0 || row.RemovedMs < 0:
 		return "a version has a number and a date"
+	case row.GetSync().GetCounter() != 0 && (row.Sync.Counter != row.Seq || row.Origin != nil):
+		return "a version that is ordered by date is sent with its counter"
 	case row.GetOrigin().GetVersionId() != "" && (row.NullVersion || !storage.ValidForeignID(row.Origin.VersionId)):
 		return "malformed version ID"
 	case row.SizeVT() > rowBytesMax || row.Size > storage.ObjectBytesMax || v.Parts > storage.PartNumberMax:

@@ -149,6 +149,7 @@ func TestMalformedReplicaCalls(t *testing.T) {
 		"key too long":      func(v *sitepb.Version) { v.Key = []byte(strings.Repeat("k", 5000)) },
 		"key not UTF-8":     func(v *sitepb.Version) { v.Key = []byte{0xff} },
 		"no number":         func(v *sitepb.Version) { v.Row.Seq = 0 },
+		"another counter":   func(v *sitepb.Version) { v.Row.Sync = &metapb.VersionSync{Counter: v.Row.Seq + 1} },
 		"no date":           func(v *sitepb.Version) { v.Row.ModifiedMs = 0 },
 		"date in a year":    func(v *sitepb.Version) { v.Row.ModifiedMs = time.Now().AddDate(1, 0, 0).UnixMilli() },
 		"highest number":    func(v *sitepb.Version) { v.Row.Seq = 1<<64 - 1 },
@@ -183,6 +184,7 @@ func TestReplicaPermissions(t *testing.T) {
 	r := newReceiving(t)
 	all := []string{"ReplicateObject", "ReplicateTags", "ReplicateDelete", "DeleteObjectVersion", "PutObject", "DeleteObject"}
 	tagged := func(v *sitepb.Version) { v.Row.Attributes.Tags = []*metapb.KV{{Name: "a", Value: "b"}} }
+	sameCounterLater := func(v *sitepb.Version) { v.Row.Nonce, v.Row.ModifiedMs = v.Row.Nonce+1, 1_600_000_000_000 }
 	null := func(seq uint64) func(*sitepb.Version) {
 		return func(v *sitepb.Version) { v.Row.NullVersion, v.Row.Seq, v.Row.ModifiedMs = true, seq, int64(seq)*1000 }
 	}
@@ -196,6 +198,7 @@ func TestReplicaPermissions(t *testing.T) {
 		{version("a", asTombstone), "", "ReplicateDelete+DeleteObjectVersion", "a written=false marker=false id=true "},
 		{version("n", null(7)), "abc", "ReplicateObject", "n written=true marker=false id=true "},
 		{version("n", null(8)), "xyz", "ReplicateObject+DeleteObjectVersion", "n written=true marker=false id=true "}, // it replaces the other one
+		{version("n", null(8), sameCounterLater), "xyz", "ReplicateObject+DeleteObjectVersion", "n written=true marker=false id=true "},
 	} {
 		before, lacking := r.state(), []string{"bob"}
 		for need := range strings.SplitSeq(c.needs, "+") {
@@ -220,7 +223,7 @@ func TestReplicaPermissions(t *testing.T) {
 		{"complete", framed(&sitepb.CompleteRequest{Version: parts, Upload: upload}, ""), "ReplicateObject"},
 	} {
 		state := func() string {
-			return r.state() + r.send("ann", "GET", "/copy/parts?uploadId="+upload, "").Body.String()
+			return fmt.Sprint(r.state(), r.put("ReplicateObject", parts, "").Parts) // clients cannot list the upload
 		}
 		before := state()
 		for _, who := range []string{"nobody", "bob", "PutObject+GetObject+ListBucket+ReplicateDelete"} {
