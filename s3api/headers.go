@@ -84,6 +84,8 @@ func (q *request) checkHeader(name, value string) error {
 			return err
 		}
 		return q.only("PutBucketPolicy", name) // without effect: the owner of a bucket always gets at its policy
+	case "X-Amz-Bucket-Object-Lock-Token":
+		return q.only("PutBucketReplication", name) // without effect: buckets with object lock need no token
 	case "X-Amz-Acl":
 		return q.checkCanned(value)
 	case "X-Amz-Grant-Read", "X-Amz-Grant-Write", "X-Amz-Grant-Read-Acp", "X-Amz-Grant-Write-Acp", "X-Amz-Grant-Full-Control":

@@ -98,7 +98,11 @@ func (q *request) mayReplicate(rule *metapb.ReplicationRule) error {
 }
 
 func deleteBucketReplication(q *request) (*response, error) {
-	return q.noContent(q.h.backend.PutBucketReplication(q.r.Context(), q.acct, q.bucket, nil))
+	err := q.h.backend.PutBucketReplication(q.r.Context(), q.acct, q.bucket, nil)
+	if err == nil && q.h.cfg.MinIO != nil { // MinIO's clients take 204 for an error
+		return q.ok(), nil
+	}
+	return q.noContent(err)
 }
 
 func getBucketReplication(q *request) (*response, error) {

@@ -115,7 +115,7 @@ func replicationDestination(rule *metapb.ReplicationRule) error {
 	switch {
 	case !ok || !validBucketName(rule.Bucket):
 		return explained(badValue("Bucket", rule.Arn, "Invalid ARN"), "write the destination as arn:aws:s3:SITE::BUCKET")
-	case rule.StorageClass != "" && !storage.StorageClass(rule.StorageClass).Supported():
+	case rule.StorageClass != "" && rule.StorageClass != string(storage.ReducedRedundancy) && !storage.StorageClass(rule.StorageClass).Supported():
 		return s3err.New(s3err.MalformedXML, "replicas cannot have the storage class "+clip(rule.StorageClass))
 	case max(len(rule.Account), len(rule.KmsKey)) > replicationTextBytesMax:
 		return badRuleArgument("Account and ReplicaKmsKeyID have at most %d bytes.", replicationTextBytesMax)

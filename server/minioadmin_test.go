@@ -107,6 +107,7 @@ func TestMinIOAdmin(t *testing.T) {
 	m.writes("app", "app-secret", "SignatureDoesNotMatch")
 	m.writes("app", "new-secret", "")
 	m.call(200, "GET list-users", "", `{"app":{"policyName":"readonly,write","status":"enabled"`)
+	m.call(200, "GET list-remote-targets?bucket=photos&type=", "", "[]")
 	m.call(200, "GET info-canned-policy?name=write&v=2", "", `"Policy":`+writeDoc)
 	m.call(200, "GET list-canned-policies", "", `"consoleAdmin":{"Version"`, `"write":`+writeDoc)
 	m.call(200, "GET idp/builtin/policy-entities?policy=write", "", `"policyMappings":[{"policy":"write","users":["app"]`)

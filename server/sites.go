@@ -37,7 +37,12 @@ func (s *Server) PutSite(ctx context.Context, name string, spec *admin.SiteSpec)
 	at := site.Site{
 		Name: name, Kind: cmp.Or(site.Kind(spec.Kind), site.Cairn), Endpoint: strings.TrimSuffix(spec.Endpoint, "/"), Region: cmp.Or(spec.Region, site.DefaultRegion),
 		AccessKey: spec.AccessKey, SecretKey: spec.SecretKey, CA: spec.CA, Plaintext: spec.NoTLS, VirtualHost: spec.VirtualHost, BytesPerSecond: spec.BytesPerSecond,
-		AllowUnencrypted: spec.AllowUnencrypted, Added: s.env.Now().UTC(),
+		AllowUnencrypted: spec.AllowUnencrypted, Added: s.env.Now().UTC(), Rejects: spec.Without,
+	}
+	for _, feature := range spec.Without {
+		if at.Kind != site.S3 || !slices.Contains(plain.Features(), feature) {
+			return status.SiteTest{}, errs.Newf(errs.InvalidArgument, "site", name, "--without needs --kind s3 and one of these features: %s", strings.Join(plain.Features(), ", "))
+		}
 	}
 	if err := at.Check(); err != nil {
 		return status.SiteTest{}, err

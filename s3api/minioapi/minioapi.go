@@ -91,6 +91,10 @@ func New(cfg Config) *Handler {
 		"GET info-access-key":           {"GetAccessKey", noSuchService, serviceInfo},
 		"GET list-service-accounts":     {"ListServiceAccounts", noSuchUser, listServices},
 		"GET list-access-keys-bulk":     {"ListAccessKeys", noSuchUser, listAccessKeys},
+
+		// mc needs these to list, change and remove replication rules. Rules name sites, so no bucket has targets of its own.
+		"GET list-remote-targets":     {"ListRemoteTargets", invalid, func(*Call) (any, error) { return []struct{}{}, nil }},
+		"DELETE remove-remote-target": {"RemoveRemoteTarget", invalid, func(*Call) (any, error) { return noContent{}, nil }},
 	}}
 }
 

@@ -138,26 +138,9 @@ func parseLifecycleFilter(r *Reader) (*LifecycleFilter, error) { return parseFil
 func parseFilter(r *Reader, andMin int) (*LifecycleFilter, error) {
 	f := &LifecycleFilter{}
 	n := 0
-	predicate := func(r *Reader, name string) (err error) {
+	predicate := func(r *Reader, name string) error {
 		n++
-		switch name {
-		case "Prefix":
-			f.Prefix, err = textOf(r)
-		case "Tag":
-			if len(f.Tags) == tagsMax {
-				return r.fail("more than %d tags", tagsMax)
-			}
-			var t Tag
-			t, err = parseTag(r)
-			f.Tags = append(f.Tags, t)
-		case "ObjectSizeGreaterThan":
-			f.SizeGreater, err = number(r, name, math.MaxInt64)
-		case "ObjectSizeLessThan":
-			f.SizeLess, err = number(r, name, math.MaxInt64)
-		default:
-			err = r.fail("unknown element %q", name)
-		}
-		return err
+		return f.parsePredicate(r, name)
 	}
 	err := eachChild(r, func(r *Reader, name string) error {
 		if f.And || name == "And" && n > 0 {
@@ -177,6 +160,28 @@ func parseFilter(r *Reader, andMin int) (*LifecycleFilter, error) {
 		err = r.fail("a filter of several elements needs And")
 	}
 	return f, err
+}
+
+// parsePredicate reads one element of a filter, or of its And.
+func (f *LifecycleFilter) parsePredicate(r *Reader, name string) (err error) {
+	switch name {
+	case "Prefix":
+		f.Prefix, err = textOf(r)
+	case "Tag":
+		if len(f.Tags) == tagsMax {
+			return r.fail("more than %d tags", tagsMax)
+		}
+		var t Tag
+		t, err = parseTag(r)
+		f.Tags = append(f.Tags, t)
+	case "ObjectSizeGreaterThan":
+		f.SizeGreater, err = number(r, name, math.MaxInt64)
+	case "ObjectSizeLessThan":
+		f.SizeLess, err = number(r, name, math.MaxInt64)
+	default:
+		err = r.fail("unknown element %q", name)
+	}
+	return err
 }
 
 // parseTransition reads a transition and appends it to the others of its kind.

@@ -3,6 +3,7 @@ package s3xml
 import (
 	"bytes"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"unicode/utf8"
@@ -29,6 +30,13 @@ type Reader struct {
 	open  []string // local names of the open elements, outermost first
 	full  []string // their full names, for matching end tags
 	empty bool     // the innermost open element was <tag/>: its end is implied
+}
+
+// clone returns a Reader at the same position, to look ahead.
+func (r *Reader) clone() *Reader {
+	ahead := *r
+	ahead.open, ahead.full = slices.Clone(r.open), slices.Clone(r.full)
+	return &ahead
 }
 
 // NewReader returns a Reader of b, which must not change while it is used.

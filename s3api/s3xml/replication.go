@@ -66,15 +66,15 @@ func (sent *ReplicationRule) parse(r *Reader) error {
 			sent.Prefix, err = textOf(r)
 		case "Filter":
 			// Terraform writes And around a single tag.
-			if sent.Filter, err = parseFilter(r, 1); err == nil && (sent.Filter.SizeGreater != nil || sent.Filter.SizeLess != nil) {
+			if sent.Filter, err = parseReplicationFilter(r); err == nil && (sent.Filter.SizeGreater != nil || sent.Filter.SizeLess != nil) {
 				err = r.fail("the filter of a replication rule cannot have sizes")
 			}
 		case "DeleteMarkerReplication":
-			rule.DeleteMarkers, _, err = parseOption(r, "")
+			rule.DeleteMarkers, err = parseSwitch(r)
 		case "DeleteReplication":
-			rule.VersionDeletes, _, err = parseOption(r, "")
+			rule.VersionDeletes, err = parseSwitch(r)
 		case "ExistingObjectReplication":
-			rule.Existing, _, err = parseOption(r, "")
+			rule.Existing, err = parseSwitch(r)
 		case "SourceSelectionCriteria":
 			err = sent.parseCriteria(r)
 		case "Destination":
@@ -96,13 +96,51 @@ func (sent *ReplicationRule) parse(r *Reader) error {
 	return nil
 }
 
+// parseReplicationFilter reads a filter. MinIO's clients always send Prefix, And and Tag, and leave those empty that
+// they do not mean.
+func parseReplicationFilter(r *Reader) (*LifecycleFilter, error) {
+	if f := parseMinIOFilter(r.clone()); f != nil {
+		return parseMinIOFilter(r), nil
+	}
+	return parseFilter(r, 1)
+}
+
+// parseMinIOFilter reads a filter with those three elements, of which at most one has a content. It returns nil for any
+// other.
+func parseMinIOFilter(r *Reader) *LifecycleFilter {
+	f, elements, used := &LifecycleFilter{}, "", 0
+	err := eachChild(r, func(r *Reader, name string) (err error) {
+		if elements += name; name == "Prefix" {
+			if f.Prefix, err = textOf(r); err == nil && *f.Prefix != "" {
+				used++
+			}
+			return err
+		}
+		if text, err := r.clone().Text(); err == nil && text == "" {
+			_, err = r.Text()
+			return err
+		}
+		if used++; name == "Tag" {
+			tag, err := parseTag(r)
+			f = &LifecycleFilter{Tags: []Tag{tag}}
+			return err
+		}
+		f = &LifecycleFilter{And: true}
+		return eachChild(r, f.parsePredicate)
+	})
+	if err != nil || elements != "PrefixAndTag" || used > 1 {
+		return nil
+	}
+	return f
+}
+
 func (sent *ReplicationRule) parseCriteria(r *Reader) error {
 	return eachChild(r, func(r *Reader, name string) (err error) {
 		switch name {
 		case "SseKmsEncryptedObjects":
 			sent.Rule.KmsObjects, _, err = parseOption(r, "")
 		case "ReplicaModifications":
-			sent.Rule.ReplicaChanges, _, err = parseOption(r, "")
+			sent.Rule.ReplicaChanges, err = parseSwitch(r)
 		default:
 			err = r.fail("unknown element %q", name)
 		}
@@ -139,6 +177,29 @@ func (sent *ReplicationRule) parseDestination(r *Reader) error {
 		}
 		return err
 	})
+}
+
+// parseSwitch reads an option that MinIO's clients always send. They leave its Status empty if it is not set.
+func parseSwitch(r *Reader) (enabled *bool, err error) {
+	sent := false
+	err = eachChild(r, func(r *Reader, name string) error {
+		if sent = true; name != "Status" {
+			return r.fail("unknown element %q", name)
+		}
+		switch status, err := word(r); {
+		case err != nil || status == "":
+			return err
+		case status != "Enabled" && status != "Disabled":
+			return r.fail("Status is %q", status)
+		default:
+			enabled = new(status == "Enabled")
+			return nil
+		}
+	})
+	if err == nil && !sent {
+		err = r.fail("an option without Status")
+	}
+	return enabled, err
 }
 
 // parseOption reads an element with a Status. Unless timer is "", it may also have a child of that name with Minutes.

@@ -57,6 +57,9 @@ type SiteSpec struct {
 	BytesPerSecond   int64  `json:"bytes_per_second,omitempty"`
 	Bucket           string `json:"bucket,omitempty"` // with which a site of kind s3 is tested
 	Replace          bool   `json:"replace,omitempty"`
+
+	// Without lists features of an S3 store that the credentials need not be allowed to use.
+	Without []string `json:"without,omitempty"`
 }
 
 // ResyncAnswer is the response to /v1/replication/resync.

@@ -17,6 +17,7 @@ import (
 	"cairn/s3api/objects"
 	"cairn/s3api/replication"
 	"cairn/server/site"
+	"cairn/storage"
 )
 
 const (
@@ -66,6 +67,9 @@ func wireVersion(v *Version) *sitepb.Version {
 		row.Attributes = cmp.Or(row.Attributes, &metapb.Attributes{})
 		a, from := row.Attributes, v.Row.GetAttributes()
 		a.StorageClass = cmp.Or(v.Rule.StorageClass, from.GetStorageClass())
+		if a.StorageClass == string(storage.ReducedRedundancy) { // cairn stores it as STANDARD
+			a.StorageClass = ""
+		}
 		if mode := from.GetEncryption().GetMode(); mode == metapb.Encryption_SSE_KMS {
 			a.Encryption = &metapb.Encryption{Mode: mode, Master: v.Rule.KmsKey}
 			if wholeStore && v.Rule.KmsKey == "" {

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"net"
 	"net/http"
+	"slices"
 	"strings"
 )
 
@@ -34,6 +35,8 @@ func causeOfResponse(e *Error) string {
 		return "the user at the site lacks a permission: give it the policy from docs/replication.md"
 	case e.Code == "NoSuchBucket":
 		return "the destination bucket does not exist: create it there, with versioning"
+	case e.Status == http.StatusMovedPermanently && e.Region != "":
+		return "the bucket is in region " + e.Region + ", which has another endpoint: at AWS, use https://s3." + e.Region + ".amazonaws.com"
 	case e.wrongRegion():
 		return "the site is in region " + e.Region + ": register it again with --replace"
 	case e.Status == http.StatusInsufficientStorage:
@@ -49,6 +52,13 @@ func (e *Error) wrongRegion() bool {
 	return e.Region != "" && (e.Code == "AuthorizationHeaderMalformed" || e.Code == "InvalidRegion" || e.Code == "PermanentRedirect")
 }
 
+// hasDottedBucket reports whether a wildcard of the certificate would match the host if it could include dots.
+func hasDottedBucket(e x509.HostnameError) bool {
+	return slices.ContainsFunc(e.Certificate.DNSNames, func(name string) bool {
+		return strings.HasPrefix(name, "*.") && strings.HasSuffix(e.Host, name[1:])
+	})
+}
+
 func causeOfConnection(err error) string {
 	var (
 		authority x509.UnknownAuthorityError
@@ -62,8 +72,12 @@ func causeOfConnection(err error) string {
 	switch {
 	case errors.As(err, &own):
 		return ""
+	case errors.As(err, &op) && op.Op == proxyConnect:
+		return "the site is unreachable through the proxy: check the server's HTTPS_PROXY or HTTP_PROXY, or add the site's host to NO_PROXY"
 	case errors.As(err, &authority):
 		return "the site's TLS certificate is signed by an unknown authority: register the site with --ca and the authority's certificate"
+	case errors.As(err, &host) && hasDottedBucket(host):
+		return "the site's TLS certificate does not cover bucket names with a dot: register the site without --virtual-host"
 	case errors.As(err, &host):
 		return "the site's TLS certificate is for another host name: use a name from the certificate in the endpoint"
 	case errors.As(err, &invalid) && invalid.Reason == x509.Expired:

@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"github.com/minio/sha256-simd"
+	"golang.org/x/net/http/httpproxy"
 
 	"cairn/s3api/sigv4"
 )
@@ -29,6 +30,7 @@ const (
 	stallTimeout  = 45 * time.Second
 	errorBytesMax = 64 << 10
 	idleConnsMax  = 64
+	proxyConnect  = "proxyconnect" // as net/http calls that operation in its errors
 )
 
 // Link sends signed S3 requests to a site. It is safe for concurrent use.
@@ -43,7 +45,8 @@ type Link struct {
 	fencer    Fencer // nil: calls have no fence
 }
 
-// NewLink returns a link to a site. It does not connect yet. dial may be nil.
+// NewLink returns a link to a site. It does not connect yet. Without dial, it uses TCP, and the proxy that the
+// environment names for the endpoint.
 func NewLink(s Site, dial Dial, now func() time.Time) (*Link, error) {
 	if err := s.Check(); err != nil {
 		return nil, err
@@ -57,7 +60,11 @@ func NewLink(s Site, dial Dial, now func() time.Time) (*Link, error) {
 		MaxIdleConnsPerHost: idleConnsMax, IdleConnTimeout: time.Minute, WriteBufferSize: 64 << 10, MaxResponseHeaderBytes: errorBytesMax,
 		DialContext: (&net.Dialer{Timeout: connectTimeout}).DialContext,
 	}
-	if dial != nil {
+	if dial == nil {
+		proxy := httpproxy.FromEnvironment().ProxyFunc()
+		t.Proxy = func(r *http.Request) (*url.URL, error) { return proxy(r.URL) }
+		t.OnProxyConnectResponse = checkTunnel
+	} else {
 		t.DialContext = func(ctx context.Context, _, addr string) (net.Conn, error) { return dial(ctx, addr) }
 	}
 	if s.CA != "" {
@@ -65,6 +72,38 @@ func NewLink(s Site, dial Dial, now func() time.Time) (*Link, error) {
 		t.TLSClientConfig.RootCAs.AppendCertsFromPEM([]byte(s.CA))
 	}
 	return &Link{Site: s, endpoint: endpoint, transport: t, signer: sigv4.NewVerifier(), now: now, pace: newPace(s.BytesPerSecond)}, nil
+}
+
+// checkTunnel returns an error if a proxy refuses to connect.
+func checkTunnel(_ context.Context, _ *url.URL, _ *http.Request, resp *http.Response) error {
+	if resp.StatusCode == http.StatusOK {
+		return nil
+	}
+	return &net.OpError{Op: proxyConnect, Net: "tcp", Err: fmt.Errorf("the proxy responded with %d %s", resp.StatusCode, http.StatusText(resp.StatusCode))}
+}
+
+// roundTrip sends a prepared request, and returns the response with an object as it is stored.
+//
+// Without Accept-Encoding, proxies such as Caddy decompress objects that are stored with gzip. Google Cloud Storage
+// does that unless the request accepts gzip. But that would let proxies compress all other responses, so it is only
+// asked for afterwards. The header is not signed, because proxies change it.
+func (l *Link) roundTrip(req *http.Request, r *Request) (*http.Response, error) {
+	if req.Header.Get("Accept-Encoding") != "" {
+		return l.transport.RoundTrip(req)
+	}
+	req.Header.Set("Accept-Encoding", "identity")
+	resp, err := l.transport.RoundTrip(req)
+	if err != nil || r.Key == "" || req.Body != nil || resp.StatusCode != http.StatusOK || resp.Header.Get("Content-Encoding") != "" {
+		return resp, err
+	}
+	decompressed := resp.Header.Get("X-Goog-Stored-Content-Encoding") == "gzip"
+	if !(r.Method == http.MethodGet && decompressed || r.Method == http.MethodHead && (decompressed || resp.ContentLength < 0)) {
+		return resp, nil
+	}
+	_ = resp.Body.Close() // it only reads
+	req = req.Clone(req.Context())
+	req.Header.Set("Accept-Encoding", "gzip")
+	return l.transport.RoundTrip(req)
 }
 
 // Close closes the idle connections. Requests in progress continue.
@@ -142,7 +181,7 @@ func (l *Link) Do(ctx context.Context, r *Request, bytesMax int64) (http.Header,
 	if req.Body != nil {
 		req.Body = &pacedBody{ctx: ctx, ReadCloser: req.Body, pace: l.pace, stall: stall}
 	}
-	resp, err := l.transport.RoundTrip(req)
+	resp, err := l.roundTrip(req, r)
 	if err != nil {
 		err = cmp.Or(context.Cause(ctx), err)
 		return nil, nil, cmp.Or(finish(), err)
@@ -173,7 +212,7 @@ func (l *Link) Open(ctx context.Context, r *Request) (*http.Response, error) {
 	stall := time.AfterFunc(stallTimeout, func() { cancel(errors.New("the site has stopped responding")) })
 	defer stall.Stop()
 	req, _ := l.prepare(ctx, r)
-	resp, err := l.transport.RoundTrip(req)
+	resp, err := l.roundTrip(req, r)
 	if err != nil {
 		err = cmp.Or(context.Cause(ctx), err)
 		cancel(nil)

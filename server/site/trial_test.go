@@ -71,6 +71,8 @@ func TestTrial(t *testing.T) {
 		"no TLS there":         {serve: good, noTLS: true, want: "does not use TLS"},
 		"only TLS there":       {serve: good, change: func(s *Site) { s.Endpoint, s.Plaintext = "http://example.com", true }, want: "use https://"},
 		"plain":                {serve: respond("Other", 200, ""), change: plain},
+		"other endpoint":       {serve: respond("AmazonS3", 301, "PermanentRedirect"), change: plain, want: "use https://s3.eu-1.amazonaws.com"},
+		"dot in the host":      {serve: good, change: func(s *Site) { s.Kind, s.VirtualHost, s.Endpoint = S3, true, "https://a.example.com" }, want: "without --virtual-host"},
 		"plain without bucket": {serve: respond("Other", 404, "NoSuchBucket"), change: plain, want: "bucket does not exist"},
 		"plain, this store":    {serve: hello("own", 0, 3), change: plain, want: "this same store"},
 	} {

@@ -40,20 +40,17 @@ func TestOtherStores(t *testing.T) {
 		start(t, env, minio, "server", "--quiet", "--address", addr, t.TempDir())
 	}
 	t.Run("MinIO", func(t *testing.T) {
-		t.Parallel()
 		addr := ports.Reserve(t)
 		startMinIO(t, addr, "MINIO_KMS_SECRET_KEY=test:"+base64.StdEncoding.EncodeToString(content(1, 32)))
 		replicateTo(t, addr, true, "encryption", "conditional-put")
 	})
 	t.Run("MinIO without versioning and KMS", func(t *testing.T) {
-		t.Parallel()
 		addr := ports.Reserve(t)
 		startMinIO(t, addr)
 		replicateTo(t, addr, false, "conditional-put")
 	})
 	for name, versioned := range map[string]bool{"Versity": true, "Versity without versioning": false} {
 		t.Run(name, func(t *testing.T) {
-			t.Parallel()
 			addr := ports.Reserve(t)
 			args := []string{"--quiet", "--port", addr, "posix"}
 			if versioned {
@@ -83,6 +80,7 @@ func start(t *testing.T, env []string, program string, args ...string) {
 
 // replicateTo tests a store, whose bucket gets versioning and object lock if locks is set.
 func replicateTo(t *testing.T, addr string, locks bool, features ...string) {
+	harness.Unencrypted(t) // not every store encrypts, so only single objects ask for it
 	var broken atomic.Bool
 	var firsts atomic.Int32
 	forward := &httputil.ReverseProxy{Transport: &http.Transport{DisableCompression: true}, Rewrite: func(r *httputil.ProxyRequest) {

@@ -35,6 +35,7 @@ type siteAddCmd struct {
 	NoTLS       bool       `name:"no-tls" help:"Allow an http:// endpoint. Anyone on the network can then read the replicated objects."`
 	VirtualHost bool       `name:"virtual-host" help:"Put the bucket into the host name instead of the path."`
 	Unencrypted bool       `name:"allow-unencrypted" help:"For --kind s3: if the site cannot encrypt, store encrypted objects there without encryption. By default, they fail."`
+	Without     []string   `name:"without" placeholder:"FEATURE" help:"For --kind s3: do without a feature, such as object-lock, if the site denies it to this user."`
 	Limit       string     `name:"limit" placeholder:"RATE" help:"The most that the whole store sends to the site, such as 10MB/s. By default, there is no limit."`
 	Replace     bool       `name:"replace" help:"Replace all settings and keys of an existing site of that name. Its rules and queues stay."`
 	JSON        bool       `name:"json" help:"Print JSON, for programs."`
@@ -83,7 +84,7 @@ func (a *siteAddCmd) Run(ctx context.Context, d Deps) error {
 func (a *siteAddCmd) spec() (*admin.SiteSpec, error) {
 	spec := &admin.SiteSpec{
 		Kind: a.Kind, Endpoint: a.Endpoint, Region: a.Region, AccessKey: strings.TrimSpace(a.AccessKey), NoTLS: a.NoTLS,
-		VirtualHost: a.VirtualHost, AllowUnencrypted: a.Unencrypted, Bucket: a.Bucket, Replace: a.Replace,
+		VirtualHost: a.VirtualHost, AllowUnencrypted: a.Unencrypted, Bucket: a.Bucket, Replace: a.Replace, Without: a.Without,
 	}
 	if a.Limit != "" {
 		var size config.Size

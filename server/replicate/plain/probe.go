@@ -27,6 +27,13 @@ const (
 	wrongETag      = `"00000000000000000000000000000000"`
 )
 
+// Features that only the habits of some stores have made necessary. See the profiles in test/sites.
+const (
+	featureUnlisted = "unlisted-parts"  // an upload can be completed without one of its parts
+	featureHeader   = "header:"         // followed by its name: an object keeps this header
+	featureNoHeader = "without-header:" // followed by its name: an object has this header only if it was given one
+)
+
 // errIgnored means that a store has accepted a feature and not applied it.
 var errIgnored = errors.New("the site has ignored a part of the request")
 
@@ -39,6 +46,8 @@ type prober struct {
 	etag   string // of an upload
 	data   *piece
 	locked bool // the bucket has a default retention
+	// bare has the headers of an object that was given none.
+	bare http.Header
 
 	made    []object // to remove
 	uploads []*multipart
@@ -50,7 +59,8 @@ type object struct{ key, version string }
 
 // Probe tries the features of a store with small objects of its own in a bucket, and removes these. It returns the
 // features that the store rejects or ignores, for site.Site.Rejects. It returns an error if the store cannot be a
-// destination at all, or if the credentials lack a permission: that says nothing about a feature.
+// destination at all, or if the credentials lack a permission: that says nothing about a feature, unless the
+// link's site already lists it as rejected.
 func Probe(ctx context.Context, link *site.Link, name string) (rejects []string, err error) {
 	p := &prober{bucket: bucket{link: link, name: name}, root: probePrefix + strings.ToLower(rand.Text()) + "/", data: pieceOf([]byte("cairn tests this store"))}
 	if _, err := p.reach(ctx); err != nil {
@@ -68,24 +78,61 @@ func Probe(ctx context.Context, link *site.Link, name string) (rejects []string,
 	if err := p.basics(ctx); err != nil {
 		return nil, fmt.Errorf("cannot store an object with metadata in bucket %s: %w", name, err)
 	}
-	type trial struct {
-		feature string
-		run     func(context.Context) error
+	if err := p.tryUploads(ctx); err != nil {
+		return nil, err
 	}
+	for _, t := range p.others() {
+		if err := p.try(ctx, t.feature, t.run); err != nil {
+			return nil, err
+		}
+	}
+	return p.rejects, nil
+}
+
+// trial tests a feature.
+type trial struct {
+	feature string
+	run     func(context.Context) error
+}
+
+// Features returns the names of the features that Probe tries.
+func Features() []string {
+	names := []string{featureLocks, featureMultipart, featureUnlisted}
+	for _, t := range (&prober{}).others() {
+		names = append(names, t.feature)
+	}
+	return names
+}
+
+// others returns the trials that follow those of locks and uploads.
+func (p *prober) others() []trial {
 	trials := []trial{
-		{featureMultipart, p.multipart}, {featureChecksums, p.checksums}, {featureETags, p.etags}, {featureTags, p.tagging}, {featurePathKeys, p.pathKeys},
+		{featureChecksums, p.checksums}, {featureETags, p.etags}, {featureTags, p.tagging}, {featurePathKeys, p.pathKeys},
 		{featureIfPut, p.ifPut}, {featureIfComplete, p.ifComplete}, {featureIfDelete, p.ifDelete},
 		{featureEncryption, p.echo(encryptionHeader, "AES256")}, {featureRedirects, p.echo(redirectHeader, "/elsewhere")},
 	}
 	for _, class := range []string{"REDUCED_REDUNDANCY", "STANDARD_IA", "ONEZONE_IA", "INTELLIGENT_TIERING", "GLACIER_IR", "GLACIER", "DEEP_ARCHIVE"} {
 		trials = append(trials, trial{featureClass + class, p.echo(classHeader, class)})
 	}
-	for _, t := range trials {
-		if err := p.try(ctx, t.feature, t.run); err != nil {
-			return nil, err
-		}
+	for _, h := range [][2]string{{"Cache-Control", "max-age=1"}, {"Content-Disposition", "inline"}, {"Content-Language", "en"}, {"Expires", "Tue, 01 Jan 2030 00:00:00 GMT"}} {
+		trials = append(trials, trial{featureHeader + h[0], p.echo(h[0], h[1])},
+			trial{featureNoHeader + h[0], func(context.Context) error { return expect(p.bare[h[0]] == nil, nil) }})
 	}
-	return p.rejects, nil
+	return trials
+}
+
+// tryUploads finds out whether the store accepts uploads, and where their label can be.
+func (p *prober) tryUploads(ctx context.Context) error {
+	before := slices.Clone(p.rejects)
+	if err := p.try(ctx, featureMultipart, p.multipart); err != nil || p.has(featureMultipart) {
+		return err
+	}
+	p.rejects = append(slices.Clip(before), featureUnlisted)
+	err := p.try(ctx, featureMultipart, p.multipart)
+	if !p.has(featureMultipart) {
+		p.rejects = append(before, featureMultipart)
+	}
+	return err
 }
 
 // try records whether the store has a feature. It returns an error if the response does not show that.
@@ -100,8 +147,10 @@ func (p *prober) try(ctx context.Context, feature string, run func(context.Conte
 	denied := e != nil && e.Status == http.StatusForbidden && feature != featurePathKeys
 	switch {
 	case err == nil:
-	case errors.Is(err, errIgnored), e != nil && !denied && !temporary(err):
+	case errors.Is(err, errIgnored), e != nil && !denied && !temporary(err), denied && slices.Contains(p.link.Site.Rejects, feature):
 		p.rejects = append(p.rejects, feature)
+	case denied:
+		return fmt.Errorf("cannot test %s in bucket %s; to replicate without that feature, register the site with --without %[1]s: %[3]w", feature, p.name, err)
 	default:
 		return fmt.Errorf("cannot test %s in bucket %s: %w", feature, p.name, err)
 	}
@@ -170,13 +219,13 @@ func (p *prober) store(ctx context.Context, name string, header http.Header) (*r
 func (p *prober) storeParts(ctx context.Context, name string, checksums bool, condition http.Header) (*remote, error) {
 	b, key := p.bucket, p.prefix+name
 	if !checksums {
-		b.rejects = []string{featureChecksums}
+		b.rejects = append(slices.Clip(b.rejects), featureChecksums)
 	}
 	header, err := p.creating(ctx, nil)
 	if err != nil {
 		return nil, err
 	}
-	u, err := b.beginUpload(ctx, key, header)
+	u, err := b.beginUpload(ctx, key, header, 1)
 	if u != nil {
 		p.uploads = append(p.uploads, u)
 	}
@@ -197,7 +246,7 @@ func (p *prober) storeParts(ctx context.Context, name string, checksums bool, co
 	if r != nil {
 		p.note(key, r.header)
 	}
-	return r, expect(r != nil && r.size == uint64(p.data.size), err)
+	return r, expect(r != nil && r.hasSize(uint64(p.data.size)), err)
 }
 
 // locks asks for the bucket's configuration instead of locking an object: this bucket may have none, and another one
@@ -208,12 +257,19 @@ func (p *prober) locks(ctx context.Context) error {
 	return err
 }
 
-func (p *prober) basics(ctx context.Context) error { return p.echo(markHeader, "test")(ctx) }
+func (p *prober) basics(ctx context.Context) error {
+	r, err := p.store(ctx, "basics", http.Header{markHeader: {"test"}})
+	if err != nil {
+		return err
+	}
+	p.bare = r.header
+	return expect(r.header.Get(markHeader) == "test", nil)
+}
 
 // echo returns a trial of a header that the store must keep.
 func (p *prober) echo(name, value string) func(context.Context) error {
 	return func(ctx context.Context) error {
-		r, err := p.store(ctx, strings.ToLower(name+"-"+strings.Trim(value, "/")), http.Header{name: {value}})
+		r, err := p.store(ctx, strings.ToLower(name), http.Header{name: {value}})
 		return expect(r != nil && r.header.Get(name) == value, err)
 	}
 }
@@ -366,7 +422,10 @@ func (p *prober) clean(ctx context.Context) (first error) {
 			r.Query = "versionId=" + sigv4.EscapeQuery(o.version)
 		}
 		if err := insist(ctx, func() (err error) {
-			_, _, err = p.do(ctx, r)
+			// Cloudflare R2 returns version IDs, but has no versions and accepts none.
+			if _, _, err = p.do(ctx, r); statusOf(err) == http.StatusNotImplemented && r.Query != "" {
+				_, _, err = p.do(ctx, &site.Request{Method: http.MethodDelete, Key: o.key})
+			}
 			return err
 		}); failed(err) {
 			first = cmp.Or(first, err)

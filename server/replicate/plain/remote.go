@@ -40,6 +40,11 @@ type remote struct {
 	mark    storage.VersionID // zero: it has none
 }
 
+// hasSize reports whether the object can have this size. Some stores do not report the size of every object.
+func (r *remote) hasSize(size uint64) bool {
+	return r.size == size || r.header["Content-Length"] == nil
+}
+
 // head returns the current object of a key, or nil.
 func (b *bucket) head(ctx context.Context, key string) (*remote, error) {
 	r, _, err := b.headAt(ctx, key)
@@ -108,8 +113,12 @@ func markOf(key string, id storage.VersionID) string {
 	return id.String() + "-" + hex.EncodeToString(sum[:4])
 }
 
+// otherParts replaces the hyphen in the mark of a copy that could not get the parts of its version.
+const otherParts = "_"
+
 // parseMark returns the version that a mark names, or zero if it is not a mark for this key.
 func parseMark(key, mark string) storage.VersionID {
+	mark = strings.Replace(mark, otherParts, "-", 1)
 	text, _, _ := strings.Cut(mark, "-")
 	if id, err := storage.ParseVersionID(text); err == nil && markOf(key, id) == mark {
 		return id
@@ -129,6 +138,11 @@ func (b *bucket) contentHeaders(row *metapb.ObjectRow) http.Header {
 	}
 	if h.Del(markHeader); !b.has(featureRedirects) {
 		h.Del(redirectHeader)
+	}
+	for _, feature := range b.rejects {
+		if name, is := strings.CutPrefix(feature, featureHeader); is {
+			h.Del(name)
+		}
 	}
 	return h
 }
@@ -184,7 +198,7 @@ func pathLike(key string) bool {
 // sameContent reports whether the copy has the data and the headers of the wanted version.
 func (b *bucket) sameContent(k *key) bool {
 	row, r := k.want, k.remote
-	if r == nil || r.size != row.Size || b.unencrypted(k) || !b.sameHeaders(k) {
+	if r == nil || !r.hasSize(row.Size) || b.unencrypted(k) || !b.sameHeaders(k) {
 		return false
 	}
 	sameETag := strings.Trim(r.etag, `"`) == row.Etag
@@ -203,7 +217,10 @@ func (b *bucket) sameContent(k *key) bool {
 func (b *bucket) keepsETag(k *key) bool {
 	mode, parts := k.want.GetAttributes().GetEncryption().GetMode(), k.want.GetData().GetParts()
 	switch {
-	case !b.has(featureETags), mode == metapb.Encryption_SSE_KMS, strings.HasPrefix(k.remote.header.Get(encryptionHeader), "aws:kms"):
+	case !b.has(featureETags), mode == metapb.Encryption_SSE_KMS, strings.HasPrefix(k.remote.header.Get(encryptionHeader), "aws:kms"),
+		strings.Contains(k.remote.header.Get(markHeader), otherParts):
+		return false
+	case k.want.Size == 0: // it says nothing, and MinIO has another one for an encrypted folder
 		return false
 	case parts == 0:
 		return !b.inParts(k.want)
@@ -217,7 +234,7 @@ func (b *bucket) sameHeaders(k *key) bool {
 	for name := range got {
 		stored := strings.HasPrefix(name, metaPrefix) && name != markHeader || name == redirectHeader && b.has(featureRedirects) ||
 			name == "Content-Disposition" || name == "Content-Encoding" || name == "Content-Language" || name == "Cache-Control" || name == "Expires"
-		if stored && want[name] == nil {
+		if stored && want[name] == nil && b.has(featureNoHeader+name) {
 			return false
 		}
 	}

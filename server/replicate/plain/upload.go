@@ -7,6 +7,7 @@ import (
 	"encoding/xml"
 	"errors"
 	"net/http"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -26,7 +27,8 @@ const (
 	partsAtOnce    = 4
 
 	// S3 does not show the metadata of an upload in progress. So the first part that is sent is a label, a hash of the
-	// upload's headers, by which any node recognizes the upload. The completed object does not include it.
+	// upload's headers, by which any node recognizes the upload. The completed object does not include it. Where all
+	// parts must be included, as in Ceph, the label takes the place of the last one until all others have arrived.
 	labelPart   = storage.PartNumberMax
 	labelPrefix = "cairn replication "
 	labelBytes  = len(labelPrefix) + 2*sha256.Size
@@ -90,32 +92,73 @@ func (b *bucket) upload(ctx context.Context, k *key, v *replicate.Version, heade
 	if err != nil {
 		return "", err
 	}
-	u, err := b.findUpload(ctx, k.name, labelOf(header))
-	if err == nil && u == nil {
-		u, err = b.beginUpload(ctx, k.name, header)
+	// Cloudflare R2 wants parts of one size, and says so only at the end. The copy then gets other parts and another ETag.
+	even, evenHeader := evenParts(int64(v.Row.Size)), header.Clone()
+	if mark := header.Get(markHeader); mark != "" {
+		evenHeader.Set(markHeader, strings.Replace(mark, "-", otherParts, 1))
 	}
+	label, evenLabel := labelOf(header), labelOf(evenHeader)
+	u, err := b.findUpload(ctx, k.name, []*piece{label, evenLabel})
 	if err != nil {
 		return "", err
 	}
+	if u == nil || b.labelIn(u).holds(label) {
+		if u == nil {
+			if u, err = b.beginUpload(ctx, k.name, header, len(sizes)); err != nil {
+				return "", err
+			}
+		}
+		etag, err := b.sendParts(ctx, k, v, u, sizes, label)
+		if e := response(err); e == nil || e.Code != "InvalidPart" || isEven(sizes) {
+			return etag, err
+		}
+		if err := b.abort(ctx, u); err != nil && statusOf(err) != http.StatusNotFound {
+			return "", err
+		}
+		if u, err = b.beginUpload(ctx, k.name, evenHeader, len(even)); err != nil {
+			return "", err
+		}
+	}
+	return b.sendParts(ctx, k, v, u, even, evenLabel)
+}
+
+// isEven reports whether all parts have one size, except for a smaller last one.
+func isEven(sizes []int64) bool {
+	last := len(sizes) - 1
+	return last < 1 || sizes[last] <= sizes[0] && slices.Min(sizes[:last]) == slices.Max(sizes[:last])
+}
+
+// sendParts sends the parts that an upload lacks, and completes it.
+func (b *bucket) sendParts(ctx context.Context, k *key, v *replicate.Version, u *multipart, sizes []int64, label *piece) (etag string, err error) {
 	parts := make([]part, len(sizes))
+	send := func(ctx context.Context, i int, off int64) error {
+		p, err := readPiece(ctx, v, off, sizes[i])
+		if err == nil {
+			parts[i], err = b.putPart(ctx, u, i+1, p)
+		}
+		return err
+	}
 	sends, sending := errgroup.WithContext(ctx)
 	sends.SetLimit(partsAtOnce)
 	var next int64
-	for i, size := range sizes {
+	free := min(len(sizes), b.labelNumber(len(sizes))-1)
+	for i := 0; i < free && sending.Err() == nil; i++ {
 		off := next
-		if next += size; sending.Err() != nil {
-			break
-		}
-		sends.Go(func() error {
-			p, err := readPiece(sending, v, off, size)
-			if err == nil {
-				parts[i], err = b.putPart(sending, u, i+1, p)
-			}
-			return err
-		})
+		next += sizes[i]
+		sends.Go(func() error { return send(sending, i, off) })
 	}
 	if err := cmp.Or(sends.Wait(), ctx.Err()); err != nil {
 		return "", err
+	}
+	if free < len(sizes) {
+		defer func() {
+			if err != nil { // without its label, the upload could be neither resumed nor removed
+				_, _ = b.putPart(ctx, &multipart{key: u.key, id: u.id}, len(sizes), label)
+			}
+		}()
+		if err := send(ctx, free, next); err != nil {
+			return "", err
+		}
 	}
 	// The parts may have taken days, and not every store checks the condition.
 	if now, err := b.head(ctx, k.name); err != nil {
@@ -126,8 +169,26 @@ func (b *bucket) upload(ctx context.Context, k *key, v *replicate.Version, heade
 	return b.complete(ctx, u, parts, b.condition(featureIfComplete, k.remote))
 }
 
-// beginUpload creates an upload with its label. If the label fails, it returns the upload with the error.
-func (b *bucket) beginUpload(ctx context.Context, key string, header http.Header) (*multipart, error) {
+// labelNumber returns the number of the label in an upload with that many parts.
+func (b *bucket) labelNumber(parts int) int {
+	if b.has(featureUnlisted) {
+		return labelPart
+	}
+	return parts
+}
+
+// labelIn returns the part of an upload that can be its label.
+func (b *bucket) labelIn(u *multipart) part {
+	last := 0
+	for number := range u.parts {
+		last = max(last, number)
+	}
+	return u.parts[b.labelNumber(last)]
+}
+
+// beginUpload creates an upload for that many parts, with its label. If the label fails, it returns the upload with the
+// error.
+func (b *bucket) beginUpload(ctx context.Context, key string, header http.Header, parts int) (*multipart, error) {
 	r := &site.Request{Method: http.MethodPost, Key: key, Query: "uploads=", Header: http.Header{}}
 	if header != nil {
 		r.Header = header.Clone()
@@ -145,7 +206,7 @@ func (b *bucket) beginUpload(ctx context.Context, key string, header http.Header
 		return nil, errors.New("the site has returned no upload ID")
 	}
 	u := &multipart{key: key, id: out.ID}
-	_, err := b.putPart(ctx, u, labelPart, labelOf(header))
+	_, err := b.putPart(ctx, u, b.labelNumber(parts), labelOf(header))
 	return u, err
 }
 
@@ -185,9 +246,9 @@ func (b *bucket) complete(ctx context.Context, u *multipart, parts []part, heade
 	return "", &site.Error{Status: http.StatusInternalServerError, Code: out.Code, Message: out.Message}
 }
 
-// findUpload returns the upload of a key that has this label, or nil. It aborts the key's other uploads that have a
-// label, or no part at all. Those of other clients stay.
-func (b *bucket) findUpload(ctx context.Context, key string, label *piece) (found *multipart, err error) {
+// findUpload returns the upload of a key that has one of these labels, or nil. It aborts the key's other uploads that
+// have a label, or no part at all. Those of other clients stay.
+func (b *bucket) findUpload(ctx context.Context, key string, labels []*piece) (found *multipart, err error) {
 	var out struct {
 		EncodingType string
 		Upload       []struct {
@@ -206,9 +267,9 @@ func (b *bucket) findUpload(ctx context.Context, key string, label *piece) (foun
 		u := &multipart{key: key, id: listed.ID}
 		switch err = b.listParts(ctx, u); {
 		case err != nil:
-		case found == nil && label != nil && u.parts[labelPart].holds(label):
+		case found == nil && slices.ContainsFunc(labels, b.labelIn(u).holds):
 			found = u
-		case len(u.parts) == 0 || u.parts[labelPart].Size == int64(labelBytes):
+		case len(u.parts) == 0 || b.labelIn(u).Size == int64(labelBytes):
 			err = b.abort(ctx, u)
 		}
 		if err != nil && statusOf(err) != http.StatusNotFound {
