@@ -55,10 +55,7 @@ func (s *Service) Compare(ctx context.Context, progress func(Count)) (*Report, e
 	} else if err != nil {
 		return nil, err
 	}
-	notes, err := get[Notes](ctx, s, notesKey)
-	if notes != nil {
-		report.Notes = *notes
-	}
+	report.Notes, err = s.reportNotes(ctx, report.Notes)
 	return report, err
 }
 
@@ -77,6 +74,9 @@ func (s *Service) compareAll(ctx context.Context, j *job, compare func(*bucketRo
 		return nil, err
 	}
 	report := &Report{Endpoint: j.Endpoint, Time: s.cfg.Now().UTC().Truncate(time.Second), Buckets: []BucketReport{}, Limits: limitsOf(j.Product)}
+	if err := s.compareSettings(ctx, src, j, begun, report); err != nil {
+		return nil, err
+	}
 	for _, name := range others {
 		if j.Switched {
 			report.Problems.add(Problem{Kind: ProblemLate, Bucket: name, Why: "the bucket was created in the old store after clients had switched"})

@@ -45,15 +45,15 @@ func (s *Service) carry(notes *Notes, call func(*carry.Carrier) ([]carry.Item, e
 	return err
 }
 
-// carryBucket is carry for the settings of a bucket. It returns why cairn cannot have the bucket, or "", and whether
-// the bucket has objects from before the import.
-func (s *Service) carryBucket(ctx context.Context, src *source, name string, apply bool, notes *Notes) (skipped string, used bool, err error) {
+// carryBucket is carry for the settings of a bucket. It returns their items, why cairn cannot have the bucket, or "",
+// and whether the bucket has objects from before the import.
+func (s *Service) carryBucket(ctx context.Context, src *source, name string, apply bool, notes *Notes) (items []carry.Item, skipped string, used bool, err error) {
 	b, err := s.cfg.Objects.ImportedBucket(ctx, name)
 	if err != nil && !errs.Is(err, errs.NoSuchBucket) {
-		return "", false, err
+		return nil, "", false, err
 	}
-	err = s.carry(notes, func(c *carry.Carrier) ([]carry.Item, error) {
-		items, err := c.Bucket(ctx, src.link, name, apply)
+	err = s.carry(notes, func(c *carry.Carrier) (_ []carry.Item, err error) {
+		items, err = c.Bucket(ctx, src.link, name, apply)
 		for i := range items {
 			switch it := &items[i]; {
 			case i == 0 && it.Outcome == carry.Skipped:
@@ -68,12 +68,12 @@ func (s *Service) carryBucket(ctx context.Context, src *source, name string, app
 		}
 		return items, err
 	})
-	return skipped, used, err
+	return items, skipped, used, err
 }
 
 // planBucket adds a bucket to a plan.
 func (s *Service) planBucket(ctx context.Context, src *source, name string, plan *Plan, progress func(Count)) error {
-	skipped, _, err := s.carryBucket(ctx, src, name, false, &plan.Notes)
+	_, skipped, _, err := s.carryBucket(ctx, src, name, false, &plan.Notes)
 	if skipped != "" {
 		plan.Problems.add(Problem{Kind: ProblemUnsupported, Bucket: name, Why: skipped})
 	}

@@ -7,7 +7,6 @@ import (
 
 	"cairn/proto/metapb"
 	"cairn/s3api/objects"
-	"cairn/server/importer/carry"
 	"cairn/storage/errs"
 )
 
@@ -25,7 +24,7 @@ func (w *work) prepare(ctx context.Context) error {
 	// Users are imported only here. Later, a missing one may have been deleted in cairn on purpose.
 	notes := &Notes{}
 	if w.job.Users {
-		if err := w.carry(notes, func(c *carry.Carrier) ([]carry.Item, error) { return c.Users(ctx, src.link, true) }); err != nil {
+		if err := w.importUsers(ctx, src, notes); err != nil {
 			return err
 		}
 	}
@@ -57,7 +56,10 @@ func (w *work) adopt(ctx context.Context, src *source, name string, notes *Notes
 	if row == nil {
 		row = &bucketRow{Name: name}
 	}
-	skipped, used, err := w.carryBucket(ctx, src, name, true, notes)
+	items, skipped, used, err := w.carryBucket(ctx, src, name, true, notes)
+	if err == nil {
+		err = w.record(ctx, settingsPrefix(name), items)
+	}
 	if err != nil {
 		return err
 	}

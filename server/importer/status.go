@@ -134,12 +134,10 @@ func (s *Service) Report(ctx context.Context) (*Report, error) {
 		if err != nil {
 			return nil, err
 		}
-		r.Limits = limitsOf(j.Product)
+		r.Limits = append(limitsOf(j.Product), unrecorded)
 	}
-	if notes, err := get[Notes](ctx, s, notesKey); err != nil {
+	if r.Notes, err = s.reportNotes(ctx, r.Notes); err != nil {
 		return nil, err
-	} else if notes != nil {
-		r.Notes = *notes
 	}
 	pages, err := all[Problems](ctx, s, problemPrefix)
 	if err != nil {

@@ -207,5 +207,6 @@ const (
 	ProblemDiffers     = "differs"      // the stores have different states
 	ProblemLate        = "late"         // it was written or changed in the old store after clients had switched
 	ProblemMissing     = "missing"      // cairn does not have it yet
+	ProblemSetting     = "setting"      // a user, policy or bucket setting has changed only in the old store
 	ProblemUnlisted    = "unlisted"     // the old store has objects that its listings leave out
 )

@@ -88,10 +88,17 @@ func (c *Carrier) UserChanges(ctx context.Context, link *site.Link, recorded []I
 
 // BucketChanges is like UserChanges for the settings of a bucket.
 func (c *Carrier) BucketChanges(ctx context.Context, link *site.Link, name string, recorded []Item) ([]Change, error) {
-	b, err := c.bucket(ctx, link, name, false)
-	if err != nil || !b.exists {
+	product, err := c.detect(ctx, link, false)
+	if err != nil {
 		return nil, err
 	}
+	// It does not list the bucket, which would import what the listing finds in the old store.
+	if _, err := c.cfg.Do(ctx, &site.Request{Method: "HEAD", Bucket: name}); refusal(err) != "" {
+		return nil, nil
+	} else if err != nil {
+		return nil, own(err)
+	}
+	b := &bucket{cfg: &c.cfg, link: link, name: name, product: product, exists: true}
 	settings := b.settings()
 	for _, s := range settings {
 		if err := b.carry(ctx, s); err != nil {
@@ -136,7 +143,7 @@ func changes(recorded, items []Item, has func(Item) (bool, error)) (found []Chan
 		case it.State == unreadable:
 			change.Why = "it cannot be compared: " + it.Why
 		case it.missing && !(known && was.agrees()):
-			change.Outcome, change.Why = Skipped, "it is new in the old store: repeat 'cairn import start' to import it"
+			change.Outcome, change.Why = Skipped, "it is new in the old store: repeat the command that started the import"
 		case it.own != "" && it.own != was.State:
 			change.Replaced, change.Why = true, "it was changed in both stores, and cairn keeps its own"
 		default:

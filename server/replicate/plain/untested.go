@@ -10,7 +10,7 @@ import (
 // Untested returns site.Site.Rejects for a store that must not get the objects of Probe. It leaves the features that
 // all stores have, or that only a version which needs them uses.
 func Untested(encrypts, conditions bool) []string {
-	rejects := []string{featureRedirects, featureChecksums, featureETags, featurePathKeys, featureIfDelete}
+	rejects := []string{featureRedirects, featureChecksums, featureETags, featurePathKeys, featureIfDelete, featureUnlisted}
 	if !conditions {
 		rejects = append(rejects, featureIfPut, featureIfComplete)
 	}
