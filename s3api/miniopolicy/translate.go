@@ -336,6 +336,9 @@ func (t *translator) statement(s *original) {
 		} else if all || s.covers("PutBucketPolicy") {
 			acls = append(acls, prefixed(writeObjectACL)...)
 		}
+		if len(acls) > 0 && len(sc.objects(true).patterns) != len(sc.objects(false).patterns) {
+			t.note("cairn cannot match its buckets exactly for the ACLs of objects, so it allows less of those")
+		}
 		t.add(t.on(sc.objects(t.deny), statement{Action: acls}), s)
 	}
 	if t.bucket != "" && !t.deny {
