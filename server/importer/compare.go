@@ -418,7 +418,7 @@ func (c *comparison) compareNew(ctx context.Context, m *merge, i int, found *fin
 		found.Changed++
 		return "", "", nil
 	case res == nil:
-		kind, why = ProblemMissing, "cairn lacks it, and cannot tell whether a client has deleted it: finish the upgrade with 'cairn cluster finalize'"
+		kind, why = ProblemMissing, "cairn lacks it, and cannot tell whether a client has deleted it, because the upgrade is not final yet: run 'cairn cluster finalize'"
 	case !res.Ok:
 		kind, why = ProblemDiffers, res.Detail
 	case res.Imported == metapb.ImportOutcome_IMPORT_DOUBTFUL:
@@ -428,7 +428,7 @@ func (c *comparison) compareNew(ctx context.Context, m *merge, i int, found *fin
 	case shared(c.bucket) && !m.src.late(e, c.cutoffMS()):
 		kind, why = ProblemMissing, "it has not been imported yet"
 	case c.early(m.src, e) && !m.rivals[i]:
-		kind, why = ProblemMissing, "the old store has left it out of an earlier listing: 'cairn import finish' imports it"
+		kind, why = ProblemMissing, "the old store has left it out of an earlier listing: finishing the import copies it"
 	case e.marker:
 		kind, why = ProblemLate, "a client or a lifecycle rule has added this delete marker in the old store after clients had switched"
 	default:

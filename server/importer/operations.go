@@ -214,7 +214,7 @@ func (s *Service) Switched(ctx context.Context) error {
 // Finish implements Operations.
 func (s *Service) Finish(ctx context.Context, o FinishOptions) error {
 	if o.MergeLate && !s.hasFormat4() {
-		return errs.New(errs.NotImplemented, "import", "", "the store is not ready for --merge-late: finish its upgrade with 'cairn cluster finalize'")
+		return errs.New(errs.NotImplemented, "import", "", "late changes cannot be merged, because the upgrade is not final yet: run 'cairn cluster finalize'")
 	}
 	return s.running(ctx, func(j *job) (bool, error) {
 		switch {

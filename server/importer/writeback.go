@@ -166,7 +166,7 @@ func (s *Service) mayCover(ctx context.Context, src *source, b *objects.Bucket, 
 	case res.GetImported() == metapb.ImportOutcome_IMPORT_DOUBTFUL && row.Origin == nil: // its metadata has no room for the mark
 	case earlier && (e.id != "" || res == nil): // it stays as a version, or the range cannot check it
 	default:
-		return errs.New(errs.Conflict, "import", "", "the old store has a write of this key that cairn has not imported: see 'cairn import compare'")
+		return errs.New(errs.Conflict, "import", "", "the old store has a write of this key that cairn has not imported, so it keeps that one: the comparison of the import reports it")
 	}
 	return nil
 }

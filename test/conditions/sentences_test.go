@@ -144,7 +144,8 @@ func siteSentences(t *testing.T, told func(*machine, string)) {
 	old := s.startImport()
 	defer old.halt()
 	told(s.machine, "cairn import status --json")
-	s.do("cairn import finish --timeout 1h")
+	told(s.machine, "cairn import compare")
+	told(s.machine, "cairn import finish --merge-late")
 
 	east, add := s.startEast()
 	defer east.halt()
