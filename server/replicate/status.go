@@ -13,7 +13,6 @@ import (
 	"cairn/proto/metapb"
 	"cairn/s3api/objects"
 	"cairn/s3api/replication"
-	"cairn/server/site"
 	"cairn/server/status"
 	"cairn/storage"
 	"cairn/storage/errs"
@@ -36,32 +35,41 @@ func (s *Service) Status(ctx context.Context, bucket string) ([]status.Replicati
 	if s.cfg.Meta.CommandVersion() < uint32(cluster.Format3) {
 		return nil, nil
 	}
+	all, importing, err := s.status(ctx, query, nil)
+	if err != nil || !importing {
+		return all, err
+	}
+	uncopied, err := s.uncopied(ctx) // before the queues, to which an import moves its versions
+	if err == nil {
+		all, _, err = s.status(ctx, query, uncopied)
+	}
+	return all, err
+}
+
+// status is Status with the result of uncopied, and reports whether a bucket needs that.
+func (s *Service) status(ctx context.Context, query *metapb.QueuesQuery, uncopied map[storage.BucketID]uint64) (all []status.Replication, importing bool, err error) {
 	// Every change that was acknowledged before now is in a queue that is read afterwards, or has arrived.
 	nowMS, now := s.cfg.Meta.NowMS(), s.cfg.Now()
-	uncopied, err := s.uncopied(ctx) // before the queues, to which an import moves its versions
-	if err != nil {
-		return nil, err
-	}
 	queues, err := s.allQueues(ctx, query)
 	if err != nil {
-		return nil, err
+		return nil, false, err
 	}
 	compared, err := s.comparisons(ctx)
 	if err != nil {
-		return nil, err
+		return nil, false, err
 	}
-	var all []status.Replication
 	for _, id := range slices.Collect(maps.Keys(queues)) {
 		b, err := s.bucket(ctx, id.bucket, "")
 		if errs.Is(err, errs.NoSuchBucket) {
 			continue
 		}
 		if err != nil {
-			return nil, err
+			return nil, false, err
 		}
 		r := summary(b, id.destination, queues[id], nowMS, now)
 		back := b.Import.GetWriteBack()
 		if r.WriteBack = back != nil && replication.Destination(back) == id.destination; b.Import != nil && !r.WriteBack {
+			importing = true
 			if r.Uncopied = uncopied[id.bucket]; r.Uncopied > 0 || !b.Import.Indexed {
 				r.Importing, r.CompleteUntil = true, time.Time{}
 			}
@@ -73,15 +81,11 @@ func (s *Service) Status(ctx context.Context, bucket string) ([]status.Replicati
 	slices.SortFunc(all, func(a, b status.Replication) int {
 		return cmp.Or(cmp.Compare(a.Bucket, b.Bucket), cmp.Compare(a.Site, b.Site), cmp.Compare(a.RemoteBucket, b.RemoteBucket))
 	})
-	return all, nil
+	return all, importing, nil
 }
 
 // uncopied returns how many versions of each bucket an import has listed and not copied yet. They are in no queue.
 func (s *Service) uncopied(ctx context.Context) (map[storage.BucketID]uint64, error) {
-	sites, err := s.cfg.Sites.List(ctx)
-	if err != nil || !slices.ContainsFunc(sites, func(at site.Site) bool { return at.Kind == site.S3 }) { // the old store is one
-		return nil, err
-	}
 	sums := map[storage.BucketID]uint64{}
 	// All ranges count: one that was split keeps the counts of the keys that it has handed on.
 	return sums, s.cfg.Meta.ReadAll(ctx, 0, func() { clear(sums) }, func(g cluster.GroupID) error {

@@ -172,19 +172,20 @@ func TestFailoverStopsWritesOnlyForTheLastChanges(t *testing.T) {
 			stopped = w.stoppedFor("docs/busy", func() { from.do("replication failover --yes --to " + to.name) })
 			return stopped, time.Since(began)
 		}
-		empty, _ := move(w.west, w.east)
+		move(w.west, w.east)
+		empty, _ := move(w.east, w.west)
 		const writers = 32
 		objects := manyObjects(w.T)
 		var all sync.WaitGroup
 		for n := range writers {
 			all.Go(func() {
 				for i := n; i < objects; i += writers {
-					w.east.root.do(fmt.Sprint("PUT docs/k", i), "")
+					w.west.root.do(fmt.Sprint("PUT docs/k", i), "")
 				}
 			})
 		}
 		all.Wait()
-		full, total := move(w.east, w.west)
+		full, total := move(w.west, w.east)
 		w.Logf("writes stopped for %s with no objects, and for %s with %d; that move took %s", empty, full, objects, total)
 		if full > empty+500*time.Millisecond || full > 10*time.Second {
 			w.Error("writes are stopped for too long")

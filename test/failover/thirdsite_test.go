@@ -33,7 +33,7 @@ func (s *store) keyFlags() string {
 func manyObjects(t *testing.T) int {
 	text := os.Getenv("CAIRN_OBJECTS")
 	if text == "" {
-		return 8000
+		return 12000
 	}
 	n, err := strconv.Atoi(text)
 	must(t, err)

@@ -175,6 +175,13 @@ func failOver(c *call) error {
 				c.refute(FalseFailover, "the planned failover to %s has succeeded, but %s lacks %v", to.name, to.name, v)
 			}
 		}
+		// Rules and third sites may change a bucket after the comparison.
+		if !home.Here || len(c.sites) > 2 || r.hasRule(home.Bucket, anyRule) {
+			continue
+		}
+		if difference := from.differenceTo(to, home.Bucket); difference != "" && !r.unanswered {
+			c.refute(FalseFailover, "the planned failover to %s has succeeded, but %s", to.name, difference)
+		}
 	}
 	return nil
 }
