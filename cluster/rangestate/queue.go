@@ -131,17 +131,51 @@ func (m *Machine) changed(b *metapb.BucketRow, key []byte, row *metapb.ObjectRow
 			q.Omitted++
 			continue
 		}
-		if seq == 0 {
-			seq = m.nextSeq()
-			syncOf(row).Change, row.Sync.Existing = seq, false
-		}
-		if queueFull(b, q) {
-			q.Overflows++
-			m.requestWalk(q, &metapb.ReplicationWalk{From: seq}, m.now())
-		} else if err := m.addEntry(id, q, seq, &metapb.QueueEntry{Key: key, VersionSeq: row.Seq, TimeMs: m.now(), Size: row.Size, Update: update}); err != nil {
+		if err := m.queueChange(b, id, q, key, row, update, &seq); err != nil {
 			return err
 		}
 	}
+	return nil
+}
+
+// forward is changed for a replica that has arrived or changed. It is queued only in a bucket with a home, and only for
+// third sites. These would otherwise miss everything that is written while the home is elsewhere.
+func (m *Machine) forward(b *metapb.BucketRow, key []byte, row *metapb.ObjectRow, update bool) error {
+	if m.format < cluster.Format4 || b.GetHome().GetStore() == "" {
+		return nil
+	}
+	var seq uint64
+	for _, destination := range m.destinations(b) {
+		rule := replication.RuleFor(b.Replication, destination, key, row)
+		if rule == nil || rule.Id == replication.MirrorRule || rule.Site == b.Home.Name || rule.WriteBack {
+			continue
+		}
+		id := queueID{b.Id, destination}
+		q, err := m.queue(id)
+		if err == nil && q == nil {
+			err = corrupt(m.key, errNoQueue)
+		}
+		if err == nil {
+			err = m.queueChange(b, id, q, key, row, update, &seq)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// queueChange adds a change to one queue. seq is its sequence in all queues, and 0 before the first one.
+func (m *Machine) queueChange(b *metapb.BucketRow, id queueID, q *metapb.QueueRow, key []byte, row *metapb.ObjectRow, update bool, seq *uint64) error {
+	if *seq == 0 {
+		*seq = m.nextSeq()
+		syncOf(row).Change, row.Sync.Existing = *seq, false
+	}
+	if !queueFull(b, q) {
+		return m.addEntry(id, q, *seq, &metapb.QueueEntry{Key: key, VersionSeq: row.Seq, TimeMs: m.now(), Size: row.Size, Update: update})
+	}
+	q.Overflows++
+	m.requestWalk(q, &metapb.ReplicationWalk{From: *seq}, m.now())
 	return nil
 }
 

@@ -266,6 +266,8 @@ func (m *Machine) updateReplica(b *metapb.BucketRow, key []byte, have *metapb.Ob
 		if err := m.announce(b, key, have); err != nil {
 			return nil, err
 		}
+	} else if err := m.forward(b, key, have, true); err != nil {
+		return nil, err
 	}
 	return res, m.store(b.Id, key, have, isCurrent)
 }
@@ -332,6 +334,9 @@ func (m *Machine) insertReplica(b *metapb.BucketRow, key []byte, row *metapb.Obj
 		}
 	}
 	if err := m.restoreMarker(b, key, row); err != nil {
+		return nil, false, err
+	}
+	if err := m.forward(b, key, row, false); err != nil {
 		return nil, false, err
 	}
 	if err := m.place(b, key, row); err != nil {

@@ -6,6 +6,7 @@ import (
 
 	"cairn/cluster"
 	"cairn/proto/metapb"
+	"cairn/s3api/replication"
 	"cairn/storage"
 	"cairn/storage/errs"
 )
@@ -15,7 +16,7 @@ import (
 const MirrorSetting = "mirror"
 
 // MirrorRule is the ID of the replication rule of such a bucket.
-const MirrorRule = "cairn-whole-store"
+const MirrorRule = replication.MirrorRule
 
 // EncryptAllSetting is the setting of a bucket whose existing objects are being encrypted.
 const EncryptAllSetting = "encrypt-all"

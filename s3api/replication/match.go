@@ -9,6 +9,9 @@ import (
 	"cairn/proto/metapb"
 )
 
+// MirrorRule is the ID of the rule by which a bucket replicates with the whole store.
+const MirrorRule = "cairn-whole-store"
+
 // Destination returns the name of a rule's destination, "site/bucket".
 func Destination(r *metapb.ReplicationRule) string { return r.GetSite() + "/" + r.GetBucket() }
 

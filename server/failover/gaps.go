@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"cairn/cluster"
@@ -24,6 +25,7 @@ const (
 	askPerBucket = 50 * time.Millisecond // added to tellTimeout
 	// echoTime is how long a site may take to send what it has just queued. It queues the deletes that it receives.
 	echoTime = time.Second
+	keysTime = 2 * lookEvery // for a new KMS key to reach the other store
 )
 
 // localRow contains the buckets that only the secondary had when an operator confirmed the plan of 'mirror'. Any other
@@ -75,19 +77,23 @@ func (s *Service) Gaps(ctx context.Context, bucket string) (gaps []status.Replic
 	}); err != nil {
 		return nil, err
 	}
-	ctx, cancel := context.WithTimeout(ctx, tellTimeout+time.Duration(len(buckets))*askPerBucket)
+	ctx, cancel := context.WithTimeout(ctx, tellTimeout+keysTime+time.Duration(len(buckets))*askPerBucket)
 	defer cancel()
 	if role.active() {
 		gaps = s.unreplicated(role, state, buckets, bucket != "")
 	}
+	var keys, stranded []status.ReplicationGap
+	var asking sync.WaitGroup
 	if role.Primary == s.self() {
-		gaps = append(gaps, s.keyGaps(ctx, role, buckets)...)
+		asking.Go(func() { keys = s.lastingKeyGaps(ctx, role, buckets) })
 		if bucket == "" {
-			gaps = append(gaps, s.stranded(ctx, role, buckets, local)...)
+			asking.Go(func() { stranded = s.stranded(ctx, role, buckets, local) })
 		}
 	}
-	here := slices.DeleteFunc(buckets, func(b *metapb.SysBucket) bool { return b.Home.GetStore() != s.self() })
-	return append(gaps, s.backlogs(ctx, d, here, "")...), nil
+	here := slices.DeleteFunc(slices.Clone(buckets), func(b *metapb.SysBucket) bool { return b.Home.GetStore() != s.self() })
+	backlogs := s.backlogs(ctx, d, here, "")
+	asking.Wait()
+	return slices.Concat(gaps, keys, backlogs, stranded), nil
 }
 
 func mirrored(b *metapb.SysBucket) bool {
@@ -228,6 +234,15 @@ func (s *Service) keyGaps(ctx context.Context, role *roleRow, buckets []*metapb.
 		}
 	}
 	return gaps
+}
+
+// lastingKeyGaps is keyGaps without the keys that are just on their way.
+func (s *Service) lastingKeyGaps(ctx context.Context, role *roleRow, buckets []*metapb.SysBucket) []status.ReplicationGap {
+	gaps := s.keyGaps(ctx, role, buckets)
+	if len(gaps) == 0 || sleep(ctx, keysTime) != nil {
+		return gaps
+	}
+	return s.keyGaps(ctx, role, buckets)
 }
 
 // keyProblems returns the texts of keyGaps.

@@ -47,7 +47,7 @@ func (c *command) differs(p *proof) error {
 func (c *command) stepProve(ctx context.Context, buckets []*metapb.SysBucket) {
 	var keys []status.ReplicationGap
 	if role, _, err := c.role(ctx); err == nil { // otherwise, a later step fails
-		keys = c.keyGaps(ctx, role, buckets)
+		keys = c.lastingKeyGaps(ctx, role, buckets)
 	}
 	for _, g := range keys {
 		c.warn("The %s.", g.Text)

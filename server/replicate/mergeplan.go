@@ -143,16 +143,15 @@ func (s *side) add(own, other *sitepb.Digest, gets bool) {
 	}
 }
 
+// counted reports whether a version is from before format 3, so that its date decides about its position.
+func counted(d *sitepb.Digest) bool { return storage.Seq(d.Seq) < storage.CounterLimit }
+
 // later reports whether a version is above another one after the merge.
 func later(a, b *sitepb.Digest) bool {
-	if storage.NumberMS(storage.Seq(max(a.Seq, b.Seq))) < time2020MS { // both are from before format 3
-		return laterDate(a, b)
-	}
 	return rangestate.Rank(a.Seq, a.ModifiedMs) > rangestate.Rank(b.Seq, b.ModifiedMs)
 }
 
-const time2020MS = 1_577_836_800_000
-
+// laterDate reports whether a null version replaces another one.
 func laterDate(a, b *sitepb.Digest) bool {
 	return cmp.Or(cmp.Compare(a.ModifiedMs, b.ModifiedMs), cmp.Compare(a.Seq, b.Seq)) > 0
 }
@@ -182,7 +181,7 @@ func (m *merge) judge(s *side) {
 			next = null
 		}
 	}
-	if s.newest != nil && (later(s.newest, next) || m.undated && !later(next, &sitepb.Digest{Seq: time2020MS << 22})) {
+	if s.newest != nil && (later(s.newest, next) || m.undated && (counted(next) || counted(s.newest))) {
 		next = s.newest
 	}
 	switch {

@@ -59,3 +59,38 @@ func TestRuleForExistingObjectsIncludesReplicas(t *testing.T) {
 		w.east.fails("replication verify docs", "missing", "later")
 	})
 }
+
+func TestThirdSiteGetsTheWritesOfEveryHome(t *testing.T) {
+	tier.Integration(t)
+	for name, pair := range map[string]func(*world) (bucket string){
+		"whole store": func(w *world) string { w.mirrored("docs"); return "" },
+		"one bucket": func(w *world) string {
+			w.both("docs")
+			w.west.do("replication home docs --here --yes")
+			return "docs"
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			twoSites(t, func(w *world) {
+				failover := "replication failover --yes " + pair(w)
+				vault := w.third("vault")
+				vault.root.makeBucket("docs")
+				w.west.register(vault, vault.root)
+				w.west.do("replication add docs vault")
+				w.west.root.do("PUT docs/before", "")
+				w.west.drain()
+				w.west.do(failover+" --to east", "Destination vault/docs gets the writes at site east only while this store runs")
+				w.east.root.do("PUT docs/meanwhile", "at the other home")
+				w.east.root.do("PUT docs/before?tagging", settings("docs")[3][1])
+				w.east.root.do("DELETE docs/before", "")
+				w.east.do(failover + " --to west")
+				w.west.drain()
+				must(w.T, says(vault.root.do("GET docs/meanwhile", ""), "at the other home"))
+				w.west.do("replication verify docs", "vault/docs are equal")
+
+				vault.root.erase("docs", "meanwhile")
+				w.west.do(failover+" --to east", "lack versions or cannot be compared, see 'cairn replication verify': vault/docs")
+			})
+		})
+	}
+}

@@ -7,6 +7,7 @@ import (
 	"io"
 	"net/http"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -17,6 +18,7 @@ import (
 	"cairn/s3api/replication"
 	"cairn/server/status"
 	"cairn/test/harness"
+	"cairn/test/tier"
 )
 
 // A replica has the ETag of its source, whatever its parts contain.
@@ -120,6 +122,33 @@ func TestProofEndsWithTheDestinationsBucket(t *testing.T) {
 		w.west.must(err)
 		if stable, err := proof.Stable(ctx, row); stable || err != nil {
 			t.Fatal(stable, err)
+		}
+	})
+}
+
+// The keys of a plan are found across pages, and pages that are equal hide none.
+func TestMergePlanOfSeveralPages(t *testing.T) {
+	tier.Integration(t)
+	small(t, func(t *testing.T, w *world) {
+		w.east.replicate(everything(w.west))
+		var writers sync.WaitGroup
+		for n := range 21 {
+			writers.Go(func() {
+				for i := range 100 {
+					w.east.put(fmt.Sprintf("k%04d", 100*n+i), nil)
+				}
+			})
+		}
+		writers.Wait()
+		w.east.drain()
+		w.east.must(w.east.core().Objects.PutBucketReplication(t.Context(), harness.Account, bucket, nil))
+		for _, key := range []string{"k0999", "k2099"} { // the two versions of the first one are on different pages
+			w.east.put(key, content(1, 1))
+		}
+		w.west.put("only there", nil)
+		plan, err := w.east.core().Replication.PlanRule(t.Context(), harness.Account, bucket, "west/"+bucket)
+		if w.east.must(err); plan.Changed != 2 || plan.Lost != 0 || plan.Keys[0].Key != "k0999" || plan.Keys[1].Key != "k2099" {
+			t.Errorf("%+v", plan)
 		}
 	})
 }
