@@ -31,6 +31,9 @@ func answerS3(w http.ResponseWriter) {
 `)
 }
 
+// unknownRoute is the response of a server to a route that it does not have.
+const unknownRoute = "404 page not found"
+
 // otherAddress describes the server that responded if it was not the admin API. Otherwise, it returns "".
 func otherAddress(base string, resp *http.Response, text []byte) string {
 	switch {
@@ -42,7 +45,7 @@ func otherAddress(base string, resp *http.Response, text []byte) string {
 		return fmt.Sprintf("%s is the S3 address. %s", base, adminAddress)
 	case strings.Contains(string(text), "HTTP request to an HTTPS server"):
 		return fmt.Sprintf("%s expects TLS, so it may be the S3 address. %s. For a proxy with TLS, use https://", base, adminAddress)
-	case strings.TrimSpace(string(text)) == "404 page not found":
+	case strings.TrimSpace(string(text)) == unknownRoute:
 		return fmt.Sprintf("%s does not know this request. It is not the admin API, or it runs an earlier version of cairn", base)
 	case strings.HasPrefix(resp.Header.Get("Content-Type"), "text/html"):
 		return fmt.Sprintf("%s responded with a web page (%s). It is not the admin API, or a proxy cannot reach the server", base, resp.Status)

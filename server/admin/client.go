@@ -125,10 +125,11 @@ func (c *Client) send(ctx context.Context, method, path string, body io.Reader) 
 	if resp.StatusCode != http.StatusOK {
 		defer resp.Body.Close()
 		text, _ := io.ReadAll(io.LimitReader(resp.Body, 4<<10))
+		unknown := strings.TrimSpace(string(text)) == unknownRoute
 		if other := otherAddress(c.Base, resp, text); other != "" {
 			text = []byte(other)
 		}
-		return nil, &RefusedError{Status: resp.StatusCode, Text: strings.TrimSpace(string(text))}
+		return nil, &RefusedError{Status: resp.StatusCode, Text: strings.TrimSpace(string(text)), unknown: unknown}
 	}
 	return resp, nil
 }
@@ -137,6 +138,8 @@ func (c *Client) send(ctx context.Context, method, path string, body io.Reader) 
 type RefusedError struct {
 	Status int
 	Text   string
+
+	unknown bool // the server does not have the route
 }
 
 func (e *RefusedError) Error() string {

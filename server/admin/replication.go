@@ -10,7 +10,6 @@ import (
 	"net/http"
 	"net/url"
 	"strconv"
-	"strings"
 	"time"
 
 	"cairn/server/status"
@@ -221,7 +220,7 @@ func (c *Client) PlanReplication(ctx context.Context, bucket, to string) (out st
 
 // unlessOlder returns nil if the server's release does not have the route.
 func unlessOlder(err error) error {
-	if e := (*RefusedError)(nil); errors.As(err, &e) && e.Status == http.StatusNotFound && strings.Contains(e.Text, "404 page not found") {
+	if e := (*RefusedError)(nil); errors.As(err, &e) && e.unknown {
 		return nil
 	}
 	return err
