@@ -18,7 +18,7 @@ without 'a weaker lock needs its right' $r TestWeakerLockNeedsItsRight $r/replic
 without 'an expiry keeps its condition' $r TestExpiryKeepsItsCondition $r/replica.go '} else if !holds {' '} else if !holds && false {'
 without 'an expiry hides no later write' $r TestExpiryMarkerStaysBelowALaterWrite $r/expire.go 'newMarker{seq, ' 'newMarker{seq * 0, '
 without 'a time is complete only if all before it has arrived' $r TestSitesConverge $r/queueread.go 'behind != 0 {' 'behind != 0 && false {'
-without 'a full queue starts a walk' $r TestSitesConverge $r/queue.go 'm.requestWalk(q, &metapb.ReplicationWalk{From: seq}, m.now())' ''
+without 'a full queue starts a walk' $r TestSitesConverge $r/queue.go 'm.requestWalk(q, &metapb.ReplicationWalk{From: *seq}, m.now())' ''
 without 'the child of a split inherits the walk' $r TestSitesConverge $r/queue.go 'm.requestWalk(its, q.Walk, s.OldestMs)' ''
 without 'the child of a split knows what has not arrived' $r TestSitesConverge $r/queue.go 'if first != 0 {' 'if first != 0 && false {'
 without 'numbers that are too far ahead wait' $r TestSitesConverge $r/number.go 'Seq(n)) > m.now()+AheadMaxMS {' 'Seq(n)) > m.now()+AheadMaxMS && false {'
