@@ -83,6 +83,7 @@ func untold() map[string]string {
 		": add the key service again": service, "cannot be decrypted: add it again": service, " is missing: add it again": service,
 		"metadata group %d cannot start": "the command is that of the state 'majority of the metadata lost'", "has no majority: bring back its copies": "the command is that of the state 'majority of the nodes lost'",
 		"the store is not ready for replication": upgrade, "the site cannot receive replicas until": upgrade, "run 'cairn replication resync %s'": "the state 'site differs' follows it",
+		"'cairn replication failover --force'": sites, "the store cannot take KMS keys until": upgrade,
 		"Only if all these deletes were intended": "TestSiteCommands follows it",
 		"If that site is lost, run":               sites, "on the site that is to be its home": sites, "'cairn replication home %s'": sites, "'cairn replication mirror --stop'": sites, "'cairn replication failover --cancel'": sites,
 		"does not replicate, because it has no versioning": sites, "or merge both by repeating": sites, "To merge it, create it here": sites, "After the return, run": upgrade,

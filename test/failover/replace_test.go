@@ -68,3 +68,17 @@ func TestEmptyStoreNeedsForceToReplaceUsers(t *testing.T) {
 		w.west.do("replication mirror east --force --yes", "loses its own: user ann")
 	})
 }
+
+func TestLostSecondaryWasAHome(t *testing.T) {
+	tier.Integration(t)
+	twoSites(t, func(w *world) {
+		w.mirrored("docs")
+		w.west.do("replication failover docs --to east --yes")
+		w.east.reinstall(w.west)
+		w.west.fails("replication mirror east --yes", "the home of bucket docs", "failover --force")
+		w.west.do("replication failover --force --yes")
+		w.west.do("replication mirror east --yes")
+		w.west.root.do("PUT docs/k", "data")
+		w.east.root.accepts("GET docs/k")
+	})
+}
