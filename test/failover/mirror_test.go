@@ -134,6 +134,7 @@ func TestMirrorFollows(t *testing.T) {
 		// An empty bucket follows its deletion.
 		w.west.root.do("PUT empty", "")
 		w.east.root.gets("GET empty?replication", "cairn-whole-store")
+		w.west.do("replication status empty --wait") // a bucket cannot be deleted during the scan for its new rule
 		w.west.root.do("DELETE empty", "")
 		w.east.root.gets("GET empty", "NoSuchBucket")
 	})
