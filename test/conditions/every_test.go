@@ -70,9 +70,11 @@ func untold() map[string]string {
 	)
 	return map[string]string{
 		"; create a new one with 'cairn cluster token'": "the command is that of the state 'token expired'", "was used by node %q before": "the command is that of the state 'token expired'", "the join token is not known here": "the command is that of the state 'token expired'",
-		"write into it what 'cairn cluster token'": "the command is that of the state 'node without a token'",
-		"send dead letters again with":             "it needs a target that refuses events: TestDeadLetters",
-		"no replica has its row":                   salvage, "shards are from before the metadata was restored": salvage, "the metadata was restored from a backup or recovered": salvage, "run the same 'cairn restore metadata' again": salvage,
+		"write into it what 'cairn cluster token'":  "the command is that of the state 'node without a token'",
+		"that this node lacks: run":                 "TestRecoverOnARolledBackNodeNamesTheNodeWithTheMetadata follows it",
+		"before the cluster CA was replaced, so it": "TestDataDirectoriesFromBeforeANewCAGetTheirKeysBack follows it",
+		"send dead letters again with":              "it needs a target that refuses events: TestDeadLetters",
+		"no replica has its row":                    salvage, "shards are from before the metadata was restored": salvage, "the metadata was restored from a backup or recovered": salvage, "run the same 'cairn restore metadata' again": salvage,
 		"which searches again and lists them":        "it needs a restore: the model follows it in testdata/release-after-lost-data.txt",
 		"continues with that copy, which loses less": salvage,
 		"' makes it again, as scrub does":            "the command is that of the state 'damaged shards'", "' replaces it with a copy of the others": repair, "' writes it again": repair, "how much is damaged: node": repair,

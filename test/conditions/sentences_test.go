@@ -150,6 +150,7 @@ func siteSentences(t *testing.T, told func(*machine, string)) {
 	east, add := s.startEast()
 	defer east.halt()
 	s.do(add)
+	told(s.machine, "cairn replication add photos east --plan")
 	s.do("cairn replication add photos east")
 	s.arrived()
 	for _, line := range []string{
