@@ -13,11 +13,28 @@ import (
 
 // expiryNumber returns the number for the delete marker that expires a version, or 0 for an ordinary new number. It is
 // directly above the version. So a later write of another site is above the marker, whenever it arrives.
+//
+// A destination that gets markers but no deletes of versions still has the newer versions that were deleted here. For
+// such a bucket, the marker is directly above those.
 func (m *Machine) expiryNumber(b *metapb.BucketRow, key []byte, cur *metapb.ObjectRow) (uint64, error) {
 	if m.format < cluster.Format4 || b.Versioning != metapb.Versioning_VERSIONING_ENABLED {
 		return 0, nil
 	}
-	for seq := rank(cur); ; {
+	seq := rank(cur)
+	if slices.ContainsFunc(b.GetReplication().GetRules(), func(r *metapb.ReplicationRule) bool { return r.GetDeleteMarkers() && !r.GetVersionDeletes() }) {
+		// The tombstone of another site may have overtaken a write that its delete has made current there.
+		undone, err := m.tombstoneAbove(b.Id, key, cur.Seq, func(t *metapb.ObjectRow) bool {
+			at := t.GetSync().GetRemovedAt()
+			return at == 0 || storage.NumberSite(storage.Seq(at)) == m.site
+		})
+		if err != nil {
+			return 0, err
+		}
+		if undone != nil {
+			seq = max(seq, rank(undone))
+		}
+	}
+	for {
 		seq = uint64(storage.VersionNumber(storage.Seq(seq), 0, m.site))
 		if taken, err := m.tombstone(b.Id, key, seq); taken == nil {
 			return seq, err

@@ -102,6 +102,21 @@ func TestExpiryMarkerStaysBelowALaterWrite(t *testing.T) {
 	b.wantVersions(later, marker, old)
 }
 
+// The other site gets the delete, so nothing else hides its write.
+func TestExpiryMarkerStaysBelowAWriteThatPrecedesAnUndo(t *testing.T) {
+	a, b := pair(t)
+	old := a.written()
+	converge(a, b)
+	passTime(1000, a, b)
+	later := b.written()
+	passTime(1000, a, b)
+	a.erase(a.written(), false)
+	marker := a.mustExpire(old)
+	converge(a, b)
+	a.wantVersions(later, marker, old)
+	b.wantVersions(later, marker, old)
+}
+
 // A client removes the marker, and the rule expires the version again.
 func TestExpiryMarkerAvoidsItsTombstone(t *testing.T) {
 	a, b := pair(t)

@@ -25,6 +25,13 @@ func (s *Service) touch(row *masterRow) {
 	row.Changed = latest(s.cfg.Now().UTC(), row.Changed.Add(time.Millisecond))
 }
 
+// replaces reports whether the primary's state of a key replaces the one here. A change that the primary has made does
+// so once, even if the key was changed here later. A state that it has only taken from here is no such change.
+func (d *description) replaces(row *masterRow) bool {
+	unseen := d.Row.Changed.After(d.Row.Followed) && d.Row.Changed.After(row.Followed)
+	return unseen || !d.Row.Changed.Before(row.Changed)
+}
+
 // SharedID returns the ID of a key, which is the same on both stores. It returns "" for a key of alias/aws/s3: replicas
 // of earlier releases have that of their own store, which protects them equally.
 func (s *Service) SharedID(ctx context.Context, arn string) (string, error) {
@@ -66,7 +73,7 @@ func (s *Service) Descriptions(ctx context.Context) (map[string][]byte, error) {
 }
 
 // Adopt creates a key from the description of another store, unless it exists or was deleted here. If that store is the
-// primary, the key also gets its aliases, and its state unless that was changed here later.
+// primary, the key also gets its aliases, and its state if that replaces the one here.
 func (s *Service) Adopt(ctx context.Context, id string, text []byte, fromPrimary bool) error {
 	var d description
 	if json.Unmarshal(text, &d) != nil || !isID(id) || d.Row.Account == "" || slices.ContainsFunc(d.Aliases, func(name string) bool {
@@ -89,7 +96,7 @@ func (s *Service) Adopt(ctx context.Context, id string, text []byte, fromPrimary
 		if err != nil {
 			return err
 		}
-		if exists = row != nil; exists && (!fromPrimary || d.Row.Changed.Before(row.Changed)) {
+		if exists = row != nil; exists && (!fromPrimary || !d.replaces(row)) {
 			return nil
 		}
 		before, err := json.Marshal(row)
@@ -110,7 +117,7 @@ func (s *Service) Adopt(ctx context.Context, id string, text []byte, fromPrimary
 			}
 		}
 		row.Description, row.Tags, row.Policy, row.Principals = d.Row.Description, d.Row.Tags, d.Row.Policy, d.Row.Principals
-		row.Disabled, row.RotateDays, row.Changed = d.Row.Disabled, d.Row.RotateDays, d.Row.Changed
+		row.Disabled, row.RotateDays, row.Changed, row.Followed = d.Row.Disabled, d.Row.RotateDays, d.Row.Changed, d.Row.Changed
 		if after, err := json.Marshal(row); err != nil || string(after) == string(before) {
 			return err
 		}

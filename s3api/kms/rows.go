@@ -58,6 +58,8 @@ type masterRow struct {
 	Adopted bool `json:"adopted,omitempty" since:"4"`
 	// Changed is when an operator or client last changed the key, here or at the primary.
 	Changed time.Time `json:"changed,omitzero" since:"4"`
+	// Followed is the Changed of the last state that this store has taken from the other one.
+	Followed time.Time `json:"followed,omitzero" since:"4"`
 }
 
 // version is one version of a master key of this store.

@@ -29,8 +29,9 @@ type silence struct {
 // Confirmer returns a new Confirmer.
 func (s *Service) Confirmer() *Confirmer { return &Confirmer{s, map[string]silence{}} }
 
-// Confirm exchanges the home of a bucket with all its peers, if the home is here. It returns an error if one of them
-// does not respond. If one has a higher home, the bucket gets it, and its ranges reject what was decided before.
+// Confirm exchanges the home of a bucket with all its peers, if the home is here. It returns an error if one that
+// may have become the home does not respond. If one has a higher home, the bucket gets it, and its ranges reject what
+// was decided before.
 func (c *Confirmer) Confirm(ctx context.Context, bucket string) error {
 	ctx, cancel := context.WithTimeout(ctx, confirmWait)
 	defer cancel()
@@ -52,8 +53,13 @@ func (c *Confirmer) Confirm(ctx context.Context, bucket string) error {
 			return last.err
 		}
 	}
+	st, err := c.s.present(ctx)
+	if err != nil {
+		return err
+	}
 	for _, a := range c.s.exchange(ctx, d, []*metapb.SysBucket{b}, c.s.self(), "")[0] {
-		if a.err != nil {
+		// A new store without a rule back cannot take over. The secondary may have done so at another endpoint.
+		if a.err != nil && (!a.outside || st.role.active() && a.store == st.role.Peer) {
 			err = fmt.Errorf("no version expires until site %s responds, because it may have taken over the bucket: restore the connection, or stop replicating to it (%w)", a.site, a.err)
 			c.silent[a.site] = silence{time.Now(), err}
 		}

@@ -29,6 +29,8 @@ type answer struct {
 	*sitepb.HomeState // nil if err is set
 	peer
 	err error
+	// outside means that the store at the site's endpoint does not share the home, even if it is not the registered one.
+	outside bool
 }
 
 // exchange offers the homes of buckets to their peers, and adopts higher ones. It returns the answers for each bucket.
@@ -59,6 +61,11 @@ func (s *Service) exchange(ctx context.Context, d directory, buckets []*metapb.S
 				var reply *sitepb.Fence
 				if err == nil {
 					reply, err = s.ask(ctx, at, sitepb.CallHomes, in, out)
+				}
+				if err == nil && len(out.Buckets) == len(some) {
+					for i, o := range some {
+						o.outside = !out.Buckets[i].GetMember()
+					}
 				}
 				if err == nil && (out.Store != d.store(at) || len(out.Buckets) != len(some)) {
 					err = otherStore(at)
