@@ -138,16 +138,24 @@ func (m *Machine) changed(b *metapb.BucketRow, key []byte, row *metapb.ObjectRow
 	return nil
 }
 
-// forward is changed for a replica that has arrived or changed. It is queued only in a bucket with a home, and only for
-// third sites. These would otherwise miss everything that is written while the home is elsewhere.
-func (m *Machine) forward(b *metapb.BucketRow, key []byte, row *metapb.ObjectRow, update bool) error {
-	if m.format < cluster.Format4 || b.GetHome().GetStore() == "" {
+// forward is changed for a replica that has arrived or changed. The other store of a pair gets it unless it has sent
+// it. Third sites get it if the bucket has a home, or they would miss everything that is written while the home is
+// elsewhere. Nothing circulates, because a replica that changes nothing here is not forwarded.
+func (m *Machine) forward(b *metapb.BucketRow, key []byte, row *metapb.ObjectRow, rights *metapb.ReplicaRights, update bool) error {
+	if m.format < cluster.Format4 || b.GetReplication() == nil {
 		return nil
 	}
 	var seq uint64
 	for _, destination := range m.destinations(b) {
 		rule := replication.RuleFor(b.Replication, destination, key, row)
-		if rule == nil || rule.Id == replication.MirrorRule || rule.Site == b.Home.Name || rule.WriteBack {
+		switch {
+		case rule == nil:
+			continue
+		case rule.Id == replication.MirrorRule:
+			if rights.GetExact() {
+				continue
+			}
+		case b.GetHome().GetStore() == "" || rule.Site == b.Home.Name || rule.WriteBack:
 			continue
 		}
 		id := queueID{b.Id, destination}

@@ -266,7 +266,7 @@ func (m *Machine) updateReplica(b *metapb.BucketRow, key []byte, have *metapb.Ob
 		if err := m.announce(b, key, have); err != nil {
 			return nil, err
 		}
-	} else if err := m.forward(b, key, have, true); err != nil {
+	} else if err := m.forward(b, key, have, rights, true); err != nil {
 		return nil, err
 	}
 	return res, m.store(b.Id, key, have, isCurrent)
@@ -336,7 +336,7 @@ func (m *Machine) insertReplica(b *metapb.BucketRow, key []byte, row *metapb.Obj
 	if err := m.restoreMarker(b, key, row); err != nil {
 		return nil, false, err
 	}
-	if err := m.forward(b, key, row, false); err != nil {
+	if err := m.forward(b, key, row, rights, false); err != nil {
 		return nil, false, err
 	}
 	if err := m.place(b, key, row); err != nil {
@@ -357,6 +357,7 @@ func (m *Machine) adopt(b *metapb.BucketRow, row *metapb.ObjectRow, rights *meta
 	row.Sync = &metapb.VersionSync{Replica: true, TagsAt: s.GetTagsAt(), AclAt: s.GetAclAt(), HoldAt: s.GetHoldAt(), RetentionAt: s.GetRetentionAt()}
 	if s != nil {
 		row.Sync.BypassAt, row.Sync.KeptAt, row.Sync.Counter = s.BypassAt, s.KeptAt, s.Counter
+		row.Sync.DefaultRetention = s.DefaultRetention && rights.GetExact()
 	}
 	if row.DeleteMarker {
 		row.Attributes = nil

@@ -60,7 +60,7 @@ func (m *Machine) mergeLocks(have, row *metapb.ObjectRow, rights *metapb.Replica
 		}
 	case a.LockMode == governance && bypassed:
 		out.refused = retentionNeedsRight
-	case s.DefaultRetention: // it stays, and no other site learns of it
+	case s.DefaultRetention: // it stays, and only the other store of a pair knows it
 	case a.LockMode == compliance || from.GetLockMode() == compliance:
 		out.refused = retentionsConflict
 	default:

@@ -45,7 +45,7 @@ func (a Account) IsInternal() bool { return a.internal }
 // replicaRights returns what the caller may do to a version that exists here. A change that weakens a lock needs the
 // permissions of the request with the same effect. Only the range knows whether it does.
 func (s *Store) replicaRights(ctx context.Context, acct Account, b *Bucket, key storage.Key, row *metapb.ObjectRow) (*metapb.ReplicaRights, error) {
-	if acct.internal {
+	if acct.internal { // only the other store of a pair sends replicas with such an account
 		return &metapb.ReplicaRights{ReleaseHold: true, ShortenRetention: true, BypassGovernance: true, Exact: true, Owner: row.Owner != b.Owner}, nil
 	}
 	const bypass = "s3:BypassGovernanceRetention"
@@ -145,6 +145,9 @@ func (s *Store) withReplica(ctx context.Context, acct Account, bucket string, v 
 			return fn(b, row, rights)
 		}
 		row.Attributes = cmp.Or(row.Attributes, &metapb.Attributes{})
+		if rights.Exact && s.cfg.Meta.CommandVersion() >= uint32(cluster.Format4) {
+			replication.CopyDefaultRetention(row, v.Row)
+		}
 		if a := row.Attributes; !rights.Exact && (!b.aclsCount() || publicACL(a.Acl) && b.Forbids().BlockPublicAcls) {
 			a.Acl = nil
 		}

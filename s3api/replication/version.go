@@ -172,6 +172,15 @@ func PartsHash(parts []*metapb.PartRow) []byte {
 	return f.sum()
 }
 
+// CopyDefaultRetention adds to a portable row, which has attributes, the retention that its original has got from its
+// bucket. The other store of a pair needs it, because it adds none of its own.
+func CopyDefaultRetention(portable, from *metapb.ObjectRow) {
+	if a := from.GetAttributes(); from.GetSync().GetDefaultRetention() {
+		portable.Sync = cmp.Or(portable.Sync, &metapb.VersionSync{})
+		portable.Sync.DefaultRetention, portable.Attributes.LockMode, portable.Attributes.LockUntilMs = true, a.GetLockMode(), a.GetLockUntilMs()
+	}
+}
+
 // DefaultRetentionHash returns the hash of a retention that a replica has got from its bucket, or nil if it has none.
 func DefaultRetentionHash(row *metapb.ObjectRow) []byte {
 	a := row.GetAttributes()

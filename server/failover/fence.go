@@ -116,7 +116,7 @@ func (o outgoing) After(ctx context.Context, theirs *sitepb.Fence) error {
 // InvalidState: the caller means another bucket, or is no longer this store's peer. Busy: it must try again.
 func (s *Service) Admit(ctx context.Context, acct objects.Account, bucket, call string, f *sitepb.Fence) (objects.Account, error) {
 	if f.GetOrigin() == "" {
-		return s.Vouch(ctx, acct, bucket)
+		return s.admitOrdinary(ctx, acct, bucket, call, f)
 	}
 	if !acct.Is(s.cfg.Accounts[0].ID) {
 		return acct, needsRoot()
@@ -143,6 +143,32 @@ func (s *Service) Admit(ctx context.Context, acct objects.Account, bucket, call 
 			return acct, busy(missing)
 		}
 	}
+}
+
+// admitOrdinary is Admit for a call that does not claim to replicate the whole store. A vouched account stores
+// replicas exactly as they are, without the bucket's protections, and these are not sent to the peer. So only the
+// peer may get it for objects. A peer of an earlier release sends no fence, and has never shown a stamp.
+func (s *Service) admitOrdinary(ctx context.Context, acct objects.Account, bucket, call string, f *sitepb.Fence) (objects.Account, error) {
+	if carriesObjects(call) && f != nil {
+		return acct, nil
+	}
+	vouched, err := s.Vouch(ctx, acct, bucket)
+	if err != nil || !carriesObjects(call) || !vouched.IsInternal() {
+		return vouched, err
+	}
+	var h history
+	err = s.cfg.Meta.System(ctx, func(r sysstate.Reader) error {
+		t := rows.New(r, operation)
+		st, err := readStanding(t)
+		if err == nil {
+			h, err = readHistory(t, st.role.Peer)
+		}
+		return err
+	})
+	if err != nil || len(h.peer.Seen) > 0 {
+		return acct, err
+	}
+	return vouched, nil
 }
 
 func busy(why string) error { return errs.New(errs.Busy, operation, "", why) }

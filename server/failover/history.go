@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 
 	"cairn/cluster"
 	"cairn/cluster/sysstate"
@@ -69,11 +70,11 @@ type peerRow struct {
 
 // history contains the rows that concern one other store.
 type history struct {
-	own             *historyRow
-	peer, strangers *peerRow
-	key             string // of peer
-	era             cluster.Era
-	kept            bool // the store's format has these rows
+	own  *historyRow
+	peer *peerRow
+	key  string // of peer
+	era  cluster.Era
+	kept bool // the store's format has these rows
 }
 
 // readHistory reads the rows for a store, or for "" those for strangers.
@@ -86,24 +87,22 @@ func readHistory(t *rows.Tx, store string) (h history, err error) {
 		return h, err
 	}
 	h.era, h.kept = cluster.EraOf(st.GetVersion()), cluster.Format(st.GetStoreFormat()) >= cluster.Format4
-	if err = t.Load(historyKey, h.key, strangersKey); err != nil {
+	if err = t.Load(historyKey, h.key); err != nil {
 		return h, err
 	}
 	if h.own, err = rows.GetOrNew[historyRow](t, historyKey); err != nil {
 		return h, err
 	}
-	if h.peer, err = rows.GetOrNew[peerRow](t, h.key); err != nil {
-		return h, err
-	}
-	h.strangers, err = rows.GetOrNew[peerRow](t, strangersKey)
+	h.peer, err = rows.GetOrNew[peerRow](t, h.key)
 	return h, err
 }
 
-// lacks returns those of this store's stamps that it has lost, and has not been told about before.
+// lacks returns those of this store's stamps that it has lost, and that the other store has not shown before. What a
+// third one has shown does not count, because each store that knows of a loss may have to take over.
 func (h *history) lacks(seen []*sitepb.Stamp) []*sitepb.Stamp {
 	return slices.DeleteFunc(slices.Clone(seen), func(s *sitepb.Stamp) bool {
 		forgotten := len(h.own.Runs) == runsMax && s.Count < h.own.Runs[0].Count
-		return forgotten || h.own.Runs.has(s) || h.peer.Missed.has(s) || h.strangers.Missed.has(s)
+		return forgotten || h.own.Runs.has(s) || h.peer.Missed.has(s)
 	})
 }
 
@@ -213,9 +212,13 @@ func (s *Service) wentBack(ctx context.Context, c contactWith) (h history, err e
 		for _, one := range lost {
 			h.peer.Missed = h.peer.Missed.with(one, missedMax)
 		}
-		run := s.newRun()
-		h.advance(run)
-		h.own.Life = fmt.Sprintf("%016x", run)
+		// Strangers begin no run after one that a loss has begun. Otherwise they could push runs out of the history, until
+		// the stamps that a peer shows pass for forgotten ones.
+		lastRun := func() string { return fmt.Sprintf("%016x", h.own.Runs.last().GetRun()) }
+		if c.store != "" || !strings.HasPrefix(h.own.Life, lastRun()) {
+			h.advance(s.newRun())
+		}
+		h.own.Life = fmt.Sprintf("%s%016x", lastRun(), s.cfg.Meta.Random64())
 		if err := t.Put(historyKey, h.own); err != nil {
 			return err
 		}

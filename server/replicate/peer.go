@@ -66,6 +66,9 @@ func wireVersion(v *Version) *sitepb.Version {
 	if !row.DeleteMarker && row.RemovedMs == 0 {
 		row.Attributes = cmp.Or(row.Attributes, &metapb.Attributes{})
 		a, from := row.Attributes, v.Row.GetAttributes()
+		if wholeStore {
+			replication.CopyDefaultRetention(row, v.Row)
+		}
 		a.StorageClass = cmp.Or(v.Rule.StorageClass, from.GetStorageClass())
 		if a.StorageClass == string(storage.ReducedRedundancy) { // cairn stores it as STANDARD
 			a.StorageClass = ""
