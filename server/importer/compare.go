@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/http"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -166,9 +167,10 @@ type comparison struct {
 	// If it changes anything, its findings are unsettled. nil: it changes nothing.
 	mends *FinishOptions
 
-	bucket *objects.Bucket
-	found  findings
-	cross  crosscheck
+	bucket    *objects.Bucket
+	found     findings
+	cross     crosscheck
+	askedTags atomic.Bool // see checkAccess
 }
 
 func (c *comparison) cutoffMS() int64 {
@@ -240,6 +242,9 @@ func (c *comparison) compareNext(ctx context.Context, p *scan) error {
 		return err
 	}
 	t := &tally{}
+	if c.found.ByHash.Versions+c.found.ByLength.Versions == 0 { // a page that has failed may have had the answer
+		c.askedTags.Store(false)
+	}
 	c.prepare(m).unlisted = func(ctx context.Context, key string, row *metapb.ObjectRow, exists bool) error {
 		e := entryOf(key, row)
 		return t.count(c.row.Name, &e, func(found *findings) (kind, why string, err error) {
@@ -334,6 +339,11 @@ func (c *comparison) compareKnown(ctx context.Context, src *source, e *entry, ro
 	}
 	if e.said == nil || outdated(row, e.said) {
 		if kind, why, err = c.compareProperties(ctx, src, e, row, found); err != nil {
+			return "", "", err
+		}
+	}
+	if kind == "" {
+		if kind, why, err = c.checkAccess(ctx, src, e, row); err != nil {
 			return "", "", err
 		}
 	}

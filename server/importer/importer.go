@@ -84,6 +84,7 @@ func (s *Service) source(ctx context.Context) (*source, error) {
 		now.source = newSource(link, j.Product, s.cfg.Meta.NowMS)
 	}
 	now.cutoffMS.Store(j.CutoffMS)
+	now.switched.Store(j.Switched)
 	s.known.Store(now)
 	return now.source, nil
 }

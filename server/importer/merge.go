@@ -97,9 +97,10 @@ func (m *merge) see(ctx context.Context, rows []*metapb.KeyedRow) error {
 }
 
 // droppable reports whether a row only reflects the old store, where clients may still delete. Then it follows a
-// delete, which loses nothing. Later, a missing version is a loss, and its row stays as the evidence.
+// delete, which loses nothing. Once they have switched, a missing version may be a loss, even during the last pass, and
+// its row stays as the evidence.
 func (m *merge) droppable(row *metapb.ObjectRow) bool {
-	return shared(m.bucket) && (row.DeleteMarker || rangestate.Remote(row))
+	return shared(m.bucket) && m.src.hasClients() && (row.DeleteMarker || rangestate.Remote(row))
 }
 
 // missing handles a row that the page lacks. The row may be newer than the page, so the old store is asked again.

@@ -72,11 +72,16 @@ func (s *Service) inspect(ctx context.Context, src *source, wanted []string) (na
 			return nil, err
 		}
 	}
-	if store := src.link.StoreID(ctx); store == s.cfg.Meta.StoreID() {
+	store := src.link.StoreID(ctx)
+	if store == s.cfg.Meta.StoreID() {
 		return nil, invalid("the endpoint leads to this same store: specify the S3 address of the old store")
 	}
-	src.product, err = carry.Detect(ctx, src.link)
-	return names, blame(err)
+	if src.product, err = carry.Detect(ctx, src.link); err != nil {
+		return nil, blame(err)
+	}
+	deployment, err := src.identify(ctx)
+	src.id = cmp.Or(deployment, store)
+	return names, err
 }
 
 // Start implements Operations.
@@ -102,8 +107,11 @@ func (s *Service) Start(ctx context.Context, o Options) error {
 	}
 	defer src.link.Close()
 	at := src.link.Site
-	if err := s.mayStart(ctx, last, &at, names); err != nil {
+	if err := s.mayStart(ctx, last, src, names); err != nil {
 		return err
+	}
+	if i := slices.IndexFunc(names, func(name string) bool { return src.hidesLocks(ctx, name) }); i >= 0 {
+		return invalid("the credentials cannot read the retentions and legal holds in the bucket %q, which would be lost: use the root credentials of the old store", names[i])
 	}
 	encrypts, conditions := true, true
 	if !o.NoWriteBack && len(names) > 0 {
@@ -134,6 +142,7 @@ func (s *Service) Start(ctx context.Context, o Options) error {
 			j.Switched, j.CutoffMS = false, 0 // the clients of the added buckets still have to switch
 		}
 		j.Phase, j.Endpoint, j.Product, j.Users, j.WriteBack, j.Buckets = Preparing, at.Endpoint, src.product, !o.NoUsers, !o.NoWriteBack, nil
+		j.StoreID = cmp.Or(j.StoreID, src.id)
 		if len(o.Buckets) > 0 {
 			j.Buckets = names
 		}
@@ -161,7 +170,8 @@ func (s *Service) keepOptions(ctx context.Context, o Options, j *job) (Options, 
 }
 
 // mayStart checks that an import from this site does not take the place of another one.
-func (s *Service) mayStart(ctx context.Context, last *job, at *site.Site, names []string) error {
+func (s *Service) mayStart(ctx context.Context, last *job, src *source, names []string) error {
+	at := &src.link.Site
 	if last.Phase == Canceling || last.Verified && !last.Phase.Ended() {
 		return invalid("the last import is ending: wait until 'cairn import status' shows that")
 	}
@@ -171,6 +181,13 @@ func (s *Service) mayStart(ctx context.Context, last *job, at *site.Site, names 
 			return invalid("an import needs the name of the site %s: remove it with 'cairn site remove %[1]s'", SiteName)
 		}
 		return nil
+	}
+	switch {
+	case last.StoreID == "" || src.id == last.StoreID:
+	case src.id != "":
+		return invalid("an import from the store with the ID %s is running, and this endpoint leads to another store, with the ID %s: correct the endpoint, or finish or cancel the import first", last.StoreID, src.id)
+	case at.Endpoint != last.Endpoint:
+		return invalid("an import from %s is running, and this endpoint does not show the ID of that store: correct the endpoint, and use the root credentials", last.Endpoint)
 	}
 	if at.Endpoint == last.Endpoint {
 		return nil
@@ -198,6 +215,7 @@ func (s *Service) running(ctx context.Context, change func(*job) (bool, error)) 
 
 // Switched implements Operations.
 func (s *Service) Switched(ctx context.Context) error {
+	s.followDeletes(ctx)
 	var cutoffMS int64
 	err := s.running(ctx, func(j *job) (bool, error) {
 		was := j.Switched
@@ -216,6 +234,7 @@ func (s *Service) Finish(ctx context.Context, o FinishOptions) error {
 	if o.MergeLate && !s.hasFormat4() {
 		return errs.New(errs.NotImplemented, "import", "", "late changes cannot be merged, because the upgrade is not final yet: run 'cairn cluster finalize'")
 	}
+	s.followDeletes(ctx)
 	return s.running(ctx, func(j *job) (bool, error) {
 		switch {
 		case j.Phase == Preparing, j.Phase == Canceling:
@@ -231,9 +250,13 @@ func (s *Service) Finish(ctx context.Context, o FinishOptions) error {
 
 // Cancel implements Operations.
 func (s *Service) Cancel(ctx context.Context) error {
+	unsent, err := s.unsent(ctx)
+	if err != nil {
+		return err
+	}
 	return s.running(ctx, func(j *job) (bool, error) {
 		was := j.Phase
-		j.Phase = Canceling
+		j.Phase, j.Unsent = Canceling, max(j.Unsent, unsent)
 		return was != Canceling, nil
 	})
 }

@@ -58,6 +58,30 @@ func (w *work) listAll(ctx context.Context) error {
 	return nil
 }
 
+// followDeletes looks for the last deletes of clients, just before they count as switched. Deletes have no date, so
+// those that it does not find in time become problems, like losses.
+func (s *Service) followDeletes(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, lookTimeout)
+	defer cancel()
+	if j, err := s.job(ctx); err != nil || j.Switched || j.Phase != Running {
+		return
+	}
+	begun, _ := all[bucketRow](ctx, s, bucketPrefix) // the comparison reports what any failure here leaves
+	for _, row := range begun {
+		b, err := s.cfg.Objects.ImportedBucket(ctx, row.Name)
+		if err != nil || b.Import == nil || !shared(&b) {
+			continue
+		}
+		for p := (&scan{s: s, bucket: &b, at: &cursor{}}); !p.done; {
+			m, err := p.next(ctx)
+			if err != nil || p.seeRows(ctx, m) != nil {
+				break
+			}
+			p.advance(m)
+		}
+	}
+}
+
 // persistPage is persist for a step that concerns a bucket. It gives up if one of the stores no longer has that.
 func (w *work) persistPage(ctx context.Context, step func(context.Context) error) error {
 	var gone error

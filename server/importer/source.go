@@ -5,6 +5,7 @@ import (
 	"context"
 	"crypto/md5"
 	"encoding/base64"
+	"encoding/json"
 	"encoding/xml"
 	"errors"
 	"fmt"
@@ -34,10 +35,12 @@ const (
 type source struct {
 	link    *site.Link
 	product string
+	id      string // see identify; only connect sets it
 	nowMS   func() int64
 
 	skewMS     atomic.Int64              // how far its clock is ahead
 	cutoffMS   atomic.Int64              // see job
+	switched   atomic.Bool               // see job
 	noVersions atomic.Bool               // it cannot list versions
 	noTags     atomic.Bool               // it has no tags
 	failed     atomic.Pointer[time.Time] // when a request last found it unreachable
@@ -93,6 +96,27 @@ func bareNotFound(err error) bool {
 // late reports whether an entry was written after a cutoff, which is 0 if there is none.
 func (src *source) late(e *entry, cutoffMS int64) bool {
 	return cutoffMS != 0 && e.modifiedMS-src.skewMS.Load() >= cutoffMS
+}
+
+// hasClients reports whether clients may still use the old store. Before format 4, the switch has no cutoff.
+func (src *source) hasClients() bool {
+	return !src.switched.Load() || src.nowMS() < src.cutoffMS.Load()
+}
+
+// identify returns MinIO's deployment ID, or "" if there is another store or the credentials cannot read it.
+func (src *source) identify(ctx context.Context) (string, error) {
+	if src.product != carry.MinIO || src.link.Site.VirtualHost {
+		return "", nil
+	}
+	_, body, err := src.link.Insist(ctx, &site.Request{Method: http.MethodGet, Bucket: "minio", Key: "admin/v3/info"}, documentBytesMax)
+	if err = blame(err); temporary(err) && !unsupported(err) && !hasStatus(err, http.StatusBadGateway) { // a proxy may hide the admin API
+		return "", err
+	}
+	var info struct{ DeploymentID string }
+	if err != nil || json.Unmarshal(body, &info) != nil {
+		return "", nil
+	}
+	return clip(info.DeploymentID), nil
 }
 
 // sawDate learns the old store's time from the response to a request that began at a time.

@@ -46,6 +46,10 @@ type job struct {
 	Ended     time.Time     `json:"ended,omitzero"`
 	// CutoffMS is the range time after which writes to the old store are late; 0: there is none yet.
 	CutoffMS int64 `json:"cutoff_ms,omitempty" since:"4"`
+	// StoreID identifies the old store at any address; "": it has shown no ID.
+	StoreID string `json:"store_id,omitempty" since:"4"`
+	// Unsent is how many new writes the old store lacked when the import was canceled.
+	Unsent int64 `json:"unsent,omitempty" since:"4"`
 }
 
 // switchOver records that all clients have switched at a range time. Their last writes may be dated a little later,

@@ -22,6 +22,7 @@ func (s *Service) Status(ctx context.Context) (*Status, error) {
 	}
 	out := &Status{
 		Phase: j.Phase, Endpoint: j.Endpoint, Product: j.Product, Started: j.Started, Ended: j.Ended, Switched: j.Switched, WriteBack: j.WriteBack, Buckets: []BucketStatus{},
+		Unsent: j.Unsent,
 	}
 	if notes, err := get[Notes](ctx, s, notesKey); err != nil {
 		return nil, err
@@ -57,13 +58,20 @@ func (s *Service) addProgress(ctx context.Context, out *Status) error {
 	if p != nil {
 		out.Doing, out.Error, out.ErrorSince, out.Failed, out.PerSecond, out.BytesPerSecond = p.Doing, p.Error, p.ErrorSince, p.Failed, p.PerSecond, p.BytesPerSecond
 	}
+	unsent, err := s.unsent(ctx)
+	out.Unsent = max(out.Unsent, unsent)
+	return err
+}
+
+// unsent returns how many new writes the old store does not have.
+func (s *Service) unsent(ctx context.Context) (n int64, err error) {
 	queues, err := s.cfg.Queues(ctx, "")
 	for _, q := range queues {
 		if q.Site == SiteName {
-			out.Unsent += int64(q.Pending + q.Failed)
+			n += int64(q.Pending + q.Failed)
 		}
 	}
-	return err
+	return n, err
 }
 
 func (s *Service) addBuckets(ctx context.Context, out *Status, left map[storage.BucketID]Count) error {

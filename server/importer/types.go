@@ -26,13 +26,13 @@ type Operations interface {
 	// Compare compares the stores as Finish does, and changes nothing. progress, if not nil, is called with the totals so
 	// far.
 	Compare(ctx context.Context, progress func(Count)) (*Report, error)
-	// Finish implies Switched and returns at once. When everything is copied, the stores are compared. Then the phase
-	// becomes Finished, or Blocked if there are problems that o does not accept.
+	// Finish implies Switched and returns within seconds. When everything is copied, the stores are compared. Then the
+	// phase becomes Finished, or Blocked if there are problems that o does not accept.
 	Finish(ctx context.Context, o FinishOptions) error
 	// Report returns the result of the last comparison. NotFound: there is none yet.
 	Report(ctx context.Context) (*Report, error)
 	// Cancel returns at once, and the phase becomes Canceled. Versions that were not copied disappear from cairn.
-	// Everything else stays in both stores.
+	// Unsent writes stay only in cairn, and Status counts them.
 	Cancel(ctx context.Context) error
 }
 
@@ -133,7 +133,7 @@ type Status struct {
 	Failed         int64   `json:"failed"` // versions of Left that could not be copied in the last attempt
 	BytesPerSecond float64 `json:"bytes_per_second"`
 	PerSecond      float64 `json:"versions_per_second"`
-	Unsent         int64   `json:"unsent"`   // new writes that the old store does not have yet
+	Unsent         int64   `json:"unsent"`   // new writes that the old store does not have yet, or lacked at Cancel
 	Problems       int64   `json:"problems"` // in the last report
 
 	Buckets []BucketStatus `json:"buckets"`

@@ -294,7 +294,7 @@ type importSwitchedCmd struct {
 
 // Help is shown under the usage line.
 func (importSwitchedCmd) Help() string {
-	return `Until then, cairn checks the old store for changes before it responds to a request, which makes requests slower. Afterwards, cairn lists the old store once more and stops checking. Later changes there appear only in the report, unless you finish with --merge-late. Only permanent deletes and changes of tags and locks have no date: that last listing still follows them.`
+	return `Until then, cairn checks the old store for changes before it responds to a request, which makes requests slower. Afterwards, cairn lists the old store once more and stops checking. Later changes there appear only in the report, unless you finish with --merge-late. Only changes of tags and locks have no date: that last listing still follows them.`
 }
 
 // Run is called by kong.
@@ -420,7 +420,7 @@ func (importCancelCmd) Help() string {
 }
 
 func (*importCancelCmd) removal() string {
-	return "This ends the import. Versions that were not copied yet disappear from cairn. Everything else stays in both stores."
+	return "This ends the import. Versions that were not copied yet disappear from cairn. New writes that the old store does not have yet never reach it, and stay only in cairn: 'cairn import status' counts them."
 }
 
 // Run is called by kong.

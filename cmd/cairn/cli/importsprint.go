@@ -167,6 +167,7 @@ func printImportStatus(w io.Writer, s *importer.Status) {
 	line(active && !s.WriteBack, "new writes", "stay in cairn only")
 	line(active && s.WriteBack && s.Unsent == 0, "new writes", "the old store has all")
 	line(active && s.WriteBack && s.Unsent > 0, "new writes", fmt.Sprintf("%d not in the old store yet", s.Unsent))
+	line(s.Phase == importer.Canceled && s.Unsent > 0, "NOT SENT", count(int(s.Unsent), "new write")+" had not reached the old store: copy these objects from cairn yourself")
 	_ = t.Flush() // see output
 	if active {
 		printRows(w, "BUCKET|LISTED|COPIED", s.Buckets, 0, func(b *importer.BucketStatus) []any {
