@@ -123,8 +123,19 @@ func (s *Server) VerifyReplication(ctx context.Context, bucket, at string, fn fu
 		return texts
 	}
 	all, err := s.core.Replication.Destinations(ctx, bucket, at)
-	if err != nil && (len(found) == 0 || !errs.Is(err, errs.NotFound)) {
+	if err != nil && !errs.Is(err, errs.NotFound) {
 		return err
+	}
+	none := err
+	paused, err := s.core.Replication.Paused(ctx, bucket, at)
+	if err != nil {
+		return err
+	}
+	if none != nil && len(found)+len(paused) == 0 {
+		return none
+	}
+	for i := range paused {
+		fn(admin.ComparisonLine{Report: &paused[i]})
 	}
 	var failed []error
 	for _, r := range all {

@@ -208,7 +208,7 @@ func (s *Service) applyBucket(ctx context.Context, d directory, role *roleRow, n
 	case err != nil:
 		return err
 	case originOf(b) != originOf(want):
-		return refuse("the secondary has another bucket of this name: delete that one, or merge both by repeating 'cairn replication mirror'")
+		return refuse("the secondary has another bucket of this name, which may have the only copy of its objects: merge both by repeating 'cairn replication mirror'")
 	}
 	if err := mergeable(want, b); err != nil {
 		return err
@@ -226,7 +226,7 @@ func (s *Service) applyBucket(ctx context.Context, d directory, role *roleRow, n
 func mergeable(primary, secondary *metapb.SysBucket) error {
 	switch {
 	case primary.Owner != secondary.Owner:
-		return refuse("the secondary's bucket of this name belongs to another account: delete it there")
+		return refuse("the secondary's bucket of this name belongs to another account, and may have the only copy of its objects: keep it until another bucket has all its versions, and only then free the name")
 	case secondary.ObjectLock && !primary.ObjectLock:
 		return refuse("only the secondary's bucket of this name has object lock: enable it on the primary")
 	}

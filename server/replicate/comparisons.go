@@ -73,6 +73,17 @@ func (s *Service) Destinations(ctx context.Context, bucket, site string) ([]stat
 	return nil, errs.New(errs.NotFound, "replication", "", "no bucket has an enabled replication rule: add one with 'cairn replication add BUCKET SITE'")
 }
 
+// Paused returns a report for each destination that Destinations leaves out because all its rules are disabled.
+func (s *Service) Paused(ctx context.Context, bucket, site string) (reports []status.ReplicationReport, err error) {
+	all, err := s.Status(ctx, bucket)
+	for _, r := range all {
+		if r.Paused && (site == "" || r.Site == site) {
+			reports = append(reports, status.ReplicationReport{Bucket: r.Bucket, Site: r.Site, Gaps: []string{r.PausedText()}})
+		}
+	}
+	return reports, err
+}
+
 // Compare is Verify, and keeps the result for Status.
 func (s *Service) Compare(ctx context.Context, bucket, destination string, progress func(status.ReplicationReport)) (status.ReplicationReport, error) {
 	b, err := s.bucket(ctx, 0, bucket)

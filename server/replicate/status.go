@@ -127,6 +127,12 @@ func summary(b *metapb.SysBucket, destination string, queues []*metapb.QueueStat
 	rules := replication.RulesTo(replication.WithWriteBack(b), destination)
 	r := status.Replication{Bucket: b.Name, Paused: len(rules) == 0, ThresholdMinutes: lowestThreshold(rules), OmitsKMS: omitsDefault(b, rules)}
 	r.Site, r.RemoteBucket = replication.Split(destination)
+	r.OmitsExisting = slices.ContainsFunc(rules, func(r *metapb.ReplicationRule) bool { return !r.GetExisting() && !r.GetWriteBack() })
+	for _, rule := range b.GetReplication().GetRules() {
+		if rule.GetDisabled() && replication.Destination(rule) == destination {
+			r.DisabledRules++
+		}
+	}
 	at := func(ms int64) time.Time {
 		return now.Add(time.Duration(min(ms-nowMS, 0)) * time.Millisecond).UTC().Truncate(time.Millisecond)
 	}
@@ -148,7 +154,8 @@ func summary(b *metapb.SysBucket, destination string, queues []*metapb.QueueStat
 			r.Failures = append(r.Failures, status.ReplicationFailure{Key: string(e.Key), Changed: at(e.TimeMs), Attempts: e.Attempts, Error: e.Error})
 		}
 	}
-	if r.LagSeconds = float64(nowMS-oldest) / 1000; !backfill {
+	// A disabled rule queues nothing, so its queue does not tell since when changes are missing.
+	if r.LagSeconds = float64(nowMS-oldest) / 1000; !backfill && !r.Paused {
 		r.CompleteUntil = at(oldest)
 	}
 	return r

@@ -14,8 +14,8 @@ type Replication struct {
 	Failed       uint64  `json:"failed"`        // changes that have failed; they are retried
 	PendingBytes uint64  `json:"pending_bytes"` // of both
 	LagSeconds   float64 `json:"lag_seconds"`   // age of the oldest change that has not arrived; 0: all have
-	// CompleteUntil is the time before which every acknowledged change has arrived. It is zero while a walk for existing
-	// objects or a resynchronization is running.
+	// CompleteUntil is the time before which every acknowledged change has arrived, if an enabled rule selected it. It
+	// is zero while the destination is paused, or a walk for existing objects or a resynchronization is running.
 	CompleteUntil time.Time `json:"complete_until,omitzero"`
 	// Walking means that the bucket is being searched for versions that are not in the queues. Pending does not count
 	// them.
@@ -26,6 +26,9 @@ type Replication struct {
 	Importing bool   `json:"importing,omitempty"`
 	Uncopied  uint64 `json:"uncopied,omitempty"`  // versions that it has listed
 	OmitsKMS  bool   `json:"omits_kms,omitempty"` // the bucket's default encryption is SSE-KMS, and a rule leaves such objects out
+	// OmitsExisting means that a rule does not send the versions from before it was enabled. There may be none.
+	OmitsExisting bool `json:"omits_existing,omitempty"`
+	DisabledRules int  `json:"disabled_rules,omitempty"` // for this destination
 
 	Sent      uint64 `json:"sent"` // changes since the destination was added
 	SentBytes uint64 `json:"sent_bytes"`
@@ -53,7 +56,7 @@ type ReplicationComparison struct {
 	Behind    bool      `json:"behind,omitempty"`
 }
 
-// Drained reports whether everything has arrived.
+// Drained reports whether everything that was queued has arrived. A paused destination may still lack changes.
 func (r *Replication) Drained() bool {
 	return r.Pending == 0 && r.Failed == 0 && !r.Walking && !r.Importing
 }

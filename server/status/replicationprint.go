@@ -29,6 +29,14 @@ func (r *Replication) Differs() bool {
 	return !r.Paused && r.Comparison != nil && r.Comparison.Lacking > 0 && !r.Comparison.Behind
 }
 
+// PausedText returns why a paused destination counts neither as complete nor as equal.
+func (r *Replication) PausedText() string {
+	return fmt.Sprintf("bucket %s does not replicate to %s, because its rules are disabled: enable one with PutBucketReplication", r.Bucket, r.Destination())
+}
+
+// upToDateNew is the state of a destination that may lack the versions from before its rules.
+const upToDateNew = "up to date (new objects)"
+
 func (r *Replication) state() string {
 	switch {
 	case r.Paused:
@@ -47,6 +55,8 @@ func (r *Replication) state() string {
 		return fmt.Sprintf("importing (%d)", r.Uncopied)
 	case r.OmitsKMS:
 		return "WITHOUT SSE-KMS"
+	case r.OmitsExisting:
+		return upToDateNew
 	}
 	return "up to date"
 }
@@ -82,8 +92,8 @@ func PrintReplication(w io.Writer, all []Replication) {
 	}
 	t.Flush()
 	for i := range all {
-		if problems := all[i].problems(); len(problems) > 0 {
-			fmt.Fprintf(w, "\n%s to %s:\n  %s\n", all[i].Bucket, all[i].Destination(), strings.Join(problems, "\n  "))
+		if lines := append(all[i].problems(), all[i].limits()...); len(lines) > 0 {
+			fmt.Fprintf(w, "\n%s to %s:\n  %s\n", all[i].Bucket, all[i].Destination(), strings.Join(lines, "\n  "))
 		}
 	}
 	if slices.ContainsFunc(all, func(r Replication) bool { return r.Homeless }) {
@@ -91,11 +101,23 @@ func PrintReplication(w io.Writer, all []Replication) {
 	}
 }
 
+// limits returns what the rules leave out on purpose. It needs no attention, but the table does not cover it.
+func (r *Replication) limits() (lines []string) {
+	if r.DisabledRules > 0 && !r.Paused {
+		lines = append(lines, fmt.Sprintf("Disabled rules: %d. Changes that only they select are not sent, and the table does not cover them.", r.DisabledRules))
+	}
+	if r.OmitsExisting {
+		lines = append(lines, "A rule has no ExistingObjectReplication, so it does not send the versions from before it was enabled. "+
+			fmt.Sprintf("To send any that are missing, run 'cairn replication resync %s'.", r.Bucket))
+	}
+	return lines
+}
+
 func (r *Replication) problems() (lines []string) {
 	add := func(format string, args ...any) { lines = append(lines, fmt.Sprintf(format, args...)) }
 	switch {
 	case r.Paused:
-		add("All rules for this destination are disabled. To continue, enable one with PutBucketReplication.")
+		add("All rules for this destination are disabled, so new changes are neither sent nor queued. To continue, enable one with PutBucketReplication.")
 	case r.Error != "":
 		add("! Interrupted since %s: %s", moment(r.ErrorSince), r.Error)
 		add("Changes stay queued, and cairn keeps trying. To test the connection, run 'cairn site test %s'.", r.Site)
@@ -193,7 +215,7 @@ func (s *Status) replicating(line func(what, format string, args ...any)) {
 		buckets[r.Bucket], sites[r.Site] = true, true
 		sum.Pending, sum.PendingBytes = sum.Pending+r.Pending+r.Failed, sum.PendingBytes+r.PendingBytes
 		sum.LagSeconds, sum.Walking = max(sum.LagSeconds, r.LagSeconds), sum.Walking || r.Walking
-		sum.Importing = sum.Importing || r.Importing
+		sum.Importing, sum.OmitsExisting = sum.Importing || r.Importing, sum.OmitsExisting || r.OmitsExisting
 		if len(r.problems()) > 0 {
 			troubled++
 		}
@@ -210,6 +232,8 @@ func (s *Status) replicating(line func(what, format string, args ...any)) {
 		state = "waiting for the import"
 	case troubled > 0:
 		state = "nothing pending"
+	case sum.OmitsExisting:
+		state = upToDateNew
 	}
 	if troubled > 0 {
 		state += "; see 'cairn replication status'"

@@ -88,7 +88,7 @@ func untold() map[string]string {
 		"'cairn replication failover --force'": sites, "the store cannot take KMS keys until": upgrade,
 		"Only if all these deletes were intended": "TestSiteCommands follows it",
 		"If that site is lost, run":               sites, "on the site that is to be its home": sites, "'cairn replication home %s'": sites, "'cairn replication mirror --stop'": sites, "'cairn replication failover --cancel'": sites,
-		"does not replicate, because it has no versioning": sites, "or merge both by repeating": sites, "To merge it, create it here": sites, "After the return, run": upgrade,
+		"does not replicate, because it has no versioning": sites, "merge both by repeating": sites, "To merge it, create it here": sites, "After the return, run": upgrade,
 		"the store is not ready for an import": upgrade, "an import needs the name of the site": "TestRepeatedStart in test/imports follows it",
 		"see 'cairn protect auto --plan'": "the command changes nothing", "'cairn protect' lists the levels": "the command changes nothing",
 		"the label meta needs format 4": upgrade, "the last changes may be lost": "TestTwoMachines in test/netcluster/cores follows it",

@@ -23,7 +23,7 @@ func (c client) erase(bucket, key string) {
 func (s *store) advisesNoDelete(line string, parts ...string) {
 	s.Helper()
 	out, err := s.run(line)
-	if must(s.T, says(out, parts...)); err == nil || regexp.MustCompile(`\bdelete (it|the|these)\b`).MatchString(out) {
+	if must(s.T, says(out, parts...)); err == nil || regexp.MustCompile(`\bdelete (it|that|the|these)\b`).MatchString(out) {
 		s.Fatalf("cairn %s: %s", line, out)
 	}
 }

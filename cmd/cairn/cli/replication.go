@@ -74,9 +74,9 @@ type replicationStatusCmd struct {
 
 // Help is shown under the usage line.
 func (replicationStatusCmd) Help() string {
-	return `Any node reports for the whole store. The lag is the age of the oldest change that has not arrived. Every change that was acknowledged before the time "complete until" has arrived.
+	return `Any node reports for the whole store. The lag is the age of the oldest change that has not arrived. Every change that was acknowledged before the time "complete until" has arrived, if an enabled rule selected it.
 
---wait also waits for the writes that another site has not sent to a home here. It fails if a bucket of a whole store does not replicate.`
+--wait also waits for the writes that another site has not sent to a home here. It fails if a destination is paused, or a bucket of a whole store does not replicate.`
 }
 
 // Pauses between the requests of --wait.
@@ -168,12 +168,18 @@ func (s *replicationStatusCmd) wait(ctx context.Context, d Deps, client *admin.C
 	}
 	goal := all[0].At
 	for pause, shown := waitPauseMin, time.Now(); ; pause = min(2*pause, waitPauseMax) {
+		var paused []error
+		for _, r := range all {
+			if r.Paused { // even with an empty queue, because a disabled rule queues nothing
+				paused = append(paused, errors.New(r.PausedText()))
+			}
+		}
+		if len(paused) > 0 {
+			return all, errors.Join(paused...)
+		}
 		behind := slices.DeleteFunc(slices.Clone(all), func(r status.Replication) bool { return r.Drained() || r.CompleteUntil.After(goal) })
 		if len(behind) == 0 {
 			return all, nil
-		}
-		if i := slices.IndexFunc(behind, func(r status.Replication) bool { return r.Paused }); i >= 0 {
-			return all, fmt.Errorf("changes of %s cannot arrive, because its rules for %s are disabled", behind[i].Bucket, behind[i].Destination())
 		}
 		if s.Timeout > 0 && time.Since(began) >= s.Timeout {
 			return all, fmt.Errorf("changes of %s have not arrived at %s after %s", behind[0].Bucket, behind[0].Destination(), s.Timeout)
@@ -211,7 +217,7 @@ type replicationVerifyCmd struct {
 func (replicationVerifyCmd) Help() string {
 	return `Compares the metadata of every version, including the checksums of its data, and sends no objects. To check that the data on a site is intact, run 'cairn verify' there. cairn also compares the sites automatically once a month.
 
-The exit code is 0 if all are equal, 3 if any differ or a bucket of a whole store does not replicate, and 1 if any cannot be compared.`
+The exit code is 0 if all are equal, 3 if any differ or are paused or a bucket of a whole store does not replicate, and 1 if any cannot be compared.`
 }
 
 // Run is called by kong.

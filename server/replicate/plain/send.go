@@ -142,7 +142,7 @@ func (t *transfer) next(ctx context.Context, k *key) (step func() error, err err
 	case act == leave:
 		return nil, nil
 	case act == conflict:
-		return nil, fmt.Errorf("the destination has a copy of version %s, which is newer and does not exist here: delete that copy, or write the key again", k.remote.mark)
+		return nil, fmt.Errorf("the destination may have the only copy of version %s, which is newer and does not exist here: download it from there, and then write the key again here", k.remote.mark)
 	case k.remote != nil && k.want != nil && k.remote.version == idOf(k.want).String() && t.name == t.src.Name:
 		return nil, errSameBucket
 	case act == remove:
@@ -152,7 +152,7 @@ func (t *transfer) next(ctx context.Context, k *key) (step func() error, err err
 			return err
 		}), nil
 	case act == write && k.remote != nil && t.unencrypted(k) && (k.remote.mark == idOf(k.want) || t.written == idOf(k.want)):
-		return nil, errors.New("the site has stored the copy without encryption: delete it there, and register the site again with --replace")
+		return nil, errors.New("the site has stored the copy without encryption, and this store has the original: delete the copy there, and register the site again with --replace")
 	case act == write && !(t.written == idOf(k.want) && t.holdsWritten(k) && k.remote.size == k.want.Size):
 		// A copy that was just written may differ because the store changes a header. Writing it again would not help.
 		return t.guarded(ctx, k, func() error { return t.write(ctx, k) }), nil
