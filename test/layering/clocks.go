@@ -57,6 +57,8 @@ func clockDecisions() map[string]string {
 		"s3api/objects.Condition":         received,
 		"cluster/rangestate.putMarker":    dated,
 		"cluster/rangestate.mergeLocks":   "it orders two changes of a lock by their numbers; a retention ends by the proven time",
+		"server/importer.hasClients":      "the switch is dated by the same clock, which never goes back; afterwards, more is kept",
+		"cluster/rangestate.expiryNumber": "it reads only the site from the number of a delete",
 		"server/importer.sawDate":         "it measures clocks",
 		"server/failover.catchUp":         "it only chooses when to compare again, and empty queues end a move",
 		"server/replicate.summary":        shown,
