@@ -297,7 +297,7 @@ func (s *Service) resolve(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	shared, err := s.askHomes(ctx, len(asked.Behind) > 0)
+	shared, err := s.confirmOwnHomes(ctx, len(asked.Behind) > 0)
 	if err != nil {
 		return err
 	}
@@ -315,11 +315,11 @@ func (s *Service) resolve(ctx context.Context) error {
 	})
 }
 
-// askHomes exchanges the homes that are here, and returns the stores that may share one that is still here. It fails
-// unless one site that shares it has responded for each. So a site that only keeps a copy does not count.
+// confirmOwnHomes exchanges the homes that are here, and returns the stores that may share one that is still here. It
+// fails unless one site that shares it has responded for each. So a site that only keeps a copy does not count.
 //
 // A store that is behind asks about all buckets, because a home may have moved here in the time that it has lost.
-func (s *Service) askHomes(ctx context.Context, behind bool) (shared map[string]bool, err error) {
+func (s *Service) confirmOwnHomes(ctx context.Context, behind bool) (shared map[string]bool, err error) {
 	d, err := s.cfg.Sites.List(ctx)
 	if err != nil {
 		return nil, err
