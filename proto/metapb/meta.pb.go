@@ -12302,7 +12302,8 @@ type ReplicationRule struct {
 	TimeControl    *bool  `protobuf:"varint,18,opt,name=time_control,json=timeControl,proto3,oneof" json:"time_control,omitempty"`
 	MetricsMinutes uint32 `protobuf:"varint,19,opt,name=metrics_minutes,json=metricsMinutes,proto3" json:"metrics_minutes,omitempty"` // threshold of events; 0: none
 	TimeMinutes    uint32 `protobuf:"varint,20,opt,name=time_minutes,json=timeMinutes,proto3" json:"time_minutes,omitempty"`
-	WriteBack      bool   `protobuf:"varint,21,opt,name=write_back,json=writeBack,proto3" json:"write_back,omitempty"` // the rule of an import: it sends no imported version
+	WriteBack      bool   `protobuf:"varint,21,opt,name=write_back,json=writeBack,proto3" json:"write_back,omitempty"`   // the rule of an import: it sends no imported version
+	MergeStore     string `protobuf:"bytes,22,opt,name=merge_store,json=mergeStore,proto3" json:"merge_store,omitempty"` // ID of the store for which the rule was added with a plan. From format 4 on
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -12482,6 +12483,13 @@ func (x *ReplicationRule) GetWriteBack() bool {
 		return x.WriteBack
 	}
 	return false
+}
+
+func (x *ReplicationRule) GetMergeStore() string {
+	if x != nil {
+		return x.MergeStore
+	}
+	return ""
 }
 
 // BucketHome names the only site that accepts writes of clients for a bucket.
@@ -19065,7 +19073,7 @@ const file_proto_metapb_meta_proto_rawDesc = "" +
 	"\x11ReplicationConfig\x12\x12\n" +
 	"\x04role\x18\x01 \x01(\tR\x04role\x124\n" +
 	"\x05rules\x18\x02 \x03(\v2\x1e.cairn.meta.v1.ReplicationRuleR\x05rules\x12\x1b\n" +
-	"\tqueue_max\x18\x03 \x01(\x04R\bqueueMax\"\xc4\x06\n" +
+	"\tqueue_max\x18\x03 \x01(\x04R\bqueueMax\"\xe5\x06\n" +
 	"\x0fReplicationRule\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1a\n" +
 	"\bdisabled\x18\x02 \x01(\bR\bdisabled\x12\x1a\n" +
@@ -19090,7 +19098,9 @@ const file_proto_metapb_meta_proto_rawDesc = "" +
 	"\x0fmetrics_minutes\x18\x13 \x01(\rR\x0emetricsMinutes\x12!\n" +
 	"\ftime_minutes\x18\x14 \x01(\rR\vtimeMinutes\x12\x1d\n" +
 	"\n" +
-	"write_back\x18\x15 \x01(\bR\twriteBackB\x11\n" +
+	"write_back\x18\x15 \x01(\bR\twriteBack\x12\x1f\n" +
+	"\vmerge_store\x18\x16 \x01(\tR\n" +
+	"mergeStoreB\x11\n" +
 	"\x0f_delete_markersB\x12\n" +
 	"\x10_version_deletesB\v\n" +
 	"\t_existingB\x0e\n" +

@@ -3906,6 +3906,7 @@ func (m *ReplicationRule) CloneVT() *ReplicationRule {
 	r.MetricsMinutes = m.MetricsMinutes
 	r.TimeMinutes = m.TimeMinutes
 	r.WriteBack = m.WriteBack
+	r.MergeStore = m.MergeStore
 	if rhs := m.DeleteMarkers; rhs != nil {
 		tmpVal := *rhs
 		r.DeleteMarkers = &tmpVal
@@ -12383,6 +12384,9 @@ func (this *ReplicationRule) EqualVT(that *ReplicationRule) bool {
 		return false
 	}
 	if this.WriteBack != that.WriteBack {
+		return false
+	}
+	if this.MergeStore != that.MergeStore {
 		return false
 	}
 	return string(this.unknownFields) == string(that.unknownFields)
@@ -26688,6 +26692,15 @@ func (m *ReplicationRule) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
 	}
+	if len(m.MergeStore) > 0 {
+		i -= len(m.MergeStore)
+		copy(dAtA[i:], m.MergeStore)
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(len(m.MergeStore)))
+		i--
+		dAtA[i] = 0x1
+		i--
+		dAtA[i] = 0xb2
+	}
 	if m.WriteBack {
 		i--
 		if m.WriteBack {
@@ -37201,6 +37214,10 @@ func (m *ReplicationRule) SizeVT() (n int) {
 	}
 	if m.WriteBack {
 		n += 3
+	}
+	l = len(m.MergeStore)
+	if l > 0 {
+		n += 2 + l + protohelpers.SizeOfVarint(uint64(l))
 	}
 	n += len(m.unknownFields)
 	return n
@@ -66667,6 +66684,38 @@ func (m *ReplicationRule) UnmarshalVT(dAtA []byte) error {
 				}
 			}
 			m.WriteBack = bool(v != 0)
+		case 22:
+			if wireType != 2 {
+				return fmt.Errorf("proto: wrong wireType = %d for field MergeStore", wireType)
+			}
+			var stringLen uint64
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				stringLen |= uint64(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+			intStringLen := int(stringLen)
+			if intStringLen < 0 {
+				return protohelpers.ErrInvalidLength
+			}
+			postIndex := iNdEx + intStringLen
+			if postIndex < 0 {
+				return protohelpers.ErrInvalidLength
+			}
+			if postIndex > l {
+				return io.ErrUnexpectedEOF
+			}
+			m.MergeStore = string(dAtA[iNdEx:postIndex])
+			iNdEx = postIndex
 		default:
 			iNdEx = preIndex
 			skippy, err := protohelpers.Skip(dAtA[iNdEx:])

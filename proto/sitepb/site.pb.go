@@ -362,10 +362,13 @@ type Version struct {
 	Key   []byte                 `protobuf:"bytes,1,opt,name=key,proto3" json:"key,omitempty"`
 	// row has nothing that is local to a site: no data, write ID, restore or tier. Its storage class and encryption (mode
 	// and master key) are those that the replica is to have. It has an owner only in a whole store.
-	Row           *metapb.ObjectRow `protobuf:"bytes,2,opt,name=row,proto3" json:"row,omitempty"`
-	WithData      bool              `protobuf:"varint,3,opt,name=with_data,json=withData,proto3" json:"with_data,omitempty"`   // row.size bytes follow the request, in the order of the versions
-	Parts         uint32            `protobuf:"varint,4,opt,name=parts,proto3" json:"parts,omitempty"`                         // of a multipart object, whose data is sent with the calls "part" and "complete"
-	SourceKey     string            `protobuf:"bytes,8,opt,name=source_key,json=sourceKey,proto3" json:"source_key,omitempty"` // in a whole store: ARN of the KMS key at the source, for a row that names none
+	Row       *metapb.ObjectRow `protobuf:"bytes,2,opt,name=row,proto3" json:"row,omitempty"`
+	WithData  bool              `protobuf:"varint,3,opt,name=with_data,json=withData,proto3" json:"with_data,omitempty"`   // row.size bytes follow the request, in the order of the versions
+	Parts     uint32            `protobuf:"varint,4,opt,name=parts,proto3" json:"parts,omitempty"`                         // of a multipart object, whose data is sent with the calls "part" and "complete"
+	SourceKey string            `protobuf:"bytes,8,opt,name=source_key,json=sourceKey,proto3" json:"source_key,omitempty"` // in a whole store: ARN of the KMS key at the source, for a row that names none
+	// merge_store is the ID of the only store that may choose between this null version and a different one of its own. It is
+	// empty if none may, and absent if all may.
+	MergeStore    *string `protobuf:"bytes,9,opt,name=merge_store,json=mergeStore,proto3,oneof" json:"merge_store,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -431,6 +434,13 @@ func (x *Version) GetParts() uint32 {
 func (x *Version) GetSourceKey() string {
 	if x != nil {
 		return x.SourceKey
+	}
+	return ""
+}
+
+func (x *Version) GetMergeStore() string {
+	if x != nil && x.MergeStore != nil {
+		return *x.MergeStore
 	}
 	return ""
 }
@@ -1070,14 +1080,17 @@ const file_proto_sitepb_site_proto_rawDesc = "" +
 	"\x06prefix\x18\x01 \x01(\tR\x06prefix\x12%\n" +
 	"\x0edelete_markers\x18\x02 \x01(\bR\rdeleteMarkers\x12'\n" +
 	"\x0fversion_deletes\x18\x03 \x01(\bR\x0eversionDeletes\x12\x17\n" +
-	"\akms_key\x18\x04 \x01(\tR\x06kmsKey\"\x99\x01\n" +
+	"\akms_key\x18\x04 \x01(\tR\x06kmsKey\"\xcf\x01\n" +
 	"\aVersion\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\fR\x03key\x12*\n" +
 	"\x03row\x18\x02 \x01(\v2\x18.cairn.meta.v1.ObjectRowR\x03row\x12\x1b\n" +
 	"\twith_data\x18\x03 \x01(\bR\bwithData\x12\x14\n" +
 	"\x05parts\x18\x04 \x01(\rR\x05parts\x12\x1d\n" +
 	"\n" +
-	"source_key\x18\b \x01(\tR\tsourceKey\"@\n" +
+	"source_key\x18\b \x01(\tR\tsourceKey\x12$\n" +
+	"\vmerge_store\x18\t \x01(\tH\x00R\n" +
+	"mergeStore\x88\x01\x01B\x0e\n" +
+	"\f_merge_store\"@\n" +
 	"\n" +
 	"PutRequest\x122\n" +
 	"\bversions\x18\x01 \x03(\v2\x16.cairn.site.v1.VersionR\bversions\"p\n" +
@@ -1197,6 +1210,7 @@ func file_proto_sitepb_site_proto_init() {
 	if File_proto_sitepb_site_proto != nil {
 		return
 	}
+	file_proto_sitepb_site_proto_msgTypes[4].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{

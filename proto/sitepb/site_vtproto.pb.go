@@ -317,6 +317,13 @@ func (m *Version) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
 	}
+	if m.MergeStore != nil {
+		i -= len(*m.MergeStore)
+		copy(dAtA[i:], *m.MergeStore)
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(len(*m.MergeStore)))
+		i--
+		dAtA[i] = 0x4a
+	}
 	if len(m.SourceKey) > 0 {
 		i -= len(m.SourceKey)
 		copy(dAtA[i:], m.SourceKey)
@@ -1132,6 +1139,10 @@ func (m *Version) SizeVT() (n int) {
 	}
 	l = len(m.SourceKey)
 	if l > 0 {
+		n += 1 + l + protohelpers.SizeOfVarint(uint64(l))
+	}
+	if m.MergeStore != nil {
+		l = len(*m.MergeStore)
 		n += 1 + l + protohelpers.SizeOfVarint(uint64(l))
 	}
 	n += len(m.unknownFields)
@@ -2184,6 +2195,39 @@ func (m *Version) UnmarshalVT(dAtA []byte) error {
 				return io.ErrUnexpectedEOF
 			}
 			m.SourceKey = string(dAtA[iNdEx:postIndex])
+			iNdEx = postIndex
+		case 9:
+			if wireType != 2 {
+				return fmt.Errorf("proto: wrong wireType = %d for field MergeStore", wireType)
+			}
+			var stringLen uint64
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				stringLen |= uint64(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+			intStringLen := int(stringLen)
+			if intStringLen < 0 {
+				return protohelpers.ErrInvalidLength
+			}
+			postIndex := iNdEx + intStringLen
+			if postIndex < 0 {
+				return protohelpers.ErrInvalidLength
+			}
+			if postIndex > l {
+				return io.ErrUnexpectedEOF
+			}
+			s := string(dAtA[iNdEx:postIndex])
+			m.MergeStore = &s
 			iNdEx = postIndex
 		default:
 			iNdEx = preIndex

@@ -123,7 +123,7 @@ func (s *Store) withReplica(ctx context.Context, acct Account, bucket string, v 
 	acct.Request.Keys = replicaKeys{acct.Request.Keys, v.Row, s.cfg.Meta.NowMS()}
 	acct.Request.VersionID = rangestate.IDOf(v.Row).String()
 	return s.withBucket(ctx, acct.toReplicate(v.Row), bucket, key, func(b Bucket) error {
-		if err := s.mayReplaceNull(ctx, acct, b, key, v.Row); err != nil {
+		if err := s.mayReplaceNull(ctx, acct, b, v); err != nil {
 			return err
 		}
 		if v.Row.GetOrigin().GetVersionId() != "" && v.Row.RemovedMs == 0 && !b.ForeignIDs {
@@ -162,9 +162,10 @@ func (s *Store) withReplica(ctx context.Context, acct Account, bucket string, v 
 	})
 }
 
-// mayReplaceNull returns AccessDenied if a null version would replace another one, and the caller may not delete
-// versions.
-func (s *Store) mayReplaceNull(ctx context.Context, acct Account, b Bucket, key storage.Key, row *metapb.ObjectRow) error {
+// mayReplaceNull returns an error if a null version meets another one, and the caller may not delete versions, or data
+// would be lost that no plan has listed. The check is here because there are many ways to make two buckets meet.
+func (s *Store) mayReplaceNull(ctx context.Context, acct Account, b Bucket, v *sitepb.Version) error {
+	key, row := storage.Key(v.Key), v.Row
 	if !row.NullVersion || row.RemovedMs != 0 {
 		return nil
 	}
@@ -178,7 +179,13 @@ func (s *Store) mayReplaceNull(ctx context.Context, acct Account, b Bucket, key 
 	if err != nil || have == nil || replication.Portable(have).Seq == row.Seq && have.Nonce == row.Nonce {
 		return err
 	}
-	return s.authorize(ctx, acct.toDelete(&DeleteItem{VersionID: "null"}), &b, key)
+	if err := s.authorize(ctx, acct.toDelete(&DeleteItem{VersionID: "null"}), &b, key); err != nil {
+		return err
+	}
+	if v.MergeStore != nil && *v.MergeStore != s.cfg.Meta.StoreID() && !have.DeleteMarker && have.Etag != row.Etag {
+		return errs.New(errs.InvalidState, "replica", "", "the sites have different null versions of this key, and only one can stay. See Conflicts in docs/replication.md")
+	}
+	return nil
 }
 
 // replicaEncryption returns the encryption that a version from another site asks for. A version that is encrypted at

@@ -12,6 +12,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"cairn/cluster"
 	"cairn/proto/metapb"
 	"cairn/proto/sitepb"
 	"cairn/s3api/objects"
@@ -57,11 +58,13 @@ type transfer struct {
 func (t *transfer) small() bool { return t.v.Row.Size <= smallBytesMax && t.wire.Parts == 0 }
 
 // wireVersion returns a version as the destination is to store it.
-func wireVersion(v *Version) *sitepb.Version {
+func (s *Source) wireVersion(v *Version) *sitepb.Version {
 	row, wholeStore := replication.Portable(v.Row), v.Rule.Id == objects.MirrorRule
 	out := &sitepb.Version{Key: []byte(v.Key), Row: row, Parts: v.Row.GetData().GetParts()}
 	if wholeStore {
 		row.Owner = v.Row.Owner
+	} else if row.NullVersion && s.meta.CommandVersion() >= uint32(cluster.Format4) {
+		out.MergeStore = new(v.Rule.MergeStore)
 	}
 	if !row.DeleteMarker && row.RemovedMs == 0 {
 		row.Attributes = cmp.Or(row.Attributes, &metapb.Attributes{})
@@ -139,7 +142,7 @@ func (t *transfer) open(ctx context.Context, src *Source) {
 	if t.v, t.Err = src.Open(ctx, t.Key, t.VersionSeq); t.v == nil {
 		return
 	}
-	if t.wire = wireVersion(t.v); !t.Update && t.small() && !t.v.Row.DeleteMarker && t.v.Row.RemovedMs == 0 {
+	if t.wire = src.wireVersion(t.v); !t.Update && t.small() && !t.v.Row.DeleteMarker && t.v.Row.RemovedMs == 0 {
 		t.read(ctx)
 	}
 }

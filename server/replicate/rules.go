@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 
+	"cairn/cluster"
 	"cairn/proto/metapb"
 	"cairn/s3api/objects"
 	"cairn/s3api/replication"
@@ -14,12 +15,18 @@ import (
 
 // AddRule adds a rule that sends everything in a bucket to a destination, including existing objects. If an earlier
 // call has added one, it is replaced. by is the account that changes the bucket; without an ID, its owner.
+// The rule may replace null versions of the destination, so clients first show the result of PlanRule.
 func (s *Service) AddRule(ctx context.Context, by objects.Account, bucket, destination string, deletes bool) error {
 	name, _ := replication.Split(destination)
-	if _, err := s.cfg.Sites.Get(ctx, name); err != nil {
+	at, err := s.cfg.Sites.Get(ctx, name)
+	if err != nil {
 		return err
 	}
-	return s.changeRules(ctx, by, bucket, adding(bucket, destination, deletes))
+	var mergeStore string
+	if s.cfg.Meta.CommandVersion() >= uint32(cluster.Format4) {
+		mergeStore = at.Store
+	}
+	return s.changeRules(ctx, by, bucket, adding(bucket, destination, mergeStore, deletes))
 }
 
 // PlanRule returns the errors of AddRule, or its effects on the keys that the destination has. It changes nothing.
@@ -29,7 +36,7 @@ func (s *Service) PlanRule(ctx context.Context, by objects.Account, bucket, dest
 	if err != nil {
 		return plan, err
 	}
-	if _, _, err := s.changedRules(ctx, by, bucket, adding(bucket, destination, false)); err != nil || at.Kind != site.Cairn {
+	if _, _, err := s.changedRules(ctx, by, bucket, adding(bucket, destination, "", false)); err != nil || at.Kind != site.Cairn {
 		return plan, err
 	}
 	err = s.PlanMerge(ctx, &plan, bucket, destination, false, nil)
@@ -37,11 +44,11 @@ func (s *Service) PlanRule(ctx context.Context, by objects.Account, bucket, dest
 }
 
 // adding returns the change of AddRule.
-func adding(bucket, destination string, deletes bool) func(*metapb.ReplicationConfig) error {
+func adding(bucket, destination, mergeStore string, deletes bool) func(*metapb.ReplicationConfig) error {
 	name, remote := replication.Split(destination)
 	rule := &metapb.ReplicationRule{
 		Id: "all-to-" + name + "-" + remote, Filter: &metapb.LifecycleFilter{}, Site: name, Bucket: remote, Arn: replication.ARN(name, remote),
-		DeleteMarkers: new(true), Existing: new(true), ReplicaChanges: new(true),
+		DeleteMarkers: new(true), Existing: new(true), ReplicaChanges: new(true), MergeStore: mergeStore,
 	}
 	if deletes {
 		rule.VersionDeletes = new(true)

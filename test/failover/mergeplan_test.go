@@ -77,3 +77,25 @@ func TestNewRuleDestroysNothingWithoutConsent(t *testing.T) {
 		w.east.root.gets("GET docs/k", "from the west")
 	})
 }
+
+func TestRuleWithoutAPlanReplacesNoNullVersion(t *testing.T) {
+	tier.Integration(t)
+	twoSites(t, func(w *world) {
+		for _, s := range []*store{w.east, w.west} {
+			s.root.do("PUT docs", "")
+			s.root.do("PUT docs/k", "from the "+s.name)
+			s.root.do("PUT docs/same", "equal data")
+			s.root.do("PUT docs?versioning", versioned)
+			time.Sleep(time.Second)
+		}
+		w.switchRule("Enabled")
+		w.west.fails("replication status --wait --timeout 20s", "different null versions")
+		w.west.do("replication resync docs")
+		w.west.fails("replication status --wait --timeout 20s", "different null versions")
+		w.east.root.gets("GET docs/k?versionId=null", "from the east")
+
+		w.east.root.do("DELETE docs/k?versionId=null", "")
+		w.west.do("replication status --wait --timeout 10m")
+		w.east.root.gets("GET docs/k", "from the west")
+	})
+}
