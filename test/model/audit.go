@@ -112,6 +112,14 @@ func (r *reference) identify(bucket string, e entry, site string) *version {
 			return candidates[i]
 		}
 	}
+	// The write-back has saved a write that its site has lost. The import brings it back with the old store's ID.
+	if i := slices.IndexFunc(candidates, func(v *version) bool { return v.rolledBack }); i >= 0 && bucket == importedBucket {
+		saved := *candidates[i]
+		saved.id, saved.origin, saved.acknowledged, saved.rolledBack = e.VersionID, oldStore, false, false
+		saved.tags, saved.sites = slices.Clone(saved.tags), map[string]*presence{}
+		r.versions = append(r.versions, &saved)
+		return &saved
+	}
 	return nil
 }
 

@@ -50,6 +50,7 @@ type version struct {
 	tags         []tagChange // in the order of their requests
 	bypassed     bool        // a client may have bypassed its GOVERNANCE retention
 	holdRemoved  bool        // a client may have removed its legal hold
+	rolledBack   bool        // its origin has gone back to a time before it
 	sites        map[string]*presence
 }
 
@@ -250,7 +251,7 @@ func (r *reference) rollBack(site string, t time.Time, dataKept bool) {
 			p.damaged = true
 		}
 		if !p.seen.Before(t) {
-			p.seen = time.Time{}
+			p.seen, v.rolledBack = time.Time{}, v.rolledBack || v.origin == site
 		}
 		if !p.deleted.Before(t) {
 			p.deleted = time.Time{}
