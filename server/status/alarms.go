@@ -5,6 +5,8 @@ import (
 	"io"
 	"strings"
 	"time"
+
+	"cairn/server/terminal"
 )
 
 // Severities of alarms.
@@ -54,7 +56,7 @@ func (a *Alarms) Print(w io.Writer, now time.Time) {
 		if v.SilencedUntil != nil && v.SilencedUntil.After(now) {
 			state = append(state, fmt.Sprintf("notifications disabled until %s", moment(*v.SilencedUntil)))
 		}
-		fmt.Fprintf(w, "%-2s %s\n   %s\n   %s\n", mark, v.Title, v.Text, strings.Join(state, "; "))
+		terminal.Fprintf(w, "%-2s %s\n   %s\n   %s\n", mark, v.Title, v.Text, strings.Join(state, "; "))
 	}
 	if open == 0 {
 		fmt.Fprintln(w, "no alarms")
@@ -63,5 +65,5 @@ func (a *Alarms) Print(w io.Writer, now time.Time) {
 		fmt.Fprintln(w, "\nno notifications: to send alarms to an event target, run 'cairn alarms tell TARGET'")
 		return
 	}
-	fmt.Fprintf(w, "\nnotifications go to %s; cairn raises an alarm if the free space will last for less than %s\n", strings.Join(a.Targets, ", "), count(a.RoomDays, "day"))
+	terminal.Fprintf(w, "\nnotifications go to %s; cairn raises an alarm if the free space will last for less than %s\n", strings.Join(a.Targets, ", "), count(a.RoomDays, "day"))
 }

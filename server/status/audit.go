@@ -5,9 +5,10 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
-	"strconv"
 	"strings"
 	"time"
+
+	"cairn/server/terminal"
 )
 
 // Trail describes where records of requests go, and what happens if they cannot be delivered.
@@ -89,7 +90,7 @@ func (a *Audit) Print(w io.Writer, now time.Time) {
 	if !t.On {
 		state = "recording stopped; existing records will still be delivered"
 	}
-	fmt.Fprintf(w, "%s\nto       %s\n", state, t.Where())
+	terminal.Fprintf(w, "%s\nto       %s\n", state, t.Where())
 	safe, full := "before the response", "drop records"
 	if t.Later {
 		safe = "up to a second after the response"
@@ -97,20 +98,20 @@ func (a *Audit) Print(w io.Writer, now time.Time) {
 	if t.Hold {
 		full = "reject requests"
 	}
-	fmt.Fprintf(w, "safe     %s\nif full  %s, when %s are queued on a node\n", safe, full, Bytes(t.Space))
+	terminal.Fprintf(w, "safe     %s\nif full  %s, when %s are queued on a node\n", safe, full, Bytes(t.Space))
 	table(w, "NODES", func(w io.Writer) {
 		for _, n := range a.Nodes {
 			last := "never"
 			if n.Last != nil {
 				last = span(now.Sub(*n.Last)) + " ago"
 			}
-			fmt.Fprintf(w, "  %s\t%d recorded\t%d delivered\t%d dropped\t%s queued\t%s stored\tlast delivery %s\n", place("", n.Node), n.Records, n.Delivered, n.Dropped, Bytes(n.Waiting), Bytes(n.Kept), last)
+			terminal.Fprintf(w, "  %s\t%d recorded\t%d delivered\t%d dropped\t%s queued\t%s stored\tlast delivery %s\n", place("", n.Node), n.Records, n.Delivered, n.Dropped, Bytes(n.Waiting), Bytes(n.Kept), last)
 		}
 	})
 	for _, n := range a.Nodes {
 		for _, what := range []string{n.Refusing, n.Trouble, n.AccessTrouble} {
 			if what != "" {
-				fmt.Fprintf(w, "\n%s%s\n", strings.TrimPrefix(place("", n.Node)+": ", ": "), what)
+				terminal.Fprintf(w, "\n%s%s\n", strings.TrimPrefix(place("", n.Node)+": ", ": "), what)
 			}
 		}
 	}
@@ -157,14 +158,5 @@ func (r *AuditRecord) Line() string {
 	if f.Params.Key != "" {
 		what += "/" + f.Params.Key
 	}
-	return strings.Join([]string{r.Time.Format(time.RFC3339), plain(who), f.Name, cmp.Or(plain(what), "-"), cmp.Or(f.Code, "ok"), Bytes(f.More.In + f.More.Out), f.Address, f.Request}, "\t")
-}
-
-// plain makes text from outside safe for a terminal: text that would move the cursor, or end a line or a column, is
-// quoted like a Go string.
-func plain(s string) string {
-	if !strings.ContainsFunc(s, func(r rune) bool { return !strconv.IsPrint(r) }) {
-		return s
-	}
-	return strconv.Quote(s)
+	return string(terminal.Join([]string{r.Time.Format(time.RFC3339), who, f.Name, cmp.Or(what, "-"), cmp.Or(f.Code, "ok"), Bytes(f.More.In + f.More.Out), f.Address, f.Request}, "\t"))
 }

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"io"
 	"time"
+
+	"cairn/server/terminal"
 )
 
 // Purposes of a Certificate.
@@ -72,9 +74,9 @@ func (s *Status) printCertificates(w io.Writer) {
 		}
 	}
 	if line != "" {
-		fmt.Fprintf(w, "certificates%s\n", line)
+		terminal.Fprintf(w, "certificates%s\n", line)
 	}
 	if s.NewAuthority != "" {
-		fmt.Fprintf(w, "new certificate authority   %s\n", s.NewAuthority)
+		terminal.Fprintf(w, "new certificate authority   %s\n", s.NewAuthority)
 	}
 }

@@ -10,7 +10,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
-	"unicode"
+
+	"cairn/server/terminal"
 )
 
 // EventTarget describes the configuration of an event target. It contains only the names of its secrets.
@@ -121,33 +122,33 @@ func (e *Events) Print(w io.Writer, now time.Time) {
 		table(w, "BUCKETS", func(w io.Writer) {
 			fmt.Fprintln(w, "  bucket\ttarget\tqueued\tdelivered\tdead\tdropped")
 			for _, b := range e.Buckets {
-				fmt.Fprintf(w, "  %s\t%s\t%s\t%d\t%d\t%d\n", b.Bucket, b.Target, queuedText(b.Queued, b.QueuedBytes), b.Delivered, b.Dead, b.Dropped)
+				terminal.Fprintf(w, "  %s\t%s\t%s\t%d\t%d\t%d\n", b.Bucket, b.Target, queuedText(b.Queued, b.QueuedBytes), b.Delivered, b.Dead, b.Dropped)
 			}
 			if e.More {
 				fmt.Fprintln(w, "  (and more buckets)")
 			}
 		})
 	}
-	fmt.Fprintf(w, "\nstored for tail and replay: %s, %s\n", count(int(e.Kept), "event"), Bytes(e.Bytes))
+	terminal.Fprintf(w, "\nstored for tail and replay: %s, %s\n", count(int(e.Kept), "event"), Bytes(e.Bytes))
 	for _, r := range e.Workers {
 		if r.Error == "" {
 			continue
 		}
-		fmt.Fprintf(w, "  ! node %s", r.Node)
+		terminal.Fprintf(w, "  ! node %s", r.Node)
 		if r.Target != "" {
-			fmt.Fprintf(w, ", target %s", r.Target)
+			terminal.Fprintf(w, ", target %s", r.Target)
 		}
 		if r.At != nil {
-			fmt.Fprintf(w, ", %s ago", ago(now.Sub(*r.At)))
+			terminal.Fprintf(w, ", %s ago", ago(now.Sub(*r.At)))
 		}
-		fmt.Fprintf(w, ": %s", r.Error)
+		terminal.Fprintf(w, ": %s", r.Error)
 		if r.Retry != nil {
-			fmt.Fprintf(w, "; next attempt in %s", ago(r.Retry.Sub(now)))
+			terminal.Fprintf(w, "; next attempt in %s", ago(r.Retry.Sub(now)))
 		}
 		fmt.Fprintln(w)
 	}
 	if e.Partial != "" {
-		fmt.Fprintf(w, "  ! the figures are incomplete: %s\n", e.Partial)
+		terminal.Fprintf(w, "  ! the figures are incomplete: %s\n", e.Partial)
 	}
 }
 
@@ -174,7 +175,7 @@ func PrintEventLoads(w io.Writer, loads []EventLoad) {
 			if t.DeadKept > 0 {
 				dead += fmt.Sprintf(" (%d stored)", t.DeadKept)
 			}
-			fmt.Fprintf(w, "  %s\t%s\t%s\t%s\t%d\t%s\t%d\t%s\n", t.Target, kind, queuedText(t.Queued, t.QueuedBytes), oldest, t.Delivered, dead, t.Dropped, note)
+			terminal.Fprintf(w, "  %s\t%s\t%s\t%s\t%d\t%s\t%d\t%s\n", t.Target, kind, queuedText(t.Queued, t.QueuedBytes), oldest, t.Delivered, dead, t.Dropped, note)
 		}
 	})
 }
@@ -193,12 +194,7 @@ func oneLine(value string) string {
 		return "(PEM)"
 	}
 	line, _, more := strings.Cut(value, "\n")
-	line = strings.TrimSpace(strings.Map(func(r rune) rune {
-		if unicode.IsControl(r) { // a tab would start another column
-			return ' '
-		}
-		return r
-	}, line))
+	line = strings.TrimSpace(strings.ReplaceAll(line, "\t", " "))
 	if more {
 		line += "..."
 	}
@@ -231,7 +227,7 @@ func PrintTargets(w io.Writer, all []EventTarget) {
 			if t.CloudEvents {
 				parts = append(parts, "CloudEvents")
 			}
-			fmt.Fprintf(w, "  %s\t%s\t%s\t%s\n", t.Name, t.Kind, t.WhenFull, strings.Join(parts, " "))
+			terminal.Fprintf(w, "  %s\t%s\t%s\t%s\n", t.Name, t.Kind, t.WhenFull, strings.Join(parts, " "))
 		}
 	})
 }

@@ -1,9 +1,10 @@
 package status
 
 import (
-	"fmt"
 	"io"
 	"time"
+
+	"cairn/server/terminal"
 )
 
 // Explanation describes why a user or role is allowed to do something, or is not.
@@ -32,13 +33,13 @@ func (e *Explanation) Print(w io.Writer) {
 		verdict = "ALLOWED"
 	}
 	if r := e.Request; r != nil {
-		fmt.Fprintf(w, "%s at %s, %s from %s\n", r.ID, r.Time.UTC().Format(time.RFC3339), r.Operation, r.Client)
+		terminal.Fprintf(w, "%s at %s, %s from %s\n", r.ID, r.Time.UTC().Format(time.RFC3339), r.Operation, r.Client)
 	}
-	fmt.Fprintf(w, "%s: %s", verdict, e.Who)
+	terminal.Fprintf(w, "%s: %s", verdict, e.Who)
 	for _, s := range []string{e.Action, e.Resource} {
 		if s != "" {
-			fmt.Fprintf(w, " %s", s)
+			terminal.Fprintf(w, " %s", s)
 		}
 	}
-	fmt.Fprintf(w, "\n%s\n", e.Why)
+	terminal.Fprintf(w, "\n%s\n", e.Why)
 }

@@ -5,16 +5,18 @@ import (
 	"io"
 	"strings"
 	"text/tabwriter"
+
+	"cairn/server/terminal"
 )
 
 // Print writes the steps and the warnings.
 func (p *FailoverPlan) Print(w io.Writer) {
 	fmt.Fprintln(w, "Plan:")
 	for i, step := range p.Steps {
-		fmt.Fprintf(w, "  %d. %s\n", i+1, step)
+		terminal.Fprintf(w, "  %d. %s\n", i+1, step)
 	}
 	for _, warning := range p.Warnings {
-		fmt.Fprintf(w, "! %s\n", warning)
+		terminal.Fprintf(w, "! %s\n", warning)
 	}
 	if p.Merge != nil {
 		p.Merge.Print(w)
@@ -27,7 +29,7 @@ func (h *Homes) Print(w io.Writer) {
 		h.Mirror.print(w)
 	}
 	if h.Closed != "" && (h.Mirror == nil || h.Mirror.Error != h.Closed) {
-		fmt.Fprintf(w, "! Writes are stopped, because %s.\n", h.Closed)
+		terminal.Fprintf(w, "! Writes are stopped, because %s.\n", h.Closed)
 	}
 	if len(h.Homes) == 0 {
 		return
@@ -46,7 +48,7 @@ func (h *Homes) Print(w io.Writer) {
 		default:
 			until = home.CompleteUntil.UTC().Format("2006-01-02 15:04:05 UTC")
 		}
-		fmt.Fprintf(t, "%s\t%s\t%s\n", home.Bucket, where, until)
+		terminal.Fprintf(t, "%s\t%s\t%s\n", home.Bucket, where, until)
 	}
 	t.Flush()
 }
@@ -59,17 +61,17 @@ func (m *Mirror) print(w io.Writer) {
 	if !m.EqualAt.IsZero() {
 		equal = "were equal at " + m.EqualAt.UTC().Format("2006-01-02 15:04:05 UTC")
 	}
-	fmt.Fprintf(w, "This store is the %s of site %s. Users and bucket settings %s.\n", role, m.Site, equal)
+	terminal.Fprintf(w, "This store is the %s of site %s. Users and bucket settings %s.\n", role, m.Site, equal)
 	if m.Moving {
-		fmt.Fprintf(w, "! A failover has begun. If it was interrupted, repeat 'cairn replication failover --to %s', or run 'cairn replication failover --cancel'.\n", m.Site)
+		terminal.Fprintf(w, "! A failover has begun. If it was interrupted, repeat 'cairn replication failover --to %s', or run 'cairn replication failover --cancel'.\n", m.Site)
 	}
 	if m.Error != "" {
-		fmt.Fprintf(w, "! Interrupted since %s: %s\n", moment(m.ErrorSince), m.Error)
+		terminal.Fprintf(w, "! Interrupted since %s: %s\n", moment(m.ErrorSince), m.Error)
 	}
 	for _, p := range m.Problems {
-		fmt.Fprintf(w, "! %s\n", p)
+		terminal.Fprintf(w, "! %s\n", p)
 	}
 	if len(m.Local) > 0 {
-		fmt.Fprintf(w, "Buckets that only this store has: %s\n", strings.Join(m.Local, ", "))
+		terminal.Fprintf(w, "Buckets that only this store has: %s\n", strings.Join(m.Local, ", "))
 	}
 }

@@ -5,6 +5,8 @@ import (
 	"io"
 	"strings"
 	"time"
+
+	"cairn/server/terminal"
 )
 
 // Party names what is to be removed: a drive, a node or a whole zone.
@@ -35,7 +37,7 @@ const RepairRate = 100 << 20
 
 // Print writes the plan for operators.
 func (p *LeavePlan) Print(w io.Writer) {
-	fmt.Fprintf(w, "Removal of %s\n", strings.Join(p.Who, ", "))
+	terminal.Fprintf(w, "Removal of %s\n", strings.Join(p.Who, ", "))
 	size := []string{Bytes(p.Bytes)}
 	if p.Bytes > 0 {
 		size = append(size, fmt.Sprintf("about %s at %s/s", time.Duration(max(1, p.Seconds)*float64(time.Second)).Round(time.Second), Bytes(RepairRate)))
@@ -43,12 +45,12 @@ func (p *LeavePlan) Print(w io.Writer) {
 	if len(p.Unknown) > 0 {
 		size = append(size, fmt.Sprintf("plus an unknown amount on %s", strings.Join(p.Unknown, ", ")))
 	}
-	fmt.Fprintf(w, "  to write:    %s\n", strings.Join(size, ", "))
-	fmt.Fprintf(w, "  moves:       %s to other drives of the zone", count(p.Moved, "position"))
+	terminal.Fprintf(w, "  to write:    %s\n", strings.Join(size, ", "))
+	terminal.Fprintf(w, "  moves:       %s to other drives of the zone", count(p.Moved, "position"))
 	if p.Rewritten > 0 {
-		fmt.Fprintf(w, "; data of %s is rewritten to others", count(p.Rewritten, "placement group"))
+		terminal.Fprintf(w, "; data of %s is rewritten to others", count(p.Rewritten, "placement group"))
 	}
-	fmt.Fprintf(w, "\n  free:        %s on the remaining drives\n", Bytes(p.Free))
+	terminal.Fprintf(w, "\n  free:        %s on the remaining drives\n", Bytes(p.Free))
 	lines(w, "  meanwhile:   ", p.Risks, "no loss of redundancy: drives keep their data until the new copies have been verified")
 	lines(w, "  afterwards:  ", p.Weaker, "no storage class loses fault tolerance")
 	lines(w, "  BLOCKED BY:  ", p.Refused, "")
@@ -59,7 +61,7 @@ func lines(w io.Writer, head string, all []string, none string) {
 		all = []string{none}
 	}
 	for _, l := range all {
-		fmt.Fprintf(w, "%s%s\n", head, l)
+		terminal.Fprintf(w, "%s%s\n", head, l)
 		head = strings.Repeat(" ", len(head))
 	}
 }
@@ -88,7 +90,7 @@ func (s *Status) printLeaving(w io.Writer) {
 			if l.Seconds > 0 {
 				left = fmt.Sprintf("about %s left", span(time.Duration(l.Seconds*float64(time.Second))))
 			}
-			fmt.Fprintf(w, "  %s\t%s, %s\t%s\t%s\n", l.Who, count(l.Places, "position"), size, count(l.Copies, "metadata replica"), left)
+			terminal.Fprintf(w, "  %s\t%s, %s\t%s\t%s\n", l.Who, count(l.Places, "position"), size, count(l.Copies, "metadata replica"), left)
 		}
 	})
 }

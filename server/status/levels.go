@@ -5,6 +5,8 @@ import (
 	"io"
 	"strings"
 	"text/tabwriter"
+
+	"cairn/server/terminal"
 )
 
 // Outcome is what a protection level gives on some drives, when they all work and all data is where it belongs.
@@ -85,32 +87,32 @@ type ProtectPlan struct {
 // Print writes the plan for people.
 func (p *ProtectPlan) Print(w io.Writer) {
 	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
-	fmt.Fprintf(t, "level\t%s\n", levelName(p.Levels.Store))
+	terminal.Fprintf(t, "level\t%s\n", levelName(p.Levels.Store))
 	for _, e := range p.Levels.Exceptions {
-		fmt.Fprintf(t, "\t%s for %s\n", e.Level, strings.Join(e.Classes, ", "))
+		terminal.Fprintf(t, "\t%s for %s\n", e.Level, strings.Join(e.Classes, ", "))
 	}
 	if p.Before == nil {
 		t.Flush()
 		return
 	}
-	fmt.Fprintf(t, "stored\t%s\n", Bytes(p.StoredBytes))
+	terminal.Fprintf(t, "stored\t%s\n", Bytes(p.StoredBytes))
 	if p.After != nil && p.RewriteBytes > 0 {
-		fmt.Fprintf(t, "to rewrite\tabout %s, in the background\n", Bytes(p.RewriteBytes))
+		terminal.Fprintf(t, "to rewrite\tabout %s, in the background\n", Bytes(p.RewriteBytes))
 	} else if p.After != nil {
 		fmt.Fprintf(t, "to rewrite\tnothing\n")
 	}
-	fmt.Fprintf(t, "\nFor %s:\n", strings.Join(p.Classes, ", "))
-	fmt.Fprintf(t, "\t%s\nnow\t%s\n", outcomeHeading, p.Before.row())
+	terminal.Fprintf(t, "\nFor %s:\n", strings.Join(p.Classes, ", "))
+	terminal.Fprintf(t, "\t%s\nnow\t%s\n", outcomeHeading, p.Before.row())
 	if p.After != nil {
-		fmt.Fprintf(t, "after\t%s\n", p.After.row())
+		terminal.Fprintf(t, "after\t%s\n", p.After.row())
 	}
 	printAlternatives(t, "possible", p.Alternatives)
 	t.Flush()
 }
 
-const outcomeHeading = "LEVEL\tSCHEME\tUSABLE\tPROTECTION"
+const outcomeHeading terminal.Formatted = "LEVEL\tSCHEME\tUSABLE\tPROTECTION"
 
-func (o *Outcome) row() string {
+func (o *Outcome) row() terminal.Formatted {
 	schemes := make([]string, len(o.Layers))
 	for i, l := range o.Layers {
 		schemes[i] = l.Scheme
@@ -119,13 +121,13 @@ func (o *Outcome) row() string {
 	if o.ShardsSurviveMore {
 		text += " The shards survive more, but the metadata does not."
 	}
-	return strings.Join([]string{levelName(o.Level), strings.Join(schemes, ", "), Bytes(o.UsableBytes), text}, "\t")
+	return terminal.Join([]string{levelName(o.Level), strings.Join(schemes, ", "), Bytes(o.UsableBytes), text}, "\t")
 }
 
 // printAlternatives writes one row for each outcome, the first one with a label.
 func printAlternatives(w io.Writer, label string, all []Outcome) {
 	for i := range all {
-		fmt.Fprintf(w, "%s\t%s\n", label, all[i].row())
+		terminal.Fprintf(w, "%s\t%s\n", label, all[i].row())
 		label = ""
 	}
 }

@@ -6,6 +6,8 @@ import (
 	"io"
 	"slices"
 	"time"
+
+	"cairn/server/terminal"
 )
 
 // Lifecycle is what the lifecycle worker of one node has done and still has to do, in the ranges that are led there.
@@ -57,7 +59,7 @@ func PrintLifecycle(w io.Writer, all []Lifecycle, now time.Time) {
 			if l.Running {
 				latest += ", one in progress"
 			}
-			fmt.Fprintf(w, "  %s\t%d\t%d\t%d\t%d (%s)\t%d\t%d\t%s\t%s\n",
+			terminal.Fprintf(w, "  %s\t%d\t%d\t%d\t%d (%s)\t%d\t%d\t%s\t%s\n",
 				l.Node, l.Expired, l.Removed, l.Aborted, l.Transitioned, Bytes(l.MovedBytes), l.Retiered, l.Due, lag(l.Due, l.LagSeconds), latest)
 		}
 	})
@@ -66,14 +68,14 @@ func PrintLifecycle(w io.Writer, all []Lifecycle, now time.Time) {
 			fmt.Fprintln(w, "  bucket\trule\tnode\tdone\tdue\tlag\twaiting")
 			for _, l := range all {
 				for _, r := range l.Rules {
-					fmt.Fprintf(w, "  %s\t%s\t%s\t%d\t%d\t%s\t%s\n", cmp.Or(r.Bucket, "(others)"), r.Rule, l.Node, r.Done, r.Due, lag(r.Due, r.LagSeconds), r.Waiting)
+					terminal.Fprintf(w, "  %s\t%s\t%s\t%d\t%d\t%s\t%s\n", cmp.Or(r.Bucket, "(others)"), r.Rule, l.Node, r.Done, r.Due, lag(r.Due, r.LagSeconds), r.Waiting)
 				}
 			}
 		})
 	}
 	for _, l := range all {
 		if l.Error != "" {
-			fmt.Fprintf(w, "  ! %s: %s\n", l.Node, l.Error)
+			terminal.Fprintf(w, "  ! %s: %s\n", l.Node, l.Error)
 		}
 	}
 }

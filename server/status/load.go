@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"io"
 	"strings"
+
+	"cairn/server/terminal"
 )
 
 // Load is the load on the metadata of objects in the last five seconds.
@@ -55,9 +57,9 @@ func (l *Load) print(w io.Writer) {
 	if len(l.Ranges) > 0 {
 		table(w, "LOAD BY RANGE", func(w io.Writer) {
 			for _, r := range l.Ranges {
-				fmt.Fprintf(w, "  group %d\t%.0f writes/s\t%.0f reads/s", r.Group, r.Writes, r.Reads)
+				terminal.Fprintf(w, "  group %d\t%.0f writes/s\t%.0f reads/s", r.Group, r.Writes, r.Reads)
 				if r.Leader != "" {
-					fmt.Fprintf(w, "\tled by %s", r.Leader)
+					terminal.Fprintf(w, "\tled by %s", r.Leader)
 				}
 				fmt.Fprintln(w)
 			}
@@ -66,7 +68,7 @@ func (l *Load) print(w io.Writer) {
 	if len(l.Nodes) > 0 {
 		table(w, "LOAD BY NODE", func(w io.Writer) {
 			for _, n := range l.Nodes {
-				fmt.Fprintf(w, "  %s\tzone %s\tleads %s\t%.0f writes/s\t%.0f reads/s\tapplies %.0f writes/s\n", n.Node, n.Zone, count(n.Leads, "range"), n.Writes, n.Reads, n.Applied)
+				terminal.Fprintf(w, "  %s\tzone %s\tleads %s\t%.0f writes/s\t%.0f reads/s\tapplies %.0f writes/s\n", n.Node, n.Zone, count(n.Leads, "range"), n.Writes, n.Reads, n.Applied)
 			}
 		})
 	}

@@ -1,9 +1,10 @@
 package status
 
 import (
-	"fmt"
 	"io"
 	"text/tabwriter"
+
+	"cairn/server/terminal"
 )
 
 // Prediction is what a new store on some drives would offer for STANDARD, before reserves and metadata. It is the
@@ -21,21 +22,21 @@ type Prediction struct {
 func (p *Prediction) Print(w io.Writer) {
 	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
 	defer t.Flush()
-	fmt.Fprintf(t, "drives\t%s in %s, %s\n", count(p.Drives, "drive"), count(p.Machines, "machine"), Bytes(p.RawBytes))
+	terminal.Fprintf(t, "drives\t%s in %s, %s\n", count(p.Drives, "drive"), count(p.Machines, "machine"), Bytes(p.RawBytes))
 	if p.Witnesses > 0 {
-		fmt.Fprintf(t, "witnesses\t%d\n", p.Witnesses)
+		terminal.Fprintf(t, "witnesses\t%d\n", p.Witnesses)
 	}
-	fmt.Fprintf(t, "level\t%s\n", p.Level)
-	fmt.Fprintf(t, "usable\t%s (%.0f%%)\n", Bytes(p.UsableBytes), 100*float64(p.UsableBytes)/float64(p.RawBytes))
+	terminal.Fprintf(t, "level\t%s\n", p.Level)
+	terminal.Fprintf(t, "usable\t%s (%.0f%%)\n", Bytes(p.UsableBytes), 100*float64(p.UsableBytes)/float64(p.RawBytes))
 	for _, l := range p.Layers {
-		fmt.Fprintf(t, "\t%s as %s\n", Bytes(l.UsableBytes), l.Scheme)
+		terminal.Fprintf(t, "\t%s as %s\n", Bytes(l.UsableBytes), l.Scheme)
 	}
 	if p.UnusedBytes > p.RawBytes/1000 { // less is an effect of rounding
-		fmt.Fprintf(t, "unused\t%s of the larger drives, because data there would have less protection\n", Bytes(p.UnusedBytes))
+		terminal.Fprintf(t, "unused\t%s of the larger drives, because data there would have less protection\n", Bytes(p.UnusedBytes))
 	}
-	fmt.Fprintf(t, "protection\t%s\n", p.Protection.Text)
+	terminal.Fprintf(t, "protection\t%s\n", p.Protection.Text)
 	if len(p.Alternatives) > 0 {
-		fmt.Fprintf(t, "\nOther levels:\n\t%s\n", outcomeHeading)
+		terminal.Fprintf(t, "\nOther levels:\n\t%s\n", outcomeHeading)
 		printAlternatives(t, "", p.Alternatives)
 	}
 }

@@ -8,13 +8,15 @@ import (
 	"strings"
 	"text/tabwriter"
 	"time"
+
+	"cairn/server/terminal"
 )
 
 // Print writes what an operator who is woken at night needs first, as of now: whether clients are served, what to do,
 // and how safe the data is meanwhile. A healthy store takes a dozen lines.
 func (s *Status) Print(w io.Writer, now time.Time) {
 	s.printSummary(w, now, false)
-	fmt.Fprintf(w, "\nStore %s. For every node, drive, storage class and metadata replica, run 'cairn status --all'.\n", s.StoreID)
+	terminal.Fprintf(w, "\nStore %s. For every node, drive, storage class and metadata replica, run 'cairn status --all'.\n", s.StoreID)
 }
 
 // PrintAll writes the same as Print, and all other details.
@@ -38,15 +40,15 @@ func (s *Status) printSummary(w io.Writer, now time.Time, all bool) {
 	if !s.Ready {
 		state = "NOT READY: " + s.NotReady
 	}
-	fmt.Fprintf(w, "cairn %s   %s   S3 on %s   up %s\n", s.Version, state, s.S3, span(now.Sub(s.Started)))
+	terminal.Fprintf(w, "cairn %s   %s   S3 on %s   up %s\n", s.Version, state, s.S3, span(now.Sub(s.Started)))
 	if s.Unsure != "" {
-		fmt.Fprintf(w, "OUTDATED: node %s has no contact with the rest of the cluster and shows the last state that it knows.\n", s.Node)
+		terminal.Fprintf(w, "OUTDATED: node %s has no contact with the rest of the cluster and shows the last state that it knows.\n", s.Node)
 	}
 	if len(s.Warnings) > 0 {
 		fmt.Fprintln(w)
 	}
 	for _, v := range s.Warnings {
-		fmt.Fprintf(w, "! %s\n", v)
+		terminal.Fprintf(w, "! %s\n", v)
 	}
 	fmt.Fprintln(w)
 	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
@@ -58,7 +60,7 @@ func (s *Status) printSummary(w io.Writer, now time.Time, all bool) {
 		} else {
 			head = what
 		}
-		fmt.Fprintf(t, "  %s\t%s\n", what, fmt.Sprintf(format, args...))
+		terminal.Fprintf(t, "  %s\t%s\n", what, fmt.Sprintf(format, args...))
 	}
 	line("stored", "%s", s.stored())
 	line("space", "%s", s.space())
@@ -86,17 +88,17 @@ const lostPrinted = 10
 func (s *Status) printAlarm(w io.Writer) {
 	r := &s.Redundancy
 	if r.LostObjects > 0 {
-		fmt.Fprintf(w, "DATA LOST: %s cannot be read completely; bring back the drives that hold the shards, or restore from a backup\n", count(int(r.LostObjects), "object"))
+		terminal.Fprintf(w, "DATA LOST: %s cannot be read completely; bring back the drives that hold the shards, or restore from a backup\n", count(int(r.LostObjects), "object"))
 	}
 	for i, o := range r.Lost {
 		if i == lostPrinted {
-			fmt.Fprintf(w, "  ! and %d more; 'cairn verify' lists all of them\n", r.LostObjects-lostPrinted)
+			terminal.Fprintf(w, "  ! and %d more; 'cairn verify' lists all of them\n", r.LostObjects-lostPrinted)
 			break
 		}
-		fmt.Fprintf(w, "  ! LOST %s/%q: %s\n", o.Bucket, o.Key, o.Why)
+		terminal.Fprintf(w, "  ! LOST %s/%q: %s\n", o.Bucket, o.Key, o.Why)
 	}
 	if r.Unreadable > 0 {
-		fmt.Fprintf(w, "UNAVAILABLE: some objects cannot be read (503); bring back %s\n", s.down())
+		terminal.Fprintf(w, "UNAVAILABLE: some objects cannot be read (503); bring back %s\n", s.down())
 	}
 }
 

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"cairn/cluster"
+	"cairn/server/terminal"
 )
 
 // RecoverPlan lists the metadata groups that have no quorum, and what happens if they continue without it. It is valid
@@ -63,7 +64,7 @@ func (p *RecoverPlan) Command() string {
 func (p *RecoverPlan) Print(w io.Writer) {
 	if p.Outdated {
 		fmt.Fprintln(w, "all metadata groups have a quorum, but drives.json in the data directory is outdated")
-		fmt.Fprintf(w, "It lists voters on these missing drives: %s\n", strings.Join(p.Lost, ", "))
+		terminal.Fprintf(w, "It lists voters on these missing drives: %s\n", strings.Join(p.Lost, ", "))
 		fmt.Fprintln(w, "If you can, bring them back. Otherwise, the recovery corrects that file, and changes no metadata.")
 		return
 	}
@@ -72,9 +73,9 @@ func (p *RecoverPlan) Print(w io.Writer) {
 		return
 	}
 	for _, g := range p.Groups {
-		fmt.Fprintf(w, "metadata group %d (%s) has no quorum: %d of %d voters are left\n", g.ID, g.Holds, g.VotersLeft, g.Voters)
+		terminal.Fprintf(w, "metadata group %d (%s) has no quorum: %d of %d voters are left\n", g.ID, g.Holds, g.VotersLeft, g.Voters)
 		if g.Refused != "" {
-			fmt.Fprintf(w, "  CANNOT BE RECOVERED: %s\n", g.Refused)
+			terminal.Fprintf(w, "  CANNOT BE RECOVERED: %s\n", g.Refused)
 		}
 		for i, c := range g.Left {
 			replica := c.Drive
@@ -83,24 +84,24 @@ func (p *RecoverPlan) Print(w io.Writer) {
 			}
 			switch {
 			case i == 0 && g.Refused == "" && len(p.Rejected) > 0: // a rejected drive may have later changes
-				fmt.Fprintf(w, "  %s: used for the recovery\n", replica)
+				terminal.Fprintf(w, "  %s: used for the recovery\n", replica)
 			case i == 0 && g.Refused != "":
-				fmt.Fprintf(w, "  %s: the newest\n", replica)
+				terminal.Fprintf(w, "  %s: the newest\n", replica)
 			case i == 0:
-				fmt.Fprintf(w, "  %s: the newest, used for the recovery\n", replica)
+				terminal.Fprintf(w, "  %s: the newest, used for the recovery\n", replica)
 			case c.Term == g.Left[0].Term && c.Index == g.Left[0].Index:
-				fmt.Fprintf(w, "  %s: equally new\n", replica)
+				terminal.Fprintf(w, "  %s: equally new\n", replica)
 			case c.Term == g.Left[0].Term:
-				fmt.Fprintf(w, "  %s: %s behind\n", replica, count(int(g.Left[0].Index-c.Index), "change"))
+				terminal.Fprintf(w, "  %s: %s behind\n", replica, count(int(g.Left[0].Index-c.Index), "change"))
 			default:
-				fmt.Fprintf(w, "  %s: behind\n", replica)
+				terminal.Fprintf(w, "  %s: behind\n", replica)
 			}
 		}
 	}
 	present := slices.Concat(p.Rejected, p.Images)
 	missing := slices.DeleteFunc(slices.Clone(p.Lost), func(name string) bool { return slices.Contains(present, name) })
 	if len(missing) > 0 {
-		fmt.Fprintf(w, "lost:  %s\n", strings.Join(missing, ", "))
+		terminal.Fprintf(w, "lost:  %s\n", strings.Join(missing, ", "))
 	}
 	if len(present) == 0 {
 		fmt.Fprintln(w, "If you can, bring back what is lost: then no data is lost.")
@@ -125,12 +126,12 @@ func (p *RecoverPlan) Print(w io.Writer) {
 // printImages says which writes are at stake if drives were put back from snapshots.
 func (p *RecoverPlan) printImages(w io.Writer) {
 	if len(p.Images) > 0 {
-		fmt.Fprintf(w, "only old images are left: %s\n", strings.Join(p.Images, ", "))
+		terminal.Fprintf(w, "only old images are left: %s\n", strings.Join(p.Images, ", "))
 		fmt.Fprintln(w, "The recovery continues with these images, and gives up all writes that they lack.")
 		fmt.Fprintln(w, "In --lost, their names mean that their latest state is lost.")
 	}
 	if len(p.Rejected) > 0 {
-		fmt.Fprintf(w, "present, but rejected as old images: %s\n", strings.Join(p.Rejected, ", "))
+		terminal.Fprintf(w, "present, but rejected as old images: %s\n", strings.Join(p.Rejected, ", "))
 		fmt.Fprintln(w, "CAUTION: if these drives served clients after they were put back, the recovery gives up those writes.")
 		fmt.Fprintln(w, "Objects that were written after the snapshot are lost, too, if too few of their shards are on the other drives.")
 		fmt.Fprintln(w, "To keep the writes to the images instead, do not start this recovery: see \"Two histories\" in docs/operations.md.")

@@ -5,9 +5,10 @@ import (
 	"fmt"
 	"io"
 	"slices"
-	"strings"
 	"text/tabwriter"
 	"time"
+
+	"cairn/server/terminal"
 )
 
 // LagMinutes is the threshold for the lag of destinations whose rules have none.
@@ -88,12 +89,12 @@ func PrintReplication(w io.Writer, all []Replication) {
 		if !r.CompleteUntil.IsZero() {
 			until = r.CompleteUntil.UTC().Format("2006-01-02 15:04:05 UTC")
 		}
-		fmt.Fprintf(t, "%s\t%s\t%s\t%s\t%d (%s)\t%s\t%s\n", r.Bucket, r.Destination(), r.state(), span(duration(r.LagSeconds)), r.Pending+r.Failed, Bytes(int64(r.PendingBytes)), until, r.Comparison.text())
+		terminal.Fprintf(t, "%s\t%s\t%s\t%s\t%d (%s)\t%s\t%s\n", r.Bucket, r.Destination(), r.state(), span(duration(r.LagSeconds)), r.Pending+r.Failed, Bytes(int64(r.PendingBytes)), until, r.Comparison.text())
 	}
 	t.Flush()
 	for i := range all {
 		if lines := append(all[i].problems(), all[i].limits()...); len(lines) > 0 {
-			fmt.Fprintf(w, "\n%s to %s:\n  %s\n", all[i].Bucket, all[i].Destination(), strings.Join(lines, "\n  "))
+			terminal.Fprintf(w, "\n%s to %s:\n  %s\n", all[i].Bucket, all[i].Destination(), terminal.Join(lines, "\n  "))
 		}
 	}
 	if slices.ContainsFunc(all, func(r Replication) bool { return r.Homeless }) {
@@ -145,7 +146,7 @@ func (r *Replication) problems() (lines []string) {
 // Print writes the result of a comparison, with what to do about each kind of difference.
 func (r *ReplicationReport) Print(w io.Writer) {
 	for _, gap := range r.Gaps {
-		fmt.Fprintf(w, "! %s\n", gap)
+		terminal.Fprintf(w, "! %s\n", gap)
 	}
 	if r.RemoteBucket == "" && len(r.Gaps) > 0 {
 		return
@@ -160,28 +161,28 @@ func (r *ReplicationReport) Print(w io.Writer) {
 	}
 	switch {
 	case r.Equal && r.Skipped > 0:
-		fmt.Fprintf(w, "%s are equal in what the rules select: %s\n", pair, compared)
+		terminal.Fprintf(w, "%s are equal in what the rules select: %s\n", pair, compared)
 		return
 	case r.Equal:
-		fmt.Fprintf(w, "%s are equal: %s\n", pair, compared)
+		terminal.Fprintf(w, "%s are equal: %s\n", pair, compared)
 		return
 	case r.Differing == 0:
-		fmt.Fprintf(w, "%s have the same versions at present: %s\n", pair, compared)
+		terminal.Fprintf(w, "%s have the same versions at present: %s\n", pair, compared)
 		return
 	}
-	fmt.Fprintf(w, "%s differ: %s, %s\n", pair, count(int(r.Differing), "difference"), compared)
+	terminal.Fprintf(w, "%s differ: %s, %s\n", pair, count(int(r.Differing), "difference"), compared)
 	kinds := map[string]bool{}
 	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
 	for _, d := range r.Differences {
 		kinds[d.Kind] = true
-		fmt.Fprintf(t, "  %s\t%s\t%q\n", d.Kind, cmp.Or(d.VersionID, "-"), d.Key)
+		terminal.Fprintf(t, "  %s\t%s\t%q\n", d.Kind, cmp.Or(d.VersionID, "-"), d.Key)
 	}
 	t.Flush()
 	if more := int(r.Differing) - len(r.Differences); more > 0 {
-		fmt.Fprintf(w, "  and %d more\n", more)
+		terminal.Fprintf(w, "  and %d more\n", more)
 	}
 	if r.Behind {
-		fmt.Fprintf(w, "Some changes had not arrived yet: run 'cairn replication status %s --wait', and compare again.\n", r.Bucket)
+		terminal.Fprintf(w, "Some changes had not arrived yet: run 'cairn replication status %s --wait', and compare again.\n", r.Bucket)
 	}
 	resync := fmt.Sprintf("run 'cairn replication resync %s'", r.Bucket)
 	for _, advice := range [][2]string{
@@ -195,7 +196,7 @@ func (r *ReplicationReport) Print(w io.Writer) {
 		{DiffersNotDeleted, fmt.Sprintf("the version was deleted here, and the destination may have the last copy. Only if all these deletes were intended, run 'cairn replication deletes %s on' and then resync", r.Bucket)},
 	} {
 		if kinds[advice[0]] {
-			fmt.Fprintf(w, "%s: %s.\n", advice[0], advice[1])
+			terminal.Fprintf(w, "%s: %s.\n", advice[0], advice[1])
 		}
 	}
 }
@@ -256,23 +257,23 @@ func (r *Replication) Progress() string {
 // Print writes the keys on which a merge has an effect. It writes nothing if there are none.
 func (p *MergePlan) Print(w io.Writer) {
 	for _, why := range p.Unknown {
-		fmt.Fprintf(w, "! %s\n", why)
+		terminal.Fprintf(w, "! %s\n", why)
 	}
 	if p.Lost > 0 {
-		fmt.Fprintf(w, "! Keys that permanently lose a version: %d. Both sites have a version from before versioning, and only the later one is kept. To keep both, first enable versioning, and copy the earlier one to another key.\n", p.Lost)
+		terminal.Fprintf(w, "! Keys that permanently lose a version: %d. Both sites have a version from before versioning, and only the later one is kept. To keep both, first enable versioning, and copy the earlier one to another key.\n", p.Lost)
 	}
 	if p.Changed > 0 {
-		fmt.Fprintf(w, "! Keys that get another current version: %d. The present one becomes noncurrent, so lifecycle rules may expire it.\n", p.Changed)
+		terminal.Fprintf(w, "! Keys that get another current version: %d. The present one becomes noncurrent, so lifecycle rules may expire it.\n", p.Changed)
 	}
 	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
 	for _, k := range p.Keys {
-		fmt.Fprintf(t, "  %s\t%s\t%q\n", k.Effect, cmp.Or(k.Site, "this store"), k.Bucket+"/"+k.Key)
+		terminal.Fprintf(t, "  %s\t%s\t%q\n", k.Effect, cmp.Or(k.Site, "this store"), k.Bucket+"/"+k.Key)
 	}
 	t.Flush()
 	if more := int(p.Lost+p.Changed) - len(p.Keys); more > 0 {
-		fmt.Fprintf(w, "  and %d more\n", more)
+		terminal.Fprintf(w, "  and %d more\n", more)
 	}
 	if p.Same > 0 {
-		fmt.Fprintf(w, "Keys with the same data on both sites, which get the date and metadata of the later version: %d.\n", p.Same)
+		terminal.Fprintf(w, "Keys with the same data on both sites, which get the date and metadata of the later version: %d.\n", p.Same)
 	}
 }

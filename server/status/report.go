@@ -5,6 +5,8 @@ import (
 	"io"
 	"strings"
 	"time"
+
+	"cairn/server/terminal"
 )
 
 // ProblemsMax is the maximum number of problems that a Report lists; others are only counted.
@@ -99,16 +101,16 @@ func (r *Report) Print(w io.Writer) {
 		if p.Mended {
 			mark = "REPAIRED"
 		}
-		fmt.Fprintf(w, "%-8s %s\n", mark, p)
+		terminal.Fprintf(w, "%-8s %s\n", mark, p)
 	}
 	if more := r.Found - int64(len(r.Problems)); more > 0 {
-		fmt.Fprintf(w, "PROBLEM  and %d more\n", more)
+		terminal.Fprintf(w, "PROBLEM  and %d more\n", more)
 	}
 	for _, n := range r.Notes {
-		fmt.Fprintf(w, "note     %s\n", n)
+		terminal.Fprintf(w, "note     %s\n", n)
 	}
 	if len(r.Counts) > 0 {
-		fmt.Fprintf(w, "checked  %s in %s\n", r.checked(), r.Finished.Sub(r.Started).Round(time.Millisecond))
+		terminal.Fprintf(w, "checked  %s in %s\n", r.checked(), r.Finished.Sub(r.Started).Round(time.Millisecond))
 	}
 	switch {
 	case r.Found == 0 && r.Importing:
@@ -116,8 +118,8 @@ func (r *Report) Print(w io.Writer) {
 	case r.Found == 0:
 		fmt.Fprintln(w, "verify   clean: all data, metadata and keys are complete, intact and in the right zones")
 	case r.Mended > 0:
-		fmt.Fprintf(w, "verify   %d problems, %d of them repaired\n", r.Found, r.Mended)
+		terminal.Fprintf(w, "verify   %d problems, %d of them repaired\n", r.Found, r.Mended)
 	default:
-		fmt.Fprintf(w, "verify   %d problems\n", r.Found)
+		terminal.Fprintf(w, "verify   %d problems\n", r.Found)
 	}
 }

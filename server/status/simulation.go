@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"io"
 	"time"
+
+	"cairn/server/terminal"
 )
 
 // Simulation is what lifecycle rules would do in a bucket at a certain time, with the data that is stored now.
@@ -59,22 +61,22 @@ func (s *Simulation) Print(w io.Writer) {
 	if !s.Applied {
 		of = "test rules"
 	}
-	fmt.Fprintf(w, "bucket %s at %s with %s: %s checked in %s; nothing was changed\n",
+	terminal.Fprintf(w, "bucket %s at %s with %s: %s checked in %s; nothing was changed\n",
 		s.Bucket, s.At.UTC().Format(time.RFC3339), of, count(int(s.Rows), "row"), seconds(s.Seconds))
 	for _, r := range s.Rules {
 		switch {
 		case r.Disabled:
-			fmt.Fprintf(w, "\nRULE %q (disabled)\n", r.Rule)
+			terminal.Fprintf(w, "\nRULE %q (disabled)\n", r.Rule)
 			continue
 		case len(r.Actions) == 0:
-			fmt.Fprintf(w, "\nRULE %q: nothing is due\n", r.Rule)
+			terminal.Fprintf(w, "\nRULE %q: nothing is due\n", r.Rule)
 			continue
 		}
-		fmt.Fprintf(w, "\nRULE %q\n", r.Rule)
+		terminal.Fprintf(w, "\nRULE %q\n", r.Rule)
 		printActions(w, r.Actions)
 		for _, a := range r.Actions {
 			for _, e := range a.Examples {
-				fmt.Fprintf(w, "    %s %q version %s: %s, %s, due since %s\n", a.name(), e.Key, e.Version, Bytes(e.Size), e.Class, e.Due.UTC().Format(time.RFC3339))
+				terminal.Fprintf(w, "    %s %q version %s: %s, %s, due since %s\n", a.name(), e.Key, e.Version, Bytes(e.Size), e.Class, e.Due.UTC().Format(time.RFC3339))
 			}
 		}
 	}
@@ -95,9 +97,9 @@ func (a *SimulatedAction) name() string {
 
 func printActions(w io.Writer, all []SimulatedAction) {
 	for _, a := range all {
-		fmt.Fprintf(w, "  %-32s %10d  %10s  on drives %s -> %s", a.name(), a.Count, Bytes(a.Bytes), Bytes(a.DrivesBefore), Bytes(a.DrivesAfter))
+		terminal.Fprintf(w, "  %-32s %10d  %10s  on drives %s -> %s", a.name(), a.Count, Bytes(a.Bytes), Bytes(a.DrivesBefore), Bytes(a.DrivesAfter))
 		if a.EarlyByteDays > 0 {
-			fmt.Fprintf(w, "  early by %s GB-days", gbDays(a.EarlyByteDays))
+			terminal.Fprintf(w, "  early by %s GB-days", gbDays(a.EarlyByteDays))
 		}
 		fmt.Fprintln(w)
 	}

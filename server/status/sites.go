@@ -7,6 +7,8 @@ import (
 	"strings"
 	"text/tabwriter"
 	"time"
+
+	"cairn/server/terminal"
 )
 
 // Site is a remote store to which buckets can replicate. It has no secret.
@@ -39,12 +41,12 @@ func (t *SiteTest) Print(w io.Writer) {
 	if t.Site.Kind == "cairn" {
 		what = "cairn store " + t.Site.Store
 	}
-	fmt.Fprintf(w, "site %s is %s in region %s, and responded in %s\n", t.Site.Name, what, t.Site.Region, duration(t.RoundTripSeconds).Round(time.Millisecond))
+	terminal.Fprintf(w, "site %s is %s in region %s, and responded in %s\n", t.Site.Name, what, t.Site.Region, duration(t.RoundTripSeconds).Round(time.Millisecond))
 	if apart := duration(t.AheadSeconds).Abs(); apart >= 5*time.Second {
-		fmt.Fprintf(w, "! The clocks of the two sites differ by %s: correct the wrong one. Replication stops at 10 minutes\n", span(apart))
+		terminal.Fprintf(w, "! The clocks of the two sites differ by %s: correct the wrong one. Replication stops at 10 minutes\n", span(apart))
 	}
 	if len(t.Site.Rejects) > 0 {
-		fmt.Fprintf(w, "! The site rejects these features: %s\n", strings.Join(t.Site.Rejects, ", "))
+		terminal.Fprintf(w, "! The site rejects these features: %s\n", strings.Join(t.Site.Rejects, ", "))
 	}
 	switch {
 	case !slices.Contains(t.Site.Rejects, "encryption"):
@@ -54,7 +56,7 @@ func (t *SiteTest) Print(w io.Writer) {
 		fmt.Fprintln(w, "! Encrypted objects will fail, and buckets encrypt by default. Enable encryption at the site, or add --allow-unencrypted")
 	}
 	for _, note := range t.Notes {
-		fmt.Fprintf(w, "! %s\n", note)
+		terminal.Fprintf(w, "! %s\n", note)
 	}
 }
 
@@ -77,6 +79,6 @@ func PrintSites(w io.Writer, all []Site) {
 		if len(s.Rejects) > 0 {
 			rejects = strings.Join(s.Rejects, ", ")
 		}
-		fmt.Fprintf(t, "%s\t%s\t%s\t%s\t%s\t%s\t%s\n", s.Name, s.Kind, s.Endpoint, s.Region, s.AccessKey, limit, rejects)
+		terminal.Fprintf(t, "%s\t%s\t%s\t%s\t%s\t%s\t%s\n", s.Name, s.Kind, s.Endpoint, s.Region, s.AccessKey, limit, rejects)
 	}
 }

@@ -7,10 +7,12 @@ import (
 	"strings"
 	"text/tabwriter"
 	"time"
+
+	"cairn/server/terminal"
 )
 
 func table(w io.Writer, title string, rows func(w io.Writer)) {
-	fmt.Fprintf(w, "\n%s\n", title)
+	terminal.Fprintf(w, "\n%s\n", title)
 	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
 	rows(t)
 	t.Flush()
@@ -26,7 +28,7 @@ func (s *Status) printNodes(w io.Writer) {
 			if n.Format != 0 {
 				knows = fmt.Sprintf("supports format %d", n.Format)
 			}
-			fmt.Fprintf(w, "  %s\tzone %s\t%s\t%s\t%s\t%s\n", n.Name, n.Zone, loud(n.State, "active"), strings.Join(n.Addresses, " "), n.Version, knows)
+			terminal.Fprintf(w, "  %s\tzone %s\t%s\t%s\t%s\t%s\n", n.Name, n.Zone, loud(n.State, "active"), strings.Join(n.Addresses, " "), n.Version, knows)
 		}
 	})
 }
@@ -34,7 +36,7 @@ func (s *Status) printNodes(w io.Writer) {
 func (s *Status) printZones(w io.Writer) {
 	table(w, "ZONES", func(w io.Writer) {
 		for _, z := range s.Zones {
-			fmt.Fprintf(w, "  %s\t%s\t%d of %s\t%s free of %s\n", z.Name, loud(z.State, "up"), z.Active, count(z.Drives, "drive"), Bytes(z.BytesFree), Bytes(z.BytesTotal))
+			terminal.Fprintf(w, "  %s\t%s\t%d of %s\t%s free of %s\n", z.Name, loud(z.State, "up"), z.Active, count(z.Drives, "drive"), Bytes(z.BytesFree), Bytes(z.BytesTotal))
 		}
 	})
 }
@@ -53,7 +55,7 @@ func (s *Status) printDrives(w io.Writer) {
 			case d.Seen != nil:
 				holds = fmt.Sprintf("%s, %s\t%s free when last seen, %s", count(int(d.Shards), "shard"), Bytes(d.BytesLive), Bytes(d.BytesFree), moment(*d.Seen))
 			}
-			fmt.Fprintf(w, "  %s\tzone %s\t%s\t%s\t%s\n", cmp.Or(short(d.ID), "-"), place(d.Zone, d.Node), state, d.Path, holds)
+			terminal.Fprintf(w, "  %s\tzone %s\t%s\t%s\t%s\n", cmp.Or(short(d.ID), "-"), place(d.Zone, d.Node), state, d.Path, terminal.Formatted(holds))
 		}
 	})
 }
@@ -64,10 +66,10 @@ func (s *Status) printDisks(w io.Writer) {
 		for i := range s.Drives {
 			d := &s.Drives[i]
 			if d.State == "active" && len(d.Disks) == 0 {
-				fmt.Fprintf(w, "  %s\t%s\t-\tNo disk is known. cairn looks within a minute, but cannot see below ZFS, Btrfs or network file systems.\n", short(d.ID), d.Path)
+				terminal.Fprintf(w, "  %s\t%s\t-\tNo disk is known. cairn looks within a minute, but cannot see below ZFS, Btrfs or network file systems.\n", short(d.ID), d.Path)
 			}
 			for _, disk := range d.Disks {
-				fmt.Fprintf(w, "  %s\t%s\t%s\t%s\n", short(d.ID), d.Path, disk.Device, cmp.Or(loud(disk.Health, DiskPassed), disk.Unchecked))
+				terminal.Fprintf(w, "  %s\t%s\t%s\t%s\n", short(d.ID), d.Path, disk.Device, cmp.Or(loud(disk.Health, DiskPassed), disk.Unchecked))
 			}
 		}
 	})
@@ -91,7 +93,7 @@ func (s *Status) printGroups(w io.Writer) {
 				}
 				where = append(where, name)
 			}
-			fmt.Fprintf(w, "  group %d\t%s\t%s\t%s\t%s\t%s\n", g.ID, g.Role, count(g.Voters, "voter"), leader, g.Survives, strings.Join(where, " "))
+			terminal.Fprintf(w, "  group %d\t%s\t%s\t%s\t%s\t%s\n", g.ID, g.Role, count(g.Voters, "voter"), leader, g.Survives, strings.Join(where, " "))
 		}
 	})
 }
@@ -112,7 +114,7 @@ func (s *Status) printPlans(w io.Writer) {
 	table(w, "STORAGE CLASSES", func(w io.Writer) {
 		for i := range s.Plans {
 			p := &s.Plans[i]
-			fmt.Fprintf(w, "  %s\t%s, small %s\t%.2f bytes per byte\t%s\t%s\n", p.Class, p.Scheme, p.Small, p.Overhead, p.tolerance(), p.mark())
+			terminal.Fprintf(w, "  %s\t%s, small %s\t%.2f bytes per byte\t%s\t%s\n", p.Class, p.Scheme, p.Small, p.Overhead, p.tolerance(), p.mark())
 		}
 	})
 	table(w, "PLACEMENT GROUPS", func(w io.Writer) {
@@ -124,7 +126,7 @@ func (s *Status) printPlans(w io.Writer) {
 			if p.Refused > 0 {
 				line += fmt.Sprintf(", %d TAKE NO WRITES", p.Refused)
 			}
-			fmt.Fprintln(w, line)
+			terminal.Fprintln(w, terminal.Formatted(line))
 		}
 	})
 }
@@ -133,17 +135,17 @@ func (s *Status) printPlans(w io.Writer) {
 func (s *Status) printDetails(w io.Writer) {
 	r := &s.Redundancy
 	fmt.Fprintf(w, "\nREDUNDANCY\n")
-	fmt.Fprintf(w, "  repair: %s in placement groups to rebuild, %s with missed writes, %s repaired since the start\n",
+	terminal.Fprintf(w, "  repair: %s in placement groups to rebuild, %s with missed writes, %s repaired since the start\n",
 		count(r.DirtySlots, "position"), atLeast(r.RepairQueue, r.RepairMore, "chunk"), count(int(r.Repaired), "shard"))
 	s.printScrub(w)
 	garbage := atLeast(r.GarbageQueue, r.GarbageMore, "removal")
 	if r.GarbageQueue == 1 {
-		fmt.Fprintf(w, "  garbage: %s has to be reclaimed\n", garbage)
+		terminal.Fprintf(w, "  garbage: %s has to be reclaimed\n", garbage)
 	} else {
-		fmt.Fprintf(w, "  garbage: %s have to be reclaimed\n", garbage)
+		terminal.Fprintf(w, "  garbage: %s have to be reclaimed\n", garbage)
 	}
 	if r.LeftoverBytes > 0 {
-		fmt.Fprintf(w, "  moved: %s of old copies on the previous drives, to be reclaimed\n", Bytes(r.LeftoverBytes))
+		terminal.Fprintf(w, "  moved: %s of old copies on the previous drives, to be reclaimed\n", Bytes(r.LeftoverBytes))
 	}
 	rule := "zone rule"
 	if len(s.Proof.Violations) > 0 {
@@ -151,9 +153,9 @@ func (s *Status) printDetails(w io.Writer) {
 	} else if !s.Proof.OK {
 		rule += " NOT MET YET"
 	}
-	fmt.Fprintf(w, "  %s: %s\n", rule, s.Proof.Line)
-	fmt.Fprintf(w, "\nstore %s   format %d\n", s.StoreID, s.Format.Store)
-	fmt.Fprintf(w, "cryptography on this node: %s\n", s.cryptography())
+	terminal.Fprintf(w, "  %s: %s\n", rule, s.Proof.Line)
+	terminal.Fprintf(w, "\nstore %s   format %d\n", s.StoreID, s.Format.Store)
+	terminal.Fprintf(w, "cryptography on this node: %s\n", s.cryptography())
 }
 
 // cryptography says which implementations this node uses.
@@ -178,8 +180,8 @@ func (s *Status) printScrub(w io.Writer) {
 		}
 	}
 	if n := len(s.Redundancy.Scrub); n > 0 && ended < n {
-		fmt.Fprintf(w, "  scrub: first pass in progress on %s; found %d damaged shards, repaired %d\n", count(n-ended, "node"), bad, mended)
+		terminal.Fprintf(w, "  scrub: first pass in progress on %s; found %d damaged shards, repaired %d\n", count(n-ended, "node"), bad, mended)
 	} else if n > 0 {
-		fmt.Fprintf(w, "  scrub: last pass ended %s, read %s; found %d damaged, repaired %d since it began\n", moment(*oldest), count(int(shards), "shard"), bad, mended)
+		terminal.Fprintf(w, "  scrub: last pass ended %s, read %s; found %d damaged, repaired %d since it began\n", moment(*oldest), count(int(shards), "shard"), bad, mended)
 	}
 }

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"io"
 	"strings"
+
+	"cairn/server/terminal"
 )
 
 // ClassUsage is what is stored in one storage class, and what was. The sums are approximately current: they may or may
@@ -64,7 +66,7 @@ const usageFormat = "%-32s %-19s %11s %11s %11s %19s %11s %15s %11s\n"
 
 // UsageHeader writes the head of the table.
 func UsageHeader(w io.Writer) {
-	fmt.Fprintf(w, usageFormat, "BUCKET", "CLASS", "objects", "versions", "bytes", "uploads", "~on drives", "early GB-days", "restored")
+	terminal.Fprintf(w, usageFormat, "BUCKET", "CLASS", "objects", "versions", "bytes", "uploads", "~on drives", "early GB-days", "restored")
 }
 
 // Print writes a line for each class.
@@ -85,13 +87,13 @@ func (t *UsageTotal) Print(w io.Writer) {
 		for _, c := range t.Classes {
 			bytes += c.Bytes + c.UploadBytes
 		}
-		fmt.Fprintf(w, "\nmeasured on drives: %s of shards", Bytes(d.Live))
+		terminal.Fprintf(w, "\nmeasured on drives: %s of shards", Bytes(d.Live))
 		if bytes > 0 {
-			fmt.Fprintf(w, ", %.2f bytes per stored byte", float64(d.Live)/float64(bytes))
+			terminal.Fprintf(w, ", %.2f bytes per stored byte", float64(d.Live)/float64(bytes))
 		}
-		fmt.Fprintf(w, ", and %s to be reclaimed", Bytes(d.Dead))
+		terminal.Fprintf(w, ", and %s to be reclaimed", Bytes(d.Dead))
 		if d.Silent > 0 {
-			fmt.Fprintf(w, "; %s could not be reached", count(d.Silent, "drive"))
+			terminal.Fprintf(w, "; %s could not be reached", count(d.Silent, "drive"))
 		}
 		fmt.Fprintln(w)
 	}
@@ -99,7 +101,7 @@ func (t *UsageTotal) Print(w io.Writer) {
 
 func printClasses(w io.Writer, name string, classes []ClassUsage) {
 	if len(classes) == 0 {
-		fmt.Fprintf(w, "%-32s (nothing)\n", name)
+		terminal.Fprintf(w, "%-32s (nothing)\n", name)
 	}
 	for _, c := range classes {
 		versions, uploads := fmt.Sprint(c.Versions), "-"
@@ -111,7 +113,7 @@ func printClasses(w io.Writer, name string, classes []ClassUsage) {
 		}
 		line := fmt.Sprintf(usageFormat, name, c.Class, fmt.Sprint(c.Objects), versions, Bytes(c.Bytes), uploads, Bytes(c.DriveBytes),
 			gbDays(c.EarlyByteDays), Bytes(int64(c.RestoredBytes)))
-		io.WriteString(w, strings.TrimRight(line, " \n")+"\n")
+		terminal.Fprintln(w, strings.TrimRight(line, " \n"))
 		name = ""
 	}
 }

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"io"
 	"strings"
+
+	"cairn/server/terminal"
 )
 
 // ZoneChange is a request to change the zone of a node, or of a drive of a single-node store.
@@ -38,23 +40,23 @@ type ZonePlan struct {
 // Print writes the plan for operators.
 func (p *ZonePlan) Print(w io.Writer) {
 	if p.From == p.To {
-		fmt.Fprintf(w, "%s is already in zone %s\n", p.Who, p.To)
+		terminal.Fprintf(w, "%s is already in zone %s\n", p.Who, p.To)
 		return
 	}
-	fmt.Fprintf(w, "%s moves from zone %s to zone %s\n", p.Who, p.From, p.To)
-	fmt.Fprintf(w, "  now                %s\n", p.Now.Text)
-	fmt.Fprintf(w, "  after the change   %s\n", p.Immediately.Text)
-	fmt.Fprintf(w, "  after the rewrite  %s\n", p.Finally.Text)
+	terminal.Fprintf(w, "%s moves from zone %s to zone %s\n", p.Who, p.From, p.To)
+	terminal.Fprintf(w, "  now                %s\n", p.Now.Text)
+	terminal.Fprintf(w, "  after the change   %s\n", p.Immediately.Text)
+	terminal.Fprintf(w, "  after the rewrite  %s\n", p.Finally.Text)
 	if len(p.Lowered) > 0 {
-		fmt.Fprintf(w, "  less protection    %s\n", strings.Join(p.Lowered, ", "))
+		terminal.Fprintf(w, "  less protection    %s\n", strings.Join(p.Lowered, ", "))
 	}
-	fmt.Fprintf(w, "  usable space       %s now, %s after the rewrite\n", Bytes(p.UsableBytesNow), Bytes(p.UsableBytesFinally))
+	terminal.Fprintf(w, "  usable space       %s now, %s after the rewrite\n", Bytes(p.UsableBytesNow), Bytes(p.UsableBytesFinally))
 	if p.RewriteBytes == 0 {
 		fmt.Fprintln(w, "  rewrite            No objects need to be rewritten.")
 	} else {
-		fmt.Fprintf(w, "  rewrite            cairn rewrites about %s of objects in the background.\n", Bytes(p.RewriteBytes))
+		terminal.Fprintf(w, "  rewrite            cairn rewrites about %s of objects in the background.\n", Bytes(p.RewriteBytes))
 	}
 	if p.Refused != "" {
-		fmt.Fprintf(w, "! %s\n", p.Refused)
+		terminal.Fprintf(w, "! %s\n", p.Refused)
 	}
 }

@@ -37,6 +37,7 @@ func floors() map[string]string {
 		"s3api/replication":  "1c",
 		"server/status":      "1b",
 		"server/target":      "1b",
+		"server/terminal":    "1a",
 		"server/textfile":    "1a",
 		"server/otherstore":  "1a",
 		"server/conditions":  "1c",

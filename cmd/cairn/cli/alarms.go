@@ -2,13 +2,13 @@ package cli
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"strings"
 	"time"
 
 	"cairn/server/admin"
 	"cairn/server/config"
+	"cairn/server/terminal"
 )
 
 type alarmsCmd struct {
@@ -31,7 +31,7 @@ func (l *alarmListCmd) Run(ctx context.Context, d Deps) error {
 			return err
 		}
 		if l.JSON {
-			enc := json.NewEncoder(d.Stdout)
+			enc := terminal.NewEncoder(d.Stdout)
 			enc.SetIndent("", "  ")
 			return enc.Encode(all)
 		}
@@ -51,7 +51,7 @@ func (a *alarmAckCmd) Run(ctx context.Context, d Deps) error {
 		if err := c.AcknowledgeAlarm(ctx, a.ID); err != nil {
 			return err
 		}
-		_, err := fmt.Fprintf(d.Stdout, "acknowledged %s: no more reminders\n", a.ID)
+		_, err := terminal.Fprintf(d.Stdout, "acknowledged %s: no more reminders\n", a.ID)
 		return err
 	})
 }
@@ -72,7 +72,7 @@ func (s *alarmSilenceCmd) Run(ctx context.Context, d Deps) error {
 		if s.For == 0 {
 			told = fmt.Sprintf("notifications for %s are enabled again", s.ID)
 		}
-		_, err := fmt.Fprintln(d.Stdout, told)
+		_, err := terminal.Fprintln(d.Stdout, told)
 		return err
 	})
 }
@@ -110,7 +110,7 @@ func (t *alarmTellCmd) Run(ctx context.Context, d Deps) error {
 		if len(now.Targets) > 0 {
 			told = fmt.Sprintf("targets that receive alarms: %s", strings.Join(now.Targets, ", "))
 		}
-		_, err = fmt.Fprintln(d.Stdout, told)
+		_, err = terminal.Fprintln(d.Stdout, told)
 		return err
 	})
 }

@@ -3,6 +3,8 @@ package cli
 import (
 	"context"
 	"fmt"
+
+	"cairn/server/terminal"
 )
 
 type asideCmd struct {
@@ -36,6 +38,6 @@ func (f *asideFreeCmd) Run(ctx context.Context, d Deps) error {
 	if err := client.FreeAside(ctx, node, path); err != nil {
 		return explain(client, err)
 	}
-	_, err = fmt.Fprintf(d.Stdout, "deleted %s\n", f.Directory)
+	_, err = terminal.Fprintf(d.Stdout, "deleted %s\n", f.Directory)
 	return err
 }

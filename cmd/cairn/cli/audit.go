@@ -13,6 +13,7 @@ import (
 
 	"cairn/server/config"
 	"cairn/server/status"
+	"cairn/server/terminal"
 )
 
 type auditCmd struct {
@@ -53,7 +54,7 @@ func (a *auditOnCmd) Run(ctx context.Context, d Deps) error {
 	if err := client.SetTrail(ctx, t); err != nil {
 		return explainEvents(client, err)
 	}
-	_, err = fmt.Fprintf(d.Stdout, "recording every request to %s\n", t.Where())
+	_, err = terminal.Fprintf(d.Stdout, "recording every request to %s\n", t.Where())
 	return err
 }
 
@@ -92,7 +93,7 @@ func (a *auditStatusCmd) Run(ctx context.Context, d Deps) error {
 		return explainEvents(client, err)
 	}
 	if a.JSON {
-		enc := json.NewEncoder(d.Stdout)
+		enc := terminal.NewEncoder(d.Stdout)
 		enc.SetIndent("", "  ")
 		return enc.Encode(st)
 	}
@@ -153,7 +154,7 @@ func (a *auditFindCmd) Run(ctx context.Context, d Deps) error {
 			return explainEvents(client, err)
 		}
 		for _, m := range out.Missing {
-			fmt.Fprintln(d.Stderr, "incomplete:", m)
+			terminal.Fprintln(d.Stderr, "incomplete:", m)
 		}
 		slices.Reverse(out.Records)
 		fresh := slices.DeleteFunc(slices.Clone(out.Records), func(r status.AuditRecord) bool { return shown[r.ID] })
@@ -186,7 +187,7 @@ func (a *auditFindCmd) print(w io.Writer, records []status.AuditRecord) error {
 			if err := json.Compact(&line, r.Record); err != nil {
 				return err
 			}
-			if _, err := fmt.Fprintln(w, line.String()); err != nil {
+			if _, err := terminal.Fprintln(w, line.String()); err != nil {
 				return err
 			}
 		}
@@ -194,7 +195,7 @@ func (a *auditFindCmd) print(w io.Writer, records []status.AuditRecord) error {
 	}
 	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
 	for _, r := range records {
-		fmt.Fprintln(t, r.Line())
+		terminal.Fprintln(t, terminal.Formatted(r.Line()))
 	}
 	return t.Flush()
 }

@@ -2,10 +2,10 @@ package cli
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 
 	"cairn/server/admin"
+	"cairn/server/terminal"
 )
 
 type authCmd struct {
@@ -50,7 +50,7 @@ func (e *authExplainCmd) Run(ctx context.Context, d Deps) error {
 		return explainEvents(client, err)
 	}
 	if e.JSON {
-		return json.NewEncoder(d.Stdout).Encode(out)
+		return terminal.NewEncoder(d.Stdout).Encode(out)
 	}
 	out.Print(d.Stdout)
 	return nil

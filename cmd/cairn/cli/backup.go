@@ -3,7 +3,6 @@ package cli
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"encoding/xml"
 	"errors"
 	"fmt"
@@ -20,6 +19,7 @@ import (
 	"cairn/server/backup"
 	"cairn/server/config"
 	"cairn/server/status"
+	"cairn/server/terminal"
 	"cairn/storage/errs"
 	"cairn/storage/vfsx"
 )
@@ -216,9 +216,9 @@ func (b *backupMetadataCmd) Run(ctx context.Context, d Deps) error {
 	}
 	s := backupSummary{m.Store, m.Began, m.Ended, len(m.Groups) - 1, m.Rows, m.Bytes}
 	if b.JSON {
-		return json.NewEncoder(d.Stdout).Encode(s)
+		return terminal.NewEncoder(d.Stdout).Encode(s)
 	}
-	_, err = fmt.Fprintf(d.Stdout, "backed up store %s to %s: %d rows, %s, as of %s\n", s.Store, to, s.Rows, status.Bytes(s.Bytes), s.Ended.Format(time.RFC3339))
+	_, err = terminal.Fprintf(d.Stdout, "backed up store %s to %s: %d rows, %s, as of %s\n", s.Store, to, s.Rows, status.Bytes(s.Bytes), s.Ended.Format(time.RFC3339))
 	return err
 }
 
@@ -232,9 +232,9 @@ func tellBytes(d Deps, what string) func(backup.Progress) {
 		}
 		last = t
 		if p.Of > 0 {
-			fmt.Fprintf(d.Stderr, "%s: %s of %s\n", what, status.Bytes(p.Bytes), status.Bytes(p.Of))
+			terminal.Fprintf(d.Stderr, "%s: %s of %s\n", what, status.Bytes(p.Bytes), status.Bytes(p.Of))
 		} else {
-			fmt.Fprintf(d.Stderr, "%s: %s\n", what, status.Bytes(p.Bytes))
+			terminal.Fprintf(d.Stderr, "%s: %s\n", what, status.Bytes(p.Bytes))
 		}
 	}
 }
@@ -306,16 +306,16 @@ func (r *restoreMetadataCmd) Run(ctx context.Context, d Deps) error {
 	}
 	s := restoreSummary{b.Store, b.Ended, done.Buckets, done.Drives, done.Copies, done.Missing, done.Aside, newRestoredLevels(protection)}
 	if r.JSON {
-		return json.NewEncoder(d.Stdout).Encode(s)
+		return terminal.NewEncoder(d.Stdout).Encode(s)
 	}
-	fmt.Fprintf(d.Stdout, "restored the metadata of store %s as of %s: %d buckets, copies on %s\n", s.Store, s.AsOf.Format(time.RFC3339), s.Buckets, strings.Join(s.Copies, ", "))
+	terminal.Fprintf(d.Stdout, "restored the metadata of store %s as of %s: %d buckets, copies on %s\n", s.Store, s.AsOf.Format(time.RFC3339), s.Buckets, strings.Join(s.Copies, ", "))
 	if len(s.Missing) > 0 {
-		fmt.Fprintf(d.Stdout, "no drive of this store found at %s\n", strings.Join(s.Missing, ", "))
+		terminal.Fprintf(d.Stdout, "no drive of this store found at %s\n", strings.Join(s.Missing, ", "))
 	}
 	if s.Aside != "" {
-		fmt.Fprintf(d.Stdout, "the previous metadata is in the directory %s of each drive: 'cairn status' shows how to free it\n", s.Aside)
+		terminal.Fprintf(d.Stdout, "the previous metadata is in the directory %s of each drive: 'cairn status' shows how to free it\n", s.Aside)
 	}
-	fmt.Fprint(d.Stdout, s.text())
+	terminal.Fprintf(d.Stdout, "%s", terminal.Formatted(s.text()))
 	_, err = fmt.Fprintln(d.Stdout, "Now start the server. 'cairn verify' then lists objects that lost their data after the backup; 'cairn salvage list DRIVE...' lists data that was written after it.")
 	return err
 }

@@ -20,6 +20,7 @@ import (
 	"cairn/server/backup"
 	"cairn/server/config"
 	"cairn/server/status"
+	"cairn/server/terminal"
 )
 
 // Exit codes of all commands. The description below lists them.
@@ -258,8 +259,12 @@ func report(err error, stderr io.Writer) int {
 	if errors.As(err, &coded) {
 		code = coded.code
 	}
+	indent := "  " // an error has a line for each cause, but a line feed can also be part of a key
+	if code == ExitUsage {
+		indent = ""
+	}
 	if text := err.Error(); text != "" {
-		fmt.Fprintf(stderr, "cairn: %s\n", text)
+		terminal.Fprintf(stderr, "cairn: %s\n", terminal.Indent(text, indent))
 	}
 	return code
 }
@@ -291,7 +296,7 @@ type versionCmd struct{}
 
 // Run is called by kong.
 func (versionCmd) Run(d Deps) error {
-	_, err := fmt.Fprintf(d.Stdout, "cairn %s\n", d.Version)
+	_, err := terminal.Fprintf(d.Stdout, "cairn %s\n", d.Version)
 	return err
 }
 

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"cairn/server/config"
+	"cairn/server/terminal"
 	"cairn/storage/vfsx"
 )
 
@@ -85,7 +86,7 @@ func (t *tokenCmd) Run(ctx context.Context, d Deps) error {
 		if err != nil {
 			return err
 		}
-		if _, err := fmt.Fprintln(d.Stdout, token); err != nil {
+		if _, err := terminal.Fprintln(d.Stdout, token); err != nil {
 			return err
 		}
 	}

@@ -9,6 +9,8 @@ import (
 	"strings"
 
 	"github.com/alecthomas/kong"
+
+	"cairn/server/terminal"
 )
 
 // effect is the worst that a command does to a store.
@@ -102,14 +104,14 @@ func confirm(ctx context.Context, parsed *kong.Context, d Deps) error {
 		return nil
 	}
 	if d.Ask == nil {
-		fmt.Fprintln(d.Stderr, text)
+		terminal.Fprintln(d.Stderr, text)
 		if slices.Contains(releasedWithoutYes(), strings.TrimPrefix(selected.FullPath(), "cairn ")) {
 			fmt.Fprintln(d.Stderr, "Continuing without confirmation, because there is no terminal. To confirm in a script, add --yes.")
 			return nil
 		}
 		return usage(errors.New("cannot ask for confirmation without a terminal, so nothing was changed: add --yes, or set CAIRN_YES=true"))
 	}
-	fmt.Fprintf(d.Stderr, "%s\nContinue? [y/N] ", text)
+	terminal.Fprintf(d.Stderr, "%s\nContinue? [y/N] ", text)
 	answer, err := bufio.NewReader(d.Ask).ReadString('\n')
 	if err != nil && answer == "" {
 		fmt.Fprintln(d.Stderr)

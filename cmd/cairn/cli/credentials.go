@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -11,6 +10,7 @@ import (
 	"strings"
 
 	"cairn/server/config"
+	"cairn/server/terminal"
 )
 
 type credentialsCmd struct {
@@ -53,23 +53,23 @@ func (c *credentialsCmd) Run(d Deps) error {
 		keys = kept
 	}
 	if c.JSON {
-		enc := json.NewEncoder(d.Stdout)
+		enc := terminal.NewEncoder(d.Stdout)
 		enc.SetIndent("", "  ")
 		return enc.Encode(shownCredentials{keys.AccessKey, keys.SecretKey, endpoint(&cfg), cfg.Region, from})
 	}
 	// All but the lines for aws-cli is a comment, so that a shell can take in the whole.
-	fmt.Fprintf(d.Stdout, "# The root credentials, from %s%s\n#\n#     access key  %s\n#     secret key  %s\n#\n", from, elsewhere(&cfg), keys.AccessKey, keys.SecretKey)
+	terminal.Fprintf(d.Stdout, "# The root credentials, from %s%s\n#\n#     access key  %s\n#     secret key  %s\n#\n", from, elsewhere(&cfg), keys.AccessKey, keys.SecretKey)
 	if err == nil && kept != keys {
-		fmt.Fprintf(d.Stdout, "# %s contains different credentials. A server with the credentials above ignores them.\n", filepath.Join(cfg.DataDir, config.CredentialsFile))
+		terminal.Fprintf(d.Stdout, "# %s contains different credentials. A server with the credentials above ignores them.\n", filepath.Join(cfg.DataDir, config.CredentialsFile))
 	}
-	fmt.Fprint(d.Stdout, exports("", &cfg, keys))
+	terminal.Fprintf(d.Stdout, "%s", exports("", &cfg, keys))
 	return nil
 }
 
 // exports are the lines that have aws-cli and the SDKs use the server.
-func exports(indent string, cfg *config.Config, keys config.Credentials) string {
-	return fmt.Sprintf("%sexport AWS_ACCESS_KEY_ID=%s AWS_SECRET_ACCESS_KEY=%s\n%sexport AWS_ENDPOINT_URL=%s AWS_DEFAULT_REGION=%s\n",
-		indent, quote(keys.AccessKey), quote(keys.SecretKey), indent, quote(endpoint(cfg)), cfg.Region)
+func exports(indent string, cfg *config.Config, keys config.Credentials) terminal.Formatted {
+	return terminal.Formatted(fmt.Sprintf("%sexport AWS_ACCESS_KEY_ID=%s AWS_SECRET_ACCESS_KEY=%s\n%sexport AWS_ENDPOINT_URL=%s AWS_DEFAULT_REGION=%s\n",
+		indent, quote(keys.AccessKey), quote(keys.SecretKey), indent, quote(endpoint(cfg)), cfg.Region))
 }
 
 // credentialsCommand shows the root credentials that the server keeps in its data directory.

@@ -19,6 +19,7 @@ import (
 
 	"cairn/server/admin"
 	"cairn/server/config"
+	"cairn/server/terminal"
 )
 
 type devCmd struct {
@@ -372,13 +373,13 @@ type lines struct {
 func (l *lines) write(prefix string, line []byte) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	_, _ = fmt.Fprintf(l.w, "%s%s\n", prefix, line) // nowhere to say that nothing can be said
+	_, _ = terminal.Fprintf(l.w, "%s%s\n", prefix, terminal.Formatted(line)) // nowhere to say that nothing can be said
 }
 
 func (l *lines) printf(format string, args ...any) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	_, _ = fmt.Fprintf(l.w, format, args...)
+	_, _ = terminal.Fprintf(l.w, format, args...)
 }
 
 // prefixed puts a prefix before each line of one process. Longer lines than devLineBytesMax are cut in pieces.

@@ -2,9 +2,10 @@ package cli
 
 import (
 	"context"
-	"fmt"
 	"path/filepath"
 	"strings"
+
+	"cairn/server/terminal"
 )
 
 type driveCmd struct {
@@ -48,7 +49,7 @@ func (r *driveReplaceCmd) Run(ctx context.Context, d Deps) error {
 	if r.Plan {
 		told += "\nnothing was changed: to start, run the same command without --plan"
 	}
-	_, err = fmt.Fprintln(d.Stdout, told)
+	_, err = terminal.Fprintln(d.Stdout, terminal.Formatted(told))
 	return err
 }
 

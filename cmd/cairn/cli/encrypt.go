@@ -2,9 +2,10 @@ package cli
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
+
+	"cairn/server/terminal"
 )
 
 type encryptCmd struct {
@@ -32,7 +33,7 @@ func (w *encryptWhat) set(ctx context.Context, d Deps, off bool, told string) er
 	if err != nil {
 		return explain(client, err)
 	}
-	_, err = fmt.Fprintf(d.Stdout, told+"\n", n)
+	_, err = terminal.Fprintf(d.Stdout, told+"\n", n)
 	return err
 }
 
@@ -87,7 +88,7 @@ func (s *encryptStatusCmd) Run(ctx context.Context, d Deps) error {
 		return explain(client, err)
 	}
 	if s.JSON {
-		enc := json.NewEncoder(d.Stdout)
+		enc := terminal.NewEncoder(d.Stdout)
 		enc.SetIndent("", "  ")
 		return enc.Encode(all)
 	}
@@ -96,7 +97,7 @@ func (s *encryptStatusCmd) Run(ctx context.Context, d Deps) error {
 		return err
 	}
 	for i := range all {
-		if _, err := fmt.Fprintln(d.Stdout, all[i].String()); err != nil {
+		if _, err := terminal.Fprintln(d.Stdout, all[i].String()); err != nil {
 			return err
 		}
 	}

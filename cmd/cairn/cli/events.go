@@ -2,7 +2,6 @@ package cli
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"net/http"
@@ -10,6 +9,7 @@ import (
 
 	"cairn/server/admin"
 	"cairn/server/status"
+	"cairn/server/terminal"
 )
 
 type eventsCmd struct {
@@ -43,7 +43,7 @@ func (s *eventStatusCmd) Run(ctx context.Context, d Deps) error {
 		return explain(client, err)
 	}
 	if s.JSON {
-		enc := json.NewEncoder(d.Stdout)
+		enc := terminal.NewEncoder(d.Stdout)
 		enc.SetIndent("", "  ")
 		return enc.Encode(st)
 	}
@@ -82,7 +82,7 @@ func (t *eventTailCmd) Run(ctx context.Context, d Deps) error {
 	if q.From == "" && t.NoFollow {
 		q.From = "begin"
 	}
-	enc := json.NewEncoder(d.Stdout)
+	enc := terminal.NewEncoder(d.Stdout)
 	shown := false
 	for failed, begun := 0, false; ; {
 		err := client.StreamEvents(ctx, q, func(l *status.EventLine) error {
@@ -153,18 +153,18 @@ func (r *eventReplayCmd) Run(ctx context.Context, d Deps) error {
 		return err
 	}
 	p, err := client.ReplayEvents(ctx, admin.ReplayQuery{Target: r.Target, From: r.From, Bucket: r.Bucket, Dead: r.Dead}, func(p status.ReplayProgress) {
-		fmt.Fprintf(d.Stderr, "replay: %d sent, %d rejected\n", p.Sent, p.Refused)
+		terminal.Fprintf(d.Stderr, "replay: %d sent, %d rejected\n", p.Sent, p.Refused)
 	})
 	if p.Lost {
 		fmt.Fprintln(d.Stderr, "replay: some events after this position are no longer stored")
 	}
 	if err != nil {
 		if p.Position != "" {
-			fmt.Fprintf(d.Stderr, "replay: %d sent; to continue: --from %s\n", p.Sent, p.Position)
+			terminal.Fprintf(d.Stderr, "replay: %d sent; to continue: --from %s\n", p.Sent, p.Position)
 		}
 		return explainEvents(client, err)
 	}
-	_, err = fmt.Fprintf(d.Stdout, "%d sent, %d rejected by the target\n", p.Sent, p.Refused)
+	_, err = terminal.Fprintf(d.Stdout, "%d sent, %d rejected by the target\n", p.Sent, p.Refused)
 	return err
 }
 
@@ -198,7 +198,7 @@ func (l *eventDeadCmd) Run(ctx context.Context, d Deps) error {
 	if err != nil {
 		return err
 	}
-	enc := json.NewEncoder(d.Stdout)
+	enc := terminal.NewEncoder(d.Stdout)
 	err = client.DeadEvents(ctx, l.Target, l.Limit, func(e *status.DeadEvent) error {
 		if err := enc.Encode(e); err != nil {
 			return &outputError{err}

@@ -2,7 +2,6 @@ package cli
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -15,6 +14,7 @@ import (
 	"cairn/server/status"
 	"cairn/server/target/catalog"
 	"cairn/server/target/kinds"
+	"cairn/server/terminal"
 	"cairn/server/textfile"
 )
 
@@ -73,7 +73,7 @@ func (a *targetAddCmd) Run(ctx context.Context, d Deps) error {
 	if err := client.PutEventTarget(ctx, spec); err != nil {
 		return explainEvents(client, err)
 	}
-	_, err = fmt.Fprintf(d.Stdout, "added target %s: to test it, run 'cairn events target test %s'\n", a.Name, a.Name)
+	_, err = terminal.Fprintf(d.Stdout, "added target %s: to test it, run 'cairn events target test %s'\n", a.Name, a.Name)
 	return err
 }
 
@@ -179,7 +179,7 @@ func (l *targetListCmd) Run(ctx context.Context, d Deps) error {
 		return explain(client, err)
 	}
 	if l.JSON {
-		enc := json.NewEncoder(d.Stdout)
+		enc := terminal.NewEncoder(d.Stdout)
 		enc.SetIndent("", "  ")
 		return enc.Encode(all)
 	}
@@ -213,10 +213,10 @@ func (t *targetTestCmd) Run(ctx context.Context, d Deps) error {
 		return explainEvents(client, err)
 	}
 	if slices.ContainsFunc(all, func(row status.EventTarget) bool { return row.Name == t.Name && row.Kind == catalog.LogKind }) {
-		_, err = fmt.Fprintf(d.Stdout, "target %s is of kind %s, which sends nothing: to read its events, run 'cairn events tail'\n", t.Name, catalog.LogKind)
+		_, err = terminal.Fprintf(d.Stdout, "target %s is of kind %s, which sends nothing: to read its events, run 'cairn events tail'\n", t.Name, catalog.LogKind)
 		return err
 	}
-	_, err = fmt.Fprintf(d.Stdout, "target %s accepted a test message\n", t.Name)
+	_, err = terminal.Fprintf(d.Stdout, "target %s accepted a test message\n", t.Name)
 	return err
 }
 
@@ -236,7 +236,7 @@ func (r *targetRemoveCmd) Run(ctx context.Context, d Deps) error {
 	if err := client.RemoveEventTarget(ctx, r.Name, r.Force); err != nil {
 		return explainEvents(client, err)
 	}
-	_, err = fmt.Fprintf(d.Stdout, "removed target %s\n", r.Name)
+	_, err = terminal.Fprintf(d.Stdout, "removed target %s\n", r.Name)
 	return err
 }
 
@@ -249,7 +249,7 @@ func (k *targetKindsCmd) Run(d Deps) error {
 	all := kinds.All()
 	if k.Kind == "" {
 		for _, kind := range all {
-			fmt.Fprintf(d.Stdout, "%-10s %s\n", kind.Name, kind.Help)
+			terminal.Fprintf(d.Stdout, "%-10s %s\n", kind.Name, kind.Help)
 		}
 		_, err := fmt.Fprintln(d.Stdout, "\nTo show the settings of one kind: 'cairn events target kinds KIND'")
 		return err
@@ -266,7 +266,7 @@ func (k *targetKindsCmd) Run(d Deps) error {
 }
 
 func printKind(w io.Writer, kind *catalog.Kind) {
-	fmt.Fprintf(w, "%s: %s\n", kind.Name, kind.Help)
+	terminal.Fprintf(w, "%s: %s\n", kind.Name, kind.Help)
 	for _, s := range kind.Settings {
 		var notes []string
 		if s.Required {
@@ -282,6 +282,6 @@ func printKind(w io.Writer, kind *catalog.Kind) {
 		if len(notes) > 0 {
 			note = " (" + strings.Join(notes, ", ") + ")"
 		}
-		fmt.Fprintf(w, "  %-20s %s%s\n", s.Name, s.Help, note)
+		terminal.Fprintf(w, "  %-20s %s%s\n", s.Name, s.Help, note)
 	}
 }

@@ -9,6 +9,7 @@ import (
 
 	"cairn/server/admin"
 	"cairn/server/status"
+	"cairn/server/terminal"
 )
 
 // failoverFlags are in every command that changes homes or roles.
@@ -40,7 +41,7 @@ func (f *failoverFlags) ask(ctx context.Context, d Deps, in status.Failover, pla
 		out.Print(d.Stdout)
 		return nil
 	}
-	_, err = fmt.Fprintln(d.Stdout, out.Result)
+	_, err = terminal.Fprintln(d.Stdout, out.Result)
 	return err
 }
 
@@ -141,10 +142,10 @@ func printHomes(ctx context.Context, d Deps, client *admin.Client, bucket string
 		return homes.Mirror != nil && slices.Contains(homes.Mirror.Problems, g.Text)
 	})
 	for _, g := range gaps[:min(len(gaps), gapsShown)] {
-		fmt.Fprintf(d.Stdout, "! %s\n", g.Text)
+		terminal.Fprintf(d.Stdout, "! %s\n", g.Text)
 	}
 	if more := len(gaps) - gapsShown; more > 0 {
-		fmt.Fprintf(d.Stdout, "! and %d more\n", more)
+		terminal.Fprintf(d.Stdout, "! and %d more\n", more)
 	}
 	return nil
 }

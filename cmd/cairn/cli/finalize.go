@@ -2,8 +2,9 @@ package cli
 
 import (
 	"context"
-	"fmt"
 	"time"
+
+	"cairn/server/terminal"
 )
 
 type finalizeCmd struct {
@@ -29,6 +30,6 @@ func (f *finalizeCmd) Run(ctx context.Context, d Deps) error {
 	if err != nil {
 		return explain(client, err)
 	}
-	_, err = fmt.Fprintf(d.Stdout, "upgrade finalized: the store has format %d\n", format)
+	_, err = terminal.Fprintf(d.Stdout, "upgrade finalized: the store has format %d\n", format)
 	return err
 }

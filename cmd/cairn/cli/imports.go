@@ -12,6 +12,7 @@ import (
 	"cairn/server/admin"
 	"cairn/server/importer"
 	"cairn/server/site"
+	"cairn/server/terminal"
 )
 
 type importCmd struct {
@@ -109,7 +110,7 @@ func listingProgress(d Deps) func(importer.Count) {
 	return func(c importer.Count) {
 		if time.Since(shown) >= progressEvery {
 			shown = time.Now()
-			fmt.Fprintf(d.Stderr, "listing the old store: %s so far\n", versions(c))
+			terminal.Fprintf(d.Stderr, "listing the old store: %s so far\n", versions(c))
 		}
 	}
 }
@@ -186,7 +187,7 @@ func (w *importWait) until(ctx context.Context, d Deps, client *admin.Client, wa
 		}
 		if time.Since(shown) >= progressEvery {
 			shown = time.Now()
-			fmt.Fprintln(d.Stderr, progress)
+			terminal.Fprintln(d.Stderr, progress)
 		}
 		select {
 		case <-time.After(pause):

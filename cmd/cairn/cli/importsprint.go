@@ -8,10 +8,10 @@ import (
 	"strings"
 	"text/tabwriter"
 	"time"
-	"unicode"
 
 	"cairn/server/importer"
 	"cairn/server/status"
+	"cairn/server/terminal"
 )
 
 // importLinesMax limits each list that is printed for people. JSON has more.
@@ -29,16 +29,6 @@ func adviceOn(p *importer.Problems) string {
 	return text + " To finish with what cairn has now, add --accept-problems"
 }
 
-// foreign returns a text from the old store without characters that a terminal or a table would interpret.
-func foreign(text string) string {
-	return strings.Map(func(r rune) rune {
-		if !unicode.IsGraphic(r) {
-			return unicode.ReplacementChar
-		}
-		return r
-	}, text)
-}
-
 func versions(c importer.Count) string {
 	return fmt.Sprintf("%s (%s)", count(int(c.Versions), "version"), status.Bytes(c.Bytes))
 }
@@ -50,19 +40,19 @@ func printRows[T any](w io.Writer, head string, rows []T, omitted int, row func(
 		return
 	}
 	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
-	fmt.Fprintf(t, "\n  %s\n", strings.ReplaceAll(head, "|", "\t"))
+	terminal.Fprintf(t, "\n  %s\n", terminal.Join(strings.Split(head, "|"), "\t"))
 	for i := range min(len(rows), importLinesMax) {
 		var cells []string
 		for _, cell := range row(&rows[i]) {
-			cells = append(cells, foreign(fmt.Sprint(cell)))
+			cells = append(cells, fmt.Sprint(cell))
 		}
-		fmt.Fprintf(t, "  %s\n", strings.Join(cells, "\t"))
+		terminal.Fprintf(t, "  %s\n", terminal.Join(cells, "\t"))
 	}
 	_ = t.Flush() // see output
 	if more := len(rows) - importLinesMax; more > 0 {
-		fmt.Fprintf(w, "  and %d more: --json lists %d of them\n", more+omitted, more)
+		terminal.Fprintf(w, "  and %d more: --json lists %d of them\n", more+omitted, more)
 	} else if omitted > 0 {
-		fmt.Fprintf(w, "  and %d more\n", omitted)
+		terminal.Fprintf(w, "  and %d more\n", omitted)
 	}
 }
 
@@ -77,7 +67,7 @@ func byKind[N int | int64](counts map[string]N) (text string, sum int) {
 
 func printImportNotes(w io.Writer, n *importer.Notes) {
 	if text, sum := byKind(n.Imported); sum > 0 {
-		fmt.Fprintf(w, "\nUsers and settings without differences (%s)\n", text)
+		terminal.Fprintf(w, "\nUsers and settings without differences (%s)\n", text)
 	}
 	if len(n.Others) > 0 {
 		fmt.Fprintln(w, "\nUsers and settings to check:")
@@ -90,7 +80,7 @@ func printImportProblems(w io.Writer, p *importer.Problems) {
 	if sum == 0 {
 		return
 	}
-	fmt.Fprintf(w, "\n%s (%s):\n", count(sum, "problem"), text)
+	terminal.Fprintf(w, "\n%s (%s):\n", count(sum, "problem"), text)
 	printRows(w, "KIND|OBJECT|VERSION|REASON", p.First, sum-len(p.First), func(p *importer.Problem) []any {
 		name := p.Bucket
 		if p.Key != "" {
@@ -101,7 +91,7 @@ func printImportProblems(w io.Writer, p *importer.Problems) {
 }
 
 func printImportPlan(w io.Writer, p *importer.Plan) {
-	fmt.Fprintf(w, "The old store (%s) has %s with %s.\n", p.Product, count(len(p.Buckets), "bucket"), versions(p.Total))
+	terminal.Fprintf(w, "The old store (%s) has %s with %s.\n", p.Product, count(len(p.Buckets), "bucket"), versions(p.Total))
 	printRows(w, "BUCKET|VERSIONS|SIZE|DELETE MARKERS", p.Buckets, 0, func(b *importer.BucketPlan) []any {
 		return []any{b.Name, b.Versions, status.Bytes(b.Bytes), b.Markers}
 	})
@@ -122,10 +112,10 @@ func importProgress(s *importer.Status) string {
 		text += ": copied " + copiedOf(s.Listed, s.Left)
 	}
 	if s.Error != "" {
-		return text + "; waiting: " + foreign(s.Error)
+		return text + "; waiting: " + s.Error
 	}
 	if s.Doing != "" {
-		text += "; " + foreign(s.Doing)
+		text += "; " + s.Doing
 	}
 	return text
 }
@@ -148,11 +138,11 @@ func importSpeed(s *importer.Status) string {
 }
 
 func printImportStatus(w io.Writer, s *importer.Status) {
-	fmt.Fprintf(w, "Import from %s (%s): %s\n\n", foreign(s.Endpoint), s.Product, s.Phase)
+	terminal.Fprintf(w, "Import from %s (%s): %s\n\n", s.Endpoint, s.Product, s.Phase)
 	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
 	line := func(when bool, what, text string) {
 		if when {
-			fmt.Fprintf(t, "  %s\t%s\n", what, foreign(text))
+			terminal.Fprintf(t, "  %s\t%s\n", what, text)
 		}
 	}
 	active := !s.Phase.Ended()
@@ -176,7 +166,7 @@ func printImportStatus(w io.Writer, s *importer.Status) {
 	}
 	printImportNotes(w, &s.Notes)
 	if next := nextImportStep(s); next != "" {
-		fmt.Fprintf(w, "\n%s\n", next)
+		terminal.Fprintf(w, "\n%s\n", next)
 	}
 }
 
@@ -197,9 +187,9 @@ func nextImportStep(s *importer.Status) string {
 }
 
 func printImportReport(w io.Writer, r *importer.Report) {
-	fmt.Fprintf(w, "Comparison with %s, %s\n\n", foreign(r.Endpoint), utcMinute(r.Time))
+	terminal.Fprintf(w, "Comparison with %s, %s\n\n", r.Endpoint, utcMinute(r.Time))
 	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
-	fmt.Fprintf(t, "  verified by hash\t%s\n", versions(r.Total.ByHash))
+	terminal.Fprintf(t, "  verified by hash\t%s\n", versions(r.Total.ByHash))
 	for _, part := range []struct {
 		what, why string
 		importer.Count
@@ -209,14 +199,14 @@ func printImportReport(w io.Writer, r *importer.Report) {
 		{"NOT COPIED", "see the problems", r.Total.NotCopied},
 	} {
 		if part.Versions > 0 {
-			fmt.Fprintf(t, "  %s\t%s: %s\n", part.what, versions(part.Count), part.why)
+			terminal.Fprintf(t, "  %s\t%s: %s\n", part.what, versions(part.Count), part.why)
 		}
 	}
-	fmt.Fprintf(t, "  delete markers\t%d\n  changed in cairn since\t%d\n", r.Total.Markers, r.Total.Changed)
+	terminal.Fprintf(t, "  delete markers\t%d\n  changed in cairn since\t%d\n", r.Total.Markers, r.Total.Changed)
 	_ = t.Flush() // see output
 	fmt.Fprintln(w, "\nThe IDs, ETags, sizes, tags and locks of all listed versions were compared.")
 	for _, limit := range r.Limits {
-		fmt.Fprintln(w, foreign(limit))
+		terminal.Fprintln(w, limit)
 	}
 	printRows(w, "BUCKET|BY HASH|BY LENGTH|WRONG ETAG|NOT COPIED|DELETE MARKERS", r.Buckets, 0, func(b *importer.BucketReport) []any {
 		return []any{b.Name, b.ByHash.Versions, b.ByLength.Versions, b.WrongETag.Versions, b.NotCopied.Versions, b.Markers}

@@ -14,6 +14,7 @@ import (
 	"cairn/server/admin"
 	"cairn/server/config"
 	"cairn/server/status"
+	"cairn/server/terminal"
 )
 
 type inventoryCmd struct {
@@ -49,7 +50,7 @@ func (i *inventoryCmd) Run(ctx context.Context, d Deps) error {
 		if err != nil {
 			return explain(client, err)
 		}
-		fmt.Fprintf(d.Stderr, "inventory: %d rows\n", rows)
+		terminal.Fprintf(d.Stderr, "inventory: %d rows\n", rows)
 		return nil
 	}
 	if i.Output == "" || i.Output == "-" || i.Output == "/dev/stdout" {
@@ -77,7 +78,7 @@ func (c *countedLines) Write(p []byte) (int, error) {
 	}
 	if t := c.now(); t.Sub(c.last) >= progressEvery {
 		c.last = t
-		fmt.Fprintf(c.to, "inventory: %d rows, %s\n", c.rows, status.Bytes(c.bytes))
+		terminal.Fprintf(c.to, "inventory: %d rows, %s\n", c.rows, status.Bytes(c.bytes))
 	}
 	return n, err
 }

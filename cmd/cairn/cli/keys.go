@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"cairn/server/admin"
+	"cairn/server/terminal"
 	"cairn/server/textfile"
 )
 
@@ -49,12 +50,12 @@ func (l *keysListCmd) Run(ctx context.Context, d Deps) error {
 	if l.JSON {
 		return printJSON(d.Stdout, all)
 	}
-	fmt.Fprintln(d.Stdout, sealWords(&all.Seal))
+	terminal.Fprintln(d.Stdout, sealWords(&all.Seal))
 	for _, risk := range all.Seal.Risks {
-		fmt.Fprintln(d.Stdout, risk)
+		terminal.Fprintln(d.Stdout, risk)
 	}
 	if len(all.Keys) > 0 {
-		fmt.Fprintf(d.Stdout, "\n%-36s %-12s %-17s %-10s %s\n", "KEY", "ACCOUNT", "STATE", "CREATED", "NAMES")
+		terminal.Fprintf(d.Stdout, "\n%-36s %-12s %-17s %-10s %s\n", "KEY", "ACCOUNT", "STATE", "CREATED", "NAMES")
 	}
 	for _, k := range all.Keys {
 		names := strings.Join(k.Aliases, " ")
@@ -64,10 +65,10 @@ func (l *keysListCmd) Run(ctx context.Context, d Deps) error {
 		if k.Description != "" {
 			names += "  " + k.Description
 		}
-		fmt.Fprintf(d.Stdout, "%-36s %-12s %-17s %-10s %s\n", k.ID, k.Account, k.State, k.Created.Format(time.DateOnly), strings.TrimSpace(names))
+		terminal.Fprintf(d.Stdout, "%-36s %-12s %-17s %-10s %s\n", k.ID, k.Account, k.State, k.Created.Format(time.DateOnly), strings.TrimSpace(names))
 	}
 	for _, s := range all.Services {
-		fmt.Fprintf(d.Stdout, "\nkey service %s: %s at %s\n", s.Name, s.Kind, s.URL)
+		terminal.Fprintf(d.Stdout, "\nkey service %s: %s at %s\n", s.Name, s.Kind, s.URL)
 	}
 	return nil
 }
@@ -109,7 +110,7 @@ func (s *keysShowCmd) Run(ctx context.Context, d Deps) error {
 	}
 	line := func(name, value string) {
 		if value != "" {
-			fmt.Fprintf(d.Stdout, "%-10s %s\n", name, value)
+			terminal.Fprintf(d.Stdout, "%-10s %s\n", name, value)
 		}
 	}
 	line("key", k.ID)
@@ -138,7 +139,7 @@ func (s *keysShowCmd) Run(ctx context.Context, d Deps) error {
 	}
 	fmt.Fprintln(d.Stdout, "\nBuckets with objects that cannot be read without this key:")
 	for _, b := range k.Buckets {
-		fmt.Fprintln(d.Stdout, "  "+b)
+		terminal.Fprintln(d.Stdout, "  "+b)
 	}
 	return nil
 }
@@ -165,7 +166,7 @@ func (c *keysCreateCmd) Run(ctx context.Context, d Deps) error {
 	if err != nil {
 		return explain(client, err)
 	}
-	_, err = fmt.Fprintf(d.Stdout, "%s\nBack it up with 'cairn keys export keys.json': without the key, everything that it encrypts is unreadable.\n", k.ARN)
+	_, err = terminal.Fprintf(d.Stdout, "%s\nBack it up with 'cairn keys export keys.json': without the key, everything that it encrypts is unreadable.\n", k.ARN)
 	return err
 }
 
@@ -210,7 +211,7 @@ func (r *keysRotateCmd) Run(ctx context.Context, d Deps) error {
 		_, err = fmt.Fprintln(d.Stdout, "new metadata files of this node are encrypted with new keys; existing files will be re-encrypted")
 		return err
 	}
-	_, err = fmt.Fprintf(d.Stdout, "rotated %s and re-encrypted %d bucket keys\n", r.Which.Key, done.Rewrapped)
+	_, err = terminal.Fprintf(d.Stdout, "rotated %s and re-encrypted %d bucket keys\n", r.Which.Key, done.Rewrapped)
 	return err
 }
 
@@ -246,7 +247,7 @@ func (o *oneKey) say(ctx context.Context, d Deps, what, done string) error {
 	if _, err := o.change(ctx, d, what, 0); err != nil {
 		return err
 	}
-	_, err := fmt.Fprintln(d.Stdout, done)
+	_, err := terminal.Fprintln(d.Stdout, done)
 	return err
 }
 
@@ -267,7 +268,7 @@ func (c *keysDeleteCmd) Run(ctx context.Context, d Deps) error {
 	if err != nil {
 		return err
 	}
-	_, err = fmt.Fprintf(d.Stdout, "%s is disabled now and will be deleted at %s. To cancel until then, run 'cairn keys keep %s'\n", c.Which.Key, done.DeleteAt.Format(time.RFC3339), c.Which.Key)
+	_, err = terminal.Fprintf(d.Stdout, "%s is disabled now and will be deleted at %s. To cancel until then, run 'cairn keys keep %s'\n", c.Which.Key, done.DeleteAt.Format(time.RFC3339), c.Which.Key)
 	return err
 }
 
@@ -320,7 +321,7 @@ func (a *keysServiceAddCmd) Run(ctx context.Context, d Deps) error {
 	if err := client.PutKeyService(ctx, spec); err != nil {
 		return explain(client, err)
 	}
-	_, err = fmt.Fprintf(d.Stdout, "added key service %s: to use one of its keys, run 'cairn keys create --service %s --remote KEY'\n", a.Name, a.Name)
+	_, err = terminal.Fprintf(d.Stdout, "added key service %s: to use one of its keys, run 'cairn keys create --service %s --remote KEY'\n", a.Name, a.Name)
 	return err
 }
 
@@ -339,6 +340,6 @@ func (r *keysServiceRemoveCmd) Run(ctx context.Context, d Deps) error {
 	if err := client.RemoveKeyService(ctx, r.Name); err != nil {
 		return explain(client, err)
 	}
-	_, err = fmt.Fprintf(d.Stdout, "removed key service %s\n", r.Name)
+	_, err = terminal.Fprintf(d.Stdout, "removed key service %s\n", r.Name)
 	return err
 }

@@ -17,6 +17,7 @@ import (
 	"golang.org/x/text/unicode/norm"
 
 	"cairn/cluster/seal"
+	"cairn/server/terminal"
 )
 
 // savedKeys is a file of saved keys: sealed with what argon2id makes of a passphrase.
@@ -113,15 +114,15 @@ func (e *keysExportCmd) Run(ctx context.Context, d Deps) error {
 	if err := writeNew(e.File, file); err != nil {
 		return err
 	}
-	fmt.Fprintf(d.Stdout, "exported the keys to %s\n", e.File)
+	terminal.Fprintf(d.Stdout, "exported the keys to %s\n", e.File)
 	var in struct {
 		Damaged []string `json:"damaged"`
 	}
 	if err := json.Unmarshal(text, &in); err == nil && len(in.Damaged) > 0 {
-		fmt.Fprintf(d.Stdout, "\n  WARNING: these keys are damaged, so they are missing or incomplete in the file: %s\nRestore them from an older file with 'cairn keys import keys.json --passphrase @passphrase.txt'.\n", strings.Join(in.Damaged, ", "))
+		terminal.Fprintf(d.Stdout, "\n  WARNING: these keys are damaged, so they are missing or incomplete in the file: %s\nRestore them from an older file with 'cairn keys import keys.json --passphrase @passphrase.txt'.\n", strings.Join(in.Damaged, ", "))
 	}
 	if drawn {
-		fmt.Fprintf(d.Stdout, "\n  passphrase  %s\n\nIt is not shown again, and without it the file is useless. Store it in a different place.\n", passphrase)
+		terminal.Fprintf(d.Stdout, "\n  passphrase  %s\n\nIt is not shown again, and without it the file is useless. Store it in a different place.\n", passphrase)
 	}
 	return nil
 }
@@ -214,7 +215,7 @@ func (i *keysImportCmd) Run(ctx context.Context, d Deps) error {
 		keys []string
 	}{{"restored", done.Added}, {"already exists", done.There}, {"not changed: a different key has this ID", done.Refused}} {
 		for _, k := range part.keys {
-			fmt.Fprintf(d.Stdout, "%-36s %s\n", k, part.what)
+			terminal.Fprintf(d.Stdout, "%-36s %s\n", k, part.what)
 		}
 	}
 	return nil

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"cairn/server/status"
+	"cairn/server/terminal"
 )
 
 // leaveFlags are the flags of all commands that remove drives or nodes.
@@ -101,6 +102,6 @@ func (l *leaveFlags) run(ctx context.Context, d Deps, who status.Party, name str
 	if len(plan.Who) > 0 {
 		plan.Print(out)
 	}
-	_, err = fmt.Fprintln(d.Stdout, out.String()+told)
+	_, err = terminal.Fprintf(d.Stdout, "%s%s\n", terminal.Formatted(out.String()), told)
 	return err
 }

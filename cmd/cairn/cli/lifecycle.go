@@ -2,9 +2,9 @@ package cli
 
 import (
 	"context"
-	"encoding/json"
 
 	"cairn/server/status"
+	"cairn/server/terminal"
 )
 
 type lifecycleCmd struct {
@@ -35,7 +35,7 @@ func (s *lifecycleStatusCmd) Run(ctx context.Context, d Deps) error {
 		return explain(client, err)
 	}
 	if s.JSON {
-		enc := json.NewEncoder(d.Stdout)
+		enc := terminal.NewEncoder(d.Stdout)
 		enc.SetIndent("", "  ")
 		return enc.Encode(all)
 	}

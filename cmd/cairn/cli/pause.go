@@ -2,7 +2,8 @@ package cli
 
 import (
 	"context"
-	"fmt"
+
+	"cairn/server/terminal"
 )
 
 type pauseCmd struct {
@@ -36,6 +37,6 @@ func setPaused(ctx context.Context, d Deps, f *adminFlags, paused bool, told str
 	if err := client.PauseMoves(ctx, paused); err != nil {
 		return explain(client, err)
 	}
-	_, err = fmt.Fprintln(d.Stdout, told)
+	_, err = terminal.Fprintln(d.Stdout, told)
 	return err
 }

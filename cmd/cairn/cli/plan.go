@@ -2,7 +2,6 @@ package cli
 
 import (
 	"cmp"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"regexp"
@@ -13,6 +12,7 @@ import (
 	"cairn/server/config"
 	"cairn/server/overview"
 	"cairn/server/status"
+	"cairn/server/terminal"
 )
 
 type planCmd struct {
@@ -52,7 +52,7 @@ func (p *planCmd) Run(d Deps) error {
 		return usage(err)
 	}
 	if p.JSON {
-		return json.NewEncoder(d.Stdout).Encode(prediction)
+		return terminal.NewEncoder(d.Stdout).Encode(prediction)
 	}
 	prediction.Print(d.Stdout)
 	return nil

@@ -2,12 +2,12 @@ package cli
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"strings"
 
 	"cairn/server/overview"
 	"cairn/server/status"
+	"cairn/server/terminal"
 )
 
 type protectCmd struct {
@@ -50,7 +50,7 @@ func (p *protectCmd) showPlan(ctx context.Context, d Deps) error {
 	if !p.JSON {
 		plan.Print(d.Stdout)
 	} else if p.showsOnly() || plan.Refused != "" {
-		if err := json.NewEncoder(d.Stdout).Encode(plan); err != nil {
+		if err := terminal.NewEncoder(d.Stdout).Encode(plan); err != nil {
 			return err
 		}
 	}
@@ -59,7 +59,7 @@ func (p *protectCmd) showPlan(ctx context.Context, d Deps) error {
 		return fmt.Errorf("nothing was changed: %s", plan.Refused)
 	case p.JSON:
 	case plan.Refused != "":
-		fmt.Fprintf(d.Stdout, "\nThe level cannot be changed now: %s.\n", plan.Refused)
+		terminal.Fprintf(d.Stdout, "\nThe level cannot be changed now: %s.\n", plan.Refused)
 	case p.Plan && p.Level != "":
 		fmt.Fprintln(d.Stdout, "\nnothing was changed: to start, run the same command without --plan")
 	}
@@ -84,7 +84,7 @@ func (p *protectCmd) Run(ctx context.Context, d Deps) error {
 	switch {
 	case err != nil:
 	case p.JSON:
-		err = json.NewEncoder(d.Stdout).Encode(plan)
+		err = terminal.NewEncoder(d.Stdout).Encode(plan)
 	case plan.Changed:
 		_, err = fmt.Fprintln(d.Stdout, "\nthe level is set; 'cairn status' shows the progress, and what may fail meanwhile")
 	default:

@@ -2,7 +2,6 @@ package cli
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -12,6 +11,7 @@ import (
 	"cairn/server/admin"
 	"cairn/server/config"
 	"cairn/server/status"
+	"cairn/server/terminal"
 )
 
 type recoverCmd struct {
@@ -56,7 +56,7 @@ func (r *recoverCmd) Run(ctx context.Context, d Deps) error {
 			plan, err = client.Recover(ctx, r.Lost)
 		}
 		if errors.Is(err, syscall.ECONNREFUSED) {
-			fmt.Fprintf(d.Stderr, "no server at %s: opening the drive directories\n", client.Base)
+			terminal.Fprintf(d.Stderr, "no server at %s: opening the drive directories\n", client.Base)
 			plan, err = d.RecoverOffline(ctx, cfg, r.Lost, planned)
 		} else if err != nil {
 			var refused *admin.RefusedError
@@ -70,7 +70,7 @@ func (r *recoverCmd) Run(ctx context.Context, d Deps) error {
 		return err
 	}
 	if r.JSON {
-		enc := json.NewEncoder(d.Stdout)
+		enc := terminal.NewEncoder(d.Stdout)
 		enc.SetIndent("", "  ")
 		return enc.Encode(plan)
 	}
@@ -90,6 +90,6 @@ func (r *recoverCmd) Run(ctx context.Context, d Deps) error {
 	case !planned:
 		told = "done: the metadata continues from the newest replicas, and cairn creates new replicas automatically. To check for lost data, run 'cairn verify'"
 	}
-	_, err = fmt.Fprintln(d.Stdout, told)
+	_, err = terminal.Fprintln(d.Stdout, told)
 	return err
 }

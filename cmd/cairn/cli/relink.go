@@ -4,6 +4,8 @@ import (
 	"context"
 	"fmt"
 	"strings"
+
+	"cairn/server/terminal"
 )
 
 type salvageRelinkCmd struct {
@@ -27,10 +29,10 @@ func (r *salvageRelinkCmd) Run(ctx context.Context, d Deps) error {
 	}
 	var out strings.Builder
 	for _, p := range found.Problems {
-		fmt.Fprintln(&out, p)
+		terminal.Fprintln(&out, p)
 	}
-	fmt.Fprintf(&out, "searched the drives: %d versions or parts linked, %d shard locations corrected, %d versions or uploads lack data\n", found.Linked, found.Moved, found.Lacking)
-	if _, err := fmt.Fprint(d.Stdout, out.String()); err != nil || found.Lacking == 0 {
+	terminal.Fprintf(&out, "searched the drives: %d versions or parts linked, %d shard locations corrected, %d versions or uploads lack data\n", found.Linked, found.Moved, found.Lacking)
+	if _, err := terminal.Fprintf(d.Stdout, "%s", terminal.Formatted(out.String())); err != nil || found.Lacking == 0 {
 		return err
 	}
 	return fmt.Errorf("%d versions or uploads lack data: connect missing drives, or delete them if their data is permanently lost", found.Lacking)

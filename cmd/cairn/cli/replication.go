@@ -9,6 +9,7 @@ import (
 
 	"cairn/server/admin"
 	"cairn/server/status"
+	"cairn/server/terminal"
 )
 
 type replicationCmd struct {
@@ -59,7 +60,7 @@ func (a *replicationAddCmd) Run(ctx context.Context, d Deps) error {
 	if err := client.AddReplication(ctx, a.Bucket, a.To, a.Deletes); err != nil {
 		return explainEvents(client, err)
 	}
-	_, err = fmt.Fprintf(d.Stdout, "replicating %s to %s, including existing objects: 'cairn replication status %[1]s' shows the progress\n"+
+	_, err = terminal.Fprintf(d.Stdout, "replicating %s to %s, including existing objects: 'cairn replication status %[1]s' shows the progress\n"+
 		"This rule leaves out objects with SSE-KMS. They need a rule that names a key at the destination (docs/replication.md).\n", a.Bucket, a.To)
 	return err
 }
@@ -140,7 +141,7 @@ func (s *replicationStatusCmd) waitForGaps(ctx context.Context, d Deps, client *
 		}
 		if time.Since(shown) >= progressEvery {
 			shown = time.Now()
-			fmt.Fprintf(d.Stderr, "waiting: %s\n", gaps[i].Text)
+			terminal.Fprintf(d.Stderr, "waiting: %s\n", gaps[i].Text)
 		}
 		select {
 		case <-time.After(pause):
@@ -186,7 +187,7 @@ func (s *replicationStatusCmd) wait(ctx context.Context, d Deps, client *admin.C
 		}
 		if time.Since(shown) >= progressEvery {
 			shown = time.Now()
-			fmt.Fprintf(d.Stderr, "waiting: %s\n", behind[0].Progress())
+			terminal.Fprintf(d.Stderr, "waiting: %s\n", behind[0].Progress())
 		}
 		select {
 		case <-time.After(pause):
@@ -230,7 +231,7 @@ func (v *replicationVerifyCmd) Run(ctx context.Context, d Deps) error {
 	err = client.VerifyReplication(ctx, v.Bucket, v.Site, func(l *admin.ComparisonLine) {
 		if p := l.Progress; p != nil && time.Since(shown) >= progressEvery {
 			shown = time.Now()
-			fmt.Fprintf(d.Stderr, "comparing %s with %s/%s: %d versions, %s, %d differences\n", p.Bucket, p.Site, p.RemoteBucket, p.Compared, status.Bytes(int64(p.Bytes)), p.Differing)
+			terminal.Fprintf(d.Stderr, "comparing %s with %s/%s: %d versions, %s, %d differences\n", p.Bucket, p.Site, p.RemoteBucket, p.Compared, status.Bytes(int64(p.Bytes)), p.Differing)
 		}
 		if l.Report == nil {
 			return
@@ -275,7 +276,7 @@ func (r *replicationResyncCmd) Run(ctx context.Context, d Deps) error {
 		return explainEvents(client, err)
 	}
 	for _, to := range started.Destinations {
-		fmt.Fprintf(d.Stdout, "resynchronizing %s to %s: 'cairn replication status %[1]s --wait' waits for the end\n", r.Bucket, to)
+		terminal.Fprintf(d.Stdout, "resynchronizing %s to %s: 'cairn replication status %[1]s --wait' waits for the end\n", r.Bucket, to)
 	}
 	return nil
 }
@@ -300,6 +301,6 @@ func (r *replicationDeletesCmd) Run(ctx context.Context, d Deps) error {
 	if err := client.ReplicateDeletes(ctx, r.Bucket, r.State == "on"); err != nil {
 		return explainEvents(client, err)
 	}
-	_, err = fmt.Fprintf(d.Stdout, "replication of deletes of versions is %s for %s\n", r.State, r.Bucket)
+	_, err = terminal.Fprintf(d.Stdout, "replication of deletes of versions is %s for %s\n", r.State, r.Bucket)
 	return err
 }

@@ -11,6 +11,7 @@ import (
 
 	"cairn/server/config"
 	"cairn/server/core"
+	"cairn/server/terminal"
 	"cairn/storage/errs"
 	"cairn/storage/vfsx"
 )
@@ -73,7 +74,7 @@ func (r *restoreKeysCmd) Run(ctx context.Context, d Deps) error {
 		text = fmt.Sprintf("restored in %s: %s", cfg.DataDir, strings.Join(done.Restored, ", "))
 	}
 	if len(done.Restored) > 0 || len(done.Lost) == 0 {
-		if _, err := fmt.Fprintln(d.Stdout, text); err != nil {
+		if _, err := terminal.Fprintln(d.Stdout, text); err != nil {
 			return err
 		}
 	}

@@ -9,6 +9,7 @@ import (
 
 	"cairn/cluster"
 	"cairn/server/backup"
+	"cairn/server/terminal"
 	"cairn/storage"
 )
 
@@ -49,7 +50,7 @@ func (r *restoreMetadataCmd) showPlan(ctx context.Context, d Deps) error {
 	if from, err := r.Elsewhere.place(r.From, d.Now); err == nil {
 		if b, err := backup.Open(ctx, from); err == nil {
 			if p, err := b.Protection(ctx); err == nil {
-				fmt.Fprint(d.Stderr, newRestoredLevels(p).text())
+				terminal.Fprintf(d.Stderr, "%s", terminal.Formatted(newRestoredLevels(p).text()))
 			}
 		}
 	}

@@ -6,7 +6,6 @@ import (
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -24,6 +23,7 @@ import (
 	"cairn/server/config"
 	"cairn/server/core"
 	"cairn/server/status"
+	"cairn/server/terminal"
 	"cairn/storage"
 	"cairn/storage/crypt"
 	"cairn/storage/errs"
@@ -90,7 +90,7 @@ func (g *salvageGetCmd) objectKeys(d Deps) (kms.SpareKeys, error) {
 			continue // nothing was encrypted yet
 		}
 		if err != nil {
-			fmt.Fprintf(d.Stderr, "%s: cannot decrypt objects with its keys: %v (--seal-key-file, --data-dir or --keys)\n", dir, err)
+			terminal.Fprintf(d.Stderr, "%s: cannot decrypt objects with its keys: %v (--seal-key-file, --data-dir or --keys)\n", dir, err)
 		}
 		all.Add(keys)
 	}
@@ -157,7 +157,7 @@ func (f *salvageFlags) scan(ctx context.Context, d Deps) (*salvage.Found, error)
 	found, err := salvage.Scan(ctx, fsys, dirs, want, func(p salvage.Progress) {
 		if t := d.Now(); t.Sub(last) >= progressEvery {
 			last = t
-			fmt.Fprintf(d.Stderr, "salvage: %d of %d extents read, %d shards\n", p.Extents, p.Of, p.Shards)
+			terminal.Fprintf(d.Stderr, "salvage: %d of %d extents read, %d shards\n", p.Extents, p.Of, p.Shards)
 		}
 	})
 	if errs.Is(err, errs.InvalidArgument) {
@@ -210,23 +210,23 @@ func (l *salvageListCmd) Run(ctx context.Context, d Deps) error {
 		return err
 	}
 	out := bufio.NewWriter(d.Stdout)
-	enc := json.NewEncoder(out)
+	enc := terminal.NewEncoder(out)
 	for i := range found.Objects {
 		s := describe(&found.Objects[i])
 		switch {
 		case l.JSON:
 			err = enc.Encode(s)
 		case s.Lacks != "":
-			_, err = fmt.Fprintf(out, "%d\t%s\t%d\t%s   cannot be read: %s\n", s.Bucket, s.Written.Format(time.RFC3339), s.Bytes, s.Key, s.Lacks)
+			_, err = terminal.Fprintf(out, "%d\t%s\t%d\t%s   cannot be read: %s\n", s.Bucket, s.Written.Format(time.RFC3339), s.Bytes, s.Key, s.Lacks)
 		default:
-			_, err = fmt.Fprintf(out, "%d\t%s\t%d\t%s\n", s.Bucket, s.Written.Format(time.RFC3339), s.Bytes, s.Key)
+			_, err = terminal.Fprintf(out, "%d\t%s\t%d\t%s\n", s.Bucket, s.Written.Format(time.RFC3339), s.Bytes, s.Key)
 		}
 		if err != nil {
 			return err
 		}
 	}
 	if found.Damaged > 0 {
-		fmt.Fprintf(d.Stderr, "%d parts of the drives could not be read\n", found.Damaged)
+		terminal.Fprintf(d.Stderr, "%d parts of the drives could not be read\n", found.Damaged)
 	}
 	return out.Flush()
 }
@@ -267,7 +267,7 @@ func (g *salvageGetCmd) Run(ctx context.Context, d Deps) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, index.Close()) }()
-	enc := json.NewEncoder(index)
+	enc := terminal.NewEncoder(index)
 	lost, written, size := 0, 0, int64(0)
 	for i := range found.Objects {
 		o := &found.Objects[i]
@@ -287,7 +287,7 @@ func (g *salvageGetCmd) Run(ctx context.Context, d Deps) (err error) {
 			}
 			if s.Lacks != "" {
 				lost++
-				fmt.Fprintf(d.Stderr, "%s: %s\n", s.Key, s.Lacks)
+				terminal.Fprintf(d.Stderr, "%s: %s\n", s.Key, s.Lacks)
 			} else {
 				written++
 				size += s.Bytes
@@ -297,7 +297,7 @@ func (g *salvageGetCmd) Run(ctx context.Context, d Deps) (err error) {
 			}
 		}
 	}
-	fmt.Fprintf(d.Stdout, "%d files, %s, in %s\n", written, status.Bytes(size), g.To)
+	terminal.Fprintf(d.Stdout, "%d files, %s, in %s\n", written, status.Bytes(size), g.To)
 	if lost > 0 {
 		return &codedError{ExitProblems, fmt.Errorf("%d could not be read: salvaged.jsonl names them", lost)}
 	}
@@ -421,7 +421,7 @@ func (r *salvageReleaseCmd) Run(ctx context.Context, d Deps) error {
 	for end, told := d.Now().Add(releaseWait), false; isUnavailable(err) && d.Now().Before(end); released, err = release(ctx) {
 		if !told {
 			told = true
-			fmt.Fprintf(d.Stderr, "waiting for the server: %v\n", err)
+			terminal.Fprintf(d.Stderr, "waiting for the server: %v\n", err)
 		}
 		select {
 		case <-ctx.Done():
@@ -436,6 +436,6 @@ func (r *salvageReleaseCmd) Run(ctx context.Context, d Deps) error {
 	if released {
 		text = "released: the next scrub deletes data that belongs to no object"
 	}
-	_, err = fmt.Fprintln(d.Stdout, text)
+	_, err = terminal.Fprintln(d.Stdout, text)
 	return err
 }

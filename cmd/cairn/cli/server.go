@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"cairn/server/config"
+	"cairn/server/terminal"
 )
 
 type serverCmd struct {
@@ -124,20 +125,20 @@ func greet(w io.Writer, cfg *config.Config, drives []config.DriveSpec, first boo
 		zones[d.Zone] = true
 	}
 	endpoint := endpoint(cfg)
-	fmt.Fprintf(w, "cairn: S3 on %s, admin on http://%s, %s in %s, data in %s\n", endpoint, cfg.AdminListen,
+	terminal.Fprintf(w, "cairn: S3 on %s, admin on http://%s, %s in %s, data in %s\n", endpoint, cfg.AdminListen,
 		count(len(drives), "drive"), count(len(zones), "zone"), cfg.DataDir)
 	if cfg.ConsoleListen != config.ConsoleOff {
-		fmt.Fprintf(w, "cairn: the web console is at %s\n", at(cfg, cfg.ConsoleListen))
+		terminal.Fprintf(w, "cairn: the web console is at %s\n", at(cfg, cfg.ConsoleListen))
 	}
 	switch {
 	case !first && show != "":
-		fmt.Fprintf(w, "cairn: the root keys are from %s; to show them: %s\n", from, show)
+		terminal.Fprintf(w, "cairn: the root keys are from %s; to show them: %s\n", from, show)
 		return
 	case !first:
-		fmt.Fprintf(w, "cairn: the root keys are from %s\n", from)
+		terminal.Fprintf(w, "cairn: the root keys are from %s\n", from)
 		return
 	}
-	fmt.Fprintf(w, `
+	terminal.Fprintf(w, `
 First start. Root credentials, stored in %s, readable only by you:
 
     access key  %s
@@ -146,7 +147,7 @@ First start. Root credentials, stored in %s, readable only by you:
 To use aws-cli, paste these three lines into another terminal:
 
 `, from, cfg.RootAccessKey, cfg.RootSecretKey)
-	fmt.Fprintf(w, "%s    aws s3 ls\n\nTo show the credentials again: %s\n\n", exports("    ", cfg, config.Credentials{AccessKey: cfg.RootAccessKey, SecretKey: cfg.RootSecretKey}), credentialsCommand(cfg))
+	terminal.Fprintf(w, "%s    aws s3 ls\n\nTo show the credentials again: %s\n\n", exports("    ", cfg, config.Credentials{AccessKey: cfg.RootAccessKey, SecretKey: cfg.RootSecretKey}), credentialsCommand(cfg))
 }
 
 // endpoint is the S3 address as a client on this machine would write it.

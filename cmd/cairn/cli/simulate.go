@@ -2,7 +2,6 @@ package cli
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -12,6 +11,7 @@ import (
 
 	"cairn/server/admin"
 	"cairn/server/status"
+	"cairn/server/terminal"
 	"cairn/server/textfile"
 )
 
@@ -60,14 +60,14 @@ func (s *lifecycleSimulateCmd) Run(ctx context.Context, d Deps) error {
 	report, err := client.Simulate(ctx, q, func(p status.SimulationProgress) {
 		if t := d.Now(); t.Sub(last) >= progressEvery {
 			last = t
-			fmt.Fprintf(d.Stderr, "simulate: %d rows\n", p.Rows)
+			terminal.Fprintf(d.Stderr, "simulate: %d rows\n", p.Rows)
 		}
 	})
 	if err != nil {
 		return explain(client, err)
 	}
 	if s.JSON {
-		enc := json.NewEncoder(d.Stdout)
+		enc := terminal.NewEncoder(d.Stdout)
 		enc.SetIndent("", "  ")
 		return enc.Encode(report)
 	}

@@ -11,6 +11,7 @@ import (
 	"cairn/server/admin"
 	"cairn/server/config"
 	"cairn/server/status"
+	"cairn/server/terminal"
 	"cairn/server/textfile"
 )
 
@@ -77,7 +78,7 @@ func (a *siteAddCmd) Run(ctx context.Context, d Deps) error {
 	if a.Replace {
 		next = "'cairn replication status' shows what replicates to it"
 	}
-	_, err = fmt.Fprintf(d.Stdout, "registered site %s: %s\n", a.Name, next)
+	_, err = terminal.Fprintf(d.Stdout, "registered site %s: %s\n", a.Name, next)
 	return err
 }
 
@@ -193,6 +194,6 @@ func (r *siteRemoveCmd) Run(ctx context.Context, d Deps) error {
 	if err := client.RemoveSite(ctx, r.Name); err != nil {
 		return explainEvents(client, err)
 	}
-	_, err = fmt.Fprintf(d.Stdout, "removed site %s\n", r.Name)
+	_, err = terminal.Fprintf(d.Stdout, "removed site %s\n", r.Name)
 	return err
 }

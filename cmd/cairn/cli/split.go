@@ -3,7 +3,8 @@ package cli
 import (
 	"context"
 	"errors"
-	"fmt"
+
+	"cairn/server/terminal"
 )
 
 type splitCmd struct {
@@ -29,6 +30,6 @@ func (s *splitCmd) Run(ctx context.Context, d Deps) error {
 	if err != nil {
 		return explain(client, err)
 	}
-	_, err = fmt.Fprintf(d.Stdout, "the upper half is now group %d\n", child)
+	_, err = terminal.Fprintf(d.Stdout, "the upper half is now group %d\n", child)
 	return err
 }

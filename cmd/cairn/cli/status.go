@@ -2,7 +2,6 @@ package cli
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"net/http"
@@ -11,6 +10,7 @@ import (
 
 	"cairn/server/admin"
 	"cairn/server/config"
+	"cairn/server/terminal"
 )
 
 type statusCmd struct {
@@ -39,7 +39,7 @@ func (s *statusCmd) Run(ctx context.Context, d Deps) error {
 		return explain(client, err)
 	}
 	if s.JSON {
-		enc := json.NewEncoder(d.Stdout)
+		enc := terminal.NewEncoder(d.Stdout)
 		enc.SetIndent("", "  ")
 		return enc.Encode(st)
 	}

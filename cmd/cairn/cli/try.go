@@ -19,6 +19,7 @@ import (
 	"time"
 
 	"cairn/server/config"
+	"cairn/server/terminal"
 )
 
 type tryCmd struct {
@@ -85,7 +86,7 @@ func (t *tryCmd) Run(ctx context.Context, d Deps) error {
 	if err != nil {
 		return err
 	}
-	_, err = fmt.Fprintf(d.Stdout, "%s works: created a bucket, wrote, read and compared two objects, and deleted everything, in %s\n", base, took.Round(time.Millisecond))
+	_, err = terminal.Fprintf(d.Stdout, "%s works: created a bucket, wrote, read and compared two objects, and deleted everything, in %s\n", base, took.Round(time.Millisecond))
 	return err
 }
 

@@ -2,10 +2,10 @@ package cli
 
 import (
 	"context"
-	"encoding/json"
 
 	"cairn/server/admin"
 	"cairn/server/status"
+	"cairn/server/terminal"
 )
 
 type usageCmd struct {
@@ -28,7 +28,7 @@ func (u *usageCmd) Run(ctx context.Context, d Deps) error {
 		return err
 	}
 	if u.JSON {
-		enc := json.NewEncoder(d.Stdout)
+		enc := terminal.NewEncoder(d.Stdout)
 		total, err := client.Usage(ctx, u.Bucket, func(b *status.BucketUsage) error { return enc.Encode(admin.UsageLine{Bucket: b}) })
 		if err != nil {
 			return explain(client, err)

@@ -3,17 +3,16 @@ package cli
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"fmt"
 	"io"
 	"maps"
 	"net"
 	"net/url"
 	"slices"
-	"strings"
 	"time"
 
 	"cairn/server/admin"
+	"cairn/server/terminal"
 )
 
 type userCmd struct {
@@ -81,19 +80,19 @@ func printKey(w io.Writer, c *admin.Client, k *admin.UserKey, asJSON bool, try s
 	if asJSON {
 		return printJSON(w, k)
 	}
-	fmt.Fprintf(w, "# The key of user %s. The secret key is not shown again.\n#\n#     access key  %s\n#     secret key  %s\n#\n", k.User, k.AccessKey, k.SecretKey)
-	fmt.Fprintf(w, "export AWS_ACCESS_KEY_ID=%s AWS_SECRET_ACCESS_KEY=%s\nexport AWS_ENDPOINT_URL=%s AWS_DEFAULT_REGION=%s\n", quote(k.AccessKey), quote(k.SecretKey), quote(k.Endpoint), k.Region)
+	terminal.Fprintf(w, "# The key of user %s. The secret key is not shown again.\n#\n#     access key  %s\n#     secret key  %s\n#\n", k.User, k.AccessKey, k.SecretKey)
+	terminal.Fprintf(w, "export AWS_ACCESS_KEY_ID=%s AWS_SECRET_ACCESS_KEY=%s\nexport AWS_ENDPOINT_URL=%s AWS_DEFAULT_REGION=%s\n", quote(k.AccessKey), quote(k.SecretKey), quote(k.Endpoint), k.Region)
 	if try != "" {
-		fmt.Fprintf(w, "#\n# Then: %s\n", try)
+		terminal.Fprintf(w, "#\n# Then: %s\n", try)
 	}
 	if k.Policy != "" {
-		fmt.Fprintf(w, "#\n# Policy:\n#\n#   %s\n", strings.ReplaceAll(k.Policy, "\n", "\n#   "))
+		terminal.Fprintf(w, "#\n# Policy:\n#\n#   %s\n", terminal.Indent(k.Policy, "#   "))
 	}
 	return nil
 }
 
 func printJSON(w io.Writer, v any) error {
-	enc := json.NewEncoder(w)
+	enc := terminal.NewEncoder(w)
 	enc.SetIndent("", "  ")
 	return enc.Encode(v)
 }
@@ -124,20 +123,20 @@ func (l *userListCmd) Run(ctx context.Context, d Deps) error {
 	if err != nil {
 		return err
 	}
-	enc, begun := json.NewEncoder(d.Stdout), false
+	enc, begun := terminal.NewEncoder(d.Stdout), false
 	err = client.Users(ctx, func(u *admin.User) error {
 		if l.JSON {
 			return enc.Encode(u)
 		}
 		if !begun {
 			begun = true
-			fmt.Fprintf(d.Stdout, "%-24s %-12s %-20s %-9s %s\n", "USER", "ACCOUNT", "KEY", "", "LAST USED (UP TO 1 H LATE)")
+			terminal.Fprintf(d.Stdout, "%-24s %-12s %-20s %-9s %s\n", "USER", "ACCOUNT", "KEY", "", "LAST USED (UP TO 1 H LATE)")
 		}
 		if len(u.Keys) == 0 {
-			fmt.Fprintf(d.Stdout, "%-24s %-12s no key\n", u.Name, u.Account)
+			terminal.Fprintf(d.Stdout, "%-24s %-12s no key\n", u.Name, u.Account)
 		}
 		for _, k := range u.Keys {
-			fmt.Fprintf(d.Stdout, "%-24s %-12s %-20s %-9s %s\n", u.Name, u.Account, k.AccessKey, enabled(&k), used(&k))
+			terminal.Fprintf(d.Stdout, "%-24s %-12s %-20s %-9s %s\n", u.Name, u.Account, k.AccessKey, enabled(&k), used(&k))
 		}
 		return nil
 	})
@@ -183,27 +182,27 @@ func (s *userShowCmd) Run(ctx context.Context, d Deps) error {
 	if s.JSON {
 		return printJSON(d.Stdout, u)
 	}
-	fmt.Fprintf(d.Stdout, "%s of account %s, created %s\n%s\n\n", u.Name, u.Account, u.Created.UTC().Format(time.RFC3339), u.ARN)
+	terminal.Fprintf(d.Stdout, "%s of account %s, created %s\n%s\n\n", u.Name, u.Account, u.Created.UTC().Format(time.RFC3339), u.ARN)
 	for _, k := range u.Keys {
-		fmt.Fprintf(d.Stdout, "key       %s  %s, last used: %s\n", k.AccessKey, enabled(&k), used(&k))
+		terminal.Fprintf(d.Stdout, "key       %s  %s, last used: %s\n", k.AccessKey, enabled(&k), used(&k))
 		if !k.Expires.IsZero() {
-			fmt.Fprintf(d.Stdout, "          valid until %s\n", k.Expires.UTC().Format(time.RFC3339))
+			terminal.Fprintf(d.Stdout, "          valid until %s\n", k.Expires.UTC().Format(time.RFC3339))
 		}
 	}
 	if u.Parent != "" {
-		fmt.Fprintf(d.Stdout, "service account with the permissions of %s\n", u.Parent)
+		terminal.Fprintf(d.Stdout, "service account with the permissions of %s\n", u.Parent)
 	}
 	if u.Limit != "" {
-		fmt.Fprintf(d.Stdout, "limit     %s\n", u.Limit)
+		terminal.Fprintf(d.Stdout, "limit     %s\n", terminal.Indent(u.Limit, "          "))
 	}
 	for _, g := range u.Groups {
-		fmt.Fprintf(d.Stdout, "group     %s\n", g)
+		terminal.Fprintf(d.Stdout, "group     %s\n", g)
 	}
 	for _, arn := range u.Attached {
-		fmt.Fprintf(d.Stdout, "attached  %s\n", arn)
+		terminal.Fprintf(d.Stdout, "attached  %s\n", arn)
 	}
 	for _, name := range slices.Sorted(maps.Keys(u.Policies)) {
-		fmt.Fprintf(d.Stdout, "policy    %s\n\n  %s\n\n", name, strings.ReplaceAll(u.Policies[name], "\n", "\n  "))
+		terminal.Fprintf(d.Stdout, "policy    %s\n\n  %s\n\n", name, terminal.Indent(u.Policies[name], "  "))
 	}
 	return nil
 }
@@ -259,7 +258,7 @@ func (c *userPasswordCmd) Run(ctx context.Context, d Deps) error {
 	if c.JSON {
 		return printJSON(d.Stdout, p)
 	}
-	_, err = fmt.Fprintf(d.Stdout, "user      %s\npassword  %s\n\nIt is valid for one sign-in, where the user must choose a new password. It is not shown again.\n", p.User, p.Password)
+	_, err = terminal.Fprintf(d.Stdout, "user      %s\npassword  %s\n\nIt is valid for one sign-in, where the user must choose a new password. It is not shown again.\n", p.User, p.Password)
 	return err
 }
 
@@ -304,7 +303,7 @@ func (f *keyFlags) set(ctx context.Context, d Deps, enabled bool, done string) e
 	if err := client.SetUserKeys(ctx, f.Name, f.Key, enabled); err != nil {
 		return explain(client, err)
 	}
-	_, err = fmt.Fprintf(d.Stdout, "%s is %s\n", f.what(), done)
+	_, err = terminal.Fprintf(d.Stdout, "%s is %s\n", f.what(), done)
 	return err
 }
 
@@ -327,6 +326,6 @@ func (c *userRemoveCmd) Run(ctx context.Context, d Deps) error {
 	if err := client.RemoveUser(ctx, c.Which.Name, c.Which.Key); err != nil {
 		return explain(client, err)
 	}
-	_, err = fmt.Fprintf(d.Stdout, "removed %s\n", c.Which.what())
+	_, err = terminal.Fprintf(d.Stdout, "removed %s\n", c.Which.what())
 	return err
 }

@@ -2,7 +2,6 @@ package cli
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -12,6 +11,7 @@ import (
 
 	"cairn/server/config"
 	"cairn/server/status"
+	"cairn/server/terminal"
 )
 
 type verifyCmd struct {
@@ -44,7 +44,7 @@ func (v *verifyCmd) Run(ctx context.Context, d Deps) error {
 		return fmt.Errorf("verify: %w", err)
 	}
 	if v.JSON {
-		enc := json.NewEncoder(d.Stdout)
+		enc := terminal.NewEncoder(d.Stdout)
 		enc.SetIndent("", "  ")
 		if err := enc.Encode(report); err != nil {
 			return err
@@ -76,7 +76,7 @@ func (v *verifyCmd) verify(ctx context.Context, cfg *config.Config, d Deps) (sta
 	}
 	report, err := verify(ctx, progress)
 	if errors.Is(err, syscall.ECONNREFUSED) && !v.Repair {
-		fmt.Fprintf(d.Stderr, "no server at %s: opening the drive directories\n", client.Base)
+		terminal.Fprintf(d.Stderr, "no server at %s: opening the drive directories\n", client.Base)
 		return d.VerifyOffline(ctx, *cfg, progress)
 	}
 	if err != nil {
@@ -93,7 +93,7 @@ func printProgress(w io.Writer, now func() time.Time) func(status.Progress) {
 	return func(p status.Progress) {
 		if t := now(); t.Sub(last) >= progressEvery {
 			last = t
-			fmt.Fprintf(w, "verify: %s: %d objects, %d shards, %s read, %d problems\n", p.Phase, p.Objects, p.Shards, status.Bytes(p.Bytes), p.Found)
+			terminal.Fprintf(w, "verify: %s: %d objects, %d shards, %s read, %d problems\n", p.Phase, p.Objects, p.Shards, status.Bytes(p.Bytes), p.Found)
 		}
 	}
 }

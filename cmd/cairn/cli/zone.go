@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"cairn/server/status"
+	"cairn/server/terminal"
 )
 
 // zoneFlags are the flags of the commands that change a zone.
@@ -84,7 +85,7 @@ func (z *zoneFlags) show(ctx context.Context, d Deps, change status.ZoneChange) 
 	}
 	out := &strings.Builder{}
 	z.shown.Print(out)
-	if _, err := fmt.Fprint(d.Stdout, out); err != nil {
+	if _, err := terminal.Fprintf(d.Stdout, "%s", terminal.Formatted(out.String())); err != nil {
 		return err
 	}
 	if z.shown.Refused != "" {
@@ -115,7 +116,7 @@ func (z *zoneFlags) run(ctx context.Context, d Deps, change status.ZoneChange, a
 		return explain(client, err)
 	}
 	if done.From != done.To {
-		_, err = fmt.Fprintf(d.Stdout, "%s is now in zone %s; 'cairn status' shows the progress.\n%s\n", done.Who, done.To, advice)
+		_, err = terminal.Fprintf(d.Stdout, "%s is now in zone %s; 'cairn status' shows the progress.\n%s\n", done.Who, done.To, advice)
 	}
 	return err
 }
