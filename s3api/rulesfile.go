@@ -33,6 +33,9 @@ func LifecycleRules(doc []byte, minimum string) (*metapb.LifecycleConfig, error)
 	switch {
 	case len(doc) == 0:
 	case isJSON:
+		if syntax := (*json.SyntaxError)(nil); errors.As(json.Unmarshal([]byte(text), new(json.RawMessage)), &syntax) {
+			return nil, bad(fmt.Errorf("line %d: %w", textfile.LineOf(text, max(int(syntax.Offset)-1, 0)), syntax))
+		}
 		said := ""
 		if doc, said, err = rulesFromJSON(doc); err != nil {
 			return nil, bad(err)
@@ -49,6 +52,9 @@ func LifecycleRules(doc []byte, minimum string) (*metapb.LifecycleConfig, error)
 	}
 	cfg.Rules, err = lifecycleRules(doc)
 	if e := (*s3err.Error)(nil); isJSON && errors.As(err, &e) && e.Code == s3err.MalformedXML { // AWS's message is about XML
+		if syntax := (*s3xml.SyntaxError)(nil); errors.As(err, &syntax) { // its position is not one in the file
+			return nil, bad(errors.New(syntax.Detail))
+		}
 		return nil, bad(errors.New(cmp.Or(e.Explanation(), "a member is missing or has an invalid value")))
 	}
 	return cfg, err
@@ -112,9 +118,7 @@ func rulesMembers(doc []byte, w *s3xml.Writer, minimum *string) error {
 		case "Rules", "Rule":
 			d := json.NewDecoder(bytes.NewReader(value))
 			d.UseNumber()
-			if err = jsonValue(d, w, name, 1, true); err == nil && d.More() {
-				err = errors.New("something follows the rules")
-			}
+			err = jsonValue(d, w, name, 1, true)
 		case rulesRoot: // in the format of aws-cli's --cli-input-json
 			if value[0] != '{' {
 				return fmt.Errorf("%s has a value that it cannot have", name)

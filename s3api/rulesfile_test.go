@@ -41,7 +41,7 @@ func TestLifecycleRulesOfFiles(t *testing.T) {
 		{``, "MalformedXML"}, {`{`, "not a lifecycle configuration"}, {`{}`, "At least one lifecycle rule"}, {`{"Rules":[]}`, "At least one lifecycle rule"}, {`{"Rules":{}}`, "cannot have"},
 		{`{"Rules":[[{}]]}`, "cannot have"}, {`{"Rules":[{"ID":["a"]}]}`, "cannot have"}, {`{"Rules":[{"ID":null}]}`, "cannot have"}, {`{"Rules":["a"]}`, "cannot have"},
 		{`{"Rules":[{"Statuss":"Enabled"}]}`, "Statuss"}, {`{"Rules":[{"a b":1}]}`, "unknown member"}, {`{"Rules":[{"</Rule>":1}]}`, "unknown member"}, {`{"":1}`, "unknown member"}, {`{"Rules":[{"":1}]}`, "without a name"},
-		{`{"Rules":[]}{"Rules":[]}`, "after top-level value"}, {`[{}] []`, "follows"}, {`{"Rules":[` + strings.Repeat(`{"a":`, 50) + "1" + strings.Repeat("}", 50) + `]}`, "too deep"},
+		{`{"Rules":[]}{"Rules":[]}`, "after top-level value"}, {`[{}] []`, "after top-level value"}, {`{"Rules":[` + strings.Repeat(`{"a":`, 50) + "1" + strings.Repeat("}", 50) + `]}`, "too deep"},
 		{`{"LifecycleConfiguration":[]}`, "cannot have"}, {`{"LifecycleConfiguration":{"Rules":[],"Rool":[]}}`, "Rool"}, {`{"TransitionDefaultMinimumObjectSize":1}`, "not a lifecycle configuration"},
 		{"RULES\tx\tEnabled\n", "--output json"}, {"<LifecycleConfiguration>\xfc", "not UTF-8"},
 		{`{"Rules":[{"Status":"Enabled","Filter":{},"Expiration":{"Days":0}}]}`, "must be a positive integer"},
@@ -111,4 +111,15 @@ func wide(text string) string {
 		out = append(out, byte(u), byte(u>>8))
 	}
 	return string(out)
+}
+
+func TestErrorsInJSONRulesNameOnlyPositionsOfTheFile(t *testing.T) {
+	for doc, want := range map[string]string{
+		`{"Rules": [{"Status": "On"}]}`: `Status is "On"`,
+		"\n\n[{\"Status\":\n On}]":      "line 4: ",
+	} {
+		if _, err := LifecycleRules([]byte(doc), ""); err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "at byte") {
+			t.Errorf("%q: got %v, want %q and no byte offset", doc, err, want)
+		}
+	}
 }

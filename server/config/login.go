@@ -3,9 +3,10 @@ package config
 import (
 	"fmt"
 	"net/url"
-	"os"
 	"regexp"
 	"strings"
+
+	"cairn/server/textfile"
 )
 
 // LoginsMax bounds the buttons of the console's first page.
@@ -66,11 +67,11 @@ func (l LoginSpec) Secret() (string, error) {
 	if l.SecretFile == "" {
 		return "", nil
 	}
-	b, err := os.ReadFile(l.SecretFile)
+	text, err := textfile.Read(l.SecretFile)
 	if err != nil {
 		return "", fmt.Errorf("console-login: the secret of %s: %w", l.Title(), err)
 	}
-	if s := strings.TrimSpace(string(b)); s != "" {
+	if s := strings.TrimSpace(text); s != "" {
 		return s, nil
 	}
 	return "", fmt.Errorf("console-login: the secret of %s: %s is empty", l.Title(), l.SecretFile)

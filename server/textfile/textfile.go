@@ -116,14 +116,14 @@ func Decode(data []byte) (string, error) {
 		text = string(bytes.TrimPrefix(data, []byte{0xef, 0xbb, 0xbf}))
 	}
 	if i := strings.IndexByte(text, 0); i >= 0 {
-		return "", fmt.Errorf("line %d holds a NUL byte: this is no text, or it is saved as UTF-16 without a byte order mark. Save it as UTF-8", lineOf(text, i))
+		return "", fmt.Errorf("line %d holds a NUL byte: this is no text, or it is saved as UTF-16 without a byte order mark. Save it as UTF-8", LineOf(text, i))
 	}
 	if !utf8.ValidString(text) {
 		i := 0
 		for r, n := utf8.DecodeRuneInString(text); r != utf8.RuneError || n > 1; r, n = utf8.DecodeRuneInString(text[i:]) {
 			i += n
 		}
-		return "", fmt.Errorf("line %d is not UTF-8 (byte 0x%02x): it may be saved in a code page of Windows (\"ANSI\"). Save it as UTF-8", lineOf(text, i), text[i])
+		return "", fmt.Errorf("line %d is not UTF-8 (byte 0x%02x): it may be saved in a code page of Windows (\"ANSI\"). Save it as UTF-8", LineOf(text, i), text[i])
 	}
 	return lines(text), nil
 }
@@ -139,7 +139,7 @@ func wide(data []byte, order binary.ByteOrder) (string, error) {
 	}
 	text := string(utf16.Decode(units))
 	if i := strings.IndexAny(text, "\x00\ufffd"); i >= 0 {
-		return "", fmt.Errorf("line %d is not valid UTF-16, although the file is marked as such. Save it as UTF-8", lineOf(text, i))
+		return "", fmt.Errorf("line %d is not valid UTF-16, although the file is marked as such. Save it as UTF-8", LineOf(text, i))
 	}
 	return lines(text), nil
 }
@@ -148,5 +148,5 @@ func lines(text string) string {
 	return strings.ReplaceAll(strings.ReplaceAll(text, "\r\n", "\n"), "\r", "\n")
 }
 
-// lineOf returns the number of the line that contains byte i. The first line is 1.
-func lineOf(text string, i int) int { return 1 + strings.Count(text[:i], "\n") }
+// LineOf returns the number of the line that contains byte i. The first line is 1.
+func LineOf(text string, i int) int { return 1 + strings.Count(text[:i], "\n") }
