@@ -168,6 +168,10 @@ func (q *request) parse() error {
 		q.op = q.h.routes.minio
 		return nil
 	}
+	if q.r.Method == http.MethodOptions { // a preflight has the URL of another request, so its query selects nothing
+		q.op = q.h.routes.find(http.MethodOptions, s, "", "")
+		return nil
+	}
 	if q.asksControl() {
 		return q.parseControl()
 	}
