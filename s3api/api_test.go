@@ -270,7 +270,7 @@ func TestBuckets(t *testing.T) {
 	}
 	h.want(h.do("GET", "/?max-buckets=0", nil), 400, "InvalidArgument")
 	h.want(h.do("GET", "/?continuation-token=x", nil), 400, "InvalidArgument")
-	if a := h.want(h.do("GET", "/?bucket-region=elsewhere", nil), 200, ""); strings.Contains(a.body, "<Name>") {
+	if a := h.want(h.do("GET", "/?bucket-region=eu-west-3", nil), 200, ""); strings.Contains(a.body, "<Name>") {
 		t.Error(a.body)
 	}
 	h.want(h.do("DELETE", "/bucket", nil), 204, "")
@@ -592,7 +592,7 @@ func TestMultipartRefusals(t *testing.T) {
 	complete := func(parts string, headers ...string) answer {
 		return h.do("POST", "/bucket/k?uploadId="+id, []byte("<CompleteMultipartUpload>"+parts+"</CompleteMultipartUpload>"), headers...)
 	}
-	h.want(complete(""), 400, "MalformedXML")
+	h.want(complete(""), 400, "InvalidRequest")
 	h.want(complete(part(2, etag)+part(1, etag)), 400, "InvalidPartOrder")
 	h.want(complete(part(1, etag)+part(1, "other")), 400, "InvalidPart") // if a part is named twice, the last entry applies
 	h.want(complete(part(1, `"x"`)), 400, "InvalidPart")

@@ -50,6 +50,9 @@ func listBuckets(q *request) (*response, error) {
 		}
 		more = more && len(got) > 0
 	}
+	if len(page) == 0 && region != "" && region != q.h.regionFor(region) && !looksLikeRegion(region) {
+		return nil, badValue("bucket-region", region, "Argument value "+clip(region)+" is not a valid AWS Region")
+	}
 	q.document("ListAllMyBucketsResult")
 	w := &q.out
 	q.owner("Owner", q.acct.ID)
@@ -177,12 +180,15 @@ func (h *handler) checkLocation(location string) error {
 		return nil
 	}
 	field := s3err.Field{Name: "LocationConstraint", Value: clip(location)}
-	if strings.Count(region, "-") < 2 {
+	if !looksLikeRegion(region) {
 		return s3err.New(s3err.InvalidLocationConstraint, "", field)
 	}
 	return s3err.New(s3err.IllegalLocationConstraintException,
 		"The "+clip(location)+" location constraint is incompatible for the region specific endpoint this request was sent to.", field)
 }
+
+// looksLikeRegion reports whether a name has the form of AWS's regions, such as eu-west-1.
+func looksLikeRegion(name string) bool { return strings.Count(name, "-") >= 2 }
 
 // xmlError converts an error of package s3xml to an S3 error.
 func xmlError(err error) error {

@@ -104,7 +104,7 @@ func (q *request) Condition(name string) []string {
 	case "s3:requestobjecttagkeys":
 		return tagKeys(q.sentTags())
 	case "s3:tlsversion":
-		if q.r.TLS != nil {
+		if q.r.TLS != nil && q.r.TLS.Version != 0 { // unknown if a proxy handled TLS
 			return []string{strings.TrimPrefix(tls.VersionName(q.r.TLS.Version), "TLS ")}
 		}
 	case "s3:authtype", "s3:signatureversion", "s3:signatureage":

@@ -144,7 +144,7 @@ func copyObject(q *request) (*response, error) {
 	if err != nil {
 		return nil, src.failed(err)
 	}
-	q.setWritten(out.VersionID)
+	q.setVersion(out.VersionID) // unlike other writes, a copy also reports the null version
 	q.setWriteExpiration(out)
 	return q.copied("CopyObjectResult", out, in.SourceVersionID), nil
 }

@@ -121,7 +121,7 @@ func TestCORSDocuments(t *testing.T) {
 		{rule(""), "MalformedXML"},
 		{rule("<AllowedOrigin>*</AllowedOrigin>"), "MalformedXML"},
 		{rule("<AllowedMethod>GET</AllowedMethod>"), "MalformedXML"},
-		{rule(fine + "<MaxAgeSeconds>-1</MaxAgeSeconds>"), "MalformedXML"},
+		{rule(fine + "<MaxAgeSeconds>2147483648</MaxAgeSeconds>"), "MalformedXML"},
 		{rule(fine + "<MaxAgeSeconds>soon</MaxAgeSeconds>"), "MalformedXML"},
 		{rule(fine + "<AllowedThing>x</AllowedThing>"), "MalformedXML"},
 		{rule("<AllowedOrigin>*</AllowedOrigin><AllowedMethod>get</AllowedMethod>"), "InvalidRequest"},
@@ -148,5 +148,22 @@ func TestCORSDocuments(t *testing.T) {
 	}
 	if got := out.CORSRules[0]; *got.ID != "<&>" || got.MaxAgeSeconds == nil || *got.MaxAgeSeconds != 0 || strings.Join(got.AllowedMethods, " ") != "GET HEAD" || strings.Join(got.ExposeHeaders, " ") != "ETag x-amz-id-2" {
 		t.Errorf("%+v", got)
+	}
+}
+
+func TestPreflightIgnoresTheQuery(t *testing.T) {
+	queries := []string{"acl&tagging", "unknown", "x-id=Newer", "uploadId=u&X-Amz-Signature=0", "uploads&AWSAccessKeyId=A&Expires=1&Signature=0"}
+	for _, op := range operations() {
+		queries = append(queries, op.sub+"&x-id="+op.name)
+	}
+	for _, h := range []*harness{newHarness(t), newHarness(t, asMinIO("*"))} {
+		h.bucket("bucket")
+		h.want(h.do("PUT", "/bucket?cors", []byte(corsDoc)), 200, "")
+		for _, query := range queries {
+			for _, path := range []string{"/bucket?", "/bucket/key?"} {
+				h.want(h.unsigned("OPTIONS", path+query, "Origin", "https://app.example.com", "Access-Control-Request-Method", "PUT"), 200, "")
+				h.want(h.unsigned("OPTIONS", path+query, "Origin", "https://other.example", "Access-Control-Request-Method", "PUT"), 403, "AccessForbidden")
+			}
+		}
 	}
 }

@@ -8,8 +8,7 @@ import (
 
 // defaultClass reports whether the request leaves the storage class of the new object to the bucket.
 func (q *request) defaultClass() bool {
-	_, asked := q.r.Header["X-Amz-Storage-Class"]
-	return !asked
+	return q.hdr("X-Amz-Storage-Class") == ""
 }
 
 func getBucketClass(q *request) (*response, error) {

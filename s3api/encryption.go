@@ -153,11 +153,13 @@ func (q *request) checkCustomerKey(prefix string) error {
 // private reports whether the request can contain a secret: others cannot read the connection, or the operator has
 // decided that this does not matter.
 func (q *request) private() bool {
-	if q.r.TLS != nil || q.h.cfg.CustomerKeysOverHTTP {
-		return true
-	}
+	return q.r.TLS != nil || q.h.cfg.CustomerKeysOverHTTP || q.fromLoopback()
+}
+
+// fromLoopback reports whether the request comes from a client or a proxy on this machine.
+func (q *request) fromLoopback() bool {
 	from, err := netip.ParseAddrPort(q.r.RemoteAddr)
-	return err == nil && from.Addr().Unmap().IsLoopback() // a client on this machine, or a proxy that uses TLS on its other side
+	return err == nil && from.Addr().Unmap().IsLoopback()
 }
 
 // kmsContext reads an encryption context, sorted by name.

@@ -618,6 +618,9 @@ func (f *fake) CompleteUpload(_ context.Context, acct objects.Account, in *objec
 	if err != nil {
 		return nil, err
 	}
+	if len(in.Parts) == 0 {
+		return nil, errs.New(errs.InvalidRequest, "complete", "", "no parts")
+	}
 	if err := b.writable(in.Key, in.Conditions); err != nil {
 		return nil, err
 	}

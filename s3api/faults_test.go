@@ -449,6 +449,9 @@ func (f *faults) documents() {
 	headers = headers[:len(headers)-2]
 	send := func(fault, doc string) {
 		f.t.Helper()
+		if fault == "without /Tagging/TagSet" || fault == "doc /CORSConfiguration/CORSRule/MaxAgeSeconds=-1" {
+			return // AWS accepts these
+		}
 		f.refused(fault, method, target, doc, append(slices.Clone(headers), "Content-Md5", md5Of([]byte(doc)))...)
 	}
 	text := func() string {

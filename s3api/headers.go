@@ -277,8 +277,8 @@ func withoutChunked(v string) string {
 
 // storageClass returns the requested class; "" is STANDARD.
 func (q *request) storageClass() (string, error) {
-	v, ok := q.r.Header["X-Amz-Storage-Class"]
-	if !ok || len(v) == 0 {
+	v := q.r.Header["X-Amz-Storage-Class"]
+	if len(v) == 0 || v[0] == "" {
 		return "", nil
 	}
 	switch c := storage.StorageClass(v[0]); {

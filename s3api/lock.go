@@ -104,13 +104,16 @@ func (q *request) retainUntil(t time.Time) (time.Time, error) {
 }
 
 // lockHeaders sets the headers of an object's lock.
-func (q *request) lockHeaders(a *metapb.Attributes) {
+func (q *request) lockHeaders(o *objects.Object) {
+	a := o.Attributes
 	if a.GetLockMode() != "" {
 		q.set("x-amz-object-lock-mode", a.LockMode)
 		q.set("x-amz-object-lock-retain-until-date", string(s3xml.AppendTime(nil, time.UnixMilli(a.LockUntilMs))))
 	}
 	if a.GetLegalHold() {
 		q.set("x-amz-object-lock-legal-hold", "ON")
+	} else if o.HoldChanged {
+		q.set("x-amz-object-lock-legal-hold", "OFF")
 	}
 }
 
@@ -232,7 +235,8 @@ func putObjectRetention(q *request) (*response, error) {
 	return q.ok(), nil
 }
 
-// getObjectLegalHold returns OFF even if a legal hold was never set, because this difference is not stored.
+// getObjectLegalHold returns OFF even if a legal hold was never set, where S3 returns 404. A version that was uploaded
+// with OFF is stored in the same way, and its client expects OFF.
 func getObjectLegalHold(q *request) (*response, error) {
 	o, err := q.locked()
 	if err != nil {

@@ -257,7 +257,7 @@ func TestMinIOAdvice(t *testing.T) {
 	for _, h := range []*harness{h, plain} {
 		for path, want := range map[string]string{
 			"admin/v3/heal/user": "cairn verify", "admin/v3/site-replication/add": "cairn replication mirror", "admin/v3/import-iam": "cairn import", "admin/v3/add-user": "cairn user add",
-			"kms/v1/key/status": "cairn keys", "admin/v4/new": "cairn help",
+			"kms/v1/key/status": "cairn keys", "admin/v3/new": "cairn help",
 		} {
 			if a := h.want(h.inRegion("", "PUT", "/minio/"+path, ""), 501, "NotImplemented"); !strings.Contains(a.element("Message"), want) {
 				t.Errorf("%s: %s", path, a.body)
@@ -273,4 +273,9 @@ func TestMinIOAdvice(t *testing.T) {
 	}
 	plain.bucket("minio")
 	plain.want(plain.do("PUT", "/minio/admin/v3/info", nil), 200, "")
+}
+
+func TestAdminVersion4IsToldToUseVersion3(t *testing.T) {
+	h := newHarness(t, asMinIO())
+	h.want(h.unsigned("GET", "/minio/admin/v4/list-users"), http.StatusUpgradeRequired, "")
 }

@@ -47,6 +47,11 @@ func (q *request) serveMinIO() (*response, error) {
 	if metricsPath(path) {
 		return nil, s3err.New(s3err.NoSuchKey, "This server is cairn. Its metrics have other names, and are at /metrics of the admin address (--admin-listen).")
 	}
+	if m != nil && strings.HasPrefix(path, "admin/v4/") { // clients repeat a call with v3 only after this status
+		answer, err := json.Marshal(minioapi.Error{Code: "XMinioAdminVersionMismatch", Message: "This server supports only version 3 of the admin API: use /minio/admin/v3/."})
+		q.resp.xml, q.resp.json, q.out.B = true, true, answer
+		return q.withStatus(http.StatusUpgradeRequired), err
+	}
 	var call *minioapi.Call
 	if m != nil && m.Admin != nil {
 		call = m.Admin.Find(q.r.Method, path)

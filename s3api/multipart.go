@@ -1,6 +1,7 @@
 package s3api
 
 import (
+	"errors"
 	"net/http"
 	"strconv"
 	"strings"
@@ -9,6 +10,7 @@ import (
 	"cairn/s3api/objects"
 	"cairn/s3api/s3err"
 	"cairn/s3api/s3xml"
+	"cairn/storage"
 	"cairn/storage/checksum"
 	"cairn/storage/errs"
 )
@@ -276,7 +278,7 @@ func completeUpload(q *request) (*response, error) {
 	}
 	out, err := q.h.backend.CompleteUpload(q.r.Context(), q.acct, in)
 	if err != nil {
-		return nil, err
+		return nil, describePart(err, in)
 	}
 	q.setWritten(out.VersionID)
 	q.setEncryption(out.Encryption)
@@ -292,10 +294,26 @@ func completeUpload(q *request) (*response, error) {
 	return q.ok(), nil
 }
 
+// describePart adds the elements that identify the part for which a completion was rejected.
+func describePart(err error, in *objects.CompleteInput) error {
+	var part *objects.CompleteError
+	if !errors.As(err, &part) {
+		return err
+	}
+	e := *s3err.From(err)
+	e.Fields = []s3err.Field{{Name: "UploadId", Value: clip(in.UploadID)}}
+	if e.Code == s3err.EntityTooSmall {
+		e.Fields = []s3err.Field{{Name: "ProposedSize", Value: itoa(part.Size)}, {Name: "MinSizeAllowed", Value: itoa(storage.PartBytesMin)}}
+	}
+	e.Fields = append(e.Fields, s3err.Field{Name: "PartNumber", Value: strconv.Itoa(part.Number)}, s3err.Field{Name: "ETag", Value: clip(part.ETag)})
+	return &e
+}
+
 // location returns the object's URL as this client reaches it.
 func (q *request) location() string {
 	scheme := "http://"
-	if q.r.TLS != nil {
+	// A proxy on this machine need not be configured for this, because only the sender of the header sees the result.
+	if q.r.TLS != nil || q.hdr("X-Forwarded-Proto") == "https" && q.fromLoopback() {
 		scheme = "https://"
 	}
 	path := string(q.key)

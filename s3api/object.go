@@ -120,6 +120,9 @@ func noPart(in *objects.GetInput, err error) error {
 }
 
 func headObject(q *request) (*response, error) {
+	if err := q.resolvePlus(""); err != nil {
+		return nil, err
+	}
 	in, err := q.getInput()
 	if err != nil {
 		return nil, err
@@ -139,6 +142,9 @@ func headObject(q *request) (*response, error) {
 }
 
 func getObject(q *request) (*response, error) {
+	if err := q.resolvePlus(""); err != nil {
+		return nil, err
+	}
 	in, err := q.getInput()
 	if err != nil {
 		return nil, err
@@ -206,7 +212,7 @@ func (q *request) objectHeaders(o *objects.Object, in *objects.GetInput) (int, e
 		q.set("x-amz-tagging-count", strconv.Itoa(n))
 	}
 	q.setEncryption(o.Attributes.GetEncryption())
-	q.lockHeaders(o.Attributes)
+	q.lockHeaders(o)
 	q.setRestore(o)
 	q.setArchiveStatus(o)
 	if o.Replication != metapb.ReplicationStatus_NOT_REPLICATED {

@@ -451,10 +451,6 @@ func (q *request) describe(err error) *s3err.Error {
 		add("Method", q.r.Method)
 	case s3err.PreconditionFailed:
 		add("Condition", q.failedCondition())
-	case s3err.InvalidPart, s3err.EntityTooSmall:
-		if part := (*errs.Error)(nil); errors.As(err, &part) && q.op.name == "CompleteMultipartUpload" {
-			add("PartNumber", part.Subject)
-		}
 	case s3err.InvalidObjectState:
 		var a *objects.ArchivedError
 		if errors.As(err, &a) {

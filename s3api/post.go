@@ -59,7 +59,7 @@ func postObject(q *request) (*response, error) {
 	if q.r.Header, err = formHeader(fields); err != nil {
 		return nil, err
 	}
-	for _, name := range [...]string{"User-Agent", "Referer"} { // policies can refer to them
+	for _, name := range [...]string{"User-Agent", "Referer", "X-Forwarded-Proto"} { // for policies, and for location
 		if v := header[name]; len(v) > 0 {
 			q.r.Header[name] = v
 		}

@@ -71,7 +71,11 @@ func signDocument(doc string, fields ...formField) []formField {
 }
 
 func signedV4(conditions string, fields ...formField) []formField {
-	const date, scope = "20261121", "20261121/us-east-1/s3/aws4_request"
+	return signedForScope("20261121/us-east-1/s3/aws4_request", conditions, fields...)
+}
+
+func signedForScope(scope, conditions string, fields ...formField) []formField {
+	date := scope[:8]
 	own := []formField{{"x-amz-algorithm", "AWS4-HMAC-SHA256"}, {"x-amz-credential", "ALICE/" + scope}, {"x-amz-date", date + "T090000Z"}}
 	for _, f := range own {
 		conditions += fmt.Sprintf(`,{%q:%q}`, f.name, f.value)
@@ -476,4 +480,11 @@ func TestPostObjectTooLong(t *testing.T) {
 	c := h.dial()
 	fmt.Fprintf(c, "POST /bucket HTTP/1.1\r\nHost: x\r\nContent-Type: multipart/form-data; boundary=x\r\nContent-Length: %d\r\n\r\n", int64(storage.PutBytesMax)+3*formBytesMax)
 	h.want(c.read(t, "POST"), 400, "EntityTooLarge")
+}
+
+func TestCredentialOfFormMayEndWithSlash(t *testing.T) {
+	h := newHarness(t)
+	h.bucket("bucket")
+	fields := signedForScope("20261121/us-east-1/s3/aws4_request/", plainConditions, plainFields(formField{"file", "x"})...)
+	h.want(h.post("/bucket", encodeForm("f", fields...)), 204, "")
 }

@@ -67,6 +67,9 @@ func (s *sites) serve(q *request) (*response, error) {
 	if err := q.joinAccount(); err != nil {
 		return nil, err
 	}
+	if q.r.Method == http.MethodOptions && q.hdr("Origin") != "" {
+		return preflight(q)
+	}
 	if q.r.Method != http.MethodGet && q.r.Method != http.MethodHead {
 		return nil, &s3err.Error{Code: s3err.MethodNotAllowed, Header: []s3err.Field{{Name: "Allow", Value: "GET, HEAD"}}}
 	}
@@ -105,11 +108,14 @@ func (q *request) visit(site *s3xml.Website) (*response, error) {
 	if to := website.Route(site, asked, 0); to != nil {
 		return q.redirectTo(to), nil
 	}
-	key, folder := q.key, q.key == "" || strings.HasSuffix(string(q.key), "/")
+	suffix, folder := storage.Key(""), q.key == "" || strings.HasSuffix(string(q.key), "/")
 	if folder {
-		key += storage.Key(*site.Index)
+		suffix = storage.Key(*site.Index)
 	}
-	resp, err := q.page(key, 0)
+	if err := q.resolvePlus(suffix); err != nil {
+		return nil, err
+	}
+	resp, err := q.page(q.key+suffix, 0)
 	if err == nil {
 		return resp, nil
 	}

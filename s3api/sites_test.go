@@ -210,3 +210,36 @@ func FuzzSites(f *testing.F) {
 		}
 	})
 }
+
+func TestWebsitesAnswerPreflightsOnlyByRules(t *testing.T) {
+	s := newSites(t)
+	s.bucket("bucket")
+	asMinIO("*")(&s.handler.cfg)
+	ask := func() answer {
+		return s.ask("OPTIONS", "bucket.web.test", "/a?b", "Origin", "https://app.example.com", "Access-Control-Request-Method", "GET")
+	}
+	s.want(ask(), 403, "")
+	s.want(s.do("PUT", "/bucket?cors", []byte(corsDoc)), 200, "")
+	s.want(ask(), 200, "")
+}
+
+func TestPlusInPublicLinksFindsSpacesAndPluses(t *testing.T) {
+	s := newSites(t)
+	s.make("", "bucket", "<IndexDocument><Suffix>i</Suffix></IndexDocument>", "a b", "a+b", "g++", "c +", "d e/i")
+	for path, key := range map[string]string{"/a+b": "a b", "/a%2Bb": "a+b", "/g++": "g++", "/c+%2B": "c +"} {
+		for _, a := range []answer{s.unsigned("GET", "/bucket"+path), s.ask("GET", "bucket.web.test", path)} {
+			if a.body != "<p>"+key {
+				t.Errorf("%s: got %q, want the object %q", a.Request.URL, a.body, key)
+			}
+		}
+		s.want(s.unsigned("HEAD", "/bucket"+path), 200, "")
+	}
+	s.want(s.ask("GET", "bucket.web.test", "/d+e/"), 200, "")
+
+	s.make(alice().ID, "private", "", "a b")
+	s.want(s.unsigned("GET", "/private/a+b"), 403, "AccessDenied")
+	s.want(s.do("GET", "/private/a+b", nil), 404, "NoSuchKey")
+	minio := &siteHarness{harness: newHarness(t, asMinIO())}
+	minio.make("", "bucket", "", "a b")
+	minio.want(minio.unsigned("GET", "/bucket/a+b"), 404, "NoSuchKey")
+}

@@ -18,7 +18,7 @@ func classAnswers() map[string][2]string {
 	return map[string][2]string{
 		"STANDARD": {"", ""}, "REDUCED_REDUNDANCY": {"", ""}, "STANDARD_IA": {"", "STANDARD_IA"}, "ONEZONE_IA": {"", "ONEZONE_IA"}, "GLACIER_IR": {"", "GLACIER_IR"},
 		"INTELLIGENT_TIERING": {"", "INTELLIGENT_TIERING"}, "GLACIER": {"", "GLACIER"}, "DEEP_ARCHIVE": {"", "DEEP_ARCHIVE"}, "OUTPOSTS": {"NotImplemented"}, "SNOW": {"NotImplemented"},
-		"EXPRESS_ONEZONE": {"NotImplemented"}, "FSX_OPENZFS": {"NotImplemented"}, "FSX_ONTAP": {"NotImplemented"}, "standard": {"InvalidStorageClass"}, "STANDARD-IA": {"InvalidStorageClass"}, "": {"InvalidStorageClass"},
+		"EXPRESS_ONEZONE": {"NotImplemented"}, "FSX_OPENZFS": {"NotImplemented"}, "FSX_ONTAP": {"NotImplemented"}, "standard": {"InvalidStorageClass"}, "STANDARD-IA": {"InvalidStorageClass"}, "": {"", ""},
 	}
 }
 

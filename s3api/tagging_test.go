@@ -76,7 +76,7 @@ func TestObjectTagging(t *testing.T) {
 		"eleven": {tagDoc(numberedTags(11)...), "InvalidTag"}, "long key": {tagDoc("k" + long), "InvalidTag"}, "long value": {tagDoc(long + "v"), "InvalidTag"}, "no key": {tagDoc("=v"), "InvalidTag"},
 		"twice": {tagDoc("a=1", "b=2", "a=3"), "InvalidTag"}, "system": {tagDoc("AWS:x=1"), "InvalidTag"}, "character": {tagDoc("a*=1"), "InvalidTag"}, "value character": {tagDoc("a=!"), "InvalidTag"},
 		"surrogates": {tagDoc(strings.Repeat("𝒳", 65) + "=1"), "InvalidTag"}, "control": {tagDoc("a&#10;=1"), "InvalidTag"},
-		"nothing": {nil, "MalformedXML"}, "no set": {[]byte("<Tagging/>"), "MalformedXML"}, "no value": {[]byte("<Tagging><TagSet><Tag><Key>a</Key></Tag></TagSet></Tagging>"), "MalformedXML"},
+		"nothing": {nil, "MalformedXML"}, "no set": {[]byte("<Tagging><Tag/></Tagging>"), "MalformedXML"}, "no value": {[]byte("<Tagging><TagSet><Tag><Key>a</Key></Tag></TagSet></Tagging>"), "MalformedXML"},
 	} {
 		if a := h.do("PUT", "/bucket/k?tagging", c.doc); a.StatusCode != 400 || a.code() != c.code {
 			t.Errorf("%s: %d %s", what, a.StatusCode, a.body)

@@ -96,7 +96,7 @@ func (q *request) describeMarker(e *s3err.Error, err error) {
 	if errors.As(err, &m) {
 		e.Header = append(e.Header, s3err.Field{Name: "x-amz-version-id", Value: m.VersionID})
 	}
-	if v, _ := q.param("versionId"); v == "" { // then the object counts as deleted
+	if v, _ := q.param("versionId"); v == "" && q.op.sub != "tagging" { // the object counts as deleted, but not for S3's tags
 		e.Code = s3err.NoSuchKey
 		return
 	}

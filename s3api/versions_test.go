@@ -130,7 +130,7 @@ func TestVersionsOfObjects(t *testing.T) {
 	if a := h.want(h.do("GET", "/bucket/k", nil), 200, ""); a.body != "new zero" || a.Header.Get("X-Amz-Version-Id") != "null" {
 		t.Error(a.body)
 	}
-	if a := h.want(h.do("PUT", "/bucket/copy", nil, "X-Amz-Copy-Source", "bucket/k"), 200, ""); a.Header.Get("X-Amz-Version-Id") != "" {
+	if a := h.want(h.do("PUT", "/bucket/copy", nil, "X-Amz-Copy-Source", "bucket/k"), 200, ""); a.Header.Get("X-Amz-Version-Id") != "null" {
 		t.Error(a.Header)
 	}
 	id := h.do("POST", "/bucket/multi?uploads", nil).element("UploadId")
@@ -177,8 +177,12 @@ func TestDeleteMarkers(t *testing.T) {
 			}
 			return c
 		}
-		a := h.want(h.do(r.method, "/bucket/k?"+r.sub, body, headers...), 404, code("NoSuchKey"))
-		if a.Header.Get("X-Amz-Delete-Marker") != "true" || a.Header.Get("X-Amz-Version-Id") != marker || a.Header.Get("Last-Modified") != "" {
+		status, name := 404, "NoSuchKey"
+		if r.sub == "tagging" {
+			status, name = 405, "MethodNotAllowed"
+		}
+		a := h.want(h.do(r.method, "/bucket/k?"+r.sub, body, headers...), status, code(name))
+		if a.Header.Get("X-Amz-Delete-Marker") != "true" || a.Header.Get("X-Amz-Version-Id") != marker || (a.Header.Get("Last-Modified") == "") != (status == 404) {
 			t.Errorf("%v: %v", r, a.Header)
 		}
 		a = h.want(h.do(r.method, "/bucket/k?"+strings.TrimPrefix(r.sub+"&", "&")+"versionId="+marker, body, headers...), 405, code("MethodNotAllowed"))

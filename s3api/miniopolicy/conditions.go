@@ -60,7 +60,7 @@ func (t *translator) meanings(operator, key string) (list []meaning, caveat stri
 		}
 		return []meaning{{key: strings.Replace(key, "userid", "username", 1)}}, ""
 	case "aws:SourceIp":
-		return []meaning{{key: key}}, "aws:SourceIp is the address of the connection in cairn, not X-Forwarded-For: check it if clients use a proxy"
+		return []meaning{{key: key}}, "aws:SourceIp is the address of the connection in cairn, not X-Forwarded-For: set --trusted-proxies if clients use a proxy"
 	case "aws:SecureTransport", "aws:CurrentTime", "aws:EpochTime", "s3:signatureAge":
 		return []meaning{{key: key}}, ""
 	case "aws:UserAgent", "aws:Referer":

@@ -264,7 +264,7 @@ func objectFromRow(b *Bucket, key storage.Key, row *metapb.ObjectRow, versioned 
 	o := &Object{
 		Key: key, Size: int64(row.Size), ETag: row.Etag, DeleteMarker: row.DeleteMarker, Modified: msTime(row.ModifiedMs),
 		Attributes: row.Attributes, Checksums: row.Checksums, Owner: b.ownerOf(row.Owner), Parts: int(row.GetData().GetParts()),
-		Restore: row.Restore, Tiering: row.Tiering, Replication: row.GetSync().GetStatus(),
+		Restore: row.Restore, Tiering: row.Tiering, Replication: row.GetSync().GetStatus(), HoldChanged: row.GetSync().GetHoldAt() != 0,
 	}
 	if b.aclsCount() {
 		o.ACL = row.GetAttributes().GetAcl()

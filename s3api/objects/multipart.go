@@ -276,13 +276,24 @@ func (s *Store) CompleteUpload(ctx context.Context, acct Account, in *CompleteIn
 	return out, err
 }
 
+// CompleteError names the part that CompleteUpload rejects. It wraps an error of kind InvalidPart or EntityTooSmall.
+type CompleteError struct {
+	CompletePart
+	Size int64 // bytes of the stored part; only for EntityTooSmall
+	Err  error
+}
+
+func (e *CompleteError) Error() string { return e.Err.Error() }
+func (e *CompleteError) Unwrap() error { return e.Err }
+
+func invalidPart(p CompletePart, format string, args ...any) error {
+	return &CompleteError{CompletePart: p, Err: errs.Newf(errs.InvalidPart, "complete", strconv.Itoa(p.Number), format, args...)}
+}
+
 func checkOrder(parts []CompletePart) error {
-	if len(parts) == 0 {
-		return errs.New(errs.InvalidRequest, "complete", "", "at least one part must be named")
-	}
 	for i, p := range parts {
 		if p.Number < 1 || p.Number > storage.PartNumberMax {
-			return errs.Newf(errs.InvalidPart, "complete", strconv.Itoa(p.Number), "part numbers are 1 to %d", storage.PartNumberMax)
+			return invalidPart(p, "part numbers are 1 to %d", storage.PartNumberMax)
 		}
 		if i > 0 && parts[i-1].Number >= p.Number {
 			return errs.New(errs.InvalidPartOrder, "complete", "", "")
@@ -326,6 +337,9 @@ func partsDigest(parts []CompletePart) []byte {
 
 // joinParts compares the named parts with the stored ones and sets the object's parts, ETag and checksum.
 func joinParts(op *metapb.CompleteUploadOp, up *metapb.UploadRow, rows []*metapb.PartRow, in *CompleteInput) error {
+	if len(in.Parts) == 0 {
+		return errs.New(errs.InvalidRequest, "complete", "", "You must specify at least one part")
+	}
 	sum := md5.New()
 	joiner, err := newJoiner(up)
 	if err != nil {
@@ -338,14 +352,14 @@ func joinParts(op *metapb.CompleteUploadOp, up *metapb.UploadRow, rows []*metapb
 	for i, want := range in.Parts {
 		n, ok := slices.BinarySearchFunc(rows, want.Number, func(r *metapb.PartRow, n int) int { return int(r.Number) - n })
 		if !ok || rows[n].Etag != want.ETag {
-			return errs.Newf(errs.InvalidPart, "complete", strconv.Itoa(want.Number), "part %d is missing or its ETag is another", want.Number)
+			return invalidPart(want, "part %d is missing or its ETag is another", want.Number)
 		}
 		row := rows[n]
 		if err := joiner.checkPart(&want, row); err != nil {
 			return err
 		}
 		if i < len(in.Parts)-1 && row.Size < storage.PartBytesMin {
-			return errs.Newf(errs.EntityTooSmall, "complete", strconv.Itoa(want.Number), "part %d has %d bytes; all but the last need %d", want.Number, row.Size, storage.PartBytesMin)
+			return &CompleteError{want, int64(row.Size), errs.Newf(errs.EntityTooSmall, "complete", strconv.Itoa(want.Number), "part %d has %d bytes; all but the last need %d", want.Number, row.Size, storage.PartBytesMin)}
 		}
 		raw, err := hex.DecodeString(row.Etag)
 		if err != nil {
@@ -406,7 +420,7 @@ func (j *partJoiner) checkPart(want *CompletePart, row *metapb.PartRow) error {
 		case have == nil && j.declared:
 			return errs.Newf(errs.BadDigest, "complete", "", "The %s you specified for part %d did not match what we received.", strings.ToLower(checksum.Name(c.Algorithm)), want.Number)
 		case !bytes.Equal(have, c.Value):
-			return errs.Newf(errs.InvalidPart, "complete", strconv.Itoa(want.Number), "the checksum of part %d is another", want.Number)
+			return invalidPart(*want, "the checksum of part %d is another", want.Number)
 		}
 	}
 	if j.declared && j.kind == "COMPOSITE" && len(want.Checksums) == 0 {

@@ -333,6 +333,7 @@ type Object struct {
 	Tiering      *metapb.Tiering          // of INTELLIGENT_TIERING, may be nil; read-only. Not in listings
 	Lifecycle    *metapb.LifecycleConfig  // the bucket's rules, if GetObject or HeadObject returned the current version; read-only
 	Replication  metapb.ReplicationStatus // not in listings
+	HoldChanged  bool                     // the legal hold was set or removed after the upload
 	// PartChecksums contains the checksums of the requested part, read-only, with the algorithm of Checksums.
 	PartChecksums []*metapb.Checksum
 	Offset        int64 // first requested byte

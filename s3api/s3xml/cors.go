@@ -63,7 +63,7 @@ func parseCORSRule(r *Reader) (rule CORSRule, err error) {
 			return nil
 		case "MaxAgeSeconds":
 			n, err := strconv.ParseInt(s, 10, 32)
-			if err != nil || n < 0 {
+			if err != nil {
 				return r.fail("MaxAgeSeconds is %q", s)
 			}
 			age := int32(n)
@@ -71,7 +71,7 @@ func parseCORSRule(r *Reader) (rule CORSRule, err error) {
 			return nil
 		}
 		for i, known := range corsNames {
-			if name == known && s != "" {
+			if name == known && (s != "" || name == "AllowedOrigin") {
 				*lists[i] = append(*lists[i], s)
 				return nil
 			}

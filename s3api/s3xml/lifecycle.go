@@ -300,19 +300,16 @@ func number(r *Reader, name string, limit int64) (*int64, error) {
 	return &n, nil
 }
 
-// parseDate reads an ISO 8601 date, with or without the time of day.
+// parseDate reads an ISO 8601 date, with or without the time of day. Without a time zone, it is in UTC, as at S3.
 func parseDate(r *Reader) (*time.Time, error) {
 	s, err := word(r)
 	if err != nil {
 		return nil, err
 	}
-	t, err := time.Parse(time.RFC3339, s)
-	if err != nil {
-		t, err = time.Parse(time.DateOnly, s)
+	for _, layout := range [...]string{time.RFC3339, "2006-01-02T15:04:05Z0700", "2006-01-02T15:04:05", time.DateOnly} {
+		if t, err := time.Parse(layout, s); err == nil {
+			return new(t.UTC()), nil
+		}
 	}
-	if err != nil {
-		return nil, r.fail("the date is %q", s)
-	}
-	t = t.UTC()
-	return &t, nil
+	return nil, r.fail("the date is %q, want a date like 2030-12-31T00:00:00Z", s)
 }

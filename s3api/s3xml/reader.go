@@ -63,10 +63,24 @@ func (r *Reader) Root(name string) error {
 	if err != nil {
 		return err
 	}
-	if got != name {
+	if got != name && got != modelName(name) {
 		return r.fail("root element %q, want %q", got, name)
 	}
 	return nil
+}
+
+// modelName returns the name that a root element's type has in S3's model. Some SDKs, such as early releases of version
+// 3 for JavaScript, send that name.
+func modelName(root string) string {
+	switch root {
+	case "CompleteMultipartUpload":
+		return "CompletedMultipartUpload"
+	case "LifecycleConfiguration":
+		return "BucketLifecycleConfiguration"
+	case "LegalHold", "Retention":
+		return "ObjectLock" + root
+	}
+	return root
 }
 
 // Child enters the next child of the innermost open element, or leaves that

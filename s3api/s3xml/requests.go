@@ -176,9 +176,6 @@ func ParseComplete(b []byte) ([]CompletePart, error) {
 		}
 		parts = append(parts, p)
 	}
-	if len(parts) == 0 {
-		return nil, r.fail("no parts")
-	}
 	return parts, r.End()
 }
 
@@ -195,8 +192,10 @@ func parsePart(r *Reader) (p CompletePart, err error) {
 		case name == "ETag":
 			p.ETag = strings.TrimSpace(text)
 		case strings.HasPrefix(name, "Checksum"):
-			p.Checksums = append(p.Checksums, PartChecksum{name[len("Checksum"):], strings.TrimSpace(text)})
-		case name == "Size": // some SDKs repeat the size from ListParts
+			if sum := strings.TrimSpace(text); sum != "" { // some SDKs write an element for every algorithm
+				p.Checksums = append(p.Checksums, PartChecksum{name[len("Checksum"):], sum})
+			}
+		case name == "Size", name == "LastModified": // some SDKs repeat the part from ListParts
 		default:
 			return r.fail("unknown element %q", name)
 		}

@@ -118,7 +118,7 @@ func TestParseComplete(t *testing.T) {
 		t.Errorf("%v %v", parts, err)
 	}
 	for _, bad := range []string{
-		"", "<CompleteMultipartUpload/>", "<CompleteMultipartUpload><Part><ETag>a</ETag></Part></CompleteMultipartUpload>",
+		"", "<CompleteMultipartUpload><Part><ETag>a</ETag></Part></CompleteMultipartUpload>",
 		"<CompleteMultipartUpload><Part><ETag>a</ETag><PartNumber>x</PartNumber></Part></CompleteMultipartUpload>",
 		"<CompleteMultipartUpload><Part><PartNumber>1</PartNumber></Part></CompleteMultipartUpload>",
 		"<CompleteMultipartUpload><Parts/></CompleteMultipartUpload>",

@@ -69,12 +69,12 @@ func ParseVersioning(b []byte) (v Versioning, err error) {
 		if err != nil {
 			return err
 		}
-		switch {
+		switch mfa := name == "MfaDelete" || name == "MFADelete"; { // the second is its name in S3's model
 		case name == "Status" && (s == "Enabled" || s == "Suspended"):
 			v.Status = s
-		case name == "MfaDelete" && s == "Enabled":
+		case mfa && s == "Enabled":
 			return &Unsupported{name}
-		case name == "MfaDelete" && s == "Disabled":
+		case mfa && s == "Disabled":
 		default:
 			return r.fail("%s is %q", name, s)
 		}
@@ -89,18 +89,13 @@ type Tag struct{ Key, Value string }
 // ParseTagging reads the Tagging of an object or bucket. It returns the tags in the order sent, and does not check
 // whether they are valid. Errors: *SyntaxError.
 func ParseTagging(b []byte) (tags []Tag, err error) {
-	has := false
 	err = document(b, "Tagging", func(r *Reader, name string) error {
 		if name != "TagSet" {
 			return r.fail("unknown element %q", name)
 		}
-		has = true
 		tags, err = parseTags(r)
 		return err
 	})
-	if err == nil && !has {
-		err = &SyntaxError{len(b), "no TagSet"}
-	}
 	return tags, err
 }
 

@@ -5,6 +5,7 @@ import (
 	"crypto/sha1"
 	"crypto/subtle"
 	"encoding/base64"
+	"strings"
 )
 
 // Policy contains the claims in the fields of an HTML form (POST Object) about the policy document in the same form:
@@ -72,7 +73,8 @@ func (p *Policy) parseV4(field func(name string) string) *Error {
 		return badField("x-amz-algorithm", v, "x-amz-algorithm only supports \"AWS4-HMAC-SHA256\"")
 	}
 	a := &Auth{Signature: field("x-amz-signature"), Timestamp: field("x-amz-date")}
-	if problem := a.credential(field("x-amz-credential")); problem != "" {
+	credential := strings.TrimSuffix(field("x-amz-credential"), "/") // forms of the .NET SDK 4 have this slash
+	if problem := a.credential(credential); problem != "" {
 		return badField("x-amz-credential", field("x-amz-credential"), "Error parsing the x-amz-credential field; "+problem)
 	}
 	var ok bool

@@ -230,6 +230,7 @@ type variant struct {
 	latin1   bool // header bytes that are not UTF-8 were signed after a conversion from Latin-1 to UTF-8
 	noLength bool // a request without a body and without a length was signed with an empty length header
 	anyBody  bool // the URL was created for any body, and the client that uses it sends the hash of its body
+	hopByHop bool // a proxy has removed Expect or Transfer-Encoding, each of which can have only one value
 }
 
 func variants(r *Request, a *Auth) []variant {
@@ -250,6 +251,9 @@ func variants(r *Request, a *Auth) []variant {
 	}
 	if _, told := r.Header["X-Amz-Content-Sha256"]; told && a.Presigned && !listed(a.SignedHeaders, "x-amz-content-sha256") {
 		vs = append(vs, variant{anyBody: true})
+	}
+	if listed(a.SignedHeaders, "expect") || listed(a.SignedHeaders, "transfer-encoding") {
+		vs = append(vs, variant{hopByHop: true})
 	}
 	for _, values := range r.Header {
 		for _, v := range values {
@@ -448,10 +452,13 @@ func appendHeaders(b []byte, r *Request, list string, alt variant) []byte {
 				b = strconv.AppendInt(b, r.ContentLength, 10)
 			}
 		case "transfer-encoding": // net/http always removes this one
-			if r.ContentLength < 0 {
+			if r.ContentLength < 0 || alt.hopByHop {
 				b = append(b, "chunked"...)
 			}
 		default:
+			if alt.hopByHop && name == "expect" && r.Header["Expect"] == nil {
+				b = append(b, "100-continue"...)
+			}
 			for i, v := range r.Header[string(canonicalName(canon[:0], name))] {
 				if i > 0 {
 					b = append(b, ',')

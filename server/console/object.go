@@ -61,7 +61,9 @@ var contentHeaders = [...]string{"Content-Type", "Cache-Control", "Content-Dispo
 
 // repeated are the other headers of an object that a copy must repeat.
 var repeated = [...]string{"X-Amz-Storage-Class", "X-Amz-Server-Side-Encryption", "X-Amz-Server-Side-Encryption-Aws-Kms-Key-Id", "X-Amz-Server-Side-Encryption-Bucket-Key-Enabled",
-	"X-Amz-Server-Side-Encryption-Context", "X-Amz-Object-Lock-Mode", retainUntil, "X-Amz-Object-Lock-Legal-Hold"}
+	"X-Amz-Server-Side-Encryption-Context", "X-Amz-Object-Lock-Mode", retainUntil, legalHold}
+
+const legalHold = "X-Amz-Object-Lock-Legal-Hold"
 
 // session sends the requests of one user that belong to one request of a page.
 type session struct {
@@ -128,6 +130,9 @@ func attributes(head http.Header) http.Header {
 		if v := head.Get(name); v != "" {
 			h.Set(name, v)
 		}
+	}
+	if h.Get(legalHold) == "OFF" { // it changes nothing, but would need a permission
+		h.Del(legalHold)
 	}
 	for name, values := range head {
 		if strings.HasPrefix(name, metaPrefix) {
