@@ -28,6 +28,7 @@ import (
 	"cairn/server/config"
 	"cairn/server/conns"
 	"cairn/server/core"
+	"cairn/server/forwarded"
 	"cairn/server/metrics"
 	"cairn/server/status"
 	"cairn/server/tlsreload"
@@ -132,7 +133,7 @@ func (s *Server) Run(ctx context.Context) (err error) {
 	adminConns := conns.Limit(adminListener, s.files.Admin, "admin", s.env.Logger)
 	face := &admin.Face{}
 	s.env.Waiting = face.Waiting
-	adminServer := &http.Server{Handler: face, ReadHeaderTimeout: 10 * time.Second, IdleTimeout: 2 * time.Minute, ConnState: watch(adminConns),
+	adminServer := &http.Server{Handler: forwarded.Handler(s.cfg.ProxyNetworks(), face), ReadHeaderTimeout: 10 * time.Second, IdleTimeout: 2 * time.Minute, ConnState: watch(adminConns),
 		ErrorLog: slog.NewLogLogger(s.env.Logger.Handler(), slog.LevelDebug)}
 	defer adminServer.Close()
 	failed := make(chan error, 4) // one for each server
@@ -274,7 +275,7 @@ func (s *Server) serve(ctx context.Context, at listeners, adminAddr net.Addr, fa
 // transfers, so s3api ends stalled ones itself. For HTTP/2, s3api handles the streams, and this function the
 // connection.
 func (s *Server) clientServer(h http.Handler, l *conns.Listener) *http.Server {
-	return &http.Server{Handler: h, ReadHeaderTimeout: 30 * time.Second, IdleTimeout: 2 * time.Minute,
+	return &http.Server{Handler: forwarded.Handler(s.cfg.ProxyNetworks(), h), ReadHeaderTimeout: 30 * time.Second, IdleTimeout: 2 * time.Minute,
 		HTTP2:     &http.HTTP2Config{WriteByteTimeout: s3api.DefaultIdleTimeout},
 		ConnState: watch(l), ConnContext: s3api.ConnContext, MaxHeaderBytes: 64 << 10, ErrorLog: slog.NewLogLogger(s.env.Logger.Handler(), slog.LevelDebug)}
 }

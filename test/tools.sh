@@ -55,6 +55,7 @@ works() { # TOOL
   nginx) any -v -- nginx /usr/sbin/nginx ;;
   chromium) chromium --version ;;
   caddy) caddy version ;;
+  haproxy) any -v -- haproxy /usr/sbin/haproxy ;;
   redis-server) redis-server --version ;;
   mmdebstrap) mmdebstrap --version ;;
   mosquitto) found /usr/sbin/mosquitto ;;
@@ -92,10 +93,10 @@ install() { apt install -y --no-install-recommends "$@"; }
 
 case ${1:-all} in
 compiler) tools=(gcc) ;;
-clients) tools=(git curl rclone s3cmd restic aws aws1 aws2 boto3 nginx caddy chromium promtool) ;;
+clients) tools=(git curl rclone s3cmd restic aws aws1 aws2 boto3 nginx caddy haproxy chromium promtool) ;;
 brokers) tools=(rabbitmq-server postgresql redis-server mosquitto exim4) ;;
 install) tools=(git mmdebstrap rpm promtool) ;;
-all) tools=(gcc git curl rclone s3cmd restic aws aws1 aws2 boto3 nginx caddy chromium rabbitmq-server postgresql redis-server mosquitto exim4 mmdebstrap rpm promtool) ;;
+all) tools=(gcc git curl rclone s3cmd restic aws aws1 aws2 boto3 nginx caddy haproxy chromium rabbitmq-server postgresql redis-server mosquitto exim4 mmdebstrap rpm promtool) ;;
 *)
   echo "usage: test/tools.sh [compiler|clients|brokers|install]" >&2
   exit 2

@@ -122,14 +122,14 @@ func appendTail(b []byte, c *s3api.Call, version string) []byte {
 		signature = "SigV2"
 	}
 	b = word(b, signature)
-	if c.TLS == nil {
+	if !hasDetails(c.TLS) {
 		b = append(b, "- "...)
 	} else {
 		b = word(b, tls.CipherSuiteName(c.TLS.CipherSuite))
 	}
 	b = word(b, auth)
 	b = word(b, c.Host)
-	if c.TLS == nil {
+	if !hasDetails(c.TLS) {
 		b = append(b, "- "...)
 	} else {
 		b = word(b, tlsVersion(c.TLS.Version))

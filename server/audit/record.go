@@ -131,7 +131,7 @@ func (r *records) one(b []byte, c *s3api.Call, now time.Time, i int) []byte {
 	} else {
 		b = append(b, `","eventCategory":"Management"`...)
 	}
-	if c.TLS != nil {
+	if hasDetails(c.TLS) {
 		b = append(append(b, `,"tlsDetails":{"tlsVersion":"`...), tlsVersion(c.TLS.Version)...)
 		b = append(append(b, `","cipherSuite":"`...), tls.CipherSuiteName(c.TLS.CipherSuite)...)
 		b = append(text(b, `","clientProvidedHostHeader":`, c.Host), '}')
@@ -328,3 +328,6 @@ func tlsVersion(v uint16) string {
 func text(b []byte, before, s string) []byte { return quote(append(b, before...), s, textMax) }
 
 func quote(b []byte, s string, max int) []byte { return append(escape(append(b, '"'), s, max), '"') }
+
+// hasDetails reports whether the version and the cipher of a connection are known. They are not if a proxy handled TLS.
+func hasDetails(state *tls.ConnectionState) bool { return state != nil && state.Version != 0 }

@@ -74,6 +74,8 @@ type Config struct {
 	TLSCert              string `name:"tls-cert" env:"CAIRN_TLS_CERT" placeholder:"FILE" group:"s3" help:"Certificate chain for S3 (PEM). Reloaded when the file changes."`
 	TLSKey               string `name:"tls-key" env:"CAIRN_TLS_KEY" placeholder:"FILE" group:"s3" help:"Private key of the certificate (PEM)."`
 
+	TrustedProxies []string `name:"trusted-proxies" env:"CAIRN_TRUSTED_PROXIES" placeholder:"ADDRESS,..." group:"s3" help:"IP addresses or networks of reverse proxies. For their requests, X-Forwarded-For and X-Forwarded-Proto give the client's address and protocol to policies, limits and logs. The proxies must set both headers."`
+
 	// Compatibility with other stores: see compat.go.
 	Compat           string   `name:"compat" env:"CAIRN_COMPAT" placeholder:"minio" group:"s3" help:"Serve programs that were written for MinIO: its health checks and extensions, any region, CORS without rules, and mc's commands for users and policies. Use the same value on every node."`
 	CompatOrigins    []string `name:"compat-cors-origins" env:"CAIRN_COMPAT_CORS_ORIGINS" placeholder:"ORIGIN,..." group:"s3" help:"With --compat minio: the web origins that may use buckets without CORS rules, each with at most one *. The default is all origins; off allows none."`
@@ -267,7 +269,7 @@ func (c *Config) trim() {
 	} {
 		*text = strings.TrimSpace(*text)
 	}
-	c.Join, c.Domains = Entries(c.Join), Entries(c.Domains)
+	c.Join, c.Domains, c.TrustedProxies = Entries(c.Join), Entries(c.Domains), Entries(c.TrustedProxies)
 	c.trimCompat()
 	c.Drives = slices.DeleteFunc(c.Drives, func(d DriveSpec) bool { return d == DriveSpec{} })
 	c.ConsoleLogins = slices.DeleteFunc(c.ConsoleLogins, func(l LoginSpec) bool { return l == LoginSpec{} })
@@ -318,6 +320,7 @@ func (c *Config) Validate() error {
 	c.checkDrives(bad)
 	c.checkS3(bad)
 	c.checkCompat(bad)
+	c.checkProxies(bad)
 	c.checkWebsites(bad)
 	c.checkKeys(bad)
 	if _, err := c.SealKeys(); err != nil {

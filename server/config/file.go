@@ -248,7 +248,7 @@ func (f *FileFlag) set(key string, pair *ast.MappingValueNode) error {
 		accounts, err := accountNodes(pair.Value, before)
 		f.accs = accounts
 		return err
-	case "domains", "join", "compat-cors-origins":
+	case "domains", "join", "compat-cors-origins", "trusted-proxies":
 		var list []string
 		if _, ok := pair.Value.(*ast.SequenceNode); !ok {
 			list = make([]string, 1)

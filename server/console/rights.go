@@ -57,7 +57,7 @@ const (
 )
 
 func (c *console) caller(r *http.Request, p *Person) Caller {
-	return Caller{p, r.RemoteAddr, byTLS(r)}
+	return Caller{p, r.RemoteAddr, r.TLS != nil}
 }
 
 func (c *console) allowed(w http.ResponseWriter, r *http.Request, p *Person) {

@@ -64,7 +64,8 @@ func (c *console) keepTicket(w http.ResponseWriter, r *http.Request, t Ticket, u
 	c.keep(w, r, strings.Join([]string{t.AccessKey, strconv.FormatInt(t.Until, 10), t.Token}, "."), int(until.Sub(c.cfg.Now())/time.Second))
 }
 
-// byTLS reports whether the browser uses TLS, to this server or to a proxy in front of it.
+// byTLS reports whether the browser uses TLS, to this server or to a proxy in front of it. Any client can send
+// the header, so the result may restrict a cookie, but must not grant access.
 func byTLS(r *http.Request) bool { return r.TLS != nil || r.Header.Get("X-Forwarded-Proto") == "https" }
 
 // keep sets the cookie; a negative age removes it.

@@ -60,12 +60,12 @@ func TestAWSCLI(t *testing.T) {
 	for major, cli := range awsCLIs(t) {
 		t.Run("version "+major, func(t *testing.T) {
 			t.Parallel() // they mostly start Python
-			copiesFiles(t, p, cli, cert, client, "s3://version-"+major)
+			copiesFiles(t, p.endpoint, cli, cert, client, "s3://version-"+major)
 		})
 	}
 }
 
-func copiesFiles(t *testing.T, p *process, cli, cert string, client *http.Client, bucket string) {
+func copiesFiles(t *testing.T, p endpoint, cli, cert string, client *http.Client, bucket string) {
 	dir := t.TempDir()
 	tree := filepath.Join(dir, "tree")
 	writeTree(t, tree)

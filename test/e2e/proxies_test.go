@@ -4,7 +4,6 @@ package e2e
 
 import (
 	"bytes"
-	"context"
 	"crypto/ecdsa"
 	"crypto/elliptic"
 	"crypto/rand"
@@ -23,10 +22,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/aws/aws-sdk-go-v2/aws"
-	"github.com/aws/aws-sdk-go-v2/credentials"
-	"github.com/aws/aws-sdk-go-v2/feature/s3/transfermanager"
-	"github.com/aws/aws-sdk-go-v2/service/s3"
+	"cairn/test/tier"
 )
 
 // documented is a page's only code block of the language.
@@ -87,87 +83,92 @@ func replaced(t *testing.T, text string, pairs ...string) string {
 	return text
 }
 
-// TestProxies runs nginx and Caddy with what docs/configuration.md says, and sends them what proxies like to change:
-// odd paths, headers with underscores, large bodies, chunked signatures.
-func TestProxies(t *testing.T) {
-	e := anyServer(t)
+// proxyCommand writes the manual's configuration of a proxy into dir, and returns the command that runs it.
+func proxyCommand(t *testing.T, name, dir, addr, backend, cert, key string) []string {
+	t.Helper()
+	write := func(file, text string) string {
+		path := filepath.Join(dir, file)
+		if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		return path
+	}
+	site := replaced(t, documented(t, "configuration.md", name), "127.0.0.1:9000", backend)
+	switch name {
+	case "nginx":
+		text := "daemon off;\nmaster_process off;\npid " + dir + "/pid;\nerror_log stderr;\nevents {}\nhttp {\naccess_log off;\n"
+		for _, kind := range []string{"client_body", "proxy", "fastcgi", "uwsgi", "scgi"} {
+			text += kind + "_temp_path " + dir + "/" + kind + ";\n"
+		}
+		text += replaced(t, site, "listen 443 ssl", "listen "+addr+" ssl", "/etc/ssl/s3.crt", cert, "/etc/ssl/s3.key", key) + "}\n"
+		return []string{tool(t, name, []string{"-v"}, name, "/usr/sbin/nginx"), "-c", write("nginx.conf", text), "-p", dir, "-e", "stderr"}
+	case "caddy":
+		text := "{\n    admin off\n    auto_https off\n}\n" + replaced(t, site, "s3.example.com {", "https://"+addr+" {\n    bind 127.0.0.1\n    tls "+cert+" "+key)
+		return []string{tool(t, name, []string{"version"}, name), "run", "--config", write("Caddyfile", text), "--adapter", "caddyfile"}
+	}
+	text := replaced(t, site, ":443", addr, "/etc/ssl/s3.pem", write("s3.pem", command(t, nil, dir, "cat", cert, key)))
+	return []string{tool(t, name, []string{"-v"}, name, "/usr/sbin/haproxy"), "-db", "-n", "200", "-f", write("haproxy.cfg", text)}
+}
+
+// startProxy runs a proxy until the test ends, and returns its address.
+func startProxy(t *testing.T, name, backend, cert, key string) string {
+	t.Helper()
+	dir, addr := t.TempDir(), freePorts(t, 1)[0]
+	args := proxyCommand(t, name, dir, addr, backend, cert, key)
+	var log bytes.Buffer
+	cmd := exec.CommandContext(t.Context(), args[0], args[1:]...)
+	cmd.Dir, cmd.Env = dir, append(os.Environ(), "HOME="+dir)
+	cmd.Stdout, cmd.Stderr = &log, &log
+	if err := cmd.Start(); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() {
+		_ = cmd.Wait() // it was killed
+		if t.Failed() {
+			t.Logf("%.5000s", log.Bytes())
+		}
+	})
+	waitPort(t, addr)
+	return addr
+}
+
+// eachProxy runs a test against cairn's own TLS, as the proxy "direct", and through each proxy of the manual.
+func eachProxy(t *testing.T, test func(t *testing.T, proxy string, e endpoint, cert string, pool *x509.CertPool)) {
 	cert, key, pool := selfSigned(t, t.TempDir())
-	for name, configure := range map[string]func(dir, addr string) []string{
-		"nginx": func(dir, addr string) []string {
-			site := replaced(t, documented(t, "configuration.md", "nginx"), "listen 443 ssl", "listen "+addr+" ssl", "127.0.0.1:9000", e.host, "/etc/ssl/s3.crt", cert, "/etc/ssl/s3.key", key)
-			file := filepath.Join(dir, "nginx.conf")
-			text := "daemon off;\nmaster_process off;\npid " + dir + "/pid;\nerror_log stderr;\nevents {}\nhttp {\naccess_log off;\n"
-			for _, kind := range []string{"client_body", "proxy", "fastcgi", "uwsgi", "scgi"} {
-				text += kind + "_temp_path " + dir + "/" + kind + ";\n"
-			}
-			if err := os.WriteFile(file, []byte(text+site+"}\n"), 0o600); err != nil {
-				t.Fatal(err)
-			}
-			return []string{tool(t, "nginx", []string{"-v"}, "nginx", "/usr/sbin/nginx"), "-c", file, "-p", dir, "-e", "stderr"}
-		},
-		"Caddy": func(dir, addr string) []string {
-			site := replaced(t, documented(t, "configuration.md", "caddy"), "s3.example.com {", "https://"+addr+" {\n    tls "+cert+" "+key, "127.0.0.1:9000", e.host)
-			file := filepath.Join(dir, "Caddyfile")
-			if err := os.WriteFile(file, []byte("{\n    admin off\n    auto_https off\n}\n"+site), 0o600); err != nil {
-				t.Fatal(err)
-			}
-			return []string{tool(t, "caddy", []string{"version"}, "caddy"), "run", "--config", file, "--adapter", "caddyfile"}
-		},
-	} {
+	t.Run("direct", func(t *testing.T) {
+		test(t, "direct", start(t, "--tls-cert", cert, "--tls-key", key).endpoint, cert, pool)
+	})
+	p := start(t, "--trusted-proxies", "127.0.0.1")
+	for _, name := range []string{"nginx", "caddy", "haproxy"} {
 		t.Run(name, func(t *testing.T) {
-			dir, addr := t.TempDir(), freePorts(t, 1)[0]
-			args := configure(dir, addr)
-			ctx, cancel := context.WithCancel(context.Background())
-			var log bytes.Buffer
-			cmd := exec.CommandContext(ctx, args[0], args[1:]...)
-			cmd.Dir, cmd.Env = dir, append(os.Environ(), "HOME="+dir)
-			cmd.Stdout, cmd.Stderr = &log, &log
-			if err := cmd.Start(); err != nil {
-				t.Fatal(err)
-			}
-			defer func() {
-				cancel()
-				cmd.Wait()
-				if t.Failed() {
-					t.Logf("%s", log.Bytes())
-				}
-			}()
-			waitPort(t, addr)
-			throughProxy(t, addr, e, httpsClient(pool))
+			test(t, name, endpoint{startProxy(t, name, p.host, cert, key), p.access, p.secret}, cert, pool)
 		})
 	}
 }
 
-func throughProxy(t *testing.T, addr string, e endpoint, client *http.Client) {
-	c := s3.NewFromConfig(aws.Config{Region: region, Credentials: credentials.NewStaticCredentialsProvider(e.access, e.secret, ""), HTTPClient: client},
-		func(o *s3.Options) { o.BaseEndpoint, o.UsePathStyle = aws.String("https://"+addr), true })
-	bucket := newBucket(t, e)
-	for i, key := range []string{"plain", "a//b", "/leading", "trailing/", "a/./b", "a/../b", "..", "a%2Fb", "50%", "a+b c", "ü/日本", "q?x=1&y", "back\\slash", "semi;colon", "#"} {
-		body := noiseBytes(uint64(i), int64(1000*i))
-		if _, err := c.PutObject(t.Context(), &s3.PutObjectInput{Bucket: &bucket, Key: &key, Body: bytes.NewReader(body), Metadata: map[string]string{"a_b": "c"}}); err != nil {
-			t.Errorf("put %q: %v", key, err)
-			continue
-		}
-		wantObject(t, c, bucket, key, body)
-	}
-	if keys, _ := listKeys(t, c, &s3.ListObjectsV2Input{Bucket: &bucket}); len(keys) != 15 {
-		t.Errorf("%d keys: %q", len(keys), keys)
-	}
-	big := noiseBytes(99, 20<<20)
-	if _, err := transfermanager.New(c).UploadObject(t.Context(), &transfermanager.UploadObjectInput{Bucket: &bucket, Key: aws.String("big"), Body: bytes.NewReader(big)}); err != nil {
-		t.Fatal(err)
-	}
-	wantObject(t, c, bucket, "big", big)
-	link, err := s3.NewPresignClient(c).PresignGetObject(t.Context(), &s3.GetObjectInput{Bucket: &bucket, Key: aws.String("a//b")})
-	if err != nil {
-		t.Fatal(err)
-	}
-	resp, err := client.Get(link.URL)
-	if err != nil {
-		t.Fatal(err)
-	}
-	resp.Body.Close()
-	if resp.StatusCode != http.StatusOK {
-		t.Errorf("presigned: %s", resp.Status)
-	}
+// TestProxies expects the same results with and without a proxy, except for the differences that the manual states.
+func TestProxies(t *testing.T) {
+	eachProxy(t, func(t *testing.T, proxy string, e endpoint, _ string, pool *x509.CertPool) {
+		c := newProxyClient(t, proxy, e, pool)
+		t.Run("keys", c.keys)
+		t.Run("metadata", c.metadata)
+		t.Run("encoded object", c.encodedObject)
+		t.Run("location", c.location)
+		t.Run("failed uploads", c.failedUploads)
+		t.Run("client address", c.clientAddress)
+	})
+}
+
+// TestProgramsThroughProxies copies files with aws-cli and rclone.
+func TestProgramsThroughProxies(t *testing.T) {
+	tier.Release(t)
+	cli, rclone := awsTool(t), tool(t, "rclone", []string{"version"}, "rclone")
+	eachProxy(t, func(t *testing.T, proxy string, e endpoint, cert string, pool *x509.CertPool) {
+		copiesFiles(t, e, cli, cert, httpsClient(pool), "s3://aws-"+proxy)
+		dir := t.TempDir()
+		writeTree(t, filepath.Join(dir, "tree"))
+		env := append(rcloneEnv(t, e, dir), "RCLONE_CONFIG_CAIRN_ENDPOINT=https://"+e.host, "RCLONE_CA_CERT="+cert)
+		command(t, env, dir, rclone, "sync", "tree", "cairn:"+proxy)
+		command(t, env, dir, rclone, "check", "--download", "tree", "cairn:"+proxy)
+	})
 }

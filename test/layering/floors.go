@@ -112,6 +112,7 @@ func floors() map[string]string {
 		"server/tlsreload":  "7",
 		"server/keyservice": "7",
 		"server/conns":      "7",
+		"server/forwarded":  "7",
 		"server/alarms":     "7",
 		"server/console":    "7",
 		"server/traces":     "7",
