@@ -85,12 +85,8 @@ func getObjectAttributes(q *request) (*response, error) {
 		w.Text("ETag", o.ETag) // here without its quotes
 	}
 	if set.checksum && len(o.Checksums) > 0 {
-		parts := o.Parts
-		if q.h.cfg.MinIO != nil { // MinIO and AWS omit -N here; Ceph's clients and released versions of cairn have it
-			parts = 0
-		}
 		w.Open("Checksum")
-		q.checksumElements(o.Checksums, parts, true)
+		q.checksumElements(o.Checksums, 0, true) // only here, S3 omits the -N of a composite checksum
 		w.Close("Checksum")
 	}
 	if set.parts && o.Parts > 0 {

@@ -73,7 +73,7 @@ func TestAttributesOfParts(t *testing.T) {
 				t.Fatal(err)
 			}
 			op := out.ObjectParts
-			if *out.ObjectSize != 15 || *op.TotalPartsCount != 5 || *op.MaxParts != size || *out.Checksum.ChecksumSHA256 != *done.ChecksumSHA256 || out.Checksum.ChecksumType != "COMPOSITE" || `"`+*out.ETag+`"` != *done.ETag || out.StorageClass != "STANDARD" || len(op.Parts) > int(size) ||
+			if *out.ObjectSize != 15 || *op.TotalPartsCount != 5 || *op.MaxParts != size || *out.Checksum.ChecksumSHA256+"-5" != *done.ChecksumSHA256 || out.Checksum.ChecksumType != "COMPOSITE" || `"`+*out.ETag+`"` != *done.ETag || out.StorageClass != "STANDARD" || len(op.Parts) > int(size) ||
 				*op.PartNumberMarker != marker(in.PartNumberMarker) {
 				t.Fatalf("%+v %+v", out, op)
 			}

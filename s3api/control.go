@@ -157,7 +157,7 @@ func (q *request) changeTags(put []*metapb.KV, remove []string) error {
 	}
 	err := q.h.backend.ChangeBucketTags(q.r.Context(), q.acct, q.bucket, put, remove)
 	if errs.Is(err, errs.InvalidArgument) {
-		return s3err.New(s3err.InvalidTag, "Bucket tags cannot be greater than "+itoa(bucketTagsMax))
+		return s3err.New(s3err.BadRequest, "Bucket tags cannot be greater than "+itoa(bucketTagsMax))
 	}
 	return err
 }

@@ -98,7 +98,7 @@ func TestResourceTags(t *testing.T) {
 	for i := range 50 {
 		many += tag("k"+itoa(int64(i)), "")
 	}
-	h.control("POST", tags, alice, "<TagResourceRequest><Tags>"+many+"</Tags></TagResourceRequest>", 400, "InvalidTag")
+	h.control("POST", tags, alice, "<TagResourceRequest><Tags>"+many+"</Tags></TagResourceRequest>", 400, "BadRequest")
 	h.control("POST", tags, alice, "<TagResourceRequest><Tags>"+tag("aws:x", "")+"</Tags></TagResourceRequest>", 400, "InvalidTag")
 	h.control("POST", tags, alice, "<Tagging/>", 400, "MalformedXML")
 	tagged(tag("b", "3") + tag("c", "4"))

@@ -230,14 +230,14 @@ func TestMinIOTargets(t *testing.T) {
 	}
 }
 
-func TestMinIOCompositeChecksum(t *testing.T) {
-	for want, h := range map[string]*harness{"=": newHarness(t, asMinIO()), "=-1": newHarness(t)} {
+func TestAttributesOmitPartCountInBothModes(t *testing.T) {
+	for _, h := range []*harness{newHarness(t, asMinIO()), newHarness(t)} {
 		h.bucket("bucket")
 		upload := "/bucket/k?uploadId=" + h.do("POST", "/bucket/k?uploads", nil, "X-Amz-Checksum-Algorithm", "CRC32").element("UploadId")
 		part := h.want(h.do("PUT", upload+"&partNumber=1", nil, "X-Amz-Checksum-Crc32", "AAAAAA=="), 200, "")
 		h.want(h.do("POST", upload, []byte("<CompleteMultipartUpload><Part><PartNumber>1</PartNumber><ETag>"+part.Header.Get("ETag")+
 			"</ETag><ChecksumCRC32>AAAAAA==</ChecksumCRC32></Part></CompleteMultipartUpload>")), 200, "")
-		if a := h.do("GET", "/bucket/k?attributes", nil, "X-Amz-Object-Attributes", "Checksum"); !strings.HasSuffix(a.element("ChecksumCRC32"), want) {
+		if a := h.do("GET", "/bucket/k?attributes", nil, "X-Amz-Object-Attributes", "Checksum"); !strings.HasSuffix(a.element("ChecksumCRC32"), "=") {
 			t.Error(a.body)
 		}
 	}

@@ -33,7 +33,7 @@ func checkTags(sent []s3xml.Tag, limit int) ([]*metapb.KV, error) {
 		if limit == bucketTagsMax {
 			what = "Bucket"
 		}
-		return nil, s3err.New(s3err.InvalidTag, what+" tags cannot be greater than "+itoa(int64(limit)))
+		return nil, s3err.New(s3err.BadRequest, what+" tags cannot be greater than "+itoa(int64(limit)))
 	}
 	tags := make([]*metapb.KV, 0, len(sent))
 	for _, t := range sent {

@@ -73,7 +73,7 @@ func TestObjectTagging(t *testing.T) {
 		doc  []byte
 		code string
 	}{
-		"eleven": {tagDoc(numberedTags(11)...), "InvalidTag"}, "long key": {tagDoc("k" + long), "InvalidTag"}, "long value": {tagDoc(long + "v"), "InvalidTag"}, "no key": {tagDoc("=v"), "InvalidTag"},
+		"eleven": {tagDoc(numberedTags(11)...), "BadRequest"}, "long key": {tagDoc("k" + long), "InvalidTag"}, "long value": {tagDoc(long + "v"), "InvalidTag"}, "no key": {tagDoc("=v"), "InvalidTag"},
 		"twice": {tagDoc("a=1", "b=2", "a=3"), "InvalidTag"}, "system": {tagDoc("AWS:x=1"), "InvalidTag"}, "character": {tagDoc("a*=1"), "InvalidTag"}, "value character": {tagDoc("a=!"), "InvalidTag"},
 		"surrogates": {tagDoc(strings.Repeat("𝒳", 65) + "=1"), "InvalidTag"}, "control": {tagDoc("a&#10;=1"), "InvalidTag"},
 		"nothing": {nil, "MalformedXML"}, "no set": {[]byte("<Tagging><Tag/></Tagging>"), "MalformedXML"}, "no value": {[]byte("<Tagging><TagSet><Tag><Key>a</Key></Tag></TagSet></Tagging>"), "MalformedXML"},
@@ -147,7 +147,7 @@ func TestTaggingHeader(t *testing.T) {
 	for what, make := range makes {
 		for bad, code := range map[string]string{
 			"a=1&a=2": "InvalidArgument", "a=%zz": "InvalidArgument", "%ff=1": "InvalidArgument", "=1": "InvalidArgument", "aws:a=1": "InvalidTag", "a=%2A": "InvalidTag", strings.Repeat("k", 129) + "=": "InvalidTag",
-			strings.ReplaceAll(strings.Join(numberedTags(11), "&"), "\n", ""): "InvalidTag",
+			strings.ReplaceAll(strings.Join(numberedTags(11), "&"), "\n", ""): "BadRequest",
 		} {
 			if a := make(bad); a.StatusCode != 400 || a.code() != code {
 				t.Errorf("%s %s: %d %s", what, bad, a.StatusCode, a.body)
@@ -184,7 +184,7 @@ func TestBucketTagging(t *testing.T) {
 	h.bucket("bucket")
 	h.want(h.do("GET", "/bucket?tagging", nil), 404, "NoSuchTagSet")
 	h.want(h.do("DELETE", "/bucket?tagging", nil), 204, "")
-	h.want(h.do("PUT", "/bucket?tagging", tagDoc(numberedTags(51)...)), 400, "InvalidTag")
+	h.want(h.do("PUT", "/bucket?tagging", tagDoc(numberedTags(51)...)), 400, "BadRequest")
 	h.want(h.do("PUT", "/bucket?tagging", tagDoc("aws:cloud=1")), 400, "InvalidTag")
 	h.want(h.do("PUT", "/bucket?tagging", tagDoc("a=1", "a=1")), 400, "InvalidTag")
 	h.want(h.do("GET", "/bucket?tagging", nil), 404, "NoSuchTagSet")

@@ -315,8 +315,8 @@ func (a *Auth) fromQuery(r *Request) (Auth, bool, *Error) {
 	}
 	seconds, err := strconv.ParseInt(q.expires, 10, 64)
 	switch { // for a value out of range, ParseInt returns the nearest valid number
-	case seconds < 0: // expired before it began
-		return *a, true, &Error{Code: "AccessDenied", Message: "Request has expired", Fields: []Field{{"X-Amz-Expires", clip(q.expires)}}}
+	case seconds < 0:
+		return *a, true, badQuery("X-Amz-Expires must be non-negative")
 	case seconds > int64(ExpiresMax/time.Second):
 		return *a, true, badQuery("X-Amz-Expires must be less than a week (in seconds); that is, the given X-Amz-Expires must be less than 604800 seconds")
 	case err != nil:

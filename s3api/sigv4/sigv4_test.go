@@ -302,8 +302,8 @@ func TestPresigned(t *testing.T) {
 	for change, want := range map[string]string{
 		"X-Amz-Expires=86400>X-Amz-Expires=604801":                "AuthorizationQueryParametersError",
 		"X-Amz-Expires=86400>X-Amz-Expires=99999999999999999999":  "AuthorizationQueryParametersError",
-		"X-Amz-Expires=86400>X-Amz-Expires=-1":                    "AccessDenied",
-		"X-Amz-Expires=86400>X-Amz-Expires=-99999999999999999999": "AccessDenied",
+		"X-Amz-Expires=86400>X-Amz-Expires=-1":                    "AuthorizationQueryParametersError",
+		"X-Amz-Expires=86400>X-Amz-Expires=-99999999999999999999": "AuthorizationQueryParametersError",
 		"X-Amz-Expires=86400>X-Amz-Expires=-1d":                   "AuthorizationQueryParametersError",
 		"X-Amz-Expires=86400>X-Amz-Expires=1d":                    "AuthorizationQueryParametersError",
 		"X-Amz-Expires=86400>X-Amz-Expires=":                      "AuthorizationQueryParametersError",
