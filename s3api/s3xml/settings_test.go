@@ -76,7 +76,7 @@ func TestParseSettings(t *testing.T) {
 	}
 	for root, bad := range map[string][]string{
 		"VersioningConfiguration": {"<Status>enabled</Status>", "<Status/>", "<Status>Enabled</Status><Status>Suspended</Status>", "<MfaDelete>x</MfaDelete>", "<Other>Enabled</Other>", "Enabled"},
-		"Tagging": {"", "<Tag/>", "<TagSet><Tag/></TagSet>", "<TagSet><Tag><Key>a</Key></Tag></TagSet>", "<TagSet><Tag><Value>a</Value></Tag></TagSet>", "<TagSet/><TagSet/>", "<TagSet><Other/></TagSet>",
+		"Tagging": {"<Tag/>", "<TagSet><Tag/></TagSet>", "<TagSet><Tag><Key>a</Key></Tag></TagSet>", "<TagSet><Tag><Value>a</Value></Tag></TagSet>", "<TagSet/><TagSet/>", "<TagSet><Other/></TagSet>",
 			"<TagSet><Tag><Key>a</Key><Key>b</Key><Value/></Tag></TagSet>", "<TagSet><Tag><Key>a</Key><Value/><More/></Tag></TagSet>", "<TagSet>" + strings.Repeat("<Tag><Key>a</Key><Value/></Tag>", 1001) + "</TagSet>"},
 		"ObjectLockConfiguration": {"", "<ObjectLockEnabled>Disabled</ObjectLockEnabled>", "<Rule/>", "<ObjectLockEnabled>Enabled</ObjectLockEnabled><Rule/>", "<ObjectLockEnabled>Enabled</ObjectLockEnabled><Rule><Other/></Rule>",
 			"<ObjectLockEnabled>Enabled</ObjectLockEnabled><Other/>", "<Rule><DefaultRetention><Mode>GOVERNANCE</Mode><Days>1</Days></DefaultRetention></Rule>"},

@@ -17,7 +17,7 @@ func TestParseDate(t *testing.T) {
 			t.Errorf("%q: %v, %v", s, got, err)
 		}
 	}
-	for _, s := range []string{"", "0", "now", "Sun, 06 Nov 1994", "Sun, 06 Nov 1994 08:49:37", "Sun, 06 Nov 1994 08:49:37 PST", "Sunday, 06-Nov-94 08:49:37 EST", "Sun, 31 Nov 1994 08:49:37 GMT", "1994-11-06", "1994-11-06T08:49:37", "784111777"} {
+	for _, s := range []string{"", "0", "now", "Sun, 06 Nov 1994", "Sun, 06 Nov 1994 08:49:37", "Sun, 06 Nov 1994 08:49:37 PST", "Sunday, 06-Nov-94 08:49:37 EST", "Sun, 31 Nov 1994 08:49:37 GMT", "1994-11-06", "1994-11-06T08:49", "784111777"} {
 		if got, err := ParseDate(s); err == nil {
 			t.Errorf("%q: %v", s, got)
 		}

@@ -159,7 +159,7 @@ func TestProxies(t *testing.T) {
 	})
 }
 
-// TestProgramsThroughProxies copies files with aws-cli and rclone.
+// TestProgramsThroughProxies uses aws-cli, rclone and boto3.
 func TestProgramsThroughProxies(t *testing.T) {
 	tier.Release(t)
 	cli, rclone := awsTool(t), tool(t, "rclone", []string{"version"}, "rclone")
@@ -170,5 +170,6 @@ func TestProgramsThroughProxies(t *testing.T) {
 		env := append(rcloneEnv(t, e, dir), "RCLONE_CONFIG_CAIRN_ENDPOINT=https://"+e.host, "RCLONE_CA_CERT="+cert)
 		command(t, env, dir, rclone, "sync", "tree", "cairn:"+proxy)
 		command(t, env, dir, rclone, "check", "--download", "tree", "cairn:"+proxy)
+		command(t, append(e.env(), "AWS_CA_BUNDLE="+cert), "scripts", pythonWithBoto3(t), "boto3_proxy.py", "https://"+e.host, proxy)
 	})
 }

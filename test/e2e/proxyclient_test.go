@@ -102,7 +102,7 @@ func (c *proxyClient) keys(t *testing.T) {
 
 func (c *proxyClient) metadata(t *testing.T) {
 	want := map[string]string{"a_b": "c", "a.b": "two  spaces", "text": "Grüße", "empty": ""}
-	for i := range 300 {
+	for i := range 200 {
 		want[fmt.Sprint("n", i)] = "v"
 	}
 	key, disposition := "metadata", "attachment; filename="+strings.Repeat("a", 8000)

@@ -15,12 +15,12 @@ func (c client) wantElements(w *httptest.ResponseRecorder, pairs ...string) {
 	}
 }
 
-// element returns an XML element with this content.
-func element(name, content string) string { return "<" + name + ">" + content + "</" + name + ">" }
+// wrapXML returns an XML element with this content.
+func wrapXML(name, content string) string { return "<" + name + ">" + content + "</" + name + ">" }
 
 func TestVariantsOfSDKsAreAccepted(t *testing.T) {
 	c := newClient(t)
-	c.want("200", "PUT /shared?default-storage-class", element("DefaultStorageClassConfiguration", element("DefaultStorageClass", "INTELLIGENT_TIERING")))
+	c.want("200", "PUT /shared?default-storage-class", wrapXML("DefaultStorageClassConfiguration", wrapXML("DefaultStorageClass", "INTELLIGENT_TIERING")))
 	c.want("200", "PUT /shared/o", "x", "X-Amz-Storage-Class:", "X-Amz-Acl:", "X-Amz-Tagging:", "X-Amz-User-Agent:", "X-Amz-Meta-Empty:")
 	c.wantElements(c.want("200", "GET /shared", ""), "StorageClass", "INTELLIGENT_TIERING")
 
@@ -28,16 +28,16 @@ func TestVariantsOfSDKsAreAccepted(t *testing.T) {
 	c.want("200", "PUT /shared/o?tagging", "<Tagging/>")
 	c.wantElements(c.want("200", "GET /shared/o?tagging", ""), "Key", "")
 
-	c.want("200", "PUT /shared?lifecycle", element("BucketLifecycleConfiguration", "<Rule><Filter/><Status>Enabled</Status><Expiration><Date>2090-01-01T00:00:00</Date></Expiration></Rule>"))
-	c.want("200", "PUT /shared?versioning", element("VersioningConfiguration", "<Status>Enabled</Status><MFADelete>Disabled</MFADelete>"))
-	c.want("501 NotImplemented", "PUT /shared?versioning", element("VersioningConfiguration", "<Status>Enabled</Status><MFADelete>Enabled</MFADelete>"))
-	c.want("200", "PUT /shared?cors", element("CORSConfiguration", "<CORSRule><AllowedOrigin/><AllowedMethod>GET</AllowedMethod><MaxAgeSeconds>-1</MaxAgeSeconds></CORSRule>"))
+	c.want("200", "PUT /shared?lifecycle", wrapXML("BucketLifecycleConfiguration", "<Rule><Filter/><Status>Enabled</Status><Expiration><Date>2090-01-01T00:00:00</Date></Expiration></Rule>"))
+	c.want("200", "PUT /shared?versioning", wrapXML("VersioningConfiguration", "<Status>Enabled</Status><MFADelete>Disabled</MFADelete>"))
+	c.want("501 NotImplemented", "PUT /shared?versioning", wrapXML("VersioningConfiguration", "<Status>Enabled</Status><MFADelete>Enabled</MFADelete>"))
+	c.want("200", "PUT /shared?cors", wrapXML("CORSConfiguration", "<CORSRule><AllowedOrigin/><AllowedMethod>GET</AllowedMethod><MaxAgeSeconds>-1</MaxAgeSeconds></CORSRule>"))
 	c.want("403 AccessForbidden", "OPTIONS /shared/o as nobody", "", "Origin:null", "Access-Control-Request-Method:GET")
 
 	upload := "/shared/m?uploadId=" + inside(c.want("200", "POST /shared/m?uploads", ""), "UploadId")
 	etag := c.want("200", "PUT "+upload+"&partNumber=1", "x").Header().Get("ETag")
-	c.want("200", "POST "+upload, element("CompletedMultipartUpload",
-		element("Part", element("ETag", etag)+"<PartNumber>1</PartNumber><ChecksumCRC32/><LastModified>2020-01-01T00:00:00Z</LastModified>")))
+	c.want("200", "POST "+upload, wrapXML("CompletedMultipartUpload",
+		wrapXML("Part", wrapXML("ETag", etag)+"<PartNumber>1</PartNumber><ChecksumCRC32/><LastModified>2020-01-01T00:00:00Z</LastModified>")))
 }
 
 func TestRetentionDatesWithoutZoneAreUTC(t *testing.T) {
@@ -46,7 +46,7 @@ func TestRetentionDatesWithoutZoneAreUTC(t *testing.T) {
 	for _, date := range []string{"2090-01-02T03:04:05", "2090-01-02T03:04:05.000000", "2090-01-02T00:04:05-0300", "2090-01-02T00:04:05-03:00"} {
 		c.want("200", "PUT /locked/header", "x", "X-Amz-Object-Lock-Mode:GOVERNANCE", "X-Amz-Object-Lock-Retain-Until-Date:"+date)
 		c.want("200", "PUT /locked/document", "x")
-		c.want("200", "PUT /locked/document?retention", element("ObjectLockRetention", "<Mode>GOVERNANCE</Mode>"+element("RetainUntilDate", date)))
+		c.want("200", "PUT /locked/document?retention", wrapXML("ObjectLockRetention", "<Mode>GOVERNANCE</Mode>"+wrapXML("RetainUntilDate", date)))
 		for _, key := range []string{"header", "document"} {
 			const want = "2090-01-02T03:04:05.000Z"
 			if got := c.want("200", "HEAD /locked/"+key, "").Header().Get("X-Amz-Object-Lock-Retain-Until-Date"); got != want {
@@ -62,7 +62,7 @@ func TestHeadReportsRemovedLegalHold(t *testing.T) {
 	c.want("200", "PUT /locked/o", "x")
 	for _, want := range []string{"", "ON", "OFF"} {
 		if want != "" {
-			c.want("200", "PUT /locked/o?legal-hold", element("ObjectLockLegalHold", element("Status", want)))
+			c.want("200", "PUT /locked/o?legal-hold", wrapXML("ObjectLockLegalHold", wrapXML("Status", want)))
 		}
 		if got := c.want("200", "HEAD /locked/o", "").Header().Get("X-Amz-Object-Lock-Legal-Hold"); got != want {
 			t.Errorf("the legal hold is %q, want %q", got, want)
@@ -75,10 +75,10 @@ func TestRejectedCompletionNamesItsCause(t *testing.T) {
 	id := inside(c.want("200", "POST /shared/m?uploads", ""), "UploadId")
 	upload := "/shared/m?uploadId=" + id
 	complete := func(want, parts string) *httptest.ResponseRecorder {
-		return c.want(want, "POST "+upload, element("CompleteMultipartUpload", parts))
+		return c.want(want, "POST "+upload, wrapXML("CompleteMultipartUpload", parts))
 	}
 	part := func(number, etag string) string {
-		return element("Part", element("PartNumber", number)+element("ETag", etag))
+		return wrapXML("Part", wrapXML("PartNumber", number)+wrapXML("ETag", etag))
 	}
 	first := c.want("200", "PUT "+upload+"&partNumber=1", "abc").Header().Get("ETag")
 	second := c.want("200", "PUT "+upload+"&partNumber=2", "d").Header().Get("ETag")
@@ -91,7 +91,7 @@ func TestRejectedCompletionNamesItsCause(t *testing.T) {
 
 func TestSuspendedVersionsLikeS3(t *testing.T) {
 	c := newClient(t)
-	c.want("200", "PUT /shared?versioning", element("VersioningConfiguration", element("Status", "Suspended")))
+	c.want("200", "PUT /shared?versioning", wrapXML("VersioningConfiguration", wrapXML("Status", "Suspended")))
 	c.want("200", "PUT /shared/o", "x")
 	if got := c.want("200", "PUT /shared/copy", "", "X-Amz-Copy-Source:shared/o").Header().Get("X-Amz-Version-Id"); got != "null" {
 		t.Errorf("the copy has the version %q, want null", got)
