@@ -101,6 +101,9 @@ func (w *world) learnSecondaryAccess() {
 	if err != nil || st.Failover == nil || st.Failover.Mirror == nil || !st.Failover.Mirror.Primary {
 		return
 	}
+	if st.Failover.Mirror.EqualAt.Before(r.rolledBackAt[r.secondary]) {
+		return
+	}
 	for _, g := range r.grants {
 		// Buckets that do not replicate have their own policies.
 		if f := g.on(r.primary); g.user != "" && f.value != accessUnknown && f.since.Add(time.Second).Before(st.Failover.Mirror.EqualAt) {

@@ -65,6 +65,8 @@ func (s *site) auditKey(bucket string, entries []entry, found listing) {
 			w.violate(Returned, "%s lists %v, which was deleted there or must not arrive", s.name, v)
 		case expired && newer == nil && !v.marker && !r.dueAsCurrent(v) && !r.expirable(v, s.name):
 			w.violate(Hidden, "at %s, a lifecycle rule has hidden %v, which is not due", s.name, v)
+		case v.marker && !v.acknowledged && r.hasRule(bucket, func(rule *lifecycleRule) bool { return rule.current > 0 }):
+			// It may be the marker of a rule, which is directly above the version that has expired.
 		case newer != nil && r.precedes(newer, v):
 			w.violate(WrongOrder, "%s lists %v as newer than %v", s.name, newer, v)
 		}

@@ -23,6 +23,7 @@ type reference struct {
 	primary      string
 	secondary    string
 	rolesSince   time.Time
+	rolledBackAt map[string]time.Time // by site: when it last went back in time
 	everMirrored bool
 	roleUnknown  bool               // a change of the roles has had no clear result
 	abandoned    map[[2]string]bool // by site and bucket: the manual says not to use it any more
@@ -30,7 +31,7 @@ type reference struct {
 }
 
 func newReference() *reference {
-	return &reference{abandoned: map[[2]string]bool{}, bucketsEnded: map[[2]string]bool{}}
+	return &reference{rolledBackAt: map[string]time.Time{}, abandoned: map[[2]string]bool{}, bucketsEnded: map[[2]string]bool{}}
 }
 
 const nullID = "null"
@@ -61,6 +62,7 @@ type presence struct {
 	mayBeDeleted time.Time // a client has sent its delete to this site
 	bucketEnded  time.Time // its bucket was last deleted there, which frees its data even if another site sends it again
 	deleteSent   bool      // another site may replicate its delete to this one
+	noTombstone  bool      // the site has gone back to before the rule that sent it, so its delete there may not be final
 	damaged      bool      // its data may be lost, because faults have exceeded the promise
 	tags         fact[int] // index of the oldest tag change that it may still show
 	retention    fact[retention]
@@ -152,7 +154,7 @@ func (r *reference) recordDelete(v *version, site string, acknowledged bool) {
 	if p.mayBeDeleted.IsZero() {
 		p.mayBeDeleted = time.Now()
 	}
-	if acknowledged && p.deleted.IsZero() {
+	if acknowledged && p.deleted.IsZero() && !p.noTombstone {
 		p.deleted = time.Now()
 	}
 	r.unanswered = r.unanswered || !acknowledged
@@ -245,8 +247,11 @@ func (r *reference) precedes(a, b *version) bool {
 // rollBack records that a site has lost its changes since t, in a way that its operator has accepted. Other sites keep
 // their obligations. dataKept is false if only the metadata went back, so that it may name data that is gone.
 func (r *reference) rollBack(site string, t time.Time, dataKept bool) {
+	r.rolledBackAt[site] = time.Now()
 	for _, v := range r.versions {
 		p := v.on(site)
+		p.noTombstone = p.noTombstone || v.origin == site && v.at.Before(t) &&
+			slices.ContainsFunc(r.flows, func(f *flow) bool { return f.from == site && f.carries(v.bucket) && !f.period.from.Before(t) })
 		if !dataKept && (r.removable(v, site) || !p.bucketEnded.Before(t)) {
 			p.damaged = true
 		}
