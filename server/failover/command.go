@@ -83,7 +83,7 @@ func (c *command) prepare(ctx context.Context) error {
 	if needs := c.Action == status.FailoverMove || c.Action == status.FailoverMirror; needs != (c.Site != "") {
 		return errs.New(errs.InvalidArgument, "", "", "specify a site for the actions move and mirror, and for no other action")
 	} else if needs && c.sites.store(c.Site) == "" {
-		return errs.Newf(errs.InvalidArgument, "", "", "%s is not registered, or is no cairn store: see 'cairn site list'", c.Site)
+		return errs.Newf(errs.InvalidArgument, "", "", "%s is not registered, or is no cairn store: see 'cairn site list'. If you mean this store, run the command on the other one", c.Site)
 	}
 	ofStore := map[string]func(context.Context) error{
 		status.FailoverMove: c.moveStore, status.FailoverForce: c.forceStore, status.FailoverCancel: c.cancelStore, status.FailoverMirror: c.mirror, status.FailoverStop: c.stop,

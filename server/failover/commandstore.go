@@ -206,7 +206,7 @@ func (c *command) stop(ctx context.Context) error {
 	c.plan.Result = fmt.Sprintf("this store and site %s are independent", role.Site)
 	c.run = func(ctx context.Context) error {
 		role, err := c.changeRole(ctx, func(r *roleRow) error {
-			r.Number, r.Primary, r.Moving = r.Number+2*forcedStep, "", false
+			r.Number, r.Primary, r.Moving = r.Number+stopStep, "", false
 			return nil
 		})
 		if err != nil {
@@ -323,7 +323,8 @@ func (c *command) forceStore(ctx context.Context) error {
 		if !state.Equal.IsZero() {
 			since = "are as they were at " + state.Equal.Format(time.RFC3339)
 		}
-		c.warn("Users, permissions and bucket settings %s. Later changes at site %s may be lost permanently: delete again any access key that you deleted since.", since, role.Site)
+		c.warn("Users, permissions and bucket settings %s. Later changes at site %s may be lost permanently: delete again any access key that you deleted since. "+
+			"Before that site returns, also revoke again any other access, because its unsent objects get the permissions of this store.", since, role.Site)
 	}
 	c.plan.Result = "this store is the primary"
 	c.run = func(ctx context.Context) error {

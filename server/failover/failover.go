@@ -84,6 +84,8 @@ const (
 	// forcedStep is what a forced move adds to a number. It must outweigh planned moves that the lost site has begun or
 	// cancelled without this site's knowledge.
 	forcedStep = 1000
+	// stopStep is what the end of a pair adds. It must outweigh all forced moves of a peer that has not learned of it.
+	stopStep   = 1_000_000 * forcedStep
 	numberMax  = 1 << 62 // of another site, so that a number never overflows
 	idBytesMax = 64
 )

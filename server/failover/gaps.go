@@ -82,18 +82,30 @@ func (s *Service) Gaps(ctx context.Context, bucket string) (gaps []status.Replic
 	if role.active() {
 		gaps = s.unreplicated(role, state, buckets, bucket != "")
 	}
-	var keys, stranded []status.ReplicationGap
+	var keys, settings, stranded []status.ReplicationGap
 	var asking sync.WaitGroup
 	if role.Primary == s.self() {
 		asking.Go(func() { keys = s.lastingKeyGaps(ctx, role, buckets) })
+		asking.Go(func() { settings = s.unsentSettings(ctx, role) })
 		if bucket == "" {
 			asking.Go(func() { stranded = s.stranded(ctx, role, buckets, local) })
 		}
 	}
-	here := slices.DeleteFunc(slices.Clone(buckets), func(b *metapb.SysBucket) bool { return b.Home.GetStore() != s.self() })
-	backlogs := s.backlogs(ctx, d, here, "")
+	homed := slices.DeleteFunc(slices.Clone(buckets), func(b *metapb.SysBucket) bool { return b.Home.GetStore() == "" })
+	backlogs := s.backlogs(ctx, d, homed, "")
 	asking.Wait()
-	return slices.Concat(gaps, keys, backlogs, stranded), nil
+	return slices.Concat(gaps, keys, backlogs, stranded, settings), nil
+}
+
+// unsentSettings returns a gap unless the secondary has received the present users, settings and KMS keys. It sends
+// them instead of waiting for equal hashes, which never come if the secondary rejects a bucket.
+func (s *Service) unsentSettings(ctx context.Context, role *roleRow) []status.ReplicationGap {
+	for range 2 { // the round of another node may take the ticket
+		if equal, problems, err := s.round(ctx); err == nil && (equal || len(problems) > 0) {
+			return nil
+		}
+	}
+	return []status.ReplicationGap{{Site: role.Site, Pending: true, Text: fmt.Sprintf("site %s has not confirmed that it has the present users, permissions and bucket settings", role.Site)}}
 }
 
 func mirrored(b *metapb.SysBucket) bool {
@@ -162,10 +174,10 @@ func (s *Service) stranded(ctx context.Context, role *roleRow, mine []*metapb.Sy
 	return gaps
 }
 
-// backlogs returns the sites that may have unsent writes of buckets whose home is here. If only is not "", it is the
+// backlogs returns the sites that may have unsent writes of buckets that have a home. If only is not "", it is the
 // only site that is asked.
 func (s *Service) backlogs(ctx context.Context, d directory, buckets []*metapb.SysBucket, only string) (gaps []status.ReplicationGap) {
-	// A site that has answered is closed. So its writes are older than its time after the first answer.
+	// The writes that count are older than a site's time after its first answer. Only the home accepts later ones.
 	closedMS := map[string]int64{}
 	for again := false; ; again = true {
 		var behind []*metapb.SysBucket

@@ -36,9 +36,10 @@ type sentKeys struct {
 // sendKeys sends the descriptions of KMS keys that have changed. The secondary sends them too, because it may have
 // objects that the primary has yet to get. The caller must have the turn.
 //
+// It reports whether the other store has received them all.
 // An error does not fail the round: an earlier release does not know the call, and encrypts replicas with its default
 // key. A later one rejects the replicas of a key that it lacks, and status reports those.
-func (s *Service) sendKeys(ctx context.Context, role *roleRow) {
+func (s *Service) sendKeys(ctx context.Context, role *roleRow) bool {
 	if s.keys.role != *role || time.Since(s.keys.since) > keysAgainAfter {
 		s.keys = sentKeys{*role, time.Now(), map[string]string{}, s.keys.stamped}
 	}
@@ -64,6 +65,7 @@ func (s *Service) sendKeys(ctx context.Context, role *roleRow) {
 	if err != nil && ctx.Err() == nil {
 		s.cfg.Logger.Debug("cannot send KMS keys to the other site, will retry", "site", role.Site, "err", err)
 	}
+	return err == nil
 }
 
 // fenceKeys returns nil if the primary may send descriptions of keys. One that has gone back in time must learn that

@@ -54,15 +54,19 @@ func (s *Service) round(ctx context.Context) (equal bool, problems []string, err
 		return false, nil, err
 	}
 	began := s.cfg.Now().UTC()
+	keysMissing := false
 	if role.active() {
-		s.sendKeys(ctx, role) // first, because the contact releases the objects that wait for this store's settings
-		role, equal, err = s.contact(ctx, role)
+		sent := s.sendKeys(ctx, role) // first, because the contact releases the objects that wait for this store's settings
+		var met meeting
+		met, err = s.meetPeer(ctx, role, push{})
+		role, equal, keysMissing = cmp.Or(met.role, role), met.equal, !sent && met.remembers // older formats take no keys
 	}
 	if !role.active() {
 		return false, nil, s.releaseAll(ctx)
 	}
 	if err == nil && role.Primary == s.self() {
 		equal, problems, err = s.lead(ctx, role, equal)
+		equal = equal && !keysMissing
 	}
 	if ctx.Err() != nil {
 		return false, nil, cmp.Or(err, context.Cause(ctx))

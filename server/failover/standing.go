@@ -390,6 +390,9 @@ func (c *command) overrule(ctx context.Context) error {
 		c.warn("This store has gone back in time. Site %s permanently loses the changes of users, permissions and bucket settings that only it has: deleted access keys may work again.", st.role.Site)
 	case st.closed() != "" && c.Action == status.FailoverForce:
 		c.warn("This store was restored, and may lack writes that it has acknowledged before. They return from the other site, and conditional writes are not safe until then.")
+		if err := c.warnOtherHomes(ctx); err != nil {
+			return err
+		}
 	}
 	run := c.run
 	c.run = func(ctx context.Context) error {
@@ -408,4 +411,19 @@ func (c *command) overrule(ctx context.Context) error {
 		return run(ctx)
 	}
 	return nil
+}
+
+// warnOtherHomes names the buckets that open together with that of the command, because doubts concern the whole store.
+func (c *command) warnOtherHomes(ctx context.Context) error {
+	buckets, err := c.buckets(ctx)
+	var others []string
+	for _, b := range c.homedHere(buckets) {
+		if c.Bucket != "" && b.Name != c.Bucket {
+			others = append(others, b.Name)
+		}
+	}
+	if len(others) > 0 {
+		c.warn("These buckets also accept writes again, although their home may have moved since the backup: %s.", listed(others))
+	}
+	return err
 }

@@ -301,3 +301,39 @@ func TestNewPrimaryWaitsForTheOldOne(t *testing.T) {
 		w.east.do("replication verify")
 	})
 }
+
+func TestWaitCoversRevocations(t *testing.T) {
+	tier.Integration(t)
+	twoSites(t, func(w *world) {
+		w.mirrored("docs")
+		w.west.root.do("PUT docs/k", "data")
+		key := w.west.addUser("bob", "docs")
+		bob := w.east.as(key.AccessKey, key.SecretKey)
+		bob.gets("GET docs/k", "data")
+		w.west.drain()
+		time.Sleep(20 * time.Second)
+		w.west.do("user disable bob")
+		out := w.west.do("replication status --wait")
+		w.cut()
+		w.east.do("replication failover --force --yes")
+		if bob.reads("docs/k") == "data" {
+			w.Errorf("the disabled user reads at the secondary, want a denial after:\n%s", out)
+		}
+	})
+}
+
+func TestWaitOnTheSecondaryCoversIncomingWrites(t *testing.T) {
+	tier.Integration(t)
+	twoSites(t, func(w *world) {
+		w.mirrored("docs")
+		w.east.drain()
+		w.cut()
+		w.west.root.do("PUT docs/k", "data")
+		w.east.fails("replication status --wait --timeout 20s", "site west may have writes")
+		w.heal()
+		w.east.do("replication status --wait")
+		if got := w.east.root.reads("docs/k"); got != "data" {
+			w.Errorf("after the wait, the secondary returns %q, want the object", got)
+		}
+	})
+}

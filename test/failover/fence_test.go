@@ -140,3 +140,27 @@ type fixedFence struct{ fence *sitepb.Fence }
 
 func (f fixedFence) Before(context.Context, string) (*sitepb.Fence, error) { return f.fence, nil }
 func (fixedFence) After(context.Context, *sitepb.Fence) error              { return nil }
+
+func TestForcedFailoversDoNotUndoAStop(t *testing.T) {
+	tier.Integration(t)
+	twoSites(t, func(w *world) {
+		w.mirrored("docs")
+		w.west.root.do("PUT docs/k", "data")
+		bob := w.west.addUser("bob", "docs")
+		w.east.as(bob.AccessKey, bob.SecretKey).gets("GET docs/k", "data")
+		w.cut()
+		w.west.do("replication mirror --stop --yes")
+		ann := w.west.addUser("ann", "docs")
+		w.west.do("user disable bob")
+		w.east.do("replication failover --force --yes")
+		w.east.do("replication failover --force --yes")
+		w.heal()
+		time.Sleep(time.Minute)
+		if got := w.west.as(ann.AccessKey, ann.SecretKey).reads("docs/k"); got != "data" {
+			w.Errorf("the user that was added after the stop gets %q, want the object", got)
+		}
+		if got := w.west.as(bob.AccessKey, bob.SecretKey).reads("docs/k"); got == "data" {
+			w.Error("the user that was disabled after the stop reads the object, want a denial")
+		}
+	})
+}

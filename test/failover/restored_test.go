@@ -424,3 +424,18 @@ func TestRestoredPrimaryExpiresNothing(t *testing.T) {
 		w.west.wantsCurrent("docs/k", "good")
 	})
 }
+
+func TestForcingARestoredHomeNamesTheOthersThatOpen(t *testing.T) {
+	tier.Integration(t)
+	twoSites(t, func(w *world) {
+		for _, b := range []string{"docs", "logs"} {
+			w.both(b)
+			w.west.do("replication home " + b + " --here --yes")
+		}
+		time.Sleep(15 * time.Second)
+		dir := w.west.backUp()
+		w.cut()
+		w.west.restore(dir)
+		w.west.do("replication failover logs --force --plan", "may have moved since the backup: docs.")
+	})
+}
