@@ -29,6 +29,7 @@ type Empty struct {
 	//	previous  delete noncurrent versions permanently
 	//	all       delete everything permanently
 	//	restore   restore deleted files, by removing the delete markers that hide them
+	//	deletions change nothing, and report when the files that can be restored were deleted
 	What string `json:"what"`
 	// Since limits restore to files that were deleted from then on.
 	Since time.Time `json:"since,omitzero"`
@@ -46,6 +47,8 @@ type emptyLine struct {
 	Failed int64     `json:"failed,omitempty"`
 	Why    string    `json:"why,omitempty"` // the first failure
 	Since  time.Time `json:"since"`         // for a restore that undoes this
+
+	Deletions []deletion `json:"deletions,omitempty"` // in the last line
 }
 
 // sinceSlack covers the difference between this node's clock and that of the node that sets the time of delete markers.
@@ -59,6 +62,7 @@ type emptying struct {
 	in     Empty
 	out    *stream
 	line   emptyLine
+	times  deleteTimes
 	batch  []entry
 	copies []entry         // versions that become current again as copies
 	last   []entry         // delete markers, which are deleted after the versions of their keys: otherwise, an older version would be current for a moment, or permanently if one cannot be deleted
@@ -71,7 +75,7 @@ const batchMax = 1000 // S3: keys of one DeleteObjects
 // take applies the requested action to one version.
 func (x *emptying) take(e *entry) {
 	switch x.in.What {
-	case "restore":
+	case "restore", "deletions":
 		if len(x.hidden) > 0 && x.hidden[0].Key != e.Key {
 			x.hidden = x.hidden[:0]
 		}
@@ -79,9 +83,12 @@ func (x *emptying) take(e *entry) {
 		case e.Marker && (e.Latest || len(x.hidden) > 0) && !e.Modified.Before(x.in.Since):
 			x.hidden = append(x.hidden, *e)
 		case !e.Marker && len(x.hidden) > 0:
-			if x.in.ByCopy {
+			switch {
+			case x.in.What == "deletions": // the oldest marker is the one that deleted the file
+				x.times.add(x.hidden[len(x.hidden)-1].Modified)
+			case x.in.ByCopy:
 				x.copies = append(x.copies, *e)
-			} else {
+			default:
 				x.hidden[0].Size = e.Size
 				x.batch = append(x.batch, x.hidden...)
 			}
@@ -273,9 +280,9 @@ func (c *console) empty(w http.ResponseWriter, r *http.Request, p *Person) {
 		return
 	}
 	switch x.in.What {
-	case "delete", "previous", "all", "restore":
+	case "delete", "previous", "all", "restore", "deletions":
 	default:
-		refuse(w, http.StatusBadRequest, fmt.Sprintf("%q is not one of delete, previous, all and restore", x.in.What))
+		refuse(w, http.StatusBadRequest, fmt.Sprintf("%q is not one of delete, previous, all, restore and deletions", x.in.What))
 		return
 	}
 	kind := allVersions
@@ -304,6 +311,7 @@ func (c *console) empty(w http.ResponseWriter, r *http.Request, p *Person) {
 		if err == nil || errors.Is(err, errFull) {
 			err = x.flush(r.Context(), key, true)
 		}
+		x.line.Deletions = x.times.deletions()
 		if sent := out.send(x.line); err == nil {
 			err = sent
 		}

@@ -240,6 +240,7 @@ func TestSearch(t *testing.T) {
 	for _, key := range []string{"Trip/2026/Harbour.JPG", "Trip/2026/harbour-map.pdf", "Trip/notes.txt", "harbours/a/b", "harbours/a/c", "u\u0308ber.txt", "x/harbours/"} {
 		b.versions = append(b.versions, version{key, "1", "some"})
 	}
+	b.versions = append(b.versions, version{"z/Łódź-Straße", "2", ""}, version{"z/Łódź-Straße", "1", "some"})
 	s.s3 = b.serve
 	for query, want := range map[string]string{
 		"text=HARB":                      "harbours/ Trip/2026/Harbour.JPG Trip/2026/harbour-map.pdf x/harbours/",
@@ -249,6 +250,16 @@ func TestSearch(t *testing.T) {
 		"text=%C3%9CBER":                 "u\u0308ber.txt",
 		"type=document&prefix=Trip/":     "Trip/notes.txt Trip/2026/harbour-map.pdf",
 		"text=trip&prefix=Trip/":         "",
+		"text=uber":                      "u\u0308ber.txt",
+		"text=map+harbour":               "Trip/2026/harbour-map.pdf",
+		"text=trip+notes":                "Trip/notes.txt",
+		"text=notes+map":                 "",
+		"text=*.pdf":                     "Trip/2026/harbour-map.pdf",
+		"text=*.pd":                      "",
+		"text=h%3Frb*.jpg":               "Trip/2026/Harbour.JPG",
+		"text=%5C*(%FF[":                 "",
+		"text=lodz+strasse":              "",
+		"text=lodz+strasse&deleted=1":    "z/Łódź-Straße",
 		"text=a&older=1":                 "",
 		"text=notes&newer=1":             "Trip/notes.txt",
 		"text=map&newer=1&type=document": "Trip/2026/harbour-map.pdf",
@@ -269,7 +280,7 @@ func TestSearch(t *testing.T) {
 			t.Errorf("%s: %q, want %s", query, got, want)
 		}
 	}
-	for _, bad := range []string{"text=", "text=a&newer=x", "text=a&type=html", ""} {
+	for _, bad := range []string{"text=", "text=+", "text=" + strings.Repeat("a", searchTextMax+1), "text=a&newer=x", "text=a&type=html", ""} {
 		resp, text := s.ask("GET", "api/search?bucket=b&"+bad, "")
 		s.wants(bad, 400, resp, text)
 	}

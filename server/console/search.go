@@ -1,14 +1,14 @@
 package console
 
 import (
+	"fmt"
 	"net/http"
 	"path"
 	"slices"
 	"strconv"
 	"strings"
 	"time"
-
-	"golang.org/x/text/unicode/norm"
+	"unicode/utf8"
 
 	"cairn/s3api/sigv4"
 )
@@ -23,6 +23,7 @@ type found struct {
 	Size    int64      `json:"size"`
 	Changed *time.Time `json:"changed,omitempty"`
 	Class   string     `json:"class,omitempty"`
+	Gone    bool       `json:"gone,omitempty"` // the file is deleted
 }
 
 // searchLine is a line that a search sends while it is running.
@@ -36,7 +37,8 @@ type searchLine struct {
 // wanted contains the conditions of a search.
 type wanted struct {
 	prefix        string
-	text          string   // folded; with a slash, it is compared with the path below the prefix, otherwise with each name in it
+	listing       string   // currentOnly, or allVersions to include deleted files
+	words         words    // compared with the path below the prefix
 	kinds         []string // extensions; nil: all
 	after, before time.Time
 	folder        string // the folder of the last key
@@ -54,13 +56,15 @@ func extensions(kind string) []string {
 	}[kind]
 }
 
-// fold makes names comparable: it removes the differences between upper and lower case, and between a letter with an
-// accent as one character or as two.
-func fold(s string) string { return strings.ToLower(norm.NFC.String(s)) }
-
 // newWanted reads the parameters of a search. why describes what is wrong with them.
 func newWanted(get func(string) string, now time.Time) (s *wanted, why string) {
-	s = &wanted{prefix: get("prefix"), text: fold(get("text"))}
+	if utf8.RuneCountInString(get("text")) > searchTextMax {
+		return nil, fmt.Sprintf("Search for at most %d characters.", searchTextMax)
+	}
+	s = &wanted{prefix: get("prefix"), listing: currentOnly, words: parseWords(get("text"))}
+	if get("deleted") != "" {
+		s.listing = allVersions
+	}
 	if kind := get("type"); kind != "" {
 		if s.kinds = extensions(kind); s.kinds == nil {
 			return nil, "the type is image, video, audio, document or archive"
@@ -77,7 +81,7 @@ func newWanted(get func(string) string, now time.Time) (s *wanted, why string) {
 		}
 		*at = now.AddDate(0, 0, -days)
 	}
-	if s.text == "" && s.kinds == nil && s.after.IsZero() && s.before.IsZero() {
+	if len(s.words) == 0 && s.kinds == nil && s.after.IsZero() && s.before.IsZero() {
 		return nil, "specify what to search for"
 	}
 	return s, ""
@@ -85,15 +89,18 @@ func newWanted(get func(string) string, now time.Time) (s *wanted, why string) {
 
 // onlyText reports whether folders are results, too: they have neither a type nor an age.
 func (s *wanted) onlyText() bool {
-	return s.text != "" && s.kinds == nil && s.after.IsZero() && s.before.IsZero()
+	return len(s.words) > 0 && s.kinds == nil && s.after.IsZero() && s.before.IsZero()
 }
 
 // match adds the results of an entry: the folders in which it is the first entry, and the entry itself.
 func (s *wanted) match(e *entry, out []found) []found {
+	if !e.Latest && !e.Folder {
+		return out
+	}
 	below := e.Key[len(s.prefix):]
 	cut := strings.LastIndexByte(strings.TrimSuffix(below, "/"), '/') + 1
 	folder, name := below[:cut], below[cut:]
-	whole := strings.Contains(s.text, "/")
+	whole := slices.ContainsFunc(s.words, func(w word) bool { return w.path })
 	if folder != s.folder {
 		if !whole && s.onlyText() {
 			out = s.folders(folder, out)
@@ -103,13 +110,10 @@ func (s *wanted) match(e *entry, out []found) []found {
 	if name == "" || s.kinds != nil && !slices.Contains(s.kinds, strings.TrimPrefix(fold(path.Ext(name)), ".")) || !s.after.IsZero() && e.Modified.Before(s.after) || !s.before.IsZero() && e.Modified.After(s.before) {
 		return out
 	}
-	if whole {
-		name = below
-	}
-	if !strings.Contains(fold(name), s.text) {
+	if !s.words.match(below) {
 		return out
 	}
-	f := found{Key: e.Key, Size: e.Size, Changed: &e.Modified, Class: e.Class}
+	f := found{Key: e.Key, Size: e.Size, Changed: &e.Modified, Class: e.Class, Gone: e.Marker}
 	if strings.HasSuffix(e.Key, "/") && e.Size == 0 { // the marker of a folder
 		if f = (found{Key: e.Key, Folder: true}); e.Key == s.told {
 			return out
@@ -124,7 +128,7 @@ func (s *wanted) folders(folder string, out []found) []found {
 	for at := 0; at < len(folder); {
 		n := strings.IndexByte(folder[at:], '/') + 1
 		key := s.prefix + folder[:at+n]
-		if !strings.HasPrefix(s.folder, folder[:at+n]) && key != s.told && strings.Contains(fold(folder[at:at+n-1]), s.text) {
+		if !strings.HasPrefix(s.folder, folder[:at+n]) && key != s.told && s.words.match(folder[:at+n]) {
 			out = append(out, found{Key: key, Folder: true})
 			s.told = key
 		}
@@ -136,7 +140,7 @@ func (s *wanted) folders(folder string, out []found) []found {
 // searchHere searches the first entries of the folder itself. Its subfolders can have a million names that come before
 // them.
 func (c *console) searchHere(r *http.Request, p *Person, bucket string, s *wanted) (line searchLine, err error) {
-	l, err := c.patientPage(r.Context(), r, p, &kept{}, bucket, currentOnly+"&delimiter=%2F&prefix="+sigv4.EscapeQuery(s.prefix), "")
+	l, err := c.patientPage(r.Context(), r, p, &kept{}, bucket, s.listing+"&delimiter=%2F&prefix="+sigv4.EscapeQuery(s.prefix), "")
 	for i := range l.entries {
 		if e := &l.entries[i]; !e.Folder || s.onlyText() {
 			line.Found = s.match(e, line.Found)
@@ -169,7 +173,7 @@ func (c *console) search(w http.ResponseWriter, r *http.Request, p *Person) {
 			}
 			line.Found = line.Found[:0]
 		}
-		err = c.walk(r, p, q.Get("bucket"), s.prefix, currentOnly, func(page []entry) error {
+		err = c.walk(r, p, q.Get("bucket"), s.prefix, s.listing, func(page []entry) error {
 			for i := range page {
 				line.Found = s.match(&page[i], line.Found)
 			}

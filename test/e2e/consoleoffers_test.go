@@ -73,6 +73,8 @@ func consoleOffers(t *testing.T, b *chrome, p *process, home string) {
 			{"#/store", "", "nav, .head", "Buckets|Usage|Store|Traffic|Alarms|Events|Replication|Import|Users"},
 			{"#/users", "", ".head, td", ""},
 			{"#/users/reader", "", "main", "Users"},
+			{"#/users", "", ".card", ""},
+			{"#/replication", "", "main", ""},
 			{"#/events", "", "main", ""},
 			{"#/alarms", "", "main", ""},
 			{"#/settings/offers", "", "#tab-panel", ""},

@@ -4,7 +4,7 @@ import { h, fill, icon } from './dom.js';
 import { lines, s3, s3xml, query } from './api.js';
 import { all, text, x } from './xml.js';
 import { button, dialog, empty, field, form, oops, say, shown, tick } from './ui.js';
-import { bytes, count, plural, when } from './format.js';
+import { bytes, count, incomplete, plural, when } from './format.js';
 import { go, link, me } from './main.js';
 import { access, can, offer } from './rights.js';
 
@@ -106,7 +106,8 @@ async function usage(asked, number, size, total) {
     objects += n;
     all += s;
     fill(number.get(b.bucket), count(n)).classList.remove('quiet');
-    fill(size.get(b.bucket), bytes(s)).classList.remove('quiet');
+    const [uploads, uploadBytes] = ['uploads', 'upload_bytes'].map((of) => b.classes.reduce((sum, c) => sum + c[of], 0));
+    fill(size.get(b.bucket), bytes(s), uploads > 0 && h('small', { class: 'remark' }, `plus ${incomplete(uploads, uploadBytes)}`)).classList.remove('quiet');
   };
   const rest = (sign) => { for (const m of [number, size]) for (const el of m.values()) if (el.textContent === '…') fill(el, sign); };
   const found = await asked;

@@ -36,7 +36,7 @@ export class Resource {
 
 const writes = {
   versioning: 'PutBucketVersioning', encryption: 'PutEncryptionConfiguration', lifecycle: 'PutLifecycleConfiguration', notification: 'PutBucketNotification', publicAccessBlock: 'PutBucketPublicAccessBlock', cors: 'PutBucketCORS',
-  website: 'PutBucketWebsite', 'object-lock': 'PutBucketObjectLockConfiguration', policy: 'PutBucketPolicy', tagging: 'PutObjectTagging', retention: 'PutObjectRetention', 'legal-hold': 'PutObjectLegalHold',
+  website: 'PutBucketWebsite', 'object-lock': 'PutBucketObjectLockConfiguration', policy: 'PutBucketPolicy', replication: 'PutReplicationConfiguration', tagging: 'PutObjectTagging', retention: 'PutObjectRetention', 'legal-hold': 'PutObjectLegalHold',
 };
 
 // setting is a configuration of a bucket or an object in S3; sub is its name there. An empty document removes it.

@@ -2,6 +2,18 @@
 
 const SVG = 'http://www.w3.org/2000/svg';
 
+// Invisible characters and those that change the direction of text are shown by their code points. Otherwise two different names could look the same, and a name could reverse the text after it.
+const hidden = /([\p{Cc}\p{Cf}\u2028\u2029\u115f\u1160\u3164\uffa0])/u;
+
+// Sentences keep their white space, and the marks that dates and numbers contain in some languages.
+const inSentences = '\t\n\r\u061c\u200c\u200d\u200e\u200f';
+
+// visible returns the nodes that show a text. All text of all pages passes through it. keep has the characters that stay as they are.
+export function visible(text, keep = inSentences) {
+  return text.split(hidden).map((part, i) => (i % 2 === 0 || keep.includes(part) ? new Text(part)
+    : h('span', { class: 'hidden-char' }, 'U+' + part.codePointAt(0).toString(16).toUpperCase().padStart(4, '0'))));
+}
+
 // h makes an element: h('a', {href, class, onclick, aria: {label}}, 'text', other). null, false and undefined children are left out.
 export function h(tag, props, ...kids) {
   const el = document.createElement(tag);
@@ -17,13 +29,14 @@ function set(el, name, value) {
   else if (name === 'data') Object.assign(el.dataset, value);
   else if (name === 'aria') for (const [k, v] of Object.entries(value)) { if (v !== null && v !== undefined) el.setAttribute('aria-' + k, v); }
   else if (name === 'value' || name === 'checked' || name === 'disabled' || name === 'selected') el[name] = value;
+  else if (name === 'title' || name === 'alt') el.setAttribute(name, h('span', null, value).textContent);
   else el.setAttribute(name, value === true ? '' : value);
 }
 
 export function append(el, kids) {
   for (const kid of kids.flat(Infinity)) {
     if (kid === null || kid === undefined || kid === false) continue;
-    el.append(kid instanceof Node ? kid : String(kid));
+    for (const node of kid instanceof Node ? [kid] : visible(String(kid))) el.append(node);
   }
   return el;
 }

@@ -26,12 +26,25 @@ export async function sweep(what, bucket, prefix, { since, told, signal, file } 
   }
 }
 
+// deletions returns the groups of files below a prefix that were deleted together, the latest first.
+export async function deletions(bucket, prefix, since) {
+  let found = [];
+  await stream('POST', 'empty', (line) => { found = line.deletions || []; }, { body: JSON.stringify({ bucket, prefix, what: 'deletions', since }) });
+  return found;
+}
+
+// undoSince returns the time for a restore that undoes a sweep. The sweep's own time is some seconds early, because clocks differ.
+export async function undoSince(bucket, prefix, { since, done }) {
+  let files = 0;
+  return (await deletions(bucket, prefix, since)).find((d) => (files += d.files) >= done)?.since || since;
+}
+
 // counted returns the totals of a bucket from its counters, or null if the user can't view them.
-async function counted(bucket) {
-  const sum = { objects: 0, versions: 0, bytes: 0 };
+export async function counted(bucket) {
+  const sum = { objects: 0, versions: 0, bytes: 0, uploads: 0, uploadBytes: 0 };
   if (!await can('cairn:GetUsage', { bucket })) return null;
   try {
-    await lines('GET', 'usage?' + query({ bucket }), (line) => { for (const c of line.bucket?.classes || []) { sum.objects += c.objects; sum.versions += c.versions; sum.bytes += c.bytes; } });
+    await lines('GET', 'usage?' + query({ bucket }), (line) => { for (const c of line.bucket?.classes || []) { sum.objects += c.objects; sum.versions += c.versions; sum.bytes += c.bytes; sum.uploads += c.uploads; sum.uploadBytes += c.upload_bytes; } });
     return sum;
   } catch (err) {
     if (err.status === 403) return null;
@@ -85,7 +98,8 @@ function plan(body, d, of) {
   }, { dialog: d, kind: 'danger' }));
 }
 
-async function run(body, d, of, what, since) {
+// run shows the progress of a sweep. undo is the result of the sweep that a restore undoes.
+async function run(body, d, of, what, undo) {
   const { bucket, sum, kept, done, stop } = of;
   const total = sum && { delete: sum.objects, previous: sum.versions, all: sum.objects + sum.versions, restore: sum.objects }[what];
   const bar = h('progress', { max: '1', aria: { label: 'Progress' } });
@@ -97,10 +111,10 @@ async function run(body, d, of, what, since) {
     if (total) bar.value = Math.min(1, n / total);
   };
   try {
-    const was = await sweep(what, bucket, '', { since, told, signal: stop.signal });
+    const was = await sweep(what, bucket, '', { since: undo && await undoSince(bucket, '', undo), told, signal: stop.signal });
     const result = what === 'restore' ? `Restored ${plural(was.done, 'file')}.` : `Deleted ${plural(was.done, what === 'delete' ? 'file' : 'version')}.`;
     fill(body, h('p', { role: 'status' }, result), was.failed > 0 && h('p', { class: 'problem' }, what === 'restore' ? `${plural(was.failed, 'file')} could not be restored:` : `${plural(was.failed, 'version')} could not be deleted:`, ' ', shown(was.why)),
-      h('footer', null, what === 'delete' && kept && was.done > 0 && offer(button('Undo', () => run(body, d, of, 'restore', was.since), { icon: 'history' }), restoring(inFolder(bucket, ''))), button('Close', () => d.close(), { kind: 'main' })));
+      h('footer', null, what === 'delete' && kept && was.done > 0 && offer(button('Undo', () => run(body, d, of, 'restore', was), { icon: 'history' }), restoring(inFolder(bucket, ''))), button('Close', () => d.close(), { kind: 'main' })));
   } catch (err) {
     if (err.name !== 'AbortError') fill(body, h('p', { class: 'problem' }, err.message), h('footer', null, button('Close', () => d.close())));
   }

@@ -53,4 +53,6 @@ export const percent = (part) => number({ style: 'percent', maximumFractionDigit
 
 export const ms = (seconds) => `${number({ maximumSignificantDigits: 3 }).format(seconds * 1000)} ms`;
 
+export const incomplete = (uploads, size) => `${bytes(size)} in ${plural(uploads, 'incomplete upload')}`;
+
 export const plural = (n, one, many) => count(n) + ' ' + (Number(n) === 1 ? one : many || one + 's');

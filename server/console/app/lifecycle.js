@@ -6,9 +6,10 @@ import { all, one, parse, pretty, put, text } from './xml.js';
 import { ask, badge, button, card, dialog, empty, field, oops, say, shown, tick } from './ui.js';
 import { bytes, count, plural, when } from './format.js';
 import { changeForm, setting } from './changes.js';
+import { summary } from './lifecyclesummary.js';
 import { offer } from './rights.js';
 
-const classes = [['', 'Do not move'], ['STANDARD_IA', 'Standard-IA'], ['GLACIER_IR', 'Glacier Instant Retrieval'], ['GLACIER', 'Glacier'], ['DEEP_ARCHIVE', 'Deep Archive'], ['INTELLIGENT_TIERING', 'Intelligent-Tiering']];
+const classes = [['', 'Do not move'], ['STANDARD_IA', 'Standard-IA'], ['ONEZONE_IA', 'One Zone-IA'], ['GLACIER_IR', 'Glacier Instant Retrieval'], ['GLACIER', 'Glacier'], ['DEEP_ARCHIVE', 'Deep Archive'], ['INTELLIGENT_TIERING', 'Intelligent-Tiering']];
 
 export async function lifecycle(bucket) {
   const resource = setting({ bucket }, 'lifecycle', 'LifecycleConfiguration');
@@ -19,7 +20,7 @@ export async function lifecycle(bucket) {
     const rules = all(doc, 'Rule');
     const edit = (i) => dialog(i < rules.length ? 'Change rule' : 'Create rule', (d) => ruleForm(bucket, resource, doc, i, d, draw), { wide: true });
     fill(box, rules.length === 0 ? empty('history', 'No lifecycle rules', 'Rules delete old objects or move them to a cheaper storage class.', may(button('Create rule', () => edit(0), { kind: 'main', icon: 'plus' })))
-      : card('Lifecycle rules', h('ul', { class: 'plain-list' }, rules.map((r, i) => h('li', null, h('div', null, h('strong', null, shown(one(r, 'ID')?.textContent || `Rule ${i + 1}`)), ' ', one(r, 'Status')?.textContent !== 'Enabled' && badge('disabled'), h('br'), h('small', { class: 'quiet' }, words(r))),
+      : card('Lifecycle rules', h('ul', { class: 'plain-list' }, rules.map((r, i) => h('li', null, h('div', null, h('strong', null, shown(one(r, 'ID')?.textContent || `Rule ${i + 1}`)), ' ', one(r, 'Status')?.textContent !== 'Enabled' && badge('disabled'), h('br'), h('small', { class: 'quiet' }, summary(r, resource.loaded.header))),
         h('div', { class: 'row' }, may(button('Change', () => edit(i), { small: true })), may(button('Delete', () => remove(resource, i, draw), { small: true, kind: 'danger' })))))),
       h('div', { class: 'row' }, may(button('Create rule', () => edit(rules.length), { icon: 'plus', small: true })), may(button('Edit as XML', () => dialog('Lifecycle rules in XML', (d) => checkedForm(bucket, 'lifecycle-xml', resource, d, [field('Rules', 'xml', { rows: 18, class: 'code', value: pretty(doc) })], { xml: (_, v) => v.trim() }, draw), { wide: true }), { small: true })))));
   };
@@ -56,22 +57,6 @@ function setPrefix(r, v) {
   }
 }
 
-// words describes a rule.
-function words(r) {
-  const days = (path) => valueAt(r, path) && plural(valueAt(r, path), 'day');
-  const expire = days('Expiration/Days');
-  const old = days('NoncurrentVersionExpiration/NoncurrentDays');
-  const abort = days('AbortIncompleteMultipartUpload/DaysAfterInitiation');
-  const move = (t) => {
-    const to = valueAt(t, 'StorageClass');
-    return one(t, 'Days') ? `move to ${to} after ${plural(valueAt(t, 'Days'), 'day')}` : `move to ${to} on ${when(valueAt(t, 'Date'))}`;
-  };
-  const actions = [expire && `delete after ${expire}`, ...all(r, 'Transition').map(move), old && `delete previous versions after ${old}`, abort && `delete incomplete uploads after ${abort}`]
-    .filter(Boolean).join(', ') || 'edit the rules as XML to see its actions';
-  const prefix = prefixPath(r) && valueAt(r, prefixPath(r));
-  return prefix ? `Names that begin with ${prefix}: ${actions}` : `All objects: ${actions}`;
-}
-
 // shownBy are the parts of a rule that the form shows.
 const shownBy = ['ID', 'Status', 'Prefix', 'Filter/Prefix', 'Filter/And/Prefix', 'Expiration/Days', 'Transition/Days', 'Transition/StorageClass', 'NoncurrentVersionExpiration/NoncurrentDays', 'AbortIncompleteMultipartUpload/DaysAfterInitiation'];
 
@@ -95,13 +80,13 @@ function ruleForm(bucket, resource, doc, i, d, done) {
   };
   return checkedForm(bucket, 'lifecycle-rule', resource, d, [
     field('Name', 'id', { value: valueAt(r, 'ID'), required: true, maxlength: '255' }),
-    field('Objects whose names begin with', 'prefix', { value: prefixPath(r) && valueAt(r, prefixPath(r)), help: 'Leave it empty for all objects.' }),
+    field('Objects whose names begin with', 'prefix', { value: prefixPath(r) && valueAt(r, prefixPath(r)), help: 'Leave it empty for any name.' }),
     number('Delete after days', 'expire', 'Expiration/Days'),
     h('div', { class: 'fields' }, field('Move to storage class', 'class', { value: valueAt(r, 'Transition/StorageClass'), options: classes }), number('After days', 'move', 'Transition/Days')),
     number('Delete previous versions after days', 'old', 'NoncurrentVersionExpiration/NoncurrentDays'),
     number('Delete incomplete uploads after days', 'abort', 'AbortIncompleteMultipartUpload/DaysAfterInitiation'),
     tick('Enable this rule', 'on', { checked: valueAt(r, 'Status') === 'Enabled' }),
-    !isNew && hasMore(r) && h('p', { class: 'quiet' }, 'This rule has other settings, which stay as they are. Edit the rules as XML to see them.'),
+    !isNew && hasMore(r) && h('p', { class: 'quiet' }, 'The saved rule has settings that you can change only as XML. ', summary(r, resource.loaded.header), '.'),
   ], {
     id: (now, v) => put(rule(now), 'ID', v),
     prefix: (now, v) => setPrefix(rule(now), v),

@@ -119,7 +119,7 @@ function known(now) {
   Object.assign(me, now);
   trust(me.root && me.account === 'root');
   who.title = me.arn;
-  fill(who, h('strong', null, me.name), h('small', null, me.root ? 'Full access' : `Account ${me.account}`));
+  fill(who, h('strong', null, me.name), h('small', null, me.root ? 'Full access' : me.account === 'root' ? 'User' : `User in account ${me.account}`));
 }
 
 function enter(now) {

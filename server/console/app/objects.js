@@ -3,14 +3,15 @@
 import { h, fill, icon } from './dom.js';
 import { call, expired, fileURL, query, s3, s3xml, stream, zipURL } from './api.js';
 import { all, text, x } from './xml.js';
-import { Rows, fitted } from './rows.js';
+import { Rows, fitted, fittedAround } from './rows.js';
 import { ask, button, dialog, empty, field, form, menu, oops, say, shown } from './ui.js';
 import { ago, bytes, count, plural, when } from './format.js';
 import { go, link } from './main.js';
 import { add, dropped, onUploaded } from './uploads.js';
 import { afterDelete, details } from './object.js';
 import { allLinks, share } from './share.js';
-import { emptyBucket, emptying, sweep, versioning } from './empty.js';
+import { emptyBucket, emptying, sweep, undoSince, versioning } from './empty.js';
+import { chooseDeletions, isDeleted } from './restore.js';
 import { can, inFolder, offer, restoring } from './rights.js';
 
 // The first page is small, so that a bucket opens fast, whatever its size. Rows requests the next ones.
@@ -31,12 +32,13 @@ class Browser {
   constructor(bucket) {
     this.bucket = bucket;
     this.chosen = new Map();
+    this.checks = Promise.resolve();
     this.known = versioning(bucket).then((state) => { if (state) this.versioned = state === 'Enabled'; }); // undefined if the user can't view it; loaded in parallel with the first listing
-    this.rows = new Rows({ height: 40, label: 'Objects', draw: (item) => this.row(item), more: () => this.more().catch(oops) });
+    this.rows = new Rows({ height: 40, label: 'Objects', draw: (item, i) => this.checkDeleted(item, i, this.row(item)), more: () => this.more().catch(oops) });
     this.crumbs = h('h1', { class: 'crumbs' });
     this.note = h('p', { class: 'quiet', role: 'status' });
     this.side = h('aside', { class: 'details', hidden: true, aria: { label: 'Details' } });
-    this.find = h('input', { type: 'search', placeholder: 'Search', aria: { label: 'Search names in this folder and its subfolders' } });
+    this.find = h('input', { type: 'search', placeholder: 'Search', maxlength: '255', aria: { label: 'Search names in this folder and its subfolders' } });
     let wait;
     this.find.addEventListener('input', () => { clearTimeout(wait); wait = setTimeout(() => this.load().catch(oops), 300); });
     const filter = (label, options) => h('select', { class: 'filter', aria: { label }, onchange: () => this.load().catch(oops) }, options.map(([value, title]) => h('option', { value }, title)));
@@ -57,7 +59,7 @@ class Browser {
       this.tools, this.seeking, this.files, this.folder,
       this.head = h('div', { class: 'row-head', role: 'group', aria: { label: 'Sort by' } }, h('span'), ...[['name', 'Name', ''], ['size', 'Size', 'num'], ['changed', 'Changed', 'wide-only']].map(([by, title, kind]) =>
         h('button', { type: 'button', class: kind, data: { by }, aria: { pressed: String(by === 'name') }, onclick: () => this.sortBy(by) }, title)), h('span')),
-      this.rows.el, this.nothing = h('div', { class: 'nothing', hidden: true }), h('div', { class: 'drop-sign', aria: { hidden: 'true' } }, icon('upload'), 'Drop to upload here')), this.side);
+      this.rows.el, this.nothing = h('div', { class: 'nothing', hidden: true }), this.unmatched = h('div', { class: 'nothing', hidden: true }), h('div', { class: 'drop-sign', aria: { hidden: 'true' } }, icon('upload'), 'Drop to upload here')), this.side);
     this.dropping();
     const off = onUploaded((bucket, key) => {
       if (!this.el.isConnected) { off(); return; }
@@ -155,9 +157,9 @@ class Browser {
     this.stop?.abort();
     this.stop = new AbortController();
     this.turn = (this.turn || 0) + 1;
-    const seeks = this.find.value || this.type.value || this.time.value;
+    const seeks = this.find.value.trim() || this.type.value || this.time.value;
     Object.assign(this, { items: [], next: seeks ? null : {}, loading: false, finds: !!seeks });
-    this.seeking.hidden = true;
+    this.seeking.hidden = this.unmatched.hidden = true;
     if (seeks) this.search().catch(oops); // continues while the user opens files
     else await this.more(keep);
     this.choose();
@@ -207,7 +209,10 @@ class Browser {
     const sum = this.items.reduce((n, i) => n + (i.size || 0), 0);
     const nothing = this.items.length === 0 && !this.finds;
     this.nothing.hidden = !nothing;
-    this.head.hidden = this.rows.el.hidden = nothing;
+    this.head.hidden = this.rows.el.hidden = this.items.length === 0;
+    this.unmatched.hidden = this.items.length > 0 || !this.finds;
+    fill(this.unmatched, !this.unmatched.hidden && empty('search', 'Nothing found', ['Try fewer words, a part of a name, or a pattern such as *.pdf.',
+      !this.deleted.checked && !this.showDeleted.hidden && ' To include deleted files, select “Show deleted”.']));
     const listed = this.finds ? plural(this.items.length, 'match', 'matches') : plural(this.items.length, 'entry', 'entries');
     if (this.items.length === 0) fill(this.note, nothing ? 'No files' : 'No matches');
     else fill(this.note, more ? `The first ${listed}` : listed, sum > 0 && ` · ${bytes(sum)}`);
@@ -225,7 +230,7 @@ class Browser {
     this.rows.set(this.items);
     let full = false;
     try {
-      await stream('GET', 'search?' + query({ bucket: this.bucket, prefix: this.prefix, text: this.find.value || undefined, type: this.type.value || undefined }) + (this.time.value && '&' + this.time.value), (line) => {
+      await stream('GET', 'search?' + query({ bucket: this.bucket, prefix: this.prefix, text: this.find.value || undefined, deleted: this.deleted.checked ? 1 : undefined, type: this.type.value || undefined }) + (this.time.value && '&' + this.time.value), (line) => {
         if (turn !== this.turn) return;
         if (!this.el.isConnected) { this.stop.abort(); return; } // the user has left the page
         full = line.full;
@@ -265,17 +270,37 @@ class Browser {
     return { items: [...folders, ...objects], next: more ? { key: decode(text(doc, 'NextKeyMarker')), version: text(doc, 'NextVersionIdMarker') || undefined } : null };
   }
 
+  // checkDeleted marks the row of a folder without current files, and returns the row. It asks for one folder at a time, and only while its row is drawn.
+  checkDeleted(item, i, row) {
+    if (!item.folder || !this.deleted.checked || item.gone !== undefined) return row;
+    const { signal } = this.stop;
+    this.checks = this.checks.then(async () => {
+      if (this.rows.drawn.get(i) !== row) return;
+      item.gone = await isDeleted(this.bucket, item.key, signal);
+      if (!item.gone) return;
+      this.rows.redraw(i);
+      if (this.chosen.has(item.key)) this.mark([item], true);
+    }).catch((err) => { if (err.status !== 403) oops(err); });
+    return row;
+  }
+
+  // result shows the name of a search result above its folder.
+  result(label) {
+    const cut = label.lastIndexOf('/') + 1;
+    return h('span', { class: 'result' }, fittedAround(label.slice(cut), this.find.value), cut > 0 && h('small', null, shown(label.slice(0, cut))));
+  }
+
   row(item) {
     const name = item.key.slice(this.prefix.length) || '(this folder)'; // results of a search include their folders
     const label = item.folder ? name.replace(/(?<=.)\/$/, '') : name;
     const box = h('input', { type: 'checkbox', checked: this.chosen.has(item.key), aria: { label: `Select ${label}` }, onclick: (e) => this.pick(item, e.target.checked, e.shiftKey) });
     const href = item.folder ? link('b', this.bucket, { p: item.key }) : link('b', this.bucket, { ...(this.prefix && { p: this.prefix }), o: item.key });
     return h('div', { class: 'entry' + (item.gone ? ' gone' : '') }, h('span', { role: 'cell' }, box),
-      h('span', { role: 'cell', class: 'name' }, h('a', { class: 'with-icon', href }, icon(item.folder ? 'folder' : pictures.test(name) ? 'image' : 'file'), fitted(label)),
+      h('span', { role: 'cell', class: 'name' }, h('a', { class: 'with-icon', href, aria: { label: this.finds ? label : null } }, icon(item.folder ? 'folder' : pictures.test(name) ? 'image' : 'file'), this.finds ? this.result(label) : fitted(label)),
         item.class && item.class !== 'STANDARD' && h('span', { class: 'badge' }, item.class.replace(/_/g, ' ').toLowerCase())),
-      h('span', { role: 'cell', class: 'num' }, item.folder || item.gone ? '' : bytes(item.size)),
-      h('span', { role: 'cell', class: 'wide-only quiet', onpointerenter: (e) => { if (item.changed) e.target.title = when(item.changed); } }, item.changed ? (item.gone ? `deleted ${ago(item.changed)}` : ago(item.changed)) : ''),
-      h('span', { role: 'cell', class: 'end' }, item.gone ? offer(button(`Restore ${label}`, () => this.undelete([item]), { icon: 'history', only: true, small: true, kind: 'plain' }), this.may(restoring, item))
+      h('span', { role: 'cell', class: 'num' }, item.gone ? h('span', { class: 'quiet' }, 'deleted') : item.folder ? '' : bytes(item.size)),
+      h('span', { role: 'cell', class: 'wide-only quiet', onpointerenter: (e) => { if (item.changed) e.target.title = when(item.changed); } }, item.changed ? ago(item.changed) : ''),
+      h('span', { role: 'cell', class: 'end' }, item.gone ? offer(button(`Restore ${label}`, () => this.restore([item]), { icon: 'history', only: true, small: true, kind: 'plain' }), this.may(restoring, item))
         : offer(h('a', { class: 'button plain only small', href: item.folder ? zipURL(this.bucket, item.key) : fileURL(this.bucket, item.key), download: true, title: 'Download', aria: { label: `Download ${label}` } }, icon('download')), this.may('s3:GetObject', item))));
   }
 
@@ -302,7 +327,7 @@ class Browser {
     fill(this.bar, h('strong', null, `${count(picked.length)} selected`),
       !gone && one && offer(button('Download', () => this.download(picked), { icon: 'download', small: true }), this.may('s3:GetObject', one)),
       !gone && picked.length === 1 && offer(button('Share', () => share(this.bucket, one.key, one.folder), { icon: 'link', small: true }), this.may('s3:GetObject', one)),
-      (gone || this.deleted.checked && picked.some((i) => i.folder)) && offer(button('Restore', () => this.undelete(picked.filter((i) => i.gone || i.folder)), { icon: 'history', small: true }), this.may(restoring, one)),
+      (gone || this.deleted.checked && picked.some((i) => i.folder)) && offer(button('Restore', () => this.restore(picked.filter((i) => i.gone || i.folder)), { icon: 'history', small: true }), this.may(restoring, one)),
       !gone && one && offer(button('Delete', () => this.remove(picked), { icon: 'trash', small: true, kind: 'danger' }), this.may('s3:DeleteObject', one)),
       picked.length < this.items.length && button(this.next ? `Select first ${total}` : `Select all ${total}`, () => this.mark(this.items, true), { small: true, kind: 'plain' }),
       button('Clear selection', () => this.mark(picked, false), { small: true, kind: 'plain' }));
@@ -322,25 +347,29 @@ class Browser {
     ask(`Delete ${plural(picked.length, 'entry', 'entries')}?`, effects.join(' '), 'Delete', async () => {
       const told = (done) => fill(this.note, `Deleted ${count(done)}…`);
       let n = await removeAll(this.bucket, picked.filter((i) => !i.folder), told);
-      let since;
+      const sweeps = new Map();
       for (const f of picked.filter((i) => i.folder)) {
         const was = await sweep('delete', this.bucket, f.key, { told: (done) => told(n + done) });
         if (was.failed) throw new Error(was.why);
-        since ||= was.since;
+        sweeps.set(f.key, was);
         n += was.done;
       }
       this.chosen.clear();
       await this.load(true);
-      say(`Deleted ${plural(n, 'file')}`, this.versioned ? { action: offer(button('Undo', () => this.undelete(picked, since), { small: true }), this.may(restoring, picked[0])) } : {});
+      say(`Deleted ${plural(n, 'file')}`, this.versioned ? { action: offer(button('Undo', () => this.undelete(picked, (folder) => undoSince(this.bucket, folder, sweeps.get(folder))), { small: true }), this.may(restoring, picked[0])) } : {});
     });
   }
 
-  // undelete restores files, and all files in folders. With since, only those files in folders that were deleted after it.
+  restore(items) {
+    chooseDeletions(this.bucket, items.filter((i) => i.folder).map((i) => i.key), (times) => this.undelete(items, (folder) => times.get(folder))).catch(oops);
+  }
+
+  // undelete restores files and folders. since returns for a folder the time from which deleted files are restored.
   async undelete(items, since) {
     try {
       let n = 0;
       for (const item of items) {
-        const was = await sweep('restore', this.bucket, item.key, { file: !item.folder, since: item.folder ? since : undefined, told: (done) => fill(this.note, `Restored ${count(n + done)}…`) });
+        const was = await sweep('restore', this.bucket, item.key, { file: !item.folder, since: item.folder ? await since(item.key) : undefined, told: (done) => fill(this.note, `Restored ${count(n + done)}…`) });
         if (was.failed) throw new Error(was.why);
         n += was.done;
       }

@@ -30,7 +30,7 @@ export function preview(bucket, key, type, size) {
   } else if (plain.startsWith('text/') || plain === 'application/json' || texts.test(key)) {
     const pre = h('pre', { tabindex: '0', aria: { label: 'Preview of the text' } }, '…');
     box.append(pre);
-    begin(bucket, key, size).then((t) => fill(pre, t), () => box.remove());
+    begin(bucket, key, size).then((t) => fill(pre, new Text(t)), () => box.remove()); // a file is shown as it is, in a box of its own
   } else {
     return null;
   }

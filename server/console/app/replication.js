@@ -4,30 +4,38 @@ import { h, fill } from './dom.js';
 import { admin } from './api.js';
 import { badge, button, card, empty, every, oops, say, shown } from './ui.js';
 import { bytes, count, ms, plural, rate, span, when } from './format.js';
-import { can, offer } from './rights.js';
+import { allOf, can, offer } from './rights.js';
 import { link } from './main.js';
+import { addSite, receive, removeSite, replicate, stopReplication } from './replicationsetup.js';
 
 const shownMax = 200; // destinations
 
 export async function page() {
-  const [destinations, sites] = [h('div'), h('div')];
+  const [destinations, sites, actions] = [h('div'), h('div', { class: 'below' }), h('div', { class: 'row' })];
   const summary = h('p', { class: 'quiet' });
-  const el = h('div', { class: 'page' }, h('div', { class: 'head' }, h('div', null, h('h1', null, 'Replication'), summary)), destinations, sites);
+  const el = h('div', { class: 'page' }, h('div', { class: 'head' }, h('div', null, h('h1', null, 'Replication'), summary), actions), destinations, sites);
   let last = '';
   const draw = async () => {
     const all = await admin('GET', 'replication');
-    const cards = all.sort((a, b) => rank(a) - rank(b)).slice(0, shownMax).map(destination);
+    const cards = all.sort((a, b) => rank(a) - rank(b)).slice(0, shownMax).map((r) => destination(r, draw));
     const troubled = all.filter((r) => stateOf(r)[1] === 'bad').length;
     fill(summary, plural(all.length, 'destination'), troubled > 0 && ` · ${count(troubled)} with problems`);
     const text = cards.map((c) => c.textContent).join();
     if (text === last && destinations.firstChild) return; // keeps the focus and the selection
     last = text;
-    fill(destinations, all.length === 0 ? empty('copy', 'No bucket is replicated', 'Replication keeps a copy of a bucket at another site. Register the site with “cairn site add”, then add a rule with “cairn replication add”.') : cards,
+    fill(destinations, all.length === 0 ? empty('copy', 'No bucket is replicated', 'Replication keeps a copy of a bucket at another site. Add the other store as a site, then choose the bucket.') : cards,
       all.length > shownMax && h('p', { class: 'help' }, `“cairn replication status” shows the other ${count(all.length - shownMax)}.`));
   };
   // Numbers that are no longer current must not look like a healthy state.
   const again = () => draw().catch((err) => fill(summary, h('span', { class: 'problem' }, `Can’t update this page: ${err.message}`)));
-  await Promise.all([draw(), listSites().then((list) => fill(sites, list))]);
+  const drawSites = async () => {
+    const all = await can('cairn:GetSites') && await admin('GET', 'sites') || [];
+    fill(sites, siteList(all, drawSites));
+    fill(actions, all.length > 0 && offer(button('Replicate a bucket', () => replicate(all, draw).catch(oops), { kind: 'main', icon: 'copy' }), 'cairn:ChangeReplication'),
+      offer(button('Add site', () => addSite(drawSites), { kind: all.length ? '' : 'main', icon: 'plus' }), 'cairn:ChangeSites'),
+      offer(button('Receive from another store', () => receive().catch(oops)), allOf(['cairn:ChangeUsers'], ...['CreateUser', 'PutUserPolicy', 'CreateAccessKey'].map((action) => ['iam:' + action, { user: 'new' }]))));
+  };
+  await Promise.all([draw(), drawSites()]);
   every(5, el, again);
   return el;
 }
@@ -44,7 +52,7 @@ function stateOf(r) {
 
 const rank = (r) => ['bad', 'warn', '', 'good'].indexOf(stateOf(r)[1]);
 
-function destination(r) {
+function destination(r, draw) {
   const changes = r.pending + r.failed;
   const failures = r.failures || [];
   const facts = [
@@ -60,16 +68,16 @@ function destination(r) {
     h('dl', { class: 'facts' }, facts.filter(Boolean).map(([name, value]) => [h('dt', null, name), h('dd', null, value)])),
     r.failed > 0 && h('p', { class: 'problem' }, `${plural(r.failed, 'change has', 'changes have')} failed. cairn keeps retrying.`, failures.length < r.failed && ` These are the first ${count(failures.length)}:`),
     failures.length > 0 && h('ul', { class: 'plain-list' }, failures.map((f) => h('li', null, h('div', null, h('strong', null, shown(f.key)), h('br'), f.error, h('br'),
-      h('small', { class: 'quiet' }, `changed ${when(f.changed)} · ${plural(f.attempts, 'attempt')}`))))));
+      h('small', { class: 'quiet' }, `changed ${when(f.changed)} · ${plural(f.attempts, 'attempt')}`))))),
+    !r.write_back && offer(button('Stop replication…', () => stopReplication(r, draw), { small: true }), 's3:PutReplicationConfiguration', { bucket: r.bucket }));
 }
 
-// listSites returns the registered sites, for users who can view them.
-async function listSites() {
-  const sites = await can('cairn:GetSites') && await admin('GET', 'sites');
-  return sites?.length > 0 && card('Sites', h('ul', { class: 'plain-list' }, sites.map((s) => h('li', null,
+function siteList(sites, draw) {
+  return sites.length > 0 && card('Sites', h('ul', { class: 'plain-list' }, sites.map((s) => h('li', null,
     h('div', null, h('strong', null, s.name), ' ', badge(s.kind), ' ', s.endpoint.startsWith('http:') && badge('no TLS', 'warn'), h('br'),
       h('small', { class: 'quiet' }, s.endpoint, s.bytes_per_second > 0 && ` · at most ${rate(s.bytes_per_second)}`, s.rejects?.length > 0 && ` · rejects ${s.rejects.join(', ')}`)),
-    offer(button(`Test ${s.name}`, () => test(s.name).catch(oops), { small: true }), 'cairn:TestSite')))));
+    h('div', { class: 'row' }, offer(button(`Test ${s.name}`, () => test(s.name).catch(oops), { small: true }), 'cairn:TestSite'),
+      offer(button(`Remove ${s.name}`, () => removeSite(s.name, draw), { small: true, kind: 'danger' }), 'cairn:ChangeSites'))))));
 }
 
 async function test(name) {

@@ -26,6 +26,15 @@ export function fitted(name) {
   return h('span', { class: 'fitted', title: name }, h('span', { class: 'start', style: { 'max-width': 'calc(100% - ' + (width(name.slice(-tail)) - 0.5) + 'px)' } }, name.slice(0, -tail)), name.slice(-tail));
 }
 
+const folded = (text) => text.normalize('NFD').replace(/[\u0300-\u036f]/g, '').toLowerCase();
+
+// fittedAround is fitted for the result of a search: if the name is too long, the first word of the search in it stays visible.
+export function fittedAround(name, search) {
+  const at = folded(search).split(/[\s*?/]+/).filter(Boolean).map((word) => folded(name).indexOf(word)).find((i) => i >= 0);
+  if (!(at > 3) || at >= name.length - 10 || !divisible.test(name) || folded(name).length !== name.length) return fitted(name);
+  return h('span', { class: 'around', title: name }, h('span', null, name.slice(0, at)), h('span', null, name.slice(at)));
+}
+
 export class Rows {
   // draw creates the row of an item. more is called near the end of the list. label is for screen readers.
   constructor({ height, draw, more, label }) {

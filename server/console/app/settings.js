@@ -82,18 +82,21 @@ async function encryption(bucket) {
   const rule = 'Rule/ApplyServerSideEncryptionByDefault/';
   const options = [['AES256', 'Keys of the store (SSE-S3)'], ['aws:kms', 'A key of the key service (SSE-KMS)']];
   if (!one(doc, 'Rule/BlockedEncryptionTypes')) options.unshift(['', 'Default of the store']);
+  const how = one(doc, 'Rule') ? text(doc, rule + 'SSEAlgorithm') : '';
+  const kms = h('div', { hidden: !how.startsWith('aws:kms') },
+    field('Key', 'key', { value: one(doc, rule + 'KMSMasterKeyID')?.textContent || '', help: 'An ID, an ARN or alias/NAME. Leave it empty for the default key.' }),
+    tick('Use a bucket key', 'bucketkey', { checked: one(doc, 'Rule/BucketKeyEnabled')?.textContent === 'true', help: 'Reduces the number of requests to the key service.' }));
+  if (!options.some(([value]) => value === how) && how) options.push([how, how]);
   return card('Encryption', changeForm('encryption', resource, [
-    field('Encrypt new objects with', 'how', { value: one(doc, 'Rule') ? text(doc, rule + 'SSEAlgorithm') : '', options }),
-    field('Key', 'key', { value: one(doc, rule + 'KMSMasterKeyID')?.textContent || '', help: 'For SSE-KMS only: an ID, an ARN or alias/NAME. Leave it empty for the default key.' }),
-    tick('Use a bucket key', 'bucketkey', { checked: one(doc, 'Rule/BucketKeyEnabled')?.textContent === 'true', help: 'For SSE-KMS only: reduces the number of requests to the key service.' }),
+    field('Encrypt new objects with', 'how', { value: how, options, oninput: (e) => { kms.hidden = !e.target.value.startsWith('aws:kms'); } }), kms,
   ], {
-    how: (now, v) => {
+    how: (now, v, controls) => {
       if (!v) { for (const r of all(now, 'Rule')) r.remove(); return; }
       put(now, rule + 'SSEAlgorithm', v);
-      if (v === 'AES256') put(now, rule + 'KMSMasterKeyID', null);
+      put(now, rule + 'KMSMasterKeyID', !kms.hidden && controls.key.value.trim() || null);
     },
-    key: (now, v) => { if (one(now, rule + 'SSEAlgorithm')?.textContent === 'aws:kms') put(now, rule + 'KMSMasterKeyID', v.trim() || null); else if (v.trim()) throw new Error('Only SSE-KMS uses a key: select it above.'); },
-    bucketkey: (now, v) => { if (one(now, 'Rule')) put(now, 'Rule/BucketKeyEnabled', String(v)); else throw new Error('Only SSE-KMS uses a bucket key: select it above.'); },
+    key: (now, v) => { if (!kms.hidden) put(now, rule + 'KMSMasterKeyID', v.trim() || null); },
+    bucketkey: (now, v) => { if (!kms.hidden) put(now, 'Rule/BucketKeyEnabled', String(v)); },
   }));
 }
 

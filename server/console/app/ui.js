@@ -1,25 +1,10 @@
 // Parts of all pages: messages, dialogs, forms and menus.
 
-import { h, fill, append, icon } from './dom.js';
+import { h, fill, append, icon, visible } from './dom.js';
 import { anyOf, offer } from './rights.js';
 
-// Invisible characters and those that change the direction of text are shown by their code points. Otherwise two different names could look the same.
-const hidden = /[\u0000-\u001f\u007f-\u009f\u00ad\u061c\u180e\u200b-\u200f\u2028-\u202e\u2060-\u206f\ufeff\ufff9-\ufffb]/;
-
 // shown returns a name as text that can't be mistaken for another one.
-export function shown(name) {
-  if (!hidden.test(name)) return h('bdi', null, name);
-  const parts = [];
-  let plain = '';
-  for (const c of name) {
-    if (!hidden.test(c)) { plain += c; continue; }
-    if (plain) parts.push(h('bdi', null, plain));
-    plain = '';
-    parts.push(h('span', { class: 'hidden-char' }, 'U+' + c.codePointAt(0).toString(16).toUpperCase().padStart(4, '0')));
-  }
-  if (plain) parts.push(h('bdi', null, plain));
-  return h('span', null, parts);
-}
+export const shown = (name) => h('bdi', null, visible(name, ''));
 
 export function button(label, onclick, { kind = '', icon: name, small, disabled, title, type = 'button', only } = {}) {
   return h('button', { type, class: ['button', kind, small && 'small', only && 'only'].filter(Boolean).join(' '), onclick, disabled, title: title || (only ? label : null), aria: only ? { label } : {} },

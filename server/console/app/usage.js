@@ -4,9 +4,10 @@ import { h, fill, icon } from './dom.js';
 import { lines, query, s3xml, stream } from './api.js';
 import { all, text } from './xml.js';
 import { button, card, oops, shown } from './ui.js';
-import { bytes, count, percent, plural } from './format.js';
+import { bytes, count, incomplete, percent, plural } from './format.js';
 import { link } from './main.js';
-import { emptyBucket, emptying } from './empty.js';
+import { counted, emptyBucket, emptying } from './empty.js';
+import { showIncomplete } from './incomplete.js';
 import { offer } from './rights.js';
 
 export const page = (at) => (at.name ? ofBucket(at.name, at.params.p || '') : ofStore());
@@ -25,8 +26,8 @@ async function ofStore() {
   const found = [];
   const take = (line) => {
     if (!line.bucket || line.bucket.deleted) return;
-    const sum = { name: line.bucket.bucket, objects: 0, versions: 0, bytes: 0 };
-    for (const c of line.bucket.classes) { sum.objects += c.objects; sum.versions += c.versions; sum.bytes += c.bytes + c.upload_bytes; }
+    const sum = { name: line.bucket.bucket, objects: 0, versions: 0, bytes: 0, uploads: 0, uploadBytes: 0 };
+    for (const c of line.bucket.classes) { sum.objects += c.objects; sum.versions += c.versions; sum.bytes += c.bytes + c.upload_bytes; sum.uploads += c.uploads; sum.uploadBytes += c.upload_bytes; }
     found.push(sum);
   };
   try {
@@ -38,8 +39,9 @@ async function ofStore() {
   }
   found.sort((a, b) => b.bytes - a.bytes || (a.name < b.name ? -1 : 1));
   const whole = found.reduce((n, b) => n + b.bytes, 0);
-  return h('div', { class: 'page' }, h('div', { class: 'head' }, h('div', null, h('h1', null, 'Storage usage'), h('p', { class: 'quiet' }, `${plural(found.length, 'bucket')} · ${bytes(whole)}, including previous versions`))),
-    found.length > 0 && table('Storage usage by bucket', 'Bucket', found.slice(0, 1000).map((b) => row(h('a', { class: 'with-icon', href: link('usage', b.name) }, icon('bucket'), shown(b.name)), b.bytes, whole, b.bytes === null ? '–' : count(b.objects), b.bytes === null ? '–' : count(b.versions)))));
+  return h('div', { class: 'page' }, h('div', { class: 'head' }, h('div', null, h('h1', null, 'Storage usage'), h('p', { class: 'quiet' }, `${plural(found.length, 'bucket')} · ${bytes(whole)}, including previous versions and incomplete uploads`))),
+    found.length > 0 && table('Storage usage by bucket', 'Bucket', found.slice(0, 1000).map((b) => row([h('a', { class: 'with-icon', href: link('usage', b.name) }, icon('bucket'), shown(b.name)),
+      b.uploads > 0 && h('small', { class: 'remark' }, `including ${incomplete(b.uploads, b.uploadBytes)}`)], b.bytes, whole, b.bytes === null ? '–' : count(b.objects), b.bytes === null ? '–' : count(b.versions)))));
 }
 
 const ages = { 30: 'Up to 1 month', 180: '1 to 6 months', 365: '6 to 12 months', 0: 'Over 1 year' };
@@ -47,15 +49,16 @@ const ages = { 30: 'Up to 1 month', 180: '1 to 6 months', 365: '6 to 12 months',
 const previous = (part) => (part.previous ? `${count(part.previous)} (${bytes(part.previous_bytes)})` : '0');
 
 async function ofBucket(bucket, prefix) {
-  const note = h('p', { class: 'quiet' });
+  const [note, unfinished, uploads] = [h('span'), h('span'), h('div', { class: 'below' })];
+  const reload = () => dispatchEvent(new HashChangeEvent('hashchange'));
   const parts = h('div');
   const stop = new AbortController();
   const halt = button('Stop', () => stop.abort(), { small: true });
   const up = prefix.split('/').slice(0, -2).join('/');
   const el = h('div', { class: 'page' }, offer(h('p', { class: 'up' }, h('a', { href: prefix ? link('usage', bucket, up && { p: up + '/' }) : link('usage') }, icon('back'), prefix ? 'Parent folder' : 'All buckets')),
     ...(prefix ? ['s3:ListBucket', { bucket, prefix: up && up + '/' }] : ['cairn:GetUsage'])),
-    h('div', { class: 'head' }, h('div', null, h('h1', null, shown(bucket + (prefix && '/' + prefix))), note), h('div', { class: 'row' }, halt, h('a', { class: 'button', href: link('b', bucket, prefix && { p: prefix }) }, 'Show files'),
-      !prefix && offer(button('Empty bucket…', () => emptyBucket(bucket, () => dispatchEvent(new HashChangeEvent('hashchange'))), { icon: 'trash' }), emptying(bucket)))), parts);
+    h('div', { class: 'head' }, h('div', null, h('h1', null, shown(bucket + (prefix && '/' + prefix))), h('p', { class: 'quiet' }, note, unfinished)), h('div', { class: 'row' }, halt, h('a', { class: 'button', href: link('b', bucket, prefix && { p: prefix }) }, 'Show files'),
+      !prefix && offer(button('Empty bucket…', () => emptyBucket(bucket, reload), { icon: 'trash' }), emptying(bucket)))), parts, uploads);
   const draw = (l) => {
     if (!el.isConnected && drawn) { stop.abort(); return; }
     drawn = el.isConnected;
@@ -68,6 +71,8 @@ async function ofBucket(bucket, prefix) {
     h('h2', { class: 'apart' }, 'By age'), table('Storage usage by age', 'Last changed', l.ages.map((a) => row(ages[a.name], a.bytes + a.previous_bytes, whole, count(a.objects), previous(a)))));
   };
   let drawn = false;
+  if (!prefix) counted(bucket).then((sum) => fill(unfinished, sum?.uploads > 0 && `, plus ${incomplete(sum.uploads, sum.uploadBytes)}`), oops);
+  showIncomplete(uploads, bucket, prefix, reload, stop.signal).catch(oops);
   fill(note, 'Calculating…');
   stream('GET', 'usage?' + query({ bucket, prefix }), draw, { signal: stop.signal }).catch((err) => { if (err.name !== 'AbortError') { fill(note, h('span', { class: 'problem' }, err.message)); if (err.status === 0) oops(err); } }).finally(() => halt.remove());
   return el;

@@ -3,11 +3,12 @@
 import { h, fill, icon } from './dom.js';
 import { admin, call, iam, lines, query, s3xml } from './api.js';
 import { all, text } from './xml.js';
-import { ask, badge, button, card, copyable, dialog, empty, field, form, menu, oops, say, shown, tick } from './ui.js';
+import { ask, badge, button, card, copy, copyable, dialog, empty, field, form, menu, oops, say, shown, tick } from './ui.js';
 import { changeForm, Resource } from './changes.js';
 import { ago, plural } from './format.js';
 import { access, allOf, anyOf, can, offer } from './rights.js';
 import { placeLink, rightsIn } from './buckets.js';
+import { createUserPolicy, editUserPolicy, iamName, managedPolicies } from './policies.js';
 import { go, link, me } from './main.js';
 
 const path = (name) => 'users/' + encodeURIComponent(name);
@@ -24,25 +25,25 @@ export async function page(at) {
     await lines('GET', 'users', (l) => { if (l.user) users.push(l.user); });
     fill(box, h('div', { class: 'head' }, h('div', null, h('h1', null, 'Users'), h('p', { class: 'quiet' }, plural(users.length, 'user'))), users.length > 0 && create()),
       users.length === 0 ? empty('users', 'No users yet', 'Create a user for each person or program, with access to only the buckets that they need.', create())
-        : h('table', { class: 'list', aria: { label: 'Users' } }, h('thead', null, h('tr', null, ['Name', 'Keys'].map((t) => h('th', { scope: 'col' }, t)), h('th', { scope: 'col', class: 'wide-only' }, 'Created'), h('th', { scope: 'col' }, h('span', { class: 'off-screen' }, 'Actions')))),
-          h('tbody', null, users.map((u) => h('tr', null, h('th', { scope: 'row' }, h('a', { class: 'with-icon', href: link('users', u.name) }, icon('users'), shown(u.name)), u.account !== 'root' && [' ', badge(u.account)]),
-            h('td', null, keysOf(u)), h('td', { class: 'wide-only' }, ago(u.created)), h('td', { class: 'end' }, actions(u.name, draw)))))));
+        : h('table', { class: 'list', aria: { label: 'Users' } }, h('thead', null, h('tr', null, ['Name', 'Credentials'].map((t) => h('th', { scope: 'col' }, t)), h('th', { scope: 'col', class: 'wide-only' }, 'Created'), h('th', { scope: 'col' }, h('span', { class: 'off-screen' }, 'Actions')))),
+          h('tbody', null, users.map((u) => h('tr', null, h('th', { scope: 'row' }, h('a', { class: 'with-icon', href: link('users', u.name) }, icon('users'), shown(u.name)), u.account !== 'root' && [' ', badge(u.account)], u.disabled && [' ', badge('disabled', 'warn')]),
+            h('td', null, credentialsOf(u)), h('td', { class: 'wide-only' }, ago(u.created)), h('td', { class: 'end' }, actions(u, draw)))))));
   };
-  await draw();
-  return h('div', { class: 'page' }, box);
+  const [policies] = await Promise.all([can('iam:ListPolicies').then((yes) => yes && managedPolicies()).catch(oops), draw()]);
+  return h('div', { class: 'page' }, box, policies);
 }
 
-function keysOf({ keys }) {
-  if (!keys?.length) return 'None';
-  const number = plural(keys.length, 'key');
-  return keys.some((k) => !k.enabled) ? `${number} (some disabled)` : number;
+function credentialsOf({ keys = [], has_password: hasPassword }) {
+  const off = keys.filter((k) => !k.enabled).length;
+  return [hasPassword && 'Password', keys.length > off && plural(keys.length - off, 'key'), off > 0 && plural(off, 'disabled key')].filter(Boolean).join(', ') || 'None';
 }
 
-const actions = (name, draw, deleted = draw) => menu(`Actions for ${name}`, [
+const actions = ({ name, disabled }, draw, deleted = draw) => menu(`Actions for ${name}`, [
   { label: 'Create key', icon: 'plus', act: () => key(name, draw), needs: [changing('iam:CreateAccessKey', name)] },
-  { label: 'Set password', icon: 'lock', act: () => password(name), needs: ['iam:CreateLoginProfile', { user: name }] },
-  { label: 'Disable all keys', icon: 'close', act: () => change('POST', path(name) + '/disable', 'Keys disabled', draw), needs: [changing('iam:UpdateAccessKey', name)] },
-  { label: 'Enable all keys', icon: 'check', act: () => change('POST', path(name) + '/enable', 'Keys enabled', draw), needs: [changing('iam:UpdateAccessKey', name)] },
+  { label: 'Set password', icon: 'lock', act: () => password(name, draw), needs: ['iam:CreateLoginProfile', { user: name }] },
+  disabled ? { label: 'Enable user', icon: 'check', act: () => change('POST', path(name) + '/enable', `${name} is enabled`, draw), needs: [changing('iam:UpdateAccessKey', name)] }
+    : { label: 'Disable user', icon: 'close', needs: [changing('iam:UpdateAccessKey', name)], act: () => ask(`Disable ${name}?`,
+      'The user’s keys, password, service accounts and replication rules stop working until you enable the user. Sessions and share links end permanently.', 'Disable user', () => change('POST', path(name) + '/disable', `${name} is disabled`, draw)) },
   { label: 'Delete user', icon: 'trash', bad: true, needs: [changing('iam:DeleteUser', name)], act: () => ask(`Delete ${name}?`, 'All keys of this user stop working immediately.', 'Delete user', async () => { await admin('DELETE', path(name)); say(`${name} deleted`); await deleted(); }) },
 ]);
 
@@ -50,11 +51,23 @@ async function change(method, what, done, draw) {
   try { await admin(method, what); say(done); await draw(); } catch (err) { oops(err); }
 }
 
-// showKeys shows new keys. next is what the administrator can do afterwards.
-function showKeys(k, next) {
-  dialog(`Keys of ${k.user}`, (d) => [h('p', null, 'Copy the secret key now. It is never shown again.'),
+// consoleAddress includes the path prefix of a proxy.
+const consoleAddress = () => location.origin + location.pathname;
+
+// invitation shows what a person needs to sign in.
+function invitation(login) {
+  const facts = [['Console', consoleAddress()], ['User', login.user], ['Password', login.password]];
+  return [h('h3', null, 'Signing in'), h('dl', { class: 'facts' }, facts.map(([name, value]) => [h('dt', null, name), h('dd', null, copyable(value))])),
+    h('p', { class: 'quiet' }, 'The password is shown only now, and must be changed at the first sign-in.',
+      /^(localhost$|127\.|\[::1\])/.test(location.hostname) && ' This address works only on this computer: give others the name of the server.'),
+    button('Copy sign-in details', () => copy(facts.map((f) => f.join(': ')).join('\n')), { small: true, icon: 'copy' })];
+}
+
+// showKeys shows new keys. use explains how to use them, and next is what the administrator can do afterwards.
+export function showKeys(k, { title = `Keys of ${k.user}`, use, next } = {}) {
+  dialog(title, (d) => [h('p', null, 'Copy the secret key now. It is never shown again.'),
     h('dl', { class: 'facts' }, h('dt', null, 'Access key'), h('dd', null, copyable(k.access_key)), h('dt', null, 'Secret key'), h('dd', null, copyable(k.secret_key)), h('dt', null, 'Endpoint'), h('dd', null, copyable(k.endpoint)), h('dt', null, 'Region'), h('dd', null, k.region)),
-    h('p', { class: 'quiet' }, `${k.user} can sign in to this console with the same keys.`),
+    use || h('p', { class: 'quiet' }, k.disabled ? `This key is disabled, because ${k.user} is.` : `${k.user} can sign in at ${consoleAddress()} with the same keys.`),
     h('footer', null, next && button(next[0], () => { d.close(); next[1](); }), button('Done', () => d.close(), { kind: 'main' }))]);
 }
 
@@ -62,15 +75,16 @@ async function key(name, draw) {
   try { showKeys(await admin('POST', path(name) + '/keys')); await draw(); } catch (err) { oops(err); }
 }
 
-function password(name) {
-  dialog(`Password of ${name}`, (d) => form([h('p', null, `${name} signs in to this console with the password, and must change it the first time.`), field('Password', 'password', { type: 'password', autocomplete: 'new-password', required: true, minlength: '8' })], 'Set password', async (v) => {
+function password(name, draw) {
+  dialog(`Password of ${name}`, (d) => form([h('p', null, `${name} signs in at ${consoleAddress()} with the password, and must change it the first time.`), field('Password', 'password', { type: 'password', autocomplete: 'new-password', required: true, minlength: '8' })], 'Set password', async (v) => {
     const set = (action) => iam(action, { UserName: name, Password: v.password, PasswordResetRequired: 'true' });
     await set('CreateLoginProfile').catch((err) => { if (err.code !== 'EntityAlreadyExists') throw err; return set('UpdateLoginProfile'); });
     say('Password set');
+    await draw();
   }, { dialog: d }));
 }
 
-const bucketNames = async () => all(await s3xml('GET', {}), 'Buckets/Bucket').map((b) => text(b, 'Name'));
+export const bucketNames = async () => all(await s3xml('GET', {}), 'Buckets/Bucket').map((b) => text(b, 'Name'));
 
 // folderOf returns the prefix of the folder that the user typed: client-01 and /client-01 both mean client-01/, which does not include client-010/.
 const folderOf = (typed) => { const name = typed.trim().replace(/^\/+|\/+$/g, ''); return name && name + '/'; };
@@ -102,15 +116,21 @@ async function add(draw) {
   let buckets = [];
   try { buckets = await bucketNames(); } catch (err) { oops(err); return; }
   if (!buckets.length) { say('Create a bucket first. Then you can create a user with access to it.', { bad: true }); return; }
+  const passwords = await can(allOf(['iam:CreateLoginProfile', { user: 'new' }], ['iam:UpdateLoginProfile', { user: 'new' }]));
   dialog('Create user', (d) => form([
     field('Name', 'name', { required: true, autocapitalize: 'none', spellcheck: 'false' }), accessFields(buckets),
+    passwords && tick('Create a password for the console', 'password', { checked: true, help: 'For a person. A program needs only the keys.' }),
   ], 'Create user', async (v) => {
-    const k = await admin('POST', 'users', JSON.stringify({ name: v.name.trim(), bucket: v.bucket, prefix: folderOf(v.prefix), write: !!v.write }));
+    const k = await admin('POST', 'users', JSON.stringify({ name: iamName(v.name, 64), bucket: v.bucket, prefix: folderOf(v.prefix), write: !!v.write }));
+    const use = v.password && await admin('POST', path(k.user) + '/password').then(invitation, // the keys must be shown even if this fails
+      (err) => h('p', { class: 'problem' }, `The user has no password yet: ${err.message}`));
     d.close();
-    showKeys(k, ['Show permissions', () => go('users', k.user)]);
+    showKeys(k, { title: `Credentials of ${k.user}`, use, next: ['Show permissions', () => go('users', k.user)] });
     await draw();
   }, { dialog: d }));
 }
+
+const policyNames = async (u) => Object.keys((await admin('GET', path(u.name))).policies || {});
 
 // grant gives a user access to another bucket or folder, with a policy of its own.
 async function grant(u, draw) {
@@ -118,7 +138,7 @@ async function grant(u, draw) {
   try { buckets = await bucketNames(); } catch (err) { oops(err); return; }
   dialog(`Add access for ${u.name}`, (d) => form([accessFields(buckets)], 'Add access', async (v) => {
     const { policy } = await (await call('GET', 'policy?' + query({ bucket: v.bucket, prefix: folderOf(v.prefix), write: v.write || undefined }))).json();
-    const names = Object.keys((await admin('GET', path(u.name))).policies || {});
+    const names = await policyNames(u);
     let name = 'bucket-' + v.bucket;
     for (let n = 2; names.includes(name); n++) name = 'bucket-' + v.bucket + '-' + n;
     await iam('PutUserPolicy', { UserName: u.name, PolicyName: name, PolicyDocument: policy });
@@ -164,7 +184,7 @@ async function permissionForm(u, draw) {
 function createGroup(policies, draw) {
   dialog('Create group', (d) => form([field('Name', 'name', { required: true, autocapitalize: 'none', spellcheck: 'false' }),
     field('Policy', 'policy', { value: '', options: [['', 'None'], ...policies.map((p) => [p, short(p)])], help: 'All members of the group get the permissions of this policy.' })], 'Create group', async (v) => {
-    const GroupName = v.name.trim();
+    const GroupName = iamName(v.name);
     await iam('CreateGroup', { GroupName });
     if (v.policy) await iam('AttachGroupPolicy', { GroupName, PolicyArn: v.policy });
     say('Group created');
@@ -178,8 +198,9 @@ async function one(name) {
   const draw = async () => {
     const u = await admin('GET', path(name));
     const [explains, mine] = await Promise.all([can('cairn:ExplainAccess'), inAccount(u) && can(allOf(['iam:ListGroups'], ['iam:ListPolicies']))]);
-    fill(box, h('div', { class: 'head' }, h('div', null, h('p', { class: 'quiet up' }, h('a', { href: link('users') }, icon('back'), ' Users')), h('h1', null, shown(name)), h('p', { class: 'quiet' }, h('code', null, u.arn))), actions(name, draw, () => go('users'))),
+    fill(box, h('div', { class: 'head' }, h('div', null, h('p', { class: 'quiet up' }, h('a', { href: link('users') }, icon('back'), ' Users')), h('h1', null, shown(name)), h('p', { class: 'quiet' }, u.disabled && [badge('disabled', 'warn'), ' '], h('code', null, u.arn))), actions(u, draw, () => go('users'))),
       await preview(u, draw, explains).catch((err) => card('Access', h('p', { class: 'problem' }, err.message))),
+      passwordCard(u, draw),
       card('Keys', keyList(u, draw)),
       mine && await permissionForm(u, draw).then((f) => card('Groups and policies', f), (err) => card('Groups and policies', h('p', { class: 'quiet' }, err.message))));
   };
@@ -193,12 +214,26 @@ async function preview(u, draw, explains) {
   const own = Object.entries(u.policies || {});
   return card('Access', explains && h('p', null, sees.all ? `${u.name} sees all buckets in the console.` : sees.places.length ? `${u.name} sees this in the console:` : `${u.name} doesn’t have access to any bucket.`),
     sees.places.length > 0 && h('ul', { class: 'plain-list' }, sees.places.map((p) => h('li', null, h('div', null, placeLink(p)), h('span', { class: 'quiet' }, rightsIn(p))))),
-    inAccount(u) && offer(button('Add access', () => grant(u, draw), { small: true, icon: 'plus' }), 'iam:PutUserPolicy', { user: u.name }),
-    own.map(([n, doc]) => h('details', null, h('summary', null, `Policy ${n}`), h('pre', { tabindex: '0' }, JSON.stringify(JSON.parse(doc), null, 2)), inAccount(u) && offer(button(`Delete policy ${n}`, () => ask(`Delete policy ${n}?`, `${u.name} immediately loses the access that it grants.`, 'Delete policy', async () => {
+    inAccount(u) && offer(h('div', { class: 'row' }, button('Add access', () => grant(u, draw), { small: true, icon: 'plus' }),
+      button('Create policy', () => createUserPolicy(u.name, () => policyNames(u), draw), { small: true })), 'iam:PutUserPolicy', { user: u.name }),
+    own.map(([n, doc]) => h('details', null, h('summary', null, `Policy ${n}`), h('pre', { tabindex: '0' }, JSON.stringify(JSON.parse(doc), null, 2)),
+      inAccount(u) && offer(button(`Edit policy ${n}`, () => editUserPolicy(u.name, n, draw), { small: true }), allOf(['iam:GetUserPolicy', { user: u.name }], ['iam:PutUserPolicy', { user: u.name }])), ' ',
+      inAccount(u) && offer(button(`Delete policy ${n}`, () => ask(`Delete policy ${n}?`, `${u.name} immediately loses the access that it grants.`, 'Delete policy', async () => {
       await iam('DeleteUserPolicy', { UserName: u.name, PolicyName: n });
       say('Policy deleted');
       await draw();
     }), { small: true, kind: 'danger' }), 'iam:DeleteUserPolicy', { user: u.name }))));
+}
+
+function passwordCard(u, draw) {
+  const remove = () => ask('Remove the password?', `${u.name} can no longer sign in with it, and sessions that began with it end. The keys keep working.`, 'Remove password', async () => {
+    await iam('DeleteLoginProfile', { UserName: u.name });
+    say('Password removed');
+    await draw();
+  });
+  return card('Password', h('p', null, u.has_password ? `${u.name} has a password for the console at ${consoleAddress()}` : `${u.name} has no password.`),
+    inAccount(u) && h('div', { class: 'row' }, offer(button(u.has_password ? 'Change password' : 'Set password', () => password(u.name, draw), { small: true }), 'iam:CreateLoginProfile', { user: u.name }),
+      u.has_password && offer(button('Remove password', remove, { small: true, kind: 'danger' }), 'iam:DeleteLoginProfile', { user: u.name })));
 }
 
 const keyList = (u, draw) => [(u.keys || []).length === 0 ? h('p', null, 'None') : h('ul', { class: 'plain-list' }, u.keys.map((k) => h('li', null, h('div', null, h('code', null, k.access_key), ' ', k.enabled ? badge('enabled', 'good') : badge('disabled'), h('br'), h('small', { class: 'quiet' }, k.used ? `last used ${ago(k.used)}` : 'never used')),

@@ -41,6 +41,7 @@
       listed(out, 'user group', u.groups);
       listed(out, 'user policy', u.attached);
       listed(out, 'user own', Object.keys(u.policies || {}));
+      listed(out, 'user statement', Object.values(u.policies || {}).flatMap((p) => JSON.parse(p).Statement.map((s) => s.Sid)));
       return out;
     },
     names: (form) => [...document.querySelector('form[data-form="' + form + '"]').elements].filter((c) => c.name).map((c) => c.name),
