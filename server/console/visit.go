@@ -143,11 +143,11 @@ func (v *visit) file(key string) {
 	if v.link.Folder {
 		fmt.Fprintf(&b, `<p><a href="%s">All files</a></p>`, html.EscapeString(folderURL(path.Dir(v.r.URL.Query().Get("f")))))
 	}
-	fmt.Fprintf(&b, `<div class="head"><div><h1><bdi>%s</bdi></h1><p class="quiet">%s</p></div><a class="button main" href="%s" download>Download</a></div>`, html.EscapeString(name), size, url("save"))
+	fmt.Fprintf(&b, `<div class="head"><div><h1><bdi>%s</bdi></h1><p class="quiet">%s</p></div><a class="button main" href="%s" download>Download</a></div>`, pageText(name), size, url("save"))
 	show := showAs(name)
 	switch kind, _, _ := strings.Cut(show, "/"); kind {
 	case "image":
-		fmt.Fprintf(&b, `<figure class="preview"><img src="%s" alt="Preview of %s"></figure>`, url(show), html.EscapeString(name))
+		fmt.Fprintf(&b, `<figure class="preview"><img src="%s" alt="Preview of %s"></figure>`, url(show), pageText(name))
 	case "video":
 		fmt.Fprintf(&b, `<figure class="preview"><video src="%s" controls preload="metadata"></video></figure>`, url(show))
 	case "audio":
@@ -187,13 +187,13 @@ func (v *visit) folder(below, after string) {
 		fmt.Fprintf(&b, `<p><a href="%s">Parent folder</a></p>`, html.EscapeString(folderURL(path.Dir(strings.TrimSuffix(below, "/")))))
 	}
 	fmt.Fprintf(&b, `<div class="head"><div><h1><bdi>%s</bdi></h1></div><a class="button main" href="%s" download>Download all (ZIP)</a></div>`,
-		html.EscapeString(name), html.EscapeString("?p="+sigv4.EscapeQuery(below)+"&as=zip"))
+		pageText(name), html.EscapeString("?p="+sigv4.EscapeQuery(below)+"&as=zip"))
 	b.WriteString(`<table class="list" aria-label="Files"><thead><tr><th scope="col">Name</th><th scope="col" class="num">Size</th><th scope="col"><span class="off-screen">Download</span></th></tr></thead><tbody>`)
 	rows := 0
 	for i := range l.entries {
 		e := &l.entries[i]
 		rel := e.Key[len(v.link.Key):]
-		label := html.EscapeString(strings.TrimPrefix(rel, below))
+		label := pageText(strings.TrimPrefix(rel, below))
 		switch {
 		case e.Key == prefix: // the marker of the folder itself
 			continue
@@ -235,7 +235,7 @@ func (v *visit) refused(err error) {
 }
 
 func (v *visit) problem(status int, title, text string) {
-	v.page(status, title, fmt.Sprintf(`<div class="empty"><h1>%s</h1><p>%s</p></div>`, html.EscapeString(title), html.EscapeString(text)))
+	v.page(status, title, fmt.Sprintf(`<div class="empty"><h1>%s</h1><p>%s</p></div>`, pageText(title), pageText(text)))
 }
 
 // page responds with a page. body is HTML in which every name is escaped.
@@ -265,7 +265,7 @@ func (v *visit) page(status int, title, body string) {
 <main class="page narrow">%s%s</main>
 </body>
 </html>
-`, html.EscapeString(title), body, until)
+`, pageText(title), body, until)
 }
 
 // sizeText formats a size like the pages of the console.
