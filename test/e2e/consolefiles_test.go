@@ -44,7 +44,7 @@ func (w *workplace) shows(name, text string) {
 // api calls a function of the console's api.js.
 func (w *workplace) api(call string) {
 	w.t.Helper()
-	if err := w.run(`import('./app/api.js').then((api) => api.`+call+`).then(() => {})`, nil); err != nil {
+	if err := w.run(`import(performance.getEntriesByType('resource').find((e) => e.name.endsWith('/api.js')).name).then((api) => api.`+call+`).then(() => {})`, nil); err != nil {
 		w.t.Fatalf("%s: %v", call, err)
 	}
 }

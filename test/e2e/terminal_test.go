@@ -25,11 +25,16 @@ func TestCommandsShowUserTextAsText(t *testing.T) {
 	if code, out, errOut := p.admins("keys", "create", "--alias", "odd", "--description", text); code != 0 {
 		t.Fatalf("exit %d\n%s%s", code, out, errOut)
 	}
+	bin, err := build()
+	if err != nil {
+		t.Fatal(err)
+	}
+	env := append(os.Environ(), "CAIRN_DATA_DIR="+p.data, "CAIRN_ADMIN_LISTEN="+p.admin)
 	check := func(args ...string) {
 		t.Helper()
 		for _, args := range [][]string{args, append(args, "--json")} {
-			if _, out, errOut := p.admins(args...); !strings.Contains(out, want) || strings.ContainsAny(out+errOut, "\x1b\u009b\u202e\r") {
-				t.Errorf("%q prints %q and %q, want only the escaped text %s", args, out, errOut, want)
+			if out := command(t, env, p.data, bin, args...); !strings.Contains(out, want) || strings.ContainsAny(out, "\x1b\u009b\u202e\r") {
+				t.Errorf("%q prints %q, want only the escaped text %s", args, out, want)
 			}
 		}
 	}
