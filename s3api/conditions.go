@@ -177,6 +177,9 @@ func (q *request) tagsBucket() bool {
 func (q *request) signature(name string) string {
 	form, presigned := q.op.name == opPostObject, q.hdr("Authorization") == ""
 	date, _ := q.param("X-Amz-Date")
+	if id := q.acct.Identity; id != nil && !id.Linked.IsZero() { // a share link counts as a URL signed at its creation
+		presigned, date = true, id.Linked.Format("20060102T150405Z")
+	}
 	switch name {
 	case "s3:authtype":
 		switch {

@@ -38,6 +38,8 @@ func (r rights) Allowed(ctx context.Context, by console.Caller, questions []cons
 	out := make([]bool, len(questions))
 	for i, q := range questions {
 		switch {
+		case q.OwnAccount:
+			out[i] = policy.Decide(acct.Identity, acct.ID, nil, &policy.Request{Principal: acct.ID, Action: q.Action, Resource: storeARN, Keys: acct.Request.Keys}).Allowed
 		case strings.HasPrefix(q.Action, "cairn:"):
 			out[i], err = r.allowedStore(ctx, by, q)
 		case q.User != "":

@@ -66,7 +66,7 @@ func (s *Server) AddUser(ctx context.Context, u *admin.UserSpec) (k admin.UserKe
 
 func (s *Server) newUserKey(ctx context.Context, d *iam.Directory, user string) (admin.UserKey, error) {
 	k, secret, err := d.CreateKey(ctx, user)
-	return admin.UserKey{User: k.User, AccessKey: k.ID, SecretKey: secret, Endpoint: s.url(), Region: s.cfg.Region}, err
+	return admin.UserKey{User: k.User, AccessKey: k.ID, SecretKey: secret, Disabled: k.Inactive, Endpoint: s.url(), Region: s.cfg.Region}, err
 }
 
 // directories returns the directories of all accounts, starting with the root account.
@@ -101,7 +101,7 @@ func (s *Server) findUser(ctx context.Context, name string, actions ...string) (
 		if err := mayChange(ctx, in, e, actions...); err != nil {
 			return nil, nil, err
 		}
-		d, u = in, &admin.User{Name: e.Name, ARN: e.ARN(), Account: names[i], Created: e.Created, Attached: e.Attached, Policies: map[string]string{}}
+		d, u = in, &admin.User{Name: e.Name, ARN: e.ARN(), Account: names[i], Created: e.Created, Disabled: e.Disabled, Attached: e.Attached, Policies: map[string]string{}}
 		for _, doc := range e.Inline {
 			u.Policies[doc.Name] = doc.Text
 		}
@@ -145,8 +145,18 @@ func (s *Server) User(ctx context.Context, name string) (*admin.User, error) {
 	for _, g := range groups {
 		u.Groups = append(u.Groups, g.Name)
 	}
-	u.Keys, err = keysOf(ctx, d, name)
-	return u, err
+	return u, addCredentials(ctx, d, u)
+}
+
+// addCredentials adds a user's keys, and whether it has a password.
+func addCredentials(ctx context.Context, d *iam.Directory, u *admin.User) error {
+	_, err := d.LoginProfile(ctx, u.Name)
+	if err != nil && !errs.Is(err, errs.NotFound) && !errs.Is(err, errs.Corrupt) {
+		return err
+	}
+	u.Password = err == nil
+	u.Keys, err = keysOf(ctx, d, u.Name)
+	return err
 }
 
 func keysOf(ctx context.Context, d *iam.Directory, user string) (out []admin.UserKeyState, err error) {
@@ -181,8 +191,8 @@ func (s *Server) Users(ctx context.Context, fn func(*admin.User) error) error {
 				return err
 			}
 			for _, e := range users {
-				u := &admin.User{Name: e.Name, ARN: e.ARN(), Account: names[i], Created: e.Created}
-				if u.Keys, err = keysOf(ctx, d, e.Name); err != nil && !errs.Is(err, errs.NotFound) {
+				u := &admin.User{Name: e.Name, ARN: e.ARN(), Account: names[i], Created: e.Created, Disabled: e.Disabled}
+				if err := addCredentials(ctx, d, u); err != nil && !errs.Is(err, errs.NotFound) {
 					return err
 				}
 				if err := fn(u); err != nil {
@@ -252,15 +262,13 @@ func (s *Server) ownKeys(ctx context.Context, name, accessKey string, actions ..
 // SetUserKeys implements admin.Backend.
 func (s *Server) SetUserKeys(ctx context.Context, name, accessKey string, enabled bool) error {
 	d, keys, err := s.ownKeys(ctx, name, accessKey, "iam:UpdateAccessKey")
-	if err != nil {
+	switch {
+	case err != nil:
 		return err
+	case accessKey == "":
+		return d.SetUserDisabled(ctx, name, !enabled)
 	}
-	for _, k := range keys {
-		if err := d.SetKey(ctx, name, k, enabled); err != nil {
-			return err
-		}
-	}
-	return nil
+	return d.SetKey(ctx, name, keys[0], enabled)
 }
 
 // RemoveUser implements admin.Backend.

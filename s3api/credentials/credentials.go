@@ -3,7 +3,9 @@
 // have.
 //
 // A session refers to its user or role by the unique ID. It ends when that user or role is deleted, even if another one
-// with the same name is created. The token is encrypted with a key that is derived from the identity key and the
+// with the same name is created. It also ends when the user behind it is disabled or deleted, or expires.
+//
+// The token is encrypted with a key that is derived from the identity key and the
 // session's access key. So a token works only with its own access key, and no nonce is ever used twice.
 package credentials
 

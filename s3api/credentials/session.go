@@ -143,6 +143,8 @@ type opened struct {
 	secret string
 	own    *policy.Policy // s.Policy; nil: none
 	last   atomic.Pointer[built]
+	// resumes means that it is valid again when its user is enabled.
+	resumes bool
 }
 
 // built is the identity of a session, together with the user or role from which it was created.
@@ -178,7 +180,7 @@ func (f *Finder) session(ctx context.Context, accessKey, token string, at time.T
 	}
 	switch errs.KindOf(err) {
 	// NotImplemented: a store whose upgrade is not finalized has created no session.
-	case errs.InvalidArgument, errs.NotFound, errs.Corrupt, errs.NotImplemented:
+	case errs.InvalidArgument, errs.NotFound, errs.AccessDenied, errs.Corrupt, errs.NotImplemented:
 		return Holder{}, &s3err.Error{Code: s3err.InvalidToken, Fields: []s3err.Field{{Name: "Token-0", Value: clip(token)}}, Err: err}
 	}
 	if err != nil {
@@ -239,16 +241,23 @@ func (f *Finder) Session(ctx context.Context, accessKey, token string) (Session,
 	if err != nil {
 		return Session{}, err
 	}
-	s := o.Session
-	s.Context = maps.Clone(s.Context)
-	delete(s.Context, signedInBy)
-	return s, nil
+	return o.withoutSignIn(), nil
+}
+
+func (s *Session) withoutSignIn() Session {
+	c := *s
+	c.Context = maps.Clone(s.Context)
+	delete(c.Context, signedInBy)
+	return c
 }
 
 // identity returns the identity of a session with the current state of its user, role and policies. NotFound: the user
-// or role was deleted, even if it was created again.
+// or role was deleted, even if it was created again. For other errors, see checkSource.
 func (f *Finder) identity(ctx context.Context, o *opened) (*policy.Identity, error) {
 	of, err := f.origin(ctx, &o.Session)
+	if err == nil {
+		err = f.checkSource(ctx, o, of)
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -266,6 +275,9 @@ func (f *Finder) identity(ctx context.Context, o *opened) (*policy.Identity, err
 		return b.identity, nil
 	}
 	id := o.Session.identity(of)
+	if id.Encoded, err = json.Marshal(o.withoutSignIn()); err != nil {
+		return nil, err
+	}
 	id.Session = slices.Clone(limits)
 	if o.own != nil {
 		id.Session = append(id.Session, o.own.Named("session policy"))
@@ -329,10 +341,11 @@ func (s *Session) identity(of *policy.Identity) *policy.Identity {
 		"aws:multifactorauthpresent": {"false"},
 	}
 	for name, values := range s.Context {
-		if name != signedInBy {
+		if !hidden(name) {
 			id.Context[name] = values
 		}
 	}
+	id.Source, id.Linked, id.Parent = s.source(), s.linked(), withContext(of.Parent, id.Context)
 	switch {
 	case s.Role != "":
 		_, role, _ := strings.Cut(s.Role, ":role/")
@@ -340,7 +353,7 @@ func (s *Session) identity(of *policy.Identity) *policy.Identity {
 		id.Type, id.RoleARN, id.ARN, id.UserID = "AssumedRole", s.Role, "arn:aws:sts::"+of.Number+":assumed-role/"+role+"/"+s.Name, s.From+":"+s.Name
 	case s.federated():
 		id.Type, id.ARN, id.UserID, id.Name = "FederatedUser", "arn:aws:sts::"+of.Number+":federated-user/"+s.Name, of.Number+":"+s.Name, ""
-		id.Username = ""
+		id.Username, id.Parent = "", withContext(of, id.Context)
 	}
 	if len(s.Tags) > 0 {
 		id.Tags = slices.Clone(s.Tags)
@@ -353,7 +366,8 @@ func (s *Session) identity(of *policy.Identity) *policy.Identity {
 	return &id
 }
 
-// Identity returns the identity that a session's credentials have.
+// Identity returns the identity that a session's credentials have. NotFound: the session has ended with its user or
+// role. AccessDenied: its user is disabled or has expired, which may change.
 func (f *Finder) Identity(ctx context.Context, s *Session) (*policy.Identity, error) {
 	return f.identity(ctx, &opened{Session: *s})
 }

@@ -50,9 +50,6 @@ func (f *Finder) SignIn(ctx context.Context, accessKey, secret, remote string) (
 	return h.Account.Identity, nil
 }
 
-// signedInBy is the key in a session's context for the access key or password of the sign-in. Policies do not see it.
-const signedInBy = "cairn:signed-in-by"
-
 // ByKey identifies a sign-in with an access key, for Begin.
 func ByKey(accessKey, secret string) string {
 	sum := sha256.Sum256([]byte("cairn: signed in by " + accessKey + "\x00" + secret))
@@ -77,8 +74,9 @@ func (f *Finder) Begin(ctx context.Context, who *policy.Identity, lasts time.Dur
 	now := f.cfg.Now()
 	until = now.Add(min(max(lasts, SessionMin), longest)).Truncate(time.Second)
 	s.Issued, s.Until = now.Unix(), until.Unix()
+	s.DeriveFrom(who)
 	t, err = f.Issue(ctx, s)
-	return t, until, err
+	return t, time.Unix(s.Until, 0).In(now.Location()), err
 }
 
 // holdsStill returns NotFound if the access key or password of a session's sign-in has changed.

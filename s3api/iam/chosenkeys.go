@@ -25,7 +25,7 @@ const (
 // ChosenKey is an access key whose ID and secret the caller chooses, because clients already have them.
 type ChosenKey struct {
 	ID, Secret string
-	Inactive   bool
+	Inactive   bool      // the user is disabled: in other stores, a key is a user
 	Expires    time.Time // zero: never
 }
 
@@ -67,6 +67,12 @@ func (d *Directory) sealsFor(ctx context.Context, k ChosenKey) (seal.Key, error)
 }
 
 func (d *Directory) putKey(t *rows.Tx, u *Entity, k ChosenKey, seals *seal.Key) error {
+	if k.Inactive {
+		if err := setDisabled(t, u, true); err != nil {
+			return err
+		}
+	}
+	u.Disabled = k.Inactive
 	row := &keyRow{Account: d.number, User: u.ID, Secret: seals.Seal([]byte(k.Secret), secretPurpose(k.ID)), Inactive: k.Inactive, Created: d.s.Now(), Expires: k.Expires.UTC()}
 	if slices.Contains(u.Keys, k.ID) {
 		if old, err := rows.Get[keyRow](t, secretKey(k.ID)); err == nil && old != nil { // a damaged one is replaced

@@ -52,8 +52,9 @@ type Entity struct {
 	Principals map[string]string `json:"principals,omitempty"`
 	// Original is the name that an adopted user or group has in its store, which IAM may not allow. It is aws:username.
 	Original string          `json:"original,omitempty" since:"3"`
-	Disabled bool            `json:"disabled,omitempty" since:"3"` // of a group: its policies do not apply to its members
+	Disabled bool            `json:"disabled,omitempty" since:"3"` // of a group: its policies do not apply to its members; of a user: see SetUserDisabled
 	Service  *ServiceAccount `json:"service,omitempty" since:"3"`  // of a user that acts for another one
+	Epoch    int             `json:"epoch,omitempty" since:"4"`    // of a user: how often it was disabled
 }
 
 // Document is an inline policy.
@@ -135,7 +136,7 @@ func (d *Directory) Create(ctx context.Context, e Entity) (*Entity, error) {
 		e.Path = "/"
 	}
 	e.Account, e.ID, e.Created = d.number, draw(e.Kind.id(), idBytes), d.s.Now()
-	e.Original, e.Disabled, e.Service = "", false, nil
+	e.Original, e.Disabled, e.Service, e.Epoch = "", false, nil, 0
 	err := checkName(string(e.Kind)+"Name", e.Name, e.Kind.nameMax())
 	if err == nil {
 		err = checkPath(e.Path)

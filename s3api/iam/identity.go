@@ -78,7 +78,9 @@ func (s *Service) credential(t *rows.Tx, accessKey string) (*Credential, error) 
 	if u == nil || u.Account != k.Account || u.Kind != KindUser {
 		return nil, errs.New(errs.Corrupt, "iam", accessKey, "the user of the access key is missing")
 	}
-	c.Identity, err = s.identity(t, u)
+	if c.Identity, err = s.identity(t, u); err == nil && u.Service != nil {
+		c.Expires = c.Identity.Expires
+	}
 	return c, err
 }
 
@@ -129,8 +131,8 @@ func (s *Service) identity(t *rows.Tx, e *Entity) (*policy.Identity, error) {
 		id.Boundary, rights = rights[0], rights[1:]
 	}
 	id.Policies = append(id.Policies, rights...)
-	if e.Service != nil {
-		err = s.inherit(t, e, id)
+	if e.Kind == KindUser {
+		err = s.addState(t, e, id)
 	}
 	return id, err
 }

@@ -60,7 +60,8 @@ func (d *Directory) putOwner(t *rows.Tx, o *owner) error {
 	return t.Put(accountKey(d.number), o.account)
 }
 
-// CreateKey creates an access key for a user, or for the account itself if user is "".
+// CreateKey creates an access key for a user, or for the account itself if user is "". The key of a disabled user is
+// inactive, and that of a service account expires with its other key.
 func (d *Directory) CreateKey(ctx context.Context, user string) (k AccessKey, secret string, err error) {
 	seals, err := d.s.IdentityKey(ctx)
 	if err != nil {
@@ -80,7 +81,11 @@ func (d *Directory) CreateKey(ctx context.Context, user string) (k AccessKey, se
 		k.User = o.name()
 		row := &keyRow{Account: d.number, Secret: sealed, Created: k.Created}
 		if o.user != nil {
-			row.User = o.user.ID
+			if _, k.Expires, err = keysState(t, o.user); err != nil {
+				return err
+			}
+			k.Inactive = o.user.Disabled
+			row.User, row.Inactive, row.Expires = o.user.ID, k.Inactive, k.Expires
 		}
 		if err := t.Put(secretKey(k.ID), row); err != nil {
 			return err
@@ -110,12 +115,18 @@ func noKey(id string) error {
 	return refuse(NoSuchEntity, "The Access Key with id %s cannot be found.", id)
 }
 
-// SetKey makes an access key active or inactive.
+// SetKey makes an access key active or inactive. Activating a key of a disabled user enables the user.
 func (d *Directory) SetKey(ctx context.Context, user, id string, active bool) error {
 	return d.s.change(ctx, func(t *rows.Tx) error {
-		_, row, err := d.key(t, user, id)
+		o, row, err := d.key(t, user, id)
 		if err != nil {
 			return err
+		}
+		if active && o.user != nil && o.user.Disabled {
+			o.user.Disabled = false
+			if err := d.putOwner(t, o); err != nil {
+				return err
+			}
 		}
 		row.Inactive = !active
 		return t.Put(secretKey(id), row)

@@ -258,8 +258,8 @@ func (s *Service) prove(ctx context.Context, d *Directory, c Login) (*Entity, *l
 	return nil, nil, wrongPassword()
 }
 
-// digestOf returns the stored digest of a user's password. It returns nil if there is no such user, or no readable
-// password.
+// digestOf returns the stored digest of a user's password. It returns nil if there is no such enabled user, or no
+// readable password.
 func (s *Service) digestOf(ctx context.Context, d *Directory, user string) (who *Entity, row *loginRow, kept []byte, err error) {
 	if d == nil {
 		return nil, nil, nil, nil
@@ -267,7 +267,7 @@ func (s *Service) digestOf(ctx context.Context, d *Directory, user string) (who 
 	err = s.view(ctx, func(t *rows.Tx) error {
 		who, row, kept = nil, nil, nil
 		u, r, err := d.login(t, user)
-		if isRefusal(err) {
+		if isRefusal(err) || err == nil && u.Disabled {
 			return nil
 		}
 		if err != nil {

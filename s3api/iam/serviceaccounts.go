@@ -10,6 +10,7 @@ import (
 
 // ServiceAccount makes a user act for another one, its parent. It has the present permissions of the parent, as far as
 // Limit allows them. It has no permissions once the parent is deleted, or while all keys of the parent are inactive.
+// It ends with the earliest expiry of its keys.
 type ServiceAccount struct {
 	// Parent is the unique ID of a user, or the 12 digits of the account itself.
 	Parent      string `json:"parent,omitempty" since:"3"`
@@ -43,6 +44,13 @@ func (d *Directory) UpdateService(ctx context.Context, user string, s ServiceAcc
 			return refuse(InvalidInput, "The user %s is not a service account", u.Name)
 		}
 		s.Parent, u.Service = u.Service.Parent, &s
+		err := eachKey(t, u, func(id string, other *keyRow) error {
+			other.Expires = k.Expires.UTC()
+			return t.Put(secretKey(id), other)
+		})
+		if err != nil {
+			return err
+		}
 		return d.putKey(t, u, k, &seals)
 	})
 }
@@ -53,6 +61,7 @@ func (s *Service) inherit(t *rows.Tx, e *Entity, id *policy.Identity) error {
 		id.Limits = append(id.Limits, s.policyOf("the limit of service account "+e.Name, e.Service.Limit))
 	}
 	if e.Service.Parent == e.Account {
+		id.Parent = s.AccountIdentity(id.Account)
 		id.Policies = append(id.Policies, s.policyOf("the permissions of the account", s.named["administratoraccess"].text()))
 		return nil
 	}
@@ -60,33 +69,23 @@ func (s *Service) inherit(t *rows.Tx, e *Entity, id *policy.Identity) error {
 	if err != nil {
 		return err
 	}
-	active := parent != nil && parent.Account == e.Account && parent.Kind == KindUser && parent.Service == nil
-	if active {
-		if active, err = isActive(t, parent); err != nil {
-			return err
-		}
-	}
-	if !active {
-		id.Policies = []*policy.Policy{s.policyOf("service account "+e.Name+", whose user is disabled or deleted", `{"Statement":{"Effect":"Deny","Action":"*","Resource":"*"}}`)}
+	if parent == nil || parent.Account != e.Account || parent.Kind != KindUser || parent.Service != nil {
+		id.Disabled = true
 		return nil
+	}
+	active, _, err := keysState(t, parent)
+	if err != nil {
+		return err
 	}
 	of, err := s.identity(t, parent)
 	if err != nil {
 		return err
 	}
+	id.Parent, id.Disabled = of, id.Disabled || of.Disabled || !active && len(parent.Keys) > 0
+	id.Source.Epoch += parent.Epoch
 	id.Username, id.Tags, id.Policies = cmp.Or(of.Username, of.Name), append(id.Tags, of.Tags...), append(id.Policies, of.Policies...)
 	if of.Boundary != nil {
 		id.Limits = append(id.Limits, of.Boundary)
 	}
 	return nil
-}
-
-// isActive reports whether a user has an active access key, or none at all.
-func isActive(t *rows.Tx, u *Entity) (bool, error) {
-	for _, id := range u.Keys {
-		if k, err := rows.Get[keyRow](t, secretKey(id)); err != nil || k != nil && !k.Inactive {
-			return err == nil, err
-		}
-	}
-	return len(u.Keys) == 0, nil
 }

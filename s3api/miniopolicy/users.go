@@ -68,18 +68,13 @@ func (m Directory) PutUser(ctx context.Context, name, secret string, disabled bo
 	return m.d.PutKey(ctx, e.Name, iam.ChosenKey{ID: name, Secret: secret, Inactive: disabled})
 }
 
-// SetUserDisabled disables or enables all keys of a user. The service accounts of a disabled user have no permissions.
+// SetUserDisabled disables or enables a user. The service accounts of a disabled user have no permissions.
 func (m Directory) SetUserDisabled(ctx context.Context, name string, disabled bool) error {
 	e, err := m.user(ctx, name)
 	if err != nil {
 		return err
 	}
-	for _, key := range e.Keys {
-		if err := m.d.SetKey(ctx, e.Name, key, !disabled); err != nil {
-			return err
-		}
-	}
-	return nil
+	return m.d.SetUserDisabled(ctx, e.Name, disabled)
 }
 
 // User returns a user.
@@ -97,7 +92,7 @@ func (m Directory) userOf(ctx context.Context, e *iam.Entity) (User, error) {
 	if err != nil {
 		return u, err
 	}
-	u.Disabled = len(keys) > 0 && !slices.ContainsFunc(keys, func(k iam.AccessKey) bool { return !k.Inactive })
+	u.Disabled = e.Disabled || len(keys) > 0 && !slices.ContainsFunc(keys, func(k iam.AccessKey) bool { return !k.Inactive })
 	groups, err := m.d.GroupsOf(ctx, e.Name)
 	if err != nil {
 		return u, err

@@ -27,7 +27,27 @@ type Verdict struct {
 //     to a role. They do not limit what the resource's policy allows to the user or session by name, or to everyone.
 //   - If the resource's policy names an account, the policies of its users decide.
 //   - A role can be assumed only by callers that its trust policy allows.
+//
+// Service accounts, federated users and share links are also limited by their source: see derived.go.
 func Decide(id *Identity, owner string, ofResource *Policy, r *Request) Verdict {
+	v, within := decide(id, owner, ofResource, r)
+	if id == nil || v.Decided == Deny {
+		return v
+	}
+	if id.Parent != nil {
+		v = id.inherit(v, within, Decide(id.Parent, owner, ofResource, r))
+	}
+	if v.Allowed && !id.Linked.IsZero() {
+		if by, denied := sharingDenied(id, owner, r); denied {
+			return Verdict{Decided: Deny, By: by + ", which denies " + ShareAction}
+		}
+	}
+	return v
+}
+
+// decide is Decide for the caller's own name. within reports whether its boundaries and session policies allow the
+// request.
+func decide(id *Identity, owner string, ofResource *Policy, r *Request) (v Verdict, within bool) {
 	var action [actionBytes]byte
 	var arn [resourceBytes]byte
 	var value [1]string
@@ -44,7 +64,7 @@ func Decide(id *Identity, owner string, ofResource *Policy, r *Request) Verdict 
 	own := e.own()
 	for _, a := range [...]*answer{&given, &own.rights, &own.boundary, &own.session} {
 		if a.denied {
-			return Verdict{Decided: Deny, By: a.by}
+			return Verdict{Decided: Deny, By: a.by}, false
 		}
 	}
 	byPolicy := given.grant != ungranted
@@ -56,9 +76,9 @@ func Decide(id *Identity, owner string, ofResource *Policy, r *Request) Verdict 
 		by = given.by
 	}
 	if !e.allows(given.grant, &own, ofResource != nil && ofResource.decidesAlone()) {
-		return Verdict{By: e.missing(ofResource, &given, &own)}
+		return Verdict{By: e.missing(ofResource, &given, &own)}, own.within()
 	}
-	return Verdict{Allowed: true, Decided: Allow, OfResource: byPolicy, By: by}
+	return Verdict{Allowed: true, Decided: Allow, OfResource: byPolicy, By: by}, own.within()
 }
 
 // decidesAlone reports whether everything that the policy does not allow is denied, even to the account that owns the
@@ -67,7 +87,7 @@ func (p *Policy) decidesAlone() bool { return p.form == ofRole || p.form == ofKe
 
 // allows combines the results of policies that do not deny the request.
 func (e *evaluation) allows(given grant, own *ownAnswers, trusts bool) bool {
-	within := own.boundary.grant != ungranted && own.session.grant != ungranted
+	within := own.within()
 	able := within && own.rights.grant != ungranted
 	switch {
 	case e.nobody:
@@ -138,6 +158,10 @@ func (e *evaluation) askAll(list []*Policy) (a answer) {
 
 // ownAnswers contains the results of the caller's own policies.
 type ownAnswers struct{ rights, boundary, session answer }
+
+func (own *ownAnswers) within() bool {
+	return own.boundary.grant != ungranted && own.session.grant != ungranted
+}
 
 func (e *evaluation) own() (own ownAnswers) {
 	unlimited := answer{grant: direct, by: "the account itself"}

@@ -58,7 +58,7 @@ func (r *Request) appendARN(b []byte) []byte {
 		return append(b, r.Resource...)
 	}
 	b = append(append(b, arnPrefix...), r.Bucket...)
-	if r.Key != "" {
+	if r.Key != "" || r.AllBelow {
 		b = append(append(b, '/'), r.Key...)
 	}
 	return b

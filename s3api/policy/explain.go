@@ -42,6 +42,8 @@ func (e *evaluation) subject() string {
 	switch {
 	case e.r.Resource != "":
 		return e.r.Resource
+	case e.r.AllBelow:
+		return e.r.Bucket + "/" + e.r.Key + "*"
 	case e.r.Key != "":
 		return e.r.Bucket + "/" + e.r.Key
 	}

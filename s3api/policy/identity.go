@@ -1,5 +1,7 @@
 package policy
 
+import "time"
+
 // Identity is a caller as policies see it, with the policies that apply to it. It does not change after its creation
 // and is safe for concurrent use.
 type Identity struct {
@@ -28,6 +30,26 @@ type Identity struct {
 	Boundary *Policy   // nil: none
 	Limits   []*Policy // further boundaries, each of which must allow a request
 	Session  []*Policy // session policies, of which at least one must allow a request; nil: the session is not limited
+
+	// Parent is the user or account for which a service account or a federated user acts; nil: the caller is neither.
+	Parent *Identity
+	// Linked is when the share link was created through which a visitor acts as this caller; zero: there is no link.
+	Linked time.Time
+
+	// Policies do not see the remaining fields. Package credentials uses them to end derived access with its source.
+	Source   Source
+	Disabled bool      // the user is disabled, or the parent of the service account is
+	Locked   bool      // the user has no password, and has keys that are all inactive
+	Expires  time.Time // of a service account; zero: never
+	Encoded  []byte    // the content of the session's token; nil: the caller has no session
+}
+
+// Source is the user whose key or password began a chain of sessions. It is zero for an account itself and for users of
+// identity providers.
+type Source struct {
+	Account string // canonical user ID
+	UserID  string
+	Epoch   int // rises whenever the user is disabled
 }
 
 // OfSession reports whether the caller has temporary credentials of a user, an account or a federated user, and not of

@@ -39,7 +39,10 @@ type Request struct {
 	// Named, if not empty, is how an action must begin in a statement that grants the request, in lower case. Wider
 	// patterns such as s3:* then grant nothing. They still count in a Deny, a boundary and a session policy.
 	Named string
-	Keys  Keys // nil: the request has no condition keys
+	// AllBelow means that Key is a prefix, and that the request stands for all versions of all objects with it. An Allow
+	// must cover them all, and a Deny counts if it can match any. Keys returns only the tags that they all have.
+	AllBelow bool
+	Keys     Keys // nil: the request has no condition keys
 }
 
 // Keys returns the condition keys of a request, except those of the caller.
@@ -140,6 +143,9 @@ func (s *statement) hasResource(e *evaluation) bool {
 // is reports whether a pattern matches the resource of the request. AWS documents only that a star does not match the
 // colons of an ARN unless it ends a part. So with wide, a star matches anything, so that no Deny is missed.
 func (e *evaluation) is(r *resource, wide bool) bool {
+	if e.r.AllBelow {
+		return e.isBelow(r, wide)
+	}
 	text := e.resource
 	if !r.whole {
 		if !e.ofS3 {
@@ -170,7 +176,12 @@ func (e *evaluation) isFilled(r *resource, text []byte, wide bool) bool {
 
 func (s *statement) holds(e *evaluation) bool {
 	for i := range s.conditions {
-		if c := &s.conditions[i]; !c.holds(e, s.deny) && !(s.deny && c.protects(e)) {
+		switch c := &s.conditions[i]; {
+		case e.r.AllBelow && c.varies(e):
+			if !s.deny {
+				return false
+			}
+		case !c.holds(e, s.deny) && !(s.deny && c.protects(e)):
 			return false
 		}
 	}

@@ -157,7 +157,7 @@ type Backend interface {
 	// NewUserPassword sets a password for one sign-in, which replaces any existing one. The user must then choose a new
 	// password.
 	NewUserPassword(ctx context.Context, name string) (password string, err error)
-	// SetUserKeys enables or disables a key of a user, or all if accessKey is "".
+	// SetUserKeys enables or disables a key of a user, or the user with all keys if accessKey is "".
 	SetUserKeys(ctx context.Context, name, accessKey string, enabled bool) error
 	// RemoveUser removes a key of a user, or, if accessKey is "", the user with all keys and policies.
 	RemoveUser(ctx context.Context, name, accessKey string) error

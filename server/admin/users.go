@@ -24,6 +24,7 @@ type UserSpec struct {
 
 // UserKey is a new key of a user. Its secret is shown only once.
 type UserKey struct {
+	Disabled  bool   `json:"disabled,omitempty"` // like its user
 	User      string `json:"user"`
 	AccessKey string `json:"access_key"`
 	SecretKey string `json:"secret_key"`
@@ -44,6 +45,8 @@ type User struct {
 	ARN      string            `json:"arn"`
 	Account  string            `json:"account"`
 	Created  time.Time         `json:"created"`
+	Disabled bool              `json:"disabled,omitempty"`
+	Password bool              `json:"has_password,omitempty"`
 	Keys     []UserKeyState    `json:"keys,omitempty"`
 	Groups   []string          `json:"groups,omitempty"`
 	Attached []string          `json:"attached,omitempty"` // ARNs of managed policies
@@ -155,7 +158,7 @@ func (c *Client) NewUserPassword(ctx context.Context, name string) (p UserPasswo
 	return p, c.askJSON(ctx, http.MethodPost, userPath(name)+"/password", nil, &p)
 }
 
-// SetUserKeys enables or disables a key of a user, or all.
+// SetUserKeys enables or disables a key of a user, or the user.
 func (c *Client) SetUserKeys(ctx context.Context, name, accessKey string, enabled bool) error {
 	what := "/disable"
 	if enabled {

@@ -47,7 +47,9 @@ func (c *console) file(w http.ResponseWriter, r *http.Request, p *Person) {
 type fileAnswer struct {
 	http.ResponseWriter
 	show, name string
-	begun      bool
+	failed     func(status int) // responds instead of S3's error document; nil: that is passed on
+
+	begun, replaced bool
 }
 
 // Unwrap implements the interface that http.ResponseController needs.
@@ -57,16 +59,26 @@ func (f *fileAnswer) Write(p []byte) (int, error) {
 	if !f.begun {
 		f.WriteHeader(http.StatusOK)
 	}
+	if f.replaced {
+		return len(p), nil
+	}
 	return f.ResponseWriter.Write(p)
 }
 
 func (f *fileAnswer) WriteHeader(status int) {
 	f.begun = true
 	h := f.Header()
-	for name := range h {
-		if strings.HasPrefix(name, "X-Amz-") || name == "Set-Cookie" || name == "Content-Encoding" && f.show == "" {
-			delete(h, name)
+	for sent := range h {
+		name := http.CanonicalHeaderKey(sent) // S3 writes some names in lower case
+		if strings.HasPrefix(name, "X-Amz-") || name == "Set-Cookie" || name == "Cache-Control" || name == "Expires" || name == "Content-Encoding" && f.show == "" {
+			delete(h, sent)
 		}
+	}
+	h.Set("Cache-Control", "no-store") // a cache would outlive the session or the link
+	if f.replaced = f.failed != nil && status >= 400; f.replaced {
+		h.Del("Content-Length")
+		f.failed(status)
+		return
 	}
 	disposition := "attachment"
 	h.Set("Content-Security-Policy", "default-src 'none'; style-src 'unsafe-inline'; img-src data:; frame-ancestors 'self'; sandbox")

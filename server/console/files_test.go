@@ -29,16 +29,18 @@ func (f fakeLinks) Create(_ context.Context, _ sigv4.Keys, l links.Link, lasts t
 	return l, "NEWTOKEN", nil
 }
 
-func (f fakeLinks) List(context.Context, sigv4.Keys) (out []links.Link, err error) {
+func (f fakeLinks) List(context.Context, sigv4.Keys, links.Scope) (out []links.Link, err error) {
 	for _, l := range f {
 		out = append(out, l)
 	}
 	return out, nil
 }
 
-func (f fakeLinks) Revoke(_ context.Context, _ sigv4.Keys, id string) error {
+func (f fakeLinks) Revoke(_ context.Context, _ sigv4.Keys, _ links.Scope, id string) error {
 	return errs.New(errs.NotFound, "", id, "there is no such link")
 }
+
+func (f fakeLinks) Preview(_ context.Context, by sigv4.Keys) (sigv4.Keys, error) { return by, nil }
 
 func (f fakeLinks) Open(_ context.Context, token string) (links.Link, sigv4.Keys, error) {
 	l, ok := f[token]

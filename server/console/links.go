@@ -14,8 +14,9 @@ import (
 // Links stores share links: *links.Store.
 type Links interface {
 	Create(ctx context.Context, by sigv4.Keys, l links.Link, lasts time.Duration) (links.Link, string, error)
-	List(ctx context.Context, by sigv4.Keys) ([]links.Link, error)
-	Revoke(ctx context.Context, by sigv4.Keys, id string) error
+	List(ctx context.Context, by sigv4.Keys, scope links.Scope) ([]links.Link, error)
+	Revoke(ctx context.Context, by sigv4.Keys, scope links.Scope, id string) error
+	Preview(ctx context.Context, by sigv4.Keys) (sigv4.Keys, error)
 	Open(ctx context.Context, token string) (links.Link, sigv4.Keys, error)
 }
 
@@ -30,18 +31,19 @@ type newLink struct {
 
 // linkShown is a link as its creator sees it.
 type linkShown struct {
-	ID      string    `json:"id"`
-	Bucket  string    `json:"bucket"`
-	Key     string    `json:"key"`
-	Folder  bool      `json:"folder,omitempty"`
-	Created time.Time `json:"created"`
-	Until   time.Time `json:"until"`
-	By      string    `json:"by"`
-	Path    string    `json:"path,omitempty"` // of a new link, relative to the console's address; unknown later
+	ID        string    `json:"id"`
+	Bucket    string    `json:"bucket"`
+	Key       string    `json:"key"`
+	Folder    bool      `json:"folder,omitempty"`
+	Created   time.Time `json:"created"`
+	Until     time.Time `json:"until"`
+	By        string    `json:"by"`
+	Suspended bool      `json:"suspended,omitempty"`
+	Path      string    `json:"path,omitempty"` // of a new link, relative to the console's address; unknown later
 }
 
 func shownLink(l *links.Link) linkShown {
-	return linkShown{ID: l.ID, Bucket: l.Bucket, Key: l.Key, Folder: l.Folder, Created: l.Created, Until: l.Until, By: l.By}
+	return linkShown{ID: l.ID, Bucket: l.Bucket, Key: l.Key, Folder: l.Folder, Created: l.Created, Until: l.Until, By: l.By, Suspended: l.Suspended}
 }
 
 // linkFailed responds with an error of Links.
@@ -62,11 +64,22 @@ func (c *console) createLink(w http.ResponseWriter, r *http.Request, p *Person) 
 		refuse(w, http.StatusBadRequest, "specify a file or a folder and an expiration date")
 		return
 	}
-	if err := c.readable(r, p, &in); err != nil {
-		refuse(w, err.status, "A link can show only what you can open yourself: "+err.Message)
+	l := links.Link{Bucket: in.Bucket, Key: in.Key, Folder: in.Folder, Version: in.Version, By: p.ARN}
+	l.Normalize()
+	keys, err := c.cfg.Links.Preview(r.Context(), p.Keys)
+	if err != nil {
+		linkFailed(w, err)
 		return
 	}
-	l, token, err := c.cfg.Links.Create(r.Context(), p.Keys, links.Link{Bucket: in.Bucket, Key: in.Key, Folder: in.Folder, Version: in.Version, By: p.ARN}, in.Until.Sub(c.cfg.Now()))
+	if err := c.readable(r, &Person{Keys: keys}, &l); err != nil {
+		why := "A link can show only what you can open yourself: " + err.Message
+		if err.status == http.StatusForbidden && c.readable(r, p, &l) == nil {
+			why = "You can’t share this, because a policy denies cairn:CreateShareLink or presigned URLs. Ask an administrator."
+		}
+		refuse(w, err.status, why)
+		return
+	}
+	l, token, err := c.cfg.Links.Create(r.Context(), p.Keys, l, in.Until.Sub(c.cfg.Now()))
 	if err != nil {
 		linkFailed(w, err)
 		return
@@ -76,8 +89,8 @@ func (c *console) createLink(w http.ResponseWriter, r *http.Request, p *Person) 
 	answer(w, http.StatusOK, out)
 }
 
-// readable checks that a user may read what a link is to show, so that no one sends a link that opens nothing.
-func (c *console) readable(r *http.Request, p *Person, in *newLink) *refusedByS3 {
+// readable checks that a visitor may read what a link is to show, so that no one sends a link that opens nothing.
+func (c *console) readable(r *http.Request, p *Person, in *links.Link) *refusedByS3 {
 	k := kept{header: http.Header{}}
 	switch {
 	case in.Folder:
@@ -93,8 +106,28 @@ func (c *console) readable(r *http.Request, p *Person, in *newLink) *refusedByS3
 	return &refusedByS3{status: k.status, Message: http.StatusText(k.status)}
 }
 
+// linkScope returns whose links a user may manage with an action.
+func (c *console) linkScope(r *http.Request, p *Person, action string) (links.Scope, error) {
+	if c.cfg.Rights == nil {
+		return links.Own, nil
+	}
+	switch may, err := c.cfg.Rights.Allowed(r.Context(), c.caller(r, p), []Question{{Action: action}, {Action: action, OwnAccount: true}}); {
+	case err != nil:
+		return links.Own, err
+	case may[0]:
+		return links.OfStore, nil
+	case may[1]:
+		return links.OfAccount, nil
+	}
+	return links.Own, nil
+}
+
 func (c *console) listLinks(w http.ResponseWriter, r *http.Request, p *Person) {
-	all, err := c.cfg.Links.List(r.Context(), p.Keys)
+	scope, err := c.linkScope(r, p, "cairn:GetShareLinks")
+	var all []links.Link
+	if err == nil {
+		all, err = c.cfg.Links.List(r.Context(), p.Keys, scope)
+	}
 	if err != nil {
 		linkFailed(w, err)
 		return
@@ -107,7 +140,11 @@ func (c *console) listLinks(w http.ResponseWriter, r *http.Request, p *Person) {
 }
 
 func (c *console) revokeLink(w http.ResponseWriter, r *http.Request, p *Person) {
-	if err := c.cfg.Links.Revoke(r.Context(), p.Keys, r.PathValue("id")); err != nil {
+	scope, err := c.linkScope(r, p, "cairn:RevokeShareLinks")
+	if err == nil {
+		err = c.cfg.Links.Revoke(r.Context(), p.Keys, scope, r.PathValue("id"))
+	}
+	if err != nil {
 		linkFailed(w, err)
 		return
 	}

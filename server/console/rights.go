@@ -33,6 +33,8 @@ type Question struct {
 	Key    string `json:"key,omitempty"`
 	Prefix string `json:"prefix,omitempty"` // of s3:ListBucket
 	User   string `json:"user,omitempty"`   // that an action of IAM changes
+	// OwnAccount asks about an action of cairn within the caller's account, instead of in the whole store.
+	OwnAccount bool `json:"-"`
 }
 
 // Access describes what a user can open.

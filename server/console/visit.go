@@ -41,6 +41,8 @@ type visit struct {
 
 func (c *console) visit(w http.ResponseWriter, r *http.Request) {
 	v := &visit{c: c, w: w, r: r}
+	w.Header().Set("Cache-Control", "no-store")
+	w.Header().Set("X-Robots-Tag", "noindex, nofollow")
 	l, keys, err := c.cfg.Links.Open(r.Context(), r.PathValue("token"))
 	switch {
 	case errs.Is(err, errs.NotFound):
@@ -96,8 +98,8 @@ func (v *visit) bytes(key, as string) {
 			header.Set(name, h)
 		}
 	}
-	v.w.Header().Set("Cache-Control", "no-store")
-	v.c.ask(&fileAnswer{ResponseWriter: v.w, show: as, name: fileName(key)}, v.r, v.as, v.r.Method, v.link.Bucket, key, v.version(), header, nil, 0)
+	failed := func(status int) { v.refused(&refusedByS3{status: status}) } // S3's errors name the bucket and the credentials
+	v.c.ask(&fileAnswer{ResponseWriter: v.w, show: as, name: fileName(key), failed: failed}, v.r, v.as, v.r.Method, v.link.Bucket, key, v.version(), header, nil, 0)
 }
 
 func (v *visit) zip(prefix string) {
@@ -222,8 +224,10 @@ func (v *visit) refused(err error) {
 		status = e.status
 	}
 	switch status {
-	case http.StatusNotFound:
+	case http.StatusNotFound, http.StatusMethodNotAllowed:
 		v.problem(status, "This file no longer exists", "It was deleted or moved. Ask the sender for a new link.")
+	case http.StatusRequestedRangeNotSatisfiable:
+		v.problem(status, "This file has changed", "Download it again.")
 	case http.StatusForbidden, http.StatusBadRequest:
 		v.problem(http.StatusForbidden, "This link no longer works", "Its creator no longer has access to this file, or the file is archived.")
 	default:
@@ -244,8 +248,6 @@ func (v *visit) page(status int, title, body string) {
 	h.Set("Content-Type", "text/html; charset=utf-8")
 	h.Set("Content-Security-Policy", visitPolicy)
 	h.Set("X-Frame-Options", "DENY")
-	h.Set("X-Robots-Tag", "noindex, nofollow")
-	h.Set("Cache-Control", "no-store")
 	until := ""
 	if !v.link.Until.IsZero() {
 		until = `<p class="help">This link expires on ` + v.link.Until.UTC().Format("2 January 2006 at 15:04 UTC") + `.</p>`

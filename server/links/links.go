@@ -3,8 +3,9 @@
 //
 // Presigned URLs expire with the session that signs them, so a link is a record of its own. It contains the session of
 // its creator, and each access gets short-lived credentials of that session. S3 checks them like any others, so a link
-// permits what its creator may read at that moment: it stops working when the creator is deleted or loses the
-// permission, and policies do not have to mention it. The credentials never leave the server.
+// permits what its creator may read at that moment: it stops working when the creator is disabled or deleted, or
+// loses the permission. Policies see its requests as presigned, and can deny policy.ShareAction. The credentials never
+// leave the server.
 //
 // Records are rows of the system group, next to those of users, alarms and the audit trail (package rows). Such rows
 // have existed since format 2, and releases that do not know these ignore them. So links need no new format and are
@@ -30,6 +31,7 @@ import (
 	"cairn/cluster"
 	"cairn/cluster/sysstate"
 	"cairn/s3api/credentials"
+	"cairn/s3api/policy"
 	"cairn/s3api/rows"
 	"cairn/s3api/sigv4"
 	"cairn/storage/errs"
@@ -56,22 +58,51 @@ type Link struct {
 
 	Session credentials.Session `json:"session"` // the link has its permissions
 	Digest  []byte              `json:"digest"`  // SHA-256 of the secret
+
+	// Suspended is a result of List: the link does not work because of its creator's state, but may work again.
+	Suspended bool `json:"-"`
 }
+
+// Normalize ends the key of a folder with a slash, so that the link does not open folders with longer names.
+func (l *Link) Normalize() {
+	if l.Folder && l.Key != "" && !strings.HasSuffix(l.Key, "/") {
+		l.Key += "/"
+	}
+}
+
+// visitors returns the session with which visitors act.
+func (l *Link) visitors() *credentials.Session {
+	session := l.Session
+	session.MarkLink(l.Created)
+	return &session
+}
+
+// Scope says whose links a caller may see or revoke.
+type Scope int
+
+// Scopes.
+const (
+	Own Scope = iota
+	OfAccount
+	OfStore
+)
 
 // Sessions creates credentials: *credentials.Finder.
 type Sessions interface {
 	Session(ctx context.Context, accessKey, token string) (credentials.Session, error)
 	Issue(ctx context.Context, s *credentials.Session) (credentials.Temporary, error)
+	Identity(ctx context.Context, s *credentials.Session) (*policy.Identity, error)
 	Latest(now time.Time) time.Time
 }
 
-// Config configures a Store. Everything except Time and OwnMax is required.
+// Config configures a Store. Everything except Time and the limits is required.
 type Config struct {
 	Meta     rows.Meta
 	Sessions Sessions
 	Now      func() time.Time
 	Time     func() cluster.Time // the store's time, by which rows of expired links are removed; nil: they stay
 	OwnMax   int                 // links of one creator; default 1000
+	StoreMax int                 // links of the store; default 10,000
 }
 
 // Store stores the links. It is safe for concurrent use.
@@ -92,6 +123,9 @@ type issued struct {
 func New(cfg Config) *Store {
 	if cfg.OwnMax == 0 {
 		cfg.OwnMax = ownMax
+	}
+	if cfg.StoreMax == 0 {
+		cfg.StoreMax = storeMax
 	}
 	return &Store{cfg: cfg, turn: semaphore.NewWeighted(1), issued: map[string]issued{}}
 }
@@ -116,37 +150,54 @@ func (s *Store) Create(ctx context.Context, by sigv4.Keys, l Link, lasts time.Du
 	if err != nil {
 		return l, "", err
 	}
+	l.Normalize()
 	secret := rand.Text()
 	digest := sha256.Sum256([]byte(secret))
 	l.ID, l.Session, l.Digest = rand.Text()[:idChars], session, digest[:]
 	l.Created = s.cfg.Now().UTC().Truncate(time.Second)
 	l.Until = l.Created.Add(lasts)
-	err = rows.Change(ctx, s.cfg.Meta, operation, func(t *rows.Tx) error {
+	if err = s.add(ctx, &l, nil); errs.Is(err, errs.EntityTooLarge) {
+		var ended map[string]bool
+		if _, ended, err = s.survey(ctx, func(*Link) bool { return true }); err == nil {
+			err = s.add(ctx, &l, ended)
+		}
+	}
+	return l, l.ID + secret, err
+}
+
+// add stores a link within the limits. It removes expired links, and those whose IDs are in ended.
+func (s *Store) add(ctx context.Context, l *Link, ended map[string]bool) error {
+	return rows.Change(ctx, s.cfg.Meta, operation, func(t *rows.Tx) error {
 		all, err := read(t)
 		if err != nil {
 			return err
 		}
-		own := 0
+		own, ofAccount := 0, 0
 		var over []string
 		for _, o := range all {
 			switch {
-			case s.cfg.Time != nil && s.cfg.Time().Reached(o.Until):
+			case ended[o.ID], s.cfg.Time != nil && s.cfg.Time().Reached(o.Until):
 				over = append(over, o.ID)
-			case o.Session.Account == session.Account && o.Session.From == session.From:
+			case o.Session.Account == l.Session.Account && o.Session.From == l.Session.From:
 				own++
+				ofAccount++
+			case o.Session.Account == l.Session.Account:
+				ofAccount++
 			}
 		}
-		if own >= s.cfg.OwnMax || len(all)-len(over) >= storeMax {
-			return errs.Newf(errs.EntityTooLarge, operation, "", "there are too many links (%d of yours): revoke some first", own)
+		switch {
+		case own >= s.cfg.OwnMax:
+			return errs.Newf(errs.EntityTooLarge, operation, "", "a user can have %d links: revoke some first", s.cfg.OwnMax)
+		case len(all)-len(over) >= s.cfg.StoreMax && ofAccount >= s.cfg.OwnMax: // no account can take the places of all others
+			return errs.Newf(errs.EntityTooLarge, operation, "", "the store has reached its limit of %d links: revoke some, or ask an administrator", s.cfg.StoreMax)
 		}
 		for _, id := range over[:min(len(over), sweepMax)] {
 			if err := t.Remove(prefix + id); err != nil {
 				return err
 			}
 		}
-		return t.Put(prefix+l.ID, &l)
+		return t.Put(prefix+l.ID, l)
 	})
-	return l, l.ID + secret, err
 }
 
 // read returns all links. It skips damaged rows: they open nothing.
@@ -167,36 +218,51 @@ func read(t *rows.Tx) (all []Link, err error) {
 	return all, nil
 }
 
-// List returns the active links of the user that by belongs to, the newest first. For an account itself, it returns
-// those of all its users.
-func (s *Store) List(ctx context.Context, by sigv4.Keys) ([]Link, error) {
+// List returns the links in a caller's scope that have not ended, the newest first.
+func (s *Store) List(ctx context.Context, by sigv4.Keys, scope Scope) ([]Link, error) {
 	session, err := s.cfg.Sessions.Session(ctx, by.AccessKey, by.Token)
 	if err != nil {
 		return nil, err
 	}
+	all, _, err := s.survey(ctx, func(l *Link) bool { return mayManage(&session, scope, l) && !s.expired(l) })
+	slices.SortStableFunc(all, func(a, b Link) int { return b.Created.Compare(a.Created) })
+	return all, err
+}
+
+// survey divides the selected links into those that remain, and the IDs of those that have ended with their creators.
+func (s *Store) survey(ctx context.Context, selected func(*Link) bool) (remaining []Link, ended map[string]bool, err error) {
 	var all []Link
 	err = s.cfg.Meta.Configuration(ctx, func(r sysstate.Reader) (err error) {
 		all, err = read(rows.New(r, operation))
 		return err
 	})
-	all = slices.DeleteFunc(all, func(l Link) bool { return !mayManage(&session, &l) || s.expired(&l) })
-	slices.SortStableFunc(all, func(a, b Link) int { return b.Created.Compare(a.Created) })
-	return all, err
-}
-
-// mayManage reports whether a session may see and revoke a link: its creator, or the account that the creator belongs
-// to.
-func mayManage(by *credentials.Session, l *Link) bool {
-	if by.Account != l.Session.Account {
-		return false
+	ended = map[string]bool{}
+	for _, l := range all {
+		if !selected(&l) {
+			continue
+		}
+		switch _, err := s.cfg.Sessions.Identity(ctx, l.visitors()); {
+		case errs.Is(err, errs.NotFound):
+			ended[l.ID] = true
+		case err == nil, errs.Is(err, errs.AccessDenied), errs.Is(err, errs.Corrupt):
+			l.Suspended = err != nil
+			remaining = append(remaining, l)
+		default:
+			return nil, nil, err
+		}
 	}
-	itself := by.From == "" && by.Role == "" && by.Name == ""
-	return itself || by.From == l.Session.From && by.Role == l.Session.Role && by.Name == l.Session.Name
+	return remaining, ended, err
 }
 
-// Revoke ends a link. When it returns, every node rejects the link. NotFound: there is no link with that ID, or it
-// belongs to another user.
-func (s *Store) Revoke(ctx context.Context, by sigv4.Keys, id string) error {
+// mayManage reports whether a link is in the scope of a session.
+func mayManage(by *credentials.Session, scope Scope, l *Link) bool {
+	own := by.From == l.Session.From && by.Role == l.Session.Role && by.Name == l.Session.Name
+	return scope == OfStore || by.Account == l.Session.Account && (own || scope == OfAccount)
+}
+
+// Revoke ends a link. When it returns, every node rejects the link. NotFound: there is no link with that ID in the
+// caller's scope.
+func (s *Store) Revoke(ctx context.Context, by sigv4.Keys, scope Scope, id string) error {
 	session, err := s.cfg.Sessions.Session(ctx, by.AccessKey, by.Token)
 	if err != nil {
 		return err
@@ -210,7 +276,7 @@ func (s *Store) Revoke(ctx context.Context, by sigv4.Keys, id string) error {
 		if err != nil {
 			return err
 		}
-		if l == nil || !mayManage(&session, l) {
+		if l == nil || !mayManage(&session, scope, l) {
 			return missing
 		}
 		return t.Remove(prefix + id)
@@ -243,6 +309,7 @@ func (s *Store) Open(ctx context.Context, token string) (Link, sigv4.Keys, error
 	if subtle.ConstantTimeCompare(digest[:], l.Digest) != 1 || s.expired(l) {
 		return Link{}, sigv4.Keys{}, missing
 	}
+	l.Normalize() // earlier versions did not
 	keys, err := s.keys(ctx, l)
 	return *l, keys, err
 }
@@ -264,9 +331,7 @@ func (s *Store) keys(ctx context.Context, l *Link) (sigv4.Keys, error) {
 	if k, ok := s.issued[l.ID]; ok && now.Before(k.until) {
 		return k.keys, nil
 	}
-	session := l.Session
-	session.Until = now.Add(keysLast).Unix()
-	t, err := s.cfg.Sessions.Issue(ctx, &session)
+	k, err := s.issue(ctx, l)
 	if err != nil {
 		return sigv4.Keys{}, err
 	}
@@ -274,7 +339,22 @@ func (s *Store) keys(ctx context.Context, l *Link) (sigv4.Keys, error) {
 	if len(s.issued) >= issuedMax {
 		clear(s.issued)
 	}
-	k := sigv4.Keys{AccessKey: t.AccessKey, SecretKey: t.SecretKey, Token: t.Token}
 	s.issued[l.ID] = issued{k, now.Add(keysShare)}
 	return k, nil
+}
+
+func (s *Store) issue(ctx context.Context, l *Link) (sigv4.Keys, error) {
+	session := l.visitors()
+	session.Until = s.cfg.Now().Add(keysLast).Unix()
+	t, err := s.cfg.Sessions.Issue(ctx, session)
+	return sigv4.Keys{AccessKey: t.AccessKey, SecretKey: t.SecretKey, Token: t.Token}, err
+}
+
+// Preview returns the credentials that visitors would have if the caller created a link now.
+func (s *Store) Preview(ctx context.Context, by sigv4.Keys) (sigv4.Keys, error) {
+	session, err := s.cfg.Sessions.Session(ctx, by.AccessKey, by.Token)
+	if err != nil {
+		return sigv4.Keys{}, err
+	}
+	return s.issue(ctx, &Link{Session: session, Created: s.cfg.Now()})
 }

@@ -174,25 +174,26 @@ func TestWhoManagesLinks(t *testing.T) {
 	ann, bob, root := s.signIn("ann"), s.signIn("bob"), s.signIn("")
 	l, token := s.create(ann, "a", time.Hour)
 	s.create(bob, "b", 2*time.Hour)
+	scopes := map[sigv4.Keys]links.Scope{root: links.OfAccount}
 	sees := func(who string, by sigv4.Keys, want int) {
 		t.Helper()
-		if all, err := s.List(t.Context(), by); err != nil || len(all) != want {
+		if all, err := s.List(t.Context(), by, scopes[by]); err != nil || len(all) != want {
 			t.Errorf("%s sees %d links, want %d (%v)", who, len(all), want, err)
 		}
 	}
 	sees("ann", ann, 1)
 	sees("root", root, 2)
-	if err := s.Revoke(t.Context(), bob, l.ID); !errs.Is(err, errs.NotFound) {
+	if err := s.Revoke(t.Context(), bob, links.Own, l.ID); !errs.Is(err, errs.NotFound) {
 		t.Errorf("bob revokes ann's link: %v", err)
 	}
 	s.opens("not revoked", token, true)
-	if err := s.Revoke(t.Context(), root, l.ID); err != nil {
+	if err := s.Revoke(t.Context(), root, links.OfAccount, l.ID); err != nil {
 		t.Error(err)
 	}
 	s.opens("revoked", token, false)
 	sees("ann", ann, 0)
 	s.now = s.now.Add(2 * time.Hour)
-	sees("root, after all have expired,", s.signIn(""), 0)
+	sees("root, after all have expired,", root, 0)
 }
 
 // TestLinksAreLimited: a user cannot fill the store with links. Expired links are removed, but only after they have
@@ -218,7 +219,7 @@ func TestLinksAreLimited(t *testing.T) {
 	if err := again(); err != nil {
 		t.Error(err)
 	}
-	if err := s.Revoke(t.Context(), ann, "../alarms"); !errs.Is(err, errs.NotFound) {
+	if err := s.Revoke(t.Context(), ann, links.Own, "../alarms"); !errs.Is(err, errs.NotFound) {
 		t.Error(err)
 	}
 	for what, bad := range map[string]struct {

@@ -54,7 +54,7 @@ func once() map[string]map[string]string {
 			"s3api/miniopolicy/conditions.go": "only evaluates a condition that it translates",
 			"s3api/objects/explain.go":        "only explains what authorize decided",
 			"server/explain.go":               "only explains what others decide",
-			"server/consolerights.go":         "only says what the console offers",
+			"server/consolerights.go":         "what the console offers, and who manages share links",
 			"s3api/iamapi/simulate.go":        "only says what would be decided",
 		},
 	}

@@ -21,8 +21,8 @@ type userCmd struct {
 	Show     userShowCmd     `cmd:"" help:"Show a user's keys, groups and policies."`
 	Rotate   userRotateCmd   `cmd:"" help:"Create a second key for a user. The old key works until you remove it."`
 	Password userPasswordCmd `cmd:"" help:"Create a password for a user, to sign in to the console."`
-	Disable  userDisableCmd  `cmd:"" help:"Disable a user's keys."`
-	Enable   userEnableCmd   `cmd:"" help:"Enable a user's keys."`
+	Disable  userDisableCmd  `cmd:"" help:"Disable a user, or one of its keys."`
+	Enable   userEnableCmd   `cmd:"" help:"Enable a user, or one of its keys."`
 	Remove   userRemoveCmd   `cmd:"" help:"Remove a user, or one of its keys."`
 }
 
@@ -82,6 +82,9 @@ func printKey(w io.Writer, c *admin.Client, k *admin.UserKey, asJSON bool, try s
 	}
 	terminal.Fprintf(w, "# The key of user %s. The secret key is not shown again.\n#\n#     access key  %s\n#     secret key  %s\n#\n", k.User, k.AccessKey, k.SecretKey)
 	terminal.Fprintf(w, "export AWS_ACCESS_KEY_ID=%s AWS_SECRET_ACCESS_KEY=%s\nexport AWS_ENDPOINT_URL=%s AWS_DEFAULT_REGION=%s\n", quote(k.AccessKey), quote(k.SecretKey), quote(k.Endpoint), k.Region)
+	if k.Disabled {
+		terminal.Fprintf(w, "#\n# The user is disabled. To use the key, run: cairn user enable %s --key %s\n", k.User, k.AccessKey)
+	}
 	if try != "" {
 		terminal.Fprintf(w, "#\n# Then: %s\n", try)
 	}
@@ -132,11 +135,13 @@ func (l *userListCmd) Run(ctx context.Context, d Deps) error {
 			begun = true
 			terminal.Fprintf(d.Stdout, "%-24s %-12s %-20s %-9s %s\n", "USER", "ACCOUNT", "KEY", "", "LAST USED (UP TO 1 H LATE)")
 		}
-		if len(u.Keys) == 0 {
+		if u.Password {
+			terminal.Fprintf(d.Stdout, "%-24s %-12s %-20s %s\n", u.Name, u.Account, "(password)", enabled(!u.Disabled))
+		} else if len(u.Keys) == 0 {
 			terminal.Fprintf(d.Stdout, "%-24s %-12s no key\n", u.Name, u.Account)
 		}
 		for _, k := range u.Keys {
-			terminal.Fprintf(d.Stdout, "%-24s %-12s %-20s %-9s %s\n", u.Name, u.Account, k.AccessKey, enabled(&k), used(&k))
+			terminal.Fprintf(d.Stdout, "%-24s %-12s %-20s %-9s %s\n", u.Name, u.Account, k.AccessKey, enabled(k.Enabled), used(&k))
 		}
 		return nil
 	})
@@ -149,8 +154,8 @@ func (l *userListCmd) Run(ctx context.Context, d Deps) error {
 	return nil
 }
 
-func enabled(k *admin.UserKeyState) string {
-	if k.Enabled {
+func enabled(is bool) string {
+	if is {
 		return "enabled"
 	}
 	return "disabled"
@@ -183,8 +188,14 @@ func (s *userShowCmd) Run(ctx context.Context, d Deps) error {
 		return printJSON(d.Stdout, u)
 	}
 	terminal.Fprintf(d.Stdout, "%s of account %s, created %s\n%s\n\n", u.Name, u.Account, u.Created.UTC().Format(time.RFC3339), u.ARN)
+	if u.Disabled {
+		terminal.Fprintf(d.Stdout, "The user is disabled. To change that, run 'cairn user enable %s'.\n\n", u.Name)
+	}
+	if u.Password {
+		terminal.Fprintf(d.Stdout, "password  set, for the console\n")
+	}
 	for _, k := range u.Keys {
-		terminal.Fprintf(d.Stdout, "key       %s  %s, last used: %s\n", k.AccessKey, enabled(&k), used(&k))
+		terminal.Fprintf(d.Stdout, "key       %s  %s, last used: %s\n", k.AccessKey, enabled(k.Enabled), used(&k))
 		if !k.Expires.IsZero() {
 			terminal.Fprintf(d.Stdout, "          valid until %s\n", k.Expires.UTC().Format(time.RFC3339))
 		}
@@ -278,7 +289,9 @@ type userDisableCmd struct {
 
 // Help is shown under the usage line.
 func (userDisableCmd) Help() string {
-	return `When this command returns, all nodes reject the keys.`
+	return `When this command returns, all nodes reject the user's keys, password, service accounts, sessions and share links, and the user's replication rules send nothing more. 'cairn user enable' restores everything except the sessions and links.
+
+With --key, only that key is disabled.`
 }
 
 // Run is called by kong.

@@ -27,18 +27,29 @@ export function share(bucket, key, folder) {
   const date = field('Expiration date', 'date', { type: 'date', value: new Date(Date.now() + 7 * day * 1000).toISOString().slice(0, 10), min: soonest });
   date.hidden = true;
   const list = h('div');
-  const refresh = refresher((all) => fill(list, active(all.filter((l) => l.bucket === bucket && l.key === key), refresh, 'Active links')), oops);
+  let newest; // the ID of the link in result
+  const emphasize = (create) => result.closest('form').querySelector('[type=submit]').classList.toggle('main', create);
+  const refresh = refresher((all) => {
+    if (newest && !all.some((l) => l.id === newest)) { // it was revoked
+      newest = null;
+      fill(result);
+      emphasize(true);
+    }
+    fill(list, active(all.filter((l) => l.bucket === bucket && l.key === key), refresh, 'Active links'));
+  }, oops);
   refresh();
   dialog(folder ? 'Share folder' : 'Share file', () => [
-    h('p', null, folder ? 'Anyone with the link can see and download all files in this folder, without signing in.' : 'Anyone with the link can see and download this file, without signing in.'),
+    h('p', null, folder ? 'Anyone with the link can see and download all files in this folder, without signing in. That includes files that are added later.' : 'Anyone with the link can see and download this file, without signing in. If the file is replaced, the link shows the new one.'),
     form([field('Link expires after', 'seconds', { value: String(7 * day), options: spans.map(([s, t]) => [String(s), t]), onchange: (e) => { date.hidden = e.target.value !== '0'; } }), date, result], 'Create link', async (v) => {
       const until = v.seconds === '0' ? new Date(v.date + 'T23:59:59') : new Date(Date.now() + v.seconds * 1000);
       if (isNaN(until)) throw new Error('Choose an expiration date.');
       const made = await ask('POST', 'links', { bucket, key, folder: !!folder, until });
       const url = new URL(made.path, location.href.split(/[?#]/)[0]).href; // includes the path prefix of a proxy
       const box = h('input', { readonly: true, value: url, id: 'share-link', aria: { label: 'Share link' }, onfocus: (e) => e.target.select() });
-      fill(result, h('div', { class: 'row link-row' }, box, button('Copy link', () => copy(url, 'Link copied'), { icon: 'copy' })), h('p', { class: 'help' }, `Expires ${when(made.until)}.`,
+      fill(result, h('div', { class: 'row link-row' }, box, button('Copy link', () => copy(url, 'Link copied'), { icon: 'copy', kind: 'main' })), h('p', { class: 'help' }, `Expires ${when(made.until)}.`,
         local.test(location.hostname) && ` Only this computer can open it, because the address is ${location.hostname}. To share with others, open the console by the name of the server.`));
+      newest = made.id;
+      emphasize(false);
       refresh();
       return true;
     }, {}), list]);
@@ -48,7 +59,7 @@ export function share(bucket, key, folder) {
 function active(links, refresh, title) {
   if (!links.length) return title ? null : h('p', { class: 'quiet' }, 'There are no active links. To create one, select a file or folder and choose Share.');
   return [title && h('h3', null, title), h('ul', { class: 'plain-list' }, links.map((l) => h('li', null,
-    h('div', null, h('strong', null, shown(l.bucket + '/' + l.key)), h('br'), h('small', { class: 'quiet' }, `Expires ${when(l.until)} · created ${when(l.created)} by ${l.by.split(/[:/]/).at(-1)}`)),
+    h('div', null, h('strong', null, shown(l.bucket + '/' + l.key)), h('br'), h('small', { class: 'quiet' }, `Expires ${when(l.until)} · created ${when(l.created)} by ${l.by.split(/[:/]/).at(-1)}`, l.suspended && ' · suspended: its creator is disabled or has expired')),
     button('Revoke', async () => {
       try { await ask('DELETE', 'links/' + l.id); say('Link revoked'); refresh(); } catch (err) { oops(err); }
     }, { small: true, kind: 'danger' }))))];

@@ -1,0 +1,77 @@
+package iam
+
+import (
+	"context"
+	"time"
+
+	"cairn/s3api/policy"
+	"cairn/s3api/rows"
+	"cairn/storage/errs"
+)
+
+// SetUserDisabled disables or enables a user with all its keys, in one step. A disabled user has only inactive keys,
+// cannot sign in, and passes on no permissions. Its sessions and share links do not return when it is enabled.
+func (d *Directory) SetUserDisabled(ctx context.Context, user string, disabled bool) error {
+	return d.s.change(ctx, d.updating(KindUser, user, func(t *rows.Tx, u *Entity) error { return setDisabled(t, u, disabled) }))
+}
+
+func setDisabled(t *rows.Tx, u *Entity, disabled bool) error {
+	if disabled && !u.Disabled {
+		u.Epoch++
+	}
+	u.Disabled = disabled
+	return eachKey(t, u, func(id string, k *keyRow) error {
+		k.Inactive = disabled
+		return t.Put(secretKey(id), k)
+	})
+}
+
+// eachKey calls fn for the access keys of a user. It skips damaged ones, because they grant nothing.
+func eachKey(t *rows.Tx, u *Entity, fn func(id string, k *keyRow) error) error {
+	for _, id := range u.Keys {
+		k, err := rows.Get[keyRow](t, secretKey(id))
+		if err == nil && k != nil {
+			err = fn(id, k)
+		}
+		if err != nil && !errs.Is(err, errs.Corrupt) {
+			return err
+		}
+	}
+	return nil
+}
+
+// keysState reports whether a user has an active access key, and returns the earliest expiry of its keys; zero: none.
+func keysState(t *rows.Tx, u *Entity) (active bool, expires time.Time, err error) {
+	err = eachKey(t, u, func(_ string, k *keyRow) error {
+		active = active || !k.Inactive
+		if !k.Expires.IsZero() && (expires.IsZero() || k.Expires.Before(expires)) {
+			expires = k.Expires
+		}
+		return nil
+	})
+	return active, expires, err
+}
+
+// addState adds to the identity of a user whether it is disabled, and until when it is valid.
+func (s *Service) addState(t *rows.Tx, u *Entity, id *policy.Identity) error {
+	id.Source, id.Disabled = policy.Source{Account: id.Account, UserID: u.ID, Epoch: u.Epoch}, u.Disabled
+	active, expires, err := keysState(t, u)
+	switch {
+	case err != nil:
+	case u.Service != nil: // it stands for its key
+		id.Expires, id.Disabled = expires, id.Disabled || !active
+		err = s.inherit(t, u, id)
+	case !active && len(u.Keys) > 0:
+		var password bool
+		password, err = t.Has(loginKey(u.ID))
+		id.Locked = !password
+	}
+	if id.Disabled {
+		name := "user " + u.Name + ", who is disabled"
+		if u.Service != nil {
+			name = "service account " + u.Name + ", which is disabled, or whose user is disabled or deleted"
+		}
+		id.Policies = []*policy.Policy{s.policyOf(name, `{"Statement":{"Effect":"Deny","Action":"*","Resource":"*"}}`)}
+	}
+	return err
+}

@@ -1,0 +1,64 @@
+package policy
+
+import (
+	"bytes"
+	"slices"
+	"strings"
+)
+
+// This file decides requests with AllBelow. In doubt, a Deny matches and an Allow does not.
+
+// isBelow reports whether a pattern matches all keys with the request's prefix or, with some, at least one.
+func (e *evaluation) isBelow(r *resource, some bool) bool {
+	if usesVersion(r.pattern) {
+		return some
+	}
+	pattern, ok := e.fill(nil, r.pattern)
+	if !ok {
+		return false
+	}
+	prefix := e.resource
+	if !r.whole {
+		prefix = prefix[len(arnPrefix):]
+	}
+	switch {
+	case some:
+		return canBegin(pattern, prefix)
+	case !bytes.HasSuffix(pattern, []byte{many}):
+		return false
+	case r.whole:
+		return matchARN(pattern, prefix)
+	}
+	return match(pattern, prefix)
+}
+
+// canBegin reports whether a pattern matches any text with a prefix.
+func canBegin(pattern, prefix []byte) bool {
+	for _, c := range pattern {
+		switch {
+		case len(prefix) == 0, c == many:
+			return true
+		case c != one && c != prefix[0]:
+			return false
+		}
+		for prefix = prefix[1:]; c == one && len(prefix) > 0 && prefix[0]&0xc0 == 0x80; { // the rest of a character
+			prefix = prefix[1:]
+		}
+	}
+	return len(prefix) == 0
+}
+
+// varies reports whether a condition can hold for some versions and not for others.
+func (c *condition) varies(e *evaluation) bool {
+	return ofVersion(c.key) && len(e.given(c.key)) == 0 || slices.ContainsFunc(c.values, func(v value) bool { return usesVersion(v.text) })
+}
+
+// ofVersion reports whether a text begins with a condition key that describes a single version.
+func ofVersion(key string) bool {
+	return strings.HasPrefix(key, "s3:existingobjecttag/") || strings.HasPrefix(key, "s3:versionid")
+}
+
+// usesVersion reports whether a pattern has a variable that describes a single version.
+func usesVersion(pattern string) bool {
+	return slices.ContainsFunc(strings.Split(pattern, string(open))[1:], ofVersion)
+}
