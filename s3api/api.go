@@ -110,6 +110,8 @@ type Backend interface {
 	// Authorize returns AccessDenied if the account is not allowed to do what it requests with an object. The object need
 	// not exist. Other errors: NoSuchBucket.
 	Authorize(ctx context.Context, acct objects.Account, bucket string, key storage.Key) error
+	// AuthorizeRule is Authorize for what a replication rule does with a version or, if that is nil, with all.
+	AuthorizeRule(ctx context.Context, acct objects.Account, bucket string, rule *metapb.ReplicationRule, version *metapb.KeyedRow) error
 	PutObject(ctx context.Context, acct objects.Account, in *objects.PutInput) (*objects.PutOutput, error)
 	GetObject(ctx context.Context, acct objects.Account, in *objects.GetInput) (*objects.Object, error)
 	HeadObject(ctx context.Context, acct objects.Account, in *objects.GetInput) (*objects.Object, error)

@@ -268,6 +268,10 @@ func (f *fake) Authorize(_ context.Context, acct objects.Account, bucket string,
 	return err
 }
 
+func (f *fake) AuthorizeRule(ctx context.Context, acct objects.Account, bucket string, _ *metapb.ReplicationRule, _ *metapb.KeyedRow) error {
+	return f.Authorize(ctx, acct, bucket, "")
+}
+
 func (f *fake) PutObject(_ context.Context, acct objects.Account, in *objects.PutInput) (*objects.PutOutput, error) {
 	f.mu.Lock()
 	b, err := f.bucket(acct, in.Bucket)

@@ -6,11 +6,10 @@ import (
 	"errors"
 
 	"cairn/proto/metapb"
-	"cairn/s3api/policy"
 	"cairn/s3api/replication"
+	"cairn/s3api/ruleauth"
 	"cairn/s3api/s3err"
 	"cairn/s3api/s3xml"
-	"cairn/storage"
 	"cairn/storage/errs"
 )
 
@@ -24,12 +23,6 @@ type RemoteSites interface {
 	// reason as its detail: one of them would not work.
 	CheckRules(ctx context.Context, bucket string, cfg *metapb.ReplicationConfig) error
 }
-
-// The permission to send data to a site with that site's credentials. It takes the place of AWS's iam:PassRole.
-const (
-	useSiteAction = "cairn:UseSite"
-	siteARNPrefix = "arn:aws:cairn:::site/"
-)
 
 func putBucketReplication(q *request) (*response, error) {
 	ctx, sites := q.r.Context(), q.h.cfg.RemoteSites
@@ -58,12 +51,13 @@ func putBucketReplication(q *request) (*response, error) {
 	if err := completeRules(cfg, b.Replication, names); err != nil {
 		return nil, err
 	}
-	for _, rule := range cfg.Rules {
-		if err := q.mayReplicate(rule); err != nil {
-			return nil, err
-		}
-	}
 	var unusable *errs.Error
+	access := ruleauth.Checker{Objects: q.h.backend, Owner: sites.Owner()}
+	if err := access.Admit(ctx, q.acct, q.bucket, b.Replication, cfg); errs.Is(err, errs.AccessDenied) && errors.As(err, &unusable) {
+		return nil, s3err.New(s3err.AccessDenied, "Access Denied. "+unusable.Detail)
+	} else if err != nil {
+		return nil, err
+	}
 	if err := sites.CheckRules(ctx, q.bucket, cfg); errs.Is(err, errs.InvalidArgument) && errors.As(err, &unusable) {
 		return nil, badRule("Unable to replicate to %s", unusable.Detail)
 	} else if err != nil {
@@ -79,22 +73,6 @@ func putBucketReplication(q *request) (*response, error) {
 
 func replicationNeedsVersioning() error {
 	return badRule("Versioning must be 'Enabled' on the bucket to apply a replication configuration")
-}
-
-// mayReplicate returns AccessDenied unless the caller is allowed to use the rule's site, and to read the versions under
-// its prefix. A rule later reads and sends them without any permission.
-func (q *request) mayReplicate(rule *metapb.ReplicationRule) error {
-	use := policy.Request{Principal: q.acct.ID, Action: useSiteAction, Resource: siteARNPrefix + rule.Site, Keys: q.acct.Request.Keys}
-	if v := policy.Decide(q.acct.Identity, q.h.cfg.RemoteSites.Owner(), nil, &use); !v.Allowed {
-		return s3err.New(s3err.AccessDenied, "Access Denied. A replication rule needs a user of the root account with the permission "+useSiteAction+" on "+use.Resource+".")
-	}
-	reader, all := q.acct, rule.Filter.Prefix+"*"
-	reader.Request.Action = "s3:GetObjectVersion"
-	err := q.h.backend.Authorize(q.r.Context(), reader, q.bucket, storage.Key(all))
-	if errs.Is(err, errs.AccessDenied) {
-		return s3err.New(s3err.AccessDenied, "Access Denied. A replication rule needs the permission s3:GetObjectVersion on arn:aws:s3:::"+q.bucket+"/"+clip(all)+".")
-	}
-	return err
 }
 
 func deleteBucketReplication(q *request) (*response, error) {

@@ -121,7 +121,7 @@ func replicationDestination(rule *metapb.ReplicationRule) error {
 		return badRuleArgument("Account and ReplicaKmsKeyID have at most %d bytes.", replicationTextBytesMax)
 	case rule.OwnerOverride && rule.Account == "":
 		return badRule("Account must be specified if AccessControlTranslation is present.")
-	case rule.GetKmsObjects() && rule.KmsKey == "":
+	case rule.GetKmsObjects() && rule.KmsKey == "" && rule.Id != replication.MirrorRule: // a whole store has the same keys
 		return badRuleArgument("ReplicaKmsKeyID must be specified if SseKmsEncryptedObjects tag is present.")
 	case rule.KmsKey != "" && rule.KmsObjects == nil:
 		return badRule("SseKmsEncryptedObjects must be specified if EncryptionConfiguration is present.")

@@ -83,14 +83,14 @@ type lab struct {
 	keys    map[string][2]string // by user
 }
 
-func newLab(t *testing.T) *lab {
+func newLab(t *testing.T, change ...func(*config.Config)) *lab {
 	free, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
 	l := &lab{console: "http://" + free.Addr().String(), keys: map[string][2]string{"root": {"ROOTKEY", "root-secret-key"}, "other": {"ANNKEY", "ann-secret-key"}, "": {}}}
 	free.Close()
-	l.running = run(t, func(c *config.Config) { c.ConsoleListen = strings.TrimPrefix(l.console, "http://") })
+	l.running = run(t, append(change, func(c *config.Config) { c.ConsoleListen = strings.TrimPrefix(l.console, "http://") })...)
 	l.root = l.as("ROOTKEY", "root-secret-key")
 	if err := l.admin.SetTrail(t.Context(), &status.Trail{File: true}); err != nil {
 		t.Fatal(err)

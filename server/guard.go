@@ -148,15 +148,6 @@ func mayChange(ctx context.Context, d *iam.Directory, e *iam.Entity, actions ...
 	return nil
 }
 
-// mayUseSite returns AccessDenied unless a caller is allowed to send data to a site with that site's credentials.
-func mayUseSite(who objects.Account, name string) error {
-	use := policy.Request{Principal: who.ID, Action: "cairn:UseSite", Resource: "arn:aws:cairn:::site/" + name, Keys: who.Request.Keys}
-	if v := policy.Decide(who.Identity, config.AccountID(config.RootName), nil, &use); !v.Allowed {
-		return errs.Newf(errs.AccessDenied, "admin", name, "%s on %s is also needed: %s", use.Action, use.Resource, v.By)
-	}
-	return nil
-}
-
 // userARN returns the ARN of a user, even of one that is not stored yet.
 func userARN(d *iam.Directory, e *iam.Entity) string {
 	return "arn:aws:iam::" + d.Number() + ":user" + strings.TrimSuffix(e.Path, "/") + "/" + e.Name

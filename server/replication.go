@@ -32,8 +32,7 @@ func (s *Server) newDestination(ctx context.Context, bucket, to string) (destina
 	if !plainBucket(remote) {
 		return "", by, badBucket(remote)
 	}
-	by, err = s.ruleChanger(ctx, bucket, name)
-	return name + "/" + remote, by, err
+	return name + "/" + remote, ruleChanger(ctx), nil
 }
 
 // PlanReplication implements admin.Backend.
@@ -56,36 +55,17 @@ func (s *Server) AddReplication(ctx context.Context, bucket, to string, deletes 
 
 // ReplicateDeletes implements admin.Backend.
 func (s *Server) ReplicateDeletes(ctx context.Context, bucket string, on bool) error {
-	all, err := s.core.Replication.Status(ctx, bucket)
-	if err != nil {
-		return err
-	}
-	var sites []string
-	for _, r := range all {
-		sites = append(sites, r.Site)
-	}
-	by, err := s.ruleChanger(ctx, bucket, sites...)
-	if err != nil {
-		return err
-	}
-	return s.core.Replication.SetDeletes(ctx, by, bucket, on)
+	return s.core.Replication.SetDeletes(ctx, ruleChanger(ctx), bucket, on)
 }
 
-// ruleChanger returns the account that changes a bucket's rules for some sites. Users need the same permissions as for
+// ruleChanger returns the account that changes a bucket's rules. Users need the same permissions as for
 // PutBucketReplication, or the admin API would bypass a Deny. Root manages the buckets of all accounts, and acts as
 // their owner.
-func (s *Server) ruleChanger(ctx context.Context, bucket string, sites ...string) (objects.Account, error) {
-	who := asker(ctx)
-	if who.Identity == nil {
-		return objects.Account{}, nil
+func ruleChanger(ctx context.Context) objects.Account {
+	if who := asker(ctx); who.Identity != nil {
+		return who
 	}
-	for _, name := range sites {
-		if err := mayUseSite(who, name); err != nil {
-			return who, err
-		}
-	}
-	who.Request.Action = "s3:GetObjectVersion"
-	return who, s.core.Objects.Authorize(ctx, who, bucket, "*")
+	return objects.Account{}
 }
 
 // Resync implements admin.Backend.

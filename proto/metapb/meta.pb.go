@@ -12304,6 +12304,7 @@ type ReplicationRule struct {
 	TimeMinutes    uint32 `protobuf:"varint,20,opt,name=time_minutes,json=timeMinutes,proto3" json:"time_minutes,omitempty"`
 	WriteBack      bool   `protobuf:"varint,21,opt,name=write_back,json=writeBack,proto3" json:"write_back,omitempty"`   // the rule of an import: it sends no imported version
 	MergeStore     string `protobuf:"bytes,22,opt,name=merge_store,json=mergeStore,proto3" json:"merge_store,omitempty"` // ID of the store for which the rule was added with a plan. From format 4 on
+	Author         []byte `protobuf:"bytes,23,opt,name=author,proto3" json:"author,omitempty"`                           // format 4: the user whose permissions limit the rule, see package ruleauth; empty: none
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -12490,6 +12491,13 @@ func (x *ReplicationRule) GetMergeStore() string {
 		return x.MergeStore
 	}
 	return ""
+}
+
+func (x *ReplicationRule) GetAuthor() []byte {
+	if x != nil {
+		return x.Author
+	}
+	return nil
 }
 
 // BucketHome names the only site that accepts writes of clients for a bucket.
@@ -19073,7 +19081,7 @@ const file_proto_metapb_meta_proto_rawDesc = "" +
 	"\x11ReplicationConfig\x12\x12\n" +
 	"\x04role\x18\x01 \x01(\tR\x04role\x124\n" +
 	"\x05rules\x18\x02 \x03(\v2\x1e.cairn.meta.v1.ReplicationRuleR\x05rules\x12\x1b\n" +
-	"\tqueue_max\x18\x03 \x01(\x04R\bqueueMax\"\xe5\x06\n" +
+	"\tqueue_max\x18\x03 \x01(\x04R\bqueueMax\"\xfd\x06\n" +
 	"\x0fReplicationRule\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1a\n" +
 	"\bdisabled\x18\x02 \x01(\bR\bdisabled\x12\x1a\n" +
@@ -19100,7 +19108,8 @@ const file_proto_metapb_meta_proto_rawDesc = "" +
 	"\n" +
 	"write_back\x18\x15 \x01(\bR\twriteBack\x12\x1f\n" +
 	"\vmerge_store\x18\x16 \x01(\tR\n" +
-	"mergeStoreB\x11\n" +
+	"mergeStore\x12\x16\n" +
+	"\x06author\x18\x17 \x01(\fR\x06authorB\x11\n" +
 	"\x0f_delete_markersB\x12\n" +
 	"\x10_version_deletesB\v\n" +
 	"\t_existingB\x0e\n" +

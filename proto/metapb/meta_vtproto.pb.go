@@ -3935,6 +3935,11 @@ func (m *ReplicationRule) CloneVT() *ReplicationRule {
 		tmpVal := *rhs
 		r.TimeControl = &tmpVal
 	}
+	if rhs := m.Author; rhs != nil {
+		tmpBytes := make([]byte, len(rhs))
+		copy(tmpBytes, rhs)
+		r.Author = tmpBytes
+	}
 	if len(m.unknownFields) > 0 {
 		r.unknownFields = make([]byte, len(m.unknownFields))
 		copy(r.unknownFields, m.unknownFields)
@@ -12387,6 +12392,9 @@ func (this *ReplicationRule) EqualVT(that *ReplicationRule) bool {
 		return false
 	}
 	if this.MergeStore != that.MergeStore {
+		return false
+	}
+	if string(this.Author) != string(that.Author) {
 		return false
 	}
 	return string(this.unknownFields) == string(that.unknownFields)
@@ -26692,6 +26700,15 @@ func (m *ReplicationRule) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
 	}
+	if len(m.Author) > 0 {
+		i -= len(m.Author)
+		copy(dAtA[i:], m.Author)
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(len(m.Author)))
+		i--
+		dAtA[i] = 0x1
+		i--
+		dAtA[i] = 0xba
+	}
 	if len(m.MergeStore) > 0 {
 		i -= len(m.MergeStore)
 		copy(dAtA[i:], m.MergeStore)
@@ -37216,6 +37233,10 @@ func (m *ReplicationRule) SizeVT() (n int) {
 		n += 3
 	}
 	l = len(m.MergeStore)
+	if l > 0 {
+		n += 2 + l + protohelpers.SizeOfVarint(uint64(l))
+	}
+	l = len(m.Author)
 	if l > 0 {
 		n += 2 + l + protohelpers.SizeOfVarint(uint64(l))
 	}
@@ -66715,6 +66736,40 @@ func (m *ReplicationRule) UnmarshalVT(dAtA []byte) error {
 				return io.ErrUnexpectedEOF
 			}
 			m.MergeStore = string(dAtA[iNdEx:postIndex])
+			iNdEx = postIndex
+		case 23:
+			if wireType != 2 {
+				return fmt.Errorf("proto: wrong wireType = %d for field Author", wireType)
+			}
+			var byteLen int
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				byteLen |= int(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+			if byteLen < 0 {
+				return protohelpers.ErrInvalidLength
+			}
+			postIndex := iNdEx + byteLen
+			if postIndex < 0 {
+				return protohelpers.ErrInvalidLength
+			}
+			if postIndex > l {
+				return io.ErrUnexpectedEOF
+			}
+			m.Author = append(m.Author[:0], dAtA[iNdEx:postIndex]...)
+			if m.Author == nil {
+				m.Author = []byte{}
+			}
 			iNdEx = postIndex
 		default:
 			iNdEx = preIndex

@@ -117,7 +117,7 @@ func with(a *metapb.Attributes, acl *metapb.ACL) *metapb.Attributes {
 // Where ACLs are disabled, the bucket's owner owns everything, and byACL reads nothing. NoSuchKey: the object does not
 // exist, and the account is allowed to know that.
 func (s *Store) byACL(ctx context.Context, acct *Account, b *Bucket, key storage.Key, action string) (owner string, allowed bool, err error) {
-	if !b.aclsCount() {
+	if !b.aclsCount() || acct.Request.allBelow != nil {
 		return b.Owner, false, nil
 	}
 	if acct.Request.Action == "s3:PutObject" && (action == "s3:PutObjectTagging" || action == "s3:PutObjectAcl") {

@@ -39,6 +39,16 @@ func (s *Store) authorize(ctx context.Context, acct Account, b *Bucket, key stor
 	}
 	keys := &requestKeys{ctx: ctx, s: s, acct: &acct, b: b, key: key}
 	r := policy.Request{Principal: acct.ID, Action: acct.Request.Action, Bucket: b.Name, Key: string(key), Keys: keys}
+	if f := acct.Request.allBelow; f != nil {
+		r.AllBelow, keys.read, keys.tags = true, true, f.Tags
+	}
+	if acct.Request.undenied != "" {
+		other := r
+		other.Action = acct.Request.undenied
+		if v := policy.Decide(acct.Identity, b.Owner, b.Policy, &other); v.Decided == policy.Deny && keys.err == nil {
+			return denied(&acct, b, key, other.Action+" is denied by "+v.By)
+		}
+	}
 	also := acct.Request.Also
 	if key != "" && acct.Request.Action == "s3:PutObject" && slices.ContainsFunc(acct.Request.GrantsTo, func(id string) bool { return id != b.Owner }) {
 		also = append(slices.Clip(also), "s3:PutObjectAcl")

@@ -269,14 +269,21 @@ func (s *Store) opener(ctx context.Context, b *Bucket, key storage.Key, enc *met
 	return o, err
 }
 
+// mayDecrypt returns an error if an object has a master key that the caller cannot use.
+func (s *Store) mayDecrypt(ctx context.Context, acct Account, b *Bucket, key storage.Key, enc *metapb.Encryption) error {
+	if enc.GetMode() != metapb.Encryption_SSE_KMS || s.cfg.Keys == nil {
+		return nil
+	}
+	acct.Request.Keys = boundTo{acct.Request.Keys, b.Name, key, enc}
+	_, err := s.cfg.Keys.Find(ctx, acct, "kms:Decrypt", enc.Master)
+	return err
+}
+
 // mayOpen returns the opener for a caller that reads an object. If the object has its own master key, the caller must
 // be allowed to use that key.
 func (s *Store) mayOpen(ctx context.Context, acct Account, b *Bucket, key storage.Key, enc *metapb.Encryption, customer *CustomerKey) (*opener, error) {
-	if enc.GetMode() == metapb.Encryption_SSE_KMS && s.cfg.Keys != nil {
-		acct.Request.Keys = boundTo{acct.Request.Keys, b.Name, key, enc}
-		if _, err := s.cfg.Keys.Find(ctx, acct, "kms:Decrypt", enc.Master); err != nil {
-			return nil, err
-		}
+	if err := s.mayDecrypt(ctx, acct, b, key, enc); err != nil {
+		return nil, err
 	}
 	return s.opener(ctx, b, key, enc, customer)
 }

@@ -27,6 +27,12 @@ func (s *Store) PutBucketReplication(ctx context.Context, acct Account, bucket s
 	default:
 		return notYet(bucket, "replication")
 	}
+	if s.cfg.Meta.CommandVersion() < uint32(cluster.Format4) {
+		cfg = cfg.CloneVT()
+		for _, r := range cfg.GetRules() {
+			r.Author = nil
+		}
+	}
 	if err := s.configure(ctx, acct, bucket, &metapb.SetBucketConfigOp{Replication: cmp.Or(cfg, &metapb.ReplicationConfig{})}); err != nil {
 		return err
 	}

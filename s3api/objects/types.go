@@ -59,6 +59,9 @@ type Request struct {
 	JudgedAs     storage.Key // key that policies use instead of the object's, if it differs: see PutLog
 	Seen         *Seen       // receives information about the bucket; nil: not needed
 	SourceSeen   *Seen       // the same for a copy's source
+
+	allBelow *metapb.LifecycleFilter // the request stands for all versions that this selects, and its key is the prefix
+	undenied string                  // an action that no statement may deny, although it needs no Allow
 }
 
 // Seen contains what authorize has read about the bucket of a request.

@@ -4,6 +4,8 @@ import (
 	"context"
 	"sync"
 
+	"cairn/s3api/credentials"
+	"cairn/s3api/ruleauth"
 	"cairn/server/failover"
 	"cairn/server/importer"
 	"cairn/server/replicate"
@@ -24,7 +26,7 @@ func (c *Core) makeReplication() {
 		Replication: func() *replicate.Service { return c.Replication },
 	})
 	c.Replication = replicate.New(replicate.Config{
-		Reconcile: c.Failover.Reconcile, Fence: c.Failover.Fence,
+		Reconcile: c.Failover.Reconcile, Fence: c.Failover.Fence, Access: c.ruleAccess(),
 		Meta: c.Meta, Objects: c.Objects, Sites: c.Sites, Led: ranges{c.Meta, c.Groups}.Ranges, Open: c.openDestination, Now: c.env.Now, Logger: c.env.Logger,
 	})
 	c.Imports = importer.New(importer.Config{
@@ -41,4 +43,11 @@ func (c *Core) openDestination(link *site.Link, bucket string) replicate.Destina
 		return plain.Open(link, bucket)
 	}
 	return replicate.Peer(link, bucket)
+}
+
+// ruleAccess returns the check of replication rules against the permissions of their authors.
+func (c *Core) ruleAccess() ruleauth.Checker {
+	root := Accounts(&c.cfg)[0].ID // only its users and roles can use sites
+	authors := credentials.New(credentials.Config{Accounts: []credentials.Account{{ID: root}}, Identities: c.Identities, Now: c.env.Now, Time: c.Groups.Time})
+	return ruleauth.Checker{Objects: c.Objects, Owner: root, Authors: authors, Now: c.env.Now}
 }

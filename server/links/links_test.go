@@ -231,3 +231,24 @@ func TestLinksAreLimited(t *testing.T) {
 		}
 	}
 }
+
+func TestNoAccountTakesAllLinks(t *testing.T) {
+	s := newStage(t)
+	s.Store = links.New(links.Config{OwnMax: 2, StoreMax: 3, Meta: s.meta, Sessions: s.finder, Now: time.Now})
+	ann, bob := s.signIn("ann"), s.signIn("bob")
+	for _, by := range []sigv4.Keys{ann, ann, bob} {
+		s.create(by, "a", time.Hour)
+	}
+	if _, _, err := s.Create(t.Context(), bob, links.Link{Bucket: "b", Key: "a"}, time.Hour); !errs.Is(err, errs.EntityTooLarge) {
+		t.Errorf("%v, want the limit of the store", err)
+	}
+	other, err := s.finder.Issue(t.Context(), &credentials.Session{Account: "other-id"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	s.create(sigv4.Keys{AccessKey: other.AccessKey, Token: other.Token}, "a", time.Hour)
+	if err := s.directory().Erase(t.Context(), "ann"); err != nil {
+		t.Fatal(err)
+	}
+	s.create(bob, "a", time.Hour) // links that have ended do not count
+}

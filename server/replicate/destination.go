@@ -9,6 +9,7 @@ import (
 	"cairn/proto/sitepb"
 	"cairn/s3api/objects"
 	"cairn/s3api/replication"
+	"cairn/s3api/ruleauth"
 	"cairn/storage"
 	"cairn/storage/errs"
 )
@@ -78,13 +79,14 @@ type Source struct {
 	row     *metapb.SysBucket
 	keys    *keyLocks
 	objects *objects.Store
+	access  ruleauth.Checker
 	meta    *metaclient.Client
 }
 
 func (s *Service) source(b *metapb.SysBucket, destination string) *Source {
 	return &Source{
 		Bucket: storage.BucketID(b.Id), Name: b.Name, Destination: destination, Store: s.cfg.Meta.StoreID(), Home: b.Home, ObjectLock: b.ObjectLock,
-		row: b, keys: &s.keys, objects: s.cfg.Objects, meta: s.cfg.Meta,
+		row: b, keys: &s.keys, objects: s.cfg.Objects, access: s.cfg.Access, meta: s.cfg.Meta,
 	}
 }
 
@@ -108,6 +110,10 @@ func (s *Source) Open(ctx context.Context, key []byte, seq uint64) (*Version, er
 		return nil, err
 	}
 	if rule := replication.RuleFor(o.Rules, s.Destination, key, o.Row); rule != nil {
+		if err := s.access.MaySend(ctx, s.Name, rule, &metapb.KeyedRow{Key: key, Row: o.Row}); err != nil {
+			o.Close()
+			return nil, err
+		}
 		return &Version{o, rule}, nil
 	}
 	o.Close()

@@ -28,6 +28,7 @@ import (
 	"cairn/proto/metapb"
 	"cairn/s3api/objects"
 	"cairn/s3api/replication"
+	"cairn/s3api/ruleauth"
 	"cairn/server/site"
 	"cairn/storage"
 	"cairn/storage/pulse"
@@ -38,6 +39,7 @@ type Config struct {
 	Meta    *metaclient.Client
 	Objects *objects.Store
 	Sites   *site.Registry
+	Access  ruleauth.Checker
 	Led     func() []cluster.GroupID // the ranges that this node leads
 	// Open returns a bucket at a site as a destination. It is called for every transfer, and must be cheap.
 	Open func(link *site.Link, bucket string) Destination

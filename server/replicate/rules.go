@@ -8,6 +8,7 @@ import (
 	"cairn/proto/metapb"
 	"cairn/s3api/objects"
 	"cairn/s3api/replication"
+	"cairn/s3api/ruleauth"
 	"cairn/server/site"
 	"cairn/server/status"
 	"cairn/storage/errs"
@@ -143,6 +144,14 @@ func (s *Service) changedRules(ctx context.Context, by objects.Account, bucket s
 		cfg = &metapb.ReplicationConfig{}
 	}
 	if err := change(cfg); err != nil {
+		return by, nil, err
+	}
+	if by.Identity == nil { // root manages the buckets of all accounts
+		err = ruleauth.SetAuthors(by, b.Replication, cfg)
+	} else {
+		err = s.cfg.Access.Admit(ctx, by, bucket, b.Replication, cfg)
+	}
+	if err != nil {
 		return by, nil, err
 	}
 	return by, cfg, s.CheckRules(ctx, bucket, cfg)

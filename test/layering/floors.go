@@ -77,6 +77,7 @@ func floors() map[string]string {
 		"s3api/miniopolicy": "5c",
 		// who asks
 		"s3api/credentials": "5c",
+		"s3api/ruleauth":    "5d",
 		// 6: work in the background; no worker knows another, only the runner.
 		"storage/worker":     "6a",
 		"server/site":        "6a",

@@ -46,7 +46,7 @@ func once() map[string]map[string]string {
 			"s3api/iamapi/iamapi.go":          "all that is asked of IAM",
 			"s3api/kmsapi/kmsapi.go":          "all that is asked of KMS",
 			"s3api/kms/kms.go":                "the use of one key",
-			"s3api/replication.go":            "who may use a site",
+			"s3api/ruleauth/ruleauth.go":      "who may use a site",
 			"s3api/sts/sts.go":                "who may take a role",
 			"s3api/minioapi/authorize.go":     "all calls of MinIO's admin API",
 			"server/guard.go":                 "all that is asked of the admin endpoint",

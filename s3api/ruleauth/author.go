@@ -1,0 +1,94 @@
+package ruleauth
+
+import (
+	"encoding/json"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"cairn/proto/metapb"
+	"cairn/s3api/credentials"
+	"cairn/s3api/objects"
+)
+
+// author is the content of metapb.ReplicationRule.Author.
+type author struct {
+	ARN  string            `json:"arn"`
+	Who  json.RawMessage   `json:"who"`            // see credentials.Record
+	Keys map[string]string `json:"keys,omitempty"` // the requestKeys of the request that stored the rule
+
+	now time.Time
+}
+
+// requestKeys describe a connection and its signature. A rule keeps them, so that it still meets a policy that
+// requires TLS or an address.
+const requestKeys = `aws:sourceip aws:securetransport aws:useragent aws:referer aws:requestedregion aws:viaawsservice aws:principalisawsservice
+	s3:tlsversion s3:authtype s3:signatureversion`
+
+const valueBytesMax = 128 // of each of them
+
+// Condition implements policy.Keys.
+func (a *author) Condition(name string) []string {
+	switch name {
+	case "aws:currenttime":
+		return []string{a.now.UTC().Format(time.RFC3339)}
+	case "aws:epochtime":
+		return []string{strconv.FormatInt(a.now.Unix(), 10)}
+	}
+	if v, ok := a.Keys[name]; ok {
+		return []string{v}
+	}
+	return nil
+}
+
+// encodeAuthor returns nil for an account itself.
+func encodeAuthor(by objects.Account) ([]byte, error) {
+	if by.Identity == nil || by.Is(by.ID) {
+		return nil, nil
+	}
+	who, err := credentials.Record(by.Identity)
+	if err != nil {
+		return nil, err
+	}
+	a := author{ARN: by.Identity.ARN, Who: who, Keys: map[string]string{}}
+	for name := range strings.FieldsSeq(requestKeys) {
+		if v := by.Request.Keys.Condition(name); len(v) == 1 {
+			a.Keys[name] = v[0][:min(len(v[0]), valueBytesMax)]
+		}
+	}
+	return json.Marshal(a)
+}
+
+// SetAuthors makes the caller the author of new and changed rules. Clients must send all rules to change one, so the
+// others keep their authors. A caller that changes nothing takes over the rules of other users.
+func SetAuthors(by objects.Account, present, cfg *metapb.ReplicationConfig) error {
+	caller, err := encodeAuthor(by)
+	if err != nil {
+		return err
+	}
+	unchanged := map[string]*metapb.ReplicationRule{}
+	for _, old := range present.GetRules() {
+		if i := slices.IndexFunc(cfg.Rules, func(r *metapb.ReplicationRule) bool { return r.Id == old.Id }); i >= 0 && sameRule(old, cfg.Rules[i]) {
+			unchanged[old.Id] = old
+		}
+	}
+	takesOver := len(unchanged) == len(cfg.Rules) && len(unchanged) == len(present.GetRules())
+	for _, rule := range cfg.Rules {
+		switch old := unchanged[rule.Id]; {
+		case len(rule.Author) > 0, ofWholeStore(present, rule): // the admin API changes copies of the present rules
+		case old == nil, takesOver && len(old.Author) > 0:
+			rule.Author = caller
+		default:
+			rule.Author = old.Author
+		}
+	}
+	return nil
+}
+
+// sameRule compares two rules without their authors.
+func sameRule(a, b *metapb.ReplicationRule) bool {
+	b = b.CloneVT()
+	b.Author = a.Author
+	return a.EqualVT(b)
+}
