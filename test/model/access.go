@@ -27,8 +27,41 @@ func (s *site) auditAccess() error {
 		case err != nil && !rejected(err):
 			return err
 		}
+		if state == accessRevoked {
+			s.auditSessions(g)
+		}
 	}
 	return nil
+}
+
+// auditSessions checks that the sessions of a revoked user have ended.
+func (s *site) auditSessions(g *grant) {
+	for _, keys := range g.sessions {
+		if _, err := s.send(request{method: http.MethodGet, bucket: g.bucket, query: query("list-type", "2"), keys: &keys}); err == nil && s.format >= 3 {
+			s.world.violate(AccessReturned, "a session of %v can list %s at %s, although the user was revoked", g, g.bucket, s.name)
+		}
+	}
+}
+
+// beginSession gets temporary credentials for a user. Before format 3, they do not end when the user is disabled.
+func beginSession(c *call) error {
+	g, ok := c.pickUser(accessRevoked)
+	if !ok || c.site.format < 3 {
+		return errSkip
+	}
+	var out struct {
+		AccessKey string `xml:"GetSessionTokenResult>Credentials>AccessKeyId"`
+		SecretKey string `xml:"GetSessionTokenResult>Credentials>SecretAccessKey"`
+		Token     string `xml:"GetSessionTokenResult>Credentials>SessionToken"`
+	}
+	err := c.site.sendXML(request{
+		method: http.MethodPost, service: "sts", keys: &sigv4.Keys{AccessKey: g.accessKey, SecretKey: g.secretKey},
+		header: map[string]string{"Content-Type": "application/x-www-form-urlencoded"}, body: []byte("Action=GetSessionToken&Version=2011-06-15&DurationSeconds=129600"),
+	}, &out)
+	if err == nil {
+		g.sessions = append(g.sessions, sigv4.Keys(out))
+	}
+	return err
 }
 
 // setBucketPolicy makes a bucket public, or private again.

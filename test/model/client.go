@@ -2,7 +2,9 @@ package model
 
 import (
 	"bytes"
+	"cmp"
 	"crypto/md5"
+	"crypto/sha256"
 	"encoding/base64"
 	"encoding/xml"
 	"errors"
@@ -22,6 +24,7 @@ type request struct {
 	header              map[string]string
 	body                []byte
 	keys                *sigv4.Keys // nil: root; empty: anonymous
+	service             string      // empty: s3
 }
 
 type response struct {
@@ -68,6 +71,9 @@ func query(pairs ...string) url.Values {
 // send sends a request to the site's load balancer, without retries. The client's clock is always correct.
 func (s *site) send(r request) (response, error) {
 	target := url.URL{Scheme: "http", Host: s.name + ":9000", Path: "/" + r.bucket + "/" + r.key, RawQuery: r.query.Encode()}
+	if r.service != "" {
+		target.Path = "/"
+	}
 	req, err := http.NewRequest(r.method, target.String(), bytes.NewReader(r.body))
 	must(err)
 	for name, value := range r.header {
@@ -82,7 +88,10 @@ func (s *site) send(r request) (response, error) {
 	}
 	if r.keys.AccessKey != "" {
 		signed := &sigv4.Request{Method: r.method, Host: target.Host, Path: target.EscapedPath(), Query: target.RawQuery, Header: req.Header}
-		sigv4.NewVerifier().Sign(signed, *r.keys, "us-east-1", "s3", time.Now())
+		if r.service != "" {
+			signed.BodySHA256 = fmt.Sprintf("%x", sha256.Sum256(r.body))
+		}
+		sigv4.NewVerifier().Sign(signed, *r.keys, "us-east-1", cmp.Or(r.service, "s3"), time.Now())
 	}
 	resp, err := s.http.Do(req)
 	if err != nil {

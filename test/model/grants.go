@@ -1,5 +1,7 @@
 package model
 
+import "cairn/s3api/sigv4"
+
 // accessState is whether a grant works at a site.
 type accessState int
 
@@ -15,6 +17,7 @@ type grant struct {
 	bucket               string
 	accessKey, secretKey string
 	sites                map[string]*fact[accessState]
+	sessions             []sigv4.Keys // created with the key; each is valid only at one site
 }
 
 func (g *grant) String() string {

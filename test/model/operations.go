@@ -100,6 +100,7 @@ func operatorOperations() []operation {
 		{name: "finalize", weight: 8, commands: "cluster finalize", run: finalize},
 		{name: "rolling-restart", feature: machineFaults, weight: 2, run: restartNodes},
 		{name: "add-user", feature: access, weight: 4, commands: "user add,user rotate", run: addUser, toPrimary: true},
+		{name: "begin-session", feature: access, weight: 3, run: beginSession},
 		{name: "revoke-user", feature: access, weight: 3, commands: "user disable,user remove", run: revokeUser, toPrimary: true},
 		{name: "enable-user", feature: access, weight: 1, commands: "user enable,user password", run: enableUser},
 		{name: "create-key", feature: encryption, weight: 3, commands: "keys create,keys service add", run: createKey},
