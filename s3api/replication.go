@@ -51,13 +51,14 @@ func putBucketReplication(q *request) (*response, error) {
 	if err := completeRules(cfg, b.Replication, names); err != nil {
 		return nil, err
 	}
-	var unusable *errs.Error
 	access := ruleauth.Checker{Objects: q.h.backend, Owner: sites.Owner()}
-	if err := access.Admit(ctx, q.acct, q.bucket, b.Replication, cfg); errs.Is(err, errs.AccessDenied) && errors.As(err, &unusable) {
-		return nil, s3err.New(s3err.AccessDenied, "Access Denied. "+unusable.Detail)
+	if err := access.Admit(ctx, q.acct, q.bucket, b.Replication, cfg); errs.Is(err, errs.AccessDenied) {
+		return nil, &s3err.Error{Code: s3err.AccessDenied, Err: err, Message: "Access Denied. A replication rule needs cairn:UseSite for its destination, " +
+			"s3:GetObjectVersion for every object that it can select, and kms:Decrypt for SSE-KMS. 'cairn auth explain' with the RequestId shows what is missing."}
 	} else if err != nil {
 		return nil, err
 	}
+	var unusable *errs.Error
 	if err := sites.CheckRules(ctx, q.bucket, cfg); errs.Is(err, errs.InvalidArgument) && errors.As(err, &unusable) {
 		return nil, badRule("Unable to replicate to %s", unusable.Detail)
 	} else if err != nil {

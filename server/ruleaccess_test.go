@@ -41,12 +41,14 @@ func (l *lab) putRules(user, bucket string, rules ...types.ReplicationRule) erro
 }
 
 const (
-	mayAddRules = `{"Effect":"Allow","Action":["s3:PutReplicationConfiguration","cairn:UseSite"],"Resource":"*"},`
+	mayAddRules = `{"Effect":"Allow","Action":["s3:PutReplicationConfiguration","cairn:UseSite","kms:Decrypt"],"Resource":"*"},`
 	denySecret  = `,{"Effect":"Deny","Action":"s3:GetObject","Resource":"arn:aws:s3:::team/in/secret/*"}`
 )
 
 func TestRuleNeedsAllObjectsThatItSelects(t *testing.T) {
 	l, _ := twoLabs(t)
+	l.must(l.root.PutBucketEncryption(t.Context(), &s3.PutBucketEncryptionInput{Bucket: new("team"), ServerSideEncryptionConfiguration: &types.ServerSideEncryptionConfiguration{
+		Rules: []types.ServerSideEncryptionRule{{ApplyServerSideEncryptionByDefault: &types.ServerSideEncryptionByDefault{SSEAlgorithm: "aws:kms"}}}}}))
 	for statements, want := range map[string]string{
 		mayAddRules + allOwn + denySecret: "AccessDenied",
 		mayAddRules + `{"Effect":"Allow","Action":"s3:Get*","NotResource":"arn:aws:s3:::team/in/secret/*"}`:              "AccessDenied",

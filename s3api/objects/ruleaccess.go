@@ -5,6 +5,7 @@ import (
 	"context"
 	"slices"
 
+	"cairn/cluster"
 	"cairn/cluster/rangestate"
 	"cairn/proto/metapb"
 	"cairn/storage"
@@ -29,7 +30,11 @@ func (s *Store) AuthorizeRule(ctx context.Context, acct Account, bucket string, 
 		if !rule.GetKmsObjects() || acct.itself(b.Owner) {
 			return nil
 		}
-		// Only the bucket's default key is known in advance. It need not be usable now.
+		// Only the bucket's default key is known in advance, and it need not be usable now. Without one, the permission for
+		// any key is enough, if the key of each version is checked later.
+		if b.Encryption.GetMode() != metapb.Encryption_SSE_KMS && acct.Identity != nil && acct.Identity.Names("kms:Decrypt") && s.cfg.Meta.CommandVersion() >= uint32(cluster.Format4) {
+			return nil
+		}
 		usual := &metapb.Encryption{Mode: metapb.Encryption_SSE_KMS, Master: b.Encryption.GetMaster(), BucketKey: b.Encryption.GetBucketKey()}
 		if err := s.mayDecrypt(ctx, acct, &b, key, usual); errs.Is(err, errs.AccessDenied) {
 			return err

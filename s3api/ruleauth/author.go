@@ -86,9 +86,9 @@ func SetAuthors(by objects.Account, present, cfg *metapb.ReplicationConfig) erro
 	return nil
 }
 
-// sameRule compares two rules without their authors.
+// sameRule compares two rules without the fields that clients cannot send.
 func sameRule(a, b *metapb.ReplicationRule) bool {
 	b = b.CloneVT()
-	b.Author = a.Author
+	b.Author, b.MergeStore = a.Author, a.MergeStore
 	return a.EqualVT(b)
 }
