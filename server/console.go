@@ -36,7 +36,8 @@ func (s *Server) consoleServer(l net.Listener, api, admin http.Handler) (*http.S
 		return nil, nil, err
 	}
 	h, err := console.New(console.Config{S3: signedHere(api), Admin: signedHere(admin), Rights: rights{s}, People: people{s.finder, s.core.Identities, s.env.Now}, Region: s.cfg.Region, Now: s.env.Now, Logger: s.env.Logger, Logins: logins,
-		Links: links.New(links.Config{Meta: s.core.Meta, Sessions: s.finder, Now: s.env.Now, Time: s.core.Groups.Time}),
+		Links:  links.New(links.Config{Meta: s.core.Meta, Sessions: s.finder, Now: s.env.Now, Time: s.core.Groups.Time}),
+		Record: s.recordConsole,
 		About: func() console.About {
 			return console.About{Version: s.env.Version, Store: s.core.Controller.StoreID(), Node: s.cfg.Node, S3: s.url(), Region: s.cfg.Region}
 		}})

@@ -157,3 +157,28 @@ func TestDisablingAUserEndsEverything(t *testing.T) {
 	l.iam("DeleteLoginProfile", "UserName", "zoe")
 	l.visits(403, link, "a")
 }
+
+func TestSignInsAndShareLinksAreRecorded(t *testing.T) {
+	l := newLab(t)
+	l.user("zoe", allOwn)
+	zoe := l.browserOf("zoe")
+	link := zoe.shares(200, "team", "in/")
+	zoe.expects(200, "DELETE", "/api/links/"+link.ID, "")
+	l.visits(404, link, "a")
+	zoe.expects(200, "DELETE", "/api/session", "")
+	zoe.expects(401, "POST", "/api/session", `{"name":"ROOTKEY","secret":"hush"}`)
+	for name, want := range map[string][]string{
+		"ConsoleLogin": {"user/zoe", "AccessDenied"}, "ConsoleLogout": {"user/zoe"}, "OpenShareLink": {link.ID},
+		"CreateShareLink": {"user/zoe", link.ID, `"bucketName":"team","key":"in/"`}, "RevokeShareLink": {"user/zoe", link.ID},
+	} {
+		got := strings.Join(l.records(name), "\n")
+		for _, text := range want {
+			if !strings.Contains(got, text) {
+				t.Errorf("no %s in the records of %s: %s", text, name, got)
+			}
+		}
+	}
+	if all := strings.Join(l.records(""), "\n"); strings.Contains(all, "hush") || strings.Contains(all, strings.TrimPrefix(link.Path, "link/"+link.ID)) {
+		t.Errorf("a record contains a secret: %s", all)
+	}
+}

@@ -100,9 +100,10 @@ type Config struct {
 	S3     http.Handler // S3, IAM and STS
 	Admin  http.Handler
 	People People
-	Links  Links   // nil: there are no share links
-	Rights Rights  // nil: the pages offer everything, and the store denies what is not allowed
-	Logins []Login // at identity providers
+	Links  Links                       // nil: there are no share links
+	Rights Rights                      // nil: the pages offer everything, and the store denies what is not allowed
+	Logins []Login                     // at identity providers
+	Record func(*http.Request, *Event) // nil: there is no audit trail
 	About  func() About
 	Region string
 	Now    func() time.Time

@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"net/http"
+	"strconv"
 	"time"
 
 	"cairn/s3api/sigv4"
@@ -46,6 +47,9 @@ func shownLink(l *links.Link) linkShown {
 	return linkShown{ID: l.ID, Bucket: l.Bucket, Key: l.Key, Folder: l.Folder, Created: l.Created, Until: l.Until, By: l.By, Suspended: l.Suspended}
 }
 
+// linkParams names a link in an event. It omits the secret, if a client has sent the whole token.
+func linkParams(token string) [][2]string { return [][2]string{{"linkId", links.IDOf(token)}} }
+
 // linkFailed responds with an error of Links.
 func linkFailed(w http.ResponseWriter, err error) {
 	switch errs.KindOf(err) {
@@ -59,6 +63,7 @@ func linkFailed(w http.ResponseWriter, err error) {
 }
 
 func (c *console) createLink(w http.ResponseWriter, r *http.Request, p *Person) {
+	w, event := c.recorded(w, r, "CreateShareLink", p)
 	var in newLink
 	if err := json.NewDecoder(http.MaxBytesReader(w, r.Body, 64<<10)).Decode(&in); err != nil {
 		refuse(w, http.StatusBadRequest, "specify a file or a folder and an expiration date")
@@ -66,6 +71,7 @@ func (c *console) createLink(w http.ResponseWriter, r *http.Request, p *Person) 
 	}
 	l := links.Link{Bucket: in.Bucket, Key: in.Key, Folder: in.Folder, Version: in.Version, By: p.ARN}
 	l.Normalize()
+	event.Bucket, event.Key = l.Bucket, l.Key
 	keys, err := c.cfg.Links.Preview(r.Context(), p.Keys)
 	if err != nil {
 		linkFailed(w, err)
@@ -84,6 +90,7 @@ func (c *console) createLink(w http.ResponseWriter, r *http.Request, p *Person) 
 		linkFailed(w, err)
 		return
 	}
+	event.Params = [][2]string{{"linkId", l.ID}, {"folder", strconv.FormatBool(l.Folder)}, {"until", l.Until.Format(time.RFC3339)}}
 	out := shownLink(&l)
 	out.Path = "link/" + token
 	answer(w, http.StatusOK, out)
@@ -123,6 +130,7 @@ func (c *console) linkScope(r *http.Request, p *Person, action string) (links.Sc
 }
 
 func (c *console) listLinks(w http.ResponseWriter, r *http.Request, p *Person) {
+	w, _ = c.recorded(w, r, "ListShareLinks", p)
 	scope, err := c.linkScope(r, p, "cairn:GetShareLinks")
 	var all []links.Link
 	if err == nil {
@@ -140,6 +148,8 @@ func (c *console) listLinks(w http.ResponseWriter, r *http.Request, p *Person) {
 }
 
 func (c *console) revokeLink(w http.ResponseWriter, r *http.Request, p *Person) {
+	w, event := c.recorded(w, r, "RevokeShareLink", p)
+	event.Params = linkParams(r.PathValue("id"))
 	scope, err := c.linkScope(r, p, "cairn:RevokeShareLinks")
 	if err == nil {
 		err = c.cfg.Links.Revoke(r.Context(), p.Keys, scope, r.PathValue("id"))

@@ -28,6 +28,7 @@ type Shared struct {
 }
 
 func (c *console) share(w http.ResponseWriter, r *http.Request, p *Person) {
+	w, event := c.recorded(w, r, "PresignURL", p)
 	var in Share
 	if err := json.NewDecoder(http.MaxBytesReader(w, r.Body, 64<<10)).Decode(&in); err != nil {
 		refuse(w, http.StatusBadRequest, "the request is not JSON")
@@ -52,6 +53,7 @@ func (c *console) share(w http.ResponseWriter, r *http.Request, p *Person) {
 	if in.Version != "" {
 		ask.Query = "versionId=" + sigv4.EscapeQuery(in.Version)
 	}
+	event.Bucket, event.Key, event.Params = in.Bucket, in.Key, [][2]string{{"method", ask.Method}}
 	query := c.signer.Presign(ask, p.Keys, c.cfg.Region, now, valid)
 	answer(w, http.StatusOK, Shared{URL: at.Scheme + "://" + at.Host + ask.Path + "?" + query, Until: now.Add(valid).UTC()})
 }

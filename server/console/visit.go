@@ -46,6 +46,9 @@ func (c *console) visit(w http.ResponseWriter, r *http.Request) {
 	l, keys, err := c.cfg.Links.Open(r.Context(), r.PathValue("token"))
 	switch {
 	case errs.Is(err, errs.NotFound):
+		var event *Event // S3 records all other visits
+		v.w, event = c.recorded(w, r, "OpenShareLink", nil)
+		event.Params = linkParams(r.PathValue("token"))
 		v.problem(http.StatusNotFound, "This link does not work", "It has expired, or it was revoked. Ask the sender for a new one.")
 		return
 	case err != nil:

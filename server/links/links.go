@@ -137,6 +137,9 @@ const (
 	sweepMax  = 100
 )
 
+// IDOf returns the part of a token that is not secret.
+func IDOf(token string) string { return token[:min(len(token), idChars)] }
+
 // Create stores a link to what l names, with the permissions of a session. It returns the link with its token, which is
 // not stored. Errors: InvalidArgument; EntityTooLarge: there are too many links.
 func (s *Store) Create(ctx context.Context, by sigv4.Keys, l Link, lasts time.Duration) (Link, string, error) {
