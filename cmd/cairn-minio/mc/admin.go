@@ -11,6 +11,7 @@ import (
 
 	"cairn/cmd/cairn-minio/client"
 	"cairn/s3api/miniocrypt"
+	"cairn/server/terminal"
 )
 
 func adminCommands() []command {
@@ -104,7 +105,7 @@ func show(name, parameter string) func(*call) error {
 		if err := c.admin(adminRequest{method: "GET", name: name, query: client.Map{parameter: c.Words[1]}, out: &out}); err != nil {
 			return err
 		}
-		return c.print(fields{parameter: c.Words[1], "info": out}, "%s", out)
+		return c.print(fields{parameter: c.Words[1], "info": out}, "%s", terminal.Formatted(out))
 	}
 }
 

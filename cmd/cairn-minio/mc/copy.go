@@ -17,6 +17,7 @@ import (
 	"strings"
 
 	"cairn/cmd/cairn-minio/client"
+	"cairn/server/terminal"
 )
 
 // mirrorMax limits the entries of a target that mirror keeps in memory.
@@ -252,7 +253,7 @@ func mirror(c *call) error {
 		case !exists, c.Has("overwrite") && (old.Size != e.Size || e.LastModified.After(old.LastModified)):
 			return c.transferChild(from, to, e.Key)
 		case old.Size != e.Size:
-			fmt.Fprintf(c.Stderr, "mc: %s differs and is kept; --overwrite replaces it\n", e.Key)
+			terminal.Fprintf(c.Stderr, "mc: %s differs and is kept; --overwrite replaces it\n", e.Key)
 		}
 		return nil
 	})

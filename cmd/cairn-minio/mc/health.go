@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"cairn/cmd/cairn-minio/client"
+	"cairn/server/terminal"
 )
 
 const readyPause = 500 * time.Millisecond
@@ -43,7 +44,7 @@ func ready(c *call) error {
 		}
 		if err.Error() != last {
 			last = err.Error()
-			fmt.Fprintf(c.Stderr, "mc: waiting for %s: %s\n", p.alias, last)
+			terminal.Fprintf(c.Stderr, "mc: waiting for %s: %s\n", p.alias, last)
 		}
 		if err := c.pause(readyPause); err != nil {
 			return err
@@ -73,7 +74,7 @@ func ping(c *call) error {
 		err := c.probe(p, "live")
 		if err != nil {
 			failures++
-			fmt.Fprintf(c.Stderr, "mc: ping %d: %v\n", n, err)
+			terminal.Fprintf(c.Stderr, "mc: ping %d: %v\n", n, err)
 		} else {
 			failures = 0
 			if err := c.print(fields{"counter": n}, "%d: %s status=ok", n, p.alias); err != nil || c.Has("exit") {

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"cairn/cmd/cairn-minio/client"
+	"cairn/server/terminal"
 )
 
 const dateLayout = "2006-01-02 15:04:05 MST"
@@ -170,8 +171,8 @@ func (c *call) printObject(name string, header http.Header) error {
 		}
 	}
 	for _, key := range sorted(metadata) {
-		fmt.Fprintf(&lines, "\n  %s: %s", key, metadata[key])
+		terminal.Fprintf(&lines, "\n  %s: %s", key, metadata[key])
 	}
 	return c.print(fields{"name": name, "lastModified": date, "size": n, "etag": etag, "type": "file", "metadata": metadata},
-		"Name      : %s\nDate      : %s\nSize      : %s\nETag      : %s\nType      : file\nMetadata  :%s", name, date.Local().Format(dateLayout), size(n), etag, &lines)
+		"Name      : %s\nDate      : %s\nSize      : %s\nETag      : %s\nType      : file\nMetadata  :%s", name, date.Local().Format(dateLayout), size(n), etag, terminal.Formatted(lines.String()))
 }

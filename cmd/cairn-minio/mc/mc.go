@@ -4,7 +4,6 @@ package mc
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -16,6 +15,7 @@ import (
 	"cairn/cmd/cairn-minio/client"
 	"cairn/cmd/cairn-minio/cmdline"
 	"cairn/s3api/sigv4"
+	"cairn/server/terminal"
 )
 
 // Env contains the surroundings of a command.
@@ -51,7 +51,7 @@ func Run(ctx context.Context, args []string, env Env) int {
 	case c.Has("json"):
 		_ = c.print(fields{"status": "error", "error": fields{"message": err.Error()}}, "") // the exit code reports the failure
 	default:
-		fmt.Fprintf(env.Stderr, "mc: %v\n", err)
+		terminal.Fprintf(env.Stderr, "mc: %s\n", terminal.Indent(err.Error(), "  "))
 	}
 	return 1
 }
@@ -114,7 +114,7 @@ func (c *call) help() error {
 	for _, cmd := range commands() {
 		text += "\n  " + cmd.usage()
 	}
-	return c.print(nil, "%s", text)
+	return c.print(nil, "%s", terminal.Formatted(text))
 }
 
 // fields are the members of a JSON result.
@@ -123,12 +123,12 @@ type fields map[string]any
 // print writes one result: as text, or with --json as one line of JSON.
 func (c *call) print(result fields, format string, args ...any) error {
 	if !c.Has("json") {
-		_, err := fmt.Fprintf(c.Stdout, format+"\n", args...)
+		_, err := terminal.Fprintf(c.Stdout, format+"\n", args...)
 		return err
 	}
 	all := fields{"status": "success"}
 	maps.Copy(all, result)
-	return json.NewEncoder(c.Stdout).Encode(all)
+	return terminal.NewEncoder(c.Stdout).Encode(all)
 }
 
 // each calls do for every argument, even after a failure.

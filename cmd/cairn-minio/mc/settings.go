@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"cairn/cmd/cairn-minio/client"
+	"cairn/server/terminal"
 	"cairn/server/textfile"
 )
 
@@ -92,7 +93,7 @@ func getPolicy(c *call) error {
 		data, err = []byte("{}"), nil
 	}
 	if err == nil {
-		_, err = fmt.Fprintf(c.Stdout, "%s\n", bytes.TrimSpace(data))
+		_, err = terminal.Fprintf(c.Stdout, "%s\n", terminal.Indent(string(bytes.TrimSpace(data)), ""))
 	}
 	return err
 }
