@@ -11,6 +11,7 @@ import (
 	"io/fs"
 	"net/http"
 	"path"
+	"regexp"
 	"strings"
 
 	"cairn/server/terminal"
@@ -82,7 +83,11 @@ func newPages(logins []string) (*pages, error) {
 		}
 	}
 	delete(texts, "/app/index.html")
+	comment := regexp.MustCompile(`(?m)^ *// .*`)
 	for name, text := range texts {
+		if path.Ext(name) == ".js" { // browsers need no comments; the line numbers of errors stay the same
+			text = comment.ReplaceAll(text, nil)
+		}
 		if all.files[name], err = newPage(path.Ext(name), text); err != nil {
 			return nil, err
 		}

@@ -155,7 +155,7 @@ func (w *workplace) setsUpReplication() {
 		w.fill(name, site[name])
 	}
 	w.click("Test and add")
-	w.shows("replication-site", "Use an https:// endpoint")
+	w.shows("replication-site", "Use an HTTPS endpoint")
 	w.click("Allow an endpoint without TLS Anyone on the network can then read the replicated objects.")
 	w.click("Test and add")
 	w.click("Replicate a bucket")

@@ -183,15 +183,15 @@ func (w *workplace) seesIncompleteUploads() {
 
 // seesTextAsText looks at a name in a sentence, and on the page of a share link.
 func (w *workplace) seesTextAsText() {
-	put(w.t, w.root, w.bucket, "in/a", []byte("text"))
-	w.starts("#/b/text?p=in%2F&o=in%2Fa")
+	put(w.t, w.root, w.bucket, "inbox/a", []byte("text"))
+	w.starts("#/b/text?p=inbox%2F&o=inbox%2Fa")
 	w.click("More actions for this file")
 	w.click("Rename or move")
-	w.fill("New name", "in/<b>\u202egnp.exe")
+	w.fill("New name", "inbox/<b>\u202egnp.exe")
 	w.click("Move")
-	w.shows("text", "Moved to in/<b>U+202Egnp.exe")
+	w.shows("text", "Moved to inbox/<b>U+202Egnp.exe")
 	w.starts(w.place(""))
-	w.click("Select in")
+	w.click("Select inbox")
 	w.click("Share")
 	link := w.link()
 	for _, at := range []string{link, link + "?f=%3Cb%3E%E2%80%AEgnp.exe"} {
@@ -199,6 +199,9 @@ func (w *workplace) seesTextAsText() {
 			w.t.Errorf("want the escaped name in the page:\n%s", page)
 		}
 	}
+	w.until("copying is the main action", `[...document.querySelectorAll('dialog .main')].map((e) => e.innerText).join() === 'Copy link'`)
+	w.revokes(link)
+	w.until("the revoked link is gone", `!document.querySelector('#share-link')`)
 }
 
 func (w *workplace) readsStoreAndSettings() {

@@ -68,7 +68,7 @@ export function addSite(done) {
     h('details', null, h('summary', null, 'Bandwidth, region and certificate'), field('Limit in MB/s', 'limit', { type: 'number', min: '0.001', max: '1000000', step: 'any' }), field('Region', 'region', exact),
       field('Certificate authority', 'ca', { rows: 3, help: 'In PEM format. Leave it empty to trust the system’s authorities.' })),
   ], 'Test and add', async (v) => {
-    if (!plain.hidden && !v.plain) throw new Error('Use an https:// endpoint, or select “Allow an endpoint without TLS”.');
+    if (!plain.hidden && !v.plain) throw new Error('Use an HTTPS endpoint, or select “Allow an endpoint without TLS”.');
     if (v.ca.includes('PRIVATE KEY-----')) throw new Error('“Certificate authority” contains a private key. Enter only the certificate.');
     const { site, notes = [] } = await admin('PUT', sitePath(v.name.trim()), JSON.stringify({
       kind: v.kind, endpoint: v.endpoint.trim(), region: v.region.trim(), access_key: v.key.trim(), secret_key: v.secret.trim(), ca: v.ca.trim(), no_tls: !plain.hidden, bytes_per_second: Math.round(v.limit * 1e6),
