@@ -43,6 +43,7 @@ import (
 	"cairn/s3api/lifecycle"
 	"cairn/s3api/objects"
 	"cairn/s3api/query"
+	"cairn/s3api/routing"
 	"cairn/s3api/sigv4"
 	"cairn/storage"
 	"cairn/storage/errs"
@@ -159,7 +160,7 @@ const (
 	DefaultRegion      = "us-east-1"
 	DefaultRequestsMax = 1024
 	DefaultXMLBytesMax = 64 << 20
-	DefaultIdleTimeout = time.Minute
+	DefaultIdleTimeout = routing.IdleTimeout
 )
 
 // Config contains the settings of a handler.
@@ -310,8 +311,9 @@ type handler struct {
 	idSeed    uint64
 	idCount   atomic.Uint64
 	crowd     *crowd
-	documents room // XML bodies and forms
-	answers   room // XML responses that are being sent
+	documents *routing.Budget // XML bodies and forms
+	decoded   *routing.Budget // their decoded forms
+	answers   *routing.Budget // XML responses that are being sent
 	failures  iam.Failures
 }
 
@@ -325,7 +327,7 @@ func New(cfg Config, b Backend) (http.Handler, error) {
 	}
 	cfg.setDefaults()
 	h := &handler{cfg: cfg, backend: b, verifier: sigv4.NewVerifier(), routes: newRoutes(append(operations(), controlOperations()...)), idSeed: mathrand.Uint64(), crowd: newCrowd(cfg.RequestsMax)}
-	h.documents.max, h.answers.max = cfg.XMLBytesMax, cfg.XMLBytesMax
+	h.documents, h.decoded, h.answers = routing.NewMemory(cfg.XMLBytesMax), routing.NewMemory(h.decodedBytesMax()), routing.NewMemory(cfg.XMLBytesMax)
 	h.requests.New = func() any { return new(request) }
 	h.calls.New = func() any { return new(Call) }
 	return h, nil

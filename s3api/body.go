@@ -19,15 +19,18 @@ import (
 
 	"cairn/proto/metapb"
 	"cairn/s3api/objects"
+	"cairn/s3api/routing"
 	"cairn/s3api/s3err"
 	"cairn/s3api/sigv4"
-	"cairn/storage"
 	"cairn/storage/checksum"
 	"cairn/storage/errs"
 )
 
 // xmlBodyMax limits one XML body. It allows 1000 keys of 1024 bytes with every byte escaped.
 const xmlBodyMax = 8 << 20
+
+// xmlElementsMax limits the elements of one XML body. It allows 10,000 parts with all checksums.
+const xmlElementsMax = 200_000
 
 var _ objects.Body = (*body)(nil)
 
@@ -415,7 +418,28 @@ const (
 )
 
 // readXML reads an entire XML body. The bytes are valid until the request ends.
-func (q *request) readXML() ([]byte, error) { return q.readDocument(xmlBodyMax, false) }
+func (q *request) readXML() ([]byte, error) {
+	large := q.r.ContentLength < 0 || q.r.ContentLength > unauthorizedBytesMax
+	if large && q.op.keys != keysOfDocument && q.op.scope != control {
+		if err := q.mayEnter(); errs.Is(err, errs.NoSuchBucket) || errs.Is(err, errs.AccessDenied) {
+			return nil, err
+		}
+	}
+	return q.readBody(false)
+}
+
+// unauthorizedBytesMax is the size up to which a document is decoded before its request is authorized. The store
+// authorizes every request, and a second check would cost more than such a document.
+const unauthorizedBytesMax = 64 << 10
+
+// readBody reads a document within the limits of the operation's row, and reserves the memory for decoding it.
+func (q *request) readBody(firm bool) ([]byte, error) {
+	doc, err := q.readDocument(q.op.body.BytesMax, firm)
+	if err != nil {
+		return nil, err
+	}
+	return doc, q.holdDecoded(&q.op.body, doc)
+}
 
 // readDocument reads an entire body of up to bytesMax. firm means that the sender is unknown and has IdleTimeout for
 // the entire body.
@@ -423,7 +447,7 @@ func (q *request) readDocument(bytesMax int64, firm bool) ([]byte, error) {
 	b, err := q.openBody(bytesMax, false)
 	if err != nil {
 		if s3err.From(err).Code == s3err.EntityTooLarge {
-			err = s3err.New(s3err.MaxMessageLengthExceeded, "", s3err.Field{Name: "MaxMessageLengthBytes", Value: itoa(bytesMax)})
+			err = s3err.Explain(s3err.MaxMessageLengthExceeded, "", sentenceOf((&routing.Body{BytesMax: bytesMax}).TooLarge()), s3err.Field{Name: "MaxMessageLengthBytes", Value: itoa(bytesMax)})
 		}
 		return nil, err
 	}
@@ -458,5 +482,5 @@ func (q *request) objectBody() (*body, error) {
 	if _, ok := q.r.Header["Content-Range"]; ok {
 		return nil, notImplementedHeader("Content-Range") // a part must not be stored as the entire object (RFC 9110 14.5)
 	}
-	return q.openBody(storage.PutBytesMax, true)
+	return q.openBody(q.op.body.BytesMax, true)
 }

@@ -83,12 +83,14 @@ func (q *request) Condition(name string) []string {
 	case "aws:viaawsservice", "aws:principalisawsservice":
 		return []string{"false"}
 	case "s3:prefix", "s3:delimiter":
-		if v, there := q.param(strings.TrimPrefix(name, "s3:")); there {
+		if v, there := q.param(strings.TrimPrefix(name, "s3:")); there && q.op.keys == keysOfListing {
 			return []string{v}
 		}
 	case "s3:max-keys": // every listing has a limit, even if the request names none
-		v, _ := q.param("max-keys")
-		return []string{cmp.Or(v, itoa(listMax))}
+		if v, _ := q.param("max-keys"); v != "" && q.op.keys == keysOfListing {
+			return []string{v}
+		}
+		return []string{itoa(listMax)}
 	case "s3:versionid":
 		return some(q.acct.Request.VersionID)
 	case "s3:locationconstraint":

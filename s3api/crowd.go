@@ -1,12 +1,15 @@
 package s3api
 
 import (
+	"cmp"
 	"hash/maphash"
 	"net/http"
+	"strings"
 	"sync/atomic"
 	"time"
 
 	"cairn/s3api/iam"
+	"cairn/s3api/routing"
 	"cairn/s3api/s3err"
 )
 
@@ -19,8 +22,8 @@ const parties = 1024
 // clients together.
 const (
 	addressShare   = 32
-	accountShare   = 8
-	anonymousShare = 1
+	accountShare   = routing.AccountShare
+	anonymousShare = routing.AnonymousShare
 )
 
 // waitingPerWorking is how many requests can wait for their clients for each one that can be at work.
@@ -71,9 +74,9 @@ func (c *crowd) addressParty(remote string) uint32 { return c.party('@', iam.Net
 // seat is a request's place in the crowd. It belongs to the request's goroutine.
 type seat struct {
 	crowd *crowd
-	state uint64 // atWork, waiting, or 0: no place
-	of    [2]uint32
-	n     int // number of parties that it counts for
+	state uint64    // atWork, waiting, or 0: no place
+	of    [3]uint32 // address, account and user
+	n     int       // number of parties that it counts for
 }
 
 // sit takes a place at work.
@@ -90,6 +93,17 @@ func (s *seat) join(party uint32, share int64) bool {
 	s.n++
 	work, all := counts(c.total.Load())
 	return fits(myWork, c.workMax-work+1, share) && fits(mine, c.allMax-all+1, share)
+}
+
+// joinUser also counts the request for a user of the account that it has joined last. As in routing.Budget, the user's
+// other requests count twice, so that the user leaves places for the rest of the account.
+func (s *seat) joinUser(party uint32) bool {
+	c := s.crowd
+	myWork, mine := counts(c.of[s.of[s.n-1]].Load() + c.of[party].Add(s.state) - s.state)
+	s.of[s.n] = party
+	s.n++
+	work, all := counts(c.total.Load())
+	return fits(myWork, c.workMax-work+1, accountShare) && fits(mine, c.allMax-all+1, accountShare)
 }
 
 // part reverses the last join.
@@ -125,39 +139,14 @@ func (s *seat) leave() {
 	s.n = 0
 }
 
-// room is memory that clients share: the received part of documents and forms, or XML responses. An additional eighth
-// is for small documents of accounts, even if they have used up their share.
-type room struct {
-	max  int64
-	used atomic.Int64
-	of   [parties]atomic.Int64
-}
-
-const smallDocument = 16 << 10
-
-// take reserves n bytes for a party, if the party can have them.
-func (r *room) take(party uint32, share, n int64) bool {
-	used, mine := r.used.Add(n), r.of[party].Add(n)
-	if used <= r.max && fits(mine, r.max-used+n, share) || n <= smallDocument && share >= accountShare && used <= r.max+r.max/8 {
-		return true
-	}
-	r.give(party, n)
-	return false
-}
-
-func (r *room) give(party uint32, n int64) {
-	r.used.Add(-n)
-	r.of[party].Add(-n)
-}
-
 // joinAccount counts the request for its caller, as soon as that is known. A form that was not read yet counts as
 // anonymous.
 func (q *request) joinAccount() error {
-	if q.n > 1 { // anonymous so far
+	for q.n > 1 { // anonymous so far
 		q.part()
 	}
 	party, share := q.accountParty()
-	if !q.join(party, share) {
+	if user := q.user(); !q.join(party, share) || user != "" && !q.joinUser(q.h.crowd.party('/', user)) {
 		return s3err.New(s3err.SlowDown, "")
 	}
 	return nil
@@ -170,17 +159,54 @@ func (q *request) accountParty() (party uint32, share int64) {
 	return q.h.crowd.party('#', q.acct.ID), accountShare
 }
 
+// user returns the caller's ARN, or "" for an account itself. All sessions of a role count as one user, because a
+// caller can choose their names.
+func (q *request) user() string {
+	if id := q.acct.Identity; id != nil && !id.Root {
+		return cmp.Or(id.RoleARN, id.ARN)
+	}
+	return ""
+}
+
+// caller returns the party for which the request's memory is counted.
+func (q *request) caller() routing.Party {
+	if q.acct.ID == "" { // calls of IAM, STS and KMS are anonymous until they are read, so one address must not take it all
+		return routing.Party{User: iam.Network(q.r.RemoteAddr)}
+	}
+	return routing.Party{Account: q.acct.ID, User: q.user()}
+}
+
 // hold reserves memory for a document or a form until the request ends.
 func (q *request) hold(n int64) error {
-	party, share := q.accountParty()
-	if q.held == 0 {
-		q.holder = party
+	if !q.held.Take(q.h.documents, q.caller(), n) {
+		return s3err.Explain(s3err.SlowDown, "", sentenceOf(routing.NoMemory(q.h.cfg.XMLBytesMax)))
 	}
-	if !q.h.documents.take(q.holder, share, n) {
-		return s3err.New(s3err.SlowDown, "")
-	}
-	q.held += n
 	return nil
+}
+
+// decodedBytesMax returns the memory for decoded documents. The largest one must fit.
+func (h *handler) decodedBytesMax() int64 { return max(h.cfg.XMLBytesMax, DefaultXMLBytesMax) }
+
+// holdDecoded counts the items of a document, and reserves memory for its decoded form until the request ends.
+func (q *request) holdDecoded(limits *routing.Body, doc []byte) error {
+	n, err := limits.Measure(doc)
+	switch {
+	case err == nil && q.decoded.Take(q.h.decoded, q.caller(), n):
+		return nil
+	case err == nil:
+		return s3err.Explain(s3err.SlowDown, "", sentenceOf(routing.NoMemory(q.h.decodedBytesMax())))
+	case limits.Format == routing.XML:
+		return s3err.Explain(s3err.MalformedXML, "", sentenceOf(err))
+	case limits.Format == routing.Protobuf:
+		return s3err.New(s3err.InvalidRequest, sentenceOf(err))
+	}
+	return s3err.Explain(s3err.MaxMessageLengthExceeded, "", sentenceOf(err))
+}
+
+// sentenceOf returns the text of an error in the style of S3's messages.
+func sentenceOf(err error) string {
+	text := err.Error()
+	return strings.ToUpper(text[:1]) + text[1:] + "."
 }
 
 // holdAnswer reserves the memory of a large response, which is used until the client has received the response. The
@@ -188,13 +214,10 @@ func (q *request) hold(n int64) error {
 func (q *request) holdAnswer() error {
 	q.short()
 	n := int64(len(q.out.B))
-	if n <= smallDocument {
+	if n <= routing.SmallBytes {
 		return nil
 	}
-	party, share := q.accountParty()
-	if q.h.answers.take(party, share, n) {
-		q.answered, q.taker = n, party
-	} else if q.r.Method == http.MethodGet {
+	if !q.answered.Take(q.h.answers, q.caller(), n) && q.r.Method == http.MethodGet {
 		q.out.B = q.out.B[:0]
 		q.short()
 		return s3err.New(s3err.SlowDown, "")

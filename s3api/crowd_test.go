@@ -11,6 +11,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"cairn/s3api/routing"
 	"cairn/s3api/sigv4"
 	"cairn/test/bubble"
 )
@@ -100,6 +101,22 @@ func TestShares(t *testing.T) {
 	}
 }
 
+func TestUserLeavesPlacesForTheRestOfItsAccount(t *testing.T) {
+	c := newCrowd(512)
+	fill := func(user uint32) (n int) {
+		for ; ; n++ {
+			var s seat
+			if s.sit(c); !s.join(0, accountShare) || !s.joinUser(user) {
+				s.leave()
+				return n
+			}
+		}
+	}
+	if first, second := fill(1), fill(2); first < 400 || second < 32 {
+		t.Errorf("two users got %d and %d of 512 places, want at least 400 and 32", first, second)
+	}
+}
+
 // TestDocumentMemory checks that memory for documents grows with the received bytes and has shares. In earlier
 // versions, bodies that were only announced used all of it.
 func TestDocumentMemory(t *testing.T) {
@@ -125,7 +142,7 @@ func TestDocumentMemory(t *testing.T) {
 		delete(200, "")
 		// Only received bytes count, and they leave something for another account.
 		c := slow(xmlBodyMax - 2<<20)
-		if used := h.handler.documents.used.Load(); used < xmlBodyMax/2 || used > xmlBodyMax {
+		if used := h.handler.documents.Used(); used < xmlBodyMax/2 || used > xmlBodyMax {
 			t.Errorf("%d bytes held", used)
 		}
 		delete(200, "") // a small one is accepted, even from the account that uses most
@@ -152,7 +169,7 @@ func TestAnswerMemory(t *testing.T) {
 			io.WriteString(h.dial(), h.head("GET", "/bucket?list-type=2", 0))
 			synctest.Wait()
 		}
-		if used := h.handler.answers.used.Load(); used < xmlBodyMax/2 || used > xmlBodyMax {
+		if used := h.handler.answers.Used(); used < xmlBodyMax/2 || used > xmlBodyMax {
 			t.Errorf("%d bytes held", used)
 		}
 		c := h.dial()
@@ -161,7 +178,7 @@ func TestAnswerMemory(t *testing.T) {
 		io.WriteString(c, h.head("GET", "/bucket?list-type=2&max-keys=10", 0))
 		h.want(c.read(t, "GET"), 200, "")
 		time.Sleep(3 * time.Minute) // the others are disconnected
-		if used := h.handler.answers.used.Load(); used != 0 {
+		if used := h.handler.answers.Used(); used != 0 {
 			t.Errorf("%d bytes still held", used)
 		}
 	})
@@ -286,7 +303,7 @@ func TestAnswersFitTheirBuffers(t *testing.T) {
 		t.Fatal(err)
 	}
 	h := b.(*handler)
-	for _, size := range []int{100, smallDocument, smallDocument + 1, 300 << 10, 600 << 10} {
+	for _, size := range []int{100, routing.SmallBytes, smallDocument + 1, 300 << 10, 600 << 10} {
 		q := &request{h: h, r: httptest.NewRequest("GET", "/bucket", nil)}
 		q.out.B = append(make([]byte, 0, pageBytesMax), strings.Repeat("x", size)...) // a buffer from a long response
 		if err := q.holdAnswer(); err != nil {
@@ -295,11 +312,11 @@ func TestAnswersFitTheirBuffers(t *testing.T) {
 		if len(q.out.B) != size {
 			t.Fatalf("an answer of %d bytes has %d", size, len(q.out.B))
 		}
-		if held := int64(cap(q.out.B)) - q.answered; held > max(keepBytesMax, int64(size)) {
+		if held := int64(cap(q.out.B)) - q.answered.Size(); held > max(keepBytesMax, int64(size)) {
 			t.Errorf("an answer of %d bytes keeps %d that are not counted", size, held)
 		}
 		q.end()
-		if used := h.answers.used.Load(); used != 0 {
+		if used := h.answers.Used(); used != 0 {
 			t.Fatalf("%d bytes are counted for ever", used)
 		}
 	}

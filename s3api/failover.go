@@ -74,7 +74,11 @@ func callStore(q *request) (*response, error) {
 	case q.acct.ID == "":
 		return nil, s3err.New(s3err.AccessDenied, "")
 	}
-	call, err := q.readSiteCall()
+	route := q.h.routes.siteCall(service, name)
+	if route == nil {
+		return nil, errs.New(errs.NotImplemented, "failover", "", "this release does not know the call: upgrade the site")
+	}
+	call, err := q.readSiteCall(route)
 	if err != nil {
 		return nil, err
 	}

@@ -20,7 +20,7 @@ func (q *request) serveJSON() (*response, error) {
 		return nil, err
 	}
 	q.payload = sigv4.PayloadUnsigned
-	sent, err := q.readDocument(awsjson.BytesMax, true)
+	sent, err := q.readBody(true)
 	if err != nil {
 		return nil, err
 	}

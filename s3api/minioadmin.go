@@ -106,6 +106,6 @@ func (q *request) readCall(call *minioapi.Call) (err error) {
 	if empty := sha256.Sum256(nil); q.r.ContentLength < 0 && q.sha256 == hex.EncodeToString(empty[:]) {
 		return nil // mc sends an empty body without its length
 	}
-	call.Body, err = q.readDocument(minioapi.BytesMax, false)
+	call.Body, err = q.readBody(false)
 	return err
 }

@@ -1,6 +1,14 @@
 package s3api
 
-import "net/http"
+import (
+	"net/http"
+
+	"cairn/s3api/awsjson"
+	"cairn/s3api/minioapi"
+	"cairn/s3api/query"
+	"cairn/s3api/routing"
+	"cairn/storage"
+)
 
 // scope is the kind of resource that a request's path names.
 type scope uint8
@@ -37,7 +45,19 @@ type operation struct {
 	variant string                            // distinguishes operations with the same method, scope and parameter, see (*request).variant
 	handle  func(*request) (*response, error) // nil: rejected with 501
 	open    bool                              // its handler authenticates the request, or needs no authentication
+
+	keys conditionKeys
+	body routing.Body // if not set, PUT and POST take an XML document, and other methods nothing
 }
+
+// conditionKeys says which condition keys an operation has besides those of its caller and its headers. A parameter
+// that an operation ignores must not satisfy a condition.
+type conditionKeys uint8
+
+const (
+	keysOfListing  conditionKeys = iota + 1 // s3:prefix, s3:delimiter and s3:max-keys
+	keysOfDocument                          // from its document or its upload, so it cannot be authorized before the document is read
+)
 
 // Operations that are not in S3's model but are part of its protocol.
 const (
@@ -57,12 +77,13 @@ func operations() []operation {
 	const (
 		get, put, post, del, head = http.MethodGet, http.MethodPut, http.MethodPost, http.MethodDelete, http.MethodHead
 	)
+	data := routing.Body{Format: routing.Stream, BytesMax: storage.PutBytesMax}
 	return append(settingOperations(settings()), []operation{
-		{name: "ListBuckets", action: "s3:ListAllMyBuckets", method: get, scope: service, handle: listBuckets},
+		{name: "ListBuckets", action: "s3:ListAllMyBuckets", method: get, scope: service, handle: listBuckets, keys: keysOfListing},
 		{name: "ListDirectoryBuckets", action: "s3express:ListAllMyDirectoryBuckets", method: get, scope: service, variant: "directory"},
 		{name: "WriteGetObjectResponse", action: "s3-object-lambda:WriteGetObjectResponse", method: post, scope: bucket, variant: "lambda"},
 
-		{name: "CreateBucket", action: "s3:CreateBucket", method: put, scope: bucket, handle: createBucket},
+		{name: "CreateBucket", action: "s3:CreateBucket", method: put, scope: bucket, handle: createBucket, keys: keysOfDocument},
 		{name: "CreateBucketMetadataConfiguration", action: "s3:CreateBucketMetadataTableConfiguration", method: post, scope: bucket, sub: "metadataConfiguration"},
 		{name: "CreateBucketMetadataTableConfiguration", action: "s3:CreateBucketMetadataTableConfiguration", method: post, scope: bucket, sub: "metadataTable"},
 		{name: "CreateSession", action: "s3express:CreateSession", method: get, scope: bucket, sub: "session"},
@@ -104,10 +125,10 @@ func operations() []operation {
 		{name: "ListBucketIntelligentTieringConfigurations", action: "s3:GetIntelligentTieringConfiguration", method: get, scope: bucket, sub: "intelligent-tiering", handle: listBucketTiering},
 		{name: "ListBucketInventoryConfigurations", action: "s3:GetInventoryConfiguration", method: get, scope: bucket, sub: "inventory"},
 		{name: "ListBucketMetricsConfigurations", action: "s3:GetMetricsConfiguration", method: get, scope: bucket, sub: "metrics"},
-		{name: "ListMultipartUploads", action: "s3:ListBucketMultipartUploads", method: get, scope: bucket, sub: "uploads", handle: listUploads},
-		{name: "ListObjectVersions", action: "s3:ListBucketVersions", method: get, scope: bucket, sub: "versions", handle: listVersions},
-		{name: "ListObjects", action: "s3:ListBucket", method: get, scope: bucket, handle: listObjectsV1},
-		{name: "ListObjectsV2", action: "s3:ListBucket", method: get, scope: bucket, variant: "2", handle: listObjectsV2},
+		{name: "ListMultipartUploads", action: "s3:ListBucketMultipartUploads", method: get, scope: bucket, sub: "uploads", handle: listUploads, keys: keysOfListing},
+		{name: "ListObjectVersions", action: "s3:ListBucketVersions", method: get, scope: bucket, sub: "versions", handle: listVersions, keys: keysOfListing},
+		{name: "ListObjects", action: "s3:ListBucket", method: get, scope: bucket, handle: listObjectsV1, keys: keysOfListing},
+		{name: "ListObjectsV2", action: "s3:ListBucket", method: get, scope: bucket, variant: "2", handle: listObjectsV2, keys: keysOfListing},
 		{name: "PutBucketAbac", action: "s3:PutBucketAbac", method: put, scope: bucket, sub: "abac", handle: putBucketAbac},
 		{name: "PutBucketAccelerateConfiguration", action: "s3:PutAccelerateConfiguration", method: put, scope: bucket, sub: "accelerate", handle: onlyValue("AccelerateConfiguration", "Status", "Suspended", "Enabled", "")},
 		{name: "PutBucketAcl", action: "s3:PutBucketAcl", method: put, scope: bucket, sub: "acl", handle: putBucketAcl},
@@ -131,7 +152,7 @@ func operations() []operation {
 		{name: "UpdateBucketMetadataJournalTableConfiguration", action: "s3:UpdateBucketMetadataJournalTableConfiguration", method: put, scope: bucket, sub: "metadataJournalTable"},
 
 		{name: "AbortMultipartUpload", action: "s3:AbortMultipartUpload", method: del, scope: object, sub: "uploadId", handle: abortUpload},
-		{name: "CompleteMultipartUpload", action: "s3:PutObject", method: post, scope: object, sub: "uploadId", handle: completeUpload},
+		{name: "CompleteMultipartUpload", action: "s3:PutObject", method: post, scope: object, sub: "uploadId", handle: completeUpload, keys: keysOfDocument},
 		{name: "CopyObject", action: "s3:PutObject", sourceAction: "s3:GetObject", method: put, scope: object, variant: "copy", handle: copyObject},
 		{name: "CreateMultipartUpload", action: "s3:PutObject", method: post, scope: object, sub: "uploads", handle: createUpload},
 		{name: "DeleteObject", action: "s3:DeleteObject", method: del, scope: object, handle: deleteObject},
@@ -149,28 +170,36 @@ func operations() []operation {
 		{name: "HeadObject", action: "s3:GetObject", method: head, scope: object, handle: headObject},
 		{name: "ListObjectAnnotations", action: "s3:ListObjectAnnotations", method: get, scope: object, sub: "annotation"},
 		{name: "ListParts", action: "s3:ListMultipartUploadParts", method: get, scope: object, sub: "uploadId", handle: listParts},
-		{name: "PutObject", action: "s3:PutObject", method: put, scope: object, handle: putObject},
+		{name: "PutObject", action: "s3:PutObject", method: put, scope: object, handle: putObject, body: data},
 		{name: "PutObjectAcl", action: "s3:PutObjectAcl", method: put, scope: object, sub: "acl", handle: putObjectAcl},
 		{name: "PutObjectAnnotation", action: "s3:PutObjectAnnotation", method: put, scope: object, sub: "annotation"},
-		{name: "PutObjectLegalHold", action: "s3:PutObjectLegalHold", method: put, scope: object, sub: "legal-hold", handle: putObjectLegalHold},
-		{name: "PutObjectRetention", action: "s3:PutObjectRetention", method: put, scope: object, sub: "retention", handle: putObjectRetention},
-		{name: "PutObjectTagging", action: "s3:PutObjectTagging", method: put, scope: object, sub: "tagging", handle: putObjectTagging},
+		{name: "PutObjectLegalHold", action: "s3:PutObjectLegalHold", method: put, scope: object, sub: "legal-hold", handle: putObjectLegalHold, keys: keysOfDocument},
+		{name: "PutObjectRetention", action: "s3:PutObjectRetention", method: put, scope: object, sub: "retention", handle: putObjectRetention, keys: keysOfDocument},
+		{name: "PutObjectTagging", action: "s3:PutObjectTagging", method: put, scope: object, sub: "tagging", handle: putObjectTagging, keys: keysOfDocument},
 		{name: "RenameObject", action: "s3express:CreateSession", method: put, scope: object, sub: "renameObject"},
 		{name: "RestoreObject", action: "s3:RestoreObject", method: post, scope: object, sub: "restore", handle: restoreObject},
 		{name: "SelectObjectContent", action: "s3:GetObject", method: post, scope: object, sub: "select"},
 		{name: "UpdateObjectEncryption", action: "s3:UpdateObjectEncryption", method: put, scope: object, sub: "encryption"},
-		{name: "UploadPart", action: "s3:PutObject", method: put, scope: object, sub: "uploadId", handle: uploadPart},
+		{name: "UploadPart", action: "s3:PutObject", method: put, scope: object, sub: "uploadId", handle: uploadPart, body: data},
 		{name: "UploadPartCopy", action: "s3:PutObject", sourceAction: "s3:GetObject", method: put, scope: object, sub: "uploadId", variant: "copy", handle: uploadPartCopy},
 
 		// Not in the model: calls of other sites, browser uploads and CORS preflight.
 		{name: opReplicate, action: "s3:ReplicateObject", method: post, scope: bucket, sub: "replica", handle: replicate},
 		{name: opReplicate, action: "s3:ReplicateObject", method: get, scope: service, sub: "replica", handle: describeSite},
 		{name: opReplicate, action: "s3:ReplicateObject", method: post, scope: service, sub: "replica", handle: callStore},
-		{name: opPostObject, action: "s3:PutObject", method: post, scope: bucket, variant: "form", handle: postObject, open: true},
+		{name: opPostObject, action: "s3:PutObject", method: post, scope: bucket, variant: "form", handle: postObject, open: true, body: data},
 		{name: opPreflight, method: http.MethodOptions, scope: service, handle: preflight, open: true},
 		{name: opPreflight, method: http.MethodOptions, scope: bucket, handle: preflight, open: true},
 		{name: opPreflight, method: http.MethodOptions, scope: object, handle: preflight, open: true},
 	}...)
+}
+
+// limits returns the limits of the operation's body.
+func (op *operation) limits() routing.Body {
+	if op.body.Format != routing.None || op.handle == nil || op.method != http.MethodPut && op.method != http.MethodPost || op.variant == "copy" || op.sub == "uploads" {
+		return op.body
+	}
+	return routing.Body{Format: routing.XML, BytesMax: xmlBodyMax, ItemsMax: xmlElementsMax}
 }
 
 // routeKey selects an operation.
@@ -192,12 +221,15 @@ type routes struct {
 	query   *operation
 	json    *operation
 	minio   *operation
+
+	siteCalls []siteRoute
 }
 
 func newRoutes(ops []operation) routes {
-	r := routes{ops: make(map[routeKey]*operation, len(ops)), subs: make(map[string]bool), unknown: &operation{name: opUnknown}, query: &operation{name: opQuery}, json: &operation{name: opJSON}, minio: &operation{name: opMinIO}}
+	r := routes{ops: make(map[routeKey]*operation, len(ops)), subs: make(map[string]bool), unknown: &operation{name: opUnknown}, query: &operation{name: opQuery, body: query.Body()}, json: &operation{name: opJSON, body: awsjson.Body()}, minio: &operation{name: opMinIO, body: minioapi.Body()}, siteCalls: siteCalls()}
 	for i := range ops {
 		op := &ops[i]
+		op.body = op.limits()
 		r.ops[routeKey{op.method, op.scope, op.sub, op.variant}] = op
 		if op.scope == control {
 			continue // selected by the path

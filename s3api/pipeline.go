@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"cairn/s3api/objects"
+	"cairn/s3api/routing"
 	"cairn/s3api/s3err"
 	"cairn/storage/errs"
 )
@@ -20,6 +21,7 @@ import (
 // ServeHTTP processes a request in the pipeline.
 func (h *handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if h.cfg.MinIO != nil && h.serveHealth(w, r) {
+		routing.Abandon(w, r)
 		return
 	}
 	q := h.requests.Get().(*request)

@@ -25,7 +25,7 @@ func (q *request) serveQuery() (*response, error) {
 		return nil, err
 	}
 	q.payload = sigv4.PayloadUnsigned
-	form, err := q.readDocument(query.BytesMax, true)
+	form, err := q.readBody(true)
 	if err != nil {
 		return nil, err
 	}

@@ -10,10 +10,12 @@ import (
 	"strings"
 
 	"golang.org/x/sync/errgroup"
+	"google.golang.org/protobuf/reflect/protoreflect"
 
 	"cairn/proto/metapb"
 	"cairn/proto/sitepb"
 	"cairn/s3api/objects"
+	"cairn/s3api/routing"
 	"cairn/s3api/s3err"
 	"cairn/storage"
 	"cairn/storage/errs"
@@ -22,6 +24,7 @@ import (
 // Replicas receives what other sites send: *objects.Store.
 type Replicas interface {
 	Hello() *sitepb.Hello
+	MayReplicate(ctx context.Context, acct objects.Account, bucket string) error
 	ReplicaState(ctx context.Context, acct objects.Account, bucket string, needs []*sitepb.Need) (*sitepb.BucketState, error)
 	PutReplica(ctx context.Context, acct objects.Account, bucket string, v *sitepb.Version, body io.Reader) (*sitepb.Result, error)
 	PutReplicaPart(ctx context.Context, acct objects.Account, bucket string, in *sitepb.PartRequest, body io.Reader) error
@@ -62,19 +65,59 @@ func (k siteKeys) Condition(name string) []string {
 // siteMessage is a message of package sitepb.
 type siteMessage interface{ MarshalVT() ([]byte, error) }
 
+// siteRoute is one call of other sites.
+type siteRoute struct {
+	name   string
+	scope  scope
+	action string // "": only for root
+	body   routing.Body
+	handle func(*request, *siteCall) (siteMessage, error) // nil without a bucket: Failover handles those
+}
+
+// siteCalls returns the table of the calls that have a message.
+func siteCalls() []siteRoute {
+	const listedMax = 200_000 // buckets or settings of a store
+	of := func(m protoreflect.ProtoMessage, itemsMax int64) routing.Body {
+		return routing.Body{Format: routing.Protobuf, BytesMax: sitepb.BatchBytesMax, ItemsMax: itemsMax,
+			Messages: []protoreflect.MessageDescriptor{m.ProtoReflect().Descriptor(), (&sitepb.Envelope{}).ProtoReflect().Descriptor()}}
+	}
+	return []siteRoute{
+		{sitepb.CallState, bucket, "s3:ReplicateObject", of(&sitepb.StateRequest{}, sitepb.VersionsMax), replicaState},
+		{sitepb.CallPut, bucket, "s3:ReplicateObject", of(&sitepb.PutRequest{}, sitepb.VersionsMax), putReplicas},
+		{sitepb.CallPart, bucket, "s3:ReplicateObject", of(&sitepb.PartRequest{}, sitepb.VersionsMax), putReplicaPart},
+		{sitepb.CallComplete, bucket, "s3:ReplicateObject", of(&sitepb.CompleteRequest{}, storage.PartNumberMax), completeReplica},
+		{sitepb.CallCompare, bucket, "s3:ListBucketVersions", of(&sitepb.CompareRequest{}, sitepb.VersionsMax), compareReplicas},
+		{sitepb.CallHomes, service, "s3:ReplicateObject", of(&sitepb.HomesRequest{}, sitepb.VersionsMax), nil},
+		{sitepb.CallRole, service, "", of(&sitepb.RoleRequest{}, sitepb.VersionsMax), nil},
+		{sitepb.CallKeys, service, "", of(&sitepb.KeysRequest{}, sitepb.VersionsMax), nil},
+		{sitepb.CallItems, service, "", of(&sitepb.ItemsRequest{}, sitepb.VersionsMax), nil},
+		{sitepb.CallVersions, service, "", of(&sitepb.VersionsRequest{}, sitepb.VersionsMax), nil},
+		{sitepb.CallJoin, service, "", of(&sitepb.JoinRequest{}, listedMax), nil},
+		{sitepb.CallApply, service, "", of(&sitepb.ApplyRequest{}, listedMax), nil},
+	}
+}
+
+// siteCall returns the row of a call, or nil.
+func (r *routes) siteCall(s scope, name string) *siteRoute {
+	for i := range r.siteCalls {
+		if c := &r.siteCalls[i]; c.scope == s && c.name == name {
+			return c
+		}
+	}
+	return nil
+}
+
 // replicate handles the calls of other sites, see package sitepb.
 func replicate(q *request) (*response, error) {
 	name, _ := q.param("replica")
-	handle := map[string]func(*request, *siteCall) (siteMessage, error){
-		sitepb.CallState: replicaState, sitepb.CallPut: putReplicas, sitepb.CallPart: putReplicaPart, sitepb.CallComplete: completeReplica, sitepb.CallCompare: compareReplicas,
-	}[name]
+	route := q.h.routes.siteCall(bucket, name)
 	switch {
-	case handle == nil || q.h.cfg.Replicas == nil:
+	case route == nil || q.h.cfg.Replicas == nil:
 		return nil, s3err.New(s3err.NotImplemented, "The replication call "+clip(name)+" is not implemented.")
 	case q.acct.ID == "":
 		return nil, s3err.New(s3err.AccessDenied, "")
 	}
-	call, err := q.readSiteCall()
+	call, err := q.readSiteCall(route)
 	if err != nil {
 		return nil, err
 	}
@@ -82,11 +125,9 @@ func replicate(q *request) (*response, error) {
 		return nil, err
 	}
 	call.acct.Request.Keys, call.acct.Request.VersionID, call.acct.Request.UploadID = siteKeys{q}, "", ""
-	out, err := handle(q, call)
-	if message := lacking(err); message != "" {
-		return nil, &s3err.Error{Code: s3err.AccessDenied, Message: message, Err: err}
-	} else if err != nil {
-		return nil, err
+	out, err := route.handle(q, call)
+	if err != nil {
+		return nil, withLacking(err)
 	}
 	encoded, err := q.acknowledge(name, call, out)
 	q.out.B, q.resp.xml, q.resp.other = append(q.out.B[:0], encoded...), true, sitepb.ContentType
@@ -110,9 +151,32 @@ func malformedCall() error {
 	return s3err.New(s3err.InvalidRequest, "The replication call is malformed.")
 }
 
-func (q *request) readSiteCall() (*siteCall, error) {
+// readSiteCall reads a call, and returns it if its message may be decoded.
+func (q *request) readSiteCall(route *siteRoute) (*siteCall, error) {
+	call, err := q.readFrames(route.body.BytesMax)
+	if err != nil {
+		return nil, err
+	}
+	if len(call.message) > unauthorizedBytesMax && route.scope == bucket {
+		if err := q.h.cfg.Replicas.MayReplicate(q.r.Context(), q.acct, q.bucket); err != nil {
+			return nil, withLacking(err)
+		}
+	}
+	return call, q.holdDecoded(&route.body, call.message)
+}
+
+// withLacking adds the missing permission to the response for an error.
+func withLacking(err error) error {
+	if message := lacking(err); message != "" {
+		return &s3err.Error{Code: s3err.AccessDenied, Message: message, Err: err}
+	}
+	return err
+}
+
+// readFrames separates the message of a call from its data.
+func (q *request) readFrames(bytesMax int64) (*siteCall, error) {
 	if !q.payload.Chunked() {
-		doc, err := q.readDocument(sitepb.BatchBytesMax, false)
+		doc, err := q.readDocument(bytesMax, false)
 		if err != nil {
 			return nil, err
 		}
@@ -133,6 +197,9 @@ func (q *request) readSiteCall() (*siteCall, error) {
 	n := binary.BigEndian.Uint32(head[:])
 	if n > sitepb.StreamMessageBytesMax {
 		return nil, malformedCall()
+	}
+	if err := q.hold(int64(n)); err != nil {
+		return nil, err
 	}
 	call := &siteCall{message: make([]byte, n), stream: b}
 	if _, err := io.ReadFull(b, call.message); err != nil {
@@ -162,15 +229,12 @@ func replicaState(q *request, call *siteCall) (siteMessage, error) {
 	if err := call.only(&in); err != nil {
 		return nil, err
 	}
-	if len(in.Needs) > sitepb.VersionsMax {
-		return nil, malformedCall()
-	}
 	return q.h.cfg.Replicas.ReplicaState(q.r.Context(), call.acct, q.bucket, in.Needs)
 }
 
 func putReplicas(q *request, call *siteCall) (siteMessage, error) {
 	var in sitepb.PutRequest
-	if in.UnmarshalVT(call.message) != nil || len(in.Versions) == 0 || len(in.Versions) > sitepb.VersionsMax {
+	if in.UnmarshalVT(call.message) != nil || len(in.Versions) == 0 {
 		return nil, malformedCall()
 	}
 	bodies, err := call.split(in.Versions)

@@ -9,6 +9,7 @@ import (
 
 	"cairn/proto/metapb"
 	"cairn/s3api/objects"
+	"cairn/s3api/routing"
 	"cairn/s3api/s3err"
 	"cairn/s3api/s3xml"
 	"cairn/s3api/sigv4"
@@ -54,15 +55,14 @@ type request struct {
 	verified      bool   // it is a step, and a digest of the other request has covered its body
 
 	resp     response
-	headers  []header     // of the response
-	kept     int          // number of first headers that an error response has, too
-	values   []string     // backs the values of the response's header map
-	out      s3xml.Writer // the response's XML
-	in       []byte       // an XML body
-	held     int64        // bytes counted in handler.documents, for holder
-	holder   uint32
-	answered int64 // bytes counted in handler.answers, for taker
-	taker    uint32
+	headers  []header      // of the response
+	kept     int           // number of first headers that an error response has, too
+	values   []string      // backs the values of the response's header map
+	out      s3xml.Writer  // the response's XML
+	in       []byte        // an XML body
+	held     routing.Lease // of handler.documents
+	decoded  routing.Lease // of handler.decoded
+	answered routing.Lease // of handler.answers
 	bytesIn  int64
 	bytesOut int64
 	status   int
@@ -119,12 +119,9 @@ func (q *request) begin(h *handler, w http.ResponseWriter, r *http.Request) {
 
 // end prepares q for the next request.
 func (q *request) end() {
-	if q.held > 0 {
-		q.h.documents.give(q.holder, q.held)
-	}
-	if q.answered > 0 {
-		q.h.answers.give(q.taker, q.answered)
-	}
+	q.held.Release()
+	q.decoded.Release()
+	q.answered.Release()
 	clear(q.params)
 	clear(q.headers)
 	clear(q.values)

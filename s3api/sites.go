@@ -23,10 +23,15 @@ type sites struct {
 	head    operation
 }
 
+func websiteOperations() (get, head operation) {
+	return operation{name: "WebsiteGet", action: "s3:GetObject", method: http.MethodGet}, operation{name: "WebsiteHead", action: "s3:GetObject", method: http.MethodHead}
+}
+
 // Websites returns the handler of websites. The host name BUCKET.domain, if domain is not "", is for the bucket BUCKET.
 // Every other host name is for the bucket with that name.
 func (h *handler) Websites(domain string) http.Handler {
-	s := &sites{h: h, get: operation{name: "WebsiteGet", action: "s3:GetObject"}, head: operation{name: "WebsiteHead", action: "s3:GetObject"}}
+	s := &sites{h: h}
+	s.get, s.head = websiteOperations()
 	if domain != "" {
 		s.domains = []string{domain}
 	}

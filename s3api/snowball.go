@@ -213,7 +213,7 @@ func (q *request) decompress(archive []byte) (plain io.ReadCloser, err error) {
 	if err != nil {
 		return nil, badArchive(err.Error())
 	}
-	if q.held <= int64(len(archive)) { // once for both passes
+	if q.held.Size() <= int64(len(archive)) { // once for both passes
 		if err := q.hold(snowballWindowMax); err != nil {
 			plain.Close()
 			return nil, err

@@ -7,6 +7,7 @@ import (
 	"net/url"
 
 	"cairn/s3api"
+	"cairn/s3api/routing"
 	"cairn/s3api/sts"
 	adminapi "cairn/server/admin"
 	"cairn/server/config"
@@ -45,7 +46,7 @@ func (s *Server) consoleServer(l net.Listener, api, admin http.Handler) (*http.S
 		return nil, nil, err
 	}
 	limited := conns.Limit(l, s.files.Admin, "console", s.env.Logger)
-	return s.clientServer(adminapi.MarkConsole(h), limited), limited, nil
+	return s.clientServer(routing.Deadlines(adminapi.MarkConsole(h)), limited), limited, nil
 }
 
 // signedHere marks requests that the console signs. Their time comes from the clock of this machine, so they must not

@@ -16,6 +16,7 @@ import (
 	"cairn/s3api/iam"
 	"cairn/s3api/objects"
 	"cairn/s3api/policy"
+	"cairn/s3api/routing"
 	"cairn/s3api/s3err"
 	"cairn/server/admin"
 	"cairn/server/config"
@@ -37,12 +38,12 @@ var _ admin.Guard = guard{}
 const storeARN = "arn:aws:cairn:::store"
 
 // Allow implements admin.Guard.
-func (g guard) Allow(ctx context.Context, c admin.Caller) (name string, err error) {
+func (g guard) Allow(ctx context.Context, c admin.Caller) (routing.Party, error) {
 	who, err := g.known(ctx, &c)
 	if err != nil {
-		return "", err
+		return routing.Party{}, err
 	}
-	name = cmp.Or(who.Name, g.finder.AccountName(who.Account), who.ARN)
+	name := cmp.Or(who.Name, g.finder.AccountName(who.Account), who.ARN)
 	host, _, _ := net.SplitHostPort(c.Remote)
 	keys := conditions{"aws:currenttime": {g.now().UTC().Format(time.RFC3339)}, "aws:sourceip": {host}, "aws:securetransport": {strconv.FormatBool(c.Secure)}}
 	noteAsker(ctx, objects.Account{ID: who.Account, DisplayName: name, Identity: who, Request: objects.Request{Keys: keys}})
@@ -52,7 +53,7 @@ func (g guard) Allow(ctx context.Context, c admin.Caller) (name string, err erro
 		ask.Resource, ask.Bucket = "", c.Bucket
 		owner, err := g.ownerOf(ctx, c.Bucket)
 		if err != nil {
-			return "", err
+			return routing.Party{}, err
 		}
 		owners = append(owners, owner)
 	}
@@ -69,9 +70,9 @@ func (g guard) Allow(ctx context.Context, c admin.Caller) (name string, err erro
 		}
 	}
 	if v.Allowed {
-		return name, nil
+		return routing.Party{Account: who.Account, User: name}, nil
 	}
-	return "", errs.Newf(errs.AccessDenied, "admin", c.Action, "%s may not do this: %s", who.ARN, v.By)
+	return routing.Party{}, errs.Newf(errs.AccessDenied, "admin", c.Action, "%s may not do this: %s", who.ARN, v.By)
 }
 
 // revealsAll reports whether an action reveals the keys of all users, or the key that encrypts them: a join token for a

@@ -3,8 +3,6 @@ package server_test
 import (
 	"io"
 	"net/http"
-	"os"
-	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -12,26 +10,22 @@ import (
 
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/service/s3"
+
+	"cairn/s3api/routing"
+	"cairn/server"
 )
 
-// everyRoute checks that the routes in source files match a list.
-func everyRoute(t *testing.T, files, pattern string, listed []string) {
+// everyRoute checks that the routes of an API whose paths contain part match a list.
+func everyRoute(t *testing.T, api routing.API, part string, listed []string) {
 	t.Helper()
-	paths, err := filepath.Glob(files)
-	if err != nil || len(paths) == 0 {
-		t.Fatal(files, paths, err)
-	}
 	found := map[string]bool{}
-	for _, path := range paths {
-		text, err := os.ReadFile(path)
-		if err != nil {
-			t.Fatal(err)
+	for _, r := range server.Routes() {
+		if r.API != api || !strings.Contains(r.Pattern, part) {
+			continue
 		}
-		for _, m := range regexp.MustCompile(pattern).FindAllStringSubmatch(string(text), -1) {
-			route := strings.Replace(m[1], " ", "", 1)
-			if found[route] = true; !slices.Contains(listed, route) {
-				t.Errorf("%s: does %s reveal or change credentials? Add it to one of the lists", path, m[1])
-			}
+		route := strings.Replace(r.Pattern, " ", "", 1)
+		if found[route] = true; !slices.Contains(listed, route) {
+			t.Errorf("%s: does %s reveal or change credentials? Add it to one of the lists", api, r.Pattern)
 		}
 	}
 	for _, route := range listed {
@@ -48,8 +42,8 @@ func TestCredentialRoutes(t *testing.T) {
 		{"POST /v1/users", "/v1/users", `{"name":"new","bucket":"photos"}`},
 		{"POST /v1/users/{name}/keys", "/v1/users/boss/keys", ""},
 		{"POST /v1/users/{name}/password", "/v1/users/boss/password", ""},
-		{"POST /v1/users/{name}/", "/v1/users/boss/enable", ""},
-		{"POST /v1/users/{name}/", "/v1/users/boss/disable?key=KEY", ""},
+		{"POST /v1/users/{name}/enable", "/v1/users/boss/enable", ""},
+		{"POST /v1/users/{name}/disable", "/v1/users/boss/disable?key=KEY", ""},
 		{"DELETE /v1/users/{name}", "/v1/users/boss?key=KEY", ""},
 		{"DELETE /v1/users/{name}", "/v1/users/boss", ""},
 		{"POST /v1/cluster/token", "/v1/cluster/token", ""},
@@ -75,10 +69,10 @@ func TestCredentialRoutes(t *testing.T) {
 	for _, c := range credentials {
 		others = append(others, strings.Replace(c.route, " ", "", 1))
 	}
-	everyRoute(t, "admin/*.go", `HandleFunc\("([A-Z]+ /v1/[^"]*)"`, others)
+	everyRoute(t, routing.Admin, "/v1/", others)
 	// The console's api/iam and api/admin pass requests on to IAM and the admin API, which decide. A session needs a key
 	// or a password. Links never show more than their creator can read.
-	everyRoute(t, "console/console.go", `HandleFunc\("([^"]*/api/[^"]*)"`, strings.Fields(`POST/api/session GET/api/session DELETE/api/session POST/api/login GET/api/login /api/s3 POST/api/iam /api/admin/
+	everyRoute(t, routing.Console, "/api/", strings.Fields(`POST/api/session GET/api/session DELETE/api/session POST/api/login GET/api/login /api/s3 POST/api/iam /api/admin/
 		GET/api/file GET/api/zip POST/api/zip POST/api/share GET/api/links POST/api/links DELETE/api/links/{id} GET/api/object PUT/api/object POST/api/copy GET/api/access POST/api/allowed GET/api/policy
 		GET/api/search GET/api/usage POST/api/empty`))
 

@@ -16,15 +16,10 @@ import (
 	"time"
 
 	"cairn/s3api"
-	"cairn/s3api/awsjson"
 	"cairn/s3api/credentials"
-	"cairn/s3api/iamapi"
-	"cairn/s3api/kmsapi"
-	"cairn/s3api/query"
-	"cairn/s3api/sts"
+	"cairn/s3api/routing"
 	"cairn/server/admin"
 	"cairn/server/alarms"
-	"cairn/server/audit"
 	"cairn/server/config"
 	"cairn/server/conns"
 	"cairn/server/core"
@@ -133,7 +128,7 @@ func (s *Server) Run(ctx context.Context) (err error) {
 	adminConns := conns.Limit(adminListener, s.files.Admin, "admin", s.env.Logger)
 	face := &admin.Face{}
 	s.env.Waiting = face.Waiting
-	adminServer := &http.Server{Handler: forwarded.Handler(s.cfg.ProxyNetworks(), face), ReadHeaderTimeout: 10 * time.Second, IdleTimeout: 2 * time.Minute, ConnState: watch(adminConns),
+	adminServer := &http.Server{Handler: forwarded.Handler(s.cfg.ProxyNetworks(), routing.Deadlines(face)), MaxHeaderBytes: headerBytesMax, ReadHeaderTimeout: 10 * time.Second, IdleTimeout: 2 * time.Minute, ConnState: watch(adminConns),
 		ErrorLog: slog.NewLogLogger(s.env.Logger.Handler(), slog.LevelDebug)}
 	defer adminServer.Close()
 	failed := make(chan error, 4) // one for each server
@@ -146,6 +141,9 @@ func (s *Server) Run(ctx context.Context) (err error) {
 	defer adminServer.Close() // before the store is closed
 	return s.serve(ctx, listeners{s3Listener, websites, consoles}, adminListener.Addr(), face, failed)
 }
+
+// headerBytesMax limits the request line and the headers of a request, at every address.
+const headerBytesMax = 64 << 10
 
 // connsPerRequest is the number of client connections for each request that the store processes at the same time. Most
 // connections are idle or wait.
@@ -277,7 +275,7 @@ func (s *Server) serve(ctx context.Context, at listeners, adminAddr net.Addr, fa
 func (s *Server) clientServer(h http.Handler, l *conns.Listener) *http.Server {
 	return &http.Server{Handler: forwarded.Handler(s.cfg.ProxyNetworks(), h), ReadHeaderTimeout: 30 * time.Second, IdleTimeout: 2 * time.Minute,
 		HTTP2:     &http.HTTP2Config{WriteByteTimeout: s3api.DefaultIdleTimeout},
-		ConnState: watch(l), ConnContext: s3api.ConnContext, MaxHeaderBytes: 64 << 10, ErrorLog: slog.NewLogLogger(s.env.Logger.Handler(), slog.LevelDebug)}
+		ConnState: watch(l), ConnContext: s3api.ConnContext, MaxHeaderBytes: headerBytesMax, ErrorLog: slog.NewLogLogger(s.env.Logger.Handler(), slog.LevelDebug)}
 }
 
 // shutDown lets requests in progress continue until ctx ends.
@@ -344,9 +342,7 @@ func (s *Server) s3Config() s3api.Config {
 	}
 	finder := credentials.New(credentials.Config{Accounts: accounts, Identities: s.core.Identities, Now: s.env.Now, Time: s.core.Groups.Time, Logger: s.env.Logger})
 	s.finder = finder
-	asked := query.New(query.Config{Logger: s.env.Logger}, iamapi.Service(s.core.Identities),
-		sts.Service(sts.Config{Credentials: finder, Roles: s.core.Identities, Logger: s.env.Logger}))
-	spoken := awsjson.New(awsjson.Config{Logger: s.env.Logger}, kmsapi.Service(s.core.Keys), audit.Service(s.core.Audit))
+	asked, spoken := services(s.core, finder, s.env.Logger)
 	return s3api.Config{
 		Region: s.cfg.Region, Domains: s.cfg.Domains, Now: s.env.Now, Proven: s.core.Groups.ClientAgrees, RequestsMax: s.cfg.MaxRequests,
 		XMLBytesMax: max(16<<20, int64(s.cfg.BufferBytes)/3*2),

@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"cairn/s3api/query"
+	"cairn/s3api/routing"
 	"cairn/s3api/s3err"
 	"cairn/storage/errs"
 )
@@ -179,7 +180,7 @@ func ofS3(e *s3err.Error) *query.Error {
 	case s3err.AccessDenied:
 		return refused(http.StatusBadRequest, "AccessDeniedException", e.Text())
 	case s3err.MaxMessageLengthExceeded:
-		return refused(http.StatusRequestEntityTooLarge, "RequestEntityTooLargeException", e.Text())
+		return refused(http.StatusRequestEntityTooLarge, "RequestEntityTooLargeException", strings.TrimSpace(e.Text()+" "+e.Explanation()))
 	case s3err.SlowDown:
 		return refused(http.StatusBadRequest, "ThrottlingException", e.Text())
 	}
@@ -223,4 +224,20 @@ func clip(s string) string { return s[:min(len(s), 200)] }
 
 func refused(status int, code, message string) *query.Error {
 	return &query.Error{Status: status, Code: code, Message: message}
+}
+
+// Body returns the limits of a request's document.
+func Body() routing.Body {
+	return routing.Body{Format: routing.JSON, BytesMax: BytesMax, ItemsMax: 10_000}
+}
+
+// Routes returns a row for each action.
+func (h *Handler) Routes() (routes []routing.Route) {
+	for _, s := range h.services {
+		for _, a := range s.Actions {
+			routes = append(routes, routing.Route{API: routing.AWSJSON, Pattern: "POST /", Header: map[string]string{"X-Amz-Target": s.Target + "." + a.Name}, Service: s.Name,
+				Action: s.Name + ":" + a.Name, Resource: routing.Account, Audit: a.Name, Body: Body()})
+		}
+	}
+	return routes
 }

@@ -1,6 +1,7 @@
 package iamapi
 
 import (
+	"slices"
 	"strings"
 
 	"cairn/s3api/iam"
@@ -10,6 +11,10 @@ import (
 const (
 	simulated      = " ActionNames[]* ResourceArns[] PolicyInputList[] PermissionsBoundaryPolicyInputList[] ContextEntries[ContextKeyName,ContextKeyValues[],ContextKeyType]" + paging
 	simulationsMax = 10_000 // decisions in one request
+
+	// As at AWS. The response repeats an action and a resource for each decision.
+	actionBytesMax   = 128
+	resourceBytesMax = 2048
 )
 
 func simulatePrincipal(r *request) (any, error) {
@@ -78,6 +83,9 @@ func (r *request) simulate(id policy.Identity) (any, error) {
 	}
 	if len(actions)*len(arns) > simulationsMax {
 		return nil, invalid("At most " + itoa(simulationsMax) + " decisions can be simulated in one request.")
+	}
+	if slices.ContainsFunc(actions, func(s string) bool { return len(s) > actionBytesMax }) || slices.ContainsFunc(arns, func(s string) bool { return len(s) > resourceBytesMax }) {
+		return nil, invalid("An action can have at most " + itoa(actionBytesMax) + " bytes, and a resource " + itoa(resourceBytesMax) + ".")
 	}
 	var all []simulationShape
 	keys := r.context()

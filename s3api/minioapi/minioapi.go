@@ -11,14 +11,17 @@ import (
 	"encoding/json"
 	"errors"
 	"log/slog"
+	"maps"
 	"net/http"
 	"net/url"
+	"slices"
 	"strings"
 
 	"cairn/s3api/iam"
 	"cairn/s3api/miniocrypt"
 	"cairn/s3api/miniopolicy"
 	"cairn/s3api/policy"
+	"cairn/s3api/routing"
 	"cairn/server/status"
 	"cairn/storage/errs"
 )
@@ -96,6 +99,17 @@ func New(cfg Config) *Handler {
 		"GET list-remote-targets":     {"ListRemoteTargets", invalid, func(*Call) (any, error) { return []struct{}{}, nil }},
 		"DELETE remove-remote-target": {"RemoveRemoteTarget", invalid, func(*Call) (any, error) { return noContent{}, nil }},
 	}}
+}
+
+// Body returns the limits of a call's body, which is often encrypted.
+func Body() routing.Body { return routing.Body{Format: routing.Opaque, BytesMax: BytesMax} }
+
+// Routes returns a row for each call. The IAM actions that a call needs depend on the changes that it makes.
+func (h *Handler) Routes() (routes []routing.Route) {
+	for _, call := range slices.Sorted(maps.Keys(h.actions)) {
+		routes = append(routes, routing.Route{API: routing.MinIO, Pattern: strings.Replace(call, " ", " /minio/admin/v3/", 1), Resource: routing.Account, Audit: h.actions[call].name, Body: Body()})
+	}
+	return routes
 }
 
 // Call is a request. Find creates it, and the caller of Answer sets the exported fields after authentication.
@@ -224,6 +238,10 @@ func (c *Call) decrypt(into any, actions ...string) error {
 }
 
 func decode(text []byte, into any) error {
+	limits := routing.Body{Format: routing.JSON, ItemsMax: 10_000}
+	if _, err := limits.Measure(text); err != nil {
+		return badRequest(err.Error())
+	}
 	if json.Unmarshal(text, into) != nil { // the error could quote a secret
 		return badRequest("The body is not the JSON document that this call expects")
 	}

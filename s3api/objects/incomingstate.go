@@ -24,6 +24,21 @@ func (s *Store) Hello() *sitepb.Hello {
 	return &sitepb.Hello{Store: s.cfg.Meta.StoreID(), TimeMs: s.cfg.Meta.NowMS(), ClockMs: s.cfg.Meta.ClockMS(), Format: s.cfg.Meta.CommandVersion()}
 }
 
+// MayReplicate returns an error if no policy could allow a user to send any version to a bucket. It spares the server
+// from decoding a large call. Each version must still be authorized. Accounts pass, because root sends to all buckets.
+func (s *Store) MayReplicate(ctx context.Context, acct Account, bucket string) error {
+	id := acct.Identity
+	if id == nil || id.Root {
+		return nil
+	}
+	b, err := s.lookupBucket(ctx, bucket)
+	if err != nil || b.Policy != nil || b.Owner == acct.ID && (id.Names("s3:ReplicateObject") || id.Names("s3:ReplicateDelete")) {
+		return err
+	}
+	acct.Request.Action = "s3:ReplicateObject"
+	return denied(&acct, &b, "", "no policy allows s3:ReplicateObject or s3:ReplicateDelete")
+}
+
 // ReplicaState describes a bucket to another site. It returns AccessDenied unless the caller is allowed to send all
 // that needs names. There must be at least one.
 func (s *Store) ReplicaState(ctx context.Context, acct Account, bucket string, needs []*sitepb.Need) (*sitepb.BucketState, error) {

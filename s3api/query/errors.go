@@ -5,6 +5,7 @@ import (
 	"encoding/xml"
 	"errors"
 	"net/http"
+	"strings"
 
 	"cairn/s3api/s3err"
 	"cairn/storage/errs"
@@ -80,7 +81,7 @@ func ofS3(e *s3err.Error) *Error {
 	case s3err.RequestTimeTooSkewed:
 		return refused(http.StatusBadRequest, "RequestExpired", e.Text())
 	case s3err.MaxMessageLengthExceeded:
-		return refused(http.StatusRequestEntityTooLarge, "RequestEntityTooLarge", e.Text())
+		return refused(http.StatusRequestEntityTooLarge, "RequestEntityTooLarge", strings.TrimSpace(e.Text()+" "+e.Explanation()))
 	}
 	return refused(e.Code.Status(), e.Code.String(), e.Text())
 }

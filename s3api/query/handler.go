@@ -6,9 +6,11 @@ import (
 	"log/slog"
 	"net/http"
 	"net/url"
+	"strconv"
 	"strings"
 
 	"cairn/s3api/policy"
+	"cairn/s3api/routing"
 )
 
 // Limits for requests.
@@ -57,7 +59,7 @@ func (h *Handler) Find(query string, form []byte) (*Call, error) {
 	c := &Call{Form: make(url.Values)}
 	for _, text := range [...]string{query, string(form)} {
 		if strings.Count(text, "&") >= paramsMax {
-			return nil, refused(http.StatusBadRequest, "MalformedQueryString", "The request has too many parameters.")
+			return nil, refused(http.StatusBadRequest, "MalformedQueryString", "The request has too many parameters: the limit is "+strconv.Itoa(paramsMax)+".")
 		}
 		params, err := url.ParseQuery(text)
 		if err != nil {
@@ -148,4 +150,23 @@ func Denied(who *policy.Identity, action, resource, why string) *Error {
 	e := refused(http.StatusForbidden, "AccessDenied", "User: "+who.ARN+" is not authorized to perform: "+action+" on resource: "+resource)
 	e.Why = why
 	return e
+}
+
+// Body returns the limits of a request's form.
+func Body() routing.Body {
+	return routing.Body{Format: routing.Form, BytesMax: BytesMax, ItemsMax: paramsMax}
+}
+
+// Routes returns a row for each action.
+func (h *Handler) Routes() (routes []routing.Route) {
+	for _, s := range h.services {
+		for _, a := range s.Actions {
+			r := routing.Route{API: routing.Query, Pattern: "POST /?Action=" + a.Name + "&Version=" + s.Version, Service: s.Name, Action: s.Name + ":" + a.Name, Resource: routing.Account, Audit: a.Name, Body: Body()}
+			if a.Open {
+				r.Access = routing.Public
+			}
+			routes = append(routes, r)
+		}
+	}
+	return routes
 }

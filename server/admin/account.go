@@ -123,7 +123,7 @@ func (h *handler) simulate(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, fmt.Sprintf("examples is %s: want a number up to %d", form.Get("examples"), ExamplesMax), http.StatusBadRequest)
 		return
 	}
-	if q.Rules, err = io.ReadAll(http.MaxBytesReader(w, r.Body, RulesBytesMax)); err != nil {
+	if q.Rules, err = io.ReadAll(r.Body); err != nil {
 		http.Error(w, "the rules: "+errs.Message(err), http.StatusBadRequest)
 		return
 	}

@@ -80,7 +80,7 @@
 //
 // Health and metrics need no credentials. Everything else needs HTTP Basic authentication with an
 // access key and its secret key: those of root, or of a user whose policies allow the action (see
-// authorize.go).
+// Routes).
 package admin
 
 import (
@@ -94,6 +94,7 @@ import (
 	"sync"
 	"time"
 
+	"cairn/s3api/routing"
 	"cairn/server/importer"
 	"cairn/server/status"
 	"cairn/storage/errs"
@@ -133,33 +134,33 @@ func New(b Backend, cfg Config) http.Handler {
 		cfg.Logger = slog.New(slog.DiscardHandler)
 	}
 	h := &handler{backend: b, cfg: cfg}
-	mux := http.NewServeMux()
+	mux := routing.NewMux(routing.MuxConfig{Routes: Routes(), Authorize: h.authorize, Refuse: func(w http.ResponseWriter, status int, message string) { http.Error(w, message, status) }})
 	mux.HandleFunc("GET /health/live", h.live)
 	mux.HandleFunc("GET /health/ready", h.ready)
 	if cfg.Metrics != nil {
-		mux.Handle("GET /metrics", cfg.Metrics)
+		mux.HandleFunc("GET /metrics", cfg.Metrics.ServeHTTP)
 	}
-	mux.HandleFunc("GET /v1/status", h.may("cairn:GetStatus", h.status))
-	mux.HandleFunc("POST /v1/verify", h.may("cairn:Verify", h.verify))
-	mux.HandleFunc("POST /v1/cluster/token", h.may("cairn:CreateJoinToken", h.token))
-	mux.HandleFunc("POST /v1/cluster/leave", h.may("cairn:ChangeNodes", h.leave))
-	mux.HandleFunc("POST /v1/recover", h.may("cairn:Recover", h.recover))
-	mux.HandleFunc("POST /v1/cluster/finalize", h.may("cairn:Finalize", h.finalize))
-	mux.HandleFunc("POST /v1/cluster/rotate-ca", h.may("cairn:RotateAuthority", h.rotateCA))
-	mux.HandleFunc("POST /v1/cluster/moves", h.may("cairn:PauseMoves", h.moves))
-	mux.HandleFunc("POST /v1/drives/replace", h.may("cairn:ChangeDrives", h.replaceDrive))
-	mux.HandleFunc("POST /v1/drives/retire", h.may("cairn:ChangeDrives", h.retire))
-	mux.HandleFunc("POST /v1/aside/free", h.may("cairn:FreeSetAside", h.freeAside))
-	mux.HandleFunc("POST /v1/ranges/split", h.may("cairn:SplitRange", h.split))
-	mux.HandleFunc("GET /v1/protection", h.may("cairn:GetStatus", h.protect))
-	mux.HandleFunc("POST /v1/protection", h.may("cairn:ChangeProtection", h.protect))
-	mux.HandleFunc("GET /v1/lifecycle", h.may("cairn:GetLifecycle", h.lifecycle))
-	mux.HandleFunc("POST /v1/lifecycle/simulate", h.may("cairn:SimulateLifecycle", h.simulate))
-	mux.HandleFunc("GET /v1/usage", h.may("cairn:GetUsage", h.usage))
-	mux.HandleFunc("GET /v1/inventory", h.may("cairn:GetInventory", h.inventory))
-	mux.HandleFunc("GET /v1/auth/explain", h.may("cairn:ExplainAccess", h.explain))
-	mux.HandleFunc("GET /v1/encrypt", h.may("cairn:GetEncryption", h.encrypt))
-	mux.HandleFunc("POST /v1/encrypt", h.may("cairn:EncryptBucket", h.encrypt))
+	mux.HandleFunc("GET /v1/status", h.status)
+	mux.HandleFunc("POST /v1/verify", h.verify)
+	mux.HandleFunc("POST /v1/cluster/token", h.token)
+	mux.HandleFunc("POST /v1/cluster/leave", h.leave)
+	mux.HandleFunc("POST /v1/recover", h.recover)
+	mux.HandleFunc("POST /v1/cluster/finalize", h.finalize)
+	mux.HandleFunc("POST /v1/cluster/rotate-ca", h.rotateCA)
+	mux.HandleFunc("POST /v1/cluster/moves", h.moves)
+	mux.HandleFunc("POST /v1/drives/replace", h.replaceDrive)
+	mux.HandleFunc("POST /v1/drives/retire", h.retire)
+	mux.HandleFunc("POST /v1/aside/free", h.freeAside)
+	mux.HandleFunc("POST /v1/ranges/split", h.split)
+	mux.HandleFunc("GET /v1/protection", h.protect)
+	mux.HandleFunc("POST /v1/protection", h.protect)
+	mux.HandleFunc("GET /v1/lifecycle", h.lifecycle)
+	mux.HandleFunc("POST /v1/lifecycle/simulate", h.simulate)
+	mux.HandleFunc("GET /v1/usage", h.usage)
+	mux.HandleFunc("GET /v1/inventory", h.inventory)
+	mux.HandleFunc("GET /v1/auth/explain", h.explain)
+	mux.HandleFunc("GET /v1/encrypt", h.encrypt)
+	mux.HandleFunc("POST /v1/encrypt", h.encrypt)
 	h.handleZones(mux)
 	h.handleAlarms(mux)
 	h.handleEvents(mux)
@@ -170,11 +171,11 @@ func New(b Backend, cfg Config) http.Handler {
 	h.handleReplication(mux)
 	h.handleFailover(mux)
 	h.handleImport(mux)
-	mux.HandleFunc("GET /debug/pprof/", h.may("cairn:Profile", pprof.Index))
-	mux.HandleFunc("GET /debug/pprof/cmdline", h.may("cairn:Profile", pprof.Cmdline))
-	mux.HandleFunc("GET /debug/pprof/profile", h.may("cairn:Profile", pprof.Profile))
-	mux.HandleFunc("GET /debug/pprof/symbol", h.may("cairn:Profile", pprof.Symbol))
-	mux.HandleFunc("GET /debug/pprof/trace", h.may("cairn:Profile", pprof.Trace))
+	mux.HandleFunc("GET /debug/pprof/", pprof.Index)
+	mux.HandleFunc("GET /debug/pprof/cmdline", pprof.Cmdline)
+	mux.HandleFunc("GET /debug/pprof/profile", pprof.Profile)
+	mux.HandleFunc("GET /debug/pprof/symbol", pprof.Symbol)
+	mux.HandleFunc("GET /debug/pprof/trace", pprof.Trace)
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if meansS3(r) {
 			answerS3(w)

@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"time"
 
+	"cairn/s3api/routing"
 	"cairn/server/status"
 	"cairn/storage/errs"
 )
@@ -20,27 +21,27 @@ type Silence struct {
 
 const trafficSpanMax = 24 * time.Hour
 
-func (h *handler) handleAlarms(mux *http.ServeMux) {
-	with := h.jsonRoutes(userBytesMax, eventCodes())
-	mux.HandleFunc("GET /v1/alarms", with("cairn:GetAlarms", func(r *http.Request) (any, error) { return h.backend.Alarms(r.Context()) }))
-	mux.HandleFunc("PUT /v1/alarms", with("cairn:ChangeAlarms", func(r *http.Request) (any, error) {
+func (h *handler) handleAlarms(mux *routing.Mux) {
+	with := h.jsonRoutes(eventCodes())
+	mux.HandleFunc("GET /v1/alarms", with(func(r *http.Request) (any, error) { return h.backend.Alarms(r.Context()) }))
+	mux.HandleFunc("PUT /v1/alarms", with(func(r *http.Request) (any, error) {
 		var in status.Alarms
 		if err := json.NewDecoder(r.Body).Decode(&in); err != nil {
 			return nil, errs.Wrap(errs.InvalidArgument, "alarms", "the settings", err)
 		}
 		return struct{}{}, h.backend.ConfigureAlarms(r.Context(), in)
 	}))
-	mux.HandleFunc("POST /v1/alarms/acknowledge", with("cairn:AcknowledgeAlarms", func(r *http.Request) (any, error) {
+	mux.HandleFunc("POST /v1/alarms/acknowledge", with(func(r *http.Request) (any, error) {
 		return struct{}{}, h.backend.AcknowledgeAlarm(r.Context(), r.URL.Query().Get("id"), nameOf(r))
 	}))
-	mux.HandleFunc("POST /v1/alarms/silence", with("cairn:AcknowledgeAlarms", func(r *http.Request) (any, error) {
+	mux.HandleFunc("POST /v1/alarms/silence", with(func(r *http.Request) (any, error) {
 		var in Silence
 		if err := json.NewDecoder(r.Body).Decode(&in); err != nil || in.Hours < 0 || in.Hours > 1e5 {
 			return nil, errs.New(errs.InvalidArgument, "alarms", "the body", `want JSON like {"hours": 24}`)
 		}
 		return struct{}{}, h.backend.SilenceAlarm(r.Context(), r.URL.Query().Get("id"), time.Duration(in.Hours*float64(time.Hour)))
 	}))
-	mux.HandleFunc("GET /v1/traffic", h.may("cairn:GetStatus", h.traffic))
+	mux.HandleFunc("GET /v1/traffic", h.traffic)
 }
 
 func (h *handler) traffic(w http.ResponseWriter, r *http.Request) {

@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"net/http"
 
+	"cairn/s3api/routing"
 	"cairn/server/status"
 	"cairn/storage/errs"
 )
@@ -16,12 +17,9 @@ type AuditAnswer struct {
 	Missing []string             `json:"missing,omitempty"` // nodes that could not be queried, and why
 }
 
-const auditBytesMax = 64 << 10
-
-func (h *handler) handleAudit(mux *http.ServeMux) {
-	with := func(action string, fn func(http.ResponseWriter, *http.Request) (any, error)) http.HandlerFunc {
-		return h.may(action, func(w http.ResponseWriter, r *http.Request) {
-			r.Body = http.MaxBytesReader(w, r.Body, auditBytesMax)
+func (h *handler) handleAudit(mux *routing.Mux) {
+	with := func(fn func(http.ResponseWriter, *http.Request) (any, error)) http.HandlerFunc {
+		return func(w http.ResponseWriter, r *http.Request) {
 			out, err := fn(w, r)
 			if err != nil {
 				lookupCodes().refuse(w, err)
@@ -30,22 +28,22 @@ func (h *handler) handleAudit(mux *http.ServeMux) {
 			if out != nil {
 				h.answer(w, out)
 			}
-		})
+		}
 	}
-	mux.HandleFunc("GET /v1/audit", with("cairn:GetAudit", func(_ http.ResponseWriter, r *http.Request) (any, error) {
+	mux.HandleFunc("GET /v1/audit", with(func(_ http.ResponseWriter, r *http.Request) (any, error) {
 		return h.backend.AuditStatus(r.Context())
 	}))
-	mux.HandleFunc("PUT /v1/audit", with("cairn:ChangeAudit", func(w http.ResponseWriter, r *http.Request) (any, error) {
+	mux.HandleFunc("PUT /v1/audit", with(func(w http.ResponseWriter, r *http.Request) (any, error) {
 		var t status.Trail
 		if !readJSON(w, r, "the trail", &t) {
 			return nil, nil
 		}
 		return struct{}{}, h.backend.SetTrail(r.Context(), t)
 	}))
-	mux.HandleFunc("DELETE /v1/audit", with("cairn:ChangeAudit", func(_ http.ResponseWriter, r *http.Request) (any, error) {
+	mux.HandleFunc("DELETE /v1/audit", with(func(_ http.ResponseWriter, r *http.Request) (any, error) {
 		return struct{}{}, h.backend.EndTrail(r.Context())
 	}))
-	mux.HandleFunc("POST /v1/audit/records", with("cairn:FindRecords", func(w http.ResponseWriter, r *http.Request) (any, error) {
+	mux.HandleFunc("POST /v1/audit/records", with(func(w http.ResponseWriter, r *http.Request) (any, error) {
 		var q status.AuditQuery
 		if !readJSON(w, r, "the query", &q) {
 			return nil, nil

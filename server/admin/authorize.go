@@ -7,13 +7,14 @@ import (
 	"errors"
 	"net/http"
 
+	"cairn/s3api/routing"
 	"cairn/storage/errs"
 )
 
 // Guard authorizes callers other than root: accounts, users and sessions whose policies allow cairn:* actions.
 type Guard interface {
-	// Allow returns the name of the caller. Errors: *KeysError; AccessDenied names the missing permission.
-	Allow(ctx context.Context, c Caller) (name string, err error)
+	// Allow returns the caller's account and name. Errors: *KeysError; AccessDenied names the missing permission.
+	Allow(ctx context.Context, c Caller) (routing.Party, error)
 	// Root is called for each request with the root credentials, which need no permission.
 	Root(ctx context.Context)
 }
@@ -35,54 +36,45 @@ func (*KeysError) Error() string {
 	return "the root access key and secret key are needed, or those of a user whose policies allow it (HTTP Basic)"
 }
 
-// aboutBuckets reports whether an action can be allowed for single buckets. The owner of a bucket is always allowed to
-// do such an action on it.
-func aboutBuckets(action string) bool {
-	switch action {
-	case "cairn:GetUsage", "cairn:GetInventory", "cairn:SimulateLifecycle", "cairn:ReadEvents", "cairn:GetReplication":
-		return true
+// authorize admits root, and callers that are allowed to do the route's action.
+func (h *handler) authorize(w http.ResponseWriter, r *http.Request, route *routing.Route) (*http.Request, routing.Party) {
+	if route.Access == routing.Public {
+		return r, routing.Party{}
 	}
-	return false
+	who, err := h.allow(r, route)
+	var keys *KeysError
+	switch {
+	case err == nil:
+		return r.WithContext(context.WithValue(r.Context(), nameKey{}, who.User)), who
+	case errors.As(err, &keys):
+		w.Header().Set("WWW-Authenticate", `Basic realm="cairn"`)
+		http.Error(w, errs.Message(err), http.StatusUnauthorized)
+	default:
+		codes{errs.AccessDenied: http.StatusForbidden, errs.Busy: http.StatusTooManyRequests}.refuse(w, err)
+	}
+	return nil, who
 }
 
-// may passes on requests from root and from callers that are allowed to do the action. It compares digests, so the
-// response time reveals neither the length nor the content of a secret.
-func (h *handler) may(action string, next http.HandlerFunc) http.HandlerFunc {
-	want := digest(h.cfg.AccessKey, h.cfg.SecretKey)
-	return func(w http.ResponseWriter, r *http.Request) {
-		user, password, ok := r.BasicAuth()
-		token := r.Header.Get("X-Amz-Security-Token")
-		got := digest(user, password)
-		if ok && token == "" && h.cfg.SecretKey != "" && subtle.ConstantTimeCompare(got[:], want[:]) == 1 {
-			if h.cfg.Guard != nil {
-				h.cfg.Guard.Root(r.Context())
-			}
-			next(w, r.WithContext(context.WithValue(r.Context(), nameKey{}, "root")))
-			return
+// allow returns the caller, with the errors of Guard.Allow. It compares digests, so the response time reveals neither
+// the length nor the content of a secret.
+func (h *handler) allow(r *http.Request, route *routing.Route) (routing.Party, error) {
+	user, password, ok := r.BasicAuth()
+	token := r.Header.Get("X-Amz-Security-Token")
+	got, want := digest(user, password), digest(h.cfg.AccessKey, h.cfg.SecretKey)
+	if ok && token == "" && h.cfg.SecretKey != "" && subtle.ConstantTimeCompare(got[:], want[:]) == 1 {
+		if h.cfg.Guard != nil {
+			h.cfg.Guard.Root(r.Context())
 		}
-		name, err := "", error(&KeysError{})
-		if ok && user != "" && h.cfg.Guard != nil {
-			c := Caller{AccessKey: user, SecretKey: password, Token: token, Remote: r.RemoteAddr, Secure: r.TLS != nil, Action: action}
-			if aboutBuckets(action) {
-				c.Bucket = r.URL.Query().Get("bucket")
-			}
-			name, err = h.cfg.Guard.Allow(r.Context(), c)
-		}
-		var keys *KeysError
-		switch {
-		case err == nil:
-			next(w, r.WithContext(context.WithValue(r.Context(), nameKey{}, name)))
-		case errors.As(err, &keys):
-			w.Header().Set("WWW-Authenticate", `Basic realm="cairn"`)
-			http.Error(w, errs.Message(err), http.StatusUnauthorized)
-		case errs.Is(err, errs.AccessDenied):
-			http.Error(w, errs.Message(err), http.StatusForbidden)
-		case errs.Is(err, errs.Busy):
-			http.Error(w, errs.Message(err), http.StatusTooManyRequests)
-		default:
-			http.Error(w, errs.Message(err), http.StatusServiceUnavailable)
-		}
+		return routing.Party{Account: "root", User: "root"}, nil // not the account's ID, so that its users cannot use up root's share
 	}
+	if !ok || user == "" || h.cfg.Guard == nil {
+		return routing.Party{}, &KeysError{}
+	}
+	c := Caller{AccessKey: user, SecretKey: password, Token: token, Remote: r.RemoteAddr, Secure: r.TLS != nil, Action: route.Action}
+	if route.Resource == routing.Bucket {
+		c.Bucket = r.URL.Query().Get("bucket")
+	}
+	return h.cfg.Guard.Allow(r.Context(), c)
 }
 
 // nameKey is the key of the caller's name in a request's context.

@@ -9,6 +9,7 @@ import (
 	"net/url"
 	"strconv"
 
+	"cairn/s3api/routing"
 	"cairn/server/backup"
 	"cairn/server/status"
 	"cairn/storage/errs"
@@ -22,10 +23,10 @@ type ReleaseAnswer struct {
 	Released bool `json:"released"`
 }
 
-func (h *handler) handleBackup(mux *http.ServeMux) {
-	mux.HandleFunc("GET /v1/backup/metadata", h.may("cairn:BackupMetadata", h.backup))
-	mux.HandleFunc("POST /v1/backup/release", h.may("cairn:BackupMetadata", h.release))
-	mux.HandleFunc("POST /v1/backup/relink", h.may("cairn:BackupMetadata", h.relink))
+func (h *handler) handleBackup(mux *routing.Mux) {
+	mux.HandleFunc("GET /v1/backup/metadata", h.backup)
+	mux.HandleFunc("POST /v1/backup/release", h.release)
+	mux.HandleFunc("POST /v1/backup/relink", h.relink)
 }
 
 func (h *handler) backup(w http.ResponseWriter, r *http.Request) {

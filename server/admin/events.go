@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"cairn/s3api/routing"
 	"cairn/server/status"
 	"cairn/storage/errs"
 )
@@ -43,9 +44,8 @@ type ReplayQuery struct {
 
 // Limits of requests about events.
 const (
-	targetBytesMax = 256 << 10
-	DeadEventsMax  = 100_000
-	deadDefault    = 1000
+	DeadEventsMax = 100_000
+	deadDefault   = 1000
 )
 
 // ReplayLine is one line of the response to /v1/events/replay. Exactly one of the first two fields is set: in the last
@@ -64,15 +64,15 @@ type StreamLine struct {
 	Error string            `json:"error,omitempty"`
 }
 
-func (h *handler) handleEvents(mux *http.ServeMux) {
-	mux.HandleFunc("GET /v1/events/targets", h.may("cairn:GetEvents", h.eventTargets))
-	mux.HandleFunc("PUT /v1/events/targets", h.may("cairn:ChangeEventTargets", h.putEventTarget))
-	mux.HandleFunc("DELETE /v1/events/targets/{name}", h.may("cairn:ChangeEventTargets", h.removeEventTarget))
-	mux.HandleFunc("POST /v1/events/targets/{name}/test", h.may("cairn:TestEventTarget", h.testEventTarget))
-	mux.HandleFunc("GET /v1/events/status", h.may("cairn:GetEvents", h.eventsStatus))
-	mux.HandleFunc("GET /v1/events/stream", h.may("cairn:ReadEvents", h.streamEvents))
-	mux.HandleFunc("GET /v1/events/dead", h.may("cairn:ReadDeadEvents", h.deadEvents))
-	mux.HandleFunc("POST /v1/events/replay", h.may("cairn:ReplayEvents", h.replayEvents))
+func (h *handler) handleEvents(mux *routing.Mux) {
+	mux.HandleFunc("GET /v1/events/targets", h.eventTargets)
+	mux.HandleFunc("PUT /v1/events/targets", h.putEventTarget)
+	mux.HandleFunc("DELETE /v1/events/targets/{name}", h.removeEventTarget)
+	mux.HandleFunc("POST /v1/events/targets/{name}/test", h.testEventTarget)
+	mux.HandleFunc("GET /v1/events/status", h.eventsStatus)
+	mux.HandleFunc("GET /v1/events/stream", h.streamEvents)
+	mux.HandleFunc("GET /v1/events/dead", h.deadEvents)
+	mux.HandleFunc("POST /v1/events/replay", h.replayEvents)
 }
 
 func (h *handler) eventTargets(w http.ResponseWriter, r *http.Request) {
@@ -86,7 +86,7 @@ func (h *handler) eventTargets(w http.ResponseWriter, r *http.Request) {
 
 func (h *handler) putEventTarget(w http.ResponseWriter, r *http.Request) {
 	spec := &TargetSpec{}
-	dec := json.NewDecoder(http.MaxBytesReader(w, r.Body, targetBytesMax))
+	dec := json.NewDecoder(r.Body)
 	dec.DisallowUnknownFields()
 	if err := dec.Decode(spec); err != nil {
 		http.Error(w, "the target: "+errs.Message(err), http.StatusBadRequest)

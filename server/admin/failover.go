@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"time"
 
+	"cairn/s3api/routing"
 	"cairn/server/status"
 	"cairn/storage/errs"
 )
@@ -28,15 +29,15 @@ func failoverPath(action string) string {
 	return "/v1/failover"
 }
 
-func (h *handler) handleFailover(mux *http.ServeMux) {
-	with := h.jsonRoutes(0, siteCodes())
-	mux.HandleFunc("GET /v1/homes", with("cairn:GetReplication", func(r *http.Request) (any, error) {
+func (h *handler) handleFailover(mux *routing.Mux) {
+	with := h.jsonRoutes(siteCodes())
+	mux.HandleFunc("GET /v1/homes", with(func(r *http.Request) (any, error) {
 		return h.backend.Homes(r.Context(), r.URL.Query().Get("bucket"))
 	}))
-	mux.HandleFunc("GET /v1/failover", with("cairn:Failover", h.failover))
-	mux.HandleFunc("POST /v1/failover", with("cairn:Failover", h.failover))
-	mux.HandleFunc("GET /v1/mirror", with("cairn:ChangeSites", h.failover))
-	mux.HandleFunc("POST /v1/mirror", with("cairn:ChangeSites", h.failover))
+	mux.HandleFunc("GET /v1/failover", with(h.failover))
+	mux.HandleFunc("POST /v1/failover", with(h.failover))
+	mux.HandleFunc("GET /v1/mirror", with(h.failover))
+	mux.HandleFunc("POST /v1/mirror", with(h.failover))
 }
 
 // failover returns the plan for GET, and carries it out for POST.

@@ -12,6 +12,7 @@ import (
 	"sync"
 	"time"
 
+	"cairn/s3api/routing"
 	"cairn/server/importer"
 	"cairn/storage/errs"
 )
@@ -30,29 +31,29 @@ type importLine struct {
 	Report *importer.Report `json:"report,omitempty"`
 }
 
-func (h *handler) handleImport(mux *http.ServeMux) {
+func (h *handler) handleImport(mux *routing.Mux) {
 	imports := h.cfg.Imports
-	routes := h.jsonRoutes(siteBytesMax, siteCodes())
-	with := func(action string, fn func(*http.Request) (any, error)) http.HandlerFunc {
+	routes := h.jsonRoutes(siteCodes())
+	with := func(fn func(*http.Request) (any, error)) http.HandlerFunc {
 		if imports == nil {
 			fn = func(*http.Request) (any, error) { return nil, noImports() }
 		}
-		return routes(action, fn)
+		return routes(fn)
 	}
-	mux.HandleFunc("GET /v1/import", with("cairn:GetImport", func(r *http.Request) (any, error) { return imports.Status(r.Context()) }))
-	mux.HandleFunc("GET /v1/import/report", with("cairn:GetImport", func(r *http.Request) (any, error) { return imports.Report(r.Context()) }))
-	mux.HandleFunc("POST /v1/import/plan", h.may("cairn:Import", h.planImport))
-	mux.HandleFunc("POST /v1/import/compare", h.may("cairn:Import", h.compareImport))
-	mux.HandleFunc("POST /v1/import/start", with("cairn:Import", func(r *http.Request) (any, error) {
+	mux.HandleFunc("GET /v1/import", with(func(r *http.Request) (any, error) { return imports.Status(r.Context()) }))
+	mux.HandleFunc("GET /v1/import/report", with(func(r *http.Request) (any, error) { return imports.Report(r.Context()) }))
+	mux.HandleFunc("POST /v1/import/plan", h.planImport)
+	mux.HandleFunc("POST /v1/import/compare", h.compareImport)
+	mux.HandleFunc("POST /v1/import/start", with(func(r *http.Request) (any, error) {
 		o, err := importOptions(r.Body)
 		if err != nil {
 			return nil, err
 		}
 		return struct{}{}, imports.Start(r.Context(), o)
 	}))
-	mux.HandleFunc("POST /v1/import/switched", with("cairn:Import", func(r *http.Request) (any, error) { return struct{}{}, imports.Switched(r.Context()) }))
+	mux.HandleFunc("POST /v1/import/switched", with(func(r *http.Request) (any, error) { return struct{}{}, imports.Switched(r.Context()) }))
 	// The options are in the query, so that the audit trail shows who has accepted problems.
-	mux.HandleFunc("POST /v1/import/finish", with("cairn:Import", func(r *http.Request) (any, error) {
+	mux.HandleFunc("POST /v1/import/finish", with(func(r *http.Request) (any, error) {
 		var o importer.FinishOptions
 		flags := map[string]*bool{"remove-deleted": &o.RemoveDeleted, "merge-late": &o.MergeLate, "accept-problems": &o.AcceptProblems}
 		for name, values := range r.URL.Query() {
@@ -63,7 +64,7 @@ func (h *handler) handleImport(mux *http.ServeMux) {
 		}
 		return struct{}{}, imports.Finish(r.Context(), o)
 	}))
-	mux.HandleFunc("POST /v1/import/cancel", with("cairn:Import", func(r *http.Request) (any, error) { return struct{}{}, imports.Cancel(r.Context()) }))
+	mux.HandleFunc("POST /v1/import/cancel", with(func(r *http.Request) (any, error) { return struct{}{}, imports.Cancel(r.Context()) }))
 }
 
 func noImports() error {
@@ -78,7 +79,7 @@ func importOptions(body io.Reader) (o importer.Options, err error) {
 
 func (h *handler) planImport(w http.ResponseWriter, r *http.Request) {
 	h.streamImport(w, r, func(ctx context.Context, progress func(importer.Count)) (last importLine, err error) {
-		o, err := importOptions(http.MaxBytesReader(w, r.Body, siteBytesMax))
+		o, err := importOptions(r.Body)
 		if err == nil {
 			last.Plan, err = h.cfg.Imports.Plan(ctx, o, progress)
 		}

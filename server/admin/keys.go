@@ -11,6 +11,7 @@ import (
 	"strconv"
 	"time"
 
+	"cairn/s3api/routing"
 	"cairn/storage/errs"
 )
 
@@ -116,8 +117,6 @@ type sealedDocument struct {
 	Sealed []byte   `json:"sealed,omitempty"`
 }
 
-const keysBytesMax = 64 << 20
-
 func sealTo(to, text []byte) ([]byte, error) {
 	public, err := hpke.DHKEM(ecdh.X25519()).NewPublicKey(to)
 	if err != nil {
@@ -131,24 +130,24 @@ func openFrom(own hpke.PrivateKey, sealed []byte) ([]byte, error) {
 	return text, errs.Wrap(errs.InvalidArgument, "", "the sealed keys", err)
 }
 
-func (h *handler) handleKeys(mux *http.ServeMux) {
-	with := h.jsonRoutes(keysBytesMax, userCodes())
-	mux.HandleFunc("GET /v1/keys", with("cairn:GetKeys", func(r *http.Request) (any, error) { return h.backend.Keys(r.Context()) }))
-	mux.HandleFunc("POST /v1/keys", with("cairn:ChangeKeys", func(r *http.Request) (any, error) {
+func (h *handler) handleKeys(mux *routing.Mux) {
+	with := h.jsonRoutes(userCodes())
+	mux.HandleFunc("GET /v1/keys", with(func(r *http.Request) (any, error) { return h.backend.Keys(r.Context()) }))
+	mux.HandleFunc("POST /v1/keys", with(func(r *http.Request) (any, error) {
 		return decoded(r, "the key", func(spec *KeySpec) (any, error) { return h.backend.AddKey(r.Context(), spec) })
 	}))
-	mux.HandleFunc("GET /v1/keys/{name}", with("cairn:GetKeys", func(r *http.Request) (any, error) { return h.backend.Key(r.Context(), r.PathValue("name")) }))
-	mux.HandleFunc("POST /v1/keys/{name}/{change}", with("cairn:ChangeKeys", func(r *http.Request) (any, error) {
+	mux.HandleFunc("GET /v1/keys/{name}", with(func(r *http.Request) (any, error) { return h.backend.Key(r.Context(), r.PathValue("name")) }))
+	mux.HandleFunc("POST /v1/keys/{name}/{change}", with(func(r *http.Request) (any, error) {
 		days, _ := strconv.Atoi(r.URL.Query().Get("days"))
 		return h.backend.ChangeKey(r.Context(), r.PathValue("name"), r.PathValue("change"), days)
 	}))
-	mux.HandleFunc("PUT /v1/keyservices", with("cairn:ChangeKeys", func(r *http.Request) (any, error) {
+	mux.HandleFunc("PUT /v1/keyservices", with(func(r *http.Request) (any, error) {
 		return decoded(r, "the key service", func(spec *KeyServiceSpec) (any, error) { return struct{}{}, h.backend.PutKeyService(r.Context(), spec) })
 	}))
-	mux.HandleFunc("DELETE /v1/keyservices/{name}", with("cairn:ChangeKeys", func(r *http.Request) (any, error) {
+	mux.HandleFunc("DELETE /v1/keyservices/{name}", with(func(r *http.Request) (any, error) {
 		return struct{}{}, h.backend.RemoveKeyService(r.Context(), r.PathValue("name"))
 	}))
-	mux.HandleFunc("POST /v1/keysbackup", with("cairn:ExportKeys", func(r *http.Request) (any, error) {
+	mux.HandleFunc("POST /v1/keysbackup", with(func(r *http.Request) (any, error) {
 		return decoded(r, "the request", func(in *sealedDocument) (any, error) {
 			text, err := h.backend.ExportKeys(r.Context(), in.Keys)
 			if err != nil {
@@ -159,13 +158,13 @@ func (h *handler) handleKeys(mux *http.ServeMux) {
 		})
 	}))
 	own, drawn := hpke.DHKEM(ecdh.X25519()).GenerateKey()
-	mux.HandleFunc("GET /v1/keysbackup", with("cairn:ChangeKeys", func(*http.Request) (any, error) {
+	mux.HandleFunc("GET /v1/keysbackup", with(func(*http.Request) (any, error) {
 		if drawn != nil {
 			return nil, drawn
 		}
 		return sealedDocument{To: own.PublicKey().Bytes()}, nil
 	}))
-	mux.HandleFunc("PUT /v1/keysbackup", with("cairn:ChangeKeys", func(r *http.Request) (any, error) {
+	mux.HandleFunc("PUT /v1/keysbackup", with(func(r *http.Request) (any, error) {
 		return decoded(r, "the backup", func(in *sealedDocument) (any, error) {
 			if drawn != nil {
 				return nil, drawn

@@ -12,6 +12,7 @@ import (
 	"strconv"
 	"time"
 
+	"cairn/s3api/routing"
 	"cairn/server/status"
 	"cairn/storage/errs"
 )
@@ -74,8 +75,6 @@ type ComparisonLine struct {
 	Error    string                    `json:"error,omitempty"`  // otherwise
 }
 
-const siteBytesMax = 256 << 10
-
 // siteCodes returns the statuses of routes for sites and replication.
 func siteCodes() codes {
 	c := userCodes()
@@ -83,12 +82,12 @@ func siteCodes() codes {
 	return c
 }
 
-func (h *handler) handleReplication(mux *http.ServeMux) {
-	with := h.jsonRoutes(siteBytesMax, siteCodes())
-	mux.HandleFunc("GET /v1/sites", with("cairn:GetSites", func(r *http.Request) (any, error) {
+func (h *handler) handleReplication(mux *routing.Mux) {
+	with := h.jsonRoutes(siteCodes())
+	mux.HandleFunc("GET /v1/sites", with(func(r *http.Request) (any, error) {
 		return h.backend.Sites(r.Context())
 	}))
-	mux.HandleFunc("PUT /v1/sites/{name}", with("cairn:ChangeSites", func(r *http.Request) (any, error) {
+	mux.HandleFunc("PUT /v1/sites/{name}", with(func(r *http.Request) (any, error) {
 		spec, d := &SiteSpec{}, json.NewDecoder(r.Body)
 		d.DisallowUnknownFields()
 		if err := d.Decode(spec); err != nil {
@@ -96,42 +95,42 @@ func (h *handler) handleReplication(mux *http.ServeMux) {
 		}
 		return h.backend.PutSite(r.Context(), r.PathValue("name"), spec)
 	}))
-	mux.HandleFunc("DELETE /v1/sites/{name}", with("cairn:ChangeSites", func(r *http.Request) (any, error) {
+	mux.HandleFunc("DELETE /v1/sites/{name}", with(func(r *http.Request) (any, error) {
 		return struct{}{}, h.backend.RemoveSite(r.Context(), r.PathValue("name"))
 	}))
-	mux.HandleFunc("POST /v1/sites/{name}/test", with("cairn:TestSite", func(r *http.Request) (any, error) {
+	mux.HandleFunc("POST /v1/sites/{name}/test", with(func(r *http.Request) (any, error) {
 		return h.backend.TestSite(r.Context(), r.PathValue("name"), r.URL.Query().Get("bucket"))
 	}))
-	mux.HandleFunc("GET /v1/replication", with("cairn:GetReplication", func(r *http.Request) (any, error) {
+	mux.HandleFunc("GET /v1/replication", with(func(r *http.Request) (any, error) {
 		all, err := h.backend.Replication(r.Context(), r.URL.Query().Get("bucket"))
 		return append([]status.Replication{}, all...), err // never null
 	}))
-	mux.HandleFunc("GET /v1/replication/gaps", with("cairn:GetReplication", func(r *http.Request) (any, error) {
+	mux.HandleFunc("GET /v1/replication/gaps", with(func(r *http.Request) (any, error) {
 		all, err := h.backend.ReplicationGaps(r.Context(), r.URL.Query().Get("bucket"))
 		return append([]status.ReplicationGap{}, all...), err // never null
 	}))
-	mux.HandleFunc("GET /v1/replication/plan", with("cairn:ChangeReplication", ofBucket(func(ctx context.Context, bucket string, q url.Values) (any, error) {
+	mux.HandleFunc("GET /v1/replication/plan", with(ofBucket(func(ctx context.Context, bucket string, q url.Values) (any, error) {
 		return h.backend.PlanReplication(ctx, bucket, q.Get("to"))
 	})))
-	mux.HandleFunc("POST /v1/replication/rules", with("cairn:ChangeReplication", ofBucket(func(ctx context.Context, bucket string, q url.Values) (any, error) {
+	mux.HandleFunc("POST /v1/replication/rules", with(ofBucket(func(ctx context.Context, bucket string, q url.Values) (any, error) {
 		deletes, err := strconv.ParseBool(q.Get("deletes"))
 		if err != nil && q.Has("deletes") {
 			return nil, errs.New(errs.InvalidArgument, "replication", bucket, "deletes must be true or false")
 		}
 		return struct{}{}, h.backend.AddReplication(ctx, bucket, q.Get("to"), deletes)
 	})))
-	mux.HandleFunc("POST /v1/replication/deletes", with("cairn:ChangeReplication", ofBucket(func(ctx context.Context, bucket string, q url.Values) (any, error) {
+	mux.HandleFunc("POST /v1/replication/deletes", with(ofBucket(func(ctx context.Context, bucket string, q url.Values) (any, error) {
 		on, err := strconv.ParseBool(q.Get("on"))
 		if err != nil {
 			return nil, errs.New(errs.InvalidArgument, "replication", bucket, "on must be true or false")
 		}
 		return struct{}{}, h.backend.ReplicateDeletes(ctx, bucket, on)
 	})))
-	mux.HandleFunc("POST /v1/replication/resync", with("cairn:ChangeReplication", ofBucket(func(ctx context.Context, bucket string, q url.Values) (any, error) {
+	mux.HandleFunc("POST /v1/replication/resync", with(ofBucket(func(ctx context.Context, bucket string, q url.Values) (any, error) {
 		all, err := h.backend.Resync(ctx, bucket, q.Get("site"))
 		return ResyncAnswer{all}, err
 	})))
-	mux.HandleFunc("POST /v1/replication/verify", h.may("cairn:VerifyReplication", h.verifyReplication))
+	mux.HandleFunc("POST /v1/replication/verify", h.verifyReplication)
 }
 
 // ofBucket returns a route that requires the parameter bucket.

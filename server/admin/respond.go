@@ -54,18 +54,16 @@ func (h *handler) answer(w http.ResponseWriter, v any) {
 	}
 }
 
-// jsonRoutes returns a function that creates handlers. Each one requires an action, limits the request's body to
-// bytesMax, and responds with the result of fn as JSON.
-func (h *handler) jsonRoutes(bytesMax int64, c codes) func(action string, fn func(*http.Request) (any, error)) http.HandlerFunc {
-	return func(action string, fn func(*http.Request) (any, error)) http.HandlerFunc {
-		return h.may(action, func(w http.ResponseWriter, r *http.Request) {
-			r.Body = http.MaxBytesReader(w, r.Body, bytesMax)
+// jsonRoutes returns a function that creates handlers. Each one responds with the result of fn as JSON.
+func (h *handler) jsonRoutes(c codes) func(fn func(*http.Request) (any, error)) http.HandlerFunc {
+	return func(fn func(*http.Request) (any, error)) http.HandlerFunc {
+		return func(w http.ResponseWriter, r *http.Request) {
 			out, err := fn(r)
 			if err != nil {
 				c.refuse(w, err)
 				return
 			}
 			h.answer(w, out)
-		})
+		}
 	}
 }

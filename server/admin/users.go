@@ -8,6 +8,7 @@ import (
 	"net/url"
 	"time"
 
+	"cairn/s3api/routing"
 	"cairn/storage/errs"
 )
 
@@ -71,25 +72,23 @@ type UserLine struct {
 	Error string `json:"error,omitempty"`
 }
 
-const userBytesMax = 64 << 10
-
-func (h *handler) handleUsers(mux *http.ServeMux) {
-	with := h.jsonRoutes(userBytesMax, userCodes())
-	mux.HandleFunc("GET /v1/users", h.may("cairn:GetUsers", h.users))
-	mux.HandleFunc("POST /v1/users", with("cairn:ChangeUsers", h.addUser))
-	mux.HandleFunc("GET /v1/users/{name}", with("cairn:GetUsers", func(r *http.Request) (any, error) { return h.backend.User(r.Context(), r.PathValue("name")) }))
-	mux.HandleFunc("DELETE /v1/users/{name}", with("cairn:ChangeUsers", func(r *http.Request) (any, error) {
+func (h *handler) handleUsers(mux *routing.Mux) {
+	with := h.jsonRoutes(userCodes())
+	mux.HandleFunc("GET /v1/users", h.users)
+	mux.HandleFunc("POST /v1/users", with(h.addUser))
+	mux.HandleFunc("GET /v1/users/{name}", with(func(r *http.Request) (any, error) { return h.backend.User(r.Context(), r.PathValue("name")) }))
+	mux.HandleFunc("DELETE /v1/users/{name}", with(func(r *http.Request) (any, error) {
 		return struct{}{}, h.backend.RemoveUser(r.Context(), r.PathValue("name"), r.URL.Query().Get("key"))
 	}))
-	mux.HandleFunc("POST /v1/users/{name}/keys", with("cairn:ChangeUsers", func(r *http.Request) (any, error) {
+	mux.HandleFunc("POST /v1/users/{name}/keys", with(func(r *http.Request) (any, error) {
 		return h.backend.NewUserKey(r.Context(), r.PathValue("name"))
 	}))
-	mux.HandleFunc("POST /v1/users/{name}/password", with("cairn:ChangeUsers", func(r *http.Request) (any, error) {
+	mux.HandleFunc("POST /v1/users/{name}/password", with(func(r *http.Request) (any, error) {
 		password, err := h.backend.NewUserPassword(r.Context(), r.PathValue("name"))
 		return UserPassword{r.PathValue("name"), password}, err
 	}))
 	for what, enabled := range map[string]bool{"enable": true, "disable": false} {
-		mux.HandleFunc("POST /v1/users/{name}/"+what, with("cairn:ChangeUsers", func(r *http.Request) (any, error) {
+		mux.HandleFunc("POST /v1/users/{name}/"+what, with(func(r *http.Request) (any, error) {
 			return struct{}{}, h.backend.SetUserKeys(r.Context(), r.PathValue("name"), r.URL.Query().Get("key"), enabled)
 		}))
 	}

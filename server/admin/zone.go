@@ -9,15 +9,16 @@ import (
 	"net/url"
 	"strconv"
 
+	"cairn/s3api/routing"
 	"cairn/server/status"
 	"cairn/storage/errs"
 )
 
-func (h *handler) handleZones(mux *http.ServeMux) {
-	mux.HandleFunc("GET /v1/cluster/zone", h.may("cairn:ChangeNodes", h.nodeZone))
-	mux.HandleFunc("POST /v1/cluster/zone", h.may("cairn:ChangeNodes", h.nodeZone))
-	mux.HandleFunc("GET /v1/drives/zone", h.may("cairn:ChangeDrives", h.driveZone))
-	mux.HandleFunc("POST /v1/drives/zone", h.may("cairn:ChangeDrives", h.driveZone))
+func (h *handler) handleZones(mux *routing.Mux) {
+	mux.HandleFunc("GET /v1/cluster/zone", h.nodeZone)
+	mux.HandleFunc("POST /v1/cluster/zone", h.nodeZone)
+	mux.HandleFunc("GET /v1/drives/zone", h.driveZone)
+	mux.HandleFunc("POST /v1/drives/zone", h.driveZone)
 }
 
 func (h *handler) nodeZone(w http.ResponseWriter, r *http.Request) {

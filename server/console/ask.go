@@ -85,13 +85,10 @@ func (c *console) s3(w http.ResponseWriter, r *http.Request, p *Person) {
 	c.ask(&answerOnly{ResponseWriter: w, none: r.Header.Get(noneHeader) != ""}, r, p, r.Method, q.Get("bucket"), q.Get("key"), q.Get("ask"), headersOf(r), r.Body, r.ContentLength)
 }
 
-// formBytesMax limits a call to IAM, whose largest part is a policy.
-const formBytesMax = 1 << 20
-
 func (c *console) iam(w http.ResponseWriter, r *http.Request, p *Person) {
-	form, err := io.ReadAll(http.MaxBytesReader(w, r.Body, formBytesMax))
+	form, err := io.ReadAll(r.Body)
 	if err != nil {
-		refuse(w, http.StatusBadRequest, "the request ended early, or is too large")
+		refuse(w, http.StatusBadRequest, "the request ended early")
 		return
 	}
 	sum := sha256.Sum256(form)
@@ -158,12 +155,8 @@ func (a *answerOnly) Write(p []byte) (int, error) {
 	return a.ResponseWriter.Write(p)
 }
 
-// inFrame lets the page read why a form was rejected. The browser loads the response into a hidden frame of the page,
+// framed lets the page read why a form was rejected. The browser loads the response into a hidden frame of the page,
 // unless it is a download.
-func inFrame(next http.HandlerFunc) http.HandlerFunc {
-	return func(w http.ResponseWriter, r *http.Request) { next(&framed{w}, r) }
-}
-
 type framed struct{ http.ResponseWriter }
 
 // Unwrap implements the interface that http.ResponseController needs.

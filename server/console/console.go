@@ -57,6 +57,7 @@ import (
 	"strings"
 	"time"
 
+	"cairn/s3api/routing"
 	"cairn/s3api/sigv4"
 	"cairn/storage/errs"
 )
@@ -120,9 +121,9 @@ type About struct {
 }
 
 type console struct {
-	cfg    Config
-	signer *sigv4.Verifier
-	walks  chan struct{} // one entry for each walk in progress
+	cfg      Config
+	signer   *sigv4.Verifier
+	archives *routing.Budget
 }
 
 // New returns the handler of the console.
@@ -133,13 +134,13 @@ func New(cfg Config) (http.Handler, error) {
 	if cfg.Logger == nil {
 		cfg.Logger = slog.New(slog.DiscardHandler)
 	}
-	c := &console{cfg: cfg, signer: sigv4.NewVerifier(), walks: make(chan struct{}, walksMax)}
+	c := &console{cfg: cfg, signer: sigv4.NewVerifier(), archives: routing.NewPlaces(archivesMax)}
 	pages, err := newPages(c.logins())
 	if err != nil {
 		return nil, err
 	}
-	mux := http.NewServeMux()
-	mux.Handle("/", pages)
+	mux := routing.NewMux(routing.MuxConfig{Routes: Routes(), Authorize: c.authorize, Refuse: refuse})
+	mux.HandleFunc("/", pages.ServeHTTP)
 	mux.HandleFunc("POST /api/session", c.signIn)
 	mux.HandleFunc("GET /api/session", c.who)
 	mux.HandleFunc("DELETE /api/session", c.signOut)
@@ -156,7 +157,7 @@ func New(cfg Config) (http.Handler, error) {
 	mux.HandleFunc("GET /api/policy", c.signed(c.policy))
 	mux.HandleFunc("GET /api/file", c.signed(c.file))
 	mux.HandleFunc("GET /api/zip", c.signed(c.zip))
-	mux.HandleFunc("POST /api/zip", inFrame(c.signed(c.zipChosen)))
+	mux.HandleFunc("POST /api/zip", c.signed(c.zipChosen))
 	mux.HandleFunc("POST /api/share", c.signed(c.share))
 	mux.HandleFunc("GET /api/search", c.signed(c.search))
 	mux.HandleFunc("GET /api/usage", c.signed(c.usage))
@@ -199,6 +200,9 @@ func (c *console) guard(next http.Handler) http.Handler {
 		if others.Check(r) != nil || site != "" && site != "same-origin" && !(byLink && site == "none") || !byLink && !byForm && r.Header.Get(askedBy) == "" {
 			refuse(w, http.StatusForbidden, "this request does not come from the console's own pages")
 			return
+		}
+		if r.Method == http.MethodPost && r.URL.Path == "/api/zip" {
+			w = &framed{w}
 		}
 		next.ServeHTTP(w, r)
 	})

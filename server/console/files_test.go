@@ -302,7 +302,7 @@ func TestWalksAreLimited(t *testing.T) {
 	}
 	ctx, leave := context.WithCancel(t.Context())
 	var wg sync.WaitGroup
-	for range walksMax {
+	for range 6 { // the share of one user
 		wg.Go(func() {
 			r, _ := http.NewRequestWithContext(ctx, "GET", s.url+"api/search?bucket=b&text=a", nil)
 			r.Header.Set(askedBy, "1")

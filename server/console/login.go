@@ -59,7 +59,7 @@ type beginLogin struct {
 
 func (c *console) beginLogin(w http.ResponseWriter, r *http.Request) {
 	var in beginLogin
-	err := json.NewDecoder(http.MaxBytesReader(w, r.Body, signInBytesMax)).Decode(&in)
+	err := json.NewDecoder(r.Body).Decode(&in)
 	i := slices.IndexFunc(c.cfg.Logins, func(l Login) bool { return l.Name == in.Name })
 	page, urlErr := url.Parse(in.Page)
 	if err != nil || urlErr != nil || i < 0 || len(in.Page) > loginPathMax || !strings.HasSuffix(page.Path, "/") || page.RawQuery != "" || page.Fragment != "" || page.User != nil {

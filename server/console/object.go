@@ -50,7 +50,6 @@ type Copy struct {
 const (
 	metaPrefix      = "X-Amz-Meta-"
 	retainUntil     = "X-Amz-Object-Lock-Retain-Until-Date"
-	changeBytesMax  = 64 << 10
 	copyBytesMax    = 5 << 30 // of one copy request
 	copyPartBytes   = 1 << 30
 	changedMeantime = "Another user changed this object in the meantime. Close this form and open it again to see the current values."
@@ -182,7 +181,7 @@ func (c *console) object(w http.ResponseWriter, r *http.Request, p *Person) {
 
 func (c *console) changeObject(w http.ResponseWriter, r *http.Request, p *Person) {
 	var in ObjectChange
-	if err := json.NewDecoder(http.MaxBytesReader(w, r.Body, changeBytesMax)).Decode(&in); err != nil {
+	if err := json.NewDecoder(r.Body).Decode(&in); err != nil {
 		refuse(w, http.StatusBadRequest, "The change is not valid JSON.")
 		return
 	}
@@ -224,7 +223,7 @@ func set(h http.Header, name string, value *string) {
 
 func (c *console) copyObject(w http.ResponseWriter, r *http.Request, p *Person) {
 	var in Copy
-	if err := json.NewDecoder(http.MaxBytesReader(w, r.Body, changeBytesMax)).Decode(&in); err != nil || in.Bucket == "" || in.Key == "" || in.To == "" {
+	if err := json.NewDecoder(r.Body).Decode(&in); err != nil || in.Bucket == "" || in.Key == "" || in.To == "" {
 		refuse(w, http.StatusBadRequest, "Specify the bucket, the object and its new name.")
 		return
 	}

@@ -64,7 +64,7 @@ func (c *console) caller(r *http.Request, p *Person) Caller {
 
 func (c *console) allowed(w http.ResponseWriter, r *http.Request, p *Person) {
 	var questions []Question
-	if err := json.NewDecoder(http.MaxBytesReader(w, r.Body, questionBytesMax)).Decode(&questions); err != nil || len(questions) > questionsMax {
+	if err := json.NewDecoder(r.Body).Decode(&questions); err != nil || len(questions) > questionsMax {
 		refuse(w, http.StatusBadRequest, "Send a JSON list of up to 200 questions.")
 		return
 	}

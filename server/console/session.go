@@ -39,7 +39,7 @@ const signInBytesMax = 16 << 10
 func (c *console) signIn(w http.ResponseWriter, r *http.Request) {
 	w, event := c.recorded(w, r, "ConsoleLogin", nil) // without the name that was typed, which may be a password
 	var in SignIn
-	if err := json.NewDecoder(http.MaxBytesReader(w, r.Body, signInBytesMax)).Decode(&in); err != nil || in.Name == "" || in.Secret == "" {
+	if err := json.NewDecoder(r.Body).Decode(&in); err != nil || in.Name == "" || in.Secret == "" {
 		refuse(w, http.StatusBadRequest, "give both: an access key with its secret key, or a user with its password")
 		return
 	}
@@ -115,19 +115,6 @@ func (c *console) logins() []string {
 		names = append(names, l.Name)
 	}
 	return names
-}
-
-// signed finds the user of a request, or responds with 401. Then the page lets the user sign in and sends the request
-// again.
-func (c *console) signed(next func(http.ResponseWriter, *http.Request, *Person)) http.HandlerFunc {
-	return func(w http.ResponseWriter, r *http.Request) {
-		p, err := c.find(r)
-		if err != nil {
-			fail(w, err)
-			return
-		}
-		next(w, r, &p)
-	}
 }
 
 // find returns the user who has signed in. AccessDenied: none has.

@@ -30,7 +30,7 @@ type Shared struct {
 func (c *console) share(w http.ResponseWriter, r *http.Request, p *Person) {
 	w, event := c.recorded(w, r, "PresignURL", p)
 	var in Share
-	if err := json.NewDecoder(http.MaxBytesReader(w, r.Body, 64<<10)).Decode(&in); err != nil {
+	if err := json.NewDecoder(r.Body).Decode(&in); err != nil {
 		refuse(w, http.StatusBadRequest, "the request is not JSON")
 		return
 	}

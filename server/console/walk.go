@@ -193,10 +193,6 @@ func (c *console) walk(r *http.Request, p *Person, bucket, prefix, kind string, 
 	return context.Cause(r.Context())
 }
 
-// walksMax is the maximum number of searches and other walks through buckets that a node runs at the same time, for all
-// its users.
-const walksMax = 6
-
 // lineTimeout is how long a client may take to read a line.
 const lineTimeout = 30 * time.Second
 
@@ -227,15 +223,8 @@ type lastLine struct {
 	Expired bool   `json:"expired,omitempty"` // the session has ended
 }
 
-// walking responds with a stream, unless too many walks are in progress. work sends its lines.
+// walking responds with a stream. work sends its lines. The route needs the pool of walks, see Routes.
 func (c *console) walking(w http.ResponseWriter, work func(*stream) error) {
-	select {
-	case c.walks <- struct{}{}:
-		defer func() { <-c.walks }()
-	default:
-		refuse(w, http.StatusTooManyRequests, strconv.Itoa(walksMax)+" searches are already running on this server: try again when one of them has ended")
-		return
-	}
 	w.Header().Set("Content-Type", "application/x-ndjson")
 	s := &stream{w: w, last: time.Now()}
 	err := work(s)

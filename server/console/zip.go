@@ -15,6 +15,7 @@ import (
 	"time"
 	"unicode/utf8"
 
+	"cairn/s3api/routing"
 	"cairn/s3api/sigv4"
 )
 
@@ -78,14 +79,23 @@ const (
 // zipChosen streams a selection.
 func (c *console) zipChosen(w http.ResponseWriter, r *http.Request, p *Person) {
 	var in Chosen
-	r.Body = http.MaxBytesReader(w, r.Body, chosenBytesMax)
 	form, err := r.MultipartReader()
 	var part io.Reader
 	if err == nil {
 		part, err = form.NextPart()
 	}
+	var doc []byte
 	if err == nil {
-		err = json.NewDecoder(part).Decode(&in)
+		doc, err = io.ReadAll(part)
+	}
+	tooMany := fmt.Sprintf("an archive can have up to %d entries that are selected one by one: download their folder instead", chosenMax)
+	limits := routing.Body{Format: routing.JSON, ItemsMax: chosenMax + 16} // the fields of Chosen are items, too
+	if _, err := limits.Measure(doc); err != nil {
+		refuse(w, http.StatusBadRequest, tooMany)
+		return
+	}
+	if err == nil {
+		err = json.Unmarshal(doc, &in)
 	}
 	all := append(append([]string{}, in.Keys...), in.Folders...)
 	if err != nil || in.Bucket == "" || len(all) == 0 {
@@ -93,7 +103,7 @@ func (c *console) zipChosen(w http.ResponseWriter, r *http.Request, p *Person) {
 		return
 	}
 	if len(all) > chosenMax {
-		refuse(w, http.StatusBadRequest, fmt.Sprintf("an archive can have up to %d entries that are selected one by one, and these are %d: download their folder instead", chosenMax, len(all)))
+		refuse(w, http.StatusBadRequest, tooMany)
 		return
 	}
 	for _, name := range all {
@@ -128,9 +138,19 @@ type archive struct {
 	names  entryNames
 }
 
+// archivesMax limits the archives that a node sends at the same time. It is not the pool of a route, because share links
+// send archives and single files by the same route.
+const archivesMax = 64
+
 // sendZip responds with an archive that is named after a folder. If an object cannot be read to its end, the connection
 // is closed, so that no browser saves an incomplete archive as complete.
 func (c *console) sendZip(w http.ResponseWriter, r *http.Request, p *Person, bucket, folder string, fill func(*archive) error) {
+	var place routing.Lease
+	if !place.Take(c.archives, p.party(), 1) {
+		refuse(w, http.StatusTooManyRequests, routing.Pool{Of: "downloads of archives", Max: archivesMax}.Full().Error())
+		return
+	}
+	defer place.Release()
 	name := fileName(folder)
 	if folder == "" {
 		name = bucket

@@ -27,6 +27,7 @@ func floors() map[string]string {
 		"cluster/pki":        "1b",
 		"storage/placement":  "1b",
 		"s3api/policy":       "1b",
+		"s3api/routing":      "1a",
 		"s3api/sigv4":        "1b",
 		"s3api/miniocrypt":   "1a",
 		"s3api/s3xml":        "1b",
@@ -153,7 +154,7 @@ func floors() map[string]string {
 // choice of library stays in one place. A library without an entry is free.
 func libraries() map[string][]string {
 	return map[string][]string{
-		"net/http":                           {"s3api", "s3api/sigv4", "s3api/s3err", "s3api/s3xml", "s3api/query", "s3api/awsjson", "s3api/sts", "s3api/minioapi", "server", "server/admin", "server/site", "server/importer", "server/replicate/plain", "server/console", "server/metrics", "server/target/aws", "server/target/webhook", "server/target/mail", "server/keyservice", "server/traces", "cmd/cairn/cli", "cmd/cairn-minio/client", "cmd/cairn-minio/curl", "cmd/cairn-minio/mc"},
+		"net/http":                           {"s3api", "s3api/routing", "s3api/sigv4", "s3api/s3err", "s3api/s3xml", "s3api/query", "s3api/awsjson", "s3api/sts", "s3api/minioapi", "server", "server/admin", "server/site", "server/importer", "server/replicate/plain", "server/console", "server/metrics", "server/target/aws", "server/target/webhook", "server/target/mail", "server/keyservice", "server/traces", "cmd/cairn/cli", "cmd/cairn-minio/client", "cmd/cairn-minio/curl", "cmd/cairn-minio/mc"},
 		"github.com/hashicorp/raft":          {"cluster/multiraft", "cluster/raftlog", "cluster/raftrpc"},
 		"github.com/alecthomas/kong":         {"server/config", "cmd/cairn/cli"},
 		"github.com/goccy/go-yaml":           {"server/config"},
@@ -195,7 +196,8 @@ const functionLinesMax = 90
 // longFunctions may be longer, each for a reason.
 func longFunctions() map[string]string {
 	return map[string]string{
-		"s3api.operations": "a table: one line for each operation of S3",
+		"s3api.operations":    "a table: one line for each operation of S3",
+		"server/admin.Routes": "a table: one line for each route",
 	}
 }
 

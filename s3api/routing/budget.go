@@ -1,0 +1,110 @@
+package routing
+
+import "sync"
+
+// Party is the caller for which a resource is counted.
+type Party struct {
+	Account string // "": all anonymous callers
+	User    string // in the account, or the address of an anonymous caller; "": the account itself
+}
+
+// Shares: a party can use at most this many times what is still free.
+const (
+	AccountShare   = 8
+	AnonymousShare = 1
+)
+
+// SmallBytes is the size up to which memory also comes from a reserve, see NewMemory.
+const SmallBytes = 16 << 10
+
+// Budget is an amount of memory or a number of places that callers share. An account can use only a multiple of what is
+// still free, so it always leaves something for other accounts. What the asking user already has counts twice, so a
+// user also leaves something for the other users of the account.
+type Budget struct {
+	max, reserve, share int64
+
+	mu   sync.Mutex
+	used int64
+	of   map[Party]int64 // only parties that have something; without User: the total of an account
+}
+
+// NewMemory returns a budget of bytes. An additional eighth is for small documents, so that large ones
+// cannot keep them out.
+func NewMemory(bytes int64) *Budget {
+	return &Budget{max: bytes, reserve: bytes / 8, share: AccountShare, of: map[Party]int64{}}
+}
+
+// NewPlaces returns a budget of places, of which an account gets at most half.
+func NewPlaces(n int64) *Budget { return &Budget{max: n, share: 1, of: map[Party]int64{}} }
+
+// Used returns how much all parties have.
+func (b *Budget) Used() int64 {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.used
+}
+
+// add changes what a party has. The caller holds mu.
+func (b *Budget) add(p Party, n int64) {
+	if b.of[p] += n; b.of[p] == 0 {
+		delete(b.of, p)
+	}
+	if p.User != "" {
+		b.add(Party{Account: p.Account}, n)
+	} else {
+		b.used += n
+	}
+}
+
+// Lease is the part of one budget that a request has. The zero value has nothing.
+type Lease struct {
+	budget *Budget
+	party  Party
+	n      int64
+}
+
+// Take adds n to the lease, and reports whether the party can have that. It never waits. If the party has changed,
+// because the caller is now known, the entire lease counts for the new one.
+func (l *Lease) Take(b *Budget, p Party, n int64) bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if l.n > 0 && l.party != p {
+		b.add(l.party, -l.n)
+		b.add(p, l.n)
+	}
+	l.budget, l.party = b, p
+	free, share, mine := b.max-b.used, b.share, b.of[Party{Account: p.Account}]+n
+	if p.Account == "" {
+		share = AnonymousShare
+	}
+	if n <= SmallBytes {
+		free += b.reserve
+	}
+	fits := n <= free
+	if n > SmallBytes && mine > l.n+n {
+		free -= n // or one large step could take all that is left; a single request of an account may
+	}
+	if p.User != "" {
+		mine += b.of[p]
+	}
+	if n > 0 && (!fits || mine > share*free) {
+		return false
+	}
+	b.add(p, n)
+	l.n += n
+	return true
+}
+
+// Size returns how much the lease has.
+func (l *Lease) Size() int64 { return l.n }
+
+// Release returns everything to the budget.
+func (l *Lease) Release() {
+	if l.n == 0 {
+		return
+	}
+	l.budget.mu.Lock()
+	defer l.budget.mu.Unlock()
+	l.budget.add(l.party, -l.n)
+	l.n = 0
+}

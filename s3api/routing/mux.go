@@ -1,0 +1,135 @@
+package routing
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"os"
+	"slices"
+	"time"
+)
+
+// MuxBytesMax is the memory for the documents of all requests of a Mux, received and decoded. One request counts with
+// at most half of it, so that it succeeds alone. A route that needs much more than that must have a small Pool.
+const MuxBytesMax = 64 << 20
+
+// Requests returns the pool of routes that need no smaller one.
+func Requests() Pool { return Pool{Of: "requests", Max: 1024} }
+
+// MuxConfig contains the parts of a Mux. All are required.
+type MuxConfig struct {
+	Routes []Route
+	// Authorize checks the caller against the route's row, without reading the body. It returns the request for the
+	// handler, or nil after it has sent an error.
+	Authorize func(http.ResponseWriter, *http.Request, *Route) (*http.Request, Party)
+	// Refuse sends an error in the API's form.
+	Refuse func(w http.ResponseWriter, status int, message string)
+}
+
+// Mux is an http.ServeMux that accepts only routes with a row. A handler runs after its request is authorized, has a
+// place, and has delivered a body within the limits.
+type Mux struct {
+	cfg    MuxConfig
+	mux    http.ServeMux
+	memory *Budget
+	pools  map[Pool]*Budget
+}
+
+// NewMux returns a Mux without handlers.
+func NewMux(cfg MuxConfig) *Mux {
+	return &Mux{cfg: cfg, memory: NewMemory(MuxBytesMax), pools: map[Pool]*Budget{}}
+}
+
+// ServeHTTP implements http.Handler.
+func (m *Mux) ServeHTTP(w http.ResponseWriter, r *http.Request) { m.mux.ServeHTTP(w, r) }
+
+// HandleFunc registers the handler of a row. Like http.ServeMux, it panics if the pattern is not valid.
+func (m *Mux) HandleFunc(pattern string, next http.HandlerFunc) {
+	i := slices.IndexFunc(m.cfg.Routes, func(r Route) bool { return r.Pattern == pattern })
+	if i < 0 || m.cfg.Routes[i].Access == ByPolicy && m.cfg.Routes[i].Action == "" {
+		panic(fmt.Sprintf("the route %q has no row that says who may use it: add one to Routes of its package", pattern))
+	}
+	route := &m.cfg.Routes[i]
+	if m.pools[route.Pool] == nil {
+		m.pools[route.Pool] = NewPlaces(route.Pool.Max)
+	}
+	places := m.pools[route.Pool]
+	m.mux.HandleFunc(pattern, func(w http.ResponseWriter, sent *http.Request) {
+		r, party := m.cfg.Authorize(w, sent, route)
+		if r == nil {
+			Abandon(w, sent)
+			return
+		}
+		var place, memory Lease
+		defer place.Release()
+		defer memory.Release()
+		if !place.Take(places, party, 1) {
+			m.refuse(w, r, http.StatusTooManyRequests, route.Pool.Full())
+			return
+		}
+		if route.Body.Format != Stream && r.ContentLength != 0 {
+			doc, status, err := read(w, r, &route.Body, func(n int64) bool { return memory.Take(m.memory, party, min(n, MuxBytesMax/2-memory.n)) })
+			if err != nil {
+				m.refuse(w, r, status, err)
+				return
+			}
+			r = r.WithContext(r.Context()) // a copy: net/http looks at the original body
+			r.Body = io.NopCloser(bytes.NewReader(doc))
+		}
+		next(w, r)
+	})
+}
+
+// Full returns the error for a request that gets no place.
+func (p Pool) Full() error {
+	return fmt.Errorf("too many %s are already running on this server, whose users share the limit of %d: try again when one has ended", p.Of, p.Max)
+}
+
+func (m *Mux) refuse(w http.ResponseWriter, r *http.Request, status int, err error) {
+	if status == http.StatusTooManyRequests {
+		w.Header().Set("Retry-After", "1")
+	}
+	Abandon(w, r)
+	m.cfg.Refuse(w, status, err.Error())
+}
+
+// read returns a document for which hold has reserved the memory, or an error with its status. Memory grows with the
+// received bytes, not with the announced length.
+func read(w http.ResponseWriter, r *http.Request, limits *Body, hold func(int64) bool) (doc []byte, status int, err error) {
+	if r.ContentLength > limits.BytesMax {
+		return nil, http.StatusBadRequest, limits.TooLarge()
+	}
+	control := http.NewResponseController(w)
+	var in bytes.Buffer
+	for err == nil {
+		piece := int64(min(max(in.Len(), bytes.MinRead), readPieceBytes))
+		if !hold(piece) {
+			return nil, http.StatusTooManyRequests, NoMemory(MuxBytesMax)
+		}
+		_ = control.SetReadDeadline(time.Now().Add(IdleTimeout))
+		if _, err = io.CopyN(&in, r.Body, piece); int64(in.Len()) > limits.BytesMax {
+			return nil, http.StatusBadRequest, limits.TooLarge()
+		}
+	}
+	if errors.Is(err, os.ErrDeadlineExceeded) {
+		return nil, http.StatusRequestTimeout, fmt.Errorf("the request's body stalled beyond the limit of %.0f seconds", IdleTimeout.Seconds())
+	} else if err != io.EOF {
+		return nil, http.StatusBadRequest, fmt.Errorf("the request's body is incomplete: %w", err)
+	}
+	_ = control.SetReadDeadline(time.Time{}) // it would cancel a handler that takes long
+	size, err := limits.Measure(in.Bytes())
+	if err != nil {
+		return nil, http.StatusBadRequest, err
+	}
+	if !hold(size) {
+		return nil, http.StatusTooManyRequests, NoMemory(MuxBytesMax)
+	}
+	return in.Bytes(), 0, nil
+}
+
+// NoMemory returns the error for a request that gets no memory from a budget of this size.
+func NoMemory(bytesMax int64) error {
+	return fmt.Errorf("too many large documents are in progress on this server, whose users share the limit of %d bytes: try again", bytesMax)
+}
