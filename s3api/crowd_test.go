@@ -303,7 +303,7 @@ func TestAnswersFitTheirBuffers(t *testing.T) {
 		t.Fatal(err)
 	}
 	h := b.(*handler)
-	for _, size := range []int{100, routing.SmallBytes, smallDocument + 1, 300 << 10, 600 << 10} {
+	for _, size := range []int{100, routing.SmallBytes, routing.SmallBytes + 1, 300 << 10, 600 << 10} {
 		q := &request{h: h, r: httptest.NewRequest("GET", "/bucket", nil)}
 		q.out.B = append(make([]byte, 0, pageBytesMax), strings.Repeat("x", size)...) // a buffer from a long response
 		if err := q.holdAnswer(); err != nil {

@@ -1,0 +1,77 @@
+//go:build e2e
+
+package e2e
+
+import (
+	"math"
+	"net/http"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"cairn/s3api/routing"
+	"cairn/server"
+	table "cairn/test/routes"
+	"cairn/test/tier"
+)
+
+func TestHardMemoryLimitSurvivesSiteCallsAndArchives(t *testing.T) {
+	floodRoutes(t, func(r routing.Route) bool {
+		return r.Pattern == "POST /api/zip" || strings.HasSuffix(r.Pattern, "replica=put")
+	})
+}
+
+func TestHardMemoryLimitSurvivesEveryRoute(t *testing.T) {
+	tier.Release(t)
+	floodRoutes(t, func(r routing.Route) bool { return r.Pattern != "DELETE /api/session" }) // which would end the sender's session
+}
+
+// floodRoutes sends the largest and the most expanding documents of routes to a server with a hard limit of 1 GiB, 32
+// at a time. Meanwhile, another user of the same account must be served without an error.
+func floodRoutes(t *testing.T, selected func(routing.Route) bool) {
+	t.Setenv("GOMAXPROCS", "2") // the stacks of threads count for the limit
+	console := freePorts(t, 1)[0]
+	p := prepare(t, "--memory-limit", "512MiB", "--compat", "minio", "--console-listen", console)
+	p.enter = []string{"prlimit", "--data=1073741824"}
+	p.start()
+	s := &table.Target{T: t, Client: &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: 32}, Timeout: 2 * time.Minute}, S3: p.host, Admin: p.admin, Console: console}
+	defer s.Client.CloseIdleConnections()
+	s.Prepare(p.access, p.secret)
+	const everything = `{"Effect":"Allow","Action":["*","s3:Replicate*"],"Resource":"*"}`
+	sender, colleague := s.User("sender", everything), s.User("colleague", everything)
+	other := *s
+	other.Client = &http.Client{Timeout: 2 * time.Minute}
+	for _, r := range server.Routes() {
+		if !table.IsDocument(r) || !selected(r) {
+			continue
+		}
+		docs := []string{table.Largest(r), table.Expanding(r, math.MaxInt64), table.Expanding(r, max(r.Body.ItemsMax-10, 0))}
+		if r.Body.Format == routing.Protobuf {
+			docs = append(docs, table.Nested(r, math.MaxInt64), table.Nested(r, 450_000))
+		}
+		if strings.Contains(r.Pattern, "/pprof/") {
+			r = table.With(r, "seconds=1")
+		}
+		for _, doc := range docs {
+			body := table.NewBody(doc)
+			var all sync.WaitGroup
+			for range 32 {
+				all.Go(func() { s.Do(s.Request(r, sender, body)) })
+			}
+			done := make(chan struct{})
+			go func() { all.Wait(); close(done) }()
+			for flooding := true; flooding; {
+				select {
+				case <-done:
+					flooding = false
+				case <-time.After(20 * time.Millisecond):
+				}
+				other.Must(routing.Route{Pattern: "GET /{bucket}/{key}"}, colleague, "")
+				other.Must(routing.Route{Pattern: "PUT /{bucket}/{key}?tagging"}, colleague, "<Tagging><TagSet/></Tagging>")
+				other.Must(routing.Route{API: routing.Console, Pattern: "POST /api/allowed"}, colleague, "[]")
+			}
+		}
+		t.Logf("%s: peak of %d MiB so far", table.Name(r), p.proc("VmHWM")>>20)
+	}
+}
