@@ -70,6 +70,9 @@ func (q *request) serve() (*response, error) {
 	if q.op == q.h.routes.minio { // never for web pages
 		return q.serveMinIO()
 	}
+	if err := q.refuseOwnRequest(); err != nil {
+		return nil, err
+	}
 	q.shareAcross()
 	switch q.op {
 	case q.h.routes.query:

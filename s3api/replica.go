@@ -32,6 +32,14 @@ type Replicas interface {
 	CompareReplicas(ctx context.Context, acct objects.Account, bucket string, in *sitepb.CompareRequest) (*sitepb.CompareResponse, error)
 }
 
+// refuseOwnRequest fails for a request that this store has meant for another one. The sender treats that as an outage.
+func (q *request) refuseOwnRequest() error {
+	if from := q.r.Header[sitepb.SenderHeader]; len(from) == 0 || q.h.cfg.Replicas == nil || from[0] != q.h.cfg.Replicas.Hello().Store {
+		return nil
+	}
+	return s3err.New(s3err.ServiceUnavailable, "Its address now leads to this same cairn store. Start the other store at another address, and give that to 'cairn import start' or 'cairn site add'.")
+}
+
 // replicasAtOnce is how many versions of one call are stored at the same time, so that they share syncs.
 const replicasAtOnce = 32
 

@@ -20,3 +20,7 @@ const (
 	StreamMessageBytesMax = 128 << 10 // of the message of an aws-chunked body, which has the data of one version or part
 	VersionsMax           = 1000      // of a PutRequest
 )
+
+// SenderHeader contains the ID of the store that sends a request to an S3 store. That store's address may lead to the
+// sender later, which must not take its own responses for those of the other store.
+const SenderHeader = "X-Cairn-Sender"

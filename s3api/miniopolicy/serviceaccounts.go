@@ -128,8 +128,17 @@ func (m Directory) ServiceAccounts(ctx context.Context, parent string) (all []Se
 	if err != nil {
 		return nil, err
 	}
+	return m.serviceAccounts(ctx, func(parentID string) bool { return parentID == id })
+}
+
+// AllServiceAccounts returns the service accounts of the account and of all its users.
+func (m Directory) AllServiceAccounts(ctx context.Context) ([]ServiceAccount, error) {
+	return m.serviceAccounts(ctx, func(string) bool { return true })
+}
+
+func (m Directory) serviceAccounts(ctx context.Context, wanted func(parentID string) bool) (all []ServiceAccount, err error) {
 	err = m.each(ctx, iam.KindUser, func(e *iam.Entity) error {
-		if e.Service == nil || e.Service.Parent != id {
+		if e.Service == nil || !wanted(e.Service.Parent) {
 			return nil
 		}
 		for _, key := range e.Keys {

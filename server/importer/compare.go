@@ -62,7 +62,7 @@ func (s *Service) Compare(ctx context.Context, progress func(Count)) (*Report, e
 
 // compareAll returns the report on all buckets, each of which it passes to compare.
 func (s *Service) compareAll(ctx context.Context, j *job, compare func(*bucketRow) (*findings, error)) (*Report, error) {
-	src, err := s.source(ctx)
+	src, err := s.confirmedSource(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -102,7 +102,18 @@ func (s *Service) compareAll(ctx context.Context, j *job, compare func(*bucketRo
 	if limit := counts.limit(); limit != "" {
 		report.Limits = append(report.Limits, limit)
 	}
-	return report, nil
+	proven, err := src.confirm(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if !proven {
+		report.Limits = append(report.Limits, noID)
+	}
+	for _, row := range begun {
+		others = append(others, row.Name)
+	}
+	report.LeftOut, err = src.leftOut(ctx, others, proven)
+	return report, err
 }
 
 // findings is what a comparison finds out about a bucket, or about a part of it.
@@ -249,7 +260,7 @@ func (c *comparison) compareNext(ctx context.Context, p *scan) error {
 		e := entryOf(key, row)
 		return t.count(c.row.Name, &e, func(found *findings) (kind, why string, err error) {
 			if found.see(&e, exists); !exists {
-				return c.compareDeleted(ctx, key, row, found)
+				return c.compareDeleted(ctx, m.src, key, row, found)
 			}
 			if !rangestate.Remote(row) { // otherwise, it is a problem anyway
 				c.cross.unlisted(e)
@@ -301,7 +312,7 @@ func (c *comparison) account(ctx context.Context, m *merge, t *tally, wanted fun
 }
 
 // compareDeleted accounts for a version that only cairn still has. It returns its problem, if there is one.
-func (c *comparison) compareDeleted(ctx context.Context, key string, row *metapb.ObjectRow, found *findings) (kind, why string, err error) {
+func (c *comparison) compareDeleted(ctx context.Context, src *source, key string, row *metapb.ObjectRow, found *findings) (kind, why string, err error) {
 	switch {
 	case rangestate.Remote(row):
 		found.NotCopied.add(int64(row.Size))
@@ -309,6 +320,9 @@ func (c *comparison) compareDeleted(ctx context.Context, key string, row *metapb
 	case c.copies == nil || !c.job.Finish.RemoveDeleted:
 		return ProblemDeleted, "it was deleted in the old store, and cairn keeps its copy", nil
 	case c.mends != nil:
+		if deleted, err := src.hasDeleted(ctx, c.row.Name, row); err != nil || !deleted {
+			return ProblemDeleted, "the old store may have lost the bucket's data, so cairn keeps its copy: check that store, or delete the copy yourself", err
+		}
 		if err := c.s.forget(ctx, c.bucket, key, row, true); !errs.Is(err, errs.ObjectLocked) {
 			found.unsettled = true
 			return "", "", err

@@ -66,6 +66,7 @@ func (s *Service) source(ctx context.Context) (*source, error) {
 	if last != nil && time.Since(last.at) < sourceAge {
 		return last.source, nil
 	}
+	now := &knownSource{at: time.Now()}
 	link, err := s.cfg.Sites.Link(ctx, SiteName)
 	if errs.Is(err, errs.NotFound) {
 		return nil, errs.New(errs.Unavailable, "import", "", "the old store is no longer registered: repeat 'cairn import start --endpoint URL --access-key KEY --secret-key-file FILE'")
@@ -77,11 +78,11 @@ func (s *Service) source(ctx context.Context) (*source, error) {
 	if err != nil {
 		return nil, err
 	}
-	now := &knownSource{at: time.Now()}
-	if last != nil && last.link == link {
+	if last != nil && last.link == link && last.product == j.Product && last.id == j.StoreID && last.started.Equal(j.Started) {
 		now.source = last.source
 	} else {
 		now.source = newSource(link, j.Product, s.cfg.Meta.NowMS)
+		now.id, now.started = j.StoreID, j.Started
 	}
 	now.cutoffMS.Store(j.CutoffMS)
 	now.switched.Store(j.Switched)

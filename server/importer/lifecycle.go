@@ -7,6 +7,8 @@ import (
 	"net/http"
 	"strings"
 
+	"golang.org/x/sync/errgroup"
+
 	"cairn/s3api/objects"
 	"cairn/server/importer/carry"
 	"cairn/server/site"
@@ -42,7 +44,62 @@ func (src *source) lifecycle(ctx context.Context, bucket string) (string, error)
 	return hex.EncodeToString(sum[:16]), nil
 }
 
-// lateRules reports whether rules with this hash were set in the old store after the bucket's last pass. An operator
+// rulesRow is the hash of a bucket's lifecycle rules as they were last seen before clients had switched. It is apart
+// from bucketRow, which only the background work may write.
+type rulesRow struct {
+	Hash string `json:"hash"`
+}
+
+func (s *Service) recordedRules(ctx context.Context, bucket string) (string, error) {
+	row, err := get[rulesRow](ctx, s, rulesPrefix+bucket)
+	if row == nil {
+		return noRules, err
+	}
+	return row.Hash, err
+}
+
+// recordRules updates the rulesRow of a bucket, unless the job has changed.
+func (s *Service) recordRules(ctx context.Context, src *source, j *job, bucket string) error {
+	was, err := s.recordedRules(ctx, bucket)
+	if err != nil || !s.hasFormat4() {
+		return err
+	}
+	hash, err := src.lifecycle(ctx, bucket)
+	if err != nil || hash == was {
+		return err
+	}
+	return s.put(ctx, j.Turn, rulesPrefix+bucket, &rulesRow{hash})
+}
+
+// recordAllRules is recordRules for all buckets. Where it fails, changes since the bucket's latest pass count as late.
+func (s *Service) recordAllRules(ctx context.Context, src *source, j *job) {
+	names, _ := j.wanted(ctx, src)
+	var reads errgroup.Group
+	reads.SetLimit(headsAtOnce)
+	for _, name := range names {
+		reads.Go(func() error { return s.recordRules(ctx, src, j, name) })
+	}
+	_ = reads.Wait() // see above
+}
+
+// followRules records a bucket's rules when a pass begins. The last pass gives the row the cutoff and the rules of the
+// switch.
+func (w *work) followRules(ctx context.Context, row *bucketRow) error {
+	src, err := w.source(ctx)
+	switch {
+	case err != nil:
+	case !w.job.Switched:
+		err = w.recordRules(ctx, src, w.job, row.Name)
+	case w.job.CutoffMS == 0: // clients have switched before format 4
+		row.Lifecycle, err = src.lifecycle(ctx, row.Name)
+	default:
+		row.CutoffMS = w.job.CutoffMS
+		row.Lifecycle, err = w.recordedRules(ctx, row.Name)
+	}
+	return err
+}
+
+// lateRules reports whether rules with this hash were set in the old store after clients had switched. An operator
 // may have set them to empty that store.
 func (row *bucketRow) lateRules(hash string) bool {
 	return row.Lifecycle != "" && hash != noRules && hash != row.Lifecycle
@@ -56,7 +113,7 @@ func ownLifecycle(bucket string) carry.Item {
 
 // carryLifecycle gives a bucket its lifecycle rules. The notes have counted them since the start.
 func (w *work) carryLifecycle(ctx context.Context, b *objects.Bucket) error {
-	src, err := w.source(ctx)
+	src, err := w.confirmedSource(ctx)
 	if err != nil {
 		return err
 	}

@@ -108,12 +108,18 @@ func (m *merge) missing(ctx context.Context, key string, row *metapb.ObjectRow) 
 	_, err := m.src.head(ctx, m.src.refOf(m.bucket.Name, key, row))
 	e := response(err)
 	exists := e == nil || e.Status != http.StatusNotFound || row.DeleteMarker && e.Header.Get("X-Amz-Delete-Marker") == "true"
+	drop := !exists && m.droppable(row)
+	if drop {
+		if drop, err = m.src.hasDeleted(ctx, m.bucket.Name, row); err != nil {
+			return err
+		}
+	}
 	switch {
 	case temporary(err):
 		return err
-	case !exists && m.droppable(row) && m.checks: // the next pass removes it
+	case drop && m.checks: // the next pass removes it
 		return nil
-	case !exists && m.droppable(row):
+	case drop:
 		return m.s.forget(ctx, m.bucket, key, row, false)
 	case m.unlisted == nil:
 		return nil

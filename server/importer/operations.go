@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"cairn/cluster"
@@ -79,7 +80,7 @@ func (s *Service) inspect(ctx context.Context, src *source, wanted []string) (na
 	if src.product, err = carry.Detect(ctx, src.link); err != nil {
 		return nil, blame(err)
 	}
-	deployment, err := src.identify(ctx)
+	deployment, err := src.deploymentID(ctx)
 	src.id = cmp.Or(deployment, store)
 	return names, err
 }
@@ -112,6 +113,15 @@ func (s *Service) Start(ctx context.Context, o Options) error {
 	}
 	if i := slices.IndexFunc(names, func(name string) bool { return src.hidesLocks(ctx, name) }); i >= 0 {
 		return invalid("the credentials cannot read the retentions and legal holds in the bucket %q, which would be lost: use the root credentials of the old store", names[i])
+	}
+	for _, name := range names {
+		if exposes, err := s.wouldExpose(ctx, src, name); fromSource(err) {
+			return explainOptions(err)
+		} else if err != nil {
+			return err
+		} else if exposes {
+			return invalid("the bucket %q cannot be imported, because %s", name, whyPublic)
+		}
 	}
 	encrypts, conditions := true, true
 	if !o.NoWriteBack && len(names) > 0 {
@@ -213,9 +223,36 @@ func (s *Service) running(ctx context.Context, change func(*job) (bool, error)) 
 	})
 }
 
+// beforeSwitch looks at the changes in the old store that have no date, just before clients count as switched. An
+// outage does not stop the switch: the changes that it hides become problems. Another store at that address does.
+func (s *Service) beforeSwitch(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, lookTimeout)
+	defer cancel()
+	j, err := s.job(ctx)
+	if err != nil || j.Phase.Ended() {
+		return nil // the command finds that out itself
+	}
+	src, err := s.confirmedSource(ctx)
+	if isReplaced(err) {
+		return errs.New(errs.InvalidState, "import", "", explain(err))
+	}
+	if err != nil || j.Switched {
+		return nil
+	}
+	var looks sync.WaitGroup
+	looks.Go(func() { s.recordAllRules(ctx, src, j) })
+	if j.Phase == Running {
+		s.followDeletes(ctx)
+	}
+	looks.Wait()
+	return nil
+}
+
 // Switched implements Operations.
 func (s *Service) Switched(ctx context.Context) error {
-	s.followDeletes(ctx)
+	if err := s.beforeSwitch(ctx); err != nil {
+		return err
+	}
 	var cutoffMS int64
 	err := s.running(ctx, func(j *job) (bool, error) {
 		was := j.Switched
@@ -234,7 +271,9 @@ func (s *Service) Finish(ctx context.Context, o FinishOptions) error {
 	if o.MergeLate && !s.hasFormat4() {
 		return errs.New(errs.NotImplemented, "import", "", "late changes cannot be merged, because the upgrade is not final yet: run 'cairn cluster finalize'")
 	}
-	s.followDeletes(ctx)
+	if err := s.beforeSwitch(ctx); err != nil {
+		return err
+	}
 	return s.running(ctx, func(j *job) (bool, error) {
 		switch {
 		case j.Phase == Preparing, j.Phase == Canceling:

@@ -35,7 +35,7 @@ func (w *work) keepListing(ctx context.Context) error {
 
 // listAll runs a pass over each bucket that has not had its last one, first over those that never had one.
 func (w *work) listAll(ctx context.Context) error {
-	src, err := w.source(ctx)
+	src, err := w.confirmedSource(ctx)
 	if err != nil {
 		return err
 	}
@@ -61,11 +61,6 @@ func (w *work) listAll(ctx context.Context) error {
 // followDeletes looks for the last deletes of clients, just before they count as switched. Deletes have no date, so
 // those that it does not find in time become problems, like losses.
 func (s *Service) followDeletes(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, lookTimeout)
-	defer cancel()
-	if j, err := s.job(ctx); err != nil || j.Switched || j.Phase != Running {
-		return
-	}
 	begun, _ := all[bucketRow](ctx, s, bucketPrefix) // the comparison reports what any failure here leaves
 	for _, row := range begun {
 		b, err := s.cfg.Objects.ImportedBucket(ctx, row.Name)
@@ -104,13 +99,8 @@ func (w *work) pass(ctx context.Context, b *objects.Bucket, row *bucketRow) erro
 	if row.Pass == nil || row.Pass.Final != final {
 		row.Pass = &cursor{Final: final}
 	}
-	if final && row.Pass.After == (position{}) {
-		src, err := w.source(ctx)
-		if err == nil {
-			row.CutoffMS = w.job.CutoffMS
-			row.Lifecycle, err = src.lifecycle(ctx, row.Name)
-		}
-		if err != nil {
+	if row.Pass.After == (position{}) {
+		if err := w.followRules(ctx, row); err != nil {
 			return err
 		}
 	}
@@ -124,6 +114,11 @@ func (w *work) pass(ctx context.Context, b *objects.Bucket, row *bucketRow) erro
 				return err
 			}
 			stored = time.Now()
+		}
+	}
+	if final || !b.Import.GetIndexed() { // requests will rely on this listing
+		if _, err := w.confirmedSource(ctx); err != nil {
+			return err
 		}
 	}
 	// The row comes first: no pass follows the last one.

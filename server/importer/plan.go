@@ -25,6 +25,9 @@ func (s *Service) Plan(ctx context.Context, o Options, progress func(Count)) (*P
 	for i := 0; i < len(names) && err == nil; i++ {
 		err = s.planBucket(ctx, src, names[i], p, progress)
 	}
+	if err == nil {
+		p.LeftOut, err = src.leftOut(ctx, names, src.id != "")
+	}
 	if fromSource(err) {
 		err = explainOptions(err)
 	}
@@ -45,12 +48,36 @@ func (s *Service) carry(notes *Notes, call func(*carry.Carrier) ([]carry.Item, e
 	return err
 }
 
+const whyPublic = "it is public in cairn, with a policy or ACL that the old store does not have: remove that in cairn, and repeat 'cairn import start'"
+
+// wouldExpose reports whether beginning the import of a bucket could make private objects public. A problem in the
+// report would come too late for that.
+func (s *Service) wouldExpose(ctx context.Context, src *source, name string) (exposes bool, err error) {
+	switch b, err := s.cfg.Objects.ImportedBucket(ctx, name); {
+	case errs.Is(err, errs.NoSuchBucket), b.Import != nil:
+		return false, nil
+	case err != nil:
+		return false, err
+	}
+	err = s.carry(&Notes{}, func(c *carry.Carrier) (_ []carry.Item, err error) {
+		exposes, err = c.Exposes(ctx, src.link, name)
+		return nil, err
+	})
+	return exposes, err
+}
+
 // carryBucket is carry for the settings of a bucket. It returns their items, why cairn cannot have the bucket, or "",
 // and whether the bucket has objects from before the import.
 func (s *Service) carryBucket(ctx context.Context, src *source, name string, apply bool, notes *Notes) (items []carry.Item, skipped string, used bool, err error) {
 	b, err := s.cfg.Objects.ImportedBucket(ctx, name)
 	if err != nil && !errs.Is(err, errs.NoSuchBucket) {
 		return nil, "", false, err
+	}
+	if exposes, err := s.wouldExpose(ctx, src, name); err != nil {
+		return nil, "", false, err
+	} else if exposes {
+		notes.add(carry.Item{Kind: carry.KindBucket, Name: name, Outcome: carry.Skipped, Why: whyPublic})
+		return nil, whyPublic, false, nil
 	}
 	err = s.carry(notes, func(c *carry.Carrier) (_ []carry.Item, err error) {
 		items, err = c.Bucket(ctx, src.link, name, apply)

@@ -71,7 +71,12 @@ func (s *Service) begin(ctx context.Context, j *job) (stop func()) {
 	step := func(run func(context.Context) error) { running.Go(func() { _ = w.persist(ctx, run) }) } // fails only with ctx
 	switch j.Phase {
 	case Preparing:
-		step(w.prepare)
+		step(func(ctx context.Context) error {
+			if j.Turn > 1 && !sleep(ctx, sourceAge, nil) { // until then, a node may use the store of the previous start
+				return ctx.Err()
+			}
+			return w.prepare(ctx)
+		})
 	case Running, Blocked:
 		step(w.keepListing)
 		step(w.keepCopying)

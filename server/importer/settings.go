@@ -67,7 +67,8 @@ func (w *work) importUsers(ctx context.Context, src *source, notes *Notes) error
 }
 
 // compareSettings adds the users and settings to a report that have changed in the old store, but not in cairn. A
-// permission that was revoked there would otherwise return with the switch. It changes neither store.
+// permission that was revoked there would otherwise return with the switch. It also adds the permissions that cairn
+// has had beyond those of the old store since before the import. It changes neither store.
 func (s *Service) compareSettings(ctx context.Context, src *source, j *job, buckets []*bucketRow, report *Report) (err error) {
 	compare := func(prefix, bucket string, find func(*carry.Carrier, []carry.Item) ([]carry.Change, error)) error {
 		recorded, err := s.recorded(ctx, prefix)

@@ -5,7 +5,6 @@ import (
 	"context"
 	"crypto/md5"
 	"encoding/base64"
-	"encoding/json"
 	"encoding/xml"
 	"errors"
 	"fmt"
@@ -16,6 +15,8 @@ import (
 	"strings"
 	"sync/atomic"
 	"time"
+
+	"golang.org/x/sync/semaphore"
 
 	"cairn/proto/metapb"
 	"cairn/s3api/objects"
@@ -33,10 +34,12 @@ const (
 
 // source is the old store. It only reads from it. It is safe for concurrent use.
 type source struct {
-	link    *site.Link
-	product string
-	id      string // see identify; only connect sets it
-	nowMS   func() int64
+	link     *site.Link
+	product  string
+	id       string    // see identify
+	started  time.Time // of the import
+	identity identity
+	nowMS    func() int64
 
 	skewMS     atomic.Int64              // how far its clock is ahead
 	cutoffMS   atomic.Int64              // see job
@@ -47,7 +50,7 @@ type source struct {
 }
 
 func newSource(link *site.Link, product string, nowMS func() int64) *source {
-	return &source{link: link, product: product, nowMS: nowMS}
+	return &source{link: link, product: product, nowMS: nowMS, identity: identity{asking: semaphore.NewWeighted(1)}}
 }
 
 // sourceError is an error of the old store, or of the connection to it.
@@ -103,22 +106,6 @@ func (src *source) hasClients() bool {
 	return !src.switched.Load() || src.nowMS() < src.cutoffMS.Load()
 }
 
-// identify returns MinIO's deployment ID, or "" if there is another store or the credentials cannot read it.
-func (src *source) identify(ctx context.Context) (string, error) {
-	if src.product != carry.MinIO || src.link.Site.VirtualHost {
-		return "", nil
-	}
-	_, body, err := src.link.Insist(ctx, &site.Request{Method: http.MethodGet, Bucket: "minio", Key: "admin/v3/info"}, documentBytesMax)
-	if err = blame(err); temporary(err) && !unsupported(err) && !hasStatus(err, http.StatusBadGateway) { // a proxy may hide the admin API
-		return "", err
-	}
-	var info struct{ DeploymentID string }
-	if err != nil || json.Unmarshal(body, &info) != nil {
-		return "", nil
-	}
-	return clip(info.DeploymentID), nil
-}
-
 // sawDate learns the old store's time from the response to a request that began at a time.
 func (src *source) sawDate(header http.Header, began time.Time) {
 	date, err := http.ParseTime(header.Get("Date"))
@@ -135,6 +122,9 @@ func (src *source) sawDate(header http.Header, began time.Time) {
 
 // open sends a request. The caller must close the body of the response.
 func (src *source) open(ctx context.Context, r *site.Request) (resp *http.Response, err error) {
+	if err := src.stillReplaced(ctx); err != nil {
+		return nil, err
+	}
 	err = site.Insist(ctx, func() (err error) {
 		began := time.Now()
 		if resp, err = src.link.Open(ctx, r); err == nil {
@@ -156,6 +146,9 @@ func (src *source) open(ctx context.Context, r *site.Request) (resp *http.Respon
 
 // decode sends a GET request and decodes the response into out. That does not count against the bandwidth limit.
 func (src *source) decode(ctx context.Context, r *site.Request, out any) error {
+	if err := src.stillReplaced(ctx); err != nil {
+		return err
+	}
 	r.Method = http.MethodGet
 	began := time.Now()
 	header, body, err := src.link.Insist(ctx, r, documentBytesMax)
@@ -418,7 +411,7 @@ func explain(err error) string {
 	switch e := response(err); {
 	case !fromSource(err):
 		return err.Error()
-	case isMalformed(err):
+	case isMalformed(err), isReplaced(err):
 	case e == nil:
 		return "the connection to the old store fails: " + ofOldStore(err)
 	case e.Code == "RequestTimeTooSkewed":

@@ -19,6 +19,7 @@ const (
 	notesKey      = rowPrefix + "notes"
 	reportKey     = rowPrefix + "report"
 	problemPrefix = rowPrefix + "problems/"
+	rulesPrefix   = rowPrefix + "rules/"
 	bucketPrefix  = rowPrefix + "buckets/"
 
 	// These keep rows below sysstate.IdentityValueBytes, even if every byte of a key is escaped.
@@ -80,7 +81,7 @@ type bucketRow struct {
 	Verified *Verified `json:"verified,omitempty"`
 	// CutoffMS is that of the job when the bucket had its last pass. Adding buckets gives the job a new one.
 	CutoffMS int64 `json:"cutoff_ms,omitempty" since:"4"`
-	// Lifecycle is a hash of the old store's lifecycle rules at that time; "": it is not known.
+	// Lifecycle is a hash of the old store's lifecycle rules at that cutoff; "": it is not known.
 	Lifecycle string `json:"lifecycle,omitempty" since:"4"`
 }
 

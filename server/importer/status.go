@@ -143,6 +143,9 @@ func (s *Service) Report(ctx context.Context) (*Report, error) {
 			return nil, err
 		}
 		r.Limits = append(limitsOf(j.Product), unrecorded)
+		if r.LeftOut = mayHideBuckets; len(j.Buckets) > 0 {
+			r.LeftOut = onlyNamed
+		}
 	}
 	if r.Notes, err = s.reportNotes(ctx, r.Notes); err != nil {
 		return nil, err

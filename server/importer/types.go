@@ -87,6 +87,8 @@ type Plan struct {
 	Buckets  []BucketPlan `json:"buckets"`
 	Notes    Notes        `json:"notes"`
 	Problems Problems     `json:"problems"`
+	// LeftOut says in sentences which buckets of the old store the import does not include, or may not see; "": none.
+	LeftOut string `json:"left_out,omitempty"`
 }
 
 // BucketPlan is the contents of a bucket of the old store.
@@ -159,6 +161,8 @@ type Report struct {
 	Problems Problems       `json:"problems"`
 	// Limits says what the comparison cannot find, in sentences.
 	Limits []string `json:"limits,omitempty" since:"4"`
+	// LeftOut is as in Plan.
+	LeftOut string `json:"left_out,omitempty" since:"4"`
 }
 
 // BucketReport is the part of a report about one bucket.
@@ -207,6 +211,6 @@ const (
 	ProblemDiffers     = "differs"      // the stores have different states
 	ProblemLate        = "late"         // it was written or changed in the old store after clients had switched
 	ProblemMissing     = "missing"      // cairn does not have it yet
-	ProblemSetting     = "setting"      // a user, policy or bucket setting has changed only in the old store
+	ProblemSetting     = "setting"      // a user, policy or bucket setting differs between the stores
 	ProblemUnlisted    = "unlisted"     // the old store has objects that its listings leave out
 )

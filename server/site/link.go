@@ -20,6 +20,7 @@ import (
 	"github.com/minio/sha256-simd"
 	"golang.org/x/net/http/httpproxy"
 
+	"cairn/proto/sitepb"
 	"cairn/s3api/sigv4"
 )
 
@@ -42,6 +43,7 @@ type Link struct {
 	signer    *sigv4.Verifier
 	now       func() time.Time
 	pace      *pace
+	sender    string // the value of sitepb.SenderHeader; "": none
 	fencer    Fencer // nil: calls have no fence
 }
 
@@ -284,6 +286,9 @@ func (l *Link) prepare(ctx context.Context, r *Request) (req *http.Request, fini
 		req.Header = http.Header{}
 	}
 	defer req.Header.Set("User-Agent", "cairn-replication") // after signing, because proxies change it
+	if l.sender != "" && r.Query != helloQuery { // which finds out what store it is
+		defer req.Header.Set(sitepb.SenderHeader, l.sender)
+	}
 	signed := &sigv4.Request{Method: r.Method, Path: path, Query: r.Query, Header: req.Header, Host: host, ContentLength: -1, SignAll: true}
 	keys := sigv4.Keys{AccessKey: l.Site.AccessKey, SecretKey: l.Site.SecretKey}
 	switch {

@@ -29,6 +29,8 @@ type Config struct {
 	Key  func(context.Context) (seal.Key, error) // seals the secret keys
 	Now  func() time.Time
 	Dial Dial // nil: TCP
+	// StoreID returns the ID of this store, which rejects the requests of its own links to S3 stores. It may be nil.
+	StoreID func() string
 }
 
 // Registry stores the sites, and keeps one Link to each. It is safe for concurrent use.
@@ -173,6 +175,9 @@ func (r *Registry) Link(ctx context.Context, name string) (*Link, error) {
 	if old != nil { // transfers in progress stay within the limit as well
 		l.pace = old.pace
 		l.pace.setLimit(s.BytesPerSecond)
+	}
+	if s.Kind == S3 && r.cfg.StoreID != nil {
+		l.sender = r.cfg.StoreID()
 	}
 	r.links[name] = l
 	return l, nil

@@ -76,10 +76,12 @@ func (l *Link) timed(ctx context.Context, r *Request, t *Trial) (http.Header, []
 	return header, body, err
 }
 
+const helloQuery = "max-buckets=1&replica=" + sitepb.CallHello
+
 var errNotCairn = errors.New("the endpoint is not the S3 address of a cairn store: correct it, or register another S3 store with --kind s3")
 
 func (l *Link) tryCairn(ctx context.Context, t *Trial) error {
-	header, body, err := l.timed(ctx, &Request{Method: http.MethodGet, Query: "max-buckets=1&replica=" + sitepb.CallHello}, t)
+	header, body, err := l.timed(ctx, &Request{Method: http.MethodGet, Query: helloQuery}, t)
 	e, responded := err.(*Error) // not one that timed has explained
 	if responded {
 		header = e.Header

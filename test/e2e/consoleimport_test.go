@@ -38,7 +38,7 @@ func TestConsoleImports(t *testing.T) {
 		t.Fatal(err)
 	}
 	w.click("Show the plan")
-	check("has 1 bucket with 1 version", "import-plan")
+	check("includes 1 bucket with 1 version", "import-plan")
 	w.click("Start the import")
 	w.see("Point your clients at cairn now")
 	check("1 of 1 version", "import-running")

@@ -138,3 +138,24 @@ func TestImportBeforeFormat4(t *testing.T) {
 		w.finish(importer.FinishOptions{}, importer.Finished)
 	})
 }
+
+func TestRuleAfterSwitchedIsLate(t *testing.T) {
+	tier.Integration(t)
+	bubble.Test(t, func(t *testing.T) {
+		w := newWorld(t, 93, 1)
+		for _, b := range []string{"early", "late"} {
+			w.old.makeBucket(b, unversioned)
+		}
+		w.start()
+		w.copied()
+		release := w.old.holding(isPass) // as if the first bucket were large
+		w.old.do("PUT", "early", "lifecycle=", []byte(expireAfterADay))
+		must(t, w.new.core().Imports.Switched(t.Context()))
+		w.old.do("PUT", "late", "lifecycle=", []byte(expireAfterADay))
+		release()
+		w.finish(importer.FinishOptions{AcceptProblems: true}, importer.Finished, "late late/")
+		if early, late := w.new.expires("early"), w.new.expires("late"); !early || late {
+			t.Errorf("the early rule is in force: %t, the late one: %t; want only the early one", early, late)
+		}
+	})
+}

@@ -28,7 +28,7 @@ func TestLossDuringTheLastPass(t *testing.T) {
 		w.start(func(o *importer.Options) { o.NoWriteBack = true })
 		w.until("listed", indexed)
 		w.old.delete("plain/early", "")
-		release := w.old.holding(func(r *http.Request) bool { return isRead(r) || r.URL.Query().Has("lifecycle") })
+		release := w.old.holding(func(r *http.Request) bool { return isRead(r) || r.URL.Query().Has("versioning") })
 		must(t, w.new.core().Imports.Switched(t.Context()))
 		w.new.delete("plain/deleted", "")
 		w.new.put("plain/replaced", []byte("new"))

@@ -365,7 +365,11 @@ func (c *importFinishCmd) Run(ctx context.Context, d Deps) error {
 	if s.Phase == importer.Blocked {
 		return &codedError{ExitProblems, errors.New("the import is not finished. " + adviceOn(&report.Problems))}
 	}
-	if !c.Wait.JSON {
+	switch {
+	case c.Wait.JSON:
+	case report.LeftOut != "":
+		_, err = fmt.Fprintln(d.Stdout, "\nThe import is finished for the buckets in the table. Keep the old store until you have checked that you need no others. Make a new backup with 'cairn backup metadata --to DIR': earlier backups still need the old store.")
+	default:
 		_, err = fmt.Fprintln(d.Stdout, "\nThe import is finished. cairn no longer uses the old store. Before you turn that off, make a new backup with 'cairn backup metadata --to DIR': earlier backups still need it.")
 	}
 	return err

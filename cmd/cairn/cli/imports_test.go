@@ -19,6 +19,7 @@ type importing struct {
 	phases   []importer.Phase
 	failed   int64
 	problems importer.Problems
+	leftOut  string
 	options  importer.Options
 	finish   *importer.FinishOptions
 }
@@ -35,7 +36,7 @@ func (f fakeImports) Plan(_ context.Context, o importer.Options, _ func(importer
 	if !strings.HasPrefix(o.Site.Endpoint, "https:") {
 		return nil, errs.New(errs.InvalidArgument, "", "", "use an https endpoint")
 	}
-	return &importer.Plan{Product: "MinIO", Buckets: []importer.BucketPlan{{Name: "photos"}}, Problems: f.problems,
+	return &importer.Plan{Product: "MinIO", Buckets: []importer.BucketPlan{{Name: "photos"}}, Problems: f.problems, LeftOut: f.leftOut,
 		Notes: importer.Notes{Others: []importer.Note{{Kind: "user", Name: "a\x1b[2Jb", Outcome: "skipped"}}}}, nil
 }
 
@@ -70,7 +71,7 @@ func (f fakeImports) Finish(_ context.Context, o importer.FinishOptions) error {
 }
 
 func (f fakeImports) Report(context.Context) (*importer.Report, error) {
-	return &importer.Report{Problems: f.problems, Limits: []string{"No listing finds it."}}, nil
+	return &importer.Report{Problems: f.problems, LeftOut: f.leftOut, Limits: []string{"No listing finds it."}}, nil
 }
 
 func (f fakeImports) Compare(ctx context.Context, _ func(importer.Count)) (*importer.Report, error) {
@@ -106,6 +107,9 @@ func TestImportCommands(t *testing.T) {
 		{"start --reset-options" + old, phases(importer.Running), ExitOK, "Point your clients at cairn now"},
 		{"finish --yes", &importing{phases: []importer.Phase{importer.Blocked}, problems: importer.Problems{ByKind: map[string]int64{"late": 1}}}, ExitProblems, "add --merge-late"},
 		{"finish --yes --merge-late", phases(importer.Finished), ExitOK, "make a new backup"},
+		{"plan" + old, &importing{leftOut: "Not imported: logs."}, ExitOK, "Not imported: logs."},
+		{"report", &importing{leftOut: "Not imported: logs."}, ExitOK, "Not imported: logs."},
+		{"finish --yes", &importing{phases: []importer.Phase{importer.Finished}, leftOut: "Not imported: logs."}, ExitOK, "Keep the old store"},
 		{"finish", phases(importer.Finished), ExitUsage, "--yes"},
 		{"finish --yes", &importing{phases: []importer.Phase{importer.Finishing, importer.Blocked}, problems: problems}, ExitProblems, `photos/"a\nb"`},
 		{"finish --yes --accept-problems", &importing{phases: []importer.Phase{importer.Finishing, importer.Finished}, problems: problems}, ExitOK, "is finished"},

@@ -90,13 +90,20 @@ func printImportProblems(w io.Writer, p *importer.Problems) {
 	})
 }
 
+func printLeftOut(w io.Writer, sentences string) {
+	if sentences != "" {
+		terminal.Fprintf(w, "\n%s\n", sentences)
+	}
+}
+
 func printImportPlan(w io.Writer, p *importer.Plan) {
-	terminal.Fprintf(w, "The old store (%s) has %s with %s.\n", p.Product, count(len(p.Buckets), "bucket"), versions(p.Total))
+	terminal.Fprintf(w, "The import from the old store (%s) includes %s with %s.\n", p.Product, count(len(p.Buckets), "bucket"), versions(p.Total))
 	printRows(w, "BUCKET|VERSIONS|SIZE|DELETE MARKERS", p.Buckets, 0, func(b *importer.BucketPlan) []any {
 		return []any{b.Name, b.Versions, status.Bytes(b.Bytes), b.Markers}
 	})
 	printImportNotes(w, &p.Notes)
 	printImportProblems(w, &p.Problems)
+	printLeftOut(w, p.LeftOut)
 	fmt.Fprintln(w, "\nNothing was changed. To begin, repeat the command with start instead of plan.")
 }
 
@@ -213,4 +220,5 @@ func printImportReport(w io.Writer, r *importer.Report) {
 	})
 	printImportNotes(w, &r.Notes)
 	printImportProblems(w, &r.Problems)
+	printLeftOut(w, r.LeftOut)
 }

@@ -77,7 +77,7 @@ function nextSteps(s, draw) {
     running: s.switched ? 'Finish the import when you no longer need to go back to the old store.' : 'Point your clients at cairn now. Then confirm that they have switched.',
     finishing: 'cairn copies the rest and compares both stores.',
     blocked: 'The comparison found problems. Remove their causes and finish again, or accept them.',
-    finished: 'cairn no longer uses the old store. Make a new metadata backup before you turn that off.',
+    finished: 'cairn no longer uses the old store. Before you turn that off, check the report for buckets that were left out, and make a new metadata backup.',
   }[s.phase];
   const finish = () => dialog('Finish the import', (d) => form([
     h('p', null, 'cairn copies the rest and compares both stores. Then new writes no longer reach the old store, and the imported lifecycle rules begin to delete objects.'),
@@ -121,7 +121,7 @@ function problems(p) {
 
 function verified(r) {
   const t = r.total;
-  return card(`Report of ${when(r.time)}`, h('p', null, ['The IDs, ETags, sizes, tags and locks of all listed versions were compared.', ...r.limits || []].join(' ')),
+  return card(`Report of ${when(r.time)}`, h('p', null, ['The IDs, ETags, sizes, tags and locks of all listed versions were compared.', ...r.limits || [], r.left_out || ''].join(' ')),
     facts([
       ['Verified by hash', versions(t.by_hash)],
       t.by_length.versions > 0 && ['Verified by length', `${versions(t.by_length)}: the old store has no hash of their data`],
@@ -165,7 +165,7 @@ function plan(draw, running) {
     }, { body, signal: stop.signal }).finally(() => fill(listing));
     if (!found) throw new Error('The connection was lost. Try again.');
     dialog('Plan', (shownPlan) => form([
-      h('p', null, `The old store (${found.product}) has ${plural(found.buckets?.length || 0, 'bucket')} with ${versions(found.total)}. Nothing was changed yet.`),
+      h('p', null, `The import from the old store (${found.product}) includes ${plural(found.buckets?.length || 0, 'bucket')} with ${versions(found.total)}. Nothing was changed yet. ${found.left_out || ''}`),
       list('Buckets', ['Bucket', 'Versions', 'Size'], found.buckets, (b) => [b.name, count(b.versions), bytes(b.bytes)]), problems(found.problems), notes(found.notes),
     ], 'Start the import', () => start(body).then(() => d.close()), { dialog: shownPlan }), { wide: true });
     return true;

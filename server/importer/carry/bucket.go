@@ -24,6 +24,7 @@ type bucket struct {
 	exists    bool // in cairn
 	used      bool // it has objects in cairn
 	unguarded bool // the policy of the old store is not in force
+	exposed   bool // it is public in cairn by a setting that the old store does not have
 	items     []Item
 }
 
@@ -211,16 +212,19 @@ func (b *bucket) read(ctx context.Context, s *setting) ([]byte, error) {
 // carry imports a setting.
 func (b *bucket) carry(ctx context.Context, s setting) error {
 	doc, err := b.read(ctx, &s)
-	if err != nil || doc == nil {
+	if err != nil {
 		return err
 	}
 	c := change{doc: doc}
-	if s.convert != nil {
+	if s.convert != nil && doc != nil {
 		if c, err = s.convert(ctx, doc); err != nil {
 			return err
 		}
 	}
 	item, err := b.set(ctx, &s, &c)
+	if err == nil && !item.agrees() {
+		err = b.findExcess(ctx, &s, c.doc, &item)
+	}
 	if err != nil || item.Outcome == "" {
 		return err
 	}

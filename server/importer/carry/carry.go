@@ -35,6 +35,9 @@ type Item struct {
 	Why     string  `json:"why,omitempty"`
 	// State is a hash of what the old store has, by which Changes notices a change there. "": it is not compared.
 	State string `json:"state,omitempty"`
+	// Excess is set if what cairn has in force may allow more than the old store does. For a bucket's setting, it is a
+	// hash of cairn's document.
+	Excess string `json:"excess,omitempty"`
 
 	missing bool   // cairn does not have it, and would get it with apply
 	own     string // like State, for a bucket policy that cairn has instead
@@ -71,24 +74,25 @@ type Config struct {
 type Carrier struct {
 	cfg Config
 
-	mu                sync.Mutex
-	endpoint, product string // the last result of Detect
+	mu      sync.Mutex
+	link    *site.Link
+	product string // the last result of Detect, for link
 }
 
 // New returns a Carrier.
 func New(cfg Config) *Carrier { return &Carrier{cfg: cfg} }
 
-// detect is Detect. Without again, it reuses the last result for an endpoint, because Detect lists all buckets.
+// detect is Detect. Without again, it reuses the last result for a link, because Detect lists all buckets.
 func (c *Carrier) detect(ctx context.Context, link *site.Link, again bool) (product string, err error) {
 	c.mu.Lock()
-	endpoint, product := c.endpoint, c.product
+	last, product := c.link, c.product
 	c.mu.Unlock()
-	if !again && endpoint == link.Site.Endpoint {
+	if !again && last == link {
 		return product, nil
 	}
 	if product, err = Detect(ctx, link); err == nil {
 		c.mu.Lock()
-		c.endpoint, c.product = link.Site.Endpoint, product
+		c.link, c.product = link, product
 		c.mu.Unlock()
 	}
 	return product, err

@@ -1,6 +1,7 @@
 package carry
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
@@ -35,8 +36,13 @@ func Record(earlier, items []Item) []Item {
 	for i := range all {
 		at[all[i].id()] = i
 	}
+	repeated := slices.ContainsFunc(earlier, func(it Item) bool { return it.State != "" || it.Kind == KindBucket })
 	for _, it := range items {
-		switch i, known := at[it.id()]; {
+		i, known := at[it.id()]
+		if repeated && (known && all[i].Excess != it.Excess || !known && it.State == "") { // an operator has granted it during the import
+			it.Excess = ""
+		}
+		switch {
 		case !known:
 			all = append(all, it)
 		case it.agrees() || !all[i].agrees():
@@ -46,7 +52,7 @@ func Record(earlier, items []Item) []Item {
 	return all
 }
 
-// Change is a change in the old store that cairn does not have.
+// Change is a change in the old store that cairn does not have, or an Item.Excess that has lasted since the start.
 type Change struct {
 	Item
 	// Replaced is set if the item was changed in cairn, too. Which of them is right is then the operator's decision.
@@ -131,10 +137,15 @@ func changes(recorded, items []Item, has func(Item) (bool, error)) (found []Chan
 		left[it.id()] = it
 	}
 	for _, it := range items {
+		was, known := left[it.id()]
+		if it.Excess != "" && it.Excess == was.Excess {
+			why := "cairn may allow more than the old store (" + cmp.Or(it.Why, was.Why) + "): make it equal, or remove it in cairn"
+			found = append(found, Change{Item: Item{Kind: it.Kind, Name: it.Name, Outcome: Kept, Why: why}})
+			continue
+		}
 		if it.State == "" {
 			continue
 		}
-		was, known := left[it.id()]
 		delete(left, it.id())
 		change := Change{Item: Item{Kind: it.Kind, Name: it.Name, Outcome: Kept}}
 		switch {

@@ -72,6 +72,9 @@ func (c *Carrier) Users(ctx context.Context, link *site.Link, apply bool) ([]Ite
 	if err := p.run(ctx); err != nil {
 		return nil, err
 	}
+	if err := p.findExcess(ctx); err != nil {
+		return nil, err
+	}
 	return p.items, nil
 }
 
@@ -300,6 +303,8 @@ func (p *people) advice(ctx context.Context, name string) string {
 	return "it is disabled: check its permissions, then run 'cairn user enable " + name + "'"
 }
 
+const sameAsRoot = "cairn's root has the same keys, so its clients have all permissions: give root other keys"
+
 const otherSecret = "cairn has a user with this name and another secret key: clients with the old one are rejected"
 
 func (p *people) user(ctx context.Context, u miniopolicy.User) (r result, err error) {
@@ -309,7 +314,7 @@ func (p *people) user(ctx context.Context, u miniopolicy.User) (r result, err er
 		}
 		// The service accounts of an ordinary user must not become root's.
 		if r.unusable = !slices.Contains(u.Policies, administrator); r.unusable && r.kept == "" {
-			r.kept = "cairn's root has the same keys, so its clients have all permissions: give root other keys"
+			r.kept = sameAsRoot
 		}
 		return r, nil
 	}
