@@ -146,6 +146,17 @@ func TestPastRetentionStaysBehind(t *testing.T) {
 	}
 }
 
+// Even with OFF, the header would need the permission s3:PutObjectLegalHold.
+func TestCopyOmitsRemovedLegalHold(t *testing.T) {
+	s := newStage(t)
+	copies := s.serves(map[string]string{"x-amz-object-lock-legal-hold": "OFF"}, 1)
+	resp, text := s.ask("POST", "api/copy", `{"bucket":"b","key":"k","to":"l"}`)
+	s.wants("a copy", 200, resp, text)
+	if got := (*copies)[0].Get(legalHold); got != "" {
+		t.Errorf("the copy has the legal hold %q, want none", got)
+	}
+}
+
 // TestPolicyForFolder: the policy for a folder never includes other folders whose names begin the same way.
 func TestPolicyForFolder(t *testing.T) {
 	s := newStage(t)
