@@ -154,7 +154,7 @@ func floors() map[string]string {
 // choice of library stays in one place. A library without an entry is free.
 func libraries() map[string][]string {
 	return map[string][]string{
-		"net/http":                           {"s3api", "s3api/routing", "s3api/sigv4", "s3api/s3err", "s3api/s3xml", "s3api/query", "s3api/awsjson", "s3api/sts", "s3api/minioapi", "server", "server/admin", "server/site", "server/importer", "server/replicate/plain", "server/console", "server/metrics", "server/target/aws", "server/target/webhook", "server/target/mail", "server/keyservice", "server/traces", "cmd/cairn/cli", "cmd/cairn-minio/client", "cmd/cairn-minio/curl", "cmd/cairn-minio/mc"},
+		"net/http":                           {"s3api", "s3api/routing", "s3api/sigv4", "s3api/s3err", "s3api/s3xml", "s3api/query", "s3api/awsjson", "s3api/sts", "s3api/minioapi", "server", "server/admin", "server/forwarded", "server/site", "server/importer", "server/replicate/plain", "server/console", "server/metrics", "server/target/aws", "server/target/webhook", "server/target/mail", "server/keyservice", "server/traces", "cmd/cairn/cli", "cmd/cairn-minio/client", "cmd/cairn-minio/curl", "cmd/cairn-minio/mc"},
 		"github.com/hashicorp/raft":          {"cluster/multiraft", "cluster/raftlog", "cluster/raftrpc"},
 		"github.com/alecthomas/kong":         {"server/config", "cmd/cairn/cli"},
 		"github.com/goccy/go-yaml":           {"server/config"},
