@@ -22,6 +22,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/feature/s3/transfermanager"
 	"github.com/aws/aws-sdk-go-v2/service/s3"
+	smithyhttp "github.com/aws/smithy-go/transport/http"
 )
 
 // proxyClient sends what proxies tend to change. Its address is proxyClientIP, so that it differs from the proxy's.
@@ -146,6 +147,14 @@ func (c *proxyClient) location(t *testing.T) {
 // failedUploads sends uploads that fail before, in and after their body.
 func (c *proxyClient) failedUploads(t *testing.T) {
 	const size = 16 << 20 // more than the buffers of the connections
+	// The SDK sets no HTTP version, so net/http does not wait for 100 Continue. Caddy may then reset the connection
+	// before the client has read the error, as the manual says.
+	waitForContinue := func(o *s3.Options) {
+		o.HTTPClient = smithyhttp.ClientDoFunc(func(r *http.Request) (*http.Response, error) {
+			r.ProtoMajor, r.ProtoMinor = 1, 1
+			return c.web.Do(r)
+		})
+	}
 	put(t, c.Client, c.bucket, "kept", []byte("old"))
 	for want, in := range map[string]*s3.PutObjectInput{
 		"NoSuchBucket": {Bucket: aws.String("missing"), Body: noise(1, size)},
@@ -153,7 +162,7 @@ func (c *proxyClient) failedUploads(t *testing.T) {
 		"BadDigest":    {Bucket: &c.bucket, Body: noise(1, size), ContentMD5: aws.String("AAAAAAAAAAAAAAAAAAAAAA==")},
 	} {
 		in.Key, in.ContentLength = aws.String("kept"), aws.Int64(size)
-		if _, err := c.PutObject(t.Context(), in); err == nil || !strings.Contains(err.Error(), want) {
+		if _, err := c.PutObject(t.Context(), in, waitForContinue); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("got %v, want %s", err, want)
 		}
 		wantObject(t, c.Client, c.bucket, "kept", []byte("old"))
