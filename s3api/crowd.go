@@ -145,6 +145,10 @@ func (q *request) joinAccount() error {
 	for q.n > 1 { // anonymous so far
 		q.part()
 	}
+	if q.held.Size() > 0 { // its document now counts for the caller
+		q.held.Take(q.h.documents, q.caller(), 0)
+		q.decoded.Take(q.h.decoded, q.caller(), 0)
+	}
 	party, share := q.accountParty()
 	if user := q.user(); !q.join(party, share) || user != "" && !q.joinUser(q.h.crowd.party('/', user)) {
 		return s3err.New(s3err.SlowDown, "")

@@ -19,6 +19,7 @@ import (
 	"cairn/s3api/iam"
 	"cairn/s3api/policy"
 	"cairn/s3api/query"
+	"cairn/s3api/routing"
 	"cairn/storage/errs"
 )
 
@@ -57,7 +58,7 @@ func newPeople(t *testing.T) (*harness, *credentials.Finder) {
 	finder := credentials.New(credentials.Config{Identities: people{}, Accounts: []credentials.Account{{ID: "alice-id", DisplayName: "Alice", AccessKey: "ALICE", SecretKey: "alice-secret"}}})
 	h := newHarness(t, func(c *Config) {
 		c.Credentials, c.Refusals = finder, new(Refusals)
-		c.Query = query.New(query.Config{}, query.Service{Name: "sts", Version: "1", Namespace: "ns", Actions: []query.Action{{Name: "Who", Handle: who}, {Name: "Anybody", Open: true, Handle: who}}})
+		c.Query = query.New(query.Config{}, query.Service{Name: "sts", Version: "1", Namespace: "ns", Actions: []query.Action{{Name: "Who", Handle: who}, {Name: "Anybody", Access: routing.Public, Handle: who}}})
 	})
 	return h, finder
 }

@@ -21,6 +21,9 @@ func Routes() (routes []routing.Route) {
 		if r.API = routing.Sites; c.scope == service {
 			r.Resource = routing.Store
 		}
+		if c.name == sitepb.CallHomes { // it ignores the buckets to which the caller may not replicate
+			r.Access = routing.SignedIn
+		}
 		routes = append(routes, r)
 	}
 	get, head := websiteOperations()
@@ -52,7 +55,7 @@ func (op *operation) route() routing.Route {
 	case "copy":
 		r.Header = map[string]string{"X-Amz-Copy-Source": "{bucket}/{key}"}
 	case "2":
-		params = "list-type=2"
+		params, r.Audit = "list-type=2", "ListObjects"
 	case "id", "part":
 		params += "&" + op.variant + "={" + op.variant + "}"
 	}

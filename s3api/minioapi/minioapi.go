@@ -107,7 +107,11 @@ func Body() routing.Body { return routing.Body{Format: routing.Opaque, BytesMax:
 // Routes returns a row for each call. The IAM actions that a call needs depend on the changes that it makes.
 func (h *Handler) Routes() (routes []routing.Route) {
 	for _, call := range slices.Sorted(maps.Keys(h.actions)) {
-		routes = append(routes, routing.Route{API: routing.MinIO, Pattern: strings.Replace(call, " ", " /minio/admin/v3/", 1), Resource: routing.Account, Audit: h.actions[call].name, Body: Body()})
+		r := routing.Route{API: routing.MinIO, Pattern: strings.Replace(call, " ", " /minio/admin/v3/", 1), Resource: routing.Account, Audit: h.actions[call].name, Body: Body()}
+		if strings.Contains(call, "remote-target") { // they read and change nothing
+			r.Access = routing.SignedIn
+		}
+		routes = append(routes, r)
 	}
 	return routes
 }

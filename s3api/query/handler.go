@@ -104,7 +104,7 @@ func (h *Handler) Answer(c *Call) (status int, answer []byte, refused error) {
 }
 
 func (h *Handler) do(c *Call) (any, error) {
-	if c.Who == nil && !c.action.Open {
+	if c.Who == nil && c.action.Access != routing.Public {
 		return nil, refused(http.StatusForbidden, "MissingAuthenticationToken", "Request is missing Authentication Token")
 	}
 	return c.action.Handle(c)
@@ -161,11 +161,8 @@ func Body() routing.Body {
 func (h *Handler) Routes() (routes []routing.Route) {
 	for _, s := range h.services {
 		for _, a := range s.Actions {
-			r := routing.Route{API: routing.Query, Pattern: "POST /?Action=" + a.Name + "&Version=" + s.Version, Service: s.Name, Action: s.Name + ":" + a.Name, Resource: routing.Account, Audit: a.Name, Body: Body()}
-			if a.Open {
-				r.Access = routing.Public
-			}
-			routes = append(routes, r)
+			routes = append(routes, routing.Route{API: routing.Query, Pattern: "POST /?Action=" + a.Name + "&Version=" + s.Version, Service: s.Name,
+				Access: a.Access, Action: s.Name + ":" + a.Name, Resource: routing.Account, Audit: a.Name, Body: Body()})
 		}
 	}
 	return routes

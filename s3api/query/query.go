@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"cairn/s3api/policy"
+	"cairn/s3api/routing"
 )
 
 // Service is an AWS service. The Version in a request selects the service.
@@ -21,8 +22,8 @@ type Service struct {
 
 // Action is one action of a service.
 type Action struct {
-	Name string
-	Open bool // the action identifies the caller itself: the request needs no signature
+	Name   string
+	Access routing.Access // with Public, the action identifies the caller itself: the request needs no signature
 	// Handle returns the value that encoding/xml encodes inside <NameResult>; nil: the response has no such element.
 	// Errors of type *Error are returned as they are. Errors of package errs are converted by their kind, and others
 	// become InternalFailure.

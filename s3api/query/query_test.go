@@ -9,6 +9,7 @@ import (
 
 	"cairn/s3api/policy"
 	"cairn/s3api/query"
+	"cairn/s3api/routing"
 	"cairn/s3api/s3err"
 	"cairn/storage/errs"
 )
@@ -32,7 +33,7 @@ func handler() *query.Handler {
 			{Name: "Away", Handle: answer(nil, errs.New(errs.Unavailable, "iam", "node 7", "no leader"))},
 		}},
 		query.Service{Name: "sts", Version: "2011-06-15", Namespace: "https://sts.test/", Actions: []query.Action{
-			{Name: "Open", Open: true, Handle: func(c *query.Call) (any, error) { return struct{ Names []string }{c.List("N.member", ".x")}, nil }},
+			{Name: "Open", Access: routing.Public, Handle: func(c *query.Call) (any, error) { return struct{ Names []string }{c.List("N.member", ".x")}, nil }},
 		}})
 }
 

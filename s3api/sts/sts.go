@@ -17,6 +17,7 @@ import (
 	"cairn/s3api/iam"
 	"cairn/s3api/policy"
 	"cairn/s3api/query"
+	"cairn/s3api/routing"
 	"cairn/storage/errs"
 )
 
@@ -51,11 +52,11 @@ func Service(cfg Config) query.Service {
 	s := &service{cfg: cfg, providers: newProviders(cfg)}
 	return query.Service{Name: "sts", Version: "2011-06-15", Namespace: "https://sts.amazonaws.com/doc/2011-06-15/", Actions: []query.Action{
 		{Name: "AssumeRole", Handle: s.assumeRole},
-		{Name: "AssumeRoleWithWebIdentity", Open: true, Handle: s.assumeRoleWithWebIdentity},
-		{Name: "GetAccessKeyInfo", Handle: s.getAccessKeyInfo},
-		{Name: "GetCallerIdentity", Handle: s.getCallerIdentity},
+		{Name: "AssumeRoleWithWebIdentity", Access: routing.Public, Handle: s.assumeRoleWithWebIdentity},
+		{Name: "GetAccessKeyInfo", Access: routing.SignedIn, Handle: s.getAccessKeyInfo},
+		{Name: "GetCallerIdentity", Access: routing.SignedIn, Handle: s.getCallerIdentity},
 		{Name: "GetFederationToken", Handle: s.getFederationToken},
-		{Name: "GetSessionToken", Handle: s.getSessionToken},
+		{Name: "GetSessionToken", Access: routing.SignedIn, Handle: s.getSessionToken},
 	}}
 }
 

@@ -275,7 +275,7 @@ func writable(key string) bool {
 // after the versions that it has already requested.
 func (c *console) empty(w http.ResponseWriter, r *http.Request, p *Person) {
 	x := &emptying{c: c, r: r, p: p, failed: map[string]bool{}, line: emptyLine{Since: c.cfg.Now().Add(-sinceSlack).UTC()}}
-	if err := json.NewDecoder(http.MaxBytesReader(w, r.Body, 64<<10)).Decode(&x.in); err != nil || x.in.Bucket == "" {
+	if err := json.NewDecoder(r.Body).Decode(&x.in); err != nil || x.in.Bucket == "" {
 		refuse(w, http.StatusBadRequest, "name a bucket")
 		return
 	}

@@ -65,7 +65,7 @@ func linkFailed(w http.ResponseWriter, err error) {
 func (c *console) createLink(w http.ResponseWriter, r *http.Request, p *Person) {
 	w, event := c.recorded(w, r, "CreateShareLink", p)
 	var in newLink
-	if err := json.NewDecoder(http.MaxBytesReader(w, r.Body, 64<<10)).Decode(&in); err != nil {
+	if err := json.NewDecoder(r.Body).Decode(&in); err != nil {
 		refuse(w, http.StatusBadRequest, "specify a file or a folder and an expiration date")
 		return
 	}

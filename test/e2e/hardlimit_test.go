@@ -69,6 +69,7 @@ func floodRoutes(t *testing.T, selected func(routing.Route) bool) {
 				}
 				other.Must(routing.Route{Pattern: "GET /{bucket}/{key}"}, colleague, "")
 				other.Must(routing.Route{Pattern: "PUT /{bucket}/{key}?tagging"}, colleague, "<Tagging><TagSet/></Tagging>")
+				other.Must(routing.Route{Pattern: "POST /", Service: "sts"}, colleague, "Version=2011-06-15&Action=GetCallerIdentity")
 				other.Must(routing.Route{API: routing.Console, Pattern: "POST /api/allowed"}, colleague, "[]")
 			}
 		}

@@ -2,6 +2,7 @@ package routes
 
 import (
 	"cmp"
+	"encoding/json"
 	"net/http"
 	"regexp"
 	"strings"
@@ -23,6 +24,10 @@ func (s *store) attempt(r routing.Route, as Caller) (status int, text string) {
 		if r.Audit == "UntagResource" {
 			r = With(r, "tagKeys=a")
 		}
+	case routing.Query:
+		doc = map[string]string{"AssumeRole": "RoleSessionName=name&RoleArn=arn:aws:iam::" + s.account + ":role/r", "GetFederationToken": "Name=name"}[r.Audit]
+	case routing.AWSJSON:
+		return s.attemptKMS(r, as)
 	case routing.Sites:
 		doc = s.siteMessage(r)
 	case routing.MinIO:
@@ -45,13 +50,38 @@ func (s *store) attempt(r routing.Route, as Caller) (status int, text string) {
 	return status, text
 }
 
+// attemptKMS sends the parameters of all actions, and removes those that this one rejects.
+func (s *store) attemptKMS(r routing.Route, as Caller) (status int, text string) {
+	if s.encrypted.KeyID == "" {
+		call := func(action, doc string) string {
+			return s.Must(routing.Route{Pattern: "POST /", Service: "kms", Header: map[string]string{"X-Amz-Target": "TrentService." + action}}, s.Root, doc)
+		}
+		id := regexp.MustCompile(`"KeyId":"[^"]*"`).FindString(call("CreateKey", "{}"))
+		if err := json.Unmarshal([]byte(call("Encrypt", `{"Plaintext":"YQ==",`+id+`}`)), &s.encrypted); err != nil {
+			s.Fatal(err)
+		}
+	}
+	params := map[string]any{"KeyId": s.encrypted.KeyID, "DestinationKeyId": s.encrypted.KeyID, "CiphertextBlob": s.encrypted.CiphertextBlob, "Plaintext": "YQ==", "NumberOfBytes": 32,
+		"Policy": `{"Statement":{"Effect":"Allow","Principal":"*","Action":"kms:*","Resource":"*"}}`}
+	for {
+		doc, _ := json.Marshal(params)
+		status, text = s.Do(s.Request(r, as, NewBody(string(doc))))
+		m := regexp.MustCompile(`The parameter \\"(\w+)`).FindStringSubmatch(text)
+		if m == nil || params[m[1]] == nil {
+			return status, text
+		}
+		delete(params, m[1])
+	}
+}
+
 func (s *store) siteMessage(r routing.Route) string {
-	version := &sitepb.Version{Key: []byte(Key), Row: &metapb.ObjectRow{}}
+	const etag = "d41d8cd98f00b204e9800998ecf8427e"
+	version := &sitepb.Version{Key: []byte(Key), Parts: 1, Row: &metapb.ObjectRow{Format: 1, Seq: 1, ModifiedMs: 1, Etag: etag + "-1"}}
 	for name, m := range map[string]interface{ MarshalVT() ([]byte, error) }{
 		sitepb.CallState:    &sitepb.StateRequest{Needs: []*sitepb.Need{{}}},
 		sitepb.CallPut:      &sitepb.PutRequest{Versions: []*sitepb.Version{version}},
-		sitepb.CallPart:     &sitepb.PartRequest{Key: version.Key, Upload: s.upload, Part: &metapb.PartRow{}},
-		sitepb.CallComplete: &sitepb.CompleteRequest{Version: version, Upload: s.upload},
+		sitepb.CallPart:     &sitepb.PartRequest{Key: version.Key, Upload: s.upload, Part: &metapb.PartRow{Number: 1, Etag: etag}},
+		sitepb.CallComplete: &sitepb.CompleteRequest{Version: version, Upload: s.upload, Etags: []string{etag}},
 	} {
 		if strings.Contains(r.Pattern, "replica="+name) {
 			b, err := m.MarshalVT()

@@ -20,7 +20,8 @@ import (
 // store is a prepared server with simulated time, disks and network.
 type store struct {
 	*Target
-	host *netsim.Host
+	host      *netsim.Host
+	encrypted struct{ KeyID, CiphertextBlob string } // with a key of root, see attemptKMS
 }
 
 func withStore(t *testing.T, test func(*store)) {
@@ -29,7 +30,7 @@ func withStore(t *testing.T, test func(*store)) {
 		defer sim.Close()
 		host := netsim.NewNetwork(sim).Host(netsim.Place{})
 		transport := &http.Transport{DialContext: func(ctx context.Context, _, addr string) (net.Conn, error) { return host.Dial(ctx, addr) }}
-		s := &store{&Target{T: t, Client: &http.Client{Transport: transport}, S3: "127.0.0.1:1", Admin: "127.0.0.1:2", Console: "127.0.0.1:3", Website: "127.0.0.1:4"}, host}
+		s := &store{Target: &Target{T: t, Client: &http.Client{Transport: transport}, S3: "127.0.0.1:1", Admin: "127.0.0.1:2", Console: "127.0.0.1:3", Website: "127.0.0.1:4"}, host: host}
 		cfg := config.Default()
 		cfg.Listen, cfg.AdminListen, cfg.ConsoleListen, cfg.WebsiteListen = s.S3, s.Admin, s.Console, s.Website
 		cfg.DataDir, cfg.Reserve, cfg.Compat, cfg.RootAccessKey, cfg.RootSecretKey = "/data", 1, config.CompatMinIO, "ROOTKEY", "root-secret-key"
