@@ -383,12 +383,12 @@ func (q *request) fail(err error) {
 		w.Start("Error", false)
 	}
 	w.Raw("Code", e.Code.String())
-	w.Message("Message", e.Text())
+	w.Message("Message", shortened(e.Text()))
 	for _, f := range e.Fields {
-		w.Text(f.Name, f.Value)
+		w.Text(f.Name, shortened(f.Value))
 	}
 	if detail := e.Explanation(); detail != "" {
-		w.Text("Detail", detail)
+		w.Text("Detail", shortened(detail))
 	}
 	w.Text("Resource", unescape(q.path, false))
 	w.Raw("RequestId", q.id)
@@ -401,6 +401,17 @@ func (q *request) fail(err error) {
 	q.set("Content-Type", "application/xml")
 	q.writeHeader(status, int64(len(w.B)))
 	q.write(w.B)
+}
+
+// errorTextMax limits each text of an error response, in bytes. It may repeat a value from the request, and no budget
+// covers it.
+const errorTextMax = 16 << 10
+
+func shortened(text string) string {
+	if len(text) <= errorTextMax {
+		return text
+	}
+	return strings.ToValidUTF8(text[:errorTextMax], "") + "..."
 }
 
 // describe converts any error to a response with the elements that S3 returns with its code.

@@ -41,6 +41,7 @@ const DecodedBytesMax = 48 << 20
 // Estimates of what decoders allocate.
 const (
 	itemBytes    = 128 // for an item of a text format
+	escapeBytes  = 12  // for a character that a response escapes when it repeats a value, as DeleteObjects does
 	textCopies   = 4   // encoding/json doubles its buffer while it reads, and then copies each string
 	messageBytes = 64  // for a Protobuf message without fields, and the pointer to it
 	fieldBytes   = 16  // for each field that its type has
@@ -61,7 +62,9 @@ func (b *Body) Measure(doc []byte) (int64, error) {
 	switch b.Format {
 	case XML:
 		items = int64(bytes.Count(doc, []byte("<")) - bytes.Count(doc, []byte("</")))
-		size += items * itemBytes
+		escaped := int64(bytes.Count(doc, []byte(`"`)) + bytes.Count(doc, []byte("'")) + bytes.Count(doc, []byte(">")) + bytes.Count(doc, []byte("&")) +
+			bytes.Count(doc, []byte("\n")) + bytes.Count(doc, []byte("\r")) + bytes.Count(doc, []byte("\t")))
+		size = min(size+items*itemBytes+escaped*escapeBytes, DecodedBytesMax)
 	case Form:
 		items = int64(bytes.Count(doc, []byte("&"))) + 1
 		size = size*textCopies + items*itemBytes

@@ -138,8 +138,8 @@ type archive struct {
 	names  entryNames
 }
 
-// archivesMax limits the archives that a node sends at the same time. It is not the pool of a route, because share links
-// send archives and single files by the same route.
+// archivesMax limits the archives that a node sends at the same time. It is not the pool of a route, because share
+// links send archives and single files by the same route.
 const archivesMax = 64
 
 // sendZip responds with an archive that is named after a folder. If an object cannot be read to its end, the connection

@@ -38,9 +38,9 @@ func Wrap(r routing.Route, doc string) string {
 	return doc
 }
 
-// Largest returns a document of nearly the largest size, with a single value.
+// Largest returns a document of nearly the largest size, with a single value that grows if a response repeats it.
 func Largest(r routing.Route) string {
-	value := strings.Repeat("a", int(r.Body.BytesMax-slack))
+	value := strings.Repeat(">", int(r.Body.BytesMax-slack))
 	switch r.Body.Format {
 	case routing.XML:
 		return xmlDocument(r, func(item string) string { return "<" + item + ">" + value + "</" + item + ">" })

@@ -7,6 +7,7 @@ import (
 	"math"
 	"net"
 	"net/http"
+	"runtime"
 	"strconv"
 	"strings"
 	"sync"
@@ -164,5 +165,41 @@ func TestSimulationsDoNotRepeatLongNames(t *testing.T) {
 		r := routing.Route{Pattern: "POST /?Version=2010-05-08&Action=SimulatePrincipalPolicy", Service: "iam"}
 		status, text := s.Do(s.Request(r, s.Root, NewBody("PolicySourceArn=arn:aws:iam::"+s.account+":user/boss&ActionNames.member.1=s3:GetObject&ResourceArns.member.1="+strings.Repeat("a", 2049))))
 		s.wantLimit(r, 2048, status, text)
+	})
+}
+
+func TestErrorsDoNotRepeatLongValues(t *testing.T) {
+	withStore(t, func(s *store) {
+		for _, r := range server.Routes() {
+			if r.Body.Format != routing.XML {
+				continue
+			}
+			r.Body.BytesMax = 256 << 10
+			if status, text := s.Do(s.Request(r, s.Root, NewBody(Largest(r)))); status != http.StatusOK && len(text) > 256<<10 {
+				s.Errorf("%s: got an error of %d bytes, want less than the request", Name(r), len(text))
+			}
+		}
+	})
+}
+
+func TestMemoryGrowsLinearlyWithItems(t *testing.T) {
+	withStore(t, func(s *store) {
+		allocated := func(r routing.Route, items int64) uint64 {
+			request := s.Request(r, s.Root, NewBody(Expanding(r, items)))
+			var before, after runtime.MemStats
+			runtime.ReadMemStats(&before)
+			s.Do(request)
+			runtime.ReadMemStats(&after)
+			return after.TotalAlloc - before.TotalAlloc
+		}
+		for _, r := range server.Routes() {
+			if r.Body.ItemsMax == 0 || r.API == routing.Admin || r.API == routing.Console { // many ignore their body, and would act
+				continue
+			}
+			n := min(r.Body.ItemsMax/11, 2000)
+			if usual, tenfold := allocated(r, n), allocated(r, 10*n); tenfold > 15*usual+2<<20 { // buffers grow in steps
+				s.Errorf("%s: got %d bytes for %d items and %d for ten times as many, want about ten times the memory", Name(r), usual, n, tenfold)
+			}
+		}
 	})
 }
