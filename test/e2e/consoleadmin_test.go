@@ -69,7 +69,7 @@ func (w *workplace) invitesColleague() {
 	w.click("Remove password")
 	w.see("anna.schmidt has no password")
 	tries("Her own passw0rd")
-	anna.see("is wrong")
+	anna.see("is incorrect")
 	anna.trouble() // the browser notes the 409 and the 401
 
 	w.click("Actions for anna.schmidt")

@@ -78,7 +78,14 @@ func TestConsoleTasks(t *testing.T) {
 	tier.Release(t)
 	at := freePorts(t, 1)[0]
 	p := start(t, "--console-listen", at)
-	proxy := httptest.NewServer(http.StripPrefix("/below/here", httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: at})))
+	behind := http.StripPrefix("/below/here", httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: at}))
+	proxy := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		// Otherwise, a quick response closes the request's body before the proxy has seen its end, and is then cut off.
+		if err := http.NewResponseController(w).EnableFullDuplex(); err != nil {
+			t.Error(err)
+		}
+		behind.ServeHTTP(w, r)
+	}))
 	t.Cleanup(proxy.Close)
 	b := startChrome(t)
 	for _, device := range []struct {

@@ -97,13 +97,15 @@ export async function iam(Action, params, service) {
 
 export const admin = async (method, path, body) => (await call(method, 'admin/v1/' + path, { body })).json();
 
+const cutOff = () => new Refused(0, 'Offline', 'The connection was lost. Try again.');
+
 // stream reads a response of JSON lines as they arrive. A response without its last line is an error.
 export async function stream(method, path, fn, { body, signal, whole = true } = {}) {
   const resp = await call(method, path, { body, signal });
   const reader = resp.body.pipeThrough(new TextDecoderStream()).getReader();
   let rest = '', end = !whole;
   for (;;) {
-    const { value, done } = await reader.read();
+    const { value, done } = await reader.read().catch((err) => { throw err.name === 'AbortError' ? err : cutOff(); });
     if (done) break;
     const parts = (rest + value).split('\n');
     rest = parts.pop();
@@ -114,7 +116,7 @@ export async function stream(method, path, fn, { body, signal, whole = true } = 
       if (line.end) end = true; else fn(line);
     }
   }
-  if (!end) throw new Refused(0, 'Offline', 'The connection was lost. Try again.');
+  if (!end) throw cutOff();
 }
 
 // lines is stream for the admin API, whose responses have different last lines.
