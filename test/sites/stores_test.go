@@ -144,6 +144,9 @@ func replicateTo(t *testing.T, addr string, locks bool, features ...string) {
 		t.Errorf("the first parts of 3 uploads were sent %d times", firsts.Load())
 	}
 	if locks {
+		// Versity lets even its root user bypass a GOVERNANCE retention only if the bucket's policy says so.
+		m.send(&site.Request{Method: http.MethodPut, Query: "policy=", Body: []byte(`{"Version":"2012-10-17","Statement":[{"Effect":"Allow",` +
+			`"Principal":{"AWS":["` + storeAccessKey + `"]},"Action":"s3:BypassGovernanceRetention","Resource":"arn:aws:s3:::` + bucket + `/*"}]}`)})
 		m.exerciseLocks()
 	}
 }
