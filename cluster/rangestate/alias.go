@@ -48,8 +48,12 @@ func olderVersion[K bytestring](r pebble.Reader, bucket uint64, key K, id storag
 
 // putAlias records that an ID of another store is known, and names row if that is not nil.
 func (m *Machine) putAlias(bucket uint64, key []byte, id string, row *metapb.ObjectRow) error {
+	b, err := m.bucketRow(bucket)
+	if err != nil {
+		return err
+	}
 	m.key = append(appendRow(m.key[:0], kindAlias, bucket, key), id...)
-	return m.put(m.key, &metapb.AliasRow{Format: 1, Seq: row.GetSeq(), Nonce: row.GetNonce()})
+	return m.put(m.key, &metapb.AliasRow{Format: 1, Seq: row.GetSeq(), Nonce: row.GetNonce(), ImportId: b.GetImport().GetId()})
 }
 
 func (m *Machine) delAlias(bucket uint64, key []byte, id string) error {
@@ -64,6 +68,9 @@ func (m *Machine) releaseAlias(bucket uint64, key []byte, row *metapb.ObjectRow)
 		return nil
 	}
 	b, err := m.bucketRow(bucket)
+	if b.GetImport().GetId() != 0 { // the alias may be that of an earlier import
+		return m.putAlias(bucket, key, id, row)
+	}
 	if err != nil || b.GetImport() != nil {
 		return err
 	}

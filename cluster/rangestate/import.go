@@ -20,6 +20,12 @@ const echoSlackMS = 5000
 // Remote reports whether only the old store has the data of a version.
 func Remote(row *metapb.ObjectRow) bool { return row.GetOrigin().GetRemote() }
 
+// FromOldStore reports whether a version comes from the store that its bucket imports now. Versions of other stores,
+// and replicas, have an origin as well.
+func FromOldStore(now *metapb.BucketImport, row *metapb.ObjectRow) bool {
+	return row.GetOrigin() != nil && (row.Origin.Store == now.GetStore() || Remote(row))
+}
+
 // Undescribed reports whether the metadata, tags and locks of an imported version are still unknown.
 func Undescribed(row *metapb.ObjectRow) bool { return Remote(row) && !row.Origin.Described }
 
@@ -268,22 +274,27 @@ func imported(outcome metapb.ImportOutcome, seq uint64) *metapb.RangeResult {
 
 // judge decides about an entry. IMPORT_ADDED means that the caller must add it.
 func (in *keyImport) judge(e *metapb.ImportEntry) (*metapb.RangeResult, error) {
-	row := e.Row
+	row, wasEcho := e.Row, false
 	if row.NullVersion {
 		if res, err := in.judgeNull(e); res != nil || err != nil {
 			return res, err
 		}
-	} else if alias, err := aliasOf(in.b, in.bucket.Id, in.name, row.Origin.VersionId); alias != nil || err != nil {
-		return imported(metapb.ImportOutcome_IMPORT_KNOWN, alias.GetSeq()), err
+	} else if alias, err := aliasOf(in.b, in.bucket.Id, in.name, row.Origin.VersionId); err != nil {
+		return nil, err
+	} else if alias != nil {
+		if holds, err := in.holds(alias); holds || err != nil {
+			return imported(metapb.ImportOutcome_IMPORT_KNOWN, alias.Seq), err
+		}
+		wasEcho = alias.Seq == 0
 	}
 	// cairn sends its own writes to the old store. Such a copy has a later date, and must not return as a new version.
 	since := func(ms int64) bool { return ms != 0 && e.AtMs >= ms-echoSlackMS }
 	switch mayEcho := !row.DeleteMarker && since(in.row.TouchedMs); {
 	case row.DeleteMarker && since(in.row.MarkerMs), mayEcho && e.Writer == metapb.ImportEntry_EITHER:
 		return imported(metapb.ImportOutcome_IMPORT_DOUBTFUL, 0), nil
-	case mayEcho && e.Writer == metapb.ImportEntry_UNKNOWN:
+	case (mayEcho || wasEcho) && e.Writer == metapb.ImportEntry_UNKNOWN:
 		return imported(metapb.ImportOutcome_IMPORT_NEEDS_WRITER, 0), nil
-	case mayEcho && e.Writer == metapb.ImportEntry_CAIRN:
+	case (mayEcho || wasEcho) && e.Writer == metapb.ImportEntry_CAIRN:
 		return imported(metapb.ImportOutcome_IMPORT_KNOWN, 0), in.skip(e)
 	case in.bucket.Versioning == metapb.Versioning_VERSIONING_NEVER && (!row.NullVersion || row.DeleteMarker):
 		return refuse(errs.InvalidState, "the bucket has versioning in the old store, and not in cairn"), nil
@@ -291,6 +302,16 @@ func (in *keyImport) judge(e *metapb.ImportEntry) (*metapb.RangeResult, error) {
 		return imported(metapb.ImportOutcome_IMPORT_LACKING, 0), nil
 	}
 	return imported(metapb.ImportOutcome_IMPORT_ADDED, 0), nil
+}
+
+// holds reports whether an alias still accounts for its version. What an earlier import has left out, or clients have
+// deleted during that, is judged again.
+func (in *keyImport) holds(alias *metapb.AliasRow) (bool, error) {
+	if own := alias.ImportId == in.bucket.Import.Id; own || alias.Seq == 0 {
+		return own, nil
+	}
+	have, _, err := in.versionBySeq(in.bucket.Id, in.name, alias.Seq)
+	return have != nil && have.Nonce == alias.Nonce, err
 }
 
 // judgeNull is the part of judge for a null version, which either store can replace. It returns nil for a version that
@@ -314,6 +335,8 @@ func (in *keyImport) judgeNull(e *metapb.ImportEntry) (*metapb.RangeResult, erro
 		replacedMS = have.ModifiedMs
 	case have != nil && have.Etag == row.Etag && have.ModifiedMs == row.ModifiedMs: // from an earlier import
 		return imported(metapb.ImportOutcome_IMPORT_KNOWN, have.Seq), in.sawNull(e, have.Seq)
+	case have != nil && !FromOldStore(in.bucket.Import, have):
+		replacedMS = have.ModifiedMs
 	}
 	if in.bucket.Versioning != metapb.Versioning_VERSIONING_ENABLED {
 		replacedMS = max(replacedMS, seen.WrittenMs)
@@ -376,6 +399,7 @@ func (in *keyImport) add(e *metapb.ImportEntry, seq, highest uint64) (*metapb.Ra
 			seq--
 		}
 	}
+	row.Origin.Store = b.Import.Store
 	row.Format, row.Seq, row.NoncurrentMs, row.Sync, row.Restore, row.Tiering = 1, seq, 0, nil, nil, nil
 	in.clock.Version = max(in.clock.Version, seq) // place marks the clock as changed
 	if row.DeleteMarker {                         // an object is replicated when it has its data

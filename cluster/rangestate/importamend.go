@@ -62,6 +62,9 @@ func (m *Machine) amend(b *metapb.BucketRow, op *metapb.AmendImportOp, have *met
 	switch {
 	case b.Import == nil:
 		return refuse(errs.InvalidState, "the import of the bucket has ended"), nil
+	case have.GetOrigin() != nil && len(op.Baseline) > 0 && op.Fill == nil && m.format >= cluster.Format4:
+		setBaseline(have, op.Baseline)
+		return &metapb.RangeResult{Ok: true}, m.store(b.Id, op.Key, have, isCurrent)
 	case have.GetOrigin() == nil || string(have.WriteId) != string(op.WriteId),
 		op.Fill != nil && (!Remote(have) || op.Fill.Size != have.Size),
 		op.Forget && !Remote(have) && !have.DeleteMarker:
@@ -127,6 +130,15 @@ func (m *Machine) describe(row *metapb.ObjectRow, said *metapb.Attributes) (numb
 			syncOf(row).RetentionAt = o.RetentionAt
 		}
 		a.LockMode, a.LockUntilMs = said.LockMode, said.LockUntilMs
+	}
+	if m.format >= cluster.Format4 {
+		p := PropertiesOf(a)
+		for i, changed := range ChangedByClients(row) {
+			if changed {
+				p[i] = 0
+			}
+		}
+		setBaseline(row, p[:])
 	}
 	o.Described = true
 	return numbered

@@ -2084,9 +2084,11 @@ type Origin struct {
 	Described bool                   `protobuf:"varint,3,opt,name=described,proto3" json:"described,omitempty"`                 // it has its attributes. Before that, only the storage class is known
 	Proof     Origin_Proof           `protobuf:"varint,4,opt,name=proof,proto3,enum=cairn.meta.v1.Origin_Proof" json:"proof,omitempty"`
 	// Format 4: the numbers in VersionSync that stand for changes in the old store, not for those of clients.
-	TagsAt        uint64 `protobuf:"varint,5,opt,name=tags_at,json=tagsAt,proto3" json:"tags_at,omitempty"`
-	HoldAt        uint64 `protobuf:"varint,6,opt,name=hold_at,json=holdAt,proto3" json:"hold_at,omitempty"`
-	RetentionAt   uint64 `protobuf:"varint,7,opt,name=retention_at,json=retentionAt,proto3" json:"retention_at,omitempty"`
+	TagsAt        uint64   `protobuf:"varint,5,opt,name=tags_at,json=tagsAt,proto3" json:"tags_at,omitempty"`
+	HoldAt        uint64   `protobuf:"varint,6,opt,name=hold_at,json=holdAt,proto3" json:"hold_at,omitempty"`
+	RetentionAt   uint64   `protobuf:"varint,7,opt,name=retention_at,json=retentionAt,proto3" json:"retention_at,omitempty"`
+	Store         uint64   `protobuf:"fixed64,8,opt,name=store,proto3" json:"store,omitempty"`             // format 4: BucketImport.store when the version was added
+	Baseline      []uint64 `protobuf:"varint,9,rep,packed,name=baseline,proto3" json:"baseline,omitempty"` // format 4: its tags and locks as both stores last had them (rangestate.Properties)
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2170,12 +2172,27 @@ func (x *Origin) GetRetentionAt() uint64 {
 	return 0
 }
 
+func (x *Origin) GetStore() uint64 {
+	if x != nil {
+		return x.Store
+	}
+	return 0
+}
+
+func (x *Origin) GetBaseline() []uint64 {
+	if x != nil {
+		return x.Baseline
+	}
+	return nil
+}
+
 // AliasRow leads from a version ID of another store to the version. During an import it outlives the version, so that this is not imported again.
 type AliasRow struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Format        uint32                 `protobuf:"varint,1,opt,name=format,proto3" json:"format,omitempty"`
 	Seq           uint64                 `protobuf:"varint,2,opt,name=seq,proto3" json:"seq,omitempty"` // 0: the old store's version is a copy of one of cairn
 	Nonce         uint64                 `protobuf:"fixed64,3,opt,name=nonce,proto3" json:"nonce,omitempty"`
+	ImportId      uint64                 `protobuf:"fixed64,4,opt,name=import_id,json=importId,proto3" json:"import_id,omitempty"` // format 4: without its version, the alias counts only for this import
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2227,6 +2244,13 @@ func (x *AliasRow) GetSeq() uint64 {
 func (x *AliasRow) GetNonce() uint64 {
 	if x != nil {
 		return x.Nonce
+	}
+	return 0
+}
+
+func (x *AliasRow) GetImportId() uint64 {
+	if x != nil {
+		return x.ImportId
 	}
 	return 0
 }
@@ -2340,6 +2364,8 @@ type BucketImport struct {
 	Indexed       bool                   `protobuf:"varint,2,opt,name=indexed,proto3" json:"indexed,omitempty"`                               // the old store's bucket has been listed completely at least once
 	WriteBack     *ReplicationRule       `protobuf:"bytes,3,opt,name=write_back,json=writeBack,proto3" json:"write_back,omitempty"`           // sends new writes to the old store; absent: nothing is sent
 	OwnLifecycle  bool                   `protobuf:"varint,4,opt,name=own_lifecycle,json=ownLifecycle,proto3" json:"own_lifecycle,omitempty"` // format 4: it had objects before, or a client has set its rules, so it does not get those of the old store
+	Id            uint64                 `protobuf:"fixed64,5,opt,name=id,proto3" json:"id,omitempty"`                                        // format 4: differs for each import of the bucket
+	Store         uint64                 `protobuf:"fixed64,6,opt,name=store,proto3" json:"store,omitempty"`                                  // format 4: equal for consecutive imports from one store
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2400,6 +2426,20 @@ func (x *BucketImport) GetOwnLifecycle() bool {
 		return x.OwnLifecycle
 	}
 	return false
+}
+
+func (x *BucketImport) GetId() uint64 {
+	if x != nil {
+		return x.Id
+	}
+	return 0
+}
+
+func (x *BucketImport) GetStore() uint64 {
+	if x != nil {
+		return x.Store
+	}
+	return 0
 }
 
 // VersionSync is what replication needs to know about a version.
@@ -10828,10 +10868,11 @@ type AmendImportOp struct {
 	VersionSeq uint64                 `protobuf:"varint,3,opt,name=version_seq,json=versionSeq,proto3" json:"version_seq,omitempty"`
 	WriteId    []byte                 `protobuf:"bytes,4,opt,name=write_id,json=writeId,proto3" json:"write_id,omitempty"`
 	// Exactly one of:
-	Describe      *Attributes `protobuf:"bytes,5,opt,name=describe,proto3" json:"describe,omitempty"` // what the old store says about it now
-	Fill          *ObjectRow  `protobuf:"bytes,6,opt,name=fill,proto3" json:"fill,omitempty"`         // its write ID, data, attributes, checksums and proof
-	Forget        bool        `protobuf:"varint,7,opt,name=forget,proto3" json:"forget,omitempty"`    // removes it, so that a later listing could add it again. Conflict: it has data here
-	Discard       bool        `protobuf:"varint,8,opt,name=discard,proto3" json:"discard,omitempty"`  // like forget, with its data
+	Describe      *Attributes `protobuf:"bytes,5,opt,name=describe,proto3" json:"describe,omitempty"`         // what the old store says about it now
+	Fill          *ObjectRow  `protobuf:"bytes,6,opt,name=fill,proto3" json:"fill,omitempty"`                 // its write ID, data, attributes, checksums and proof
+	Forget        bool        `protobuf:"varint,7,opt,name=forget,proto3" json:"forget,omitempty"`            // removes it, so that a later listing could add it again. Conflict: it has data here
+	Discard       bool        `protobuf:"varint,8,opt,name=discard,proto3" json:"discard,omitempty"`          // like forget, with its data
+	Baseline      []uint64    `protobuf:"varint,9,rep,packed,name=baseline,proto3" json:"baseline,omitempty"` // format 4: new values for Origin.baseline, in which 0 changes nothing. Needs no write ID
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -10920,6 +10961,13 @@ func (x *AmendImportOp) GetDiscard() bool {
 		return x.Discard
 	}
 	return false
+}
+
+func (x *AmendImportOp) GetBaseline() []uint64 {
+	if x != nil {
+		return x.Baseline
+	}
+	return nil
 }
 
 // RangeResult answers a RangeCommand.
@@ -18110,7 +18158,7 @@ const file_proto_metapb_meta_proto_rawDesc = "" +
 	"\n" +
 	"removed_ms\x18\x13 \x01(\x03R\tremovedMs\x12-\n" +
 	"\x06origin\x18\x14 \x01(\v2\x15.cairn.meta.v1.OriginR\x06origin\x12\x18\n" +
-	"\aoutcome\x18\x15 \x01(\x04R\aoutcome\"\xab\x02\n" +
+	"\aoutcome\x18\x15 \x01(\x04R\aoutcome\"\xdd\x02\n" +
 	"\x06Origin\x12\x1d\n" +
 	"\n" +
 	"version_id\x18\x01 \x01(\tR\tversionId\x12\x16\n" +
@@ -18119,7 +18167,9 @@ const file_proto_metapb_meta_proto_rawDesc = "" +
 	"\x05proof\x18\x04 \x01(\x0e2\x1b.cairn.meta.v1.Origin.ProofR\x05proof\x12\x17\n" +
 	"\atags_at\x18\x05 \x01(\x04R\x06tagsAt\x12\x17\n" +
 	"\ahold_at\x18\x06 \x01(\x04R\x06holdAt\x12!\n" +
-	"\fretention_at\x18\a \x01(\x04R\vretentionAt\"D\n" +
+	"\fretention_at\x18\a \x01(\x04R\vretentionAt\x12\x14\n" +
+	"\x05store\x18\b \x01(\x06R\x05store\x12\x1a\n" +
+	"\bbaseline\x18\t \x03(\x04R\bbaseline\"D\n" +
 	"\x05Proof\x12\b\n" +
 	"\x04NONE\x10\x00\x12\a\n" +
 	"\x03MD5\x10\x01\x12\f\n" +
@@ -18127,11 +18177,12 @@ const file_proto_metapb_meta_proto_rawDesc = "" +
 	"\n" +
 	"\x06LENGTH\x10\x03\x12\x0e\n" +
 	"\n" +
-	"WRONG_ETAG\x10\x04\"J\n" +
+	"WRONG_ETAG\x10\x04\"g\n" +
 	"\bAliasRow\x12\x16\n" +
 	"\x06format\x18\x01 \x01(\rR\x06format\x12\x10\n" +
 	"\x03seq\x18\x02 \x01(\x04R\x03seq\x12\x14\n" +
-	"\x05nonce\x18\x03 \x01(\x06R\x05nonce\"\x85\x02\n" +
+	"\x05nonce\x18\x03 \x01(\x06R\x05nonce\x12\x1b\n" +
+	"\timport_id\x18\x04 \x01(\x06R\bimportId\"\x85\x02\n" +
 	"\fImportKeyRow\x12\x16\n" +
 	"\x06format\x18\x01 \x01(\rR\x06format\x12\x1d\n" +
 	"\n" +
@@ -18143,13 +18194,15 @@ const file_proto_metapb_meta_proto_rawDesc = "" +
 	"nullSeenMs\x12\x1b\n" +
 	"\tnull_etag\x18\x06 \x01(\tR\bnullEtag\x12(\n" +
 	"\x10null_modified_ms\x18\a \x01(\x03R\x0enullModifiedMs\x12\x19\n" +
-	"\bnull_seq\x18\b \x01(\x04R\anullSeq\"\xf4\x01\n" +
+	"\bnull_seq\x18\b \x01(\x04R\anullSeq\"\x9a\x02\n" +
 	"\fBucketImport\x127\n" +
 	"\x05state\x18\x01 \x01(\x0e2!.cairn.meta.v1.BucketImport.StateR\x05state\x12\x18\n" +
 	"\aindexed\x18\x02 \x01(\bR\aindexed\x12=\n" +
 	"\n" +
 	"write_back\x18\x03 \x01(\v2\x1e.cairn.meta.v1.ReplicationRuleR\twriteBack\x12#\n" +
-	"\rown_lifecycle\x18\x04 \x01(\bR\fownLifecycle\"-\n" +
+	"\rown_lifecycle\x18\x04 \x01(\bR\fownLifecycle\x12\x0e\n" +
+	"\x02id\x18\x05 \x01(\x06R\x02id\x12\x14\n" +
+	"\x05store\x18\x06 \x01(\x06R\x05store\"-\n" +
 	"\x05State\x12\n" +
 	"\n" +
 	"\x06SHARED\x10\x00\x12\f\n" +
@@ -18922,7 +18975,7 @@ const file_proto_metapb_meta_proto_rawDesc = "" +
 	"\x06CLIENT\x10\x01\x12\t\n" +
 	"\x05CAIRN\x10\x02\x12\n" +
 	"\n" +
-	"\x06EITHER\x10\x03\"\x8c\x02\n" +
+	"\x06EITHER\x10\x03\"\xa8\x02\n" +
 	"\rAmendImportOp\x12\x16\n" +
 	"\x06bucket\x18\x01 \x01(\x04R\x06bucket\x12\x10\n" +
 	"\x03key\x18\x02 \x01(\fR\x03key\x12\x1f\n" +
@@ -18932,7 +18985,8 @@ const file_proto_metapb_meta_proto_rawDesc = "" +
 	"\bdescribe\x18\x05 \x01(\v2\x19.cairn.meta.v1.AttributesR\bdescribe\x12,\n" +
 	"\x04fill\x18\x06 \x01(\v2\x18.cairn.meta.v1.ObjectRowR\x04fill\x12\x16\n" +
 	"\x06forget\x18\a \x01(\bR\x06forget\x12\x18\n" +
-	"\adiscard\x18\b \x01(\bR\adiscard\"\xe0\a\n" +
+	"\adiscard\x18\b \x01(\bR\adiscard\x12\x1a\n" +
+	"\bbaseline\x18\t \x03(\x04R\bbaseline\"\xe0\a\n" +
 	"\vRangeResult\x12\x12\n" +
 	"\x04kind\x18\x01 \x01(\rR\x04kind\x12\x0e\n" +
 	"\x02ok\x18\x02 \x01(\bR\x02ok\x12\x16\n" +

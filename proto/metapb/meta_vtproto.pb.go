@@ -387,6 +387,12 @@ func (m *Origin) CloneVT() *Origin {
 	r.TagsAt = m.TagsAt
 	r.HoldAt = m.HoldAt
 	r.RetentionAt = m.RetentionAt
+	r.Store = m.Store
+	if rhs := m.Baseline; rhs != nil {
+		tmpContainer := make([]uint64, len(rhs))
+		copy(tmpContainer, rhs)
+		r.Baseline = tmpContainer
+	}
 	if len(m.unknownFields) > 0 {
 		r.unknownFields = make([]byte, len(m.unknownFields))
 		copy(r.unknownFields, m.unknownFields)
@@ -406,6 +412,7 @@ func (m *AliasRow) CloneVT() *AliasRow {
 	r.Format = m.Format
 	r.Seq = m.Seq
 	r.Nonce = m.Nonce
+	r.ImportId = m.ImportId
 	if len(m.unknownFields) > 0 {
 		r.unknownFields = make([]byte, len(m.unknownFields))
 		copy(r.unknownFields, m.unknownFields)
@@ -450,6 +457,8 @@ func (m *BucketImport) CloneVT() *BucketImport {
 	r.Indexed = m.Indexed
 	r.WriteBack = m.WriteBack.CloneVT()
 	r.OwnLifecycle = m.OwnLifecycle
+	r.Id = m.Id
+	r.Store = m.Store
 	if len(m.unknownFields) > 0 {
 		r.unknownFields = make([]byte, len(m.unknownFields))
 		copy(r.unknownFields, m.unknownFields)
@@ -3416,6 +3425,11 @@ func (m *AmendImportOp) CloneVT() *AmendImportOp {
 		tmpBytes := make([]byte, len(rhs))
 		copy(tmpBytes, rhs)
 		r.WriteId = tmpBytes
+	}
+	if rhs := m.Baseline; rhs != nil {
+		tmpContainer := make([]uint64, len(rhs))
+		copy(tmpContainer, rhs)
+		r.Baseline = tmpContainer
 	}
 	if len(m.unknownFields) > 0 {
 		r.unknownFields = make([]byte, len(m.unknownFields))
@@ -6704,6 +6718,18 @@ func (this *Origin) EqualVT(that *Origin) bool {
 	if this.RetentionAt != that.RetentionAt {
 		return false
 	}
+	if this.Store != that.Store {
+		return false
+	}
+	if len(this.Baseline) != len(that.Baseline) {
+		return false
+	}
+	for i, vx := range this.Baseline {
+		vy := that.Baseline[i]
+		if vx != vy {
+			return false
+		}
+	}
 	return string(this.unknownFields) == string(that.unknownFields)
 }
 
@@ -6727,6 +6753,9 @@ func (this *AliasRow) EqualVT(that *AliasRow) bool {
 		return false
 	}
 	if this.Nonce != that.Nonce {
+		return false
+	}
+	if this.ImportId != that.ImportId {
 		return false
 	}
 	return string(this.unknownFields) == string(that.unknownFields)
@@ -6795,6 +6824,12 @@ func (this *BucketImport) EqualVT(that *BucketImport) bool {
 		return false
 	}
 	if this.OwnLifecycle != that.OwnLifecycle {
+		return false
+	}
+	if this.Id != that.Id {
+		return false
+	}
+	if this.Store != that.Store {
 		return false
 	}
 	return string(this.unknownFields) == string(that.unknownFields)
@@ -11546,6 +11581,15 @@ func (this *AmendImportOp) EqualVT(that *AmendImportOp) bool {
 	}
 	if this.Discard != that.Discard {
 		return false
+	}
+	if len(this.Baseline) != len(that.Baseline) {
+		return false
+	}
+	for i, vx := range this.Baseline {
+		vy := that.Baseline[i]
+		if vx != vy {
+			return false
+		}
 	}
 	return string(this.unknownFields) == string(that.unknownFields)
 }
@@ -16949,6 +16993,32 @@ func (m *Origin) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
 	}
+	if len(m.Baseline) > 0 {
+		var pksize2 int
+		for _, num := range m.Baseline {
+			pksize2 += protohelpers.SizeOfVarint(uint64(num))
+		}
+		i -= pksize2
+		j1 := i
+		for _, num := range m.Baseline {
+			for num >= 1<<7 {
+				dAtA[j1] = uint8(uint64(num)&0x7f | 0x80)
+				num >>= 7
+				j1++
+			}
+			dAtA[j1] = uint8(num)
+			j1++
+		}
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(pksize2))
+		i--
+		dAtA[i] = 0x4a
+	}
+	if m.Store != 0 {
+		i -= 8
+		binary.LittleEndian.PutUint64(dAtA[i:], uint64(m.Store))
+		i--
+		dAtA[i] = 0x41
+	}
 	if m.RetentionAt != 0 {
 		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.RetentionAt))
 		i--
@@ -17028,6 +17098,12 @@ func (m *AliasRow) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	if m.unknownFields != nil {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
+	}
+	if m.ImportId != 0 {
+		i -= 8
+		binary.LittleEndian.PutUint64(dAtA[i:], uint64(m.ImportId))
+		i--
+		dAtA[i] = 0x21
 	}
 	if m.Nonce != 0 {
 		i -= 8
@@ -17152,6 +17228,18 @@ func (m *BucketImport) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	if m.unknownFields != nil {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
+	}
+	if m.Store != 0 {
+		i -= 8
+		binary.LittleEndian.PutUint64(dAtA[i:], uint64(m.Store))
+		i--
+		dAtA[i] = 0x31
+	}
+	if m.Id != 0 {
+		i -= 8
+		binary.LittleEndian.PutUint64(dAtA[i:], uint64(m.Id))
+		i--
+		dAtA[i] = 0x29
 	}
 	if m.OwnLifecycle {
 		i--
@@ -25192,6 +25280,26 @@ func (m *AmendImportOp) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
 	}
+	if len(m.Baseline) > 0 {
+		var pksize2 int
+		for _, num := range m.Baseline {
+			pksize2 += protohelpers.SizeOfVarint(uint64(num))
+		}
+		i -= pksize2
+		j1 := i
+		for _, num := range m.Baseline {
+			for num >= 1<<7 {
+				dAtA[j1] = uint8(uint64(num)&0x7f | 0x80)
+				num >>= 7
+				j1++
+			}
+			dAtA[j1] = uint8(num)
+			j1++
+		}
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(pksize2))
+		i--
+		dAtA[i] = 0x4a
+	}
 	if m.Discard {
 		i--
 		if m.Discard {
@@ -33083,6 +33191,16 @@ func (m *Origin) SizeVT() (n int) {
 	if m.RetentionAt != 0 {
 		n += 1 + protohelpers.SizeOfVarint(uint64(m.RetentionAt))
 	}
+	if m.Store != 0 {
+		n += 9
+	}
+	if len(m.Baseline) > 0 {
+		l = 0
+		for _, e := range m.Baseline {
+			l += protohelpers.SizeOfVarint(uint64(e))
+		}
+		n += 1 + protohelpers.SizeOfVarint(uint64(l)) + l
+	}
 	n += len(m.unknownFields)
 	return n
 }
@@ -33100,6 +33218,9 @@ func (m *AliasRow) SizeVT() (n int) {
 		n += 1 + protohelpers.SizeOfVarint(uint64(m.Seq))
 	}
 	if m.Nonce != 0 {
+		n += 9
+	}
+	if m.ImportId != 0 {
 		n += 9
 	}
 	n += len(m.unknownFields)
@@ -33159,6 +33280,12 @@ func (m *BucketImport) SizeVT() (n int) {
 	}
 	if m.OwnLifecycle {
 		n += 2
+	}
+	if m.Id != 0 {
+		n += 9
+	}
+	if m.Store != 0 {
+		n += 9
 	}
 	n += len(m.unknownFields)
 	return n
@@ -36578,6 +36705,13 @@ func (m *AmendImportOp) SizeVT() (n int) {
 	}
 	if m.Discard {
 		n += 2
+	}
+	if len(m.Baseline) > 0 {
+		l = 0
+		for _, e := range m.Baseline {
+			l += protohelpers.SizeOfVarint(uint64(e))
+		}
+		n += 1 + protohelpers.SizeOfVarint(uint64(l)) + l
 	}
 	n += len(m.unknownFields)
 	return n
@@ -42405,6 +42539,92 @@ func (m *Origin) UnmarshalVT(dAtA []byte) error {
 					break
 				}
 			}
+		case 8:
+			if wireType != 1 {
+				return fmt.Errorf("proto: wrong wireType = %d for field Store", wireType)
+			}
+			m.Store = 0
+			if (iNdEx + 8) > l {
+				return io.ErrUnexpectedEOF
+			}
+			m.Store = uint64(binary.LittleEndian.Uint64(dAtA[iNdEx:]))
+			iNdEx += 8
+		case 9:
+			if wireType == 0 {
+				var v uint64
+				for shift := uint(0); ; shift += 7 {
+					if shift >= 64 {
+						return protohelpers.ErrIntOverflow
+					}
+					if iNdEx >= l {
+						return io.ErrUnexpectedEOF
+					}
+					b := dAtA[iNdEx]
+					iNdEx++
+					v |= uint64(b&0x7F) << shift
+					if b < 0x80 {
+						break
+					}
+				}
+				m.Baseline = append(m.Baseline, v)
+			} else if wireType == 2 {
+				var packedLen int
+				for shift := uint(0); ; shift += 7 {
+					if shift >= 64 {
+						return protohelpers.ErrIntOverflow
+					}
+					if iNdEx >= l {
+						return io.ErrUnexpectedEOF
+					}
+					b := dAtA[iNdEx]
+					iNdEx++
+					packedLen |= int(b&0x7F) << shift
+					if b < 0x80 {
+						break
+					}
+				}
+				if packedLen < 0 {
+					return protohelpers.ErrInvalidLength
+				}
+				postIndex := iNdEx + packedLen
+				if postIndex < 0 {
+					return protohelpers.ErrInvalidLength
+				}
+				if postIndex > l {
+					return io.ErrUnexpectedEOF
+				}
+				var elementCount int
+				var count int
+				for _, integer := range dAtA[iNdEx:postIndex] {
+					if integer < 128 {
+						count++
+					}
+				}
+				elementCount = count
+				if elementCount != 0 && len(m.Baseline) == 0 {
+					m.Baseline = make([]uint64, 0, elementCount)
+				}
+				for iNdEx < postIndex {
+					var v uint64
+					for shift := uint(0); ; shift += 7 {
+						if shift >= 64 {
+							return protohelpers.ErrIntOverflow
+						}
+						if iNdEx >= l {
+							return io.ErrUnexpectedEOF
+						}
+						b := dAtA[iNdEx]
+						iNdEx++
+						v |= uint64(b&0x7F) << shift
+						if b < 0x80 {
+							break
+						}
+					}
+					m.Baseline = append(m.Baseline, v)
+				}
+			} else {
+				return fmt.Errorf("proto: wrong wireType = %d for field Baseline", wireType)
+			}
 		default:
 			iNdEx = preIndex
 			skippy, err := protohelpers.Skip(dAtA[iNdEx:])
@@ -42503,6 +42723,16 @@ func (m *AliasRow) UnmarshalVT(dAtA []byte) error {
 				return io.ErrUnexpectedEOF
 			}
 			m.Nonce = uint64(binary.LittleEndian.Uint64(dAtA[iNdEx:]))
+			iNdEx += 8
+		case 4:
+			if wireType != 1 {
+				return fmt.Errorf("proto: wrong wireType = %d for field ImportId", wireType)
+			}
+			m.ImportId = 0
+			if (iNdEx + 8) > l {
+				return io.ErrUnexpectedEOF
+			}
+			m.ImportId = uint64(binary.LittleEndian.Uint64(dAtA[iNdEx:]))
 			iNdEx += 8
 		default:
 			iNdEx = preIndex
@@ -42866,6 +43096,26 @@ func (m *BucketImport) UnmarshalVT(dAtA []byte) error {
 				}
 			}
 			m.OwnLifecycle = bool(v != 0)
+		case 5:
+			if wireType != 1 {
+				return fmt.Errorf("proto: wrong wireType = %d for field Id", wireType)
+			}
+			m.Id = 0
+			if (iNdEx + 8) > l {
+				return io.ErrUnexpectedEOF
+			}
+			m.Id = uint64(binary.LittleEndian.Uint64(dAtA[iNdEx:]))
+			iNdEx += 8
+		case 6:
+			if wireType != 1 {
+				return fmt.Errorf("proto: wrong wireType = %d for field Store", wireType)
+			}
+			m.Store = 0
+			if (iNdEx + 8) > l {
+				return io.ErrUnexpectedEOF
+			}
+			m.Store = uint64(binary.LittleEndian.Uint64(dAtA[iNdEx:]))
+			iNdEx += 8
 		default:
 			iNdEx = preIndex
 			skippy, err := protohelpers.Skip(dAtA[iNdEx:])
@@ -62315,6 +62565,82 @@ func (m *AmendImportOp) UnmarshalVT(dAtA []byte) error {
 				}
 			}
 			m.Discard = bool(v != 0)
+		case 9:
+			if wireType == 0 {
+				var v uint64
+				for shift := uint(0); ; shift += 7 {
+					if shift >= 64 {
+						return protohelpers.ErrIntOverflow
+					}
+					if iNdEx >= l {
+						return io.ErrUnexpectedEOF
+					}
+					b := dAtA[iNdEx]
+					iNdEx++
+					v |= uint64(b&0x7F) << shift
+					if b < 0x80 {
+						break
+					}
+				}
+				m.Baseline = append(m.Baseline, v)
+			} else if wireType == 2 {
+				var packedLen int
+				for shift := uint(0); ; shift += 7 {
+					if shift >= 64 {
+						return protohelpers.ErrIntOverflow
+					}
+					if iNdEx >= l {
+						return io.ErrUnexpectedEOF
+					}
+					b := dAtA[iNdEx]
+					iNdEx++
+					packedLen |= int(b&0x7F) << shift
+					if b < 0x80 {
+						break
+					}
+				}
+				if packedLen < 0 {
+					return protohelpers.ErrInvalidLength
+				}
+				postIndex := iNdEx + packedLen
+				if postIndex < 0 {
+					return protohelpers.ErrInvalidLength
+				}
+				if postIndex > l {
+					return io.ErrUnexpectedEOF
+				}
+				var elementCount int
+				var count int
+				for _, integer := range dAtA[iNdEx:postIndex] {
+					if integer < 128 {
+						count++
+					}
+				}
+				elementCount = count
+				if elementCount != 0 && len(m.Baseline) == 0 {
+					m.Baseline = make([]uint64, 0, elementCount)
+				}
+				for iNdEx < postIndex {
+					var v uint64
+					for shift := uint(0); ; shift += 7 {
+						if shift >= 64 {
+							return protohelpers.ErrIntOverflow
+						}
+						if iNdEx >= l {
+							return io.ErrUnexpectedEOF
+						}
+						b := dAtA[iNdEx]
+						iNdEx++
+						v |= uint64(b&0x7F) << shift
+						if b < 0x80 {
+							break
+						}
+					}
+					m.Baseline = append(m.Baseline, v)
+				}
+			} else {
+				return fmt.Errorf("proto: wrong wireType = %d for field Baseline", wireType)
+			}
 		default:
 			iNdEx = preIndex
 			skippy, err := protohelpers.Skip(dAtA[iNdEx:])

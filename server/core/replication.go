@@ -37,7 +37,7 @@ func (c *Core) makeReplication() {
 // openDestination returns a bucket at a site, for the kind of that site.
 func (c *Core) openDestination(link *site.Link, bucket string) replicate.Destination {
 	if link.Site.Kind == site.S3 && link.Site.Name == importer.SiteName {
-		return plain.OpenGuarded(link, bucket, c.Imports.Guard)
+		return plain.OpenGuarded(link, bucket, c.Imports)
 	}
 	if link.Site.Kind == site.S3 {
 		return plain.Open(link, bucket)

@@ -84,6 +84,22 @@ func outdated(row *metapb.ObjectRow, said *metapb.Attributes) bool {
 		retention == 0 && (a.GetLockMode() != said.LockMode || a.GetLockUntilMs() != said.LockUntilMs)
 }
 
+// contested reports which properties of a version have changed in both stores, and differ.
+func contested(row *metapb.ObjectRow, said *metapb.Attributes) (which [rangestate.PropertyCount]bool) {
+	for i, changed := range rangestate.ChangedByClients(row) {
+		if baseline := rangestate.Baseline(row)[i]; changed && baseline != 0 {
+			there := rangestate.PropertiesOf(said)[i]
+			which[i] = there != baseline && there != rangestate.PropertiesOf(row.Attributes)[i]
+		}
+	}
+	return which
+}
+
+// diverged reports whether any property of a version is contested.
+func diverged(row *metapb.ObjectRow, said *metapb.Attributes) bool {
+	return contested(row, said) != [rangestate.PropertyCount]bool{}
+}
+
 // checksumsOf returns the checksum in the headers of a whole version, if there is one.
 func checksumsOf(h http.Header) []*metapb.Checksum {
 	for alg := metapb.ChecksumAlgorithm_CRC32; alg <= metapb.ChecksumAlgorithm_XXHASH128; alg++ {

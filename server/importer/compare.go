@@ -319,10 +319,17 @@ func (c *comparison) compareDeleted(ctx context.Context, src *source, key string
 		return ProblemUnreadable, "it has disappeared from the old store before it was copied", nil
 	case c.copies == nil || !c.job.Finish.RemoveDeleted:
 		return ProblemDeleted, "it was deleted in the old store, and cairn keeps its copy", nil
-	case c.mends != nil:
+	}
+	if c.mends != nil {
 		if deleted, err := src.hasDeleted(ctx, c.row.Name, row); err != nil || !deleted {
 			return ProblemDeleted, "the old store may have lost the bucket's data, so cairn keeps its copy: check that store, or delete the copy yourself", err
 		}
+	}
+	// If this comparison removes the version below, the next one removes the marker.
+	if needed, err := c.s.hidesDeleted(ctx, c.bucket, key, row); needed || err != nil {
+		return ProblemDeleted, "this delete marker was removed in the old store, and cairn keeps it to hide a deleted version: delete that version in cairn", err
+	}
+	if c.mends != nil {
 		if err := c.s.forget(ctx, c.bucket, key, row, true); !errs.Is(err, errs.ObjectLocked) {
 			found.unsettled = true
 			return "", "", err
@@ -351,7 +358,7 @@ func (c *comparison) compareKnown(ctx context.Context, src *source, e *entry, ro
 		}
 		return kind, why, nil
 	}
-	if e.said == nil || outdated(row, e.said) {
+	if e.said == nil || outdated(row, e.said) || diverged(row, e.said) {
 		if kind, why, err = c.compareProperties(ctx, src, e, row, found); err != nil {
 			return "", "", err
 		}
@@ -393,14 +400,19 @@ func (c *comparison) compareProperties(ctx context.Context, src *source, e *entr
 		return "", "", err
 	case err != nil:
 		return ProblemDiffers, "its tags and locks cannot be compared: " + explain(err), nil
-	case !outdated(row, said):
+	case !outdated(row, said) && !diverged(row, said):
 		return "", "", nil
 	}
 	// A client may have changed them in cairn since the row was read.
-	if row, err = c.s.version(ctx, c.bucket, storage.Key(e.key), row.Seq); err != nil || row.GetOrigin() == nil || !outdated(row, said) {
+	if row, err = c.s.version(ctx, c.bucket, storage.Key(e.key), row.Seq); err != nil || row.GetOrigin() == nil {
 		return "", "", err
 	}
 	switch {
+	case diverged(row, said) && !(c.mergesLate() && outdated(row, said)):
+		found.unsettled = true // the write-back may be between two changes
+		return ProblemDiffers, "its tags or locks were changed in both stores, and each keeps its own: make them equal", nil
+	case !outdated(row, said):
+		return "", "", nil
 	case shared(c.bucket):
 		return ProblemMissing, "a change of its tags or locks has not been imported yet", nil
 	case c.mergesLate():

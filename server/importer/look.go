@@ -148,7 +148,8 @@ func (s *Service) refresh(ctx context.Context, src *source, b *objects.Bucket, k
 	a, err := src.head(ctx, ref{b.Name, string(key), version})
 	switch e := response(err); {
 	case err == nil && native:
-		if echo, err := s.echoOf(ctx, src, b, a); echo != noEcho || err != nil {
+		// A doubt is left to the merge, which remembers its result.
+		if echo, ifMD5, err := s.echoByHeaders(ctx, src, b, a); echo != noEcho && ifMD5 == "" || err != nil {
 			return err
 		}
 	case err == nil && row != nil && a.is(row):

@@ -4,7 +4,6 @@ import (
 	"context"
 	"net/http"
 	"slices"
-	"strings"
 
 	"golang.org/x/sync/errgroup"
 
@@ -85,6 +84,7 @@ func (m *merge) see(ctx context.Context, rows []*metapb.KeyedRow) error {
 			m.rows[i] = row
 		case listed && row.NullVersion: // the range decides which one is newer
 			m.rivals[i] = true
+		case !listed && !rangestate.FromOldStore(m.bucket.Import, row): // the old store has never had it
 		case listed && m.droppable(row) && !m.checks:
 			checks.Go(func() error { return m.s.forget(ctx, m.bucket, key, row, false) })
 		case listed:
@@ -100,7 +100,7 @@ func (m *merge) see(ctx context.Context, rows []*metapb.KeyedRow) error {
 // delete, which loses nothing. Once they have switched, a missing version may be a loss, even during the last pass, and
 // its row stays as the evidence.
 func (m *merge) droppable(row *metapb.ObjectRow) bool {
-	return shared(m.bucket) && m.src.hasClients() && (row.DeleteMarker || rangestate.Remote(row))
+	return shared(m.bucket) && m.src.hasClients() && rangestate.FromOldStore(m.bucket.Import, row) && (row.DeleteMarker || rangestate.Remote(row))
 }
 
 // missing handles a row that the page lacks. The row may be newer than the page, so the old store is asked again.
@@ -114,6 +114,13 @@ func (m *merge) missing(ctx context.Context, key string, row *metapb.ObjectRow) 
 			return err
 		}
 	}
+	if drop {
+		needed, err := m.s.hidesDeleted(ctx, m.bucket, key, row)
+		if err != nil {
+			return err
+		}
+		drop = !needed
+	}
 	switch {
 	case temporary(err):
 		return err
@@ -125,6 +132,40 @@ func (m *merge) missing(ctx context.Context, key string, row *metapb.ObjectRow) 
 		return nil
 	}
 	return m.unlisted(ctx, key, row, exists)
+}
+
+// hidesDeleted reports whether a row is a delete marker above data that the old store no longer has. cairn keeps such
+// data, so it must keep the marker as well, or the deleted object would return.
+func (s *Service) hidesDeleted(ctx context.Context, b *objects.Bucket, key string, marker *metapb.ObjectRow) (bool, error) {
+	src, err := s.source(ctx)
+	if err != nil || !marker.DeleteMarker {
+		return false, err
+	}
+	after := &metapb.VersionPos{Key: []byte(key), Seq: marker.Seq}
+	for more := true; more; {
+		var rows []*metapb.KeyedRow
+		if rows, more, err = s.cfg.Meta.Versions(ctx, b.ID, after, &metapb.VersionPos{Key: after.Key}, firstPage); err != nil {
+			return false, err
+		}
+		for _, r := range rows {
+			if after.Seq = r.Row.Seq; r.Row.DeleteMarker || r.Row.RemovedMs != 0 {
+				continue
+			}
+			there := ref{bucket: b.Name, key: key} // the ID of a written-back copy is not known
+			if rangestate.FromOldStore(b.Import, r.Row) {
+				there = src.refOf(b.Name, key, r.Row)
+			}
+			switch _, err := src.head(ctx, there); {
+			case temporary(err):
+				return false, err
+			case !hasStatus(err, http.StatusNotFound):
+				return false, nil
+			case !rangestate.Remote(r.Row):
+				return true, nil
+			}
+		}
+	}
+	return false, nil
 }
 
 // add proposes the versions of all keys that have an entry without a row.
@@ -190,33 +231,6 @@ func (m *merge) writer(ctx context.Context, e *entry) (metapb.ImportEntry_Writer
 		return metapb.ImportEntry_CLIENT, nil
 	}
 	return metapb.ImportEntry_EITHER, nil
-}
-
-// echo says whether a version in the old store is the copy of one in cairn. Its mark alone does not prove that: some
-// clients keep an object's metadata when they replace its data.
-type echo int
-
-const (
-	noEcho     echo = iota
-	likelyEcho      // cairn no longer has the marked version: a client has replaced it, or a restore has lost it
-	sureEcho
-)
-
-func (s *Service) echoOf(ctx context.Context, src *source, b *objects.Bucket, a *answer) (echo, error) {
-	of, _ := plain.Marked(a.key, a.header)
-	if of.IsNull() {
-		return noEcho, nil
-	}
-	row, err := s.version(ctx, b, storage.Key(a.key), uint64(of.Seq))
-	if row == nil || row.Nonce != of.Nonce {
-		return likelyEcho, err
-	}
-	hashes := (src.product == carry.MinIO || src.product == carry.AWS) && a.header.Get(encryptionHeader) == "" &&
-		row.Attributes.GetEncryption() == nil && isMD5(a.etag()) && isMD5(rangestate.ContentETag(row))
-	if a.size != int64(row.Size) || hashes && !strings.EqualFold(a.etag(), row.Etag) {
-		return noEcho, nil
-	}
-	return sureEcho, nil
 }
 
 // rowOf returns the row of a new version.

@@ -39,6 +39,32 @@ func (w *work) prepare(ctx context.Context) error {
 	return w.advance(ctx, func(j *job) { j.Phase = Running })
 }
 
+// storeNumber returns job.Store for the import that follows last. Without IDs, an address identifies a store only until
+// its import has finished: then another store may take its place.
+func (s *Service) storeNumber(last *job, src *source) uint64 {
+	same := last.Phase == Canceled && last.Endpoint == src.link.Site.Endpoint
+	if last.StoreID != "" && src.id != "" {
+		same = last.StoreID == src.id
+	}
+	if same || !s.hasFormat4() {
+		return last.Store
+	}
+	return s.cfg.Meta.Random64()
+}
+
+// mayImportAgain checks that the rows of earlier imports into these buckets can be told from those of the next one.
+func (s *Service) mayImportAgain(ctx context.Context, names []string) error {
+	for i := 0; i < len(names) && !s.hasFormat4(); i++ {
+		switch b, err := s.cfg.Objects.ImportedBucket(ctx, names[i]); {
+		case err != nil && !errs.Is(err, errs.NoSuchBucket):
+			return err
+		case b.ForeignIDs && b.Import == nil:
+			return invalid("the bucket %q was imported before, and the upgrade is not final yet: run 'cairn cluster finalize' first", b.Name)
+		}
+	}
+	return nil
+}
+
 // wanted returns the buckets of the old store that the job includes.
 func (j *job) wanted(ctx context.Context, src *source) ([]string, error) {
 	if len(j.Buckets) > 0 {
@@ -102,7 +128,12 @@ func (w *work) align(ctx context.Context, src *source, name string, used bool) (
 
 // mark changes the state of a bucket's import, in b too.
 func (w *work) mark(ctx context.Context, b *objects.Bucket, change func(*metapb.BucketImport)) error {
-	to := &metapb.BucketImport{State: b.Import.GetState(), Indexed: b.Import.GetIndexed(), WriteBack: b.Import.GetWriteBack(), OwnLifecycle: b.Import.GetOwnLifecycle()}
+	to := b.Import.CloneVT()
+	if to == nil {
+		if to = (&metapb.BucketImport{}); w.hasFormat4() {
+			to.Id, to.Store = w.cfg.Meta.Random64(), w.job.Store
+		}
+	}
 	if change(to); to.EqualVT(b.Import) {
 		return nil
 	}

@@ -49,6 +49,8 @@ type job struct {
 	CutoffMS int64 `json:"cutoff_ms,omitempty" since:"4"`
 	// StoreID identifies the old store at any address; "": it has shown no ID.
 	StoreID string `json:"store_id,omitempty" since:"4"`
+	// Store is the number that marks the old store's versions in cairn (rangestate.FromOldStore).
+	Store uint64 `json:"store,omitempty" since:"4"`
 	// Unsent is how many new writes the old store lacked when the import was canceled.
 	Unsent int64 `json:"unsent,omitempty" since:"4"`
 }

@@ -36,10 +36,51 @@ func writeBackRule(bucket string, there metapb.Versioning, removals bool) *metap
 	return rule
 }
 
-// Guard is the plain.Guard of the old store. It allows only writes that destroy nothing there, except a null version
+// GuardWrite implements plain.Guard. It allows only writes that destroy nothing in the old store, except a null version
 // that cairn has copied or that a client has replaced.
-func (s *Service) Guard(ctx context.Context, w *plain.Write) error {
-	err := s.guard(ctx, w)
+func (s *Service) GuardWrite(ctx context.Context, w *plain.Write) error {
+	w.Describe = s.hasFormat4()
+	return forSender(s.guard(ctx, w))
+}
+
+// GuardProperties implements plain.Guard. The old store keeps the tags and locks that were changed there. Changes of
+// clients that have arrived there become the version's baseline.
+func (s *Service) GuardProperties(ctx context.Context, bucket, key string, row *metapb.ObjectRow) (kept [rangestate.PropertyCount]bool, err error) {
+	changed := rangestate.ChangedByClients(row)
+	if !s.hasFormat4() || !slices.Contains(changed[:], true) {
+		return kept, nil
+	}
+	b, err := s.cfg.Objects.ImportedBucket(ctx, bucket)
+	if err != nil {
+		return kept, err
+	}
+	src, err := s.source(ctx)
+	if err != nil {
+		return kept, err
+	}
+	a, err := src.head(ctx, src.refOf(bucket, key, row))
+	if err != nil {
+		return kept, forSender(err)
+	}
+	said, err := src.attributes(ctx, a)
+	if err != nil {
+		return kept, forSender(err)
+	}
+	var arrived rangestate.Properties
+	here, baseline := rangestate.PropertiesOf(row.Attributes), rangestate.Baseline(row)
+	for i, there := range rangestate.PropertiesOf(said) {
+		if changed[i] && there == here[i] && there != baseline[i] {
+			arrived[i] = there
+		}
+	}
+	if arrived != (rangestate.Properties{}) {
+		err = s.amend(ctx, &b, key, row, &metapb.AmendImportOp{Baseline: arrived[:]})
+	}
+	return contested(row, said), err
+}
+
+// forSender turns an outage of the old store into an error after which the write-back tries again.
+func forSender(err error) error {
 	if temporary(err) {
 		return errs.Wrap(errs.Unavailable, "import", "", err)
 	}

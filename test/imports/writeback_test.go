@@ -2,6 +2,8 @@ package imports
 
 import (
 	"bytes"
+	"crypto/md5"
+	"fmt"
 	"net/http"
 	"regexp"
 	"strings"
@@ -25,6 +27,13 @@ func (c client) metadataOf(path string) (kept []string) {
 	return kept
 }
 
+// shortMark returns the mark of a copy without its size and ETag, as it is before format 4.
+func (c client) shortMark(path string) []string {
+	mark := c.metadataOf(path)
+	mark[1], _, _ = strings.Cut(mark[1], ".")
+	return mark
+}
+
 // TestKeptMarkIsNoProof edits a key twice in the old store with a client that keeps its metadata. The second edit has
 // the mark of a version that cairn no longer has.
 func TestKeptMarkIsNoProof(t *testing.T) {
@@ -38,7 +47,7 @@ func TestKeptMarkIsNoProof(t *testing.T) {
 		w.old.put("plain/k", []byte("first, edited"), w.old.metadataOf("plain/k")...)
 		w.new.want("plain/k", "", "first, edited")
 		time.Sleep(time.Minute)
-		w.old.put("plain/k", []byte("first, edited, and edited again"), w.old.metadataOf("plain/k")...)
+		w.old.put("plain/k", []byte("first, edited, and edited again"), w.old.shortMark("plain/k")...)
 		w.new.tag("plain/k", "", "sends the key")
 		time.Sleep(time.Minute)
 		w.finish(importer.FinishOptions{}, importer.Blocked, "differs plain/k")
@@ -181,7 +190,7 @@ func TestWriteThatARestoreHasLost(t *testing.T) {
 		w.switched()
 		w.new.put("plain/k", []byte("before the backup"))
 		time.Sleep(time.Minute)
-		mark := w.old.metadataOf("plain/k")
+		mark := w.old.shortMark("plain/k")
 		text, hash, _ := strings.Cut(mark[1], "-")
 		id, err := storage.ParseVersionID(text)
 		must(t, err)
@@ -191,5 +200,57 @@ func TestWriteThatARestoreHasLost(t *testing.T) {
 		time.Sleep(time.Minute)
 		w.finish(importer.FinishOptions{}, importer.Blocked, "differs plain/k")
 		w.old.want("plain/k", "", "after the backup")
+	})
+}
+
+func TestWriteBackKeepsALaterEditWithTheMark(t *testing.T) {
+	tier.Integration(t)
+	bubble.Test(t, func(t *testing.T) {
+		w := newWorld(t, 96, 1)
+		w.old.makeBucket("plain", unversioned)
+		w.start()
+		edits := map[string]string{"plain/longer": "the latest, of another size", "plain/same-size": "third"}
+		putAll := func(text string) {
+			for path := range edits {
+				w.new.put(path, []byte(text))
+			}
+			time.Sleep(10 * time.Second)
+		}
+		putAll("first")
+		release := w.old.holding(func(r *http.Request) bool { return r.Method == http.MethodPut })
+		putAll("second")
+		for path, text := range edits {
+			w.old.put(path, []byte(text), w.old.metadataOf(path)...)
+		}
+		release()
+		time.Sleep(time.Minute)
+		w.finish(importer.FinishOptions{}, importer.Finished)
+		for path, text := range edits {
+			w.old.want(path, "", text)
+			w.new.want(path, "", text)
+		}
+	})
+}
+
+func TestCopyWithAnotherETagIsNoEdit(t *testing.T) {
+	tier.Integration(t)
+	bubble.Test(t, func(t *testing.T) {
+		w := newWorld(t, 86, 1)
+		w.old.makeBucket("history", versioned)
+		etags := strings.NewReplacer(fmt.Sprintf("%x", md5.Sum([]byte("data"))), strings.Repeat("0", 32))
+		w.old.intercept(rewriting(func(_ *http.Request, h http.Header, body []byte) []byte {
+			for _, values := range h {
+				values[0] = etags.Replace(values[0])
+			}
+			return []byte(etags.Replace(string(body)))
+		}))
+		w.start()
+		w.new.put("history/k", []byte("data"))
+		time.Sleep(10 * time.Second)
+		w.old.want("history/k", "", "data")
+		w.finish(importer.FinishOptions{}, importer.Finished)
+		if view := w.new.view("history"); len(view) != 1 {
+			t.Errorf("cairn has %q, want one version", view)
+		}
 	})
 }

@@ -21,10 +21,19 @@ type Write struct {
 	// none.
 	Over     http.Header
 	OverSize int64
+	// Describe is set by a guard that wants the Content of the version in its mark. Nodes before format 4 cannot read
+	// such a mark.
+	Describe bool
 }
 
-// Guard decides about each Write to a store that has data of its own. An error keeps the write from being sent.
-type Guard func(context.Context, *Write) error
+// Guard protects a store that has data of its own.
+type Guard interface {
+	// GuardWrite decides about each Write. An error keeps it from being sent.
+	GuardWrite(context.Context, *Write) error
+	// GuardProperties returns which properties must not be sent to the object from which a version was imported. It is
+	// called again after sending, to see what has arrived.
+	GuardProperties(ctx context.Context, bucket, key string, row *metapb.ObjectRow) (kept [rangestate.PropertyCount]bool, err error)
+}
 
 // Results of a Guard that are no failures.
 var (
@@ -49,12 +58,13 @@ func (t *transfer) guarded(ctx context.Context, k *key, step func() error) func(
 		if k.remote != nil {
 			w.Over, w.OverSize = k.remote.header, int64(k.remote.size)
 		}
-		switch err := t.guard(ctx, w); {
+		switch err := t.guard.GuardWrite(ctx, w); {
 		case errors.Is(err, ErrChanged):
 			return nil
 		case err != nil:
 			return err
 		}
+		k.describe = w.Describe
 		return step()
 	}
 }
@@ -73,6 +83,25 @@ func (b *bucket) ownProperties(k *key) (tags, hold, retention bool) {
 	if !b.isOrigin(k) {
 		return true, true, true
 	}
-	tagsAt, holdAt, retentionAt := rangestate.ClientChanges(k.want)
-	return tagsAt != 0, holdAt != 0, retentionAt != 0
+	changed := rangestate.ChangedByClients(k.want)
+	own := func(property int) bool { return changed[property] && !k.kept[property] }
+	return own(rangestate.PropertyTags), own(rangestate.PropertyHold), own(rangestate.PropertyRetention)
+}
+
+// guardProperties asks the guard which properties the destination keeps.
+func (b *bucket) guardProperties(ctx context.Context, k *key) (err error) {
+	if b.isOrigin(k) {
+		k.kept, err = b.guard.GuardProperties(ctx, b.name, k.name, k.want)
+	}
+	return err
+}
+
+// unsentProperties returns an error if the destination keeps a property, and so lacks a client's change.
+func (k *key) unsentProperties() error {
+	for i, kept := range k.kept {
+		if kept && rangestate.PropertiesOf(k.want.Attributes)[i] != rangestate.Baseline(k.want)[i] {
+			return errors.New("its tags or locks were changed in both stores, and each keeps its own: make them equal")
+		}
+	}
+	return nil
 }

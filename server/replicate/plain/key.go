@@ -38,6 +38,10 @@ type key struct {
 	// Of the rows before want: the first one, and whether any is not a tombstone.
 	first *metapb.ObjectRow
 	live  bool
+
+	// Decisions of a Guard:
+	describe bool
+	kept     [rangestate.PropertyCount]bool
 }
 
 var errSameBucket = errors.New("the destination is this same bucket: register the site again with the other store's endpoint")

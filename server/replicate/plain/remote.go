@@ -118,6 +118,7 @@ const otherParts = "_"
 
 // parseMark returns the version that a mark names, or zero if it is not a mark for this key.
 func parseMark(key, mark string) storage.VersionID {
+	mark, _, _ = strings.Cut(mark, contentSeparator)
 	mark = strings.Replace(mark, otherParts, "-", 1)
 	text, _, _ := strings.Cut(mark, "-")
 	if id, err := storage.ParseVersionID(text); err == nil && markOf(key, id) == mark {
@@ -159,6 +160,9 @@ func (b *bucket) objectHeaders(k *key) (http.Header, error) {
 		if strings.HasPrefix(name, metaPrefix) {
 			size += len(name) + len(values[0])
 		}
+	}
+	if content := ContentOf(k.want).suffix(); k.describe && size+len(content) <= metaBytesMax {
+		mark += content
 	}
 	if size <= metaBytesMax { // otherwise the copy is recognized by its ETag
 		h.Set(markHeader, mark)

@@ -1,6 +1,7 @@
 package plain
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -157,18 +158,19 @@ func (t *transfer) next(ctx context.Context, k *key) (step func() error, err err
 		// A copy that was just written may differ because the store changes a header. Writing it again would not help.
 		return t.guarded(ctx, k, func() error { return t.write(ctx, k) }), nil
 	}
-	updates, err := t.updates(ctx, k)
-	if err != nil || len(updates) == 0 {
+	if err := t.guardProperties(ctx, k); err != nil {
 		return nil, err
 	}
-	return func() error {
+	updates, err := t.updates(ctx, k)
+	if err != nil || len(updates) == 0 {
+		return nil, cmp.Or(err, k.unsentProperties())
+	}
+	return func() (err error) {
 		t.fenced = false
-		for _, r := range updates {
-			if _, _, err := t.do(ctx, r); err != nil {
-				return err
-			}
+		for i := 0; i < len(updates) && err == nil; i++ {
+			_, _, err = t.do(ctx, updates[i])
 		}
-		return nil
+		return cmp.Or(err, t.guardProperties(ctx, k))
 	}, nil
 }
 
