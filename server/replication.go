@@ -69,13 +69,13 @@ func ruleChanger(ctx context.Context) objects.Account {
 }
 
 // Resync implements admin.Backend.
-func (s *Server) Resync(ctx context.Context, bucket, at string) (started []string, err error) {
+func (s *Server) Resync(ctx context.Context, bucket, at string, deletes bool) (started []string, err error) {
 	all, err := s.core.Replication.Destinations(ctx, bucket, at)
 	if err != nil {
 		return nil, err
 	}
 	for _, r := range all {
-		if err := s.core.Replication.Resync(ctx, bucket, r.Destination()); err != nil {
+		if err := s.core.Replication.Resync(ctx, bucket, r.Destination(), deletes); err != nil {
 			return started, err
 		}
 		started = append(started, r.Destination())
@@ -120,7 +120,7 @@ func (s *Server) VerifyReplication(ctx context.Context, bucket, at string, fn fu
 	var failed []error
 	for _, r := range all {
 		report, err := s.core.Replication.Compare(ctx, r.Bucket, r.Destination(), func(p status.ReplicationReport) { fn(admin.ComparisonLine{Progress: &p}) })
-		if report.Gaps = take(r.Bucket, r.Site); err == nil {
+		if report.Gaps = append(take(r.Bucket, r.Site), report.Gaps...); err == nil {
 			report.Equal = report.Equal && len(report.Gaps) == 0
 			fn(admin.ComparisonLine{Report: &report})
 			continue

@@ -179,6 +179,7 @@ func (m *Machine) queueChange(b *metapb.BucketRow, id queueID, q *metapb.QueueRo
 		*seq = m.nextSeq()
 		syncOf(row).Change, row.Sync.Existing = *seq, false
 	}
+	m.allowDelete(id, q, row)
 	if !queueFull(b, q) {
 		return m.addEntry(id, q, *seq, &metapb.QueueEntry{Key: key, VersionSeq: row.Seq, TimeMs: m.now(), Size: row.Size, Update: update})
 	}

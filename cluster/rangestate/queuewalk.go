@@ -27,19 +27,18 @@ func (m *Machine) requestWalk(q *metapb.QueueRow, want *metapb.ReplicationWalk, 
 		w.From = min(cmp.Or(w.From, want.From), want.From)
 	}
 	w.Existing, w.All, w.Site = w.Existing || want.Existing, w.All || want.All, cmp.Or(want.Site, w.Site)
+	w.Deletes = w.Deletes || want.Deletes
 	q.BehindMs = min(cmp.Or(q.BehindMs, sinceMS), sinceMS)
 	m.queued = true
 }
 
 // WalkSelects reports whether the walk of a queue has to send a row, unless the destination has it. rule is the result
-// of replication.RuleFor.
+// of replication.RuleFor. A tombstone also needs SendsDelete, unless the walk has Deletes.
 func WalkSelects(q *metapb.QueueRow, rule *metapb.ReplicationRule, row *metapb.ObjectRow) bool {
 	w := q.GetWalk()
 	if w == nil || rule == nil {
 		return false
 	}
-	// A new rule does not repeat earlier deletions at its destination, which may be a backup. Only an operator's
-	// resynchronization does.
 	existing := w.Existing && rule.GetExisting() && row.GetRemovedMs() == 0
 	return w.All || existing || missed(q, row) ||
 		w.Site != 0 && row.GetSync().GetReplica() && storage.NumberSite(storage.Seq(row.Seq)) == storage.Site(w.Site-1)
@@ -107,6 +106,11 @@ func (m *Machine) requeue(id queueID, q *metapb.QueueRow, at *metapb.VersionPos)
 	if err != nil || row == nil {
 		return err
 	}
+	if q.Walk.Deletes && m.allowDelete(id, q, row) {
+		if err := m.store(id.bucket, at.Key, row, isCurrent); err != nil {
+			return err
+		}
+	}
 	if s := syncOf(row); s.Change == 0 {
 		s.Change, s.Existing = m.nextSeq(), true
 		if err := m.store(id.bucket, at.Key, row, isCurrent); err != nil {
@@ -159,7 +163,7 @@ func (m *Machine) resync(cmd *metapb.RangeCommand, op *metapb.ResyncOp) ([]byte,
 		if q == nil {
 			return nil, corrupt(m.key, errNoQueue)
 		}
-		m.requestWalk(q, &metapb.ReplicationWalk{All: true}, m.now())
+		m.requestWalk(q, &metapb.ReplicationWalk{All: true, Deletes: op.Deletes && m.format >= cluster.Format4}, m.now())
 		q.Backfill = true
 		return &metapb.RangeResult{Ok: true}, nil
 	})

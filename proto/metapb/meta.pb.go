@@ -2463,6 +2463,7 @@ type VersionSync struct {
 	Expiry        *ExpiryCondition `protobuf:"bytes,12,opt,name=expiry,proto3" json:"expiry,omitempty"`                         // of a tombstone: a lifecycle rule has removed the version
 	KeptAt        uint64           `protobuf:"varint,13,opt,name=kept_at,json=keptAt,proto3" json:"kept_at,omitempty"`          // version number at which a site last found the condition of an expiry false
 	Counter       uint64           `protobuf:"varint,14,opt,name=counter,proto3" json:"counter,omitempty"`                      // the number from before format 3, if the version has got that of its date (rangestate/bydate.go)
+	Queues        []uint64         `protobuf:"fixed64,15,rep,packed,name=queues,proto3" json:"queues,omitempty"`                // of a tombstone: the queues of this site that may send it (rangestate/queuedeletes.go)
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2593,6 +2594,13 @@ func (x *VersionSync) GetCounter() uint64 {
 		return x.Counter
 	}
 	return 0
+}
+
+func (x *VersionSync) GetQueues() []uint64 {
+	if x != nil {
+		return x.Queues
+	}
+	return nil
 }
 
 // ExpiryCondition is what must be true at another site for the tombstone of a lifecycle rule to remove its version.
@@ -4909,6 +4917,7 @@ type ReplicationWalk struct {
 	Running       uint64                 `protobuf:"varint,6,opt,name=running,proto3" json:"running,omitempty"`   // id at the start of the current pass
 	After         *VersionPos            `protobuf:"bytes,7,opt,name=after,proto3" json:"after,omitempty"`        // progress of the current pass; absent: at the start
 	Examined      uint64                 `protobuf:"varint,8,opt,name=examined,proto3" json:"examined,omitempty"` // versions in the current pass
+	Deletes       bool                   `protobuf:"varint,9,opt,name=deletes,proto3" json:"deletes,omitempty"`   // with all: also tombstones that no rule selected at their time. From format 4 on
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4997,6 +5006,13 @@ func (x *ReplicationWalk) GetExamined() uint64 {
 		return x.Examined
 	}
 	return 0
+}
+
+func (x *ReplicationWalk) GetDeletes() bool {
+	if x != nil {
+		return x.Deletes
+	}
+	return false
 }
 
 // QueueEntry names a version that has changed. The sender reads the version's row to learn its state. A row of the group.
@@ -10608,6 +10624,7 @@ type ResyncOp struct {
 	Destination   string                 `protobuf:"bytes,2,opt,name=destination,proto3" json:"destination,omitempty"`
 	From          []byte                 `protobuf:"bytes,3,opt,name=from,proto3" json:"from,omitempty"`
 	Generation    uint64                 `protobuf:"varint,4,opt,name=generation,proto3" json:"generation,omitempty"`
+	Deletes       bool                   `protobuf:"varint,5,opt,name=deletes,proto3" json:"deletes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -10668,6 +10685,13 @@ func (x *ResyncOp) GetGeneration() uint64 {
 		return x.Generation
 	}
 	return 0
+}
+
+func (x *ResyncOp) GetDeletes() bool {
+	if x != nil {
+		return x.Deletes
+	}
+	return false
 }
 
 // ImportOp adds versions that a listing of the old store has found, at most 1000, without their data. It may be repeated. Each key has a result, WrongRange
@@ -18208,7 +18232,7 @@ const file_proto_metapb_meta_proto_rawDesc = "" +
 	"\x06SHARED\x10\x00\x12\f\n" +
 	"\bSWITCHED\x10\x01\x12\n" +
 	"\n" +
-	"\x06CLOSED\x10\x02\"\xe8\x03\n" +
+	"\x06CLOSED\x10\x02\"\x80\x04\n" +
 	"\vVersionSync\x12\x16\n" +
 	"\x06change\x18\x01 \x01(\x04R\x06change\x12\x1a\n" +
 	"\bexisting\x18\x02 \x01(\bR\bexisting\x12\x18\n" +
@@ -18225,7 +18249,8 @@ const file_proto_metapb_meta_proto_rawDesc = "" +
 	"removed_at\x18\v \x01(\x04R\tremovedAt\x126\n" +
 	"\x06expiry\x18\f \x01(\v2\x1e.cairn.meta.v1.ExpiryConditionR\x06expiry\x12\x17\n" +
 	"\akept_at\x18\r \x01(\x04R\x06keptAt\x12\x18\n" +
-	"\acounter\x18\x0e \x01(\x04R\acounterB\f\n" +
+	"\acounter\x18\x0e \x01(\x04R\acounter\x12\x16\n" +
+	"\x06queues\x18\x0f \x03(\x06R\x06queuesB\f\n" +
 	"\n" +
 	"_bypass_at\"w\n" +
 	"\x0fExpiryCondition\x12\x1c\n" +
@@ -18466,7 +18491,7 @@ const file_proto_metapb_meta_proto_rawDesc = "" +
 	"\x05error\x18\x0f \x01(\tR\x05error\x12\x19\n" +
 	"\berror_ms\x18\x10 \x01(\x03R\aerrorMs\x12\x12\n" +
 	"\x04mark\x18\x11 \x01(\tR\x04mark\x12\x18\n" +
-	"\aomitted\x18\x12 \x01(\x04R\aomitted\"\xde\x01\n" +
+	"\aomitted\x18\x12 \x01(\x04R\aomitted\"\xf8\x01\n" +
 	"\x0fReplicationWalk\x12\x12\n" +
 	"\x04from\x18\x01 \x01(\x04R\x04from\x12\x1a\n" +
 	"\bexisting\x18\x02 \x01(\bR\bexisting\x12\x10\n" +
@@ -18475,7 +18500,8 @@ const file_proto_metapb_meta_proto_rawDesc = "" +
 	"\x02id\x18\x05 \x01(\x04R\x02id\x12\x18\n" +
 	"\arunning\x18\x06 \x01(\x04R\arunning\x12/\n" +
 	"\x05after\x18\a \x01(\v2\x19.cairn.meta.v1.VersionPosR\x05after\x12\x1a\n" +
-	"\bexamined\x18\b \x01(\x04R\bexamined\"\xe2\x01\n" +
+	"\bexamined\x18\b \x01(\x04R\bexamined\x12\x18\n" +
+	"\adeletes\x18\t \x01(\bR\adeletes\"\xe2\x01\n" +
 	"\n" +
 	"QueueEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\fR\x03key\x12\x1f\n" +
@@ -18947,14 +18973,15 @@ const file_proto_metapb_meta_proto_rawDesc = "" +
 	"\x04from\x18\x04 \x01(\v2\x19.cairn.meta.v1.VersionPosR\x04from\x12)\n" +
 	"\x02to\x18\x05 \x01(\v2\x19.cairn.meta.v1.VersionPosR\x02to\x125\n" +
 	"\bversions\x18\x06 \x03(\v2\x19.cairn.meta.v1.VersionPosR\bversions\x12\x1a\n" +
-	"\bexamined\x18\a \x01(\rR\bexamined\"x\n" +
+	"\bexamined\x18\a \x01(\rR\bexamined\"\x92\x01\n" +
 	"\bResyncOp\x12\x16\n" +
 	"\x06bucket\x18\x01 \x01(\x04R\x06bucket\x12 \n" +
 	"\vdestination\x18\x02 \x01(\tR\vdestination\x12\x12\n" +
 	"\x04from\x18\x03 \x01(\fR\x04from\x12\x1e\n" +
 	"\n" +
 	"generation\x18\x04 \x01(\x04R\n" +
-	"generation\"m\n" +
+	"generation\x12\x18\n" +
+	"\adeletes\x18\x05 \x01(\bR\adeletes\"m\n" +
 	"\bImportOp\x12\x16\n" +
 	"\x06bucket\x18\x01 \x01(\x04R\x06bucket\x12\x1b\n" +
 	"\tlisted_ms\x18\x02 \x01(\x03R\blistedMs\x12,\n" +

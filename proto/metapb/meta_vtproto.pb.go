@@ -492,6 +492,11 @@ func (m *VersionSync) CloneVT() *VersionSync {
 		tmpVal := *rhs
 		r.BypassAt = &tmpVal
 	}
+	if rhs := m.Queues; rhs != nil {
+		tmpContainer := make([]uint64, len(rhs))
+		copy(tmpContainer, rhs)
+		r.Queues = tmpContainer
+	}
 	if len(m.unknownFields) > 0 {
 		r.unknownFields = make([]byte, len(m.unknownFields))
 		copy(r.unknownFields, m.unknownFields)
@@ -1174,6 +1179,7 @@ func (m *ReplicationWalk) CloneVT() *ReplicationWalk {
 	r.Running = m.Running
 	r.After = m.After.CloneVT()
 	r.Examined = m.Examined
+	r.Deletes = m.Deletes
 	if len(m.unknownFields) > 0 {
 		r.unknownFields = make([]byte, len(m.unknownFields))
 		copy(r.unknownFields, m.unknownFields)
@@ -3315,6 +3321,7 @@ func (m *ResyncOp) CloneVT() *ResyncOp {
 	r.Bucket = m.Bucket
 	r.Destination = m.Destination
 	r.Generation = m.Generation
+	r.Deletes = m.Deletes
 	if rhs := m.From; rhs != nil {
 		tmpBytes := make([]byte, len(rhs))
 		copy(tmpBytes, rhs)
@@ -6890,6 +6897,15 @@ func (this *VersionSync) EqualVT(that *VersionSync) bool {
 	if this.Counter != that.Counter {
 		return false
 	}
+	if len(this.Queues) != len(that.Queues) {
+		return false
+	}
+	for i, vx := range this.Queues {
+		vy := that.Queues[i]
+		if vx != vy {
+			return false
+		}
+	}
 	return string(this.unknownFields) == string(that.unknownFields)
 }
 
@@ -7920,6 +7936,9 @@ func (this *ReplicationWalk) EqualVT(that *ReplicationWalk) bool {
 		return false
 	}
 	if this.Examined != that.Examined {
+		return false
+	}
+	if this.Deletes != that.Deletes {
 		return false
 	}
 	return string(this.unknownFields) == string(that.unknownFields)
@@ -11434,6 +11453,9 @@ func (this *ResyncOp) EqualVT(that *ResyncOp) bool {
 		return false
 	}
 	if this.Generation != that.Generation {
+		return false
+	}
+	if this.Deletes != that.Deletes {
 		return false
 	}
 	return string(this.unknownFields) == string(that.unknownFields)
@@ -17309,6 +17331,15 @@ func (m *VersionSync) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
 	}
+	if len(m.Queues) > 0 {
+		for iNdEx := len(m.Queues) - 1; iNdEx >= 0; iNdEx-- {
+			i -= 8
+			binary.LittleEndian.PutUint64(dAtA[i:], uint64(m.Queues[iNdEx]))
+		}
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(len(m.Queues)*8))
+		i--
+		dAtA[i] = 0x7a
+	}
 	if m.Counter != 0 {
 		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.Counter))
 		i--
@@ -19417,6 +19448,16 @@ func (m *ReplicationWalk) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	if m.unknownFields != nil {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
+	}
+	if m.Deletes {
+		i--
+		if m.Deletes {
+			dAtA[i] = 1
+		} else {
+			dAtA[i] = 0
+		}
+		i--
+		dAtA[i] = 0x48
 	}
 	if m.Examined != 0 {
 		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.Examined))
@@ -25047,6 +25088,16 @@ func (m *ResyncOp) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	if m.unknownFields != nil {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
+	}
+	if m.Deletes {
+		i--
+		if m.Deletes {
+			dAtA[i] = 1
+		} else {
+			dAtA[i] = 0
+		}
+		i--
+		dAtA[i] = 0x28
 	}
 	if m.Generation != 0 {
 		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.Generation))
@@ -33340,6 +33391,9 @@ func (m *VersionSync) SizeVT() (n int) {
 	if m.Counter != 0 {
 		n += 1 + protohelpers.SizeOfVarint(uint64(m.Counter))
 	}
+	if len(m.Queues) > 0 {
+		n += 1 + protohelpers.SizeOfVarint(uint64(len(m.Queues)*8)) + len(m.Queues)*8
+	}
 	n += len(m.unknownFields)
 	return n
 }
@@ -34211,6 +34265,9 @@ func (m *ReplicationWalk) SizeVT() (n int) {
 	}
 	if m.Examined != 0 {
 		n += 1 + protohelpers.SizeOfVarint(uint64(m.Examined))
+	}
+	if m.Deletes {
+		n += 2
 	}
 	n += len(m.unknownFields)
 	return n
@@ -36599,6 +36656,9 @@ func (m *ResyncOp) SizeVT() (n int) {
 	}
 	if m.Generation != 0 {
 		n += 1 + protohelpers.SizeOfVarint(uint64(m.Generation))
+	}
+	if m.Deletes {
+		n += 2
 	}
 	n += len(m.unknownFields)
 	return n
@@ -43454,6 +43514,58 @@ func (m *VersionSync) UnmarshalVT(dAtA []byte) error {
 					break
 				}
 			}
+		case 15:
+			if wireType == 1 {
+				var v uint64
+				if (iNdEx + 8) > l {
+					return io.ErrUnexpectedEOF
+				}
+				v = uint64(binary.LittleEndian.Uint64(dAtA[iNdEx:]))
+				iNdEx += 8
+				m.Queues = append(m.Queues, v)
+			} else if wireType == 2 {
+				var packedLen int
+				for shift := uint(0); ; shift += 7 {
+					if shift >= 64 {
+						return protohelpers.ErrIntOverflow
+					}
+					if iNdEx >= l {
+						return io.ErrUnexpectedEOF
+					}
+					b := dAtA[iNdEx]
+					iNdEx++
+					packedLen |= int(b&0x7F) << shift
+					if b < 0x80 {
+						break
+					}
+				}
+				if packedLen < 0 {
+					return protohelpers.ErrInvalidLength
+				}
+				postIndex := iNdEx + packedLen
+				if postIndex < 0 {
+					return protohelpers.ErrInvalidLength
+				}
+				if postIndex > l {
+					return io.ErrUnexpectedEOF
+				}
+				var elementCount int
+				elementCount = packedLen / 8
+				if elementCount != 0 && len(m.Queues) == 0 {
+					m.Queues = make([]uint64, 0, elementCount)
+				}
+				for iNdEx < postIndex {
+					var v uint64
+					if (iNdEx + 8) > l {
+						return io.ErrUnexpectedEOF
+					}
+					v = uint64(binary.LittleEndian.Uint64(dAtA[iNdEx:]))
+					iNdEx += 8
+					m.Queues = append(m.Queues, v)
+				}
+			} else {
+				return fmt.Errorf("proto: wrong wireType = %d for field Queues", wireType)
+			}
 		default:
 			iNdEx = preIndex
 			skippy, err := protohelpers.Skip(dAtA[iNdEx:])
@@ -49083,6 +49195,26 @@ func (m *ReplicationWalk) UnmarshalVT(dAtA []byte) error {
 					break
 				}
 			}
+		case 9:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field Deletes", wireType)
+			}
+			var v int
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				v |= int(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+			m.Deletes = bool(v != 0)
 		default:
 			iNdEx = preIndex
 			skippy, err := protohelpers.Skip(dAtA[iNdEx:])
@@ -61890,6 +62022,26 @@ func (m *ResyncOp) UnmarshalVT(dAtA []byte) error {
 					break
 				}
 			}
+		case 5:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field Deletes", wireType)
+			}
+			var v int
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				v |= int(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+			m.Deletes = bool(v != 0)
 		default:
 			iNdEx = preIndex
 			skippy, err := protohelpers.Skip(dAtA[iNdEx:])

@@ -907,8 +907,13 @@ type Digest struct {
 	Etag             string `protobuf:"bytes,14,opt,name=etag,proto3" json:"etag,omitempty"`
 	DefaultRetention []byte `protobuf:"bytes,15,opt,name=default_retention,json=defaultRetention,proto3" json:"default_retention,omitempty"` // hash of a retention that only this replica has
 	KmsKey           string `protobuf:"bytes,16,opt,name=kms_key,json=kmsKey,proto3" json:"kms_key,omitempty"`                               // ID of the key of a version with SSE-KMS; empty for alias/aws/s3
-	unknownFields    protoimpl.UnknownFields
-	sizeCache        protoimpl.SizeCache
+	// The numbers of which changes is the hash. They are for the plan of a merge.
+	TagsAt        uint64 `protobuf:"varint,17,opt,name=tags_at,json=tagsAt,proto3" json:"tags_at,omitempty"`
+	AclAt         uint64 `protobuf:"varint,18,opt,name=acl_at,json=aclAt,proto3" json:"acl_at,omitempty"`
+	HoldAt        uint64 `protobuf:"varint,19,opt,name=hold_at,json=holdAt,proto3" json:"hold_at,omitempty"`
+	RetentionAt   uint64 `protobuf:"varint,20,opt,name=retention_at,json=retentionAt,proto3" json:"retention_at,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Digest) Reset() {
@@ -1053,6 +1058,34 @@ func (x *Digest) GetKmsKey() string {
 	return ""
 }
 
+func (x *Digest) GetTagsAt() uint64 {
+	if x != nil {
+		return x.TagsAt
+	}
+	return 0
+}
+
+func (x *Digest) GetAclAt() uint64 {
+	if x != nil {
+		return x.AclAt
+	}
+	return 0
+}
+
+func (x *Digest) GetHoldAt() uint64 {
+	if x != nil {
+		return x.HoldAt
+	}
+	return 0
+}
+
+func (x *Digest) GetRetentionAt() uint64 {
+	if x != nil {
+		return x.RetentionAt
+	}
+	return 0
+}
+
 var File_proto_sitepb_site_proto protoreflect.FileDescriptor
 
 const file_proto_sitepb_site_proto_rawDesc = "" +
@@ -1121,7 +1154,7 @@ const file_proto_sitepb_site_proto_rawDesc = "" +
 	"\adigests\x18\x02 \x03(\v2\x15.cairn.site.v1.DigestR\adigests\x12\x12\n" +
 	"\x04more\x18\x03 \x01(\bR\x04more\x12-\n" +
 	"\x06detail\x18\x04 \x01(\x0e2\x15.cairn.site.v1.DetailR\x06detail\x12!\n" +
-	"\fignores_acls\x18\x05 \x01(\bR\vignoresAcls\"\xb1\x03\n" +
+	"\fignores_acls\x18\x05 \x01(\bR\vignoresAcls\"\x9d\x04\n" +
 	"\x06Digest\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\fR\x03key\x12\x10\n" +
 	"\x03seq\x18\x02 \x01(\x04R\x03seq\x12\x14\n" +
@@ -1142,7 +1175,11 @@ const file_proto_sitepb_site_proto_rawDesc = "" +
 	"\rdelete_marker\x18\r \x01(\bR\fdeleteMarker\x12\x12\n" +
 	"\x04etag\x18\x0e \x01(\tR\x04etag\x12+\n" +
 	"\x11default_retention\x18\x0f \x01(\fR\x10defaultRetention\x12\x17\n" +
-	"\akms_key\x18\x10 \x01(\tR\x06kmsKey*=\n" +
+	"\akms_key\x18\x10 \x01(\tR\x06kmsKey\x12\x17\n" +
+	"\atags_at\x18\x11 \x01(\x04R\x06tagsAt\x12\x15\n" +
+	"\x06acl_at\x18\x12 \x01(\x04R\x05aclAt\x12\x17\n" +
+	"\ahold_at\x18\x13 \x01(\x04R\x06holdAt\x12!\n" +
+	"\fretention_at\x18\x14 \x01(\x04R\vretentionAt*=\n" +
 	"\x06Detail\x12\x10\n" +
 	"\fDETAIL_BASIC\x10\x00\x12\x0f\n" +
 	"\vDETAIL_FULL\x10\x01\x12\x10\n" +

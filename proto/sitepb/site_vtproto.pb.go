@@ -887,6 +887,34 @@ func (m *Digest) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
 	}
+	if m.RetentionAt != 0 {
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.RetentionAt))
+		i--
+		dAtA[i] = 0x1
+		i--
+		dAtA[i] = 0xa0
+	}
+	if m.HoldAt != 0 {
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.HoldAt))
+		i--
+		dAtA[i] = 0x1
+		i--
+		dAtA[i] = 0x98
+	}
+	if m.AclAt != 0 {
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.AclAt))
+		i--
+		dAtA[i] = 0x1
+		i--
+		dAtA[i] = 0x90
+	}
+	if m.TagsAt != 0 {
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.TagsAt))
+		i--
+		dAtA[i] = 0x1
+		i--
+		dAtA[i] = 0x88
+	}
 	if len(m.KmsKey) > 0 {
 		i -= len(m.KmsKey)
 		copy(dAtA[i:], m.KmsKey)
@@ -1396,6 +1424,18 @@ func (m *Digest) SizeVT() (n int) {
 	l = len(m.KmsKey)
 	if l > 0 {
 		n += 2 + l + protohelpers.SizeOfVarint(uint64(l))
+	}
+	if m.TagsAt != 0 {
+		n += 2 + protohelpers.SizeOfVarint(uint64(m.TagsAt))
+	}
+	if m.AclAt != 0 {
+		n += 2 + protohelpers.SizeOfVarint(uint64(m.AclAt))
+	}
+	if m.HoldAt != 0 {
+		n += 2 + protohelpers.SizeOfVarint(uint64(m.HoldAt))
+	}
+	if m.RetentionAt != 0 {
+		n += 2 + protohelpers.SizeOfVarint(uint64(m.RetentionAt))
 	}
 	n += len(m.unknownFields)
 	return n
@@ -3826,6 +3866,82 @@ func (m *Digest) UnmarshalVT(dAtA []byte) error {
 			}
 			m.KmsKey = string(dAtA[iNdEx:postIndex])
 			iNdEx = postIndex
+		case 17:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field TagsAt", wireType)
+			}
+			m.TagsAt = 0
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				m.TagsAt |= uint64(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+		case 18:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field AclAt", wireType)
+			}
+			m.AclAt = 0
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				m.AclAt |= uint64(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+		case 19:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field HoldAt", wireType)
+			}
+			m.HoldAt = 0
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				m.HoldAt |= uint64(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+		case 20:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field RetentionAt", wireType)
+			}
+			m.RetentionAt = 0
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				m.RetentionAt |= uint64(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
 		default:
 			iNdEx = preIndex
 			skippy, err := protohelpers.Skip(dAtA[iNdEx:])

@@ -69,6 +69,9 @@ func (s *Store) digests(ctx context.Context, b *Bucket, rows []*metapb.KeyedRow,
 			continue
 		}
 		d.ModifiedMs, d.DeleteMarker, d.Etag = r.Row.ModifiedMs, r.Row.DeleteMarker, r.Row.Etag
+		if at := r.Row.Sync; at != nil {
+			d.TagsAt, d.AclAt, d.HoldAt, d.RetentionAt = at.TagsAt, at.AclAt, at.HoldAt, at.RetentionAt
+		}
 		if b.aclsCount() && !d.DeleteMarker {
 			if d.Acl = replication.ACLHash(r.Row.GetAttributes().GetAcl()); r.Row.Owner != b.Owner {
 				d.Owner = r.Row.Owner
@@ -126,4 +129,20 @@ func (s *Store) CompareForMerge(ctx context.Context, bucket string, in *sitepb.C
 // DefaultEncryption returns the default encryption of a bucket, or nil.
 func DefaultEncryption(b *metapb.SysBucket) *metapb.BucketEncryption {
 	return bucketFromRow(b).Encryption
+}
+
+// PeerNeedsKey reports whether the other store of a pair must be able to use a KMS key: it works here, and is not an
+// account's default key, of which each store has its own.
+func (s *Store) PeerNeedsKey(ctx context.Context, owner, arn string) (bool, error) {
+	if s.cfg.KeyID == nil {
+		return false, nil
+	}
+	if id, err := s.cfg.KeyID(ctx, arn); id == "" {
+		return false, err
+	}
+	_, err := s.cfg.Keys.Find(ctx, Internal(owner), "kms:Decrypt", arn)
+	if errs.Is(err, errs.Unavailable) || errs.Is(err, errs.Busy) {
+		return false, err
+	}
+	return err == nil, ctx.Err()
 }

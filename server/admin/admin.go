@@ -48,7 +48,7 @@
 //	GET  /v1/replication/plan?bucket=b&to=east/b  JSON of status.MergePlan: the effects of the next route
 //	POST /v1/replication/rules?bucket=b&to=east/b&deletes=false  adds a rule for everything in the bucket
 //	POST /v1/replication/deletes?bucket=b&on=true  turns the replication of deletes of versions on or off
-//	POST /v1/replication/resync?bucket=b&site=east  JSON (ResyncAnswer): starts to send what the destinations lack
+//	POST /v1/replication/resync?bucket=b&site=east&deletes=false  JSON (ResyncAnswer): starts to send what is missing
 //	POST /v1/replication/verify?bucket=b&site=east  compares buckets with their destinations; lines of JSON (ComparisonLine)
 //	GET  /v1/homes?bucket=b  JSON of status.Homes
 //	POST /v1/failover?action=move&bucket=b&site=east&wait=1m  changes homes (status.Failover); JSON of status.FailoverPlan. GET only plans

@@ -38,7 +38,7 @@ type ReplicationBackend interface {
 	// ReplicateDeletes turns the replication of deletes of versions on or off.
 	ReplicateDeletes(ctx context.Context, bucket string, on bool) error
 	// Resync starts to send what the destinations of a bucket lack, and returns their names. site may be "".
-	Resync(ctx context.Context, bucket, site string) ([]string, error)
+	Resync(ctx context.Context, bucket, site string, deletes bool) ([]string, error)
 	// VerifyReplication compares a bucket, or all, with their destinations, and calls fn with progress and results.
 	VerifyReplication(ctx context.Context, bucket, site string, fn func(ComparisonLine)) error
 }
@@ -127,7 +127,11 @@ func (h *handler) handleReplication(mux *routing.Mux) {
 		return struct{}{}, h.backend.ReplicateDeletes(ctx, bucket, on)
 	})))
 	mux.HandleFunc("POST /v1/replication/resync", with(ofBucket(func(ctx context.Context, bucket string, q url.Values) (any, error) {
-		all, err := h.backend.Resync(ctx, bucket, q.Get("site"))
+		deletes, err := strconv.ParseBool(q.Get("deletes"))
+		if err != nil && q.Has("deletes") {
+			return nil, errs.New(errs.InvalidArgument, "replication", bucket, "deletes must be true or false")
+		}
+		all, err := h.backend.Resync(ctx, bucket, q.Get("site"), deletes)
 		return ResyncAnswer{all}, err
 	})))
 	mux.HandleFunc("POST /v1/replication/verify", h.verifyReplication)
@@ -238,8 +242,8 @@ func (c *Client) ReplicateDeletes(ctx context.Context, bucket string, on bool) e
 }
 
 // Resync starts to send what the destinations of a bucket lack. site may be "".
-func (c *Client) Resync(ctx context.Context, bucket, site string) (out ResyncAnswer, err error) {
-	q := url.Values{"bucket": {bucket}, "site": {site}}
+func (c *Client) Resync(ctx context.Context, bucket, site string, deletes bool) (out ResyncAnswer, err error) {
+	q := url.Values{"bucket": {bucket}, "site": {site}, "deletes": {strconv.FormatBool(deletes)}}
 	return out, c.askJSON(ctx, http.MethodPost, "/v1/replication/resync?"+q.Encode(), nil, &out)
 }
 

@@ -136,6 +136,9 @@ func (c *command) prove(ctx context.Context, buckets []*metapb.SysBucket) error 
 		if p.Proof, err = c.cfg.Replication().Prove(ctx, p.bucket.Name, p.to.destination()); err != nil {
 			return refuse("cannot compare bucket %s with site %s: %s", p.bucket.Name, c.Site, printable(site.Explain(err)))
 		}
+		if gaps := p.Gaps(); len(gaps) > 0 {
+			return refuse("%s. To move anyway, add --allow-differences", gaps[0])
+		}
 		return nil
 	}); err != nil {
 		return err

@@ -5,6 +5,7 @@ import (
 	"errors"
 
 	"cairn/cluster/metaclient"
+	"cairn/cluster/rangestate"
 	"cairn/proto/metapb"
 	"cairn/proto/sitepb"
 	"cairn/s3api/objects"
@@ -25,6 +26,12 @@ type Destination interface {
 	Send(ctx context.Context, src *Source, changes []*Change) (*sitepb.BucketState, error)
 	// Compare returns the differences between a page of versions and the destination.
 	Compare(ctx context.Context, src *Source, page *Page) ([]Difference, error)
+}
+
+// Planner is a destination that keeps only the latest state of each key, and can predict the effects of rules.
+type Planner interface {
+	// Plan calls found, with one of status.Merge*, for each object of the destination that Send would change.
+	Plan(ctx context.Context, src *Source, found func(key, effect string)) error
 }
 
 // Change is an entry of a queue.
@@ -77,6 +84,7 @@ type Source struct {
 	ObjectLock  bool
 
 	row     *metapb.SysBucket
+	planned *metapb.ReplicationConfig // replaces the stored rules in Rules; may be nil
 	keys    *keyLocks
 	objects *objects.Store
 	access  ruleauth.Checker
@@ -109,6 +117,12 @@ func (s *Source) Open(ctx context.Context, key []byte, seq uint64) (*Version, er
 	if err != nil {
 		return nil, err
 	}
+	if o.Row.RemovedMs != 0 { // the entry may be that of an earlier change of the version
+		if sends, err := s.SendsDelete(ctx, key, o.Row); !sends {
+			o.Close()
+			return nil, err
+		}
+	}
 	if rule := replication.RuleFor(o.Rules, s.Destination, key, o.Row); rule != nil {
 		if err := s.access.MaySend(ctx, s.Name, rule, &metapb.KeyedRow{Key: key, Row: o.Row}); err != nil {
 			o.Close()
@@ -121,6 +135,21 @@ func (s *Source) Open(ctx context.Context, key []byte, seq uint64) (*Version, er
 		return nil, errSuspended
 	}
 	return nil, nil
+}
+
+// SendsDelete reports whether the destination may get a tombstone: see rangestate.SendsDelete.
+func (s *Source) SendsDelete(ctx context.Context, key []byte, tomb *metapb.ObjectRow) (bool, error) {
+	var q *metapb.QueueRow
+	err := s.meta.Read(ctx, s.Bucket, storage.Key(key), func(v rangestate.Reader) error {
+		page, err := v.Entries(&metapb.EntriesQuery{Bucket: uint64(s.Bucket), Destination: s.Destination})
+		if q = page.GetQueue(); err != nil || q != nil && rangestate.SendsDelete(s.Destination, q, tomb) {
+			return err
+		}
+		// Before a delete is dropped, a read of the key proves that this is still its range.
+		_, err = v.Versions(&metapb.VersionsQuery{Bucket: uint64(s.Bucket), After: rangestate.Before(key), Limit: 1})
+		return err
+	})
+	return err == nil && q != nil && rangestate.SendsDelete(s.Destination, q, tomb), err
 }
 
 // Rows returns up to limit rows of the bucket, as metaclient.Client.Versions does.

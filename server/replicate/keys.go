@@ -78,6 +78,9 @@ func Large(size uint64) bool { return size > smallBytesMax }
 
 // Rules returns the bucket's rules as the range of a key has them. They are read-only.
 func (s *Source) Rules(ctx context.Context, key []byte) (rules *metapb.ReplicationConfig, err error) {
+	if s.planned != nil {
+		return s.planned, nil
+	}
 	err = s.meta.Read(ctx, s.Bucket, storage.Key(key), func(v rangestate.Reader) error {
 		b, err := v.Bucket(s.Bucket)
 		rules = b.GetReplication()

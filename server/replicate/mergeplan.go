@@ -17,7 +17,7 @@ import (
 	"cairn/storage"
 )
 
-// mergedKeysShown is the number of keys in a plan that lose a version, and of those that only get another current one.
+// mergedKeysShown is the number of keys that a plan lists for each of its counts.
 const mergedKeysShown = 1000
 
 // PlanMerge adds to a plan what replication does to the keys that a bucket and a cairn destination both have. With
@@ -34,7 +34,7 @@ func (s *Service) PlanMerge(ctx context.Context, plan *status.MergePlan, bucket,
 	}
 	there, ok := to.(peer)
 	if !ok {
-		return nil
+		return fmt.Errorf("%s is not at a cairn site", destination)
 	}
 	if call == nil {
 		call = there.compare
@@ -61,6 +61,28 @@ func (s *Service) PlanMerge(ctx context.Context, plan *status.MergePlan, bucket,
 	return m.run(ctx, s.source(b, destination), call)
 }
 
+// planCopies adds to a plan what rules would do to the objects at a site of kind s3.
+func (s *Service) planCopies(ctx context.Context, plan *status.MergePlan, bucket, destination string, rules *metapb.ReplicationConfig) error {
+	b, err := s.bucket(ctx, 0, bucket)
+	if err != nil {
+		return err
+	}
+	to, err := s.open(ctx, b, destination)
+	if err != nil {
+		return err
+	}
+	planner, ok := to.(Planner)
+	if !ok {
+		return fmt.Errorf("the objects of %s cannot be listed", destination)
+	}
+	src := s.source(b, destination)
+	src.planned, plan.Overwrites = rules, true
+	at, remote := replication.Split(destination)
+	return planner.Plan(ctx, src, func(key, effect string) {
+		addEffect(plan, status.MergedKey{Bucket: remote, Key: key, Site: at, Effect: effect})
+	})
+}
+
 // merge follows the versions of two buckets, one key after another.
 type merge struct {
 	plan    *status.MergePlan
@@ -75,6 +97,7 @@ type side struct {
 	site, bucket      string
 	current, null     *sitepb.Digest
 	newest, otherNull *sitepb.Digest // of the versions that it gets
+	lock, acl, tags   bool           // it gets a later change of these for a version that it has
 }
 
 func (m *merge) run(ctx context.Context, src *Source, call CompareCall) error {
@@ -125,6 +148,27 @@ func (m *merge) add(mine, theirs *sitepb.Digest, sent bool) {
 	}
 	m.sides[0].add(mine, theirs, m.both)
 	m.sides[1].add(theirs, mine, sent)
+	if mine == nil || theirs == nil || mine.Removed || theirs.Removed || mine.Nonce != theirs.Nonce || bytes.Equal(mine.Changes, theirs.Changes) {
+		return
+	}
+	if m.both {
+		m.sides[0].update(mine, theirs, m.undated)
+	}
+	if sent {
+		m.sides[1].update(theirs, mine, false)
+	}
+}
+
+// update notes which properties of a version the other site has changed later. unknown means that it does not report
+// when.
+func (s *side) update(own, other *sitepb.Digest, unknown bool) {
+	// Equal hashes of ACLs prove nothing: a bucket that ignores ACLs has none, and a merge may change that setting.
+	s.acl = s.acl || unknown || other.AclAt > own.AclAt
+	if !bytes.Equal(own.Properties, other.Properties) {
+		s.lock = s.lock || unknown || other.HoldAt > own.HoldAt
+		s.tags = s.tags || unknown || other.TagsAt > own.TagsAt
+	}
+	s.lock = s.lock || other.RetentionAt > own.RetentionAt // the hash does not cover a default retention
 }
 
 func (s *side) add(own, other *sitepb.Digest, gets bool) {
@@ -163,6 +207,15 @@ func (m *merge) endKey() {
 		if s.current != nil {
 			m.judge(s)
 		}
+		if s.lock {
+			m.list(s, status.MergeLock)
+		}
+		if s.acl {
+			m.list(s, status.MergeACL)
+		}
+		if s.tags {
+			m.list(s, status.MergeTags)
+		}
 		*s = side{site: s.site, bucket: s.bucket}
 	}
 }
@@ -187,7 +240,7 @@ func (m *merge) judge(s *side) {
 	switch {
 	case next == s.current || next.DeleteMarker && s.current.DeleteMarker:
 	case same(next, s.current):
-		m.plan.Same++
+		m.list(s, status.MergeSame)
 	case next.DeleteMarker:
 		m.list(s, status.MergeHidden)
 	case s.current.DeleteMarker:
@@ -198,11 +251,21 @@ func (m *merge) judge(s *side) {
 }
 
 func (m *merge) list(s *side, effect string) {
-	count, at := &m.plan.Changed, len(m.plan.Keys)
-	if effect == status.MergeLost { // these come first
-		count, at = &m.plan.Lost, int(m.plan.Lost)
+	addEffect(m.plan, status.MergedKey{Bucket: s.bucket, Key: string(m.key), Site: s.site, Effect: effect})
+}
+
+func addEffect(plan *status.MergePlan, k status.MergedKey) {
+	count, at := &plan.Changed, len(plan.Keys)
+	switch k.Effect {
+	case status.MergeSame:
+		plan.Same++
+		return
+	case status.MergeLost: // these come first
+		count, at = &plan.Lost, int(plan.Lost)
+	case status.MergeLock, status.MergeACL, status.MergeTags:
+		count = &plan.Updated
 	}
 	if *count++; *count <= mergedKeysShown {
-		m.plan.Keys = slices.Insert(m.plan.Keys, at, status.MergedKey{Bucket: s.bucket, Key: string(m.key), Site: s.site, Effect: effect})
+		plan.Keys = slices.Insert(plan.Keys, at, k)
 	}
 }

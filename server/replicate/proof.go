@@ -62,6 +62,9 @@ func (p *Proof) Differences() (n int) {
 	return n
 }
 
+// Gaps returns the reasons why clients could not read equal versions at the destination.
+func (p *Proof) Gaps() []string { return p.v.report.Gaps }
+
 // Basic reports whether the destination's release has compared no owners, ACLs and parts.
 func (p *Proof) Basic() bool { return p.v.basic.Load() }
 

@@ -37,10 +37,14 @@ func (s *Service) PlanRule(ctx context.Context, by objects.Account, bucket, dest
 	if err != nil {
 		return plan, err
 	}
-	if _, _, err := s.changedRules(ctx, by, bucket, adding(bucket, destination, "", false)); err != nil || at.Kind != site.Cairn {
-		return plan, err
+	_, rules, err := s.changedRules(ctx, by, bucket, adding(bucket, destination, "", false))
+	switch {
+	case err != nil:
+	case at.Kind == site.Cairn:
+		err = s.PlanMerge(ctx, &plan, bucket, destination, false, nil)
+	default:
+		err = s.planCopies(ctx, &plan, bucket, destination, rules)
 	}
-	err = s.PlanMerge(ctx, &plan, bucket, destination, false, nil)
 	return plan, err
 }
 

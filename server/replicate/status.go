@@ -6,6 +6,7 @@ import (
 	"maps"
 	"math"
 	"slices"
+	"strings"
 	"time"
 
 	"cairn/cluster"
@@ -122,6 +123,10 @@ func (s *Service) allQueues(ctx context.Context, query *metapb.QueuesQuery) (map
 	return all, err
 }
 
+// lockedDelete is the reason why a cairn site rejects a delete for a lock that no permission overcomes. Refusals keep
+// their texts in all releases.
+const lockedDelete = "a lock protects the version at the destination"
+
 // summary adds up the queues of one bucket and destination. nowMS is the range time at now.
 func summary(b *metapb.SysBucket, destination string, queues []*metapb.QueueState, nowMS int64, now time.Time) status.Replication {
 	rules := replication.RulesTo(replication.WithWriteBack(b), destination)
@@ -151,7 +156,7 @@ func summary(b *metapb.SysBucket, destination string, queues []*metapb.QueueStat
 			r.Error, r.ErrorSince = row.Error, at(row.ErrorMs)
 		}
 		for _, e := range q.Failed[:min(len(q.Failed), failuresShown-len(r.Failures))] {
-			r.Failures = append(r.Failures, status.ReplicationFailure{Key: string(e.Key), Changed: at(e.TimeMs), Attempts: e.Attempts, Error: e.Error})
+			r.Failures = append(r.Failures, status.ReplicationFailure{Key: string(e.Key), Changed: at(e.TimeMs), Attempts: e.Attempts, Error: e.Error, LockedDelete: strings.HasSuffix(e.Error, lockedDelete)})
 		}
 	}
 	// A disabled rule queues nothing, so its queue does not tell since when changes are missing.
@@ -162,8 +167,9 @@ func summary(b *metapb.SysBucket, destination string, queues []*metapb.QueueStat
 }
 
 // Resync starts a walk that sends every version of a bucket that a destination lacks, including replicas and versions
-// from before the rules. It returns immediately: Status shows the progress.
-func (s *Service) Resync(ctx context.Context, bucket, destination string) error {
+// from before the rules. With deletes, it also sends the deletes that no rule selected at their time. It returns
+// immediately: Status shows the progress.
+func (s *Service) Resync(ctx context.Context, bucket, destination string, deletes bool) error {
 	b, err := s.bucket(ctx, 0, bucket)
 	if err != nil {
 		return err
@@ -171,8 +177,11 @@ func (s *Service) Resync(ctx context.Context, bucket, destination string) error 
 	if err := hasDestination(b, destination); err != nil {
 		return err
 	}
+	if deletes && s.cfg.Meta.CommandVersion() < uint32(cluster.Format4) {
+		return errs.New(errs.InvalidState, "replication", bucket, "the upgrade is not final yet, so earlier deletes cannot be sent: run 'cairn cluster finalize'")
+	}
 	return s.cfg.Meta.EachRange(ctx, storage.BucketID(b.Id), func(from []byte) *metapb.RangeCommand {
-		return &metapb.RangeCommand{Op: &metapb.RangeCommand_Resync{Resync: &metapb.ResyncOp{Bucket: b.Id, Destination: destination, From: from, Generation: b.Generation}}}
+		return &metapb.RangeCommand{Op: &metapb.RangeCommand_Resync{Resync: &metapb.ResyncOp{Bucket: b.Id, Destination: destination, From: from, Generation: b.Generation, Deletes: deletes}}}
 	}, func(_ *metapb.RangeResult, err error) (bool, error) { return true, err })
 }
 

@@ -58,7 +58,7 @@ func (s *Service) Verify(ctx context.Context, bucket, destination string, progre
 	for _, d := range shown[:min(len(shown), differencesShown)] {
 		v.report.Differences = append(v.report.Differences, status.ReplicationDifference{Key: string(d.Key), VersionID: d.VersionID, Kind: d.Kind})
 	}
-	v.report.Equal = v.report.Differing == 0
+	v.report.Equal = v.report.Differing == 0 && len(v.report.Gaps) == 0
 	return v.report, nil
 }
 
@@ -82,6 +82,8 @@ type verifier struct {
 	exact  bool // see Page
 	basic  atomic.Bool
 	report status.ReplicationReport
+
+	testedKeys map[string]bool // by their ARNs
 }
 
 func (s *Service) verifier(ctx context.Context, bucket, destination string) (*verifier, error) {
@@ -92,7 +94,7 @@ func (s *Service) verifier(ctx context.Context, bucket, destination string) (*ve
 	if err != nil {
 		return nil, err
 	}
-	v := &verifier{svc: s, src: s.source(b, destination), bucket: b}
+	v := &verifier{svc: s, src: s.source(b, destination), bucket: b, testedKeys: map[string]bool{}}
 	v.exact = slices.ContainsFunc(replication.RulesTo(b.Replication, destination), func(r *metapb.ReplicationRule) bool { return r.Id == objects.MirrorRule })
 	v.report.Bucket = bucket
 	v.report.Site, v.report.RemoteBucket = replication.Split(destination)
@@ -115,6 +117,9 @@ func (v *verifier) scan(ctx context.Context, fn func([]Difference)) (err error) 
 		}
 		diffs, err := v.compare(ctx, page)
 		if err != nil {
+			return err
+		}
+		if err := v.testKeys(ctx, page); err != nil {
 			return err
 		}
 		v.count(page)

@@ -101,6 +101,7 @@ func (d *sender) lacking(ctx context.Context, q *metapb.QueueRow, page *Page) (a
 	for _, r := range page.Rows {
 		switch {
 		case rangestate.Remote(r.Row): // it is queued when the import has copied its data
+		case r.Row.RemovedMs != 0 && !q.Walk.Deletes && !rangestate.SendsDelete(src.Destination, q, r.Row):
 		case rangestate.WalkKeeps(q, r.Row) && replication.Suspended(page.Rules, src.Destination, r.Key, r.Row):
 			all = append(all, posOf(r))
 		case !rangestate.WalkSelects(q, src.RuleFor(page, r), r.Row):

@@ -75,6 +75,8 @@ type ReplicationFailure struct {
 	Changed  time.Time `json:"changed"`
 	Attempts uint32    `json:"attempts"`
 	Error    string    `json:"error"`
+	// LockedDelete means that the version is deleted here, and a lock keeps it at the destination.
+	LockedDelete bool `json:"locked_delete,omitempty"`
 }
 
 // Kinds of differences between a bucket and its destination.
@@ -119,17 +121,24 @@ type MergePlan struct {
 	Changed uint64      `json:"changed"`        // keys that get another current version, and keep their present one
 	Lost    uint64      `json:"lost"`           // keys that permanently lose a version
 	Same    uint64      `json:"same"`           // keys that are in neither count because both versions have the same ETag
+	Updated uint64      `json:"updated"`        // changes of locks, ACLs and tags, each counted once for a key
 	Keys    []MergedKey `json:"keys,omitempty"` // the first ones of each count
+	// Overwrites means that the destination is of kind s3, where this store's objects win whatever their dates.
+	Overwrites bool `json:"overwrites,omitempty"`
 	// Unknown contains the reasons why the keys of some buckets cannot be listed.
 	Unknown []string `json:"unknown,omitempty"`
 }
 
 // Effects of a merge on a key.
 const (
-	MergeLost     = "lost"     // its null version is permanently replaced
+	MergeLost     = "lost"     // its null version is permanently replaced or deleted
 	MergeReplaced = "replaced" // another version becomes current
 	MergeHidden   = "hidden"   // a delete marker becomes current
 	MergeReturns  = "returns"  // it is deleted now, and a version becomes current
+	MergeLock     = "lock"     // a version gets the other site's legal hold or retention
+	MergeACL      = "acl"      // a version gets the other site's ACL
+	MergeTags     = "tags"     // a version gets the other site's tags
+	MergeSame     = "same"     // a version with the same data becomes current; only counted
 )
 
 // MergedKey is the effect of a merge on a key at one site.

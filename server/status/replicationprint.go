@@ -126,12 +126,18 @@ func (r *Replication) problems() (lines []string) {
 		add("! The lag is above %s. Check the network, and the bandwidth limit in 'cairn site list'.", span(r.Threshold()))
 	}
 	if r.Failed > 0 {
-		add("! %s failed. cairn retries every few minutes: remove the cause. This store may have the only copy of these versions.", count(int(r.Failed), "change"))
+		add("! %s failed. cairn retries every few minutes: remove the cause. A version whose write has failed may exist only here, and one whose delete has failed only there.", count(int(r.Failed), "change"))
 		for _, f := range r.Failures {
 			add("  %q, %s: %s", f.Key, count(int(f.Attempts), "attempt"), f.Error)
 		}
 		if more := int(r.Failed) - len(r.Failures); more > 0 {
 			add("  and %d more", more)
+		}
+	}
+	if slices.ContainsFunc(r.Failures, func(f ReplicationFailure) bool { return f.LockedDelete }) {
+		add("A lock at site %s keeps a version that was deleted here. If you need its data, download it from there. The delete succeeds when the retention has ended and the legal hold is released there.", r.Site)
+		if !r.Homeless {
+			add("If that site rejects the release because the home is here, first run 'cairn replication failover %s --to %s --allow-differences'. Clients must then write there until you move the home back.", r.Bucket, r.Site)
 		}
 	}
 	if r.OmitsKMS {
@@ -193,7 +199,7 @@ func (r *ReplicationReport) Print(w io.Writer) {
 		{DiffersOmitted, "only this store has the version, because no rule sends it. Objects with SSE-KMS need a rule that names a key at the destination"},
 		{DiffersExtra, "the destination may have the only copy of the version. To get it, " + resync + " there, with a rule back to this store"},
 		{DiffersDeleted, "the version was deleted at the destination, so this may be its only copy. It is never sent again: to replicate it, copy it to a new version"},
-		{DiffersNotDeleted, fmt.Sprintf("the version was deleted here, and the destination may have the last copy. Only if all these deletes were intended, run 'cairn replication deletes %s on' and then resync", r.Bucket)},
+		{DiffersNotDeleted, fmt.Sprintf("the version was deleted here, and the destination may have the last copy. Only if all these deletes were intended, run 'cairn replication deletes %s on' and then 'cairn replication resync %[1]s --site %s --deletes'", r.Bucket, r.Site)},
 	} {
 		if kinds[advice[0]] {
 			terminal.Fprintf(w, "%s: %s.\n", advice[0], advice[1])
@@ -259,18 +265,23 @@ func (p *MergePlan) Print(w io.Writer) {
 	for _, why := range p.Unknown {
 		terminal.Fprintf(w, "! %s\n", why)
 	}
-	if p.Lost > 0 {
+	if p.Lost > 0 && p.Overwrites {
+		terminal.Fprintf(w, "! Objects that are permanently overwritten or deleted, even if they are newer: %d. To keep them, enable versioning at the destination, and allow the site's user s3:GetBucketVersioning and s3:GetObject.\n", p.Lost)
+	} else if p.Lost > 0 {
 		terminal.Fprintf(w, "! Keys that permanently lose a version: %d. Both sites have a version from before versioning, and only the later one is kept. To keep both, first enable versioning, and copy the earlier one to another key.\n", p.Lost)
 	}
 	if p.Changed > 0 {
 		terminal.Fprintf(w, "! Keys that get another current version: %d. The present one becomes noncurrent, so lifecycle rules may expire it.\n", p.Changed)
+	}
+	if p.Updated > 0 {
+		terminal.Fprintf(w, "! Locks, ACLs and tags that the other site's replace: %d. That can release a legal hold, shorten a retention or make an object public. To keep one, first set it on both sites.\n", p.Updated)
 	}
 	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
 	for _, k := range p.Keys {
 		terminal.Fprintf(t, "  %s\t%s\t%q\n", k.Effect, cmp.Or(k.Site, "this store"), k.Bucket+"/"+k.Key)
 	}
 	t.Flush()
-	if more := int(p.Lost+p.Changed) - len(p.Keys); more > 0 {
+	if more := int(p.Lost+p.Changed+p.Updated) - len(p.Keys); more > 0 {
 		terminal.Fprintf(w, "  and %d more\n", more)
 	}
 	if p.Same > 0 {

@@ -56,7 +56,7 @@ func TestDeletesOfADisabledRuleAreReportedAndNotSent(t *testing.T) {
 		w.switchRule("Enabled")
 		w.west.drain()
 		w.west.advisesNoDelete("replication verify docs", "not-deleted")
-		w.west.do("replication resync docs")
+		w.west.do("replication resync docs --deletes")
 		w.west.drain()
 		w.west.do("replication verify docs", "are equal")
 	})

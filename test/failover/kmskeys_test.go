@@ -96,3 +96,21 @@ func TestVerifyReportsAReplicaWithAnotherKMSKey(t *testing.T) {
 		w.west.fails("replication verify docs", "access")
 	})
 }
+
+func TestComparisonsTestTheKMSKeysOfObjects(t *testing.T) {
+	twoSites(t, func(w *world) {
+		w.mirrored("docs")
+		arn := w.west.createKey("payroll")
+		w.west.root.putWithKey("docs/k", "salaries", "alias/payroll")
+		w.west.root.putWithKey("docs/default", "", "alias/aws/s3")
+		w.west.drain()
+		w.west.do("replication verify", "are equal")
+		w.east.do("keys delete alias/payroll --yes")
+		time.Sleep(15 * time.Second)
+		w.west.advisesNoDelete("replication verify", arn, `"docs/k" cannot be read there`)
+		w.west.fails("replication failover --to east --yes", "nothing was changed", arn)
+
+		w.west.do("keys disable alias/payroll") // now clients see no difference
+		w.west.do("replication failover --to east --yes")
+	})
+}

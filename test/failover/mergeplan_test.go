@@ -11,7 +11,7 @@ import (
 
 // listedKeys returns the lines of a plan that name keys, with single spaces.
 func listedKeys(plan string) string {
-	lines := regexp.MustCompile(`(?m)^  (lost|replaced|hidden|returns) .*`).FindAllString(plan, -1)
+	lines := regexp.MustCompile(`(?m)^  (lost|replaced|hidden|returns|lock|acl|tags) .*`).FindAllString(plan, -1)
 	for i := range lines {
 		lines[i] = strings.Join(strings.Fields(lines[i]), " ")
 	}
@@ -97,5 +97,64 @@ func TestRuleWithoutAPlanReplacesNoNullVersion(t *testing.T) {
 		w.east.root.do("DELETE docs/k?versionId=null", "")
 		w.west.do("replication status --wait --timeout 10m")
 		w.east.root.gets("GET docs/k", "from the west")
+	})
+}
+
+const oneTag = "<Tagging><TagSet><Tag><Key>a</Key><Value>b</Value></Tag></TagSet></Tagging>"
+
+func TestMirrorPlanListsLocksACLsAndTagsThatChange(t *testing.T) {
+	twoSites(t, func(w *world) {
+		w.mirrored("docs")
+		west, east := w.west.root, w.east.root
+		west.do("PUT docs?object-lock", lockable)
+		west.do("PUT docs?ownershipControls", "<OwnershipControls><Rule><ObjectOwnership>ObjectWriter</ObjectOwnership></Rule></OwnershipControls>")
+		west.do("DELETE docs?publicAccessBlock", "")
+		for _, key := range []string{"held", "private", "retained", "tagged", "unchanged"} {
+			west.do("PUT docs/"+key, "", "x-amz-object-lock-legal-hold", "ON")
+		}
+		west.do("PUT docs/retained?retention", governedFor(1000*time.Hour))
+		w.west.drain()
+		w.west.do("replication mirror --stop --yes")
+		time.Sleep(5 * time.Second)
+		east.do("PUT docs/held?legal-hold", "<LegalHold><Status>OFF</Status></LegalHold>")
+		east.do("PUT docs/private?acl", "", "x-amz-acl", "public-read")
+		east.do("PUT docs/retained?retention", governedFor(time.Hour), "x-amz-bypass-governance-retention", "true")
+		west.do("PUT docs/tagged?tagging", oneTag)
+		if got, want := listedKeys(w.west.do("replication mirror east --plan", "release a legal hold")), `lock this store "docs/held"
+acl this store "docs/private"
+lock this store "docs/retained"
+tags east "docs/tagged"`; got != want {
+			w.Errorf("the plan lists:\n%s\nwant:\n%s", got, want)
+		}
+	})
+}
+
+func TestPlanForAnS3SiteListsWhatItOverwrites(t *testing.T) {
+	twoSites(t, func(w *world) {
+		west, east := w.west.root, w.east.root
+		west.makeBucket("docs")
+		east.do("PUT docs", "")
+		for _, key := range []string{"gone", "over", "same", "west"} {
+			west.do("PUT docs/"+key, "mine")
+		}
+		west.do("DELETE docs/gone", "")
+		for key, body := range map[string]string{"east": "theirs", "gone": "theirs", "over": "theirs", "same": "mine"} {
+			east.do("PUT docs/"+key, body)
+		}
+		w.west.do("site remove east --yes")
+		w.west.register(w.east, east, "--kind s3 --bucket docs")
+		lists := func(want string) {
+			w.Helper()
+			if got := listedKeys(w.west.do("replication add docs east --plan")); got != want {
+				w.Fatalf("the plan lists:\n%s\nwant:\n%s", got, want)
+			}
+		}
+		lists("lost east \"docs/gone\"\nlost east \"docs/over\"")
+		w.west.fails("replication add docs east", "nothing was changed", "--allow-loss")
+		east.do("PUT docs?versioning", versioned)
+		lists("hidden east \"docs/gone\"\nreplaced east \"docs/over\"")
+		w.west.do("replication add docs east")
+		w.west.drain()
+		lists("")
 	})
 }

@@ -61,6 +61,7 @@ type presence struct {
 	deleted      time.Time // its removal was acknowledged or observed, so it must never be listed again
 	mayBeDeleted time.Time // a client has sent its delete to this site
 	bucketEnded  time.Time // its bucket was last deleted there, which frees its data even if another site sends it again
+	lastDelete   time.Time // of the latest request to delete it
 	deleteSent   bool      // another site may replicate its delete to this one
 	noTombstone  bool      // the site has gone back to before the rule that sent it, so its delete there may not be final
 	damaged      bool      // its data may be lost, because faults have exceeded the promise
@@ -154,6 +155,7 @@ func (r *reference) recordDelete(v *version, site string, acknowledged bool) {
 	if p.mayBeDeleted.IsZero() {
 		p.mayBeDeleted = time.Now()
 	}
+	p.lastDelete = time.Now()
 	if acknowledged && p.deleted.IsZero() && !p.noTombstone {
 		p.deleted = time.Now()
 	}
@@ -351,15 +353,18 @@ func anyRule(*lifecycleRule) bool { return true }
 // flow is the replication or the import of a bucket from one site to another.
 type flow struct {
 	period
-	from, to string
-	bucket   string // empty: all
-	deletes  bool   // of versions
+	from, to   string
+	bucket     string // empty: all
+	deletes    bool   // of versions
+	oldDeletes bool   // an operator has asked for the deletes from before the flow
 }
 
 func (f *flow) carries(bucket string) bool { return f.bucket == "" || f.bucket == bucket }
 
 func (r *reference) addFlow(from, to, bucket string, deletes bool) {
-	r.flows = append(r.flows, &flow{period{from: time.Now()}, from, to, bucket, deletes})
+	// The scan of an earlier request may still be running.
+	old := slices.ContainsFunc(r.flows, func(f *flow) bool { return f.oldDeletes && f.from == from && f.to == to })
+	r.flows = append(r.flows, &flow{period{from: time.Now()}, from, to, bucket, deletes, old})
 	r.reopenBuckets(to)
 	r.spreadDeletes()
 }
@@ -378,7 +383,9 @@ func (r *reference) spreadDeletes() {
 	for range len(siteNames()) { // the longest path
 		for _, f := range r.flows {
 			for _, v := range r.versions {
-				if from := v.on(f.from); f.active() && f.deletes && f.carries(v.bucket) && (from.deleteSent || !from.mayBeDeleted.IsZero()) {
+				from := v.on(f.from)
+				withheld := !f.oldDeletes && !r.unanswered && !from.deleted.IsZero() && from.lastDelete.Before(f.period.from)
+				if f.active() && f.deletes && f.carries(v.bucket) && (from.deleteSent || !from.mayBeDeleted.IsZero() && !withheld) {
 					v.on(f.to).deleteSent = true
 				}
 			}

@@ -75,7 +75,15 @@ func resync(c *call) error {
 	if !ok {
 		return errSkip
 	}
-	return errors.Join(c.do("site test", f.to), c.do("replication resync", c.Bucket))
+	args := []string{c.Bucket}
+	if c.choose(3) == 2 {
+		args = append(args, "--deletes")
+		for _, f := range filter(c.ref.flows, func(f *flow) bool { return f.from == c.site.name && f.carries(c.Bucket) }) {
+			f.oldDeletes = true
+		}
+		c.ref.spreadDeletes()
+	}
+	return errors.Join(c.do("site test", f.to), c.do("replication resync", args...))
 }
 
 func stopReplication(c *call) error {

@@ -59,7 +59,7 @@ func TestDestinationStartsAgainAfterAMerge(t *testing.T) {
 				}
 				if missing > 0 {
 					t.Errorf("%d of 41 objects are missing at the destination, and %d of these are COMPLETED. Status: %+v", missing, completed, status)
-					w.east.must(c.Replication.Resync(t.Context(), bucket, "west/"+bucket))
+					w.east.must(c.Replication.Resync(t.Context(), bucket, "west/"+bucket, false))
 					w.east.drain()
 					t.Logf("after a resynchronization, the destination has %d", len(w.west.versions()))
 				}

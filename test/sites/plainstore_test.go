@@ -149,7 +149,7 @@ func (m *mirror) settle(failed ...string) status.Replication {
 
 func (m *mirror) resync() {
 	m.Helper()
-	m.must(m.core().Replication.Resync(m.Context(), bucket, m.store.Name+"/"+bucket))
+	m.must(m.core().Replication.Resync(m.Context(), bucket, m.store.Name+"/"+bucket, false))
 }
 
 func with(a *metapb.Attributes) func(*objects.PutInput) {

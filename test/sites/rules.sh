@@ -24,5 +24,6 @@ without 'the child of a split knows what has not arrived' $r TestSitesConverge $
 without 'numbers that are too far ahead wait' $r TestSitesConverge $r/number.go 'Seq(n)) > m.now()+AheadMaxMS {' 'Seq(n)) > m.now()+AheadMaxMS && false {'
 without 'a restored site issues no number twice' $r TestNumbersAfterARestore $r/backup.go 'if clock.Version != 0 {' 'if false {'
 without 'only the home site accepts writes' $r TestClosedHome $r/home.go 'if !b.GetHome().GetClosed() {' 'if true {'
+without 'a later rule sends no earlier delete' test/failover TestResyncSendsOldDeletesOnlyOnRequest $r/queuedeletes.go 'return slices.Contains(' 'return s.GetRemovedAt() != 0 || slices.Contains('
 without 'a removed rule sends nothing more' test/sites TestRemovalAtANodeThatIsCutOff server/replicate/sender.go 'site.WithGuard(d.ctx, d.holdLease)' 'site.WithGuard(d.ctx, func(context.Context) error { return nil })'
 exit $status

@@ -194,7 +194,7 @@ func TestVerifyFindsDifferences(t *testing.T) {
 			}
 		}
 		want("a extra", "key-0000 deleted", "key-0999 properties", "key-1000 properties", "key-1500 missing", "key-2099 not-deleted", "zz extra")
-		w.east.must(w.east.core().Replication.Resync(t.Context(), bucket, "west/"+bucket))
+		w.east.must(w.east.core().Replication.Resync(t.Context(), bucket, "west/"+bucket, true))
 		if s := w.east.drain(); s.Sent > 5 {
 			t.Errorf("%d changes were sent for four differences", s.Sent)
 		}

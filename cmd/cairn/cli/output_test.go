@@ -96,7 +96,9 @@ func (*all) RemoveSite(context.Context, string) error                          {
 func (*all) Replication(context.Context, string) ([]status.Replication, error) { return nil, nil }
 func (*all) AddReplication(context.Context, string, string, bool) error        { return nil }
 func (*all) ReplicateDeletes(context.Context, string, bool) error              { return nil }
-func (*all) Resync(context.Context, string, string) ([]string, error)          { return []string{"x/b"}, nil }
+func (*all) Resync(context.Context, string, string, bool) ([]string, error) {
+	return []string{"x/b"}, nil
+}
 func (*all) VerifyReplication(_ context.Context, _, _ string, fn func(admin.ComparisonLine)) error {
 	fn(admin.ComparisonLine{Report: &status.ReplicationReport{Differing: 1}})
 	return nil

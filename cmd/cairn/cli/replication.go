@@ -35,7 +35,7 @@ type replicationAddCmd struct {
 
 // Help is shown under the usage line.
 func (replicationAddCmd) Help() string {
-	return `Tests the destination, and lists its keys that get another current version. Then it adds one rule for existing and new objects, delete markers, and changes of replicas. The bucket's other rules stay. For prefixes, tags, storage classes or objects with SSE-KMS, use 'aws s3api put-bucket-replication' (docs/replication.md).`
+	return `Tests the destination, and lists its keys that would change. Then it adds one rule for existing and new objects, delete markers, and changes of replicas. The bucket's other rules stay. For prefixes, tags, storage classes or objects with SSE-KMS, use 'aws s3api put-bucket-replication' (docs/replication.md).`
 }
 
 // Run is called by kong.
@@ -49,7 +49,7 @@ func (a *replicationAddCmd) Run(ctx context.Context, d Deps) error {
 		return explainEvents(client, err)
 	}
 	switch plan.Print(d.Stdout); {
-	case a.Plan && plan.Lost+plan.Changed == 0 && len(plan.Unknown) == 0:
+	case a.Plan && plan.Lost+plan.Changed+plan.Updated+plan.Same == 0 && len(plan.Unknown) == 0:
 		_, err := fmt.Fprintln(d.Stdout, "cairn found no version at the destination that the rule would replace.")
 		return err
 	case a.Plan:
@@ -255,14 +255,17 @@ func (v *replicationVerifyCmd) Run(ctx context.Context, d Deps) error {
 }
 
 type replicationResyncCmd struct {
-	Flags  adminFlags `embed:""`
-	Bucket string     `arg:"" name:"bucket" help:"The bucket."`
-	Site   string     `name:"site" placeholder:"SITE" help:"Only destinations at this site."`
+	Flags   adminFlags `embed:""`
+	Bucket  string     `arg:"" name:"bucket" help:"The bucket."`
+	Site    string     `name:"site" placeholder:"SITE" help:"Only destinations at this site."`
+	Deletes bool       `name:"deletes" help:"Also send the deletes of versions that no rule sent at their time. The destination may have the last copies."`
 }
 
 // Help is shown under the usage line.
 func (replicationResyncCmd) Help() string {
-	return `cairn compares the bucket with its destinations in the background, and sends what they lack. That includes replicas, and versions from before the rules. Versions that exist only at a destination stay.`
+	return `cairn compares the bucket with its destinations in the background, and sends what they lack. That includes replicas, and versions from before the rules. Versions that exist only at a destination stay.
+
+With --deletes, rules that replicate deletes permanently remove every version that was ever deleted here. 'cairn replication verify' lists these as not-deleted.`
 }
 
 // Run is called by kong.
@@ -271,7 +274,7 @@ func (r *replicationResyncCmd) Run(ctx context.Context, d Deps) error {
 	if err != nil {
 		return err
 	}
-	started, err := client.Resync(ctx, r.Bucket, r.Site)
+	started, err := client.Resync(ctx, r.Bucket, r.Site, r.Deletes)
 	if err != nil {
 		return explainEvents(client, err)
 	}

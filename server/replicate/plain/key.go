@@ -33,7 +33,7 @@ type key struct {
 	rule *metapb.ReplicationRule
 	// newer is the row that the copy's mark names, if that comes before want; nil: there is none.
 	newer *metapb.ObjectRow
-	// revoked means that newer is a tombstone that a rule selects.
+	// revoked means that newer is a tombstone that the destination is to get.
 	revoked bool
 	// Of the rows before want: the first one, and whether any is not a tombstone.
 	first *metapb.ObjectRow
@@ -97,7 +97,11 @@ func readKey(ctx context.Context, src *replicate.Source, name string, r *remote,
 				return k, nil
 			}
 			if r != nil && r.mark == idOf(row) {
-				k.newer, k.revoked = row, rule != nil
+				if k.newer = row; rule != nil {
+					if k.revoked, err = src.SendsDelete(ctx, raw, row); err != nil {
+						return nil, err
+					}
+				}
 			}
 			if k.live = k.live || row.RemovedMs == 0; k.first == nil {
 				k.first = row
