@@ -16,7 +16,7 @@ func (d *Directory) SetUserDisabled(ctx context.Context, user string, disabled b
 }
 
 func setDisabled(t *rows.Tx, u *Entity, disabled bool) error {
-	if disabled && !u.Disabled {
+	if disabled {
 		u.Epoch++
 	}
 	u.Disabled = disabled

@@ -56,8 +56,8 @@ func destroyers() map[string]proof {
 		"cmd/cairn/cli.tokenFile":         {"the file that the user named for a join token", "it is empty", ""},
 
 		// Share links.
-		"server/links.Create": {"links that have expired", "the store's own time has reached their expiration date", "server/links TestLinksAreLimited"},
-		"server/links.Revoke": {"a link", "its creator, or the account of its creator, asks for it", "server/links TestWhoManagesLinks"},
+		"server/links.add":    {"links that have ended", "the store's own time has reached their expiration date, or their creator was deleted or disabled", "server/links TestLinksAreLimited"},
+		"server/links.Revoke": {"a link", "its creator or an administrator asks for it", "server/links TestWhoManagesLinks"},
 
 		// Restored metadata.
 		"cluster/controller.swapDrive": {"the directory in which the restored stores were built", "they have left it, for names that aside.Move has just vacated", "test/backup TestPowerCutsWhileRestoring, TestRestoreDeletesNoMetadata"},
