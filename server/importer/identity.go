@@ -43,8 +43,10 @@ func isReplaced(err error) bool { return errors.As(err, new(*replacedError)) }
 // identify returns the ID of a MinIO or a cairn store, or "" if the store shows none.
 func (src *source) identify(ctx context.Context) (string, error) {
 	id, err := src.deploymentID(ctx)
-	if id == "" && err == nil {
-		id = src.link.StoreID(ctx)
+	if id == "" && (err == nil || response(err) != nil) { // this store itself rejects every other request
+		if id = src.link.StoreID(ctx); id != "" {
+			return id, nil
+		}
 	}
 	return id, cmp.Or(err, blame(ctx.Err()))
 }

@@ -141,3 +141,16 @@ func TestNextImportReadsItsOwnStore(t *testing.T) {
 		w.finish(importer.FinishOptions{}, importer.Finished)
 	})
 }
+
+func TestFinishIsRefusedAfterCairnTakesMinIOsAddress(t *testing.T) {
+	tier.Integration(t)
+	bubble.Test(t, func(t *testing.T) {
+		w := newWorld(t, 124, 1)
+		w.old.intercept(asMinIO)
+		w.start()
+		w.old.intercept(w.new.inPlace)
+		if err := w.new.core().Imports.Finish(t.Context(), importer.FinishOptions{}); err == nil || !strings.Contains(err.Error(), "another store") {
+			t.Errorf("finish returns %v, want a refusal of the other store", err)
+		}
+	})
+}
