@@ -286,7 +286,7 @@ func (l *Link) prepare(ctx context.Context, r *Request) (req *http.Request, fini
 		req.Header = http.Header{}
 	}
 	defer req.Header.Set("User-Agent", "cairn-replication") // after signing, because proxies change it
-	if l.sender != "" && r.Query != helloQuery { // which finds out what store it is
+	if l.sender != "" && r.Query != helloQuery {            // which finds out what store it is
 		defer req.Header.Set(sitepb.SenderHeader, l.sender)
 	}
 	signed := &sigv4.Request{Method: r.Method, Path: path, Query: r.Query, Header: req.Header, Host: host, ContentLength: -1, SignAll: true}
