@@ -147,7 +147,8 @@ func sleep(ctx context.Context, d time.Duration) error {
 
 // await calls try until it returns nil or InvalidState. If ctx ends first, it returns the last reason.
 func await(ctx context.Context, try func() error) (last error) {
-	for pause := 50 * time.Millisecond; ; pause = min(2*pause, time.Second) {
+	// The pause grows slowly, because writes may be stopped until the next attempt.
+	for pause := 50 * time.Millisecond; ; pause = min(pause+pause/8, time.Second) {
 		err := try()
 		if err == nil || errs.Is(err, errs.InvalidState) {
 			return err
