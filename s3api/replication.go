@@ -54,7 +54,7 @@ func putBucketReplication(q *request) (*response, error) {
 	access := ruleauth.Checker{Objects: q.h.backend, Owner: sites.Owner()}
 	if err := access.Admit(ctx, q.acct, q.bucket, b.Replication, cfg); errs.Is(err, errs.AccessDenied) {
 		return nil, &s3err.Error{Code: s3err.AccessDenied, Err: err, Message: "Access Denied. A replication rule needs cairn:UseSite for its destination, " +
-			"s3:GetObjectVersion for every object that it can select, and kms:Decrypt for SSE-KMS. 'cairn auth explain' with the RequestId shows what is missing."}
+			"s3:GetObjectVersion for every object that it can select, and kms:Decrypt for SSE-KMS. 'cairn auth explain REQUESTID' shows what is missing."}
 	} else if err != nil {
 		return nil, err
 	}

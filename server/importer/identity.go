@@ -35,7 +35,7 @@ type replacedError struct{ want, got string }
 
 func (e *replacedError) Error() string {
 	return fmt.Sprintf("the address of the old store now leads to another store, with the ID %s instead of %s: start the old store there with its data, "+
-		"repeat 'cairn import start' with its new address, or run 'cairn import cancel' if it is lost", e.got, e.want)
+		"repeat 'cairn import start --endpoint URL --access-key KEY --secret-key-file FILE' with its new address, or run 'cairn import cancel' if it is lost", e.got, e.want)
 }
 
 func isReplaced(err error) bool { return errors.As(err, new(*replacedError)) }

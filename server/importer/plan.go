@@ -48,7 +48,7 @@ func (s *Service) carry(notes *Notes, call func(*carry.Carrier) ([]carry.Item, e
 	return err
 }
 
-const whyPublic = "it is public in cairn, with a policy or ACL that the old store does not have: remove that in cairn, and repeat 'cairn import start'"
+const whyPublic = "it is public in cairn, with a policy or ACL that the old store does not have: remove that in cairn, and repeat 'cairn import start --endpoint URL --access-key KEY --secret-key-file FILE'"
 
 // wouldExpose reports whether beginning the import of a bucket could make private objects public. A problem in the
 // report would come too late for that.
