@@ -37,7 +37,7 @@ func (q *request) refuseOwnRequest() error {
 	if from := q.r.Header[sitepb.SenderHeader]; len(from) == 0 || q.h.cfg.Replicas == nil || from[0] != q.h.cfg.Replicas.Hello().Store {
 		return nil
 	}
-	return s3err.New(s3err.ServiceUnavailable, "Its address now leads to this same cairn store. Start the other store at another address, and give that address to the import or the site.")
+	return s3err.New(s3err.ServiceUnavailable, "Its address now leads to this same cairn store. Start the old store at another address, and repeat the start of the import with it.")
 }
 
 // replicasAtOnce is how many versions of one call are stored at the same time, so that they share syncs.

@@ -21,6 +21,6 @@ const (
 	VersionsMax           = 1000      // of a PutRequest
 )
 
-// SenderHeader contains the ID of the store that sends a request to an S3 store. That store's address may lead to the
+// SenderHeader contains the ID of the store that sends a request of an import. The old store's address may lead to the
 // sender later, which must not take its own responses for those of the other store.
 const SenderHeader = "X-Cairn-Sender"

@@ -8,7 +8,7 @@ import (
 )
 
 // SiteName is the name under which the old store is registered as a site while it is imported.
-const SiteName = "old-store"
+const SiteName = site.OldStore
 
 // Operations is what operators can do. A store runs one import at a time. *Service implements it.
 type Operations interface {

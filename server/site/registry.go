@@ -176,7 +176,7 @@ func (r *Registry) Link(ctx context.Context, name string) (*Link, error) {
 		l.pace = old.pace
 		l.pace.setLimit(s.BytesPerSecond)
 	}
-	if s.Kind == S3 && r.cfg.StoreID != nil {
+	if name == OldStore && s.Kind == S3 && r.cfg.StoreID != nil { // a rule may lead to another bucket of this store
 		l.sender = r.cfg.StoreID()
 	}
 	r.links[name] = l
@@ -194,3 +194,6 @@ func (r *Registry) Close() {
 		l.Close()
 	}
 }
+
+// OldStore is the name under which an import registers its old store.
+const OldStore = "old-store"
