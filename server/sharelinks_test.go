@@ -182,3 +182,35 @@ func TestSignInsAndShareLinksAreRecorded(t *testing.T) {
 		t.Errorf("a record contains a secret: %s", all)
 	}
 }
+
+func TestLinkHidesNamesInFoldersThatMayNotBeShared(t *testing.T) {
+	l := newLab(t)
+	for _, key := range []string{"private/dismissal-bob", "private/dismissals/", "menu"} {
+		l.wants(200, "root", "PUT", "/team/"+key, nil)
+	}
+	l.user("zoe", allOwn+`,{"Effect":"Deny","Action":"cairn:CreateShareLink","Resource":"arn:aws:s3:::team/private/*"}`)
+	url := l.console + "/" + l.browserOf("zoe").shares(200, "team", "").Path
+	for _, query := range []string{"?as=zip", "?f=&as=save"} { // an archive has its names in plain text
+		resp, err := http.Get(url + query)
+		l.must(nil, err)
+		body, err := io.ReadAll(resp.Body)
+		resp.Body.Close()
+		l.must(nil, err)
+		if text := string(body); strings.Contains(text, "dismissal") || !strings.Contains(text, "menu") {
+			t.Errorf("%s returns %d %q, want only the shared name", query, resp.StatusCode, text)
+		}
+	}
+}
+
+func TestLinkDoesNotOpenALaterBucketOfTheSameName(t *testing.T) {
+	l := newLab(t)
+	l.wants(200, "root", "PUT", "/again", nil)
+	l.user("zoe", allOwn)
+	zoe := l.browserOf("zoe")
+	link := zoe.shares(200, "again", "")
+	l.wants(204, "root", "DELETE", "/again", nil)
+	l.wants(200, "root", "PUT", "/again", nil)
+	l.wants(200, "root", "PUT", "/again/secret", nil)
+	l.visits(404, link, "secret")
+	l.visits(200, zoe.shares(200, "again", ""), "secret")
+}

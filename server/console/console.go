@@ -89,7 +89,7 @@ type Person struct {
 	Keys    sigv4.Keys
 	Name    string // of the user, or of the account
 	ARN     string
-	Account string // its name
+	Account string // its name, or for the visitor of a link its ID
 	Root    bool   // the account itself
 	Until   time.Time
 

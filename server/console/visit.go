@@ -57,13 +57,13 @@ func (c *console) visit(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	v.link = l
-	v.as = &Person{Keys: keys, ARN: l.By, Until: l.Until, agent: strings.TrimSpace("cairn-link/" + l.ID + " " + r.UserAgent())}
+	v.as = &Person{Keys: keys, ARN: l.By, Account: l.Session.Account, Until: l.Until, agent: strings.TrimSpace("cairn-link/" + l.ID + " " + r.UserAgent())}
 	q := r.URL.Query()
 	as := q.Get("as")
 	switch {
 	case l.Folder && as == "zip":
 		v.zip(l.Key + q.Get("p"))
-	case l.Folder && !q.Has("f"):
+	case l.Folder && q.Get("f") == "": // for S3, an empty key would mean the listing of the bucket
 		v.folder(q.Get("p"), q.Get("after"))
 	case as != "":
 		v.bytes(v.key(), as)
@@ -111,7 +111,10 @@ func (v *visit) zip(prefix string) {
 		v.refused(err)
 		return
 	}
-	v.c.sendZip(v.w, v.r, v.as, v.link.Bucket, prefix, func(a *archive) error { return a.below(prefix, first) })
+	v.c.sendZip(v.w, v.r, v.as, v.link.Bucket, prefix, func(a *archive) error {
+		a.omitDenied = true
+		return a.below(prefix, first)
+	})
 }
 
 // showAs returns the type as which a browser may show a file, or "" if it can only be saved.
@@ -232,7 +235,7 @@ func (v *visit) refused(err error) {
 	case http.StatusRequestedRangeNotSatisfiable:
 		v.problem(status, "This file has changed", "Download it again.")
 	case http.StatusForbidden, http.StatusBadRequest:
-		v.problem(http.StatusForbidden, "This link no longer works", "Its creator no longer has access to this file, or the file is archived.")
+		v.problem(http.StatusForbidden, "This link no longer works", "Its creator no longer has access to this file or may not share it, or the file is archived.")
 	default:
 		if !errors.Is(err, context.Canceled) {
 			v.c.cfg.Logger.Info("cannot serve share link", "link", v.link.ID, "err", err)

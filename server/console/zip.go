@@ -136,6 +136,8 @@ type archive struct {
 	bucket string
 	out    *zip.Writer
 	names  entryNames
+	// omitDenied leaves out even the names of objects that a policy denies, because they may not be shared.
+	omitDenied bool
 }
 
 // archivesMax limits the archives that a node sends at the same time. It is not the pool of a route, because share
@@ -191,7 +193,7 @@ func (a *archive) folder(prefix string) error {
 func (a *archive) below(prefix string, page *listing) (err error) {
 	for {
 		for _, o := range page.Contents {
-			if strings.HasSuffix(o.Key, "/") && o.Size == 0 {
+			if strings.HasSuffix(o.Key, "/") && o.Size == 0 && !a.omitDenied {
 				_, err = a.out.CreateHeader(&zip.FileHeader{Name: a.names.of(o.Key), Modified: o.LastModified})
 			} else {
 				err = a.object(o.Key, false)
@@ -268,6 +270,9 @@ func (a *archive) object(key string, chosen bool) error {
 	case k.status != http.StatusOK:
 		err := refusal(k)
 		if e := (*refusedByS3)(nil); errors.As(err, &e) && e.ofThis() {
+			if a.omitDenied && e.Code == "AccessDenied" {
+				return nil
+			}
 			return a.note(name, err)
 		}
 		return err

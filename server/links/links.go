@@ -58,6 +58,8 @@ type Link struct {
 
 	Session credentials.Session `json:"session"` // the link has its permissions
 	Digest  []byte              `json:"digest"`  // SHA-256 of the secret
+	// BucketID tells the bucket from a later one of the same name. It is 0 in links from before format 4.
+	BucketID uint64 `json:"bucket_id,omitempty" since:"4"`
 
 	// Suspended is a result of List: the link does not work because of its creator's state, but may work again.
 	Suspended bool `json:"-"`
@@ -67,6 +69,21 @@ type Link struct {
 func (l *Link) Normalize() {
 	if l.Folder && l.Key != "" && !strings.HasSuffix(l.Key, "/") {
 		l.Key += "/"
+	}
+}
+
+// bucketReplaced reports whether another bucket has got the name of the link's bucket.
+func (l *Link) bucketReplaced(r sysstate.Reader) (bool, error) {
+	const skew = time.Minute // between the clocks that have dated the link and the bucket
+	switch b, err := r.BucketByName(l.Bucket); {
+	case errs.Is(err, errs.NoSuchBucket):
+		return false, nil
+	case err != nil:
+		return false, err
+	case l.BucketID != 0:
+		return b.Id != l.BucketID, nil
+	default:
+		return b.CreatedMs > l.Created.Add(skew).UnixMilli(), nil
 	}
 }
 
@@ -199,6 +216,11 @@ func (s *Store) add(ctx context.Context, l *Link, ended map[string]bool) error {
 				return err
 			}
 		}
+		b, err := t.Reader.BucketByName(l.Bucket)
+		if err != nil && !errs.Is(err, errs.NoSuchBucket) {
+			return err
+		}
+		l.BucketID = b.GetId()
 		return t.Put(prefix+l.ID, l)
 	})
 }
@@ -232,16 +254,21 @@ func (s *Store) List(ctx context.Context, by sigv4.Keys, scope Scope) ([]Link, e
 	return all, err
 }
 
-// survey divides the selected links into those that remain, and the IDs of those that have ended with their creators.
+// survey divides the selected links into those that remain, and the IDs of those that have ended with their creators
+// or buckets.
 func (s *Store) survey(ctx context.Context, selected func(*Link) bool) (remaining []Link, ended map[string]bool, err error) {
 	var all []Link
 	err = s.cfg.Meta.Configuration(ctx, func(r sysstate.Reader) (err error) {
+		ended = map[string]bool{}
 		all, err = read(rows.New(r, operation))
+		all = slices.DeleteFunc(all, func(l Link) bool { return !selected(&l) })
+		for i := 0; i < len(all) && err == nil; i++ {
+			ended[all[i].ID], err = all[i].bucketReplaced(r)
+		}
 		return err
 	})
-	ended = map[string]bool{}
 	for _, l := range all {
-		if !selected(&l) {
+		if ended[l.ID] {
 			continue
 		}
 		switch _, err := s.cfg.Sessions.Identity(ctx, l.visitors()); {
@@ -298,8 +325,11 @@ func (s *Store) Open(ctx context.Context, token string) (Link, sigv4.Keys, error
 	}
 	id, secret := token[:idChars], token[idChars:]
 	var l *Link
+	var replaced bool
 	err := s.cfg.Meta.Configuration(ctx, func(r sysstate.Reader) (err error) {
-		l, err = rows.Get[Link](rows.New(r, operation), prefix+id)
+		if l, err = rows.Get[Link](rows.New(r, operation), prefix+id); err == nil && l != nil {
+			replaced, err = l.bucketReplaced(r)
+		}
 		return err
 	})
 	if err != nil {
@@ -309,7 +339,7 @@ func (s *Store) Open(ctx context.Context, token string) (Link, sigv4.Keys, error
 		l = &Link{Digest: make([]byte, sha256.Size)} // compared anyway, so that the time reveals nothing
 	}
 	digest := sha256.Sum256([]byte(secret))
-	if subtle.ConstantTimeCompare(digest[:], l.Digest) != 1 || s.expired(l) {
+	if subtle.ConstantTimeCompare(digest[:], l.Digest) != 1 || s.expired(l) || replaced {
 		return Link{}, sigv4.Keys{}, missing
 	}
 	l.Normalize() // earlier versions did not

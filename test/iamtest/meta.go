@@ -195,3 +195,8 @@ func (r reader) IdentityPage(prefix, after string, max int) (page []sysstate.Ide
 	}
 	return page, false, nil
 }
+
+// BucketByName returns NoSuchBucket, because a Meta has only identities.
+func (reader) BucketByName(name string) (*metapb.SysBucket, error) {
+	return nil, errs.New(errs.NoSuchBucket, "bucket", name, "")
+}
