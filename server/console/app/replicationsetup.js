@@ -127,7 +127,9 @@ export const stopReplication = (r, done) => ask(`Stop replicating ${r.bucket}?`,
   const resource = setting({ bucket: r.bucket }, 'replication', 'ReplicationConfiguration');
   await resource.load();
   await resource.change((doc) => {
-    const rules = all(doc, 'Rule').filter((rule) => { const arn = text(rule, 'Destination/Bucket').split(':'); return arn[3] === r.site && arn[5] === r.remote_bucket; });
+    const to = (site) => all(doc, 'Rule').filter((rule) => { const arn = text(rule, 'Destination/Bucket').split(':'); return arn[3] === site && arn[5] === r.remote_bucket; });
+    // The ARNs of AWS name no site.
+    const rules = to(r.site).length ? to(r.site) : to('');
     if (!rules.length) throw new Error('No rule names this site. Change the rules with “aws s3api put-bucket-replication”.');
     for (const rule of rules) rule.remove();
     if (!all(doc, 'Rule').length) doc.documentElement.replaceChildren();

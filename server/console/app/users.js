@@ -218,7 +218,7 @@ async function preview(u, draw, explains) {
       button('Create policy', () => createUserPolicy(u.name, () => policyNames(u), draw), { small: true })), 'iam:PutUserPolicy', { user: u.name }),
     own.map(([n, doc]) => h('details', null, h('summary', null, `Policy ${n}`), h('pre', { tabindex: '0' }, JSON.stringify(JSON.parse(doc), null, 2)),
       inAccount(u) && offer(button(`Edit policy ${n}`, () => editUserPolicy(u.name, n, draw), { small: true }), allOf(['iam:GetUserPolicy', { user: u.name }], ['iam:PutUserPolicy', { user: u.name }])), ' ',
-      inAccount(u) && offer(button(`Delete policy ${n}`, () => ask(`Delete policy ${n}?`, `${u.name} immediately loses the access that it grants.`, 'Delete policy', async () => {
+      inAccount(u) && offer(button(`Delete policy ${n}`, () => ask(`Delete policy ${n}?`, `${u.name} immediately loses what it allows, and may gain what it denies.`, 'Delete policy', async () => {
       await iam('DeleteUserPolicy', { UserName: u.name, PolicyName: n });
       say('Policy deleted');
       await draw();
