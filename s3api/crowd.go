@@ -164,12 +164,16 @@ func (q *request) accountParty() (party uint32, share int64) {
 }
 
 // user returns the caller's ARN, or "" for an account itself. All sessions of a role count as one user, because a
-// caller can choose their names.
+// caller can choose their names. So do a user's federated users.
 func (q *request) user() string {
-	if id := q.acct.Identity; id != nil && !id.Root {
-		return cmp.Or(id.RoleARN, id.ARN)
+	id := q.acct.Identity
+	if id != nil && id.Type == "FederatedUser" && id.Parent != nil && !id.Parent.Root {
+		id = id.Parent
 	}
-	return ""
+	if id == nil || id.Root {
+		return ""
+	}
+	return cmp.Or(id.RoleARN, id.ARN)
 }
 
 // caller returns the party for which the request's memory is counted.

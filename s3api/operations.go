@@ -120,7 +120,7 @@ func operations() []operation {
 		{name: "GetBucketRequestPayment", action: "s3:GetBucketRequestPayment", method: get, scope: bucket, sub: "requestPayment", handle: fixed("RequestPaymentConfiguration", "<Payer>BucketOwner</Payer>")},
 		{name: "GetBucketVersioning", action: "s3:GetBucketVersioning", method: get, scope: bucket, sub: "versioning", handle: getBucketVersioning},
 		{name: "GetObjectLockConfiguration", action: "s3:GetBucketObjectLockConfiguration", method: get, scope: bucket, sub: "object-lock", handle: getObjectLockConfiguration},
-		{name: "HeadBucket", action: "s3:ListBucket", method: head, scope: bucket, handle: headBucket},
+		{name: "HeadBucket", action: "s3:ListBucket", method: head, scope: bucket, handle: headBucket, keys: keysOfListing},
 		{name: "ListBucketAnalyticsConfigurations", action: "s3:GetAnalyticsConfiguration", method: get, scope: bucket, sub: "analytics"},
 		{name: "ListBucketIntelligentTieringConfigurations", action: "s3:GetIntelligentTieringConfiguration", method: get, scope: bucket, sub: "intelligent-tiering", handle: listBucketTiering},
 		{name: "ListBucketInventoryConfigurations", action: "s3:GetInventoryConfiguration", method: get, scope: bucket, sub: "inventory"},

@@ -218,7 +218,7 @@ func (a *Auth) checkFields() string {
 		return "the signature is not 64 lower-case hex digits."
 	}
 	if len(a.SignedHeaders) > signedHeadersMax {
-		return "too many signed headers."
+		return "the names of the signed headers exceed the limit of " + strconv.Itoa(signedHeadersMax) + " bytes."
 	}
 	for i := 0; i < len(a.SignedHeaders); i++ {
 		if c := a.SignedHeaders[i]; c <= ' ' || c >= 0x7f || 'A' <= c && c <= 'Z' || c == ':' || c == ',' {

@@ -122,7 +122,7 @@ func TestEveryRouteDeniesCallersWithoutPermission(t *testing.T) {
 					s.Errorf("%s with %s: got %.300q, want nothing about the object", Name(r), who, text)
 				}
 			}
-			if (r.API == routing.S3 || r.API == routing.Sites) && r.Access == routing.ByPolicy {
+			if (r.API == routing.S3 || r.API == routing.Sites) && r.Access == routing.ByPolicy && r.Audit != "HeadBucket" { // which shows less than a listing
 				status, text := s.attempt(With(r, "prefix=mine%2F"), callers["a prefix"])
 				if listed := strings.Contains(text, "<Prefix>mine/</Prefix>") && !strings.Contains(text, Key); !listed && !denies(status, text) && !unsupported(status, text) {
 					s.Errorf("%s with the user's prefix as a parameter: got %d %.300q, want a denial or a listing of the prefix", Name(r), status, text)

@@ -590,6 +590,9 @@ func TestOtherAccounts(t *testing.T) {
 			if m.Name == "AbortUpload" {
 				args[4] = reflect.ValueOf(storage.UploadID{Seq: 1, Nonce: 1}.String())
 			}
+			if m.Name == "AuthorizeRule" {
+				args[4] = reflect.Zero(m.Type.In(4)) // all versions
+			}
 			out := store.MethodByName(m.Name).Call(args)
 			err, _ := out[len(out)-1].Interface().(error)
 			if !errs.Is(err, want) {
@@ -598,6 +601,8 @@ func TestOtherAccounts(t *testing.T) {
 			action := "s3:Anything"
 			if strings.Contains(m.Name, "Copy") {
 				action = "s3:Source" // which is checked first
+			} else if m.Name == "AuthorizeRule" {
+				action = "s3:GetObjectVersion" // whatever request has set the rule
 			}
 			if want == errs.AccessDenied && !strings.Contains(err.Error(), action) {
 				t.Errorf("%s is refused as another action than %s: %v", m.Name, action, err)
