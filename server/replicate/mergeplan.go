@@ -34,7 +34,7 @@ func (s *Service) PlanMerge(ctx context.Context, plan *status.MergePlan, bucket,
 	}
 	there, ok := to.(peer)
 	if !ok {
-		return fmt.Errorf("%s is not at a cairn site", destination)
+		return fmt.Errorf("the site of %s is not of the kind cairn", destination)
 	}
 	if call == nil {
 		call = there.compare

@@ -93,12 +93,13 @@ func untold() map[string]string {
 		"the store is not ready for an import": upgrade, "an import needs the name of the site": "TestRepeatedStart in test/imports follows it",
 		"see 'cairn protect auto --plan'": "the command changes nothing", "'cairn protect' lists the levels": "the command changes nothing",
 		"the label meta needs format 4": upgrade, "the last changes may be lost": "TestTwoMachines in test/netcluster/cores follows it",
-		"Its only voter is on":                     "the command is that of the state 'majority of the nodes lost'",
-		"a zone cannot be changed while node":      "the command is that of the condition node-away",
-		"the stores have not been compared yet":    "it needs two stores: TestMigrationAsTold runs the command in such a state",
-		"run 'cairn user enable ":                  "TestUsers in server/importer/carry enables such a user",
-		"that 'cairn credentials' shows there":     "the command changes nothing",
-		"is being replaced already, and waits for": "the command is that of the state 'node away while the authority is replaced'",
+		"Its only voter is on":                       "the command is that of the state 'majority of the nodes lost'",
+		"a zone cannot be changed while node":        "the command is that of the condition node-away",
+		"the stores have not been compared yet":      "it needs two stores: TestMigrationAsTold runs the command in such a state",
+		"or run 'cairn import cancel' if it is lost": "TestImportFromALostStoreCanBeCancelled in test/imports follows it",
+		"run 'cairn user enable ":                    "TestUsers in server/importer/carry enables such a user",
+		"that 'cairn credentials' shows there":       "the command changes nothing",
+		"is being replaced already, and waits for":   "the command is that of the state 'node away while the authority is replaced'",
 	}
 }
 

@@ -196,7 +196,7 @@ func TestSiteCommands(t *testing.T) {
 			t.Errorf("a backup that keeps a deleted version: %+v", all)
 		}
 		s.do("cairn replication deletes photos on")
-		s.do("cairn replication resync photos")
+		s.do("cairn replication resync photos --deletes")
 		s.arrived()
 		s.says(true, "cairn replication verify photos --json", `"equal": true`)
 		s.do("cairn replication deletes photos off")

@@ -154,3 +154,19 @@ func TestFinishIsRefusedAfterCairnTakesMinIOsAddress(t *testing.T) {
 		}
 	})
 }
+
+func TestImportFromALostStoreCanBeCancelled(t *testing.T) {
+	tier.Integration(t)
+	bubble.Test(t, func(t *testing.T) {
+		w := newWorld(t, 113, 1)
+		w.old.makeBucket("plain", unversioned)
+		w.start()
+		w.until("listed", indexed)
+		w.old.intercept(newPlace(t, "empty", w.network, 99, 1, 0).inPlace)
+		w.waitsBecause("another store")
+		if err := w.new.core().Imports.Cancel(t.Context()); err != nil {
+			t.Fatalf("cancel returns %v, want success", err)
+		}
+		w.until("ended", func(s *importer.Status) bool { return s.Phase.Ended() })
+	})
+}
