@@ -3,6 +3,7 @@ package rangestate
 import (
 	"github.com/cockroachdb/pebble/v2"
 
+	"cairn/cluster"
 	"cairn/proto/metapb"
 	"cairn/storage"
 )
@@ -66,6 +67,12 @@ func (m *Machine) releaseAlias(bucket uint64, key []byte, row *metapb.ObjectRow)
 	id := row.GetOrigin().GetVersionId()
 	if id == "" {
 		return nil
+	}
+	if m.format >= cluster.Format4 { // a version that was imported again has a second row, which keeps the alias
+		alias, err := aliasOf(m.b, bucket, key, id)
+		if err != nil || alias.GetSeq() != 0 && alias.Seq != row.Seq {
+			return err
+		}
 	}
 	b, err := m.bucketRow(bucket)
 	if b.GetImport().GetId() != 0 { // the alias may be that of an earlier import
