@@ -149,7 +149,7 @@ func (s *Service) Start(ctx context.Context, o Options) error {
 			return false, invalid("the import has changed meanwhile: see 'cairn import status'")
 		}
 		if j.Turn == 0 || j.Phase.Ended() {
-			*j = job{Turn: j.Turn, Store: s.storeNumber(j, src), Started: s.cfg.Now().UTC().Truncate(time.Second)}
+			*j = job{Turn: j.Turn, Store: s.storeNumber(j, src), StartedMS: src.nowMS(), Started: s.cfg.Now().UTC().Truncate(time.Second)}
 		}
 		if len(j.Buckets) > 0 && (len(o.Buckets) == 0 || slices.ContainsFunc(names, func(name string) bool { return !slices.Contains(j.Buckets, name) })) {
 			j.Switched, j.CutoffMS = false, 0 // the clients of the added buckets still have to switch

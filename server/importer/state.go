@@ -45,6 +45,8 @@ type job struct {
 	Verified  bool          `json:"verified,omitempty"` // the report is final, and the buckets are being released
 	Started   time.Time     `json:"started"`
 	Ended     time.Time     `json:"ended,omitzero"`
+	// StartedMS is the range time of the start; 0: it is not known.
+	StartedMS int64 `json:"started_ms,omitempty" since:"4"`
 	// CutoffMS is the range time after which writes to the old store are late; 0: there is none yet.
 	CutoffMS int64 `json:"cutoff_ms,omitempty" since:"4"`
 	// StoreID identifies the old store at any address; "": it has shown no ID.
