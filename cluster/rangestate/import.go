@@ -340,6 +340,8 @@ func (in *keyImport) judgeNull(e *metapb.ImportEntry) (*metapb.RangeResult, erro
 	}
 	if in.bucket.Versioning != metapb.Versioning_VERSIONING_ENABLED {
 		replacedMS = max(replacedMS, seen.WrittenMs)
+	} else if in.format >= cluster.Format4 && replacedMS != 0 && have.Etag != row.Etag && !in.writtenDuringImport(have) {
+		return refuse(errs.Conflict, "each store has another null version of this key: copy cairn's to another key, and delete that version in cairn"), nil
 	}
 	switch {
 	case replacedMS == 0 || replacedMS < e.AtMs:
@@ -348,6 +350,12 @@ func (in *keyImport) judgeNull(e *metapb.ImportEntry) (*metapb.RangeResult, erro
 		return imported(metapb.ImportOutcome_IMPORT_REPLACED, 0), nil
 	}
 	return imported(metapb.ImportOutcome_IMPORT_KNOWN, 0), in.skip(e)
+}
+
+// writtenDuringImport reports whether a client of cairn has certainly written a version during this import. Only such a
+// null version was meant to replace the old store's.
+func (in *keyImport) writtenDuringImport(row *metapb.ObjectRow) bool {
+	return row.Origin == nil && in.row.TouchedMs > 1 && row.ModifiedMs >= in.row.TouchedMs // 1: see load
 }
 
 // skip records that a version of the old store is not needed.

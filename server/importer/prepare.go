@@ -2,6 +2,8 @@ package importer
 
 import (
 	"context"
+	"crypto/sha256"
+	"encoding/binary"
 	"net/http"
 	"slices"
 
@@ -49,7 +51,12 @@ func (s *Service) storeNumber(last *job, src *source) uint64 {
 	if same || !s.hasFormat4() {
 		return last.Store
 	}
-	return s.cfg.Meta.Random64()
+	if src.id == "" {
+		return s.cfg.Meta.Random64()
+	}
+	// The number survives imports from other stores. Replicas of another site's import have another one.
+	sum := sha256.Sum256([]byte(s.cfg.Meta.StoreID() + "/" + src.id))
+	return binary.BigEndian.Uint64(sum[:])
 }
 
 // mayImportAgain checks that the rows of earlier imports into these buckets can be told from those of the next one.

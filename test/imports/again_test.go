@@ -121,3 +121,47 @@ func TestSecondImportNeedsFormat4(t *testing.T) {
 		}
 	})
 }
+
+func TestNullVersionsOfAVersionedBucketSurvive(t *testing.T) {
+	tier.Integration(t)
+	bubble.Test(t, func(t *testing.T) {
+		w := newWorld(t, 5, 1)
+		w.old.makeBucket("docs", unversioned)
+		w.new.makeBucket("docs", unversioned)
+		w.new.put("docs/a", []byte("only in cairn"))
+		w.old.put("docs/b", []byte("only in the old store"))
+		time.Sleep(time.Minute)
+		w.old.put("docs/a", []byte("other"))
+		w.new.put("docs/b", []byte("other"))
+		w.old.versioning("docs", "Enabled")
+		w.new.versioning("docs", "Enabled")
+		time.Sleep(time.Minute)
+		w.start()
+		w.finish(importer.FinishOptions{}, importer.Blocked, "differs docs/a", "differs docs/b")
+		w.new.want("docs/a", "null", "only in cairn")
+		w.new.delete("docs/a", "null")
+		w.new.delete("docs/b", "null")
+		w.finish(importer.FinishOptions{}, importer.Finished)
+		w.new.want("docs/b", "null", "only in the old store")
+	})
+}
+
+func TestStoreIsRecognizedAfterTheImportOfAnother(t *testing.T) {
+	tier.Integration(t)
+	bubble.Test(t, func(t *testing.T) {
+		w := newWorld(t, 6, 1)
+		other := newPlace(t, "other", w.network, 99, 1, 0)
+		other.makeBucket("unrelated", unversioned)
+		w.old.makeBucket("plain", unversioned)
+		w.old.put("plain/k", []byte("data"))
+		w.start()
+		w.settle()
+		w.goBack()
+		w.start(func(o *importer.Options) { o.Site.Endpoint = "http://other:9000" })
+		w.finish(importer.FinishOptions{}, importer.Finished)
+		w.old.delete("plain/k", "")
+		time.Sleep(time.Minute)
+		w.start()
+		w.finish(importer.FinishOptions{}, importer.Blocked, "deleted plain/k")
+	})
+}
