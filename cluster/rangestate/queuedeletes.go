@@ -3,6 +3,7 @@ package rangestate
 import (
 	"hash/fnv"
 	"slices"
+	"strings"
 
 	"cairn/cluster"
 	"cairn/proto/metapb"
@@ -13,10 +14,12 @@ import (
 // last copy of the version, and a later rule must not destroy it. So a tombstone names the queues that may send it.
 
 // queueHash identifies a queue in a tombstone. Splits, merges and restores keep it. A destination that is removed and
-// added again gets another one. The encoding is part of the stored format.
-func queueHash(destination string, q *metapb.QueueRow) uint64 {
+// added again gets another one, and so does one that leads to another store. mark is that of the destination, which
+// begins with the ID of its store. It is "" before the first contact. The encoding is part of the stored format.
+func queueHash(destination string, q *metapb.QueueRow, mark string) uint64 {
+	store, _, _ := strings.Cut(mark, "-")
 	h := fnv.New64a()
-	_, _ = h.Write(appendBE64([]byte(destination), q.GetSince())) // never fails
+	_, _ = h.Write(append(appendBE64([]byte(destination), q.GetSince()), store...)) // never fails
 	return h.Sum64()
 }
 
@@ -25,7 +28,8 @@ func queueHash(destination string, q *metapb.QueueRow) uint64 {
 func SendsDelete(destination string, q *metapb.QueueRow, tomb *metapb.ObjectRow) bool {
 	s := tomb.GetSync()
 	// Tombstones of format 3 show only that one of the bucket's destinations got them.
-	return slices.Contains(s.GetQueues(), queueHash(destination, q)) || s.GetRemovedAt() == 0 && s.GetChange() > q.GetSince() && !s.Existing
+	return slices.Contains(s.GetQueues(), queueHash(destination, q, q.GetMark())) || slices.Contains(s.GetQueues(), queueHash(destination, q, "")) ||
+		s.GetRemovedAt() == 0 && s.GetChange() > q.GetSince() && !s.Existing
 }
 
 // allowDelete lets a queue send a row if that is a tombstone. It reports whether it has changed the row.
@@ -34,7 +38,7 @@ func (m *Machine) allowDelete(id queueID, q *metapb.QueueRow, row *metapb.Object
 		return false
 	}
 	s := syncOf(row)
-	s.Queues = append(s.Queues, queueHash(id.destination, q))
+	s.Queues = append(s.Queues, queueHash(id.destination, q, q.Mark))
 	s.Queues = s.Queues[max(0, len(s.Queues)-2*replication.DestinationsMax):] // with room for removed destinations
 	return true
 }

@@ -64,6 +64,7 @@ func (s *Store) ReplicaState(ctx context.Context, acct Account, bucket string, n
 }
 
 // mark returns sitepb.BucketState.Mark. A range that is recovered by itself begins no era.
+// rangestate.SendsDelete needs the ID of the store before the first hyphen.
 func (s *Store) mark(b *Bucket) string {
 	mark := fmt.Sprintf("%s-%d-%d", s.cfg.Meta.StoreID(), s.cfg.Meta.Era(), b.ID)
 	if recovery := s.cfg.Meta.Recovery(); recovery != 0 {

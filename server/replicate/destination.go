@@ -61,6 +61,9 @@ type Page struct {
 	Exact bool
 	// Basic is a result: the site's release compares no owners, ACLs and parts.
 	Basic bool
+
+	// otherKeys is a result: the rows whose replicas do not have the same KMS key, by their index.
+	otherKeys map[int]keyPair
 }
 
 // Difference is a version that differs between a bucket and a destination.
@@ -85,6 +88,7 @@ type Source struct {
 
 	row     *metapb.SysBucket
 	planned *metapb.ReplicationConfig // replaces the stored rules in Rules; may be nil
+	mark    string                    // of the destination as its sender has last heard it; may be ""
 	keys    *keyLocks
 	objects *objects.Store
 	access  ruleauth.Checker
@@ -142,7 +146,10 @@ func (s *Source) SendsDelete(ctx context.Context, key []byte, tomb *metapb.Objec
 	var q *metapb.QueueRow
 	err := s.meta.Read(ctx, s.Bucket, storage.Key(key), func(v rangestate.Reader) error {
 		page, err := v.Entries(&metapb.EntriesQuery{Bucket: uint64(s.Bucket), Destination: s.Destination})
-		if q = page.GetQueue(); err != nil || q != nil && rangestate.SendsDelete(s.Destination, q, tomb) {
+		if q = page.GetQueue().CloneVT(); q != nil && s.mark != "" { // the queue learns of another store later
+			q.Mark = s.mark
+		}
+		if err != nil || q != nil && rangestate.SendsDelete(s.Destination, q, tomb) {
 			return err
 		}
 		// Before a delete is dropped, a read of the key proves that this is still its range.

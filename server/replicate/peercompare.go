@@ -94,6 +94,7 @@ func (p peer) Compare(ctx context.Context, src *Source, page *Page) (diffs []Dif
 	}
 	in.Hash = replication.PageHash(hashed)
 	rules, extras := replication.RulesTo(page.Rules, src.Destination), 0
+	page.otherKeys = map[int]keyPair{}
 	pairs.pair = func(i int, theirs *sitepb.Digest) bool {
 		if i < 0 {
 			if !theirs.Removed && extras < extrasMax && (page.Exact || covers(rules, theirs.Key)) {
@@ -106,6 +107,9 @@ func (p peer) Compare(ctx context.Context, src *Source, page *Page) (diffs []Dif
 			return true
 		}
 		sync := page.Rows[i].Row.GetSync()
+		if theirs.GetKmsKey() != mine.KmsKey && (theirs != nil || rule.GetKmsKey() != "") {
+			page.otherKeys[i] = keyPair{mine.KmsKey, theirs.GetKmsKey()}
+		}
 		if theirs != nil {
 			excuse(mine, theirs, rule, pairs.last, page.Exact)
 			if sync.GetReplica() { // only the other site knows whether its rule has named the key here

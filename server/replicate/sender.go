@@ -44,6 +44,7 @@ type sender struct {
 	wakes  [5]chan struct{}                // one for each loop
 	worked time.Time                       // when the queue last had work; only observe uses it
 	ready  atomic.Bool                     // the destination was tested
+	store  atomic.Pointer[string]          // with which the site was registered at the first connection
 
 	testing turn
 	reached time.Time // when the last successful test began; guarded by testing
@@ -190,7 +191,17 @@ func (d *sender) connect(ctx context.Context) (*Source, Destination, error) {
 		return nil, nil, errRulesChanged
 	}
 	to, err := d.svc.open(ctx, b, d.id.destination)
-	return d.svc.source(b, d.id.destination), to, err
+	if p, ok := to.(peer); ok {
+		if d.store.CompareAndSwap(nil, new(p.link.Site.Store)); *d.store.Load() != p.link.Site.Store {
+			d.stop(errRulesChanged) // the next sender learns the new store's mark before it sends a delete
+			return nil, nil, errRulesChanged
+		}
+	}
+	src := d.svc.source(b, d.id.destination)
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	src.mark = d.state.GetMark()
+	return src, to, err
 }
 
 // reach returns when a test of the destination has succeeded that began after since. It returns false if ctx ends
@@ -219,11 +230,11 @@ func (d *sender) reach(ctx context.Context, since time.Time) bool {
 }
 
 func (d *sender) test(ctx context.Context) (*sitepb.BucketState, error) {
-	b, err := d.svc.bucket(ctx, d.id.bucket, "")
+	src, _, err := d.connect(ctx)
 	if err != nil {
 		return nil, err
 	}
-	return d.svc.test(ctx, b, d.id.destination, d.rules)
+	return d.svc.test(ctx, src.row, d.id.destination, d.rules)
 }
 
 // entries reads a page of the queue's entries.

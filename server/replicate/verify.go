@@ -83,7 +83,7 @@ type verifier struct {
 	basic  atomic.Bool
 	report status.ReplicationReport
 
-	testedKeys map[string]bool // by their ARNs
+	testedKeys map[keyPair]bool
 }
 
 func (s *Service) verifier(ctx context.Context, bucket, destination string) (*verifier, error) {
@@ -94,7 +94,7 @@ func (s *Service) verifier(ctx context.Context, bucket, destination string) (*ve
 	if err != nil {
 		return nil, err
 	}
-	v := &verifier{svc: s, src: s.source(b, destination), bucket: b, testedKeys: map[string]bool{}}
+	v := &verifier{svc: s, src: s.source(b, destination), bucket: b, testedKeys: map[keyPair]bool{}}
 	v.exact = slices.ContainsFunc(replication.RulesTo(b.Replication, destination), func(r *metapb.ReplicationRule) bool { return r.Id == objects.MirrorRule })
 	v.report.Bucket = bucket
 	v.report.Site, v.report.RemoteBucket = replication.Split(destination)

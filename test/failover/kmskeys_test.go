@@ -4,6 +4,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"cairn/test/tier"
 )
 
 func (c client) putWithKey(path, body, key string) {
@@ -111,6 +113,35 @@ func TestComparisonsTestTheKMSKeysOfObjects(t *testing.T) {
 		w.west.fails("replication failover --to east --yes", "nothing was changed", arn)
 
 		w.west.do("keys disable alias/payroll") // now clients see no difference
+		w.west.do("replication failover --to east --yes")
+	})
+}
+
+func TestFailoverTestsTheKMSKeysThatReplicasHave(t *testing.T) {
+	tier.Integration(t)
+	twoSites(t, func(w *world) {
+		w.mirrored("docs")
+		for _, alias := range []string{"payroll", "first", "second"} {
+			w.west.createKey(alias)
+		}
+		w.west.drain()
+		rules := w.west.root.do("GET docs?replication", "")
+		useKey := func(key string) {
+			w.west.root.do("PUT docs?replication", strings.Replace(rules, "</Destination>", "<EncryptionConfiguration><ReplicaKmsKeyID>"+key+"</ReplicaKmsKeyID></EncryptionConfiguration></Destination>", 1))
+			w.west.drain()
+		}
+		useKey("alias/first")
+		w.west.root.putWithKey("docs/k", "salaries", "alias/payroll")
+		w.west.drain()
+		useKey("alias/second")
+		w.west.do("keys disable alias/first")
+		time.Sleep(15 * time.Second)
+		w.west.wantsCurrent("docs/k", "salaries")
+		w.west.fails("replication verify docs", `"docs/k" cannot be read there`)
+		w.west.fails("replication failover --to east --yes", "nothing was changed")
+
+		w.west.do("keys enable alias/first")
+		w.east.root.gets("GET docs/k", "salaries")
 		w.west.do("replication failover --to east --yes")
 	})
 }

@@ -115,3 +115,39 @@ func TestAdviceForADeleteThatAHoldStopsCanBeFollowed(t *testing.T) {
 		w.west.do("replication failover docs --to east --yes")
 	})
 }
+
+func TestSiteThatLeadsToAnotherStoreGetsNoOldDeletes(t *testing.T) {
+	tier.Integration(t)
+	twoSites(t, func(w *world) {
+		vault := w.third("vault")
+		for _, s := range []*store{w.west, w.east, vault} {
+			s.root.makeBucket("docs")
+		}
+		w.west.do("replication add docs east --deletes")
+		for _, key := range []string{"k", "queued", "later"} {
+			w.west.root.do("PUT docs/"+key, "the last copy")
+		}
+		w.west.drain()
+		w.east.register(vault, vault.root)
+		w.east.do("replication add docs vault")
+		w.east.drain()
+		w.west.root.erase("docs", "k")
+		w.west.drain()
+		w.east.drain()
+		w.east.halt()
+		must(w.T, says(vault.root.reads("docs/k"), "the last copy"))
+		w.west.root.erase("docs", "queued")
+		w.west.do("site add east --replace --yes " + vault.keyFlags())
+		time.Sleep(20 * time.Second)
+		w.west.drain()
+		w.west.root.erase("docs", "later")
+		w.west.drain()
+		vault.wantsCurrent("docs/k", "the last copy")
+		vault.wantsCurrent("docs/queued", "the last copy")
+		vault.wantsVersions("later", 0)
+
+		w.west.do("replication resync docs --deletes")
+		w.west.drain()
+		vault.wantsVersions("k", 0)
+	})
+}
