@@ -6,7 +6,6 @@ import (
 	"encoding/xml"
 	"errors"
 	"net/http"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -163,19 +162,11 @@ func (src *source) mayWrite(ctx context.Context, w *plain.Write) error {
 // keepsDeleted reports whether a delete of a key only adds a delete marker. Stores with directories have no versions of
 // keys that end with a slash, and MinIO can exclude prefixes from versioning.
 func (src *source) keepsDeleted(ctx context.Context, bucket, key string) (bool, error) {
-	var doc struct {
-		Status   string
-		Excluded []string `xml:"ExcludedPrefixes>Prefix"`
-	}
+	var doc plain.Versioning
 	if err := src.decode(ctx, &site.Request{Bucket: bucket, Query: "versioning="}, &doc); err != nil {
 		return false, err
 	}
-	wildcards := strings.NewReplacer(`\*`, ".*", `\?`, ".?")
-	excluded := slices.ContainsFunc(doc.Excluded, func(prefix string) bool {
-		matches, err := regexp.MatchString("(?s)^"+wildcards.Replace(regexp.QuoteMeta(prefix)), key)
-		return matches || err != nil
-	})
-	return doc.Status == "Enabled" && !excluded && (!strings.HasSuffix(key, "/") || src.product == carry.AWS), nil
+	return doc.Covers(key) && (!strings.HasSuffix(key, "/") || src.product == carry.AWS), nil
 }
 
 // mayCover checks that a row may replace or hide the old store's current object. Its error says why it may not.

@@ -22,7 +22,7 @@ const plannedAtOnce = 1000
 // Plan implements replicate.Planner. Each key that both sites have costs a request.
 func (b *bucket) Plan(ctx context.Context, src *replicate.Source, found func(key, effect string)) error {
 	// A store that does not report its versioning counts as one without it.
-	var versioning struct{ Status string }
+	var versioning Versioning
 	if _, err := b.document(ctx, &site.Request{Method: http.MethodGet, Query: "versioning="}, &versioning); temporary(err) {
 		return err
 	}
@@ -36,7 +36,8 @@ func (b *bucket) Plan(ctx context.Context, src *replicate.Source, found func(key
 		looks.SetLimit(keysAtOnce)
 		for i, name := range names {
 			looks.Go(func() (err error) {
-				if effects[i], err = b.effect(looking, src, name, versioning.Status == "Enabled"); err != nil {
+				// Stores with directories have no versions of keys that end with a slash.
+				if effects[i], err = b.effect(looking, src, name, versioning.Covers(name) && !strings.HasSuffix(name, "/")); err != nil {
 					return fmt.Errorf("key %q at the destination: %w", name, err)
 				}
 				return nil
@@ -115,11 +116,13 @@ func (b *bucket) effect(ctx context.Context, src *replicate.Source, name string,
 }
 
 // hasOriginal reports whether the destination's object is the copy of a version that this store still has.
+// Clients keep the mark when they edit an object, so only the ETag proves that.
 func hasOriginal(ctx context.Context, src *replicate.Source, k *key) (bool, error) {
 	if k.remote.mark.IsNull() {
 		return false, nil
 	}
 	name, seq := []byte(k.name), uint64(k.remote.mark.Seq)
 	rows, _, err := src.Rows(ctx, &metapb.VersionPos{Key: name, Seq: seq + 1}, &metapb.VersionPos{Key: name, Seq: seq}, 1)
-	return len(rows) == 1 && rows[0].Row.RemovedMs == 0 && idOf(rows[0].Row) == k.remote.mark && k.remote.hasSize(rows[0].Row.Size), err
+	return len(rows) == 1 && rows[0].Row.RemovedMs == 0 && idOf(rows[0].Row) == k.remote.mark && k.remote.hasSize(rows[0].Row.Size) &&
+		strings.Trim(k.remote.etag, `"`) == rows[0].Row.Etag, err
 }
