@@ -45,12 +45,12 @@ func (s *Server) PlanReplication(ctx context.Context, bucket, to string) (status
 }
 
 // AddReplication implements admin.Backend.
-func (s *Server) AddReplication(ctx context.Context, bucket, to string, deletes bool) error {
+func (s *Server) AddReplication(ctx context.Context, bucket, to string, deletes, allowLoss bool) error {
 	destination, by, err := s.newDestination(ctx, bucket, to)
 	if err != nil {
 		return err
 	}
-	return s.core.Replication.AddRule(ctx, by, bucket, destination, deletes)
+	return s.core.Replication.AddRule(ctx, by, bucket, destination, deletes, allowLoss)
 }
 
 // ReplicateDeletes implements admin.Backend.

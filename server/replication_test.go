@@ -42,7 +42,7 @@ func TestRulesNeedTheSamePermissions(t *testing.T) {
 		iam("PutUserPolicy", "PolicyName", "p", "PolicyDocument", `{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Action":"*","Resource":"*"},{"Effect":"Deny","Action":"`+action+`","Resource":"*"}]}`)
 	}
 	for _, change := range []func() error{
-		func() error { return ann.AddReplication(t.Context(), "photos", "east", false) },
+		func() error { return ann.AddReplication(t.Context(), "photos", "east", false, false) },
 		func() error { return ann.ReplicateDeletes(t.Context(), "photos", true) },
 	} {
 		for _, action := range []string{"cairn:ChangeReplication", "cairn:UseSite", "s3:PutReplicationConfiguration", "s3:GetObjectVersion"} {

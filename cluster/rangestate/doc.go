@@ -162,7 +162,8 @@
 //     false keeps the version, and sends it back with a number that overrules the tombstone. Nothing overrules the
 //     tombstone of a client.
 //   - If the counters of earlier formats contradict the dates, the versions get new numbers (see bydate.go).
-//   - Of two null versions, the later one stays, and the other one gets a tombstone.
+//   - Of two null versions, the later one stays, and the other one gets a tombstone. If that is the one that arrives,
+//     only a whole store sends the tombstone back.
 //
 // Replicas are not queued again, except by a walk. Removals always are, which ends at the first site that knows them.
 //

@@ -311,7 +311,9 @@ func (m *Machine) insertReplica(b *metapb.BucketRow, key []byte, row *metapb.Obj
 	switch {
 	case null != nil && cmp.Or(cmp.Compare(null.ModifiedMs, row.ModifiedMs), cmp.Compare(null.Seq, row.Seq)) > 0:
 		syncOf(row).Replica = true
-		return merged(metapb.ReplicaOutcome_REPLICA_KNOWN), false, m.entomb(b.Id, key, row)
+		// Its source may have the only copy. Only the plan of a whole store lists the losses of both sites.
+		send := m.format < cluster.Format4 || rights.GetExact()
+		return merged(metapb.ReplicaOutcome_REPLICA_KNOWN), false, m.putTombstone(b.Id, key, row, send)
 	case null != nil && (m.locked(null, false) || m.format >= cluster.Format4 && mayBeLocked(b, null)):
 		return refuse(errs.ObjectLocked, "a lock protects the null version that this one would replace at the destination"), false, nil
 	case row.DeleteMarker:

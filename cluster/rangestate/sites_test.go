@@ -458,7 +458,7 @@ func runMesh(t *testing.T, seed uint64, seen map[string]int) {
 	w := &mesh{t: t, rnd: rand.New(rand.NewPCG(seed, 30)), now: 1_700_000_000_000, deleted: map[mName]bool{}, expired: map[mName]bool{}, seen: seen}
 	for i := range 2 + int(seed%2) {
 		s := newSite(t, i+1)
-		s.rights = &metapb.ReplicaRights{ReleaseHold: true, ShortenRetention: true, BypassGovernance: true}
+		s.rights = &metapb.ReplicaRights{ReleaseHold: true, ShortenRetention: true, BypassGovernance: true, Exact: seed%2 == 0}
 		s.skew = w.rnd.Int64N(8*minuteMS) - 4*minuteMS
 		w.sites = append(w.sites, s)
 	}
@@ -515,6 +515,9 @@ func (w *mesh) compare() {
 		first := w.sites[0]
 		for _, r := range append(first.live(), s.live()...) {
 			n := nameOf(r)
+			if r.Row.NullVersion && n != w.null.mName && !s.rights.Exact && s.row(w.null.mName).GetRemovedMs() != 0 {
+				continue // the later null version may have been deleted before it could replace this one
+			}
 			if a, b := first.row(n), s.row(n); a == nil || b == nil || digestText(r.Key, a) != digestText(r.Key, b) {
 				w.t.Fatalf("%v on %s:\n%v\nand on %s:\n%v", n, first.name, a, s.name, b)
 			}

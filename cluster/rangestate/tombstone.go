@@ -30,6 +30,11 @@ func shared(b *metapb.BucketRow, row *metapb.ObjectRow) bool {
 // entomb leaves a tombstone for a removed version if another site may have the version, and queues it. The tombstone
 // keeps the lock: if a client ends a legal hold and then deletes the version, the other site learns of both from it.
 func (m *Machine) entomb(bucket uint64, key []byte, row *metapb.ObjectRow) error {
+	return m.putTombstone(bucket, key, row, true)
+}
+
+// putTombstone is entomb with the choice whether other sites get the tombstone.
+func (m *Machine) putTombstone(bucket uint64, key []byte, row *metapb.ObjectRow, send bool) error {
 	b, err := m.bucketRow(bucket)
 	if err != nil || !shared(b, row) {
 		return err
@@ -54,8 +59,10 @@ func (m *Machine) entomb(bucket uint64, key []byte, row *metapb.ObjectRow) error
 		}
 		tomb.Origin = row.Origin // for its ID
 	}
-	if err := m.changed(b, key, tomb, false); err != nil {
-		return err
+	if send {
+		if err := m.changed(b, key, tomb, false); err != nil {
+			return err
+		}
 	}
 	m.nextSeq() // see View.Seq
 	return m.store(bucket, key, tomb, false)

@@ -163,7 +163,7 @@ func (s *Store) withReplica(ctx context.Context, acct Account, bucket string, v 
 }
 
 // mayReplaceNull returns an error if a null version meets another one, and the caller may not delete versions, or data
-// would be lost that no plan has listed. The check is here because there are many ways to make two buckets meet.
+// would be lost without consent. The check is here because there are many ways to make two buckets meet.
 func (s *Store) mayReplaceNull(ctx context.Context, acct Account, b Bucket, v *sitepb.Version) error {
 	key, row := storage.Key(v.Key), v.Row
 	if !row.NullVersion || row.RemovedMs != 0 {
@@ -181,6 +181,9 @@ func (s *Store) mayReplaceNull(ctx context.Context, acct Account, b Bucket, v *s
 	}
 	if err := s.authorize(ctx, acct.toDelete(&DeleteItem{VersionID: "null"}), &b, key); err != nil {
 		return err
+	}
+	if have.ModifiedMs > row.ModifiedMs && !acct.internal && s.cfg.Meta.CommandVersion() >= uint32(cluster.Format4) {
+		return nil // each site keeps its own
 	}
 	if v.MergeStore != nil && *v.MergeStore != s.cfg.Meta.StoreID() && !have.DeleteMarker && have.Etag != row.Etag {
 		return errs.New(errs.InvalidState, "replica", "", "the sites have different null versions of this key, and only one can stay. See Conflicts in docs/replication.md")

@@ -34,7 +34,7 @@ type ReplicationBackend interface {
 	// PlanReplication returns the effects of AddReplication on the keys that the destination has.
 	PlanReplication(ctx context.Context, bucket, to string) (status.MergePlan, error)
 	// AddReplication adds a rule for everything in a bucket. to is SITE or SITE/BUCKET.
-	AddReplication(ctx context.Context, bucket, to string, deletes bool) error
+	AddReplication(ctx context.Context, bucket, to string, deletes, allowLoss bool) error
 	// ReplicateDeletes turns the replication of deletes of versions on or off.
 	ReplicateDeletes(ctx context.Context, bucket string, on bool) error
 	// Resync starts to send what the destinations of a bucket lack, and returns their names. site may be "".
@@ -117,7 +117,11 @@ func (h *handler) handleReplication(mux *routing.Mux) {
 		if err != nil && q.Has("deletes") {
 			return nil, errs.New(errs.InvalidArgument, "replication", bucket, "deletes must be true or false")
 		}
-		return struct{}{}, h.backend.AddReplication(ctx, bucket, q.Get("to"), deletes)
+		allowLoss, err := strconv.ParseBool(q.Get("allow-loss"))
+		if err != nil && q.Has("allow-loss") {
+			return nil, errs.New(errs.InvalidArgument, "replication", bucket, "allow-loss must be true or false")
+		}
+		return struct{}{}, h.backend.AddReplication(ctx, bucket, q.Get("to"), deletes, allowLoss)
 	})))
 	mux.HandleFunc("POST /v1/replication/deletes", with(ofBucket(func(ctx context.Context, bucket string, q url.Values) (any, error) {
 		on, err := strconv.ParseBool(q.Get("on"))
@@ -230,8 +234,8 @@ func unlessOlder(err error) error {
 }
 
 // AddReplication adds a rule for everything in a bucket. to is SITE or SITE/BUCKET.
-func (c *Client) AddReplication(ctx context.Context, bucket, to string, deletes bool) error {
-	q := url.Values{"bucket": {bucket}, "to": {to}, "deletes": {strconv.FormatBool(deletes)}}
+func (c *Client) AddReplication(ctx context.Context, bucket, to string, deletes, allowLoss bool) error {
+	q := url.Values{"bucket": {bucket}, "to": {to}, "deletes": {strconv.FormatBool(deletes)}, "allow-loss": {strconv.FormatBool(allowLoss)}}
 	return c.askJSON(ctx, http.MethodPost, "/v1/replication/rules?"+q.Encode(), nil, nil)
 }
 

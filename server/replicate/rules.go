@@ -16,15 +16,15 @@ import (
 
 // AddRule adds a rule that sends everything in a bucket to a destination, including existing objects. If an earlier
 // call has added one, it is replaced. by is the account that changes the bucket; without an ID, its owner.
-// The rule may replace null versions of the destination, so clients first show the result of PlanRule.
-func (s *Service) AddRule(ctx context.Context, by objects.Account, bucket, destination string, deletes bool) error {
+// With allowLoss, the rule may replace null versions of the destination. PlanRule lists the present ones.
+func (s *Service) AddRule(ctx context.Context, by objects.Account, bucket, destination string, deletes, allowLoss bool) error {
 	name, _ := replication.Split(destination)
 	at, err := s.cfg.Sites.Get(ctx, name)
 	if err != nil {
 		return err
 	}
 	var mergeStore string
-	if s.cfg.Meta.CommandVersion() >= uint32(cluster.Format4) {
+	if allowLoss && s.cfg.Meta.CommandVersion() >= uint32(cluster.Format4) {
 		mergeStore = at.Store
 	}
 	return s.changeRules(ctx, by, bucket, adding(bucket, destination, mergeStore, deletes))

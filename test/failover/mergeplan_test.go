@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"cairn/server/site"
 	"cairn/test/tier"
 )
 
@@ -156,5 +157,71 @@ func TestPlanForAnS3SiteListsWhatItOverwrites(t *testing.T) {
 		w.west.do("replication add docs east")
 		w.west.drain()
 		lists("")
+	})
+}
+
+func TestOlderNullVersionStaysAtItsSource(t *testing.T) {
+	tier.Integration(t)
+	twoSites(t, func(w *world) {
+		for _, s := range []*store{w.west, w.east} {
+			s.root.do("PUT docs", "")
+			s.root.do("PUT docs/k", "only at "+s.name)
+			s.root.do("PUT docs?versioning", versioned)
+			time.Sleep(5 * time.Second)
+		}
+		w.east.root.do("PUT docs?replication", "<ReplicationConfiguration><Role>arn:aws:iam::1:role/r</Role><Rule><ID>r</ID><Priority>1</Priority><Status>Enabled</Status><Filter/>"+
+			"<DeleteMarkerReplication><Status>Enabled</Status></DeleteMarkerReplication>"+
+			"<DeleteReplication><Status>Enabled</Status></DeleteReplication><Destination><Bucket>arn:aws:s3:west::docs</Bucket></Destination></Rule></ReplicationConfiguration>")
+		w.west.do("replication add docs east")
+		w.west.drain()
+		w.east.drain()
+		w.west.fails("replication verify docs", "deleted")
+		w.west.wantsCurrent("docs/k", "only at west")
+		w.east.wantsCurrent("docs/k", "only at east")
+	})
+}
+
+func TestEmptyPlanAllowsNoLaterLoss(t *testing.T) {
+	tier.Integration(t)
+	twoSites(t, func(w *world) {
+		old := w.third("old")
+		for _, s := range []*store{w.east, old} {
+			s.root.do("PUT docs", "")
+			s.root.do("PUT docs/k", "only at "+s.name)
+			s.root.do("PUT docs?versioning", versioned)
+			time.Sleep(5 * time.Second)
+		}
+		w.west.root.makeBucket("docs")
+		w.west.do("replication add docs east")
+		w.west.do("import start --no-users --no-write-back " + old.keyFlags())
+		w.west.do("import switched")
+		w.west.do("import status --wait")
+		w.west.do("import finish --yes")
+		w.west.fails("replication status --wait --timeout 20s", "different null versions")
+		w.east.wantsCurrent("docs/k?versionId=null", "only at east")
+
+		w.west.do("replication add docs east --allow-loss")
+		w.west.do("replication status --wait --timeout 10m")
+		w.east.wantsCurrent("docs/k", "only at old")
+	})
+}
+
+func TestEditedCopyAtAnS3SiteCountsAsLost(t *testing.T) {
+	tier.Integration(t)
+	twoSites(t, func(w *world) {
+		west, east := w.west.root, w.east.root
+		west.makeBucket("docs")
+		east.do("PUT docs", "")
+		west.do("PUT docs/k", "balance=100")
+		w.west.do("site remove east --yes")
+		w.west.register(w.east, east, "--kind s3 --bucket docs")
+		w.west.do("replication add docs east")
+		w.west.drain()
+		west.do("DELETE docs?replication", "")
+		h, _, err := east.link.Do(w.Context(), &site.Request{Method: "HEAD", Bucket: "docs", Key: "k"}, 1<<20)
+		must(w.T, err)
+		east.do("PUT docs/k", "balance=999", "X-Amz-Meta-Cairn-Version", h.Get("X-Amz-Meta-Cairn-Version"))
+		w.west.fails("replication add docs east", "nothing was changed", "--allow-loss")
+		w.east.wantsCurrent("docs/k", "balance=999")
 	})
 }

@@ -94,7 +94,7 @@ func (*all) TestSite(context.Context, string, string) (status.SiteTest, error) {
 }
 func (*all) RemoveSite(context.Context, string) error                          { return nil }
 func (*all) Replication(context.Context, string) ([]status.Replication, error) { return nil, nil }
-func (*all) AddReplication(context.Context, string, string, bool) error        { return nil }
+func (*all) AddReplication(context.Context, string, string, bool, bool) error  { return nil }
 func (*all) ReplicateDeletes(context.Context, string, bool) error              { return nil }
 func (*all) Resync(context.Context, string, string, bool) ([]string, error) {
 	return []string{"x/b"}, nil

@@ -57,7 +57,7 @@ func (a *replicationAddCmd) Run(ctx context.Context, d Deps) error {
 	case plan.Lost > 0 && !a.Loss:
 		return errors.New("nothing was changed, because the destination would lose versions: copy them to other keys there, or add --allow-loss")
 	}
-	if err := client.AddReplication(ctx, a.Bucket, a.To, a.Deletes); err != nil {
+	if err := client.AddReplication(ctx, a.Bucket, a.To, a.Deletes, a.Loss); err != nil {
 		return explainEvents(client, err)
 	}
 	_, err = terminal.Fprintf(d.Stdout, "replicating %s to %s, including existing objects: 'cairn replication status %[1]s' shows the progress\n"+

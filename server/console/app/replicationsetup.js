@@ -98,7 +98,7 @@ export async function replicate(sites, done) {
   ], 'Start replication', async (v) => {
     const rule = { bucket: v.bucket, to: `${v.site}/${v.remote.trim() || v.bucket}` };
     const start = async () => {
-      await admin('POST', 'replication/rules?' + query({ ...rule, deletes: !!v.deletes }));
+      await admin('POST', 'replication/rules?' + query({ ...rule, deletes: !!v.deletes, 'allow-loss': plan.lost > 0 }));
       d.close();
       say(`Replicating ${rule.bucket} to ${rule.to}`);
       await done();
