@@ -40,6 +40,16 @@ func (s *Server) Explain(ctx context.Context, q admin.ExplainQuery) (status.Expl
 		keys[name] = append(keys[name], value)
 	}
 	acct.Request = objects.Request{Action: q.Action, Keys: keys}
+	if strings.EqualFold(q.Action, policy.ShareAction) { // it needs no Allow, so ask what a visitor of the link would get
+		if acct.Request.Action = "s3:GetObject"; acct.Identity != nil {
+			visitor := *acct.Identity
+			visitor.Linked, acct.Identity = s.env.Now(), &visitor
+		}
+		keys["s3:authtype"] = []string{"REST-QUERY-STRING"}
+		if bucket, key, _ := strings.Cut(strings.TrimPrefix(q.Resource, "s3://"), "/"); key == "" {
+			q.Resource = bucket + "/*"
+		}
+	}
 	out := status.Explanation{Who: who, Action: q.Action, Resource: q.Resource}
 	out.Why, err = s.judge(ctx, acct, q.Resource)
 	out.Allowed = err == nil

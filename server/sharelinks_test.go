@@ -214,3 +214,14 @@ func TestLinkDoesNotOpenALaterBucketOfTheSameName(t *testing.T) {
 	l.visits(404, link, "secret")
 	l.visits(200, zoe.shares(200, "again", ""), "secret")
 }
+
+func TestExplainAgreesWithShareLinks(t *testing.T) {
+	l := newLab(t)
+	l.user("zoe", allOwn+`,{"Effect":"Deny","Action":"cairn:CreateShareLink","Resource":"arn:aws:s3:::team/private/*"}`)
+	for resource, want := range map[string]bool{"team": true, "team/a": true, "team/private/a": false} {
+		got, err := l.admin.Explain(t.Context(), admin.ExplainQuery{As: "zoe", Action: "cairn:CreateShareLink", Resource: resource})
+		if err != nil || got.Allowed != want {
+			t.Errorf("sharing %s: got %+v and %v, want allowed to be %v", resource, got, err, want)
+		}
+	}
+}

@@ -27,6 +27,7 @@ type ChosenKey struct {
 	ID, Secret string
 	Inactive   bool      // the user is disabled: in other stores, a key is a user
 	Expires    time.Time // zero: never
+	KeyOnly    bool      // Inactive concerns only this key, and the user stays as it is
 }
 
 // CheckKey returns why a user cannot have this key, or nil. It does not check whether another user has it.
@@ -67,16 +68,16 @@ func (d *Directory) sealsFor(ctx context.Context, k ChosenKey) (seal.Key, error)
 }
 
 func (d *Directory) putKey(t *rows.Tx, u *Entity, k ChosenKey, seals *seal.Key) error {
-	if k.Inactive {
+	if k.Inactive && !k.KeyOnly {
 		if err := setDisabled(t, u, true); err != nil {
 			return err
 		}
 	}
-	u.Disabled = k.Inactive
+	u.Disabled = u.Disabled && k.Inactive
 	row := &keyRow{Account: d.number, User: u.ID, Secret: seals.Seal([]byte(k.Secret), secretPurpose(k.ID)), Inactive: k.Inactive, Created: d.s.Now(), Expires: k.Expires.UTC()}
 	if slices.Contains(u.Keys, k.ID) {
 		if old, err := rows.Get[keyRow](t, secretKey(k.ID)); err == nil && old != nil { // a damaged one is replaced
-			row.Created = old.Created
+			row.Created, row.Revoked = old.Created, old.Revoked && k.Inactive
 		}
 		return t.Put(secretKey(k.ID), row)
 	}
@@ -114,7 +115,7 @@ func (d *Directory) KeyOwner(ctx context.Context, id string) (u *Entity, k Chose
 		if err != nil {
 			return &errs.Error{Kind: errs.Corrupt, Op: operation, Subject: "the secret of " + id, Err: err}
 		}
-		k = ChosenKey{id, string(secret), row.Inactive, row.Expires}
+		k = ChosenKey{ID: id, Secret: string(secret), Inactive: row.Inactive, Expires: row.Expires}
 		u, err = d.byID(t, row.User)
 		return err
 	})

@@ -19,9 +19,11 @@ func setDisabled(t *rows.Tx, u *Entity, disabled bool) error {
 	if disabled {
 		u.Epoch++
 	}
+	keepRevoked := disabled || u.Disabled // for an enabled user, the request can only mean its inactive keys
 	u.Disabled = disabled
 	return eachKey(t, u, func(id string, k *keyRow) error {
-		k.Inactive = disabled
+		k.Revoked = k.Revoked && keepRevoked
+		k.Inactive = disabled || k.Revoked
 		return t.Put(secretKey(id), k)
 	})
 }
@@ -42,6 +44,9 @@ func eachKey(t *rows.Tx, u *Entity, fn func(id string, k *keyRow) error) error {
 
 // keysState reports whether a user has an active access key, and returns the earliest expiry of its keys; zero: none.
 func keysState(t *rows.Tx, u *Entity) (active bool, expires time.Time, err error) {
+	if len(u.Keys) == 0 && u.Service != nil {
+		return false, u.LastKeyExpires, nil
+	}
 	err = eachKey(t, u, func(_ string, k *keyRow) error {
 		active = active || !k.Inactive
 		if !k.Expires.IsZero() && (expires.IsZero() || k.Expires.Before(expires)) {
@@ -52,6 +57,9 @@ func keysState(t *rows.Tx, u *Entity) (active bool, expires time.Time, err error
 	return active, expires, err
 }
 
+// dependsOnKeys reports whether the lack of an active key means that the user's keys were deactivated.
+func (e *Entity) dependsOnKeys() bool { return len(e.Keys) > 0 || e.LastKeyInactive }
+
 // addState adds to the identity of a user whether it is disabled, and until when it is valid.
 func (s *Service) addState(t *rows.Tx, u *Entity, id *policy.Identity) error {
 	id.Source, id.Disabled = policy.Source{Account: id.Account, UserID: u.ID, Epoch: u.Epoch}, u.Disabled
@@ -61,7 +69,7 @@ func (s *Service) addState(t *rows.Tx, u *Entity, id *policy.Identity) error {
 	case u.Service != nil: // it stands for its key
 		id.Expires, id.Disabled = expires, id.Disabled || !active
 		err = s.inherit(t, u, id)
-	case !active && len(u.Keys) > 0:
+	case !active && u.dependsOnKeys():
 		var password bool
 		password, err = t.Has(loginKey(u.ID))
 		id.Locked = !password

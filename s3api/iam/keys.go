@@ -77,7 +77,6 @@ func (d *Directory) CreateKey(ctx context.Context, user string) (k AccessKey, se
 		if len(*o.keys()) >= KeysMax {
 			return refuse(LimitExceeded, "Cannot exceed quota for AccessKeysPerUser: %d", KeysMax)
 		}
-		*o.keys() = append(*o.keys(), k.ID)
 		k.User = o.name()
 		row := &keyRow{Account: d.number, Secret: sealed, Created: k.Created}
 		if o.user != nil {
@@ -87,6 +86,7 @@ func (d *Directory) CreateKey(ctx context.Context, user string) (k AccessKey, se
 			k.Inactive = o.user.Disabled
 			row.User, row.Inactive, row.Expires = o.user.ID, k.Inactive, k.Expires
 		}
+		*o.keys() = append(*o.keys(), k.ID)
 		if err := t.Put(secretKey(k.ID), row); err != nil {
 			return err
 		}
@@ -128,7 +128,7 @@ func (d *Directory) SetKey(ctx context.Context, user, id string, active bool) er
 				return err
 			}
 		}
-		row.Inactive = !active
+		row.Inactive, row.Revoked = !active, !active
 		return t.Put(secretKey(id), row)
 	})
 }
@@ -136,9 +136,12 @@ func (d *Directory) SetKey(ctx context.Context, user, id string, active bool) er
 // DeleteKey removes an access key.
 func (d *Directory) DeleteKey(ctx context.Context, user, id string) error {
 	return d.s.change(ctx, func(t *rows.Tx) error {
-		o, _, err := d.key(t, user, id)
+		o, row, err := d.key(t, user, id)
 		if err != nil && (o == nil || !errs.Is(err, errs.Corrupt)) { // a damaged one can be deleted
 			return err
+		}
+		if o.user != nil && row != nil {
+			o.user.LastKeyInactive, o.user.LastKeyExpires = row.Inactive, row.Expires
 		}
 		*o.keys() = slices.DeleteFunc(*o.keys(), func(k string) bool { return k == id })
 		if err := t.Remove(secretKey(id)); err != nil {

@@ -59,6 +59,8 @@ type keyRow struct {
 	Inactive bool      `json:"inactive,omitempty"`
 	Created  time.Time `json:"created"`
 	Expires  time.Time `json:"expires,omitzero" since:"3"` // zero: never
+	// Revoked means that this key alone was deactivated, so that it does not return with its disabled user.
+	Revoked bool `json:"revoked,omitempty" since:"4"`
 }
 
 // useRow stores the last use of an access key. While the key is in use, the row is at most useEvery old.

@@ -3,6 +3,7 @@ package iam
 import (
 	"cmp"
 	"context"
+	"strconv"
 
 	"cairn/s3api/policy"
 	"cairn/s3api/rows"
@@ -81,9 +82,13 @@ func (s *Service) inherit(t *rows.Tx, e *Entity, id *policy.Identity) error {
 	if err != nil {
 		return err
 	}
-	id.Parent, id.Disabled = of, id.Disabled || of.Disabled || !active && len(parent.Keys) > 0
+	id.Parent, id.Disabled = of, id.Disabled || of.Disabled || !active && parent.dependsOnKeys()
 	id.Source.Epoch += parent.Epoch
 	id.Username, id.Tags, id.Policies = cmp.Or(of.Username, of.Name), append(id.Tags, of.Tags...), append(id.Policies, of.Policies...)
+	if !id.Expires.IsZero() { // new credentials of the parent would outlive it
+		id.Policies = append(id.Policies, s.policyOf("the expiry of service account "+e.Name, `{"Statement":{"Effect":"Deny",`+
+			`"Action":["iam:CreateAccessKey","iam:CreateLoginProfile","iam:UpdateLoginProfile"],"Resource":`+strconv.Quote(of.ARN)+`}}`))
+	}
 	if of.Boundary != nil {
 		id.Limits = append(id.Limits, of.Boundary)
 	}

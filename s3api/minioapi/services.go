@@ -144,6 +144,7 @@ func updateService(c *Call) (any, error) {
 	s.Policy, s.Secret, s.Name, s.Description = cmp.Or(c.limit(in.NewPolicy), s.Policy), in.NewSecretKey, cmp.Or(in.NewName, s.Name), cmp.Or(in.NewDescription, s.Description)
 	switch c.note("status", in.NewStatus) {
 	case "":
+		s.KeepStatus = true
 	case enabledWord, disabledWord:
 		s.Disabled = in.NewStatus == disabledWord
 	default:

@@ -21,6 +21,8 @@ type ServiceAccount struct {
 
 	// ParentPolicies contains the documents of the policies that apply to Parent, if they are known. It is not stored.
 	ParentPolicies [][]byte
+	// KeepStatus means that an update has not set Disabled, which then describes only this key.
+	KeepStatus bool `json:"-"`
 }
 
 // stored returns the parts that IAM stores, except the parent.
@@ -98,6 +100,7 @@ func (m Directory) UpdateServiceAccount(ctx context.Context, s ServiceAccount) (
 	if err != nil {
 		return nil, err
 	}
+	key.KeyOnly = s.KeepStatus
 	return notes, m.d.UpdateService(ctx, e.Name, row, key)
 }
 

@@ -76,7 +76,7 @@ func SetAuthors(by objects.Account, present, cfg *metapb.ReplicationConfig) erro
 	takesOver := len(unchanged) == len(cfg.Rules) && len(unchanged) == len(present.GetRules())
 	for _, rule := range cfg.Rules {
 		switch old := unchanged[rule.Id]; {
-		case len(rule.Author) > 0, ofWholeStore(present, rule): // the admin API changes copies of the present rules
+		case old != nil && len(rule.Author) > 0, ofWholeStore(present, rule): // the admin API changes copies of the present rules
 		case old == nil, takesOver && len(old.Author) > 0:
 			rule.Author = caller
 		default:

@@ -83,7 +83,7 @@ func printKey(w io.Writer, c *admin.Client, k *admin.UserKey, asJSON bool, try s
 	terminal.Fprintf(w, "# The key of user %s. The secret key is not shown again.\n#\n#     access key  %s\n#     secret key  %s\n#\n", k.User, k.AccessKey, k.SecretKey)
 	terminal.Fprintf(w, "export AWS_ACCESS_KEY_ID=%s AWS_SECRET_ACCESS_KEY=%s\nexport AWS_ENDPOINT_URL=%s AWS_DEFAULT_REGION=%s\n", quote(k.AccessKey), quote(k.SecretKey), quote(k.Endpoint), k.Region)
 	if k.Disabled {
-		terminal.Fprintf(w, "#\n# The user is disabled. To use the key, run 'cairn user enable %s --key %s'.\n", k.User, k.AccessKey)
+		terminal.Fprintf(w, "#\n# The user is disabled. To enable it with this key and its password, run 'cairn user enable %s --key %s'.\n", k.User, k.AccessKey)
 	}
 	if try != "" {
 		terminal.Fprintf(w, "#\n# Then: %s\n", try)
