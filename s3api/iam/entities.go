@@ -55,7 +55,7 @@ type Entity struct {
 	Disabled bool            `json:"disabled,omitempty" since:"3"` // of a group: its policies do not apply to its members; of a user: see SetUserDisabled
 	Service  *ServiceAccount `json:"service,omitempty" since:"3"`  // of a user that acts for another one
 	Epoch    int             `json:"epoch,omitempty" since:"4"`    // of a user: how often it was disabled
-	// The state of the access key that was deleted last. It counts while a user has none, so that a delete revives nothing.
+	// The state of the last deleted access key. It counts while a user has none, so that a delete revives nothing.
 	LastKeyInactive bool      `json:"last_key_inactive,omitempty" since:"4"`
 	LastKeyExpires  time.Time `json:"last_key_expires,omitzero" since:"4"`
 }

@@ -293,7 +293,10 @@ func (c *comparison) account(ctx context.Context, m *merge, t *tally, wanted fun
 		checks.Go(func() error {
 			return t.count(c.row.Name, e, func(found *findings) (kind, why string, err error) {
 				if found.see(e, true); m.rows[i] == nil {
-					return c.compareNew(ctx, m, i, found)
+					if kind, why, err = c.compareNew(ctx, m, i, found); kind != "" || err != nil {
+						return kind, why, err
+					}
+					return c.compareEarlierCopy(ctx, m.src, e)
 				}
 				return c.compareKnown(ctx, m.src, e, m.rows[i], found)
 			})

@@ -2,6 +2,7 @@ package importer
 
 import (
 	"context"
+	"slices"
 
 	"cairn/cluster/rangestate"
 	"cairn/proto/metapb"
@@ -27,6 +28,38 @@ func (c *comparison) compareDoubtful(ctx context.Context, src *source, e *entry,
 		return ProblemDiffers, "the key was changed in both stores. The old store shows it as deleted, and cairn keeps it", nil
 	}
 	return ProblemDiffers, "the key was written in both stores, and cairn keeps its own version", nil
+}
+
+// compareEarlierCopy returns a problem if an entry is a copy that an earlier import has written back, and has a lock or
+// a tag that its original lacks. Clients that had gone back could change it only in the old store.
+func (c *comparison) compareEarlierCopy(ctx context.Context, src *source, e *entry) (kind, why string, err error) {
+	if e.marker || e.modifiedMS-src.skewMS.Load() > c.job.StartedMS+skewMinMS {
+		return "", "", nil
+	}
+	a, err := src.head(ctx, src.refOf(c.row.Name, e.key, &metapb.ObjectRow{NullVersion: e.id == "", Origin: &metapb.Origin{VersionId: e.id}}))
+	if temporary(err) {
+		return "", "", err
+	} else if err != nil || a.markedSeq() == 0 {
+		return "", "", nil
+	}
+	row, err := c.s.version(ctx, c.bucket, storage.Key(e.key), a.markedSeq())
+	if err != nil || row == nil || row.RemovedMs != 0 || row.Origin != nil || row.ModifiedMs >= c.job.StartedMS {
+		return "", "", err
+	}
+	said, err := src.attributes(ctx, a)
+	if temporary(err) {
+		return "", "", err
+	} else if err != nil {
+		return ProblemDiffers, "its tags and locks cannot be compared: " + explain(err), nil
+	}
+	own := row.GetAttributes()
+	longer := said.LockUntilMs >= own.GetLockUntilMs()+1000 // the write-back rounds up to seconds
+	retained := said.LockUntilMs > src.nowMS() && (longer || said.LockMode == "COMPLIANCE" && own.GetLockMode() != said.LockMode)
+	tagged := slices.ContainsFunc(said.Tags, func(tag *metapb.KV) bool { return !slices.ContainsFunc(own.GetTags(), tag.EqualVT) })
+	if retained || tagged || said.LegalHold && !own.GetLegalHold() {
+		return ProblemDiffers, "it was written in cairn before this import, and its copy in the old store has further tags or locks: set them in cairn", nil
+	}
+	return "", "", nil
 }
 
 // explained reports whether cairn has an entry's data, or a client has removed its original during this import.

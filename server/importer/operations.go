@@ -243,11 +243,15 @@ func (s *Service) beforeSwitch(ctx context.Context) error {
 		return nil
 	}
 	var looks sync.WaitGroup
+	looks.Go(func() { err = src.decode(ctx, &site.Request{}, &struct{}{}) })
 	looks.Go(func() { s.recordAllRules(ctx, src, j) })
 	if j.Phase == Running {
 		s.followDeletes(ctx)
 	}
 	looks.Wait()
+	if e := response(err); e != nil && e.Code == "RequestTimeTooSkewed" { // the clock decides which changes are late
+		return errs.New(errs.InvalidState, "import", "", explain(err))
+	}
 	return nil
 }
 

@@ -165,3 +165,20 @@ func TestStoreIsRecognizedAfterTheImportOfAnother(t *testing.T) {
 		w.finish(importer.FinishOptions{}, importer.Blocked, "deleted plain/k")
 	})
 }
+
+func TestLockThatWasSetAfterGoingBackIsReported(t *testing.T) {
+	tier.Integration(t)
+	bubble.Test(t, func(t *testing.T) {
+		w := newWorld(t, 4, 1)
+		w.old.makeBucket("locked", locked)
+		w.start()
+		w.new.put("locked/k", []byte("data"))
+		w.settle()
+		w.goBack()
+		w.old.hold("locked/k", "ON")
+		w.start()
+		w.finish(importer.FinishOptions{}, importer.Blocked, "differs locked/k")
+		w.new.hold("locked/k", "ON")
+		w.finish(importer.FinishOptions{}, importer.Finished)
+	})
+}
