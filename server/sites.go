@@ -74,7 +74,31 @@ func (s *Server) PutSite(ctx context.Context, name string, spec *admin.SiteSpec)
 		}
 		test.Notes = append(test.Notes, fmt.Sprintf("The site was store %s before. %s", all[old].Store, next))
 	}
+	if old >= 0 && at.Kind == site.S3 && all[old].Endpoint != at.Endpoint {
+		return test, s.moveSite(ctx, at)
+	}
 	return test, s.core.Sites.Put(ctx, at, spec.Replace)
+}
+
+// moveSite gives a site of kind s3 another endpoint.
+func (s *Server) moveSite(ctx context.Context, at site.Site) error {
+	rules, err := s.rulesTo(ctx, at.Name)
+	if err != nil {
+		return err
+	}
+	rules = slices.DeleteFunc(rules, func(r status.Replication) bool { return r.WriteBack }) // the import guards its writes
+	if err := s.core.Replication.CheckEndpoint(ctx, at, rules); err != nil {
+		return err
+	}
+	if err := s.core.Sites.Put(ctx, at, true); err != nil {
+		return err
+	}
+	for i := range rules {
+		if err := s.core.Replication.Refill(ctx, &rules[i]); err != nil {
+			return fmt.Errorf("the site has its new endpoint, but you must run 'cairn replication resync BUCKET' for each of its buckets: %w", err)
+		}
+	}
+	return nil
 }
 
 // TestSite implements admin.Backend.

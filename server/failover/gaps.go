@@ -194,6 +194,8 @@ func (s *Service) backlogs(ctx context.Context, d directory, buckets []*metapb.S
 				case a.err != nil:
 					silent[a.site] = true
 					g.Text = fmt.Sprintf("site %s may have writes that it has not sent, and does not respond (%v): check the site", a.site, a.err)
+				case !a.Member && mirrored(b) && a.store == b.Home.Store:
+					g.Text = fmt.Sprintf("site %s is the home of bucket %s, but does not send it to this store: see 'cairn replication status' there", a.site, a.bucket)
 				case !a.Member || a.Drained || closedMS[a.site] != 0 && a.CompleteMs > closedMS[a.site]:
 					continue
 				case !again:

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"cairn/cluster/rangestate"
@@ -64,7 +65,7 @@ func (s *Service) CheckRules(ctx context.Context, bucket string, cfg *metapb.Rep
 	for _, destination := range replication.Destinations(cfg) {
 		rules := replication.RulesTo(cfg, destination)
 		// Rules that stay as they are need no test, so that others can be changed during an outage.
-		if len(rules) == 0 || sameRules(rules, replication.RulesTo(b.Replication, destination)) {
+		if len(rules) == 0 || slices.EqualFunc(rules, replication.RulesTo(b.Replication, destination), sendsNoMore) {
 			if _, err := s.open(ctx, b, destination); !errs.Is(err, errs.NotFound) {
 				continue
 			}
@@ -74,4 +75,14 @@ func (s *Service) CheckRules(ctx context.Context, bucket string, cfg *metapb.Rep
 		}
 	}
 	return nil
+}
+
+// sendsNoMore reports whether a rule equals its predecessor, except that it may no longer send deletes of versions.
+// An operator must be able to stop a queued delete while the destination is down.
+func sendsNoMore(rule, old *metapb.ReplicationRule) bool {
+	rule = rule.CloneVT()
+	if rule.Author, rule.MergeStore = old.Author, old.MergeStore; !rule.GetVersionDeletes() {
+		rule.VersionDeletes = old.VersionDeletes
+	}
+	return rule.EqualVT(old)
 }

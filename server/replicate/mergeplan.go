@@ -71,6 +71,11 @@ func (s *Service) planCopies(ctx context.Context, plan *status.MergePlan, bucket
 	if err != nil {
 		return err
 	}
+	return s.planCopiesAt(ctx, plan, b, destination, rules, to)
+}
+
+// planCopiesAt is planCopies for a site that need not be registered.
+func (s *Service) planCopiesAt(ctx context.Context, plan *status.MergePlan, b *metapb.SysBucket, destination string, rules *metapb.ReplicationConfig, to Destination) error {
 	planner, ok := to.(Planner)
 	if !ok {
 		return fmt.Errorf("the objects of %s cannot be listed", destination)

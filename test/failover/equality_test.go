@@ -337,3 +337,13 @@ func TestWaitOnTheSecondaryCoversIncomingWrites(t *testing.T) {
 		}
 	})
 }
+
+func TestWaitFailsOnASecondaryThatGetsNothing(t *testing.T) {
+	tier.Integration(t)
+	twoSites(t, func(w *world) {
+		w.mirrored("docs")
+		keys := w.third("north").root.link.Site
+		w.west.do("site add east --replace --yes --no-tls --endpoint http://north:9000 --access-key " + keys.AccessKey + " --secret-key-file " + w.west.secretFile(keys.SecretKey))
+		w.east.fails("replication status --wait --timeout 20s", "does not send it to this store")
+	})
+}

@@ -225,3 +225,27 @@ func TestEditedCopyAtAnS3SiteCountsAsLost(t *testing.T) {
 		w.east.wantsCurrent("docs/k", "balance=999")
 	})
 }
+
+func TestNewEndpointOfAnS3SiteIsCheckedAndFilled(t *testing.T) {
+	tier.Integration(t)
+	twoSites(t, func(w *world) {
+		north := w.third("north")
+		w.west.root.makeBucket("docs")
+		w.west.root.do("PUT docs/k", "mine")
+		w.east.root.do("PUT docs", "")
+		north.root.do("PUT docs", "")
+		north.root.do("PUT docs/k", "only copy")
+		w.west.do("site remove east --yes")
+		w.west.register(w.east, w.east.root, "--kind s3 --bucket docs")
+		w.west.do("replication add docs east")
+		w.west.drain()
+		w.west.do("replication verify docs", "are equal")
+		keys := north.root.link.Site
+		move := "site add east --kind s3 --replace --yes --no-tls --endpoint http://north:9000 --access-key " + keys.AccessKey + " --secret-key-file " + north.secretFile(keys.SecretKey)
+		w.west.fails(move, "nothing was changed", `"k"`)
+		north.root.do("DELETE docs/k", "")
+		w.west.do(move)
+		w.west.do("replication status --wait", "never")
+		north.wantsCurrent("docs/k", "mine")
+	})
+}

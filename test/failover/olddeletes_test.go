@@ -151,3 +151,20 @@ func TestSiteThatLeadsToAnotherStoreGetsNoOldDeletes(t *testing.T) {
 		vault.wantsVersions("k", 0)
 	})
 }
+
+func TestQueuedDeleteCanBeStoppedDuringAnOutage(t *testing.T) {
+	tier.Integration(t)
+	twoSites(t, func(w *world) {
+		w.west.root.makeBucket("docs")
+		w.east.root.makeBucket("docs")
+		w.west.do("replication add docs east --deletes")
+		w.west.root.do("PUT docs/k", "last copy")
+		w.west.drain()
+		w.east.halt()
+		w.west.root.erase("docs", "k")
+		w.west.do("replication deletes docs off")
+		w.east.start()
+		w.west.drain()
+		w.east.wantsCurrent("docs/k", "last copy")
+	})
+}

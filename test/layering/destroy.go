@@ -152,6 +152,7 @@ func destroyers() map[string]proof {
 		"cluster/rangestate.delAlias":       {"the alias of a version ID", "the same command removes its version", "test/imports TestCancel"},
 		"server/importer.put":               {"the progress or report of an import", "a later import or comparison replaces it", ""},
 		"server/failover.record":            {"what is known about the home of a bucket that is gone", derived, ""},
+		"server/replicate.Refill":           {"the result of a comparison whose site has another endpoint", derived, ""},
 		"server/replicate.compareDue":       {"the result of a comparison whose destination is gone", derived, ""},
 		"server/site.Remove":                {"the settings of a site", "an operator asked for it", ""},
 		"cluster/rangestate.promote":        {"a noncurrent row", "the same command makes it the current version", "cluster/rangestate TestRandom"},
