@@ -98,15 +98,12 @@ type Drive struct {
 	Zone        Zone
 	Path        string // the directory on its node, the slot a replacement drive takes over
 	State       DriveState
-	DownSinceMS int64  // range time of the system group, unix ms; 0 unless down
-	Label       string // ssd, hdd, cold, meta or empty
-	Leaving     bool   // being removed: gets no new data. Stays set on the removed drive, to distinguish it from a replaced one
+	DownSinceMS int64 // range time of the system group, unix ms; 0 unless down
+	Label       Label
+	Leaving     bool // being removed: gets no new data. Stays set on the removed drive, to distinguish it from a replaced one
 
 	RolledBackMS int64 // when an old image of it was last readmitted, unix ms; 0: never
 }
-
-// MetaLabel is the label of drives that hold metadata, but no shards. A node with only such drives is a witness.
-const MetaLabel = "meta"
 
 // HoldsShards reports whether placement groups may use the drive.
 func (d Drive) HoldsShards() bool { return d.Label != MetaLabel }

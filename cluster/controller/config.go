@@ -21,10 +21,10 @@ import (
 
 // Slot is a configured place for one drive.
 type Slot struct {
-	Path  string       // absolute
-	Zone  cluster.Zone // of a new drive here; a recorded drive keeps the zone that the system group has for it
-	Label string       // ssd, hdd, cold, meta or empty
-	Named bool         // an operator chose the directory: a missing one may be an unmounted disk, so it is never created
+	Path  string        // absolute
+	Zone  cluster.Zone  // of a new drive here; a recorded drive keeps the zone that the system group has for it
+	Label cluster.Label // given or detected
+	Named bool          // an operator chose the directory: a missing one may be an unmounted disk, so it is never created
 
 	DefaultZone bool // the operator has not chosen Zone
 }

@@ -38,7 +38,7 @@ type record struct {
 	IDText string             `json:"id"` // 32 hex digits
 	Zone   cluster.Zone       `json:"zone"`
 	Path   string             `json:"path"` // as recorded: see Config.slotName
-	Label  string             `json:"label,omitempty"`
+	Label  cluster.Label      `json:"label,omitempty"`
 	State  cluster.DriveState `json:"state"`
 	Starts uint64             `json:"starts"`          // the highest start counter seen
 	Mount  bool               `json:"mount,omitempty"` // the directory was a mount point
@@ -87,10 +87,10 @@ func (r *registry) has(id storage.DriveID) bool {
 
 // intentDrive and intentReplica contain the IDs that bootstrap has generated.
 type intentDrive struct {
-	ID    string       `json:"id"`
-	Path  string       `json:"path"`
-	Zone  cluster.Zone `json:"zone"`
-	Label string       `json:"label,omitempty"`
+	ID    string        `json:"id"`
+	Path  string        `json:"path"`
+	Zone  cluster.Zone  `json:"zone"`
+	Label cluster.Label `json:"label,omitempty"`
 }
 
 type intentReplica struct {

@@ -64,7 +64,7 @@ func (c *Controller) checkLabelsAtStart() error {
 
 // labelOfDriveLocked returns the label to record for a drive in a slot. A drive keeps the label meta whatever is
 // configured: otherwise one start without it would put shards on a witness, which could then not get the label back.
-func (c *Controller) labelOfDriveLocked(s *slot, id storage.DriveID) string {
+func (c *Controller) labelOfDriveLocked(s *slot, id storage.DriveID) cluster.Label {
 	rec, known := c.Topology().Drives[id]
 	if !known && c.mu.reg.has(id) {
 		rec.Label = c.mu.reg.find(id).Label

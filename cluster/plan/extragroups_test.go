@@ -106,11 +106,11 @@ func TestPositionsNeverGatherOnOneNode(t *testing.T) {
 func TestLayersKeepOffColdDrives(t *testing.T) {
 	top, spaces := newStoreOn(t, []int64{1000, 2000, 4000})
 	for i := range byte(3) {
-		d := cluster.Drive{ID: storage.DriveID{9, i}, Node: "n0", Zone: "a", Label: placement.ColdLabel, State: cluster.DriveActive}
+		d := cluster.Drive{ID: storage.DriveID{9, i}, Node: "n0", Zone: "a", Label: cluster.ColdLabel, State: cluster.DriveActive}
 		top.Drives[d.ID], spaces[d.ID] = d, placement.Space{Total: 16e12, Free: 16e12}
 	}
 	for _, pg := range LayerPGs(top, []storage.StorageClass{storage.Standard}, spaces) {
-		if slices.ContainsFunc(pg.Drives, func(id storage.DriveID) bool { return top.Drives[id].Label == placement.ColdLabel }) {
+		if slices.ContainsFunc(pg.Drives, func(id storage.DriveID) bool { return top.Drives[id].Label == cluster.ColdLabel }) {
 			t.Fatalf("a %s group of STANDARD has a cold drive, want only the others", pg.Scheme)
 		}
 	}

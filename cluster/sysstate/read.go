@@ -116,7 +116,7 @@ func driveFromRow(d *metapb.SysDrive) (cluster.Drive, error) {
 	}
 	return cluster.Drive{
 		ID: id, Node: cluster.NodeID(d.Node), Zone: cluster.Zone(d.Zone), Path: d.Path,
-		State: cluster.DriveState(d.State), DownSinceMS: d.DownSinceMs, Label: d.Label, Leaving: d.Leaving,
+		State: cluster.DriveState(d.State), DownSinceMS: d.DownSinceMs, Label: cluster.Label(d.Label), Leaving: d.Leaving,
 		RolledBackMS: d.RolledBackMs,
 	}, nil
 }
@@ -200,7 +200,7 @@ func ReplicasToRow(rs []cluster.Replica) (rows []*metapb.SysReplica) {
 func DriveToRow(d *cluster.Drive, starts uint64) *metapb.SysDrive {
 	return &metapb.SysDrive{
 		Id: slices.Clone(d.ID[:]), Node: string(d.Node), Zone: string(d.Zone), Path: d.Path,
-		State: uint32(d.State), DownSinceMs: d.DownSinceMS, Label: d.Label, Starts: starts,
+		State: uint32(d.State), DownSinceMs: d.DownSinceMS, Label: string(d.Label), Starts: starts,
 	}
 }
 

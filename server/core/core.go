@@ -413,7 +413,7 @@ func (c *Core) tuning() (Tuning, error) {
 	}
 	slots = append(slots, more...)
 	for _, s := range more {
-		drives, dirs = append(drives, config.DriveSpec{Path: s.Path, Zone: string(s.Zone), Label: s.Label}), append(dirs, s.Path)
+		drives, dirs = append(drives, config.DriveSpec{Path: s.Path, Zone: string(s.Zone), Label: string(s.Label)}), append(dirs, s.Path)
 		c.cfg.Drives = drives
 	}
 	if err := c.restoreKeyFiles(); err != nil {
@@ -442,7 +442,7 @@ func (c *Core) tuning() (Tuning, error) {
 func (c *Core) slots(drives []config.DriveSpec) (slots []controller.Slot) {
 	for i, d := range drives {
 		named := len(c.cfg.Drives) > 0
-		slots = append(slots, controller.Slot{Path: d.Path, Zone: cluster.Zone(d.Zone), Label: d.Label, Named: named, DefaultZone: named && c.cfg.Drives[i].Zone == ""})
+		slots = append(slots, controller.Slot{Path: d.Path, Zone: cluster.Zone(d.Zone), Label: cluster.Label(d.Label), Named: named, DefaultZone: named && c.cfg.Drives[i].Zone == ""})
 	}
 	return slots
 }

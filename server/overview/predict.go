@@ -25,7 +25,7 @@ func Predict(machines []Machine, level cluster.Level) (out status.Prediction, er
 	h := &hardware{topology: cluster.Topology{Format: cluster.Format4, Drives: map[storage.DriveID]cluster.Drive{}}, sizes: map[storage.DriveID]int64{}}
 	h.topology.Protection.Store.Mode = cluster.LevelAuto // a new store has a level, which decides where its voters go
 	add := func(m Machine, n int, label string) storage.DriveID {
-		d := cluster.Drive{Node: cluster.NodeID(m.Name), Zone: m.Zone, Path: fmt.Sprintf("drive-%d", n+1), Label: label, State: cluster.DriveActive}
+		d := cluster.Drive{Node: cluster.NodeID(m.Name), Zone: m.Zone, Path: fmt.Sprintf("drive-%d", n+1), Label: cluster.Label(label), State: cluster.DriveActive}
 		binary.BigEndian.PutUint32(d.ID[:], uint32(len(h.topology.Drives)+1))
 		h.topology.Drives[d.ID] = d
 		h.status.Drives = append(h.status.Drives, status.Drive{ID: d.ID.String(), Node: m.Name, Zone: string(m.Zone), Path: d.Path, Label: label, State: d.State.String()})

@@ -40,7 +40,7 @@ type Move struct {
 // does not check whether anything can be moved.
 func Uneven(t *cluster.Topology, s Spaces, within float64) bool {
 	type span struct{ least, most float64 }
-	kinds := map[string]span{}
+	kinds := map[cluster.Label]span{}
 	for id, space := range s {
 		d := t.Drives[id]
 		if space.Total == 0 || !settled(t, &d) {
@@ -105,7 +105,7 @@ func (v *vessel) share() float64 { return v.used / v.total }
 // vessels contains the drives of one kind in a zone.
 type vessels struct {
 	zone        cluster.Zone
-	label       string
+	label       cluster.Label
 	order       []*vessel // emptiest first
 	total, used float64
 }
@@ -155,12 +155,12 @@ type balancer struct {
 	within  float64
 	drives  map[storage.DriveID]*vessel
 	pools   []*vessels
-	kinds   map[string]*vessels // sums over all drives of a label, in all zones
+	kinds   map[cluster.Label]*vessels // sums over all drives of a label, in all zones
 	fullest readings
 }
 
 func newBalancer(t *cluster.Topology, l Load, within float64) *balancer {
-	b := &balancer{within: within, drives: make(map[storage.DriveID]*vessel, len(l.Spaces)), kinds: map[string]*vessels{}}
+	b := &balancer{within: within, drives: make(map[storage.DriveID]*vessel, len(l.Spaces)), kinds: map[cluster.Label]*vessels{}}
 	drives := t.SortedDrives()
 	pools := map[vesselsKey]*vessels{}
 	for i := range drives {
@@ -201,7 +201,7 @@ func newBalancer(t *cluster.Topology, l Load, within float64) *balancer {
 
 type vesselsKey struct {
 	zone  cluster.Zone
-	label string
+	label cluster.Label
 }
 
 func (b *balancer) addDrive(pools map[vesselsKey]*vessels, d *cluster.Drive, s Space) {

@@ -230,7 +230,7 @@ func TestBalanceLeavesAlone(t *testing.T) {
 		},
 		"cold": func(t *cluster.Topology, _ *cluster.PG, _ *Load) {
 			d := t.Drives[drives[4].ID]
-			d.Label = ColdLabel
+			d.Label = cluster.ColdLabel
 			t.Drives[d.ID] = d
 		},
 	} {

@@ -156,7 +156,7 @@ func TestColdDrivesAreForArchives(t *testing.T) {
 	drives := drivesIn(4, 4, 4)
 	for i := range drives {
 		if drives[i].Path >= "/d2" {
-			drives[i].Label = ColdLabel
+			drives[i].Label = cluster.ColdLabel
 		}
 	}
 	for _, class := range []storage.StorageClass{storage.Standard, storage.Glacier} {
@@ -164,7 +164,7 @@ func TestColdDrivesAreForArchives(t *testing.T) {
 		for _, pg := range BuildPGs(p, drives, 16) {
 			for _, id := range pg.Drives {
 				i := slices.IndexFunc(drives, func(d cluster.Drive) bool { return d.ID == id })
-				if cold := drives[i].Label == ColdLabel; cold != (class == storage.Glacier) {
+				if cold := drives[i].Label == cluster.ColdLabel; cold != (class == storage.Glacier) {
 					t.Fatalf("%s uses drive %s", class, id.Short())
 				}
 			}
@@ -172,7 +172,7 @@ func TestColdDrivesAreForArchives(t *testing.T) {
 	}
 	// Too few cold drives must not reduce fault tolerance.
 	few := drivesIn(2, 2, 2)
-	few[0].Label = ColdLabel
+	few[0].Label = cluster.ColdLabel
 	if p := mustPlan(t, storage.Glacier, few, false); !p.Reached {
 		t.Errorf("got %s", p)
 	}

@@ -60,7 +60,7 @@ func PlanFor(protection cluster.Protection, class storage.StorageClass, drives [
 // them, unless that reduces fault tolerance.
 func preferences(t Target) []func(cluster.Drive) bool {
 	return []func(cluster.Drive) bool{
-		func(d cluster.Drive) bool { return d.HoldsShards() && (d.Label == ColdLabel) == t.Cold },
+		func(d cluster.Drive) bool { return d.HoldsShards() && (d.Label == cluster.ColdLabel) == t.Cold },
 		cluster.Drive.HoldsShards,
 	}
 }

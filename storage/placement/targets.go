@@ -62,9 +62,6 @@ const (
 	widthOneZone = 8  // for layouts in one zone, which cannot distribute shards over zones
 )
 
-// ColdLabel is the label of drives that archives prefer and the other classes avoid.
-const ColdLabel = "cold"
-
 // Target defines which simultaneous failures a class should survive.
 type Target struct {
 	Zones  int  // number of entire zones: 0 or 1
