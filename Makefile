@@ -212,6 +212,10 @@ minio-go: ## minio-go's functional tests against --compat minio (MINIO_GO=a chec
 bench: ## the default configuration and one without encryption, compared with MinIO (MINIO=binary) or the last release
 	test/bench/bench.sh
 
+.PHONY: bench-disks
+bench-disks: ## cairn and MinIO (MINIO=binary) on simulated hard disks; needs root. ARGS=--help lists the variables
+	$(GO) run ./test/bench/disks $(ARGS)
+
 .PHONY: bench-micro
 bench-micro: ## small benchmarks of the hot path compared with the last release
 	test/bench/micro.sh
