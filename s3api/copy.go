@@ -107,6 +107,7 @@ func (q *request) copyInput(src copySource) (*objects.CopyInput, error) {
 	if in.Tags, err = q.tags(); err != nil {
 		return nil, err
 	}
+	in.LegalHoldOff = q.legalHoldOff()
 	if in.Retention, in.LegalHold, err = q.objectLock(); err != nil {
 		return nil, err
 	}

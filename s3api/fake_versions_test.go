@@ -466,7 +466,7 @@ func (f *fake) PutRetention(_ context.Context, acct objects.Account, v objects.V
 }
 
 func (f *fake) PutLegalHold(_ context.Context, acct objects.Account, v objects.VersionRef, on bool) (string, error) {
-	return f.change(acct, v, true, func(a *metapb.Attributes) error { a.LegalHold = on; return nil })
+	return f.change(acct, v, true, func(a *metapb.Attributes) error { a.LegalHold, a.LegalHoldOff = on, !on; return nil })
 }
 
 func (o *fakeObject) archived() bool {

@@ -55,7 +55,7 @@ func (q *request) attributes() (*metapb.Attributes, error) {
 	if r.Mode != "" {
 		a.LockMode, a.LockUntilMs = r.Mode, r.Until.UnixMilli()
 	}
-	a.LegalHold = hold
+	a.LegalHold, a.LegalHoldOff = hold, q.legalHoldOff()
 	return a, err
 }
 
@@ -91,6 +91,9 @@ func (q *request) objectLock() (r objects.Retention, hold bool, err error) {
 	return r, hold, nil
 }
 
+// legalHoldOff reports whether the client sets the legal hold to OFF, which S3 distinguishes from not setting it.
+func (q *request) legalHoldOff() bool { return q.hdr("X-Amz-Object-Lock-Legal-Hold") == "OFF" }
+
 // retainUntil checks the date until which a version is retained. It is stored in milliseconds, and rounded up so that
 // the retention is never shorter than requested.
 func (q *request) retainUntil(t time.Time) (time.Time, error) {
@@ -110,10 +113,8 @@ func (q *request) lockHeaders(o *objects.Object) {
 		q.set("x-amz-object-lock-mode", a.LockMode)
 		q.set("x-amz-object-lock-retain-until-date", string(s3xml.AppendTime(nil, time.UnixMilli(a.LockUntilMs))))
 	}
-	if a.GetLegalHold() {
-		q.set("x-amz-object-lock-legal-hold", "ON")
-	} else if o.HoldChanged {
-		q.set("x-amz-object-lock-legal-hold", "OFF")
+	if status := o.LegalHoldStatus(); status != "" {
+		q.set("x-amz-object-lock-legal-hold", status)
 	}
 }
 
@@ -235,16 +236,14 @@ func putObjectRetention(q *request) (*response, error) {
 	return q.ok(), nil
 }
 
-// getObjectLegalHold returns OFF even if a legal hold was never set, where S3 returns 404. A version that was uploaded
-// with OFF is stored in the same way, and its client expects OFF.
 func getObjectLegalHold(q *request) (*response, error) {
 	o, err := q.locked()
 	if err != nil {
 		return nil, err
 	}
-	status := "OFF"
-	if o.Attributes.GetLegalHold() {
-		status = "ON"
+	status := o.LegalHoldStatus()
+	if status == "" {
+		return nil, s3err.New(s3err.NoSuchObjectLockConfiguration, "", s3err.Field{Name: "Key", Value: string(q.key)})
 	}
 	q.document("LegalHold")
 	q.out.Raw("Status", status)

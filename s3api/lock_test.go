@@ -184,9 +184,7 @@ func TestLegalHold(t *testing.T) {
 	h.want(put("/bucket/none", "ON"), 404, "NoSuchKey")
 	h.want(put("/bucket/k", "abc"), 400, "MalformedXML")
 	h.want(h.do("PUT", "/bucket/k?legal-hold", []byte("<LegalHold><Status>ON</Status></LegalHold>")), 400, "InvalidRequest")
-	if a := h.want(h.do("GET", "/bucket/k?legal-hold", nil), 200, ""); a.element("Status") != "OFF" {
-		t.Error(a.body)
-	}
+	h.want(h.do("GET", "/bucket/k?legal-hold", nil), 404, "NoSuchObjectLockConfiguration")
 	h.want(put("/bucket/k", "ON"), 200, "")
 	if a := h.want(h.do("GET", "/bucket/k?legal-hold&versionId="+version, nil), 200, ""); a.element("Status") != "ON" {
 		t.Error(a.body)

@@ -122,7 +122,7 @@ func (m *Machine) describe(row *metapb.ObjectRow, said *metapb.Attributes) (numb
 			o.HoldAt, numbered = m.nextVersion(), true
 			syncOf(row).HoldAt = o.HoldAt
 		}
-		a.LegalHold = said.LegalHold
+		a.LegalHold, a.LegalHoldOff = said.LegalHold, said.LegalHoldOff && m.format >= cluster.Format4
 	}
 	if retention == 0 && !m.retained(a, &metapb.Retention{Mode: said.LockMode, UntilMs: said.LockUntilMs, BypassGovernance: true}) {
 		if numbers && (a.LockMode != said.LockMode || a.LockUntilMs != said.LockUntilMs) {

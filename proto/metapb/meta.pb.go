@@ -1639,6 +1639,7 @@ type Attributes struct {
 	ChecksumFullObject bool                   `protobuf:"varint,10,opt,name=checksum_full_object,json=checksumFullObject,proto3" json:"checksum_full_object,omitempty"`
 	RawContentType     []byte                 `protobuf:"bytes,11,opt,name=raw_content_type,json=rawContentType,proto3" json:"raw_content_type,omitempty"` // what was sent, if that is not UTF-8; content_type is its reading as Latin-1 then
 	Encryption         *Encryption            `protobuf:"bytes,12,opt,name=encryption,proto3" json:"encryption,omitempty"`                                 // absent: the object is not encrypted
+	LegalHoldOff       bool                   `protobuf:"varint,13,opt,name=legal_hold_off,json=legalHoldOff,proto3" json:"legal_hold_off,omitempty"`      // format 4: it was created with the legal hold OFF. It protects nothing, so sites do not compare it
 	Acl                *ACL                   `protobuf:"bytes,110,opt,name=acl,proto3" json:"acl,omitempty"`                                              // absent: the owner may do everything, and nobody else anything. Without a meaning where the bucket's owner owns all
 	unknownFields      protoimpl.UnknownFields
 	sizeCache          protoimpl.SizeCache
@@ -1756,6 +1757,13 @@ func (x *Attributes) GetEncryption() *Encryption {
 		return x.Encryption
 	}
 	return nil
+}
+
+func (x *Attributes) GetLegalHoldOff() bool {
+	if x != nil {
+		return x.LegalHoldOff
+	}
+	return false
 }
 
 func (x *Attributes) GetAcl() *ACL {
@@ -18114,7 +18122,7 @@ const file_proto_metapb_meta_proto_rawDesc = "" +
 	"\x05value\x18\x02 \x01(\tR\x05value\x12\x10\n" +
 	"\x03raw\x18\x03 \x01(\fR\x03raw\"-\n" +
 	"\x04Tags\x12%\n" +
-	"\x04tags\x18\x01 \x03(\v2\x11.cairn.meta.v1.KVR\x04tags\"\xbd\x04\n" +
+	"\x04tags\x18\x01 \x03(\v2\x11.cairn.meta.v1.KVR\x04tags\"\xe3\x04\n" +
 	"\n" +
 	"Attributes\x12!\n" +
 	"\fcontent_type\x18\x01 \x01(\tR\vcontentType\x12+\n" +
@@ -18133,6 +18141,7 @@ const file_proto_metapb_meta_proto_rawDesc = "" +
 	"\n" +
 	"encryption\x18\f \x01(\v2\x19.cairn.meta.v1.EncryptionR\n" +
 	"encryption\x12$\n" +
+	"\x0elegal_hold_off\x18\r \x01(\bR\flegalHoldOff\x12$\n" +
 	"\x03acl\x18n \x01(\v2\x12.cairn.meta.v1.ACLR\x03acl\"3\n" +
 	"\x03ACL\x12,\n" +
 	"\x06grants\x18\x01 \x03(\v2\x14.cairn.meta.v1.GrantR\x06grants\"\xd3\x02\n" +

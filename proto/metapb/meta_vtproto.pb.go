@@ -248,6 +248,7 @@ func (m *Attributes) CloneVT() *Attributes {
 	r.ChecksumAlgorithm = m.ChecksumAlgorithm
 	r.ChecksumFullObject = m.ChecksumFullObject
 	r.Encryption = m.Encryption.CloneVT()
+	r.LegalHoldOff = m.LegalHoldOff
 	r.Acl = m.Acl.CloneVT()
 	if rhs := m.Headers; rhs != nil {
 		tmpContainer := make([]*KV, len(rhs))
@@ -6532,6 +6533,9 @@ func (this *Attributes) EqualVT(that *Attributes) bool {
 		return false
 	}
 	if !this.Encryption.EqualVT(that.Encryption) {
+		return false
+	}
+	if this.LegalHoldOff != that.LegalHoldOff {
 		return false
 	}
 	if !this.Acl.EqualVT(that.Acl) {
@@ -16578,6 +16582,16 @@ func (m *Attributes) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		dAtA[i] = 0x6
 		i--
 		dAtA[i] = 0xf2
+	}
+	if m.LegalHoldOff {
+		i--
+		if m.LegalHoldOff {
+			dAtA[i] = 1
+		} else {
+			dAtA[i] = 0
+		}
+		i--
+		dAtA[i] = 0x68
 	}
 	if m.Encryption != nil {
 		size, err := m.Encryption.MarshalToSizedBufferVT(dAtA[:i])
@@ -33085,6 +33099,9 @@ func (m *Attributes) SizeVT() (n int) {
 		l = m.Encryption.SizeVT()
 		n += 1 + l + protohelpers.SizeOfVarint(uint64(l))
 	}
+	if m.LegalHoldOff {
+		n += 2
+	}
 	if m.Acl != nil {
 		l = m.Acl.SizeVT()
 		n += 2 + l + protohelpers.SizeOfVarint(uint64(l))
@@ -41557,6 +41574,26 @@ func (m *Attributes) UnmarshalVT(dAtA []byte) error {
 				return err
 			}
 			iNdEx = postIndex
+		case 13:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field LegalHoldOff", wireType)
+			}
+			var v int
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				v |= int(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+			m.LegalHoldOff = bool(v != 0)
 		case 110:
 			if wireType != 2 {
 				return fmt.Errorf("proto: wrong wireType = %d for field Acl", wireType)

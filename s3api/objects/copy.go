@@ -100,7 +100,7 @@ func copyAttributes(in *CopyInput, src *metapb.Attributes) *metapb.Attributes {
 		attrs.Tags = in.Tags
 	}
 	// Retention and legal hold belong to the source version and are never copied (S3: CopyObject).
-	attrs.LockMode, attrs.LockUntilMs, attrs.LegalHold = in.Retention.Mode, 0, in.LegalHold
+	attrs.LockMode, attrs.LockUntilMs, attrs.LegalHold, attrs.LegalHoldOff = in.Retention.Mode, 0, in.LegalHold, in.LegalHoldOff
 	if in.Retention.Mode != "" {
 		attrs.LockUntilMs = in.Retention.Until.UnixMilli()
 	}
@@ -156,7 +156,7 @@ func (s *Store) CopyObject(ctx context.Context, acct Account, in *CopyInput) (ou
 			return err
 		}
 		owner := storage.Owner{Bucket: b.ID, Key: in.Key, Write: s.cfg.Meta.NewWriteID()}
-		attrs := encrypted(with(b.classed(copyAttributes(in, src.Attributes), in.DefaultClass), acl), enc)
+		attrs := encrypted(with(b.classed(s.storable(&b, copyAttributes(in, src.Attributes)), in.DefaultClass), acl), enc)
 		alg := copyAlgorithm(in.ChecksumAlgorithm, src)
 		st, sums, err := s.copyBytes(ctx, target{owner: owner, class: putClass(attrs), seal: seal}, src, []metapb.ChecksumAlgorithm{alg})
 		if err != nil {

@@ -144,7 +144,7 @@ func (s *Store) withReplica(ctx context.Context, acct Account, bucket string, v 
 		if row.DeleteMarker || row.RemovedMs != 0 {
 			return fn(b, row, rights)
 		}
-		row.Attributes = cmp.Or(row.Attributes, &metapb.Attributes{})
+		row.Attributes = cmp.Or(s.storable(&b, row.Attributes), &metapb.Attributes{})
 		if rights.Exact && s.cfg.Meta.CommandVersion() >= uint32(cluster.Format4) {
 			replication.CopyDefaultRetention(row, v.Row)
 		}

@@ -36,7 +36,7 @@ func (s *Store) CreateUpload(ctx context.Context, acct Account, in *CreateUpload
 		if err != nil {
 			return err
 		}
-		attrs := encrypted(with(b.classed(in.Attributes, in.DefaultClass), acl), enc)
+		attrs := encrypted(with(b.classed(s.storable(&b, in.Attributes), in.DefaultClass), acl), enc)
 		w := s.cfg.Meta.NewWriteID()
 		nonce := uploadNonce(&acct, s.cfg.Meta.Random64())
 		res, err := s.cfg.Meta.Do(ctx, b.ID, in.Key, &metapb.RangeCommand{Op: &metapb.RangeCommand_CreateUpload{CreateUpload: &metapb.CreateUploadOp{

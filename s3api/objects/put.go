@@ -246,7 +246,7 @@ func (s *Store) PutObject(ctx context.Context, acct Account, in *PutInput) (out 
 			return err
 		}
 		owner := storage.Owner{Bucket: b.ID, Key: in.Key, Write: s.cfg.Meta.NewWriteID()}
-		attrs := encrypted(with(b.classed(in.Attributes, in.DefaultClass), acl), enc)
+		attrs := encrypted(with(b.classed(s.storable(&b, in.Attributes), in.DefaultClass), acl), enc)
 		var keep func([]byte)
 		if in.Body.Size() <= storage.InlineBytesMax {
 			keep = func(p []byte) { small = p }

@@ -406,6 +406,7 @@ type CopyInput struct {
 	Tags              []*metapb.KV
 	Retention         Retention // of the copy; none: the bucket's default
 	LegalHold         bool
+	LegalHoldOff      bool                     // the client has set it to OFF
 	ChecksumAlgorithm metapb.ChecksumAlgorithm // requested algorithm; NONE keeps the source's
 	SourceCustomer    *CustomerKey             // key that the source is encrypted with; nil: none
 	Encryption        *EncryptionInput         // of the copy; nil: the default of the destination's bucket, regardless of the source

@@ -43,7 +43,7 @@ func Portable(row *metapb.ObjectRow) *metapb.ObjectRow {
 	if a := row.GetAttributes(); a != nil {
 		out.Attributes = &metapb.Attributes{
 			ContentType: a.ContentType, RawContentType: a.RawContentType, Headers: a.Headers, User: a.User, Tags: a.Tags, Acl: a.Acl, LegalHold: a.LegalHold,
-			ChecksumAlgorithm: a.ChecksumAlgorithm, ChecksumFullObject: a.ChecksumFullObject,
+			LegalHoldOff: a.LegalHoldOff, ChecksumAlgorithm: a.ChecksumAlgorithm, ChecksumFullObject: a.ChecksumFullObject,
 		}
 		if !s.GetDefaultRetention() {
 			out.Attributes.LockMode, out.Attributes.LockUntilMs = a.LockMode, a.LockUntilMs

@@ -44,6 +44,7 @@ func attributesOf(h http.Header) *metapb.Attributes {
 	}
 	sorted(a.User)
 	a.LegalHold = strings.EqualFold(h.Get("X-Amz-Object-Lock-Legal-Hold"), "ON")
+	a.LegalHoldOff = strings.EqualFold(h.Get("X-Amz-Object-Lock-Legal-Hold"), "OFF")
 	mode := strings.ToUpper(h.Get("X-Amz-Object-Lock-Mode"))
 	if until, err := time.Parse(time.RFC3339, h.Get("X-Amz-Object-Lock-Retain-Until-Date")); err == nil && (mode == "GOVERNANCE" || mode == "COMPLIANCE") {
 		a.LockMode, a.LockUntilMs = mode, until.UnixMilli()

@@ -286,11 +286,14 @@ func TestLegalHoldOff(t *testing.T) {
 		c.want("200", "PUT "+upload+"&partNumber=2", "", off, "X-Amz-Copy-Source:shared/o")
 		c.want("200", "POST "+upload, "<CompleteMultipartUpload><Part><PartNumber>1</PartNumber><ETag>"+etag+"</ETag></Part></CompleteMultipartUpload>", off)
 		for _, key := range []string{"/o", "/copy", "/m"} {
-			if hold := c.want("200", "HEAD "+bucket+key, "").Header().Get("X-Amz-Object-Lock-Legal-Hold"); hold == "ON" {
-				t.Errorf("%s%s is held", bucket, key)
+			if hold := c.want("200", "HEAD "+bucket+key, "").Header().Get("X-Amz-Object-Lock-Legal-Hold"); hold != map[string]string{"/locked": "OFF"}[bucket] {
+				t.Errorf("%s%s has the hold %q, want OFF with object lock and none without", bucket, key, hold)
 			}
 		}
 	}
+	c.want("200", "GET /locked/o?legal-hold", "")
+	c.want("200", "PUT /locked/o", "", "X-Amz-Copy-Source:locked/copy") // a copy does not inherit it
+	c.want("404 NoSuchObjectLockConfiguration", "GET /locked/o?legal-hold", "")
 	doc := func(status string) string { return "<LegalHold><Status>" + status + "</Status></LegalHold>" }
 	for _, status := range []string{"OFF", "ON", "OFF", "OFF"} {
 		c.want("200", "PUT /locked/o?legal-hold", doc(status))

@@ -1,0 +1,27 @@
+package objects
+
+import (
+	"cairn/cluster"
+	"cairn/proto/metapb"
+)
+
+// LegalHoldStatus returns ON or OFF, or "" if the version's legal hold was never set.
+func (o *Object) LegalHoldStatus() string {
+	switch {
+	case o.Attributes.GetLegalHold():
+		return "ON"
+	case o.HoldChanged || o.Attributes.GetLegalHoldOff():
+		return "OFF"
+	}
+	return ""
+}
+
+// storable returns the attributes of a new version, without a legal hold of OFF that the bucket or the store's format
+// cannot have. It does not change a.
+func (s *Store) storable(b *Bucket, a *metapb.Attributes) *metapb.Attributes {
+	if a.GetLegalHoldOff() && (!b.Lock.Enabled || s.cfg.Meta.CommandVersion() < uint32(cluster.Format4)) {
+		a = a.CloneVT()
+		a.LegalHoldOff = false
+	}
+	return a
+}
