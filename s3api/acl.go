@@ -144,7 +144,7 @@ func (q *request) aclToPut() (*objects.ACLInput, error) {
 	}
 	a, err := s3xml.ParseACL(doc)
 	if err != nil {
-		return nil, &s3err.Error{Code: s3err.MalformedACLError, Detail: err.Error(), Err: err}
+		return nil, malformedDocument(s3err.MalformedACLError, err)
 	}
 	in = &objects.ACLInput{Owner: strings.Clone(a.Owner)} // the document is in the request's buffer
 	for _, g := range a.Grants {

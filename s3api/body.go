@@ -98,7 +98,7 @@ func (q *request) openBody(sizeMax int64, dflt bool) (*body, error) {
 		return nil, q.noLength()
 	}
 	if b.size > sizeMax {
-		return nil, s3err.New(s3err.EntityTooLarge, "", s3err.Field{Name: "ProposedSize", Value: itoa(b.size)}, s3err.Field{Name: "MaxSizeAllowed", Value: itoa(sizeMax)})
+		return nil, s3err.Exceeded(s3err.EntityTooLarge, sizeMax, "bytes", s3err.Field{Name: "ProposedSize", Value: itoa(b.size)}, s3err.Field{Name: "MaxSizeAllowed", Value: itoa(sizeMax)})
 	}
 	b.left = b.size
 	if err := b.promises(q, dflt); err != nil {
@@ -447,7 +447,7 @@ func (q *request) readDocument(bytesMax int64, firm bool) ([]byte, error) {
 	b, err := q.openBody(bytesMax, false)
 	if err != nil {
 		if s3err.From(err).Code == s3err.EntityTooLarge {
-			err = s3err.Explain(s3err.MaxMessageLengthExceeded, "", sentenceOf((&routing.Body{BytesMax: bytesMax}).TooLarge()), s3err.Field{Name: "MaxMessageLengthBytes", Value: itoa(bytesMax)})
+			err = s3err.New(s3err.MaxMessageLengthExceeded, tooBig((&routing.Body{BytesMax: bytesMax}).TooLarge()), s3err.Field{Name: "MaxMessageLengthBytes", Value: itoa(bytesMax)})
 		}
 		return nil, err
 	}
@@ -483,4 +483,9 @@ func (q *request) objectBody() (*body, error) {
 		return nil, notImplementedHeader("Content-Range") // a part must not be stored as the entire object (RFC 9110 14.5)
 	}
 	return q.openBody(q.op.body.BytesMax, true)
+}
+
+// tooBig returns the message for a document beyond a limit of its route: AWS's sentence, and the one with the limit.
+func tooBig(err error) string {
+	return s3err.MaxMessageLengthExceeded.Message() + " " + sentenceOf(err)
 }

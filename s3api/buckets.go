@@ -196,7 +196,19 @@ func xmlError(err error) error {
 	if errors.As(err, &unsupported) {
 		return s3err.New(s3err.NotImplemented, "The element "+unsupported.Element+" implies functionality that is not implemented.", s3err.Field{Name: "Element", Value: unsupported.Element})
 	}
-	return &s3err.Error{Code: s3err.MalformedXML, Detail: err.Error(), Err: err}
+	return malformedDocument(s3err.MalformedXML, err)
+}
+
+// malformedDocument returns the response to an error of package s3xml, with the limit if the document exceeds one.
+func malformedDocument(code s3err.Code, err error) error {
+	e := &s3err.Error{Code: code, Detail: err.Error(), Err: err}
+	if syntax, ok := errors.AsType[*s3xml.SyntaxError](err); ok && syntax.Limit > 0 {
+		return e.WithLimit(int64(syntax.Limit), syntax.Unit)
+	}
+	if many, ok := errors.AsType[*s3xml.TooMany](err); ok {
+		return e.WithLimit(int64(many.Max), "rules")
+	}
+	return e
 }
 
 func headBucket(q *request) (*response, error) {

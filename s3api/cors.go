@@ -76,7 +76,7 @@ func parseCORS(doc []byte) ([]byte, error) {
 	}
 	kept, err := json.Marshal(rules)
 	if err == nil && len(kept) > corsBytesMax {
-		return nil, s3err.New(s3err.EntityTooLarge, "")
+		return nil, s3err.Exceeded(s3err.EntityTooLarge, corsBytesMax, "bytes for a CORS configuration")
 	}
 	return kept, err
 }

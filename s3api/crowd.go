@@ -204,11 +204,11 @@ func (q *request) holdDecoded(limits *routing.Body, doc []byte) error {
 	case err == nil:
 		return s3err.Explain(s3err.SlowDown, "", sentenceOf(routing.NoMemory(q.h.decodedBytesMax())))
 	case limits.Format == routing.XML:
-		return s3err.Explain(s3err.MalformedXML, "", sentenceOf(err))
+		return s3err.Explain(s3err.MalformedXML, "", sentenceOf(err)).WithLimit(limits.ItemsMax, "elements")
 	case limits.Format == routing.Protobuf:
 		return s3err.New(s3err.InvalidRequest, sentenceOf(err))
 	}
-	return s3err.Explain(s3err.MaxMessageLengthExceeded, "", sentenceOf(err))
+	return s3err.New(s3err.MaxMessageLengthExceeded, tooBig(err))
 }
 
 // sentenceOf returns the text of an error in the style of S3's messages.

@@ -176,7 +176,7 @@ func kmsContext(header string) ([]*metapb.KV, error) {
 		return nil, err
 	}
 	if len(doc) > kmsContextMax {
-		return nil, errs.New(errs.InvalidArgument, "encryption context", "", "too long")
+		return nil, errs.Newf(errs.InvalidArgument, "encryption context", "", "longer than %d bytes", kmsContextMax)
 	}
 	var out []*metapb.KV
 	for _, name := range slices.Sorted(maps.Keys(pairs)) {

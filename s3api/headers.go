@@ -180,7 +180,7 @@ func (q *request) plainAttributes() (*metapb.Attributes, error) {
 		}
 	}
 	if size > contentHeadersMax {
-		return nil, s3err.New(s3err.MetadataTooLarge, "Your content headers exceed the maximum allowed size.",
+		return nil, s3err.Exceeded(s3err.MetadataTooLarge, contentHeadersMax, "bytes for Content-Type, Content-Disposition and the other content headers together",
 			s3err.Field{Name: "Size", Value: itoa(int64(size))}, s3err.Field{Name: "MaxSizeAllowed", Value: itoa(contentHeadersMax)})
 	}
 	redirect, err := q.redirect()
@@ -206,7 +206,10 @@ func (q *request) redirect() (*metapb.KV, error) {
 	if v == "" {
 		return nil, nil
 	}
-	if len(v) > userMetadataMax || !(v[0] == '/' || strings.HasPrefix(v, "http://") || strings.HasPrefix(v, "https://")) {
+	if len(v) > userMetadataMax {
+		return nil, s3err.Exceeded(s3err.InvalidRedirectLocation, userMetadataMax, "bytes")
+	}
+	if !(v[0] == '/' || strings.HasPrefix(v, "http://") || strings.HasPrefix(v, "https://")) {
 		return nil, s3err.New(s3err.InvalidRedirectLocation, "")
 	}
 	return headerKV(redirectHeader, v), nil
@@ -224,7 +227,7 @@ func (q *request) userMetadata(a *metapb.Attributes) error {
 		a.User = append(a.User, kv)
 	}
 	if size > userMetadataMax {
-		return s3err.New(s3err.MetadataTooLarge, "", s3err.Field{Name: "Size", Value: itoa(int64(size))}, s3err.Field{Name: "MaxSizeAllowed", Value: itoa(userMetadataMax)})
+		return s3err.Exceeded(s3err.MetadataTooLarge, userMetadataMax, "bytes of user metadata", s3err.Field{Name: "Size", Value: itoa(int64(size))}, s3err.Field{Name: "MaxSizeAllowed", Value: itoa(userMetadataMax)})
 	}
 	slices.SortFunc(a.User, func(x, y *metapb.KV) int { return strings.Compare(x.Name, y.Name) })
 	return nil

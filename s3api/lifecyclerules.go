@@ -140,11 +140,9 @@ func lifecycleFilter(sent *s3xml.LifecycleRule) (*metapb.LifecycleFilter, error)
 func filterTags(f *metapb.LifecycleFilter, tags []s3xml.Tag) error {
 	seen := make(map[string]bool, len(tags))
 	for _, t := range tags {
-		switch {
-		case t.Key == "" || !tagText(t.Key, tagKeyMax):
-			return badTag("The TagKey you have provided is invalid", t.Key)
-		case !tagText(t.Value, tagValueMax):
-			return badTag("The TagValue you have provided is invalid", t.Key)
+		switch err := checkTag(t); {
+		case err != nil:
+			return err
 		case seen[t.Key]:
 			return badRule("Duplicate Tag Keys are not allowed.")
 		}

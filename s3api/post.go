@@ -117,7 +117,7 @@ func (q *request) openForm() (*body, *form, error) {
 		return nil, nil, q.noLength()
 	}
 	if size > storage.PutBytesMax+2*formBytesMax {
-		return nil, nil, s3err.New(s3err.EntityTooLarge, "", s3err.Field{Name: "ProposedSize", Value: itoa(size)}, s3err.Field{Name: "MaxSizeAllowed", Value: itoa(storage.PutBytesMax)})
+		return nil, nil, s3err.Exceeded(s3err.EntityTooLarge, storage.PutBytesMax, "bytes", s3err.Field{Name: "ProposedSize", Value: itoa(size)}, s3err.Field{Name: "MaxSizeAllowed", Value: itoa(storage.PutBytesMax)})
 	}
 	b := q.newBody()
 	q.body = b
@@ -195,7 +195,7 @@ func expandFilename(fields map[string]string, filename string) error {
 			continue
 		}
 		if len(value)+n*len(filename) > formBytesMax {
-			return s3err.New(s3err.MaxPostPreDataLengthExceededError, "")
+			return s3err.Exceeded(s3err.MaxPostPreDataLengthExceededError, formBytesMax, "bytes")
 		}
 		fields[name] = strings.ReplaceAll(value, variable, filename)
 	}

@@ -96,7 +96,7 @@ func (f *form) fill() error {
 	room := f.buf[len(f.buf):cap(f.buf)]
 	room = room[:min(int64(len(room)), f.left)]
 	if len(room) == 0 {
-		return s3err.New(s3err.MaxPostPreDataLengthExceededError, "")
+		return s3err.Exceeded(s3err.MaxPostPreDataLengthExceededError, formBytesMax, "bytes")
 	}
 	n, err := f.src.Read(room)
 	f.buf, f.left = f.buf[:len(f.buf)+n], f.left-int64(n)
@@ -115,13 +115,13 @@ func (f *form) find(text []byte) (int, error) {
 	for from := f.at; ; {
 		if i := bytes.Index(f.buf[from:], text); i >= 0 {
 			if from+i > formBytesMax {
-				return 0, s3err.New(s3err.MaxPostPreDataLengthExceededError, "")
+				return 0, s3err.Exceeded(s3err.MaxPostPreDataLengthExceededError, formBytesMax, "bytes")
 			}
 			return from + i, nil
 		}
 		from = max(f.at, len(f.buf)-len(text)+1)
 		if len(f.buf) > formBytesMax+len(text) {
-			return 0, s3err.New(s3err.MaxPostPreDataLengthExceededError, "")
+			return 0, s3err.Exceeded(s3err.MaxPostPreDataLengthExceededError, formBytesMax, "bytes")
 		}
 		if err := f.fill(); err != nil {
 			return 0, err

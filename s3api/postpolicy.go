@@ -227,7 +227,7 @@ func (p *postPolicy) size(n int64) error {
 	case !p.ranged:
 		return nil
 	case n > p.max:
-		return s3err.New(s3err.EntityTooLarge, "Your proposed upload exceeds the maximum allowed size",
+		return s3err.Exceeded(s3err.EntityTooLarge, p.max, "bytes in the policy of the form",
 			s3err.Field{Name: "ProposedSize", Value: itoa(n)}, s3err.Field{Name: "MaxSizeAllowed", Value: itoa(p.max)})
 	case n < p.min:
 		return s3err.New(s3err.EntityTooSmall, "Your proposed upload is smaller than the minimum allowed size",

@@ -36,7 +36,7 @@ func replicationConfig(doc []byte) (*metapb.ReplicationConfig, error) {
 	case err != nil:
 		return nil, xmlError(err)
 	case len(role) > replicationTextBytesMax:
-		return nil, badValue("Role", role, "Invalid ARN")
+		return nil, s3err.From(badValue("Role", role, "Invalid ARN")).WithLimit(replicationTextBytesMax, "bytes")
 	}
 	cfg := &metapb.ReplicationConfig{Role: role}
 	for i := range sent {

@@ -253,7 +253,7 @@ func (q *request) parseParams() (sub string, err error) {
 			continue
 		}
 		if len(q.params) == paramsMax {
-			return "", s3err.New(s3err.InvalidRequest, "Too many query parameters.")
+			return "", s3err.New(s3err.InvalidRequest, "Too many query parameters.").WithLimit(paramsMax, "parameters")
 		}
 		name, value, _ := strings.Cut(pair, "=")
 		p := param{unescape(name, true), unescape(value, true)}
@@ -390,7 +390,7 @@ func (q *request) checkName() error {
 
 func checkKey(key string) error {
 	if len(key) > storage.KeyBytesMax {
-		return s3err.New(s3err.KeyTooLongError, "", s3err.Field{Name: "Size", Value: itoa(int64(len(key)))},
+		return s3err.Exceeded(s3err.KeyTooLongError, storage.KeyBytesMax, "bytes", s3err.Field{Name: "Size", Value: itoa(int64(len(key)))},
 			s3err.Field{Name: "MaxSizeAllowed", Value: itoa(storage.KeyBytesMax)})
 	}
 	if !utf8.ValidString(key) {

@@ -140,7 +140,7 @@ func rulesMembers(doc []byte, w *s3xml.Writer, minimum *string) error {
 // jsonMembers writes the remaining members of the decoder's current object.
 func jsonMembers(d *json.Decoder, w *s3xml.Writer, depth int) error {
 	if depth > rulesDepthMax {
-		return errors.New("it is nested too deep")
+		return fmt.Errorf("it is nested too deep: the limit is %d levels", rulesDepthMax)
 	}
 	for d.More() {
 		t, err := d.Token()

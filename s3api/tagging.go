@@ -1,6 +1,7 @@
 package s3api
 
 import (
+	"errors"
 	"net/http"
 	"net/url"
 	"slices"
@@ -22,7 +23,7 @@ const (
 	tagValueMax   = 256
 )
 
-func badTag(message, key string) error {
+func badTag(message, key string) *s3err.Error {
 	return s3err.New(s3err.InvalidTag, message, s3err.Field{Name: "TagKey", Value: clip(key)})
 }
 
@@ -37,12 +38,10 @@ func checkTags(sent []s3xml.Tag, limit int) ([]*metapb.KV, error) {
 	}
 	tags := make([]*metapb.KV, 0, len(sent))
 	for _, t := range sent {
-		switch {
-		case t.Key == "" || !tagText(t.Key, tagKeyMax):
-			return nil, badTag("The TagKey you have provided is invalid", t.Key)
-		case !tagText(t.Value, tagValueMax):
-			return nil, badTag("The TagValue you have provided is invalid", t.Key)
-		case hasPrefixFold(t.Key, "aws:"):
+		if err := checkTag(t); err != nil {
+			return nil, err
+		}
+		if hasPrefixFold(t.Key, "aws:") {
 			return nil, badTag("System tags cannot be added/updated by requester", t.Key)
 		}
 		tags = append(tags, &metapb.KV{Name: t.Key, Value: t.Value})
@@ -56,16 +55,36 @@ func checkTags(sent []s3xml.Tag, limit int) ([]*metapb.KV, error) {
 	return tags, nil
 }
 
+// checkTag checks the length and the characters of a tag.
+func checkTag(t s3xml.Tag) error {
+	switch {
+	case tagLength(t.Key) > tagKeyMax:
+		return badTag("The TagKey you have provided is invalid", t.Key).WithLimit(tagKeyMax, "characters")
+	case tagLength(t.Value) > tagValueMax:
+		return badTag("The TagValue you have provided is invalid", t.Key).WithLimit(tagValueMax, "characters")
+	case t.Key == "" || !tagText(t.Key, tagKeyMax):
+		return badTag("The TagKey you have provided is invalid", t.Key)
+	case !tagText(t.Value, tagValueMax):
+		return badTag("The TagValue you have provided is invalid", t.Key)
+	}
+	return nil
+}
+
 // tagText reports whether s is valid as the key or value of a tag.
 func tagText(s string, limit int) bool {
-	n := 0
 	for _, r := range s {
-		n += utf16.RuneLen(r)
 		if !unicode.IsLetter(r) && !unicode.IsNumber(r) && !unicode.Is(unicode.Z, r) && !strings.ContainsRune("+-=._:/@", r) {
 			return false
 		}
 	}
-	return n <= limit && utf8.ValidString(s)
+	return tagLength(s) <= limit && utf8.ValidString(s)
+}
+
+func tagLength(s string) (n int) {
+	for _, r := range s {
+		n += utf16.RuneLen(r)
+	}
+	return n
 }
 
 // taggingDirective specifies whether a copy gets the tags of x-amz-tagging or those of its source.
@@ -108,6 +127,9 @@ func (q *request) readTags() ([]*metapb.KV, error) {
 
 func parseTags(doc []byte, limit int) ([]*metapb.KV, error) {
 	sent, err := s3xml.ParseTagging(doc)
+	if syntax, ok := errors.AsType[*s3xml.SyntaxError](err); ok && syntax.Unit == "tags" {
+		syntax.Limit = limit // the parser's own is higher
+	}
 	if err != nil {
 		return nil, xmlError(err)
 	}

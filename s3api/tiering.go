@@ -15,6 +15,7 @@ import (
 
 // Limits of S3's tiering configurations.
 const (
+	tieringConfigsMax  = 1000 // the system group enforces it
 	tieringIDMax       = 64
 	tieringPage        = 100 // configurations in a response
 	archiveDaysMin     = 90
@@ -85,7 +86,7 @@ func putBucketTiering(q *request) (*response, error) {
 	}
 	err = q.h.backend.PutBucketTiering(q.r.Context(), q.acct, q.bucket, cfg)
 	if errs.Is(err, errs.EntityTooLarge) {
-		err = s3err.New(s3err.TooManyConfigurations, "")
+		err = s3err.Exceeded(s3err.TooManyConfigurations, tieringConfigsMax, "configurations, with 1 MiB together")
 	}
 	if err != nil {
 		return nil, err

@@ -41,7 +41,7 @@ func parseWebsite(doc []byte) ([]byte, error) {
 	}
 	kept, err := json.Marshal(c)
 	if err == nil && len(kept) > websiteBytesMax {
-		return nil, s3err.New(s3err.EntityTooLarge, "")
+		return nil, s3err.Exceeded(s3err.EntityTooLarge, websiteBytesMax, "bytes for a website configuration")
 	}
 	return kept, err
 }

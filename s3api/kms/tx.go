@@ -37,7 +37,7 @@ func (s *Service) view(ctx context.Context, fn func(*tx) error) error {
 func (s *Service) change(ctx context.Context, fn func(*tx) error) error {
 	err := rows.Change(ctx, s.cfg.Meta, operation, func(t *rows.Tx) error { return fn(&tx{t, t.Reader}) })
 	if errs.Is(err, errs.EntityTooLarge) {
-		return refuse(LimitExceeded, "This is too large to be kept")
+		return refuse(LimitExceeded, "This is too large to be kept: the limit is %d bytes", sysstate.IdentityValueBytes)
 	}
 	return err
 }

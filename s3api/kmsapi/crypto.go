@@ -2,6 +2,7 @@ package kmsapi
 
 import (
 	"crypto/rand"
+	"strconv"
 
 	"cairn/s3api/kms"
 )
@@ -27,7 +28,7 @@ func (r *request) context(enc map[string]string) error {
 		n += len(k) + len(v)
 	}
 	if n > contextBytesMax {
-		return invalid("The encryption context is too long")
+		return invalid("The encryption context is too long: the limit is " + strconv.Itoa(contextBytesMax) + " bytes")
 	}
 	r.enc = enc
 	return nil

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"encoding/json"
 	"net/http"
+	"strconv"
 	"strings"
 	"time"
 
@@ -128,7 +129,7 @@ const policiesMax = 1000
 func (c *Call) holder(kind iam.Kind, name, verb string, policies []string) (*iam.Entity, error) {
 	c.note("policies", strings.Join(policies, ","))
 	if len(policies) > policiesMax {
-		return nil, badRequest("The request names too many policies")
+		return nil, badRequest("The request names too many policies: the limit is " + strconv.Itoa(policiesMax))
 	}
 	e, exists, err := c.entity(kind, c.note(string(kind), name))
 	if err != nil {

@@ -380,7 +380,7 @@ func joinParts(op *metapb.CompleteUploadOp, up *metapb.UploadRow, rows []*metapb
 		return errs.Newf(errs.InvalidRequest, "complete", "", "The provided 'x-amz-mp-object-size' header value %d does not match what was computed: %d", *in.Size, total)
 	}
 	if total > storage.ObjectBytesMax {
-		return errs.New(errs.EntityTooLarge, "complete", "", "")
+		return errs.Newf(errs.EntityTooLarge, "complete", "", "The limit is %d bytes for an object.", int64(storage.ObjectBytesMax))
 	}
 	op.Etag = hex.EncodeToString(sum.Sum(nil)) + "-" + strconv.Itoa(len(in.Parts))
 	op.Checksums = []*metapb.Checksum{joiner.Checksum()}

@@ -50,7 +50,7 @@ func (s *Store) writeBody(ctx context.Context, to target, body io.Reader, size i
 		late = nil
 	}
 	if late == nil && size > storage.PutBytesMax || late != nil && late.Sure() > storage.PutBytesMax {
-		return nil, errs.Newf(errs.EntityTooLarge, "put", string(owner.Key), "%d bytes in one request, at most %d", size, int64(storage.PutBytesMax))
+		return nil, errs.Newf(errs.EntityTooLarge, "put", string(owner.Key), "The limit is %d bytes in one request.", int64(storage.PutBytesMax))
 	}
 	if s.cfg.Room != nil {
 		if err := s.cfg.Room(class); err != nil {
@@ -104,7 +104,7 @@ func (s *Store) writeBody(ctx context.Context, to target, body io.Reader, size i
 			return nil, err
 		}
 		if size = n + rest; size > storage.PutBytesMax {
-			return nil, errs.Newf(errs.EntityTooLarge, "put", string(owner.Key), "%d bytes in one request, at most %d", size, int64(storage.PutBytesMax))
+			return nil, errs.Newf(errs.EntityTooLarge, "put", string(owner.Key), "The limit is %d bytes in one request.", int64(storage.PutBytesMax))
 		}
 	}
 	if err := write(body, rest); err != nil {

@@ -48,7 +48,7 @@ func node(d *json.Decoder, depth int) (any, error) {
 		return nil, err
 	}
 	if depth > depthMax {
-		return nil, bad("it is nested too deeply")
+		return nil, bad("it is nested too deeply: the limit is %d levels", depthMax)
 	}
 	switch t {
 	case json.Delim('{'):

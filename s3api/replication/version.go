@@ -3,6 +3,7 @@ package replication
 import (
 	"cmp"
 	"encoding/binary"
+	"fmt"
 	"slices"
 	"strings"
 	"unicode/utf8"
@@ -67,7 +68,7 @@ func CheckVersion(v *sitepb.Version) string {
 	case row.GetOrigin().GetVersionId() != "" && (row.NullVersion || !storage.ValidForeignID(row.Origin.VersionId)):
 		return "malformed version ID"
 	case row.SizeVT() > rowBytesMax || row.Size > storage.ObjectBytesMax || v.Parts > storage.PartNumberMax:
-		return "the version is too large"
+		return fmt.Sprintf("the version is too large: the limits are %d bytes of metadata, %d bytes of data and %d parts", rowBytesMax, int64(storage.ObjectBytesMax), storage.PartNumberMax)
 	case bare && (v.WithData || v.Parts != 0 || row.Size != 0), v.WithData && v.Parts != 0:
 		return "the version cannot have data in this form"
 	case !bare && !ValidETag(row.Etag), !ValidChecksums(row.Checksums):

@@ -5,6 +5,7 @@ package s3err
 import (
 	"context"
 	"errors"
+	"strings"
 
 	"cairn/storage/errs"
 )
@@ -265,6 +266,8 @@ type Error struct {
 	Fields  []Field // in the order in which they are written
 	Header  []Field // extra response headers
 	Err     error   // the cause, or nil; never shown to clients
+
+	limit string // a sentence that follows the message: see Exceeded
 }
 
 // New returns an error with a message. "" means the default message of the code. A message that AWS does not use with
@@ -281,10 +284,14 @@ func Explain(c Code, sentence, detail string, fields ...Field) *Error {
 // Text returns the message for the client. Users search for AWS's sentences and programs compare them, so they take
 // precedence over cairn's: see Explanation.
 func (e *Error) Text() string {
-	if e.Message == "" || !e.Code.says(e.Message) {
-		return e.Code.Message()
+	text := e.Message
+	if text == "" || !e.Code.says(text) {
+		text = e.Code.Message()
 	}
-	return e.Message
+	if e.limit != "" {
+		return strings.TrimSuffix(text, ".") + ". " + e.limit
+	}
+	return text
 }
 
 // Explanation returns cairn's text in addition to Text, or "".
@@ -315,6 +322,7 @@ const (
 	toLog     use = iota // to the log: it describes internals for the operator
 	toDetail             // it explains AWS's sentence
 	toMessage            // AWS has no sentence for the kind, or several: see sentenceOf
+	toLimit              // it names the limit, and follows AWS's sentence
 )
 
 // kindCode returns the code for a kind of package errs, and the use of the error's detail.
@@ -351,7 +359,7 @@ func kindCode(k errs.Kind) (Code, use) {
 	case errs.EntityTooSmall:
 		return EntityTooSmall, toDetail
 	case errs.EntityTooLarge:
-		return EntityTooLarge, toLog
+		return EntityTooLarge, toLimit
 	case errs.InvalidRange:
 		return InvalidRange, toLog
 	case errs.InvalidArgument:
@@ -399,6 +407,8 @@ func From(err error) *Error {
 		c, use := kindCode(e.Kind)
 		out := &Error{Code: c, Message: sentenceOf(e), Err: err}
 		switch {
+		case use == toLimit:
+			out.limit = e.Detail
 		case use == toDetail, use == toMessage && out.Message != "":
 			out.Detail = e.Detail
 		case use == toMessage:

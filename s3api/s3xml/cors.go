@@ -45,7 +45,7 @@ func ParseCORS(b []byte) (rules []CORSRule, err error) {
 		err = r.End()
 	}
 	if err == nil && len(rules) == 0 {
-		err = &SyntaxError{len(b), "no CORSRule"}
+		err = &SyntaxError{Offset: len(b), Detail: "no CORSRule"}
 	}
 	return rules, err
 }

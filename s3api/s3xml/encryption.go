@@ -20,7 +20,7 @@ func ParseEncryption(b []byte) (e Encryption, err error) {
 		return eachChild(r, func(r *Reader, name string) error { return e.rule(r, name) })
 	})
 	if err == nil && rules == 0 {
-		err = &SyntaxError{len(b), "no Rule"}
+		err = &SyntaxError{Offset: len(b), Detail: "no Rule"}
 	}
 	return e, err
 }

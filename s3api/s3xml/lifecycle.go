@@ -169,7 +169,7 @@ func (f *LifecycleFilter) parsePredicate(r *Reader, name string) (err error) {
 		f.Prefix, err = textOf(r)
 	case "Tag":
 		if len(f.Tags) == tagsMax {
-			return r.fail("more than %d tags", tagsMax)
+			return r.exceeds(tagsMax, "tags")
 		}
 		var t Tag
 		t, err = parseTag(r)
@@ -187,7 +187,7 @@ func (f *LifecycleFilter) parsePredicate(r *Reader, name string) (err error) {
 // parseTransition reads a transition and appends it to the others of its kind.
 func parseTransition(r *Reader, have []LifecycleTransition, noncurrent bool) ([]LifecycleTransition, error) {
 	if len(have) == transitionsMax {
-		return nil, r.fail("more than %d transitions", transitionsMax)
+		return nil, r.exceeds(transitionsMax, "transitions")
 	}
 	var t LifecycleTransition
 	err := eachChild(r, func(r *Reader, name string) (err error) {

@@ -36,8 +36,11 @@ func ParseLogging(b []byte) (l *Logging, err error) {
 				prefix = true
 			case "TargetGrants":
 				err = eachChild(r, func(r *Reader, name string) error {
-					if name != "Grant" || len(l.Grants) == tagsMax {
-						return r.fail("unknown element %q, or more than %d grants", name, tagsMax)
+					if name != "Grant" {
+						return r.fail("unknown element %q", name)
+					}
+					if len(l.Grants) == grantsMax {
+						return r.exceeds(grantsMax, "grants")
 					}
 					g, err := parseGrant(r)
 					l.Grants = append(l.Grants, g)

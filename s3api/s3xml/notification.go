@@ -94,7 +94,7 @@ func parseNotificationRule(r *Reader, kind metapb.NotificationRule_Kind) (rule N
 			rule.ARN, err = word(r)
 		case name == "Event":
 			if len(rule.Events) == notificationEventsMax {
-				return r.fail("more than %d events", notificationEventsMax)
+				return r.exceeds(notificationEventsMax, "events")
 			}
 			var event string
 			event, err = word(r)
@@ -124,7 +124,7 @@ func parseNotificationFilter(r *Reader) (filters []*metapb.KV, err error) {
 				return r.fail("unknown element %q", name)
 			}
 			if len(filters) == filterRulesMax {
-				return r.fail("more than %d filter rules", filterRulesMax)
+				return r.exceeds(filterRulesMax, "filter rules")
 			}
 			f, err := parseFilterRule(r)
 			filters = append(filters, f)

@@ -16,6 +16,8 @@ const depthMax = 16
 type SyntaxError struct {
 	Offset int // bytes into the document
 	Detail string
+	Limit  int // if not 0, the document has more than this number of Unit
+	Unit   string
 }
 
 func (e *SyntaxError) Error() string {
@@ -45,7 +47,11 @@ func NewReader(b []byte) *Reader {
 }
 
 func (r *Reader) fail(format string, args ...any) error {
-	return &SyntaxError{r.pos, fmt.Sprintf(format, args...)}
+	return &SyntaxError{Offset: r.pos, Detail: fmt.Sprintf(format, args...)}
+}
+
+func (r *Reader) exceeds(limit int, unit string) error {
+	return &SyntaxError{Offset: r.pos, Detail: fmt.Sprintf("more than %d %s", limit, unit), Limit: limit, Unit: unit}
 }
 
 // Root enters the document's root element, which must have this name.
@@ -272,7 +278,7 @@ func (r *Reader) startTag() (string, error) {
 		return "", err
 	}
 	if len(r.open) >= depthMax {
-		return "", r.fail("more than %d elements nested", depthMax)
+		return "", r.exceeds(depthMax, "elements nested")
 	}
 	local := full
 	if i := strings.IndexByte(full, ':'); i >= 0 {

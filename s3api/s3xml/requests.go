@@ -63,7 +63,7 @@ func ParseDelete(b []byte) (*Delete, error) {
 			}
 		case "Object":
 			if len(d.Objects) == DeleteObjectsMax {
-				return nil, r.fail("more than %d objects", DeleteObjectsMax)
+				return nil, r.exceeds(DeleteObjectsMax, "objects")
 			}
 			o, err := parseDeleteObject(r)
 			if err != nil {
@@ -168,7 +168,7 @@ func ParseComplete(b []byte) ([]CompletePart, error) {
 			return nil, r.fail("unknown element %q", name)
 		}
 		if len(parts) == PartsMax {
-			return nil, r.fail("more than %d parts", PartsMax)
+			return nil, r.exceeds(PartsMax, "parts")
 		}
 		p, err := parsePart(r)
 		if err != nil {

@@ -10,6 +10,9 @@ import (
 // tagsMax limits the tags of one document. S3's own limits are lower and have a separate error.
 const tagsMax = 1000
 
+// grantsMax is S3's limit for the grants of an ACL.
+const grantsMax = 100
+
 // document reads a document with this root element. It calls child in every child of the root, and child must leave it.
 func document(b []byte, root string, child func(r *Reader, name string) error) error {
 	r := NewReader(b)
@@ -118,7 +121,7 @@ func parseTags(r *Reader) (tags []Tag, err error) {
 			return r.fail("unknown element %q", name)
 		}
 		if len(tags) == tagsMax {
-			return r.fail("more than %d tags", tagsMax)
+			return r.exceeds(tagsMax, "tags")
 		}
 		t, err := parseTag(r)
 		tags = append(tags, t)
@@ -187,7 +190,7 @@ func ParseLockConfiguration(b []byte) (c LockConfiguration, err error) {
 		return r.fail("unknown element %q", name)
 	})
 	if err == nil && !enabled {
-		err = &SyntaxError{len(b), "no ObjectLockEnabled"}
+		err = &SyntaxError{Offset: len(b), Detail: "no ObjectLockEnabled"}
 	}
 	return c, err
 }
@@ -261,7 +264,7 @@ func ParseRetention(b []byte) (ret Retention, err error) {
 		return r.fail("unknown element %q", name)
 	})
 	if err == nil && (ret.Mode == "") != ret.Until.IsZero() {
-		err = &SyntaxError{len(b), "mode and date need each other"}
+		err = &SyntaxError{Offset: len(b), Detail: "mode and date need each other"}
 	}
 	return ret, err
 }
@@ -278,7 +281,7 @@ func ParseLegalHold(b []byte) (on bool, err error) {
 		return err
 	})
 	if err == nil && !has {
-		err = &SyntaxError{len(b), "no Status"}
+		err = &SyntaxError{Offset: len(b), Detail: "no Status"}
 	}
 	return on, err
 }
@@ -329,7 +332,7 @@ func ParseOwnershipControls(b []byte) (ownership string, err error) {
 		})
 	})
 	if err == nil && ownership == "" {
-		err = &SyntaxError{len(b), "no ObjectOwnership"}
+		err = &SyntaxError{Offset: len(b), Detail: "no ObjectOwnership"}
 	}
 	return ownership, err
 }
@@ -359,8 +362,8 @@ func ParseACL(b []byte) (a ACL, err error) {
 				if name != "Grant" {
 					return r.fail("unknown element %q", name)
 				}
-				if len(a.Grants) == tagsMax {
-					return r.fail("more than %d grants", tagsMax)
+				if len(a.Grants) == grantsMax {
+					return r.exceeds(grantsMax, "grants")
 				}
 				g, err := parseGrant(r)
 				a.Grants = append(a.Grants, g)
@@ -429,7 +432,7 @@ func ParseValue(b []byte, root, element string, values ...string) (value string,
 		return err
 	})
 	if err == nil && !slices.Contains(values, value) {
-		err = &SyntaxError{len(b), "no " + element}
+		err = &SyntaxError{Offset: len(b), Detail: "no " + element}
 	}
 	return value, err
 }
@@ -445,7 +448,7 @@ func ParseAbacStatus(b []byte) (enabled bool, err error) {
 		return err
 	})
 	if err == nil && status != "Enabled" && status != "Disabled" {
-		err = &SyntaxError{len(b), "the status is neither Enabled nor Disabled"}
+		err = &SyntaxError{Offset: len(b), Detail: "the status is neither Enabled nor Disabled"}
 	}
 	return status == "Enabled", err
 }
@@ -462,7 +465,7 @@ func ParseDefaultClass(b []byte) (class string, err error) {
 		return err
 	})
 	if err == nil && class == "" {
-		err = &SyntaxError{len(b), "no DefaultStorageClass"}
+		err = &SyntaxError{Offset: len(b), Detail: "no DefaultStorageClass"}
 	}
 	return class, err
 }

@@ -41,7 +41,7 @@ func ParseTiering(b []byte) (t Tiering, err error) {
 			}
 		case "Tiering":
 			if len(t.Tiers) == tieringsMax {
-				return r.fail("more than %d tiers", tieringsMax)
+				return r.exceeds(tieringsMax, "tiers")
 			}
 			var tier TieringTier
 			tier, err = parseTieringTier(r)

@@ -7,6 +7,7 @@ import (
 	"encoding/hex"
 	"hash"
 	"io"
+	"strconv"
 	"strings"
 )
 
@@ -225,7 +226,7 @@ func (c *ChunkReader) line() ([]byte, error) {
 			c.r = 0
 		}
 		if c.w == len(c.buf) {
-			return nil, incomplete("A chunk header is too long")
+			return nil, incomplete("A chunk header is too long: the limit is " + strconv.Itoa(len(c.buf)) + " bytes")
 		}
 		from = c.w
 		n, err := c.src.Read(c.buf[c.w:])
@@ -248,7 +249,7 @@ func (c *ChunkReader) header(line []byte) (size int64, err error) {
 			return 0, incomplete("A chunk size is malformed")
 		}
 		if size = size<<4 | int64(v); size < 0 || size > chunkSizeMax {
-			return 0, &Error{Code: "EntityTooLarge"}
+			return 0, &Error{Code: "EntityTooLarge", Message: "A chunk can have up to 5 GiB."}
 		}
 	}
 	if !c.signed {

@@ -5,6 +5,7 @@ import (
 	"crypto/sha1"
 	"crypto/subtle"
 	"encoding/base64"
+	"strconv"
 	"strings"
 )
 
@@ -49,7 +50,7 @@ func ParsePolicy(field func(name string) string) (p Policy, ok bool, err *Error)
 	case signature == "":
 		return p, true, missingField("signature")
 	case len(p.AccessKey) > accessKeyMax:
-		return p, true, badField("AWSAccessKeyId", p.AccessKey, "The access key is too long")
+		return p, true, badField("AWSAccessKeyId", p.AccessKey, "The access key is too long: the limit is "+strconv.Itoa(accessKeyMax)+" bytes")
 	}
 	var derr error
 	p.signature, derr = base64.StdEncoding.DecodeString(signature)

@@ -65,7 +65,7 @@ func ParseV2(r *Request) (p PresignedV2, ok bool, err *Error) {
 	}
 	p.AccessKey, p.expires = query.Get("AWSAccessKeyId"), query.Get("Expires")
 	if len(p.AccessKey) > accessKeyMax {
-		return refuse("The access key is too long")
+		return refuse("The access key is too long: the limit is " + strconv.Itoa(accessKeyMax) + " bytes")
 	}
 	seconds, nerr := strconv.ParseInt(p.expires, 10, 64)
 	if nerr != nil || seconds < 0 || seconds > 1<<40 {

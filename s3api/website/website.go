@@ -56,7 +56,7 @@ func checkRule(r *s3xml.WebsiteRule) error {
 		case c.KeyPrefix == nil && c.ErrorCode == nil:
 			return bad("Condition cannot be empty. To redirect all requests without a condition, the condition element shouldn't be present.")
 		case c.KeyPrefix != nil && len(*c.KeyPrefix) > storage.KeyBytesMax:
-			return bad("KeyPrefixEquals is longer than a key can be.")
+			return bad("KeyPrefixEquals is longer than a key can be. The limit is 1024 bytes.")
 		case c.ErrorCode != nil && statusOf(*c.ErrorCode, 400, 599) == 0:
 			return bad("The provided HTTP error code (" + clip(*c.ErrorCode) + ") is not valid. Valid codes are 4XX or 5XX.")
 		}
@@ -71,7 +71,7 @@ func checkRedirect(r *s3xml.WebsiteRedirect) error {
 	bad := func(message string) error { return s3err.New(s3err.InvalidRequest, message) }
 	for _, key := range []*string{r.ReplaceKey, r.ReplacePrefix} {
 		if key != nil && len(*key) > storage.KeyBytesMax {
-			return bad("The replacement key is too long.")
+			return bad("The replacement key is too long. The limit is 1024 bytes.")
 		}
 	}
 	switch {
