@@ -8,6 +8,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 	"github.com/aws/aws-sdk-go-v2/service/s3/types"
 
+	"cairn/server/admin"
 	"cairn/test/tier"
 	"cairn/test/wait"
 )
@@ -101,4 +102,28 @@ func (l *lab) sends(key string) (status types.ReplicationStatus) {
 		return status != "PENDING"
 	})
 	return status
+}
+
+func TestServiceAccountIsListedAsSuspendedWithItsParent(t *testing.T) {
+	l, _ := serviceLab(t, "")
+	check := func(status int) {
+		t.Helper()
+		l.wants(status, "svc", "GET", "/team/a", nil)
+		shown, err := l.admin.User(t.Context(), "svc")
+		l.must(nil, err)
+		l.must(nil, l.admin.Users(t.Context(), func(u *admin.User) error {
+			if want := status == 403; u.Name == "svc" && (u.Suspended != want || shown.Suspended != want) {
+				t.Errorf("got %+v and %+v, want suspended to be %v", u, shown, want)
+			}
+			return nil
+		}))
+	}
+	l.must(nil, l.admin.SetUserKeys(t.Context(), "zoe", "", false))
+	check(403)
+	l.must(nil, l.admin.SetUserKeys(t.Context(), "zoe", "", true))
+	check(200)
+	l.iam("DeleteAccessKey", "UserName", "zoe", "AccessKeyId", l.keys["zoe"][0])
+	l.iam("DeleteUserPolicy", "UserName", "zoe", "PolicyName", element(t, l.iam("ListUserPolicies", "UserName", "zoe"), "member"))
+	l.iam("DeleteUser", "UserName", "zoe")
+	check(403)
 }

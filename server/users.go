@@ -110,6 +110,9 @@ func (s *Server) findUser(ctx context.Context, name string, actions ...string) (
 				return nil, nil, err
 			}
 			u.Limit = e.Service.Limit
+			if u.Suspended, err = in.Suspended(ctx, e); err != nil {
+				return nil, nil, err
+			}
 		}
 	}
 	if d == nil {
@@ -192,6 +195,9 @@ func (s *Server) Users(ctx context.Context, fn func(*admin.User) error) error {
 			}
 			for _, e := range users {
 				u := &admin.User{Name: e.Name, ARN: e.ARN(), Account: names[i], Created: e.Created, Disabled: e.Disabled}
+				if u.Suspended, err = d.Suspended(ctx, e); err != nil {
+					return err
+				}
 				if err := addCredentials(ctx, d, u); err != nil && !errs.Is(err, errs.NotFound) {
 					return err
 				}

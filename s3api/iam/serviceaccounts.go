@@ -56,6 +56,29 @@ func (d *Directory) UpdateService(ctx context.Context, user string, s ServiceAcc
 	})
 }
 
+// Suspended reports whether a user is a service account that does not work, because its parent is deleted, is disabled
+// or has only inactive keys.
+func (d *Directory) Suspended(ctx context.Context, e *Entity) (suspended bool, err error) {
+	if e.Service == nil || e.Service.Parent == e.Account {
+		return false, nil
+	}
+	err = d.s.view(ctx, func(t *rows.Tx) (err error) {
+		_, suspended, err = parentOf(t, e)
+		return err
+	})
+	return suspended, err
+}
+
+// parentOf returns the user of a service account, or nil if it is gone, and whether its state suspends the account.
+func parentOf(t *rows.Tx, e *Entity) (parent *Entity, suspended bool, err error) {
+	parent, err = rows.Get[Entity](t, entityKey(e.Service.Parent))
+	if err != nil || parent == nil || parent.Account != e.Account || parent.Kind != KindUser || parent.Service != nil {
+		return nil, true, err
+	}
+	active, _, err := keysState(t, parent)
+	return parent, parent.Disabled || !active && parent.dependsOnKeys(), err
+}
+
 // inherit adds the permissions of the parent to the identity of a service account.
 func (s *Service) inherit(t *rows.Tx, e *Entity, id *policy.Identity) error {
 	if e.Service.Limit != "" {
@@ -66,23 +89,15 @@ func (s *Service) inherit(t *rows.Tx, e *Entity, id *policy.Identity) error {
 		id.Policies = append(id.Policies, s.policyOf("the permissions of the account", s.named["administratoraccess"].text()))
 		return nil
 	}
-	parent, err := rows.Get[Entity](t, entityKey(e.Service.Parent))
-	if err != nil {
-		return err
-	}
-	if parent == nil || parent.Account != e.Account || parent.Kind != KindUser || parent.Service != nil {
-		id.Disabled = true
-		return nil
-	}
-	active, _, err := keysState(t, parent)
-	if err != nil {
+	parent, suspended, err := parentOf(t, e)
+	if id.Disabled = id.Disabled || suspended; err != nil || parent == nil {
 		return err
 	}
 	of, err := s.identity(t, parent)
 	if err != nil {
 		return err
 	}
-	id.Parent, id.Disabled = of, id.Disabled || of.Disabled || !active && parent.dependsOnKeys()
+	id.Parent = of
 	id.Source.Epoch += parent.Epoch
 	id.Username, id.Tags, id.Policies = cmp.Or(of.Username, of.Name), append(id.Tags, of.Tags...), append(id.Policies, of.Policies...)
 	if !id.Expires.IsZero() { // new credentials of the parent would outlive it

@@ -54,6 +54,8 @@ type User struct {
 	Policies map[string]string `json:"policies,omitempty"` // inline policies, by name
 	Parent   string            `json:"parent,omitempty"`   // of a service account: the user whose permissions it has
 	Limit    string            `json:"limit,omitempty"`    // of a service account: the policy that limits them
+	// Suspended means that a service account does not work because of its parent, whatever the state of its keys.
+	Suspended bool `json:"suspended,omitempty"`
 }
 
 // UserKeyState describes a key of a user.

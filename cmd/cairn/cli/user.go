@@ -136,12 +136,12 @@ func (l *userListCmd) Run(ctx context.Context, d Deps) error {
 			terminal.Fprintf(d.Stdout, "%-24s %-12s %-20s %-9s %s\n", "USER", "ACCOUNT", "KEY", "", "LAST USED (UP TO 1 H LATE)")
 		}
 		if u.Password {
-			terminal.Fprintf(d.Stdout, "%-24s %-12s %-20s %s\n", u.Name, u.Account, "(password)", enabled(!u.Disabled))
+			terminal.Fprintf(d.Stdout, "%-24s %-12s %-20s %s\n", u.Name, u.Account, "(password)", credentialState(u, !u.Disabled))
 		} else if len(u.Keys) == 0 {
 			terminal.Fprintf(d.Stdout, "%-24s %-12s no key\n", u.Name, u.Account)
 		}
 		for _, k := range u.Keys {
-			terminal.Fprintf(d.Stdout, "%-24s %-12s %-20s %-9s %s\n", u.Name, u.Account, k.AccessKey, enabled(k.Enabled), used(&k))
+			terminal.Fprintf(d.Stdout, "%-24s %-12s %-20s %-9s %s\n", u.Name, u.Account, k.AccessKey, credentialState(u, k.Enabled), used(&k))
 		}
 		return nil
 	})
@@ -154,11 +154,15 @@ func (l *userListCmd) Run(ctx context.Context, d Deps) error {
 	return nil
 }
 
-func enabled(is bool) string {
-	if is {
-		return "enabled"
+// credentialState returns the word for a key or the password of a user.
+func credentialState(u *admin.User, on bool) string {
+	switch {
+	case !on:
+		return "disabled"
+	case u.Suspended:
+		return "suspended"
 	}
-	return "disabled"
+	return "enabled"
 }
 
 func used(k *admin.UserKeyState) string {
@@ -191,11 +195,14 @@ func (s *userShowCmd) Run(ctx context.Context, d Deps) error {
 	if u.Disabled {
 		terminal.Fprintf(d.Stdout, "The user is disabled. To change that, run 'cairn user enable %s'.\n\n", u.Name)
 	}
+	if u.Suspended {
+		terminal.Fprintf(d.Stdout, "The service account is suspended, because its user %s is deleted, is disabled or has only inactive keys.\n\n", u.Parent)
+	}
 	if u.Password {
 		terminal.Fprintf(d.Stdout, "password  set, for the console\n")
 	}
 	for _, k := range u.Keys {
-		terminal.Fprintf(d.Stdout, "key       %s  %s, last used: %s\n", k.AccessKey, enabled(k.Enabled), used(&k))
+		terminal.Fprintf(d.Stdout, "key       %s  %s, last used: %s\n", k.AccessKey, credentialState(&u, k.Enabled), used(&k))
 		if !k.Expires.IsZero() {
 			terminal.Fprintf(d.Stdout, "          valid until %s\n", k.Expires.UTC().Format(time.RFC3339))
 		}

@@ -26,12 +26,14 @@ export async function page(at) {
     fill(box, h('div', { class: 'head' }, h('div', null, h('h1', null, 'Users'), h('p', { class: 'quiet' }, plural(users.length, 'user'))), users.length > 0 && create()),
       users.length === 0 ? empty('users', 'No users yet', 'Create a user for each person or program, with access to only the buckets that they need.', create())
         : h('table', { class: 'list', aria: { label: 'Users' } }, h('thead', null, h('tr', null, ['Name', 'Credentials'].map((t) => h('th', { scope: 'col' }, t)), h('th', { scope: 'col', class: 'wide-only' }, 'Created'), h('th', { scope: 'col' }, h('span', { class: 'off-screen' }, 'Actions')))),
-          h('tbody', null, users.map((u) => h('tr', null, h('th', { scope: 'row' }, h('a', { class: 'with-icon', href: link('users', u.name) }, icon('users'), shown(u.name)), u.account !== 'root' && [' ', badge(u.account)], u.disabled && [' ', badge('disabled', 'warn')]),
+          h('tbody', null, users.map((u) => h('tr', null, h('th', { scope: 'row' }, h('a', { class: 'with-icon', href: link('users', u.name) }, icon('users'), shown(u.name)), u.account !== 'root' && [' ', badge(u.account)], (u.disabled || u.suspended) && [' ', offBadge(u)]),
             h('td', null, credentialsOf(u)), h('td', { class: 'wide-only' }, ago(u.created)), h('td', { class: 'end' }, actions(u, draw)))))));
   };
   const [policies] = await Promise.all([can('iam:ListPolicies').then((yes) => yes && managedPolicies()).catch(oops), draw()]);
   return h('div', { class: 'page' }, box, policies);
 }
+
+const offBadge = (u) => badge(u.disabled ? 'disabled' : 'suspended with its user', 'warn');
 
 function credentialsOf({ keys = [], has_password: hasPassword }) {
   const off = keys.filter((k) => !k.enabled).length;
@@ -198,7 +200,7 @@ async function one(name) {
   const draw = async () => {
     const u = await admin('GET', path(name));
     const [explains, mine] = await Promise.all([can('cairn:ExplainAccess'), inAccount(u) && can(allOf(['iam:ListGroups'], ['iam:ListPolicies']))]);
-    fill(box, h('div', { class: 'head' }, h('div', null, h('p', { class: 'quiet up' }, h('a', { href: link('users') }, icon('back'), ' Users')), h('h1', null, shown(name)), h('p', { class: 'quiet' }, u.disabled && [badge('disabled', 'warn'), ' '], h('code', null, u.arn))), actions(u, draw, () => go('users'))),
+    fill(box, h('div', { class: 'head' }, h('div', null, h('p', { class: 'quiet up' }, h('a', { href: link('users') }, icon('back'), ' Users')), h('h1', null, shown(name)), h('p', { class: 'quiet' }, (u.disabled || u.suspended) && [offBadge(u), ' '], h('code', null, u.arn))), actions(u, draw, () => go('users'))),
       await preview(u, draw, explains).catch((err) => card('Access', h('p', { class: 'problem' }, err.message))),
       passwordCard(u, draw),
       card('Keys', keyList(u, draw)),
@@ -236,7 +238,7 @@ function passwordCard(u, draw) {
       u.has_password && offer(button('Remove password', remove, { small: true, kind: 'danger' }), 'iam:DeleteLoginProfile', { user: u.name })));
 }
 
-const keyList = (u, draw) => [(u.keys || []).length === 0 ? h('p', null, 'None') : h('ul', { class: 'plain-list' }, u.keys.map((k) => h('li', null, h('div', null, h('code', null, k.access_key), ' ', k.enabled ? badge('enabled', 'good') : badge('disabled'), h('br'), h('small', { class: 'quiet' }, k.used ? `last used ${ago(k.used)}` : 'never used')),
+const keyList = (u, draw) => [(u.keys || []).length === 0 ? h('p', null, 'None') : h('ul', { class: 'plain-list' }, u.keys.map((k) => h('li', null, h('div', null, h('code', null, k.access_key), ' ', k.enabled && !u.suspended ? badge('enabled', 'good') : badge(k.enabled ? 'suspended' : 'disabled'), h('br'), h('small', { class: 'quiet' }, k.used ? `last used ${ago(k.used)}` : 'never used')),
   h('div', { class: 'row' }, offer(button(k.enabled ? 'Disable' : 'Enable', () => change('POST', path(u.name) + (k.enabled ? '/disable?key=' : '/enable?key=') + k.access_key, 'Saved', draw), { small: true }), changing('iam:UpdateAccessKey', u.name)),
     offer(button('Delete', () => ask('Delete this key?', 'Programs that use it lose access immediately.', 'Delete key', async () => { await admin('DELETE', path(u.name) + '?key=' + k.access_key); say('Key deleted'); await draw(); }), { small: true, kind: 'danger' }), changing('iam:DeleteAccessKey', u.name)))))),
 offer(button('Create key', () => key(u.name, draw), { small: true, icon: 'plus' }), changing('iam:CreateAccessKey', u.name))];
