@@ -175,6 +175,7 @@ func TestSiteCommands(t *testing.T) {
 		s.says(true, "cairn site list", "No sites")
 		shown := s.says(true, add+" --region eu-1", "in region us-east-1, not eu-1")
 		s.says(false, add, "--replace")
+		s.says(true, add+" --replace --yes", "'cairn replication status' shows what replicates to it")
 		s.says(false, "cairn replication add photos east/missing", "does not exist")
 		s.says(false, "cairn replication add photos east/a?b", "not the name of a bucket")
 		s.says(false, "cairn replication verify photos", "no enabled replication rule")
