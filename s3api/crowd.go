@@ -1,7 +1,6 @@
 package s3api
 
 import (
-	"cmp"
 	"hash/maphash"
 	"net/http"
 	"strings"
@@ -150,7 +149,7 @@ func (q *request) joinAccount() error {
 		q.decoded.Take(q.h.decoded, q.caller(), 0)
 	}
 	party, share := q.accountParty()
-	if user := q.user(); !q.join(party, share) || user != "" && !q.joinUser(q.h.crowd.party('/', user)) {
+	if user := q.acct.Identity.FairShareUser(); !q.join(party, share) || user != "" && !q.joinUser(q.h.crowd.party('/', user)) {
 		return s3err.New(s3err.SlowDown, "")
 	}
 	return nil
@@ -163,25 +162,12 @@ func (q *request) accountParty() (party uint32, share int64) {
 	return q.h.crowd.party('#', q.acct.ID), accountShare
 }
 
-// user returns the caller's ARN, or "" for an account itself. All sessions of a role count as one user, because a
-// caller can choose their names. So do a user's federated users.
-func (q *request) user() string {
-	id := q.acct.Identity
-	if id != nil && id.Type == "FederatedUser" && id.Parent != nil && !id.Parent.Root {
-		id = id.Parent
-	}
-	if id == nil || id.Root {
-		return ""
-	}
-	return cmp.Or(id.RoleARN, id.ARN)
-}
-
 // caller returns the party for which the request's memory is counted.
 func (q *request) caller() routing.Party {
 	if q.acct.ID == "" { // calls of IAM, STS and KMS are anonymous until they are read, so one address must not take it all
 		return routing.Party{User: iam.Network(q.r.RemoteAddr)}
 	}
-	return routing.Party{Account: q.acct.ID, User: q.user()}
+	return routing.Party{Account: q.acct.ID, User: q.acct.Identity.FairShareUser()}
 }
 
 // hold reserves memory for a document or a form until the request ends.

@@ -1,7 +1,6 @@
 package s3api
 
 import (
-	"html"
 	"net/http"
 	"strconv"
 	"strings"
@@ -10,6 +9,7 @@ import (
 	"cairn/s3api/s3err"
 	"cairn/s3api/s3xml"
 	"cairn/s3api/website"
+	"cairn/server/terminal"
 	"cairn/storage"
 )
 
@@ -194,13 +194,13 @@ func (q *request) failPage(err error) {
 	e, status := q.refuse(err)
 	title := strconv.Itoa(status) + " " + http.StatusText(status)
 	b := append(q.out.B[:0], "<!DOCTYPE html>\n<html lang=\"en\">\n<head><meta charset=\"utf-8\"><title>"+title+"</title></head>\n<body>\n<h1>"+title+"</h1>\n<p>"...)
-	b = append(b, html.EscapeString(e.Text())+"</p>\n<ul>\n"...)
+	b = append(b, terminal.HTML(e.Text())+"</p>\n<ul>\n"...)
 	fields := append([]s3err.Field{{Name: "Code", Value: e.Code.String()}}, e.Fields...)
 	if detail := e.Explanation(); detail != "" {
 		fields = append(fields, s3err.Field{Name: "Detail", Value: detail})
 	}
 	for _, f := range append(fields, s3err.Field{Name: "RequestId", Value: q.id}) {
-		b = append(b, "<li>"+f.Name+": "+html.EscapeString(f.Value)+"</li>\n"...)
+		b = append(b, "<li>"+f.Name+": "+terminal.HTML(f.Value)+"</li>\n"...)
 	}
 	q.out.B = append(b, "</ul>\n</body>\n</html>\n"...)
 	q.set("Content-Type", "text/html; charset=utf-8")

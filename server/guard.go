@@ -70,7 +70,7 @@ func (g guard) Allow(ctx context.Context, c admin.Caller) (routing.Party, error)
 		}
 	}
 	if v.Allowed {
-		return routing.Party{Account: who.Account, User: name}, nil
+		return routing.Party{Account: who.Account, User: cmp.Or(who.FairShareUser(), name)}, nil
 	}
 	return routing.Party{}, errs.Newf(errs.AccessDenied, "admin", c.Action, "%s may not do this: %s", who.ARN, v.By)
 }

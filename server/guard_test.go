@@ -73,7 +73,7 @@ func TestCredentialRoutes(t *testing.T) {
 	// The console's api/iam and api/admin pass requests on to IAM and the admin API, which decide. A session needs a key
 	// or a password. Links never show more than their creator can read.
 	everyRoute(t, routing.Console, "/api/", strings.Fields(`POST/api/session GET/api/session DELETE/api/session POST/api/login GET/api/login /api/s3 POST/api/iam /api/admin/
-		GET/api/file GET/api/zip POST/api/zip POST/api/share GET/api/links POST/api/links DELETE/api/links/{id} GET/api/object PUT/api/object POST/api/copy GET/api/access POST/api/allowed GET/api/policy
+		GET/api/file GET/api/zip POST/api/zip POST/api/share GET/api/links POST/api/links DELETE/api/links/{id} GET/api/object PUT/api/object POST/api/copy GET/api/access POST/api/allowed GET/api/policy POST/api/policy
 		GET/api/search GET/api/usage POST/api/empty`))
 
 	r := run(t)

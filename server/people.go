@@ -95,7 +95,7 @@ func (p people) Find(ctx context.Context, t console.Ticket) (out console.Person,
 		return out, err
 	}
 	out = console.Person{Keys: sigv4.Keys{AccessKey: t.AccessKey, SecretKey: h.Secret, Token: t.Token}, Name: id.Name, ARN: id.ARN, Account: h.Account.DisplayName, Root: id.Root,
-		Until: time.Unix(t.Until, 0).UTC()}
+		Until: time.Unix(t.Until, 0).UTC(), FairShareUser: id.FairShareUser()}
 	if _, session, of := strings.Cut(id.ARN, ":assumed-role/"); of { // the user signed in with an identity provider
 		out.Name = session[strings.IndexByte(session, '/')+1:]
 	}

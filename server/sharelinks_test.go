@@ -225,3 +225,21 @@ func TestExplainAgreesWithShareLinks(t *testing.T) {
 		}
 	}
 }
+
+func TestDenyOfSharingOnABucketCoversItsObjects(t *testing.T) {
+	l := newLab(t)
+	l.wants(200, "root", "PUT", "/team/in/a", nil)
+	l.user("zoe", allOwn)
+	zoe := l.browserOf("zoe")
+	link := zoe.shares(200, "team", "in/")
+	for deny, want := range map[string]int{
+		`"Action":"cairn:CreateShareLink","Resource":"arn:aws:s3:::team"`:         403,
+		`"Action":"cairn:CreateShareLink","Resource":"arn:aws:s3:::tea"`:          200,
+		`"Action":"cairn:CreateShareLink","NotResource":"arn:aws:s3:::team/in/*"`: 200,
+		`"NotAction":"s3:ListBucket","Resource":"arn:aws:s3:::team"`:              200,
+	} {
+		l.user("zoe", allOwn+`,{"Effect":"Deny",`+deny+`}`)
+		zoe.shares(want, "team", "in/")
+		l.visits(want, link, "a")
+	}
+}

@@ -418,3 +418,16 @@ func (d *Directory) DeletePolicy(ctx context.Context, arn string) error {
 		return d.count(t, countPolicies, -1, 0)
 	})
 }
+
+// PolicyWarnings describes the parts of an identity policy that have no effect. A policy that is malformed or too large
+// has none, because storing it fails with the reason.
+func PolicyWarnings(text string) []string {
+	if checkSize(InlinePoliciesMax(KindRole), "PolicySize", text) != nil {
+		return nil
+	}
+	p, err := policy.ParseIdentity([]byte(text))
+	if err != nil {
+		return nil
+	}
+	return p.Named("the policy").Doubts()
+}

@@ -1,5 +1,11 @@
 package policy
 
+import (
+	"cmp"
+	"slices"
+	"strings"
+)
+
 // ShareAction is the action of creating and using a share link. Like a presigned URL, a link needs no Allow beyond that
 // for reading, so only a Deny has an effect.
 const ShareAction = "cairn:CreateShareLink"
@@ -21,7 +27,8 @@ func (id *Identity) inherit(own Verdict, within bool, parent Verdict) Verdict {
 	return own
 }
 
-// sharingDenied reports whether a statement denies ShareAction on the object of a request, or on its listed prefix.
+// sharingDenied reports whether a statement denies ShareAction on the object of a request, on its listed prefix, or on
+// its bucket.
 func sharingDenied(id *Identity, owner string, r *Request) (by string, denied bool) {
 	if r.Resource != "" {
 		return "", false
@@ -33,10 +40,32 @@ func sharingDenied(id *Identity, owner string, r *Request) (by string, denied bo
 		}
 	}
 	share := Request{Principal: r.Principal, Action: ShareAction, Resource: arnPrefix + r.Bucket + "/" + key, Keys: r.Keys}
+	bucket := share
+	bucket.Resource, bucket.sharesBucket = arnPrefix+r.Bucket, true
 	for ; id != nil; id = id.Parent {
-		if v, _ := decide(id, owner, nil, &share); v.Decided == Deny {
-			return v.By, true
+		for _, ask := range [...]*Request{&share, &bucket} {
+			if v, _ := decide(id, owner, nil, ask); v.Decided == Deny {
+				return v.By, true
+			}
 		}
 	}
 	return "", false
+}
+
+// namesSharing reports whether a statement that matches ShareAction on a bucket means the links to its objects. One
+// with NotResource, NotAction or * matches the bucket although it may leave the objects alone on purpose.
+func (s *statement) namesSharing() bool {
+	return !s.not.resource && !s.not.action && slices.ContainsFunc(s.actions, func(a string) bool { return strings.HasPrefix(a, "cairn:") })
+}
+
+// FairShareUser returns the ARN for which the caller's use of a shared resource counts, or "" for an account itself.
+// All sessions of a role count as one user, because a caller can choose their names. So do a user's federated users.
+func (id *Identity) FairShareUser() string {
+	if id != nil && id.Type == "FederatedUser" && id.Parent != nil && !id.Parent.Root {
+		id = id.Parent
+	}
+	if id == nil || id.Root {
+		return ""
+	}
+	return cmp.Or(id.RoleARN, id.ARN)
 }

@@ -43,6 +43,8 @@ type Request struct {
 	// must cover them all, and a Deny counts if it can match any. Keys returns only the tags that they all have.
 	AllBelow bool
 	Keys     Keys // nil: the request has no condition keys
+
+	sharesBucket bool // it asks for ShareAction on a bucket: see namesSharing
 }
 
 // Keys returns the condition keys of a request, except those of the caller.
@@ -116,7 +118,7 @@ type resource struct {
 
 // speaksOf reports whether the statement applies to the action and the resource of a request.
 func (s *statement) speaksOf(e *evaluation) bool {
-	return s.hasAction(e) && s.hasResource(e)
+	return s.hasAction(e) && s.hasResource(e) && (!e.r.sharesBucket || s.namesSharing())
 }
 
 func (s *statement) hasAction(e *evaluation) bool {

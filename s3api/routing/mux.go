@@ -25,7 +25,7 @@ type MuxConfig struct {
 	// handler, or nil after it has sent an error.
 	Authorize func(http.ResponseWriter, *http.Request, *Route) (*http.Request, Party)
 	// Refuse sends an error in the API's form.
-	Refuse func(w http.ResponseWriter, status int, message string)
+	Refuse func(w http.ResponseWriter, r *http.Request, status int, message string)
 }
 
 // Mux is an http.ServeMux that accepts only routes with a row. A handler runs after its request is authorized, has a
@@ -92,7 +92,7 @@ func (m *Mux) refuse(w http.ResponseWriter, r *http.Request, status int, err err
 		w.Header().Set("Retry-After", "1")
 	}
 	Abandon(w, r)
-	m.cfg.Refuse(w, status, err.Error())
+	m.cfg.Refuse(w, r, status, err.Error())
 }
 
 // read returns a document for which hold has reserved the memory, or an error with its status. Memory grows with the

@@ -77,7 +77,9 @@ func newMux(routes ...Route) *Mux {
 		Authorize: func(_ http.ResponseWriter, r *http.Request, _ *Route) (*http.Request, Party) {
 			return r, Party{Account: "a"}
 		},
-		Refuse: func(w http.ResponseWriter, status int, message string) { http.Error(w, message, status) }})
+		Refuse: func(w http.ResponseWriter, _ *http.Request, status int, message string) {
+			http.Error(w, message, status)
+		}})
 }
 
 func TestRouteNeedsRowWithAction(t *testing.T) {

@@ -21,6 +21,7 @@
 //	GET  api/access       the buckets and folders that the user can open (Access); as=USER: another user, for administrators
 //	POST api/allowed      JSON (a list of Question): what the user is allowed to do, as a list of booleans
 //	GET  api/policy?bucket=b&prefix=p&write=1  the policy for access to a bucket or folder
+//	POST api/policy  the warnings about the policy in the body
 //	GET  api/links        JSON: the user's share links; POST creates one, DELETE api/links/ID revokes one
 //	GET  api/search?bucket=b&prefix=p&text=t&type=image&newer=7&older=365  lines of JSON (searchLine): files and folders by their names, as they are found
 //	GET  api/usage?bucket=b&prefix=p  lines of JSON (usageLine): what takes up space, by folder and by age
@@ -92,6 +93,8 @@ type Person struct {
 	Account string // its name, or for the visitor of a link its ID
 	Root    bool   // the account itself
 	Until   time.Time
+	// FairShareUser is the user for whom shared resources are counted; "": ARN.
+	FairShareUser string
 
 	agent string // the user agent that the audit trail shows; "": the client's own
 }
@@ -139,7 +142,7 @@ func New(cfg Config) (http.Handler, error) {
 	if err != nil {
 		return nil, err
 	}
-	mux := routing.NewMux(routing.MuxConfig{Routes: Routes(), Authorize: c.authorize, Refuse: refuse})
+	mux := routing.NewMux(routing.MuxConfig{Routes: Routes(), Authorize: c.authorize, Refuse: refuseRequest})
 	mux.HandleFunc("/", pages.ServeHTTP)
 	mux.HandleFunc("POST /api/session", c.signIn)
 	mux.HandleFunc("GET /api/session", c.who)
@@ -155,6 +158,7 @@ func New(cfg Config) (http.Handler, error) {
 	mux.HandleFunc("GET /api/access", c.signed(c.access))
 	mux.HandleFunc("POST /api/allowed", c.signed(c.allowed))
 	mux.HandleFunc("GET /api/policy", c.signed(c.policy))
+	mux.HandleFunc("POST /api/policy", policyWarnings)
 	mux.HandleFunc("GET /api/file", c.signed(c.file))
 	mux.HandleFunc("GET /api/zip", c.signed(c.zip))
 	mux.HandleFunc("POST /api/zip", c.signed(c.zipChosen))

@@ -13,8 +13,6 @@ import (
 	"path"
 	"regexp"
 	"strings"
-
-	"cairn/server/terminal"
 )
 
 //go:embed app
@@ -94,10 +92,6 @@ func newPages(logins []string) (*pages, error) {
 	}
 	return all, nil
 }
-
-// pageText returns a text as HTML, for the pages that have no scripts. Like visible in dom.js, it shows invisible
-// characters by their code.
-func pageText(text string) string { return html.EscapeString(terminal.Escape(text)) }
 
 // loginButtons returns the buttons of the first page for signing in at identity providers.
 func loginButtons(names []string) string {

@@ -37,6 +37,7 @@ func Routes() []routing.Route {
 		{Pattern: "GET /api/access", Access: routing.SignedIn},
 		{Pattern: "POST /api/allowed", Access: routing.SignedIn, Body: questions},
 		{Pattern: "GET /api/policy", Access: routing.SignedIn},
+		{Pattern: "POST /api/policy", Access: routing.SignedIn},
 		{Pattern: "GET /api/file", Access: routing.SignedIn},
 		{Pattern: "GET /api/zip", Access: routing.SignedIn},
 		{Pattern: "POST /api/zip", Access: routing.SignedIn, Body: chosen},
@@ -77,7 +78,7 @@ func (c *console) authorize(w http.ResponseWriter, r *http.Request, route *routi
 }
 
 func (p *Person) party() routing.Party {
-	return routing.Party{Account: p.Account, User: cmp.Or(p.ARN, p.Name)}
+	return routing.Party{Account: p.Account, User: cmp.Or(p.FairShareUser, p.ARN, p.Name)}
 }
 
 // signed passes the user to the handler of a route that is not public.

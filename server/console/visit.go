@@ -14,6 +14,7 @@ import (
 
 	"cairn/s3api/sigv4"
 	"cairn/server/links"
+	"cairn/server/terminal"
 	"cairn/storage/errs"
 )
 
@@ -151,11 +152,11 @@ func (v *visit) file(key string) {
 	if v.link.Folder {
 		fmt.Fprintf(&b, `<p><a href="%s">All files</a></p>`, html.EscapeString(folderURL(path.Dir(v.r.URL.Query().Get("f")))))
 	}
-	fmt.Fprintf(&b, `<div class="head"><div><h1><bdi>%s</bdi></h1><p class="quiet">%s</p></div><a class="button main" href="%s" download>Download</a></div>`, pageText(name), size, url("save"))
+	fmt.Fprintf(&b, `<div class="head"><div><h1><bdi>%s</bdi></h1><p class="quiet">%s</p></div><a class="button main" href="%s" download>Download</a></div>`, terminal.HTML(name), size, url("save"))
 	show := showAs(name)
 	switch kind, _, _ := strings.Cut(show, "/"); kind {
 	case "image":
-		fmt.Fprintf(&b, `<figure class="preview"><img src="%s" alt="Preview of %s"></figure>`, url(show), pageText(name))
+		fmt.Fprintf(&b, `<figure class="preview"><img src="%s" alt="Preview of %s"></figure>`, url(show), terminal.HTML(name))
 	case "video":
 		fmt.Fprintf(&b, `<figure class="preview"><video src="%s" controls preload="metadata"></video></figure>`, url(show))
 	case "audio":
@@ -195,13 +196,13 @@ func (v *visit) folder(below, after string) {
 		fmt.Fprintf(&b, `<p><a href="%s">Parent folder</a></p>`, html.EscapeString(folderURL(path.Dir(strings.TrimSuffix(below, "/")))))
 	}
 	fmt.Fprintf(&b, `<div class="head"><div><h1><bdi>%s</bdi></h1></div><a class="button main" href="%s" download>Download all (ZIP)</a></div>`,
-		pageText(name), html.EscapeString("?p="+sigv4.EscapeQuery(below)+"&as=zip"))
+		terminal.HTML(name), html.EscapeString("?p="+sigv4.EscapeQuery(below)+"&as=zip"))
 	b.WriteString(`<table class="list" aria-label="Files"><thead><tr><th scope="col">Name</th><th scope="col" class="num">Size</th><th scope="col"><span class="off-screen">Download</span></th></tr></thead><tbody>`)
 	rows := 0
 	for i := range l.entries {
 		e := &l.entries[i]
 		rel := e.Key[len(v.link.Key):]
-		label := pageText(strings.TrimPrefix(rel, below))
+		label := terminal.HTML(strings.TrimPrefix(rel, below))
 		switch {
 		case e.Key == prefix: // the marker of the folder itself
 			continue
@@ -244,8 +245,18 @@ func (v *visit) refused(err error) {
 	}
 }
 
+// refuseRequest sends an error as a page to the visitor of a link, and as JSON to the scripts of the console.
+func refuseRequest(w http.ResponseWriter, r *http.Request, status int, message string) {
+	if r.PathValue("token") == "" {
+		refuse(w, status, message)
+		return
+	}
+	w.Header().Set("Cache-Control", "no-store")
+	(&visit{w: w}).problem(status, "Try again later", "The request failed because "+message+".")
+}
+
 func (v *visit) problem(status int, title, text string) {
-	v.page(status, title, fmt.Sprintf(`<div class="empty"><h1>%s</h1><p>%s</p></div>`, pageText(title), pageText(text)))
+	v.page(status, title, fmt.Sprintf(`<div class="empty"><h1>%s</h1><p>%s</p></div>`, terminal.HTML(title), terminal.HTML(text)))
 }
 
 // page responds with a page. body is HTML in which every name is escaped.
@@ -273,7 +284,7 @@ func (v *visit) page(status int, title, body string) {
 <main class="page narrow">%s%s</main>
 </body>
 </html>
-`, pageText(title), body, until)
+`, terminal.HTML(title), body, until)
 }
 
 // sizeText formats a size like the pages of the console.

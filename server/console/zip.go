@@ -149,7 +149,7 @@ const archivesMax = 64
 func (c *console) sendZip(w http.ResponseWriter, r *http.Request, p *Person, bucket, folder string, fill func(*archive) error) {
 	var place routing.Lease
 	if !place.Take(c.archives, p.party(), 1) {
-		refuse(w, http.StatusTooManyRequests, routing.Pool{Of: "downloads of archives", Max: archivesMax}.Full().Error())
+		refuseRequest(w, r, http.StatusTooManyRequests, routing.Pool{Of: "downloads of archives", Max: archivesMax}.Full().Error())
 		return
 	}
 	defer place.Release()

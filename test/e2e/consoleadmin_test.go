@@ -8,6 +8,7 @@ import (
 
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/service/s3"
+	"github.com/aws/aws-sdk-go-v2/service/s3/types"
 
 	"cairn/test/tier"
 )
@@ -98,6 +99,10 @@ func (w *workplace) editsPolicies() {
 	w.click("Create policy")
 	w.see("already has a policy")
 	w.fill("Name", "more")
+	const misspelled = `{"Version":"2012-10-17","Statement":[{"Effect":"Deny","Action":"s3:DeleteObjects","Resource":"*"}]}`
+	w.fill(editor, misspelled)
+	w.click("Create policy")
+	w.shows("policy-warning", "unknown action s3:DeleteObjects")
 	allows("a b+ü%", "Create policy")
 	wantObject(w.t, bob, w.bucket, "a b+ü%", []byte("a b+ü%"))
 	w.click("Policy more")
@@ -122,7 +127,12 @@ func (w *workplace) editsPolicies() {
 	w.shows("policies", "not attached")
 	w.click("Edit policy team")
 	w.until("the last version", `document.querySelector('dialog textarea')?.value.includes('policies/v6')`)
-	w.click("Cancel")
+	w.fill(editor, misspelled)
+	w.click("Save")
+	w.see("unknown action s3:DeleteObjects")
+	w.click("Save")
+	w.until("the policy is saved as it is", `!document.querySelector('dialog[open]')`)
+	w.trouble() // the 409 again
 	w.click("Delete policy team")
 	w.click("Delete policy")
 	w.see("Policy deleted")
@@ -168,6 +178,17 @@ func (w *workplace) setsUpReplication() {
 	w.click("Replicate anyway")
 	w.shows("replication-running", "up to date")
 	wantObject(w.t, east.client(), "copy", "a", []byte("of west"))
+	w.click("Stop replication…")
+	w.click("Stop replication")
+	w.see("No bucket is replicated")
+
+	rule := types.ReplicationRule{Status: "Enabled", Priority: aws.Int32(1), Filter: &types.ReplicationRuleFilter{}, DeleteMarkerReplication: &types.DeleteMarkerReplication{Status: "Disabled"},
+		Destination: &types.Destination{Bucket: aws.String("arn:aws:s3:::copy")}} // as at AWS, it names no site
+	if _, err := w.root.PutBucketReplication(w.t.Context(), &s3.PutBucketReplicationInput{Bucket: &w.bucket,
+		ReplicationConfiguration: &types.ReplicationConfiguration{Role: aws.String("arn:aws:iam::123456789012:role/replication"), Rules: []types.ReplicationRule{rule}}}); err != nil {
+		w.t.Fatal(err)
+	}
+	w.starts("#/replication")
 	w.click("Stop replication…")
 	w.click("Stop replication")
 	w.see("No bucket is replicated")

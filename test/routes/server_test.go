@@ -24,7 +24,7 @@ type store struct {
 	encrypted struct{ KeyID, CiphertextBlob string } // with a key of root, see attemptKMS
 }
 
-func withStore(t *testing.T, test func(*store)) {
+func withStore(t *testing.T, test func(*store), change ...func(*config.Config)) {
 	bubble.Test(t, func(t *testing.T) {
 		sim := netsim.New(1)
 		defer sim.Close()
@@ -35,6 +35,9 @@ func withStore(t *testing.T, test func(*store)) {
 		cfg.Listen, cfg.AdminListen, cfg.ConsoleListen, cfg.WebsiteListen = s.S3, s.Admin, s.Console, s.Website
 		cfg.DataDir, cfg.Reserve, cfg.Compat, cfg.RootAccessKey, cfg.RootSecretKey = "/data", 1, config.CompatMinIO, "ROOTKEY", "root-secret-key"
 		cfg.Accounts = []config.Account{{Name: "other", ID: config.AccountID("other"), AccessKey: "OTHERKEY", SecretKey: "other-secret-key"}}
+		for _, f := range change {
+			f(&cfg)
+		}
 		srv, err := server.New(cfg, server.Env{FS: vfsx.NewMem(), Logger: slog.New(slog.DiscardHandler), Faces: func(_ context.Context, addr string) (net.Listener, error) { return host.Listen(addr) }})
 		if err != nil {
 			t.Fatal(err)

@@ -1,7 +1,7 @@
 // The editor for IAM policies: those of one user, and managed ones, which users and groups share.
 
 import { h, fill } from './dom.js';
-import { iam } from './api.js';
+import { call, iam } from './api.js';
 import { all, text } from './xml.js';
 import { ask, button, card, dialog, field, form, oops, say } from './ui.js';
 import { changeForm, Resource } from './changes.js';
@@ -24,18 +24,32 @@ function checked(source) {
   return source.trim();
 }
 
+// warnOnce returns a check that rejects a policy with warnings, unless the user submits the same one again.
+function warnOnce() {
+  let seen;
+  return async (body) => {
+    if (body === seen) return body;
+    const warnings = await (await call('POST', 'policy', { body })).json();
+    seen = body;
+    if (warnings.length) throw new Error(`Not saved yet: ${warnings.slice(0, 5).join('; ')}. Unknown actions have no effect. Correct the policy, or submit it again to save it as it is.`);
+    return body;
+  };
+}
+
 const editor = (source, help) => field('Policy in the JSON format of AWS', 'policy', { rows: 18, class: 'code', required: true, value: JSON.stringify(JSON.parse(source), null, 2), help });
 
 // edit opens the editor. read resolves with the document in IAM's URL encoding, and write stores a new one.
 async function edit(name, help, read, write, done) {
-  const resource = new Resource(async () => { const source = decodeURIComponent(await read()); return { source, doc: source }; }, ({ body }) => write(body));
+  const warned = warnOnce();
+  const resource = new Resource(async () => { const source = decodeURIComponent(await read()); return { source, doc: source }; }, async ({ body }) => write(await warned(body)));
   const source = await resource.load();
   dialog(`Policy ${name}`, (d) => changeForm('iam-policy', resource, [editor(source, help)], { policy: (_, v) => checked(v) }, { dialog: d, saved: 'Policy saved', done }), { wide: true });
 }
 
 function create(title, write, done) {
+  const warned = warnOnce();
   dialog(title, (d) => form([field('Name', 'name', { required: true, autocapitalize: 'none', spellcheck: 'false' }), editor(example, 'The example allows reading one bucket. Replace BUCKET with its name.')], 'Create policy', async (v) => {
-    await write(iamName(v.name), checked(v.policy));
+    await write(iamName(v.name), await warned(checked(v.policy)));
     say('Policy created');
     await done();
   }, { dialog: d }), { wide: true });
