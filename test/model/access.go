@@ -14,6 +14,7 @@ import (
 func (s *site) auditAccess() error {
 	w := s.world
 	for _, g := range w.ref.grants {
+		s.auditLinks(g)
 		state := g.on(s.name).value
 		if state == accessUnknown {
 			continue

@@ -18,6 +18,22 @@ type grant struct {
 	accessKey, secretKey string
 	sites                map[string]*fact[accessState]
 	sessions             []sigv4.Keys // created with the key; each is valid only at one site
+	links                []*shareLink
+	rule                 *authoredRule
+}
+
+// shareLink is a link that a user has created to its bucket.
+type shareLink struct {
+	ID, Path string
+	site     string
+	ended    fact[bool] // permanently, even if its creator is enabled again
+}
+
+// authoredRule names the sites of a replication rule that a user has stored.
+type authoredRule struct{ from, to string }
+
+func (g *grant) linksOf(site string) []*shareLink {
+	return filter(g.links, func(l *shareLink) bool { return l.site == site })
 }
 
 func (g *grant) String() string {
@@ -58,6 +74,11 @@ func (r *reference) recordAccess(g *grant, site string, state accessState, certa
 	// A secondary that still takes itself for the primary accepts changes, and loses them later.
 	if certain && site != r.secondary && !r.roleUnknown {
 		*g.on(site) = known(state)
+		for _, link := range g.linksOf(site) {
+			if state == accessRevoked && !link.ended.value {
+				link.ended = known(true)
+			}
+		}
 	}
 }
 

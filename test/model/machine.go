@@ -92,7 +92,7 @@ func (m *machine) addDrive() *disk {
 func (m *machine) configure() {
 	s := m.site
 	lines := []string{
-		"data-dir: " + m.dataDir(), "listen: " + m.host + ":9000", "admin-listen: " + m.host + ":9001", `console-listen: "off"`,
+		"data-dir: " + m.dataDir(), "listen: " + m.host + ":9000", "admin-listen: " + m.host + ":9001", "console-listen: " + m.consoleAddress(),
 		"root-access-key: " + s.root.AccessKey, "root-secret-key: " + s.root.SecretKey,
 		fmt.Sprint("reserve: ", reserveBytes), "cache-bytes: 4MiB", "buffer-bytes: 32MiB",
 		fmt.Sprint("lifecycle-day: ", lifecycleDay), fmt.Sprint("encrypt-metadata: ", s.encryptedMetadata), "drives:",

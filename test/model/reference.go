@@ -275,6 +275,9 @@ func (r *reference) rollBack(site string, t time.Time, dataKept bool) {
 	}
 	for _, g := range r.grants {
 		g.on(site).forgetSince(t)
+		for _, link := range g.linksOf(site) {
+			link.ended.forgetSince(t)
+		}
 	}
 	r.roleUnknown = r.roleUnknown || !r.rolesSince.Before(t)
 	r.uploads = filter(r.uploads, func(u *upload) bool { return u.site != site })

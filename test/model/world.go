@@ -9,6 +9,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -68,6 +69,8 @@ type world struct {
 	ref     *reference
 	failed  map[Check]bool
 	imports importState
+
+	consoles bool // the servers run their consoles
 }
 
 // errSkip is the result of an operation that is not possible in the present state. It has changed nothing.
@@ -81,6 +84,7 @@ type stopRun struct{}
 // unless it is nil.
 func Run(script Script, dir string, serverLog io.Writer, report func(Event)) {
 	w := &world{dir: dir, report: report, began: time.Now(), sim: netsim.New(1), ref: newReference(), failed: map[Check]bool{}}
+	w.consoles = slices.ContainsFunc(script.Steps, func(s Step) bool { return s.Operation == shareOperation })
 	w.network, w.logger = netsim.NewNetwork(w.sim), slog.New(slog.DiscardHandler)
 	if serverLog != nil {
 		w.logger = slog.New(slog.NewTextHandler(serverLog, nil))

@@ -1,0 +1,120 @@
+package model
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"net/http/cookiejar"
+	"strings"
+	"time"
+)
+
+// shareOperation is the name of the operation that needs the console, which otherwise would only slow down each start.
+const shareOperation = "share"
+
+func (m *machine) consoleAddress() string {
+	if !m.site.world.consoles {
+		return `"off"`
+	}
+	return m.host + ":9003"
+}
+
+// browser is a client of the console of one machine.
+type browser struct {
+	http.Client
+	host string
+}
+
+func (m *machine) newBrowser() *browser {
+	jar, err := cookiejar.New(nil)
+	must(err)
+	return &browser{host: m.consoleAddress(), Client: http.Client{Jar: jar, Timeout: requestTimeout, Transport: &http.Transport{
+		DisableKeepAlives: true,
+		DialContext:       func(ctx context.Context, _, addr string) (net.Conn, error) { return m.site.clientHost.Dial(ctx, addr) },
+	}}}
+}
+
+func (b *browser) send(method, path, body string) ([]byte, error) {
+	req, err := http.NewRequest(method, "http://"+b.host+"/"+path, strings.NewReader(body))
+	must(err)
+	req.Header.Set("X-Cairn-Console", "1")
+	resp, err := b.Do(req)
+	if err != nil {
+		return nil, err
+	}
+	defer resp.Body.Close()
+	text, err := io.ReadAll(resp.Body)
+	if resp.StatusCode/100 != 2 {
+		return nil, &s3Error{status: resp.StatusCode, Message: string(text)}
+	}
+	return text, err
+}
+
+func (c *call) signIn(accessKey, secretKey string) (*browser, error) {
+	m, ok := pick(c, c.site.running())
+	if !ok {
+		return nil, errSkip
+	}
+	b := m.newBrowser()
+	_, err := b.send(http.MethodPost, "api/session", fmt.Sprintf(`{"name":%q,"secret":%q}`, accessKey, secretKey))
+	return b, err
+}
+
+// share lets a user create a link to its bucket, and visits it, so that the node has its credentials in memory.
+func share(c *call) error {
+	g, ok := c.pickUser(accessRevoked)
+	if !ok || c.site.format < newestFormat {
+		return errSkip
+	}
+	b, err := c.signIn(g.accessKey, g.secretKey)
+	if err != nil {
+		return err
+	}
+	text, err := b.send(http.MethodPost, "api/links", fmt.Sprintf(`{"bucket":%q,"folder":true,"until":%q}`, g.bucket, time.Now().AddDate(0, 6, 0).Format(time.RFC3339)))
+	if err != nil {
+		return err
+	}
+	link := &shareLink{site: c.site.name}
+	must(json.Unmarshal(text, link))
+	g.links = append(g.links, link)
+	_, err = b.send(http.MethodGet, link.Path, "")
+	return err
+}
+
+// revokeLink lets root revoke the link of a user.
+func revokeLink(c *call) error {
+	var all []*shareLink
+	for _, g := range c.ref.grants {
+		all = append(all, g.linksOf(c.site.name)...)
+	}
+	link, ok := pick(c, all)
+	if !ok {
+		return errSkip
+	}
+	b, err := c.signIn(c.site.root.AccessKey, c.site.root.SecretKey)
+	if err != nil {
+		return err
+	}
+	if _, err = b.send(http.MethodDelete, "api/links/"+link.ID, ""); err == nil {
+		link.ended = known(true)
+	}
+	return err
+}
+
+// auditLinks checks that no machine serves a link that has ended, or whose creator is revoked.
+func (s *site) auditLinks(g *grant) {
+	for _, link := range g.links {
+		ended := link.ended.value && !s.world.ref.everMirrored // a primary can replace the state of its creator
+		if !ended && g.on(s.name).value != accessRevoked {
+			continue
+		}
+		for _, m := range s.running() {
+			if _, err := m.newBrowser().send(http.MethodGet, link.Path, ""); err == nil {
+				s.world.violate(AccessReturned, "a link of %v shows %s at %s, although the link or the user was revoked", g, g.bucket, m.name)
+			}
+		}
+	}
+}
