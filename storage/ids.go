@@ -316,3 +316,9 @@ func ParseUploadID(s string) (UploadID, error) {
 	}
 	return UploadID{Seq(binary.BigEndian.Uint64(b[:8])), binary.BigEndian.Uint64(b[8:])}, nil
 }
+
+// ValidForeignETag reports whether an imported version can keep the ETag that it has in another store, which may be
+// empty. Headers and listings contain it without escaping.
+func ValidForeignETag(etag string) bool {
+	return len(etag) <= 128 && !strings.ContainsFunc(etag, func(r rune) bool { return r <= ' ' || r >= 0x7f || strings.ContainsRune(`"&<>`, r) })
+}

@@ -71,7 +71,7 @@ func CheckVersion(v *sitepb.Version) string {
 		return fmt.Sprintf("the version is too large: the limits are %d bytes of metadata, %d bytes of data and %d parts", rowBytesMax, int64(storage.ObjectBytesMax), storage.PartNumberMax)
 	case bare && (v.WithData || v.Parts != 0 || row.Size != 0), v.WithData && v.Parts != 0:
 		return "the version cannot have data in this form"
-	case !bare && !ValidETag(row.Etag), !ValidChecksums(row.Checksums):
+	case !bare && !ValidETag(row.Etag) && (row.Origin == nil || !storage.ValidForeignETag(row.Etag)), !ValidChecksums(row.Checksums):
 		return "malformed ETag or checksum"
 	case a.GetLockMode() != "" && a.LockMode != "GOVERNANCE" && a.LockMode != "COMPLIANCE", (a.GetLockMode() == "") != (a.GetLockUntilMs() == 0):
 		return "malformed retention"

@@ -22,8 +22,7 @@ import (
 )
 
 const (
-	pageMax      = 1000 // entries; S3's limit, and that of one command
-	etagBytesMax = 128
+	pageMax = 1000 // entries; S3's limit, and that of one command
 )
 
 // entry is a version or delete marker in a listing of the old store.
@@ -296,7 +295,7 @@ func (e *entry) unfit() string {
 		return "its version ID has unusual characters, or more than 256"
 	case e.size < 0 || e.size > storage.ObjectBytesMax:
 		return "it is larger than S3 allows"
-	case len(e.etag) > etagBytesMax || strings.ContainsFunc(e.etag, func(r rune) bool { return r <= ' ' || r >= 0x7f || strings.ContainsRune(`"&<>`, r) }):
+	case !storage.ValidForeignETag(e.etag):
 		return "its ETag has unusual characters, or more than 128"
 	}
 	return ""
