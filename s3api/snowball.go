@@ -243,7 +243,7 @@ func (q *request) entryKey(h *tar.Header) (storage.Key, error) {
 	if prefix := strings.Trim(q.hdr(snowballOptions+"Prefix"), "/"); prefix != "" {
 		name = prefix + "/" + name
 	}
-	return storage.Key(name), nil
+	return storage.Key(strings.Clone(name)), nil // a substring would keep a PAX header of up to 1 MiB in memory
 }
 
 // entryRequest returns the PutObject request for an entry, without a body. It has the entry's own headers, and the
@@ -264,7 +264,7 @@ func (q *request) entryRequest(h *tar.Header) (*http.Request, error) {
 	fields := map[string]string{}
 	for record, value := range h.PAXRecords {
 		if name, is := strings.CutPrefix(record, snowballRecords); is {
-			fields[strings.ToLower(name)] = value
+			fields[strings.ToLower(strings.Clone(name))] = strings.Clone(value) // see entryKey
 		}
 	}
 	own, err := formHeader(fields)
