@@ -84,7 +84,7 @@ func (c *Controller) openNow(s *slot, ident drive.Identity) (err error) {
 	if fsys, err = c.fence(fsys, s.Path, ident.DriveID); err != nil {
 		return err
 	}
-	cfg := drive.Config{FS: fsys, Dir: s.Path, Logger: c.log}
+	cfg := drive.Config{FS: fsys, Dir: s.Path, Rotating: s.Label.Rotating(), Logger: c.log}
 	if c.cfg.Drive != nil {
 		c.cfg.Drive(&cfg)
 	}

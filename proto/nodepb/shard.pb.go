@@ -441,6 +441,7 @@ type ShardReadRequest struct {
 	Bytes         uint32                 `protobuf:"varint,4,opt,name=bytes,proto3" json:"bytes,omitempty"`
 	Behind        bool                   `protobuf:"varint,5,opt,name=behind,proto3" json:"behind,omitempty"`         // clients go first
 	Unverified    bool                   `protobuf:"varint,6,opt,name=unverified,proto3" json:"unverified,omitempty"` // only in runs: the caller authenticates the data, so shards after the first need no checksum
+	Ahead         uint32                 `protobuf:"varint,7,opt,name=ahead,proto3" json:"ahead,omitempty"`           // stripes that the caller will read next (storage.WithReadAhead); a node may ignore it
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -515,6 +516,13 @@ func (x *ShardReadRequest) GetUnverified() bool {
 		return x.Unverified
 	}
 	return false
+}
+
+func (x *ShardReadRequest) GetAhead() uint32 {
+	if x != nil {
+		return x.Ahead
+	}
+	return 0
 }
 
 type ShardReadHead struct {
@@ -1304,7 +1312,7 @@ const file_proto_nodepb_shard_proto_rawDesc = "" +
 	"\x06number\x18\x01 \x01(\x04R\x06number\x12'\n" +
 	"\x05error\x18\x02 \x01(\v2\x11.cairn.node.ErrorR\x05error\"5\n" +
 	"\tShardAcks\x12(\n" +
-	"\x04acks\x18\x01 \x03(\v2\x14.cairn.node.ShardAckR\x04acks\"\xb3\x01\n" +
+	"\x04acks\x18\x01 \x03(\v2\x14.cairn.node.ShardAckR\x04acks\"\xc9\x01\n" +
 	"\x10ShardReadRequest\x12\x14\n" +
 	"\x05drive\x18\x01 \x01(\fR\x05drive\x12#\n" +
 	"\x02id\x18\x02 \x01(\v2\x13.cairn.node.ShardIDR\x02id\x12\x16\n" +
@@ -1313,7 +1321,8 @@ const file_proto_nodepb_shard_proto_rawDesc = "" +
 	"\x06behind\x18\x05 \x01(\bR\x06behind\x12\x1e\n" +
 	"\n" +
 	"unverified\x18\x06 \x01(\bR\n" +
-	"unverified\"U\n" +
+	"unverified\x12\x14\n" +
+	"\x05ahead\x18\a \x01(\rR\x05ahead\"U\n" +
 	"\rShardReadHead\x12#\n" +
 	"\rpayload_bytes\x18\x01 \x01(\rR\fpayloadBytes\x12\x1f\n" +
 	"\vpayload_crc\x18\x02 \x01(\aR\n" +

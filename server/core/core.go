@@ -434,7 +434,7 @@ func (c *Core) tuning() (Tuning, error) {
 		OpenTablesMax: c.env.TableFiles,
 	}
 	t.Raft.Kept = c.lastClock(slots)
-	t.Chunks = chunkio.Config{BufferBytesMax: int64(c.cfg.BufferBytes), Logger: c.env.Logger}
+	t.Chunks = chunkio.Config{BufferBytesMax: int64(c.cfg.BufferBytes), HardDiskBytesMax: hardDiskBytes(&c.cfg, os.DirFS("/")), Logger: c.env.Logger}
 	return t, nil
 }
 

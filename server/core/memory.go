@@ -19,8 +19,17 @@ const (
 // cacheBytes returns the size of the block cache: the configured one, or else 1/32 of the memory that the process may
 // use. The cache takes memory only as it fills. root is the machine's root directory.
 func cacheBytes(cfg *config.Config, root fs.FS) int64 {
-	usable := lowerLimit(int64(cfg.MemoryLimit), lowerLimit(numberAfter(root, "proc/meminfo", "MemTotal:")<<10, cgroupMemory(root)))
-	return cmp.Or(int64(cfg.CacheBytes), min(max(usable/32, cacheAutoMin), cacheAutoMax))
+	return cmp.Or(int64(cfg.CacheBytes), min(max(usableMemory(cfg, root)/32, cacheAutoMin), cacheAutoMax))
+}
+
+// hardDiskBytes returns the limit of the additional buffers for writes to hard disks. Other drives never use them.
+func hardDiskBytes(cfg *config.Config, root fs.FS) int64 {
+	return lowerLimit(4*int64(cfg.BufferBytes), usableMemory(cfg, root)/8)
+}
+
+// usableMemory returns how many bytes the process may use, or 0 if that is unknown.
+func usableMemory(cfg *config.Config, root fs.FS) int64 {
+	return lowerLimit(int64(cfg.MemoryLimit), lowerLimit(numberAfter(root, "proc/meminfo", "MemTotal:")<<10, cgroupMemory(root)))
 }
 
 // SoftMemoryLimit returns the limit for the Go runtime in bytes, or 0 to leave the runtime as it is. Without a limit,

@@ -18,7 +18,7 @@ type buffers struct {
 	wait time.Duration // how long get waits for other requests to release memory
 	mu   struct {
 		sync.Mutex
-		lanes     [4]lane
+		lanes     [6]lane
 		free      [sizes][]*buffer
 		freeBytes int64
 		freeLow   int64 // the lowest value of freeBytes since the last trim: this much was not needed
@@ -32,6 +32,7 @@ type buffers struct {
 // kind starves the other. Tiny buffers are too small to matter.
 type lane struct {
 	used, max int64
+	flat      bool               // all weights have the same limit
 	own       [weights]int64     // the part of used per weight
 	queue     [weights][]*waiter // first come, first served
 }
@@ -55,6 +56,9 @@ func weightOf(n int64) int {
 
 // limit returns how far buffers of a weight may fill the lane: completely, to six eighths, or to five eighths.
 func (l *lane) limit(weight int) int64 {
+	if l.flat {
+		return l.max
+	}
 	return l.max / 8 * [weights]int64{8, 6, 5}[weight]
 }
 
@@ -72,6 +76,9 @@ const (
 	outbound direction = 1 // for reads
 
 	background direction = 2 // added to one of the others
+
+	burstLane   direction = 4 // for writes to hard disks; see adaptBursts
+	rebuildLane direction = 5 // for runs that are rebuilt
 )
 
 // workKey is the context key of a bool: whether the work is done in the background.
@@ -120,6 +127,7 @@ func newBuffers(max int64, wait time.Duration) *buffers {
 	p.mu.lanes[outbound].max = max / 2
 	p.mu.lanes[background+inbound].max = max / 8
 	p.mu.lanes[background+outbound].max = max / 8
+	p.mu.lanes[burstLane].flat, p.mu.lanes[rebuildLane].flat = true, true
 	return p
 }
 
@@ -263,7 +271,7 @@ func (b *buffer) release() {
 	p, size := b.pool, int64(cap(b.b))
 	p.mu.Lock()
 	p.mu.lanes[b.lane].add(size, -1)
-	if class := sizeClass(cap(b.b)); class < sizes && p.mu.freeBytes+size <= p.freeMax {
+	if class := sizeClass(cap(b.b)); class < sizes && p.mu.freeBytes+size <= p.freeMax+p.mu.lanes[burstLane].max {
 		p.mu.free[class] = append(p.mu.free[class], b)
 		p.mu.freeBytes += size
 	}

@@ -128,7 +128,7 @@ func (s *stripeRead) bestCopy() int { return max(0, s.bestSource(func(int) bool 
 const distances = 4
 
 // bestSource returns the best shard for which ok returns true, or -1 if none is reachable. If several are equally good,
-// clients read the nearest one. A rebuild reads different ones for each stripe, so that a repair puts the same load on
+// clients read the nearest one. A rebuild reads different ones for each run, so that a repair puts the same load on
 // all drives that can contribute.
 func (s *stripeRead) bestSource(ok func(i int) bool) int {
 	best, bestCost := -1, distances*unreachable
@@ -173,6 +173,9 @@ func (f *fetch) read(ctx context.Context, _ *[stackAhead]byte) {
 	d.reading.Add(1)
 	f.err = s.r.readShard(ctx, s.piece, f.index, f.lo, f.mem)
 	d.reading.Add(-1)
+	if f.err == nil {
+		s.r.plane.noteProgress(s.chunk.group, f.index)
+	}
 	if f.phase.Swap(over) == overdue {
 		d.slowReads.Add(-1)
 	}
@@ -277,14 +280,14 @@ func (s *stripeRead) launchSpares() {
 	}
 }
 
-// takeTurns makes each stripe of a chunk begin with a different shard.
-func (s *stripeRead) takeTurns() {
+// takeTurns makes each run of a chunk begin with a different shard.
+func (s *stripeRead) takeTurns(run int) {
 	s.rebuild = true
 	there := s.chunk.group.all &^ s.skip
 	if there == 0 {
 		return
 	}
-	for n := (int(s.chunk.id[len(s.chunk.id)-1]) + s.stripe) % bits.OnesCount64(there); n > 0; n-- {
+	for n := (int(s.chunk.id[len(s.chunk.id)-1]) + run) % bits.OnesCount64(there); n > 0; n-- {
 		there &= there - 1
 	}
 	s.first = uint8(bits.TrailingZeros64(there))
@@ -335,10 +338,14 @@ func (s *stripeRead) untilHedge() time.Duration {
 	until := cfg.ShardTimeout
 	for _, f := range s.fetches {
 		if !f.done && f.phase.Load() == running {
-			until = min(until, s.r.hedgeAfter()-time.Since(f.begun))
+			until = min(until, f.untilLate())
 		}
 	}
 	return max(until, 0)
+}
+
+func (f *fetch) untilLate() time.Duration {
+	return f.s.r.plane.untilLate(f.s.chunk.group, f.index, f.begun, f.s.r.hedgeAfter())
 }
 
 // hedgeAfter returns the time after which a read is late. For background work it is longer, because drives give clients
@@ -359,11 +366,10 @@ func (r *reader) startTimer(d time.Duration) *time.Timer {
 	return r.timer
 }
 
-// hedge marks the reads that started at least HedgeAfter ago as late, so that other shards are read instead.
+// hedge marks the reads that are late, so that other shards are read instead.
 func (s *stripeRead) hedge() {
-	after := s.r.hedgeAfter()
 	for _, f := range s.fetches {
-		if !f.done && time.Since(f.begun) >= after && f.phase.CompareAndSwap(running, overdue) {
+		if !f.done && f.untilLate() <= 0 && f.phase.CompareAndSwap(running, overdue) {
 			d := s.chunk.group.drives[f.index]
 			d.slowReads.Add(1)
 			d.shun() // a remote read may end with this request although its drive still hangs

@@ -32,6 +32,14 @@
 // is its lag. A drive with lag is avoided and gets no grace. Above lagMax, it gets nothing more, so
 // it can use only its share of the memory. Likewise, a drive with overdue reads is not asked first.
 //
+// # Hard disks
+//
+// A sync of a hard disk takes as long as writing several MiB. So a write to hard disks collects the
+// stripes of a run (storage.RunBytes) and sends them in one burst, while earlier bursts are being
+// synced. These stripes use separate memory. No write waits for it, so clients that stall there
+// cost others only speed. As on other drives, a stripe keeps its buffer until it is durable, and
+// can move to another group. Reads announce their runs, and rebuilds work run by run.
+//
 // # Full drives
 //
 // New chunks go to the emptier one of two random placement groups, and never to one that needs a
@@ -67,7 +75,7 @@ import (
 
 // Limits of one operation.
 const (
-	windowStripes = 3  // stripes of a write that hold buffers
+	windowStripes = 3  // stripes of a write that hold buffers, apart from those for bursts
 	aheadStripes  = 2  // stripes that a read starts ahead if it reads entire stripes
 	movesMax      = 4  // maximum number of consecutive changes of the placement group in a write
 	reportsMax    = 16 // concurrent calls of OnBadShard; further bad shards are not reported
@@ -96,12 +104,13 @@ type Config struct {
 	// free space. If Spaces or its result is nil, nothing is known. It is called often and must be fast.
 	Spaces func() *placement.Spaces
 
-	BufferBytesMax int64         // memory for writes and reads of clients, one half for each; background work has another quarter of it; 0 means 256 MiB
-	BufferWait     time.Duration // how long to wait for buffers before returning Busy; 0 means 5 s
-	HedgeAfter     time.Duration // how long a read waits for a shard before it reads others; 0 means 300 ms
-	ShardTimeout   time.Duration // a shard that takes longer counts as failed; 0 means 5 s
-	QuorumGrace    time.Duration // how long a write waits for late shards; 0 means 200 ms
-	QuorumWait     time.Duration // how long a write waits for a placement group that has a quorum; 0 means 3 s
+	BufferBytesMax   int64         // memory for writes and reads of clients, one half for each; background work has another quarter of it; 0 means 256 MiB
+	HardDiskBytesMax int64         // additional memory for writes to hard disks; rebuilding them has another sixth of it
+	BufferWait       time.Duration // how long to wait for buffers before returning Busy; 0 means 5 s
+	HedgeAfter       time.Duration // how long a read waits for a shard before it reads others; 0 means 300 ms
+	ShardTimeout     time.Duration // a shard that takes longer counts as failed; 0 means 5 s
+	QuorumGrace      time.Duration // how long a write waits for late shards; 0 means 200 ms
+	QuorumWait       time.Duration // how long a write waits for a placement group that has a quorum; 0 means 3 s
 
 	// OnBadShard is called in a separate goroutine for shards that are corrupt, or missing without a known reason. It may
 	// block. While reportsMax calls are running, further shards are not reported: the next read or scrub finds them again.
@@ -132,6 +141,9 @@ type Plane struct {
 	left      atomic.Int64 // bytes that clients may still store on all drives together; valid if view.weighed is not nil
 	drives    sync.Map     // storage.DriveID -> *drive
 	reporting chan struct{}
+
+	began        time.Time
+	burstWriters atomic.Int64 // writes that share the memory for bursts
 }
 
 // New returns a Plane.
@@ -159,9 +171,12 @@ func New(cfg Config) *Plane {
 	if cfg.Logger == nil {
 		cfg.Logger = slog.New(slog.DiscardHandler)
 	}
+	buffers := newBuffers(cfg.BufferBytesMax, cfg.BufferWait)
+	buffers.mu.lanes[rebuildLane].max = cfg.HardDiskBytesMax / 6
 	return &Plane{
+		began:     time.Now(),
 		cfg:       cfg,
-		buffers:   newBuffers(cfg.BufferBytesMax, cfg.BufferWait),
+		buffers:   buffers,
 		lagMax:    max(cfg.BufferBytesMax/16, 2*storage.StripeBytes),
 		reporting: make(chan struct{}, reportsMax),
 	}

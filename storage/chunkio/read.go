@@ -92,6 +92,7 @@ type readChunk struct {
 	// replaced are data shards on other nodes that reads of entire stripes compute from the parity shards standIns, which
 	// are in this process. See preferLocal.
 	replaced, standIns uint64
+	firstStripe        int // where the read has entered the chunk
 }
 
 // piece is the range [from, to) of one stripe: all of it or a part of one data shard.
@@ -101,6 +102,7 @@ type piece struct {
 	from, to int
 	// unverified means that its data shards may be read without verifying their checksums.
 	unverified bool
+	ahead      int // see storage.WithReadAhead
 }
 
 // bufferLen returns the size of the memory for a piece. If the piece ends where the data ends, the size includes the
@@ -264,7 +266,7 @@ func (r *reader) nextPiece() (piece, error) {
 		if err != nil {
 			return piece{}, err
 		}
-		c.refs = r.refs
+		c.refs, c.firstStripe = r.refs, int(r.off/int64(c.layout.StripeBytes))
 		r.chunk = c
 		r.preferLocal(c)
 	}
@@ -282,7 +284,18 @@ func (r *reader) nextPiece() (piece, error) {
 		shardLen := l.ShardLen(i)
 		end = min(end, (from/shardLen+1)*shardLen)
 	}
-	return piece{r.chunk, i, from, min(end, from+int(min(r.left, int64(r.pieceMax)))), r.authenticating && r.begun}, nil
+	return piece{r.chunk, i, from, min(end, from+int(min(r.left, int64(r.pieceMax)))), r.authenticating && r.begun, r.stripesAhead(i)}, nil
+}
+
+// stripesAhead returns how many following stripes the reads of a stripe announce to hard disks. The first stripe may
+// involve only some of the drives, so the second one counts as a beginning, too. A slow client gets no read-ahead,
+// because the data might leave the cache before it is needed.
+func (r *reader) stripesAhead(stripe int) int {
+	c := r.chunk
+	if c.group.rotating == 0 || r.pieceMax < storage.StripeBytes || stripe > c.firstStripe+1 && stripe%storage.RunStripes(c.layout.ShardLen(0)) != 0 {
+		return 0
+	}
+	return int((min(r.off+r.left, c.layout.Length)-1)/int64(c.layout.StripeBytes)) - stripe
 }
 
 func (r *reader) advance(n int) {
@@ -397,6 +410,7 @@ func (c *readChunk) mayLack(i int) bool {
 // readShard reads columns of shard i from its drive, or from its previous drive during a move.
 func (r *reader) readShard(ctx context.Context, pc piece, i, off int, mem []byte) error {
 	c := pc.chunk
+	ctx = storage.WithReadAhead(ctx, pc.ahead)
 	id := storage.ShardID{PG: c.group.pg.ID, Chunk: c.id, Stripe: uint16(pc.stripe), Index: uint8(i)}
 	now, before := placement.DriveAt(&c.group.pg, i)
 	if before.IsZero() || before == now {

@@ -24,10 +24,12 @@ func (c *testCluster) withDrives(fs vfsx.FS, dir string) map[storage.DriveID]*di
 	}
 	for i, d := range c.order {
 		path := fmt.Sprintf("%s/%d", dir, i)
-		if err := disk.Format(fs, path, disk.Identity{StoreID: "s", DriveID: d.ID}); err != nil {
-			c.t.Fatal(err)
+		if _, err := fs.Stat(path); err != nil {
+			if err := disk.Format(fs, path, disk.Identity{StoreID: "s", DriveID: d.ID}); err != nil {
+				c.t.Fatal(err)
+			}
 		}
-		open, err := disk.Open(disk.Config{FS: fs, Dir: path})
+		open, err := disk.Open(disk.Config{FS: fs, Dir: path, Rotating: c.topology.Load().Drives[d.ID].Label.Rotating()})
 		if err != nil {
 			c.t.Fatal(err)
 		}

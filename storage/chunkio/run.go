@@ -88,7 +88,9 @@ func (s *stripeRead) take() {
 		err := f.run.next(f.mem, max(after-time.Since(began), after/8))
 		f.run = nil
 		if kind := errs.KindOf(err); kind != errs.Closed && kind != errs.Timeout {
-			f.err = err
+			if f.err = err; err == nil {
+				s.r.plane.noteProgress(s.chunk.group, f.index)
+			}
 			s.took(f)
 			continue
 		}

@@ -171,6 +171,7 @@ func (s *shipment) answerLocked(l *slot, err error) {
 	case err == nil:
 		s.durable |= 1 << l.index
 		l.drive.answered()
+		s.w.plane.noteProgress(s.chunk.group, l.index)
 	case errs.Is(err, errs.StaleEpoch):
 		s.why = err // the drive has no problem
 	case errs.Is(err, errs.DriveFull):
@@ -203,9 +204,6 @@ func (l *slot) sendAgain() bool {
 // decidedLocked reports whether the writer should check the shipment.
 func (s *shipment) decidedLocked() bool {
 	pending := s.all &^ s.answered
-	if pending == 0 {
-		return true
-	}
 	q := &s.chunk.group.quorum
 	if !q.Holds(s.durable) {
 		return !q.Holds(s.durable | pending)
@@ -221,7 +219,7 @@ func (l *slot) returned() {
 	s, bit := l.ship, uint64(1)<<l.index
 	s.w.mu.Lock()
 	if s.late&bit != 0 {
-		l.drive.lag.Add(-int64(cap(s.buf.b)))
+		l.drive.lag.Add(-lagOf(s.buf))
 	}
 	s.out &^= bit
 	s.late &^= bit
@@ -239,7 +237,7 @@ func (s *shipment) leaveLocked() {
 	s.left = true
 	s.late = s.out &^ s.answered
 	for late := s.late; late != 0; late &= late - 1 {
-		s.slots[bits.TrailingZeros64(late)].drive.lag.Add(int64(cap(s.buf.b)))
+		s.slots[bits.TrailingZeros64(late)].drive.lag.Add(lagOf(s.buf))
 	}
 }
 

@@ -18,11 +18,12 @@ import (
 
 // view is a topology prepared for the data path. It is immutable, except for values that are computed once on demand.
 type view struct {
-	plane    *Plane
-	topology *cluster.Topology
-	groups   map[storage.PGID]*group
-	choices  [len(classes)][2]choice
-	weighed  atomic.Pointer[placement.Spaces] // the spaces from which the groups' loads were computed
+	plane     *Plane
+	topology  *cluster.Topology
+	groups    map[storage.PGID]*group
+	hardDisks int64
+	choices   [len(classes)][2]choice
+	weighed   atomic.Pointer[placement.Spaces] // the spaces from which the groups' loads were computed
 }
 
 // classes contains the storage classes in the order of view.choices.
@@ -45,12 +46,13 @@ type choice struct {
 
 // group is a placement group with the information that writes and reads need.
 type group struct {
-	pg     cluster.PG
-	quorum placement.Quorum
-	all    uint64        // bit mask of its shards
-	active uint64        // shards on drives that are recorded as active
-	drives []*drive      // Drives[i]
-	load   atomic.Uint32 // average fill level of its drives
+	pg       cluster.PG
+	quorum   placement.Quorum
+	all      uint64        // bit mask of its shards
+	active   uint64        // shards on drives that are recorded as active
+	rotating uint64        // shards on hard disks
+	drives   []*drive      // Drives[i]
+	load     atomic.Uint32 // average fill level of its drives
 }
 
 // drive contains what the plane has learned about a drive by using it.
@@ -60,6 +62,7 @@ type drive struct {
 	slowReads atomic.Int64    // overdue reads without a result
 	reading   atomic.Int32    // reads in progress, except runs
 	shunned   atomic.Int64    // other drives are preferred until this time (Unix ns), because it failed
+	progress  atomic.Int64    // when a hard disk last completed a request, in ns since Plane.began
 	strikes   atomic.Int32    // number of times it was avoided since its last successful response
 	room      [2]atomic.Int64 // bytes that clients, and background work, may store there, plus one; 0 if unknown
 	refused   atomic.Int64    // it counts as full until this time (Unix ns), because it rejected data as full
@@ -162,6 +165,9 @@ func (p *Plane) view() *view {
 			if t.Drives[id].State == cluster.DriveActive {
 				g.active |= 1 << i
 			}
+			if t.Drives[id].Label.Rotating() {
+				g.rotating |= 1 << i
+			}
 		}
 		if g.active != g.all && pg.Scheme == (storage.Scheme{K: 1, M: 1}) {
 			if _, known := bothCopies[pg.Class]; !known {
@@ -172,6 +178,11 @@ func (p *Plane) view() *view {
 			}
 		}
 		v.groups[id] = g
+	}
+	for _, d := range t.Drives {
+		if d.State == cluster.DriveActive && d.Label.Rotating() {
+			v.hardDisks++
+		}
 	}
 	p.latest.Store(v)
 	return v

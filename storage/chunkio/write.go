@@ -54,6 +54,9 @@ type writer struct {
 	timer  *time.Timer
 	wake   chan struct{} // see poke
 
+	bursting  bool      // counted in Plane.burstWriters
+	heldSince time.Time // when the first stripe that was not sent yet was complete
+
 	mu           sync.Mutex        // guards every shipment of this write, chunk.group, and the following fields
 	avoid        []storage.DriveID // drives that failed since the last stripe was settled; elements are appended, never changed
 	borrowed     int               // number of shards whose drives hold a buffer
@@ -81,7 +84,7 @@ type stripe struct {
 	length int
 	hashed int64 // number of bytes that the digest must have processed before the buffer is released
 	shards [][]byte
-	ship   *shipment
+	ship   *shipment // nil while it is held for a burst
 }
 
 func (w *writer) run() error {
@@ -90,13 +93,18 @@ func (w *writer) run() error {
 		if err != nil {
 			return err
 		}
-		if err := w.ship(s); err != nil {
+		if w.holds(s) {
+			err = s.encode() // while the data is in the processor's cache
+		} else {
+			err = w.shipHeld()
+		}
+		if err != nil {
 			return err
 		}
 		if w.req.Digest != nil { // while the drives write
 			s.hashed = w.req.Digest.Add(s.buf.b[:s.length])
 		}
-		if len(w.window) == windowStripes {
+		for w.bursting && w.firstAnswered() || !w.bursting && len(w.window) >= windowStripes {
 			if err := w.settleFirst(); err != nil {
 				return err
 			}
@@ -154,7 +162,7 @@ func (w *writer) emptyStripe(whole bool) (*stripe, error) {
 		var buf *buffer
 		if size := c.codec.BufferLen(n); whole {
 			buf = w.plane.buffers.force(w.lane, size) // replaces the memory that contains the data, and has about the same size
-		} else if buf, err = w.buffer(size); err != nil {
+		} else if buf, err = w.buffer(c, size); err != nil {
 			return nil, err
 		}
 		if c == w.chunks[len(w.chunks)-1] {
@@ -165,12 +173,18 @@ func (w *writer) emptyStripe(whole bool) (*stripe, error) {
 	}
 }
 
-// buffer gets n bytes. It waits for other writers only if this write holds no buffers. Otherwise, writers could wait
-// for each other.
-func (w *writer) buffer(n int) (*buffer, error) {
+// buffer gets n bytes for a stripe of c. It waits for other writers only if this write holds no buffers. Otherwise,
+// writers could wait for each other.
+func (w *writer) buffer(c *chunk, n int) (*buffer, error) {
 	for {
 		if err := w.ctx.Err(); err != nil {
 			return nil, err
+		}
+		inBursts := w.burstStripes()
+		if inBursts < w.burstShare(c) {
+			if buf := w.plane.buffers.tryGet(burstLane, n); buf != nil {
+				return buf, nil
+			}
 		}
 		if len(w.window) == 0 {
 			wait := w.plane.cfg.BufferWait
@@ -179,8 +193,10 @@ func (w *writer) buffer(n int) (*buffer, error) {
 			}
 			return w.plane.buffers.getWithin(w.ctx, w.lane, n, wait)
 		}
-		if buf := w.plane.buffers.tryGet(w.lane, n); buf != nil {
-			return buf, nil
+		if len(w.window)-inBursts < windowStripes {
+			if buf := w.plane.buffers.tryGet(w.lane, n); buf != nil {
+				return buf, nil
+			}
 		}
 		if err := w.settleFirst(); err != nil {
 			return nil, err
@@ -304,12 +320,18 @@ func (w *writer) unavailable() error {
 	return &errs.Error{Kind: errs.Unavailable, Op: "chunkio.write", Subject: string(w.req.Class), Detail: "too few drives took the data", Err: w.why}
 }
 
-// ship encodes a stripe and sends its shards to the drives.
-func (w *writer) ship(s *stripe) (err error) {
+// encode computes the parity shards, once.
+func (s *stripe) encode() (err error) {
 	if s.shards == nil {
-		if s.shards, err = s.chunk.codec.Encode(s.buf.b, s.length, make([][]byte, 0, s.chunk.codec.Scheme().Shards())); err != nil {
-			return err
-		}
+		s.shards, err = s.chunk.codec.Encode(s.buf.b, s.length, make([][]byte, 0, s.chunk.codec.Scheme().Shards()))
+	}
+	return err
+}
+
+// ship encodes a stripe and sends its shards to the drives.
+func (w *writer) ship(s *stripe) error {
+	if err := s.encode(); err != nil {
+		return err
 	}
 	s.ship = newShipment(w, s)
 	s.ship.send(s.chunk.try)
@@ -319,6 +341,11 @@ func (w *writer) ship(s *stripe) (err error) {
 // settleFirst waits until the oldest stripe in the window is durable, and releases its buffer. If the stripe cannot
 // become durable in its placement group, it moves the stripe.
 func (w *writer) settleFirst() error {
+	if w.window[0].ship == nil {
+		if err := w.shipHeld(); err != nil {
+			return err
+		}
+	}
 	for {
 		s := w.window[0]
 		switch verdict, again := w.judge(s); verdict {
@@ -365,9 +392,15 @@ func (w *writer) judge(s *stripe) (v verdict, again time.Duration) {
 		// eventually have all of them.
 		s.chunk.try &= s.chunk.durable | s.ship.late&s.ship.slow
 		w.avoid, w.moves = nil, 0
+		if s.chunk.bursts() {
+			w.adaptBursts(s, s.ship.quorumAt.Sub(s.ship.sent))
+		}
 	} else {
 		s.ship.giveUpLocked(time.Since(s.ship.sent) >= w.plane.cfg.ShardTimeout)
 		w.why = s.ship.why
+		if s.chunk.bursts() && errs.Is(w.why, errs.Timeout) {
+			w.plane.buffers.resizeBursts(-1, 0) // start again with the ordinary window
+		}
 	}
 	return v, 0
 }
@@ -377,13 +410,10 @@ func (w *writer) judgeLocked(s *stripe) (verdict, time.Duration) {
 	pending := ship.all &^ ship.answered
 	have := ship.durable & c.durable
 	if c.group.quorum.Holds(have) {
-		if pending&^ship.lagging == 0 {
-			return settled, 0
-		}
 		if ship.quorumAt.IsZero() {
 			ship.quorumAt = time.Now()
 		}
-		if left := cfg.QuorumGrace - time.Since(ship.quorumAt); left > 0 {
+		if left := w.plane.graceLeft(c.group, pending&^ship.lagging, ship.quorumAt); left > 0 {
 			return waiting, left
 		}
 		return settled, 0
@@ -520,13 +550,13 @@ func (w *writer) replaceChunk(old, c *chunk, kept int64) {
 }
 
 // recode prepares a stripe for another chunk. Drives may still be reading the old shards, so another scheme needs
-// separate memory. This may exceed the budget, but each write has at most windowStripes stripes and movesMax moves.
+// separate memory. This may exceed the budget, but only by the window of a write for each of its movesMax moves.
 func (w *writer) recode(s *stripe, old *erasure.Codec) error {
 	codec := s.chunk.codec
 	if codec == old {
 		return nil
 	}
-	buf := w.plane.buffers.force(w.lane, codec.BufferLen(s.length))
+	buf := w.plane.buffers.force(s.buf.lane, codec.BufferLen(s.length))
 	copy(buf.b, s.buf.b[:s.length])
 	w.settleDigest(s)
 	s.buf.release()
@@ -579,6 +609,9 @@ func (w *writer) close() {
 		s.buf.release()
 	}
 	w.early.drop()
+	if w.bursting {
+		w.plane.burstWriters.Add(-1)
+	}
 	switch {
 	case cancel == nil:
 	case failed || borrowed == 0:

@@ -115,6 +115,7 @@ type crasher struct {
 	model *model
 	clock atomic.Int64 // Unix ms
 	next  uint64       // number of the next chunk
+	large bool         // some shards are large enough for aligned batches and prefilled extents
 
 	cache                     *pebble.Cache
 	crashes, rebuilt, scanned int
@@ -139,6 +140,10 @@ func (c *crasher) config(fs vfsx.FS) Config {
 		ExtentFilesMax: 4, Cache: c.cache,
 		Now: func() time.Time { return time.UnixMilli(c.clock.Load()) },
 	}
+	if c.large {
+		cfg.ExtentBytes, cfg.FlushBytes = 3<<20, 1<<20
+	}
+	cfg.Rotating = c.rng.IntN(2) == 0 || c.large && c.rng.IntN(2) == 0 // the label may change at each start
 	if *verboseDrive {
 		cfg.Logger = slog.New(slog.NewTextHandler(os.Stdout, nil))
 	}
@@ -287,6 +292,9 @@ func (c *crasher) append(d *Drive, rng *rand.Rand) {
 	s := m.shards[id]
 	if s == nil {
 		s = &modelShard{bytes: 1 + rng.IntN(6000)}
+		if c.large && rng.IntN(5) == 0 {
+			s.bytes += rng.IntN(2 * alignedBatchMin)
+		}
 		m.shards[id] = s
 	}
 	gone := m.removed[chunkOf(id)]
@@ -568,7 +576,11 @@ func (c *crasher) scan(d *Drive, live int) {
 	}
 }
 
-func TestCrashes(t *testing.T) {
+func TestCrashes(t *testing.T) { testCrashes(t, false) }
+
+func TestCrashesLoseNothingInPrefilledExtents(t *testing.T) { testCrashes(t, true) }
+
+func testCrashes(t *testing.T, large bool) {
 	tier.Integration(t)
 	seed := seed.Of(t)
 	end := time.Now().Add(time.Duration(*crashSeconds * float64(time.Second)))
@@ -576,7 +588,7 @@ func TestCrashes(t *testing.T) {
 	cache := pebble.NewCache(1 << 20)
 	defer cache.Unref()
 	for s := seed; time.Now().Before(end); s++ {
-		c := &crasher{t: t, rng: rand.New(rand.NewPCG(s, 2)), fs: newMem(t), model: newModel(), cache: cache}
+		c := &crasher{t: t, rng: rand.New(rand.NewPCG(s, 2)), fs: newMem(t), model: newModel(), cache: cache, large: large}
 		c.clock.Store(1_700_000_000_000)
 		for range 20 {
 			c.round()

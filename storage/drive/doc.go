@@ -72,6 +72,12 @@
 // Repair, scrub and data movement mark their calls. While clients use the drive, these calls get at
 // most half of its time (share.go). So nothing has to be guessed from latencies.
 //
+// # Hard disks
+//
+// With Config.Rotating, the drive avoids seeks. A batch waits briefly for the rest of a run
+// (storage.RunBytes) and is sorted by chunk, small batches overwrite zeros (tail.go), and long reads
+// load whole runs (readahead.go). The format and the moment of an acknowledgment are the same.
+//
 // # Why extents
 //
 // A file per object costs directory updates and several syncs for each PUT. In extents, concurrent

@@ -25,6 +25,7 @@ type Config struct {
 	FS       vfsx.FS
 	Dir      string
 	Identity Identity // if DriveID is set and Dir contains another drive, Open returns Foreign
+	Rotating bool     // the drive is a hard disk; this affects only speed and may change between starts
 
 	Cache     *pebble.Cache     // shared by all Pebble instances of a process; nil: a small separate one
 	FileCache *pebble.FileCache // likewise
@@ -126,7 +127,9 @@ type Drive struct {
 
 	patience atomic.Int64 // time until which to wait for file descriptors or memory, Unix ns; 0: no limit
 
-	share share
+	share  share
+	loader loader
+	head   chan struct{} // see acquireHead
 
 	counters struct {
 		calls                                           atomic.Int64 // reads and appends by clients
@@ -153,6 +156,7 @@ func Open(cfg Config) (*Drive, error) {
 		failed: make(chan struct{}),
 		stop:   make(chan struct{}),
 		closed: make(chan struct{}),
+		head:   make(chan struct{}, 1),
 	}
 	d.gate.idle = make(chan struct{})
 	d.share.turn = make(chan struct{}, 1)

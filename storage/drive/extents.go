@@ -313,8 +313,13 @@ func (t *extents) closeAll() {
 	closeFiles(last)
 }
 
-// noteHoles records how much of the extent's file occupies no space.
-func (e *extentState) noteHoles(file vfsx.FileID) { e.holes.Store(max(0, file.Bytes-file.Allocated)) }
+// noteHoles records how much of the extent's frames occupies no space. A sealed file may end with a hole.
+func (e *extentState) noteHoles(file vfsx.FileID) {
+	if e.sealed.Load() {
+		file.Bytes = min(file.Bytes, roundUp(e.size.Load(), sectorBytes))
+	}
+	e.holes.Store(max(0, file.Bytes-file.Allocated))
+}
 
 // measureHoles queries the holes of an extent. It ignores an error, because only the statistics need them.
 func (d *Drive) measureHoles(e *extentState) {

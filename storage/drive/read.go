@@ -35,8 +35,9 @@ var errMoved = errors.New("drive: the shard was moved")
 
 // ReadAt implements storage.ShardStore. It does one lookup, one pread of all whole blocks directly into p, and one
 // pread for each partial block at the ends.
-func (d *Drive) ReadAt(_ context.Context, id storage.ShardID, off int, p []byte) error {
+func (d *Drive) ReadAt(ctx context.Context, id storage.ShardID, off int, p []byte) error {
 	d.counters.calls.Add(1)
+	d.readAhead(ctx, id, 2)
 	return d.read(&id, off, p, verified)
 }
 
@@ -50,8 +51,9 @@ func (d *Drive) ReadMedium(_ context.Context, id storage.ShardID, off int, p []b
 var _ storage.UnverifiedReader = (*Drive)(nil)
 
 // ReadUnverified implements storage.UnverifiedReader.
-func (d *Drive) ReadUnverified(_ context.Context, id storage.ShardID, off int, p []byte) error {
+func (d *Drive) ReadUnverified(ctx context.Context, id storage.ShardID, off int, p []byte) error {
 	d.counters.calls.Add(1)
+	d.readAhead(ctx, id, 2)
 	return d.read(&id, off, p, unverified)
 }
 

@@ -201,8 +201,8 @@ func (rc *recovery) extent(number uint32) error {
 	if err := rc.replay(e, f, fi.Size()); err != nil {
 		return err
 	}
-	d.measureHoles(e)
 	e.sealed.Store(true)
+	d.measureHoles(e)
 	rc.w.touch(e)
 	return rc.commit()
 }
@@ -302,6 +302,9 @@ func (rc *recovery) replay(e *extentState, f vfsx.File, fileSize int64) error {
 	}
 	if err := rc.enterPending(e, f, pending, true, &damage); err != nil {
 		return err
+	}
+	if len(damage) == 0 { // the scanner has found only zeros after the last frame
+		freePrefill(f, e.size.Load(), fileSize)
 	}
 	for _, b := range damage {
 		b.Tail = b.Off >= durable

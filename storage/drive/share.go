@@ -24,6 +24,7 @@ type share struct {
 	mu    sync.Mutex
 	seen  int64     // number of client calls at the last check
 	until time.Time // until then, the drive counts as used by clients
+	open  *cohort   // the cohort that appends may join, or nil
 }
 
 // clients reports whether clients are using the drive.
@@ -83,6 +84,7 @@ func (b behind) ReadAt(ctx context.Context, id storage.ShardID, off int, p []byt
 		return err
 	}
 	defer leave()
+	b.readAhead(ctx, id, 1) // a second run would be loaded outside of the turn
 	return b.read(&id, off, p, verified)
 }
 
@@ -98,7 +100,7 @@ func (b behind) Header(ctx context.Context, id storage.ShardID) (h storage.Shard
 
 // Append is Drive.Append with a lower priority than clients.
 func (b behind) Append(ctx context.Context, h storage.ShardHeader, payload []byte, done func()) error {
-	leave, err := b.share.enter(ctx, b.Drive)
+	leave, err := b.share.enterAppend(ctx, b.Drive, len(payload))
 	if err != nil {
 		if done != nil {
 			done()

@@ -22,10 +22,13 @@ const (
 	spaceCheckParts  = 64       // a query of the free space is good for one part in this many of the space above the reserve
 	tombstonesMax    = 64 << 10 // entries per frame
 
+	lingerGap = 2 * time.Millisecond  // how long a batch on a hard disk waits for the next shard of a run
+	lingerMax = 20 * time.Millisecond // and for all of them: about the time of another sync
+
 	releasedMS = 0 // RemovedMS of a tombstone in the writer that means: the shards of the chunk are released, the chunk is not removed
 )
 
-var padding [extent.Align]byte
+var padding [sectorBytes]byte
 
 // tombstone is a tombstone to write, with the row in the index for an earlier tombstone of the chunk.
 type tombstone struct {
@@ -48,6 +51,7 @@ type writer struct {
 
 	cur  *extentState // the open extent, acquired; nil: the next write creates one
 	next uint32       // number of the next extent
+	tail tail
 
 	recent recent
 
@@ -117,14 +121,25 @@ func (w *writer) gather(first *request) {
 	for _, r := range w.batch {
 		bytes += r.bytes()
 	}
+	var lingered time.Duration
 	for len(w.batch) < batchRequestsMax && bytes < w.d.cfg.BatchBytesMax {
+		var r *request
 		select {
-		case r := <-w.d.queue:
-			w.batch = append(w.batch, r)
-			bytes += r.bytes()
+		case r = <-w.d.queue:
 		default:
-			return
+			if !w.batch[len(w.batch)-1].inRun || lingered >= lingerMax {
+				return
+			}
+			began := time.Now()
+			select {
+			case r = <-w.d.queue:
+				lingered += time.Since(began)
+			case <-time.After(lingerGap):
+				return
+			}
 		}
+		w.batch = append(w.batch, r)
+		bytes += r.bytes()
 	}
 }
 
@@ -358,6 +373,12 @@ func (w *writer) stageEpochs(r *request) {
 // the end of all frames. After an error for lack of space, file descriptors or memory, nothing is synced and the drive
 // stays usable. Any other error fails the drive.
 func (w *writer) write() (shardsEnd, end int64, err error) {
+	defer w.d.acquireHead()()
+	if w.d.cfg.Rotating { // the shards of a batch are all different, so their order has no meaning
+		slices.SortFunc(w.shards, func(a, b *request) int {
+			return cmp.Or(bytes.Compare(a.id.Chunk[:], b.id.Chunk[:]), cmp.Compare(a.id.Stripe, b.id.Stripe))
+		})
+	}
 	total := w.prepareLists()
 	for _, r := range w.shards {
 		total += int64(len(r.header) + extent.Padded(len(r.payload)))
@@ -370,11 +391,9 @@ func (w *writer) write() (shardsEnd, end int64, err error) {
 			return 0, 0, w.failUnlessPasses(err)
 		}
 	}
-	start := w.cur.size.Load()
+	start := w.batchStart(total)
 	shardsEnd, end = w.place(start)
-	_, err = w.cur.file.WriteV(start, w.bufs)
-	clear(w.bufs) // do not keep references to the buffers
-	if err != nil {
+	if err := w.writeBatch(start, end); err != nil {
 		return 0, 0, w.failUnlessPasses(err)
 	}
 	for _, r := range w.shards {
@@ -502,6 +521,10 @@ func (w *writer) begin() error {
 
 // sealCurrent seals the open extent. The next batch updates its row.
 func (w *writer) sealCurrent() {
+	if w.d.Failed() == nil {
+		freePrefill(w.cur.file, w.cur.size.Load(), w.tail.written)
+	}
+	w.tail = tail{}
 	w.cur.sealed.Store(true)
 	w.touch(w.cur)
 	w.d.extents.release(w.cur)

@@ -263,11 +263,22 @@ func (s *Scrub) note(c *chunk, err error) {
 func (s *Scrub) check(ctx context.Context, c *chunk) (cost int64, err error) {
 	p := s.pos
 	var bad uint64
-	for _, sh := range c.shards {
+	intact := 0 // of the next shards
+	for i, sh := range c.shards {
 		if !s.cfg.Local(sh.src.drive) {
 			continue
 		}
-		n, err := s.read(ctx, sh, storage.ShardID{PG: p.pg.ID, Chunk: c.id, Stripe: sh.stripe, Index: sh.index})
+		id := storage.ShardID{PG: p.pg.ID, Chunk: c.id, Stripe: sh.stripe, Index: sh.index}
+		if v, ok := sh.src.store.(storage.RunVerifier); ok && intact == 0 {
+			intact = v.VerifyRun(ctx, id, consecutive(c.shards[i:]))
+		}
+		if intact > 0 {
+			intact--
+			cost += int64(sh.bytes) + scrubShardCost
+			s.countIntact(sh)
+			continue
+		}
+		n, err := s.read(ctx, sh, id)
 		cost += n + scrubShardCost
 		switch k := errs.KindOf(err); {
 		case err == nil:
@@ -356,8 +367,23 @@ func (s *Scrub) read(ctx context.Context, sh shard, id storage.ShardID) (n int64
 		}
 		n += int64(len(p))
 	}
-	s.add(func(st *ScrubStats) { st.Bytes += n; st.Shards++; st.Pass.Shards++ })
+	s.countIntact(sh)
 	return n, nil
+}
+
+func (s *Scrub) countIntact(sh shard) {
+	s.add(func(st *ScrubStats) { st.Bytes += int64(sh.bytes); st.Shards++; st.Pass.Shards++ })
+}
+
+// consecutive returns how many of the first shards have the same drive and index, and consecutive stripes.
+func consecutive(shards []shard) int {
+	first := shards[0]
+	for n, sh := range shards {
+		if sh.src != first.src || sh.index != first.index || int(sh.stripe) != int(first.stripe)+n {
+			return n
+		}
+	}
+	return len(shards)
 }
 
 // belongs reports whether the shard's position still belongs to its drive. The page may have been read long ago, and

@@ -236,7 +236,7 @@ func (s *store) readOnce(ctx context.Context, id storage.ShardID, off int, p []b
 		return err
 	}
 	defer s.peer.reads.leave(n)
-	req := &nodepb.ShardReadRequest{Drive: s.drive[:], Id: toID(id), Offset: uint64(off), Bytes: uint32(n), Behind: s.behind}
+	req := &nodepb.ShardReadRequest{Drive: s.drive[:], Id: toID(id), Offset: uint64(off), Bytes: uint32(n), Behind: s.behind, Ahead: uint32(storage.ReadAhead(ctx))}
 	if l := s.peer.readers[laneFor(len(p))].get(); l != nil {
 		if err, answered := l.read(ctx, req, p); answered {
 			return callError(err)

@@ -8,6 +8,7 @@ import (
 
 	"cairn/cluster/rpc"
 	"cairn/proto/nodepb"
+	"cairn/storage"
 )
 
 // serveRuns sends runs on a lane, one shard after the other, as fast as the caller accepts them. It keeps only one
@@ -63,6 +64,9 @@ func (s *Server) answerRun(ctx context.Context, l *rpc.Lane, req *nodepb.ShardRe
 		return malformed("a run that is too long")
 	}
 	for i := range count {
+		if req.Ahead = 0; i == 0 || int(req.Id.Stripe)%storage.RunStripes(int(req.Bytes)) == 0 {
+			req.Ahead = uint32(count - 1 - i)
+		}
 		buf, leave, err := s.load(ctx, req, req.Unverified && i > 0)
 		if err == nil && i == 0 {
 			err = l.Begin(binary.LittleEndian.AppendUint16([]byte{runFollows}, uint16(count)), count*l.Sealed(int(req.Bytes)))

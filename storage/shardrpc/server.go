@@ -157,6 +157,7 @@ func (s *Server) load(ctx context.Context, req *nodepb.ShardReadRequest, unverif
 		return nil, nil, err
 	}
 	buf = s.pool.Get(int(req.Bytes))
+	ctx = storage.WithReadAhead(ctx, int(req.Ahead))
 	if u, ok := store.(storage.UnverifiedReader); ok && unverified {
 		err = u.ReadUnverified(ctx, id, int(req.Offset), *buf)
 	} else {

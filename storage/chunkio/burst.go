@@ -1,0 +1,113 @@
+package chunkio
+
+import (
+	"time"
+
+	"cairn/storage"
+)
+
+const (
+	burstBytesPerDisk = 48 << 20    // memory for bursts: a batch on the disk, one that waits, and one that is being received
+	holdMax           = time.Second // a burst that is not complete after this time is sent with the next stripe
+	burstLagDivisor   = 16          // see lagOf
+)
+
+// bursts reports whether the stripes of a chunk are sent in bursts.
+func (c *chunk) bursts() bool {
+	return c.group.rotating != 0 && c.layout.StripeBytes == storage.StripeBytes && c.layout.Stripes() > 1
+}
+
+// burstShare returns how many stripes of a chunk this write may keep in the memory for bursts: an equal share with the
+// other writes, and at most one run that is being received and two on their way.
+func (w *writer) burstShare(c *chunk) int {
+	if !c.bursts() {
+		return 0
+	}
+	if !w.bursting {
+		w.bursting = true
+		w.plane.burstWriters.Add(1)
+	}
+	stripes, writers := w.plane.buffers.burstLimit()/int64(sizeFor(c.codec.BufferLen(c.layout.StripeBytes))), w.plane.burstWriters.Load()
+	return min(int((stripes+writers-1)/writers), 3*storage.RunStripes(c.layout.ShardLen(0)))
+}
+
+// burstStripes returns the number of stripes in the window that use the memory for bursts.
+func (w *writer) burstStripes() (n int) {
+	for _, s := range w.window {
+		if s.buf.lane == burstLane {
+			n++
+		}
+	}
+	return n
+}
+
+// holds reports whether the newest stripe should wait for the following ones, so that they lie together on the disks.
+func (w *writer) holds(s *stripe) bool {
+	c := s.chunk
+	if !c.bursts() || s.index+1 == c.layout.Stripes() || (s.index+1)%storage.RunStripes(c.layout.ShardLen(0)) == 0 {
+		return false
+	}
+	if n := len(w.window); n == 1 || w.window[n-2].ship != nil {
+		w.heldSince = time.Now()
+	}
+	return time.Since(w.heldSince) < holdMax
+}
+
+// shipHeld sends the stripes of the window that were not sent yet.
+func (w *writer) shipHeld() error {
+	for _, s := range w.window {
+		if s.ship == nil {
+			if err := w.ship(s); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// firstAnswered reports whether all drives have responded for the oldest stripe.
+func (w *writer) firstAnswered() bool {
+	if len(w.window) == 0 || w.window[0].ship == nil {
+		return false
+	}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.window[0].ship.answered == w.window[0].ship.all
+}
+
+// adaptBursts is congestion control. The memory for bursts grows with each stripe that reaches its quorum quickly, and
+// shrinks with each other one. So slow disks or a slow network never get more data than they can store within
+// ShardTimeout.
+func (w *writer) adaptBursts(s *stripe, toQuorum time.Duration) {
+	p, bytes := w.plane, int64(cap(s.buf.b))
+	if toQuorum > p.cfg.ShardTimeout/5 {
+		bytes = -bytes
+	}
+	p.buffers.resizeBursts(bytes, min(p.cfg.HardDiskBytesMax, p.view().hardDisks*burstBytesPerDisk))
+}
+
+// lagOf returns how much a buffer adds to the lag of a drive that holds it. Buffers for bursts count less, because no
+// write depends on their memory. Otherwise, one canceled upload would make all its drives unusable for a moment.
+func lagOf(b *buffer) int64 {
+	if b.lane == burstLane {
+		return int64(cap(b.b)) / burstLagDivisor
+	}
+	return int64(cap(b.b))
+}
+
+// burstLimit returns how many bytes bursts may use now.
+func (p *buffers) burstLimit() int64 {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.mu.lanes[burstLane].max
+}
+
+// resizeBursts adds to the memory for bursts, up to most bytes. It grows only while it is used, because a quick
+// response to little data says nothing about more.
+func (p *buffers) resizeBursts(bytes, most int64) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if l := &p.mu.lanes[burstLane]; bytes < 0 || l.max < 3*(l.used+bytes) {
+		l.max = min(max(0, l.max+bytes), most)
+	}
+}

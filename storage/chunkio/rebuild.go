@@ -1,0 +1,293 @@
+package chunkio
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"math/bits"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"cairn/cluster"
+	"cairn/proto/metapb"
+	"cairn/storage"
+	"cairn/storage/errs"
+	"cairn/storage/placement"
+)
+
+const (
+	runsAtOnce = 2           // per chunk: while one run is written and read back, the next one is being read
+	runWait    = time.Minute // for the memory of a run, which other runs hold while they yield to clients
+)
+
+// Rebuild computes shards of every stripe of a chunk from the others, appends them to the current drives of the
+// placement group, and reads them back. If it returns nil, each of them was on its drive and had the correct contents.
+// Rebuild processes a few runs at a time and may be repeated. It does not read the given shards, so these may be
+// corrupt. During a move, it copies a shard from the previous drive, if that drive has it.
+//
+// Errors: InvalidArgument (an index is outside the scheme); Unavailable (too few other shards can be read, or a target
+// drive is unreachable); Corrupt (too few shards are intact); Conflict, DriveFull, StaleEpoch and others from
+// ShardStore.Append; Gone (the chunk was removed).
+func (p *Plane) Rebuild(ctx context.Context, owner storage.Owner, ref *metapb.ChunkRef, indexes []int) error {
+	return p.rebuild(ctx, owner, ref, indexes, false)
+}
+
+// RebuildMissing is Rebuild for only those of the shards that their drives lack. A write records a shard index as
+// missing if its drive was late for a single stripe, and most of these shards exist a moment later. Checking a shard
+// takes one read, and rebuilding it k reads and a write.
+func (p *Plane) RebuildMissing(ctx context.Context, owner storage.Owner, ref *metapb.ChunkRef, indexes []int) error {
+	return p.rebuild(ctx, owner, ref, indexes, true)
+}
+
+// rebuild stops at the first error.
+func (p *Plane) rebuild(ctx context.Context, owner storage.Owner, ref *metapb.ChunkRef, indexes []int, onlyMissing bool) error {
+	c, err := p.readChunk(ctx, ref)
+	if err != nil {
+		return err
+	}
+	var lost uint64
+	for _, i := range indexes {
+		if i < 0 || i >= c.layout.Scheme.Shards() {
+			return errs.Newf(errs.InvalidArgument, "chunkio.rebuild", c.id.String(), "shard %d of %s", i, c.layout.Scheme)
+		}
+		lost |= 1 << i
+	}
+	if lost == 0 {
+		return nil
+	}
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	stripes, length := c.layout.Stripes(), 1
+	if c.group.rotating != 0 {
+		length = storage.RunStripes(c.layout.ShardLen(0))
+	}
+	runs := (stripes + length - 1) / length
+	var next atomic.Int32
+	var wg sync.WaitGroup
+	for range min(runsAtOnce, runs) {
+		own := *c // it stores what a read has learned
+		wg.Go(func() {
+			for n := int(next.Add(1)) - 1; n < runs && ctx.Err() == nil; n = int(next.Add(1)) - 1 {
+				r := runRebuild{plane: p, owner: owner, chunk: &own, number: n, from: n * length, to: min((n+1)*length, stripes)}
+				if err := r.do(ctx, lost, onlyMissing); err != nil {
+					cancel(err) // only the first one has an effect
+				}
+			}
+		})
+	}
+	wg.Wait()
+	return context.Cause(ctx)
+}
+
+// runRebuild rebuilds shards of the stripes [from, to): a run on hard disks, and a single stripe on other drives. It
+// computes all of them, then appends them together, and then reads them back.
+type runRebuild struct {
+	plane    *Plane
+	owner    storage.Owner
+	chunk    *readChunk
+	number   int // among the runs of the chunk
+	from, to int
+
+	memory *buffer // contains the payloads
+	used   int     // bytes of memory
+	shards []rebuiltShard
+}
+
+type rebuiltShard struct {
+	id      storage.ShardID
+	payload []byte
+	store   storage.ShardStore // the drive to which it was appended
+}
+
+func (r *runRebuild) do(ctx context.Context, lost uint64, onlyMissing bool) (err error) {
+	// Wait for the budget only once. It also limits the other buffers, which hold one stripe at a time.
+	lane, wait := background+outbound, r.plane.cfg.BufferWait
+	if r.to-r.from > 1 {
+		lane, wait = rebuildLane, runWait
+	}
+	if r.memory, err = r.plane.buffers.getWithin(ctx, lane, (r.to-r.from)*bits.OnesCount64(lost)*r.chunk.layout.ShardLen(r.from), wait); err != nil {
+		return err
+	}
+	defer r.memory.release()
+	for stripe := r.from; stripe < r.to; stripe++ {
+		left := lost
+		for rest := lost; rest != 0; rest &= rest - 1 {
+			if i := bits.TrailingZeros64(rest); onlyMissing && r.present(ctx, stripe, i) || r.copyFromPrevious(ctx, stripe, i) {
+				left &^= 1 << i
+			}
+		}
+		if err = r.compute(ctx, stripe, left); err != nil {
+			break // the earlier stripes are still worth storing
+		}
+	}
+	if err := r.appendAll(ctx); err != nil {
+		return err
+	}
+	if err != nil {
+		return err
+	}
+	return r.readBack(ctx)
+}
+
+func (r *runRebuild) id(stripe, i int) storage.ShardID {
+	return storage.ShardID{PG: r.chunk.group.pg.ID, Chunk: r.chunk.id, Stripe: uint16(stripe), Index: uint8(i)}
+}
+
+// ahead returns the argument of storage.WithReadAhead for a stripe.
+func (r *runRebuild) ahead(stripe int) int {
+	if stripe > r.from {
+		return 0
+	}
+	return r.to - stripe - 1
+}
+
+// add copies a shard that must be appended.
+func (r *runRebuild) add(stripe, i int, payload []byte) {
+	kept := r.memory.b[r.used : r.used+len(payload)]
+	r.used += copy(kept, payload)
+	r.shards = append(r.shards, rebuiltShard{id: r.id(stripe, i), payload: kept})
+}
+
+// read reads an entire shard and passes it to use. Each read has its own buffer, because a drive that is late may still
+// write to it.
+func (r *runRebuild) read(ctx context.Context, store storage.ShardStore, id storage.ShardID, use func([]byte)) error {
+	buf := r.plane.buffers.force(background+outbound, r.chunk.layout.ShardLen(int(id.Stripe))) // one at a time per run
+	defer buf.release()
+	ctx, cancel := context.WithTimeout(storage.WithReadAhead(ctx, r.ahead(int(id.Stripe))), r.plane.cfg.ShardTimeout)
+	defer cancel()
+	err := r.plane.readInTime(ctx, store, id, buf.b, buf)
+	if err == nil {
+		use(buf.b)
+	}
+	return err
+}
+
+// present reports whether the current drive of shard i has the shard of a stripe, and it is intact.
+func (r *runRebuild) present(ctx context.Context, stripe, i int) bool {
+	store, _, err := r.plane.target(r.chunk, i)
+	return err == nil && r.read(ctx, store, r.id(stripe, i), func([]byte) {}) == nil
+}
+
+// copyFromPrevious copies a shard from its previous drive during a move. This takes one read instead of k, which
+// matters if the network is slow. If it fails for any reason, the shard is computed from the others.
+func (r *runRebuild) copyFromPrevious(ctx context.Context, stripe, i int) bool {
+	p, c := r.plane, r.chunk
+	if c.moving()&(1<<i) == 0 {
+		return false
+	}
+	_, before := placement.DriveAt(&c.group.pg, i)
+	store := p.cfg.Store(before)
+	if store == nil || c.view.topology.Drives[before].State != cluster.DriveActive || p.drive(before).slow.Load() {
+		return false
+	}
+	return r.read(ctx, storage.Behind(store), r.id(stripe, i), func(shard []byte) { r.add(stripe, i, shard) }) == nil
+}
+
+// compute decodes the lost shards of a stripe from the others.
+func (r *runRebuild) compute(ctx context.Context, stripe int, lost uint64) error {
+	if lost == 0 || ctx.Err() != nil {
+		return ctx.Err()
+	}
+	c := r.chunk
+	s := newStripeRead(&reader{plane: r.plane, ctx: ctx, owner: r.owner, lane: background + outbound}, piece{chunk: c, stripe: stripe, ahead: r.ahead(stripe)})
+	defer s.close()
+	s.lo, s.hi, s.skip = 0, c.layout.ShardLen(stripe), lost
+	if scheme := c.layout.Scheme; scheme.Shards()-bits.OnesCount64(lost) < int(scheme.K) {
+		s.skip = lost &^ c.moving()
+	}
+	s.takeTurns(r.number)
+	if err := s.gatherAny(); err != nil {
+		return err
+	}
+	shards := s.shards()
+	lacking := lost
+	for i, shard := range shards {
+		if len(shard) > 0 {
+			lacking &^= 1 << i
+		}
+	}
+	if err := s.compute(shards, lacking); err != nil {
+		return err
+	}
+	for rest := lost; rest != 0; rest &= rest - 1 {
+		i := bits.TrailingZeros64(rest)
+		r.add(stripe, i, shards[i])
+	}
+	return nil
+}
+
+// appendAll appends the shards concurrently, so that those for the same drive share a sync.
+func (r *runRebuild) appendAll(ctx context.Context) error {
+	if err := ctx.Err(); err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, r.plane.cfg.ShardTimeout)
+	defer cancel()
+	results := make([]error, len(r.shards))
+	var wg sync.WaitGroup
+	for n := range r.shards {
+		s := &r.shards[n]
+		header := storage.ShardHeader{ID: s.id, Owner: r.owner, Layout: r.chunk.layout}
+		if s.store, header.Epoch, results[n] = r.plane.target(r.chunk, int(s.id.Index)); results[n] == nil {
+			r.memory.retain()
+			wg.Go(func() { results[n] = s.store.Append(ctx, header, s.payload, r.memory.release) })
+		}
+	}
+	wg.Wait()
+	return cmp.Or(results...)
+}
+
+func (r *runRebuild) readBack(ctx context.Context) error {
+	for _, s := range r.shards {
+		same := false
+		if err := r.read(ctx, s.store, s.id, func(back []byte) { same = bytes.Equal(back, s.payload) }); err != nil {
+			return err
+		}
+		if !same {
+			return errs.Newf(errs.Corrupt, "chunkio.rebuild", s.id.String(), "the written data reads back differently")
+		}
+	}
+	return nil
+}
+
+// moving returns the shards whose positions have moved and are being filled. Their previous drives still have them.
+func (c *readChunk) moving() (bits uint64) {
+	for i := range c.layout.Scheme.Shards() {
+		if now, before := placement.DriveAt(&c.group.pg, i); !before.IsZero() && before != now {
+			bits |= 1 << i
+		}
+	}
+	return bits
+}
+
+// target returns the current drive of shard i.
+func (p *Plane) target(c *readChunk, i int) (storage.ShardStore, storage.Epoch, error) {
+	v := p.view()
+	g := v.groups[c.group.pg.ID]
+	if g == nil || g.pg.Scheme != c.layout.Scheme {
+		return nil, 0, errs.New(errs.Unavailable, "chunkio.rebuild", c.id.String(), "the placement group no longer exists")
+	}
+	d := g.drives[i].id
+	store := storage.Behind(p.cfg.Store(d))
+	if g.active&(1<<i) == 0 || store == nil {
+		return nil, 0, errs.New(errs.Unavailable, "chunkio.rebuild", d.Short(), "the drive for the shard is down")
+	}
+	return store, g.pg.Epoch, nil
+}
+
+// readInTime is like ReadAt, but returns when ctx ends. The buffer is retained until the drive no longer uses it.
+func (p *Plane) readInTime(ctx context.Context, store storage.ShardStore, id storage.ShardID, mem []byte, buf *buffer) error {
+	result := make(chan error, 1)
+	buf.retain()
+	go func() {
+		defer buf.release()
+		result <- store.ReadAt(ctx, id, 0, mem)
+	}()
+	select {
+	case err := <-result:
+		return err
+	case <-ctx.Done():
+		return errs.Wrap(errs.Timeout, "chunkio.read", id.String(), ctx.Err())
+	}
+}

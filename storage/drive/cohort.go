@@ -1,0 +1,65 @@
+package drive
+
+import (
+	"context"
+
+	"cairn/storage"
+)
+
+// cohort is a group of background appends to a hard disk that share one turn, and so one sync. With a turn for each
+// shard, a disk that clients use would be rebuilt at 5 MB/s.
+type cohort struct {
+	ready chan struct{} // closed when its first member no longer waits for the turn
+	leave func()        // ends the turn; nil if the first member gave up. Valid when ready is closed.
+
+	members, bytes int // guarded by share.mu
+}
+
+// enterAppend is enter for an append of this many bytes.
+func (s *share) enterAppend(ctx context.Context, d *Drive, bytes int) (leave func(), err error) {
+	if !d.cfg.Rotating || !d.clients() {
+		return s.enter(ctx, d)
+	}
+	for {
+		c, first := s.join(bytes)
+		if first {
+			c.leave, err = s.enter(ctx, d)
+			close(c.ready)
+		}
+		select {
+		case <-c.ready:
+			if c.leave != nil {
+				return func() { s.quit(c) }, nil
+			}
+		case <-ctx.Done():
+			err = d.ctxError(ctx)
+		}
+		if s.quit(c); err != nil {
+			return nil, err
+		}
+	}
+}
+
+// join adds an append to the open cohort, or to a new one if that contains a whole run.
+func (s *share) join(bytes int) (c *cohort, first bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if first = s.open == nil || s.open.bytes >= storage.RunBytes; first {
+		s.open = &cohort{ready: make(chan struct{})}
+	}
+	s.open.members++
+	s.open.bytes += bytes
+	return s.open, first
+}
+
+// quit closes the cohort to new members. The last member ends the turn.
+func (s *share) quit(c *cohort) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.open == c {
+		s.open = nil
+	}
+	if c.members--; c.members == 0 && c.leave != nil {
+		c.leave()
+	}
+}

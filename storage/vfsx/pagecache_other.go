@@ -1,0 +1,9 @@
+//go:build !linux
+
+package vfsx
+
+// ReadAhead does nothing here, because these systems read ahead on their own.
+func ReadAhead(File, int64, int64) {}
+
+// Cached returns true, so that callers do not try to read ahead.
+func Cached(File, int64) bool { return true }
