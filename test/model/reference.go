@@ -243,6 +243,9 @@ func (r *reference) precedes(a, b *version) bool {
 	if a.origin == b.origin {
 		return a.acknowledged && a.at.Before(b.at)
 	}
+	if restored := r.rolledBackAt[a.origin]; !a.at.Before(restored) && b.at.Before(restored.Add(time.Minute)) {
+		return false // the version numbers of a restored store may be a minute ahead (docs/replication.md)
+	}
 	return a.acknowledged && !r.clocksWrong && a.at.Add(concurrency).Before(b.at)
 }
 
