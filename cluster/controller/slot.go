@@ -242,7 +242,7 @@ const epochsFirst = 5 * time.Second
 func (c *Controller) addToGroups(s *slot, ident drive.Identity, d *drive.Drive) error {
 	s.rolledBack.Store(nil)
 	return c.cfg.Groups.AddDrive(multiraft.Drive{
-		ID: ident.DriveID, FS: d.FS(), Dir: s.Path,
+		ID: ident.DriveID, FS: d.FS(), Dir: s.Path, Rotating: s.Label.Rotating(),
 		Space: d.Space, Pair: c.cfg.isPair(),
 		Check: func() error {
 			if err := d.Check(); !hasKind(err, errs.Foreign) {

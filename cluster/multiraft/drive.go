@@ -97,7 +97,7 @@ func (h *Host) openStores(d Drive) (*driveStore, error) {
 	err := ds.openOrReplace("raftlog", func(dir string) (err error) {
 		ds.log, err = raftlog.Open(raftlog.Options{
 			FS: d.FS, Dir: dir, MemTableBytes: h.cfg.LogMemTableBytes, Cache: h.cfg.Cache, FileCache: h.fileCache,
-			Compactions: h.compactions, Logger: h.driveLogger(d), Check: d.Check,
+			Compactions: h.compactions, Logger: h.driveLogger(d), Check: d.Check, Rotating: d.Rotating, Space: d.Space,
 			OnFail: func(err error) { ds.failStore("raftlog", err) },
 		})
 		return err

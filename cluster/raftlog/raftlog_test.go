@@ -218,7 +218,7 @@ func TestAgainstModelEncrypted(t *testing.T) {
 func againstModel(t *testing.T, over func(*vfsx.Mem, *rand.Rand) vfs.FS) {
 	rng := rand.New(rand.NewPCG(seed(t), 1))
 	fs := vfsx.NewMem()
-	s := open(t, over(fs, rng), Options{MemTableBytes: 128 << 10})
+	s := open(t, over(fs, rng), Options{MemTableBytes: 128 << 10, Rotating: rng.IntN(2) == 0})
 	ids := []string{"g1-a", "g1-aa", "g2-\xff"}
 	views, models := map[string]*View{}, map[string]*model{}
 	stable := map[string]uint64{}
@@ -292,7 +292,7 @@ func againstModel(t *testing.T, over func(*vfsx.Mem, *rand.Rand) vfs.FS) {
 			} else {
 				closeStore(t, s)
 			}
-			s = open(t, over(fs, rng), Options{MemTableBytes: 128 << 10})
+			s = open(t, over(fs, rng), Options{MemTableBytes: 128 << 10, Rotating: rng.IntN(2) == 0})
 			for _, id := range ids {
 				views[id] = view(t, s, id)
 			}
@@ -511,8 +511,13 @@ func TestReopenAfterFailure(t *testing.T) {
 // Corruption anywhere in the synced data, except in the last record, causes an error when the store is opened. An
 // incomplete write at the end does not.
 func TestRotIsNotShort(t *testing.T) {
+	t.Run("growing", func(t *testing.T) { rotIsNotShort(t, Options{}) })
+	t.Run("prefilled", func(t *testing.T) { rotIsNotShort(t, Options{Rotating: true}) })
+}
+
+func rotIsNotShort(t *testing.T, o Options) {
 	fs := vfsx.NewMem()
-	s := open(t, fs, Options{})
+	s := open(t, fs, o)
 	v := view(t, s, "a")
 	const records = 300 // several blocks
 	for i := range uint64(records) {
@@ -535,6 +540,9 @@ func TestRotIsNotShort(t *testing.T) {
 		t.Fatal(err)
 	}
 	size = int64(len(bytes.TrimRight(b, "\x00")))
+	for b[size-1] == 0xff { // filler
+		size--
+	}
 	if size < 2*walBlock {
 		t.Fatalf("the WAL has %d bytes", size)
 	}

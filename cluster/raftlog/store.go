@@ -30,6 +30,9 @@ type Options struct {
 	FileCache     *pebble.FileCache
 	Compactions   *Compactions
 	Logger        *slog.Logger
+	Rotating      bool // the drive is a hard disk: see prefillFS
+	// Space returns how many bytes are free on the drive and how many of them are its reserve. nil: no reserve.
+	Space func() (free, reserve int64, err error)
 	// Check returns an error if the drive is no longer the one that was opened. It runs after every synced commit. nil: no
 	// check.
 	Check func() error
@@ -88,6 +91,9 @@ func Open(o Options) (*Store, error) {
 		if err := flushWAL(options); err != nil {
 			return nil, err
 		}
+	}
+	if o.Rotating {
+		options.FS = prefillFS{o.FS, o.Space}
 	}
 	e, err := OpenEngine(options)
 	if err != nil {
