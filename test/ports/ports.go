@@ -13,16 +13,6 @@ import (
 // found free may be another process's a moment later.)
 func Reserve(t testing.TB) string {
 	t.Helper()
-	address, release, err := Hold()
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(release)
-	return address
-}
-
-// Hold is Reserve for programs other than tests.
-func Hold() (address string, release func(), err error) {
 	syscall.ForkLock.RLock() // no child may keep it
 	fd, err := syscall.Socket(syscall.AF_INET, syscall.SOCK_STREAM, 0)
 	if err == nil {
@@ -30,9 +20,9 @@ func Hold() (address string, release func(), err error) {
 	}
 	syscall.ForkLock.RUnlock()
 	if err != nil {
-		return "", nil, err
+		t.Fatal(err)
 	}
-	release = func() { syscall.Close(fd) }
+	t.Cleanup(func() { syscall.Close(fd) })
 	// Linux gives a port that a socket has to no other that asks for any; one that asks for this very port may have it
 	// beside this socket if both allow that, as servers do, and none listens yet.
 	err = syscall.SetsockoptInt(fd, syscall.SOL_SOCKET, syscall.SO_REUSEADDR, 1)
@@ -40,13 +30,11 @@ func Hold() (address string, release func(), err error) {
 		err = syscall.Bind(fd, &syscall.SockaddrInet4{Addr: [4]byte{127, 0, 0, 1}})
 	}
 	if err != nil {
-		release()
-		return "", nil, err
+		t.Fatal(err)
 	}
 	at, err := syscall.Getsockname(fd)
 	if err != nil {
-		release()
-		return "", nil, err
+		t.Fatal(err)
 	}
-	return net.JoinHostPort("127.0.0.1", strconv.Itoa(at.(*syscall.SockaddrInet4).Port)), release, nil
+	return net.JoinHostPort("127.0.0.1", strconv.Itoa(at.(*syscall.SockaddrInet4).Port))
 }

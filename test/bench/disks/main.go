@@ -35,6 +35,7 @@ type options struct {
 	FastLabel string `env:"FAST_LABEL" enum:"meta,ssd" default:"meta" help:"Label of the fast drives: meta or ssd."`
 	Unsigned  bool   `env:"UNSIGNED" help:"Do not sign payloads, like most clients that use TLS."`
 	Out       string `env:"OUT" help:"Directory for the logs of the servers. By default, they are deleted."`
+	Isolated  bool   `hidden:""` // see isolate
 
 	Compare   struct{}   `cmd:"" default:"1" help:"Measure the stores (default)."`
 	Calibrate struct{}   `cmd:"" help:"Measure one simulated disk."`
@@ -113,6 +114,12 @@ func compare(ctx context.Context, o *options) error {
 	products, err := o.products(ctx, dir)
 	if err != nil {
 		return err
+	}
+	if !o.Isolated {
+		return isolate(ctx, o)
+	}
+	if err := configureLoopback(); err != nil {
+		return fmt.Errorf("cannot configure the network namespace: %w", err)
 	}
 	b := &benchmark{options: o, content: newContent(o.Unsigned), parity: map[string]int{}}
 	defer b.report.print(os.Stdout, o.Counters) // even after an error, so that a long run is not lost

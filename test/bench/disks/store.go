@@ -13,8 +13,6 @@ import (
 	"sync/atomic"
 	"syscall"
 	"time"
-
-	"cairn/test/ports"
 )
 
 // store is one product that runs on its own drives.
@@ -32,7 +30,6 @@ type store struct {
 	servers  []*os.Process
 	running  sync.WaitGroup
 	stopping atomic.Bool
-	releases []func() // of the ports
 }
 
 type node struct {
@@ -45,13 +42,8 @@ func (s *store) open(ctx context.Context, nodes int) error {
 	s.nodes, s.client, s.uploaded = make([]node, nodes), newClient(), map[dataset]bool{}
 	for i := range s.nodes {
 		n := &s.nodes[i]
-		for _, field := range []*string{&n.s3, &n.admin, &n.cluster} {
-			address, release, err := ports.Hold()
-			if err != nil {
-				return err
-			}
-			*field, s.releases = address, append(s.releases, release)
-		}
+		port := 9000 + 10*i
+		n.s3, n.admin, n.cluster = fmt.Sprint(s3Host, ":", port), fmt.Sprint("127.0.0.1:", port+1), fmt.Sprint("127.0.0.1:", port+2)
 		for j := i; j < s.drives.Slow; j += nodes {
 			n.disks = append(n.disks, s.drives.mountPoint(j))
 		}
@@ -110,9 +102,6 @@ func (s *store) stop(signal os.Signal) {
 
 func (s *store) close() error {
 	s.stop(os.Kill)
-	for _, release := range s.releases {
-		release()
-	}
 	return s.drives.close()
 }
 
