@@ -13,7 +13,7 @@ func (p *Plane) untilLate(g *group, i int, since time.Time, after time.Duration)
 	if g.rotating&(1<<i) == 0 {
 		return after - waited
 	}
-	silent := min(waited, time.Since(p.began)-time.Duration(g.drives[i].progress.Load()))
+	silent := min(waited, p.silence(g.drives[i]))
 	return min(2*after-silent, max(after, p.cfg.ShardTimeout/2)-waited)
 }
 
@@ -30,4 +30,15 @@ func (p *Plane) noteProgress(g *group, i int) {
 	if g.rotating&(1<<i) != 0 {
 		g.drives[i].progress.Store(int64(time.Since(p.began)))
 	}
+}
+
+// silence returns the time since a hard disk has completed a request.
+func (p *Plane) silence(d *drive) time.Duration {
+	return time.Since(p.began) - time.Duration(d.progress.Load())
+}
+
+// working reports whether shard i is on a hard disk that has just completed a request. Writes wait for such a disk
+// although it has lag. Otherwise, it would never catch up under load, and every chunk would need a repair.
+func (p *Plane) working(g *group, i int) bool {
+	return g.rotating&(1<<i) != 0 && p.silence(g.drives[i]) < p.cfg.QuorumGrace
 }

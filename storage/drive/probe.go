@@ -56,6 +56,7 @@ func (d *Drive) Probe(_ context.Context, large bool) (read, write time.Duration,
 		return 0, 0, err
 	}
 	defer d.gate.leave()
+	defer d.acquireHead()() // otherwise, it would measure a hard disk's queue
 	if err = d.probes.open(d.fs, d.fs.PathJoin(d.dir, probeName)); err == nil {
 		if large {
 			read, write, err = d.probes.large()
