@@ -167,7 +167,7 @@ func (r *reference) recordDelete(v *version, site string, acknowledged bool) {
 func (r *reference) recordBucketDelete(site, bucket string, acknowledged bool) {
 	// A primary deletes the bucket of both stores. Any other destination is filled again.
 	ended := acknowledged && site == r.primary && !r.roleUnknown &&
-		!slices.ContainsFunc(r.flows, func(f *flow) bool { return f.to == site && f.bucket == bucket })
+		!slices.ContainsFunc(r.flows, func(f *flow) bool { return (f.to == site || f.to == r.secondary && f.from != site) && f.bucket == bucket })
 	r.bucketsEnded[[2]string{site, bucket}] = true
 	for _, v := range filter(r.versions, func(v *version) bool { return v.bucket == bucket }) {
 		v.on(site).bucketEnded = time.Now()
@@ -372,6 +372,9 @@ func (r *reference) addFlow(from, to, bucket string, deletes bool) {
 	old := slices.ContainsFunc(r.flows, func(f *flow) bool { return f.oldDeletes && f.from == from && f.to == to })
 	r.flows = append(r.flows, &flow{period{from: time.Now()}, from, to, bucket, deletes, old})
 	r.reopenBuckets(to)
+	if to == r.secondary && from != r.primary { // the secondary passes on what a third site sends
+		r.reopenBuckets(r.primary)
+	}
 	r.spreadDeletes()
 }
 
