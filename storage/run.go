@@ -3,8 +3,8 @@ package storage
 import "context"
 
 // RunBytes is the approximate size of a run: the shards of consecutive stripes of a chunk that a hard disk writes or
-// reads without a seek between them. At 200 MB/s, a run takes 21 ms, and the seek before it 8 ms. Longer runs would gain
-// little and make small requests wait. Runs are not part of the data format, and their shards may lie anywhere.
+// reads without a seek between them. At 200 MB/s, a run takes 21 ms, and the seek before it 8 ms. Longer runs would
+// gain little and make small requests wait. Runs are not part of the data format, and their shards may lie anywhere.
 const RunBytes = 4 << 20
 
 // RunStripes returns the number of stripes in a run of shards with this length. Runs begin at multiples of it.
