@@ -104,3 +104,8 @@ func (p people) Find(ctx context.Context, t console.Ticket) (out console.Person,
 	}
 	return out, nil
 }
+
+// Proof implements console.People.
+func (p people) Proof(ctx context.Context, t console.Ticket) (string, error) {
+	return p.finder.ConsoleProof(ctx, t.AccessKey)
+}

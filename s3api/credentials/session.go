@@ -87,6 +87,16 @@ func (f *Finder) Issue(ctx context.Context, s *Session) (Temporary, error) {
 	return t, nil
 }
 
+// ConsoleProof returns the value with which a browser shows that it has signed in to the console as a session. It
+// follows neither from the token, which is in every presigned URL, nor from the session's secret.
+func (f *Finder) ConsoleProof(ctx context.Context, accessKey string) (string, error) {
+	key, err := f.cfg.Identities.IdentityKey(ctx)
+	if err != nil {
+		return "", err
+	}
+	return base64.RawURLEncoding.EncodeToString(derive(&key, "cairn console cookie", accessKey)), nil
+}
+
 func derive(key *seal.Key, label, accessKey string) []byte {
 	h := hmac.New(sha256.New, key[:])
 	h.Write([]byte(label + "\x00" + accessKey))

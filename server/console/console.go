@@ -72,9 +72,11 @@ type People interface {
 	Find(ctx context.Context, t Ticket) (Person, error)
 	// SignOut ends the session of a ticket on every node. It is no error if the session has already ended.
 	SignOut(ctx context.Context, t Ticket) error
+	// Proof returns a secret without dots that belongs to a ticket, and that only the store can compute.
+	Proof(ctx context.Context, t Ticket) (string, error)
 }
 
-// Ticket is the part of a session that a browser stores. It does not contain the secret, so it is valid only here.
+// Ticket names a session. Its presigned URLs contain the same values, so a browser stores it with People.Proof.
 type Ticket struct {
 	AccessKey, Token string
 	Until            int64 // seconds since 1970, as shown to the user; the token contains the time that counts

@@ -73,6 +73,8 @@ func (s *stage) SignOut(_ context.Context, t Ticket) error {
 	return nil
 }
 
+func (s *stage) Proof(context.Context, Ticket) (string, error) { return "proof", nil }
+
 func newStage(t *testing.T) *stage {
 	s := &stage{T: t, links: fakeLinks{}}
 	verifier := sigv4.NewVerifier()
@@ -117,7 +119,7 @@ func (s *stage) ask(method, path, body string, header ...string) (*http.Response
 		s.Fatal(err)
 	}
 	r.Header.Set(askedBy, "1")
-	r.Header.Set("Cookie", cookieName+"=ASIAONE.9999999999.to.ken")
+	r.Header.Set("Cookie", cookieName+"=ASIAONE.9999999999~proof.to.ken")
 	for i := 0; i < len(header); i += 2 {
 		r.Header.Set(header[i], header[i+1])
 		if header[i+1] == "" {

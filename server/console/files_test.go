@@ -306,7 +306,7 @@ func TestWalksAreLimited(t *testing.T) {
 		wg.Go(func() {
 			r, _ := http.NewRequestWithContext(ctx, "GET", s.url+"api/search?bucket=b&text=a", nil)
 			r.Header.Set(askedBy, "1")
-			r.Header.Set("Cookie", cookieName+"=ASIAONE.9999999999.to.ken")
+			r.Header.Set("Cookie", cookieName+"=ASIAONE.9999999999~proof.to.ken")
 			if resp, err := http.DefaultClient.Do(r); err == nil {
 				resp.Body.Close()
 			}

@@ -148,7 +148,9 @@ func (c *console) finishLogin(w http.ResponseWriter, r *http.Request) (aside boo
 		err = errs.Newf(errs.AccessDenied, "sign in", "", "the tags that the provider gives take %d bytes in the session's token, and browsers keep %d", len(t.Token), ticketMax)
 	}
 	if err == nil {
-		c.keepTicket(w, r, t, time.Unix(t.Until, 0))
+		err = c.keepTicket(w, r, t, time.Unix(t.Until, 0))
+	}
+	if err == nil {
 		return aside, ""
 	}
 	c.cfg.Logger.Warn("login with identity provider failed", "login", login.Name, "err", err)

@@ -1,6 +1,7 @@
 package console
 
 import (
+	"crypto/subtle"
 	"encoding/json"
 	"errors"
 	"net/http"
@@ -53,17 +54,25 @@ func (c *console) signIn(w http.ResponseWriter, r *http.Request) {
 	if err == nil {
 		p, err = c.cfg.People.Find(r.Context(), t)
 	}
+	if err == nil {
+		err = c.keepTicket(w, r, t, p.Until)
+	}
 	if err != nil {
 		fail(w, err)
 		return
 	}
 	event.By = &p
-	c.keepTicket(w, r, t, p.Until)
 	c.me(w, r, &p)
 }
 
-func (c *console) keepTicket(w http.ResponseWriter, r *http.Request, t Ticket, until time.Time) {
-	c.keep(w, r, strings.Join([]string{t.AccessKey, strconv.FormatInt(t.Until, 10), t.Token}, "."), int(until.Sub(c.cfg.Now())/time.Second))
+// keepTicket sets the cookie to KEY.UNTIL~PROOF.TOKEN, which nodes of earlier releases also accept.
+func (c *console) keepTicket(w http.ResponseWriter, r *http.Request, t Ticket, until time.Time) error {
+	proof, err := c.cfg.People.Proof(r.Context(), t)
+	if err != nil {
+		return err
+	}
+	c.keep(w, r, strings.Join([]string{t.AccessKey, strconv.FormatInt(t.Until, 10) + "~" + proof, t.Token}, "."), int(until.Sub(c.cfg.Now())/time.Second))
+	return nil
 }
 
 // byTLS reports whether the browser uses TLS, to this server or to a proxy in front of it. Any client can send
@@ -81,8 +90,11 @@ func (c *console) signOut(w http.ResponseWriter, r *http.Request) {
 		w, _ = c.recorded(w, r, "ConsoleLogout", &p)
 	}
 	c.keep(w, r, "", -1)
-	if t, there := ticketOf(r); there {
-		if err := c.cfg.People.SignOut(r.Context(), t); err != nil {
+	if t, err := c.ticketOf(r); !errs.Is(err, errs.AccessDenied) {
+		if err == nil {
+			err = c.cfg.People.SignOut(r.Context(), t)
+		}
+		if err != nil {
 			c.cfg.Logger.Warn("session not ended", "err", err)
 			refuse(w, http.StatusServiceUnavailable, "This browser is signed out, but the store could not end the session: a copy of its cookie is valid until "+time.Unix(t.Until, 0).UTC().Format(time.RFC3339))
 			return
@@ -119,22 +131,28 @@ func (c *console) logins() []string {
 
 // find returns the user who has signed in. AccessDenied: none has.
 func (c *console) find(r *http.Request) (Person, error) {
-	t, there := ticketOf(r)
-	if !there {
-		return Person{}, errs.New(errs.AccessDenied, "console", "", "sign in first")
+	t, err := c.ticketOf(r)
+	if err != nil {
+		return Person{}, err
 	}
 	return c.cfg.People.Find(r.Context(), t)
 }
 
-// ticketOf returns the ticket in the cookie of a request.
-func ticketOf(r *http.Request) (t Ticket, there bool) {
+// ticketOf returns the ticket in the cookie of a request. AccessDenied: there is none that the console has issued.
+func (c *console) ticketOf(r *http.Request) (t Ticket, err error) {
+	none := errs.New(errs.AccessDenied, "console", "", "sign in first")
 	cookie, err := r.Cookie(cookieName)
 	if err != nil {
-		return t, false
+		return t, none
 	}
 	accessKey, rest, _ := strings.Cut(cookie.Value, ".")
-	until, token, _ := strings.Cut(rest, ".")
+	middle, token, _ := strings.Cut(rest, ".")
+	until, proof, _ := strings.Cut(middle, "~")
 	t = Ticket{AccessKey: accessKey, Token: token}
 	t.Until, _ = strconv.ParseInt(until, 10, 64)
-	return t, true
+	want, err := c.cfg.People.Proof(r.Context(), t)
+	if err == nil && subtle.ConstantTimeCompare([]byte(proof), []byte(want)) != 1 {
+		return Ticket{}, none
+	}
+	return t, err
 }
