@@ -3,10 +3,7 @@ package server
 import (
 	"context"
 	"errors"
-	"net"
-	"strconv"
 	"strings"
-	"time"
 
 	"cairn/cluster/sysstate"
 	"cairn/proto/metapb"
@@ -57,17 +54,13 @@ func (r rights) Allowed(ctx context.Context, by console.Caller, questions []cons
 // account returns the account of the signed-in user, with the condition keys of the connection.
 func (r rights) account(ctx context.Context, by console.Caller) (objects.Account, error) {
 	h, err := r.finder.Find(ctx, by.Keys.AccessKey, by.Keys.Token, r.env.Now())
-	host, _, splitErr := net.SplitHostPort(by.Remote)
-	if splitErr != nil {
-		host = by.Remote
-	}
-	h.Account.Request.Keys = conditions{"aws:currenttime": {r.env.Now().UTC().Format(time.RFC3339)}, "aws:sourceip": {host}, "aws:securetransport": {strconv.FormatBool(by.Secure)}}
+	h.Account.Request.Keys = r.guard().conditionKeys(by.Remote, "", by.Secure)
 	return h.Account, err
 }
 
 // allowedStore decides about actions of the admin API.
 func (r rights) allowedStore(ctx context.Context, by console.Caller, q console.Question) (bool, error) {
-	_, err := guard{r.finder, r.core, r.env.Now}.Allow(ctx, admin.Caller{AccessKey: by.Keys.AccessKey, SecretKey: by.Keys.SecretKey, Token: by.Keys.Token, Remote: by.Remote, Secure: by.Secure,
+	_, err := r.guard().Allow(ctx, admin.Caller{AccessKey: by.Keys.AccessKey, SecretKey: by.Keys.SecretKey, Token: by.Keys.Token, Remote: by.Remote, Secure: by.Secure,
 		Action: q.Action, Bucket: q.Bucket})
 	return decided(err)
 }
@@ -104,12 +97,9 @@ func decided(err error) (bool, error) {
 
 // allowed decides about actions of S3.
 func (r rights) allowed(ctx context.Context, acct objects.Account, q console.Question) (bool, error) {
-	keys := conditions{}
-	for name, values := range acct.Request.Keys.(conditions) {
-		keys[name] = values
-	}
+	keys := overlaid{base: acct.Request.Keys}
 	if q.Action == "s3:ListBucket" || q.Action == "s3:ListBucketVersions" { // as the pages do when they list a folder
-		keys["s3:prefix"], keys["s3:delimiter"], keys["s3:max-keys"] = []string{q.Prefix}, []string{"/"}, []string{"200"}
+		keys.own = conditions{"s3:prefix": {q.Prefix}, "s3:delimiter": {"/"}, "s3:max-keys": {"200"}}
 	}
 	acct.Request = objects.Request{Action: q.Action, Keys: keys}
 	if q.Action == "s3:CreateBucket" || q.Bucket == "" { // there is no bucket yet, and therefore no bucket policy
@@ -200,4 +190,18 @@ func (r rights) within(ctx context.Context, acct objects.Account, bucket string,
 		}
 	}
 	return found, nil
+}
+
+// overlaid contains the condition keys of an action, in addition to those of a connection.
+type overlaid struct {
+	own  conditions
+	base policy.Keys
+}
+
+// Condition implements policy.Keys.
+func (o overlaid) Condition(name string) []string {
+	if values, ok := o.own[name]; ok {
+		return values
+	}
+	return o.base.Condition(name)
 }

@@ -39,6 +39,11 @@ func (s *Server) Explain(ctx context.Context, q admin.ExplainQuery) (status.Expl
 		}
 		keys[name] = append(keys[name], value)
 	}
+	for _, name := range []string{"aws:epochtime", "aws:requestedregion", "aws:viaawsservice", "aws:principalisawsservice"} { // the same for every client
+		if keys[name] == nil {
+			keys[name] = s.guard().conditionKeys("", "", false).Condition(name)
+		}
+	}
 	acct.Request = objects.Request{Action: q.Action, Keys: keys}
 	if strings.EqualFold(q.Action, policy.ShareAction) { // it needs no Allow, so ask what a visitor of the link would get
 		if acct.Request.Action = "s3:GetObject"; acct.Identity != nil {

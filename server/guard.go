@@ -6,7 +6,6 @@ import (
 	"crypto/subtle"
 	"errors"
 	"net"
-	"strconv"
 	"strings"
 	"time"
 
@@ -16,6 +15,7 @@ import (
 	"cairn/s3api/iam"
 	"cairn/s3api/objects"
 	"cairn/s3api/policy"
+	"cairn/s3api/query"
 	"cairn/s3api/routing"
 	"cairn/s3api/s3err"
 	"cairn/server/admin"
@@ -30,9 +30,12 @@ type guard struct {
 	finder *credentials.Finder
 	core   *core.Core
 	now    func() time.Time
+	region string
 }
 
 var _ admin.Guard = guard{}
+
+func (s *Server) guard() guard { return guard{s.finder, s.core, s.env.Now, s.cfg.Region} }
 
 // storeARN is the resource of actions that concern more than one bucket.
 const storeARN = "arn:aws:cairn:::store"
@@ -44,8 +47,7 @@ func (g guard) Allow(ctx context.Context, c admin.Caller) (routing.Party, error)
 		return routing.Party{}, err
 	}
 	name := cmp.Or(who.Name, g.finder.AccountName(who.Account), who.ARN)
-	host, _, _ := net.SplitHostPort(c.Remote)
-	keys := conditions{"aws:currenttime": {g.now().UTC().Format(time.RFC3339)}, "aws:sourceip": {host}, "aws:securetransport": {strconv.FormatBool(c.Secure)}}
+	keys := g.conditionKeys(c.Remote, c.UserAgent, c.Secure)
 	noteAsker(ctx, objects.Account{ID: who.Account, DisplayName: name, Identity: who, Request: objects.Request{Keys: keys}})
 	ask := policy.Request{Principal: who.Account, Action: c.Action, Resource: storeARN, Keys: keys}
 	owners := []string{config.AccountID("root")}
@@ -84,6 +86,13 @@ func revealsAll(action string) bool {
 		return true
 	}
 	return false
+}
+
+// conditionKeys returns the global condition keys of a request. IAM, STS and KMS have the same source, so that a Deny
+// holds in every API.
+func (g guard) conditionKeys(remote, userAgent string, secure bool) policy.Keys {
+	host, _, _ := net.SplitHostPort(remote)
+	return &query.Call{SourceIP: cmp.Or(host, remote), Secure: secure, UserAgent: userAgent, Region: g.region, Time: g.now()}
 }
 
 // Root implements admin.Guard.

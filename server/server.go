@@ -225,7 +225,7 @@ func (s *Server) serve(ctx context.Context, at listeners, adminAddr net.Addr, fa
 	if b, ok := api.(interface{ Busy() bool }); ok {
 		s.busy = b.Busy
 	}
-	adminAPI := s.audited(admin.New(s, admin.Config{AccessKey: s.root.AccessKey, SecretKey: s.root.SecretKey, Metrics: s.metrics.Handler(), Guard: guard{s.finder, s.core, s.env.Now}, Imports: s.core.Imports, Logger: s.env.Logger}))
+	adminAPI := s.audited(admin.New(s, admin.Config{AccessKey: s.root.AccessKey, SecretKey: s.root.SecretKey, Metrics: s.metrics.Handler(), Guard: s.guard(), Imports: s.core.Imports, Logger: s.env.Logger}))
 	face.Open(adminAPI)
 	go func() { failed <- s.serveClients(s3Server, s3Conns) }()
 	servers := map[*http.Server]*conns.Listener{s3Server: s3Conns}

@@ -8,7 +8,6 @@ import (
 	"errors"
 	"slices"
 	"strings"
-	"time"
 
 	"cairn/s3api/iam"
 	"cairn/s3api/policy"
@@ -125,13 +124,6 @@ func (r *request) Condition(name string) []string {
 			r.err = err
 		}
 		return policy.TagValue(tags, iam.TagOf, tag)
-	case "aws:sourceip":
-		return some(r.SourceIP)
-	case "aws:securetransport":
-		if r.Secure {
-			return []string{"true"}
-		}
-		return []string{"false"}
 	case "aws:tagkeys":
 		var keys []string
 		for _, t := range r.tags() {
@@ -150,12 +142,8 @@ func (r *request) Condition(name string) []string {
 			r.err = err
 		}
 		return some(boundary)
-	case "aws:currenttime":
-		return []string{r.iam.Now().Format(time.RFC3339)}
-	case "aws:epochtime":
-		return []string{itoa(int(r.iam.Now().Unix()))}
 	}
-	return nil
+	return r.Call.Condition(name)
 }
 
 func some(s string) []string {

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"cairn/s3api/iam"
 	"cairn/s3api/policy"
@@ -56,7 +57,7 @@ func (c *client) ask(action string, form ...string) (answer, string) {
 	for i := 0; i < len(form); i += 2 {
 		values.Set(form[i], form[i+1])
 	}
-	result, err := c.actions[action].Handle(&query.Call{Context: c.Context(), Form: values, Who: c.who, SourceIP: "192.0.2.1", Secure: true})
+	result, err := c.actions[action].Handle(&query.Call{Context: c.Context(), Form: values, Who: c.who, SourceIP: "192.0.2.1", Secure: true, Time: time.Now()})
 	var refusal *query.Error
 	switch {
 	case errors.As(err, &refusal):

@@ -15,6 +15,8 @@ const (
 	// As at AWS. The response repeats an action and a resource for each decision.
 	actionBytesMax   = 128
 	resourceBytesMax = 2048
+
+	simulationPageBytesMax = 256 << 10 // enough for 100 decisions with the longest names
 )
 
 func simulatePrincipal(r *request) (any, error) {
@@ -89,12 +91,25 @@ func (r *request) simulate(id policy.Identity) (any, error) {
 	}
 	var all []simulationShape
 	keys := r.context()
+	for _, values := range keys {
+		if slices.ContainsFunc(values, func(s string) bool { return len(s) > resourceBytesMax }) {
+			return nil, invalid("A value of a context key can have at most " + itoa(resourceBytesMax) + " bytes.")
+		}
+	}
 	for _, action := range actions {
 		for _, arn := range arns {
-			all = append(all, simulationShape{EvalActionName: action, EvalResourceName: arn, EvalDecision: decide(&id, action, arn, keys)})
+			all = append(all, simulationShape{EvalActionName: action, EvalResourceName: arn})
 		}
 	}
 	some, m, err := part(r, all)
+	size := 0
+	for i := range some {
+		s := &some[i]
+		if size += len(s.EvalActionName) + len(s.EvalResourceName); size > simulationPageBytesMax {
+			return nil, invalid("The actions and resources of one page can have at most " + itoa(simulationPageBytesMax) + " bytes. Lower MaxItems.")
+		}
+		s.EvalDecision = decide(&id, s.EvalActionName, s.EvalResourceName, keys)
+	}
 	return struct {
 		EvaluationResults list[simulationShape]
 		more

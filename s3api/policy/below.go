@@ -13,7 +13,7 @@ func (e *evaluation) isBelow(r *resource, some bool) bool {
 	if usesVersion(r.pattern) {
 		return some
 	}
-	pattern, ok := e.fill(nil, r.pattern)
+	pattern, ok := e.fill(nil, r.pattern, len(e.resource))
 	if !ok {
 		return false
 	}

@@ -214,7 +214,7 @@ func (c *condition) one(e *evaluation, want *value, s string, got *value) bool {
 	}
 	if hasVariable(want.text) {
 		var buf [filledBytes]byte
-		pattern, ok := e.fill(buf[:0], want.text)
+		pattern, ok := e.fill(buf[:0], want.text, len(s))
 		return ok && c.text(pattern, s)
 	}
 	return c.text([]byte(want.text), s)

@@ -3,6 +3,7 @@ package policy
 import (
 	"bytes"
 	"strings"
+	"unicode/utf8"
 )
 
 // Patterns are compiled. The character many matches any text, and one matches one character. A variable is its name
@@ -64,7 +65,11 @@ func hasVariable(pattern string) bool { return strings.IndexByte(pattern, open) 
 
 // fill appends a pattern with its variables replaced by the values of the request. ok is false if a variable without a
 // default does not have exactly one value. In this case, the pattern matches nothing.
-func (e *evaluation) fill(b []byte, pattern string) (filled []byte, ok bool) {
+//
+// The result ends where the values alone are too long for a text of textBytes. It then matches that text as little as
+// the whole would, so the limit changes no decision.
+func (e *evaluation) fill(b []byte, pattern string, textBytes int) (filled []byte, ok bool) {
+	room := utf8.UTFMax * (textBytes + 1) // a character can be longer in another case
 	for {
 		at := strings.IndexByte(pattern, open)
 		if at < 0 {
@@ -78,7 +83,10 @@ func (e *evaluation) fill(b []byte, pattern string) (filled []byte, ok bool) {
 		}
 		switch values := e.values(key); {
 		case (len(values) == 1 || len(values) == 2 && key == "aws:userid") && !hasControl(values[0]):
-			b = append(b, values[0]...)
+			if len(values[0]) >= room {
+				return append(b, values[0][:room]...), true
+			}
+			b, room = append(b, values[0]...), room-len(values[0])
 		case len(values) == 0 && given:
 			b = append(b, missing...)
 		default:

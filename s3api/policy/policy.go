@@ -166,7 +166,7 @@ func (e *evaluation) is(r *resource, wide bool) bool {
 
 func (e *evaluation) isFilled(r *resource, text []byte, wide bool) bool {
 	var buf [filledBytes]byte
-	pattern, ok := e.fill(buf[:0], r.pattern)
+	pattern, ok := e.fill(buf[:0], r.pattern, len(text))
 	switch {
 	case !ok:
 		return false

@@ -38,7 +38,7 @@ func (id *Identity) ListedPrefixes(owner string) (list []string) {
 
 // beginning returns the part of a pattern before its first wildcard, with the values of variables.
 func (e *evaluation) beginning(pattern string) (string, bool) {
-	filled, ok := e.fill(nil, pattern)
+	filled, ok := e.fill(nil, pattern, resourceBytes)
 	if i := slices.IndexFunc(filled, func(c byte) bool { return c == many || c == one }); i >= 0 {
 		filled = filled[:i]
 	}

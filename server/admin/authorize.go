@@ -24,6 +24,7 @@ type Caller struct {
 	AccessKey, SecretKey string
 	Token                string // of a session; from the header X-Amz-Security-Token
 	Remote               string // address and port
+	UserAgent            string
 	Secure               bool   // the request used TLS
 	Action               string // "cairn:GetStatus"
 	Bucket               string // that the request concerns; "": the whole store
@@ -70,7 +71,7 @@ func (h *handler) allow(r *http.Request, route *routing.Route) (routing.Party, e
 	if !ok || user == "" || h.cfg.Guard == nil {
 		return routing.Party{}, &KeysError{}
 	}
-	c := Caller{AccessKey: user, SecretKey: password, Token: token, Remote: r.RemoteAddr, Secure: r.TLS != nil, Action: route.Action}
+	c := Caller{AccessKey: user, SecretKey: password, Token: token, Remote: r.RemoteAddr, UserAgent: r.UserAgent(), Secure: r.TLS != nil, Action: route.Action}
 	if route.Resource == routing.Bucket {
 		c.Bucket = r.URL.Query().Get("bucket")
 	}
