@@ -62,6 +62,8 @@ func TestEnablingAUserLeavesALeakedKeyInactive(t *testing.T) {
 	l.must(nil, l.admin.SetUserKeys(t.Context(), "zoe", "", false))
 	l.must(nil, l.admin.SetUserKeys(t.Context(), "zoe", "", true))
 	l.wants(403, "leaked", "GET", "/team/a", nil)
+	l.must(nil, l.admin.SetUserKeys(t.Context(), "zoe", "", true)) // a retry
+	l.wants(403, "leaked", "GET", "/team/a", nil)
 }
 
 func TestEditingADescriptionKeepsTheSecondKey(t *testing.T) {

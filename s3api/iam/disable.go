@@ -19,10 +19,8 @@ func setDisabled(t *rows.Tx, u *Entity, disabled bool) error {
 	if disabled {
 		u.Epoch++
 	}
-	keepRevoked := disabled || u.Disabled // for an enabled user, the request can only mean its inactive keys
-	u.Disabled = disabled
+	u.Disabled, u.LastKeyInactive = disabled, u.LastKeyInactive && disabled
 	return eachKey(t, u, func(id string, k *keyRow) error {
-		k.Revoked = k.Revoked && keepRevoked
 		k.Inactive = disabled || k.Revoked
 		return t.Put(secretKey(id), k)
 	})

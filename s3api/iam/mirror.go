@@ -108,7 +108,7 @@ func unsealed(with *seal.Key, key string, value []byte) (_ []byte, err error) {
 	if *secret, err = with.Open(*secret, purpose); err != nil {
 		return nil, err
 	}
-	return rows.Encode(row, cluster.Format3)
+	return rows.Encode(row, cluster.FormatNewest) // the row has only the fields of this store's format
 }
 
 // Import writes a row from Export of another store, or removes it if value is empty. with is the result of IdentityKey.

@@ -100,9 +100,9 @@ func (s *Service) inherit(t *rows.Tx, e *Entity, id *policy.Identity) error {
 	id.Parent = of
 	id.Source.Epoch += parent.Epoch
 	id.Username, id.Tags, id.Policies = cmp.Or(of.Username, of.Name), append(id.Tags, of.Tags...), append(id.Policies, of.Policies...)
-	if !id.Expires.IsZero() { // new credentials of the parent would outlive it
+	if !id.Expires.IsZero() { // new credentials of the parent or of a sibling would outlive it
 		id.Policies = append(id.Policies, s.policyOf("the expiry of service account "+e.Name, `{"Statement":{"Effect":"Deny",`+
-			`"Action":["iam:CreateAccessKey","iam:CreateLoginProfile","iam:UpdateLoginProfile"],"Resource":`+strconv.Quote(of.ARN)+`}}`))
+			`"Action":["iam:CreateAccessKey","iam:CreateLoginProfile","iam:UpdateLoginProfile"],"NotResource":`+strconv.Quote(id.ARN)+`}}`))
 	}
 	if of.Boundary != nil {
 		id.Limits = append(id.Limits, of.Boundary)

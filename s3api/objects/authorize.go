@@ -42,9 +42,9 @@ func (s *Store) authorize(ctx context.Context, acct Account, b *Bucket, key stor
 	if f := acct.Request.allBelow; f != nil {
 		r.AllBelow, keys.read, keys.tags = true, true, f.Tags
 	}
-	if acct.Request.undenied != "" {
+	for _, action := range acct.Request.undenied {
 		other := r
-		other.Action = acct.Request.undenied
+		other.Action = action
 		if v := policy.Decide(acct.Identity, b.Owner, b.Policy, &other); v.Decided == policy.Deny && keys.err == nil {
 			return denied(&acct, b, key, other.Action+" is denied by "+v.By)
 		}
@@ -69,6 +69,9 @@ func (s *Store) authorize(ctx context.Context, acct Account, b *Bucket, key stor
 		case why == ofOthers:
 			return &ForeignPolicyError{denied(&acct, b, key, why)}
 		case why != "":
+			if namedAs(acct.Request.Action) != "" { // the other site shows the action to its operator
+				acct.Request.Action = r.Action
+			}
 			return denied(&acct, b, key, why)
 		}
 	}

@@ -15,7 +15,10 @@ import (
 // AuthorizeRule returns AccessDenied unless an account may itself do what a replication rule does with a version or,
 // if that is nil, with all versions that the rule can select.
 func (s *Store) AuthorizeRule(ctx context.Context, acct Account, bucket string, rule *metapb.ReplicationRule, version *metapb.KeyedRow) error {
-	acct.Request = Request{Action: "s3:GetObjectVersion", undenied: "s3:GetObject", Keys: acct.Request.Keys}
+	acct.Request = Request{Action: "s3:GetObjectVersion", undenied: []string{"s3:GetObject", "s3:GetObjectVersionForReplication"}, Keys: acct.Request.Keys}
+	if len(version.GetRow().GetAttributes().GetTags()) > 0 {
+		acct.Request.undenied = append(acct.Request.undenied, "s3:GetObjectTagging", "s3:GetObjectVersionTagging")
+	}
 	key := storage.Key(version.GetKey())
 	if version == nil {
 		acct.Request.allBelow = cmp.Or(rule.Filter, &metapb.LifecycleFilter{})

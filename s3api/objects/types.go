@@ -61,7 +61,7 @@ type Request struct {
 	SourceSeen   *Seen       // the same for a copy's source
 
 	allBelow *metapb.LifecycleFilter // the request stands for all versions that this selects, and its key is the prefix
-	undenied string                  // an action that no statement may deny, although it needs no Allow
+	undenied []string                // actions that no statement may deny, although they need no Allow
 }
 
 // Seen contains what authorize has read about the bucket of a request.

@@ -2,6 +2,7 @@ package routing
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -18,12 +19,14 @@ const MuxBytesMax = 64 << 20
 // Requests returns the pool of routes that need no smaller one.
 func Requests() Pool { return Pool{Of: "requests", Max: 1024} }
 
-// MuxConfig contains the parts of a Mux. All are required.
+// MuxConfig contains the parts of a Mux. All except Recheck are required.
 type MuxConfig struct {
 	Routes []Route
 	// Authorize checks the caller against the route's row, without reading the body. It returns the request for the
 	// handler, or nil after it has sent an error.
 	Authorize func(http.ResponseWriter, *http.Request, *Route) (*http.Request, Party)
+	// Recheck is called every second while a GET runs. An error cancels the request's context, with that as its cause.
+	Recheck func(*http.Request, *Route) error
 	// Refuse sends an error in the API's form.
 	Refuse func(w http.ResponseWriter, r *http.Request, status int, message string)
 }
@@ -78,8 +81,28 @@ func (m *Mux) HandleFunc(pattern string, next http.HandlerFunc) {
 			r = r.WithContext(r.Context()) // a copy: net/http looks at the original body
 			r.Body = io.NopCloser(bytes.NewReader(doc))
 		}
+		if m.cfg.Recheck != nil && r.Method == http.MethodGet && route.Access != Public { // a change must not end halfway
+			ctx, cancel := context.WithCancelCause(r.Context())
+			defer cancel(nil)
+			r = r.WithContext(ctx)
+			go m.recheck(r.Clone(ctx), route, cancel)
+		}
 		next(w, r)
 	})
+}
+
+// recheck ends a request when its caller has lost the access, because a stream can last forever.
+func (m *Mux) recheck(r *http.Request, route *Route, cancel context.CancelCauseFunc) {
+	for {
+		select {
+		case <-r.Context().Done():
+			return
+		case <-time.After(time.Second):
+		}
+		if err := m.cfg.Recheck(r, route); err != nil {
+			cancel(err)
+		}
+	}
 }
 
 // Full returns the error for a request that gets no place.

@@ -75,8 +75,11 @@ func SetAuthors(by objects.Account, present, cfg *metapb.ReplicationConfig) erro
 	}
 	takesOver := len(unchanged) == len(cfg.Rules) && len(unchanged) == len(present.GetRules())
 	for _, rule := range cfg.Rules {
+		narrowed := slices.IndexFunc(present.GetRules(), func(old *metapb.ReplicationRule) bool { return onlyStopsDeletes(old, rule) })
 		switch old := unchanged[rule.Id]; {
 		case old != nil && len(rule.Author) > 0, ofWholeStore(present, rule): // the admin API changes copies of the present rules
+		case old == nil && narrowed >= 0: // a restriction must not restart the rule of a disabled user
+			rule.Author = present.Rules[narrowed].Author
 		case old == nil, takesOver && len(old.Author) > 0:
 			rule.Author = caller
 		default:
@@ -91,4 +94,19 @@ func sameRule(a, b *metapb.ReplicationRule) bool {
 	b = b.CloneVT()
 	b.Author, b.MergeStore = a.Author, a.MergeStore
 	return a.EqualVT(b)
+}
+
+// onlyStopsDeletes reports whether a rule is an old one, except that it sends fewer kinds of deletes.
+func onlyStopsDeletes(old, rule *metapb.ReplicationRule) bool {
+	if old.Id != rule.Id {
+		return false
+	}
+	restored := rule.CloneVT()
+	if !rule.GetDeleteMarkers() {
+		restored.DeleteMarkers = old.DeleteMarkers
+	}
+	if !rule.GetVersionDeletes() {
+		restored.VersionDeletes = old.VersionDeletes
+	}
+	return sameRule(old, restored)
 }

@@ -134,7 +134,7 @@ func New(b Backend, cfg Config) http.Handler {
 		cfg.Logger = slog.New(slog.DiscardHandler)
 	}
 	h := &handler{backend: b, cfg: cfg}
-	mux := routing.NewMux(routing.MuxConfig{Routes: Routes(), Authorize: h.authorize, Refuse: func(w http.ResponseWriter, _ *http.Request, status int, message string) {
+	mux := routing.NewMux(routing.MuxConfig{Routes: Routes(), Authorize: h.authorize, Recheck: h.recheck, Refuse: func(w http.ResponseWriter, _ *http.Request, status int, message string) {
 		http.Error(w, message, status)
 	}})
 	mux.HandleFunc("GET /health/live", h.live)

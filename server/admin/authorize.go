@@ -56,6 +56,18 @@ func (h *handler) authorize(w http.ResponseWriter, r *http.Request, route *routi
 	return nil, who
 }
 
+// recheck returns an error if the caller of a running request would now be rejected. An outage ends no request.
+func (h *handler) recheck(r *http.Request, route *routing.Route) error {
+	ctx, cancel := context.WithCancel(context.Background()) // without the request's values, in which the guard notes the caller
+	defer cancel()
+	defer context.AfterFunc(r.Context(), cancel)()
+	_, err := h.allow(r.WithContext(ctx), route)
+	if keys := (*KeysError)(nil); errors.As(err, &keys) || errs.Is(err, errs.AccessDenied) || errs.Is(err, errs.Busy) { // Busy hides whether the key is valid
+		return errs.New(errs.AccessDenied, "", "", "the credentials are no longer accepted for this request")
+	}
+	return nil
+}
+
 // allow returns the caller, with the errors of Guard.Allow. It compares digests, so the response time reveals neither
 // the length nor the content of a secret.
 func (h *handler) allow(r *http.Request, route *routing.Route) (routing.Party, error) {

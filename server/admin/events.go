@@ -155,6 +155,9 @@ func (h *handler) streamEvents(w http.ResponseWriter, r *http.Request) {
 	err := h.backend.StreamEvents(r.Context(), StreamQuery{Bucket: form.Get("bucket"), From: form.Get("from"), Follow: follow}, func(l *status.EventLine) error {
 		return out.send(StreamLine{EventLine: l})
 	})
+	if cause := context.Cause(r.Context()); errs.Is(cause, errs.AccessDenied) {
+		err = cause
+	}
 	h.endStream(out, w, err)
 }
 

@@ -163,7 +163,7 @@ func (s *Store) Create(ctx context.Context, by sigv4.Keys, l Link, lasts time.Du
 	if lasts < time.Minute || lasts > LastsMax {
 		return l, "", errs.New(errs.InvalidArgument, operation, "", "a link is valid for one minute to one year: choose another expiration date")
 	}
-	if l.Bucket == "" || l.Key == "" && !l.Folder || len(l.Key) > nameBytesMax || l.Folder && l.Version != "" {
+	if l.Bucket == "" || strings.Contains(l.Bucket, "/") || l.Key == "" && !l.Folder || len(l.Key) > nameBytesMax || l.Folder && l.Version != "" {
 		return l, "", errs.New(errs.InvalidArgument, operation, "", "specify a file or a folder of a bucket")
 	}
 	session, err := s.cfg.Sessions.Session(ctx, by.AccessKey, by.Token)

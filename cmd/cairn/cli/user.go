@@ -277,6 +277,9 @@ func (c *userPasswordCmd) Run(ctx context.Context, d Deps) error {
 		return printJSON(d.Stdout, p)
 	}
 	_, err = terminal.Fprintf(d.Stdout, "user      %s\npassword  %s\n\nIt is valid for one sign-in, where the user must choose a new password. It is not shown again.\n", p.User, p.Password)
+	if u, unknown := client.User(ctx, c.Name); unknown == nil && u.Disabled {
+		terminal.Fprintf(d.Stdout, "The user is disabled, so the password works only after 'cairn user enable %s'.\n", u.Name)
+	}
 	return err
 }
 
@@ -320,12 +323,34 @@ func (f *keyFlags) set(ctx context.Context, d Deps, enabled bool, done string) e
 	if err != nil {
 		return err
 	}
+	before, _ := client.User(ctx, f.Name) // only for printEffects
 	if err := client.SetUserKeys(ctx, f.Name, f.Key, enabled); err != nil {
 		return explain(client, err)
 	}
 	_, err = terminal.Fprintf(d.Stdout, "%s is %s\n", f.what(), done)
+	if u, unknown := client.User(ctx, f.Name); unknown == nil { // the caller may lack the permission
+		f.printEffects(d, &u, enabled, before.Disabled)
+	}
 	return err
 }
+
+// printEffects prints what the change has done, or has not done, in addition to what it names.
+func (f *keyFlags) printEffects(d Deps, u *admin.User, enabled, wasDisabled bool) {
+	switch {
+	case f.Key != "" && wasDisabled && !u.Disabled:
+		terminal.Fprintf(d.Stdout, "This has also enabled the user %s, with its password, service accounts and replication rules.\n", f.Name)
+	case f.Key == "" && !enabled:
+		terminal.Fprintln(d.Stdout, rulesStop)
+	case f.Key == "":
+		for _, k := range u.Keys {
+			if !k.Enabled {
+				terminal.Fprintf(d.Stdout, "The key %s stays disabled. Unless it has leaked, you can enable it with --key.\n", k.AccessKey)
+			}
+		}
+	}
+}
+
+const rulesStop = "If the user has written replication rules, they send nothing more. To take them over, put them again unchanged."
 
 type userRemoveCmd struct {
 	yesFlag `embed:""`
@@ -347,5 +372,8 @@ func (c *userRemoveCmd) Run(ctx context.Context, d Deps) error {
 		return explain(client, err)
 	}
 	_, err = terminal.Fprintf(d.Stdout, "removed %s\n", c.Which.what())
+	if c.Which.Key == "" {
+		terminal.Fprintln(d.Stdout, rulesStop)
+	}
 	return err
 }

@@ -119,12 +119,14 @@ func TestUser(t *testing.T) {
 	if out := cairn(ExitOK, "password", "backup"); !strings.Contains(out, "password  Abcd-1234") {
 		t.Error(out)
 	}
-	cairn(ExitOK, "disable", "backup")
+	if out := cairn(ExitOK, "disable", "backup") + cairn(ExitOK, "enable", "backup"); !strings.Contains(out, "replication rules") || !strings.Contains(out, "stays disabled") {
+		t.Errorf("got %q, want the effects on rules and keys", out)
+	}
 	cairn(ExitOK, "enable", "backup", "--key", "AKIAB")
 	cairn(ExitOK, "remove", "backup", "--key", "AKIAB", "--yes")
 	cairn(ExitOK, "remove", "backup", "--yes")
 	cairn(ExitFailed, "remove", "a/b", "--yes")
-	want := []string{`add {"name":"backup","bucket":"photos","prefix":"a b/","write":true}`, `add {"name":"backup","bucket":"photos"}`, "rotate backup", "password backup", "set backup  off", "set backup AKIAB on", "remove backup AKIAB", "remove backup "}
+	want := []string{`add {"name":"backup","bucket":"photos","prefix":"a b/","write":true}`, `add {"name":"backup","bucket":"photos"}`, "rotate backup", "password backup", "set backup  off", "set backup  on", "set backup AKIAB on", "remove backup AKIAB", "remove backup "}
 	if got := strings.Join(k.asked, "\n"); got != strings.Join(want, "\n") {
 		t.Errorf("asked for\n%s", got)
 	}
