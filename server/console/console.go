@@ -58,6 +58,8 @@ import (
 	"strings"
 	"time"
 
+	"golang.org/x/sync/semaphore"
+
 	"cairn/s3api/routing"
 	"cairn/s3api/sigv4"
 	"cairn/storage/errs"
@@ -129,6 +131,8 @@ type console struct {
 	cfg      Config
 	signer   *sigv4.Verifier
 	archives *routing.Budget
+	listings *semaphore.Weighted // see listingsMax
+	folders  *routing.Budget     // see folderBytesMax
 }
 
 // New returns the handler of the console.
@@ -139,7 +143,8 @@ func New(cfg Config) (http.Handler, error) {
 	if cfg.Logger == nil {
 		cfg.Logger = slog.New(slog.DiscardHandler)
 	}
-	c := &console{cfg: cfg, signer: sigv4.NewVerifier(), archives: routing.NewPlaces(archivesMax)}
+	c := &console{cfg: cfg, signer: sigv4.NewVerifier(), archives: routing.NewPlaces(archivesMax),
+		listings: semaphore.NewWeighted(listingsMax), folders: routing.NewMemory(folderBytesMax)}
 	pages, err := newPages(c.logins())
 	if err != nil {
 		return nil, err

@@ -1,6 +1,7 @@
 package console
 
 import (
+	"bufio"
 	"context"
 	"errors"
 	"fmt"
@@ -12,6 +13,7 @@ import (
 	"strconv"
 	"strings"
 
+	"cairn/s3api/routing"
 	"cairn/s3api/sigv4"
 	"cairn/server/links"
 	"cairn/server/terminal"
@@ -114,6 +116,10 @@ func (v *visit) zip(prefix string) {
 	}
 	v.c.sendZip(v.w, v.r, v.as, v.link.Bucket, prefix, func(a *archive) error {
 		a.omitDenied = true
+		a.check = func() error { // the visitor's credentials outlive a revoked link
+			_, _, err := v.c.cfg.Links.Open(v.r.Context(), v.r.PathValue("token"))
+			return err
+		}
 		return a.below(prefix, first)
 	})
 }
@@ -175,6 +181,25 @@ func folderURL(folder string) string {
 	return "?p=" + sigv4.EscapeQuery(strings.TrimSuffix(folder, "/")+"/")
 }
 
+const (
+	// listingsMax limits the listings for visitors and archives that are being read, and whose size is not known yet.
+	// Others wait, but never for a client.
+	listingsMax = 4
+	// folderBytesMax is the memory for the listings whose pages are being sent to visitors.
+	folderBytesMax = 64 << 20
+)
+
+// list returns a page of a listing, and its size in bytes.
+func (v *visit) list(query string) (l listed, size int64, err error) {
+	if err := v.c.listings.Acquire(v.r.Context(), 1); err != nil {
+		return l, 0, err
+	}
+	defer v.c.listings.Release(1)
+	var k kept
+	l, err = v.c.page(v.r.Context(), v.r, v.as, &k, v.link.Bucket, query, "")
+	return l, int64(k.body.Len()), err
+}
+
 // folder responds with the page of a folder: up to 1000 files at a time.
 func (v *visit) folder(below, after string) {
 	prefix := v.link.Key + below
@@ -182,22 +207,29 @@ func (v *visit) folder(below, after string) {
 	if after != "" {
 		query += "&continuation-token=" + sigv4.EscapeQuery(after)
 	}
-	l, err := v.c.page(v.r.Context(), v.r, v.as, &kept{}, v.link.Bucket, query, "")
+	l, size, err := v.list(query)
 	if err != nil {
 		v.refused(err)
+		return
+	}
+	var memory routing.Lease
+	defer memory.Release()
+	if !memory.Take(v.c.folders, v.as.party(), size) {
+		refuseRequest(v.w, v.r, http.StatusTooManyRequests, routing.NoMemory(folderBytesMax).Error())
 		return
 	}
 	name := fileName(prefix)
 	if prefix == "" {
 		name = v.link.Bucket
 	}
-	var b strings.Builder
+	v.beginPage(http.StatusOK, name)
+	b := bufio.NewWriterSize(v.w, 16<<10) // escaping makes the page up to 17 times as large as its names
 	if below != "" {
-		fmt.Fprintf(&b, `<p><a href="%s">Parent folder</a></p>`, html.EscapeString(folderURL(path.Dir(strings.TrimSuffix(below, "/")))))
+		fmt.Fprintf(b, `<p><a href="%s">Parent folder</a></p>`, html.EscapeString(folderURL(path.Dir(strings.TrimSuffix(below, "/")))))
 	}
-	fmt.Fprintf(&b, `<div class="head"><div><h1><bdi>%s</bdi></h1></div><a class="button main" href="%s" download>Download all (ZIP)</a></div>`,
+	fmt.Fprintf(b, `<div class="head"><div><h1><bdi>%s</bdi></h1></div><a class="button main" href="%s" download>Download all (ZIP)</a></div>`,
 		terminal.HTML(name), html.EscapeString("?p="+sigv4.EscapeQuery(below)+"&as=zip"))
-	b.WriteString(`<table class="list" aria-label="Files"><thead><tr><th scope="col">Name</th><th scope="col" class="num">Size</th><th scope="col"><span class="off-screen">Download</span></th></tr></thead><tbody>`)
+	fmt.Fprint(b, `<table class="list" aria-label="Files"><thead><tr><th scope="col">Name</th><th scope="col" class="num">Size</th><th scope="col"><span class="off-screen">Download</span></th></tr></thead><tbody>`)
 	rows := 0
 	for i := range l.entries {
 		e := &l.entries[i]
@@ -207,21 +239,22 @@ func (v *visit) folder(below, after string) {
 		case e.Key == prefix: // the marker of the folder itself
 			continue
 		case e.Folder:
-			fmt.Fprintf(&b, `<tr><td><a href="%s"><bdi>%s</bdi></a></td><td></td><td></td></tr>`, html.EscapeString("?p="+sigv4.EscapeQuery(rel)), label)
+			fmt.Fprintf(b, `<tr><td><a href="%s"><bdi>%s</bdi></a></td><td></td><td></td></tr>`, html.EscapeString("?p="+sigv4.EscapeQuery(rel)), label)
 		default:
 			url := html.EscapeString("?f=" + sigv4.EscapeQuery(rel))
-			fmt.Fprintf(&b, `<tr><td><a href="%s"><bdi>%s</bdi></a></td><td class="num">%s</td><td class="end"><a href="%[1]s&amp;as=save" download aria-label="Download %[2]s">Download</a></td></tr>`, url, label, sizeText(e.Size))
+			fmt.Fprintf(b, `<tr><td><a href="%s"><bdi>%s</bdi></a></td><td class="num">%s</td><td class="end"><a href="%[1]s&amp;as=save" download aria-label="Download %[2]s">Download</a></td></tr>`, url, label, sizeText(e.Size))
 		}
 		rows++
 	}
-	b.WriteString("</tbody></table>")
+	fmt.Fprint(b, "</tbody></table>")
 	if rows == 0 {
-		b.WriteString(`<p class="quiet">This folder is empty.</p>`)
+		fmt.Fprint(b, `<p class="quiet">This folder is empty.</p>`)
 	}
 	if token, ok := strings.CutPrefix(l.next, "&continuation-token="); ok {
-		fmt.Fprintf(&b, `<p><a class="button" href="%s">More files</a></p>`, html.EscapeString("?p="+sigv4.EscapeQuery(below)+"&after="+token))
+		fmt.Fprintf(b, `<p><a class="button" href="%s">More files</a></p>`, html.EscapeString("?p="+sigv4.EscapeQuery(below)+"&after="+token))
 	}
-	v.page(http.StatusOK, name, b.String())
+	_ = b.Flush() // the client is gone
+	v.endPage()
 }
 
 // refused responds with the page for files that S3 does not return to the creator of the link.
@@ -261,14 +294,16 @@ func (v *visit) problem(status int, title, text string) {
 
 // page responds with a page. body is HTML in which every name is escaped.
 func (v *visit) page(status int, title, body string) {
+	v.beginPage(status, title)
+	fmt.Fprint(v.w, body)
+	v.endPage()
+}
+
+func (v *visit) beginPage(status int, title string) {
 	h := v.w.Header()
 	h.Set("Content-Type", "text/html; charset=utf-8")
 	h.Set("Content-Security-Policy", visitPolicy)
 	h.Set("X-Frame-Options", "DENY")
-	until := ""
-	if !v.link.Until.IsZero() {
-		until = `<p class="help">This link expires on ` + v.link.Until.UTC().Format("2 January 2006 at 15:04 UTC") + `.</p>`
-	}
 	v.w.WriteHeader(status)
 	fmt.Fprintf(v.w, `<!doctype html>
 <html lang="en">
@@ -281,10 +316,15 @@ func (v *visit) page(status int, title, body string) {
 <link rel="stylesheet" href="../app/style.css">
 </head>
 <body class="visitor">
-<main class="page narrow">%s%s</main>
-</body>
-</html>
-`, terminal.HTML(title), body, until)
+<main class="page narrow">`, terminal.HTML(title))
+}
+
+func (v *visit) endPage() {
+	until := ""
+	if !v.link.Until.IsZero() {
+		until = `<p class="help">This link expires on ` + v.link.Until.UTC().Format("2 January 2006 at 15:04 UTC") + `.</p>`
+	}
+	fmt.Fprintf(v.w, "%s</main>\n</body>\n</html>\n", until)
 }
 
 // sizeText formats a size like the pages of the console.

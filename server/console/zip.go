@@ -138,6 +138,8 @@ type archive struct {
 	names  entryNames
 	// omitDenied leaves out even the names of objects that a policy denies, because they may not be shared.
 	omitDenied bool
+	// check, if not nil, is called before each object. An error ends the archive.
+	check func() error
 }
 
 // archivesMax limits the archives that a node sends at the same time. It is not the pool of a route, because share
@@ -216,6 +218,10 @@ func (c *console) list(r *http.Request, p *Person, bucket, prefix, token string)
 	if token != "" {
 		query += "&continuation-token=" + sigv4.EscapeQuery(token)
 	}
+	if err := c.listings.Acquire(r.Context(), 1); err != nil {
+		return nil, err
+	}
+	defer c.listings.Release(1)
 	var k kept
 	c.get(r.Context(), r, p, &k, bucket, "", query)
 	if k.status != http.StatusOK {
@@ -238,6 +244,11 @@ func (c *console) list(r *http.Request, p *Person, bucket, prefix, token string)
 // object adds an object, or a note that says why it cannot be read. A deleted object gets a note only if it was
 // selected by name.
 func (a *archive) object(key string, chosen bool) error {
+	if a.check != nil {
+		if err := a.check(); err != nil {
+			return err
+		}
+	}
 	ctx, cancel := context.WithCancel(a.from.Context())
 	defer cancel()
 	name := a.names.of(key)

@@ -7,12 +7,14 @@ import (
 	"bytes"
 	"cmp"
 	"compress/gzip"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"net/http"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -129,4 +131,35 @@ func TestHardMemoryLimitSurvivesEncryptedAdminCalls(t *testing.T) {
 		s.floodRoute(route(call), string(make([]byte, 256<<10)), "cannot be decrypted") // zeros ask for Argon2, which takes 64 MiB
 		s.floodRoute(route(call), encrypt(`{"policies":[`+strings.Repeat(`"",`, 80_000)+`""]}`), "limit of 10000 items")
 	}
+}
+
+// TestHardMemoryLimitSurvivesVisitorsOfALink requests the largest page of a folder, and does not read it.
+func TestHardMemoryLimitSurvivesVisitorsOfALink(t *testing.T) {
+	tier.Release(t)
+	s := startLimited(t)
+	for i := range 1000 {
+		s.Must(routing.Route{Pattern: fmt.Sprint("PUT /{bucket}/", strings.Repeat("%26", 1000), i)}, s.sender, "")
+	}
+	var link struct{ Path string }
+	text := s.Must(routing.Route{API: routing.Console, Pattern: "POST /api/links"}, s.sender, `{"bucket":"team","folder":true,"until":"`+time.Now().Add(time.Hour).Format(time.RFC3339)+`"}`)
+	if err := json.Unmarshal([]byte(text), &link); err != nil {
+		t.Fatal(err)
+	}
+	var all sync.WaitGroup
+	for range 100 {
+		all.Go(func() {
+			resp, err := s.Client.Get("http://" + s.Console + "/" + link.Path)
+			if err != nil {
+				t.Error(err)
+				return
+			}
+			t.Cleanup(func() { resp.Body.Close() })
+			if resp.StatusCode != http.StatusOK && resp.StatusCode != http.StatusTooManyRequests {
+				t.Errorf("got %s, want 200 or 429", resp.Status)
+			}
+		})
+	}
+	all.Wait()
+	s.other.Must(routing.Route{Pattern: "GET /{bucket}/{key}"}, s.colleague, "")
+	t.Logf("peak of %d MiB", s.peakMiB())
 }
