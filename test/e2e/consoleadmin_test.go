@@ -114,6 +114,15 @@ func (w *workplace) editsPolicies() {
 	w.see("not valid JSON")
 	allows("second", "Save")
 	wantObject(w.t, bob, w.bucket, "second", []byte("second"))
+	for _, folder := range []string{"one/", "two/", "three/"} { // more than the user's own policies can hold
+		w.click("Add access")
+		w.fill("Bucket", w.bucket)
+		w.fill("Permissions", "1")
+		w.fill("Only in this folder", folder)
+		w.click("Add access")
+		w.until("the access is added", `!document.querySelector('dialog[open]')`)
+		put(w.t, bob, w.bucket, folder+"a", nil)
+	}
 
 	w.starts("#/users")
 	w.click("Create policy")
@@ -155,6 +164,7 @@ func (w *workplace) setsUpReplication() {
 	there.click("Enable versioning")
 	there.click("Create key")
 	site := there.facts()
+	there.see("works only on the server itself")
 	there.do("Page.close", nil)
 
 	put(w.t, w.root, w.bucket, "a", []byte("of west"))

@@ -39,12 +39,13 @@ export async function receive() {
   const bucket = await bucketField();
   const [box, needVersioning] = versioningField();
   dialog('Receive from another store', (d) => form([
-    h('p', null, 'This creates a user that can replicate into one bucket here. It can neither read objects nor delete versions.'),
-    bucket, field('Name of the user', 'name', { required: true, placeholder: 'from-west', ...exact }), box,
+    h('p', null, 'This creates a user that can replicate into one bucket here. It can’t read objects.'),
+    bucket, field('Name of the user', 'name', { required: true, placeholder: 'from-west', ...exact }), tick('Allow permanent deletes', 'deletes'), box,
   ], 'Create key', async (v) => {
     const UserName = iamName(v.name, 64);
     const arn = 'arn:aws:s3:::' + v.bucket;
     const Statement = [{ Effect: 'Allow', Action: 's3:ListBucketVersions', Resource: arn }, { Effect: 'Allow', Action: ['s3:ReplicateObject', 's3:ReplicateTags', 's3:ReplicateDelete'], Resource: arn + '/*' }];
+    if (v.deletes) Statement[1].Action.push('s3:DeleteObjectVersion');
     await needVersioning(v);
     await iam('CreateUser', { UserName });
     await iam('PutUserPolicy', { UserName, PolicyName: 'replicate', PolicyDocument: JSON.stringify({ Version: '2012-10-17', Statement }) });
@@ -73,7 +74,7 @@ export function addSite(done) {
     const { site, notes = [] } = await admin('PUT', sitePath(v.name.trim()), JSON.stringify({
       kind: v.kind, endpoint: v.endpoint.trim(), region: v.region.trim(), access_key: v.key.trim(), secret_key: v.secret.trim(), ca: v.ca.trim(), no_tls: !plain.hidden, bytes_per_second: Math.round(v.limit * 1e6),
       ...(v.kind === 's3' && { bucket: v.bucket.trim(), allow_unencrypted: !!v.unencrypted }),
-    }));
+    })).catch((err) => { throw new Error(err.message.replace('--kind s3', 'the kind “Another S3 store”')); });
     if (site.rejects?.includes('encryption') && !site.allow_unencrypted) notes.push('The site can’t encrypt, so encrypted objects will fail. Enable encryption there, or add the site again with “Allow unencrypted copies”');
     say([`Added site ${site.name}`, ...notes].join('. '), { bad: notes.length > 0 });
     await done();

@@ -69,6 +69,7 @@ function invitation(login) {
 export function showKeys(k, { title = `Keys of ${k.user}`, use, next } = {}) {
   dialog(title, (d) => [h('p', null, 'Copy the secret key now. It is never shown again.'),
     h('dl', { class: 'facts' }, h('dt', null, 'Access key'), h('dd', null, copyable(k.access_key)), h('dt', null, 'Secret key'), h('dd', null, copyable(k.secret_key)), h('dt', null, 'Endpoint'), h('dd', null, copyable(k.endpoint)), h('dt', null, 'Region'), h('dd', null, k.region)),
+    /\/\/(localhost\b|127\.|\[::1\])/.test(k.endpoint) && h('p', { class: 'quiet' }, 'This endpoint works only on the server itself: give others its public S3 address.'),
     use || h('p', { class: 'quiet' }, k.disabled ? `This key is disabled, because ${k.user} is.` : `${k.user} can sign in at ${consoleAddress()} with the same keys.`),
     h('footer', null, next && button(next[0], () => { d.close(); next[1](); }), button('Done', () => d.close(), { kind: 'main' }))]);
 }
@@ -143,7 +144,15 @@ async function grant(u, draw) {
     const names = await policyNames(u);
     let name = 'bucket-' + v.bucket;
     for (let n = 2; names.includes(name); n++) name = 'bucket-' + v.bucket + '-' + n;
-    await iam('PutUserPolicy', { UserName: u.name, PolicyName: name, PolicyDocument: policy });
+    await iam('PutUserPolicy', { UserName: u.name, PolicyName: name, PolicyDocument: policy }).catch(async (err) => {
+      if (err.code !== 'LimitExceeded') throw err;
+      // The user's own policies have room for about two folders. Attached ones do not count for that.
+      const PolicyArn = (await iam('CreatePolicy', { PolicyName: `${u.name}-${v.bucket.slice(0, 50)}-${Date.now().toString(36)}`, PolicyDocument: policy })).querySelector('Arn').textContent;
+      await iam('AttachUserPolicy', { UserName: u.name, PolicyArn }).catch(async (full) => {
+        await iam('DeletePolicy', { PolicyArn });
+        throw new Error(`${full.message}. Give access to a parent folder or through a group instead.`);
+      });
+    });
     say('Access added');
     await draw();
   }, { dialog: d }));
@@ -239,6 +248,6 @@ function passwordCard(u, draw) {
 }
 
 const keyList = (u, draw) => [(u.keys || []).length === 0 ? h('p', null, 'None') : h('ul', { class: 'plain-list' }, u.keys.map((k) => h('li', null, h('div', null, h('code', null, k.access_key), ' ', k.enabled && !u.suspended ? badge('enabled', 'good') : badge(k.enabled ? 'suspended' : 'disabled'), h('br'), h('small', { class: 'quiet' }, k.used ? `last used ${ago(k.used)}` : 'never used')),
-  h('div', { class: 'row' }, offer(button(k.enabled ? 'Disable' : 'Enable', () => change('POST', path(u.name) + (k.enabled ? '/disable?key=' : '/enable?key=') + k.access_key, 'Saved', draw), { small: true }), changing('iam:UpdateAccessKey', u.name)),
+  h('div', { class: 'row' }, offer(button(k.enabled ? 'Disable' : 'Enable', () => change('POST', path(u.name) + (k.enabled ? '/disable?key=' : '/enable?key=') + k.access_key, u.disabled ? `The key and the user ${u.name} are enabled` : 'Saved', draw), { small: true }), changing('iam:UpdateAccessKey', u.name)),
     offer(button('Delete', () => ask('Delete this key?', 'Programs that use it lose access immediately.', 'Delete key', async () => { await admin('DELETE', path(u.name) + '?key=' + k.access_key); say('Key deleted'); await draw(); }), { small: true, kind: 'danger' }), changing('iam:DeleteAccessKey', u.name)))))),
 offer(button('Create key', () => key(u.name, draw), { small: true, icon: 'plus' }), changing('iam:CreateAccessKey', u.name))];
