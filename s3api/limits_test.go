@@ -49,3 +49,14 @@ func TestMessagesNameTheLimit(t *testing.T) {
 		}
 	}
 }
+
+func TestWebPagesCanReadTheLimitOfKeys(t *testing.T) {
+	h := newHarness(t)
+	h.bucket("bucket")
+	h.want(h.proven("PUT", "/bucket?cors", "<CORSConfiguration><CORSRule><AllowedMethod>PUT</AllowedMethod><AllowedOrigin>*</AllowedOrigin></CORSRule></CORSConfiguration>"), 200, "")
+	target := "/bucket/" + strings.Repeat("x", 1025)
+	h.want(h.do("OPTIONS", target, nil, "Origin", "https://example.com", "Access-Control-Request-Method", "PUT"), 200, "")
+	if a := h.want(h.do("PUT", target, nil, "Origin", "https://example.com"), 400, "KeyTooLongError"); a.Header.Get("Access-Control-Allow-Origin") == "" {
+		t.Errorf("got %v, want an error that the page may read", a.Header)
+	}
+}

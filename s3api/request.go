@@ -382,7 +382,7 @@ func (q *request) checkName() error {
 	if q.bucket != "" && !validBucketName(q.bucket) {
 		return s3err.New(s3err.InvalidBucketName, "", s3err.Field{Name: "BucketName", Value: clip(q.bucket)})
 	}
-	if q.key == "" {
+	if q.key == "" || q.op.name == opPreflight { // a page can read only the error of the request that follows
 		return nil
 	}
 	return checkKey(string(q.key))
