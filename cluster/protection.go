@@ -68,12 +68,14 @@ func (l Level) String() string {
 	return string(l.Mode)
 }
 
-// Protection is the levels that a store has recorded. The zero value is that of a store from before format 4, until an
-// operator chooses a level.
+// Protection is the levels and media that a store has recorded. The zero value is that of a store from before format
+// 4, until an operator chooses a level.
 type Protection struct {
 	Store Level
 	// Classes contains the exceptions. Classes that share their placement groups share a key: see placement.SameTarget.
 	Classes map[storage.StorageClass]Level
+	// Media contains SSDLabel or HDDLabel for the classes that are assigned to a medium, with the keys of Classes.
+	Media map[storage.StorageClass]Label
 }
 
 // Of returns the level for a key of Classes.
@@ -87,7 +89,7 @@ func (p Protection) Of(class storage.StorageClass) Level {
 // With returns a copy in which a class, or the store if class is "", has another level. LevelAuto removes the exception
 // for a class.
 func (p Protection) With(class storage.StorageClass, l Level) Protection {
-	next := Protection{Store: p.Store, Classes: map[storage.StorageClass]Level{}}
+	next := Protection{Store: p.Store, Classes: map[storage.StorageClass]Level{}, Media: p.Media}
 	maps.Copy(next.Classes, p.Classes)
 	switch {
 	case class == "":
@@ -100,7 +102,27 @@ func (p Protection) With(class storage.StorageClass, l Level) Protection {
 	return next
 }
 
-// Equal reports whether both have the same levels.
+// WithMedium returns a copy in which a class is assigned to a medium, or to none if that is "".
+func (p Protection) WithMedium(class storage.StorageClass, medium Label) Protection {
+	media := map[storage.StorageClass]Label{}
+	maps.Copy(media, p.Media)
+	if media[class] = medium; medium == "" {
+		delete(media, class)
+	}
+	p.Media = media
+	return p
+}
+
+// Pool returns the same value for the labels of drives between which shards may move. SSDs and hard disks share their
+// placement groups until a class is assigned to a medium.
+func (p Protection) Pool(l Label) Label {
+	if len(p.Media) == 0 && (l == SSDLabel || l == HDDLabel) {
+		return ""
+	}
+	return l
+}
+
+// Equal reports whether both have the same levels and media.
 func (p Protection) Equal(o Protection) bool {
-	return p.Store == o.Store && maps.Equal(p.Classes, o.Classes)
+	return p.Store == o.Store && maps.Equal(p.Classes, o.Classes) && maps.Equal(p.Media, o.Media)
 }

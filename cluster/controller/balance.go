@@ -186,7 +186,7 @@ func (c *Controller) redirect(ctx context.Context, t *cluster.Topology, spaces p
 	var best cluster.Drive
 	for _, d := range plan.Homes(t) {
 		space, known := spaces[d.ID]
-		if !known || space.NearlyFull() || d.State != cluster.DriveActive || d.Leaving || d.Zone != from.Zone || d.Label != from.Label ||
+		if !known || space.NearlyFull() || d.State != cluster.DriveActive || d.Leaving || d.Zone != from.Zone || !plan.SamePool(t, d, from) ||
 			slices.Contains(pg.Drives, d.ID) || d.Node != from.Node && load[d.Node] >= most {
 			continue
 		}

@@ -126,6 +126,7 @@ func (c *Controller) draw() (*intent, error) {
 		if err != nil {
 			return nil, err
 		}
+		c.detectMedium(s)
 		drives = append(drives, c.newDrive(s, id))
 		in.Drives = append(in.Drives, intentDrive{ID: hex16(id), Path: s.name, Zone: s.Zone, Label: s.Label})
 	}

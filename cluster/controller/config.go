@@ -23,7 +23,7 @@ import (
 type Slot struct {
 	Path  string        // absolute
 	Zone  cluster.Zone  // of a new drive here; a recorded drive keeps the zone that the system group has for it
-	Label cluster.Label // given or detected
+	Label cluster.Label // if empty, the controller fills in the detected one whenever it opens a drive
 	Named bool          // an operator chose the directory: a missing one may be an unmounted disk, so it is never created
 
 	DefaultZone bool // the operator has not chosen Zone
@@ -84,6 +84,8 @@ type Config struct {
 	// Drive completes how a drive is opened: caches, reserve, sizes. The controller has set file system, directory,
 	// identity and OnFail. May be nil.
 	Drive func(*drive.Config)
+	// Medium returns the label that suits the disks of a device number, or "". May be nil.
+	Medium func(dev uint64) cluster.Label
 	// Forsaken reports whether all data in a closed placement group belongs to interrupted writes; see package repair. nil
 	// always reports false.
 	Forsaken func(context.Context, *cluster.Topology, *cluster.PG) bool

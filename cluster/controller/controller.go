@@ -145,7 +145,7 @@ func New(cfg Config) (*Controller, error) {
 		Groups: propose, Topology: c.Topology, Now: cfg.Now, Rand: cfg.Rand, Timeout: proposeTimeout,
 	})
 	for i, s := range cfg.Slots {
-		c.slots = append(c.slots, &slot{Slot: s, index: i, name: cfg.slotName(s.Path), poke: make(chan struct{}, 1), asked: make(chan replaceRequest)})
+		c.slots = append(c.slots, &slot{Slot: s, configured: s.Label, index: i, name: cfg.slotName(s.Path), poke: make(chan struct{}, 1), asked: make(chan replaceRequest)})
 	}
 	return c, nil
 }

@@ -15,6 +15,7 @@ import (
 	"cairn/cluster"
 	"cairn/cluster/multiraft"
 	"cairn/cluster/plan"
+	"cairn/cluster/rangestate"
 	"cairn/cluster/sysstate"
 	"cairn/proto/metapb"
 	"cairn/storage"
@@ -184,7 +185,7 @@ func (c *Controller) tendGroup(ctx context.Context, st multiraft.GroupStatus) {
 		here := c.cfg.Cluster == nil || t.Drives[m.Drive].Node == c.cfg.Node
 		v.Members = append(v.Members, plan.Member{Replica: m, Lost: m.Lost || here && c.isLost(m, state[m.ID], v.Usable(m.Drive))})
 	}
-	next := v.Next(g == cluster.SystemGroup && c.cfg.Cluster != nil)
+	next := c.nextMove(v, g)
 	if next == (plan.Move{}) {
 		c.record(ctx, rec, members, subject)
 		return
@@ -196,6 +197,24 @@ func (c *Controller) tendGroup(ctx context.Context, st multiraft.GroupStatus) {
 	c.loops.Go(func() { c.runMove(ctx, rec, members, next) })
 }
 
+// nextMove returns the next move of a group. It measures the group only if that is about to be copied.
+func (c *Controller) nextMove(v *plan.View, g cluster.GroupID) plan.Move {
+	next := v.Next(g == cluster.SystemGroup && c.cfg.Cluster != nil)
+	if !v.ByMedium || next.Add.IsZero() || g == cluster.SystemGroup {
+		return next
+	}
+	_ = c.cfg.Groups.ReadLocal(g, func(r pebble.Reader) error { // without a size, the drive itself rejects a copy that does not fit
+		view, err := rangestate.NewView(r, g)
+		if err != nil {
+			return err
+		}
+		bytes, err := view.DiskBytes()
+		v.CopyBytes = (copiesMax + 1) * int64(bytes) // other groups may be copied to the drive at the same time
+		return err
+	})
+	return v.Next(false)
+}
+
 // replicaView returns the part of a view that all groups have in common.
 func (c *Controller) replicaView(t *cluster.Topology, usable func(storage.DriveID) bool) *plan.View {
 	v := &plan.View{
@@ -203,6 +222,9 @@ func (c *Controller) replicaView(t *cluster.Topology, usable func(storage.DriveI
 		Now: c.cfg.Groups.Time(), GraceMS: c.cfg.VoterGrace.Milliseconds(), Usable: usable,
 	}
 	v.ByNode, v.Primary = c.cfg.Cluster != nil && plan.VotersByNode(t, v.Drives), plan.Primary(t, v.Drives)
+	if spaces := c.Spaces(); spaces != nil {
+		v.ByMedium, v.Spaces = plan.VotersByMedium(t, v.Drives), *spaces
+	}
 	return v
 }
 

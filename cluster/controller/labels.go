@@ -15,7 +15,7 @@ import (
 // drive, or the one that it replaces, is recorded as a drive for shards.
 func checkLabel(s *slot, format cluster.Format, hasShards bool) error {
 	switch {
-	case s.Label != cluster.MetaLabel:
+	case s.configured != cluster.MetaLabel:
 		return nil
 	case format < cluster.Format4:
 		return errs.Newf(errs.Conflict, "drive", s.Path, "the label meta needs format 4, and the store has format %d: first upgrade all nodes and run 'cairn cluster finalize'", format)
@@ -27,7 +27,7 @@ func checkLabel(s *slot, format cluster.Format, hasShards bool) error {
 
 // checkFirstLabels checks the labels of a new store.
 func (c *Controller) checkFirstLabels() error {
-	if !slices.ContainsFunc(c.slots, func(s *slot) bool { return s.Label != cluster.MetaLabel }) {
+	if !slices.ContainsFunc(c.slots, func(s *slot) bool { return s.configured != cluster.MetaLabel }) {
 		return errs.New(errs.InvalidArgument, "start", "", "all drives have the label meta, so the store could hold no objects: add a drive without it, or join an existing cluster as a witness")
 	}
 	for _, s := range c.slots {
@@ -52,11 +52,11 @@ func (c *Controller) checkLabelsAtStart() error {
 		if err := checkLabel(s, cluster.Format(reg.Format), hasShards); err != nil {
 			return err
 		}
-		if s.Label != cluster.MetaLabel && slices.ContainsFunc(reg.Drives, func(r record) bool {
+		if s.configured != cluster.MetaLabel && slices.ContainsFunc(reg.Drives, func(r record) bool {
 			return r.Path == s.name && r.State != cluster.DriveRemoved && !r.Retired && r.Label == cluster.MetaLabel
 		}) {
 			c.log.Warn("drive keeps its recorded label meta: add label=meta to its configuration, or, to store shards there, retire the drive and add an empty one",
-				"path", s.Path, "configured", s.Label)
+				"path", s.Path, "configured", s.configured)
 		}
 	}
 	return nil
@@ -77,7 +77,7 @@ func (c *Controller) labelOfDriveLocked(s *slot, id storage.DriveID) cluster.Lab
 
 // checkSlotLabel checks a label before it is recorded. This covers nodes that join and drives that have moved.
 func (c *Controller) checkSlotLabel(s *slot) error {
-	if s.Label != cluster.MetaLabel {
+	if s.configured != cluster.MetaLabel {
 		return nil
 	}
 	t := c.Topology()
@@ -90,4 +90,19 @@ func (c *Controller) checkSlotLabel(s *slot) error {
 	return checkLabel(s, t.Format, slices.ContainsFunc(t.SortedDrives(), func(d cluster.Drive) bool {
 		return d.HoldsShards() && (d.ID == id || d.Node == c.cfg.Node && d.Path == s.name)
 	}))
+}
+
+// detectMedium gives a slot without a configured label that of its disks. It runs whenever a drive is opened, because
+// a disk can be mounted late, or be replaced by one of another kind.
+func (c *Controller) detectMedium(s *slot) {
+	id, err := c.cfg.FS.StatID(s.Path)
+	if err != nil || c.cfg.Medium == nil {
+		return // opening the drive reports the error
+	}
+	medium := c.cfg.Medium(id.Dev)
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if s.medium = medium; s.configured == "" && s.Label != medium {
+		s.Label = medium
+	}
 }

@@ -60,7 +60,7 @@ func (q *quiet) look(t *cluster.Topology) {
 		if plan.Leaves(t, d.ID) {
 			leavers.WriteString(d.ID.String())
 		}
-		fmt.Fprintf(&drives, "%s %s %v,", d.ID, d.Zone, plan.Leaves(t, d.ID)) // without its state: a drive that repeatedly goes down must not delay all others
+		fmt.Fprintf(&drives, "%s %s %s %v,", d.ID, d.Zone, d.Label, plan.Leaves(t, d.ID)) // without its state: a drive that repeatedly goes down must not delay all others
 		busy = busy || d.State != cluster.DriveActive && !plan.Leaves(t, d.ID)
 	}
 	for _, pg := range t.PGs {

@@ -20,7 +20,7 @@ func groupsOf(t *cluster.Topology, p placement.Plan) (have []cluster.PG) {
 
 // groupsFor returns the placement groups that a plan should have. For a small store, some of them may exist already.
 func (c *Controller) groupsFor(p placement.Plan, on []cluster.Drive) []cluster.PG {
-	if want, large := placement.GroupsFor(p, len(on)); large {
+	if want, large := placement.GroupsFor(p, len(p.OnMedium(on))); large {
 		return placement.MorePGs(p, on, groupsOf(c.Topology(), p), want)
 	}
 	return placement.BuildPGs(p, on, c.cfg.PGsMax)
@@ -35,7 +35,7 @@ func (c *Controller) fewGroups(t *cluster.Topology, drives []cluster.Drive) bool
 			if err != nil {
 				continue
 			}
-			want, large := placement.GroupsFor(p, len(on))
+			want, large := placement.GroupsFor(p, len(p.OnMedium(on)))
 			if have := len(groupsOf(t, p)); large && have < want || have == 0 && placement.HasLevel(t, class) {
 				return true
 			}

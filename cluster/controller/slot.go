@@ -33,6 +33,8 @@ type slot struct {
 	poke  chan struct{} // wakes the slot's loop
 	asked chan replaceRequest
 
+	configured cluster.Label // the label that the operator has given
+
 	empty   int          // consecutive checks that found the directory empty; slot loop only
 	retries retries      // slot loop only
 	since   atomic.Int64 // unix ns of the start of a check that has not ended; 0 is none
@@ -42,6 +44,7 @@ type slot struct {
 	drv     *drive.Drive    // open; nil if not
 	id      storage.DriveID // of drv, or of the drive that was open here last
 	ident   drive.Identity
+	medium  cluster.Label // detected below drv
 	lock    io.Closer
 	raft    bool                           // drv was handed to the metadata plane
 	start   *metapb.SysCommand             // DriveStarted that is not recorded yet
@@ -84,6 +87,7 @@ func (c *Controller) openNow(s *slot, ident drive.Identity) (err error) {
 	if fsys, err = c.fence(fsys, s.Path, ident.DriveID); err != nil {
 		return err
 	}
+	c.detectMedium(s)
 	cfg := drive.Config{FS: fsys, Dir: s.Path, Rotating: s.Label.Rotating(), Logger: c.log}
 	if c.cfg.Drive != nil {
 		c.cfg.Drive(&cfg)

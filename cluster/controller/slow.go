@@ -404,23 +404,17 @@ func (c *Controller) slowDrive(id storage.DriveID) bool {
 // handOverRest is how long a group is left alone after a try to hand it over.
 const handOverRest = 20 * time.Second
 
-// leaveSlowDrive hands a group that is led from a slow drive to a voter on another one: each commit waits for the
-// leader's drive, and for no other that is slow.
+// leaveSlowDrive hands a group that is led from a slow drive or medium to a voter on another one: each commit waits for
+// the leader's drive, and for no other that is slow.
 func (c *Controller) leaveSlowDrive(ctx context.Context, st multiraft.GroupStatus) {
 	t := c.Topology()
-	var voters []cluster.Replica
-	from := storage.DriveID{}
-	for _, r := range t.Groups[st.Group].Replicas {
-		if r.ID == st.Leader {
-			from = r.Drive
-		} else if c.mayLead(t, r) {
-			voters = append(voters, r)
-		}
-	}
+	voters := c.leaders(t, st.Group)
+	from, _ := c.recordedReplica(t, st.Group, st.Leader)
+	slow := c.slowDrive(from.Drive) || c.mayLead(t, from) && !slices.Contains(voters, from)
 	if _, moving := c.groups.moving[st.Group]; moving {
 		return
 	}
-	if !c.slowDrive(from) || len(voters) == 0 || time.Since(c.groups.handed[st.Group]) < handOverRest {
+	if !slow || len(voters) == 0 || time.Since(c.groups.handed[st.Group]) < handOverRest {
 		return
 	}
 	slices.SortFunc(voters, func(a, b cluster.Replica) int { return bytes.Compare(a.Drive[:], b.Drive[:]) })
@@ -431,6 +425,15 @@ func (c *Controller) leaveSlowDrive(ctx context.Context, st multiraft.GroupStatu
 	if err := c.cfg.Groups.TransferLeader(ctx, st.Group, to.ID); err != nil {
 		c.log.Info("a group is still led from a slow drive", "group", st.Group, "err", err)
 	}
+}
+
+// leaders returns the voters to which a group may be handed.
+func (c *Controller) leaders(t *cluster.Topology, g cluster.GroupID) []cluster.Replica {
+	voters := slices.DeleteFunc(slices.Clone(t.Groups[g].Replicas), func(r cluster.Replica) bool { return !c.mayLead(t, r) })
+	if t.Format < cluster.Format4 {
+		return voters // an older node would hand the group back
+	}
+	return plan.FastLeaders(t.Drives, voters)
 }
 
 // steadyFor is how often LeadersRest a node has to be there without a break before groups are handed to it.

@@ -36,7 +36,8 @@ func (c *Controller) lookAtSpace(s *slot, d *drive.Drive) {
 		return // a write will report the error
 	}
 	if usage, err := c.cfg.FS.GetDiskUsage(s.Path); err == nil {
-		c.spaces.note(placement.Spaces{d.ID(): {Total: int64(usage.TotalBytes), Free: max(0, free-reserve), Speed: s.speedOf(d.ID())}})
+		space, t := placement.Space{Total: int64(usage.TotalBytes), Free: max(0, free-reserve), Speed: s.speedOf(d.ID())}, c.Topology()
+		c.spaces.note(placement.Spaces{d.ID(): space.WithHeadroom(t, t.Drives[d.ID()].Label)})
 	}
 }
 
@@ -88,14 +89,14 @@ func (c *Controller) hearSpaces(resp *nodepb.SessionResponse) {
 }
 
 func spaceRow(id storage.DriveID, s placement.Space) *nodepb.DriveSpace {
-	return &nodepb.DriveSpace{Id: id[:], Total: uint64(s.Total), Free: uint64(s.Free), TakesUs: takesRow(s.Takes), Slow: s.Slow}
+	return &nodepb.DriveSpace{Id: id[:], Total: uint64(s.Total), Free: uint64(s.Free), Headroom: uint64(s.Headroom), TakesUs: takesRow(s.Takes), Slow: s.Slow}
 }
 
 func spacesOf(rows []*nodepb.DriveSpace) placement.Spaces {
 	out := make(placement.Spaces, len(rows))
 	for _, r := range rows {
 		if len(r.GetId()) == len(storage.DriveID{}) {
-			out[storage.DriveID(r.Id)] = placement.Space{Total: int64(r.Total), Free: int64(r.Free), Speed: speedFrom(r)}
+			out[storage.DriveID(r.Id)] = placement.Space{Total: int64(r.Total), Free: int64(r.Free), Headroom: int64(r.Headroom), Speed: speedFrom(r)}
 		}
 	}
 	return out
@@ -169,7 +170,7 @@ func (l *spaceLog) after(seen uint64) (rows []*nodepb.DriveSpace, upTo uint64) {
 }
 
 // withRoom returns the drives for planning new placement groups of a class. Drives that are full or nearly full are
-// omitted, unless the class would be less safe without them.
+// omitted, unless the class would be less safe without them, or would have to leave its medium.
 func (c *Controller) withRoom(protection cluster.Protection, class storage.StorageClass, small bool, drives []cluster.Drive) []cluster.Drive {
 	spaces := c.Spaces()
 	if spaces == nil {
@@ -179,7 +180,7 @@ func (c *Controller) withRoom(protection cluster.Protection, class storage.Stora
 	if len(roomy) < len(drives) {
 		all, err := placement.PlanFor(protection, class, drives, small)
 		some, err2 := placement.PlanFor(protection, class, roomy, small)
-		if err != nil || err2 != nil || !some.AsSafeAs(all) {
+		if err != nil || err2 != nil || !some.CanExtend(all) {
 			return drives
 		}
 	}

@@ -229,12 +229,7 @@ func (c *Controller) moveLeader(ctx context.Context, st multiraft.GroupStatus) {
 		return
 	}
 	t := c.Topology()
-	var voters []cluster.Replica
-	for _, r := range t.Groups[st.Group].Replicas {
-		if c.mayLead(t, r) {
-			voters = append(voters, r)
-		}
-	}
+	voters := c.leaders(t, st.Group)
 	fit := slices.ContainsFunc(voters, func(r cluster.Replica) bool { return r.ID == st.Leader })
 	if placed := c.cfg.Cluster.PlacedByLoad; len(voters) == 0 || fit && placed != nil && placed(st.Group) {
 		return

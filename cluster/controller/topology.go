@@ -449,25 +449,20 @@ func (c *Controller) growPGs(ctx context.Context) (ok bool) {
 	if c.cfg.Cluster != nil && !c.mayGrow(drives) {
 		return true
 	}
-	used := map[storage.DriveID]bool{}
 	has := map[storage.StorageClass]bool{}
 	for _, pg := range t.PGs {
 		has[pg.Class] = true
-		for _, id := range pg.Drives {
-			used[id] = true
-		}
 	}
 	var set strings.Builder // everything on which the plans depend
 	fmt.Fprint(&set, sysstate.ProtectionToRows(t.Protection))
 	fresh := slices.ContainsFunc(c.cfg.Classes, func(class storage.StorageClass) bool { return !has[class] })
 	for _, d := range drives {
-		fmt.Fprintf(&set, "%s %s,", d.ID, d.Zone)
-		fresh = fresh || !used[d.ID]
+		fmt.Fprintf(&set, "%s %s %s,", d.ID, d.Zone, d.Label)
 	}
 	if set.String() == c.planned || ctx.Err() != nil {
 		return true
 	}
-	if !fresh && !c.fewGroups(t, drives) && plan.AllServed(t, c.cfg.Classes, drives) { // otherwise drives were removed, and the existing groups are too wide
+	if !fresh && !plan.HasUnusedDrives(t, c.cfg.Classes) && !c.fewGroups(t, drives) && plan.AllServed(t, c.cfg.Classes, drives) { // otherwise drives were removed, and the existing groups are too wide
 		c.planned = set.String()
 		return true
 	}
@@ -736,8 +731,9 @@ type DriveStatus struct {
 	Speed   placement.Speed
 	Slow    time.Time // since when it is much slower than its peers; zero: it is as quick now
 
-	RolledBack time.Time // when it was readmitted as an old image; zero: never, or long ago
-	CatchingUp bool      // since then, it lacks shards, or the metadata lacks replicas
+	Detected   cluster.Label // the medium that the system reports, whatever the label is
+	RolledBack time.Time     // when it was readmitted as an old image; zero: never, or long ago
+	CatchingUp bool          // since then, it lacks shards, or the metadata lacks replicas
 }
 
 // DriveStatus returns the state of every slot, in the configured order.
@@ -746,9 +742,9 @@ func (c *Controller) DriveStatus() []DriveStatus {
 	out := make([]DriveStatus, len(c.slots))
 	for i, s := range c.slots {
 		c.mu.Lock()
-		d, id, trouble, starts, left := s.drv, s.id, s.trouble, s.ident.Starts, s.left
+		d, id, trouble, starts, left, medium := s.drv, s.id, s.trouble, s.ident.Starts, s.left, s.medium
 		c.mu.Unlock()
-		st := DriveStatus{Path: s.Path, Open: d != nil, Trouble: trouble, Fault: trouble, Retired: left, Zone: c.zoneOfDrive(s, id), Starts: starts}
+		st := DriveStatus{Path: s.Path, Open: d != nil, Trouble: trouble, Fault: trouble, Retired: left, Zone: c.zoneOfDrive(s, id), Starts: starts, Detected: medium}
 		if d != nil {
 			st.Drive, st.Stats = t.Drives[id], d.Stats()
 			st.Speed = s.speedOf(id)

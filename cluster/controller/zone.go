@@ -131,6 +131,8 @@ func movedToOtherZone(cfg *Config, s Slot, path string, zone cluster.Zone, recs 
 // warnOfConfiguredZones logs the drives of a single-node store whose configured zone has no effect.
 func (c *Controller) warnOfConfiguredZones() {
 	recs := c.recordsOf(c.Topology())
+	c.mu.Lock()
+	defer c.mu.Unlock()
 	for _, s := range c.slots {
 		if zone := slotZone(&c.cfg, s.Slot, recs); s.Named && !s.DefaultZone && zone != s.Zone {
 			c.log.Warn("configured zone ignored, because the drive is recorded in another one: update or remove zone= of --drive, or run 'cairn drive set-zone DRIVE ZONE'",

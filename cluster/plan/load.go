@@ -157,11 +157,11 @@ func (b *balance) movable(r *RangeLoad) bool {
 // successors returns the voters on other nodes that can take over the leadership of a range.
 func (b *balance) successors(r *RangeLoad) (out []cluster.Replica) {
 	for _, m := range r.Replicas {
-		if m.Voter && !m.Lost && b.MayLead(m.Drive) && b.Drives[m.Drive].Node != r.Leader {
+		if m.Voter && !m.Lost && b.MayLead(m.Drive) {
 			out = append(out, m)
 		}
 	}
-	return out
+	return slices.DeleteFunc(FastLeaders(b.Drives, out), func(m cluster.Replica) bool { return b.Drives[m.Drive].Node == r.Leader })
 }
 
 // split plans a split if it is possible, and if another node can lead one of the parts.
@@ -232,7 +232,8 @@ func (b *balance) copying() bool {
 	return b.Swapping || slices.ContainsFunc(b.Ranges, func(r RangeLoad) bool { return b.changing(&r) })
 }
 
-// keepsSpread reports whether the voters of a range are distributed over zones and nodes at least as well after a swap.
+// keepsSpread reports whether the voters of a range are distributed over zones and nodes at least as well after a swap,
+// and are on drives that are as fast.
 func (b *balance) keepsSpread(r *RangeLoad, s Swap) bool {
 	var before, after []cluster.Drive
 	for _, m := range r.Replicas {
@@ -241,17 +242,17 @@ func (b *balance) keepsSpread(r *RangeLoad, s Swap) bool {
 			after = append(after, b.Drives[m.Drive])
 		}
 	}
-	return crowd(append(after, b.Drives[s.To])) <= crowd(before)
+	return crowd(append(after, b.Drives[s.To])) <= crowd(before) && b.Drives[s.To].Label.MetadataRank() <= b.Drives[s.From].Label.MetadataRank()
 }
 
 // swapTo returns how a node without a voter of the range can get one: from the follower whose node applies the most
-// writes, to the drive that applies the fewest.
+// writes, to the fastest drive that applies the fewest.
 func (b *balance) swapTo(r *RangeLoad, n cluster.NodeID) (best Swap, ok bool) {
 	if slices.ContainsFunc(r.Replicas, func(m cluster.Replica) bool { return b.Drives[m.Drive].Node == n }) {
 		return best, false
 	}
 	to := slices.MinFunc(b.homes[n], func(x, y cluster.Drive) int {
-		return cmp.Or(cmp.Compare(b.written[x.ID], b.written[y.ID]), slices.Compare(x.ID[:], y.ID[:]))
+		return cmp.Or(x.Label.MetadataRank()-y.Label.MetadataRank(), cmp.Compare(b.written[x.ID], b.written[y.ID]), slices.Compare(x.ID[:], y.ID[:]))
 	})
 	for _, m := range r.Replicas {
 		s, from := Swap{m.Drive, to.ID}, b.Drives[m.Drive].Node
@@ -290,10 +291,16 @@ func (b *balance) bestSwap(floor float64, gain func(r *RangeLoad, from, to clust
 	return best.Group != 0
 }
 
+// tooSlowToLead reports whether a node would not lead a range even if it had a voter: see FastLeaders.
+func (b *balance) tooSlowToLead(r *RangeLoad, n cluster.NodeID) bool {
+	return !slices.ContainsFunc(b.homes[n], func(d cluster.Drive) bool { return !d.Label.Rotating() }) &&
+		slices.ContainsFunc(r.Replicas, func(m cluster.Replica) bool { return !b.Drives[m.Drive].Label.Rotating() && b.MayLead(m.Drive) })
+}
+
 // moveVoterToLead gives a voter to a node that should lead a range, but cannot without one.
 func (b *balance) moveVoterToLead() bool {
 	return b.bestSwap(gainMin*b.mean, func(r *RangeLoad, _, to cluster.NodeID) float64 {
-		if !b.overloaded(r.Leader, b.Threshold) {
+		if !b.overloaded(r.Leader, b.Threshold) || b.tooSlowToLead(r, to) {
 			return 0
 		}
 		return relief(b.led[r.Leader], b.led[to], r.load())
@@ -351,7 +358,7 @@ func (b *balance) leastLed(r *RangeLoad) float64 {
 		least = min(least, b.led[b.Drives[m.Drive].Node])
 	}
 	for _, n := range b.nodes {
-		if _, ok := b.swapTo(r, n); ok {
+		if _, ok := b.swapTo(r, n); ok && !b.tooSlowToLead(r, n) {
 			least = min(least, b.led[n])
 		}
 	}

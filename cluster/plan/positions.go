@@ -127,7 +127,7 @@ func LastCopies(t *cluster.Topology, id storage.DriveID) (pgs, groups int) {
 // HomeOf returns the drive to which position i of a group can move, or the zero value if there is none. The drive is in
 // the same zone, not yet in the group, and on the node with the fewest drives of the group, within placement.NodeLimit.
 // Among equal drives, each group prefers another one, so that the data of one drive is spread over all others. A drive
-// with another label is used only if the present drive is not active and no other drive has its label.
+// of another pool is used only if the present drive is not active and its pool has no other drive.
 func HomeOf(t *cluster.Topology, pg *cluster.PG, i int) (best cluster.Drive) {
 	from := t.Drives[pg.Drives[i]]
 	load := map[cluster.NodeID]int{}
@@ -139,8 +139,8 @@ func HomeOf(t *cluster.Topology, pg *cluster.PG, i int) (best cluster.Drive) {
 		switch {
 		case b.ID.IsZero():
 			return true
-		case a.Label != b.Label && (a.Label == from.Label || b.Label == from.Label):
-			return a.Label == from.Label
+		case SamePool(t, a, from) != SamePool(t, b, from):
+			return SamePool(t, a, from)
 		case load[a.Node] != load[b.Node]:
 			return load[a.Node] < load[b.Node]
 		}
@@ -148,7 +148,7 @@ func HomeOf(t *cluster.Topology, pg *cluster.PG, i int) (best cluster.Drive) {
 		return ra > rb || ra == rb && bytes.Compare(a.ID[:], b.ID[:]) < 0
 	}
 	for _, d := range t.Drives {
-		if d.Zone != from.Zone || d.State != cluster.DriveActive || Leaves(t, d.ID) || d.Label != from.Label && from.State == cluster.DriveActive || slices.Contains(pg.Drives, d.ID) {
+		if d.Zone != from.Zone || d.State != cluster.DriveActive || Leaves(t, d.ID) || !SamePool(t, d, from) && from.State == cluster.DriveActive || slices.Contains(pg.Drives, d.ID) {
 			continue
 		}
 		if d.HoldsShards() && (d.Node == from.Node || load[d.Node] < limit) && better(d, best) {

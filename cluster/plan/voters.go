@@ -30,6 +30,10 @@ type View struct {
 	Now     cluster.Time               // the time of the store
 	GraceMS int64                      // a drive that has been down for so many milliseconds counts as lost
 	Swap    Swap                       // requested because of load; zero: none
+
+	ByMedium  bool // see VotersByMedium; the other two fields matter only if it is set
+	Spaces    placement.Spaces
+	CopyBytes int64 // free space that a drive needs to get a copy of the group
 }
 
 // Move is one change of a metadata group. The zero value changes nothing.
@@ -204,9 +208,9 @@ func (v *View) candidate(ideal []storage.DriveID, host map[storage.DriveID]bool,
 		if host[d.ID] || !v.Usable(d.ID) || v.Aside[d.ID] || inZone[d.Zone] >= zoneMax || onNode[d.Node] >= nodeMax {
 			continue
 		}
-		cost := []int{inZone[d.Zone], onNode[d.Node], 1}
+		cost := []int{inZone[d.Zone], onNode[d.Node], v.rankOfNew(d), 1}
 		if slices.Contains(ideal, d.ID) {
-			cost[2] = 0
+			cost[3] = 0
 		}
 		if !ok || slices.Compare(cost, bestCost) < 0 {
 			best, bestCost, ok = d.ID, cost, true
@@ -215,22 +219,32 @@ func (v *View) candidate(ideal []storage.DriveID, host map[storage.DriveID]bool,
 	return best, ok
 }
 
-// surplus returns the voter that is needed least: in the zone with the most voters, on a drive that is not ideal.
+// surplus returns the voter that is needed least: in the zone with the most voters, on a drive that is down, slow or
+// not ideal.
 func (v *View) surplus(good []Member, ideal []storage.DriveID, used map[cluster.Zone]int, zoneOf map[storage.DriveID]cluster.Zone) cluster.ReplicaID {
-	worst, worstCost := good[0], -1
+	worst, worstCost := good[0], []int(nil)
 	for _, m := range good {
-		cost := 4 * used[zoneOf[m.Drive]]
-		if !v.Usable(m.Drive) {
-			cost += 2
-		}
-		if !slices.Contains(ideal, m.Drive) {
-			cost++
-		}
-		if cost > worstCost {
+		cost := []int{used[zoneOf[m.Drive]], oneIf(!v.Usable(m.Drive)), v.rank(v.drive(m.Drive)), oneIf(!slices.Contains(ideal, m.Drive))}
+		if slices.Compare(cost, worstCost) > 0 {
 			worst, worstCost = m, cost
 		}
 	}
 	return worst.ID
+}
+
+func oneIf(b bool) int {
+	if b {
+		return 1
+	}
+	return 0
+}
+
+// drive returns one of v.Drives, or the zero value.
+func (v *View) drive(id storage.DriveID) (d cluster.Drive) {
+	if i := slices.IndexFunc(v.Drives, func(d cluster.Drive) bool { return d.ID == id }); i >= 0 {
+		d = v.Drives[i]
+	}
+	return d
 }
 
 // crowd returns how unevenly drives are distributed over zones and, with less weight, over nodes.
@@ -260,8 +274,9 @@ func (v *View) crowd(ds []cluster.Drive) int {
 	return n
 }
 
-// spread returns a move that distributes the voters better over zones and nodes. It adds a voter if that improves the
-// set, and removes the voter that contributes least. There are at least want voters.
+// spread returns a move that distributes the voters better over zones and nodes, or else puts one on a faster drive. It
+// adds a voter if that improves the set, and removes the voter that contributes least. There are at least want
+// voters.
 func (v *View) spread(good []Member, want int, host map[storage.DriveID]bool) Move {
 	byID := map[storage.DriveID]cluster.Drive{}
 	for _, d := range v.Drives {
@@ -271,23 +286,19 @@ func (v *View) spread(good []Member, want int, host map[storage.DriveID]bool) Mo
 	for _, m := range good {
 		set = append(set, byID[m.Drive])
 	}
-	without := func(set []cluster.Drive) (best, at int) {
-		best, at = -1, -1
-		for i := range set {
-			c := 4*v.crowd(slices.Concat(set[:i], set[i+1:])) + 2
-			if !v.Usable(set[i].ID) {
-				c -= 2 // among equal voters, remove one that does not work now
-			} else if set[i].ID == v.Swap.From {
-				c--
-			}
-			if best < 0 || c < best {
+	without := func(set []cluster.Drive) (at int) {
+		var best []int
+		for i, d := range set {
+			// Among equal voters, remove one that does not work now.
+			c := []int{v.crowd(slices.Concat(set[:i], set[i+1:])), oneIf(v.Usable(d.ID)), -v.rank(d), oneIf(d.ID != v.Swap.From)}
+			if best == nil || slices.Compare(c, best) < 0 {
 				best, at = c, i
 			}
 		}
-		return best, at
+		return at
 	}
 	if len(good) > want {
-		_, at := without(set)
+		at := without(set)
 		rest := slices.Concat(set[:at], set[at+1:])
 		if working := slices.DeleteFunc(rest, func(d cluster.Drive) bool { return !v.Usable(d.ID) }); len(working) <= (len(set)-1)/2 {
 			return Move{} // the group would stop until the others are back
@@ -297,28 +308,34 @@ func (v *View) spread(good []Member, want int, host map[storage.DriveID]bool) Mo
 	if len(good) < want {
 		return Move{}
 	}
-	best, add := v.crowd(set), storage.DriveID{}
+	best, add := []int{v.crowd(set), 0}, storage.DriveID{}
+	outage := slices.ContainsFunc(set, func(d cluster.Drive) bool { return !v.Usable(d.ID) })
 	for _, d := range v.Drives {
 		if host[d.ID] || !v.Usable(d.ID) || v.Aside[d.ID] {
 			continue
 		}
 		with := append(slices.Clone(set), d)
-		_, at := without(with)
-		if at == len(with)-1 || at < 0 {
+		at := without(with)
+		if at == len(with)-1 {
 			continue
 		}
-		if c := v.crowd(slices.Concat(with[:at], with[at+1:])); c < best {
+		if c := []int{v.crowd(slices.Concat(with[:at], with[at+1:])), v.rankOfNew(d) - v.rank(with[at])}; slices.Compare(c, best) < 0 {
 			best, add = c, d.ID
 		}
 	}
-	if add.IsZero() {
+	switch {
+	case add.IsZero():
 		return v.beginSwap(set, byID, host)
+	case best[0] < v.crowd(set):
+		return Move{Add: add, Why: "the replicas are less spread out than they could be"}
+	case outage:
+		return Move{} // one more voter would raise the majority while one is missing
 	}
-	return Move{Add: add, Why: "the replicas are less spread out than they could be"}
+	return Move{Add: add, Why: "another drive is faster or has more space"}
 }
 
 // beginSwap returns the move that adds the new voter of the requested swap, if all voters work and remain as spread out
-// as they are. spread then removes the old one.
+// and as fast as they are. spread then removes the old one.
 func (v *View) beginSwap(set []cluster.Drive, byID map[storage.DriveID]cluster.Drive, host map[storage.DriveID]bool) Move {
 	from := slices.IndexFunc(set, func(d cluster.Drive) bool { return d.ID == v.Swap.From })
 	to, known := byID[v.Swap.To]
@@ -327,24 +344,19 @@ func (v *View) beginSwap(set []cluster.Drive, byID map[storage.DriveID]cluster.D
 	}
 	after := slices.Clone(set)
 	after[from] = to
-	if v.crowd(after) > v.crowd(set) || slices.ContainsFunc(set, func(d cluster.Drive) bool { return !v.Usable(d.ID) }) {
+	if v.crowd(after) > v.crowd(set) || v.rankOfNew(to) > v.rank(set[from]) || slices.ContainsFunc(set, func(d cluster.Drive) bool { return !v.Usable(d.ID) }) {
 		return Move{}
 	}
 	return Move{Add: to.ID, Why: "the load of the ranges has changed"}
 }
 
 // promote changes a move that adds a voter: if the same node has a follower, that becomes the voter, because it already
-// has the state.
+// has the state. A follower on a slower drive does not: it would be the next voter to be removed.
 func (v *View) promote(m Move, follow []Member) Move {
-	node := cluster.NodeID("")
-	for _, d := range v.Drives {
-		if d.ID == m.Add {
-			node = d.Node
-		}
-	}
+	to := v.drive(m.Add)
 	for _, f := range follow {
 		for _, d := range v.Drives {
-			if d.ID == f.Drive && d.Node == node && !f.Lost && v.Usable(d.ID) && !v.Aside[d.ID] {
+			if d.ID == f.Drive && d.Node == to.Node && v.rank(d) <= v.rankOfNew(to) && !f.Lost && v.Usable(d.ID) && !v.Aside[d.ID] {
 				return Move{Add: d.ID, As: f.ID, Why: m.Why}
 			}
 		}
@@ -374,7 +386,7 @@ func (v *View) planFollowers(voters, follow []Member) Move {
 		}
 		served[node] = true
 	}
-	for _, d := range v.Drives {
+	for _, d := range v.fastestFirst() {
 		if !served[d.Node] && v.Usable(d.ID) && !v.Aside[d.ID] {
 			return Move{Add: d.ID, Follow: true, Why: "its node has no copy"}
 		}

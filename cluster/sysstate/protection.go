@@ -10,7 +10,7 @@ import (
 	"cairn/storage/errs"
 )
 
-// levelsMax limits the levels of a store: its own, and one for each storage class.
+// levelsMax limits the rows of a store: its own level, and a level and a medium for each placement target.
 const levelsMax = 16
 
 // setProtection records the levels. The controller then creates the placement groups for them and closes the others.
@@ -31,7 +31,7 @@ func (t *tx) setProtection(op *metapb.SetProtectionOp) error {
 	return nil
 }
 
-// ProtectionToRows encodes the levels of a store.
+// ProtectionToRows encodes the levels and media of a store.
 func ProtectionToRows(p cluster.Protection) (rows []*metapb.SysLevel) {
 	add := func(class storage.StorageClass, l cluster.Level) {
 		if l.Mode != cluster.LevelUnset {
@@ -42,11 +42,18 @@ func ProtectionToRows(p cluster.Protection) (rows []*metapb.SysLevel) {
 	for _, class := range slices.Sorted(maps.Keys(p.Classes)) {
 		add(class, p.Classes[class])
 	}
+	for _, class := range slices.Sorted(maps.Keys(p.Media)) {
+		rows = append(rows, &metapb.SysLevel{StorageClass: string(class), Medium: string(p.Media[class])})
+	}
 	return rows
 }
 
 func protectionFromRows(rows []*metapb.SysLevel) (p cluster.Protection) {
 	for _, r := range rows {
+		if r.GetMedium() != "" {
+			p = p.WithMedium(storage.StorageClass(r.GetStorageClass()), cluster.Label(r.GetMedium()))
+			continue
+		}
 		l := cluster.Level{Mode: cluster.LevelMode(r.GetMode()), Drives: int(min(r.GetDrives(), cluster.LevelDrivesMax)), ExtraDrive: r.GetExtraDrive(), Nodes: r.GetNodes()}
 		p = p.With(storage.StorageClass(r.GetStorageClass()), l)
 	}

@@ -13884,6 +13884,7 @@ type SysLevel struct {
 	Drives        uint32                 `protobuf:"varint,3,opt,name=drives,proto3" json:"drives,omitempty"`
 	ExtraDrive    bool                   `protobuf:"varint,4,opt,name=extra_drive,json=extraDrive,proto3" json:"extra_drive,omitempty"`
 	Nodes         bool                   `protobuf:"varint,5,opt,name=nodes,proto3" json:"nodes,omitempty"`
+	Medium        string                 `protobuf:"bytes,6,opt,name=medium,proto3" json:"medium,omitempty"` // if set, the row assigns its class to this medium, and contains no level
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -13951,6 +13952,13 @@ func (x *SysLevel) GetNodes() bool {
 		return x.Nodes
 	}
 	return false
+}
+
+func (x *SysLevel) GetMedium() string {
+	if x != nil {
+		return x.Medium
+	}
+	return ""
 }
 
 // SysIdentity is a row of who may do what: users, keys, roles, policies. What lies in value only package s3api/iam knows.
@@ -19332,14 +19340,15 @@ const file_proto_metapb_meta_proto_rawDesc = "" +
 	"protection\x18d \x03(\v2\x17.cairn.meta.v1.SysLevelR\n" +
 	"protection\x12\x1b\n" +
 	"\trelink_ms\x18< \x01(\x03R\brelinkMs\x12$\n" +
-	"\x0ekeep_before_ms\x18\x16 \x01(\x03R\fkeepBeforeMs\"\x92\x01\n" +
+	"\x0ekeep_before_ms\x18\x16 \x01(\x03R\fkeepBeforeMs\"\xaa\x01\n" +
 	"\bSysLevel\x12#\n" +
 	"\rstorage_class\x18\x01 \x01(\tR\fstorageClass\x12\x12\n" +
 	"\x04mode\x18\x02 \x01(\tR\x04mode\x12\x16\n" +
 	"\x06drives\x18\x03 \x01(\rR\x06drives\x12\x1f\n" +
 	"\vextra_drive\x18\x04 \x01(\bR\n" +
 	"extraDrive\x12\x14\n" +
-	"\x05nodes\x18\x05 \x01(\bR\x05nodes\"C\n" +
+	"\x05nodes\x18\x05 \x01(\bR\x05nodes\x12\x16\n" +
+	"\x06medium\x18\x06 \x01(\tR\x06medium\"C\n" +
 	"\vSysIdentity\x12\x1e\n" +
 	"\n" +
 	"generation\x18\x01 \x01(\x04R\n" +

@@ -4409,6 +4409,7 @@ func (m *SysLevel) CloneVT() *SysLevel {
 	r.Drives = m.Drives
 	r.ExtraDrive = m.ExtraDrive
 	r.Nodes = m.Nodes
+	r.Medium = m.Medium
 	if len(m.unknownFields) > 0 {
 		r.unknownFields = make([]byte, len(m.unknownFields))
 		copy(r.unknownFields, m.unknownFields)
@@ -13158,6 +13159,9 @@ func (this *SysLevel) EqualVT(that *SysLevel) bool {
 		return false
 	}
 	if this.Nodes != that.Nodes {
+		return false
+	}
+	if this.Medium != that.Medium {
 		return false
 	}
 	return string(this.unknownFields) == string(that.unknownFields)
@@ -28333,6 +28337,13 @@ func (m *SysLevel) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
 	}
+	if len(m.Medium) > 0 {
+		i -= len(m.Medium)
+		copy(dAtA[i:], m.Medium)
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(len(m.Medium)))
+		i--
+		dAtA[i] = 0x32
+	}
 	if m.Nodes {
 		i--
 		if m.Nodes {
@@ -37955,6 +37966,10 @@ func (m *SysLevel) SizeVT() (n int) {
 	}
 	if m.Nodes {
 		n += 2
+	}
+	l = len(m.Medium)
+	if l > 0 {
+		n += 1 + l + protohelpers.SizeOfVarint(uint64(l))
 	}
 	n += len(m.unknownFields)
 	return n
@@ -70452,6 +70467,38 @@ func (m *SysLevel) UnmarshalVT(dAtA []byte) error {
 				}
 			}
 			m.Nodes = bool(v != 0)
+		case 6:
+			if wireType != 2 {
+				return fmt.Errorf("proto: wrong wireType = %d for field Medium", wireType)
+			}
+			var stringLen uint64
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				stringLen |= uint64(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+			intStringLen := int(stringLen)
+			if intStringLen < 0 {
+				return protohelpers.ErrInvalidLength
+			}
+			postIndex := iNdEx + intStringLen
+			if postIndex < 0 {
+				return protohelpers.ErrInvalidLength
+			}
+			if postIndex > l {
+				return io.ErrUnexpectedEOF
+			}
+			m.Medium = string(dAtA[iNdEx:postIndex])
+			iNdEx = postIndex
 		default:
 			iNdEx = preIndex
 			skippy, err := protohelpers.Skip(dAtA[iNdEx:])

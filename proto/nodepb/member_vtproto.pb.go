@@ -600,6 +600,11 @@ func (m *DriveSpace) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
 	}
+	if m.Headroom != 0 {
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.Headroom))
+		i--
+		dAtA[i] = 0x30
+	}
 	if m.Slow {
 		i--
 		if m.Slow {
@@ -1427,6 +1432,9 @@ func (m *DriveSpace) SizeVT() (n int) {
 	}
 	if m.Slow {
 		n += 2
+	}
+	if m.Headroom != 0 {
+		n += 1 + protohelpers.SizeOfVarint(uint64(m.Headroom))
 	}
 	n += len(m.unknownFields)
 	return n
@@ -3308,6 +3316,25 @@ func (m *DriveSpace) UnmarshalVT(dAtA []byte) error {
 				}
 			}
 			m.Slow = bool(v != 0)
+		case 6:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field Headroom", wireType)
+			}
+			m.Headroom = 0
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				m.Headroom |= uint64(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
 		default:
 			iNdEx = preIndex
 			skippy, err := protohelpers.Skip(dAtA[iNdEx:])

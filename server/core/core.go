@@ -37,6 +37,7 @@ import (
 	"cairn/server/overview"
 	"cairn/server/replicate"
 	"cairn/server/site"
+	"cairn/server/smart"
 	"cairn/server/status"
 	"cairn/server/target"
 	"cairn/server/target/catalog"
@@ -429,6 +430,7 @@ func (c *Core) tuning() (Tuning, error) {
 		FinalizeAfter: cmp.Or(c.cfg.FinalizeAfter, -1),
 	}
 	t.Controller.Slots, t.Controller.Waiting = slots, c.env.Waiting
+	t.Controller.Medium = (&smart.Reader{Sys: os.DirFS("/sys")}).Medium
 	t.Raft = multiraft.Config{
 		Node: "node-1", Now: c.env.Now, Logger: c.env.Logger, NewStateMachine: controller.NewStateMachine, TableBounds: rangestate.TableBounds(),
 		OpenTablesMax: c.env.TableFiles,

@@ -64,7 +64,7 @@ func (c *Core) drivesHere() (out []status.Drive) {
 	}
 	for _, d := range c.Controller.DriveStatus() {
 		row := status.Drive{
-			ID: d.Drive.ID.String(), Node: string(d.Drive.Node), Zone: string(d.Drive.Zone), Path: d.Path, Label: string(d.Drive.Label),
+			ID: d.Drive.ID.String(), Node: string(d.Drive.Node), Zone: string(d.Drive.Zone), Path: d.Path, Label: string(d.Drive.Label), Detected: string(d.Detected),
 			State: d.Drive.State.String(), Trouble: d.Trouble, Fault: d.Fault, Retired: d.Retired, SlowSince: overview.TimeOf(d.Slow),
 			RolledBack: overview.TimeOf(d.RolledBack), CatchingUp: d.CatchingUp,
 			BytesTotal: d.Stats.TotalBytes, BytesFree: d.Stats.FreeBytes, BytesLive: d.Stats.LiveBytes, BytesDead: d.Stats.DeadBytes,

@@ -1,6 +1,6 @@
 // Package smart reads what disks report about their own health (SMART): from Linux's sysfs, and through smartctl if it
 // is installed and may read the disk. If a system does not provide a value, it is missing in the result. That is not an
-// error. If the verdict of a disk is missing, the result says why.
+// error. If the verdict of a disk is missing, the result says why. The package also detects whether disks rotate.
 package smart
 
 import (
@@ -47,8 +47,7 @@ func Smartctl(ctx context.Context, args ...string) ([]byte, error) {
 // Disks returns the disks below the file system of a device number (st_dev). There are none for file systems without a
 // device of their own, such as network ones.
 func (r *Reader) Disks(ctx context.Context, dev uint64) (out []status.Disk) {
-	major, minor := dev>>8&0xfff|dev>>32&^0xfff, dev&0xff|dev>>12&^0xff // as Linux encodes them
-	for _, name := range r.below("dev/block/"+strconv.FormatUint(major, 10)+":"+strconv.FormatUint(minor, 10), 0) {
+	for _, name := range r.below(deviceDir(dev), 0) {
 		if len(out) == disksMax {
 			break
 		}
@@ -57,6 +56,12 @@ func (r *Reader) Disks(ctx context.Context, dev uint64) (out []status.Disk) {
 		}
 	}
 	return out
+}
+
+// deviceDir returns the directory of a device number in sysfs.
+func deviceDir(dev uint64) string {
+	major, minor := dev>>8&0xfff|dev>>32&^0xfff, dev&0xff|dev>>12&^0xff // as Linux encodes them
+	return fmt.Sprintf("dev/block/%d:%d", major, minor)
 }
 
 // below returns the names of the disks that a block device consists of: for a partition its disk, for a volume the

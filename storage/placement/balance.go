@@ -46,8 +46,8 @@ func Uneven(t *cluster.Topology, s Spaces, within float64) bool {
 		if space.Total == 0 || !settled(t, &d) {
 			continue
 		}
-		used := space.Used()
-		k, ok := kinds[d.Label]
+		used, pool := space.Used(), t.Protection.Pool(d.Label)
+		k, ok := kinds[pool]
 		if !ok {
 			k = span{used, used}
 		}
@@ -55,7 +55,7 @@ func Uneven(t *cluster.Topology, s Spaces, within float64) bool {
 		if k.most-k.least > within {
 			return true
 		}
-		kinds[d.Label] = k
+		kinds[pool] = k
 	}
 	return false
 }
@@ -166,7 +166,7 @@ func newBalancer(t *cluster.Topology, l Load, within float64) *balancer {
 	for i := range drives {
 		d := &drives[i]
 		if s := l.Spaces[d.ID]; s.Total > 0 && settled(t, d) {
-			b.addDrive(pools, d, s)
+			b.addDrive(pools, d, t.Protection.Pool(d.Label), s)
 		}
 	}
 	levels := levelsNow(t.Protection, drives)
@@ -204,17 +204,17 @@ type vesselsKey struct {
 	label cluster.Label
 }
 
-func (b *balancer) addDrive(pools map[vesselsKey]*vessels, d *cluster.Drive, s Space) {
-	key := vesselsKey{d.Zone, d.Label}
+func (b *balancer) addDrive(pools map[vesselsKey]*vessels, d *cluster.Drive, label cluster.Label, s Space) {
+	key := vesselsKey{d.Zone, label}
 	p := pools[key]
 	if p == nil {
-		p = &vessels{zone: d.Zone, label: d.Label}
+		p = &vessels{zone: d.Zone, label: label}
 		pools[key], b.pools = p, append(b.pools, p)
-		if b.kinds[d.Label] == nil {
-			b.kinds[d.Label] = &vessels{label: d.Label}
+		if b.kinds[label] == nil {
+			b.kinds[label] = &vessels{label: label}
 		}
 	}
-	v := &vessel{id: d.ID, node: d.Node, pool: p, total: float64(s.Total), used: float64(s.Total - s.Free), free: float64(s.Free)}
+	v := &vessel{id: d.ID, node: d.Node, pool: p, total: float64(s.Total), used: float64(s.Total - s.Free - s.Headroom), free: float64(s.Free)}
 	p.order, b.drives[d.ID] = append(p.order, v), v
 }
 

@@ -31,7 +31,7 @@ func Capacity(protection cluster.Protection, class storage.StorageClass, drives 
 	for before := len(drives) + 1; ; before = len(drives) {
 		drives = slices.DeleteFunc(slices.Clone(drives), func(d cluster.Drive) bool { return free[d.ID] <= 0 })
 		p, err := PlanFor(protection, class, drives, false)
-		if err != nil || !p.AsSafeAs(whole) || len(drives) == before { // a layer ends because drives are full
+		if err != nil || !p.CanExtend(whole) || len(drives) == before { // a layer ends because drives are full
 			return layers
 		}
 		layer := Layer{Scheme: p.Scheme, plan: p, on: p.pool(drives), free: maps.Clone(free)}

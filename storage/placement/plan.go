@@ -23,6 +23,9 @@ type Plan struct {
 	Reached    bool   // the target of the class is fully reached
 	Why        string // the reason if the target is not reached
 
+	// Medium is the medium of all its drives. It is empty if the class has none, or would be less safe there.
+	Medium cluster.Label
+
 	survival Survival
 	level    int   // index in levels
 	rule     level // levels[level]
@@ -38,8 +41,9 @@ func PlanFor(protection cluster.Protection, class storage.StorageClass, drives [
 		return Plan{}, errs.New(errs.InvalidStorageClass, "plan", string(class), "no such storage class")
 	}
 	best := Plan{level: -1}
-	for _, keep := range preferences(target) {
-		p, ok := planOn(levels(protection, class), drives, keep, small, target.Cold)
+	for _, choice := range preferences(target, protection.Media[SameTarget(class)]) {
+		p, ok := planOn(levels(protection, class), drives, choice.keep, small, target.Cold)
+		p.Medium = choice.medium
 		if ok && (best.level < 0 || p.level < best.level) {
 			best = p
 		}
@@ -54,15 +58,6 @@ func PlanFor(protection cluster.Protection, class storage.StorageClass, drives [
 	}
 	best.Reached = best.Why == ""
 	return best, nil
-}
-
-// preferences returns the sets of drives to try, best first: archives prefer cold drives and the other classes avoid
-// them, unless that reduces fault tolerance.
-func preferences(t Target) []func(cluster.Drive) bool {
-	return []func(cluster.Drive) bool{
-		func(d cluster.Drive) bool { return d.HoldsShards() && (d.Label == cluster.ColdLabel) == t.Cold },
-		cluster.Drive.HoldsShards,
-	}
 }
 
 // planOn returns the best level that the drives for which keep returns true can reach, with the layout that uses the
@@ -99,8 +94,8 @@ func planOn(levels []level, drives []cluster.Drive, keep func(cluster.Drive) boo
 	return Plan{}, false
 }
 
-// Preferred returns those of some drives that the plan uses. The others have the wrong label, and take data only when
-// these are full.
+// Preferred returns those of some drives that the plan uses. The others have the wrong label. They take data only when
+// these are full, and only if they are of the plan's medium.
 func (p Plan) Preferred(drives []cluster.Drive) []cluster.Drive {
 	return slices.DeleteFunc(slices.Clone(drives), func(d cluster.Drive) bool { return !p.drive(d) })
 }
@@ -252,10 +247,19 @@ func (p Plan) Proof() string {
 // AsSafeAs reports whether the plan survives everything that another plan of its class survives.
 func (p Plan) AsSafeAs(o Plan) bool { return p.level <= o.level }
 
+// CanExtend reports whether the plan may take the data for which the drives of another plan have no space.
+func (p Plan) CanExtend(o Plan) bool {
+	return p.AsSafeAs(o) && (o.Medium == "" || p.Medium == o.Medium)
+}
+
 // Fits reports whether an existing group is as good as a new one according to this plan: its class has the same target,
-// none of its drives is removed, and its layout reaches the level of the plan.
+// none of its drives is removed, and its layout reaches the level of the plan. It must also be on the plan's medium,
+// unless it is temporary: during an outage, redundancy on another medium is better than none.
 func (p Plan) Fits(t *cluster.Topology, pg *cluster.PG) bool {
 	if SameTarget(pg.Class) != SameTarget(p.Class) {
+		return false
+	}
+	if p.Medium != "" && !pg.Temporary && slices.ContainsFunc(pg.Drives, func(id storage.DriveID) bool { return !onMedium(t.Drives[id], p.Medium) }) {
 		return false
 	}
 	s, why := shapeOf(t, pg)

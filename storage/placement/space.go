@@ -8,7 +8,9 @@ import (
 // Space is the space and the speed of a drive. The zero value means that they are unknown.
 type Space struct {
 	Total int64 // size of its file system
-	Free  int64 // free bytes above its reserve
+	Free  int64 // free bytes above its reserve and Headroom
+
+	Headroom int64 // free bytes that only metadata may use: see WithHeadroom
 
 	Speed // speed of the drive
 }
@@ -36,7 +38,7 @@ func (s Space) Refuses() bool {
 }
 
 // Out reports whether a drive accepts no more data at all.
-func (s Space) Out() bool { return s.Total > 0 && s.Free <= 0 }
+func (s Space) Out() bool { return s.Total > 0 && s.Free+s.Headroom <= 0 }
 
 // NearlyFull reports whether a drive has too little space for new placement groups.
 func (s Space) NearlyFull() bool { return s.Total > 0 && s.Free <= max(s.Total/50, 2*s.spare()) }
@@ -46,7 +48,7 @@ func (s Space) Used() float64 {
 	if s.Total <= 0 {
 		return 0
 	}
-	return float64(s.Total-s.Free) / float64(s.Total)
+	return float64(s.Total-s.Free-s.Headroom) / float64(s.Total)
 }
 
 // Like reports whether the difference between s and o does not matter. A difference of up to a hundredth of the drive
@@ -55,8 +57,8 @@ func (s Space) Like(o Space) bool {
 	if !s.Speed.like(o.Speed) || s.Total != o.Total || s.Full() != o.Full() || s.Out() != o.Out() || s.NearlyFull() != o.NearlyFull() {
 		return false
 	}
-	off := max(s.Free-o.Free, o.Free-s.Free)
-	return off <= min(s.Total/100, o.Free/8)
+	near := func(now, before int64) bool { return max(now-before, before-now) <= min(s.Total/100, before/8) }
+	return near(s.Free, o.Free) && near(s.Headroom, o.Headroom)
 }
 
 // Sizes returns the sizes in bytes of those drives that hold shards. known is false if one has not reported its size.

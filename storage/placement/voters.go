@@ -16,7 +16,7 @@ const VotersWanted = 5
 // rounded down to an odd number for which there are enough drives. If want is 0, it is VotersWanted, which is also the
 // maximum. With five voters, a zone has at most two of them. If that is impossible, Voters chooses three voters in
 // three zones, because these survive the loss of any zone and five would not. It prefers different zones, then
-// different nodes, then different drives. survives describes for display what the group's metadata survives. Without
+// different nodes, then fast drives. survives describes for display what the group's metadata survives. Without
 // active drives, there are no voters.
 func Voters(drives []cluster.Drive, want int) (ids []storage.DriveID, survives string) {
 	p := newPool(drives, func(d cluster.Drive) bool { return d.State != cluster.DriveDown })
@@ -37,12 +37,21 @@ func Voters(drives []cluster.Drive, want int) (ids []storage.DriveID, survives s
 	case n >= 3 && p.room(1) >= 3:
 		n, perZone = 3, 1
 	}
-	set := chooseSet(p, perZone, n, nil, nil)
+	set := chooseSet(p, perZone, n, metadataRanks(drives), nil)
 	slices.SortStableFunc(set, func(a, b cluster.Drive) int { return compare(a.Zone, b.Zone) })
 	for _, d := range set {
 		ids = append(ids, d.ID)
 	}
 	return ids, VotersText(set, false)
+}
+
+// metadataRanks returns the costs with which chooseSet prefers fast drives.
+func metadataRanks(drives []cluster.Drive) map[storage.DriveID]int {
+	ranks := make(map[storage.DriveID]int, len(drives))
+	for _, d := range drives {
+		ranks[d.ID] = d.Label.MetadataRank()
+	}
+	return ranks
 }
 
 // NodeVoters chooses the drives of a group's voters in a cluster from format 4, where nodes are failure domains as
@@ -82,7 +91,7 @@ func NodeVoters(drives []cluster.Drive, want int, primary cluster.NodeID) (ids [
 		if d.Node == primary {
 			secondary = 0
 		}
-		return []int{inZone[d.Zone], onNode[d.Node], secondary}
+		return []int{inZone[d.Zone], onNode[d.Node], secondary, d.Label.MetadataRank()}
 	}
 	for range n {
 		d := slices.MinFunc(drives, func(a, b cluster.Drive) int { return slices.Compare(cost(a), cost(b)) })
@@ -103,7 +112,7 @@ func LocalVoters(drives []cluster.Drive, want int) (ids []storage.DriveID, survi
 	if want == 1 || p.total != 2 && (want != 0 || len(p.zones) != 2) {
 		return Voters(drives, want)
 	}
-	set := chooseSet(p, max(1, 3-len(p.zones)), 2, nil, nil)
+	set := chooseSet(p, max(1, 3-len(p.zones)), 2, metadataRanks(drives), nil)
 	slices.SortStableFunc(set, func(a, b cluster.Drive) int { return compare(a.Zone, b.Zone) })
 	return []storage.DriveID{set[0].ID, set[1].ID}, VotersText(set, true)
 }

@@ -1,0 +1,84 @@
+package plan
+
+import (
+	"slices"
+
+	"cairn/cluster"
+	"cairn/storage"
+	"cairn/storage/placement"
+)
+
+// VotersByMedium reports whether voters prefer some of these drives. Nodes of earlier formats would undo such moves.
+func VotersByMedium(t *cluster.Topology, drives []cluster.Drive) bool {
+	return t.Format >= cluster.Format4 &&
+		slices.ContainsFunc(drives, func(d cluster.Drive) bool { return d.Label.MetadataRank() != drives[0].Label.MetadataRank() })
+}
+
+// rankFull is the rank of a drive without space. It is worse than a hard disk, because it stops writes.
+const rankFull = cluster.MetadataRankMax + 1
+
+// rank returns how badly a drive suits the voter that it has. Every decision about voters uses it after the spread over
+// zones and nodes, so that it never costs fault tolerance, and no move undoes another.
+func (v *View) rank(d cluster.Drive) int {
+	switch {
+	case !v.ByMedium:
+		return 0
+	case v.Spaces[d.ID].TightForMetadata():
+		return rankFull
+	}
+	return d.Label.MetadataRank()
+}
+
+// rankOfNew is rank for a drive that must first get a copy of the group.
+func (v *View) rankOfNew(d cluster.Drive) int {
+	if v.ByMedium && !v.Spaces[d.ID].FitsMetadata(v.CopyBytes) {
+		return rankFull
+	}
+	return v.rank(d)
+}
+
+// fastestFirst returns the drives in the order of rankOfNew.
+func (v *View) fastestFirst() []cluster.Drive {
+	return slices.SortedStableFunc(slices.Values(v.Drives), func(a, b cluster.Drive) int { return v.rankOfNew(a) - v.rankOfNew(b) })
+}
+
+// FastLeaders returns those of some voters that should lead, because each commit waits for the leader's drive. A hard
+// disk yields to any other drive. A drive of unknown medium may be fast, so it yields only within its node: otherwise,
+// a single label would draw all leaders to one node.
+func FastLeaders(drives map[storage.DriveID]cluster.Drive, voters []cluster.Replica) []cluster.Replica {
+	return slices.DeleteFunc(slices.Clone(voters), func(r cluster.Replica) bool {
+		d := drives[r.Drive]
+		return !d.Label.Fast() && slices.ContainsFunc(voters, func(other cluster.Replica) bool {
+			o := drives[other.Drive]
+			return d.Label.Rotating() && !o.Label.Rotating() || o.Label.Fast() && o.Node == d.Node
+		})
+	})
+}
+
+// SamePool reports whether the labels of two drives allow shards to move between them.
+func SamePool(t *cluster.Topology, a, b cluster.Drive) bool {
+	return t.Protection.Pool(a.Label) == t.Protection.Pool(b.Label)
+}
+
+// HasUnusedDrives reports whether a class could use a drive that is in no placement group, or should use a medium on
+// which it has no group.
+func HasUnusedDrives(t *cluster.Topology, classes []storage.StorageClass) bool {
+	type use struct {
+		class  storage.StorageClass
+		medium cluster.Label
+	}
+	drives, media, homes := map[storage.DriveID]bool{}, map[use]bool{}, Homes(t)
+	for _, pg := range t.PGs {
+		for _, id := range pg.Drives {
+			drives[id] = true
+			if !pg.Closed {
+				media[use{pg.Class, t.Drives[id].Label.Medium()}] = true
+			}
+		}
+	}
+	return slices.ContainsFunc(classes, func(class storage.StorageClass) bool {
+		p, err := placement.PlanFor(t.Protection, class, homes, false)
+		return err == nil && (slices.ContainsFunc(p.OnMedium(homes), func(d cluster.Drive) bool { return !drives[d.ID] }) ||
+			!p.InZone && slices.ContainsFunc(p.Preferred(homes), func(d cluster.Drive) bool { return !media[use{class, d.Label.Medium()}] }))
+	})
+}

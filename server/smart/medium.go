@@ -1,0 +1,44 @@
+package smart
+
+import (
+	"slices"
+	"strings"
+
+	"cairn/cluster"
+)
+
+// Medium returns the label ssd or hdd if all disks below the file system of a device number are of that kind.
+// Otherwise, it returns "". It reads only sysfs, so it waits for no disk.
+func (r *Reader) Medium(dev uint64) (label cluster.Label) {
+	for i, name := range r.below(deviceDir(dev), 0) {
+		medium := r.medium(name)
+		if i > 0 && medium != label {
+			return "" // for example, a hard disk behind a cache
+		}
+		label = medium
+	}
+	return label
+}
+
+// medium returns the kind of one disk. Linux reports that a disk rotates unless the disk denies it, which virtual disks
+// rarely do. Loop devices and virtio, Xen and network disks have no model, and say nothing about their storage.
+func (r *Reader) medium(name string) cluster.Label {
+	dir := "block/" + name
+	model := r.text(dir + "/device/model")
+	switch rotational := r.text(dir + "/queue/rotational"); {
+	case model == "":
+	case rotational == "0":
+		return cluster.SSDLabel
+	case rotational == "1" && !doubtful(r.text(dir+"/device/vendor")+" "+model):
+		return cluster.HDDLabel
+	}
+	return ""
+}
+
+// doubtful reports whether the vendor and model belong to a disk that claims to rotate whatever it is: that of a
+// hypervisor, a cloud or an iSCSI target, or an SSD behind a USB bridge.
+func doubtful(product string) bool {
+	product = strings.ToLower(product)
+	words := []string{"qemu", "vmware", "vbox", "bhyve", "virtual", "vdisk", "volume", "persistentdisk", "iscsi", "lio-org", "ssd", "nvme"}
+	return slices.ContainsFunc(words, func(word string) bool { return strings.Contains(product, word) })
+}

@@ -1,0 +1,61 @@
+package placement
+
+import (
+	"slices"
+
+	"cairn/cluster"
+)
+
+// preference is a set of drives for a class.
+type preference struct {
+	medium cluster.Label // "": any
+	keep   func(cluster.Drive) bool
+}
+
+// preferences returns the sets of drives to try, best first. A class stays on its medium, archives prefer cold drives,
+// and the other classes avoid them. A later set is used only if it tolerates more failures.
+func preferences(t Target, medium cluster.Label) []preference {
+	all := []preference{
+		{medium, func(d cluster.Drive) bool { return onMedium(d, medium) && (d.Label == cluster.ColdLabel) == t.Cold }},
+		{medium, func(d cluster.Drive) bool { return onMedium(d, medium) }},
+	}
+	if medium != "" {
+		return append(all, preferences(t, "")...)
+	}
+	return all
+}
+
+func onMedium(d cluster.Drive, medium cluster.Label) bool {
+	return d.HoldsShards() && (medium == "" || d.Label.Medium() == medium)
+}
+
+// OnMedium returns those of some drives that can hold the plan's shards.
+func (p Plan) OnMedium(drives []cluster.Drive) []cluster.Drive {
+	return slices.DeleteFunc(slices.Clone(drives), func(d cluster.Drive) bool { return !onMedium(d, p.Medium) })
+}
+
+// headroomShare is the part of an SSD that shards leave to the metadata: one part in this many.
+const headroomShare = 20
+
+// WithHeadroom returns the space of a drive after setting aside room for the metadata to grow. That applies to SSDs in
+// a store that also has hard disks, because they hold the metadata of far more objects than their own.
+func (s Space) WithHeadroom(t *cluster.Topology, label cluster.Label) Space {
+	if label != cluster.SSDLabel || t.Format < cluster.Format4 {
+		return s
+	}
+	for _, d := range t.Drives {
+		if d.Label.Rotating() && d.State != cluster.DriveRemoved {
+			s.Headroom = min(s.Free, s.Total/headroomShare)
+			s.Free -= s.Headroom
+			break
+		}
+	}
+	return s
+}
+
+// TightForMetadata reports whether the voters on a drive are about to stop the writes of their groups.
+func (s Space) TightForMetadata() bool { return s.Total > 0 && s.Free+s.Headroom <= s.spare()/2 }
+
+// FitsMetadata reports whether a drive is far from TightForMetadata even with some more bytes. The distance keeps
+// voters from moving back and forth.
+func (s Space) FitsMetadata(bytes int64) bool { return s.Free+s.Headroom-bytes > 4*s.spare() }
