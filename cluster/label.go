@@ -12,6 +12,9 @@ const (
 	MetaLabel = "meta" // holds metadata, but no shards. A node with only such drives is a witness
 )
 
+// Valid reports whether the label is one of these, or empty.
+func (l Label) Valid() bool { return l == "" || l.Fast() || l.Rotating() }
+
 // Rotating reports whether the drive is a hard disk, on which seeks and syncs are slow.
 func (l Label) Rotating() bool { return l == HDDLabel || l == ColdLabel }
 

@@ -65,7 +65,7 @@ func TestCredentialRoutes(t *testing.T) {
 		GET/v1/events/targets PUT/v1/events/targets DELETE/v1/events/targets/{name} POST/v1/events/targets/{name}/test GET/v1/events/status GET/v1/events/stream GET/v1/events/dead POST/v1/events/replay
 		GET/v1/sites POST/v1/sites/{name}/test GET/v1/replication GET/v1/replication/gaps GET/v1/replication/plan POST/v1/replication/rules POST/v1/replication/deletes POST/v1/replication/resync POST/v1/replication/verify
 		GET/v1/homes GET/v1/failover POST/v1/failover GET/v1/import GET/v1/import/report POST/v1/import/switched POST/v1/import/compare POST/v1/import/finish POST/v1/import/cancel
-		GET/v1/protection POST/v1/protection GET/v1/keys POST/v1/keys GET/v1/keys/{name} POST/v1/keys/{name}/{change} PUT/v1/keyservices DELETE/v1/keyservices/{name} GET/v1/keysbackup PUT/v1/keysbackup`)
+		GET/v1/media POST/v1/media GET/v1/protection POST/v1/protection GET/v1/keys POST/v1/keys GET/v1/keys/{name} POST/v1/keys/{name}/{change} PUT/v1/keyservices DELETE/v1/keyservices/{name} GET/v1/keysbackup PUT/v1/keysbackup`)
 	for _, c := range credentials {
 		others = append(others, strings.Replace(c.route, " ", "", 1))
 	}

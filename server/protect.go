@@ -10,3 +10,8 @@ import (
 func (s *Server) Protect(ctx context.Context, q status.ProtectRequest) (status.ProtectPlan, error) {
 	return s.core.Protect(ctx, q)
 }
+
+// AssignMedia implements admin.Backend.
+func (s *Server) AssignMedia(ctx context.Context, q status.MediaRequest) (status.MediaPlan, error) {
+	return s.core.AssignMedia(ctx, q)
+}

@@ -64,6 +64,13 @@ groups:
         annotations:
           summary: "The drives cannot give the chosen protection level"
           action: "'cairn status' shows what to do"
+      - alert: CairnMediumUnmet
+        expr: max by (job, subject) (cairn_condition{condition="medium-unmet"}) > 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "The medium of {{ $labels.subject }} has too few drives"
+          action: "The class uses all drives, to keep its protection. Add drives of its medium, correct their labels, or run 'cairn media {{ $labels.subject }}=any'"
       - alert: CairnKeysMissing
         expr: max by (job, subject) (cairn_condition{condition="keys-missing"}) > 0
         for: 30s
@@ -207,6 +214,13 @@ groups:
         annotations:
           summary: "All drives in zone {{ $labels.subject }} are full"
           action: "Add drives there, or delete objects"
+      - alert: CairnMediumFull
+        expr: max by (job, subject) (cairn_condition{condition="medium-full"}) > 0
+        for: 10s
+        labels: {severity: critical}
+        annotations:
+          summary: "The medium of {{ $labels.subject }} is full"
+          action: "Uploads and transitions to this class fail. Delete objects, move them to another class, add drives of its medium, or run 'cairn media {{ $labels.subject }}=any'"
       - alert: CairnRoomEnds
         expr: min by (job) (cairn_room_seconds) < 14 * 86400
         for: 30m

@@ -24,6 +24,7 @@
 //	POST /v1/cluster/zone?node=n2&zone=b&lower=false  changes the zone of a node; JSON of status.ZonePlan. GET only plans
 //	POST /v1/drives/zone?drive=/mnt/disk1&zone=b&lower=false  the same for a drive of a single-node store
 //	POST /v1/ranges/split?group=2    JSON (SplitAnswer): splits a range that this process leads
+//	POST /v1/media?assign=hdd,STANDARD=ssd&lower=false  assigns storage classes to media; JSON of status.MediaPlan. GET only plans
 //	POST /v1/protection?level=node&class=GLACIER&lower=false  sets a protection level; JSON of status.ProtectPlan. GET only plans, or without level lists the levels
 //	GET  /v1/lifecycle  JSON: status.Lifecycle of every node
 //	POST /v1/lifecycle/simulate?bucket=b&at=2027-01-01T00:00:00Z&examples=3  the effect of rules (the body, or the bucket's); lines of JSON (SimulateLine)
@@ -154,6 +155,8 @@ func New(b Backend, cfg Config) http.Handler {
 	mux.HandleFunc("POST /v1/drives/retire", h.retire)
 	mux.HandleFunc("POST /v1/aside/free", h.freeAside)
 	mux.HandleFunc("POST /v1/ranges/split", h.split)
+	mux.HandleFunc("GET /v1/media", h.media)
+	mux.HandleFunc("POST /v1/media", h.media)
 	mux.HandleFunc("GET /v1/protection", h.protect)
 	mux.HandleFunc("POST /v1/protection", h.protect)
 	mux.HandleFunc("GET /v1/lifecycle", h.lifecycle)

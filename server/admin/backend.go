@@ -74,6 +74,8 @@ type Backend interface {
 	// Protect shows the protection levels, plans a change of one, or records it. Errors: InvalidArgument, Conflict (the
 	// change is refused, or lowers the protection without confirmation), Unavailable.
 	Protect(ctx context.Context, q status.ProtectRequest) (status.ProtectPlan, error)
+	// AssignMedia does the same for the media of the storage classes.
+	AssignMedia(ctx context.Context, q status.MediaRequest) (status.MediaPlan, error)
 
 	// Removal of drives and nodes. Errors: NotFound (no party of that name), InvalidRequest (not a cluster), Conflict,
 	// Unavailable.

@@ -84,6 +84,8 @@ func Routes() []routing.Route {
 		{Pattern: "POST /v1/lifecycle/simulate", Action: "cairn:SimulateLifecycle", Resource: routing.Bucket, Body: rules, Pool: scans},
 		{Pattern: "GET /v1/mirror", Action: "cairn:ChangeSites"},
 		{Pattern: "POST /v1/mirror", Action: "cairn:ChangeSites"},
+		{Pattern: "GET /v1/media", Action: "cairn:GetStatus"},
+		{Pattern: "POST /v1/media", Action: "cairn:ChangeProtection"},
 		{Pattern: "GET /v1/protection", Action: "cairn:GetStatus"},
 		{Pattern: "POST /v1/protection", Action: "cairn:ChangeProtection"},
 		{Pattern: "POST /v1/ranges/split", Action: "cairn:SplitRange"},

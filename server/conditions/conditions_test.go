@@ -34,6 +34,7 @@ func TestFound(t *testing.T) {
 		Redundancy: status.Redundancy{AtRisk: &status.Risk{BareObjects: 3}, LostObjects: 1, Unreadable: 1, Faults: []status.Problem{{Kind: "metadata"}}, Repairing: "one chunk waits"},
 		Proof:      status.Proof{Violations: []string{"x"}}, Leaving: []status.Leaving{{Who: "node gone", Stuck: true, Why: "last copies"}}, Paused: true,
 		Protection:   &status.Protection{},
+		Media:        &status.Media{Classes: []status.ClassMedium{{Class: "STANDARD", Medium: "ssd", Full: true}, {Class: "GLACIER", Medium: "hdd", Unmet: true}}},
 		Level:        &status.Level{Unmet: "the level drives=2 needs at least three drives"},
 		Certificates: []status.Certificate{status.NewCertificate(status.CertificateS3, "a", now.Add(24*time.Hour), now)}, Clocks: []string{"node a: its clock is off"},
 		Replication: []status.Replication{{Site: "east", Error: "unreachable"}, {Site: "north", LagSeconds: 901, Failed: 1, Comparison: &status.ReplicationComparison{Differing: 1, Lacking: 1}}},

@@ -251,6 +251,9 @@ func room(v *View) []found {
 		return nil
 	}
 	f := found{title: "The drives will be full about " + r.Until.Format(time.DateOnly), text: fmt.Sprintf("Clients write %s a day to zone %s: add drives there, or delete objects", status.Bytes(r.PerDay), r.Zone)}
+	if r.Medium != "" {
+		f.text = fmt.Sprintf("The %s drives of zone %s gain %s a day: add such drives there, delete objects, or move them to another class", r.Medium, r.Zone, status.Bytes(r.PerDay))
+	}
 	if r.Until.Sub(v.Now) < 2*24*time.Hour {
 		f.severity = status.Critical
 	}
@@ -336,4 +339,19 @@ func classesShort(v *View) []found {
 		return nil
 	}
 	return []found{{subject: "STANDARD"}}
+}
+
+// ofAssignedClasses returns a function that finds storage classes among those that are assigned to a medium.
+func ofAssignedClasses(is func(status.ClassMedium) bool) func(*View) []found {
+	return func(v *View) (all []found) {
+		if v.Status.Media == nil {
+			return nil
+		}
+		for _, c := range v.Status.Media.Classes {
+			if c.Medium != status.AnyMedium && is(c) {
+				all = append(all, found{subject: c.Class})
+			}
+		}
+		return all
+	}
 }

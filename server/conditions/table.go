@@ -80,6 +80,12 @@ func ofData() []Row {
 		When:  "drives or nodes were removed, and the others cannot give the level that was chosen with `cairn protect`",
 		Title: "The drives cannot give the chosen protection level",
 		find:  levelUnmet,
+	}, {
+		Name: "medium-unmet", Severity: status.Warning, After: time.Minute,
+		When:  "the medium of a storage class has too few drives for its protection level, so the class uses all drives",
+		Title: "The medium of %s has too few drives",
+		Do:    "The class uses all drives, to keep its protection. Add drives of its medium, correct their labels, or run 'cairn media %s=any'",
+		find:  ofAssignedClasses(func(c status.ClassMedium) bool { return c.Unmet }),
 	}}
 }
 
@@ -227,6 +233,12 @@ func ofDisks() []Row {
 		Title: "All drives in zone %s are full",
 		Do:    "Add drives there, or delete objects",
 		find:  zonesFull,
+	}, {
+		Name: "medium-full", Severity: status.Critical, After: 10 * time.Second,
+		When:  "the drives of the medium to which a storage class is assigned are full",
+		Title: "The medium of %s is full",
+		Do:    "Uploads and transitions to this class fail. Delete objects, move them to another class, add drives of its medium, or run 'cairn media %s=any'",
+		find:  ofAssignedClasses(func(c status.ClassMedium) bool { return c.Full && !c.Unmet }),
 	}, {
 		Name: "room", Severity: status.Warning, After: time.Minute,
 		When:  "at the present rate, the drives will be full within 14 days (`cairn alarms tell ops --room-days 30`)",

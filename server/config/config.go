@@ -52,7 +52,7 @@ type Config struct {
 
 	Zones         int         `name:"zones" env:"CAIRN_ZONES" default:"${zones}" placeholder:"N" group:"drives" help:"Number of simulated zones in the data directory: zone-a, zone-b, ... (default ${zones})."`
 	DrivesPerZone int         `name:"drives-per-zone" env:"CAIRN_DRIVES_PER_ZONE" default:"${drives_per_zone}" placeholder:"N" group:"drives" help:"Number of drive directories in each zone: drive-1, drive-2, ... (default ${drives_per_zone})."`
-	Drives        []DriveSpec `name:"drive" env:"CAIRN_DRIVES" sep:";" placeholder:"path=DIR" group:"drives" help:"A drive: a directory on a file system of its own. Repeat it for each drive (in the variable, separate drives with ';'). Replaces --zones and --drives-per-zone. Optional, after commas: zone=NAME, the zone of a new drive in a single-node store; label=ssd|hdd|cold, the type of the drive, or label=meta for a drive that holds only metadata."`
+	Drives        []DriveSpec `name:"drive" env:"CAIRN_DRIVES" sep:";" placeholder:"path=DIR" group:"drives" help:"A drive: a directory on a file system of its own. Repeat it for each drive (in the variable, separate drives with ';'). Replaces --zones and --drives-per-zone. Optional, after commas: zone=NAME, the zone of a new drive in a single-node store; label=ssd|hdd|cold, the type of the drive if cairn does not detect it correctly, or label=meta for a drive that holds only metadata."`
 
 	// The cluster: see cluster.go. All of it empty is a store of one process.
 	Node             string   `name:"node" env:"CAIRN_NODE" placeholder:"NAME" group:"cluster" help:"This node's name, unique in the cluster and permanent. Without any flag of this section, cairn runs a single-node store."`

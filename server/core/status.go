@@ -104,6 +104,7 @@ func (c *Core) statusWithEvidence(ctx context.Context) (status.Status, overview.
 	if spaces := c.Controller.Spaces(); spaces != nil {
 		s.Level = overview.Level(t, &s, *spaces)
 		s.Space = overview.Space(t, *spaces, s.Drives, c.Chunks.Full(storage.Standard))
+		s.Media = overview.Media(t, *spaces, s.Drives, c.Chunks.Full)
 		overview.AddMovesToAdvice(&s)
 	}
 	addReplication(&s)

@@ -31,7 +31,7 @@ func (f *Figures) Drives(t *cluster.Topology, looks map[cluster.NodeID]*Look, un
 	}
 	for _, d := range t.SortedDrives() {
 		if !told[d.ID.String()] {
-			row := status.Drive{ID: d.ID.String(), Node: string(d.Node), Zone: string(d.Zone), Path: d.Path, State: d.State.String()}
+			row := status.Drive{ID: d.ID.String(), Node: string(d.Node), Zone: string(d.Zone), Path: d.Path, Label: string(d.Label), State: d.State.String()}
 			if l := looks[d.Node]; unsure && d.State != cluster.DriveRemoved || l != nil && l.Lost != "" && d.State == cluster.DriveActive {
 				row.State = status.Unknown
 			}

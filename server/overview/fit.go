@@ -23,7 +23,9 @@ func (h *hardware) overflow(next *hardware, p cluster.Protection, load placement
 }
 
 // fill returns the share of the usable space of next that the data on h takes when it has the schemes of the levels p.
-func (h *hardware) fill(next *hardware, p cluster.Protection, load placement.Load) (share float64) {
+// If classes are on different media, it returns the share of the fuller one.
+func (h *hardware) fill(next *hardware, p cluster.Protection, load placement.Load) float64 {
+	shares := map[cluster.Label]float64{}
 	for _, class := range levelKeys() {
 		large, err := placement.PlanFor(p, class, next.homes, false)
 		small, smallErr := placement.PlanFor(p, class, next.homes, true)
@@ -32,9 +34,9 @@ func (h *hardware) fill(next *hardware, p cluster.Protection, load placement.Loa
 		}
 		all, inSmall := h.stored(class, load)
 		bytes := float64(all-inSmall) + float64(inSmall)*overheadOf(small.Scheme)/overheadOf(large.Scheme)
-		share += bytes / float64(max(1, placement.UsableBytes(placement.Capacity(p, class, next.homes, next.available))))
+		shares[large.Medium] += bytes / float64(max(1, placement.UsableBytes(placement.Capacity(p, class, next.homes, next.available))))
 	}
-	return share
+	return shares[""] + max(shares[cluster.SSDLabel], shares[cluster.HDDLabel])
 }
 
 // stored returns the bytes in the placement groups of a class, and how many of them may be in small chunks. Those are

@@ -36,7 +36,21 @@ type taken struct {
 	At     int64            `json:"at"` // Unix, seconds
 	Drives uint64           `json:"drives"`
 	Moving bool             `json:"moving,omitempty"` // data was being moved, and was on two drives meanwhile
-	Used   map[string]int64 `json:"used"`             // bytes, by zone
+	Used   map[string]int64 `json:"used"`             // bytes, by area.key
+}
+
+// area is the drives that fill together: those of a zone or, once classes are assigned to media, of one medium in it.
+type area struct{ zone, medium string }
+
+func areaOf(t *cluster.Topology, d cluster.Drive) area {
+	return area{string(d.Zone), string(t.Protection.Pool(d.Label.Medium()))}
+}
+
+func (a area) key() string {
+	if a.medium == "" {
+		return a.zone
+	}
+	return a.zone + "/" + a.medium
 }
 
 // Limits of a RoomWatch.
@@ -91,8 +105,9 @@ func takenNow(t *cluster.Topology, spaces placement.Spaces, now time.Time) taken
 	drives := fnv.New64a()
 	for _, d := range t.SortedDrives() {
 		if space := spaces[d.ID]; space.Total > 0 && d.State == cluster.DriveActive && d.HoldsShards() {
-			s.Used[string(d.Zone)] += space.Total - space.Free
-			drives.Write(d.ID[:])
+			a := areaOf(t, d)
+			s.Used[a.key()] += space.Total - space.Free - space.Headroom
+			drives.Write(append(d.ID[:], a.medium...))
 		}
 	}
 	s.Drives = drives.Sum64()
@@ -115,18 +130,18 @@ func thin(all []taken, now time.Time) []taken {
 	})
 }
 
-// Lasts returns when the zone that will be full first has no free space left, at the rate of the last day or week,
+// Lasts returns when the area that will be full first has no free space left, at the rate of the last day or week,
 // whichever is faster. It returns nil if that is not known or nothing was added.
 func (w *RoomWatch) Lasts() *status.Room {
 	t, spaces := w.Topology(), w.Spaces()
 	if spaces == nil {
 		return nil
 	}
-	free, coarse := map[string]int64{}, map[string]int64{}
+	free, coarse := map[area]int64{}, map[area]int64{}
 	for _, d := range t.SortedDrives() {
 		if s := (*spaces)[d.ID]; s.Total > 0 && d.State == cluster.DriveActive && d.HoldsShards() {
-			free[string(d.Zone)] += s.ForClients()
-			coarse[string(d.Zone)] += min(s.Total/100, s.Free/8) // see placement.Space.Like
+			free[areaOf(t, d)] += s.ForClients()
+			coarse[areaOf(t, d)] += min(s.Total/100, s.Free/8) // see placement.Space.Like
 		}
 	}
 	w.mu.Lock()
@@ -134,30 +149,30 @@ func (w *RoomWatch) Lasts() *status.Room {
 	w.load()
 	now := w.Now()
 	var first *status.Room
-	for zone, bytes := range free {
+	for a, bytes := range free {
 		for _, window := range []time.Duration{takenDay, takenFor} {
-			grown, over := grew(w.mu.taken, zone, now.Add(-window))
-			if over < takenLeast || grown <= 2*coarse[zone] {
+			grown, over := grew(w.mu.taken, a.key(), now.Add(-window))
+			if over < takenLeast || grown <= 2*coarse[a] {
 				continue
 			}
 			rate := float64(grown) / over.Seconds()
 			left := min(float64(bytes)/rate, forecastMost.Seconds())
 			until := now.Add(time.Duration(left * float64(time.Second))).UTC().Truncate(time.Minute)
 			if first == nil || until.Before(first.Until) {
-				first = &status.Room{Until: until, Zone: zone, Free: bytes, PerDay: int64(rate * takenDay.Seconds())}
+				first = &status.Room{Until: until, Zone: a.zone, Medium: a.medium, Free: bytes, PerDay: int64(rate * takenDay.Seconds())}
 			}
 		}
 	}
 	return first
 }
 
-// grew returns how much the used space of a zone has grown since a given time, and how long that took. It counts only
+// grew returns how much the used space of an area has grown since a given time, and how long that took. It counts only
 // intervals in which the drives stayed the same and no data was moved.
-func grew(all []taken, zone string, since time.Time) (bytes int64, over time.Duration) {
+func grew(all []taken, key string, since time.Time) (bytes int64, over time.Duration) {
 	for i := 1; i < len(all); i++ {
 		a, b := &all[i-1], &all[i]
 		if a.At >= since.Unix() && a.Drives == b.Drives && !a.Moving && !b.Moving {
-			bytes, over = bytes+b.Used[zone]-a.Used[zone], over+time.Duration(b.At-a.At)*time.Second
+			bytes, over = bytes+b.Used[key]-a.Used[key], over+time.Duration(b.At-a.At)*time.Second
 		}
 	}
 	return bytes, over

@@ -68,6 +68,13 @@ func TestRoomLasts(t *testing.T) {
 		if r := w.Lasts(); r != nil || len(w.mu.taken) > 350 {
 			t.Errorf("nothing is added any more: %+v, %d times are kept", r, len(w.mu.taken))
 		}
+		ssd := top.Drives[storage.DriveID{1}]
+		ssd.Label, used[3] = cluster.SSDLabel, 0
+		top.Drives[ssd.ID], top.Protection = ssd, top.Protection.WithMedium(storage.Standard, cluster.SSDLabel)
+		pass(24*time.Hour, total/20)
+		if r := w.Lasts(); r == nil || r.Medium != "ssd" || r.Free > total/2 || r.PerDay > total/15 {
+			t.Errorf("want a forecast for the SSD alone, got %+v", r)
+		}
 	})
 }
 

@@ -121,6 +121,9 @@ func PlanLeave(t *cluster.Topology, drives []status.Drive, all []plan.Leaver) (p
 		return p
 	}
 	weigh(&after, gone, plan.Homes(&after), drives, &p)
+	if len(p.Refused) == 0 {
+		p.Refused = mediumOverflows(&after, gone, plan.Homes(&after), drives)
+	}
 	p.Seconds = float64(p.Bytes) / status.RepairRate
 	was, is := staying(t), metadataOn(t, stay)
 	for _, class := range Classes() {

@@ -138,7 +138,7 @@ func (h *hardware) outcome(p cluster.Protection, class storage.StorageClass) sta
 	}
 	layers := placement.Capacity(p, class, h.homes, h.available)
 	o := status.Outcome{
-		Level: p.Of(class).String(), UsableBytes: placement.UsableBytes(layers), UnusedBytes: unusedBytes(layers, h.available),
+		Level: p.Of(class).String(), UsableBytes: placement.UsableBytes(layers), UnusedBytes: unusedBytes(layers, onMediumOf(p, class, h.homes, h.available)),
 		Protection: *Protection(Evidence{Topology: &t, KeysOnOneDisk: h.keysOnOneDisk}, &s),
 	}
 	o.ShardsSurviveMore = o.Protection.Planned.Drives > 0 && h.shardsSurvive(p, class).Drives > o.Protection.Planned.Drives
@@ -165,7 +165,7 @@ func (h *hardware) alternatives(class storage.StorageClass) (all []status.Outcom
 		if class == "" {
 			p.Classes = nil
 		}
-		if h.obstacle(p, shown) == nil {
+		if h.obstacle(p, shown) == nil && h.displacement(h.with(class, l)) == "" {
 			o := h.outcome(p, shown)
 			o.Level = l.String()
 			all = append(all, o)
@@ -274,13 +274,15 @@ func (e Evidence) WithComingGroups() Evidence {
 	}
 	open, last, homes := map[kind]bool{}, storage.PGID(math.MaxUint32), plan.Homes(t)
 	for _, pg := range t.PGs {
-		if !pg.Closed && !pg.Temporary {
+		medium := t.Protection.Media[placement.SameTarget(pg.Class)]
+		elsewhere := func(id storage.DriveID) bool { return medium != "" && t.Drives[id].Label.Medium() != medium }
+		if !pg.Closed && !pg.Temporary && !slices.ContainsFunc(pg.Drives, elsewhere) {
 			open[kind{placement.SameTarget(pg.Class), pg.Scheme}] = true
 		}
 	}
 	for _, class := range levelKeys() {
 		for _, small := range []bool{false, true} {
-			if p, err := placement.PlanFor(t.Protection, class, homes, small); err == nil && placement.HasLevel(t, class) && !open[kind{class, p.Scheme}] {
+			if p, err := placement.PlanFor(t.Protection, class, homes, small); err == nil && (placement.HasLevel(t, class) || p.Medium != "") && !open[kind{class, p.Scheme}] {
 				for _, pg := range placement.BuildPGs(p, homes, predictedGroups) {
 					t.PGs[last] = pg
 					last--
@@ -341,6 +343,10 @@ func PlanProtect(t *cluster.Topology, s *status.Status, load placement.Load, key
 	}
 	if err := h.obstacle(chosen, shown); err != nil {
 		out.Refused = fmt.Sprintf("%v: 'cairn protect' lists the levels that these drives can give", err)
+		return out, next
+	}
+	if why := h.displacement(next); why != "" {
+		out.Refused = why
 		return out, next
 	}
 	after := h.outcome(next, shown)

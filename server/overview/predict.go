@@ -2,6 +2,7 @@ package overview
 
 import (
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"slices"
 
@@ -15,31 +16,36 @@ import (
 type Machine struct {
 	Name    string
 	Zone    cluster.Zone
-	Sizes   []int64 // of its drives, in bytes
-	Witness bool    // it has one drive, for metadata only, and no Sizes
+	Sizes   []int64  // of its drives, in bytes
+	Labels  []string // of the same drives
+	Witness bool     // it has one drive, for metadata only, and no Sizes
 }
 
 // Predict returns what a new store with a level would offer on some machines. It lays out the store as a first start
 // does, and then uses the same calculations as status. It fails if the drives cannot give the level.
-func Predict(machines []Machine, level cluster.Level) (out status.Prediction, err error) {
+func Predict(machines []Machine, level cluster.Level, media Assignment) (out status.Prediction, err error) {
 	h := &hardware{topology: cluster.Topology{Format: cluster.Format4, Drives: map[storage.DriveID]cluster.Drive{}}, sizes: map[storage.DriveID]int64{}}
 	h.topology.Protection.Store.Mode = cluster.LevelAuto // a new store has a level, which decides where its voters go
-	add := func(m Machine, n int, label string) storage.DriveID {
+	add := func(m Machine, n int, label string, size int64) storage.DriveID {
 		d := cluster.Drive{Node: cluster.NodeID(m.Name), Zone: m.Zone, Path: fmt.Sprintf("drive-%d", n+1), Label: cluster.Label(label), State: cluster.DriveActive}
 		binary.BigEndian.PutUint32(d.ID[:], uint32(len(h.topology.Drives)+1))
 		h.topology.Drives[d.ID] = d
-		h.status.Drives = append(h.status.Drives, status.Drive{ID: d.ID.String(), Node: m.Name, Zone: string(m.Zone), Path: d.Path, Label: label, State: d.State.String()})
+		h.status.Drives = append(h.status.Drives, status.Drive{ID: d.ID.String(), Node: m.Name, Zone: string(m.Zone), Path: d.Path, Label: label, State: d.State.String(), BytesTotal: size, BytesFree: size})
 		return d.ID
 	}
+	labeled := false
 	for _, m := range machines {
 		h.status.Nodes = append(h.status.Nodes, status.Node{Name: m.Name, Zone: string(m.Zone), State: "active"})
 		if m.Witness {
-			add(m, 0, cluster.MetaLabel)
+			add(m, 0, cluster.MetaLabel, 0)
 			out.Witnesses++
 		}
 		for n, size := range m.Sizes {
-			h.sizes[add(m, n, "")] = size
-			out.RawBytes += size
+			if id := add(m, n, m.Labels[n], size); m.Labels[n] != cluster.MetaLabel {
+				h.sizes[id] = size
+				out.RawBytes += size
+			}
+			labeled = labeled || m.Labels[n] != ""
 		}
 	}
 	drives := h.topology.SortedDrives()
@@ -49,9 +55,15 @@ func Predict(machines []Machine, level cluster.Level) (out status.Prediction, er
 		group.Replicas = append(group.Replicas, status.Replica{Drive: r.Drive.String(), Voter: r.Voter, State: "follower"})
 	}
 	h.status.Groups = []status.Group{group}
-	p := h.with("", level)
+	p := media.applyTo(h.with("", level))
 	if err := h.obstacle(p, storage.Standard); err != nil {
 		return out, err
+	}
+	if why := h.displacement(p); why != "" {
+		return out, errors.New(why)
+	}
+	if h.topology.Protection = p; labeled {
+		out.Media = &status.Media{Drives: mediaOf(h.status.Drives), Classes: classMedia(p, h.homes, h.available)}
 	}
 	out.Drives, out.Machines, out.Outcome = len(h.homes), len(machines)-out.Witnesses, h.outcome(p, storage.Standard)
 	out.Alternatives = slices.DeleteFunc(h.alternatives(""), func(o status.Outcome) bool { return o.Level == out.Level })

@@ -34,7 +34,7 @@ func Space(t *cluster.Topology, spaces placement.Spaces, drives []status.Drive, 
 		}
 	}
 	layers := placement.Capacity(t.Protection, storage.Standard, homes, free)
-	if unused := unusedBytes(layers, free); unused > total/unusedShown {
+	if unused := unusedBytes(layers, onMediumOf(t.Protection, storage.Standard, homes, free)); unused > total/unusedShown {
 		out.UnusedBytes = unused
 	}
 	switch {
@@ -61,6 +61,9 @@ func adviceForSpace(p cluster.Protection, homes []cluster.Drive, free map[storag
 	whole, err := placement.PlanFor(p, storage.Standard, homes, false)
 	if err != nil {
 		return ""
+	}
+	if whole.Medium != "" {
+		return fmt.Sprintf("STANDARD uses only the %s drives. To get space, delete objects, move them to another class, or add such drives.", whole.Medium)
 	}
 	domainOf := func(d cluster.Drive) string {
 		return map[placement.Domain]string{placement.NodeDomain: string(d.Node), placement.ZoneDomain: string(d.Zone)}[whole.Domain]

@@ -34,9 +34,10 @@ type Risk struct {
 
 // Room describes until when there is free space.
 type Room struct {
-	Until  time.Time `json:"until"` // approximate, at the rate of the last day or week, whichever was faster
-	Zone   string    `json:"zone"`  // the zone that will be full first
-	Free   int64     `json:"free"`  // bytes that clients may still write on its drives
+	Until  time.Time `json:"until"`            // approximate, at the rate of the last day or week, whichever was faster
+	Zone   string    `json:"zone"`             // the zone that will be full first
+	Medium string    `json:"medium,omitempty"` // if set, the figures are those of the zone's drives of this medium
+	Free   int64     `json:"free"`             // bytes that clients may still write on its drives
 	PerDay int64     `json:"bytes_per_day"`
 }
 

@@ -15,6 +15,7 @@ type Prediction struct {
 	Drives    int   `json:"drives"`
 	RawBytes  int64 `json:"raw_bytes"`
 	Outcome
+	Media        *Media    `json:"media,omitempty"`        // absent if no drive has a label
 	Alternatives []Outcome `json:"alternatives,omitempty"` // the other levels that the drives can give
 }
 
@@ -27,7 +28,11 @@ func (p *Prediction) Print(w io.Writer) {
 		terminal.Fprintf(t, "witnesses\t%d\n", p.Witnesses)
 	}
 	terminal.Fprintf(t, "level\t%s\n", p.Level)
-	terminal.Fprintf(t, "usable\t%s (%.0f%%)\n", Bytes(p.UsableBytes), 100*float64(p.UsableBytes)/float64(p.RawBytes))
+	if p.Media != nil && p.Media.Classes[0].Medium != AnyMedium {
+		terminal.Fprintf(t, "usable\t%s for STANDARD\n", Bytes(p.UsableBytes))
+	} else {
+		terminal.Fprintf(t, "usable\t%s (%.0f%%)\n", Bytes(p.UsableBytes), 100*float64(p.UsableBytes)/float64(p.RawBytes))
+	}
 	for _, l := range p.Layers {
 		terminal.Fprintf(t, "\t%s as %s\n", Bytes(l.UsableBytes), l.Scheme)
 	}
@@ -35,6 +40,7 @@ func (p *Prediction) Print(w io.Writer) {
 		terminal.Fprintf(t, "unused\t%s of the larger drives, because data there would have less protection\n", Bytes(p.UnusedBytes))
 	}
 	terminal.Fprintf(t, "protection\t%s\n", p.Protection.Text)
+	printLines(t, "media", p.Media.lines(true))
 	if len(p.Alternatives) > 0 {
 		terminal.Fprintf(t, "\nOther levels:\n\t%s\n", outcomeHeading)
 		printAlternatives(t, "", p.Alternatives)

@@ -64,6 +64,9 @@ func (s *Status) printSummary(w io.Writer, now time.Time, all bool) {
 	}
 	line("stored", "%s", s.stored())
 	line("space", "%s", s.space())
+	for _, text := range s.Media.lines(false) {
+		line("media", "%s", text)
+	}
 	if load := s.Load.summary(); load != "" {
 		line("load", "%s", load)
 	}

@@ -37,6 +37,7 @@ type Status struct {
 	Protection *Protection  `json:"protection,omitempty"` // absent in 420e29bb and earlier releases
 	Level      *Level       `json:"level,omitempty"`      // absent in 420e29bb and earlier releases
 	Space      *Space       `json:"space,omitempty"`      // absent if unknown
+	Media      *Media       `json:"media,omitempty"`      // absent in 420e29bb and earlier releases
 	Proof      Proof        `json:"zone_proof"`
 	Redundancy Redundancy   `json:"redundancy"`
 	Lifecycle  *Lifecycle   `json:"lifecycle,omitempty"`  // of this node

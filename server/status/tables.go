@@ -55,6 +55,9 @@ func (s *Status) printDrives(w io.Writer) {
 			case d.Seen != nil:
 				holds = fmt.Sprintf("%s, %s\t%s free when last seen, %s", count(int(d.Shards), "shard"), Bytes(d.BytesLive), Bytes(d.BytesFree), moment(*d.Seen))
 			}
+			if d.Label != "" {
+				d.Path += " (" + d.Label + ")"
+			}
 			terminal.Fprintf(w, "  %s\tzone %s\t%s\t%s\t%s\n", cmp.Or(short(d.ID), "-"), place(d.Zone, d.Node), state, d.Path, terminal.Formatted(holds))
 		}
 	})

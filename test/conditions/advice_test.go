@@ -398,6 +398,16 @@ func advisedStates() []advised {
 			s.setting("drives", "[{path: /mnt/a, zone: a}, {path: /mnt/b, zone: a}]")
 			s.start()
 		}, last: func(s *advisedStore) { s.do("cairn protect auto") }},
+		{name: "medium loses a drive", settings: []string{"drives: [{path: /mnt/a, label: ssd}, {path: /mnt/b, label: ssd}, {path: /mnt/c, label: hdd}]"}, before: func(m *machine) {
+			for _, dir := range []string{"/mnt/a", "/mnt/b", "/mnt/c"} {
+				m.must(m.fs.MkdirAll(dir, 0o755))
+			}
+		}, id: "medium-unmet:STANDARD", cause: func(s *advisedStore) {
+			s.do("cairn media STANDARD=ssd")
+			s.halt()
+			s.setting("drives", "[{path: /mnt/a, label: ssd}, {path: /mnt/b, label: hdd}, {path: /mnt/c, label: hdd}]")
+			s.start()
+		}},
 		{name: "retired drive configured", settings: []string{"drives: [{path: /mnt/a, zone: a}, {path: /mnt/b, zone: a}, {path: /mnt/c, zone: a}]"}, before: func(m *machine) {
 			for _, dir := range []string{"/mnt/a", "/mnt/b", "/mnt/c"} {
 				m.must(m.fs.MkdirAll(dir, 0o755))

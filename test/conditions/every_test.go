@@ -25,6 +25,7 @@ func unadvised() map[string]string {
 		"class-short":          "it needs a store of an earlier release: TestOneCommandProtectsStoresOfFormat3 follows its advice",
 		"old-key-shares":       "it ends with the condition drive-failing: TestOldSharesAreReportedWhileADriveIsDown",
 		"drive-rolled-back":    "it ends without a command: TestRolledBackDriveCatchesUp",
+		"medium-full":          "it needs disks of different sizes: TestFullSSDs in test/background follows its advice",
 		"node-cloned":          "it ends without a command: TestCloneIsReported",
 		"crypto-fault":         "it needs a faulty processor: TestFailedSelfTestIsReported simulates one",
 		"down":                 "TestInstall in test/dist follows its advice with systemd",

@@ -27,6 +27,7 @@ type disk struct {
 	destroyed  bool
 	full       bool
 	retiring   bool
+	label      string // in the configuration
 	zone       string // see followZones; empty: that of the machine
 }
 

@@ -97,12 +97,12 @@ func (m *machine) configure() {
 		fmt.Sprint("reserve: ", reserveBytes), "cache-bytes: 4MiB", "buffer-bytes: 32MiB",
 		fmt.Sprint("lifecycle-day: ", lifecycleDay), fmt.Sprint("encrypt-metadata: ", s.encryptedMetadata), "drives:",
 	}
-	label := ""
-	if m.witness {
-		label = ", label: " + cluster.MetaLabel
-	}
 	for _, d := range m.drives {
-		lines = append(lines, fmt.Sprintf("  - {path: %s, zone: %s%s}", d.mountPoint, m.zone, label))
+		label := d.label
+		if m.witness {
+			label = cluster.MetaLabel
+		}
+		lines = append(lines, fmt.Sprintf("  - {path: %s, zone: %s, label: %q}", d.mountPoint, m.zone, label))
 	}
 	if s.layout.cluster {
 		lines = append(lines, "node: "+m.name, "zone: "+m.zone, "cluster-listen: "+m.host+":9002", "cluster-advertise: "+m.host+":9002", m.bootstrap)

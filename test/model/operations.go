@@ -128,6 +128,8 @@ func operatorOperations() []operation {
 		{name: "set-zone", feature: growth, weight: 2, commands: "cluster set-zone,drive set-zone", run: setZone},
 		{name: "await-moves", feature: growth, weight: 3, run: awaitMoves},
 		{name: "protect", feature: growth, weight: 3, commands: "protect", run: protect},
+		{name: "label-drives", feature: growth, weight: 2, run: labelDrives},
+		{name: "media", feature: growth, weight: 3, commands: "media", run: assignMedia},
 		{name: "pause-moves", feature: administration, weight: 2, commands: "cluster pause,cluster resume", run: pauseMoves},
 		{name: "rotate-ca", feature: administration, weight: 1, commands: "cluster rotate-ca", run: rotateAuthority},
 		{name: "try", feature: administration, weight: 1, commands: "try", run: try},

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"cairn/cluster"
 	"cairn/server/status"
 	"cairn/storage/vfsx"
 )
@@ -217,6 +218,9 @@ func (s *site) checkSettledStatus(st *status.Status) {
 	if p := st.Protection; healthy(st) && !excused && p.Tolerance != p.Planned && !moving(st) && s.format == newestFormat &&
 		!strings.Contains(p.Text, "storage class") && !strings.Contains(p.Text, "previous layout") { // shards of a failed upload stay for a day
 		w.refute(TooCautious, "%s is healthy and has settled, but says %q, want %+v", s.name, p.Text, p.Planned)
+	}
+	if healthy(st) && !excused && !moving(st) && st.Format.Store >= uint32(cluster.Format4) {
+		s.checkMetadataOnSSDs(st)
 	}
 	if st.Protection != nil { // otherwise, status has failed
 		s.drill(st, uint64(w.ref.writes))

@@ -68,6 +68,7 @@ type commands struct {
 	Drive       driveCmd       `cmd:"" help:"Replace or retire a drive."`
 	Plan        planCmd        `cmd:"" help:"Calculate the usable space and protection of drives before you buy them."`
 	Protect     protectCmd     `cmd:"" help:"Show or choose the failures that objects must survive."`
+	Media       mediaCmd       `cmd:"" help:"Show or choose which storage classes use SSDs or hard disks."`
 	Recover     recoverCmd     `cmd:"" help:"Recover metadata after a permanent loss of quorum."`
 	User        userCmd        `cmd:"" help:"Manage users and their access keys."`
 	Keys        keysCmd        `cmd:"" help:"Manage encryption keys."`

@@ -32,7 +32,7 @@ func effects() map[string]effect {
 		"cluster token": changes, "cluster split": changes, "cluster pause": changes, "cluster resume": changes, "cluster rotate-ca": changes,
 		"cluster leave": removes, "cluster finalize": removes, "drive replace": removes, "drive retire": removes, "recover": removes,
 
-		"protect": removes, "backup metadata": reads, "restore metadata": removes, "restore keys": changes,
+		"protect": removes, "media": removes, "backup metadata": reads, "restore metadata": removes, "restore keys": changes,
 		"cluster set-zone": removes, "drive set-zone": removes,
 		"salvage list": reads, "salvage get": reads, "salvage relink": changes, "salvage release": removes, "aside free": removes,
 

@@ -45,6 +45,9 @@ func (*all) SplitRange(context.Context, uint64) (uint64, error) { return 3, nil 
 func (*all) Protect(context.Context, status.ProtectRequest) (status.ProtectPlan, error) {
 	return status.ProtectPlan{}, nil
 }
+func (*all) AssignMedia(context.Context, status.MediaRequest) (status.MediaPlan, error) {
+	return status.MediaPlan{}, nil
+}
 func (*all) LifecycleStatus(context.Context) []status.Lifecycle {
 	return []status.Lifecycle{{Node: "n1"}}
 }
@@ -186,7 +189,7 @@ func TestFullDisk(t *testing.T) {
 		"events target test": {"x"}, "events target remove": {"x"}, "events target kinds": nil, "events tail": {"--no-follow"}, "events replay": {"x"},
 		"events dead": {}, "events status": {}, "audit on": {"--file"}, "audit off": {}, "audit status": {}, "audit find": {}, "alarms list": {}, "alarms acknowledge": {"x"}, "alarms silence": {"x"}, "alarms tell": {"x"}, "credentials": nil, "dev": nil, "health": nil, "help": nil, "version": nil,
 		"salvage release": {}, "salvage relink": {}, "backup metadata": nil, "restore metadata": nil, "restore keys": {}, "salvage list": nil, "salvage get": nil,
-		"try": nil, "plan": {"4T"}, "protect": {"auto"}, "completion": {"bash"}, "manual": {t.TempDir()},
+		"try": nil, "plan": {"4T"}, "protect": {"auto"}, "media": {"any"}, "completion": {"bash"}, "manual": {t.TempDir()},
 		"keys list": {}, "keys show": {"x"}, "keys create": {}, "keys rotate": {"x"}, "keys disable": {"x"}, "keys enable": {"x"}, "keys delete": {"x"}, "keys keep": {"x"},
 		"keys export": {filepath.Join(t.TempDir(), "new")}, "keys import": {savedIn(t), "--passphrase", "env:PASSPHRASE"}, "keys service add": {"x", "vault", "http://127.0.0.1:1"}, "keys service remove": {"x"},
 	}

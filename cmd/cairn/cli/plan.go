@@ -16,9 +16,10 @@ import (
 )
 
 type planCmd struct {
-	Drives []string `arg:"" name:"size" help:"The size of each drive. NAME= before a size begins another machine. NAME=witness is a machine that stores only metadata."`
+	Drives []string `arg:"" name:"size" help:"The size of each drive, optionally with its label, as in 2TB:ssd. NAME= before a size begins another machine. NAME=witness is a machine that stores only metadata."`
 	Zones  bool     `name:"zones" help:"Make each machine a zone of its own."`
 	Level  string   `name:"level" default:"auto" placeholder:"LEVEL" help:"The protection level, as for 'cairn protect' (default auto)."`
+	Media  string   `name:"media" placeholder:"LIST" help:"The media of the storage classes, as for 'cairn media', with commas."`
 	JSON   bool     `name:"json" help:"Print JSON, for programs."`
 }
 
@@ -29,7 +30,8 @@ func (planCmd) Help() string {
     cairn plan 4TB 4TB 8TB
     cairn plan a=4TB,4TB b=8TB c=8TB
     cairn plan a=4TB b=4TB w=witness
-    cairn plan --level drives=2 4TB 4TB 4TB 4TB 4TB`
+    cairn plan --level drives=2 4TB 4TB 4TB 4TB 4TB
+    cairn plan --level drives=1 --media hdd,STANDARD=ssd 2TB:ssd 2TB:ssd 16TB:hdd 16TB:hdd 16TB:hdd`
 }
 
 // Run is called by kong.
@@ -47,7 +49,11 @@ func (p *planCmd) Run(d Deps) error {
 			machines[i].Zone = cluster.Zone(machines[i].Name)
 		}
 	}
-	prediction, err := overview.Predict(machines, level)
+	media, err := overview.ParseAssignment(p.Media)
+	if err != nil {
+		return usage(err)
+	}
+	prediction, err := overview.Predict(machines, level, media)
 	if err != nil {
 		return usage(err)
 	}
@@ -67,7 +73,7 @@ const (
 
 // parseMachines parses sizes such as "4T 3,6 TiB" or "a=4T,4T w=witness". A comma between digits is a decimal comma.
 func parseMachines(text string) (machines []overview.Machine, err error) {
-	drive := regexp.MustCompile(`^(?:([\w.-]+)=\s*)?(\d+(?:[.,]\d+)?\s*[A-Za-z]+|witness)(?:[\s,]+|$)`)
+	drive := regexp.MustCompile(`^(?:([\w.-]+)=\s*)?(\d+(?:[.,]\d+)?\s*[A-Za-z]+|witness)(?::(\w+))?(?:[\s,]+|$)`)
 	thousands := regexp.MustCompile(`,\d{3}\D`)
 	for rest, n := strings.TrimSpace(text), 0; rest != "" || n == 0; n++ {
 		if n == planDrivesMax {
@@ -78,10 +84,12 @@ func parseMachines(text string) (machines []overview.Machine, err error) {
 			return nil, fmt.Errorf("%.40q does not begin with the size of a drive: write a number with a unit, such as 4TB or 3.6TiB", rest)
 		}
 		rest = rest[len(match[0]):]
-		name, written := match[1], match[2]
+		name, written, label := match[1], match[2], match[3]
 		switch witness := written == "witness"; {
 		case slices.ContainsFunc(machines, func(m overview.Machine) bool { return m.Name == name }):
 			return nil, fmt.Errorf("machine %.40q occurs twice: list its drives together, as in a=4TB,4TB", name)
+		case !cluster.Label(label).Valid():
+			return nil, fmt.Errorf("%.40q is not a label: use ssd, hdd, cold or meta", label)
 		case name == "" && (witness || n > 0 && machines[len(machines)-1].Witness):
 			return nil, errors.New("a witness is a machine of its own without other drives: write a=4TB b=4TB w=witness")
 		case witness:
@@ -102,7 +110,7 @@ func parseMachines(text string) (machines []overview.Machine, err error) {
 			machines = append(machines, overview.Machine{Name: cmp.Or(name, "machine-1")})
 		}
 		last := &machines[len(machines)-1]
-		last.Sizes = append(last.Sizes, int64(size))
+		last.Sizes, last.Labels = append(last.Sizes, int64(size)), append(last.Labels, label)
 	}
 	return machines, nil
 }

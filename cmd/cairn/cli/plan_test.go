@@ -73,6 +73,8 @@ func TestPlanExplainsBadSizes(t *testing.T) {
 		"a=":                        "a number with a unit",
 		"4T\x1b[2J":                 `"4T\x1b[2J"`,
 		"4XB":                       "a number with a unit",
+		"4T:tape":                   "not a label",
+		"4T:meta":                   "no drive for objects",
 		"4,000G":                    "ambiguous",
 		"witness":                   "machine of its own",
 		"a=4T w=witness 4T":         "machine of its own",
@@ -92,6 +94,24 @@ func TestPlanRejectsImpossibleLevels(t *testing.T) {
 	for level, want := range map[string]string{"node": "at least two nodes", "drives=2": "at least three drives", "raid5": "not a protection level"} {
 		if code, out, errOut := runPlan(t, "--level", level, "4T", "4T"); code != ExitUsage || out != "" || !strings.Contains(errOut, want) {
 			t.Errorf("%s: want exit code %d and %q, got %d and %q", level, ExitUsage, want, code, errOut)
+		}
+	}
+}
+
+func TestPlanShowsMedia(t *testing.T) {
+	drives := "1T:meta" + strings.Repeat(" 2T:ssd", 3) + strings.Repeat(" 16T:hdd", 9)
+	code, out, errOut := runPlan(t, "--media", "hdd,standard=SSD", drives)
+	for _, want := range []string{"meta: 1 drive", "ssd: 3 drives", "STANDARD on ssd as 1+2: room for about 2.0 TiB", "GLACIER on hdd as 7+1: room for about 126"} {
+		if code != ExitOK || !strings.Contains(out, want) || strings.Contains(out, "unused") {
+			t.Errorf("want %q and no unused space, got %s%s", want, out, errOut)
+		}
+	}
+	for media, want := range map[string]string{
+		"tape": "not a medium", "STANDARD=": "not a medium", "=ssd": "not a storage class", "GLACIER_IR=hdd": "shares that of STANDARD_IA",
+		"ssd,hdd": "second medium", "STANDARD=ssd": "too few drives have the label ssd",
+	} {
+		if code, _, errOut := runPlan(t, "--media", media, "4T:ssd 4T:hdd 4T:hdd"); code != ExitUsage || !strings.Contains(errOut, want) {
+			t.Errorf("%s: want exit code %d and %q, got %d and %q", media, ExitUsage, want, code, errOut)
 		}
 	}
 }

@@ -1,0 +1,137 @@
+package overview
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"cairn/cluster"
+	"cairn/server/status"
+	"cairn/storage"
+	"cairn/storage/errs"
+	"cairn/storage/placement"
+)
+
+// Assignment contains the new medium of some keys of cluster.Protection.Media. "" stands for all drives.
+type Assignment map[storage.StorageClass]cluster.Label
+
+// ParseAssignment parses a list such as "hdd,STANDARD=ssd". A medium without a class applies to all classes that the
+// list does not name. Errors: InvalidArgument.
+func ParseAssignment(text string) (Assignment, error) {
+	bad := func(format string, args ...any) (Assignment, error) {
+		return nil, errs.Newf(errs.InvalidArgument, "media", "", format, args...)
+	}
+	a := Assignment{}
+	for word := range strings.FieldsSeq(strings.ReplaceAll(text, ",", " ")) {
+		name, value, named := strings.Cut(word, "=")
+		if !named {
+			name, value = "", word
+		}
+		class, medium := storage.StorageClass(strings.ToUpper(name)), cluster.Label(strings.ToLower(value))
+		_, exists := placement.TargetOf(class)
+		switch _, twice := a[class]; {
+		case named && !exists:
+			return bad("%.40q is not a storage class: use STANDARD, STANDARD_IA, ONEZONE_IA or GLACIER", name)
+		case placement.SameTarget(class) != class:
+			return bad("%s has no medium of its own, but shares that of %s: assign that class instead", class, placement.SameTarget(class))
+		case medium != cluster.SSDLabel && medium != cluster.HDDLabel && medium != status.AnyMedium:
+			return bad("%.40q is not a medium: use ssd, hdd or any, as in STANDARD=ssd", value)
+		case twice:
+			return bad("%.40q assigns a second medium to the same classes: specify only one", word)
+		case medium == status.AnyMedium:
+			medium = ""
+		}
+		a[class] = medium
+	}
+	if others, ok := a[""]; ok {
+		delete(a, "")
+		for _, class := range levelKeys() {
+			if _, named := a[class]; !named {
+				a[class] = others
+			}
+		}
+	}
+	return a, nil
+}
+
+func (a Assignment) applyTo(p cluster.Protection) cluster.Protection {
+	for class, medium := range a {
+		p = p.WithMedium(class, medium)
+	}
+	return p
+}
+
+// PlanMedia returns the consequences of an assignment, and the setting that would have to be recorded.
+func PlanMedia(t *cluster.Topology, s *status.Status, load placement.Load, a Assignment) (out status.MediaPlan, next cluster.Protection) {
+	if next = a.applyTo(t.Protection); s.Media != nil {
+		out.Before = *s.Media
+	}
+	h, err := hardwareOf(t, s, load.Spaces, false)
+	switch {
+	case next.Equal(t.Protection):
+		return out, next
+	case t.Format < cluster.Format4:
+		out.Refused = "media cannot be assigned until the upgrade is finalized: 'cairn status' shows what it waits for"
+		return out, next
+	case err != nil:
+		// A class can always be released from its medium, because that is the remedy when those drives are down.
+		if len(a.applyTo(cluster.Protection{}).Media) > 0 {
+			out.Refused = err.Error()
+		}
+		return out, next
+	}
+	if out.Refused = h.displacement(next); out.Refused != "" {
+		return out, next
+	}
+	out.After, out.RewriteBytes = classMedia(next, h.homes, h.available), h.rewriteBytes(next, load)
+	out.Lowered = sharing(slices.DeleteFunc(levelKeys(), func(class storage.StorageClass) bool {
+		was := h.shardsSurvive(t.Protection, class)
+		return was.And(h.shardsSurvive(next, class)) == was &&
+			!lostTolerance(h.outcome(t.Protection, class).Protection.Tolerance, h.outcome(next, class).Protection.Tolerance)
+	})...)
+	if why := h.overflow(h, next, load); why != "" {
+		out.Refused = why + ": add drives of that medium, or first move objects to another class"
+	}
+	return out, next
+}
+
+// displacement returns why a class could not be on its medium with a new setting, or "". It ignores classes that have
+// that problem already.
+func (h *hardware) displacement(next cluster.Protection) string {
+	now := h.topology.Protection
+	for _, class := range levelKeys() {
+		before, _ := placement.PlanFor(now, class, h.homes, false) // it fails only without drives
+		after, _ := placement.PlanFor(next, class, h.homes, false)
+		if want := next.Media[class]; after.Medium != want && (now.Media[class] != want || before.Medium == want) {
+			return fmt.Sprintf("too few drives have the label %s to give %s its protection level: add or label such drives, assign %[2]s=any, or choose a lower level with 'cairn protect LEVEL --class %[2]s'", want, class)
+		}
+	}
+	return ""
+}
+
+// mediumOverflows returns why the data of leaving drives does not fit on the other drives of their medium. It ignores
+// a medium that no class stays on.
+func mediumOverflows(t *cluster.Topology, gone map[storage.DriveID]bool, stay []cluster.Drive, drives []status.Drive) (reasons []string) {
+	classes := classMedia(t.Protection, stay, nil)
+	for _, medium := range []cluster.Label{cluster.SSDLabel, cluster.HDDLabel} {
+		var need, free int64
+		counted := map[string]bool{}
+		bound := slices.ContainsFunc(classes, func(c status.ClassMedium) bool { return c.Medium == string(medium) && !c.Unmet })
+		for _, row := range drives {
+			switch d := t.Drives[DriveID(t, row.ID)]; {
+			case d.Label.Medium() != medium:
+			case gone[d.ID]:
+				need += row.BytesLive
+			case !slices.Contains(stay, d):
+			case row.BytesTotal == 0:
+				bound = false // its space is unknown
+			case firstOn(counted, "", &row):
+				free += max(0, row.BytesFree-row.BytesTotal/spare)
+			}
+		}
+		if bound && need > free {
+			reasons = append(reasons, fmt.Sprintf("the other %s drives have %s free, and %s must move there: add such drives first, or delete objects", medium, status.Bytes(free), status.Bytes(need)))
+		}
+	}
+	return reasons
+}

@@ -1,0 +1,117 @@
+package status
+
+import (
+	"fmt"
+	"io"
+	"strings"
+	"text/tabwriter"
+
+	"cairn/server/terminal"
+)
+
+// AnyMedium is the medium of a storage class that uses all drives.
+const AnyMedium = "any"
+
+// Media describes the kinds of drives in a store, and which storage classes use them.
+type Media struct {
+	Drives  []Medium      `json:"drives"`          // the fastest first
+	Classes []ClassMedium `json:"classes"`         // those that have placement groups of their own
+	Hints   []string      `json:"hints,omitempty"` // what would make the store faster, in whole sentences
+}
+
+// Medium is the drives of one kind.
+type Medium struct {
+	Medium     string `json:"medium"` // "meta", "ssd", "hdd" or Unknown
+	Drives     int    `json:"drives"`
+	BytesTotal int64  `json:"bytes_total"` // each file system counts once
+	BytesFree  int64  `json:"bytes_free"`
+}
+
+// ClassMedium is where a storage class keeps its shards.
+type ClassMedium struct {
+	Class  string `json:"class"`
+	Medium string `json:"medium"` // as assigned: "ssd", "hdd" or AnyMedium
+	Scheme string `json:"scheme"` // of large objects
+	// UsableBytes is the room for further large objects, which classes on the same drives share. It is absent if a drive
+	// has not reported its space.
+	UsableBytes *int64 `json:"usable_bytes,omitempty"`
+	Full        bool   `json:"full,omitempty"`  // uploads to the class get 507
+	Unmet       bool   `json:"unmet,omitempty"` // the medium has too few drives, so the class uses all drives
+}
+
+func (m *Medium) text() string {
+	return fmt.Sprintf("%s: %s, %s free of %s", m.Medium, count(m.Drives, "drive"), Bytes(m.BytesFree), Bytes(m.BytesTotal))
+}
+
+func (c *ClassMedium) text() string {
+	text := fmt.Sprintf("%s on %s as %s", c.Class, c.Medium, c.Scheme)
+	if c.Unmet {
+		text = fmt.Sprintf("%s on all drives instead of %s, as %s", c.Class, c.Medium, c.Scheme)
+	} else if c.Medium == AnyMedium {
+		text = fmt.Sprintf("%s on all drives as %s", c.Class, c.Scheme)
+	}
+	switch {
+	case c.Full:
+		return text + ": FULL"
+	case c.UsableBytes == nil:
+		return text
+	}
+	return fmt.Sprintf("%s: room for about %s", text, Bytes(*c.UsableBytes))
+}
+
+// lines returns the media for people. Unless all is set, it omits what a store with one medium need not know.
+func (m *Media) lines(all bool) (lines []string) {
+	if m == nil {
+		return nil
+	}
+	for _, d := range m.Drives {
+		if all || len(m.Drives) > 1 {
+			lines = append(lines, d.text())
+		}
+	}
+	for _, c := range m.Classes {
+		if all || c.Medium != AnyMedium {
+			lines = append(lines, c.text())
+		}
+	}
+	return append(lines, m.Hints...)
+}
+
+// printLines writes one row for each line, the first one with a label.
+func printLines(w io.Writer, label string, lines []string) {
+	for _, line := range lines {
+		terminal.Fprintf(w, "%s\t%s\n", label, line)
+		label = ""
+	}
+}
+
+// MediaRequest asks for the media of the storage classes, or for a change.
+type MediaRequest struct {
+	Assign string // such as "hdd,STANDARD=ssd"; empty: only show the media
+	Plan   bool   // change nothing
+	Lower  bool   // the operator has confirmed that data may survive less than before
+}
+
+// MediaPlan is the response to a MediaRequest.
+type MediaPlan struct {
+	Before       Media         `json:"before"`
+	After        []ClassMedium `json:"after,omitempty"`   // its room includes the objects that are stored
+	RewriteBytes int64         `json:"rewrite_bytes"`     // an estimate, without parity and copies
+	Lowered      []string      `json:"lowered,omitempty"` // classes whose shards survive less afterwards
+	Refused      string        `json:"refused,omitempty"` // why the change is not possible now
+	Changed      bool          `json:"changed"`
+}
+
+// Print writes the plan for people.
+func (p *MediaPlan) Print(w io.Writer) {
+	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
+	defer t.Flush()
+	printLines(t, "now", p.Before.lines(true))
+	printLines(t, "after", (&Media{Classes: p.After}).lines(true))
+	if p.RewriteBytes > 0 {
+		terminal.Fprintf(t, "to rewrite\tabout %s, in the background; the room above includes the stored objects\n", Bytes(p.RewriteBytes))
+	}
+	if len(p.Lowered) > 0 {
+		terminal.Fprintf(t, "survive less\t%s\n", strings.Join(p.Lowered, ", "))
+	}
+}
