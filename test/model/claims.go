@@ -157,7 +157,7 @@ func (s *site) checkUpToDate(check Check) error {
 	}
 	for _, claim := range filter(all, upToDate) {
 		to := w.site(claim.Site)
-		if to == nil || to.name == oldStore {
+		if to == nil || to.name == oldStore || r.ofAuthor(claim.Bucket) {
 			continue
 		}
 		there, err := to.auditBucket(claim.Bucket)
@@ -186,7 +186,7 @@ func verifyReplication(c *call) error {
 	for _, report := range reports {
 		other := c.world.site(report.Site)
 		// Rules and third sites may change a bucket after the comparison.
-		if !report.Equal || other == nil || len(c.sites) > 2 || c.ref.hasRule(report.Bucket, anyRule) {
+		if !report.Equal || other == nil || c.ref.ofAuthor(report.Bucket) || len(c.sites) > 2 || c.ref.hasRule(report.Bucket, anyRule) {
 			continue
 		}
 		if difference := c.site.differenceTo(other, report.Bucket); difference != "" && !c.ref.unanswered {

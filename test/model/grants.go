@@ -1,6 +1,10 @@
 package model
 
-import "cairn/s3api/sigv4"
+import (
+	"slices"
+
+	"cairn/s3api/sigv4"
+)
 
 // accessState is whether a grant works at a site.
 type accessState int
@@ -89,4 +93,9 @@ func (r *reference) replaceAccess(site, by string) {
 			*g.on(site) = fact[accessState]{}
 		}
 	}
+}
+
+// ofAuthor reports whether a bucket exists only for the rule of a user. The reference does not know its versions.
+func (r *reference) ofAuthor(bucket string) bool {
+	return slices.ContainsFunc(r.grants, func(g *grant) bool { return g.rule != nil && g.user == bucket })
 }
