@@ -181,6 +181,7 @@ func TestFailoverStopsWritesOnlyForTheLastChanges(t *testing.T) {
 			all.Go(func() {
 				for i := n; i < objects; i += writers {
 					w.west.root.do(fmt.Sprint("PUT docs/k", i), "")
+					time.Sleep(10 * time.Millisecond) // flushes need fake time, which a write stall in Pebble would stop
 				}
 			})
 		}

@@ -70,6 +70,24 @@ func planPowerCut(c *call) error {
 	return c.onMachine(func(m *machine) { m.process.changesLeft.Store(int64(1 + c.choose(60))) })
 }
 
+// cutPowerInUpload uploads an object that goes to hard disks in several bursts. One machine loses its power between two
+// changes of its disks, such as a write and its sync, or right after the response.
+func cutPowerInUpload(c *call) error {
+	if !slices.ContainsFunc(c.site.drives(), func(d *disk) bool { return d.label != "" }) {
+		if err := relabel(c.site, 0); err != nil {
+			return err
+		}
+	}
+	err := errSkip
+	_ = c.onMachine(func(m *machine) {
+		m.process.changesLeft.Store(int64(1 + c.choose(10*len(m.drives))))
+		err = c.putObject(&version{size: c.ref.uniqueSize(9_000_000)}, nil)
+		m.kill(func(mem *vfsx.Mem) *vfsx.Mem { return mem.CrashClone(uint64(c.Variant)) })
+		c.site.startAndWait()
+	})
+	return err
+}
+
 func (w *world) setRules(rules []netsim.Rule) {
 	w.rules = rules
 	must(w.sim.Set(netsim.Rules{Rules: rules}))

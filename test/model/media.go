@@ -10,12 +10,12 @@ import (
 )
 
 // labelDrives restarts the machines with other labels. The last drives of each become SSDs, and the rest hard disks.
-func labelDrives(c *call) error {
-	s := c.site
+func labelDrives(c *call) error { return relabel(c.site, oneOf(c, 1, 3, 2, 0)) }
+
+func relabel(s *site, ssds int) error {
 	if !s.mayReshape() {
 		return errSkip
 	}
-	ssds := oneOf(c, 1, 3, 2, 0)
 	s.reshape()
 	for _, m := range s.machines {
 		m.stop()

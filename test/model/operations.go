@@ -166,6 +166,7 @@ func faultOperations() []operation {
 		{name: "stop", feature: machineFaults, weight: 2, run: stopMachine, disruptive: true},
 		{name: "kill", feature: machineFaults, weight: 2, run: killMachine, disruptive: true},
 		{name: "power-cut", feature: machineFaults, weight: 2, run: cutPower, disruptive: true},
+		{name: "cut-power-in-upload", feature: machineFaults, weight: 1, run: cutPowerInUpload, disruptive: true},
 		{name: "plan-power-cut", feature: machineFaults, weight: 3, run: planPowerCut, disruptive: true},
 		{name: "isolate-node", feature: machineFaults, weight: 2, run: isolateNode, disruptive: true},
 		{name: "lose-node", feature: disasters, weight: 2, run: loseNode, disruptive: true},
