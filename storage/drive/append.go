@@ -40,7 +40,7 @@ type request struct {
 	// For appends and moves.
 	id      storage.ShardID
 	epoch   storage.Epoch
-	inRun   bool   // the next shard of its run probably follows immediately
+	inRun   bool   // see partOfRun
 	header  []byte // header of the frame; the writer calls Seal
 	payload []byte
 	replace location // the frame that may be replaced; zero: none
@@ -167,7 +167,7 @@ func (d *Drive) append(ctx context.Context, h storage.ShardHeader, payload []byt
 	}
 	r := d.newRequest(kindAppend)
 	r.id, r.epoch, r.done, r.payload = h.ID, h.Epoch, done, payload
-	r.inRun = d.continuesRun(&h, len(payload))
+	r.inRun = d.partOfRun(&h)
 	r.header = extent.AppendShard(r.header[:0], &h, payload)
 	if err := d.hide(r.header, &h); err != nil {
 		r.bufferDone()
@@ -206,7 +206,7 @@ func (d *Drive) AppendAsync(h storage.ShardHeader, payload []byte, done func(err
 	}
 	r := d.newRequest(kindAppend)
 	r.id, r.epoch, r.payload, r.then = h.ID, h.Epoch, payload, done
-	r.inRun = d.continuesRun(&h, len(payload))
+	r.inRun = d.partOfRun(&h)
 	r.header = extent.AppendShard(r.header[:0], &h, payload)
 	if err := d.hide(r.header, &h); err != nil {
 		d.finishAsync(r, err)
@@ -286,10 +286,9 @@ func (d *Drive) compare(r *request, h *storage.ShardHeader) (same, sound bool, e
 	return was.Shard.Owner == h.Owner && was.PayloadLen == len(r.payload) && extent.Verify(was.Sums, 0, r.payload) < 0, true, nil
 }
 
-// continuesRun reports whether a shard on a hard disk is followed by others of its run.
-func (d *Drive) continuesRun(h *storage.ShardHeader, bytes int) bool {
-	next := int64(h.ID.Stripe) + 1
-	return d.cfg.Rotating && next*int64(h.Layout.StripeBytes) < h.Layout.Length && next%int64(storage.RunStripes(bytes)) != 0
+// partOfRun reports whether a shard for a hard disk arrives together with others. They may arrive in any order.
+func (d *Drive) partOfRun(h *storage.ShardHeader) bool {
+	return d.cfg.Rotating && h.Layout.Length > int64(h.Layout.StripeBytes)
 }
 
 // unlessLost returns err, or nil if err means that the bytes are lost.
