@@ -29,7 +29,7 @@ func (b *benchmark) run(ctx context.Context, p product, sc scenario) (err error)
 		return err
 	}
 	defer s.log.Close()
-	if s.drives, err = startDrives(b.Disks, sc.fast); err != nil {
+	if s.drives, err = startDrives(b.Disks, sc.fast, sc.mebibytes); err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, s.close()) }()

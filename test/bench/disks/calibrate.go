@@ -16,7 +16,7 @@ import (
 // calibrate measures one simulated disk with direct I/O through its file system, for a comparison with data sheets.
 func calibrate(ctx context.Context) (err error) {
 	const fileBytes, run, block = 512 * mib, 16 * mib, 4 * kib
-	d, err := startDrives(1, 0)
+	d, err := startDrives(1, 0, 1000)
 	if err != nil {
 		return err
 	}

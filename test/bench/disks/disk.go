@@ -5,8 +5,6 @@ package main
 import (
 	"context"
 	"encoding/json"
-	"io"
-	"os"
 	"sync"
 	"syscall"
 	"time"
@@ -42,7 +40,7 @@ func (c *counters) add(o counters, factor int64) {
 // disk is a FUSE file that takes as long as a hard disk. It serves one request at a time, in the order of arrival.
 type disk struct {
 	fs.Inode
-	image *os.File
+	medium medium
 
 	mu        sync.Mutex
 	head      int64
@@ -74,17 +72,13 @@ func sleepUntil(t time.Time) { time.Sleep(time.Until(t)) }
 
 func (d *disk) Read(_ context.Context, _ fs.FileHandle, p []byte, offset int64) (fuse.ReadResult, syscall.Errno) {
 	defer sleepUntil(d.schedule(time.Now(), offset, counters{Read: int64(len(p))}))
-	n, err := d.image.ReadAt(p, offset)
-	if err == io.EOF {
-		err = nil
-	}
-	return fuse.ReadResultData(p[:n]), fs.ToErrno(err)
+	p = p[:max(0, min(int64(len(p)), diskBytes-offset))]
+	return fuse.ReadResultData(p), fs.ToErrno(d.medium.transfer(p, offset, false))
 }
 
 func (d *disk) Write(_ context.Context, _ fs.FileHandle, p []byte, offset int64) (uint32, syscall.Errno) {
 	defer sleepUntil(d.schedule(time.Now(), offset, counters{Written: int64(len(p))}))
-	n, err := d.image.WriteAt(p, offset)
-	return uint32(n), fs.ToErrno(err)
+	return uint32(len(p)), fs.ToErrno(d.medium.transfer(p, offset, true))
 }
 
 func (d *disk) Fsync(context.Context, fs.FileHandle, uint32) syscall.Errno {

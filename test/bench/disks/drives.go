@@ -25,12 +25,12 @@ type drives struct {
 	stdin   io.Closer
 }
 
-func startDrives(slow, fast int) (*drives, error) {
+func startDrives(slow, fast, mebibytes int) (*drives, error) {
 	dir, err := os.MkdirTemp("", "cairn-disks-")
 	if err != nil {
 		return nil, err
 	}
-	cmd := exec.Command("/proc/self/exe", "simulate", "--dir", dir, "--slow", strconv.Itoa(slow), "--fast", strconv.Itoa(fast))
+	cmd := exec.Command("/proc/self/exe", "simulate", "--dir", dir, "--slow", strconv.Itoa(slow), "--fast", strconv.Itoa(fast), "--mebibytes", strconv.Itoa(mebibytes))
 	cmd.Stderr, cmd.SysProcAttr = os.Stderr, &syscall.SysProcAttr{Setsid: true}
 	stdin, inErr := cmd.StdinPipe()
 	stdout, outErr := cmd.StdoutPipe()
@@ -40,7 +40,7 @@ func startDrives(slow, fast int) (*drives, error) {
 	if err != nil {
 		return nil, errors.Join(err, os.Remove(dir))
 	}
-	d := &drives{simulation{dir, slow, fast}, cmd, stdin}
+	d := &drives{simulation{dir, slow, fast, mebibytes}, cmd, stdin}
 	if _, err := stdout.Read(make([]byte, 1)); err != nil {
 		return nil, fmt.Errorf("the simulated disks did not start: %w", d.close())
 	}

@@ -131,7 +131,8 @@ func (m minio) start(_ context.Context, s *store) error {
 func (minio) ready(ctx context.Context, s *store) (err error) {
 	s.data = s.drives.Slow - s.parity
 	for _, n := range s.nodes {
-		err = errors.Join(err, healthy(ctx, n.s3+"/minio/health/cluster"))
+		// With maintenance, a node is healthy only if it reaches a quorum without its own drives.
+		err = errors.Join(err, healthy(ctx, n.s3+"/minio/health/cluster?maintenance="+strconv.FormatBool(len(s.nodes) > 1)))
 	}
 	return err
 }

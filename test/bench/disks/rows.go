@@ -26,6 +26,7 @@ var errNotApplicable = errors.New("the row does not apply to this store")
 type scenario struct {
 	name        string
 	nodes, fast int
+	mebibytes   int // written to the hard disks, approximately
 	rows        []row
 }
 
@@ -48,7 +49,7 @@ func scenarios() []scenario {
 		single = dataset{prefix: "single", count: 60, size: 16 * kib, clients: 1}
 	)
 	return []scenario{
-		{name: "large objects", nodes: 1, rows: []row{
+		{name: "large objects", mebibytes: 4000, nodes: 1, rows: []row{
 			{"PUT 64 MiB, 8 clients", megabytes, put(large)},
 			{"PUT 64 MiB, 1 client", megabytes, put(alone)},
 			{"PUT 256 MiB in parts", megabytes, put(parts)},
@@ -58,7 +59,7 @@ func scenarios() []scenario {
 			{"Mixed 64 MiB, 8 clients", megabytes, mixed(large, 4)},
 			{"Rebuilding a drive", megabytes, rebuild(large)},
 		}},
-		{name: "small objects", nodes: 1, rows: []row{
+		{name: "small objects", mebibytes: 800, nodes: 1, rows: []row{
 			{"PUT 1 MiB, 8 clients", operations, put(medium)},
 			{"PUT 16 KiB, 8 clients", operations, put(small)},
 			{"PUT 16 KiB, 1 client", operations, put(single)},
@@ -68,11 +69,11 @@ func scenarios() []scenario {
 			{"DELETE 16 KiB, 8 clients", operations, remove(small)},
 			{"DELETE 1 MiB and reclaim space", megabytes, reclaim(medium)},
 		}},
-		{name: "metadata on fast drives", nodes: 1, fast: 3, rows: []row{
+		{name: "metadata on fast drives", mebibytes: 200, nodes: 1, fast: 3, rows: []row{
 			{"Fast metadata: PUT 16 KiB, 8 clients", operations, put(small)},
 			{"Fast metadata: PUT 16 KiB, 1 client", operations, put(single)},
 		}},
-		{name: "three nodes", nodes: 3, rows: []row{
+		{name: "three nodes", mebibytes: 1300, nodes: 3, rows: []row{
 			{"Three nodes: PUT 64 MiB, 8 clients", megabytes, put(fewer)},
 			{"Three nodes: GET 64 MiB, 8 clients", megabytes, get(fewer, 8, 8)},
 			{"Three nodes: PUT 16 KiB, 8 clients", operations, put(small)},

@@ -23,6 +23,7 @@ import (
 type simulation struct {
 	Dir        string
 	Slow, Fast int
+	Mebibytes  int // expected to be written to all hard disks
 }
 
 func (s simulation) mountPoint(i int) string { return filepath.Join(s.Dir, "drive"+strconv.Itoa(i)) }
@@ -80,12 +81,16 @@ func (s simulation) mountFUSE(images []*os.File) error {
 	if err := os.Mkdir(s.fuseDir(), 0o700); err != nil {
 		return err
 	}
+	pool, err := newBlockPool(s.Mebibytes * mib)
+	if err != nil {
+		return err
+	}
 	root := &fs.Inode{}
-	_, err := fs.Mount(s.fuseDir(), root, &fs.Options{
+	_, err = fs.Mount(s.fuseDir(), root, &fs.Options{
 		MountOptions: fuse.MountOptions{DirectMount: true, DisableSplice: true, MaxWrite: 1 << 20},
 		OnAdd: func(ctx context.Context) {
 			for i, image := range images {
-				root.AddChild(strconv.Itoa(i), root.NewPersistentInode(ctx, &disk{image: image}, fs.StableAttr{}), false)
+				root.AddChild(strconv.Itoa(i), root.NewPersistentInode(ctx, &disk{medium: medium{image: image, pool: pool}}, fs.StableAttr{}), false)
 			}
 		},
 	})
