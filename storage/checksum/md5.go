@@ -11,6 +11,7 @@ import (
 
 const (
 	md5LargeMin   = 32 << 10 // minimum size of a body whose hash waits for others
+	md5AsideMin   = 4 << 20  // minimum size of a body whose hash gets a goroutine if there are no others to wait for
 	lanesMax      = 16       // hashes computed in parallel
 	laneBlocksMax = 1024     // per lane and call, because nothing can interrupt the goroutine during a call
 )
@@ -35,6 +36,7 @@ type MD5 struct {
 	sum   hash.Hash
 	size  int64 // bytes in sum
 	large bool
+	aside bool // see md5AsideMin
 
 	// Guarded by from.mu. While busy is true, sum and size belong to the goroutine that computes the hash.
 	queue [][]byte // added, but not in sum yet
@@ -45,7 +47,7 @@ type MD5 struct {
 
 // New returns the hash of a body of about size bytes.
 func (m *MD5s) New(size int64) *MD5 {
-	h := &MD5{from: m, sum: md5.New(), large: size >= md5LargeMin && !m.Standard}
+	h := &MD5{from: m, sum: md5.New(), large: size >= md5LargeMin && !m.Standard, aside: size >= md5AsideMin}
 	if h.large {
 		m.mu.Lock()
 		defer m.mu.Unlock()
@@ -67,19 +69,44 @@ func (h *MD5) Add(p []byte) int64 {
 	return h.added
 }
 
-// defers queues p, unless there are too few other hashes to share the work with.
+// defers queues p, unless there are too few other hashes to share the work with and the body is short.
 func (h *MD5) defers(p []byte) bool {
 	m := h.from
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if len(h.queue) == 0 && !h.busy && m.large < md5LanesFrom() {
-		return false
+		if !h.aside {
+			return false
+		}
+		h.busy = true
+		go h.drain()
 	}
 	h.added += int64(len(p))
 	if h.queue = append(h.queue, p); len(h.queue) == 1 && !h.busy {
 		m.waiting = append(m.waiting, h)
 	}
 	return true
+}
+
+// drain hashes the queue on another core while the upload continues, because MD5 is nearly half of its work. It stops
+// when there are enough hashes for the lanes. The caller has set busy.
+func (h *MD5) drain() {
+	m := h.from
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for len(h.queue) > 0 && m.large < md5LanesFrom() {
+		p := h.queue[0]
+		h.queue = h.queue[1:]
+		m.mu.Unlock()
+		h.write(p)
+		m.mu.Lock()
+		h.done = h.size
+		m.computed.Broadcast()
+	}
+	if h.busy = false; len(h.queue) > 0 {
+		m.waiting = append(m.waiting, h)
+	}
+	m.computed.Broadcast()
 }
 
 func (h *MD5) write(p []byte) {
