@@ -17,10 +17,11 @@ import (
 // if at all. Reads use the cache, because most of them are repeated. Bypassing it for the first few reads of a location
 // nearly doubled the CPU time of a 16 MiB GET.
 const (
-	directMin   = 256 << 10 // minimum size of a direct write
-	directAlign = 4096      // alignment of offsets, lengths and memory, sufficient for every disk in use
-	directPiece = 2 << 20   // bytes written at a time: a huge page
-	piecesKept  = 16        // number of buffers kept for reuse
+	directMin    = 256 << 10 // minimum size of a direct write
+	directAlign  = 4096      // alignment of offsets, lengths and memory, sufficient for every disk in use
+	directPiece  = 2 << 20   // bytes written at a time: a huge page
+	piecesAtOnce = 4         // in one system call of writeBlocks
+	piecesKept   = 32        // number of buffers kept for reuse
 )
 
 // directFile is a second handle of a file. It is opened with O_DIRECT when it is first needed.
@@ -130,6 +131,9 @@ func (f *osFile) writeDirect(off int64, bufs [][]byte, total int64) (written int
 		return 0, nil
 	}
 	defer f.direct.release()
+	if total > directPiece && off%directAlign == 0 && total%directAlign == 0 && f.writeBlocks(fd, off, bufs, total) {
+		return total, nil
+	}
 	p, err := f.direct.shared.get()
 	if err != nil {
 		return 0, nil
@@ -154,6 +158,32 @@ func (f *osFile) writeDirect(off int64, bufs [][]byte, total int64) (written int
 		written += n
 	}
 	return written, nil
+}
+
+// writeBlocks writes whole blocks, as the batches of hard disks are, with several pieces in each system call. Between
+// two calls, a disk is idle until the caller gets a core, and then waits for a rotation. If writeBlocks returns false,
+// the caller must repeat the entire write, which handles the reason.
+func (f *osFile) writeBlocks(fd int, off int64, bufs [][]byte, total int64) bool {
+	var pieces, filled [][]byte
+	for range min(piecesAtOnce, (total+directPiece-1)/directPiece) {
+		p, err := f.direct.shared.get()
+		if err != nil {
+			return false
+		}
+		defer f.direct.shared.put(p)
+		pieces = append(pieces, p.b)
+	}
+	for end := off + total; off < end; {
+		at := off
+		for filled = filled[:0]; len(filled) < len(pieces) && off < end; {
+			p := pieces[len(filled)][:min(end-off, directPiece)]
+			bufs, filled, off = gather(p, bufs), append(filled, p), off+int64(len(p))
+		}
+		if n, err := unix.Pwritev(fd, filled, at); err != nil || int64(n) != off-at {
+			return false
+		}
+	}
+	return true
 }
 
 // gather fills p from the beginning of bufs and returns the rest of bufs.
