@@ -109,3 +109,28 @@ func BenchmarkMD5s(b *testing.B) {
 		})
 	}
 }
+
+func TestLongBodyIsHashedCorrectlyWhileOthersComeAndGo(t *testing.T) {
+	var all MD5s
+	h, want := all.New(md5AsideMin), md5.New()
+	defer h.Release()
+	var others []*MD5
+	var buffers [3][70_001]byte
+	var added [len(buffers)]int64
+	for i := range 200 {
+		if others = append(others, all.New(md5LargeMin)); i%10 < 6 {
+			for _, other := range others {
+				other.Release()
+			}
+			others = nil
+		}
+		n := i % len(buffers)
+		h.Settle(added[n])
+		buffers[n][len(buffers[n])-1-i]++
+		want.Write(buffers[n][:])
+		added[n] = h.Add(buffers[n][:])
+	}
+	if got := h.Sum(); got != [md5.Size]byte(want.Sum(nil)) {
+		t.Errorf("the hash is %x, want %x", got, want.Sum(nil))
+	}
+}

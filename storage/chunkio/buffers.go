@@ -77,7 +77,7 @@ const (
 
 	background direction = 2 // added to one of the others
 
-	burstLane   direction = 4 // for writes to hard disks; see adaptBursts
+	burstLane   direction = 4 // for writes to hard disks; see adaptLane
 	rebuildLane direction = 5 // for runs that are rebuilt
 )
 
@@ -271,7 +271,7 @@ func (b *buffer) release() {
 	p, size := b.pool, int64(cap(b.b))
 	p.mu.Lock()
 	p.mu.lanes[b.lane].add(size, -1)
-	if class := sizeClass(cap(b.b)); class < sizes && p.mu.freeBytes+size <= p.freeMax+p.mu.lanes[burstLane].max {
+	if class := sizeClass(cap(b.b)); class < sizes && p.mu.freeBytes+size <= p.freeMax+p.mu.lanes[burstLane].max+p.mu.lanes[rebuildLane].max {
 		p.mu.free[class] = append(p.mu.free[class], b)
 		p.mu.freeBytes += size
 	}

@@ -75,15 +75,18 @@ func (w *writer) firstAnswered() bool {
 	return w.window[0].ship.answered == w.window[0].ship.all
 }
 
-// adaptBursts is congestion control. The memory for bursts grows with each stripe that reaches its quorum quickly, and
-// shrinks with each other one. So slow disks or a slow network never get more data than they can store within
-// ShardTimeout.
-func (w *writer) adaptBursts(s *stripe, toQuorum time.Duration) {
-	p, bytes := w.plane, int64(cap(s.buf.b))
-	if toQuorum > p.cfg.ShardTimeout/5 {
+// adaptLane is congestion control for burstLane and rebuildLane. The lane grows by the size of each buffer that drives
+// have stored quickly, and shrinks by that of each other one. So slow disks or a slow network do not get more data than
+// they can store within ShardTimeout.
+func (p *Plane) adaptLane(d direction, b *buffer, took time.Duration) {
+	bytes, most := int64(cap(b.b)), min(p.cfg.HardDiskBytesMax, p.view().hardDisks*burstBytesPerDisk)
+	if d == rebuildLane {
+		most = p.cfg.HardDiskBytesMax / 6
+	}
+	if took > p.cfg.ShardTimeout/5 {
 		bytes = -bytes
 	}
-	p.buffers.resizeBursts(bytes, min(p.cfg.HardDiskBytesMax, p.view().hardDisks*burstBytesPerDisk))
+	p.buffers.resize(d, bytes, most)
 }
 
 // lagOf returns how much a buffer adds to the lag of a drive that holds it. Buffers for bursts count less, because no
@@ -102,12 +105,23 @@ func (p *buffers) burstLimit() int64 {
 	return p.mu.lanes[burstLane].max
 }
 
-// resizeBursts adds to the memory for bursts, up to most bytes. It grows only while it is used, because a quick
+// resize adds to the limit of a lane, up to most bytes. It grows only while it is used, because a quick
 // response to little data says nothing about more.
-func (p *buffers) resizeBursts(bytes, most int64) {
+func (p *buffers) resize(d direction, bytes, most int64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if l := &p.mu.lanes[burstLane]; bytes < 0 || l.max < 3*(l.used+bytes) {
+	if l := &p.mu.lanes[d]; bytes < 0 || l.max < 3*(l.used+bytes) {
 		l.max = min(max(0, l.max+bytes), most)
 	}
+}
+
+// transfer charges a buffer to another lane. The caller holds a reference.
+func (p *buffers) transfer(b *buffer, to direction) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	from := b.lane
+	p.mu.lanes[from].add(int64(cap(b.b)), -1)
+	p.mu.lanes[to].add(int64(cap(b.b)), 1)
+	b.lane = to
+	p.grantLocked(from)
 }

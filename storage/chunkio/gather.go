@@ -174,7 +174,7 @@ func (f *fetch) read(ctx context.Context, _ *[stackAhead]byte) {
 	f.err = s.r.readShard(ctx, s.piece, f.index, f.lo, f.mem)
 	d.reading.Add(-1)
 	if f.err == nil {
-		s.r.plane.noteProgress(s.chunk.group, f.index)
+		s.r.plane.noteProgress(s.chunk.group, f.index, outbound)
 	}
 	if f.phase.Swap(over) == overdue {
 		d.slowReads.Add(-1)
@@ -345,7 +345,7 @@ func (s *stripeRead) untilHedge() time.Duration {
 }
 
 func (f *fetch) untilLate() time.Duration {
-	return f.s.r.plane.untilLate(f.s.chunk.group, f.index, f.begun, f.s.r.hedgeAfter())
+	return f.s.r.plane.untilLate(f.s.chunk.group, f.index, outbound, f.begun, f.s.r.hedgeAfter())
 }
 
 // hedgeAfter returns the time after which a read is late. For background work it is longer, because drives give clients

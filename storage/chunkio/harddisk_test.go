@@ -37,7 +37,7 @@ func withHardDisks(c *testCluster, cfg *Config) {
 // warmHardDisks returns a cluster whose memory for bursts has grown to its limit.
 func warmHardDisks(t *testing.T, counts ...int) *testCluster {
 	c := newCluster(t, counts, standard, withClock, withHardDisks)
-	c.plane.buffers.resizeBursts(testBurstBytes, testBurstBytes)
+	c.plane.buffers.resize(burstLane, testBurstBytes, testBurstBytes)
 	return c
 }
 
@@ -57,7 +57,10 @@ func (d queuedDrive) wait() {
 }
 
 func (d queuedDrive) Append(ctx context.Context, h storage.ShardHeader, payload []byte, done func()) error {
-	d.wait()
+	if d.wait(); ctx.Err() != nil {
+		done()
+		return errs.New(errs.Timeout, "append", "", "")
+	}
 	return d.fakeDrive.Append(ctx, h, payload, done)
 }
 
@@ -262,4 +265,65 @@ func TestPowerCutAtEveryStepOfBurstsLosesNothingAcknowledged(t *testing.T) {
 		mu.Unlock()
 		cut()
 	}
+}
+
+func TestConcurrentRebuildsSucceedOnASlowDisk(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		c := newCluster(t, []int{6}, standard, withClock, withHardDisks, withConfig(func(cfg *Config) { cfg.HardDiskBytesMax = 384 << 20 }))
+		ref := c.mustWrite(mebibytes(16))[0]
+		c.queue(50*time.Millisecond, c.holder(ref, 0).id) // 5 MB/s
+		var wg sync.WaitGroup
+		for range 8 {
+			wg.Go(func() {
+				if err := c.plane.Rebuild(t.Context(), testOwner, ref, []int{0}); err != nil {
+					t.Errorf("the rebuild failed with %v, want it to slow down", err)
+				}
+			})
+		}
+		wg.Wait()
+		c.idle()
+	})
+}
+
+func TestHangingTargetHoldsLittleAndStopsNoOtherRebuild(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		c, hang := warmHardDisks(t, 6), make(chan struct{})
+		ref := c.mustWrite(mebibytes(16))[0]
+		c.holder(ref, 0).set(func(d *fakeDrive) { d.hang, d.deaf = hang, true })
+		for range 5 {
+			if c.plane.Rebuild(t.Context(), testOwner, ref, []int{0}) == nil {
+				t.Error("the rebuild succeeded, want an error from the hanging disk")
+			}
+		}
+		if held, most := c.plane.BytesInUse(), c.plane.lagMax+storage.RunBytes; held > most {
+			t.Errorf("the disk holds %d bytes, want at most %d", held, most)
+		}
+		if err := c.plane.Rebuild(t.Context(), testOwner, ref, []int{1}); err != nil {
+			t.Errorf("rebuilding another disk failed with %v, want success", err)
+		}
+		close(hang)
+		c.idle()
+	})
+}
+
+func TestCachedReadsDoNotHideHangingWrites(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		c, data := warmHardDisks(t, 6), mebibytes(1)
+		hot := c.mustWrite(data)
+		c.holder(hot[0], 0).set(func(d *fakeDrive) { d.onAppend = time.Minute })
+		go func() {
+			for range 50 {
+				c.mustRead(hot, data, 0, 100)
+				time.Sleep(100 * time.Millisecond)
+			}
+		}()
+		began := time.Now()
+		for range 3 {
+			c.mustWrite(data)
+		}
+		if took := time.Since(began); took > time.Second {
+			t.Errorf("three writes took %v of fake time, want only the first one to wait briefly", took)
+		}
+		time.Sleep(time.Hour)
+	})
 }

@@ -171,12 +171,10 @@ func New(cfg Config) *Plane {
 	if cfg.Logger == nil {
 		cfg.Logger = slog.New(slog.DiscardHandler)
 	}
-	buffers := newBuffers(cfg.BufferBytesMax, cfg.BufferWait)
-	buffers.mu.lanes[rebuildLane].max = cfg.HardDiskBytesMax / 6
 	return &Plane{
 		began:     time.Now(),
 		cfg:       cfg,
-		buffers:   buffers,
+		buffers:   newBuffers(cfg.BufferBytesMax, cfg.BufferWait),
 		lagMax:    max(cfg.BufferBytesMax/16, 2*storage.StripeBytes),
 		reporting: make(chan struct{}, reportsMax),
 	}

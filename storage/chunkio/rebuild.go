@@ -17,8 +17,8 @@ import (
 )
 
 const (
-	runsAtOnce = 2           // per chunk: while one run is written and read back, the next one is being read
-	runWait    = time.Minute // for the memory of a run, which other runs hold while they yield to clients
+	runsAtOnce = 2                // per chunk: while one run is written and read back, the next one is being read
+	runWait    = 10 * time.Minute // for the memory of a run, which other runs hold while they yield to clients
 )
 
 // Rebuild computes shards of every stripe of a chunk from the others, appends them to the current drives of the
@@ -110,6 +110,10 @@ func (r *runRebuild) do(ctx context.Context, lost uint64, onlyMissing bool) (err
 		return err
 	}
 	defer r.memory.release()
+	if lane == rebuildLane {
+		// A disk that hangs keeps the buffer, which must not stop the repair of other disks.
+		defer r.plane.buffers.transfer(r.memory, burstLane)
+	}
 	for stripe := r.from; stripe < r.to; stripe++ {
 		left := lost
 		for rest := lost; rest != 0; rest &= rest - 1 {
@@ -224,18 +228,41 @@ func (r *runRebuild) appendAll(ctx context.Context) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, r.plane.cfg.ShardTimeout)
 	defer cancel()
-	results := make([]error, len(r.shards))
+	began, results := time.Now(), make([]error, len(r.shards))
 	var wg sync.WaitGroup
 	for n := range r.shards {
 		s := &r.shards[n]
 		header := storage.ShardHeader{ID: s.id, Owner: r.owner, Layout: r.chunk.layout}
 		if s.store, header.Epoch, results[n] = r.plane.target(r.chunk, int(s.id.Index)); results[n] == nil {
-			r.memory.retain()
-			wg.Go(func() { results[n] = s.store.Append(ctx, header, s.payload, r.memory.release) })
+			wg.Go(func() { results[n] = r.append(ctx, s, header) })
 		}
 	}
 	wg.Wait()
+	if r.memory.lane == rebuildLane && len(r.shards) > 0 {
+		r.plane.adaptLane(rebuildLane, r.memory, time.Since(began))
+	}
 	return cmp.Or(results...)
+}
+
+// append appends one shard. If its drive keeps the payload afterwards, that counts as lag, and a drive with too much
+// lag gets no further shards.
+func (r *runRebuild) append(ctx context.Context, s *rebuiltShard, header storage.ShardHeader) error {
+	d, bytes := r.chunk.group.drives[s.id.Index], int64(cap(r.memory.b)/len(r.shards))
+	if r.memory.lane == rebuildLane && d.lag.Load() > r.plane.lagMax {
+		return errs.New(errs.Unavailable, "chunkio.rebuild", d.id.Short(), "the drive for the shard does not respond")
+	}
+	var ended atomic.Bool // set by the return of the call and by that of the payload, in any order
+	r.memory.retain()
+	err := s.store.Append(ctx, header, s.payload, func() {
+		if ended.Swap(true) {
+			d.lag.Add(-bytes)
+		}
+		r.memory.release()
+	})
+	if !ended.Swap(true) {
+		d.lag.Add(bytes)
+	}
+	return err
 }
 
 func (r *runRebuild) readBack(ctx context.Context) error {

@@ -89,7 +89,7 @@ func (s *stripeRead) take() {
 		f.run = nil
 		if kind := errs.KindOf(err); kind != errs.Closed && kind != errs.Timeout {
 			if f.err = err; err == nil {
-				s.r.plane.noteProgress(s.chunk.group, f.index)
+				s.r.plane.noteProgress(s.chunk.group, f.index, outbound)
 			}
 			s.took(f)
 			continue

@@ -171,7 +171,7 @@ func (s *shipment) answerLocked(l *slot, err error) {
 	case err == nil:
 		s.durable |= 1 << l.index
 		l.drive.answered()
-		s.w.plane.noteProgress(s.chunk.group, l.index)
+		s.w.plane.noteProgress(s.chunk.group, l.index, inbound)
 	case errs.Is(err, errs.StaleEpoch):
 		s.why = err // the drive has no problem
 	case errs.Is(err, errs.DriveFull):

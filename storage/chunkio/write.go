@@ -393,13 +393,13 @@ func (w *writer) judge(s *stripe) (v verdict, again time.Duration) {
 		s.chunk.try &= s.chunk.durable | s.ship.late&s.ship.slow
 		w.avoid, w.moves = nil, 0
 		if s.chunk.bursts() {
-			w.adaptBursts(s, s.ship.quorumAt.Sub(s.ship.sent))
+			w.plane.adaptLane(burstLane, s.buf, s.ship.quorumAt.Sub(s.ship.sent))
 		}
 	} else {
 		s.ship.giveUpLocked(time.Since(s.ship.sent) >= w.plane.cfg.ShardTimeout)
 		w.why = s.ship.why
 		if s.chunk.bursts() && errs.Is(w.why, errs.Timeout) {
-			w.plane.buffers.resizeBursts(-1, 0) // start again with the ordinary window
+			w.plane.buffers.resize(burstLane, -1, 0) // start again with the ordinary window
 		}
 	}
 	return v, 0

@@ -28,6 +28,7 @@ const (
 	verified   readMode = iota
 	fromMedium          // verified, and not from a cache
 	unverified
+	once // verified, and then removed from the cache
 )
 
 // errMoved means that the location of the shard has changed and must be looked up again.
@@ -128,6 +129,8 @@ func readBlocks(s *scratch, f vfsx.File, at location, sums []byte, off int, p []
 		from := int64(at.off) + int64(at.header) + int64(begin)
 		if s.mode == fromMedium {
 			f.Forget(from, int64(len(blocks)))
+		}
+		if s.mode == fromMedium || s.mode == once {
 			defer f.Forget(from, int64(len(blocks))) // keep only hot data in the cache, not data that was merely checked
 		}
 		if got, err := f.ReadAt(blocks, from); err != nil && got < len(blocks) {

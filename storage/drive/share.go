@@ -84,8 +84,11 @@ func (b behind) ReadAt(ctx context.Context, id storage.ShardID, off int, p []byt
 		return err
 	}
 	defer leave()
-	b.readAhead(ctx, id, 1) // a second run would be loaded outside of the turn
-	return b.read(&id, off, p, verified)
+	if !b.cfg.Rotating {
+		return b.read(&id, off, p, verified)
+	}
+	b.readAhead(ctx, id, 1)          // a second run would be loaded outside of the turn
+	return b.read(&id, off, p, once) // otherwise, a rebuild would displace everything that saves clients a seek
 }
 
 // Header is Drive.Header with a lower priority than clients.

@@ -5,18 +5,22 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// adviceBytes is the kernel's default read-ahead window. For some disks, it ignores the rest of longer advice.
-const adviceBytes = 128 << 10
+// The kernel ignores advice beyond the size of a disk's largest request, or beyond its read-ahead window if that is
+// larger.
+const (
+	requestBytes = 1 << 20   // most disks accept this
+	windowBytes  = 128 << 10 // the default window
+)
 
 // ReadAhead starts to read n bytes at off into the page cache. It does not wait for them.
 func ReadAhead(f File, off, n int64) {
 	if f.Fd() == vfs.InvalidFd {
 		return
 	}
-	for end := off + n; off < end; {
-		next := min(end, (off/adviceBytes+1)*adviceBytes)
-		_ = unix.Fadvise(int(f.Fd()), off, next-off, unix.FADV_WILLNEED) // this is only advice
-		off = next
+	off, n = off-off%directAlign, n+off%directAlign
+	for at := int64(0); at < n; at += windowBytes {
+		// Usually, the first advice for a request reads all of it, and the others do nothing.
+		_ = unix.Fadvise(int(f.Fd()), off+at, min(n-at, requestBytes-at%requestBytes), unix.FADV_WILLNEED)
 	}
 }
 
