@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"cairn/cluster/multiraft"
+	"cairn/cluster"
 	"cairn/server/config"
 	"cairn/server/core"
 	"cairn/storage/vfsx"
@@ -108,6 +109,19 @@ func TestPowerCutsWhileRangesSplit(t *testing.T) {
 		rounds(t, seed, *roundsFlag, func(tune *core.Tuning) {
 			tune.Splits.RowsMax = 3
 			tune.SplitEvery = 20 * time.Millisecond
+		})
+	})
+}
+
+// Hard disks have prefilled extents and logs.
+func TestPowerCutsLoseNothingOnHardDisks(t *testing.T) {
+	tier.Integration(t)
+	seed := seed.Of(t)
+	bubble.Test(t, func(t *testing.T) {
+		rounds(t, seed, *roundsFlag, func(tune *core.Tuning) {
+			for i := range tune.Controller.Slots {
+				tune.Controller.Slots[i].Label = cluster.HDDLabel
+			}
 		})
 	})
 }

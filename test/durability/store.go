@@ -30,7 +30,7 @@ type Assumptions struct {
 func large() Assumptions {
 	return Assumptions{
 		Zones: 5, Nodes: 200, Drives: 20, DriveBytes: 16e12, Used: 0.6, Objects: 1e12,
-		DriveBytesS: 100e6, NodeBytesS: 1.25e9, DriveLosses: 0.02, NodeLosses: 0.005, ZoneLosses: 0.001, NoticeHours: 24,
+		DriveBytesS: 50e6, NodeBytesS: 1.25e9, DriveLosses: 0.02, NodeLosses: 0.005, ZoneLosses: 0.001, NoticeHours: 24,
 	}
 }
 
