@@ -17,6 +17,9 @@ const (
 	resourceBytesMax = 2048
 
 	simulationPageBytesMax = 256 << 10 // enough for 100 decisions with the longest names
+
+	// simulatedPolicyBytesMax limits all policies of a request together, because parsing needs over 100 times their size.
+	simulatedPolicyBytesMax = 128 << 10
 )
 
 func simulatePrincipal(r *request) (any, error) {
@@ -59,9 +62,17 @@ type simulationShape struct {
 
 // simulate decides which actions an identity is allowed to use, with other policies in addition to its own.
 func (r *request) simulate(id policy.Identity) (any, error) {
+	policies, boundaries := r.list("PolicyInputList"), r.list("PermissionsBoundaryPolicyInputList")
+	total := 0
+	for _, text := range slices.Concat(policies, boundaries) {
+		total += len(text)
+	}
+	if total > simulatedPolicyBytesMax {
+		return nil, invalid("The policies of a simulation can have at most " + itoa(simulatedPolicyBytesMax) + " bytes together.")
+	}
 	own := id.Policies
 	id.Policies = nil
-	for _, text := range r.list("PolicyInputList") {
+	for _, text := range policies {
 		p, err := parse(text)
 		if err != nil {
 			return nil, err
@@ -69,7 +80,7 @@ func (r *request) simulate(id policy.Identity) (any, error) {
 		id.Policies = append(id.Policies, p)
 	}
 	id.Policies = append(id.Policies, own...)
-	for i, text := range r.list("PermissionsBoundaryPolicyInputList") {
+	for i, text := range boundaries {
 		p, err := parse(text)
 		if err == nil && i > 0 {
 			err = invalid("There is one permissions boundary at most.")
@@ -104,6 +115,9 @@ func (r *request) simulate(id policy.Identity) (any, error) {
 	some, m, err := part(r, all)
 	size := 0
 	for i := range some {
+		if err := r.ctx.Err(); err != nil {
+			return nil, err
+		}
 		s := &some[i]
 		if size += len(s.EvalActionName) + len(s.EvalResourceName); size > simulationPageBytesMax {
 			return nil, invalid("The actions and resources of one page can have at most " + itoa(simulationPageBytesMax) + " bytes. Lower MaxItems.")

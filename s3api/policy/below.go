@@ -27,9 +27,9 @@ func (e *evaluation) isBelow(r *resource, some bool) bool {
 	case !bytes.HasSuffix(pattern, []byte{many}):
 		return false
 	case r.whole:
-		return matchARN(pattern, prefix)
+		return e.matchARN(pattern, prefix)
 	}
-	return match(pattern, prefix)
+	return e.match(pattern, prefix)
 }
 
 // canBegin reports whether a pattern matches any text with a prefix.

@@ -176,11 +176,17 @@ func (c *condition) meets(e *evaluation, values []string, unsure bool) bool {
 
 // compare reports whether a value of the request is among those of the condition, ignoring negation.
 func (c *condition) compare(e *evaluation, s string) outcome {
+	if !e.spend(len(s)) {
+		return senseless
+	}
 	got, ok := c.read(s)
 	if !ok {
 		return senseless
 	}
 	for i := range c.values {
+		if !e.spend(1 + len(c.values[i].text)) {
+			break
+		}
 		if c.one(e, &c.values[i], s, &got) {
 			return yes
 		}
@@ -215,17 +221,17 @@ func (c *condition) one(e *evaluation, want *value, s string, got *value) bool {
 	if hasVariable(want.text) {
 		var buf [filledBytes]byte
 		pattern, ok := e.fill(buf[:0], want.text, len(s))
-		return ok && c.text(pattern, s)
+		return ok && c.text(e, pattern, s)
 	}
-	return c.text([]byte(want.text), s)
+	return c.text(e, []byte(want.text), s)
 }
 
-func (c *condition) text(pattern []byte, s string) bool {
+func (c *condition) text(e *evaluation, pattern []byte, s string) bool {
 	switch {
 	case c.kind == arn:
-		return matchARN(pattern, []byte(s))
+		return e.matchARN(pattern, []byte(s))
 	case c.test == like:
-		return match(pattern, []byte(s))
+		return e.match(pattern, []byte(s))
 	case c.test == equalsFold:
 		return bytes.EqualFold(pattern, []byte(s))
 	}

@@ -62,6 +62,9 @@ func decide(id *Identity, owner string, ofResource *Policy, r *Request) (v Verdi
 		}
 	}
 	own := e.own()
+	if e.exhausted() {
+		return Verdict{Decided: Deny, By: tooMuchWork}, false
+	}
 	for _, a := range [...]*answer{&given, &own.rights, &own.boundary, &own.session} {
 		if a.denied {
 			return Verdict{Decided: Deny, By: a.by}, false

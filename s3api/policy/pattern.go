@@ -72,6 +72,9 @@ func (e *evaluation) fill(b []byte, pattern string, textBytes int) (filled []byt
 	room := utf8.UTFMax * (textBytes + 1) // a character can be longer in another case
 	for {
 		at := strings.IndexByte(pattern, open)
+		if !e.spend(1 + max(at, 0)) {
+			return nil, false
+		}
 		if at < 0 {
 			return append(b, pattern...), true
 		}
@@ -82,7 +85,7 @@ func (e *evaluation) fill(b []byte, pattern string, textBytes int) (filled []byt
 			key, missing, given = key[:i], key[i+1:], true
 		}
 		switch values := e.values(key); {
-		case (len(values) == 1 || len(values) == 2 && key == "aws:userid") && !hasControl(values[0]):
+		case (len(values) == 1 || len(values) == 2 && key == "aws:userid") && e.spend(len(values[0])) && !hasControl(values[0]):
 			if len(values[0]) >= room {
 				return append(b, values[0][:room]...), true
 			}
@@ -105,11 +108,17 @@ func hasControl(s string) bool {
 	return false
 }
 
-// match reports whether a text matches a pattern. It takes time at most proportional to the product of their lengths.
-func match(pattern, text []byte) bool {
+// match is work.match outside of a decision, for short texts such as the names of actions.
+func match(pattern, text []byte) bool { return new(work).match(pattern, text) }
+
+// match reports whether a text matches a pattern.
+func (w *work) match(pattern, text []byte) bool {
 	same := 0 // most patterns begin with plain text, and most texts differ there
 	for same < len(pattern) && same < len(text) && pattern[same] == text[same] && text[same] > one {
 		same++
+	}
+	if !w.spend(1 + same) {
+		return false
 	}
 	if same == len(pattern) || pattern[same] > one {
 		return same == len(pattern) && same == len(text)
@@ -117,12 +126,17 @@ func match(pattern, text []byte) bool {
 	p, t, star, from := same, same, -1, 0
 	for t < len(text) {
 		switch {
+		case !w.spend(1):
+			return false
+		case p == len(pattern)-1 && pattern[p] == many:
+			return true
 		case p < len(pattern) && pattern[p] == many:
 			star, from = p, t
 			p++
 		case p < len(pattern) && pattern[p] == one:
 			p++
 			for t++; t < len(text) && text[t]&0xc0 == 0x80; t++ { // the rest of a character
+				w.steps++
 			}
 		case p < len(pattern) && pattern[p] == text[t]:
 			p, t = p+1, t+1
@@ -133,25 +147,26 @@ func match(pattern, text []byte) bool {
 			return false
 		}
 	}
-	for p < len(pattern) && pattern[p] == many {
+	for p < len(pattern) && pattern[p] == many && w.spend(1) {
 		p++
 	}
 	return p == len(pattern)
 }
 
 // matchARN compares ARNs part by part: a star does not match a colon, except in the last part.
-func matchARN(pattern, text []byte) bool {
+func (w *work) matchARN(pattern, text []byte) bool {
 	for range 5 {
 		p, t := bytes.IndexByte(pattern, ':'), bytes.IndexByte(text, ':')
 		if p < 0 || t < 0 {
+			w.steps += len(text) / 16 // IndexByte compares many bytes in one step
 			break
 		}
-		if !match(pattern[:p], text[:t]) {
+		if !w.spend(p+t) || !w.match(pattern[:p], text[:t]) {
 			return false
 		}
 		pattern, text = pattern[p+1:], text[t+1:]
 	}
-	return match(pattern, text)
+	return w.match(pattern, text)
 }
 
 // isWild reports whether a pattern can match more than one text.

@@ -123,7 +123,7 @@ func (s *statement) speaksOf(e *evaluation) bool {
 
 func (s *statement) hasAction(e *evaluation) bool {
 	for _, p := range s.actions {
-		if match([]byte(p), e.action) {
+		if e.match([]byte(p), e.action) {
 			return !s.not.action
 		}
 	}
@@ -159,9 +159,9 @@ func (e *evaluation) is(r *resource, wide bool) bool {
 		return e.isFilled(r, text, wide)
 	}
 	if r.whole && !wide {
-		return matchARN([]byte(r.pattern), text)
+		return e.matchARN([]byte(r.pattern), text)
 	}
-	return match([]byte(r.pattern), text)
+	return e.match([]byte(r.pattern), text)
 }
 
 func (e *evaluation) isFilled(r *resource, text []byte, wide bool) bool {
@@ -171,9 +171,9 @@ func (e *evaluation) isFilled(r *resource, text []byte, wide bool) bool {
 	case !ok:
 		return false
 	case r.whole && !wide:
-		return matchARN(pattern, text)
+		return e.matchARN(pattern, text)
 	}
-	return match(pattern, text)
+	return e.match(pattern, text)
 }
 
 func (s *statement) holds(e *evaluation) bool {
