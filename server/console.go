@@ -5,6 +5,7 @@ import (
 	"net"
 	"net/http"
 	"net/url"
+	"os"
 
 	"cairn/s3api"
 	"cairn/s3api/routing"
@@ -13,6 +14,7 @@ import (
 	"cairn/server/config"
 	"cairn/server/conns"
 	"cairn/server/console"
+	"cairn/server/core"
 	"cairn/server/links"
 )
 
@@ -38,7 +40,7 @@ func (s *Server) consoleServer(l net.Listener, api, admin http.Handler) (*http.S
 	}
 	h, err := console.New(console.Config{S3: signedHere(api), Admin: signedHere(admin), Rights: rights{s}, People: people{s.finder, s.core.Identities, s.env.Now}, Region: s.cfg.Region, Now: s.env.Now, Logger: s.env.Logger, Logins: logins,
 		Links:  links.New(links.Config{Meta: s.core.Meta, Sessions: s.finder, Now: s.env.Now, Time: s.core.Groups.Time}),
-		Record: s.recordConsole,
+		Record: s.recordConsole, ArchiveBytesMax: core.ArchiveBytes(&s.cfg, os.DirFS("/")),
 		About: func() console.About {
 			return console.About{Version: s.env.Version, Store: s.core.Controller.StoreID(), Node: s.cfg.Node, S3: s.url(), Region: s.cfg.Region}
 		}})

@@ -54,13 +54,13 @@ func (r rights) Allowed(ctx context.Context, by console.Caller, questions []cons
 // account returns the account of the signed-in user, with the condition keys of the connection.
 func (r rights) account(ctx context.Context, by console.Caller) (objects.Account, error) {
 	h, err := r.finder.Find(ctx, by.Keys.AccessKey, by.Keys.Token, r.env.Now())
-	h.Account.Request.Keys = r.guard().conditionKeys(by.Remote, "", by.Secure)
+	h.Account.Request.Keys = r.guard().conditionKeys(by.Remote, by.UserAgent, by.Secure)
 	return h.Account, err
 }
 
 // allowedStore decides about actions of the admin API.
 func (r rights) allowedStore(ctx context.Context, by console.Caller, q console.Question) (bool, error) {
-	_, err := r.guard().Allow(ctx, admin.Caller{AccessKey: by.Keys.AccessKey, SecretKey: by.Keys.SecretKey, Token: by.Keys.Token, Remote: by.Remote, Secure: by.Secure,
+	_, err := r.guard().Allow(ctx, admin.Caller{AccessKey: by.Keys.AccessKey, SecretKey: by.Keys.SecretKey, Token: by.Keys.Token, Remote: by.Remote, UserAgent: by.UserAgent, Secure: by.Secure,
 		Action: q.Action, Bucket: q.Bucket})
 	return decided(err)
 }

@@ -19,6 +19,12 @@ const host = "localhost"
 
 // ask sends a request to S3 with the credentials of a user and writes the response to w. query is S3's, still encoded.
 func (c *console) ask(w http.ResponseWriter, from *http.Request, p *Person, method, bucket, key, query string, header http.Header, body io.ReadCloser, length int64) {
+	if strings.Contains(bucket, "/") || bucket == "" && key != "" { // S3 would split the path elsewhere, and see another operation
+		w.Header().Set("Content-Type", "application/xml")
+		w.WriteHeader(http.StatusBadRequest)
+		_, _ = io.WriteString(w, "<Error><Code>InvalidBucketName</Code><Message>The specified bucket is not valid.</Message></Error>") // the client is gone
+		return
+	}
 	path := "/"
 	if bucket != "" {
 		path += sigv4.EscapePath(bucket)
@@ -38,11 +44,14 @@ func (c *console) send(w http.ResponseWriter, from *http.Request, p *Person, ser
 	c.deliver(w, from, ask, body)
 }
 
-// deliver passes a request unchanged to the handler of S3, IAM and STS.
+// deliver passes a request to the handler of S3, IAM and STS, with the client's properties that policies can test.
 func (c *console) deliver(w http.ResponseWriter, from *http.Request, ask *sigv4.Request, body io.ReadCloser) {
 	target := ask.Path
 	if ask.Query != "" {
 		target += "?" + ask.Query
+	}
+	if ask.Header.Get("User-Agent") == "" {
+		ask.Header.Set("User-Agent", from.UserAgent())
 	}
 	if body == nil {
 		body = http.NoBody
@@ -109,7 +118,7 @@ func (c *console) admin(w http.ResponseWriter, r *http.Request, p *Person) {
 		refuse(w, http.StatusNotFound, "there is no such page")
 		return
 	}
-	to.Header = http.Header{}
+	to.Header = http.Header{"User-Agent": {r.UserAgent()}}
 	if kind := r.Header.Get("Content-Type"); kind != "" {
 		to.Header.Set("Content-Type", kind)
 	}
@@ -181,6 +190,9 @@ type kept struct {
 	failed error
 }
 
+// keptBytesMax limits a body that is kept. The largest listing has about 4 MiB.
+const keptBytesMax = 16 << 20
+
 func (k *kept) Header() http.Header { return k.header }
 
 func (k *kept) WriteHeader(status int) {
@@ -196,6 +208,10 @@ func (k *kept) WriteHeader(status int) {
 func (k *kept) Write(p []byte) (int, error) {
 	if k.status == 0 {
 		k.WriteHeader(http.StatusOK)
+	}
+	if b, buffered := k.out.(*bytes.Buffer); buffered && b.Len()+len(p) > keptBytesMax {
+		k.status = http.StatusBadGateway // so that the first part is not taken for the whole
+		return 0, bytes.ErrTooLarge
 	}
 	n, err := k.out.Write(p)
 	if err != nil && k.failed == nil {

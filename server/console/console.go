@@ -58,8 +58,6 @@ import (
 	"strings"
 	"time"
 
-	"golang.org/x/sync/semaphore"
-
 	"cairn/s3api/routing"
 	"cairn/s3api/sigv4"
 	"cairn/storage/errs"
@@ -116,6 +114,9 @@ type Config struct {
 	Region string
 	Now    func() time.Time
 	Logger *slog.Logger
+
+	// ArchiveBytesMax is the memory for the directories of all ZIP archives that are being sent; default 256 MiB.
+	ArchiveBytesMax int64
 }
 
 // About is what the pages show about the store.
@@ -131,8 +132,9 @@ type console struct {
 	cfg      Config
 	signer   *sigv4.Verifier
 	archives *routing.Budget
-	listings *semaphore.Weighted // see listingsMax
-	folders  *routing.Budget     // see folderBytesMax
+	listings *listingQueue
+	entries  *routing.Budget // see Config.ArchiveBytesMax
+	folders  *routing.Budget // see folderBytesMax
 }
 
 // New returns the handler of the console.
@@ -143,8 +145,11 @@ func New(cfg Config) (http.Handler, error) {
 	if cfg.Logger == nil {
 		cfg.Logger = slog.New(slog.DiscardHandler)
 	}
+	if cfg.ArchiveBytesMax == 0 {
+		cfg.ArchiveBytesMax = 256 << 20
+	}
 	c := &console{cfg: cfg, signer: sigv4.NewVerifier(), archives: routing.NewPlaces(archivesMax),
-		listings: semaphore.NewWeighted(listingsMax), folders: routing.NewMemory(folderBytesMax)}
+		listings: newListingQueue(), entries: routing.NewMemory(cfg.ArchiveBytesMax), folders: routing.NewMemory(folderBytesMax)}
 	pages, err := newPages(c.logins())
 	if err != nil {
 		return nil, err

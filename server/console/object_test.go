@@ -68,7 +68,7 @@ func TestObjectKeepsTheRest(t *testing.T) {
 	s := newStage(t)
 	copies := s.serves(whole(), 4)
 	want := map[string]string{"If-Match": `"e"`, "X-Amz-Grant-Full-Control": `id="me"`, "X-Amz-Grant-Read-Acp": `uri="http://all"`, "X-Amz-Metadata-Directive": "REPLACE", "X-Amz-Copy-Source": "/b/k", "X-Amz-Copy-Source-If-Match": `"e"`,
-		"X-Amz-Server-Side-Encryption-Bucket-Key-Enabled": "false"}
+		"X-Amz-Server-Side-Encryption-Bucket-Key-Enabled": "false", "User-Agent": "Go-http-client/1.1"}
 	for name, v := range whole() {
 		want[http.CanonicalHeaderKey(name)] = v
 	}

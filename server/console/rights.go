@@ -22,8 +22,9 @@ type Rights interface {
 // Caller is a person with the connection that a request came by, because policies can depend on it.
 type Caller struct {
 	*Person
-	Remote string // address and port
-	Secure bool   // by TLS
+	Remote    string // address and port
+	Secure    bool   // by TLS
+	UserAgent string
 }
 
 // Question asks whether an action is allowed.
@@ -59,7 +60,7 @@ const (
 )
 
 func (c *console) caller(r *http.Request, p *Person) Caller {
-	return Caller{p, r.RemoteAddr, r.TLS != nil}
+	return Caller{p, r.RemoteAddr, r.TLS != nil, r.UserAgent()}
 }
 
 func (c *console) allowed(w http.ResponseWriter, r *http.Request, p *Person) {

@@ -181,20 +181,16 @@ func folderURL(folder string) string {
 	return "?p=" + sigv4.EscapeQuery(strings.TrimSuffix(folder, "/")+"/")
 }
 
-const (
-	// listingsMax limits the listings for visitors and archives that are being read, and whose size is not known yet.
-	// Others wait, but never for a client.
-	listingsMax = 4
-	// folderBytesMax is the memory for the listings whose pages are being sent to visitors.
-	folderBytesMax = 64 << 20
-)
+// folderBytesMax is the memory for the listings whose pages are being sent to visitors.
+const folderBytesMax = 64 << 20
 
 // list returns a page of a listing, and its size in bytes.
 func (v *visit) list(query string) (l listed, size int64, err error) {
-	if err := v.c.listings.Acquire(v.r.Context(), 1); err != nil {
+	release, err := v.c.listings.acquire(v.r.Context(), v.as.Account)
+	if err != nil {
 		return l, 0, err
 	}
-	defer v.c.listings.Release(1)
+	defer release()
 	var k kept
 	l, err = v.c.page(v.r.Context(), v.r, v.as, &k, v.link.Bucket, query, "")
 	return l, int64(k.body.Len()), err

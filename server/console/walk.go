@@ -165,10 +165,18 @@ func (c *console) walk(r *http.Request, p *Person, bucket, prefix, kind string, 
 	ctx, cancel := context.WithCancel(r.Context())
 	pages := make(chan answer, 1)
 	ended := make(chan struct{})
-	defer func() { cancel(); <-ended }()
+	var panicked any
+	defer func() {
+		cancel()
+		<-ended
+		if panicked != nil { // S3 aborts a response with a panic, which net/http recovers only in the request's goroutine
+			panic(panicked)
+		}
+	}()
 	go func() {
 		defer close(ended)
 		defer close(pages)
+		defer func() { panicked = recover() }()
 		var k kept
 		for next := ""; ; {
 			l, err := c.patientPage(ctx, r, p, &k, bucket, kind+"&prefix="+sigv4.EscapeQuery(prefix), next)

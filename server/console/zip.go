@@ -7,6 +7,7 @@ import (
 	"encoding/xml"
 	"errors"
 	"fmt"
+	"hash/maphash"
 	"io"
 	"net/http"
 	"net/url"
@@ -17,6 +18,7 @@ import (
 
 	"cairn/s3api/routing"
 	"cairn/s3api/sigv4"
+	"cairn/storage"
 )
 
 // listing is the part of a ListObjectsV2 response that archives need.
@@ -107,6 +109,10 @@ func (c *console) zipChosen(w http.ResponseWriter, r *http.Request, p *Person) {
 		return
 	}
 	for _, name := range all {
+		if len(name) > storage.KeyBytesMax {
+			refuse(w, http.StatusBadRequest, fmt.Sprintf("a key can have up to %d bytes", storage.KeyBytesMax))
+			return
+		}
 		if name == "" || !strings.HasPrefix(name, in.Folder) {
 			refuse(w, http.StatusBadRequest, fmt.Sprintf("%q is not in the folder %q", name, in.Folder))
 			return
@@ -127,8 +133,8 @@ func (c *console) zipChosen(w http.ResponseWriter, r *http.Request, p *Person) {
 	})
 }
 
-// archive is a ZIP archive that is created while it is sent. At any time, only one page of a listing and one piece of
-// an object are in memory.
+// archive is a ZIP archive that is created while it is sent. At any time, only its directory, one page of a listing
+// and one piece of an object are in memory.
 type archive struct {
 	*console
 	from   *http.Request
@@ -136,6 +142,7 @@ type archive struct {
 	bucket string
 	out    *zip.Writer
 	names  entryNames
+	memory routing.Lease // for names, and for the directory that out writes at the end
 	// omitDenied leaves out even the names of objects that a policy denies, because they may not be shared.
 	omitDenied bool
 	// check, if not nil, is called before each object. An error ends the archive.
@@ -165,7 +172,8 @@ func (c *console) sendZip(w http.ResponseWriter, r *http.Request, p *Person, buc
 	w.WriteHeader(http.StatusOK)
 	_ = http.NewResponseController(w).Flush() // so that the browser shows the download before the first object is read
 	a := &archive{console: c, from: r, person: p, bucket: bucket, out: zip.NewWriter(w),
-		names: entryNames{cut: strings.LastIndexByte(strings.TrimSuffix(folder, "/"), '/') + 1, taken: map[string]bool{}}}
+		names: entryNames{cut: strings.LastIndexByte(strings.TrimSuffix(folder, "/"), '/') + 1, seed: maphash.MakeSeed(), taken: map[uint64]bool{}}}
+	defer a.memory.Release()
 	err := fill(a)
 	if err == nil {
 		err = a.out.Close()
@@ -176,17 +184,51 @@ func (c *console) sendZip(w http.ResponseWriter, r *http.Request, p *Person, buc
 	}
 }
 
+// Memory that an archive keeps until its end.
+const (
+	entryBytes = 200 // for an entry of the directory, without its name
+	takenBytes = 32  // for an element of entryNames.taken
+)
+
+// name returns the name of the entry for a key, and counts the memory of that entry.
+func (a *archive) name(key string) (string, error) {
+	known := len(a.names.taken)
+	name := a.names.of(key)
+	if !a.memory.Take(a.entries, a.person.party(), int64(entryBytes+len(name)+takenBytes*(len(a.names.taken)-known))) {
+		return "", fmt.Errorf("the directories of archives are limited to %d bytes of memory: download fewer files at a time, or raise --memory-limit", a.cfg.ArchiveBytesMax)
+	}
+	return name, nil
+}
+
+// marker adds the entry of a folder itself.
+func (a *archive) marker(key string, modified time.Time) error {
+	name, err := a.name(key)
+	if err == nil {
+		_, err = a.out.CreateHeader(&zip.FileHeader{Name: name, Modified: modified})
+	}
+	return err
+}
+
+// folderNote adds a note in place of a folder.
+func (a *archive) folderNote(prefix string, why error) error {
+	name, err := a.name(prefix)
+	if err != nil {
+		return err
+	}
+	return a.note(name, why)
+}
+
 // folder adds all objects of a selected folder, or a note if it is empty or cannot be listed.
 func (a *archive) folder(prefix string) error {
 	page, err := a.list(a.from, a.person, a.bucket, prefix, "")
 	if e := (*refusedByS3)(nil); errors.As(err, &e) && e.ofThis() {
-		return a.note(a.names.of(prefix), err)
+		return a.folderNote(prefix, err)
 	}
 	if err != nil {
 		return err
 	}
 	if len(page.Contents) == 0 && !page.IsTruncated {
-		return a.note(a.names.of(prefix), errors.New("this folder is now empty"))
+		return a.folderNote(prefix, errors.New("this folder is now empty"))
 	}
 	return a.below(prefix, page)
 }
@@ -196,7 +238,7 @@ func (a *archive) below(prefix string, page *listing) (err error) {
 	for {
 		for _, o := range page.Contents {
 			if strings.HasSuffix(o.Key, "/") && o.Size == 0 && !a.omitDenied {
-				_, err = a.out.CreateHeader(&zip.FileHeader{Name: a.names.of(o.Key), Modified: o.LastModified})
+				err = a.marker(o.Key, o.LastModified)
 			} else {
 				err = a.object(o.Key, false)
 			}
@@ -218,10 +260,11 @@ func (c *console) list(r *http.Request, p *Person, bucket, prefix, token string)
 	if token != "" {
 		query += "&continuation-token=" + sigv4.EscapeQuery(token)
 	}
-	if err := c.listings.Acquire(r.Context(), 1); err != nil {
+	release, err := c.listings.acquire(r.Context(), p.Account)
+	if err != nil {
 		return nil, err
 	}
-	defer c.listings.Release(1)
+	defer release()
 	var k kept
 	c.get(r.Context(), r, p, &k, bucket, "", query)
 	if k.status != http.StatusOK {
@@ -251,7 +294,10 @@ func (a *archive) object(key string, chosen bool) error {
 	}
 	ctx, cancel := context.WithCancel(a.from.Context())
 	defer cancel()
-	name := a.names.of(key)
+	name, err := a.name(key)
+	if err != nil {
+		return err
+	}
 	var begun error
 	var written counter
 	k := &kept{}
@@ -330,8 +376,15 @@ func (c *counter) Write(p []byte) (int, error) {
 // entryNames turns keys, which can contain anything, into file names. No name leads out of the directory in which the
 // archive is unpacked, and no two names are equal.
 type entryNames struct {
-	cut   int             // bytes of the prefix that the names do not repeat
-	taken map[string]bool // names of files, and of folders with a slash at the end: entriesKnown at most
+	cut  int // bytes of the prefix that the names do not repeat
+	seed maphash.Seed
+	// taken has the hashes of up to entriesKnown names of files, and of folders with a slash at the end. The paths of all
+	// folders of one key could take a megabyte. A collision only adds a number to a name.
+	taken map[uint64]bool
+}
+
+func (e *entryNames) hash(in, name string) uint64 {
+	return maphash.Comparable(e.seed, [2]string{in, name})
 }
 
 const (
@@ -341,20 +394,21 @@ const (
 
 func (e *entryNames) of(key string) string {
 	parts := strings.Split(strings.ReplaceAll(key[min(e.cut, len(key)):], `\`, "_"), "/")
-	name := ""
+	var name strings.Builder
+	name.Grow(len(key) - min(e.cut, len(key)))
 	for i, part := range parts {
 		last := i == len(parts)-1
 		switch {
-		case part == "" && last && name != "":
-			return name // a folder
+		case part == "" && last && name.Len() > 0:
+			return name.String() // a folder
 		case part == "":
 			part = "_"
 		case part == "." || part == "..":
 			part = strings.ReplaceAll(part, ".", "_")
 		}
-		name += e.free(name, part, !last)
+		name.WriteString(e.free(name.String(), part, !last))
 	}
-	return name
+	return name.String()
 }
 
 // free returns an unused name in a folder. Folders can be named again. But the keys a and a/b can both exist, while no
@@ -370,14 +424,14 @@ func (e *entryNames) free(in, part string, folder bool) string {
 		base = base[:len(base)-size]
 	}
 	name := base + ext
-	for i := 2; i < 1000 && (e.taken[in+name] || !folder && e.taken[in+name+"/"]); i++ {
+	for i := 2; i < 1000 && (e.taken[e.hash(in, name)] || !folder && e.taken[e.hash(in, name+"/")]); i++ {
 		name = fmt.Sprintf("%s (%d)%s", base, i, ext)
 	}
 	if folder {
 		name += "/"
 	}
 	if len(e.taken) < entriesKnown {
-		e.taken[in+name] = true
+		e.taken[e.hash(in, name)] = true
 	}
 	return name
 }

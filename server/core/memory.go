@@ -27,6 +27,9 @@ func hardDiskBytes(cfg *config.Config, root fs.FS) int64 {
 	return lowerLimit(4*int64(cfg.BufferBytes), usableMemory(cfg, root)/8)
 }
 
+// ArchiveBytes returns the memory for the directories of the console's ZIP archives, or 0 if that is unknown.
+func ArchiveBytes(cfg *config.Config, root fs.FS) int64 { return usableMemory(cfg, root) / 4 }
+
 // usableMemory returns how many bytes the process may use, or 0 if that is unknown.
 func usableMemory(cfg *config.Config, root fs.FS) int64 {
 	return lowerLimit(int64(cfg.MemoryLimit), lowerLimit(numberAfter(root, "proc/meminfo", "MemTotal:")<<10, cgroupMemory(root)))
