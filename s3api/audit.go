@@ -126,6 +126,7 @@ type told struct {
 	accessKey    string
 	auth         Auth
 	sigV2        bool
+	formDate     string // of the signature of an upload form
 	refused      *s3err.Error
 	code         string // of an error of another protocol than S3
 	why          error

@@ -119,7 +119,7 @@ func (q *request) authenticateForm(fields map[string]string) error {
 		q.known(objects.Account{})
 		return nil
 	}
-	q.told.auth = ByForm
+	q.told.auth, q.told.formDate, q.told.sigV2 = ByForm, p.Timestamp(), p.Timestamp() == ""
 	if refusal := p.CheckScope(q.h.regionFor(p.Region())); refusal != nil {
 		return signatureError(refusal)
 	}

@@ -179,6 +179,9 @@ func (q *request) tagsBucket() bool {
 func (q *request) signature(name string) string {
 	form, presigned := q.op.name == opPostObject, q.hdr("Authorization") == ""
 	date, _ := q.param("X-Amz-Date")
+	if form {
+		presigned, date = true, q.told.formDate
+	}
 	if id := q.acct.Identity; id != nil && !id.Linked.IsZero() { // a share link counts as a URL signed at its creation
 		presigned, date = true, id.Linked.Format("20060102T150405Z")
 	}
@@ -192,16 +195,16 @@ func (q *request) signature(name string) string {
 		}
 		return "REST-HEADER"
 	case "s3:signatureversion":
-		if _, v2 := q.param("AWSAccessKeyId"); v2 || strings.HasPrefix(q.hdr("Authorization"), "AWS ") {
+		if q.told.sigV2 {
 			return "AWS"
 		}
 		return "AWS4-HMAC-SHA256"
 	}
-	if _, v2 := q.param("AWSAccessKeyId"); v2 && presigned && !form { // it has no date, and must not escape a limit of the age
+	if q.told.sigV2 && presigned { // it has no date, and must not escape a limit of the age
 		return itoa(q.h.cfg.Now().UnixMilli())
 	}
 	at, err := time.Parse("20060102T150405Z", date)
-	if err != nil || form || !presigned {
+	if err != nil || !presigned {
 		return ""
 	}
 	return itoa(q.h.cfg.Now().Sub(at).Milliseconds())

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"strings"
 
 	"cairn/proto/metapb"
 	"cairn/s3api/replication"
@@ -51,6 +52,7 @@ func putBucketReplication(q *request) (*response, error) {
 	if err := completeRules(cfg, b.Replication, names); err != nil {
 		return nil, err
 	}
+	q.acct.Request.Retry = q.isRetry()
 	access := ruleauth.Checker{Objects: q.h.backend, Owner: sites.Owner()}
 	if err := access.Admit(ctx, q.acct, q.bucket, b.Replication, cfg); errs.Is(err, errs.AccessDenied) {
 		return nil, &s3err.Error{Code: s3err.AccessDenied, Err: err, Message: "Access Denied. A replication rule needs cairn:UseSite for its destination, " +
@@ -74,6 +76,16 @@ func putBucketReplication(q *request) (*response, error) {
 
 func replicationNeedsVersioning() error {
 	return badRule("Versioning must be 'Enabled' on the bucket to apply a replication configuration")
+}
+
+// isRetry reports whether an AWS SDK has marked the request as a further attempt: "attempt=2; max=3".
+func (q *request) isRetry() bool {
+	for field := range strings.SplitSeq(q.hdr("Amz-Sdk-Request"), ";") {
+		if n, ok := strings.CutPrefix(strings.TrimSpace(field), "attempt="); ok {
+			return n != "1"
+		}
+	}
+	return false
 }
 
 func deleteBucketReplication(q *request) (*response, error) {

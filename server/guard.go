@@ -65,6 +65,15 @@ func (g guard) Allow(ctx context.Context, c admin.Caller) (routing.Party, error)
 			break
 		}
 	}
+	if v.Allowed && c.Bucket != "" && !who.Root { // a bucket's policy grants nothing here, and never locks out its owner or root
+		p, err := g.core.Objects.CompiledPolicy(ctx, c.Bucket)
+		if err != nil && !errs.Is(err, errs.NoSuchBucket) {
+			return routing.Party{}, err
+		}
+		if also := policy.Decide(who, owners[1], p, &ask); p != nil && also.Decided == policy.Deny {
+			v = also
+		}
+	}
 	if v.Allowed && revealsAll(c.Action) { // otherwise, a Deny for users' keys would have no effect
 		ask.Action, ask.Resource = "iam:CreateAccessKey", "arn:aws:iam::"+policy.AccountNumber(owners[0])+":root"
 		if also := policy.Decide(who, owners[0], nil, &ask); also.Decided == policy.Deny {
@@ -100,6 +109,11 @@ func (g guard) Root(ctx context.Context) {
 	noteAsker(ctx, objects.Account{ID: config.AccountID(config.RootName), DisplayName: config.RootName})
 }
 
+// Delay implements admin.Guard.
+func (g guard) Delay(ctx context.Context, accessKey, remote string) error {
+	return g.finder.Delay(ctx, accessKey, remote)
+}
+
 // known returns the owner of the credentials after it has verified the secret.
 func (g guard) known(ctx context.Context, c *admin.Caller) (*policy.Identity, error) {
 	if c.Token == "" {
@@ -118,6 +132,12 @@ func (g guard) known(ctx context.Context, c *admin.Caller) (*policy.Identity, er
 	}
 	if subtle.ConstantTimeCompare([]byte(h.Secret), []byte(c.SecretKey)) != 1 {
 		return nil, &admin.KeysError{}
+	}
+	// This ends the streams of a session. people.Find has checked new requests, so there is no need to wait in an outage.
+	if g.core.Identities.Leased() {
+		if signedOut, _ := g.core.Identities.HasSignedOut(ctx, c.AccessKey); signedOut {
+			return nil, &admin.KeysError{}
+		}
 	}
 	return h.Account.Identity, nil
 }

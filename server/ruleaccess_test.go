@@ -2,6 +2,7 @@ package server_test
 
 import (
 	"fmt"
+	"net/http"
 	"strings"
 	"testing"
 	"time"
@@ -109,7 +110,11 @@ func TestRuleSendsOnlyWhatItsAuthorMayReadNow(t *testing.T) {
 	arrives("in/disabled")
 
 	l.must(nil, l.admin.RemoveUser(ctx, "zoe", ""))
-	l.must(nil, l.putRules("root", "team", rule, ruleTo("copies", "out/"))) // another change does not revive it
+	l.must(nil, l.putRules("root", "team", rule, ruleTo("copies", "out/")))                    // another change does not revive it
+	l.must(l.root.PutBucketReplication(ctx, &s3.PutBucketReplicationInput{Bucket: new("team"), // nor does the retry of a change
+		ReplicationConfiguration: &types.ReplicationConfiguration{Role: new(""), Rules: []types.ReplicationRule{rule, ruleTo("copies", "off/")}}},
+		func(o *s3.Options) { o.RetryMaxAttempts, o.HTTPClient = 2, &losesFirstResponse{} }))
+	l.must(nil, l.putRules("root", "team", rule, ruleTo("copies", "out/")))
 	stays("in/deleted", nil)
 	all, err := l.admin.Replication(ctx, "team")
 	if text := fmt.Sprintf("%+v", all); err != nil || !strings.Contains(text, "user/zoe") {
@@ -117,4 +122,15 @@ func TestRuleSendsOnlyWhatItsAuthorMayReadNow(t *testing.T) {
 	}
 	l.must(nil, l.putRules("root", "team", rule, ruleTo("copies", "out/")))
 	arrives("in/deleted")
+}
+
+// losesFirstResponse is an HTTP client whose first request seems to fail, although the server has processed it.
+type losesFirstResponse struct{ lost bool }
+
+func (c *losesFirstResponse) Do(r *http.Request) (*http.Response, error) {
+	resp, err := http.DefaultClient.Do(r)
+	if err == nil && !c.lost {
+		c.lost, resp.StatusCode = true, http.StatusBadGateway
+	}
+	return resp, err
 }

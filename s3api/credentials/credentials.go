@@ -59,7 +59,8 @@ type Finder struct {
 	keys     map[string]*Account
 	names    map[string]string // of accounts, by ID
 	sessions sessions
-	wrong    iam.Failures // wrong keys at SignIn
+	wrong    iam.Failures  // wrong keys at SignIn
+	turn     chan struct{} // see Delay
 }
 
 // New returns a Finder.
@@ -73,7 +74,7 @@ func New(cfg Config) *Finder {
 	if cfg.Logger == nil {
 		cfg.Logger = slog.New(slog.DiscardHandler)
 	}
-	f := &Finder{cfg: cfg, keys: make(map[string]*Account, len(cfg.Accounts)), names: make(map[string]string, len(cfg.Accounts))}
+	f := &Finder{cfg: cfg, turn: make(chan struct{}, 1), keys: make(map[string]*Account, len(cfg.Accounts)), names: make(map[string]string, len(cfg.Accounts))}
 	for i := range cfg.Accounts {
 		a := &cfg.Accounts[i]
 		f.keys[a.AccessKey], f.names[a.ID] = a, a.DisplayName

@@ -25,7 +25,7 @@ const (
 // from this address. remote is the RemoteAddr of an http.Request.
 func (f *Finder) SignIn(ctx context.Context, accessKey, secret, remote string) (*policy.Identity, error) {
 	if f.wrong.Refuses(remote, accessKey) {
-		return nil, errs.New(errs.Busy, "sign in", "", "too many wrong keys came from this address: try again in a moment")
+		return nil, tooManyWrongKeys()
 	}
 	var h Holder
 	var err error
@@ -48,6 +48,29 @@ func (f *Finder) SignIn(ctx context.Context, accessKey, secret, remote string) (
 		return f.Itself(h.Account.ID), nil
 	}
 	return h.Account.Identity, nil
+}
+
+func tooManyWrongKeys() error {
+	return errs.New(errs.Busy, "sign in", "", "too many wrong keys came from this address: try again in a moment")
+}
+
+// guessPause is the time between two attempts that Delay lets pass.
+const guessPause = 200 * time.Millisecond
+
+// Delay throttles guesses of a secret whose owner must never be locked out. If SignIn would reject the client, Delay
+// waits for its turn and returns Busy. The caller can then compare the secret, but must not after any other error.
+func (f *Finder) Delay(ctx context.Context, accessKey, remote string) error {
+	if !f.wrong.Refuses(remote, accessKey) {
+		return nil
+	}
+	select {
+	case f.turn <- struct{}{}:
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+	time.Sleep(guessPause)
+	<-f.turn
+	return tooManyWrongKeys()
 }
 
 // ByKey identifies a sign-in with an access key, for Begin.

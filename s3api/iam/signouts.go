@@ -45,10 +45,16 @@ func (s *Service) SignOut(ctx context.Context, accessKey string, until time.Time
 	})
 }
 
+// Leased reports whether this node can read users and sessions without asking other nodes.
+func (s *Service) Leased() bool {
+	_, leased := s.cfg.Meta.ConfigMark()
+	return leased
+}
+
 // HasSignedOut reports whether SignOut has ended the session of an access key. Unavailable: this node has no lease and
 // no quorum.
 func (s *Service) HasSignedOut(ctx context.Context, accessKey string) (bool, error) {
-	if _, leased := s.cfg.Meta.ConfigMark(); !leased {
+	if !s.Leased() {
 		short, cancel := context.WithTimeout(ctx, signOutWait)
 		defer cancel()
 		ctx = short

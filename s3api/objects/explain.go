@@ -24,3 +24,9 @@ func (s *Store) Explain(ctx context.Context, acct Account, bucket string, key st
 	}
 	return v.By, nil
 }
+
+// CompiledPolicy returns the policy of a bucket, or nil if it has none, for decisions outside of S3.
+func (s *Store) CompiledPolicy(ctx context.Context, bucket string) (*policy.Policy, error) {
+	b, err := s.lookupBucket(ctx, bucket)
+	return b.Policy, err
+}

@@ -47,6 +47,7 @@ type Request struct {
 	Also         []string    // additional requested actions, for example by headers
 	GrantsTo     []string    // other accounts to which the ACL of a new object gives access. The bucket's owner can always get it
 	PerKey       bool        // the request names several keys, and each is authorized separately
+	Retry        bool        // the client repeats a request that may have succeeded; only set for replication rules
 	SourceAction string      // action that a copy requests at its source
 	Owner        string      // canonical user id that the bucket's owner must have, or ""
 	SourceOwner  string      // the same for a copy's source

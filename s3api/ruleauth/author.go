@@ -61,7 +61,8 @@ func encodeAuthor(by objects.Account) ([]byte, error) {
 }
 
 // SetAuthors makes the caller the author of new and changed rules. Clients must send all rules to change one, so the
-// others keep their authors. A caller that changes nothing takes over the rules of other users.
+// others keep their authors. A caller that changes nothing takes over the rules of other users. A retry does not,
+// because its first attempt may have been a change.
 func SetAuthors(by objects.Account, present, cfg *metapb.ReplicationConfig) error {
 	caller, err := encodeAuthor(by)
 	if err != nil {
@@ -73,7 +74,7 @@ func SetAuthors(by objects.Account, present, cfg *metapb.ReplicationConfig) erro
 			unchanged[old.Id] = old
 		}
 	}
-	takesOver := len(unchanged) == len(cfg.Rules) && len(unchanged) == len(present.GetRules())
+	takesOver := !by.Request.Retry && len(unchanged) == len(cfg.Rules) && len(unchanged) == len(present.GetRules())
 	for _, rule := range cfg.Rules {
 		narrowed := slices.IndexFunc(present.GetRules(), func(old *metapb.ReplicationRule) bool { return onlyStopsDeletes(old, rule) })
 		switch old := unchanged[rule.Id]; {

@@ -89,6 +89,14 @@ func (p *Policy) parseV4(field func(name string) string) *Error {
 	return nil
 }
 
+// Timestamp returns when the policy claims to be signed, in the format of X-Amz-Date; "" for version 2.
+func (p *Policy) Timestamp() string {
+	if p.v4 == nil {
+		return ""
+	}
+	return p.v4.Timestamp
+}
+
 // Region returns the region for which the policy claims to be signed; "" for version 2.
 func (p *Policy) Region() string {
 	if p.v4 == nil {

@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"crypto/subtle"
@@ -17,6 +18,9 @@ type Guard interface {
 	Allow(ctx context.Context, c Caller) (routing.Party, error)
 	// Root is called for each request with the root credentials, which need no permission.
 	Root(ctx context.Context)
+	// Delay is called before root's secret is compared. If the address has sent too many wrong ones, it waits, and then
+	// returns Busy.
+	Delay(ctx context.Context, accessKey, remote string) error
 }
 
 // Caller contains the credentials of a request and the action that it needs.
@@ -73,6 +77,12 @@ func (h *handler) recheck(r *http.Request, route *routing.Route) error {
 func (h *handler) allow(r *http.Request, route *routing.Route) (routing.Party, error) {
 	user, password, ok := r.BasicAuth()
 	token := r.Header.Get("X-Amz-Security-Token")
+	var throttled error
+	if ok && token == "" && user == h.cfg.AccessKey && h.cfg.Guard != nil {
+		if throttled = h.cfg.Guard.Delay(r.Context(), user, r.RemoteAddr); throttled != nil && !errs.Is(throttled, errs.Busy) {
+			return routing.Party{}, throttled
+		}
+	}
 	got, want := digest(user, password), digest(h.cfg.AccessKey, h.cfg.SecretKey)
 	if ok && token == "" && h.cfg.SecretKey != "" && subtle.ConstantTimeCompare(got[:], want[:]) == 1 {
 		if h.cfg.Guard != nil {
@@ -87,7 +97,8 @@ func (h *handler) allow(r *http.Request, route *routing.Route) (routing.Party, e
 	if route.Resource == routing.Bucket {
 		c.Bucket = r.URL.Query().Get("bucket")
 	}
-	return h.cfg.Guard.Allow(r.Context(), c)
+	who, err := h.cfg.Guard.Allow(r.Context(), c) // counts a wrong secret
+	return who, cmp.Or(throttled, err)
 }
 
 // nameKey is the key of the caller's name in a request's context.

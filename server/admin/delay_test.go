@@ -1,0 +1,29 @@
+package admin
+
+import (
+	"context"
+	"net/http/httptest"
+	"testing"
+
+	"cairn/s3api/routing"
+	"cairn/storage/errs"
+)
+
+type delayingGuard struct {
+	Guard
+	result error
+}
+
+func (g delayingGuard) Delay(context.Context, string, string) error { return g.result }
+func (delayingGuard) Root(context.Context)                          {}
+
+func TestRootSecretIsComparedOnlyAfterTheDelay(t *testing.T) {
+	for result, admitted := range map[error]bool{nil: true, errs.New(errs.Busy, "", "", ""): true, context.Canceled: false} {
+		h := &handler{cfg: Config{AccessKey: "root", SecretKey: "secret", Guard: delayingGuard{result: result}}}
+		r := httptest.NewRequest("GET", "/", nil)
+		r.SetBasicAuth("root", "secret")
+		if _, err := h.allow(r, &routing.Route{}); (err == nil) != admitted {
+			t.Errorf("after %v: got %v", result, err)
+		}
+	}
+}
