@@ -10,6 +10,7 @@ import (
 	"testing/synctest"
 
 	"cairn/s3api/routing"
+	"cairn/test/bubble"
 )
 
 func TestInvalidNamesDoNotReachS3(t *testing.T) {
@@ -64,7 +65,7 @@ func TestDirectoriesOfArchivesShareABudget(t *testing.T) {
 }
 
 func TestAccountLeavesListingsToOthers(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		q := newListingQueue()
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()
