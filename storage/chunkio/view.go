@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"cairn/cluster"
+	"cairn/cluster/plan"
 	"cairn/proto/metapb"
 	"cairn/storage"
 	"cairn/storage/errs"
@@ -227,7 +228,9 @@ func (p *Plane) weigh(v *view) {
 			d.spared.Store(s.Slow && s.Used() > used-sparedUntil)
 			d.room[byClient].Store(1 + s.ForClients())
 			d.room[byWork].Store(1 + s.Free)
-			left += s.ForClients()
+			if v.topology.Drives[id].HoldsShards() {
+				left += s.ForClients()
+			}
 		}
 	}
 	p.left.Store(left)
@@ -239,6 +242,23 @@ func (p *Plane) weigh(v *view) {
 		g.load.Store(uint32(1e6 * sum / float64(len(g.drives))))
 	}
 	v.weighed.Store(spaces)
+}
+
+// tooLarge reports whether a client's upload that begins in a group exceeds the free space of all drives that its class
+// may use.
+func (v *view) tooLarge(class storage.StorageClass, g *group, size int64) bool {
+	spaces := v.weighed.Load()
+	if spaces == nil {
+		return false
+	}
+	left := v.plane.left.Load()
+	if c := v.choiceFor(class, false); c.plan.Medium != "" && !g.pg.Temporary && c.plan.Fits(v.topology, &g.pg) {
+		left = 0
+		for _, d := range c.plan.OnMedium(v.topology.SortedDrives()) {
+			left += (*spaces)[d.ID].ForClients()
+		}
+	}
+	return size/int64(g.pg.Scheme.K)*int64(g.pg.Scheme.Shards()) > left
 }
 
 // sparedUntil is how much emptier than the average a slow drive may become. Beyond that, writes use it like any other
@@ -273,7 +293,11 @@ func (v *view) choiceFor(class storage.StorageClass, small bool) *choice {
 // others that are as safe. If the drives of a store changed, there may be no such group yet. Then it takes any groups
 // of the class or, if there are none, those of STANDARD, provided that both have the same protection level.
 func (v *view) rankGroups(c *choice, class storage.StorageClass, small bool) {
-	plan, err := placement.PlanFor(v.topology.Protection, class, v.topology.SortedDrives(), small)
+	homes := plan.Homes(v.topology) // as the controller plans, or its new groups would not fit while a drive leaves
+	if len(homes) == 0 {
+		homes = v.topology.SortedDrives()
+	}
+	plan, err := placement.PlanFor(v.topology.Protection, class, homes, small)
 	if err != nil {
 		return
 	}

@@ -276,7 +276,7 @@ func (w *writer) newChunk(at, length int64, stripeBytes int) (*chunk, error) {
 	if err != nil {
 		return nil, err
 	}
-	if want.by == byClient && len(w.chunks) == 0 && w.req.Size > length && p.view().weighed.Load() != nil && w.req.Size/int64(g.pg.Scheme.K)*int64(g.pg.Scheme.Shards()) > p.left.Load() {
+	if want.by == byClient && len(w.chunks) == 0 && w.req.Size > length && p.view().tooLarge(w.req.Class, g, w.req.Size) {
 		return nil, noRoom(w.req.Class) // check this at the first chunk, because the data of a failed write is kept for a day
 	}
 	codec, err := p.codecs.For(g.pg.Scheme)
