@@ -76,6 +76,8 @@ type Protection struct {
 	Classes map[storage.StorageClass]Level
 	// Media contains SSDLabel or HDDLabel for the classes that are assigned to a medium, with the keys of Classes.
 	Media map[storage.StorageClass]Label
+	// Displaced contains the keys of Media that had to leave their medium, and have not returned: see plan.FollowMedia.
+	Displaced map[storage.StorageClass]bool
 }
 
 // Of returns the level for a key of Classes.
@@ -89,7 +91,7 @@ func (p Protection) Of(class storage.StorageClass) Level {
 // With returns a copy in which a class, or the store if class is "", has another level. LevelAuto removes the exception
 // for a class.
 func (p Protection) With(class storage.StorageClass, l Level) Protection {
-	next := Protection{Store: p.Store, Classes: map[storage.StorageClass]Level{}, Media: p.Media}
+	next := Protection{Store: p.Store, Classes: map[storage.StorageClass]Level{}, Media: p.Media, Displaced: p.Displaced}
 	maps.Copy(next.Classes, p.Classes)
 	switch {
 	case class == "":
@@ -110,7 +112,26 @@ func (p Protection) WithMedium(class storage.StorageClass, medium Label) Protect
 		delete(media, class)
 	}
 	p.Media = media
+	return p.WithDisplaced(class, false)
+}
+
+// WithDisplaced returns a copy in which a class uses all drives in spite of its medium, or no longer does.
+func (p Protection) WithDisplaced(class storage.StorageClass, displaced bool) Protection {
+	all := map[storage.StorageClass]bool{}
+	maps.Copy(all, p.Displaced)
+	if all[class] = true; !displaced {
+		delete(all, class)
+	}
+	p.Displaced = all
 	return p
+}
+
+// MediumOf returns the medium that a key of Media should use now, or "" for all drives.
+func (p Protection) MediumOf(class storage.StorageClass) Label {
+	if p.Displaced[class] {
+		return ""
+	}
+	return p.Media[class]
 }
 
 // Pool returns the same value for the labels of drives between which shards may move. SSDs and hard disks share their
@@ -124,5 +145,5 @@ func (p Protection) Pool(l Label) Label {
 
 // Equal reports whether both have the same levels and media.
 func (p Protection) Equal(o Protection) bool {
-	return p.Store == o.Store && maps.Equal(p.Classes, o.Classes) && maps.Equal(p.Media, o.Media)
+	return p.Store == o.Store && maps.Equal(p.Classes, o.Classes) && maps.Equal(p.Media, o.Media) && maps.Equal(p.Displaced, o.Displaced)
 }

@@ -86,6 +86,8 @@ type Config struct {
 	Drive func(*drive.Config)
 	// Medium returns the label that suits the disks of a device number, or "". May be nil.
 	Medium func(dev uint64) cluster.Label
+	// Disk returns the same name for device numbers that are on the same disks. May be nil.
+	Disk func(dev uint64) string
 	// Forsaken reports whether all data in a closed placement group belongs to interrupted writes; see package repair. nil
 	// always reports false.
 	Forsaken func(context.Context, *cluster.Topology, *cluster.PG) bool

@@ -99,9 +99,13 @@ func (c *Controller) detectMedium(s *slot) {
 	if err != nil || c.cfg.Medium == nil {
 		return // opening the drive reports the error
 	}
-	medium := c.cfg.Medium(id.Dev)
+	medium, disk := c.cfg.Medium(id.Dev), ""
+	if c.cfg.Disk != nil {
+		disk = c.cfg.Disk(id.Dev)
+	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	s.disk = disk
 	if s.medium = medium; s.configured == "" && s.Label != medium {
 		s.Label = medium
 	}

@@ -5,6 +5,7 @@ import (
 	"log/slog"
 	"maps"
 	"slices"
+	"sync"
 	"time"
 
 	"cairn/cluster"
@@ -42,7 +43,7 @@ type sizeReview struct {
 	at      time.Time // when the level was reviewed for sizes
 }
 
-// followSizes adapts the automatic level and the placement groups to the sizes of the drives.
+// followSizes adapts the automatic level, the use of media and the placement groups to the sizes of the drives.
 func (c *Controller) followSizes(ctx context.Context, last *sizeReview, t *cluster.Topology, spaces placement.Spaces) {
 	if t.Format < cluster.Format4 {
 		return
@@ -52,7 +53,13 @@ func (c *Controller) followSizes(ctx context.Context, last *sizeReview, t *clust
 		return
 	}
 	if !maps.Equal(sizes, last.sizes) || time.Since(last.at) >= sizeReviewEvery {
-		next, decided := plan.FollowDrives(t, sizes, func() placement.Load { return c.load(ctx, t, spaces) })
+		load := sync.OnceValue(func() placement.Load { return c.load(ctx, t, spaces) })
+		next, decided := plan.FollowDrives(t, sizes, load)
+		if next.Equal(t.Protection) {
+			var counted bool
+			next, counted = plan.FollowMedia(t, load)
+			decided = decided && counted
+		}
 		if !next.Equal(t.Protection) {
 			c.adaptLevel(ctx, t.Protection, next)
 			return
@@ -75,7 +82,8 @@ func (c *Controller) adaptLevel(ctx context.Context, from, to cluster.Protection
 		}
 		return
 	}
-	c.log.Info("adapted the protection to the drives", "drives", to.Store.Drives, "node", to.Store.Nodes, "node_and_drive", to.Store.ExtraDrive)
+	c.log.Info("adapted the protection to the drives", "drives", to.Store.Drives, "node", to.Store.Nodes, "node_and_drive", to.Store.ExtraDrive,
+		"displaced_classes", slices.Sorted(maps.Keys(to.Displaced)))
 }
 
 // addOutageGroups creates the temporary placement groups that writers need while a drive is down.

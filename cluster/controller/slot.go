@@ -45,6 +45,7 @@ type slot struct {
 	id      storage.DriveID // of drv, or of the drive that was open here last
 	ident   drive.Identity
 	medium  cluster.Label // detected below drv
+	disk    string        // see placement.Space.Disk
 	lock    io.Closer
 	raft    bool                           // drv was handed to the metadata plane
 	start   *metapb.SysCommand             // DriveStarted that is not recorded yet

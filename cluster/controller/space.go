@@ -37,6 +37,11 @@ func (c *Controller) lookAtSpace(s *slot, d *drive.Drive) {
 	}
 	if usage, err := c.cfg.FS.GetDiskUsage(s.Path); err == nil {
 		space, t := placement.Space{Total: int64(usage.TotalBytes), Free: max(0, free-reserve), Speed: s.speedOf(d.ID())}, c.Topology()
+		if t.Format >= cluster.Format4 {
+			c.mu.Lock()
+			space.Disk = s.disk
+			c.mu.Unlock()
+		}
 		c.spaces.note(placement.Spaces{d.ID(): space.WithHeadroom(t, t.Drives[d.ID()].Label)})
 	}
 }
@@ -89,14 +94,14 @@ func (c *Controller) hearSpaces(resp *nodepb.SessionResponse) {
 }
 
 func spaceRow(id storage.DriveID, s placement.Space) *nodepb.DriveSpace {
-	return &nodepb.DriveSpace{Id: id[:], Total: uint64(s.Total), Free: uint64(s.Free), Headroom: uint64(s.Headroom), TakesUs: takesRow(s.Takes), Slow: s.Slow}
+	return &nodepb.DriveSpace{Id: id[:], Total: uint64(s.Total), Free: uint64(s.Free), Headroom: uint64(s.Headroom), Disk: s.Disk, TakesUs: takesRow(s.Takes), Slow: s.Slow}
 }
 
 func spacesOf(rows []*nodepb.DriveSpace) placement.Spaces {
 	out := make(placement.Spaces, len(rows))
 	for _, r := range rows {
 		if len(r.GetId()) == len(storage.DriveID{}) {
-			out[storage.DriveID(r.Id)] = placement.Space{Total: int64(r.Total), Free: int64(r.Free), Headroom: int64(r.Headroom), Speed: speedFrom(r)}
+			out[storage.DriveID(r.Id)] = placement.Space{Total: int64(r.Total), Free: int64(r.Free), Headroom: int64(r.Headroom), Disk: r.Disk, Speed: speedFrom(r)}
 		}
 	}
 	return out

@@ -18,7 +18,7 @@ func VotersByMedium(t *cluster.Topology, drives []cluster.Drive) bool {
 const rankFull = cluster.MetadataRankMax + 1
 
 // rank returns how badly a drive suits the voter that it has. Every decision about voters uses it after the spread over
-// zones and nodes, so that it never costs fault tolerance, and no move undoes another.
+// zones, nodes and disks, so that it never costs fault tolerance, and no move undoes another.
 func (v *View) rank(d cluster.Drive) int {
 	switch {
 	case !v.ByMedium:
@@ -35,6 +35,19 @@ func (v *View) rankOfNew(d cluster.Drive) int {
 		return rankFull
 	}
 	return v.rank(d)
+}
+
+// onDiskOf returns how many other drives of a set share the disk of d, and so would fail with it. Without it, several
+// directories or partitions of one SSD would attract a majority.
+func (v *View) onDiskOf(d cluster.Drive, set []cluster.Drive) (n int) {
+	disk := v.Spaces[d.ID].Disk
+	if !v.ByMedium || disk == "" {
+		return 0
+	}
+	for _, o := range set {
+		n += oneIf(o.ID != d.ID && o.Node == d.Node && v.Spaces[o.ID].Disk == disk)
+	}
+	return n
 }
 
 // fastestFirst returns the drives in the order of rankOfNew.

@@ -115,3 +115,59 @@ func TestOutageOfAMediumKeepsRedundancyOnTheOther(t *testing.T) {
 		t.Errorf("the plan %v has the temporary groups %v, want some that fit", p, pgs)
 	}
 }
+
+func TestMetaDriveKeepsTheVotersOfEachNode(t *testing.T) {
+	for name, nodes := range map[string]string{"three nodes": "111123", "two nodes": "222111"} {
+		top := &cluster.Topology{Format: cluster.Format4, Drives: map[storage.DriveID]cluster.Drive{}}
+		top.Protection.Store = cluster.Level{Mode: cluster.LevelDrives, Drives: 2}
+		add := func(node cluster.NodeID, label cluster.Label) {
+			id := storage.DriveID{byte(len(top.Drives) + 1)}
+			top.Drives[id] = cluster.Drive{ID: id, Node: node, Zone: "a", Label: label, State: cluster.DriveActive}
+		}
+		voters := func() string {
+			on := map[cluster.NodeID]int{}
+			for _, r := range IdealReplicas(top, top.SortedDrives()) {
+				if r.Voter {
+					on[top.Drives[r.Drive].Node]++
+				}
+			}
+			return fmt.Sprint(on)
+		}
+		for _, n := range nodes {
+			add(cluster.NodeID(n), "hdd")
+		}
+		before, to := voters(), cluster.NodeID("1")
+		if Primary(top, top.SortedDrives()) == "1" {
+			to = "2"
+		}
+		if add(to, "meta"); voters() != before {
+			t.Errorf("%s: voters per node %s became %s", name, before, voters())
+		}
+	}
+}
+
+func TestMediaNeverGatherVotersOnOneDisk(t *testing.T) {
+	for seed := range uint64(500) {
+		rnd := rand.New(rand.NewPCG(seed, 0))
+		drives, letters := zoned(5+rnd.IntN(5)), ""
+		for i := range drives {
+			letters += string("shm"[rnd.IntN(3)])
+			drives[i].Node = cluster.NodeID(fmt.Sprint(uint64(i) % (1 + seed%2)))
+		}
+		w := newWorld(t, drives, 1, 2, 3, 4, 5).withMedia(letters)
+		for _, d := range drives {
+			w.v.Spaces[d.ID] = placement.Space{Total: 1e9, Free: 5e8, Disk: fmt.Sprint(d.Label, rnd.IntN(2))}
+		}
+		disks := func() int {
+			all := map[string]bool{}
+			for _, d := range w.voterDrives() {
+				all[string(d.Node)+w.v.Spaces[d.ID].Disk] = true
+			}
+			return len(all)
+		}
+		before := disks()
+		if w.settle(); disks() < before {
+			t.Fatalf("seed %d: the voters moved from %d disks to %d", seed, before, disks())
+		}
+	}
+}

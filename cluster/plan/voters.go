@@ -204,14 +204,12 @@ func (v *View) candidate(ideal []storage.DriveID, host map[storage.DriveID]bool,
 		}
 	}
 	var bestCost []int
+	set := v.drivesOf(good)
 	for _, d := range v.Drives {
 		if host[d.ID] || !v.Usable(d.ID) || v.Aside[d.ID] || inZone[d.Zone] >= zoneMax || onNode[d.Node] >= nodeMax {
 			continue
 		}
-		cost := []int{inZone[d.Zone], onNode[d.Node], v.rankOfNew(d), 1}
-		if slices.Contains(ideal, d.ID) {
-			cost[3] = 0
-		}
+		cost := []int{inZone[d.Zone], onNode[d.Node], oneIf(v.rankOfNew(d) == rankFull), v.onDiskOf(d, set), v.rankOfNew(d), oneIf(!slices.Contains(ideal, d.ID))}
 		if !ok || slices.Compare(cost, bestCost) < 0 {
 			best, bestCost, ok = d.ID, cost, true
 		}
@@ -219,12 +217,12 @@ func (v *View) candidate(ideal []storage.DriveID, host map[storage.DriveID]bool,
 	return best, ok
 }
 
-// surplus returns the voter that is needed least: in the zone with the most voters, on a drive that is down, slow or
-// not ideal.
+// surplus returns the voter that is needed least: in the zone with the most voters, on a drive that is down, shares
+// its disk, is slow or is not ideal.
 func (v *View) surplus(good []Member, ideal []storage.DriveID, used map[cluster.Zone]int, zoneOf map[storage.DriveID]cluster.Zone) cluster.ReplicaID {
-	worst, worstCost := good[0], []int(nil)
-	for _, m := range good {
-		cost := []int{used[zoneOf[m.Drive]], oneIf(!v.Usable(m.Drive)), v.rank(v.drive(m.Drive)), oneIf(!slices.Contains(ideal, m.Drive))}
+	worst, worstCost, set := good[0], []int(nil), v.drivesOf(good)
+	for i, m := range good {
+		cost := []int{used[zoneOf[m.Drive]], oneIf(!v.Usable(m.Drive)), v.onDiskOf(set[i], set), v.rank(set[i]), oneIf(!slices.Contains(ideal, m.Drive))}
 		if slices.Compare(cost, worstCost) > 0 {
 			worst, worstCost = m, cost
 		}
@@ -245,6 +243,14 @@ func (v *View) drive(id storage.DriveID) (d cluster.Drive) {
 		d = v.Drives[i]
 	}
 	return d
+}
+
+// drivesOf returns the drives of some members.
+func (v *View) drivesOf(members []Member) (set []cluster.Drive) {
+	for _, m := range members {
+		set = append(set, v.drive(m.Drive))
+	}
+	return set
 }
 
 // crowd returns how unevenly drives are distributed over zones and, with less weight, over nodes.
@@ -282,15 +288,12 @@ func (v *View) spread(good []Member, want int, host map[storage.DriveID]bool) Mo
 	for _, d := range v.Drives {
 		byID[d.ID] = d
 	}
-	var set []cluster.Drive
-	for _, m := range good {
-		set = append(set, byID[m.Drive])
-	}
+	set := v.drivesOf(good)
 	without := func(set []cluster.Drive) (at int) {
 		var best []int
 		for i, d := range set {
 			// Among equal voters, remove one that does not work now.
-			c := []int{v.crowd(slices.Concat(set[:i], set[i+1:])), oneIf(v.Usable(d.ID)), -v.rank(d), oneIf(d.ID != v.Swap.From)}
+			c := []int{v.crowd(slices.Concat(set[:i], set[i+1:])), oneIf(v.Usable(d.ID)), -v.onDiskOf(d, set), -v.rank(d), oneIf(d.ID != v.Swap.From)}
 			if best == nil || slices.Compare(c, best) < 0 {
 				best, at = c, i
 			}
@@ -308,7 +311,7 @@ func (v *View) spread(good []Member, want int, host map[storage.DriveID]bool) Mo
 	if len(good) < want {
 		return Move{}
 	}
-	best, add := []int{v.crowd(set), 0}, storage.DriveID{}
+	best, add := []int{v.crowd(set), 0, 0}, storage.DriveID{}
 	outage := slices.ContainsFunc(set, func(d cluster.Drive) bool { return !v.Usable(d.ID) })
 	for _, d := range v.Drives {
 		if host[d.ID] || !v.Usable(d.ID) || v.Aside[d.ID] {
@@ -319,7 +322,12 @@ func (v *View) spread(good []Member, want int, host map[storage.DriveID]bool) Mo
 		if at == len(with)-1 {
 			continue
 		}
-		if c := []int{v.crowd(slices.Concat(with[:at], with[at+1:])), v.rankOfNew(d) - v.rank(with[at])}; slices.Compare(c, best) < 0 {
+		after := slices.Concat(with[:at], with[at+1:])
+		sharing := v.onDiskOf(d, after) - v.onDiskOf(with[at], set)
+		if v.rankOfNew(d) == rankFull {
+			sharing = max(sharing, 0) // a separate disk is not worth stopping the writes
+		}
+		if c := []int{v.crowd(after), sharing, v.rankOfNew(d) - v.rank(with[at])}; slices.Compare(c, best) < 0 {
 			best, add = c, d.ID
 		}
 	}
@@ -331,7 +339,7 @@ func (v *View) spread(good []Member, want int, host map[storage.DriveID]bool) Mo
 	case outage:
 		return Move{} // one more voter would raise the majority while one is missing
 	}
-	return Move{Add: add, Why: "another drive is faster or has more space"}
+	return Move{Add: add, Why: "another drive is faster, has more space or is on a separate disk"}
 }
 
 // beginSwap returns the move that adds the new voter of the requested swap, if all voters work and remain as spread out
@@ -344,7 +352,8 @@ func (v *View) beginSwap(set []cluster.Drive, byID map[storage.DriveID]cluster.D
 	}
 	after := slices.Clone(set)
 	after[from] = to
-	if v.crowd(after) > v.crowd(set) || v.rankOfNew(to) > v.rank(set[from]) || slices.ContainsFunc(set, func(d cluster.Drive) bool { return !v.Usable(d.ID) }) {
+	if v.crowd(after) > v.crowd(set) || v.rankOfNew(to) > v.rank(set[from]) || v.onDiskOf(to, after) > v.onDiskOf(set[from], set) ||
+		slices.ContainsFunc(set, func(d cluster.Drive) bool { return !v.Usable(d.ID) }) {
 		return Move{}
 	}
 	return Move{Add: to.ID, Why: "the load of the ranges has changed"}
@@ -397,16 +406,16 @@ func (v *View) planFollowers(voters, follow []Member) Move {
 // Primary returns the node that has the majority of every group if the drives are on exactly two nodes, from format 4.
 // Otherwise, it returns "". If the groups had their majorities on different nodes, neither node could fail.
 //
-// It is the node with more drives, because that allows more voters, but never a witness. Between equal nodes, the
-// majority stays where the system group has it.
+// It is the node with more drives, because that allows more voters, but never a witness. Drives for metadata do not
+// count: adding one for speed must not change which node may fail. Between equal nodes, the majority stays where the
+// system group has it.
 func Primary(t *cluster.Topology, drives []cluster.Drive) cluster.NodeID {
-	type rank struct{ shards, drives, voters, working int }
+	type rank struct{ drives, voters, working int }
 	nodes := map[cluster.NodeID]rank{}
 	for _, d := range drives {
 		n := nodes[d.Node]
-		n.drives++
 		if d.HoldsShards() {
-			n.shards = 1
+			n.drives++
 		}
 		for _, r := range t.Groups[cluster.SystemGroup].Replicas {
 			if r.Voter && r.Drive == d.ID {
@@ -423,7 +432,7 @@ func Primary(t *cluster.Topology, drives []cluster.Drive) cluster.NodeID {
 	}
 	return slices.MaxFunc(slices.Sorted(maps.Keys(nodes)), func(x, y cluster.NodeID) int {
 		a, b := nodes[x], nodes[y]
-		return cmp.Or(a.shards-b.shards, a.drives-b.drives, a.voters-b.voters, a.working-b.working)
+		return cmp.Or(a.drives-b.drives, a.voters-b.voters, a.working-b.working)
 	})
 }
 
@@ -431,10 +440,11 @@ func Primary(t *cluster.Topology, drives []cluster.Drive) cluster.NodeID {
 // gains nothing while the shards do not survive a node. So with three or more nodes, it needs a level that spreads the
 // shards over nodes or zones, or a witness.
 func VotersByNode(t *cluster.Topology, drives []cluster.Drive) bool {
-	nodes, witness := map[cluster.NodeID]bool{}, false
+	nodes := map[cluster.NodeID]bool{} // true if it holds shards
 	for _, d := range drives {
-		nodes[d.Node], witness = true, witness || !d.HoldsShards()
+		nodes[d.Node] = nodes[d.Node] || d.HoldsShards()
 	}
+	witness := slices.ContainsFunc(drives, func(d cluster.Drive) bool { return !nodes[d.Node] })
 	if t.Format < cluster.Format4 || len(nodes) < 3 || witness {
 		return t.Format >= cluster.Format4
 	}

@@ -43,7 +43,7 @@ func ProtectionToRows(p cluster.Protection) (rows []*metapb.SysLevel) {
 		add(class, p.Classes[class])
 	}
 	for _, class := range slices.Sorted(maps.Keys(p.Media)) {
-		rows = append(rows, &metapb.SysLevel{StorageClass: string(class), Medium: string(p.Media[class])})
+		rows = append(rows, &metapb.SysLevel{StorageClass: string(class), Medium: string(p.Media[class]), Displaced: p.Displaced[class]})
 	}
 	return rows
 }
@@ -51,7 +51,8 @@ func ProtectionToRows(p cluster.Protection) (rows []*metapb.SysLevel) {
 func protectionFromRows(rows []*metapb.SysLevel) (p cluster.Protection) {
 	for _, r := range rows {
 		if r.GetMedium() != "" {
-			p = p.WithMedium(storage.StorageClass(r.GetStorageClass()), cluster.Label(r.GetMedium()))
+			class := storage.StorageClass(r.GetStorageClass())
+			p = p.WithMedium(class, cluster.Label(r.GetMedium())).WithDisplaced(class, r.GetDisplaced())
 			continue
 		}
 		l := cluster.Level{Mode: cluster.LevelMode(r.GetMode()), Drives: int(min(r.GetDrives(), cluster.LevelDrivesMax)), ExtraDrive: r.GetExtraDrive(), Nodes: r.GetNodes()}

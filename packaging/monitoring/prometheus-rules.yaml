@@ -70,7 +70,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "The medium of {{ $labels.subject }} has too few drives"
-          action: "The class uses all drives, to keep its protection. Add drives of its medium, correct their labels, or run 'cairn media {{ $labels.subject }}=any'"
+          action: "The class uses all drives until its medium can give its protection level and has room for its data. Add drives of its medium, correct their labels, or run 'cairn media {{ $labels.subject }}=any'"
       - alert: CairnKeysMissing
         expr: max by (job, subject) (cairn_condition{condition="keys-missing"}) > 0
         for: 30s

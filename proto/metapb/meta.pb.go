@@ -13884,7 +13884,8 @@ type SysLevel struct {
 	Drives        uint32                 `protobuf:"varint,3,opt,name=drives,proto3" json:"drives,omitempty"`
 	ExtraDrive    bool                   `protobuf:"varint,4,opt,name=extra_drive,json=extraDrive,proto3" json:"extra_drive,omitempty"`
 	Nodes         bool                   `protobuf:"varint,5,opt,name=nodes,proto3" json:"nodes,omitempty"`
-	Medium        string                 `protobuf:"bytes,6,opt,name=medium,proto3" json:"medium,omitempty"` // if set, the row assigns its class to this medium, and contains no level
+	Medium        string                 `protobuf:"bytes,6,opt,name=medium,proto3" json:"medium,omitempty"`        // if set, the row assigns its class to this medium, and contains no level
+	Displaced     bool                   `protobuf:"varint,7,opt,name=displaced,proto3" json:"displaced,omitempty"` // with medium: the class uses all drives until its medium can take it back
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -13959,6 +13960,13 @@ func (x *SysLevel) GetMedium() string {
 		return x.Medium
 	}
 	return ""
+}
+
+func (x *SysLevel) GetDisplaced() bool {
+	if x != nil {
+		return x.Displaced
+	}
+	return false
 }
 
 // SysIdentity is a row of who may do what: users, keys, roles, policies. What lies in value only package s3api/iam knows.
@@ -19340,7 +19348,7 @@ const file_proto_metapb_meta_proto_rawDesc = "" +
 	"protection\x18d \x03(\v2\x17.cairn.meta.v1.SysLevelR\n" +
 	"protection\x12\x1b\n" +
 	"\trelink_ms\x18< \x01(\x03R\brelinkMs\x12$\n" +
-	"\x0ekeep_before_ms\x18\x16 \x01(\x03R\fkeepBeforeMs\"\xaa\x01\n" +
+	"\x0ekeep_before_ms\x18\x16 \x01(\x03R\fkeepBeforeMs\"\xc8\x01\n" +
 	"\bSysLevel\x12#\n" +
 	"\rstorage_class\x18\x01 \x01(\tR\fstorageClass\x12\x12\n" +
 	"\x04mode\x18\x02 \x01(\tR\x04mode\x12\x16\n" +
@@ -19348,7 +19356,8 @@ const file_proto_metapb_meta_proto_rawDesc = "" +
 	"\vextra_drive\x18\x04 \x01(\bR\n" +
 	"extraDrive\x12\x14\n" +
 	"\x05nodes\x18\x05 \x01(\bR\x05nodes\x12\x16\n" +
-	"\x06medium\x18\x06 \x01(\tR\x06medium\"C\n" +
+	"\x06medium\x18\x06 \x01(\tR\x06medium\x12\x1c\n" +
+	"\tdisplaced\x18\a \x01(\bR\tdisplaced\"C\n" +
 	"\vSysIdentity\x12\x1e\n" +
 	"\n" +
 	"generation\x18\x01 \x01(\x04R\n" +

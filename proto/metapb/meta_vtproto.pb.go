@@ -4410,6 +4410,7 @@ func (m *SysLevel) CloneVT() *SysLevel {
 	r.ExtraDrive = m.ExtraDrive
 	r.Nodes = m.Nodes
 	r.Medium = m.Medium
+	r.Displaced = m.Displaced
 	if len(m.unknownFields) > 0 {
 		r.unknownFields = make([]byte, len(m.unknownFields))
 		copy(r.unknownFields, m.unknownFields)
@@ -13162,6 +13163,9 @@ func (this *SysLevel) EqualVT(that *SysLevel) bool {
 		return false
 	}
 	if this.Medium != that.Medium {
+		return false
+	}
+	if this.Displaced != that.Displaced {
 		return false
 	}
 	return string(this.unknownFields) == string(that.unknownFields)
@@ -28337,6 +28341,16 @@ func (m *SysLevel) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
 	}
+	if m.Displaced {
+		i--
+		if m.Displaced {
+			dAtA[i] = 1
+		} else {
+			dAtA[i] = 0
+		}
+		i--
+		dAtA[i] = 0x38
+	}
 	if len(m.Medium) > 0 {
 		i -= len(m.Medium)
 		copy(dAtA[i:], m.Medium)
@@ -37970,6 +37984,9 @@ func (m *SysLevel) SizeVT() (n int) {
 	l = len(m.Medium)
 	if l > 0 {
 		n += 1 + l + protohelpers.SizeOfVarint(uint64(l))
+	}
+	if m.Displaced {
+		n += 2
 	}
 	n += len(m.unknownFields)
 	return n
@@ -70499,6 +70516,26 @@ func (m *SysLevel) UnmarshalVT(dAtA []byte) error {
 			}
 			m.Medium = string(dAtA[iNdEx:postIndex])
 			iNdEx = postIndex
+		case 7:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field Displaced", wireType)
+			}
+			var v int
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				v |= int(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+			m.Displaced = bool(v != 0)
 		default:
 			iNdEx = preIndex
 			skippy, err := protohelpers.Skip(dAtA[iNdEx:])

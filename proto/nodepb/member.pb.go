@@ -579,6 +579,7 @@ type DriveSpace struct {
 	TakesUs       []uint64               `protobuf:"varint,4,rep,packed,name=takes_us,json=takesUs,proto3" json:"takes_us,omitempty"` // time of a small read, a small write, a large read and a large write; 0: not known
 	Slow          bool                   `protobuf:"varint,5,opt,name=slow,proto3" json:"slow,omitempty"`                             // its node finds it much slower than its peers
 	Headroom      uint64                 `protobuf:"varint,6,opt,name=headroom,proto3" json:"headroom,omitempty"`                     // from format 4 on: further free bytes that only metadata may use
+	Disk          string                 `protobuf:"bytes,7,opt,name=disk,proto3" json:"disk,omitempty"`                              // from format 4 on: equal for the drives of a node that share a disk
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -653,6 +654,13 @@ func (x *DriveSpace) GetHeadroom() uint64 {
 		return x.Headroom
 	}
 	return 0
+}
+
+func (x *DriveSpace) GetDisk() string {
+	if x != nil {
+		return x.Disk
+	}
+	return ""
 }
 
 type TopologyRequest struct {
@@ -1267,7 +1275,7 @@ const file_proto_nodepb_member_proto_rawDesc = "" +
 	"\tclocks_ms\x18\x06 \x03(\v2).cairn.node.SessionResponse.ClocksMsEntryR\bclocksMs\x1a;\n" +
 	"\rClocksMsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\"\x91\x01\n" +
+	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\"\xa5\x01\n" +
 	"\n" +
 	"DriveSpace\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\fR\x02id\x12\x14\n" +
@@ -1275,7 +1283,8 @@ const file_proto_nodepb_member_proto_rawDesc = "" +
 	"\x04free\x18\x03 \x01(\x04R\x04free\x12\x19\n" +
 	"\btakes_us\x18\x04 \x03(\x04R\atakesUs\x12\x12\n" +
 	"\x04slow\x18\x05 \x01(\bR\x04slow\x12\x1a\n" +
-	"\bheadroom\x18\x06 \x01(\x04R\bheadroom\"'\n" +
+	"\bheadroom\x18\x06 \x01(\x04R\bheadroom\x12\x12\n" +
+	"\x04disk\x18\a \x01(\tR\x04disk\"'\n" +
 	"\x0fTopologyRequest\x12\x14\n" +
 	"\x05local\x18\x01 \x01(\bR\x05local\".\n" +
 	"\x10TopologyResponse\x12\x1a\n" +

@@ -240,6 +240,9 @@ func zonesFull(v *View) (all []found) {
 	case len(all) > 0 && len(all) == len(zones):
 		return []found{store}
 	case space != nil && space.Full:
+		if v.Status.Media.FullForSomeClasses() {
+			store.title = "The store has no space for STANDARD"
+		}
 		return append([]found{store}, all...)
 	}
 	return all

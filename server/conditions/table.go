@@ -82,9 +82,9 @@ func ofData() []Row {
 		find:  levelUnmet,
 	}, {
 		Name: "medium-unmet", Severity: status.Warning, After: time.Minute,
-		When:  "the medium of a storage class has too few drives for its protection level, so the class uses all drives",
+		When:  "the medium of a storage class has too few drives for its protection level or its data, so the class uses all drives",
 		Title: "The medium of %s has too few drives",
-		Do:    "The class uses all drives, to keep its protection. Add drives of its medium, correct their labels, or run 'cairn media %s=any'",
+		Do:    "The class uses all drives until its medium can give its protection level and has room for its data. Add drives of its medium, correct their labels, or run 'cairn media %s=any'",
 		find:  ofAssignedClasses(func(c status.ClassMedium) bool { return c.Unmet }),
 	}}
 }

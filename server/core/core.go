@@ -430,7 +430,8 @@ func (c *Core) tuning() (Tuning, error) {
 		FinalizeAfter: cmp.Or(c.cfg.FinalizeAfter, -1),
 	}
 	t.Controller.Slots, t.Controller.Waiting = slots, c.env.Waiting
-	t.Controller.Medium = (&smart.Reader{Sys: os.DirFS("/sys")}).Medium
+	sysfs := &smart.Reader{Sys: os.DirFS("/sys")}
+	t.Controller.Medium, t.Controller.Disk = sysfs.Medium, sysfs.DiskName
 	t.Raft = multiraft.Config{
 		Node: "node-1", Now: c.env.Now, Logger: c.env.Logger, NewStateMachine: controller.NewStateMachine, TableBounds: rangestate.TableBounds(),
 		OpenTablesMax: c.env.TableFiles,

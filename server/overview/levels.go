@@ -274,7 +274,7 @@ func (e Evidence) WithComingGroups() Evidence {
 	}
 	open, last, homes := map[kind]bool{}, storage.PGID(math.MaxUint32), plan.Homes(t)
 	for _, pg := range t.PGs {
-		medium := t.Protection.Media[placement.SameTarget(pg.Class)]
+		medium := t.Protection.MediumOf(placement.SameTarget(pg.Class))
 		elsewhere := func(id storage.DriveID) bool { return medium != "" && t.Drives[id].Label.Medium() != medium }
 		if !pg.Closed && !pg.Temporary && !slices.ContainsFunc(pg.Drives, elsewhere) {
 			open[kind{placement.SameTarget(pg.Class), pg.Scheme}] = true

@@ -63,7 +63,7 @@ func adviceForSpace(p cluster.Protection, homes []cluster.Drive, free map[storag
 		return ""
 	}
 	if whole.Medium != "" {
-		return fmt.Sprintf("STANDARD uses only the %s drives. To get space, delete objects, move them to another class, or add such drives.", whole.Medium)
+		return fmt.Sprintf("To get space, delete objects, move them to another class, or add %s drives: STANDARD uses no others.", whole.Medium)
 	}
 	domainOf := func(d cluster.Drive) string {
 		return map[placement.Domain]string{placement.NodeDomain: string(d.Node), placement.ZoneDomain: string(d.Zone)}[whole.Domain]

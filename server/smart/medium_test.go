@@ -37,3 +37,13 @@ func TestMedium(t *testing.T) {
 		}
 	}
 }
+
+func TestDiskName(t *testing.T) {
+	r := &smart.Reader{Sys: sys()}
+	if got := r.DiskName(8<<8 | 1); got != "sda" {
+		t.Errorf("a partition of sda is on %q", got)
+	}
+	if r.DiskName(47) == r.DiskName(48) {
+		t.Error("two network file systems count as one disk")
+	}
+}

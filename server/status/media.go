@@ -3,6 +3,7 @@ package status
 import (
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 	"text/tabwriter"
 
@@ -37,6 +38,12 @@ type ClassMedium struct {
 	UsableBytes *int64 `json:"usable_bytes,omitempty"`
 	Full        bool   `json:"full,omitempty"`  // uploads to the class get 507
 	Unmet       bool   `json:"unmet,omitempty"` // the medium has too few drives, so the class uses all drives
+}
+
+// FullForSomeClasses reports whether the medium of a class is full, while another class has space. m may be nil.
+func (m *Media) FullForSomeClasses() bool {
+	return m != nil && slices.ContainsFunc(m.Classes, func(c ClassMedium) bool { return c.Full && c.Medium != AnyMedium }) &&
+		slices.ContainsFunc(m.Classes, func(c ClassMedium) bool { return !c.Full })
 }
 
 func (m *Medium) text() string {

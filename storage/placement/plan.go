@@ -23,7 +23,7 @@ type Plan struct {
 	Reached    bool   // the target of the class is fully reached
 	Why        string // the reason if the target is not reached
 
-	// Medium is the medium of all its drives. It is empty if the class has none, or would be less safe there.
+	// Medium is the medium of all its drives. It is empty if the class has none, is displaced, or would be less safe there.
 	Medium cluster.Label
 
 	survival Survival
@@ -41,7 +41,7 @@ func PlanFor(protection cluster.Protection, class storage.StorageClass, drives [
 		return Plan{}, errs.New(errs.InvalidStorageClass, "plan", string(class), "no such storage class")
 	}
 	best := Plan{level: -1}
-	for _, choice := range preferences(target, protection.Media[SameTarget(class)]) {
+	for _, choice := range preferences(target, protection.MediumOf(SameTarget(class))) {
 		p, ok := planOn(levels(protection, class), drives, choice.keep, small, target.Cold)
 		p.Medium = choice.medium
 		if ok && (best.level < 0 || p.level < best.level) {

@@ -1,6 +1,7 @@
 package background
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -12,6 +13,7 @@ import (
 	"cairn/cluster"
 	"cairn/cluster/multiraft"
 	"cairn/cluster/plan"
+	"cairn/proto/metapb"
 	"cairn/server/config"
 	"cairn/server/core"
 	"cairn/server/status"
@@ -29,6 +31,7 @@ type mixedStore struct {
 	*store
 	letters string
 	labels  map[rune]string // in the configuration
+	extra   []config.DriveSpec
 }
 
 const ssdLetters, ssdBytes = "xyz", 48 << 20
@@ -66,10 +69,11 @@ func (s *mixedStore) start() {
 	s.Core, err = harness.Open(s.Context(), harness.Options{
 		FS: mixedDisks{ownDisks{s.fs}}, Dir: "/data", Zones: 1, DrivesPerZone: 1, Workers: true, Log: testing.Verbose(),
 		Config: func(c *config.Config) {
-			c.LifecycleDay, c.Reserve = aDay, 1<<20
+			c.LifecycleDay, c.Reserve = cmp.Or(s.day, aDay), 1<<20
 			for _, letter := range s.letters {
 				c.Drives = append(c.Drives, config.DriveSpec{Path: letterDir(letter), Label: s.labels[letter]})
 			}
+			c.Drives = append(c.Drives, s.extra...)
 		},
 		Tune: func(t *core.Tuning) {
 			t.Controller.PGsMax = 8
@@ -248,7 +252,7 @@ func TestFullSSDs(t *testing.T) {
 				s.wantOn("ssd", key)
 			}
 		}
-		s.awaitStatus("The medium of STANDARD is full", "'cairn media STANDARD=any'")
+		s.awaitStatus("The medium of STANDARD is full", "'cairn media STANDARD=any'", "The store has no space for STANDARD", "or add ssd drives")
 		s.putIn("other class", storage.StandardIA, s.noise(4<<20))
 		if err := s.metadataOnSSDs(3); err != nil {
 			s.Error(err)
@@ -300,6 +304,122 @@ func TestWrongLabelKeepsTheProtection(t *testing.T) {
 		s.start()
 		s.awaitRewrite()
 		s.wantOn("ssd", "large", "small")
+		s.wantAll()
+	})
+}
+
+// addDrives restarts the store with more drives.
+func (s *mixedStore) addDrives(label string, dirs ...string) {
+	s.Helper()
+	s.close()
+	for _, dir := range dirs {
+		if err := s.fs.MkdirAll(dir, 0o755); err != nil {
+			s.Fatal(err)
+		}
+		s.extra = append(s.extra, config.DriveSpec{Path: dir, Label: label})
+	}
+	s.start()
+}
+
+func TestClassReturnsToItsMediumOnlyIfItFits(t *testing.T) {
+	onMixedStore(t, "abcdxyz", func(s *mixedStore) {
+		s.assign("hdd,STANDARD=ssd")
+		s.put("first", 300_000)
+		s.close()
+		s.labels = map[rune]string{'z': "hdd"}
+		s.start()
+		s.awaitRewrite()
+		for i := range 25 {
+			s.put(fmt.Sprint("bulk/", i), 2<<20)
+		}
+		s.close()
+		s.labels = nil
+		s.start()
+		time.Sleep(2 * time.Minute)
+		s.awaitStatus("STANDARD on all drives instead of ssd", "has room for its data")
+		s.put("new", 2<<20)
+		if _, err := s.AssignMedia(s.Context(), status.MediaRequest{Assign: "STANDARD=ssd"}); !errs.Is(err, errs.Conflict) {
+			s.Errorf("want a refusal because the data does not fit, got %v", err)
+		}
+		s.addDrives("ssd", letterDir('e'), letterDir('f'), letterDir('g'))
+		s.awaitStatus("STANDARD on ssd")
+		s.wantAll()
+	})
+}
+
+func TestNewHardDisksLeaveAClassOnItsSSDs(t *testing.T) {
+	onMixedStore(t, "abxy", func(s *mixedStore) {
+		time.Sleep(time.Minute) // until the level suits the sizes of the drives
+		s.assign("hdd,STANDARD=ssd")
+		s.awaitRewrite()
+		s.put("hot", 600_000)
+		s.addDrives("", letterDir('c'), letterDir('d'))
+		time.Sleep(2 * time.Minute)
+		s.awaitRewrite()
+		s.wantOn("ssd", "hot")
+	})
+}
+
+func TestDirectoriesOnOneSSDGetOneVoter(t *testing.T) {
+	onMixedStore(t, "abcde", func(s *mixedStore) {
+		s.addDrives("meta", letterDir('x')+"1", letterDir('x')+"2", letterDir('x')+"3")
+		time.Sleep(2 * time.Minute)
+		if err := s.metadataOnSSDs(1); err != nil {
+			s.Error(err)
+		}
+		s.awaitStatus("Any two drives can fail.")
+	})
+}
+
+func TestRetirementKeepsLargeObjectsCodedAndSmallOnesCopied(t *testing.T) {
+	for _, media := range []string{"any", "hdd,STANDARD=ssd"} {
+		t.Run(media, func(t *testing.T) {
+			onMixedStore(t, "abcdxyz", func(s *mixedStore) {
+				s.assign(media)
+				time.Sleep(time.Minute) // until the groups for unequal drives exist
+				s.awaitRewrite()
+				for i := range 20 {
+					s.put(fmt.Sprint("large", i), 600_000)
+					s.put(fmt.Sprint("small", i), 20_000)
+				}
+				if _, err := s.Leave(s.Context(), status.Party{Drive: letterDir('z')}, true, false); err != nil {
+					s.Fatal(err)
+				}
+				s.awaitRewrite()
+				copied := map[string]int{}
+				for key := range s.want {
+					if s.row(key).GetData().GetChunks()[0].K == 1 {
+						copied[key[:5]]++
+					}
+				}
+				if copied["large"] > 2 || copied["small"] != 20 { // a few copies use the space that the codes leave
+					s.Errorf("of 20 objects each, these are copied: %v", copied)
+				}
+			})
+		})
+	}
+}
+
+func TestIntelligentTieringMovesBetweenMedia(t *testing.T) {
+	onMixedStore(t, "abcdxyz", func(s *mixedStore) {
+		awaitTier := func(want metapb.Tiering_Tier) {
+			wait.Until(s.T, 40*tierDay, "the object changes its tier", func() bool {
+				time.Sleep(tierDay / 2)
+				return s.row("key").GetTiering().GetTier() == want
+			})
+		}
+		s.assign("hdd,STANDARD=ssd")
+		s.close()
+		s.day = tierDay
+		s.start()
+		s.awaitRewrite()
+		s.putTiered("key", 300_000)
+		s.wantOn("ssd", "key")
+		awaitTier(infrequent)
+		s.wantOn("hdd", "key")
+		s.read("key")
+		awaitTier(frequent)
+		s.wantOn("ssd", "key")
 		s.wantAll()
 	})
 }
