@@ -155,6 +155,10 @@ func (c *Controller) closePGs(ctx context.Context, q *quiet, pgs []uint32) {
 	c.note("outgrown", slog.LevelInfo, "")
 	c.log.Info("placement groups no longer fit the store, rewriting their data", "groups", len(pgs))
 	c.refresh(ctx)
+	// Groups for unequal drives may be among them. Until they have successors, large chunks would be rewritten as copies.
+	if t, spaces := c.Topology(), c.Spaces(); spaces != nil && t.Format >= cluster.Format4 {
+		c.addGroups(ctx, "unequal drives", plan.LayerPGs(t, c.cfg.Classes, *spaces))
+	}
 }
 
 // removeEmpty removes closed groups of which no drive contains data.
