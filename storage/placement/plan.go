@@ -23,7 +23,7 @@ type Plan struct {
 	Reached    bool   // the target of the class is fully reached
 	Why        string // the reason if the target is not reached
 
-	// Medium is the medium of all its drives. It is empty if the class has none, is displaced, or would be less safe there.
+	// Medium is that of all its drives. It is empty if the class has none, is displaced, or would be less safe there.
 	Medium cluster.Label
 
 	survival Survival
