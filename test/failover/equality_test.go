@@ -172,8 +172,12 @@ func TestFailoverStopsWritesOnlyForTheLastChanges(t *testing.T) {
 			stopped = w.stoppedFor("docs/busy", func() { from.do("replication failover --yes --to " + to.name) })
 			return stopped, time.Since(began)
 		}
-		move(w.west, w.east)
-		empty, _ := move(w.east, w.west)
+		var empty time.Duration // the longest of several, because it varies by a second even without objects
+		for range 6 {
+			there, _ := move(w.west, w.east)
+			back, _ := move(w.east, w.west)
+			empty = max(empty, there, back)
+		}
 		const writers = 32
 		objects := manyObjects(w.T)
 		var all sync.WaitGroup
