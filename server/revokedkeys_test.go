@@ -66,6 +66,26 @@ func TestEnablingAUserLeavesALeakedKeyInactive(t *testing.T) {
 	l.wants(403, "leaked", "GET", "/team/a", nil)
 }
 
+func TestEnablingAUserWithOneKeyRevokesTheOther(t *testing.T) {
+	l, m := serviceLab(t, "")
+	for _, c := range []struct {
+		user   string
+		enable func()
+	}{
+		{"svc", func() { m.call(204, "POST update-service-account?accessKey=svc", `!{"newStatus":"on"}`) }},
+		{"zoe", func() { l.must(nil, l.admin.SetUserKeys(t.Context(), "zoe", l.keys["zoe"][0], true)) }},
+	} {
+		l.secondKey("replaced", c.user)
+		l.must(nil, l.admin.SetUserKeys(t.Context(), c.user, "", false))
+		c.enable()
+		l.wants(403, "replaced", "GET", "/team/a", nil)
+		l.must(nil, l.admin.SetUserKeys(t.Context(), c.user, "", false))
+		l.must(nil, l.admin.SetUserKeys(t.Context(), c.user, "", true))
+		l.wants(403, "replaced", "GET", "/team/a", nil)
+		l.wants(200, c.user, "GET", "/team/a", nil)
+	}
+}
+
 func TestEditingADescriptionKeepsTheSecondKey(t *testing.T) {
 	l, m := serviceLab(t, "")
 	l.secondKey("new", "svc")

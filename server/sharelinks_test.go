@@ -199,6 +199,9 @@ func TestLinkHidesNamesInFoldersThatMayNotBeShared(t *testing.T) {
 		if text := string(body); strings.Contains(text, "dismissal") || !strings.Contains(text, "menu") {
 			t.Errorf("%s returns %d %q, want only the shared name", query, resp.StatusCode, text)
 		}
+		if query == "?as=zip" && !strings.Contains(string(body), "some-files.NOT-READ.txt") {
+			t.Error("the archive does not say that it is incomplete")
+		}
 	}
 }
 

@@ -73,7 +73,11 @@ func (d *Directory) putKey(t *rows.Tx, u *Entity, k ChosenKey, seals *seal.Key) 
 			return err
 		}
 	}
-	u.Disabled = u.Disabled && k.Inactive
+	if u.Disabled && !k.Inactive {
+		if err := enableWithoutKeys(t, u); err != nil {
+			return err
+		}
+	}
 	row := &keyRow{Account: d.number, User: u.ID, Secret: seals.Seal([]byte(k.Secret), secretPurpose(k.ID)), Inactive: k.Inactive, Created: d.s.Now(), Expires: k.Expires.UTC()}
 	if slices.Contains(u.Keys, k.ID) {
 		if old, err := rows.Get[keyRow](t, secretKey(k.ID)); err == nil && old != nil { // a damaged one is replaced

@@ -26,6 +26,16 @@ func setDisabled(t *rows.Tx, u *Entity, disabled bool) error {
 	})
 }
 
+// enableWithoutKeys enables a disabled user, before the caller activates one key. The operator has chosen that key, so
+// the others must not return when the user is enabled another time.
+func enableWithoutKeys(t *rows.Tx, u *Entity) error {
+	u.Disabled = false
+	return eachKey(t, u, func(id string, k *keyRow) error {
+		k.Revoked = k.Inactive
+		return t.Put(secretKey(id), k)
+	})
+}
+
 // eachKey calls fn for the access keys of a user. It skips damaged ones, because they grant nothing.
 func eachKey(t *rows.Tx, u *Entity, fn func(id string, k *keyRow) error) error {
 	for _, id := range u.Keys {

@@ -123,7 +123,9 @@ func (d *Directory) SetKey(ctx context.Context, user, id string, active bool) er
 			return err
 		}
 		if active && o.user != nil && o.user.Disabled {
-			o.user.Disabled = false
+			if err := enableWithoutKeys(t, o.user); err != nil {
+				return err
+			}
 			if err := d.putOwner(t, o); err != nil {
 				return err
 			}

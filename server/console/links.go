@@ -79,6 +79,9 @@ func (c *console) createLink(w http.ResponseWriter, r *http.Request, p *Person) 
 	}
 	if err := c.readable(r, &Person{Keys: keys}, &l); err != nil {
 		why := "A link can show only what you can open yourself: " + err.Message
+		if err.status == http.StatusNotFound {
+			why = "This file or its bucket does not exist. Reload the page."
+		}
 		if err.status == http.StatusForbidden && c.readable(r, p, &l) == nil {
 			why = "You can’t share this, because a policy denies cairn:CreateShareLink or presigned URLs. Ask an administrator."
 		}

@@ -145,6 +145,7 @@ type archive struct {
 	memory routing.Lease // for names, and for the directory that out writes at the end
 	// omitDenied leaves out even the names of objects that a policy denies, because they may not be shared.
 	omitDenied bool
+	omitted    bool // there was such an object
 	// check, if not nil, is called before each object. An error ends the archive.
 	check func() error
 }
@@ -175,6 +176,9 @@ func (c *console) sendZip(w http.ResponseWriter, r *http.Request, p *Person, buc
 		names: entryNames{cut: strings.LastIndexByte(strings.TrimSuffix(folder, "/"), '/') + 1, seed: maphash.MakeSeed(), taken: map[uint64]bool{}}}
 	defer a.memory.Release()
 	err := fill(a)
+	if err == nil && a.omitted {
+		err = a.note("some-files", errors.New("this archive lacks files that the sender may not read or share"))
+	}
 	if err == nil {
 		err = a.out.Close()
 	}
@@ -328,6 +332,7 @@ func (a *archive) object(key string, chosen bool) error {
 		err := refusal(k)
 		if e := (*refusedByS3)(nil); errors.As(err, &e) && e.ofThis() {
 			if a.omitDenied && e.Code == "AccessDenied" {
+				a.omitted = true
 				return nil
 			}
 			return a.note(name, err)

@@ -9,6 +9,7 @@ import (
 	"net"
 	"net/url"
 	"slices"
+	"strings"
 	"time"
 
 	"cairn/server/admin"
@@ -70,6 +71,9 @@ func (a *userAddCmd) Run(ctx context.Context, d Deps) error {
 	k, err := client.AddUser(ctx, spec)
 	if err != nil {
 		return explain(client, err)
+	}
+	if a.Prefix != "" && !strings.HasSuffix(a.Prefix, "/") {
+		terminal.Fprintf(d.Stderr, "warning: the prefix does not end with a slash, so it also allows keys such as %s2/file\n", a.Prefix)
 	}
 	return printKey(d.Stdout, client, &k, a.JSON, fmt.Sprintf("aws s3 ls %s", quote("s3://"+a.Bucket+"/"+a.Prefix)))
 }
@@ -196,7 +200,7 @@ func (s *userShowCmd) Run(ctx context.Context, d Deps) error {
 		terminal.Fprintf(d.Stdout, "The user is disabled. To change that, run 'cairn user enable %s'.\n\n", u.Name)
 	}
 	if u.Suspended {
-		terminal.Fprintf(d.Stdout, "The service account is suspended, because its user %s is deleted, is disabled or has only inactive keys.\n\n", u.Parent)
+		terminal.Fprintf(d.Stdout, suspendedByParent+"\n", u.Parent)
 	}
 	if u.Password {
 		terminal.Fprintf(d.Stdout, "password  set, for the console\n")
@@ -336,7 +340,12 @@ func (f *keyFlags) set(ctx context.Context, d Deps, enabled bool, done string) e
 
 // printEffects prints what the change has done, or has not done, in addition to what it names.
 func (f *keyFlags) printEffects(d Deps, u *admin.User, enabled, wasDisabled bool) {
+	if enabled && u.Suspended {
+		terminal.Fprintf(d.Stdout, suspendedByParent, u.Parent)
+	}
 	switch {
+	case f.Key != "" && !enabled && !u.Disabled:
+		terminal.Fprintln(d.Stdout, sessionsRemain)
 	case f.Key != "" && wasDisabled && !u.Disabled:
 		terminal.Fprintf(d.Stdout, "This has also enabled the user %s, with its password, service accounts and replication rules.\n", f.Name)
 	case f.Key == "" && !enabled:
@@ -349,6 +358,10 @@ func (f *keyFlags) printEffects(d Deps, u *admin.User, enabled, wasDisabled bool
 		}
 	}
 }
+
+const suspendedByParent = "The service account is suspended, because its user %s is deleted, is disabled or has only inactive keys.\n"
+
+const sessionsRemain = "This does not end STS sessions and share links that were created with the key. If it has leaked, also disable the user, and then enable it again."
 
 const rulesStop = "If the user has written replication rules, they send nothing more. To take them over, put them again unchanged."
 
@@ -374,6 +387,8 @@ func (c *userRemoveCmd) Run(ctx context.Context, d Deps) error {
 	_, err = terminal.Fprintf(d.Stdout, "removed %s\n", c.Which.what())
 	if c.Which.Key == "" {
 		terminal.Fprintln(d.Stdout, rulesStop)
+	} else {
+		terminal.Fprintln(d.Stdout, sessionsRemain)
 	}
 	return err
 }
