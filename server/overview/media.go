@@ -26,7 +26,7 @@ func Media(t *cluster.Topology, spaces placement.Spaces, drives []status.Drive, 
 	return out
 }
 
-// mediaOf sums the drives of each medium.
+// mediaOf sums the drives of each medium. Only active ones count for the space.
 func mediaOf(drives []status.Drive) (all []status.Medium) {
 	for _, medium := range []cluster.Label{cluster.MetaLabel, cluster.SSDLabel, cluster.HDDLabel, ""} {
 		sum, counted := status.Medium{Medium: cmp.Or(string(medium), status.Unknown)}, map[string]bool{}
@@ -35,7 +35,7 @@ func mediaOf(drives []status.Drive) (all []status.Medium) {
 			if d.ID == "" || d.State == "removed" || d.State == "none" || cluster.Label(d.Label).Medium() != medium {
 				continue
 			}
-			if sum.Drives++; firstOn(counted, "", d) {
+			if sum.Drives++; d.State == "active" && firstOn(counted, "", d) {
 				sum.BytesTotal, sum.BytesFree = sum.BytesTotal+d.BytesTotal, sum.BytesFree+d.BytesFree
 			}
 		}

@@ -152,7 +152,11 @@ func (p *Plane) view() *view {
 		return v
 	}
 	v := &view{plane: p, topology: t, groups: make(map[storage.PGID]*group, len(t.PGs))}
-	bothCopies := map[storage.StorageClass]bool{}
+	type kind struct {
+		class  storage.StorageClass
+		scheme storage.Scheme
+	}
+	needsRedundancy := map[kind]bool{}
 	for id, pg := range t.PGs {
 		n := pg.Scheme.Shards()
 		if pg.Scheme.K == 0 || n > placement.ShardsMax || len(pg.Drives) != n {
@@ -170,11 +174,12 @@ func (p *Plane) view() *view {
 				g.rotating |= 1 << i
 			}
 		}
-		if g.active != g.all && pg.Scheme == (storage.Scheme{K: 1, M: 1}) {
-			if _, known := bothCopies[pg.Class]; !known {
-				bothCopies[pg.Class] = placement.NeedsBothCopies(t, pg.Class)
+		if g.active != g.all && bits.OnesCount64(g.active) <= int(pg.Scheme.K) {
+			k := kind{pg.Class, pg.Scheme}
+			if _, known := needsRedundancy[k]; !known {
+				needsRedundancy[k] = placement.NeedsRedundancy(t, pg.Class, pg.Scheme)
 			}
-			if bothCopies[pg.Class] {
+			if needsRedundancy[k] {
 				g.quorum.RequireAll(n)
 			}
 		}
@@ -322,7 +327,7 @@ func (v *view) rankGroups(c *choice, class storage.StorageClass, small bool) {
 		}
 	}
 	switch c.ranks = withGroups(planned, similar, others); {
-	case len(c.ranks) > 0 && placement.AvoidsOutages(v.topology, class, plan.Scheme):
+	case len(c.ranks) > 0 && (placement.AvoidsOutages(v.topology, class, plan.Scheme) || placement.InOutage(v.topology, plan)):
 		c.detours = withGroups(planned, temporary, similar, others)
 	case len(c.ranks) > 0:
 	case len(poor) > 0:

@@ -23,16 +23,22 @@ func AvoidsOutages(t *cluster.Topology, class storage.StorageClass, s storage.Sc
 
 // InOutage reports whether writers avoid all the usual groups of a plan.
 func InOutage(t *cluster.Topology, p Plan) bool {
-	return AvoidsOutages(t, p.Class, p.Scheme) && !hasWorkingGroup(t, p, false) &&
+	return (AvoidsOutages(t, p.Class, p.Scheme) || p.Medium != "") && !hasWorkingGroup(t, p, false) &&
 		slices.ContainsFunc(t.SortedDrives(), func(d cluster.Drive) bool { return d.State == cluster.DriveDown })
 }
 
 // hasWorkingGroup reports whether there is an open group, temporary or not, that is as good as those of a plan and has
-// only active drives.
+// enough active drives: all of them, or, unless it is temporary, one more than a read needs.
 func hasWorkingGroup(t *cluster.Topology, p Plan, temporary bool) bool {
-	down := func(id storage.DriveID) bool { return t.Drives[id].State != cluster.DriveActive }
 	for _, pg := range t.PGs {
-		if !pg.Closed && pg.Temporary == temporary && (pg.Scheme.K == 1) == (p.Scheme.K == 1) && !slices.ContainsFunc(pg.Drives, down) && p.Fits(t, &pg) {
+		down := 0
+		for _, id := range pg.Drives {
+			if t.Drives[id].State != cluster.DriveActive {
+				down++
+			}
+		}
+		working := down == 0 || !temporary && p.Scheme.M > 1 && down < int(pg.Scheme.M)
+		if !pg.Closed && pg.Temporary == temporary && (pg.Scheme.K == 1) == (p.Scheme.K == 1) && working && p.Fits(t, &pg) {
 			return true
 		}
 	}
@@ -63,12 +69,13 @@ func detour(t *cluster.Topology, p Plan, drives []cluster.Drive) (narrower Plan,
 	return narrower, active, err == nil && narrower.AsSafeAs(p)
 }
 
-// NeedsBothCopies reports whether a write to a 1+1 group of a class must not do without one copy, because the active
-// drives could hold two. Only stores with two drives or two machines continue with one copy.
-func NeedsBothCopies(t *cluster.Topology, class storage.StorageClass) bool {
+// NeedsRedundancy reports whether writers must not use a group whose active drives give no redundancy, because other
+// active drives could. That applies to 1+1 groups, except in stores with two drives or two machines, and to all groups
+// of a class that has a medium.
+func NeedsRedundancy(t *cluster.Topology, class storage.StorageClass, s storage.Scheme) bool {
 	drives := t.SortedDrives()
-	p, err := PlanFor(t.Protection, class, drives, true)
-	if err != nil || !AvoidsOutages(t, class, p.Scheme) {
+	p, err := PlanFor(t.Protection, class, drives, s.K == 1)
+	if err != nil || p.Medium == "" && (s != storage.Scheme{K: 1, M: 1} || !AvoidsOutages(t, class, p.Scheme)) {
 		return false
 	}
 	_, _, ok := detour(t, p, drives)

@@ -22,7 +22,7 @@ import (
 //  4. Never fewer than k shards.
 //  5. Once the class has a protection level, a code with one parity shard needs all its shards, although their drives
 //     may have gone down since. Otherwise, the next failure would lose the write, even if the absent drive returns.
-//     Writers use other groups meanwhile: see OutagePGs. For two copies, see NeedsBothCopies.
+//     Writers use other groups meanwhile: see OutagePGs. For two copies and for media, see NeedsRedundancy.
 //
 // If the layout survives the loss of a node but not that of a zone, and the class has a protection level, nodes take
 // the place of zones.

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -19,6 +20,7 @@ import (
 	"cairn/server/status"
 	"cairn/storage"
 	"cairn/storage/errs"
+	"cairn/storage/vfsx"
 	"cairn/test/bubble"
 	"cairn/test/harness"
 	"cairn/test/tier"
@@ -421,5 +423,40 @@ func TestIntelligentTieringMovesBetweenMedia(t *testing.T) {
 		awaitTier(frequent)
 		s.wantOn("ssd", "key")
 		s.wantAll()
+	})
+}
+
+func TestUploadsKeepRedundancyWhileTheirMediumIsDown(t *testing.T) {
+	onMixedStore(t, "abcdefghxyz", func(s *mixedStore) {
+		s.addDrives("meta", letterDir('m'), letterDir('n'), letterDir('o'))
+		s.assign("hdd,STANDARD=ssd")
+		s.awaitRewrite()
+		wait.NoError(s.T, 5*time.Minute, func() error { return s.metadataOnSSDs(5) })
+		for _, down := range []string{"xy", "xyz"} {
+			s.close() // a database that fails while it is open would never leave the bubble
+			var repairs []func()
+			for _, letter := range down {
+				repairs = append(repairs, s.fs.Inject(vfsx.Fault{Path: letterDir(letter), Err: syscall.EIO}))
+			}
+			s.start()
+			s.awaitStatus("/mnt/drive-x", "/mnt/drive-y")
+			time.Sleep(30 * time.Second)
+			keys := []string{down + "/large", down + "/small"}
+			for i, size := range []int{1_500_000, 20_000} {
+				s.put(keys[i], size)
+				if ref := s.row(keys[i]).GetData().GetChunks()[0]; ref.Missing != 0 || ref.M < 2 {
+					s.Errorf("%s is stored as %d+%d without shards %b, want all shards of a code that survives two failures", keys[i], ref.K, ref.M, ref.Missing)
+				}
+			}
+			s.close()
+			for _, repair := range repairs {
+				repair()
+			}
+			s.start()
+			time.Sleep(time.Minute)
+			s.awaitRewrite()
+			s.wantOn("ssd", keys...)
+			s.wantAll()
+		}
 	})
 }
