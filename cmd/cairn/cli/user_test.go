@@ -131,3 +131,26 @@ func TestUser(t *testing.T) {
 		t.Errorf("asked for\n%s", got)
 	}
 }
+
+// suspendedKeeper has a service account whose parent is disabled.
+type suspendedKeeper struct{ keeper }
+
+func (*suspendedKeeper) User(_ context.Context, name string) (*admin.User, error) {
+	return &admin.User{Name: name, Parent: "ann", Suspended: true}, nil
+}
+
+func TestUserCommandsWarnOfSurprises(t *testing.T) {
+	dir, addr := runningAs(t, &suspendedKeeper{})
+	for command, want := range map[string]string{
+		"add backup --bucket photos --read-only --prefix client-01": "client-012/file",
+
+		"disable backup --key AKIAB":      "sessions and share links",
+		"remove backup --key AKIAB --yes": "sessions and share links",
+		"enable backup":                   "suspended, because its user ann",
+	} {
+		code, out, errout := run(t, Deps{}, append(strings.Fields("user "+command), "--data-dir", dir, "--admin", addr)...)
+		if code != ExitOK || !strings.Contains(out+errout, want) {
+			t.Errorf("%s: got %d %q, want %q", command, code, out+errout, want)
+		}
+	}
+}
