@@ -11,8 +11,8 @@ import (
 	"testing"
 	"time"
 
-	"cairn/cluster/multiraft"
 	"cairn/cluster"
+	"cairn/cluster/multiraft"
 	"cairn/server/config"
 	"cairn/server/core"
 	"cairn/storage/vfsx"

@@ -167,7 +167,9 @@ func (r *reference) recordDelete(v *version, site string, acknowledged bool) {
 func (r *reference) recordBucketDelete(site, bucket string, acknowledged bool) {
 	// A primary deletes the bucket of both stores. Any other destination is filled again.
 	ended := acknowledged && site == r.primary && !r.roleUnknown &&
-		!slices.ContainsFunc(r.flows, func(f *flow) bool { return (f.to == site || f.to == r.secondary && f.from != site) && f.bucket == bucket })
+		!slices.ContainsFunc(r.flows, func(f *flow) bool {
+			return (f.to == site || f.to == r.secondary && f.from != site) && f.bucket == bucket
+		})
 	r.bucketsEnded[[2]string{site, bucket}] = true
 	for _, v := range filter(r.versions, func(v *version) bool { return v.bucket == bucket }) {
 		v.on(site).bucketEnded = time.Now()
