@@ -56,7 +56,7 @@ func classMedia(p cluster.Protection, homes []cluster.Drive, free map[storage.Dr
 		c := status.ClassMedium{
 			Class: string(class), Medium: cmp.Or(string(p.Media[class]), status.AnyMedium), Scheme: layout.Scheme.String(), Unmet: layout.Medium != p.Media[class],
 		}
-		if free != nil {
+		if c.Survives = layout.Survives; free != nil {
 			c.UsableBytes = new(placement.UsableBytes(placement.Capacity(p, class, homes, free)))
 		}
 		all = append(all, c)

@@ -30,9 +30,10 @@ type Medium struct {
 
 // ClassMedium is where a storage class keeps its shards.
 type ClassMedium struct {
-	Class  string `json:"class"`
-	Medium string `json:"medium"` // as assigned: "ssd", "hdd" or AnyMedium
-	Scheme string `json:"scheme"` // of large objects
+	Class    string `json:"class"`
+	Medium   string `json:"medium"`   // as assigned: "ssd", "hdd" or AnyMedium
+	Scheme   string `json:"scheme"`   // of large objects
+	Survives string `json:"survives"` // what the planned layout of their shards survives, for people
 	// UsableBytes is the room for further large objects, which classes on the same drives share. It is absent if a drive
 	// has not reported its space.
 	UsableBytes *int64 `json:"usable_bytes,omitempty"`

@@ -40,6 +40,13 @@ func (p *Prediction) Print(w io.Writer) {
 		terminal.Fprintf(t, "unused\t%s of the larger drives, because data there would have less protection\n", Bytes(p.UnusedBytes))
 	}
 	terminal.Fprintf(t, "protection\t%s\n", p.Protection.Text)
+	if p.Media != nil {
+		for _, c := range p.Media.Classes[1:] {
+			if c.Survives != p.Media.Classes[0].Survives {
+				terminal.Fprintf(t, "\t%s differs from STANDARD: its shards survive %s.\n", c.Class, c.Survives)
+			}
+		}
+	}
 	printLines(t, "media", p.Media.lines(true))
 	if len(p.Alternatives) > 0 {
 		terminal.Fprintf(t, "\nOther levels:\n\t%s\n", outcomeHeading)
