@@ -24,10 +24,7 @@ func FollowDrives(t *cluster.Topology, sizes map[storage.DriveID]int64, load fun
 	if now.Mode == cluster.LevelRedundant {
 		fresh = cluster.Level{Mode: now.Mode, Nodes: fresh.Nodes}
 	}
-	if !suitsMedium(t.Protection.With("", fresh), storage.Standard, drives) {
-		// A second drive is optional, and only STANDARD gets it. The medium is an explicit choice, so it comes first.
-		fresh.Drives, fresh.ExtraDrive = min(fresh.Drives, max(now.Drives, 1)), fresh.ExtraDrive && now.ExtraDrive
-	}
+	fresh = LimitToMedium(t.Protection, fresh, drives)
 	if fresh == now {
 		return t.Protection, true
 	}
@@ -41,7 +38,7 @@ func FollowDrives(t *cluster.Topology, sizes map[storage.DriveID]int64, load fun
 	next = t.Protection.With("", cluster.Level{
 		Mode: now.Mode, Drives: max(now.Drives, fresh.Drives), ExtraDrive: now.ExtraDrive || fresh.ExtraDrive, Nodes: now.Nodes || fresh.Nodes,
 	})
-	if fill := fillWith(t, next, drives, l); fill[""]+max(fill[cluster.SSDLabel], fill[cluster.HDDLabel]) > easyFillMax {
+	if fillWith(t, next, drives, l).Max() > easyFillMax {
 		return t.Protection, true
 	}
 	return next, true
@@ -57,31 +54,11 @@ func countsAll(l placement.Load, drives []cluster.Drive) bool {
 	return true
 }
 
-// fillWith estimates the share of the usable space that the stored data would take with other levels or media, for the
-// classes on each medium. It errs on the high side.
-func fillWith(t *cluster.Topology, next cluster.Protection, drives []cluster.Drive, load placement.Load) map[cluster.Label]float64 {
-	space := map[storage.DriveID]int64{} // what cairn could use: other programs may share a file system
-	for _, d := range drives {
-		space[d.ID] = load.Spaces[d.ID].ForClients()
-		for _, bytes := range load.Sizes[d.ID] {
-			space[d.ID] += bytes
-		}
+// LimitToMedium keeps an automatic level from rising to a second drive that the medium of STANDARD cannot give. That
+// drive is optional, and only STANDARD gets it. The medium is an explicit choice, so it comes first.
+func LimitToMedium(p cluster.Protection, l cluster.Level, drives []cluster.Drive) cluster.Level {
+	if !suitsMedium(p.With("", l), storage.Standard, drives) {
+		l.Drives, l.ExtraDrive = min(l.Drives, max(p.Store.Drives, 1)), l.ExtraDrive && p.Store.ExtraDrive
 	}
-	coded, copied := map[storage.StorageClass]int64{}, map[storage.StorageClass]int64{}
-	for id, pg := range t.PGs {
-		bytes, class := load.ObjectBytes(&cluster.Topology{PGs: map[storage.PGID]cluster.PG{id: pg}}), placement.SameTarget(pg.Class)
-		if coded[class] += bytes; pg.Scheme.K == 1 {
-			copied[class] += bytes
-		}
-	}
-	shares := map[cluster.Label]float64{}
-	for class, need := range coded {
-		large, _ := placement.PlanFor(next, class, drives, false) // it fails only without drives
-		now, err := placement.PlanFor(t.Protection, class, drives, false)
-		if copies, err2 := placement.PlanFor(next, class, drives, true); err == nil && err2 == nil && now.Scheme.K > 1 && large.Scheme.K > 1 {
-			need += copied[class] * int64(copies.Scheme.M) // these are small objects, which stay copies
-		}
-		shares[large.Medium] += float64(need) / float64(max(1, placement.UsableBytes(placement.Capacity(next, class, drives, space))))
-	}
-	return shares
+	return l
 }

@@ -12,6 +12,7 @@ import (
 	"cairn/server/status"
 	"cairn/storage"
 	"cairn/storage/errs"
+	"cairn/storage/placement"
 )
 
 // PlanLeave returns the consequences of removing drives, a node or a zone now. Errors: NotFound (the name is unknown),
@@ -26,7 +27,7 @@ func (c *Core) PlanLeave(ctx context.Context, who status.Party) (status.LeavePla
 	if err != nil {
 		return status.LeavePlan{}, err
 	}
-	return overview.PlanLeave(t, drives, all), nil
+	return overview.PlanLeave(t, drives, func() placement.Load { return c.Controller.Load(ctx, t) }, all), nil
 }
 
 // Leave starts to remove drives, a node or a zone, after checking whether the remaining drives can hold the data, or
@@ -40,7 +41,7 @@ func (c *Core) Leave(ctx context.Context, who status.Party, leaving, force bool)
 		return plan, err
 	}
 	if leaving {
-		if plan = overview.PlanLeave(t, drives, all); len(plan.Refused) > 0 && (plan.Final || !force) {
+		if plan = overview.PlanLeave(t, drives, func() placement.Load { return c.Controller.Load(ctx, t) }, all); len(plan.Refused) > 0 && (plan.Final || !force) {
 			why := strings.Join(plan.Refused, "; ")
 			if !plan.Final {
 				why += ". --force loses nothing: data that does not fit waits for free space"

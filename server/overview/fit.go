@@ -25,18 +25,12 @@ func (h *hardware) overflow(next *hardware, p cluster.Protection, load placement
 // fill returns the share of the usable space of next that the data on h takes when it has the schemes of the levels p.
 // If classes are on different media, it returns the share of the fuller one.
 func (h *hardware) fill(next *hardware, p cluster.Protection, load placement.Load) float64 {
-	shares := map[cluster.Label]float64{}
+	data := map[storage.StorageClass]placement.Stored{}
 	for _, class := range levelKeys() {
-		large, err := placement.PlanFor(p, class, next.homes, false)
-		small, smallErr := placement.PlanFor(p, class, next.homes, true)
-		if err != nil || smallErr != nil {
-			continue
-		}
-		all, inSmall := h.stored(class, load)
-		bytes := float64(all-inSmall) + float64(inSmall)*overheadOf(small.Scheme)/overheadOf(large.Scheme)
-		shares[large.Medium] += bytes / float64(max(1, placement.UsableBytes(placement.Capacity(p, class, next.homes, next.available))))
+		all, small := h.stored(class, load)
+		data[class] = placement.Stored{Bytes: all, Small: small}
 	}
-	return shares[""] + max(shares[cluster.SSDLabel], shares[cluster.HDDLabel])
+	return placement.FillOf(p, next.homes, next.available, data).Max()
 }
 
 // stored returns the bytes in the placement groups of a class, and how many of them may be in small chunks. Those are
@@ -62,6 +56,3 @@ func (h *hardware) stored(class storage.StorageClass, load placement.Load) (all,
 	}
 	return all, min(small, objects*placement.CopiedBelow(class))
 }
-
-// overheadOf returns the bytes on drives for each byte of data.
-func overheadOf(s storage.Scheme) float64 { return float64(s.Shards()) / float64(s.K) }

@@ -96,8 +96,9 @@ func others(name string, known []string) string {
 	return ": there are " + strings.Join(known, ", ")
 }
 
-// PlanLeave determines the consequences of a removal. drives is what is known about all drives now.
-func PlanLeave(t *cluster.Topology, drives []status.Drive, all []plan.Leaver) (p status.LeavePlan) {
+// PlanLeave determines the consequences of a removal. drives is what is known about all drives now. load is called
+// only if a class has a medium.
+func PlanLeave(t *cluster.Topology, drives []status.Drive, load func() placement.Load, all []plan.Leaver) (p status.LeavePlan) {
 	after, gone := *t, map[storage.DriveID]bool{}
 	after.Drives = maps.Clone(t.Drives)
 	for _, l := range all {
@@ -123,6 +124,9 @@ func PlanLeave(t *cluster.Topology, drives []status.Drive, all []plan.Leaver) (p
 	weigh(&after, gone, plan.Homes(&after), drives, &p)
 	if len(p.Refused) == 0 {
 		p.Refused = mediumOverflows(&after, gone, plan.Homes(&after), drives)
+	}
+	if len(p.Refused) == 0 && len(t.Protection.Media) > 0 {
+		p.Refused = classesOverflow(&after, gone, load())
 	}
 	p.Seconds = float64(p.Bytes) / status.RepairRate
 	was, is := staying(t), metadataOn(t, stay)

@@ -83,7 +83,7 @@ func TestPlanLeave(t *testing.T) {
 			for _, n := range c.who {
 				all = append(all, plan.NodeLeaver(top, n))
 			}
-			p := PlanLeave(top, rows, all)
+			p := PlanLeave(top, rows, nil, all)
 			if (c.refused == "") != (len(p.Refused) == 0) || !strings.HasPrefix(strings.Join(p.Refused, "; "), c.refused) || (len(p.Weaker) > 0) != c.weaker || c.check != nil && !c.check(&p) {
 				t.Errorf("%+v", p)
 			}
@@ -96,7 +96,7 @@ func TestPlanLeave(t *testing.T) {
 	}
 	top, rows := yard(t, plenty, 3, 2, 2)
 	top.Format = cluster.Format1
-	if p := PlanLeave(top, rows, []plan.Leaver{plan.DriveLeaver(top.Drives[storage.DriveID{1, 1}])}); !p.Final || len(p.Refused) != 1 {
+	if p := PlanLeave(top, rows, nil, []plan.Leaver{plan.DriveLeaver(top.Drives[storage.DriveID{1, 1}])}); !p.Final || len(p.Refused) != 1 {
 		t.Errorf("nodes of an earlier release would not know of it: %+v", p)
 	}
 }
@@ -145,12 +145,12 @@ func TestPlanRetireToTwoDrives(t *testing.T) {
 		d.Node = "node-1"
 		top.Drives[id] = d
 	}
-	p := PlanLeave(top, rows, []plan.Leaver{plan.DriveLeaver(top.Drives[storage.DriveID{1, 1}])})
+	p := PlanLeave(top, rows, nil, []plan.Leaver{plan.DriveLeaver(top.Drives[storage.DriveID{1, 1}])})
 	if strings.Contains(strings.Join(p.Weaker, "\n"), "STANDARD will survive no drive failure") || len(p.Refused) > 0 {
 		t.Errorf("%+v", p)
 	}
 	top.Format = cluster.Format2 // has one replica
-	if p := PlanLeave(top, rows, []plan.Leaver{plan.DriveLeaver(top.Drives[storage.DriveID{1, 1}])}); !strings.Contains(strings.Join(p.Weaker, "\n"), "STANDARD will survive no drive failure") {
+	if p := PlanLeave(top, rows, nil, []plan.Leaver{plan.DriveLeaver(top.Drives[storage.DriveID{1, 1}])}); !strings.Contains(strings.Join(p.Weaker, "\n"), "STANDARD will survive no drive failure") {
 		t.Errorf("%+v", p)
 	}
 }

@@ -70,7 +70,7 @@ func hardwareOf(t *cluster.Topology, s *status.Status, spaces placement.Spaces, 
 // with returns the levels after an operator has chosen one for a class, or for the store if class is "".
 func (h *hardware) with(class storage.StorageClass, l cluster.Level) cluster.Protection {
 	if class == "" && l.Mode == cluster.LevelAuto {
-		l = placement.AutoLevel(h.homes, h.sizes)
+		l = plan.LimitToMedium(h.topology.Protection, placement.AutoLevel(h.homes, h.sizes), h.homes)
 	}
 	if l.Mode == cluster.LevelRedundant { // the controller changes this later, but only for the store
 		l.Nodes = class != "" || placement.AutoLevel(h.homes, h.sizes).Nodes

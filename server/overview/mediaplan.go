@@ -1,11 +1,14 @@
 package overview
 
 import (
+	"cmp"
 	"fmt"
+	"math"
 	"slices"
 	"strings"
 
 	"cairn/cluster"
+	"cairn/cluster/plan"
 	"cairn/server/status"
 	"cairn/storage"
 	"cairn/storage/errs"
@@ -77,6 +80,8 @@ func PlanMedia(t *cluster.Topology, s *status.Status, load placement.Load, a Ass
 		// A class can always be released from its medium, because that is the remedy when those drives are down.
 		if len(a.applyTo(cluster.Protection{}).Media) > 0 {
 			out.Refused = err.Error()
+		} else if h, err = hardwareOf(t, s, withGuessedSizes(t, load.Spaces), false); err == nil {
+			out.Lowered = h.loweredBy(next)
 		}
 		return out, next
 	}
@@ -84,15 +89,36 @@ func PlanMedia(t *cluster.Topology, s *status.Status, load placement.Load, a Ass
 		return out, next
 	}
 	out.After, out.RewriteBytes = classMedia(next, h.homes, h.available), h.rewriteBytes(next, load)
-	out.Lowered = sharing(slices.DeleteFunc(levelKeys(), func(class storage.StorageClass) bool {
-		was := h.shardsSurvive(t.Protection, class)
-		return was.And(h.shardsSurvive(next, class)) == was &&
-			!lostTolerance(h.outcome(t.Protection, class).Protection.Tolerance, h.outcome(next, class).Protection.Tolerance)
-	})...)
+	out.Lowered = h.loweredBy(next)
 	if why := h.overflow(h, next, load); why != "" {
 		out.Refused = why + ": add drives of that medium, or first move objects to another class"
 	}
 	return out, next
+}
+
+// loweredBy returns the classes that survive fewer failures with other media.
+func (h *hardware) loweredBy(next cluster.Protection) []string {
+	return sharing(slices.DeleteFunc(levelKeys(), func(class storage.StorageClass) bool {
+		was := h.shardsSurvive(h.topology.Protection, class)
+		return was.And(h.shardsSurvive(next, class)) == was &&
+			!lostTolerance(h.outcome(h.topology.Protection, class).Protection.Tolerance, h.outcome(next, class).Protection.Tolerance)
+	})...)
+}
+
+// withGuessedSizes returns a copy in which a drive of unknown size is like the largest one with its label.
+func withGuessedSizes(t *cluster.Topology, spaces placement.Spaces) placement.Spaces {
+	largest, all := map[cluster.Label]placement.Space{}, placement.Spaces{}
+	for id, d := range t.Drives {
+		if s := spaces[id]; s.Total > largest[d.Label].Total {
+			largest[d.Label] = placement.Space{Total: s.Total, Free: s.Total}
+		}
+	}
+	for id, d := range t.Drives {
+		if all[id] = spaces[id]; all[id].Total == 0 {
+			all[id] = cmp.Or(largest[d.Label], placement.Space{Total: 1 << 40, Free: 1 << 40})
+		}
+	}
+	return all
 }
 
 // displacement returns why a class could not be on its medium with a new setting, or "". It ignores classes that have
@@ -131,6 +157,23 @@ func mediumOverflows(t *cluster.Topology, gone map[storage.DriveID]bool, stay []
 		}
 		if bound && need > free {
 			reasons = append(reasons, fmt.Sprintf("the other %s drives have %s free, and %s must move there: add such drives first, or delete objects", medium, status.Bytes(free), status.Bytes(need)))
+		}
+	}
+	return reasons
+}
+
+// classesOverflow returns why the classes of a medium do not fit on it without the leaving drives. Fewer drives can
+// mean a narrower scheme, or a zone that limits the others.
+func classesOverflow(after *cluster.Topology, gone map[storage.DriveID]bool, load placement.Load) (reasons []string) {
+	shrinks := map[cluster.Label]bool{}
+	for id := range gone {
+		if d := after.Drives[id]; d.HoldsShards() {
+			shrinks[d.Label.Medium()] = true
+		}
+	}
+	for _, medium := range []cluster.Label{cluster.SSDLabel, cluster.HDDLabel} {
+		if share, known := plan.MediumFill(after, after.Protection, medium, load); known && shrinks[medium] && share > fillMax {
+			reasons = append(reasons, fmt.Sprintf("the stored data would take %.0f%% of the usable space of the other %s drives, and the limit is %.0f%%: add such drives first, or delete objects", math.Ceil(100*share), medium, 100*fillMax))
 		}
 	}
 	return reasons
