@@ -20,10 +20,8 @@ func FollowMedia(t *cluster.Topology, load func() placement.Load) (next cluster.
 		case !suitsMedium(next, class, drives):
 			next = next.WithDisplaced(class, true)
 		case !next.Displaced[class]:
-			if mustMove(t, class, drives, load) { // a medium that uploads have filled keeps its classes
-				share, known := MediumFill(t, next, next.Media[class], load())
-				next, ok = next.WithDisplaced(class, share > 1), ok && known
-			}
+			over, known := overfillsMedium(t, next, class, load)
+			next, ok = next.WithDisplaced(class, over), ok && known
 		case !countsAll(load(), drives):
 			ok = false
 		default:
@@ -42,15 +40,28 @@ func suitsMedium(p cluster.Protection, class storage.StorageClass, drives []clus
 	return layout.Medium == p.Media[class]
 }
 
-// mustMove reports whether a class has data in a permanent group with a drive that leaves or is not of its medium.
-func mustMove(t *cluster.Topology, class storage.StorageClass, homes []cluster.Drive, load func() placement.Load) bool {
-	stays := map[storage.DriveID]bool{}
-	for _, d := range homes {
-		stays[d.ID] = d.Label.Medium() == t.Protection.Media[class]
+// overfillsMedium reports whether a class has data that must move to its medium, and does not fit there. So a medium
+// that uploads have filled keeps its classes.
+func overfillsMedium(t *cluster.Topology, p cluster.Protection, class storage.StorageClass, load func() placement.Load) (over, known bool) {
+	medium, stays := p.Media[class], map[storage.DriveID]bool{}
+	drives := placement.Plan{Medium: medium}.OnMedium(Homes(t))
+	for _, d := range drives {
+		stays[d.ID] = true
 	}
-	astray := maps.Clone(t.PGs)
-	maps.DeleteFunc(astray, func(_ storage.PGID, pg cluster.PG) bool {
+	moving := *t
+	moving.PGs = maps.Clone(t.PGs)
+	maps.DeleteFunc(moving.PGs, func(_ storage.PGID, pg cluster.PG) bool {
 		return pg.Temporary || placement.SameTarget(pg.Class) != class || !slices.ContainsFunc(pg.Drives, func(id storage.DriveID) bool { return !stays[id] })
 	})
-	return len(astray) > 0 && load().ObjectBytes(&cluster.Topology{PGs: astray}) > 0
+	if len(moving.PGs) == 0 || load().ObjectBytes(&moving) == 0 {
+		return false, true
+	}
+	// Rewritten data counts twice until its old chunks are deleted. So that this does not reverse a move that fits, the
+	// other groups count only when a drive is nearly full.
+	counted, l := &moving, load()
+	if slices.ContainsFunc(drives, func(d cluster.Drive) bool { s := l.Spaces[d.ID]; return s.ForClients() <= s.Total/20 }) {
+		counted = t
+	}
+	share, known := MediumFill(counted, p, medium, l)
+	return share > 1, known
 }
