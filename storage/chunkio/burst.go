@@ -110,8 +110,10 @@ func (p *buffers) burstLimit() int64 {
 func (p *buffers) resize(d direction, bytes, most int64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if l := &p.mu.lanes[d]; bytes < 0 || l.max < 3*(l.used+bytes) {
-		l.max = min(max(0, l.max+bytes), most)
+	if l := &p.mu.lanes[d]; bytes < 0 {
+		l.max = max(0, min(l.max+bytes, l.used+bytes, most)) // what is in use now was too much
+	} else if l.max < 3*(l.used+bytes) {
+		l.max = min(l.max+bytes, most)
 	}
 }
 

@@ -327,3 +327,71 @@ func TestCachedReadsDoNotHideHangingWrites(t *testing.T) {
 		time.Sleep(time.Hour)
 	})
 }
+
+func TestHangingCheckDelaysOtherRebuildsOnlyBriefly(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		c, hang := warmHardDisks(t, 6), make(chan struct{})
+		ref := c.mustWrite(mebibytes(32))[0]
+		c.holder(ref, 5).set(func(d *fakeDrive) { d.hang, d.deaf = hang, true })
+		go c.plane.RebuildMissing(t.Context(), testOwner, ref, []int{5})
+		time.Sleep(time.Second)
+		began := time.Now()
+		if err := c.plane.Rebuild(t.Context(), testOwner, ref, []int{1}); err != nil || time.Since(began) > 15*time.Second {
+			t.Errorf("the rebuild returned %v after %v of fake time, want success within 15 s", err, time.Since(began))
+		}
+		if held := c.plane.BytesInUse(); held > 2<<20 {
+			t.Errorf("the hanging disk holds %d bytes, want only a few shards", held)
+		}
+		close(hang)
+		c.idle()
+	})
+}
+
+func TestLostStripeDoesNotDiscardEarlierRuns(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		c := warmHardDisks(t, 6)
+		ref := c.mustWrite(mebibytes(20))[0]
+		c.plane.buffers.resize(rebuildLane, 20<<20, 20<<20)
+		for i := range 6 {
+			c.holder(ref, i).set(func(d *fakeDrive) { d.onRead, d.bad[shardOf(ref, 16, i)] = time.Millisecond, i < 3 })
+		}
+		target := c.holder(ref, 0)
+		clear(target.shards)
+		if err := c.plane.Rebuild(t.Context(), testOwner, ref, []int{0}); !errs.Is(err, errs.Corrupt) || len(target.shards) != 16 {
+			t.Errorf("the rebuild stored %d shards and returned %v, want 16 and Corrupt", len(target.shards), err)
+		}
+		c.idle()
+	})
+}
+
+func TestUploadsSurviveDisksThatSuddenlySlowDown(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		c, data := warmHardDisks(t, 6), mebibytes(16)
+		for _, d := range c.order {
+			c.queue(200*time.Millisecond, d.ID)
+		}
+		var wg sync.WaitGroup
+		for range 5 {
+			wg.Go(func() {
+				if _, err := c.write(t.Context(), data, storage.Standard); err != nil {
+					t.Errorf("the upload failed with %v, want it to slow down", err)
+				}
+			})
+		}
+		wg.Wait()
+		time.Sleep(time.Minute)
+	})
+}
+
+func TestBurstsAdaptToTheSlowestDisk(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		c, data := warmHardDisks(t, 6), mebibytes(64)
+		c.queue(60*time.Millisecond, c.order[0].ID)
+		c.mustWrite(data) // its first bursts were sent before anything was known
+		time.Sleep(time.Minute)
+		if missing := c.mustWrite(data)[0].Missing; missing != 0 {
+			t.Errorf("shards %b are missing, want bursts that the slowest disk can store in time", missing)
+		}
+		time.Sleep(time.Minute)
+	})
+}

@@ -26,6 +26,20 @@ func (p *Plane) graceLeft(g *group, pending uint64, quorumAt time.Time) (left ti
 	return left
 }
 
+// queueTimeouts is how many times ShardTimeout a shard may wait in the queue of a hard disk that suddenly became slow.
+const queueTimeouts = 6
+
+// timeLeft returns how much longer a stripe without a quorum waits for its pending shards. The time that a hard disk
+// spends on earlier writes does not count.
+func (p *Plane) timeLeft(g *group, pending uint64, sent time.Time) time.Duration {
+	waited := time.Since(sent)
+	silent := waited
+	for pending &= g.rotating; pending != 0; pending &= pending - 1 {
+		silent = min(silent, p.silence(g.drives[bits.TrailingZeros64(pending)], inbound))
+	}
+	return min(p.cfg.ShardTimeout-silent, queueTimeouts*p.cfg.ShardTimeout-waited)
+}
+
 // noteProgress records that the drive of shard i has completed a request.
 func (p *Plane) noteProgress(g *group, i int, d direction) {
 	if g.rotating&(1<<i) != 0 {

@@ -40,7 +40,7 @@ func (p *Plane) RebuildMissing(ctx context.Context, owner storage.Owner, ref *me
 	return p.rebuild(ctx, owner, ref, indexes, true)
 }
 
-// rebuild stops at the first error.
+// rebuild starts no further runs after an error. Those in progress finish, so that their work is kept.
 func (p *Plane) rebuild(ctx context.Context, owner storage.Owner, ref *metapb.ChunkRef, indexes []int, onlyMissing bool) error {
 	c, err := p.readChunk(ctx, ref)
 	if err != nil {
@@ -56,8 +56,10 @@ func (p *Plane) rebuild(ctx context.Context, owner storage.Owner, ref *metapb.Ch
 	if lost == 0 {
 		return nil
 	}
-	ctx, cancel := context.WithCancelCause(ctx)
-	defer cancel(nil)
+	ctx, end := context.WithCancel(ctx) // ends reads that are no longer needed
+	defer end()
+	more, stop := context.WithCancelCause(ctx)
+	defer stop(nil)
 	stripes, length := c.layout.Stripes(), 1
 	if c.group.rotating != 0 {
 		length = storage.RunStripes(c.layout.ShardLen(0))
@@ -68,16 +70,16 @@ func (p *Plane) rebuild(ctx context.Context, owner storage.Owner, ref *metapb.Ch
 	for range min(runsAtOnce, runs) {
 		own := *c // it stores what a read has learned
 		wg.Go(func() {
-			for n := int(next.Add(1)) - 1; n < runs && ctx.Err() == nil; n = int(next.Add(1)) - 1 {
+			for n := int(next.Add(1)) - 1; n < runs && more.Err() == nil; n = int(next.Add(1)) - 1 {
 				r := runRebuild{plane: p, owner: owner, chunk: &own, number: n, from: n * length, to: min((n+1)*length, stripes)}
 				if err := r.do(ctx, lost, onlyMissing); err != nil {
-					cancel(err) // only the first one has an effect
+					stop(err) // only the first one has an effect
 				}
 			}
 		})
 	}
 	wg.Wait()
-	return context.Cause(ctx)
+	return context.Cause(more)
 }
 
 // runRebuild rebuilds shards of the stripes [from, to): a run on hard disks, and a single stripe on other drives. It
@@ -92,6 +94,9 @@ type runRebuild struct {
 	memory *buffer // contains the payloads
 	used   int     // bytes of memory
 	shards []rebuiltShard
+
+	lateTarget   error  // a current drive did not respond in time, which ends the run
+	latePrevious uint64 // shards whose previous drive did not, and is not asked again
 }
 
 type rebuiltShard struct {
@@ -120,6 +125,9 @@ func (r *runRebuild) do(ctx context.Context, lost uint64, onlyMissing bool) (err
 			if i := bits.TrailingZeros64(rest); onlyMissing && r.present(ctx, stripe, i) || r.copyFromPrevious(ctx, stripe, i) {
 				left &^= 1 << i
 			}
+		}
+		if r.lateTarget != nil {
+			return r.lateTarget
 		}
 		if err = r.compute(ctx, stripe, left); err != nil {
 			break // the earlier stripes are still worth storing
@@ -156,28 +164,45 @@ func (r *runRebuild) add(stripe, i int, payload []byte) {
 // read reads an entire shard and passes it to use. Each read has its own buffer, because a drive that is late may still
 // write to it.
 func (r *runRebuild) read(ctx context.Context, store storage.ShardStore, id storage.ShardID, use func([]byte)) error {
-	buf := r.plane.buffers.force(background+outbound, r.chunk.layout.ShardLen(int(id.Stripe))) // one at a time per run
+	buf, err := r.readBuffer(ctx, r.chunk.layout.ShardLen(int(id.Stripe)))
+	if err != nil {
+		return err
+	}
 	defer buf.release()
 	ctx, cancel := context.WithTimeout(storage.WithReadAhead(ctx, r.ahead(int(id.Stripe))), r.plane.cfg.ShardTimeout)
 	defer cancel()
-	err := r.plane.readInTime(ctx, store, id, buf.b, buf)
+	err = r.plane.readInTime(ctx, store, id, buf.b, buf)
 	if err == nil {
 		use(buf.b)
 	}
 	return err
 }
 
+// readBuffer waits for the budget, which limits what hanging drives can hold, unless the run has already done so.
+func (r *runRebuild) readBuffer(ctx context.Context, n int) (*buffer, error) {
+	if r.memory.lane == rebuildLane {
+		return r.plane.buffers.get(ctx, background+outbound, n)
+	}
+	return r.plane.buffers.force(background+outbound, n), nil // one at a time per run
+}
+
 // present reports whether the current drive of shard i has the shard of a stripe, and it is intact.
 func (r *runRebuild) present(ctx context.Context, stripe, i int) bool {
 	store, _, err := r.plane.target(r.chunk, i)
-	return err == nil && r.read(ctx, store, r.id(stripe, i), func([]byte) {}) == nil
+	if err != nil {
+		return false
+	}
+	if err = r.read(ctx, store, r.id(stripe, i), func([]byte) {}); errs.Is(err, errs.Timeout) {
+		r.lateTarget = err
+	}
+	return err == nil
 }
 
 // copyFromPrevious copies a shard from its previous drive during a move. This takes one read instead of k, which
 // matters if the network is slow. If it fails for any reason, the shard is computed from the others.
 func (r *runRebuild) copyFromPrevious(ctx context.Context, stripe, i int) bool {
 	p, c := r.plane, r.chunk
-	if c.moving()&(1<<i) == 0 {
+	if c.moving()&^r.latePrevious&(1<<i) == 0 {
 		return false
 	}
 	_, before := placement.DriveAt(&c.group.pg, i)
@@ -185,7 +210,11 @@ func (r *runRebuild) copyFromPrevious(ctx context.Context, stripe, i int) bool {
 	if store == nil || c.view.topology.Drives[before].State != cluster.DriveActive || p.drive(before).slow.Load() {
 		return false
 	}
-	return r.read(ctx, storage.Behind(store), r.id(stripe, i), func(shard []byte) { r.add(stripe, i, shard) }) == nil
+	err := r.read(ctx, storage.Behind(store), r.id(stripe, i), func(shard []byte) { r.add(stripe, i, shard) })
+	if errs.Is(err, errs.Timeout) {
+		r.latePrevious |= 1 << i
+	}
+	return err == nil
 }
 
 // compute decodes the lost shards of a stripe from the others.

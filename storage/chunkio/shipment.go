@@ -30,7 +30,8 @@ type shipment struct {
 	left     bool   // the write no longer waits for this shipment; until then, the stripe holds the buffer
 	full     bool   // a drive has rejected its shard for lack of space
 	quorumAt time.Time
-	why      error // error of the last shard that failed
+	lastAt   time.Time // of the latest result from a hard disk that is waited for
+	why      error     // error of the last shard that failed
 }
 
 // slot is one shard of a shipment.
@@ -167,6 +168,9 @@ func (l *slot) answer(err error) {
 
 func (s *shipment) answerLocked(l *slot, err error) {
 	s.answered |= 1 << l.index
+	if s.chunk.group.rotating&^s.lagging&(1<<l.index) != 0 {
+		s.lastAt = time.Now()
+	}
 	switch {
 	case err == nil:
 		s.durable |= 1 << l.index
@@ -252,4 +256,12 @@ func (s *shipment) giveUpLocked(timeout bool) {
 		}
 	}
 	s.leaveLocked()
+}
+
+// tookLocked returns how long a settled shipment needed for its quorum and for the drives that it has waited for.
+func (s *shipment) tookLocked() time.Duration {
+	if s.all&^s.answered&^s.lagging != 0 {
+		return time.Since(s.sent)
+	}
+	return max(s.quorumAt.Sub(s.sent), s.lastAt.Sub(s.sent))
 }

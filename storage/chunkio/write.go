@@ -393,7 +393,7 @@ func (w *writer) judge(s *stripe) (v verdict, again time.Duration) {
 		s.chunk.try &= s.chunk.durable | s.ship.late&s.ship.slow
 		w.avoid, w.moves = nil, 0
 		if s.chunk.bursts() {
-			w.plane.adaptLane(burstLane, s.buf, s.ship.quorumAt.Sub(s.ship.sent))
+			w.plane.adaptLane(burstLane, s.buf, s.ship.tookLocked())
 		}
 	} else {
 		s.ship.giveUpLocked(time.Since(s.ship.sent) >= w.plane.cfg.ShardTimeout)
@@ -418,7 +418,7 @@ func (w *writer) judgeLocked(s *stripe) (verdict, time.Duration) {
 		}
 		return settled, 0
 	}
-	left := cfg.ShardTimeout - time.Since(ship.sent)
+	left := w.plane.timeLeft(c.group, pending, ship.sent)
 	if left <= 0 || !c.group.quorum.Holds(have|pending&c.durable) {
 		return lost, 0
 	}
