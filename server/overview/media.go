@@ -112,7 +112,7 @@ func metadataHint(t *cluster.Topology, spaces placement.Spaces) string {
 			}
 		}
 		if disks > 0 && others < need {
-			majority = max(majority, need)
+			majority = max(majority, need, min(len(voters)+1, 3)) // new drives add voters, up to five
 		}
 	}
 	if majority == 0 {

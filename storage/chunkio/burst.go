@@ -76,15 +76,15 @@ func (w *writer) firstAnswered() bool {
 }
 
 // adaptLane is congestion control for burstLane and rebuildLane. The lane grows by the size of each buffer that drives
-// have stored quickly, and shrinks by that of each other one. So slow disks or a slow network do not get more data than
-// they can store within ShardTimeout.
+// have stored quickly, and shrinks by twice that of each other one. So slow disks or a slow network do not get more
+// data than they can store within ShardTimeout.
 func (p *Plane) adaptLane(d direction, b *buffer, took time.Duration) {
 	bytes, most := int64(cap(b.b)), min(p.cfg.HardDiskBytesMax, p.view().hardDisks*burstBytesPerDisk)
 	if d == rebuildLane {
 		most = p.cfg.HardDiskBytesMax / 6
 	}
 	if took > p.cfg.ShardTimeout/5 {
-		bytes = -bytes
+		bytes *= -2
 	}
 	p.buffers.resize(d, bytes, most)
 }
