@@ -170,6 +170,22 @@ func (r *reader) twoDisks() {
 	r.fill()
 }
 
+// mixedMedia begins with a single node that has three SSDs and nine hard disks.
+func (r *reader) mixedMedia() {
+	r.end()
+	r.machine = newMachine(r.T)
+	var drives []string
+	for _, name := range strings.Fields("ssd1 ssd2 ssd3 hdd1 hdd2 hdd3 hdd4 hdd5 hdd6 hdd7 hdd8 hdd9") {
+		r.must(r.fs.MkdirAll("/mnt/"+name, 0o755))
+		drives = append(drives, "{path: /mnt/"+name+", label: "+name[:3]+"}")
+	}
+	r.setting("drives", "["+strings.Join(drives, ", ")+"]")
+	r.nodes = map[string]*machine{"": r.machine}
+	r.start()
+	r.fill()
+	time.Sleep(time.Minute) // until all drives have reported their space
+}
+
 func (r *reader) end() {
 	for _, m := range r.nodes {
 		m.halt()
@@ -188,6 +204,7 @@ func before() map[string]func(*reader) {
 	}
 	return map[string]func(*reader){
 		"cairn audit on":       bucket("audit"),
+		"cairn media":          (*reader).mixedMedia,
 		"cairn drive set-zone": (*reader).twoDisks,
 		"cairn drive retire":   func(r *reader) { r.begin(r.T) },
 		"cairn verify":         (*reader).single,

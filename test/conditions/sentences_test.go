@@ -53,7 +53,7 @@ func TestSentences(t *testing.T) {
 		}
 	}
 	t.Chdir(t.TempDir())
-	for _, story := range []func(*testing.T, func(*machine, string)){storeSentences, asideSentences, siteSentences} {
+	for _, story := range []func(*testing.T, func(*machine, string)){storeSentences, mediaSentences, asideSentences, siteSentences} {
 		bubble.Test(t, func(t *testing.T) {
 			story(t, func(m *machine, line string) {
 				t.Helper()
@@ -110,6 +110,18 @@ func storeSentences(t *testing.T, told func(*machine, string)) {
 	} {
 		told(r.machine, line)
 		time.Sleep(time.Second)
+	}
+}
+
+// mediaSentences runs the commands for a store with SSDs and hard disks.
+func mediaSentences(t *testing.T, told func(*machine, string)) {
+	r := &reader{}
+	r.begin(t)
+	r.mixedMedia()
+	defer r.end()
+	for _, line := range []string{"cairn media hdd STANDARD=ssd", "cairn protect drives=2", "cairn media STANDARD=any"} {
+		told(r.machine, line)
+		time.Sleep(time.Minute)
 	}
 }
 

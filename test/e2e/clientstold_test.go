@@ -42,6 +42,7 @@ aws iam create-user --user-name ann
 aws iam attach-user-policy --user-name ann --policy-arn arn:aws:iam::aws:policy/AdministratorAccess
 read -r AWS_ACCESS_KEY_ID AWS_SECRET_ACCESS_KEY < <(aws iam create-access-key --user-name ann --output text --query 'AccessKey.[AccessKeyId,SecretAccessKey]')`,
 			fills: []string{"https://s3.example.com", "$AWS_ENDPOINT_URL", "123456789012", "${ACCOUNT}"}},
+		"tiering":  {},
 		"websites": {before: "mkdir site; echo hello > site/index.html"},
 	}
 }
