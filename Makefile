@@ -3,7 +3,7 @@ GO ?= go
 # A limit, so that a test that hangs fails.
 TEST_TIMEOUT ?= 20m
 E2E_TIMEOUT ?= 60m
-# A target that names tests must not skip them. Only the targets of the lower tiers set another value (test/tier).
+# A target that names tests must not skip them. Only the targets of the lower tiers set another value (test/testkit/tier).
 export CAIRN_TIER = release
 
 .PHONY: help
@@ -41,15 +41,15 @@ test-e2e: ## real clients, documented commands, kills, and the upgrade from the 
 
 .PHONY: test-race
 test-race: ## the race detector on the first tier of the packages with the most concurrency
-	CAIRN_TIER= $(GO) test -race -timeout $(TEST_TIMEOUT) ./cluster/multiraft ./cluster/rpc ./server/delivery ./storage/chunkio ./storage/drive ./storage/shardrpc
+	CAIRN_TIER= $(GO) test -race -timeout $(TEST_TIMEOUT) ./cluster/multiraft ./cluster/rpc ./server/events/delivery ./storage/chunkio ./storage/drive ./storage/shardrpc
 
 .PHONY: release-check
 release-check: ## every tier and the long runs, one after another, for hours (as root; needs Docker; make tools)
 	$(MAKE) -j1 lint staticcheck
 	$(GO) test -count=1 -timeout 60m ./...
 	$(MAKE) -j1 unencrypted e2e brokers compose install-test race many long
-	test/fuzz.sh
-	LONG=0 test/soak.sh
+	test/scripts/fuzz.sh
+	LONG=0 test/scripts/soak.sh
 	$(MAKE) -j1 sites safeguards model vulnerable
 
 .PHONY: model
@@ -66,31 +66,31 @@ race: ## all tests that need only Go, with the race detector
 
 .PHONY: long
 long: ## longer repetitions: more power cuts, more faults, more comparisons with the model
-	test/long.sh
+	test/scripts/long.sh
 
 .PHONY: soak
 soak: ## make long and make race, then the random suites with new seeds until MINUTES (30) are over or one fails
-	test/soak.sh
+	test/scripts/soak.sh
 
 .PHONY: fuzz
 fuzz: ## every fuzz target for a minute
-	FUZZTIME=60s test/fuzz.sh
+	FUZZTIME=60s test/scripts/fuzz.sh
 
 .PHONY: many
 many: ## a key with 100,000 versions, a restart of a store with many objects
-	test/many.sh
+	test/scripts/many.sh
 
 .PHONY: scale
 scale: ## a store that grows to 100 million objects, for two hours or until the disk is nearly full (ARGS="-grow-for 10m")
-	$(GO) test -tags scale -count=1 -timeout 0 -v -run '^TestGrowth$$' ./test/scale $(ARGS)
+	$(GO) test -tags scale -count=1 -timeout 0 -v -run '^TestGrowth$$' ./test/release/scale $(ARGS)
 
 .PHONY: scale-more
 scale-more: ## a restart with 10 million objects, lifecycle rules for a million (some GiB of disk, long)
-	$(GO) test -tags scale -count=1 -timeout 120m -v -skip '^TestGrowth$$' ./test/scale
+	$(GO) test -tags scale -count=1 -timeout 120m -v -skip '^TestGrowth$$' ./test/release/scale
 
 .PHONY: durability
 durability: ## a store of 20,000 drives, simulated: data movement, repair time and the probability of data loss (docs/durability.md)
-	$(GO) run ./test/durability $(ARGS)
+	$(GO) run ./test/bench/durability $(ARGS)
 
 .PHONY: e2e
 e2e: ## all end-to-end tests: also brokers, lost zones and older releases (make tools)
@@ -119,17 +119,17 @@ torture: ## 15 minutes of clients while nodes and drives come, go and fail, as r
 
 .PHONY: moving-load
 moving-load: ## a load moves through many prefixes of six simulated nodes, and the work of each node is counted (CI runs a short version)
-	$(GO) test -count=$${CAIRN_ROUNDS:-3} -timeout $(E2E_TIMEOUT) -v -run '^(TestLoadMoves|TestWorkIsEven)$$' ./test/netcluster/cores -load.prefixes 12
+	$(GO) test -count=$${CAIRN_ROUNDS:-3} -timeout $(E2E_TIMEOUT) -v -run '^(TestLoadMoves|TestWorkIsEven)$$' ./test/integration/cores -load.prefixes 12
 
 .PHONY: sites
 sites: ## replication: two clusters with a bad link and killed leaders, random histories of sites, and each rule removed in turn (CI runs short versions)
-	CAIRN_SEEDS=$${CAIRN_SEEDS:-5} CAIRN_ROUNDS=$${CAIRN_ROUNDS:-3} $(GO) test -count=1 -timeout $(E2E_TIMEOUT) -v ./test/sites ./test/failover
+	CAIRN_SEEDS=$${CAIRN_SEEDS:-5} CAIRN_ROUNDS=$${CAIRN_ROUNDS:-3} $(GO) test -count=1 -timeout $(E2E_TIMEOUT) -v ./test/integration/sites ./test/integration/failover
 	$(GO) test -count=1 -run '^TestSitesConverge$$' ./cluster/rangestate -meshes 200
-	test/sites/rules.sh
+	test/integration/sites/rules.sh
 
 .PHONY: safeguards
 safeguards: ## each safeguard against data loss removed in turn: its test must fail (CI only checks that the script fits the code)
-	test/safeguards.sh
+	test/scripts/safeguards.sh
 
 .PHONY: upgrade
 upgrade: ## from the released binary to this one and back, with traffic; all released features must remain
@@ -141,36 +141,36 @@ e2e-long: ## the same with 100 kills and objects of 5 GiB (30 GiB of free disk)
 
 .PHONY: compose
 compose: ## compose.yaml with real containers, zones cut off and stopped (needs Docker)
-	test/compose/base.sh local
-	$(GO) test -tags compose -count=1 -timeout $(E2E_TIMEOUT) -v ./test/compose
+	test/release/compose/base.sh local
+	$(GO) test -tags compose -count=1 -timeout $(E2E_TIMEOUT) -v ./test/release/compose
 
 .PHONY: dropin
 dropin: ## the image cairn-minio with service definitions that were written for MinIO (needs Docker on Linux)
-	test/dropin/base.sh
+	test/release/dropin/base.sh
 	docker build -q --target cairn-minio -t cairn-minio .
-	$(GO) test -tags compose -count=1 -timeout $(E2E_TIMEOUT) -parallel 3 -v ./test/dropin $(ARGS)
+	$(GO) test -tags compose -count=1 -timeout $(E2E_TIMEOUT) -parallel 3 -v ./test/release/dropin $(ARGS)
 
 .PHONY: install-test
 install-test: ## make dist twice, the package on a clean Debian, a short year, the manifests for Kubernetes (as root; needs Docker; make tools)
 	cd packaging && $(GO) test ./...
-	CAIRN_YEAR=$${CAIRN_YEAR:-short} $(GO) test -tags dist -count=1 -timeout 25m -v ./test/dist # the first time it creates a Debian root
+	CAIRN_YEAR=$${CAIRN_YEAR:-short} $(GO) test -tags dist -count=1 -timeout 25m -v ./test/release/dist # the first time it creates a Debian root
 
 .PHONY: year
 year: ## a year of three servers from the package, in minutes: disks, machines, power, addresses, keys, releases (as root; needs Docker)
-	CAIRN_YEAR=long $(GO) test -tags dist -count=1 -timeout 60m -v -run '^TestInstall$$/^year$$' ./test/dist
+	CAIRN_YEAR=long $(GO) test -tags dist -count=1 -timeout 60m -v -run '^TestInstall$$/^year$$' ./test/release/dist
 
 .PHONY: servers-as-told
 servers-as-told: ## the manual's commands that start a server: from the archive, as an image, as a cluster (as root; needs Docker)
-	$(GO) test -tags 'dist long' -count=1 -timeout 30m -v -run '^TestServersAsTold$$' ./test/dist
+	$(GO) test -tags 'dist long' -count=1 -timeout 30m -v -run '^TestServersAsTold$$' ./test/release/dist
 
 .PHONY: kubernetes
 kubernetes: ## the manual's kubectl commands on a real Kubernetes in containers (as root; needs Docker; KUBERNETES names a directory with its binaries)
 	@test -d "$$KUBERNETES" || { echo "set KUBERNETES to a directory with kube-apiserver, kube-controller-manager, kube-scheduler, kubelet, kube-proxy and kubectl of Kubernetes 1.35, etcd and coredns"; exit 1; }
-	KUBERNETES=$$(realpath "$$KUBERNETES") $(GO) test -tags 'dist long' -count=1 -timeout 55m -v -run '^TestKubernetesAsTold$$' ./test/dist
+	KUBERNETES=$$(realpath "$$KUBERNETES") $(GO) test -tags 'dist long' -count=1 -timeout 55m -v -run '^TestKubernetesAsTold$$' ./test/release/dist
 
 .PHONY: brokers
-brokers: ## event targets with a real RabbitMQ and PostgreSQL (test/tools.sh brokers installs them)
-	$(GO) test -tags brokers -count=1 -timeout $(TEST_TIMEOUT) ./server/target/...
+brokers: ## event targets with a real RabbitMQ and PostgreSQL (test/scripts/tools.sh brokers installs them)
+	$(GO) test -tags brokers -count=1 -timeout $(TEST_TIMEOUT) ./server/events/target/...
 	$(GO) test -tags e2e -count=1 -timeout $(TEST_TIMEOUT) -run '^TestEventTargets$$' ./test/e2e
 
 .PHONY: openbao
@@ -180,7 +180,7 @@ openbao: ## keys in your own Vault or OpenBao (BAO=its binary), which is killed 
 .PHONY: sites-s3
 sites-s3: ## replication to MinIO and a Versity gateway (MINIO and VERSITY name their binaries)
 	@test -x "$$MINIO" -a -x "$$VERSITY" || { echo "set MINIO to the path of a minio binary, and VERSITY to that of versitygw"; exit 1; }
-	$(GO) test -tags stores -count=1 -timeout $(TEST_TIMEOUT) -v -run '^TestOtherStores$$' ./test/sites
+	$(GO) test -tags stores -count=1 -timeout $(TEST_TIMEOUT) -v -run '^TestOtherStores$$' ./test/integration/sites
 
 .PHONY: originals
 originals: ## the scripts that test the image cairn-minio, with the original programs (MINIO and MC name their binaries)
@@ -188,25 +188,25 @@ originals: ## the scripts that test the image cairn-minio, with the original pro
 
 .PHONY: migration
 migration: ## imports with many random faults, and from a real MinIO with CAIRN_OBJECTS (a million) small objects (MINIO and MC name its binaries)
-	CAIRN_SEEDS=$${CAIRN_SEEDS:-20} CAIRN_VERSIONS=$${CAIRN_VERSIONS:-1000000} $(GO) test -count=1 -timeout $(E2E_TIMEOUT) ./test/imports
+	CAIRN_SEEDS=$${CAIRN_SEEDS:-20} CAIRN_VERSIONS=$${CAIRN_VERSIONS:-1000000} $(GO) test -count=1 -timeout $(E2E_TIMEOUT) ./test/integration/imports
 	CAIRN_OBJECTS=$${CAIRN_OBJECTS:-1000000} MINIO_HOST=192.0.2.1 unshare -rn sh -c 'ip link set lo up && ip address add $$MINIO_HOST/32 dev lo && exec "$$@"' - \
-		$(GO) test -tags stores -count=1 -timeout 120m -v -run '^TestMinIO(GoingBack|Speed)?$$' ./test/imports
+		$(GO) test -tags stores -count=1 -timeout 120m -v -run '^TestMinIO(GoingBack|Speed)?$$' ./test/integration/imports
 
 .PHONY: import-witness
 import-witness: ## imports from a real MinIO and Versity gateway with restarts behind a proxy, checked with boto3 (MINIO and VERSITYGW name the binaries)
-	$(GO) test -tags stores -count=1 -timeout $(E2E_TIMEOUT) -v -run '^TestWitness$$' ./test/imports
+	$(GO) test -tags stores -count=1 -timeout $(E2E_TIMEOUT) -v -run '^TestWitness$$' ./test/integration/imports
 
 .PHONY: import-users
 import-users: ## users and bucket settings of a real MinIO, with the same requests to both stores, CAIRN_PAIRS (2,000) of them random (MINIO and MC name its binaries)
-	$(GO) test -tags stores -count=1 -timeout $(TEST_TIMEOUT) -v -run '^Test(MinIO|RandomPolicies)$$' ./server/importer/carry
+	$(GO) test -tags stores -count=1 -timeout $(TEST_TIMEOUT) -v -run '^Test(MinIO|RandomPolicies)$$' ./server/migration/settings
 
 .PHONY: conformance
 conformance: ## the public Ceph S3 suite with AWS's responses against one process (S3TESTS=a checkout of it; AWS=0: with its own)
-	test/conformance/run.sh
+	test/release/conformance/run.sh
 
 .PHONY: minio-go
 minio-go: ## minio-go's functional tests against --compat minio (MINIO_GO=a checkout of it)
-	test/miniogo/run.sh
+	test/release/miniogo/run.sh
 
 .PHONY: bench
 bench: ## the default configuration and one without encryption, compared with MinIO (MINIO=binary) or the last release
@@ -231,11 +231,11 @@ vet: ## gofmt and vet
 
 .PHONY: staticcheck
 staticcheck: ## staticcheck on everything that is new, tests included
-	test/staticcheck.sh
+	test/scripts/staticcheck.sh
 
 .PHONY: vulnerable
 vulnerable: ## known vulnerabilities that the binary can reach (govulncheck)
-	test/vulnerable.sh
+	test/scripts/vulnerable.sh
 
 .PHONY: fmt
 fmt: ## gofmt everything
@@ -243,4 +243,4 @@ fmt: ## gofmt everything
 
 .PHONY: tools
 tools: ## install the tools for make race, make e2e and make brokers (Debian, Ubuntu)
-	test/tools.sh
+	test/scripts/tools.sh

@@ -9,6 +9,6 @@ import (
 // node is left to report.
 func TestPrometheusRules(t *testing.T) {
 	if out, err := exec.Command("promtool", "test", "rules", "monitoring/prometheus-rules-test.yaml").CombinedOutput(); err != nil {
-		t.Errorf("promtool (test/tools.sh install installs it): %v\n%s", err, out)
+		t.Errorf("promtool (test/scripts/tools.sh install installs it): %v\n%s", err, out)
 	}
 }

@@ -30,7 +30,7 @@ echo data >"$root/var/lib/cairn/kept"`
 // else. The binary is none: what is under test are files, rights and scripts.
 func TestRpm(t *testing.T) {
 	if _, err := exec.LookPath("rpm"); err != nil || os.Geteuid() != 0 {
-		t.Fatal("this needs root, and rpm: test/tools.sh install")
+		t.Fatal("this needs root, and rpm: test/scripts/tools.sh install")
 	}
 	dir := t.TempDir()
 	root := filepath.Join(dir, "root")

@@ -1,7 +1,7 @@
 #!/bin/sh
 # Creates DIR with the files of the image cairn-minio that are not built from Go: Debian's static bash and busybox, their
 # licenses and complete sources, and the names of the commands. It runs on Debian and installs nothing there. An existing
-# DIR is kept, so that test/dropin can prepare it outside Docker.
+# DIR is kept, so that test/release/dropin can prepare it outside Docker.
 set -eu
 out=${1:?usage: shell.sh DIR}
 [ ! -e "$out" ] || exit 0

@@ -13,7 +13,7 @@ import (
 
 	"cairn/s3api/routing"
 	"cairn/s3api/sigv4"
-	"cairn/test/bubble"
+	"cairn/test/testkit/bubble"
 )
 
 // formHead returns the head of a form without a signature.

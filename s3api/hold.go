@@ -7,7 +7,7 @@ import (
 	"net/http"
 )
 
-// holder is a connection that can delay written data until more follows (server/conns).
+// holder is a connection that can delay written data until more follows (server/netutil/conns).
 type holder interface {
 	Hold()
 	Release() error

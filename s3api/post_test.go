@@ -21,7 +21,7 @@ import (
 
 	"cairn/s3api/s3err"
 	"cairn/storage"
-	"cairn/test/seed"
+	"cairn/test/testkit/seed"
 )
 
 // formField is a field of a form. The field with the name file is the file.

@@ -18,7 +18,7 @@ import (
 	"cairn/s3api/objects"
 	"cairn/s3api/sigv4"
 	"cairn/storage/errs"
-	"cairn/test/bubble"
+	"cairn/test/testkit/bubble"
 )
 
 // TestEarlyEnd checks that a body that ends early stores nothing.

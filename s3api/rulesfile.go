@@ -13,7 +13,7 @@ import (
 	"cairn/proto/metapb"
 	"cairn/s3api/s3err"
 	"cairn/s3api/s3xml"
-	"cairn/server/textfile"
+	"cairn/storage/textfile"
 )
 
 // LifecycleRules reads lifecycle rules from a text file (see textfile), without a request but with the checks and

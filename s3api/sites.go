@@ -9,8 +9,8 @@ import (
 	"cairn/s3api/s3err"
 	"cairn/s3api/s3xml"
 	"cairn/s3api/website"
-	"cairn/server/terminal"
 	"cairn/storage"
+	"cairn/storage/terminal"
 )
 
 // sites serves buckets as websites to browsers, according to their website configuration. These requests have no

@@ -15,7 +15,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/s3/types"
 
 	"cairn/storage/errs"
-	"cairn/test/seed"
+	"cairn/test/testkit/seed"
 )
 
 // versioned creates a bucket with versioning enabled.

@@ -9,7 +9,7 @@ import (
 	"cairn/cluster"
 	"cairn/cluster/sysstate"
 	"cairn/proto/metapb"
-	"cairn/server/alarms"
+	"cairn/server/monitoring/alarms"
 	"cairn/server/status"
 	"cairn/storage/errs"
 )

@@ -4,9 +4,9 @@ import (
 	"context"
 	"io"
 
-	"cairn/server/backup"
 	"cairn/server/config"
 	"cairn/server/core"
+	"cairn/server/recovery/backup"
 	"cairn/server/status"
 )
 

@@ -12,10 +12,10 @@ import (
 	"cairn/s3api/sts"
 	adminapi "cairn/server/admin"
 	"cairn/server/config"
-	"cairn/server/conns"
 	"cairn/server/console"
+	"cairn/server/console/links"
 	"cairn/server/core"
-	"cairn/server/links"
+	"cairn/server/netutil/conns"
 )
 
 // listenConsole returns nil if there is no console. The default address may be in use, and this is not an error, so

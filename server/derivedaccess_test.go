@@ -12,8 +12,8 @@ import (
 
 	"cairn/server/admin"
 	"cairn/server/status"
-	"cairn/test/tier"
-	"cairn/test/wait"
+	"cairn/test/testkit/tier"
+	"cairn/test/testkit/wait"
 )
 
 func TestEventStreamEndsWithItsUser(t *testing.T) {

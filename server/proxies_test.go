@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"cairn/server/config"
-	"cairn/test/wait"
+	"cairn/test/testkit/wait"
 )
 
 // addedHeaders is a transport that adds headers to each request, as a proxy does.

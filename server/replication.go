@@ -8,7 +8,7 @@ import (
 
 	"cairn/s3api/objects"
 	"cairn/server/admin"
-	"cairn/server/site"
+	"cairn/server/replication/site"
 	"cairn/server/status"
 	"cairn/storage/errs"
 )

@@ -9,8 +9,8 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/s3/types"
 
 	"cairn/server/admin"
-	"cairn/test/tier"
-	"cairn/test/wait"
+	"cairn/test/testkit/tier"
+	"cairn/test/testkit/wait"
 )
 
 func serviceLab(t *testing.T, more string) (*lab, mc) {

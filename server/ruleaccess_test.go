@@ -11,8 +11,8 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/s3/types"
 
 	"cairn/server/admin"
-	"cairn/test/tier"
-	"cairn/test/wait"
+	"cairn/test/testkit/tier"
+	"cairn/test/testkit/wait"
 )
 
 // twoLabs returns two stores whose buckets have versioning. The first has the second as its site east.

@@ -16,7 +16,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 	"github.com/aws/aws-sdk-go-v2/service/s3/types"
 
-	"cairn/test/tier"
+	"cairn/test/testkit/tier"
 )
 
 const everyAction = `{"Effect":"Allow","Action":"*","Resource":"*"}`

@@ -19,15 +19,15 @@ import (
 	"cairn/s3api/credentials"
 	"cairn/s3api/routing"
 	"cairn/server/admin"
-	"cairn/server/alarms"
 	"cairn/server/config"
-	"cairn/server/conns"
 	"cairn/server/core"
-	"cairn/server/forwarded"
-	"cairn/server/metrics"
+	"cairn/server/monitoring/alarms"
+	"cairn/server/monitoring/metrics"
+	"cairn/server/monitoring/traces"
+	"cairn/server/netutil/conns"
+	"cairn/server/netutil/forwarded"
+	"cairn/server/netutil/tlsreload"
 	"cairn/server/status"
-	"cairn/server/tlsreload"
-	"cairn/server/traces"
 )
 
 // Server is one node. Create it with New and run it once.

@@ -8,9 +8,9 @@ import (
 	"strings"
 
 	"cairn/server/admin"
-	"cairn/server/importer"
-	"cairn/server/replicate/plain"
-	"cairn/server/site"
+	"cairn/server/migration/importer"
+	"cairn/server/replication/s3dest"
+	"cairn/server/replication/site"
 	"cairn/server/status"
 	"cairn/storage/errs"
 )
@@ -40,8 +40,8 @@ func (s *Server) PutSite(ctx context.Context, name string, spec *admin.SiteSpec)
 		AllowUnencrypted: spec.AllowUnencrypted, Added: s.env.Now().UTC(), Rejects: spec.Without,
 	}
 	for _, feature := range spec.Without {
-		if at.Kind != site.S3 || !slices.Contains(plain.Features(), feature) {
-			return status.SiteTest{}, errs.Newf(errs.InvalidArgument, "site", name, "--without needs --kind s3 and one of these features: %s", strings.Join(plain.Features(), ", "))
+		if at.Kind != site.S3 || !slices.Contains(s3dest.Features(), feature) {
+			return status.SiteTest{}, errs.Newf(errs.InvalidArgument, "site", name, "--without needs --kind s3 and one of these features: %s", strings.Join(s3dest.Features(), ", "))
 		}
 	}
 	if err := at.Check(); err != nil {
@@ -159,7 +159,7 @@ func (s *Server) probe(ctx context.Context, at site.Site, bucket string) ([]stri
 		return nil, err
 	}
 	defer link.Close()
-	return plain.Probe(ctx, link, bucket)
+	return s3dest.Probe(ctx, link, bucket)
 }
 
 // plainBucket reports whether the name of a bucket at another site can be part of a URL as it is.

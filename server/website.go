@@ -5,7 +5,7 @@ import (
 	"log/slog"
 	"net"
 
-	"cairn/server/conns"
+	"cairn/server/netutil/conns"
 )
 
 // websites serves buckets as websites to browsers. nil: this is disabled.

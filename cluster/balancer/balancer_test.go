@@ -14,7 +14,7 @@ import (
 	"cairn/proto/nodepb"
 	"cairn/storage"
 	"cairn/storage/errs"
-	"cairn/test/bubble"
+	"cairn/test/testkit/bubble"
 )
 
 // world is a cluster of three nodes in which this one leads every group. It records splits and merges.

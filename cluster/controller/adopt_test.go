@@ -14,7 +14,7 @@ import (
 	"cairn/storage/errs"
 	"cairn/storage/placement"
 	"cairn/storage/vfsx"
-	"cairn/test/bubble"
+	"cairn/test/testkit/bubble"
 )
 
 // sole makes a store of one process with drives in zones, and the node a1 that is to take it over.

@@ -25,7 +25,7 @@ import (
 	"cairn/storage/errs"
 	"cairn/storage/placement"
 	"cairn/storage/vfsx"
-	"cairn/test/tier"
+	"cairn/test/testkit/tier"
 )
 
 // node is a configured process that can be started and stopped.

@@ -7,7 +7,7 @@ import (
 	"cairn/cluster"
 	"cairn/storage"
 	"cairn/storage/placement"
-	"cairn/test/bubble"
+	"cairn/test/testkit/bubble"
 )
 
 // TestFlappingDrive checks that a drive that repeatedly goes down does not prevent data without redundancy from being

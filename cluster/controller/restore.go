@@ -46,7 +46,7 @@ const (
 	restoreSpare  = 64 << 20 // bytes that a drive needs besides the rows
 )
 
-// RestoreSource is a backup: server/backup.
+// RestoreSource is a backup: server/recovery/backup.
 type RestoreSource interface {
 	Store() string                                                               // its id
 	Groups() int                                                                 // the last is the system group

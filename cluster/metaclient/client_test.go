@@ -13,7 +13,7 @@ import (
 	"cairn/proto/metapb"
 	"cairn/storage"
 	"cairn/storage/errs"
-	"cairn/test/bubble"
+	"cairn/test/testkit/bubble"
 )
 
 // scripted returns the scripted results for proposals to each group, in order: an error of a kind, success (0), or a

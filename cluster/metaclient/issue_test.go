@@ -10,7 +10,7 @@ import (
 	"cairn/proto/metapb"
 	"cairn/storage"
 	"cairn/storage/errs"
-	"cairn/test/bubble"
+	"cairn/test/testkit/bubble"
 )
 
 // timed is a range whose time differs from the clock. It rejects commands like a state machine does, and returns its

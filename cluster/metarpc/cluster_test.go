@@ -24,7 +24,7 @@ import (
 	"cairn/proto/metapb"
 	"cairn/storage"
 	"cairn/storage/errs"
-	"cairn/test/bubble"
+	"cairn/test/testkit/bubble"
 )
 
 var (

@@ -7,7 +7,7 @@ import (
 
 	"cairn/cluster"
 	"cairn/proto/metapb"
-	"cairn/test/bubble"
+	"cairn/test/testkit/bubble"
 )
 
 // TestContentsOfBusyGroup compares the replicas of three nodes at the same index while the group is being written to

@@ -11,7 +11,7 @@ import (
 	"cairn/cluster/rangestate"
 	"cairn/proto/metapb"
 	"cairn/storage"
-	"cairn/test/bubble"
+	"cairn/test/testkit/bubble"
 )
 
 // tell adds events to a range: events of bucket 1 for the target mine and, through EventBridge, for default. Some are

@@ -19,7 +19,7 @@ import (
 	"cairn/proto/metapb"
 	"cairn/storage/errs"
 	"cairn/storage/vfsx"
-	"cairn/test/bubble"
+	"cairn/test/testkit/bubble"
 )
 
 // newNetwork is like newNodes, but over a simulated network and with the settings of a real node: connections with

@@ -13,7 +13,7 @@ import (
 	"cairn/cluster"
 	"cairn/proto/nodepb"
 	"cairn/storage/errs"
-	"cairn/test/bubble"
+	"cairn/test/testkit/bubble"
 )
 
 // idle is a host without replicas.

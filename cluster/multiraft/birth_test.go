@@ -21,8 +21,8 @@ import (
 	"cairn/storage"
 	"cairn/storage/errs"
 	"cairn/storage/vfsx"
-	"cairn/test/bubble"
-	"cairn/test/tier"
+	"cairn/test/testkit/bubble"
+	"cairn/test/testkit/tier"
 )
 
 // rangeCell is a cell whose groups are ranges, starting with group 2 and bucket 1, with methods that access them like a

@@ -7,7 +7,7 @@ import (
 
 	"cairn/storage/errs"
 	"cairn/storage/vfsx"
-	"cairn/test/bubble"
+	"cairn/test/testkit/bubble"
 )
 
 // checkpoint lets the drives count a checkpoint, and the witnesses store it.

@@ -11,8 +11,8 @@ import (
 
 	"cairn/cluster"
 	"cairn/storage/vfsx"
-	"cairn/test/bubble"
-	"cairn/test/tier"
+	"cairn/test/testkit/bubble"
+	"cairn/test/testkit/tier"
 )
 
 // TestChurn adds and removes replicas of several groups on the same drives under load, while leaders change and calls

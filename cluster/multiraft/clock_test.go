@@ -9,7 +9,7 @@ import (
 
 	"cairn/cluster"
 	"cairn/storage/vfsx"
-	"cairn/test/bubble"
+	"cairn/test/testkit/bubble"
 )
 
 // timed is a tape that also maintains its group's time, like the store's state machines.

@@ -11,7 +11,7 @@ import (
 
 	"cairn/storage/errs"
 	"cairn/storage/vfsx"
-	"cairn/test/bubble"
+	"cairn/test/testkit/bubble"
 )
 
 // Two callers that request snapshots at future indexes do not interfere with each other.

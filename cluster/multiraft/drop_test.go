@@ -8,7 +8,7 @@ import (
 
 	"cairn/cluster"
 	"cairn/storage/vfsx"
-	"cairn/test/bubble"
+	"cairn/test/testkit/bubble"
 )
 
 // TestDropDriveWhileReplicasComeAndGo removes a drive during every step of creating and removing a replica on it. Its

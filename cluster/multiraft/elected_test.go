@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"cairn/storage/vfsx"
-	"cairn/test/bubble"
+	"cairn/test/testkit/bubble"
 )
 
 // Two replicas of one process are elected shortly after each other, and the goroutine of the first one is delayed

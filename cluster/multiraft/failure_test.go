@@ -17,8 +17,8 @@ import (
 	"cairn/cluster"
 	"cairn/storage/errs"
 	"cairn/storage/vfsx"
-	"cairn/test/bubble"
-	"cairn/test/tier"
+	"cairn/test/testkit/bubble"
+	"cairn/test/testkit/tier"
 )
 
 // driveOf returns the index of the drive that contains a replica.

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"cairn/storage/vfsx"
-	"cairn/test/bubble"
+	"cairn/test/testkit/bubble"
 )
 
 // Everything works in a bubble with fake time: minutes pass, leaders change, and drives are removed and added.

@@ -13,7 +13,7 @@ import (
 	"cairn/cluster"
 	"cairn/storage/aside"
 	"cairn/storage/vfsx"
-	"cairn/test/bubble"
+	"cairn/test/testkit/bubble"
 )
 
 // revert stops the process, puts drive 0 back from an image, and opens drives. Each gets the time to elect itself.

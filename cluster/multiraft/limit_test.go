@@ -9,7 +9,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"cairn/storage/vfsx"
-	"cairn/test/bubble"
+	"cairn/test/testkit/bubble"
 )
 
 // slowAppends is a Transport on which a round trip with entries, including the follower's sync, takes a fixed time.

@@ -21,7 +21,7 @@ import (
 	"cairn/cluster"
 	"cairn/storage/errs"
 	"cairn/storage/vfsx"
-	"cairn/test/bubble"
+	"cairn/test/testkit/bubble"
 )
 
 func replicaOn(g cluster.GroupID, drive int, n uint64) cluster.Replica {

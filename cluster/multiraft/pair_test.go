@@ -17,8 +17,8 @@ import (
 	"cairn/cluster"
 	"cairn/storage/errs"
 	"cairn/storage/vfsx"
-	"cairn/test/bubble"
-	"cairn/test/tier"
+	"cairn/test/testkit/bubble"
+	"cairn/test/testkit/tier"
 )
 
 // duo is a group with one replica on each of two drives, and the process that uses them.

@@ -9,8 +9,8 @@ import (
 	"cairn/cluster"
 	"cairn/storage/errs"
 	"cairn/storage/vfsx"
-	"cairn/test/bubble"
-	"cairn/test/wait"
+	"cairn/test/testkit/bubble"
+	"cairn/test/testkit/wait"
 )
 
 // TestRemovalThatIsNotCommitted starts the removal of one of three replicas while another one cannot write to its log,

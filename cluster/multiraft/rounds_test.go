@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"cairn/storage/errs"
-	"cairn/test/bubble"
+	"cairn/test/testkit/bubble"
 )
 
 // TestRoundOfAnOldTerm: reads that wait for a round fail as soon as a read of another term takes its place, not only

@@ -10,7 +10,7 @@ import (
 	"cairn/cluster"
 	"cairn/storage/errs"
 	"cairn/storage/vfsx"
-	"cairn/test/bubble"
+	"cairn/test/testkit/bubble"
 )
 
 // A new leader can be stopped while its barrier is committed but not applied yet. If raft is shut down at that moment,

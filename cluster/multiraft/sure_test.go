@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"cairn/cluster"
-	"cairn/test/bubble"
-	"cairn/test/tier"
+	"cairn/test/testkit/bubble"
+	"cairn/test/testkit/tier"
 )
 
 // TestSureTime checks the result of Time after clocks were changed. Each step sets the clock of a store of one process,

@@ -8,7 +8,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"cairn/storage/errs"
-	"cairn/test/bubble"
+	"cairn/test/testkit/bubble"
 )
 
 // transfer transfers the leadership from process l to another one, and checks that proposals continue if the transfer

@@ -23,7 +23,7 @@ import (
 	"google.golang.org/grpc/health/grpc_health_v1"
 
 	"cairn/cluster"
-	"cairn/test/bubble"
+	"cairn/test/testkit/bubble"
 )
 
 var (

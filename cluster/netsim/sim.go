@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"cairn/cluster"
-	"cairn/server/textfile"
+	"cairn/storage/textfile"
 )
 
 // DialFunc dials a TCP address. It is the type that rpc's clients need.

@@ -12,7 +12,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"cairn/storage/vfsx"
-	"cairn/test/wait"
+	"cairn/test/testkit/wait"
 )
 
 // These tests run in real time, because the goroutines of a failed engine stay blocked.

@@ -11,7 +11,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"cairn/test/bubble"
+	"cairn/test/testkit/bubble"
 )
 
 // TestFlushesPauseOnlyWithTimeToSpare flushes 2 MB after different idle times. In a bubble, only pauses take time.

@@ -21,7 +21,7 @@ import (
 	"cairn/cluster/seal"
 	"cairn/storage/errs"
 	"cairn/storage/vfsx"
-	"cairn/test/bubble"
+	"cairn/test/testkit/bubble"
 )
 
 func open(t testing.TB, fs vfs.FS, o Options) *Store {

@@ -8,7 +8,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"cairn/storage/vfsx"
-	"cairn/test/bubble"
+	"cairn/test/testkit/bubble"
 )
 
 // All views together keep at most as much in memory as the store's limit allows. The entries of views that have not

@@ -7,7 +7,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"cairn/storage/vfsx"
-	"cairn/test/bubble"
+	"cairn/test/testkit/bubble"
 )
 
 // TestTruncationFreesSpace appends 48 MiB to a log that never keeps more than 1 MiB.

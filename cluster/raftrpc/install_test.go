@@ -18,7 +18,7 @@ import (
 	"cairn/cluster/rpc"
 	"cairn/proto/nodepb"
 	"cairn/storage/errs"
-	"cairn/test/bubble"
+	"cairn/test/testkit/bubble"
 )
 
 // host is the receiving end of a test.

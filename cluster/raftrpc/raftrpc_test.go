@@ -13,7 +13,7 @@ import (
 	"cairn/cluster/multiraft"
 	"cairn/cluster/netsim"
 	"cairn/storage/errs"
-	"cairn/test/bubble"
+	"cairn/test/testkit/bubble"
 )
 
 // If the leader of a group stops responding, the group continues over the network within about 2 s. In the meantime it

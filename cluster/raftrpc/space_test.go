@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"cairn/storage/errs"
-	"cairn/test/bubble"
+	"cairn/test/testkit/bubble"
 )
 
 // A leader learns from its voters' responses whose drive is full. It accepts no command that grows the state until the

@@ -8,7 +8,7 @@ import (
 
 	"cairn/cluster"
 	"cairn/cluster/multiraft"
-	"cairn/test/bubble"
+	"cairn/test/testkit/bubble"
 )
 
 // If several drives of a peer do not respond, only their own groups are delayed, although the appends of other groups

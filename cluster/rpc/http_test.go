@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"cairn/test/bubble"
+	"cairn/test/testkit/bubble"
 )
 
 // A client of S3 or of the admin API that connects to the cluster address gets an HTTP response that explains this,

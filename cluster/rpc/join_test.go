@@ -18,7 +18,7 @@ import (
 	"cairn/cluster/pki"
 	"cairn/proto/nodepb"
 	"cairn/storage/errs"
-	"cairn/test/bubble"
+	"cairn/test/testkit/bubble"
 )
 
 // members is a small replacement for the system group: tokens and a CA.

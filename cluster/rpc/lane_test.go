@@ -17,7 +17,7 @@ import (
 	"cairn/cluster/pki"
 	"cairn/storage/errs"
 	"cairn/storage/widegcm"
-	"cairn/test/bubble"
+	"cairn/test/testkit/bubble"
 )
 
 // echoes responds to each message with its head and payload. A head begins with the payload's length.

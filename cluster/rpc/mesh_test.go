@@ -16,8 +16,8 @@ import (
 	"cairn/cluster/netsim"
 	"cairn/proto/nodepb"
 	"cairn/storage/errs"
-	"cairn/test/bubble"
-	"cairn/test/seed"
+	"cairn/test/testkit/bubble"
+	"cairn/test/testkit/seed"
 )
 
 // mesh contains nodes n1, n2, ... on a simulated network, each with a server and a client.

@@ -7,7 +7,7 @@ import (
 	"cairn/cluster"
 	"cairn/storage"
 	"cairn/storage/errs"
-	"cairn/test/bubble"
+	"cairn/test/testkit/bubble"
 )
 
 func TestMergeNeedsFormat3(t *testing.T) {

@@ -19,7 +19,7 @@ import (
 	"cairn/proto/metapb"
 	"cairn/storage"
 	"cairn/storage/errs"
-	"cairn/test/bubble"
+	"cairn/test/testkit/bubble"
 )
 
 // plane is a metadata plane with one replica per group, all in one store. Commands are applied when they are proposed.

@@ -15,8 +15,8 @@ import (
 	"testing"
 	"time"
 
-	"cairn/test/ports"
-	"cairn/test/tier"
+	"cairn/test/testkit/ports"
+	"cairn/test/testkit/tier"
 )
 
 // container is a directory with the image's commands, and the environment to run them in.
@@ -98,7 +98,7 @@ const (
 	wait   = `curl -sf --retry 1000 --retry-delay 0.1 --retry-all-errors $S3/minio/health/cluster`
 )
 
-// TestImage runs the image's commands as real processes. test/dropin does the same in containers.
+// TestImage runs the image's commands as real processes. test/release/dropin does the same in containers.
 func TestImage(t *testing.T) {
 	tier.Integration(t)
 	c := newContainer(t)

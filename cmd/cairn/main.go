@@ -19,10 +19,10 @@ import (
 
 	"cairn/cmd/cairn/cli"
 	"cairn/server"
-	"cairn/server/backup"
 	"cairn/server/config"
+	"cairn/server/events/target/kinds"
+	"cairn/server/recovery/backup"
 	"cairn/server/status"
-	"cairn/server/target/kinds"
 )
 
 // version is that of the release; a release build sets it: -ldflags "-X main.version=v1.2.3".

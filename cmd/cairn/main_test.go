@@ -17,7 +17,7 @@ import (
 	"cairn/server"
 	"cairn/server/config"
 	"cairn/server/core"
-	"cairn/test/ports"
+	"cairn/test/testkit/ports"
 )
 
 // cairn carries out a command line with all that is behind it but a server.

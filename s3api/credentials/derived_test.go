@@ -10,8 +10,8 @@ import (
 	"cairn/s3api/credentials"
 	"cairn/s3api/iam"
 	"cairn/s3api/policy"
-	"cairn/test/iamtest"
-	"cairn/test/seed"
+	"cairn/test/testkit/iamtest"
+	"cairn/test/testkit/seed"
 )
 
 // family is the user ann and her service account svc in a real directory.

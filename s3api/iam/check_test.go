@@ -9,7 +9,7 @@ import (
 	"cairn/proto/metapb"
 	"cairn/s3api/iam"
 	"cairn/s3api/policy"
-	"cairn/test/iamtest"
+	"cairn/test/testkit/iamtest"
 )
 
 // faults returns the findings of Check.

@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"cairn/s3api/iam"
-	"cairn/test/iamtest"
+	"cairn/test/testkit/iamtest"
 )
 
 // TestOneDamagedRow: a row that cannot be read affects only its own data. Everything else can be listed, created and

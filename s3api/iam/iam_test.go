@@ -15,8 +15,8 @@ import (
 	"cairn/s3api/iam"
 	"cairn/s3api/policy"
 	"cairn/storage/errs"
-	"cairn/test/bubble"
-	"cairn/test/iamtest"
+	"cairn/test/testkit/bubble"
+	"cairn/test/testkit/iamtest"
 )
 
 func TestConform(t *testing.T) { iamtest.Conform(t, &iamtest.Meta{}) }

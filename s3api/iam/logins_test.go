@@ -9,7 +9,7 @@ import (
 
 	"cairn/s3api/iam"
 	"cairn/storage/errs"
-	"cairn/test/bubble"
+	"cairn/test/testkit/bubble"
 )
 
 const password = "Correct-horse 7"

@@ -13,7 +13,7 @@ import (
 	"cairn/s3api/iam"
 	"cairn/s3api/policy"
 	"cairn/s3api/query"
-	"cairn/test/iamtest"
+	"cairn/test/testkit/iamtest"
 )
 
 // client sends requests as a caller, like package query.

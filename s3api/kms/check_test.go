@@ -10,7 +10,7 @@ import (
 	"cairn/proto/metapb"
 	"cairn/s3api/kms"
 	"cairn/storage"
-	"cairn/test/iamtest"
+	"cairn/test/testkit/iamtest"
 )
 
 // faults returns the findings of Check on a new gateway.

@@ -15,7 +15,7 @@ import (
 	"cairn/s3api/kms"
 	"cairn/s3api/policy"
 	"cairn/storage/errs"
-	"cairn/test/bubble"
+	"cairn/test/testkit/bubble"
 )
 
 func number(account string) string { return policy.AccountNumber(account) }

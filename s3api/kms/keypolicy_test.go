@@ -8,7 +8,7 @@ import (
 	"cairn/cluster"
 	"cairn/s3api/iam"
 	"cairn/s3api/kms"
-	"cairn/test/iamtest"
+	"cairn/test/testkit/iamtest"
 )
 
 // people are the users of a bench's root account.

@@ -19,7 +19,7 @@ import (
 	"cairn/storage"
 	"cairn/storage/crypt"
 	"cairn/storage/errs"
-	"cairn/test/iamtest"
+	"cairn/test/testkit/iamtest"
 )
 
 // meta contains the rows of a store with the buckets 1 to 9.

@@ -10,7 +10,7 @@ import (
 	"cairn/s3api/kms"
 	"cairn/s3api/s3err"
 	"cairn/storage/errs"
-	"cairn/test/bubble"
+	"cairn/test/testkit/bubble"
 )
 
 // vault is a key service in memory.

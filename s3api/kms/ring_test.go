@@ -11,7 +11,7 @@ import (
 	"cairn/s3api/kms"
 	"cairn/storage/crypt"
 	"cairn/storage/errs"
-	"cairn/test/bubble"
+	"cairn/test/testkit/bubble"
 )
 
 // oldBackup is a store that was restored from a backup whose seal key is gone. Only the drive has the keys.

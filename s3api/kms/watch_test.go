@@ -8,7 +8,7 @@ import (
 
 	"cairn/s3api/kms"
 	"cairn/storage/errs"
-	"cairn/test/bubble"
+	"cairn/test/testkit/bubble"
 )
 
 // expiring is a key service whose credentials expire.

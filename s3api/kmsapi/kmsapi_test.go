@@ -12,7 +12,7 @@ import (
 	"cairn/s3api/kms"
 	"cairn/s3api/kmsapi"
 	"cairn/s3api/policy"
-	"cairn/test/iamtest"
+	"cairn/test/testkit/iamtest"
 )
 
 const number = "111122223333"

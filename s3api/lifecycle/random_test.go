@@ -11,7 +11,7 @@ import (
 
 	"cairn/proto/metapb"
 	"cairn/storage"
-	"cairn/test/seed"
+	"cairn/test/testkit/seed"
 )
 
 // wish is the action that one rule requires, in the simple second implementation.

@@ -8,7 +8,7 @@ import (
 
 	"cairn/proto/metapb"
 	"cairn/storage"
-	"cairn/test/seed"
+	"cairn/test/testkit/seed"
 )
 
 const (

@@ -11,7 +11,7 @@ import (
 	"cairn/s3api/iam"
 	"cairn/s3api/miniopolicy"
 	"cairn/storage/errs"
-	"cairn/test/iamtest"
+	"cairn/test/testkit/iamtest"
 )
 
 type bench struct {

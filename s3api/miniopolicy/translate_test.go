@@ -7,7 +7,7 @@ import (
 	"cairn/s3api/iam"
 	"cairn/s3api/miniopolicy"
 	"cairn/s3api/policy"
-	"cairn/test/iamtest"
+	"cairn/test/testkit/iamtest"
 )
 
 // document returns a policy. In its statements, ' stands for a quotation mark and @ for the beginning of an S3 ARN.

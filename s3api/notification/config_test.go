@@ -11,7 +11,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"cairn/proto/metapb"
-	"cairn/test/seed"
+	"cairn/test/testkit/seed"
 )
 
 const (

@@ -14,7 +14,7 @@ import (
 	"testing"
 
 	"cairn/proto/metapb"
-	"cairn/test/seed"
+	"cairn/test/testkit/seed"
 )
 
 // put returns an event with all properties of a request.

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"cairn/test/seed"
+	"cairn/test/testkit/seed"
 )
 
 // TestRandom generates random policies of all kinds and requests. It compares Decide with scene.decide, which parses

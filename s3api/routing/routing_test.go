@@ -17,7 +17,7 @@ import (
 
 	"cairn/proto/metapb"
 	"cairn/proto/sitepb"
-	"cairn/test/bubble"
+	"cairn/test/testkit/bubble"
 )
 
 func TestPartiesLeaveMemoryForOthers(t *testing.T) {

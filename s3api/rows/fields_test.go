@@ -32,9 +32,9 @@ func places() map[string]place {
 			"description", // a message to another store, which is never stored
 		}},
 		// Tokens are not rows, but nodes of both cairn versions must be able to read them, too.
-		"s3api/credentials": {only: []string{"Session"}, closed: true},
-		"server/alarms":     {only: []string{"state"}},
-		"server/status":     {only: []string{"Alarm", "Trail"}},
+		"s3api/credentials":        {only: []string{"Session"}, closed: true},
+		"server/monitoring/alarms": {only: []string{"state"}},
+		"server/status":            {only: []string{"Alarm", "Trail"}},
 	}
 }
 

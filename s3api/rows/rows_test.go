@@ -7,7 +7,7 @@ import (
 	"cairn/cluster"
 	"cairn/s3api/rows"
 	"cairn/storage/errs"
-	"cairn/test/iamtest"
+	"cairn/test/testkit/iamtest"
 )
 
 type part struct {

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"testing/iotest"
 
-	"cairn/test/seed"
+	"cairn/test/testkit/seed"
 )
 
 // readerFunc is an io.Reader.

@@ -96,7 +96,7 @@ import (
 	"time"
 
 	"cairn/s3api/routing"
-	"cairn/server/importer"
+	"cairn/server/migration/importer"
 	"cairn/server/status"
 	"cairn/storage/errs"
 )

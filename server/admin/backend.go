@@ -5,7 +5,7 @@ import (
 	"io"
 	"time"
 
-	"cairn/server/backup"
+	"cairn/server/recovery/backup"
 	"cairn/server/status"
 )
 

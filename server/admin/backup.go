@@ -10,7 +10,7 @@ import (
 	"strconv"
 
 	"cairn/s3api/routing"
-	"cairn/server/backup"
+	"cairn/server/recovery/backup"
 	"cairn/server/status"
 	"cairn/storage/errs"
 )

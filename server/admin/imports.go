@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"cairn/s3api/routing"
-	"cairn/server/importer"
+	"cairn/server/migration/importer"
 	"cairn/storage/errs"
 )
 

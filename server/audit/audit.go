@@ -40,7 +40,7 @@ import (
 	"cairn/s3api"
 	"cairn/s3api/objects"
 	"cairn/server/audit/journal"
-	"cairn/server/target"
+	"cairn/server/events/target"
 	"cairn/storage/vfsx"
 )
 

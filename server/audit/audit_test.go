@@ -21,12 +21,12 @@ import (
 	"cairn/proto/metapb"
 	"cairn/s3api"
 	"cairn/s3api/objects"
+	"cairn/server/events/target"
 	"cairn/server/status"
-	"cairn/server/target"
 	"cairn/storage"
 	"cairn/storage/errs"
 	"cairn/storage/vfsx"
-	"cairn/test/bubble"
+	"cairn/test/testkit/bubble"
 )
 
 // config is a simulated system group.

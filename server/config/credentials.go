@@ -16,7 +16,7 @@ import (
 	"runtime"
 	"time"
 
-	"cairn/server/textfile"
+	"cairn/storage/textfile"
 	"cairn/storage/vfsx"
 )
 

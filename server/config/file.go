@@ -16,7 +16,7 @@ import (
 	"github.com/goccy/go-yaml/ast"
 	"github.com/goccy/go-yaml/parser"
 
-	"cairn/server/textfile"
+	"cairn/storage/textfile"
 )
 
 // FileFlag is the flag that names the configuration file. The file is read when the flag is parsed. Flags and variables

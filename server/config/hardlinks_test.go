@@ -8,7 +8,7 @@ import (
 	"syscall"
 	"testing"
 
-	"cairn/test/bubble"
+	"cairn/test/testkit/bubble"
 )
 
 func TestCredentialsAreCreatedOnceWithoutHardLinks(t *testing.T) {

@@ -6,7 +6,7 @@ import (
 	"regexp"
 	"strings"
 
-	"cairn/server/textfile"
+	"cairn/storage/textfile"
 )
 
 // LoginsMax bounds the buttons of the console's first page.

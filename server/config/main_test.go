@@ -4,7 +4,7 @@ import (
 	"os"
 	"testing"
 
-	"cairn/test/shellenv"
+	"cairn/test/testkit/shellenv"
 )
 
 func TestMain(m *testing.M) {

@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"cairn/cluster/seal"
-	"cairn/server/textfile"
+	"cairn/storage/textfile"
 )
 
 // SealCredential is the name under which systemd hands a seal key over (LoadCredential=, LoadCredentialEncrypted=).

@@ -10,7 +10,7 @@ import (
 	"testing/synctest"
 
 	"cairn/s3api/routing"
-	"cairn/test/bubble"
+	"cairn/test/testkit/bubble"
 )
 
 func TestInvalidNamesDoNotReachS3(t *testing.T) {

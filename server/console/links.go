@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"cairn/s3api/sigv4"
-	"cairn/server/links"
+	"cairn/server/console/links"
 	"cairn/storage/errs"
 )
 

@@ -15,9 +15,9 @@ import (
 
 	"cairn/s3api/routing"
 	"cairn/s3api/sigv4"
-	"cairn/server/links"
-	"cairn/server/terminal"
+	"cairn/server/console/links"
 	"cairn/storage/errs"
+	"cairn/storage/terminal"
 )
 
 // Pages of share links, for people without keys. They have no scripts and need none, and all their URLs are relative:

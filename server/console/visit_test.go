@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"cairn/server/links"
+	"cairn/server/console/links"
 )
 
 func TestVisitorGetsAPageAtTheLimitOfArchives(t *testing.T) {

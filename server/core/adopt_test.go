@@ -16,10 +16,10 @@ import (
 	"cairn/proto/metapb"
 	"cairn/s3api/objects"
 	"cairn/server/config"
-	"cairn/server/target/catalog"
+	"cairn/server/events/target/catalog"
 	"cairn/storage/drive"
 	"cairn/storage/vfsx"
-	"cairn/test/bubble"
+	"cairn/test/testkit/bubble"
 )
 
 // silence is a listener without any connections.

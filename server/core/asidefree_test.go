@@ -5,8 +5,8 @@ import (
 	"testing"
 
 	"cairn/cluster"
+	"cairn/server/recovery/verify"
 	"cairn/server/status"
-	"cairn/server/verify"
 	"cairn/storage"
 	"cairn/storage/aside"
 )

@@ -19,8 +19,8 @@ import (
 	"cairn/s3api/objects"
 	"cairn/server/audit"
 	"cairn/server/config"
+	"cairn/server/events/target"
 	"cairn/server/status"
-	"cairn/server/target"
 	"cairn/storage"
 )
 

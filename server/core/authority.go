@@ -12,7 +12,7 @@ import (
 	"cairn/cluster/pki"
 	"cairn/cluster/sysstate"
 	"cairn/proto/metapb"
-	"cairn/server/target/catalog"
+	"cairn/server/events/target/catalog"
 	"cairn/storage/errs"
 )
 

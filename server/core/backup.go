@@ -12,7 +12,7 @@ import (
 	"cairn/cluster/rangestate"
 	"cairn/cluster/sysstate"
 	"cairn/proto/metapb"
-	"cairn/server/backup"
+	"cairn/server/recovery/backup"
 	"cairn/storage"
 	"cairn/storage/errs"
 )

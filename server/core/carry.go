@@ -8,14 +8,14 @@ import (
 	"cairn/s3api"
 	"cairn/s3api/objects"
 	"cairn/server/config"
-	"cairn/server/importer/carry"
-	"cairn/server/site"
+	"cairn/server/migration/settings"
+	"cairn/server/replication/site"
 	"cairn/storage/errs"
 )
 
 // carrier returns the part of an import that brings users and bucket settings into the root account.
-func (c *Core) carrier() *carry.Carrier {
-	return carry.New(carry.Config{
+func (c *Core) carrier() *settings.Carrier {
+	return settings.New(settings.Config{
 		Identities: c.Identities, Account: config.AccountID(config.RootName), Do: c.localS3(c.Objects), Check: c.localS3(nil),
 		Root: func() (accessKey, secret string) { return c.Root().AccessKey, c.Root().SecretKey },
 		HasTarget: func(ctx context.Context, name string) (bool, error) {
@@ -32,7 +32,7 @@ func (c *Core) carrier() *carry.Carrier {
 }
 
 // localS3 returns a function for S3 requests of root. See s3api.NewLocal for a nil backend.
-func (c *Core) localS3(backend s3api.Backend) carry.S3 {
+func (c *Core) localS3(backend s3api.Backend) settings.S3 {
 	cfg := s3api.Config{
 		Region: c.cfg.Region, Now: c.env.Now, Logger: c.env.Logger, Principal: c.Identities.Principal,
 		ObjectOwnership: c.cfg.ObjectOwnership, EncryptBuckets: c.cfg.DefaultEncryption == config.EncryptAES256,

@@ -6,8 +6,8 @@ import (
 
 	"golang.org/x/sync/semaphore"
 
+	"cairn/server/recovery/verify"
 	"cairn/server/status"
-	"cairn/server/verify"
 	"cairn/storage/chunkio"
 	"cairn/storage/errs"
 )

@@ -11,9 +11,9 @@ import (
 
 	"cairn/cluster"
 	"cairn/s3api/kms"
-	"cairn/server/conditions"
 	"cairn/server/config"
-	"cairn/server/overview"
+	"cairn/server/monitoring/conditions"
+	"cairn/server/monitoring/overview"
 	"cairn/server/status"
 )
 

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"cairn/cluster/rangestate"
-	"cairn/server/overview"
+	"cairn/server/monitoring/overview"
 	"cairn/server/status"
 	"cairn/storage"
 	"cairn/storage/errs"

@@ -9,7 +9,7 @@ import (
 
 	"cairn/server/config"
 	"cairn/storage/vfsx"
-	"cairn/test/bubble"
+	"cairn/test/testkit/bubble"
 )
 
 // TestNamedDriveIsNotMade: a configured directory that does not exist may belong to a disk that is not mounted. Neither

@@ -10,9 +10,9 @@ import (
 	"cairn/cluster/seal"
 	"cairn/proto/metapb"
 	"cairn/server/events"
+	"cairn/server/events/target"
+	"cairn/server/events/target/catalog"
 	"cairn/server/status"
-	"cairn/server/target"
-	"cairn/server/target/catalog"
 	"cairn/storage/errs"
 )
 

@@ -22,13 +22,13 @@ import (
 	"cairn/s3api/objects"
 	"cairn/server/config"
 	"cairn/server/events"
+	"cairn/server/events/target"
 	"cairn/server/status"
-	"cairn/server/target"
 	"cairn/storage"
 	"cairn/storage/drive"
 	"cairn/storage/errs"
 	"cairn/storage/vfsx"
-	"cairn/test/bubble"
+	"cairn/test/testkit/bubble"
 )
 
 // inbox is a target in memory.

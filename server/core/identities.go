@@ -12,7 +12,7 @@ import (
 	"cairn/proto/metapb"
 	"cairn/s3api/iam"
 	"cairn/server/config"
-	"cairn/server/target/catalog"
+	"cairn/server/events/target/catalog"
 	"cairn/storage/errs"
 	"cairn/storage/vfsx"
 )

@@ -9,7 +9,7 @@ import (
 	"cairn/s3api/iam"
 	"cairn/server/config"
 	"cairn/storage/vfsx"
-	"cairn/test/bubble"
+	"cairn/test/testkit/bubble"
 )
 
 // TestUsersOfAnAdoptedStore: keys that were created in a single-node store still work after the store has become a

@@ -3,7 +3,7 @@ package core
 import (
 	"context"
 
-	"cairn/server/importer"
+	"cairn/server/migration/importer"
 	"cairn/server/status"
 	"cairn/storage/errs"
 )

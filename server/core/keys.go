@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"cairn/s3api/kms"
-	"cairn/server/keyservice"
+	"cairn/server/keys/keyservice"
 )
 
 func (c *Core) makeKeys(open func(*kms.Outside) (kms.Wrapper, error)) {

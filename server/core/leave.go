@@ -8,7 +8,7 @@ import (
 
 	"cairn/cluster"
 	"cairn/cluster/plan"
-	"cairn/server/overview"
+	"cairn/server/monitoring/overview"
 	"cairn/server/status"
 	"cairn/storage"
 	"cairn/storage/errs"

@@ -7,7 +7,7 @@ import (
 	"cairn/cluster/plan"
 	"cairn/cluster/rangestate"
 	"cairn/proto/metapb"
-	"cairn/server/overview"
+	"cairn/server/monitoring/overview"
 	"cairn/storage"
 	"cairn/storage/errs"
 	"cairn/storage/repair"

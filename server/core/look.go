@@ -10,7 +10,7 @@ import (
 	"cairn/cluster"
 	"cairn/cluster/rpc"
 	"cairn/proto/nodepb"
-	"cairn/server/overview"
+	"cairn/server/monitoring/overview"
 	"cairn/server/status"
 	"cairn/storage/errs"
 	"cairn/storage/placement"

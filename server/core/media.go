@@ -4,7 +4,7 @@ import (
 	"context"
 	"strings"
 
-	"cairn/server/overview"
+	"cairn/server/monitoring/overview"
 	"cairn/server/status"
 	"cairn/storage/errs"
 )

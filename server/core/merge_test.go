@@ -12,7 +12,7 @@ import (
 	"cairn/storage"
 	"cairn/storage/garbage"
 	"cairn/storage/vfsx"
-	"cairn/test/bubble"
+	"cairn/test/testkit/bubble"
 )
 
 func (s *eventStore) splitAt(g cluster.GroupID, bucket storage.BucketID, key storage.Key) cluster.GroupID {

@@ -9,7 +9,7 @@ import (
 	"cairn/proto/metapb"
 	"cairn/server/events"
 	"cairn/storage/vfsx"
-	"cairn/test/bubble"
+	"cairn/test/testkit/bubble"
 )
 
 // A reader that continues from a position learns that it has missed events, even if their range is gone.

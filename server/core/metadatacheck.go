@@ -8,9 +8,9 @@ import (
 	"cairn/cluster"
 	"cairn/cluster/rangestate"
 	"cairn/s3api/kms"
-	"cairn/server/overview"
+	"cairn/server/monitoring/overview"
+	"cairn/server/recovery/verify"
 	"cairn/server/status"
-	"cairn/server/verify"
 	"cairn/storage/chunkio"
 )
 

@@ -26,7 +26,7 @@ import (
 	"cairn/cluster/rpc"
 	"cairn/proto/metapb"
 	"cairn/proto/nodepb"
-	"cairn/server/target/catalog"
+	"cairn/server/events/target/catalog"
 	"cairn/storage"
 	"cairn/storage/errs"
 	"cairn/storage/pinrpc"

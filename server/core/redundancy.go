@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"cairn/cluster"
-	"cairn/server/overview"
+	"cairn/server/monitoring/overview"
 	"cairn/server/status"
 	"cairn/storage/errs"
 	"cairn/storage/garbage"

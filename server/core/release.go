@@ -6,8 +6,8 @@ import (
 
 	"cairn/cluster"
 	"cairn/proto/metapb"
+	"cairn/server/recovery/verify"
 	"cairn/server/status"
-	"cairn/server/verify"
 	"cairn/storage"
 	"cairn/storage/errs"
 	"cairn/storage/repair"

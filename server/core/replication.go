@@ -6,11 +6,11 @@ import (
 
 	"cairn/s3api/credentials"
 	"cairn/s3api/ruleauth"
-	"cairn/server/failover"
-	"cairn/server/importer"
-	"cairn/server/replicate"
-	"cairn/server/replicate/plain"
-	"cairn/server/site"
+	"cairn/server/migration/importer"
+	"cairn/server/replication/failover"
+	"cairn/server/replication/replicate"
+	"cairn/server/replication/s3dest"
+	"cairn/server/replication/site"
 	"cairn/server/status"
 )
 
@@ -37,10 +37,10 @@ func (c *Core) makeReplication() {
 // openDestination returns a bucket at a site, for the kind of that site.
 func (c *Core) openDestination(link *site.Link, bucket string) replicate.Destination {
 	if link.Site.Kind == site.S3 && link.Site.Name == importer.SiteName {
-		return plain.OpenGuarded(link, bucket, c.Imports)
+		return s3dest.OpenGuarded(link, bucket, c.Imports)
 	}
 	if link.Site.Kind == site.S3 {
-		return plain.Open(link, bucket)
+		return s3dest.Open(link, bucket)
 	}
 	return replicate.Peer(link, bucket)
 }

@@ -16,8 +16,8 @@ import (
 	"cairn/cluster/rpc"
 	"cairn/proto/metapb"
 	"cairn/proto/nodepb"
-	"cairn/server/backup"
 	"cairn/server/config"
+	"cairn/server/recovery/backup"
 	"cairn/storage/errs"
 )
 

@@ -2,7 +2,7 @@ package core
 
 import (
 	"cairn/cluster"
-	"cairn/server/overview"
+	"cairn/server/monitoring/overview"
 	"cairn/storage"
 	"cairn/storage/errs"
 	"cairn/storage/placement"

@@ -10,7 +10,7 @@ import (
 	"cairn/cluster"
 	"cairn/cluster/rpc"
 	"cairn/proto/nodepb"
-	"cairn/server/verify"
+	"cairn/server/recovery/verify"
 	"cairn/storage"
 	"cairn/storage/errs"
 	"cairn/storage/shardrpc"

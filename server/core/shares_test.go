@@ -11,7 +11,7 @@ import (
 	"cairn/server/config"
 	"cairn/storage"
 	"cairn/storage/vfsx"
-	"cairn/test/seed"
+	"cairn/test/testkit/seed"
 )
 
 // testDrive is the directory of a drive.

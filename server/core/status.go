@@ -10,7 +10,7 @@ import (
 	"cairn/cluster/rangestate"
 	"cairn/cluster/sysstate"
 	"cairn/proto/metapb"
-	"cairn/server/overview"
+	"cairn/server/monitoring/overview"
 	"cairn/server/status"
 	"cairn/storage"
 	"cairn/storage/placement"

@@ -8,7 +8,7 @@ import (
 
 	"cairn/cluster"
 	"cairn/proto/nodepb"
-	"cairn/server/overview"
+	"cairn/server/monitoring/overview"
 	"cairn/server/status"
 )
 

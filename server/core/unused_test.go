@@ -11,7 +11,7 @@ import (
 	"cairn/proto/metapb"
 	"cairn/s3api/objects"
 	"cairn/storage/vfsx"
-	"cairn/test/bubble"
+	"cairn/test/testkit/bubble"
 )
 
 // TestUnusedStoreMakesWay: the store that the first start of a package has created does not prevent a node from joining

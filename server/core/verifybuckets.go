@@ -13,8 +13,8 @@ import (
 	"cairn/cluster/rangestate"
 	"cairn/cluster/sysstate"
 	"cairn/proto/metapb"
+	"cairn/server/recovery/verify"
 	"cairn/server/status"
-	"cairn/server/verify"
 	"cairn/storage"
 	"cairn/storage/errs"
 )

@@ -11,8 +11,8 @@ import (
 	"cairn/cluster/multiraft"
 	"cairn/cluster/rangestate"
 	"cairn/proto/metapb"
-	"cairn/server/backup"
-	"cairn/server/verify"
+	"cairn/server/recovery/backup"
+	"cairn/server/recovery/verify"
 	"cairn/storage/errs"
 )
 

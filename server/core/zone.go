@@ -8,7 +8,7 @@ import (
 	"cairn/cluster"
 	"cairn/cluster/controller"
 	"cairn/server/config"
-	"cairn/server/overview"
+	"cairn/server/monitoring/overview"
 	"cairn/server/status"
 	"cairn/storage/errs"
 	"cairn/storage/vfsx"

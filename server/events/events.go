@@ -25,10 +25,10 @@ import (
 	"cairn/proto/metapb"
 	"cairn/s3api"
 	"cairn/s3api/notification"
-	"cairn/server/delivery"
+	"cairn/server/events/delivery"
+	"cairn/server/events/target"
+	"cairn/server/events/target/catalog"
 	"cairn/server/status"
-	"cairn/server/target"
-	"cairn/server/target/catalog"
 	"cairn/storage"
 	"cairn/storage/errs"
 )

@@ -12,9 +12,9 @@ import (
 	"cairn/cluster"
 	"cairn/cluster/rangestate"
 	"cairn/proto/metapb"
-	"cairn/server/delivery"
+	"cairn/server/events/delivery"
+	"cairn/server/events/target"
 	"cairn/server/status"
-	"cairn/server/target"
 	"cairn/storage"
 	"cairn/storage/errs"
 )

@@ -6,10 +6,10 @@ import (
 
 	"cairn/cluster/rangestate"
 	"cairn/proto/metapb"
-	"cairn/server/delivery"
-	"cairn/server/target"
-	"cairn/server/target/nats"
-	"cairn/test/brokers"
+	"cairn/server/events/delivery"
+	"cairn/server/events/target"
+	"cairn/server/events/target/nats"
+	"cairn/test/testkit/brokers"
 )
 
 // TestReplayIsNoRepeat replays events to a stream that drops duplicates. Each replay arrives, but repetitions within a

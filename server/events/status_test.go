@@ -10,7 +10,7 @@ import (
 	"cairn/cluster/rangestate"
 	"cairn/proto/metapb"
 	"cairn/storage/errs"
-	"cairn/test/bubble"
+	"cairn/test/testkit/bubble"
 )
 
 // mute contains the ranges 1 to n with one queued event each. Every tenth range never responds.

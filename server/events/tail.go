@@ -8,7 +8,7 @@ import (
 
 	"cairn/cluster"
 	"cairn/cluster/rangestate"
-	"cairn/server/delivery"
+	"cairn/server/events/delivery"
 	"cairn/server/status"
 	"cairn/storage"
 	"cairn/storage/errs"

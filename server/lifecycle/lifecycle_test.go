@@ -12,7 +12,7 @@ import (
 	"cairn/proto/metapb"
 	"cairn/storage"
 	"cairn/storage/errs"
-	"cairn/test/bubble"
+	"cairn/test/testkit/bubble"
 )
 
 func expiring(id, prefix string, days uint32) *metapb.LifecycleRule {

@@ -12,7 +12,7 @@ import (
 	"cairn/proto/metapb"
 	rules "cairn/s3api/lifecycle"
 	"cairn/storage"
-	"cairn/test/seed"
+	"cairn/test/testkit/seed"
 )
 
 // simulation returns a simulation for the rows of the world, read in pages.

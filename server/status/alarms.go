@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"cairn/server/terminal"
+	"cairn/storage/terminal"
 )
 
 // Severities of alarms.

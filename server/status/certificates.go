@@ -5,7 +5,7 @@ import (
 	"io"
 	"time"
 
-	"cairn/server/terminal"
+	"cairn/storage/terminal"
 )
 
 // Purposes of a Certificate.

@@ -11,7 +11,7 @@ import (
 	"strings"
 	"time"
 
-	"cairn/server/terminal"
+	"cairn/storage/terminal"
 )
 
 // EventTarget describes the configuration of an event target. It contains only the names of its secrets.

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"text/tabwriter"
 
-	"cairn/server/terminal"
+	"cairn/storage/terminal"
 )
 
 // Print writes the steps and the warnings.

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"cairn/server/terminal"
+	"cairn/storage/terminal"
 )
 
 // Party names what is to be removed: a drive, a node or a whole zone.

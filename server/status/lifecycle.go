@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"cairn/server/terminal"
+	"cairn/storage/terminal"
 )
 
 // Lifecycle is what the lifecycle worker of one node has done and still has to do, in the ranges that are led there.

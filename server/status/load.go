@@ -5,7 +5,7 @@ import (
 	"io"
 	"strings"
 
-	"cairn/server/terminal"
+	"cairn/storage/terminal"
 )
 
 // Load is the load on the metadata of objects in the last five seconds.

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"text/tabwriter"
 
-	"cairn/server/terminal"
+	"cairn/storage/terminal"
 )
 
 // AnyMedium is the medium of a storage class that uses all drives.

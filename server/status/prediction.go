@@ -4,7 +4,7 @@ import (
 	"io"
 	"text/tabwriter"
 
-	"cairn/server/terminal"
+	"cairn/storage/terminal"
 )
 
 // Prediction is what a new store on some drives would offer for STANDARD, before reserves and metadata. It is the

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"cairn/cluster"
-	"cairn/server/terminal"
+	"cairn/storage/terminal"
 )
 
 // RecoverPlan lists the metadata groups that have no quorum, and what happens if they continue without it. It is valid

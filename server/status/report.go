@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"cairn/server/terminal"
+	"cairn/storage/terminal"
 )
 
 // ProblemsMax is the maximum number of problems that a Report lists; others are only counted.

@@ -8,7 +8,7 @@ import (
 	"text/tabwriter"
 	"time"
 
-	"cairn/server/terminal"
+	"cairn/storage/terminal"
 )
 
 // Site is a remote store to which buckets can replicate. It has no secret.

@@ -5,7 +5,7 @@ import (
 	"io"
 	"strings"
 
-	"cairn/server/terminal"
+	"cairn/storage/terminal"
 )
 
 // ClassUsage is what is stored in one storage class, and what was. The sums are approximately current: they may or may

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"cairn/storage"
-	"cairn/test/bubble"
+	"cairn/test/testkit/bubble"
 )
 
 // TestWriteUsesDrivesThatAreBack checks drives that cannot take a stripe for a moment, so that no placement group has a

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"cairn/storage/errs"
-	"cairn/test/bubble"
+	"cairn/test/testkit/bubble"
 )
 
 func TestBufferSizes(t *testing.T) {

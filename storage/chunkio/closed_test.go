@@ -9,7 +9,7 @@ import (
 
 	"cairn/cluster"
 	"cairn/storage"
-	"cairn/test/bubble"
+	"cairn/test/testkit/bubble"
 )
 
 // TestClosedGroups checks that a closed placement group gets no new data, not even from writes that had already chosen

@@ -9,7 +9,7 @@ import (
 
 	"cairn/storage"
 	"cairn/storage/errs"
-	"cairn/test/bubble"
+	"cairn/test/testkit/bubble"
 )
 
 // lazyDigest processes its input as late as possible.

@@ -5,7 +5,7 @@ import (
 
 	"cairn/cluster"
 	"cairn/storage"
-	"cairn/test/bubble"
+	"cairn/test/testkit/bubble"
 )
 
 // TestClassWithoutGroups: a class may use the groups of STANDARD only if it has the same protection level.

@@ -17,8 +17,8 @@ import (
 	disk "cairn/storage/drive"
 	"cairn/storage/errs"
 	"cairn/storage/vfsx"
-	"cairn/test/bubble"
-	"cairn/test/tier"
+	"cairn/test/testkit/bubble"
+	"cairn/test/testkit/tier"
 )
 
 const testBurstBytes = 128 << 20

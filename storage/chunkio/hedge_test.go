@@ -14,7 +14,7 @@ import (
 	"cairn/storage"
 	"cairn/storage/errs"
 	"cairn/storage/placement"
-	"cairn/test/bubble"
+	"cairn/test/testkit/bubble"
 )
 
 // TestHedging checks that a late shard is replaced once, after HedgeAfter. After that, its drive is not used first

@@ -10,7 +10,7 @@ import (
 	"cairn/storage"
 	"cairn/storage/errs"
 	"cairn/storage/placement"
-	"cairn/test/bubble"
+	"cairn/test/testkit/bubble"
 )
 
 // protectOneDrive replaces all groups by those of a new store that survives one drive.

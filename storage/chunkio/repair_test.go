@@ -12,7 +12,7 @@ import (
 	"cairn/proto/metapb"
 	"cairn/storage"
 	"cairn/storage/errs"
-	"cairn/test/bubble"
+	"cairn/test/testkit/bubble"
 )
 
 // RebuildMissing writes only the shards that are missing or corrupt, and reads other drives only for those.

@@ -12,7 +12,7 @@ import (
 
 	"cairn/storage"
 	"cairn/storage/errs"
-	"cairn/test/bubble"
+	"cairn/test/testkit/bubble"
 )
 
 // drip is a body that delivers the first bytes immediately and then step bytes per second, until it is stopped.

@@ -12,7 +12,7 @@ import (
 	"cairn/storage"
 	"cairn/storage/errs"
 	"cairn/storage/placement"
-	"cairn/test/bubble"
+	"cairn/test/testkit/bubble"
 )
 
 // withSpaces lets the test set the free space of the drives.

@@ -19,8 +19,8 @@ import (
 	"cairn/storage"
 	"cairn/storage/errs"
 	"cairn/storage/placement"
-	"cairn/test/bubble"
-	"cairn/test/seed"
+	"cairn/test/testkit/bubble"
+	"cairn/test/testkit/seed"
 )
 
 // TestWritesRouteAroundTrouble checks that no write fails because a drive fails, is full, or is unreachable.

@@ -20,7 +20,7 @@ import (
 	"cairn/storage"
 	"cairn/storage/chunkio"
 	"cairn/storage/errs"
-	"cairn/test/seed"
+	"cairn/test/testkit/seed"
 )
 
 // fake is an in-memory data plane. It stores each write as one chunk, or as several.

@@ -10,8 +10,8 @@ import (
 
 	"cairn/storage"
 	"cairn/storage/chunkio"
-	"cairn/test/bubble"
-	"cairn/test/seed"
+	"cairn/test/testkit/bubble"
+	"cairn/test/testkit/seed"
 )
 
 // lateDigest looks at its bytes as late as it may, so it gets wrong ones if a buffer is reused too early.

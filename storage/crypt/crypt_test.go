@@ -21,8 +21,8 @@ import (
 	"cairn/storage/errs"
 	"cairn/storage/rewrite"
 	"cairn/storage/widegcm"
-	"cairn/test/bubble"
-	"cairn/test/seed"
+	"cairn/test/testkit/bubble"
+	"cairn/test/testkit/seed"
 )
 
 // ahead is the memory for reading bodies ahead, as in the default configuration.

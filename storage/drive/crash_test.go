@@ -18,8 +18,8 @@ import (
 	"cairn/storage"
 	"cairn/storage/errs"
 	"cairn/storage/vfsx"
-	"cairn/test/seed"
-	"cairn/test/tier"
+	"cairn/test/testkit/seed"
+	"cairn/test/testkit/tier"
 
 	"github.com/cockroachdb/pebble/v2"
 )

@@ -7,7 +7,7 @@ import (
 	"testing/synctest"
 
 	"cairn/storage/vfsx"
-	"cairn/test/bubble"
+	"cairn/test/testkit/bubble"
 )
 
 // countedFile counts open files. Its Close may be delayed.

@@ -19,8 +19,8 @@ import (
 	"cairn/storage/errs"
 	"cairn/storage/extent"
 	"cairn/storage/vfsx"
-	"cairn/test/bubble"
-	"cairn/test/seed"
+	"cairn/test/testkit/bubble"
+	"cairn/test/testkit/seed"
 )
 
 // liveFrames returns all live frames in the extents of d.

@@ -10,7 +10,7 @@ import (
 
 	"cairn/storage"
 	"cairn/storage/vfsx"
-	"cairn/test/bubble"
+	"cairn/test/testkit/bubble"
 )
 
 const (

@@ -12,7 +12,7 @@ import (
 	"cairn/storage"
 	"cairn/storage/errs"
 	"cairn/storage/vfsx"
-	"cairn/test/wait"
+	"cairn/test/testkit/wait"
 )
 
 const testDir = "/d"

@@ -16,8 +16,8 @@ import (
 	"cairn/storage"
 	"cairn/storage/errs"
 	"cairn/storage/vfsx"
-	"cairn/test/bubble"
-	"cairn/test/seed"
+	"cairn/test/testkit/bubble"
+	"cairn/test/testkit/seed"
 )
 
 // noHoles is a file system without support for holes.

@@ -10,7 +10,7 @@ import (
 
 	"cairn/storage"
 	"cairn/storage/vfsx"
-	"cairn/test/bubble"
+	"cairn/test/testkit/bubble"
 )
 
 // TestShare checks that background work can use the entire drive while there are no clients, and half of its time, one

@@ -12,7 +12,7 @@ import (
 	"testing"
 
 	"cairn/storage"
-	"cairn/test/seed"
+	"cairn/test/testkit/seed"
 )
 
 // memSource is an in-memory extent. Reads of a block in bad fail.

@@ -17,7 +17,7 @@ import (
 	"cairn/storage/errs"
 	"cairn/storage/garbage"
 	"cairn/storage/pins"
-	"cairn/test/bubble"
+	"cairn/test/testkit/bubble"
 )
 
 var _ garbage.Pins = (*Pins)(nil)

@@ -13,8 +13,8 @@ import (
 
 	"cairn/storage"
 	"cairn/storage/errs"
-	"cairn/test/bubble"
-	"cairn/test/seed"
+	"cairn/test/testkit/bubble"
+	"cairn/test/testkit/seed"
 )
 
 func write(n uint64) (w storage.WriteID) {

@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"cairn/test/bubble"
+	"cairn/test/testkit/bubble"
 )
 
 func TestAfter(t *testing.T) {

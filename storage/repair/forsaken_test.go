@@ -7,7 +7,7 @@ import (
 
 	"cairn/storage"
 	"cairn/storage/errs"
-	"cairn/test/bubble"
+	"cairn/test/testkit/bubble"
 )
 
 // TestForsaken checks that only the remains of writes that were interrupted a while ago count as forsaken, and only if

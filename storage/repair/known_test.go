@@ -11,7 +11,7 @@ import (
 	"cairn/cluster"
 	"cairn/storage"
 	"cairn/storage/errs"
-	"cairn/test/bubble"
+	"cairn/test/testkit/bubble"
 )
 
 // Named returns one object at a time.

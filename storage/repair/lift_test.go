@@ -15,7 +15,7 @@ import (
 	"cairn/storage/chunkio"
 	"cairn/storage/errs"
 	"cairn/storage/rewrite"
-	"cairn/test/bubble"
+	"cairn/test/testkit/bubble"
 )
 
 // liftWorld is a world whose data is rewritten in one placement group.

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"cairn/storage"
-	"cairn/test/bubble"
+	"cairn/test/testkit/bubble"
 )
 
 // Rewrites of one object take turns, those of others do not, and time passes while one waits for its turn.

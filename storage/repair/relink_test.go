@@ -7,7 +7,7 @@ import (
 
 	"cairn/proto/metapb"
 	"cairn/storage"
-	"cairn/test/seed"
+	"cairn/test/testkit/seed"
 )
 
 // TestRelinkPasses checks that with little memory, the passes cover all chunks of every write, and all chunks of a

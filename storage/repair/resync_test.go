@@ -12,8 +12,8 @@ import (
 	"cairn/storage/errs"
 	"cairn/storage/storagetest"
 	"cairn/storage/worker"
-	"cairn/test/bubble"
-	"cairn/test/seed"
+	"cairn/test/testkit/bubble"
+	"cairn/test/testkit/seed"
 )
 
 func rot(s *storagetest.Shard) { s.Corrupt = true }

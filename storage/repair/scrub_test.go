@@ -12,8 +12,8 @@ import (
 	"cairn/storage"
 	"cairn/storage/errs"
 	"cairn/storage/storagetest"
-	"cairn/test/bubble"
-	"cairn/test/seed"
+	"cairn/test/testkit/bubble"
+	"cairn/test/testkit/seed"
 )
 
 func scrubber(w *world) *Scrub {

@@ -11,8 +11,8 @@ import (
 	"cairn/cluster"
 	"cairn/storage"
 	"cairn/storage/storagetest"
-	"cairn/test/bubble"
-	"cairn/test/seed"
+	"cairn/test/testkit/bubble"
+	"cairn/test/testkit/seed"
 )
 
 func sweeper(w *world) *Sweep {

@@ -18,7 +18,7 @@ import (
 	"cairn/storage"
 	"cairn/storage/errs"
 	"cairn/storage/storagetest"
-	"cairn/test/bubble"
+	"cairn/test/testkit/bubble"
 )
 
 // wire is a connection that can drop or damage the data that is written to it.

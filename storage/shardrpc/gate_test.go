@@ -13,7 +13,7 @@ import (
 	"cairn/storage"
 	"cairn/storage/errs"
 	"cairn/storage/storagetest"
-	"cairn/test/bubble"
+	"cairn/test/testkit/bubble"
 )
 
 func TestGate(t *testing.T) {

@@ -22,7 +22,7 @@ import (
 	"cairn/storage/errs"
 	"cairn/storage/placement"
 	"cairn/storage/storagetest"
-	"cairn/test/tier"
+	"cairn/test/testkit/tier"
 )
 
 // six consists of six nodes with one drive each in three zones, and the data path of the first one.

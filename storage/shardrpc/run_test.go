@@ -13,8 +13,8 @@ import (
 	"cairn/cluster/rpc"
 	"cairn/storage"
 	"cairn/storage/errs"
-	"cairn/test/bubble"
-	"cairn/test/tier"
+	"cairn/test/testkit/bubble"
+	"cairn/test/testkit/tier"
 )
 
 const runBytes = 150_000 // bytes per shard in these tests

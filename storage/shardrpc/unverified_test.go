@@ -10,7 +10,7 @@ import (
 
 	"cairn/storage"
 	"cairn/storage/chunkio"
-	"cairn/test/bubble"
+	"cairn/test/testkit/bubble"
 )
 
 // unverifying counts the reads that skip checksums.

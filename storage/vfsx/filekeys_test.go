@@ -12,7 +12,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"cairn/cluster/seal"
-	"cairn/test/bubble"
+	"cairn/test/testkit/bubble"
 )
 
 // twoDrives returns a file system with two drives in use.

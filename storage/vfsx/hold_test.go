@@ -16,7 +16,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"cairn/cluster/seal"
-	"cairn/test/bubble"
+	"cairn/test/testkit/bubble"
 )
 
 // TestHold checks that all operations through the file system of an open drive affect only that drive, even after its

@@ -15,7 +15,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"cairn/cluster/seal"
-	"cairn/test/seed"
+	"cairn/test/testkit/seed"
 )
 
 // disk is a file system that can be mounted. files contains the files that must survive a power failure, with their

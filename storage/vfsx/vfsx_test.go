@@ -14,7 +14,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"cairn/test/seed"
+	"cairn/test/testkit/seed"
 )
 
 func must[T any](t *testing.T) func(v T, err error) T {

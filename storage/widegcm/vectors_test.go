@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"cairn/test/tier"
+	"cairn/test/testkit/tier"
 )
 
 func needAssembly(t *testing.T) {

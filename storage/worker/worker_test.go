@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"cairn/storage/errs"
-	"cairn/test/bubble"
+	"cairn/test/testkit/bubble"
 )
 
 // fake is a worker whose steps are defined by the test.

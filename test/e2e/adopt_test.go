@@ -21,7 +21,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/s3/types"
 
 	"cairn/server/config"
-	"cairn/test/tier"
+	"cairn/test/testkit/tier"
 )
 
 // signed counts the requests for a key that come with the signature of a secret; others are refused.

@@ -21,7 +21,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 	smithymiddleware "github.com/aws/smithy-go/middleware"
 
-	"cairn/test/tier"
+	"cairn/test/testkit/tier"
 )
 
 // did is a request that was answered, as its client knows it.

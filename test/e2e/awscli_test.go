@@ -32,7 +32,7 @@ func awsCLIs(t *testing.T) map[string]string {
 	}
 	for _, major := range []string{"1", "2"} {
 		if found[major] == "" {
-			t.Logf("NOT TESTED: aws-cli %s, which this machine does not have (test/tools.sh clients)", major)
+			t.Logf("NOT TESTED: aws-cli %s, which this machine does not have (test/scripts/tools.sh clients)", major)
 		}
 	}
 	return found
@@ -163,7 +163,7 @@ func TestAWSCLIVersions(t *testing.T) {
 func TestAWSCLICRT(t *testing.T) {
 	cli := awsCLIs(t)["2"]
 	if cli == "" {
-		t.Skip("NOT RUN: there is no aws-cli 2 on this machine (test/tools.sh clients)")
+		t.Skip("NOT RUN: there is no aws-cli 2 on this machine (test/scripts/tools.sh clients)")
 	}
 	cli, err := exec.LookPath(cli)
 	if err != nil {

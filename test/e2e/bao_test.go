@@ -22,9 +22,9 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/s3/types"
 
 	"cairn/s3api/kms"
-	"cairn/server/keyservice"
+	"cairn/server/keys/keyservice"
 	"cairn/storage/errs"
-	"cairn/test/tier"
+	"cairn/test/testkit/tier"
 )
 
 // TestVault: keys lie in a real Vault, which is built here, or in the Vault or OpenBao whose binary BAO names (make

@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"cairn/s3api/kms"
-	"cairn/server/keyservice"
+	"cairn/server/keys/keyservice"
 )
 
 // TestVaultAsTold runs the commands of Vault in docs/keys.md as written, with the Vault or OpenBao whose binary BAO

@@ -61,7 +61,7 @@ func clientCommands(page string) string {
 }
 
 // TestClientCommandsAsTold runs the manual's commands for aws-cli and rclone as they are written. TestManual in
-// test/conditions runs the commands of cairn between them.
+// test/integration/conditions runs the commands of cairn between them.
 func TestClientCommandsAsTold(t *testing.T) {
 	bin, err := build()
 	if err != nil {

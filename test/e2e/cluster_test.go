@@ -31,10 +31,10 @@ import (
 	"cairn/server/status"
 	"cairn/storage"
 	"cairn/storage/placement"
-	"cairn/test/linear"
-	"cairn/test/linear/s3store"
-	"cairn/test/seed"
-	"cairn/test/tier"
+	"cairn/test/testkit/linear"
+	"cairn/test/testkit/linear/s3store"
+	"cairn/test/testkit/seed"
+	"cairn/test/testkit/tier"
 )
 
 // stallMax is how long a fault may make the nodes that it did not hit fail or wait. On a

@@ -24,7 +24,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 
-	"cairn/test/tier"
+	"cairn/test/testkit/tier"
 )
 
 // signIn signs in at the console's first page.

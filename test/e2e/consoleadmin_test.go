@@ -10,7 +10,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 	"github.com/aws/aws-sdk-go-v2/service/s3/types"
 
-	"cairn/test/tier"
+	"cairn/test/testkit/tier"
 )
 
 // TestConsoleAdministersWithoutCommands: a colleague, policies and replication need nothing but the browser.

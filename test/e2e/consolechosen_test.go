@@ -14,7 +14,7 @@ import (
 	"testing"
 	"time"
 
-	"cairn/test/tier"
+	"cairn/test/testkit/tier"
 )
 
 // saves has the browser put what this tab downloads into a folder, and answers it.

@@ -12,7 +12,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 
-	"cairn/test/tier"
+	"cairn/test/testkit/tier"
 )
 
 // inOwnBuckets runs each part as root, in a new tab and with a versioned bucket of the part's name.

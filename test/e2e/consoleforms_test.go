@@ -13,7 +13,7 @@ import (
 	"strings"
 	"testing"
 
-	"cairn/test/tier"
+	"cairn/test/testkit/tier"
 )
 
 // formTest is a form of the console that changes something that exists: how to open it, and one change of each control.

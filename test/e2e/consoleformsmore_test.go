@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"cairn/test/tier"
+	"cairn/test/testkit/tier"
 )
 
 // TestConsoleFormsLayout: pages and forms fit any width, and the keyboard reaches everything.

@@ -5,7 +5,7 @@ package e2e
 import (
 	"testing"
 
-	"cairn/test/tier"
+	"cairn/test/testkit/tier"
 )
 
 // TestConsoleImports takes the steps of an import in the browser, from a second store.

@@ -17,7 +17,7 @@ import (
 
 	"cairn/s3api/policy"
 	"cairn/server/config"
-	"cairn/test/tier"
+	"cairn/test/testkit/tier"
 )
 
 // TestConsoleLogin has somebody sign in at a real provider of OpenID Connect, with the console below a prefix of a

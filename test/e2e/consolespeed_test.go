@@ -11,7 +11,7 @@ import (
 	"strconv"
 	"testing"
 
-	"cairn/test/tier"
+	"cairn/test/testkit/tier"
 )
 
 // seenAt notes when the page shows something to work with, and when its buttons work, in milliseconds since it was

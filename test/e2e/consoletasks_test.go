@@ -21,7 +21,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 	"github.com/aws/aws-sdk-go-v2/service/s3/types"
 
-	"cairn/test/tier"
+	"cairn/test/testkit/tier"
 )
 
 // Roles in which tasks are done. Each may do less than the one before.

@@ -18,7 +18,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 	"github.com/aws/aws-sdk-go-v2/service/s3/types"
 
-	"cairn/test/seed"
+	"cairn/test/testkit/seed"
 )
 
 // state is what one key may hold: after an operation that was not answered it is either of two.

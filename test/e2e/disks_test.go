@@ -17,7 +17,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 
 	"cairn/server/config"
-	"cairn/test/tier"
+	"cairn/test/testkit/tier"
 )
 
 // disk is a small file system and the place where it is mounted for a drive.

@@ -29,9 +29,9 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/rabbitmq/amqp091-go"
 
-	"cairn/test/brokers"
-	"cairn/test/seed"
-	"cairn/test/tier"
+	"cairn/test/testkit/brokers"
+	"cairn/test/testkit/seed"
+	"cairn/test/testkit/tier"
 )
 
 // record is what a record of an event says, every field that S3 documents for what happens here. Others fail the test.

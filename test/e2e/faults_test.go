@@ -20,8 +20,8 @@ import (
 	v4 "github.com/aws/aws-sdk-go-v2/aws/signer/v4"
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 
-	"cairn/test/seed"
-	"cairn/test/tier"
+	"cairn/test/testkit/seed"
+	"cairn/test/testkit/tier"
 )
 
 // sized hides everything but Read.

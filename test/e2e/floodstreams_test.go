@@ -24,8 +24,8 @@ import (
 	"cairn/s3api/miniocrypt"
 	"cairn/s3api/routing"
 	"cairn/s3api/sigv4"
-	table "cairn/test/routes"
-	"cairn/test/tier"
+	table "cairn/test/integration/routes"
+	"cairn/test/testkit/tier"
 )
 
 // floodFor floods the server, and checks that a response contains a text, which shows how far the input has got.

@@ -18,7 +18,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 
 	"cairn/server/status"
-	"cairn/test/seed"
+	"cairn/test/testkit/seed"
 )
 
 // TestGrowAndShrink: a process with one drive and one of everything becomes six nodes in three zones, and then three

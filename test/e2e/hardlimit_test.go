@@ -13,8 +13,8 @@ import (
 
 	"cairn/s3api/routing"
 	"cairn/server"
-	table "cairn/test/routes"
-	"cairn/test/tier"
+	table "cairn/test/integration/routes"
+	"cairn/test/testkit/tier"
 )
 
 func TestHardMemoryLimitSurvivesSiteCallsAndArchives(t *testing.T) {

@@ -22,7 +22,7 @@ import (
 	"github.com/aws/smithy-go"
 	smithyhttp "github.com/aws/smithy-go/transport/http"
 
-	"cairn/test/seed"
+	"cairn/test/testkit/seed"
 )
 
 // adversarial are keys that stores which map keys to paths stumble over.

@@ -24,9 +24,9 @@ import (
 
 	"cairn/server/config"
 	"cairn/server/status"
-	"cairn/test/seed"
-	"cairn/test/tier"
-	waitfor "cairn/test/wait" // the package has a function wait
+	"cairn/test/testkit/seed"
+	"cairn/test/testkit/tier"
+	waitfor "cairn/test/testkit/wait" // the package has a function wait
 )
 
 const (

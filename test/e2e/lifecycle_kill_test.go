@@ -18,8 +18,8 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 	"github.com/aws/aws-sdk-go-v2/service/s3/types"
 
-	"cairn/test/seed"
-	"cairn/test/tier"
+	"cairn/test/testkit/seed"
+	"cairn/test/testkit/tier"
 )
 
 // TestLifecycleKill and TestClusterLifecycleKill: kill -9 in the middle of what rules do, of the only process or of who

@@ -19,7 +19,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/s3/types"
 
 	"cairn/server/status"
-	"cairn/test/tier"
+	"cairn/test/testkit/tier"
 )
 
 // ruleDay is a day of the servers' rules, the shortest that there is.

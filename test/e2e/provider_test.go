@@ -12,7 +12,7 @@ import (
 
 	"cairn/s3api/policy"
 	"cairn/server/config"
-	"cairn/test/tier"
+	"cairn/test/testkit/tier"
 )
 
 // TestProviderRotatesAndFails uses a real identity provider that replaces its keys, fails and returns. Tokens with a

@@ -22,7 +22,7 @@ import (
 	"testing"
 	"time"
 
-	"cairn/test/tier"
+	"cairn/test/testkit/tier"
 )
 
 // documented is a page's only code block of the language.

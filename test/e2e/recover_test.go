@@ -15,7 +15,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 
 	"cairn/server/status"
-	"cairn/test/tier"
+	"cairn/test/testkit/tier"
 )
 
 // recover runs cairn recover at a server and wants it to succeed.

@@ -21,7 +21,7 @@ import (
 	"time"
 
 	"cairn/server/admin"
-	"cairn/test/tier"
+	"cairn/test/testkit/tier"
 )
 
 // TestReplicationAsTold runs every command of docs/replication.md, word for word but for addresses, in one shell and

@@ -18,7 +18,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/s3/types"
 	"github.com/aws/smithy-go"
 
-	"cairn/test/tier"
+	"cairn/test/testkit/tier"
 )
 
 // documentedRules have the elements of the examples in the manuals of aws-cli and S3.

@@ -12,9 +12,9 @@ import (
 	"time"
 
 	"cairn/server/status"
-	"cairn/test/seed"
-	"cairn/test/tier"
-	waitfor "cairn/test/wait"
+	"cairn/test/testkit/seed"
+	"cairn/test/testkit/tier"
+	waitfor "cairn/test/testkit/wait"
 )
 
 // snapshot copies the data directory of a process, with its drives, while the process is frozen.

@@ -27,7 +27,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 	"github.com/aws/aws-sdk-go-v2/service/s3/types"
 
-	"cairn/test/tier"
+	"cairn/test/testkit/tier"
 )
 
 // refuses starts a server that must not start and wants the words in what it says.
@@ -376,7 +376,7 @@ func TestSeeingIt(t *testing.T) {
 	check.Stdin = bytes.NewReader(text)
 	const released = `cairn_class_early_byte_days_total use base unit "seconds" instead of "days"` // so the name stays
 	if out, err := check.CombinedOutput(); err != nil && strings.TrimSpace(string(out)) != released {
-		t.Errorf("promtool (test/tools.sh clients installs it): %v\n%s", err, out)
+		t.Errorf("promtool (test/scripts/tools.sh clients installs it): %v\n%s", err, out)
 	}
 	resp, err = http.Get("http://" + p.admin + "/v1/status")
 	if err != nil || resp.StatusCode != 401 {

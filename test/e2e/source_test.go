@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"cairn/test/tier"
+	"cairn/test/testkit/tier"
 )
 
 // TestFromSource does what docs/install.md says for people with Go and git, word for word but for the clone's address:

@@ -58,7 +58,7 @@ func tool(t *testing.T, packages string, probe []string, candidates ...string) s
 	return ""
 }
 
-// fromPyPI is where test/tools.sh puts what it found no package of.
+// fromPyPI is where test/scripts/tools.sh puts what it found no package of.
 func fromPyPI(name string) string { return filepath.Join(repoRoot(), "bin", "clients", "bin", name) }
 
 func awsTool(t *testing.T) string {

@@ -21,11 +21,11 @@ import (
 
 	"cairn/cluster/netsim"
 	"cairn/server/status"
-	"cairn/test/linear"
-	"cairn/test/linear/s3store"
-	"cairn/test/seed"
-	"cairn/test/tier"
-	"cairn/test/torture"
+	"cairn/test/testkit/linear"
+	"cairn/test/testkit/linear/s3store"
+	"cairn/test/testkit/seed"
+	"cairn/test/testkit/tier"
+	"cairn/test/testkit/torture"
 )
 
 // TestTorture: clients work on a cluster while nodes and drives are added, retired, replaced, killed and cut off, never

@@ -16,7 +16,7 @@ import (
 	managertypes "github.com/aws/aws-sdk-go-v2/feature/s3/transfermanager/types"
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 
-	"cairn/test/tier"
+	"cairn/test/testkit/tier"
 )
 
 // line is the way to a server, on which a connection breaks when it is told to.

@@ -25,7 +25,7 @@ import (
 
 	"cairn/cluster"
 	"cairn/server/status"
-	"cairn/test/seed"
+	"cairn/test/testkit/seed"
 )
 
 // runs has the process start another binary from now on.

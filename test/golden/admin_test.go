@@ -11,7 +11,7 @@ import (
 	"strings"
 	"testing"
 
-	"cairn/test/wait"
+	"cairn/test/testkit/wait"
 )
 
 // TestReleasedServerBehaviorRemains takes real servers through the scenario.

@@ -4,7 +4,7 @@ import (
 	"reflect"
 
 	"cairn/server/admin"
-	"cairn/server/importer"
+	"cairn/server/migration/importer"
 	"cairn/server/status"
 )
 

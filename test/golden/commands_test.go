@@ -19,7 +19,7 @@ import (
 	"github.com/alecthomas/kong"
 
 	"cairn/server/config"
-	"cairn/server/target/kinds"
+	"cairn/server/events/target/kinds"
 )
 
 // TestReleasedCommandsAndFlagsRemain reads the manual pages, which the binary generates from its parser.

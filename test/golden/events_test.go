@@ -12,7 +12,7 @@ import (
 
 	"cairn/proto/metapb"
 	"cairn/s3api/notification"
-	"cairn/test/wait"
+	"cairn/test/testkit/wait"
 )
 
 // TestReleasedEventPayloadsRemain records values as well as fields, because receivers compare names, IDs and versions.

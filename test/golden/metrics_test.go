@@ -13,9 +13,9 @@ import (
 	"testing"
 	"time"
 
-	"cairn/server/metrics"
+	"cairn/server/monitoring/metrics"
 	"cairn/server/status"
-	"cairn/test/wait"
+	"cairn/test/testkit/wait"
 )
 
 // filler is the value of every string in a filled status. Label values other than this and 1 come from the code.

@@ -11,7 +11,7 @@ import (
 	"strings"
 	"testing"
 
-	"cairn/test/shellenv"
+	"cairn/test/testkit/shellenv"
 )
 
 // recordVariable names the release to record.

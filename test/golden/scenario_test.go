@@ -13,7 +13,7 @@ import (
 	"strings"
 
 	"cairn/cluster"
-	"cairn/test/ports"
+	"cairn/test/testkit/ports"
 )
 
 // scenario sends every route a request that succeeds, and those that fail in ways that clients can tell apart. The

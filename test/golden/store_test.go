@@ -23,12 +23,12 @@ import (
 	"cairn/cluster"
 	"cairn/cmd/cairn/cli"
 	"cairn/server"
-	"cairn/server/backup"
 	"cairn/server/config"
 	"cairn/server/core"
-	"cairn/server/target/kinds"
-	"cairn/test/ports"
-	"cairn/test/wait"
+	"cairn/server/events/target/kinds"
+	"cairn/server/recovery/backup"
+	"cairn/test/testkit/ports"
+	"cairn/test/testkit/wait"
 )
 
 // keys are credentials. The zero value is an anonymous caller.

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"cairn/test/tier"
+	"cairn/test/testkit/tier"
 )
 
 // moment is what is known of a value: whether it may be what a clock shows (wall), whether nothing in it was stored or

@@ -87,7 +87,7 @@ func TestProofs(t *testing.T) {
 func TestMetadataIsSetAside(t *testing.T) {
 	allowed := map[string]string{
 		"storage/drive.openIndex":      "the index of a drive's shards",
-		"server/verify.close":          "the files of a running check",
+		"server/recovery/verify.close": "the files of a running check",
 		"cluster/multiraft.copyAside":  "an incomplete copy of stores that are still in place",
 		"cluster/controller.clear":     "the stores that a restore was building",
 		"cluster/controller.swapDrive": "the empty directory in which a restore has built its stores",

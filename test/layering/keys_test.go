@@ -7,7 +7,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"cairn/test/tier"
+	"cairn/test/testkit/tier"
 )
 
 // holdsKey reports whether a value of a type contains the bytes of a key itself, and not only their address.

@@ -86,15 +86,15 @@ func list(t *testing.T) []*goPackage {
 	return all
 }
 
-func TestFloors(t *testing.T) {
-	table := floors()
+func TestLayers(t *testing.T) {
+	table := layers()
 	for _, p := range list(t) {
 		if p.isTest() {
 			continue
 		}
-		floor, ok := table[p.rel()]
+		layer, ok := table[p.rel()]
 		if !ok {
-			t.Errorf("package %s has no floor: enter it in test/layering/floors.go", p.rel())
+			t.Errorf("package %s has no layer: enter it in test/layering/layers.go", p.rel())
 			continue
 		}
 		for _, imp := range p.Imports {
@@ -104,8 +104,8 @@ func TestFloors(t *testing.T) {
 			}
 			if strings.HasPrefix(path, "test/") || testPackage(path) {
 				t.Errorf("%s imports %s: only tests may", p.rel(), path)
-			} else if below, ok := table[path]; ok && below >= floor {
-				t.Errorf("%s (floor %s) imports %s (floor %s): only lower floors may be imported", p.rel(), floor, path, below)
+			} else if below, ok := table[path]; ok && below >= layer {
+				t.Errorf("%s (layer %s) imports %s (layer %s): only lower layers may be imported", p.rel(), layer, path, below)
 			}
 		}
 	}
@@ -120,7 +120,7 @@ func TestLibraries(t *testing.T) {
 		for _, imp := range p.Imports {
 			for lib, users := range allowed {
 				if (imp == lib || strings.HasPrefix(imp, lib+"/") && strings.Contains(lib, ".")) && !slices.Contains(users, p.rel()) {
-					t.Errorf("%s imports %s: only %v may (test/layering/floors.go)", p.rel(), imp, users)
+					t.Errorf("%s imports %s: only %v may (test/layering/layers.go)", p.rel(), imp, users)
 				}
 			}
 		}
@@ -128,7 +128,7 @@ func TestLibraries(t *testing.T) {
 			for _, imp := range p.Imports {
 				if imp == "time" || imp == module+"/storage/pulse" || strings.HasSuffix(imp, "/rand") || strings.HasSuffix(imp, "/rand/v2") ||
 					strings.Contains(imp, "hashicorp/raft") || imp == "os" || imp == "net" || strings.HasPrefix(imp, "net/") {
-					t.Errorf("%s imports %s: its results must depend on its arguments alone (pure in test/layering/floors.go)", p.rel(), imp)
+					t.Errorf("%s imports %s: its results must depend on its arguments alone (pure in test/layering/layers.go)", p.rel(), imp)
 				}
 			}
 		}
@@ -357,7 +357,7 @@ func rootIdent(e ast.Expr) *ast.Ident {
 	}
 }
 
-// TestBubbles sees that tests run in test/bubble's bubbles and not in bare ones, for the reason given there.
+// TestBubbles sees that tests run in test/testkit/bubble's bubbles and not in bare ones, for the reason given there.
 func TestBubbles(t *testing.T) {
 	bare := regexp.MustCompile(`\bsynctest\.(` + `Test|Run)\(`)
 	base := root(t)

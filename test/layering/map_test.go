@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-// TestPackageMap compares the map of packages in docs/architecture.md with the table of floors: each package is in the
+// TestPackageMap compares the map of packages in docs/architecture.md with the table of layers: each package is in the
 // map once, in its layer.
 func TestPackageMap(t *testing.T) {
 	doc, err := os.ReadFile(filepath.Join(root(t), "docs", "architecture.md"))
@@ -16,25 +16,25 @@ func TestPackageMap(t *testing.T) {
 		t.Fatal(err)
 	}
 	_, table, _ := strings.Cut(string(doc), "\n## Packages\n")
-	layers := map[string]string{}
+	documented := map[string]string{}
 	for _, row := range regexp.MustCompile(`(?m)^\| (\d) \| ([^|]+) \|`).FindAllStringSubmatch(table, -1) {
 		for _, name := range regexp.MustCompile("`([^`]+)`").FindAllStringSubmatch(row[2], -1) {
-			if _, twice := layers[name[1]]; twice {
+			if _, twice := documented[name[1]]; twice {
 				t.Errorf("docs/architecture.md has package %s twice", name[1])
 			}
-			layers[name[1]] = row[1]
+			documented[name[1]] = row[1]
 		}
 	}
-	for name, floor := range floors() {
-		switch layer, ok := layers[name]; {
+	for name, want := range layers() {
+		switch layer, ok := documented[name]; {
 		case !ok:
-			t.Errorf("docs/architecture.md does not have package %s: enter it in layer %s", name, floor[:1])
-		case layer != floor[:1]:
-			t.Errorf("docs/architecture.md has package %s in layer %s, but test/layering/floors.go in %s", name, layer, floor)
+			t.Errorf("docs/architecture.md does not have package %s: enter it in layer %s", name, want[:1])
+		case layer != want[:1]:
+			t.Errorf("docs/architecture.md has package %s in layer %s, but test/layering/layers.go in %s", name, layer, want)
 		}
-		delete(layers, name)
+		delete(documented, name)
 	}
-	for name := range layers {
+	for name := range documented {
 		t.Errorf("docs/architecture.md has package %s, which does not exist", name)
 	}
 }

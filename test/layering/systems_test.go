@@ -15,7 +15,7 @@ import (
 	"strings"
 	"testing"
 
-	"cairn/test/tier"
+	"cairn/test/testkit/tier"
 )
 
 // TestOtherSystems: the command has no type errors on the systems that releases are made for and tests do not run on.

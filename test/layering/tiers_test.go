@@ -97,8 +97,8 @@ func TestOutsideCI(t *testing.T) {
 		dir, test string
 		outside   bool
 	}{
-		{"test/crash", "TestPowerCutsUnencrypted", false},
-		{"test/crash", "TestPowerCuts", false},
+		{"test/integration/crash", "TestPowerCutsUnencrypted", false},
+		{"test/integration/crash", "TestPowerCuts", false},
 		{"test/e2e", "TestClusterKill", false},
 		{"test/e2e", "TestTorture", true},
 		{"test/e2e", "TestEmptiedDrive", true},

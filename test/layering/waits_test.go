@@ -11,8 +11,8 @@ import (
 // heldAcrossCalls lists the functions that may pass on a context while they hold a mutex, each with the reason.
 func heldAcrossCalls() map[string]string {
 	return map[string]string{
-		"server/replicate/plain.run": "a replicate.KeyLock is not a mutex: waiting for it ends with the context",
-		"storage/shardrpc.enter":     "ended only reads the context's error",
+		"server/replication/s3dest.run": "a replicate.KeyLock is not a mutex: waiting for it ends with the context",
+		"storage/shardrpc.enter":        "ended only reads the context's error",
 	}
 }
 

@@ -21,8 +21,8 @@ func TestRemovalsFitTheCode(t *testing.T) {
 		}
 		return string(out)
 	}
-	check("test/sites/rules.sh")
-	found := check("test/safeguards.sh")
+	check("test/integration/sites/rules.sh")
+	found := check("test/scripts/safeguards.sh")
 
 	doc, err := os.ReadFile(filepath.Join(base, "docs", "design-rules.md"))
 	if err != nil {
@@ -33,7 +33,7 @@ func TestRemovalsFitTheCode(t *testing.T) {
 		rows[row[1]] = row[2]
 		checkTests(t, index, row[1], row[2])
 		if !strings.Contains(found, " "+row[1]+" ") {
-			t.Errorf("test/safeguards.sh removes nothing of %s", row[1])
+			t.Errorf("test/scripts/safeguards.sh removes nothing of %s", row[1])
 		}
 	}
 	for _, m := range regexp.MustCompile(`(?m)^found +(S\d+) .* (Test\w+)$`).FindAllStringSubmatch(found, -1) {

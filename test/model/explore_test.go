@@ -13,8 +13,8 @@ import (
 	"testing"
 	"time"
 
-	"cairn/test/seed"
-	"cairn/test/tier"
+	"cairn/test/testkit/seed"
+	"cairn/test/testkit/tier"
 )
 
 var (

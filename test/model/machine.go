@@ -19,14 +19,14 @@ import (
 	"cairn/cluster/netsim"
 	"cairn/cmd/cairn/cli"
 	"cairn/server"
-	"cairn/server/backup"
 	"cairn/server/config"
 	"cairn/server/core"
+	"cairn/server/events/target/kinds"
+	"cairn/server/recovery/backup"
 	"cairn/server/status"
-	"cairn/server/target/kinds"
 	"cairn/storage/vfsx"
-	"cairn/test/bubble"
-	"cairn/test/harness"
+	"cairn/test/testkit/bubble"
+	"cairn/test/testkit/harness"
 )
 
 // machine is a computer that runs cairn. Its paths begin with a real temporary directory, because the command line

@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
-	"cairn/test/bubble"
-	"cairn/test/tier"
+	"cairn/test/testkit/bubble"
+	"cairn/test/testkit/tier"
 )
 
 // TestSavedHistoriesPass runs the scripts of failures that have been fixed.

@@ -13,8 +13,8 @@ import (
 
 	"cairn/proto/metapb"
 	"cairn/s3api/kms"
+	"cairn/server/events/target"
 	"cairn/server/status"
-	"cairn/server/target"
 )
 
 // The operations of this file change settings that the reference does not track. None of them may break an invariant.

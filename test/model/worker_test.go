@@ -18,8 +18,8 @@ import (
 	"testing"
 	"time"
 
-	"cairn/test/bubble"
-	"cairn/test/shellenv"
+	"cairn/test/testkit/bubble"
+	"cairn/test/testkit/shellenv"
 )
 
 // Each history runs in a process of its own: this test program with workerVariable set to a directory. So a panic or a

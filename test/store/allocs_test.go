@@ -19,7 +19,7 @@ import (
 	"cairn/server/core"
 	"cairn/storage/drive"
 	"cairn/storage/vfsx"
-	"cairn/test/harness"
+	"cairn/test/testkit/harness"
 )
 
 // Limits for an operation through HTTP and an entire store, with three drives that each have a voter. When this was

@@ -12,7 +12,7 @@ import (
 	"cairn/server/core"
 	"cairn/storage"
 	"cairn/storage/errs"
-	"cairn/test/harness"
+	"cairn/test/testkit/harness"
 )
 
 func must(t *testing.T, err error) {

@@ -9,7 +9,7 @@ import (
 	"cairn/s3api/objects"
 	"cairn/storage"
 	"cairn/storage/errs"
-	"cairn/test/harness"
+	"cairn/test/testkit/harness"
 )
 
 // TestDefaultClass checks that objects without a storage class get that of their bucket, immediately on the gateway

@@ -20,7 +20,7 @@ import (
 	"cairn/s3api/objects"
 	"cairn/server/core"
 	"cairn/storage/errs"
-	"cairn/test/harness"
+	"cairn/test/testkit/harness"
 )
 
 // planes runs a test through the store's own gateway, and through one without local metadata, which requests all of it

@@ -17,10 +17,10 @@ import (
 	"cairn/storage/errs"
 	"cairn/storage/vfsx"
 	"cairn/storage/worker"
-	"cairn/test/harness"
-	"cairn/test/seed"
-	"cairn/test/tier"
-	"cairn/test/wait"
+	"cairn/test/testkit/harness"
+	"cairn/test/testkit/seed"
+	"cairn/test/testkit/tier"
+	"cairn/test/testkit/wait"
 )
 
 // aged is a store with objects from before encryption was available.

@@ -19,9 +19,9 @@ import (
 	"cairn/storage"
 	"cairn/storage/errs"
 	"cairn/storage/vfsx"
-	"cairn/test/harness"
-	"cairn/test/seed"
-	"cairn/test/tier"
+	"cairn/test/testkit/harness"
+	"cairn/test/testkit/seed"
+	"cairn/test/testkit/tier"
 )
 
 // encrypting is a store with keys.

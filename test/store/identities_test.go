@@ -3,7 +3,7 @@ package store
 import (
 	"testing"
 
-	"cairn/test/iamtest"
+	"cairn/test/testkit/iamtest"
 )
 
 // TestIdentities tests users, groups, roles and policies in the system group, in the same way as with rows in memory.

@@ -13,8 +13,8 @@ import (
 	"cairn/s3api/iam"
 	"cairn/server/core"
 	"cairn/storage/vfsx"
-	"cairn/test/harness"
-	"cairn/test/iamtest"
+	"cairn/test/testkit/harness"
+	"cairn/test/testkit/iamtest"
 )
 
 // rowsRead counts the rows of identities that are read.

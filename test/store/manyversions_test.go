@@ -22,7 +22,7 @@ import (
 	"cairn/s3api/objects"
 	"cairn/storage/errs"
 	"cairn/storage/vfsx"
-	"cairn/test/harness"
+	"cairn/test/testkit/harness"
 )
 
 const (

@@ -12,7 +12,7 @@ import (
 	"cairn/s3api/objects"
 	"cairn/storage"
 	"cairn/storage/errs"
-	"cairn/test/harness"
+	"cairn/test/testkit/harness"
 )
 
 // meanwhile is a metadata plane that runs a function once, right before the first object is committed.

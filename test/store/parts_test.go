@@ -18,7 +18,7 @@ import (
 	"cairn/storage"
 	"cairn/storage/checksum"
 	"cairn/storage/errs"
-	"cairn/test/harness"
+	"cairn/test/testkit/harness"
 )
 
 // counting counts the reads of ranges.

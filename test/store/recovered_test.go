@@ -8,7 +8,7 @@ import (
 	"cairn/proto/metapb"
 	"cairn/s3api/objects"
 	"cairn/storage/errs"
-	"cairn/test/harness"
+	"cairn/test/testkit/harness"
 )
 
 // behind is a store whose system group may lag behind the ranges, as after a recovery from a copy that missed commands.

@@ -6,7 +6,7 @@ import (
 
 	"cairn/cluster/rangestate"
 	"cairn/storage/errs"
-	"cairn/test/harness"
+	"cairn/test/testkit/harness"
 )
 
 // TestTargetWithEventsToCome removes a target before a change of a notification configuration has reached the bucket's

@@ -14,8 +14,8 @@ import (
 	"cairn/server/core"
 	"cairn/storage"
 	"cairn/storage/errs"
-	"cairn/test/bubble"
-	"cairn/test/harness"
+	"cairn/test/testkit/bubble"
+	"cairn/test/testkit/harness"
 )
 
 const day = 600_000 // of an archiving store, ms

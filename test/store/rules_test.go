@@ -11,8 +11,8 @@ import (
 	"cairn/s3api/objects"
 	"cairn/storage"
 	"cairn/storage/errs"
-	"cairn/test/checker"
-	"cairn/test/harness"
+	"cairn/test/testkit/checker"
+	"cairn/test/testkit/harness"
 )
 
 // TestLifecycleRules checks that after new rules were set, no range carries out decisions of the old ones, wherever the

@@ -12,7 +12,7 @@ import (
 	"cairn/s3api"
 	"cairn/s3api/objects"
 	"cairn/storage/vfsx"
-	"cairn/test/harness"
+	"cairn/test/testkit/harness"
 )
 
 // ending ends the node's session once, right after an object was found.

@@ -29,9 +29,9 @@ import (
 	"cairn/storage"
 	"cairn/storage/errs"
 	"cairn/storage/vfsx"
-	"cairn/test/harness"
-	"cairn/test/seed"
-	"cairn/test/wait"
+	"cairn/test/testkit/harness"
+	"cairn/test/testkit/seed"
+	"cairn/test/testkit/wait"
 )
 
 var acct = harness.Account

@@ -14,8 +14,8 @@ import (
 	"cairn/server/core"
 	"cairn/storage"
 	"cairn/storage/errs"
-	"cairn/test/bubble"
-	"cairn/test/harness"
+	"cairn/test/testkit/bubble"
+	"cairn/test/testkit/harness"
 )
 
 // lookups counts how often a gateway reads the configuration. These reads return err, if it is not nil.

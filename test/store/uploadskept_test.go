@@ -9,7 +9,7 @@ import (
 	"cairn/proto/metapb"
 	"cairn/s3api/objects"
 	"cairn/storage/errs"
-	"cairn/test/harness"
+	"cairn/test/testkit/harness"
 )
 
 // beforeFence is a metadata plane that runs a function once, right before the first range of a bucket is fenced.

@@ -21,10 +21,10 @@ import (
 	"cairn/storage"
 	"cairn/storage/errs"
 	"cairn/storage/vfsx"
-	"cairn/test/bubble"
-	"cairn/test/harness"
-	"cairn/test/seed"
-	"cairn/test/wait"
+	"cairn/test/testkit/bubble"
+	"cairn/test/testkit/harness"
+	"cairn/test/testkit/seed"
+	"cairn/test/testkit/wait"
 )
 
 // TestVersionsModel runs random operations on an entire store and compares it with a model of what S3 documents. The

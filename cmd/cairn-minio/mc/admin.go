@@ -11,7 +11,7 @@ import (
 
 	"cairn/cmd/cairn-minio/client"
 	"cairn/s3api/miniocrypt"
-	"cairn/server/terminal"
+	"cairn/storage/terminal"
 )
 
 func adminCommands() []command {

@@ -20,7 +20,7 @@ import (
 
 	"cairn/cmd/cairn-minio/client"
 	"cairn/s3api/sigv4"
-	"cairn/server/textfile"
+	"cairn/storage/textfile"
 )
 
 // alias is a server with its keys.

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"cairn/cmd/cairn-minio/client"
-	"cairn/server/terminal"
+	"cairn/storage/terminal"
 )
 
 const readyPause = 500 * time.Millisecond

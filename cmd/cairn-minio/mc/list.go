@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"cairn/cmd/cairn-minio/client"
-	"cairn/server/terminal"
+	"cairn/storage/terminal"
 )
 
 const dateLayout = "2006-01-02 15:04:05 MST"

@@ -15,7 +15,7 @@ import (
 	"cairn/cmd/cairn-minio/client"
 	"cairn/cmd/cairn-minio/cmdline"
 	"cairn/s3api/sigv4"
-	"cairn/server/terminal"
+	"cairn/storage/terminal"
 )
 
 // Env contains the surroundings of a command.

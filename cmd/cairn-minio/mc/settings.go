@@ -14,8 +14,8 @@ import (
 	"time"
 
 	"cairn/cmd/cairn-minio/client"
-	"cairn/server/terminal"
-	"cairn/server/textfile"
+	"cairn/storage/terminal"
+	"cairn/storage/textfile"
 )
 
 // element returns an XML element with content that is XML already.

@@ -13,7 +13,7 @@ import (
 	"strings"
 
 	"cairn/cmd/cairn-minio/cmdline"
-	"cairn/server/otherstore"
+	"cairn/server/migration/detect"
 )
 
 const (
@@ -97,7 +97,7 @@ func (p *plan) setDrives(dirs []string) error {
 	}
 	var drives []string
 	for _, dir := range dirs {
-		if err := otherstore.Reject(dir); err != nil {
+		if err := detect.Reject(dir); err != nil {
 			return err
 		}
 		if len(dirs) > 1 && strings.ContainsAny(dir, ",;") {

@@ -9,7 +9,7 @@ import (
 	"slices"
 	"strings"
 
-	"cairn/server/textfile"
+	"cairn/storage/textfile"
 )
 
 // variables contains the environment, and remembers which variables were read.

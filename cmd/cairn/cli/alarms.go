@@ -8,7 +8,7 @@ import (
 
 	"cairn/server/admin"
 	"cairn/server/config"
-	"cairn/server/terminal"
+	"cairn/storage/terminal"
 )
 
 type alarmsCmd struct {

@@ -4,7 +4,7 @@ import (
 	"context"
 	"fmt"
 
-	"cairn/server/terminal"
+	"cairn/storage/terminal"
 )
 
 type asideCmd struct {

@@ -13,7 +13,7 @@ import (
 
 	"cairn/server/config"
 	"cairn/server/status"
-	"cairn/server/terminal"
+	"cairn/storage/terminal"
 )
 
 type auditCmd struct {

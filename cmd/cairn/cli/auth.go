@@ -5,7 +5,7 @@ import (
 	"errors"
 
 	"cairn/server/admin"
-	"cairn/server/terminal"
+	"cairn/storage/terminal"
 )
 
 type authCmd struct {

@@ -16,11 +16,11 @@ import (
 	"time"
 
 	"cairn/server/admin"
-	"cairn/server/backup"
 	"cairn/server/config"
+	"cairn/server/recovery/backup"
 	"cairn/server/status"
-	"cairn/server/terminal"
 	"cairn/storage/errs"
+	"cairn/storage/terminal"
 	"cairn/storage/vfsx"
 )
 

@@ -9,7 +9,7 @@ import (
 	"net/http"
 	"strings"
 
-	"cairn/server/textfile"
+	"cairn/storage/textfile"
 )
 
 // leafOf returns the server's certificate, nil if it cannot be read: the commands then use the server's address.

@@ -17,10 +17,10 @@ import (
 	"github.com/alecthomas/kong"
 
 	"cairn/server/admin"
-	"cairn/server/backup"
 	"cairn/server/config"
+	"cairn/server/recovery/backup"
 	"cairn/server/status"
-	"cairn/server/terminal"
+	"cairn/storage/terminal"
 )
 
 // Exit codes of all commands. The description below lists them.

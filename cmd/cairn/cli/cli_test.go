@@ -14,9 +14,9 @@ import (
 
 	"cairn/server/admin"
 	"cairn/server/config"
-	"cairn/server/importer"
+	"cairn/server/migration/importer"
 	"cairn/server/status"
-	"cairn/test/ports"
+	"cairn/test/testkit/ports"
 )
 
 // run carries out a command line and gives its exit code and output.

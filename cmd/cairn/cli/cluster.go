@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"cairn/server/config"
-	"cairn/server/terminal"
+	"cairn/storage/terminal"
 	"cairn/storage/vfsx"
 )
 

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"cairn/test/ports"
+	"cairn/test/testkit/ports"
 )
 
 // TestHealthOfAnEndedServer: who waits for a server does not wait for one that has ended.

@@ -10,7 +10,7 @@ import (
 
 	"github.com/alecthomas/kong"
 
-	"cairn/server/terminal"
+	"cairn/storage/terminal"
 )
 
 // effect is the worst that a command does to a store.

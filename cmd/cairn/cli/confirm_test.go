@@ -12,8 +12,8 @@ import (
 
 	"github.com/alecthomas/kong"
 
-	"cairn/server/backup"
 	"cairn/server/config"
+	"cairn/server/recovery/backup"
 	"cairn/server/status"
 )
 

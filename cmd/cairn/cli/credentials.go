@@ -10,7 +10,7 @@ import (
 	"strings"
 
 	"cairn/server/config"
-	"cairn/server/terminal"
+	"cairn/storage/terminal"
 )
 
 type credentialsCmd struct {

@@ -19,7 +19,7 @@ import (
 
 	"cairn/server/admin"
 	"cairn/server/config"
-	"cairn/server/terminal"
+	"cairn/storage/terminal"
 )
 
 type devCmd struct {

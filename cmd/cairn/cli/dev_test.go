@@ -23,8 +23,8 @@ import (
 
 	"cairn/server/admin"
 	"cairn/server/config"
-	"cairn/test/ports"
-	"cairn/test/shellenv"
+	"cairn/test/testkit/ports"
+	"cairn/test/testkit/shellenv"
 )
 
 // childVariable makes the test binary play a node: dev's tests start it as one. It

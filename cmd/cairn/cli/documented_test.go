@@ -20,7 +20,7 @@ var shell = regexp.MustCompile("(?ms)^(?:<!-- ([a-z: ]+) -->\n)?[ ]*```sh\n(.*?)
 // comment is at the end of a line.
 var comment = regexp.MustCompile(`\s+#\s.*`)
 
-// TestDocumentedBlocks: a test runs each block of commands that has a mark. TestManual in test/conditions runs those
+// TestDocumentedBlocks: a test runs each block of commands that has a mark. TestManual in test/integration/conditions runs those
 // without one.
 func TestDocumentedBlocks(t *testing.T) {
 	var tests strings.Builder

@@ -5,7 +5,7 @@ import (
 	"path/filepath"
 	"strings"
 
-	"cairn/server/terminal"
+	"cairn/storage/terminal"
 )
 
 type driveCmd struct {

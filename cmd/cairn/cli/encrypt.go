@@ -5,7 +5,7 @@ import (
 	"errors"
 	"fmt"
 
-	"cairn/server/terminal"
+	"cairn/storage/terminal"
 )
 
 type encryptCmd struct {

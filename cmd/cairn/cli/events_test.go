@@ -18,8 +18,8 @@ import (
 	"cairn/server/admin"
 	"cairn/server/config"
 	"cairn/server/status"
-	"cairn/server/textfile"
 	"cairn/storage/errs"
+	"cairn/storage/textfile"
 )
 
 // sending is a server with events.

@@ -11,11 +11,11 @@ import (
 	"time"
 
 	"cairn/server/admin"
+	"cairn/server/events/target/catalog"
+	"cairn/server/events/target/kinds"
 	"cairn/server/status"
-	"cairn/server/target/catalog"
-	"cairn/server/target/kinds"
-	"cairn/server/terminal"
-	"cairn/server/textfile"
+	"cairn/storage/terminal"
+	"cairn/storage/textfile"
 )
 
 type eventTargetCmd struct {

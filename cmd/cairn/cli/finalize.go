@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"cairn/server/terminal"
+	"cairn/storage/terminal"
 )
 
 type finalizeCmd struct {

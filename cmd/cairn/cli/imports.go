@@ -10,9 +10,9 @@ import (
 	"time"
 
 	"cairn/server/admin"
-	"cairn/server/importer"
-	"cairn/server/site"
-	"cairn/server/terminal"
+	"cairn/server/migration/importer"
+	"cairn/server/replication/site"
+	"cairn/storage/terminal"
 )
 
 type importCmd struct {

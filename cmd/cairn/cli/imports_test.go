@@ -7,7 +7,7 @@ import (
 	"sync"
 	"testing"
 
-	"cairn/server/importer"
+	"cairn/server/migration/importer"
 	"cairn/storage/errs"
 )
 

@@ -9,9 +9,9 @@ import (
 	"text/tabwriter"
 	"time"
 
-	"cairn/server/importer"
+	"cairn/server/migration/importer"
 	"cairn/server/status"
-	"cairn/server/terminal"
+	"cairn/storage/terminal"
 )
 
 // importLinesMax limits each list that is printed for people. JSON has more.

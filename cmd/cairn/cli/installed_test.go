@@ -13,7 +13,7 @@ import (
 
 	"cairn/s3api/sigv4"
 	"cairn/server/config"
-	"cairn/test/ports"
+	"cairn/test/testkit/ports"
 )
 
 // TestInstalled: whoever may read the service's file needs no flag to ask the service, and who names a server asks that

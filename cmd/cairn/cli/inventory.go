@@ -14,7 +14,7 @@ import (
 	"cairn/server/admin"
 	"cairn/server/config"
 	"cairn/server/status"
-	"cairn/server/terminal"
+	"cairn/storage/terminal"
 )
 
 type inventoryCmd struct {

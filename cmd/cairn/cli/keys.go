@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"cairn/server/admin"
-	"cairn/server/terminal"
-	"cairn/server/textfile"
+	"cairn/storage/terminal"
+	"cairn/storage/textfile"
 )
 
 type keysCmd struct {

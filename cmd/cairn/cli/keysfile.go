@@ -17,7 +17,7 @@ import (
 	"golang.org/x/text/unicode/norm"
 
 	"cairn/cluster/seal"
-	"cairn/server/terminal"
+	"cairn/storage/terminal"
 )
 
 // savedKeys is a file of saved keys: sealed with what argon2id makes of a passphrase.

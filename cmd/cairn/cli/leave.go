@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"cairn/server/status"
-	"cairn/server/terminal"
+	"cairn/storage/terminal"
 )
 
 // leaveFlags are the flags of all commands that remove drives or nodes.

@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"cairn/server/status"
-	"cairn/server/terminal"
+	"cairn/storage/terminal"
 )
 
 type lifecycleCmd struct {

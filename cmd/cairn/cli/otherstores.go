@@ -7,7 +7,7 @@ import (
 	"slices"
 
 	"cairn/server/config"
-	"cairn/server/otherstore"
+	"cairn/server/migration/detect"
 )
 
 // driveFile is in every drive of cairn.
@@ -34,7 +34,7 @@ func rejectOtherStores(dataDir string, drives []config.DriveSpec) error {
 		dirs = append(dirs, d.Path)
 	}
 	for _, dir := range dirs {
-		if err := otherstore.Reject(dir); err != nil {
+		if err := detect.Reject(dir); err != nil {
 			return err
 		}
 	}

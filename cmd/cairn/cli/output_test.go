@@ -13,8 +13,8 @@ import (
 	"time"
 
 	"cairn/server/admin"
-	"cairn/server/backup"
 	"cairn/server/config"
+	"cairn/server/recovery/backup"
 	"cairn/server/status"
 )
 

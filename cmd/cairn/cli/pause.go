@@ -3,7 +3,7 @@ package cli
 import (
 	"context"
 
-	"cairn/server/terminal"
+	"cairn/storage/terminal"
 )
 
 type pauseCmd struct {

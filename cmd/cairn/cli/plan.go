@@ -10,9 +10,9 @@ import (
 
 	"cairn/cluster"
 	"cairn/server/config"
-	"cairn/server/overview"
+	"cairn/server/monitoring/overview"
 	"cairn/server/status"
-	"cairn/server/terminal"
+	"cairn/storage/terminal"
 )
 
 type planCmd struct {

@@ -5,9 +5,9 @@ import (
 	"fmt"
 	"strings"
 
-	"cairn/server/overview"
+	"cairn/server/monitoring/overview"
 	"cairn/server/status"
-	"cairn/server/terminal"
+	"cairn/storage/terminal"
 )
 
 type protectCmd struct {

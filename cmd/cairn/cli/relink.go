@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"strings"
 
-	"cairn/server/terminal"
+	"cairn/storage/terminal"
 )
 
 type salvageRelinkCmd struct {

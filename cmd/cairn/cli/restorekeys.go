@@ -11,8 +11,8 @@ import (
 
 	"cairn/server/config"
 	"cairn/server/core"
-	"cairn/server/terminal"
 	"cairn/storage/errs"
+	"cairn/storage/terminal"
 	"cairn/storage/vfsx"
 )
 

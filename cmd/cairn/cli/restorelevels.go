@@ -8,9 +8,9 @@ import (
 	"strings"
 
 	"cairn/cluster"
-	"cairn/server/backup"
-	"cairn/server/terminal"
+	"cairn/server/recovery/backup"
 	"cairn/storage"
+	"cairn/storage/terminal"
 )
 
 // restoredLevels is the protection levels in a backup, in the words of 'cairn protect'.

@@ -8,13 +8,13 @@ import (
 	"testing"
 	"time"
 
-	"cairn/server/backup"
 	"cairn/server/config"
 	"cairn/server/core"
+	"cairn/server/recovery/backup"
 	"cairn/server/status"
 	"cairn/storage/vfsx"
-	"cairn/test/harness"
-	"cairn/test/wait"
+	"cairn/test/testkit/harness"
+	"cairn/test/testkit/wait"
 )
 
 type coreRows struct{ *core.Core }

@@ -23,11 +23,11 @@ import (
 	"cairn/server/config"
 	"cairn/server/core"
 	"cairn/server/status"
-	"cairn/server/terminal"
 	"cairn/storage"
 	"cairn/storage/crypt"
 	"cairn/storage/errs"
 	"cairn/storage/salvage"
+	"cairn/storage/terminal"
 	"cairn/storage/vfsx"
 )
 

@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"cairn/server/config"
-	"cairn/server/terminal"
+	"cairn/storage/terminal"
 )
 
 type serverCmd struct {

@@ -11,8 +11,8 @@ import (
 	"cairn/server/admin"
 	"cairn/server/config"
 	"cairn/server/status"
-	"cairn/server/terminal"
-	"cairn/server/textfile"
+	"cairn/storage/terminal"
+	"cairn/storage/textfile"
 )
 
 type siteCmd struct {

@@ -4,7 +4,7 @@ import (
 	"context"
 	"errors"
 
-	"cairn/server/terminal"
+	"cairn/storage/terminal"
 )
 
 type splitCmd struct {

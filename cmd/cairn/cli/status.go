@@ -10,7 +10,7 @@ import (
 
 	"cairn/server/admin"
 	"cairn/server/config"
-	"cairn/server/terminal"
+	"cairn/storage/terminal"
 )
 
 type statusCmd struct {

@@ -19,7 +19,7 @@ import (
 	"time"
 
 	"cairn/server/config"
-	"cairn/server/terminal"
+	"cairn/storage/terminal"
 )
 
 type tryCmd struct {

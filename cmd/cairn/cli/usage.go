@@ -5,7 +5,7 @@ import (
 
 	"cairn/server/admin"
 	"cairn/server/status"
-	"cairn/server/terminal"
+	"cairn/storage/terminal"
 )
 
 type usageCmd struct {

@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"cairn/server/admin"
-	"cairn/server/terminal"
+	"cairn/storage/terminal"
 )
 
 type userCmd struct {

@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"cairn/server/status"
-	"cairn/server/terminal"
+	"cairn/storage/terminal"
 )
 
 // zoneFlags are the flags of the commands that change a zone.

@@ -14,7 +14,7 @@ import (
 
 	"cairn/storage/errs"
 	"cairn/storage/vfsx"
-	"cairn/test/bubble"
+	"cairn/test/testkit/bubble"
 )
 
 func open(t *testing.T, fs *vfsx.Mem, l Limits) *Journal {

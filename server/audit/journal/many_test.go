@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"cairn/test/bubble"
+	"cairn/test/testkit/bubble"
 )
 
 // TestManyRecordsAtOnce appends the records of one DeleteObjects request with 1,000 long keys: 5 MB.

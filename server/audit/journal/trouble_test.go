@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"cairn/storage/vfsx"
-	"cairn/test/bubble"
+	"cairn/test/testkit/bubble"
 )
 
 // TestTroubleEnds: requests are rejected only as long as the disk accepts no records, whatever trail was configured in

@@ -1,0 +1,249 @@
+package delivery
+
+import (
+	"cmp"
+	"context"
+	"log/slog"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"cairn/cluster"
+	"cairn/cluster/rangestate"
+	"cairn/proto/metapb"
+	"cairn/server/events/target"
+	"cairn/storage/errs"
+	"cairn/storage/pulse"
+)
+
+// Meta is the part of the metadata plane that delivery uses. All reads are linearizable.
+type Meta interface {
+	// Led returns the ranges whose leader is in this process.
+	Led() []cluster.GroupID
+	// Read calls fn with a reader of a range, on whichever node leads it. It may call fn more than once.
+	Read(ctx context.Context, g cluster.GroupID, fn func(rangestate.Reader) error) error
+	// Propose commits a command in a range. If the range rejects it, the error has the kind of the rejection.
+	Propose(ctx context.Context, g cluster.GroupID, cmd *metapb.RangeCommand) (*metapb.RangeResult, error)
+	// Targets returns all targets.
+	Targets(ctx context.Context) ([]*metapb.SysTarget, error)
+}
+
+// Config configures a Worker.
+type Config struct {
+	Meta Meta
+	// Open opens a target with its configuration. A nil target accepts every event and sends none.
+	Open        func(t *metapb.SysTarget) (target.Target, error)
+	Logger      *slog.Logger
+	Retention   time.Duration // how long delivered events are kept; default 24 h
+	RetainBytes int64         // of rows retained in one range; default 1 GiB
+	QueueMax    uint64        // events that may be queued for a target in one range, unless the target has its own limit; default 10 million
+	QueueBytes  uint64        // of their rows; default 2 GiB
+	AgeMax      time.Duration // that an event may be queued, unless the target has its own limit; default 7 days
+	// Time returns the time that determines the age of events and when timers fire (multiraft.Host.Time). nil: the time is
+	// never known, so no event is dropped for its age and no timer fires.
+	Time func() cluster.Time
+}
+
+func (c *Config) setDefaults() {
+	if c.Logger == nil {
+		c.Logger = slog.New(slog.DiscardHandler)
+	}
+	if c.Time == nil {
+		c.Time = func() cluster.Time { return cluster.Time{} }
+	}
+	c.Retention = cmp.Or(c.Retention, 24*time.Hour)
+	c.RetainBytes = cmp.Or(c.RetainBytes, 1<<30)
+	c.QueueMax = cmp.Or(c.QueueMax, 10_000_000)
+	c.QueueBytes = cmp.Or(c.QueueBytes, 2<<30)
+	c.AgeMax = cmp.Or(c.AgeMax, 7*24*time.Hour)
+}
+
+// Limits for concurrent work.
+const (
+	sendsMax    = 24      // lanes that send to working targets
+	targetSends = 8       // of them to one target
+	probesMax   = 8       // lanes that retry failed targets
+	choresMax   = 4       // pages that are read for purposes other than sending
+	pageEvents  = 500     // sent together
+	pageBytes   = 1 << 20 // of their rows
+	pageRows    = 4000    // of the outbox that a page examines: an ack of them stays below rangestate's limit
+)
+
+// Times.
+const (
+	followEvery  = time.Second            // between checks which ranges are led here: an idle store should do little work
+	busyPoll     = 100 * time.Millisecond // between checks of an active range
+	idlePoll     = time.Second            // between checks of an idle range
+	busyLinger   = 50 * time.Millisecond  // minimum pause, however often the range is poked
+	sendEvery    = 100 * time.Millisecond // minimum interval between incomplete pages
+	pokeLinger   = 10 * time.Millisecond  // one round of pokes serves all that arrive within this time
+	activeFor    = 5 * time.Second        // a range counts as active for this long after a change
+	slice        = time.Second            // after this time, a lane lets other lanes send
+	sendTimeout  = time.Minute            // for one call of a target, which has its own, shorter timeouts
+	catalogAge   = time.Second            // how long the targets that were last read are used
+	refreshEvery = 10 * time.Second       // of the targets, when idle
+	idleClose    = 10 * time.Minute       // a target is closed after this time without a message
+)
+
+// Worker delivers events until it is closed. It is safe for concurrent use.
+type Worker struct {
+	cfg    Config
+	ctx    context.Context
+	cancel context.CancelFunc
+	wg     sync.WaitGroup
+	poked  chan struct{}
+	dests  *destinations
+	chores chan struct{}               // has an element for each chore in progress
+	ranges map[cluster.GroupID]*outbox // used only by watch
+}
+
+// New starts a worker.
+func New(cfg Config) (*Worker, error) {
+	if cfg.Meta == nil || cfg.Open == nil {
+		return nil, errs.New(errs.InvalidArgument, "delivery", "", "there must be a metadata plane, and a way to open targets")
+	}
+	if cfg.Retention < 0 || cfg.RetainBytes < 0 || cfg.AgeMax < 0 {
+		return nil, errs.New(errs.InvalidArgument, "delivery", "", "retention and ages must not be negative")
+	}
+	cfg.setDefaults()
+	w := &Worker{
+		cfg: cfg, poked: make(chan struct{}, 1), chores: make(chan struct{}, choresMax), ranges: map[cluster.GroupID]*outbox{},
+		dests: newDestinations(cfg.Meta, cfg.Open, cfg.Logger),
+	}
+	w.ctx, w.cancel = context.WithCancel(context.Background())
+	w.wg.Go(w.watch)
+	w.wg.Go(func() { w.dests.keep(w.ctx) })
+	return w, nil
+}
+
+// Poke reports that there may be new events in a range that is led here. It never blocks.
+func (w *Worker) Poke() {
+	select {
+	case w.poked <- struct{}{}:
+	default:
+	}
+}
+
+// Close stops the worker and aborts deliveries in progress. Later calls do nothing.
+func (w *Worker) Close() {
+	w.cancel()
+	w.wg.Wait()
+	w.dests.closeAll()
+}
+
+// Status returns the local status of each target, sorted by name.
+func (w *Worker) Status() []TargetStatus {
+	all := w.dests.status()
+	slices.SortFunc(all, func(a, b TargetStatus) int { return strings.Compare(a.Name, b.Name) })
+	return all
+}
+
+// TargetStatus is what one process knows about a target.
+type TargetStatus struct {
+	Name      string
+	Delivered int64     // events, since the start of the process
+	Failed    int64     // calls that failed, since the start of the process
+	LastError string    // of the latest failure; empty after a success
+	LastAt    time.Time // of that failure
+	Retry     time.Time // time of the next attempt, if the target currently fails
+}
+
+// watch runs a loop for each range that is led here, and forwards pokes to the loops.
+func (w *Worker) watch() {
+	timer := time.NewTimer(0)
+	defer timer.Stop()
+	for {
+		select {
+		case <-w.ctx.Done():
+			return
+		case <-timer.C:
+			w.follow()
+			timer.Reset(pulse.After(followEvery))
+		case <-w.poked:
+			for _, o := range w.ranges {
+				o.poke()
+			}
+			if !pause(w.ctx, pokeLinger) {
+				return
+			}
+		}
+	}
+}
+
+// follow starts and ends loops. If a range returns, its new loop waits until the old one has ended.
+func (w *Worker) follow() {
+	led := make(map[cluster.GroupID]bool, len(w.ranges))
+	for _, g := range w.cfg.Meta.Led() {
+		led[g] = true
+		if w.ranges[g] == nil {
+			o := newOutbox(w, g)
+			w.ranges[g] = o
+			w.wg.Go(o.run)
+		}
+	}
+	for g, o := range w.ranges {
+		if !led[g] {
+			o.cancel()
+		}
+		select {
+		case <-o.done:
+			delete(w.ranges, g)
+		default:
+		}
+	}
+}
+
+// chore waits for permission to read a page for a purpose other than sending. The caller must call end afterwards. If
+// ctx ends first, ok is false.
+func (w *Worker) chore(ctx context.Context) (end func(), ok bool) {
+	select {
+	case w.chores <- struct{}{}:
+		return func() { <-w.chores }, true
+	case <-ctx.Done():
+		return nil, false
+	}
+}
+
+// state reads the state of a range's events.
+func (w *Worker) state(ctx context.Context, g cluster.GroupID) (s rangestate.EventState, err error) {
+	err = w.cfg.Meta.Read(ctx, g, func(r rangestate.Reader) error {
+		s, err = r.EventState()
+		return err
+	})
+	if errs.Is(err, errs.Gone) { // a range is merged only when it has no events and waits for none
+		return rangestate.EventState{Log: &metapb.EventLogRow{}}, nil
+	}
+	return s, err
+}
+
+// page reads a part of a range's outbox.
+func (w *Worker) page(ctx context.Context, g cluster.GroupID, q *rangestate.EventQuery) (p rangestate.EventPage, err error) {
+	err = w.cfg.Meta.Read(ctx, g, func(r rangestate.Reader) error {
+		p, err = r.Events(q)
+		return err
+	})
+	return p, err
+}
+
+// propose commits a command. It returns a rejection by the range as an error, even if Meta reports it only in the
+// result.
+func (w *Worker) propose(ctx context.Context, g cluster.GroupID, cmd *metapb.RangeCommand) (*metapb.RangeResult, error) {
+	res, err := w.cfg.Meta.Propose(ctx, g, cmd)
+	if err == nil && !res.GetOk() {
+		err = errs.New(errs.Kind(res.GetKind()), "delivery", "", res.GetDetail())
+	}
+	return res, err
+}
+
+// pause waits for d. It returns false if ctx ended first.
+func pause(ctx context.Context, d time.Duration) bool {
+	timer := time.NewTimer(d)
+	defer timer.Stop()
+	select {
+	case <-timer.C:
+		return true
+	case <-ctx.Done():
+		return false
+	}
+}

@@ -1,0 +1,48 @@
+package delivery
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+)
+
+// TestBoundsAreTold: the manual's statement that events are delivered at least once is next to the limits of that
+// guarantee, and these limits match the defaults.
+func TestBoundsAreTold(t *testing.T) {
+	var c Config
+	c.setDefaults()
+	paragraphs := func(file string) []string {
+		text, err := os.ReadFile(filepath.Join("..", "..", "..", file))
+		if err != nil {
+			t.Fatal(err)
+		}
+		return regexp.MustCompile(`\n\s*\n|\n- `).Split(string(text), -1)
+	}
+	promises := 0
+	for _, p := range paragraphs("README.md") {
+		if strings.Contains(p, "Events are delivered") {
+			promises++
+			if !strings.Contains(p, "drops and counts the oldest events") {
+				t.Errorf("README.md promises events without their bound:\n%s", p)
+			}
+		}
+		if regexp.MustCompile(`(?i)\bno event\b.*\blost\b`).MatchString(p) {
+			t.Errorf("README.md promises more than a queue with a bound can hold:\n%s", p)
+		}
+	}
+	if promises != 1 {
+		t.Errorf("README.md promises events in %d places", promises)
+	}
+	manual := strings.Join(paragraphs(filepath.Join("docs", "events.md")), "\n")
+	for _, bound := range []string{
+		fmt.Sprintf("`--queue-max` events (%d million), or %d GiB", c.QueueMax/1_000_000, c.QueueBytes>>30),
+		fmt.Sprintf("`--max-age` (%.0fh)", c.AgeMax.Hours()),
+	} {
+		if !strings.Contains(manual, bound) {
+			t.Errorf("docs/events.md does not say %q", bound)
+		}
+	}
+}

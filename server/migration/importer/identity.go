@@ -1,0 +1,144 @@
+package importer
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/http"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"golang.org/x/sync/semaphore"
+
+	"cairn/proto/metapb"
+	"cairn/server/migration/settings"
+	"cairn/server/replication/site"
+)
+
+// noID is the limit of a report on a store that confirm cannot recognize.
+const noID = "The old store shows no ID, so cairn cannot prove that its address still leads to the same store."
+
+// identity is the result of the last look at the ID of the store that responds at the old store's address.
+type identity struct {
+	asking   *semaphore.Weighted // guards shown and answered
+	shown    string
+	asked    atomic.Int64 // looks that have begun
+	answered int64        // the one that has set shown
+	replaced atomic.Bool  // shown is the ID of another store
+}
+
+// replacedError means that another store responds at the old store's address. It counts as an outage.
+type replacedError struct{ want, got string }
+
+func (e *replacedError) Error() string {
+	return fmt.Sprintf("the address of the old store now leads to another store, with the ID %s instead of %s: start the old store there with its data, "+
+		"repeat 'cairn import start --endpoint URL --access-key KEY --secret-key-file FILE' with its new address, or run 'cairn import cancel' if it is lost", e.got, e.want)
+}
+
+func isReplaced(err error) bool { return errors.As(err, new(*replacedError)) }
+
+// identify returns the ID of a MinIO or a cairn store, or "" if the store shows none.
+func (src *source) identify(ctx context.Context) (string, error) {
+	id, err := src.deploymentID(ctx)
+	if id == "" && (err == nil || response(err) != nil) { // this store itself rejects every other request
+		if id = src.link.StoreID(ctx); id != "" {
+			return id, nil
+		}
+	}
+	return id, cmp.Or(err, blame(ctx.Err()))
+}
+
+// deploymentID returns MinIO's deployment ID, or "" if there is another store or the credentials cannot read it.
+func (src *source) deploymentID(ctx context.Context) (string, error) {
+	if src.product != settings.MinIO || src.link.Site.VirtualHost {
+		return "", nil
+	}
+	_, body, err := src.link.Insist(ctx, &site.Request{Method: http.MethodGet, Bucket: "minio", Key: "admin/v3/info"}, documentBytesMax)
+	if err = blame(err); temporary(err) && !unsupported(err) && !hasStatus(err, http.StatusBadGateway) { // a proxy may hide the admin API
+		return "", err
+	}
+	var info struct{ DeploymentID string }
+	if err != nil || json.Unmarshal(body, &info) != nil {
+		return "", nil
+	}
+	return clip(info.DeploymentID), nil
+}
+
+// confirm reports whether the store shows the ID with which the import began, and fails if it shows another one.
+// Concurrent calls share a request, but only one that began after them.
+func (src *source) confirm(ctx context.Context) (proven bool, err error) {
+	if src.id == "" {
+		return false, nil
+	}
+	last := &src.identity
+	before := last.asked.Load()
+	if err := last.asking.Acquire(ctx, 1); err != nil {
+		return false, blame(err)
+	}
+	defer last.asking.Release(1)
+	if last.answered <= before {
+		n := last.asked.Add(1)
+		id, err := src.identify(ctx)
+		if err != nil {
+			return false, err
+		}
+		last.shown, last.answered = id, n
+		last.replaced.Store(id != "" && id != src.id)
+	}
+	if last.replaced.Load() {
+		return false, sourceError{&replacedError{src.id, last.shown}}
+	}
+	return last.shown != "", nil
+}
+
+// stillReplaced keeps requests away from a store that confirm has rejected, until the old store is back.
+func (src *source) stillReplaced(ctx context.Context) (err error) {
+	if src.identity.replaced.Load() {
+		_, err = src.confirm(ctx)
+	}
+	return err
+}
+
+// confirmedSource is source, but fails if the store shows another ID now.
+func (s *Service) confirmedSource(ctx context.Context) (*source, error) {
+	src, err := s.source(ctx)
+	if err == nil {
+		_, err = src.confirm(ctx)
+	}
+	return src, err
+}
+
+// hasDeleted reports whether the store that has just denied having a version is the one that had it. Without an ID, the
+// bucket or a version on its first page must be older than that version or the import: a store that has restarted
+// without its data has only newer ones. The bucket's date alone is not enough, because some stores update it.
+func (src *source) hasDeleted(ctx context.Context, bucket string, row *metapb.ObjectRow) (bool, error) {
+	if proven, err := src.confirm(ctx); proven || err != nil {
+		return proven, err
+	}
+	// Some listings have only whole seconds.
+	untilMS := max(row.ModifiedMs, src.started.UnixMilli()+src.skewMS.Load())/1000*1000 + 999
+	var list struct {
+		Buckets []struct{ Name, CreationDate string } `xml:"Buckets>Bucket"`
+	}
+	if err := src.decode(ctx, &site.Request{}, &list); temporary(err) {
+		return false, err
+	}
+	for _, b := range list.Buckets {
+		if created, err := time.Parse(time.RFC3339, b.CreationDate); b.Name == bucket && err == nil && created.Unix() > 0 && created.UnixMilli() <= untilMS {
+			return true, nil
+		}
+	}
+	for _, size := range []int{firstPage, pageMax} {
+		p, err := src.list(ctx, query{bucket: bucket, max: size})
+		if err != nil {
+			return false, err
+		}
+		if found := slices.ContainsFunc(p.entries, func(e entry) bool { return e.modifiedMS <= untilMS }); found || p.next == nil {
+			return found, nil
+		}
+	}
+	return false, nil
+}

@@ -1,0 +1,308 @@
+package importer
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"net/http"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"cairn/cluster"
+	"cairn/server/migration/settings"
+	"cairn/server/replication/s3dest"
+	"cairn/server/replication/site"
+	"cairn/storage/errs"
+)
+
+func invalid(format string, args ...any) error {
+	return errs.Newf(errs.InvalidRequest, "import", "", format, args...)
+}
+
+// connect returns the old store that the options describe, with the buckets to import. The caller must close its link.
+func (s *Service) connect(ctx context.Context, o Options) (*source, []string, error) {
+	at := o.Site
+	at.Name, at.Kind, at.SecretKey = SiteName, site.S3, cmp.Or(o.SecretKey, at.SecretKey)
+	at.Endpoint, at.Region = strings.TrimSuffix(at.Endpoint, "/"), cmp.Or(at.Region, site.DefaultRegion)
+	if len(o.Buckets) > namesMax {
+		return nil, nil, invalid("name at most %d buckets, or none to import all", namesMax)
+	}
+	for try := 0; ; try++ {
+		link, err := s.cfg.Sites.Try(at)
+		if e, ok := errors.AsType[*errs.Error](err); ok && e.Kind == errs.InvalidArgument { // the operator has named no site
+			return nil, nil, errs.New(e.Kind, "import", "", strings.NewReplacer("the site", "the old store", "replicated objects", "objects").Replace(e.Detail))
+		}
+		if err != nil {
+			return nil, nil, err
+		}
+		src := newSource(link, "", s.cfg.Meta.NowMS)
+		names, err := s.inspect(ctx, src, o.Buckets)
+		if err == nil {
+			return src, names, nil
+		}
+		link.Close()
+		if e := response(err); e != nil && e.Region != "" && e.Region != at.Region && try == 0 {
+			at.Region = e.Region
+			continue
+		}
+		if fromSource(err) {
+			err = explainOptions(err)
+		}
+		return nil, nil, err
+	}
+}
+
+// inspect finds out what the old store is, and returns the buckets to import: all, or the wanted ones.
+func (s *Service) inspect(ctx context.Context, src *source, wanted []string) (names []string, err error) {
+	ctx, cancel := context.WithTimeoutCause(ctx, time.Minute, errors.New("it did not respond within a minute"))
+	defer cancel()
+	if names = slices.Compact(slices.Sorted(slices.Values(wanted))); len(names) == 0 {
+		if names, err = src.buckets(ctx); err != nil {
+			return nil, err
+		}
+	}
+	for _, name := range wanted {
+		if name == "" || strings.ContainsFunc(name, func(r rune) bool { return r <= ' ' || r >= 0x7f || strings.ContainsRune("/?#%\\", r) }) {
+			return nil, invalid("%q is not the name of a bucket", name)
+		}
+		if err := src.reach(ctx, name); hasStatus(err, http.StatusNotFound) {
+			return nil, invalid("the old store has no bucket %q", name)
+		} else if err != nil {
+			return nil, err
+		}
+	}
+	store := src.link.StoreID(ctx)
+	if store == s.cfg.Meta.StoreID() {
+		return nil, invalid("the endpoint leads to this same store: specify the S3 address of the old store")
+	}
+	if src.product, err = settings.Detect(ctx, src.link); err != nil {
+		return nil, blame(err)
+	}
+	deployment, err := src.deploymentID(ctx)
+	src.id = cmp.Or(deployment, store)
+	return names, err
+}
+
+// Start implements Operations.
+func (s *Service) Start(ctx context.Context, o Options) error {
+	if s.cfg.Meta.CommandVersion() < uint32(cluster.Format3) {
+		return errs.New(errs.NotImplemented, "import", "", "the store is not ready for an import: finish its upgrade with 'cairn cluster finalize'")
+	}
+	last, err := s.job(ctx)
+	if errs.Is(err, errs.NotFound) {
+		last, err = &job{Phase: Canceled}, nil
+	}
+	if err != nil {
+		return err
+	}
+	if !last.Phase.Ended() && !o.ResetOptions {
+		if o, err = s.keepOptions(ctx, o, last); err != nil {
+			return err
+		}
+	}
+	src, names, err := s.connect(ctx, o)
+	if err != nil {
+		return err
+	}
+	defer src.link.Close()
+	at := src.link.Site
+	if err := s.mayStart(ctx, last, src, names); err != nil {
+		return err
+	}
+	if err := s.mayImportAgain(ctx, names); err != nil {
+		return err
+	}
+	if i := slices.IndexFunc(names, func(name string) bool { return src.hidesLocks(ctx, name) }); i >= 0 {
+		return invalid("the credentials cannot read the retentions and legal holds in the bucket %q, which would be lost: use the root credentials of the old store", names[i])
+	}
+	for _, name := range names {
+		if exposes, err := s.wouldExpose(ctx, src, name); fromSource(err) {
+			return explainOptions(err)
+		} else if err != nil {
+			return err
+		} else if exposes {
+			return invalid("the bucket %q cannot be imported, because %s", name, whyPublic)
+		}
+	}
+	encrypts, conditions := true, true
+	if !o.NoWriteBack && len(names) > 0 {
+		if encrypts, conditions, err = src.probe(ctx, names[0]); hasStatus(err, http.StatusForbidden) {
+			return invalid("the credentials cannot write to the old store: use its root credentials, or add --no-write-back")
+		} else if err != nil {
+			return invalid("%s", explain(err))
+		}
+	}
+	// Clients could not have asked such a store for encryption, so what they write now may go there without it.
+	at.Rejects, at.AllowUnencrypted = s3dest.Untested(encrypts, conditions), !encrypts
+	if last.Phase.Ended() {
+		if err := s.clear(ctx, last.Turn, rowPrefix); err != nil {
+			return err
+		}
+	}
+	if err := s.cfg.Sites.Put(ctx, at, true); err != nil {
+		return err
+	}
+	return s.changeJob(ctx, func(j *job) (bool, error) {
+		if j.Turn != last.Turn && j.Phase.Ended() != last.Phase.Ended() || j.Verified && !j.Phase.Ended() || j.Phase == Canceling {
+			return false, invalid("the import has changed meanwhile: see 'cairn import status'")
+		}
+		if j.Turn == 0 || j.Phase.Ended() {
+			*j = job{Turn: j.Turn, Store: s.storeNumber(j, src), StartedMS: src.nowMS(), Started: s.cfg.Now().UTC().Truncate(time.Second)}
+		}
+		if len(j.Buckets) > 0 && (len(o.Buckets) == 0 || slices.ContainsFunc(names, func(name string) bool { return !slices.Contains(j.Buckets, name) })) {
+			j.Switched, j.CutoffMS = false, 0 // the clients of the added buckets still have to switch
+		}
+		j.Phase, j.Endpoint, j.Product, j.Users, j.WriteBack, j.Buckets = Preparing, at.Endpoint, src.product, !o.NoUsers, !o.NoWriteBack, nil
+		j.StoreID = cmp.Or(j.StoreID, src.id)
+		if len(o.Buckets) > 0 {
+			j.Buckets = names
+		}
+		return true, nil
+	})
+}
+
+// keepOptions returns o with the options of a running import that it omits. Named buckets are added to its buckets.
+func (s *Service) keepOptions(ctx context.Context, o Options, j *job) (Options, error) {
+	o.NoUsers, o.NoWriteBack = o.NoUsers || !j.Users, o.NoWriteBack || !j.WriteBack
+	if o.Buckets = slices.Concat(o.Buckets, j.Buckets); len(j.Buckets) == 0 {
+		o.Buckets = nil
+	}
+	o.Buckets = slices.Compact(slices.Sorted(slices.Values(o.Buckets)))
+	was, err := s.cfg.Sites.Get(ctx, SiteName)
+	if errs.Is(err, errs.NotFound) || errs.Is(err, errs.Corrupt) { // the start is repeated to register it again
+		return o, nil
+	}
+	at := &o.Site
+	at.BytesPerSecond, at.Region = cmp.Or(at.BytesPerSecond, was.BytesPerSecond), cmp.Or(at.Region, was.Region)
+	if strings.TrimSuffix(at.Endpoint, "/") == was.Endpoint {
+		at.CA, at.Plaintext, at.VirtualHost = cmp.Or(at.CA, was.CA), at.Plaintext || was.Plaintext, at.VirtualHost || was.VirtualHost
+	}
+	return o, err
+}
+
+// mayStart checks that an import from this site does not take the place of another one.
+func (s *Service) mayStart(ctx context.Context, last *job, src *source, names []string) error {
+	at := &src.link.Site
+	if last.Phase == Canceling || last.Verified && !last.Phase.Ended() {
+		return invalid("the last import is ending: wait until 'cairn import status' shows that")
+	}
+	if last.Phase.Ended() {
+		was, err := s.cfg.Sites.Get(ctx, SiteName)
+		if err == nil && was.Endpoint != at.Endpoint {
+			return invalid("an import needs the name of the site %s: remove it with 'cairn site remove %[1]s'", SiteName)
+		}
+		return nil
+	}
+	switch {
+	case last.StoreID == "" || src.id == last.StoreID:
+	case src.id != "":
+		return invalid("an import from the store with the ID %s is running, and this endpoint leads to another store, with the ID %s: correct the endpoint, or finish or cancel the import first", last.StoreID, src.id)
+	case at.Endpoint != last.Endpoint:
+		return invalid("an import from %s is running, and this endpoint does not show the ID of that store: correct the endpoint, and use the root credentials", last.Endpoint)
+	}
+	if at.Endpoint == last.Endpoint {
+		return nil
+	}
+	// The old store may have moved. With another store, cairn would take all that it has not copied for deleted.
+	begun, err := all[bucketRow](ctx, s, bucketPrefix)
+	if err == nil && (len(begun) == 0 || slices.ContainsFunc(begun, func(b *bucketRow) bool { return !slices.Contains(names, b.Name) })) {
+		err = invalid("an import from %s is running, and this endpoint does not have its buckets: finish or cancel it first", last.Endpoint)
+	}
+	return err
+}
+
+// running changes the job if it has not ended.
+func (s *Service) running(ctx context.Context, change func(*job) (bool, error)) error {
+	return s.changeJob(ctx, func(j *job) (bool, error) {
+		switch {
+		case j.Turn == 0:
+			return false, noImport()
+		case j.Phase.Ended():
+			return false, errs.Newf(errs.InvalidState, "import", "", "the import is already %s: see 'cairn import status'", j.Phase)
+		}
+		return change(j)
+	})
+}
+
+// beforeSwitch looks at the changes in the old store that have no date, just before clients count as switched. An
+// outage does not stop the switch: the changes that it hides become problems. Another store at that address does.
+func (s *Service) beforeSwitch(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, lookTimeout)
+	defer cancel()
+	j, err := s.job(ctx)
+	if err != nil || j.Phase.Ended() {
+		return nil // the command finds that out itself
+	}
+	src, err := s.confirmedSource(ctx)
+	if isReplaced(err) {
+		return errs.New(errs.InvalidState, "import", "", explain(err))
+	}
+	if err != nil || j.Switched {
+		return nil
+	}
+	var looks sync.WaitGroup
+	looks.Go(func() { err = src.decode(ctx, &site.Request{}, &struct{}{}) })
+	looks.Go(func() { s.recordAllRules(ctx, src, j) })
+	if j.Phase == Running {
+		s.followDeletes(ctx)
+	}
+	looks.Wait()
+	if e := response(err); e != nil && e.Code == "RequestTimeTooSkewed" { // the clock decides which changes are late
+		return errs.New(errs.InvalidState, "import", "", explain(err))
+	}
+	return nil
+}
+
+// Switched implements Operations.
+func (s *Service) Switched(ctx context.Context) error {
+	if err := s.beforeSwitch(ctx); err != nil {
+		return err
+	}
+	var cutoffMS int64
+	err := s.running(ctx, func(j *job) (bool, error) {
+		was := j.Switched
+		j.switchOver(s.cfg.Meta.NowMS())
+		cutoffMS = j.CutoffMS
+		return !was, nil
+	})
+	if err == nil { // everything that is written after the response is late
+		sleep(ctx, time.Duration(min(cutoffMS-s.cfg.Meta.NowMS(), 2*skewMinMS))*time.Millisecond, nil)
+	}
+	return err
+}
+
+// Finish implements Operations.
+func (s *Service) Finish(ctx context.Context, o FinishOptions) error {
+	if o.MergeLate && !s.hasFormat4() {
+		return errs.New(errs.NotImplemented, "import", "", "late changes cannot be merged, because the upgrade is not final yet: run 'cairn cluster finalize'")
+	}
+	if err := s.beforeSwitch(ctx); err != nil {
+		return err
+	}
+	return s.running(ctx, func(j *job) (bool, error) {
+		switch {
+		case j.Phase == Preparing, j.Phase == Canceling:
+			return false, errs.Newf(errs.InvalidState, "import", "", "the import is %s: see 'cairn import status'", j.Phase)
+		case j.Phase == Finishing && (j.Finish == o || j.Verified):
+			return false, nil
+		}
+		j.switchOver(s.cfg.Meta.NowMS())
+		j.Phase, j.Finish = Finishing, o
+		return true, nil
+	})
+}
+
+// Cancel implements Operations.
+func (s *Service) Cancel(ctx context.Context) error {
+	unsent, err := s.unsent(ctx)
+	if err != nil {
+		return err
+	}
+	return s.running(ctx, func(j *job) (bool, error) {
+		was := j.Phase
+		j.Phase, j.Unsent = Canceling, max(j.Unsent, unsent)
+		return was != Canceling, nil
+	})
+}

@@ -1,0 +1,179 @@
+package importer
+
+import (
+	"context"
+	"net/http"
+
+	"cairn/proto/metapb"
+	"cairn/server/migration/settings"
+	"cairn/server/replication/site"
+	"cairn/storage"
+	"cairn/storage/errs"
+)
+
+// Plan implements Operations.
+func (s *Service) Plan(ctx context.Context, o Options, progress func(Count)) (*Plan, error) {
+	src, names, err := s.connect(ctx, o)
+	if err != nil {
+		return nil, err
+	}
+	defer src.link.Close()
+	p := &Plan{Product: src.product, Buckets: []BucketPlan{}}
+	if !o.NoUsers {
+		err = s.carry(&p.Notes, func(c *settings.Carrier) ([]settings.Item, error) { return c.Users(ctx, src.link, false) })
+	}
+	for i := 0; i < len(names) && err == nil; i++ {
+		err = s.planBucket(ctx, src, names[i], p, progress)
+	}
+	if err == nil {
+		p.LeftOut, err = src.leftOut(ctx, names, src.id != "")
+	}
+	if fromSource(err) {
+		err = explainOptions(err)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return p, nil
+}
+
+// carry adds the items of a call of the Carrier to notes.
+func (s *Service) carry(notes *Notes, call func(*settings.Carrier) ([]settings.Item, error)) error {
+	items, err := call(s.cfg.Carrier())
+	if err == nil {
+		notes.add(items...)
+	} else if errs.KindOf(err) == errs.Other {
+		err = blame(err)
+	}
+	return err
+}
+
+const whyPublic = "it is public in cairn, with a policy or ACL that the old store does not have: remove that in cairn, and repeat 'cairn import start --endpoint URL --access-key KEY --secret-key-file FILE'"
+
+// wouldExpose reports whether beginning the import of a bucket could make private objects public. A problem in the
+// report would come too late for that.
+func (s *Service) wouldExpose(ctx context.Context, src *source, name string) (exposes bool, err error) {
+	switch b, err := s.cfg.Objects.ImportedBucket(ctx, name); {
+	case errs.Is(err, errs.NoSuchBucket), b.Import != nil:
+		return false, nil
+	case err != nil:
+		return false, err
+	}
+	err = s.carry(&Notes{}, func(c *settings.Carrier) (_ []settings.Item, err error) {
+		exposes, err = c.Exposes(ctx, src.link, name)
+		return nil, err
+	})
+	return exposes, err
+}
+
+// carryBucket is carry for the settings of a bucket. It returns their items, why cairn cannot have the bucket, or "",
+// and whether the bucket has objects from before the import.
+func (s *Service) carryBucket(ctx context.Context, src *source, name string, apply bool, notes *Notes) (items []settings.Item, skipped string, used bool, err error) {
+	b, err := s.cfg.Objects.ImportedBucket(ctx, name)
+	if err != nil && !errs.Is(err, errs.NoSuchBucket) {
+		return nil, "", false, err
+	}
+	if exposes, err := s.wouldExpose(ctx, src, name); err != nil {
+		return nil, "", false, err
+	} else if exposes {
+		notes.add(settings.Item{Kind: settings.KindBucket, Name: name, Outcome: settings.Skipped, Why: whyPublic})
+		return nil, whyPublic, false, nil
+	}
+	err = s.carry(notes, func(c *settings.Carrier) (_ []settings.Item, err error) {
+		items, err = c.Bucket(ctx, src.link, name, apply)
+		for i := range items {
+			switch it := &items[i]; {
+			case i == 0 && it.Outcome == settings.Skipped:
+				skipped = it.Why
+			case i == 0 && it.Outcome == settings.Kept && b.Import != nil && !b.Import.OwnLifecycle: // the import has brought its objects
+				it.Outcome, it.Why = settings.Imported, ""
+			case i == 0:
+				used = it.Outcome == settings.Kept
+			case it.Kind == kindLifecycle && (used || b.Import.GetOwnLifecycle()) && it.Outcome != settings.Kept:
+				*it = ownLifecycle(name)
+			}
+		}
+		return items, err
+	})
+	return items, skipped, used, err
+}
+
+// planBucket adds a bucket to a plan.
+func (s *Service) planBucket(ctx context.Context, src *source, name string, plan *Plan, progress func(Count)) error {
+	_, skipped, _, err := s.carryBucket(ctx, src, name, false, &plan.Notes)
+	if skipped != "" {
+		plan.Problems.add(Problem{Kind: ProblemUnsupported, Bucket: name, Why: skipped})
+	}
+	if err != nil || skipped != "" {
+		return err
+	}
+	var uploads struct{ Upload []struct{ Key string } }
+	if src.decode(ctx, &site.Request{Bucket: name, Query: "max-uploads=1&uploads="}, &uploads) == nil && len(uploads.Upload) > 0 {
+		plan.Notes.add(settings.Item{Kind: "multipart uploads", Name: name, Outcome: settings.Skipped, Why: "uploads that are in progress when their client switches must be started again"})
+	}
+	b, tried := BucketPlan{Name: name}, false
+	for q := (query{bucket: name, max: pageMax, metadata: true}); ; {
+		p, err := src.list(ctx, q)
+		if err != nil {
+			return err
+		}
+		for i := range p.entries {
+			e := &p.entries[i]
+			kind, why := e.obstacle(src)
+			if kind == "" && !e.marker && !tried { // a store may list what it does not return
+				kind, why = src.tryRead(ctx, name, e)
+				tried = true
+			}
+			if kind != "" {
+				plan.Problems.add(e.problem(kind, name, why))
+			}
+			if e.marker {
+				b.Markers++
+			} else {
+				b.add(e.size)
+				plan.Total.add(e.size)
+			}
+		}
+		if progress != nil {
+			progress(plan.Total)
+		}
+		if p.next == nil {
+			plan.Buckets = append(plan.Buckets, b)
+			return nil
+		}
+		q.after = *p.next
+	}
+}
+
+// tryRead returns the problem with reading a version's attributes as the copy does, if any.
+func (src *source) tryRead(ctx context.Context, bucket string, e *entry) (kind, why string) {
+	a, err := src.head(ctx, src.refOf(bucket, e.key, &metapb.ObjectRow{NullVersion: e.id == "", Origin: &metapb.Origin{VersionId: e.id}}))
+	if err == nil {
+		_, err = src.attributes(ctx, a)
+	}
+	switch {
+	case err == nil, temporary(err):
+		return "", ""
+	case hasStatus(err, http.StatusBadRequest):
+		return ProblemCustomerKey, whyCustomerKey
+	}
+	return ProblemUnreadable, "the plan has tried one object of this bucket, and cannot read it: " + ofOldStore(err)
+}
+
+const (
+	whyCustomerKey = "it is encrypted with its client's key (SSE-C): read it through cairn before the import ends"
+	whyArchived    = "it is archived: restore it in the old store before the import ends"
+)
+
+// obstacle returns the problem that a listing shows about a version, if any.
+func (e *entry) obstacle(src *source) (kind, why string) {
+	switch class := storage.StorageClass(e.class); {
+	case e.unfit() != "":
+		return ProblemUnsupported, e.unfit()
+	case e.said.GetEncryption().GetMode() == metapb.Encryption_SSE_C:
+		return ProblemCustomerKey, whyCustomerKey
+	case src.product != settings.MinIO && (class == storage.Glacier || class == storage.DeepArchive):
+		return ProblemUnreadable, whyArchived
+	}
+	return "", ""
+}

@@ -1,0 +1,145 @@
+package importer
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"cairn/server/migration/settings"
+)
+
+const (
+	// The rows with this prefix record users and settings as they were imported, in pages.
+	carriedPrefix = rowPrefix + "carried/"
+	usersPrefix   = carriedPrefix + "users/"
+	itemsPerRow   = 40 // see problemsPerRow
+
+	// unrecorded is the limit of a report that has no such rows to compare with.
+	unrecorded = "Users and settings that were imported before data format 4 are not compared again: check them yourself."
+)
+
+func settingsPrefix(bucket string) string { return carriedPrefix + "buckets/" + bucket + "/" }
+
+// carriedRow is a page of recorded items.
+type carriedRow struct {
+	Items []settings.Item `json:"items"`
+}
+
+func (s *Service) recorded(ctx context.Context, prefix string) (items []settings.Item, err error) {
+	pages, err := all[carriedRow](ctx, s, prefix)
+	for _, page := range pages {
+		items = append(items, page.Items...)
+	}
+	return items, err
+}
+
+// record remembers the items of a call of the Carrier, so that compareSettings can tell changes in the old store from
+// those in cairn.
+func (w *work) record(ctx context.Context, prefix string, items []settings.Item) error {
+	if !w.hasFormat4() {
+		return nil
+	}
+	earlier, err := w.recorded(ctx, prefix)
+	for i := range items {
+		items[i].Why = clip(items[i].Why)
+	}
+	now := settings.Record(earlier, items)
+	for from := 0; from < len(now) && err == nil; from += itemsPerRow {
+		page := now[from:min(from+itemsPerRow, len(now))]
+		if from+len(page) > len(earlier) || !slices.Equal(page, earlier[from:from+len(page)]) {
+			err = w.put(ctx, w.job.Turn, fmt.Sprintf("%s%06d", prefix, from/itemsPerRow), &carriedRow{page})
+		}
+	}
+	return err
+}
+
+// importUsers imports the users, groups and policies that cairn does not have.
+func (w *work) importUsers(ctx context.Context, src *source, notes *Notes) error {
+	var items []settings.Item
+	err := w.carry(notes, func(c *settings.Carrier) (_ []settings.Item, err error) {
+		items, err = c.Users(ctx, src.link, true)
+		return items, err
+	})
+	if err != nil {
+		return err
+	}
+	return w.record(ctx, usersPrefix, items)
+}
+
+// compareSettings adds the users and settings to a report that have changed in the old store, but not in cairn. A
+// permission that was revoked there would otherwise return with the switch. It also adds the permissions that cairn
+// has had beyond those of the old store since before the import. It changes neither store.
+func (s *Service) compareSettings(ctx context.Context, src *source, j *job, buckets []*bucketRow, report *Report) (err error) {
+	compare := func(prefix, bucket string, find func(*settings.Carrier, []settings.Item) ([]settings.Change, error)) error {
+		recorded, err := s.recorded(ctx, prefix)
+		if err != nil {
+			return err
+		}
+		if len(recorded) == 0 {
+			if !slices.Contains(report.Limits, unrecorded) {
+				report.Limits = append(report.Limits, unrecorded)
+			}
+			return nil
+		}
+		return s.carry(&report.Notes, func(c *settings.Carrier) (items []settings.Item, err error) {
+			changes, err := find(c, recorded)
+			for _, change := range changes {
+				if items = append(items, change.Item); !change.Replaced {
+					report.Problems.add(Problem{Kind: ProblemSetting, Bucket: bucket, Why: fmt.Sprintf("%s %s: %s", change.Kind, change.Name, change.Why)})
+				}
+			}
+			return items, err
+		})
+	}
+	if j.Users {
+		err = compare(usersPrefix, "", func(c *settings.Carrier, recorded []settings.Item) ([]settings.Change, error) {
+			return c.UserChanges(ctx, src.link, recorded)
+		})
+	}
+	for i := 0; i < len(buckets) && err == nil; i++ {
+		if b := buckets[i]; b.Skipped == "" {
+			err = compare(settingsPrefix(b.Name), b.Name, func(c *settings.Carrier, recorded []settings.Item) ([]settings.Change, error) {
+				return c.BucketChanges(ctx, src.link, b.Name, recorded)
+			})
+		}
+		if bucketGone(err) { // the comparison of its objects reports that
+			err = nil
+		}
+	}
+	return err
+}
+
+// reportNotes returns the notes for a report: those of compareSettings, and all of the import. The status has room only
+// for the first ones.
+func (s *Service) reportNotes(ctx context.Context, changes Notes) (Notes, error) {
+	notes, err := get[Notes](ctx, s, notesKey)
+	if err != nil || notes == nil {
+		return changes, err
+	}
+	recorded, err := s.recorded(ctx, carriedPrefix)
+	if err != nil {
+		return changes, err
+	}
+	named, changed := map[[2]string]bool{}, map[[2]string]bool{}
+	for _, n := range notes.Others {
+		named[[2]string{n.Kind, n.Name}] = true
+	}
+	for _, n := range changes.Others {
+		changed[[2]string{n.Kind, n.Name}] = true
+	}
+	for _, it := range recorded {
+		switch id := [2]string{it.Kind, clip(it.Name)}; {
+		case it.Outcome != settings.Imported && !named[id] && notes.Omitted > 0:
+			notes.Others = append(notes.Others, Note{Kind: it.Kind, Name: it.Name, Outcome: string(it.Outcome), Why: it.Why})
+			notes.Omitted--
+		case it.Outcome == settings.Imported && changed[id] && !named[id] && it.State != "":
+			if notes.Imported[it.Kind] > 1 {
+				notes.Imported[it.Kind]--
+			} else {
+				delete(notes.Imported, it.Kind)
+			}
+		}
+	}
+	notes.Others, notes.Omitted = append(changes.Others, notes.Others...), notes.Omitted+changes.Omitted
+	return *notes, nil
+}

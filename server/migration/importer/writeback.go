@@ -1,0 +1,234 @@
+package importer
+
+import (
+	"cmp"
+	"context"
+	"encoding/xml"
+	"errors"
+	"net/http"
+	"slices"
+	"strings"
+
+	"cairn/cluster/rangestate"
+	"cairn/proto/metapb"
+	"cairn/s3api/objects"
+	"cairn/s3api/replication"
+	"cairn/s3api/sigv4"
+	"cairn/server/migration/settings"
+	"cairn/server/replication/s3dest"
+	"cairn/server/replication/site"
+	"cairn/storage"
+	"cairn/storage/errs"
+)
+
+// writeBackRule returns the rule that sends a bucket's new writes to the old store. Deletes go there only as delete
+// markers. With removals, the old store gets a copy of the version that becomes current when a newer one is removed.
+func writeBackRule(bucket string, there metapb.Versioning, removals bool) *metapb.ReplicationRule {
+	versions := there == metapb.Versioning_VERSIONING_ENABLED
+	rule := &metapb.ReplicationRule{
+		Id: "cairn-import", WriteBack: true, Site: SiteName, Bucket: bucket, Arn: replication.ARN(SiteName, bucket), Filter: &metapb.LifecycleFilter{},
+		DeleteMarkers: new(versions), KmsObjects: new(true),
+	}
+	if versions && removals {
+		rule.VersionDeletes = new(true)
+	}
+	return rule
+}
+
+// GuardWrite implements s3dest.Guard. It allows only writes that destroy nothing in the old store, except a null version
+// that cairn has copied or that a client has replaced.
+func (s *Service) GuardWrite(ctx context.Context, w *s3dest.Write) error {
+	w.Describe = s.hasFormat4()
+	return forSender(s.guard(ctx, w))
+}
+
+// GuardProperties implements s3dest.Guard. The old store keeps the tags and locks that were changed there. Changes of
+// clients that have arrived there become the version's baseline.
+func (s *Service) GuardProperties(ctx context.Context, bucket, key string, row *metapb.ObjectRow) (kept [rangestate.PropertyCount]bool, err error) {
+	changed := rangestate.ChangedByClients(row)
+	if !s.hasFormat4() || !slices.Contains(changed[:], true) {
+		return kept, nil
+	}
+	b, err := s.cfg.Objects.ImportedBucket(ctx, bucket)
+	if err != nil {
+		return kept, err
+	}
+	src, err := s.source(ctx)
+	if err != nil {
+		return kept, err
+	}
+	a, err := src.head(ctx, src.refOf(bucket, key, row))
+	if err != nil {
+		return kept, forSender(err)
+	}
+	said, err := src.attributes(ctx, a)
+	if err != nil {
+		return kept, forSender(err)
+	}
+	var arrived rangestate.Properties
+	here, baseline := rangestate.PropertiesOf(row.Attributes), rangestate.Baseline(row)
+	for i, there := range rangestate.PropertiesOf(said) {
+		if changed[i] && there == here[i] && there != baseline[i] {
+			arrived[i] = there
+		}
+	}
+	if arrived != (rangestate.Properties{}) {
+		err = s.amend(ctx, &b, key, row, &metapb.AmendImportOp{Baseline: arrived[:]})
+	}
+	return contested(row, said), err
+}
+
+// forSender turns an outage of the old store into an error after which the write-back tries again.
+func forSender(err error) error {
+	if temporary(err) {
+		return errs.Wrap(errs.Unavailable, "import", "", err)
+	}
+	return err
+}
+
+func (s *Service) guard(ctx context.Context, w *s3dest.Write) error {
+	b, err := s.cfg.Objects.ImportedBucket(ctx, w.Bucket)
+	if err != nil {
+		return err
+	}
+	if b.Import == nil || b.Import.State == metapb.BucketImport_CLOSED {
+		return errs.New(errs.Unavailable, "import", "", "the import is ending")
+	}
+	src, err := s.source(ctx)
+	if err != nil {
+		return err
+	}
+	key := storage.Key(w.Key)
+	if err := src.mayWrite(ctx, w); err != nil {
+		return err
+	}
+	if shared(&b) {
+		if err := s.refresh(ctx, src, &b, key, ""); err != nil {
+			return err
+		}
+	}
+	var unknown error
+	if w.Over != nil {
+		if unknown = s.mayCover(ctx, src, &b, &answer{ref: ref{bucket: b.Name, key: w.Key}, header: w.Over, size: w.OverSize}, w.Row); fromSource(unknown) {
+			return unknown
+		}
+	}
+	// This comes last: what mayCover has found to be imported may be newer than the write.
+	if newest, err := s.row(ctx, &b, key, ""); err != nil {
+		return err
+	} else if newest.GetOrigin() != nil && newest.Seq > w.Row.Seq {
+		return s3dest.ErrChanged
+	}
+	if unknown != nil {
+		return unknown
+	}
+	null, err := s.row(ctx, &b, key, "null")
+	if err != nil || !rangestate.Remote(null) {
+		return err
+	}
+	if err := s.copy(ctx, &b, key, null, nil); !errors.As(err, new(*missingError)) {
+		return err
+	}
+	return nil
+}
+
+// mayWrite checks what a write would do in the old store, apart from covering the current object.
+func (src *source) mayWrite(ctx context.Context, w *s3dest.Write) error {
+	switch {
+	case w.Row == nil: // all versions were removed in cairn
+		return s3dest.ErrLeave
+	case w.Row.DeleteMarker:
+		if keeps, err := src.keepsDeleted(ctx, w.Bucket, w.Key); err != nil || !keeps {
+			return cmp.Or(err, s3dest.ErrLeave)
+		}
+	case w.Row.Origin != nil: // it must not return if it was deleted there
+		if _, err := src.head(ctx, src.refOf(w.Bucket, w.Key, w.Row)); hasStatus(err, http.StatusNotFound) {
+			return s3dest.ErrLeave
+		} else if temporary(err) {
+			return err
+		}
+	case w.Over == nil && src.product == settings.MinIO && !strings.HasSuffix(w.Key, "/"):
+		below, err := src.list(ctx, query{bucket: w.Bucket, prefix: w.Key + "/", max: 1})
+		if err != nil && !hasStatus(err, http.StatusBadRequest) {
+			return err
+		}
+		if err == nil && len(below.entries) > 0 {
+			return errs.New(errs.NotImplemented, "import", "", "MinIO has a folder with this name, and would no longer list its objects: the object stays in cairn only")
+		}
+	}
+	return nil
+}
+
+// keepsDeleted reports whether a delete of a key only adds a delete marker. Stores with directories have no versions of
+// keys that end with a slash, and MinIO can exclude prefixes from versioning.
+func (src *source) keepsDeleted(ctx context.Context, bucket, key string) (bool, error) {
+	var doc s3dest.Versioning
+	if err := src.decode(ctx, &site.Request{Bucket: bucket, Query: "versioning="}, &doc); err != nil {
+		return false, err
+	}
+	return doc.Covers(key) && (!strings.HasSuffix(key, "/") || src.product == settings.AWS), nil
+}
+
+// mayCover checks that a row may replace or hide the old store's current object. Its error says why it may not.
+func (s *Service) mayCover(ctx context.Context, src *source, b *objects.Bucket, a *answer, row *metapb.ObjectRow) error {
+	switch echo, err := s.echoOf(ctx, src, b, a); {
+	case err != nil:
+		return err
+	case echo == sureEcho, echo == likelyEcho && row.Origin == nil:
+		return nil
+	}
+	have, err := s.row(ctx, b, storage.Key(a.key), cmp.Or(a.version(), "null"))
+	if err != nil || have.GetOrigin() != nil && a.is(have) {
+		return err
+	}
+	e, err := src.find(ctx, a)
+	if err != nil {
+		return err
+	}
+	m := s.newMerge(src, b, &page{entries: []entry{e}, listedMS: src.nowMS()}, 0)
+	m.checks = true
+	if err := m.add(ctx); err != nil {
+		return err
+	}
+	earlier := e.modifiedMS-src.skewMS.Load() <= row.ModifiedMs
+	switch res := m.results[0]; {
+	case res.GetImported() == metapb.ImportOutcome_IMPORT_KNOWN, res.GetImported() == metapb.ImportOutcome_IMPORT_ADDED:
+	case res.GetImported() == metapb.ImportOutcome_IMPORT_NEEDS_WRITER, res.GetImported() == metapb.ImportOutcome_IMPORT_STALE:
+		return s3dest.ErrChanged
+	case res.GetImported() == metapb.ImportOutcome_IMPORT_DOUBTFUL && row.Origin == nil: // its metadata has no room for the mark
+	case earlier && (e.id != "" || res == nil): // it stays as a version, or the range cannot check it
+	default:
+		return errs.New(errs.Conflict, "import", "", "the old store has a write of this key that cairn has not imported, so it keeps that one: the comparison of the import reports it")
+	}
+	return nil
+}
+
+// probe checks that the credentials may write. It reports whether the old store can encrypt, and whether it accepts
+// conditions for writes. It only starts an upload and aborts it, so no object appears there.
+func (src *source) probe(ctx context.Context, bucket string) (encrypts, conditions bool, err error) {
+	send := func(method, query string, header http.Header, body string) (http.Header, []byte, error) {
+		got, doc, err := src.link.Insist(ctx, &site.Request{Method: method, Bucket: bucket, Key: "cairn-import-test", Query: query, Header: header, Body: []byte(body)}, documentBytesMax)
+		return got, doc, blame(err)
+	}
+	got, doc, err := send(http.MethodPost, "uploads=", http.Header{encryptionHeader: {"AES256"}}, "")
+	// Some stores ignore the header. Of the others, MinIO does not confirm it in all releases.
+	encrypts = err == nil && (got.Get(encryptionHeader) != "" || src.product == settings.MinIO)
+	if rejected(err) {
+		_, doc, err = send(http.MethodPost, "uploads=", nil, "")
+	}
+	var upload struct{ UploadId string }
+	if err != nil || xml.Unmarshal(doc, &upload) != nil || upload.UploadId == "" {
+		return encrypts, false, err
+	}
+	id := "uploadId=" + sigv4.EscapeQuery(upload.UploadId)
+	// The upload has no such part, so this fails in any case. A store that ignores conditions can get them, too.
+	if conditions = src.product == settings.MinIO; !conditions { // MinIO would log an internal error
+		_, _, err = send(http.MethodPost, id, http.Header{"If-None-Match": {"*"}},
+			`<CompleteMultipartUpload><Part><PartNumber>1</PartNumber><ETag>"00000000000000000000000000000000"</ETag></Part></CompleteMultipartUpload>`)
+		conditions = !unsupported(err)
+	}
+	if _, _, err = send(http.MethodDelete, id, nil, ""); hasStatus(err, http.StatusNotFound) {
+		err = nil
+	}
+	return encrypts, conditions, err
+}

@@ -1,0 +1,106 @@
+package overview
+
+import (
+	"encoding/json"
+	"slices"
+	"sync"
+	"time"
+
+	"cairn/server/recovery/verify"
+	"cairn/server/status"
+	"cairn/storage/repair"
+)
+
+// Findings are the problems that the latest check found and that nothing else keeps track of: those of metadata, keys
+// and contents. They survive restarts, until a check does not find them any longer.
+type Findings struct {
+	File repair.Progress // up to FindingsBytes
+	mu   struct {
+		sync.Mutex
+		loaded bool
+		is     FoundLook
+	}
+}
+
+// FoundLook is what the latest check of a node found.
+type FoundLook struct {
+	At       time.Time        `json:"at,omitzero"` // when it began
+	Problems []status.Problem `json:"problems,omitempty"`
+	More     int64            `json:"more,omitempty"` // not listed
+}
+
+// FindingsBytes limits the file with the problems.
+const FindingsBytes = 1 << 20
+
+const findingsMax = 50
+
+// tracked reports whether status knows about a kind of problem without the checks: package repair remembers damaged
+// shards, and the state of drives and placement groups is in the topology.
+func tracked(kind string) bool {
+	switch kind {
+	case verify.KindLost, verify.KindMissing, verify.KindCorrupt, verify.KindRepairing, verify.KindDrive, verify.KindZone, verify.KindUnreferenced, verify.KindWrongDrive:
+		return true
+	}
+	return false
+}
+
+// Set replaces the known problems with those of a check that began at the given time.
+func (f *Findings) Set(began time.Time, problems []status.Problem) {
+	now := FoundLook{At: began}
+	for _, p := range problems {
+		if p.Mended || tracked(p.Kind) {
+			continue
+		}
+		if len(now.Problems) == findingsMax {
+			now.More++
+			continue
+		}
+		now.Problems = append(now.Problems, p)
+	}
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.mu.loaded, f.mu.is = true, now
+	if b, err := json.Marshal(now); err == nil {
+		_ = f.File.Save(b) // if this fails, a restart forgets the problems
+	}
+}
+
+// Latest returns the known problems.
+func (f *Findings) Latest() *FoundLook {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if !f.mu.loaded {
+		f.mu.loaded = true
+		if b, err := f.File.Load(); err != nil || json.Unmarshal(b, &f.mu.is) != nil {
+			f.mu.is = FoundLook{}
+		}
+	}
+	out := f.mu.is
+	out.Problems = slices.Clone(out.Problems)
+	return &out
+}
+
+// addFound adds the problems of the latest check of all nodes. Each check covers the whole store.
+func addFound(looks []*FoundLook, r *status.Redundancy) {
+	var last *FoundLook
+	for _, l := range looks {
+		if l != nil && (last == nil || l.At.After(last.At)) {
+			last = l
+		}
+	}
+	if last == nil {
+		return
+	}
+	r.MoreFaults += last.More
+	for _, p := range last.Problems {
+		if !p.Unchecked {
+			r.Faults = append(r.Faults, p)
+		}
+	}
+	if slices.ContainsFunc(last.Problems, func(p status.Problem) bool { return p.Unchecked && p.Kind == verify.KindKeys }) {
+		r.NotKnown = append(r.NotKnown, "whether all data keys can be decrypted: a key service did not respond during the last check; run 'cairn verify' again")
+	}
+	if slices.ContainsFunc(last.Problems, func(p status.Problem) bool { return p.Unchecked && p.Kind != verify.KindKeys }) {
+		r.NotKnown = append(r.NotKnown, "whether all metadata replicas agree: a node was down during the last check; run 'cairn verify' when all nodes are up")
+	}
+}

@@ -1,0 +1,312 @@
+package overview
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"cairn/cluster"
+	"cairn/cluster/multiraft"
+	"cairn/cluster/plan"
+	"cairn/server/monitoring/conditions"
+	"cairn/server/status"
+	"cairn/storage"
+	"cairn/storage/placement"
+	"cairn/storage/repair"
+)
+
+// TestStatusOfEachState compares the output of 'cairn status' with the files in testdata/status, which are meant to be
+// read. After a change, run the test with -update, and read the difference as an operator would.
+func TestStatusOfEachState(t *testing.T) {
+	for name, examples := range exampleStates() {
+		t.Run(name, func(t *testing.T) {
+			var got strings.Builder
+			for _, e := range examples {
+				store := newExampleStore(t, e.drivesEach, e.nodes)
+				if e.cause != nil {
+					e.cause(store)
+				}
+				fmt.Fprintf(&got, "=== %s\n\n", e.title)
+				store.status().Print(&got, store.now)
+				got.WriteString("\n")
+			}
+			file := filepath.Join("testdata", "status", name+".txt")
+			if *update {
+				if err := os.WriteFile(file, []byte(got.String()), 0o644); err != nil {
+					t.Fatal(err)
+				}
+			}
+			if want, err := os.ReadFile(file); err != nil || got.String() != string(want) {
+				t.Errorf("want the text of %s (%v), or run the test with -update. Got:\n%s", file, err, &got)
+			}
+		})
+	}
+}
+
+// example is a store in one state.
+type example struct {
+	title      string
+	drivesEach int
+	nodes      string // each is named after its zone; "": a single-node store
+	cause      func(*exampleStore)
+}
+
+// exampleStates returns the examples by the name of their file.
+func exampleStates() map[string][]example {
+	const threeZones, oneZone = "a1 b1 c1", "a1 a2 a3"
+	return map[string][]example{
+		"protected": {
+			{"One machine with two drives", 2, "", nil},
+			{"One machine with three drives", 3, "", nil},
+			{"One machine with six drives", 6, "", nil},
+			{"Three machines in one zone, with one drive each", 1, oneZone, nil},
+			{"Three zones with two drives each", 2, threeZones, nil},
+		},
+		"one-copy": {
+			{"One machine with one drive", 1, "", nil},
+			{"Two machines with one drive each", 1, "a1 b1", nil},
+		},
+		"migrating": {
+			{"One machine has grown from one drive to six", 6, "", (*exampleStore).addOlderObjects},
+			{"One drive has grown to three zones", 2, threeZones, (*exampleStore).addOlderObjects},
+		},
+		"reduced": {
+			{"One of six drives has failed", 6, "", func(s *exampleStore) { s.failDrives(status.Risk{Objects: 900, Bytes: 90 << 30}, 5) }},
+			{"One of six drives in three zones has failed", 2, threeZones, func(s *exampleStore) { s.failDrives(status.Risk{Objects: 900, Bytes: 90 << 30}, 5) }},
+			{"One of six drives is full, and lacks shards", 6, "", func(s *exampleStore) {
+				s.fillDrives(5)
+				s.missedWrites = 95
+				s.first().Stuck = &StuckLook{Count: 95, What: `bucket 1 key "cat.jpg" version seq 7`, Since: s.now.Add(-2 * time.Hour), Why: "/mnt/6: the drive is full"}
+			}},
+		},
+		"no-margin": {
+			{"Two of six drives have failed", 6, "", func(s *exampleStore) { s.failDrives(allAtRisk(), 4, 5) }},
+			{"One of three machines is down", 1, oneZone, func(s *exampleStore) { s.stopNode("a3", allAtRisk()) }},
+		},
+		"shared-disk": {
+			{"Two of three drives are on one file system", 3, "", func(s *exampleStore) { s.drive(1).FileSystem = s.drive(0).FileSystem }},
+			{"The two drives of one machine are on one file system", 2, oneZone, func(s *exampleStore) { s.drive(1).FileSystem = s.drive(0).FileSystem }},
+		},
+		"unavailable": {
+			{"Three of six drives have failed", 6, "", func(s *exampleStore) { s.failDrives(allAtRisk(), 3, 4, 5) }},
+			{"Two of three machines are down", 1, oneZone, func(s *exampleStore) {
+				s.silenceNode("a2")
+				s.silenceNode("a3")
+				s.unsure = "no contact with the leader of the system group"
+			}},
+		},
+		"lost": {
+			{"The only drive has damaged two objects", 1, "", (*exampleStore).loseObjects},
+			{"Three zones have lost two objects", 2, threeZones, (*exampleStore).loseObjects},
+		},
+		"unknown": {
+			{"One machine has just started", 6, "", func(s *exampleStore) { s.first().Damage.Verified = time.Time{} }},
+			{"A machine was down during the last check", 1, oneZone, func(s *exampleStore) {
+				s.first().Found = &FoundLook{Problems: []status.Problem{{Kind: "metadata replica", Unchecked: true}}}
+			}},
+			{"One of three machines has just stopped responding", 2, threeZones, func(s *exampleStore) { s.silenceNode("c1") }},
+		},
+		"full": {
+			{"The only drive is full", 1, "", func(s *exampleStore) { s.fillDrives(0); s.shardsFull = true }},
+			{"One of three machines is full", 1, oneZone, func(s *exampleStore) { s.fillDrives(2); s.shardsFull = true }},
+		},
+	}
+}
+
+func allAtRisk() status.Risk {
+	return status.Risk{Objects: 900, Bytes: 90 << 30, BareObjects: 900, BareBytes: 90 << 30}
+}
+
+// exampleStore is what package core collects for a status. Its first node gets the request.
+type exampleStore struct {
+	now          time.Time
+	top          *cluster.Topology
+	nodes        []cluster.NodeID
+	ids          []storage.DriveID
+	looks        map[cluster.NodeID]*Look
+	unsure       string
+	missedWrites int64
+	shardsFull   bool
+}
+
+// newExampleStore returns a healthy store with drives of 4 TiB.
+func newExampleStore(t *testing.T, drivesEach int, nodes string) *exampleStore {
+	s := &exampleStore{now: time.Date(2026, 3, 4, 12, 0, 0, 0, time.UTC), looks: map[cluster.NodeID]*Look{}, top: &cluster.Topology{
+		Format: cluster.FormatNewest, Nodes: map[cluster.NodeID]cluster.Node{}, Drives: map[storage.DriveID]cluster.Drive{},
+		PGs: map[storage.PGID]cluster.PG{}, Groups: map[cluster.GroupID]cluster.Group{},
+	}}
+	for _, name := range strings.Fields(nodes) {
+		id := cluster.NodeID(name)
+		s.top.Nodes[id] = cluster.Node{ID: id, Zone: cluster.Zone(name[:1]), State: cluster.NodeActive}
+		s.addNode(id, s.top.Nodes[id].Zone, drivesEach)
+	}
+	if nodes == "" {
+		s.addNode("node-1", "a", drivesEach)
+	}
+	drives, sizes := s.top.SortedDrives(), map[storage.DriveID]int64{}
+	for _, d := range drives {
+		sizes[d.ID] = 4 << 40
+	}
+	s.top.Protection.Store = placement.AutoLevel(drives, sizes)
+	for _, small := range []bool{false, true} {
+		p, err := placement.PlanFor(s.top.Protection, storage.Standard, drives, small)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, pg := range placement.BuildPGs(p, drives, 24) {
+			s.addPG(pg)
+		}
+	}
+	for _, id := range []cluster.GroupID{cluster.SystemGroup, cluster.SystemGroup + 1} {
+		g := cluster.Group{ID: id}
+		for _, r := range plan.IdealReplicas(s.top, drives) {
+			r.ID = cluster.ReplicaID(r.Drive.String())
+			g.Replicas = append(g.Replicas, r)
+		}
+		s.top.Groups[id] = g
+	}
+	s.first().Moves = &MovesLook{}
+	return s
+}
+
+func (s *exampleStore) addNode(node cluster.NodeID, zone cluster.Zone, drives int) {
+	look := &Look{Format: cluster.FormatNewest, Damage: &DamageLook{Verified: s.now.Add(-9 * time.Hour)}}
+	s.nodes, s.looks[node] = append(s.nodes, node), look
+	for n := range drives {
+		d := cluster.Drive{ID: storage.DriveID{byte(len(s.ids) + 1)}, Node: node, Zone: zone, Path: fmt.Sprint("/mnt/", n+1), State: cluster.DriveActive}
+		s.ids, s.top.Drives[d.ID] = append(s.ids, d.ID), d
+		look.Drives = append(look.Drives, status.Drive{
+			ID: d.ID.String(), Node: string(node), Zone: string(zone), Path: d.Path, State: "active", FileSystem: fmt.Sprint(n), BytesTotal: 4 << 40, BytesFree: 3 << 40,
+		})
+	}
+}
+
+func (s *exampleStore) addPG(pg cluster.PG) storage.PGID {
+	pg.ID = storage.PGID(len(s.top.PGs) + 1)
+	s.top.PGs[pg.ID] = pg
+	return pg.ID
+}
+
+func (s *exampleStore) first() *Look { return s.looks[s.nodes[0]] }
+
+// drive returns what its node reports about the n-th drive of the store.
+func (s *exampleStore) drive(n int) *status.Drive {
+	rows := s.looks[s.top.Drives[s.ids[n]].Node].Drives
+	return &rows[slices.IndexFunc(rows, func(d status.Drive) bool { return d.ID == s.ids[n].String() })]
+}
+
+func (s *exampleStore) recordDown(id storage.DriveID) {
+	d := s.top.Drives[id]
+	d.State, d.DownSinceMS = cluster.DriveDown, s.now.Add(-time.Hour).UnixMilli()
+	s.top.Drives[id] = d
+}
+
+func (s *exampleStore) failDrives(risk status.Risk, drives ...int) {
+	for _, n := range drives {
+		s.recordDown(s.ids[n])
+		d := s.drive(n)
+		d.State, d.Fault, d.DownSince, d.BytesTotal, d.BytesFree = "down", "input/output error", TimeOf(s.now.Add(-time.Hour)), 0, 0
+	}
+	s.first().Moves.Risk = risk
+}
+
+func (s *exampleStore) fillDrives(drives ...int) {
+	for _, n := range drives {
+		s.drive(n).BytesFree, s.drive(n).BelowReserve = 1<<30, true
+	}
+}
+
+func (s *exampleStore) silenceNode(id cluster.NodeID) { s.looks[id] = &Look{Lost: "timeout"} }
+
+// stopNode silences a node for so long that it is recorded as down.
+func (s *exampleStore) stopNode(id cluster.NodeID, risk status.Risk) {
+	s.silenceNode(id)
+	node := s.top.Nodes[id]
+	node.State, node.DownSinceMS = cluster.NodeDown, s.now.Add(-time.Hour).UnixMilli()
+	s.top.Nodes[id] = node
+	for _, drive := range s.ids {
+		if s.top.Drives[drive].Node == id {
+			s.recordDown(drive)
+		}
+	}
+	s.first().Moves.Risk = risk
+}
+
+// addOlderObjects adds objects with one copy, from the time when the store had one drive.
+func (s *exampleStore) addOlderObjects() {
+	pg := s.addPG(cluster.PG{Class: storage.Standard, Scheme: storage.Scheme{K: 1}, Drives: s.ids[:1], DirtySince: []storage.Epoch{0}, Closed: true})
+	s.first().Lift = &LiftLook{Groups: []repair.LiftGroup{{PG: pg, Chunks: 46, Bytes: 30 << 30}}}
+	s.first().Moves.Moves = []status.Move{{Kind: status.MoveLift, Objects: 46, Left: 60 << 30, Rate: 100 << 20, Seconds: 614}}
+}
+
+func (s *exampleStore) loseObjects() {
+	for _, key := range []string{"cat.jpg", "dog.jpg"} {
+		s.first().Damage.Lost = append(s.first().Damage.Lost, LostLook{Bucket: 1, Key: []byte(key), Why: "too few shards are intact"})
+	}
+}
+
+// electLeaders reports the replicas on working drives, and a leader in each group in which they are a majority.
+func (s *exampleStore) electLeaders() {
+	for id, g := range s.top.Groups {
+		seen := GroupLook{ID: id, Term: 1}
+		for _, r := range g.Replicas {
+			if d := s.top.Drives[r.Drive]; d.State == cluster.DriveActive && s.looks[d.Node].Lost == "" {
+				seen.Replicas = append(seen.Replicas, ReplicaLook{ID: r.ID, Drive: r.Drive.String(), Voter: r.Voter, State: string(multiraft.ReplicaRunning)})
+			}
+		}
+		if 2*len(seen.Replicas) > len(g.Replicas) {
+			seen.Leader, seen.Leads = seen.Replicas[0].ID, true
+		} else {
+			s.first().Moves, s.first().NotReady = nil, "the metadata has no leader"
+		}
+		s.first().Groups = append(s.first().Groups, seen)
+	}
+}
+
+// status takes the same steps as Core.Status.
+func (s *exampleStore) status() *status.Status {
+	s.electLeaders()
+	top, looks := s.top, s.looks
+	for _, l := range looks {
+		if l.Damage != nil {
+			l.Damage.Drives = repair.DrivesOf(top)
+		}
+	}
+	out := &status.Status{
+		Version: "1.0.0", StoreID: "0123abcd", Node: string(s.nodes[0]), S3: "http://127.0.0.1:9000", Started: s.now.Add(-72 * time.Hour), Unsure: s.unsure,
+		Format: status.Format{Store: uint32(top.Format), Newest: uint32(top.Format)},
+		Ready:  s.first().NotReady == "", NotReady: s.first().NotReady,
+		Usage: status.Usage{Buckets: 1, Objects: 900, Bytes: 90 << 30, Classes: []status.ClassUsage{{Class: "STANDARD", Objects: 900}}},
+	}
+	if !out.Ready {
+		out.Usage = status.Usage{Partial: true, Unknown: []string{"buckets", "objects"}}
+	}
+	if len(top.Nodes) > 0 {
+		out.Nodes = Nodes(top, looks, s.unsure != "")
+	}
+	out.Drives = new(Figures).Drives(top, looks, s.unsure != "", s.now)
+	out.Zones, out.Groups, out.PGs = Zones(top, out.Drives), Groups(top, looks), PGs(top)
+	out.Redundancy.RepairQueue = s.missedWrites
+	AddMoves(top, looks, out)
+	_, old := Outgrown(top)
+	evidence := Evidence{Topology: top, MissedShards: int(min(1, s.missedWrites)), Unrewritten: Unrewritten(top, old, looks, func(*cluster.PG) bool { return false })}
+	out.Plans = Plans(evidence)
+	AddLift(top, evidence.Unrewritten, looks, out)
+	bucket := func(storage.BucketID) string { return "photos" }
+	AddDamage(top, looks, bucket, out)
+	AddStuck(looks, bucket, out)
+	out.Protection = Protection(evidence, out)
+	spaces := placement.Spaces{}
+	for _, d := range out.Drives {
+		spaces[DriveID(top, d.ID)] = placement.Space{Total: d.BytesTotal, Free: max(0, d.BytesFree-1<<30)}
+	}
+	out.Level, out.Space = Level(top, out, spaces), Space(top, spaces, out.Drives, s.shardsFull)
+	AddMovesToAdvice(out)
+	out.Conditions = conditions.Of(conditions.View{Status: out, Now: s.now})
+	out.Warnings = conditions.Warnings(out.Conditions)
+	return out
+}

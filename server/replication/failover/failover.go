@@ -1,0 +1,333 @@
+// Package failover decides which site accepts writes, and moves that to another site.
+//
+// A bucket's home (metapb.BucketHome) is the only site that accepts its writes. Homes are ordered by their number, and
+// on every contact the lower one gives way. A number and a store always mean the same thing, so a write of a home that
+// is late or repeated changes nothing. A planned move takes two numbers. The first one closes the home. The second one
+// names its successor, after all queues to that site are empty and the sites are proved equal (proof.go). One row
+// decides between a successor and a cancellation.
+//
+// Two buckets share a home only if each has a replication rule to the other. So a bucket that only receives, for
+// example an archive of several sites, is never closed.
+//
+// A primary store also replicates its users and bucket settings to a secondary store. It compares hashes and sends what
+// differs, so there is no log that could lose or reorder a change. The role of the primary moves like a home.
+//
+// Every call has a fence (sitepb.Fence). With it, a receiver rejects the objects of another bucket or of a former peer,
+// and holds back those whose policies have not arrived (fence.go). A store also learns from it that it has gone back in
+// time (history.go), and then lets its peer take over (standing.go).
+//
+// Rows in the system group (package rows):
+//
+//	history/doubt         doubtRow
+//	history/own           historyRow
+//	history/peers/STORE   peerRow
+//	history/strangers     peerRow
+//	homes/BUCKETID        homeRow
+//	mirror/local          localRow
+//	mirror/role           roleRow
+//	mirror/state          stateRow
+package failover
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"cairn/cluster"
+	"cairn/cluster/metaclient"
+	"cairn/cluster/sysstate"
+	"cairn/proto/metapb"
+	"cairn/proto/sitepb"
+	"cairn/s3api/iam"
+	"cairn/s3api/objects"
+	"cairn/s3api/rows"
+	"cairn/server/replication/replicate"
+	"cairn/server/replication/site"
+	"cairn/server/status"
+	"cairn/storage/errs"
+	"cairn/storage/pulse"
+)
+
+// Config configures a Service. All fields are required.
+type Config struct {
+	Meta       *metaclient.Client
+	Objects    *objects.Store
+	Identities *iam.Service
+	Keys       Keys
+	Sites      *site.Registry
+	Region     string
+	Accounts   []iam.Account // the root account first
+	// Queues returns the state of replication of a bucket, or of all buckets for "".
+	Queues func(ctx context.Context, bucket string) ([]status.Replication, error)
+	// Replication compares buckets with other sites. It is created after this service.
+	Replication func() *replicate.Service
+	Leads       func() bool // reports whether this node does the periodic work of the store
+	Now         func() time.Time
+	Logger      *slog.Logger
+}
+
+const (
+	operation = "failover" // Op of errors
+
+	contactEvery  = 10 * time.Second // how often other sites are asked while nothing changes
+	lookEvery     = time.Second      // how often the primary looks for changes of its settings
+	bucketsAtOnce = 8
+	listedMax     = 20 // names or problems in a plan or a status
+
+	// forcedStep is what a forced move adds to a number. It must outweigh planned moves that the lost site has begun or
+	// cancelled without this site's knowledge.
+	forcedStep = 1000
+	// stopStep is what the end of a pair adds. It must outweigh all forced moves of a peer that has not learned of it.
+	stopStep   = 1_000_000 * forcedStep
+	numberMax  = 1 << 62 // of another site, so that a number never overflows
+	idBytesMax = 64
+)
+
+// Service is a node's part of failover. It is safe for concurrent use.
+type Service struct {
+	cfg  Config
+	turn chan struct{} // has an element during a round
+	keys sentKeys      // guarded by turn
+
+	greeting chan struct{} // is closed when greet has ended
+	stood    atomic.Pointer[cachedStanding]
+	stamping chan struct{} // has an element while a stamp is written
+	stamped  bool          // this process has begun a run; guarded by stamping
+
+	mu        sync.Mutex
+	strangers map[string]time.Time // see Reconcile
+	summed    summary              // see summary
+}
+
+// New returns a Service. It does nothing periodically before Run.
+func New(cfg Config) *Service {
+	return &Service{cfg: cfg, turn: make(chan struct{}, 1), greeting: make(chan struct{}), stamping: make(chan struct{}, 1)}
+}
+
+// Run stays in contact with other sites until ctx ends.
+func (s *Service) Run(ctx context.Context) {
+	var loops sync.WaitGroup
+	defer loops.Wait()
+	s.greet(ctx)
+	loops.Go(func() { s.repeat(ctx, lookEvery, (&doubting{Service: s}).step) })
+	loops.Go(func() { s.repeat(ctx, contactEvery, s.heartbeat) })
+	s.repeat(ctx, lookEvery, (&mirroring{Service: s}).step)
+}
+
+// repeat calls step periodically while this node leads. With many buckets or users, it pauses longer.
+func (s *Service) repeat(ctx context.Context, every time.Duration, step func(context.Context) error) {
+	for pause := pulse.After(every); sleep(ctx, pause) == nil; {
+		began := time.Now()
+		if s.ready() == nil && s.cfg.Leads() {
+			if err := step(ctx); err != nil && ctx.Err() == nil {
+				s.cfg.Logger.Debug("contact with another site failed, will retry", "err", err)
+			}
+		}
+		pause = pulse.After(every) + min(2*time.Since(began), 5*every)
+	}
+}
+
+func sleep(ctx context.Context, d time.Duration) error {
+	timer := time.NewTimer(d)
+	defer timer.Stop()
+	select {
+	case <-timer.C:
+		return nil
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
+}
+
+// await calls try until it returns nil or InvalidState. If ctx ends first, it returns the last reason.
+func await(ctx context.Context, try func() error) (last error) {
+	// The pause grows slowly, because writes may be stopped until the next attempt.
+	for pause := 50 * time.Millisecond; ; pause = min(pause+pause/8, time.Second) {
+		err := try()
+		if err == nil || errs.Is(err, errs.InvalidState) {
+			return err
+		}
+		if last == nil || ctx.Err() == nil {
+			last = err
+		}
+		if sleep(ctx, pause) != nil {
+			return last
+		}
+	}
+}
+
+func (s *Service) ready() error {
+	if s.cfg.Meta.CommandVersion() < uint32(cluster.Format3) {
+		return errs.New(errs.NotImplemented, "", "", "the store is not ready for replication: finish its upgrade with 'cairn cluster finalize'")
+	}
+	return nil
+}
+
+func (s *Service) self() string { return s.cfg.Meta.StoreID() }
+
+// refuse returns an error that waiting does not resolve.
+func refuse(format string, args ...any) error {
+	return errs.Newf(errs.InvalidState, "", "", format, args...)
+}
+
+func malformed() error {
+	return errs.New(errs.InvalidRequest, operation, "", "the call of the other site is malformed")
+}
+
+func needsRoot() error {
+	return errs.New(errs.InvalidRequest, operation, "", "whole stores replicate only with root credentials: register the site with those of its store")
+}
+
+// dispatch authorizes and handles a call of failover.proto.
+func (s *Service) dispatch(ctx context.Context, acct objects.Account, call string, message []byte) ([]byte, error) {
+	if call == sitepb.CallHomes {
+		return serve(ctx, message, func(ctx context.Context, in *sitepb.HomesRequest) (*sitepb.HomesResponse, error) {
+			return s.serveHomes(ctx, acct, in)
+		})
+	}
+	if !acct.Is(s.cfg.Accounts[0].ID) {
+		return nil, needsRoot()
+	}
+	switch call {
+	case sitepb.CallRole:
+		return serve(ctx, message, s.serveRole)
+	case sitepb.CallKeys:
+		return serve(ctx, message, s.serveKeys)
+	case sitepb.CallJoin:
+		return serve(ctx, message, s.serveJoin)
+	case sitepb.CallItems:
+		return serve(ctx, message, s.serveItems)
+	case sitepb.CallApply:
+		return serve(ctx, message, s.serveApply)
+	case sitepb.CallVersions:
+		return serve(ctx, message, s.serveVersions)
+	}
+	return nil, errs.New(errs.NotImplemented, operation, "", "this release does not know the call: upgrade the site")
+}
+
+func serve[T any, In interface {
+	*T
+	site.Message
+}, Out site.Message](ctx context.Context, message []byte, fn func(context.Context, In) (Out, error)) ([]byte, error) {
+	in := In(new(T))
+	if in.UnmarshalVT(message) != nil {
+		return nil, malformed()
+	}
+	out, err := fn(ctx, in)
+	if err != nil {
+		return nil, err
+	}
+	return out.MarshalVT()
+}
+
+// call makes a call to a site.
+func (s *Service) call(ctx context.Context, at, name string, in, out site.Message) error {
+	_, err := s.ask(ctx, at, name, in, out)
+	return err
+}
+
+// ask is like call, and returns the fence of the response. That is nil unless the registered store has sent one.
+func (s *Service) ask(ctx context.Context, at, name string, in, out site.Message) (reply *sitepb.Fence, err error) {
+	link, err := s.cfg.Sites.Link(ctx, at)
+	if err == nil {
+		err = link.Fenced(outgoing{Service: s, to: link.Site.Store, reply: func(f *sitepb.Fence) { reply = f }}).Call(ctx, &site.Call{Name: name, In: in, Out: out})
+	}
+	if err != nil {
+		return nil, fmt.Errorf("site %s: %s", at, printable(err.Error()))
+	}
+	return reply, nil
+}
+
+func otherStore(at string) error {
+	return errors.New("site " + at + " is no longer the store that was registered: correct its endpoint, or register it again with --replace")
+}
+
+// printable returns a text of another site without control characters, and with at most 500 bytes.
+func printable(text string) string {
+	return strings.Map(func(r rune) rune {
+		if r < ' ' || r >= 0x7f && r < 0xa0 {
+			return ' '
+		}
+		return r
+	}, strings.ToValidUTF8(text[:min(len(text), 500)], "?"))
+}
+
+// buckets returns all buckets that clients can see.
+func (s *Service) buckets(ctx context.Context) (all []*metapb.SysBucket, err error) {
+	err = s.cfg.Meta.Configuration(ctx, func(r sysstate.Reader) (err error) {
+		all, err = s.bucketsIn(r)
+		return err
+	})
+	return all, err
+}
+
+func (s *Service) bucketsIn(r sysstate.Reader) (all []*metapb.SysBucket, err error) {
+	err = s.eachListed(r, func(listed *metapb.SysBucket) error {
+		b, err := r.BucketByName(listed.Name)
+		if err == nil {
+			all = append(all, b)
+		}
+		return unlessDeleted(err)
+	})
+	return all, err
+}
+
+// eachListed calls fn with every bucket, without the fields that may be long.
+func (s *Service) eachListed(r sysstate.Reader, fn func(*metapb.SysBucket) error) (err error) {
+	for _, a := range s.cfg.Accounts {
+		for after, more := "", true; more; {
+			var page []*metapb.SysBucket
+			if page, more, err = r.ListBuckets(a.ID, "", after, 1000); err != nil {
+				return err
+			}
+			for _, b := range page {
+				if err := fn(b); err != nil {
+					return err
+				}
+				after = b.Name
+			}
+		}
+	}
+	return nil
+}
+
+// bucket returns a bucket with every change that any node has seen, even if it is not acknowledged yet.
+func (s *Service) bucket(ctx context.Context, name string) (b *metapb.SysBucket, err error) {
+	err = s.cfg.Meta.System(ctx, func(r sysstate.Reader) (err error) {
+		b, err = r.BucketByName(name)
+		return err
+	})
+	return b, err
+}
+
+// each calls fn for all elements, a few at a time, and returns the first error.
+func each[T any](all []T, fn func(i int, one T) error) error {
+	var calls errgroup.Group
+	calls.SetLimit(bucketsAtOnce)
+	for i, one := range all {
+		calls.Go(func() error { return fn(i, one) })
+	}
+	return calls.Wait()
+}
+
+// quiet changes rows without making every gateway drop its caches. They must be read through System.
+type quiet struct{ rows.Meta }
+
+func (q quiet) Sys(ctx context.Context, cmd *metapb.SysCommand) (*metapb.SysResult, error) {
+	cmd.GetChangeIdentities().Quiet = true
+	return q.Meta.Sys(ctx, cmd)
+}
+
+// listed returns the first names as a text.
+func listed(names []string) string {
+	if len(names) <= listedMax {
+		return strings.Join(names, ", ")
+	}
+	return fmt.Sprintf("%s and %d more", strings.Join(names[:listedMax], ", "), len(names)-listedMax)
+}

@@ -1,0 +1,276 @@
+package replicate
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"cairn/cluster/rangestate"
+	"cairn/proto/metapb"
+	"cairn/proto/sitepb"
+	"cairn/s3api/replication"
+	"cairn/server/replication/site"
+	"cairn/server/status"
+	"cairn/storage"
+)
+
+// mergedKeysShown is the number of keys that a plan lists for each of its counts.
+const mergedKeysShown = 1000
+
+// PlanMerge adds to a plan what replication does to the keys that a bucket and a cairn destination both have. With
+// both, it goes in both directions and includes objects with SSE-KMS. call replaces the call "compare" unless it is
+// nil, or the site's release does not have it.
+func (s *Service) PlanMerge(ctx context.Context, plan *status.MergePlan, bucket, destination string, both bool, call CompareCall) error {
+	b, err := s.bucket(ctx, 0, bucket)
+	if err != nil {
+		return err
+	}
+	to, err := s.open(ctx, b, destination)
+	if err != nil {
+		return err
+	}
+	there, ok := to.(peer)
+	if !ok {
+		return fmt.Errorf("the site of %s is not of the kind cairn", destination)
+	}
+	if call == nil {
+		call = there.compare
+	}
+	probe := &sitepb.CompareRequest{Hash: replication.PageHash(nil), Detail: sitepb.Detail_DETAIL_FULL}
+	first, err := call(ctx, probe)
+	refused := (*site.Error)(nil)
+	if errors.As(err, &refused) && refused.Code == "NotImplemented" {
+		call = there.compare
+		first, err = call(ctx, probe)
+	}
+	switch {
+	case errors.As(err, &refused) && refused.Code == "AccessDenied":
+		plan.Unknown = append(plan.Unknown, fmt.Sprintf("The keys of %s cannot be listed. Of a key that both sites have, the later version becomes current, and the earlier one is lost if both are from before versioning. The reason: %s.", destination, errorText(err)))
+		return nil
+	case err != nil || first.Equal: // it is empty
+		return err
+	case first.Detail == sitepb.Detail_DETAIL_BASIC:
+		plan.Unknown = append(plan.Unknown, fmt.Sprintf("The site of %s runs an older release, which reports no dates. The list assumes the worst for both sites.", destination))
+	}
+	m := &merge{plan: plan, both: both, undated: first.Detail == sitepb.Detail_DETAIL_BASIC}
+	m.sides[0].bucket = bucket
+	m.sides[1].site, m.sides[1].bucket = replication.Split(destination)
+	return m.run(ctx, s.source(b, destination), call)
+}
+
+// planCopies adds to a plan what rules would do to the objects at a site of kind s3.
+func (s *Service) planCopies(ctx context.Context, plan *status.MergePlan, bucket, destination string, rules *metapb.ReplicationConfig) error {
+	b, err := s.bucket(ctx, 0, bucket)
+	if err != nil {
+		return err
+	}
+	to, err := s.open(ctx, b, destination)
+	if err != nil {
+		return err
+	}
+	return s.planCopiesAt(ctx, plan, b, destination, rules, to)
+}
+
+// planCopiesAt is planCopies for a site that need not be registered.
+func (s *Service) planCopiesAt(ctx context.Context, plan *status.MergePlan, b *metapb.SysBucket, destination string, rules *metapb.ReplicationConfig, to Destination) error {
+	planner, ok := to.(Planner)
+	if !ok {
+		return fmt.Errorf("the objects of %s cannot be listed", destination)
+	}
+	src := s.source(b, destination)
+	src.planned, plan.Overwrites = rules, true
+	at, remote := replication.Split(destination)
+	return planner.Plan(ctx, src, func(key, effect string) {
+		addEffect(plan, status.MergedKey{Bucket: remote, Key: key, Site: at, Effect: effect})
+	})
+}
+
+// merge follows the versions of two buckets, one key after another.
+type merge struct {
+	plan    *status.MergePlan
+	both    bool
+	undated bool
+	key     []byte
+	sides   [2]side // this store, and the other one
+}
+
+// side is what a site has of a key, and what it will get.
+type side struct {
+	site, bucket      string
+	current, null     *sitepb.Digest
+	newest, otherNull *sitepb.Digest // of the versions that it gets
+	lock, acl, tags   bool           // it gets a later change of these for a version that it has
+}
+
+func (m *merge) run(ctx context.Context, src *Source, call CompareCall) error {
+	for after, more := (*metapb.VersionPos)(nil), true; more; {
+		rows, further, err := src.Rows(ctx, after, nil, pageRows)
+		if err != nil {
+			return err
+		}
+		in := &sitepb.CompareRequest{After: after, Through: &metapb.VersionPos{Key: after.GetKey()}, Detail: sitepb.Detail_DETAIL_FULL}
+		if more = further; len(rows) > 0 {
+			if in.Through = posOf(rows[len(rows)-1]); !more {
+				in.Through.Seq = 0 // the end of the last key
+			}
+		} else if after == nil {
+			return nil
+		}
+		after = in.Through
+		pairs := &pairing{}
+		if pairs.mine, err = src.objects.Digests(ctx, src.Bucket, src.Name, rows, in.Detail); err != nil {
+			return err
+		}
+		pairs.pair = func(i int, theirs *sitepb.Digest) bool {
+			if i < 0 {
+				m.add(nil, theirs, false)
+			} else {
+				m.add(pairs.mine[i], theirs, m.both || rows[i].Row.GetAttributes().GetEncryption().GetMode() != metapb.Encryption_SSE_KMS)
+			}
+			return true
+		}
+		in.Hash = replication.PageHash(pairs.mine)
+		equal, err := pairs.run(ctx, call, in)
+		if err != nil {
+			return err
+		}
+		for i := 0; equal && i < len(rows); i++ { // its first and last keys may continue on other pages
+			pairs.pair(i, pairs.mine[i])
+		}
+	}
+	m.endKey()
+	return nil
+}
+
+// add takes the next position, at which one of the sites may have nothing. sent means that a rule selects mine.
+func (m *merge) add(mine, theirs *sitepb.Digest, sent bool) {
+	if key := cmp.Or(mine, theirs).Key; !bytes.Equal(key, m.key) {
+		m.endKey()
+		m.key = key
+	}
+	m.sides[0].add(mine, theirs, m.both)
+	m.sides[1].add(theirs, mine, sent)
+	if mine == nil || theirs == nil || mine.Removed || theirs.Removed || mine.Nonce != theirs.Nonce || bytes.Equal(mine.Changes, theirs.Changes) {
+		return
+	}
+	if m.both {
+		m.sides[0].update(mine, theirs, m.undated)
+	}
+	if sent {
+		m.sides[1].update(theirs, mine, false)
+	}
+}
+
+// update notes which properties of a version the other site has changed later. unknown means that it does not report
+// when.
+func (s *side) update(own, other *sitepb.Digest, unknown bool) {
+	// Equal hashes of ACLs prove nothing: a bucket that ignores ACLs has none, and a merge may change that setting.
+	s.acl = s.acl || unknown || other.AclAt > own.AclAt
+	if !bytes.Equal(own.Properties, other.Properties) {
+		s.lock = s.lock || unknown || other.HoldAt > own.HoldAt
+		s.tags = s.tags || unknown || other.TagsAt > own.TagsAt
+	}
+	s.lock = s.lock || other.RetentionAt > own.RetentionAt // the hash does not cover a default retention
+}
+
+func (s *side) add(own, other *sitepb.Digest, gets bool) {
+	if own != nil && !own.Removed {
+		if s.current = cmp.Or(s.current, own); own.NullVersion {
+			s.null = own
+		}
+	}
+	switch {
+	case !gets || other == nil || other.Removed:
+	case own != nil && own.Nonce == other.Nonce && (own.Removed || bytes.Equal(own.Content, other.Content)): // the same version
+	case other.NullVersion:
+		s.otherNull = other
+	default:
+		s.newest = cmp.Or(s.newest, other)
+	}
+}
+
+// counted reports whether a version is from before format 3, so that its date decides about its position.
+func counted(d *sitepb.Digest) bool { return storage.Seq(d.Seq) < storage.CounterLimit }
+
+// later reports whether a version is above another one after the merge.
+func later(a, b *sitepb.Digest) bool {
+	return rangestate.Rank(a.Seq, a.ModifiedMs) > rangestate.Rank(b.Seq, b.ModifiedMs)
+}
+
+// laterDate reports whether a null version replaces another one.
+func laterDate(a, b *sitepb.Digest) bool {
+	return cmp.Or(cmp.Compare(a.ModifiedMs, b.ModifiedMs), cmp.Compare(a.Seq, b.Seq)) > 0
+}
+
+// endKey adds the effects on the present key to the plan.
+func (m *merge) endKey() {
+	for i := range m.sides {
+		s := &m.sides[i]
+		if s.current != nil {
+			m.judge(s)
+		}
+		if s.lock {
+			m.list(s, status.MergeLock)
+		}
+		if s.acl {
+			m.list(s, status.MergeACL)
+		}
+		if s.tags {
+			m.list(s, status.MergeTags)
+		}
+		*s = side{site: s.site, bucket: s.bucket}
+	}
+}
+
+func (m *merge) judge(s *side) {
+	same := func(a, b *sitepb.Digest) bool {
+		return !m.undated && a.Etag == b.Etag && a.DeleteMarker == b.DeleteMarker
+	}
+	next := s.current
+	if null := s.otherNull; null != nil && (s.null == nil || m.undated || laterDate(null, s.null)) {
+		if s.null != nil && !s.null.DeleteMarker && !same(null, s.null) {
+			m.list(s, status.MergeLost)
+			return
+		}
+		if s.null == next || m.undated || later(null, next) {
+			next = null
+		}
+	}
+	if s.newest != nil && (later(s.newest, next) || m.undated && (counted(next) || counted(s.newest))) {
+		next = s.newest
+	}
+	switch {
+	case next == s.current || next.DeleteMarker && s.current.DeleteMarker:
+	case same(next, s.current):
+		m.list(s, status.MergeSame)
+	case next.DeleteMarker:
+		m.list(s, status.MergeHidden)
+	case s.current.DeleteMarker:
+		m.list(s, status.MergeReturns)
+	default:
+		m.list(s, status.MergeReplaced)
+	}
+}
+
+func (m *merge) list(s *side, effect string) {
+	addEffect(m.plan, status.MergedKey{Bucket: s.bucket, Key: string(m.key), Site: s.site, Effect: effect})
+}
+
+func addEffect(plan *status.MergePlan, k status.MergedKey) {
+	count, at := &plan.Changed, len(plan.Keys)
+	switch k.Effect {
+	case status.MergeSame:
+		plan.Same++
+		return
+	case status.MergeLost: // these come first
+		count, at = &plan.Lost, int(plan.Lost)
+	case status.MergeLock, status.MergeACL, status.MergeTags:
+		count = &plan.Updated
+	}
+	if *count++; *count <= mergedKeysShown {
+		plan.Keys = slices.Insert(plan.Keys, at, k)
+	}
+}

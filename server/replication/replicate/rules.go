@@ -1,0 +1,162 @@
+package replicate
+
+import (
+	"context"
+	"slices"
+
+	"cairn/cluster"
+	"cairn/proto/metapb"
+	"cairn/s3api/objects"
+	"cairn/s3api/replication"
+	"cairn/s3api/ruleauth"
+	"cairn/server/replication/site"
+	"cairn/server/status"
+	"cairn/storage/errs"
+)
+
+// AddRule adds a rule that sends everything in a bucket to a destination, including existing objects. If an earlier
+// call has added one, it is replaced. by is the account that changes the bucket; without an ID, its owner.
+// With allowLoss, the rule may replace null versions of the destination. PlanRule lists the present ones.
+func (s *Service) AddRule(ctx context.Context, by objects.Account, bucket, destination string, deletes, allowLoss bool) error {
+	name, _ := replication.Split(destination)
+	at, err := s.cfg.Sites.Get(ctx, name)
+	if err != nil {
+		return err
+	}
+	var mergeStore string
+	if allowLoss && s.cfg.Meta.CommandVersion() >= uint32(cluster.Format4) {
+		mergeStore = at.Store
+	}
+	return s.changeRules(ctx, by, bucket, adding(bucket, destination, mergeStore, deletes))
+}
+
+// PlanRule returns the errors of AddRule, or its effects on the keys that the destination has. It changes nothing.
+func (s *Service) PlanRule(ctx context.Context, by objects.Account, bucket, destination string) (plan status.MergePlan, err error) {
+	name, _ := replication.Split(destination)
+	at, err := s.cfg.Sites.Get(ctx, name)
+	if err != nil {
+		return plan, err
+	}
+	_, rules, err := s.changedRules(ctx, by, bucket, adding(bucket, destination, "", false))
+	switch {
+	case err != nil:
+	case at.Kind == site.Cairn:
+		err = s.PlanMerge(ctx, &plan, bucket, destination, false, nil)
+	default:
+		err = s.planCopies(ctx, &plan, bucket, destination, rules)
+	}
+	return plan, err
+}
+
+// adding returns the change of AddRule.
+func adding(bucket, destination, mergeStore string, deletes bool) func(*metapb.ReplicationConfig) error {
+	name, remote := replication.Split(destination)
+	rule := &metapb.ReplicationRule{
+		Id: "all-to-" + name + "-" + remote, Filter: &metapb.LifecycleFilter{}, Site: name, Bucket: remote, Arn: replication.ARN(name, remote),
+		DeleteMarkers: new(true), Existing: new(true), ReplicaChanges: new(true), MergeStore: mergeStore,
+	}
+	if deletes {
+		rule.VersionDeletes = new(true)
+	}
+	return func(cfg *metapb.ReplicationConfig) error {
+		for _, r := range cfg.Rules {
+			switch {
+			case r.GetFilter().GetInRule():
+				return errs.New(errs.InvalidState, "replication", bucket, "the bucket's rules have S3's first format: give each a Filter and a Priority with PutBucketReplication")
+			case r.Id == rule.Id && replication.Destination(r) == destination:
+				rule.Priority = r.Priority
+				if !deletes { // 'cairn replication deletes' turns them off
+					rule.VersionDeletes = r.VersionDeletes
+				}
+			case r.Id == rule.Id || replication.Destination(r) == destination:
+				return errs.Newf(errs.InvalidState, "replication", bucket, "the rule %q exists for %s: change it with PutBucketReplication", r.Id, replication.Destination(r))
+			}
+		}
+		if i := slices.IndexFunc(cfg.Rules, func(r *metapb.ReplicationRule) bool { return r.Id == rule.Id }); i >= 0 {
+			cfg.Rules[i] = rule
+			return nil
+		}
+		for rule.Priority = 1; slices.ContainsFunc(cfg.Rules, func(r *metapb.ReplicationRule) bool { return r.Priority == rule.Priority }); {
+			rule.Priority++
+		}
+		if cfg.Rules = append(cfg.Rules, rule); len(replication.Destinations(cfg)) > replication.DestinationsMax {
+			return errs.Newf(errs.InvalidState, "replication", bucket, "a bucket has at most %d destinations: remove one first", replication.DestinationsMax)
+		}
+		return nil
+	}
+}
+
+func noDeletes(bucket string) error {
+	return errs.New(errs.InvalidArgument, "replication", bucket, "deletes of versions are replicated only by rules without tag filters")
+}
+
+// SetDeletes turns the replication of deletes of versions on or off, in all rules of a bucket that can have it.
+func (s *Service) SetDeletes(ctx context.Context, by objects.Account, bucket string, on bool) error {
+	return s.changeRules(ctx, by, bucket, func(cfg *metapb.ReplicationConfig) error {
+		if len(cfg.Rules) == 0 {
+			return noRules(bucket)
+		}
+		possible := false
+		for _, r := range cfg.Rules {
+			if !on {
+				r.VersionDeletes = nil
+				continue
+			}
+			if len(r.GetFilter().GetTags()) == 0 {
+				r.VersionDeletes, possible = new(true), true
+			}
+		}
+		if on && !possible {
+			return noDeletes(bucket)
+		}
+		return nil
+	})
+}
+
+func noRules(bucket string) error {
+	return errs.New(errs.NotFound, "replication", bucket, "the bucket has no enabled replication rule: add one with 'cairn replication add BUCKET SITE'")
+}
+
+// changeRules changes a copy of a bucket's rules, tests their destinations, and stores them. Of two concurrent changes,
+// the later one wins, as with PutBucketReplication.
+func (s *Service) changeRules(ctx context.Context, by objects.Account, bucket string, change func(*metapb.ReplicationConfig) error) error {
+	by, cfg, err := s.changedRules(ctx, by, bucket, change)
+	if err != nil {
+		return err
+	}
+	return s.cfg.Objects.PutBucketReplication(ctx, by, bucket, cfg)
+}
+
+// changedRules returns the rules that changeRules stores, and the account that does it.
+func (s *Service) changedRules(ctx context.Context, by objects.Account, bucket string, change func(*metapb.ReplicationConfig) error) (objects.Account, *metapb.ReplicationConfig, error) {
+	b, err := s.bucket(ctx, 0, bucket)
+	if err != nil {
+		return by, nil, err
+	}
+	if by.ID == "" {
+		by.ID = b.Owner
+	}
+	by.Request.Action = "s3:PutReplicationConfiguration"
+	if _, err := s.cfg.Objects.HeadBucket(ctx, by, bucket); err != nil {
+		return by, nil, err
+	}
+	if b.Versioning != metapb.Versioning_VERSIONING_ENABLED {
+		return by, nil, errs.Newf(errs.InvalidState, "replication", bucket, "replication requires versioning: run 'aws s3api put-bucket-versioning --bucket %s --versioning-configuration Status=Enabled'", bucket)
+	}
+	cfg := b.Replication.CloneVT()
+	if cfg == nil {
+		cfg = &metapb.ReplicationConfig{}
+	}
+	if err := change(cfg); err != nil {
+		return by, nil, err
+	}
+	if by.Identity == nil { // root manages the buckets of all accounts
+		err = ruleauth.SetAuthors(by, b.Replication, cfg)
+	} else {
+		err = s.cfg.Access.Admit(ctx, by, bucket, b.Replication, cfg)
+	}
+	if err != nil {
+		return by, nil, err
+	}
+	return by, cfg, s.CheckRules(ctx, bucket, cfg)
+}

@@ -1,0 +1,181 @@
+package s3dest
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/xml"
+	"errors"
+	"fmt"
+	"math"
+	"net/http"
+	"net/url"
+	"slices"
+	"strings"
+
+	"golang.org/x/sync/errgroup"
+
+	"cairn/cluster/rangestate"
+	"cairn/proto/metapb"
+	"cairn/s3api/replication"
+	"cairn/s3api/sigv4"
+	"cairn/server/replication/replicate"
+	"cairn/server/replication/site"
+	"cairn/server/status"
+)
+
+// extrasMax limits the differences of one page for keys that only the destination has.
+const extrasMax = 10_000
+
+// Compare implements replicate.Destination. A listing shows neither metadata nor tags, so every key costs a request.
+// There is at most one difference for a key, even if its rows are on several pages.
+func (b *bucket) Compare(ctx context.Context, src *replicate.Source, page *replicate.Page) ([]replicate.Difference, error) {
+	rules := replication.RulesTo(page.Rules, src.Destination)
+	var extras []replicate.Difference
+	keys := page.Only
+	if keys == nil {
+		for _, r := range page.Rows {
+			if covers(rules, string(r.Key)) {
+				keys = append(keys, &metapb.VersionPos{Key: r.Key, Seq: r.Row.Seq})
+			}
+		}
+		var err error
+		if extras, err = b.extras(ctx, page, rules); err != nil {
+			return nil, err
+		}
+	}
+	keys = slices.CompactFunc(slices.Clone(keys), func(x, y *metapb.VersionPos) bool { return bytes.Equal(x.Key, y.Key) })
+	diffs := make([]replicate.Difference, len(keys))
+	looks, looking := errgroup.WithContext(ctx)
+	looks.SetLimit(keysAtOnce)
+	for i, at := range keys {
+		looks.Go(func() (err error) {
+			switch diffs[i], err = b.compareKey(looking, src, at.Key); {
+			case page.Only != nil && response(err) != nil && !temporary(err):
+				// One key must not stop a walk. Its entry will show the error.
+				diffs[i], err = replicate.Difference{Key: at.Key, Seq: at.Seq, Kind: status.DiffersMissing, Fixable: true}, nil
+			case err != nil:
+				err = fmt.Errorf("key %q: %w", at.Key, err)
+			case page.Only != nil:
+				diffs[i].Seq = at.Seq // any entry of the key sends its latest state
+			case !contains(page, &metapb.VersionPos{Key: at.Key, Seq: diffs[i].Seq}):
+				diffs[i].Kind = ""
+			}
+			return err
+		})
+	}
+	if err := looks.Wait(); err != nil {
+		return nil, err
+	}
+	if _, err := b.reach(ctx); err != nil { // otherwise the responses were not about single keys
+		return nil, err
+	}
+	return append(slices.DeleteFunc(diffs, func(d replicate.Difference) bool { return d.Kind == "" }), extras...), nil
+}
+
+func contains(page *replicate.Page, at *metapb.VersionPos) bool {
+	return (page.After == nil || rangestate.ComparePos(page.After, at) < 0) && (page.Through == nil || rangestate.ComparePos(at, page.Through) <= 0)
+}
+
+// covers reports whether a key has the prefix of one of the rules.
+func covers(rules []*metapb.ReplicationRule, key string) bool {
+	return slices.ContainsFunc(rules, func(r *metapb.ReplicationRule) bool { return strings.HasPrefix(key, string(r.GetFilter().GetPrefix())) })
+}
+
+// compareKey returns how a key differs, with an empty kind if it does not. The difference names the row that decides.
+func (b *bucket) compareKey(ctx context.Context, src *replicate.Source, name []byte) (d replicate.Difference, err error) {
+	k, err := b.look(ctx, src, string(name))
+	if err != nil {
+		return d, err
+	}
+	act, kind := b.decide(k)
+	if act == properties {
+		updates, err := b.updates(ctx, k)
+		if err != nil && !overtaken(err) {
+			return d, err
+		}
+		if err != nil || len(updates) > 0 {
+			kind = status.DiffersProperties
+		}
+	}
+	row := cmp.Or(k.newer, k.want, k.first, &metapb.ObjectRow{})
+	return replicate.Difference{
+		Key: name, Seq: row.Seq, VersionID: replicate.VersionID(row.Seq, row.Nonce, row.NullVersion), Kind: kind, Fixable: act != leave,
+	}, nil
+}
+
+// listing is a page of ListObjectsV2.
+type listing struct {
+	XMLName               xml.Name `xml:"ListBucketResult"`
+	EncodingType          string
+	IsTruncated           bool
+	NextContinuationToken string
+	Contents              []struct{ Key string }
+}
+
+func decodeKey(key, encoding string) string {
+	if decoded, err := url.QueryUnescape(key); err == nil && encoding == "url" {
+		return decoded
+	}
+	return key
+}
+
+// list calls visit for the keys that a query of ListObjectsV2 selects, until it returns false.
+func (b *bucket) list(ctx context.Context, query string, visit func(key string) bool) error {
+	for token := ""; ; {
+		var out listing
+		r := &site.Request{Method: http.MethodGet, Query: "list-type=2&encoding-type=url" + query}
+		if token != "" {
+			r.Query += "&continuation-token=" + sigv4.EscapeQuery(token)
+		}
+		if _, err := b.document(ctx, r, &out); err != nil {
+			return err
+		}
+		for _, c := range out.Contents {
+			if !visit(decodeKey(c.Key, out.EncodingType)) {
+				return nil
+			}
+		}
+		if !out.IsTruncated {
+			return nil
+		}
+		if out.NextContinuationToken == "" || out.NextContinuationToken == token {
+			return errors.New("the site's listing does not advance")
+		}
+		token = out.NextContinuationToken
+	}
+}
+
+// extras returns the keys within a page and the rules' prefixes that only the destination has.
+func (b *bucket) extras(ctx context.Context, page *replicate.Page, rules []*metapb.ReplicationRule) (diffs []replicate.Difference, err error) {
+	known := map[string]bool{}
+	for _, r := range page.Rows {
+		known[string(r.Key)] = true
+	}
+	after, through := string(page.After.GetKey()), string(page.Through.GetKey())
+	visit := func(key string) bool {
+		if page.Through != nil && key > through {
+			return false
+		}
+		if !known[key] && covers(rules, key) {
+			diffs = append(diffs, replicate.Difference{Key: []byte(key), Kind: status.DiffersExtra})
+		}
+		return len(diffs) < extrasMax
+	}
+	if page.After.GetSeq() == math.MaxUint64 && !known[after] && b.represents(after) { // the page includes this key
+		if r, err := b.head(ctx, after); err != nil {
+			return nil, err
+		} else if r != nil {
+			visit(after)
+		}
+	}
+	if page.Through != nil && after == through {
+		return diffs, nil
+	}
+	query := ""
+	if after != "" {
+		query = "&start-after=" + sigv4.EscapeQuery(after)
+	}
+	err = b.list(ctx, query, func(key string) bool { return key <= after || visit(key) })
+	return diffs, err
+}

@@ -1,0 +1,172 @@
+package s3dest
+
+import (
+	"context"
+	"errors"
+	"net/http"
+	"slices"
+	"strings"
+	"time"
+
+	"cairn/cluster/rangestate"
+	"cairn/proto/metapb"
+	"cairn/s3api/replication"
+	"cairn/s3api/sigv4"
+	"cairn/server/replication/replicate"
+	"cairn/server/status"
+)
+
+// The rows of a key are read in pages. The first row usually decides.
+const (
+	firstRows = 2
+	moreRows  = 1000
+)
+
+// key is the state of a key on both sites.
+type key struct {
+	name   string
+	now    time.Time // at the destination, whose clock ends the copy's retention
+	remote *remote
+
+	// want is the newest version or delete marker that a rule selects, and rule is that rule; nil: there is none.
+	want *metapb.ObjectRow
+	rule *metapb.ReplicationRule
+	// newer is the row that the copy's mark names, if that comes before want; nil: there is none.
+	newer *metapb.ObjectRow
+	// revoked means that newer is a tombstone that the destination is to get.
+	revoked bool
+	// Of the rows before want: the first one, and whether any is not a tombstone.
+	first *metapb.ObjectRow
+	live  bool
+
+	// Decisions of a Guard:
+	describe bool
+	kept     [rangestate.PropertyCount]bool
+}
+
+var errSameBucket = errors.New("the destination is this same bucket: register the site again with the other store's endpoint")
+
+// look reads the copy of a key, and then its rows. In this order, the rows are never older than the copy.
+func (b *bucket) look(ctx context.Context, src *replicate.Source, name string) (*key, error) {
+	if !b.represents(name) {
+		return readKey(ctx, src, name, nil, time.Time{})
+	}
+	r, now, err := b.headAt(ctx, name)
+	if unusable(err) {
+		// The response to HEAD has no reason. The object may exist, and need a customer's key.
+		listed := false
+		if lerr := b.list(ctx, "&max-keys=1&prefix="+sigv4.EscapeQuery(name), func(key string) bool {
+			listed = key == name
+			return false
+		}); !listed && (lerr == nil || unusable(lerr)) {
+			now, err = dateOf(response(err).Header), nil
+		}
+	}
+	if err != nil {
+		return nil, err
+	}
+	return readKey(ctx, src, name, r, now)
+}
+
+// unusable reports whether a store may have rejected the name of a key.
+func unusable(err error) bool {
+	s := statusOf(err)
+	return s == http.StatusBadRequest || s == http.StatusConflict || s == http.StatusRequestURITooLong
+}
+
+// represents reports whether the store can have a key. If not, it must get no request for it.
+func (b *bucket) represents(name string) bool { return b.has(featurePathKeys) || !pathLike(name) }
+
+// readKey reads the rows of a key whose copy is r.
+func readKey(ctx context.Context, src *replicate.Source, name string, r *remote, now time.Time) (*key, error) {
+	k, raw := &key{name: name, remote: r, now: now}, []byte(name)
+	rules, err := src.Rules(ctx, raw)
+	if err != nil {
+		return nil, err
+	}
+	after, through := rangestate.Before(raw), &metapb.VersionPos{Key: raw}
+	for limit, more := firstRows, true; more; limit = moreRows {
+		var rows []*metapb.KeyedRow
+		if rows, more, err = src.Rows(ctx, after, through, limit); err != nil {
+			return nil, err
+		}
+		for _, keyed := range rows {
+			row, rule := keyed.Row, replication.RuleFor(rules, src.Destination, raw, keyed.Row)
+			if rule != nil && row.RemovedMs == 0 {
+				k.want, k.rule = row, rule
+				return k, nil
+			}
+			if r != nil && r.mark == idOf(row) {
+				if k.newer = row; rule != nil {
+					if k.revoked, err = src.SendsDelete(ctx, raw, row); err != nil {
+						return nil, err
+					}
+				}
+			}
+			if k.live = k.live || row.RemovedMs == 0; k.first == nil {
+				k.first = row
+			}
+			after.Seq = row.Seq
+		}
+	}
+	return k, nil
+}
+
+// action is what a key needs.
+type action int
+
+const (
+	leave      action = iota
+	write             // the wanted version
+	remove            // the copy
+	properties        // compare tags and locks, and update them
+	conflict          // the copy is newer than anything that this store knows
+)
+
+// decide returns what a key needs, and how the sites differ; "": in nothing except perhaps properties.
+func (b *bucket) decide(k *key) (action, string) {
+	ahead := k.remote != nil && !k.remote.mark.IsNull() && uint64(k.remote.mark.Seq) > k.want.GetSeq()
+	switch {
+	case ahead && k.newer == nil && k.want != nil:
+		return conflict, status.DiffersContent
+	case ahead && k.newer == nil:
+		return leave, status.DiffersExtra
+	case ahead && k.newer.RemovedMs == 0: // a rule selected it when it was sent
+		return leave, ""
+	case ahead && !k.revoked:
+		return leave, status.DiffersNotDeleted
+	case k.remote == nil && (k.want == nil || k.want.DeleteMarker):
+		return leave, ""
+	case k.want.GetDeleteMarker(), k.want == nil && ahead:
+		return remove, status.DiffersNotDeleted
+	case k.want == nil && k.live:
+		return leave, ""
+	case k.want == nil: // nothing shows that the object came from here
+		return leave, status.DiffersExtra
+	case k.remote == nil:
+		return write, status.DiffersMissing
+	case !b.sameContent(k) && !b.isOrigin(k):
+		return write, status.DiffersContent
+	}
+	return properties, ""
+}
+
+// encryptionOf returns how the copy of the wanted version must be encrypted.
+func (b *bucket) encryptionOf(k *key) metapb.Encryption_Mode {
+	if b.allowUnencrypted && !b.has(featureEncryption) {
+		return metapb.Encryption_NONE
+	}
+	return k.want.GetAttributes().GetEncryption().GetMode()
+}
+
+// unencrypted reports whether the copy must be encrypted and is not.
+func (b *bucket) unencrypted(k *key) bool {
+	return b.encryptionOf(k) != metapb.Encryption_NONE && k.remote.header.Get(encryptionHeader) == ""
+}
+
+// copyOfRemote reports whether the wanted version was itself replicated from the destination's object.
+func (k *key) copyOfRemote() bool {
+	return k.remote.version != "" && slices.ContainsFunc(k.want.GetAttributes().GetUser(), func(kv *metapb.KV) bool {
+		return kv.Name == markName && strings.HasPrefix(kv.Value, k.remote.version+"-")
+	})
+}

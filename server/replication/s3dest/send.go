@@ -1,0 +1,213 @@
+package s3dest
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"sync/atomic"
+
+	"golang.org/x/sync/errgroup"
+
+	"cairn/proto/sitepb"
+	"cairn/server/replication/replicate"
+	"cairn/server/replication/site"
+	"cairn/storage"
+	"cairn/storage/errs"
+)
+
+// writesMax is how often one attempt writes a key that keeps changing.
+const writesMax = 4
+
+// Send implements replicate.Destination.
+func (b *bucket) Send(ctx context.Context, src *replicate.Source, changes []*replicate.Change) (*sitepb.BucketState, error) {
+	var names []string
+	byKey := map[string][]*replicate.Change{}
+	for _, c := range changes {
+		name := string(c.Key)
+		if byKey[name] == nil {
+			names = append(names, name)
+		}
+		byKey[name] = append(byKey[name], c)
+	}
+	var doubt atomic.Bool // an error, or the absence of a copy, may be that of the whole bucket
+	sends, sending := errgroup.WithContext(ctx)
+	sends.SetLimit(keysAtOnce)
+	for _, name := range names {
+		sends.Go(func() error {
+			t := &transfer{bucket: b, src: src, key: name}
+			err := insist(sending, func() error { return t.run(sending, byKey[name]) })
+			if e := response(err); errors.As(err, &linkError{}) || e != nil && e.Crowded() {
+				return err
+			}
+			if t.absent || response(err) != nil {
+				doubt.Store(true)
+			}
+			if temporary(err) {
+				err = errs.Wrap(errs.Unavailable, "replicate", "", err)
+			}
+			for _, c := range byKey[name] {
+				if c.Err == nil {
+					c.Err = err
+				}
+			}
+			return nil
+		})
+	}
+	err := sends.Wait()
+	if err == nil && doubt.Load() {
+		_, err = b.reach(ctx)
+	}
+	return nil, err
+}
+
+// transfer is one attempt to make the copy of a key equal to its latest state.
+type transfer struct {
+	*bucket
+	src   *replicate.Source
+	key   string
+	quick bool // see replicate.Change
+	lock  *replicate.KeyLock
+
+	uploads bool              // an upload of the key may be left at the destination
+	absent  bool              // the last look found no copy
+	written storage.VersionID // the last version that this attempt has written
+	etag    string            // that the store returned for it
+	fenced  bool              // that write has replaced exactly the copy that was read before it
+}
+
+// run sends the key of these changes. It sets Err of those that fail for a reason of their own.
+func (t *transfer) run(ctx context.Context, changes []*replicate.Change) (err error) {
+	due := false
+	for _, c := range changes {
+		var v *replicate.Version
+		if v, c.Err = t.src.Open(ctx, c.Key, c.VersionSeq); v != nil {
+			v.Close()
+		}
+		due, t.quick = due || c.Err == nil, c.Quick
+		t.uploads = t.uploads || v == nil || v.Row.RemovedMs != 0 || t.inParts(v.Row)
+	}
+	if !due {
+		return nil
+	}
+	if t.lock, err = t.src.LockKey(ctx, []byte(t.key), t.quick); err != nil {
+		return err
+	}
+	defer t.lock.Unlock()
+	if err := t.converge(ctx); err != nil || !t.uploads || !t.has(featureMultipart) || !t.represents(t.key) {
+		return err
+	}
+	if _, err = t.findUpload(ctx, t.key, nil); t.absent && unusable(err) {
+		return nil
+	}
+	return err
+}
+
+// converge writes until a look at both sites finds nothing to write. The look after the last write is what corrects a
+// write that was overtaken by a newer one of another node.
+func (t *transfer) converge(ctx context.Context) error {
+	for writes := 0; ; writes++ {
+		k, err := t.look(ctx, t.src, t.key)
+		if err != nil {
+			return err
+		}
+		t.absent = k.remote == nil
+		step, err := t.next(ctx, k)
+		switch {
+		case err != nil, step == nil:
+			return err
+		case writes < writesMax:
+		case t.fenced && t.holdsWritten(k) && (k.want == nil || idOf(k.want) != t.written):
+			return nil // the key changes faster than it is sent, and the newer change has an entry of its own
+		default:
+			return errs.New(errs.Busy, "replicate", "", "the copy still differs after several writes: either the key changes constantly, or the site does not keep its tags, locks or deletion")
+		}
+		if err := step(); errors.Is(err, ErrLeave) {
+			return nil
+		} else if err != nil && !overtaken(err) {
+			return err
+		}
+	}
+}
+
+// holdsWritten reports whether the copy is the one that this attempt has written last.
+func (t *transfer) holdsWritten(k *key) bool {
+	return k.remote != nil && !t.written.IsNull() && (k.remote.mark == t.written || k.remote.mark.IsNull() && k.remote.etag == t.etag)
+}
+
+// next returns the write that a key needs next, or nil.
+func (t *transfer) next(ctx context.Context, k *key) (step func() error, err error) {
+	act, _ := t.decide(k)
+	switch {
+	case act == leave:
+		return nil, nil
+	case act == conflict:
+		return nil, fmt.Errorf("the destination may have the only copy of version %s, which is newer and does not exist here: download it from there, and then write the key again here", k.remote.mark)
+	case k.remote != nil && k.want != nil && k.remote.version == idOf(k.want).String() && t.name == t.src.Name:
+		return nil, errSameBucket
+	case act == remove:
+		return t.guarded(ctx, k, func() error {
+			_, _, err := t.do(ctx, &site.Request{Method: http.MethodDelete, Key: t.key, Header: t.condition(featureIfDelete, k.remote)})
+			t.fenced = false
+			return err
+		}), nil
+	case act == write && k.remote != nil && t.unencrypted(k) && (k.remote.mark == idOf(k.want) || t.written == idOf(k.want)):
+		return nil, errors.New("the site has stored the copy without encryption, and this store has the original: delete the copy there, and register the site again with --replace")
+	case act == write && !(t.written == idOf(k.want) && t.holdsWritten(k) && k.remote.size == k.want.Size):
+		// A copy that was just written may differ because the store changes a header. Writing it again would not help.
+		return t.guarded(ctx, k, func() error { return t.write(ctx, k) }), nil
+	}
+	if err := t.guardProperties(ctx, k); err != nil {
+		return nil, err
+	}
+	updates, err := t.updates(ctx, k)
+	if err != nil || len(updates) == 0 {
+		return nil, cmp.Or(err, k.unsentProperties())
+	}
+	return func() (err error) {
+		t.fenced = false
+		for i := 0; i < len(updates) && err == nil; i++ {
+			_, _, err = t.do(ctx, updates[i])
+		}
+		return cmp.Or(err, t.guardProperties(ctx, k))
+	}, nil
+}
+
+// write sends the wanted version with its data.
+func (t *transfer) write(ctx context.Context, k *key) error {
+	if !t.represents(t.key) {
+		return unsupported(`the site cannot store keys with "//", "." or ".." as a path segment, or with a leading "/"`)
+	}
+	if replicate.Large(k.want.Size) {
+		if t.quick {
+			return replicate.ErrLarge
+		}
+		t.lock.Large()
+	}
+	v, err := t.src.Open(ctx, []byte(t.key), k.want.Seq)
+	if v == nil {
+		return err // the next look finds what has replaced it
+	}
+	defer v.Close()
+	if v.Row.RemovedMs != 0 {
+		return nil
+	}
+	k.want, k.rule = v.Row, v.Rule
+	if err := v.Readable(); err != nil {
+		return err
+	}
+	header, err := t.objectHeaders(k)
+	if err != nil {
+		return err
+	}
+	send, feature := t.put, featureIfPut
+	if t.inParts(v.Row) {
+		send, feature, t.uploads = t.upload, featureIfComplete, true
+	}
+	etag, err := send(ctx, k, v, header)
+	if err == nil {
+		t.written, t.etag, t.fenced = idOf(v.Row), etag, t.has(feature) && k.remote != nil
+	}
+	return err
+}

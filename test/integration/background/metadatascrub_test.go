@@ -1,0 +1,47 @@
+package background
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"cairn/server/core"
+	"cairn/server/status"
+	"cairn/storage/aside"
+	"cairn/storage/errs"
+	"cairn/test/testkit/tier"
+	"cairn/test/testkit/wait"
+)
+
+// Status reports damage that only the scrub can see, and 'cairn aside free' refuses, even before the first scrub.
+func TestCachedMetadataHidesNoDamage(t *testing.T) {
+	tier.Integration(t)
+	for name, scrubAfter := range map[string]time.Duration{"scrubbed": time.Minute, "not scrubbed": time.Hour} {
+		t.Run(name, func(t *testing.T) {
+			withPair(t, func(s *few) {
+				s.tune = func(t *core.Tuning) { t.ScrubMetadataAfter = scrubAfter }
+				s.fillTables()
+				old := driveDir(1) + "/" + aside.Name(aside.Outdated, time.Now())
+				if err := s.fs.MkdirAll(old+"/state", 0o700); err != nil {
+					s.Fatal(err)
+				}
+				s.wantAll()
+				s.wantClean() // from now on, the cache has the blocks
+				s.damageTable(1, "state")
+				s.damageTable(2, "state")
+				reported := func() bool {
+					st := s.Status(s.Context())
+					return !st.Redundancy.Whole && len(st.Redundancy.Faults) == 2 &&
+						slices.ContainsFunc(st.Conditions, func(c status.Condition) bool { return c.ID() == "metadata-damaged" })
+				}
+				if name == "scrubbed" {
+					wait.Until(s.T, 5*time.Minute, "status reports both damaged stores", reported)
+				}
+				if err := s.FreeAside(s.Context(), "", old); !errs.Is(err, errs.Conflict) {
+					s.Errorf("freeing returns %v while both replicas are damaged, want Conflict", err)
+				}
+				wait.Until(s.T, time.Minute, "status reports both damaged stores", reported)
+			})
+		})
+	}
+}

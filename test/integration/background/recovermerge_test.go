@@ -1,0 +1,95 @@
+package background
+
+import (
+	"errors"
+	"slices"
+	"testing"
+	"time"
+
+	"cairn/cluster"
+	"cairn/proto/metapb"
+	"cairn/server/config"
+	"cairn/server/core"
+	"cairn/test/testkit/bubble"
+	"cairn/test/testkit/tier"
+)
+
+// TestRecoverAfterAMerge cuts the power of an idle store some time after a change of its ranges. Half of the drives do
+// not come back. The logs of the others have every command.
+func TestRecoverAfterAMerge(t *testing.T) {
+	tier.Integration(t)
+	for name, change := range map[string]func(*store, cluster.GroupID){
+		"only split": func(*store, cluster.GroupID) {},
+		"merged": func(s *store, _ cluster.GroupID) {
+			for try := 0; s.Splits.Merge(s.Context(), cluster.FirstRange) != nil; try++ {
+				if time.Sleep(time.Second); try == 60 {
+					s.Fatal("the ranges do not merge")
+				}
+			}
+		},
+		"merge undone": func(s *store, right cluster.GroupID) {
+			freeze := &metapb.FreezeOp{Generation: 1, Into: uint64(cluster.FirstRange), IntoGeneration: 1}
+			if _, err := s.Meta.DoGroup(s.Context(), right, &metapb.RangeCommand{Op: &metapb.RangeCommand_Freeze{Freeze: freeze}}); err != nil {
+				s.Fatal(err)
+			}
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			bubble.Test(t, func(t *testing.T) {
+				s := newStore(t)
+				s.open(true)
+				s.put("a", 5000)
+				s.put("z", 5000)
+				time.Sleep(time.Minute)
+				right, err := s.Splits.Split(t.Context(), cluster.FirstRange, cluster.Pos{Bucket: 1, Key: "m"})
+				if err != nil {
+					t.Fatal(err)
+				}
+				time.Sleep(time.Minute)
+				s.close()
+				s.open(true)
+				time.Sleep(time.Minute)
+				change(s, right)
+				time.Sleep(5 * time.Minute)
+				s.wantAll()
+				left, gone := s.survivors()
+				image := s.fs.CrashClone(1)
+				s.close()
+				s.fs = image
+				for _, dir := range gone {
+					if err := errors.Join(s.fs.RemoveTree(dir), s.fs.MkdirAll(dir, 0o755)); err != nil {
+						t.Fatal(err)
+					}
+				}
+
+				cfg := config.Default()
+				cfg.DataDir, cfg.Zones, cfg.DrivesPerZone = "/data", 3, 2
+				plan, err := core.RecoverStopped(t.Context(), cfg, core.Env{FS: s.fs}, nil, true)
+				if err != nil {
+					t.Fatal(err)
+				}
+				for _, g := range plan.Groups {
+					if g.Refused != "" {
+						t.Errorf("the plan refuses: %s", g.Refused)
+					}
+				}
+				for _, dir := range left {
+					if slices.Contains(plan.Lost, dir) {
+						t.Errorf("the plan lists the intact drive %s as lost", dir)
+					}
+				}
+				for try, lost := range [][]string{gone, plan.Lost, gone} {
+					if _, err = core.RecoverStopped(t.Context(), cfg, core.Env{FS: s.fs}, lost, false); err == nil {
+						break
+					}
+					t.Errorf("attempt %d, --lost %q: %v", try+1, lost, err)
+				}
+				if err == nil {
+					s.open(true)
+					defer s.close()
+					s.wantAll()
+				}
+			})
+		})
+	}
+}

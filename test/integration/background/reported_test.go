@@ -1,0 +1,73 @@
+package background
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"testing"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"cairn/storage/errs"
+	"cairn/storage/vfsx"
+	"cairn/test/testkit/bubble"
+	"cairn/test/testkit/seed"
+	"cairn/test/testkit/tier"
+	"cairn/test/testkit/wait"
+)
+
+func TestShardsWhoseFileIsGoneAreReportedUntilTheyAreRepaired(t *testing.T) {
+	tier.Integration(t)
+	inBubble(t, false, func(s *store) {
+		s.fill()
+		s.close()
+		const dir = "/data/zone-a/drive-1/extents"
+		names, err := s.fs.List(dir)
+		if err != nil {
+			s.Fatal(err)
+		}
+		for _, name := range names {
+			if err := s.fs.Remove(dir + "/" + name); err != nil {
+				s.Fatal(err)
+			}
+		}
+		s.open(false)
+		if r := s.Status(s.Context()).Redundancy; r.DamagedShards == 0 || r.Whole {
+			s.Errorf("want damaged shards before any check has run, got %+v", r)
+		}
+		s.verify(true)
+		wait.Until(s.T, 10*time.Minute, "no shard is damaged", func() bool { return s.Status(s.Context()).Redundancy.DamagedShards == 0 })
+	})
+}
+
+func TestRejectedUploadsUseNoSpace(t *testing.T) {
+	tier.Integration(t)
+	bubble.Test(t, func(t *testing.T) {
+		s := &store{T: t, fs: vfsx.NewMem(), rnd: rand.New(rand.NewPCG(seed.Of(t), 0)), want: map[string][]byte{}}
+		s.openSmall(6)
+		defer func() { s.close() }()
+		s.put("before", 300_000)
+		// Five of the six drives have a voter, so one of any two does. The other four could take the shards.
+		for drive := 1; drive <= 2; drive++ {
+			dir := fmt.Sprint("/data/zone-a/drive-", drive)
+			f, err := s.fs.Create(dir+"/other-data", vfs.WriteCategoryUnspecified)
+			if err != nil {
+				t.Fatal(err)
+			}
+			if _, err := f.Write(make([]byte, diskBytes-s.fs.UsedBelow(dir)-diskBytes/150)); err != nil {
+				t.Fatal(err)
+			}
+			if err := f.Close(); err != nil {
+				t.Fatal(err)
+			}
+		}
+		time.Sleep(time.Minute) // groups without the full drives are created
+		before := s.shards()
+		if err := s.b.Put(t.Context(), "rejected", s.noise(1<<20)); !errs.Is(err, errs.DriveFull) || s.shards() > before {
+			t.Errorf("want DriveFull and no new shard, got %v and %d", err, s.shards()-before)
+		}
+		if space := s.Status(t.Context()).Space; space == nil || !space.Full {
+			t.Errorf("want status to report a full store, got %+v", space)
+		}
+	})
+}

@@ -1,0 +1,51 @@
+package background
+
+import (
+	"fmt"
+	"syscall"
+	"testing"
+	"time"
+
+	"cairn/server/core"
+	"cairn/storage/vfsx"
+	"cairn/test/testkit/harness"
+	"cairn/test/testkit/tier"
+	"cairn/test/testkit/wait"
+)
+
+// TestSyncFailsWhileADriveReturns has one unreliable drive of three. While cairn opens it again, one sync of a
+// directory fails. The drive may fail for that, but the process must not. It runs in real time, because
+// Pebble stays blocked.
+func TestSyncFailsWhileADriveReturns(t *testing.T) {
+	tier.Integration(t)
+	for _, store := range []string{"raftlog", "state", "index"} {
+		t.Run(store, func(t *testing.T) {
+			t.Parallel()
+			const dir = "/data/zone-b/drive-1"
+			fs := vfsx.NewMem()
+			c, err := harness.Open(t.Context(), harness.Options{FS: fs, Dir: "/data", Zones: 3, DrivesPerZone: 1, Tune: func(t *core.Tuning) {
+				t.Raft.HeartbeatTimeout, t.Raft.CommitTimeout, t.Controller.Tick = 300*time.Millisecond, 50*time.Millisecond, 10*time.Millisecond
+			}})
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer c.Close()
+			await := func(drives int) {
+				wait.Until(t, time.Minute, fmt.Sprintf("%d drives are open", drives), func() bool { return len(c.Controller.Drives()) == drives })
+			}
+			for n := range 8 {
+				if err := fs.Rename(dir, "/away"); err != nil {
+					t.Fatal(err)
+				}
+				await(2)
+				time.Sleep(500 * time.Millisecond) // so that the fault hits the next open, not the close
+				remove := fs.Inject(vfsx.Fault{Ops: vfsx.OpSyncDir, Path: dir + "/" + store, After: n, Times: 1, Err: syscall.EIO})
+				if err := fs.Rename("/away", dir); err != nil {
+					t.Fatal(err)
+				}
+				await(3)
+				remove()
+			}
+		})
+	}
+}

@@ -1,0 +1,131 @@
+package backup
+
+import (
+	"fmt"
+	"maps"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"cairn/cluster"
+	"cairn/server/core"
+	"cairn/storage/aside"
+	"cairn/storage/drive"
+	"cairn/storage/vfsx"
+	"cairn/test/testkit/bubble"
+	"cairn/test/testkit/harness"
+	"cairn/test/testkit/tier"
+)
+
+// metadataFiles returns the paths of the files of all states and logs below a directory, by their inodes.
+func (w *world) metadataFiles(dir string) map[vfsx.FileID]string {
+	w.t.Helper()
+	files := map[vfsx.FileID]string{}
+	names, err := w.fs.List(dir)
+	if err != nil {
+		w.t.Fatal(err)
+	}
+	for _, name := range names {
+		path := filepath.Join(dir, name)
+		info, err := w.fs.Stat(path)
+		if err == nil && info.IsDir() {
+			maps.Copy(files, w.metadataFiles(path))
+		} else if id, err := w.fs.StatID(path); err == nil && name != "LOCK" && (strings.Contains(dir, "state") || strings.Contains(dir, "raftlog")) {
+			files[id] = path
+		}
+	}
+	return files
+}
+
+// TestRestoreDeletesNoMetadata loses one table of each state. A start then replaces the states with empty ones, so the
+// restore needs no --replace. The other tables and the logs are still the only copy of what is newer than the backup.
+func TestRestoreDeletesNoMetadata(t *testing.T) {
+	tier.Integration(t)
+	bubble.Test(t, func(t *testing.T) {
+		w := &world{t: t, fs: vfsx.NewMem()}
+		w.open()
+		w.put("before", []byte("in the backup"))
+		w.backup("/backup", false)
+		w.put("after", []byte("only in the metadata"))
+		w.close()
+		for _, dir := range w.drives() {
+			files := slices.Sorted(maps.Values(w.metadataFiles(filepath.Join(dir, "state"))))
+			table := slices.IndexFunc(files, func(name string) bool { return strings.HasSuffix(name, ".sst") })
+			if err := w.fs.Remove(files[table]); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if c, err := harness.Open(t.Context(), w.options(w.fs)); err == nil {
+			t.Fatal("the store starts without its metadata", c.Close())
+		}
+		before := w.metadataFiles("/data")
+		for _, replace := range []bool{false, true} { // within one second, so both use the same entry
+			if err := w.restore(w.fs, "/backup", replace); err != nil {
+				t.Fatal(err)
+			}
+		}
+		after := w.metadataFiles("/data")
+		for id, path := range before {
+			if !strings.Contains(after[id], aside.Prefix) {
+				t.Errorf("%s is now %q, want it set aside", path, after[id])
+			}
+		}
+		w.open()
+		w.want("before", []byte("in the backup"))
+		w.close()
+	})
+}
+
+// TestOldBackupWhileDrivesAreAway restores a backup from before eras. Drives that were away must not return with the
+// replaced metadata. If none was away, the release of the backup can still open the store.
+func TestOldBackupWhileDrivesAreAway(t *testing.T) {
+	tier.Integration(t)
+	for _, away := range []bool{true, false} {
+		t.Run(fmt.Sprintf("away %t", away), func(t *testing.T) {
+			bubble.Test(t, func(t *testing.T) {
+				w := &world{t: t, fs: vfsx.NewMem(), tune: func(t *core.Tuning) {
+					t.Controller.Format, t.Controller.KeepFormat = cluster.Format2, true
+				}}
+				w.open()
+				w.put("doc", []byte("in the backup"))
+				w.backup("/backup", false)
+				w.put("doc", []byte("before the loss"))
+				var voters []string
+				for _, d := range w.c.Controller.DriveStatus() {
+					if away && slices.ContainsFunc(w.c.Controller.Topology().Groups[cluster.SystemGroup].Replicas, func(r cluster.Replica) bool { return r.Drive == d.Drive.ID }) {
+						voters = append(voters, d.Path)
+					}
+				}
+				w.close()
+				for _, dir := range voters {
+					w.rename(dir, dir+"-away")
+				}
+				if err := w.restore(w.fs, "/backup", true); err != nil {
+					t.Fatal(err)
+				}
+				w.open()
+				w.put("doc", []byte("after the restore"))
+				w.close()
+				for _, dir := range voters {
+					w.rename(dir+"-away", dir)
+				}
+				w.open()
+				time.Sleep(10 * time.Second)
+				w.want("doc", []byte("after the restore"))
+				w.close()
+				for _, dir := range voters {
+					if entries, err := aside.List(w.fs, dir); len(entries) != 1 || entries[0].Reason != aside.Restore {
+						t.Errorf("%s has set aside %v (%v), want the metadata from before the restore", dir, entries, err)
+					}
+				}
+				for _, dir := range w.drives() {
+					if id, err := drive.ReadIdentity(w.fs, dir); err != nil || (id.Format > int(cluster.Format2)) != away {
+						t.Errorf("%s has format %d (%v), want a later one than the backup only if a drive was away", dir, id.Format, err)
+					}
+				}
+			})
+		})
+	}
+}

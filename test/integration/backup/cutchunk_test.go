@@ -1,0 +1,88 @@
+package backup
+
+import (
+	"bytes"
+	"errors"
+	"math/rand/v2"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"cairn/proto/metapb"
+	"cairn/s3api/objects"
+	"cairn/storage/salvage"
+	"cairn/storage/vfsx"
+	"cairn/test/testkit/bubble"
+	"cairn/test/testkit/harness"
+	"cairn/test/testkit/seed"
+	"cairn/test/testkit/tier"
+)
+
+// breaking is a body that calls happen once at bytes were read.
+type breaking struct {
+	*bytes.Reader
+	at     int64
+	happen func()
+}
+
+func (b *breaking) Size() int64                   { return b.Reader.Size() }
+func (b *breaking) Checksums() []*metapb.Checksum { return nil }
+func (b *breaking) Algorithm() metapb.ChecksumAlgorithm {
+	return metapb.ChecksumAlgorithm_CHECKSUM_NONE
+}
+func (b *breaking) Read(p []byte) (int, error) {
+	if b.happen != nil && b.Size()-int64(b.Len()) >= b.at {
+		b.happen()
+		b.happen = nil
+	}
+	return b.Reader.Read(p[:min(len(p), 256<<10)])
+}
+
+// TestSalvageOfAWriteThatLostAZone: a zone fails while an object is written. The write continues on the remaining
+// drives and is acknowledged. The frames of the chunk that ended early still contain its planned length, and salvage
+// must read all of the object.
+func TestSalvageOfAWriteThatLostAZone(t *testing.T) {
+	tier.Integration(t)
+	s := seed.Of(t)
+	bubble.Test(t, func(t *testing.T) {
+		rnd := rand.New(rand.NewPCG(s, 41))
+		w := &world{t: t, fs: vfsx.NewMem()}
+		w.open()
+		var dead atomic.Bool
+		gone := w.drives()[2:4]
+		w.fs.SetHook(func(op vfsx.Op, path string) error {
+			if dead.Load() && op&vfsx.OpMutate != 0 && (strings.HasPrefix(path, gone[0]+"/extents/") || strings.HasPrefix(path, gone[1]+"/extents/")) {
+				return errors.New("input/output error")
+			}
+			return nil
+		})
+		want := noise(rnd, 12<<20)
+		if _, err := w.c.Objects.PutObject(t.Context(), harness.Account, &objects.PutInput{
+			Bucket: "bucket", Key: "large", Body: &breaking{Reader: bytes.NewReader(want), at: 3 << 20, happen: func() { dead.Store(true) }},
+		}); err != nil {
+			t.Fatal(err)
+		}
+		w.want("large", want)
+		w.fs.SetHook(nil)
+		time.Sleep(10 * time.Second) // the drives get the keys
+		w.close()
+		// As in 'cairn salvage get': a piece that cannot be read leaves no file.
+		found, err := salvage.Scan(t.Context(), w.readable(), w.drives(), salvage.Filter{Prefix: "large"}, nil)
+		if err != nil || len(found.Objects) != 1 {
+			t.Fatal(found, err)
+		}
+		var got []byte
+		open := w.opener(&found.Objects[0])
+		for i, piece := range found.Objects[0].Pieces() {
+			body, err := w.read(found, piece, open)
+			t.Logf("piece %d: planned for %d bytes, lacks %q: %v", i+1, piece[0].Layout.Length, piece[0].Lacks(), err)
+			if err == nil {
+				got = append(got, body...)
+			}
+		}
+		if !bytes.Equal(got, want) {
+			t.Errorf("%d of %d bytes were found, the first ones are %v", len(got), len(want), bytes.HasPrefix(got, want[:1000]))
+		}
+	})
+}

@@ -1,0 +1,103 @@
+package backup
+
+import (
+	"bytes"
+	"math/rand/v2"
+	"testing"
+	"time"
+
+	"cairn/cluster/seal"
+	"cairn/proto/metapb"
+	"cairn/s3api/objects"
+	"cairn/server/core"
+	"cairn/storage"
+	"cairn/storage/crypt"
+	"cairn/storage/salvage"
+	"cairn/storage/vfsx"
+	"cairn/test/testkit/bubble"
+	"cairn/test/testkit/harness"
+	"cairn/test/testkit/seed"
+	"cairn/test/testkit/tier"
+	"cairn/test/testkit/wait"
+)
+
+// salvagedKey returns an encrypted object from the drives alone, as 'cairn salvage get' does.
+func (w *world) salvagedKey(key string) ([]byte, error) {
+	w.t.Helper()
+	keys, err := core.SpareKeysOf(w.fs, w.drives()[0], func(storeID string) ([]seal.Key, error) { return core.OwnSealKeys(w.fs, "/data", storeID) })
+	if err != nil {
+		return nil, err
+	}
+	found, err := salvage.Scan(w.t.Context(), w.readable(), w.drives(), salvage.Filter{Prefix: key}, nil)
+	if err != nil {
+		return nil, err
+	}
+	var body bytes.Buffer
+	for i := range found.Objects {
+		open := crypt.NewSalvage(found.Objects[i].Owner, keys.Find)
+		for j := range found.Objects[i].Chunks {
+			c := open.Chunk(&body)
+			if err := found.Write(w.t.Context(), &found.Objects[i].Chunks[j], c); err != nil {
+				return nil, err
+			}
+			if err := c.Close(); err != nil {
+				return nil, err
+			}
+		}
+	}
+	return body.Bytes(), nil
+}
+
+// TestKeysSinceTheBackup restores a backup, and expects that the drives keep the keys of what was written after it.
+// They keep the data, until 'cairn salvage release'.
+func TestKeysSinceTheBackup(t *testing.T) {
+	tier.Integration(t)
+	s := seed.Of(t)
+	for name, first := range map[string]bool{"one master key is newer": true, "all keys are newer": false} {
+		t.Run(name, func(t *testing.T) {
+			bubble.Test(t, func(t *testing.T) {
+				rnd := rand.New(rand.NewPCG(s, 40))
+				w := &world{t: t, fs: vfsx.NewMem()}
+				w.open()
+				put := func(key string, mode metapb.Encryption_Mode) []byte {
+					body := noise(rnd, 50_000)
+					if _, err := w.c.Objects.PutObject(t.Context(), harness.Account, &objects.PutInput{
+						Bucket: "bucket", Key: storage.Key(key), Body: harness.NewBody(body), Encryption: &objects.EncryptionInput{Mode: mode},
+					}); err != nil {
+						t.Fatal(err)
+					}
+					return body
+				}
+				if first {
+					put("before", metapb.Encryption_SSE_S3)
+				}
+				w.backup("/backup", false)
+				want := put("since", metapb.Encryption_SSE_KMS)
+				time.Sleep(10 * time.Second) // the drives get the keys
+				w.close()
+				w.lose(w.fs)
+				if got, err := w.salvagedKey("since"); err != nil || !bytes.Equal(got, want) {
+					t.Fatalf("before the restore: %v", err)
+				}
+				if err := w.restore(w.fs, "/backup", false); err != nil {
+					t.Fatal(err)
+				}
+				w.open()
+				put("after", metapb.Encryption_SSE_S3) // needs a key of the restored store
+				time.Sleep(time.Minute)                // the drives must keep the newer keys
+				if got, err := w.salvagedKey("since"); err != nil || !bytes.Equal(got, want) {
+					t.Errorf("after the restore: %v", err)
+				}
+				wait.Until(t, time.Hour, "the drives were searched", func() bool { return w.c.Controller.Topology().Relink == 0 })
+				if released, err := w.c.ReleaseUnnamed(t.Context()); err != nil || !released {
+					t.Fatal(released, err)
+				}
+				wait.Until(t, 5*time.Minute, "the drives drop the keys after 'cairn salvage release'", func() bool {
+					_, err := w.salvagedKey("since")
+					return err != nil
+				})
+				w.close()
+			})
+		})
+	}
+}

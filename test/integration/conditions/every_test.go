@@ -1,0 +1,236 @@
+package conditions
+
+import (
+	"cmp"
+	"go/ast"
+	"go/parser"
+	"go/token"
+	"io/fs"
+	"maps"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+
+	"cairn/server/monitoring/conditions"
+	"cairn/test/testkit/bubble"
+)
+
+// unadvised are the conditions without a state in advisedStates, with the reason.
+func unadvised() map[string]string {
+	return map[string]string{
+		"class-short":          "it needs a store of an earlier release: TestOneCommandProtectsStoresOfFormat3 follows its advice",
+		"old-key-shares":       "it ends with the condition drive-failing: TestOldSharesAreReportedWhileADriveIsDown",
+		"drive-rolled-back":    "it ends without a command: TestRolledBackDriveCatchesUp",
+		"medium-full":          "it needs disks of different sizes: TestFullSSDs in test/integration/background follows its advice",
+		"node-cloned":          "it ends without a command: TestCloneIsReported",
+		"crypto-fault":         "it needs a faulty processor: TestFailedSelfTestIsReported simulates one",
+		"down":                 "TestInstall in test/release/dist follows its advice with systemd",
+		"replication-restored": "TestRestoredPrimaryWaitsForItsSecondary in test/integration/failover follows its advice",
+		"replication-store":    "TestMirrorPlanAndConsent in test/integration/failover follows its advice", "replication-moving": "TestInterruptedMove in test/integration/failover follows its advice",
+	}
+}
+
+// TestEveryCondition checks that there is a state for the advice of each condition, or a reason why there is none.
+func TestEveryCondition(t *testing.T) {
+	known := conditions.ByName()
+	tested := map[string]bool{}
+	for _, a := range advisedStates() {
+		name, _, _ := strings.Cut(cmp.Or(a.id, a.rule), ":")
+		if _, there := known[name]; name != "" && !there {
+			t.Errorf("%s: there is no condition %s", a.name, name)
+		}
+		tested[name] = true
+	}
+	for name := range known {
+		if why := unadvised()[name]; (why == "") != tested[name] {
+			t.Errorf("%s: tested: %v, reason: %q. Add a state to advisedStates, or the reason why there is none to unadvised", name, tested[name], why)
+		}
+	}
+	for name := range unadvised() {
+		if _, there := known[name]; !there {
+			t.Errorf("there is no condition %s: remove it from unadvised", name)
+		}
+	}
+}
+
+// untold contains texts that recommend a command that changes something, and that no state in advisedStates shows: a
+// part of each text, with the reason.
+func untold() map[string]string {
+	const (
+		upgrade = "it needs a store of an earlier release: TestUpgradeOfOneProcess finalizes one"
+		salvage = "TestBackupAsTold restores metadata and runs these commands"
+		repair  = "it needs damaged metadata: TestDamagedRows repairs it with the same command"
+		keys    = "the command is that of the states 'seal key lost' and 'keys not saved'"
+		restore = "it reads the drives of several machines: TestDataDirectoriesAreLost"
+		sites   = "it needs two stores: test/integration/failover runs the command in such a state"
+		service = "it needs a key service: TestVault"
+	)
+	return map[string]string{
+		"; create a new one with 'cairn cluster token'": "the command is that of the state 'token expired'", "was used by node %q before": "the command is that of the state 'token expired'", "the join token is not known here": "the command is that of the state 'token expired'",
+		"write into it what 'cairn cluster token'":  "the command is that of the state 'node without a token'",
+		"that this node lacks: run":                 "TestRecoverOnARolledBackNodeNamesTheNodeWithTheMetadata follows it",
+		"before the cluster CA was replaced, so it": "TestDataDirectoriesFromBeforeANewCAGetTheirKeysBack follows it",
+		"send dead letters again with":              "it needs a target that refuses events: TestDeadLetters",
+		"no replica has its row":                    salvage, "shards are from before the metadata was restored": salvage, "the metadata was restored from a backup or recovered": salvage, "run the same 'cairn restore metadata' again": salvage,
+		"which searches again and lists them":        "it needs a restore: the model follows it in testdata/release-after-lost-data.txt",
+		"continues with that copy, which loses less": salvage,
+		"' makes it again, as scrub does":            "the command is that of the state 'damaged shards'", "' replaces it with a copy of the others": repair, "' writes it again": repair, "how much is damaged: node": repair,
+		"the upgrade is not final yet": upgrade, "; it begins when the upgrade is final": upgrade, "see 'cairn status', and 'cairn cluster finalize'": upgrade, "noncurrent versions are removed and moved once": upgrade,
+		"certificate authority can be replaced from format": upgrade, "becomes a cluster from format": upgrade, "users, groups and roles need format": upgrade, "the drive remembers later epochs": upgrade, "every node can roll back to the previous version": upgrade,
+		"save the keys now with": keys, "bring all drives back, so that they can save the keys": keys, "and keep the file apart from the drives, or add drives": keys, "bring them back with 'cairn keys import": keys, "the key is damaged: restore it": keys, ": restore the keys with": keys,
+		"this node's certificate can't be read": restore, "but the data directory has no %s": restore, "a new cluster would overwrite this file": restore,
+		": add the key service again": service, "cannot be decrypted: add it again": service, " is missing: add it again": service,
+		"metadata group %d cannot start": "the command is that of the state 'majority of the metadata lost'", "has no majority: bring back its copies": "the command is that of the state 'majority of the nodes lost'",
+		"the store is not ready for replication": upgrade, "the site cannot receive replicas until": upgrade, "run 'cairn replication resync %s'": "the state 'site differs' follows it",
+		"'cairn replication failover --force'": sites, "the store cannot take KMS keys until": upgrade,
+		"Only if all these deletes were intended": "TestResyncSendsOldDeletesOnlyOnRequest in test/integration/failover follows it",
+		"If that site rejects the release":        "TestAdviceForADeleteThatAHoldStopsCanBeFollowed in test/integration/failover follows it",
+		"If that site is lost, run":               sites, "on the site that is to be its home": sites, "'cairn replication home %s'": sites, "'cairn replication mirror --stop'": sites, "'cairn replication failover --cancel'": sites,
+		"does not replicate, because it has no versioning": sites, "merge both by repeating": sites, "To merge it, create it here": sites, "After the return, run": upgrade,
+		"the store is not ready for an import": upgrade, "an import needs the name of the site": "TestRepeatedStart in test/integration/imports follows it",
+		"see 'cairn protect auto --plan'": "the command changes nothing", "'cairn protect' lists the levels": "the command changes nothing",
+		"the label meta needs format 4": upgrade, "the last changes may be lost": "TestTwoMachines in test/integration/cores follows it",
+		"Its only voter is on":                       "the command is that of the state 'majority of the nodes lost'",
+		"a zone cannot be changed while node":        "the command is that of the condition node-away",
+		"the stores have not been compared yet":      "it needs two stores: TestMigrationAsTold runs the command in such a state",
+		"or run 'cairn import cancel' if it is lost": "TestImportFromALostStoreCanBeCancelled in test/integration/imports follows it",
+		"run 'cairn user enable ":                    "TestUsers in server/migration/settings enables such a user",
+		"that 'cairn credentials' shows there":       "the command changes nothing",
+		"is being replaced already, and waits for":   "the command is that of the state 'node away while the authority is replaced'",
+	}
+}
+
+// shows matches commands that change nothing. TestAnswers and TestSiteCommands run them.
+var shows = regexp.MustCompile(`^cairn (status|alarms|verify|usage|health|try)( --all)?$|^cairn (events|audit|encrypt|salvage) (status|list|find|tail)|^cairn events target (list|kinds)|^cairn (keys|user) (list|show)|^cairn (site (list|test)|replication (status|verify)|import (status|report))\b|--help$`)
+
+// placeholder matches a part of a command that the reader must replace.
+var placeholder = regexp.MustCompile(`\b[A-Z]{3,}\b`)
+
+// TestEveryText checks that a state shows each text that recommends a command that changes something, or that there is
+// a reason why none does.
+func TestEveryText(t *testing.T) {
+	var told []string
+	for _, a := range advisedStates() {
+		told = append(told, a.from)
+	}
+	used := map[string]bool{}
+	eachText(t, func(where, text string) {
+		known := false
+		for _, part := range slices.Concat(told, slices.Collect(maps.Keys(untold()))) {
+			if part != "" && strings.Contains(text, part) {
+				used[part], known = true, true
+			}
+		}
+		if known || !slices.ContainsFunc(advice(text), func(command string) bool { return !shows.MatchString(command) && !placeholder.MatchString(command) }) {
+			return
+		}
+		t.Errorf("%s: nothing tests this advice: %s. Add a state to advisedStates, or the reason why there is none to untold", where, text)
+	})
+	for part := range untold() {
+		if !used[part] {
+			t.Errorf("no text has %q: remove it from untold", part)
+		}
+	}
+	for _, part := range told {
+		if part != "" && !used[part] {
+			t.Errorf("no text has %q, which a state wants", part)
+		}
+	}
+}
+
+// eachText calls fn with the texts of the packages that report problems. TestEveryCondition covers those of package
+// conditions, and TestAnswers those of the command line.
+func eachText(t *testing.T, fn func(where, text string)) {
+	t.Helper()
+	for _, dir := range []string{"cluster", "server", "s3api/kms"} {
+		err := filepath.WalkDir("../../../"+dir, func(path string, _ fs.DirEntry, err error) error {
+			if err != nil || !strings.HasSuffix(path, ".go") || strings.HasSuffix(path, "_test.go") || strings.Contains(path, "server/monitoring/conditions") {
+				return err
+			}
+			set := token.NewFileSet()
+			f, err := parser.ParseFile(set, path, nil, parser.SkipObjectResolution)
+			if err != nil {
+				return err
+			}
+			ast.Inspect(f, func(n ast.Node) bool {
+				if field, ok := n.(*ast.Field); ok && field.Tag != nil { // help
+					return false
+				}
+				if l, ok := n.(*ast.BasicLit); ok && l.Kind == token.STRING {
+					if text, err := strconv.Unquote(l.Value); err == nil {
+						fn(set.Position(l.Pos()).String(), text)
+					}
+				}
+				return true
+			})
+			return nil
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+}
+
+// TestReasons checks that the tests exist that the tables name as reasons.
+func TestReasons(t *testing.T) {
+	var tests strings.Builder
+	for _, dir := range []string{"cluster", "cmd", "packaging", "s3api", "server", "storage", "test"} {
+		err := filepath.WalkDir("../../../"+dir, func(path string, _ fs.DirEntry, err error) error {
+			if err != nil || !strings.HasSuffix(path, "_test.go") {
+				return err
+			}
+			text, err := os.ReadFile(path)
+			tests.Write(text)
+			return err
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	for _, table := range []map[string]string{unadvised(), untold(), otherPages(), otherPrograms(), elsewhere(), installing()} {
+		for of, why := range table {
+			for _, name := range regexp.MustCompile(`\bTest[A-Z]\w+`).FindAllString(why, -1) {
+				if !strings.Contains(tests.String(), "\nfunc "+name+"(") {
+					t.Errorf("%s: there is no %s", of, name)
+				}
+			}
+		}
+	}
+}
+
+// TestAnswers runs commands whose output recommends others, and then exactly those.
+func TestAnswers(t *testing.T) {
+	t.Chdir(t.TempDir())
+	bubble.Test(t, func(t *testing.T) {
+		m := newMachine(t, "zones: 3", "drives-per-zone: 2")
+		m.start()
+		defer m.halt()
+		m.fill()
+		for _, c := range []struct{ command, recommends string }{
+			{"cairn status", "cairn status --all"}, {"cairn alarms", ""}, {"cairn usage", ""}, {"cairn verify", ""}, {"cairn try", ""}, {"cairn audit status", ""}, {"cairn events status", "cairn events target add --help"},
+			{"cairn user list", ""}, {"cairn user add backup --bucket photos --read-only", ""}, {"cairn user add backup --bucket photos --read-only", "cairn user rotate backup"}, {"cairn user rotate backup", "cairn user show backup"},
+			{"cairn user show nobody", "cairn user list"}, {"cairn keys show nothing", "cairn keys list"}, {"cairn events target test nowhere", "cairn events target list"}, {"cairn alarms acknowledge nothing", "cairn alarms"},
+			{"cairn events target add hooks webhook --set url=https://hooks.example.com/s3", "cairn events target test hooks"}, {"cairn events target add log log", "cairn events target test log"},
+			{"cairn cluster pause", "cairn cluster resume"}, {"cairn encrypt status", ""}, {"cairn encrypt start --bucket photos", "cairn encrypt status"},
+			{"cairn keys create --alias photos", "cairn keys export keys.json"}, {"cairn keys delete alias/photos", "cairn keys keep alias/photos"}, {"cairn keys enable alias/photos", ""},
+		} {
+			out, failed := m.run(c.command)
+			commands := advice(out + failed)
+			if c.recommends != "" && !slices.Contains(commands, c.recommends) {
+				t.Errorf("%s should recommend %s:\n%s%s", c.command, c.recommends, out, failed)
+			}
+			for _, command := range commands {
+				if placeholder.MatchString(command) {
+					continue
+				}
+				if out, failed := m.run(command); failed != "" {
+					t.Errorf("%s recommends %s, which fails: %s\n%s", c.command, command, failed, out)
+				}
+			}
+		}
+	})
+}

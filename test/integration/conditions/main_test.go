@@ -1,0 +1,13 @@
+package conditions
+
+import (
+	"os"
+	"testing"
+
+	"cairn/test/testkit/shellenv"
+)
+
+func TestMain(m *testing.M) {
+	shellenv.Clear()
+	os.Exit(m.Run())
+}

@@ -1,0 +1,88 @@
+package cores
+
+import (
+	"bytes"
+	"testing"
+	"time"
+
+	"cairn/server/config"
+	"cairn/test/testkit/bubble"
+	"cairn/test/testkit/linear"
+	"cairn/test/testkit/netcluster"
+	"cairn/test/testkit/seed"
+	"cairn/test/testkit/tier"
+)
+
+// TestDrivesAreMountedLate: after a power cut the nodes are up 20 s before their drives are mounted. Nothing is lost,
+// whether metadata is encrypted, was until then, or never was, and after another start.
+func TestDrivesAreMountedLate(t *testing.T) {
+	tier.Integration(t)
+	for _, encrypted := range []string{"never", "always", "until then"} {
+		t.Run("encrypted "+encrypted, func(t *testing.T) {
+			bubble.Test(t, func(t *testing.T) { mountedLate(t, encrypted) })
+		})
+	}
+}
+
+func mountedLate(t *testing.T, encrypted string) {
+	must := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	encrypt := encrypted != "never"
+	c := begin(t, Options{Zones: 3, NodesPerZone: 1, Seed: seed.Of(t), Workers: true, Config: func(cfg *config.Config) { cfg.EncryptMetadata = encrypt }})
+	defer end(t, c)
+	store := func(n *netcluster.Node) linear.Gateway {
+		return linear.Gateway{Objects: n.Process().(Node).Core.Objects, Bucket: Bucket}
+	}
+	want := bytes.Repeat([]byte("acknowledged "), 5000)
+	must(store(c.Nodes[0]).Put(t.Context(), "k", want, linear.Condition{}))
+	time.Sleep(time.Minute)
+	start := func() {
+		t.Helper()
+		done := make(chan error, len(c.Nodes))
+		for _, n := range c.Nodes {
+			go func() { done <- n.Start(t.Context()) }()
+		}
+		for range c.Nodes {
+			must(<-done)
+		}
+	}
+	read := func(when string) {
+		t.Helper()
+		for _, n := range c.Nodes {
+			if got, err := store(n).Get(t.Context(), "k"); err != nil || !bytes.Equal(got, want) {
+				t.Errorf("%s %s reads %d bytes: %v", when, n.Name, len(got), err)
+			}
+		}
+	}
+	dirs := map[*netcluster.Node]string{}
+	for _, n := range c.Nodes {
+		dirs[n] = driveDir(n)
+		must(n.Stop())
+		must(n.FS().Rename(dirs[n], "/disk")) // the directory that it is mounted on is empty
+		must(n.FS().MkdirAll(dirs[n], 0o755))
+	}
+	encrypt = encrypted == "always"
+	start()
+	time.Sleep(20 * time.Second)
+	for _, n := range c.Nodes {
+		if names, err := n.FS().List(dirs[n]); err != nil || len(names) > 0 {
+			t.Errorf("%s has written %q where no disk is mounted, %v", n.Name, names, err)
+		}
+		must(n.FS().RemoveAll(dirs[n]))
+		must(n.FS().Rename("/disk", dirs[n]))
+	}
+	time.Sleep(10 * time.Minute)
+	awaitReady(t, c.Nodes...)
+	read("once they are mounted")
+	for _, n := range c.Nodes {
+		must(n.Stop())
+	}
+	start()
+	time.Sleep(2 * time.Minute)
+	awaitReady(t, c.Nodes...)
+	read("after another start")
+}

@@ -1,0 +1,85 @@
+package cores
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"cairn/cluster"
+	"cairn/cluster/controller"
+	"cairn/server/recovery/backup"
+	"cairn/server/status"
+	"cairn/test/testkit/bubble"
+	"cairn/test/testkit/seed"
+	"cairn/test/testkit/tier"
+	"cairn/test/testkit/wait"
+)
+
+// TestRecoveryAfterChangeOfZone loses metadata after a node has changed its zone, while its configuration still names
+// the old one. A restore returns to the zone in the backup, and a recovery keeps the new one.
+func TestRecoveryAfterChangeOfZone(t *testing.T) {
+	tier.Integration(t)
+	for name, want := range map[string]cluster.Zone{"older backup": "a", "newer backup": "attic", "recover": "attic"} {
+		t.Run(name, func(t *testing.T) {
+			bubble.Test(t, func(t *testing.T) {
+				c := begin(t, Options{Zones: 3, NodesPerZone: 1, Seed: seed.Of(t), Workers: true})
+				defer end(t, c)
+				must := func(err error) {
+					t.Helper()
+					if err != nil {
+						t.Fatal(err)
+					}
+				}
+				first := c.Nodes[0]
+				putCopies(t, first, 0, 5)
+				b := backedUp(t, first)
+				wait.NoError(t, time.Hour, func() error {
+					_, err := coreAt(first).SetZone(t.Context(), status.ZoneChange{Node: string(first.Name), Zone: "attic"})
+					return err
+				})
+				time.Sleep(settle)
+				if name == "newer backup" {
+					b = backedUp(t, first)
+				}
+				if name == "recover" {
+					c.Nodes[1].Kill()
+					c.Nodes[2].Kill()
+					must(first.Stop())
+					must(first.Start(t.Context()))
+					time.Sleep(10 * time.Second)
+					_, err := coreAt(first).Recover(t.Context(), []string{"b1", "c1"})
+					must(err)
+					must(c.Nodes[1].Start(t.Context())) // with their shards
+					must(c.Nodes[2].Start(t.Context()))
+				} else {
+					for _, n := range c.Nodes {
+						dir := driveDir(n)
+						must(n.Stop())
+						loseMetadata(t, n, dir)
+					}
+					must(c.Nodes[1].Start(t.Context()))
+					must(c.Nodes[2].Start(t.Context()))
+					must(restore(t, c, first, b, backup.Wish{}))
+					must(first.Start(t.Context()))
+				}
+				time.Sleep(settle)
+				awaitReady(t, c.Nodes...)
+				wait.NoError(t, patience, func() error {
+					top := coreAt(first).Controller.Topology()
+					if recorded, saved := top.Nodes[first.Name].Zone, controller.LocalZone(first.FS(), first.Dir); recorded != want || saved != want {
+						return fmt.Errorf("the node is recorded in zone %s and has saved %s, want %s", recorded, saved, want)
+					}
+					for _, d := range top.SortedDrives() {
+						if d.Node == first.Name && (d.Zone != want || d.State != cluster.DriveActive) {
+							return fmt.Errorf("its drive is %s in zone %s", d.State, d.Zone)
+						}
+					}
+					return nil
+				})
+				if lost := unreadable(t, first, 5); len(lost) > 0 {
+					t.Errorf("%d objects cannot be read: %v", len(lost), lost[0])
+				}
+			})
+		})
+	}
+}

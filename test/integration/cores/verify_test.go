@@ -1,0 +1,41 @@
+package cores
+
+import (
+	"sync"
+	"testing"
+	"time"
+
+	"cairn/server/recovery/verify"
+	"cairn/test/testkit/bubble"
+	"cairn/test/testkit/seed"
+	"cairn/test/testkit/tier"
+)
+
+// TestVerifyDoesNotReportMovingReplicasAsDamaged verifies a new cluster on every node while its metadata spreads.
+func TestVerifyDoesNotReportMovingReplicasAsDamaged(t *testing.T) {
+	tier.Integration(t)
+	bubble.Test(t, func(t *testing.T) {
+		c := New(Options{Zones: 3, NodesPerZone: 1, DrivesPerNode: 3, Seed: seed.Of(t), Plaintext: true, Logf: t.Logf})
+		if err := Start(t.Context(), c); err != nil {
+			t.Fatal(err)
+		}
+		defer end(t, c)
+		var nodes sync.WaitGroup
+		for _, n := range c.Nodes {
+			nodes.Go(func() {
+				for began := time.Now(); time.Since(began) < 20*time.Second; time.Sleep(300 * time.Millisecond) {
+					report, err := n.Process().(Node).Core.Verify(t.Context(), false, nil)
+					if err != nil {
+						t.Errorf("want %s to verify the store, got %v", n.Name, err)
+					}
+					for _, p := range report.Problems {
+						if p.Kind == verify.KindReplica {
+							t.Errorf("want no problem with a replica, but %s reports after %v: %v", n.Name, time.Since(began), p)
+						}
+					}
+				}
+			})
+		}
+		nodes.Wait()
+	})
+}

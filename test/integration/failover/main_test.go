@@ -1,0 +1,13 @@
+package failover
+
+import (
+	"os"
+	"testing"
+
+	"cairn/test/testkit/shellenv"
+)
+
+func TestMain(m *testing.M) {
+	shellenv.Clear()
+	os.Exit(m.Run())
+}

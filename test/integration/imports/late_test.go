@@ -1,0 +1,161 @@
+package imports
+
+import (
+	"bytes"
+	"slices"
+	"testing"
+	"time"
+
+	"cairn/cluster"
+	"cairn/server/core"
+	"cairn/server/migration/importer"
+	"cairn/test/testkit/bubble"
+	"cairn/test/testkit/tier"
+)
+
+// compare compares the stores, which must find these problems.
+func (w *world) compare(problems ...string) *importer.Report {
+	w.Helper()
+	report, err := w.new.core().Imports.Compare(w.Context(), nil)
+	must(w.T, err)
+	wantProblems(w.T, report.Problems, problems...)
+	return report
+}
+
+// TestLateChangesNeedARequest makes every kind of change in the old store after clients have switched. Neither
+// requests, the write-back nor a comparison merge or destroy any of them.
+func TestLateChangesNeedARequest(t *testing.T) {
+	tier.Integration(t)
+	bubble.Test(t, func(t *testing.T) {
+		w := newWorld(t, 42, 1)
+		w.old.makeBucket("plain", unversioned)
+		w.old.makeBucket("history", versioned)
+		for _, path := range []string{"history/emptied", "history/expired", "history/retagged", "plain/replaced", "plain/covered"} {
+			w.old.put(path, []byte("old"))
+		}
+		w.start()
+		w.switched()
+		w.copied()
+		w.new.put("history/expired", []byte("new"))
+		w.new.put("plain/own", []byte("new"))
+		time.Sleep(time.Minute)
+		w.old.delete("history/emptied", "")
+		w.old.delete("history/expired", "")
+		w.old.tag("history/retagged", "", "late")
+		for _, path := range []string{"plain/own", "plain/replaced", "plain/added", "plain/covered"} {
+			w.old.put(path, []byte("late"))
+		}
+		w.old.do("PUT", "plain", "lifecycle=", []byte(expireAfterADay))
+		time.Sleep(time.Minute)
+		w.new.put("plain/covered", []byte("new"))
+		time.Sleep(time.Minute)
+
+		late := []string{"late history/emptied", "late history/expired", "late history/retagged", "late plain/own", "late plain/replaced", "late plain/added", "late plain/covered", "late plain/"}
+		before := slices.Concat(w.new.view("plain"), w.new.view("history"))
+		w.compare(late...)
+		w.finish(importer.FinishOptions{}, importer.Blocked, late...)
+		same(t, "after the comparisons", slices.Concat(w.new.view("plain"), w.new.view("history")), before)
+		for path, text := range map[string]string{"history/emptied": "old", "history/expired": "new", "plain/own": "new", "plain/replaced": "old", "plain/added": absent} {
+			w.new.want(path, "", text)
+		}
+		w.old.want("plain/covered", "", "late")
+
+		w.finish(importer.FinishOptions{MergeLate: true}, importer.Finished)
+		for path, text := range map[string]string{"history/emptied": absent, "plain/own": "late", "plain/replaced": "late", "plain/added": "late", "plain/covered": "new"} {
+			w.new.want(path, "", text)
+		}
+		if _, doc := w.new.do("GET", "history/retagged", "tagging=", nil); !bytes.Contains(doc, []byte("late")) || !w.new.expires("plain") {
+			t.Errorf("tags %s, rules %v", doc, w.new.expires("plain"))
+		}
+		w.sound()
+	})
+}
+
+// TestAcceptedLateChangesStayOut empties the old store with a delete and a rule, and finishes in spite of that.
+func TestAcceptedLateChangesStayOut(t *testing.T) {
+	tier.Integration(t)
+	bubble.Test(t, func(t *testing.T) {
+		w := newWorld(t, 43, 1)
+		w.old.makeBucket("history", versioned)
+		w.old.put("history/k", []byte("data"))
+		w.start()
+		w.switched()
+		w.copied()
+		w.old.delete("history/k", "")
+		w.old.do("PUT", "history", "lifecycle=", []byte(expireAfterADay))
+		w.finish(importer.FinishOptions{AcceptProblems: true}, importer.Finished, "late history/k", "late history/")
+		if w.new.want("history/k", "", "data"); w.new.expires("history") {
+			t.Error("the late rule is in force")
+		}
+	})
+}
+
+// TestCutoffPrecedesTheLastPass checks that the time of the command decides what is late, however long the last
+// pass takes to reach a key.
+func TestCutoffPrecedesTheLastPass(t *testing.T) {
+	tier.Integration(t)
+	bubble.Test(t, func(t *testing.T) {
+		w := newWorld(t, 44, 1)
+		w.old.makeBucket("history", versioned)
+		w.old.put("history/retagged", []byte("data"))
+		w.start()
+		w.copied()
+		release := w.old.holding(isPass)
+		w.old.put("history/early", []byte("data"))
+		w.old.tag("history/retagged", "", "early")
+		must(t, w.new.core().Imports.Switched(t.Context()))
+		w.old.put("history/late", []byte("data"))
+		w.old.delete("history/early", "")
+		w.new.want("history/late", "", absent)
+		w.new.want("history/early", "", "data")
+		release()
+		w.finish(importer.FinishOptions{}, importer.Blocked, "late history/late", "late history/early")
+		w.new.want("history/early", "", "data")
+	})
+}
+
+// TestImportBeforeFormat4 checks that a store whose upgrade is not final merges no late write either, and can finish.
+func TestImportBeforeFormat4(t *testing.T) {
+	tier.Integration(t)
+	bubble.Test(t, func(t *testing.T) {
+		w := newSkewedWorld(t, 67, 1, 0, func(t *core.Tuning) { t.Controller.Format, t.Controller.KeepFormat = cluster.Format3, true })
+		w.old.fill()
+		w.start()
+		w.new.put("history/k", []byte("new"))
+		w.switched()
+		w.copied()
+		w.new.put("plain/a", []byte("new"))
+		w.new.delete("history/k", "")
+		w.copied()
+		w.old.want("plain/a", "", "new")
+		late := w.old.put("history/late", []byte("late"))
+		w.finish(importer.FinishOptions{}, importer.Blocked, "missing history/late")
+		w.new.want("history/late", "", absent)
+		if err := w.new.core().Imports.Finish(t.Context(), importer.FinishOptions{MergeLate: true}); err == nil {
+			t.Error("the store has accepted an option that it cannot record")
+		}
+		w.old.delete("history/late", late)
+		w.finish(importer.FinishOptions{}, importer.Finished)
+	})
+}
+
+func TestRuleAfterSwitchedIsLate(t *testing.T) {
+	tier.Integration(t)
+	bubble.Test(t, func(t *testing.T) {
+		w := newWorld(t, 93, 1)
+		for _, b := range []string{"early", "late"} {
+			w.old.makeBucket(b, unversioned)
+		}
+		w.start()
+		w.copied()
+		release := w.old.holding(isPass) // as if the first bucket were large
+		w.old.do("PUT", "early", "lifecycle=", []byte(expireAfterADay))
+		must(t, w.new.core().Imports.Switched(t.Context()))
+		w.old.do("PUT", "late", "lifecycle=", []byte(expireAfterADay))
+		release()
+		w.finish(importer.FinishOptions{AcceptProblems: true}, importer.Finished, "late late/")
+		if early, late := w.new.expires("early"), w.new.expires("late"); !early || late {
+			t.Errorf("the early rule is in force: %t, the late one: %t; want only the early one", early, late)
+		}
+	})
+}

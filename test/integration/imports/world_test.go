@@ -1,0 +1,265 @@
+package imports
+
+import (
+	"math/rand/v2"
+	"net/http"
+	"os"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"cairn/cluster"
+	"cairn/cluster/netsim"
+	"cairn/s3api"
+	"cairn/s3api/objects"
+	"cairn/server/config"
+	"cairn/server/core"
+	"cairn/server/migration/importer"
+	"cairn/server/recovery/verify"
+	"cairn/server/replication/site"
+	"cairn/server/status"
+	"cairn/storage"
+	"cairn/test/integration/cores"
+	"cairn/test/testkit/netcluster"
+	"cairn/test/testkit/wait"
+)
+
+// world is an old store and a new one. It must be created in a bubble.
+type world struct {
+	*testing.T
+	old, new *place
+	network  *netsim.Network
+}
+
+// place is a cluster behind a load balancer, with a client.
+type place struct {
+	client
+	cluster *netcluster.Cluster
+
+	mu       sync.Mutex
+	handlers map[*core.Core]http.Handler
+	faults   fault
+}
+
+// fault handles the requests that the import makes; next is the store.
+type fault func(w http.ResponseWriter, r *http.Request, next http.Handler)
+
+func newWorld(t *testing.T, seed uint64, nodes int) *world { return newSkewedWorld(t, seed, nodes, 0) }
+
+// newSkewedWorld is newWorld with an old store whose clock is ahead.
+func newSkewedWorld(t *testing.T, seed uint64, nodes int, ahead time.Duration, tune ...func(*core.Tuning)) *world {
+	sim := netsim.New(seed)
+	network := netsim.NewNetwork(sim)
+	t.Cleanup(sim.Close)
+	return &world{t, newPlace(t, "old", network, seed, 1, ahead), newPlace(t, "new", network, seed+1, nodes, 0, tune...), network}
+}
+
+func newPlace(t *testing.T, name string, network *netsim.Network, seed uint64, nodes int, ahead time.Duration, tune ...func(*core.Tuning)) *place {
+	p := &place{handlers: map[*core.Core]http.Handler{}}
+	host := network.Host(netsim.Place{Node: cluster.NodeID(name), Zone: cluster.Zone(name)})
+	p.cluster = cores.New(cores.Options{
+		Zones: nodes, NodesPerZone: 1, Seed: seed, Workers: name == "new", Plaintext: true, Log: os.Getenv("CAIRN_LOG") != "",
+		Env: func(env *core.Env) { env.DialSite = host.Dial }, Ahead: func(string) time.Duration { return ahead },
+		Tune: func(t *core.Tuning) {
+			for _, change := range tune {
+				change(t)
+			}
+		},
+	})
+	listener, err := host.Listen(name + ":9000")
+	must(t, err)
+	server := &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		w.Header().Set("Date", time.Now().Add(ahead).UTC().Format(http.TimeFormat))
+		p.serve(w, r, ahead)
+	})}
+	go server.Serve(listener)
+	t.Cleanup(func() {
+		server.Close()
+		host.Kill()
+		must(t, p.cluster.Close())
+	})
+	must(t, p.cluster.Start(t.Context()))
+	p.client = newClient(t, site.Site{Endpoint: "http://" + name + ":9000", AccessKey: "client", SecretKey: "secret"}, host.Dial)
+	return p
+}
+
+// core returns a running node.
+func (p *place) core() *core.Core {
+	for ; ; time.Sleep(100 * time.Millisecond) {
+		if n := p.cluster.Nodes[rand.IntN(len(p.cluster.Nodes))].Process(); n != nil {
+			return n.(cores.Node).Core
+		}
+	}
+}
+
+func root() objects.Account {
+	return objects.Account{ID: config.AccountID(config.RootName), DisplayName: config.RootName}
+}
+
+func (p *place) serve(w http.ResponseWriter, r *http.Request, ahead time.Duration) {
+	c := p.core()
+	p.mu.Lock()
+	if p.handlers[c] == nil {
+		p.handlers[c], _ = s3api.New(s3api.Config{
+			Replicas: c.Objects, CustomerKeysOverHTTP: true, Now: func() time.Time { return time.Now().Add(ahead) },
+			Accounts: func(string) (string, objects.Account, bool) { return "secret", root(), true },
+		}, c.Objects)
+	}
+	h, faults := p.handlers[c], p.faults
+	p.mu.Unlock()
+	if faults != nil && strings.Contains(r.Header.Get("Authorization"), "=importer/") {
+		faults(w, r, h)
+	} else {
+		h.ServeHTTP(w, r)
+	}
+}
+
+func (p *place) intercept(f fault) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.faults = f
+}
+
+// isRead reports whether a request reads the data of an object.
+func isRead(r *http.Request) bool {
+	return r.Method == http.MethodGet && strings.Count(r.URL.Path, "/") > 1 && !r.URL.Query().Has("tagging")
+}
+
+// isPass reports whether a request is that of a pass for a page.
+func isPass(r *http.Request) bool { return r.URL.Query().Get("max-keys") == "1000" }
+
+// holding lets some requests of the import wait until release is called.
+func (p *place) holding(which func(*http.Request) bool) (release func()) {
+	released := make(chan struct{})
+	p.intercept(func(w http.ResponseWriter, r *http.Request, next http.Handler) {
+		if which(r) {
+			select {
+			case <-released:
+			case <-r.Context().Done():
+				return
+			}
+		}
+		next.ServeHTTP(w, r)
+	})
+	release = sync.OnceFunc(func() { close(released) })
+	p.Cleanup(release)
+	return release
+}
+
+func options() importer.Options {
+	return importer.Options{Site: site.Site{Endpoint: "http://old:9000", Plaintext: true, AccessKey: "importer"}, SecretKey: "secret"}
+}
+
+// persist repeats a command while nodes are down.
+func (w *world) persist(command func(*importer.Service) error) {
+	w.Helper()
+	wait.NoError(w, 5*time.Minute, func() error { return command(w.new.core().Imports) })
+}
+
+// start starts the import and waits until clients can switch.
+func (w *world) start(change ...func(*importer.Options)) {
+	w.Helper()
+	o := options()
+	for _, c := range change {
+		c(&o)
+	}
+	w.persist(func(s *importer.Service) error { return s.Start(w.Context(), o) })
+	w.until("running", func(s *importer.Status) bool { return s.Phase == importer.Running })
+}
+
+func (w *world) status() (now *importer.Status) {
+	w.Helper()
+	w.persist(func(s *importer.Service) (err error) {
+		now, err = s.Status(w.Context())
+		return err
+	})
+	return now
+}
+
+func (w *world) until(what string, met func(*importer.Status) bool) (s *importer.Status) {
+	w.Helper()
+	if !wait.Met(20*time.Minute, func() bool { s = w.status(); return met(s) }) {
+		w.Fatalf("not %s: %+v", what, s)
+	}
+	return s
+}
+
+func indexed(s *importer.Status) bool {
+	return !slices.ContainsFunc(s.Buckets, func(b importer.BucketStatus) bool { return !b.Indexed })
+}
+
+func (w *world) copied() {
+	w.Helper()
+	w.until("copied", func(s *importer.Status) bool { return indexed(s) && s.Left.Versions == 0 && s.Unsent == 0 })
+}
+
+func (w *world) switched() {
+	w.Helper()
+	w.persist(func(s *importer.Service) error { return s.Switched(w.Context()) })
+	w.until("switched", func(s *importer.Status) bool {
+		return !slices.ContainsFunc(s.Buckets, func(b importer.BucketStatus) bool { return b.Shared })
+	})
+}
+
+// finish tries to finish the import. It must reach this phase, with these problems in the form "kind bucket/key".
+func (w *world) finish(o importer.FinishOptions, phase importer.Phase, problems ...string) (report *importer.Report) {
+	w.Helper()
+	w.persist(func(s *importer.Service) error { return s.Finish(w.Context(), o) })
+	status := w.until("ended", func(s *importer.Status) bool { return s.Phase != importer.Finishing })
+	w.persist(func(s *importer.Service) (err error) {
+		report, err = s.Report(w.Context())
+		return err
+	})
+	wantProblems(w.T, report.Problems, problems...)
+	if status.Phase != phase {
+		w.Fatalf("the import is %s, want %s", status.Phase, phase)
+	}
+	return report
+}
+
+func wantProblems(t *testing.T, found importer.Problems, want ...string) {
+	t.Helper()
+	var got []string
+	for _, p := range found.First {
+		got = append(got, p.Kind+" "+p.Bucket+"/"+p.Key)
+	}
+	if slices.Sort(got); !slices.Equal(got, slices.Sorted(slices.Values(want))) {
+		t.Fatalf("problems %+v, want %q", found.First, want)
+	}
+}
+
+// split splits the range of a key in the new store, and reports whether that has worked.
+func (w *world) split(bucket, key string) bool {
+	c := w.new.core()
+	b, err := c.Objects.ImportedBucket(w.Context(), bucket)
+	if err != nil {
+		return false
+	}
+	g, err := c.Meta.GroupOf(b.ID, storage.Key(key))
+	return err == nil && slices.ContainsFunc(w.new.cluster.Nodes, func(n *netcluster.Node) bool {
+		running, ok := n.Process().(cores.Node)
+		if ok {
+			_, err = running.Core.Splits.Split(w.Context(), g, cluster.Pos{Bucket: b.ID, Key: storage.Key(key)})
+		}
+		return ok && err == nil
+	})
+}
+
+// sound checks that 'cairn verify' finds nothing in the new store.
+func (w *world) sound() {
+	w.Helper()
+	var report status.Report
+	wait.Met(10*time.Minute, func() bool { // a node that was down still lacks shards
+		var err error
+		report, err = w.new.core().Verify(w.Context(), false, nil)
+		must(w.T, err)
+		return !slices.ContainsFunc(report.Problems, func(p status.Problem) bool { return p.Kind == verify.KindRepairing })
+	})
+	for _, p := range report.Problems {
+		if p.Kind != verify.KindZone { // the first node's placement groups are replaced in the background
+			w.Fatal("verify:", p)
+		}
+	}
+}

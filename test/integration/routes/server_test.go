@@ -1,0 +1,73 @@
+package routes
+
+import (
+	"context"
+	"log/slog"
+	"net"
+	"net/http"
+	"testing"
+	"time"
+
+	"cairn/cluster/netsim"
+	"cairn/s3api/routing"
+	"cairn/server"
+	"cairn/server/config"
+	"cairn/storage/vfsx"
+	"cairn/test/testkit/bubble"
+	"cairn/test/testkit/wait"
+)
+
+// store is a prepared server with simulated time, disks and network.
+type store struct {
+	*Target
+	host      *netsim.Host
+	encrypted struct{ KeyID, CiphertextBlob string } // with a key of root, see attemptKMS
+}
+
+func withStore(t *testing.T, test func(*store), change ...func(*config.Config)) {
+	bubble.Test(t, func(t *testing.T) {
+		sim := netsim.New(1)
+		defer sim.Close()
+		host := netsim.NewNetwork(sim).Host(netsim.Place{})
+		transport := &http.Transport{DialContext: func(ctx context.Context, _, addr string) (net.Conn, error) { return host.Dial(ctx, addr) }}
+		s := &store{Target: &Target{T: t, Client: &http.Client{Transport: transport}, S3: "127.0.0.1:1", Admin: "127.0.0.1:2", Console: "127.0.0.1:3", Website: "127.0.0.1:4"}, host: host}
+		cfg := config.Default()
+		cfg.Listen, cfg.AdminListen, cfg.ConsoleListen, cfg.WebsiteListen = s.S3, s.Admin, s.Console, s.Website
+		cfg.DataDir, cfg.Reserve, cfg.Compat, cfg.RootAccessKey, cfg.RootSecretKey = "/data", 1, config.CompatMinIO, "ROOTKEY", "root-secret-key"
+		cfg.Accounts = []config.Account{{Name: "other", ID: config.AccountID("other"), AccessKey: "OTHERKEY", SecretKey: "other-secret-key"}}
+		for _, f := range change {
+			f(&cfg)
+		}
+		srv, err := server.New(cfg, server.Env{FS: vfsx.NewMem(), Logger: slog.New(slog.DiscardHandler), Faces: func(_ context.Context, addr string) (net.Listener, error) { return host.Listen(addr) }})
+		if err != nil {
+			t.Fatal(err)
+		}
+		ctx, stop := context.WithCancel(t.Context())
+		done := make(chan error)
+		go func() { done <- srv.Run(ctx) }()
+		defer func() {
+			transport.CloseIdleConnections()
+			stop()
+			if err := <-done; err != nil {
+				t.Error(err)
+			}
+			time.Sleep(time.Minute) // net/http lingers on connections that it has closed
+		}()
+		wait.Until(t, time.Minute, "a server that listens", func() bool { at, _ := srv.Addrs(); return at != nil })
+		s.Prepare(cfg.RootAccessKey, cfg.RootSecretKey)
+		test(s)
+	})
+}
+
+// unchanged returns a function that checks that the objects and users are still as they are now.
+func (s *store) unchanged() func() {
+	state := func() string {
+		return s.Must(routing.Route{Pattern: "GET /{bucket}?versions"}, s.Root, "") + s.Must(routing.Route{Pattern: "GET /{bucket}?uploads"}, s.Root, "") + element(s.IAM("GetUser", "UserName=boss"), "UserId")
+	}
+	before := state()
+	return func() {
+		if after := state(); after != before {
+			s.Errorf("rejected requests changed the store: got %s, want %s", after, before)
+		}
+	}
+}

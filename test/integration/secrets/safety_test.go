@@ -1,0 +1,151 @@
+package secrets
+
+import (
+	"encoding/hex"
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"cairn/cluster/seal"
+	"cairn/s3api/kms"
+	"cairn/storage/vfsx"
+	"cairn/test/testkit/bubble"
+	"cairn/test/testkit/harness"
+	"cairn/test/testkit/tier"
+	"cairn/test/testkit/wait"
+)
+
+// TestKeysSafety checks that a store reports a missing seal key, and nothing before it has keys.
+func TestKeysSafety(t *testing.T) {
+	tier.Integration(t)
+	bubble.Test(t, func(t *testing.T) {
+		own, other := seal.NewKey(), seal.NewKey()
+		t.Setenv("CAIRN_SEAL_KEY", hex.EncodeToString(own[:]))
+		fs := vfsx.NewMem()
+		c := open(t, fs, false)
+		if s, err := c.KeysSafety(t.Context()); err != nil || s.Made {
+			t.Errorf("before the first key: %+v, %v", s, err)
+		}
+		if _, err := c.Keys.Create(t.Context(), kms.Spec{}); err != nil {
+			t.Fatal(err)
+		}
+		if s, err := c.KeysSafety(t.Context()); err != nil || !s.Made || s.Missing != "" {
+			t.Errorf("with its seal key: %+v, %v", s, err)
+		}
+		safe := func(what string, want bool) {
+			t.Helper()
+			time.Sleep(time.Minute) // the state must last
+			wait.Met(5*time.Minute, func() bool { s, err := c.KeysSafety(t.Context()); return err != nil || (len(s.Risks) == 0) == want })
+			if s, err := c.KeysSafety(t.Context()); err != nil || (len(s.Risks) == 0) != want || s.Exposed != "" {
+				t.Errorf("%s: %+v, %v", what, s, err)
+			}
+		}
+		safe("nobody saved the keys", false)
+		if err := c.Keys.NoteExport(t.Context(), time.Now()); err != nil {
+			t.Fatal(err)
+		}
+		safe("after an export", true)
+		if _, err := c.Keys.Create(t.Context(), kms.Spec{}); err != nil {
+			t.Fatal(err)
+		}
+		safe("with a newer key", false)
+		closed(t, c)
+		t.Setenv("CAIRN_SEAL_KEY", hex.EncodeToString(other[:]))
+		c = open(t, fs, false)
+		if s, err := c.KeysSafety(t.Context()); err != nil || s.Missing == "" {
+			t.Errorf("with another seal key: %+v, %v", s, err)
+		}
+		closed(t, c)
+	})
+}
+
+// TestOneDriveHasTheKey checks that a store says so if a single drive is enough to read everything, and that nothing is
+// at risk without an export.
+func TestOneDriveHasTheKey(t *testing.T) {
+	tier.Integration(t)
+	for _, drives := range []int{1, 2, 3} {
+		bubble.Test(t, func(t *testing.T) {
+			d := newDisks(t, drives, false)
+			c := d.open()
+			d.fill(c)
+			if s, err := c.KeysSafety(t.Context()); err != nil || (s.Exposed != "") != (drives == 1) || len(s.Risks) > 0 {
+				t.Errorf("%d drives: %+v, %v", drives, s, err)
+			}
+			closed(t, c)
+		})
+	}
+}
+
+// ownDisks has each drive but the first one on a disk of its own. The first one shares that of the data directory.
+type ownDisks struct{ *vfsx.Mem }
+
+// StatID implements vfsx.FS.
+func (d ownDisks) StatID(name string) (vfsx.FileID, error) {
+	id, err := d.Mem.StatID(name)
+	if strings.HasSuffix(name, vfsx.FileKeysName) {
+		return id, err // it is compared with the ID of the open file
+	}
+	if _, drive, is := strings.Cut(name, "drive-"); is { // an open drive has another path than in the configuration, see vfsx.Hold
+		id.Dev = uint64(drive[0] - '0')
+	}
+	return id, err
+}
+
+// TestSystemDiskTakesTheKeys checks that a store with two drives does not claim to survive the loss of any one: if the
+// disk with the data directory fails, the other drive has one of two shares of the keys.
+func TestSystemDiskTakesTheKeys(t *testing.T) {
+	tier.Integration(t)
+	for drives, survives := range map[int]string{2: "nothing: no drive may be lost", 3: "any one drive"} {
+		bubble.Test(t, func(t *testing.T) {
+			c, err := harness.Open(t.Context(), harness.Options{FS: ownDisks{vfsx.NewMem()}, Dir: "/data", Zones: 1, DrivesPerZone: drives, Workers: true})
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer closed(t, c)
+			check := func(what, survives string) {
+				t.Helper()
+				time.Sleep(time.Minute) // the state must last
+				wait.Met(5*time.Minute, func() bool { return c.Status(t.Context()).Plans[0].Survives == survives })
+				s := c.Status(t.Context())
+				if got := s.Plans[0].Survives; got != survives {
+					t.Errorf("%d drives, %s: survives %q, want %q; keys %+v", drives, what, got, survives, s.Keys)
+				}
+			}
+			check("without keys", "any one drive")
+			if _, err := c.Keys.Create(t.Context(), kms.Spec{}); err != nil {
+				t.Fatal(err)
+			}
+			check("with keys", survives)
+			if err := c.Keys.NoteExport(t.Context(), time.Now()); err != nil {
+				t.Fatal(err)
+			}
+			check("after an export", "any one drive")
+		})
+	}
+}
+
+// TestKeySharesOnAMissingDriveDoNotCount uses four drives, of which three are needed to restore the keys.
+func TestKeySharesOnAMissingDriveDoNotCount(t *testing.T) {
+	tier.Integration(t)
+	bubble.Test(t, func(t *testing.T) {
+		fs := vfsx.NewMem()
+		c, err := harness.Open(t.Context(), harness.Options{FS: ownDisks{fs}, Dir: "/data", Zones: 1, DrivesPerZone: 4, Workers: true})
+		must(t, err)
+		defer closed(t, c)
+		_, err = c.Keys.Create(t.Context(), kms.Spec{})
+		must(t, err)
+		protection := func(want string) {
+			t.Helper()
+			wait.NoError(t, 10*time.Minute, func() error {
+				if got := c.Status(t.Context()).Protection.Text; !strings.Contains(got, want) {
+					return fmt.Errorf("status says %q, want %q", got, want)
+				}
+				return nil
+			})
+		}
+		protection("Any one drive can fail.")
+		must(t, fs.Rename("/data/zone-a/drive-4", "/away"))
+		protection("No drive may fail. The encryption keys would be lost")
+	})
+}

@@ -1,0 +1,249 @@
+// Package secrets searches all files of a store for what must not lie there as it is.
+package secrets
+
+import (
+	"bytes"
+	"encoding/base64"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"strings"
+	"testing"
+	"time"
+
+	"cairn/cluster/seal"
+	"cairn/cluster/sysstate"
+	"cairn/proto/metapb"
+	"cairn/s3api/kms"
+	"cairn/s3api/objects"
+	"cairn/server/config"
+	"cairn/server/core"
+	"cairn/storage"
+	"cairn/storage/vfsx"
+	"cairn/test/testkit/bubble"
+	"cairn/test/testkit/harness"
+	"cairn/test/testkit/tier"
+)
+
+// name stands in the keys, tags and metadata of all objects here.
+const name = "Nadelimheuhaufen"
+
+func open(t *testing.T, fs *vfsx.Mem, encrypt bool) *core.Core {
+	t.Helper()
+	c, err := harness.Open(t.Context(), harness.Options{FS: fs, Dir: "/data", Zones: 1, DrivesPerZone: 2, Workers: true, Config: func(cfg *config.Config) { cfg.EncryptMetadata = encrypt }})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return c
+}
+
+// write puts objects of all forms: in their rows, copied and in stripes.
+func write(t *testing.T, c *core.Core, what string) {
+	t.Helper()
+	if _, err := harness.MakeBucket(t.Context(), c, "bucket"); err != nil {
+		t.Fatal(err)
+	}
+	for i := range 60 {
+		in := &objects.PutInput{Bucket: "bucket", Key: storage.Key(fmt.Sprintf("%s/%s/%d", what, name, i)), Body: harness.NewBody(bytes.Repeat([]byte{1}, []int{10, 5000, 300_000}[i%3])),
+			Attributes: &metapb.Attributes{User: []*metapb.KV{{Name: "for", Value: name}}, Tags: []*metapb.KV{{Name: "of", Value: name}}}}
+		if _, err := c.Objects.PutObject(t.Context(), harness.Account, in); err != nil {
+			t.Fatal(err)
+		}
+	}
+}
+
+// read reads what write has put.
+func read(t *testing.T, c *core.Core, what string) {
+	t.Helper()
+	b := harness.Bucket{Core: c, Name: "bucket"}
+	for i := range 60 {
+		body, err := b.Get(t.Context(), fmt.Sprintf("%s/%s/%d", what, name, i))
+		if err != nil || len(body) != []int{10, 5000, 300_000}[i%3] {
+			t.Fatalf("%s %d: %d bytes, %v", what, i, len(body), err)
+		}
+	}
+}
+
+// find names the files that have one of the texts.
+func find(t *testing.T, fs *vfsx.Mem, dir string, texts ...[]byte) (found []string) {
+	t.Helper()
+	names, err := fs.List(dir)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, n := range names {
+		path := dir + "/" + n
+		fi, err := fs.Stat(path)
+		if errors.Is(err, os.ErrNotExist) {
+			continue
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+		if fi.IsDir() {
+			found = append(found, find(t, fs, path, texts...)...)
+			continue
+		}
+		f, err := fs.Open(path)
+		if err != nil {
+			t.Fatal(err)
+		}
+		b, err := io.ReadAll(f)
+		if err := errors.Join(err, f.Close()); err != nil {
+			t.Fatal(err)
+		}
+		for _, text := range texts {
+			if bytes.Contains(b, text) {
+				found = append(found, path)
+				break
+			}
+		}
+	}
+	return found
+}
+
+// TestNoNames: with encrypted metadata nothing on the drives tells what objects are called and what is said of them,
+// also not what was there before; but for the extents of before.
+func TestNoNames(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		fs := vfsx.NewMem()
+		c := open(t, fs, true)
+		write(t, c, "new")
+		read(t, c, "new")
+		closed(t, c)
+		if found := find(t, fs, "/data", []byte(name)); len(found) > 0 {
+			t.Errorf("a store that was always encrypted: %q", found)
+		}
+		c = open(t, fs, false) // turned off: all is readable, and new files are plain
+		read(t, c, "new")
+		write(t, c, "plain")
+		closed(t, c)
+		if len(find(t, fs, "/data", []byte(name))) == 0 {
+			t.Fatal("the search finds nothing where there is something")
+		}
+		for range 3 { // the log of before is there until the next start
+			c = open(t, fs, true)
+			read(t, c, "new")
+			read(t, c, "plain")
+			time.Sleep(10 * time.Minute)
+			closed(t, c)
+		}
+		for _, path := range find(t, fs, "/data", []byte(name)) {
+			if !strings.HasSuffix(path, ".extent") {
+				t.Errorf("after it was turned on again: %s", path)
+			}
+		}
+	})
+}
+
+// TestLostKey: without the key of its metadata, and without the copies on the drives, a store does not start, changes
+// nothing, and says which file is missing. Who only looks into it leaves it encrypted.
+func TestLostKey(t *testing.T) {
+	tier.Integration(t)
+	bubble.Test(t, func(t *testing.T) {
+		fs := vfsx.NewMem()
+		c := open(t, fs, true)
+		write(t, c, "new")
+		closed(t, c)
+		const key = "/data/metadata.key"
+		if err := fs.Rename(key, "/kept"); err != nil {
+			t.Fatal(err)
+		}
+		for i := range 2 {
+			if err := fs.Remove(fmt.Sprintf("/data/zone-a/drive-%d/keys.share", i+1)); err != nil {
+				t.Fatal(err)
+			}
+		}
+		for range 2 {
+			c, err := harness.Open(t.Context(), harness.Options{FS: fs, Dir: "/data", Zones: 1, DrivesPerZone: 2, Config: func(cfg *config.Config) { cfg.EncryptMetadata = true }})
+			if err == nil || !strings.Contains(err.Error(), "restore the file") {
+				t.Fatal("without its key:", c, err)
+			}
+		}
+		if _, err := fs.Stat(key); !errors.Is(err, os.ErrNotExist) {
+			t.Error("another key took the place of the one that is missing:", err)
+		}
+		if err := fs.Rename("/kept", key); err != nil {
+			t.Fatal(err)
+		}
+		c, err := harness.Open(t.Context(), harness.Options{FS: fs, Dir: "/data", Zones: 1, DrivesPerZone: 2, Workers: true, Env: func(env *core.Env) { env.MustExist = true }})
+		if err != nil {
+			t.Fatal(err)
+		}
+		read(t, c, "new")
+		time.Sleep(10 * time.Minute)
+		closed(t, c)
+		if found := find(t, fs, "/data", []byte(name)); len(found) > 0 {
+			t.Errorf("after somebody looked: %q", found)
+		}
+	})
+}
+
+func bucketID(t *testing.T, c *core.Core, name string) (id storage.BucketID) {
+	t.Helper()
+	if err := c.Meta.Configuration(t.Context(), func(r sysstate.Reader) error {
+		b, err := r.BucketByName(name)
+		id = storage.BucketID(b.GetId())
+		return err
+	}); err != nil {
+		t.Fatal(err)
+	}
+	return id
+}
+
+func closed(t *testing.T, c *core.Core) {
+	t.Helper()
+	if err := c.Close(); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// TestNoKeys: with a seal key of the operator's, no file of a store has any encryption key as it is.
+func TestNoKeys(t *testing.T) {
+	tier.Integration(t)
+	bubble.Test(t, func(t *testing.T) {
+		own := seal.NewKey()
+		t.Setenv("CAIRN_SEAL_KEY", hex.EncodeToString(own[:]))
+		fs := vfsx.NewMem()
+		c := open(t, fs, false)
+		b, err := harness.MakeBucket(t.Context(), c, "bucket")
+		if err != nil {
+			t.Fatal(err)
+		}
+		key, err := c.Keys.Create(t.Context(), kms.Spec{Account: config.AccountID("root")})
+		if err != nil {
+			t.Fatal(err)
+		}
+		var all [][]byte
+		for _, master := range []string{"", key.ARN} {
+			k, _, _, err := c.Keys.BucketKey(t.Context(), bucketID(t, c, b.Name), master)
+			if err != nil {
+				t.Fatal(err)
+			}
+			all = append(all, k[:])
+		}
+		saved, err := c.Keys.Export(t.Context())
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, part := range strings.Split(string(saved), `"`) {
+			if k, err := base64.StdEncoding.DecodeString(part); err == nil && len(k) == 32 {
+				all = append(all, k)
+			}
+		}
+		all = append(all, own[:])
+		if len(all) != 6 { // two of the bucket, the ring key, two master keys, the seal key
+			t.Fatalf("%d keys", len(all))
+		}
+		var texts [][]byte
+		for _, k := range all {
+			texts = append(texts, k, []byte(base64.StdEncoding.EncodeToString(k)), []byte(hex.EncodeToString(k)))
+		}
+		closed(t, c)
+		if found := find(t, fs, "/data", texts...); len(found) > 0 {
+			t.Errorf("keys lie in %q", found)
+		}
+	})
+}

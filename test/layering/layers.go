@@ -1,0 +1,207 @@
+// Package layering checks the structure of the code: the permitted imports of each package, and
+// some rules that a compiler does not know. The rules are tests. The table of layers is in this
+// file, because readers look for it.
+package layering
+
+// layers is the order of cairn's packages: a package imports only packages of
+// lower layers (tests may import anything). Packages of one layer do not know
+// each other; where some do, the layer is divided by letters.
+//
+// A new package must be entered here.
+func layers() map[string]string {
+	return map[string]string{
+		// 0: words.
+		"proto/metapb":  "0a",
+		"proto/nodepb":  "0b",
+		"proto/sitepb":  "0b",
+		"storage/errs":  "0a",
+		"storage/pulse": "0a",
+		"storage":       "0b",
+		"cluster":       "0c",
+		// 1: pure functions and small data structures.
+		"storage/checksum":             "1a",
+		"storage/widegcm":              "1a",
+		"storage/erasure":              "1b",
+		"storage/pins":                 "1b",
+		"cluster/seal":                 "1a",
+		"cluster/pki":                  "1b",
+		"storage/placement":            "1b",
+		"s3api/policy":                 "1b",
+		"s3api/routing":                "1a",
+		"s3api/sigv4":                  "1b",
+		"s3api/miniocrypt":             "1a",
+		"s3api/s3xml":                  "1b",
+		"s3api/s3err":                  "1b",
+		"s3api/lifecycle":              "1b",
+		"s3api/website":                "1c",
+		"s3api/notification":           "1b",
+		"s3api/replication":            "1c",
+		"server/status":                "1b",
+		"server/events/target":         "1b",
+		"storage/terminal":             "1a",
+		"storage/textfile":             "1a",
+		"server/migration/detect":      "1a",
+		"server/monitoring/conditions": "1c",
+		"cluster/plan":                 "1c",
+		// 2: the local disk, and the state machines.
+		"storage/vfsx":         "2a",
+		"cluster/netsim":       "2a",
+		"storage/aside":        "2b",
+		"storage/extent":       "2b",
+		"server/audit/journal": "2b",
+		"storage/drive":        "2c",
+		"storage/salvage":      "2c",
+		"cluster/raftlog":      "2c",
+		"cluster/rangestate":   "2c",
+		"cluster/sysstate":     "2c",
+		// 3: consensus.
+		"cluster/rpc":       "3a",
+		"cluster/multiraft": "3b",
+		"cluster/raftrpc":   "3c",
+		// 4: the client side of the two planes.
+		"cluster/metarpc":    "4a",
+		"storage/shardrpc":   "4a",
+		"storage/pinrpc":     "4a",
+		"cluster/metaclient": "4b",
+		"storage/chunkio":    "4a",
+		"storage/crypt":      "4b",
+		"storage/compress":   "4b",
+		"storage/rewrite":    "4c",
+		// 5: what S3 means.
+		"s3api/objects": "5a",
+		"s3api/rows":    "5a",
+		"s3api/iam":     "5b",
+		"s3api/query":   "5b",
+		"s3api/awsjson": "5c",
+		"s3api/kms":     "5c",
+		// MinIO's users in IAM
+		"s3api/miniopolicy": "5c",
+		// who asks
+		"s3api/credentials": "5c",
+		"s3api/ruleauth":    "5d",
+		// 6: work in the background; no worker knows another, only the runner.
+		"storage/worker":               "6a",
+		"server/replication/site":      "6a",
+		"server/replication/replicate": "6b",
+		"server/replication/failover":  "6c",
+		"storage/garbage":              "6b",
+		"storage/repair":               "6b",
+		"server/recovery/verify":       "6b",
+		"server/recovery/backup":       "6b",
+		"server/lifecycle":             "6b",
+		"server/keys/encrypt":          "6b",
+		"cluster/controller":           "6b",
+		"cluster/splitter":             "6b",
+		"cluster/balancer":             "6b",
+		"server/events/delivery":       "6b",
+		"server/console/links":         "6b",
+		"server/monitoring/smart":      "6b",
+		// users and settings of another store
+		"server/migration/settings": "6b",
+		// kinds of destinations
+		"server/replication/s3dest": "6c",
+		// and what builds on them
+		"server/migration/importer": "6d",
+		// 7: faces.
+		"s3api":                     "7",
+		"s3api/minioapi":            "6a", // below s3api, which passes its calls on
+		"s3api/iamapi":              "7b",
+		"s3api/sts":                 "7b",
+		"s3api/kmsapi":              "7b",
+		"server/config":             "7",
+		"server/monitoring/metrics": "7",
+		"server/admin":              "7",
+		"server/netutil/tlsreload":  "7",
+		"server/keys/keyservice":    "7",
+		"server/netutil/conns":      "7",
+		"server/netutil/forwarded":  "7",
+		"server/monitoring/alarms":  "7",
+		"server/console":            "7",
+		"server/monitoring/traces":  "7",
+		// Destinations of events, which know none of the others.
+		"server/netutil/dialtls":        "6a",
+		"server/events/target/kafka":    "7",
+		"server/events/target/mail":     "7",
+		"server/events/target/nats":     "7",
+		"server/events/target/redis":    "7",
+		"server/events/target/webhook":  "7",
+		"server/events/target/amqp":     "7",
+		"server/events/target/aws":      "7",
+		"server/events/target/mqtt":     "7",
+		"server/events/target/postgres": "7",
+		// 8: where all is put together.
+		"server/events/target/catalog": "8a", // destinations of events, by kind
+		"server/events/target/kinds":   "8b", // all of them, with their client libraries
+		"server/monitoring/overview":   "8a",
+		"server/events":                "8b",
+		"server/audit":                 "8b",
+		"server/core":                  "8c",
+		"server":                       "8d",
+		// 9: the binary.
+		"cmd/cairn/cli": "9a",
+		"cmd/cairn":     "9b",
+		// the commands of the image cairn-minio
+		"cmd/cairn-minio/cmdline": "9a",
+		"cmd/cairn-minio/client":  "9a",
+		"cmd/cairn-minio/curl":    "9b",
+		"cmd/cairn-minio/mc":      "9b",
+		"cmd/cairn-minio/minio":   "9b",
+		"cmd/cairn-minio":         "9c",
+	}
+}
+
+// libraries says which layers and packages may import a library, so that a
+// choice of library stays in one place. A library without an entry is free.
+func libraries() map[string][]string {
+	return map[string][]string{
+		"net/http":                           {"s3api", "s3api/routing", "s3api/sigv4", "s3api/s3err", "s3api/s3xml", "s3api/query", "s3api/awsjson", "s3api/sts", "s3api/minioapi", "server", "server/admin", "server/netutil/forwarded", "server/replication/site", "server/migration/importer", "server/replication/s3dest", "server/console", "server/monitoring/metrics", "server/events/target/aws", "server/events/target/webhook", "server/events/target/mail", "server/keys/keyservice", "server/monitoring/traces", "cmd/cairn/cli", "cmd/cairn-minio/client", "cmd/cairn-minio/curl", "cmd/cairn-minio/mc"},
+		"github.com/hashicorp/raft":          {"cluster/multiraft", "cluster/raftlog", "cluster/raftrpc"},
+		"github.com/alecthomas/kong":         {"server/config", "cmd/cairn/cli"},
+		"github.com/goccy/go-yaml":           {"server/config"},
+		"github.com/prometheus":              {"server/monitoring/metrics", "server"},
+		"github.com/klauspost/reedsolomon":   {"storage/erasure"},
+		"github.com/klauspost/compress":      {"storage/compress", "s3api", "server/recovery/backup", "server/audit"},
+		"github.com/aws/aws-sdk-go-v2":       {"server/events/target/aws", "server/keys/keyservice"},
+		"google.golang.org/grpc":             {"cluster/rpc", "cluster/raftrpc", "cluster/metarpc", "cluster/controller", "storage/shardrpc", "storage/pinrpc", "server/core"},
+		"github.com/nats-io":                 {"server/events/target/nats"},
+		"github.com/nats-io/nats-server":     {}, // for tests
+		"github.com/twmb/franz-go":           {"server/events/target/kafka"},
+		"github.com/twmb/franz-go/pkg/kfake": {}, // for tests
+		"github.com/gomodule/redigo":         {"server/events/target/redis"},
+		"github.com/redis/go-redis":          {}, // 7 MB of the binary for what redigo does, too
+		"github.com/alicebob/miniredis":      {}, // for tests
+		"github.com/eclipse/paho.golang":     {"server/events/target/mqtt"},
+		"github.com/jackc/pgx":               {"server/events/target/postgres"},
+		"github.com/rabbitmq/amqp091-go":     {"server/events/target/amqp"},
+		"github.com/mochi-mqtt/server":       {},
+		"testing":                            {},
+		"log":                                {"cluster/multiraft"}, // hashicorp/raft asks for one
+		"flag":                               {},
+		"unsafe":                             {},
+		"encoding/gob":                       {},
+		"github.com/stretchr/testify":        {},
+		"github.com/anishathalye/porcupine":  {},
+		"pgregory.net/rapid":                 {},
+	}
+}
+
+// pure lists packages that must not use clocks, chance, the network or consensus, and start no goroutines. Replicas
+// replay the commands of the state machines, and must come to the same state. Decisions about placement depend only on
+// the topology, so that they can be tested without a cluster.
+func pure() []string { return []string{"cluster/plan", "cluster/rangestate", "cluster/sysstate"} }
+
+// functionLinesMax is how long a function may be outside tests and generated code.
+const functionLinesMax = 90
+
+// longFunctions may be longer, each for a reason.
+func longFunctions() map[string]string {
+	return map[string]string{
+		"s3api.operations":    "a table: one line for each operation of S3",
+		"server/admin.Routes": "a table: one line for each route",
+	}
+}
+
+// globals may be package-level state, each for a reason: "package.name".
+func globals() map[string]string {
+	return map[string]string{}
+}

@@ -1,0 +1,82 @@
+#!/usr/bin/env bash
+# Shows that the tests of the safeguards against data loss can fail. The numbers are those of "Safeguards" in
+# docs/design-rules.md. See test/scripts/without.sh for the arguments: test/scripts/safeguards.sh '^S7 ' tries one number.
+set -euo pipefail
+cd "$(dirname "$0")/../.."
+source test/scripts/without.sh
+
+c=cluster/controller k=s3api/kms m=cluster/multiraft j=server/audit/journal
+
+without 'S1 a key file is replaced only if it was read' storage/vfsx TestReplaceSeen storage/vfsx/seen.go \
+  'seen.check(fs, name); err != nil {' 'seen.check(fs, name); err != nil && false {'
+without 'S1 a restore keeps newer keys' test/integration/backup TestKeysSinceTheBackup server/core/spares.go \
+  'file, err := next(old)' 'file, err := next(nil)'
+
+without 'S2 lifecycle counts versions when it deletes' test/integration/background TestVersionsThatARuleKeeps cluster/rangestate/expire.go \
+  'kept.keeps(e.Key, e.Judged, row); keeps ||' 'kept.keeps(e.Key, e.Judged, row); keeps && false ||'
+without 'S2 a replica stays until its removal is committed' $m TestRemovalThatIsNotCommitted $m/members.go \
+  'leave = func() raft.Future { return lead.raft.Barrier(0) }' 'return h.DestroyReplica(Removal{id, rid})'
+without 'S2 the last copy of a range stays' $c TestLastCopyIsNoStray $m/members.go \
+  'before, err := leaderWithout(' 'if true { return Removal{id, rid}, nil }; before, err := leaderWithout('
+
+without 'S3 lifecycle and locks follow the trusted time' test/integration/background TestServerIsNoWitnessOfItsClock $m/sure.go \
+  'cluster.TimeOf(v.sure + time.Since(h.clocks.start).Milliseconds())' 'cluster.TimeOf(h.cfg.Now().UnixMilli())'
+without 'S3 key deletion follows the trusted time' $k TestDeletionGoesByTheStoresTime $k/kms.go \
+  'if cfg.Time == nil {' 'if cfg.Time = func() cluster.Time { return cluster.TimeOf(cfg.Now().UnixMilli()) }; false {'
+without 'S3 the server does not confirm its own clock' s3api TestOnlyClientsConfirmTheTime s3api/authenticate.go \
+  ' && !IsSignedHere(q.r.Context()) {' ' {'
+without 'S3 a presigned URL does not confirm the clock' s3api TestOnlyClientsConfirmTheTime s3api/authenticate.go \
+  'q.h.cfg.Proven != nil && !a.Presigned' 'q.h.cfg.Proven != nil'
+
+without 'S4 the drives restore lost key files' test/integration/secrets TestDataDirectoryIsLost server/core/sharesrestore.go \
+  'found := openCopies(files, more,' 'found := openCopies(nil, more,'
+without 'S4 one drive reveals nothing' test/integration/secrets TestStolenDrive server/core/shares.go \
+  'return n/2 + 1' 'return 1'
+
+without 'S5 restored rows are linked to rewritten data' test/integration/background TestBackupBeforeGrowing server/core/core.go \
+  '{c.Repair.Relink, worker.Options{Interval: 2 * time.Second, BackoffMax: time.Minute}},' ''
+without 'S5 an import restores key versions' $k TestImportRestoresVersions $k/backup.go \
+  'if versions == nil || now.Service != "" {' 'if true {'
+without 'S5 a second restore issues no number twice' cluster TestErasNeverMeet cluster/era.go \
+  'max(n+eraCounts/eraPart, uint64(e)*eraCounts)' 'n + eraCounts'
+
+without 'S6 a drive returns when it has space again' test/integration/background TestOthersFillTheDisk $c/causes.go \
+  'vfsx.IsNoSpace, 1, 60,' 'vfsx.IsNoSpace, 1e6, 1e6,'
+without 'S6 a drive returns after I/O errors' $c TestDrivesReturnWhenTheCauseEnds $c/causes.go \
+  '{ return true }, 10, 600,' '{ return true }, 1e6, 1e6,'
+
+without 'S7 an upgrade does not wait for a lost node' test/integration/cores TestNodeIsLostDuringAnUpgrade $c/format.go \
+  'if c.awayForGood(&n) {' 'if false {'
+without 'S7 a rejected finalize has no later effect' $c TestRejectedFinalizeHasNoEffect $c/format.go \
+  'r.asked = time.Time{}' 'r.asked = time.Now().Add(24 * time.Hour)'
+without 'S7 rows have the format of the store' s3api/rows TestFormats s3api/rows/codec.go \
+  'if hasLater(reflect.TypeOf(v), store) {' 'if false {'
+
+without 'S8 a key policy means users, not names' $k TestKeyPolicyMeansTheUser s3api/iam/principals.go \
+  'if now != arn {' 'if false {'
+without 'S8 a key service that hangs delays no other' $k TestHungServiceCostsNoOthers $k/outside.go \
+  'turns(service string) chan struct{} {' 'turns(service string) chan struct{} { service = ""'
+
+without 'S9 every deletion has its record' $j TestManyRecordsAtOnce $j/journal.go \
+  'for len(text) > recordBytesMax {' 'for false {'
+without 'S9 a journal error ends with its cause' $j TestTroubleEnds $j/journal.go \
+  'case j.retrying:' 'case j.trouble != "":'
+
+without 'S10 verify names a damaged row' test/integration/background TestDamagedRows server/recovery/verify/rows.go \
+  'r.problem(r.about(KindMetadata, it.Bucket,' '_ = (r.about(KindMetadata, it.Bucket,'
+without 'S10 a store without its keys is not healthy' test/integration/secrets TestNotHealthyWithoutKeys server/monitoring/overview/damage.go \
+  'len(r.Faults) == 0 && ' ''
+
+without 'S11 two drives have two copies of the metadata' test/integration/background TestTwoDrivesLoseOne $c/pair.go \
+  'return c.Cluster == nil && f >= cluster.Format3' 'return false'
+
+without 'S12 an object gets the encryption of the new bucket' test/store TestRequestBelongsToOneBucket s3api/objects/put.go \
+  's.encrypt(ctx, acct, &b, in.Key, in.Encryption)' 's.encrypt(ctx, acct, &b, in.Key, in.Encryption); if small != nil { enc, seal = nil, nil }'
+without 'S12 events of a new bucket wait for those of the old one' server/events/delivery TestBucketIsCreatedAgain cluster/rangestate/eventwait.go \
+  'after := row.GetEvents().GetAfter()' 'after := row.GetEvents().GetAfter()[:0]'
+without 'S12 a new bucket learns which events to wait for' cluster/sysstate TestForgottenNames cluster/sysstate/gone.go \
+  'bk.EventsAfter = row.EventsAfter' ''
+
+without 'S13 a lease ends while its machine sleeps' $c TestLeasesEndWhileAMachineSleeps $c/session.go \
+  ' && now.Round(0).Before(end.Round(0))' ''
+exit $status
