@@ -144,7 +144,7 @@ func (p *Problems) count() (n int64) {
 	return n
 }
 
-func (n *Notes) add(items ...carry.Item) {
+func (n *Notes) add(items ...settings.Item) {
 	for _, it := range items {
 		note := Note{Kind: it.Kind, Name: clip(it.Name), Outcome: string(it.Outcome), Why: clip(it.Why)}
 		switch {
