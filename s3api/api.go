@@ -310,7 +310,7 @@ type handler struct {
 	calls     sync.Pool // *Call
 	idSeed    uint64
 	idCount   atomic.Uint64
-	crowd     *crowd
+	admission *admission
 	documents *routing.Budget // XML bodies and forms
 	decoded   *routing.Budget // their decoded forms
 	answers   *routing.Budget // XML responses that are being sent
@@ -326,8 +326,8 @@ func New(cfg Config, b Backend) (http.Handler, error) {
 		return nil, errs.New(errs.InvalidArgument, "s3api config", "backend", "is required")
 	}
 	cfg.setDefaults()
-	h := &handler{cfg: cfg, backend: b, verifier: sigv4.NewVerifier(), routes: newRoutes(append(operations(), controlOperations()...)), idSeed: mathrand.Uint64(), crowd: newCrowd(cfg.RequestsMax)}
-	h.documents, h.decoded, h.answers = routing.NewMemory(cfg.XMLBytesMax), routing.NewMemory(h.decodedBytesMax()), routing.NewMemory(cfg.XMLBytesMax)
+	h := &handler{cfg: cfg, backend: b, verifier: sigv4.NewVerifier(), routes: newRoutes(append(operations(), controlOperations()...)), idSeed: mathrand.Uint64(), admission: newAdmission(cfg.RequestsMax)}
+	h.documents, h.decoded, h.answers = routing.NewMemoryBudget(cfg.XMLBytesMax), routing.NewMemoryBudget(h.decodedBytesMax()), routing.NewMemoryBudget(cfg.XMLBytesMax)
 	h.requests.New = func() any { return new(request) }
 	h.calls.New = func() any { return new(Call) }
 	return h, nil

@@ -25,10 +25,10 @@ type Audit interface {
 	// Admit rejects a request before anything is done for it, because it could not be recorded. It is called only if
 	// Wanted did not return 0.
 	Admit() error
-	// Answer is called before the first byte of the response is sent. It returns when the record is as durable as
+	// BeforeResponse is called before the first byte of the response is sent. It returns when the record is as durable as
 	// promised. If it returns an error, the client gets no response, because otherwise there could be a change without a
 	// record.
-	Answer(c *Call) error
+	BeforeResponse(c *Call) error
 	// End is called after the response. This happens for all requests if Wanted returned AtEnd, for those whose response
 	// was cut off after the call of Answer (Call.Cut), and for those to buckets with access logs.
 	End(c *Call)
@@ -38,7 +38,7 @@ type Audit interface {
 type Moment uint8
 
 const (
-	BeforeAnswer Moment = 1 << iota
+	BeforeResponse Moment = 1 << iota
 	AtEnd
 )
 
@@ -118,8 +118,8 @@ type KeyResult struct {
 	Written        bool // the version was to be stored or changed, not deleted
 }
 
-// told is the information about a request that is kept for Audit.
-type told struct {
+// auditInfo is the information about a request that is kept for Audit.
+type auditInfo struct {
 	moment       Moment
 	before       bool  // Answer was called
 	length       int64 // of the response, as passed to Answer
@@ -139,36 +139,36 @@ type told struct {
 	seen, source objects.Seen
 }
 
-// tells reports whether the results for the parts of the request may be needed, for Audit or for access logs.
-func (q *request) tells() bool { return q.told.moment != 0 || q.told.seen.Logging != "" }
+// isAudited reports whether the results for the parts of the request may be needed, for Audit or for access logs.
+func (q *request) isAudited() bool { return q.auditInfo.moment != 0 || q.auditInfo.seen.Logging != "" }
 
 // admit asks Audit whether the request can begin. A request that is rejected here is not reported, because nothing was
 // done.
 func (q *request) admit() error {
-	if q.told.moment == 0 {
+	if q.auditInfo.moment == 0 {
 		return nil
 	}
 	err := q.h.cfg.Audit.Admit()
 	if err == nil {
 		return nil
 	}
-	q.told.moment = 0
+	q.auditInfo.moment = 0
 	return &s3err.Error{Code: s3err.ServiceUnavailable, Message: "Nothing is done that could not be recorded: " + reason(err), Err: err}
 }
 
-// tellAnswer notifies Audit of the response that is about to begin. Without a record, there is no response: the
+// auditResponse notifies Audit of the response that is about to begin. Without a record, there is no response: the
 // connection ends, which correctly means that the result is unknown.
-func (q *request) tellAnswer(length int64) {
-	if q.told.moment&BeforeAnswer == 0 || q.told.before {
+func (q *request) auditResponse(length int64) {
+	if q.auditInfo.moment&BeforeResponse == 0 || q.auditInfo.before {
 		return
 	}
 	if length < 0 || q.r.Method == http.MethodHead || q.status == http.StatusNotModified || q.status == http.StatusNoContent {
 		length = 0
 	}
-	q.told.before, q.told.length = true, length
+	q.auditInfo.before, q.auditInfo.length = true, length
 	c := q.call()
 	c.BytesOut = length
-	err := q.h.cfg.Audit.Answer(c)
+	err := q.h.cfg.Audit.BeforeResponse(c)
 	q.h.calls.Put(c)
 	if err != nil {
 		q.h.cfg.Logger.Error("failed to write audit record, response withheld", "operation", q.op.name, "bucket", q.bucket, "request", q.id, "err", err)
@@ -176,9 +176,9 @@ func (q *request) tellAnswer(length int64) {
 	}
 }
 
-// tellEnd notifies Audit of a request that has ended.
-func (q *request) tellEnd() {
-	t := &q.told
+// auditFinish notifies Audit of a request that has ended.
+func (q *request) auditFinish() {
+	t := &q.auditInfo
 	cut := t.before && q.bytesOut != t.length
 	if t.moment&AtEnd == 0 && !cut && t.seen.Logging == "" && t.source.Logging == "" {
 		return
@@ -191,7 +191,7 @@ func (q *request) tellEnd() {
 
 // call returns a description of the request in its current state.
 func (q *request) call() *Call {
-	c, t := q.h.calls.Get().(*Call), &q.told
+	c, t := q.h.calls.Get().(*Call), &q.auditInfo
 	*c = Call{
 		ID: q.id, HostID: q.h.cfg.HostID, Received: q.started, Took: time.Since(q.started), Service: "s3", Operation: q.op.name, Action: q.acct.Request.Action,
 		Data: q.op.scope == object || dataOperation(q.op.name), ReadOnly: q.r.Method == http.MethodGet || q.r.Method == http.MethodHead || q.r.Method == http.MethodOptions,
@@ -325,15 +325,15 @@ func Reason(err error) string {
 	return reason(err)
 }
 
-// tellAsked records the action of a request with a protocol other than S3. action is in the format of policies:
+// auditAction records the action of a request with a protocol other than S3. action is in the format of policies:
 // iam:CreateUser.
-func (q *request) tellAsked(action string, params Params) {
-	q.told.service, q.told.operation, _ = strings.Cut(action, ":")
-	q.told.params = params
+func (q *request) auditAction(action string, params Params) {
+	q.auditInfo.service, q.auditInfo.operation, _ = strings.Cut(action, ":")
+	q.auditInfo.params = params
 }
 
-// tellRefused records why such a request was rejected; nil: it was not.
-func (q *request) tellRefused(code string, why error) {
+// auditRefusal records why such a request was rejected; nil: it was not.
+func (q *request) auditRefusal(code string, why error) {
 	if why == nil {
 		return
 	}
@@ -344,12 +344,12 @@ func (q *request) tellRefused(code string, why error) {
 	if code == "" {
 		code = s3err.From(why).Code.String()
 	}
-	q.told.code, q.told.why = code, why
+	q.auditInfo.code, q.auditInfo.why = code, why
 }
 
-// tellDeleted records the result for one of several keys.
-func (q *request) tellDeleted(key, version string, res *objects.DeleteResult, err error) {
-	if !q.tells() {
+// auditDeletion records the result for one of several keys.
+func (q *request) auditDeletion(key, version string, res *objects.DeleteResult, err error) {
+	if !q.isAudited() {
 		return
 	}
 	d := KeyResult{Key: key, VersionID: version}
@@ -359,13 +359,13 @@ func (q *request) tellDeleted(key, version string, res *objects.DeleteResult, er
 	if err != nil {
 		d.ErrorCode, d.Why = s3err.From(err).Code.String(), err
 	}
-	q.told.keys = append(q.told.keys, d)
+	q.auditInfo.keys = append(q.auditInfo.keys, d)
 }
 
-// tellReplica records the result for a version from another site, unless that site has to send it again. A version that
+// auditReplica records the result for a version from another site, unless that site has to send it again. A version that
 // was already here is recorded too, because the request that stored it may have ended without a record.
-func (q *request) tellReplica(v *sitepb.Version, res *sitepb.Result, err error) {
-	if outcome := res.GetOutcome(); !q.tells() || outcome == metapb.ReplicaOutcome_REPLICA_NEEDS_DATA || outcome == metapb.ReplicaOutcome_REPLICA_AHEAD {
+func (q *request) auditReplica(v *sitepb.Version, res *sitepb.Result, err error) {
+	if outcome := res.GetOutcome(); !q.isAudited() || outcome == metapb.ReplicaOutcome_REPLICA_NEEDS_DATA || outcome == metapb.ReplicaOutcome_REPLICA_AHEAD {
 		return
 	}
 	key, row := v.GetKey(), v.GetRow()
@@ -384,5 +384,5 @@ func (q *request) tellReplica(v *sitepb.Version, res *sitepb.Result, err error) 
 	if err != nil {
 		r.ErrorCode, r.Why = s3err.From(err).Code.String(), err
 	}
-	q.told.keys = append(q.told.keys, r)
+	q.auditInfo.keys = append(q.auditInfo.keys, r)
 }

@@ -25,7 +25,7 @@ type auditor struct {
 func (a *auditor) Wanted() Moment { a.mu.Lock(); defer a.mu.Unlock(); return a.moment }
 func (a *auditor) Admit() error   { a.mu.Lock(); defer a.mu.Unlock(); return a.full }
 
-func (a *auditor) Answer(c *Call) error {
+func (a *auditor) BeforeResponse(c *Call) error {
 	a.add("answer", c)
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -74,7 +74,7 @@ func TestAuditIsTold(t *testing.T) {
 	h := newHarness(t, func(c *Config) { c.Audit = a })
 	h.bucket("bucket")
 	del := []byte(`<Delete><Object><Key>a</Key></Object><Object><Key>` + strings.Repeat("x", 1025) + `</Key></Object></Delete>`)
-	for when, moment := range map[string]Moment{"answer": BeforeAnswer, "end": AtEnd} {
+	for when, moment := range map[string]Moment{"answer": BeforeResponse, "end": AtEnd} {
 		a.mu.Lock()
 		a.moment = moment
 		a.mu.Unlock()
@@ -112,7 +112,7 @@ func TestAuditIsTold(t *testing.T) {
 // TestAuditRefuses checks that requests that could not be recorded do not begin, and that there is no response without
 // a record.
 func TestAuditRefuses(t *testing.T) {
-	a := &auditor{moment: BeforeAnswer, full: errs.New(errs.Unavailable, "audit", "", "no room for records")}
+	a := &auditor{moment: BeforeResponse, full: errs.New(errs.Unavailable, "audit", "", "no room for records")}
 	h := newHarness(t, func(c *Config) { c.Audit = a })
 	h.bucket("bucket")
 	if got := h.want(h.do("PUT", "/bucket/a", []byte("abc")), 503, ""); !strings.Contains(got.body, "no room for records") {
@@ -152,7 +152,7 @@ func TestAuditAllocates(t *testing.T) {
 // quiet accepts all calls and stores nothing.
 type quiet struct{}
 
-func (quiet) Wanted() Moment     { return BeforeAnswer }
-func (quiet) Admit() error       { return nil }
-func (quiet) Answer(*Call) error { return nil }
-func (quiet) End(*Call)          {}
+func (quiet) Wanted() Moment             { return BeforeResponse }
+func (quiet) Admit() error               { return nil }
+func (quiet) BeforeResponse(*Call) error { return nil }
+func (quiet) End(*Call)                  {}

@@ -119,7 +119,7 @@ func (q *request) authenticateForm(fields map[string]string) error {
 		q.known(objects.Account{})
 		return nil
 	}
-	q.told.auth, q.told.formDate, q.told.sigV2 = ByForm, p.Timestamp(), p.Timestamp() == ""
+	q.auditInfo.auth, q.auditInfo.formDate, q.auditInfo.sigV2 = ByForm, p.Timestamp(), p.Timestamp() == ""
 	if refusal := p.CheckScope(q.h.regionFor(p.Region())); refusal != nil {
 		return signatureError(refusal)
 	}
@@ -140,10 +140,10 @@ type claim struct {
 // map lookup.
 func (q *request) identify(c claim, prove func(secret string) *sigv4.Error) error {
 	failures := &q.h.failures
-	if q.told.accessKey = c.accessKey; c.presigned {
-		q.told.auth = ByQuery
-	} else if q.told.auth != ByForm {
-		q.told.auth = ByHeader
+	if q.auditInfo.accessKey = c.accessKey; c.presigned {
+		q.auditInfo.auth = ByQuery
+	} else if q.auditInfo.auth != ByForm {
+		q.auditInfo.auth = ByHeader
 	}
 	if failures.Refuses(q.r.RemoteAddr, c.accessKey) {
 		return s3err.New(s3err.SlowDown, "")
@@ -218,7 +218,7 @@ func (q *request) known(acct objects.Account) {
 		Owner: q.hdr("X-Amz-Expected-Bucket-Owner"), SourceOwner: q.hdr("X-Amz-Source-Expected-Bucket-Owner"), VersionID: version, UploadID: upload, Keys: q,
 	}
 	if q.h.cfg.Audit != nil {
-		q.acct.Request.Seen, q.acct.Request.SourceSeen = &q.told.seen, &q.told.source
+		q.acct.Request.Seen, q.acct.Request.SourceSeen = &q.auditInfo.seen, &q.auditInfo.source
 	}
 }
 

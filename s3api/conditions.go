@@ -180,7 +180,7 @@ func (q *request) signature(name string) string {
 	form, presigned := q.op.name == opPostObject, q.hdr("Authorization") == ""
 	date, _ := q.param("X-Amz-Date")
 	if form {
-		presigned, date = true, q.told.formDate
+		presigned, date = true, q.auditInfo.formDate
 	}
 	if id := q.acct.Identity; id != nil && !id.Linked.IsZero() { // a share link counts as a URL signed at its creation
 		presigned, date = true, id.Linked.Format("20060102T150405Z")
@@ -195,12 +195,12 @@ func (q *request) signature(name string) string {
 		}
 		return "REST-HEADER"
 	case "s3:signatureversion":
-		if q.told.sigV2 {
+		if q.auditInfo.sigV2 {
 			return "AWS"
 		}
 		return "AWS4-HMAC-SHA256"
 	}
-	if q.told.sigV2 && presigned { // it has no date, and must not escape a limit of the age
+	if q.auditInfo.sigV2 && presigned { // it has no date, and must not escape a limit of the age
 		return itoa(q.h.cfg.Now().UnixMilli())
 	}
 	at, err := time.Parse("20060102T150405Z", date)

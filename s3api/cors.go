@@ -92,9 +92,9 @@ func corsRules(kept []byte) (rules []s3xml.CORSRule) {
 	return rules
 }
 
-// shareAcross sets the headers that let the requesting page read the response, whatever its result, if the bucket's
+// applyCORS sets the headers that let the requesting page read the response, whatever its result, if the bucket's
 // rules allow that.
-func (q *request) shareAcross() {
+func (q *request) applyCORS() {
 	origin := q.hdr("Origin")
 	if origin == "" || q.op.name == opPreflight {
 		return

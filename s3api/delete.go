@@ -113,12 +113,12 @@ func deleteObjects(q *request) (*response, error) {
 		o := &d.Objects[i]
 		if refused[i] != nil {
 			q.deleteError(o, refused[i])
-			q.tellDeleted(o.Key, o.VersionID, nil, refused[i])
+			q.auditDeletion(o.Key, o.VersionID, nil, refused[i])
 			continue
 		}
 		res := results[0]
 		results = results[1:]
-		q.tellDeleted(o.Key, o.VersionID, &res, nil)
+		q.auditDeletion(o.Key, o.VersionID, &res, nil)
 		switch {
 		case res.Err != nil:
 			q.deleteError(o, res.Err)

@@ -206,8 +206,8 @@ func sortedKeys[V any](m map[string]V) []string {
 func readBody(b objects.Body, algs ...metapb.ChecksumAlgorithm) (*fakeObject, error) {
 	var buf bytes.Buffer
 	want := b.Size()
-	if l, ok := b.(objects.LateBody); ok && l.Sure() > 0 {
-		sure := l.Sure()
+	if l, ok := b.(objects.LateBody); ok && l.MinSize() > 0 {
+		sure := l.MinSize()
 		if _, err := io.CopyN(&buf, b, sure); err != nil {
 			return nil, err
 		}

@@ -116,7 +116,7 @@ func (q *request) deleteAll(items []objects.DeleteItem) (first error) {
 	if err := q.inner(q.h.routes.find(http.MethodPost, bucket, "delete", ""), "", q.innerRequest(q.r.Context(), http.MethodPost), func(p *request) error {
 		results, err := p.h.backend.DeleteObjects(p.r.Context(), p.acct, p.bucket, items)
 		for i := range results {
-			p.tellDeleted(string(items[i].Key), items[i].VersionID, &results[i], nil)
+			p.auditDeletion(string(items[i].Key), items[i].VersionID, &results[i], nil)
 			if first == nil && results[i].Err != nil {
 				first = about(results[i].Err, items[i].Key, "This key was not deleted, but others may have been.")
 			}

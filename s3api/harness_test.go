@@ -94,7 +94,7 @@ func newHandler(t *testing.T, change ...func(*Config)) *harness {
 		t.Fatal(err)
 	}
 	h.handler = hh.(*handler)
-	for c := h.handler.crowd; ; c.seed = maphash.MakeSeed() { // by chance, two clients can count as one
+	for c := h.handler.admission; ; c.seed = maphash.MakeSeed() { // by chance, two clients can count as one
 		all := []uint32{c.party('#', "alice-id"), c.party('#', "bob-id"), c.party('?', ""), c.addressParty("pipe"), c.addressParty("127.0.0.1:1")}
 		slices.Sort(all)
 		if len(slices.Compact(all)) == 5 {
@@ -299,9 +299,9 @@ func (h *harness) head(method, target string, length int, headers ...string) str
 // settled waits for all requests to end and fails if an object was not closed.
 func (h *harness) settled(t *testing.T) {
 	t.Helper()
-	for deadline := time.Now().Add(10 * time.Second); h.handler.crowd.running() != 0; time.Sleep(time.Millisecond) {
+	for deadline := time.Now().Add(10 * time.Second); h.handler.admission.running() != 0; time.Sleep(time.Millisecond) {
 		if time.Now().After(deadline) {
-			t.Fatalf("%d requests running", h.handler.crowd.running())
+			t.Fatalf("%d requests running", h.handler.admission.running())
 		}
 	}
 	h.fake.mu.Lock()

@@ -9,7 +9,7 @@ import (
 // operations whose selection is covered by the signature of version 2. Otherwise, the signature of one operation would
 // be valid for another one, too.
 func (q *request) authenticateHeaderV2(sr *sigv4.Request, h *sigv4.HeaderV2) error {
-	q.told.sigV2 = true
+	q.auditInfo.sigV2 = true
 	if !sigv4.SignedByV2(q.op.sub) {
 		return s3err.New(s3err.InvalidRequest, "The authorization mechanism you have provided is not supported for this operation. Please use AWS4-HMAC-SHA256.")
 	}

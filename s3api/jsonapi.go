@@ -28,8 +28,8 @@ func (q *request) serveJSON() (*response, error) {
 	if err != nil {
 		return nil, err
 	}
-	if q.told.moment != 0 {
-		q.tellAsked(call.Action(), paramsOfJSON(sent))
+	if q.auditInfo.moment != 0 {
+		q.auditAction(call.Action(), paramsOfJSON(sent))
 	}
 	if call.AccessKey, call.Who, err = q.authenticateService(call.Service(), sent, ""); err != nil {
 		return nil, err
@@ -39,8 +39,8 @@ func (q *request) serveJSON() (*response, error) {
 	}
 	call.Context, call.RequestID, call.SourceIP, call.Secure = q.r.Context(), q.id, q.acct.Request.SourceIP, q.r.TLS != nil
 	call.UserAgent, call.Region, call.Time = strings.Clone(q.hdr("User-Agent")), q.h.cfg.Region, q.h.cfg.Now()
-	status, answer, refused := q.h.cfg.JSON.Answer(call)
-	q.tellRefused(awsjson.CodeOf(refused), refused)
+	status, answer, refused := q.h.cfg.JSON.Respond(call)
+	q.auditRefusal(awsjson.CodeOf(refused), refused)
 	if awsjson.IsDenied(refused) {
 		q.noteRefusal(call.Action(), refused)
 	}
@@ -56,7 +56,7 @@ func (q *request) refuseJSON(err error) {
 		err = q.body.failed
 	}
 	status, answer := q.h.cfg.JSON.Refuse(q.id, err)
-	q.tellRefused(awsjson.CodeOf(err), err)
+	q.auditRefusal(awsjson.CodeOf(err), err)
 	if awsjson.IsDenied(err) {
 		q.noteRefusal("", err)
 	}

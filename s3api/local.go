@@ -28,7 +28,7 @@ func NewLocal(cfg Config, b Backend, acct objects.Account) (*Local, error) {
 	keys := sigv4.Keys{AccessKey: "local", SecretKey: rand.Text()}
 	cfg.Accounts = func(string) (string, objects.Account, bool) { return keys.SecretKey, acct, true }
 	if b == nil {
-		b = rehearsal{}
+		b = dryRunBackend{}
 	}
 	h, err := New(cfg, b)
 	if err != nil {
@@ -66,49 +66,49 @@ func (w *localResponse) Header() http.Header { return w.header }
 // WriteHeader implements http.ResponseWriter.
 func (w *localResponse) WriteHeader(status int) { w.status = status }
 
-// rehearsal accepts the creation and the settings of buckets, and stores nothing. It has no other methods of Backend.
-type rehearsal struct{ Backend }
+// dryRunBackend accepts the creation and the settings of buckets, and stores nothing. It has no other methods of Backend.
+type dryRunBackend struct{ Backend }
 
-func (rehearsal) HeadBucket(_ context.Context, acct objects.Account, name string) (objects.Bucket, error) {
+func (dryRunBackend) HeadBucket(_ context.Context, acct objects.Account, name string) (objects.Bucket, error) {
 	return objects.Bucket{Name: name, Owner: acct.ID}, nil
 }
 
-func (rehearsal) CreateBucket(context.Context, objects.Account, string, objects.BucketOptions) error {
+func (dryRunBackend) CreateBucket(context.Context, objects.Account, string, objects.BucketOptions) error {
 	return nil
 }
 
-func (rehearsal) PutBucketVersioning(context.Context, objects.Account, string, bool) error {
+func (dryRunBackend) PutBucketVersioning(context.Context, objects.Account, string, bool) error {
 	return nil
 }
 
-func (rehearsal) PutBucketLock(context.Context, objects.Account, string, objects.LockConfig) error {
+func (dryRunBackend) PutBucketLock(context.Context, objects.Account, string, objects.LockConfig) error {
 	return nil
 }
 
-func (rehearsal) PutBucketLifecycle(context.Context, objects.Account, string, *metapb.LifecycleConfig) error {
+func (dryRunBackend) PutBucketLifecycle(context.Context, objects.Account, string, *metapb.LifecycleConfig) error {
 	return nil
 }
 
-func (rehearsal) PutBucketNotification(context.Context, objects.Account, string, *metapb.NotificationConfig) error {
+func (dryRunBackend) PutBucketNotification(context.Context, objects.Account, string, *metapb.NotificationConfig) error {
 	return nil
 }
 
-func (rehearsal) PutBucketTags(context.Context, objects.Account, string, []*metapb.KV) error {
+func (dryRunBackend) PutBucketTags(context.Context, objects.Account, string, []*metapb.KV) error {
 	return nil
 }
 
-func (rehearsal) PutBucketPublicAccessBlock(context.Context, objects.Account, string, *objects.PublicAccessBlock) error {
+func (dryRunBackend) PutBucketPublicAccessBlock(context.Context, objects.Account, string, *objects.PublicAccessBlock) error {
 	return nil
 }
 
-func (rehearsal) PutBucketOwnershipControls(context.Context, objects.Account, string, string) error {
+func (dryRunBackend) PutBucketOwnershipControls(context.Context, objects.Account, string, string) error {
 	return nil
 }
 
-func (rehearsal) PutBucketACL(context.Context, objects.Account, string, *objects.ACLInput) error {
+func (dryRunBackend) PutBucketACL(context.Context, objects.Account, string, *objects.ACLInput) error {
 	return nil
 }
 
-func (rehearsal) PutBucketSetting(context.Context, objects.Account, string, string, []byte) error {
+func (dryRunBackend) PutBucketSetting(context.Context, objects.Account, string, string, []byte) error {
 	return nil
 }

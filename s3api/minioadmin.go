@@ -57,21 +57,21 @@ func (q *request) serveMinIO() (*response, error) {
 		call = m.Admin.Find(q.r.Method, path)
 	}
 	if call == nil {
-		return nil, s3err.New(s3err.NotImplemented, minioapi.Instead(path, m != nil))
+		return nil, s3err.New(s3err.NotImplemented, minioapi.UnsupportedHint(path, m != nil))
 	}
-	q.tellAsked(call.Action(), nil)
+	q.auditAction(call.Action(), nil)
 	if err := q.readCall(call); err != nil {
 		return nil, err
 	}
-	status, answer, err := call.Answer(q.r.Context())
+	status, answer, err := call.Respond(q.r.Context())
 	params := paramList{}
 	for name, value := range call.Params() {
 		params = append(params, param{name, value})
 	}
-	q.told.params = params.sorted()
+	q.auditInfo.params = params.sorted()
 	var refused *minioapi.Error
 	if errors.As(err, &refused) {
-		if q.tellRefused(refused.Code, refused); refused.Status == http.StatusForbidden {
+		if q.auditRefusal(refused.Code, refused); refused.Status == http.StatusForbidden {
 			q.noteRefusal(call.Action(), refused)
 		}
 		status = refused.Status
@@ -86,7 +86,7 @@ func (q *request) readCall(call *minioapi.Call) (err error) {
 	if err := q.authenticate(); err != nil {
 		return err
 	}
-	if q.signedHeaders == "" || q.told.auth != ByHeader || q.payload != sigv4.PayloadHash {
+	if q.signedHeaders == "" || q.auditInfo.auth != ByHeader || q.payload != sigv4.PayloadHash {
 		return s3err.New(s3err.AccessDenied, "Admin calls need an Authorization header of Signature Version 4 that covers the SHA-256 of the body.")
 	}
 	if err := q.joinAccount(); err != nil {
@@ -100,8 +100,8 @@ func (q *request) readCall(call *minioapi.Call) (err error) {
 			return badValue(name, values[1], "The query parameter "+clip(name)+" is given twice.")
 		}
 	}
-	if call.Who, call.Secret, call.Keys = q.acct.Identity, q.secret, q; call.Who == nil {
-		call.Who = q.h.cfg.Credentials.Itself(q.acct.ID)
+	if call.Caller, call.Secret, call.Keys = q.acct.Identity, q.secret, q; call.Caller == nil {
+		call.Caller = q.h.cfg.Credentials.Itself(q.acct.ID)
 	}
 	if empty := sha256.Sum256(nil); q.r.ContentLength < 0 && q.sha256 == hex.EncodeToString(empty[:]) {
 		return nil // mc sends an empty body without its length

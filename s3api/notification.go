@@ -97,9 +97,9 @@ func notificationConfig(doc []byte, stored func(arn string) string) (*metapb.Not
 	case err != nil:
 		return nil, xmlError(err)
 	}
-	asked := make([]notification.Asked, len(sent.Rules))
+	asked := make([]notification.RequestedRule, len(sent.Rules))
 	for i, r := range sent.Rules {
-		asked[i] = notification.Asked{Kind: r.Kind, ID: r.ID, ARN: stored(r.ARN), Events: r.Events, Filters: r.Filters}
+		asked[i] = notification.RequestedRule{Kind: r.Kind, ID: r.ID, ARN: stored(r.ARN), Events: r.Events, Filters: r.Filters}
 	}
 	cfg, err := notification.Config(asked, sent.EventBridge, newRuleID)
 	var invalid *notification.Invalid

@@ -174,7 +174,7 @@ func (q *request) objectHeaders(o *objects.Object, in *objects.GetInput) (int, e
 		// needs a response that names its origin.
 		q.set("Vary", "Origin")
 	}
-	q.told.size, q.told.sized = o.Size, true
+	q.auditInfo.size, q.auditInfo.sized = o.Size, true
 	q.set("ETag", `"`+o.ETag+`"`)
 	q.set("Last-Modified", httpTime(o.Modified))
 	q.setVersion(o.VersionID)

@@ -28,8 +28,8 @@ func (h *handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	q.begin(h, w, r)
 	// Deferred, because a response that breaks after its first byte panics with http.ErrAbortHandler.
 	defer q.finish()
-	if !q.join(h.crowd.addressParty(r.RemoteAddr), addressShare) {
-		q.leave() // a refusal that the client does not take holds nothing
+	if !q.join(h.admission.addressParty(r.RemoteAddr), addressShare) {
+		q.release() // a refusal that the client does not take holds nothing
 		q.fail(s3err.New(s3err.SlowDown, ""))
 		return
 	}
@@ -49,7 +49,7 @@ func (h *handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 // finish counts the request and releases what it held.
 func (q *request) finish() {
 	h := q.h
-	q.leave()
+	q.release()
 	if q.body != nil {
 		q.bytesIn = q.body.size - q.body.left
 		q.body.close()
@@ -58,7 +58,7 @@ func (q *request) finish() {
 		m.Request(q.op.name, q.status, q.bytesIn, q.bytesOut, time.Since(q.started))
 	}
 	if h.cfg.Audit != nil {
-		q.tellEnd()
+		q.auditFinish()
 	}
 	q.end()
 	h.requests.Put(q)
@@ -73,7 +73,7 @@ func (q *request) serve() (*response, error) {
 	if err := q.refuseOwnRequest(); err != nil {
 		return nil, err
 	}
-	q.shareAcross()
+	q.applyCORS()
 	switch q.op {
 	case q.h.routes.query:
 		return q.serveQuery()
@@ -183,7 +183,7 @@ func (q *request) document(root string) {
 // writeHeader sends status and headers. They cannot be changed afterwards.
 func (q *request) writeHeader(status int, length int64) {
 	q.status = status
-	q.tellAnswer(length)
+	q.auditResponse(length)
 	q.settleBody()
 	h := q.w.Header()
 	q.values = append(q.values[:0], q.id, q.h.cfg.HostID, "cairn", "")
@@ -347,7 +347,7 @@ func (q *request) refuse(err error) (e *s3err.Error, status int) {
 		q.set(f.Name, f.Value)
 	}
 	status = e.Code.Status()
-	q.told.refused, q.told.why = e, err
+	q.auditInfo.refused, q.auditInfo.why = e, err
 	if status == http.StatusServiceUnavailable {
 		q.set("Retry-After", "1")
 	}

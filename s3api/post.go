@@ -171,8 +171,8 @@ type formBody struct {
 
 var _ objects.LateBody = (*formBody)(nil)
 
-// Sure implements objects.LateBody.
-func (b *formBody) Sure() int64 { return b.form.sureLeft }
+// MinSize implements objects.LateBody.
+func (b *formBody) MinSize() int64 { return b.form.sureLeft }
 
 // Rest implements objects.LateBody.
 func (b *formBody) Rest() (int64, error) {

@@ -9,7 +9,7 @@ import (
 // default for endpoints that are not AWS's. Version 2 signs only some parameters, so cairn accepts it only for
 // operations on a single object.
 func (q *request) authenticateV2(sr *sigv4.Request, p *sigv4.PresignedV2) error {
-	q.told.sigV2 = true
+	q.auditInfo.sigV2 = true
 	switch q.op.name {
 	case "GetObject", "HeadObject", "PutObject", "DeleteObject", "UploadPart", "CreateMultipartUpload", "CompleteMultipartUpload", "AbortMultipartUpload", "ListParts":
 	default:

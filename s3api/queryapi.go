@@ -33,8 +33,8 @@ func (q *request) serveQuery() (*response, error) {
 	if err != nil {
 		return nil, err
 	}
-	if q.told.moment != 0 {
-		q.tellAsked(call.Action(), paramsOf(call.Form))
+	if q.auditInfo.moment != 0 {
+		q.auditAction(call.Action(), paramsOf(call.Form))
 	}
 	token := call.Form.Get("X-Amz-Security-Token")
 	if call.AccessKey, call.Who, err = q.authenticateService(call.Service(), form, token); err != nil {
@@ -46,8 +46,8 @@ func (q *request) serveQuery() (*response, error) {
 	call.Context, call.RequestID, call.SourceIP, call.Secure = q.r.Context(), q.id, q.acct.Request.SourceIP, q.r.TLS != nil
 	call.Here = IsSignedHere(q.r.Context())
 	call.UserAgent, call.Region, call.Time = strings.Clone(q.hdr("User-Agent")), q.h.cfg.Region, q.h.cfg.Now()
-	status, answer, refused := q.h.cfg.Query.Answer(call)
-	q.tellRefused(query.CodeOf(refused), refused)
+	status, answer, refused := q.h.cfg.Query.Respond(call)
+	q.auditRefusal(query.CodeOf(refused), refused)
 	if status == http.StatusForbidden {
 		q.noteRefusal(call.Action(), refused)
 	}
@@ -63,7 +63,7 @@ func (q *request) refuseQuery(err error) {
 		err = q.body.failed
 	}
 	status, answer := q.h.cfg.Query.Refuse(q.id, err)
-	q.tellRefused(query.CodeOf(err), err)
+	q.auditRefusal(query.CodeOf(err), err)
 	if status == http.StatusForbidden {
 		q.noteRefusal("", err)
 	}

@@ -298,7 +298,7 @@ func TestIdleReceivers(t *testing.T) {
 			if b, err := io.ReadAll(c); err != nil || len(b) > 0 {
 				t.Errorf("%s: still being written after %v: %q, %v", name, idle, b[:min(len(b), 80)], err)
 			}
-			if n := h.handler.crowd.running(); n != 0 {
+			if n := h.handler.admission.running(); n != 0 {
 				t.Errorf("%s: %d requests are still running", name, n)
 			}
 		}
@@ -377,7 +377,7 @@ func TestTooManyRequests(t *testing.T) {
 	for range 2 {
 		go func() { done <- h.do("HEAD", "/bucket/key", nil) }()
 	}
-	for h.handler.crowd.running() != 2 {
+	for h.handler.admission.running() != 2 {
 		time.Sleep(time.Millisecond)
 	}
 	a := h.want(h.do("GET", "/bucket/key", nil), 503, "SlowDown")

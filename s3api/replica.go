@@ -269,7 +269,7 @@ func putReplicas(q *request, call *siteCall) (siteMessage, error) {
 	}
 	err = all.Wait()
 	for i, v := range in.Versions {
-		q.tellReplica(v, out.Results[i], failures[i])
+		q.auditReplica(v, out.Results[i], failures[i])
 	}
 	return out, err
 }
@@ -340,7 +340,7 @@ func completeReplica(q *request, call *siteCall) (siteMessage, error) {
 		return nil, err
 	}
 	res, err := q.h.cfg.Replicas.CompleteReplica(q.r.Context(), call.acct, q.bucket, &in)
-	q.tellReplica(in.Version, res, err)
+	q.auditReplica(in.Version, res, err)
 	return resultOf(res, err)
 }
 

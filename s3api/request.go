@@ -54,23 +54,23 @@ type request struct {
 	step          bool   // it is part of another request, see inner
 	verified      bool   // it is a step, and a digest of the other request has covered its body
 
-	resp     response
-	headers  []header      // of the response
-	kept     int           // number of first headers that an error response has, too
-	values   []string      // backs the values of the response's header map
-	out      s3xml.Writer  // the response's XML
-	in       []byte        // an XML body
-	held     routing.Lease // of handler.documents
-	decoded  routing.Lease // of handler.decoded
-	answered routing.Lease // of handler.answers
-	bytesIn  int64
-	bytesOut int64
-	status   int
-	armed    time.Time // when the write deadline was last moved
-	began    time.Time // when it was first set: the response is sent since then
-	expects  bool      // the client requested 100 Continue (not with HTTP/2, which has no such wait)
-	told     told
-	seat
+	resp      response
+	headers   []header      // of the response
+	kept      int           // number of first headers that an error response has, too
+	values    []string      // backs the values of the response's header map
+	out       s3xml.Writer  // the response's XML
+	in        []byte        // an XML body
+	held      routing.Lease // of handler.documents
+	decoded   routing.Lease // of handler.decoded
+	answered  routing.Lease // of handler.answers
+	bytesIn   int64
+	bytesOut  int64
+	status    int
+	armed     time.Time // when the write deadline was last moved
+	began     time.Time // when it was first set: the response is sent since then
+	expects   bool      // the client requested 100 Continue (not with HTTP/2, which has no such wait)
+	auditInfo auditInfo
+	ticket
 }
 
 // Larger buffers are not kept for the next request, because slow clients may hold them, and they are not counted.
@@ -111,10 +111,10 @@ func (q *request) begin(h *handler, w http.ResponseWriter, r *http.Request) {
 	q.id, q.started = h.requestID(), time.Now()
 	q.op = h.routes.unknown
 	if h.cfg.Audit != nil {
-		q.told.moment = h.cfg.Audit.Wanted()
+		q.auditInfo.moment = h.cfg.Audit.Wanted()
 	}
 	q.expects = r.ProtoMajor == 1 && r.ProtoMinor > 0 && q.hdr("Expect") != "" // net/http rejects all values except 100-continue
-	q.sit(h.crowd)
+	q.acquire(h.admission)
 }
 
 // end prepares q for the next request.

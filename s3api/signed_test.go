@@ -76,7 +76,7 @@ func (s *signing) send(wire, signature string) (said *meaning, toSign, canonical
 	s.said = nil
 	q := new(request)
 	q.begin(s.handler, httptest.NewRecorder(), r)
-	defer q.leave()
+	defer q.release()
 	_, err = q.serve()
 	if e, ok := err.(*s3err.Error); ok && e.Code == s3err.SignatureDoesNotMatch {
 		for _, f := range e.Fields {

@@ -47,8 +47,8 @@ func (s *sites) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if r.Method == http.MethodHead {
 		q.op = &s.head
 	}
-	if !q.join(s.h.crowd.addressParty(r.RemoteAddr), addressShare) {
-		q.leave()
+	if !q.join(s.h.admission.addressParty(r.RemoteAddr), addressShare) {
+		q.release()
 		q.failPage(s3err.New(s3err.SlowDown, ""))
 		return
 	}
@@ -84,7 +84,7 @@ func (s *sites) serve(q *request) (*response, error) {
 	if err := checkKey(string(q.key)); err != nil {
 		return nil, err
 	}
-	q.shareAcross()
+	q.applyCORS()
 	kept, err := s.h.backend.Website(q.r.Context(), q.bucket)
 	if err != nil {
 		return nil, err

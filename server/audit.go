@@ -63,7 +63,7 @@ func (s *Server) audited(next http.Handler) http.Handler {
 			case t.status >= 400:
 				c.ErrorCode = http.StatusText(t.status)
 			}
-			if err := s.core.Audit.Tell(c); err != nil {
+			if err := s.core.Audit.Record(c); err != nil {
 				s.env.Logger.Error("failed to record admin API call", "operation", c.Operation, "err", err)
 			}
 		}()

@@ -29,4 +29,4 @@ func (s *Server) ForceReleaseUnnamed(ctx context.Context) (bool, error) {
 }
 
 // Relink implements admin.Backend.
-func (s *Server) Relink(ctx context.Context) (status.Relinked, error) { return s.core.Relink(ctx) }
+func (s *Server) Relink(ctx context.Context) (status.RelinkResult, error) { return s.core.Relink(ctx) }

@@ -8,17 +8,19 @@ import (
 )
 
 // PlanLeave implements admin.Backend.
-func (s *Server) PlanLeave(ctx context.Context, who status.Party) (status.LeavePlan, error) {
+func (s *Server) PlanLeave(ctx context.Context, who status.RemovalTarget) (status.RemovalPlan, error) {
 	return s.core.PlanLeave(ctx, who)
 }
 
 // Leave implements admin.Backend.
-func (s *Server) Leave(ctx context.Context, who status.Party, leaving, force bool) (status.LeavePlan, error) {
+func (s *Server) Leave(ctx context.Context, who status.RemovalTarget, leaving, force bool) (status.RemovalPlan, error) {
 	return s.core.Leave(ctx, who, leaving, force)
 }
 
 // GiveUp implements admin.Backend.
-func (s *Server) GiveUp(ctx context.Context, who status.Party) error { return s.core.GiveUp(ctx, who) }
+func (s *Server) GiveUp(ctx context.Context, who status.RemovalTarget) error {
+	return s.core.GiveUp(ctx, who)
+}
 
 // Finalize implements admin.Backend.
 func (s *Server) Finalize(ctx context.Context) (uint32, error) {

@@ -38,7 +38,7 @@ func (s *Server) recordConsole(r *http.Request, e *console.Event) {
 	case e.Status >= 400:
 		c.ErrorCode = http.StatusText(e.Status)
 	}
-	if err := s.core.Audit.Tell(c); err != nil {
+	if err := s.core.Audit.Record(c); err != nil {
 		s.env.Logger.Error("failed to record console request", "operation", c.Operation, "err", err)
 	}
 }

@@ -70,7 +70,7 @@ func (s *Server) Explain(ctx context.Context, q admin.ExplainQuery) (status.Expl
 // doubts returns notes about parts of policies that have no effect because they name actions that do not exist.
 func doubts(list []*policy.Policy) (says string) {
 	for _, p := range list {
-		for _, d := range p.Doubts() {
+		for _, d := range p.Warnings() {
 			says += ". Note: " + d
 		}
 	}

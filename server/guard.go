@@ -41,10 +41,10 @@ func (s *Server) guard() guard { return guard{s.finder, s.core, s.env.Now, s.cfg
 const storeARN = "arn:aws:cairn:::store"
 
 // Allow implements admin.Guard.
-func (g guard) Allow(ctx context.Context, c admin.Caller) (routing.Party, error) {
+func (g guard) Allow(ctx context.Context, c admin.Caller) (routing.Caller, error) {
 	who, err := g.known(ctx, &c)
 	if err != nil {
-		return routing.Party{}, err
+		return routing.Caller{}, err
 	}
 	name := cmp.Or(who.Name, g.finder.AccountName(who.Account), who.ARN)
 	keys := g.conditionKeys(c.Remote, c.UserAgent, c.Secure)
@@ -55,7 +55,7 @@ func (g guard) Allow(ctx context.Context, c admin.Caller) (routing.Party, error)
 		ask.Resource, ask.Bucket = "", c.Bucket
 		owner, err := g.ownerOf(ctx, c.Bucket)
 		if err != nil {
-			return routing.Party{}, err
+			return routing.Caller{}, err
 		}
 		owners = append(owners, owner)
 	}
@@ -68,7 +68,7 @@ func (g guard) Allow(ctx context.Context, c admin.Caller) (routing.Party, error)
 	if v.Allowed && c.Bucket != "" && !who.Root { // a bucket's policy grants nothing here, and never locks out its owner or root
 		p, err := g.core.Objects.CompiledPolicy(ctx, c.Bucket)
 		if err != nil && !errs.Is(err, errs.NoSuchBucket) {
-			return routing.Party{}, err
+			return routing.Caller{}, err
 		}
 		if also := policy.Decide(who, owners[1], p, &ask); p != nil && also.Decided == policy.Deny {
 			v = also
@@ -81,9 +81,9 @@ func (g guard) Allow(ctx context.Context, c admin.Caller) (routing.Party, error)
 		}
 	}
 	if v.Allowed {
-		return routing.Party{Account: who.Account, User: cmp.Or(who.FairShareUser(), name)}, nil
+		return routing.Caller{Account: who.Account, User: cmp.Or(who.FairShareUser(), name)}, nil
 	}
-	return routing.Party{}, errs.Newf(errs.AccessDenied, "admin", c.Action, "%s may not do this: %s", who.ARN, v.By)
+	return routing.Caller{}, errs.Newf(errs.AccessDenied, "admin", c.Action, "%s may not do this: %s", who.ARN, v.By)
 }
 
 // revealsAll reports whether an action reveals the keys of all users, or the key that encrypts them: a join token for a

@@ -254,7 +254,7 @@ func (s *Server) ImportKeys(ctx context.Context, backup []byte) (*admin.KeysImpo
 
 // PutKeyService implements admin.Backend.
 func (s *Server) PutKeyService(ctx context.Context, spec *admin.KeyServiceSpec) error {
-	o := &kms.Outside{Name: spec.Name, Kind: spec.Kind, URL: spec.URL, Mount: spec.Mount, Namespace: spec.Namespace, Region: spec.Region, CA: spec.CA, Secrets: spec.Secrets}
+	o := &kms.ExternalService{Name: spec.Name, Kind: spec.Kind, URL: spec.URL, Mount: spec.Mount, Namespace: spec.Namespace, Region: spec.Region, CA: spec.CA, Secrets: spec.Secrets}
 	return s.core.Keys.PutService(ctx, o, spec.Probe)
 }
 

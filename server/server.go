@@ -46,7 +46,7 @@ type Server struct {
 	history  atomic.Pointer[metrics.History] // also used by other nodes
 	recent   recent
 	busy     func() bool // reports whether a new client is rejected because the server is at capacity
-	files    conns.Files
+	files    conns.FileLimits
 	refusals s3api.Refusals
 	state    struct {
 		sync.Mutex
@@ -159,10 +159,10 @@ func (s *Server) shareFiles() {
 	if s.cfg.WebsiteListen != "" {
 		clients *= 2
 	}
-	s.files = conns.Share(conns.FilesMax(), len(drives), clients)
+	s.files = conns.DivideFileLimit(conns.FilesMax(), len(drives), clients)
 	s.env.DriveFiles, s.env.TableFiles = s.files.Drive, s.files.Tables
 	if s.files.Short {
-		s.env.Logger.Warn("open file limit too low; "+moreFiles, "limit", s.files.Limit, "wanted", conns.Wanted(len(drives), clients),
+		s.env.Logger.Warn("open file limit too low; "+moreFiles, "limit", s.files.Limit, "wanted", conns.RecommendedFileLimit(len(drives), clients),
 			"client connections", s.files.Clients, "files of each drive", s.files.Drive)
 	}
 }

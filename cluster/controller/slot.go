@@ -406,7 +406,7 @@ func (c *Controller) step(ctx context.Context, s *slot) {
 	}
 	f := look(&c.cfg, s.Slot, &reg)
 	if vfsx.IsShortage(f.Err) {
-		vfsx.TellShortage(c.cfg.FS, c.log, f.Err)
+		vfsx.LogResourceShortage(c.cfg.FS, c.log, f.Err)
 		return // this says nothing about the directory: the next check does
 	}
 	if f.Err != nil || f.State != drive.Empty {

@@ -206,7 +206,7 @@ func TestAgainstModel(t *testing.T) {
 func TestAgainstModelEncrypted(t *testing.T) {
 	againstModel(t, func(fs *vfsx.Mem, rng *rand.Rand) vfs.FS {
 		e, err := vfsx.NewEncrypted(fs, vfsx.EncryptedConfig{
-			Dirs: []vfsx.EncryptedDir{{Path: "log", Folders: []string{""}, Files: []string{""}}}, Write: rng.IntN(4) > 0, Seals: func() ([]seal.Key, error) { return []seal.Key{{1}}, nil },
+			Dirs: []vfsx.EncryptedDir{{Path: "log", DirPrefixes: []string{""}, Files: []string{""}}}, Write: rng.IntN(4) > 0, Seals: func() ([]seal.Key, error) { return []seal.Key{{1}}, nil },
 		})
 		if err != nil {
 			t.Fatal(err)

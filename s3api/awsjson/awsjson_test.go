@@ -63,7 +63,7 @@ func TestAnswers(t *testing.T) {
 			continue
 		}
 		call.Context, call.RequestID, call.Who = context.Background(), "ID", &policy.Identity{ARN: "arn"}
-		status, answer, _ := h.Answer(call)
+		status, answer, _ := h.Respond(call)
 		if status != c.status || !strings.Contains(string(answer), c.want) || !json.Valid(answer) {
 			t.Errorf("%s %s: %d %s", c.target, c.body, status, answer)
 		}
@@ -84,7 +84,7 @@ func TestBadCalls(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if status, answer, err := h.Answer(call); status != 400 || !strings.Contains(string(answer), "MissingAuthenticationTokenException") || !awsjson.IsDenied(err) {
+	if status, answer, err := h.Respond(call); status != 400 || !strings.Contains(string(answer), "MissingAuthenticationTokenException") || !awsjson.IsDenied(err) {
 		t.Errorf("nobody: %d %s", status, answer)
 	}
 	if status, answer := h.Refuse("ID", s3err.New(s3err.InvalidAccessKeyId, "")); status != 400 || !strings.Contains(string(answer), "UnrecognizedClientException") {
@@ -107,7 +107,7 @@ func FuzzDecode(f *testing.F) {
 			t.Fatal(err)
 		}
 		call.Context, call.Who = context.Background(), &policy.Identity{}
-		if status, answer, _ := h.Answer(call); !json.Valid(answer) || status != 200 && status != 400 {
+		if status, answer, _ := h.Respond(call); !json.Valid(answer) || status != 200 && status != 400 {
 			t.Errorf("%q: %d %s", body, status, answer)
 		}
 	})

@@ -83,8 +83,8 @@ func (c *Call) Decode(into any) error {
 	return refused(http.StatusBadRequest, "SerializationException", "The request is no JSON document.")
 }
 
-// Answer runs the action of a call and returns the response. refused is the reason if the action failed.
-func (h *Handler) Answer(c *Call) (status int, answer []byte, refused error) {
+// Respond runs the action of a call and returns the response. refused is the reason if the action failed.
+func (h *Handler) Respond(c *Call) (status int, answer []byte, refused error) {
 	result, err := h.do(c)
 	if err == nil {
 		if result == nil {

@@ -66,9 +66,9 @@ func (f *family) derive(who *policy.Identity, s credentials.Session) (*credentia
 
 func (f *family) author(who *policy.Identity) *policy.Identity {
 	f.Helper()
-	record, err := credentials.Record(who)
+	record, err := credentials.EncodeIdentity(who)
 	f.must(err)
-	id, err := f.Recall(f.Context(), record)
+	id, err := f.ResolveIdentity(f.Context(), record)
 	f.must(err)
 	return id
 }
@@ -185,7 +185,7 @@ func TestDerivedAccessNeverOutlivesItsSource(t *testing.T) {
 			all[kind], id = f.derive(svc, s)
 			all["role of the "+kind], _ = f.derive(id, ofRole)
 		}
-		record, err := credentials.Record(svc)
+		record, err := credentials.EncodeIdentity(svc)
 		f.must(err)
 		end(f)
 		for kind, s := range all {
@@ -193,7 +193,7 @@ func TestDerivedAccessNeverOutlivesItsSource(t *testing.T) {
 				t.Errorf("%s, but the %s is still valid", how, kind)
 			}
 		}
-		if _, err := f.Recall(ctx, record); err == nil {
+		if _, err := f.ResolveIdentity(ctx, record); err == nil {
 			t.Errorf("%s, but its replication rules are still valid", how)
 		}
 		if h, err := f.Find(ctx, second.ID, "", f.now); err == nil && !h.Account.Identity.Disabled {

@@ -84,17 +84,17 @@ func (f *Finder) checkSource(ctx context.Context, o *opened, of *policy.Identity
 	return nil
 }
 
-// Record returns a description of a user or session without secrets, for work that continues on its behalf.
-func Record(who *policy.Identity) (json.RawMessage, error) {
+// EncodeIdentity returns a description of a user or session without secrets, for work that continues on its behalf.
+func EncodeIdentity(who *policy.Identity) (json.RawMessage, error) {
 	if who.Encoded != nil {
 		return who.Encoded, nil
 	}
 	return json.Marshal(&Session{Account: who.Account, From: who.UserID})
 }
 
-// Recall returns the present identity for a result of Record, even after its session has expired. NotFound: its user or
+// ResolveIdentity returns the present identity for a result of Record, even after its session has expired. NotFound: its user or
 // role was deleted. AccessDenied: the user is disabled or has expired.
-func (f *Finder) Recall(ctx context.Context, record json.RawMessage) (*policy.Identity, error) {
+func (f *Finder) ResolveIdentity(ctx context.Context, record json.RawMessage) (*policy.Identity, error) {
 	o := &opened{resumes: true}
 	err := json.Unmarshal(record, &o.Session)
 	if err == nil && o.Policy != "" {

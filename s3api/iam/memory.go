@@ -96,7 +96,7 @@ func rememberIn[T any](ctx context.Context, s *Service, m *memory, what string, 
 	err := s.view(ctx, func(t *rows.Tx) error {
 		now = nil
 		if old != nil {
-			if same, err := t.Still(old.rows); err != nil {
+			if same, err := t.Unchanged(old.rows); err != nil {
 				return err
 			} else if same {
 				now = old

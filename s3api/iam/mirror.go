@@ -58,8 +58,10 @@ func (s *Service) ReadOnly(ctx context.Context) (why string, err error) {
 // all sessions, and the times of last use belong to one store.
 func exportedKinds() []string { return strings.Fields("a b e g k l n o p u w x") }
 
-// Grants reports whether an exported row lets a user sign in.
-func Grants(key string) bool { return strings.HasPrefix(key, "k/") || strings.HasPrefix(key, "w/") }
+// IsCredentialRow reports whether an exported row lets a user sign in.
+func IsCredentialRow(key string) bool {
+	return strings.HasPrefix(key, "k/") || strings.HasPrefix(key, "w/")
+}
 
 // secretOf returns the sealed field of a row that Grants reports, and its purpose.
 func secretOf(key string, row any) (secret *[]byte, purpose string) {
@@ -82,7 +84,7 @@ func (s *Service) Export(r sysstate.Reader) (map[string][]byte, error) {
 			}
 			for _, id := range page {
 				value := id.Row.Value
-				if after = id.Key; Grants(id.Key) {
+				if after = id.Key; IsCredentialRow(id.Key) {
 					key, err := s.identityKey(rows.New(r, operation))
 					if err != nil {
 						return nil, err
@@ -134,7 +136,7 @@ func importWith(t *rows.Tx, with *seal.Key, key string, value []byte) error {
 	if decode(key, value, row) != nil {
 		return errs.New(errs.InvalidArgument, operation, key, "the secondary cannot read this row: run 'cairn verify' on the primary, or upgrade the secondary")
 	}
-	if !Grants(key) {
+	if !IsCredentialRow(key) {
 		return t.PutEncoded(key, value)
 	}
 	secret, purpose := secretOf(key, row)
@@ -142,8 +144,8 @@ func importWith(t *rows.Tx, with *seal.Key, key string, value []byte) error {
 	return t.Put(key, row)
 }
 
-// Title returns what an exported row is to an operator, such as "user ann", or "" if it is only a part of something.
-func Title(key string, value []byte) string {
+// DescribeRow returns what an exported row is to an operator, such as "user ann", or "" if it is only a part of something.
+func DescribeRow(key string, value []byte) string {
 	row := rowOf(key)
 	if row == nil || decode(key, value, row) != nil {
 		return ""

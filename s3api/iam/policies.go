@@ -160,7 +160,7 @@ func (d *Directory) checkIdentityPolicy(name, text string) error {
 	if err != nil {
 		return Malformed(err)
 	}
-	for _, doubt := range p.Named("policy " + name).Doubts() {
+	for _, doubt := range p.Named("policy " + name).Warnings() {
 		d.s.cfg.Logger.Warn("part of policy has no effect", "account", d.number, "why", doubt)
 	}
 	return nil
@@ -429,5 +429,5 @@ func PolicyWarnings(text string) []string {
 	if err != nil {
 		return nil
 	}
-	return p.Named("the policy").Doubts()
+	return p.Named("the policy").Warnings()
 }

@@ -25,16 +25,16 @@ func (b *bench) faults() map[string]string {
 // in a healthy store. It calls an external key service once for each of its keys.
 func TestCheck(t *testing.T) {
 	b, v := newBench(t), &vault{}
-	b.open = func(*kms.Outside) (kms.Wrapper, error) { return v, nil }
+	b.open = func(*kms.ExternalService) (kms.Wrapper, error) { return v, nil }
 	if found := b.faults(); len(found) > 0 {
 		t.Fatal("a store without keys:", found)
 	}
 	s := b.gateway()
-	b.ok(s.PutService(t.Context(), &kms.Outside{Name: "vault", Kind: kms.KindVault, URL: "https://vault.test:8200", Secrets: map[string]string{"token": "t"}}, "payments"))
+	b.ok(s.PutService(t.Context(), &kms.ExternalService{Name: "vault", Kind: kms.KindVault, URL: "https://vault.test:8200", Secrets: map[string]string{"token": "t"}}, "payments"))
 	outside, err := s.Create(t.Context(), kms.Spec{Account: "root-id", Service: "vault", Remote: "payments"})
 	b.ok(err)
 	arn := b.key(s)
-	managed, err := s.Find(t.Context(), kms.Asker{Account: "root-id", Action: "kms:GenerateDataKey"}, "")
+	managed, err := s.Find(t.Context(), kms.Caller{Account: "root-id", Action: "kms:GenerateDataKey"}, "")
 	b.ok(err)
 	for bucket, master := range map[uint64]string{1: "", 2: arn, 3: managed, 4: outside.ARN, 5: outside.ARN, 6: outside.ARN} {
 		b.object(s, storage.BucketID(bucket), master)

@@ -15,7 +15,7 @@ const aliasesMax = 1000
 type keyConditions struct {
 	ctx context.Context
 	s   *Service
-	who *Asker
+	who *Caller
 	m   *master
 	err error // the error of a condition that could not be looked up: without it, there is no decision
 }

@@ -62,7 +62,7 @@ func TestOneDamagedRow(t *testing.T) {
 	if _, err := s.Create(t.Context(), kms.Spec{Account: "another"}); err != nil {
 		t.Errorf("create a key: %v", err)
 	}
-	if _, err := s.Spares(t.Context()); err != nil {
+	if _, err := s.RecoveryKeys(t.Context()); err != nil {
 		t.Errorf("copies for the drives: %v", err)
 	}
 	list, _, err := s.Keys(t.Context(), "", "", 100)
@@ -95,7 +95,7 @@ func TestOneDamagedRow(t *testing.T) {
 // TestDamagedDefaultAlias: an account whose alias/aws/s3 cannot be read gets a new key for new objects.
 func TestDamagedDefaultAlias(t *testing.T) {
 	b := newBench(t)
-	who := kms.Asker{Account: "root-id", Action: "kms:GenerateDataKey"}
+	who := kms.Caller{Account: "root-id", Action: "kms:GenerateDataKey"}
 	before, err := b.gateway().Find(t.Context(), who, "")
 	b.ok(err)
 	b.m.Damage("kms/a/"+number("root-id")+"/aws/s3", []byte("?"))
@@ -134,7 +134,7 @@ func TestOneKeyHoldsUpNoOthers(t *testing.T) {
 func (b *bench) services(s *kms.Service, names ...string) (ids []string) {
 	b.Helper()
 	for _, name := range names {
-		b.ok(s.PutService(b.Context(), &kms.Outside{Name: name, Kind: kms.KindVault, URL: "https://127.0.0.1:1"}, ""))
+		b.ok(s.PutService(b.Context(), &kms.ExternalService{Name: name, Kind: kms.KindVault, URL: "https://127.0.0.1:1"}, ""))
 		k, err := s.Create(b.Context(), kms.Spec{Account: "root-id", Service: name, Remote: "payments"})
 		b.ok(err)
 		ids = append(ids, k.ID)
@@ -147,7 +147,7 @@ func (b *bench) services(s *kms.Service, names ...string) (ids []string) {
 func TestHungServiceCostsNoOthers(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		b, hung := newBench(t), &vault{}
-		b.open = func(o *kms.Outside) (kms.Wrapper, error) {
+		b.open = func(o *kms.ExternalService) (kms.Wrapper, error) {
 			if o.Name == "hung" {
 				return hung, nil
 			}
@@ -184,7 +184,7 @@ func TestHungServiceCostsNoOthers(t *testing.T) {
 func TestBadRemoteKeyCostsNoOthers(t *testing.T) {
 	b := newBench(t)
 	v := &picky{}
-	b.open = func(*kms.Outside) (kms.Wrapper, error) { return v, nil }
+	b.open = func(*kms.ExternalService) (kms.Wrapper, error) { return v, nil }
 	s := b.gateway()
 	ids := b.services(s, "a")
 	k, err := s.Create(t.Context(), kms.Spec{Account: "other-id", Service: "a", Remote: "payments?bad"})
@@ -215,9 +215,9 @@ func (p *picky) Wrap(ctx context.Context, key string, text []byte) ([]byte, erro
 // TestServiceIsRemovedWhileAKeyIsCreated: there is never a key whose service has been removed.
 func TestServiceIsRemovedWhileAKeyIsCreated(t *testing.T) {
 	b := newBench(t)
-	b.open = func(*kms.Outside) (kms.Wrapper, error) { return &vault{}, nil }
+	b.open = func(*kms.ExternalService) (kms.Wrapper, error) { return &vault{}, nil }
 	s := b.gateway()
-	b.ok(s.PutService(t.Context(), &kms.Outside{Name: "a", Kind: kms.KindVault, URL: "https://127.0.0.1:1"}, ""))
+	b.ok(s.PutService(t.Context(), &kms.ExternalService{Name: "a", Kind: kms.KindVault, URL: "https://127.0.0.1:1"}, ""))
 	b.m.Before = func(*metapb.ChangeIdentitiesOp) { // the search for keys is over
 		b.m.Before = nil
 		_, err := s.Create(t.Context(), kms.Spec{Account: "root-id", Service: "a", Remote: "payments"})

@@ -43,7 +43,7 @@ func (p people) may(name, key string) bool {
 	s := p.gateway()
 	k, err := s.Key(p.Context(), "", key)
 	p.ok(err)
-	asker := kms.Asker{Account: "root-id", Identity: who, Action: "kms:Decrypt"}
+	asker := kms.Caller{Account: "root-id", Identity: who, Action: "kms:Decrypt"}
 	_, err = s.Find(p.Context(), asker, key)
 	if by := s.MayBy(p.Context(), asker, k); (err == nil) != (by == nil) {
 		p.Errorf("clients of S3 get %v, and those of KMS %v", err, by)
@@ -104,10 +104,10 @@ func TestKeyPolicyMeansTheUser(t *testing.T) {
 		if err != nil || strings.Contains(text, "user/alice") || strings.Contains(text, "mallory") || !strings.Contains(text, p.arn("mal")) {
 			t.Errorf("the policy reads %s, %v", text, err)
 		}
-		if err := s.SetPolicy(t.Context(), k.ID, text, kms.Asker{}); !kms.Is(err, kms.MalformedPolicy) {
+		if err := s.SetPolicy(t.Context(), k.ID, text, kms.Caller{}); !kms.Is(err, kms.MalformedPolicy) {
 			t.Errorf("a policy that names a deleted user: %v", err)
 		}
-		b.ok(s.SetPolicy(t.Context(), k.ID, strings.ReplaceAll(p.allows(), "mallory", "mal"), kms.Asker{}))
+		b.ok(s.SetPolicy(t.Context(), k.ID, strings.ReplaceAll(p.allows(), "mallory", "mal"), kms.Caller{}))
 		if !p.may("alice", k.ID) || p.may("mal", k.ID) {
 			t.Error("the new policy does not hold")
 		}
@@ -162,7 +162,7 @@ func TestKeyConditions(t *testing.T) {
 		b.ok(p.PutInline(t.Context(), iam.KindUser, "alice", "deny", `{"Version":"2012-10-17","Statement":[{"Effect":"Deny","Action":"kms:Decrypt","Resource":"*","Condition":`+c.condition+`}]}`))
 		who, err := p.Identity(t.Context(), p.arn("alice"))
 		b.ok(err)
-		asker := kms.Asker{Account: "root-id", Identity: who, Action: "kms:Decrypt"}
+		asker := kms.Caller{Account: "root-id", Identity: who, Action: "kms:Decrypt"}
 		for name, denied := range map[string]bool{"alias/payments": c.byAlias, k.ID: c.byID} {
 			if _, err := b.gateway().Find(t.Context(), asker, name); (err != nil) != denied {
 				t.Errorf("%s through S3 by %s: %v", c.condition, name, err)

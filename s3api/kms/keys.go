@@ -51,9 +51,9 @@ type Key struct {
 
 // Version describes one version of a key.
 type Version struct {
-	Number uint32
-	Made   time.Time
-	Asked  bool // requested by an operator or client, not by the schedule
+	Number   uint32
+	Made     time.Time
+	OnDemand bool // requested by an operator or client, not by the schedule
 }
 
 func (s *Service) shown(id string, row *masterRow) *Key {
@@ -63,7 +63,7 @@ func (s *Service) shown(id string, row *masterRow) *Key {
 		k.ARN = s.arn(row.Account, "key/"+id)
 	}
 	for _, v := range row.Versions {
-		k.Versions = append(k.Versions, Version{v.Number, v.Made, v.Asked})
+		k.Versions = append(k.Versions, Version{v.Number, v.Made, v.OnDemand})
 	}
 	return k
 }
@@ -77,7 +77,7 @@ func nextRotation(days int, created time.Time, versions []Version) time.Time {
 	}
 	last := created
 	for _, v := range versions {
-		if !v.Asked { // a rotation on request does not change the schedule, as at AWS
+		if !v.OnDemand { // a rotation on request does not change the schedule, as at AWS
 			last = v.Made
 		}
 	}
@@ -92,7 +92,7 @@ type Spec struct {
 	Tags        []Tag
 	Service     string // the service of an external key
 	Remote      string // the name of the key in that service
-	By          Asker  // the caller, whom Policy must allow this action; without an action, this is not checked
+	By          Caller // the caller, whom Policy must allow this action; without an action, this is not checked
 }
 
 // Create creates a master key.
@@ -378,7 +378,7 @@ func (s *Service) SetTags(ctx context.Context, id string, fn func([]Tag) ([]Tag,
 
 // SetPolicy replaces the policy of a key. If who names an action, the new policy must still allow it. Otherwise, the
 // key could end up with a policy that no caller is allowed to change.
-func (s *Service) SetPolicy(ctx context.Context, id, text string, who Asker) error {
+func (s *Service) SetPolicy(ctx context.Context, id, text string, who Caller) error {
 	if err := checkPolicy(text); err != nil {
 		return err
 	}
@@ -402,7 +402,7 @@ func (s *Service) SetPolicy(ctx context.Context, id, text string, who Asker) err
 }
 
 // stillMay returns an error if a policy does not allow the caller's action.
-func (s *Service) stillMay(ctx context.Context, who Asker, id, account, text string) error {
+func (s *Service) stillMay(ctx context.Context, who Caller, id, account, text string) error {
 	if who.Action == "" || text == "" {
 		return nil
 	}
@@ -448,7 +448,7 @@ func (s *Service) CancelDeletion(ctx context.Context, id string) error {
 }
 
 // MayBy returns AccessDenied if the caller is not allowed to use a key for the action.
-func (s *Service) MayBy(ctx context.Context, who Asker, k *Key) error {
+func (s *Service) MayBy(ctx context.Context, who Caller, k *Key) error {
 	m := &master{id: k.ID, arn: k.ARN, row: &masterRow{Account: k.Account, Tags: k.Tags}}
 	if k.Policy != "" {
 		p, err := policy.ParseKey([]byte(k.Policy), k.principals)

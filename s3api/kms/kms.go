@@ -67,9 +67,9 @@ type Config struct {
 	// Seal returns the keys with which the store seals secrets, the current one first. The others open secrets that were
 	// sealed before.
 	Seal   func() ([]seal.Key, error)
-	Open   func(*Outside) (Wrapper, error) // creates the client of a key service; nil: there are no key services
-	Region string                          // of the store, for ARNs; "": us-east-1
-	Now    func() time.Time                // nil: time.Now
+	Open   func(*ExternalService) (Wrapper, error) // creates the client of a key service; nil: there are no key services
+	Region string                                  // of the store, for ARNs; "": us-east-1
+	Now    func() time.Time                        // nil: time.Now
 	// Time returns the store's time, by which keys are deleted and rotated. While it is nil or the time is unknown, no key
 	// is.
 	Time   func() cluster.Time
@@ -77,18 +77,18 @@ type Config struct {
 	// Made is called after the ring key, the first key of the store, has been generated: the operator should save it. It
 	// may be nil.
 	Made func()
-	// Kept returns the files named SparesName of this node's drives, which contain keys that restored metadata lacks. nil:
+	// Kept returns the files named RecoveryFileName of this node's drives, which contain keys that restored metadata lacks. nil:
 	// there are none.
 	Kept func() [][]byte
 }
 
 // Service manages the keys of a store. It is safe for concurrent use.
 type Service struct {
-	cfg     Config
-	ring    atomic.Pointer[seal.Key]
-	memory  memory
-	outside outside
-	watched watched
+	cfg      Config
+	ring     atomic.Pointer[seal.Key]
+	memory   memory
+	external externalClients
+	watched  watched
 
 	reported struct { // problems with single rows that the log knows: see report
 		sync.Mutex
@@ -114,7 +114,7 @@ func New(cfg Config) *Service {
 	if cfg.Region == "" {
 		cfg.Region = "us-east-1"
 	}
-	s := &Service{cfg: cfg, memory: newMemory(), outside: newOutside(cfg)}
+	s := &Service{cfg: cfg, memory: newMemory(), external: newExternalClients(cfg)}
 	s.kept.turn = semaphore.NewWeighted(1)
 	return s
 }
@@ -122,8 +122,8 @@ func New(cfg Config) *Service {
 // now returns the current time, truncated to seconds as in KMS responses.
 func (s *Service) now() time.Time { return s.cfg.Now().UTC().Truncate(time.Second) }
 
-// Asker describes a caller that wants to use a master key, and the action.
-type Asker struct {
+// Caller describes a caller that wants to use a master key, and the action.
+type Caller struct {
 	Account  string           // canonical user ID
 	Identity *policy.Identity // nil: the account itself
 	Action   string           // kms:GenerateDataKey to write, kms:Decrypt to read
@@ -139,7 +139,7 @@ type Asker struct {
 //
 // Errors are S3 errors: AccessDenied, KMS.NotFoundException, KMS.DisabledException and similar. Objects with SSE-S3 do
 // not need Find.
-func (s *Service) Find(ctx context.Context, who Asker, master string) (arn string, err error) {
+func (s *Service) Find(ctx context.Context, who Caller, master string) (arn string, err error) {
 	number := policy.AccountNumber(who.Account)
 	if master == "" || master == managedAlias {
 		if err := s.ensureManaged(ctx, who.Account); err != nil {
@@ -161,7 +161,7 @@ func (s *Service) Find(ctx context.Context, who Asker, master string) (arn strin
 }
 
 // may checks the policies of the caller and of the key.
-func (s *Service) may(ctx context.Context, who Asker, m *master) error {
+func (s *Service) may(ctx context.Context, who Caller, m *master) error {
 	keys := &keyConditions{ctx: ctx, s: s, who: &who, m: m}
 	v := policy.Decide(who.Identity, m.row.Account, m.policy, &policy.Request{Principal: who.Account, Action: who.Action, Resource: m.arn, Keys: keys})
 	if keys.err != nil {

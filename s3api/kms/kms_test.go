@@ -56,7 +56,7 @@ type bench struct {
 	wall time.Time
 	own  []seal.Key // of the store
 	root []seal.Key // of the operator
-	open func(*kms.Outside) (kms.Wrapper, error)
+	open func(*kms.ExternalService) (kms.Wrapper, error)
 }
 
 func newBench(t *testing.T) *bench {
@@ -299,7 +299,7 @@ func TestTend(t *testing.T) {
 	}
 	k, err := s.Key(t.Context(), "", id)
 	b.ok(err)
-	if len(k.Versions) != 2 || k.Versions[1].Asked || !k.NextRotation().Equal(b.now.AddDate(0, 0, 90)) {
+	if len(k.Versions) != 2 || k.Versions[1].OnDemand || !k.NextRotation().Equal(b.now.AddDate(0, 0, 90)) {
 		t.Errorf("%+v", k)
 	}
 	b.reads(s, o)
@@ -467,8 +467,8 @@ func TestFind(t *testing.T) {
 	arn := b.key(s)
 	id := arn[strings.LastIndexByte(arn, '/')+1:]
 	b.ok(s.SetAlias(t.Context(), "root-id", "alias/photos", id, false))
-	root := kms.Asker{Account: "root-id", Action: "kms:GenerateDataKey"}
-	stranger := kms.Asker{Account: "other-id", Action: "kms:GenerateDataKey"}
+	root := kms.Caller{Account: "root-id", Action: "kms:GenerateDataKey"}
+	stranger := kms.Caller{Account: "other-id", Action: "kms:GenerateDataKey"}
 	for _, name := range []string{id, arn, "alias/photos", strings.TrimSuffix(arn, "key/"+id) + "alias/photos"} {
 		if got, err := s.Find(t.Context(), root, name); err != nil || got != arn {
 			t.Errorf("%s: %s, %v", name, got, err)
@@ -487,10 +487,10 @@ func TestFind(t *testing.T) {
 		t.Error("another account's alias/aws/s3:", theirs, err)
 	}
 	policy := `{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Principal":{"AWS":"*"},"Action":"kms:GenerateDataKey","Resource":"*"}]}`
-	if err := s.SetPolicy(t.Context(), id, policy, kms.Asker{Account: "root-id", Action: "kms:PutKeyPolicy"}); !kms.Is(err, kms.MalformedPolicy) {
+	if err := s.SetPolicy(t.Context(), id, policy, kms.Caller{Account: "root-id", Action: "kms:PutKeyPolicy"}); !kms.Is(err, kms.MalformedPolicy) {
 		t.Error("a policy that nobody can change again:", err)
 	}
-	b.ok(s.SetPolicy(t.Context(), id, policy, kms.Asker{}))
+	b.ok(s.SetPolicy(t.Context(), id, policy, kms.Caller{}))
 	if _, err := s.Find(t.Context(), stranger, arn); err != nil {
 		t.Error("whom the key's policy allows it:", err)
 	}
@@ -504,17 +504,17 @@ func TestFind(t *testing.T) {
 func TestSpares(t *testing.T) {
 	b := newBench(t)
 	s := b.gateway()
-	if spares, err := s.Spares(t.Context()); err != nil || spares != nil {
+	if spares, err := s.RecoveryKeys(t.Context()); err != nil || spares != nil {
 		t.Fatalf("without keys: %v, %v", spares, err)
 	}
 	mine, doomed := b.key(s), b.key(s)
-	spare := func(name string) *crypt.Spare {
+	spare := func(name string) *crypt.RecoveryKey {
 		t.Helper()
-		k, err := s.Spare(t.Context(), name)
+		k, err := s.RecoveryKey(t.Context(), name)
 		b.ok(err)
 		return k
 	}
-	old := []*crypt.Spare{spare(""), spare(mine)}
+	old := []*crypt.RecoveryKey{spare(""), spare(mine)}
 	gone := spare(doomed)
 	for _, id := range []string{"store", mine[strings.LastIndex(mine, "/")+1:]} {
 		if _, err := s.Rotate(t.Context(), id); err != nil {
@@ -525,7 +525,7 @@ func TestSpares(t *testing.T) {
 	if *all[2] == *all[1] {
 		t.Error("a rotated key goes on with its old version")
 	}
-	opens := func(what string, keys kms.SpareKeys, err error, has bool) {
+	opens := func(what string, keys kms.SalvageKeys, err error, has bool) {
 		t.Helper()
 		b.ok(err)
 		for i, k := range all {
@@ -546,18 +546,18 @@ func TestSpares(t *testing.T) {
 			_, err = s.Tend(t.Context())
 			b.ok(err)
 		}
-		spares, err := s.Spares(t.Context())
+		spares, err := s.RecoveryKeys(t.Context())
 		b.ok(err)
 		file, err = spares.File(file) // as a drive stores it
 		b.ok(err)
-		keys, err := kms.OpenSpares(file, []seal.Key{{9}, {1}})
+		keys, err := kms.OpenRecoveryFile(file, []seal.Key{{9}, {1}})
 		opens("the file", keys, err, !deleted)
-		if _, err := kms.OpenSpares(file, []seal.Key{{9}}); !errs.Is(err, errs.AccessDenied) {
+		if _, err := kms.OpenRecoveryFile(file, []seal.Key{{9}}); !errs.Is(err, errs.AccessDenied) {
 			t.Errorf("by another seal key: %v", err)
 		}
 		text, err := s.Export(t.Context())
 		b.ok(err)
-		keys, err = kms.SparesOfBackup(text)
+		keys, err = kms.SalvageKeysOfBackup(text)
 		opens("a backup", keys, err, !deleted)
 	}
 }

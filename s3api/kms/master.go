@@ -23,7 +23,7 @@ type master struct {
 	versions map[uint32][]*secret
 	last     *secret // the version that seals; nil: it cannot be decrypted, or the key is an external one
 	damaged  error   // the reason why some versions are missing from versions; nil: none is missing
-	spare    *crypt.Spare
+	spare    *crypt.RecoveryKey
 }
 
 // usable returns an error if the key cannot be used now.
@@ -183,7 +183,7 @@ func (s *Service) open(ring *seal.Key, id string, row *masterRow) *master {
 		s.report("key "+id, m.damaged)
 	}
 	if m.last != nil || row.Service != "" {
-		m.spare = makeSpare(ring, m)
+		m.spare = newRecoveryKey(ring, m)
 	}
 	if row.Policy != "" {
 		p, err := policy.ParseKey([]byte(row.Policy), row.Principals)

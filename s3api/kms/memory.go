@@ -94,7 +94,7 @@ func remember[R, T any](ctx context.Context, s *Service, w what, look func(*tx) 
 	same := false
 	err := s.view(ctx, func(t *tx) (err error) {
 		if old != nil {
-			if same, err = t.Still(old.rows); err != nil || same {
+			if same, err = t.Unchanged(old.rows); err != nil || same {
 				return err
 			}
 		}

@@ -24,7 +24,7 @@ func (b *bench) follow(primary *kms.Service) {
 }
 
 func (b *bench) find(name string) (string, error) {
-	return b.gateway().Find(b.Context(), kms.Asker{Account: "root-id", Action: "kms:Decrypt"}, name)
+	return b.gateway().Find(b.Context(), kms.Caller{Account: "root-id", Action: "kms:Decrypt"}, name)
 }
 
 func TestSecondaryFollowsTheAliasesOfThePrimary(t *testing.T) {
@@ -58,7 +58,7 @@ func TestSecondaryFollowsThePolicyButNoOlderState(t *testing.T) {
 	id := path.Base(key)
 	old, err := s.Descriptions(t.Context())
 	west.ok(err)
-	west.ok(s.SetPolicy(t.Context(), id, fmt.Sprintf(`{"Version":"2012-10-17","Statement":[{"Effect":"Deny","Principal":"*","Action":%q,"Resource":"*"}]}`, "kms:Decrypt"), kms.Asker{}))
+	west.ok(s.SetPolicy(t.Context(), id, fmt.Sprintf(`{"Version":"2012-10-17","Statement":[{"Effect":"Deny","Principal":"*","Action":%q,"Resource":"*"}]}`, "kms:Decrypt"), kms.Caller{}))
 	east.follow(s)
 	east.ok(east.gateway().Adopt(t.Context(), id, old[id], true))
 	_, err = east.find(key)

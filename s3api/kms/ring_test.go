@@ -20,7 +20,7 @@ type oldBackup struct {
 	rows   *restored
 	drive  drive
 	arn    string
-	before *crypt.Spare // of that master key, before the backup
+	before *crypt.RecoveryKey // of that master key, before the backup
 }
 
 func newOldBackup(t *testing.T) *oldBackup {
@@ -52,7 +52,7 @@ func (o *oldBackup) node(m kms.Meta, reading func()) *kms.Service {
 }
 
 func (o *oldBackup) request(s *kms.Service) error {
-	_, err := s.Spare(o.Context(), o.arn)
+	_, err := s.RecoveryKey(o.Context(), o.arn)
 	return err
 }
 

@@ -89,7 +89,7 @@ func (s *Service) rotate(ctx context.Context, id string, asked bool, now time.Ti
 			return refuse(LimitExceeded, "The key was rotated %d times, and no more can be", versionsMax)
 		}
 		next := newVersion(&ring, id, row.newest()+1, now)
-		next.Asked = asked
+		next.OnDemand = asked
 		row.Versions = append(row.Versions, next)
 		return t.put(masterKey(id), row)
 	})

@@ -64,10 +64,10 @@ type masterRow struct {
 
 // version is one version of a master key of this store.
 type version struct {
-	Number uint32    `json:"n"`
-	Key    []byte    `json:"key"` // sealed with the ring key
-	Made   time.Time `json:"made"`
-	Asked  bool      `json:"asked,omitempty"` // requested by an operator or client, not by the schedule
+	Number   uint32    `json:"n"`
+	Key      []byte    `json:"key"` // sealed with the ring key
+	Made     time.Time `json:"made"`
+	OnDemand bool      `json:"asked,omitempty"` // requested by an operator or client, not by the schedule
 }
 
 // Tag is a tag of a master key.
@@ -93,7 +93,7 @@ type bucketRow struct {
 
 // serviceRow stores a key service.
 type serviceRow struct {
-	Outside
+	ExternalService
 	Sealed []byte    `json:"sealed"` // its secrets as JSON, sealed with the ring key
 	Made   time.Time `json:"made"`
 }

@@ -19,7 +19,7 @@ const (
 	KindAWS   = "aws"   // AWS's KMS API
 )
 
-func (o *Outside) check() error {
+func (o *ExternalService) check() error {
 	u, err := url.Parse(o.URL)
 	switch {
 	case !isAliasName(o.Name) || len(o.Name) > 64 || strings.Contains(o.Name, "/"):
@@ -34,14 +34,14 @@ func (o *Outside) check() error {
 
 // PutService adds or replaces a key service. If probe is not empty, PutService first tests that the service encrypts
 // and decrypts with its key of this name.
-func (s *Service) PutService(ctx context.Context, o *Outside, probe string) error {
+func (s *Service) PutService(ctx context.Context, o *ExternalService, probe string) error {
 	if err := o.check(); err != nil {
 		return err
 	}
-	if s.outside.open == nil {
+	if s.external.open == nil {
 		return refuse(Unsupported, "There are no key services here")
 	}
-	w, err := s.outside.open(o)
+	w, err := s.external.open(o)
 	if err != nil {
 		return err
 	}
@@ -70,7 +70,7 @@ func (s *Service) PutService(ctx context.Context, o *Outside, probe string) erro
 		if err == nil && row == nil && names >= servicesMax {
 			return refuse(LimitExceeded, "There are %d key services, and no more can be", servicesMax)
 		}
-		return t.put(serviceKey(o.Name), &serviceRow{Outside: *o, Sealed: ring.Seal(text, servicePurpose(o.Name)), Made: s.now()})
+		return t.put(serviceKey(o.Name), &serviceRow{ExternalService: *o, Sealed: ring.Seal(text, servicePurpose(o.Name)), Made: s.now()})
 	})
 }
 
@@ -91,14 +91,14 @@ func try(ctx context.Context, w Wrapper, key string) error {
 }
 
 // Services returns the key services, without their secrets.
-func (s *Service) Services(ctx context.Context) (list []Outside, err error) {
+func (s *Service) Services(ctx context.Context) (list []ExternalService, err error) {
 	err = s.each(ctx, servicesPrefix, "", func(key string, value []byte) (bool, error) {
 		row := &serviceRow{}
 		if err := decode(key, value, row); err != nil {
 			s.report(key, err)
-			row.Outside = Outside{Name: strings.TrimPrefix(key, servicesPrefix)}
+			row.ExternalService = ExternalService{Name: strings.TrimPrefix(key, servicesPrefix)}
 		}
-		list = append(list, row.Outside)
+		list = append(list, row.ExternalService)
 		return true, nil
 	})
 	return list, err
@@ -133,7 +133,7 @@ func (s *Service) RemoveService(ctx context.Context, name string) error {
 		same := false
 		err = s.change(ctx, func(t *tx) error {
 			// create writes the row of the service, so a changed row can mean a new key since the search.
-			if same, err = t.Still(before); err != nil || !same {
+			if same, err = t.Unchanged(before); err != nil || !same {
 				return err
 			}
 			return t.remove(serviceKey(name))

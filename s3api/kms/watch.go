@@ -10,21 +10,21 @@ import (
 	"cairn/storage/errs"
 )
 
-// Reach is the availability of a key service.
-type Reach string
+// ServiceHealth is the availability of a key service.
+type ServiceHealth string
 
 // Values of Reach.
 const (
-	Reachable   Reach = "reachable"
-	Refused     Reach = "refused"     // it responds, but rejects the credentials or the use of a key
-	Unreachable Reach = "unreachable" // no response, or not that of a key service
+	Reachable   ServiceHealth = "reachable"
+	Refused     ServiceHealth = "refused"     // it responds, but rejects the credentials or the use of a key
+	Unreachable ServiceHealth = "unreachable" // no response, or not that of a key service
 )
 
 // ServiceState is the last result of WatchServices for a key service.
 type ServiceState struct {
-	Name  string
-	Reach Reach
-	Why   string // the error; empty if Reachable
+	Name   string
+	Health ServiceHealth
+	Why    string // the error; empty if Reachable
 	// Expires is when the service stops accepting the store's token. It is zero if the token never expires, if cairn
 	// renews it before, or if the service does not report it.
 	Expires time.Time
@@ -132,12 +132,12 @@ func (s *Service) watch(ctx context.Context, c *client, keys []string, state *Se
 func (s *ServiceState) found(err error) {
 	switch {
 	case err == nil:
-		s.Reach = Reachable
+		s.Health = Reachable
 		return
 	case isRefusal(err):
-		s.Reach = Refused
+		s.Health = Refused
 	default:
-		s.Reach = Unreachable
+		s.Health = Unreachable
 	}
 	s.Why = reason(err)
 }

@@ -30,21 +30,21 @@ func (e *expiring) Renew(context.Context) (time.Time, error) {
 func TestServiceStates(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		b, v, opened := newBench(t), &expiring{ends: time.Now().Add(time.Hour)}, 0
-		b.open = func(*kms.Outside) (kms.Wrapper, error) { opened++; return v, nil }
+		b.open = func(*kms.ExternalService) (kms.Wrapper, error) { opened++; return v, nil }
 		s := b.gateway()
 		if got := s.ServiceStates(); got != nil {
 			t.Errorf("before the first look: %v", got)
 		}
-		service := &kms.Outside{Name: "vault", Kind: kms.KindVault, URL: "https://vault.test:8200"}
+		service := &kms.ExternalService{Name: "vault", Kind: kms.KindVault, URL: "https://vault.test:8200"}
 		b.ok(s.PutService(t.Context(), service, ""))
 		_, err := s.Create(t.Context(), kms.Spec{Account: "root-id", Service: "vault", Remote: "payments"})
 		b.ok(err)
-		look := func(what string, reach kms.Reach, why string) {
+		look := func(what string, reach kms.ServiceHealth, why string) {
 			t.Helper()
 			time.Sleep(6 * time.Minute) // the results of the service are no longer remembered
 			b.ok(s.WatchServices(t.Context()))
 			got := s.ServiceStates()
-			if len(got) != 1 || got[0].Name != "vault" || got[0].Reach != reach || got[0].Why != why {
+			if len(got) != 1 || got[0].Name != "vault" || got[0].Health != reach || got[0].Why != why {
 				t.Errorf("%s: %+v", what, got)
 			}
 			if reach == kms.Reachable && !got[0].Expires.Equal(v.ends) {

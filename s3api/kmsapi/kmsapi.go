@@ -82,8 +82,8 @@ func (r *request) keyFor(action, name string) (*kms.Key, error) {
 	return k, nil
 }
 
-func (r *request) asker(action string) kms.Asker {
-	return kms.Asker{Account: r.Who.Account, Identity: r.Who, Action: action, Keys: r}
+func (r *request) asker(action string) kms.Caller {
+	return kms.Caller{Account: r.Who.Account, Identity: r.Who, Action: action, Keys: r}
 }
 
 // may checks permissions for actions without an existing key: CreateKey, ListKeys, and those on aliases.

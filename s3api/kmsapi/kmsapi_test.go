@@ -84,7 +84,7 @@ func (c *client) does(action, code string, in map[string]any) answer {
 		c.Fatal(err)
 	}
 	call.Context, call.Who, call.Region, call.Time = c.Context(), c.who, "us-east-1", time.Now()
-	status, text, _ := c.h.Answer(call)
+	status, text, _ := c.h.Respond(call)
 	out := answer{}
 	if err := json.Unmarshal(text, &out); err != nil {
 		c.Fatalf("%s: %s", action, text)

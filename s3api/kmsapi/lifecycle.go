@@ -131,7 +131,7 @@ func createKey(r *request) (any, error) {
 }
 
 // lockout returns the caller that must still be allowed to change a key's policy after the request.
-func (r *request) lockout(bypass bool) (who kms.Asker) {
+func (r *request) lockout(bypass bool) (who kms.Caller) {
 	if !bypass {
 		who = r.asker("kms:PutKeyPolicy")
 	}

@@ -109,7 +109,7 @@ func listRotations(r *request) (any, error) {
 			break
 		}
 		how := "AUTOMATIC"
-		if v.Asked {
+		if v.OnDemand {
 			how = "ON_DEMAND"
 		}
 		out.Rotations, after = append(out.Rotations, rotationEntry{k.ARN, at(v.Made), how}), int(v.Number)

@@ -44,12 +44,14 @@ func (c *Call) own(rest string) resource {
 }
 
 // may returns an error unless the caller is allowed all of the actions on a resource of its account.
-func (c *Call) may(r resource, actions ...string) error { return c.mayOf(c.Who.Account, r, actions...) }
+func (c *Call) may(r resource, actions ...string) error {
+	return c.mayOf(c.Caller.Account, r, actions...)
+}
 
 func (c *Call) mayOf(owner string, r resource, actions ...string) error {
 	r.Keys = c.Keys
 	for _, action := range actions {
-		if v := policy.Decide(c.Who, owner, nil, &policy.Request{Principal: c.Who.Account, Action: action, Resource: r.arn, Keys: r}); !v.Allowed {
+		if v := policy.Decide(c.Caller, owner, nil, &policy.Request{Principal: c.Caller.Account, Action: action, Resource: r.arn, Keys: r}); !v.Allowed {
 			return c.denied(action + " on " + r.arn)
 		}
 	}
@@ -58,14 +60,14 @@ func (c *Call) mayOf(owner string, r resource, actions ...string) error {
 
 // mayAtAll returns an error unless a policy of the caller allows one of the actions on some resource.
 func (c *Call) mayAtAll(actions []string) error {
-	if c.Who.Root || slices.ContainsFunc(actions, c.Who.Names) {
+	if c.Caller.Root || slices.ContainsFunc(actions, c.Caller.Names) {
 		return nil
 	}
 	return c.denied(strings.Join(actions, " or "))
 }
 
 func (c *Call) denied(what string) error {
-	return &Error{http.StatusForbidden, "AccessDenied", "Access Denied: " + c.Who.ARN + " is not allowed " + what}
+	return &Error{http.StatusForbidden, "AccessDenied", "Access Denied: " + c.Caller.ARN + " is not allowed " + what}
 }
 
 // entity returns a user or group after it has checked that the caller is allowed the actions on it. If it does not

@@ -120,7 +120,7 @@ func (h *Handler) Routes() (routes []routing.Route) {
 type Call struct {
 	Query  url.Values
 	Body   []byte
-	Who    *policy.Identity
+	Caller *policy.Identity
 	Secret string      // of the access key that has signed the request; it encrypts bodies
 	Keys   policy.Keys // condition keys of the request
 
@@ -165,15 +165,15 @@ type (
 	noContent struct{}
 )
 
-// Answer carries out a call. An error is an *Error if the request is at fault, and otherwise one of package errs.
-func (c *Call) Answer(ctx context.Context) (status int, body []byte, err error) {
-	if c.Who.OfSession() { // as in IAM: otherwise, a stolen session could create a permanent key
+// Respond carries out a call. An error is an *Error if the request is at fault, and otherwise one of package errs.
+func (c *Call) Respond(ctx context.Context) (status int, body []byte, err error) {
+	if c.Caller.OfSession() { // as in IAM: otherwise, a stolen session could create a permanent key
 		return 0, nil, &Error{http.StatusForbidden, "AccessDenied", "Sessions of GetSessionToken and GetFederationToken cannot use the admin API: use the keys of the user"}
 	}
-	if c.iam, err = c.h.cfg.Identities.In(c.Who.Account); err != nil {
+	if c.iam, err = c.h.cfg.Identities.In(c.Caller.Account); err != nil {
 		return 0, nil, err
 	}
-	c.ctx, c.dir = ctx, miniopolicy.In(c.iam)
+	c.ctx, c.dir = ctx, miniopolicy.NewDirectory(c.iam)
 	result, err := c.action.do(c)
 	if err != nil {
 		return 0, nil, refusal(err, c.action.missing)

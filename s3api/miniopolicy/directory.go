@@ -23,8 +23,8 @@ import (
 // Errors are those of package iam: errs.NotFound for anything that does not exist.
 type Directory struct{ d *iam.Directory }
 
-// In returns the view of an account's identities.
-func In(d *iam.Directory) Directory { return Directory{d} }
+// NewDirectory returns the view of an account's identities.
+func NewDirectory(d *iam.Directory) Directory { return Directory{d} }
 
 // nameMax is the length of the longest name that all kinds of IAM allow.
 const nameMax = 64

@@ -32,7 +32,7 @@ func newBench(t *testing.T) *bench {
 	b.must(err)
 	b.d, err = b.s.In("root-id")
 	b.must(err)
-	b.Directory = miniopolicy.In(b.d)
+	b.Directory = miniopolicy.NewDirectory(b.d)
 	t.Cleanup(func() {
 		b.must(b.s.Check(t.Context(), func(row, why string) { t.Error(row, why) }))
 	})

@@ -34,8 +34,8 @@ type Unsupported struct{ Event string }
 
 func (e *Unsupported) Error() string { return "events of type " + e.Event + " are not implemented" }
 
-// Asked is a rule as a client requests it.
-type Asked struct {
+// RequestedRule is a rule as a client requests it.
+type RequestedRule struct {
 	Kind    metapb.NotificationRule_Kind
 	ID      string // "": Config generates one
 	ARN     string
@@ -46,7 +46,7 @@ type Asked struct {
 // Config checks the requested rules and returns the configuration to store, or nil if it is empty. newID must return a
 // different ID of at most 255 characters for each call. Config does not check that the targets exist. Errors: *Invalid,
 // *Unsupported.
-func Config(asked []Asked, eventBridge bool, newID func() string) (*metapb.NotificationConfig, error) {
+func Config(asked []RequestedRule, eventBridge bool, newID func() string) (*metapb.NotificationConfig, error) {
 	if len(asked) > RulesMax {
 		return nil, invalid(fmt.Sprintf("A bucket has at most %d notification configurations.", RulesMax), "NotificationConfiguration", fmt.Sprint(len(asked)))
 	}
@@ -78,7 +78,7 @@ func Config(asked []Asked, eventBridge bool, newID func() string) (*metapb.Notif
 }
 
 // check checks a single rule. types are the event types that it selects.
-func check(a *Asked) (rule *metapb.NotificationRule, types set, err error) {
+func check(a *RequestedRule) (rule *metapb.NotificationRule, types set, err error) {
 	rule = &metapb.NotificationRule{Id: a.ID, Kind: a.Kind, Arn: a.ARN, Events: slices.Clone(a.Events)}
 	if len(utf16.Encode([]rune(a.ID))) > idMax {
 		return nil, 0, invalid(fmt.Sprintf("An id has at most %d characters.", idMax), "Id", a.ID)

@@ -33,7 +33,7 @@ func counter() func() string {
 func key(name, value string) *metapb.KV { return &metapb.KV{Name: name, Value: value} }
 
 func TestConfig(t *testing.T) {
-	asked := []Asked{
+	asked := []RequestedRule{
 		{Kind: queue, ID: "a", ARN: queueARN, Events: []string{"s3:ObjectCreated:*", "s3:ObjectRemoved:Delete"}, Filters: []*metapb.KV{key("suffix", ".jpg"), key("PREFIX", "in/")}},
 		{Kind: topic, ARN: topicARN, Events: []string{"s3:ObjectCreated:Put"}, Filters: []*metapb.KV{key("Suffix", ".png")}},
 		{Kind: function, ARN: functionARN, Events: []string{"s3:ObjectTagging:*"}},
@@ -61,38 +61,38 @@ func TestConfig(t *testing.T) {
 
 // TestConfigRefuses changes one part of a valid rule at a time.
 func TestConfigRefuses(t *testing.T) {
-	good := func() Asked {
-		return Asked{Kind: queue, ID: "a", ARN: queueARN, Events: []string{"s3:ObjectCreated:*"}}
+	good := func() RequestedRule {
+		return RequestedRule{Kind: queue, ID: "a", ARN: queueARN, Events: []string{"s3:ObjectCreated:*"}}
 	}
 	other := good()
 	other.ID, other.Events = "b", []string{"s3:ObjectRemoved:*"}
-	if _, err := Config([]Asked{good(), other}, false, counter()); err != nil {
+	if _, err := Config([]RequestedRule{good(), other}, false, counter()); err != nil {
 		t.Fatal(err)
 	}
 	for _, c := range []struct {
 		what, name, value string
-		change            func(a *Asked)
+		change            func(a *RequestedRule)
 	}{
-		{"two ids that are one", "Id", "b", func(a *Asked) { a.ID = "b" }},
-		{"a long id", "Id", strings.Repeat("é", 256), func(a *Asked) { a.ID = strings.Repeat("é", 256) }},
-		{"no ARN", "ARN", "", func(a *Asked) { a.ARN = "" }},
-		{"an ARN of another kind", "ARN", topicARN, func(a *Asked) { a.ARN = topicARN }},
-		{"no kind", "ARN", queueARN, func(a *Asked) { a.Kind = 0 }},
-		{"no event", "Event", "", func(a *Asked) { a.Events = nil }},
-		{"an unknown event", "Event", "s3:ObjectRead:Get", func(a *Asked) { a.Events = append(a.Events, "s3:ObjectRead:Get") }},
-		{"an event twice", "Event", "s3:ObjectCreated:*", func(a *Asked) { a.Events = append(a.Events, a.Events[0]) }},
-		{"an event twice by the star", "Event", "s3:ObjectCreated:Put", func(a *Asked) { a.Events = append(a.Events, "s3:ObjectCreated:Put") }},
-		{"an unknown filter", "FilterRule.Name", "infix", func(a *Asked) { a.Filters = []*metapb.KV{key("infix", "x")} }},
-		{"two prefixes", "FilterRule.Name", "Prefix", func(a *Asked) { a.Filters = []*metapb.KV{key("prefix", "x"), key("Prefix", "x")} }},
-		{"two suffixes", "FilterRule.Name", "suffix", func(a *Asked) { a.Filters = []*metapb.KV{key("suffix", "x"), key("suffix", "y")} }},
-		{"two empty prefixes", "FilterRule.Name", "Prefix", func(a *Asked) { a.Filters = []*metapb.KV{key("prefix", ""), key("Prefix", "")} }},
-		{"a long suffix", "FilterRule.Value", strings.Repeat("x", 1025), func(a *Asked) { a.Filters = []*metapb.KV{key("suffix", strings.Repeat("x", 1025))} }},
-		{"half a character", "FilterRule.Value", "100%", func(a *Asked) { a.Filters = []*metapb.KV{key("prefix", "a"), key("suffix", "100%")} }},
-		{"an event of another rule", "Event", "s3:ObjectRemoved:Delete; s3:ObjectRemoved:*", func(a *Asked) { a.Events = []string{"s3:ObjectRemoved:Delete"} }},
+		{"two ids that are one", "Id", "b", func(a *RequestedRule) { a.ID = "b" }},
+		{"a long id", "Id", strings.Repeat("é", 256), func(a *RequestedRule) { a.ID = strings.Repeat("é", 256) }},
+		{"no ARN", "ARN", "", func(a *RequestedRule) { a.ARN = "" }},
+		{"an ARN of another kind", "ARN", topicARN, func(a *RequestedRule) { a.ARN = topicARN }},
+		{"no kind", "ARN", queueARN, func(a *RequestedRule) { a.Kind = 0 }},
+		{"no event", "Event", "", func(a *RequestedRule) { a.Events = nil }},
+		{"an unknown event", "Event", "s3:ObjectRead:Get", func(a *RequestedRule) { a.Events = append(a.Events, "s3:ObjectRead:Get") }},
+		{"an event twice", "Event", "s3:ObjectCreated:*", func(a *RequestedRule) { a.Events = append(a.Events, a.Events[0]) }},
+		{"an event twice by the star", "Event", "s3:ObjectCreated:Put", func(a *RequestedRule) { a.Events = append(a.Events, "s3:ObjectCreated:Put") }},
+		{"an unknown filter", "FilterRule.Name", "infix", func(a *RequestedRule) { a.Filters = []*metapb.KV{key("infix", "x")} }},
+		{"two prefixes", "FilterRule.Name", "Prefix", func(a *RequestedRule) { a.Filters = []*metapb.KV{key("prefix", "x"), key("Prefix", "x")} }},
+		{"two suffixes", "FilterRule.Name", "suffix", func(a *RequestedRule) { a.Filters = []*metapb.KV{key("suffix", "x"), key("suffix", "y")} }},
+		{"two empty prefixes", "FilterRule.Name", "Prefix", func(a *RequestedRule) { a.Filters = []*metapb.KV{key("prefix", ""), key("Prefix", "")} }},
+		{"a long suffix", "FilterRule.Value", strings.Repeat("x", 1025), func(a *RequestedRule) { a.Filters = []*metapb.KV{key("suffix", strings.Repeat("x", 1025))} }},
+		{"half a character", "FilterRule.Value", "100%", func(a *RequestedRule) { a.Filters = []*metapb.KV{key("prefix", "a"), key("suffix", "100%")} }},
+		{"an event of another rule", "Event", "s3:ObjectRemoved:Delete; s3:ObjectRemoved:*", func(a *RequestedRule) { a.Events = []string{"s3:ObjectRemoved:Delete"} }},
 	} {
 		a := good()
 		c.change(&a)
-		got, err := Config([]Asked{a, other}, true, counter())
+		got, err := Config([]RequestedRule{a, other}, true, counter())
 		var invalid *Invalid
 		if !errors.As(err, &invalid) || got != nil || invalid.Name != c.name || invalid.Value != c.value || invalid.Message == "" {
 			t.Errorf("%s: %v, %v", c.what, got, err)
@@ -101,28 +101,28 @@ func TestConfigRefuses(t *testing.T) {
 	lost := good()
 	lost.Events = append(lost.Events, "s3:ReducedRedundancyLostObject")
 	var unsupported *Unsupported
-	if got, err := Config([]Asked{lost}, false, counter()); !errors.As(err, &unsupported) || got != nil {
+	if got, err := Config([]RequestedRule{lost}, false, counter()); !errors.As(err, &unsupported) || got != nil {
 		t.Error(got, err)
 	}
 	longest := good()
 	longest.ID, longest.Filters = strings.Repeat("é", 255), []*metapb.KV{key("prefix", strings.Repeat("x", 1024)), key("suffix", strings.Repeat("y", 1024))}
-	if _, err := Config([]Asked{longest}, false, counter()); err != nil {
+	if _, err := Config([]RequestedRule{longest}, false, counter()); err != nil {
 		t.Error(err)
 	}
-	if _, err := Config([]Asked{good(), good()}, false, func() string { return "a" }); err == nil {
+	if _, err := Config([]RequestedRule{good(), good()}, false, func() string { return "a" }); err == nil {
 		t.Error("two rules of one id")
 	}
 }
 
 func TestConfigRulesMax(t *testing.T) {
-	var asked []Asked
+	var asked []RequestedRule
 	for i := range RulesMax {
-		asked = append(asked, Asked{Kind: queue, ARN: queueARN, Events: []string{"s3:ObjectCreated:*"}, Filters: []*metapb.KV{key("prefix", fmt.Sprintf("%03d/", i))}})
+		asked = append(asked, RequestedRule{Kind: queue, ARN: queueARN, Events: []string{"s3:ObjectCreated:*"}, Filters: []*metapb.KV{key("prefix", fmt.Sprintf("%03d/", i))}})
 	}
 	if got, err := Config(asked, false, counter()); err != nil || len(got.Rules) != RulesMax {
 		t.Fatal(err)
 	}
-	asked = append(asked, Asked{Kind: queue, ARN: queueARN, Events: []string{"s3:ObjectRemoved:*"}})
+	asked = append(asked, RequestedRule{Kind: queue, ARN: queueARN, Events: []string{"s3:ObjectRemoved:*"}})
 	var invalid *Invalid
 	if _, err := Config(asked, false, counter()); !errors.As(err, &invalid) || invalid.Value != "101" {
 		t.Error(err)
@@ -148,10 +148,10 @@ func TestOverlapExamples(t *testing.T) {
 		{"ObjectCreated:Put %2525 -", "ObjectCreated:Put %25 -", true},
 		{"ObjectCreated:Put a%3D -", "ObjectCreated:Put a%3E -", false},
 	} {
-		var asked []Asked
+		var asked []RequestedRule
 		for _, s := range []string{c.a, c.b} {
 			f := strings.Fields(s)
-			a := Asked{Kind: queue, ARN: queueARN, Events: []string{"s3:" + f[0]}}
+			a := RequestedRule{Kind: queue, ARN: queueARN, Events: []string{"s3:" + f[0]}}
 			for i, name := range []string{"prefix", "suffix"} {
 				if f[i+1] != "-" {
 					a.Filters = append(a.Filters, key(name, f[i+1]))
@@ -186,10 +186,10 @@ func TestOverlapBruteForce(t *testing.T) {
 	taken, refused := 0, 0
 	for range 3000 {
 		cfg := &metapb.NotificationConfig{}
-		var asked []Asked
+		var asked []RequestedRule
 		for range 2 {
 			rule := &metapb.NotificationRule{Events: []string{names[r.IntN(len(names))]}, Prefix: parts[r.IntN(len(parts))], Suffix: parts[r.IntN(len(parts))]}
-			a := Asked{Kind: topic, ARN: topicARN, Events: rule.Events}
+			a := RequestedRule{Kind: topic, ARN: topicARN, Events: rule.Events}
 			for name, value := range map[string]string{"prefix": rule.Prefix, "suffix": rule.Suffix} {
 				if value != "" {
 					a.Filters = append(a.Filters, key(name, value))

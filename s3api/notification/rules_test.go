@@ -125,7 +125,7 @@ func FuzzMatch(f *testing.F) {
 			t.Errorf("%s, %q, %q, %s, %q: %v", event, prefix, suffix, typ, k, got)
 		}
 		parsed, ok := ParseARN(arn)
-		cfg, err := Config([]Asked{{Kind: parsed.Kind, ID: k, ARN: arn, Events: []string{event}, Filters: []*metapb.KV{key(name, prefix)}}}, number%2 == 0, counter())
+		cfg, err := Config([]RequestedRule{{Kind: parsed.Kind, ID: k, ARN: arn, Events: []string{event}, Filters: []*metapb.KV{key(name, prefix)}}}, number%2 == 0, counter())
 		if err == nil && (!ok || len(cfg.Rules) != 1 || cfg.Rules[0].Id == "" || cfg.Rules[0].Prefix != prefix && cfg.Rules[0].Suffix != prefix) {
 			t.Errorf("%v from %s, %s %q", cfg, arn, name, prefix)
 		}

@@ -142,7 +142,7 @@ func (s *Store) byACL(ctx context.Context, acct *Account, b *Bucket, key storage
 	case acct.ID == b.Owner:
 		return b.Owner, false, nil
 	}
-	return "", false, s.hide(ctx, *acct, b, key, errs.New(errs.NoSuchKey, "acl", string(key), ""))
+	return "", false, s.maskNotFound(ctx, *acct, b, key, errs.New(errs.NoSuchKey, "acl", string(key), ""))
 }
 
 // mayReplace reports whether the permission WRITE of the bucket's ACL allows an account to write or delete an object.
@@ -218,7 +218,7 @@ func (b *Bucket) grants(acl *metapb.ACL, acct *Account, p metapb.Grant_Permissio
 
 // rowOf returns the current row of a version; nil if it does not exist.
 func (s *Store) rowOf(ctx context.Context, b Bucket, key storage.Key, version string) (row *metapb.ObjectRow, err error) {
-	if err := s.look(ctx, &b, key, version, Need{}); err != nil {
+	if err := s.look(ctx, &b, key, version, RefreshNeed{}); err != nil {
 		return nil, err
 	}
 	err = s.viewOf(ctx, b, key, func(v rangestate.Reader) error {
@@ -252,7 +252,7 @@ func (s *Store) PutBucketACL(ctx context.Context, acct Account, name string, in 
 // PutObjectACL replaces a version's ACL and returns the version ID. Errors: as NewObject.
 func (s *Store) PutObjectACL(ctx context.Context, acct Account, v VersionRef, in *ACLInput) (id string, err error) {
 	err = s.withBucket(ctx, acct, v.Bucket, v.Key, func(b Bucket) error {
-		if err := s.look(ctx, &b, v.Key, v.VersionID, Need{}); err != nil {
+		if err := s.look(ctx, &b, v.Key, v.VersionID, RefreshNeed{}); err != nil {
 			return err
 		}
 		var o *Object

@@ -143,9 +143,9 @@ func aboutPolicy(action string) bool {
 	return action == "s3:GetBucketPolicy" || action == "s3:PutBucketPolicy" || action == "s3:DeleteBucketPolicy"
 }
 
-// hide returns err. But as at S3, a caller that is not allowed to list the bucket must not learn whether an object
+// maskNotFound returns err. But as at S3, a caller that is not allowed to list the bucket must not learn whether an object
 // exists. Then hide returns AccessDenied instead.
-func (s *Store) hide(ctx context.Context, acct Account, b *Bucket, key storage.Key, err error) error {
+func (s *Store) maskNotFound(ctx context.Context, acct Account, b *Bucket, key storage.Key, err error) error {
 	if key == "" || acct.itself(b.Owner) || !errs.Is(err, errs.NoSuchKey) && !errs.Is(err, errs.IsDeleteMarker) {
 		return err
 	}
@@ -258,7 +258,7 @@ func TagOf(t *metapb.KV) (name, value string) { return t.Name, t.Value }
 
 // tagsOf returns the tags of a version; none if the version does not exist.
 func (s *Store) tagsOf(ctx context.Context, b Bucket, key storage.Key, version string) (tags []*metapb.KV, err error) {
-	if err := s.look(ctx, &b, key, version, Need{Attributes: true}); err != nil {
+	if err := s.look(ctx, &b, key, version, RefreshNeed{Attributes: true}); err != nil {
 		return nil, err
 	}
 	err = s.viewOf(ctx, b, key, func(v rangestate.Reader) error {

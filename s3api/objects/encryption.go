@@ -33,9 +33,9 @@ type Keys interface {
 	// DataKey creates a key for one object. A master key seals it and binds it to an encryption context.
 	DataKey(ctx context.Context, master string, enc map[string]string) (key *[32]byte, sealed []byte, arn string, err error)
 	OpenDataKey(ctx context.Context, arn string, sealed []byte, enc map[string]string) (*[32]byte, error)
-	// Spare returns what seals the recovery copies of data keys. They are needed if all metadata is lost. master is "" for
+	// RecoveryKey returns what seals the recovery copies of data keys. They are needed if all metadata is lost. master is "" for
 	// the store's own key, otherwise an ARN.
-	Spare(ctx context.Context, master string) (*crypt.Spare, error)
+	RecoveryKey(ctx context.Context, master string) (*crypt.RecoveryKey, error)
 }
 
 // EncryptionInput is the encryption that a request specifies for an object.
@@ -121,8 +121,8 @@ func checkReader(enc *metapb.Encryption, key *CustomerKey) error {
 // sealer seals the data keys of new data; nil: nothing is encrypted.
 type sealer struct {
 	by    *[32]byte
-	id    string       // ID of by, if by is a bucket key
-	spare *crypt.Spare // seals the recovery copy of a data key
+	id    string             // ID of by, if by is a bucket key
+	spare *crypt.RecoveryKey // seals the recovery copy of a data key
 	// opaque means that an ETag reveals nothing about the data, as at S3 with keys that are not S3's own.
 	opaque bool
 }
@@ -173,7 +173,7 @@ func (s *Store) encrypt(ctx context.Context, acct Account, b *Bucket, key storag
 				return nil, nil, err
 			}
 			enc.Sealed = sealed
-			spare, err := s.cfg.Keys.Spare(ctx, enc.Master)
+			spare, err := s.cfg.Keys.RecoveryKey(ctx, enc.Master)
 			return enc, &sealer{by: by, spare: spare, opaque: true}, err
 		}
 	}
@@ -232,7 +232,7 @@ func (s *Store) sealer(ctx context.Context, b *Bucket, key storage.Key, enc *met
 	if enc.Mode == metapb.Encryption_SSE_C {
 		return &sealer{by: (*[32]byte)(customer), spare: spareOfClient(customer), opaque: true}, nil
 	}
-	spare, err := s.cfg.Keys.Spare(ctx, enc.Master)
+	spare, err := s.cfg.Keys.RecoveryKey(ctx, enc.Master)
 	if err != nil {
 		return nil, err
 	}
@@ -244,8 +244,8 @@ func (s *Store) sealer(ctx context.Context, b *Bucket, key storage.Key, enc *met
 	return &sealer{by: by, id: id, spare: spare, opaque: enc.Mode != metapb.Encryption_SSE_S3}, err
 }
 
-func spareOfClient(key *CustomerKey) *crypt.Spare {
-	return &crypt.Spare{Kind: crypt.SpareOfClient, By: *key}
+func spareOfClient(key *CustomerKey) *crypt.RecoveryKey {
+	return &crypt.RecoveryKey{Kind: crypt.RecoveryByClient, By: *key}
 }
 
 // opener opens the data keys of an object that is read.
@@ -289,7 +289,7 @@ func (s *Store) mayOpen(ctx context.Context, acct Account, b *Bucket, key storag
 }
 
 // key opens the data key of the data at a place. It never treats data as plaintext that should be encrypted.
-func (o *opener) key(ctx context.Context, seal *metapb.Seal, at crypt.Place) (*crypt.Key, error) {
+func (o *opener) key(ctx context.Context, seal *metapb.Seal, at crypt.KeyBinding) (*crypt.Key, error) {
 	by := o.by
 	switch {
 	case seal == nil:
@@ -311,7 +311,7 @@ func (o *opener) key(ctx context.Context, seal *metapb.Seal, at crypt.Place) (*c
 }
 
 // plane returns the data plane for data that is encrypted with a key. Reads need no spare.
-func (s *Store) plane(key *crypt.Key, spare *crypt.Spare) *compress.Plane {
+func (s *Store) plane(key *crypt.Key, spare *crypt.RecoveryKey) *compress.Plane {
 	if key == nil {
 		return s.cfg.Chunks
 	}
@@ -343,7 +343,7 @@ type Held struct {
 	BucketName string
 	Encryption *metapb.Encryption // of the version
 	Data       *metapb.Data
-	Place      crypt.Place
+	Binding    crypt.KeyBinding
 }
 
 // Opened returns the data plane that decrypts data when it reads and encrypts it when it writes. The key must be
@@ -353,7 +353,7 @@ func (s *Store) Opened(ctx context.Context, h *Held) (*compress.Plane, error) {
 	if err != nil {
 		return nil, err
 	}
-	spare, err := s.cfg.Keys.Spare(ctx, h.Encryption.GetMaster())
+	spare, err := s.cfg.Keys.RecoveryKey(ctx, h.Encryption.GetMaster())
 	if err != nil {
 		return nil, err
 	}
@@ -364,13 +364,13 @@ func (s *Store) Opened(ctx context.Context, h *Held) (*compress.Plane, error) {
 // it is not (SSE-C).
 func (s *Store) DataKey(ctx context.Context, h *Held) (*crypt.Key, error) {
 	if h.Encryption.GetMode() == metapb.Encryption_SSE_C {
-		return nil, errs.New(errs.NotFound, "encryption", string(h.Place.Owner.Key), "only the client has the key")
+		return nil, errs.New(errs.NotFound, "encryption", string(h.Binding.Owner.Key), "only the client has the key")
 	}
-	o, err := s.opener(ctx, &Bucket{ID: h.Bucket, Name: h.BucketName}, h.Place.Owner.Key, h.Encryption, nil)
+	o, err := s.opener(ctx, &Bucket{ID: h.Bucket, Name: h.BucketName}, h.Binding.Owner.Key, h.Encryption, nil)
 	if err != nil {
 		return nil, err
 	}
-	return o.key(ctx, h.Data.GetSeal(), h.Place)
+	return o.key(ctx, h.Data.GetSeal(), h.Binding)
 }
 
 // Encrypting returns what is needed to encrypt existing plaintext data as SSE-S3 does: the data plane that writes its
@@ -380,7 +380,7 @@ func (s *Store) Encrypting(ctx context.Context, h *Held) (to *compress.Plane, se
 	if seal, err = s.Sealed(ctx, h, key); err != nil {
 		return nil, nil, nil, err
 	}
-	spare, err := s.cfg.Keys.Spare(ctx, "")
+	spare, err := s.cfg.Keys.RecoveryKey(ctx, "")
 	if err != nil {
 		return nil, nil, nil, err
 	}
@@ -399,5 +399,5 @@ func (s *Store) Sealed(ctx context.Context, h *Held, key *crypt.Key) (*metapb.Se
 	if err != nil {
 		return nil, err
 	}
-	return &metapb.Seal{Key: key.Seal(by, h.Place), By: id}, nil
+	return &metapb.Seal{Key: key.Seal(by, h.Binding), By: id}, nil
 }

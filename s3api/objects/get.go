@@ -316,7 +316,7 @@ func (d *download) sendSegment(ctx context.Context, w io.Writer, seg *rangestate
 	owner := storage.Owner{Bucket: d.bucket.ID, Key: d.key, Write: seg.Write}
 	inline, plane := seg.Inline, d.s.cfg.Chunks
 	if d.open.enc != nil || seg.Seal != nil {
-		key, err := d.open.key(ctx, seg.Seal, crypt.Place{Owner: owner, Part: seg.Part, Size: seg.Size})
+		key, err := d.open.key(ctx, seg.Seal, crypt.KeyBinding{Owner: owner, Part: seg.Part, Size: seg.Size})
 		if err == nil && len(inline) > 0 {
 			inline, err = key.OpenInline(inline)
 		}

@@ -248,7 +248,7 @@ func (s *Store) CompleteUpload(ctx context.Context, acct Account, in *CompleteIn
 		return nil, err
 	}
 	err = s.withBucket(ctx, acct, in.Bucket, in.Key, func(b Bucket) error {
-		if err := s.look(ctx, &b, in.Key, "", Need{Certain: conditionsPB(in.Conditions) != nil}); err != nil {
+		if err := s.look(ctx, &b, in.Key, "", RefreshNeed{Certain: conditionsPB(in.Conditions) != nil}); err != nil {
 			return err
 		}
 		for try := 0; ; try++ {

@@ -16,18 +16,18 @@ import (
 
 // OldStore is what requests need from the store that a bucket is imported from. Its errors are responses of S3.
 type OldStore interface {
-	// Look brings the rows of a key up to date with the old store, as far as a request for this version needs them; "" is
+	// RefreshKey brings the rows of a key up to date with the old store, as far as a request for this version needs them; "" is
 	// the current one.
-	Look(ctx context.Context, b *Bucket, key storage.Key, version string, need Need) error
-	// Cover does the same for a listing, page by page. After each page it asks whether that is enough: the rows are then
+	RefreshKey(ctx context.Context, b *Bucket, key storage.Key, version string, need RefreshNeed) error
+	// RefreshListing does the same for a listing, page by page. After each page it asks whether that is enough: the rows are then
 	// up to date through that key or common prefix.
-	Cover(ctx context.Context, b *Bucket, l Listing, enough func(through string) (bool, error)) error
+	RefreshListing(ctx context.Context, b *Bucket, l Listing, enough func(through string) (bool, error)) error
 	// Fetch opens a version that has not been copied yet. Conflict: the old store no longer has it, or not as requested.
-	Fetch(ctx context.Context, b *Bucket, key storage.Key, row *metapb.ObjectRow, f Fetch) (*Fetched, error)
+	Fetch(ctx context.Context, b *Bucket, key storage.Key, row *metapb.ObjectRow, f FetchRequest) (*FetchResult, error)
 }
 
-// Need says what a request needs from Look.
-type Need struct {
+// RefreshNeed says what a request needs from Look.
+type RefreshNeed struct {
 	Attributes bool // the version's row must have its attributes
 	// Certain means that the request must fail if the old store cannot be asked. Others continue with the rows as they
 	// are, once the bucket has been listed completely.
@@ -42,8 +42,8 @@ type Listing struct {
 	Max                      int
 }
 
-// Fetch is a read of a version in the old store.
-type Fetch struct {
+// FetchRequest is a read of a version in the old store.
+type FetchRequest struct {
 	Data           bool  // false: only the headers
 	Offset, Length int64 // without Part
 	Part           int   // 0: none
@@ -51,8 +51,8 @@ type Fetch struct {
 	Customer       *CustomerKey
 }
 
-// Fetched is the response to a Fetch.
-type Fetched struct {
+// FetchResult is the response to a Fetch.
+type FetchResult struct {
 	Attributes     *metapb.Attributes // without the storage class
 	Checksums      []*metapb.Checksum
 	Offset, Length int64
@@ -99,11 +99,11 @@ func (s *Store) PutBucketImport(ctx context.Context, b *Bucket, to *metapb.Bucke
 }
 
 // look is OldStore.Look for buckets and requests that need it.
-func (s *Store) look(ctx context.Context, b *Bucket, key storage.Key, version string, need Need) error {
+func (s *Store) look(ctx context.Context, b *Bucket, key storage.Key, version string, need RefreshNeed) error {
 	if b.Import == nil || !b.shared() && !need.Attributes {
 		return nil
 	}
-	return s.cfg.OldStore().Look(ctx, b, key, version, need)
+	return s.cfg.OldStore().RefreshKey(ctx, b, key, version, need)
 }
 
 // lookAtAll calls look for the items of a DeleteObjects that have no error yet, and stores its errors in out.
@@ -116,7 +116,7 @@ func (s *Store) lookAtAll(ctx context.Context, b *Bucket, items []DeleteItem, ou
 	for i := range items {
 		if it := &items[i]; out[i].Err == nil {
 			looks.Go(func() error {
-				need := Need{Attributes: b.Lock.Enabled && it.VersionID != "", Certain: conditionsPB(it.Conditions) != nil}
+				need := RefreshNeed{Attributes: b.Lock.Enabled && it.VersionID != "", Certain: conditionsPB(it.Conditions) != nil}
 				out[i].Err = s.look(ctx, b, it.Key, it.VersionID, need)
 				return nil
 			})
@@ -130,7 +130,7 @@ func (s *Store) lookAtAll(ctx context.Context, b *Bucket, items []DeleteItem, ou
 func (s *Store) covered(ctx context.Context, b *Bucket, l Listing, list func() (next string, truncated bool, err error)) error {
 	if b.shared() && l.Max > 0 {
 		complete := false
-		err := s.cfg.OldStore().Cover(ctx, b, l, func(through string) (bool, error) {
+		err := s.cfg.OldStore().RefreshListing(ctx, b, l, func(through string) (bool, error) {
 			next, truncated, err := list()
 			complete = err == nil && truncated && next <= through
 			return complete, err
@@ -151,7 +151,7 @@ func (s *Store) fromOldStore(ctx context.Context, b Bucket, in *GetInput, data b
 		o, row, err := s.remoteObject(ctx, b, in)
 		fetches := o != nil && !o.NotModified && (data || in.PartNumber > 0 || rangestate.Undescribed(row))
 		if fetches { // the response also shows whether the version is still the current one, which saves the look
-			if err = s.fetch(ctx, b, in, row, o, Fetch{Data: data, Current: !looked && in.VersionID == ""}); err == nil {
+			if err = s.fetch(ctx, b, in, row, o, FetchRequest{Data: data, Current: !looked && in.VersionID == ""}); err == nil {
 				return o, nil
 			}
 		}
@@ -166,7 +166,7 @@ func (s *Store) fromOldStore(ctx context.Context, b Bucket, in *GetInput, data b
 		case looked || fetches:
 			return nil, err
 		}
-		if err := s.look(ctx, &b, in.Key, in.VersionID, Need{}); err != nil {
+		if err := s.look(ctx, &b, in.Key, in.VersionID, RefreshNeed{}); err != nil {
 			return nil, err
 		}
 		looked = true
@@ -192,7 +192,7 @@ func (s *Store) remoteObject(ctx context.Context, b Bucket, in *GetInput) (o *Ob
 }
 
 // fetch completes o with a response of the old store.
-func (s *Store) fetch(ctx context.Context, b Bucket, in *GetInput, row *metapb.ObjectRow, o *Object, f Fetch) error {
+func (s *Store) fetch(ctx context.Context, b Bucket, in *GetInput, row *metapb.ObjectRow, o *Object, f FetchRequest) error {
 	if f.Data && !rangestate.Readable(row, s.cfg.Meta.NowMS()) {
 		return archived("get", in.Key, row, "the version is archived; it can be read after a restore")
 	}

@@ -46,14 +46,14 @@ type target struct {
 func (s *Store) writeBody(ctx context.Context, to target, body io.Reader, size int64, tee func([]byte)) (*stored, error) {
 	owner, class := to.owner, to.class
 	late, _ := body.(LateBody)
-	if late != nil && late.Sure() == 0 {
+	if late != nil && late.MinSize() == 0 {
 		late = nil
 	}
-	if late == nil && size > storage.PutBytesMax || late != nil && late.Sure() > storage.PutBytesMax {
+	if late == nil && size > storage.PutBytesMax || late != nil && late.MinSize() > storage.PutBytesMax {
 		return nil, errs.Newf(errs.EntityTooLarge, "put", string(owner.Key), "The limit is %d bytes in one request.", int64(storage.PutBytesMax))
 	}
-	if s.cfg.Room != nil {
-		if err := s.cfg.Room(class); err != nil {
+	if s.cfg.CheckCapacity != nil {
+		if err := s.cfg.CheckCapacity(class); err != nil {
 			return nil, err
 		}
 	}
@@ -64,7 +64,7 @@ func (s *Store) writeBody(ctx context.Context, to target, body io.Reader, size i
 		defer sum.release()
 	}
 	var key *crypt.Key
-	var spare *crypt.Spare
+	var spare *crypt.RecoveryKey
 	if to.seal != nil {
 		key, spare = crypt.NewKey(), to.seal.spare
 	}
@@ -94,7 +94,7 @@ func (s *Store) writeBody(ctx context.Context, to target, body io.Reader, size i
 	rest, since := size, plane.Topology()
 	var sure []*metapb.ChunkRef // written before the size was known, because that can take long with a slow client
 	if late != nil {            // a chunk has a fixed length from the start: first the certain bytes, then the rest
-		n := late.Sure()
+		n := late.MinSize()
 		if err := write(io.LimitReader(body, n), n); err != nil {
 			return nil, err
 		}
@@ -110,7 +110,7 @@ func (s *Store) writeBody(ctx context.Context, to target, body io.Reader, size i
 	if err := write(body, rest); err != nil {
 		return nil, err
 	}
-	if err := plane.Still(ctx, owner, sure, since); err != nil {
+	if err := plane.EnsureDurable(ctx, owner, sure, since); err != nil {
 		return nil, err
 	}
 	return to.stored(&metapb.Data{Chunks: refs}, key, sum.text(known), size), nil
@@ -125,7 +125,7 @@ func (to *target) stored(data *metapb.Data, key *crypt.Key, etag string, size in
 		if data.Inline != nil {
 			data.Inline = key.SealInline(data.Inline)
 		}
-		data.Seal = &metapb.Seal{Key: key.Seal(to.seal.by, crypt.Place{Owner: to.owner, Part: uint32(to.part), Size: size}), By: to.seal.id}
+		data.Seal = &metapb.Seal{Key: key.Seal(to.seal.by, crypt.KeyBinding{Owner: to.owner, Part: uint32(to.part), Size: size}), By: to.seal.id}
 	}
 	return &stored{data: data, etag: etag, size: size}
 }
@@ -277,7 +277,7 @@ func (s *Store) precheck(ctx context.Context, b Bucket, key storage.Key, c Condi
 	if err := s.mayWrite(ctx, &b); err != nil {
 		return err
 	}
-	if err := s.look(ctx, &b, key, "", Need{Certain: true}); err != nil {
+	if err := s.look(ctx, &b, key, "", RefreshNeed{Certain: true}); err != nil {
 		return err
 	}
 	return s.viewOf(ctx, b, key, func(v rangestate.Reader) error {
@@ -323,7 +323,7 @@ func (s *Store) commitPut(ctx context.Context, b Bucket, owner storage.Owner, ow
 		}
 	}
 	// What the old store has now comes before this write, whatever the two clocks say.
-	if err := s.look(ctx, &b, owner.Key, "", Need{}); err != nil {
+	if err := s.look(ctx, &b, owner.Key, "", RefreshNeed{}); err != nil {
 		return nil, err
 	}
 	var id []byte

@@ -37,9 +37,9 @@ type Config struct {
 	// 24 h.
 	RestoreTimes func(class storage.StorageClass, tier string) time.Duration
 	Day          time.Duration
-	// Room returns DriveFull while the store accepts no more data of a class. It is called before a body is read, even
+	// CheckCapacity returns DriveFull while the store accepts no more data of a class. It is called before a body is read, even
 	// one that needs no shards. Nil: there is always room.
-	Room func(storage.StorageClass) error
+	CheckCapacity func(storage.StorageClass) error
 	// Blocks stores the public access blocks of accounts; nil: no account has one.
 	Blocks Blocks
 	// ReadOnly returns why clients cannot create buckets or change those with MirrorSetting, or ""; nil: they can.
@@ -230,7 +230,7 @@ func (s *Store) withBucket(ctx context.Context, acct Account, name string, key s
 	var gone error
 	if cached && s.authorize(ctx, acct, &old, key) == nil {
 		if gone = fn(old); !errs.Is(gone, errs.NoSuchBucket) {
-			return s.hide(ctx, acct, &old, key, gone)
+			return s.maskNotFound(ctx, acct, &old, key, gone)
 		}
 		s.buckets.drop(name)
 	}
@@ -252,7 +252,7 @@ func (s *Store) withBucket(ctx context.Context, acct Account, name string, key s
 	if err = fn(b); errs.Is(err, errs.NoSuchBucket) {
 		s.buckets.drop(name)
 	}
-	return s.hide(ctx, acct, &b, key, err)
+	return s.maskNotFound(ctx, acct, &b, key, err)
 }
 
 // Authorize returns AccessDenied if the account is not allowed to do what it requests with an object. The object need

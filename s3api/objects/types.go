@@ -271,8 +271,8 @@ type Body interface {
 // upper limit.
 type LateBody interface {
 	Body
-	// Sure returns how many bytes will certainly arrive; 0 if Size is exact.
-	Sure() int64
+	// MinSize returns how many bytes will certainly arrive; 0 if Size is exact.
+	MinSize() int64
 	// Rest returns how many bytes remain after the first Sure bytes, which must have been read. io.EOF follows after
 	// exactly that many.
 	Rest() (int64, error)

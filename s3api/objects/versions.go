@@ -72,7 +72,7 @@ func (s *Store) listVersions(ctx context.Context, b Bucket, in *ListVersionsInpu
 // ObjectParts returns the result of HeadObject and one page of the object's parts.
 func (s *Store) ObjectParts(ctx context.Context, acct Account, in *GetInput, after, max int) (o *Object, parts []Part, more bool, err error) {
 	err = s.withBucket(ctx, acct, in.Bucket, in.Key, func(b Bucket) error {
-		if err := s.look(ctx, &b, in.Key, in.VersionID, Need{Attributes: true}); err != nil {
+		if err := s.look(ctx, &b, in.Key, in.VersionID, RefreshNeed{Attributes: true}); err != nil {
 			return err
 		}
 		var rows []*metapb.PartRow
@@ -154,7 +154,7 @@ func (s *Store) updateIn(ctx context.Context, acct Account, b Bucket, v VersionR
 		}
 		op.HasVersion, op.VersionSeq, op.VersionNonce, op.ForeignId = true, uint64(id.Seq), id.Nonce, id.Foreign
 	}
-	if err := s.look(ctx, &b, v.Key, v.VersionID, Need{Attributes: true}); err != nil {
+	if err := s.look(ctx, &b, v.Key, v.VersionID, RefreshNeed{Attributes: true}); err != nil {
 		return nil, err
 	}
 	if r := op.GetRetention(); r != nil {

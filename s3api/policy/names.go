@@ -107,9 +107,9 @@ func meant(name string) string {
 	return ""
 }
 
-// Doubts describes the actions in the policy that do not exist, such as misspelled ones. They have no effect. AWS also
+// Warnings describes the actions in the policy that do not exist, such as misspelled ones. They have no effect. AWS also
 // accepts them in identity policies.
-func (p *Policy) Doubts() (list []string) {
+func (p *Policy) Warnings() (list []string) {
 	ofBuckets := actions()
 	for i := range p.statements {
 		s := &p.statements[i]

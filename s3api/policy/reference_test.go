@@ -131,11 +131,11 @@ func TestWhoMayDoWhat(t *testing.T) {
 func TestEveryActionIsKnown(t *testing.T) {
 	aws := readReference(t)
 	p := identity(t, `{"Effect":"Allow","Action":["`+strings.Join(aws.actions, `","`)+`","ec2:Nothing","cairn:GetStatus","s3:Get*","*"],"Resource":"*"}`)
-	if doubts := p.Doubts(); len(doubts) > 0 {
+	if doubts := p.Warnings(); len(doubts) > 0 {
 		t.Error(doubts)
 	}
 	p = identity(t, `{"Sid":"Keep","Effect":"Deny","Action":["s3:DeleteObjects","s3:DelteObject*","iam:CreateKey","s3:DeleteObject"],"Resource":"*"}`)
-	if got := strings.Join(p.Named("policy p of user ann").Doubts(), "\n"); got != `statement Keep of policy p of user ann names the unknown action s3:DeleteObjects. The operation DeleteObjects needs s3:DeleteObject
+	if got := strings.Join(p.Named("policy p of user ann").Warnings(), "\n"); got != `statement Keep of policy p of user ann names the unknown action s3:DeleteObjects. The operation DeleteObjects needs s3:DeleteObject
 statement Keep of policy p of user ann names the unknown action s3:DelteObject*
 statement Keep of policy p of user ann names the unknown action iam:CreateKey` {
 		t.Error(got)

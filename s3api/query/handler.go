@@ -91,8 +91,8 @@ func (c *Call) Service() string { return c.service.Name }
 // Action returns the name of the action, as in policies: sts:AssumeRole.
 func (c *Call) Action() string { return c.service.Name + ":" + c.action.Name }
 
-// Answer runs the action of a call and returns the response. refused is the reason if the action failed.
-func (h *Handler) Answer(c *Call) (status int, answer []byte, refused error) {
+// Respond runs the action of a call and returns the response. refused is the reason if the action failed.
+func (h *Handler) Respond(c *Call) (status int, answer []byte, refused error) {
 	result, err := h.do(c)
 	if err == nil {
 		if answer, err = encode(c, result); err == nil {

@@ -59,7 +59,7 @@ func TestAnswers(t *testing.T) {
 			continue
 		}
 		call.Context, call.RequestID, call.Who = context.Background(), "ID", &policy.Identity{ARN: "arn"}
-		status, answer, _ := h.Answer(call)
+		status, answer, _ := h.Respond(call)
 		if status != c.status || !strings.Contains(string(answer), c.want) {
 			t.Errorf("%s: %d %s", c.form, status, answer)
 		}
@@ -92,7 +92,7 @@ func TestBadCalls(t *testing.T) {
 	if err != nil {
 		t.Fatal("parameters of both kinds:", err)
 	}
-	if status, answer, _ := h.Answer(call); status != 403 || !strings.Contains(string(answer), "MissingAuthenticationToken") {
+	if status, answer, _ := h.Respond(call); status != 403 || !strings.Contains(string(answer), "MissingAuthenticationToken") {
 		t.Errorf("nobody: %d %s", status, answer)
 	}
 	status, answer := h.Refuse("ID", s3err.New(s3err.InvalidAccessKeyId, ""))
@@ -107,7 +107,7 @@ func FuzzFind(f *testing.F) {
 	h := handler()
 	f.Fuzz(func(t *testing.T, q, form string) {
 		if call, err := h.Find(q, []byte(form)); err == nil {
-			h.Answer(call)
+			h.Respond(call)
 		}
 	})
 }

@@ -2,8 +2,8 @@ package routing
 
 import "sync"
 
-// Party is the caller for which a resource is counted.
-type Party struct {
+// Caller is the caller for which a resource is counted.
+type Caller struct {
 	Account string // "": all anonymous callers
 	User    string // in the account, or the address of an anonymous caller; "": the account itself
 }
@@ -14,7 +14,7 @@ const (
 	AnonymousShare = 1
 )
 
-// SmallBytes is the size up to which memory also comes from a reserve, see NewMemory.
+// SmallBytes is the size up to which memory also comes from a reserve, see NewMemoryBudget.
 const SmallBytes = 16 << 10
 
 // Budget is an amount of memory or a number of places that callers share. An account can use only a multiple of what is
@@ -25,17 +25,17 @@ type Budget struct {
 
 	mu   sync.Mutex
 	used int64
-	of   map[Party]int64 // only parties that have something; without User: the total of an account
+	of   map[Caller]int64 // only parties that have something; without User: the total of an account
 }
 
-// NewMemory returns a budget of bytes. An additional eighth is for small documents, so that large ones
+// NewMemoryBudget returns a budget of bytes. An additional eighth is for small documents, so that large ones
 // cannot keep them out.
-func NewMemory(bytes int64) *Budget {
-	return &Budget{max: bytes, reserve: bytes / 8, share: AccountShare, of: map[Party]int64{}}
+func NewMemoryBudget(bytes int64) *Budget {
+	return &Budget{max: bytes, reserve: bytes / 8, share: AccountShare, of: map[Caller]int64{}}
 }
 
-// NewPlaces returns a budget of places, of which an account gets at most half.
-func NewPlaces(n int64) *Budget { return &Budget{max: n, share: 1, of: map[Party]int64{}} }
+// NewSlotBudget returns a budget of places, of which an account gets at most half.
+func NewSlotBudget(n int64) *Budget { return &Budget{max: n, share: 1, of: map[Caller]int64{}} }
 
 // Used returns how much all parties have.
 func (b *Budget) Used() int64 {
@@ -45,12 +45,12 @@ func (b *Budget) Used() int64 {
 }
 
 // add changes what a party has. The caller holds mu.
-func (b *Budget) add(p Party, n int64) {
+func (b *Budget) add(p Caller, n int64) {
 	if b.of[p] += n; b.of[p] == 0 {
 		delete(b.of, p)
 	}
 	if p.User != "" {
-		b.add(Party{Account: p.Account}, n)
+		b.add(Caller{Account: p.Account}, n)
 	} else {
 		b.used += n
 	}
@@ -59,13 +59,13 @@ func (b *Budget) add(p Party, n int64) {
 // Lease is the part of one budget that a request has. The zero value has nothing.
 type Lease struct {
 	budget *Budget
-	party  Party
+	party  Caller
 	n      int64
 }
 
 // Take adds n to the lease, and reports whether the party can have that. It never waits. If the party has changed,
 // because the caller is now known, the entire lease counts for the new one.
-func (l *Lease) Take(b *Budget, p Party, n int64) bool {
+func (l *Lease) Take(b *Budget, p Caller, n int64) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if l.n > 0 && l.party != p {
@@ -73,7 +73,7 @@ func (l *Lease) Take(b *Budget, p Party, n int64) bool {
 		b.add(p, l.n)
 	}
 	l.budget, l.party = b, p
-	free, share, mine := b.max-b.used, b.share, b.of[Party{Account: p.Account}]+n
+	free, share, mine := b.max-b.used, b.share, b.of[Caller{Account: p.Account}]+n
 	if p.Account == "" {
 		share = AnonymousShare
 	}

@@ -24,7 +24,7 @@ type MuxConfig struct {
 	Routes []Route
 	// Authorize checks the caller against the route's row, without reading the body. It returns the request for the
 	// handler, or nil after it has sent an error.
-	Authorize func(http.ResponseWriter, *http.Request, *Route) (*http.Request, Party)
+	Authorize func(http.ResponseWriter, *http.Request, *Route) (*http.Request, Caller)
 	// Recheck is called every second while a GET runs. An error cancels the request's context, with that as its cause.
 	Recheck func(*http.Request, *Route) error
 	// Refuse sends an error in the API's form.
@@ -42,7 +42,7 @@ type Mux struct {
 
 // NewMux returns a Mux without handlers.
 func NewMux(cfg MuxConfig) *Mux {
-	return &Mux{cfg: cfg, memory: NewMemory(MuxBytesMax), pools: map[Pool]*Budget{}}
+	return &Mux{cfg: cfg, memory: NewMemoryBudget(MuxBytesMax), pools: map[Pool]*Budget{}}
 }
 
 // ServeHTTP implements http.Handler.
@@ -56,7 +56,7 @@ func (m *Mux) HandleFunc(pattern string, next http.HandlerFunc) {
 	}
 	route := &m.cfg.Routes[i]
 	if m.pools[route.Pool] == nil {
-		m.pools[route.Pool] = NewPlaces(route.Pool.Max)
+		m.pools[route.Pool] = NewSlotBudget(route.Pool.Max)
 	}
 	places := m.pools[route.Pool]
 	m.mux.HandleFunc(pattern, func(w http.ResponseWriter, sent *http.Request) {

@@ -22,20 +22,20 @@ import (
 
 func TestPartiesLeaveMemoryForOthers(t *testing.T) {
 	for _, step := range []int64{SmallBytes, 1 << 20, 16 << 20, 32 << 20} {
-		b := NewMemory(64 << 20)
+		b := NewMemoryBudget(64 << 20)
 		var leases []Lease
-		take := func(p Party, n int64) bool {
+		take := func(p Caller, n int64) bool {
 			leases = append(leases, Lease{})
 			return leases[len(leases)-1].Take(b, p, n)
 		}
-		for take(Party{"a", "greedy"}, step) {
+		for take(Caller{"a", "greedy"}, step) {
 		}
-		if b.Used() < 32<<20 || !take(Party{"a", "colleague"}, SmallBytes) {
+		if b.Used() < 32<<20 || !take(Caller{"a", "colleague"}, SmallBytes) {
 			t.Errorf("steps of %d: a user has %d bytes, want at least half, and room for a colleague", step, b.Used())
 		}
-		for take(Party{Account: "a"}, step) {
+		for take(Caller{Account: "a"}, step) {
 		}
-		if !take(Party{Account: "b"}, min(step, 1<<20)) {
+		if !take(Caller{Account: "b"}, min(step, 1<<20)) {
 			t.Errorf("steps of %d: an account has %d bytes, want room for another one", step, b.Used())
 		}
 		for i := range leases {
@@ -74,8 +74,8 @@ func TestTextInStringsIsNoItem(t *testing.T) {
 
 func newMux(routes ...Route) *Mux {
 	return NewMux(MuxConfig{Routes: routes,
-		Authorize: func(_ http.ResponseWriter, r *http.Request, _ *Route) (*http.Request, Party) {
-			return r, Party{Account: "a"}
+		Authorize: func(_ http.ResponseWriter, r *http.Request, _ *Route) (*http.Request, Caller) {
+			return r, Caller{Account: "a"}
 		},
 		Refuse: func(w http.ResponseWriter, _ *http.Request, status int, message string) {
 			http.Error(w, message, status)

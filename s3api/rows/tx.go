@@ -138,8 +138,8 @@ func (t *Tx) Seen() []Seen {
 	return all
 }
 
-// Still reports whether rows are unchanged.
-func (t *Tx) Still(before []Seen) (bool, error) {
+// Unchanged reports whether rows are unchanged.
+func (t *Tx) Unchanged(before []Seen) (bool, error) {
 	keys := make([]string, len(before))
 	for i, s := range before {
 		keys[i] = s.Key

@@ -47,7 +47,7 @@ func encodeAuthor(by objects.Account) ([]byte, error) {
 	if by.Identity == nil || by.Is(by.ID) {
 		return nil, nil
 	}
-	who, err := credentials.Record(by.Identity)
+	who, err := credentials.EncodeIdentity(by.Identity)
 	if err != nil {
 		return nil, err
 	}

@@ -69,7 +69,7 @@ func (c Checker) MaySend(ctx context.Context, bucket string, rule *metapb.Replic
 		return errs.Wrap(errs.Corrupt, "replication", rule.Id, err)
 	}
 	const advice = "restore the author's access, or put the bucket's rules again unchanged to become their author"
-	id, err := c.Authors.Recall(ctx, a.Who)
+	id, err := c.Authors.ResolveIdentity(ctx, a.Who)
 	if errs.Is(err, errs.NotFound) {
 		return denied("the author of its rule, %s, was deleted: put the bucket's rules again unchanged to become their author", a.ARN)
 	}

@@ -111,7 +111,7 @@ func (s *test) call(who *policy.Identity, action string, params ...string) (stat
 		s.Fatal(err)
 	}
 	c.Context, c.Who, c.Time, c.RequestID = s.Context(), who, time.Now(), "ID"
-	status, answer, _ := s.handler.Answer(c)
+	status, answer, _ := s.handler.Respond(c)
 	return status, func(name string) string {
 		if name == "" {
 			return string(answer)

@@ -15,7 +15,7 @@ import (
 // Guard authorizes callers other than root: accounts, users and sessions whose policies allow cairn:* actions.
 type Guard interface {
 	// Allow returns the caller's account and name. Errors: *KeysError; AccessDenied names the missing permission.
-	Allow(ctx context.Context, c Caller) (routing.Party, error)
+	Allow(ctx context.Context, c Caller) (routing.Caller, error)
 	// Root is called for each request with the root credentials, which need no permission.
 	Root(ctx context.Context)
 	// Delay is called before root's secret is compared. If the address has sent too many wrong ones, it waits, and then
@@ -42,9 +42,9 @@ func (*KeysError) Error() string {
 }
 
 // authorize admits root, and callers that are allowed to do the route's action.
-func (h *handler) authorize(w http.ResponseWriter, r *http.Request, route *routing.Route) (*http.Request, routing.Party) {
+func (h *handler) authorize(w http.ResponseWriter, r *http.Request, route *routing.Route) (*http.Request, routing.Caller) {
 	if route.Access == routing.Public {
-		return r, routing.Party{}
+		return r, routing.Caller{}
 	}
 	who, err := h.allow(r, route)
 	var keys *KeysError
@@ -74,13 +74,13 @@ func (h *handler) recheck(r *http.Request, route *routing.Route) error {
 
 // allow returns the caller, with the errors of Guard.Allow. It compares digests, so the response time reveals neither
 // the length nor the content of a secret.
-func (h *handler) allow(r *http.Request, route *routing.Route) (routing.Party, error) {
+func (h *handler) allow(r *http.Request, route *routing.Route) (routing.Caller, error) {
 	user, password, ok := r.BasicAuth()
 	token := r.Header.Get("X-Amz-Security-Token")
 	var throttled error
 	if ok && token == "" && user == h.cfg.AccessKey && h.cfg.Guard != nil {
 		if throttled = h.cfg.Guard.Delay(r.Context(), user, r.RemoteAddr); throttled != nil && !errs.Is(throttled, errs.Busy) {
-			return routing.Party{}, throttled
+			return routing.Caller{}, throttled
 		}
 	}
 	got, want := digest(user, password), digest(h.cfg.AccessKey, h.cfg.SecretKey)
@@ -88,10 +88,10 @@ func (h *handler) allow(r *http.Request, route *routing.Route) (routing.Party, e
 		if h.cfg.Guard != nil {
 			h.cfg.Guard.Root(r.Context())
 		}
-		return routing.Party{Account: "root", User: "root"}, nil // not the account's ID, so that its users cannot use up root's share
+		return routing.Caller{Account: "root", User: "root"}, nil // not the account's ID, so that its users cannot use up root's share
 	}
 	if !ok || user == "" || h.cfg.Guard == nil {
-		return routing.Party{}, &KeysError{}
+		return routing.Caller{}, &KeysError{}
 	}
 	c := Caller{AccessKey: user, SecretKey: password, Token: token, Remote: r.RemoteAddr, UserAgent: r.UserAgent(), Secure: r.TLS != nil, Action: route.Action}
 	if route.Resource == routing.Bucket {

@@ -81,14 +81,14 @@ type Backend interface {
 	// Unavailable.
 
 	// PlanLeave returns the effect of a removal now. It changes nothing.
-	PlanLeave(ctx context.Context, who status.Party) (status.LeavePlan, error)
+	PlanLeave(ctx context.Context, who status.RemovalTarget) (status.RemovalPlan, error)
 	// Leave starts the removal of drives or nodes, or cancels it if leaving is false. It returns when this is recorded.
 	// The data is then moved in the background, and the status shows the progress. Conflict: the remaining drives cannot
 	// hold the data. With force, Leave continues anyway unless data would be lost.
-	Leave(ctx context.Context, who status.Party, leaving, force bool) (status.LeavePlan, error)
+	Leave(ctx context.Context, who status.RemovalTarget, leaving, force bool) (status.RemovalPlan, error)
 	// GiveUp ends the wait for drives or nodes that are being removed and are permanently lost. It gives up the data that
 	// existed only on them. Conflict: they are not down.
-	GiveUp(ctx context.Context, who status.Party) error
+	GiveUp(ctx context.Context, who status.RemovalTarget) error
 
 	// SetZone changes the zone of a node or drive, or only plans that. Errors: NotFound, InvalidArgument, InvalidRequest
 	// (the wrong kind of store), Conflict (with the reason), Unavailable.
@@ -112,7 +112,7 @@ type Backend interface {
 	// ForceReleaseUnnamed does the same even if objects lack data.
 	ForceReleaseUnnamed(ctx context.Context) (bool, error)
 	// Relink searches the drives for the data of restored objects, and returns the objects that still lack data.
-	Relink(ctx context.Context) (status.Relinked, error)
+	Relink(ctx context.Context) (status.RelinkResult, error)
 
 	// Usage and simulation. These calls may take long. They end when ctx ends.
 

@@ -135,7 +135,7 @@ func (c *Client) ForceReleaseUnnamed(ctx context.Context) (bool, error) {
 }
 
 // Relink searches the drives for the data of restored objects, and returns the objects that still lack data.
-func (c *Client) Relink(ctx context.Context) (found status.Relinked, err error) {
+func (c *Client) Relink(ctx context.Context) (found status.RelinkResult, err error) {
 	resp, err := c.call(ctx, http.MethodPost, "/v1/backup/relink")
 	if err != nil {
 		return found, err

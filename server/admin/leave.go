@@ -15,7 +15,7 @@ import (
 
 // leave removes nodes and zones, and retire removes drives.
 func (h *handler) leave(w http.ResponseWriter, r *http.Request) {
-	h.letLeave(w, r, status.Party{Node: r.FormValue("node"), Zone: r.FormValue("zone")})
+	h.letLeave(w, r, status.RemovalTarget{Node: r.FormValue("node"), Zone: r.FormValue("zone")})
 }
 
 func (h *handler) retire(w http.ResponseWriter, r *http.Request) {
@@ -23,17 +23,17 @@ func (h *handler) retire(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, "drive must be the directory of a drive, see status", http.StatusBadRequest)
 		return
 	}
-	h.letLeave(w, r, status.Party{Node: r.FormValue("node"), Drive: r.FormValue("drive")})
+	h.letLeave(w, r, status.RemovalTarget{Node: r.FormValue("node"), Drive: r.FormValue("drive")})
 }
 
-func (h *handler) letLeave(w http.ResponseWriter, r *http.Request, who status.Party) {
+func (h *handler) letLeave(w http.ResponseWriter, r *http.Request, who status.RemovalTarget) {
 	leaving, err := strconv.ParseBool(r.FormValue("leaving"))
 	lost, planned, force := r.FormValue("lost") == "true", r.FormValue("plan") == "true", r.FormValue("force") == "true"
-	if who == (status.Party{}) || who.Zone != "" && who.Node != "" || err != nil && !lost && !planned {
+	if who == (status.RemovalTarget{}) || who.Zone != "" && who.Node != "" || err != nil && !lost && !planned {
 		http.Error(w, "node must be a node's name, or zone a zone's, and leaving true or false", http.StatusBadRequest)
 		return
 	}
-	var plan status.LeavePlan
+	var plan status.RemovalPlan
 	switch {
 	case planned:
 		plan, err = h.backend.PlanLeave(r.Context(), who)
@@ -56,22 +56,22 @@ func (h *handler) letLeave(w http.ResponseWriter, r *http.Request, who status.Pa
 }
 
 // PlanLeave requests the effect of removing a drive, a node or a zone now.
-func (c *Client) PlanLeave(ctx context.Context, who status.Party) (status.LeavePlan, error) {
+func (c *Client) PlanLeave(ctx context.Context, who status.RemovalTarget) (status.RemovalPlan, error) {
 	return c.letLeave(ctx, who, url.Values{"plan": {"true"}})
 }
 
 // Leave starts to remove a drive, a node or a zone, or cancels the removal.
-func (c *Client) Leave(ctx context.Context, who status.Party, leaving, force bool) (status.LeavePlan, error) {
+func (c *Client) Leave(ctx context.Context, who status.RemovalTarget, leaving, force bool) (status.RemovalPlan, error) {
 	return c.letLeave(ctx, who, url.Values{"leaving": {strconv.FormatBool(leaving)}, "force": {strconv.FormatBool(force)}})
 }
 
 // GiveUp gives up the data that existed only on a drive, node or zone that is being removed and is permanently lost.
-func (c *Client) GiveUp(ctx context.Context, who status.Party) error {
+func (c *Client) GiveUp(ctx context.Context, who status.RemovalTarget) error {
 	_, err := c.letLeave(ctx, who, url.Values{"lost": {"true"}})
 	return err
 }
 
-func (c *Client) letLeave(ctx context.Context, who status.Party, q url.Values) (plan status.LeavePlan, err error) {
+func (c *Client) letLeave(ctx context.Context, who status.RemovalTarget, q url.Values) (plan status.RemovalPlan, err error) {
 	path := "/v1/cluster/leave?"
 	if who.Drive != "" {
 		path = "/v1/drives/retire?"

@@ -16,20 +16,20 @@ type leaving struct {
 	asked []string
 }
 
-func (l *leaving) PlanLeave(_ context.Context, who status.Party) (status.LeavePlan, error) {
+func (l *leaving) PlanLeave(_ context.Context, who status.RemovalTarget) (status.RemovalPlan, error) {
 	l.asked = append(l.asked, fmt.Sprintf("plan %+v", who))
-	return status.LeavePlan{Who: []string{"somebody"}, Bytes: 5}, nil
+	return status.RemovalPlan{Who: []string{"somebody"}, Bytes: 5}, nil
 }
 
-func (l *leaving) Leave(_ context.Context, who status.Party, leaving, force bool) (status.LeavePlan, error) {
+func (l *leaving) Leave(_ context.Context, who status.RemovalTarget, leaving, force bool) (status.RemovalPlan, error) {
 	if who.Node == "n9" {
-		return status.LeavePlan{}, errs.Newf(errs.NotFound, "leave", "", "node %q is not of this cluster", who.Node)
+		return status.RemovalPlan{}, errs.Newf(errs.NotFound, "leave", "", "node %q is not of this cluster", who.Node)
 	}
 	l.asked = append(l.asked, fmt.Sprintf("leave %+v %v %v", who, leaving, force))
-	return status.LeavePlan{}, nil
+	return status.RemovalPlan{}, nil
 }
 
-func (l *leaving) GiveUp(_ context.Context, who status.Party) error {
+func (l *leaving) GiveUp(_ context.Context, who status.RemovalTarget) error {
 	l.asked = append(l.asked, fmt.Sprintf("give up %+v", who))
 	return nil
 }
@@ -39,7 +39,7 @@ func TestLeave(t *testing.T) {
 	s := httptest.NewServer(New(b, Config{AccessKey: "AK", SecretKey: "SK"}))
 	defer s.Close()
 	c := &Client{Base: s.URL, AccessKey: "AK", SecretKey: "SK"}
-	for _, who := range []status.Party{{Node: "a b"}, {Zone: "z"}, {Node: "n", Drive: "/mnt/d 1"}, {Drive: "/d"}} {
+	for _, who := range []status.RemovalTarget{{Node: "a b"}, {Zone: "z"}, {Node: "n", Drive: "/mnt/d 1"}, {Drive: "/d"}} {
 		b.asked = nil
 		for _, leaves := range []bool{true, false} {
 			if _, err := c.Leave(t.Context(), who, leaves, !leaves); err != nil {
@@ -57,11 +57,11 @@ func TestLeave(t *testing.T) {
 			t.Errorf("%s, want %s", got, want)
 		}
 	}
-	node := status.Party{Node: "a b"}
-	if _, err := c.Leave(t.Context(), status.Party{Node: "n9"}, true, false); err == nil || !strings.Contains(err.Error(), "n9") {
+	node := status.RemovalTarget{Node: "a b"}
+	if _, err := c.Leave(t.Context(), status.RemovalTarget{Node: "n9"}, true, false); err == nil || !strings.Contains(err.Error(), "n9") {
 		t.Error(err)
 	}
-	for _, who := range []status.Party{{}, {Node: "a", Zone: "b"}} {
+	for _, who := range []status.RemovalTarget{{}, {Node: "a", Zone: "b"}} {
 		if _, err := c.Leave(t.Context(), who, true, false); statusOf(err) != 400 {
 			t.Error(who, err)
 		}

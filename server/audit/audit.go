@@ -81,7 +81,7 @@ type Config struct {
 	FileEvery   time.Duration // how long records for a bucket are collected; 0 is a minute
 	AccessEvery time.Duration // how long access logs are collected; 0 is five minutes
 	// Others runs Search on the other nodes; nil: there are none.
-	Others func(ctx context.Context, q *Query) ([]Answer, error)
+	Others func(ctx context.Context, q *Query) ([]SearchResult, error)
 }
 
 // Audit records requests. It is safe for concurrent use.
@@ -154,8 +154,8 @@ func (a *Audit) Holds() bool {
 	return t.On && t.Hold
 }
 
-// Answer implements s3api.Audit.
-func (a *Audit) Answer(c *s3api.Call) error { return a.record(c) }
+// BeforeResponse implements s3api.Audit.
+func (a *Audit) BeforeResponse(c *s3api.Call) error { return a.record(c) }
 
 // End implements s3api.Audit.
 func (a *Audit) End(c *s3api.Call) {
@@ -165,8 +165,8 @@ func (a *Audit) End(c *s3api.Call) {
 	a.access.add(c)
 }
 
-// Tell records a call that did not pass through package s3api.
-func (a *Audit) Tell(c *s3api.Call) error {
+// Record records a call that did not pass through package s3api.
+func (a *Audit) Record(c *s3api.Call) error {
 	return a.record(c)
 }
 

@@ -178,7 +178,7 @@ func (w *world) do(a *Audit, n int) string {
 	if a.Wanted() == 0 || a.Admit() != nil {
 		return ""
 	}
-	if err := a.Answer(c); err != nil {
+	if err := a.BeforeResponse(c); err != nil {
 		w.t.Error(err)
 	}
 	return c.ID

@@ -20,8 +20,8 @@ import (
 // Query selects records.
 type Query = status.AuditQuery
 
-// Answer is the result of one node.
-type Answer struct {
+// SearchResult is the result of one node.
+type SearchResult struct {
 	Node    string               `json:"node,omitempty"`
 	Records []status.AuditRecord `json:"records,omitempty"`
 	Error   string               `json:"error,omitempty"` // why the node has no result

@@ -228,7 +228,7 @@ func (a *Audit) toTarget(ctx context.Context, name string, text []byte) error {
 	}
 	batch := messages(text)
 	for len(batch) > 0 {
-		one, cancel := context.WithTimeout(ctx, target.Limit(to, sendTimeout))
+		one, cancel := context.WithTimeout(ctx, target.SendTimeout(to, sendTimeout))
 		n, err := target.Deliver(one, to, batch)
 		cancel()
 		batch = batch[n:]

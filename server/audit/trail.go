@@ -55,7 +55,7 @@ func (a *Audit) look(mark uint64) *knownTrail {
 	defer func() { <-a.looking }()
 	old := a.trail.Load()
 	if old == nil {
-		old = &knownTrail{moment: s3api.BeforeAnswer}
+		old = &knownTrail{moment: s3api.BeforeResponse}
 	} else if old.mark == mark {
 		return old
 	}
@@ -76,7 +76,7 @@ func (a *Audit) look(mark uint64) *knownTrail {
 	}
 	t := &knownTrail{mark: mark, row: row}
 	if row.On {
-		if t.moment = s3api.BeforeAnswer; row.Later {
+		if t.moment = s3api.BeforeResponse; row.Later {
 			t.moment = s3api.AtEnd
 		}
 	}

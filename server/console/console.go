@@ -148,8 +148,8 @@ func New(cfg Config) (http.Handler, error) {
 	if cfg.ArchiveBytesMax == 0 {
 		cfg.ArchiveBytesMax = 256 << 20
 	}
-	c := &console{cfg: cfg, signer: sigv4.NewVerifier(), archives: routing.NewPlaces(archivesMax),
-		listings: newListingQueue(), entries: routing.NewMemory(cfg.ArchiveBytesMax), folders: routing.NewMemory(folderBytesMax)}
+	c := &console{cfg: cfg, signer: sigv4.NewVerifier(), archives: routing.NewSlotBudget(archivesMax),
+		listings: newListingQueue(), entries: routing.NewMemoryBudget(cfg.ArchiveBytesMax), folders: routing.NewMemoryBudget(folderBytesMax)}
 	pages, err := newPages(c.logins())
 	if err != nil {
 		return nil, err

@@ -48,7 +48,7 @@ func TestAbortedListingEndsOnlyItsRequest(t *testing.T) {
 
 func TestDirectoriesOfArchivesShareABudget(t *testing.T) {
 	for key, most := range map[string]int{"a": 5000, strings.Repeat("a", 200): 3000, strings.Repeat("/", 1000): 32} {
-		c := &console{entries: routing.NewMemory(1 << 20)}
+		c := &console{entries: routing.NewMemoryBudget(1 << 20)}
 		fill := func(account string) (n int) {
 			a := &archive{console: c, person: &Person{Account: account}, names: entryNames{seed: maphash.MakeSeed(), taken: map[uint64]bool{}}}
 			for ; n <= most; n++ {

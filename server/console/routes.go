@@ -65,20 +65,20 @@ type personKey struct{}
 
 // authorize finds the user of a request, or responds with 401. Then the page lets the user sign in and sends the
 // request again.
-func (c *console) authorize(w http.ResponseWriter, r *http.Request, route *routing.Route) (*http.Request, routing.Party) {
+func (c *console) authorize(w http.ResponseWriter, r *http.Request, route *routing.Route) (*http.Request, routing.Caller) {
 	if route.Access == routing.Public {
-		return r, routing.Party{User: iam.Network(r.RemoteAddr)}
+		return r, routing.Caller{User: iam.Network(r.RemoteAddr)}
 	}
 	p, err := c.find(r)
 	if err != nil {
 		fail(w, err)
-		return nil, routing.Party{}
+		return nil, routing.Caller{}
 	}
 	return r.WithContext(context.WithValue(r.Context(), personKey{}, &p)), p.party()
 }
 
-func (p *Person) party() routing.Party {
-	return routing.Party{Account: p.Account, User: cmp.Or(p.FairShareUser, p.ARN, p.Name)}
+func (p *Person) party() routing.Caller {
+	return routing.Caller{Account: p.Account, User: cmp.Or(p.FairShareUser, p.ARN, p.Name)}
 }
 
 // signed passes the user to the handler of a route that is not public.

@@ -79,7 +79,7 @@ func (c *Core) asideEntries() (vfsx.FS, []aside.Entry) {
 			dirs = append(dirs, d.Path)
 		}
 	}
-	fs := vfsx.Answering(c.encrypted.FS, dirs) // below the encryption, which would open each file for its size
+	fs := vfsx.WithTimeouts(c.encrypted.FS, dirs) // below the encryption, which would open each file for its size
 	var all []aside.Entry
 	for _, dir := range dirs {
 		entries, _ := aside.List(fs, dir) // the controller reports a drive that cannot be read

@@ -63,7 +63,7 @@ func (c *Core) makeAudit(open func(*metapb.SysTarget) (target.Target, error)) (e
 const searchTimeout = 30 * time.Second
 
 // searchOthers searches the records of the other nodes.
-func (c *Core) searchOthers(ctx context.Context, q *audit.Query) (all []audit.Answer, err error) {
+func (c *Core) searchOthers(ctx context.Context, q *audit.Query) (all []audit.SearchResult, err error) {
 	text, err := json.Marshal(q)
 	if err != nil {
 		return nil, err
@@ -86,11 +86,11 @@ func (c *Core) searchOthers(ctx context.Context, q *audit.Query) (all []audit.An
 		})
 	}
 	wg.Wait()
-	slices.SortFunc(all, func(a, b audit.Answer) int { return strings.Compare(a.Node, b.Node) })
+	slices.SortFunc(all, func(a, b audit.SearchResult) int { return strings.Compare(a.Node, b.Node) })
 	return all, nil
 }
 
-func (n *node) searchAt(ctx context.Context, id cluster.NodeID, q []byte) (out audit.Answer) {
+func (n *node) searchAt(ctx context.Context, id cluster.NodeID, q []byte) (out audit.SearchResult) {
 	conn, err := n.client.Conn(id, rpc.Meta)
 	var answer *nodepb.LookAnswer
 	if err == nil {
@@ -113,7 +113,7 @@ func (n *node) searchAt(ctx context.Context, id cluster.NodeID, q []byte) (out a
 // searchHere searches the records of this node for another node.
 func (c *Core) searchHere(text []byte) ([]byte, error) {
 	var q audit.Query
-	var out audit.Answer
+	var out audit.SearchResult
 	err := json.Unmarshal(text, &q)
 	if err == nil {
 		out.Records, err = c.Audit.Search(&q)

@@ -55,7 +55,7 @@ func (c *Core) lastClock(slots []controller.Slot) multiraft.KeptClock {
 	for _, s := range slots {
 		dirs = append(dirs, s.Path)
 	}
-	kept := clockOfDrives(vfsx.Answering(c.env.FS, dirs), dirs)
+	kept := clockOfDrives(vfsx.WithTimeouts(c.env.FS, dirs), dirs)
 	if kept.SureMS != 0 {
 		c.env.Logger.Warn("store's time restored from the drives: objects may expire later", "missing", clockName)
 	}

@@ -46,9 +46,9 @@ const tokenSoon = 7 * 24 * time.Hour
 func keyServiceTrouble(s *kms.ServiceState, now time.Time) string {
 	const lost = "Objects that are encrypted with its keys cannot be read until then"
 	switch {
-	case s.Reach == kms.Refused:
+	case s.Health == kms.Refused:
 		return fmt.Sprintf("It rejects cairn's requests: %s. Correct its policies, or give cairn a new token (docs/keys.md). %s", s.Why, lost)
-	case s.Reach == kms.Unreachable:
+	case s.Health == kms.Unreachable:
 		return fmt.Sprintf("It is unreachable: %s. Check the service and the network. %s", s.Why, lost)
 	case !s.Expires.IsZero() && s.Expires.Sub(now) < tokenSoon:
 		return fmt.Sprintf("Its token expires on %s, and cannot be renewed: give cairn a new one (docs/keys.md). Afterwards, objects that are encrypted with its keys cannot be read", s.Expires.UTC().Format("2006-01-02 15:04 UTC"))
@@ -98,11 +98,11 @@ func (c *Core) served() error {
 }
 
 // addConditions adds the conditions. It needs the rest of the status.
-func (c *Core) addConditions(looks map[cluster.NodeID]*overview.Look, s *status.Status) {
+func (c *Core) addConditions(looks map[cluster.NodeID]*overview.NodeReport, s *status.Status) {
 	for _, id := range slices.Sorted(maps.Keys(looks)) {
-		s.Troubles = append(s.Troubles, looks[id].Troubles...)
+		s.Troubles = append(s.Troubles, looks[id].Problems...)
 	}
-	s.Troubles = append(s.Troubles, overview.Strangers(looks)...)
+	s.Troubles = append(s.Troubles, overview.NodesWithOtherRoot(looks)...)
 	s.Conditions = conditions.Of(conditions.View{Status: s, Now: c.env.Now()})
 	s.Warnings = append(conditions.Warnings(s.Conditions), s.Warnings...)
 }

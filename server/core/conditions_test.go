@@ -14,11 +14,11 @@ func TestKeyServiceTrouble(t *testing.T) {
 		state kms.ServiceState
 		want  string
 	}{
-		{kms.ServiceState{Reach: kms.Reachable}, ""},
-		{kms.ServiceState{Reach: kms.Reachable, Expires: now.Add(30 * 24 * time.Hour)}, ""},
-		{kms.ServiceState{Reach: kms.Reachable, Expires: now.Add(24 * time.Hour)}, "expires on 1970-01-02"},
-		{kms.ServiceState{Reach: kms.Refused, Why: "permission denied"}, "permission denied"},
-		{kms.ServiceState{Reach: kms.Unreachable, Why: "timeout"}, "timeout"},
+		{kms.ServiceState{Health: kms.Reachable}, ""},
+		{kms.ServiceState{Health: kms.Reachable, Expires: now.Add(30 * 24 * time.Hour)}, ""},
+		{kms.ServiceState{Health: kms.Reachable, Expires: now.Add(24 * time.Hour)}, "expires on 1970-01-02"},
+		{kms.ServiceState{Health: kms.Refused, Why: "permission denied"}, "permission denied"},
+		{kms.ServiceState{Health: kms.Unreachable, Why: "timeout"}, "timeout"},
 	} {
 		if got := keyServiceTrouble(&x.state, now); !strings.Contains(got, x.want) || (got == "") != (x.want == "") {
 			t.Errorf("%+v: %q", x.state, got)

@@ -108,7 +108,7 @@ type Tuning struct {
 	// OpenTarget opens event targets; nil: as they are configured.
 	OpenTarget func(*metapb.SysTarget) (target.Target, error)
 	// OpenKeyService opens the clients of key services; nil: as they are configured.
-	OpenKeyService func(*kms.Outside) (kms.Wrapper, error)
+	OpenKeyService func(*kms.ExternalService) (kms.Wrapper, error)
 	// Keys are the keys that objects are encrypted with; nil: the store's own.
 	Keys objects.Keys
 	// LeadersRest is that of controller.Cluster.
@@ -169,8 +169,8 @@ type Core struct {
 
 	meter          balancer.Meter
 	balancer       *balancer.Balancer
-	moves          *overview.MovesWatch
-	room           *overview.RoomWatch
+	moves          *overview.MoveTracker
+	room           *overview.CapacityForecaster
 	dataDir        dirWatch
 	disks          overview.DiskHealth
 	aside          asideList
@@ -180,7 +180,7 @@ type Core struct {
 	replicated     atomic.Pointer[[]status.Replication] // as last read; read-only
 	importing      atomic.Pointer[status.Import]        // as last read; read-only
 	figures        overview.Figures
-	proofs         overview.Proofs
+	proofs         overview.ZoneRuleTracker
 	able           atomic.Pointer[able]
 	cfg            config.Config
 	env            Env
@@ -192,9 +192,9 @@ type Core struct {
 	made           atomic.Bool // all of the above is ready
 	stopWatch      func()      // nil without workers
 	clock          *clockKeeper
-	foreignKeys    objects.Keys                            // see Tuning.Keys
-	openKeyService func(*kms.Outside) (kms.Wrapper, error) // see Tuning.OpenKeyService
-	soleKeys       sync.Mutex                              // held while a key that seals secrets is read or created, see soleKey
+	foreignKeys    objects.Keys                                    // see Tuning.Keys
+	openKeyService func(*kms.ExternalService) (kms.Wrapper, error) // see Tuning.OpenKeyService
+	soleKeys       sync.Mutex                                      // held while a key that seals secrets is read or created, see soleKey
 	shares         *shareKeeper
 	exports        exports
 }
@@ -205,10 +205,10 @@ type RepairWorkers struct {
 	Healer *repair.Healer
 	Resync *repair.Resync
 	Scrub  *repair.Scrub
-	Known  *repair.Known
+	Known  *repair.DamageRegistry
 	Census *repair.Census
 	Sweep  *repair.Sweep
-	Lift   *repair.Lift
+	Lift   *repair.Reencoder
 	Relink *repair.Relink
 }
 
@@ -266,7 +266,7 @@ func Open(ctx context.Context, cfg config.Config, env Env) (*Core, error) {
 			h.Wake()
 		}
 	}
-	oc.Room = c.admitUpload
+	oc.CheckCapacity = c.admitUpload
 	if c.node != nil {
 		oc.MayRead, oc.AwaitRead = c.Controller.InSession, c.Controller.AwaitSession
 	}
@@ -405,7 +405,7 @@ func (c *Core) tuning() (Tuning, error) {
 	for _, d := range drives {
 		dirs = append(dirs, d.Path)
 	}
-	c.env.FS = vfsx.Answering(c.env.FS, dirs)
+	c.env.FS = vfsx.WithTimeouts(c.env.FS, dirs)
 	c.zone = cluster.Zone(c.cfg.NodeZone()) // before unlisted drives are added to the configuration
 	slots := c.slots(drives)
 	more, err := c.unlisted(dir, slots)
@@ -423,7 +423,7 @@ func (c *Core) tuning() (Tuning, error) {
 	if err := c.encryptMetadata(dir, drives); err != nil {
 		return Tuning{}, err
 	}
-	c.env.FS = vfsx.Answering(c.env.FS, dirs) // above the encryption, too, which lets only one caller use a drive's keys at a time
+	c.env.FS = vfsx.WithTimeouts(c.env.FS, dirs) // above the encryption, too, which lets only one caller use a drive's keys at a time
 	t := Tuning{Workers: true, SplitEvery: 5 * time.Second, Load: balancer.Config{Threshold: float64(c.cfg.SplitLoad)}}
 	t.Controller = controller.Config{
 		DataDir: dir, FS: c.env.FS, Now: c.env.Now, Rand: c.env.Rand, Logger: c.env.Logger, Voters: c.cfg.MetaVoters, Classes: placed(),
@@ -462,7 +462,7 @@ func (c *Core) unlisted(dir string, slots []controller.Slot) ([]controller.Slot,
 		dirs = append(dirs, s.Path)
 		c.env.Logger.Warn("using a drive that is not configured, because the store has data there: add it to the configuration, or remove it with 'cairn drive retire "+cluster.Argument(s.Path)+"'", "path", s.Path, "zone", s.Zone)
 	}
-	c.env.FS = vfsx.Answering(c.env.FS, dirs)
+	c.env.FS = vfsx.WithTimeouts(c.env.FS, dirs)
 	return more, nil
 }
 
@@ -500,20 +500,20 @@ func (c *Core) makeWorkers(tune *Tuning) error {
 	c.Garbage = garbage.New(garbage.Config{Meta: m, Plane: c.Chunks, Pins: readers, Logger: log})
 	c.makeKnown(m)
 	known := c.Repair.Known
-	plane, complete := known.Telling(c.Chunks), newCompleteRows(c)
+	plane, complete := known.ObserveRebuilds(c.Chunks), newCompleteRows(c)
 	c.Repair = RepairWorkers{
 		Known: known, Census: c.Repair.Census, Lift: c.makeLift(m, complete.check), Relink: c.makeRelink(m, tune.RelinkHeld),
 		Rows:   repair.NewRows(repair.RowsConfig{Meta: m, Plane: plane, Topology: c.Controller.Topology, Logger: log}),
-		Resync: repair.NewResync(repair.ResyncConfig{Slots: &urgent{Controller: c.Controller}, Stores: stores, Local: c.Controller.Local, Plane: plane, Refers: m, Known: known, Logger: log, Now: rangeTime}),
+		Resync: repair.NewResync(repair.ResyncConfig{Slots: &urgent{Controller: c.Controller}, Stores: stores, Local: c.Controller.Local, Plane: plane, Refers: m, Damage: known, Logger: log, Now: rangeTime}),
 		Scrub: repair.NewScrub(repair.ScrubConfig{
-			Topology: c.Controller.Topology, Stores: stores, Local: c.Controller.Local, Plane: plane, Refers: m, Complete: complete.check, Known: known,
+			Topology: c.Controller.Topology, Stores: stores, Local: c.Controller.Local, Plane: plane, Refers: m, Complete: complete.check, Damage: known,
 			Progress: progressFile{c.env.FS, filepath.Join(c.cfg.DataDir, scrubName), 64 << 10}, Logger: log, Now: rangeTime,
 		}),
 		Sweep: repair.NewSweep(repair.SweepConfig{
 			Table: c.Controller.Table, Topology: c.Controller.Topology, Stores: stores, Local: c.Controller.Local, Refers: m, Complete: complete.check, Logger: log, Scarce: c.scarce,
 		}),
 	}
-	c.Repair.Healer = repair.NewHealer(repair.HealerConfig{Plane: plane, Known: known, Logger: log, Wake: func() {
+	c.Repair.Healer = repair.NewHealer(repair.HealerConfig{Plane: plane, Damage: known, Logger: log, Wake: func() {
 		if h := c.Workers.Handle(c.Repair.Healer.Name()); h != nil {
 			h.Wake()
 		}
@@ -521,7 +521,7 @@ func (c *Core) makeWorkers(tune *Tuning) error {
 	lc, lcOptions := c.makeLifecycle(m)
 	enc, encOptions := c.makeEncrypt(m)
 	c.Lifecycle, c.moves, c.Encrypt = lc, c.makeMovesWatch(), enc
-	c.room = &overview.RoomWatch{Topology: c.Controller.Topology, Spaces: c.Controller.Spaces, Now: c.env.Now, File: progressFile{c.env.FS, filepath.Join(c.cfg.DataDir, roomName), overview.RoomBytes}}
+	c.room = &overview.CapacityForecaster{Topology: c.Controller.Topology, Spaces: c.Controller.Spaces, Now: c.env.Now, File: progressFile{c.env.FS, filepath.Join(c.cfg.DataDir, roomName), overview.CapacityFileBytesMax}}
 	c.dataDir.c = c
 	if err := c.makeAudit(tune.OpenTarget); err != nil {
 		return err
@@ -543,10 +543,10 @@ func (c *Core) makeWorkers(tune *Tuning) error {
 		{c.Repair.Relink, worker.Options{Interval: 2 * time.Second, BackoffMax: time.Minute}},
 		{c.Repair.Lift, worker.Options{Interval: 3 * time.Second, BackoffMax: time.Minute}},
 		{c.moves, worker.Options{Interval: 5 * time.Second}},
-		{c.room, worker.Options{Interval: overview.RoomEvery}},
+		{c.room, worker.Options{Interval: overview.CapacityInterval}},
 		{c.clock, worker.Options{Interval: clockEvery}},
 		{&c.dataDir, worker.Options{Interval: 4 * time.Second}},
-		{&c.disks, worker.Options{Interval: overview.DisksEvery}},
+		{&c.disks, worker.Options{Interval: overview.DiskHealthInterval}},
 		{&metadataScrub{c: c, first: scrubAfter}, worker.Options{Interval: scrubAfter / 3, BackoffMax: time.Hour}},
 		{&c.aside, worker.Options{Interval: asideEvery}},
 		{&metadataCheck{c: c}, worker.Options{Interval: 5 * time.Minute, BackoffMax: time.Hour}},

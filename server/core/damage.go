@@ -17,12 +17,12 @@ import (
 
 // makeKnown creates the worker that remembers damage, and the census, which finds objects with too few shards left.
 func (c *Core) makeKnown(m ranges) {
-	c.Repair.Known = repair.NewKnown(repair.KnownConfig{
+	c.Repair.Known = repair.NewDamageRegistry(repair.DamageRegistryConfig{
 		Topology: c.Controller.Topology, Stores: c.store, Plane: c.Chunks, Refers: m, Logger: c.env.Logger, Now: c.env.Now, Time: c.Groups.Time,
-		File: progressFile{c.env.FS, filepath.Join(c.cfg.DataDir, damageName), repair.KnownFileMax},
+		File: progressFile{c.env.FS, filepath.Join(c.cfg.DataDir, damageName), repair.DamageFileBytesMax},
 	})
 	c.found.File = progressFile{c.env.FS, filepath.Join(c.cfg.DataDir, foundName), overview.FindingsBytes}
-	cfg := repair.CensusConfig{Known: c.Repair.Known, Named: &named{c: c}, Topology: c.Controller.Topology, Stores: c.store, Refers: m, Now: c.env.Now}
+	cfg := repair.CensusConfig{Damage: c.Repair.Known, Named: &named{c: c}, Topology: c.Controller.Topology, Stores: c.store, Refers: m, Now: c.env.Now}
 	if c.node != nil {
 		cfg.Here = c.leadsSystem
 	}
@@ -68,8 +68,8 @@ func (n *named) listOnce(ctx context.Context) error {
 }
 
 // Named returns the chunks of one page of versions, no matter which node leads their range.
-func (n *named) Named(ctx context.Context, after repair.Place) (chunks []repair.NamedChunk, next repair.Place, err error) {
-	if after == (repair.Place{}) {
+func (n *named) Named(ctx context.Context, after repair.Cursor) (chunks []repair.NamedChunk, next repair.Cursor, err error) {
+	if after == (repair.Cursor{}) {
 		if err := n.list(ctx); err != nil {
 			return nil, after, err
 		}
@@ -81,12 +81,12 @@ func (n *named) Named(ctx context.Context, after repair.Place) (chunks []repair.
 	} else {
 		i, _ := slices.BinarySearch(n.buckets, id+1)
 		if i == len(n.buckets) {
-			return nil, repair.Place{}, nil
+			return nil, repair.Cursor{}, nil
 		}
 		id = n.buckets[i]
 	}
 	rows, pos, err := n.c.survey(ctx, rangestate.SurveyQuery{Bucket: id, After: from, Uploads: true})
-	next = repair.Place{Bucket: id}
+	next = repair.Cursor{Bucket: id}
 	if errs.Is(err, errs.NoSuchBucket) {
 		return nil, next, nil // deleted meanwhile
 	}
@@ -98,7 +98,7 @@ func (n *named) Named(ctx context.Context, after repair.Place) (chunks []repair.
 	}
 	for i := range rows {
 		row := &rows[i]
-		at := repair.Place{Bucket: id, Key: storage.Key(row.Key), Seq: storage.Seq(row.Object.GetSeq())}
+		at := repair.Cursor{Bucket: id, Key: storage.Key(row.Key), Seq: storage.Seq(row.Object.GetSeq())}
 		switch {
 		case row.Upload != nil:
 			at.Seq, at.Upload = storage.Seq(row.Upload.Seq), true
@@ -192,13 +192,13 @@ func (n *named) addUpload(ctx context.Context, chunks []repair.NamedChunk, b sto
 const lostLooksMax = 1000
 
 // damageHere returns what this node knows about damage.
-func (c *Core) damageHere() *overview.DamageLook {
+func (c *Core) damageHere() *overview.DamageReport {
 	s := c.Repair.Known.Summary()
-	l := &overview.DamageLook{More: s.More, Verified: s.Verified, Counted: s.Counted, Drives: s.Drives, Rot: map[string][]uint32{}}
+	l := &overview.DamageReport{More: s.More, Verified: s.Verified, Counted: s.Counted, Drives: s.Drives, Rot: map[string][]uint32{}}
 	for i := range s.Damage {
 		d := &s.Damage[i]
 		if d.Lost && len(l.Lost) < lostLooksMax {
-			l.Lost = append(l.Lost, overview.LostLook{Bucket: uint64(d.Owner.Bucket), Key: []byte(d.Owner.Key), Since: d.Since, Why: d.Why})
+			l.Lost = append(l.Lost, overview.LostChunk{Bucket: uint64(d.Owner.Bucket), Key: []byte(d.Owner.Key), Since: d.Since, Why: d.Why})
 		}
 		h := uint64(14695981039346656037)
 		for _, b := range d.Chunk {
@@ -216,7 +216,7 @@ func (c *Core) damageHere() *overview.DamageLook {
 	st := c.Repair.Scrub.Stats()
 	l.Scrub = status.Scrub{
 		Node: string(c.nodeID()), Began: overview.TimeOf(st.PassStarted), Ended: overview.TimeOf(st.PassEnded), GroupsDone: st.PGsDone, Groups: st.PGs,
-		Shards: st.LastPass.Shards, Bad: st.LastPass.Bad, Mended: st.LastPass.Healed, BadNow: st.Pass.Bad, MendedNow: st.Pass.Healed,
+		Shards: st.LastPass.Shards, Bad: st.LastPass.Bad, Repaired: st.LastPass.Healed, BadNow: st.Pass.Bad, RepairedNow: st.Pass.Healed,
 	}
 	return l
 }

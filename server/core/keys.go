@@ -7,7 +7,7 @@ import (
 	"cairn/server/keys/keyservice"
 )
 
-func (c *Core) makeKeys(open func(*kms.Outside) (kms.Wrapper, error)) {
+func (c *Core) makeKeys(open func(*kms.ExternalService) (kms.Wrapper, error)) {
 	if open == nil {
 		open = keyservice.Open
 	}

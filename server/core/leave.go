@@ -17,23 +17,23 @@ import (
 
 // PlanLeave returns the consequences of removing drives, a node or a zone now. Errors: NotFound (the name is unknown),
 // InvalidRequest (this is no cluster), Unavailable (this node's view of the cluster may be outdated).
-func (c *Core) PlanLeave(ctx context.Context, who status.Party) (status.LeavePlan, error) {
+func (c *Core) PlanLeave(ctx context.Context, who status.RemovalTarget) (status.RemovalPlan, error) {
 	if why := c.unsure(); why != "" {
-		return status.LeavePlan{}, errs.New(errs.Unavailable, "leave", "", "nothing can be planned now: "+why)
+		return status.RemovalPlan{}, errs.New(errs.Unavailable, "leave", "", "nothing can be planned now: "+why)
 	}
 	t := c.Controller.Latest(ctx)
 	drives := c.driveStatus(t, c.looks(ctx, t), false)
 	all, err := c.leavers(t, drives, who)
 	if err != nil {
-		return status.LeavePlan{}, err
+		return status.RemovalPlan{}, err
 	}
-	return overview.PlanLeave(t, drives, func() placement.Load { return c.Controller.Load(ctx, t) }, all), nil
+	return overview.PlanRemoval(t, drives, func() placement.Load { return c.Controller.Load(ctx, t) }, all), nil
 }
 
 // Leave starts to remove drives, a node or a zone, after checking whether the remaining drives can hold the data, or
 // cancels the removal. It returns when that is recorded. Errors, in addition to those of PlanLeave: Conflict (the
 // remaining drives cannot hold the data, and force is not set or does not help: nothing is changed), Unavailable.
-func (c *Core) Leave(ctx context.Context, who status.Party, leaving, force bool) (plan status.LeavePlan, err error) {
+func (c *Core) Leave(ctx context.Context, who status.RemovalTarget, leaving, force bool) (plan status.RemovalPlan, err error) {
 	t := c.Controller.Latest(ctx)
 	drives := c.driveStatus(t, c.looks(ctx, t), false)
 	all, err := c.leavers(t, drives, who)
@@ -41,7 +41,7 @@ func (c *Core) Leave(ctx context.Context, who status.Party, leaving, force bool)
 		return plan, err
 	}
 	if leaving {
-		if plan = overview.PlanLeave(t, drives, func() placement.Load { return c.Controller.Load(ctx, t) }, all); len(plan.Refused) > 0 && (plan.Final || !force) {
+		if plan = overview.PlanRemoval(t, drives, func() placement.Load { return c.Controller.Load(ctx, t) }, all); len(plan.Refused) > 0 && (plan.Final || !force) {
 			why := strings.Join(plan.Refused, "; ")
 			if !plan.Final {
 				why += ". --force loses nothing: data that does not fit waits for free space"
@@ -64,7 +64,7 @@ func (c *Core) Leave(ctx context.Context, who status.Party, leaving, force bool)
 
 // GiveUp drops the data that existed only on drives or nodes that are being removed and are permanently lost; see
 // Controller.GiveUp. Errors, in addition to those of Controller.GiveUp: those of PlanLeave.
-func (c *Core) GiveUp(ctx context.Context, who status.Party) error {
+func (c *Core) GiveUp(ctx context.Context, who status.RemovalTarget) error {
 	t := c.Controller.Latest(ctx)
 	all, err := c.leavers(t, c.driveStatus(t, c.looks(ctx, t), false), who)
 	for _, l := range all {
@@ -76,15 +76,15 @@ func (c *Core) GiveUp(ctx context.Context, who status.Party) error {
 }
 
 // leaving returns the progress of all removals.
-func (c *Core) leaving(ctx context.Context, t *cluster.Topology, moves []status.Move) (out []status.Leaving) {
+func (c *Core) leaving(ctx context.Context, t *cluster.Topology, moves []status.Move) (out []status.RemovalProgress) {
 	for _, l := range plan.Leavers(t) {
 		r := plan.RemainsOn(t, l.Drives)
-		row := status.Leaving{Who: l.Name, Places: r.Moving + r.Homeless + r.Last, Copies: r.Replicas, Why: l.Text(r), Stuck: r.Last > 0}
+		row := status.RemovalProgress{Who: l.Name, Places: r.Moving + r.Homeless + r.Last, Copies: r.Replicas, Why: l.Text(r), Stuck: r.Last > 0}
 		if row.Stuck && c.Controller.Undecided(&l) {
 			row.Stuck, row.Why = false, fmt.Sprintf("checking whether %d positions in placement groups have data that exists only there", r.Last)
 		}
 		for _, m := range moves {
-			if m.Kind == status.MoveLeave && m.Who == l.Name {
+			if m.Kind == status.MoveRemove && m.Who == l.Name {
 				row.Seconds = m.Seconds
 			}
 		}
@@ -117,6 +117,6 @@ func (c *Core) bytesIn(ctx context.Context, t *cluster.Topology, drives []storag
 }
 
 // leavers returns the drives and nodes that an operator means.
-func (c *Core) leavers(t *cluster.Topology, drives []status.Drive, who status.Party) ([]plan.Leaver, error) {
-	return overview.Leavers(t, c.nodeID(), c.node != nil, drives, who)
+func (c *Core) leavers(t *cluster.Topology, drives []status.Drive, who status.RemovalTarget) ([]plan.Leaver, error) {
+	return overview.ResolveRemovals(t, c.nodeID(), c.node != nil, drives, who)
 }

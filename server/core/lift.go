@@ -15,14 +15,14 @@ import (
 )
 
 // makeLift creates the worker that rewrites the data in placement groups that the store has outgrown.
-func (c *Core) makeLift(m ranges, complete repair.Complete) *repair.Lift {
-	return repair.NewLift(repair.LiftConfig{
-		Meta: m, Plane: c.Chunks, Topology: c.Controller.Topology, Outgrown: plan.Outgrown, Stores: c.store, Complete: complete, Local: c.Controller.Local, Logger: c.env.Logger,
+func (c *Core) makeLift(m ranges, complete repair.Complete) *repair.Reencoder {
+	return repair.NewReencoder(repair.ReencoderConfig{
+		Meta: m, Plane: c.Chunks, Topology: c.Controller.Topology, NeedReencoding: plan.Outgrown, Stores: c.store, Complete: complete, Local: c.Controller.Local, Logger: c.env.Logger,
 		Rewriter: &rewrite.Rewriter{Plane: c.Bodies, Propose: m.Rewrite, BirthMS: c.Meta.NowMS, Topology: c.Controller.Topology, Logger: c.env.Logger},
 	})
 }
 
-// Holder implements repair.LiftMeta.
+// Holder implements repair.ReencoderMeta.
 func (m ranges) Holder(ctx context.Context, owner storage.Owner, chunk storage.ChunkID) (holder *metapb.RepairRow, err error) {
 	err = m.meta.Read(ctx, owner.Bucket, owner.Key, func(v rangestate.Reader) (err error) {
 		var ref *metapb.ChunkRef
@@ -37,11 +37,11 @@ func (m ranges) Holder(ctx context.Context, owner storage.Owner, chunk storage.C
 
 // forsaken implements controller.Config.Forsaken.
 func (c *Core) forsaken(ctx context.Context, t *cluster.Topology, pg *cluster.PG) bool {
-	return c.made.Load() && repair.Forsaken(ctx, t, pg, c.store, ranges{c.Meta, c.Groups})
+	return c.made.Load() && repair.HoldsOnlyUncommitted(ctx, t, pg, c.store, ranges{c.Meta, c.Groups})
 }
 
-func (c *Core) liftHere() *overview.LiftLook {
-	l := &overview.LiftLook{Groups: c.Repair.Lift.Status()}
+func (c *Core) liftHere() *overview.ReencodeReport {
+	l := &overview.ReencodeReport{Groups: c.Repair.Lift.Status()}
 	for _, w := range c.Workers.Status() {
 		if w.Name == c.Repair.Lift.Name() && w.ETAOK {
 			l.Seconds = w.ETA.Seconds()

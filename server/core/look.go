@@ -17,19 +17,19 @@ import (
 )
 
 // lookHere returns the state of this node.
-func (c *Core) lookHere() *overview.Look {
-	l := &overview.Look{Drives: c.drivesHere(), Version: c.env.Version, Format: cluster.FormatNewest, Clock: c.Groups.ClockTrouble(), Certificates: c.certificatesHere(), Root: c.env.Root, Assembly: c.assemblyHere()}
+func (c *Core) lookHere() *overview.NodeReport {
+	l := &overview.NodeReport{Drives: c.drivesHere(), Version: c.env.Version, Format: cluster.FormatNewest, Clock: c.Groups.ClockTrouble(), Certificates: c.certificatesHere(), Root: c.env.Root, Assembly: c.assemblyHere()}
 	if err := c.served(); err != nil {
 		l.NotReady = err.Error()
 	}
 	for _, g := range c.Groups.Status() {
-		row := overview.GroupLook{ID: g.Group, Leader: g.Leader, Leads: g.Local, Term: g.Term}
+		row := overview.GroupReport{ID: g.Group, Leader: g.Leader, Leads: g.Local, Term: g.Term}
 		row.Writes, row.Reads = c.balancer.Rates(g.Group)
 		for _, r := range g.Replicas {
 			if !r.Member {
 				continue
 			}
-			rep := overview.ReplicaLook{ID: r.ID, Drive: r.Drive.String(), Voter: r.Voter, State: string(r.State), Applied: r.Applied}
+			rep := overview.ReplicaReport{ID: r.ID, Drive: r.Drive.String(), Voter: r.Voter, State: string(r.State), Applied: r.Applied}
 			if r.Err != nil {
 				rep.Err = r.Err.Error()
 			}
@@ -39,15 +39,15 @@ func (c *Core) lookHere() *overview.Look {
 	}
 	if c.made.Load() { // other nodes may ask earlier
 		l.Repaired, l.Stuck = c.repairing()
-		l.Moves = c.moves.Here()
+		l.Moves = c.moves.Report()
 		l.Leftover = c.Repair.Sweep.Stats().Left
 		lc := c.lifecycleHere()
 		l.Lifecycle = &lc
 		l.Events = c.Events.WorkersHere()
 		l.Damage, l.DamagedMetadata = c.damageHere(), c.damagedMetadataHere()
 		l.Found, l.Keys = c.found.Latest(), c.keysMissing()
-		l.Troubles = c.troublesHere(l.Keys)
-		l.Lift = c.liftHere()
+		l.Problems = c.troublesHere(l.Keys)
+		l.Reencode = c.liftHere()
 		l.Encrypting = c.encryptingHere()
 		l.Audit = c.Audit.Here()
 		l.SetAside = c.aside.here()
@@ -94,12 +94,12 @@ func (c *Core) drivesHere() (out []status.Drive) {
 }
 
 // looks asks all nodes in parallel. For a node that does not respond in time, it returns a look with the reason.
-func (c *Core) looks(ctx context.Context, t *cluster.Topology) map[cluster.NodeID]*overview.Look {
-	all := map[cluster.NodeID]*overview.Look{c.nodeID(): c.lookHere()}
+func (c *Core) looks(ctx context.Context, t *cluster.Topology) map[cluster.NodeID]*overview.NodeReport {
+	all := map[cluster.NodeID]*overview.NodeReport{c.nodeID(): c.lookHere()}
 	if c.node == nil {
 		return all
 	}
-	ctx, cancel := context.WithTimeout(ctx, overview.LookTimeout)
+	ctx, cancel := context.WithTimeout(ctx, overview.ReportTimeout)
 	defer cancel()
 	var (
 		mu sync.Mutex
@@ -112,7 +112,7 @@ func (c *Core) looks(ctx context.Context, t *cluster.Topology) map[cluster.NodeI
 		wg.Go(func() {
 			l, err := c.node.lookAt(ctx, id, &nodepb.LookRequest{})
 			if err != nil {
-				l = &overview.Look{Lost: err.Error()}
+				l = &overview.NodeReport{Lost: err.Error()}
 			}
 			mu.Lock()
 			defer mu.Unlock()
@@ -123,7 +123,7 @@ func (c *Core) looks(ctx context.Context, t *cluster.Topology) map[cluster.NodeI
 	return all
 }
 
-func (n *node) lookAt(ctx context.Context, id cluster.NodeID, ask *nodepb.LookRequest) (*overview.Look, error) {
+func (n *node) lookAt(ctx context.Context, id cluster.NodeID, ask *nodepb.LookRequest) (*overview.NodeReport, error) {
 	conn, err := n.client.Conn(id, rpc.Meta)
 	if err != nil {
 		return nil, err
@@ -132,7 +132,7 @@ func (n *node) lookAt(ctx context.Context, id cluster.NodeID, ask *nodepb.LookRe
 	if err != nil {
 		return nil, err
 	}
-	l := &overview.Look{}
+	l := &overview.NodeReport{}
 	return l, errs.Wrap(errs.Corrupt, "status", string(id), json.Unmarshal(answer.Json, l))
 }
 
@@ -147,7 +147,7 @@ func (s lookServer) Look(_ context.Context, ask *nodepb.LookRequest) (*nodepb.Lo
 		b, err := s.c.searchHere(ask.Audit)
 		return &nodepb.LookAnswer{Audit: b}, err
 	}
-	l := &overview.Look{}
+	l := &overview.NodeReport{}
 	if ask.TrafficSeconds > 0 {
 		l.Traffic = s.c.trafficHere(time.Duration(ask.TrafficSeconds) * time.Second)
 	} else {
@@ -158,6 +158,6 @@ func (s lookServer) Look(_ context.Context, ask *nodepb.LookRequest) (*nodepb.Lo
 }
 
 // driveStatus returns the status of all drives, see overview.Figures.Drives.
-func (c *Core) driveStatus(t *cluster.Topology, looks map[cluster.NodeID]*overview.Look, unsure bool) []status.Drive {
+func (c *Core) driveStatus(t *cluster.Topology, looks map[cluster.NodeID]*overview.NodeReport, unsure bool) []status.Drive {
 	return c.figures.Drives(t, looks, unsure, c.env.Now())
 }

@@ -29,7 +29,7 @@ func (c *Core) encryptMetadata(dataDir string, drives []config.DriveSpec) error 
 	}
 	dirs := []vfsx.EncryptedDir{{Path: dataDir, Files: []string{damageName, foundName}}}
 	for _, d := range drives {
-		dirs = append(dirs, vfsx.EncryptedDir{Path: d.Path, Folders: metadataFolders(), Aside: aside.Prefix, Drive: true})
+		dirs = append(dirs, vfsx.EncryptedDir{Path: d.Path, DirPrefixes: metadataFolders(), Aside: aside.Prefix, Drive: true})
 	}
 	plain := c.env.FS
 	ready := &c.formats

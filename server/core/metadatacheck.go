@@ -37,7 +37,7 @@ func (*metadataCheck) Name() string { return "metadata check" }
 // Step implements worker.Worker.
 func (w *metadataCheck) Step(ctx context.Context) (int64, bool, error) {
 	c := w.c
-	away := slices.ContainsFunc(c.Keys.ServiceStates(), func(s kms.ServiceState) bool { return s.Reach != kms.Reachable })
+	away := slices.ContainsFunc(c.Keys.ServiceStates(), func(s kms.ServiceState) bool { return s.Health != kms.Reachable })
 	if !c.leadsSystem() || away || c.keysMissing() != "" { // without its keys, all that is encrypted looks damaged
 		return 0, false, nil
 	}
@@ -129,8 +129,8 @@ func (s slowly) Walk(ctx context.Context, at cluster.Pos, fn func(*rangestate.It
 }
 
 // lastFound returns the findings of the latest check of any node.
-func (c *Core) lastFound(ctx context.Context) overview.FoundLook {
-	var last overview.FoundLook
+func (c *Core) lastFound(ctx context.Context) overview.FindingsReport {
+	var last overview.FindingsReport
 	for _, l := range c.looks(ctx, c.Controller.Topology()) {
 		if l.Found != nil && l.Found.At.After(last.At) {
 			last = *l.Found

@@ -13,7 +13,7 @@ import (
 // contains the reason if the change would be refused. Errors: InvalidArgument, Conflict (refused: nothing is changed),
 // Unavailable.
 func (c *Core) Protect(ctx context.Context, q status.ProtectRequest) (status.ProtectPlan, error) {
-	change, err := overview.ParseChange(q)
+	change, err := overview.ParseLevelChange(q)
 	if err != nil {
 		return status.ProtectPlan{}, err
 	}

@@ -54,20 +54,20 @@ func (c *Core) redundancy(ctx context.Context, t *cluster.Topology) (r status.Re
 
 // repairing returns how many shards the local workers have repaired since the start of the process, and what they could
 // not repair yet.
-func (c *Core) repairing() (done int64, stuck *overview.StuckLook) {
+func (c *Core) repairing() (done int64, stuck *overview.StuckReport) {
 	for _, w := range c.Workers.Status() {
 		switch w.Name {
 		case c.Repair.Rows.Name(), c.Repair.Healer.Name(), c.Repair.Resync.Name():
 			done += w.Done
 		}
 	}
-	stuck = &overview.StuckLook{}
+	stuck = &overview.StuckReport{}
 	for _, w := range []interface {
 		worker.Worker
 		Problems() []repair.Problem
 	}{c.Repair.Rows, c.Repair.Healer, c.Repair.Resync, c.Repair.Scrub} {
 		if all := slices.DeleteFunc(w.Problems(), func(p repair.Problem) bool { return p.Passing }); len(all) > 0 {
-			stuck.Add(&overview.StuckLook{Count: len(all), What: all[0].What, Since: all[0].Since, Why: all[0].Err})
+			stuck.Add(&overview.StuckReport{Count: len(all), What: all[0].What, Since: all[0].Since, Why: all[0].Err})
 		}
 	}
 	if stuck.Count == 0 {

@@ -78,16 +78,16 @@ func releasable(t *cluster.Topology) error {
 }
 
 // Relink searches the drives for the data of restored objects now, and returns the objects that still lack data.
-func (c *Core) Relink(ctx context.Context) (status.Relinked, error) {
+func (c *Core) Relink(ctx context.Context) (status.RelinkResult, error) {
 	if err := c.Controller.Renew(ctx); err != nil {
-		return status.Relinked{}, err
+		return status.RelinkResult{}, err
 	}
 	if c.Controller.Topology().KeepMS == 0 { // scrub could be removing the very chunk that the search links
-		return status.Relinked{}, errs.New(errs.InvalidState, "relink", "", "there is nothing to search: the metadata was not restored or recovered, or its old data was released")
+		return status.RelinkResult{}, errs.New(errs.InvalidState, "relink", "", "there is nothing to search: the metadata was not restored or recovered, or its old data was released")
 	}
 	stats, err := c.search(ctx)
 	if err != nil {
-		return status.Relinked{}, err
+		return status.RelinkResult{}, err
 	}
 	found, err := c.lacking(ctx)
 	found.Linked, found.Moved = stats.Linked, stats.Moved
@@ -102,7 +102,7 @@ func (c *Core) search(ctx context.Context) (repair.RelinkStats, error) {
 }
 
 // lacking returns the versions and uploads whose data cannot be read now or cannot be repaired.
-func (c *Core) lacking(ctx context.Context) (found status.Relinked, err error) {
+func (c *Core) lacking(ctx context.Context) (found status.RelinkResult, err error) {
 	rotten := map[storage.Owner]bool{} // their headers may be intact
 	for _, l := range c.looks(ctx, c.Controller.Topology()) {
 		if l != nil && l.Damage != nil {
@@ -114,7 +114,7 @@ func (c *Core) lacking(ctx context.Context) (found status.Relinked, err error) {
 	deep := func(o storage.Owner) bool { return rotten[storage.Owner{Bucket: o.Bucket, Key: o.Key}] }
 	names := c.bucketNames(ctx)
 	var last status.Problem
-	err = repair.Lacking(ctx, &named{c: c}, c.Controller.Topology, c.store, ranges{c.Meta, c.Groups}, deep, func(chunk *repair.NamedChunk, why string) {
+	err = repair.FindIncomplete(ctx, &named{c: c}, c.Controller.Topology, c.store, ranges{c.Meta, c.Groups}, deep, func(chunk *repair.NamedChunk, why string) {
 		p := status.Problem{Kind: verify.KindLost, Bucket: names(chunk.Owner.Bucket), Key: string(chunk.Owner.Key), Version: chunk.Version}
 		if chunk.Upload != "" {
 			p.Detail = "upload " + chunk.Upload + ": "

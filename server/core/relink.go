@@ -50,7 +50,7 @@ func (c *Core) drivesComplete(ctx context.Context) bool {
 	return true
 }
 
-// Written implements repair.RelinkMeta and repair.LiftMeta.
+// Written implements repair.RelinkMeta and repair.ReencoderMeta.
 func (m ranges) Written(ctx context.Context, owner storage.Owner) (w repair.WrittenRow, err error) {
 	err = m.meta.Read(ctx, owner.Bucket, owner.Key, func(v rangestate.Reader) error {
 		w = repair.WrittenRow{}
@@ -130,23 +130,23 @@ const listedVersions = 1000
 // relinkKeys implements repair.RelinkKeys.
 type relinkKeys struct{ c *Core }
 
-// Spares implements repair.RelinkKeys.
-func (k relinkKeys) Spares() (func(crypt.SpareName) [][32]byte, error) {
-	keys, err := k.c.Keys.SpareKeys()
+// SalvageKeys implements repair.RelinkKeys.
+func (k relinkKeys) SalvageKeys() (func(crypt.RecoveryKeyName) [][32]byte, error) {
+	keys, err := k.c.Keys.SalvageKeys()
 	return keys.Find, err
 }
 
-func (k relinkKeys) held(ctx context.Context, w *repair.WrittenRow, at crypt.Place) *objects.Held {
-	return &objects.Held{Bucket: at.Owner.Bucket, BucketName: k.c.bucketNames(ctx)(at.Owner.Bucket), Encryption: w.Encryption, Data: w.Data, Place: at}
+func (k relinkKeys) held(ctx context.Context, w *repair.WrittenRow, at crypt.KeyBinding) *objects.Held {
+	return &objects.Held{Bucket: at.Owner.Bucket, BucketName: k.c.bucketNames(ctx)(at.Owner.Bucket), Encryption: w.Encryption, Data: w.Data, Binding: at}
 }
 
 // Open implements repair.RelinkKeys.
-func (k relinkKeys) Open(ctx context.Context, w *repair.WrittenRow, at crypt.Place) (*crypt.Key, error) {
+func (k relinkKeys) Open(ctx context.Context, w *repair.WrittenRow, at crypt.KeyBinding) (*crypt.Key, error) {
 	return k.c.Objects.DataKey(ctx, k.held(ctx, w, at))
 }
 
 // Seal implements repair.RelinkKeys.
-func (k relinkKeys) Seal(ctx context.Context, key *crypt.Key, at crypt.Place) (*metapb.Seal, error) {
+func (k relinkKeys) Seal(ctx context.Context, key *crypt.Key, at crypt.KeyBinding) (*metapb.Seal, error) {
 	return k.c.Objects.Sealed(ctx, k.held(ctx, &repair.WrittenRow{}, at), key)
 }
 
@@ -185,7 +185,7 @@ func (c *Core) relinking(t *cluster.Topology) string {
 	if t.Relink == 0 && !s.Busy {
 		return ""
 	}
-	text := fmt.Sprintf("the metadata was restored from a backup or recovered: cairn is searching the drives for data that was moved or written again since (%d chunks checked, %d objects linked). Some objects may be unreadable until it is done", s.Looked, s.Linked)
+	text := fmt.Sprintf("the metadata was restored from a backup or recovered: cairn is searching the drives for data that was moved or written again since (%d chunks checked, %d objects linked). Some objects may be unreadable until it is done", s.Checked, s.Linked)
 	switch {
 	case t.Format < cluster.Format3:
 		text += "; it begins when the upgrade is final ('cairn cluster finalize')"

@@ -46,5 +46,5 @@ func (c *Core) admitUpload(class storage.StorageClass) error {
 	if known != nil && known.full {
 		return errs.New(errs.DriveFull, "put", string(class), "a drive with metadata is full: delete objects or add drives")
 	}
-	return c.Chunks.Room(class)
+	return c.Chunks.CheckCapacity(class)
 }

@@ -49,7 +49,7 @@ func RestoreKeyFiles(fs vfsx.FS, cfg *config.Config, others [][]byte) (out KeyFi
 	for _, d := range drives {
 		dirs = append(dirs, d.Path)
 	}
-	fs = vfsx.Answering(fs, dirs)
+	fs = vfsx.WithTimeouts(fs, dirs)
 	if restored, err := restorePlainNode(fs, cfg, dirs); err != nil {
 		return out, err
 	} else if restored {

@@ -23,8 +23,8 @@ type spareKeeper struct {
 	mark   uint64 // of the configuration that spares follow from
 	keepMS int64  // of the topology then
 	ever   bool   // the configuration was read
-	spares *kms.Spares
-	kept   map[*drive.Drive]*kms.Spares // what each drive has, as far as this process wrote it
+	spares *kms.RecoveryKeys
+	kept   map[*drive.Drive]*kms.RecoveryKeys // what each drive has, as far as this process wrote it
 }
 
 func newSpareKeeper(c *Core) *spareKeeper { return &spareKeeper{c: c} }
@@ -40,7 +40,7 @@ func (k *spareKeeper) Step(ctx context.Context) (done int64, more bool, err erro
 		return 0, false, nil
 	}
 	if keepMS := k.c.Controller.Topology().KeepMS; !k.ever || mark != k.mark || keepMS != k.keepMS {
-		spares, err := k.c.Keys.Spares(ctx)
+		spares, err := k.c.Keys.RecoveryKeys(ctx)
 		if err != nil {
 			return 0, false, err
 		}
@@ -49,13 +49,13 @@ func (k *spareKeeper) Step(ctx context.Context) (done int64, more bool, err erro
 	if k.spares == nil {
 		return 0, false, nil
 	}
-	kept := map[*drive.Drive]*kms.Spares{}
+	kept := map[*drive.Drive]*kms.RecoveryKeys{}
 	for _, d := range k.c.Controller.Drives() {
 		if d.Failed() != nil {
 			continue
 		}
 		if k.kept[d] != k.spares {
-			if werr := replaceKeys(d, kms.SparesName, kms.SparesBytesMax, k.spares.File); werr != nil {
+			if werr := replaceKeys(d, kms.RecoveryFileName, kms.RecoveryFileBytesMax, k.spares.File); werr != nil {
 				err = errors.Join(err, werr)
 				continue
 			}
@@ -71,7 +71,7 @@ func (k *spareKeeper) Step(ctx context.Context) (done int64, more bool, err erro
 // the old content, or nil if there is none.
 func replaceKeys(d shareDrive, name string, bytesMax int64, next func(old []byte) ([]byte, error)) error {
 	path := filepath.Join(d.Dir(), name)
-	fs := vfsx.Answering(d.FS(), []string{d.Dir()}) // another disk may be mounted there now, and this one may hang
+	fs := vfsx.WithTimeouts(d.FS(), []string{d.Dir()}) // another disk may be mounted there now, and this one may hang
 	old, seen, err := vfsx.ReadSeen(fs, path, bytesMax)
 	if err != nil {
 		return err
@@ -90,7 +90,7 @@ func replaceKeys(d shareDrive, name string, bytesMax int64, next func(old []byte
 // keptSpares returns the key files of this node's drives.
 func (c *Core) keptSpares() (files [][]byte) {
 	for _, d := range c.Controller.Drives() {
-		if file, err := readWhole(c.env.FS, filepath.Join(d.Dir(), kms.SparesName), kms.SparesBytesMax); err == nil {
+		if file, err := readWhole(c.env.FS, filepath.Join(d.Dir(), kms.RecoveryFileName), kms.RecoveryFileBytesMax); err == nil {
 			files = append(files, file)
 		}
 	}
@@ -134,8 +134,8 @@ func labelled(secret []byte, label string) seal.Key {
 
 // SpareKeysOf reads the keys that a drive stores for its objects, with one of the seal keys. The error is
 // fs.ErrNotExist if the drive has none.
-func SpareKeysOf(fs vfsx.FS, dir string, seals func(storeID string) ([]seal.Key, error)) (kms.SpareKeys, error) {
-	file, err := readWhole(fs, filepath.Join(dir, kms.SparesName), kms.SparesBytesMax)
+func SpareKeysOf(fs vfsx.FS, dir string, seals func(storeID string) ([]seal.Key, error)) (kms.SalvageKeys, error) {
+	file, err := readWhole(fs, filepath.Join(dir, kms.RecoveryFileName), kms.RecoveryFileBytesMax)
 	if err != nil {
 		return nil, err
 	}
@@ -147,5 +147,5 @@ func SpareKeysOf(fs vfsx.FS, dir string, seals func(storeID string) ([]seal.Key,
 	if err != nil {
 		return nil, err
 	}
-	return kms.OpenSpares(file, keys)
+	return kms.OpenRecoveryFile(file, keys)
 }

@@ -39,8 +39,8 @@ func (c *Core) statusWithEvidence(ctx context.Context) (status.Status, overview.
 	f := c.Controller.Format()
 	s.Format = status.Format{Store: uint32(t.Format), Newest: uint32(f.Newest), Waits: f.Waits}
 	addReplication := c.replicationStatus(ctx, part)
-	var looks map[cluster.NodeID]*overview.Look
-	fit, old := overview.Outgrown(t)
+	var looks map[cluster.NodeID]*overview.NodeReport
+	fit, old := overview.WithoutOutdatedGroups(t)
 	var evidence overview.Evidence
 	within(func(ctx context.Context) {
 		looks = c.looks(ctx, t)
@@ -66,7 +66,7 @@ func (c *Core) statusWithEvidence(ctx context.Context) (status.Status, overview.
 	within(func(ctx context.Context) {
 		evidence.Unrewritten = overview.Unrewritten(t, old, looks, func(pg *cluster.PG) bool { return c.holdsNothing(ctx, pg) })
 	})
-	evidence.Outgrown = old
+	evidence.Outdated = old
 	for _, id := range old {
 		pg := t.PGs[id]
 		if _, hasData := slices.BinarySearch(evidence.Unrewritten, id); !hasData && overview.Abandoned(t, &pg) {
@@ -74,11 +74,11 @@ func (c *Core) statusWithEvidence(ctx context.Context) (status.Status, overview.
 		}
 	}
 	if !slices.ContainsFunc(s.Nodes, func(n status.Node) bool { return n.Silent }) { // otherwise, nothing is promised anyway
-		within(func(ctx context.Context) { evidence.Occupied = overview.Occupied(t, c.Controller.Load(ctx, t)) })
+		within(func(ctx context.Context) { evidence.Occupied = overview.OccupiedClasses(t, c.Controller.Load(ctx, t)) })
 	}
 	s.Plans = overview.Plans(evidence)
-	overview.AddLift(t, evidence.Unrewritten, looks, &s)
-	within(func(ctx context.Context) { s.Leaving = c.leaving(ctx, t, s.Moves) })
+	overview.AddReencoding(t, evidence.Unrewritten, looks, &s)
+	within(func(ctx context.Context) { s.Removals = c.leaving(ctx, t, s.Moves) })
 	within(func(ctx context.Context) { s.Events = c.Events.WaitingHere(ctx) })
 	within(func(ctx context.Context) { s.Usage = c.usage(ctx) })
 	within(func(ctx context.Context) { overview.AddDamage(t, looks, c.bucketNames(ctx), &s) })
@@ -91,14 +91,14 @@ func (c *Core) statusWithEvidence(ctx context.Context) (status.Status, overview.
 		s.Retrieved[string(class)] = n
 	}
 	s.Assembly = c.assemblyHere()
-	s.Room = c.room.Lasts()
+	s.Forecast = c.room.TimeToFull()
 	s.Clocks = overview.ClockWarnings(looks)
 	s.Warnings = c.restoredWarnings(c.Controller.Topology())
 	overview.AddCertificates(t, looks, &s)
 	s.NotReady = looks[c.nodeID()].NotReady
 	s.Ready = s.NotReady == ""
 	for i := range s.Plans {
-		s.Plans[i].Matters = overview.Matters(&s.Plans[i], &s.Usage)
+		s.Plans[i].Matters = overview.IsClassRelevant(&s.Plans[i], &s.Usage)
 	}
 	s.Protection = overview.Protection(evidence.WithComingGroups(), &s)
 	if spaces := c.Controller.Spaces(); spaces != nil {
@@ -129,7 +129,7 @@ func (c *Core) withoutVacant(ctx context.Context, t *cluster.Topology) *cluster.
 
 // holdsNothing reports whether no drive of a group has a shard of it. It returns false if a drive cannot be asked.
 func (c *Core) holdsNothing(ctx context.Context, pg *cluster.PG) bool {
-	ctx, cancel := context.WithTimeout(ctx, overview.LookTimeout)
+	ctx, cancel := context.WithTimeout(ctx, overview.ReportTimeout)
 	defer cancel()
 	for _, id := range pg.Drives {
 		if c.Controller.Topology().Drives[id].State == cluster.DriveRemoved {
@@ -197,10 +197,10 @@ func (c *Core) usage(ctx context.Context) (u status.Usage) {
 }
 
 // makeMovesWatch creates the worker that follows data movement. In a cluster, the leader of the system group does that.
-func (c *Core) makeMovesWatch() *overview.MovesWatch {
-	return overview.NewMovesWatch(overview.MovesConfig{
-		Here: func() bool { return c.node == nil || c.leadsSystem() }, Topology: c.Controller.Topology, Looks: c.looks, Stores: c.store,
-		BytesToEven: c.Controller.BytesToEven,
+func (c *Core) makeMovesWatch() *overview.MoveTracker {
+	return overview.NewMoveTracker(overview.MovesConfig{
+		Here: func() bool { return c.node == nil || c.leadsSystem() }, Topology: c.Controller.Topology, Reports: c.looks, Stores: c.store,
+		BytesToBalance: c.Controller.BytesToEven,
 	})
 }
 

@@ -27,7 +27,7 @@ func (c *Core) Traffic(ctx context.Context, span time.Duration) status.Traffic {
 		out = *own
 	}
 	if c.node != nil {
-		ctx, cancel := context.WithTimeout(ctx, overview.LookTimeout)
+		ctx, cancel := context.WithTimeout(ctx, overview.ReportTimeout)
 		defer cancel()
 		c.addTraffic(ctx, span, &out)
 	}

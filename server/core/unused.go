@@ -82,7 +82,7 @@ func (c *Core) withoutRestoredKeys(unusedID string, names []string) []string {
 	for _, d := range drives {
 		dirs = append(dirs, d.Path)
 	}
-	fs, data := vfsx.Answering(c.env.FS, dirs), c.cfg.DataDir
+	fs, data := vfsx.WithTimeouts(c.env.FS, dirs), c.cfg.DataDir
 	theirs := slices.DeleteFunc(readShares(fs, dirs), func(f *shareFile) bool { return f.Store == unusedID })
 	wanted := openCopies(theirs, nil, secretsIn(fs, data), own)
 	drive := filepath.Join(names[0], "drive-1")
@@ -119,7 +119,7 @@ func (c *Core) otherStore(here string) (store string, credentials bool) {
 	if known, err := controller.HasDriveIn(c.env.FS, dir, all); err != nil || known {
 		return "", false
 	}
-	fs := vfsx.Answering(c.env.FS, all)
+	fs := vfsx.WithTimeouts(c.env.FS, all)
 	for _, dir := range all {
 		state, id, err := drive.Inspect(fs, dir)
 		if err != nil || state != drive.Formatted {

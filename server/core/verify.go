@@ -40,14 +40,14 @@ func (c *Core) Verify(ctx context.Context, mend bool, progress func(status.Progr
 	cfg.OnBad = func(owner storage.Owner, ref *metapb.ChunkRef, _, index int, drive storage.DriveID, err error) {
 		known.Found(repair.Damage{Owner: owner, Chunk: storage.ChunkID(ref.Id), Shards: 1 << index, Why: err.Error()})
 		if errs.Is(err, errs.Corrupt) {
-			known.Rotten(drive, storage.ChunkID(ref.Id), index)
+			known.RecordCorruption(drive, storage.ChunkID(ref.Id), index)
 		}
 	}
 	cfg.OnLost = func(owner storage.Owner, ref *metapb.ChunkRef, why string) {
 		known.Found(repair.Damage{Owner: owner, Chunk: storage.ChunkID(ref.Id), Lost: true, Why: why})
 	}
 	if mend {
-		plane := known.Telling(c.Chunks)
+		plane := known.ObserveRebuilds(c.Chunks)
 		cfg.Mend = func(ctx context.Context, owner storage.Owner, ref *metapb.ChunkRef, index int) error {
 			return plane.Rebuild(ctx, owner, ref, []int{index})
 		}

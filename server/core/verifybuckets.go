@@ -222,6 +222,6 @@ func (v *verifier) mendBucket(ctx context.Context, s suspicion, p *status.Proble
 	case again != nil:
 		p.Detail += "; it was written again, and still differs"
 	default:
-		p.Detail, p.Mended = p.Detail+"; it was written again", true
+		p.Detail, p.Repaired = p.Detail+"; it was written again", true
 	}
 }

@@ -97,7 +97,7 @@ func (v *verifier) checkKeys(ctx context.Context, r pebble.Reader, found func(st
 	meta, asked := still{sysstate.NewView(r)}, map[string]bool{}
 	keys := kms.New(kms.Config{
 		Meta: meta, Root: v.c.cfg.SealKeys, Seal: v.c.presentKeys, Region: v.c.cfg.Region, Now: v.c.env.Now, Logger: slog.New(slog.DiscardHandler),
-		Open: func(o *kms.Outside) (kms.Wrapper, error) {
+		Open: func(o *kms.ExternalService) (kms.Wrapper, error) {
 			w, err := v.c.openKeyService(o)
 			return once{w, o.Name, asked}, err
 		},
@@ -124,10 +124,10 @@ func (v *verifier) checkKeys(ctx context.Context, r pebble.Reader, found func(st
 			continue
 		}
 		if kms.Is(err, kms.DependencyTimeout) {
-			found(status.Problem{Kind: verify.KindKeys, Unchecked: true, Bucket: s.BucketName, Key: string(s.Place.Owner.Key), Detail: fmt.Sprintf("its data key was not checked: %v", err)})
+			found(status.Problem{Kind: verify.KindKeys, Unchecked: true, Bucket: s.BucketName, Key: string(s.Binding.Owner.Key), Detail: fmt.Sprintf("its data key was not checked: %v", err)})
 			continue
 		}
-		found(status.Problem{Kind: verify.KindKeys, Bucket: s.BucketName, Key: string(s.Place.Owner.Key), Detail: fmt.Sprintf("its data key cannot be decrypted, and probably none that the same key protects: %v", err)})
+		found(status.Problem{Kind: verify.KindKeys, Bucket: s.BucketName, Key: string(s.Binding.Owner.Key), Detail: fmt.Sprintf("its data key cannot be decrypted, and probably none that the same key protects: %v", err)})
 	}
 	return nil
 }
@@ -169,13 +169,13 @@ func newKeySamples() *keySamples { return &keySamples{seen: map[keyKind]bool{}} 
 
 // note takes a row as a sample if there is none of its kind yet.
 func (k *keySamples) note(it *rangestate.Item) {
-	h := objects.Held{Bucket: it.Bucket, Place: crypt.Place{Owner: storage.Owner{Bucket: it.Bucket, Key: it.Key}}}
+	h := objects.Held{Bucket: it.Bucket, Binding: crypt.KeyBinding{Owner: storage.Owner{Bucket: it.Bucket, Key: it.Key}}}
 	var write []byte
 	switch {
 	case it.Object != nil:
-		h.Data, h.Encryption, h.Place.Size, write = it.Object.Data, it.Object.GetAttributes().GetEncryption(), int64(it.Object.Size), it.Object.WriteId
+		h.Data, h.Encryption, h.Binding.Size, write = it.Object.Data, it.Object.GetAttributes().GetEncryption(), int64(it.Object.Size), it.Object.WriteId
 	case it.Part != nil:
-		h.Data, h.Place.Size, h.Place.Part, write = it.Part.Data, int64(it.Part.Size), it.Part.Number, it.Part.WriteId
+		h.Data, h.Binding.Size, h.Binding.Part, write = it.Part.Data, int64(it.Part.Size), it.Part.Number, it.Part.WriteId
 	}
 	s := h.Data.GetSeal()
 	if s == nil || len(k.held) >= keySamplesMax || h.Encryption.GetMode() == metapb.Encryption_SSE_C {
@@ -192,7 +192,7 @@ func (k *keySamples) note(it *rangestate.Item) {
 	}
 	kind.by = strings.Clone(kind.by)
 	k.seen[kind] = true
-	copy(h.Place.Owner.Write[:], write)
+	copy(h.Binding.Owner.Write[:], write)
 	h.Data, h.Encryption = &metapb.Data{Seal: s.CloneVT(), Chunks: nil}, h.Encryption.CloneVT()
 	k.held = append(k.held, h)
 }

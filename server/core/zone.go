@@ -52,7 +52,7 @@ func (c *Core) SetZone(ctx context.Context, change status.ZoneChange) (p status.
 		return refuse(errs.Unavailable, "a zone cannot be changed now: %s", s.Unsure)
 	}
 	t := evidence.Topology
-	named, err := c.leavers(t, s.Drives, status.Party{Node: change.Node, Drive: change.Drive})
+	named, err := c.leavers(t, s.Drives, status.RemovalTarget{Node: change.Node, Drive: change.Drive})
 	if err != nil {
 		return p, err
 	}

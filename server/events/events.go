@@ -482,9 +482,9 @@ func (e *Events) Announce(ctx context.Context, bucket string, names []string, bo
 	return out
 }
 
-// Tell sends a target a message, as JSON, that is not the event of an object. It returns when the target has accepted
+// Notify sends a target a message, as JSON, that is not the event of an object. It returns when the target has accepted
 // the message. NotFound: the target does not exist; InvalidRequest: the target fails, and why.
-func (e *Events) Tell(ctx context.Context, name string, body []byte) error {
+func (e *Events) Notify(ctx context.Context, name string, body []byte) error {
 	row, err := e.target(ctx, name)
 	if err != nil {
 		return err
@@ -494,7 +494,7 @@ func (e *Events) Tell(ctx context.Context, name string, body []byte) error {
 		return err
 	}
 	defer to.Close()
-	limit := target.Limit(to, testTimeout)
+	limit := target.SendTimeout(to, testTimeout)
 	ctx, cancel := context.WithTimeoutCause(ctx, limit, fmt.Errorf("no response within %s", limit))
 	defer cancel()
 	m := testMessage(row, "", e.cfg.Now(), body)

@@ -270,8 +270,8 @@ func (c *copying) rewrite(ctx context.Context, owner storage.Owner, op *metapb.R
 	right := c.liesRight(data)
 	j := &rewrite.Job{Owner: owner, Class: c.move.action.Class, Data: data, Op: op, Moves: func(*metapb.ChunkRef) bool { return !right }, Wrap: c.wrap}
 	if !right && c.codedAnew(data) {
-		at := crypt.Place{Owner: owner, Part: op.Part, Size: int64(size)}
-		if plane, err := c.w.cfg.Opened(ctx, &objects.Held{Bucket: c.bucket.ID, BucketName: c.bucket.Name, Encryption: c.encryption, Data: data, Place: at}); err == nil {
+		at := crypt.KeyBinding{Owner: owner, Part: op.Part, Size: int64(size)}
+		if plane, err := c.w.cfg.Opened(ctx, &objects.Held{Bucket: c.bucket.ID, BucketName: c.bucket.Name, Encryption: c.encryption, Data: data, Binding: at}); err == nil {
 			j.From, j.To = plane, plane
 		} else if ctx.Err() != nil {
 			return failed, err

@@ -26,15 +26,15 @@ type Alarm struct {
 
 	Acknowledged  string     `json:"acknowledged,omitempty"` // the user who is responsible: there are no more reminders
 	SilencedUntil *time.Time `json:"silenced_until,omitempty"`
-	Told          []string   `json:"told,omitempty"` // targets that were notified
+	Notified      []string   `json:"told,omitempty"` // targets that were notified
 }
 
 // Alarms are the alarms of a store, and who is notified.
 type Alarms struct {
-	Alarms     []Alarm  `json:"alarms"`     // the latest first; resolved ones are kept for a week
-	Targets    []string `json:"targets"`    // event targets that are notified
-	RoomDays   int      `json:"room_days"`  // there is an alarm if the free space lasts for fewer days
-	Generation uint64   `json:"generation"` // counts changes: a request that changes settings names the generation that its user has seen
+	Alarms       []Alarm  `json:"alarms"`     // the latest first; resolved ones are kept for a week
+	Targets      []string `json:"targets"`    // event targets that are notified
+	CapacityDays int      `json:"room_days"`  // there is an alarm if the free space lasts for fewer days
+	Generation   uint64   `json:"generation"` // counts changes: a request that changes settings names the generation that its user has seen
 }
 
 // Print writes the open alarms for operators.
@@ -65,5 +65,5 @@ func (a *Alarms) Print(w io.Writer, now time.Time) {
 		fmt.Fprintln(w, "\nno notifications: to send alarms to an event target, run 'cairn alarms tell TARGET'")
 		return
 	}
-	terminal.Fprintf(w, "\nnotifications go to %s; cairn raises an alarm if the free space will last for less than %s\n", strings.Join(a.Targets, ", "), count(a.RoomDays, "day"))
+	terminal.Fprintf(w, "\nnotifications go to %s; cairn raises an alarm if the free space will last for less than %s\n", strings.Join(a.Targets, ", "), count(a.CapacityDays, "day"))
 }

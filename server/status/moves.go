@@ -5,7 +5,7 @@ import "time"
 // Move is a movement of data: its reason, its size and the time left.
 type Move struct {
 	Kind     string  `json:"kind"`                       // see the constants
-	Who      string  `json:"who,omitempty"`              // of MoveLeave: "drive b1:/mnt/disk1"
+	Who      string  `json:"who,omitempty"`              // of MoveRemove: "drive b1:/mnt/disk1"
 	Left     int64   `json:"bytes_left"`                 // approximate number of bytes to be written
 	Done     int64   `json:"bytes_done"`                 // since the node that watches it noticed it
 	Objects  int64   `json:"objects_left"`               // approximate; a large object counts once for each of its parts, or of 64 MiB
@@ -16,10 +16,10 @@ type Move struct {
 
 // Kinds of moves, the most urgent first.
 const (
-	MoveRepair = "repair" // rebuilds shards that are missing on drives that were down or are new
-	MoveLeave  = "leave"  // removes a drive or node
-	MoveLift   = "lift"   // rewrites data that was stored with other drives, as its class requires now
-	MoveEven   = "even"   // balances drives
+	MoveRepair   = "repair" // rebuilds shards that are missing on drives that were down or are new
+	MoveRemove   = "leave"  // removes a drive or node
+	MoveReencode = "lift"   // rewrites data that was stored with other drives, as its class requires now
+	MoveEven     = "even"   // balances drives
 )
 
 // Risk is the data that lacks shards or copies now, and so survives fewer failures than it should. Numbers of objects
@@ -32,8 +32,8 @@ type Risk struct {
 	BareBytes   int64 `json:"bare_bytes"`
 }
 
-// Room describes until when there is free space.
-type Room struct {
+// CapacityForecast describes until when there is free space.
+type CapacityForecast struct {
 	Until  time.Time `json:"until"`            // approximate, at the rate of the last day or week, whichever was faster
 	Zone   string    `json:"zone"`             // the zone that will be full first
 	Medium string    `json:"medium,omitempty"` // if set, the figures are those of the zone's drives of this medium
@@ -41,5 +41,5 @@ type Room struct {
 	PerDay int64     `json:"bytes_per_day"`
 }
 
-// RoomShort is how long before the end of the free space there is a warning.
-const RoomShort = 14 * 24 * time.Hour
+// CapacityWarningPeriod is how long before the end of the free space there is a warning.
+const CapacityWarningPeriod = 14 * 24 * time.Hour

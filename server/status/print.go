@@ -27,7 +27,7 @@ func (s *Status) PrintAll(w io.Writer, now time.Time) {
 	s.printZones(w)
 	s.printDrives(w)
 	s.printDisks(w)
-	s.printLeaving(w)
+	s.printRemovals(w)
 	s.printGroups(w)
 	s.Load.print(w)
 	s.printPlans(w)
@@ -174,8 +174,8 @@ func (s *Status) space() string {
 	if slices.ContainsFunc(s.Drives, func(d Drive) bool { return d.Unknown && d.State != "removed" }) {
 		text += ", not counting drives that do not report it"
 	}
-	if s.Room != nil {
-		text += fmt.Sprintf("; full around %s at %s per day", s.Room.Until.Format(time.DateOnly), Bytes(s.Room.PerDay))
+	if s.Forecast != nil {
+		text += fmt.Sprintf("; full around %s at %s per day", s.Forecast.Until.Format(time.DateOnly), Bytes(s.Forecast.PerDay))
 	}
 	return text
 }
@@ -274,23 +274,23 @@ func (s *Status) moving(line func(what, format string, args ...any)) {
 		told[m.Who] = true
 		line("moving", "%s", m.text())
 	}
-	for _, l := range s.Leaving {
+	for _, l := range s.Removals {
 		if !told[l.Who] && !l.Stuck {
 			line("moving", "removing %s: %s", l.Who, l.Why)
 		}
 	}
-	if s.Redundancy.LiftObjects > 0 && !slices.ContainsFunc(s.Moves, func(m Move) bool { return m.Kind == MoveLift }) {
-		line("moving", "%s", lifted(s.Redundancy.LiftObjects, s.Redundancy.LiftBytes))
+	if s.Redundancy.ReencodeObjects > 0 && !slices.ContainsFunc(s.Moves, func(m Move) bool { return m.Kind == MoveReencode }) {
+		line("moving", "%s", lifted(s.Redundancy.ReencodeObjects, s.Redundancy.ReencodeBytes))
 	}
 }
 
 // text returns a move in one line.
 func (m *Move) text() string {
 	why := map[string]string{
-		MoveRepair: "repairing missing shards",
-		MoveLeave:  fmt.Sprintf("removing %s", m.Who),
-		MoveLift:   "rewriting data for the current drives",
-		MoveEven:   "balancing drives",
+		MoveRepair:   "repairing missing shards",
+		MoveRemove:   fmt.Sprintf("removing %s", m.Who),
+		MoveReencode: "rewriting data for the current drives",
+		MoveEven:     "balancing drives",
 	}[m.Kind]
 	text := fmt.Sprintf("%s: %s left", cmp.Or(why, m.Kind), Bytes(m.Left))
 	if m.Objects > 0 {
@@ -312,8 +312,8 @@ func (p *Plan) mark() string {
 		return "target met"
 	case p.Why != "":
 		return fmt.Sprintf("these drives cannot give its target, %s", p.Target)
-	case p.LiftObjects > 0:
-		return "BELOW TARGET: " + lifted(p.LiftObjects, p.LiftBytes)
+	case p.ReencodeObjects > 0:
+		return "BELOW TARGET: " + lifted(p.ReencodeObjects, p.ReencodeBytes)
 	}
 	return "BELOW TARGET: counting the data that must be rewritten for the current drives"
 }

@@ -29,7 +29,7 @@ type Report struct {
 	Finished time.Time `json:"finished"`
 	Counts   []Count   `json:"counts"`             // what was checked, in order of printing
 	Found    int64     `json:"found"`              // all problems, including those not listed
-	Mended   int64     `json:"mended,omitempty"`   // those that were repaired, if the verification was to repair them
+	Repaired int64     `json:"mended,omitempty"`   // those that were repaired, if the verification was to repair them
 	Problems []Problem `json:"problems,omitempty"` // at most ProblemsMax
 	Notes    []string  `json:"notes,omitempty"`    // useful information that is no problem
 	// Importing means that the old store of an import has data that this store lacks, and that was not checked.
@@ -44,15 +44,15 @@ type Count struct {
 
 // Problem is one thing that is wrong.
 type Problem struct {
-	Kind    string `json:"kind"` // "shard missing", "shard corrupt", "wrong zone", "unreferenced", "metadata", ...
-	Bucket  string `json:"bucket,omitempty"`
-	Key     string `json:"key,omitempty"`
-	Version string `json:"version,omitempty"`
-	Zone    string `json:"zone,omitempty"`
-	Drive   string `json:"drive,omitempty"` // path or ID
-	Node    string `json:"node,omitempty"`  // the node that reports it about itself
-	Detail  string `json:"detail"`          // details, and what to do next
-	Mended  bool   `json:"mended,omitempty"`
+	Kind     string `json:"kind"` // "shard missing", "shard corrupt", "wrong zone", "unreferenced", "metadata", ...
+	Bucket   string `json:"bucket,omitempty"`
+	Key      string `json:"key,omitempty"`
+	Version  string `json:"version,omitempty"`
+	Zone     string `json:"zone,omitempty"`
+	Drive    string `json:"drive,omitempty"` // path or ID
+	Node     string `json:"node,omitempty"`  // the node that reports it about itself
+	Detail   string `json:"detail"`          // details, and what to do next
+	Repaired bool   `json:"mended,omitempty"`
 
 	Unchecked bool `json:"unchecked,omitempty"` // the replica or key service was unreachable: nothing suggests damage
 }
@@ -98,7 +98,7 @@ func (r *Report) checked() string {
 func (r *Report) Print(w io.Writer) {
 	for _, p := range r.Problems {
 		mark := "PROBLEM"
-		if p.Mended {
+		if p.Repaired {
 			mark = "REPAIRED"
 		}
 		terminal.Fprintf(w, "%-8s %s\n", mark, p)
@@ -117,8 +117,8 @@ func (r *Report) Print(w io.Writer) {
 		fmt.Fprintln(w, "verify   clean so far: all data in this store is intact, but the import has not copied everything yet")
 	case r.Found == 0:
 		fmt.Fprintln(w, "verify   clean: all data, metadata and keys are complete, intact and in the right zones")
-	case r.Mended > 0:
-		terminal.Fprintf(w, "verify   %d problems, %d of them repaired\n", r.Found, r.Mended)
+	case r.Repaired > 0:
+		terminal.Fprintf(w, "verify   %d problems, %d of them repaired\n", r.Found, r.Repaired)
 	default:
 		terminal.Fprintf(w, "verify   %d problems\n", r.Found)
 	}

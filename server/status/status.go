@@ -12,38 +12,38 @@ const Unknown = "unknown"
 // Status is the state of a node, and of the cluster as this node sees it. Fields may be added, but none changes its
 // meaning. Lists are in a stable order.
 type Status struct {
-	Version    string       `json:"version"`
-	StoreID    string       `json:"store_id"`
-	Node       string       `json:"node"`
-	Started    time.Time    `json:"started"`
-	S3         string       `json:"s3"`               // address of the S3 API, with scheme
-	Ready      bool         `json:"ready"`            // serves reads and writes
-	NotReady   string       `json:"why,omitempty"`    // why not, for operators
-	Topology   uint64       `json:"topology"`         // version; rises with every change
-	Unsure     string       `json:"unsure,omitempty"` // why the information about other nodes may be outdated: this node has no contact with them
-	Format     Format       `json:"format"`
-	Usage      Usage        `json:"usage"`                // of the whole store
-	Nodes      []Node       `json:"nodes,omitempty"`      // of a cluster, by zone and name
-	Zones      []Zone       `json:"zones"`                // by name
-	Drives     []Drive      `json:"drives"`               // by zone, node and path
-	Leaving    []Leaving    `json:"leaving,omitempty"`    // drives and nodes that are being removed
-	Moves      []Move       `json:"moves,omitempty"`      // data that is being moved, the most urgent first; includes Leaving
-	Paused     bool         `json:"paused,omitempty"`     // only data that lacks redundancy is moved, until an operator resumes the rest
-	Room       *Room        `json:"room,omitempty"`       // until when the free space lasts; absent if unknown
-	Groups     []Group      `json:"groups"`               // by ID
-	Load       Load         `json:"load"`                 // on the metadata of objects
-	PGs        []PGs        `json:"placement_groups"`     // per class and scheme
-	Plans      []Plan       `json:"plans"`                // what each storage class survives with these drives
-	Protection *Protection  `json:"protection,omitempty"` // absent in 420e29bb and earlier releases
-	Level      *Level       `json:"level,omitempty"`      // absent in 420e29bb and earlier releases
-	Space      *Space       `json:"space,omitempty"`      // absent if unknown
-	Media      *Media       `json:"media,omitempty"`      // absent in 420e29bb and earlier releases
-	Proof      Proof        `json:"zone_proof"`
-	Redundancy Redundancy   `json:"redundancy"`
-	Lifecycle  *Lifecycle   `json:"lifecycle,omitempty"`  // of this node
-	Encrypting []Encrypting `json:"encrypting,omitempty"` // buckets that are to be encrypted completely, including existing objects, by name
-	Events     []EventLoad  `json:"events,omitempty"`     // pending events in the ranges that are led on this node; Events contains the rest
-	Audit      *AuditNode   `json:"audit,omitempty"`      // of this node
+	Version    string            `json:"version"`
+	StoreID    string            `json:"store_id"`
+	Node       string            `json:"node"`
+	Started    time.Time         `json:"started"`
+	S3         string            `json:"s3"`               // address of the S3 API, with scheme
+	Ready      bool              `json:"ready"`            // serves reads and writes
+	NotReady   string            `json:"why,omitempty"`    // why not, for operators
+	Topology   uint64            `json:"topology"`         // version; rises with every change
+	Unsure     string            `json:"unsure,omitempty"` // why the information about other nodes may be outdated: this node has no contact with them
+	Format     Format            `json:"format"`
+	Usage      Usage             `json:"usage"`                // of the whole store
+	Nodes      []Node            `json:"nodes,omitempty"`      // of a cluster, by zone and name
+	Zones      []Zone            `json:"zones"`                // by name
+	Drives     []Drive           `json:"drives"`               // by zone, node and path
+	Removals   []RemovalProgress `json:"leaving,omitempty"`    // drives and nodes that are being removed
+	Moves      []Move            `json:"moves,omitempty"`      // data that is being moved, the most urgent first; includes Leaving
+	Paused     bool              `json:"paused,omitempty"`     // only data that lacks redundancy is moved, until an operator resumes the rest
+	Forecast   *CapacityForecast `json:"room,omitempty"`       // until when the free space lasts; absent if unknown
+	Groups     []Group           `json:"groups"`               // by ID
+	Load       Load              `json:"load"`                 // on the metadata of objects
+	PGs        []PGs             `json:"placement_groups"`     // per class and scheme
+	Plans      []Plan            `json:"plans"`                // what each storage class survives with these drives
+	Protection *Protection       `json:"protection,omitempty"` // absent in 420e29bb and earlier releases
+	Level      *Level            `json:"level,omitempty"`      // absent in 420e29bb and earlier releases
+	Space      *Space            `json:"space,omitempty"`      // absent if unknown
+	Media      *Media            `json:"media,omitempty"`      // absent in 420e29bb and earlier releases
+	Proof      Proof             `json:"zone_proof"`
+	Redundancy Redundancy        `json:"redundancy"`
+	Lifecycle  *Lifecycle        `json:"lifecycle,omitempty"`  // of this node
+	Encrypting []Encrypting      `json:"encrypting,omitempty"` // buckets that are to be encrypted completely, including existing objects, by name
+	Events     []EventLoad       `json:"events,omitempty"`     // pending events in the ranges that are led on this node; Events contains the rest
+	Audit      *AuditNode        `json:"audit,omitempty"`      // of this node
 	// Retrieved is how many bytes this node has read, since its start, from versions in the storage classes where S3
 	// charges for that, by class.
 	Retrieved map[string]int64 `json:"retrieved,omitempty"`
@@ -114,36 +114,36 @@ type Zone struct {
 
 // Drive is one directory on one file system.
 type Drive struct {
-	ID           string     `json:"id"`
-	Node         string     `json:"node"`
-	Zone         string     `json:"zone"`
-	Path         string     `json:"path"`
-	Label        string     `json:"label,omitempty"`    // given or detected
-	Detected     string     `json:"detected,omitempty"` // "ssd" or "hdd", if the system reports the medium
-	State        string     `json:"state"`              // "active", "down" or "removed", as the system group recorded it; "none" if the directory has no drive; Joining or Unknown
-	Trouble      string     `json:"trouble,omitempty"`  // what is wrong and what to do next
-	Fault        string     `json:"fault,omitempty"`    // the same if the drive does not work; empty if it works, even if it is slow or damages data
-	Retired      bool       `json:"retired,omitempty"`  // the drive in this directory was retired: nothing is wrong
-	DownSince    *time.Time `json:"down_since,omitempty"`
-	Seen         *time.Time `json:"seen,omitempty"`        // time of the following figures, if the drive does not report them now
-	Unknown      bool       `json:"unknown,omitempty"`     // the figures are unknown, so 0 has no meaning
-	FileSystem   string     `json:"file_system,omitempty"` // drives of one node with the same one share its space
-	BytesTotal   int64      `json:"bytes_total"`           // of the file system
-	BytesFree    int64      `json:"bytes_free"`
-	BytesLive    int64      `json:"bytes_live"` // of shards
-	BytesDead    int64      `json:"bytes_dead"` // removed, but not reclaimed yet
-	Shards       int64      `json:"shards"`
-	LostShards   int64      `json:"lost_shards,omitempty"` // of Shards; their files are gone
-	Extents      int64      `json:"extents"`
-	BelowReserve bool       `json:"below_reserve"`           // accepts no more data, only removals
-	Slow         bool       `json:"slow,omitempty"`          // much slower than its peers: other drives are used first
-	SlowSince    *time.Time `json:"slow_since,omitempty"`    // absent if it is as fast as its peers now
-	ReadSeconds  float64    `json:"read_seconds,omitempty"`  // duration of a small read; 0 if nothing was read recently
-	WriteSeconds float64    `json:"write_seconds,omitempty"` // duration of a small write with its sync; 0 if nothing was written recently
-	Rotten       int64      `json:"rotten,omitempty"`        // different shards found damaged on it, including repaired ones; counted up to 64
-	Disks        []Disk     `json:"disks,omitempty"`         // the disks of the file system, as far as the system reports them
-	RolledBack   *time.Time `json:"rolled_back,omitempty"`   // when an old image of it was readmitted, within the last day
-	CatchingUp   bool       `json:"catching_up,omitempty"`   // since then, it lacks shards, or the metadata lacks replicas
+	ID            string     `json:"id"`
+	Node          string     `json:"node"`
+	Zone          string     `json:"zone"`
+	Path          string     `json:"path"`
+	Label         string     `json:"label,omitempty"`    // given or detected
+	Detected      string     `json:"detected,omitempty"` // "ssd" or "hdd", if the system reports the medium
+	State         string     `json:"state"`              // "active", "down" or "removed", as the system group recorded it; "none" if the directory has no drive; Joining or Unknown
+	Trouble       string     `json:"trouble,omitempty"`  // what is wrong and what to do next
+	Fault         string     `json:"fault,omitempty"`    // the same if the drive does not work; empty if it works, even if it is slow or damages data
+	Retired       bool       `json:"retired,omitempty"`  // the drive in this directory was retired: nothing is wrong
+	DownSince     *time.Time `json:"down_since,omitempty"`
+	Seen          *time.Time `json:"seen,omitempty"`        // time of the following figures, if the drive does not report them now
+	Unknown       bool       `json:"unknown,omitempty"`     // the figures are unknown, so 0 has no meaning
+	FileSystem    string     `json:"file_system,omitempty"` // drives of one node with the same one share its space
+	BytesTotal    int64      `json:"bytes_total"`           // of the file system
+	BytesFree     int64      `json:"bytes_free"`
+	BytesLive     int64      `json:"bytes_live"` // of shards
+	BytesDead     int64      `json:"bytes_dead"` // removed, but not reclaimed yet
+	Shards        int64      `json:"shards"`
+	LostShards    int64      `json:"lost_shards,omitempty"` // of Shards; their files are gone
+	Extents       int64      `json:"extents"`
+	BelowReserve  bool       `json:"below_reserve"`           // accepts no more data, only removals
+	Slow          bool       `json:"slow,omitempty"`          // much slower than its peers: other drives are used first
+	SlowSince     *time.Time `json:"slow_since,omitempty"`    // absent if it is as fast as its peers now
+	ReadSeconds   float64    `json:"read_seconds,omitempty"`  // duration of a small read; 0 if nothing was read recently
+	WriteSeconds  float64    `json:"write_seconds,omitempty"` // duration of a small write with its sync; 0 if nothing was written recently
+	CorruptShards int64      `json:"rotten,omitempty"`        // different shards found damaged on it, including repaired ones; counted up to 64
+	Disks         []Disk     `json:"disks,omitempty"`         // the disks of the file system, as far as the system reports them
+	RolledBack    *time.Time `json:"rolled_back,omitempty"`   // when an old image of it was readmitted, within the last day
+	CatchingUp    bool       `json:"catching_up,omitempty"`   // since then, it lacks shards, or the metadata lacks replicas
 }
 
 // Values of Disk.Health.
@@ -233,8 +233,8 @@ type Plan struct {
 
 	// Data in the class, or in one that shares its placement groups, that was stored with other drives and is not
 	// rewritten yet: see Redundancy.
-	LiftObjects int64 `json:"lift_objects,omitempty"`
-	LiftBytes   int64 `json:"lift_bytes,omitempty"`
+	ReencodeObjects int64 `json:"lift_objects,omitempty"`
+	ReencodeBytes   int64 `json:"lift_bytes,omitempty"`
 }
 
 // Proof is the audit of the placement groups: no zone has more shards than the code can lose.
@@ -260,9 +260,9 @@ type Redundancy struct {
 
 	// Data that was stored with fewer or more drives or zones. It may survive fewer failures than its class should, until
 	// cairn automatically rewrites it.
-	LiftObjects int64   `json:"lift_objects"` // a large object counts once for each of its parts, or of 64 MiB
-	LiftBytes   int64   `json:"lift_bytes"`
-	LiftSeconds float64 `json:"lift_seconds,omitempty"` // estimated time left; absent if unknown
+	ReencodeObjects int64   `json:"lift_objects"` // a large object counts once for each of its parts, or of 64 MiB
+	ReencodeBytes   int64   `json:"lift_bytes"`
+	ReencodeSeconds float64 `json:"lift_seconds,omitempty"` // estimated time left; absent if unknown
 
 	Whole         bool         `json:"whole"`                 // everything was checked, and nothing is known to be missing or damaged
 	Checked       *time.Time   `json:"checked,omitempty"`     // every byte that was stored by then has been checked since
@@ -286,14 +286,14 @@ type LostObject struct {
 
 // Scrub is the progress of a node's scrub, which reads all data on its drives, and its findings.
 type Scrub struct {
-	Node       string     `json:"node"`
-	Began      *time.Time `json:"began,omitempty"` // the current pass; absent between passes
-	GroupsDone int        `json:"groups_done"`     // placement groups that this pass has read
-	Groups     int        `json:"groups"`
-	BadNow     int64      `json:"bad_now"` // shards that this pass found missing or corrupt
-	MendedNow  int64      `json:"mended_now"`
-	Ended      *time.Time `json:"ended,omitempty"` // end of the latest pass; absent if there was none
-	Shards     int64      `json:"shards"`          // read by the latest pass
-	Bad        int64      `json:"bad"`             // found missing or corrupt by the latest pass
-	Mended     int64      `json:"mended"`          // repaired ones of these
+	Node        string     `json:"node"`
+	Began       *time.Time `json:"began,omitempty"` // the current pass; absent between passes
+	GroupsDone  int        `json:"groups_done"`     // placement groups that this pass has read
+	Groups      int        `json:"groups"`
+	BadNow      int64      `json:"bad_now"` // shards that this pass found missing or corrupt
+	RepairedNow int64      `json:"mended_now"`
+	Ended       *time.Time `json:"ended,omitempty"` // end of the latest pass; absent if there was none
+	Shards      int64      `json:"shards"`          // read by the latest pass
+	Bad         int64      `json:"bad"`             // found missing or corrupt by the latest pass
+	Repaired    int64      `json:"mended"`          // repaired ones of these
 }

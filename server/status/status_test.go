@@ -18,9 +18,9 @@ func TestPrintSaysWhatIsWrong(t *testing.T) {
 		Proof:  Proof{Line: "4 of 5 groups", Violations: []string{"pg 7 has 4 shards in zone a"}},
 		Redundancy: Redundancy{DirtySlots: 3, RepairQueue: 1000, RepairMore: true, GarbageQueue: 1000, GarbageMore: true,
 			AtRisk: &Risk{Objects: 12345, Bytes: 1 << 30, BareObjects: 5, BareBytes: 1 << 20}},
-		Moves: []Move{{Kind: MoveRepair, Left: 1 << 30, Objects: 3000, Rate: 10 << 20, Seconds: 102.4}, {Kind: MoveEven, Left: 5 << 30, WaitsFor: "repair"}},
-		Usage: Usage{Unknown: []string{"buckets", "objects"}},
-		Room:  &Room{Until: now, PerDay: 1 << 30}, Warnings: []string{"copy credentials.json"}}
+		Moves:    []Move{{Kind: MoveRepair, Left: 1 << 30, Objects: 3000, Rate: 10 << 20, Seconds: 102.4}, {Kind: MoveEven, Left: 5 << 30, WaitsFor: "repair"}},
+		Usage:    Usage{Unknown: []string{"buckets", "objects"}},
+		Forecast: &CapacityForecast{Until: now, PerDay: 1 << 30}, Warnings: []string{"copy credentials.json"}}
 	var b strings.Builder
 	s.PrintAll(&b, now)
 	for _, want := range []string{"NOT READY: no leader", "DOWN", "FULL", "7 shards, 0 B", "when last seen, 1970-01-01 02:46 UTC", "contents unknown", "NO LEADER", "b/ff (catching up)",

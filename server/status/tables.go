@@ -175,7 +175,7 @@ func (s *Status) printScrub(w io.Writer) {
 	var oldest *time.Time
 	ended := 0
 	for _, p := range s.Redundancy.Scrub {
-		shards, bad, mended = shards+p.Shards, bad+p.Bad+p.BadNow, mended+p.Mended+p.MendedNow
+		shards, bad, mended = shards+p.Shards, bad+p.Bad+p.BadNow, mended+p.Repaired+p.RepairedNow
 		if p.Ended != nil {
 			if ended++; oldest == nil || p.Ended.Before(*oldest) {
 				oldest = p.Ended

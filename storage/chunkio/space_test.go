@@ -101,7 +101,7 @@ func TestFullStoreSaysSo(t *testing.T) {
 				t.Errorf("%d bytes: %v", n, err)
 			}
 		}
-		if err := c.plane.Room(storage.Standard); !errs.Is(err, errs.DriveFull) || time.Since(start) > 0 {
+		if err := c.plane.CheckCapacity(storage.Standard); !errs.Is(err, errs.DriveFull) || time.Since(start) > 0 {
 			t.Errorf("%v after %v", err, time.Since(start))
 		}
 		if !c.plane.Full(storage.Standard) {
@@ -158,12 +158,12 @@ func TestRefusedAsFull(t *testing.T) {
 		var at atomic.Pointer[placement.Spaces]
 		at.Store(c.spaces(func(int, cluster.Drive) int64 { return 50 }))
 		c.plane.cfg.Spaces = at.Load
-		if err := c.plane.Room(storage.Standard); !errs.Is(err, errs.DriveFull) {
+		if err := c.plane.CheckCapacity(storage.Standard); !errs.Is(err, errs.DriveFull) {
 			t.Errorf("want no room for the smallest objects either, got %v", err)
 		}
 		full(nil)
 		time.Sleep(fullFor + time.Millisecond)
-		if err := c.plane.Room(storage.Standard); err != nil {
+		if err := c.plane.CheckCapacity(storage.Standard); err != nil {
 			t.Errorf("want room after the refusals have expired, got %v", err)
 		}
 		c.mustWrite(make([]byte, 5000))

@@ -343,9 +343,9 @@ func withGroups(ranks ...[]*group) [][]*group {
 	return slices.DeleteFunc(ranks, func(groups []*group) bool { return len(groups) == 0 })
 }
 
-// Room returns DriveFull while the drives have no space for client data of a class. Callers that store data elsewhere
+// CheckCapacity returns DriveFull while the drives have no space for client data of a class. Callers that store data elsewhere
 // use it, so that small objects are rejected when large ones are. It is fast.
-func (p *Plane) Room(class storage.StorageClass) error {
+func (p *Plane) CheckCapacity(class storage.StorageClass) error {
 	v := p.view()
 	p.weigh(v)
 	c := v.choiceFor(class, false)

@@ -92,7 +92,7 @@ func (w *writer) done() ([]*metapb.ChunkRef, error) {
 		return nil, errs.New(errs.Unavailable, "compress.write", string(w.req.Class), "placement groups lost their quorum too often")
 	}
 	for i := range w.refs {
-		if err := w.plane.Still(w.ctx, w.req.Owner, w.refs[i:i+1], w.since[i]); err != nil {
+		if err := w.plane.EnsureDurable(w.ctx, w.req.Owner, w.refs[i:i+1], w.since[i]); err != nil {
 			return nil, err
 		}
 	}
@@ -102,8 +102,8 @@ func (w *writer) done() ([]*metapb.ChunkRef, error) {
 // Topology returns the newest topology.
 func (p *Plane) Topology() *cluster.Topology { return p.topology() }
 
-// Still calls chunkio.KeepDurable for chunks that may have been written long ago. since is a topology from before that.
-func (p *Plane) Still(ctx context.Context, owner storage.Owner, refs []*metapb.ChunkRef, since *cluster.Topology) error {
+// EnsureDurable calls chunkio.KeepDurable for chunks that may have been written long ago. since is a topology from before that.
+func (p *Plane) EnsureDurable(ctx context.Context, owner storage.Owner, refs []*metapb.ChunkRef, since *cluster.Topology) error {
 	now := p.topology()
 	if since == now {
 		return nil

@@ -71,7 +71,7 @@ func TestWideBuffers(t *testing.T) {
 				for _, pause := range []time.Duration{0, 20 * time.Millisecond, 100 * time.Millisecond} {
 					data, from := all[:size], rnd.IntN(size)
 					c := New(newFake(rnd), wides*wideBytes)
-					plane, digest := c.With(NewKey(), []*Spare{nil, {}}[rnd.IntN(2)]), &lateDigest{}
+					plane, digest := c.With(NewKey(), []*RecoveryKey{nil, {}}[rnd.IntN(2)]), &lateDigest{}
 					var teed []byte
 					refs, err := plane.Write(t.Context(), chunkio.WriteRequest{
 						Size: int64(size), Digest: digest, Body: &pacedBody{rnd: rnd, data: data, slow: [2]int{from, from + 200_000}, pause: pause},
@@ -104,7 +104,7 @@ func TestTeeGetsWholeChunks(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		var got []int
 		req := chunkio.WriteRequest{Size: 2<<20 + 5000, Body: bytes.NewReader(make([]byte, 2<<20+5000)), Tee: func(p []byte) { got = append(got, len(p)) }}
-		_, err := New(repeated{make([]byte, 1<<20)}, ahead).With(NewKey(), &Spare{}).Write(t.Context(), req)
+		_, err := New(repeated{make([]byte, 1<<20)}, ahead).With(NewKey(), &RecoveryKey{}).Write(t.Context(), req)
 		if want := []int{1 << 20, 1 << 20, 5000}; err != nil || !slices.Equal(got, want) {
 			t.Errorf("pieces of %v bytes, want %v; %v", got, want, err)
 		}

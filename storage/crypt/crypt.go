@@ -98,8 +98,8 @@ const (
 	deriveBytes = 384 // buffer size for derive, sufficient for object keys of about 250 bytes; longer ones need an allocation
 )
 
-// Place identifies the data to which an encrypted data key is bound.
-type Place struct {
+// KeyBinding identifies the data to which an encrypted data key is bound.
+type KeyBinding struct {
 	Owner storage.Owner
 	Part  uint32 // part number; 0 if the object is not multipart
 	Size  int64  // number of bytes in the object or part
@@ -150,7 +150,7 @@ func derive(by *[keyBytes]byte, padded []byte) [keyBytes]byte {
 }
 
 // sealer returns the cipher that encrypts the one data key of a place.
-func sealer(by *[keyBytes]byte, salt []byte, at *Place) cipher.AEAD {
+func sealer(by *[keyBytes]byte, salt []byte, at *KeyBinding) cipher.AEAD {
 	b := make([]byte, sha256.BlockSize, deriveBytes)
 	b = append(append(b, "cairn data key"...), salt...)
 	b = binary.BigEndian.AppendUint64(b, uint64(at.Owner.Bucket))
@@ -162,7 +162,7 @@ func sealer(by *[keyBytes]byte, salt []byte, at *Place) cipher.AEAD {
 }
 
 // Seal returns the data key, encrypted with another key, for the row of the data.
-func (k *Key) Seal(by *[32]byte, at Place) []byte {
+func (k *Key) Seal(by *[32]byte, at KeyBinding) []byte {
 	out := make([]byte, 1+saltBytes, sealBytes)
 	out[0] = 1
 	rand.Read(out[1:])
@@ -172,7 +172,7 @@ func (k *Key) Seal(by *[32]byte, at Place) []byte {
 
 // Open decrypts a data key that was encrypted by Seal. It returns Corrupt if the key was encrypted with another key or
 // for another place, or was altered.
-func Open(by *[32]byte, sealed []byte, at Place) (*Key, error) {
+func Open(by *[32]byte, sealed []byte, at KeyBinding) (*Key, error) {
 	if len(sealed) != sealBytes || sealed[0] != 1 {
 		return nil, errs.New(errs.Corrupt, "crypt.open", string(at.Owner.Key), "the envelope of its data key is unknown to this version")
 	}
@@ -239,13 +239,15 @@ func New(chunks Chunks, aheadBytes int64) *Crypt {
 
 // With returns the data plane for data that is encrypted with key. Everything it writes begins with a recovery copy of
 // key, unless spare is nil.
-func (c *Crypt) With(key *Key, spare *Spare) *Plane { return &Plane{crypt: c, key: key, spare: spare} }
+func (c *Crypt) With(key *Key, spare *RecoveryKey) *Plane {
+	return &Plane{crypt: c, key: key, spare: spare}
+}
 
 // Plane reads and writes data that is encrypted with one data key. It is safe for concurrent use.
 type Plane struct {
 	crypt *Crypt
 	key   *Key
-	spare *Spare
+	spare *RecoveryKey
 }
 
 // Rebuild calls Rebuild of chunkio.Plane.

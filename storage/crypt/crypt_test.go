@@ -128,9 +128,9 @@ func TestRanges(t *testing.T) {
 		owner := storage.Owner{Bucket: 1, Key: "k", Write: storage.WriteID{byte(i)}}
 		key := NewKey()
 		var seen bytes.Buffer
-		var spare *Spare
+		var spare *RecoveryKey
 		if i%4 < 2 {
-			spare = &Spare{Name: SpareName{7}, By: [32]byte{8}}
+			spare = &RecoveryKey{Name: RecoveryKeyName{7}, By: [32]byte{8}}
 		}
 		coded := plane.Over(c.With(key, spare))
 		refs, err := coded.Write(t.Context(), chunkio.WriteRequest{
@@ -139,7 +139,7 @@ func TestRanges(t *testing.T) {
 		if err != nil || !bytes.Equal(seen.Bytes(), body) {
 			t.Fatalf("%d bytes: %v; %d bytes seen", size, err, seen.Len())
 		}
-		data := &metapb.Data{Chunks: refs, Seal: &metapb.Seal{Key: key.Seal(&[32]byte{9}, Place{Owner: owner, Size: int64(size)})}}
+		data := &metapb.Data{Chunks: refs, Seal: &metapb.Seal{Key: key.Seal(&[32]byte{9}, KeyBinding{Owner: owner, Size: int64(size)})}}
 		if !data.WellSealed() || rewrite.SizeOf(data) != uint64(size) {
 			t.Fatalf("%d bytes are %d: %v", size, rewrite.SizeOf(data), refs)
 		}
@@ -180,8 +180,8 @@ func TestRanges(t *testing.T) {
 // correct order.
 func salvage(t *testing.T, f *fake, rnd *rand.Rand, owner storage.Owner, refs []*metapb.ChunkRef) (all []byte) {
 	t.Helper()
-	s := NewSalvage(owner, func(name SpareName) [][32]byte {
-		if name != (SpareName{7}) {
+	s := NewSalvage(owner, func(name RecoveryKeyName) [][32]byte {
+		if name != (RecoveryKeyName{7}) {
 			t.Errorf("key %x was asked for", name)
 		}
 		return [][32]byte{{9}, {8}}
@@ -211,18 +211,18 @@ func TestSalvageRefuses(t *testing.T) {
 	f := newFake(rand.New(rand.NewPCG(seed.Of(t), 1)))
 	owner, body := storage.Owner{Bucket: 1, Key: "k"}, bytes.Repeat([]byte("text"), 1000)
 	for _, c := range []struct {
-		spare *Spare
+		spare *RecoveryKey
 		by    *[32]byte
 		owner storage.Owner
 		want  string
 	}{
 		{nil, nil, owner, ""},
-		{&Spare{By: [32]byte{1}}, &[32]byte{1}, owner, ""},
-		{&Spare{By: [32]byte{1}}, nil, owner, "not among those that were given"},
-		{&Spare{By: [32]byte{1}}, &[32]byte{2}, owner, "sealed by another one"},
-		{&Spare{By: [32]byte{1}}, &[32]byte{1}, storage.Owner{Bucket: 2, Key: "k"}, "for other data"},
-		{&Spare{Kind: SpareOfClient, By: [32]byte{1}}, &[32]byte{1}, owner, "only its client has the key"},
-		{&Spare{Kind: SpareOfService, Name: SpareName{0xab}}, &[32]byte{1}, owner, "master key ab00"},
+		{&RecoveryKey{By: [32]byte{1}}, &[32]byte{1}, owner, ""},
+		{&RecoveryKey{By: [32]byte{1}}, nil, owner, "not among those that were given"},
+		{&RecoveryKey{By: [32]byte{1}}, &[32]byte{2}, owner, "sealed by another one"},
+		{&RecoveryKey{By: [32]byte{1}}, &[32]byte{1}, storage.Owner{Bucket: 2, Key: "k"}, "for other data"},
+		{&RecoveryKey{Kind: RecoveryByClient, By: [32]byte{1}}, &[32]byte{1}, owner, "only its client has the key"},
+		{&RecoveryKey{Kind: RecoveryByService, Name: RecoveryKeyName{0xab}}, &[32]byte{1}, owner, "master key ab00"},
 	} {
 		write := f.Write
 		if c.spare != nil {
@@ -233,7 +233,7 @@ func TestSalvageRefuses(t *testing.T) {
 			t.Fatal(err)
 		}
 		var got bytes.Buffer
-		w := NewSalvage(c.owner, func(SpareName) (keys [][32]byte) {
+		w := NewSalvage(c.owner, func(RecoveryKeyName) (keys [][32]byte) {
 			if c.by != nil {
 				keys = append(keys, *c.by)
 			}
@@ -314,7 +314,7 @@ func TestNothingMoves(t *testing.T) {
 // TestSeal checks that a data key can be decrypted only with the key that encrypted it, and only for its own data.
 func TestSeal(t *testing.T) {
 	by, key := &[32]byte{1, 2, 3}, NewKey()
-	at := Place{Owner: storage.Owner{Bucket: 1, Key: "key", Write: storage.WriteID{4}}, Part: 5, Size: 6}
+	at := KeyBinding{Owner: storage.Owner{Bucket: 1, Key: "key", Write: storage.WriteID{4}}, Part: 5, Size: 6}
 	sealed := key.Seal(by, at)
 	k, err := Open(by, sealed, at)
 	if err != nil || k.raw != key.raw {
@@ -323,9 +323,9 @@ func TestSeal(t *testing.T) {
 	if bytes.Equal(sealed, key.Seal(by, at)) || bytes.Contains(sealed, key.raw[:8]) {
 		t.Error("the same seal twice, or an open one")
 	}
-	for name, change := range map[string]func(*Place){
-		"bucket": func(p *Place) { p.Owner.Bucket++ }, "key": func(p *Place) { p.Owner.Key += "s" }, "write": func(p *Place) { p.Owner.Write[0]++ },
-		"part": func(p *Place) { p.Part++ }, "size": func(p *Place) { p.Size-- },
+	for name, change := range map[string]func(*KeyBinding){
+		"bucket": func(p *KeyBinding) { p.Owner.Bucket++ }, "key": func(p *KeyBinding) { p.Owner.Key += "s" }, "write": func(p *KeyBinding) { p.Owner.Write[0]++ },
+		"part": func(p *KeyBinding) { p.Part++ }, "size": func(p *KeyBinding) { p.Size-- },
 	} {
 		other := at
 		change(&other)
@@ -348,7 +348,7 @@ func TestSeal(t *testing.T) {
 // FuzzOpen checks that any row contains either a valid encrypted key or causes an error.
 func FuzzOpen(f *testing.F) {
 	by, key := &[32]byte{1}, NewKey()
-	at := Place{Owner: storage.Owner{Bucket: 1, Key: "key"}, Size: 6}
+	at := KeyBinding{Owner: storage.Owner{Bucket: 1, Key: "key"}, Size: 6}
 	sealed := key.Seal(by, at)
 	f.Add(sealed)
 	f.Add(sealed[:20])
@@ -450,7 +450,7 @@ func (repeated) Rebuild(context.Context, storage.Owner, *metapb.ChunkRef, []int)
 
 // BenchmarkObject measures the entire encryption work for a PUT or a GET of an object, including its envelope.
 func BenchmarkObject(b *testing.B) {
-	by, at := &[32]byte{1}, Place{Owner: storage.Owner{Bucket: 1, Key: "some/key"}}
+	by, at := &[32]byte{1}, KeyBinding{Owner: storage.Owner{Bucket: 1, Key: "some/key"}}
 	for _, size := range []int{4 << 10, 16 << 20} {
 		at.Size = int64(size)
 		body := make([]byte, size)
@@ -517,7 +517,7 @@ func TestDigestGetsWholeBlocks(t *testing.T) {
 	f := newFake(rand.New(rand.NewPCG(seed.Of(t), 1)))
 	d := &blocks{t: t, left: size}
 	c := New(f, ahead)
-	if _, err := c.With(NewKey(), &Spare{}).Write(t.Context(), chunkio.WriteRequest{Size: size, Body: bytes.NewReader(make([]byte, size)), Digest: d}); err != nil {
+	if _, err := c.With(NewKey(), &RecoveryKey{}).Write(t.Context(), chunkio.WriteRequest{Size: size, Body: bytes.NewReader(make([]byte, size)), Digest: d}); err != nil {
 		t.Fatal(err)
 	}
 	if held := c.buffers.held.Load() + c.buffers.wides.Load(); d.n != size || held != 0 {

@@ -34,7 +34,7 @@ type bucketKey struct {
 // envelope contains the other inputs of Open.
 type envelope struct {
 	sealed [sealBytes]byte
-	at     Place
+	at     KeyBinding
 }
 
 type remembered struct {
@@ -45,7 +45,7 @@ type remembered struct {
 // Open is like the function Open, for a data key that is encrypted with the bucket key with the given id. It remembers
 // data keys for one to two minutes. The caller must have just obtained the bucket key, so remembered data keys cannot
 // be used once the bucket key is no longer available.
-func (c *Crypt) Open(by *[32]byte, id string, sealed []byte, at Place) (*Key, error) {
+func (c *Crypt) Open(by *[32]byte, id string, sealed []byte, at KeyBinding) (*Key, error) {
 	if len(sealed) != sealBytes {
 		return Open(by, sealed, at)
 	}

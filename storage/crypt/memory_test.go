@@ -28,9 +28,9 @@ func TestDerive(t *testing.T) {
 func TestRemembered(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c, by := New(repeated{}, ahead), &[32]byte{1}
-		at := Place{Owner: storage.Owner{Bucket: 1, Key: "some/key"}, Size: 4096}
+		at := KeyBinding{Owner: storage.Owner{Bucket: 1, Key: "some/key"}, Size: 4096}
 		sealed := NewKey().Seal(by, at)
-		open := func(id string, at Place) *Key {
+		open := func(id string, at KeyBinding) *Key {
 			t.Helper()
 			k, err := c.Open(by, id, sealed, at)
 			if err != nil {
@@ -45,7 +45,7 @@ func TestRemembered(t *testing.T) {
 		if open("b", at) == first {
 			t.Error("what one bucket key has opened is had with another one")
 		}
-		for what, other := range map[string]Place{
+		for what, other := range map[string]KeyBinding{
 			"key":    {Owner: storage.Owner{Bucket: 1, Key: "other/key"}, Size: 4096},
 			"write":  {Owner: storage.Owner{Bucket: 1, Key: "some/key", Write: storage.WriteID{1}}, Size: 4096},
 			"bucket": {Owner: storage.Owner{Bucket: 2, Key: "some/key"}, Size: 4096},
@@ -80,7 +80,7 @@ func TestRemembered(t *testing.T) {
 func TestRemembersSome(t *testing.T) {
 	c, by := New(repeated{}, ahead), &[32]byte{1}
 	for i := range int64(rememberedMax + rememberedMax/2) {
-		at := Place{Owner: storage.Owner{Bucket: storage.BucketID(i % 3)}, Size: i + 1}
+		at := KeyBinding{Owner: storage.Owner{Bucket: storage.BucketID(i % 3)}, Size: i + 1}
 		if _, err := c.Open(by, "a", NewKey().Seal(by, at), at); err != nil {
 			t.Fatal(err)
 		}

@@ -38,7 +38,7 @@ func (s *Salvage) Where(head []byte, length uint64) (Where, error) {
 	if plain {
 		return Where{}, nil
 	}
-	if err != nil && !bytes.HasPrefix(head, spareMark[:]) {
+	if err != nil && !bytes.HasPrefix(head, recoveryMark[:]) {
 		return Where{}, err
 	}
 	f := &s.streams[s.next.stream]

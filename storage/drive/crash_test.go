@@ -125,7 +125,7 @@ type crasher struct {
 // files are mixed.
 func (c *crasher) encrypted() *vfsx.Encrypted {
 	e, err := vfsx.NewEncrypted(c.fs, vfsx.EncryptedConfig{
-		Dirs: []vfsx.EncryptedDir{{Path: testDir, Folders: []string{"index"}}}, Write: c.rng.IntN(4) > 0, Seals: func() ([]seal.Key, error) { return []seal.Key{{1}}, nil },
+		Dirs: []vfsx.EncryptedDir{{Path: testDir, DirPrefixes: []string{"index"}}}, Write: c.rng.IntN(4) > 0, Seals: func() ([]seal.Key, error) { return []seal.Key{{1}}, nil },
 	})
 	if err != nil {
 		c.fatalf("open the keys: %v", err)

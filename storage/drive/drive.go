@@ -355,7 +355,7 @@ func (d *Drive) outlast(fn func() error) error {
 
 // short returns the error for a call that failed for lack of file descriptors or memory.
 func (d *Drive) short(op string, err error) error {
-	vfsx.TellShortage(d.fs, d.log, err)
+	vfsx.LogResourceShortage(d.fs, d.log, err)
 	return &errs.Error{Kind: errs.Busy, Op: op, Subject: d.dir, Detail: "no file descriptor or memory is left; try again", Err: err}
 }
 
@@ -372,7 +372,7 @@ func (d *Drive) indexError(err error) {
 		return
 	}
 	if vfsx.IsShortage(err) {
-		vfsx.TellShortage(d.fs, d.log, err)
+		vfsx.LogResourceShortage(d.fs, d.log, err)
 		return // Pebble repeats compactions, too
 	}
 	if pebble.IsCorruptionError(err) {

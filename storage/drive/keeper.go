@@ -186,7 +186,7 @@ func (k *keeper) step(what string, due bool, fn func() error, again *time.Time) 
 // warn logs a failure. A lack of file descriptors or memory has its own log message, because it affects everything.
 func (k *keeper) warn(what string, err error, args ...any) {
 	if vfsx.IsShortage(err) {
-		vfsx.TellShortage(k.d.fs, k.d.log, err)
+		vfsx.LogResourceShortage(k.d.fs, k.d.log, err)
 		return
 	}
 	k.d.log.Warn(what, append(args, "err", err)...)

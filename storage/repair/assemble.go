@@ -17,13 +17,13 @@ import (
 
 // RelinkKeys provides the keys of encrypted objects.
 type RelinkKeys interface {
-	// Spares returns a function that returns, by name, the keys that decrypt the recovery copies of data keys on the
+	// SalvageKeys returns a function that returns, by name, the keys that decrypt the recovery copies of data keys on the
 	// drives.
-	Spares() (func(crypt.SpareName) [][32]byte, error)
+	SalvageKeys() (func(crypt.RecoveryKeyName) [][32]byte, error)
 	// Open decrypts the data key in a row. An error means that the key is not available, at least not now.
-	Open(ctx context.Context, w *WrittenRow, at crypt.Place) (*crypt.Key, error)
+	Open(ctx context.Context, w *WrittenRow, at crypt.KeyBinding) (*crypt.Key, error)
 	// Seal returns the entry for a row's data key, encrypted as for SSE-S3.
-	Seal(ctx context.Context, key *crypt.Key, at crypt.Place) (*metapb.Seal, error)
+	Seal(ctx context.Context, key *crypt.Key, at crypt.KeyBinding) (*metapb.Seal, error)
 }
 
 // assembly assembles the data of one write from the chunks that the drives contain.
@@ -57,7 +57,7 @@ const (
 
 // assemble finds the chunks that make up the data of a write. It uses the chunks in found, and those in left, which the
 // row contains and which are not lost. It returns nil if these chunks are incomplete or do not prove the result.
-func assemble(ctx context.Context, cfg *RelinkConfig, spares func(crypt.SpareName) [][32]byte, owner storage.Owner, w *WrittenRow, left, found []*metapb.ChunkRef) (*metapb.Data, error) {
+func assemble(ctx context.Context, cfg *RelinkConfig, spares func(crypt.RecoveryKeyName) [][32]byte, owner storage.Owner, w *WrittenRow, left, found []*metapb.ChunkRef) (*metapb.Data, error) {
 	a := &assembly{cfg: cfg, owner: owner, w: w}
 	if w.Data.GetSeal() != nil {
 		a.keys = []*crypt.Key{nil}
@@ -91,8 +91,8 @@ func assemble(ctx context.Context, cfg *RelinkConfig, spares func(crypt.SpareNam
 	return nil, nil
 }
 
-func (a *assembly) place() crypt.Place {
-	return crypt.Place{Owner: a.owner, Part: a.w.Row.Part, Size: int64(a.w.Size)}
+func (a *assembly) place() crypt.KeyBinding {
+	return crypt.KeyBinding{Owner: a.owner, Part: a.w.Row.Part, Size: int64(a.w.Size)}
 }
 
 // seal returns the entry for the data key of a group. It returns nil if the row cannot have such a key.
@@ -118,7 +118,7 @@ func (a *assembly) groupOf(key *crypt.Key) int {
 }
 
 // look determines the possible interpretations of the chunks.
-func (a *assembly) look(ctx context.Context, spares func(crypt.SpareName) [][32]byte, found []*metapb.ChunkRef) (err error) {
+func (a *assembly) look(ctx context.Context, spares func(crypt.RecoveryKeyName) [][32]byte, found []*metapb.ChunkRef) (err error) {
 	open := crypt.NewSalvage(a.owner, spares)
 	if a.w.Data.GetSeal() != nil {
 		if key, err := a.cfg.Keys.Open(ctx, a.w, a.place()); err == nil {

@@ -22,11 +22,11 @@ type NamedChunk struct {
 type Named interface {
 	// Named returns the chunks of some rows after a place, and the place from which to continue. The zero place comes
 	// before all others, and is returned at the end. The caller may keep places, but not beyond a restart.
-	Named(ctx context.Context, after Place) (chunks []NamedChunk, next Place, err error)
+	Named(ctx context.Context, after Cursor) (chunks []NamedChunk, next Cursor, err error)
 }
 
-// Place is a position in the iteration.
-type Place struct {
+// Cursor is a position in the iteration.
+type Cursor struct {
 	Bucket storage.BucketID
 	Key    storage.Key
 	Seq    storage.Seq
@@ -35,7 +35,7 @@ type Place struct {
 
 // CensusConfig is the configuration of a Census. All fields except Here and Now are required.
 type CensusConfig struct {
-	Known    *Known
+	Damage   *DamageRegistry
 	Named    Named
 	Topology func() *cluster.Topology
 	Stores   Stores
@@ -51,7 +51,7 @@ type CensusConfig struct {
 // passes are as frequent as those of scrub. Census reads only the headers of the first stripe and no data.
 type Census struct {
 	cfg    CensusConfig
-	at     Place
+	at     Cursor
 	chunks []NamedChunk
 	last   bool
 	under  bool   // a pass is in progress
@@ -123,11 +123,11 @@ func (c *Census) Step(ctx context.Context) (done int64, more bool, err error) {
 		return 0, false, nil
 	}
 	if !c.under || drives != c.drives {
-		l := c.cfg.Known.looked()
+		l := c.cfg.Damage.looked()
 		if filling(t) || time.Now().Before(c.next) || len(t.PGs) == 0 || l.Drives == drives && min(cluster.Ago(l.Counted, c.cfg.Now()), cluster.Ago(l.Verified, c.cfg.Now())) < c.cfg.Every {
 			return 0, false, nil
 		}
-		c.under, c.drives, c.at, c.chunks, c.last, c.unsure = true, drives, Place{}, nil, false, false
+		c.under, c.drives, c.at, c.chunks, c.last, c.unsure = true, drives, Cursor{}, nil, false, false
 	}
 	for done < censusStep {
 		if len(c.chunks) == 0 {
@@ -135,15 +135,15 @@ func (c *Census) Step(ctx context.Context) (done int64, more bool, err error) {
 				if c.under = false; c.unsure {
 					c.next = time.Now().Add(censusRetry)
 				} else {
-					c.cfg.Known.counted(c.drives)
+					c.cfg.Damage.counted(c.drives)
 				}
-				c.cfg.Known.Save(true)
+				c.cfg.Damage.Save(true)
 				return done, false, nil
 			}
 			if c.chunks, c.at, err = c.cfg.Named.Named(ctx, c.at); err != nil {
 				return done, false, err
 			}
-			c.last = c.at == Place{}
+			c.last = c.at == Cursor{}
 			if done++; len(c.chunks) == 0 {
 				continue
 			}
@@ -181,8 +181,8 @@ func (c *Census) count(ctx context.Context, t *cluster.Topology, n *NamedChunk) 
 	if !d.Lost && slices.ContainsFunc(indexesOf(d.Shards), func(i int) bool { return pg.DirtySince[i] != 0 }) {
 		return nil // Resync repairs it
 	}
-	d.Mend = true
-	c.cfg.Known.Found(d)
+	d.Repair = true
+	c.cfg.Damage.Found(d)
 	return ctx.Err()
 }
 

@@ -128,7 +128,7 @@ func (r *Resync) fill(ctx context.Context, run *resyncRun, c *chunk) (f filled) 
 		f.err = rerr
 	} else if refers {
 		f.err = err
-		r.cfg.Known.suspect(ctx, h.Owner, c.id)
+		r.cfg.Damage.suspect(ctx, h.Owner, c.id)
 	}
 	return f
 }

@@ -27,7 +27,7 @@ type BadShard struct {
 // here.
 type HealerConfig struct {
 	Plane    Plane
-	Known    *Known // receives corrupt shards and shards that could not be repaired; may be nil
+	Damage   *DamageRegistry // receives corrupt shards and shards that could not be repaired; may be nil
 	Logger   *slog.Logger
 	Wake     func() // called when there is work, for example worker.Handle.Wake; may be nil
 	QueueMax int    // maximum number of queued shards; others are dropped and left to scrub; default 4096
@@ -130,7 +130,7 @@ func (h *Healer) Report(b BadShard) {
 	}
 	h.mu.Unlock()
 	if fresh && errs.Is(b.Err, errs.Corrupt) {
-		h.cfg.Known.Rotten(b.Drive, k.chunk, b.Index)
+		h.cfg.Damage.RecordCorruption(b.Drive, k.chunk, b.Index)
 	}
 	if fresh && h.cfg.Wake != nil {
 		h.cfg.Wake()
@@ -159,7 +159,7 @@ func (h *Healer) Step(ctx context.Context) (done int64, more bool, err error) {
 		b.tried.What, b.tried.Since = fmt.Sprintf("%s shard %d", chunkName(b.Owner, k.chunk), b.Index), now
 	}
 	b.tried.failed(now, healBackoffMin, healBackoffMax, err)
-	h.cfg.Known.Found(Damage{Owner: b.Owner, Chunk: k.chunk, Shards: 1 << b.Index, Mend: true, Why: b.Err.Error()})
+	h.cfg.Damage.Found(Damage{Owner: b.Owner, Chunk: k.chunk, Shards: 1 << b.Index, Repair: true, Why: b.Err.Error()})
 	h.warner.warn("failed to repair shard, will retry", "what", b.tried.What, "drive", b.Drive.Short(), "tries", b.tried.Tries, "err", err)
 	if b.tried.Tries >= h.cfg.TriesMax {
 		h.finish(k, true)

@@ -126,12 +126,12 @@ type relinkRound struct {
 
 // RelinkStats contains statistics since the start of the process.
 type RelinkStats struct {
-	Looked int64 // checked chunks
-	Linked int64 // linked versions and parts
-	Moved  int64 // positions and shards that were found on other drives
-	Busy   bool  // a search is running
-	Unsure int64 // versions and parts in the latest pass whose data on the drives is incomplete or uncertain
-	Waits  bool  // waiting for drives that are down
+	Checked int64 // checked chunks
+	Linked  int64 // linked versions and parts
+	Moved   int64 // positions and shards that were found on other drives
+	Busy    bool  // a search is running
+	Unsure  int64 // versions and parts in the latest pass whose data on the drives is incomplete or uncertain
+	Waits   bool  // waiting for drives that are down
 }
 
 // relinkRun is a pass over all data on the drives.
@@ -142,7 +142,7 @@ type relinkRun struct {
 	pgs     []storage.PGID
 	srcs    []*source // for pgs[0]; nil if it has not begun
 	from    storage.ChunkID
-	spares  func(crypt.SpareName) [][32]byte
+	spares  func(crypt.RecoveryKeyName) [][32]byte
 
 	pending map[storage.Owner][]*metapb.ChunkRef // chunks of writes that are not complete yet
 	held    int                                  // number of chunks in pending
@@ -294,7 +294,7 @@ func (r *Relink) begin(ctx context.Context, t *cluster.Topology) (*relinkRun, er
 	}
 	run.writes[0] = r.round.from
 	var err error
-	if run.spares, err = r.cfg.Keys.Spares(); err != nil {
+	if run.spares, err = r.cfg.Keys.SalvageKeys(); err != nil {
 		return nil, err
 	}
 	run.pgs = slices.Sorted(maps.Keys(run.holders))
@@ -427,7 +427,7 @@ func (r *Relink) page(ctx context.Context) (done int64, err error) {
 		}
 		done++
 	}
-	r.count(func(s *RelinkStats) { s.Looked += done })
+	r.count(func(s *RelinkStats) { s.Checked += done })
 	if run.from = next; last {
 		run.pgs, run.srcs = run.pgs[1:], nil
 	}

@@ -32,7 +32,7 @@ type ResyncConfig struct {
 	Local    func(storage.DriveID) bool // reports whether a drive is on this node; nil: all are. The node with the first dirty slot of a group is responsible for it
 	Plane    Plane
 	Refers   Referrer
-	Known    *Known // receives lost chunks, whose slots stay dirty so that Census cannot begin; may be nil
+	Damage   *DamageRegistry // receives lost chunks, whose slots stay dirty so that Census cannot begin; may be nil
 	Logger   *slog.Logger
 	Now      func() time.Time // used to estimate the age of chunks, so that writes in progress are not repaired; default time.Now
 	Groups   int              // groups processed at the same time; default 8

@@ -22,9 +22,9 @@ type ScrubConfig struct {
 	Local     func(storage.DriveID) bool // reports whether a drive is on this node: this node reads its frames
 	Plane     Plane
 	Refers    Referrer
-	Complete  Complete // called before an orphan is removed
-	Known     *Known   // receives corrupt shards and shards that could not be repaired; may be nil
-	Progress  Progress // nil: a restart begins a new pass
+	Complete  Complete        // called before an orphan is removed
+	Damage    *DamageRegistry // receives corrupt shards and shards that could not be repaired; may be nil
+	Progress  Progress        // nil: a restart begins a new pass
 	Logger    *slog.Logger
 	Now       func() time.Time // wall clock, used to estimate ages before querying a range; default time.Now
 	PassEvery time.Duration    // time from the end of a pass to the next one; default ScrubPassEvery
@@ -290,7 +290,7 @@ func (s *Scrub) check(ctx context.Context, c *chunk) (cost int64, err error) {
 			bad |= 1 << sh.index
 			s.add(func(st *ScrubStats) { st.BadShards++; st.Pass.Bad++ })
 			if k == errs.Corrupt {
-				s.cfg.Known.Rotten(sh.src.drive, c.id, int(sh.index))
+				s.cfg.Damage.RecordCorruption(sh.src.drive, c.id, int(sh.index))
 			}
 		}
 	}
@@ -339,7 +339,7 @@ func (s *Scrub) heal(ctx context.Context, c *chunk, h *storage.ShardHeader, ref 
 	}
 	if err != nil {
 		if ctx.Err() == nil {
-			s.cfg.Known.Found(Damage{Owner: h.Owner, Chunk: c.id, Shards: bad | missing, Mend: true, Why: err.Error()})
+			s.cfg.Damage.Found(Damage{Owner: h.Owner, Chunk: c.id, Shards: bad | missing, Repair: true, Why: err.Error()})
 		}
 		return errs.Wrap(errs.KindOf(err), "scrub", fmt.Sprintf("%s shards %v", chunkName(h.Owner, c.id), indexes), err)
 	}

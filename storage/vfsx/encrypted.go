@@ -30,12 +30,12 @@ type EncryptedConfig struct {
 
 // EncryptedDir is a directory that contains metadata and the keys for it.
 type EncryptedDir struct {
-	Path    string
-	Folders []string // a directory below it whose name begins with one of these contains only metadata
-	Files   []string // files in it whose names begin with one of these are metadata
-	Aside   string   // exception: a subdirectory whose name begins with this was put aside and is not changed. Empty: there is none
-	Drive   bool     // one of several drives: if its keys cannot be decrypted, the others are used without it
-	Foreign bool     // the drive belongs to another node, so its keys do not show whether the seal keys are right
+	Path        string
+	DirPrefixes []string // a directory below it whose name begins with one of these contains only metadata
+	Files       []string // files in it whose names begin with one of these are metadata
+	Aside       string   // exception: a subdirectory whose name begins with this was put aside and is not changed. Empty: there is none
+	Drive       bool     // one of several drives: if its keys cannot be decrypted, the others are used without it
+	Foreign     bool     // the drive belongs to another node, so its keys do not show whether the seal keys are right
 }
 
 // Encrypted is a file system that encrypts metadata with AES-256 in counter mode. Each drive has its own key, and each
@@ -164,7 +164,7 @@ func (d *EncryptedDir) has(rest string) bool {
 	if d.isAside(rest) {
 		return false
 	}
-	return slices.ContainsFunc(strings.Split(folder, string(filepath.Separator)), func(elem string) bool { return slices.ContainsFunc(d.Folders, begins(elem)) })
+	return slices.ContainsFunc(strings.Split(folder, string(filepath.Separator)), func(elem string) bool { return slices.ContainsFunc(d.DirPrefixes, begins(elem)) })
 }
 
 // isAside reports whether a file below the directory was put aside.

@@ -18,7 +18,7 @@ import (
 func encryptedOver(t *testing.T, m *Mem, write bool, seals ...seal.Key) *Encrypted {
 	t.Helper()
 	e, err := NewEncrypted(m, EncryptedConfig{
-		Dirs: []EncryptedDir{{Path: "/d", Folders: []string{"state"}, Files: []string{"damage"}}, {Path: "/d/inner", Folders: []string{"index"}}}, Write: write,
+		Dirs: []EncryptedDir{{Path: "/d", DirPrefixes: []string{"state"}, Files: []string{"damage"}}, {Path: "/d/inner", DirPrefixes: []string{"index"}}}, Write: write,
 		Seals: func() ([]seal.Key, error) { return seals, nil },
 	})
 	do(t, err)

@@ -19,7 +19,7 @@ import (
 func twoDrives(t *testing.T, m *Mem, seals ...seal.Key) (*Encrypted, error) {
 	t.Helper()
 	e, err := NewEncrypted(m, EncryptedConfig{
-		Dirs: []EncryptedDir{{Path: "/a", Folders: []string{"state"}, Aside: "replaced-", Drive: true}, {Path: "/b", Folders: []string{"state"}, Drive: true}}, Write: true,
+		Dirs: []EncryptedDir{{Path: "/a", DirPrefixes: []string{"state"}, Aside: "replaced-", Drive: true}, {Path: "/b", DirPrefixes: []string{"state"}, Drive: true}}, Write: true,
 		Seals: func() ([]seal.Key, error) { return seals, nil },
 	})
 	return e, err

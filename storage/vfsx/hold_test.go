@@ -36,7 +36,7 @@ func exchanged(t *testing.T, fs FS, encrypt bool) {
 	var below FS = fs
 	if encrypt {
 		e, err := NewEncrypted(fs, EncryptedConfig{Write: true, Seals: func() ([]seal.Key, error) { return []seal.Key{{1}}, nil },
-			Dirs: []EncryptedDir{{Path: a, Folders: []string{"state"}, Drive: true}, {Path: b, Folders: []string{"state"}, Drive: true}}})
+			Dirs: []EncryptedDir{{Path: a, DirPrefixes: []string{"state"}, Drive: true}, {Path: b, DirPrefixes: []string{"state"}, Drive: true}}})
 		do(t, err)
 		below = e
 	}
@@ -51,7 +51,7 @@ func exchanged(t *testing.T, fs FS, encrypt bool) {
 	}
 	for _, drive := range []string{a, b} {
 		do(t, fs.MkdirAll(fs.PathJoin(drive, "state"), 0o755))
-		h, err := Hold(Answering(below, []string{a, b}), drive)
+		h, err := Hold(WithTimeouts(below, []string{a, b}), drive)
 		do(t, err)
 		held[drive] = h
 		l, err := h.Lock(h.PathJoin(drive, "lock"))
@@ -99,7 +99,7 @@ func TestAnswering(t *testing.T) {
 		for _, dir := range []string{"/a", "/b"} {
 			do(t, m.MkdirAll(dir, 0o755), ReplaceFile(m, dir+"/file", []byte("text")))
 		}
-		fs := Answering(m, []string{"/a", "/b"})
+		fs := WithTimeouts(m, []string{"/a", "/b"})
 		read := func(name string) error {
 			text, err := readAtMost(fs, name, 100)
 			if err == nil && string(text) != "text" {
@@ -121,7 +121,7 @@ func TestAnswering(t *testing.T) {
 			}
 			return nil
 		})
-		for i, most := range []time.Duration{answerWithin, 0} {
+		for i, most := range []time.Duration{readTimeout, 0} {
 			began := time.Now()
 			if err := read("/a/file"); err == nil || !strings.Contains(err.Error(), "does not respond") {
 				t.Errorf("%d: %v", i, err)

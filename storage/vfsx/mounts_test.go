@@ -186,7 +186,7 @@ func seedDisks(t *testing.T, rng *rand.Rand) *rotator {
 func (r *rotator) start() {
 	var dirs []EncryptedDir
 	for i := range slots {
-		dirs = append(dirs, EncryptedDir{Path: fmt.Sprintf("/%d", i), Folders: []string{"state"}, Drive: true})
+		dirs = append(dirs, EncryptedDir{Path: fmt.Sprintf("/%d", i), DirPrefixes: []string{"state"}, Drive: true})
 	}
 	seals := r.seals
 	e, err := NewEncrypted(r.m, EncryptedConfig{Dirs: dirs, Write: r.rng.IntN(5) > 0, Seals: func() ([]seal.Key, error) { return seals, nil }})
@@ -232,7 +232,7 @@ func (r *rotator) hold() {
 	r.t.Helper()
 	for i, d := range r.disks {
 		alone := &mounts{Mem: NewMem(), at: []*disk{{Mem: d.KillClone(), dev: 2}}}
-		e, err := NewEncrypted(alone, EncryptedConfig{Dirs: []EncryptedDir{{Path: "/0", Folders: []string{"state"}}}, Seals: func() ([]seal.Key, error) { return r.seals, nil }})
+		e, err := NewEncrypted(alone, EncryptedConfig{Dirs: []EncryptedDir{{Path: "/0", DirPrefixes: []string{"state"}}}, Seals: func() ([]seal.Key, error) { return r.seals, nil }})
 		do(r.t, err)
 		for _, name := range slices.Sorted(maps.Keys(d.files)) {
 			f, err := e.Open("/0" + name)

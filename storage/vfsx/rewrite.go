@@ -134,7 +134,7 @@ func (p *pass) folder(dir string, depth int) error {
 		switch {
 		case err != nil:
 		case fi.IsDir():
-			if k, _ := p.dirOf(name); k == p.keys && n != extentsFolder && depth < 6 && len(k.dir.Folders) > 0 {
+			if k, _ := p.dirOf(name); k == p.keys && n != extentsFolder && depth < 6 && len(k.dir.DirPrefixes) > 0 {
 				err = p.folder(name, depth+1)
 			}
 		case strings.HasSuffix(n, rewriteSuffix):

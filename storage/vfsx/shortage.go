@@ -13,7 +13,7 @@ import (
 
 const (
 	shortagePause = 20 * time.Millisecond // between two attempts of Outlast
-	shortageEvery = time.Minute           // minimum interval between two log messages of TellShortage, for all users of a file system
+	shortageEvery = time.Minute           // minimum interval between two log messages of LogResourceShortage, for all users of a file system
 )
 
 // IsShortage reports whether err means a lack of file descriptors or memory. Such an error is temporary and does not
@@ -36,7 +36,7 @@ func Outlast(fs vfs.FS, log *slog.Logger, over func() bool, fn func() error) err
 		if err == nil || !IsShortage(err) {
 			return err
 		}
-		TellShortage(fs, log, err)
+		LogResourceShortage(fs, log, err)
 		if over() {
 			return err
 		}
@@ -44,9 +44,9 @@ func Outlast(fs vfs.FS, log *slog.Logger, over func() bool, fn func() error) err
 	}
 }
 
-// TellShortage logs what is missing and how to fix it, at most once per minute for all users of the file system below
+// LogResourceShortage logs what is missing and how to fix it, at most once per minute for all users of the file system below
 // fs.
-func TellShortage(fs vfs.FS, log *slog.Logger, err error) {
+func LogResourceShortage(fs vfs.FS, log *slog.Logger, err error) {
 	if told := toldOf(fs); told != nil {
 		last, now := told.Load(), time.Now().UnixNano()
 		if last != 0 && now-last < int64(shortageEvery) || !told.CompareAndSwap(last, now) {
@@ -63,12 +63,12 @@ func TellShortage(fs vfs.FS, log *slog.Logger, err error) {
 	log.Error(what+": rejecting requests as busy and pausing background work, no drive is marked as failed", "do", do, "err", err)
 }
 
-// shortageTold is the time of the last log message of TellShortage, in Unix ns; 0: never.
+// shortageTold is the time of the last log message of LogResourceShortage, in Unix ns; 0: never.
 type shortageTold struct{ atomic.Int64 }
 
 func (t *shortageTold) toldAt() *atomic.Int64 { return &t.Int64 }
 
-// toldOf returns the state of TellShortage in fs or in a file system below it, or nil if there is none.
+// toldOf returns the state of LogResourceShortage in fs or in a file system below it, or nil if there is none.
 func toldOf(fs vfs.FS) *atomic.Int64 {
 	for ; fs != nil; fs = fs.Unwrap() {
 		if t, ok := fs.(interface{ toldAt() *atomic.Int64 }); ok {

@@ -183,7 +183,7 @@ func (b *bao) tokensLast(t *testing.T) {
 			}
 		}
 		b.ask("POST", "auth/token/create", options, &token)
-		w, err := keyservice.Open(&kms.Outside{Name: "bao", Kind: kms.KindVault, URL: "http://" + b.addr, Secrets: map[string]string{"token": token.Auth.Token}})
+		w, err := keyservice.Open(&kms.ExternalService{Name: "bao", Kind: kms.KindVault, URL: "http://" + b.addr, Secrets: map[string]string{"token": token.Auth.Token}})
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -46,7 +46,7 @@ func TestVaultAsTold(t *testing.T) {
 	role, secret := b.roleCredentials()
 
 	for name, secrets := range map[string]map[string]string{"token": {"token": token.Auth.Token}, "role": {"role-id": role, "secret-id": secret}} {
-		w, err := keyservice.Open(&kms.Outside{Name: name, Kind: kms.KindVault, URL: "http://" + b.addr, Secrets: secrets})
+		w, err := keyservice.Open(&kms.ExternalService{Name: name, Kind: kms.KindVault, URL: "http://" + b.addr, Secrets: secrets})
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -299,14 +299,14 @@ func (f *fleet) unfinished(s *status.Status) string {
 	switch why := lacks(s); {
 	case why != "":
 		return why
-	case len(s.Leaving) > 0:
-		return fmt.Sprintf("%s is leaving: %s", s.Leaving[0].Who, s.Leaving[0].Why)
+	case len(s.Removals) > 0:
+		return fmt.Sprintf("%s is leaving: %s", s.Removals[0].Who, s.Removals[0].Why)
 	case len(s.Nodes) != len(f.all):
 		return fmt.Sprintf("%d nodes of %d", len(s.Nodes), len(f.all))
 	case len(s.Drives) != drives:
 		return fmt.Sprintf("%d drives of %d", len(s.Drives), drives)
-	case r.LiftObjects > 0:
-		return fmt.Sprintf("%d objects are to be written anew", r.LiftObjects)
+	case r.ReencodeObjects > 0:
+		return fmt.Sprintf("%d objects are to be written anew", r.ReencodeObjects)
 	case !s.Proof.OK:
 		return s.Proof.Line
 	}

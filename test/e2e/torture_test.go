@@ -257,7 +257,7 @@ func (x *torment) retireNode() change {
 func gone(m *member) func(*status.Status) string {
 	return func(s *status.Status) string {
 		if slices.ContainsFunc(s.Nodes, func(n status.Node) bool { return n.Name == m.name }) {
-			return fmt.Sprintf("it is still there: %+v", s.Leaving)
+			return fmt.Sprintf("it is still there: %+v", s.Removals)
 		}
 		return ""
 	}
@@ -285,7 +285,7 @@ func (x *torment) retireDrive() change {
 				return "" // its own node knows, and starts without it
 			}
 		}
-		return fmt.Sprintf("it is still there: %+v", s.Leaving)
+		return fmt.Sprintf("it is still there: %+v", s.Removals)
 	}, func() {
 		m.configure(slices.DeleteFunc(slices.Clone(m.drives), func(d string) bool { return d == path }))
 		m.stop(startTimeout)

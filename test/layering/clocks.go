@@ -143,7 +143,7 @@ func clockDecisions() map[string]string {
 		"storage/repair.pickLocked":           inMemory,
 		"storage/repair.ready":                inMemory,
 		"storage/repair.take":                 inMemory,
-		"storage/vfsx.TellShortage":           inMemory,
+		"storage/vfsx.LogResourceShortage":    inMemory,
 		"storage/worker.wait":                 inMemory,
 		"server/recovery/verify.unreferenced": shown,
 

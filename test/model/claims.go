@@ -29,7 +29,7 @@ func verify(c *call) error {
 		return errSkip
 	}
 	var report status.Report
-	if err := s.runJSON(&report, "verify", oneOf(c, nil, []string{"--repair"})...); err != nil || report.Found > report.Mended {
+	if err := s.runJSON(&report, "verify", oneOf(c, nil, []string{"--repair"})...); err != nil || report.Found > report.Repaired {
 		return err
 	}
 	var failed error

@@ -130,7 +130,7 @@ func healthy(st *status.Status) bool {
 
 // moving reports whether a status says that data is still being moved or rewritten.
 func moving(st *status.Status) bool {
-	return len(st.Moves) > 0 || len(st.Leaving) > 0 || st.Redundancy.LiftObjects > 0
+	return len(st.Moves) > 0 || len(st.Removals) > 0 || st.Redundancy.ReencodeObjects > 0
 }
 
 // trust takes a claim of health at its word: the next faults may use the whole tolerance again.

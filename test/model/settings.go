@@ -31,7 +31,7 @@ func (eventSink) Close() error                                                { 
 // reversingService is a key service that "encrypts" by reversing the bytes.
 type reversingService struct{}
 
-func openKeyService(*kms.Outside) (kms.Wrapper, error) { return reversingService{}, nil }
+func openKeyService(*kms.ExternalService) (kms.Wrapper, error) { return reversingService{}, nil }
 
 func (reversingService) Wrap(_ context.Context, _ string, text []byte) ([]byte, error) {
 	text = slices.Clone(text)

@@ -31,11 +31,11 @@ type recorded struct {
 	lines []string
 }
 
-func (*recorded) Wanted() s3api.Moment { return s3api.BeforeAnswer }
+func (*recorded) Wanted() s3api.Moment { return s3api.BeforeResponse }
 func (*recorded) Admit() error         { return nil }
 func (*recorded) End(*s3api.Call)      {}
 
-func (r *recorded) Answer(c *s3api.Call) error {
+func (r *recorded) BeforeResponse(c *s3api.Call) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.lines = append(r.lines, fmt.Sprint(c.AccessKey, " ", c.Operation, " ", c.Key, " ", c.Status))

@@ -244,8 +244,8 @@ type lateBody struct {
 	asked      bool
 }
 
-func (b *lateBody) Size() int64 { return b.sure + b.rest + 1000 }
-func (b *lateBody) Sure() int64 { return b.sure }
+func (b *lateBody) Size() int64    { return b.sure + b.rest + 1000 }
+func (b *lateBody) MinSize() int64 { return b.sure }
 func (b *lateBody) Rest() (int64, error) {
 	b.asked = true
 	return b.rest, b.err

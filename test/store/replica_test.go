@@ -35,10 +35,10 @@ type keyRecords struct {
 	keys []string
 }
 
-func (*keyRecords) Wanted() s3api.Moment { return s3api.BeforeAnswer }
+func (*keyRecords) Wanted() s3api.Moment { return s3api.BeforeResponse }
 func (*keyRecords) Admit() error         { return nil }
 func (*keyRecords) End(*s3api.Call)      {}
-func (r *keyRecords) Answer(c *s3api.Call) error {
+func (r *keyRecords) BeforeResponse(c *s3api.Call) error {
 	r.data, r.keys = c.Data, nil
 	for _, k := range c.Keys {
 		r.keys = append(r.keys, fmt.Sprintf("%s written=%t marker=%t id=%t %s", k.Key, k.Written, k.Marker, k.VersionID != "", k.ErrorCode))

@@ -101,7 +101,7 @@ func (t *alarmTellCmd) Run(ctx context.Context, d Deps) error {
 		}
 		now.Alarms, now.Targets = nil, config.Entries(t.Targets)
 		if t.RoomDays != 0 {
-			now.RoomDays = t.RoomDays
+			now.CapacityDays = t.RoomDays
 		}
 		if err := c.ConfigureAlarms(ctx, now); err != nil {
 			return err

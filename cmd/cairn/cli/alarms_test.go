@@ -19,11 +19,11 @@ type alarming struct {
 }
 
 func (w *alarming) Alarms(context.Context) (status.Alarms, error) {
-	return status.Alarms{RoomDays: 14, Generation: 3, Targets: []string{"ops"}, Alarms: []status.Alarm{{ID: "node-away:b1", Severity: status.Warning, Title: "Node b1 does not answer", Text: "Start it again", Since: time.Unix(0, 0)}}}, nil
+	return status.Alarms{CapacityDays: 14, Generation: 3, Targets: []string{"ops"}, Alarms: []status.Alarm{{ID: "node-away:b1", Severity: status.Warning, Title: "Node b1 does not answer", Text: "Start it again", Since: time.Unix(0, 0)}}}, nil
 }
 
 func (w *alarming) ConfigureAlarms(_ context.Context, a status.Alarms) error {
-	w.asked = append(w.asked, fmt.Sprint("tell ", a.Targets, a.RoomDays, a.Generation))
+	w.asked = append(w.asked, fmt.Sprint("tell ", a.Targets, a.CapacityDays, a.Generation))
 	return nil
 }
 

@@ -48,7 +48,7 @@ func (b *backend) Verify(_ context.Context, progress func(status.Progress)) (sta
 }
 
 func (b *backend) VerifyAndMend(context.Context, func(status.Progress)) (status.Report, error) {
-	return status.Report{Found: b.report.Found, Mended: 2}, nil
+	return status.Report{Found: b.report.Found, Repaired: 2}, nil
 }
 
 // running starts an admin API with the keys of a data folder.

@@ -41,7 +41,7 @@ cairn moves the data to other drives of the same zone, or rebuilds it there from
 
 // Run is called by kong.
 func (l *leaveCmd) Run(ctx context.Context, d Deps) error {
-	who := status.Party{Node: l.Node, Zone: l.Zone}
+	who := status.RemovalTarget{Node: l.Node, Zone: l.Zone}
 	switch {
 	case l.Node == "" && l.Zone == "":
 		return usage(errors.New("specify the node to remove, as shown by 'cairn status --all', or a zone with --zone"))
@@ -71,15 +71,15 @@ To retire several drives, run the command for each of them without a pause. Data
 // Run is called by kong.
 func (r *driveRetireCmd) Run(ctx context.Context, d Deps) error {
 	node, path := nodeAndPath(r.Drive)
-	return r.run(ctx, d, status.Party{Node: node, Drive: path}, "drive "+r.Drive)
+	return r.run(ctx, d, status.RemovalTarget{Node: node, Drive: path}, "drive "+r.Drive)
 }
 
-func (l *leaveFlags) run(ctx context.Context, d Deps, who status.Party, name string) error {
+func (l *leaveFlags) run(ctx context.Context, d Deps, who status.RemovalTarget, name string) error {
 	client, err := l.Flags.client(d)
 	if err != nil {
 		return err
 	}
-	var plan status.LeavePlan
+	var plan status.RemovalPlan
 	var told string
 	switch {
 	case l.Plan:

@@ -29,16 +29,16 @@ func (a *all) NewToken(ctx context.Context, valid time.Duration) (string, error)
 }
 func (*all) PauseMoves(context.Context, bool) error          { return nil }
 func (*all) FreeAside(context.Context, string, string) error { return nil }
-func (*all) PlanLeave(context.Context, status.Party) (status.LeavePlan, error) {
-	return status.LeavePlan{}, nil
+func (*all) PlanLeave(context.Context, status.RemovalTarget) (status.RemovalPlan, error) {
+	return status.RemovalPlan{}, nil
 }
-func (*all) Leave(context.Context, status.Party, bool, bool) (status.LeavePlan, error) {
-	return status.LeavePlan{}, nil
+func (*all) Leave(context.Context, status.RemovalTarget, bool, bool) (status.RemovalPlan, error) {
+	return status.RemovalPlan{}, nil
 }
 func (*all) SetZone(context.Context, status.ZoneChange) (status.ZonePlan, error) {
 	return status.ZonePlan{}, nil
 }
-func (*all) GiveUp(context.Context, status.Party) error         { return nil }
+func (*all) GiveUp(context.Context, status.RemovalTarget) error { return nil }
 func (*all) Finalize(context.Context) (uint32, error)           { return 2, nil }
 func (*all) RotateAuthority(context.Context) error              { return nil }
 func (*all) SplitRange(context.Context, uint64) (uint64, error) { return 3, nil }
@@ -157,7 +157,7 @@ func (*all) EndTrail(context.Context) error                    { return nil }
 func (*all) FindRecords(context.Context, *status.AuditQuery) (admin.AuditAnswer, error) {
 	return admin.AuditAnswer{Records: []status.AuditRecord{{ID: "x", Record: []byte("{}")}}}, nil
 }
-func (*all) Relink(context.Context) (status.Relinked, error)           { return status.Relinked{}, nil }
+func (*all) Relink(context.Context) (status.RelinkResult, error)       { return status.RelinkResult{}, nil }
 func (*all) ReleaseUnnamed(context.Context) (bool, error)              { return true, nil }
 func (*all) Alarms(context.Context) (status.Alarms, error)             { return status.Alarms{}, nil }
 func (*all) ConfigureAlarms(context.Context, status.Alarms) error      { return nil }

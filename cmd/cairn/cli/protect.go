@@ -39,7 +39,7 @@ func (protectCmd) Help() string {
 // showPlan runs first. It prints JSON only if there will be no second response.
 func (p *protectCmd) showPlan(ctx context.Context, d Deps) error {
 	q := status.ProtectRequest{Level: p.Level, Class: p.Class, Plan: true}
-	if _, err := overview.ParseChange(q); err != nil {
+	if _, err := overview.ParseLevelChange(q); err != nil {
 		return usage(err)
 	}
 	plan, err := p.request(ctx, d, q)

@@ -59,7 +59,7 @@ type salvageKeyFlags struct {
 
 // objectKeys are the keys that drives keep for their objects, or those of a backup. What can't be had is missed by the
 // objects that need it, and said once.
-func (g *salvageGetCmd) objectKeys(d Deps) (kms.SpareKeys, error) {
+func (g *salvageGetCmd) objectKeys(d Deps) (kms.SalvageKeys, error) {
 	if g.From.Keys != "" {
 		file, err := os.ReadFile(g.From.Keys)
 		if err != nil {
@@ -73,9 +73,9 @@ func (g *salvageGetCmd) objectKeys(d Deps) (kms.SpareKeys, error) {
 		if err != nil {
 			return nil, fmt.Errorf("%s: %w", g.From.Keys, err)
 		}
-		return kms.SparesOfBackup(text)
+		return kms.SalvageKeysOfBackup(text)
 	}
-	all := kms.SpareKeys{}
+	all := kms.SalvageKeys{}
 	seals := func(storeID string) ([]seal.Key, error) {
 		keys, err := g.What.seals()
 		if err != nil {

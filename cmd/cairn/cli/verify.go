@@ -52,7 +52,7 @@ func (v *verifyCmd) Run(ctx context.Context, d Deps) error {
 	} else {
 		report.Print(d.Stdout)
 	}
-	if report.Found > report.Mended {
+	if report.Found > report.Repaired {
 		return &codedError{code: ExitProblems}
 	}
 	return nil

@@ -305,7 +305,7 @@ func TestDoubtful(t *testing.T) {
 		p.take = func(batch []target.Message) (int, error) {
 			for i, m := range batch {
 				if m.Key == "bad" {
-					return i, &target.Doubtful{Err: errors.New("400 Bad Request")}
+					return i, &target.AmbiguousError{Err: errors.New("400 Bad Request")}
 				}
 			}
 			return len(batch), nil

@@ -33,7 +33,7 @@ type destinations struct {
 	sends  chan struct{} // has an element for each lane that sends
 	probes chan struct{} // and for each lane that retries
 	stale  chan struct{} // makes keep read the targets
-	turn   *target.Turn  // for reading the targets
+	turn   *target.Lock  // for reading the targets
 
 	mu      sync.Mutex
 	started uint64    // number of reads of the targets that have begun
@@ -85,7 +85,7 @@ var errGone = errors.New("the target was changed")
 func newDestinations(meta Meta, open func(t *metapb.SysTarget) (target.Target, error), log *slog.Logger) *destinations {
 	return &destinations{
 		meta: meta, open: open, log: log, sends: make(chan struct{}, sendsMax), probes: make(chan struct{}, probesMax),
-		stale: make(chan struct{}, 1), turn: target.NewTurn(), byName: map[string]*destination{}, losses: map[string]*loss{},
+		stale: make(chan struct{}, 1), turn: target.NewLock(), byName: map[string]*destination{}, losses: map[string]*loss{},
 	}
 }
 
@@ -130,10 +130,10 @@ func (ds *destinations) refresh() {
 
 // read ensures that the known targets are from the read with that number or a later one.
 func (ds *destinations) read(ctx context.Context, number uint64) error {
-	if err := ds.turn.Take(ctx); err != nil {
+	if err := ds.turn.Acquire(ctx); err != nil {
 		return err
 	}
-	defer ds.turn.Give()
+	defer ds.turn.Release()
 	ds.mu.Lock()
 	if ds.known >= number {
 		ds.mu.Unlock()
@@ -542,7 +542,7 @@ func (p *pass) send(ctx context.Context, batch []target.Message) (acked int, lat
 	if p.o.to == nil {
 		return len(batch), false, nil
 	}
-	limit := target.Limit(p.o.to, sendTimeout)
+	limit := target.SendTimeout(p.o.to, sendTimeout)
 	over := errs.Newf(errs.Timeout, "delivery", p.d.cfg.Name, "no response within %v", limit)
 	limited, cancel := context.WithTimeoutCause(ctx, limit, over)
 	defer cancel()

@@ -480,8 +480,8 @@ func (b *box) begin(n int) {
 	p.most, p.batch = max(p.most, p.busy), max(p.batch, n)
 }
 
-// Patience implements target.Patient.
-func (b *box) Patience() time.Duration {
+// SendTimeout implements target.Patient.
+func (b *box) SendTimeout() time.Duration {
 	b.p.mu.Lock()
 	defer b.p.mu.Unlock()
 	return b.p.wait

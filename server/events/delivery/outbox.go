@@ -42,7 +42,7 @@ type outbox struct {
 	done   chan struct{} // closed when the loop and its lanes have ended
 	wg     sync.WaitGroup
 
-	lanes map[string]*lane
+	queues map[string]*targetQueue
 
 	seen    uint64    // a checksum of the state in the last pass
 	moved   time.Time // when that last changed
@@ -61,7 +61,7 @@ type outbox struct {
 
 func newOutbox(w *Worker, g cluster.GroupID) *outbox {
 	o := &outbox{
-		w: w, g: g, poked: make(chan struct{}, 1), done: make(chan struct{}), lanes: map[string]*lane{}, asked: make(chan lineage, 1), rest: busyPoll,
+		w: w, g: g, poked: make(chan struct{}, 1), done: make(chan struct{}), queues: map[string]*targetQueue{}, asked: make(chan lineage, 1), rest: busyPoll,
 	}
 	o.ctx, o.cancel = context.WithCancel(w.ctx)
 	return o
@@ -146,17 +146,17 @@ func (o *outbox) note(st *rangestate.EventState) {
 
 // tell informs the lane of a target of its progress. It creates the lane if events are queued and there is none.
 func (o *outbox) tell(t rangestate.EventTarget, until uint64) {
-	l := o.lanes[t.Name]
+	l := o.queues[t.Name]
 	if l != nil && !l.ended() {
-		l.tell(t.Row, until)
+		l.notify(t.Row, until)
 		return
 	}
 	if l != nil && t.Row.Cursor < l.row.Cursor {
 		return // the state was read before the lane ended
 	}
-	l = newLane(o, t.Name, l)
-	o.lanes[t.Name] = l
-	l.tell(t.Row, until)
+	l = newTargetQueue(o, t.Name, l)
+	o.queues[t.Name] = l
+	l.notify(t.Row, until)
 	o.wg.Go(l.run)
 }
 

@@ -17,15 +17,15 @@ func (r *Rejected) Error() string { return fmt.Sprintf("rejected permanently: %v
 // Unwrap returns the cause.
 func (r *Rejected) Unwrap() error { return r.Err }
 
-// Doubtful reports that the destination rejected a message with an ambiguous error. Some destinations use this error
+// AmbiguousError reports that the destination rejected a message with an ambiguous error. Some destinations use this error
 // for problems of the message itself, and others for problems that are temporary or can be fixed, such as status 400
 // from web servers. Deliver finds out which one applies.
-type Doubtful struct{ Err error }
+type AmbiguousError struct{ Err error }
 
-func (d *Doubtful) Error() string { return d.Err.Error() }
+func (d *AmbiguousError) Error() string { return d.Err.Error() }
 
 // Unwrap returns the cause.
-func (d *Doubtful) Unwrap() error { return d.Err }
+func (d *AmbiguousError) Unwrap() error { return d.Err }
 
 // Later reports that the destination accepts nothing now and has named the time for the next attempt.
 type Later struct {
@@ -56,7 +56,7 @@ func Deliver(ctx context.Context, to Target, batch []Message) (acked int, err er
 		n, err := to.Send(ctx, batch[acked:])
 		acked = min(acked+max(n, 0), len(batch))
 		rest := batch[acked:]
-		if !doubtful(err) || len(rest) == 0 {
+		if !isAmbiguous(err) || len(rest) == 0 {
 			return acked, err
 		}
 		other := slices.IndexFunc(rest, func(m Message) bool { return m.Bucket != rest[0].Bucket || m.Key != rest[0].Key })
@@ -70,7 +70,7 @@ func Deliver(ctx context.Context, to Target, batch []Message) (acked int, err er
 		switch {
 		case n == 1:
 			acked++ // the error was caused by something else, which no longer exists
-		case doubtful(err):
+		case isAmbiguous(err):
 			return acked, &Rejected{Err: fmt.Errorf("%w; it takes others", err)}
 		default:
 			return acked, err
@@ -78,7 +78,7 @@ func Deliver(ctx context.Context, to Target, batch []Message) (acked int, err er
 	}
 }
 
-func doubtful(err error) bool {
-	var d *Doubtful
+func isAmbiguous(err error) bool {
+	var d *AmbiguousError
 	return errors.As(err, &d)
 }

@@ -66,7 +66,7 @@ func doubt(is bool, err error) error {
 	if !is {
 		return nil
 	}
-	return &target.Doubtful{Err: err}
+	return &target.AmbiguousError{Err: err}
 }
 
 func TestWait(t *testing.T) {
@@ -102,7 +102,7 @@ func TestHostPort(t *testing.T) {
 func TestOnce(t *testing.T) {
 	m, again := target.Message{ID: "id"}, target.Message{ID: "id", Replay: "r1"}
 	other := target.Message{ID: "id", Replay: "r2"}
-	if all := []string{m.Once(), again.Once(), other.Once()}; all[0] != "id" || len(slices.Compact(all)) != 3 || again.Once() != again.Once() {
+	if all := []string{m.DeduplicationID(), again.DeduplicationID(), other.DeduplicationID()}; all[0] != "id" || len(slices.Compact(all)) != 3 || again.DeduplicationID() != again.DeduplicationID() {
 		t.Error(all)
 	}
 }

@@ -42,9 +42,9 @@ func (m *Message) ContentType() string {
 	return m.Type + "; charset=utf-8"
 }
 
-// Once returns the ID of this delivery for brokers that drop duplicates. Repetitions of a message have the same ID, but
+// DeduplicationID returns the ID of this delivery for brokers that drop duplicates. Repetitions of a message have the same ID, but
 // a replay has a different one. Otherwise, the broker would acknowledge a replay and then drop it.
-func (m *Message) Once() string {
+func (m *Message) DeduplicationID() string {
 	if m.Replay == "" {
 		return m.ID
 	}
@@ -71,17 +71,17 @@ type Target interface {
 	Close() error
 }
 
-// Patient is an optional interface of a Target whose destination may take long to respond. A caller that gives up
+// SlowTarget is an optional interface of a Target whose destination may take long to respond. A caller that gives up
 // sooner would send the messages again, and they would arrive twice.
-type Patient interface {
-	// Patience returns how long a call of Send may take before its context ends.
-	Patience() time.Duration
+type SlowTarget interface {
+	// SendTimeout returns how long a call of Send may take before its context ends.
+	SendTimeout() time.Duration
 }
 
-// Limit returns how long a call of to.Send may take, if the limit for other targets is usual.
-func Limit(to Target, usual time.Duration) time.Duration {
-	if p, ok := to.(Patient); ok {
-		return max(usual, p.Patience())
+// SendTimeout returns how long a call of to.Send may take, if the limit for other targets is usual.
+func SendTimeout(to Target, usual time.Duration) time.Duration {
+	if p, ok := to.(SlowTarget); ok {
+		return max(usual, p.SendTimeout())
 	}
 	return usual
 }

@@ -341,7 +341,7 @@ func (w *Worker) try(ctx context.Context, b Bucket, v *version) (bytes int64, ch
 		}
 		return int64(row.Size), false, err
 	}
-	changed, err = j.rewrite(ctx, op, row.Data, crypt.Place{Owner: storage.Owner{Bucket: b.ID, Key: v.key, Write: v.write}, Size: int64(row.Size)})
+	changed, err = j.rewrite(ctx, op, row.Data, crypt.KeyBinding{Owner: storage.Owner{Bucket: b.ID, Key: v.key, Write: v.write}, Size: int64(row.Size)})
 	return int64(row.Size), changed, err
 }
 
@@ -373,7 +373,7 @@ func (j *job) parts(ctx context.Context, row *metapb.ObjectRow) (changed bool, e
 				continue
 			}
 			op := &metapb.RewriteDataOp{Bucket: uint64(j.bucket.ID), Key: []byte(j.key), UploadSeq: row.Data.UploadSeq, Part: p.Number, WriteId: p.WriteId}
-			at := crypt.Place{Owner: storage.Owner{Bucket: j.bucket.ID, Key: j.key, Write: storage.WriteID(p.WriteId)}, Part: p.Number, Size: int64(p.Size)}
+			at := crypt.KeyBinding{Owner: storage.Owner{Bucket: j.bucket.ID, Key: j.key, Write: storage.WriteID(p.WriteId)}, Part: p.Number, Size: int64(p.Size)}
 			if changed, err := j.rewrite(ctx, op, p.Data, at); err != nil || changed {
 				return changed, err
 			}
@@ -382,13 +382,13 @@ func (j *job) parts(ctx context.Context, row *metapb.ObjectRow) (changed bool, e
 }
 
 // rewrite stores data again, encrypted, in the same storage class and tier.
-func (j *job) rewrite(ctx context.Context, op *metapb.RewriteDataOp, data *metapb.Data, at crypt.Place) (changed bool, err error) {
+func (j *job) rewrite(ctx context.Context, op *metapb.RewriteDataOp, data *metapb.Data, at crypt.KeyBinding) (changed bool, err error) {
 	if got := rewrite.SizeOf(data); got != uint64(at.Size) {
 		return false, errs.Newf(errs.Corrupt, "encrypt", string(j.key), "the row names %d of %d bytes", got, at.Size)
 	}
 	r := &rewrite.Job{Owner: at.Owner, Class: j.class, Data: data, Op: op, Moves: func(*metapb.ChunkRef) bool { return true }, Wrap: j.wrap}
 	if at.Size > 0 {
-		to, seal, inline, err := j.w.cfg.Keys.Encrypting(ctx, &objects.Held{Bucket: j.bucket.ID, BucketName: j.bucket.Name, Data: data, Place: at})
+		to, seal, inline, err := j.w.cfg.Keys.Encrypting(ctx, &objects.Held{Bucket: j.bucket.ID, BucketName: j.bucket.Name, Data: data, Binding: at})
 		if err != nil {
 			return false, err
 		}

@@ -27,7 +27,7 @@ type awsKMS struct {
 	signer      *v4.Signer
 }
 
-func newAWS(w web, o *kms.Outside) (kms.Wrapper, error) {
+func newAWS(w web, o *kms.ExternalService) (kms.Wrapper, error) {
 	a := &awsKMS{web: w, url: strings.TrimSuffix(o.URL, "/") + "/", region: cmp.Or(o.Region, regionOf(o.URL), "us-east-1"), signer: v4.NewSigner(),
 		keys: aws.Credentials{AccessKeyID: o.Secrets["access-key"], SecretAccessKey: o.Secrets["secret-key"], SessionToken: o.Secrets["session-token"]}}
 	if a.keys.AccessKeyID == "" || a.keys.SecretAccessKey == "" {

@@ -28,7 +28,7 @@ const (
 )
 
 // Open returns a client for a key service. The service need not be reachable.
-func Open(o *kms.Outside) (kms.Wrapper, error) {
+func Open(o *kms.ExternalService) (kms.Wrapper, error) {
 	tls := dialtls.Config{CAPEM: o.CA}
 	secure, err := tls.Client()
 	if err != nil {

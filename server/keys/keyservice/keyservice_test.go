@@ -80,7 +80,7 @@ func want(t *testing.T, what string, err error, kind errs.Kind) {
 
 func TestVault(t *testing.T) {
 	srv, good := transit(t)
-	o := &kms.Outside{Name: "v", Kind: kms.KindVault, URL: srv.URL + "/", Mount: "engines/transit", Secrets: map[string]string{"role-id": "role", "secret-id": "secret"}}
+	o := &kms.ExternalService{Name: "v", Kind: kms.KindVault, URL: srv.URL + "/", Mount: "engines/transit", Secrets: map[string]string{"role-id": "role", "secret-id": "secret"}}
 	v, err := keyservice.Open(o)
 	if err != nil {
 		t.Fatal(err)
@@ -133,7 +133,7 @@ func amazon(t *testing.T, header, contains string) (*kms.Service, string) {
 			return
 		}
 		call.Context, call.Who = r.Context(), &policy.Identity{Account: "root-id", Number: policy.AccountNumber("root-id"), Root: true, ARN: "root"}
-		status, answer, _ := h.Answer(call)
+		status, answer, _ := h.Respond(call)
 		w.WriteHeader(status)
 		_, _ = w.Write(answer)
 	}))
@@ -147,7 +147,7 @@ func TestAWS(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	w, err := keyservice.Open(&kms.Outside{Name: "a", Kind: kms.KindAWS, URL: url, Region: "eu-west-1", Secrets: map[string]string{"access-key": "AK", "secret-key": "SK"}})
+	w, err := keyservice.Open(&kms.ExternalService{Name: "a", Kind: kms.KindAWS, URL: url, Region: "eu-west-1", Secrets: map[string]string{"access-key": "AK", "secret-key": "SK"}})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -173,7 +173,7 @@ func TestAWS(t *testing.T) {
 // former key can still be decrypted.
 func TestManualRotation(t *testing.T) {
 	s, url := amazon(t, "X-Amz-Security-Token", "session")
-	w, err := keyservice.Open(&kms.Outside{Name: "a", Kind: kms.KindAWS, URL: url, Secrets: map[string]string{"access-key": "AK", "secret-key": "SK", "session-token": "session"}})
+	w, err := keyservice.Open(&kms.ExternalService{Name: "a", Kind: kms.KindAWS, URL: url, Secrets: map[string]string{"access-key": "AK", "secret-key": "SK", "session-token": "session"}})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -24,7 +24,7 @@ type vault struct {
 	renewal                renewal
 }
 
-func newVault(w web, o *kms.Outside) (kms.Wrapper, error) {
+func newVault(w web, o *kms.ExternalService) (kms.Wrapper, error) {
 	v := &vault{web: w, base: strings.TrimSuffix(o.URL, "/") + "/v1/", mount: strings.Trim(cmp.Or(o.Mount, "transit"), "/"), namespace: o.Namespace,
 		role: o.Secrets["role-id"], secret: o.Secrets["secret-id"]}
 	v.token = token{turn: semaphore.NewWeighted(1), now: o.Secrets["token"]}

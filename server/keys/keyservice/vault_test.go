@@ -69,7 +69,7 @@ func (v *vaultServer) serve(w http.ResponseWriter, r *http.Request) {
 func (v *vaultServer) open(t *testing.T, secrets map[string]string) *vault {
 	t.Helper()
 	w, err := newVault(web{name: "v", client: &http.Client{Transport: v, CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}},
-		&kms.Outside{Name: "v", URL: "https://vault.test:8200", Secrets: secrets})
+		&kms.ExternalService{Name: "v", URL: "https://vault.test:8200", Secrets: secrets})
 	if err != nil {
 		t.Fatal(err)
 	}

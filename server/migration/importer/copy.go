@@ -42,7 +42,7 @@ type transfer struct {
 	row      *metapb.ObjectRow
 	customer *objects.CustomerKey
 
-	arrival *objects.Arrival
+	arrival *objects.ImportWriter
 	opaque  bool // its ETag need not follow from its data
 	sums    []*metapb.Checksum
 }
@@ -113,7 +113,7 @@ func (s *Service) version(ctx context.Context, b *objects.Bucket, key storage.Ke
 	return row, err
 }
 
-func (t *transfer) open(ctx context.Context, f objects.Fetch) (*answer, error) {
+func (t *transfer) open(ctx context.Context, f objects.FetchRequest) (*answer, error) {
 	f.Customer = t.customer
 	return t.s.open(ctx, t.src, t.bucket, t.key, t.row, f)
 }
@@ -125,13 +125,13 @@ func (t *transfer) begin(ctx context.Context, a *answer) error {
 		return err
 	}
 	t.opaque = t.customer != nil || strings.HasPrefix(a.header.Get(encryptionHeader), "aws:kms")
-	t.sums, t.arrival = checksumsOf(a.header), t.s.cfg.Objects.Arrive(t.bucket, t.key, t.row, said, t.customer)
+	t.sums, t.arrival = checksumsOf(a.header), t.s.cfg.Objects.NewImportWriter(t.bucket, t.key, t.row, said, t.customer)
 	return nil
 }
 
 // whole copies a version with one request.
 func (t *transfer) whole(ctx context.Context) error {
-	a, err := t.open(ctx, objects.Fetch{Data: true, Length: int64(t.row.Size)})
+	a, err := t.open(ctx, objects.FetchRequest{Data: true, Length: int64(t.row.Size)})
 	if err != nil {
 		return err
 	}
@@ -170,7 +170,7 @@ func (t *transfer) whole(ctx context.Context) error {
 // readAgain decides about data that does not match its ETag: either the ETag is wrong, or the data was damaged on its
 // way. first is an earlier answer.
 func (t *transfer) readAgain(ctx context.Context, parts []*metapb.PartRow, first *answer) (metapb.Origin_Proof, error) {
-	a, err := t.open(ctx, objects.Fetch{Data: true, Length: int64(t.row.Size)})
+	a, err := t.open(ctx, objects.FetchRequest{Data: true, Length: int64(t.row.Size)})
 	if err != nil {
 		return 0, err
 	}
@@ -194,7 +194,7 @@ func (t *transfer) readAgain(ctx context.Context, parts []*metapb.PartRow, first
 // inParts copies a version part by part, and continues an earlier attempt. It keeps the version's own parts if the old
 // store returns them: clients may read by part, and only their MD5s prove the ETag.
 func (t *transfer) inParts(ctx context.Context) error {
-	head, err := t.open(ctx, objects.Fetch{})
+	head, err := t.open(ctx, objects.FetchRequest{})
 	if err != nil {
 		return err
 	}
@@ -241,7 +241,7 @@ func (t *transfer) inParts(ctx context.Context) error {
 
 // isOwn reports whether the last of the parts, which ends at offset, is a part in the old store, too.
 func (t *transfer) isOwn(ctx context.Context, parts []*metapb.PartRow, offset int64) bool {
-	a, err := t.open(ctx, objects.Fetch{Part: len(parts)})
+	a, err := t.open(ctx, objects.FetchRequest{Part: len(parts)})
 	if err != nil {
 		return temporary(err) // the next request finds out
 	}
@@ -255,7 +255,7 @@ func (t *transfer) part(ctx context.Context, number int, offset int64, own bool)
 	var a *answer
 	var err error
 	if own {
-		a, err = t.open(ctx, objects.Fetch{Data: true, Part: number})
+		a, err = t.open(ctx, objects.FetchRequest{Data: true, Part: number})
 		switch {
 		case temporary(err) || hasStatus(err, http.StatusForbidden):
 			return nil, false, err
@@ -268,7 +268,7 @@ func (t *transfer) part(ctx context.Context, number int, offset int64, own bool)
 	}
 	if !own {
 		length := max(likelyPartSize(size, count), (size-offset)/int64(max(storage.PartNumberMax+1-number, 1))+1)
-		if a, err = t.open(ctx, objects.Fetch{Data: true, Offset: offset, Length: min(length, size-offset)}); err != nil {
+		if a, err = t.open(ctx, objects.FetchRequest{Data: true, Offset: offset, Length: min(length, size-offset)}); err != nil {
 			return nil, false, err
 		}
 	}

@@ -30,7 +30,7 @@ func (s *Service) echoOf(ctx context.Context, src *source, b *objects.Bucket, a 
 	if err != nil || ifMD5 == "" {
 		return verdict, err
 	}
-	read, err := src.get(ctx, a.ref, objects.Fetch{Data: true, Length: a.size}, a.size)
+	read, err := src.get(ctx, a.ref, objects.FetchRequest{Data: true, Length: a.size}, a.size)
 	if temporary(err) {
 		return noEcho, err
 	} else if err != nil {

@@ -149,7 +149,7 @@ func (w *work) end(ctx context.Context, phase Phase) error {
 				return err
 			}
 		}
-		if err := w.cfg.Objects.AbortArrivals(ctx, b); err != nil {
+		if err := w.cfg.Objects.AbortImportUploads(ctx, b); err != nil {
 			return err
 		}
 		if phase == Finished {

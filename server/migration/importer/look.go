@@ -79,8 +79,8 @@ func forClient(err error) error {
 	return err
 }
 
-// Look implements objects.OldStore.
-func (s *Service) Look(ctx context.Context, b *objects.Bucket, key storage.Key, version string, need objects.Need) error {
+// RefreshKey implements objects.OldStore.
+func (s *Service) RefreshKey(ctx context.Context, b *objects.Bucket, key storage.Key, version string, need objects.RefreshNeed) error {
 	if shared(b) {
 		if err := s.ask(ctx, b, need.Certain, func(ctx context.Context, src *source) error { return s.refresh(ctx, src, b, key, version) }); err != nil {
 			return err
@@ -94,7 +94,7 @@ func (s *Service) Look(ctx context.Context, b *objects.Bucket, key storage.Key, 
 		return err
 	}
 	return s.ask(ctx, b, true, func(ctx context.Context, src *source) error {
-		a, err := s.open(ctx, src, b, key, row, objects.Fetch{})
+		a, err := s.open(ctx, src, b, key, row, objects.FetchRequest{})
 		if errs.Is(err, errs.Conflict) || hasStatus(err, http.StatusBadRequest) {
 			return nil // the row stays without attributes, which the request reports
 		}
@@ -186,8 +186,8 @@ func (s *Service) refresh(ctx context.Context, src *source, b *objects.Bucket, k
 	return s.newMerge(src, b, &page{entries: []entry{a.entry()}, listedMS: askedMS}, 0).add(ctx)
 }
 
-// Cover implements objects.OldStore.
-func (s *Service) Cover(ctx context.Context, b *objects.Bucket, l objects.Listing, enough func(string) (bool, error)) error {
+// RefreshListing implements objects.OldStore.
+func (s *Service) RefreshListing(ctx context.Context, b *objects.Bucket, l objects.Listing, enough func(string) (bool, error)) error {
 	return s.ask(ctx, b, false, func(ctx context.Context, src *source) error {
 		err := s.walk(ctx, src, b, l, enough)
 		if hasStatus(err, http.StatusBadRequest) { // it cannot have keys with this prefix
@@ -308,7 +308,7 @@ func (s *Service) coverPrefix(ctx context.Context, src *source, b *objects.Bucke
 }
 
 // open reads a version in the old store. Conflict: that no longer has it, or it is not the current one as requested.
-func (s *Service) open(ctx context.Context, src *source, b *objects.Bucket, key storage.Key, row *metapb.ObjectRow, f objects.Fetch) (*answer, error) {
+func (s *Service) open(ctx context.Context, src *source, b *objects.Bucket, key storage.Key, row *metapb.ObjectRow, f objects.FetchRequest) (*answer, error) {
 	r := src.refOf(b.Name, string(key), row)
 	if f.Current {
 		r.id = ""
@@ -341,7 +341,7 @@ func (s *Service) open(ctx context.Context, src *source, b *objects.Bucket, key 
 }
 
 // Fetch implements objects.OldStore.
-func (s *Service) Fetch(ctx context.Context, b *objects.Bucket, key storage.Key, row *metapb.ObjectRow, f objects.Fetch) (*objects.Fetched, error) {
+func (s *Service) Fetch(ctx context.Context, b *objects.Bucket, key storage.Key, row *metapb.ObjectRow, f objects.FetchRequest) (*objects.FetchResult, error) {
 	src, err := s.source(ctx)
 	if err != nil {
 		return nil, err
@@ -350,7 +350,7 @@ func (s *Service) Fetch(ctx context.Context, b *objects.Bucket, key storage.Key,
 	if err != nil {
 		return nil, fetchError(err, key, row, f)
 	}
-	out := &objects.Fetched{Attributes: attributesOf(a.header), Offset: a.offset, Length: a.length}
+	out := &objects.FetchResult{Attributes: attributesOf(a.header), Offset: a.offset, Length: a.length}
 	if !row.Origin.Described {
 		if out.Attributes.Tags, err = src.tags(ctx, a); err != nil {
 			a.close()
@@ -378,7 +378,7 @@ func (s *Service) Fetch(ctx context.Context, b *objects.Bucket, key storage.Key,
 }
 
 // fetchError returns the response to a client whose read has failed in the old store.
-func fetchError(err error, key storage.Key, row *metapb.ObjectRow, f objects.Fetch) error {
+func fetchError(err error, key storage.Key, row *metapb.ObjectRow, f objects.FetchRequest) error {
 	switch e := response(err); {
 	case e == nil:
 	case e.Status == http.StatusRequestedRangeNotSatisfiable:

@@ -243,7 +243,7 @@ type answer struct {
 }
 
 // get reads a version, or some of its bytes. The caller must close the answer.
-func (src *source) get(ctx context.Context, r ref, f objects.Fetch, size int64) (*answer, error) {
+func (src *source) get(ctx context.Context, r ref, f objects.FetchRequest, size int64) (*answer, error) {
 	method, query := http.MethodHead, ""
 	if f.Data {
 		method = http.MethodGet
@@ -299,7 +299,7 @@ func (src *source) mayMissNull() bool {
 
 // head is get without the data.
 func (src *source) head(ctx context.Context, r ref) (*answer, error) {
-	a, err := src.get(ctx, r, objects.Fetch{}, 0)
+	a, err := src.get(ctx, r, objects.FetchRequest{}, 0)
 	if err == nil {
 		a.close()
 	}

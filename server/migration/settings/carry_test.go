@@ -119,7 +119,7 @@ func TestUsers(t *testing.T) {
 	b.must(err)
 	_, err = d.CreatePolicy(ctx, "taken", "", "", document(`{'Effect':'Allow','Action':'*','Resource':'*'}`), nil)
 	b.must(err)
-	b.must(miniopolicy.In(d).CreateUser(ctx, miniopolicy.User{Name: "eve", Secret: "another secret", Policies: []string{"taken"}}))
+	b.must(miniopolicy.NewDirectory(d).CreateUser(ctx, miniopolicy.User{Name: "eve", Secret: "another secret", Policies: []string{"taken"}}))
 	b.gets(ownRoot, "PUT photos", 200)
 	old := b.old("MinIO", map[string]string{"/minio/admin/v3/export-iam": zipped(exported())})
 	expect := b.lists("policy readwrite: imported", "policy home: imported", "policy taken: kept", "policy future: skipped", "group devs: imported", "group off: imported", "group cn=x: skipped",

@@ -75,7 +75,7 @@ func (c *Carrier) UserChanges(ctx context.Context, link *site.Link, recorded []I
 		return nil, err
 	}
 	return changes(recorded, items, func(it Item) (active bool, err error) {
-		switch m := miniopolicy.In(d); it.Kind { // a policy or group has an effect only through its users
+		switch m := miniopolicy.NewDirectory(d); it.Kind { // a policy or group has an effect only through its users
 		case kindUser:
 			var u miniopolicy.User
 			u, err = m.User(ctx, it.Name)

@@ -21,7 +21,7 @@ func TestUserChanges(t *testing.T) {
 	b, ctx := newBench(t), t.Context()
 	d, err := b.core.Identities.In(b.cfg.Account)
 	b.must(err)
-	m, files := miniopolicy.In(d), exported()
+	m, files := miniopolicy.NewDirectory(d), exported()
 	old := func() *oldStore {
 		return b.old("MinIO", map[string]string{"/minio/admin/v3/export-iam": zipped(files)})
 	}

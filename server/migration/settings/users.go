@@ -67,7 +67,7 @@ func (c *Carrier) Users(ctx context.Context, link *site.Link, apply bool) ([]Ite
 	if err != nil {
 		return nil, err
 	}
-	p := &people{accounts: a, d: d, m: miniopolicy.In(d), apply: apply, usable: map[[2]string]bool{}}
+	p := &people{accounts: a, d: d, m: miniopolicy.NewDirectory(d), apply: apply, usable: map[[2]string]bool{}}
 	p.rootKey, p.rootSecret = c.cfg.Root()
 	if err := p.run(ctx); err != nil {
 		return nil, err

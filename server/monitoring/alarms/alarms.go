@@ -66,8 +66,8 @@ type Config struct {
 	Leads  func() bool // reports whether this node leads the system group
 	Store  Store
 	Format func() cluster.Format // of the store
-	// Tell sends a message to an event target. It returns when the target has accepted the message.
-	Tell   func(ctx context.Context, target string, message []byte) error
+	// Notify sends a message to an event target. It returns when the target has accepted the message.
+	Notify func(ctx context.Context, target string, message []byte) error
 	Now    func() time.Time
 	Time   func() cluster.Time // the store's proven time, which determines when resolved alarms are removed
 	Logger *slog.Logger
@@ -99,10 +99,10 @@ func New(cfg Config) *Alarms {
 
 // state is the contents of the document.
 type state struct {
-	Targets  []string       `json:"targets,omitempty"`
-	RoomDays int            `json:"room_days,omitempty"` // 0: the default
-	Settings uint64         `json:"settings,omitempty"`  // counts changes to the two fields above
-	Alarms   []status.Alarm `json:"alarms,omitempty"`
+	Targets      []string       `json:"targets,omitempty"`
+	CapacityDays int            `json:"room_days,omitempty"` // 0: the default
+	Settings     uint64         `json:"settings,omitempty"`  // counts changes to the two fields above
+	Alarms       []status.Alarm `json:"alarms,omitempty"`
 	// Reminded contains the time at which targets were last notified of an alarm, by its ID. Over contains the targets
 	// that were notified of its end.
 	Reminded map[string]time.Time `json:"reminded,omitempty"`
@@ -117,10 +117,10 @@ type times struct {
 }
 
 func (s *state) roomDays() int {
-	if s.RoomDays == 0 {
+	if s.CapacityDays == 0 {
 		return roomDays
 	}
-	return s.RoomDays
+	return s.CapacityDays
 }
 
 func (s *state) find(id string) *status.Alarm {
@@ -220,7 +220,7 @@ func (a *Alarms) Alarms(ctx context.Context) (status.Alarms, error) {
 	if err != nil {
 		return status.Alarms{}, err
 	}
-	out := status.Alarms{Alarms: slices.Clone(s.Alarms), Targets: s.Targets, RoomDays: s.roomDays(), Generation: s.Settings + 1}
+	out := status.Alarms{Alarms: slices.Clone(s.Alarms), Targets: s.Targets, CapacityDays: s.roomDays(), Generation: s.Settings + 1}
 	slices.SortStableFunc(out.Alarms, func(x, y status.Alarm) int {
 		if (x.Ended == nil) != (y.Ended == nil) {
 			if x.Ended == nil {
@@ -237,8 +237,8 @@ func (a *Alarms) Alarms(ctx context.Context) (status.Alarms, error) {
 // of in, and the generation with which they were read. Generation 0 matches any. Conflict: another user has changed the
 // settings.
 func (a *Alarms) Configure(ctx context.Context, in status.Alarms) error {
-	if in.RoomDays < 1 || in.RoomDays > roomDaysMax {
-		return errs.Newf(errs.InvalidArgument, "alarms", "", "room_days is %d: use 1 to %d", in.RoomDays, roomDaysMax)
+	if in.CapacityDays < 1 || in.CapacityDays > roomDaysMax {
+		return errs.Newf(errs.InvalidArgument, "alarms", "", "room_days is %d: use 1 to %d", in.CapacityDays, roomDaysMax)
 	}
 	if len(in.Targets) > targetsMax {
 		return errs.Newf(errs.InvalidArgument, "alarms", "", "%d targets: use up to %d", len(in.Targets), targetsMax)
@@ -247,7 +247,7 @@ func (a *Alarms) Configure(ctx context.Context, in status.Alarms) error {
 		if in.Generation != 0 && in.Generation != s.Settings+1 {
 			return errs.New(errs.Conflict, "alarms", "", "another user changed this alarm: reload and try again")
 		}
-		s.Targets, s.RoomDays = slices.Compact(slices.Sorted(slices.Values(in.Targets))), in.RoomDays
+		s.Targets, s.CapacityDays = slices.Compact(slices.Sorted(slices.Values(in.Targets))), in.CapacityDays
 		s.Settings++
 		return nil
 	})

@@ -64,7 +64,7 @@ func (w *world) tell(_ context.Context, target string, body []byte) error {
 func (w *world) node() *Alarms {
 	return New(Config{
 		Status: func(context.Context) (status.Status, error) { return w.status, nil }, Events: func(context.Context) (status.Events, error) { return status.Events{}, nil },
-		Store: w, Format: func() cluster.Format { return cluster.FormatNewest }, Tell: w.tell, Leads: func() bool { return true }, Now: func() time.Time { return w.now }, Time: func() cluster.Time { return cluster.TimeOf(w.now.UnixMilli()) }, Logger: slog.New(slog.DiscardHandler),
+		Store: w, Format: func() cluster.Format { return cluster.FormatNewest }, Notify: w.tell, Leads: func() bool { return true }, Now: func() time.Time { return w.now }, Time: func() cluster.Time { return cluster.TimeOf(w.now.UnixMilli()) }, Logger: slog.New(slog.DiscardHandler),
 	})
 }
 
@@ -94,7 +94,7 @@ func down(node string) []status.Node { return []status.Node{{Name: node, State: 
 func TestTold(t *testing.T) {
 	w := newWorld(t)
 	a := w.node()
-	if err := a.Configure(t.Context(), status.Alarms{Targets: []string{"hook", "ops", "hook"}, RoomDays: 14}); err != nil {
+	if err := a.Configure(t.Context(), status.Alarms{Targets: []string{"hook", "ops", "hook"}, CapacityDays: 14}); err != nil {
 		t.Fatal(err)
 	}
 	w.pass(a, time.Hour)
@@ -143,7 +143,7 @@ func TestTold(t *testing.T) {
 func TestMoments(t *testing.T) {
 	w := newWorld(t)
 	a := w.node()
-	if err := a.Configure(t.Context(), status.Alarms{Targets: []string{"ops"}, RoomDays: 14}); err != nil {
+	if err := a.Configure(t.Context(), status.Alarms{Targets: []string{"ops"}, CapacityDays: 14}); err != nil {
 		t.Fatal(err)
 	}
 	for _, want := range [][]string{nil, {"ops ALARM node-away:b1"}} {
@@ -166,7 +166,7 @@ func TestSilence(t *testing.T) {
 	if err := a.Silence(t.Context(), "node-away:b1", time.Hour); err != nil {
 		t.Fatal(err)
 	}
-	if err := a.Configure(t.Context(), status.Alarms{Targets: []string{"hook"}, RoomDays: 14}); err != nil {
+	if err := a.Configure(t.Context(), status.Alarms{Targets: []string{"hook"}, CapacityDays: 14}); err != nil {
 		t.Fatal(err)
 	}
 	w.pass(a, 59*time.Minute)
@@ -200,7 +200,7 @@ func TestSettings(t *testing.T) {
 		t.Errorf("the second: %v", err)
 	}
 	for _, days := range []int{0, -1, 366} {
-		if err := a.Configure(t.Context(), status.Alarms{RoomDays: days}); !errs.Is(err, errs.InvalidArgument) {
+		if err := a.Configure(t.Context(), status.Alarms{CapacityDays: days}); !errs.Is(err, errs.InvalidArgument) {
 			t.Errorf("%d days: %v", days, err)
 		}
 	}
@@ -211,7 +211,7 @@ func TestBeforeTheUpgradeIsFinal(t *testing.T) {
 	w := newWorld(t)
 	w.old = true
 	a := w.node()
-	if err := a.Configure(t.Context(), status.Alarms{Targets: []string{"hook"}, RoomDays: 14}); err != nil {
+	if err := a.Configure(t.Context(), status.Alarms{Targets: []string{"hook"}, CapacityDays: 14}); err != nil {
 		t.Fatal(err)
 	}
 	w.status.Nodes = down("b1")
@@ -224,7 +224,7 @@ func TestBeforeTheUpgradeIsFinal(t *testing.T) {
 func TestJoining(t *testing.T) {
 	w := newWorld(t)
 	a := w.node()
-	if err := a.Configure(t.Context(), status.Alarms{Targets: []string{"hook"}, RoomDays: 14}); err != nil {
+	if err := a.Configure(t.Context(), status.Alarms{Targets: []string{"hook"}, CapacityDays: 14}); err != nil {
 		t.Fatal(err)
 	}
 	w.status.Nodes, w.status.Drives = []status.Node{{Name: "b1", State: "down", Silent: true}}, []status.Drive{{Path: "/1", Node: "b1", State: "none"}}
@@ -242,7 +242,7 @@ func TestJoining(t *testing.T) {
 // TestLeaderChanges: changes of the metadata leader do not affect the duration of conditions.
 func TestLeaderChanges(t *testing.T) {
 	w := newWorld(t)
-	if err := w.node().Configure(t.Context(), status.Alarms{Targets: []string{"hook"}, RoomDays: 14}); err != nil {
+	if err := w.node().Configure(t.Context(), status.Alarms{Targets: []string{"hook"}, CapacityDays: 14}); err != nil {
 		t.Fatal(err)
 	}
 	change := func(d time.Duration) {
@@ -273,7 +273,7 @@ func TestLeaderChanges(t *testing.T) {
 func TestPlannedRestart(t *testing.T) {
 	w := newWorld(t)
 	a := w.node()
-	if err := a.Configure(t.Context(), status.Alarms{Targets: []string{"hook"}, RoomDays: 14}); err != nil {
+	if err := a.Configure(t.Context(), status.Alarms{Targets: []string{"hook"}, CapacityDays: 14}); err != nil {
 		t.Fatal(err)
 	}
 	for range 6 { // one after another
@@ -292,7 +292,7 @@ func TestPlannedRestart(t *testing.T) {
 func TestWorse(t *testing.T) {
 	w := newWorld(t)
 	a := w.node()
-	if err := a.Configure(t.Context(), status.Alarms{Targets: []string{"hook"}, RoomDays: 14}); err != nil {
+	if err := a.Configure(t.Context(), status.Alarms{Targets: []string{"hook"}, CapacityDays: 14}); err != nil {
 		t.Fatal(err)
 	}
 	since := w.now
@@ -304,10 +304,10 @@ func TestWorse(t *testing.T) {
 	w.status.Drives[0] = status.Drive{Node: "c1", Path: "/2", State: "active", Trouble: "input/output error", Fault: "input/output error"}
 	w.pass(a, 15*time.Second)
 	w.wantTold("it died", "hook ALARM drive-failing:c1:/2")
-	w.status = status.Status{Room: &status.Room{Until: w.now.Add(10 * 24 * time.Hour)}}
+	w.status = status.Status{Forecast: &status.CapacityForecast{Until: w.now.Add(10 * 24 * time.Hour)}}
 	w.pass(a, 3*time.Minute)
 	w.wantTold("another one", "hook ALARM room", "hook OK drive-failing:c1:/2", "hook OK drive-slow:c1:/2")
-	w.status.Room.Until = w.now.Add(24 * time.Hour)
+	w.status.Forecast.Until = w.now.Add(24 * time.Hour)
 	w.pass(a, time.Minute)
 	w.wantTold("it became critical", "hook ALARM room")
 	w.pass(a, time.Hour)

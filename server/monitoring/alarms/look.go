@@ -32,7 +32,7 @@ func (a *Alarms) look(ctx context.Context) error {
 	if a.times != nil { // a store with an older format does not save them
 		s.times = *a.times
 	}
-	seen := conditions.Of(conditions.View{Status: &st, Events: &a.events, RoomDays: s.roomDays(), Now: now})
+	seen := conditions.Of(conditions.View{Status: &st, Events: &a.events, CapacityDays: s.roomDays(), Now: now})
 	changed := a.merge(s, seen, st.Unsure == "", now)
 	a.times = &times{s.Pending, s.Gone}
 	if a.tell(ctx, s, st.StoreID, now) {
@@ -143,7 +143,7 @@ func (a *Alarms) update(s *state, known *status.Alarm, c *status.Condition, now 
 		return false
 	}
 	if c.Severity == status.Critical && known.Severity != c.Severity {
-		known.Told = nil
+		known.Notified = nil
 		delete(s.Reminded, known.ID)
 	}
 	a.wrote[known.ID] = now
@@ -239,7 +239,7 @@ func (a *Alarms) send(ctx context.Context, target string, list []due, store stri
 		}
 		text, err := json.Marshal(m)
 		if err == nil {
-			err = a.cfg.Tell(ctx, target, text)
+			err = a.cfg.Notify(ctx, target, text)
 		}
 		if err != nil {
 			a.cfg.Logger.Warn("alarm notification failed, will retry", "target", target, "alarm", d.alarm.ID, "err", err)
@@ -271,8 +271,8 @@ func (s *state) took(target string, r result) (changed bool) {
 			s.Over[d.alarm.ID] = append(s.Over[d.alarm.ID], target)
 			continue
 		}
-		if v := &s.Alarms[i]; !slices.Contains(v.Told, target) {
-			v.Told = append(v.Told, target)
+		if v := &s.Alarms[i]; !slices.Contains(v.Notified, target) {
+			v.Notified = append(v.Notified, target)
 		}
 		s.Reminded[d.alarm.ID] = r.at
 	}
@@ -283,7 +283,7 @@ func (s *state) took(target string, r result) (changed bool) {
 func (s *state) dueFor(target string, now time.Time) (list []due) {
 	for i := range s.Alarms {
 		v := &s.Alarms[i]
-		knows := slices.Contains(v.Told, target)
+		knows := slices.Contains(v.Notified, target)
 		switch {
 		case v.Ended != nil:
 			if knows && s.find(v.ID) == nil && !slices.Contains(s.Over[v.ID], target) {

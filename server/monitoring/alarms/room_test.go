@@ -45,7 +45,7 @@ func TestManyAlarms(t *testing.T) {
 	w := newWorld(t)
 	a := w.node()
 	a.cfg.Store = &bounded{world: w}
-	if err := a.Configure(t.Context(), status.Alarms{RoomDays: 14, Targets: []string{"pager-of-the-storage-team", "chat-of-the-storage-team"}}); err != nil {
+	if err := a.Configure(t.Context(), status.Alarms{CapacityDays: 14, Targets: []string{"pager-of-the-storage-team", "chat-of-the-storage-team"}}); err != nil {
 		t.Fatal(err)
 	}
 	w.manyDrives()
@@ -70,7 +70,7 @@ func TestAlarmsThatCannotBeWritten(t *testing.T) {
 	w := newWorld(t)
 	a, store := w.node(), &bounded{world: w}
 	a.cfg.Store = store
-	if err := a.Configure(t.Context(), status.Alarms{RoomDays: 14, Targets: []string{"ops"}}); err != nil {
+	if err := a.Configure(t.Context(), status.Alarms{CapacityDays: 14, Targets: []string{"ops"}}); err != nil {
 		t.Fatal(err)
 	}
 	store.full, w.status.Drives = true, []status.Drive{{Path: "/1", State: "active", Zone: "a", BelowReserve: true}, {Path: "/2", State: "active", Zone: "a"}}
@@ -91,7 +91,7 @@ func TestAlarmsAfterAWrongClock(t *testing.T) {
 	right := w.now
 	w.now = right.AddDate(1, 0, 0)
 	a := w.node()
-	if err := a.Configure(t.Context(), status.Alarms{RoomDays: 14, Targets: []string{"ops"}}); err != nil {
+	if err := a.Configure(t.Context(), status.Alarms{CapacityDays: 14, Targets: []string{"ops"}}); err != nil {
 		t.Fatal(err)
 	}
 	w.status.Nodes = down("b1")
@@ -113,7 +113,7 @@ func TestDamagedAlarms(t *testing.T) {
 	w := newWorld(t)
 	w.row, w.generation = []byte("{"), 1
 	a := w.node()
-	if err := a.Configure(t.Context(), status.Alarms{RoomDays: 14, Targets: []string{"ops"}}); err != nil {
+	if err := a.Configure(t.Context(), status.Alarms{CapacityDays: 14, Targets: []string{"ops"}}); err != nil {
 		t.Fatal(err)
 	}
 	w.status.Nodes = down("b1")

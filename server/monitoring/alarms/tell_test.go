@@ -15,7 +15,7 @@ func TestSlowTarget(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		a := w.node()
-		a.cfg.Tell = func(ctx context.Context, target string, body []byte) error {
+		a.cfg.Notify = func(ctx context.Context, target string, body []byte) error {
 			if target == "slow" {
 				select {
 				case <-time.After(3 * time.Minute):
@@ -25,7 +25,7 @@ func TestSlowTarget(t *testing.T) {
 			}
 			return w.tell(ctx, target, body)
 		}
-		if err := a.Configure(t.Context(), status.Alarms{Targets: []string{"fast", "slow"}, RoomDays: 14}); err != nil {
+		if err := a.Configure(t.Context(), status.Alarms{Targets: []string{"fast", "slow"}, CapacityDays: 14}); err != nil {
 			t.Fatal(err)
 		}
 		look := func(d time.Duration) {

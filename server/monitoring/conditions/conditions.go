@@ -49,19 +49,19 @@ type found struct {
 
 // View is the data in which conditions are found.
 type View struct {
-	Status   *status.Status
-	Events   *status.Events // of the whole store; nil: only the part in Status
-	RoomDays int            // there is a condition if the free space lasts for fewer days; 0: RoomDays
-	Now      time.Time
+	Status       *status.Status
+	Events       *status.Events // of the whole store; nil: only the part in Status
+	CapacityDays int            // there is a condition if the free space lasts for fewer days; 0: RoomDays
+	Now          time.Time
 }
 
-// RoomDays is the default of View.RoomDays.
-const RoomDays = 14
+// CapacityDays is the default of View.RoomDays.
+const CapacityDays = 14
 
 // Of returns the current conditions, the most severe first.
 func Of(v View) (all []status.Condition) {
-	if v.RoomDays == 0 {
-		v.RoomDays = RoomDays
+	if v.CapacityDays == 0 {
+		v.CapacityDays = CapacityDays
 	}
 	for _, r := range Table() {
 		if r.find == nil {

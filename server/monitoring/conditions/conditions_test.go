@@ -21,18 +21,18 @@ func ids(v View) (all []string) {
 func TestFound(t *testing.T) {
 	now := time.Unix(1_800_000_000, 0)
 	well := status.Status{Ready: true, Nodes: []status.Node{{Name: "a", State: "active"}}, Drives: []status.Drive{{Path: "/d", State: "active", Node: "a"}, {Path: "/old", State: "removed"}},
-		Groups: []status.Group{{ID: 1, Leader: "r"}}, Room: &status.Room{Until: now.Add(15 * 24 * time.Hour)}, Redundancy: status.Redundancy{AtRisk: &status.Risk{Objects: 3}}, Keys: &status.Keys{},
+		Groups: []status.Group{{ID: 1, Leader: "r"}}, Forecast: &status.CapacityForecast{Until: now.Add(15 * 24 * time.Hour)}, Redundancy: status.Redundancy{AtRisk: &status.Risk{Objects: 3}}, Keys: &status.Keys{},
 		Replication: []status.Replication{{LagSeconds: 899, Comparison: &status.ReplicationComparison{Differing: 5}}, {LagSeconds: 3000, ThresholdMinutes: 60}, {Paused: true, LagSeconds: 3000, Failed: 1}}}
 	if got := ids(View{Status: &well, Events: &status.Events{Targets: []status.EventLoad{{Target: "t", Kind: "webhook", OldestSeconds: 10}}}, Now: now}); len(got) != 0 {
 		t.Errorf("a store that is well: %q", got)
 	}
 	ill := status.Status{
 		Nodes: []status.Node{{Name: "a", State: "active", Silent: true}, {Name: "n", State: "active", NotReady: "full", Trouble: "full"}, {Name: "gone", State: "down", Leaving: true}},
-		Drives: []status.Drive{{Path: "/away", State: "down", Node: "a"}, {Path: "/image", State: "active", RolledBack: &now, CatchingUp: true}, {Path: "/1", State: "none", Node: "b"}, {Path: "/2", State: "active", Rotten: 12, Trouble: "12 corrupt shards found"},
+		Drives: []status.Drive{{Path: "/away", State: "down", Node: "a"}, {Path: "/image", State: "active", RolledBack: &now, CatchingUp: true}, {Path: "/1", State: "none", Node: "b"}, {Path: "/2", State: "active", CorruptShards: 12, Trouble: "12 corrupt shards found"},
 			{Path: "/3", State: "active", Slow: true, SlowSince: &now, Trouble: "slow"}, {Path: "/4", State: "active", BelowReserve: true, Zone: "z"}, {Path: "/5", State: "active", Slow: true, Disks: []status.Disk{{Device: "sda", Health: status.DiskFailing}}}, {Path: "/6", State: "none", Retired: true, Trouble: "take it out"}},
-		Groups: []status.Group{{ID: 7, Trouble: "bring back b"}, {ID: 8, Leader: "r", Trouble: "stopped"}}, Room: &status.Room{Until: now.Add(13 * 24 * time.Hour)},
+		Groups: []status.Group{{ID: 7, Trouble: "bring back b"}, {ID: 8, Leader: "r", Trouble: "stopped"}}, Forecast: &status.CapacityForecast{Until: now.Add(13 * 24 * time.Hour)},
 		Redundancy: status.Redundancy{AtRisk: &status.Risk{BareObjects: 3}, LostObjects: 1, Unreadable: 1, Faults: []status.Problem{{Kind: "metadata"}}, Repairing: "one chunk waits"},
-		Proof:      status.Proof{Violations: []string{"x"}}, Leaving: []status.Leaving{{Who: "node gone", Stuck: true, Why: "last copies"}}, Paused: true,
+		Proof:      status.Proof{Violations: []string{"x"}}, Removals: []status.RemovalProgress{{Who: "node gone", Stuck: true, Why: "last copies"}}, Paused: true,
 		Protection:   &status.Protection{},
 		Media:        &status.Media{Classes: []status.ClassMedium{{Class: "STANDARD", Medium: "ssd", Full: true}, {Class: "GLACIER", Medium: "hdd", Unmet: true}}},
 		Level:        &status.Level{Unmet: "the level drives=2 needs at least three drives"},

@@ -11,8 +11,8 @@ import (
 	"cairn/server/status"
 )
 
-// RottenMany is the number of different corrupt shards at which a drive counts as damaging data.
-const RottenMany = 8
+// ManyCorruptShards is the number of different corrupt shards at which a drive counts as damaging data.
+const ManyCorruptShards = 8
 
 // backlogLong is how long an event may wait for its target without a condition.
 const backlogLong = 5 * time.Minute
@@ -89,7 +89,7 @@ func zoneRule(v *View) []found {
 	switch s := v.Status; {
 	case len(s.Proof.Violations) == 0:
 		return nil
-	case len(s.Leaving) == 0:
+	case len(s.Removals) == 0:
 		return one(true)
 	case s.Paused:
 		return []found{{text: removing + ", but data movement is paused: run 'cairn cluster resume'"}}
@@ -194,7 +194,7 @@ func drivesRotten(v *View) []found {
 			used++
 		}
 	}
-	return ofDrives(func(d *status.Drive) bool { return d.Rotten >= RottenMany && !d.Fails() }, func(_ *status.Drive, f *found) {
+	return ofDrives(func(d *status.Drive) bool { return d.CorruptShards >= ManyCorruptShards && !d.Fails() }, func(_ *status.Drive, f *found) {
 		if used == 1 {
 			f.text = fmt.Sprintf("It is the only drive of the store, so cairn cannot rebuild the damaged objects: restore them from a backup, or delete them. Add another drive. Then 'cairn drive retire %s' moves the data there", cluster.Argument(f.subject))
 		}
@@ -249,8 +249,8 @@ func zonesFull(v *View) (all []found) {
 }
 
 func room(v *View) []found {
-	r := v.Status.Room
-	if r == nil || r.Until.Sub(v.Now) >= time.Duration(v.RoomDays)*24*time.Hour {
+	r := v.Status.Forecast
+	if r == nil || r.Until.Sub(v.Now) >= time.Duration(v.CapacityDays)*24*time.Hour {
 		return nil
 	}
 	f := found{title: "The drives will be full about " + r.Until.Format(time.DateOnly), text: fmt.Sprintf("Clients write %s a day to zone %s: add drives there, or delete objects", status.Bytes(r.PerDay), r.Zone)}
@@ -314,7 +314,7 @@ func events(v *View) (all []found) {
 }
 
 func leavesStuck(v *View) (all []found) {
-	for _, l := range v.Status.Leaving {
+	for _, l := range v.Status.Removals {
 		if l.Stuck {
 			all = append(all, found{subject: l.Who, text: l.Why})
 		}

@@ -34,7 +34,7 @@ func (m *damageDescs) collect(ch chan<- prometheus.Metric, s *status.Status) {
 	gauge(m.damaged, float64(r.DamagedShards))
 	gauge(m.unreadable, float64(r.Unreadable))
 	for _, d := range s.Drives {
-		gauge(m.rotten, float64(d.Rotten), d.ID, nodeLabel(&d), d.Zone, d.Path)
+		gauge(m.rotten, float64(d.CorruptShards), d.ID, nodeLabel(&d), d.Zone, d.Path)
 	}
 	for _, p := range r.Scrub {
 		ended := 0.0
@@ -44,6 +44,6 @@ func (m *damageDescs) collect(ch chan<- prometheus.Metric, s *status.Status) {
 		gauge(m.scrubEnded, ended, p.Node)
 		gauge(m.scrubShards, float64(p.Shards), p.Node, "read")
 		gauge(m.scrubShards, float64(p.Bad), p.Node, "bad")
-		gauge(m.scrubShards, float64(p.Mended), p.Node, "mended")
+		gauge(m.scrubShards, float64(p.Repaired), p.Node, "mended")
 	}
 }

@@ -37,14 +37,14 @@ func (e *eventDescs) collect(ch chan<- prometheus.Metric, loads []status.EventLo
 	}
 }
 
-// EventLook returns the totals of the store's events, by target, and by bucket and target. It returns no buckets if
+// EventSource returns the totals of the store's events, by target, and by bucket and target. It returns no buckets if
 // there are too many to list.
-type EventLook func(ctx context.Context) (targets []status.EventLoad, buckets []status.BucketLoad, err error)
+type EventSource func(ctx context.Context) (targets []status.EventLoad, buckets []status.BucketLoad, err error)
 
 // eventCollector converts the totals of events to counters. They cover the whole store and are the same on every node,
 // because leaders change, and with them the events that a single node could count.
 type eventCollector struct {
-	look                              EventLook
+	look                              EventSource
 	now                               func() time.Time
 	told                              *prometheus.Desc
 	delivered, dead, dropped          *prometheus.Desc
@@ -59,7 +59,7 @@ type eventCollector struct {
 }
 
 // WatchEvents adds metrics of the events' totals. These are read again when they are older than half a minute.
-func (m *Metrics) WatchEvents(look EventLook, now func() time.Time) {
+func (m *Metrics) WatchEvents(look EventSource, now func() time.Time) {
 	d := func(name, help string, labels ...string) *prometheus.Desc {
 		return prometheus.NewDesc("cairn_"+name, help, labels, nil)
 	}

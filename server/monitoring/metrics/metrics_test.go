@@ -166,8 +166,8 @@ func TestBuckets(t *testing.T) {
 // all such values appeared to be 0.
 func TestDamage(t *testing.T) {
 	ended := time.Unix(1000, 0)
-	s := status.Status{Drives: []status.Drive{{ID: "d", Node: "n", Zone: "a", Path: "/x", Rotten: 47}}, Redundancy: status.Redundancy{
-		LostObjects: 3, DamagedShards: 4, Unreadable: 5, Scrub: []status.Scrub{{Node: "n", Ended: &ended, Shards: 9, Bad: 2, Mended: 1}, {Node: "new"}}}}
+	s := status.Status{Drives: []status.Drive{{ID: "d", Node: "n", Zone: "a", Path: "/x", CorruptShards: 47}}, Redundancy: status.Redundancy{
+		LostObjects: 3, DamagedShards: 4, Unreadable: 5, Scrub: []status.Scrub{{Node: "n", Ended: &ended, Shards: 9, Bad: 2, Repaired: 1}, {Node: "new"}}}}
 	m := New(func(context.Context) (status.Status, error) { return s, nil })
 	wantLines(t, scrape(t, m), `cairn_whole 0`, `cairn_lost_objects 3`, `cairn_damaged_shards 4`, `cairn_unreadable_placement_groups 5`,
 		`cairn_drive_rotten_shards{drive="d",node="n",path="/x",zone="a"} 47`, `cairn_scrub_last_pass_timestamp_seconds{node="n"} 1000`,

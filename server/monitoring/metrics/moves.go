@@ -35,7 +35,7 @@ func (m *moveDescs) collect(ch chan<- prometheus.Metric, s *status.Status) {
 		ch <- prometheus.MustNewConstMetric(d, prometheus.GaugeValue, v, labels...)
 	}
 	left, seconds := map[string]float64{}, map[string]float64{}
-	for _, kind := range []string{status.MoveRepair, status.MoveLeave, status.MoveLift, status.MoveEven} {
+	for _, kind := range []string{status.MoveRepair, status.MoveRemove, status.MoveReencode, status.MoveEven} {
 		left[kind] = 0
 	}
 	for _, v := range s.Moves { // several removals may be in progress
@@ -57,8 +57,8 @@ func (m *moveDescs) collect(ch chan<- prometheus.Metric, s *status.Status) {
 		gauge(m.riskBytes, float64(r.Bytes-r.BareBytes), "some")
 		gauge(m.riskBytes, float64(r.BareBytes), "0")
 	}
-	if s.Room != nil {
-		gauge(m.room, max(0, time.Until(s.Room.Until).Seconds()))
+	if s.Forecast != nil {
+		gauge(m.room, max(0, time.Until(s.Forecast.Until).Seconds()))
 	}
 	for _, z := range s.Zones {
 		gauge(m.zoneBytes, float64(z.BytesTotal), z.Name, "total")
@@ -68,7 +68,7 @@ func (m *moveDescs) collect(ch chan<- prometheus.Metric, s *status.Status) {
 		gauge(m.nodeUp, yes(n.State == "active" && !n.Silent), n.Name, n.Zone)
 	}
 	stuck := 0
-	for _, l := range s.Leaving {
+	for _, l := range s.Removals {
 		if l.Stuck {
 			stuck++
 		}

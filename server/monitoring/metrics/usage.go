@@ -56,12 +56,12 @@ func (u *usageDescs) collect(ch chan<- prometheus.Metric, s *status.Status) {
 // bucketsEvery is the maximum age of the numbers of single buckets, which are read from every range.
 const bucketsEvery = 30 * time.Second
 
-// BucketLook returns the usage of every bucket. ok is false if there are too many buckets to list.
-type BucketLook func(ctx context.Context) (buckets []status.BucketUsage, ok bool, err error)
+// BucketSource returns the usage of every bucket. ok is false if there are too many buckets to list.
+type BucketSource func(ctx context.Context) (buckets []status.BucketUsage, ok bool, err error)
 
 // bucketCollector converts the usage of the buckets returned by look to gauges.
 type bucketCollector struct {
-	look                             BucketLook
+	look                             BucketSource
 	now                              func() time.Time
 	told, objects, versions, bytes   *prometheus.Desc
 	uploadBytes, early, restoredDesc *prometheus.Desc
@@ -74,7 +74,7 @@ type bucketCollector struct {
 
 // WatchBuckets adds metrics of the usage of single buckets. The usage is read again when it is older than half a
 // minute.
-func (m *Metrics) WatchBuckets(look BucketLook, now func() time.Time) {
+func (m *Metrics) WatchBuckets(look BucketSource, now func() time.Time) {
 	d := func(name, help string, labels ...string) *prometheus.Desc {
 		return prometheus.NewDesc("cairn_"+name, help, labels, nil)
 	}

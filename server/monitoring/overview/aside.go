@@ -9,7 +9,7 @@ import (
 )
 
 // SetAside returns what all nodes have set aside, by node. Only the nodes of a cluster are named.
-func SetAside(looks map[cluster.NodeID]*Look, inCluster bool) (all []status.SetAside) {
+func SetAside(looks map[cluster.NodeID]*NodeReport, inCluster bool) (all []status.SetAside) {
 	for _, node := range slices.Sorted(maps.Keys(looks)) {
 		for _, a := range looks[node].SetAside {
 			if inCluster {

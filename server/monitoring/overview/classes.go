@@ -56,7 +56,7 @@ func Plans(e Evidence) (out []status.Plan) {
 		others = placement.NoTolerance()
 	}
 	for _, id := range plan.SoonOutgrown(e.Topology) { // until there are better groups, all data of the class is in these
-		if !slices.Contains(e.Outgrown, id) && e.Occupied[placement.SameTarget(e.Topology.PGs[id].Class)] {
+		if !slices.Contains(e.Outdated, id) && e.Occupied[placement.SameTarget(e.Topology.PGs[id].Class)] {
 			e.Unrewritten = append(slices.Clip(e.Unrewritten), id)
 		}
 	}
@@ -125,9 +125,9 @@ func metadataSurvives(t *cluster.Topology) placement.Survival {
 	return *least
 }
 
-// Matters reports whether a class is the default one or contains something. Of the classes that share their placement
+// IsClassRelevant reports whether a class is the default one or contains something. Of the classes that share their placement
 // groups, only one matters.
-func Matters(p *status.Plan, u *status.Usage) bool {
+func IsClassRelevant(p *status.Plan, u *status.Usage) bool {
 	class := storage.StorageClass(p.Class)
 	if class == storage.Standard {
 		return true

@@ -15,9 +15,9 @@ import (
 	"cairn/storage/repair"
 )
 
-// DamageLook is what one node knows about damage.
-type DamageLook struct {
-	Lost     []LostLook          `json:"lost,omitempty"`    // chunks; the sender limits their number
+// DamageReport is what one node knows about damage.
+type DamageReport struct {
+	Lost     []LostChunk         `json:"lost,omitempty"`    // chunks; the sender limits their number
 	Shards   []uint64            `json:"shards,omitempty"`  // damaged ones, as hashes that are the same on all nodes
 	More     bool                `json:"more,omitempty"`    // there is more than it remembers
 	Rot      map[string][]uint32 `json:"rot,omitempty"`     // by drive, see repair.Rot
@@ -27,8 +27,8 @@ type DamageLook struct {
 	Scrub    status.Scrub        `json:"scrub"`
 }
 
-// LostLook is a chunk with too few shards left.
-type LostLook struct {
+// LostChunk is a chunk with too few shards left.
+type LostChunk struct {
 	Bucket uint64    `json:"bucket"`
 	Key    []byte    `json:"key"`
 	Since  time.Time `json:"since"`
@@ -37,9 +37,9 @@ type LostLook struct {
 
 // AddDamage adds the damage that the nodes know of to the status, and what is not known. It decides whether the data
 // is healthy, so AddMoves comes first.
-func AddDamage(t *cluster.Topology, looks map[cluster.NodeID]*Look, names func(storage.BucketID) string, s *status.Status) {
+func AddDamage(t *cluster.Topology, looks map[cluster.NodeID]*NodeReport, names func(storage.BucketID) string, s *status.Status) {
 	r := &s.Redundancy
-	shards, rot, lost := map[uint64]bool{}, map[string]map[uint32]bool{}, map[string]LostLook{}
+	shards, rot, lost := map[uint64]bool{}, map[string]map[uint32]bool{}, map[string]LostChunk{}
 	var verified, counted time.Time // by checks that covered the current drives
 	scrubbed := true
 	drives := repair.DrivesOf(t)
@@ -89,8 +89,8 @@ func AddDamage(t *cluster.Topology, looks map[cluster.NodeID]*Look, names func(s
 	nameLost(lost, names, r)
 	for i := range s.Drives {
 		if d := &s.Drives[i]; len(rot[d.ID]) > 0 {
-			if d.Rotten = int64(len(rot[d.ID])); d.Rotten >= conditions.RottenMany && d.Trouble == "" {
-				d.Trouble = fmt.Sprintf("%d corrupt shards found. Replace this drive, even if they have been repaired", d.Rotten)
+			if d.CorruptShards = int64(len(rot[d.ID])); d.CorruptShards >= conditions.ManyCorruptShards && d.Trouble == "" {
+				d.Trouble = fmt.Sprintf("%d corrupt shards found. Replace this drive, even if they have been repaired", d.CorruptShards)
 			}
 		}
 	}
@@ -118,7 +118,7 @@ func AddDamage(t *cluster.Topology, looks map[cluster.NodeID]*Look, names func(s
 
 // addFailing reports whether all drives with positions work. All other figures follow the topology, which records a
 // failure only later, so it adds those that the topology takes for active to what is not known.
-func addFailing(t *cluster.Topology, looks map[cluster.NodeID]*Look, s *status.Status) (working bool) {
+func addFailing(t *cluster.Topology, looks map[cluster.NodeID]*NodeReport, s *status.Status) (working bool) {
 	placed := map[storage.DriveID]bool{}
 	for _, pg := range t.PGs {
 		for _, id := range pg.Drives {
@@ -144,8 +144,8 @@ func addFailing(t *cluster.Topology, looks map[cluster.NodeID]*Look, s *status.S
 }
 
 // addFaults adds problems that do not concern shards.
-func addFaults(looks map[cluster.NodeID]*Look, r *status.Redundancy) {
-	var found []*FoundLook
+func addFaults(looks map[cluster.NodeID]*NodeReport, r *status.Redundancy) {
+	var found []*FindingsReport
 	for _, id := range slices.Sorted(maps.Keys(looks)) {
 		l := looks[id]
 		r.Faults = append(r.Faults, l.DamagedMetadata...)
@@ -166,7 +166,7 @@ func latest(a, b time.Time) time.Time {
 // lostNamed is the maximum number of lost objects that a status names.
 const lostNamed = 100
 
-func nameLost(lost map[string]LostLook, names func(storage.BucketID) string, r *status.Redundancy) {
+func nameLost(lost map[string]LostChunk, names func(storage.BucketID) string, r *status.Redundancy) {
 	if len(lost) == 0 {
 		return
 	}

@@ -21,34 +21,34 @@ func TestDamageOfAllNodes(t *testing.T) {
 	}
 	now := time.Unix(5000, 0)
 	earlier := now.Add(-time.Hour)
-	node := func(name string, d DamageLook) *Look {
+	node := func(name string, d DamageReport) *NodeReport {
 		d.Drives, d.Scrub.Node, d.Scrub.Ended = repair.DrivesOf(top), name, &now
-		return &Look{Damage: &d}
+		return &NodeReport{Damage: &d}
 	}
-	see := func(looks map[cluster.NodeID]*Look) (status.Redundancy, status.Drive) {
+	see := func(looks map[cluster.NodeID]*NodeReport) (status.Redundancy, status.Drive) {
 		s := status.Status{Drives: []status.Drive{{ID: drive.String()}}}
 		s.Redundancy.AtRisk = &status.Risk{}
 		AddDamage(top, looks, nil, &s)
 		return s.Redundancy, s.Drives[0]
 	}
-	a := node("a", DamageLook{Counted: earlier})
-	if r, _ := see(map[cluster.NodeID]*Look{"a": a, "b": node("b", DamageLook{})}); !r.Whole || !r.Checked.Equal(earlier) || len(r.Scrub) != 2 {
+	a := node("a", DamageReport{Counted: earlier})
+	if r, _ := see(map[cluster.NodeID]*NodeReport{"a": a, "b": node("b", DamageReport{})}); !r.Whole || !r.Checked.Equal(earlier) || len(r.Scrub) != 2 {
 		t.Errorf("all looked: %+v", r)
 	}
-	for name, b := range map[string]*Look{"no answer": {Lost: "timeout"}, "an older release": {}, "more than it remembers": node("b", DamageLook{More: true})} {
-		if r, _ := see(map[cluster.NodeID]*Look{"a": a, "b": b}); r.Whole || len(r.NotKnown) != 1 {
+	for name, b := range map[string]*NodeReport{"no answer": {Lost: "timeout"}, "an older release": {}, "more than it remembers": node("b", DamageReport{More: true})} {
+		if r, _ := see(map[cluster.NodeID]*NodeReport{"a": a, "b": b}); r.Whole || len(r.NotKnown) != 1 {
 			t.Errorf("%s: %+v", name, r)
 		}
 	}
-	if r, _ := see(map[cluster.NodeID]*Look{"b": node("b", DamageLook{})}); r.Whole || len(r.NotKnown) != 1 {
+	if r, _ := see(map[cluster.NodeID]*NodeReport{"b": node("b", DamageReport{})}); r.Whole || len(r.NotKnown) != 1 {
 		t.Errorf("nobody has counted: %+v", r)
 	}
 	rot := func(places ...uint32) map[string][]uint32 { return map[string][]uint32{drive.String(): places} }
-	r, d := see(map[cluster.NodeID]*Look{
-		"a": node("a", DamageLook{Counted: now, Shards: []uint64{1, 2}, Rot: rot(1, 2, 3, 4, 5, 6)}),
-		"b": node("b", DamageLook{Shards: []uint64{2, 3}, Rot: rot(5, 6, 7, 8, 9, 10)}),
+	r, d := see(map[cluster.NodeID]*NodeReport{
+		"a": node("a", DamageReport{Counted: now, Shards: []uint64{1, 2}, Rot: rot(1, 2, 3, 4, 5, 6)}),
+		"b": node("b", DamageReport{Shards: []uint64{2, 3}, Rot: rot(5, 6, 7, 8, 9, 10)}),
 	})
-	if r.Whole || r.DamagedShards != 3 || d.Rotten != 10 || !strings.HasPrefix(d.Trouble, "10 corrupt shards found") {
+	if r.Whole || r.DamagedShards != 3 || d.CorruptShards != 10 || !strings.HasPrefix(d.Trouble, "10 corrupt shards found") {
 		t.Errorf("two have found something: %+v, %+v", r, d)
 	}
 }
@@ -69,9 +69,9 @@ func TestNotHealthyWhileADriveFails(t *testing.T) {
 			Drives: map[storage.DriveID]cluster.Drive{id: {ID: id, Node: "a", State: c.recorded}},
 			PGs:    map[storage.PGID]cluster.PG{1: {ID: 1, Scheme: storage.Scheme{K: 1}, Drives: []storage.DriveID{id}}},
 		}
-		look := &Look{Drives: []status.Drive{c.told}, Damage: &DamageLook{Verified: time.Unix(5000, 0), Drives: repair.DrivesOf(top)}}
+		look := &NodeReport{Drives: []status.Drive{c.told}, Damage: &DamageReport{Verified: time.Unix(5000, 0), Drives: repair.DrivesOf(top)}}
 		s := status.Status{Redundancy: status.Redundancy{AtRisk: &status.Risk{}}}
-		if AddDamage(top, map[cluster.NodeID]*Look{"a": look}, nil, &s); s.Redundancy.Whole != (name == "works") {
+		if AddDamage(top, map[cluster.NodeID]*NodeReport{"a": look}, nil, &s); s.Redundancy.Whole != (name == "works") {
 			t.Errorf("%s: %+v", name, s.Redundancy)
 		}
 	}

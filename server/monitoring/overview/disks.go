@@ -13,8 +13,8 @@ import (
 	"cairn/server/status"
 )
 
-// DisksEvery is how soon disks of new drives are queried for their health.
-const DisksEvery = 30 * time.Second
+// DiskHealthInterval is how soon disks of new drives are queried for their health.
+const DiskHealthInterval = 30 * time.Second
 
 // disksAgain is how soon all disks are queried again.
 const disksAgain = 10 * time.Minute

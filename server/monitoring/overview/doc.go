@@ -6,7 +6,7 @@
 // # How long data movement takes
 //
 // The node that leads the system group asks the drives every five seconds how much data their
-// placement groups take (MovesWatch). So the remaining bytes are known. Except in balancing, a
+// placement groups take (MoveTracker). So the remaining bytes are known. Except in balancing, a
 // chunk counts as 192 KiB more than its size, because small chunks take time, too. The estimate
 // uses the last third of the time: a drive that became slower shows soon, and changing load from
 // clients has little effect. No time is shown before half a minute has been observed or a quarter

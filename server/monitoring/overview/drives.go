@@ -12,7 +12,7 @@ import (
 
 // Drives combines what all nodes report about their drives with what is recorded and remembered about the others.
 // unsure: recorded states may be outdated.
-func (f *Figures) Drives(t *cluster.Topology, looks map[cluster.NodeID]*Look, unsure bool, now time.Time) (out []status.Drive) {
+func (f *Figures) Drives(t *cluster.Topology, looks map[cluster.NodeID]*NodeReport, unsure bool, now time.Time) (out []status.Drive) {
 	told := map[string]bool{}
 	for id, l := range looks {
 		for _, d := range l.Drives {

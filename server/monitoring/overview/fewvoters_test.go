@@ -19,7 +19,7 @@ func TestALevelCostsVotersOnlyForAGainAndAfterConfirmation(t *testing.T) {
 	s.layOut(t)
 	load := s.filled(0)
 	for level, want := range map[string]status.Tolerance{"drives=2": {Drives: 2}, "node+drive": {Drives: 1, Node: true}} {
-		change, err := ParseChange(status.ProtectRequest{Level: level})
+		change, err := ParseLevelChange(status.ProtectRequest{Level: level})
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -18,12 +18,12 @@ type Findings struct {
 	mu   struct {
 		sync.Mutex
 		loaded bool
-		is     FoundLook
+		is     FindingsReport
 	}
 }
 
-// FoundLook is what the latest check of a node found.
-type FoundLook struct {
+// FindingsReport is what the latest check of a node found.
+type FindingsReport struct {
 	At       time.Time        `json:"at,omitzero"` // when it began
 	Problems []status.Problem `json:"problems,omitempty"`
 	More     int64            `json:"more,omitempty"` // not listed
@@ -46,9 +46,9 @@ func tracked(kind string) bool {
 
 // Set replaces the known problems with those of a check that began at the given time.
 func (f *Findings) Set(began time.Time, problems []status.Problem) {
-	now := FoundLook{At: began}
+	now := FindingsReport{At: began}
 	for _, p := range problems {
-		if p.Mended || tracked(p.Kind) {
+		if p.Repaired || tracked(p.Kind) {
 			continue
 		}
 		if len(now.Problems) == findingsMax {
@@ -66,13 +66,13 @@ func (f *Findings) Set(began time.Time, problems []status.Problem) {
 }
 
 // Latest returns the known problems.
-func (f *Findings) Latest() *FoundLook {
+func (f *Findings) Latest() *FindingsReport {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if !f.mu.loaded {
 		f.mu.loaded = true
 		if b, err := f.File.Load(); err != nil || json.Unmarshal(b, &f.mu.is) != nil {
-			f.mu.is = FoundLook{}
+			f.mu.is = FindingsReport{}
 		}
 	}
 	out := f.mu.is
@@ -81,8 +81,8 @@ func (f *Findings) Latest() *FoundLook {
 }
 
 // addFound adds the problems of the latest check of all nodes. Each check covers the whole store.
-func addFound(looks []*FoundLook, r *status.Redundancy) {
-	var last *FoundLook
+func addFound(looks []*FindingsReport, r *status.Redundancy) {
+	var last *FindingsReport
 	for _, l := range looks {
 		if l != nil && (last == nil || l.At.After(last.At)) {
 			last = l

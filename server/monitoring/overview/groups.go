@@ -13,12 +13,12 @@ import (
 
 // groupLooks combines what all nodes report about the groups: each replica as its own node reports it, and leader and
 // term from the newest term.
-func groupLooks(t *cluster.Topology, looks map[cluster.NodeID]*Look) []GroupLook {
-	all := map[cluster.GroupID]*GroupLook{}
+func groupLooks(t *cluster.Topology, looks map[cluster.NodeID]*NodeReport) []GroupReport {
+	all := map[cluster.GroupID]*GroupReport{}
 	for id, g := range t.Groups {
-		row := &GroupLook{ID: id}
+		row := &GroupReport{ID: id}
 		for _, r := range g.Replicas {
-			row.Replicas = append(row.Replicas, ReplicaLook{ID: r.ID, Drive: r.Drive.String(), Voter: r.Voter, State: string(multiraft.ReplicaAway)})
+			row.Replicas = append(row.Replicas, ReplicaReport{ID: r.ID, Drive: r.Drive.String(), Voter: r.Voter, State: string(multiraft.ReplicaAway)})
 		}
 		all[id] = row
 	}
@@ -26,23 +26,23 @@ func groupLooks(t *cluster.Topology, looks map[cluster.NodeID]*Look) []GroupLook
 		for _, g := range l.Groups {
 			row := all[g.ID]
 			if row == nil {
-				row = &GroupLook{ID: g.ID}
+				row = &GroupReport{ID: g.ID}
 				all[g.ID] = row
 			}
 			row.add(&g)
 		}
 	}
-	out := make([]GroupLook, 0, len(all))
+	out := make([]GroupReport, 0, len(all))
 	for _, g := range all {
-		slices.SortFunc(g.Replicas, func(a, b ReplicaLook) int { return strings.Compare(string(a.ID), string(b.ID)) })
+		slices.SortFunc(g.Replicas, func(a, b ReplicaReport) int { return strings.Compare(string(a.ID), string(b.ID)) })
 		out = append(out, *g)
 	}
-	slices.SortFunc(out, func(a, b GroupLook) int { return int(a.ID) - int(b.ID) })
+	slices.SortFunc(out, func(a, b GroupReport) int { return int(a.ID) - int(b.ID) })
 	return out
 }
 
 // add merges what one node reports about the group.
-func (g *GroupLook) add(seen *GroupLook) {
+func (g *GroupReport) add(seen *GroupReport) {
 	if seen.Term > g.Term || seen.Term == g.Term && (seen.Leads || g.Leader == "") {
 		g.Term, g.Leader = seen.Term, seen.Leader
 		g.Leads = seen.Leads || g.Leads && seen.Term == g.Term
@@ -51,7 +51,7 @@ func (g *GroupLook) add(seen *GroupLook) {
 		if r.State == string(multiraft.ReplicaAway) {
 			continue
 		}
-		i := slices.IndexFunc(g.Replicas, func(o ReplicaLook) bool { return o.ID == r.ID })
+		i := slices.IndexFunc(g.Replicas, func(o ReplicaReport) bool { return o.ID == r.ID })
 		if i < 0 {
 			g.Replicas = append(g.Replicas, r)
 			continue
@@ -61,7 +61,7 @@ func (g *GroupLook) add(seen *GroupLook) {
 }
 
 // Groups returns the status of all Raft groups.
-func Groups(t *cluster.Topology, looks map[cluster.NodeID]*Look) (out []status.Group) {
+func Groups(t *cluster.Topology, looks map[cluster.NodeID]*NodeReport) (out []status.Group) {
 	byID := map[string]cluster.Drive{}
 	for id, d := range t.Drives {
 		byID[id.String()] = d
@@ -120,7 +120,7 @@ func place(node, drive string) string {
 	return "node " + node
 }
 
-func replicaStatus(g *GroupLook, r *ReplicaLook, d cluster.Drive) status.Replica {
+func replicaStatus(g *GroupReport, r *ReplicaReport, d cluster.Drive) status.Replica {
 	row := status.Replica{ID: string(r.ID), Drive: r.Drive, Node: string(d.Node), Zone: string(d.Zone), Voter: r.Voter, State: "follower", Applied: r.Applied}
 	switch multiraft.ReplicaState(r.State) {
 	case multiraft.ReplicaRunning:

@@ -184,14 +184,14 @@ func (h *hardware) shardsSurvive(p cluster.Protection, class storage.StorageClas
 	return least
 }
 
-// Change is a request to 'cairn protect' that ParseChange has checked.
-type Change struct {
+// LevelChange is a request to 'cairn protect' that ParseLevelChange has checked.
+type LevelChange struct {
 	Level cluster.Level        // LevelUnset: only show the levels
 	Class storage.StorageClass // a key of cluster.Protection.Classes, or "" for the store
 }
 
-// ParseChange checks the words of a request. Errors: InvalidArgument.
-func ParseChange(q status.ProtectRequest) (c Change, err error) {
+// ParseLevelChange checks the words of a request. Errors: InvalidArgument.
+func ParseLevelChange(q status.ProtectRequest) (c LevelChange, err error) {
 	if q.Level != "" {
 		if c.Level, err = cluster.ParseLevel(q.Level); err != nil {
 			return c, errs.New(errs.InvalidArgument, "protect", "", err.Error())
@@ -319,7 +319,7 @@ func (h *hardware) hint() string {
 }
 
 // PlanProtect returns the consequences of a change, and the levels that would have to be recorded.
-func PlanProtect(t *cluster.Topology, s *status.Status, load placement.Load, keysOnOneDisk bool, c Change) (out status.ProtectPlan, next cluster.Protection) {
+func PlanProtect(t *cluster.Topology, s *status.Status, load placement.Load, keysOnOneDisk bool, c LevelChange) (out status.ProtectPlan, next cluster.Protection) {
 	shown := cmp.Or(c.Class, storage.Standard)
 	out = status.ProtectPlan{Levels: levelsOf(t.Protection), Classes: sharing(shown), StoredBytes: load.ObjectBytes(t)}
 	h, err := hardwareOf(t, s, load.Spaces, keysOnOneDisk)

@@ -57,7 +57,7 @@ func TestPlanProtect(t *testing.T) {
 		if c.cause != nil {
 			c.cause(s, load)
 		}
-		change, err := ParseChange(status.ProtectRequest{Level: c.level, Class: c.class})
+		change, err := ParseLevelChange(status.ProtectRequest{Level: c.level, Class: c.class})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -72,7 +72,7 @@ func TestPlanProtect(t *testing.T) {
 
 func TestPlanCountsSharedDisksAndKeys(t *testing.T) {
 	s := newJudgedStore(t, 3, "a1")
-	change := Change{Level: cluster.Level{Mode: cluster.LevelDrives, Drives: 1}}
+	change := LevelChange{Level: cluster.Level{Mode: cluster.LevelDrives, Drives: 1}}
 	if p, _ := PlanProtect(s.Evidence.Topology, &s.Status, s.filled(0), true, change); p.After.Protection.Drives != 0 {
 		t.Errorf("want no tolerance with the keys on one disk, got %+v", p.After)
 	}
@@ -131,10 +131,10 @@ func TestProtectionFallsBeforeWeakerGroupsExist(t *testing.T) {
 
 func TestClassThatSharesALevelCannotChangeIt(t *testing.T) {
 	for class, owner := range map[string]string{"reduced_redundancy": "STANDARD", "INTELLIGENT_TIERING": "STANDARD", "GLACIER_IR": "STANDARD_IA", "DEEP_ARCHIVE": "GLACIER"} {
-		if _, err := ParseChange(status.ProtectRequest{Level: "none", Class: class}); err == nil || !strings.HasSuffix(err.Error(), "--class "+owner) {
+		if _, err := ParseLevelChange(status.ProtectRequest{Level: "none", Class: class}); err == nil || !strings.HasSuffix(err.Error(), "--class "+owner) {
 			t.Errorf("%s: want a refusal that names %s, got %v", class, owner, err)
 		}
-		if c, err := ParseChange(status.ProtectRequest{Class: class}); err != nil || string(c.Class) != owner {
+		if c, err := ParseLevelChange(status.ProtectRequest{Class: class}); err != nil || string(c.Class) != owner {
 			t.Errorf("%s: want to see the levels of %s, got %+v, %v", class, owner, c, err)
 		}
 	}
@@ -151,7 +151,7 @@ func TestPlanOfFirstLevelMovesTheVoters(t *testing.T) {
 		s.layOut(t)
 		load := s.filled(0)
 		top.Format = format
-		p, _ := PlanProtect(top, &s.Status, load, false, Change{Level: cluster.Level{Mode: cluster.LevelAuto}})
+		p, _ := PlanProtect(top, &s.Status, load, false, LevelChange{Level: cluster.Level{Mode: cluster.LevelAuto}})
 		if now, after := p.Before.Protection, p.After.Protection; now.Drives != 2 || now.Node || after.Drives != 1 || !after.Node {
 			t.Errorf("format %d: want two drives now and one machine afterwards, got %+v and %+v", format, now, after)
 		}

@@ -9,9 +9,9 @@ import (
 )
 
 // Load returns the load of the ranges as their leaders report it, and the sums for the given nodes.
-func Load(t *cluster.Topology, looks map[cluster.NodeID]*Look, nodes []status.Node) status.Load {
+func Load(t *cluster.Topology, looks map[cluster.NodeID]*NodeReport, nodes []status.Node) status.Load {
 	type led struct {
-		*GroupLook
+		*GroupReport
 		node cluster.NodeID
 	}
 	leaders := map[cluster.GroupID]led{}

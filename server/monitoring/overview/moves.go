@@ -14,11 +14,11 @@ import (
 	"cairn/storage"
 )
 
-// MovesWatch is the worker that determines which data is moved, why and for how long, and what is at risk meanwhile. It
+// MoveTracker is the worker that determines which data is moved, why and for how long, and what is at risk meanwhile. It
 // changes nothing. In a cluster, only the node that leads the system group does this, so that there is one result. It
 // uses the sizes of placement groups that drives report. It counts their objects or, in large groups, estimates the
 // number from the first ones.
-type MovesWatch struct {
+type MoveTracker struct {
 	cfg    MovesConfig
 	grains map[storage.PGID]grain
 	by     map[string]*forecast // by status.Move's Kind and Who
@@ -28,13 +28,13 @@ type MovesWatch struct {
 	}
 	mu struct {
 		sync.Mutex
-		told *MovesLook
+		told *MovesReport
 		at   time.Time // when told was determined
 	}
 }
 
-// MovesLook is what the node that leads the system group reports about all moves.
-type MovesLook struct {
+// MovesReport is what the node that leads the system group reports about all moves.
+type MovesReport struct {
 	Moves []status.Move `json:"moves,omitempty"`
 	Risk  status.Risk   `json:"risk"`
 }
@@ -54,32 +54,32 @@ const (
 	evenShare   = 20 // planning how to balance drives takes one part in this many of the time
 )
 
-// MovesConfig is what a MovesWatch reads from the store.
+// MovesConfig is what a MoveTracker reads from the store.
 type MovesConfig struct {
-	Here        func() bool // whether this node reports the moves
-	Topology    func() *cluster.Topology
-	Looks       func(context.Context, *cluster.Topology) map[cluster.NodeID]*Look
-	Stores      func(storage.DriveID) storage.ShardStore // nil if a drive cannot be reached
-	BytesToEven func(context.Context) int64
+	Here           func() bool // whether this node reports the moves
+	Topology       func() *cluster.Topology
+	Reports        func(context.Context, *cluster.Topology) map[cluster.NodeID]*NodeReport
+	Stores         func(storage.DriveID) storage.ShardStore // nil if a drive cannot be reached
+	BytesToBalance func(context.Context) int64
 }
 
-// NewMovesWatch returns the worker.
-func NewMovesWatch(cfg MovesConfig) *MovesWatch {
-	return &MovesWatch{cfg: cfg, grains: map[storage.PGID]grain{}, by: map[string]*forecast{}}
+// NewMoveTracker returns the worker.
+func NewMoveTracker(cfg MovesConfig) *MoveTracker {
+	return &MoveTracker{cfg: cfg, grains: map[storage.PGID]grain{}, by: map[string]*forecast{}}
 }
 
 // Name implements worker.Worker.
-func (*MovesWatch) Name() string { return "moves" }
+func (*MoveTracker) Name() string { return "moves" }
 
 // Step implements worker.Worker.
-func (w *MovesWatch) Step(ctx context.Context) (int64, bool, error) {
+func (w *MoveTracker) Step(ctx context.Context) (int64, bool, error) {
 	if !w.cfg.Here() {
 		clear(w.by)
 		clear(w.grains)
 		w.tell(nil)
 		return 0, false, nil
 	}
-	l := &MovesLook{}
+	l := &MovesReport{}
 	n := w.see(ctx, w.cfg.Topology(), l)
 	if ctx.Err() == nil {
 		w.tell(l)
@@ -87,14 +87,14 @@ func (w *MovesWatch) Step(ctx context.Context) (int64, bool, error) {
 	return n, false, nil
 }
 
-func (w *MovesWatch) tell(l *MovesLook) {
+func (w *MoveTracker) tell(l *MovesReport) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.mu.told, w.mu.at = l, time.Now()
 }
 
-// Here returns what this node reports, or nil if another node does. The remaining times count from now.
-func (w *MovesWatch) Here() *MovesLook {
+// Report returns what this node reports, or nil if another node does. The remaining times count from now.
+func (w *MoveTracker) Report() *MovesReport {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.mu.told == nil {
@@ -128,7 +128,7 @@ func (m *work) add(bytes int64, g grain) {
 }
 
 // see examines all placement groups whose data is to be moved, repaired or rewritten. It returns their number.
-func (w *MovesWatch) see(ctx context.Context, t *cluster.Topology, l *MovesLook) int64 {
+func (w *MoveTracker) see(ctx context.Context, t *cluster.Topology, l *MovesReport) int64 {
 	old := plan.Outgrown(t)
 	done := w.lifted(ctx, t, old)
 	var busy []cluster.PG
@@ -173,7 +173,7 @@ func (w *MovesWatch) see(ctx context.Context, t *cluster.Topology, l *MovesLook)
 		onLeaver := w.addPlaces(t, pg, leavers, sizes, whole, func(kind, who string, bytes int64) { add(kind, who, bytes, g) })
 		if !onLeaver && slices.Contains(old, pg.ID) {
 			k := int64(pg.Scheme.K)
-			add(status.MoveLift, "", whole*k, grain{g.chunks, g.bytes * k, 0})
+			add(status.MoveReencode, "", whole*k, grain{g.chunks, g.bytes * k, 0})
 		}
 		addRisk(&l.Risk, t, pg, sizes, whole, g)
 	}
@@ -187,16 +187,16 @@ func (w *MovesWatch) see(ctx context.Context, t *cluster.Topology, l *MovesLook)
 
 // lifted returns the outgrown placement groups whose data has all been rewritten. Shards that are left there belong to
 // nothing, and scrub removes them: they are neither degraded nor being moved.
-func (w *MovesWatch) lifted(ctx context.Context, t *cluster.Topology, old []storage.PGID) map[storage.PGID]bool {
+func (w *MoveTracker) lifted(ctx context.Context, t *cluster.Topology, old []storage.PGID) map[storage.PGID]bool {
 	if len(old) == 0 {
 		return nil
 	}
 	done := map[storage.PGID]bool{}
-	for _, l := range w.cfg.Looks(ctx, t) {
-		if l.Lift == nil {
+	for _, l := range w.cfg.Reports(ctx, t) {
+		if l.Reencode == nil {
 			continue
 		}
-		for _, g := range l.Lift.Groups {
+		for _, g := range l.Reencode.Groups {
 			done[g.PG] = g.Chunks == 0 && slices.Contains(old, g.PG)
 		}
 	}
@@ -214,7 +214,7 @@ func stirs(t *cluster.Topology, pg *cluster.PG) bool {
 }
 
 // sizes asks drives for the sizes of their placement groups. Drives that do not report them are left out.
-func (w *MovesWatch) sizes(ctx context.Context, t *cluster.Topology, drives map[storage.DriveID]bool) map[storage.DriveID]map[storage.PGID]int64 {
+func (w *MoveTracker) sizes(ctx context.Context, t *cluster.Topology, drives map[storage.DriveID]bool) map[storage.DriveID]map[storage.PGID]int64 {
 	ctx, cancel := context.WithTimeout(ctx, movesWait)
 	defer cancel()
 	var (
@@ -246,8 +246,8 @@ func (w *MovesWatch) sizes(ctx context.Context, t *cluster.Topology, drives map[
 }
 
 // count determines the grain of a group, and reports whether it could.
-func (w *MovesWatch) count(ctx context.Context, pg *cluster.PG, sizes map[storage.DriveID]map[storage.PGID]int64, whole int64) bool {
-	ctx, cancel := context.WithTimeout(ctx, LookTimeout)
+func (w *MoveTracker) count(ctx context.Context, pg *cluster.PG, sizes map[storage.DriveID]map[storage.PGID]int64, whole int64) bool {
+	ctx, cancel := context.WithTimeout(ctx, ReportTimeout)
 	defer cancel()
 	for i, id := range pg.Drives {
 		if sizes[id][pg.ID] < whole {
@@ -282,7 +282,7 @@ func (w *MovesWatch) count(ctx context.Context, pg *cluster.PG, sizes map[storag
 }
 
 // mean returns the average grain of the groups that were counted so far, for groups that have not been counted yet.
-func (w *MovesWatch) mean() (all grain) {
+func (w *MoveTracker) mean() (all grain) {
 	for _, g := range w.grains {
 		all.chunks, all.bytes = all.chunks+g.chunks, all.bytes+g.bytes
 	}
@@ -299,7 +299,7 @@ func (g grain) of(bytes int64) int64 {
 
 // addPlaces adds the data that the positions of a group lack, or have to give to other drives. It reports whether a
 // position is on a drive that is being removed.
-func (w *MovesWatch) addPlaces(t *cluster.Topology, pg *cluster.PG, leavers []plan.Leaver, sizes map[storage.DriveID]map[storage.PGID]int64, whole int64,
+func (w *MoveTracker) addPlaces(t *cluster.Topology, pg *cluster.PG, leavers []plan.Leaver, sizes map[storage.DriveID]map[storage.PGID]int64, whole int64,
 	add func(kind, who string, bytes int64)) (onLeaver bool) {
 	who := func(id storage.DriveID) string {
 		i := slices.IndexFunc(leavers, func(l plan.Leaver) bool { return slices.Contains(l.Drives, id) })
@@ -314,12 +314,12 @@ func (w *MovesWatch) addPlaces(t *cluster.Topology, pg *cluster.PG, leavers []pl
 		case plan.FillMissing:
 			add(status.MoveRepair, "", lacks)
 		case plan.FillLeaving:
-			add(status.MoveLeave, who(pg.Previous[i]), lacks)
+			add(status.MoveRemove, who(pg.Previous[i]), lacks)
 		case plan.FillEven:
 			add(status.MoveEven, "", lacks)
 		}
 		if plan.Leaves(t, id) && t.Drives[id].State != cluster.DriveRemoved { // else it has left, and its place is vacant
-			add(status.MoveLeave, who(id), whole)
+			add(status.MoveRemove, who(id), whole)
 			onLeaver = true
 		}
 	}
@@ -353,18 +353,18 @@ func addRisk(r *status.Risk, t *cluster.Topology, pg *cluster.PG, sizes map[stor
 
 // toEven returns how much data has to be moved until drives are evenly full, in addition to what is being moved. known
 // reports whether that is the current state.
-func (w *MovesWatch) toEven(ctx context.Context) (bytes int64, known bool) {
+func (w *MoveTracker) toEven(ctx context.Context) (bytes int64, known bool) {
 	start := time.Now()
 	if start.Before(w.even.next) {
 		return w.even.bytes, false
 	}
-	w.even.bytes = w.cfg.BytesToEven(ctx)
+	w.even.bytes = w.cfg.BytesToBalance(ctx)
 	w.even.next = time.Now().Add(evenShare * time.Since(start))
 	return w.even.bytes, true
 }
 
 // judge estimates how long each move will take. sure: the remaining data is known as of now.
-func (w *MovesWatch) judge(all map[string]*work, sure bool, l *MovesLook) {
+func (w *MoveTracker) judge(all map[string]*work, sure bool, l *MovesReport) {
 	for key := range w.by {
 		if all[key] == nil {
 			delete(w.by, key)
@@ -386,7 +386,7 @@ func (w *MovesWatch) judge(all map[string]*work, sure bool, l *MovesLook) {
 		m.Seconds = f.eta().Seconds()
 		l.Moves = append(l.Moves, m.Move)
 	}
-	order := []string{status.MoveRepair, status.MoveLeave, status.MoveLift, status.MoveEven}
+	order := []string{status.MoveRepair, status.MoveRemove, status.MoveReencode, status.MoveEven}
 	slices.SortFunc(l.Moves, func(a, b status.Move) int {
 		return cmp.Or(cmp.Compare(slices.Index(order, a.Kind), slices.Index(order, b.Kind)), cmp.Compare(a.Who, b.Who))
 	})
@@ -404,9 +404,9 @@ func (w *MovesWatch) judge(all map[string]*work, sure bool, l *MovesLook) {
 //
 // For a few seconds after the leader has changed, two nodes or none may report. Of two, the later leader counts. If
 // none does, the topology can still show that nothing is at risk, so that a healthy store stays healthy.
-func AddMoves(t *cluster.Topology, looks map[cluster.NodeID]*Look, s *status.Status) {
+func AddMoves(t *cluster.Topology, looks map[cluster.NodeID]*NodeReport, s *status.Status) {
 	r := &s.Redundancy
-	var leader *Look
+	var leader *NodeReport
 	current := s.Unsure == "" // whether t can be trusted
 	for _, id := range slices.Sorted(maps.Keys(looks)) {
 		l := looks[id]
@@ -429,7 +429,7 @@ func AddMoves(t *cluster.Topology, looks map[cluster.NodeID]*Look, s *status.Sta
 }
 
 // systemTerm returns the term in which a node leads the system group, or 0 if it does not lead it.
-func (l *Look) systemTerm() uint64 {
+func (l *NodeReport) systemTerm() uint64 {
 	for _, g := range l.Groups {
 		if g.ID == cluster.SystemGroup && g.Leads {
 			return g.Term

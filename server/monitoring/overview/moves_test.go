@@ -18,17 +18,17 @@ func TestBalancingAtASteadyRate(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		const rate, seconds, step = 1 << 20, 100, 5
 		left := int64(rate * seconds)
-		w := NewMovesWatch(MovesConfig{
-			Here:        func() bool { return true },
-			Topology:    func() *cluster.Topology { return &cluster.Topology{} },
-			BytesToEven: func(context.Context) int64 { return left },
+		w := NewMoveTracker(MovesConfig{
+			Here:           func() bool { return true },
+			Topology:       func() *cluster.Topology { return &cluster.Topology{} },
+			BytesToBalance: func(context.Context) int64 { return left },
 		})
 		for i := int64(0); left > 0; i, left = i+1, left-rate*step {
 			w.grains[storage.PGID(i)] = grain{chunks: 1 + 20*(i%2), bytes: 1 << 20}
 			if _, _, err := w.Step(t.Context()); err != nil {
 				t.Fatal(err)
 			}
-			if m := w.Here().Moves[0]; i*step >= seconds/4 && math.Abs(m.Seconds-float64(left/rate)) > 0.01 {
+			if m := w.Report().Moves[0]; i*step >= seconds/4 && math.Abs(m.Seconds-float64(left/rate)) > 0.01 {
 				t.Errorf("%d s are left, it says %.1f", left/rate, m.Seconds)
 			}
 			time.Sleep(step * time.Second)
@@ -64,12 +64,12 @@ func TestRiskWhileTheLeaderChanges(t *testing.T) {
 			Drives: map[storage.DriveID]cluster.Drive{drive: {ID: drive, State: c.state}},
 			PGs:    map[storage.PGID]cluster.PG{1: {ID: 1, Scheme: storage.Scheme{K: 1}, Drives: []storage.DriveID{drive}, DirtySince: []storage.Epoch{0}}},
 		}
-		looks := map[cluster.NodeID]*Look{}
+		looks := map[cluster.NodeID]*NodeReport{}
 		for _, id := range []cluster.NodeID{"a", "b"} {
-			looks[id] = &Look{Damage: &DamageLook{Verified: now, Drives: repair.DrivesOf(top)}}
+			looks[id] = &NodeReport{Damage: &DamageReport{Verified: now, Drives: repair.DrivesOf(top)}}
 			if r, ok := c.reports[id]; ok {
-				looks[id].Groups = []GroupLook{{ID: cluster.SystemGroup, Leads: r.leads, Term: r.term}}
-				looks[id].Moves = &MovesLook{Risk: status.Risk{Objects: r.objects}}
+				looks[id].Groups = []GroupReport{{ID: cluster.SystemGroup, Leads: r.leads, Term: r.term}}
+				looks[id].Moves = &MovesReport{Risk: status.Risk{Objects: r.objects}}
 			}
 		}
 		s := status.Status{Unsure: c.unsure}

@@ -14,7 +14,7 @@ import (
 )
 
 // Nodes returns the status of all nodes of a cluster. unsure: recorded states may be outdated.
-func Nodes(t *cluster.Topology, looks map[cluster.NodeID]*Look, unsure bool) (out []status.Node) {
+func Nodes(t *cluster.Topology, looks map[cluster.NodeID]*NodeReport, unsure bool) (out []status.Node) {
 	for id, n := range t.Nodes {
 		if n.State == cluster.NodeRemoved {
 			continue
@@ -45,7 +45,7 @@ func Nodes(t *cluster.Topology, looks map[cluster.NodeID]*Look, unsure bool) (ou
 }
 
 // ClockWarnings returns a warning for each node whose clock is wrong.
-func ClockWarnings(looks map[cluster.NodeID]*Look) (out []string) {
+func ClockWarnings(looks map[cluster.NodeID]*NodeReport) (out []string) {
 	for _, id := range slices.Sorted(maps.Keys(looks)) {
 		if text := looks[id].Clock; text != "" {
 			out = append(out, fmt.Sprintf("node %s: %s", id, text))
@@ -54,8 +54,8 @@ func ClockWarnings(looks map[cluster.NodeID]*Look) (out []string) {
 	return out
 }
 
-// Strangers returns the nodes whose root credentials differ from those of most nodes.
-func Strangers(looks map[cluster.NodeID]*Look) (all []status.Trouble) {
+// NodesWithOtherRoot returns the nodes whose root credentials differ from those of most nodes.
+func NodesWithOtherRoot(looks map[cluster.NodeID]*NodeReport) (all []status.Trouble) {
 	count, usual := map[string]int{}, ""
 	for _, id := range slices.Sorted(maps.Keys(looks)) {
 		if root := looks[id].Root; root != "" {
@@ -73,7 +73,7 @@ func Strangers(looks map[cluster.NodeID]*Look) (all []status.Trouble) {
 }
 
 // Encrypting sums up what the nodes report.
-func Encrypting(looks map[cluster.NodeID]*Look) []status.Encrypting {
+func Encrypting(looks map[cluster.NodeID]*NodeReport) []status.Encrypting {
 	var all []status.Encrypting
 	for _, l := range looks {
 		all = append(all, l.Encrypting...)
@@ -83,7 +83,7 @@ func Encrypting(looks map[cluster.NodeID]*Look) []status.Encrypting {
 
 // AddCertificates adds the certificates of all nodes, the progress of a CA replacement, and what to do about nodes that
 // it waits for.
-func AddCertificates(t *cluster.Topology, looks map[cluster.NodeID]*Look, s *status.Status) {
+func AddCertificates(t *cluster.Topology, looks map[cluster.NodeID]*NodeReport, s *status.Status) {
 	for _, l := range looks {
 		s.Certificates = append(s.Certificates, l.Certificates...)
 	}

@@ -9,7 +9,7 @@ import (
 // TestStrangers: the root credentials of most nodes are the correct ones, and a node that does not report its
 // credentials is no stranger.
 func TestStrangers(t *testing.T) {
-	got := Strangers(map[cluster.NodeID]*Look{"a": {Root: "x"}, "b": {Root: "y"}, "c": {Root: "x"}, "old": {}})
+	got := NodesWithOtherRoot(map[cluster.NodeID]*NodeReport{"a": {Root: "x"}, "b": {Root: "y"}, "c": {Root: "x"}, "old": {}})
 	if len(got) != 1 || got[0].Node != "b" {
 		t.Errorf("%+v", got)
 	}

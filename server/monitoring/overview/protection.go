@@ -18,7 +18,7 @@ import (
 type Evidence struct {
 	Topology      *cluster.Topology             // without the placement groups that are empty and can get no data
 	Unrewritten   []storage.PGID                // outgrown groups that still have data, in order
-	Outgrown      []storage.PGID                // including those without known data, in order
+	Outdated      []storage.PGID                // including those without known data, in order
 	Occupied      map[storage.StorageClass]bool // see Occupied
 	MissedShards  int                           // the most shards that a chunk in the repair queue lacks
 	KeysOnOneDisk bool                          // the encryption keys would be lost with the disk of the data directory
@@ -102,7 +102,7 @@ func (v *protectionView) weaknesses() []weakness {
 			"A larger loss could include the data directory and too many shares of the encryption keys: save them with 'cairn keys export FILE'."},
 		{len(s.Usage.Classes) > 0 || len(v.Occupied) > 0, func() { v.otherClasses = true }, "Some objects are in a storage class that survives less than STANDARD."},
 		{len(v.Unrewritten) > 0, func() { v.olderGroups = true }, "Protection is reduced until older objects are rewritten for the current drives."},
-		{len(v.Outgrown) > 0, func() { v.lateUploads = true }, "Protection is reduced until no upload can use the previous layout."},
+		{len(v.Outdated) > 0, func() { v.lateUploads = true }, "Protection is reduced until no upload can use the previous layout."},
 		{true, func() { v.failures = true }, "Protection is reduced until all drives and metadata replicas work again."},
 		{r.DirtySlots > 0 || v.MissedShards > 0 || r.DamagedShards > 0, func() { v.missingShards = true }, "Protection is reduced until missing shards are rebuilt or moved."},
 		{r.RepairMore, hopeless, "So many objects lack shards that cairn has not counted them all."},
@@ -139,7 +139,7 @@ func (v *protectionView) placementGroups() (all []cluster.PG) {
 	for id, pg := range v.Topology.PGs {
 		class := placement.SameTarget(pg.Class)
 		_, older := slices.BinarySearch(v.Unrewritten, id)
-		_, outgrown := slices.BinarySearch(v.Outgrown, id)
+		_, outgrown := slices.BinarySearch(v.Outdated, id)
 		if older && !v.olderGroups || outgrown && !older && !v.lateUploads {
 			continue
 		}

@@ -108,7 +108,7 @@ func TestProtectionOfEachState(t *testing.T) {
 		}},
 		{"a group from the time of the first drive is empty, but not removed yet", func(s *judgedStore) {
 			s.Evidence.Topology.PGs[999] = cluster.PG{Class: storage.Standard, Scheme: storage.Scheme{K: 1}, Drives: []storage.DriveID{{1}}}
-			s.Outgrown = []storage.PGID{999}
+			s.Outdated = []storage.PGID{999}
 		}},
 		{"an object is being moved to STANDARD_IA", func(s *judgedStore) { s.Occupied = map[storage.StorageClass]bool{storage.StandardIA: true} }},
 		{"the level is none", func(s *judgedStore) { s.Evidence.Topology.Protection.Store.Mode = cluster.LevelNone }},

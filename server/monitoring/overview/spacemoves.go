@@ -16,7 +16,7 @@ func AddMovesToAdvice(s *status.Status) {
 	}
 	var first string
 	switch r := &s.Redundancy; {
-	case r.LiftObjects > 0 || slices.ContainsFunc(s.Moves, func(m status.Move) bool { return m.Kind != status.MoveRepair }):
+	case r.ReencodeObjects > 0 || slices.ContainsFunc(s.Moves, func(m status.Move) bool { return m.Kind != status.MoveRepair }):
 		first = "Data is being rewritten or moved, and the space of its old copies returns when they are reclaimed. " +
 			"If that work makes no progress, delete some objects so that it can continue."
 	case r.LeftoverBytes > 0 || r.GarbageQueue > 0:

@@ -16,9 +16,9 @@ func TestAdviceOfFullStoreNamesMoves(t *testing.T) {
 	}{
 		"no moves":    {status.Status{}, plain},
 		"repair":      {status.Status{Moves: []status.Move{{Kind: status.MoveRepair}}}, plain},
-		"rewrite":     {status.Status{Moves: []status.Move{{Kind: status.MoveLift}}}, stalled},
+		"rewrite":     {status.Status{Moves: []status.Move{{Kind: status.MoveReencode}}}, stalled},
 		"balancing":   {status.Status{Moves: []status.Move{{Kind: status.MoveEven}}}, stalled},
-		"old objects": {status.Status{Redundancy: status.Redundancy{LiftObjects: 1}}, stalled},
+		"old objects": {status.Status{Redundancy: status.Redundancy{ReencodeObjects: 1}}, stalled},
 		"old copies":  {status.Status{Redundancy: status.Redundancy{GarbageQueue: 1}}, "when it is reclaimed." + then},
 	} {
 		c.status.Space = &status.Space{Full: true, Advice: plain}
@@ -27,7 +27,7 @@ func TestAdviceOfFullStoreNamesMoves(t *testing.T) {
 			t.Errorf("%s: the advice is %q, want it to end with %q", name, got, c.want)
 		}
 	}
-	roomy := status.Status{Space: &status.Space{}, Moves: []status.Move{{Kind: status.MoveLift}}}
+	roomy := status.Status{Space: &status.Space{}, Moves: []status.Move{{Kind: status.MoveReencode}}}
 	if AddMovesToAdvice(&roomy); roomy.Space.Advice != "" {
 		t.Errorf("a store with space gets the advice %q", roomy.Space.Advice)
 	}

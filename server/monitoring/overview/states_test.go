@@ -80,7 +80,7 @@ func exampleStates() map[string][]example {
 			{"One of six drives is full, and lacks shards", 6, "", func(s *exampleStore) {
 				s.fillDrives(5)
 				s.missedWrites = 95
-				s.first().Stuck = &StuckLook{Count: 95, What: `bucket 1 key "cat.jpg" version seq 7`, Since: s.now.Add(-2 * time.Hour), Why: "/mnt/6: the drive is full"}
+				s.first().Stuck = &StuckReport{Count: 95, What: `bucket 1 key "cat.jpg" version seq 7`, Since: s.now.Add(-2 * time.Hour), Why: "/mnt/6: the drive is full"}
 			}},
 		},
 		"no-margin": {
@@ -106,7 +106,7 @@ func exampleStates() map[string][]example {
 		"unknown": {
 			{"One machine has just started", 6, "", func(s *exampleStore) { s.first().Damage.Verified = time.Time{} }},
 			{"A machine was down during the last check", 1, oneZone, func(s *exampleStore) {
-				s.first().Found = &FoundLook{Problems: []status.Problem{{Kind: "metadata replica", Unchecked: true}}}
+				s.first().Found = &FindingsReport{Problems: []status.Problem{{Kind: "metadata replica", Unchecked: true}}}
 			}},
 			{"One of three machines has just stopped responding", 2, threeZones, func(s *exampleStore) { s.silenceNode("c1") }},
 		},
@@ -127,7 +127,7 @@ type exampleStore struct {
 	top          *cluster.Topology
 	nodes        []cluster.NodeID
 	ids          []storage.DriveID
-	looks        map[cluster.NodeID]*Look
+	looks        map[cluster.NodeID]*NodeReport
 	unsure       string
 	missedWrites int64
 	shardsFull   bool
@@ -135,7 +135,7 @@ type exampleStore struct {
 
 // newExampleStore returns a healthy store with drives of 4 TiB.
 func newExampleStore(t *testing.T, drivesEach int, nodes string) *exampleStore {
-	s := &exampleStore{now: time.Date(2026, 3, 4, 12, 0, 0, 0, time.UTC), looks: map[cluster.NodeID]*Look{}, top: &cluster.Topology{
+	s := &exampleStore{now: time.Date(2026, 3, 4, 12, 0, 0, 0, time.UTC), looks: map[cluster.NodeID]*NodeReport{}, top: &cluster.Topology{
 		Format: cluster.FormatNewest, Nodes: map[cluster.NodeID]cluster.Node{}, Drives: map[storage.DriveID]cluster.Drive{},
 		PGs: map[storage.PGID]cluster.PG{}, Groups: map[cluster.GroupID]cluster.Group{},
 	}}
@@ -169,12 +169,12 @@ func newExampleStore(t *testing.T, drivesEach int, nodes string) *exampleStore {
 		}
 		s.top.Groups[id] = g
 	}
-	s.first().Moves = &MovesLook{}
+	s.first().Moves = &MovesReport{}
 	return s
 }
 
 func (s *exampleStore) addNode(node cluster.NodeID, zone cluster.Zone, drives int) {
-	look := &Look{Format: cluster.FormatNewest, Damage: &DamageLook{Verified: s.now.Add(-9 * time.Hour)}}
+	look := &NodeReport{Format: cluster.FormatNewest, Damage: &DamageReport{Verified: s.now.Add(-9 * time.Hour)}}
 	s.nodes, s.looks[node] = append(s.nodes, node), look
 	for n := range drives {
 		d := cluster.Drive{ID: storage.DriveID{byte(len(s.ids) + 1)}, Node: node, Zone: zone, Path: fmt.Sprint("/mnt/", n+1), State: cluster.DriveActive}
@@ -191,7 +191,7 @@ func (s *exampleStore) addPG(pg cluster.PG) storage.PGID {
 	return pg.ID
 }
 
-func (s *exampleStore) first() *Look { return s.looks[s.nodes[0]] }
+func (s *exampleStore) first() *NodeReport { return s.looks[s.nodes[0]] }
 
 // drive returns what its node reports about the n-th drive of the store.
 func (s *exampleStore) drive(n int) *status.Drive {
@@ -220,7 +220,7 @@ func (s *exampleStore) fillDrives(drives ...int) {
 	}
 }
 
-func (s *exampleStore) silenceNode(id cluster.NodeID) { s.looks[id] = &Look{Lost: "timeout"} }
+func (s *exampleStore) silenceNode(id cluster.NodeID) { s.looks[id] = &NodeReport{Lost: "timeout"} }
 
 // stopNode silences a node for so long that it is recorded as down.
 func (s *exampleStore) stopNode(id cluster.NodeID, risk status.Risk) {
@@ -239,23 +239,23 @@ func (s *exampleStore) stopNode(id cluster.NodeID, risk status.Risk) {
 // addOlderObjects adds objects with one copy, from the time when the store had one drive.
 func (s *exampleStore) addOlderObjects() {
 	pg := s.addPG(cluster.PG{Class: storage.Standard, Scheme: storage.Scheme{K: 1}, Drives: s.ids[:1], DirtySince: []storage.Epoch{0}, Closed: true})
-	s.first().Lift = &LiftLook{Groups: []repair.LiftGroup{{PG: pg, Chunks: 46, Bytes: 30 << 30}}}
-	s.first().Moves.Moves = []status.Move{{Kind: status.MoveLift, Objects: 46, Left: 60 << 30, Rate: 100 << 20, Seconds: 614}}
+	s.first().Reencode = &ReencodeReport{Groups: []repair.ReencodeGroup{{PG: pg, Chunks: 46, Bytes: 30 << 30}}}
+	s.first().Moves.Moves = []status.Move{{Kind: status.MoveReencode, Objects: 46, Left: 60 << 30, Rate: 100 << 20, Seconds: 614}}
 }
 
 func (s *exampleStore) loseObjects() {
 	for _, key := range []string{"cat.jpg", "dog.jpg"} {
-		s.first().Damage.Lost = append(s.first().Damage.Lost, LostLook{Bucket: 1, Key: []byte(key), Why: "too few shards are intact"})
+		s.first().Damage.Lost = append(s.first().Damage.Lost, LostChunk{Bucket: 1, Key: []byte(key), Why: "too few shards are intact"})
 	}
 }
 
 // electLeaders reports the replicas on working drives, and a leader in each group in which they are a majority.
 func (s *exampleStore) electLeaders() {
 	for id, g := range s.top.Groups {
-		seen := GroupLook{ID: id, Term: 1}
+		seen := GroupReport{ID: id, Term: 1}
 		for _, r := range g.Replicas {
 			if d := s.top.Drives[r.Drive]; d.State == cluster.DriveActive && s.looks[d.Node].Lost == "" {
-				seen.Replicas = append(seen.Replicas, ReplicaLook{ID: r.ID, Drive: r.Drive.String(), Voter: r.Voter, State: string(multiraft.ReplicaRunning)})
+				seen.Replicas = append(seen.Replicas, ReplicaReport{ID: r.ID, Drive: r.Drive.String(), Voter: r.Voter, State: string(multiraft.ReplicaRunning)})
 			}
 		}
 		if 2*len(seen.Replicas) > len(g.Replicas) {
@@ -292,10 +292,10 @@ func (s *exampleStore) status() *status.Status {
 	out.Zones, out.Groups, out.PGs = Zones(top, out.Drives), Groups(top, looks), PGs(top)
 	out.Redundancy.RepairQueue = s.missedWrites
 	AddMoves(top, looks, out)
-	_, old := Outgrown(top)
+	_, old := WithoutOutdatedGroups(top)
 	evidence := Evidence{Topology: top, MissedShards: int(min(1, s.missedWrites)), Unrewritten: Unrewritten(top, old, looks, func(*cluster.PG) bool { return false })}
 	out.Plans = Plans(evidence)
-	AddLift(top, evidence.Unrewritten, looks, out)
+	AddReencoding(top, evidence.Unrewritten, looks, out)
 	bucket := func(storage.BucketID) string { return "photos" }
 	AddDamage(top, looks, bucket, out)
 	AddStuck(looks, bucket, out)

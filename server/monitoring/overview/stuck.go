@@ -11,8 +11,8 @@ import (
 	"cairn/storage"
 )
 
-// StuckLook describes the data that the workers of a node could not repair yet.
-type StuckLook struct {
+// StuckReport describes the data that the workers of a node could not repair yet.
+type StuckReport struct {
 	Count int       `json:"count"`
 	What  string    `json:"what"` // the item that has been waiting for the longest time
 	Since time.Time `json:"since"`
@@ -20,7 +20,7 @@ type StuckLook struct {
 }
 
 // Add adds the results of another worker or node.
-func (s *StuckLook) Add(o *StuckLook) {
+func (s *StuckReport) Add(o *StuckReport) {
 	if o == nil || o.Count == 0 {
 		return
 	}
@@ -32,7 +32,7 @@ func (s *StuckLook) Add(o *StuckLook) {
 }
 
 // text returns a description for people. names returns the names of buckets.
-func (s *StuckLook) text(names func(storage.BucketID) string) string {
+func (s *StuckReport) text(names func(storage.BucketID) string) string {
 	if s.Count == 0 {
 		return ""
 	}
@@ -52,8 +52,8 @@ func (s *StuckLook) text(names func(storage.BucketID) string) string {
 }
 
 // AddStuck adds what could not be repaired yet.
-func AddStuck(looks map[cluster.NodeID]*Look, names func(storage.BucketID) string, s *status.Status) {
-	var all StuckLook
+func AddStuck(looks map[cluster.NodeID]*NodeReport, names func(storage.BucketID) string, s *status.Status) {
+	var all StuckReport
 	for _, l := range looks {
 		all.Add(l.Stuck)
 	}

@@ -69,7 +69,7 @@ func PlanZone(e Evidence, s *status.Status, load placement.Load, who plan.Leaver
 	}
 
 	t.PGs = after.withPlannedGroups(t.Protection).PGs
-	e.Topology, e.Unrewritten, e.Outgrown = t, nil, nil
+	e.Topology, e.Unrewritten, e.Outdated = t, nil, nil
 	for _, id := range plan.Outgrown(t) {
 		if bytes := load.ObjectBytes(&cluster.Topology{PGs: map[storage.PGID]cluster.PG{id: t.PGs[id]}}); bytes > 0 {
 			e.Unrewritten, p.RewriteBytes = append(e.Unrewritten, id), p.RewriteBytes+bytes

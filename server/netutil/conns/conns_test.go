@@ -141,20 +141,20 @@ func TestNoDescriptors(t *testing.T) {
 func TestShare(t *testing.T) {
 	for _, c := range []struct {
 		limit, drives, clients int
-		want                   Files
+		want                   FileLimits
 	}{
-		{0, 6, 5120, Files{0, 5120, 256, 1024, 1024, false}},
-		{1 << 20, 6, 5120, Files{1 << 20, 5120, 256, 1024, 1 << 16, false}},
-		{20000, 6, 5120, Files{20000, 5120, 256, 1024, 3856, false}},
-		{12800, 6, 5120, Files{12800, 5120, 256, 768, 1024, false}},
-		{8192, 6, 5120, Files{8192, 2048, 256, 512, 1024, true}},
-		{1024, 1, 5120, Files{1024, 256, 32, 32, 1024, true}},
+		{0, 6, 5120, FileLimits{0, 5120, 256, 1024, 1024, false}},
+		{1 << 20, 6, 5120, FileLimits{1 << 20, 5120, 256, 1024, 1 << 16, false}},
+		{20000, 6, 5120, FileLimits{20000, 5120, 256, 1024, 3856, false}},
+		{12800, 6, 5120, FileLimits{12800, 5120, 256, 768, 1024, false}},
+		{8192, 6, 5120, FileLimits{8192, 2048, 256, 512, 1024, true}},
+		{1024, 1, 5120, FileLimits{1024, 256, 32, 32, 1024, true}},
 	} {
-		if got := Share(c.limit, c.drives, c.clients); got != c.want {
+		if got := DivideFileLimit(c.limit, c.drives, c.clients); got != c.want {
 			t.Errorf("%d files, %d drives: %+v, want %+v", c.limit, c.drives, got, c.want)
 		}
 	}
-	if n := Wanted(6, 5120); Share(n, 6, 5120).Short || !Share(n-1, 6, 5120).Short {
+	if n := RecommendedFileLimit(6, 5120); DivideFileLimit(n, 6, 5120).Short || !DivideFileLimit(n-1, 6, 5120).Short {
 		t.Error("what is wanted is not what is enough")
 	}
 }

@@ -1,7 +1,7 @@
 package conns
 
-// Files is how the files and connections that the process may have open at the same time are divided.
-type Files struct {
+// FileLimits is how the files and connections that the process may have open at the same time are divided.
+type FileLimits struct {
 	Limit   int  // of the process; 0: unknown
 	Clients int  // connections of S3 clients
 	Admin   int  // connections to the admin endpoint
@@ -22,14 +22,14 @@ const (
 	adminClients  = 256
 )
 
-// Share divides limit for the given numbers of drives and client connections. If it is too low, clients get a quarter,
+// DivideFileLimit divides limit for the given numbers of drives and client connections. If it is too low, clients get a quarter,
 // and drives get the rest. Metadata gets half of what nobody else needs.
-func Share(limit, drives, clients int) Files {
-	f := Files{Limit: limit, Clients: clients, Admin: adminClients, Drive: extentFiles, Tables: tablesLeast}
+func DivideFileLimit(limit, drives, clients int) FileLimits {
+	f := FileLimits{Limit: limit, Clients: clients, Admin: adminClients, Drive: extentFiles, Tables: tablesLeast}
 	if limit <= 0 {
 		return f
 	}
-	if f.Short = limit < Wanted(drives, clients); f.Short {
+	if f.Short = limit < RecommendedFileLimit(drives, clients); f.Short {
 		f.Admin = min(adminClients, limit/32)
 		f.Clients = min(clients, max(clientsLeast, limit/4))
 	}
@@ -40,7 +40,7 @@ func Share(limit, drives, clients int) Files {
 	return f
 }
 
-// Wanted returns the lowest limit that is enough for everything.
-func Wanted(drives, clients int) int {
+// RecommendedFileLimit returns the lowest limit that is enough for everything.
+func RecommendedFileLimit(drives, clients int) int {
 	return metadataFiles + drives*(indexFiles+extentWanted) + adminClients + clients
 }

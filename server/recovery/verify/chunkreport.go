@@ -80,7 +80,7 @@ func (r *run) mend(ctx context.Context, p *status.Problem, n *named, ref *metapb
 		return
 	}
 	p.Detail += "; it was rebuilt and read back"
-	p.Mended = true
+	p.Repaired = true
 }
 
 // reportFrames reports frames that contradict the row.

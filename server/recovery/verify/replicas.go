@@ -125,7 +125,7 @@ func (r *run) reportReplicas(ctx context.Context) error {
 			if err := r.cfg.Replace(ctx, x.Replica); err != nil {
 				p.Detail += "; it could not be replaced: " + err.Error()
 			} else {
-				p.Detail, p.Mended = p.Detail+"; it was replaced with a copy of the others", true
+				p.Detail, p.Repaired = p.Detail+"; it was replaced with a copy of the others", true
 				if x.Err == nil {
 					p.Detail += ", and its own rows were set aside: 'cairn status' lists the directory"
 				}

@@ -323,8 +323,8 @@ func (r *run) problem(p status.Problem) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.report.Found++
-	if p.Mended {
-		r.report.Mended++
+	if p.Repaired {
+		r.report.Repaired++
 	}
 	if len(r.report.Problems) < status.ProblemsMax {
 		r.report.Problems = append(r.report.Problems, p)
@@ -407,12 +407,12 @@ func settleRanges(rep *status.Report) {
 	}
 	open := map[string]bool{}
 	for _, p := range rep.Problems {
-		open[p.Drive] = open[p.Drive] || p.Bucket != "" && !p.Mended
+		open[p.Drive] = open[p.Drive] || p.Bucket != "" && !p.Repaired
 	}
 	for i := range rep.Problems {
 		if p := &rep.Problems[i]; p.Kind == KindCorrupt && p.Bucket == "" && !open[p.Drive] {
-			p.Mended = true
-			rep.Mended++
+			p.Repaired = true
+			rep.Repaired++
 		}
 	}
 }

@@ -301,7 +301,7 @@ func TestReplaceReplicas(t *testing.T) {
 			w.replicas[1].Hash = []byte("other")
 			c.plant(w)
 			rep := w.check(t, true, mend)
-			if got := strings.Join(w.asked, ","); got != c.want || (rep.Mended == 1) != (name == "sound") {
+			if got := strings.Join(w.asked, ","); got != c.want || (rep.Repaired == 1) != (name == "sound") {
 				t.Errorf("%s; %v", got, rep.Problems)
 			}
 			w.asked = nil

@@ -242,9 +242,9 @@ func differences(snap *snapshot, theirs map[string]*sitepb.ItemDigest) (items []
 		switch removed := item.Value == nil; {
 		case isBucket(item):
 			return 4
-		case iam.Grants(item.Key) && removed:
+		case iam.IsCredentialRow(item.Key) && removed:
 			return 0
-		case iam.Grants(item.Key):
+		case iam.IsCredentialRow(item.Key):
 			return 3
 		case removed:
 			return 2

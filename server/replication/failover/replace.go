@@ -39,8 +39,8 @@ func (c *command) mayMirror(ctx context.Context, role *roleRow) error {
 func (c *command) checkDirection(snap *snapshot, theirs map[string]*sitepb.ItemDigest) error {
 	items := slices.Collect(maps.Values(theirs))
 	inUse := slices.ContainsFunc(items, func(item *sitepb.ItemDigest) bool { return item.Bucket != nil }) &&
-		slices.ContainsFunc(items, func(item *sitepb.ItemDigest) bool { return iam.Grants(item.Key) })
-	if c.Force || !inUse || len(snap.buckets) > 0 || slices.ContainsFunc(slices.Collect(maps.Keys(snap.items)), iam.Grants) {
+		slices.ContainsFunc(items, func(item *sitepb.ItemDigest) bool { return iam.IsCredentialRow(item.Key) })
+	if c.Force || !inUse || len(snap.buckets) > 0 || slices.ContainsFunc(slices.Collect(maps.Keys(snap.items)), iam.IsCredentialRow) {
 		return nil
 	}
 	return refuse("this store has no users and no buckets, and site %s would permanently lose its users: run the command there to fill this store. If you want that loss, add --force", c.Site)

@@ -123,7 +123,7 @@ func (s *Service) serveItems(ctx context.Context, in *sitepb.ItemsRequest) (*sit
 		if b := snap.buckets[key]; in.Plan && b != nil {
 			item.Bucket = &metapb.SysBucket{Owner: b.Owner, ObjectLock: b.ObjectLock, Settings: []*metapb.BucketSetting{{Name: objects.MirrorSetting, Value: []byte(originOf(b))}}}
 		} else if in.Plan {
-			item.Title = iam.Title(key, snap.items[key])
+			item.Title = iam.DescribeRow(key, snap.items[key])
 		}
 		if size += item.SizeVT(); size > itemsPageBytes {
 			out.More = true

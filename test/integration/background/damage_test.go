@@ -49,8 +49,8 @@ func TestDamageIsKnownUntilMended(t *testing.T) {
 				s.rot(bad, f, len(hit) == 5)
 			}
 		}
-		if rep := s.verify(false); rep.Found < 12 || rep.Mended != 0 {
-			t.Fatalf("%d found, %d mended", rep.Found, rep.Mended)
+		if rep := s.verify(false); rep.Found < 12 || rep.Repaired != 0 {
+			t.Fatalf("%d found, %d mended", rep.Found, rep.Repaired)
 		}
 		wantKnown := func(when string) {
 			t.Helper()
@@ -71,8 +71,8 @@ func TestDamageIsKnownUntilMended(t *testing.T) {
 		s.open(false)
 		wantKnown("after a restart")
 
-		if rep := s.verify(true); rep.Found < 12 || rep.Mended != rep.Found {
-			t.Fatalf("%d found, %d mended: %v", rep.Found, rep.Mended, rep.Problems)
+		if rep := s.verify(true); rep.Found < 12 || rep.Repaired != rep.Found {
+			t.Fatalf("%d found, %d mended: %v", rep.Found, rep.Repaired, rep.Problems)
 		}
 		if r, _ := s.look(); !r.Whole || r.DamagedShards != 0 {
 			t.Fatalf("mended: %+v", r)

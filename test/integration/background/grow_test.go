@@ -46,7 +46,7 @@ func (s *store) lifted() {
 		return s.Controller.Topology().NextPG > 1 && len(plan.Outgrown(s.Controller.Topology())) == 0
 	})
 	st := s.Core.Status(s.Context())
-	if r := st.Redundancy; r.LiftObjects != 0 || r.LiftBytes != 0 || !st.Proof.OK || !planOf(&st, storage.Standard).Met {
+	if r := st.Redundancy; r.ReencodeObjects != 0 || r.ReencodeBytes != 0 || !st.Proof.OK || !planOf(&st, storage.Standard).Met {
 		s.Fatalf("%+v %+v %+v", r, st.Proof, st.Plans)
 	}
 }
@@ -147,9 +147,9 @@ func TestStoreOfOneDriveGrows(t *testing.T) {
 
 		s.reopen(3, 1, true)
 		time.Sleep(10 * time.Second)
-		wait.Met(time.Minute, func() bool { return s.Status(s.Context()).Redundancy.LiftObjects >= 30 })
+		wait.Met(time.Minute, func() bool { return s.Status(s.Context()).Redundancy.ReencodeObjects >= 30 })
 		st := s.Core.Status(s.Context())
-		if p := planOf(&st, storage.Standard); p.Met || p.LiftObjects < 30 || st.Redundancy.LiftBytes < 15<<20 || st.Proof.OK || len(st.Proof.Violations) > 0 {
+		if p := planOf(&st, storage.Standard); p.Met || p.ReencodeObjects < 30 || st.Redundancy.ReencodeBytes < 15<<20 || st.Proof.OK || len(st.Proof.Violations) > 0 {
 			t.Fatalf("as meant too early: %+v %+v %+v", p, st.Redundancy, st.Proof)
 		}
 		var text strings.Builder

@@ -23,8 +23,8 @@ type slowForm struct {
 	waiting    *atomic.Int64 // counts the forms that wait for their ends
 }
 
-func (b *slowForm) Size() int64 { return b.sure + b.rest + 1000 }
-func (b *slowForm) Sure() int64 { return b.sure }
+func (b *slowForm) Size() int64    { return b.sure + b.rest + 1000 }
+func (b *slowForm) MinSize() int64 { return b.sure }
 func (b *slowForm) Rest() (int64, error) {
 	b.waiting.Add(1)
 	<-b.end

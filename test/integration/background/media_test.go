@@ -277,7 +277,7 @@ func TestSSDIsRetiredFromItsClass(t *testing.T) {
 		s.awaitRewrite()
 		s.put("large", 1_500_000)
 		s.put("small", 20_000)
-		if _, err := s.Leave(s.Context(), status.Party{Drive: letterDir('z')}, true, false); err != nil {
+		if _, err := s.Leave(s.Context(), status.RemovalTarget{Drive: letterDir('z')}, true, false); err != nil {
 			s.Fatal(err)
 		}
 		s.awaitRewrite()
@@ -384,7 +384,7 @@ func TestRetirementKeepsLargeObjectsCodedAndSmallOnesCopied(t *testing.T) {
 					s.put(fmt.Sprint("large", i), 600_000)
 					s.put(fmt.Sprint("small", i), 20_000)
 				}
-				if _, err := s.Leave(s.Context(), status.Party{Drive: letterDir('z')}, true, false); err != nil {
+				if _, err := s.Leave(s.Context(), status.RemovalTarget{Drive: letterDir('z')}, true, false); err != nil {
 					s.Fatal(err)
 				}
 				s.awaitRewrite()

@@ -91,7 +91,7 @@ func TestMovesArePaused(t *testing.T) {
 		if err := s.Controller.PauseMoves(t.Context(), true); err != nil {
 			t.Fatal(err)
 		}
-		if _, err := s.Leave(t.Context(), status.Party{Drive: "/mnt/a1"}, true, false); err != nil {
+		if _, err := s.Leave(t.Context(), status.RemovalTarget{Drive: "/mnt/a1"}, true, false); err != nil {
 			t.Fatal(err)
 		}
 		time.Sleep(10 * time.Minute) // nothing may move
@@ -107,8 +107,8 @@ func TestMovesArePaused(t *testing.T) {
 		time.Sleep(20 * time.Minute)
 		wait.Met(time.Hour, func() bool { return s.Status(t.Context()).Redundancy.DirtySlots == 0 })
 		st := s.Core.Status(t.Context())
-		if !st.Paused || len(st.Leaving) != 1 || st.Leaving[0].Places == 0 || st.Redundancy.DirtySlots != 0 || !strings.Contains(strings.Join(st.Warnings, "\n"), "cairn cluster resume") {
-			t.Errorf("%+v %+v %q", st.Leaving, st.Redundancy, st.Warnings)
+		if !st.Paused || len(st.Removals) != 1 || st.Removals[0].Places == 0 || st.Redundancy.DirtySlots != 0 || !strings.Contains(strings.Join(st.Warnings, "\n"), "cairn cluster resume") {
+			t.Errorf("%+v %+v %q", st.Removals, st.Redundancy, st.Warnings)
 		}
 		if err := s.Controller.PauseMoves(t.Context(), false); err != nil {
 			t.Fatal(err)

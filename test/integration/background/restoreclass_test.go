@@ -112,7 +112,7 @@ func TestRestoreKeepsClassOfParts(t *testing.T) {
 					s.wantOnlyIn(storage.StandardIA)
 				}
 				time.Sleep(5 * time.Minute)
-				if _, err := s.Leave(t.Context(), status.Party{Drive: "/data/zone-a/drive-3"}, true, false); err != nil {
+				if _, err := s.Leave(t.Context(), status.RemovalTarget{Drive: "/data/zone-a/drive-3"}, true, false); err != nil {
 					t.Fatal(err)
 				}
 				s.awaitRewrites()

@@ -41,10 +41,10 @@ func (s *store) left(path string) {
 	s.Helper()
 	wait.NoError(s.T, time.Hour, func() error {
 		st := s.Core.Status(s.Context())
-		if len(st.Leaving) == 0 && strings.Contains(strings.Join(st.Warnings, "\n"), "was retired") {
+		if len(st.Removals) == 0 && strings.Contains(strings.Join(st.Warnings, "\n"), "was retired") {
 			return nil
 		}
-		return fmt.Errorf("%s does not leave: %+v %+v %v", path, st.Leaving, st.Redundancy, st.Warnings)
+		return fmt.Errorf("%s does not leave: %+v %+v %v", path, st.Removals, st.Redundancy, st.Warnings)
 	})
 }
 
@@ -62,7 +62,7 @@ func TestDriveIsTakenAway(t *testing.T) {
 		}
 		s.openOn(all...)
 		s.fill()
-		a1 := status.Party{Drive: "/mnt/a1"}
+		a1 := status.RemovalTarget{Drive: "/mnt/a1"}
 		plan, err := s.PlanLeave(t.Context(), a1)
 		if err != nil || plan.Bytes == 0 || len(plan.Refused) > 0 {
 			t.Fatalf("%+v %v", plan, err)

@@ -82,12 +82,12 @@ func TestGatewayStallsBeforeItCommits(t *testing.T) {
 				holders = []string{"a1", "b1", "c1"}
 			}
 			for _, name := range holders {
-				if _, err := s.Leave(t.Context(), status.Party{Drive: "/mnt/" + name}, true, false); err != nil {
+				if _, err := s.Leave(t.Context(), status.RemovalTarget{Drive: "/mnt/" + name}, true, false); err != nil {
 					t.Fatal(name, err)
 				}
 				gone++
 				if !wait.Met(time.Hour, func() bool { return s.removed() >= gone }) {
-					t.Fatalf("%s does not leave: %+v", name, s.Core.Status(t.Context()).Leaving)
+					t.Fatalf("%s does not leave: %+v", name, s.Core.Status(t.Context()).Removals)
 				}
 			}
 		}}})

@@ -145,7 +145,7 @@ func (d *damaged) identities() {
 	d.must(err)
 	d.must(errors.Join(dir.AddToGroup(ctx, "team", "ann"), dir.Attach(ctx, iam.KindGroup, "team", p.ARN()), dir.SetAlias(ctx, "acme"),
 		d.c.Identities.PutPublicAccessBlock(ctx, root, &policy.PublicAccessBlock{BlockPublicAcls: true})))
-	arn, err := d.c.Keys.Find(ctx, kms.Asker{Account: root, Action: "kms:GenerateDataKey"}, "")
+	arn, err := d.c.Keys.Find(ctx, kms.Caller{Account: root, Action: "kms:GenerateDataKey"}, "")
 	d.must(err)
 	acct := objects.Account{ID: root}
 	d.must(d.c.Objects.CreateBucket(ctx, acct, "root", objects.BucketOptions{Region: "us-east-1"}))

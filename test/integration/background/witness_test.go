@@ -81,7 +81,7 @@ func witness(t *testing.T, format cluster.Format, trail bool, wrong time.Duratio
 	clock.Set(wrong)
 	c, b = open()
 	for range 5 {
-		must(c.Audit.Tell(&s3api.Call{ID: "1", Received: clock.Now(), Service: "s3", Operation: "ListBuckets", Action: "s3:ListAllMyBuckets", ReadOnly: true, SourceIP: "192.0.2.1", Status: 403,
+		must(c.Audit.Record(&s3api.Call{ID: "1", Received: clock.Now(), Service: "s3", Operation: "ListBuckets", Action: "s3:ListAllMyBuckets", ReadOnly: true, SourceIP: "192.0.2.1", Status: 403,
 			ErrorCode: "RequestTimeTooSkewed", ObjectSize: -1}))
 		time.Sleep(time.Minute)
 	}

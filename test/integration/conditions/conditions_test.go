@@ -94,7 +94,7 @@ func (w *world) open() {
 	}
 	w.alarms = alarms.New(alarms.Config{
 		Status: w.status, Events: w.core.Events.Status, Leads: w.core.Controller.LeadsSystem, Store: &w.row, Format: func() cluster.Format { return cluster.FormatNewest }, Now: time.Now, Time: w.core.Groups.Time, Logger: slog.New(slog.DiscardHandler),
-		Tell: func(_ context.Context, _ string, message []byte) error {
+		Notify: func(_ context.Context, _ string, message []byte) error {
 			var m alarms.Message
 			err := json.Unmarshal(message, &m)
 			w.told.Lock()
@@ -253,7 +253,7 @@ func states() []state {
 			w.must(w.core.Audit.SetTrail(w.Context(), status.Trail{On: true, File: true, Hold: true}))
 			w.core.Audit.Wanted()
 			remove = w.fs.Inject(vfsx.Fault{Ops: vfsx.OpWrite | vfsx.OpCreate, Path: "/data/audit", Err: errors.New("no space left on device")})
-			if err := w.core.Audit.Tell(&s3api.Call{}); err == nil {
+			if err := w.core.Audit.Record(&s3api.Call{}); err == nil {
 				w.Error("recorded, although the disk is full")
 			}
 		},
@@ -337,7 +337,7 @@ func TestConditions(t *testing.T) {
 				b, err := harness.MakeBucket(t.Context(), w.core, "bucket")
 				w.must(err)
 				w.must(b.Put(t.Context(), "key", make([]byte, 100_000)))
-				w.must(w.alarms.Configure(t.Context(), status.Alarms{Targets: []string{"ops"}, RoomDays: 14}))
+				w.must(w.alarms.Configure(t.Context(), status.Alarms{Targets: []string{"ops"}, CapacityDays: 14}))
 				time.Sleep(time.Minute)
 				if told, _ := w.reports(s.id); told {
 					t.Fatalf("%s is reported before its cause", s.id)

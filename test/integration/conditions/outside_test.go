@@ -62,7 +62,7 @@ func (c keyClient) Unwrap(ctx context.Context, key string, sealed []byte) ([]byt
 	return c.Wrap(ctx, key, sealed)
 }
 
-func (k *keyService) open(o *kms.Outside) (kms.Wrapper, error) {
+func (k *keyService) open(o *kms.ExternalService) (kms.Wrapper, error) {
 	return keyClient{k, o.Secrets["token"]}, nil
 }
 

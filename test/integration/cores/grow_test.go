@@ -80,12 +80,12 @@ func TestGrowAndShrink(t *testing.T) {
 			}
 		}
 		within("written anew over six nodes", lies(storage.Scheme{K: 3, M: 3}))
-		if st := asked.Status(t.Context()); st.Redundancy.LiftObjects != 0 || !st.Proof.OK || !st.Plans[0].Met {
+		if st := asked.Status(t.Context()); st.Redundancy.ReencodeObjects != 0 || !st.Proof.OK || !st.Plans[0].Met {
 			t.Fatalf("%+v %+v %+v", st.Redundancy, st.Proof, st.Plans[0])
 		}
 		c.Nodes[5].Kill()
 		for _, i := range []int{1, 3, 5} {
-			if _, err := asked.Leave(t.Context(), status.Party{Node: string(c.Nodes[i].Name)}, true, false); err != nil {
+			if _, err := asked.Leave(t.Context(), status.RemovalTarget{Node: string(c.Nodes[i].Name)}, true, false); err != nil {
 				t.Fatal(err)
 			}
 		}

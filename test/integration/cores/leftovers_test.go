@@ -48,7 +48,7 @@ func threeOfAZone(t *testing.T) (*netcluster.Cluster, *core.Core) {
 func leave(t *testing.T, c *core.Core, word bool, nodes ...*netcluster.Node) {
 	t.Helper()
 	for _, n := range nodes {
-		if _, err := c.Leave(t.Context(), status.Party{Node: string(n.Name)}, true, true); err != nil {
+		if _, err := c.Leave(t.Context(), status.RemovalTarget{Node: string(n.Name)}, true, true); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -59,7 +59,7 @@ func leave(t *testing.T, c *core.Core, word bool, nodes ...*netcluster.Node) {
 			}
 			said := strings.Join(c.Status(t.Context()).Warnings, "\n")
 			if word && strings.Contains(said, "cairn cluster leave "+string(n.Name)+" --lost") {
-				if err := c.GiveUp(t.Context(), status.Party{Node: string(n.Name)}); err != nil {
+				if err := c.GiveUp(t.Context(), status.RemovalTarget{Node: string(n.Name)}); err != nil {
 					t.Log(err)
 				}
 			}
@@ -78,7 +78,7 @@ func wantOneAnswer(t *testing.T, c *core.Core) {
 			t.Fatalf("healthy and short at a time: %+v", r.AtRisk)
 		}
 		if !r.Whole || len(s.Moves) > 0 {
-			return fmt.Errorf("neither healthy nor getting so: at risk %+v, moves %+v, lift %d, %+v", r.AtRisk, s.Moves, r.LiftObjects, r)
+			return fmt.Errorf("neither healthy nor getting so: at risk %+v, moves %+v, lift %d, %+v", r.AtRisk, s.Moves, r.ReencodeObjects, r)
 		}
 		return nil
 	})

@@ -249,7 +249,7 @@ func TestALostNodeIsReplaced(t *testing.T) {
 		}
 		time.Sleep(settle)
 		awaitReady(t, running(c)...)
-		if _, err := first.Leave(t.Context(), status.Party{Node: string(lost.Name)}, true, false); err != nil {
+		if _, err := first.Leave(t.Context(), status.RemovalTarget{Node: string(lost.Name)}, true, false); err != nil {
 			t.Fatal(err)
 		}
 		wait.NoError(t, 10*time.Minute, func() error {
@@ -302,17 +302,17 @@ func TestLastCopiesAreGivenUpOnWord(t *testing.T) {
 		start(5, 8)
 		awaitReady(t, running(c)...)
 		for _, n := range lost {
-			if err := first.GiveUp(t.Context(), status.Party{Node: string(n.Name)}); !errs.Is(err, errs.Conflict) {
+			if err := first.GiveUp(t.Context(), status.RemovalTarget{Node: string(n.Name)}); !errs.Is(err, errs.Conflict) {
 				t.Errorf("a node that was not asked to leave was given up: %v", err)
 			}
-			if _, err := first.Leave(t.Context(), status.Party{Node: string(n.Name)}, true, false); err != nil {
+			if _, err := first.Leave(t.Context(), status.RemovalTarget{Node: string(n.Name)}, true, false); err != nil {
 				t.Fatal(err)
 			}
 		}
 		awaitWarning(t, first, "cairn cluster leave "+string(lost[0].Name)+" --lost", "cairn cluster leave "+string(lost[1].Name)+" --lost")
 		for _, n := range lost {
 			wait.NoError(t, 20*time.Minute, func() error {
-				err := first.GiveUp(t.Context(), status.Party{Node: string(n.Name)})
+				err := first.GiveUp(t.Context(), status.RemovalTarget{Node: string(n.Name)})
 				if errs.Is(err, errs.Unavailable) && strings.Contains(err.Error(), "repeat the command") {
 					return err
 				} else if err != nil {

@@ -90,7 +90,7 @@ func TestANodeLeaves(t *testing.T) {
 				if lost {
 					gone.Kill()
 				}
-				if _, err := asked.Leave(t.Context(), status.Party{Node: string(gone.Name)}, true, false); err != nil {
+				if _, err := asked.Leave(t.Context(), status.RemovalTarget{Node: string(gone.Name)}, true, false); err != nil {
 					t.Fatal(err)
 				}
 				held := func() (n int) {

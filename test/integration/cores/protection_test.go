@@ -308,7 +308,7 @@ func (h *protectionHistory) retireDrive() string {
 		return h.write() // each node keeps a drive
 	}
 	return h.ask("retire "+dir, func(ctx context.Context, c *core.Core) error {
-		_, err := c.Leave(ctx, status.Party{Node: string(n.Name), Drive: dir}, true, false)
+		_, err := c.Leave(ctx, status.RemovalTarget{Node: string(n.Name), Drive: dir}, true, false)
 		return err
 	})
 }

@@ -36,7 +36,7 @@ func TestNodeIsLostDuringAnUpgrade(t *testing.T) {
 				putCopies(t, nodes.Nodes[0], 0, 30)
 				nodes.Nodes[2].Kill()
 				time.Sleep(time.Minute)
-				at, lost := nodes.Nodes[0].Process().(Node).Core, status.Party{Node: "c1"}
+				at, lost := nodes.Nodes[0].Process().(Node).Core, status.RemovalTarget{Node: "c1"}
 				if plan, err := at.Leave(t.Context(), lost, true, true); err != nil {
 					t.Fatalf("%+v, %v", plan, err)
 				}

@@ -40,7 +40,7 @@ func TestAZoneLeaves(t *testing.T) {
 			objects[key] = p
 		}
 		zone := c.Nodes[5].Zone
-		if _, err := asked.Leave(t.Context(), status.Party{Zone: string(zone)}, true, false); err != nil {
+		if _, err := asked.Leave(t.Context(), status.RemovalTarget{Zone: string(zone)}, true, false); err != nil {
 			t.Fatal(err)
 		}
 		for end := time.Now().Add(time.Hour); ; time.Sleep(200 * time.Millisecond) { // often, to see each move

@@ -61,8 +61,8 @@ func year(t *testing.T, image, first, next string) {
 	stop()
 	y.until("all objects are stored as they should be", 4*time.Minute, func() string { // that takes a minute after each change of drives, and nobody has to wait for it before
 		var s status.Status
-		if _, err := y.ask(y.all[0], "/v1/status", &s); err != nil || s.Redundancy.LiftObjects > 0 {
-			return fmt.Sprintf("%d objects are left, %v", s.Redundancy.LiftObjects, err)
+		if _, err := y.ask(y.all[0], "/v1/status", &s); err != nil || s.Redundancy.ReencodeObjects > 0 {
+			return fmt.Sprintf("%d objects are left, %v", s.Redundancy.ReencodeObjects, err)
 		}
 		return y.troubled()
 	})

@@ -98,7 +98,7 @@ func newGrowth(t *testing.T) *growth {
 }
 
 func (g *growth) open() {
-	c, err := core.Open(g.t.Context(), g.cfg, core.Env{TableFiles: conns.Share(conns.FilesMax(), *drivesFlag, *clientsFlag).Tables})
+	c, err := core.Open(g.t.Context(), g.cfg, core.Env{TableFiles: conns.DivideFileLimit(conns.FilesMax(), *drivesFlag, *clientsFlag).Tables})
 	if err != nil {
 		g.t.Fatal(err)
 	}

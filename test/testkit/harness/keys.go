@@ -87,9 +87,9 @@ func (k *Keys) OpenBucketKey(_ context.Context, b storage.BucketID, id string) (
 	return &key, k.use(id)
 }
 
-// Spare implements objects.Keys.
-func (k *Keys) Spare(_ context.Context, master string) (*crypt.Spare, error) {
-	return &crypt.Spare{By: k.derive("spare", master)}, nil
+// RecoveryKey implements objects.Keys.
+func (k *Keys) RecoveryKey(_ context.Context, master string) (*crypt.RecoveryKey, error) {
+	return &crypt.RecoveryKey{By: k.derive("spare", master)}, nil
 }
 
 // DataKey implements objects.Keys.

@@ -85,7 +85,7 @@ func Open(c Config) (target.Target, error) {
 	if c.Timeout == 0 {
 		c.Timeout = defaultTimeout
 	}
-	b := &broker{config: c, turn: target.NewTurn()}
+	b := &broker{config: c, turn: target.NewLock()}
 	if c.TLS != nil {
 		var err error
 		if b.tls, err = c.TLS.Client(); err != nil {
@@ -98,15 +98,15 @@ func Open(c Config) (target.Target, error) {
 type broker struct {
 	config Config
 	tls    *tls.Config  // nil: TCP without TLS
-	turn   *target.Turn // protects the fields below
+	turn   *target.Lock // protects the fields below
 	link   *link        // nil if there is no connection
 }
 
 func (b *broker) Send(ctx context.Context, batch []target.Message) (acked int, err error) {
-	if err := b.turn.Take(ctx); err != nil {
+	if err := b.turn.Acquire(ctx); err != nil {
 		return 0, err
 	}
-	defer b.turn.Give()
+	defer b.turn.Release()
 	limit := waveMax
 	for acked < len(batch) {
 		wave := batch[acked:]
@@ -137,7 +137,7 @@ func refused(err error) bool {
 func judged(refusal, err error) error {
 	var e *amqp091.Error
 	if errors.As(refusal, &e) && e.Code == amqp091.ContentTooLarge {
-		return &target.Doubtful{Err: err}
+		return &target.AmbiguousError{Err: err}
 	}
 	return &target.Rejected{Err: err}
 }
@@ -170,10 +170,10 @@ func (b *broker) drop() {
 // Check opens a new connection and looks for the exchange, or for the queue if the default exchange is used. Only
 // sending an event shows whether a queue is bound to an exchange.
 func (b *broker) Check(ctx context.Context) error {
-	if err := b.turn.Take(ctx); err != nil {
+	if err := b.turn.Acquire(ctx); err != nil {
 		return err
 	}
-	b.turn.Give()
+	b.turn.Release()
 	ctx, cancel := context.WithTimeout(ctx, b.config.Timeout)
 	defer cancel()
 	l, err := dial(ctx, b.config, b.tls)
@@ -196,7 +196,7 @@ func (b *broker) Check(ctx context.Context) error {
 
 func (b *broker) Close() error {
 	b.turn.Close()
-	defer b.turn.Give()
+	defer b.turn.Release()
 	if b.link != nil {
 		b.link.end()
 		b.link = nil

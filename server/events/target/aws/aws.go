@@ -223,7 +223,7 @@ func (r *remote) judged(ctx context.Context, m target.Message, err error) error 
 	if most := r.service.limit(ctx); len(m.Body) > most {
 		return &target.Rejected{Err: fmt.Errorf("the message has %d bytes, and %d are taken: %w", len(m.Body), most, err)}
 	}
-	return &target.Doubtful{Err: err}
+	return &target.AmbiguousError{Err: err}
 }
 
 // codeOf returns the error code of a response, or "" if it has none.
@@ -275,7 +275,7 @@ func group(m target.Message) string {
 
 // deduplication returns the ID of this delivery of the message, in the characters that FIFO allows.
 func deduplication(m target.Message) string {
-	id := m.Once()
+	id := m.DeduplicationID()
 	alphabet := "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789!\"#$%&'()*+,-./:;<=>?@[\\]^_`{|}~"
 	if id != "" && len(id) <= idMax && strings.Trim(id, alphabet) == "" {
 		return id

@@ -283,7 +283,7 @@ func (p *producer) Send(ctx context.Context, batch []target.Message) (int, error
 		if err == nil {
 			continue
 		}
-		if !errors.As(err, new(*target.Rejected)) && !errors.As(err, new(*target.Doubtful)) {
+		if !errors.As(err, new(*target.Rejected)) && !errors.As(err, new(*target.AmbiguousError)) {
 			p.abandon(cl) // the client remembers some errors, such as that of a producer ID, for its lifetime
 		}
 		if ended := context.Cause(ctx); ended != nil {
@@ -309,7 +309,7 @@ func (p *producer) window(ctx context.Context, cl *client, batch []target.Messag
 		case ofRecord(err):
 			return i, &target.Rejected{Err: fmt.Errorf("kafka: %w", err)}
 		case unclear(err):
-			return i, &target.Doubtful{Err: fmt.Errorf("kafka: %w", err)}
+			return i, &target.AmbiguousError{Err: fmt.Errorf("kafka: %w", err)}
 		case err != nil:
 			return i, p.explain(err)
 		}

@@ -230,7 +230,7 @@ func TestCodes(t *testing.T) {
 			switch {
 			case errors.As(err, new(*target.Rejected)):
 				got = "rejected"
-			case errors.As(err, new(*target.Doubtful)):
+			case errors.As(err, new(*target.AmbiguousError)):
 				got = "doubtful"
 			}
 			if n != 0 || !errors.Is(err, code) || got != want {

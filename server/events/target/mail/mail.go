@@ -129,8 +129,8 @@ func (s *sender) Close() error {
 	return nil
 }
 
-// Patience implements target.Patient.
-func (s *sender) Patience() time.Duration { return textTimeout + 4*s.conf.Timeout }
+// SendTimeout implements target.Patient.
+func (s *sender) SendTimeout() time.Duration { return textTimeout + 4*s.conf.Timeout }
 
 // Check logs in and sends the sender and the recipients, but no mail. If the server rejects any of these addresses,
 // Check returns an error, because the operator who runs it can correct the address.

@@ -43,5 +43,5 @@ func (e *textError) ofOne() error {
 	case e.full:
 		return e.err
 	}
-	return &target.Doubtful{Err: e.err}
+	return &target.AmbiguousError{Err: e.err}
 }

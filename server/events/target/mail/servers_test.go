@@ -202,7 +202,7 @@ func TestSlowAnswer(t *testing.T) {
 	if n, err := to.Send(t.Context(), []target.Message{message("a", "{}")}); n != 1 || err != nil {
 		t.Error(n, err)
 	}
-	if p, ok := to.(target.Patient); !ok || p.Patience() < 10*time.Minute {
+	if p, ok := to.(target.SlowTarget); !ok || p.SendTimeout() < 10*time.Minute {
 		t.Error("whoever sends gives up sooner")
 	}
 	silent, err := net.Listen("tcp", "127.0.0.1:0")

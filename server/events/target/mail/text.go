@@ -37,7 +37,7 @@ func (s *sender) compose(some []target.Message, refused []error) []byte {
 	header("To", strings.Join(to, ",\r\n "))
 	header("Subject", fold(mime.QEncoding.Encode("utf-8", clean(subject))))
 	header("Date", first.Time.Format(time.RFC1123Z))
-	header("Message-ID", "<"+first.Once()+"@"+s.from[strings.LastIndexByte(s.from, '@')+1:]+">")
+	header("Message-ID", "<"+first.DeduplicationID()+"@"+s.from[strings.LastIndexByte(s.from, '@')+1:]+">")
 	header("Auto-Submitted", "auto-generated")
 	header("MIME-Version", "1.0")
 	header("Content-Type", "text/plain; charset=utf-8")

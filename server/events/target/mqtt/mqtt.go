@@ -74,7 +74,7 @@ func Open(c Config) (target.Target, error) {
 	if c.Timeout == 0 {
 		c.Timeout = defaultTimeout
 	}
-	b := &broker{config: c, turn: target.NewTurn()}
+	b := &broker{config: c, turn: target.NewLock()}
 	if c.TLS != nil {
 		var err error
 		if b.tls, err = c.TLS.Client(); err != nil {
@@ -87,18 +87,18 @@ func Open(c Config) (target.Target, error) {
 type broker struct {
 	config Config
 	tls    *tls.Config  // nil: TCP without TLS
-	turn   *target.Turn // protects the fields below
+	turn   *target.Lock // protects the fields below
 	link   *link        // nil if there is no connection
 }
 
 func (b *broker) Send(ctx context.Context, batch []target.Message) (acked int, err error) {
-	if err := b.turn.Take(ctx); err != nil {
+	if err := b.turn.Acquire(ctx); err != nil {
 		return 0, err
 	}
-	defer b.turn.Give()
+	defer b.turn.Release()
 	for _, m := range batch {
 		if err := b.send(ctx, m); err != nil {
-			if errors.As(err, new(*target.Rejected)) || errors.As(err, new(*target.Doubtful)) {
+			if errors.As(err, new(*target.Rejected)) || errors.As(err, new(*target.AmbiguousError)) {
 				return acked, err
 			}
 			return acked, fmt.Errorf("mqtt: %s: %w", b.config.Address, err)
@@ -137,10 +137,10 @@ func (b *broker) drop() {
 // features. Only sending an event shows whether cairn is allowed to publish to the topic, and whether the topic has
 // subscribers.
 func (b *broker) Check(ctx context.Context) error {
-	if err := b.turn.Take(ctx); err != nil {
+	if err := b.turn.Acquire(ctx); err != nil {
 		return err
 	}
-	b.turn.Give()
+	b.turn.Release()
 	ctx, cancel := context.WithTimeout(ctx, b.config.Timeout)
 	defer cancel()
 	l, err := dial(ctx, b.config, b.tls)
@@ -153,7 +153,7 @@ func (b *broker) Check(ctx context.Context) error {
 
 func (b *broker) Close() error {
 	b.turn.Close()
-	defer b.turn.Give()
+	defer b.turn.Release()
 	if b.link != nil {
 		b.link.end()
 		b.link = nil
@@ -330,7 +330,7 @@ func judged(c Config, code byte, err error) error {
 	case packets.DisconnectUnspecifiedError, packets.DisconnectMalformedPacket, packets.DisconnectProtocolError, packets.DisconnectImplementationSpecificError:
 		// The last code is used by Mosquitto for a message that is too large (in 2.0.0; later versions have a specific code),
 		// and by RabbitMQ while a queue is full.
-		return &target.Doubtful{Err: fmt.Errorf("mqtt: %s: %w", c.Address, err)}
+		return &target.AmbiguousError{Err: fmt.Errorf("mqtt: %s: %w", c.Address, err)}
 	}
 	return err
 }

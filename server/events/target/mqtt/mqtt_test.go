@@ -190,8 +190,8 @@ func TestAnswers(t *testing.T) {
 		{"nobody subscribes, but somebody must", packets.CodeNoMatchingSubscribers, true, 1, new(error)},
 		{"malformed payload", packets.ErrPayloadFormatInvalid, false, 1, new(*target.Rejected)},
 		{"too large", packets.ErrPacketTooLarge, false, 1, new(*target.Rejected)},
-		{"the broker's own reason", packets.ErrImplementationSpecificError, false, 1, new(*target.Doubtful)},
-		{"no reason", packets.ErrUnspecifiedError, false, 1, new(*target.Doubtful)},
+		{"the broker's own reason", packets.ErrImplementationSpecificError, false, 1, new(*target.AmbiguousError)},
+		{"no reason", packets.ErrUnspecifiedError, false, 1, new(*target.AmbiguousError)},
 		{"quota", packets.ErrQuotaExceeded, false, 1, new(error)},
 		{"not authorized", packets.ErrNotAuthorized, false, 1, new(error)},
 		{"topic", packets.ErrTopicNameInvalid, false, 1, new(error)},
@@ -208,7 +208,7 @@ func TestAnswers(t *testing.T) {
 			n, err := to.Send(t.Context(), messages(3))
 			_, plain := c.want.(*error)
 			if n != c.acked || (err == nil) != (n == 3) || err != nil && !errors.As(err, c.want) ||
-				plain && (errors.As(err, new(*target.Rejected)) || errors.As(err, new(*target.Doubtful))) {
+				plain && (errors.As(err, new(*target.Rejected)) || errors.As(err, new(*target.AmbiguousError))) {
 				t.Fatal(n, err)
 			}
 			if n < 3 { // for this message and all later ones

@@ -266,7 +266,7 @@ func (p *publisher) window(ctx context.Context, c *connection, js jetstream.JetS
 	var futures []jetstream.PubAckFuture
 	var failed error
 	for _, m := range batch {
-		opts := []jetstream.PublishOpt{jetstream.WithMsgID(m.Once()), jetstream.WithRetryAttempts(0)}
+		opts := []jetstream.PublishOpt{jetstream.WithMsgID(m.DeduplicationID()), jetstream.WithRetryAttempts(0)}
 		if p.conf.Stream != "" {
 			opts = append(opts, jetstream.WithExpectStream(p.conf.Stream))
 		}

@@ -178,13 +178,13 @@ func Open(c Config) (target.Target, error) {
 	if err != nil {
 		return nil, fmt.Errorf("postgres: %w", err)
 	}
-	return &database{config: c, driver: d, turn: target.NewTurn()}, nil
+	return &database{config: c, driver: d, turn: target.NewLock()}, nil
 }
 
 type database struct {
 	config Config
 	driver *pgx.ConnConfig
-	turn   *target.Turn // protects the fields below
+	turn   *target.Lock // protects the fields below
 	conn   *pgx.Conn    // nil if there is no connection
 }
 
@@ -194,10 +194,10 @@ func (d *database) Send(ctx context.Context, batch []target.Message) (acked int,
 	if len(batch) == 0 {
 		return 0, nil
 	}
-	if err := d.turn.Take(ctx); err != nil {
+	if err := d.turn.Acquire(ctx); err != nil {
 		return 0, err
 	}
-	defer d.turn.Give()
+	defer d.turn.Release()
 	bad, err := d.insert(ctx, batch)
 	if state(err) == undefinedTable && d.config.CreateTable {
 		if err := d.create(ctx); err != nil {
@@ -352,10 +352,10 @@ func createTable(ctx context.Context, conn *pgx.Conn, c Config) error {
 // Check opens a new connection and lets the server plan the insertion of a row without running it. This requires the
 // table, its columns, the unique ID and the permission to insert. Check creates the table if that is enabled.
 func (d *database) Check(ctx context.Context) error {
-	if err := d.turn.Take(ctx); err != nil {
+	if err := d.turn.Acquire(ctx); err != nil {
 		return err
 	}
-	d.turn.Give()
+	d.turn.Release()
 	ctx, cancel := context.WithTimeout(ctx, d.config.Timeout)
 	defer cancel()
 	conn, err := pgx.ConnectConfig(ctx, d.driver)
@@ -398,7 +398,7 @@ func end(conn *pgx.Conn) {
 
 func (d *database) Close() error {
 	d.turn.Close()
-	defer d.turn.Give()
+	defer d.turn.Release()
 	d.drop()
 	return nil
 }

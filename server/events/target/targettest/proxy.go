@@ -84,8 +84,8 @@ func (p *Proxy) Hang() {
 	p.change.Broadcast()
 }
 
-// Asked waits until the target has connected or sent something after the call of Hang.
-func (p *Proxy) Asked() {
+// WaitForRequest waits until the target has connected or sent something after the call of Hang.
+func (p *Proxy) WaitForRequest() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for p.asked == 0 && !p.cut {

@@ -259,7 +259,7 @@ func contextEnds(t *testing.T, h Harness) {
 				n, err := call(ctx)
 				done <- result{n, err}
 			}()
-			b.Proxy.Asked()
+			b.Proxy.WaitForRequest()
 			cancel()
 			select {
 			case r := <-done:

@@ -151,7 +151,7 @@ func (h *hook) Send(ctx context.Context, batch []target.Message) (int, error) {
 // ofMessage reports whether an error may refer to the message itself.
 func ofMessage(err error) bool {
 	var rejected *target.Rejected
-	var doubtful *target.Doubtful
+	var doubtful *target.AmbiguousError
 	return errors.As(err, &rejected) || errors.As(err, &doubtful)
 }
 
@@ -214,7 +214,7 @@ func judged(resp *http.Response, err error) error {
 		http.StatusTooEarly, http.StatusUpgradeRequired, http.StatusTooManyRequests:
 	default:
 		if resp.StatusCode/100 == 4 {
-			return &target.Doubtful{Err: err}
+			return &target.AmbiguousError{Err: err}
 		}
 	}
 	if after := retryAfter(resp.Header); after > 0 {

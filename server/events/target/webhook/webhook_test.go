@@ -187,7 +187,7 @@ func TestStatuses(t *testing.T) {
 		switch {
 		case errors.As(err, new(*target.Rejected)):
 			got = refused
-		case errors.As(err, new(*target.Doubtful)):
+		case errors.As(err, new(*target.AmbiguousError)):
 			got = doubtful
 		}
 		if n != 0 || err == nil || got != want {

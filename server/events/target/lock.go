@@ -1,0 +1,42 @@
+package target
+
+import (
+	"context"
+	"errors"
+)
+
+// ErrClosed is the error of calls after Close.
+var ErrClosed = errors.New("the target is closed")
+
+// Lock gives one caller at a time access to the state of a target, until it is closed. Unlike with a mutex, waiting
+// ends with ctx.
+type Lock struct {
+	held   chan struct{} // has an element while a caller has the turn
+	closed bool          // protected by the turn
+}
+
+// NewLock returns a Turn that is free.
+func NewLock() *Lock { return &Lock{held: make(chan struct{}, 1)} }
+
+// Acquire waits for the turn. The caller must release it with Give. Errors: ctx's, ErrClosed.
+func (t *Lock) Acquire(ctx context.Context) error {
+	select {
+	case t.held <- struct{}{}:
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+	if t.closed {
+		t.Release()
+		return ErrClosed
+	}
+	return nil
+}
+
+// Release releases the turn.
+func (t *Lock) Release() { <-t.held }
+
+// Close waits for the turn, which the caller must release with Give. Afterwards, Take always fails.
+func (t *Lock) Close() {
+	t.held <- struct{}{}
+	t.closed = true
+}

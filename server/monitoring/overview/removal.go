@@ -1,0 +1,258 @@
+package overview
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"cairn/cluster"
+	"cairn/cluster/plan"
+	"cairn/server/config"
+	"cairn/server/status"
+	"cairn/storage"
+	"cairn/storage/errs"
+	"cairn/storage/placement"
+)
+
+// ResolveRemovals returns the drives and nodes that an operator means. self is the node that received the request.
+func ResolveRemovals(t *cluster.Topology, self cluster.NodeID, inCluster bool, drives []status.Drive, who status.RemovalTarget) (all []plan.Leaver, err error) {
+	bad := func(kind errs.Kind, format string, args ...any) ([]plan.Leaver, error) {
+		return nil, errs.Newf(kind, "leave", "", format, args...)
+	}
+	if !inCluster && who.Drive == "" {
+		return bad(errs.InvalidRequest, "this server is not a node of a cluster: remove its drives one at a time with 'cairn drive retire DRIVE'")
+	}
+	if who.Zone != "" {
+		var zones []string
+		for _, n := range t.SortedNodes() {
+			zones = append(zones, string(n.Zone))
+			if string(n.Zone) == who.Zone {
+				all = append(all, plan.NodeLeaver(t, n.ID))
+			}
+		}
+		if len(all) == 0 {
+			return bad(errs.NotFound, "no node is in zone %q%s", who.Zone, others(who.Zone, zones))
+		}
+		return all, nil
+	}
+	node := self
+	if who.Node != "" {
+		node = cluster.NodeID(who.Node)
+	}
+	if n := t.Nodes[node]; inCluster && (n.ID == "" || n.State == cluster.NodeRemoved) {
+		var names []string
+		for _, n := range t.SortedNodes() {
+			names = append(names, string(n.ID))
+		}
+		return bad(errs.NotFound, "node %q is not in this cluster%s", node, others(string(node), names))
+	}
+	if !inCluster && node != self {
+		return bad(errs.NotFound, "this server is not a node of a cluster and knows no node %q: specify only the drive's directory", node)
+	}
+	if who.Drive == "" {
+		return []plan.Leaver{plan.NodeLeaver(t, node)}, nil
+	}
+	var paths []string
+	for _, row := range drives {
+		d := t.Drives[DriveID(t, row.ID)]
+		switch {
+		case row.ID == "" && row.Path == who.Drive && node == self:
+			return bad(errs.NotFound, "no drive of this store is at %s: %s", who.Drive, row.Trouble)
+		case row.ID == "" || d.Node != node:
+		case row.Path == who.Drive, strings.HasSuffix(who.Drive, "/"+row.Path), strings.HasSuffix(row.Path, "/"+who.Drive) && alone(drives, &row, who.Drive), len(who.Drive) >= 8 && strings.HasPrefix(row.ID, who.Drive):
+			d.Path = row.Path
+			return []plan.Leaver{plan.DriveLeaver(d)}, nil
+		default:
+			paths = append(paths, row.Path)
+		}
+	}
+	return bad(errs.NotFound, "node %s has no drive at %q%s", node, who.Drive, others(who.Drive, paths))
+}
+
+// alone reports whether no other drive of the node has a path with this end.
+func alone(drives []status.Drive, row *status.Drive, end string) bool {
+	return !slices.ContainsFunc(drives, func(o status.Drive) bool {
+		return o.Node == row.Node && o.ID != row.ID && strings.HasSuffix(o.Path, "/"+end)
+	})
+}
+
+// othersMax is the maximum number of existing names that an error lists if a name is unknown.
+const othersMax = 12
+
+// others suggests the name that was probably meant, or lists the existing names.
+func others(name string, known []string) string {
+	if s := config.Suggest(name, known); s != "" {
+		return s
+	}
+	slices.Sort(known)
+	known = slices.Compact(known)
+	if len(known) > othersMax {
+		known = append(known[:othersMax], "...")
+	}
+	if len(known) == 0 {
+		return ""
+	}
+	return ": there are " + strings.Join(known, ", ")
+}
+
+// PlanRemoval determines the consequences of a removal. drives is what is known about all drives now. load is called
+// only if a class has a medium.
+func PlanRemoval(t *cluster.Topology, drives []status.Drive, load func() placement.Load, all []plan.Leaver) (p status.RemovalPlan) {
+	after, gone := *t, map[storage.DriveID]bool{}
+	after.Drives = maps.Clone(t.Drives)
+	for _, l := range all {
+		p.Who = append(p.Who, l.Name)
+		if err := plan.MayRetire(t); err != nil && !l.Drive.IsZero() {
+			p.Refused, p.Final = []string{err.Error()}, true
+		}
+		for _, id := range l.Drives {
+			d := after.Drives[id]
+			d.Leaving, gone[id] = true, true
+			after.Drives[id] = d
+		}
+	}
+	stay := staying(&after)
+	if len(stay) == 0 {
+		p.Refused, p.Final = []string{"no drive would be left to hold anything: add another one first"}, true
+		return p
+	}
+	if len(plan.Homes(&after)) == 0 {
+		p.Refused, p.Final = []string{"only drives with the label meta would be left, and they hold no object data: add another drive first"}, true
+		return p
+	}
+	weigh(&after, gone, plan.Homes(&after), drives, &p)
+	if len(p.Refused) == 0 {
+		p.Refused = mediumOverflows(&after, gone, plan.Homes(&after), drives)
+	}
+	if len(p.Refused) == 0 && len(t.Protection.Media) > 0 {
+		p.Refused = classesOverflow(&after, gone, load())
+	}
+	p.Seconds = float64(p.Bytes) / status.RepairRate
+	was, is := staying(t), metadataOn(t, stay)
+	for _, class := range Classes() {
+		before, err1 := placement.PromiseOf(t.Protection, class, was, metadataOn(t, was))
+		next, err2 := placement.PromiseOf(t.Protection, class, stay, is)
+		if err1 == nil && err2 == nil && placement.SameTarget(class) == class && before.All != next.All && before.All.Drives > 0 {
+			p.Weaker = append(p.Weaker, weakerText(class, before.All, next.All))
+		}
+	}
+	for _, l := range all {
+		if r := plan.RemainsOn(&after, l.Drives); r.Last > 0 {
+			p.Risks = append(p.Risks, l.Text(r))
+		} else if slices.ContainsFunc(l.Drives, func(id storage.DriveID) bool { return t.Drives[id].State != cluster.DriveActive }) {
+			p.Risks = append(p.Risks, l.Name+" is down: its data is degraded until it is rebuilt from the other drives")
+		}
+	}
+	return p
+}
+
+// weakerText describes the fault tolerance that a class loses.
+func weakerText(class storage.StorageClass, now, afterwards placement.Survival) string {
+	if afterwards.Drives == 0 {
+		return fmt.Sprintf("%s will survive no drive failure. Now it survives the loss of %s.", class, now)
+	}
+	return fmt.Sprintf("%s will survive the loss of %s. Now it survives the loss of %s.", class, afterwards, now)
+}
+
+// staying returns the drives that are not being removed.
+func staying(t *cluster.Topology) []cluster.Drive {
+	return slices.DeleteFunc(t.SortedDrives(), func(d cluster.Drive) bool { return plan.Leaves(t, d.ID) })
+}
+
+// metadataOn returns which failures the metadata survives with its voters on these drives.
+func metadataOn(t *cluster.Topology, drives []cluster.Drive) placement.Survival {
+	var voters []cluster.Drive
+	for _, r := range plan.IdealReplicas(t, drives) {
+		if d := t.Drives[r.Drive]; r.Voter {
+			d.State = cluster.DriveActive
+			voters = append(voters, d)
+		}
+	}
+	return placement.VotersSurvive(voters, placement.HasPairs(t))
+}
+
+// spare determines the part of a drive that plans keep free: one part in this many.
+const spare = 20
+
+// weigh adds how much data has to be written, and whether the remaining drives have the free space for it.
+func weigh(t *cluster.Topology, gone map[storage.DriveID]bool, stay []cluster.Drive, drives []status.Drive, p *status.RemovalPlan) {
+	free, blind := map[cluster.Zone]int64{}, map[cluster.Zone]bool{}
+	held, places := map[storage.DriveID]int64{}, map[storage.DriveID]int64{}
+	counted := map[string]bool{}
+	for _, row := range drives {
+		d := t.Drives[DriveID(t, row.ID)]
+		known := row.BytesTotal > 0
+		switch {
+		case gone[d.ID] && known:
+			held[d.ID] = row.BytesLive
+		case gone[d.ID]:
+			p.Unknown = append(p.Unknown, fmt.Sprintf("%s:%s", d.Node, row.Path))
+		case !slices.ContainsFunc(stay, func(s cluster.Drive) bool { return s.ID == d.ID }):
+		case !known || row.Seen != nil:
+			blind[d.Zone] = true
+		case !row.BelowReserve:
+			room := max(0, row.BytesFree-row.BytesTotal/spare)
+			if firstOn(counted, row.Zone, &row) {
+				free[d.Zone] += room
+			}
+			if firstOn(counted, "", &row) {
+				p.Free += room
+			}
+		}
+	}
+	for _, pg := range t.PGs {
+		for _, id := range pg.Drives {
+			places[id]++
+		}
+	}
+	need, anew := map[cluster.Zone]int64{}, int64(0)
+	overheads := map[string]float64{}
+	for _, pg := range t.PGs {
+		shard, n := int64(0), 0
+		for _, id := range pg.Drives {
+			if gone[id] {
+				shard, n = max(shard, held[id]/places[id]), n+1
+			}
+		}
+		switch {
+		case n == 0:
+		case plan.Cramped(t, &pg):
+			p.Rewritten++
+			whole := int64(float64(shard) * float64(pg.Scheme.K) * overhead(overheads, t.Protection, &pg, stay))
+			p.Bytes += whole
+			anew += whole - shard*int64(len(pg.Drives)-n) // the other drives reclaim what they have of it now
+		default:
+			p.Moved += n
+			for _, id := range pg.Drives {
+				if gone[id] {
+					p.Bytes += held[id] / places[id]
+					need[t.Drives[id].Zone] += held[id] / places[id]
+				}
+			}
+		}
+	}
+	all, unseen := anew, len(blind) > 0
+	for zone, n := range need {
+		all += n
+		if n > free[zone] && !blind[zone] {
+			p.Refused = append(p.Refused, fmt.Sprintf("the other drives of zone %s have %s free, and %s must move there: add drives in that zone first, or delete objects", zone, status.Bytes(free[zone]), status.Bytes(n)))
+		}
+	}
+	if all > p.Free && !unseen && len(p.Refused) == 0 {
+		p.Refused = append(p.Refused, fmt.Sprintf("the remaining drives have %s free, and %s must move there: add drives first, or delete objects", status.Bytes(p.Free), status.Bytes(all)))
+	}
+}
+
+// overhead returns the number of bytes on drives for each byte of a group's data, if it is rewritten on these drives.
+func overhead(known map[string]float64, protection cluster.Protection, pg *cluster.PG, on []cluster.Drive) float64 {
+	small := pg.Scheme.K == 1
+	key := fmt.Sprint(pg.Class, small)
+	if _, ok := known[key]; !ok {
+		known[key] = 1
+		if plan, err := placement.PlanFor(protection, pg.Class, on, small); err == nil {
+			known[key] = float64(plan.Scheme.Shards()) / float64(plan.Scheme.K)
+		}
+	}
+	return known[key]
+}

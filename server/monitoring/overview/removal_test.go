@@ -1,0 +1,156 @@
+package overview
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+
+	"cairn/cluster"
+	"cairn/cluster/plan"
+	"cairn/server/status"
+	"cairn/storage"
+	"cairn/storage/placement"
+)
+
+// yard returns a store of nodes "a1", "a2", "b1", ... with one drive each. All have the same free space, and 60 MiB of
+// shards.
+func yard(t *testing.T, free int64, perZone ...int) (*cluster.Topology, []status.Drive) {
+	top := &cluster.Topology{Format: cluster.FormatNewest, Nodes: map[cluster.NodeID]cluster.Node{}, Drives: map[storage.DriveID]cluster.Drive{}, PGs: map[storage.PGID]cluster.PG{}}
+	var rows []status.Drive
+	for z, n := range perZone {
+		for i := range n {
+			node, zone := cluster.NodeID(fmt.Sprintf("%c%d", 'a'+z, i+1)), cluster.Zone(rune('a'+z))
+			d := cluster.Drive{ID: storage.DriveID{byte(z + 1), byte(i + 1)}, Node: node, Zone: zone, Path: "/mnt/" + string(node), State: cluster.DriveActive}
+			top.Nodes[node] = cluster.Node{ID: node, Zone: zone, State: cluster.NodeActive}
+			top.Drives[d.ID] = d
+			rows = append(rows, status.Drive{ID: d.ID.String(), Node: string(node), Zone: string(zone), Path: d.Path, BytesTotal: 1 << 30, BytesFree: free + 1<<30/spare, BytesLive: 60 << 20})
+		}
+	}
+	for _, small := range []bool{false, true} {
+		plan, err := placement.PlanFor(top.Protection, storage.Standard, top.SortedDrives(), small)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, pg := range placement.BuildPGs(plan, top.SortedDrives(), 100) {
+			pg.ID = storage.PGID(len(top.PGs) + 1)
+			pg.Previous, pg.DirtySince = make([]storage.DriveID, len(pg.Drives)), make([]storage.Epoch, len(pg.Drives))
+			top.PGs[pg.ID] = pg
+		}
+	}
+	return top, rows
+}
+
+// TestPlanLeave: a plan reports whether the remaining drives can hold the data of the removed ones, and what is less
+// safe meanwhile.
+func TestPlanLeave(t *testing.T) {
+	const plenty = 400 << 20
+	for name, c := range map[string]struct {
+		zones   []int
+		free    int64
+		who     []cluster.NodeID
+		change  func(*cluster.Topology, []status.Drive)
+		refused string // start of the reason; "": none
+		weaker  bool
+		check   func(p *status.RemovalPlan) bool
+	}{
+		"another drive takes it": {[]int{3, 2, 2}, plenty, []cluster.NodeID{"a1"}, nil, "", false, func(p *status.RemovalPlan) bool {
+			return p.Moved > 0 && p.Rewritten == 0 && p.Bytes > 50<<20 && p.Bytes <= 60<<20 && p.Seconds > 0.4 && !p.Final
+		}},
+		"the zone is full":                   {[]int{3, 2, 2}, 10 << 20, []cluster.NodeID{"a1"}, nil, "the other drives of zone a have 20.0 MiB free", false, nil},
+		"a node of the zone does not answer": {[]int{3, 2, 2}, 10 << 20, []cluster.NodeID{"a1"}, func(_ *cluster.Topology, rows []status.Drive) { rows[1].BytesTotal = 0 }, "", false, nil},
+		"no other drive": {[]int{2, 2, 2}, plenty, []cluster.NodeID{"a1"}, nil, "", false, func(p *status.RemovalPlan) bool {
+			return p.Rewritten > 0 && p.Bytes > 60<<20
+		}},
+		"a zone leaves":             {[]int{2, 2, 2}, plenty, []cluster.NodeID{"c1", "c2"}, nil, "", true, func(p *status.RemovalPlan) bool { return len(p.Who) == 2 && p.Moved == 0 }},
+		"a zone leaves, nowhere to": {[]int{2, 2, 2}, 20 << 20, []cluster.NodeID{"c1", "c2"}, nil, "the remaining drives have 80.0 MiB free", true, nil},
+		"the last one":              {[]int{1}, plenty, []cluster.NodeID{"a1"}, nil, "no drive would be left", false, func(p *status.RemovalPlan) bool { return p.Final }},
+		"it does not say what it has": {[]int{3, 2, 2}, plenty, []cluster.NodeID{"a1"}, func(top *cluster.Topology, rows []status.Drive) {
+			rows[0].BytesTotal = 0
+			d := top.Drives[storage.DriveID{1, 1}]
+			d.State = cluster.DriveDown
+			top.Drives[d.ID] = d
+		}, "", false, func(p *status.RemovalPlan) bool {
+			return slices.Equal(p.Unknown, []string{"a1:/mnt/a1"}) && len(p.Risks) == 1 && strings.Contains(p.Risks[0], "is down")
+		}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			top, rows := yard(t, c.free, c.zones...)
+			if c.change != nil {
+				c.change(top, rows)
+			}
+			var all []plan.Leaver
+			for _, n := range c.who {
+				all = append(all, plan.NodeLeaver(top, n))
+			}
+			p := PlanRemoval(top, rows, nil, all)
+			if (c.refused == "") != (len(p.Refused) == 0) || !strings.HasPrefix(strings.Join(p.Refused, "; "), c.refused) || (len(p.Weaker) > 0) != c.weaker || c.check != nil && !c.check(&p) {
+				t.Errorf("%+v", p)
+			}
+			for _, d := range top.Drives {
+				if d.Leaving {
+					t.Error("the plan is carried out")
+				}
+			}
+		})
+	}
+	top, rows := yard(t, plenty, 3, 2, 2)
+	top.Format = cluster.Format1
+	if p := PlanRemoval(top, rows, nil, []plan.Leaver{plan.DriveLeaver(top.Drives[storage.DriveID{1, 1}])}); !p.Final || len(p.Refused) != 1 {
+		t.Errorf("nodes of an earlier release would not know of it: %+v", p)
+	}
+}
+
+// TestLeavers: the error for a wrong name suggests the correct one.
+func TestLeavers(t *testing.T) {
+	top, rows := yard(t, 1<<30, 2, 1)
+	rows = append(rows, status.Drive{Path: "/mnt/strange", Trouble: "holds a drive of another store"})
+	for _, k := range []struct {
+		who  status.RemovalTarget
+		want string // of the drives and nodes to remove, or of the error
+	}{
+		{status.RemovalTarget{Node: "a2"}, "node a2"},
+		{status.RemovalTarget{Zone: "a"}, "node a1, node a2"},
+		{status.RemovalTarget{Drive: "/mnt/a1"}, "drive a1:/mnt/a1"},
+		{status.RemovalTarget{Node: "b1", Drive: "/mnt/b1"}, "drive b1:/mnt/b1"},
+		{status.RemovalTarget{Node: "b1", Drive: "02010000"}, "drive b1:/mnt/b1"},
+		{status.RemovalTarget{Node: "b1", Drive: "b1"}, "drive b1:/mnt/b1"},
+		{status.RemovalTarget{Node: "a9"}, `node "a9" is not in this cluster: there are a1, a2, b1`},
+		{status.RemovalTarget{Zone: "c"}, `no node is in zone "c": there are a, b`},
+		{status.RemovalTarget{Node: "b1", Drive: "/mnt/b2"}, `did you mean /mnt/b1?`},
+		{status.RemovalTarget{Drive: "/x"}, `node a1 has no drive at "/x": there are /mnt/a1`},
+		{status.RemovalTarget{Drive: "/mnt/strange"}, "no drive of this store is at /mnt/strange: holds a drive of another store"},
+	} {
+		all, err := ResolveRemovals(top, "a1", true, rows, k.who)
+		var names []string
+		for _, l := range all {
+			names = append(names, l.Name)
+		}
+		if got := strings.Join(names, ", "); err == nil && got != k.want || err != nil && !strings.Contains(err.Error(), k.want) {
+			t.Errorf("%+v: %q %v, want %q", k.who, got, err, k.want)
+		}
+	}
+	for who, want := range map[status.RemovalTarget]string{{Node: "a1"}: "cairn drive retire", {Node: "b7", Drive: "/x"}: "specify only the drive's directory"} {
+		if _, err := ResolveRemovals(top, "node-1", false, rows, who); err == nil || !strings.Contains(err.Error(), want) {
+			t.Error(who, err)
+		}
+	}
+}
+
+// TestPlanRetireToTwoDrives: a single-node store has a metadata replica on each of two drives.
+func TestPlanRetireToTwoDrives(t *testing.T) {
+	top, rows := yard(t, 400<<20, 3)
+	top.Nodes = nil
+	for id, d := range top.Drives {
+		d.Node = "node-1"
+		top.Drives[id] = d
+	}
+	p := PlanRemoval(top, rows, nil, []plan.Leaver{plan.DriveLeaver(top.Drives[storage.DriveID{1, 1}])})
+	if strings.Contains(strings.Join(p.Weaker, "\n"), "STANDARD will survive no drive failure") || len(p.Refused) > 0 {
+		t.Errorf("%+v", p)
+	}
+	top.Format = cluster.Format2 // has one replica
+	if p := PlanRemoval(top, rows, nil, []plan.Leaver{plan.DriveLeaver(top.Drives[storage.DriveID{1, 1}])}); !strings.Contains(strings.Join(p.Weaker, "\n"), "STANDARD will survive no drive failure") {
+		t.Errorf("%+v", p)
+	}
+}

@@ -1,0 +1,77 @@
+package overview
+
+import (
+	"time"
+
+	"cairn/cluster"
+	"cairn/server/status"
+)
+
+// ReportTimeout is how long another node may take to report its state.
+const ReportTimeout = time.Second
+
+// NodeReport is what one node knows about itself. It is sent to other nodes as JSON: fields may be added, but none may change
+// its meaning.
+type NodeReport struct {
+	Drives    []status.Drive    `json:"drives"`
+	Groups    []GroupReport     `json:"groups"`
+	Repaired  int64             `json:"repaired"`
+	Stuck     *StuckReport      `json:"stuck,omitempty"`
+	Leftover  int64             `json:"leftover,omitempty"` // bytes, see status.Redundancy
+	Version   string            `json:"version"`
+	Format    cluster.Format    `json:"format"` // the newest that the node can read and write; absent in the first release
+	NotReady  string            `json:"not_ready,omitempty"`
+	Clock     string            `json:"clock,omitempty"` // what is wrong with its clock, and what to do
+	Lifecycle *status.Lifecycle `json:"lifecycle,omitempty"`
+
+	Events   []status.EventWorker `json:"events,omitempty"`
+	Damage   *DamageReport        `json:"damage,omitempty"`
+	Found    *FindingsReport      `json:"found,omitempty"` // by the latest check that ran there
+	Keys     string               `json:"keys,omitempty"`  // why the node cannot decrypt anything, and what to do
+	Root     string               `json:"root,omitempty"`  // see core.Env.Root
+	Reencode *ReencodeReport      `json:"lift,omitempty"`
+	Moves    *MovesReport         `json:"moves,omitempty"` // of the node that leads the system group
+
+	Problems     []status.Trouble     `json:"troubles,omitempty"`
+	Certificates []status.Certificate `json:"certificates,omitempty"`
+	Encrypting   []status.Encrypting  `json:"encrypting,omitempty"`
+	SetAside     []status.SetAside    `json:"set_aside,omitempty"`
+	Assembly     []string             `json:"assembly,omitempty"` // see status.Status
+	Audit        *status.AuditNode    `json:"audit,omitempty"`
+	Shares       string               `json:"shares,omitempty"`  // identifies the split of the default key that the drives of the node have
+	Traffic      *status.Traffic      `json:"traffic,omitempty"` // only if requested, and then alone
+
+	DamagedMetadata []status.Problem `json:"damaged_metadata,omitempty"` // found by the latest scrub of its drives
+
+	Lost string `json:"-"` // why the node did not report
+}
+
+// GroupReport is a Raft group as seen by one node, with the replicas on that node.
+type GroupReport struct {
+	ID       cluster.GroupID   `json:"id"`
+	Leader   cluster.ReplicaID `json:"leader,omitempty"`
+	Leads    bool              `json:"leads,omitempty"` // the leader is on that node
+	Term     uint64            `json:"term"`
+	Replicas []ReplicaReport   `json:"replicas"`
+	Writes   float64           `json:"writes,omitempty"` // per second, if it leads a range
+	Reads    float64           `json:"reads,omitempty"`  // likewise
+}
+
+// ReplicaReport is a replica as seen by one node.
+type ReplicaReport struct {
+	ID      cluster.ReplicaID `json:"id"`
+	Drive   string            `json:"drive"` // zero if it is on another node
+	Voter   bool              `json:"voter,omitempty"`
+	State   string            `json:"state"` // multiraft.ReplicaState
+	Applied uint64            `json:"applied"`
+	Err     string            `json:"err,omitempty"`
+}
+
+// TimeOf returns t in UTC, or nil if it is zero.
+func TimeOf(t time.Time) *time.Time {
+	if t.IsZero() {
+		return nil
+	}
+	t = t.UTC()
+	return &t
+}
