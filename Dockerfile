@@ -7,7 +7,7 @@ WORKDIR /src
 COPY go.mod go.sum ./
 RUN go mod download
 COPY . .
-# The version that "cairn version" prints, because git is not available here: --build-arg VERSION=$(git describe --always)
+# Replaces the version number in the source: --build-arg VERSION=v1.2.3
 ARG VERSION=
 RUN CGO_ENABLED=0 go build -trimpath -gcflags=all=-dwarf=false -ldflags="-s -w -X main.version=$VERSION" -o /out/cairn ./cmd/cairn && mkdir /out/data /out/tokens /out/tmp
 

@@ -4,7 +4,7 @@
 //	make dist        or, in this directory:        go run . --out ../bin/dist
 //
 // The same commit, Go release and packaging/go.sum give the same bytes, wherever and whenever they are built. The
-// version is the commit's tag (v1.2.3), or else is derived from the commit and its time. This is a separate module, so
+// version is the commit's tag (v1.2.3), or else the one in cmd/cairn/version.go. This is a separate module, so
 // that the server does not depend on its libraries.
 package main
 

@@ -23,7 +23,7 @@ func packages(b build, dir string) error {
 		if err != nil {
 			return err
 		}
-		// A version without a tag sorts by the commit's time and before the next release.
+		// A prerelease sorts before its release.
 		version, before, _ := strings.Cut(b.version, "-")
 		script := func(name string) string { return b.packaged(filepath.Join(format, name)) }
 		info := nfpm.WithDefaults(&nfpm.Info{

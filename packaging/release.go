@@ -19,7 +19,7 @@ import (
 type build struct {
 	goos, goarch string
 	binary       string    // its path
-	version      string    // 1.2.3, or 0.0.0-20261221053805-4c75e9034921 for a commit without a tag
+	version      string    // 1.2.3 or 1.2.3-rc.1
 	time         time.Time // of the commit
 	tree         string    // the clone it was built from
 	extras       string    // directory of manual pages and completions
@@ -33,7 +33,7 @@ func release(ctx context.Context, source, out string, targets []string) error {
 		return err
 	}
 	defer os.RemoveAll(work)
-	// A clone contains only committed files, and go build finds the version in it.
+	// A clone contains only committed files, and go build finds the commit in it.
 	tree := filepath.Join(work, "cairn")
 	if _, err := run(ctx, "", nil, "git", "clone", "-q", "--shared", source, tree); err != nil {
 		return err
@@ -55,6 +55,13 @@ func release(ctx context.Context, source, out string, targets []string) error {
 	if err != nil {
 		return err
 	}
+	printed, err := run(ctx, "", nil, host.binary, "version")
+	if err != nil {
+		return err
+	}
+	if _, err := fmt.Sscanf(printed, "cairn v%s", &host.version); err != nil {
+		return fmt.Errorf("found no version number in %q: %w", printed, err)
+	}
 	if host.extras, err = extras(ctx, host.binary, work); err != nil {
 		return err
 	}
@@ -68,7 +75,7 @@ func release(ctx context.Context, source, out string, targets []string) error {
 			if b, err = compile(ctx, tree, work, goos, goarch); err != nil {
 				return err
 			}
-			b.extras = host.extras
+			b.version, b.extras = host.version, host.extras
 		}
 		if err := b.files(made); err != nil {
 			return fmt.Errorf("%s: %w", target, err)
@@ -103,7 +110,7 @@ func (b build) files(dir string) error {
 	return nil
 }
 
-// compile builds the command and reads its version.
+// compile builds the command and reads the time of its commit.
 func compile(ctx context.Context, tree, work, goos, goarch string) (build, error) {
 	b := build{goos: goos, goarch: goarch, tree: tree, binary: filepath.Join(work, goos+"-"+goarch, "cairn")}
 	if goos == "windows" {
@@ -122,13 +129,13 @@ func compile(ctx context.Context, tree, work, goos, goarch string) (build, error
 	if err != nil {
 		return b, err
 	}
-	b.info, b.version = info, strings.TrimPrefix(info.Main.Version, "v")
+	b.info = info
 	for _, s := range info.Settings {
 		if s.Key == "vcs.time" {
 			b.time, err = time.Parse(time.RFC3339, s.Value)
 		}
 	}
-	if err != nil || b.time.IsZero() || b.version == "(devel)" {
+	if err != nil || b.time.IsZero() {
 		return b, errors.Join(errors.New("the binary does not know its commit: is git installed, and is this a clone?"), err)
 	}
 	return b, nil

@@ -69,8 +69,9 @@ func TestRpm(t *testing.T) {
 		return string(data)
 	}
 
-	rpm("0.1.0", "-i")
-	if binary() != "0.1.0" {
+	const old = "0.0.0-20261221053805-4c75e9034921" // the form of the versions before 0.4.0
+	rpm(old, "-i")
+	if binary() != old {
 		t.Errorf("/usr/bin/cairn: %q", binary())
 	}
 	passwd, err := os.ReadFile(filepath.Join(root, "etc/passwd"))
@@ -86,8 +87,8 @@ func TestRpm(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	rpm("0.2.0", "-U")
-	if text, err := os.ReadFile(config); binary() != "0.2.0" || err != nil || string(text) != "listen: :9000\n" {
+	rpm("0.4.0", "-U")
+	if text, err := os.ReadFile(config); binary() != "0.4.0" || err != nil || string(text) != "listen: :9000\n" {
 		t.Errorf("after the upgrade: %q, %q, %v", binary(), text, err)
 	}
 

@@ -2,15 +2,11 @@
 package main
 
 import (
-	"cmp"
 	"context"
-	"fmt"
 	"io"
 	"log/slog"
 	"os"
 	"os/signal"
-	"runtime"
-	"runtime/debug"
 	"strconv"
 	"syscall"
 	"time"
@@ -24,9 +20,6 @@ import (
 	"cairn/server/recovery/backup"
 	"cairn/server/status"
 )
-
-// version is that of the release; a release build sets it: -ldflags "-X main.version=v1.2.3".
-var version string
 
 func main() {
 	// The first signal ends ctx; the second, no longer caught, ends the process.
@@ -88,30 +81,4 @@ func restoreMetadata(ctx context.Context, cfg config.Config, from *backup.Backup
 		return backup.Restored{}, err
 	}
 	return server.RestoreMetadata(ctx, cfg, server.Env{}, from, wish, progress)
-}
-
-// fullVersion is the release, or the commit that was built, and how.
-func fullVersion() string {
-	v := version
-	if info, ok := debug.ReadBuildInfo(); ok && v == "" {
-		v = built(info)
-	}
-	return fmt.Sprintf("%s (%s, %s/%s)", cmp.Or(v, "unknown"), runtime.Version(), runtime.GOOS, runtime.GOARCH)
-}
-
-// built is what the build itself knows: the module's version, which go makes from tag and commit, else the commit.
-func built(info *debug.BuildInfo) string {
-	if v := info.Main.Version; v != "" && v != "(devel)" {
-		return v
-	}
-	v, changed := "dev", ""
-	for _, s := range info.Settings {
-		switch {
-		case s.Key == "vcs.revision" && len(s.Value) >= 12:
-			v += "-" + s.Value[:12]
-		case s.Key == "vcs.modified" && s.Value == "true":
-			changed = "+dirty"
-		}
-	}
-	return v + changed
 }

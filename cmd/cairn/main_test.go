@@ -7,7 +7,6 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
-	"runtime/debug"
 	"slices"
 	"strings"
 	"testing"
@@ -119,18 +118,6 @@ func TestVerifyOfAStore(t *testing.T) {
 		t.Fatal(err)
 	}
 	refused("an empty folder")
-}
-
-// TestBuilt: without a release's own version the build says which commit it is.
-func TestBuilt(t *testing.T) {
-	commit := []debug.BuildSetting{{Key: "vcs.revision", Value: "0123456789abcdef"}, {Key: "vcs.modified", Value: "true"}}
-	for want, info := range map[string]*debug.BuildInfo{
-		"v1.2.3": {Main: debug.Module{Version: "v1.2.3"}, Settings: commit}, "dev-0123456789ab+dirty": {Main: debug.Module{Version: "(devel)"}, Settings: commit}, "dev": {},
-	} {
-		if got := built(info); got != want {
-			t.Errorf("%q, want %q", got, want)
-		}
-	}
 }
 
 // TestExitStatus: a service manager can tell wrong usage from a crash. Without its variable the status is that of

@@ -40,7 +40,10 @@ func run(t *testing.T, args ...string) string {
 	return out
 }
 
-// releases makes three of this commit: v0.1.0, the same again as somebody else would, and v0.2.0.
+// nextVersion is the number in cmd/cairn/version.go.
+const nextVersion = "0.4.0"
+
+// releases makes three of this commit: v0.1.0, the same again as somebody else would, and one without a tag.
 func releases(t *testing.T) (first, again, next string) {
 	t.Helper()
 	root, err := filepath.Abs(filepath.Join("..", "..", ".."))
@@ -57,7 +60,9 @@ func releases(t *testing.T) (first, again, next string) {
 		clone := filepath.Join(dir, version+strings.Join(env, ""), "clone")
 		out := filepath.Join(filepath.Dir(clone), "out")
 		run(t, "git", "clone", "-q", "--shared", "--no-tags", root, clone) // a commit of a release has a tag already
-		run(t, "git", "-C", clone, "-c", "user.name=t", "-c", "user.email=t@localhost", "tag", "-f", version)
+		if version != "" {
+			run(t, "git", "-C", clone, "-c", "user.name=t", "-c", "user.email=t@localhost", "tag", "-f", version)
+		}
 		wg.Go(func() {
 			if text, err := command(t.Context(), "", env, program, "--source", clone, "--out", out, "--targets", "linux/amd64"); err != nil {
 				t.Error(text, err)
@@ -67,7 +72,7 @@ func releases(t *testing.T) (first, again, next string) {
 	}
 	first = make("v0.1.0")
 	wg.Wait() // builds that run at the same time would each compile everything with the release's toolchain
-	again, next = make("v0.1.0", "TZ=Asia/Tokyo"), make("v0.2.0")
+	again, next = make("v0.1.0", "TZ=Asia/Tokyo"), make("")
 	wg.Wait()
 	if t.Failed() {
 		t.FailNow()
@@ -264,7 +269,7 @@ func debian(t *testing.T, image, first, next string) {
 	there("a verification")
 
 	m.install(next)
-	if out := m.sh("systemctl is-active cairn; cairn version"); !strings.HasPrefix(out, "active\ncairn v0.2.0 ") {
+	if out := m.sh("systemctl is-active cairn; cairn version"); !strings.HasPrefix(out, "active\ncairn v"+nextVersion+" ") {
 		t.Error(out)
 	}
 	there("the upgrade") // and by the address that was set

@@ -38,7 +38,7 @@ func TestKubernetesAsTold(t *testing.T) {
 	programs := kubePrograms(t)
 	first, _, next := releases(t)
 	k := &kubeOperator{ledger: torture.NewLedger(seed.Of(t)), began: time.Now()}
-	k.kubeCluster = startKubernetes(t, programs, filepath.Join(first, "cairn-0.1.0-image-amd64.tar"), filepath.Join(next, "cairn-0.2.0-image-amd64.tar"))
+	k.kubeCluster = startKubernetes(t, programs, filepath.Join(first, "cairn-0.1.0-image-amd64.tar"), filepath.Join(next, "cairn-"+nextVersion+"-image-amd64.tar"))
 	k.do("mkdir packaging")
 	run(t, "docker", "cp", "../../../packaging/kubernetes", k.id+":/srv/packaging/")
 	run(t, "docker", "cp", filepath.Join(first, "cairn-0.1.0-kubernetes.yaml"), k.id+":/srv/")
@@ -221,7 +221,7 @@ func (k *kubeOperator) upgrade() {
 	k.do(`setsid -f kubectl -n cairn get endpointslices -l kubernetes.io/service-name=cairn --watch \
 	-o 'jsonpath={.endpoints[*].conditions.ready}{"\n"}' >ready.log 2>&1`)
 	k.until("grep -q true ready.log")
-	k.edit(kustomization, "newTag: 0.1.0", "newTag: 0.2.0")
+	k.edit(kustomization, "newTag: 0.1.0", "newTag: "+nextVersion)
 	k.follow(k.block("kubernetes upgrade"))
 	k.allReady(6)
 	fewest := 6
@@ -232,7 +232,7 @@ func (k *kubeOperator) upgrade() {
 		k.t.Errorf("at worst, %d pods were ready during the upgrade, want 5:\n%s", fewest, k.do("cat ready.log"))
 	}
 	for _, n := range k.wantNodes(6, 3) {
-		if out := k.do("kubectl -n cairn exec -c cairn " + n.Name + " -- /cairn version"); !strings.HasPrefix(out, "cairn v0.2.0 ") {
+		if out := k.do("kubectl -n cairn exec -c cairn " + n.Name + " -- /cairn version"); !strings.HasPrefix(out, "cairn v"+nextVersion+" ") {
 			k.t.Errorf("%s after the upgrade: %s", n.Name, out)
 		}
 	}

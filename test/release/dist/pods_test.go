@@ -176,7 +176,7 @@ func kubernetes(t *testing.T, release string) {
 			_, _ = command(context.Background(), "", nil, "docker", "tag", before, "cairn:latest")
 		}
 	})
-	for _, doc := range strings.Split(read(t, filepath.Join(release, "cairn-0.2.0-kubernetes.yaml")), "\n---\n") {
+	for _, doc := range strings.Split(read(t, filepath.Join(release, "cairn-"+nextVersion+"-kubernetes.yaml")), "\n---\n") {
 		var set statefulSet
 		if err := yaml.Unmarshal([]byte(doc), &set); err != nil {
 			t.Fatal(err)

@@ -106,11 +106,11 @@ func sentences(t *testing.T, m *machine, first, next string) {
 	m.sh("cairn try --wait 1m; runuser -u cairn -- test -w /mnt/disk1/cairn")
 	credentials := m.sh("cairn credentials")
 
-	run(t, "docker", "cp", filepath.Join(next, "cairn_0.2.0_amd64.deb"), m.id+":/srv/")
+	run(t, "docker", "cp", filepath.Join(next, "cairn_"+nextVersion+"_amd64.deb"), m.id+":/srv/")
 	run(t, "docker", "cp", filepath.Join(first, "cairn_0.1.0_amd64.deb"), m.id+":/srv/")
 	m.sh("systemctl disable --now cairn; rm -r /usr/local/bin/cairn /etc/cairn /etc/systemd/system/cairn.service; chown -R root: /var/lib/cairn")
 	told("sudo chown", "DIR", "/var/lib/cairn")
-	told("sudo apt install ./", "VERSION", "0.2.0")
+	told("sudo apt install ./", "VERSION", nextVersion)
 	told("sudo apt install --allow-downgrades", "OLD", "0.1.0")
 	told("sudo systemctl restart")
 	if out := m.sh("cairn version; cairn try --wait 1m"); !strings.HasPrefix(out, "cairn v0.1.0 ") || m.sh("cairn credentials") != credentials {

@@ -519,7 +519,7 @@ func (y *years) events(first, next string) []event {
 		{
 			what:    "the software is upgraded, a server after the other",
 			long:    true, // CI upgrades one machine, and a cluster without packages (test/e2e)
-			happens: replace(next, "v0.2.0"),
+			happens: replace(next, "v"+nextVersion),
 		},
 		{
 			what: "a server gets another address",
