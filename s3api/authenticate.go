@@ -11,6 +11,7 @@ import (
 	"cairn/s3api/objects"
 	"cairn/s3api/s3err"
 	"cairn/s3api/sigv4"
+	"cairn/storage/errs"
 )
 
 // authenticate identifies the caller by the signature in the request's headers or query, and verifies it. A request
@@ -102,8 +103,8 @@ func (q *request) checkDoubled() error {
 			if a.value == b.value || a.name != b.name && !(hasPrefixFold(a.name, "x-amz-") && strings.EqualFold(a.name, b.name)) {
 				continue
 			}
-			return s3err.New(s3err.InvalidArgument, "The query parameter "+clip(a.name)+" is given twice, with different values.",
-				s3err.Field{Name: "ArgumentName", Value: clip(a.name)}, s3err.Field{Name: "ArgumentValue", Value: clip(a.value)})
+			return s3err.New(s3err.InvalidArgument, "The query parameter "+errs.Clip(a.name)+" is given twice, with different values.",
+				s3err.Field{Name: "ArgumentName", Value: errs.Clip(a.name)}, s3err.Field{Name: "ArgumentValue", Value: errs.Clip(a.value)})
 		}
 	}
 	return nil
@@ -267,7 +268,7 @@ func checkAsHeader(name, value string) error {
 		return nil
 	}
 	return s3err.New(s3err.InvalidArgument, "What stands for a header must have the name and value of one.",
-		s3err.Field{Name: "ArgumentName", Value: clip(name)}, s3err.Field{Name: "ArgumentValue", Value: clip(value)})
+		s3err.Field{Name: "ArgumentName", Value: errs.Clip(name)}, s3err.Field{Name: "ArgumentValue", Value: errs.Clip(value)})
 }
 
 // signatureError converts an error of package sigv4 to an S3 error.

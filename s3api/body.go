@@ -121,7 +121,7 @@ func (b *body) promises(q *request, dflt bool) error {
 	if v, ok := q.r.Header["Content-Md5"]; ok {
 		sum, err := base64.StdEncoding.DecodeString(v[0])
 		if err != nil || len(sum) != md5.Size {
-			return s3err.New(s3err.InvalidDigest, "", s3err.Field{Name: "Content-MD5", Value: clip(v[0])})
+			return s3err.New(s3err.InvalidDigest, "", s3err.Field{Name: "Content-MD5", Value: errs.Clip(v[0])})
 		}
 		b.md5, b.wantMD5 = md5.New(), sum
 	}

@@ -51,7 +51,7 @@ func listBuckets(q *request) (*response, error) {
 		more = more && len(got) > 0
 	}
 	if len(page) == 0 && region != "" && region != q.h.regionFor(region) && !looksLikeRegion(region) {
-		return nil, badValue("bucket-region", region, "Argument value "+clip(region)+" is not a valid AWS Region")
+		return nil, badValue("bucket-region", region, "Argument value "+errs.Clip(region)+" is not a valid AWS Region")
 	}
 	q.document("ListAllMyBucketsResult")
 	w := &q.out
@@ -179,12 +179,12 @@ func (h *handler) checkLocation(location string) error {
 	if region == "" || region == h.regionFor(region) {
 		return nil
 	}
-	field := s3err.Field{Name: "LocationConstraint", Value: clip(location)}
+	field := s3err.Field{Name: "LocationConstraint", Value: errs.Clip(location)}
 	if !looksLikeRegion(region) {
 		return s3err.New(s3err.InvalidLocationConstraint, "", field)
 	}
 	return s3err.New(s3err.IllegalLocationConstraintException,
-		"The "+clip(location)+" location constraint is incompatible for the region specific endpoint this request was sent to.", field)
+		"The "+errs.Clip(location)+" location constraint is incompatible for the region specific endpoint this request was sent to.", field)
 }
 
 // looksLikeRegion reports whether a name has the form of AWS's regions, such as eu-west-1.

@@ -54,13 +54,13 @@ func (q *request) parseControl() error {
 	op := q.h.routes.find(q.r.Method, control, what, "")
 	if op == nil {
 		q.op = &operation{name: opUnknown, scope: control}
-		return s3err.New(s3err.NotImplemented, "Of S3 Control only the public access block of an account and the tags of buckets are implemented.", s3err.Field{Name: "Operation", Value: clip(what)})
+		return s3err.New(s3err.NotImplemented, "Of S3 Control only the public access block of an account and the tags of buckets are implemented.", s3err.Field{Name: "Operation", Value: errs.Clip(what)})
 	}
 	q.op = op
 	if what == "tags" {
 		name, is := strings.CutPrefix(resource, bucketARN)
 		if !is || name == "" || strings.Contains(name, "/") {
-			return s3err.New(s3err.NotImplemented, "Only buckets have tags by S3 Control.", s3err.Field{Name: "ResourceArn", Value: clip(resource)})
+			return s3err.New(s3err.NotImplemented, "Only buckets have tags by S3 Control.", s3err.Field{Name: "ResourceArn", Value: errs.Clip(resource)})
 		}
 		q.bucket = name
 	}
@@ -70,7 +70,7 @@ func (q *request) parseControl() error {
 // ownAccount rejects requests for an account that is not the caller's.
 func (q *request) ownAccount() error {
 	if asked := q.hdr(accountHeader); asked != policy.AccountNumber(q.acct.ID) {
-		return s3err.New(s3err.AccessDenied, "The account "+clip(asked)+" is not that of the access key, which is "+policy.AccountNumber(q.acct.ID)+".")
+		return s3err.New(s3err.AccessDenied, "The account "+errs.Clip(asked)+" is not that of the access key, which is "+policy.AccountNumber(q.acct.ID)+".")
 	}
 	return nil
 }

@@ -52,22 +52,22 @@ func parseCORS(doc []byte) ([]byte, error) {
 			switch m {
 			case http.MethodGet, http.MethodPut, http.MethodPost, http.MethodDelete, http.MethodHead:
 			default:
-				return bad("Found unsupported HTTP method in CORS config. Unsupported method is " + clip(m))
+				return bad("Found unsupported HTTP method in CORS config. Unsupported method is " + errs.Clip(m))
 			}
 		}
 		for _, o := range r.Origins {
 			if strings.Count(o, "*") > 1 {
-				return bad(`AllowedOrigin "` + clip(o) + `" can not have more than one wildcard.`)
+				return bad(`AllowedOrigin "` + errs.Clip(o) + `" can not have more than one wildcard.`)
 			}
 		}
 		for _, h := range r.Headers {
 			if strings.Count(h, "*") > 1 {
-				return bad(`AllowedHeader "` + clip(h) + `" can not have more than one wildcard.`)
+				return bad(`AllowedHeader "` + errs.Clip(h) + `" can not have more than one wildcard.`)
 			}
 		}
 		for _, h := range r.Expose {
 			if !headerName(strings.ToLower(h)) || strings.Contains(h, "*") {
-				return bad(`ExposeHeader "` + clip(h) + `" is not the name of a header. Wildcards are not supported there.`)
+				return bad(`ExposeHeader "` + errs.Clip(h) + `" is not the name of a header. Wildcards are not supported there.`)
 			}
 		}
 		if len(r.ID) > 255 {
@@ -153,7 +153,7 @@ func preflight(q *request) (*response, error) {
 	if q.key != "" {
 		kind = "OBJECT"
 	}
-	fields := []s3err.Field{{Name: "Method", Value: clip(method)}, {Name: "ResourceType", Value: kind}}
+	fields := []s3err.Field{{Name: "Method", Value: errs.Clip(method)}, {Name: "ResourceType", Value: kind}}
 	headers := []string{}
 	for _, h := range strings.Split(q.hdr("Access-Control-Request-Headers"), ",") {
 		if h = strings.ToLower(strings.TrimSpace(h)); h != "" {

@@ -40,7 +40,7 @@ func (q *request) unlessDenied(refusal error) error {
 
 // badEncryption rejects the value of an encryption header. The error does not repeat keys to the client.
 func (q *request) badEncryption(name, message string) error {
-	value := clip(q.hdr(name))
+	value := errs.Clip(q.hdr(name))
 	if strings.HasSuffix(name, "-Key") {
 		value = "" // a secret
 	}
@@ -128,7 +128,7 @@ func (q *request) checkCustomerKey(prefix string) error {
 	}
 	if q.hdr(prefix+"Algorithm") != "AES256" {
 		return s3err.New(s3err.InvalidEncryptionAlgorithmError, "", s3err.Field{Name: "ArgumentName", Value: strings.ToLower(prefix + "Algorithm")},
-			s3err.Field{Name: "ArgumentValue", Value: clip(q.hdr(prefix + "Algorithm"))})
+			s3err.Field{Name: "ArgumentValue", Value: errs.Clip(q.hdr(prefix + "Algorithm"))})
 	}
 	if !has("Key") {
 		return q.badEncryption(prefix+"Key", "Requests specifying Server Side Encryption with Customer provided keys must provide an appropriate secret key.")

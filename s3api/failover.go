@@ -70,7 +70,7 @@ func callStore(q *request) (*response, error) {
 	name, _ := q.param("replica")
 	switch {
 	case q.h.cfg.Failover == nil:
-		return nil, s3err.New(s3err.NotImplemented, "The replication call "+clip(name)+" is not implemented.")
+		return nil, s3err.New(s3err.NotImplemented, "The replication call "+errs.Clip(name)+" is not implemented.")
 	case q.acct.ID == "":
 		return nil, s3err.New(s3err.AccessDenied, "")
 	}

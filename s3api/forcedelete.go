@@ -132,7 +132,7 @@ func (q *request) deleteAll(items []objects.DeleteItem) (first error) {
 func about(err error, key storage.Key, consequence string) error {
 	e := *s3err.From(err)
 	e.Detail = strings.TrimSpace(e.Explanation() + " " + consequence)
-	e.Fields = append([]s3err.Field{{Name: "Key", Value: clip(string(key))}}, e.Fields...)
+	e.Fields = append([]s3err.Field{{Name: "Key", Value: errs.Clip(string(key))}}, e.Fields...)
 	return &e
 }
 

@@ -13,6 +13,7 @@ import (
 	"cairn/s3api/s3err"
 	"cairn/s3api/sigv4"
 	"cairn/storage"
+	"cairn/storage/errs"
 )
 
 // Limits on what is stored with an object.
@@ -22,7 +23,7 @@ const (
 )
 
 func notImplementedHeader(name string) error {
-	name = strings.ToLower(clip(name))
+	name = strings.ToLower(errs.Clip(name))
 	return s3err.Explain(s3err.NotImplemented, "", "The header "+name+" is not supported in this request.", s3err.Field{Name: "Header", Value: name})
 }
 
@@ -96,7 +97,7 @@ func (q *request) checkHeader(name, value string) error {
 		return nil
 	case "X-Amz-Object-Ownership":
 		if value != "" && !knownOwnership(value) {
-			return badValue("x-amz-object-ownership", value, "Invalid x-amz-object-ownership header: "+clip(value))
+			return badValue("x-amz-object-ownership", value, "Invalid x-amz-object-ownership header: "+errs.Clip(value))
 		}
 		return q.only("CreateBucket", name)
 	case accountHeader:
@@ -152,7 +153,7 @@ func (q *request) checkExpectedOwner(value string) error {
 	if policy.AccountNumber(value) == value || value == q.acct.ID || q.h.cfg.AccountExists != nil && q.h.cfg.AccountExists(value) {
 		return nil
 	}
-	return s3err.New(s3err.InvalidBucketOwnerAWSAccountID, "The value of the expected bucket owner parameter must be an AWS Account ID... ["+clip(value)+"]")
+	return s3err.New(s3err.InvalidBucketOwnerAWSAccountID, "The value of the expected bucket owner parameter must be an AWS Account ID... ["+errs.Clip(value)+"]")
 }
 
 // plainAttributes returns the attributes that the client specifies for an object, without tags and lock: see
@@ -292,7 +293,7 @@ func (q *request) storageClass() (string, error) {
 	case knownClass(c):
 		return "", s3err.New(s3err.NotImplemented, "The storage class "+v[0]+" is not implemented.", s3err.Field{Name: "StorageClassRequested", Value: v[0]})
 	}
-	return "", s3err.New(s3err.InvalidStorageClass, "", s3err.Field{Name: "StorageClassRequested", Value: clip(v[0])})
+	return "", s3err.New(s3err.InvalidStorageClass, "", s3err.Field{Name: "StorageClassRequested", Value: errs.Clip(v[0])})
 }
 
 // storable reports whether objects can be written to a class, in addition to STANDARD.

@@ -9,6 +9,7 @@ import (
 	"cairn/s3api/s3err"
 	"cairn/s3api/s3xml"
 	"cairn/storage"
+	"cairn/storage/errs"
 )
 
 // minimumSizeHeader specifies below which size objects are not moved, if a rule's filter does not mention sizes.
@@ -55,7 +56,7 @@ func minimumSize(v string) (varies bool, err error) {
 	case minimumSizeVaries:
 		return true, nil
 	}
-	return false, s3err.New(s3err.InvalidRequest, "Invalid TransitionDefaultMinimumObjectSize found: "+clip(v))
+	return false, s3err.New(s3err.InvalidRequest, "Invalid TransitionDefaultMinimumObjectSize found: "+errs.Clip(v))
 }
 
 func deleteBucketLifecycle(q *request) (*response, error) {

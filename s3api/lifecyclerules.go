@@ -14,6 +14,7 @@ import (
 	"cairn/s3api/s3err"
 	"cairn/s3api/s3xml"
 	"cairn/storage"
+	"cairn/storage/errs"
 )
 
 // Limits of S3's lifecycle rules.
@@ -211,7 +212,7 @@ func lifecycleTransitions(sent []s3xml.LifecycleTransition, f *metapb.LifecycleF
 		t := &metapb.LifecycleTransition{StorageClass: in.StorageClass}
 		class := storage.StorageClass(in.StorageClass)
 		if !slices.Contains(transitionClasses(), class) {
-			return nil, s3err.New(s3err.MalformedXML, "no transition leads to the storage class "+clip(in.StorageClass))
+			return nil, s3err.New(s3err.MalformedXML, "no transition leads to the storage class "+errs.Clip(in.StorageClass))
 		}
 		var err error
 		switch {
@@ -278,9 +279,9 @@ func dayOf(t *metapb.LifecycleTransition) int64 {
 // describeFilter describes a rule's filter in messages by its prefix, as S3 does.
 func describeFilter(f *metapb.LifecycleFilter) string {
 	if f.InRule {
-		return "prefix '" + clip(f.Prefix) + "'"
+		return "prefix '" + errs.Clip(f.Prefix) + "'"
 	}
-	return "filter '(prefix=" + clip(f.Prefix) + ")'"
+	return "filter '(prefix=" + errs.Clip(f.Prefix) + ")'"
 }
 
 // lifecycleExpiration checks the expiration of current versions. The rule must already have its transitions.

@@ -73,11 +73,11 @@ func (q *request) logTarget(b *objects.Bucket, l *s3xml.Logging) error {
 	}
 	for _, g := range l.Grants {
 		if g.ID != b.Owner { // the owner has full control there anyway
-			return s3err.New(s3err.NotImplemented, "TargetGrants for others than the bucket's owner are not implemented: let them read the logs by the policy of "+clip(l.Bucket)+".", s3err.Field{Name: "Element", Value: "TargetGrants"})
+			return s3err.New(s3err.NotImplemented, "TargetGrants for others than the bucket's owner are not implemented: let them read the logs by the policy of "+errs.Clip(l.Bucket)+".", s3err.Field{Name: "Element", Value: "TargetGrants"})
 		}
 	}
 	bad := func(message string) error {
-		return s3err.New(s3err.InvalidTargetBucketForLogging, message, s3err.Field{Name: "TargetBucket", Value: clip(l.Bucket)})
+		return s3err.New(s3err.InvalidTargetBucketForLogging, message, s3err.Field{Name: "TargetBucket", Value: errs.Clip(l.Bucket)})
 	}
 	if !validBucketName(l.Bucket) {
 		return bad("The target bucket for logging does not exist")

@@ -12,6 +12,7 @@ import (
 	"cairn/s3api/minioapi"
 	"cairn/s3api/s3err"
 	"cairn/s3api/sigv4"
+	"cairn/storage/errs"
 )
 
 // asksMinIO reports whether a request is for MinIO's admin API or metrics. Without the mode, such a path may be a key
@@ -97,7 +98,7 @@ func (q *request) readCall(call *minioapi.Call) (err error) {
 	}
 	for name, values := range call.Query {
 		if len(values) > 1 && q.mayChange() { // see checkDoubled
-			return badValue(name, values[1], "The query parameter "+clip(name)+" is given twice.")
+			return badValue(name, values[1], "The query parameter "+errs.Clip(name)+" is given twice.")
 		}
 	}
 	if call.Caller, call.Secret, call.Keys = q.acct.Identity, q.secret, q; call.Caller == nil {

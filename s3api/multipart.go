@@ -186,7 +186,7 @@ func (q *request) completeInput() (*objects.CompleteInput, error) {
 	if v := q.hdr("X-Amz-Mp-Object-Size"); v != "" {
 		n, ok := byteCount(v)
 		if !ok {
-			return nil, s3err.New(s3err.InvalidRequest, "Value for x-amz-mp-object-size header is invalid: '"+clip(v)+"'")
+			return nil, s3err.New(s3err.InvalidRequest, "Value for x-amz-mp-object-size header is invalid: '"+errs.Clip(v)+"'")
 		}
 		in.Size = &n
 	}
@@ -251,7 +251,7 @@ func completeParts(parts []s3xml.CompletePart) ([]objects.CompletePart, error) {
 		for _, s := range p.Checksums {
 			alg := checksumByName(s.Algorithm)
 			if alg == metapb.ChecksumAlgorithm_CHECKSUM_NONE {
-				return nil, s3err.New(s3err.NotImplemented, "The element Checksum"+clip(s.Algorithm)+" implies functionality that is not implemented.")
+				return nil, s3err.New(s3err.NotImplemented, "The element Checksum"+errs.Clip(s.Algorithm)+" implies functionality that is not implemented.")
 			}
 			c, ok := parseChecksum(alg, s.Value, false)
 			if !ok {
@@ -301,11 +301,11 @@ func describePart(err error, in *objects.CompleteInput) error {
 		return err
 	}
 	e := *s3err.From(err)
-	e.Fields = []s3err.Field{{Name: "UploadId", Value: clip(in.UploadID)}}
+	e.Fields = []s3err.Field{{Name: "UploadId", Value: errs.Clip(in.UploadID)}}
 	if e.Code == s3err.EntityTooSmall {
 		e.Fields = []s3err.Field{{Name: "ProposedSize", Value: itoa(part.Size)}, {Name: "MinSizeAllowed", Value: itoa(storage.PartBytesMin)}}
 	}
-	e.Fields = append(e.Fields, s3err.Field{Name: "PartNumber", Value: strconv.Itoa(part.Number)}, s3err.Field{Name: "ETag", Value: clip(part.ETag)})
+	e.Fields = append(e.Fields, s3err.Field{Name: "PartNumber", Value: strconv.Itoa(part.Number)}, s3err.Field{Name: "ETag", Value: errs.Clip(part.ETag)})
 	return &e
 }
 

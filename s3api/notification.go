@@ -110,7 +110,7 @@ func notificationConfig(doc []byte, stored func(arn string) string) (*metapb.Not
 	case errors.As(err, &invalid):
 		return nil, explained(badValue(invalid.Name, invalid.Value, invalid.Message), invalid.Detail)
 	case errors.As(err, &unsupported):
-		return nil, s3err.New(s3err.NotImplemented, "The event "+clip(unsupported.Event)+" implies functionality that is not implemented.", s3err.Field{Name: "Event", Value: clip(unsupported.Event)})
+		return nil, s3err.New(s3err.NotImplemented, "The event "+errs.Clip(unsupported.Event)+" implies functionality that is not implemented.", s3err.Field{Name: "Event", Value: errs.Clip(unsupported.Event)})
 	}
 	return cfg, err
 }
@@ -186,7 +186,7 @@ func unreachable(failed []invalidDestination) error {
 	e := s3err.New(s3err.InvalidArgument, unreachableMessage)
 	for i, f := range failed {
 		n := strconv.Itoa(i + 1)
-		e.Fields = append(e.Fields, s3err.Field{Name: "ArgumentName" + n, Value: f.arn + ", null"}, s3err.Field{Name: "ArgumentValue" + n, Value: clip(f.why)})
+		e.Fields = append(e.Fields, s3err.Field{Name: "ArgumentName" + n, Value: f.arn + ", null"}, s3err.Field{Name: "ArgumentValue" + n, Value: errs.Clip(f.why)})
 	}
 	return e
 }

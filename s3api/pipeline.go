@@ -441,7 +441,7 @@ func (q *request) describe(err error) *s3err.Error {
 	}
 	add := func(name, value string) {
 		if value != "" {
-			e.Fields = append(e.Fields, s3err.Field{Name: name, Value: clip(value)})
+			e.Fields = append(e.Fields, s3err.Field{Name: name, Value: errs.Clip(value)})
 		}
 	}
 	switch e.Code {

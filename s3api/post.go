@@ -12,6 +12,7 @@ import (
 	"cairn/s3api/s3xml"
 	"cairn/s3api/sigv4"
 	"cairn/storage"
+	"cairn/storage/errs"
 )
 
 // postObject stores the file of an HTML form (POST Object). The request's own headers do not authenticate the sender.
@@ -221,7 +222,7 @@ func formHeader(fields map[string]string) (http.Header, error) {
 			return nil, err
 		}
 		if len(h.Values(name)) > 0 {
-			return nil, s3err.New(s3err.InvalidArgument, "The form says "+name+" twice, by two names.", s3err.Field{Name: "ArgumentName", Value: name}, s3err.Field{Name: "ArgumentValue", Value: clip(value)})
+			return nil, s3err.New(s3err.InvalidArgument, "The form says "+name+" twice, by two names.", s3err.Field{Name: "ArgumentName", Value: name}, s3err.Field{Name: "ArgumentValue", Value: errs.Clip(value)})
 		}
 		h.Set(name, value)
 	}

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"cairn/s3api/s3err"
+	"cairn/storage/errs"
 )
 
 const (
@@ -177,8 +178,8 @@ func (f *form) part() (isFile bool, err error) {
 		text = string(f.buf[value+2 : end])
 	}
 	if _, twice := f.fields[name]; twice && !strings.HasPrefix(name, "x-ignore-") {
-		return false, s3err.New(s3err.InvalidArgument, "The form has more than one field of the name '"+clip(name)+"'.",
-			s3err.Field{Name: "ArgumentName", Value: clip(name)}, s3err.Field{Name: "ArgumentValue", Value: clip(text)})
+		return false, s3err.New(s3err.InvalidArgument, "The form has more than one field of the name '"+errs.Clip(name)+"'.",
+			s3err.Field{Name: "ArgumentName", Value: errs.Clip(name)}, s3err.Field{Name: "ArgumentValue", Value: errs.Clip(text)})
 	}
 	f.fields[name] = text
 	return false, nil

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"cairn/s3api/s3err"
+	"cairn/storage/errs"
 )
 
 // postPolicy is a form's policy document: its expiry, and what the form can contain.
@@ -44,7 +45,7 @@ func parsePostPolicy(text string) (*postPolicy, error) {
 	}
 	for name := range top {
 		if name != "expiration" && name != "conditions" {
-			return nil, invalidPolicy("Unexpected: '%s'", clip(name))
+			return nil, invalidPolicy("Unexpected: '%s'", errs.Clip(name))
 		}
 	}
 	p := &postPolicy{}
@@ -53,7 +54,7 @@ func parsePostPolicy(text string) (*postPolicy, error) {
 		return nil, invalidPolicy("Policy missing expiration.")
 	}
 	if p.expires, err = time.Parse(time.RFC3339, expiration); err != nil {
-		return nil, invalidPolicy("Invalid 'expiration' value: '%s'", clip(expiration))
+		return nil, invalidPolicy("Invalid 'expiration' value: '%s'", errs.Clip(expiration))
 	}
 	var conditions []json.RawMessage
 	if raw, ok := top["conditions"]; !ok || json.Unmarshal(raw, &conditions) != nil || conditions == nil {
@@ -149,7 +150,7 @@ func (p *postPolicy) listCondition(raw json.RawMessage) error {
 		p.min, p.max = max(p.min, least), min(p.max, most) // all conditions must be met
 		return nil
 	}
-	return invalidPolicy("Invalid condition: unknown operation '%s'.", clip(name))
+	return invalidPolicy("Invalid condition: unknown operation '%s'.", errs.Clip(name))
 }
 
 // bytesOf reads a number of bytes, which some clients write as a string.
@@ -183,12 +184,12 @@ func (p *postPolicy) check(fields map[string]string, now time.Time) error {
 			if c.prefix {
 				operation = "starts-with"
 			}
-			return policyRefusal(fmt.Sprintf("Policy Condition failed: [%q, %q, %q]", operation, "$"+clip(c.field), clip(c.value)))
+			return policyRefusal(fmt.Sprintf("Policy Condition failed: [%q, %q, %q]", operation, "$"+errs.Clip(c.field), errs.Clip(c.value)))
 		}
 	}
 	for name := range fields {
 		if !covered[name] && !freeField(name) {
-			return policyRefusal("Extra input fields: " + clip(name))
+			return policyRefusal("Extra input fields: " + errs.Clip(name))
 		}
 	}
 	return nil

@@ -72,7 +72,7 @@ func (q *request) noteRefusal(action string, err error) {
 	if q.h.cfg.Refusals == nil {
 		return
 	}
-	one := Refusal{ID: q.id, Time: q.h.cfg.Now(), Operation: strings.Clone(q.op.name), Action: strings.Clone(action), Bucket: strings.Clone(clip(q.bucket)), Key: strings.Clone(string(q.key[:min(len(q.key), 1024)])),
+	one := Refusal{ID: q.id, Time: q.h.cfg.Now(), Operation: strings.Clone(q.op.name), Action: strings.Clone(action), Bucket: strings.Clone(errs.Clip(q.bucket)), Key: strings.Clone(string(q.key[:min(len(q.key), 1024)])),
 		Account: strings.Clone(q.acct.DisplayName), Address: strings.Clone(q.r.RemoteAddr), Why: reason(err)}
 	if id := q.acct.Identity; id != nil {
 		one.Who = id.ARN

@@ -121,7 +121,7 @@ func replicate(q *request) (*response, error) {
 	route := q.h.routes.siteCall(bucket, name)
 	switch {
 	case route == nil || q.h.cfg.Replicas == nil:
-		return nil, s3err.New(s3err.NotImplemented, "The replication call "+clip(name)+" is not implemented.")
+		return nil, s3err.New(s3err.NotImplemented, "The replication call "+errs.Clip(name)+" is not implemented.")
 	case q.acct.ID == "":
 		return nil, s3err.New(s3err.AccessDenied, "")
 	}
@@ -146,7 +146,7 @@ func replicate(q *request) (*response, error) {
 func describeSite(q *request) (*response, error) {
 	switch name, _ := q.param("replica"); {
 	case name != sitepb.CallHello || q.h.cfg.Replicas == nil:
-		return nil, s3err.New(s3err.NotImplemented, "The replication call "+clip(name)+" is not implemented.")
+		return nil, s3err.New(s3err.NotImplemented, "The replication call "+errs.Clip(name)+" is not implemented.")
 	case q.acct.ID == "":
 		return nil, s3err.New(s3err.AccessDenied, "")
 	}

@@ -11,6 +11,7 @@ import (
 	"cairn/s3api/s3err"
 	"cairn/s3api/s3xml"
 	"cairn/storage"
+	"cairn/storage/errs"
 )
 
 // Limits of a replication configuration.
@@ -116,7 +117,7 @@ func replicationDestination(rule *metapb.ReplicationRule) error {
 	case !ok || !validBucketName(rule.Bucket):
 		return explained(badValue("Bucket", rule.Arn, "Invalid ARN"), "write the destination as arn:aws:s3:SITE::BUCKET")
 	case rule.StorageClass != "" && rule.StorageClass != string(storage.ReducedRedundancy) && !storage.StorageClass(rule.StorageClass).Supported():
-		return s3err.New(s3err.MalformedXML, "replicas cannot have the storage class "+clip(rule.StorageClass))
+		return s3err.New(s3err.MalformedXML, "replicas cannot have the storage class "+errs.Clip(rule.StorageClass))
 	case max(len(rule.Account), len(rule.KmsKey)) > replicationTextBytesMax:
 		return badRuleArgument("Account and ReplicaKmsKeyID have at most %d bytes.", replicationTextBytesMax)
 	case rule.OwnerOverride && rule.Account == "":
@@ -141,7 +142,7 @@ func rulesFit(a, b *metapb.ReplicationRule) error {
 	case !a.Filter.InRule && a.Priority == b.Priority:
 		return badRule("Found duplicate priority %d.", a.Priority)
 	case a.Filter.InRule && (strings.HasPrefix(a.Filter.Prefix, b.Filter.Prefix) || strings.HasPrefix(b.Filter.Prefix, a.Filter.Prefix)):
-		return badRule("Found overlapping prefixes '%s' and '%s'. Give each rule a Filter with its Prefix, a Priority and DeleteMarkerReplication.", clip(a.Filter.Prefix), clip(b.Filter.Prefix))
+		return badRule("Found overlapping prefixes '%s' and '%s'. Give each rule a Filter with its Prefix, a Priority and DeleteMarkerReplication.", errs.Clip(a.Filter.Prefix), errs.Clip(b.Filter.Prefix))
 	}
 	return nil
 }
@@ -156,7 +157,7 @@ func completeRules(cfg, present *metapb.ReplicationConfig, sites []string) error
 		if i := slices.IndexFunc(before, func(r *metapb.ReplicationRule) bool { return r.Id == rule.Id }); i >= 0 && rule.VersionDeletes == nil {
 			rule.VersionDeletes = before[i].VersionDeletes
 			if rule.GetVersionDeletes() && len(rule.Filter.Tags) > 0 {
-				return badRule("The rule '%s' replicates deletes of versions, so it cannot have a Tag filter. Turn them off with 'cairn replication deletes BUCKET off' first.", clip(rule.Id))
+				return badRule("The rule '%s' replicates deletes of versions, so it cannot have a Tag filter. Turn them off with 'cairn replication deletes BUCKET off' first.", errs.Clip(rule.Id))
 			}
 		}
 		if rule.Site != "" {

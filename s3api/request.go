@@ -14,6 +14,7 @@ import (
 	"cairn/s3api/s3xml"
 	"cairn/s3api/sigv4"
 	"cairn/storage"
+	"cairn/storage/errs"
 )
 
 // paramsMax limits the query parameters of a request.
@@ -186,7 +187,7 @@ func (q *request) parse() error {
 	q.op = op
 	if name := q.newerOperation(); name != "" {
 		q.op = q.h.routes.unknown
-		return s3err.New(s3err.NotImplemented, "The operation "+clip(name)+" is not implemented.", s3err.Field{Name: "Operation", Value: clip(name)})
+		return s3err.New(s3err.NotImplemented, "The operation "+errs.Clip(name)+" is not implemented.", s3err.Field{Name: "Operation", Value: errs.Clip(name)})
 	}
 	return nil
 }
@@ -268,8 +269,8 @@ func (q *request) parseParams() (sub string, err error) {
 		case p.value == "" && q.mayChange() && !plainParam(p.name) && namesSub(p.name):
 			// Unknown parameters are ignored, as at S3. But S3 names parts of a resource by parameters without a value. If this
 			// were a part that S3 has introduced after this version, the object itself would be replaced or deleted instead.
-			return "", s3err.New(s3err.NotImplemented, "The query parameter "+clip(p.name)+" implies functionality that is not implemented.",
-				s3err.Field{Name: "ResourceType", Value: clip(p.name)})
+			return "", s3err.New(s3err.NotImplemented, "The query parameter "+errs.Clip(p.name)+" implies functionality that is not implemented.",
+				s3err.Field{Name: "ResourceType", Value: errs.Clip(p.name)})
 		}
 	}
 	return sub, nil
@@ -380,7 +381,7 @@ func (q *request) set(name, value string) { q.headers = append(q.headers, header
 // checkName validates bucket and key before a handler sees them.
 func (q *request) checkName() error {
 	if q.bucket != "" && !validBucketName(q.bucket) {
-		return s3err.New(s3err.InvalidBucketName, "", s3err.Field{Name: "BucketName", Value: clip(q.bucket)})
+		return s3err.New(s3err.InvalidBucketName, "", s3err.Field{Name: "BucketName", Value: errs.Clip(q.bucket)})
 	}
 	if q.key == "" || q.op.name == opPreflight { // a page can read only the error of the request that follows
 		return nil
@@ -478,12 +479,4 @@ func unhex(c byte) byte {
 
 func hasPrefixFold(s, lower string) bool {
 	return len(s) >= len(lower) && strings.EqualFold(s[:len(lower)], lower)
-}
-
-// clip limits how much of a client's input is repeated in a response.
-func clip(s string) string {
-	if len(s) > 200 {
-		return s[:200]
-	}
-	return s
 }

@@ -13,6 +13,7 @@ import (
 	"cairn/proto/metapb"
 	"cairn/s3api/s3err"
 	"cairn/s3api/s3xml"
+	"cairn/storage/errs"
 	"cairn/storage/textfile"
 )
 
@@ -128,7 +129,7 @@ func rulesMembers(doc []byte, w *s3xml.Writer, minimum *string) error {
 			err = json.Unmarshal(value, minimum)
 		case "Bucket", "ChecksumAlgorithm", "ExpectedBucketOwner", "ResponseMetadata": // from the request or the response
 		default:
-			err = fmt.Errorf("unknown member %q", clip(name))
+			err = fmt.Errorf("unknown member %q", errs.Clip(name))
 		}
 		if err != nil {
 			return err
@@ -150,7 +151,7 @@ func jsonMembers(d *json.Decoder, w *s3xml.Writer, depth int) error {
 		name, _ := t.(string) // the key of a member is always a string
 		for i := range len(name) {
 			if c := name[i]; !('a' <= c && c <= 'z' || 'A' <= c && c <= 'Z') {
-				return fmt.Errorf("unknown member %q", clip(name))
+				return fmt.Errorf("unknown member %q", errs.Clip(name))
 			}
 		}
 		if name == "" {

@@ -10,6 +10,7 @@ import (
 	"cairn/s3api/s3xml"
 	"cairn/s3api/website"
 	"cairn/storage"
+	"cairn/storage/errs"
 	"cairn/storage/terminal"
 )
 
@@ -79,7 +80,7 @@ func (s *sites) serve(q *request) (*response, error) {
 		return nil, &s3err.Error{Code: s3err.MethodNotAllowed, Header: []s3err.Field{{Name: "Allow", Value: "GET, HEAD"}}}
 	}
 	if !validBucketName(q.bucket) {
-		return nil, s3err.New(s3err.NoSuchBucket, "", s3err.Field{Name: "BucketName", Value: clip(q.bucket)})
+		return nil, s3err.New(s3err.NoSuchBucket, "", s3err.Field{Name: "BucketName", Value: errs.Clip(q.bucket)})
 	}
 	if err := checkKey(string(q.key)); err != nil {
 		return nil, err

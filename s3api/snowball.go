@@ -19,6 +19,7 @@ import (
 
 	"cairn/s3api/s3err"
 	"cairn/storage"
+	"cairn/storage/errs"
 )
 
 // MinIO's SDKs upload many small objects as one tar archive, which the server unpacks. cairn keeps the archive in
@@ -238,7 +239,7 @@ func (q *request) entryKey(h *tar.Header) (storage.Key, error) {
 	case tar.TypeXGlobalHeader:
 		return "", nil
 	default:
-		return "", badArchive(clip(h.Name) + " is neither a file nor a directory")
+		return "", badArchive(errs.Clip(h.Name) + " is neither a file nor a directory")
 	}
 	if prefix := strings.Trim(q.hdr(snowballOptions+"Prefix"), "/"); prefix != "" {
 		name = prefix + "/" + name

@@ -13,6 +13,7 @@ import (
 	"cairn/proto/metapb"
 	"cairn/s3api/s3err"
 	"cairn/s3api/s3xml"
+	"cairn/storage/errs"
 )
 
 // Limits of S3's tags. Lengths are in UTF-16 code units, as S3 counts.
@@ -24,7 +25,7 @@ const (
 )
 
 func badTag(message, key string) *s3err.Error {
-	return s3err.New(s3err.InvalidTag, message, s3err.Field{Name: "TagKey", Value: clip(key)})
+	return s3err.New(s3err.InvalidTag, message, s3err.Field{Name: "TagKey", Value: errs.Clip(key)})
 }
 
 // checkTags checks the tags that a client sent, and returns them in the order of their keys.

@@ -61,7 +61,7 @@ func (q *request) tieringID() (string, error) {
 }
 
 func noTiering(id string) error {
-	return s3err.New(s3err.NoSuchConfiguration, "", s3err.Field{Name: "ConfigurationId", Value: clip(id)})
+	return s3err.New(s3err.NoSuchConfiguration, "", s3err.Field{Name: "ConfigurationId", Value: errs.Clip(id)})
 }
 
 func putBucketTiering(q *request) (*response, error) {

@@ -9,6 +9,7 @@ import (
 
 	"cairn/s3api/s3err"
 	"cairn/storage"
+	"cairn/storage/errs"
 )
 
 // All values in requests are text. Each kind of value is read by one function here, for all operations. So an invalid
@@ -22,7 +23,7 @@ func badValue(name, value, message string) error {
 			return utf8.RuneError
 		}
 		return r
-	}, clip(value))
+	}, errs.Clip(value))
 	return s3err.New(s3err.InvalidArgument, message, s3err.Field{Name: "ArgumentName", Value: name}, s3err.Field{Name: "ArgumentValue", Value: value})
 }
 

@@ -11,6 +11,7 @@ import (
 
 	"cairn/cluster"
 	"cairn/storage/errs"
+	"cairn/storage/retry"
 )
 
 // When a range is split, the parent's replicas create the child: as each of them applies the split, it creates one of
@@ -261,10 +262,10 @@ func (h *Host) lockAdmin(ds *driveStore) bool {
 
 // startChild starts a replica whose rows and record exist. The caller holds the host's lock.
 func (ds *driveStore) startChild(n newborn) error {
-	if !ds.users.enter() {
+	if !ds.users.Enter() {
 		return errs.New(errs.Closed, "multiraft.birth", string(n.rec.Replica), "the drive is closing")
 	}
-	defer ds.users.leave()
+	defer ds.users.Leave()
 	ds.mu.Lock()
 	delete(ds.mu.held, n.group)
 	have := ds.mu.replicas[n.group]
@@ -309,7 +310,8 @@ func (r *replica) raise(n newborn) {
 		return
 	}
 	t := &trans{child}
-	for pause := 2 * time.Millisecond; ; pause = min(2*pause, 50*time.Millisecond) {
+	backoff := retry.Backoff{Min: 2 * time.Millisecond, Max: 50 * time.Millisecond}
+	for {
 		if _, l := child.raft.LeaderWithID(); l != "" {
 			return
 		}
@@ -332,7 +334,7 @@ func (r *replica) raise(n newborn) {
 			return
 		}
 		select {
-		case <-time.After(pause):
+		case <-time.After(backoff.Next()):
 		case <-child.cutCh:
 			return
 		case <-ctx.Done():
@@ -457,10 +459,10 @@ func (r *replica) admitInstall(h streamHeader) (release func(), err error) {
 // is called on behalf of the sender of the snapshot, which may not know yet that the drive is closing (Closed).
 func (r *replica) checkInstall(h streamHeader) error {
 	ds := r.ds
-	if !ds.users.enter() {
+	if !ds.users.Enter() {
 		return errs.New(errs.Closed, "multiraft.install", string(r.id), "the drive is closing")
 	}
-	defer ds.users.leave()
+	defer ds.users.Leave()
 	if have := max(r.applied.Load(), r.markerPoint().Index); have >= h.Point.Index {
 		return errs.Newf(errs.Conflict, "multiraft.install", string(r.id), "a snapshot at %d comes late: the state is at %d", h.Point.Index, have)
 	}

@@ -191,13 +191,13 @@ func (ds *driveStore) beginCheckpoint(done chan<- struct{}) bool {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if changes == c.changes && !c.unsaved || !ds.users.enter() {
+	if changes == c.changes && !c.unsaved || !ds.users.Enter() {
 		c.writing.Store(false)
 		return false
 	}
 	row.Witnessed, c.unsaved = slices.Collect(maps.Values(c.witnessed)), false
 	go func() {
-		defer ds.users.leave()
+		defer ds.users.Leave()
 		row.Applied = ds.appliedIndexes()
 		// A drive that was taken away while idle can still be closed. A failed write would abandon its stores.
 		if (ds.d.Check == nil || ds.d.Check() == nil) && ds.log.SetMeta(checkpointName, encodeRow(row)) == nil {
@@ -366,10 +366,10 @@ func (h *Host) AdoptImage(id storage.DriveID) error { return h.acceptRollback(id
 
 func (h *Host) acceptRollback(id storage.DriveID, unrecorded bool) error {
 	ds := h.drive(id)
-	if ds == nil || !ds.users.enter() {
+	if ds == nil || !ds.users.Enter() {
 		return errs.New(errs.DriveFailed, "multiraft.acceptRollback", id.Short(), "the drive is not open")
 	}
-	defer ds.users.leave()
+	defer ds.users.Leave()
 	return ds.acceptRollback(unrecorded)
 }
 

@@ -13,6 +13,7 @@ import (
 
 	"cairn/cluster"
 	"cairn/storage/errs"
+	"cairn/storage/retry"
 )
 
 // Limits of Contents.
@@ -74,8 +75,8 @@ func (h *Host) contentsAt(ctx context.Context, id cluster.GroupID, at uint64) ([
 	// The drives' states must not be closed while their snapshots are open.
 	entered := replicas[:0:0]
 	for _, r := range replicas {
-		if r.ds.users.enter() {
-			defer r.ds.users.leave()
+		if r.ds.users.Enter() {
+			defer r.ds.users.Leave()
 			entered = append(entered, r)
 		}
 	}
@@ -156,10 +157,7 @@ func sameMoment(ctx context.Context, replicas []*replica) ([]*pebble.Snapshot, e
 				return snaps, nil
 			}
 		}
-		select {
-		case <-time.After(stillPause):
-		case <-ctx.Done():
-		}
+		retry.Sleep(ctx, stillPause)
 	}
 }
 

@@ -18,6 +18,7 @@ import (
 	"cairn/cluster/raftlog"
 	"cairn/storage/aside"
 	"cairn/storage/errs"
+	"cairn/storage/syncx"
 )
 
 // closePatience is how long a drive may take to stop before it is abandoned.
@@ -29,8 +30,8 @@ type driveStore struct {
 	d     Drive
 	log   *raftlog.Store
 	state *raftlog.Engine
-	users *gate     // readers of state
-	since time.Time // when it was opened
+	users *syncx.Gate // readers of state
+	since time.Time   // when it was opened
 
 	damage atomic.Pointer[[]Damage] // found by the latest complete scrub
 
@@ -90,7 +91,7 @@ func (h *Host) openDrive(d Drive, dropped <-chan struct{}) (*driveStore, error) 
 // openStores opens the log and the state of a drive and touches nothing else. Even after an error, it returns a
 // driveStore, which the caller must close.
 func (h *Host) openStores(d Drive) (*driveStore, error) {
-	ds := &driveStore{h: h, d: d, users: newGate(), since: time.Now(), failed: make(chan struct{}), closing: make(chan struct{}), closed: make(chan struct{})}
+	ds := &driveStore{h: h, d: d, users: syncx.NewGate(), since: time.Now(), failed: make(chan struct{}), closing: make(chan struct{}), closed: make(chan struct{})}
 	ds.mu.replicas = map[cluster.GroupID]*replica{}
 	ds.mu.lost = map[cluster.GroupID]lostReplica{}
 	ds.mu.held = map[cluster.GroupID]record{}
@@ -358,7 +359,7 @@ func (ds *driveStore) close() error {
 			return nil
 		}
 	}
-	if !wait(ds.users.shut()) {
+	if !wait(ds.users.Close()) {
 		return nil
 	}
 	// Flushed data does not have to be replayed at the next start.

@@ -111,13 +111,13 @@ func (r *replica) compareHistories() (excluded bool) {
 		return false
 	}
 	for _, o := range r.g.replicas() {
-		if r.isCut.Load() || o.markerPoint().Index == 0 || len(o.voters()) > 2 || !o.ds.users.enter() {
+		if r.isCut.Load() || o.markerPoint().Index == 0 || len(o.voters()) > 2 || !o.ds.users.Enter() {
 			continue
 		}
 		v, err := unlessFailed(o.ds, func(*pebble.DB) (verdict, error) {
 			return unlessFailed(r.ds, func(*pebble.DB) (verdict, error) { return r.compareWith(o) })
 		})
-		o.ds.users.leave()
+		o.ds.users.Leave()
 		if err != nil { // a drive has failed, or a log was truncated just now
 			r.h.cfg.Logger.Warn("failed to compare metadata replicas", "replica", r.id, "with", o.id, "err", err)
 		} else if v.loser != nil {

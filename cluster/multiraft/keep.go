@@ -61,10 +61,10 @@ func (h *Host) SetAside(id cluster.ReplicaID) error {
 	if r == nil {
 		return errs.New(errs.NotFound, "multiraft.keep", string(id), "the replica does not run on this node")
 	}
-	if !r.ds.users.enter() {
+	if !r.ds.users.Enter() {
 		return errs.New(errs.Unavailable, "multiraft.keep", string(id), "the drive is closing")
 	}
-	defer r.ds.users.leave()
+	defer r.ds.users.Leave()
 	return r.ds.copyAside(id)
 }
 

@@ -19,10 +19,10 @@ func (h *Host) ReadSnapshot(ctx context.Context, id cluster.GroupID, fn func(r p
 		return err
 	}
 	stopped := errs.New(errs.Unavailable, "multiraft.readSnapshot", string(r.id), "the replica stopped")
-	if !r.ds.users.enter() {
+	if !r.ds.users.Enter() {
 		return stopped
 	}
-	defer r.ds.users.leave()
+	defer r.ds.users.Leave()
 	r.reading.RLock()
 	snap := r.ds.db().NewSnapshot()
 	r.reading.RUnlock()

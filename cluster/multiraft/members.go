@@ -91,10 +91,10 @@ func (h *Host) CreateReplica(id cluster.GroupID, r cluster.Replica) error {
 		return errs.New(errs.Closed, "multiraft.createReplica", string(r.ID), "")
 	}
 	ds := h.drive(r.Drive)
-	if ds == nil || !ds.users.enter() {
+	if ds == nil || !ds.users.Enter() {
 		return errs.Newf(errs.DriveFailed, "multiraft.createReplica", string(r.ID), "drive %s is not here", r.Drive.Short())
 	}
-	defer ds.users.leave()
+	defer ds.users.Leave()
 	rec := record{Format: rowFormat, Group: id, Replica: r.ID, Empty: true}
 	exists, err := ds.createOnce(rec, 0, func(*pebble.Batch) error { return nil })
 	if err != nil || exists {
@@ -286,7 +286,7 @@ func (ds *driveStore) remove(id cluster.GroupID, rid cluster.ReplicaID, keep fun
 	default:
 		return nil
 	}
-	if !ds.users.enter() {
+	if !ds.users.Enter() {
 		return errs.New(errs.Unavailable, "multiraft.destroy", string(rid), "the drive is closing")
 	}
 	err := ds.release(id)
@@ -296,7 +296,7 @@ func (ds *driveStore) remove(id cluster.GroupID, rid cluster.ReplicaID, keep fun
 	if err == nil {
 		err = ds.destroy(id, rid)
 	}
-	ds.users.leave()
+	ds.users.Leave()
 	if err != nil {
 		return err
 	}

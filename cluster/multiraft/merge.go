@@ -11,6 +11,7 @@ import (
 
 	"cairn/cluster"
 	"cairn/storage/errs"
+	"cairn/storage/retry"
 )
 
 // In a merge, each replica of the left range takes over the rows that the right range has on the same drive (design
@@ -91,9 +92,7 @@ func (t receiver) ConfirmMerge(ctx context.Context, e Envelope, m cluster.Merge)
 		} else if ready {
 			return r.awaitFlush(ctx)
 		}
-		select {
-		case <-time.After(confirmPause):
-		case <-ctx.Done():
+		if !retry.Sleep(ctx, confirmPause) {
 			return errs.Newf(errs.Busy, "multiraft.merge", string(r.id), "the drive has not caught up with groups %d and %d", r.g.id, m.Right)
 		}
 	}

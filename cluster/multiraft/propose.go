@@ -176,10 +176,10 @@ func (h *Host) readable(ctx context.Context, id cluster.GroupID) (*replica, erro
 
 // withState calls fn with the replica's state, which is neither closed nor replaced in the meantime.
 func (r *replica) withState(op string, fn func(pebble.Reader) error) error {
-	if !r.ds.users.enter() {
+	if !r.ds.users.Enter() {
 		return errs.New(errs.Unavailable, op, string(r.id), "the replica stopped")
 	}
-	defer r.ds.users.leave()
+	defer r.ds.users.Leave()
 	r.reading.RLock()
 	defer r.reading.RUnlock()
 	err := fn(r.ds.db())

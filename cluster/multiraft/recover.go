@@ -151,10 +151,10 @@ func (r *replica) putOut() {
 		case <-patience.C:
 			return // the next start detects the ban again
 		}
-		if !ds.users.enter() {
+		if !ds.users.Enter() {
 			return
 		}
-		defer ds.users.leave()
+		defer ds.users.Leave()
 		row, _ := r.h.outs.add(outRow{Group: r.g.id, Out: []cluster.ReplicaID{r.id}})
 		if err := ds.saveOut(row); err != nil {
 			r.h.cfg.Logger.Warn("failed to record on the drive that a replica is banned, the next start will detect it again", "replica", r.id, "err", err)
@@ -259,10 +259,10 @@ func (h *Host) recover(ctx context.Context, g cluster.GroupID, id cluster.Replic
 		return bad(errs.Conflict, "the group has a leader, so it has a majority: there is nothing to recover")
 	}
 	ds := r.ds
-	if !ds.users.enter() {
+	if !ds.users.Enter() {
 		return bad(errs.Closed, "")
 	}
-	defer ds.users.leave()
+	defer ds.users.Leave()
 	if err := ds.acceptRollback(ds.starts.own.Unrecorded); err != nil { // a lost node that returns may have witnessed a later state
 		return err
 	}

@@ -272,10 +272,10 @@ type logs struct {
 // GetLog implements raft.LogStore. It finds nothing once the drive's stores are being closed, which happens after raft
 // has stopped: raft does not wait for the goroutine in which a leader measures the age of the log.
 func (l logs) GetLog(index uint64, out *raft.Log) error {
-	if !l.r.ds.users.enter() {
+	if !l.r.ds.users.Enter() {
 		return raft.ErrLogNotFound
 	}
-	defer l.r.ds.users.leave()
+	defer l.r.ds.users.Leave()
 	err := l.View.GetLog(index, out)
 	if err == raft.ErrLogNotFound { // as raft compares it
 		if p := l.r.markerPoint(); p.Index == index && index >= birthIndex {

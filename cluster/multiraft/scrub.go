@@ -80,20 +80,20 @@ func (ds *driveStore) scrub(ctx context.Context, rest func()) (found []Damage, c
 // scrubStore checks one store. An error of the drive fails the store, as it does in any other read.
 func (ds *driveStore) scrubStore(ctx context.Context, store *raftlog.Engine, rest func()) error {
 	closed := errs.New(errs.Closed, "multiraft.scrub", ds.d.Dir, "the drive was closed")
-	if !ds.users.enter() {
+	if !ds.users.Enter() {
 		return closed
 	}
 	tables, err := store.Tables()
-	ds.users.leave()
+	ds.users.Leave()
 	for _, table := range tables {
 		if err != nil || ctx.Err() != nil {
 			break
 		}
-		if !ds.users.enter() {
+		if !ds.users.Enter() {
 			return closed
 		}
 		err = store.CheckTable(table)
-		ds.users.leave()
+		ds.users.Leave()
 		rest()
 	}
 	return cmp.Or(err, ctx.Err())

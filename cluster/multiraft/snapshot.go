@@ -56,12 +56,12 @@ func (r *replica) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
 		m.Size = int64(len(id))
 		return m, io.NopCloser(strings.NewReader("")), nil
 	}
-	if !r.ds.users.enter() {
+	if !r.ds.users.Enter() {
 		return nil, nil, errs.New(errs.Closed, "multiraft.open", string(r.id), "the drive is closing")
 	}
 	s, err := newStateReader(r)
 	if err != nil {
-		r.ds.users.leave()
+		r.ds.users.Leave()
 		return nil, nil, err
 	}
 	return s.header.marker().meta(id), s, nil
@@ -215,7 +215,7 @@ type stateReader struct {
 }
 
 func newStateReader(r *replica) (_ *stateReader, err error) {
-	s := &stateReader{leave: r.ds.users.leave, snap: r.ds.db().NewSnapshot()}
+	s := &stateReader{leave: r.ds.users.Leave, snap: r.ds.db().NewSnapshot()}
 	defer func() {
 		if err != nil {
 			err = errors.Join(err, s.snap.Close())

@@ -179,13 +179,13 @@ func (ds *driveStore) remember(ctx context.Context, was, now Start) error {
 		}
 		return late
 	}
-	if !ds.users.enter() {
+	if !ds.users.Enter() {
 		ds.starts.meeting.Unlock()
 		return errs.New(errs.Closed, "multiraft.start", ds.d.Dir, "")
 	}
 	done := make(chan error, 1)
 	go func() { // a drive that hangs must not block the caller
-		defer ds.users.leave()
+		defer ds.users.Leave()
 		defer ds.starts.meeting.Unlock()
 		err := ds.log.SetMeta(fmt.Sprintf("%s%016x", seenPrefix, now.Log), encodeRow(seenRow{rowFormat, now}))
 		if err == nil {
@@ -232,9 +232,9 @@ func (ds *driveStore) shutOut(why string, permanently bool) {
 		groups := ds.cutAll(err)
 		if !permanently {
 			ds.tellRefused()
-		} else if ds.users.enter() {
+		} else if ds.users.Enter() {
 			go func() {
-				defer ds.users.leave()
+				defer ds.users.Leave()
 				row := ds.starts.own
 				row.Refused = why
 				if err := ds.log.SetMeta(startName, encodeRow(row)); err != nil {

@@ -1,7 +1,6 @@
 package multiraft
 
 import (
-	"math"
 	"sync"
 	"sync/atomic"
 )
@@ -37,41 +36,6 @@ type lock chan struct{}
 
 func (l lock) Lock()   { l <- struct{}{} }
 func (l lock) Unlock() { <-l }
-
-// gate counts the goroutines inside and can be shut permanently. Passing it takes a few nanoseconds.
-type gate struct {
-	n       atomic.Int64
-	drained chan struct{}
-	once    sync.Once
-}
-
-func newGate() *gate { return &gate{drained: make(chan struct{})} }
-
-const gateShut = math.MinInt64 / 2
-
-// enter reports whether the gate is open; if so, leave must be called.
-func (g *gate) enter() bool {
-	if g.n.Add(1) > 0 {
-		return true
-	}
-	g.leave()
-	return false
-}
-
-func (g *gate) leave() {
-	if g.n.Add(-1) == gateShut {
-		g.once.Do(func() { close(g.drained) })
-	}
-}
-
-// shut closes the gate to further goroutines. The returned channel is closed when the last one has left. Call it only
-// once.
-func (g *gate) shut() <-chan struct{} {
-	if g.n.Add(gateShut) == gateShut {
-		g.once.Do(func() { close(g.drained) })
-	}
-	return g.drained
-}
 
 // raise sets v to at least n. It is safe for concurrent use.
 func raise(v *atomic.Uint64, n uint64) {

@@ -13,6 +13,7 @@ import (
 	"cairn/cluster/multiraft"
 	"cairn/proto/nodepb"
 	"cairn/storage/errs"
+	"cairn/storage/retry"
 )
 
 // retryMin is the first pause before an append is sent again, doubled each time.
@@ -137,7 +138,8 @@ func (t *Transport) AppendEntries(ctx context.Context, e multiraft.Envelope, req
 		return t.beat(ctx, e, req)
 	}
 	m := fromAppend(e, req)
-	for pause := retryMin; ; pause = min(2*pause, t.cfg.RetryMax) {
+	backoff := retry.Backoff{Min: retryMin, Max: t.cfg.RetryMax}
+	for {
 		p, err := t.peer("raftrpc.append", e)
 		if errs.Is(err, errs.Gone) {
 			return nil, err
@@ -153,7 +155,7 @@ func (t *Transport) AppendEntries(ctx context.Context, e multiraft.Envelope, req
 		if errs.Is(err, errs.Closed) && t.ctx.Err() != nil || multiraft.IsMeeting(err) {
 			return nil, err
 		}
-		if err := t.await(ctx, e.To, pause); err != nil {
+		if err := t.await(ctx, e.To, backoff.Next()); err != nil {
 			return nil, err
 		}
 	}

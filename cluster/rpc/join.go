@@ -15,6 +15,7 @@ import (
 	"cairn/cluster/pki"
 	"cairn/proto/nodepb"
 	"cairn/storage/errs"
+	"cairn/storage/retry"
 )
 
 const (
@@ -230,10 +231,8 @@ func Join(ctx context.Context, cfg JoinConfig) (*Joined, error) {
 		if cfg.Progress != nil {
 			cfg.Progress(err)
 		}
-		select {
-		case <-ctx.Done():
+		if !retry.Sleep(ctx, joinRoundEvery) {
 			return nil, errors.Join(ctx.Err(), err)
-		case <-time.After(joinRoundEvery):
 		}
 		last = err
 	}

@@ -11,6 +11,7 @@ import (
 	"cairn/cluster/rangestate"
 	"cairn/proto/metapb"
 	"cairn/storage/errs"
+	"cairn/storage/retry"
 )
 
 // finishMerges finishes or undoes the merges that were interrupted in ranges whose leaders are in this process, and
@@ -86,9 +87,7 @@ func (s *Splitter) localRange(g cluster.GroupID) (m mergeState) {
 func (s *Splitter) settleFrozen(ctx context.Context, g cluster.GroupID, at time.Time) error {
 	f := s.localRange(g).frozen
 	for f != nil && time.Now().Before(at) {
-		select {
-		case <-time.After(frozenPause):
-		case <-ctx.Done():
+		if !retry.Sleep(ctx, frozenPause) {
 			return ctx.Err()
 		}
 		if !f.EqualVT(s.localRange(g).frozen) {

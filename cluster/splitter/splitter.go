@@ -35,6 +35,7 @@ import (
 	"cairn/cluster/rangestate"
 	"cairn/proto/metapb"
 	"cairn/storage/errs"
+	"cairn/storage/retry"
 )
 
 // Host is the metadata plane of this process: *multiraft.Host.
@@ -184,7 +185,7 @@ func (s *Splitter) note(g cluster.GroupID, t *tally, err error) error {
 	if t.failures++; t.failures == 1 {
 		s.cfg.Logger.Warn("failed to maintain range, will retry", "group", g, "err", err)
 	}
-	t.again = time.Now().Add(min(backoffMin<<min(t.failures-1, 10), backoffMax))
+	t.again = time.Now().Add(retry.Delay(backoffMin, backoffMax, t.failures))
 	return err
 }
 

@@ -53,7 +53,7 @@ func New(cfg Config, services ...Service) *Handler {
 func (h *Handler) Find(target string, body []byte) (*Call, error) {
 	f, ok := h.actions[target]
 	if !ok {
-		return nil, refused(http.StatusBadRequest, "UnknownOperationException", "There is no operation "+clip(target)+" here.")
+		return nil, refused(http.StatusBadRequest, "UnknownOperationException", "There is no operation "+errs.Clip(target)+" here.")
 	}
 	return &Call{Body: body, service: f.service, action: f.action}, nil
 }
@@ -74,11 +74,11 @@ func (c *Call) Decode(into any) error {
 		return refused(http.StatusBadRequest, "SerializationException", "There is more than one JSON document.")
 	}
 	if name, unknown := strings.CutPrefix(err.Error(), "json: unknown field "); unknown {
-		return refused(http.StatusBadRequest, "ValidationException", "The parameter "+clip(name)+" of "+c.action.Name+" is not implemented.")
+		return refused(http.StatusBadRequest, "ValidationException", "The parameter "+errs.Clip(name)+" of "+c.action.Name+" is not implemented.")
 	}
 	var kind *json.UnmarshalTypeError
 	if errors.As(err, &kind) {
-		return refused(http.StatusBadRequest, "SerializationException", "The parameter "+clip(kind.Field)+" can't be a "+kind.Value+".")
+		return refused(http.StatusBadRequest, "SerializationException", "The parameter "+errs.Clip(kind.Field)+" can't be a "+kind.Value+".")
 	}
 	return refused(http.StatusBadRequest, "SerializationException", "The request is no JSON document.")
 }
@@ -218,9 +218,6 @@ func IsDenied(err error) bool {
 	}
 	return false
 }
-
-// clip limits how much of a client's input is repeated in an error.
-func clip(s string) string { return s[:min(len(s), 200)] }
 
 func refused(status int, code, message string) *query.Error {
 	return &query.Error{Status: status, Code: code, Message: message}

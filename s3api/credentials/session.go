@@ -179,7 +179,7 @@ func (f *Finder) holds(s *Session, at time.Time) bool {
 func (f *Finder) session(ctx context.Context, accessKey, token string, at time.Time) (Holder, error) {
 	o, err := f.open(ctx, accessKey, token)
 	if err == nil && !f.holds(&o.Session, at) {
-		return Holder{}, s3err.New(s3err.ExpiredToken, "", s3err.Field{Name: "Token-0", Value: clip(token)})
+		return Holder{}, s3err.New(s3err.ExpiredToken, "", s3err.Field{Name: "Token-0", Value: errs.Clip(token)})
 	}
 	var id *policy.Identity
 	if err == nil {
@@ -191,7 +191,7 @@ func (f *Finder) session(ctx context.Context, accessKey, token string, at time.T
 	switch errs.KindOf(err) {
 	// NotImplemented: a store whose upgrade is not finalized has created no session.
 	case errs.InvalidArgument, errs.NotFound, errs.AccessDenied, errs.Corrupt, errs.NotImplemented:
-		return Holder{}, &s3err.Error{Code: s3err.InvalidToken, Fields: []s3err.Field{{Name: "Token-0", Value: clip(token)}}, Err: err}
+		return Holder{}, &s3err.Error{Code: s3err.InvalidToken, Fields: []s3err.Field{{Name: "Token-0", Value: errs.Clip(token)}}, Err: err}
 	}
 	if err != nil {
 		return Holder{}, err
@@ -381,6 +381,3 @@ func (s *Session) identity(of *policy.Identity) *policy.Identity {
 func (f *Finder) Identity(ctx context.Context, s *Session) (*policy.Identity, error) {
 	return f.identity(ctx, &opened{Session: *s})
 }
-
-// clip limits how much of a client's input is repeated in an error.
-func clip(s string) string { return s[:min(len(s), 200)] }

@@ -2,7 +2,6 @@ package iam
 
 import (
 	"context"
-	"time"
 
 	"cairn/cluster/sysstate"
 	"cairn/s3api/rows"
@@ -48,15 +47,4 @@ func (s *Service) changeLocal(ctx context.Context, fn func(*rows.Tx) error) erro
 		return refuse(ConcurrentModification, "Others change the same all the time. Try again")
 	}
 	return err
-}
-
-func pause(ctx context.Context, d time.Duration) error {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-		return nil
-	case <-ctx.Done():
-		return errs.Wrap(errs.Unavailable, operation, "", ctx.Err())
-	}
 }

@@ -9,6 +9,7 @@ import (
 	"cairn/proto/metapb"
 	"cairn/s3api/rows"
 	"cairn/storage/errs"
+	"cairn/storage/retry"
 )
 
 const (
@@ -89,9 +90,9 @@ func isFresh(before, now time.Time) bool {
 // Run stores the last uses of keys until ctx ends. Then it stores the remaining ones and returns soon.
 func (s *Service) Run(ctx context.Context) {
 	for {
-		ended := pause(ctx, usesPause)
+		ended := !retry.Sleep(ctx, usesPause)
 		s.flushUses(context.WithoutCancel(ctx))
-		if ended != nil {
+		if ended {
 			return
 		}
 	}

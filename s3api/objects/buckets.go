@@ -195,7 +195,7 @@ func (s *Store) CreateBucket(ctx context.Context, acct Account, name string, opt
 	if opt.Origin != "" {
 		want.Settings = []*metapb.BucketSetting{{Name: MirrorSetting, Value: []byte(opt.Origin)}}
 	}
-	unlock, err := s.lifecycle.lock(ctx, name)
+	unlock, err := s.lockBucket(ctx, name)
 	if err != nil {
 		return err
 	}
@@ -461,7 +461,7 @@ func (s *Store) DeleteBucketTiering(ctx context.Context, acct Account, bucket, i
 // Before configure returns, every range that can contain the bucket's keys applies the change. FinishBuckets completes
 // changes that a crash has interrupted.
 func (s *Store) configure(ctx context.Context, acct Account, name string, op *metapb.SetBucketConfigOp) error {
-	unlock, err := s.lifecycle.lock(ctx, name)
+	unlock, err := s.lockBucket(ctx, name)
 	if err != nil {
 		return err
 	}
@@ -510,7 +510,7 @@ func (s *Store) finishConfig(ctx context.Context, row *metapb.SysBucket) error {
 // and fences it in every range. Each range then reports whether it is empty, and accepts no more writes. Finally,
 // DeleteBucket removes the bucket or lifts the fences (design rule 8).
 func (s *Store) DeleteBucket(ctx context.Context, acct Account, name string) error {
-	unlock, err := s.lifecycle.lock(ctx, name)
+	unlock, err := s.lockBucket(ctx, name)
 	if err != nil {
 		return err
 	}
@@ -685,7 +685,7 @@ func (s *Store) FinishBuckets(ctx context.Context, looks int) (n int, err error)
 
 // finishBucket locks the bucket and reads its row again, because the operation may have been in progress.
 func (s *Store) finishBucket(ctx context.Context, seen *metapb.SysBucket) error {
-	unlock, err := s.lifecycle.lock(ctx, seen.Name)
+	unlock, err := s.lockBucket(ctx, seen.Name)
 	if err != nil {
 		return err
 	}

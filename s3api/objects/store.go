@@ -17,6 +17,7 @@ import (
 	"cairn/storage/crypt"
 	"cairn/storage/errs"
 	"cairn/storage/pins"
+	"cairn/storage/syncx"
 )
 
 // Config contains the settings of a Store. All fields are required, except those whose comment gives the meaning of
@@ -80,7 +81,7 @@ type Store struct {
 	pending   atomic.Pointer[map[pendingBucket]int] // used by FinishBuckets: how often it has found each one
 	// lifecycle serializes the creation, deletion and configuration of one bucket on this gateway, so that FinishBuckets
 	// does not interfere with an operation in progress.
-	lifecycle keyedMutex
+	lifecycle syncx.KeyedMutex[string]
 }
 
 // New returns a Store.
@@ -179,44 +180,10 @@ func (c *bucketCache) drop(name string) {
 	delete(c.m, name)
 }
 
-// keyedMutex is a mutex per name.
-type keyedMutex struct {
-	mu sync.Mutex
-	m  map[string]*keyedLock
-}
-
-type keyedLock struct {
-	ch    chan struct{}
-	users int
-}
-
-// lock waits for the lock of name or for ctx. The returned function unlocks it.
-func (k *keyedMutex) lock(ctx context.Context, name string) (func(), error) {
-	k.mu.Lock()
-	if k.m == nil {
-		k.m = make(map[string]*keyedLock)
-	}
-	l := k.m[name]
-	if l == nil {
-		l = &keyedLock{ch: make(chan struct{}, 1)}
-		k.m[name] = l
-	}
-	l.users++
-	k.mu.Unlock()
-	leave := func() {
-		k.mu.Lock()
-		if l.users--; l.users == 0 {
-			delete(k.m, name)
-		}
-		k.mu.Unlock()
-	}
-	select {
-	case l.ch <- struct{}{}:
-		return func() { <-l.ch; leave() }, nil
-	case <-ctx.Done():
-		leave()
-		return nil, errs.Wrap(errs.Busy, "bucket", name, ctx.Err())
-	}
+// lockBucket waits for the lock of a bucket's name or for ctx.
+func (s *Store) lockBucket(ctx context.Context, name string) (unlock func(), err error) {
+	unlock, err = s.lifecycle.LockContext(ctx, name)
+	return unlock, errs.Wrap(errs.Busy, "bucket", name, err)
 }
 
 // withBucket looks up the bucket, checks that the account is allowed to do what it requests there (to the object at

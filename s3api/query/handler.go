@@ -11,6 +11,7 @@ import (
 
 	"cairn/s3api/policy"
 	"cairn/s3api/routing"
+	"cairn/storage/errs"
 )
 
 // Limits for requests.
@@ -68,7 +69,7 @@ func (h *Handler) Find(query string, form []byte) (*Call, error) {
 		for name, values := range params {
 			// The order of equal names in a URL is not signed, so an attacker could change which one applies.
 			if len(values) > 1 || len(c.Form[name]) > 0 {
-				return nil, refused(http.StatusBadRequest, "MalformedQueryString", "The parameter "+clip(name)+" is given twice.")
+				return nil, refused(http.StatusBadRequest, "MalformedQueryString", "The parameter "+errs.Clip(name)+" is given twice.")
 			}
 			c.Form[name] = values
 		}
@@ -79,7 +80,7 @@ func (h *Handler) Find(query string, form []byte) (*Call, error) {
 	}
 	f, ok := h.actions[actionKey{version, name}]
 	if !ok {
-		return nil, refused(http.StatusBadRequest, "InvalidAction", "Could not find operation "+clip(name)+" for version "+clip(version))
+		return nil, refused(http.StatusBadRequest, "InvalidAction", "Could not find operation "+errs.Clip(name)+" for version "+errs.Clip(version))
 	}
 	c.service, c.action = f.service, f.action
 	return c, nil
@@ -136,9 +137,6 @@ func encode(c *Call, result any) ([]byte, error) {
 func element(name string) xml.StartElement { return xml.StartElement{Name: xml.Name{Local: name}} }
 
 type metadata struct{ RequestId string }
-
-// clip limits how much of a client's input is repeated in an error.
-func clip(s string) string { return s[:min(len(s), 200)] }
 
 func refused(status int, code, message string) *Error {
 	return &Error{Status: status, Code: code, Message: message}

@@ -10,6 +10,8 @@ import (
 	"os"
 	"slices"
 	"time"
+
+	"cairn/storage/retry"
 )
 
 // MuxBytesMax is the memory for the documents of all requests of a Mux, received and decoded. One request counts with
@@ -94,10 +96,8 @@ func (m *Mux) HandleFunc(pattern string, next http.HandlerFunc) {
 // recheck ends a request when its caller has lost the access, because a stream can last forever.
 func (m *Mux) recheck(r *http.Request, route *Route, cancel context.CancelCauseFunc) {
 	for {
-		select {
-		case <-r.Context().Done():
+		if !retry.Sleep(r.Context(), time.Second) {
 			return
-		case <-time.After(time.Second):
 		}
 		if err := m.cfg.Recheck(r, route); err != nil {
 			cancel(err)

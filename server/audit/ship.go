@@ -22,6 +22,7 @@ import (
 	"cairn/storage/checksum"
 	"cairn/storage/errs"
 	"cairn/storage/pulse"
+	"cairn/storage/retry"
 	"cairn/storage/vfsx"
 )
 
@@ -50,17 +51,18 @@ type shipping struct {
 func (a *Audit) ship(ctx context.Context) {
 	s := &a.shipping
 	defer s.close()
-	pause := shipEvery
+	backoff := retry.Backoff{Min: time.Second, Max: shipPauseMax}
 	for {
+		pause := shipEvery
 		more, err := a.shipSome(ctx)
 		switch {
 		case ctx.Err() != nil:
 			return
 		case err != nil:
-			pause = min(max(2*pause, time.Second), shipPauseMax)
+			pause = backoff.Next()
 			s.close() // a new connection may reach a server that can now accept records
 		default:
-			pause = shipEvery
+			backoff.Reset()
 		}
 		s.note(err, a)
 		if more && err == nil {
@@ -71,12 +73,8 @@ func (a *Audit) ship(ctx context.Context) {
 				s.note(err, a)
 			}
 		}
-		timer := time.NewTimer(pulse.After(pause))
-		select {
-		case <-ctx.Done():
-			timer.Stop()
+		if !retry.Sleep(ctx, pulse.After(pause)) {
 			return
-		case <-timer.C:
 		}
 	}
 }

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"cairn/s3api/sigv4"
+	"cairn/storage/retry"
 )
 
 // entry is an object, version, delete marker or folder of a listing.
@@ -141,14 +142,13 @@ const (
 )
 
 func (c *console) patientPage(ctx context.Context, r *http.Request, p *Person, k *kept, bucket, query, next string) (l listed, err error) {
-	for try := range walkTries {
+	backoff := retry.Backoff{Min: walkPause, Max: time.Minute}
+	for range walkTries {
 		l, err = c.page(ctx, r, p, k, bucket, query, next)
 		if e := (*refusedByS3)(nil); !errors.As(err, &e) || e.status < http.StatusInternalServerError {
 			break
 		}
-		select {
-		case <-time.After(walkPause << try):
-		case <-ctx.Done():
+		if !backoff.Wait(ctx) {
 			return l, context.Cause(ctx)
 		}
 	}

@@ -14,6 +14,7 @@ import (
 	"cairn/server/config"
 	"cairn/server/events/target/catalog"
 	"cairn/storage/errs"
+	"cairn/storage/retry"
 	"cairn/storage/vfsx"
 )
 
@@ -87,7 +88,8 @@ func (c *Core) formerKeys(file, label string) (keys []seal.Key) {
 // CA was replaced. Until then, nodes that joined later cannot read them. Then it removes the key files of the
 // single-node store.
 func (n *node) takeOverIdentities(ctx context.Context) {
-	for pause := changeoverEvery; ctx.Err() == nil; pause = min(2*pause, takeOverMost) {
+	backoff := retry.Backoff{Min: changeoverEvery, Max: takeOverMost}
+	for ctx.Err() == nil {
 		err := n.c.Identities.Reseal(ctx)
 		if err == nil {
 			err = n.c.Keys.Reseal(ctx)
@@ -102,10 +104,7 @@ func (n *node) takeOverIdentities(ctx context.Context) {
 			return
 		}
 		n.c.env.Logger.Debug("secrets not sealed with the cluster's key yet, will retry", "err", err)
-		select {
-		case <-ctx.Done():
-		case <-time.After(pause):
-		}
+		backoff.Wait(ctx)
 	}
 }
 

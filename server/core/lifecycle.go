@@ -17,6 +17,7 @@ import (
 	"cairn/server/status"
 	"cairn/storage"
 	"cairn/storage/errs"
+	"cairn/storage/retry"
 	"cairn/storage/rewrite"
 	"cairn/storage/worker"
 )
@@ -37,7 +38,8 @@ func (m lifecycleMeta) system(ctx context.Context, fn func(pebble.Reader) error)
 		return m.c.Meta.SysRead(ctx, fn)
 	}
 	end := time.Now().Add(systemWait)
-	for pause := 10 * time.Millisecond; ; pause = min(2*pause, time.Second) {
+	backoff := retry.Backoff{Min: 10 * time.Millisecond, Max: time.Second}
+	for {
 		err := m.c.Controller.ConfigRead(fn)
 		if !errs.Is(err, errs.Unavailable) {
 			return err
@@ -45,12 +47,11 @@ func (m lifecycleMeta) system(ctx context.Context, fn func(pebble.Reader) error)
 		if m.c.leadsSystem() {
 			return m.c.Meta.SysRead(ctx, fn)
 		}
+		pause := backoff.Next()
 		if time.Now().Add(pause).After(end) {
 			return err
 		}
-		select {
-		case <-time.After(pause):
-		case <-ctx.Done():
+		if !retry.Sleep(ctx, pause) {
 			return context.Cause(ctx)
 		}
 	}

@@ -12,6 +12,7 @@ import (
 	"cairn/server/recovery/verify"
 	"cairn/server/status"
 	"cairn/storage/chunkio"
+	"cairn/storage/retry"
 )
 
 // metadataCheck is the worker that finds damaged metadata before a request needs it. Where the system group is led, it
@@ -58,10 +59,7 @@ func (w *metadataCheck) Step(ctx context.Context) (int64, bool, error) {
 	ctx = chunkio.Background(ctx)
 	found, err := c.rowsWrong(ctx)
 	if err == nil && len(found) > 0 { // a change of the leader looks like damage, so only what is still found later counts
-		select {
-		case <-time.After(metadataCheckConfirm):
-		case <-ctx.Done():
-		}
+		retry.Sleep(ctx, metadataCheckConfirm)
 		found, err = c.rowsWrong(ctx)
 	}
 	var replicas []status.Problem
@@ -92,10 +90,7 @@ func (c *Core) replicasWrong(ctx context.Context) ([]status.Problem, error) {
 	if found, err := verify.Replicas(ctx, cfg); err != nil || len(found) == 0 {
 		return nil, err
 	}
-	select {
-	case <-time.After(metadataCheckConfirm):
-	case <-ctx.Done():
-	}
+	retry.Sleep(ctx, metadataCheckConfirm)
 	return verify.Replicas(ctx, cfg)
 }
 
@@ -121,10 +116,7 @@ type slowly struct{ *verifier }
 func (s slowly) Walk(ctx context.Context, at cluster.Pos, fn func(*rangestate.Item) error) (*verify.Range, error) {
 	began := time.Now()
 	out, err := s.verifier.Walk(ctx, at, fn)
-	select {
-	case <-time.After(metadataCheckRest * time.Since(began)):
-	case <-ctx.Done():
-	}
+	retry.Sleep(ctx, metadataCheckRest*time.Since(began))
 	return out, err
 }
 

@@ -17,6 +17,7 @@ import (
 	"cairn/storage"
 	"cairn/storage/errs"
 	"cairn/storage/placement"
+	"cairn/storage/retry"
 )
 
 // metadataScrub is the worker that reads all blocks of the metadata on this node's drives. Requests and metadataCheck
@@ -45,7 +46,7 @@ func (w *metadataScrub) Step(ctx context.Context) (int64, bool, error) {
 		return 0, false, nil
 	}
 	found, err := c.Groups.Scrub(ctx, func() {
-		sleep(ctx, metadataCheckRest*time.Since(rested))
+		retry.Sleep(ctx, metadataCheckRest*time.Since(rested))
 		rested = time.Now()
 	})
 	if err != nil {

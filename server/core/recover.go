@@ -20,6 +20,7 @@ import (
 	"cairn/server/status"
 	"cairn/storage"
 	"cairn/storage/errs"
+	"cairn/storage/retry"
 )
 
 const (
@@ -120,7 +121,7 @@ func (c *Core) Recover(ctx context.Context, lost []string) (first status.Recover
 		}
 		if len(plan.Groups) == 0 {
 			if waits := r.leaderless(); waits != 0 && round > 0 {
-				if !sleep(ctx, 200*time.Millisecond) {
+				if !retry.Sleep(ctx, 200*time.Millisecond) {
 					return first, errs.Newf(errs.Unavailable, "recover", "", "group %d of the metadata finds no leader yet: repeat the command to continue", waits)
 				}
 				continue
@@ -135,15 +136,6 @@ func (c *Core) Recover(ctx context.Context, lost []string) (first status.Recover
 			return first, err
 		}
 		c.env.Logger.Warn("metadata group continues with one replica", "group", g.ID, "drive", g.Left[0].Drive, "replica", g.Left[0].Replica, "lost", strings.Join(lost, ","))
-	}
-}
-
-func sleep(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-ctx.Done():
-		return false
-	case <-time.After(d):
-		return true
 	}
 }
 

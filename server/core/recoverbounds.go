@@ -11,6 +11,7 @@ import (
 	"cairn/proto/metapb"
 	"cairn/storage"
 	"cairn/storage/errs"
+	"cairn/storage/retry"
 )
 
 // A recovery must leave every key in exactly one range. This file compares the bounds that the remaining copies will
@@ -23,7 +24,7 @@ func (s *survivors) catchUp(ctx context.Context, r *recovery) error {
 		return nil
 	}
 	for s.renew(ctx) != nil {
-		if !sleep(ctx, 200*time.Millisecond) {
+		if !retry.Sleep(ctx, 200*time.Millisecond) {
 			return errs.Newf(errs.Unavailable, "recover", "", "group %d of the metadata finds no leader yet: repeat the command to continue", cluster.SystemGroup)
 		}
 	}

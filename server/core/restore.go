@@ -19,6 +19,7 @@ import (
 	"cairn/server/config"
 	"cairn/server/recovery/backup"
 	"cairn/storage/errs"
+	"cairn/storage/retry"
 )
 
 // othersWait is how long the other nodes of a cluster have to report which metadata they have.
@@ -80,7 +81,7 @@ func (c *Core) askOthers(ctx context.Context, t *cluster.Topology, wish backup.W
 	r := recovery{t: t, memory: &others.Memory}
 	for end := time.Now().Add(othersWait); ; { // a node that was started a moment ago may not listen yet
 		r.nodes = router.Standings(ctx, nodes, standingWait)
-		if len(r.silent(wish.Lost)) == 0 || time.Now().After(end) || !sleep(ctx, 200*time.Millisecond) {
+		if len(r.silent(wish.Lost)) == 0 || time.Now().After(end) || !retry.Sleep(ctx, 200*time.Millisecond) {
 			break
 		}
 	}

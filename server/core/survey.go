@@ -9,6 +9,7 @@ import (
 	"cairn/cluster/rangestate"
 	"cairn/storage"
 	"cairn/storage/errs"
+	"cairn/storage/retry"
 )
 
 // surveyRows is how many rows of a bucket are read in one request.
@@ -21,14 +22,13 @@ const surveyTries = 6
 // survey returns a page of a bucket's rows, wherever their range is led, and the position at which to continue, or nil
 // at the end.
 func (c *Core) survey(ctx context.Context, q rangestate.SurveyQuery) (rows []rangestate.LifecycleRow, next *rangestate.LifecyclePos, err error) {
-	for try := range surveyTries {
+	backoff := retry.Backoff{Min: time.Second, Max: time.Minute}
+	for range surveyTries {
 		rows, next, err = c.surveyOnce(ctx, q)
 		if k := errs.KindOf(err); err == nil || k != errs.Busy && k != errs.Unavailable && k != errs.NotLeader {
 			break
 		}
-		select {
-		case <-time.After(time.Second << try):
-		case <-ctx.Done():
+		if !backoff.Wait(ctx) {
 			return nil, nil, ctx.Err()
 		}
 	}

@@ -17,6 +17,7 @@ import (
 	"cairn/server/status"
 	"cairn/storage"
 	"cairn/storage/errs"
+	"cairn/storage/retry"
 )
 
 // bucketRows are the rows that ranges have about buckets. Without the row of a bucket, a range rejects all requests of
@@ -125,9 +126,7 @@ func (v *verifier) checkBuckets(ctx context.Context, suspects []suspicion, found
 			return nil
 		}
 		if try > 0 {
-			select {
-			case <-time.After(suspectPause):
-			case <-ctx.Done():
+			if !retry.Sleep(ctx, suspectPause) {
 				return context.Cause(ctx)
 			}
 		}

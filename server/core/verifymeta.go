@@ -14,6 +14,7 @@ import (
 	"cairn/server/recovery/backup"
 	"cairn/server/recovery/verify"
 	"cairn/storage/errs"
+	"cairn/storage/retry"
 )
 
 // verifier provides the metadata plane to the checker, for one run.
@@ -34,15 +35,13 @@ const walkTries = 4
 
 // Walk implements verify.Meta.
 func (v *verifier) Walk(ctx context.Context, at cluster.Pos, fn func(*rangestate.Item) error) (out *verify.Range, err error) {
-	for try := range walkTries {
+	backoff := retry.Backoff{Min: time.Second, Max: time.Minute}
+	for range walkTries {
 		var begun bool
 		if out, begun, err = v.walkOnce(ctx, at, fn); err == nil || begun || errs.Is(err, errs.Conflict) || ctx.Err() != nil {
 			break
 		}
-		select {
-		case <-time.After(time.Second << try):
-		case <-ctx.Done():
-		}
+		backoff.Wait(ctx)
 	}
 	return out, err
 }
@@ -111,9 +110,7 @@ func (v *verifier) Replicas(ctx context.Context) ([]verify.Replica, error) {
 		if len(incomplete) == 0 || try == compareTries {
 			return slices.Concat(slices.Collect(maps.Values(members))...), nil
 		}
-		select {
-		case <-time.After(moveWait):
-		case <-ctx.Done():
+		if !retry.Sleep(ctx, moveWait) {
 			return nil, ctx.Err()
 		}
 		after := v.c.Controller.Topology()
@@ -206,10 +203,7 @@ func (v *verifier) nudge(ctx context.Context, g cluster.GroupID) (stop func()) {
 			} else {
 				_, _ = v.meta.DoGroup(ctx, g, &metapb.RangeCommand{Op: &metapb.RangeCommand_Tick{Tick: &metapb.TickOp{}}})
 			}
-			select {
-			case <-time.After(nudgeEvery):
-			case <-ctx.Done():
-			}
+			retry.Sleep(ctx, nudgeEvery)
 		}
 	}()
 	return func() { cancel(); <-done }
@@ -246,9 +240,7 @@ func (v *verifier) replace(ctx context.Context, r verify.Replica) error {
 	}
 	before := len(v.c.Controller.Topology().Groups[r.Group].Replicas)
 	for end := time.Now().Add(replaceWait); time.Now().Before(end); {
-		select {
-		case <-time.After(replaceLook):
-		case <-ctx.Done():
+		if !retry.Sleep(ctx, replaceLook) {
 			return context.Cause(ctx)
 		}
 		now := v.c.Controller.Topology().Groups[r.Group].Replicas

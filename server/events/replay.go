@@ -17,6 +17,7 @@ import (
 	"cairn/server/status"
 	"cairn/storage"
 	"cairn/storage/errs"
+	"cairn/storage/retry"
 )
 
 // ReplayQuery selects the events to send again.
@@ -172,9 +173,7 @@ func (r *replay) send(ctx context.Context, batch []target.Message) (refused map[
 		if tries >= replayTries {
 			return refused, errs.New(errs.InvalidRequest, "replay", r.row.Name, fmt.Sprintf("the target fails: %v; continue from the last position when it works again", err))
 		}
-		select {
-		case <-time.After(max(replayPause<<max(tries-1, 0), target.Wait(err, replayLater))):
-		case <-ctx.Done():
+		if !retry.Sleep(ctx, max(retry.Delay(replayPause, time.Minute, tries), target.Wait(err, replayLater))) {
 			return refused, context.Cause(ctx)
 		}
 	}

@@ -12,6 +12,7 @@ import (
 	"cairn/server/status"
 	"cairn/storage"
 	"cairn/storage/errs"
+	"cairn/storage/retry"
 )
 
 // How often a tail at the end checks for new events, and how often it then reports its position.
@@ -58,7 +59,7 @@ func (e *Events) Tail(ctx context.Context, q TailQuery, fn func(*status.EventLin
 
 func (e *Events) tail(ctx context.Context, m *eventMerge, follow bool, fn func(*status.EventLine) error) error {
 	told, last := false, time.Now()
-	pause := tailPauseMin
+	backoff := retry.Backoff{Min: tailPauseMin, Max: tailPauseMax}
 	for {
 		n, err := m.round(ctx, func(g cluster.GroupID, it *rangestate.EventItem) error {
 			if err := tellLost(m, &told, fn); err != nil {
@@ -73,7 +74,8 @@ func (e *Events) tail(ctx context.Context, m *eventMerge, follow bool, fn func(*
 		case err != nil && (!follow || !passing(err)):
 			return err
 		case n > 0:
-			last, pause = time.Now(), tailPauseMin
+			last = time.Now()
+			backoff.Reset()
 			continue
 		case !follow:
 			return nil
@@ -83,10 +85,7 @@ func (e *Events) tail(ctx context.Context, m *eventMerge, follow bool, fn func(*
 				return err
 			}
 		}
-		select {
-		case <-time.After(pause):
-			pause = min(2*pause, tailPauseMax)
-		case <-ctx.Done():
+		if !backoff.Wait(ctx) {
 			return context.Cause(ctx)
 		}
 	}

@@ -56,6 +56,7 @@ import (
 	"cairn/storage"
 	"cairn/storage/errs"
 	"cairn/storage/pins"
+	"cairn/storage/retry"
 	"cairn/storage/rewrite"
 )
 
@@ -432,20 +433,12 @@ func (w *Worker) again(r *round) {
 		w.inRow, delay = 0, w.cfg.RoundEvery
 	case r.failed:
 		w.inRow++
-		delay = backoff(w.cfg.RoundEvery, w.cfg.RoundMax, w.inRow)
+		delay = retry.Delay(w.cfg.RoundEvery, w.cfg.RoundMax, w.inRow)
 	}
 	if at := time.Now().Add(delay); delay > 0 && (w.retryAt.IsZero() || at.Before(w.retryAt)) {
 		w.retryAt = at
 	}
 	*r = round{}
-}
-
-// backoff starts at lo and doubles with each consecutive failure, up to hi.
-func backoff(lo, hi time.Duration, inRow int) time.Duration {
-	if inRow < 30 && lo<<(inRow-1) < hi {
-		return lo << (inRow - 1)
-	}
-	return hi
 }
 
 // step continues a scan by one page.

@@ -16,6 +16,7 @@ import (
 	"cairn/storage/crypt"
 	"cairn/storage/errs"
 	"cairn/storage/placement"
+	"cairn/storage/retry"
 	"cairn/storage/rewrite"
 )
 
@@ -137,7 +138,7 @@ func (w *Worker) failed(b *bucket, m *move, err error) {
 			w.blocked[m.action.Class] = x
 		}
 		x.inRow++
-		x.why, x.until = err, time.Now().Add(backoff(w.cfg.BackoffMin, w.cfg.BackoffMax, x.inRow))
+		x.why, x.until = err, time.Now().Add(retry.Delay(w.cfg.BackoffMin, w.cfg.BackoffMax, x.inRow))
 	}
 }
 

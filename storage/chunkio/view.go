@@ -15,6 +15,7 @@ import (
 	"cairn/storage"
 	"cairn/storage/errs"
 	"cairn/storage/placement"
+	"cairn/storage/retry"
 )
 
 // view is a topology prepared for the data path. It is immutable, except for values that are computed once on demand.
@@ -126,7 +127,7 @@ func (d *drive) shun() {
 	if now.UnixNano() < until {
 		return
 	}
-	span := min(shunFor<<min(d.strikes.Load(), 8), shunMax)
+	span := retry.Delay(shunFor, shunMax, int(d.strikes.Load())+1)
 	if d.shunned.CompareAndSwap(until, now.Add(span).UnixNano()) {
 		d.strikes.Add(1)
 	}

@@ -13,6 +13,7 @@ import (
 	"cairn/storage/erasure"
 	"cairn/storage/errs"
 	"cairn/storage/placement"
+	"cairn/storage/retry"
 )
 
 // Write stores a body durably and returns its chunks, in order. If it returns no error, the chunks survive the failures
@@ -524,7 +525,7 @@ func (w *writer) pause() error {
 	if !errs.Is(w.why, errs.StaleEpoch) {
 		return nil
 	}
-	until := time.Now().Add(25 * time.Millisecond << w.moves)
+	until := time.Now().Add(retry.Delay(25*time.Millisecond, time.Second, w.moves+1))
 	for left := time.Until(until); left > 0; left = time.Until(until) {
 		if err := w.sleep(left); err != nil {
 			return err

@@ -156,7 +156,7 @@ func (d *Drive) Append(ctx context.Context, h storage.ShardHeader, payload []byt
 func (d *Drive) append(ctx context.Context, h storage.ShardHeader, payload []byte, done func()) error {
 	err := d.enter()
 	if err == nil {
-		defer d.gate.leave()
+		defer d.gate.Leave()
 		err = checkShard(&h, payload)
 	}
 	if err != nil {
@@ -200,7 +200,7 @@ func (d *Drive) AppendAsync(h storage.ShardHeader, payload []byte, done func(err
 		return
 	}
 	if err := checkShard(&h, payload); err != nil {
-		d.gate.leave()
+		d.gate.Leave()
 		done(err)
 		return
 	}
@@ -234,7 +234,7 @@ func (d *Drive) finishAsync(r *request, err error) {
 		}()
 	}
 	d.free(r)
-	d.gate.leave()
+	d.gate.Leave()
 	if err != errExists {
 		then(err)
 	}
@@ -323,7 +323,7 @@ func (d *Drive) Remove(ctx context.Context, chunks []storage.ChunkRemoval) error
 	if err := d.enter(); err != nil {
 		return err
 	}
-	defer d.gate.leave()
+	defer d.gate.Leave()
 	for len(chunks) > 0 {
 		n := min(len(chunks), removalsMax)
 		r := d.newRequest(kindRemove)
@@ -341,7 +341,7 @@ func (d *Drive) SetEpochs(ctx context.Context, epochs map[storage.PGID]storage.E
 	if err := d.enter(); err != nil {
 		return err
 	}
-	defer d.gate.leave()
+	defer d.gate.Leave()
 	r := d.newRequest(kindEpochs)
 	for pg, e := range epochs {
 		r.epochs = append(r.epochs, extent.Epoch{PG: pg, Epoch: e})

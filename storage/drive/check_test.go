@@ -61,7 +61,7 @@ func (d *Drive) checkRows(key []byte) (next []byte, found []Mismatch, err error)
 	if err := d.enter(); err != nil {
 		return nil, nil, err
 	}
-	defer d.gate.leave()
+	defer d.gate.Leave()
 	var page []shardRow
 	err = d.index.each(key, rowEnd(rowShard), func(k, v []byte) (bool, error) {
 		id, err := parseShardKey(k)

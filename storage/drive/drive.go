@@ -7,13 +7,13 @@ import (
 	"errors"
 	"io"
 	"log/slog"
-	"math"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"cairn/storage"
 	"cairn/storage/errs"
+	"cairn/storage/syncx"
 	"cairn/storage/vfsx"
 
 	"github.com/cockroachdb/pebble/v2"
@@ -111,7 +111,7 @@ type Drive struct {
 	requests sync.Pool // *request; one pool per drive, because requests contain channels
 	scratch  sync.Pool // *scratch
 
-	gate     gate
+	gate     *syncx.Gate
 	running  atomic.Bool // Open has finished: from now on, errors fail the drive
 	failure  atomic.Pointer[errs.Error]
 	failed   chan struct{} // closed when the drive fails
@@ -158,7 +158,7 @@ func Open(cfg Config) (*Drive, error) {
 		closed: make(chan struct{}),
 		head:   make(chan struct{}, 1),
 	}
-	d.gate.idle = make(chan struct{})
+	d.gate = syncx.NewGate()
 	d.share.turn = make(chan struct{}, 1)
 	d.sizes.known = make(chan struct{})
 	d.requests.New = func() any { return &request{answer: make(chan struct{}, 1)} }
@@ -334,7 +334,7 @@ func (d *Drive) enter() error {
 	if err := d.failure.Load(); err != nil {
 		return err
 	}
-	if !d.gate.enter() {
+	if !d.gate.Enter() {
 		if err := d.failure.Load(); err != nil {
 			return err
 		}
@@ -448,7 +448,7 @@ func (d *Drive) end() {
 
 // shutDown stops everything in the reverse order of the start.
 func (d *Drive) shutDown() {
-	d.gate.close()
+	<-d.gate.Close()
 	d.keeper.end()
 	close(d.stop)
 	<-d.writer.ended
@@ -498,37 +498,6 @@ func (d *Drive) waitFor(ctx context.Context, done <-chan struct{}) bool {
 	case <-d.failed:
 	}
 	return false
-}
-
-// gate counts the calls in progress, so that Close can wait for them and reject new ones.
-type gate struct {
-	n    atomic.Int64 // calls in progress; far below zero when closing
-	once sync.Once
-	idle chan struct{} // closed when the gate is closing and no call is in progress
-}
-
-const gateClosed = math.MinInt64 / 2
-
-func (g *gate) enter() bool {
-	if g.n.Add(1) > 0 {
-		return true
-	}
-	g.leave()
-	return false
-}
-
-func (g *gate) leave() {
-	if g.n.Add(-1) == gateClosed {
-		g.once.Do(func() { close(g.idle) })
-	}
-}
-
-// close rejects new calls and waits for the calls in progress.
-func (g *gate) close() {
-	if g.n.Add(gateClosed) == gateClosed {
-		g.once.Do(func() { close(g.idle) })
-	}
-	<-g.idle
 }
 
 // Stats are the statistics of a drive.

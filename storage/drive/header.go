@@ -17,7 +17,7 @@ func (d *Drive) Header(_ context.Context, id storage.ShardID) (storage.ShardHead
 	if err := d.enter(); err != nil {
 		return storage.ShardHeader{}, err
 	}
-	defer d.gate.leave()
+	defer d.gate.Leave()
 	s := d.scratch.Get().(*scratch)
 	defer d.scratch.Put(s)
 	s.key = appendShardKey(s.key[:0], &id)

@@ -70,7 +70,7 @@ func TestFailedManifestLeavesPebblesMutexFree(t *testing.T) {
 	fs := newMem(t)
 	d := told(t, small(fs))
 	ok(t, d.enter()) // as a read does; the index stays open meanwhile
-	defer d.gate.leave()
+	defer d.gate.Leave()
 	fs.Inject(vfsx.Fault{Ops: vfsx.OpSync, Path: "MANIFEST-", Err: syscall.EIO})
 	if d.flushIndex(ctx) || d.Failed() == nil {
 		t.Fatal("want the drive to fail")

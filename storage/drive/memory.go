@@ -8,7 +8,7 @@ func (d *Drive) Memory() (epochs map[storage.PGID]storage.Epoch, bornMS int64, e
 	if err := d.enter(); err != nil {
 		return nil, 0, err
 	}
-	defer d.gate.leave()
+	defer d.gate.Leave()
 	epochs = map[storage.PGID]storage.Epoch{}
 	err = d.index.each([]byte{rowEpoch}, rowEnd(rowEpoch), func(k, v []byte) (bool, error) {
 		e, err := parseNumberRow(v)

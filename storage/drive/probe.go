@@ -55,7 +55,7 @@ func (d *Drive) Probe(_ context.Context, large bool) (read, write time.Duration,
 	if err := d.enter(); err != nil {
 		return 0, 0, err
 	}
-	defer d.gate.leave()
+	defer d.gate.Leave()
 	defer d.acquireHead()() // otherwise, it would measure a hard disk's queue
 	if err = d.probes.open(d.fs, d.fs.PathJoin(d.dir, probeName)); err == nil {
 		if large {

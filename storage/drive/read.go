@@ -62,7 +62,7 @@ func (d *Drive) read(id *storage.ShardID, off int, p []byte, mode readMode) erro
 	if err := d.enter(); err != nil {
 		return err
 	}
-	defer d.gate.leave()
+	defer d.gate.Leave()
 	s := d.scratch.Get().(*scratch)
 	s.key, s.mode = appendShardKey(s.key[:0], id), mode
 	err := d.readOnce(s, id, off, p)
@@ -246,7 +246,7 @@ func (d *Drive) listPage(lower, upper []byte, page *[]storage.ShardInfo) error {
 	if err := d.enter(); err != nil {
 		return err
 	}
-	defer d.gate.leave()
+	defer d.gate.Leave()
 	*page = (*page)[:0]
 	err := d.index.each(lower, upper, func(k, v []byte) (bool, error) {
 		id, err := parseShardKey(k)

@@ -77,7 +77,7 @@ func (d *Drive) startLoads(ctx context.Context, id storage.ShardID, count, runsM
 	if d.enter() != nil {
 		return
 	}
-	defer d.gate.leave()
+	defer d.gate.Leave()
 	for range runsMax {
 		run := d.locateRun(id, count)
 		if len(run) == 0 {
@@ -157,7 +157,7 @@ func (d *Drive) runLoads(l *load) {
 		for until := time.Now().Add(time.Since(asked)); ; {
 			if l.ctx.Err() == nil && d.enter() == nil {
 				d.loadSpans(l.spans)
-				d.gate.leave()
+				d.gate.Leave()
 			}
 			if l = d.loader.next(); l == nil || !time.Now().Before(until) {
 				break
@@ -223,7 +223,7 @@ func (d *Drive) VerifyRun(ctx context.Context, id storage.ShardID, count int) (i
 	if d.enter() != nil {
 		return 0
 	}
-	defer d.gate.leave()
+	defer d.gate.Leave()
 	run := d.locateRun(id, count)
 	spans := spansOf(run)
 	forget := func() {

@@ -454,7 +454,7 @@ func (d *Drive) Bad() ([]BadRange, error) {
 	if err := d.enter(); err != nil {
 		return nil, err
 	}
-	defer d.gate.leave()
+	defer d.gate.Leave()
 	var bad []BadRange
 	err := d.index.each([]byte{rowBad}, rowEnd(rowBad), func(k, v []byte) (bool, error) {
 		b, err := parseBad(k, v)

@@ -13,7 +13,7 @@ func (d *Drive) Release(ctx context.Context, pg storage.PGID, epoch storage.Epoc
 	if err := d.enter(); err != nil {
 		return err
 	}
-	defer d.gate.leave()
+	defer d.gate.Leave()
 	for len(chunks) > 0 {
 		n := min(len(chunks), removalsMax)
 		r := d.newRequest(kindRelease)

@@ -51,7 +51,7 @@ func (d *Drive) Sizes(ctx context.Context) (map[storage.PGID]int64, error) {
 	if err := d.enter(); err != nil {
 		return nil, err
 	}
-	d.gate.leave()
+	d.gate.Leave()
 	select {
 	case <-d.sizes.known:
 	default:

@@ -115,7 +115,7 @@ func (s *frameScan) extent(ctx context.Context, e *extentState, from, to int64) 
 		return err
 	}
 	a, err := s.d.extents.acquire(e.number)
-	s.d.gate.leave()
+	s.d.gate.Leave()
 	if err != nil || a == nil {
 		if s.d.extents.get(e.number) == nil {
 			return nil // removed by a compaction
@@ -218,7 +218,7 @@ func (s *frameScan) clearing(e *extentState, fr *extent.Frame) (bool, error) {
 	if err := s.d.enter(); err != nil {
 		return false, err
 	}
-	defer s.d.gate.leave()
+	defer s.d.gate.Leave()
 	// The queue is long while much data is being removed. Read it again only if entries added since the last read may
 	// already have been replaced by holes.
 	if at := s.d.counters.clears.Load(); s.deadOf != e || s.deadAt != at && !s.isDead(fr) {
@@ -246,7 +246,7 @@ func (s *frameScan) queued(e *extentState, fr *extent.Frame) (bool, error) {
 	if err := s.d.enter(); err != nil {
 		return false, err
 	}
-	defer s.d.gate.leave()
+	defer s.d.gate.Leave()
 	at := s.d.counters.clears.Load()
 	if err := s.readQueue(e); err != nil {
 		return false, err
@@ -289,7 +289,7 @@ func (s *frameScan) live(info *FrameInfo) (bool, error) {
 	if err := s.d.enter(); err != nil {
 		return false, err
 	}
-	defer s.d.gate.leave()
+	defer s.d.gate.Leave()
 	id := &info.Header.ID
 	at, ok, err := s.d.index.location(appendShardKey(nil, id))
 	if err != nil {

@@ -24,3 +24,6 @@ func Message(err error) string {
 	}
 	return text
 }
+
+// Clip limits how much of a client's input is repeated in an error.
+func Clip(s string) string { return s[:min(len(s), 200)] }

@@ -7,6 +7,7 @@ import (
 
 	"cairn/proto/metapb"
 	"cairn/storage"
+	"cairn/storage/retry"
 )
 
 // Blocked is a placement group with drives that did not acknowledge a removal.
@@ -27,7 +28,7 @@ type blocks struct {
 
 type block struct {
 	since, until time.Time
-	delay        time.Duration
+	backoff      retry.Backoff
 	err          error
 }
 
@@ -38,12 +39,11 @@ func (b *blocks) block(pg storage.PGID, err error) (fresh bool) {
 	now := time.Now()
 	x := b.m[pg]
 	if x == nil {
-		x = &block{since: now}
+		x = &block{since: now, backoff: retry.Backoff{Min: b.min, Max: b.max}}
 		b.m[pg] = x
 		fresh = true
 	}
-	x.delay = min(max(2*x.delay, b.min), b.max)
-	x.until, x.err = now.Add(x.delay), err
+	x.until, x.err = now.Add(x.backoff.Next()), err
 	return fresh
 }
 
@@ -58,7 +58,8 @@ func (b *blocks) expire() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	for _, x := range b.m {
-		x.until, x.delay = time.Time{}, 0
+		x.until = time.Time{}
+		x.backoff.Reset()
 	}
 	b.gen++
 }

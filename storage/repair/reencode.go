@@ -14,7 +14,9 @@ import (
 	"cairn/storage"
 	"cairn/storage/errs"
 	"cairn/storage/placement"
+	"cairn/storage/retry"
 	"cairn/storage/rewrite"
+	"cairn/storage/syncx"
 )
 
 // ReencoderMeta is the metadata plane as used by Lift. Reads are linearizable. All calls may be repeated.
@@ -266,7 +268,7 @@ func (l *Reencoder) giveUp(ctx context.Context, run *reencodePass, err error) er
 		return ctx.Err()
 	}
 	run.idle++
-	run.next = time.Now().Add(delay(reencodeRetryMin, reencodeRetryMax, run.idle))
+	run.next = time.Now().Add(retry.Delay(reencodeRetryMin, reencodeRetryMax, run.idle))
 	return errs.Wrap(errs.KindOf(err), "lift", fmt.Sprintf("placement group %d", run.pg.ID), err)
 }
 
@@ -288,7 +290,7 @@ func (l *Reencoder) end(run *reencodePass) {
 	if run.idle++; run.reencoded > 0 {
 		run.idle = 1
 	}
-	run.next = time.Now().Add(delay(reencodeRetryMin, reencodeRetryMax, run.idle))
+	run.next = time.Now().Add(retry.Delay(reencodeRetryMin, reencodeRetryMax, run.idle))
 	if run.reencoded > 0 {
 		l.cfg.Logger.Info("rewrote data in placement groups that fit the store", "from", run.pg.ID, "chunks", run.reencoded, "left", run.count.Chunks)
 	}
@@ -316,7 +318,7 @@ func (l *Reencoder) batch(ctx context.Context, run *reencodePass, batch []chunk)
 		err    error
 	}
 	results := make([]result, len(batch))
-	var keys locks
+	var keys syncx.KeyedMutex[storage.Owner]
 	var wg sync.WaitGroup
 	for i := range batch {
 		wg.Go(func() { results[i].lifted, results[i].err = l.reencode(ctx, run, &batch[i], &keys) })
@@ -345,7 +347,7 @@ func (l *Reencoder) batch(ctx context.Context, run *reencodePass, batch []chunk)
 }
 
 // reencode rewrites one chunk. If it returns no error, the chunk needs no more work.
-func (l *Reencoder) reencode(ctx context.Context, run *reencodePass, c *chunk, keys *locks) (lifted bool, err error) {
+func (l *Reencoder) reencode(ctx context.Context, run *reencodePass, c *chunk, keys *syncx.KeyedMutex[storage.Owner]) (lifted bool, err error) {
 	h, err := c.header(ctx, run.pg.ID, nil)
 	if errs.Is(err, errs.Gone) {
 		return false, nil
@@ -353,7 +355,7 @@ func (l *Reencoder) reencode(ctx context.Context, run *reencodePass, c *chunk, k
 	if err != nil {
 		return false, err
 	}
-	defer keys.lock(h.Owner)()
+	defer keys.Lock(h.Owner)()
 	for range 3 { // the version may be changed at the same time
 		holder, err := l.cfg.Meta.Holder(ctx, h.Owner, c.id)
 		if err != nil {
@@ -412,27 +414,4 @@ func (c *chunk) dataBytes(k int) (n int64) {
 		n += int64(k) * int64(size)
 	}
 	return n
-}
-
-// locks contains one lock per owner. The zero value is ready for use. Each lock is a channel, because its holder waits
-// for timers, and a goroutine that waits for a mutex stops the clock of a simulation.
-type locks struct {
-	mu sync.Mutex
-	m  map[storage.Owner]chan struct{}
-}
-
-// lock acquires the lock of the owner and returns the function that releases it.
-func (k *locks) lock(o storage.Owner) (unlock func()) {
-	k.mu.Lock()
-	if k.m == nil {
-		k.m = map[storage.Owner]chan struct{}{}
-	}
-	m := k.m[o]
-	if m == nil {
-		m = make(chan struct{}, 1)
-		k.m[o] = m
-	}
-	k.mu.Unlock()
-	m <- struct{}{}
-	return func() { <-m }
 }

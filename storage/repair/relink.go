@@ -17,6 +17,7 @@ import (
 	"cairn/storage/compress"
 	"cairn/storage/crypt"
 	"cairn/storage/errs"
+	"cairn/storage/retry"
 )
 
 // RelinkMeta is the metadata plane as used by Relink. Reads are linearizable. All calls may be repeated.
@@ -89,7 +90,7 @@ type Relink struct {
 	round  relinkRound
 	since  time.Time // the drives have not changed since then
 	warner warner
-	wait   time.Duration // before the next round, if this one fails
+	wait   retry.Backoff // before the next round, if this one fails
 	clean  *relinkRound  // the latest round, if it has neither changed anything nor failed
 	mu     struct {
 		sync.Mutex
@@ -238,9 +239,7 @@ func (r *Relink) Search(ctx context.Context) (RelinkStats, error) {
 		if tries++; tries == searchTries {
 			return own.Stats(), err
 		}
-		select {
-		case <-time.After(time.Second):
-		case <-ctx.Done():
+		if !retry.Sleep(ctx, time.Second) {
 			return own.Stats(), ctx.Err()
 		}
 	}
@@ -290,7 +289,7 @@ func (r *Relink) begin(ctx context.Context, t *cluster.Topology) (*relinkRun, er
 	}
 	if !r.round.scope.covers(t) {
 		r.newRound(scopeOf(t))
-		r.since, r.wait, r.clean = time.Now(), r.cfg.Retry, nil
+		r.since, r.wait, r.clean = time.Now(), retry.Backoff{Min: r.cfg.Retry, Max: 30 * r.cfg.Retry}, nil
 	}
 	run.writes[0] = r.round.from
 	var err error
@@ -327,7 +326,7 @@ func (r *Relink) end() error {
 	}
 	switch r.newRound(over.scope); {
 	case over.failed != nil:
-		r.next, r.wait = time.Now().Add(r.wait), min(2*r.wait, 30*r.cfg.Retry)
+		r.next = time.Now().Add(r.wait.Next())
 	case over.changes == r.round.changes: // otherwise, the changes may have made more data readable
 		r.clean = &over
 	}

@@ -16,6 +16,7 @@ import (
 	"cairn/proto/metapb"
 	"cairn/storage"
 	"cairn/storage/errs"
+	"cairn/storage/retry"
 )
 
 // RowID identifies a repair row. The rows of a range are ordered by bucket, key and sequence. The zero ID comes before
@@ -266,7 +267,7 @@ func (w *Rows) endWindow() (more bool) {
 	w.nextLook = now.Add(min(lookShare*spent, w.cfg.BackoffMax))
 	if o := &w.round; o.over && o.spilled && o.next.IsZero() {
 		o.inRow++
-		o.next = now.Add(delay(w.cfg.BackoffMin, w.cfg.BackoffMax, o.inRow))
+		o.next = now.Add(retry.Delay(w.cfg.BackoffMin, w.cfg.BackoffMax, o.inRow))
 	}
 	return false
 }

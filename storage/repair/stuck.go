@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"cairn/storage/errs"
+	"cairn/storage/retry"
 )
 
 // Problem is an item that could not be repaired yet.
@@ -56,20 +57,12 @@ func (s *stuck[K]) failed(k K, what string, err error) (tries int) {
 // failed records a failed attempt.
 func (p *Problem) failed(now time.Time, lo, hi time.Duration, err error) {
 	p.Tries++
-	p.Next, p.Err = now.Add(delay(lo, hi, p.Tries)), errs.Message(err)
+	p.Next, p.Err = now.Add(retry.Delay(lo, hi, p.Tries)), errs.Message(err)
 	p.Passing = errs.Is(err, errs.StaleEpoch) && now.Sub(p.Since) < passingMax
 }
 
 // passingMax is for how long attempts may fail because of differing topologies before operators should know.
 const passingMax = time.Minute
-
-// delay returns the backoff after the given number of consecutive failures. It doubles from lo up to hi.
-func delay(lo, hi time.Duration, tries int) time.Duration {
-	if tries < 30 && lo<<(tries-1) < hi {
-		return lo << (tries - 1)
-	}
-	return hi
-}
 
 // hasRoom reports whether a failure of k can be remembered without forgetting another item.
 func (s *stuck[K]) hasRoom(k K) bool {

@@ -8,6 +8,7 @@ import (
 
 	"cairn/storage"
 	"cairn/storage/errs"
+	"cairn/storage/retry"
 )
 
 // takeBack is how long after the end of its stream the transport may still read a payload; see the package
@@ -101,12 +102,13 @@ func (s *store) Append(ctx context.Context, h storage.ShardHeader, payload []byt
 		done()
 		return err
 	}
-	for pause := 5 * time.Millisecond; ; pause = min(2*pause, 200*time.Millisecond) {
+	backoff := retry.Backoff{Min: 5 * time.Millisecond, Max: 200 * time.Millisecond}
+	for {
 		err, mine := s.appendOnce(ctx, h, payload, done)
 		if !mine {
 			return err
 		}
-		if errs.Is(err, errs.Busy) && sleep(ctx, pause/2+rand.N(pause)) {
+		if pause := backoff.Next(); errs.Is(err, errs.Busy) && retry.Sleep(ctx, pause/2+rand.N(pause)) {
 			continue
 		}
 		done()
@@ -141,16 +143,4 @@ func (s *store) appendOnce(ctx context.Context, h storage.ShardHeader, payload [
 		return <-answer, true
 	}
 	return ended(ctx), false
-}
-
-// sleep waits for d. It returns false if ctx ended first.
-func sleep(ctx context.Context, d time.Duration) bool {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-		return true
-	case <-ctx.Done():
-		return false
-	}
 }

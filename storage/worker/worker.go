@@ -18,6 +18,7 @@ import (
 
 	"cairn/storage/errs"
 	"cairn/storage/pulse"
+	"cairn/storage/retry"
 )
 
 // Worker is one kind of background work.
@@ -286,8 +287,8 @@ func (h *Handle) run() {
 		pause := h.account(done, more, start, err)
 		switch {
 		case err != nil:
-			retry := time.Now().Add(pause)
-			h.wait(ctx, Backoff, func() time.Time { return retry })
+			again := time.Now().Add(pause)
+			h.wait(ctx, Backoff, func() time.Time { return again })
 		case more:
 			h.wait(ctx, Slowed, func() time.Time { return start.Add(h.owed(done)) })
 		default:
@@ -414,10 +415,7 @@ func (h *Handle) account(done int64, more bool, start time.Time, err error) time
 // backoff returns a delay that doubles from lo up to hi with each consecutive failure, reduced at random by up to a
 // third.
 func backoff(lo, hi time.Duration, inRow int) time.Duration {
-	d := hi
-	if inRow < 40 && lo<<(inRow-1) < hi && lo<<(inRow-1) > 0 {
-		d = lo << (inRow - 1)
-	}
+	d := retry.Delay(lo, hi, inRow)
 	return d - time.Duration(rand.Int64N(int64(d)/3+1))
 }
 

@@ -16,6 +16,8 @@ func layers() map[string]string {
 		"proto/sitepb":  "0b",
 		"storage/errs":  "0a",
 		"storage/pulse": "0a",
+		"storage/retry": "0a",
+		"storage/syncx": "0a",
 		"storage":       "0b",
 		"cluster":       "0c",
 		// 1: pure functions and small data structures.

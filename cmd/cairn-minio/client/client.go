@@ -24,6 +24,7 @@ import (
 	"time"
 
 	"cairn/s3api/sigv4"
+	"cairn/storage/retry"
 )
 
 const (
@@ -116,10 +117,8 @@ func (c *Client) Open(ctx context.Context, r Request) (io.ReadCloser, http.Heade
 		if again := responded && refusal.Status == http.StatusServiceUnavailable || network != nil && network.Op == "dial"; !again {
 			return nil, nil, err
 		}
-		select {
-		case <-patience.Done():
+		if !retry.Sleep(patience, retryPause) {
 			return nil, nil, err
-		case <-time.After(retryPause):
 		}
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"cairn/cmd/cairn-minio/client"
+	"cairn/storage/retry"
 	"cairn/storage/terminal"
 )
 
@@ -16,15 +17,6 @@ const readyPause = 500 * time.Millisecond
 func (c *call) probe(p place, endpoint string) error {
 	p.server.Patience = 0
 	return p.server.Do(c.ctx, client.Request{Method: "GET", Path: "minio/health/" + endpoint, Anonymous: true})
-}
-
-func (c *call) pause(d time.Duration) error {
-	select {
-	case <-c.ctx.Done():
-		return c.ctx.Err()
-	case <-time.After(d):
-		return nil
-	}
 }
 
 // ready waits without a limit: a health check has its own timeout, and a script expects a ready server afterwards.
@@ -46,8 +38,8 @@ func ready(c *call) error {
 			last = err.Error()
 			terminal.Fprintf(c.Stderr, "mc: waiting for %s: %s\n", p.alias, last)
 		}
-		if err := c.pause(readyPause); err != nil {
-			return err
+		if !retry.Sleep(c.ctx, readyPause) {
+			return c.ctx.Err()
 		}
 	}
 }
@@ -84,8 +76,8 @@ func ping(c *call) error {
 		if n == count || failures > 0 && failures == failuresMax {
 			return err
 		}
-		if err := c.pause(time.Duration(seconds) * time.Second); err != nil {
-			return err
+		if !retry.Sleep(c.ctx, time.Duration(seconds)*time.Second) {
+			return c.ctx.Err()
 		}
 	}
 }

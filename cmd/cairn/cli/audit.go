@@ -13,6 +13,7 @@ import (
 
 	"cairn/server/config"
 	"cairn/server/status"
+	"cairn/storage/retry"
 	"cairn/storage/terminal"
 )
 
@@ -172,10 +173,8 @@ func (a *auditFindCmd) Run(ctx context.Context, d Deps) error {
 			q.Since = out.Records[n-1].Time.Add(-5 * time.Second) // clocks of nodes differ a little
 		}
 		q.Limit = 1000
-		select {
-		case <-ctx.Done():
+		if !retry.Sleep(ctx, time.Second) {
 			return nil
-		case <-time.After(time.Second):
 		}
 	}
 }

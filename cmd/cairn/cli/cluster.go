@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"cairn/server/config"
+	"cairn/storage/retry"
 	"cairn/storage/terminal"
 	"cairn/storage/vfsx"
 )
@@ -64,7 +65,7 @@ func (t *tokenCmd) Run(ctx context.Context, d Deps) error {
 		return err
 	}
 	ask := func() (token string, err error) {
-		err = retry(ctx, d.Now, t.Wait, statusTimeout, func(ctx context.Context) error {
+		err = retryFor(ctx, d.Now, t.Wait, statusTimeout, func(ctx context.Context) error {
 			token, err = client.NewToken(ctx, t.Valid)
 			return err
 		})
@@ -127,7 +128,7 @@ const healthTimeout = 5 * time.Second
 func (h *healthCmd) Run(ctx context.Context, d Deps) error {
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
-	return retry(ctx, d.Now, h.Wait, healthTimeout, func(ctx context.Context) error {
+	return retryFor(ctx, d.Now, h.Wait, healthTimeout, func(ctx context.Context) error {
 		err := h.AdminListen.client(d).Ready(ctx)
 		if err != nil && h.PID > 0 && ended(h.PID) {
 			stop()
@@ -143,8 +144,8 @@ func ended(pid int) bool {
 	return err != nil || errors.Is(p.Signal(syscall.Signal(0)), os.ErrProcessDone)
 }
 
-// retry calls fn, each time for at most timeout, until it succeeds, wait has passed or ctx ends.
-func retry(ctx context.Context, now func() time.Time, wait, timeout time.Duration, fn func(context.Context) error) error {
+// retryFor calls fn, each time for at most timeout, until it succeeds, wait has passed or ctx ends.
+func retryFor(ctx context.Context, now func() time.Time, wait, timeout time.Duration, fn func(context.Context) error) error {
 	for end := now().Add(wait); ; {
 		try, cancel := context.WithTimeout(ctx, timeout)
 		err := fn(try)
@@ -152,9 +153,6 @@ func retry(ctx context.Context, now func() time.Time, wait, timeout time.Duratio
 		if err == nil || ctx.Err() != nil || !now().Before(end) {
 			return err
 		}
-		select {
-		case <-ctx.Done():
-		case <-time.After(100 * time.Millisecond):
-		}
+		retry.Sleep(ctx, 100*time.Millisecond)
 	}
 }

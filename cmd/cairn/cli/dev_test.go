@@ -127,7 +127,7 @@ func testDevNodeKilled(t *testing.T, port string) (taken bool) {
 	n, _ := strconv.Atoi(port)
 	client := adminAddress("http://127.0.0.1:" + strconv.Itoa(n+devPortStep+1)).client(Deps{})
 	client.AccessKey, client.SecretKey = keys.AccessKey, keys.SecretKey
-	err = retry(t.Context(), time.Now, time.Minute, healthTimeout, func(ctx context.Context) error {
+	err = retryFor(t.Context(), time.Now, time.Minute, healthTimeout, func(ctx context.Context) error {
 		_, err := client.Status(ctx)
 		return err
 	})

@@ -9,6 +9,7 @@ import (
 
 	"cairn/server/admin"
 	"cairn/server/status"
+	"cairn/storage/retry"
 	"cairn/storage/terminal"
 )
 
@@ -108,9 +109,7 @@ func (t *eventTailCmd) Run(ctx context.Context, d Deps) error {
 			return explainEvents(client, err)
 		}
 		failed++
-		select {
-		case <-time.After(tailPause):
-		case <-ctx.Done():
+		if !retry.Sleep(ctx, tailPause) {
 			return nil
 		}
 	}

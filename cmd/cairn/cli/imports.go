@@ -12,6 +12,7 @@ import (
 	"cairn/server/admin"
 	"cairn/server/migration/importer"
 	"cairn/server/replication/site"
+	"cairn/storage/retry"
 	"cairn/storage/terminal"
 )
 
@@ -168,7 +169,8 @@ const serverAwayMax = 2 * time.Minute
 func (w *importWait) until(ctx context.Context, d Deps, client *admin.Client, waits bool, done func(*importer.Status) bool) (*importer.Status, error) {
 	began := time.Now()
 	var seen time.Time // of the last response
-	for pause, shown := waitPauseMin, began; ; pause = min(2*pause, waitPauseMax) {
+	backoff := retry.Backoff{Min: waitPauseMin, Max: waitPauseMax}
+	for shown := began; ; {
 		short, cancel := context.WithTimeout(ctx, statusTimeout)
 		s, err := client.ImportStatus(short)
 		cancel()
@@ -189,9 +191,7 @@ func (w *importWait) until(ctx context.Context, d Deps, client *admin.Client, wa
 			shown = time.Now()
 			terminal.Fprintln(d.Stderr, progress)
 		}
-		select {
-		case <-time.After(pause):
-		case <-ctx.Done():
+		if !backoff.Wait(ctx) {
 			return nil, errors.New("stopped waiting, but the import continues: see 'cairn import status'")
 		}
 	}

@@ -9,6 +9,7 @@ import (
 
 	"cairn/server/admin"
 	"cairn/server/status"
+	"cairn/storage/retry"
 	"cairn/storage/terminal"
 )
 
@@ -130,7 +131,8 @@ func (s *replicationStatusCmd) gaps(ctx context.Context, client *admin.Client) (
 
 // waitForGaps waits until only gaps are left that need an operator, and returns the last ones.
 func (s *replicationStatusCmd) waitForGaps(ctx context.Context, d Deps, client *admin.Client, began time.Time) ([]status.ReplicationGap, error) {
-	for pause, shown := waitPauseMin, began; ; pause = min(2*pause, waitPauseMax) {
+	backoff := retry.Backoff{Min: waitPauseMin, Max: waitPauseMax}
+	for shown := began; ; {
 		gaps, err := s.gaps(ctx, client)
 		i := slices.IndexFunc(gaps, func(g status.ReplicationGap) bool { return g.Pending })
 		if i < 0 {
@@ -143,9 +145,7 @@ func (s *replicationStatusCmd) waitForGaps(ctx context.Context, d Deps, client *
 			shown = time.Now()
 			terminal.Fprintf(d.Stderr, "waiting: %s\n", gaps[i].Text)
 		}
-		select {
-		case <-time.After(pause):
-		case <-ctx.Done():
+		if !backoff.Wait(ctx) {
 			return gaps, context.Cause(ctx)
 		}
 	}
@@ -168,7 +168,8 @@ func (s *replicationStatusCmd) wait(ctx context.Context, d Deps, client *admin.C
 		return all, errors.New("there is nothing to wait for without replication rules")
 	}
 	goal := all[0].At
-	for pause, shown := waitPauseMin, time.Now(); ; pause = min(2*pause, waitPauseMax) {
+	backoff := retry.Backoff{Min: waitPauseMin, Max: waitPauseMax}
+	for shown := time.Now(); ; {
 		var paused []error
 		for _, r := range all {
 			if r.Paused { // even with an empty queue, because a disabled rule queues nothing
@@ -189,9 +190,7 @@ func (s *replicationStatusCmd) wait(ctx context.Context, d Deps, client *admin.C
 			shown = time.Now()
 			terminal.Fprintf(d.Stderr, "waiting: %s\n", behind[0].Progress())
 		}
-		select {
-		case <-time.After(pause):
-		case <-ctx.Done():
+		if !backoff.Wait(ctx) {
 			return all, context.Cause(ctx)
 		}
 		next, err := s.look(ctx, client)

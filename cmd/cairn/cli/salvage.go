@@ -26,6 +26,7 @@ import (
 	"cairn/storage"
 	"cairn/storage/crypt"
 	"cairn/storage/errs"
+	"cairn/storage/retry"
 	"cairn/storage/salvage"
 	"cairn/storage/terminal"
 	"cairn/storage/vfsx"
@@ -423,10 +424,8 @@ func (r *salvageReleaseCmd) Run(ctx context.Context, d Deps) error {
 			told = true
 			terminal.Fprintf(d.Stderr, "waiting for the server: %v\n", err)
 		}
-		select {
-		case <-ctx.Done():
+		if !retry.Sleep(ctx, time.Second) {
 			return ctx.Err()
-		case <-time.After(time.Second):
 		}
 	}
 	if err != nil {

@@ -68,7 +68,7 @@ func (t *tryCmd) Run(ctx context.Context, d Deps) error {
 	}
 	client := s3Client{http: asking, base: base, region: cfg.Region, keys: config.Credentials{AccessKey: cfg.RootAccessKey, SecretKey: cfg.RootSecretKey}, now: d.Now}
 	var took time.Duration
-	err := retry(ctx, d.Now, t.Wait, tryTimeout, func(ctx context.Context) error {
+	err := retryFor(ctx, d.Now, t.Wait, tryTimeout, func(ctx context.Context) error {
 		if client.keys.AccessKey == "" { // a server that starts for the first time has yet to generate them
 			keys, err := config.ReadCredentials(cfg.DataDir)
 			if err != nil {

@@ -15,6 +15,7 @@ import (
 	"cairn/server/events/target"
 	"cairn/storage/errs"
 	"cairn/storage/pulse"
+	"cairn/storage/retry"
 )
 
 // Meta is the part of the metadata plane that delivery uses. All reads are linearizable.
@@ -164,7 +165,7 @@ func (w *Worker) watch() {
 			for _, o := range w.ranges {
 				o.poke()
 			}
-			if !pause(w.ctx, pokeLinger) {
+			if !retry.Sleep(w.ctx, pokeLinger) {
 				return
 			}
 		}
@@ -234,16 +235,4 @@ func (w *Worker) propose(ctx context.Context, g cluster.GroupID, cmd *metapb.Ran
 		err = errs.New(errs.Kind(res.GetKind()), "delivery", "", res.GetDetail())
 	}
 	return res, err
-}
-
-// pause waits for d. It returns false if ctx ended first.
-func pause(ctx context.Context, d time.Duration) bool {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-		return true
-	case <-ctx.Done():
-		return false
-	}
 }

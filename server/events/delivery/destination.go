@@ -12,6 +12,7 @@ import (
 	"cairn/server/events/target"
 	"cairn/storage/errs"
 	"cairn/storage/pulse"
+	"cairn/storage/retry"
 )
 
 // Limits of the back-off.
@@ -233,7 +234,7 @@ func (ds *destinations) keep(ctx context.Context) {
 		}
 		ds.close(ds.idle())
 		ds.tellLosses(false)
-		if !pause(ctx, catalogAge) {
+		if !retry.Sleep(ctx, catalogAge) {
 			return
 		}
 		select {
@@ -523,11 +524,7 @@ func (p *pass) result(events int, err error) {
 
 // backoff returns the pause after that many consecutive failures.
 func backoff(failures int) time.Duration {
-	bound := backoffMax
-	if failures < 20 {
-		bound = min(bound, backoffMin<<failures)
-	}
-	return backoffMin + rand.N(bound-backoffMin)
+	return backoffMin + rand.N(retry.Delay(2*backoffMin, backoffMax, failures)-backoffMin)
 }
 
 // cut returns the part of an error's text that is kept.

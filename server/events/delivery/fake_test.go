@@ -16,6 +16,7 @@ import (
 	"cairn/proto/metapb"
 	"cairn/server/events/target"
 	"cairn/storage/errs"
+	"cairn/storage/retry"
 )
 
 // store is a metadata plane in memory. It has targets, and ranges whose outboxes behave as rangestate promises.
@@ -191,14 +192,14 @@ func (v view) Led() []cluster.GroupID {
 }
 
 func (v view) Read(ctx context.Context, g cluster.GroupID, fn func(rangestate.Reader) error) error {
-	if !pause(ctx, time.Millisecond) {
+	if !retry.Sleep(ctx, time.Millisecond) {
 		return errs.Wrap(errs.Unavailable, "fake", "", ctx.Err())
 	}
 	v.mu.Lock()
 	r, down := v.ranges[g], v.down[g]
 	v.mu.Unlock()
 	for v.hangs(g) {
-		if !pause(ctx, 10*time.Millisecond) {
+		if !retry.Sleep(ctx, 10*time.Millisecond) {
 			return errs.Wrap(errs.Timeout, "fake", "", ctx.Err())
 		}
 	}
@@ -210,7 +211,7 @@ func (v view) Read(ctx context.Context, g cluster.GroupID, fn func(rangestate.Re
 		v.mu.Lock()
 		lag := v.lag()
 		v.mu.Unlock()
-		pause(ctx, lag)
+		retry.Sleep(ctx, lag)
 	}
 	return err
 }
@@ -222,7 +223,7 @@ func (v view) hangs(g cluster.GroupID) bool {
 }
 
 func (v view) Targets(ctx context.Context) ([]*metapb.SysTarget, error) {
-	if !pause(ctx, time.Millisecond) {
+	if !retry.Sleep(ctx, time.Millisecond) {
 		return nil, ctx.Err()
 	}
 	v.mu.Lock()
@@ -291,7 +292,7 @@ func (r reader) EventTimers(after *metapb.EventTimerID, limit int) ([]rangestate
 }
 
 func (v view) Propose(ctx context.Context, g cluster.GroupID, cmd *metapb.RangeCommand) (*metapb.RangeResult, error) {
-	if !pause(ctx, 5*time.Millisecond) {
+	if !retry.Sleep(ctx, 5*time.Millisecond) {
 		return nil, errs.Wrap(errs.Unavailable, "fake", "", ctx.Err())
 	}
 	v.mu.Lock()
@@ -503,14 +504,14 @@ func (b *box) Send(ctx context.Context, batch []target.Message) (int, error) {
 		<-ctx.Done()
 		return 0, context.Cause(ctx)
 	}
-	if !pause(ctx, max(delay, time.Millisecond)) {
+	if !retry.Sleep(ctx, max(delay, time.Millisecond)) {
 		return 0, context.Cause(ctx)
 	}
 	for i := range batch {
 		if each == 0 {
 			break
 		}
-		if !pause(ctx, each) {
+		if !retry.Sleep(ctx, each) {
 			p.set(func(p *place) { p.got = append(p.got, batch[:i]...) })
 			return i, context.Cause(ctx)
 		}

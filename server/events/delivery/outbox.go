@@ -13,6 +13,7 @@ import (
 	"cairn/cluster/rangestate"
 	"cairn/proto/metapb"
 	"cairn/storage/errs"
+	"cairn/storage/retry"
 )
 
 // Limits for a single pass of a range's loop.
@@ -93,7 +94,7 @@ func (o *outbox) wait() {
 	if time.Since(o.moved) < activeFor {
 		linger = busyLinger
 	}
-	if !pause(o.ctx, linger) {
+	if !retry.Sleep(o.ctx, linger) {
 		return
 	}
 	timer := time.NewTimer(o.rest - linger)

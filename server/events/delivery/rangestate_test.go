@@ -20,6 +20,7 @@ import (
 	"cairn/proto/metapb"
 	"cairn/server/events/target"
 	"cairn/storage/errs"
+	"cairn/storage/retry"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/tier"
 )
@@ -132,7 +133,7 @@ func (p *plane) Led() []cluster.GroupID {
 }
 
 func (p *plane) Read(ctx context.Context, g cluster.GroupID, fn func(rangestate.Reader) error) error {
-	if !pause(ctx, time.Millisecond) {
+	if !retry.Sleep(ctx, time.Millisecond) {
 		return ctx.Err()
 	}
 	snapshot := p.db.NewSnapshot()
@@ -145,7 +146,7 @@ func (p *plane) Read(ctx context.Context, g cluster.GroupID, fn func(rangestate.
 }
 
 func (p *plane) Propose(ctx context.Context, g cluster.GroupID, cmd *metapb.RangeCommand) (*metapb.RangeResult, error) {
-	if !pause(ctx, 5*time.Millisecond) {
+	if !retry.Sleep(ctx, 5*time.Millisecond) {
 		return nil, ctx.Err()
 	}
 	res, err := p.apply(g, cmd)

@@ -11,6 +11,7 @@ import (
 	"cairn/proto/metapb"
 	"cairn/server/events/target"
 	"cairn/storage/errs"
+	"cairn/storage/retry"
 )
 
 // Limits for dropping events and for retries.
@@ -123,7 +124,7 @@ func (l *targetQueue) recoverFromFailure(err error) bool {
 			l.w.cfg.Logger.Warn("cannot process queued events", "target", l.name, "range", l.o.g, "err", err)
 		}
 		// A first conflict is expected: another lane has moved the cursor.
-		if (!errs.Is(err, errs.Conflict) || l.trouble > 1) && !pause(l.ctx, min(busyPoll<<min(l.trouble-1, 10), troubleMax)) {
+		if (!errs.Is(err, errs.Conflict) || l.trouble > 1) && !retry.Sleep(l.ctx, retry.Delay(busyPoll, troubleMax, l.trouble)) {
 			return false
 		}
 		err = l.reread()
@@ -188,7 +189,7 @@ func (l *targetQueue) gather() bool {
 	if rest <= 0 || l.row.Queued >= pageEvents {
 		return true
 	}
-	return pause(l.ctx, rest)
+	return retry.Sleep(l.ctx, rest)
 }
 
 // await waits for the next message from the outbox.

@@ -16,6 +16,7 @@ import (
 	"cairn/s3api/objects"
 	"cairn/storage"
 	"cairn/storage/errs"
+	"cairn/storage/retry"
 )
 
 const (
@@ -41,12 +42,10 @@ func (s *Service) Compare(ctx context.Context, progress func(Count)) (*Report, e
 			if progress != nil {
 				progress(Count{before.Versions + c.found.listed.Versions, before.Bytes + c.found.listed.Bytes})
 			}
-			for try := 1; ; try++ {
+			return retry.Do(ctx, retry.Backoff{Min: waitMin, Max: waitMax}, func(attempt int) (bool, error) {
 				err := step(ctx)
-				if !temporary(err) && !errs.Is(err, errs.Unavailable) || try == compareTries || !sleep(ctx, waitMin<<(try-1), nil) {
-					return err
-				}
-			}
+				return (temporary(err) || errs.Is(err, errs.Unavailable)) && attempt < compareTries, err
+			})
 		}
 		defer func() { before.addAll(c.found.listed) }()
 		return c.run(ctx)

@@ -14,6 +14,7 @@ import (
 	"cairn/s3api/objects"
 	"cairn/storage"
 	"cairn/storage/errs"
+	"cairn/storage/retry"
 )
 
 const (
@@ -48,7 +49,7 @@ func (w *work) keepCopying(ctx context.Context) error {
 		} else if r.failed == 0 || r.temporary { // requests add versions, too
 			rest = min(rest, waitMax)
 		}
-		if !sleep(ctx, rest, w.added) {
+		if !retry.SleepOrWake(ctx, rest, w.added) {
 			return ctx.Err()
 		}
 	}
@@ -140,7 +141,7 @@ func (w *work) copyRest(ctx context.Context) (*round, error) {
 			return r, err
 		}
 		if r.temporary {
-			sleep(ctx, waitMin, nil)
+			retry.Sleep(ctx, waitMin)
 		}
 	}
 }

@@ -11,6 +11,7 @@ import (
 	"cairn/proto/metapb"
 	"cairn/s3api/objects"
 	"cairn/storage/errs"
+	"cairn/storage/retry"
 )
 
 // comparisonsMax is how often a bucket is compared while it keeps changing.
@@ -113,7 +114,7 @@ func (w *work) verify(ctx context.Context) (*Report, error) {
 				}
 				return found, w.put(ctx, w.job.Turn, bucketPrefix+row.Name, row)
 			}
-			sleep(ctx, waitMin, nil)
+			retry.Sleep(ctx, waitMin)
 			if last, err = w.copyRest(ctx); err != nil {
 				return nil, err
 			}

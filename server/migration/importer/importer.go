@@ -96,15 +96,3 @@ func signal(c chan struct{}) {
 	default:
 	}
 }
-
-// sleep waits for d or for a signal on wake, which may be nil. It reports whether ctx is still active.
-func sleep(ctx context.Context, d time.Duration, wake <-chan struct{}) bool {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-	case <-wake:
-	case <-ctx.Done():
-	}
-	return ctx.Err() == nil
-}

@@ -15,6 +15,7 @@ import (
 	"cairn/server/replication/s3dest"
 	"cairn/server/replication/site"
 	"cairn/storage/errs"
+	"cairn/storage/retry"
 )
 
 func invalid(format string, args ...any) error {
@@ -268,7 +269,7 @@ func (s *Service) Switched(ctx context.Context) error {
 		return !was, nil
 	})
 	if err == nil { // everything that is written after the response is late
-		sleep(ctx, time.Duration(min(cutoffMS-s.cfg.Meta.NowMS(), 2*skewMinMS))*time.Millisecond, nil)
+		retry.Sleep(ctx, time.Duration(min(cutoffMS-s.cfg.Meta.NowMS(), 2*skewMinMS))*time.Millisecond)
 	}
 	return err
 }

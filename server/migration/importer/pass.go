@@ -12,6 +12,7 @@ import (
 	"cairn/proto/metapb"
 	"cairn/s3api/objects"
 	"cairn/storage/errs"
+	"cairn/storage/retry"
 )
 
 const (
@@ -27,7 +28,7 @@ func (w *work) keepListing(ctx context.Context) error {
 		if err := w.listAll(ctx); err != nil || w.job.Switched {
 			return err
 		}
-		if !sleep(ctx, max(restMin, 9*time.Since(began)), nil) {
+		if !retry.Sleep(ctx, max(restMin, 9*time.Since(began))) {
 			return ctx.Err()
 		}
 	}

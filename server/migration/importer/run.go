@@ -9,6 +9,7 @@ import (
 	"cairn/cluster"
 	"cairn/storage/errs"
 	"cairn/storage/pulse"
+	"cairn/storage/retry"
 )
 
 const (
@@ -28,7 +29,7 @@ func (s *Service) Run(ctx context.Context) {
 	var turn int64 // of the job that is being worked on; 0: none
 	stop := func() {}
 	defer func() { stop() }()
-	for ok := true; ok; ok = sleep(ctx, pulse.After(lookEvery), s.poke) {
+	for ok := true; ok; ok = retry.SleepOrWake(ctx, pulse.After(lookEvery), s.poke) {
 		var j *job
 		if s.cfg.Meta.CommandVersion() >= uint32(cluster.Format3) && s.cfg.Leads() {
 			var err error
@@ -72,7 +73,7 @@ func (s *Service) begin(ctx context.Context, j *job) (stop func()) {
 	switch j.Phase {
 	case Preparing:
 		step(func(ctx context.Context) error {
-			if j.Turn > 1 && !sleep(ctx, sourceAge, nil) { // until then, a node may use the store of the previous start
+			if j.Turn > 1 && !retry.Sleep(ctx, sourceAge) { // until then, a node may use the store of the previous start
 				return ctx.Err()
 			}
 			return w.prepare(ctx)
@@ -93,19 +94,19 @@ func (s *Service) begin(ctx context.Context, j *job) (stop func()) {
 
 // persist repeats a step until it succeeds or ctx ends. Meanwhile, the status shows its error.
 func (w *work) persist(ctx context.Context, step func(context.Context) error) error {
-	for wait := waitMin; ; {
+	backoff := retry.Backoff{Min: waitMin, Max: waitMax}
+	for {
 		began := time.Now()
 		err := step(ctx)
 		if err == nil || ctx.Err() != nil {
 			return ctx.Err()
 		}
 		if time.Since(began) > 2*waitMax {
-			wait = waitMin
+			backoff.Reset()
 		}
 		done := w.wait(err)
-		sleep(ctx, wait, nil)
+		backoff.Wait(ctx)
 		done()
-		wait = min(2*wait, waitMax)
 	}
 }
 
@@ -158,7 +159,7 @@ func (w *work) does(lane int, what string) (done func()) {
 func (w *work) publish(ctx context.Context) {
 	var stored *progress
 	at, copied, fetched := time.Now(), w.copied.Load(), w.fetched.Load()
-	for sleep(ctx, progressEvery, nil) {
+	for retry.Sleep(ctx, progressEvery) {
 		w.mu.Lock()
 		p := w.progress
 		if p.Doing = w.doing[listing] + w.doing[copying]; w.doing[listing] != "" && w.doing[copying] != "" {

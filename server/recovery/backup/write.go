@@ -11,6 +11,7 @@ import (
 	"github.com/klauspost/compress/zstd"
 
 	"cairn/storage/errs"
+	"cairn/storage/retry"
 )
 
 // pieceBytes is the approximate length of a piece before compression. A backup keeps one or two pieces in memory.
@@ -196,9 +197,7 @@ func (w *writer) group(from Source, start *Pos) (g Group, err error) {
 		if try == triesMax || w.ctx.Err() != nil || errs.Is(err, errs.InvalidArgument) || errs.Is(err, errs.Conflict) {
 			return g, err
 		}
-		select {
-		case <-time.After(tryPause):
-		case <-w.ctx.Done():
+		if !retry.Sleep(w.ctx, tryPause) {
 			return g, err
 		}
 	}

@@ -53,6 +53,7 @@ import (
 	"cairn/server/status"
 	"cairn/storage/errs"
 	"cairn/storage/pulse"
+	"cairn/storage/retry"
 )
 
 // Config configures a Service. All fields are required.
@@ -123,7 +124,7 @@ func (s *Service) Run(ctx context.Context) {
 
 // repeat calls step periodically while this node leads. With many buckets or users, it pauses longer.
 func (s *Service) repeat(ctx context.Context, every time.Duration, step func(context.Context) error) {
-	for pause := pulse.After(every); sleep(ctx, pause) == nil; {
+	for pause := pulse.After(every); retry.Sleep(ctx, pause); {
 		began := time.Now()
 		if s.ready() == nil && s.cfg.Leads() {
 			if err := step(ctx); err != nil && ctx.Err() == nil {
@@ -131,17 +132,6 @@ func (s *Service) repeat(ctx context.Context, every time.Duration, step func(con
 			}
 		}
 		pause = pulse.After(every) + min(2*time.Since(began), 5*every)
-	}
-}
-
-func sleep(ctx context.Context, d time.Duration) error {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-		return nil
-	case <-ctx.Done():
-		return context.Cause(ctx)
 	}
 }
 
@@ -156,7 +146,7 @@ func await(ctx context.Context, try func() error) (last error) {
 		if last == nil || ctx.Err() == nil {
 			last = err
 		}
-		if sleep(ctx, pause) != nil {
+		if !retry.Sleep(ctx, pause) {
 			return last
 		}
 	}

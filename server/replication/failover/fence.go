@@ -16,6 +16,7 @@ import (
 	"cairn/server/replication/site"
 	"cairn/storage"
 	"cairn/storage/errs"
+	"cairn/storage/retry"
 )
 
 // holdMax is how long a call with objects waits for the role and the settings on which they depend. It is longer than
@@ -126,7 +127,8 @@ func (s *Service) Admit(ctx context.Context, acct objects.Account, bucket, call 
 			return acct, err
 		}
 	}
-	for pause, end := 10*time.Millisecond, time.Now().Add(holdMax); ; pause = min(2*pause, 200*time.Millisecond) {
+	backoff := retry.Backoff{Min: 10 * time.Millisecond, Max: 200 * time.Millisecond}
+	for end := time.Now().Add(holdMax); ; {
 		var b *metapb.SysBucket
 		var missing string
 		err := s.cfg.Meta.System(ctx, func(r sysstate.Reader) (err error) {
@@ -139,7 +141,7 @@ func (s *Service) Admit(ctx context.Context, acct objects.Account, bucket, call 
 		case missing == "":
 			vouched, err := s.Vouch(ctx, acct, bucket)
 			return vouched.Mirroring(storage.BucketID(b.Id)), err
-		case time.Now().After(end) || sleep(ctx, pause) != nil:
+		case time.Now().After(end) || !backoff.Wait(ctx):
 			return acct, busy(missing)
 		}
 	}

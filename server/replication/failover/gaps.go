@@ -15,6 +15,7 @@ import (
 	"cairn/s3api/objects"
 	"cairn/s3api/rows"
 	"cairn/server/status"
+	"cairn/storage/retry"
 )
 
 const (
@@ -216,7 +217,7 @@ func (s *Service) backlogs(ctx context.Context, d directory, buckets []*metapb.S
 		if len(behind) == 0 {
 			return gaps
 		}
-		_ = sleep(ctx, echoTime) // the next exchange reports the end of ctx
+		retry.Sleep(ctx, echoTime) // the next exchange reports the end of ctx
 		buckets = behind
 	}
 }
@@ -253,7 +254,7 @@ func (s *Service) keyGaps(ctx context.Context, role *roleRow, buckets []*metapb.
 // lastingKeyGaps is keyGaps without the keys that are just on their way.
 func (s *Service) lastingKeyGaps(ctx context.Context, role *roleRow, buckets []*metapb.SysBucket) []status.ReplicationGap {
 	gaps := s.keyGaps(ctx, role, buckets)
-	if len(gaps) == 0 || sleep(ctx, keysTime) != nil {
+	if len(gaps) == 0 || !retry.Sleep(ctx, keysTime) {
 		return gaps
 	}
 	return s.keyGaps(ctx, role, buckets)

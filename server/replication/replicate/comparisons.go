@@ -12,6 +12,7 @@ import (
 	"cairn/server/status"
 	"cairn/storage/errs"
 	"cairn/storage/pulse"
+	"cairn/storage/retry"
 )
 
 // The result of the last comparison of a bucket with a destination is a row of the system group:
@@ -128,7 +129,7 @@ func explains(before, after []status.Replication, destination string, differing 
 // comparison only while here returns true, which it should on one node of the store.
 func (s *Service) CompareMonthly(ctx context.Context, here func() bool) {
 	failed := map[string]time.Time{} // by the keys of comparisons
-	for sleep(ctx, pulse.After(compareLook)) {
+	for retry.Sleep(ctx, pulse.After(compareLook)) {
 		if !here() {
 			continue
 		}

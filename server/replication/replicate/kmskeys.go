@@ -6,6 +6,7 @@ import (
 
 	"cairn/proto/metapb"
 	"cairn/s3api/objects"
+	"cairn/storage/retry"
 )
 
 const (
@@ -63,7 +64,7 @@ func (v *verifier) keyProblem(ctx context.Context, keys keyPair) (string, error)
 			}
 		}
 		why, err := v.svc.TestKey(ctx, v.bucket, v.src.Destination, keys.there)
-		if why == "" && err == nil || n == rechecks || !sleep(ctx, recheckPause) {
+		if why == "" && err == nil || n == rechecks || !retry.Sleep(ctx, recheckPause) {
 			return why, err
 		}
 	}

@@ -10,6 +10,8 @@ import (
 	"cairn/proto/metapb"
 	"cairn/server/replication/site"
 	"cairn/storage/errs"
+	"cairn/storage/retry"
+	"cairn/storage/syncx"
 )
 
 const (
@@ -66,13 +68,13 @@ func (d *sender) sendWaiting(ctx context.Context, wake chan struct{}, l lane) {
 	var running sync.WaitGroup
 	defer running.Wait()
 	free, moved := make(turn, l.transfers), make(turn, movedMax)
-	var versions versionLocks
+	var versions syncx.KeyedMutex[uint64] // keeps two entries of a large version from sending its data twice
 	var after, rewinds uint64
 	var rewound time.Time
 	for more := true; more || d.await(ctx, wake, func(q *metapb.QueueRow) bool { return q.Waiting > 0 }); {
 		page, err := d.entries(ctx, false, after)
 		if err != nil {
-			more = sleep(ctx, time.Second)
+			more = retry.Sleep(ctx, time.Second)
 			continue
 		}
 		more = len(page.Seqs) > 0
@@ -90,7 +92,7 @@ func (d *sender) sendWaiting(ctx context.Context, wake chan struct{}, l lane) {
 			running.Go(func() {
 				defer free.end()
 				if l.large {
-					defer versions.lock(batch[0].VersionSeq)()
+					defer versions.Lock(batch[0].VersionSeq)()
 				}
 				setQuick(batch, !l.large)
 				if rest := d.deliver(ctx, l.slots, batch, attemptsMax); len(rest) > 0 && moved.take(ctx) {
@@ -114,39 +116,10 @@ func setQuick(changes []*Change, quick bool) {
 	}
 }
 
-// versionLocks keeps two entries of a large version from sending its data twice.
-type versionLocks struct {
-	mu   sync.Mutex
-	held map[uint64]chan struct{}
-}
-
-func (v *versionLocks) lock(seq uint64) (unlock func()) {
-	for {
-		v.mu.Lock()
-		done, held := v.held[seq]
-		if !held {
-			if done = make(chan struct{}); v.held == nil {
-				v.held = map[uint64]chan struct{}{}
-			}
-			v.held[seq] = done
-			v.mu.Unlock()
-			return func() {
-				v.mu.Lock()
-				defer v.mu.Unlock()
-				delete(v.held, seq)
-				close(done)
-			}
-		}
-		v.mu.Unlock()
-		<-done
-	}
-}
-
 // sendFailed tries the failed entries again and again, less often while that achieves nothing.
 func (d *sender) sendFailed(ctx context.Context, wake chan struct{}) {
-	pause := failedMin
-	for d.await(ctx, wake, func(q *metapb.QueueRow) bool { return q.Failed > 0 }) && sleep(ctx, pause) {
-		pause = min(2*pause, failedMax)
+	backoff := retry.Backoff{Min: failedMin, Max: failedMax}
+	for d.await(ctx, wake, func(q *metapb.QueueRow) bool { return q.Failed > 0 }) && backoff.Wait(ctx) {
 		if !d.reach(ctx, time.Now()) { // a withdrawn permission fails each version, but concerns the whole destination
 			return
 		}
@@ -158,7 +131,7 @@ func (d *sender) sendFailed(ctx context.Context, wake chan struct{}) {
 			after = page.Seqs[len(page.Seqs)-1]
 			for _, batch := range batches(append(d.claimed(page, false), d.claimed(page, true)...)) {
 				if d.retry(ctx, batch); slices.ContainsFunc(batch, func(c *Change) bool { return c.Err == nil }) {
-					pause = failedMin
+					backoff.Reset()
 				}
 			}
 		}
@@ -184,12 +157,13 @@ func (d *sender) retry(ctx context.Context, batch []*Change) {
 // whose result is ErrLarge, without recording that.
 func (d *sender) deliver(ctx context.Context, slots turn, batch []*Change, attempts int) (large []*Change) {
 	refused := false
-	for n, pause := 1, retryMin; ctx.Err() == nil; n, pause = n+1, min(2*pause, retryMax) {
+	backoff := retry.Backoff{Min: retryMin, Max: retryMax}
+	for n := 1; ctx.Err() == nil; n++ {
 		err := d.attempt(ctx, slots, batch)
 		if crowded(err) { // no fault of the batch, however long it lasts
 			d.report(err)
 			n, refused = n-1, true
-			sleep(ctx, pause)
+			backoff.Wait(ctx)
 			continue
 		}
 		if (err != nil || refused) && !d.reach(ctx, time.Now()) {
@@ -211,7 +185,7 @@ func (d *sender) deliver(ctx context.Context, slots turn, batch []*Change, attem
 			}
 		}
 		d.finish(ctx, over)
-		if batch = again; len(batch) == 0 || !sleep(ctx, pause) {
+		if batch = again; len(batch) == 0 || !backoff.Wait(ctx) {
 			break
 		}
 	}

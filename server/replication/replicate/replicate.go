@@ -32,6 +32,7 @@ import (
 	"cairn/server/replication/site"
 	"cairn/storage"
 	"cairn/storage/pulse"
+	"cairn/storage/retry"
 )
 
 // Config configures a Service. All fields except Reconcile and Fence are required.
@@ -122,18 +123,6 @@ func signal(c chan struct{}) {
 	}
 }
 
-// sleep waits for d, and reports whether ctx is still active.
-func sleep(ctx context.Context, d time.Duration) bool {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-		return true
-	case <-ctx.Done():
-		return false
-	}
-}
-
 // Run runs the senders of this node until ctx ends, and returns when they have stopped.
 func (s *Service) Run(ctx context.Context) {
 	var running sync.WaitGroup
@@ -149,7 +138,7 @@ func (s *Service) Run(ctx context.Context) {
 		case <-timer.C:
 		case <-ctx.Done():
 		}
-		if timer.Stop(); every != lookIdle && !sleep(ctx, max(rest, time.Until(next))) || ctx.Err() != nil {
+		if timer.Stop(); every != lookIdle && !retry.Sleep(ctx, max(rest, time.Until(next))) || ctx.Err() != nil {
 			return
 		}
 	}

@@ -14,6 +14,7 @@ import (
 	"cairn/s3api/objects"
 	"cairn/s3api/replication"
 	"cairn/server/replication/site"
+	"cairn/storage/retry"
 )
 
 // Pauses after errors. Each is doubled up to its maximum.
@@ -96,7 +97,7 @@ func (d *sender) run() {
 	began := time.Now()
 	b, err := d.bucketRow(d.ctx)
 	if err != nil {
-		sleep(d.ctx, time.Second)
+		retry.Sleep(d.ctx, time.Second)
 		return
 	}
 	d.rules = replication.RulesTo(b.Replication, d.id.destination)
@@ -106,7 +107,7 @@ func (d *sender) run() {
 	defer loops.Wait()
 	loops.Go(func() { d.settle(ctx) })
 	loops.Go(func() { // rules also change while nothing is sent
-		for sleep(ctx, objects.RulesLease) {
+		for retry.Sleep(ctx, objects.RulesLease) {
 			_ = d.holdLease(ctx) // it stops the sender itself
 		}
 	})
@@ -211,7 +212,8 @@ func (d *sender) reach(ctx context.Context, since time.Time) bool {
 		return false
 	}
 	defer d.testing.end()
-	for pause := retryMin; d.reached.Before(since); pause = min(2*pause, retryMax) {
+	backoff := retry.Backoff{Min: retryMin, Max: retryMax}
+	for d.reached.Before(since) {
 		began := time.Now()
 		state, err := d.test(ctx)
 		if ctx.Err() != nil {
@@ -222,7 +224,7 @@ func (d *sender) reach(ctx context.Context, since time.Time) bool {
 			d.heard(state)
 			break
 		}
-		if !sleep(ctx, pause) {
+		if !backoff.Wait(ctx) {
 			return false
 		}
 	}
@@ -258,7 +260,7 @@ func (d *sender) watchThreshold(ctx context.Context, wake chan struct{}) {
 		return
 	}
 	after := make([]struct{ waiting, failed uint64 }, len(thresholds))
-	for d.await(ctx, wake, hasWork) && sleep(ctx, 10*time.Second) {
+	for d.await(ctx, wake, hasWork) && retry.Sleep(ctx, 10*time.Second) {
 		for i, minutes := range thresholds {
 			after[i].waiting = d.reportLate(ctx, minutes, false, after[i].waiting)
 			after[i].failed = d.reportLate(ctx, minutes, true, after[i].failed)

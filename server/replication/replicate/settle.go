@@ -11,6 +11,7 @@ import (
 	"cairn/proto/sitepb"
 	"cairn/server/replication/site"
 	"cairn/storage"
+	"cairn/storage/retry"
 )
 
 // settleLinger is how long results are collected for one command, unless they already fill a good part of it.
@@ -138,7 +139,7 @@ func (d *sender) settle(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		}
-		if len(d.room) < cap(d.room)/4 && !sleep(ctx, settleLinger) {
+		if len(d.room) < cap(d.room)/4 && !retry.Sleep(ctx, settleLinger) {
 			return
 		}
 		op := d.take()
@@ -152,7 +153,7 @@ func (d *sender) settle(ctx context.Context) {
 			if _, err := d.svc.cfg.Meta.DoGroup(ctx, d.id.group, &metapb.RangeCommand{Op: &metapb.RangeCommand_SettleEntries{SettleEntries: op}}); err == nil {
 				break
 			}
-			if !sleep(ctx, time.Second) {
+			if !retry.Sleep(ctx, time.Second) {
 				return
 			}
 		}

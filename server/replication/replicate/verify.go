@@ -13,6 +13,7 @@ import (
 	"cairn/s3api/objects"
 	"cairn/s3api/replication"
 	"cairn/server/status"
+	"cairn/storage/retry"
 )
 
 const (
@@ -145,13 +146,13 @@ func (v *verifier) count(page *Page) {
 
 // compare returns the differences of a page that clients can see.
 func (v *verifier) compare(ctx context.Context, page *Page) ([]Difference, error) {
-	for try, pause := 1, retryMin; ; try, pause = try+1, 2*pause {
+	for try := 1; ; try++ {
 		to, err := v.svc.open(ctx, v.src.row, v.src.Destination)
 		if err != nil {
 			return nil, err
 		}
 		diffs, err := to.Compare(ctx, v.src, page)
-		if err != nil && try < verifyTries && sleep(ctx, pause) {
+		if err != nil && try < verifyTries && retry.Sleep(ctx, retry.Delay(retryMin, retryMax, try)) {
 			continue
 		}
 		if page.Basic {
@@ -177,7 +178,7 @@ func (v *verifier) omitted(page *Page) (diffs []Difference) {
 // recheck keeps only the differences that remain. It looks again only if it knows all of them.
 func (v *verifier) recheck(ctx context.Context, s *suspects) error {
 	for n := 0; n < rechecks && s.count > 0 && uint64(len(s.first)) == s.count; n++ {
-		if !sleep(ctx, recheckPause) {
+		if !retry.Sleep(ctx, recheckPause) {
 			return context.Cause(ctx)
 		}
 		now, err := v.again(ctx, s.first)

@@ -9,6 +9,7 @@ import (
 	"cairn/proto/metapb"
 	"cairn/s3api/replication"
 	"cairn/storage/errs"
+	"cairn/storage/retry"
 )
 
 // pageRows is the number of versions that are compared at a time.
@@ -16,23 +17,23 @@ const pageRows = 1000
 
 // walk carries out the queue's walks until ctx ends.
 func (d *sender) walk(ctx context.Context, wake chan struct{}) {
-	pause, stuck := retryMin, false
+	failures, stuck := 0, false
 	for more := true; more || d.await(ctx, wake, func(q *metapb.QueueRow) bool { return q.Walk != nil }); {
 		var err error
 		switch more, err = d.walkPage(ctx); {
 		case err == nil, errs.Is(err, errs.Conflict):
-			if pause = retryMin; stuck {
+			if failures = 0; stuck {
 				d.report(nil)
 			}
 			stuck = false
 			continue
 		case errs.Is(err, errs.Busy): // the queue is full
-			pause = retryMin
+			failures = 0
 		case ctx.Err() == nil:
 			d.report(err) // the destination may pass its tests, so only this says why the walk is stuck
-			pause, stuck = min(2*pause, retryMax), true
+			failures, stuck = failures+1, true
 		}
-		if !sleep(ctx, pause) {
+		if !retry.Sleep(ctx, retry.Delay(retryMin, retryMax, failures+1)) {
 			return
 		}
 	}

@@ -5,6 +5,8 @@ import (
 	"errors"
 	"net/http"
 	"time"
+
+	"cairn/storage/retry"
 )
 
 const (
@@ -21,21 +23,15 @@ func (e *Error) Temporary() bool {
 
 // Insist repeats a request for a moment while it gets a temporary error, or no response.
 func Insist(ctx context.Context, request func() error) error {
-	for try, lost := 1, 0; ; try++ {
+	lost := 0
+	return retry.Do(ctx, retry.Backoff{Min: 4 * time.Millisecond, Max: 250 * time.Millisecond}, func(attempt int) (bool, error) {
 		err := request()
 		var e *Error
 		if !errors.As(err, &e) {
 			lost++
 		}
-		if err == nil || e != nil && !e.Temporary() || try == insistTries || lost == lostTries {
-			return err
-		}
-		select {
-		case <-time.After(min(2*time.Millisecond<<try, 250*time.Millisecond)):
-		case <-ctx.Done():
-			return err
-		}
-	}
+		return err != nil && (e == nil || e.Temporary()) && attempt < insistTries && lost < lostTries, err
+	})
 }
 
 // Insist is like Do, but repeats the request as the function Insist does.
