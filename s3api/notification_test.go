@@ -26,6 +26,7 @@ import (
 	"cairn/s3api/objects"
 	"cairn/s3api/s3xml"
 	"cairn/storage/errs"
+	"cairn/test/testkit"
 )
 
 const notificationTarget = "/bucket?notification"
@@ -77,24 +78,6 @@ func (a *announced) fail(err error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.err = err
-}
-
-// syncBuffer is a log in memory.
-type syncBuffer struct {
-	mu sync.Mutex
-	b  strings.Builder
-}
-
-func (s *syncBuffer) Write(p []byte) (int, error) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.b.Write(p)
-}
-
-func (s *syncBuffer) String() string {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.b.String()
 }
 
 func newNotifying(t *testing.T, more ...func(*Config)) (*harness, *announced) {
@@ -206,7 +189,7 @@ func TestNotificationRefusals(t *testing.T) {
 // TestNotificationDestinations checks that each destination is asked once, before the configuration is stored, and that
 // S3's error reports the failures.
 func TestNotificationDestinations(t *testing.T) {
-	var logged syncBuffer
+	var logged testkit.LogBuffer
 	h, destinations := newNotifying(t, func(c *Config) {
 		c.Logger = slog.New(slog.NewTextHandler(&logged, &slog.HandlerOptions{Level: slog.LevelWarn}))
 	})

@@ -1,8 +1,6 @@
 package server_test
 
 import (
-	"crypto/sha256"
-	"encoding/hex"
 	"encoding/json"
 	"io"
 	"net"
@@ -15,13 +13,13 @@ import (
 	"time"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
-	v4 "github.com/aws/aws-sdk-go-v2/aws/signer/v4"
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 	"github.com/aws/aws-sdk-go-v2/service/s3/types"
 
 	"cairn/server/admin"
 	"cairn/server/config"
 	"cairn/server/status"
+	"cairn/test/testkit/sdktest"
 )
 
 // request sends a request to S3 with the given credentials. With an empty key, it is anonymous. With presigned, it uses
@@ -39,38 +37,15 @@ func (r *running) request(key, secret, method, path string, presigned bool, head
 	for name, value := range header {
 		req.Header.Set(name, value)
 	}
-	sum := sha256.Sum256([]byte(body))
-	digest, keys := hex.EncodeToString(sum[:]), aws.Credentials{AccessKeyID: key, SecretAccessKey: secret}
-	unescaped := func(o *v4.SignerOptions) { o.DisableURIPathEscaping = true }
+	signer := sdktest.Signer{Key: key, Secret: secret}
 	switch {
 	case key == "":
 	case presigned:
-		q := req.URL.Query()
-		q.Set("X-Amz-Expires", "60")
-		req.URL.RawQuery = q.Encode()
-		at, _, err := v4.NewSigner().PresignHTTP(r.Context(), keys, req, "UNSIGNED-PAYLOAD", "s3", "us-east-1", time.Now(), unescaped)
-		if err != nil {
-			r.Fatal(err)
-		}
-		if req.URL, err = req.URL.Parse(at); err != nil {
-			r.Fatal(err)
-		}
+		signer.Presign(r, req, time.Minute)
 	default:
-		req.Header.Set("X-Amz-Content-Sha256", digest)
-		if err := v4.NewSigner().SignHTTP(r.Context(), keys, req, digest, "s3", "us-east-1", time.Now(), unescaped); err != nil {
-			r.Fatal(err)
-		}
+		signer.Sign(r, req, sdktest.Hash(body))
 	}
-	resp, err := http.DefaultClient.Do(req)
-	if err != nil {
-		r.Fatal(err)
-	}
-	defer resp.Body.Close()
-	text, err := io.ReadAll(resp.Body)
-	if err != nil {
-		r.Fatal(err)
-	}
-	return resp.StatusCode, string(text)
+	return sdktest.Send(r, http.DefaultClient, req)
 }
 
 // lab is a server with a console, the buckets team and copies of the root account, and users whose policies are set by

@@ -2,52 +2,24 @@ package server_test
 
 import (
 	"bytes"
-	"crypto/sha256"
-	"encoding/hex"
 	"encoding/json"
-	"io"
 	"maps"
 	"net/http"
 	"net/url"
 	"regexp"
 	"strings"
 	"testing"
-	"time"
-
-	"github.com/aws/aws-sdk-go-v2/aws"
-	v4 "github.com/aws/aws-sdk-go-v2/aws/signer/v4"
 
 	"cairn/server/admin"
 	"cairn/server/status"
+	"cairn/test/testkit/sdktest"
 )
 
 // ask calls IAM or STS and returns the response, whatever its status is.
 func (r *running) ask(service, key, secret, query string, form ...string) string {
 	r.Helper()
-	values := url.Values{}
-	for i := 0; i < len(form); i += 2 {
-		values.Set(form[i], form[i+1])
-	}
-	body := values.Encode()
-	req, err := http.NewRequestWithContext(r.Context(), http.MethodPost, r.s3+"/"+query, strings.NewReader(body))
-	if err != nil {
-		r.Fatal(err)
-	}
-	req.Header.Set("Content-Type", "application/x-www-form-urlencoded")
-	sum := sha256.Sum256([]byte(body))
-	if err := v4.NewSigner().SignHTTP(r.Context(), aws.Credentials{AccessKeyID: key, SecretAccessKey: secret}, req, hex.EncodeToString(sum[:]), service, "us-east-1", time.Now()); err != nil {
-		r.Fatal(err)
-	}
-	resp, err := http.DefaultClient.Do(req)
-	if err != nil {
-		r.Fatal(err)
-	}
-	defer resp.Body.Close()
-	text, err := io.ReadAll(resp.Body)
-	if err != nil {
-		r.Fatal(err)
-	}
-	return string(text)
+	_, text := sdktest.Signer{Key: key, Secret: secret, Service: service}.PostForm(r, http.DefaultClient, r.s3+"/"+query, form...)
+	return text
 }
 
 // records returns the records of calls with a name, newest first.

@@ -16,6 +16,7 @@ import (
 
 	"cairn/s3api/miniocrypt"
 	"cairn/server/status"
+	"cairn/test/testkit"
 )
 
 // mc makes admin calls as MinIO's client does.
@@ -66,12 +67,7 @@ func (m mc) call(status int, request, text string, want ...string) {
 	}
 }
 
-func (r *running) must(_ any, err error) {
-	r.Helper()
-	if err != nil {
-		r.Fatal(err)
-	}
-}
+func (r *running) must(_ any, err error) { r.Helper(); testkit.Must(r, err) }
 
 // writes checks the error code with which a key writes an object.
 func (r *running) writes(key, secret, want string) {

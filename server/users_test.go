@@ -5,13 +5,10 @@ import (
 	"errors"
 	"io"
 	"log/slog"
-	"net"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
-	"github.com/aws/aws-sdk-go-v2/credentials"
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 	"github.com/aws/smithy-go"
 
@@ -19,6 +16,8 @@ import (
 	"cairn/server/admin"
 	"cairn/server/config"
 	"cairn/storage/vfsx"
+	"cairn/test/testkit/sdktest"
+	"cairn/test/testkit/servertest"
 )
 
 // running is a complete server with its own ports and the accounts root and ann.
@@ -37,33 +36,12 @@ func run(t *testing.T, change ...func(*config.Config)) *running {
 	for _, fn := range change {
 		fn(&cfg)
 	}
-	s, err := server.New(cfg, server.Env{FS: vfsx.NewMem(), Logger: slog.New(slog.DiscardHandler)})
-	if err != nil {
-		t.Fatal(err)
-	}
-	ctx, stop := context.WithCancel(context.Background())
-	done := make(chan error, 1)
-	go func() { done <- s.Run(ctx) }()
-	t.Cleanup(func() {
-		stop()
-		if err := <-done; err != nil {
-			t.Error(err)
-		}
-	})
-	var at, adminAt net.Addr
-	for at == nil {
-		select {
-		case err := <-done:
-			t.Fatal(err)
-		case <-time.After(5 * time.Millisecond):
-			at, adminAt = s.Addrs()
-		}
-	}
+	at, adminAt := servertest.Start(t, cfg, server.Env{FS: vfsx.NewMem(), Logger: slog.New(slog.DiscardHandler)}).WaitForAddrs()
 	return &running{t, "http://" + at.String(), &admin.Client{Base: "http://" + adminAt.String(), AccessKey: "ROOTKEY", SecretKey: "root-secret-key"}}
 }
 
 func (r *running) as(key, secret string) *s3.Client {
-	return s3.New(s3.Options{Region: "us-east-1", BaseEndpoint: &r.s3, UsePathStyle: true, RetryMaxAttempts: 1, Credentials: credentials.NewStaticCredentialsProvider(key, secret, "")})
+	return sdktest.NewClient(r.s3, key, secret)
 }
 
 // put writes an object and returns the error code.

@@ -19,6 +19,7 @@ import (
 	"cairn/proto/metapb"
 	"cairn/storage/errs"
 	"cairn/storage/vfsx"
+	"cairn/test/testkit"
 	"cairn/test/testkit/bubble"
 )
 
@@ -36,12 +37,6 @@ func newNetwork(t testing.TB, n, voters int, sim *netsim.Sim) *nodes {
 
 func (c *nodes) newReal(i int, net *netsim.Network) *node {
 	t := c.t
-	must := func(err error) {
-		t.Helper()
-		if err != nil {
-			t.Fatal(err)
-		}
-	}
 	id, topology := nodeID(i), func() *cluster.Topology { return c.topo }
 	zone := c.topo.Nodes[id].Zone
 	resolve := func(g cluster.GroupID, r cluster.ReplicaID) (cluster.NodeID, bool) { return nodeOf(c.topo, nil, g, r) }
@@ -50,19 +45,19 @@ func (c *nodes) newReal(i int, net *netsim.Network) *node {
 	client := rpc.NewClient(rpc.ClientConfig{Self: id, StoreID: storeID, Dial: host.Dial, Addresses: func(n cluster.NodeID) []string { return []string{string(n) + ":9002"} }})
 	server := rpc.NewServer(rpc.ServerConfig{Self: id, StoreID: storeID})
 	trans, err := raftrpc.New(raftrpc.Config{Self: id, Conn: client.ConnOf(rpc.Raft), Resolve: resolve, Caller: rpc.Caller})
-	must(err)
+	testkit.Must(t, err)
 	fs := vfsx.NewMem()
-	must(fs.MkdirAll("d", 0o755))
+	testkit.Must(t, fs.MkdirAll("d", 0o755))
 	a := &node{c: c, id: id}
 	a.host, err = multiraft.New(multiraft.Config{Node: id, NewStateMachine: newStateMachine, Remote: trans})
-	must(err)
-	must(a.host.AddDrive(multiraft.Drive{ID: driveID(i), FS: fs, Dir: "d"}))
+	testkit.Must(t, err)
+	testkit.Must(t, a.host.AddDrive(multiraft.Drive{ID: driveID(i), FS: fs, Dir: "d"}))
 	trans.Register(server, a.host.Transport())
 	Register(server, ServerConfig{Self: id, Host: a.host, Topology: topology, Caller: rpc.Caller})
 	a.router = NewRouter(Config{Self: id, Host: a.host, Topology: topology, Conn: client.ConnOf(rpc.Meta)})
 	a.meta = metaclient.New(metaclient.Config{Groups: a.router, Elsewhere: a.router, Topology: topology, Now: time.Now, Rand: rand.Reader})
 	lis, err := host.Listen(string(id) + ":9002")
-	must(err)
+	testkit.Must(t, err)
 	a.served.Go(func() { _ = server.Serve(lis) })
 	a.ends = func() {
 		if err := a.host.Close(); err != nil {

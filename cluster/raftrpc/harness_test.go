@@ -24,6 +24,7 @@ import (
 	"cairn/storage"
 	"cairn/storage/errs"
 	"cairn/storage/vfsx"
+	"cairn/test/testkit/wait"
 )
 
 // store is a state machine of registers: a command is "key value".
@@ -340,15 +341,11 @@ func (w *world) local(i int, g cluster.GroupID, key string) (v string) {
 // await waits until a node's replica has a value, and returns how long this took.
 func (w *world) await(i int, g cluster.GroupID, key, value string) time.Duration {
 	w.t.Helper()
-	for began := time.Now(); ; time.Sleep(time.Millisecond) {
-		took := time.Since(began)
-		if w.local(i, g, key) == value {
-			return took
-		}
-		if took > 20*time.Second {
-			w.t.Fatalf("node %d does not get %s=%s", i, key, value)
-		}
+	began, took := time.Now(), time.Duration(0)
+	if !wait.Poll(20*time.Second, time.Millisecond, func() bool { took = time.Since(began); return w.local(i, g, key) == value }) {
+		w.t.Fatalf("node %d does not get %s=%s", i, key, value)
 	}
+	return took
 }
 
 // hole stops all traffic to and from a node.

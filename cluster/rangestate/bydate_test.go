@@ -10,6 +10,7 @@ import (
 	"cairn/s3api/replication"
 	"cairn/storage"
 	"cairn/storage/errs"
+	"cairn/test/testkit"
 )
 
 // oldSites returns two sites whose commands of format 1 write to a versioned bucket.
@@ -128,8 +129,8 @@ func TestTimerFollowsItsVersionToItsDate(t *testing.T) {
 	n := s.writtenBefore()
 	timerAt := func(seq uint64) []byte { return appendSeqRow(nil, kindTimer, 1, "k", seq) }
 	value, err := (&metapb.EventTimerRow{Format: 1, VersionSeq: n.seq, ReadyMs: s.now + dayMS}).MarshalVT()
-	must(t, err)
-	must(t, s.db.Set(timerAt(n.seq), value, pebble.NoSync))
+	testkit.Must(t, err)
+	testkit.Must(t, s.db.Set(timerAt(n.seq), value, pebble.NoSync))
 	s.on("k", &metapb.OrderByDateOp{Bucket: 1, Key: []byte("k")})
 	for seq, want := range map[uint64]bool{n.seq: false, s.row(n).Seq: true} {
 		var timer metapb.EventTimerRow

@@ -16,6 +16,7 @@ import (
 	"cairn/s3api/notification"
 	"cairn/storage"
 	"cairn/storage/errs"
+	"cairn/test/testkit"
 )
 
 const queueARN = "arn:aws:sqs:eu-north-1:1:"
@@ -828,9 +829,9 @@ func TestNewRulesCountAtOnce(t *testing.T) {
 	}
 	// As if a snapshot had been installed.
 	other := &metapb.BucketRow{Format: 1, Id: 1, Generation: s.id(), Events: to("q4")}
-	must(t, s.db.Set(appendRaw(nil, kindBucket, 1, ""), got(other.MarshalVT()), pebble.NoSync))
-	must(t, s.db.Set(appendTarget(nil, testGroup, "q4"), got((&metapb.EventTargetRow{Format: 1, Queued: 5, Cursor: 2}).MarshalVT()), pebble.NoSync))
-	must(t, s.db.Set(appendGroup(nil, testGroup, subLog), got((&metapb.EventLogRow{Format: 1, Rows: 50}).MarshalVT()), pebble.NoSync))
+	testkit.Must(t, s.db.Set(appendRaw(nil, kindBucket, 1, ""), got(other.MarshalVT()), pebble.NoSync))
+	testkit.Must(t, s.db.Set(appendTarget(nil, testGroup, "q4"), got((&metapb.EventTargetRow{Format: 1, Queued: 5, Cursor: 2}).MarshalVT()), pebble.NoSync))
+	testkit.Must(t, s.db.Set(appendGroup(nil, testGroup, subLog), got((&metapb.EventLogRow{Format: 1, Rows: 50}).MarshalVT()), pebble.NoSync))
 	s.m.Reset()
 	s.applyRaw(put())
 	if e := s.events(); e[len(e)-1].Row.Target != "q4" || s.targetRow("q4").Queued != 6 || s.targetRow("q4").Cursor != 2 || s.outboxLog().Rows != 51 {
@@ -846,7 +847,7 @@ func TestThrownAwayBatch(t *testing.T) {
 	if _, err := s.m.Apply(b, []cluster.Entry{{TimeMS: s.now, Data: got(s.command(s.put(1, "k", 1)).MarshalVT())}}); err != nil {
 		t.Fatal(err)
 	}
-	must(t, b.Close())
+	testkit.Must(t, b.Close())
 	s.m.Reset()
 	s.ok(s.put(1, "k", 1))
 	if row, log := s.targetRow("q"), s.outboxLog(); row.Queued != 1 || log.Rows != 1 || len(s.events()) != 1 || s.eventCounter(1, "q").Queued != 1 {

@@ -9,6 +9,7 @@ import (
 	"cairn/cluster"
 	"cairn/proto/metapb"
 	"cairn/storage"
+	"cairn/test/testkit"
 )
 
 // examined returns the problems that an Examiner finds in a group. It adds the differences of the counters to over,
@@ -158,15 +159,15 @@ func wantDamageFound(t *testing.T, db *pebble.DB, kinds ...string) {
 		}
 		tried[kind] = true
 		batch := db.NewIndexedBatch()
-		must(t, batch.Set(key, append([]byte{0xff}, row[1]...), nil))
+		testkit.Must(t, batch.Set(key, append([]byte{0xff}, row[1]...), nil))
 		if problems(batch) == 0 {
 			t.Errorf("a damaged row of the kind %s is not found", kind)
 		}
-		must(t, batch.Delete(key, nil))
+		testkit.Must(t, batch.Delete(key, nil))
 		if problems(batch) == 0 && kind != "h" { // nothing counts tombstones
 			t.Errorf("a missing row of the kind %s is not found", kind)
 		}
-		must(t, batch.Close())
+		testkit.Must(t, batch.Close())
 	}
 	if len(tried) != len(kinds) {
 		t.Errorf("only these kinds were tried: %v", tried)

@@ -6,6 +6,7 @@ import (
 	"cairn/cluster"
 	"cairn/proto/metapb"
 	"cairn/storage"
+	"cairn/test/testkit"
 )
 
 // pair returns two sites that replicate to each other, and give each other all rights.
@@ -193,7 +194,7 @@ func TestExpiryKeepsTheNewerNoncurrentVersionsOfTheOtherSite(t *testing.T) {
 	old, next, third, cur := a.written(), a.written(), a.written(), a.written()
 	converge(a, b)
 	bucket, err := a.view().Bucket(1)
-	must(t, err)
+	testkit.Must(t, err)
 	row := a.row(old)
 	if res := a.on("k", &metapb.ExpireOp{Bucket: 1, ConfigGeneration: bucket.Generation, Entries: []*metapb.ExpireEntry{{
 		What: metapb.ExpireEntry_NONCURRENT, Key: []byte("k"), VersionSeq: row.Seq, VersionNonce: row.Nonce,
@@ -222,7 +223,7 @@ func TestExpiryOfFormat3IsUnchanged(t *testing.T) {
 	a, _ := pair(t)
 	row := a.row(a.written())
 	bucket, err := a.view().Bucket(1)
-	must(t, err)
+	testkit.Must(t, err)
 	a.now += 1000
 	cmd := a.command(&metapb.ExpireOp{Bucket: 1, ConfigGeneration: bucket.Generation, Entries: []*metapb.ExpireEntry{
 		{What: metapb.ExpireEntry_CURRENT, Key: []byte("k"), VersionSeq: row.Seq, VersionNonce: row.Nonce},

@@ -12,6 +12,7 @@ import (
 	"cairn/proto/metapb"
 	"cairn/storage"
 	"cairn/storage/errs"
+	"cairn/test/testkit"
 )
 
 // seen is a copy of a LifecycleRow that can be kept.
@@ -267,7 +268,7 @@ func TestLifecycleCorrupt(t *testing.T) {
 		if !rawKind(kind) {
 			raw = appendSeqRow(nil, kind, 1, "k", 9)
 		}
-		must(t, s.db.Set(raw, []byte("\xff\xff"), pebble.NoSync))
+		testkit.Must(t, s.db.Set(raw, []byte("\xff\xff"), pebble.NoSync))
 		n := 0
 		_, err := s.view().Lifecycle(1, nil, 100, func(*LifecycleRow) (bool, error) { n++; return true, nil })
 		if !errs.Is(err, errs.Corrupt) || n != 1 {
@@ -276,7 +277,7 @@ func TestLifecycleCorrupt(t *testing.T) {
 	}
 	s := newStore(t)
 	s.bucket(1, metapb.Versioning_VERSIONING_ENABLED)
-	must(t, s.db.Set(appendRaw(nil, kindVersion, 1, "k"), nil, pebble.NoSync)) // a key without an end
+	testkit.Must(t, s.db.Set(appendRaw(nil, kindVersion, 1, "k"), nil, pebble.NoSync)) // a key without an end
 	if _, err := s.view().Lifecycle(1, nil, 100, nil); !errs.Is(err, errs.Corrupt) {
 		t.Error(err)
 	}

@@ -10,6 +10,7 @@ import (
 	"cairn/proto/metapb"
 	"cairn/storage"
 	"cairn/storage/errs"
+	"cairn/test/testkit"
 )
 
 func (f *family) run(g cluster.GroupID, op any) *metapb.RangeResult {
@@ -63,7 +64,7 @@ func (f *family) sound(t *testing.T) {
 			t.Errorf("the counters of %v are off by %v", of, c)
 		}
 	}
-	must(t, iterate(f.db, nil, nil, func(raw []byte, _ func() ([]byte, error)) (bool, error) {
+	testkit.Must(t, iterate(f.db, nil, nil, func(raw []byte, _ func() ([]byte, error)) (bool, error) {
 		if !slices.ContainsFunc(owned, func(s cluster.KeySpan) bool { return string(s.Start) <= string(raw) && string(raw) < string(s.End) }) {
 			t.Errorf("no range has the row %q", raw)
 		}
@@ -242,7 +243,7 @@ func TestMergeIsBounded(t *testing.T) {
 	f := newFamily(t)
 	right := f.split(testGroup, 1, "m")
 	for n := range uint64(RowsMax + 1) {
-		must(t, f.db.Set(appendGarbage(nil, right, n+1, 0), nil, pebble.NoSync))
+		testkit.Must(t, f.db.Set(appendGarbage(nil, right, n+1, 0), nil, pebble.NoSync))
 	}
 	wantRejected(t, "much garbage", f.run(right, f.freezeOp(testGroup, right)), errs.Busy)
 }
@@ -251,7 +252,7 @@ func TestRestoredRangeIsNotFrozen(t *testing.T) {
 	value := got((&metapb.RangeDescriptor{Group: 3, Frozen: &metapb.Frozen{Into: 2}}).MarshalVT())
 	out, ok, err := Restored(appendGroup(nil, 3, subDescriptor), value, 1, func(storage.BucketID) bool { return true })
 	var d metapb.RangeDescriptor
-	if must(t, d.UnmarshalVT(out)); err != nil || !ok || d.Group != 3 || d.Frozen != nil {
+	if testkit.Must(t, d.UnmarshalVT(out)); err != nil || !ok || d.Group != 3 || d.Frozen != nil {
 		t.Error(&d, ok, err)
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"cairn/proto/metapb"
 	"cairn/storage"
 	"cairn/storage/errs"
+	"cairn/test/testkit"
 )
 
 func twoSites(t *testing.T) (a, b *mSite) {
@@ -54,11 +55,11 @@ func TestNumbersAfterARestore(t *testing.T) {
 	s.write("k")
 	key := appendGroup(nil, testGroup, subClock)
 	backup, err := s.m.clock.MarshalVT()
-	must(t, err)
+	testkit.Must(t, err)
 	lost := s.write("k").VersionSeq
 	restored, _, err := Restored(key, backup, 1, func(storage.BucketID) bool { return true })
-	must(t, err)
-	must(t, s.db.Set(key, restored, pebble.NoSync))
+	testkit.Must(t, err)
+	testkit.Must(t, s.db.Set(key, restored, pebble.NoSync))
 	s.m.Reset()
 	if again := s.write("other").VersionSeq; again <= lost {
 		t.Fatalf("%d after %d", again, lost)
@@ -93,7 +94,7 @@ func TestLifecycleWaitsForReplication(t *testing.T) {
 	old := a.write("k")
 	a.write("k")
 	row, err := a.view().Bucket(1)
-	must(t, err)
+	testkit.Must(t, err)
 	expire := func() *metapb.RangeResult {
 		return a.on("k", &metapb.ExpireOp{Bucket: 1, ConfigGeneration: row.Generation, Entries: []*metapb.ExpireEntry{
 			{What: metapb.ExpireEntry_NONCURRENT, Key: []byte("k"), VersionSeq: old.VersionSeq, VersionNonce: old.VersionNonce},
@@ -137,7 +138,7 @@ func TestRemovedRuleDropsItsQueue(t *testing.T) {
 	a.configure(nil)
 	a.configure(func(row *metapb.BucketRow) { row.Replication.Rules[0].Existing = nil }, b)
 	row, err := a.view().Object(1, "k", nil)
-	must(t, err)
+	testkit.Must(t, err)
 	if q := a.queues(testGroup); len(q) != 1 || q[0].OldestMs != 0 || row.Sync.Status != metapb.ReplicationStatus_NOT_REPLICATED {
 		t.Fatal(q, row)
 	}
@@ -182,7 +183,7 @@ func TestOnlyTheHomeExpires(t *testing.T) {
 			row.Replication = &metapb.ReplicationConfig{Rules: []*metapb.ReplicationRule{{Site: a.name, Bucket: "b", VersionDeletes: &deletes}}}
 		})
 		row, err := b.view().Bucket(1)
-		must(t, err)
+		testkit.Must(t, err)
 		return b.on("k", &metapb.ExpireOp{Bucket: 1, ConfigGeneration: row.Generation, Entries: []*metapb.ExpireEntry{
 			{What: metapb.ExpireEntry_NONCURRENT, Key: []byte("k"), VersionSeq: old.Seq, VersionNonce: old.Nonce},
 		}}).Entries[0]

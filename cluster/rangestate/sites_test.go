@@ -13,6 +13,7 @@ import (
 	"cairn/s3api/replication"
 	"cairn/storage"
 	"cairn/storage/errs"
+	"cairn/test/testkit"
 )
 
 const minuteMS = 60_000
@@ -103,7 +104,7 @@ func (s *mSite) rows() (all []*metapb.KeyedRow) {
 	s.t.Helper()
 	for after := (*metapb.VersionPos)(nil); ; {
 		page, err := s.viewOf(s.route(cluster.Pos{Bucket: 1, Key: storage.Key(after.GetKey())})).Versions(&metapb.VersionsQuery{Bucket: 1, After: after, Limit: 50})
-		must(s.t, err)
+		testkit.Must(s.t, err)
 		switch all = append(all, page.Rows...); {
 		case page.More:
 			after = &metapb.VersionPos{Key: all[len(all)-1].Key, Seq: all[len(all)-1].Row.Seq}
@@ -135,7 +136,7 @@ func (s *mSite) rowAt(n mName) *metapb.ObjectRow {
 	page, err := s.viewOf(s.route(cluster.Pos{Bucket: 1, Key: storage.Key(n.key)})).Versions(&metapb.VersionsQuery{
 		Bucket: 1, After: &metapb.VersionPos{Key: []byte(n.key), Seq: n.seq + 1}, Through: &metapb.VersionPos{Key: []byte(n.key), Seq: n.seq}, Limit: 1,
 	})
-	must(s.t, err)
+	testkit.Must(s.t, err)
 	if len(page.Rows) == 0 {
 		return nil
 	}
@@ -148,13 +149,13 @@ func (s *mSite) live() []*metapb.KeyedRow {
 
 func (s *mSite) queues(g cluster.GroupID) []*metapb.QueueState {
 	page, err := s.viewOf(g).Queues(&metapb.QueuesQuery{Limit: 10})
-	must(s.t, err)
+	testkit.Must(s.t, err)
 	return page.Queues
 }
 
 func (s *mSite) entries(g cluster.GroupID, destination string, failed bool) *metapb.EntriesPage {
 	page, err := s.viewOf(g).Entries(&metapb.EntriesQuery{Bucket: 1, Destination: destination, Failed: failed, Limit: EntriesMax})
-	must(s.t, err)
+	testkit.Must(s.t, err)
 	return page
 }
 
@@ -184,7 +185,7 @@ func idOfRow(row *metapb.ObjectRow) storage.VersionID {
 func (s *mSite) expire(r *metapb.KeyedRow) *metapb.RangeResult {
 	s.t.Helper()
 	b, err := s.viewOf(s.route(cluster.Pos{Bucket: 1, Key: storage.Key(r.Key)})).Bucket(1)
-	must(s.t, err)
+	testkit.Must(s.t, err)
 	e := &metapb.ExpireEntry{What: metapb.ExpireEntry_CURRENT, Key: r.Key, VersionSeq: r.Row.Seq, VersionNonce: r.Row.Nonce, MarkerNonce: s.id(), TagsHash: TagsHash(r.Row.GetAttributes().GetTags())}
 	if r.Row.NoncurrentMs != 0 {
 		e.What = metapb.ExpireEntry_NONCURRENT
@@ -309,7 +310,7 @@ func (w *mesh) walk(s *mSite, g cluster.GroupID, q *metapb.QueueState) {
 	}
 	page, err := v.Versions(&metapb.VersionsQuery{Bucket: 1, After: after, Limit: 7})
 	if !errs.Is(err, errs.WrongRange) {
-		must(w.t, err)
+		testkit.Must(w.t, err)
 	}
 	op := &metapb.WalkedOp{Bucket: 1, Destination: q.Destination, Running: q.Row.Walk.Running, From: q.Row.Walk.After}
 	for _, r := range page.GetRows() {
@@ -539,7 +540,7 @@ func (w *mesh) compare() {
 			if found, _ := examined(w.t, s.db, over, g); len(found) > 0 {
 				w.t.Fatal(s.name, found)
 			}
-			must(w.t, s.viewOf(g).Walk(func(it *Item) error {
+			testkit.Must(w.t, s.viewOf(g).Walk(func(it *Item) error {
 				chunks += len(it.Object.GetData().GetChunks()) + len(it.Garbage.GetChunks())
 				return it.Err
 			}))

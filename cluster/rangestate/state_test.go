@@ -8,6 +8,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"cairn/proto/metapb"
+	"cairn/test/testkit"
 )
 
 // state contains all rows of a store, read in the simplest way, directly from the raw keys.
@@ -31,13 +32,6 @@ type stateVersion struct {
 	current bool
 }
 
-func must(t testing.TB, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
 func parse(t testing.TB, db *pebble.DB) *state {
 	t.Helper()
 	s := &state{
@@ -51,7 +45,7 @@ func parse(t testing.TB, db *pebble.DB) *state {
 	}
 	version := func(pos string, value string, current bool) {
 		row := &metapb.ObjectRow{}
-		must(t, row.UnmarshalVT([]byte(value)))
+		testkit.Must(t, row.UnmarshalVT([]byte(value)))
 		where := fmt.Sprintf("%s/version %d", pos, row.Seq)
 		if s.versions[where] != nil {
 			t.Errorf("%s is there twice", where)
@@ -73,7 +67,7 @@ func parse(t testing.TB, db *pebble.DB) *state {
 		if kind == kindGroup {
 			if raw[9] == subGarbage {
 				row := &metapb.GarbageRow{}
-				must(t, row.UnmarshalVT([]byte(value)))
+				testkit.Must(t, row.UnmarshalVT([]byte(value)))
 				if len(row.Chunks) == 0 {
 					t.Errorf("empty garbage row %v", row)
 				}
@@ -110,11 +104,11 @@ func parse(t testing.TB, db *pebble.DB) *state {
 			s.nulls[pos] = binary.BigEndian.Uint64([]byte(value))
 		case kindUpload:
 			row := &metapb.UploadRow{}
-			must(t, row.UnmarshalVT([]byte(value)))
+			testkit.Must(t, row.UnmarshalVT([]byte(value)))
 			s.uploads[upload] = row
 		case kindPart:
 			row := &metapb.PartRow{}
-			must(t, row.UnmarshalVT([]byte(value)))
+			testkit.Must(t, row.UnmarshalVT([]byte(value)))
 			where := fmt.Sprintf("%s part %d", upload, suffixNumber(raw))
 			if row.Data == nil {
 				row.Data = &metapb.Data{}
@@ -124,14 +118,14 @@ func parse(t testing.TB, db *pebble.DB) *state {
 			parts[where] = upload
 		case kindManifest:
 			row := &metapb.ManifestRow{}
-			must(t, row.UnmarshalVT([]byte(value)))
+			testkit.Must(t, row.UnmarshalVT([]byte(value)))
 			manifest[upload] = true
 			for _, p := range row.Parts {
 				listed[fmt.Sprintf("%s part %d", upload, p.Number)] = true
 			}
 		case kindDoomed:
 			row := &metapb.DoomedRow{}
-			must(t, row.UnmarshalVT([]byte(value)))
+			testkit.Must(t, row.UnmarshalVT([]byte(value)))
 			at := fmt.Sprintf("%s/upload %d", pos, row.UploadSeq)
 			dooms[at] = append(dooms[at], row)
 		case kindBucket, kindCompleted, kindOutcome, kindRepair, kindTimer:

@@ -16,17 +16,16 @@ import (
 	"cairn/server"
 	"cairn/server/config"
 	"cairn/server/core"
+	"cairn/test/testkit/clitest"
 	"cairn/test/testkit/ports"
 )
 
 // cairn carries out a command line with all that is behind it but a server.
 func cairn(t *testing.T, args ...string) (code int, stdout, stderr string) {
 	t.Helper()
-	var out, errOut bytes.Buffer
-	d := cli.Deps{Stdout: &out, Stderr: &errOut, Now: time.Now, VerifyOffline: verifyOffline}
+	d := cli.Deps{Now: time.Now, VerifyOffline: verifyOffline}
 	d.Serve = func(context.Context, config.Config, *slog.Logger) error { panic("no server was asked for") }
-	code = cli.Run(t.Context(), args, d)
-	return code, out.String(), errOut.String()
+	return clitest.Run(t.Context(), d, args...)
 }
 
 // names are all files and folders in dir.

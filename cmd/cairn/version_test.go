@@ -9,6 +9,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"cairn/test/testkit"
 )
 
 func TestVersionNeedsNoTag(t *testing.T) {
@@ -31,7 +33,7 @@ func TestVersionNeedsNoTag(t *testing.T) {
 // changelogSections returns the text of each release, newest first.
 func changelogSections(t *testing.T) []string {
 	t.Helper()
-	text, err := os.ReadFile("../../CHANGELOG.md")
+	text, err := os.ReadFile(testkit.RepoPath("CHANGELOG.md"))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -10,6 +10,7 @@ import (
 	"cairn/s3api/credentials"
 	"cairn/s3api/iam"
 	"cairn/s3api/policy"
+	"cairn/test/testkit"
 	"cairn/test/testkit/iamtest"
 	"cairn/test/testkit/seed"
 )
@@ -23,12 +24,7 @@ type family struct {
 	key iam.ChosenKey // of svc
 }
 
-func (f *family) must(err error) {
-	f.Helper()
-	if err != nil {
-		f.Fatal(err)
-	}
-}
+func (f *family) must(err error) { f.Helper(); testkit.Must(f, err) }
 
 func newFamily(t *testing.T) *family {
 	f := &family{T: t, now: time.Now()}

@@ -19,6 +19,7 @@ import (
 	"cairn/storage"
 	"cairn/storage/crypt"
 	"cairn/storage/errs"
+	"cairn/test/testkit"
 	"cairn/test/testkit/iamtest"
 )
 
@@ -86,12 +87,7 @@ func (b *bench) time() cluster.Time {
 	return cluster.TimeOf(b.now.UnixMilli())
 }
 
-func (b *bench) ok(err error) {
-	b.Helper()
-	if err != nil {
-		b.Fatal(err)
-	}
-}
+func (b *bench) ok(err error) { b.Helper(); testkit.Must(b, err) }
 
 // refused checks the error that S3 returns.
 func (b *bench) refused(what string, err error, code s3err.Code) {

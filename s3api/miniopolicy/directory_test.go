@@ -11,6 +11,7 @@ import (
 	"cairn/s3api/iam"
 	"cairn/s3api/miniopolicy"
 	"cairn/storage/errs"
+	"cairn/test/testkit"
 	"cairn/test/testkit/iamtest"
 )
 
@@ -39,12 +40,7 @@ func newBench(t *testing.T) *bench {
 	return b
 }
 
-func (b *bench) must(err error) {
-	b.Helper()
-	if err != nil {
-		b.Fatal(err)
-	}
-}
+func (b *bench) must(err error) { b.Helper(); testkit.Must(b, err) }
 
 func (b *bench) done(_ []string, err error) { b.Helper(); b.must(err) }
 

@@ -13,6 +13,8 @@ import (
 	"unicode/utf16"
 
 	"github.com/alecthomas/kong"
+
+	"cairn/test/testkit"
 )
 
 // load parses args as a command line would.
@@ -445,7 +447,7 @@ func TestReserveFor(t *testing.T) {
 }
 
 func TestOperationsNameEverySetting(t *testing.T) {
-	text, err := os.ReadFile(filepath.Join("..", "..", "docs", "configuration.md"))
+	text, err := os.ReadFile(testkit.RepoPath("docs", "configuration.md"))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -6,12 +6,14 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"cairn/test/testkit"
 )
 
 // packaged returns the configuration file of the packages, and which of its lines are settings with a # in front.
 func packaged(t *testing.T) (lines []string, off []int) {
 	t.Helper()
-	data, err := os.ReadFile("../../packaging/files/cairn.yaml")
+	data, err := os.ReadFile(testkit.RepoPath("packaging/files/cairn.yaml"))
 	if err != nil {
 		t.Fatal(err)
 	}

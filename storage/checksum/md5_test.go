@@ -7,13 +7,9 @@ import (
 	"math/rand/v2"
 	"sync"
 	"testing"
-)
 
-func randomBody(seed byte, n int) []byte {
-	body := make([]byte, n)
-	_, _ = rand.NewChaCha8([32]byte{seed}).Read(body)
-	return body
-}
+	"cairn/test/testkit"
+)
 
 // TestMD5s hashes bodies of all sizes at the same time, in pieces of all lengths. Some are settled in between and some
 // are dropped. Every hash must match crypto/md5.
@@ -25,7 +21,7 @@ func TestMD5s(t *testing.T) {
 		rng := rand.New(rand.NewPCG(uint64(i), 1))
 		wg.Go(func() {
 			for range 8 {
-				body := randomBody(byte(i), rng.IntN(2<<20))
+				body := testkit.Content(uint64(i), rng.IntN(2<<20))
 				h := m.New(int64(len(body)))
 				drop := rng.IntN(4) == 0
 				for off := 0; off < len(body); {
@@ -63,7 +59,7 @@ func TestMD5sTogether(t *testing.T) {
 		var m MD5s
 		hashes, bodies := make([]*MD5, n), make([][]byte, n)
 		for i := range hashes {
-			hashes[i], bodies[i] = m.New(1<<20), randomBody(byte(i), 100_000+i*7001)
+			hashes[i], bodies[i] = m.New(1<<20), testkit.Content(uint64(i), 100_000+i*7001)
 		}
 		for i, h := range hashes {
 			h.Add(bodies[i])
@@ -92,7 +88,7 @@ func BenchmarkMD5s(b *testing.B) {
 	for _, n := range []int{1, 2, 3, 4, 8, 16} {
 		b.Run(fmt.Sprint(n), func(b *testing.B) {
 			var m MD5s
-			body := randomBody(1, 1<<20)
+			body := testkit.Content(1, 1<<20)
 			hashes := make([]*MD5, n)
 			for i := range hashes {
 				hashes[i] = m.New(1 << 30)

@@ -6,6 +6,8 @@ import (
 	"testing"
 
 	"golang.org/x/sys/cpu"
+
+	"cairn/test/testkit"
 )
 
 // TestMD5Lanes checks that both kinds of lanes match crypto/md5, whichever of them is used on this machine.
@@ -26,7 +28,7 @@ func TestMD5Lanes(t *testing.T) {
 			var from [lanesMax]*byte
 			var want [lanesMax][md5.Size]byte
 			for i := range from {
-				body := randomBody(byte(i), 64*blocks-9) // leaves space for the padding at the end
+				body := testkit.Content(uint64(i), 64*blocks-9) // leaves space for the padding at the end
 				want[i] = md5.Sum(body)
 				body = binary.LittleEndian.AppendUint64(append(body, 0x80), uint64(8*len(body)))
 				from[i] = &body[0]

@@ -4,6 +4,8 @@ import (
 	"crypto/sha256"
 	"fmt"
 	"testing"
+
+	"cairn/test/testkit"
 )
 
 // TestSHA256Each checks that every hash matches crypto/sha256, for any number and length of messages.
@@ -12,7 +14,7 @@ func TestSHA256Each(t *testing.T) {
 		for _, size := range []int{0, 1, 55, 56, 63, 64, 65, 119, 120, 1000, 65536, 65537, 200_000} {
 			messages, sums := make([][]byte, n), make([][sha256.Size]byte, n)
 			for i := range messages {
-				messages[i] = randomBody(byte(i), size)
+				messages[i] = testkit.Content(uint64(i), size)
 			}
 			SHA256Each(sums, messages)
 			for i, m := range messages {
@@ -30,7 +32,7 @@ func BenchmarkSHA256Each(b *testing.B) {
 		b.Run(fmt.Sprint(n), func(b *testing.B) {
 			messages, sums := make([][]byte, n), make([][sha256.Size]byte, n)
 			for i := range messages {
-				messages[i] = randomBody(byte(i), 64<<10)
+				messages[i] = testkit.Content(uint64(i), 64<<10)
 			}
 			b.SetBytes(int64(n * 64 << 10))
 			for b.Loop() {

@@ -3,7 +3,6 @@ package chunkio
 import (
 	"bytes"
 	"context"
-	"encoding/binary"
 	"fmt"
 	"hash/maphash"
 	"io"
@@ -18,6 +17,7 @@ import (
 	"cairn/storage"
 	"cairn/storage/errs"
 	"cairn/storage/placement"
+	"cairn/test/testkit"
 )
 
 // fakeDrive is an in-memory drive with faults that can be enabled. It also checks that callers follow the contract: a
@@ -388,13 +388,7 @@ func shardOf(ref *metapb.ChunkRef, stripe, i int) storage.ShardID {
 	return storage.ShardID{PG: storage.PGID(ref.Pg), Chunk: storage.ChunkID(ref.Id), Stripe: uint16(stripe), Index: uint8(i)}
 }
 
-func randomBytes(rng *rand.Rand, n int) []byte {
-	var seed [32]byte
-	binary.LittleEndian.PutUint64(seed[:], rng.Uint64())
-	b := make([]byte, n)
-	_, _ = rand.NewChaCha8(seed).Read(b)
-	return b
-}
+func randomBytes(rng *rand.Rand, n int) []byte { return testkit.Content(rng.Uint64(), n) }
 
 var hashSeed = maphash.MakeSeed()
 

@@ -6,12 +6,13 @@ import (
 	"testing"
 
 	"cairn/storage"
+	"cairn/test/testkit"
 )
 
 // BenchmarkWrite measures the cost of compressing a body of one chunk.
 func BenchmarkWrite(b *testing.B) {
 	rnd := rand.New(rand.NewPCG(1, 2))
-	for name, body := range map[string][]byte{"text": text(rnd, 16<<20), "noise": noise(rnd, 16<<20), "small": text(rnd, 8<<10)} {
+	for name, body := range map[string][]byte{"text": text(rnd, 16<<20), "noise": testkit.RandomBytes(rnd, 16<<20), "small": text(rnd, 8<<10)} {
 		b.Run(name, func(b *testing.B) {
 			f := newFake()
 			p := newPlane(b, f)

@@ -20,6 +20,7 @@ import (
 	"cairn/storage"
 	"cairn/storage/chunkio"
 	"cairn/storage/errs"
+	"cairn/test/testkit"
 	"cairn/test/testkit/seed"
 )
 
@@ -121,14 +122,6 @@ func free(t *testing.T, p *Plane) {
 	}
 }
 
-func noise(rnd *rand.Rand, n int) []byte {
-	p := make([]byte, n)
-	for i := range p {
-		p[i] = byte(rnd.Uint32())
-	}
-	return p
-}
-
 // text returns text that can be compressed to about a third.
 func text(rnd *rand.Rand, n int) []byte {
 	var p []byte
@@ -197,7 +190,7 @@ func TestRoundTrip(t *testing.T) {
 	f := newFake()
 	p := newPlane(t, f)
 	for _, n := range []int{1, 100, 5000, frameBytes - 1, frameBytes, frameBytes + 1, 5*frameBytes/2 + 3} {
-		if _, stored, packed := mustWrite(t, p, rnd, noise(rnd, n)); stored != n || packed != 0 {
+		if _, stored, packed := mustWrite(t, p, rnd, testkit.RandomBytes(rnd, n)); stored != n || packed != 0 {
 			t.Errorf("%d random bytes are stored as %d", n, stored)
 		}
 		body := text(rnd, n)
@@ -222,7 +215,7 @@ func TestRoundTrip(t *testing.T) {
 	if refs, _, packed := mustWrite(t, p, rnd, text(rnd, n)); len(refs) != 3 || packed != 3 {
 		t.Errorf("%d chunks, %d of them compressed", len(refs), packed)
 	}
-	mixed := slices.Concat(noise(rnd, 2*frameBytes), text(rnd, 2*frameBytes), noise(rnd, 100_000))
+	mixed := slices.Concat(testkit.RandomBytes(rnd, 2*frameBytes), text(rnd, 2*frameBytes), testkit.RandomBytes(rnd, 100_000))
 	refs, _, _ := mustWrite(t, p, rnd, mixed)
 	if len(refs) != 3 || compressed(refs[0]) || !compressed(refs[1]) || compressed(refs[2]) {
 		t.Errorf("a text between random bytes: %v", refs)
@@ -270,6 +263,7 @@ func (idle) Rebuild(context.Context, storage.Owner, *metapb.ChunkRef, []int) err
 
 // TestSampling checks that bodies that cannot be compressed are only sampled after a while.
 func TestSampling(t *testing.T) {
+	noise := testkit.RandomBytes
 	rnd := rand.New(rand.NewPCG(seed.Of(t), 0))
 	p := newPlane(t, newFake())
 	p.pieces = 3 * frameBytes

@@ -7,12 +7,13 @@ import (
 
 	"cairn/storage"
 	"cairn/storage/vfsx"
+	"cairn/test/testkit"
 )
 
 // benchDrive returns a drive on the file system of the operating system, in $TMPDIR.
 func benchDrive(b *testing.B) *Drive {
 	dir := b.TempDir() + "/d"
-	ok(b, Format(vfsx.OS(), dir, Identity{DriveID: testID}))
+	testkit.Must(b, Format(vfsx.OS(), dir, Identity{DriveID: testID}))
 	return told(b, Config{FS: vfsx.OS(), Dir: dir})
 }
 
@@ -49,7 +50,7 @@ func BenchmarkRead(b *testing.B) {
 			ids := make([]storage.ShardID, 200)
 			for i := range ids {
 				ids[i] = shardID(1, uint64(i), 0)
-				ok(b, put(d, ids[i], n))
+				testkit.Must(b, put(d, ids[i], n))
 			}
 			b.SetBytes(int64(n))
 			b.ReportAllocs()

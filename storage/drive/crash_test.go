@@ -18,6 +18,7 @@ import (
 	"cairn/storage"
 	"cairn/storage/errs"
 	"cairn/storage/vfsx"
+	"cairn/test/testkit"
 	"cairn/test/testkit/seed"
 	"cairn/test/testkit/tier"
 
@@ -204,7 +205,7 @@ func (c *crasher) round() {
 	wg.Go(func() {
 		for i := 0; i < 5 && !stop(); i++ {
 			if i == 3 {
-				ok(c.t, over.Rotate())
+				testkit.Must(c.t, over.Rotate())
 			}
 			if _, err := over.Rewrite(); err != nil {
 				c.t.Errorf("rewrite: %v", err)
@@ -222,12 +223,12 @@ func (c *crasher) round() {
 	if err := audit(d); err != nil {
 		c.fatalf("after work: %v", err)
 	}
-	ok(c.t, d.Close())
+	testkit.Must(c.t, d.Close())
 	c.fs, c.model = crashed, then
 	c.crashes++
 	if c.rng.IntN(12) == 0 {
 		c.rebuilt++
-		ok(c.t, c.fs.RemoveAll(testDir+"/index"))
+		testkit.Must(c.t, c.fs.RemoveAll(testDir+"/index"))
 	}
 	if c.rng.IntN(10) == 0 {
 		c.clock.Add(storage.TombstoneTTL.Milliseconds() / 3)
@@ -239,7 +240,7 @@ func (c *crasher) tell(d *Drive) {
 	for pg, e := range c.model.epochs {
 		// The drive must remember an acknowledged higher epoch, even if an outdated system sends a lower one.
 		if e.acked > 1 {
-			ok(c.t, d.SetEpochs(ctx, map[storage.PGID]storage.Epoch{pg: e.acked - 1}))
+			testkit.Must(c.t, d.SetEpochs(ctx, map[storage.PGID]storage.Epoch{pg: e.acked - 1}))
 			h := header(storage.ShardID{PG: pg, Stripe: 500})
 			h.Epoch = e.acked - 1
 			if err := d.Append(ctx, h, []byte("x"), nil); !errs.Is(err, errs.StaleEpoch) {
@@ -255,7 +256,7 @@ func (c *crasher) tell(d *Drive) {
 		e.acked = e.tried
 		c.model.epochs[pg] = e
 	}
-	ok(c.t, d.SetEpochs(ctx, epochs))
+	testkit.Must(c.t, d.SetEpochs(ctx, epochs))
 }
 
 // op performs one random operation.
@@ -542,7 +543,7 @@ func audit(d *Drive) error {
 func (c *crasher) scan(d *Drive, live int) {
 	c.scanned++
 	seen := map[storage.ShardID]bool{}
-	ok(c.t, d.Scan(ctx, func(f FrameInfo) error {
+	testkit.Must(c.t, d.Scan(ctx, func(f FrameInfo) error {
 		if f.Err != nil && f.Payload == 0 && c.rebuilt > 0 {
 			return nil // only the index knows that a partial hole after a crash is a hole
 		}
@@ -556,11 +557,11 @@ func (c *crasher) scan(d *Drive, live int) {
 		return nil
 	}))
 	var stats Stats
-	ok(c.t, d.keeper.job(func() error { stats = d.Stats(); return nil })) // not during a move
+	testkit.Must(c.t, d.keeper.job(func() error { stats = d.Stats(); return nil })) // not during a move
 	if len(seen) != live || stats.Shards != int64(live) {
 		c.fatalf("scan found %d shards, stats tell %d, the model has %d", len(seen), stats.Shards, live)
 	}
-	ok(c.t, d.CrossCheck(ctx, func(m Mismatch) error {
+	testkit.Must(c.t, d.CrossCheck(ctx, func(m Mismatch) error {
 		if m.ID == (storage.ShardID{}) && c.rebuilt > 0 {
 			return nil
 		}
@@ -568,7 +569,7 @@ func (c *crasher) scan(d *Drive, live int) {
 		return nil
 	}))
 	bad, err := d.Bad()
-	ok(c.t, err)
+	testkit.Must(c.t, err)
 	for _, b := range bad {
 		if !b.Tail && c.rebuilt == 0 {
 			c.fatalf("damage where nothing was damaged: %+v", b)

@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"cairn/storage"
+	"cairn/test/testkit"
 )
 
 func TestSpaceThatWasReturnedIsNotDead(t *testing.T) {
@@ -13,12 +14,12 @@ func TestSpaceThatWasReturnedIsNotDead(t *testing.T) {
 	d := told(t, cfg)
 	ids := []storage.ShardID{shardID(1, 1, 0), shardID(1, 2, 0), shardID(1, 3, 0)}
 	for _, id := range ids {
-		ok(t, put(d, id, shardBytes))
+		testkit.Must(t, put(d, id, shardBytes))
 	}
-	ok(t, remove(d, ids[1]))
+	testkit.Must(t, remove(d, ids[1]))
 	returned := func() bool { return d.Stats().DeadBytes < shardBytes/10 }
 	eventually(t, "the hole does not count as dead", returned)
-	ok(t, d.Close())
+	testkit.Must(t, d.Close())
 	d = told(t, cfg)
 	if !returned() {
 		t.Errorf("after a restart, %d bytes are dead, want the hole not to count", d.Stats().DeadBytes)

@@ -9,13 +9,14 @@ import (
 	"cairn/storage"
 	"cairn/storage/errs"
 	"cairn/storage/vfsx"
+	"cairn/test/testkit"
 )
 
 func TestAppendReadRemove(t *testing.T) {
 	d := told(t, small(newMem(t)))
 	sizes := []int{1, 7, 4096, 65536, 65537, 200_000}
 	for i, n := range sizes {
-		ok(t, put(d, shardID(1, uint64(i), 0), n))
+		testkit.Must(t, put(d, shardID(1, uint64(i), 0), n))
 	}
 	for i, n := range sizes {
 		id := shardID(1, uint64(i), 0)
@@ -23,7 +24,7 @@ func TestAppendReadRemove(t *testing.T) {
 		want := payload(id, n)
 		for _, r := range [][2]int{{0, 1}, {n - 1, 1}, {n / 2, n - n/2}, {n / 3, n / 3}, {0, 0}} {
 			got, err := read(d, id, r[0], r[1])
-			ok(t, err)
+			testkit.Must(t, err)
 			if !bytes.Equal(got, want[r[0]:r[0]+r[1]]) {
 				t.Fatalf("wrong bytes at %v of %d", r, n)
 			}
@@ -33,13 +34,13 @@ func TestAppendReadRemove(t *testing.T) {
 	}
 	_, err := read(d, shardID(1, 99, 0), 0, 1)
 	wantKind(t, err, errs.NotFound)
-	ok(t, remove(d, shardID(1, 2, 0), shardID(1, 98, 0)))
+	testkit.Must(t, remove(d, shardID(1, 2, 0), shardID(1, 98, 0)))
 	_, err = read(d, shardID(1, 2, 0), 0, 1)
 	wantKind(t, err, errs.Gone)
 	wantKind(t, put(d, shardID(1, 2, 0), 10), errs.Gone)
 	wantKind(t, put(d, shardID(1, 98, 3), 10), errs.Gone)
 	holds(t, d, shardID(1, 3, 0), sizes[3])
-	ok(t, put(d, shardID(2, 2, 0), 10)) // the same chunk ID in another group
+	testkit.Must(t, put(d, shardID(2, 2, 0), 10)) // the same chunk ID in another group
 }
 
 func TestReopen(t *testing.T) {
@@ -58,15 +59,15 @@ func TestReopen(t *testing.T) {
 			}
 		}
 		for i := range 20 {
-			ok(t, put(d, shardID(1, uint64(round*100+i), 0), 1000*i+1))
+			testkit.Must(t, put(d, shardID(1, uint64(round*100+i), 0), 1000*i+1))
 		}
-		ok(t, remove(d, shardID(1, uint64(round*100+3), 0)))
-		ok(t, d.Close())
+		testkit.Must(t, remove(d, shardID(1, uint64(round*100+3), 0)))
+		testkit.Must(t, d.Close())
 		if _, err := read(d, shardID(1, 1, 0), 0, 1); !errs.Is(err, errs.Closed) {
 			t.Fatal(err)
 		}
 		if round == 2 {
-			ok(t, m.RemoveAll(testDir+"/index"))
+			testkit.Must(t, m.RemoveAll(testDir+"/index"))
 		}
 	}
 }
@@ -76,34 +77,34 @@ func TestEpochs(t *testing.T) {
 	d := open(t, small(m))
 	id := shardID(5, 1, 0)
 	wantKind(t, put(d, id, 10), errs.StaleEpoch)
-	ok(t, d.SetEpochs(ctx, map[storage.PGID]storage.Epoch{5: 1}))
-	ok(t, put(d, id, 10))
-	ok(t, d.SetEpochs(ctx, map[storage.PGID]storage.Epoch{5: 3, 6: 1}))
+	testkit.Must(t, d.SetEpochs(ctx, map[storage.PGID]storage.Epoch{5: 1}))
+	testkit.Must(t, put(d, id, 10))
+	testkit.Must(t, d.SetEpochs(ctx, map[storage.PGID]storage.Epoch{5: 3, 6: 1}))
 	wantKind(t, put(d, shardID(5, 2, 0), 10), errs.StaleEpoch) // an older epoch
-	ok(t, d.SetEpochs(ctx, map[storage.PGID]storage.Epoch{5: 1}))
+	testkit.Must(t, d.SetEpochs(ctx, map[storage.PGID]storage.Epoch{5: 1}))
 	wantKind(t, put(d, shardID(5, 2, 0), 10), errs.StaleEpoch) // ignored: lower than the known epoch
 	h := header(shardID(5, 2, 0))
 	h.Epoch = 4
 	wantKind(t, d.Append(ctx, h, []byte("x"), nil), errs.StaleEpoch) // newer than the last one set
 	h.Epoch = 3
-	ok(t, d.Append(ctx, h, []byte("x"), nil))
-	ok(t, d.Close())
+	testkit.Must(t, d.Append(ctx, h, []byte("x"), nil))
+	testkit.Must(t, d.Close())
 
 	d = open(t, small(m))
 	wantKind(t, d.Append(ctx, h, []byte("x"), nil), errs.StaleEpoch) // not set since the start
-	ok(t, d.SetEpochs(ctx, map[storage.PGID]storage.Epoch{5: 2}))
+	testkit.Must(t, d.SetEpochs(ctx, map[storage.PGID]storage.Epoch{5: 2}))
 	wantKind(t, d.Append(ctx, h, []byte("x"), nil), errs.StaleEpoch) // 2 is lower than the persisted epoch
-	ok(t, d.SetEpochs(ctx, map[storage.PGID]storage.Epoch{5: 3}))
-	ok(t, d.Append(ctx, h, []byte("x"), nil))
+	testkit.Must(t, d.SetEpochs(ctx, map[storage.PGID]storage.Epoch{5: 3}))
+	testkit.Must(t, d.Append(ctx, h, []byte("x"), nil))
 	holds(t, d, id, 10)
 }
 
 func TestAppendAgain(t *testing.T) {
 	d := told(t, small(newMem(t)))
 	id := shardID(1, 1, 0)
-	ok(t, put(d, id, 5000))
+	testkit.Must(t, put(d, id, 5000))
 	before := d.Stats()
-	ok(t, put(d, id, 5000))
+	testkit.Must(t, put(d, id, 5000))
 	if now := d.Stats(); now.LiveBytes != before.LiveBytes || now.Batches != before.Batches {
 		t.Fatalf("a repeated append wrote: %+v, before %+v", now, before)
 	}
@@ -148,10 +149,10 @@ func TestList(t *testing.T) {
 		})
 	}
 	wg.Wait()
-	ok(t, put(d, shardID(1, 1, 0), 1))
-	ok(t, put(d, shardID(3, 1, 0), 1))
+	testkit.Must(t, put(d, shardID(1, 1, 0), 1))
+	testkit.Must(t, put(d, shardID(3, 1, 0), 1))
 	list := func(from storage.ChunkID, max int) (got []string) {
-		ok(t, d.List(ctx, 2, from, func(i storage.ShardInfo) bool {
+		testkit.Must(t, d.List(ctx, 2, from, func(i storage.ShardInfo) bool {
 			got = append(got, fmt.Sprint(i.ID.PG, i.ID.Chunk, i.ID.Stripe, i.Bytes))
 			return len(got) < max
 		}))
@@ -170,7 +171,7 @@ func TestList(t *testing.T) {
 	if got := list(shardID(2, 100, 0).Chunk, 7); fmt.Sprint(got) != fmt.Sprint(want[400:407]) {
 		t.Fatal(got)
 	}
-	ok(t, remove(d, shardID(2, 0, 0)))
+	testkit.Must(t, remove(d, shardID(2, 0, 0)))
 	if got := list(storage.ChunkID{}, 1); fmt.Sprint(got) != fmt.Sprint(want[4:5]) {
 		t.Fatal(got)
 	}
@@ -180,11 +181,11 @@ func TestFormatAndInspect(t *testing.T) {
 	for name, fs := range map[string]vfsx.FS{"mem": vfsx.NewMem(), "os": vfsx.OS()} {
 		t.Run(name, func(t *testing.T) {
 			dir := t.TempDir() + "/drive"
-			ok(t, fs.MkdirAll(fs.PathDir(dir), 0o755))
+			testkit.Must(t, fs.MkdirAll(fs.PathDir(dir), 0o755))
 			inspect := func(want State) Identity {
 				t.Helper()
 				s, id, err := Inspect(fs, dir)
-				ok(t, err)
+				testkit.Must(t, err)
 				if s != want {
 					t.Fatalf("%v, want %v", s, want)
 				}
@@ -193,13 +194,13 @@ func TestFormatAndInspect(t *testing.T) {
 			inspect(Missing)
 			_, err := ReadIdentity(fs, dir)
 			wantKind(t, err, errs.NotFound)
-			ok(t, fs.MkdirAll(dir+"/lost+found", 0o755))
+			testkit.Must(t, fs.MkdirAll(dir+"/lost+found", 0o755))
 			for _, name := range []string{"objects.keys", "keys.share", "clock.copy"} { // written while the disk was unmounted
-				ok(t, vfsx.ReplaceFile(fs, dir+"/"+name, []byte("{}")))
+				testkit.Must(t, vfsx.ReplaceFile(fs, dir+"/"+name, []byte("{}")))
 			}
 			inspect(Empty)
 			id := Identity{StoreID: "st", DriveID: testID, Node: "n", Zone: "z", Path: dir, Starts: 4}
-			ok(t, Format(fs, dir, id))
+			testkit.Must(t, Format(fs, dir, id))
 			got := inspect(Formatted)
 			id.Format = FormatVersion
 			if got != id {
@@ -207,13 +208,13 @@ func TestFormatAndInspect(t *testing.T) {
 			}
 			wantKind(t, Format(fs, dir, id), errs.Conflict)
 			d, err := Open(Config{FS: fs, Dir: dir})
-			ok(t, err)
+			testkit.Must(t, err)
 			_, err = Open(Config{FS: fs, Dir: dir})
 			wantKind(t, err, errs.Busy)
-			ok(t, d.Close())
+			testkit.Must(t, d.Close())
 			_, err = Open(Config{FS: fs, Dir: dir, Identity: Identity{DriveID: storage.DriveID{9}}})
 			wantKind(t, err, errs.Foreign)
-			ok(t, fs.Remove(dir+"/drive.json"))
+			testkit.Must(t, fs.Remove(dir+"/drive.json"))
 			inspect(ForeignFiles)
 			wantKind(t, Format(fs, dir, id), errs.Conflict)
 		})
@@ -226,13 +227,13 @@ func TestFormatIsDurable(t *testing.T) {
 	for seed := range uint64(20) {
 		m := vfsx.NewMem()
 		const dir = "/a/b/c/d"
-		ok(t, Format(m, dir, Identity{DriveID: testID}))
+		testkit.Must(t, Format(m, dir, Identity{DriveID: testID}))
 		if s, _, err := Inspect(m.CrashClone(seed), dir); s != Formatted || err != nil {
 			t.Fatalf("seed %d: %v, %v", seed, s, err)
 		}
 		cfg := small(m)
 		cfg.Dir = dir
-		ok(t, put(told(t, cfg), shardID(1, 1, 0), 100))
+		testkit.Must(t, put(told(t, cfg), shardID(1, 1, 0), 100))
 		cfg.FS = m.CrashClone(seed)
 		holds(t, told(t, cfg), shardID(1, 1, 0), 100)
 	}
@@ -254,12 +255,12 @@ func TestFormatBrokenOff(t *testing.T) {
 			}
 			return nil
 		})
-		ok(t, Format(m, testDir, Identity{DriveID: testID}))
+		testkit.Must(t, Format(m, testDir, Identity{DriveID: testID}))
 		for _, c := range clones {
 			if s, _, err := Inspect(c, testDir); err != nil || s != Formatted {
-				ok(t, Format(c, testDir, Identity{DriveID: testID}))
+				testkit.Must(t, Format(c, testDir, Identity{DriveID: testID}))
 			}
-			ok(t, put(told(t, small(c)), shardID(1, 1, 0), 100))
+			testkit.Must(t, put(told(t, small(c)), shardID(1, 1, 0), 100))
 		}
 		if ops < at {
 			return

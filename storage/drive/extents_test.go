@@ -7,6 +7,7 @@ import (
 	"testing/synctest"
 
 	"cairn/storage/vfsx"
+	"cairn/test/testkit"
 	"cairn/test/testkit/bubble"
 )
 
@@ -56,7 +57,7 @@ func TestExtentsHang(t *testing.T) {
 		synctest.Wait()
 		use := func(n uint32) {
 			e, err := files.acquire(n)
-			ok(t, err)
+			testkit.Must(t, err)
 			files.release(e)
 		}
 		use(2)

@@ -19,6 +19,7 @@ import (
 	"cairn/storage/errs"
 	"cairn/storage/extent"
 	"cairn/storage/vfsx"
+	"cairn/test/testkit"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/seed"
 )
@@ -26,7 +27,7 @@ import (
 // liveFrames returns all live frames in the extents of d.
 func liveFrames(t *testing.T, d *Drive) (fs []FrameInfo) {
 	t.Helper()
-	ok(t, d.Scan(ctx, func(f FrameInfo) error {
+	testkit.Must(t, d.Scan(ctx, func(f FrameInfo) error {
 		if f.Err != nil {
 			t.Fatalf("%+v", f)
 		}
@@ -44,8 +45,8 @@ func TestAnyFlippedByte(t *testing.T) {
 	m := newMem(t)
 	d := told(t, small(m))
 	id, n := shardID(1, 1, 0), 140_000
-	ok(t, put(d, id, n))
-	ok(t, put(d, shardID(1, 2, 0), 10))
+	testkit.Must(t, put(d, id, n))
+	testkit.Must(t, put(d, shardID(1, 2, 0), 10))
 	for range 60 {
 		var f FrameInfo
 		for _, f = range liveFrames(t, d) {
@@ -58,7 +59,7 @@ func TestAnyFlippedByte(t *testing.T) {
 		if rng.IntN(2) == 0 {
 			at = rng.Int64N(headerBytes)
 		}
-		ok(t, m.XorByte(d.extentPath(f.Extent), f.Off+at, byte(1+rng.IntN(255))))
+		testkit.Must(t, m.XorByte(d.extentPath(f.Extent), f.Off+at, byte(1+rng.IntN(255))))
 		inPayload := int(at - headerBytes)
 		for block := 0; block*storage.BlockBytes < n; block++ {
 			off := block * storage.BlockBytes
@@ -74,23 +75,23 @@ func TestAnyFlippedByte(t *testing.T) {
 			}
 		}
 		seen := false
-		ok(t, d.Scan(ctx, func(g FrameInfo) error {
+		testkit.Must(t, d.Scan(ctx, func(g FrameInfo) error {
 			seen = seen || g.Err != nil && g.Extent == f.Extent && g.Off <= f.Off+at && f.Off+at < g.Off+g.Bytes
 			return nil
 		}))
 		if !seen {
 			t.Fatalf("Scan did not report byte %d of a frame", at)
 		}
-		ok(t, put(d, id, n))
+		testkit.Must(t, put(d, id, n))
 		holds(t, d, id, n)
-		ok(t, put(d, id, n)) // now the shard exists again
+		testkit.Must(t, put(d, id, n)) // now the shard exists again
 		if d.Stats().BadShards != 0 {
 			t.Fatal("a healed shard is remembered as bad")
 		}
 	}
 	// A rebuilt index must use the repaired frame, not one of the earlier ones.
-	ok(t, d.Close())
-	ok(t, m.RemoveAll(testDir+"/index"))
+	testkit.Must(t, d.Close())
+	testkit.Must(t, m.RemoveAll(testDir+"/index"))
 	d = told(t, small(m))
 	holds(t, d, id, n)
 	holds(t, d, shardID(1, 2, 0), 10)
@@ -102,14 +103,14 @@ func TestRottenReadHeals(t *testing.T) {
 	m := newMem(t)
 	d := told(t, small(m))
 	id := shardID(1, 1, 0)
-	ok(t, put(d, id, 5000))
+	testkit.Must(t, put(d, id, 5000))
 	stop := m.Inject(vfsx.Fault{Ops: vfsx.OpRead, Path: "/extents/", Err: syscall.EIO})
 	_, err := read(d, id, 0, 5000)
 	wantKind(t, err, errs.Corrupt)
 	stop()
-	ok(t, d.Failed())
+	testkit.Must(t, d.Failed())
 	before := d.Stats().Batches
-	ok(t, put(d, id, 5000)) // replaced, although it is readable again
+	testkit.Must(t, put(d, id, 5000)) // replaced, although it is readable again
 	if d.Stats().Batches == before {
 		t.Fatal("not written again")
 	}
@@ -135,8 +136,8 @@ func TestNotReadableNow(t *testing.T) {
 			m := newMem(t)
 			d := told(t, small(m))
 			id, n := shardID(1, 1, 0), 5000
-			ok(t, put(d, id, n))
-			ok(t, d.Close())
+			testkit.Must(t, put(d, id, n))
+			testkit.Must(t, d.Close())
 			d = told(t, small(m)) // its file is not open
 			before := d.Stats()
 			c.fault.Path = "/extents/00000001.extent"
@@ -166,7 +167,7 @@ func TestNotReadableNow(t *testing.T) {
 				t.Fatalf("taken for damaged: %+v", s)
 			}
 			holds(t, d, id, n)
-			ok(t, put(d, id, n))
+			testkit.Must(t, put(d, id, n))
 			wantKind(t, d.Append(ctx, header(id), payload(id, n)[1:], nil), errs.Conflict)
 		})
 	}
@@ -216,7 +217,7 @@ func TestFailedIO(t *testing.T) {
 			wantKind(t, d.SetEpochs(ctx, nil), errs.DriveFailed)
 			wantKind(t, d.Check(), errs.DriveFailed)
 			wantKind(t, d.List(ctx, 1, storage.ChunkID{}, func(storage.ShardInfo) bool { return true }), errs.DriveFailed)
-			ok(t, d.Close())
+			testkit.Must(t, d.Close())
 			if fails.Load() != 1 {
 				t.Fatalf("OnFail was called %d times", fails.Load())
 			}
@@ -225,7 +226,7 @@ func TestFailedIO(t *testing.T) {
 				for i := range acked {
 					holds(t, d, shardID(1, uint64(i), 0), 9000)
 				}
-				ok(t, d.Close())
+				testkit.Must(t, d.Close())
 			}
 		})
 	}
@@ -237,9 +238,9 @@ func TestRemovedWhileOpen(t *testing.T) {
 		t.Run("rm -rf drive"+what, func(t *testing.T) {
 			m := newMem(t)
 			d := told(t, small(m))
-			ok(t, put(d, shardID(1, 1, 0), 100))
-			ok(t, d.Check())
-			ok(t, m.RemoveTree(testDir+what))
+			testkit.Must(t, put(d, shardID(1, 1, 0), 100))
+			testkit.Must(t, d.Check())
+			testkit.Must(t, m.RemoveTree(testDir+what))
 			var wg sync.WaitGroup
 			for i := range 8 {
 				wg.Go(func() {
@@ -250,30 +251,30 @@ func TestRemovedWhileOpen(t *testing.T) {
 			}
 			wg.Wait()
 			wantKind(t, d.Failed(), errs.DriveFailed)
-			ok(t, d.Close())
+			testkit.Must(t, d.Close())
 		})
 	}
 	t.Run("replaced", func(t *testing.T) {
 		m := newMem(t)
 		d := told(t, small(m))
-		ok(t, m.RemoveTree(testDir))
-		ok(t, Format(m, testDir, Identity{DriveID: storage.DriveID{77}}))
+		testkit.Must(t, m.RemoveTree(testDir))
+		testkit.Must(t, Format(m, testDir, Identity{DriveID: storage.DriveID{77}}))
 		wantKind(t, d.Check(), errs.DriveFailed)
-		ok(t, d.Close())
+		testkit.Must(t, d.Close())
 		d = told(t, small(m)) // the same directory, another drive
-		ok(t, put(d, shardID(1, 1, 0), 100))
+		testkit.Must(t, put(d, shardID(1, 1, 0), 100))
 	})
 	t.Run("os", func(t *testing.T) {
 		fs, dir := vfsx.OS(), t.TempDir()+"/d"
-		ok(t, Format(fs, dir, Identity{DriveID: testID}))
+		testkit.Must(t, Format(fs, dir, Identity{DriveID: testID}))
 		d := told(t, Config{FS: fs, Dir: dir})
-		ok(t, put(d, shardID(1, 1, 0), 100))
-		ok(t, fs.RemoveAll(dir))
+		testkit.Must(t, put(d, shardID(1, 1, 0), 100))
+		testkit.Must(t, fs.RemoveAll(dir))
 		wantKind(t, put(d, shardID(1, 2, 0), 100), errs.DriveFailed)
-		ok(t, d.Close())
-		ok(t, Format(fs, dir, Identity{DriveID: storage.DriveID{77}}))
+		testkit.Must(t, d.Close())
+		testkit.Must(t, Format(fs, dir, Identity{DriveID: storage.DriveID{77}}))
 		d = told(t, Config{FS: fs, Dir: dir})
-		ok(t, put(d, shardID(1, 1, 0), 100))
+		testkit.Must(t, put(d, shardID(1, 1, 0), 100))
 	})
 }
 
@@ -303,12 +304,12 @@ func TestReserve(t *testing.T) {
 	for i := range n {
 		holds(t, d, shardID(1, uint64(i), 0), 50_000)
 	}
-	ok(t, d.SetEpochs(ctx, map[storage.PGID]storage.Epoch{9: 9}))
-	ok(t, d.Close())
+	testkit.Must(t, d.SetEpochs(ctx, map[storage.PGID]storage.Epoch{9: 9}))
+	testkit.Must(t, d.Close())
 	d = told(t, cfg)
 	wantKind(t, put(d, shardID(1, 5000, 0), 50_000), errs.DriveFull)
 	for i := range n / 2 {
-		ok(t, remove(d, shardID(1, uint64(i), 0)))
+		testkit.Must(t, remove(d, shardID(1, uint64(i), 0)))
 	}
 	eventually(t, "room after removals", func() bool { return put(d, shardID(1, 5000, 0), 50_000) == nil })
 	holds(t, d, shardID(1, 5000, 0), 50_000)
@@ -322,7 +323,7 @@ func TestNoSpace(t *testing.T) {
 	cfg := small(m)
 	cfg.ExtentBytes = 1 << 20
 	d := told(t, cfg)
-	ok(t, put(d, shardID(1, 0, 0), 30_000))
+	testkit.Must(t, put(d, shardID(1, 0, 0), 30_000))
 	var written int
 	for round := range 5 {
 		stop := m.Inject(vfsx.Fault{Ops: vfsx.OpWrite, Path: "/extents/", Err: syscall.ENOSPC, After: round % 2})
@@ -337,10 +338,10 @@ func TestNoSpace(t *testing.T) {
 			}
 		}
 		stop()
-		ok(t, put(d, shardID(1, uint64(round+1), 0), 30_000)) // there is space again
+		testkit.Must(t, put(d, shardID(1, uint64(round+1), 0), 30_000)) // there is space again
 	}
-	ok(t, d.Close())
-	ok(t, m.RemoveAll(testDir+"/index"))
+	testkit.Must(t, d.Close())
+	testkit.Must(t, m.RemoveAll(testDir+"/index"))
 	d = told(t, cfg)
 	for i := range 6 {
 		holds(t, d, shardID(1, uint64(i), 0), 30_000)
@@ -357,7 +358,7 @@ func TestNoSpace(t *testing.T) {
 func TestNoSpaceRemove(t *testing.T) {
 	m := newMem(t)
 	d := told(t, small(m))
-	ok(t, put(d, shardID(1, 1, 0), 100))
+	testkit.Must(t, put(d, shardID(1, 1, 0), 100))
 	m.SetCapacity(m.Used() + 16<<10)
 	var appendErr, removeErr error
 	var wg sync.WaitGroup
@@ -371,10 +372,10 @@ func TestNoSpaceRemove(t *testing.T) {
 	close(block)
 	wg.Wait()
 	wantKind(t, appendErr, errs.DriveFull)
-	ok(t, removeErr)
+	testkit.Must(t, removeErr)
 	_, err := read(d, shardID(1, 1, 0), 0, 1)
 	wantKind(t, err, errs.Gone)
-	ok(t, d.Failed())
+	testkit.Must(t, d.Failed())
 }
 
 // TestLeaveEarly checks that a caller returns when its ctx ends, and that done is called once, when the writer no
@@ -430,7 +431,7 @@ func TestHungDrive(t *testing.T) {
 	wg.Wait()
 	d.releaseLock() // like Close after its wait
 	d2, err := Open(small(m))
-	ok(t, err)
+	testkit.Must(t, err)
 	go d2.Close()
 }
 
@@ -439,16 +440,16 @@ func TestIndexRotten(t *testing.T) {
 	m := newMem(t)
 	d := told(t, small(m))
 	for i := range 50 {
-		ok(t, put(d, shardID(1, uint64(i), 0), 2000))
+		testkit.Must(t, put(d, shardID(1, uint64(i), 0), 2000))
 	}
-	ok(t, remove(d, shardID(1, 7, 0)))
-	ok(t, d.Close())
+	testkit.Must(t, remove(d, shardID(1, 7, 0)))
+	testkit.Must(t, d.Close())
 	names, err := m.List(testDir + "/index")
-	ok(t, err)
+	testkit.Must(t, err)
 	for _, name := range names {
 		if strings.HasSuffix(name, ".sst") {
 			for off := int64(0); off < 400; off += 7 {
-				ok(t, m.XorByte(testDir+"/index/"+name, off, 0x5a))
+				testkit.Must(t, m.XorByte(testDir+"/index/"+name, off, 0x5a))
 			}
 		}
 	}
@@ -466,7 +467,7 @@ func TestIndexRotten(t *testing.T) {
 			t.Fatal("it stays rotten")
 		}
 		eventually(t, "failed", func() bool { return d.Failed() != nil })
-		ok(t, d.Close())
+		testkit.Must(t, d.Close())
 	}
 	defer d.Close()
 	for i := range 50 {
@@ -486,28 +487,28 @@ func TestIndexRottenAnywhere(t *testing.T) {
 	cfg.ExtentBytes = 8 << 10
 	cfg.CleanAfter = time.Hour // the queue has rows
 	d := told(t, cfg)
-	ok(t, d.SetEpochs(ctx, map[storage.PGID]storage.Epoch{9: 7}))
+	testkit.Must(t, d.SetEpochs(ctx, map[storage.PGID]storage.Epoch{9: 7}))
 	const shards = 150
 	for i := range shards {
-		ok(t, put(d, shardID(storage.PGID(1+i%3), uint64(i), 0), 200))
+		testkit.Must(t, put(d, shardID(storage.PGID(1+i%3), uint64(i), 0), 200))
 	}
 	for i := 0; i < shards; i += 10 {
-		ok(t, remove(d, shardID(storage.PGID(1+i%3), uint64(i), 0)))
+		testkit.Must(t, remove(d, shardID(storage.PGID(1+i%3), uint64(i), 0)))
 	}
-	ok(t, d.Close())
+	testkit.Must(t, d.Close())
 	names, err := m.List(testDir + "/index")
-	ok(t, err)
+	testkit.Must(t, err)
 	opened := 0
 	var found lineCount
 	cfg.Logger = slog.New(slog.NewTextHandler(&found, nil))
 	for _, name := range names {
 		path := testDir + "/index/" + name
 		fi, err := m.Stat(path)
-		ok(t, err)
+		testkit.Must(t, err)
 		for off := int64(0); strings.HasSuffix(name, ".sst") && off < fi.Size(); off += 256 {
 			rotten := m.CrashClone(0)
 			for i := off; i < min(off+16, fi.Size()); i++ {
-				ok(t, rotten.XorByte(path, i, 0x5a))
+				testkit.Must(t, rotten.XorByte(path, i, 0x5a))
 			}
 			cfg.FS = rotten
 			d, err := Open(cfg)
@@ -516,7 +517,7 @@ func TestIndexRottenAnywhere(t *testing.T) {
 			}
 			opened++
 			d = readThrough(t, d, cfg, shards)
-			ok(t, d.Close())
+			testkit.Must(t, d.Close())
 		}
 	}
 	if n := int(found.n.Load()); opened < 20 || n < 3 || n >= opened {
@@ -544,7 +545,7 @@ func readThrough(t *testing.T, d *Drive, cfg Config, shards int) *Drive {
 		switch {
 		case errs.Is(err, errs.DriveFailed):
 			eventually(t, "failed", func() bool { return d.Failed() != nil })
-			ok(t, d.Close())
+			testkit.Must(t, d.Close())
 			d = open(t, cfg)
 			i--
 		case i%10 == 0:
@@ -554,7 +555,7 @@ func readThrough(t *testing.T, d *Drive, cfg Config, shards int) *Drive {
 		}
 	}
 	// The epochs must be remembered, too.
-	ok(t, d.SetEpochs(ctx, map[storage.PGID]storage.Epoch{9: 6}))
+	testkit.Must(t, d.SetEpochs(ctx, map[storage.PGID]storage.Epoch{9: 6}))
 	h := header(shardID(9, 1, 0))
 	h.Epoch = 6
 	wantKind(t, d.Append(ctx, h, []byte("x"), nil), errs.StaleEpoch)
@@ -603,8 +604,8 @@ func TestKilledThenPowerCut(t *testing.T) {
 			cfg := small(m)
 			cfg.CleanAfter = time.Hour // punching holes would sync the extent
 			d := told(t, cfg)
-			ok(t, put(d, shardID(1, 1, 0), 3000))
-			ok(t, put(d, shardID(1, 2, 0), 3000))
+			testkit.Must(t, put(d, shardID(1, 1, 0), 3000))
+			testkit.Must(t, put(d, shardID(1, 2, 0), 3000))
 			var killed []*vfsx.Mem
 			m.SetHook(func(op vfsx.Op, path string) error {
 				if op == vfsx.OpSync && strings.Contains(path, "/extents/") {
@@ -612,28 +613,28 @@ func TestKilledThenPowerCut(t *testing.T) {
 				}
 				return nil
 			})
-			ok(t, put(d, shardID(1, 3, 0), 3000))
-			ok(t, remove(d, shardID(1, 1, 0)))
-			ok(t, d.Close())
+			testkit.Must(t, put(d, shardID(1, 3, 0), 3000))
+			testkit.Must(t, remove(d, shardID(1, 1, 0)))
+			testkit.Must(t, d.Close())
 			m = killed[c.killed]
 			if c.rebuilt {
-				ok(t, m.RemoveAll(testDir+"/index"))
+				testkit.Must(t, m.RemoveAll(testDir+"/index"))
 			}
 			cfg.FS = m
 			d = told(t, cfg)
-			ok(t, put(d, shardID(1, 3, 0), 3000))
-			ok(t, remove(d, shardID(1, 1, 0)))
+			testkit.Must(t, put(d, shardID(1, 3, 0), 3000))
+			testkit.Must(t, remove(d, shardID(1, 1, 0)))
 			d.flushIndex(ctx)
 			for seed := range uint64(20) {
 				cut := m.CrashClone(seed)
 				if c.rebuilt {
-					ok(t, cut.RemoveAll(testDir+"/index"))
+					testkit.Must(t, cut.RemoveAll(testDir+"/index"))
 				}
 				d := told(t, small(cut))
 				holds(t, d, shardID(1, 3, 0), 3000)
 				_, err := read(d, shardID(1, 1, 0), 0, 1)
 				wantKind(t, err, errs.Gone)
-				ok(t, d.Close())
+				testkit.Must(t, d.Close())
 			}
 		})
 	}
@@ -644,10 +645,10 @@ func TestKilledThenPowerCut(t *testing.T) {
 func TestFailedSyncIsNotBelieved(t *testing.T) {
 	m := newMem(t)
 	d := told(t, small(m))
-	ok(t, put(d, shardID(1, 1, 0), 3000))
+	testkit.Must(t, put(d, shardID(1, 1, 0), 3000))
 	m.Inject(vfsx.Fault{Ops: vfsx.OpSync, Path: "/extents/", Err: syscall.EIO, Times: 1})
 	wantKind(t, put(d, shardID(1, 2, 0), 30_000), errs.DriveFailed)
-	ok(t, d.Close())
+	testkit.Must(t, d.Close())
 	d = told(t, small(m.KillClone()))
 	holds(t, d, shardID(1, 1, 0), 3000)
 	if _, err := read(d, shardID(1, 2, 0), 0, 30_000); !errs.Is(err, errs.NotFound) {
@@ -693,20 +694,20 @@ func TestShortage(t *testing.T) {
 					wantKind(t, err, errs.Busy)
 					busy++
 				}
-				ok(t, err)
+				testkit.Must(t, err)
 			}
 			eventually(t, "met and over", func() bool { return met.Load() > hits })
 			if c.busy != (busy > 0) {
 				t.Fatalf("%d calls were told", busy)
 			}
-			ok(t, d.Failed())
-			ok(t, d.Close())
+			testkit.Must(t, d.Failed())
+			testkit.Must(t, d.Close())
 			if got := strings.Count(lines.String(), "\n"); got != 1 || !strings.Contains(lines.String(), " do=") {
 				t.Fatalf("logged:\n%s", lines.String())
 			}
 			// The rejected operation must not leave any data.
 			m.SetHook(nil)
-			ok(t, m.RemoveAll(testDir+"/index"))
+			testkit.Must(t, m.RemoveAll(testDir+"/index"))
 			d = told(t, small(m))
 			for i := range shards {
 				holds(t, d, shardID(1, uint64(i), 0), n)
@@ -725,6 +726,6 @@ func TestShortage(t *testing.T) {
 	t.Run("a read of the index", func(t *testing.T) {
 		d := told(t, small(newMem(t)))
 		wantKind(t, d.readFailed("test", fmt.Errorf("table: %w", syscall.EMFILE)), errs.Busy)
-		ok(t, d.Failed())
+		testkit.Must(t, d.Failed())
 	})
 }

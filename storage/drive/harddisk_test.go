@@ -10,6 +10,7 @@ import (
 
 	"cairn/storage"
 	"cairn/storage/vfsx"
+	"cairn/test/testkit"
 	"cairn/test/testkit/bubble"
 )
 
@@ -39,7 +40,7 @@ func appendInterleaved(t *testing.T, store storage.ShardStore, chunks, stripes i
 func firstExtent(t *testing.T, fs vfsx.FS, d *Drive) vfsx.FileID {
 	t.Helper()
 	id, err := fs.StatID(d.extentPath(1))
-	ok(t, err)
+	testkit.Must(t, err)
 	return id
 }
 
@@ -61,7 +62,7 @@ func TestSmallAppendsRarelyGrowTheFileAndZerosAreFreed(t *testing.T) {
 	grown := 0
 	for chunk := range uint64(120) {
 		before := firstExtent(t, fs, d).Bytes
-		ok(t, put(d, shardID(1, chunk, 0), 16<<10))
+		testkit.Must(t, put(d, shardID(1, chunk, 0), 16<<10))
 		if firstExtent(t, fs, d).Bytes != before {
 			grown++
 		}
@@ -71,7 +72,7 @@ func TestSmallAppendsRarelyGrowTheFileAndZerosAreFreed(t *testing.T) {
 		t.Errorf("120 appends grew the file %d times and left %d dead bytes, want at most 10 times and one sector", grown, stats.DeadBytes)
 	}
 	crashed := fs.CrashClone(1)
-	ok(t, d.Close())
+	testkit.Must(t, d.Close())
 	holds(t, open(t, hardDisk(crashed)), shardID(1, 119, 0), 16<<10)
 	for after, fs := range map[string]vfsx.FS{"a stop": fs, "a crash": crashed} {
 		if got := firstExtent(t, fs, d).Allocated; got > stats.LiveBytes+3*sectorBytes {
@@ -97,7 +98,7 @@ func TestBackgroundRunSharesOneSyncBesideClients(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		fs := newMem(t)
 		d := told(t, hardDisk(fs))
-		ok(t, put(d, shardID(2, 1, 0), 100)) // a client
+		testkit.Must(t, put(d, shardID(2, 1, 0), 100)) // a client
 		const syncTime = 30 * time.Millisecond
 		defer fs.Inject(vfsx.Fault{Ops: vfsx.OpSync, Path: "extents", Delay: syncTime})()
 		before, began := d.Stats().Batches, time.Now()
@@ -113,7 +114,7 @@ func TestReadAheadIsBoundedAndEndsWithItsRequest(t *testing.T) {
 		fs := newMem(t)
 		d := told(t, hardDisk(fs))
 		for n := range 4 * loadsMax {
-			ok(t, put(d, shardID(1, uint64(n/2), n%2), 100))
+			testkit.Must(t, put(d, shardID(1, uint64(n/2), n%2), 100))
 		}
 		var reads atomic.Int32
 		hang := make(chan struct{})
@@ -132,7 +133,7 @@ func TestReadAheadIsBoundedAndEndsWithItsRequest(t *testing.T) {
 		if queued := len(d.loader.queue); queued != loadsMax {
 			t.Errorf("%d runs wait, want %d", queued, loadsMax)
 		}
-		ok(t, put(d, shardID(2, 1, 0), 100)) // a read that hangs must not stop writes
+		testkit.Must(t, put(d, shardID(2, 1, 0), 100)) // a read that hangs must not stop writes
 		cancel()
 		close(hang)
 		synctest.Wait()
@@ -152,7 +153,7 @@ func TestVerifyRunStopsAtDamage(t *testing.T) {
 			t.Errorf("%d shards are intact, want the run of %d", got, runLength)
 		}
 		at := d.locateRun(first, 64)[5]
-		d.withExtent(at.extent, func(f vfsx.File) { ok(t, f.PunchHole(int64(at.off)+10_000, 100)) })
+		d.withExtent(at.extent, func(f vfsx.File) { testkit.Must(t, f.PunchHole(int64(at.off)+10_000, 100)) })
 		if got := d.VerifyRun(ctx, first, 64); got != 5 {
 			t.Errorf("%d shards are intact, want the 5 before the damage", got)
 		}

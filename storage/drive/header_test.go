@@ -4,16 +4,17 @@ import (
 	"testing"
 
 	"cairn/storage/errs"
+	"cairn/test/testkit"
 )
 
 func TestHeader(t *testing.T) {
 	fs := newMem(t)
 	d := told(t, small(fs))
 	id, other := shardID(1, 5, 3), shardID(2, 6, 0)
-	ok(t, put(d, id, 100_000))
-	ok(t, put(d, other, 10))
+	testkit.Must(t, put(d, id, 100_000))
+	testkit.Must(t, put(d, other, 10))
 	h, err := d.Header(ctx, id)
-	ok(t, err)
+	testkit.Must(t, err)
 	if h != header(id) {
 		t.Fatalf("%+v, want %+v", h, header(id))
 	}
@@ -22,27 +23,27 @@ func TestHeader(t *testing.T) {
 
 	// A damaged header is Corrupt although the payload can be read, and an append repairs it.
 	at, _, err := d.index.location(appendShardKey(nil, &id))
-	ok(t, err)
+	testkit.Must(t, err)
 	f, err := fs.OpenReadWrite(d.extentPath(at.extent), "")
-	ok(t, err)
+	testkit.Must(t, err)
 	_, err = f.WriteAt([]byte{0xee}, int64(at.off)+60)
-	ok(t, err)
-	ok(t, f.Close())
+	testkit.Must(t, err)
+	testkit.Must(t, f.Close())
 	holds(t, d, id, 100_000)
 	_, err = d.Header(ctx, id)
 	wantKind(t, err, errs.Corrupt)
-	ok(t, put(d, id, 100_000))
+	testkit.Must(t, put(d, id, 100_000))
 	h, err = d.Header(ctx, id)
-	ok(t, err)
+	testkit.Must(t, err)
 	if h != header(id) {
 		t.Fatalf("%+v", h)
 	}
 	holds(t, d, id, 100_000)
 
-	ok(t, remove(d, id))
+	testkit.Must(t, remove(d, id))
 	_, err = d.Header(ctx, id)
 	wantKind(t, err, errs.Gone)
-	ok(t, d.Close())
+	testkit.Must(t, d.Close())
 	_, err = d.Header(ctx, other)
 	wantKind(t, err, errs.Closed)
 }

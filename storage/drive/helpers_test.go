@@ -12,19 +12,13 @@ import (
 	"cairn/storage"
 	"cairn/storage/errs"
 	"cairn/storage/vfsx"
+	"cairn/test/testkit"
 	"cairn/test/testkit/wait"
 )
 
 const testDir = "/d"
 
 var testID = storage.DriveID{1, 2, 3}
-
-func ok(t testing.TB, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
 
 func wantKind(t testing.TB, err error, k errs.Kind) {
 	t.Helper()
@@ -37,7 +31,7 @@ func wantKind(t testing.TB, err error, k errs.Kind) {
 func newMem(t testing.TB) *vfsx.Mem {
 	t.Helper()
 	m := vfsx.NewMem()
-	ok(t, Format(m, testDir, Identity{StoreID: "s", DriveID: testID}))
+	testkit.Must(t, Format(m, testDir, Identity{StoreID: "s", DriveID: testID}))
 	return m
 }
 
@@ -49,7 +43,7 @@ func small(fs vfsx.FS) Config {
 func open(t testing.TB, cfg Config) *Drive {
 	t.Helper()
 	d, err := Open(cfg)
-	ok(t, err)
+	testkit.Must(t, err)
 	t.Cleanup(func() { d.Close() })
 	return d
 }
@@ -58,7 +52,7 @@ func open(t testing.TB, cfg Config) *Drive {
 func told(t testing.TB, cfg Config) *Drive {
 	t.Helper()
 	d := open(t, cfg)
-	ok(t, d.SetEpochs(ctx, map[storage.PGID]storage.Epoch{1: 1, 2: 1, 3: 1}))
+	testkit.Must(t, d.SetEpochs(ctx, map[storage.PGID]storage.Epoch{1: 1, 2: 1, 3: 1}))
 	return d
 }
 

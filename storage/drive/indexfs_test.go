@@ -11,20 +11,21 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"cairn/storage/vfsx"
+	"cairn/test/testkit"
 	"cairn/test/testkit/bubble"
 )
 
 // A failed pebble.Open frees the caches without waiting for a compaction, which then ends the process.
 func TestFailedOpenStartsNoCompaction(t *testing.T) {
 	fs := newMem(t)
-	ok(t, open(t, small(fs)).Close())
+	testkit.Must(t, open(t, small(fs)).Close())
 	db, err := pebble.Open(path.Join(testDir, indexName), &pebble.Options{FS: fs, DisableWAL: true, DisableAutomaticCompactions: true})
-	ok(t, err)
+	testkit.Must(t, err)
 	for range 8 {
-		ok(t, db.Set([]byte{rowIdentity}, append([]byte{rowVersion}, testID[:]...), pebble.NoSync))
-		ok(t, db.Flush())
+		testkit.Must(t, db.Set([]byte{rowIdentity}, append([]byte{rowVersion}, testID[:]...), pebble.NoSync))
+		testkit.Must(t, db.Flush())
 	}
-	ok(t, db.Close())
+	testkit.Must(t, db.Close())
 	var tablesOpened, tablesCreated atomic.Int64
 	fs.SetHook(func(op vfsx.Op, name string) error {
 		if strings.HasSuffix(name, ".sst") && op == vfsx.OpOpen {
@@ -69,7 +70,7 @@ func TestIndexOfAFailedDriveOpensNothingAndPausesOnlyForTables(t *testing.T) {
 func TestFailedManifestLeavesPebblesMutexFree(t *testing.T) {
 	fs := newMem(t)
 	d := told(t, small(fs))
-	ok(t, d.enter()) // as a read does; the index stays open meanwhile
+	testkit.Must(t, d.enter()) // as a read does; the index stays open meanwhile
 	defer d.gate.Leave()
 	fs.Inject(vfsx.Fault{Ops: vfsx.OpSync, Path: "MANIFEST-", Err: syscall.EIO})
 	if d.flushIndex(ctx) || d.Failed() == nil {

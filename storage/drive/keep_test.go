@@ -16,6 +16,7 @@ import (
 	"cairn/storage"
 	"cairn/storage/errs"
 	"cairn/storage/vfsx"
+	"cairn/test/testkit"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/seed"
 )
@@ -51,7 +52,7 @@ func TestSpaceComesBack(t *testing.T) {
 			d := told(t, cfg)
 			const chunks, n = 400, 3000
 			for i := range chunks {
-				ok(t, put(d, shardID(1, uint64(i), 0), n))
+				testkit.Must(t, put(d, shardID(1, uint64(i), 0), n))
 			}
 			full := m.Used()
 			// Readers of every tenth chunk, which is not removed.
@@ -95,7 +96,7 @@ func TestSpaceComesBack(t *testing.T) {
 			})
 			for i := range chunks {
 				if i%10 != 0 {
-					ok(t, remove(d, shardID(1, uint64(i), 0)))
+					testkit.Must(t, remove(d, shardID(1, uint64(i), 0)))
 				}
 			}
 			eventually(t, "space comes back", func() bool { return m.Used() < full/3 })
@@ -116,8 +117,8 @@ func TestSpaceComesBack(t *testing.T) {
 				t.Fatalf("%+v", s)
 			}
 			// No removed data reappears when the index is rebuilt.
-			ok(t, d.Close())
-			ok(t, m.RemoveAll(testDir+"/index"))
+			testkit.Must(t, d.Close())
+			testkit.Must(t, m.RemoveAll(testDir+"/index"))
 			d = told(t, cfg)
 			if s := d.Stats(); s.Shards != chunks/10 {
 				t.Fatalf("%d shards after rebuilding", s.Shards)
@@ -137,23 +138,23 @@ func TestUnopenableExtent(t *testing.T) {
 		d := told(t, cfg)
 		const chunks, n = 60, 3000
 		for i := range chunks {
-			ok(t, put(d, shardID(1, uint64(i), 0), n))
+			testkit.Must(t, put(d, shardID(1, uint64(i), 0), n))
 		}
 		left := func() (names []string) {
 			names, err := m.List(testDir + "/extents")
-			ok(t, err)
+			testkit.Must(t, err)
 			slices.Sort(names)
 			return slices.DeleteFunc(names, func(n string) bool { return n >= "00000006.extent" }) // extents that were full before
 		}
 		if len(left()) != 5 {
 			t.Fatalf("%v", left())
 		}
-		ok(t, d.Close()) // no file is open now
+		testkit.Must(t, d.Close()) // no file is open now
 		d = told(t, cfg)
 		mend := m.Inject(vfsx.Fault{Ops: vfsx.OpOpen, Path: "/extents/00000002.extent", Err: syscall.EMFILE})
 		for i := range chunks {
 			if i%5 != 0 {
-				ok(t, remove(d, shardID(1, uint64(i), 0)))
+				testkit.Must(t, remove(d, shardID(1, uint64(i), 0)))
 			}
 		}
 		time.Sleep(time.Minute)
@@ -184,12 +185,12 @@ func TestTombstonesAge(t *testing.T) {
 	d := told(t, cfg)
 	const chunks = 100
 	for i := range chunks {
-		ok(t, put(d, shardID(1, uint64(i), 0), 2000))
+		testkit.Must(t, put(d, shardID(1, uint64(i), 0), 2000))
 	}
 	for i := range chunks {
-		ok(t, remove(d, shardID(1, uint64(i), 0)))
+		testkit.Must(t, remove(d, shardID(1, uint64(i), 0)))
 	}
-	ok(t, remove(d, shardID(1, 9999, 0))) // never stored
+	testkit.Must(t, remove(d, shardID(1, 9999, 0))) // never stored
 	gone := func() (n int) {
 		for _, i := range append(slices.Collect(seq(chunks)), 9999) {
 			_, err := read(d, shardID(1, uint64(i), 0), 0, 1)
@@ -202,9 +203,9 @@ func TestTombstonesAge(t *testing.T) {
 		return n
 	}
 	reopen := func(loseIndex bool) {
-		ok(t, d.Close())
+		testkit.Must(t, d.Close())
 		if loseIndex {
-			ok(t, m.RemoveAll(testDir+"/index"))
+			testkit.Must(t, m.RemoveAll(testDir+"/index"))
 		}
 		d = told(t, cfg)
 	}
@@ -243,23 +244,23 @@ func TestStaleMove(t *testing.T) {
 	m := newMem(t)
 	d := told(t, small(m))
 	id := shardID(1, 1, 0)
-	ok(t, put(d, id, 1000))
+	testkit.Must(t, put(d, id, 1000))
 	f := liveFrames(t, d)[0]
 	at, _, err := d.index.location(appendShardKey(nil, &id))
-	ok(t, err)
-	ok(t, m.XorByte(d.extentPath(f.Extent), f.Off+f.Bytes-10, 1))
+	testkit.Must(t, err)
+	testkit.Must(t, m.XorByte(d.extentPath(f.Extent), f.Off+f.Bytes-10, 1))
 	_, err = read(d, id, 0, 1000)
 	wantKind(t, err, errs.Corrupt)
-	ok(t, put(d, id, 1000)) // replaced
+	testkit.Must(t, put(d, id, 1000)) // replaced
 	raw := make([]byte, f.Bytes)
 	e, err := d.extents.acquire(f.Extent)
-	ok(t, err)
+	testkit.Must(t, err)
 	_, err = e.file.ReadAt(raw, f.Off)
-	ok(t, err)
+	testkit.Must(t, err)
 	d.extents.release(e)
 	for _, what := range []string{"replaced", "removed"} {
 		if what == "removed" {
-			ok(t, remove(d, id))
+			testkit.Must(t, remove(d, id))
 		}
 		r := d.newRequest(kindMove)
 		r.id, r.replace = id, at
@@ -282,13 +283,13 @@ func TestLostExtent(t *testing.T) {
 	cfg.ExtentBytes = 16 << 10
 	d := told(t, cfg)
 	for i := range 30 {
-		ok(t, put(d, shardID(1, uint64(i), 0), 3000))
+		testkit.Must(t, put(d, shardID(1, uint64(i), 0), 3000))
 	}
-	ok(t, d.Close())
-	ok(t, m.Remove(testDir+"/extents/00000002.extent"))
+	testkit.Must(t, d.Close())
+	testkit.Must(t, m.Remove(testDir+"/extents/00000002.extent"))
 	d = told(t, cfg)
 	bad, err := d.Bad()
-	ok(t, err)
+	testkit.Must(t, err)
 	if len(bad) != 1 || bad[0].Extent != 2 || bad[0].Tail {
 		t.Fatal(bad)
 	}
@@ -298,7 +299,7 @@ func TestLostExtent(t *testing.T) {
 		if _, err := read(d, id, 0, 3000); err != nil {
 			wantKind(t, err, errs.Corrupt)
 			lost++
-			ok(t, put(d, id, 3000))
+			testkit.Must(t, put(d, id, 3000))
 		}
 		holds(t, d, id, 3000)
 	}
@@ -312,10 +313,10 @@ func TestLostExtent(t *testing.T) {
 		}
 		time.Sleep(5 * time.Millisecond)
 		bad, err = d.Bad()
-		ok(t, err)
+		testkit.Must(t, err)
 	}
-	ok(t, d.Scan(ctx, func(f FrameInfo) error { return f.Err }))
-	ok(t, d.Close())
+	testkit.Must(t, d.Scan(ctx, func(f FrameInfo) error { return f.Err }))
+	testkit.Must(t, d.Close())
 	d = told(t, cfg)
 	for i := range 30 {
 		holds(t, d, shardID(1, uint64(i), 0), 3000)
@@ -364,10 +365,10 @@ func TestModel(t *testing.T) {
 			id := storage.ShardID{PG: storage.PGID(1 + next%3), Chunk: storage.NewChunkID(int64(next/4), next), Stripe: uint16(rng.IntN(100)), Index: uint8(rng.IntN(6))}
 			shards[id] = &shard{bytes: 1 + rng.IntN(4000)}
 			order = append(order, id)
-			ok(t, put(d, id, shards[id].bytes))
+			testkit.Must(t, put(d, id, shards[id].bytes))
 		case 1, 2, 3, 4: // append an existing shard again, perhaps after damage
 			if id, s := pick(); s != nil {
-				ok(t, put(d, id, s.bytes))
+				testkit.Must(t, put(d, id, s.bytes))
 				s.broken = false
 				if s.bytes > 1 {
 					wantKind(t, d.Append(ctx, header(id), payload(id, s.bytes)[1:], nil), errs.Conflict)
@@ -375,7 +376,7 @@ func TestModel(t *testing.T) {
 			}
 		case 5, 6, 7, 8, 9, 10, 11, 12, 13, 14: // remove a chunk
 			if id, s := pick(); s != nil {
-				ok(t, remove(d, id))
+				testkit.Must(t, remove(d, id))
 				removed[chunkOf(id)] = true
 				for k := range shards {
 					if chunkOf(k) == chunkOf(id) {
@@ -400,7 +401,7 @@ func TestModel(t *testing.T) {
 		case 21: // corrupt a payload
 			if id, s := pick(); s != nil && !s.broken {
 				at, found, err := d.index.location(appendShardKey(nil, &id))
-				if ok(t, err); !found {
+				if testkit.Must(t, err); !found {
 					t.Fatalf("%v has no row", id)
 				}
 				if m.XorByte(d.extentPath(at.extent), int64(at.off)+int64(at.header)+rng.Int64N(int64(s.bytes)), 1) != nil {
@@ -411,10 +412,10 @@ func TestModel(t *testing.T) {
 			}
 		case 22:
 			if rng.IntN(6) == 0 {
-				ok(t, d.Close())
+				testkit.Must(t, d.Close())
 				moves += d.counters.moves.Load()
 				if rng.IntN(3) == 0 {
-					ok(t, m.RemoveAll(testDir+"/index"))
+					testkit.Must(t, m.RemoveAll(testDir+"/index"))
 				}
 				d = told(t, cfg)
 				for id, s := range shards {
@@ -434,7 +435,7 @@ func TestModel(t *testing.T) {
 					gone, chunks = append(gone, id), append(chunks, id.Chunk)
 				}
 			}
-			ok(t, d.Release(ctx, pg, 1, chunks))
+			testkit.Must(t, d.Release(ctx, pg, 1, chunks))
 			for i, id := range gone {
 				_, err := read(d, id, 0, 1)
 				if wantKind(t, err, errs.NotFound); i%5 > 0 {
@@ -442,7 +443,7 @@ func TestModel(t *testing.T) {
 					continue
 				}
 				shards[id].broken = false
-				ok(t, put(d, id, shards[id].bytes))
+				testkit.Must(t, put(d, id, shards[id].bytes))
 			}
 		case 23:
 			clock.Add(rng.Int64N(storage.TombstoneTTL.Milliseconds() / 20))
@@ -453,7 +454,7 @@ func TestModel(t *testing.T) {
 		want = append(want, fmt.Sprint(id, s.bytes))
 	}
 	for pg := range storage.PGID(5) {
-		ok(t, d.List(ctx, pg, storage.ChunkID{}, func(i storage.ShardInfo) bool {
+		testkit.Must(t, d.List(ctx, pg, storage.ChunkID{}, func(i storage.ShardInfo) bool {
 			got = append(got, fmt.Sprint(i.ID, i.Bytes))
 			return true
 		}))
@@ -463,7 +464,7 @@ func TestModel(t *testing.T) {
 	if !slices.Equal(want, got) {
 		t.Fatalf("listed %d shards, the model has %d", len(got), len(want))
 	}
-	ok(t, audit(d))
+	testkit.Must(t, audit(d))
 	// Hundreds of shards are moved normally, but on a busy machine, the keeper may not have started yet.
 	for i := 0; moves+d.counters.moves.Load() == 0; i++ {
 		if i > 10_000 {
@@ -481,20 +482,20 @@ func TestHealedThenIndexLost(t *testing.T) {
 	cfg.CleanAfter = time.Hour
 	d := told(t, cfg)
 	id := shardID(1, 1, 0)
-	ok(t, put(d, id, 1000))
+	testkit.Must(t, put(d, id, 1000))
 	f := liveFrames(t, d)[0]
-	ok(t, m.XorByte(d.extentPath(f.Extent), f.Off+f.Bytes-10, 1))
+	testkit.Must(t, m.XorByte(d.extentPath(f.Extent), f.Off+f.Bytes-10, 1))
 	_, err := read(d, id, 0, 1000)
 	wantKind(t, err, errs.Corrupt)
-	ok(t, put(d, id, 1000))
-	ok(t, put(d, shardID(1, 2, 0), 1000)) // so that the earlier frames are known to be durable
-	ok(t, d.Close())
-	ok(t, m.RemoveAll(testDir+"/index"))
+	testkit.Must(t, put(d, id, 1000))
+	testkit.Must(t, put(d, shardID(1, 2, 0), 1000)) // so that the earlier frames are known to be durable
+	testkit.Must(t, d.Close())
+	testkit.Must(t, m.RemoveAll(testDir+"/index"))
 	d = told(t, cfg)
 	holds(t, d, id, 1000)
 	eventually(t, "the rotten frame is cleared", func() bool {
 		damaged := false
-		ok(t, d.Scan(ctx, func(f FrameInfo) error { damaged = damaged || f.Err != nil; return nil }))
+		testkit.Must(t, d.Scan(ctx, func(f FrameInfo) error { damaged = damaged || f.Err != nil; return nil }))
 		return !damaged
 	})
 }
@@ -513,17 +514,17 @@ func tombstoneOutlivesFrames(t *testing.T) {
 	cfg.Now = func() time.Time { return time.UnixMilli(clock.Load()) }
 	d := told(t, cfg)
 	id := shardID(1, 1, 0)
-	ok(t, put(d, id, 1000))
+	testkit.Must(t, put(d, id, 1000))
 	synctest.Wait() // until the cleaning after the start is over, which would clear the frame
-	ok(t, remove(d, id))
+	testkit.Must(t, remove(d, id))
 	clock.Add(2 * storage.TombstoneTTL.Milliseconds())
 	for range 20 {
-		ok(t, d.keeper.dropOld())
+		testkit.Must(t, d.keeper.dropOld())
 		_, err := read(d, id, 0, 1)
 		wantKind(t, err, errs.Gone)
 	}
-	ok(t, d.keeper.clean())
-	ok(t, d.keeper.dropOld())
+	testkit.Must(t, d.keeper.clean())
+	testkit.Must(t, d.keeper.dropOld())
 	_, err := read(d, id, 0, 1)
 	wantKind(t, err, errs.NotFound)
 }
@@ -534,12 +535,12 @@ func TestOpenExtentStaysOpen(t *testing.T) {
 	m := vfsx.NewMem()
 	files := newExtents(1, func(n uint32) (vfsx.File, error) { return m.CreateFile(fmt.Sprintf("/%d", n)) })
 	f, err := m.CreateFile("/1")
-	ok(t, err)
+	testkit.Must(t, err)
 	e := files.add(1, extentRow{}, f)
 	for n := range uint32(5) {
 		files.add(2+n, extentRow{}, nil)
 		other, err := files.acquire(2 + n)
-		ok(t, err)
+		testkit.Must(t, err)
 		files.release(other)
 	}
 	if e.file == nil {
@@ -580,11 +581,11 @@ func TestTornBatch(t *testing.T) {
 		})
 		close(hold)
 		wg.Wait()
-		ok(t, d.Close())
+		testkit.Must(t, d.Close())
 		cfg.FS = crashed
 		d = told(t, cfg)
-		ok(t, d.Scan(ctx, func(f FrameInfo) error { return f.Err }))
-		ok(t, d.CrossCheck(ctx, func(m Mismatch) error { return fmt.Errorf("%+v", m) }))
+		testkit.Must(t, d.Scan(ctx, func(f FrameInfo) error { return f.Err }))
+		testkit.Must(t, d.CrossCheck(ctx, func(m Mismatch) error { return fmt.Errorf("%+v", m) }))
 		for i := range shards {
 			id := shardID(1, uint64(i), 0)
 			if _, err := read(d, id, 0, 1); errs.Is(err, errs.NotFound) {
@@ -593,15 +594,15 @@ func TestTornBatch(t *testing.T) {
 				whole++
 				holds(t, d, id, n)
 			}
-			ok(t, put(d, id, n))
+			testkit.Must(t, put(d, id, n))
 		}
 		cfg.FS = crashed.CrashClone(0)
-		ok(t, d.Close())
+		testkit.Must(t, d.Close())
 		d = told(t, cfg)
 		for i := range shards {
 			holds(t, d, shardID(1, uint64(i), 0), n)
 		}
-		ok(t, d.Close())
+		testkit.Must(t, d.Close())
 	}
 	if whole == 0 || none == 0 {
 		t.Fatalf("%d whole, %d missing: the crashes are not interesting", whole, none)
@@ -647,7 +648,7 @@ func TestWorkPerShard(t *testing.T) {
 			func() {
 				d = told(t, cfg)
 				for i := range chunks {
-					ok(t, put(d, shardID(1, uint64(i), 0), n))
+					testkit.Must(t, put(d, shardID(1, uint64(i), 0), n))
 					if i%5 > 0 {
 						removals = append(removals, chunkOf(shardID(1, uint64(i), 0)))
 					}
@@ -656,7 +657,7 @@ func TestWorkPerShard(t *testing.T) {
 			func() {
 				rand.New(rand.NewPCG(1, 1)).Shuffle(len(removals), func(i, j int) { removals[i], removals[j] = removals[j], removals[i] })
 				m.SetCapacity(m.Used() + 4<<20) // no space for a compaction before everything is cleared: otherwise the order would depend on the scheduler
-				ok(t, d.Remove(ctx, removals))
+				testkit.Must(t, d.Remove(ctx, removals))
 				time.Sleep(time.Minute) // in the time of the bubble
 				m.SetCapacity(-1)
 				d.keeper.poke()
@@ -666,11 +667,11 @@ func TestWorkPerShard(t *testing.T) {
 				}
 			},
 			func() {
-				ok(t, d.Close())
+				testkit.Must(t, d.Close())
 				d = nil
 				d = told(t, cfg)
 			},
-			func() { ok(t, d.Scan(ctx, func(f FrameInfo) error { return f.Err })) },
+			func() { testkit.Must(t, d.Scan(ctx, func(f FrameInfo) error { return f.Err })) },
 		} {
 			was := [...]int64{opens.Load(), reads.Load(), looks.Load(), gets()}
 			if i == 2 {
@@ -682,7 +683,7 @@ func TestWorkPerShard(t *testing.T) {
 				"opens": per(opens.Load(), was[0]), "reads": per(reads.Load(), was[1]), "looks": per(looks.Load(), was[2]), "blocks of the index": per(gets(), was[3]),
 			}
 		}
-		ok(t, d.Close())
+		testkit.Must(t, d.Close())
 		return counts
 	}
 	var one, ten [4]map[string]float64

@@ -7,6 +7,7 @@ import (
 
 	"cairn/storage"
 	"cairn/storage/errs"
+	"cairn/test/testkit"
 )
 
 // TestReleasedNotCleared checks that released shards do not count as damage while their frames are still in the
@@ -18,24 +19,24 @@ func TestReleasedNotCleared(t *testing.T) {
 	cfg.CleanAfter = time.Hour
 	d := told(t, cfg)
 	for i := range uint64(25) { // more than one extent
-		ok(t, put(d, shardID(1, i, 0), 3000))
+		testkit.Must(t, put(d, shardID(1, i, 0), 3000))
 	}
-	ok(t, d.Release(ctx, 1, 1, []storage.ChunkID{shardID(1, 1, 0).Chunk, shardID(1, 2, 0).Chunk}))
+	testkit.Must(t, d.Release(ctx, 1, 1, []storage.ChunkID{shardID(1, 1, 0).Chunk, shardID(1, 2, 0).Chunk}))
 	all := d.extents.all()
 	teller := all[len(all)-1].number
-	ok(t, d.CrossCheck(ctx, func(m Mismatch) error { return fmt.Errorf("%+v", m) }))
-	ok(t, put(d, shardID(1, 2, 0), 3000))
+	testkit.Must(t, d.CrossCheck(ctx, func(m Mismatch) error { return fmt.Errorf("%+v", m) }))
+	testkit.Must(t, put(d, shardID(1, 2, 0), 3000))
 	for i := range uint64(40) {
-		ok(t, put(d, shardID(2, i, 0), 3000))
-		ok(t, remove(d, shardID(2, i, 0)))
+		testkit.Must(t, put(d, shardID(2, i, 0), 3000))
+		testkit.Must(t, remove(d, shardID(2, i, 0)))
 	}
 	eventually(t, "the extent with the release is compacted", func() bool { return d.extents.get(teller) == nil })
 	for range 2 {
 		_, err := read(d, shardID(1, 1, 0), 0, 1)
 		wantKind(t, err, errs.NotFound)
 		holds(t, d, shardID(1, 2, 0), 3000)
-		ok(t, d.Close())
-		ok(t, m.RemoveAll(testDir+"/index"))
+		testkit.Must(t, d.Close())
+		testkit.Must(t, m.RemoveAll(testDir+"/index"))
 		d = told(t, cfg)
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"cairn/storage"
 	"cairn/storage/errs"
 	"cairn/storage/vfsx"
+	"cairn/test/testkit"
 )
 
 // TestReserveOfSharedFileSystem checks that drives on one file system do not each spend all of its free space.
@@ -21,7 +22,7 @@ func TestReserveOfSharedFileSystem(t *testing.T) {
 			for i := range 3 {
 				cfg := small(m)
 				cfg.Dir, cfg.ReserveBytes, cfg.ExtentBytes = fmt.Sprint("/d", i), reserve, 1<<20
-				ok(t, Format(m, cfg.Dir, Identity{StoreID: "s", DriveID: storage.DriveID{1, byte(i)}}))
+				testkit.Must(t, Format(m, cfg.Dir, Identity{StoreID: "s", DriveID: storage.DriveID{1, byte(i)}}))
 				drives = append(drives, told(t, cfg))
 			}
 			for round := range capacity/shardBytes/len(drives)/writers + 1 {

@@ -10,6 +10,7 @@ import (
 
 	"cairn/storage"
 	"cairn/storage/vfsx"
+	"cairn/test/testkit"
 	"cairn/test/testkit/bubble"
 )
 
@@ -20,7 +21,7 @@ func TestShare(t *testing.T) {
 		fs := newMem(t)
 		d := told(t, small(fs))
 		id := shardID(1, 1, 0)
-		ok(t, put(d, id, 5000))
+		testkit.Must(t, put(d, id, 5000))
 		defer fs.Inject(vfsx.Fault{Ops: vfsx.OpRead, Path: "extents", Delay: 10 * time.Millisecond})()
 		var did atomic.Int64
 		work := func(span time.Duration) int64 {
@@ -75,7 +76,7 @@ func TestProbe(t *testing.T) {
 			t.Errorf("an empty drive: %v, %v", read, err)
 		}
 		for i := range 10 {
-			ok(t, put(d, shardID(storage.PGID(1+i%3), uint64(i), 0), 5000))
+			testkit.Must(t, put(d, shardID(storage.PGID(1+i%3), uint64(i), 0), 5000))
 		}
 		if !d.Used() || d.Used() {
 			t.Error("it does not know that it is used")

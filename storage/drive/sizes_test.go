@@ -5,37 +5,38 @@ import (
 
 	"cairn/storage"
 	"cairn/storage/errs"
+	"cairn/test/testkit"
 )
 
 // TestSizesWhileWritten checks that changes during the count are counted exactly once.
 func TestSizesWhileWritten(t *testing.T) {
 	d := told(t, small(newMem(t)))
 	for i := range uint64(20) {
-		ok(t, put(d, shardID(1, i, 0), 100))
+		testkit.Must(t, put(d, shardID(1, i, 0), 100))
 	}
 	k := d.keeper
-	ok(t, k.job(func() error { // the first step, interrupted as after many rows
+	testkit.Must(t, k.job(func() error { // the first step, interrupted as after many rows
 		k.counting = counting{snapshot: d.index.db.NewSnapshot(), next: []byte{rowShard}, byPG: map[storage.PGID]int64{}}
 		d.sizes.mu.byPG = map[storage.PGID]int64{}
 		return nil
 	}))
 	for i := range uint64(10) {
-		ok(t, put(d, shardID(2, i, 0), 100))
-		ok(t, remove(d, shardID(1, i, 0)))
+		testkit.Must(t, put(d, shardID(2, i, 0), 100))
+		testkit.Must(t, remove(d, shardID(1, i, 0)))
 	}
 	sizes, err := counted(d)
-	ok(t, err)
+	testkit.Must(t, err)
 	if len(sizes) != 2 || sizes[1] != sizes[2] || sizes[1] < 1000 {
 		t.Fatalf("two groups with ten shards each: %v", sizes)
 	}
-	ok(t, audit(d))
+	testkit.Must(t, audit(d))
 	for i := range uint64(10) {
-		ok(t, remove(d, shardID(2, i, 0)))
+		testkit.Must(t, remove(d, shardID(2, i, 0)))
 	}
 	if sizes, err = d.Sizes(ctx); err != nil || len(sizes) != 1 {
 		t.Fatalf("one group is left: %v, %v", sizes, err)
 	}
-	ok(t, d.Close())
+	testkit.Must(t, d.Close())
 	_, err = d.Sizes(ctx)
 	wantKind(t, err, errs.Closed)
 }

@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"cairn/storage"
+	"cairn/test/testkit"
 	"cairn/test/testkit/seed"
 )
 
@@ -56,13 +57,7 @@ func testHeader(rng *rand.Rand) storage.ShardHeader {
 	return h
 }
 
-func testPayload(rng *rand.Rand, n int) []byte {
-	p := make([]byte, n)
-	var seed [32]byte
-	binary.LittleEndian.PutUint64(seed[:], rng.Uint64())
-	_, _ = rand.NewChaCha8(seed).Read(p)
-	return p
-}
+func testPayload(rng *rand.Rand, n int) []byte { return testkit.Content(rng.Uint64(), n) }
 
 type written struct {
 	off, end int64

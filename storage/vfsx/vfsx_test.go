@@ -14,6 +14,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"cairn/test/testkit"
 	"cairn/test/testkit/seed"
 )
 
@@ -24,13 +25,6 @@ func must[T any](t *testing.T) func(v T, err error) T {
 			t.Fatal(err)
 		}
 		return v
-	}
-}
-
-func ok(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
 	}
 }
 
@@ -47,7 +41,7 @@ func TestSameAsOS(t *testing.T) {
 	seed := seed.Of(t)
 	rng := rand.New(rand.NewPCG(seed, 0))
 	mem, disk, dir := NewMem(), OS(), t.TempDir()
-	ok(t, mem.MkdirAll(dir, 0o755))
+	testkit.Must(t, mem.MkdirAll(dir, 0o755))
 	type pair struct{ a, b File }
 	open := map[string]pair{}
 	names := []string{dir + "/a", dir + "/b", dir + "/c"}
@@ -142,24 +136,24 @@ func TestSameAsOS(t *testing.T) {
 		}
 	}
 	for _, p := range open {
-		ok(t, p.a.Close())
-		ok(t, p.b.Close())
+		testkit.Must(t, p.a.Close())
+		testkit.Must(t, p.b.Close())
 	}
 }
 
 func TestCrashCloneKeepsWhatWasSynced(t *testing.T) {
 	m := NewMem()
-	ok(t, m.MkdirAll("d", 0o755))
-	ok(t, SyncDir(m, "/"))
+	testkit.Must(t, m.MkdirAll("d", 0o755))
+	testkit.Must(t, SyncDir(m, "/"))
 	f := must[File](t)(m.CreateFile("d/f"))
 	synced := bytes.Repeat([]byte("synced!!"), 2000) // almost 4 pages
 	must[int64](t)(f.WriteV(0, [][]byte{synced[:5000], synced[5000:]}))
-	ok(t, f.SyncData())
-	ok(t, SyncDir(m, "d"))
+	testkit.Must(t, f.SyncData())
+	testkit.Must(t, SyncDir(m, "d"))
 	unsynced := bytes.Repeat([]byte("UNSYNCED"), 2000)
 	must[int64](t)(f.WriteV(int64(len(synced)), [][]byte{unsynced}))
 	g := must[File](t)(m.CreateFile("d/g"))
-	ok(t, g.Sync()) // without syncing its directory
+	testkit.Must(t, g.Sync()) // without syncing its directory
 	var lost, torn, whole, named int
 	for seed := range uint64(300) {
 		c, again := m.CrashClone(seed), m.CrashClone(seed)
@@ -203,9 +197,9 @@ func TestCrashCloneRename(t *testing.T) {
 	m := NewMem()
 	f := must[File](t)(m.CreateFile("old"))
 	must[int64](t)(f.WriteV(0, [][]byte{[]byte("x")}))
-	ok(t, f.Sync())
-	ok(t, SyncDir(m, "/"))
-	ok(t, m.Rename("old", "new"))
+	testkit.Must(t, f.Sync())
+	testkit.Must(t, SyncDir(m, "/"))
+	testkit.Must(t, m.Rename("old", "new"))
 	seen := map[string]int{}
 	for seed := range uint64(200) {
 		names := must[[]string](t)(m.CrashClone(seed).List("/"))
@@ -220,15 +214,15 @@ func TestCrashCloneRename(t *testing.T) {
 func TestFailedSync(t *testing.T) {
 	m := NewMem()
 	f := must[File](t)(m.CreateFile("f"))
-	ok(t, f.Sync())
-	ok(t, SyncDir(m, "/"))
+	testkit.Must(t, f.Sync())
+	testkit.Must(t, SyncDir(m, "/"))
 	must[int64](t)(f.WriteV(0, [][]byte{[]byte("lost")}))
 	remove := m.Inject(Fault{Ops: OpSync, Path: "f", Err: syscall.EIO})
 	if err := f.SyncData(); !errors.Is(err, syscall.EIO) {
 		t.Fatal(err)
 	}
 	remove()
-	ok(t, f.SyncData())
+	testkit.Must(t, f.SyncData())
 	lost := 0
 	for seed := range uint64(50) {
 		if !bytes.Equal(content(t, m.CrashClone(seed), "f"), []byte("lost")) {
@@ -266,18 +260,18 @@ func TestCapacity(t *testing.T) {
 	if !IsNoSpace(err) || n != 10*pageBytes {
 		t.Fatalf("wrote %d: %v", n, err)
 	}
-	ok(t, f.PunchHole(0, 4*pageBytes))
+	testkit.Must(t, f.PunchHole(0, 4*pageBytes))
 	if u := must[vfs.DiskUsage](t)(m.GetDiskUsage("/")); u.AvailBytes != 4*pageBytes {
 		t.Fatalf("%+v after punching 4 pages", u)
 	}
 	if at := must[int64](t)(f.SeekData(0)); at != 4*pageBytes {
 		t.Fatalf("data begins at %d", at)
 	}
-	ok(t, m.Remove("f"))
+	testkit.Must(t, m.Remove("f"))
 	if m.Used() == 0 {
 		t.Fatal("an open file takes no space")
 	}
-	ok(t, f.Close())
+	testkit.Must(t, f.Close())
 	if m.Used() != 0 {
 		t.Fatalf("%d bytes used by nothing", m.Used())
 	}
@@ -287,15 +281,15 @@ func TestRemoveTreeWhileOpen(t *testing.T) {
 	for name, fs := range map[string]FS{"mem": NewMem(), "os": OS()} {
 		t.Run(name, func(t *testing.T) {
 			dir := t.TempDir()
-			ok(t, fs.MkdirAll(dir+"/d/e", 0o755))
+			testkit.Must(t, fs.MkdirAll(dir+"/d/e", 0o755))
 			f := must[File](t)(fs.CreateFile(dir + "/d/e/f"))
 			defer f.Close()
 			if id := must[FileID](t)(f.ID()); id.Links != 1 || !id.Same(must[FileID](t)(fs.StatID(dir+"/d/e/f"))) {
 				t.Fatalf("%+v", id)
 			}
-			ok(t, fs.RemoveAll(dir+"/d"))
+			testkit.Must(t, fs.RemoveAll(dir+"/d"))
 			must[int64](t)(f.WriteV(0, [][]byte{[]byte("x")}))
-			ok(t, f.SyncData())
+			testkit.Must(t, f.SyncData())
 			if id := must[FileID](t)(f.ID()); id.Links != 0 {
 				t.Fatalf("%d links after rm -rf", id.Links)
 			}
@@ -343,11 +337,11 @@ func TestPebbleSurvivesCrashes(t *testing.T) {
 		}
 		for range 20 {
 			k, v := fmt.Sprint(rng.IntN(100)), fmt.Sprint(rng.Uint64(), string(make([]byte, 1000)))
-			ok(t, db.Set([]byte(k), []byte(v), pebble.Sync))
+			testkit.Must(t, db.Set([]byte(k), []byte(v), pebble.Sync))
 			want[k] = v
 		}
 		clone := m.CrashClone(rng.Uint64())
-		ok(t, db.Close())
+		testkit.Must(t, db.Close())
 		m = clone
 	}
 }
@@ -362,14 +356,14 @@ func (q quiet) Fatalf(format string, args ...any) { q.t.Errorf(format, args...) 
 // data that was never synced.
 func TestKillClone(t *testing.T) {
 	m := NewMem()
-	ok(t, ReplaceFile(m, "f", []byte("synced")))
+	testkit.Must(t, ReplaceFile(m, "f", []byte("synced")))
 	f := must[File](t)(m.OpenFile("f"))
 	must[int64](t)(f.WriteV(6, [][]byte{[]byte(" and not")}))
 	g := must[File](t)(m.CreateFile("g"))
 	k := m.KillClone()
 	must[int64](t)(f.WriteV(0, [][]byte{[]byte("later")}))
-	ok(t, f.Sync())
-	ok(t, g.Close())
+	testkit.Must(t, f.Sync())
+	testkit.Must(t, g.Close())
 	if got := content(t, k, "f"); string(got) != "synced and not" || k.Used() != pageBytes {
 		t.Fatalf("%q is left, %d bytes are used", got, k.Used())
 	}
@@ -392,8 +386,8 @@ func TestKillClone(t *testing.T) {
 func TestReplaceFile(t *testing.T) {
 	m := NewMem()
 	const dir, name = "/a/b", "/a/b/f"
-	ok(t, MakeDir(m, dir))
-	ok(t, ReplaceFile(m, name, []byte("old")))
+	testkit.Must(t, MakeDir(m, dir))
+	testkit.Must(t, ReplaceFile(m, name, []byte("old")))
 	var cuts []*Mem
 	m.SetHook(func(op Op, _ string) error {
 		for seed := uint64(0); op&OpMutate != 0 && seed < 8; seed++ {
@@ -401,7 +395,7 @@ func TestReplaceFile(t *testing.T) {
 		}
 		return nil
 	})
-	ok(t, ReplaceFile(m, name, []byte("new")))
+	testkit.Must(t, ReplaceFile(m, name, []byte("new")))
 	m.SetHook(nil)
 	alone := func(fs FS) {
 		t.Helper()
@@ -412,7 +406,7 @@ func TestReplaceFile(t *testing.T) {
 	seen := map[string]int{}
 	for _, c := range cuts {
 		seen[string(content(t, c, name))]++
-		ok(t, ReplaceFile(c, name, []byte("next")))
+		testkit.Must(t, ReplaceFile(c, name, []byte("next")))
 		alone(c)
 	}
 	if len(seen) != 2 || seen["old"] == 0 || seen["new"] == 0 {
@@ -432,7 +426,7 @@ func TestReplaceFile(t *testing.T) {
 		}
 	}
 	secret := t.TempDir() + "/secret"
-	ok(t, ReplacePrivateFile(OS(), secret, nil))
+	testkit.Must(t, ReplacePrivateFile(OS(), secret, nil))
 	if fi := must[os.FileInfo](t)(os.Stat(secret)); fi.Mode().Perm() != 0o600 {
 		t.Fatalf("others can read it: %v", fi.Mode())
 	}
@@ -442,9 +436,9 @@ func TestReplaceFile(t *testing.T) {
 // next process has called MakeDir.
 func TestMakeDirAgain(t *testing.T) {
 	m := NewMem()
-	ok(t, m.MkdirAll("/a/b/c", 0o755))
+	testkit.Must(t, m.MkdirAll("/a/b/c", 0o755))
 	m = m.KillClone()
-	ok(t, MakeDir(m, "/a/b/c"))
+	testkit.Must(t, MakeDir(m, "/a/b/c"))
 	for seed := range uint64(10) {
 		must[vfs.FileInfo](t)(m.CrashClone(seed).Stat("/a/b/c"))
 	}

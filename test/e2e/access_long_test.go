@@ -3,12 +3,9 @@
 package e2e
 
 import (
-	"crypto/sha256"
-	"encoding/hex"
 	"fmt"
 	"io"
 	"net/http"
-	"net/url"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -18,15 +15,17 @@ import (
 	"time"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
-	v4 "github.com/aws/aws-sdk-go-v2/aws/signer/v4"
 	"github.com/aws/aws-sdk-go-v2/service/s3"
+
+	"cairn/test/testkit"
+	"cairn/test/testkit/sdktest"
 )
 
 // TestTerraform asks for what the AWS provider of Terraform asks for: see scripts/terraform.
 func TestTerraform(t *testing.T) {
 	e := anyServer(t)
 	path := filepath.Join(t.TempDir(), "terraform")
-	command(t, os.Environ(), filepath.Join(repoRoot(), "test", "e2e", "scripts", "terraform"), "go", "build", "-o", path, ".")
+	command(t, os.Environ(), testkit.RepoPath("test", "e2e", "scripts", "terraform"), "go", "build", "-o", path, ".")
 	t.Log(strings.TrimSpace(command(t, e.env(), t.TempDir(), path)))
 }
 
@@ -106,30 +105,12 @@ func newGoverned(t *testing.T, of string) *governed {
 // ask asks IAM as the account itself.
 func (p *governed) ask(form ...string) string {
 	p.t.Helper()
-	values := url.Values{"Version": {"2010-05-08"}}
-	for i := 0; i < len(form); i += 2 {
-		values.Set(form[i], form[i+1])
+	signer := sdktest.Signer{Key: p.access, Secret: p.secret, Service: "iam", Region: region}
+	status, text := signer.PostForm(p.t, http.DefaultClient, p.url()+"/", append([]string{"Version", "2010-05-08"}, form...)...)
+	if status != http.StatusOK {
+		p.t.Fatalf("IAM returned %d, want 200: %s", status, text)
 	}
-	body := values.Encode()
-	r, err := http.NewRequestWithContext(p.t.Context(), http.MethodPost, p.url()+"/", strings.NewReader(body))
-	if err != nil {
-		p.t.Fatal(err)
-	}
-	r.Header.Set("Content-Type", "application/x-www-form-urlencoded")
-	sum := sha256.Sum256([]byte(body))
-	if err := v4.NewSigner().SignHTTP(p.t.Context(), aws.Credentials{AccessKeyID: p.access, SecretAccessKey: p.secret}, r, hex.EncodeToString(sum[:]), "iam", region, time.Now()); err != nil {
-		p.t.Fatal(err)
-	}
-	answer, err := http.DefaultClient.Do(r)
-	if err != nil {
-		p.t.Fatal(err)
-	}
-	defer answer.Body.Close()
-	text, err := io.ReadAll(answer.Body)
-	if err != nil || answer.StatusCode != http.StatusOK {
-		p.t.Fatal(err, string(text))
-	}
-	return string(text)
+	return text
 }
 
 // get reads an object n times, by several clients.

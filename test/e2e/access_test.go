@@ -15,6 +15,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"cairn/test/testkit"
 )
 
 // TestAccessAsTold runs every command of docs/access.md, word for word but for addresses, in one shell, as somebody who
@@ -25,7 +27,7 @@ func TestAccessAsTold(t *testing.T) {
 		t.Skip("NOT RUN: aws-cli before 1.29 and 2.13 asks AWS itself for the sessions of profiles with a role")
 	}
 	cli = readyAWS(t, cli)
-	text, err := os.ReadFile(filepath.Join(repoRoot(), "docs", "access.md"))
+	text, err := os.ReadFile(testkit.RepoPath("docs", "access.md"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -110,7 +112,7 @@ func (p *identityProvider) await(t *testing.T, what string) {
 // startDex builds and starts Dex, which runs until the test ends. Browsers may come back with a code to the URLs.
 func startDex(t *testing.T, back ...string) (p identityProvider) {
 	t.Helper()
-	source, path := filepath.Join(repoRoot(), "test", "e2e", "scripts", "dex"), filepath.Join(t.TempDir(), "dex")
+	source, path := testkit.RepoPath("test", "e2e", "scripts", "dex"), filepath.Join(t.TempDir(), "dex")
 	command(t, os.Environ(), source, "go", "build", "-o", path, ".")
 	module := strings.TrimSpace(command(t, os.Environ(), source, "go", "list", "-m", "-f", "{{.Dir}}", "github.com/dexidp/dex"))
 	cmd := exec.Command(path, append([]string{freePorts(t, 1)[0], filepath.Join(module, "web")}, back...)...)

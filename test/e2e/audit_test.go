@@ -22,6 +22,7 @@ import (
 	smithymiddleware "github.com/aws/smithy-go/middleware"
 
 	"cairn/test/testkit/tier"
+	"cairn/test/testkit/wait"
 )
 
 // did is a request that was answered, as its client knows it.
@@ -172,17 +173,12 @@ func (p *process) audit(args ...string) string {
 	return out
 }
 
-// wait repeats fn until it has nothing to say against.
-func wait(t *testing.T, limit time.Duration, fn func() string) {
+// waitFor repeats fn until it reports no problem.
+func waitFor(t *testing.T, limit time.Duration, fn func() string) {
 	t.Helper()
-	for end := time.Now().Add(limit); ; time.Sleep(200 * time.Millisecond) {
-		why := fn()
-		if why == "" {
-			return
-		}
-		if time.Now().After(end) {
-			t.Fatalf("after %s: %s", limit, why)
-		}
+	var why string
+	if !wait.Poll(limit, 200*time.Millisecond, func() bool { why = fn(); return why == "" }) {
+		t.Fatalf("after %s: %s", limit, why)
 	}
 }
 
@@ -202,7 +198,7 @@ func TestAudit(t *testing.T) {
 	p.start()
 	to.set(false)
 	a.traffic(t, clients, bucket, func() {})
-	wait(t, time.Minute, func() string { return a.compare(t, bucket, to.taken()) })
+	waitFor(t, time.Minute, func() string { return a.compare(t, bucket, to.taken()) })
 
 	var id string
 	for id = range a.answered {
@@ -244,7 +240,7 @@ func TestClusterAudit(t *testing.T) {
 	}
 	a.traffic(t, clients, c.bucket, func() {})
 	p.audit("off") // so that nobody waits for more
-	wait(t, 2*time.Minute, func() string { return a.compare(t, c.bucket, trailOf(t, p.client(), logs)) })
+	waitFor(t, 2*time.Minute, func() string { return a.compare(t, c.bucket, trailOf(t, p.client(), logs)) })
 }
 
 // trailOf are the records in a bucket.
@@ -302,7 +298,7 @@ func TestAccessLogs(t *testing.T) {
 	if _, err := c.PutObject(t.Context(), &s3.PutObjectInput{Bucket: &bucket, Key: &key, Body: strings.NewReader("x")}); err != nil {
 		t.Fatal(err)
 	}
-	wait(t, 30*time.Second, func() string {
+	waitFor(t, 30*time.Second, func() string {
 		out, err := c.ListObjectsV2(t.Context(), &s3.ListObjectsV2Input{Bucket: &logs})
 		if err != nil {
 			t.Fatal(err)

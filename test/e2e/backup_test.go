@@ -18,6 +18,8 @@ import (
 
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/service/s3"
+
+	"cairn/test/testkit"
 )
 
 // noService stands in for the service manager: the tests start and stop their servers themselves.
@@ -26,7 +28,7 @@ const noService = "systemctl() { :; }\n"
 // told are the commands that docs/operations.md has under a mark.
 func told(t *testing.T, mark string) string {
 	t.Helper()
-	text, err := os.ReadFile(filepath.Join(repoRoot(), "docs", "operations.md"))
+	text, err := os.ReadFile(testkit.RepoPath("docs", "operations.md"))
 	if err != nil {
 		t.Fatal(err)
 	}

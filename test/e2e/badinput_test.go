@@ -5,6 +5,7 @@ package e2e
 import (
 	"bufio"
 	"bytes"
+	"cmp"
 	"crypto/md5"
 	"encoding/base64"
 	"encoding/xml"
@@ -18,8 +19,9 @@ import (
 	"time"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
-	v4 "github.com/aws/aws-sdk-go-v2/aws/signer/v4"
 	"github.com/aws/aws-sdk-go-v2/service/s3"
+
+	"cairn/test/testkit/sdktest"
 )
 
 // request is one hand-made request; signed unless said otherwise.
@@ -52,36 +54,11 @@ func (e endpoint) make(t *testing.T, r request) *http.Request {
 	for k, v := range r.headers {
 		req.Header.Set(k, v)
 	}
-	keys := aws.Credentials{AccessKeyID: e.access, SecretAccessKey: e.secret}
-	if r.access != "" {
-		keys.AccessKeyID = r.access
-	}
-	if r.secret != "" {
-		keys.SecretAccessKey = r.secret
-	}
-	if r.at.IsZero() {
-		r.at = time.Now()
-	}
-	signer := v4.NewSigner(func(o *v4.SignerOptions) { o.DisableURIPathEscaping = true })
+	signer := sdktest.Signer{Key: cmp.Or(r.access, e.access), Secret: cmp.Or(r.secret, e.secret), Region: region, Time: r.at}
 	if r.expires > 0 {
-		q := req.URL.Query()
-		q.Set("X-Amz-Expires", fmt.Sprint(int(r.expires.Seconds())))
-		req.URL.RawQuery = q.Encode()
-		signed, _, err := signer.PresignHTTP(t.Context(), keys, req, "UNSIGNED-PAYLOAD", "s3", region, r.at)
-		if err != nil {
-			t.Fatal(err)
-		}
-		if req.URL, err = url.Parse(signed); err != nil {
-			t.Fatal(err)
-		}
+		signer.Presign(t, req, r.expires)
 	} else {
-		if r.hash == "" {
-			r.hash = sumBytes([]byte(r.body))
-		}
-		req.Header.Set("x-amz-content-sha256", r.hash)
-		if err := signer.SignHTTP(t.Context(), keys, req, r.hash, "s3", region, r.at); err != nil {
-			t.Fatal(err)
-		}
+		signer.Sign(t, req, cmp.Or(r.hash, sdktest.Hash(r.body)))
 	}
 	if r.change != nil {
 		r.change(req)

@@ -24,6 +24,7 @@ import (
 	"cairn/s3api/kms"
 	"cairn/server/keys/keyservice"
 	"cairn/storage/errs"
+	"cairn/test/testkit"
 	"cairn/test/testkit/tier"
 )
 
@@ -34,7 +35,7 @@ func TestVault(t *testing.T) {
 	bin := os.Getenv("BAO")
 	if bin == "" {
 		bin = filepath.Join(t.TempDir(), "vault")
-		command(t, os.Environ(), filepath.Join(repoRoot(), "test", "e2e", "scripts", "vault"), "go", "build", "-o", bin, ".")
+		command(t, os.Environ(), testkit.RepoPath("test", "e2e", "scripts", "vault"), "go", "build", "-o", bin, ".")
 	}
 	b := newBao(t, bin)
 	b.prepare()

@@ -11,6 +11,7 @@ import (
 
 	"cairn/s3api/kms"
 	"cairn/server/keys/keyservice"
+	"cairn/test/testkit"
 )
 
 // TestVaultAsTold runs the commands of Vault in docs/keys.md as written, with the Vault or OpenBao whose binary BAO
@@ -22,7 +23,7 @@ func TestVaultAsTold(t *testing.T) {
 	}
 	b, dir := newBao(t, bin), t.TempDir()
 	b.prepare()
-	page, err := os.ReadFile(filepath.Join(repoRoot(), "docs", "keys.md"))
+	page, err := os.ReadFile(testkit.RepoPath("docs", "keys.md"))
 	if err == nil {
 		err = os.Symlink(bin, filepath.Join(dir, "vault"))
 	}

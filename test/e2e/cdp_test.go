@@ -17,6 +17,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"cairn/test/testkit"
 )
 
 // chrome is a browser that a test steers over two pipes, by the DevTools protocol.
@@ -207,22 +209,16 @@ func (c *chrome) tab(width, height int) *tab {
 	c.t.Helper()
 	var target struct{ TargetID string }
 	var session struct{ SessionID string }
-	must := func(err error) {
-		c.t.Helper()
-		if err != nil {
-			c.t.Fatal(err)
-		}
-	}
 	var context struct{ BrowserContextID string } // cookies of its own
-	must(c.call("", "Target.createBrowserContext", nil, &context))
-	must(c.call("", "Target.createTarget", map[string]any{"url": "about:blank", "browserContextId": context.BrowserContextID}, &target))
-	must(c.call("", "Target.attachToTarget", map[string]any{"targetId": target.TargetID, "flatten": true}, &session))
+	testkit.Must(c.t, c.call("", "Target.createBrowserContext", nil, &context))
+	testkit.Must(c.t, c.call("", "Target.createTarget", map[string]any{"url": "about:blank", "browserContextId": context.BrowserContextID}, &target))
+	testkit.Must(c.t, c.call("", "Target.attachToTarget", map[string]any{"targetId": target.TargetID, "flatten": true}, &session))
 	p := &tab{chrome: c, session: session.SessionID}
 	c.mu.Lock()
 	c.tabs[p.session] = p
 	c.mu.Unlock()
 	for _, domain := range []string{"Runtime", "Log", "Page", "DOM", "Accessibility"} {
-		must(p.call(p.session, domain+".enable", nil, nil))
+		testkit.Must(c.t, p.call(p.session, domain+".enable", nil, nil))
 	}
 	p.size(width, height)
 	return p
@@ -428,7 +424,7 @@ func (p *tab) shotForDocs(name string) {
 		return
 	}
 	p.run(`document.querySelector('.messages')?.replaceChildren(); document.activeElement.blur()`, nil)
-	if n := p.capture(filepath.Join(repoRoot(), "docs", "pictures", "console-"+name+".webp"), map[string]any{"format": "webp", "quality": 82}); n > docsPictureMax {
+	if n := p.capture(testkit.RepoPath("docs", "pictures", "console-"+name+".webp"), map[string]any{"format": "webp", "quality": 82}); n > docsPictureMax {
 		p.t.Errorf("picture %s has %d bytes: %d at most", name, n, docsPictureMax)
 	}
 }

@@ -23,6 +23,8 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 	"github.com/aws/aws-sdk-go-v2/service/s3/types"
 	"github.com/aws/smithy-go"
+
+	"cairn/test/testkit"
 )
 
 // zones are the flags of a server with six drives in three zones.
@@ -31,7 +33,7 @@ func zones() []string { return []string{"--zones", "3", "--drives-per-zone", "2"
 func TestBoto3(t *testing.T) {
 	python := pythonWithBoto3(t)
 	e := anyServer(t, zones()...)
-	out := command(t, e.env(), t.TempDir(), python, filepath.Join(repoRoot(), "test", "e2e", "scripts", "boto3_defaults.py"), fmt.Sprintf("boto3-%d", os.Getpid()))
+	out := command(t, e.env(), t.TempDir(), python, testkit.RepoPath("test", "e2e", "scripts", "boto3_defaults.py"), fmt.Sprintf("boto3-%d", os.Getpid()))
 	t.Log(strings.TrimSpace(out))
 }
 
@@ -46,7 +48,7 @@ func TestMinioGo(t *testing.T) {
 func minioGo(t *testing.T, dir string) (path string) {
 	t.Helper()
 	path = filepath.Join(dir, "miniogo")
-	command(t, os.Environ(), filepath.Join(repoRoot(), "test", "e2e", "scripts", "miniogo"), "go", "build", "-o", path, ".")
+	command(t, os.Environ(), testkit.RepoPath("test", "e2e", "scripts", "miniogo"), "go", "build", "-o", path, ".")
 	return path
 }
 

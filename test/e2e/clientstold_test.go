@@ -13,6 +13,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"cairn/test/testkit"
 )
 
 // clientPage is what a page of the manual describes in words, or expects to exist, before its commands for clients.
@@ -72,7 +74,7 @@ func TestClientCommandsAsTold(t *testing.T) {
 	account := command(t, env, t.TempDir(), "bash", "-euc", "aws s3 mb s3://photos >/dev/null; aws sts get-caller-identity --query Account --output text")
 	pages := clientPages()
 	for _, name := range slices.Sorted(maps.Keys(pages)) {
-		page, file := pages[name], filepath.Join(repoRoot(), "docs", name+".md")
+		page, file := pages[name], testkit.RepoPath("docs", name+".md")
 		text, err := os.ReadFile(file)
 		if err != nil {
 			t.Fatal(err)

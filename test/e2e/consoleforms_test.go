@@ -13,6 +13,7 @@ import (
 	"strings"
 	"testing"
 
+	"cairn/test/testkit"
 	"cairn/test/testkit/tier"
 )
 
@@ -153,7 +154,7 @@ func formTests() map[string]formTest {
 // formsInCode finds the names of all forms that change something that exists.
 func formsInCode(t *testing.T) (names []string) {
 	t.Helper()
-	files, err := filepath.Glob(filepath.Join(repoRoot(), "server", "console", "app", "*.js"))
+	files, err := filepath.Glob(testkit.RepoPath("server", "console", "app", "*.js"))
 	if err != nil || len(files) < 10 {
 		t.Fatal(files, err)
 	}

@@ -29,6 +29,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/rabbitmq/amqp091-go"
 
+	"cairn/test/testkit"
 	"cairn/test/testkit/brokers"
 	"cairn/test/testkit/seed"
 	"cairn/test/testkit/tier"
@@ -323,12 +324,7 @@ type doer struct {
 	all    []done
 }
 
-func (d *doer) must(err error) {
-	d.t.Helper()
-	if err != nil {
-		d.t.Fatal(err)
-	}
-}
+func (d *doer) must(err error) { d.t.Helper(); testkit.Must(d.t, err) }
 
 func (d *doer) put(key, body, tags string, class types.StorageClass) (version string) {
 	d.t.Helper()

@@ -17,6 +17,8 @@ import (
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 	"github.com/aws/aws-sdk-go-v2/service/s3/types"
+
+	"cairn/test/testkit"
 )
 
 // everything is a store with one of each thing that there can be, and what all of it looked like. Nothing in it changes
@@ -58,12 +60,7 @@ func fillStore(t *testing.T, p *process) *everything {
 	return e
 }
 
-func (e *everything) must(err error) {
-	e.t.Helper()
-	if err != nil {
-		e.t.Fatal(err)
-	}
-}
+func (e *everything) must(err error) { e.t.Helper(); testkit.Must(e.t, err) }
 
 func (e *everything) put(bucket, key string, size int64, change func(*s3.PutObjectInput)) {
 	e.t.Helper()

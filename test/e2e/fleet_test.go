@@ -24,6 +24,7 @@ import (
 	"cairn/cluster/netsim"
 	"cairn/server/config"
 	"cairn/server/status"
+	"cairn/test/testkit/wait"
 )
 
 // fleet is a cluster of processes whose nodes and drives come and go. All but any is for the test's goroutine.
@@ -224,15 +225,12 @@ func (f *fleet) command(args ...string) (code int, stdout, stderr string) {
 // must runs a command until it succeeds: while leaders change it may be refused.
 func (f *fleet) must(args ...string) string {
 	f.t.Helper()
-	for end := time.Now().Add(clusterMax); ; time.Sleep(300 * time.Millisecond) {
-		code, out, why := f.command(args...)
-		if code == 0 {
-			return out
-		}
-		if time.Now().After(end) {
-			f.t.Fatalf("cairn %s: exit %d: %s", strings.Join(args, " "), code, why)
-		}
+	var code int
+	var out, why string
+	if !wait.Poll(clusterMax, 300*time.Millisecond, func() bool { code, out, why = f.command(args...); return code == 0 }) {
+		f.t.Fatalf("cairn %s: exit %d: %s", strings.Join(args, " "), code, why)
 	}
+	return out
 }
 
 // look is the status as the first node tells it that is ready and knows no less than others did before; false if there
@@ -328,15 +326,13 @@ func (f *fleet) unfinished(s *status.Status) string {
 func (f *fleet) until(what string, limit time.Duration, why func(*status.Status) string) {
 	f.t.Helper()
 	last := "no node is ready"
-	for end := time.Now().Add(limit); ; time.Sleep(250 * time.Millisecond) {
+	if !wait.Poll(limit, 250*time.Millisecond, func() bool {
 		if s, ok := f.look(); ok {
-			if last = why(&s); last == "" {
-				return
-			}
+			last = why(&s)
 		}
-		if time.Now().After(end) {
-			f.t.Fatalf("%s: not after %s: %s", what, limit, last)
-		}
+		return last == ""
+	}) {
+		f.t.Fatalf("%s: not after %s: %s", what, limit, last)
 	}
 }
 

@@ -29,6 +29,7 @@ import (
 
 	"cairn/server/config"
 	"cairn/server/status"
+	"cairn/test/testkit"
 )
 
 const region = "us-east-1"
@@ -55,7 +56,7 @@ var build = sync.OnceValues(func() (string, error) {
 		args = append(args, "-race")
 	}
 	cmd := exec.Command("go", append(args, "./cmd/cairn")...)
-	cmd.Dir = repoRoot()
+	cmd.Dir = testkit.RepoPath()
 	if out, err := cmd.CombinedOutput(); err != nil {
 		return "", fmt.Errorf("go build: %w\n%s", err, out)
 	}
@@ -78,14 +79,6 @@ func TestMain(m *testing.M) {
 		os.RemoveAll(*dir)
 	}
 	os.Exit(code)
-}
-
-func repoRoot() string {
-	dir, err := filepath.Abs(filepath.Join("..", ".."))
-	if err != nil {
-		panic(err)
-	}
-	return dir
 }
 
 // endpoint is an S3 server to talk to.

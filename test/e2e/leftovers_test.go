@@ -16,6 +16,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 	"github.com/aws/aws-sdk-go-v2/service/s3/types"
 
+	"cairn/test/testkit"
 	"cairn/test/testkit/tier"
 )
 
@@ -72,18 +73,12 @@ func (p *process) lying() map[string][]string {
 func leave(t *testing.T, p *process) {
 	t.Helper()
 	c := p.client()
-	must := func(err error) {
-		t.Helper()
-		if err != nil {
-			t.Fatal(err)
-		}
-	}
 	for _, b := range []string{"bucket", "versions"} {
 		_, err := c.CreateBucket(t.Context(), &s3.CreateBucketInput{Bucket: &b})
-		must(err)
+		testkit.Must(t, err)
 	}
 	_, err := c.PutBucketVersioning(t.Context(), &s3.PutBucketVersioningInput{Bucket: aws.String("versions"), VersioningConfiguration: &types.VersioningConfiguration{Status: types.BucketVersioningStatusEnabled}})
-	must(err)
+	testkit.Must(t, err)
 	body := func(kind string, n int) *bytes.Reader {
 		text := leftovers[kind] + " "
 		return bytes.NewReader([]byte(strings.Repeat(text, n/len(text)+1)[:n]))
@@ -92,12 +87,12 @@ func leave(t *testing.T, p *process) {
 		t.Helper()
 		_, err := c.PutObject(t.Context(), &s3.PutObjectInput{Bucket: &bucket, Key: aws.String(leftoverName + "/" + key), Body: body(kind, n), StorageClass: class,
 			Metadata: map[string]string{"for": leftoverName}, Tagging: aws.String("of=" + leftoverName)})
-		must(err)
+		testkit.Must(t, err)
 	}
 	remove := func(key string) {
 		t.Helper()
 		_, err := c.DeleteObject(t.Context(), &s3.DeleteObjectInput{Bucket: aws.String("bucket"), Key: aws.String(leftoverName + "/" + key)})
-		must(err)
+		testkit.Must(t, err)
 	}
 	for i := range 20 {
 		n := func(key string) string { return fmt.Sprint(key, i) }
@@ -122,11 +117,11 @@ func leave(t *testing.T, p *process) {
 		kind := map[bool]string{true: "in parts", false: "of an upload given up"}[done]
 		key := aws.String(leftoverName + "/" + kind)
 		up, err := c.CreateMultipartUpload(t.Context(), &s3.CreateMultipartUploadInput{Bucket: aws.String("bucket"), Key: key})
-		must(err)
+		testkit.Must(t, err)
 		var parts []types.CompletedPart
 		for n, size := range []int{5 << 20, 700} {
 			o, err := c.UploadPart(t.Context(), &s3.UploadPartInput{Bucket: aws.String("bucket"), Key: key, UploadId: up.UploadId, PartNumber: aws.Int32(int32(n + 1)), Body: body(kind, size)})
-			must(err)
+			testkit.Must(t, err)
 			parts = append(parts, types.CompletedPart{ETag: o.ETag, PartNumber: aws.Int32(int32(n + 1))})
 		}
 		if done {
@@ -134,7 +129,7 @@ func leave(t *testing.T, p *process) {
 		} else {
 			_, err = c.AbortMultipartUpload(t.Context(), &s3.AbortMultipartUploadInput{Bucket: aws.String("bucket"), Key: key, UploadId: up.UploadId})
 		}
-		must(err)
+		testkit.Must(t, err)
 	}
 }
 

@@ -9,13 +9,15 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+
+	"cairn/test/testkit"
 )
 
 // TestMigrationAsTold runs every command of docs/migration.md, word for word but for the address. A second cairn behind
 // TLS is the old store; 'make migration' does the same with MinIO.
 func TestMigrationAsTold(t *testing.T) {
 	t.Parallel()
-	text, err := os.ReadFile(filepath.Join(repoRoot(), "docs", "migration.md"))
+	text, err := os.ReadFile(testkit.RepoPath("docs", "migration.md"))
 	if err != nil {
 		t.Fatal(err)
 	}

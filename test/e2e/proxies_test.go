@@ -22,13 +22,14 @@ import (
 	"testing"
 	"time"
 
+	"cairn/test/testkit"
 	"cairn/test/testkit/tier"
 )
 
 // documented is a page's only code block of the language.
 func documented(t *testing.T, page, language string) string {
 	t.Helper()
-	text, err := os.ReadFile(filepath.Join(repoRoot(), "docs", page))
+	text, err := os.ReadFile(testkit.RepoPath("docs", page))
 	if err != nil {
 		t.Fatal(err)
 	}

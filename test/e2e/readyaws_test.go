@@ -12,6 +12,8 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+
+	"cairn/test/testkit"
 )
 
 // readySocket is the variable by which this test program is told to be the aws command, and where it runs.
@@ -43,7 +45,7 @@ func readyAWS(t *testing.T, cli string) string {
 		t.Fatal(err)
 	}
 	defer in.Close()
-	cmd := exec.Command(python, filepath.Join(repoRoot(), "test", "e2e", "scripts", "ready_aws.py"), script)
+	cmd := exec.Command(python, testkit.RepoPath("test", "e2e", "scripts", "ready_aws.py"), script)
 	cmd.Stdin, cmd.Env = in, append(os.Environ(), "LC_ALL=C.UTF-8", "HOME="+dir) // aws-cli looks once where it keeps sessions
 	left, here, err := os.Pipe()                                                 // closed whatever way this process ends
 	if err != nil {

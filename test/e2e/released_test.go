@@ -11,6 +11,8 @@ import (
 	"path/filepath"
 	"syscall"
 	"testing"
+
+	"cairn/test/testkit"
 )
 
 // The releases that wrote the stores in the field. Their data must stay readable. test/golden checks their interfaces.
@@ -92,7 +94,7 @@ func buildRelease(commit string) (string, error) {
 
 // compileRelease builds a commit in the empty directory src, and returns the path of the binary once it is on disk.
 func compileRelease(commit, src string) (string, error) {
-	git := exec.Command("git", "-C", repoRoot(), "archive", "--format=tar", commit)
+	git := exec.Command("git", "-C", testkit.RepoPath(), "archive", "--format=tar", commit)
 	var tree, why bytes.Buffer
 	git.Stdout, git.Stderr = &tree, &why
 	if err := git.Run(); err != nil {

@@ -21,6 +21,7 @@ import (
 	"time"
 
 	"cairn/server/admin"
+	"cairn/test/testkit"
 	"cairn/test/testkit/tier"
 )
 
@@ -35,7 +36,7 @@ import (
 //	COMMAND  # fails: TEXT    the command fails, and its output contains TEXT
 func TestReplicationAsTold(t *testing.T) {
 	t.Parallel()
-	text, err := os.ReadFile(filepath.Join(repoRoot(), "docs", "replication.md"))
+	text, err := os.ReadFile(testkit.RepoPath("docs", "replication.md"))
 	if err != nil {
 		t.Fatal(err)
 	}

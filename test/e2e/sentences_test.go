@@ -10,6 +10,8 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+
+	"cairn/test/testkit"
 )
 
 // TestSentencesAsTold runs the complete commands for clients that the manual has in sentences and tables instead of
@@ -21,7 +23,7 @@ func TestSentencesAsTold(t *testing.T) {
 	}
 	told := func(page, beginning string) string {
 		t.Helper()
-		text, err := os.ReadFile(filepath.Join(repoRoot(), "docs", page))
+		text, err := os.ReadFile(testkit.RepoPath("docs", page))
 		if err != nil {
 			t.Fatal(err)
 		}

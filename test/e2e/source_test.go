@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"cairn/test/testkit"
 	"cairn/test/testkit/tier"
 )
 
@@ -15,7 +16,7 @@ import (
 // the binary knows its commit, and works.
 func TestFromSource(t *testing.T) {
 	tier.Release(t)
-	page, err := os.ReadFile(filepath.Join(repoRoot(), "docs", "install.md"))
+	page, err := os.ReadFile(testkit.RepoPath("docs", "install.md"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -29,10 +30,10 @@ func TestFromSource(t *testing.T) {
 	cairn := filepath.Join(dir, "bin", "cairn")
 	// Compiled packages are found again wherever the clone is.
 	env := append(os.Environ(), "GOBIN="+filepath.Dir(cairn), "GOFLAGS="+os.Getenv("GOFLAGS")+" -trimpath -buildvcs=true")
-	command(t, env, dir, "bash", "-euc", replaced(t, steps, "git clone URL", "git clone -q 'file://"+repoRoot()+"'"))
+	command(t, env, dir, "bash", "-euc", replaced(t, steps, "git clone URL", "git clone -q 'file://"+testkit.RepoPath()+"'"))
 
-	commit := strings.TrimSpace(command(t, env, repoRoot(), "git", "rev-parse", "HEAD"))[:12]
-	if tag := command(t, env, repoRoot(), "git", "tag", "--points-at", "HEAD"); tag != "" {
+	commit := strings.TrimSpace(command(t, env, testkit.RepoPath(), "git", "rev-parse", "HEAD"))[:12]
+	if tag := command(t, env, testkit.RepoPath(), "git", "tag", "--points-at", "HEAD"); tag != "" {
 		commit, _, _ = strings.Cut(tag, "\n")
 	}
 	if out := command(t, env, dir, cairn, "version"); !strings.Contains(out, commit) {

@@ -22,6 +22,8 @@ import (
 
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/service/s3"
+
+	"cairn/test/testkit"
 )
 
 // clock logs how long the steps of a test take.
@@ -59,7 +61,7 @@ func tool(t *testing.T, packages string, probe []string, candidates ...string) s
 }
 
 // fromPyPI is where test/scripts/tools.sh puts what it found no package of.
-func fromPyPI(name string) string { return filepath.Join(repoRoot(), "bin", "clients", "bin", name) }
+func fromPyPI(name string) string { return testkit.RepoPath("bin", "clients", "bin", name) }
 
 func awsTool(t *testing.T) string {
 	return tool(t, "awscli", []string{"--version"}, "aws", "/usr/bin/aws", fromPyPI("aws"))

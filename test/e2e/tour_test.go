@@ -18,12 +18,14 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"cairn/test/testkit"
 )
 
 // tour reads the commands of README.md: the block that starts the server and those that follow.
 func tour(t *testing.T) (server string, blocks []string) {
 	t.Helper()
-	text, err := os.ReadFile(filepath.Join(repoRoot(), "README.md"))
+	text, err := os.ReadFile(testkit.RepoPath("README.md"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -44,16 +46,16 @@ func tour(t *testing.T) (server string, blocks []string) {
 func freshClone(t *testing.T) string {
 	t.Helper()
 	dir := filepath.Join(t.TempDir(), "cairn")
-	files := command(t, os.Environ(), repoRoot(), "git", "ls-files", "-z", "--cached", "--others", "--exclude-standard")
+	files := command(t, os.Environ(), testkit.RepoPath(), "git", "ls-files", "-z", "--cached", "--others", "--exclude-standard")
 	for _, name := range strings.Split(strings.TrimSuffix(files, "\x00"), "\x00") {
-		data, err := os.ReadFile(filepath.Join(repoRoot(), name))
+		data, err := os.ReadFile(testkit.RepoPath(name))
 		if os.IsNotExist(err) {
 			continue
 		}
 		if err != nil {
 			t.Fatal(err)
 		}
-		info, err := os.Stat(filepath.Join(repoRoot(), name))
+		info, err := os.Stat(testkit.RepoPath(name))
 		if err != nil {
 			t.Fatal(err)
 		}

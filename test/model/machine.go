@@ -26,7 +26,9 @@ import (
 	"cairn/server/status"
 	"cairn/storage/vfsx"
 	"cairn/test/testkit/bubble"
+	"cairn/test/testkit/clitest"
 	"cairn/test/testkit/harness"
+	"cairn/test/testkit/servertest"
 )
 
 // machine is a computer that runs cairn. Its paths begin with a real temporary directory, because the command line
@@ -285,11 +287,7 @@ func (m *machine) deps(p *process, stdout, stderr io.Writer) cli.Deps {
 		Version: "model", Stdout: stdout, Stderr: stderr, Now: m.clock.Now, Installed: m.configFile(), Ask: strings.NewReader("y\n"),
 		Dial: func(ctx context.Context, _, addr string) (net.Conn, error) { return m.site.clientHost.Dial(ctx, addr) },
 		Serve: func(ctx context.Context, cfg config.Config, _ *slog.Logger) error {
-			s, err := server.New(cfg, env)
-			if err != nil {
-				return err
-			}
-			return s.Run(ctx)
+			return servertest.Serve(ctx, cfg, env)
 		},
 		VerifyOffline: func(context.Context, config.Config, func(status.Progress)) (status.Report, error) {
 			return status.Report{}, errors.New("the model verifies only running stores")
@@ -326,13 +324,12 @@ func (m *machine) run(command string, args ...string) (string, error) {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), commandTimeout)
 	defer cancel()
-	var stdout, stderr bytes.Buffer
-	code := cli.Run(ctx, append(strings.Fields(command), args...), m.deps(p, &stdout, &stderr))
+	code, stdout, stderr := clitest.Run(ctx, m.deps(p, nil, nil), append(strings.Fields(command), args...)...)
 	if code != cli.ExitOK {
-		err := &commandError{code, strings.TrimSpace(stderr.String())}
+		err := &commandError{code, strings.TrimSpace(stderr)}
 		m.site.world.logf("%s: cairn %s %s: %v", m.name, command, strings.Join(args, " "), err)
-		return stdout.String(), err
+		return stdout, err
 	}
 	m.site.world.report(Event{Command: command})
-	return stdout.String(), nil
+	return stdout, nil
 }

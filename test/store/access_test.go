@@ -10,10 +10,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
-
-	"github.com/aws/aws-sdk-go-v2/aws"
-	v4 "github.com/aws/aws-sdk-go-v2/aws/signer/v4"
 
 	"cairn/proto/metapb"
 	"cairn/s3api"
@@ -21,6 +17,8 @@ import (
 	"cairn/s3api/policy"
 	"cairn/server/core"
 	"cairn/storage/errs"
+	"cairn/test/testkit"
+	"cairn/test/testkit/sdktest"
 )
 
 // asked lists requests for the bucket shared and its object key, each with the actions that AWS documents for it. A
@@ -262,7 +260,7 @@ s3:x-amz-server-side-encryption X-Amz-Server-Side-Encryption:AES256`
 
 // withKey returns the actions for which AWS's Service Authorization Reference lists a condition key of S3.
 func withKey(t *testing.T, key string) map[string]bool {
-	text, err := os.ReadFile("../../s3api/policy/testdata/reference.tsv")
+	text, err := os.ReadFile(testkit.RepoPath("s3api/policy/testdata/reference.tsv"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -343,9 +341,9 @@ func TestWhoMayDoWhatByCondition(t *testing.T) {
 func TestTagsCount(t *testing.T) {
 	c, b := open(t)
 	ctx := t.Context()
-	must(t, b.Put(ctx, "key", []byte("body")))
+	testkit.Must(t, b.Put(ctx, "key", []byte("body")))
 	may, err := policy.ParseIdentity([]byte(`{"Version":"2012-10-17","Statement":{"Effect":"Allow","Action":"s3:GetObject","Resource":"*","Condition":{"StringEquals":{"aws:ResourceTag/team":"${aws:PrincipalTag/team}"}}}}`))
-	must(t, err)
+	testkit.Must(t, err)
 	ann := objects.Account{ID: acct.ID, Request: objects.Request{Action: "s3:GetObject"}, Identity: &policy.Identity{
 		Account: acct.ID, Number: policy.AccountNumber(acct.ID), ARN: "arn:aws:iam::1:user/ann", UserID: "AIDAANN", Name: "ann", Type: "User", Policies: []*policy.Policy{may}, Tags: []policy.Tag{{Key: "team", Value: "red"}}}}
 	reads := func(want bool) {
@@ -355,18 +353,18 @@ func TestTagsCount(t *testing.T) {
 			t.Errorf("she reads: %t, %v", got, err)
 		}
 	}
-	must(t, c.Objects.PutBucketTags(ctx, acct, b.Name, []*metapb.KV{{Name: "team", Value: "red"}}))
+	testkit.Must(t, c.Objects.PutBucketTags(ctx, acct, b.Name, []*metapb.KV{{Name: "team", Value: "red"}}))
 	reads(false)
-	must(t, c.Objects.PutBucketSetting(ctx, acct, b.Name, objects.TagsCountSetting, []byte("Enabled")))
+	testkit.Must(t, c.Objects.PutBucketSetting(ctx, acct, b.Name, objects.TagsCountSetting, []byte("Enabled")))
 	reads(true)
-	must(t, c.Objects.ChangeBucketTags(ctx, acct, b.Name, []*metapb.KV{{Name: "team", Value: "blue"}, {Name: "a", Value: "b"}}, nil))
+	testkit.Must(t, c.Objects.ChangeBucketTags(ctx, acct, b.Name, []*metapb.KV{{Name: "team", Value: "blue"}, {Name: "a", Value: "b"}}, nil))
 	reads(false)
-	must(t, c.Objects.ChangeBucketTags(ctx, acct, b.Name, []*metapb.KV{{Name: "team", Value: "red"}}, []string{"a", "none"}))
+	testkit.Must(t, c.Objects.ChangeBucketTags(ctx, acct, b.Name, []*metapb.KV{{Name: "team", Value: "red"}}, []string{"a", "none"}))
 	reads(true)
 	if now, err := c.Objects.HeadBucket(ctx, acct, b.Name); err != nil || len(now.Tags) != 1 {
 		t.Error(now.Tags, err)
 	}
-	must(t, c.Objects.DeleteBucketSetting(ctx, acct, b.Name, objects.TagsCountSetting))
+	testkit.Must(t, c.Objects.DeleteBucketSetting(ctx, acct, b.Name, objects.TagsCountSetting))
 	reads(false)
 }
 
@@ -419,12 +417,7 @@ func (d *door) send(who, method, target, body string, headers ...string) *httpte
 		r.Header.Set(name, value)
 	}
 	if who != "nobody" {
-		const hash = "UNSIGNED-PAYLOAD"
-		r.Header.Set("X-Amz-Content-Sha256", hash)
-		signer := v4.NewSigner(func(o *v4.SignerOptions) { o.DisableURIPathEscaping = true })
-		if err := signer.SignHTTP(d.t.Context(), aws.Credentials{AccessKeyID: who, SecretAccessKey: "secret"}, r, hash, "s3", s3api.DefaultRegion, time.Now()); err != nil {
-			d.t.Fatal(err)
-		}
+		sdktest.Signer{Key: who, Secret: "secret"}.Sign(d.t, r, sdktest.UnsignedPayload)
 	}
 	r.RequestURI = target
 	w := httptest.NewRecorder()

@@ -9,10 +9,6 @@ import (
 	"runtime"
 	"strings"
 	"testing"
-	"time"
-
-	"github.com/aws/aws-sdk-go-v2/aws"
-	v4 "github.com/aws/aws-sdk-go-v2/aws/signer/v4"
 
 	"cairn/s3api"
 	"cairn/s3api/objects"
@@ -20,6 +16,7 @@ import (
 	"cairn/storage/drive"
 	"cairn/storage/vfsx"
 	"cairn/test/testkit/harness"
+	"cairn/test/testkit/sdktest"
 )
 
 // Limits for an operation through HTTP and an entire store, with three drives that each have a voter. When this was
@@ -46,12 +43,8 @@ func (c *plainClient) request(method string, size int) []byte {
 	if err != nil {
 		c.t.Fatal(err)
 	}
-	const payload = "UNSIGNED-PAYLOAD"
-	r.Header.Set("X-Amz-Content-Sha256", payload)
 	r.ContentLength = int64(size)
-	if err := v4.NewSigner().SignHTTP(c.t.Context(), aws.Credentials{AccessKeyID: "KEY", SecretAccessKey: "secret"}, r, payload, "s3", s3api.DefaultRegion, time.Now()); err != nil {
-		c.t.Fatal(err)
-	}
+	sdktest.Signer{Key: "KEY", Secret: "secret"}.Sign(c.t, r, sdktest.UnsignedPayload)
 	b := fmt.Appendf(nil, "%s %s HTTP/1.1\r\nHost: %s\r\nContent-Length: %d\r\n", method, r.URL.Path, r.URL.Host, size)
 	for name, values := range r.Header {
 		b = fmt.Appendf(b, "%s: %s\r\n", name, values[0])

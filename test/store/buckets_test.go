@@ -12,15 +12,9 @@ import (
 	"cairn/server/core"
 	"cairn/storage"
 	"cairn/storage/errs"
+	"cairn/test/testkit"
 	"cairn/test/testkit/harness"
 )
-
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
 
 // holding is a metadata plane that delays the first range command that held selects.
 type holding struct {
@@ -80,10 +74,10 @@ func TestHeldUpGateway(t *testing.T) {
 	t.Run("creation", func(t *testing.T) {
 		b, other := two()
 		end := begin(putsBucket, create)
-		must(t, create(b))
-		must(t, key(other).Put(ctx, "key", []byte("body"))) // it caches the bucket from now on
-		must(t, key(other).Delete(ctx, "key"))
-		must(t, remove(b))
+		testkit.Must(t, create(b))
+		testkit.Must(t, key(other).Put(ctx, "key", []byte("body"))) // it caches the bucket from now on
+		testkit.Must(t, key(other).Delete(ctx, "key"))
+		testkit.Must(t, remove(b))
 		if err := end(); !errs.Is(err, errs.BucketBusy) {
 			t.Errorf("the creation that came late: %v", err)
 		}
@@ -94,7 +88,7 @@ func TestHeldUpGateway(t *testing.T) {
 	t.Run("creation, between fence and drop", func(t *testing.T) {
 		b, other := two()
 		endCreation := begin(putsBucket, create)
-		must(t, create(b))
+		testkit.Must(t, create(b))
 		endDeletion := begin(removesBucket, remove)
 		if err := endCreation(); !errs.Is(err, errs.BucketBusy) {
 			t.Errorf("the creation that came late: %v", err)
@@ -102,19 +96,19 @@ func TestHeldUpGateway(t *testing.T) {
 		if err := key(other).Put(ctx, "key", nil); !errs.Is(err, errs.BucketBusy) {
 			t.Errorf("a put into the fenced bucket: %v", err)
 		}
-		must(t, endDeletion())
+		testkit.Must(t, endDeletion())
 		if err := key(other).Put(ctx, "key", nil); !errs.Is(err, errs.NoSuchBucket) {
 			t.Errorf("a put into the deleted bucket: %v", err)
 		}
 	})
 	t.Run("lift", func(t *testing.T) {
 		b, other := two()
-		must(t, create(b))
-		must(t, key(other).Put(ctx, "key", []byte("body")))
+		testkit.Must(t, create(b))
+		testkit.Must(t, key(other).Put(ctx, "key", []byte("body")))
 		end := begin(putsBucket, remove) // it found the key
-		must(t, key(other).Delete(ctx, "key"))
+		testkit.Must(t, key(other).Delete(ctx, "key"))
 		finishBuckets(t, b)
-		must(t, end()) // one of the gateways has deleted the bucket
+		testkit.Must(t, end()) // one of the gateways has deleted the bucket
 		if err := key(other).Put(ctx, "key", []byte("body")); !errs.Is(err, errs.NoSuchBucket) {
 			t.Errorf("a put into the deleted bucket: %v", err)
 		}
@@ -124,11 +118,11 @@ func TestHeldUpGateway(t *testing.T) {
 	})
 	t.Run("lift, in the next deletion", func(t *testing.T) {
 		b, other := two()
-		must(t, create(b))
-		must(t, key(other).Put(ctx, "key", []byte("body")))
+		testkit.Must(t, create(b))
+		testkit.Must(t, key(other).Put(ctx, "key", []byte("body")))
 		end := begin(putsBucket, remove)
 		finishBuckets(t, b) // active again
-		must(t, key(other).Delete(ctx, "key"))
+		testkit.Must(t, key(other).Delete(ctx, "key"))
 		endNext := begin(removesBucket, remove)
 		if err := end(); !errs.Is(err, errs.BucketBusy) {
 			t.Errorf("the deletion that came late: %v", err)
@@ -136,48 +130,48 @@ func TestHeldUpGateway(t *testing.T) {
 		if err := key(other).Put(ctx, "key", []byte("body")); !errs.Is(err, errs.BucketBusy) {
 			t.Errorf("a put into the fenced bucket: %v", err)
 		}
-		must(t, endNext())
+		testkit.Must(t, endNext())
 	})
 	t.Run("fence", func(t *testing.T) {
 		b, other := two()
-		must(t, create(b))
-		must(t, key(other).Put(ctx, "key", []byte("body")))
+		testkit.Must(t, create(b))
+		testkit.Must(t, key(other).Put(ctx, "key", []byte("body")))
 		end := begin(fencesBucket, remove)
 		finishBuckets(t, b) // the bucket is not empty, so this makes it active again
-		must(t, key(other).Delete(ctx, "key"))
+		testkit.Must(t, key(other).Delete(ctx, "key"))
 		if err := end(); !errs.Is(err, errs.BucketNotEmpty) {
 			t.Errorf("the deletion that came late: %v", err)
 		}
-		must(t, key(other).Put(ctx, "key", []byte("body")))
-		must(t, key(other).Delete(ctx, "key"))
-		must(t, remove(b))
+		testkit.Must(t, key(other).Put(ctx, "key", []byte("body")))
+		testkit.Must(t, key(other).Delete(ctx, "key"))
+		testkit.Must(t, remove(b))
 	})
 	enable := func(s *objects.Store) error { return s.PutBucketVersioning(ctx, acct, name, true) }
 	suspend := func(s *objects.Store) error { return s.PutBucketVersioning(ctx, acct, name, false) }
 	t.Run("configuration, by the next one", func(t *testing.T) {
 		b, other := two()
-		must(t, create(b))
+		testkit.Must(t, create(b))
 		end := begin(putsBucket, enable)
-		must(t, suspend(b))
+		testkit.Must(t, suspend(b))
 		if got := putVersion(t, other, name, "key"); got != "null" {
 			t.Errorf("after versioning was suspended a put made version %q", got)
 		}
-		must(t, end()) // it was enabled, and then suspended
+		testkit.Must(t, end()) // it was enabled, and then suspended
 		if got := putVersion(t, other, name, "key"); got != "null" {
 			t.Errorf("the configuration that came late: a put made version %q", got)
 		}
-		must(t, key(other).Delete(ctx, "key"))
+		testkit.Must(t, key(other).Delete(ctx, "key"))
 		if _, err := other.DeleteObject(ctx, acct, name, objects.DeleteItem{Key: "key", VersionID: "null"}); err != nil {
 			t.Fatal(err)
 		}
-		must(t, remove(b))
+		testkit.Must(t, remove(b))
 		noPending(t, b)
 	})
 	t.Run("configuration, deleted", func(t *testing.T) {
 		b, other := two()
-		must(t, create(b))
+		testkit.Must(t, create(b))
 		end := begin(putsBucket, enable)
-		must(t, remove(b))
+		testkit.Must(t, remove(b))
 		if err := end(); !errs.Is(err, errs.NoSuchBucket) {
 			t.Errorf("the configuration that came late: %v", err)
 		}
@@ -188,7 +182,7 @@ func TestHeldUpGateway(t *testing.T) {
 	})
 	t.Run("configuration, between fence and drop", func(t *testing.T) {
 		b, other := two()
-		must(t, create(b))
+		testkit.Must(t, create(b))
 		end := begin(putsBucket, enable)
 		endDeletion := begin(removesBucket, remove)
 		if err := end(); !errs.Is(err, errs.BucketBusy) {
@@ -200,13 +194,13 @@ func TestHeldUpGateway(t *testing.T) {
 		if err := key(other).Put(ctx, "key", nil); !errs.Is(err, errs.BucketBusy) {
 			t.Errorf("a put into the fenced bucket: %v", err)
 		}
-		must(t, endDeletion())
+		testkit.Must(t, endDeletion())
 		noPending(t, b)
 	})
 	t.Run("configuration, deletion given up", func(t *testing.T) {
 		b, other := two()
-		must(t, create(b))
-		must(t, key(other).Put(ctx, "key", []byte("body")))
+		testkit.Must(t, create(b))
+		testkit.Must(t, key(other).Put(ctx, "key", []byte("body")))
 		end := begin(putsBucket, enable)
 		if err := remove(b); !errs.Is(err, errs.BucketNotEmpty) {
 			t.Fatalf("a deletion of what is not empty: %v", err)
@@ -214,18 +208,18 @@ func TestHeldUpGateway(t *testing.T) {
 		if got := putVersion(t, other, name, "key"); len(got) != 32 {
 			t.Errorf("the deletion that was given up brought the configuration decided before it: version %q", got)
 		}
-		must(t, end())
+		testkit.Must(t, end())
 		noPending(t, b)
 		emptyBucket(t, b, name)
-		must(t, remove(b))
+		testkit.Must(t, remove(b))
 	})
 	t.Run("lift, after a configuration", func(t *testing.T) {
 		b, other := two()
-		must(t, create(b))
-		must(t, key(other).Put(ctx, "key", []byte("body")))
+		testkit.Must(t, create(b))
+		testkit.Must(t, key(other).Put(ctx, "key", []byte("body")))
 		end := begin(putsBucket, remove) // it found the key
 		finishBuckets(t, b)              // active again
-		must(t, enable(b))
+		testkit.Must(t, enable(b))
 		if err := end(); !errs.Is(err, errs.BucketNotEmpty) {
 			t.Errorf("the deletion that came late: %v", err)
 		}
@@ -234,16 +228,16 @@ func TestHeldUpGateway(t *testing.T) {
 		}
 		noPending(t, b)
 		emptyBucket(t, b, name)
-		must(t, remove(b))
+		testkit.Must(t, remove(b))
 	})
 	t.Run("drop", func(t *testing.T) {
 		b, other := two()
-		must(t, create(b))
+		testkit.Must(t, create(b))
 		end := begin(removesBucket, remove)
 		finishBuckets(t, b)
-		must(t, create(other))
-		must(t, key(other).Put(ctx, "key", []byte("body")))
-		must(t, end())
+		testkit.Must(t, create(other))
+		testkit.Must(t, key(other).Put(ctx, "key", []byte("body")))
+		testkit.Must(t, end())
 		if got, err := key(b).Get(ctx, "key"); err != nil || string(got) != "body" {
 			t.Errorf("the bucket that was created since: %q, %v", got, err)
 		}
@@ -411,7 +405,7 @@ func TestUploadsKeepNoBucket(t *testing.T) {
 		}
 		return up
 	}
-	must(t, b.Put(ctx, "key", []byte("body")))
+	testkit.Must(t, b.Put(ctx, "key", []byte("body")))
 	begin()
 	if err := c.Objects.DeleteBucket(ctx, acct, b.Name); !errs.Is(err, errs.BucketNotEmpty) {
 		t.Fatal(err)
@@ -420,9 +414,9 @@ func TestUploadsKeepNoBucket(t *testing.T) {
 	if err != nil || len(list.Uploads) != 1 {
 		t.Fatal(list, err)
 	}
-	must(t, b.Delete(ctx, "key"))
+	testkit.Must(t, b.Delete(ctx, "key"))
 	begin()
-	must(t, c.Objects.DeleteBucket(ctx, acct, b.Name))
+	testkit.Must(t, c.Objects.DeleteBucket(ctx, acct, b.Name))
 	if _, err := c.Objects.HeadBucket(ctx, acct, b.Name); !errs.Is(err, errs.NoSuchBucket) {
 		t.Error(err)
 	}

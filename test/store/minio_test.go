@@ -18,6 +18,7 @@ import (
 	"cairn/s3api"
 	"cairn/s3api/objects"
 	"cairn/s3api/policy"
+	"cairn/test/testkit"
 )
 
 const (
@@ -57,7 +58,7 @@ func openModes(t *testing.T) *modes {
 	c, _ := open(t)
 	p, err := policy.ParseIdentity([]byte(`{"Statement":[{"Effect":"Allow","Action":"s3:*","Resource":"*"},{"Effect":"Deny","Action":"s3:*","Resource":"arn:aws:s3:::data/secret/*"},
 		{"Effect":"Deny","Action":"s3:*Tagging","Resource":"arn:aws:s3:::data/untagged/*"}]}`))
-	must(t, err)
+	testkit.Must(t, err)
 	n := policy.AccountNumber("ann-id")
 	users := map[string]*policy.Identity{"limited": {Account: "ann-id", Number: n, ARN: "arn:aws:iam::" + n + ":user/u", UserID: "AIDAU", Name: "u", Type: "User", Policies: []*policy.Policy{p}}}
 	m := &modes{door: door{t: t}, plain: door{t: t}, audit: &recorded{}}
@@ -65,10 +66,10 @@ func openModes(t *testing.T) *modes {
 		return "secret", objects.Account{ID: "ann-id", DisplayName: key, Identity: users[key]}, true
 	}}
 	m.plain.h, err = s3api.New(cfg, c.Objects)
-	must(t, err)
+	testkit.Must(t, err)
 	cfg.MinIO = &s3api.MinIO{Ready: c.Ready}
 	m.h, err = s3api.New(cfg, c.Objects)
-	must(t, err)
+	testkit.Must(t, err)
 	m.want(200, "ann", "PUT", "/data", "")
 	return m
 }
@@ -108,11 +109,11 @@ func archive(t *testing.T, entries ...entry) string {
 	w := tar.NewWriter(&b)
 	for _, e := range entries {
 		e.Size = int64(len(e.text))
-		must(t, w.WriteHeader(&e.Header))
+		testkit.Must(t, w.WriteHeader(&e.Header))
 		_, err := io.WriteString(w, e.text)
-		must(t, err)
+		testkit.Must(t, err)
 	}
-	must(t, w.Flush()) // minio-go writes no end marker
+	testkit.Must(t, w.Flush()) // minio-go writes no end marker
 	return b.String()
 }
 
@@ -132,7 +133,7 @@ func TestSnowball(t *testing.T) {
 			var b bytes.Buffer
 			w := compress(&b)
 			io.WriteString(w, plain)
-			must(t, w.Close())
+			testkit.Must(t, w.Close())
 			body = b.String()
 		}
 		m.want(200, "limited", "PUT", "/data/snowball.tar", body, snowball, "X-Amz-Meta-All:"+name, "Content-Type:application/x-tar")
@@ -166,7 +167,7 @@ func TestSnowballRejected(t *testing.T) {
 		return archive(t, first, entry{tar.Header{Name: name, PAXRecords: map[string]string{record: value}}, "text"})
 	}
 	var huge bytes.Buffer
-	must(t, tar.NewWriter(&huge).WriteHeader(&tar.Header{Name: "huge", Size: 2 << 30}))
+	testkit.Must(t, tar.NewWriter(&huge).WriteHeader(&tar.Header{Name: "huge", Size: 2 << 30}))
 	for _, c := range []struct {
 		status     int
 		says, body string

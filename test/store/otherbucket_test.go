@@ -12,6 +12,7 @@ import (
 	"cairn/s3api/objects"
 	"cairn/storage"
 	"cairn/storage/errs"
+	"cairn/test/testkit"
 	"cairn/test/testkit/harness"
 )
 
@@ -42,28 +43,22 @@ func TestRequestBelongsToOneBucket(t *testing.T) {
 			t.Run(name, func(t *testing.T) {
 				e := openEncrypting(t)
 				ctx := t.Context()
-				must := func(err error) {
-					t.Helper()
-					if err != nil {
-						t.Fatal(err)
-					}
-				}
-				must(e.Objects.CreateBucket(ctx, acct, "source", objects.BucketOptions{Region: "us-east-1"}))
-				must(e.Objects.CreateBucket(ctx, acct, "plain", objects.BucketOptions{Region: "us-east-1"}))
+				testkit.Must(t, e.Objects.CreateBucket(ctx, acct, "source", objects.BucketOptions{Region: "us-east-1"}))
+				testkit.Must(t, e.Objects.CreateBucket(ctx, acct, "plain", objects.BucketOptions{Region: "us-east-1"}))
 				body := make([]byte, size)
-				must(harness.Bucket{Core: e.Core, Name: "source"}.Put(ctx, "from", body))
+				testkit.Must(t, harness.Bucket{Core: e.Core, Name: "source"}.Put(ctx, "from", body))
 
 				swap := &meanwhile{Groups: e.Groups}
 				remake := func() {
-					must(e.Objects.DeleteBucket(ctx, acct, "plain"))
-					must(e.Objects.CreateBucket(ctx, acct, "plain", objects.BucketOptions{Region: "us-east-1", Encrypted: true}))
+					testkit.Must(t, e.Objects.DeleteBucket(ctx, acct, "plain"))
+					testkit.Must(t, e.Objects.CreateBucket(ctx, acct, "plain", objects.BucketOptions{Region: "us-east-1", Encrypted: true}))
 				}
 				s := objects.New(objects.Config{
 					Meta:   metaclient.New(metaclient.Config{Groups: swap, Topology: e.Controller.Topology, Now: time.Now, Rand: rand.Reader, RetryMin: time.Millisecond}),
 					Chunks: e.Bodies, Crypt: e.Crypt, Keys: e.keys, Pins: e.Pins,
 				})
 				err := s.Authorize(ctx, acct, "plain", "k") // caches the bucket, as on a gateway that serves many requests
-				must(err)
+				testkit.Must(t, err)
 				swap.do = remake
 				if copied {
 					_, err = s.CopyObject(ctx, acct, &objects.CopyInput{Bucket: "plain", Key: "k", SourceBucket: "source", SourceKey: "from"})
@@ -79,9 +74,9 @@ func TestRequestBelongsToOneBucket(t *testing.T) {
 					}
 					return
 				}
-				must(err)
+				testkit.Must(t, err)
 				o, err := e.Objects.GetObject(ctx, acct, &objects.GetInput{Bucket: "plain", Key: "k"})
-				must(err)
+				testkit.Must(t, err)
 				defer o.Close()
 				if mode := o.Attributes.GetEncryption().GetMode(); mode != metapb.Encryption_SSE_S3 {
 					t.Errorf("the bucket encrypts its objects, and this one has the encryption %v", mode)

@@ -11,13 +11,13 @@ import (
 	"testing"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
-	"github.com/aws/aws-sdk-go-v2/credentials"
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 	"github.com/aws/aws-sdk-go-v2/service/s3/types"
 	"github.com/aws/smithy-go"
 
 	"cairn/s3api"
 	"cairn/s3api/objects"
+	"cairn/test/testkit/sdktest"
 )
 
 // people are accounts that access a store over HTTP, each with a key of the same name.
@@ -43,13 +43,7 @@ func newPeople(t *testing.T) people {
 }
 
 func (p people) as(name string) *s3.Client {
-	o := s3.Options{Region: "us-east-1", BaseEndpoint: &p.url, UsePathStyle: true, RetryMaxAttempts: 1}
-	if name != "" {
-		o.Credentials = credentials.NewStaticCredentialsProvider(name, "secret", "")
-	} else {
-		o.Credentials = aws.AnonymousCredentials{}
-	}
-	return s3.New(o)
+	return sdktest.NewClient(p.url, name, "secret")
 }
 
 // want checks the result of a request; "" is success.

@@ -8,6 +8,7 @@ import (
 	"cairn/proto/metapb"
 	"cairn/s3api/objects"
 	"cairn/storage/errs"
+	"cairn/test/testkit"
 	"cairn/test/testkit/harness"
 )
 
@@ -37,12 +38,7 @@ func (s *behind) head() objects.Bucket {
 	return b
 }
 
-func (s *behind) must(err error) {
-	s.Helper()
-	if err != nil {
-		s.Fatal(err)
-	}
-}
+func (s *behind) must(err error) { s.Helper(); testkit.Must(s, err) }
 
 // ranges runs a command about the bucket in all ranges, which the system group does not know of.
 func (s *behind) ranges(mk func(from []byte) *metapb.RangeCommand) {

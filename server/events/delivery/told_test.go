@@ -7,6 +7,8 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+
+	"cairn/test/testkit"
 )
 
 // TestBoundsAreTold: the manual's statement that events are delivered at least once is next to the limits of that
@@ -15,7 +17,7 @@ func TestBoundsAreTold(t *testing.T) {
 	var c Config
 	c.setDefaults()
 	paragraphs := func(file string) []string {
-		text, err := os.ReadFile(filepath.Join("..", "..", "..", file))
+		text, err := os.ReadFile(testkit.RepoPath(file))
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -17,6 +17,7 @@ import (
 	"cairn/server/migration/settings"
 	"cairn/server/replication/site"
 	"cairn/storage/vfsx"
+	"cairn/test/testkit"
 	"cairn/test/testkit/harness"
 )
 
@@ -69,12 +70,7 @@ func newBench(t *testing.T) *bench {
 	return b
 }
 
-func (b *bench) must(err error) {
-	b.Helper()
-	if err != nil {
-		b.Fatal(err)
-	}
-}
+func (b *bench) must(err error) { b.Helper(); testkit.Must(b, err) }
 
 // link returns a link with a key whose secret is derived from it.
 func (b *bench) link(endpoint, key string) *site.Link {

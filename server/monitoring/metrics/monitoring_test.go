@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"cairn/server/status"
+	"cairn/test/testkit"
 )
 
 // full sets every field to a value, so that all possible metrics are exposed.
@@ -81,7 +82,7 @@ func known(t *testing.T) map[string][]string {
 // TestMonitoring: every panel and every rule in packaging/monitoring uses existing metrics and labels.
 func TestMonitoring(t *testing.T) {
 	there := known(t)
-	files, err := filepath.Glob(filepath.Join("..", "..", "..", "packaging", "monitoring", "*"))
+	files, err := filepath.Glob(testkit.RepoPath("packaging", "monitoring", "*"))
 	if err != nil || len(files) < 4 {
 		t.Fatalf("%d files, %v", len(files), err)
 	}

@@ -19,6 +19,7 @@ import (
 	"cairn/storage"
 	"cairn/storage/errs"
 	"cairn/storage/storagetest"
+	"cairn/test/testkit"
 )
 
 // world is a small store: six drives in three zones, a range, and rows.
@@ -57,12 +58,7 @@ func (w *world) next() storage.WriteID {
 
 // noise returns n bytes that look random, but are always the same.
 func noise(n int) []byte {
-	rnd := rand.New(rand.NewPCG(uint64(n), 0))
-	b := make([]byte, n)
-	for i := range b {
-		b[i] = byte(rnd.Uint32())
-	}
-	return b
+	return testkit.RandomBytes(rand.New(rand.NewPCG(uint64(n), 0)), n)
 }
 
 func sumOf(b []byte) string { s := md5.Sum(b); return hex.EncodeToString(s[:]) }

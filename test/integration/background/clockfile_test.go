@@ -9,6 +9,7 @@ import (
 	"cairn/server/config"
 	"cairn/server/core"
 	"cairn/storage/vfsx"
+	"cairn/test/testkit"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/harness"
 )
@@ -19,41 +20,35 @@ func TestLostClockFileDeletesNothingEarly(t *testing.T) {
 	for name, lose := range map[string]bool{"kept": false, "lost": true} {
 		t.Run(name, func(t *testing.T) {
 			bubble.Test(t, func(t *testing.T) {
-				must := func(err error) {
-					t.Helper()
-					if err != nil {
-						t.Fatal(err)
-					}
-				}
 				fs := vfsx.NewMem()
 				var clock bubble.Clock
 				open := func() *core.Core {
 					c, err := harness.Open(t.Context(), harness.Options{FS: fs, Dir: "/data", Zones: 1, DrivesPerZone: 1, Workers: true,
 						Config: func(c *config.Config) { c.LifecycleDay = time.Hour }, Env: func(e *core.Env) { e.Now = clock.Now }})
-					must(err)
+					testkit.Must(t, err)
 					return c
 				}
 				c := open()
 				b, err := harness.MakeBucket(t.Context(), c, "bucket")
-				must(err)
-				must(b.Put(t.Context(), "precious", []byte("precious")))
-				must(c.Objects.PutBucketLifecycle(t.Context(), harness.Account, "bucket", &metapb.LifecycleConfig{Rules: []*metapb.LifecycleRule{expiring("", 20)}}))
-				must(c.Objects.CreateBucket(t.Context(), harness.Account, "vault", objects.BucketOptions{Region: "us-east-1", ObjectLock: true}))
-				must(harness.Bucket{Core: c, Name: "vault"}.Put(t.Context(), "kept", []byte("kept")))
+				testkit.Must(t, err)
+				testkit.Must(t, b.Put(t.Context(), "precious", []byte("precious")))
+				testkit.Must(t, c.Objects.PutBucketLifecycle(t.Context(), harness.Account, "bucket", &metapb.LifecycleConfig{Rules: []*metapb.LifecycleRule{expiring("", 20)}}))
+				testkit.Must(t, c.Objects.CreateBucket(t.Context(), harness.Account, "vault", objects.BucketOptions{Region: "us-east-1", ObjectLock: true}))
+				testkit.Must(t, harness.Bucket{Core: c, Name: "vault"}.Put(t.Context(), "kept", []byte("kept")))
 				kept, err := c.Objects.HeadObject(t.Context(), harness.Account, &objects.GetInput{Bucket: "vault", Key: "kept"})
-				must(err)
+				testkit.Must(t, err)
 				_, err = c.Objects.PutRetention(t.Context(), harness.Account, objects.VersionRef{Bucket: "vault", Key: "kept", VersionID: kept.VersionID},
 					objects.Retention{Mode: "COMPLIANCE", Until: time.Now().Add(20 * time.Hour)}, false)
-				must(err)
+				testkit.Must(t, err)
 				harness.TellTime(c)
 				time.Sleep(time.Minute)
 				clock.Set(23 * time.Hour)
 				time.Sleep(15 * time.Minute) // the server's own commands are stamped with the wrong clock
 				t.Logf("before the restart, the groups are %v ahead, and Time is %v ahead",
 					time.Until(time.UnixMilli(c.Groups.TimeMS())).Round(time.Minute), time.Until(c.Groups.Time().Std()).Round(time.Minute))
-				must(c.Close())
+				testkit.Must(t, c.Close())
 				if lose {
-					must(fs.Remove("/data/clock.json"))
+					testkit.Must(t, fs.Remove("/data/clock.json"))
 				}
 				c = open()
 				defer c.Close()

@@ -18,6 +18,7 @@ import (
 	"cairn/server/status"
 	"cairn/storage"
 	"cairn/storage/vfsx"
+	"cairn/test/testkit"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/harness"
 	"cairn/test/testkit/seed"
@@ -149,17 +150,11 @@ func TestRestoreAfterChangeOfZones(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			bubble.Test(t, func(t *testing.T) {
 				s := &store{T: t, fs: vfsx.NewMem(), rnd: rand.New(rand.NewPCG(seed.Of(t), 0)), want: map[string][]byte{}}
-				must := func(err error) {
-					t.Helper()
-					if err != nil {
-						t.Fatal(err)
-					}
-				}
 				cfg, zones := config.Default(), strings.Split("aabbcd", "")
 				cfg.DataDir, cfg.Reserve = "/data", 1
 				for i, zone := range zones {
 					cfg.Drives = append(cfg.Drives, config.DriveSpec{Path: fmt.Sprint("/mnt/", i), Zone: zone})
-					must(s.fs.MkdirAll(cfg.Drives[i].Path, 0o755))
+					testkit.Must(t, s.fs.MkdirAll(cfg.Drives[i].Path, 0o755))
 				}
 				s.openInZones(strings.Split("aabbcc", "")...)
 				defer func() { s.close() }()
@@ -180,15 +175,15 @@ func TestRestoreAfterChangeOfZones(t *testing.T) {
 				}
 				s.close()
 
-				must(s.fs.Rename("/mnt/5", "/mnt/away"))
+				testkit.Must(t, s.fs.Rename("/mnt/5", "/mnt/away"))
 				b, err := backup.Open(t.Context(), from)
-				must(err)
+				testkit.Must(t, err)
 				_, err = core.RestoreMetadata(t.Context(), cfg, core.Env{FS: s.fs}, b, backup.Wish{Replace: true}, nil)
-				must(err)
+				testkit.Must(t, err)
 				s.openInZones(zones...)
 				time.Sleep(30 * time.Second)
 				s.close()
-				must(s.fs.Rename("/mnt/away", "/mnt/5"))
+				testkit.Must(t, s.fs.Rename("/mnt/away", "/mnt/5"))
 				s.openInZones(zones...)
 				s.wantRestored()
 				s.awaitZones(want)

@@ -25,6 +25,7 @@ import (
 	"cairn/server/events/target"
 	"cairn/storage"
 	"cairn/storage/vfsx"
+	"cairn/test/testkit"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/harness"
 	"cairn/test/testkit/iamtest"
@@ -73,12 +74,7 @@ func (d *damaged) close() {
 	d.c = nil
 }
 
-func (d *damaged) must(err error) {
-	d.Helper()
-	if err != nil {
-		d.Fatal(err)
-	}
-}
+func (d *damaged) must(err error) { d.Helper(); testkit.Must(d, err) }
 
 func (d *damaged) put(bucket, key string, n int, a *metapb.Attributes) {
 	d.Helper()

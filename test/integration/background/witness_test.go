@@ -13,6 +13,7 @@ import (
 	"cairn/server/core"
 	"cairn/server/status"
 	"cairn/storage/vfsx"
+	"cairn/test/testkit"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/harness"
 	"cairn/test/testkit/tier"
@@ -40,12 +41,6 @@ func TestServerIsNoWitnessOfItsClock(t *testing.T) {
 
 func witness(t *testing.T, format cluster.Format, trail bool, wrong time.Duration) {
 	const day = 20 * time.Minute
-	must := func(err error) {
-		t.Helper()
-		if err != nil {
-			t.Fatal(err)
-		}
-	}
 	fs := vfsx.NewMem()
 	var clock bubble.Clock
 	open := func() (*core.Core, harness.Bucket) {
@@ -55,33 +50,33 @@ func witness(t *testing.T, format cluster.Format, trail bool, wrong time.Duratio
 				t.Controller.Format, t.Controller.KeepFormat = format, format != cluster.FormatNewest
 			},
 			Env: func(e *core.Env) { e.Now = clock.Now }})
-		must(err)
+		testkit.Must(t, err)
 		b, err := harness.MakeBucket(t.Context(), c, "bucket")
-		must(err)
+		testkit.Must(t, err)
 		return c, b
 	}
 	c, b := open()
 	time.Sleep(time.Until(time.Now().Truncate(day).Add(day + time.Minute))) // soon after midnight
-	must(b.Put(t.Context(), "precious", []byte("precious")))
-	must(c.Objects.PutBucketLifecycle(t.Context(), harness.Account, "bucket", &metapb.LifecycleConfig{Rules: []*metapb.LifecycleRule{expiring("", 1)}}))
-	must(c.Objects.CreateBucket(t.Context(), harness.Account, "vault", objects.BucketOptions{Region: "us-east-1", ObjectLock: true}))
-	must(harness.Bucket{Core: c, Name: "vault"}.Put(t.Context(), "kept", []byte("kept")))
+	testkit.Must(t, b.Put(t.Context(), "precious", []byte("precious")))
+	testkit.Must(t, c.Objects.PutBucketLifecycle(t.Context(), harness.Account, "bucket", &metapb.LifecycleConfig{Rules: []*metapb.LifecycleRule{expiring("", 1)}}))
+	testkit.Must(t, c.Objects.CreateBucket(t.Context(), harness.Account, "vault", objects.BucketOptions{Region: "us-east-1", ObjectLock: true}))
+	testkit.Must(t, harness.Bucket{Core: c, Name: "vault"}.Put(t.Context(), "kept", []byte("kept")))
 	kept, err := c.Objects.HeadObject(t.Context(), harness.Account, &objects.GetInput{Bucket: "vault", Key: "kept"})
-	must(err)
+	testkit.Must(t, err)
 	until := objects.Retention{Mode: "COMPLIANCE", Until: time.Now().Add(day)}
 	_, err = c.Objects.PutRetention(t.Context(), harness.Account, objects.VersionRef{Bucket: "vault", Key: "kept", VersionID: kept.VersionID}, until, false)
-	must(err)
+	testkit.Must(t, err)
 	if trail {
-		must(c.Objects.CreateBucket(t.Context(), objects.Account{ID: config.AccountID("root"), DisplayName: "root"}, "trail", objects.BucketOptions{Region: "us-east-1"}))
-		must(c.Audit.SetTrail(t.Context(), status.Trail{Bucket: "trail"}))
+		testkit.Must(t, c.Objects.CreateBucket(t.Context(), objects.Account{ID: config.AccountID("root"), DisplayName: "root"}, "trail", objects.BucketOptions{Region: "us-east-1"}))
+		testkit.Must(t, c.Audit.SetTrail(t.Context(), status.Trail{Bucket: "trail"}))
 	}
 	time.Sleep(time.Minute)
-	must(c.Close())
+	testkit.Must(t, c.Close())
 
 	clock.Set(wrong)
 	c, b = open()
 	for range 5 {
-		must(c.Audit.Record(&s3api.Call{ID: "1", Received: clock.Now(), Service: "s3", Operation: "ListBuckets", Action: "s3:ListAllMyBuckets", ReadOnly: true, SourceIP: "192.0.2.1", Status: 403,
+		testkit.Must(t, c.Audit.Record(&s3api.Call{ID: "1", Received: clock.Now(), Service: "s3", Operation: "ListBuckets", Action: "s3:ListAllMyBuckets", ReadOnly: true, SourceIP: "192.0.2.1", Status: 403,
 			ErrorCode: "RequestTimeTooSkewed", ObjectSize: -1}))
 		time.Sleep(time.Minute)
 	}
@@ -103,5 +98,5 @@ func witness(t *testing.T, format cluster.Format, trail bool, wrong time.Duratio
 	if _, err := c.Objects.DeleteObject(t.Context(), harness.Account, "vault", objects.DeleteItem{Key: "kept", VersionID: kept.VersionID}); err != nil {
 		t.Errorf("after two days it is locked still: %v", err)
 	}
-	must(c.Close())
+	testkit.Must(t, c.Close())
 }

@@ -13,6 +13,7 @@ import (
 	"cairn/storage/drive"
 	"cairn/storage/errs"
 	"cairn/storage/vfsx"
+	"cairn/test/testkit"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/harness"
 	"cairn/test/testkit/seed"
@@ -62,14 +63,8 @@ func TestDrivesChangeZones(t *testing.T) {
 	tier.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
 		s := &store{T: t, fs: vfsx.NewMem(), rnd: rand.New(rand.NewPCG(seed.Of(t), 0)), want: map[string][]byte{}}
-		must := func(err error) {
-			t.Helper()
-			if err != nil {
-				t.Fatal(err)
-			}
-		}
 		for i := range 6 {
-			must(s.fs.MkdirAll(fmt.Sprint("/mnt/", i), 0o755))
+			testkit.Must(t, s.fs.MkdirAll(fmt.Sprint("/mnt/", i), 0o755))
 		}
 		old := strings.Split("aaaaaa", "")
 		s.openInZones(old...)
@@ -109,7 +104,7 @@ func TestDrivesChangeZones(t *testing.T) {
 			s.awaitZones("aabcbc")
 		}
 		s.close()
-		must(s.fs.RemoveTree("/mnt/5"))
+		testkit.Must(t, s.fs.RemoveTree("/mnt/5"))
 		s.openInZones(old...)
 		wait.NoError(t, time.Minute, func() error {
 			if _, err := s.SetZone(t.Context(), status.ZoneChange{Drive: "/mnt/4", Zone: "a", Plan: true}); !errs.Is(err, errs.Conflict) || !strings.Contains(err.Error(), "/mnt/5 is down") {
@@ -117,7 +112,7 @@ func TestDrivesChangeZones(t *testing.T) {
 			}
 			return nil
 		})
-		must(s.fs.MkdirAll("/mnt/5", 0o755))
+		testkit.Must(t, s.fs.MkdirAll("/mnt/5", 0o755))
 		s.awaitZones("aabcbc")
 		s.wantClean()
 		s.close()
@@ -125,7 +120,7 @@ func TestDrivesChangeZones(t *testing.T) {
 			if id, err := drive.ReadIdentity(s.fs, dir); err != nil || id.Zone != "c" {
 				t.Errorf("%s: %+v, %v", dir, id, err)
 			}
-			must(s.fs.RemoveTree(dir))
+			testkit.Must(t, s.fs.RemoveTree(dir))
 		}
 		s.openInZones(old...)
 		s.wantAll()

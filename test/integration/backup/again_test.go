@@ -13,6 +13,7 @@ import (
 	"cairn/storage"
 	"cairn/storage/drive"
 	"cairn/storage/vfsx"
+	"cairn/test/testkit"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/harness"
 	"cairn/test/testkit/seed"
@@ -45,7 +46,7 @@ func (w *world) writes(rnd *rand.Rand, when string) {
 	w.t.Helper()
 	time.Sleep(time.Minute)
 	for _, size := range []int{0, 500, 5_000, 300_000, 3 << 20} {
-		body := noise(rnd, size)
+		body := testkit.RandomBytes(rnd, size)
 		if err := w.b.Put(w.t.Context(), "after", body); err != nil {
 			w.t.Errorf("%s, %d bytes: %v", when, size, err)
 			continue
@@ -64,7 +65,7 @@ func TestWritesAfterRestoringTwice(t *testing.T) {
 		rnd := rand.New(rand.NewPCG(s, 1))
 		w := &world{t: t, fs: vfsx.NewMem()}
 		w.open()
-		before := noise(rnd, 300_000)
+		before := testkit.RandomBytes(rnd, 300_000)
 		w.put("before", before)
 		w.backup("/older", true)
 		w.flap(1)
@@ -121,7 +122,7 @@ func TestDrivesThatWereAway(t *testing.T) {
 		rnd := rand.New(rand.NewPCG(s, 1))
 		w := &world{t: t, fs: vfsx.NewMem()}
 		w.open()
-		before := noise(rnd, 300_000)
+		before := testkit.RandomBytes(rnd, 300_000)
 		w.put("before", before)
 		w.backup("/backup", true)
 		w.close()
@@ -147,7 +148,7 @@ func TestDrivesThatWereAway(t *testing.T) {
 		}
 		w.open()
 		time.Sleep(time.Minute)
-		since := noise(rnd, 900)
+		since := testkit.RandomBytes(rnd, 900)
 		w.put("since", since)
 		w.close()
 		swap(nil, first)
@@ -206,7 +207,7 @@ func TestRestoreTwice(t *testing.T) {
 		w := &world{t: t, fs: vfsx.NewMem()}
 		w.open()
 		w.notify()
-		w.put("k", noise(rnd, 300_000))
+		w.put("k", testkit.RandomBytes(rnd, 300_000))
 		w.backup("/backup", true)
 		w.close()
 		newest, id := "", uint64(0)
@@ -229,7 +230,7 @@ func TestRestoreTwice(t *testing.T) {
 			}
 			id = uint64(b.ID)
 			for i := range 5 - 3*round {
-				w.put("k", noise(rnd, 300_000+i))
+				w.put("k", testkit.RandomBytes(rnd, 300_000+i))
 			}
 			all := w.sequencers()
 			if last := all[len(all)-1]; last <= newest {

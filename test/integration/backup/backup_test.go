@@ -31,6 +31,7 @@ import (
 	"cairn/storage/errs"
 	"cairn/storage/salvage"
 	"cairn/storage/vfsx"
+	"cairn/test/testkit"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/checker"
 	"cairn/test/testkit/harness"
@@ -151,14 +152,6 @@ func (w *world) restore(fs *vfsx.Mem, from string, replace bool) error {
 	return err
 }
 
-func noise(rnd *rand.Rand, n int) []byte {
-	b := make([]byte, n)
-	for i := range b {
-		b[i] = byte(rnd.Uint32())
-	}
-	return b
-}
-
 // TestRestore: all metadata is lost. The server was started without it once, as people do, and did not come up.
 func TestRestore(t *testing.T) {
 	s := seed.Of(t)
@@ -166,7 +159,7 @@ func TestRestore(t *testing.T) {
 		rnd := rand.New(rand.NewPCG(s, 1))
 		w := &world{t: t, fs: vfsx.NewMem()}
 		w.open()
-		tiny, small, large := noise(rnd, 100), noise(rnd, 20_000), noise(rnd, 3<<20)
+		tiny, small, large := testkit.RandomBytes(rnd, 100), testkit.RandomBytes(rnd, 20_000), testkit.RandomBytes(rnd, 3<<20)
 		w.put("tiny", tiny)
 		w.put("small", small)
 		w.put("large", large)
@@ -333,7 +326,7 @@ func TestWhatNobodyNamesIsKept(t *testing.T) {
 		w.backup("/backup", false)
 		w.close()
 		w.openIdle() // scrub, which may come by, would be right to remove what follows
-		later := noise(rnd, 300_000)
+		later := testkit.RandomBytes(rnd, 300_000)
 		if _, err := w.c.Chunks.Write(t.Context(), chunkio.WriteRequest{
 			Owner: storage.Owner{Bucket: 1, Key: "later", Write: storage.WriteID{1}}, Class: storage.Standard, Size: int64(len(later)), Body: bytes.NewReader(later),
 			BirthMS: func() int64 { return time.Now().Add(-storage.OrphanAge - 2*time.Hour).UnixMilli() },
@@ -377,7 +370,7 @@ func TestSalvage(t *testing.T) {
 		rnd := rand.New(rand.NewPCG(s, 3))
 		w := &world{t: t, fs: vfsx.NewMem()}
 		w.open()
-		old, small, large := noise(rnd, 5_000), noise(rnd, 20_000), noise(rnd, 3<<20+12_345)
+		old, small, large := testkit.RandomBytes(rnd, 5_000), testkit.RandomBytes(rnd, 20_000), testkit.RandomBytes(rnd, 3<<20+12_345)
 		if err := w.b.Core.Objects.PutBucketVersioning(t.Context(), harness.Account, "bucket", true); err != nil {
 			t.Fatal(err)
 		}
@@ -385,7 +378,7 @@ func TestSalvage(t *testing.T) {
 		time.Sleep(time.Second)
 		w.put("a/small", small)
 		w.put("large", large)
-		w.put("tiny", noise(rnd, 100))
+		w.put("tiny", testkit.RandomBytes(rnd, 100))
 		time.Sleep(10 * time.Second) // the drives get the keys
 		w.close()
 		w.lose(w.fs)
@@ -434,7 +427,7 @@ func TestSalvageEncrypted(t *testing.T) {
 			}
 			for _, size := range []int{5_000, 1<<20 + 1} {
 				key := fmt.Sprintf("%s/%d", name, size)
-				want[key] = noise(rnd, size)
+				want[key] = testkit.RandomBytes(rnd, size)
 				if _, err := w.c.Objects.PutObject(t.Context(), harness.Account, &objects.PutInput{Bucket: "bucket", Key: storage.Key(key), Body: harness.NewBody(want[key]), Encryption: in}); err != nil {
 					t.Fatal(key, err)
 				}
@@ -503,7 +496,7 @@ func history(t *testing.T, rnd *rand.Rand) {
 			}
 			now[key] = nil
 		} else {
-			body := noise(rnd, []int{1, 500, 3_000, 150_000}[rnd.IntN(4)])
+			body := testkit.RandomBytes(rnd, []int{1, 500, 3_000, 150_000}[rnd.IntN(4)])
 			w.put(key, body)
 			now[key] = body
 		}
@@ -577,7 +570,7 @@ func TestPowerCutsWhileBackingUp(t *testing.T) {
 		w := &world{t: t, fs: vfsx.NewMem()}
 		w.open()
 		defer w.close()
-		w.put("a", noise(rnd, 900))
+		w.put("a", testkit.RandomBytes(rnd, 900))
 		var mu sync.Mutex
 		var cuts []*vfsx.Mem
 		w.fs.SetHook(func(op vfsx.Op, path string) error {
@@ -631,7 +624,7 @@ func TestPowerCutsWhileRestoring(t *testing.T) {
 		rnd := rand.New(rand.NewPCG(s, 5))
 		w := &world{t: t, fs: vfsx.NewMem()}
 		w.open()
-		small := noise(rnd, 20_000)
+		small := testkit.RandomBytes(rnd, 20_000)
 		w.put("small", small)
 		w.backup("/backup", false)
 		w.close()
@@ -696,7 +689,7 @@ func TestBadInput(t *testing.T) {
 		rnd := rand.New(rand.NewPCG(s, 6))
 		w := &world{t: t, fs: vfsx.NewMem()}
 		w.open()
-		w.put("small", noise(rnd, 900))
+		w.put("small", testkit.RandomBytes(rnd, 900))
 		w.backup("/backup", false)
 		piece := w.backup("/backup", false).Groups[0].Pieces[0].Name // over another backup
 		if _, err := backup.Write(t.Context(), source{w.c}, folder(w.fs, "/data"), backup.Options{Now: time.Now}); !errs.Is(err, errs.Conflict) {

@@ -13,6 +13,7 @@ import (
 	"cairn/s3api/objects"
 	"cairn/storage/salvage"
 	"cairn/storage/vfsx"
+	"cairn/test/testkit"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/harness"
 	"cairn/test/testkit/seed"
@@ -57,7 +58,7 @@ func TestSalvageOfAWriteThatLostAZone(t *testing.T) {
 			}
 			return nil
 		})
-		want := noise(rnd, 12<<20)
+		want := testkit.RandomBytes(rnd, 12<<20)
 		if _, err := w.c.Objects.PutObject(t.Context(), harness.Account, &objects.PutInput{
 			Bucket: "bucket", Key: "large", Body: &breaking{Reader: bytes.NewReader(want), at: 3 << 20, happen: func() { dead.Store(true) }},
 		}); err != nil {

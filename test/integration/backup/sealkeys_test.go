@@ -14,6 +14,7 @@ import (
 	"cairn/server/config"
 	"cairn/server/core"
 	"cairn/storage/vfsx"
+	"cairn/test/testkit"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/harness"
 	"cairn/test/testkit/seed"
@@ -32,7 +33,7 @@ func TestBackupBeforeAnotherSealKey(t *testing.T) {
 		rnd := rand.New(rand.NewPCG(s, 42))
 		w := &world{t: t, fs: vfsx.NewMem()}
 		w.open()
-		want := noise(rnd, 50_000)
+		want := testkit.RandomBytes(rnd, 50_000)
 		if _, err := w.c.Objects.PutObject(t.Context(), harness.Account, &objects.PutInput{Bucket: "bucket", Key: "k", Body: harness.NewBody(want), Encryption: &objects.EncryptionInput{Mode: metapb.Encryption_SSE_S3}}); err != nil {
 			t.Fatal(err)
 		}

@@ -14,6 +14,7 @@ import (
 	"cairn/storage/crypt"
 	"cairn/storage/salvage"
 	"cairn/storage/vfsx"
+	"cairn/test/testkit"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/harness"
 	"cairn/test/testkit/seed"
@@ -60,7 +61,7 @@ func TestKeysSinceTheBackup(t *testing.T) {
 				w := &world{t: t, fs: vfsx.NewMem()}
 				w.open()
 				put := func(key string, mode metapb.Encryption_Mode) []byte {
-					body := noise(rnd, 50_000)
+					body := testkit.RandomBytes(rnd, 50_000)
 					if _, err := w.c.Objects.PutObject(t.Context(), harness.Account, &objects.PutInput{
 						Bucket: "bucket", Key: storage.Key(key), Body: harness.NewBody(body), Encryption: &objects.EncryptionInput{Mode: mode},
 					}); err != nil {

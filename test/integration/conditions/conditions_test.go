@@ -31,6 +31,7 @@ import (
 	"cairn/server/status"
 	"cairn/storage/errs"
 	"cairn/storage/vfsx"
+	"cairn/test/testkit"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/harness"
 	"cairn/test/testkit/tier"
@@ -118,12 +119,7 @@ func (w *world) close() {
 
 func (w *world) status(ctx context.Context) (status.Status, error) { return w.core.Status(ctx), nil }
 
-func (w *world) must(err error) {
-	w.Helper()
-	if err != nil {
-		w.Fatal(err)
-	}
-}
+func (w *world) must(err error) { w.Helper(); testkit.Must(w, err) }
 
 // reports returns how the condition of an ID is reported: everywhere, or nowhere. Anything between is a mistake.
 func (w *world) reports(id string) (told bool, mistakes []string) {

@@ -16,7 +16,6 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -34,7 +33,10 @@ import (
 	"cairn/server/recovery/backup"
 	"cairn/server/status"
 	"cairn/storage/vfsx"
+	"cairn/test/testkit"
+	"cairn/test/testkit/clitest"
 	"cairn/test/testkit/harness"
+	"cairn/test/testkit/servertest"
 	"cairn/test/testkit/wait"
 )
 
@@ -54,7 +56,7 @@ type machine struct {
 	keys    keyService         // behind all addresses of key services
 	stop    context.CancelFunc // nil: the service does not run
 	ended   chan struct{}
-	log     *text
+	log     *testkit.LogBuffer
 }
 
 // receiver is an event target that accepts all events, unless it is away.
@@ -76,24 +78,6 @@ func (r receiver) Check(context.Context) error {
 
 func (receiver) Close() error { return nil }
 
-// text is output that is read while it is written.
-type text struct {
-	mu sync.Mutex
-	b  bytes.Buffer
-}
-
-func (t *text) Write(p []byte) (int, error) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	return t.b.Write(p)
-}
-
-func (t *text) String() string {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	return t.b.String()
-}
-
 // newMachine returns a machine whose service is configured with these lines, and not started.
 func newMachine(t *testing.T, settings ...string) *machine {
 	return addMachine(t, netsim.NewNetwork(netsim.New(1)), "", "", append([]string{"listen: 127.0.0.1:9000", "admin-listen: 127.0.0.1:9001"}, settings...)...)
@@ -108,12 +92,7 @@ func addMachine(t *testing.T, network *netsim.Network, name, zone string, settin
 	return m
 }
 
-func (m *machine) must(err error) {
-	m.Helper()
-	if err != nil {
-		m.Fatal(err)
-	}
-}
+func (m *machine) must(err error) { m.Helper(); testkit.Must(m, err) }
 
 func (m *machine) configure(lines ...string) {
 	m.Helper()
@@ -165,11 +144,7 @@ func (m *machine) deps(stdout, stderr io.Writer) cli.Deps {
 		Serve: func(ctx context.Context, cfg config.Config, logger *slog.Logger) error {
 			env := m.environment()
 			env.Logger = logger
-			s, err := server.New(cfg, env)
-			if err != nil {
-				return err
-			}
-			return s.Run(ctx)
+			return servertest.Serve(ctx, cfg, env)
 		},
 		VerifyOffline: func(ctx context.Context, cfg config.Config, progress func(status.Progress)) (status.Report, error) {
 			c, err := core.Open(ctx, cfg, core.Env{FS: m.fs, MustExist: true, Tune: func(t *core.Tuning) { t.Workers = false }})
@@ -195,7 +170,7 @@ func (m *machine) launch() {
 		m.Fatal("the service is running already")
 	}
 	ctx, cancel := context.WithCancel(m.Context())
-	out, ended := &text{}, make(chan struct{})
+	out, ended := &testkit.LogBuffer{}, make(chan struct{})
 	m.stop, m.ended, m.log = cancel, ended, out
 	go func() {
 		defer close(ended)
@@ -285,11 +260,11 @@ func (m *machine) runFor(ctx context.Context, line string) (stdout, failed strin
 	if len(words) < 2 || words[0] != "cairn" {
 		m.Fatalf("%q is no command of cairn", line)
 	}
-	var out, errOut bytes.Buffer
-	if code := cli.Run(ctx, words[1:], m.deps(&out, &errOut)); code != cli.ExitOK {
-		return out.String(), fmt.Sprintf("exit code %d: %s", code, &errOut)
+	code, stdout, stderr := clitest.Run(ctx, m.deps(nil, nil), words[1:]...)
+	if code != cli.ExitOK {
+		return stdout, fmt.Sprintf("exit code %d: %s", code, stderr)
 	}
-	return out.String(), ""
+	return stdout, ""
 }
 
 // do is run for a command that must succeed.

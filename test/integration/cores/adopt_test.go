@@ -13,6 +13,7 @@ import (
 	"cairn/server/core"
 	"cairn/storage"
 	"cairn/test/testkit/bubble"
+	"cairn/test/testkit/cores"
 	"cairn/test/testkit/harness"
 	"cairn/test/testkit/seed"
 	"cairn/test/testkit/tier"
@@ -23,7 +24,7 @@ import (
 func contents(t *testing.T, c *core.Core) map[string][32]byte {
 	t.Helper()
 	all := map[string][32]byte{}
-	list, err := c.Objects.ListVersions(t.Context(), harness.Account, &objects.ListVersionsInput{Bucket: Bucket, Max: 1000})
+	list, err := c.Objects.ListVersions(t.Context(), harness.Account, &objects.ListVersionsInput{Bucket: cores.Bucket, Max: 1000})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -33,7 +34,7 @@ func contents(t *testing.T, c *core.Core) map[string][32]byte {
 			all[name] = [32]byte{}
 			continue
 		}
-		o, err := c.Objects.GetObject(t.Context(), harness.Account, &objects.GetInput{Bucket: Bucket, Key: v.Key, VersionID: v.VersionID})
+		o, err := c.Objects.GetObject(t.Context(), harness.Account, &objects.GetInput{Bucket: cores.Bucket, Key: v.Key, VersionID: v.VersionID})
 		if err != nil {
 			t.Fatalf("%s: %v", name, err)
 		}
@@ -53,7 +54,7 @@ func contents(t *testing.T, c *core.Core) map[string][32]byte {
 func TestOneProcessStaysApart(t *testing.T) {
 	tier.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
-		c := New(Options{Zones: 2, NodesPerZone: 1, Seed: seed.Of(t), Logf: t.Logf, Log: *verbose})
+		c := cores.New(cores.Options{Zones: 2, NodesPerZone: 1, Seed: seed.Of(t), Logf: t.Logf, Log: *verbose})
 		there, n := c.Nodes[0], c.Nodes[1]
 		if err := there.Start(t.Context()); err != nil {
 			t.Fatal(err)
@@ -72,7 +73,7 @@ func TestOneProcessStaysApart(t *testing.T) {
 		open("")
 		host := c.Net.Host(n.Place())
 		one := o
-		o.Env = func(env *core.Env) { env.Listen, env.Dial = listenOn(host), host.Dial }
+		o.Env = func(env *core.Env) { env.Listen, env.Dial = cores.ListenOn(host), host.Dial }
 		o.Config = func(cfg *config.Config) {
 			cfg.Node, cfg.Zone, cfg.ClusterListen, cfg.ClusterAdvertise = "b1", "a", n.Address, n.Address
 			cfg.ClusterInit, cfg.Join = true, []string{there.Address}
@@ -90,15 +91,15 @@ func TestOneProcessStaysApart(t *testing.T) {
 func TestOneProcessBecomesSixNodes(t *testing.T) {
 	tier.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
-		c := New(Options{Zones: 3, NodesPerZone: 2, Seed: seed.Of(t), Logf: t.Logf, Log: *verbose})
+		c := cores.New(cores.Options{Zones: 3, NodesPerZone: 2, Seed: seed.Of(t), Logf: t.Logf, Log: *verbose})
 		first := c.Nodes[0]
 		one, err := harness.Open(t.Context(), harness.Options{FS: first.FS(), Dir: first.Dir, Zones: 1, DrivesPerZone: 1})
 		if err != nil {
 			t.Fatal(err)
 		}
-		b, err := harness.MakeBucket(t.Context(), one, Bucket)
+		b, err := harness.MakeBucket(t.Context(), one, cores.Bucket)
 		if err == nil {
-			err = one.Objects.PutBucketVersioning(t.Context(), harness.Account, Bucket, true)
+			err = one.Objects.PutBucketVersioning(t.Context(), harness.Account, cores.Bucket, true)
 		}
 		for i := range 40 {
 			if err == nil {
@@ -106,7 +107,7 @@ func TestOneProcessBecomesSixNodes(t *testing.T) {
 			}
 		}
 		if err == nil {
-			_, err = one.Objects.DeleteObject(t.Context(), harness.Account, Bucket, objects.DeleteItem{Key: storage.Key("k3")})
+			_, err = one.Objects.DeleteObject(t.Context(), harness.Account, cores.Bucket, objects.DeleteItem{Key: storage.Key("k3")})
 		}
 		if err != nil {
 			t.Fatal(err)
@@ -115,7 +116,7 @@ func TestOneProcessBecomesSixNodes(t *testing.T) {
 		if err := one.Close(); err != nil {
 			t.Fatal(err)
 		}
-		if err := Start(t.Context(), c); err != nil {
+		if err := cores.Start(t.Context(), c); err != nil {
 			t.Fatal(err)
 		}
 		wait.NoError(t, patience, func() error {
@@ -134,7 +135,7 @@ func TestOneProcessBecomesSixNodes(t *testing.T) {
 		})
 		awaitReady(t, c.Nodes...)
 		for _, n := range c.Nodes {
-			if after := contents(t, n.Process().(Node).Core); !maps.Equal(before, after) {
+			if after := contents(t, n.Process().(cores.Node).Core); !maps.Equal(before, after) {
 				t.Errorf("%s has %d versions, there were %d, or they differ", n.Name, len(after), len(before))
 			}
 		}

@@ -20,6 +20,7 @@ import (
 	"cairn/cluster/rpc"
 	"cairn/storage/errs"
 	"cairn/test/testkit/bubble"
+	"cairn/test/testkit/cores"
 	"cairn/test/testkit/linear"
 	"cairn/test/testkit/netcluster"
 	"cairn/test/testkit/seed"
@@ -52,7 +53,7 @@ func rotate(t *testing.T, c *netcluster.Cluster) {
 	wait.NoError(t, time.Minute, func() error {
 		err := errors.New("no node runs")
 		for _, n := range c.Nodes {
-			if p, ok := n.Process().(Node); ok {
+			if p, ok := n.Process().(cores.Node); ok {
 				err = p.Core.RotateAuthority(t.Context())
 				if err == nil || errs.Is(err, errs.Conflict) { // begun, also if the answer was lost
 					return nil
@@ -97,7 +98,7 @@ func powerCut(t *testing.T, c *netcluster.Cluster, rnd *rand.Rand, old pki.Pin) 
 	start(false)
 	wait.NoError(t, time.Minute, func() error {
 		for _, n := range c.Nodes {
-			if p, runs := n.Process().(Node); runs {
+			if p, runs := n.Process().(cores.Node); runs {
 				if err := p.Core.Ready(); err != nil {
 					return fmt.Errorf("%s does not serve without zone %s: %w", n.Name, dark, err)
 				}
@@ -114,7 +115,7 @@ func awaitNewAuthority(t *testing.T, c *netcluster.Cluster, old pki.Pin) {
 	t.Helper()
 	wait.NoError(t, patience, func() error {
 		for _, n := range c.Nodes {
-			core := n.Process().(Node).Core
+			core := n.Process().(cores.Node).Core
 			if err := core.Ready(); err != nil {
 				return fmt.Errorf("%s is not ready: %w", n.Name, err)
 			}
@@ -136,7 +137,7 @@ func TestTheAuthorityIsReplaced(t *testing.T) {
 	tier.Integration(t)
 	seed := seed.Of(t)
 	bubble.Test(t, func(t *testing.T) {
-		c := begin(t, Options{Zones: 3, NodesPerZone: 2, Seed: seed})
+		c := begin(t, cores.Options{Zones: 3, NodesPerZone: 2, Seed: seed})
 		defer end(t, c)
 		rnd := rand.New(rand.NewPCG(seed, 1))
 		const stolen = 3
@@ -180,13 +181,13 @@ func TestTheAuthorityIsReplaced(t *testing.T) {
 func TestANodeIsAwayWhileTheAuthorityIsReplaced(t *testing.T) {
 	tier.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
-		c := begin(t, Options{Zones: 3, NodesPerZone: 2, Seed: seed.Of(t)})
+		c := begin(t, cores.Options{Zones: 3, NodesPerZone: 2, Seed: seed.Of(t)})
 		defer end(t, c)
 		away, old := c.Nodes[4], identityOf(t, c.Nodes[4]).Pin()
 		away.Kill()
 		rotate(t, c)
 		time.Sleep(time.Minute) // the old authority must stay
-		first := c.Nodes[0].Process().(Node).Core
+		first := c.Nodes[0].Process().(cores.Node).Core
 		wait.NoError(t, patience, func() error {
 			if a := first.Controller.Topology().Authority; a == nil || !a.OnlyRenews || !slices.Equal(a.Waiting, []cluster.NodeID{away.Name}) {
 				return fmt.Errorf("authority %+v, want one that waits only for %s", a, away.Name)
@@ -211,9 +212,9 @@ func TestANodeIsAwayWhileTheAuthorityIsReplaced(t *testing.T) {
 func TestTheAuthorityIsRecordedAgain(t *testing.T) {
 	tier.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
-		c := begin(t, Options{Zones: 3, NodesPerZone: 1, Seed: seed.Of(t)})
+		c := begin(t, cores.Options{Zones: 3, NodesPerZone: 1, Seed: seed.Of(t)})
 		defer end(t, c)
-		ctl, old := c.Nodes[1].Process().(Node).Core.Controller, identityOf(t, c.Nodes[1]).Pin()
+		ctl, old := c.Nodes[1].Process().(cores.Node).Core.Controller, identityOf(t, c.Nodes[1]).Pin()
 		first, err := ctl.CA()
 		if err != nil {
 			t.Fatal(err)
@@ -246,9 +247,9 @@ func TestTheAuthorityIsRecordedAgain(t *testing.T) {
 func TestTheAuthorityIsRecordedAgainFromTheMiddle(t *testing.T) {
 	tier.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
-		c := begin(t, Options{Zones: 3, NodesPerZone: 1, Seed: seed.Of(t)})
+		c := begin(t, cores.Options{Zones: 3, NodesPerZone: 1, Seed: seed.Of(t)})
 		defer end(t, c)
-		ctl, old := c.Nodes[1].Process().(Node).Core.Controller, identityOf(t, c.Nodes[1]).Pin()
+		ctl, old := c.Nodes[1].Process().(cores.Node).Core.Controller, identityOf(t, c.Nodes[1]).Pin()
 		first, err := ctl.CA()
 		if err != nil {
 			t.Fatal(err)

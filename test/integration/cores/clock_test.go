@@ -9,6 +9,7 @@ import (
 
 	"cairn/cluster"
 	"cairn/test/testkit/bubble"
+	"cairn/test/testkit/cores"
 	"cairn/test/testkit/harness"
 	"cairn/test/testkit/linear"
 	"cairn/test/testkit/netcluster"
@@ -41,7 +42,7 @@ func (c *clocks) set(ahead time.Duration, nodes ...string) {
 func wrongClocks(t *testing.T, fn func(t *testing.T, c *netcluster.Cluster, wall *clocks)) {
 	bubble.Test(t, func(t *testing.T) {
 		wall := &clocks{ahead: map[string]time.Duration{}}
-		c := begin(t, Options{Zones: 3, NodesPerZone: 1, Seed: seed.Of(t), Plaintext: true, Ahead: wall.of})
+		c := begin(t, cores.Options{Zones: 3, NodesPerZone: 1, Seed: seed.Of(t), Plaintext: true, Ahead: wall.of})
 		fn(t, c, wall)
 		end(t, c)
 	})
@@ -52,7 +53,7 @@ func wrongClocks(t *testing.T, fn func(t *testing.T, c *netcluster.Cluster, wall
 func serves(t *testing.T, what string, nodes ...*netcluster.Node) {
 	t.Helper()
 	for i, n := range nodes {
-		core := n.Process().(Node).Core
+		core := n.Process().(cores.Node).Core
 		if _, err := harness.MakeBucket(t.Context(), core, fmt.Sprintf("%s-%d", strings.ReplaceAll(what, " ", "-"), i)); err != nil {
 			t.Errorf("%s: a bucket through %s: %v", what, n.Name, err)
 		}
@@ -75,7 +76,7 @@ func serves(t *testing.T, what string, nodes ...*netcluster.Node) {
 func says(t *testing.T, at *netcluster.Node, node string) {
 	t.Helper()
 	wait.NoError(t, time.Minute, func() error {
-		all := strings.Join(at.Process().(Node).Core.Status(t.Context()).Warnings, "\n")
+		all := strings.Join(at.Process().(cores.Node).Core.Status(t.Context()).Warnings, "\n")
 		if node == "" && strings.Contains(all, "clock") || node != "" && !strings.Contains(all, "The clock of node "+node+" is ") {
 			return fmt.Errorf("status at %s says %q, it should name the clock of %q", at.Name, all, node)
 		}
@@ -145,7 +146,7 @@ func TestClockAheadWithOneOfThreeDown(t *testing.T) {
 		serves(t, "two of three", c.Nodes[:2]...)
 		says(t, c.Nodes[1], "a1")
 		for _, n := range c.Nodes[:2] {
-			if d := time.UnixMilli(n.Process().(Node).Core.Groups.TimeMS()).Sub(time.Now()); d > 10*time.Second {
+			if d := time.UnixMilli(n.Process().(cores.Node).Core.Groups.TimeMS()).Sub(time.Now()); d > 10*time.Second {
 				t.Errorf("the store's time is %v ahead, says %s", d, n.Name)
 			}
 		}

@@ -7,6 +7,7 @@ import (
 	"cairn/cluster"
 	"cairn/proto/metapb"
 	"cairn/test/testkit/bubble"
+	"cairn/test/testkit/cores"
 	"cairn/test/testkit/harness"
 	"cairn/test/testkit/linear"
 	"cairn/test/testkit/netcluster"
@@ -21,10 +22,10 @@ func TestClockJumpsAtTheLeader(t *testing.T) {
 	tier.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
 		wall := &clocks{ahead: map[string]time.Duration{}}
-		c := begin(t, Options{Zones: 3, NodesPerZone: 1, Seed: seed.Of(t), Plaintext: true, Workers: true, Ahead: wall.of})
+		c := begin(t, cores.Options{Zones: 3, NodesPerZone: 1, Seed: seed.Of(t), Plaintext: true, Workers: true, Ahead: wall.of})
 		defer end(t, c)
 		store := func(n *netcluster.Node) linear.Gateway {
-			return linear.Gateway{Objects: n.Process().(Node).Core.Objects, Bucket: Bucket}
+			return linear.Gateway{Objects: n.Process().(cores.Node).Core.Objects, Bucket: cores.Bucket}
 		}
 		for _, k := range []string{"a", "b", "c"} {
 			if err := store(c.Nodes[0]).Put(t.Context(), k, linear.Value(1).Body(), linear.Condition{}); err != nil {
@@ -32,13 +33,13 @@ func TestClockJumpsAtTheLeader(t *testing.T) {
 			}
 		}
 		rule := &metapb.LifecycleRule{Id: "r", Filter: &metapb.LifecycleFilter{}, Expiration: &metapb.LifecycleExpiration{Days: 30}}
-		if err := c.Nodes[0].Process().(Node).Core.Objects.PutBucketLifecycle(t.Context(), harness.Account, Bucket, &metapb.LifecycleConfig{Rules: []*metapb.LifecycleRule{rule}}); err != nil {
+		if err := c.Nodes[0].Process().(cores.Node).Core.Objects.PutBucketLifecycle(t.Context(), harness.Account, cores.Bucket, &metapb.LifecycleConfig{Rules: []*metapb.LifecycleRule{rule}}); err != nil {
 			t.Fatal(err)
 		}
 		time.Sleep(2 * time.Minute)
 		wait.Until(t, patience, "a node leads the range", func() (led bool) {
 			for _, n := range c.Nodes {
-				for _, g := range n.Process().(Node).Core.Groups.Status() {
+				for _, g := range n.Process().(cores.Node).Core.Groups.Status() {
 					if g.Group == cluster.FirstRange && g.Local {
 						t.Log("leads:", n.Name)
 						wall.set(3*365*24*time.Hour, string(n.Name))

@@ -9,6 +9,7 @@ import (
 
 	"cairn/server/status"
 	"cairn/test/testkit/bubble"
+	"cairn/test/testkit/cores"
 	"cairn/test/testkit/netcluster"
 	"cairn/test/testkit/seed"
 	"cairn/test/testkit/tier"
@@ -37,13 +38,13 @@ func conditionAt(t *testing.T, n *netcluster.Node, id string, there bool) (c sta
 func TestConditionsOfNodes(t *testing.T) {
 	tier.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
-		c := New(Options{Zones: 3, NodesPerZone: 1, Seed: seed.Of(t), Workers: true, Plaintext: true, Logf: t.Logf, Log: *verbose, Root: func(node string) string {
+		c := cores.New(cores.Options{Zones: 3, NodesPerZone: 1, Seed: seed.Of(t), Workers: true, Plaintext: true, Logf: t.Logf, Log: *verbose, Root: func(node string) string {
 			if node == "c1" {
 				return "other"
 			}
 			return "usual"
 		}})
-		if err := Start(t.Context(), c); err != nil {
+		if err := cores.Start(t.Context(), c); err != nil {
 			t.Fatal(err)
 		}
 		defer end(t, c)
@@ -61,7 +62,7 @@ func TestConditionsOfNodes(t *testing.T) {
 		if is := conditionAt(t, first, "node-away:b1", true); strings.Contains(is.Text, "cairn cluster leave") {
 			t.Errorf("no node can leave without a majority: %+v", is)
 		}
-		if first.Process().(Node).Core.Ready() == nil {
+		if first.Process().(cores.Node).Core.Ready() == nil {
 			t.Error("ready without metadata")
 		}
 		for _, n := range c.Nodes[1:] {

@@ -15,6 +15,7 @@ import (
 	"cairn/server/core"
 	"cairn/storage/errs"
 	"cairn/test/testkit/bubble"
+	"cairn/test/testkit/cores"
 	"cairn/test/testkit/harness"
 	"cairn/test/testkit/linear"
 	"cairn/test/testkit/netcluster"
@@ -29,11 +30,11 @@ var (
 )
 
 // begin starts a cluster in the bubble it is called in.
-func begin(t *testing.T, o Options) *netcluster.Cluster {
+func begin(t *testing.T, o cores.Options) *netcluster.Cluster {
 	t.Helper()
 	o.Logf, o.Log = t.Logf, *verbose
-	c := New(o)
-	if err := Start(t.Context(), c); err != nil {
+	c := cores.New(o)
+	if err := cores.Start(t.Context(), c); err != nil {
 		t.Fatal(err)
 	}
 	time.Sleep(settle)
@@ -113,7 +114,7 @@ func end(t *testing.T, c *netcluster.Cluster) {
 func TestEveryGatewayReadsWhatAnyAcknowledged(t *testing.T) {
 	tier.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
-		c := begin(t, Options{Zones: 3, NodesPerZone: 3, Seed: seed.Of(t)})
+		c := begin(t, cores.Options{Zones: 3, NodesPerZone: 3, Seed: seed.Of(t)})
 		stores := c.Stores()
 		for i, s := range stores {
 			key, body := fmt.Sprintf("k%d", i), linear.Value(i+1).Body()
@@ -130,19 +131,19 @@ func TestEveryGatewayReadsWhatAnyAcknowledged(t *testing.T) {
 			}
 		}
 		// So it is with who may read at all.
-		closed := fmt.Sprintf(`{"Statement":{"Effect":"Deny","Principal":"*","Action":"s3:GetObject","Resource":"arn:aws:s3:::%s/*"}}`, Bucket)
+		closed := fmt.Sprintf(`{"Statement":{"Effect":"Deny","Principal":"*","Action":"s3:GetObject","Resource":"arn:aws:s3:::%s/*"}}`, cores.Bucket)
 		acct := harness.Account
 		acct.Request.Action = "s3:GetObject"
 		may := func(n int) error {
-			o, err := c.Nodes[n].Process().(Node).Core.Objects.GetObject(t.Context(), acct, &objects.GetInput{Bucket: Bucket, Key: "k0"})
+			o, err := c.Nodes[n].Process().(cores.Node).Core.Objects.GetObject(t.Context(), acct, &objects.GetInput{Bucket: cores.Bucket, Key: "k0"})
 			if err == nil {
 				o.Close()
 			}
 			return err
 		}
 		for i := range c.Nodes {
-			s := c.Nodes[i].Process().(Node).Core.Objects
-			if err := s.PutBucketSetting(t.Context(), harness.Account, Bucket, objects.PolicySetting, []byte(closed)); err != nil {
+			s := c.Nodes[i].Process().(cores.Node).Core.Objects
+			if err := s.PutBucketSetting(t.Context(), harness.Account, cores.Bucket, objects.PolicySetting, []byte(closed)); err != nil {
 				t.Fatal(err)
 			}
 			for j := range c.Nodes {
@@ -152,7 +153,7 @@ func TestEveryGatewayReadsWhatAnyAcknowledged(t *testing.T) {
 			}
 			policy := harness.Account
 			policy.Request.Action = "s3:DeleteBucketPolicy"
-			if err := s.DeleteBucketSetting(t.Context(), policy, Bucket, objects.PolicySetting); err != nil {
+			if err := s.DeleteBucketSetting(t.Context(), policy, cores.Bucket, objects.PolicySetting); err != nil {
 				t.Fatal(err)
 			}
 			for j := range c.Nodes {
@@ -168,7 +169,7 @@ func TestEveryGatewayReadsWhatAnyAcknowledged(t *testing.T) {
 // TestAZoneIsLost: within five seconds the others serve again, and what was written before is there.
 func TestAZoneIsLost(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
-		c := begin(t, Options{Zones: 3, NodesPerZone: 2, Seed: seed.Of(t)})
+		c := begin(t, cores.Options{Zones: 3, NodesPerZone: 2, Seed: seed.Of(t)})
 		for round, how := range []string{"killed", "partitioned", "black-holed"} {
 			zone := c.Nodes[2*round].Zone
 			before := fmt.Sprintf("before-%d", round)
@@ -240,7 +241,7 @@ func histories(t *testing.T, keys []string, tune func(*core.Tuning)) {
 		r := linear.NewRecorder()
 		ranges := 0
 		bubble.Test(t, func(t *testing.T) {
-			c := begin(t, Options{Zones: 3, NodesPerZone: 2, Seed: seed + uint64(round)<<32, Plaintext: true, Workers: true, Tune: tune})
+			c := begin(t, cores.Options{Zones: 3, NodesPerZone: 2, Seed: seed + uint64(round)<<32, Plaintext: true, Workers: true, Tune: tune})
 			ctx, calm := context.WithCancel(t.Context())
 			troubled := make(chan error, 1)
 			go func() {
@@ -257,7 +258,7 @@ func histories(t *testing.T, keys []string, tune func(*core.Tuning)) {
 			for again := 0; again == 0 || tune != nil && ranges < 2 && again < 50; again++ { // a range splits when it has rows just then
 				w.Seed += 1 << 48
 				w.Run(t.Context(), r)
-				ranges = len(c.Nodes[0].Process().(Node).Core.Meta.AllRanges())
+				ranges = len(c.Nodes[0].Process().(cores.Node).Core.Meta.AllRanges())
 			}
 			end(t, c)
 		})

@@ -16,6 +16,7 @@ import (
 	"cairn/storage"
 	"cairn/storage/vfsx"
 	"cairn/test/testkit/bubble"
+	"cairn/test/testkit/cores"
 	"cairn/test/testkit/harness"
 	"cairn/test/testkit/linear"
 	"cairn/test/testkit/netcluster"
@@ -95,19 +96,19 @@ func restoreKeys(t *testing.T, n *netcluster.Node, plaintext bool, shares ...[]b
 func TestDataDirectoriesAreLost(t *testing.T) {
 	tier.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
-		c := begin(t, Options{Zones: 3, NodesPerZone: 1, Seed: seed.Of(t), Workers: true, Config: func(cfg *config.Config) { cfg.EncryptMetadata = true }})
+		c := begin(t, cores.Options{Zones: 3, NodesPerZone: 1, Seed: seed.Of(t), Workers: true, Config: func(cfg *config.Config) { cfg.EncryptMetadata = true }})
 		body := bytes.Repeat([]byte("secret"), 10_000)
 		put := func(key string) {
 			t.Helper()
-			in := &objects.PutInput{Bucket: Bucket, Key: storage.Key(key), Body: harness.NewBody(body), Encryption: &objects.EncryptionInput{Mode: metapb.Encryption_SSE_S3}}
-			if _, err := c.Nodes[0].Process().(Node).Core.Objects.PutObject(t.Context(), harness.Account, in); err != nil {
+			in := &objects.PutInput{Bucket: cores.Bucket, Key: storage.Key(key), Body: harness.NewBody(body), Encryption: &objects.EncryptionInput{Mode: metapb.Encryption_SSE_S3}}
+			if _, err := c.Nodes[0].Process().(cores.Node).Core.Objects.PutObject(t.Context(), harness.Account, in); err != nil {
 				t.Fatal(err)
 			}
 		}
 		check := func(key string) {
 			t.Helper()
 			for _, n := range c.Nodes {
-				if got, err := (harness.Bucket{Core: n.Process().(Node).Core, Name: Bucket}).Get(t.Context(), key); err != nil || !bytes.Equal(got, body) {
+				if got, err := (harness.Bucket{Core: n.Process().(cores.Node).Core, Name: cores.Bucket}).Get(t.Context(), key); err != nil || !bytes.Equal(got, body) {
 					t.Errorf("%s reads %s: %d bytes, %v", n.Name, key, len(got), err)
 				}
 			}
@@ -150,7 +151,7 @@ func TestDataDirectoriesAreLost(t *testing.T) {
 func TestPlaintextNodesReturn(t *testing.T) {
 	tier.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
-		c := begin(t, Options{Zones: 3, NodesPerZone: 1, Seed: seed.Of(t), Workers: true, Plaintext: true, Config: func(cfg *config.Config) { cfg.EncryptMetadata = true }})
+		c := begin(t, cores.Options{Zones: 3, NodesPerZone: 1, Seed: seed.Of(t), Workers: true, Plaintext: true, Config: func(cfg *config.Config) { cfg.EncryptMetadata = true }})
 		if err := c.Stores()[0].Put(t.Context(), "k", []byte("body"), linear.Condition{}); err != nil {
 			t.Fatal(err)
 		}

@@ -21,6 +21,7 @@ import (
 	"cairn/server/recovery/backup"
 	"cairn/storage/vfsx"
 	"cairn/test/testkit/bubble"
+	"cairn/test/testkit/cores"
 	"cairn/test/testkit/harness"
 	"cairn/test/testkit/netcluster"
 	"cairn/test/testkit/seed"
@@ -89,7 +90,7 @@ type doomedBackup struct {
 func newDoomed(t *testing.T, from uint64) *doomed {
 	d := &doomed{T: t, rnd: rand.New(rand.NewPCG(from, 5)), wall: &clocks{ahead: map[string]time.Duration{}}, want: map[string][]byte{}, unsure: map[string]bool{}, at: map[string]int{}}
 	encrypt := d.rnd.IntN(2) == 0
-	d.c = begin(t, Options{Zones: 3, NodesPerZone: 1, Seed: from, Workers: true, Ahead: d.wall.of, Config: func(c *config.Config) {
+	d.c = begin(t, cores.Options{Zones: 3, NodesPerZone: 1, Seed: from, Workers: true, Ahead: d.wall.of, Config: func(c *config.Config) {
 		c.LifecycleDay, c.EncryptMetadata = disasterDay, encrypt
 	}})
 	return d
@@ -114,7 +115,7 @@ func (d *doomed) must(err error) {
 
 func (d *doomed) run() {
 	rule := &metapb.LifecycleRule{Id: "r", Filter: &metapb.LifecycleFilter{}, Expiration: &metapb.LifecycleExpiration{Days: disasterDays}, AbortDays: disasterDays}
-	d.must(d.c.Nodes[0].Process().(Node).Core.Objects.PutBucketLifecycle(d.Context(), harness.Account, Bucket, &metapb.LifecycleConfig{Rules: []*metapb.LifecycleRule{rule}}))
+	d.must(d.c.Nodes[0].Process().(cores.Node).Core.Objects.PutBucketLifecycle(d.Context(), harness.Account, cores.Bucket, &metapb.LifecycleConfig{Rules: []*metapb.LifecycleRule{rule}}))
 	time.Sleep(time.Minute) // until the drives have copies of the keys
 	d.clients()
 	d.backUp()
@@ -155,7 +156,7 @@ func (d *doomed) start() {
 	var all sync.WaitGroup
 	failed := make([]error, len(d.c.Nodes))
 	for i, n := range d.c.Nodes {
-		if _, ok := n.Process().(Node); ok {
+		if _, ok := n.Process().(cores.Node); ok {
 			continue
 		}
 		all.Go(func() {
@@ -179,7 +180,7 @@ func (d *doomed) clients() {
 	for range 5 + d.rnd.IntN(10) {
 		n := d.c.Nodes[d.rnd.IntN(len(d.c.Nodes))]
 		key := fmt.Sprint("key-", d.rnd.IntN(60))
-		p, ok := n.Process().(Node)
+		p, ok := n.Process().(cores.Node)
 		if !ok || d.unsure[key] || d.wall.of(string(n.Name)).Abs() > clockRight {
 			continue
 		}
@@ -187,7 +188,7 @@ func (d *doomed) clients() {
 		d.changed++
 		d.at[key] = d.changed
 		ctx, cancel := context.WithTimeout(d.Context(), 20*time.Second)
-		b := harness.Bucket{Core: p.Core, Name: Bucket}
+		b := harness.Bucket{Core: p.Core, Name: cores.Bucket}
 		if d.rnd.IntN(4) == 0 {
 			d.unsure[key] = b.Delete(ctx, key) != nil
 			delete(d.want, key)
@@ -211,11 +212,11 @@ func (d *doomed) clients() {
 func (d *doomed) recovers() {
 	d.Helper()
 	for _, n := range d.c.Nodes {
-		p, ok := n.Process().(Node)
+		p, ok := n.Process().(cores.Node)
 		if !ok {
 			d.failf("%s does not run", n.Name)
 		}
-		b := harness.Bucket{Core: p.Core, Name: Bucket}
+		b := harness.Bucket{Core: p.Core, Name: cores.Bucket}
 		d.within(string(n.Name)+" writes", func(ctx context.Context) (err error) {
 			for _, size := range []int{10, 3000, 140_000} {
 				if perr := b.Put(ctx, "probe", make([]byte, size)); perr != nil {

@@ -8,6 +8,7 @@ import (
 	"cairn/cluster"
 	"cairn/cluster/netsim"
 	"cairn/test/testkit/bubble"
+	"cairn/test/testkit/cores"
 	"cairn/test/testkit/harness"
 	"cairn/test/testkit/netcluster"
 	"cairn/test/testkit/seed"
@@ -34,7 +35,7 @@ func apart(t *testing.T, c *netcluster.Cluster) {
 // leaderOfKeys is the zone where the range of all keys is led.
 func leaderOfKeys(c *netcluster.Cluster) cluster.Zone {
 	for _, n := range c.Nodes {
-		for _, g := range n.Process().(Node).Core.Groups.Status() {
+		for _, g := range n.Process().(cores.Node).Core.Groups.Status() {
 			if g.Local && g.Group != cluster.SystemGroup {
 				return n.Zone
 			}
@@ -48,7 +49,7 @@ func leaderOfKeys(c *netcluster.Cluster) cluster.Zone {
 func TestRoundTrips(t *testing.T) {
 	tier.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
-		c := begin(t, Options{Zones: 3, NodesPerZone: 2, Seed: seed.Of(t), Plaintext: true})
+		c := begin(t, cores.Options{Zones: 3, NodesPerZone: 2, Seed: seed.Of(t), Plaintext: true})
 		apart(t, c)
 		leader := leaderOfKeys(c)
 		for _, kind := range []struct {
@@ -61,7 +62,7 @@ func TestRoundTrips(t *testing.T) {
 			{"large", 1<<20 - 8<<10, 2, 1}, // in one stripe, even if it is encrypted,
 		} {
 			for _, n := range c.Nodes {
-				b := harness.Bucket{Core: n.Process().(Node).Core, Name: Bucket}
+				b := harness.Bucket{Core: n.Process().(cores.Node).Core, Name: cores.Bucket}
 				body := make([]byte, kind.bytes)
 				put, get := time.Hour, time.Hour
 				for i := range 8 { // some make connections, since each goes to other drives

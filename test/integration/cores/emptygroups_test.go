@@ -7,6 +7,7 @@ import (
 
 	"cairn/storage"
 	"cairn/test/testkit/bubble"
+	"cairn/test/testkit/cores"
 	"cairn/test/testkit/seed"
 	"cairn/test/testkit/tier"
 )
@@ -15,7 +16,7 @@ import (
 func TestEmptyGroupsNeedNoForce(t *testing.T) {
 	tier.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
-		c := begin(t, Options{Zones: 3, NodesPerZone: 2, Seed: seed.Of(t), Workers: true, Plaintext: true})
+		c := begin(t, cores.Options{Zones: 3, NodesPerZone: 2, Seed: seed.Of(t), Workers: true, Plaintext: true})
 		defer end(t, c)
 		putCopies(t, c.Nodes[0], 0, 20)
 		time.Sleep(time.Minute)

@@ -16,6 +16,7 @@ import (
 	"cairn/server/events/target"
 	"cairn/server/status"
 	"cairn/test/testkit/bubble"
+	"cairn/test/testkit/cores"
 	"cairn/test/testkit/harness"
 	"cairn/test/testkit/netcluster"
 	"cairn/test/testkit/seed"
@@ -57,16 +58,16 @@ func (b *inbox) Close() error                { return nil }
 func TestEventsOutliveNodes(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		box := &inbox{first: map[string][]string{}, seen: map[string]int{}}
-		c := begin(t, Options{Zones: 3, NodesPerZone: 1, Seed: seed.Of(t), Workers: true, Tune: func(tune *core.Tuning) {
+		c := begin(t, cores.Options{Zones: 3, NodesPerZone: 1, Seed: seed.Of(t), Workers: true, Tune: func(tune *core.Tuning) {
 			tune.OpenTarget = func(*metapb.SysTarget) (target.Target, error) { return box, nil }
 		}})
 		ctx := t.Context()
-		at := func(i int) *core.Core { return c.Nodes[i].Process().(Node).Core }
+		at := func(i int) *core.Core { return c.Nodes[i].Process().(cores.Node).Core }
 		hook := &metapb.SysTarget{Name: "hooks", Kind: "webhook", Settings: []*metapb.KV{{Name: "url", Value: "http://127.0.0.1:1/"}}}
 		if err := at(0).Events.AddTarget(ctx, hook, nil, false); err != nil {
 			t.Fatal(err)
 		}
-		err := at(1).Objects.PutBucketNotification(ctx, harness.Account, Bucket, &metapb.NotificationConfig{Rules: []*metapb.NotificationRule{{
+		err := at(1).Objects.PutBucketNotification(ctx, harness.Account, cores.Bucket, &metapb.NotificationConfig{Rules: []*metapb.NotificationRule{{
 			Id: "rule", Kind: metapb.NotificationRule_KIND_QUEUE, Arn: "arn:aws:sqs:::hooks", Events: []string{"s3:ObjectCreated:*"},
 		}}})
 		if err != nil {
@@ -77,14 +78,14 @@ func TestEventsOutliveNodes(t *testing.T) {
 			t.Helper()
 			for n := range 24 {
 				key := fmt.Sprintf("k%d", n%8)
-				if err := (harness.Bucket{Core: at(through[n%len(through)]), Name: Bucket}).Put(ctx, key, []byte{byte(n)}); err != nil {
+				if err := (harness.Bucket{Core: at(through[n%len(through)]), Name: cores.Bucket}).Put(ctx, key, []byte{byte(n)}); err != nil {
 					t.Errorf("%s through node %d: %v", key, through[n%len(through)], err)
 				}
 				acked[key]++
 			}
 		}
 		puts(0, 1, 2)
-		if b, err := at(0).Objects.HeadBucket(ctx, harness.Account, Bucket); err != nil {
+		if b, err := at(0).Objects.HeadBucket(ctx, harness.Account, cores.Bucket); err != nil {
 			t.Fatal(err)
 		} else {
 			split(t, c, cluster.Pos{Bucket: b.ID, Key: "k4"})
@@ -120,7 +121,7 @@ func TestEventsOutliveNodes(t *testing.T) {
 		}
 		for i := range c.Nodes {
 			n := 0
-			err := at(i).Events.Tail(ctx, events.TailQuery{Bucket: Bucket, From: "begin"}, func(l *status.EventLine) error {
+			err := at(i).Events.Tail(ctx, events.TailQuery{Bucket: cores.Bucket, From: "begin"}, func(l *status.EventLine) error {
 				if l.Event != nil {
 					n++
 				}
@@ -143,7 +144,7 @@ func split(t *testing.T, c *netcluster.Cluster, at cluster.Pos) {
 	t.Helper()
 	var err error
 	for _, n := range c.Nodes {
-		if _, err = n.Process().(Node).Core.Splits.Split(t.Context(), cluster.FirstRange, at); err == nil {
+		if _, err = n.Process().(cores.Node).Core.Splits.Split(t.Context(), cluster.FirstRange, at); err == nil {
 			return
 		}
 	}

@@ -9,6 +9,7 @@ import (
 
 	"cairn/cluster"
 	"cairn/test/testkit/bubble"
+	"cairn/test/testkit/cores"
 	"cairn/test/testkit/harness"
 	"cairn/test/testkit/netcluster"
 	"cairn/test/testkit/seed"
@@ -18,7 +19,7 @@ import (
 // leads reports whether a node leads any metadata, and the system group's leader.
 func leads(c *netcluster.Cluster, id cluster.NodeID) (any bool, system cluster.NodeID) {
 	for _, n := range c.Nodes {
-		for _, g := range n.Process().(Node).Core.Groups.Status() {
+		for _, g := range n.Process().(cores.Node).Core.Groups.Status() {
 			if g.Local && g.Group == cluster.SystemGroup {
 				system = n.Name
 			}
@@ -31,7 +32,7 @@ func leads(c *netcluster.Cluster, id cluster.NodeID) (any bool, system cluster.N
 // longest keeps writing and reading through a node until ctx ends, repeats what fails as any client does, and answers
 // how long it took at most until it worked.
 func longest(ctx context.Context, n *netcluster.Node) (most time.Duration) {
-	b := harness.Bucket{Core: n.Process().(Node).Core, Name: Bucket}
+	b := harness.Bucket{Core: n.Process().(cores.Node).Core, Name: cores.Bucket}
 	for i := 0; ctx.Err() == nil; i++ {
 		key, body := fmt.Sprintf("%s/%d", n.Name, i%10), copyBody(i)
 		for _, do := range []func(context.Context) error{
@@ -54,7 +55,7 @@ func longest(ctx context.Context, n *netcluster.Node) (most time.Duration) {
 func TestSilentNode(t *testing.T) {
 	tier.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
-		c := begin(t, Options{Zones: 3, NodesPerZone: 2, Seed: seed.Of(t), Plaintext: true})
+		c := begin(t, cores.Options{Zones: 3, NodesPerZone: 2, Seed: seed.Of(t), Plaintext: true})
 		_, leader := leads(c, "")
 		for _, silent := range c.Nodes {
 			if silent.Name != leader && silent != c.Nodes[5] {
@@ -88,7 +89,7 @@ func TestSilentNode(t *testing.T) {
 func TestFlappingNode(t *testing.T) {
 	tier.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
-		c := begin(t, Options{Zones: 3, NodesPerZone: 2, Seed: seed.Of(t), Plaintext: true, Workers: true})
+		c := begin(t, cores.Options{Zones: 3, NodesPerZone: 2, Seed: seed.Of(t), Plaintext: true, Workers: true})
 		flapping, system := c.Nodes[1], cluster.NodeID("")
 		if _, system = leads(c, ""); system == flapping.Name {
 			flapping = c.Nodes[2]
@@ -97,7 +98,7 @@ func TestFlappingNode(t *testing.T) {
 		putCopies(t, c.Nodes[5], 0, objects)
 		appended := func() (bytes int64) {
 			for _, n := range c.Nodes {
-				for _, d := range n.Process().(Node).Core.Controller.Drives() {
+				for _, d := range n.Process().(cores.Node).Core.Controller.Drives() {
 					bytes += d.Stats().AppendedBytes
 				}
 			}
@@ -134,9 +135,9 @@ func TestFlappingNode(t *testing.T) {
 func TestReadsWaitForALeader(t *testing.T) {
 	tier.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
-		c := begin(t, Options{Zones: 3, NodesPerZone: 2, Seed: seed.Of(t), Plaintext: true})
+		c := begin(t, cores.Options{Zones: 3, NodesPerZone: 2, Seed: seed.Of(t), Plaintext: true})
 		body := copyBody(1)
-		if err := (harness.Bucket{Core: c.Nodes[0].Process().(Node).Core, Name: Bucket}).Put(t.Context(), "k", body); err != nil {
+		if err := (harness.Bucket{Core: c.Nodes[0].Process().(cores.Node).Core, Name: cores.Bucket}).Put(t.Context(), "k", body); err != nil {
 			t.Fatal(err)
 		}
 		for _, n := range c.Nodes {
@@ -144,7 +145,7 @@ func TestReadsWaitForALeader(t *testing.T) {
 		}
 		var wg sync.WaitGroup
 		for _, n := range c.Nodes {
-			b := harness.Bucket{Core: n.Process().(Node).Core, Name: Bucket}
+			b := harness.Bucket{Core: n.Process().(cores.Node).Core, Name: cores.Bucket}
 			wg.Go(func() {
 				for end := time.Now().Add(10 * time.Second); time.Now().Before(end); time.Sleep(20 * time.Millisecond) {
 					began := time.Now()
@@ -162,7 +163,7 @@ func TestReadsWaitForALeader(t *testing.T) {
 		c.CutNode(alone, true)
 		time.Sleep(10 * time.Second)
 		began := time.Now()
-		if _, err := (harness.Bucket{Core: alone.Process().(Node).Core, Name: Bucket}).Get(t.Context(), "k"); err == nil || time.Since(began) > time.Second {
+		if _, err := (harness.Bucket{Core: alone.Process().(cores.Node).Core, Name: cores.Bucket}).Get(t.Context(), "k"); err == nil || time.Since(began) > time.Second {
 			t.Errorf("%s is cut off and answers %v after %v", alone.Name, err, time.Since(began))
 		}
 		c.Heal()

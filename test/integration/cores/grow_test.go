@@ -13,6 +13,7 @@ import (
 	"cairn/server/status"
 	"cairn/storage"
 	"cairn/test/testkit/bubble"
+	"cairn/test/testkit/cores"
 	"cairn/test/testkit/harness"
 	"cairn/test/testkit/netcluster"
 	"cairn/test/testkit/seed"
@@ -26,15 +27,15 @@ import (
 func TestGrowAndShrink(t *testing.T) {
 	tier.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
-		c := New(Options{Zones: 3, NodesPerZone: 2, Seed: seed.Of(t), Workers: true, Plaintext: true, Logf: t.Logf, Log: *verbose})
+		c := cores.New(cores.Options{Zones: 3, NodesPerZone: 2, Seed: seed.Of(t), Workers: true, Plaintext: true, Logf: t.Logf, Log: *verbose})
 		defer end(t, c)
 		coreOf := func(n *netcluster.Node) harness.Bucket {
-			return harness.Bucket{Core: n.Process().(Node).Core, Name: Bucket}
+			return harness.Bucket{Core: n.Process().(cores.Node).Core, Name: cores.Bucket}
 		}
 		if err := c.Nodes[0].Start(t.Context()); err != nil {
 			t.Fatal(err)
 		}
-		first, err := harness.MakeBucket(t.Context(), coreOf(c.Nodes[0]).Core, Bucket)
+		first, err := harness.MakeBucket(t.Context(), coreOf(c.Nodes[0]).Core, cores.Bucket)
 		if err != nil {
 			t.Fatal(err)
 		}

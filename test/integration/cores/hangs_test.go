@@ -10,7 +10,9 @@ import (
 
 	"cairn/server/config"
 	"cairn/storage/vfsx"
+	"cairn/test/testkit"
 	"cairn/test/testkit/bubble"
+	"cairn/test/testkit/cores"
 	"cairn/test/testkit/linear"
 	"cairn/test/testkit/netcluster"
 	"cairn/test/testkit/seed"
@@ -43,23 +45,17 @@ func awaitDrive(t *testing.T, n *netcluster.Node) {
 }
 
 func nodeHangs(t *testing.T, ops vfsx.Op, encrypt bool) {
-	must := func(err error) {
-		t.Helper()
-		if err != nil {
-			t.Fatal(err)
-		}
-	}
-	c := begin(t, Options{Zones: 3, NodesPerZone: 1, Seed: seed.Of(t), Workers: true, Config: func(cfg *config.Config) { cfg.EncryptMetadata = encrypt }})
+	c := begin(t, cores.Options{Zones: 3, NodesPerZone: 1, Seed: seed.Of(t), Workers: true, Config: func(cfg *config.Config) { cfg.EncryptMetadata = encrypt }})
 	defer end(t, c)
 	n := c.Nodes[2]
 	store := func() linear.Gateway {
-		return linear.Gateway{Objects: n.Process().(Node).Core.Objects, Bucket: Bucket}
+		return linear.Gateway{Objects: n.Process().(cores.Node).Core.Objects, Bucket: cores.Bucket}
 	}
 	want := bytes.Repeat([]byte("acknowledged "), 5000)
-	must(store().Put(t.Context(), "k", want, linear.Condition{}))
+	testkit.Must(t, store().Put(t.Context(), "k", want, linear.Condition{}))
 	time.Sleep(time.Minute)
 	dir := driveDir(n)
-	must(n.Stop())
+	testkit.Must(t, n.Stop())
 	respond := make(chan struct{})
 	release := sync.OnceFunc(func() { close(respond) })
 	defer release()
@@ -70,7 +66,7 @@ func nodeHangs(t *testing.T, ops vfsx.Op, encrypt bool) {
 		return nil
 	})
 	began := time.Now()
-	must(n.Start(t.Context()))
+	testkit.Must(t, n.Start(t.Context()))
 	if took := time.Since(began); took > 30*time.Second {
 		t.Errorf("the start took %s", took)
 	}

@@ -10,6 +10,7 @@ import (
 	"cairn/server/config"
 	"cairn/server/core"
 	"cairn/test/testkit/bubble"
+	"cairn/test/testkit/cores"
 	"cairn/test/testkit/netcluster"
 	"cairn/test/testkit/seed"
 	"cairn/test/testkit/tier"
@@ -20,8 +21,8 @@ import (
 func TestKeysAreGoodOrBadEverywhere(t *testing.T) {
 	tier.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
-		c := begin(t, Options{Zones: 3, NodesPerZone: 1, Seed: seed.Of(t)})
-		identities := func(n *netcluster.Node) *iam.Service { return n.Process().(Node).Core.Identities }
+		c := begin(t, cores.Options{Zones: 3, NodesPerZone: 1, Seed: seed.Of(t)})
+		identities := func(n *netcluster.Node) *iam.Service { return n.Process().(cores.Node).Core.Identities }
 		account := config.AccountID("root")
 		finders := map[*netcluster.Node]*credentials.Finder{}
 		var own []credentials.Account

@@ -22,6 +22,7 @@ import (
 	"cairn/storage"
 	"cairn/storage/errs"
 	"cairn/test/testkit/bubble"
+	"cairn/test/testkit/cores"
 	"cairn/test/testkit/harness"
 	"cairn/test/testkit/netcluster"
 	"cairn/test/testkit/seed"
@@ -54,7 +55,7 @@ func (k *keeper) any(rnd *rand.Rand) *core.Core {
 	defer k.mu.Unlock()
 	for {
 		if n := k.c.Nodes[rnd.IntN(len(k.c.Nodes))]; !k.dead[n] {
-			return n.Process().(Node).Core
+			return n.Process().(cores.Node).Core
 		}
 	}
 }
@@ -111,7 +112,7 @@ func (k *keeper) wantAll(gone int) {
 	k.t.Helper()
 	for _, n := range k.c.Nodes {
 		for _, o := range k.made {
-			got, err := harness.Bucket{Core: n.Process().(Node).Core, Name: o.bucket}.Get(k.t.Context(), o.key)
+			got, err := harness.Bucket{Core: n.Process().(cores.Node).Core, Name: o.bucket}.Get(k.t.Context(), o.key)
 			if o.master == gone {
 				if err == nil || len(got) > 0 || away(err) {
 					k.t.Fatalf("%s: an object of a key that is gone: %d bytes, %v", n.Name, len(got), err)
@@ -162,7 +163,7 @@ func TestMasterKeysRotateWhileNodesDie(t *testing.T) {
 		text := func() string { k := seal.NewKey(); return hex.EncodeToString(k[:]) }
 		before, now := text(), text()
 		t.Setenv("CAIRN_SEAL_KEY", before)
-		c := begin(t, Options{Zones: 3, NodesPerZone: 1, Seed: seed.Of(t)})
+		c := begin(t, cores.Options{Zones: 3, NodesPerZone: 1, Seed: seed.Of(t)})
 		k := &keeper{t: t, c: c, masters: []string{""}, dead: map[*netcluster.Node]bool{}}
 		first := k.any(rnd)
 		for i := range keeperBuckets {

@@ -6,7 +6,9 @@ import (
 	"time"
 
 	"cairn/server/config"
+	"cairn/test/testkit"
 	"cairn/test/testkit/bubble"
+	"cairn/test/testkit/cores"
 	"cairn/test/testkit/linear"
 	"cairn/test/testkit/netcluster"
 	"cairn/test/testkit/seed"
@@ -25,20 +27,14 @@ func TestDrivesAreMountedLate(t *testing.T) {
 }
 
 func mountedLate(t *testing.T, encrypted string) {
-	must := func(err error) {
-		t.Helper()
-		if err != nil {
-			t.Fatal(err)
-		}
-	}
 	encrypt := encrypted != "never"
-	c := begin(t, Options{Zones: 3, NodesPerZone: 1, Seed: seed.Of(t), Workers: true, Config: func(cfg *config.Config) { cfg.EncryptMetadata = encrypt }})
+	c := begin(t, cores.Options{Zones: 3, NodesPerZone: 1, Seed: seed.Of(t), Workers: true, Config: func(cfg *config.Config) { cfg.EncryptMetadata = encrypt }})
 	defer end(t, c)
 	store := func(n *netcluster.Node) linear.Gateway {
-		return linear.Gateway{Objects: n.Process().(Node).Core.Objects, Bucket: Bucket}
+		return linear.Gateway{Objects: n.Process().(cores.Node).Core.Objects, Bucket: cores.Bucket}
 	}
 	want := bytes.Repeat([]byte("acknowledged "), 5000)
-	must(store(c.Nodes[0]).Put(t.Context(), "k", want, linear.Condition{}))
+	testkit.Must(t, store(c.Nodes[0]).Put(t.Context(), "k", want, linear.Condition{}))
 	time.Sleep(time.Minute)
 	start := func() {
 		t.Helper()
@@ -47,7 +43,7 @@ func mountedLate(t *testing.T, encrypted string) {
 			go func() { done <- n.Start(t.Context()) }()
 		}
 		for range c.Nodes {
-			must(<-done)
+			testkit.Must(t, <-done)
 		}
 	}
 	read := func(when string) {
@@ -61,9 +57,9 @@ func mountedLate(t *testing.T, encrypted string) {
 	dirs := map[*netcluster.Node]string{}
 	for _, n := range c.Nodes {
 		dirs[n] = driveDir(n)
-		must(n.Stop())
-		must(n.FS().Rename(dirs[n], "/disk")) // the directory that it is mounted on is empty
-		must(n.FS().MkdirAll(dirs[n], 0o755))
+		testkit.Must(t, n.Stop())
+		testkit.Must(t, n.FS().Rename(dirs[n], "/disk")) // the directory that it is mounted on is empty
+		testkit.Must(t, n.FS().MkdirAll(dirs[n], 0o755))
 	}
 	encrypt = encrypted == "always"
 	start()
@@ -72,14 +68,14 @@ func mountedLate(t *testing.T, encrypted string) {
 		if names, err := n.FS().List(dirs[n]); err != nil || len(names) > 0 {
 			t.Errorf("%s has written %q where no disk is mounted, %v", n.Name, names, err)
 		}
-		must(n.FS().RemoveAll(dirs[n]))
-		must(n.FS().Rename("/disk", dirs[n]))
+		testkit.Must(t, n.FS().RemoveAll(dirs[n]))
+		testkit.Must(t, n.FS().Rename("/disk", dirs[n]))
 	}
 	time.Sleep(10 * time.Minute)
 	awaitReady(t, c.Nodes...)
 	read("once they are mounted")
 	for _, n := range c.Nodes {
-		must(n.Stop())
+		testkit.Must(t, n.Stop())
 	}
 	start()
 	time.Sleep(2 * time.Minute)

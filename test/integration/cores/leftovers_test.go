@@ -16,6 +16,7 @@ import (
 	"cairn/storage"
 	"cairn/storage/chunkio"
 	"cairn/test/testkit/bubble"
+	"cairn/test/testkit/cores"
 	"cairn/test/testkit/harness"
 	"cairn/test/testkit/netcluster"
 	"cairn/test/testkit/seed"
@@ -28,7 +29,7 @@ const inOneZone = 300 << 10 // bytes, which three drives of a zone hold as 2+1
 // threeOfAZone starts three nodes in zone a and one in each of two others.
 func threeOfAZone(t *testing.T) (*netcluster.Cluster, *core.Core) {
 	t.Helper()
-	c := New(Options{Zones: 3, NodesPerZone: 4, Seed: seed.Of(t), Workers: true, Plaintext: true, Logf: t.Logf, Log: *verbose})
+	c := cores.New(cores.Options{Zones: 3, NodesPerZone: 4, Seed: seed.Of(t), Workers: true, Plaintext: true, Logf: t.Logf, Log: *verbose})
 	for _, i := range []int{0, 1, 2, 4, 8} {
 		if err := c.Nodes[i].Start(t.Context()); err != nil {
 			t.Fatal(err)
@@ -36,8 +37,8 @@ func threeOfAZone(t *testing.T) (*netcluster.Cluster, *core.Core) {
 	}
 	time.Sleep(settle)
 	awaitSpread(t, running(c)...)
-	first := c.Nodes[0].Process().(Node).Core
-	if _, err := harness.MakeBucket(t.Context(), first, Bucket); err != nil {
+	first := c.Nodes[0].Process().(cores.Node).Core
+	if _, err := harness.MakeBucket(t.Context(), first, cores.Bucket); err != nil {
 		t.Fatal(err)
 	}
 	return c, first
@@ -121,7 +122,7 @@ func TestLostBeyondTheirZone(t *testing.T) {
 		c, first := threeOfAZone(t)
 		defer end(t, c)
 		for i := range 40 {
-			_, err := first.Objects.PutObject(t.Context(), harness.Account, &objects.PutInput{Bucket: Bucket, Key: storage.Key(fmt.Sprint(i)), Body: harness.NewBody(make([]byte, inOneZone)),
+			_, err := first.Objects.PutObject(t.Context(), harness.Account, &objects.PutInput{Bucket: cores.Bucket, Key: storage.Key(fmt.Sprint(i)), Body: harness.NewBody(make([]byte, inOneZone)),
 				Attributes: &metapb.Attributes{StorageClass: string(storage.OnezoneIA)}})
 			if err != nil {
 				t.Fatal(err)

@@ -17,6 +17,7 @@ import (
 	"cairn/cluster/balancer"
 	"cairn/server/core"
 	"cairn/test/testkit/bubble"
+	"cairn/test/testkit/cores"
 	"cairn/test/testkit/linear"
 	"cairn/test/testkit/netcluster"
 	"cairn/test/testkit/seed"
@@ -30,13 +31,13 @@ const loadPeriod = time.Second
 
 // beginBalanced starts a cluster that reacts to little load, and quickly.
 func beginBalanced(t *testing.T, nodesPerZone int, threshold float64) *netcluster.Cluster {
-	return begin(t, Options{Zones: 3, NodesPerZone: nodesPerZone, Seed: seed.Of(t), Workers: true, Plaintext: true, Tune: func(tune *core.Tuning) {
+	return begin(t, cores.Options{Zones: 3, NodesPerZone: nodesPerZone, Seed: seed.Of(t), Workers: true, Plaintext: true, Tune: func(tune *core.Tuning) {
 		tune.SplitEvery, tune.LeadersRest = loadPeriod, 3*loadPeriod
 		tune.Load = balancer.Config{Threshold: threshold, Every: loadPeriod, Rest: 3 * loadPeriod, CopyAfter: 3 * loadPeriod, MergeAfter: 5 * loadPeriod}
 	}})
 }
 
-func coreAt(n *netcluster.Node) *core.Core { return n.Process().(Node).Core }
+func coreAt(n *netcluster.Node) *core.Core { return n.Process().(cores.Node).Core }
 
 // work is what a node has done for all ranges: commands that it proposed as a leader, commands that its replicas
 // applied, and reads that it served.

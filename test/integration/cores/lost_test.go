@@ -16,6 +16,7 @@ import (
 	"cairn/storage"
 	"cairn/storage/errs"
 	"cairn/test/testkit/bubble"
+	"cairn/test/testkit/cores"
 	"cairn/test/testkit/harness"
 	"cairn/test/testkit/linear"
 	"cairn/test/testkit/netcluster"
@@ -28,8 +29,8 @@ import (
 func putCopies(t *testing.T, n *netcluster.Node, from, count int) {
 	t.Helper()
 	for i := from; i < from+count; i++ {
-		_, err := n.Process().(Node).Core.Objects.PutObject(t.Context(), harness.Account, &objects.PutInput{
-			Bucket: Bucket, Key: storage.Key(fmt.Sprintf("ia-%d", i)), Body: harness.NewBody(copyBody(i)),
+		_, err := n.Process().(cores.Node).Core.Objects.PutObject(t.Context(), harness.Account, &objects.PutInput{
+			Bucket: cores.Bucket, Key: storage.Key(fmt.Sprintf("ia-%d", i)), Body: harness.NewBody(copyBody(i)),
 			Attributes: &metapb.Attributes{StorageClass: string(storage.StandardIA)},
 		})
 		if err != nil {
@@ -42,7 +43,7 @@ func copyBody(i int) []byte { return bytes.Repeat([]byte{byte(i), byte(i >> 8), 
 
 // unreadable are the objects of putCopies that a node cannot read.
 func unreadable(t *testing.T, n *netcluster.Node, count int) (lost []string) {
-	s := linear.Gateway{Objects: n.Process().(Node).Core.Objects, Bucket: Bucket}
+	s := linear.Gateway{Objects: n.Process().(cores.Node).Core.Objects, Bucket: cores.Bucket}
 	for i := range count {
 		key := fmt.Sprintf("ia-%d", i)
 		if got, err := s.Get(t.Context(), key); err != nil || !bytes.Equal(got, copyBody(i)) {
@@ -54,7 +55,7 @@ func unreadable(t *testing.T, n *netcluster.Node, count int) (lost []string) {
 
 // driveDir is the folder of a node's only drive.
 func driveDir(n *netcluster.Node) string {
-	return path.Join(n.Dir, n.Process().(Node).Core.Controller.DriveStatus()[0].Drive.Path)
+	return path.Join(n.Dir, n.Process().(cores.Node).Core.Controller.DriveStatus()[0].Drive.Path)
 }
 
 // swap puts what lies at another path in the place of a folder, which is kept as kept.
@@ -93,7 +94,7 @@ func awaitWarning(t *testing.T, c *core.Core, texts ...string) {
 func TestDisksNotMounted(t *testing.T) {
 	tier.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
-		c := begin(t, Options{Zones: 3, NodesPerZone: 2, Seed: seed.Of(t), Workers: true, Plaintext: true})
+		c := begin(t, cores.Options{Zones: 3, NodesPerZone: 2, Seed: seed.Of(t), Workers: true, Plaintext: true})
 		defer end(t, c)
 		const before, all = 400, 410 // one in twelve has both copies on the two disks
 		putCopies(t, c.Nodes[0], 0, before)
@@ -117,7 +118,7 @@ func TestDisksNotMounted(t *testing.T) {
 			swap(t, n, dirs[n], "disk", "")
 		}
 		start(2500 * time.Millisecond) // the first is there before the other one is recorded as down
-		ctl := c.Nodes[0].Process().(Node).Core.Controller
+		ctl := c.Nodes[0].Process().(cores.Node).Core.Controller
 		for _, n := range gone {
 			awaitWarning(t, coreAt(c.Nodes[0]), "cairn drive replace "+string(n.Name)+":"+dirs[n])
 			if _, err := ctl.ReplaceDrive(t.Context(), n.Name, dirs[n], false); !errs.Is(err, errs.Conflict) || !strings.Contains(err.Error(), "last copies") {
@@ -186,7 +187,7 @@ func TestDisksNotMounted(t *testing.T) {
 func TestDisksNotMountedAfterAPowerCut(t *testing.T) {
 	tier.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
-		c := begin(t, Options{Zones: 3, NodesPerZone: 2, Seed: seed.Of(t), Workers: true, Plaintext: true})
+		c := begin(t, cores.Options{Zones: 3, NodesPerZone: 2, Seed: seed.Of(t), Workers: true, Plaintext: true})
 		defer end(t, c)
 		putCopies(t, c.Nodes[0], 0, 100)
 		first, last := c.Nodes[3], c.Nodes[5]
@@ -219,7 +220,7 @@ func TestDisksNotMountedAfterAPowerCut(t *testing.T) {
 func TestALostNodeIsReplaced(t *testing.T) {
 	tier.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
-		c := New(Options{Zones: 3, NodesPerZone: 3, Seed: seed.Of(t), Workers: true, Plaintext: true, Logf: t.Logf, Log: *verbose})
+		c := cores.New(cores.Options{Zones: 3, NodesPerZone: 3, Seed: seed.Of(t), Workers: true, Plaintext: true, Logf: t.Logf, Log: *verbose})
 		defer end(t, c)
 		var joins, lost *netcluster.Node
 		for i, n := range c.Nodes {
@@ -235,8 +236,8 @@ func TestALostNodeIsReplaced(t *testing.T) {
 				lost = n
 			}
 		}
-		first := c.Nodes[0].Process().(Node).Core
-		if _, err := harness.MakeBucket(t.Context(), first, Bucket); err != nil {
+		first := c.Nodes[0].Process().(cores.Node).Core
+		if _, err := harness.MakeBucket(t.Context(), first, cores.Bucket); err != nil {
 			t.Fatal(err)
 		}
 		time.Sleep(settle)
@@ -278,7 +279,7 @@ func TestALostNodeIsReplaced(t *testing.T) {
 func TestLastCopiesAreGivenUpOnWord(t *testing.T) {
 	tier.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
-		c := New(Options{Zones: 3, NodesPerZone: 3, Seed: seed.Of(t), Workers: true, Plaintext: true, Logf: t.Logf, Log: *verbose})
+		c := cores.New(cores.Options{Zones: 3, NodesPerZone: 3, Seed: seed.Of(t), Workers: true, Plaintext: true, Logf: t.Logf, Log: *verbose})
 		defer end(t, c)
 		start := func(nodes ...int) {
 			t.Helper()
@@ -291,11 +292,11 @@ func TestLastCopiesAreGivenUpOnWord(t *testing.T) {
 		}
 		start(0, 1, 3, 4, 6, 7)
 		awaitSpread(t, running(c)...)
-		if _, err := harness.MakeBucket(t.Context(), coreAt(c.Nodes[0]), Bucket); err != nil {
+		if _, err := harness.MakeBucket(t.Context(), coreAt(c.Nodes[0]), cores.Bucket); err != nil {
 			t.Fatal(err)
 		}
 		putCopies(t, c.Nodes[0], 0, 300) // empty groups would need no word
-		lost, first := []*netcluster.Node{c.Nodes[4], c.Nodes[7]}, c.Nodes[0].Process().(Node).Core
+		lost, first := []*netcluster.Node{c.Nodes[4], c.Nodes[7]}, c.Nodes[0].Process().(cores.Node).Core
 		for _, n := range lost {
 			n.Kill()
 		}

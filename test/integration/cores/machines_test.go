@@ -17,6 +17,7 @@ import (
 	"cairn/server/status"
 	"cairn/storage"
 	"cairn/test/testkit/bubble"
+	"cairn/test/testkit/cores"
 	"cairn/test/testkit/linear"
 	"cairn/test/testkit/netcluster"
 	"cairn/test/testkit/seed"
@@ -28,8 +29,8 @@ import (
 const witness = 0
 
 // machines returns the options for nodes with so many drives each, in one zone or in a zone each.
-func machines(t *testing.T, ownZones bool, drives ...int) Options {
-	o := Options{Zones: 1, NodesPerZone: len(drives), Seed: seed.Of(t), Workers: true, Logf: t.Logf, Log: *verbose}
+func machines(t *testing.T, ownZones bool, drives ...int) cores.Options {
+	o := cores.Options{Zones: 1, NodesPerZone: len(drives), Seed: seed.Of(t), Workers: true, Logf: t.Logf, Log: *verbose}
 	if ownZones {
 		o.Zones, o.NodesPerZone = len(drives), 1
 	}
@@ -47,8 +48,8 @@ func machines(t *testing.T, ownZones bool, drives ...int) Options {
 }
 
 // newMachines returns a cluster with the directories of machines.
-func newMachines(t *testing.T, o Options) *netcluster.Cluster {
-	c := New(o)
+func newMachines(t *testing.T, o cores.Options) *netcluster.Cluster {
+	c := cores.New(o)
 	for _, n := range c.Nodes {
 		for i := range 4 {
 			if err := n.FS().MkdirAll(path.Join(n.Dir, fmt.Sprint("disk", i)), 0o755); err != nil {
@@ -59,10 +60,10 @@ func newMachines(t *testing.T, o Options) *netcluster.Cluster {
 	return c
 }
 
-func startMachines(t *testing.T, o Options) *netcluster.Cluster {
+func startMachines(t *testing.T, o cores.Options) *netcluster.Cluster {
 	t.Helper()
 	c := newMachines(t, o)
-	if err := Start(t.Context(), c); err != nil {
+	if err := cores.Start(t.Context(), c); err != nil {
 		end(t, c)
 		t.Fatal(err)
 	}

@@ -14,6 +14,7 @@ import (
 	"cairn/storage/errs"
 	"cairn/storage/vfsx"
 	"cairn/test/testkit/bubble"
+	"cairn/test/testkit/cores"
 	"cairn/test/testkit/harness"
 	"cairn/test/testkit/linear"
 	"cairn/test/testkit/netcluster"
@@ -27,7 +28,7 @@ import (
 func TestWipedFirstNode(t *testing.T) {
 	tier.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
-		c := begin(t, Options{Zones: 3, NodesPerZone: 1, Seed: seed.Of(t)})
+		c := begin(t, cores.Options{Zones: 3, NodesPerZone: 1, Seed: seed.Of(t)})
 		first := c.Nodes[0]
 		first.Kill()
 		host := c.Net.Host(first.Place())
@@ -39,7 +40,7 @@ func TestWipedFirstNode(t *testing.T) {
 				cfg.ClusterListen, cfg.ClusterAdvertise = first.Address, first.Address
 				cfg.ClusterInit, cfg.Join = true, []string{c.Nodes[1].Address, c.Nodes[2].Address}
 			},
-			Env: func(env *core.Env) { env.Listen, env.Dial = listenOn(host), host.Dial },
+			Env: func(env *core.Env) { env.Listen, env.Dial = cores.ListenOn(host), host.Dial },
 		})
 		if err == nil {
 			t.Error("a second cluster", s.Close())
@@ -76,7 +77,7 @@ func TestANodeLeaves(t *testing.T) {
 	for name, lost := range map[string]bool{"running": false, "lost": true} {
 		t.Run(name, func(t *testing.T) {
 			bubble.Test(t, func(t *testing.T) {
-				c := begin(t, Options{Zones: 3, NodesPerZone: 2, DrivesPerNode: 2, Seed: seed.Of(t), Workers: true})
+				c := begin(t, cores.Options{Zones: 3, NodesPerZone: 2, DrivesPerNode: 2, Seed: seed.Of(t), Workers: true})
 				defer end(t, c)
 				objects := map[string]linear.Value{}
 				for i := range 30 {
@@ -86,7 +87,7 @@ func TestANodeLeaves(t *testing.T) {
 						t.Fatal(err)
 					}
 				}
-				gone, asked := c.Nodes[1], c.Nodes[4].Process().(Node).Core
+				gone, asked := c.Nodes[1], c.Nodes[4].Process().(cores.Node).Core
 				if lost {
 					gone.Kill()
 				}

@@ -12,6 +12,7 @@ import (
 	"cairn/server/core"
 	"cairn/storage"
 	"cairn/test/testkit/bubble"
+	"cairn/test/testkit/cores"
 	"cairn/test/testkit/linear"
 	"cairn/test/testkit/netcluster"
 	"cairn/test/testkit/seed"
@@ -24,7 +25,7 @@ func reshape(ctx context.Context, c *netcluster.Cluster, rnd *rand.Rand, keys []
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
 	for _, i := range rnd.Perm(len(c.Nodes)) {
-		n, up := c.Nodes[i].Process().(Node)
+		n, up := c.Nodes[i].Process().(cores.Node)
 		if !up {
 			continue
 		}
@@ -49,7 +50,7 @@ func TestHistoriesWhileRangesMerge(t *testing.T) {
 	for round := range *roundsFlag {
 		s, r := seed.Of(t)+uint64(round)<<32, linear.NewRecorder()
 		bubble.Test(t, func(t *testing.T) {
-			c := begin(t, Options{Zones: 3, NodesPerZone: 1, Seed: s, Plaintext: true, Workers: true, Tune: func(tune *core.Tuning) { tune.SplitEvery = time.Second }})
+			c := begin(t, cores.Options{Zones: 3, NodesPerZone: 1, Seed: s, Plaintext: true, Workers: true, Tune: func(tune *core.Tuning) { tune.SplitEvery = time.Second }})
 			rnd, merges := rand.New(rand.NewPCG(s, 1)), 0
 			run := func(w linear.Workload, trouble bool) {
 				ctx, calm := context.WithCancel(t.Context())
@@ -85,7 +86,7 @@ func TestHistoriesWhileRangesMerge(t *testing.T) {
 				reshape(t.Context(), c, rnd, keys, 0)
 				return false
 			}) {
-				t.Errorf("seed %d: ranges or their replicas are left: %+v", s, c.Nodes[0].Process().(Node).Core.Groups.Status())
+				t.Errorf("seed %d: ranges or their replicas are left: %+v", s, c.Nodes[0].Process().(cores.Node).Core.Groups.Status())
 			}
 			w := linear.Workload{Stores: c.Stores(), Keys: keys, Clients: 2, Ops: 15, Timeout: time.Minute, Seed: s + 2<<48}
 			w.Run(t.Context(), r)
@@ -104,7 +105,7 @@ func TestHistoriesWhileRangesMerge(t *testing.T) {
 // oneRange reports whether every node knows of one range, and has replicas of no other.
 func oneRange(c *netcluster.Cluster) bool {
 	for _, n := range c.Nodes {
-		if core := n.Process().(Node).Core; len(core.Meta.AllRanges()) != 1 || len(core.Groups.Status()) != 2 {
+		if core := n.Process().(cores.Node).Core; len(core.Meta.AllRanges()) != 1 || len(core.Groups.Status()) != 2 {
 			return false
 		}
 	}

@@ -15,6 +15,7 @@ import (
 	"cairn/storage/errs"
 	"cairn/storage/vfsx"
 	"cairn/test/testkit/bubble"
+	"cairn/test/testkit/cores"
 	"cairn/test/testkit/netcluster"
 	"cairn/test/testkit/seed"
 	"cairn/test/testkit/tier"
@@ -24,7 +25,7 @@ import (
 // beginWithTables starts three nodes whose logs have tables, and which scrub their metadata at the same time.
 func beginWithTables(t *testing.T, scrubAfter time.Duration) *netcluster.Cluster {
 	t.Helper()
-	c := begin(t, Options{Zones: 3, NodesPerZone: 1, Seed: seed.Of(t), Workers: true, Plaintext: true, Tune: func(t *core.Tuning) {
+	c := begin(t, cores.Options{Zones: 3, NodesPerZone: 1, Seed: seed.Of(t), Workers: true, Plaintext: true, Tune: func(t *core.Tuning) {
 		t.ScrubMetadataAfter = scrubAfter
 	}})
 	putCopies(t, c.Nodes[0], 0, 50)

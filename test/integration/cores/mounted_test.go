@@ -7,7 +7,9 @@ import (
 	"testing"
 	"time"
 
+	"cairn/test/testkit"
 	"cairn/test/testkit/bubble"
+	"cairn/test/testkit/cores"
 	"cairn/test/testkit/linear"
 	"cairn/test/testkit/netcluster"
 	"cairn/test/testkit/seed"
@@ -22,7 +24,7 @@ func TestDisksAreMountedAfterTheStart(t *testing.T) {
 	for _, late := range []int{3, 2} {
 		t.Run(fmt.Sprintf("%d of 3 nodes", late), func(t *testing.T) {
 			bubble.Test(t, func(t *testing.T) {
-				c := begin(t, Options{Zones: 3, NodesPerZone: 1, Seed: seed.Of(t), Workers: true, Plaintext: true})
+				c := begin(t, cores.Options{Zones: 3, NodesPerZone: 1, Seed: seed.Of(t), Workers: true, Plaintext: true})
 				defer end(t, c)
 				want := bytes.Repeat([]byte("acknowledged "), 5000)
 				if err := gatewayOf(c.Nodes[0]).Put(t.Context(), "k", want, linear.Condition{}); err != nil {
@@ -44,25 +46,19 @@ func TestDisksAreMountedAfterTheStart(t *testing.T) {
 }
 
 func gatewayOf(n *netcluster.Node) linear.Gateway {
-	return linear.Gateway{Objects: n.Process().(Node).Core.Objects, Bucket: Bucket}
+	return linear.Gateway{Objects: n.Process().(cores.Node).Core.Objects, Bucket: cores.Bucket}
 }
 
 // startWithoutDisks stops all nodes and starts them together, the first of them with empty directories where their
 // disks belong. The disks are mounted after a while.
 func startWithoutDisks(t *testing.T, c *netcluster.Cluster, late int, after time.Duration) {
 	t.Helper()
-	must := func(err error) {
-		t.Helper()
-		if err != nil {
-			t.Fatal(err)
-		}
-	}
 	dirs := make([]string, late)
 	for i, n := range c.Nodes {
 		if i < late {
 			dirs[i] = driveDir(n)
 		}
-		must(n.Stop())
+		testkit.Must(t, n.Stop())
 		if i < late {
 			swap(t, n, dirs[i], "disk", "")
 		}
@@ -72,11 +68,11 @@ func startWithoutDisks(t *testing.T, c *netcluster.Cluster, late int, after time
 		go func() { started <- n.Start(t.Context()) }()
 	}
 	for range c.Nodes {
-		must(<-started)
+		testkit.Must(t, <-started)
 	}
 	time.Sleep(after)
 	for i, n := range c.Nodes[:late] {
-		must(n.FS().RemoveAll(dirs[i]))
-		must(n.FS().Rename(path.Join(n.Dir, "disk"), dirs[i]))
+		testkit.Must(t, n.FS().RemoveAll(dirs[i]))
+		testkit.Must(t, n.FS().Rename(path.Join(n.Dir, "disk"), dirs[i]))
 	}
 }

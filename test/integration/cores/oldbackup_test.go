@@ -21,6 +21,7 @@ import (
 	"cairn/server/recovery/backup"
 	"cairn/storage/vfsx"
 	"cairn/test/testkit/bubble"
+	"cairn/test/testkit/cores"
 	"cairn/test/testkit/harness"
 	"cairn/test/testkit/netcluster"
 	"cairn/test/testkit/seed"
@@ -101,10 +102,10 @@ func wantSecrets(t *testing.T, name string, c *core.Core, s secrets) {
 func TestBackupFromBeforeOtherAuthorities(t *testing.T) {
 	tier.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
-		c := begin(t, Options{Zones: 3, NodesPerZone: 1, Seed: seed.Of(t), Workers: true, Env: withGuarded})
+		c := begin(t, cores.Options{Zones: 3, NodesPerZone: 1, Seed: seed.Of(t), Workers: true, Env: withGuarded})
 		defer end(t, c)
 		first, old := c.Nodes[0], identityOf(t, c.Nodes[0]).Pin()
-		s := makeSecrets(t, first.Process().(Node).Core)
+		s := makeSecrets(t, first.Process().(cores.Node).Core)
 		time.Sleep(time.Minute) // until the drives have copies of the keys
 		b := backedUp(t, first)
 		for range 3 {
@@ -127,7 +128,7 @@ func TestBackupFromBeforeOtherAuthorities(t *testing.T) {
 			if identityOf(t, n).Pin() != newest {
 				t.Errorf("%s has a certificate of another authority than the newest", n.Name)
 			}
-			wantSecrets(t, string(n.Name), n.Process().(Node).Core, s)
+			wantSecrets(t, string(n.Name), n.Process().(cores.Node).Core, s)
 		}
 	})
 }
@@ -165,13 +166,13 @@ func TestBackupFromBeforeTheCluster(t *testing.T) {
 }
 
 func backupFromBeforeTheCluster(t *testing.T, rotated bool) {
-	c := New(Options{Zones: 3, NodesPerZone: 1, Seed: seed.Of(t), Logf: t.Logf, Log: *verbose, Workers: true, Env: withGuarded})
+	c := cores.New(cores.Options{Zones: 3, NodesPerZone: 1, Seed: seed.Of(t), Logf: t.Logf, Log: *verbose, Workers: true, Env: withGuarded})
 	first := c.Nodes[0]
 	one, err := harness.Open(t.Context(), harness.Options{FS: first.FS(), Dir: first.Dir, Zones: 1, DrivesPerZone: 1, Workers: true, Env: withGuarded})
 	if err != nil {
 		t.Fatal(err)
 	}
-	b, err := harness.MakeBucket(t.Context(), one, Bucket)
+	b, err := harness.MakeBucket(t.Context(), one, cores.Bucket)
 	for i := range 20 {
 		if err == nil {
 			err = b.Put(t.Context(), fmt.Sprintf("k%d", i), bytes.Repeat([]byte{byte(i)}, []int{10, 5_000, 200_000, 3 << 20}[i%4]))
@@ -192,7 +193,7 @@ func backupFromBeforeTheCluster(t *testing.T, rotated bool) {
 	}
 	from, err := backup.Open(t.Context(), to)
 	if err == nil {
-		err = Start(t.Context(), c)
+		err = cores.Start(t.Context(), c)
 	}
 	if err != nil {
 		t.Fatal(err)
@@ -218,13 +219,13 @@ func backupFromBeforeTheCluster(t *testing.T, rotated bool) {
 	time.Sleep(10 * time.Minute)
 	awaitReady(t, c.Nodes...)
 	for _, n := range c.Nodes {
-		at := n.Process().(Node).Core
+		at := n.Process().(cores.Node).Core
 		if after := contents(t, at); !maps.Equal(before, after) {
 			t.Errorf("%s has %d versions, there were %d, or they differ", n.Name, len(after), len(before))
 		}
 		wantSecrets(t, string(n.Name), at, s)
 	}
-	if nodes := first.Process().(Node).Core.Controller.Topology().SortedNodes(); len(nodes) != 3 {
+	if nodes := first.Process().(cores.Node).Core.Controller.Topology().SortedNodes(); len(nodes) != 3 {
 		t.Errorf("the cluster has %d nodes", len(nodes))
 	}
 	old := identityOf(t, first).Pin()

@@ -13,7 +13,9 @@ import (
 	"cairn/proto/metapb"
 	"cairn/s3api/objects"
 	"cairn/storage/errs"
+	"cairn/test/testkit"
 	"cairn/test/testkit/bubble"
+	"cairn/test/testkit/cores"
 	"cairn/test/testkit/harness"
 	"cairn/test/testkit/netcluster"
 	"cairn/test/testkit/seed"
@@ -24,15 +26,9 @@ import (
 // the node and puts them back.
 func snapshotOf(t *testing.T, n *netcluster.Node, include func(name string) bool) (putBack func()) {
 	t.Helper()
-	must := func(err error) {
-		t.Helper()
-		if err != nil {
-			t.Fatal(err)
-		}
-	}
 	entries := func(fs vfs.FS) (paths []string) {
 		names, err := fs.List(n.Dir)
-		must(err)
+		testkit.Must(t, err)
 		for _, name := range names {
 			if include(name) {
 				paths = append(paths, path.Join(n.Dir, name))
@@ -41,30 +37,30 @@ func snapshotOf(t *testing.T, n *netcluster.Node, include func(name string) bool
 		return paths
 	}
 	image := vfs.NewMem()
-	must(image.MkdirAll(n.Dir, 0o755))
-	must(n.Stop())
+	testkit.Must(t, image.MkdirAll(n.Dir, 0o755))
+	testkit.Must(t, n.Stop())
 	for _, p := range entries(n.FS()) {
 		_, err := vfs.Clone(n.FS(), image, p, p)
-		must(err)
+		testkit.Must(t, err)
 	}
-	must(n.Start(t.Context()))
+	testkit.Must(t, n.Start(t.Context()))
 	return func() {
-		must(n.Stop())
+		testkit.Must(t, n.Stop())
 		for _, p := range entries(n.FS()) {
-			must(n.FS().RemoveAll(p))
+			testkit.Must(t, n.FS().RemoveAll(p))
 		}
 		_, err := vfs.Clone(image, n.FS(), n.Dir, n.Dir, vfs.CloneSync)
-		must(err)
+		testkit.Must(t, err)
 	}
 }
 
 func TestDataDirectoriesFromBeforeANewCAGetTheirKeysBack(t *testing.T) {
 	tier.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
-		c := begin(t, Options{Zones: 3, NodesPerZone: 1, Seed: seed.Of(t), Workers: true})
+		c := begin(t, cores.Options{Zones: 3, NodesPerZone: 1, Seed: seed.Of(t), Workers: true})
 		defer end(t, c)
 		body := bytes.Repeat([]byte("secret"), 10_000)
-		in := &objects.PutInput{Bucket: Bucket, Key: "k", Body: harness.NewBody(body), Encryption: &objects.EncryptionInput{Mode: metapb.Encryption_SSE_S3}}
+		in := &objects.PutInput{Bucket: cores.Bucket, Key: "k", Body: harness.NewBody(body), Encryption: &objects.EncryptionInput{Mode: metapb.Encryption_SSE_S3}}
 		if _, err := coreAt(c.Nodes[0]).Objects.PutObject(t.Context(), harness.Account, in); err != nil {
 			t.Fatal(err)
 		}
@@ -98,7 +94,7 @@ func TestDataDirectoriesFromBeforeANewCAGetTheirKeysBack(t *testing.T) {
 		}
 		awaitReady(t, c.Nodes...)
 		for _, n := range c.Nodes {
-			if got, err := (harness.Bucket{Core: coreAt(n), Name: Bucket}).Get(t.Context(), "k"); err != nil || !bytes.Equal(got, body) {
+			if got, err := (harness.Bucket{Core: coreAt(n), Name: cores.Bucket}).Get(t.Context(), "k"); err != nil || !bytes.Equal(got, body) {
 				t.Errorf("%s reads %d bytes and %v, want the object", n.Name, len(got), err)
 			}
 		}

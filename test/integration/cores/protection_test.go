@@ -23,6 +23,7 @@ import (
 	"cairn/storage"
 	"cairn/storage/vfsx"
 	"cairn/test/testkit/bubble"
+	"cairn/test/testkit/cores"
 	"cairn/test/testkit/harness"
 	"cairn/test/testkit/netcluster"
 	"cairn/test/testkit/seed"
@@ -124,7 +125,7 @@ func TestEveryLossThatStatusAllowsIsSurvived(t *testing.T) {
 func newProtectionHistory(t *testing.T, from uint64) *protectionHistory {
 	h := &protectionHistory{T: t, rnd: rand.New(rand.NewPCG(from, 0)), dirs: map[string][]string{}, zones: map[string]string{}}
 	h.disks.byDir = map[string]*testDisk{}
-	h.Cluster = New(Options{
+	h.Cluster = cores.New(cores.Options{
 		Zones: 1, NodesPerZone: 4, Seed: from, Workers: true, Plaintext: true, Log: *verbose,
 		Tune: func(t *core.Tuning) { t.Controller.PGsMax = 6 },
 		Config: func(cfg *config.Config) {
@@ -148,7 +149,7 @@ func newProtectionHistory(t *testing.T, from uint64) *protectionHistory {
 	for range []int{1, 2, 3, 3, 3}[h.rnd.IntN(5)] {
 		t.Log(h.addNode())
 	}
-	if _, err := harness.MakeBucket(t.Context(), coreAt(h.Nodes[0]), Bucket); err != nil {
+	if _, err := harness.MakeBucket(t.Context(), coreAt(h.Nodes[0]), cores.Bucket); err != nil {
 		t.Fatal(err)
 	}
 	time.Sleep(2 * time.Minute)
@@ -198,7 +199,7 @@ func (h *protectionHistory) ask(what string, request func(context.Context, *core
 func (h *protectionHistory) write() string {
 	key, size := fmt.Sprint("k", h.rnd.Uint32()), []int{5000, 200_000, 1_200_000}[h.rnd.IntN(3)]
 	return h.ask(fmt.Sprint("write ", key), func(ctx context.Context, c *core.Core) error {
-		err := harness.Bucket{Core: c, Name: Bucket}.Put(ctx, key, make([]byte, size))
+		err := harness.Bucket{Core: c, Name: cores.Bucket}.Put(ctx, key, make([]byte, size))
 		if err == nil {
 			h.keys = append(h.keys, key)
 		}
@@ -427,7 +428,7 @@ func TestSmallSecondMachineDoesNotFillTheStore(t *testing.T) {
 		if err := c.Nodes[0].Start(t.Context()); err != nil {
 			t.Fatal(err)
 		}
-		b, err := harness.MakeBucket(t.Context(), coreAt(c.Nodes[0]), Bucket)
+		b, err := harness.MakeBucket(t.Context(), coreAt(c.Nodes[0]), cores.Bucket)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -18,7 +18,9 @@ import (
 	"cairn/server/core"
 	"cairn/storage"
 	"cairn/storage/errs"
+	"cairn/test/testkit"
 	"cairn/test/testkit/bubble"
+	"cairn/test/testkit/cores"
 	"cairn/test/testkit/harness"
 	"cairn/test/testkit/netcluster"
 	"cairn/test/testkit/seed"
@@ -40,7 +42,7 @@ func TestRandomClocks(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		from := seed.Of(t)
 		w := &leaping{T: t, rnd: rand.New(rand.NewPCG(from, 3)), wall: &clocks{ahead: map[string]time.Duration{}}, put: map[string]time.Time{}}
-		w.c = begin(t, Options{Zones: 3, NodesPerZone: 1, Seed: from, Workers: true, Ahead: w.wall.of, Config: func(c *config.Config) { c.LifecycleDay = clockDay }})
+		w.c = begin(t, cores.Options{Zones: 3, NodesPerZone: 1, Seed: from, Workers: true, Ahead: w.wall.of, Config: func(c *config.Config) { c.LifecycleDay = clockDay }})
 		w.prepare()
 		for range clockRounds {
 			w.leap()
@@ -71,7 +73,7 @@ type leaping struct {
 // running are the nodes that run, with right clocks only if it is said so.
 func (w *leaping) running(right bool) (out []*core.Core) {
 	for _, n := range w.c.Nodes {
-		if p, ok := n.Process().(Node); ok && (!right || w.wall.of(string(n.Name)).Abs() < clockRight) {
+		if p, ok := n.Process().(cores.Node); ok && (!right || w.wall.of(string(n.Name)).Abs() < clockRight) {
 			out = append(out, p.Core)
 		}
 	}
@@ -86,18 +88,13 @@ func (w *leaping) finder(c *core.Core, now func() time.Time) *credentials.Finder
 	return credentials.New(credentials.Config{Accounts: own, Identities: c.Identities, Now: now, Time: c.Groups.Time})
 }
 
-func (w *leaping) must(err error) {
-	w.Helper()
-	if err != nil {
-		w.Fatal(err)
-	}
-}
+func (w *leaping) must(err error) { w.Helper(); testkit.Must(w, err) }
 
 func (w *leaping) prepare() {
 	w.Helper()
 	ctx, c := w.Context(), w.running(true)[0]
 	rule := &metapb.LifecycleRule{Id: "two days", Filter: &metapb.LifecycleFilter{}, Expiration: &metapb.LifecycleExpiration{Days: 2}}
-	w.must(c.Objects.PutBucketLifecycle(ctx, harness.Account, Bucket, &metapb.LifecycleConfig{Rules: []*metapb.LifecycleRule{rule}}))
+	w.must(c.Objects.PutBucketLifecycle(ctx, harness.Account, cores.Bucket, &metapb.LifecycleConfig{Rules: []*metapb.LifecycleRule{rule}}))
 	w.must(c.Objects.CreateBucket(ctx, harness.Account, "vault", objects.BucketOptions{Region: "us-east-1", ObjectLock: true}))
 	w.must(harness.Bucket{Core: c, Name: "vault"}.Put(ctx, "kept", []byte("kept")))
 	kept, err := c.Objects.HeadObject(ctx, harness.Account, &objects.GetInput{Bucket: "vault", Key: "kept"})
@@ -147,7 +144,7 @@ func (w *leaping) restart() {
 		n := w.c.Nodes[w.rnd.IntN(len(w.c.Nodes))]
 		if w.rnd.IntN(2) == 0 {
 			n.Kill()
-		} else if _, ok := n.Process().(Node); ok {
+		} else if _, ok := n.Process().(cores.Node); ok {
 			_ = n.Stop() // it may lead nothing that another one could take over
 		}
 		time.Sleep(time.Duration(w.rnd.Int64N(int64(time.Minute))))
@@ -159,7 +156,7 @@ func (w *leaping) restart() {
 func (w *leaping) start() {
 	var all sync.WaitGroup
 	for _, n := range w.c.Nodes {
-		if _, ok := n.Process().(Node); !ok {
+		if _, ok := n.Process().(cores.Node); !ok {
 			all.Go(func() {
 				if err := n.Start(w.Context()); err != nil {
 					w.Logf("%s, %v ahead, does not start: %v", n.Name, w.wall.of(string(n.Name)), err)
@@ -177,7 +174,7 @@ func (w *leaping) check() {
 	for _, c := range w.running(true) { // clients whose clocks are right are refused by the others
 		c.Groups.ClientAgrees(time.Now())
 		key, began := fmt.Sprintf("object-%d", len(w.put)), time.Now()
-		if (harness.Bucket{Core: c, Name: Bucket}).Put(ctx, key, []byte(key)) == nil {
+		if (harness.Bucket{Core: c, Name: cores.Bucket}).Put(ctx, key, []byte(key)) == nil {
 			w.put[key] = began
 		}
 		if _, err := w.finder(c, time.Now).Find(ctx, w.session.AccessKey, w.session.Token, time.Now()); err != nil && time.Now().Before(w.ends) && !errs.Is(err, errs.Unavailable) {
@@ -186,7 +183,7 @@ func (w *leaping) check() {
 	}
 	for _, c := range w.running(false) {
 		for _, key := range slices.Sorted(maps.Keys(w.put)) {
-			_, err := c.Objects.HeadObject(ctx, harness.Account, &objects.GetInput{Bucket: Bucket, Key: storage.Key(key)})
+			_, err := c.Objects.HeadObject(ctx, harness.Account, &objects.GetInput{Bucket: cores.Bucket, Key: storage.Key(key)})
 			if age := time.Since(w.put[key]); errs.Is(err, errs.NoSuchKey) && age < 2*clockDay {
 				w.Errorf("%s was deleted by a rule of %v after %v", key, 2*clockDay, age)
 			}
@@ -225,7 +222,7 @@ func (w *leaping) recover() {
 	c := w.running(true)[0]
 	for key, put := range w.put {
 		// An object has the date that the store had. No clock alone moves that by more than a day.
-		o, err := c.Objects.HeadObject(w.Context(), harness.Account, &objects.GetInput{Bucket: Bucket, Key: storage.Key(key)})
+		o, err := c.Objects.HeadObject(w.Context(), harness.Account, &objects.GetInput{Bucket: cores.Bucket, Key: storage.Key(key)})
 		switch {
 		case errs.Is(err, errs.NoSuchKey):
 		case err != nil:

@@ -11,6 +11,7 @@ import (
 	"cairn/proto/metapb"
 	"cairn/server/core"
 	"cairn/test/testkit/bubble"
+	"cairn/test/testkit/cores"
 	"cairn/test/testkit/linear"
 	"cairn/test/testkit/netcluster"
 	"cairn/test/testkit/seed"
@@ -46,11 +47,11 @@ func TestRecoverAfterAMerge(t *testing.T) {
 		t.Run(change, func(t *testing.T) {
 			bubble.Test(t, func(t *testing.T) {
 				ctx := t.Context()
-				c := begin(t, Options{Zones: 3, NodesPerZone: 1, Seed: seed.Of(t), Plaintext: true, Workers: true})
+				c := begin(t, cores.Options{Zones: 3, NodesPerZone: 1, Seed: seed.Of(t), Plaintext: true, Workers: true})
 				defer end(t, c)
 				atLeader := func(fn func(*core.Core) error) {
 					t.Helper()
-					for try := 0; !slices.ContainsFunc(c.Nodes, func(n *netcluster.Node) bool { return fn(n.Process().(Node).Core) == nil }); try++ {
+					for try := 0; !slices.ContainsFunc(c.Nodes, func(n *netcluster.Node) bool { return fn(n.Process().(cores.Node).Core) == nil }); try++ {
 						if time.Sleep(time.Second); try == 30 {
 							t.Fatal("no node does it")
 						}
@@ -95,7 +96,7 @@ func TestRecoverAfterAMerge(t *testing.T) {
 					t.Fatal(err)
 				}
 				time.Sleep(time.Minute)
-				n, lost := left.Process().(Node).Core, []string{string(c.Nodes[0].Name), string(c.Nodes[1].Name)}
+				n, lost := left.Process().(cores.Node).Core, []string{string(c.Nodes[0].Name), string(c.Nodes[1].Name)}
 				plan, err := n.PlanRecover(ctx)
 				if err != nil || !slices.Equal(plan.Lost, lost) {
 					t.Errorf("the plan lists %q as lost: %v", plan.Lost, err)

@@ -15,6 +15,7 @@ import (
 	"cairn/storage/errs"
 	"cairn/storage/vfsx"
 	"cairn/test/testkit/bubble"
+	"cairn/test/testkit/cores"
 	"cairn/test/testkit/linear"
 	"cairn/test/testkit/netcluster"
 	"cairn/test/testkit/seed"
@@ -33,7 +34,7 @@ func (s source) Rows(ctx context.Context, from *backup.Pos, w io.Writer) (backup
 func backedUp(t *testing.T, n *netcluster.Node) *backup.Backup {
 	t.Helper()
 	to := backup.Folder{FS: vfsx.NewMem(), Path: "/backup"}
-	if _, err := backup.Write(t.Context(), source{n.Process().(Node).Core}, to, backup.Options{Now: time.Now}); err != nil {
+	if _, err := backup.Write(t.Context(), source{n.Process().(cores.Node).Core}, to, backup.Options{Now: time.Now}); err != nil {
 		t.Fatal(err)
 	}
 	b, err := backup.Open(t.Context(), to)
@@ -80,7 +81,7 @@ func TestRestoreACluster(t *testing.T) {
 }
 
 func restoreACluster(t *testing.T, kept bool) {
-	c := begin(t, Options{Zones: 3, NodesPerZone: 1, Seed: seed.Of(t), Workers: true})
+	c := begin(t, cores.Options{Zones: 3, NodesPerZone: 1, Seed: seed.Of(t), Workers: true})
 	defer end(t, c)
 	first, last := c.Nodes[0], c.Nodes[2]
 	dirs := map[*netcluster.Node]string{}
@@ -158,7 +159,7 @@ func restoreACluster(t *testing.T, kept bool) {
 	}
 	put(10, 20)
 	wait.NoError(t, patience, func() error {
-		for _, g := range first.Process().(Node).Core.Controller.Topology().Groups {
+		for _, g := range first.Process().(cores.Node).Core.Controller.Topology().Groups {
 			voters := 0
 			for _, r := range g.Replicas { // a copy is recorded before it is made
 				if r.Voter {

@@ -9,7 +9,9 @@ import (
 	"cairn/cluster/controller"
 	"cairn/server/recovery/backup"
 	"cairn/server/status"
+	"cairn/test/testkit"
 	"cairn/test/testkit/bubble"
+	"cairn/test/testkit/cores"
 	"cairn/test/testkit/seed"
 	"cairn/test/testkit/tier"
 	"cairn/test/testkit/wait"
@@ -22,14 +24,8 @@ func TestRecoveryAfterChangeOfZone(t *testing.T) {
 	for name, want := range map[string]cluster.Zone{"older backup": "a", "newer backup": "attic", "recover": "attic"} {
 		t.Run(name, func(t *testing.T) {
 			bubble.Test(t, func(t *testing.T) {
-				c := begin(t, Options{Zones: 3, NodesPerZone: 1, Seed: seed.Of(t), Workers: true})
+				c := begin(t, cores.Options{Zones: 3, NodesPerZone: 1, Seed: seed.Of(t), Workers: true})
 				defer end(t, c)
-				must := func(err error) {
-					t.Helper()
-					if err != nil {
-						t.Fatal(err)
-					}
-				}
 				first := c.Nodes[0]
 				putCopies(t, first, 0, 5)
 				b := backedUp(t, first)
@@ -44,23 +40,23 @@ func TestRecoveryAfterChangeOfZone(t *testing.T) {
 				if name == "recover" {
 					c.Nodes[1].Kill()
 					c.Nodes[2].Kill()
-					must(first.Stop())
-					must(first.Start(t.Context()))
+					testkit.Must(t, first.Stop())
+					testkit.Must(t, first.Start(t.Context()))
 					time.Sleep(10 * time.Second)
 					_, err := coreAt(first).Recover(t.Context(), []string{"b1", "c1"})
-					must(err)
-					must(c.Nodes[1].Start(t.Context())) // with their shards
-					must(c.Nodes[2].Start(t.Context()))
+					testkit.Must(t, err)
+					testkit.Must(t, c.Nodes[1].Start(t.Context())) // with their shards
+					testkit.Must(t, c.Nodes[2].Start(t.Context()))
 				} else {
 					for _, n := range c.Nodes {
 						dir := driveDir(n)
-						must(n.Stop())
+						testkit.Must(t, n.Stop())
 						loseMetadata(t, n, dir)
 					}
-					must(c.Nodes[1].Start(t.Context()))
-					must(c.Nodes[2].Start(t.Context()))
-					must(restore(t, c, first, b, backup.Wish{}))
-					must(first.Start(t.Context()))
+					testkit.Must(t, c.Nodes[1].Start(t.Context()))
+					testkit.Must(t, c.Nodes[2].Start(t.Context()))
+					testkit.Must(t, restore(t, c, first, b, backup.Wish{}))
+					testkit.Must(t, first.Start(t.Context()))
 				}
 				time.Sleep(settle)
 				awaitReady(t, c.Nodes...)

@@ -13,7 +13,9 @@ import (
 	"cairn/server/config"
 	"cairn/server/status"
 	"cairn/storage/errs"
+	"cairn/test/testkit"
 	"cairn/test/testkit/bubble"
+	"cairn/test/testkit/cores"
 	"cairn/test/testkit/harness"
 	"cairn/test/testkit/seed"
 	"cairn/test/testkit/tier"
@@ -26,21 +28,15 @@ func TestNodesChangeZones(t *testing.T) {
 	tier.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
 		configured := map[string]string{"a1": "room"}
-		c := New(Options{Zones: 1, NodesPerZone: 4, DrivesPerNode: 2, Seed: seed.Of(t), Workers: true, Plaintext: true, Logf: t.Logf, Log: *verbose,
+		c := cores.New(cores.Options{Zones: 1, NodesPerZone: 4, DrivesPerNode: 2, Seed: seed.Of(t), Workers: true, Plaintext: true, Logf: t.Logf, Log: *verbose,
 			Config: func(cfg *config.Config) { cfg.Zone = configured[cfg.Node] }})
 		defer end(t, c)
-		must := func(err error) {
-			t.Helper()
-			if err != nil {
-				t.Fatal(err)
-			}
-		}
 		nodes := c.Nodes[:3]
 		for _, n := range nodes {
-			must(n.Start(t.Context()))
+			testkit.Must(t, n.Start(t.Context()))
 		}
-		_, err := harness.MakeBucket(t.Context(), coreAt(nodes[0]), Bucket)
-		must(err)
+		_, err := harness.MakeBucket(t.Context(), coreAt(nodes[0]), cores.Bucket)
+		testkit.Must(t, err)
 		settled := func(zones ...cluster.Zone) {
 			t.Helper()
 			wait.NoError(t, time.Hour, func() error {
@@ -61,7 +57,7 @@ func TestNodesChangeZones(t *testing.T) {
 		put := func(key string, size int) {
 			t.Helper()
 			objects[key] = bytes.Repeat([]byte(key), size/len(key))
-			must(harness.Bucket{Core: coreAt(nodes[2]), Name: Bucket}.Put(t.Context(), key, objects[key]))
+			testkit.Must(t, harness.Bucket{Core: coreAt(nodes[2]), Name: cores.Bucket}.Put(t.Context(), key, objects[key]))
 		}
 		put("small", 5000)
 		put("large", 900_000)
@@ -95,7 +91,7 @@ func TestNodesChangeZones(t *testing.T) {
 		for _, zone := range []string{"room", "attic", ""} {
 			configured["a1"] = zone
 			nodes[0].Kill()
-			must(nodes[0].Start(t.Context()))
+			testkit.Must(t, nodes[0].Start(t.Context()))
 			time.Sleep(settle)
 			settled("attic", "cellar", "room")
 		}
@@ -109,7 +105,7 @@ func TestNodesChangeZones(t *testing.T) {
 			t.Errorf("while a node is down: %v", err)
 		}
 		for key, want := range objects {
-			if got, err := (harness.Bucket{Core: coreAt(nodes[0]), Name: Bucket}).Get(t.Context(), key); err != nil || !bytes.Equal(got, want) {
+			if got, err := (harness.Bucket{Core: coreAt(nodes[0]), Name: cores.Bucket}).Get(t.Context(), key); err != nil || !bytes.Equal(got, want) {
 				t.Errorf("%s without zone cellar: %v", key, err)
 			}
 		}

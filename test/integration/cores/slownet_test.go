@@ -10,6 +10,7 @@ import (
 	"cairn/server/core"
 	"cairn/storage"
 	"cairn/test/testkit/bubble"
+	"cairn/test/testkit/cores"
 	"cairn/test/testkit/harness"
 	"cairn/test/testkit/seed"
 	"cairn/test/testkit/tier"
@@ -21,12 +22,12 @@ func TestRepairUsesASlowNetwork(t *testing.T) {
 	tier.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
 		const rate = 2 << 20 // bytes a second from one node to another
-		c := begin(t, Options{Zones: 3, NodesPerZone: 2, Seed: seed.Of(t), Workers: true, Plaintext: true, Tune: func(tune *core.Tuning) {
+		c := begin(t, cores.Options{Zones: 3, NodesPerZone: 2, Seed: seed.Of(t), Workers: true, Plaintext: true, Tune: func(tune *core.Tuning) {
 			tune.Chunks.BufferBytesMax = int64(config.Default().BufferBytes)
 		}})
 		defer end(t, c)
 		victim := c.Nodes[3]
-		b := harness.Bucket{Core: c.Nodes[0].Process().(Node).Core, Name: Bucket}
+		b := harness.Bucket{Core: c.Nodes[0].Process().(cores.Node).Core, Name: cores.Bucket}
 		for i := range 24 {
 			if err := b.Put(t.Context(), fmt.Sprint("large/", i), make([]byte, 4<<20)); err != nil {
 				t.Fatal(err)
@@ -49,7 +50,7 @@ func TestRepairUsesASlowNetwork(t *testing.T) {
 			t.Fatal(err)
 		}
 		held := func() (sum int64) {
-			for _, d := range victim.Process().(Node).Core.Controller.Drives() {
+			for _, d := range victim.Process().(cores.Node).Core.Controller.Drives() {
 				sizes, err := storage.ShardStore(d).(storage.Sizer).Sizes(t.Context())
 				if err != nil {
 					t.Fatal(err)
@@ -61,7 +62,7 @@ func TestRepairUsesASlowNetwork(t *testing.T) {
 			return sum
 		}
 		dirty := func() (n int) {
-			for _, pg := range victim.Process().(Node).Core.Controller.Topology().PGs {
+			for _, pg := range victim.Process().(cores.Node).Core.Controller.Topology().PGs {
 				for _, since := range pg.DirtySince {
 					if since != 0 {
 						n++

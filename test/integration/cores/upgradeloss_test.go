@@ -9,6 +9,7 @@ import (
 	"cairn/server/core"
 	"cairn/server/status"
 	"cairn/test/testkit/bubble"
+	"cairn/test/testkit/cores"
 	"cairn/test/testkit/seed"
 	"cairn/test/testkit/tier"
 	"cairn/test/testkit/wait"
@@ -29,14 +30,14 @@ func TestNodeIsLostDuringAnUpgrade(t *testing.T) {
 	} {
 		t.Run(fmt.Sprintf("format %d to %d", c.from, c.to), func(t *testing.T) {
 			bubble.Test(t, func(t *testing.T) {
-				nodes := begin(t, Options{Zones: 3, NodesPerZone: 1, Seed: seed.Of(t), Workers: true, Plaintext: true, Tune: func(tune *core.Tuning) {
+				nodes := begin(t, cores.Options{Zones: 3, NodesPerZone: 1, Seed: seed.Of(t), Workers: true, Plaintext: true, Tune: func(tune *core.Tuning) {
 					tune.Controller.Format, tune.Controller.FinalizeAfter = c.from, c.after
 				}})
 				defer end(t, nodes)
 				putCopies(t, nodes.Nodes[0], 0, 30)
 				nodes.Nodes[2].Kill()
 				time.Sleep(time.Minute)
-				at, lost := nodes.Nodes[0].Process().(Node).Core, status.RemovalTarget{Node: "c1"}
+				at, lost := nodes.Nodes[0].Process().(cores.Node).Core, status.RemovalTarget{Node: "c1"}
 				if plan, err := at.Leave(t.Context(), lost, true, true); err != nil {
 					t.Fatalf("%+v, %v", plan, err)
 				}

@@ -7,6 +7,7 @@ import (
 
 	"cairn/server/recovery/verify"
 	"cairn/test/testkit/bubble"
+	"cairn/test/testkit/cores"
 	"cairn/test/testkit/seed"
 	"cairn/test/testkit/tier"
 )
@@ -15,8 +16,8 @@ import (
 func TestVerifyDoesNotReportMovingReplicasAsDamaged(t *testing.T) {
 	tier.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
-		c := New(Options{Zones: 3, NodesPerZone: 1, DrivesPerNode: 3, Seed: seed.Of(t), Plaintext: true, Logf: t.Logf})
-		if err := Start(t.Context(), c); err != nil {
+		c := cores.New(cores.Options{Zones: 3, NodesPerZone: 1, DrivesPerNode: 3, Seed: seed.Of(t), Plaintext: true, Logf: t.Logf})
+		if err := cores.Start(t.Context(), c); err != nil {
 			t.Fatal(err)
 		}
 		defer end(t, c)
@@ -24,7 +25,7 @@ func TestVerifyDoesNotReportMovingReplicasAsDamaged(t *testing.T) {
 		for _, n := range c.Nodes {
 			nodes.Go(func() {
 				for began := time.Now(); time.Since(began) < 20*time.Second; time.Sleep(300 * time.Millisecond) {
-					report, err := n.Process().(Node).Core.Verify(t.Context(), false, nil)
+					report, err := n.Process().(cores.Node).Core.Verify(t.Context(), false, nil)
 					if err != nil {
 						t.Errorf("want %s to verify the store, got %v", n.Name, err)
 					}

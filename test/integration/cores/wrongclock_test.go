@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"cairn/test/testkit/bubble"
+	"cairn/test/testkit/cores"
 	"cairn/test/testkit/netcluster"
 	"cairn/test/testkit/seed"
 	"cairn/test/testkit/tier"
@@ -17,7 +18,7 @@ func TestAuthorityByAWrongClock(t *testing.T) {
 	certified(t, func(t *testing.T, c *netcluster.Cluster, wall *clocks) {
 		wall.set(30*24*time.Hour, "c1")
 		time.Sleep(10 * time.Second)
-		if err := c.Nodes[2].Process().(Node).Core.RotateAuthority(t.Context()); err != nil {
+		if err := c.Nodes[2].Process().(cores.Node).Core.RotateAuthority(t.Context()); err != nil {
 			t.Log("refused, which is fine:", err)
 		}
 		time.Sleep(time.Minute)
@@ -98,7 +99,7 @@ func TestPowerCutAndWrongClocks(t *testing.T) {
 func certified(t *testing.T, fn func(t *testing.T, c *netcluster.Cluster, wall *clocks)) {
 	bubble.Test(t, func(t *testing.T) {
 		wall := &clocks{ahead: map[string]time.Duration{}}
-		c := begin(t, Options{Zones: 3, NodesPerZone: 1, Seed: seed.Of(t), Ahead: wall.of})
+		c := begin(t, cores.Options{Zones: 3, NodesPerZone: 1, Seed: seed.Of(t), Ahead: wall.of})
 		fn(t, c, wall)
 		end(t, c)
 	})
@@ -108,7 +109,7 @@ func certified(t *testing.T, fn func(t *testing.T, c *netcluster.Cluster, wall *
 func whole(t *testing.T, c *netcluster.Cluster) {
 	t.Helper()
 	for _, n := range c.Nodes {
-		p, ok := n.Process().(Node)
+		p, ok := n.Process().(cores.Node)
 		if !ok {
 			t.Errorf("%s does not run", n.Name)
 			continue

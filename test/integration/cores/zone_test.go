@@ -10,6 +10,7 @@ import (
 	"cairn/cluster"
 	"cairn/server/status"
 	"cairn/test/testkit/bubble"
+	"cairn/test/testkit/cores"
 	"cairn/test/testkit/harness"
 	"cairn/test/testkit/netcluster"
 	"cairn/test/testkit/seed"
@@ -21,13 +22,13 @@ import (
 func TestAZoneLeaves(t *testing.T) {
 	tier.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
-		c := begin(t, Options{Zones: 3, NodesPerZone: 2, Seed: seed.Of(t), Workers: true, Plaintext: true})
+		c := begin(t, cores.Options{Zones: 3, NodesPerZone: 2, Seed: seed.Of(t), Workers: true, Plaintext: true})
 		defer end(t, c)
 		bucket := func(n *netcluster.Node) harness.Bucket {
-			return harness.Bucket{Core: n.Process().(Node).Core, Name: Bucket}
+			return harness.Bucket{Core: n.Process().(cores.Node).Core, Name: cores.Bucket}
 		}
 		objects, rnd := map[string][]byte{}, rand.New(rand.NewPCG(seed.Of(t), 1))
-		asked := c.Nodes[0].Process().(Node).Core
+		asked := c.Nodes[0].Process().(cores.Node).Core
 		for i, size := range []int{300, 5000, 90_000, 140_000, 1_500_000} {
 			p := make([]byte, size)
 			for j := range p {

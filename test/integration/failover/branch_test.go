@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"cairn/cluster/netsim"
+	"cairn/test/testkit"
 	"cairn/test/testkit/tier"
 )
 
@@ -114,7 +115,7 @@ func TestReplicaOfAThirdStoreReachesBothStores(t *testing.T) {
 				second.root.gets("GET docs/k", "ledger")
 				branch.root.do("PUT docs/k?tagging", "<Tagging><TagSet><Tag><Key>state</Key><Value>audited</Value></Tag></TagSet></Tagging>")
 				settle()
-				must(w.T, says(second.root.do("GET docs/k?tagging", ""), "audited"))
+				testkit.Must(w.T, says(second.root.do("GET docs/k?tagging", ""), "audited"))
 				branch.root.erase("docs", "k")
 				settle()
 				second.root.rejects("GET docs/k", "", "NoSuchKey")

@@ -7,15 +7,16 @@ import (
 	"time"
 
 	"cairn/storage/vfsx"
+	"cairn/test/testkit"
 )
 
 // startEmpty replaces a store with a new one that has the same root credentials.
 func (s *store) startEmpty() {
 	s.halt()
 	keys, err := os.ReadFile(s.dir + "/credentials.json")
-	must(s.T, err)
+	testkit.Must(s.T, err)
 	s.dir, s.fs = s.TempDir(), vfsx.NewMem()
-	must(s.T, os.WriteFile(s.dir+"/credentials.json", keys, 0o600))
+	testkit.Must(s.T, os.WriteFile(s.dir+"/credentials.json", keys, 0o600))
 	s.start()
 }
 

@@ -10,6 +10,7 @@ import (
 
 	"cairn/cluster/netsim"
 	"cairn/server/config"
+	"cairn/test/testkit"
 	"cairn/test/testkit/tier"
 )
 
@@ -23,7 +24,7 @@ func (c client) erase(bucket, key string) {
 func (s *store) advisesNoDelete(line string, parts ...string) {
 	s.Helper()
 	out, err := s.run(line)
-	if must(s.T, says(out, parts...)); err == nil || regexp.MustCompile(`\bdelete (it|that|the|these)\b`).MatchString(out) {
+	if testkit.Must(s.T, says(out, parts...)); err == nil || regexp.MustCompile(`\bdelete (it|that|the|these)\b`).MatchString(out) {
 		s.Fatalf("cairn %s: %s", line, out)
 	}
 }
@@ -93,7 +94,7 @@ func TestFailoverRefusesASecondaryThatWentBackInTime(t *testing.T) {
 			w.west.drain()
 			w.west.do("replication failover --to east --yes")
 		}
-		must(w.T, says(w.east.root.do("GET docs/lock", ""), "first holder"))
+		testkit.Must(w.T, says(w.east.root.do("GET docs/lock", ""), "first holder"))
 	})
 }
 
@@ -302,7 +303,7 @@ func TestNewPrimaryWaitsForTheOldOne(t *testing.T) {
 		w.east.root.makeBucket("unknown")
 		w.east.do("replication mirror west --yes")
 		w.east.drain()
-		must(w.T, says(w.east.root.do("GET unknown/k", ""), "only in the west"))
+		testkit.Must(w.T, says(w.east.root.do("GET unknown/k", ""), "only in the west"))
 		w.east.do("replication verify")
 	})
 }

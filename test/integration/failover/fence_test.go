@@ -8,6 +8,7 @@ import (
 
 	"cairn/proto/sitepb"
 	"cairn/server/replication/site"
+	"cairn/test/testkit"
 	"cairn/test/testkit/tier"
 )
 
@@ -25,7 +26,7 @@ func TestStoppedSecondaryKeepsItsData(t *testing.T) {
 		w.heal()
 		w.west.start()
 		time.Sleep(30 * time.Second)
-		must(w.T, says(w.east.root.reads("docs/k"), "precious"))
+		testkit.Must(w.T, says(w.east.root.reads("docs/k"), "precious"))
 	})
 }
 
@@ -48,7 +49,7 @@ func TestOldBucketStaysOutOfItsSuccessor(t *testing.T) {
 		w.west.start()
 		time.Sleep(time.Minute)
 		w.east.root.rejects("GET docs/payroll", "", "NoSuchKey")
-		must(w.T, says(w.west.root.reads("docs/payroll"), "only for root"))
+		testkit.Must(w.T, says(w.west.root.reads("docs/payroll"), "only for root"))
 		w.east.do("replication status", "another bucket of this name")
 	})
 }
@@ -123,12 +124,12 @@ func TestOnlyThePeerCanShowALoss(t *testing.T) {
 		w.west.drain()
 		id := func(s *store) string {
 			var hello sitepb.Hello
-			must(w.T, hello.UnmarshalVT([]byte(s.root.do("GET ?replica="+sitepb.CallHello, ""))))
+			testkit.Must(w.T, hello.UnmarshalVT([]byte(s.root.do("GET ?replica="+sitepb.CallHello, ""))))
 			return hello.Store
 		}
 		link := w.west.other().link.Fenced(fixedFence{&sitepb.Fence{Store: id(w.east), To: id(w.west), Seen: []*sitepb.Stamp{{Run: 1, Count: 1 << 40}}}})
-		must(w.T, link.Call(w.Context(), &site.Call{Name: sitepb.CallHomes, In: &sitepb.HomesRequest{Store: id(w.east)}, Out: &sitepb.HomesResponse{}}))
-		must(w.T, link.Call(w.Context(), &site.Call{Bucket: "theirs", Name: sitepb.CallState, In: &sitepb.StateRequest{Needs: []*sitepb.Need{{}}}, Out: &sitepb.BucketState{}}))
+		testkit.Must(w.T, link.Call(w.Context(), &site.Call{Name: sitepb.CallHomes, In: &sitepb.HomesRequest{Store: id(w.east)}, Out: &sitepb.HomesResponse{}}))
+		testkit.Must(w.T, link.Call(w.Context(), &site.Call{Bucket: "theirs", Name: sitepb.CallState, In: &sitepb.StateRequest{Needs: []*sitepb.Need{{}}}, Out: &sitepb.BucketState{}}))
 		time.Sleep(30 * time.Second)
 		w.west.root.do("PUT docs/k", "")
 		w.west.do("replication status", "is the primary")

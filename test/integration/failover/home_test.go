@@ -13,6 +13,7 @@ import (
 
 	"cairn/cluster/netsim"
 	"cairn/server/replication/site"
+	"cairn/test/testkit"
 	"cairn/test/testkit/linear"
 	"cairn/test/testkit/tier"
 	"cairn/test/testkit/wait"
@@ -123,7 +124,7 @@ func TestHomeMovesDuringConditionalWrites(t *testing.T) {
 		if accepted[0].Load() < 50 || accepted[1].Load() < 50 || unanswered > 3 {
 			w.Error("the history proves too little")
 		}
-		must(w.T, recorder.Check(0))
+		testkit.Must(w.T, recorder.Check(0))
 		w.west.do("replication status --wait")
 		w.west.do("replication verify locks", "are equal")
 	})
@@ -150,7 +151,7 @@ func TestFirstHome(t *testing.T) {
 		backlog(w.east, w.west, "docs/lock", "x")
 		w.west.do("replication home docs --here --yes --wait 2m", "this site is the home")
 		_, err := w.west.root.try("PUT docs/lock", "second", "If-None-Match", "*")
-		must(w.T, says(err, "412"))
+		testkit.Must(w.T, says(err, "412"))
 		w.east.root.rejects("PUT docs/late", "", closed, "west")
 		w.east.fails("replication failover docs --to west --cancel --yes", "specify one of")
 		w.east.fails("replication home docs --none --yes", "run the command there")
@@ -191,7 +192,7 @@ func TestInterruptedMove(t *testing.T) {
 			w.west.do("replication failover docs --yes " + then)
 			w.west.condition("replication-moving", false)
 		}
-		must(w.T, says(w.east.root.do("GET docs/large", "")[:3], "ttt"))
+		testkit.Must(w.T, says(w.east.root.do("GET docs/large", "")[:3], "ttt"))
 		w.east.root.do("PUT docs/k", "")
 		w.west.root.rejects("PUT docs/k", "", closed, "east")
 		w.west.fails("replication failover docs --cancel", "no move")
@@ -257,7 +258,7 @@ func TestCancelBeforeCompletion(t *testing.T) {
 			}()
 			from.shows("replication home", "MOVING")
 			from.do("replication failover docs --cancel")
-			must(w.T, says(<-result, "another command has changed the home"))
+			testkit.Must(w.T, says(<-result, "another command has changed the home"))
 			from.root.do("PUT docs/k", "")
 			to.root.rejects("PUT docs/k", "", closed)
 			from.do(move)

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"cairn/server/replication/site"
+	"cairn/test/testkit"
 	"cairn/test/testkit/tier"
 )
 
@@ -219,7 +220,7 @@ func TestEditedCopyAtAnS3SiteCountsAsLost(t *testing.T) {
 		w.west.drain()
 		west.do("DELETE docs?replication", "")
 		h, _, err := east.link.Do(w.Context(), &site.Request{Method: "HEAD", Bucket: "docs", Key: "k"}, 1<<20)
-		must(w.T, err)
+		testkit.Must(w.T, err)
 		east.do("PUT docs/k", "balance=999", "X-Amz-Meta-Cairn-Version", h.Get("X-Amz-Meta-Cairn-Version"))
 		w.west.fails("replication add docs east", "nothing was changed", "--allow-loss")
 		w.east.wantsCurrent("docs/k", "balance=999")

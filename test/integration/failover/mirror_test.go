@@ -7,6 +7,7 @@ import (
 
 	"cairn/proto/sitepb"
 	"cairn/server/replication/site"
+	"cairn/test/testkit"
 	"cairn/test/testkit/tier"
 )
 
@@ -149,16 +150,16 @@ func TestLateCall(t *testing.T) {
 			return at.root.link.Call(w.Context(), &site.Call{Name: name, In: in, Out: out})
 		}
 		west, items := &sitepb.RoleResponse{}, &sitepb.ItemsResponse{}
-		must(w.T, call(w.west, sitepb.CallRole, &sitepb.RoleRequest{}, west))
-		must(w.T, call(w.east, sitepb.CallItems, &sitepb.ItemsRequest{Store: west.Store}, items))
+		testkit.Must(w.T, call(w.west, sitepb.CallRole, &sitepb.RoleRequest{}, west))
+		testkit.Must(w.T, call(w.east, sitepb.CallItems, &sitepb.ItemsRequest{Store: west.Store}, items))
 		late, out := &sitepb.ApplyRequest{Store: west.Store, Ticket: items.Ticket, Items: []*sitepb.Item{{Key: "sites/west"}}}, &sitepb.ApplyResponse{}
-		must(w.T, call(w.east, sitepb.CallApply, late, out))
-		must(w.T, says(out.Problems, "does not know this kind of row"))
+		testkit.Must(w.T, call(w.east, sitepb.CallApply, late, out))
+		testkit.Must(w.T, says(out.Problems, "does not know this kind of row"))
 		w.west.root.makeBucket("docs")
 		w.east.root.gets("GET docs?versioning", "Enabled")
-		must(w.T, says(call(w.east, sitepb.CallApply, late, out), "a later comparison"))
+		testkit.Must(w.T, says(call(w.east, sitepb.CallApply, late, out), "a later comparison"))
 		late.Store = "another"
-		must(w.T, says(call(w.east, sitepb.CallApply, late, out), "not the secondary"))
+		testkit.Must(w.T, says(call(w.east, sitepb.CallApply, late, out), "not the secondary"))
 	})
 }
 
@@ -199,7 +200,7 @@ func (w *world) thereAndBack() {
 		user := from.addUser(from.name, bucket)
 		from.do("replication failover --yes --to "+to.name, "site "+to.name+" is the primary")
 		there := to.as(user.AccessKey, user.SecretKey)
-		must(w.T, says(there.do("GET "+bucket+"/k", ""), "last"))
+		testkit.Must(w.T, says(there.do("GET "+bucket+"/k", ""), "last"))
 		there.do("PUT "+bucket+"/k", "next")
 		to.root.do("PUT docs/k", "")
 		from.root.rejects("PUT docs/k", "", closed, to.name)

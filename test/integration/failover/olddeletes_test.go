@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"cairn/test/testkit"
 	"cairn/test/testkit/tier"
 )
 
@@ -135,7 +136,7 @@ func TestSiteThatLeadsToAnotherStoreGetsNoOldDeletes(t *testing.T) {
 		w.west.drain()
 		w.east.drain()
 		w.east.halt()
-		must(w.T, says(vault.root.reads("docs/k"), "the last copy"))
+		testkit.Must(w.T, says(vault.root.reads("docs/k"), "the last copy"))
 		w.west.root.erase("docs", "queued")
 		w.west.do("site add east --replace --yes " + vault.keyFlags())
 		time.Sleep(20 * time.Second)

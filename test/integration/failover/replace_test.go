@@ -6,6 +6,7 @@ import (
 
 	"cairn/server/config"
 	"cairn/storage/vfsx"
+	"cairn/test/testkit"
 	"cairn/test/testkit/tier"
 )
 
@@ -14,7 +15,7 @@ func (s *store) reinstall(other *store) {
 	s.halt()
 	s.dir, s.fs = s.TempDir(), vfsx.NewMem()
 	keys, _, err := config.EnsureCredentials(s.dir)
-	must(s.T, err)
+	testkit.Must(s.T, err)
 	s.root = s.as(keys.AccessKey, keys.SecretKey)
 	s.start()
 	s.register(other, other.root)
@@ -33,7 +34,7 @@ func TestLostSecondaryIsReplaced(t *testing.T) {
 		w.west.fails("replication status --wait --timeout 1s")
 		w.west.do("replication mirror east --yes")
 		w.west.drain()
-		must(w.T, says(w.east.as(ann.AccessKey, ann.SecretKey).reads("docs/k"), "data"))
+		testkit.Must(w.T, says(w.east.as(ann.AccessKey, ann.SecretKey).reads("docs/k"), "data"))
 		w.west.root.do("PUT later", "")
 		w.east.root.gets("GET later?versioning", "Enabled")
 	})
@@ -53,7 +54,7 @@ func TestLostPrimaryIsRebuilt(t *testing.T) {
 		w.east.do("replication mirror west --yes")
 		w.east.drain()
 		w.east.do("replication failover --to west --yes")
-		must(w.T, says(w.west.as(ann.AccessKey, ann.SecretKey).reads("docs/k"), "data"))
+		testkit.Must(w.T, says(w.west.as(ann.AccessKey, ann.SecretKey).reads("docs/k"), "data"))
 		time.Sleep(30 * time.Second)
 		w.west.root.do("PUT docs/k", "")
 	})

@@ -7,6 +7,7 @@ import (
 
 	"cairn/server/config"
 	"cairn/server/status"
+	"cairn/test/testkit"
 	"cairn/test/testkit/tier"
 	"cairn/test/testkit/wait"
 )
@@ -55,14 +56,14 @@ func TestRestoredPrimaryYieldsToItsSecondary(t *testing.T) {
 		bob := w.west.addUser("bob", "docs")
 		w.west.root.do("DELETE docs?policy", "")
 		w.west.root.do("PUT docs/private", "secret")
-		must(w.T, w.west.root.lock("first holder"))
+		testkit.Must(w.T, w.west.root.lock("first holder"))
 		w.west.root.makeBucket("later")
 		w.west.root.do("PUT later/k", "in a later bucket")
 		w.east.root.gets("GET later/k", "in a later bucket")
 		w.west.drain()
 
 		goBack()
-		must(w.T, says(w.west.root.lock("second holder"), "InvalidBucketState"))
+		testkit.Must(w.T, says(w.west.root.lock("second holder"), "InvalidBucketState"))
 		w.west.fails("user add carl --read-write --bucket docs")
 		for end := time.Now().Add(40 * time.Second); time.Now().Before(end); time.Sleep(200 * time.Millisecond) {
 			if w.west.anonymous("docs/private") == "secret" {
@@ -72,13 +73,13 @@ func TestRestoredPrimaryYieldsToItsSecondary(t *testing.T) {
 		w.east.do("replication status --wait --timeout 2m", "This store is the primary")
 		for _, s := range []*store{w.east, w.west} {
 			s.as(ann.AccessKey, ann.SecretKey).rejects("GET docs/k", "", "InvalidAccessKeyId")
-			must(w.T, says(s.as(bob.AccessKey, bob.SecretKey).reads("docs/lock"), "first holder"))
-			must(w.T, says(s.anonymous("docs/private"), "403"))
-			must(w.T, says(s.root.reads("later/k"), "in a later bucket"))
+			testkit.Must(w.T, says(s.as(bob.AccessKey, bob.SecretKey).reads("docs/lock"), "first holder"))
+			testkit.Must(w.T, says(s.anonymous("docs/private"), "403"))
+			testkit.Must(w.T, says(s.root.reads("later/k"), "in a later bucket"))
 		}
 		w.east.root.do("PUT later/new", "")
 		w.east.do("replication failover --to west --yes")
-		must(w.T, says(w.west.root.lock("second holder"), "PreconditionFailed"))
+		testkit.Must(w.T, says(w.west.root.lock("second holder"), "PreconditionFailed"))
 		time.Sleep(30 * time.Second)
 		w.west.root.do("PUT later/new", "")
 	})
@@ -107,10 +108,10 @@ func TestRestoredStoreDoesNotResumeALaterRole(t *testing.T) {
 		goBack := save(w.east)
 		w.west.do("replication failover --to east --yes")
 		bob := w.east.addUser("bob", "docs")
-		must(w.T, w.east.root.lock("first holder"))
+		testkit.Must(w.T, w.east.root.lock("first holder"))
 		w.east.drain()
 		goBack()
-		must(w.T, says(w.east.root.lock("second holder"), "InvalidBucketState"))
+		testkit.Must(w.T, says(w.east.root.lock("second holder"), "InvalidBucketState"))
 		w.west.shows("replication status", "This store is the primary")
 		w.east.as(bob.AccessKey, bob.SecretKey).accepts("GET docs/lock")
 	})
@@ -122,13 +123,13 @@ func TestRestoredHomeYields(t *testing.T) {
 		w.west.do("replication home docs --here --yes")
 		time.Sleep(2 * time.Second)
 		goBack := save(w.west)
-		must(w.T, w.west.root.lock("first holder"))
+		testkit.Must(w.T, w.west.root.lock("first holder"))
 		w.west.drain()
 		goBack()
-		must(w.T, says(w.west.root.lock("second holder"), "InvalidBucketState"))
+		testkit.Must(w.T, says(w.west.root.lock("second holder"), "InvalidBucketState"))
 		w.east.root.accepts("PUT docs/k")
 		w.east.do("replication failover docs --to west --yes")
-		must(w.T, says(w.west.root.lock("second holder"), "PreconditionFailed"))
+		testkit.Must(w.T, says(w.west.root.lock("second holder"), "PreconditionFailed"))
 	})
 }
 
@@ -140,15 +141,15 @@ func TestFailoverWaitsForARestoredSecondary(t *testing.T) {
 		w.west.root.do("PUT docs/changed", "old")
 		w.west.drain()
 		goBack := save(w.east)
-		must(w.T, w.west.root.lock("first holder"))
+		testkit.Must(w.T, w.west.root.lock("first holder"))
 		w.west.root.do("PUT docs/changed", "new")
 		w.west.root.do("DELETE docs/deleted?versionId="+w.west.root.ids("docs", "deleted")[0], "")
 		w.west.drain()
 		time.Sleep(15 * time.Second)
 		goBack()
 		w.west.do("replication failover --to east --yes")
-		must(w.T, says(w.east.root.lock("second holder"), "PreconditionFailed"))
-		must(w.T, says(w.east.root.reads("docs/changed"), "new"))
+		testkit.Must(w.T, says(w.east.root.lock("second holder"), "PreconditionFailed"))
+		testkit.Must(w.T, says(w.east.root.reads("docs/changed"), "new"))
 		w.east.root.rejects("GET docs/deleted", "", "NoSuchKey")
 		time.Sleep(30 * time.Second)
 		w.east.root.do("PUT docs/k", "")
@@ -170,7 +171,7 @@ func TestRestoredDestinationIsCaughtUp(t *testing.T) {
 		w.west.restart()
 		goBack()
 		w.west.drain()
-		must(w.T, says(w.east.root.reads("docs/k"), "first"))
+		testkit.Must(w.T, says(w.east.root.reads("docs/k"), "first"))
 
 		// Without any command, and although the destination has acknowledged more than it had lost.
 		w.west.root.do("PUT logs/k", "second")
@@ -199,7 +200,7 @@ func TestStatusNoticesARecreatedDestination(t *testing.T) {
 		w.west.fails("replication status --wait --timeout 1s", "does not exist")
 		w.east.root.makeBucket("docs")
 		w.west.drain()
-		must(w.T, says(w.east.root.reads("docs/k"), "data"))
+		testkit.Must(w.T, says(w.east.root.reads("docs/k"), "data"))
 	})
 }
 
@@ -225,7 +226,7 @@ func TestRestartsChangeNothing(t *testing.T) {
 		ann := w.west.addUser("ann", "docs")
 		w.heal()
 		w.west.drain()
-		must(w.T, says(w.east.as(ann.AccessKey, ann.SecretKey).reads("docs/k"), "alone"))
+		testkit.Must(w.T, says(w.east.as(ann.AccessKey, ann.SecretKey).reads("docs/k"), "alone"))
 		time.Sleep(30 * time.Second)
 		w.west.do("replication status", "This store is the primary")
 	})
@@ -252,7 +253,7 @@ func TestRestoredPrimaryWaitsForItsSecondary(t *testing.T) {
 		w.west.restore(saved)
 		time.Sleep(time.Minute)
 		const advice = "cairn replication failover --force"
-		must(w.T, says(w.west.root.reads("docs/k"), "data"))
+		testkit.Must(w.T, says(w.west.root.reads("docs/k"), "data"))
 		w.west.root.rejects("PUT docs/k", "", "was restored", advice)
 		w.west.root.rejects("DELETE docs/k", "", advice)
 		w.west.root.rejects("PUT docs?policy", publicPolicy, advice)
@@ -265,7 +266,7 @@ func TestRestoredPrimaryWaitsForItsSecondary(t *testing.T) {
 		w.west.root.do("PUT docs/k", "forced")
 		w.east.start()
 		w.west.drain()
-		must(w.T, says(w.east.root.reads("docs/k"), "forced"))
+		testkit.Must(w.T, says(w.east.root.reads("docs/k"), "forced"))
 	})
 }
 
@@ -340,7 +341,7 @@ func revertBehindLaterHome(t *testing.T, delay time.Duration) {
 		w.west.do("replication home docs --here --yes")
 		revert := w.east.snapshot()
 		w.west.do("replication failover docs --to east --yes")
-		must(w.T, w.east.root.lock(string(make([]byte, 900<<10))))
+		testkit.Must(w.T, w.east.root.lock(string(make([]byte, 900<<10))))
 		w.east.drain()
 		w.west.register(w.east, w.east.other(), "--limit 20KiB/s") // the lock returns slowly
 		w.east.halt()
@@ -373,7 +374,7 @@ func TestRestoredSecondaryKnowsWhatItLacks(t *testing.T) {
 			w.heal()
 			time.Sleep(15 * time.Second)
 			var homes status.Homes
-			must(w.T, json.Unmarshal([]byte(w.east.do("replication home --json")), &homes))
+			testkit.Must(w.T, json.Unmarshal([]byte(w.east.do("replication home --json")), &homes))
 			if _, err := w.east.root.try("HEAD docs/k", ""); err != nil && homes.Homes[0].CompleteUntil.After(written) {
 				w.Fatalf("the secondary lacks a write of %s, and claims to have all until %s", written, homes.Homes[0].CompleteUntil)
 			}

@@ -24,14 +24,15 @@ import (
 	"cairn/cluster"
 	"cairn/cluster/netsim"
 	"cairn/cmd/cairn/cli"
-	"cairn/server"
 	"cairn/server/admin"
 	"cairn/server/config"
 	"cairn/server/core"
 	"cairn/server/replication/site"
 	"cairn/storage/vfsx"
+	"cairn/test/testkit"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/harness"
+	"cairn/test/testkit/servertest"
 	"cairn/test/testkit/wait"
 )
 
@@ -89,7 +90,7 @@ func twoSitesOf(t *testing.T, nodes int, test func(w *world)) {
 	})
 }
 
-func (w *world) link(rules ...netsim.Rule) { must(w.T, w.sim.Set(netsim.Rules{Rules: rules})) }
+func (w *world) link(rules ...netsim.Rule) { testkit.Must(w.T, w.sim.Set(netsim.Rules{Rules: rules})) }
 
 func (w *world) cut() { w.link(netsim.Rule{Partition: true}) }
 
@@ -120,13 +121,6 @@ func (w *world) both(bucket string) {
 	w.east.do("replication add " + bucket + " west --deletes")
 }
 
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
 // says returns an error unless the text or error contains all parts.
 func says(got any, parts ...string) error {
 	for _, part := range parts {
@@ -143,12 +137,12 @@ func newStore(t *testing.T, network *netsim.Network, name string, n int, cluster
 	s.host = network.Host(netsim.Place{Node: cluster.NodeID(s.node), Zone: cluster.Zone(name)})
 	token := ""
 	if before != nil {
-		must(t, os.CopyFS(s.dir, os.DirFS(before.dir))) // the root credentials
-		must(t, os.Chmod(filepath.Join(s.dir, "credentials.json"), 0o600))
+		testkit.Must(t, os.CopyFS(s.dir, os.DirFS(before.dir))) // the root credentials
+		testkit.Must(t, os.Chmod(filepath.Join(s.dir, "credentials.json"), 0o600))
 		token = regexp.MustCompile(`\S{40,}`).FindString(before.do("cluster token"))
 	}
 	keys, _, err := config.EnsureCredentials(s.dir)
-	must(t, err)
+	testkit.Must(t, err)
 	s.root = s.as(keys.AccessKey, keys.SecretKey)
 	if clustered {
 		s.cluster = func(cfg *config.Config) {
@@ -175,20 +169,11 @@ func (s *store) start() {
 		s.cluster(&cfg)
 	}
 	listen := func(_ context.Context, addr string) (net.Listener, error) { return s.host.Listen(addr) }
-	srv, err := server.New(cfg, core.Env{
+	srv := servertest.Start(s.T, cfg, core.Env{
 		FS: s.fs, Faces: listen, Listen: listen, Dial: s.host.Dial, DialSite: s.host.Dial, Tune: harness.Small,
 		Logger: slog.New(slog.NewTextHandler(s.Output(), &slog.HandlerOptions{Level: slog.LevelError})).With("at", s.name),
 	})
-	must(s.T, err)
-	ctx, cancel := context.WithCancel(s.Context())
-	ended := make(chan error, 1)
-	go func() { ended <- srv.Run(ctx) }()
-	s.stop = func() {
-		cancel()
-		if err := <-ended; err != nil {
-			s.Error(err)
-		}
-	}
+	s.stop = srv.Stop
 	wait.NoError(s, time.Minute, srv.Ready)
 }
 
@@ -209,7 +194,7 @@ func (s *store) powerCut() {
 func (s *store) register(other *store, as client, flags ...string) {
 	s.Helper()
 	file := filepath.Join(s.TempDir(), "secret")
-	must(s.T, os.WriteFile(file, []byte(as.link.Site.SecretKey), 0o600))
+	testkit.Must(s.T, os.WriteFile(file, []byte(as.link.Site.SecretKey), 0o600))
 	s.do(fmt.Sprintf("site add %s --endpoint http://%[1]s:9000 --no-tls --access-key %s --secret-key-file %s --replace --yes ", other.name, as.link.Site.AccessKey, file) + strings.Join(flags, " "))
 }
 
@@ -229,7 +214,7 @@ func (s *store) run(line string) (string, error) {
 func (s *store) do(line string, parts ...string) string {
 	s.Helper()
 	out, err := s.run(line)
-	must(s.T, errors.Join(err, says(out, parts...)))
+	testkit.Must(s.T, errors.Join(err, says(out, parts...)))
 	return out
 }
 
@@ -240,7 +225,7 @@ func (s *store) fails(line string, parts ...string) {
 	if err == nil {
 		s.Fatalf("%s: cairn %s succeeds: %s", s.name, line, out)
 	}
-	must(s.T, says(out, parts...))
+	testkit.Must(s.T, says(out, parts...))
 }
 
 // shows waits until a command prints the parts.
@@ -266,7 +251,7 @@ func (s *store) condition(name string, want bool) {
 // addUser creates a user who can use a bucket.
 func (s *store) addUser(name, bucket string) (k admin.UserKey) {
 	s.Helper()
-	must(s.T, json.Unmarshal([]byte(s.do("user add "+name+" --read-write --json --bucket "+bucket)), &k))
+	testkit.Must(s.T, json.Unmarshal([]byte(s.do("user add "+name+" --read-write --json --bucket "+bucket)), &k))
 	return k
 }
 
@@ -279,7 +264,7 @@ type client struct {
 func (s *store) as(accessKey, secretKey string) client {
 	at := site.Site{Name: s.name, Kind: site.S3, Endpoint: "http://" + s.node + ":9000", Plaintext: true, Region: "us-east-1", AccessKey: accessKey, SecretKey: secretKey}
 	link, err := site.NewLink(at, s.host.Dial, time.Now)
-	must(s.T, err)
+	testkit.Must(s.T, err)
 	s.Cleanup(link.Close)
 	return client{s.T, link}
 }
@@ -326,7 +311,7 @@ func (c client) rejects(request, body string, parts ...string) {
 	if err == nil {
 		c.Fatalf("%s accepts %s", c.link.Site.Name, request)
 	}
-	must(c.T, says(err, parts...))
+	testkit.Must(c.T, says(err, parts...))
 }
 
 const versioned = "<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>"

@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"testing"
 
+	"cairn/test/testkit"
 	"cairn/test/testkit/tier"
 )
 
@@ -19,7 +20,7 @@ func (w *world) third(name string) *store {
 
 func (s *store) secretFile(secret string) string {
 	file := filepath.Join(s.TempDir(), "secret")
-	must(s.T, os.WriteFile(file, []byte(secret), 0o600))
+	testkit.Must(s.T, os.WriteFile(file, []byte(secret), 0o600))
 	return file
 }
 
@@ -36,7 +37,7 @@ func manyObjects(t *testing.T) int {
 		return 12000
 	}
 	n, err := strconv.Atoi(text)
-	must(t, err)
+	testkit.Must(t, err)
 	return n
 }
 
@@ -85,7 +86,7 @@ func TestThirdSiteGetsTheWritesOfEveryHome(t *testing.T) {
 				w.east.root.do("DELETE docs/before", "")
 				w.east.do(failover + " --to west")
 				w.west.drain()
-				must(w.T, says(vault.root.do("GET docs/meanwhile", ""), "at the other home"))
+				testkit.Must(w.T, says(vault.root.do("GET docs/meanwhile", ""), "at the other home"))
 				w.west.do("replication verify docs", "vault/docs are equal")
 
 				vault.root.erase("docs", "meanwhile")

@@ -14,6 +14,7 @@ import (
 	"cairn/server/core"
 	"cairn/server/recovery/backup"
 	"cairn/storage/vfsx"
+	"cairn/test/testkit"
 )
 
 const publicPolicy = `{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Principal":"*","Action":"s3:GetObject","Resource":"arn:aws:s3:::docs/*"}]}`
@@ -52,7 +53,7 @@ func (c client) reads(path string) string {
 func (s *store) anonymous(path string) string {
 	transport := &http.Transport{DisableKeepAlives: true, DialContext: func(ctx context.Context, _, addr string) (net.Conn, error) { return s.host.Dial(ctx, addr) }}
 	res, err := (&http.Client{Transport: transport}).Get("http://" + s.node + ":9000/" + path)
-	must(s.T, err)
+	testkit.Must(s.T, err)
 	defer res.Body.Close()
 	if body, _ := io.ReadAll(res.Body); res.StatusCode == http.StatusOK {
 		return string(body)
@@ -70,11 +71,11 @@ func (s *store) backUp() string {
 func (s *store) restore(dir string) {
 	s.halt()
 	from, err := backup.Open(s.Context(), backup.Folder{FS: vfsx.OS(), Path: dir})
-	must(s.T, err)
+	testkit.Must(s.T, err)
 	cfg := config.Default()
 	cfg.DataDir, cfg.Reserve = s.dir, 1
 	_, err = server.RestoreMetadata(s.Context(), cfg, core.Env{FS: s.fs}, from, backup.Wish{Replace: true}, nil)
-	must(s.T, err)
+	testkit.Must(s.T, err)
 	s.start()
 }
 

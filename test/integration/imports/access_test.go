@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"cairn/server/migration/importer"
+	"cairn/test/testkit"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/tier"
 )
@@ -29,7 +30,7 @@ func TestPrivateObjectsStayOutOfPublicBuckets(t *testing.T) {
 		w.new.do("PUT", "by-acl", "ownershipControls=", []byte("<OwnershipControls><Rule><ObjectOwnership>ObjectWriter</ObjectOwnership></Rule></OwnershipControls>"))
 		w.new.do("PUT", "by-acl", "acl=", nil, "X-Amz-Acl", "public-read")
 		plan, err := w.new.core().Imports.Plan(t.Context(), options(), nil)
-		must(t, err)
+		testkit.Must(t, err)
 		wantProblems(t, plan.Problems, "unsupported by-policy/", "unsupported by-acl/")
 		if err := w.new.core().Imports.Start(t.Context(), options()); err == nil || !strings.Contains(err.Error(), "public in cairn") {
 			t.Fatalf("the start returns %v, want a refusal", err)
@@ -76,10 +77,10 @@ func exporting(t *testing.T, files map[string]string) fault {
 	z := zip.NewWriter(&export)
 	for _, name := range []string{"policies", "users", "groups", "svcaccts", "user_mappings", "group_mappings"} {
 		f, err := z.Create("iam-assets/" + name + ".json")
-		must(t, err)
+		testkit.Must(t, err)
 		fmt.Fprintf(f, "{%s}", files[name])
 	}
-	must(t, z.Close())
+	testkit.Must(t, z.Close())
 	return func(w http.ResponseWriter, r *http.Request, next http.Handler) {
 		if strings.HasSuffix(r.URL.Path, "/export-iam") {
 			_, _ = w.Write(export.Bytes())
@@ -102,7 +103,7 @@ func TestUsersOfACanceledImportBlockFinish(t *testing.T) {
 		})
 		w.old.intercept(before)
 		w.start()
-		must(t, w.new.core().Imports.Cancel(t.Context()))
+		testkit.Must(t, w.new.core().Imports.Cancel(t.Context()))
 		w.until("canceled", func(s *importer.Status) bool { return s.Phase == importer.Canceled })
 		w.old.intercept(exporting(t, map[string]string{
 			"policies": policies,

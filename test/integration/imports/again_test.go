@@ -8,6 +8,7 @@ import (
 	"cairn/cluster"
 	"cairn/server/core"
 	"cairn/server/migration/importer"
+	"cairn/test/testkit"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/tier"
 )
@@ -15,7 +16,7 @@ import (
 // goBack cancels the import, and lets a minute pass.
 func (w *world) goBack() {
 	w.Helper()
-	must(w.T, w.new.core().Imports.Cancel(w.Context()))
+	testkit.Must(w.T, w.new.core().Imports.Cancel(w.Context()))
 	w.until("canceled", func(s *importer.Status) bool { return s.Phase == importer.Canceled })
 	time.Sleep(time.Minute)
 }

@@ -11,6 +11,7 @@ import (
 	"cairn/proto/metapb"
 	"cairn/server/migration/importer"
 	"cairn/server/replication/site"
+	"cairn/test/testkit"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/tier"
 	"cairn/test/testkit/wait"
@@ -42,10 +43,10 @@ func TestUnusualAttributesReachSecondSite(t *testing.T) {
 		}))
 		w.start()
 		w.finish(importer.FinishOptions{}, importer.Finished)
-		must(t, w.new.core().Sites.Put(t.Context(), site.Site{
+		testkit.Must(t, w.new.core().Sites.Put(t.Context(), site.Site{
 			Name: "east", Kind: site.Cairn, Endpoint: "http://east:9000", Plaintext: true, Region: site.DefaultRegion, AccessKey: "west", SecretKey: "secret",
 		}, false))
-		must(t, w.new.core().Objects.PutBucketReplication(t.Context(), root(), "locked", &metapb.ReplicationConfig{Rules: []*metapb.ReplicationRule{
+		testkit.Must(t, w.new.core().Objects.PutBucketReplication(t.Context(), root(), "locked", &metapb.ReplicationConfig{Rules: []*metapb.ReplicationRule{
 			{Id: "all", Site: "east", Bucket: "locked", Existing: new(true)},
 		}}))
 		wait.Until(t, time.Minute, "all replicas", func() bool { return len(east.list("locked", true, "", 10)) == len(etags) })

@@ -7,7 +7,6 @@ import (
 	"encoding/xml"
 	"errors"
 	"fmt"
-	"math/rand/v2"
 	"net/http"
 	"net/url"
 	"slices"
@@ -17,6 +16,7 @@ import (
 
 	"cairn/s3api/sigv4"
 	"cairn/server/replication/site"
+	"cairn/test/testkit"
 )
 
 // client is an S3 client of either store. It repeats requests as SDKs do, but for longer.
@@ -33,13 +33,6 @@ func newClient(t *testing.T, at site.Site, dial site.Dial) client {
 	}
 	t.Cleanup(link.Close)
 	return client{t, link}
-}
-
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
 }
 
 // statusOf returns the status of an error response, or 0.
@@ -118,7 +111,7 @@ func (c client) putParts(path string, headers []string, parts ...[]byte) {
 	c.Helper()
 	var up struct{ UploadId string }
 	_, doc := c.do("POST", path, "uploads=", nil, headers...)
-	must(c.T, xml.Unmarshal(doc, &up))
+	testkit.Must(c.T, xml.Unmarshal(doc, &up))
 	id, list := "uploadId="+sigv4.EscapeQuery(up.UploadId), ""
 	for i, data := range parts {
 		h, _ := c.do("PUT", path, fmt.Sprint("partNumber=", i+1, "&", id), data)
@@ -155,7 +148,7 @@ func (c client) text(path, version string) string {
 	if statusOf(err) == http.StatusNotFound {
 		return absent
 	}
-	must(c.T, err)
+	testkit.Must(c.T, err)
 	return string(body)
 }
 
@@ -179,7 +172,7 @@ func (c client) list(bucket string, versions bool, query string, size int) (all 
 	c.Helper()
 	decode := func(s string) string {
 		s, err := url.QueryUnescape(s)
-		must(c.T, err)
+		testkit.Must(c.T, err)
 		return s
 	}
 	for next := ""; ; {
@@ -193,7 +186,7 @@ func (c client) list(bucket string, versions bool, query string, size int) (all 
 			kind = "versions="
 		}
 		_, doc := c.do("GET", bucket, fmt.Sprint(kind, "&encoding-type=url&max-keys=", size, query, next), nil)
-		must(c.T, xml.Unmarshal(doc, &page))
+		testkit.Must(c.T, xml.Unmarshal(doc, &page))
 		for _, e := range page.Elements {
 			if e.Key = decode(e.Key + e.Prefix); slices.Contains([]string{"Version", "DeleteMarker", "Contents", "CommonPrefixes"}, e.XMLName.Local) {
 				all = append(all, e)
@@ -242,7 +235,7 @@ func (c client) view(bucket string) (out []string) {
 				Tags []struct{ Key, Value string } `xml:"TagSet>Tag"`
 			}
 			_, doc := c.do("GET", path, "tagging=&"+ofVersion(e.VersionId), nil)
-			must(c.T, xml.Unmarshal(doc, &tags))
+			testkit.Must(c.T, xml.Unmarshal(doc, &tags))
 			line += fmt.Sprint(" ", tags.Tags)
 		}
 		out = append(out, line)
@@ -260,13 +253,6 @@ func same(t *testing.T, what string, got, want []string) {
 	}
 }
 
-// noise returns bytes that their seed and size define.
-func noise(seed byte, size int) []byte {
-	p := make([]byte, size)
-	_, _ = rand.NewChaCha8([32]byte{seed}).Read(p)
-	return p
-}
-
 // samples are the buckets that fill creates.
 func samples() []string { return []string{"history", "locked", "plain", "suspended"} }
 
@@ -279,11 +265,11 @@ func (c client) fill(keys ...string) {
 		if strings.HasSuffix(key, "/") {
 			size = 0
 		}
-		c.put("plain/"+key, noise(byte(i), size), "Content-Type", "text/x-test")
+		c.put("plain/"+key, testkit.Content(uint64(i), size), "Content-Type", "text/x-test")
 	}
-	c.put("plain/rich", noise(1, 200_000), "Content-Type", "a/b", "Cache-Control", "no-cache", "Content-Encoding", "gzip", "X-Amz-Meta-Color", "blue", "X-Amz-Tagging", "k=v%20w")
-	c.put("plain/secret", noise(2, 3000), "Content-Type", "a/b", "X-Amz-Server-Side-Encryption", "AES256")
-	c.putParts("plain/parts", []string{"Content-Type", "a/parts", "X-Amz-Meta-Color", "red"}, noise(3, 5<<20+17), noise(4, 1000))
+	c.put("plain/rich", testkit.Content(1, 200_000), "Content-Type", "a/b", "Cache-Control", "no-cache", "Content-Encoding", "gzip", "X-Amz-Meta-Color", "blue", "X-Amz-Tagging", "k=v%20w")
+	c.put("plain/secret", testkit.Content(2, 3000), "Content-Type", "a/b", "X-Amz-Server-Side-Encryption", "AES256")
+	c.putParts("plain/parts", []string{"Content-Type", "a/parts", "X-Amz-Meta-Color", "red"}, testkit.Content(3, 5<<20+17), testkit.Content(4, 1000))
 
 	c.makeBucket("history", unversioned)
 	c.put("history/k", []byte("null"), "Content-Type", "a/b")

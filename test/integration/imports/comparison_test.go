@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"cairn/server/migration/importer"
+	"cairn/test/testkit"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/tier"
 )
@@ -184,7 +185,7 @@ func TestListingContinuesAfterProxyOutage(t *testing.T) {
 			}
 		})
 		w.start()
-		must(t, w.new.core().Imports.Switched(t.Context()))
+		testkit.Must(t, w.new.core().Imports.Switched(t.Context()))
 		time.Sleep(10 * time.Second)
 		w.old.intercept(nil)
 		time.Sleep(30 * time.Minute)

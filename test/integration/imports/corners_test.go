@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"cairn/server/migration/importer"
+	"cairn/test/testkit"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/tier"
 )
@@ -45,7 +46,7 @@ func TestNeedlessCustomerKey(t *testing.T) {
 			_, _ = rw.Write(data)
 		})
 		w.start()
-		key := noise(1, 32)
+		key := testkit.Content(1, 32)
 		sum := md5.Sum(key)
 		w.new.do("GET", "plain/k", "", nil, prefix+"Algorithm", "AES256",
 			prefix+"Key", base64.StdEncoding.EncodeToString(key), prefix+"Key-Md5", base64.StdEncoding.EncodeToString(sum[:]))

@@ -19,6 +19,7 @@ import (
 
 	"cairn/cluster/rangestate"
 	"cairn/server/migration/importer"
+	"cairn/test/testkit"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/harness"
 	"cairn/test/testkit/tier"
@@ -165,7 +166,7 @@ func TestOutage(t *testing.T) {
 		if _, _, err := w.new.once("GET", "plain/not", "", nil); statusOf(err) != http.StatusServiceUnavailable {
 			t.Error("a version without data:", err)
 		}
-		must(t, w.new.core().Imports.Finish(t.Context(), importer.FinishOptions{AcceptProblems: true}))
+		testkit.Must(t, w.new.core().Imports.Finish(t.Context(), importer.FinishOptions{AcceptProblems: true}))
 		time.Sleep(time.Hour)
 		if s := w.status(); s.Phase != importer.Finishing || !strings.Contains(s.Error, "502") || time.Since(s.ErrorSince) < 59*time.Minute || s.Unsent != 1 {
 			t.Errorf("status %+v", s)
@@ -183,10 +184,10 @@ func TestSimpleStores(t *testing.T) {
 		w := newWorld(t, 10, 1)
 		w.old.makeBucket("plain", unversioned)
 		for i := range 30 {
-			w.old.put(fmt.Sprint("plain/dir", i%5, "/", i), noise(byte(i), i))
+			w.old.put(fmt.Sprint("plain/dir", i%5, "/", i), testkit.Content(uint64(i), i))
 		}
-		w.old.putParts("plain/usual", nil, noise(1, 5<<20), noise(2, 100))
-		w.old.putParts("plain/odd", nil, noise(1, 5<<20+1), noise(2, 100))
+		w.old.putParts("plain/usual", nil, testkit.Content(1, 5<<20), testkit.Content(2, 100))
+		w.old.putParts("plain/odd", nil, testkit.Content(1, 5<<20+1), testkit.Content(2, 100))
 		millis := regexp.MustCompile(`\.\d{3}Z`)
 		coarse := rewriting(func(r *http.Request, h http.Header, body []byte) []byte {
 			if h.Set("Server", "simple"); isRead(r) {
@@ -208,7 +209,7 @@ func TestSimpleStores(t *testing.T) {
 		if v := w.finish(importer.FinishOptions{}, importer.Finished).Total; v.ByHash.Versions != 31 || v.ByLength.Versions != 1 {
 			t.Errorf("report %+v", v)
 		}
-		w.new.want("plain/odd", "", string(noise(1, 5<<20+1))+string(noise(2, 100)))
+		w.new.want("plain/odd", "", string(testkit.Content(1, 5<<20+1))+string(testkit.Content(2, 100)))
 		w.sound()
 	})
 }
@@ -216,7 +217,7 @@ func TestSimpleStores(t *testing.T) {
 // uploads returns the number of uploads in the new store, including those of the import.
 func (w *world) uploads() (n int64) {
 	c := w.new.core()
-	must(w.T, c.Meta.ReadGroup(w.Context(), c.Meta.AllRanges()[0].ID, func(v rangestate.Reader) error {
+	testkit.Must(w.T, c.Meta.ReadGroup(w.Context(), c.Meta.AllRanges()[0].ID, func(v rangestate.Reader) error {
 		counters, err := v.Counters()
 		for _, counter := range counters {
 			n += counter.Row.Uploads
@@ -238,7 +239,7 @@ func TestInterruptedParts(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		w := newWorld(t, 11, 1)
 		w.old.makeBucket("plain", unversioned)
-		w.old.putParts("plain/large", nil, noise(1, 5<<20), noise(2, 5<<20), noise(3, 10))
+		w.old.putParts("plain/large", nil, testkit.Content(1, 5<<20), testkit.Content(2, 5<<20), testkit.Content(3, 10))
 		var firsts atomic.Int32
 		w.old.holding(func(r *http.Request) bool {
 			if isRead(r) && r.URL.Query().Get("partNumber") == "1" {
@@ -253,7 +254,7 @@ func TestInterruptedParts(t *testing.T) {
 			t.Errorf("clients see the import's upload: %s", doc)
 		}
 		w.new.cluster.Nodes[0].Kill()
-		must(t, w.new.cluster.Nodes[0].Start(t.Context()))
+		testkit.Must(t, w.new.cluster.Nodes[0].Start(t.Context()))
 		if v := w.finish(importer.FinishOptions{}, importer.Finished).Total; v.ByHash.Versions != 1 || firsts.Load() != 1 {
 			t.Errorf("the first part was read %d times, report %+v", firsts.Load(), v)
 		}
@@ -266,7 +267,7 @@ func TestPartsOfDeletedVersions(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		w := newWorld(t, 16, 1)
 		w.old.makeBucket("plain", unversioned)
-		w.old.putParts("plain/large", nil, noise(1, 5<<20), noise(3, 10))
+		w.old.putParts("plain/large", nil, testkit.Content(1, 5<<20), testkit.Content(3, 10))
 		w.old.holding(func(r *http.Request) bool { return isRead(r) && r.URL.Query().Get("partNumber") == "2" })
 		w.start()
 		time.Sleep(20 * time.Second)
@@ -314,7 +315,7 @@ func TestEchoesOfAnEarlierImport(t *testing.T) {
 		w.old.holding(func(r *http.Request) bool { return r.Method != http.MethodGet })
 		w.new.delete("history/k", "")
 		w.new.put("history/k", []byte("new"))
-		must(t, w.new.core().Imports.Cancel(t.Context()))
+		testkit.Must(t, w.new.core().Imports.Cancel(t.Context()))
 		w.until("canceled", func(s *importer.Status) bool { return s.Phase == importer.Canceled })
 		time.Sleep(time.Minute)
 		w.old.delete("history/k", "") // as if the request had been under way
@@ -424,23 +425,23 @@ func TestLostAlias(t *testing.T) {
 		w.sound()
 		n := w.new.cluster.Nodes[0]
 		dir := w.new.core().Controller.Drives()[0].Dir() + "/state"
-		must(t, n.Stop())
+		testkit.Must(t, n.Stop())
 		db, err := pebble.Open(dir, &pebble.Options{FS: n.FS()})
-		must(t, err)
+		testkit.Must(t, err)
 		it, err := db.NewIter(nil)
-		must(t, err)
+		testkit.Must(t, err)
 		for it.First(); it.Valid(); it.Next() {
 			switch key := it.Key(); {
 			case key[0] == 'a' && bytes.Contains(key, []byte("lost")):
-				must(t, db.Delete(key, nil))
+				testkit.Must(t, db.Delete(key, nil))
 			case key[0] == 'a', key[0] == 'i':
-				must(t, db.Set(key, []byte{0xff}, nil))
+				testkit.Must(t, db.Set(key, []byte{0xff}, nil))
 			}
 		}
-		must(t, errors.Join(it.Close(), db.Flush(), db.Close()))
-		must(t, n.Start(t.Context()))
+		testkit.Must(t, errors.Join(it.Close(), db.Flush(), db.Close()))
+		testkit.Must(t, n.Start(t.Context()))
 		report, err := w.new.core().Verify(t.Context(), false, nil)
-		must(t, err)
+		testkit.Must(t, err)
 		for _, want := range []string{`"lost": an imported version is not found by its ID`, `"garbled": a row of kind 'a'`, `"null": a row of kind 'i'`} {
 			if !strings.Contains(fmt.Sprint(report.Problems), want) {
 				t.Errorf("%v, want %s", report.Problems, want)

@@ -13,6 +13,7 @@ import (
 	"cairn/server/migration/importer"
 	"cairn/server/replication/site"
 	"cairn/server/status"
+	"cairn/test/testkit"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/tier"
 	"cairn/test/testkit/wait"
@@ -100,7 +101,7 @@ func TestVerifyKnowsUncopiedVersions(t *testing.T) {
 		w.until("indexed", indexed)
 		verify := func() status.Report {
 			report, err := w.new.core().Verify(t.Context(), false, nil)
-			must(t, err)
+			testkit.Must(t, err)
 			return report
 		}
 		if r := verify(); !r.Importing || r.Found != 0 || !strings.Contains(fmt.Sprint(r.Notes), "only that store has the data") {
@@ -124,7 +125,7 @@ func TestUncopiedCompositeChecksum(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		w := newWorld(t, 60, 1)
 		w.old.makeBucket("plain", unversioned)
-		w.old.putParts("plain/k", nil, noise(1, 5<<20), noise(2, 10))
+		w.old.putParts("plain/k", nil, testkit.Content(1, 5<<20), testkit.Content(2, 10))
 		const checksum = "AAAAAA==-2"
 		composite := rewriting(func(_ *http.Request, h http.Header, body []byte) []byte {
 			h.Set("X-Amz-Checksum-Crc32", checksum)
@@ -158,10 +159,10 @@ func TestChangesReachSecondSite(t *testing.T) {
 		w.old.put("locked/undeleted", []byte("data"))
 		marker := w.old.delete("locked/undeleted", "")
 		w.start()
-		must(t, w.new.core().Sites.Put(t.Context(), site.Site{
+		testkit.Must(t, w.new.core().Sites.Put(t.Context(), site.Site{
 			Name: "east", Kind: site.Cairn, Endpoint: "http://east:9000", Plaintext: true, Region: site.DefaultRegion, AccessKey: "west", SecretKey: "secret",
 		}, false))
-		must(t, w.new.core().Objects.PutBucketReplication(t.Context(), root(), "locked", &metapb.ReplicationConfig{Rules: []*metapb.ReplicationRule{
+		testkit.Must(t, w.new.core().Objects.PutBucketReplication(t.Context(), root(), "locked", &metapb.ReplicationConfig{Rules: []*metapb.ReplicationRule{
 			{Id: "all", Site: "east", Bucket: "locked", DeleteMarkers: new(true), VersionDeletes: new(true), Existing: new(true)},
 		}}))
 		arrived := func() {
@@ -214,7 +215,7 @@ func TestPlanReadsAnObject(t *testing.T) {
 			next.ServeHTTP(rw, r)
 		})
 		plan, err := w.new.core().Imports.Plan(t.Context(), options(), nil)
-		must(t, err)
+		testkit.Must(t, err)
 		wantProblems(t, plan.Problems, "unreadable plain/k")
 	})
 }

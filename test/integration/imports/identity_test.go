@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"cairn/server/migration/importer"
+	"cairn/test/testkit"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/tier"
 )
@@ -47,7 +48,7 @@ func TestCairnNeverComparesItselfWithItself(t *testing.T) {
 		w.old.intercept(w.new.inPlace)
 		w.old.put("history/early", []byte("data"))
 		w.new.want("history/first", "", "data")
-		must(t, w.new.core().Imports.Switched(t.Context()))
+		testkit.Must(t, w.new.core().Imports.Switched(t.Context()))
 		w.waitsBecause("this same cairn store")
 		w.old.intercept(nil)
 		w.switched()
@@ -59,7 +60,7 @@ func TestCairnNeverComparesItselfWithItself(t *testing.T) {
 		if r, err := w.new.core().Imports.Compare(t.Context(), nil); err == nil {
 			t.Errorf("the comparison returns %+v, want an error", r)
 		}
-		must(t, w.new.core().Imports.Finish(t.Context(), importer.FinishOptions{}))
+		testkit.Must(t, w.new.core().Imports.Finish(t.Context(), importer.FinishOptions{}))
 		w.waitsBecause("this same cairn store")
 		w.old.intercept(nil)
 		w.finish(importer.FinishOptions{}, importer.Blocked, "late history/late")

@@ -12,6 +12,7 @@ import (
 
 	"cairn/server/migration/importer"
 	"cairn/server/replication/site"
+	"cairn/test/testkit"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/tier"
 )
@@ -27,7 +28,7 @@ func TestEverythingArrives(t *testing.T) {
 			views[b] = w.old.view(b)
 		}
 		plan, err := w.new.core().Imports.Plan(t.Context(), options(), nil)
-		if must(t, err); plan.Total.Versions != 40 || len(plan.Buckets) != 4 || len(plan.Problems.First) > 0 {
+		if testkit.Must(t, err); plan.Total.Versions != 40 || len(plan.Buckets) != 4 || len(plan.Problems.First) > 0 {
 			t.Fatalf("plan %+v", plan)
 		}
 		if _, _, err := w.new.try("HEAD", "plain", "", nil); statusOf(err) != http.StatusNotFound {
@@ -58,7 +59,7 @@ func TestEverythingArrives(t *testing.T) {
 			same(t, "the old store", w.old.view(b), views[b])
 			same(t, "in the end", w.new.view(b), views[b])
 		}
-		if _, part := w.new.do("GET", "plain/parts", "partNumber=2", nil); !bytes.Equal(part, noise(4, 1000)) {
+		if _, part := w.new.do("GET", "plain/parts", "partNumber=2", nil); !bytes.Equal(part, testkit.Content(4, 1000)) {
 			t.Error("the object has other parts")
 		}
 		w.sound()
@@ -93,10 +94,10 @@ func TestUncopiedVersions(t *testing.T) {
 			}
 			return h, data
 		}
-		if h, data := read("plain/parts", "", "Range", "bytes=5242890-5242909"); !bytes.Equal(data, slices.Concat(noise(3, 5<<20+17)[5242890:], noise(4, 13))) || h.Get("X-Amz-Meta-Color") != "red" {
+		if h, data := read("plain/parts", "", "Range", "bytes=5242890-5242909"); !bytes.Equal(data, slices.Concat(testkit.Content(3, 5<<20+17)[5242890:], testkit.Content(4, 13))) || h.Get("X-Amz-Meta-Color") != "red" {
 			t.Errorf("range: %v", h)
 		}
-		if h, data := read("plain/parts", "partNumber=2"); !bytes.Equal(data, noise(4, 1000)) || h.Get("X-Amz-Mp-Parts-Count") != "2" {
+		if h, data := read("plain/parts", "partNumber=2"); !bytes.Equal(data, testkit.Content(4, 1000)) || h.Get("X-Amz-Mp-Parts-Count") != "2" {
 			t.Errorf("part: %v", h)
 		}
 		for _, key := range []string{"retained", "held"} {
@@ -115,7 +116,7 @@ func TestUncopiedVersions(t *testing.T) {
 		w.new.tag("plain/rich", "", "changed here")
 		reading.Store(true)
 		w.new.do("PUT", "plain/copy", "", nil, "X-Amz-Copy-Source", "plain/rich")
-		w.new.want("plain/copy", "", string(noise(1, 200_000)))
+		w.new.want("plain/copy", "", string(testkit.Content(1, 200_000)))
 		w.sound()
 
 		w.old.intercept(nil)
@@ -162,14 +163,14 @@ func TestGoingBack(t *testing.T) {
 		w.old.put("history/hidden", []byte("1"))
 		w.start()
 		w.new.put("plain/replaced", []byte("new"))
-		w.new.putParts("plain/added", nil, noise(1, 5<<20), []byte("end"))
+		w.new.putParts("plain/added", nil, testkit.Content(1, 5<<20), []byte("end"))
 		w.new.delete("plain/deleted", "")
 		w.new.put("history/k", []byte("2"))
 		w.new.delete("history/k", first)
 		marker := w.new.delete("history/hidden", "")
 		w.copied()
 		w.old.want("plain/replaced", "", "new")
-		w.old.want("plain/added", "", string(noise(1, 5<<20))+"end")
+		w.old.want("plain/added", "", string(testkit.Content(1, 5<<20))+"end")
 		w.old.want("plain/deleted", "", "old")
 		w.old.want("history/k", "", "2")
 		w.old.want("history/k", first, "1")
@@ -214,7 +215,7 @@ func TestCancel(t *testing.T) {
 		w.new.put("plain/new", []byte("new"))
 		time.Sleep(10 * time.Second)
 		w.until("copied as far as allowed", func(s *importer.Status) bool { return s.Listed.Versions-s.Left.Versions >= 3 && s.Unsent == 0 })
-		must(t, w.new.core().Imports.Cancel(t.Context()))
+		testkit.Must(t, w.new.core().Imports.Cancel(t.Context()))
 		w.until("canceled", func(s *importer.Status) bool { return s.Phase == importer.Canceled })
 		if keys := lines(w.new.list("plain", false, "", 100)); len(keys) != 4 {
 			t.Errorf("left: %q", keys)
@@ -267,17 +268,17 @@ func TestRepeatedStart(t *testing.T) {
 		w.old.makeBucket("plain", unversioned)
 		w.old.put("plain/k", []byte("data"))
 		c := w.new.core()
-		must(t, c.Sites.Put(t.Context(), site.Site{Name: importer.SiteName, Kind: site.S3, Endpoint: "https://other", Region: "r", AccessKey: "a", SecretKey: "s"}, false))
+		testkit.Must(t, c.Sites.Put(t.Context(), site.Site{Name: importer.SiteName, Kind: site.S3, Endpoint: "https://other", Region: "r", AccessKey: "a", SecretKey: "s"}, false))
 		if err := c.Imports.Start(t.Context(), options()); err == nil || !strings.Contains(err.Error(), "cairn site remove") {
 			t.Fatal(err)
 		}
-		must(t, c.Sites.Remove(t.Context(), importer.SiteName))
+		testkit.Must(t, c.Sites.Remove(t.Context(), importer.SiteName))
 		w.old.holding(isRead)
 		w.start()
 		w.until("indexed", indexed)
 		w.old.intercept(func(rw http.ResponseWriter, _ *http.Request, _ http.Handler) { rw.WriteHeader(http.StatusForbidden) })
 		w.until("denied", func(s *importer.Status) bool { return strings.Contains(s.Error, "root credentials") })
-		must(t, c.Sites.Remove(t.Context(), importer.SiteName))
+		testkit.Must(t, c.Sites.Remove(t.Context(), importer.SiteName))
 		w.until("without a site", func(s *importer.Status) bool { return strings.Contains(s.Error, "no longer registered") })
 		w.start(func(o *importer.Options) { o.Site.AccessKey = "another" })
 		w.finish(importer.FinishOptions{}, importer.Finished)

@@ -9,6 +9,7 @@ import (
 	"cairn/cluster"
 	"cairn/server/core"
 	"cairn/server/migration/importer"
+	"cairn/test/testkit"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/tier"
 )
@@ -17,7 +18,7 @@ import (
 func (w *world) compare(problems ...string) *importer.Report {
 	w.Helper()
 	report, err := w.new.core().Imports.Compare(w.Context(), nil)
-	must(w.T, err)
+	testkit.Must(w.T, err)
 	wantProblems(w.T, report.Problems, problems...)
 	return report
 }
@@ -103,7 +104,7 @@ func TestCutoffPrecedesTheLastPass(t *testing.T) {
 		release := w.old.holding(isPass)
 		w.old.put("history/early", []byte("data"))
 		w.old.tag("history/retagged", "", "early")
-		must(t, w.new.core().Imports.Switched(t.Context()))
+		testkit.Must(t, w.new.core().Imports.Switched(t.Context()))
 		w.old.put("history/late", []byte("data"))
 		w.old.delete("history/early", "")
 		w.new.want("history/late", "", absent)
@@ -150,7 +151,7 @@ func TestRuleAfterSwitchedIsLate(t *testing.T) {
 		w.copied()
 		release := w.old.holding(isPass) // as if the first bucket were large
 		w.old.do("PUT", "early", "lifecycle=", []byte(expireAfterADay))
-		must(t, w.new.core().Imports.Switched(t.Context()))
+		testkit.Must(t, w.new.core().Imports.Switched(t.Context()))
 		w.old.do("PUT", "late", "lifecycle=", []byte(expireAfterADay))
 		release()
 		w.finish(importer.FinishOptions{AcceptProblems: true}, importer.Finished, "late late/")

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"cairn/server/migration/importer"
+	"cairn/test/testkit"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/tier"
 )
@@ -21,7 +22,7 @@ func TestBucketsThatAreLeftOutAreNamed(t *testing.T) {
 			o := options()
 			o.Buckets = buckets
 			p, err := w.new.core().Imports.Plan(t.Context(), o, nil)
-			must(t, err)
+			testkit.Must(t, err)
 			return p.LeftOut
 		}
 		w.old.intercept(func(rw http.ResponseWriter, r *http.Request, next http.Handler) {

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"cairn/server/migration/importer"
+	"cairn/test/testkit"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/tier"
 )
@@ -29,7 +30,7 @@ func TestLossDuringTheLastPass(t *testing.T) {
 		w.until("listed", indexed)
 		w.old.delete("plain/early", "")
 		release := w.old.holding(func(r *http.Request) bool { return isRead(r) || r.URL.Query().Has("versioning") })
-		must(t, w.new.core().Imports.Switched(t.Context()))
+		testkit.Must(t, w.new.core().Imports.Switched(t.Context()))
 		w.new.delete("plain/deleted", "")
 		w.new.put("plain/replaced", []byte("new"))
 		for _, key := range []string{"lost", "read", "deleted", "replaced"} {
@@ -113,7 +114,7 @@ func TestCancelCountsUnsentWrites(t *testing.T) {
 		w.old.holding(func(r *http.Request) bool { return r.Method == http.MethodPut })
 		w.new.put("plain/unsent", []byte("new"))
 		time.Sleep(time.Second)
-		must(t, w.new.core().Imports.Cancel(t.Context()))
+		testkit.Must(t, w.new.core().Imports.Cancel(t.Context()))
 		if s := w.until("canceled", func(s *importer.Status) bool { return s.Phase == importer.Canceled }); s.Unsent != 1 {
 			t.Errorf("%d unsent writes, want 1", s.Unsent)
 		}

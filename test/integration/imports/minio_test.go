@@ -27,6 +27,7 @@ import (
 
 	"cairn/server/migration/importer"
 	"cairn/server/replication/site"
+	"cairn/test/testkit"
 	"cairn/test/testkit/ports"
 	"cairn/test/testkit/seed"
 )
@@ -44,7 +45,7 @@ type program struct {
 
 func startProgram(t *testing.T, env []string, args ...string) *program {
 	log, err := os.Create(filepath.Join(t.TempDir(), "log"))
-	must(t, err)
+	testkit.Must(t, err)
 	p := &program{T: t, env: append(env, "HOME="+t.TempDir()), args: args, log: log}
 	p.start()
 	t.Cleanup(func() {
@@ -59,7 +60,7 @@ func startProgram(t *testing.T, env []string, args ...string) *program {
 func (p *program) start() {
 	p.cmd = exec.Command(p.args[0], p.args[1:]...)
 	p.cmd.Env, p.cmd.Stdout, p.cmd.Stderr = p.env, p.log, p.log
-	must(p.T, p.cmd.Start())
+	testkit.Must(p.T, p.cmd.Start())
 }
 
 func (p *program) kill() {
@@ -89,7 +90,7 @@ func newMigration(t *testing.T, nodes int, tls bool) *migration {
 	if out, err := exec.Command("go", "build", "-o", filepath.Join(m.dir, "cairn"), "cairn/cmd/cairn").CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}
-	must(t, os.Symlink(mc, filepath.Join(m.dir, "mc")))
+	testkit.Must(t, os.Symlink(mc, filepath.Join(m.dir, "mc")))
 	var addrs, drives []string
 	for range nodes {
 		addrs = append(addrs, ports.Reserve(t))
@@ -106,7 +107,7 @@ func newMigration(t *testing.T, nodes int, tls bool) *migration {
 	for _, addr := range addrs {
 		m.minio = append(m.minio, startProgram(t, []string{
 			"MINIO_ROOT_USER=" + rootUser, "MINIO_ROOT_PASSWORD=" + rootPassword, "MINIO_UPDATE=off", "MINIO_CALLHOME_ENABLE=off", "MINIO_BROWSER=off", "MINIO_CI_CD=on",
-			"MINIO_KMS_SECRET_KEY=test:" + base64.StdEncoding.EncodeToString(noise(1, 32)),
+			"MINIO_KMS_SECRET_KEY=test:" + base64.StdEncoding.EncodeToString(testkit.Content(1, 32)),
 		}, append([]string{minio, "server", "--quiet", "--certs-dir", certs, "--address", addr}, drives...)...))
 	}
 	m.oldAt = site.Site{Endpoint: scheme + addrs[0], AccessKey: rootUser, SecretKey: rootPassword, CA: ca}
@@ -136,10 +137,10 @@ func writeCertificate(t *testing.T, dir string) string {
 	server := httptest.NewTLSServer(nil)
 	defer server.Close()
 	key, err := x509.MarshalPKCS8PrivateKey(server.TLS.Certificates[0].PrivateKey)
-	must(t, err)
+	testkit.Must(t, err)
 	cert := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw})
-	must(t, os.WriteFile(filepath.Join(dir, "public.crt"), cert, 0o600))
-	must(t, os.WriteFile(filepath.Join(dir, "private.key"), pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: key}), 0o600))
+	testkit.Must(t, os.WriteFile(filepath.Join(dir, "public.crt"), cert, 0o600))
+	testkit.Must(t, os.WriteFile(filepath.Join(dir, "private.key"), pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: key}), 0o600))
 	return string(cert)
 }
 
@@ -172,19 +173,19 @@ func (m *migration) step(text string, code int) {
 
 func (m *migration) status() (s importer.Status) {
 	m.Helper()
-	must(m.T, json.Unmarshal(m.run("cairn import status --json", 0), &s))
+	testkit.Must(m.T, json.Unmarshal(m.run("cairn import status --json", 0), &s))
 	return s
 }
 
 func (m *migration) report(code int) (r importer.Report) {
 	m.Helper()
-	must(m.T, json.Unmarshal(m.run("cairn import report --json", code), &r))
+	testkit.Must(m.T, json.Unmarshal(m.run("cairn import report --json", code), &r))
 	return r
 }
 
 func documented(t *testing.T) (blocks []string) {
-	text, err := os.ReadFile("../../../docs/migration.md")
-	must(t, err)
+	text, err := os.ReadFile(testkit.RepoPath("docs/migration.md"))
+	testkit.Must(t, err)
 	for _, found := range regexp.MustCompile("(?s)```sh\n(.*?)```").FindAllSubmatch(text, -1) {
 		blocks = append(blocks, string(found[1]))
 	}
@@ -198,7 +199,7 @@ func (c client) fillMany(bucket string, n, size int) {
 	var running sync.WaitGroup
 	for range 16 {
 		running.Go(func() {
-			data := noise(9, size)
+			data := testkit.Content(9, size)
 			for i := int(next.Add(1)) - 1; i < n && !c.Failed(); i = int(next.Add(1)) - 1 {
 				copy(data, manyKey(i))
 				if _, _, err := c.try("PUT", bucket+"/"+manyKey(i), "", data); err != nil {
@@ -227,8 +228,8 @@ func TestMinIO(t *testing.T) {
 func migrate(m *migration, many int) {
 	t := m.T
 	m.old.fill()
-	m.old.put("plain/secret-kms", noise(5, 3000), "Content-Type", "a/b", "X-Amz-Server-Side-Encryption", "aws:kms", "X-Amz-Server-Side-Encryption-Aws-Kms-Key-Id", "test")
-	m.old.putParts("plain/secret-parts", []string{"Content-Type", "a/b", "X-Amz-Server-Side-Encryption", "AES256"}, noise(6, 5<<20), noise(7, 10))
+	m.old.put("plain/secret-kms", testkit.Content(5, 3000), "Content-Type", "a/b", "X-Amz-Server-Side-Encryption", "aws:kms", "X-Amz-Server-Side-Encryption-Aws-Kms-Key-Id", "test")
+	m.old.putParts("plain/secret-parts", []string{"Content-Type", "a/b", "X-Amz-Server-Side-Encryption", "AES256"}, testkit.Content(6, 5<<20), testkit.Content(7, 10))
 	m.old.makeBucket("changing", versioned)
 	for _, key := range []string{"deleted", "retagged"} {
 		m.old.put("changing/"+key, []byte(key))
@@ -255,7 +256,7 @@ func migrate(m *migration, many int) {
 	if _, _, err := app.try("GET", "plain/a", "", nil); statusOf(err) != http.StatusForbidden {
 		t.Error("the application has more permissions in cairn:", err)
 	}
-	m.new.want("many/"+manyKey(many-1), "", manyKey(many-1)+string(noise(9, 600)[len(manyKey(0)):]))
+	m.new.want("many/"+manyKey(many-1), "", manyKey(many-1)+string(testkit.Content(9, 600)[len(manyKey(0)):]))
 	for i, w := range ws.all {
 		w.at.Store(&app)
 		if time.Sleep(time.Second); i == 1 {
@@ -308,13 +309,13 @@ func migrate(m *migration, many int) {
 // TestMinIOGoingBack cancels an import as the manual says, and reads an object with SSE-C on the way.
 func TestMinIOGoingBack(t *testing.T) {
 	m := newMigration(t, 1, true)
-	key := noise(1, 32)
+	key := testkit.Content(1, 32)
 	sum := md5.Sum(key)
 	const prefix = "X-Amz-Server-Side-Encryption-Customer-"
 	customer := []string{prefix + "Algorithm", "AES256", prefix + "Key", base64.StdEncoding.EncodeToString(key), prefix + "Key-Md5", base64.StdEncoding.EncodeToString(sum[:])}
 	m.old.makeBucket("plain", unversioned)
 	m.old.makeBucket("history", versioned)
-	m.old.put("plain/own-key", noise(2, 5000), customer...)
+	m.old.put("plain/own-key", testkit.Content(2, 5000), customer...)
 	m.step("cairn import plan", 3)
 	m.step("cairn import start", 0)
 	m.step("cairn import status --wait", 3)
@@ -322,7 +323,7 @@ func TestMinIOGoingBack(t *testing.T) {
 		t.Error("without its key:", err)
 	}
 	for range 2 { // from the old store, and from the copy
-		if _, data := m.new.do("GET", "plain/own-key", "", nil, customer...); !bytes.Equal(data, noise(2, 5000)) {
+		if _, data := m.new.do("GET", "plain/own-key", "", nil, customer...); !bytes.Equal(data, testkit.Content(2, 5000)) {
 			t.Error("other data")
 		}
 		m.run(`until cairn import status --json | tr -d ' \n' | grep -q '"left":{"versions":0'; do sleep 0.2; done`, 0)
@@ -336,10 +337,10 @@ func TestMinIOGoingBack(t *testing.T) {
 	m.step("cairn import cancel", 0)
 	for _, w := range ws.all {
 		for key := range w.current {
-			must(t, w.checkKey(&m.old, key))
+			testkit.Must(t, w.checkKey(&m.old, key))
 		}
 		if w.versions {
-			must(t, w.checkListing(&m.old))
+			testkit.Must(t, w.checkListing(&m.old))
 		}
 	}
 	m.run(`echo "$MINIO_ROOT_PASSWORD" > minio.secret`, 0)

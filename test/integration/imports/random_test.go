@@ -9,8 +9,9 @@ import (
 	"time"
 
 	"cairn/server/migration/importer"
-	"cairn/test/integration/cores"
+	"cairn/test/testkit"
 	"cairn/test/testkit/bubble"
+	"cairn/test/testkit/cores"
 	"cairn/test/testkit/seed"
 	"cairn/test/testkit/tier"
 	"cairn/test/testkit/wait"
@@ -40,7 +41,7 @@ func keepWorking(t *testing.T, seed uint64) {
 		if n := w.new.cluster.Nodes[rnd.IntN(3)]; rnd.IntN(2) == 0 {
 			n.Kill()
 			time.Sleep(time.Duration(rnd.IntN(10)) * time.Second)
-			must(t, n.Start(t.Context()))
+			testkit.Must(t, n.Start(t.Context()))
 		} else {
 			w.split([]string{"plain", "history"}[rnd.IntN(2)], fmt.Sprint("writer", rnd.IntN(4), "/d1"))
 		}
@@ -60,7 +61,7 @@ func keepWorking(t *testing.T, seed uint64) {
 	status := w.until("ended", func(s *importer.Status) bool { return s.Phase != importer.Finishing })
 	ws.stop()
 	report, err := w.new.core().Imports.Report(t.Context())
-	if must(t, err); status.Phase != importer.Finished {
+	if testkit.Must(t, err); status.Phase != importer.Finished {
 		t.Fatalf("%s: %+v", status.Phase, report.Problems)
 	}
 	for _, writer := range ws.all {

@@ -19,6 +19,7 @@ import (
 
 	"cairn/server/migration/importer"
 	"cairn/server/replication/site"
+	"cairn/test/testkit"
 	"cairn/test/testkit/ports"
 	"cairn/test/testkit/wait"
 )
@@ -60,7 +61,7 @@ func TestWitness(t *testing.T) {
 		witness(t, "minio", func(addr string) *program {
 			return startProgram(t, []string{
 				"MINIO_ROOT_USER=" + rootUser, "MINIO_ROOT_PASSWORD=" + rootPassword, "MINIO_UPDATE=off", "MINIO_CALLHOME_ENABLE=off", "MINIO_BROWSER=off", "MINIO_CI_CD=on",
-				"MINIO_SCANNER_SPEED=fastest", "MINIO_KMS_SECRET_KEY=test:" + base64.StdEncoding.EncodeToString(noise(1, 32)),
+				"MINIO_SCANNER_SPEED=fastest", "MINIO_KMS_SECRET_KEY=test:" + base64.StdEncoding.EncodeToString(testkit.Content(1, 32)),
 			}, binary(t, "MINIO"), "server", "--quiet", "--address", addr, t.TempDir())
 		}, "unlisted hidden/")
 	})
@@ -97,7 +98,7 @@ func witness(t *testing.T, product string, startOld func(addr string) *program, 
 	m.old.do("GET", "", "", nil)
 	m.run("timeout 60 sh -c 'until cairn health; do sleep 0.2; done'", 0)
 	path, err := filepath.Abs("testdata/witness.py")
-	must(t, err)
+	testkit.Must(t, err)
 	script := func(step string) {
 		t.Helper()
 		t.Logf("%s: %s", step, m.run(strings.Join([]string{"python3", path, step, product, "http://" + oldAddr, "http://" + newAddr}, " "), 0))
@@ -136,7 +137,7 @@ func witness(t *testing.T, product string, startOld func(addr string) *program, 
 	var report importer.Report
 	code := min(len(problems), 1) * 3
 	wait.Met(3*time.Minute, func() bool { // MinIO's counts need a scan
-		must(t, json.Unmarshal(m.run("cairn import compare --json || [ $? = 3 ]", 0), &report))
+		testkit.Must(t, json.Unmarshal(m.run("cairn import compare --json || [ $? = 3 ]", 0), &report))
 		return len(report.Problems.First) >= len(problems)
 	})
 	wantProblems(t, report.Problems, problems...)

@@ -1,9 +1,7 @@
 package imports
 
 import (
-	"math/rand/v2"
 	"net/http"
-	"os"
 	"slices"
 	"strings"
 	"sync"
@@ -21,7 +19,8 @@ import (
 	"cairn/server/replication/site"
 	"cairn/server/status"
 	"cairn/storage"
-	"cairn/test/integration/cores"
+	"cairn/test/testkit"
+	"cairn/test/testkit/cores"
 	"cairn/test/testkit/netcluster"
 	"cairn/test/testkit/wait"
 )
@@ -58,41 +57,26 @@ func newSkewedWorld(t *testing.T, seed uint64, nodes int, ahead time.Duration, t
 
 func newPlace(t *testing.T, name string, network *netsim.Network, seed uint64, nodes int, ahead time.Duration, tune ...func(*core.Tuning)) *place {
 	p := &place{handlers: map[*core.Core]http.Handler{}}
-	host := network.Host(netsim.Place{Node: cluster.NodeID(name), Zone: cluster.Zone(name)})
-	p.cluster = cores.New(cores.Options{
-		Zones: nodes, NodesPerZone: 1, Seed: seed, Workers: name == "new", Plaintext: true, Log: os.Getenv("CAIRN_LOG") != "",
-		Env: func(env *core.Env) { env.DialSite = host.Dial }, Ahead: func(string) time.Duration { return ahead },
+	front := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		w.Header().Set("Date", time.Now().Add(ahead).UTC().Format(http.TimeFormat))
+		p.serve(w, r, ahead)
+	})
+	var host *netsim.Host
+	p.cluster, host = cores.NewSite(t, name, network, front, cores.Options{
+		Zones: nodes, NodesPerZone: 1, Seed: seed, Workers: name == "new", Ahead: func(string) time.Duration { return ahead },
 		Tune: func(t *core.Tuning) {
 			for _, change := range tune {
 				change(t)
 			}
 		},
 	})
-	listener, err := host.Listen(name + ":9000")
-	must(t, err)
-	server := &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		w.Header().Set("Date", time.Now().Add(ahead).UTC().Format(http.TimeFormat))
-		p.serve(w, r, ahead)
-	})}
-	go server.Serve(listener)
-	t.Cleanup(func() {
-		server.Close()
-		host.Kill()
-		must(t, p.cluster.Close())
-	})
-	must(t, p.cluster.Start(t.Context()))
+	testkit.Must(t, p.cluster.Start(t.Context()))
 	p.client = newClient(t, site.Site{Endpoint: "http://" + name + ":9000", AccessKey: "client", SecretKey: "secret"}, host.Dial)
 	return p
 }
 
 // core returns a running node.
-func (p *place) core() *core.Core {
-	for ; ; time.Sleep(100 * time.Millisecond) {
-		if n := p.cluster.Nodes[rand.IntN(len(p.cluster.Nodes))].Process(); n != nil {
-			return n.(cores.Node).Core
-		}
-	}
-}
+func (p *place) core() *core.Core { return cores.AnyRunning(p.cluster) }
 
 func root() objects.Account {
 	return objects.Account{ID: config.AccountID(config.RootName), DisplayName: config.RootName}
@@ -254,7 +238,7 @@ func (w *world) sound() {
 	wait.Met(10*time.Minute, func() bool { // a node that was down still lacks shards
 		var err error
 		report, err = w.new.core().Verify(w.Context(), false, nil)
-		must(w.T, err)
+		testkit.Must(w.T, err)
 		return !slices.ContainsFunc(report.Problems, func(p status.Problem) bool { return p.Kind == verify.KindRepairing })
 	})
 	for _, p := range report.Problems {

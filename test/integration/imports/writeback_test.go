@@ -12,6 +12,7 @@ import (
 
 	"cairn/server/migration/importer"
 	"cairn/storage"
+	"cairn/test/testkit"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/tier"
 )
@@ -193,7 +194,7 @@ func TestWriteThatARestoreHasLost(t *testing.T) {
 		mark := w.old.shortMark("plain/k")
 		text, hash, _ := strings.Cut(mark[1], "-")
 		id, err := storage.ParseVersionID(text)
-		must(t, err)
+		testkit.Must(t, err)
 		id.Seq, id.Nonce = id.Seq+1, id.Nonce+1
 		w.old.put("plain/k", []byte("after the backup"), mark[0], id.String()+"-"+hash)
 		w.new.tag("plain/k", "", "sends the key")

@@ -9,6 +9,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"cairn/test/testkit"
 )
 
 // writer is an application that keeps working during a migration. It owns some keys, and checks that each response
@@ -98,9 +100,9 @@ func (w *writer) checkListing(c *client) error {
 func (w *writer) checkAll(c client) {
 	c.Helper()
 	clear(w.deleted)
-	must(c.T, w.checkListing(&c))
+	testkit.Must(c.T, w.checkListing(&c))
 	for key := range w.current {
-		must(c.T, w.checkKey(&c, key))
+		testkit.Must(c.T, w.checkKey(&c, key))
 	}
 	for version, data := range w.written {
 		c.want(w.bucket+"/"+version[0], version[1], data)

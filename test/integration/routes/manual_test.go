@@ -9,6 +9,7 @@ import (
 
 	"cairn/s3api/routing"
 	"cairn/server"
+	"cairn/test/testkit"
 )
 
 func size(n int64) string {
@@ -59,7 +60,7 @@ func TestManualHasTheLimitsOfEveryRoute(t *testing.T) {
 		}
 		want += fmt.Sprintf("| %s | %s | %s |\n", l.api, routes, l.limits)
 	}
-	page, err := os.ReadFile("../../../docs/limits.md")
+	page, err := os.ReadFile(testkit.RepoPath("docs/limits.md"))
 	if err != nil || !strings.Contains(string(page), want+"\n") {
 		t.Errorf("want this table in docs/limits.md (%v):\n%s", err, want)
 	}

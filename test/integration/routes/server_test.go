@@ -14,6 +14,7 @@ import (
 	"cairn/server/config"
 	"cairn/storage/vfsx"
 	"cairn/test/testkit/bubble"
+	"cairn/test/testkit/servertest"
 	"cairn/test/testkit/wait"
 )
 
@@ -38,19 +39,11 @@ func withStore(t *testing.T, test func(*store), change ...func(*config.Config)) 
 		for _, f := range change {
 			f(&cfg)
 		}
-		srv, err := server.New(cfg, server.Env{FS: vfsx.NewMem(), Logger: slog.New(slog.DiscardHandler), Faces: func(_ context.Context, addr string) (net.Listener, error) { return host.Listen(addr) }})
-		if err != nil {
-			t.Fatal(err)
-		}
-		ctx, stop := context.WithCancel(t.Context())
-		done := make(chan error)
-		go func() { done <- srv.Run(ctx) }()
+		listen := func(_ context.Context, addr string) (net.Listener, error) { return host.Listen(addr) }
+		srv := servertest.Start(t, cfg, server.Env{FS: vfsx.NewMem(), Logger: slog.New(slog.DiscardHandler), Faces: listen})
 		defer func() {
 			transport.CloseIdleConnections()
-			stop()
-			if err := <-done; err != nil {
-				t.Error(err)
-			}
+			srv.Stop()
 			time.Sleep(time.Minute) // net/http lingers on connections that it has closed
 		}()
 		wait.Until(t, time.Minute, "a server that listens", func() bool { at, _ := srv.Addrs(); return at != nil })

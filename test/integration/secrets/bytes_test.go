@@ -12,6 +12,7 @@ import (
 	"cairn/server/core"
 	"cairn/storage"
 	"cairn/storage/vfsx"
+	"cairn/test/testkit"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/harness"
 	"cairn/test/testkit/tier"
@@ -107,7 +108,7 @@ func TestNoBytes(t *testing.T) {
 		time.Sleep(10 * time.Minute)
 		wait.Until(t, 30*time.Minute, "the object is archived", func() bool {
 			o, err := c.Objects.HeadObject(t.Context(), harness.Account, &objects.GetInput{Bucket: "bucket", Key: "new--2"})
-			must(t, err)
+			testkit.Must(t, err)
 			return o.Attributes.StorageClass == "GLACIER"
 		})
 		none("after objects were archived")

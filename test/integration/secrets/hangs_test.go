@@ -11,6 +11,7 @@ import (
 	"cairn/server/config"
 	"cairn/server/core"
 	"cairn/storage/vfsx"
+	"cairn/test/testkit"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/harness"
 	"cairn/test/testkit/tier"
@@ -63,7 +64,7 @@ func hangs(t *testing.T, h hang) {
 	open := func() *core.Core {
 		t.Helper()
 		c, err := harness.Open(t.Context(), harness.Options{FS: fs, Dir: "/data", Zones: 1, DrivesPerZone: 5, Workers: true, Config: func(cfg *config.Config) { cfg.EncryptMetadata = h.encrypt }})
-		must(t, err)
+		testkit.Must(t, err)
 		return c
 	}
 	c := open()

@@ -11,6 +11,7 @@ import (
 	"cairn/server/config"
 	"cairn/server/core"
 	"cairn/storage/vfsx"
+	"cairn/test/testkit"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/harness"
 	"cairn/test/testkit/tier"
@@ -26,13 +27,6 @@ func threeDrives(t *testing.T, fs *vfsx.Mem, encrypt bool) *core.Core {
 		t.Fatal(err)
 	}
 	return c
-}
-
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
 }
 
 // waitRebuilt waits until a store uses its three drives, and none of them lacks data.
@@ -65,14 +59,14 @@ func comesLate(t *testing.T, encrypt string, empty bool) {
 	write(t, c, "new")
 	time.Sleep(time.Minute)
 	closed(t, c)
-	must(t, fs.Rename(lateDrive, "/disk"))
+	testkit.Must(t, fs.Rename(lateDrive, "/disk"))
 	if empty {
-		must(t, fs.MkdirAll(lateDrive, 0o755))
+		testkit.Must(t, fs.MkdirAll(lateDrive, 0o755))
 	}
 	c = threeDrives(t, fs, encrypt == "always")
 	time.Sleep(20 * time.Second)
 	if !empty {
-		must(t, fs.Rename("/disk", lateDrive))
+		testkit.Must(t, fs.Rename("/disk", lateDrive))
 	}
 	for range 2 {
 		time.Sleep(10 * time.Minute) // background work must not harm the drive
@@ -110,14 +104,14 @@ func oneBroken(t *testing.T, encrypt, broken bool) {
 	if broken {
 		repair = fs.Inject(vfsx.Fault{Path: lateDrive, Err: syscall.EIO})
 	} else {
-		must(t, fs.Rename(lateDrive, "/disk"))
+		testkit.Must(t, fs.Rename(lateDrive, "/disk"))
 		t.Setenv("CAIRN_SEAL_KEY", now+"\n"+before)
 		c = threeDrives(t, fs, encrypt)
-		must(t, c.Keys.RotateSeal(t.Context()))
+		testkit.Must(t, c.Keys.RotateSeal(t.Context()))
 		time.Sleep(time.Minute)
 		closed(t, c)
 		t.Setenv("CAIRN_SEAL_KEY", now) // docs/keys.md: the second line can go
-		must(t, fs.Rename("/disk", lateDrive))
+		testkit.Must(t, fs.Rename("/disk", lateDrive))
 	}
 	c = threeDrives(t, fs, encrypt)
 	read(t, c, "new")

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"cairn/storage/vfsx"
+	"cairn/test/testkit"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/tier"
 )
@@ -21,15 +22,15 @@ func TestDrivesChangePlaces(t *testing.T) {
 		for range 3 {
 			time.Sleep(10 * time.Minute)
 			closed(t, c)
-			must(t, fs.Rename(lateDrive, "/disk"))
-			must(t, fs.Rename(other, lateDrive))
-			must(t, fs.Rename("/disk", other))
+			testkit.Must(t, fs.Rename(lateDrive, "/disk"))
+			testkit.Must(t, fs.Rename(other, lateDrive))
+			testkit.Must(t, fs.Rename("/disk", other))
 			c = threeDrives(t, fs, true)
 			if n := len(c.Controller.Drives()); n != 3 {
 				t.Errorf("%d of 3 drives are in use", n)
 			}
 			read(t, c, "new")
-			must(t, c.RotateMetadataKeys())
+			testkit.Must(t, c.RotateMetadataKeys())
 		}
 		closed(t, c)
 	})
@@ -45,9 +46,9 @@ func TestKeysInAnEmptyDirectory(t *testing.T) {
 		write(t, c, "new")
 		time.Sleep(time.Minute)
 		closed(t, c)
-		must(t, fs.Rename(lateDrive, "/disk"))
-		must(t, fs.MkdirAll(lateDrive, 0o755))
-		must(t, fs.Rename("/disk/"+vfsx.FileKeysName, lateDrive+"/"+vfsx.FileKeysName))
+		testkit.Must(t, fs.Rename(lateDrive, "/disk"))
+		testkit.Must(t, fs.MkdirAll(lateDrive, 0o755))
+		testkit.Must(t, fs.Rename("/disk/"+vfsx.FileKeysName, lateDrive+"/"+vfsx.FileKeysName))
 		c = threeDrives(t, fs, true)
 		time.Sleep(10 * time.Minute) // the drive must stay in use
 		waitRebuilt(t, c)

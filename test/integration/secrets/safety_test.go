@@ -10,6 +10,7 @@ import (
 	"cairn/cluster/seal"
 	"cairn/s3api/kms"
 	"cairn/storage/vfsx"
+	"cairn/test/testkit"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/harness"
 	"cairn/test/testkit/tier"
@@ -131,10 +132,10 @@ func TestKeySharesOnAMissingDriveDoNotCount(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		fs := vfsx.NewMem()
 		c, err := harness.Open(t.Context(), harness.Options{FS: ownDisks{fs}, Dir: "/data", Zones: 1, DrivesPerZone: 4, Workers: true})
-		must(t, err)
+		testkit.Must(t, err)
 		defer closed(t, c)
 		_, err = c.Keys.Create(t.Context(), kms.Spec{})
-		must(t, err)
+		testkit.Must(t, err)
 		protection := func(want string) {
 			t.Helper()
 			wait.NoError(t, 10*time.Minute, func() error {
@@ -145,7 +146,7 @@ func TestKeySharesOnAMissingDriveDoNotCount(t *testing.T) {
 			})
 		}
 		protection("Any one drive can fail.")
-		must(t, fs.Rename("/data/zone-a/drive-4", "/away"))
+		testkit.Must(t, fs.Rename("/data/zone-a/drive-4", "/away"))
 		protection("No drive may fail. The encryption keys would be lost")
 	})
 }

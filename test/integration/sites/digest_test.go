@@ -17,6 +17,7 @@ import (
 	"cairn/s3api/objects"
 	"cairn/s3api/replication"
 	"cairn/server/status"
+	"cairn/test/testkit"
 	"cairn/test/testkit/harness"
 	"cairn/test/testkit/tier"
 )
@@ -24,7 +25,7 @@ import (
 // A replica has the ETag of its source, whatever its parts contain.
 func TestVerifyComparesParts(t *testing.T) {
 	small(t, func(t *testing.T, w *world) {
-		w.east.putParts("k", nil, content(1, 9))
+		w.east.putParts("k", nil, testkit.Content(1, 9))
 		ctx, east, west := t.Context(), w.east.core().Objects, w.west.core().Objects
 		b, err := east.HeadBucket(ctx, harness.Account, bucket)
 		w.east.must(err)
@@ -35,12 +36,12 @@ func TestVerifyComparesParts(t *testing.T) {
 		offer, err := west.PutReplica(ctx, harness.Account, bucket, v, nil)
 		w.west.must(err)
 		part := &sitepb.PartRequest{Key: v.Key, Upload: offer.Upload, Part: &metapb.PartRow{Number: 1, Size: 9, Etag: strings.Repeat("0", 32)}}
-		w.west.must(west.PutReplicaPart(ctx, harness.Account, bucket, part, bytes.NewReader(content(2, 9))))
+		w.west.must(west.PutReplicaPart(ctx, harness.Account, bucket, part, bytes.NewReader(testkit.Content(2, 9))))
 		_, err = west.CompleteReplica(ctx, harness.Account, bucket, &sitepb.CompleteRequest{Version: v, Upload: offer.Upload})
 		w.west.must(err)
 
 		w.east.replicate(everything(w.west))
-		w.east.putParts("intact", nil, content(3, 9))
+		w.east.putParts("intact", nil, testkit.Content(3, 9))
 		w.east.drain()
 		if report := w.east.verify(w.west); report.Differing != 1 || report.Differences[0].Key != "k" || report.Differences[0].Kind != status.DiffersContent {
 			t.Errorf("%+v", report)
@@ -70,7 +71,7 @@ func TestVerifyWithASiteThatHasNoDetails(t *testing.T) {
 			return true
 		})
 		w.east.replicate(everything(w.west))
-		w.east.putParts("k", nil, content(1, 9))
+		w.east.putParts("k", nil, testkit.Content(1, 9))
 		w.east.drain()
 		if report := w.east.verify(w.west); !report.Equal || !report.Basic {
 			t.Errorf("%+v", report)
@@ -143,7 +144,7 @@ func TestMergePlanOfSeveralPages(t *testing.T) {
 		w.east.drain()
 		w.east.must(w.east.core().Objects.PutBucketReplication(t.Context(), harness.Account, bucket, nil))
 		for _, key := range []string{"k0999", "k2099"} { // the two versions of the first one are on different pages
-			w.east.put(key, content(1, 1))
+			w.east.put(key, testkit.Content(1, 1))
 		}
 		w.west.put("only there", nil)
 		plan, err := w.east.core().Replication.PlanRule(t.Context(), harness.Account, bucket, "west/"+bucket)

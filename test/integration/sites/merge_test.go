@@ -7,6 +7,7 @@ import (
 
 	"cairn/cluster"
 	"cairn/proto/metapb"
+	"cairn/test/testkit"
 	"cairn/test/testkit/harness"
 )
 
@@ -22,8 +23,8 @@ func TestDestinationStartsAgainAfterAMerge(t *testing.T) {
 					t.Fatal("no split")
 				}
 				for i := range 20 {
-					w.east.put(fmt.Sprint("a", i), content(1, 100))
-					w.east.put(fmt.Sprint("z", i), content(2, 100))
+					w.east.put(fmt.Sprint("a", i), testkit.Content(1, 100))
+					w.east.put(fmt.Sprint("z", i), testkit.Content(2, 100))
 				}
 				w.east.drain()
 				w.equal()

@@ -24,6 +24,7 @@ import (
 	"cairn/server/replication/site"
 	"cairn/server/status"
 	"cairn/storage"
+	"cairn/test/testkit"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/harness"
 	"cairn/test/testkit/tier"
@@ -211,7 +212,7 @@ func TestPlainOutage(t *testing.T) {
 			m.delete(prefix+"deleted", "")
 			m.until("interrupted", func(s status.Replication) bool { return s.Error != "" })
 			for n := range 12 {
-				m.put(fmt.Sprint(prefix, n%3), content(uint64(n), 100))
+				m.put(fmt.Sprint(prefix, n%3), testkit.Content(uint64(n), 100))
 			}
 			m.tag(prefix+"tagged", "", "late")
 			if time.Sleep(20 * time.Second); m.status().Failed != 0 || m.status().Pending != 8 {
@@ -221,7 +222,7 @@ func TestPlainOutage(t *testing.T) {
 			w.west.intercept(nil)
 			m.settle()
 			m.wantNone(prefix + "deleted")
-			m.wantCopy(prefix+"2", content(11, 100))
+			m.wantCopy(prefix+"2", testkit.Content(11, 100))
 			if n := m.count("", "versions=&prefix="+fmt.Sprint(i), "<Version>"); n != 5 || m.count(prefix+"tagged", "tagging=", "late") != 1 {
 				t.Fatalf("%d versions, want 5, or the tag is missing", n)
 			}
@@ -246,7 +247,7 @@ func TestPlainRepeatedEntries(t *testing.T) {
 				e := entries[len(entries)-1-rnd.IntN(min(3, len(entries)))]
 				m.delete(e[0], e[1])
 			default:
-				entries = append(entries, [2]string{key, m.put(key, content(uint64(i), 10))})
+				entries = append(entries, [2]string{key, m.put(key, testkit.Content(uint64(i), 10))})
 			}
 			if len(entries) > 0 { // at the same time as the leader
 				e := entries[rnd.IntN(len(entries))]
@@ -372,7 +373,7 @@ func TestPlainUploads(t *testing.T) {
 // the link is broken, second parts fail.
 func (m *mirror) interruptUploads(broken func(bool)) {
 	broken(true)
-	first := content(1, 5<<20)
+	first := testkit.Content(1, 5<<20)
 	m.putParts("resumed a+b", nil, first, []byte("end"))
 	m.putParts("replaced", nil, first, []byte("end"))
 	deleted := m.putParts("deleted", nil, first, []byte("end"))
@@ -412,7 +413,7 @@ func TestPlainLargeVersionBlocksNothing(t *testing.T) {
 			}
 			return false
 		})
-		m.put("key", content(1, 2<<20))
+		m.put("key", testkit.Content(1, 2<<20))
 		for i := range 6 { // more batches than the lane sends at a time
 			time.Sleep(time.Second)
 			m.tag("key", old, fmt.Sprint(i))
@@ -427,7 +428,7 @@ func TestPlainLargeVersionBlocksNothing(t *testing.T) {
 			t.Errorf("%v, %+v", err, s)
 		}
 		m.settle()
-		if m.wantCopy("key", content(1, 2<<20)); writes.Load() != 1 {
+		if m.wantCopy("key", testkit.Content(1, 2<<20)); writes.Load() != 1 {
 			t.Errorf("%d writes", writes.Load())
 		}
 	})

@@ -18,6 +18,7 @@ import (
 	"cairn/server/replication/s3dest"
 	"cairn/server/replication/site"
 	"cairn/server/status"
+	"cairn/test/testkit"
 	"cairn/test/testkit/harness"
 )
 
@@ -175,11 +176,11 @@ func (m *mirror) exerciseObjects() {
 		m.put(key, nil)
 	}
 	for i := range 5 {
-		m.put("often", content(uint64(i), 1000))
+		m.put("often", testkit.Content(uint64(i), 1000))
 	}
-	m.put("large", content(1, 3<<20))
-	m.putParts("parts", nil, content(2, 5<<20), content(3, 9))
-	m.putParts("one part+", nil, content(4, 9))
+	m.put("large", testkit.Content(1, 3<<20))
+	m.putParts("parts", nil, testkit.Content(2, 5<<20), testkit.Content(3, 9))
+	m.putParts("one part+", nil, testkit.Content(4, 9))
 	m.put("full", []byte("x"), with(&metapb.Attributes{User: []*metapb.KV{{Name: "a", Value: strings.Repeat("v", 2000)}}}))
 	id := m.put("headers", []byte("data"), with(&metapb.Attributes{
 		ContentType: "text/x-test", StorageClass: "STANDARD_IA", Tags: []*metapb.KV{{Name: "a b", Value: "c+d=e/f"}},
@@ -191,12 +192,12 @@ func (m *mirror) exerciseObjects() {
 		m.wantCopy(key, nil)
 	}
 	m.wantCopy("existing", []byte("older than the rule"))
-	m.wantCopy("often", content(4, 1000))
-	m.wantCopy("large", content(1, 3<<20))
-	m.wantCopy("one part+", content(4, 9))
+	m.wantCopy("often", testkit.Content(4, 1000))
+	m.wantCopy("large", testkit.Content(1, 3<<20))
+	m.wantCopy("one part+", testkit.Content(4, 9))
 	m.wantCopy("full", []byte("x"))
 	o, _ := m.get("parts", "")
-	if got := m.wantCopy("parts", append(content(2, 5<<20), content(3, 9)...)).Get("ETag"); strings.Trim(got, `"`) != strings.Trim(o.ETag, `"`) {
+	if got := m.wantCopy("parts", append(testkit.Content(2, 5<<20), testkit.Content(3, 9)...)).Get("ETag"); strings.Trim(got, `"`) != strings.Trim(o.ETag, `"`) {
 		m.Errorf("ETag %s, want %s", got, o.ETag)
 	}
 	h := m.wantCopy("headers", []byte("data"))

@@ -18,6 +18,7 @@ import (
 	"cairn/proto/metapb"
 	"cairn/server/replication/s3dest"
 	"cairn/server/replication/site"
+	"cairn/test/testkit"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/tier"
 )
@@ -216,14 +217,14 @@ func TestProfiles(t *testing.T) {
 				m.put("cached", []byte("data"), with(headers("Cache-Control", "max-age=60")))
 				m.put("expires", []byte("data"), with(headers("Expires", "Wed, 02 Jan 2030 00:00:00 GMT")))
 				m.put("gzip", []byte("data"), with(headers("Content-Encoding", "gzip")))
-				uneven := [][]byte{content(1, 5<<20), content(2, 5<<20+1)}
+				uneven := [][]byte{testkit.Content(1, 5<<20), testkit.Content(2, 5<<20+1)}
 				m.putParts("uneven", nil, uneven...)
-				m.putParts("even", nil, content(3, 5<<20), []byte("end"))
+				m.putParts("even", nil, testkit.Content(3, 5<<20), []byte("end"))
 				m.putParts("one part", nil, []byte("only"))
 				m.settle()
 				m.wantCopy("uneven", slices.Concat(uneven...))
 				o, _ := m.get("even", "")
-				if got := m.wantCopy("even", append(content(3, 5<<20), "end"...)).Get("ETag"); strings.Trim(got, `"`) != strings.Trim(o.ETag, `"`) {
+				if got := m.wantCopy("even", append(testkit.Content(3, 5<<20), "end"...)).Get("ETag"); strings.Trim(got, `"`) != strings.Trim(o.ETag, `"`) {
 					t.Errorf("ETag %s, want %s", got, o.ETag)
 				}
 				m.wantDifferences()
@@ -249,7 +250,7 @@ func TestProfiles(t *testing.T) {
 func TestUploadsResumeWithoutUnlistedParts(t *testing.T) {
 	tier.Integration(t)
 	profileWorld(t, profiles()["Ceph"], func(m *mirror, store *mock) {
-		parts := [][]byte{content(1, 5<<20), content(2, 5<<20), []byte("end")}
+		parts := [][]byte{testkit.Content(1, 5<<20), testkit.Content(2, 5<<20), []byte("end")}
 		for key, step := range map[string][2]string{"part": {"PUT", "partNumber=2&"}, "completion": {"POST", "uploadId="}} {
 			stop := store.failing(step[0], step[1])
 			m.putParts(key, nil, parts...)
@@ -273,7 +274,7 @@ func TestUploadWithEvenPartsResumes(t *testing.T) {
 		store.fails.Store(new(func(r *http.Request) bool {
 			return r.Method == http.MethodPost && r.URL.Query().Has("uploadId") && completions.Add(1) == 2
 		}))
-		m.putParts("uneven", nil, content(1, 5<<20), content(2, 5<<20+1))
+		m.putParts("uneven", nil, testkit.Content(1, 5<<20), testkit.Content(2, 5<<20+1))
 		m.drain()
 		if m.wantDifferences(); store.sent()["uneven"] != 3 || m.uploads() != 0 {
 			t.Errorf("two parts and then one were sent with %d requests, and %d uploads are left", store.sent()["uneven"], m.uploads())

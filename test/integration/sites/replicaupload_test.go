@@ -14,6 +14,7 @@ import (
 	"cairn/s3api/objects"
 	"cairn/storage"
 	"cairn/storage/errs"
+	"cairn/test/testkit"
 	"cairn/test/testkit/harness"
 	"cairn/test/testkit/wait"
 )
@@ -32,7 +33,7 @@ func (w *world) heldUpload() (version string, upload storage.UploadID, release f
 		return true
 	})
 	w.east.replicate(everything(w.west))
-	version = w.east.putParts("k", nil, content(1, 5<<20), content(2, 9))
+	version = w.east.putParts("k", nil, testkit.Content(1, 5<<20), testkit.Content(2, 9))
 	wait.NoError(w.T, time.Minute, func() error {
 		if asked.Load() == 0 {
 			return errs.New(errs.NotFound, "", "", "the parts have not arrived")
@@ -62,7 +63,7 @@ func TestClientCannotWriteIntoAReplica(t *testing.T) {
 			t.Errorf("clients see the uploads %v of %v", uploads.Uploads, upload)
 		}
 		if _, err := s.UploadPart(t.Context(), harness.Account, &objects.UploadPartInput{
-			Bucket: bucket, Key: "k", UploadID: upload.String(), Number: 3, Body: harness.NewBody(content(3, 9)),
+			Bucket: bucket, Key: "k", UploadID: upload.String(), Number: 3, Body: harness.NewBody(testkit.Content(3, 9)),
 		}); !errs.Is(err, errs.NoSuchUpload) {
 			t.Errorf("UploadPart returns %v", err)
 		}
@@ -74,7 +75,7 @@ func TestReplicaWithAnotherPartIsSentAgain(t *testing.T) {
 	small(t, func(t *testing.T, w *world) {
 		version, upload, release := w.heldUpload()
 		in := &sitepb.PartRequest{Key: []byte("k"), Upload: upload.String(), Part: &metapb.PartRow{Number: 3, Size: 9, Etag: "0123"}}
-		w.west.must(w.west.core().Objects.PutReplicaPart(t.Context(), harness.Account, bucket, in, bytes.NewReader(content(3, 9))))
+		w.west.must(w.west.core().Objects.PutReplicaPart(t.Context(), harness.Account, bucket, in, bytes.NewReader(testkit.Content(3, 9))))
 		release()
 		time.Sleep(time.Minute)
 		w.east.drain()

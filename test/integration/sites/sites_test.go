@@ -21,8 +21,9 @@ import (
 	"cairn/server/status"
 	"cairn/storage"
 	"cairn/storage/errs"
-	"cairn/test/integration/cores"
+	"cairn/test/testkit"
 	"cairn/test/testkit/bubble"
+	"cairn/test/testkit/cores"
 	"cairn/test/testkit/harness"
 	"cairn/test/testkit/tier"
 	"cairn/test/testkit/wait"
@@ -54,8 +55,8 @@ func TestEveryKindOfVersion(t *testing.T) {
 		}
 		fill := func(prefix string) {
 			for i, size := range []int{0, 7, 3000, 300_000, 1_100_000} {
-				w.east.put(fmt.Sprint(prefix, "plain"), content(uint64(i), size))
-				w.east.put(fmt.Sprint(prefix, "a b+ü//../", i), content(uint64(i), size), encrypted, func(in *objects.PutInput) {
+				w.east.put(fmt.Sprint(prefix, "plain"), testkit.Content(uint64(i), size))
+				w.east.put(fmt.Sprint(prefix, "a b+ü//../", i), testkit.Content(uint64(i), size), encrypted, func(in *objects.PutInput) {
 					in.Attributes = &metapb.Attributes{
 						ContentType: "text/plain", User: []*metapb.KV{{Name: "who", Value: "me"}}, Tags: []*metapb.KV{{Name: "a", Value: "b"}}, StorageClass: "STANDARD_IA",
 						LockMode: "COMPLIANCE", LockUntilMs: time.Now().Add(time.Hour).UnixMilli(),
@@ -64,7 +65,7 @@ func TestEveryKindOfVersion(t *testing.T) {
 			}
 			w.east.delete(prefix+"plain", "")
 			w.east.delete(prefix+"gone", w.east.put(prefix+"gone", nil))
-			w.east.tag(prefix+"parts", w.east.putParts(prefix+"parts", &objects.EncryptionInput{Mode: metapb.Encryption_SSE_S3}, content(1, 5<<20), content(2, 9)), "x")
+			w.east.tag(prefix+"parts", w.east.putParts(prefix+"parts", &objects.EncryptionInput{Mode: metapb.Encryption_SSE_S3}, testkit.Content(1, 5<<20), testkit.Content(2, 9)), "x")
 		}
 		fill("old/")
 		w.east.wantStatus("old/parts", "", metapb.ReplicationStatus_NOT_REPLICATED)
@@ -96,7 +97,7 @@ func TestOutage(t *testing.T) {
 		w.east.drain()
 		w.setLink(netsim.Rule{BlackHole: true})
 		cut := time.Now()
-		w.east.put("k", content(1, 5000))
+		w.east.put("k", testkit.Content(1, 5000))
 		if took := time.Since(cut); took > time.Second {
 			t.Errorf("a write took %v", took)
 		}
@@ -136,7 +137,7 @@ func TestFailuresStayAlone(t *testing.T) {
 			}
 			return false
 		})
-		secret := w.east.put("customer", content(1, 5000), func(in *objects.PutInput) {
+		secret := w.east.put("customer", testkit.Content(1, 5000), func(in *objects.PutInput) {
 			in.Encryption = &objects.EncryptionInput{Mode: metapb.Encryption_SSE_C, Customer: &objects.CustomerKey{1}}
 		})
 		for _, key := range []string{"before", "poison", "after"} {
@@ -208,8 +209,8 @@ func TestDestinationStartsAgain(t *testing.T) {
 	small(t, func(t *testing.T, w *world) {
 		w.east.replicate(everything(w.west))
 		w.west.replicate(everything(w.east))
-		w.east.put("from east", content(1, 5000))
-		w.west.put("from west", content(2, 5000))
+		w.east.put("from east", testkit.Content(1, 5000))
+		w.west.put("from west", testkit.Content(2, 5000))
 		w.east.drain()
 		w.west.drain()
 		w.setLink(netsim.Rule{Partition: true})
@@ -270,11 +271,11 @@ func TestLimitAndRemoval(t *testing.T) {
 		w.east.drain()
 		received := w.west.countBytes()
 		for _, key := range []string{"a", "b", "c", "d"} {
-			w.east.put(key, content(1, 4<<20))
+			w.east.put(key, testkit.Content(1, 4<<20))
 		}
 		time.Sleep(5 * time.Second)
 		before := received.Load()
-		w.east.put("a small one", content(2, 2000))
+		w.east.put("a small one", testkit.Content(2, 2000))
 		time.Sleep(3 * time.Second)
 		w.west.wantStatus("a small one", "", metapb.ReplicationStatus_REPLICA)
 		time.Sleep(27 * time.Second)
@@ -309,7 +310,7 @@ func TestPartsAreNotSentAgain(t *testing.T) {
 			}
 			return false
 		})
-		w.east.putParts("k", nil, content(1, storage.PartBytesMin), content(2, 10))
+		w.east.putParts("k", nil, testkit.Content(1, storage.PartBytesMin), testkit.Content(2, 10))
 		w.east.drain()
 		if w.equal(); parts.Load() != 2 || completes.Load() != 3 {
 			t.Errorf("%d parts and %d completions were sent", parts.Load(), completes.Load())
@@ -350,7 +351,7 @@ func TestRemovalAtANodeThatIsCutOff(t *testing.T) {
 		w.east.replicate(everything(w.west))
 		w.east.drain()
 		received := w.west.countBytes()
-		w.east.put("k", content(1, 1<<20)) // it is in the sender's memory for a minute
+		w.east.put("k", testkit.Content(1, 1<<20)) // it is in the sender's memory for a minute
 		time.Sleep(3 * time.Second)
 		wait.Until(t, 20*time.Second, "the first bytes arrive", func() bool { return received.Load() > 0 })
 		nodes := w.east.cluster.Nodes

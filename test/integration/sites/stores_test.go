@@ -21,7 +21,8 @@ import (
 	"cairn/s3api/objects"
 	"cairn/server/replication/site"
 	"cairn/server/status"
-	"cairn/test/integration/cores"
+	"cairn/test/testkit"
+	"cairn/test/testkit/cores"
 	"cairn/test/testkit/harness"
 	"cairn/test/testkit/ports"
 	"cairn/test/testkit/wait"
@@ -41,7 +42,7 @@ func TestOtherStores(t *testing.T) {
 	}
 	t.Run("MinIO", func(t *testing.T) {
 		addr := ports.Reserve(t)
-		startMinIO(t, addr, "MINIO_KMS_SECRET_KEY=test:"+base64.StdEncoding.EncodeToString(content(1, 32)))
+		startMinIO(t, addr, "MINIO_KMS_SECRET_KEY=test:"+base64.StdEncoding.EncodeToString(testkit.Content(1, 32)))
 		replicateTo(t, addr, true, "encryption", "conditional-put")
 	})
 	t.Run("MinIO without versioning and KMS", func(t *testing.T) {
@@ -130,11 +131,11 @@ func replicateTo(t *testing.T, addr string, locks bool, features ...string) {
 	m.register(rejects...)
 	m.exercise()
 
-	m.put("huge", content(7, 65<<20))
-	m.putParts("secret parts", encryptedIf(m.has("encryption")), content(8, 5<<20), content(9, 9))
+	m.put("huge", testkit.Content(7, 65<<20))
+	m.putParts("secret parts", encryptedIf(m.has("encryption")), testkit.Content(8, 5<<20), testkit.Content(9, 9))
 	m.settle()
-	m.wantCopy("huge", content(7, 65<<20))
-	m.wantCopy("secret parts", append(content(8, 5<<20), content(9, 9)...))
+	m.wantCopy("huge", testkit.Content(7, 65<<20))
+	m.wantCopy("secret parts", append(testkit.Content(8, 5<<20), testkit.Content(9, 9)...))
 	m.wantDifferences()
 	m.exerciseImpossibleKeys()
 

@@ -19,8 +19,9 @@ import (
 	"cairn/s3api/objects"
 	"cairn/server/status"
 	"cairn/storage"
-	"cairn/test/integration/cores"
+	"cairn/test/testkit"
 	"cairn/test/testkit/bubble"
+	"cairn/test/testkit/cores"
 	"cairn/test/testkit/harness"
 	"cairn/test/testkit/netcluster"
 	"cairn/test/testkit/seed"
@@ -75,7 +76,7 @@ func (l *ledger) client(ctx context.Context, p *place, rnd *rand.Rand) {
 			if rnd.IntN(40) == 0 {
 				size = 1_200_000
 			}
-			data := content(rnd.Uint64(), size)
+			data := testkit.Content(rnd.Uint64(), size)
 			if out, err := p.tryPut(ctx, key, data); err == nil {
 				l.add(&written{key: key, id: out.VersionID, data: fingerprint(data)})
 			}

@@ -4,9 +4,7 @@ import (
 	"bytes"
 	"context"
 	"fmt"
-	"math/rand/v2"
 	"net/http"
-	"os"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -22,7 +20,7 @@ import (
 	"cairn/server/replication/site"
 	"cairn/server/status"
 	"cairn/storage"
-	"cairn/test/integration/cores"
+	"cairn/test/testkit/cores"
 	"cairn/test/testkit/harness"
 	"cairn/test/testkit/netcluster"
 	"cairn/test/testkit/wait"
@@ -63,19 +61,9 @@ func newWorld(t *testing.T, seed uint64, nodes int) *world {
 
 func newPlace(t *testing.T, name string, network *netsim.Network, seed uint64, nodes int) *place {
 	p := &place{T: t, name: name, handlers: map[*core.Core]http.Handler{}, secret: "secret of " + name}
-	host := network.Host(netsim.Place{Node: cluster.NodeID(name), Zone: cluster.Zone(name)})
-	p.cluster = cores.New(cores.Options{
-		Zones: nodes, NodesPerZone: 1, Seed: seed, Workers: true, Plaintext: true, Log: os.Getenv("CAIRN_LOG") != "",
-		Env: func(env *core.Env) { env.DialSite = host.Dial }, Ahead: func(string) time.Duration { return time.Duration(p.ahead.Load()) },
-	})
-	listener, err := host.Listen(name + ":9000")
-	p.must(err)
-	server := &http.Server{Handler: p}
-	go server.Serve(listener)
-	t.Cleanup(func() {
-		server.Close()
-		host.Kill()
-		p.must(p.cluster.Close())
+	p.cluster, _ = cores.NewSite(t, name, network, p, cores.Options{
+		Zones: nodes, NodesPerZone: 1, Seed: seed, Workers: true,
+		Ahead: func(string) time.Duration { return time.Duration(p.ahead.Load()) },
 	})
 	p.must(cores.Start(t.Context(), p.cluster))
 	p.must(p.core().Objects.PutBucketVersioning(t.Context(), harness.Account, bucket, true))
@@ -90,13 +78,7 @@ func (p *place) must(err error) {
 }
 
 // core returns a running node.
-func (p *place) core() *core.Core {
-	for ; ; time.Sleep(100 * time.Millisecond) {
-		if n := p.cluster.Nodes[rand.IntN(len(p.cluster.Nodes))].Process(); n != nil {
-			return n.(cores.Node).Core
-		}
-	}
-}
+func (p *place) core() *core.Core { return cores.AnyRunning(p.cluster) }
 
 // awaitReady waits until every node serves clients. In a new cluster, the first node is the only voter, so the others
 // lose their sessions while it is down, and rightly refuse requests until they have reconnected.
@@ -154,13 +136,6 @@ func (p *place) replicate(cfg *metapb.ReplicationConfig) {
 }
 
 func (w *world) setLink(rules ...netsim.Rule) { w.east.must(w.link.Set(netsim.Rules{Rules: rules})) }
-
-// content returns the bytes of an object, which its seed and size define.
-func content(seed uint64, size int) []byte {
-	p := make([]byte, size)
-	_, _ = rand.NewChaCha8([32]byte{byte(seed), byte(seed >> 8), byte(seed >> 16)}).Read(p)
-	return p
-}
 
 func (p *place) tryPut(ctx context.Context, key string, body []byte, change ...func(*objects.PutInput)) (*objects.PutOutput, error) {
 	in := &objects.PutInput{Bucket: bucket, Key: storage.Key(key), Body: harness.NewBody(body), Attributes: &metapb.Attributes{}}

@@ -11,7 +11,6 @@ import (
 	"net"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
@@ -20,6 +19,7 @@ import (
 	"time"
 
 	"cairn/server/status"
+	"cairn/test/testkit"
 	"cairn/test/testkit/linear"
 	"cairn/test/testkit/linear/s3store"
 	"cairn/test/testkit/seed"
@@ -69,10 +69,7 @@ func backbone() string { return projectName() + "_backbone" }
 func run(ctx context.Context, args ...string) (string, error) {
 	cmd := exec.CommandContext(ctx, args[0], args[1:]...)
 	cmd.Env = append(os.Environ(), "CAIRN_BACKBONE="+backbone(), "CAIRN_ROOT_ACCESS_KEY="+access, "CAIRN_ROOT_SECRET_KEY="+secret)
-	root, err := filepath.Abs(filepath.Join("..", "..", ".."))
-	if err != nil {
-		return "", err
-	}
+	root := testkit.RepoPath()
 	cmd.Dir = root
 	out, err := cmd.CombinedOutput()
 	if err != nil {

@@ -13,15 +13,14 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"cairn/test/testkit"
 )
 
 // tour runs the README's tour, in a folder of its own, each aws command at the next of three nodes in three zones: what
 // one acknowledged, the next one reads and lists.
 func (p *project) tour(t *testing.T) {
-	root, err := filepath.Abs(filepath.Join("..", "..", ".."))
-	if err != nil {
-		t.Fatal(err)
-	}
+	root := testkit.RepoPath()
 	text, err := os.ReadFile(filepath.Join(root, "README.md"))
 	if err != nil {
 		t.Fatal(err)

@@ -11,6 +11,8 @@ import (
 	"unsafe"
 
 	"golang.org/x/sys/unix"
+
+	"cairn/test/testkit"
 )
 
 // disk is a file system of its own, in a file, as a disk of a server is: it can be mounted late, go to another slot,
@@ -47,12 +49,7 @@ func newDisk(t *testing.T, dir, name string) *disk {
 	return d
 }
 
-func (d *disk) must(err error) {
-	d.t.Helper()
-	if err != nil {
-		d.t.Fatal(err)
-	}
-}
+func (d *disk) must(err error) { d.t.Helper(); testkit.Must(d.t, err) }
 
 // put mounts the disk where a server looks for one.
 func (d *disk) put(slot string) {

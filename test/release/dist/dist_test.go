@@ -16,6 +16,7 @@ import (
 	"testing"
 	"time"
 
+	"cairn/test/testkit"
 	"cairn/test/testkit/linear"
 	"cairn/test/testkit/linear/s3store"
 )
@@ -46,10 +47,7 @@ const nextVersion = "0.4.0"
 // releases makes three of this commit: v0.1.0, the same again as somebody else would, and one without a tag.
 func releases(t *testing.T) (first, again, next string) {
 	t.Helper()
-	root, err := filepath.Abs(filepath.Join("..", "..", ".."))
-	if err != nil {
-		t.Fatal(err)
-	}
+	root := testkit.RepoPath()
 	dir := t.TempDir()
 	program := filepath.Join(dir, "packaging")
 	if out, err := command(t.Context(), filepath.Join(root, "packaging"), nil, "go", "build", "-o", program, "."); err != nil {

@@ -14,6 +14,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"cairn/test/testkit/wait"
 )
 
 // kubeNet is the beginning of all addresses in the cluster: see testdata/kubernetes.sh.
@@ -159,14 +161,9 @@ func (k *kubeCluster) do(script string) string {
 // until repeats a script until it succeeds.
 func (k *kubeCluster) until(script string) {
 	k.t.Helper()
-	for end := time.Now().Add(kubePatience); ; time.Sleep(2 * time.Second) {
-		_, err := k.try(script)
-		if err == nil {
-			return
-		}
-		if time.Now().After(end) {
-			k.t.Fatal(err)
-		}
+	var err error
+	if !wait.Poll(kubePatience, 2*time.Second, func() bool { _, err = k.try(script); return err == nil }) {
+		k.t.Fatalf("want success within %v: %v", kubePatience, err)
 	}
 }
 

@@ -4,14 +4,11 @@ package dist
 
 import (
 	"context"
-	"crypto/sha256"
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"math/rand/v2"
 	"net/http"
-	"net/url"
 	"path/filepath"
 	"regexp"
 	"strings"
@@ -21,13 +18,13 @@ import (
 	"time"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
-	v4 "github.com/aws/aws-sdk-go-v2/aws/signer/v4"
 	"github.com/aws/aws-sdk-go-v2/credentials"
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 
 	"cairn/server/status"
 	"cairn/test/testkit/linear"
 	"cairn/test/testkit/linear/s3store"
+	"cairn/test/testkit/sdktest"
 	"cairn/test/testkit/seed"
 	"cairn/test/testkit/torture"
 )
@@ -318,30 +315,14 @@ func (k *kubeOperator) identityProvider() {
 // query sends pairs of parameters to IAM or STS. It returns the element of the response whose name ends with suffix.
 func (k *kubeOperator) query(service, suffix string, pairs ...string) string {
 	k.t.Helper()
-	must := func(err error) {
-		k.t.Helper()
-		if err != nil {
-			k.t.Fatal(err)
-		}
+	version, signer := "2011-06-15", sdktest.Signer{} // for STS, the token is the credential
+	if service == "iam" {
+		version, signer = "2010-05-08", sdktest.Signer{Key: k.root.AccessKeyID, Secret: k.root.SecretAccessKey, Service: service}
 	}
-	form := url.Values{"Version": {map[string]string{"iam": "2010-05-08", "sts": "2011-06-15"}[service]}}
-	for i := 0; i < len(pairs); i += 2 {
-		form.Set(pairs[i], pairs[i+1])
+	status, body := signer.PostForm(k.t, k.client, k.endpoint+"/", append([]string{"Version", version}, pairs...)...)
+	m := regexp.MustCompile(suffix + ">([^<]+)</").FindStringSubmatch(body)
+	if status != http.StatusOK || m == nil {
+		k.t.Fatalf("%s returned %d, want 200 with an element that ends in %s:\n%s", service, status, suffix, body)
 	}
-	req, err := http.NewRequestWithContext(k.t.Context(), http.MethodPost, k.endpoint+"/", strings.NewReader(form.Encode()))
-	must(err)
-	req.Header.Set("Content-Type", "application/x-www-form-urlencoded")
-	if service == "iam" { // for STS, the token is the credential
-		must(v4.NewSigner().SignHTTP(k.t.Context(), k.root, req, fmt.Sprintf("%x", sha256.Sum256([]byte(form.Encode()))), service, "us-east-1", time.Now()))
-	}
-	resp, err := k.client.Do(req)
-	must(err)
-	defer resp.Body.Close()
-	body, err := io.ReadAll(resp.Body)
-	must(err)
-	m := regexp.MustCompile(suffix + ">([^<]+)</").FindSubmatch(body)
-	if resp.StatusCode != http.StatusOK || m == nil {
-		k.t.Fatalf("%s: %s\n%s", form.Get("Action"), resp.Status, body)
-	}
-	return string(m[1])
+	return m[1]
 }

@@ -11,6 +11,8 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+
+	"cairn/test/testkit"
 )
 
 // TestServersAsTold runs the manual's commands that start a server without the package, with their own paths and
@@ -82,7 +84,7 @@ dnf install -y --releasever 1 ./*/base-*.rpm`)
 // inline returns the command with a certain beginning from the sentences of a page. The page must have only one.
 func inline(t *testing.T, page, beginning string) string {
 	t.Helper()
-	found := regexp.MustCompile("`("+regexp.QuoteMeta(beginning)+"[^`]*)`").FindAllStringSubmatch(read(t, filepath.Join("..", "..", "..", "docs", page)), -1)
+	found := regexp.MustCompile("`("+regexp.QuoteMeta(beginning)+"[^`]*)`").FindAllStringSubmatch(read(t, testkit.RepoPath("docs", page)), -1)
 	if len(found) != 1 {
 		t.Fatalf("docs/%s has %d commands that begin with %q", page, len(found), beginning)
 	}
@@ -121,7 +123,7 @@ func sentences(t *testing.T, m *machine, first, next string) {
 	}
 
 	// The editor writes the lines that the page shows.
-	lines := regexp.MustCompile("(?s)```ini\n(.*?)```").FindStringSubmatch(read(t, "../../../docs/operations.md"))[1]
+	lines := regexp.MustCompile("(?s)```ini\n(.*?)```").FindStringSubmatch(read(t, testkit.RepoPath("docs/operations.md")))[1]
 	edit := strings.TrimPrefix(inline(t, "operations.md", "sudo systemctl edit"), "sudo ")
 	if out := m.sh(fmt.Sprintf("cat >/srv/lines <<'END'\n%sEND\nEDITOR='cp /srv/lines' script -qec '%s' /dev/null\nsystemctl show -P RequiresMountsFor cairn", lines, edit)); !strings.Contains(out, "/mnt/disk2") {
 		t.Errorf("the service does not wait for its disks: %s", out)

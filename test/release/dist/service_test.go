@@ -14,13 +14,14 @@ import (
 	"time"
 
 	"cairn/server/monitoring/conditions"
+	"cairn/test/testkit"
 	"cairn/test/testkit/linear"
 )
 
 // documented returns the block of a page of the manual that has a mark in front of it.
 func documented(t *testing.T, page, mark string) string {
 	t.Helper()
-	m := regexp.MustCompile("(?s)<!-- " + mark + " -->\n```[a-z]+\n(.*?)```").FindStringSubmatch(read(t, filepath.Join("..", "..", "..", "docs", page)))
+	m := regexp.MustCompile("(?s)<!-- " + mark + " -->\n```[a-z]+\n(.*?)```").FindStringSubmatch(read(t, testkit.RepoPath("docs", page)))
 	if m == nil {
 		t.Fatalf("docs/%s has nothing marked %q", page, mark)
 	}

@@ -26,6 +26,7 @@ import (
 	"cairn/test/testkit/linear/s3store"
 	"cairn/test/testkit/seed"
 	"cairn/test/testkit/torture"
+	"cairn/test/testkit/wait"
 )
 
 // year is what happens to three servers, set up from the package as the manual says, until they are old: disks fail,
@@ -267,18 +268,13 @@ func (y *years) get(s *server, path string) (code int, body []byte, err error) {
 // until waits for why to answer "".
 func (y *years) until(what string, limit time.Duration, why func() string) {
 	y.t.Helper()
-	for end := time.Now().Add(limit); ; time.Sleep(200 * time.Millisecond) {
-		last := why()
-		if last == "" {
-			return
+	var last string
+	if !wait.Poll(limit, 200*time.Millisecond, func() bool { last = why(); return last == "" }) {
+		for _, s := range y.all {
+			log, _ := command(context.Background(), "", nil, "docker", "exec", s.id, "journalctl", "-u", "cairn", "-n", "15", "--no-pager", "-o", "cat")
+			y.t.Logf("%s:\n%s", s.name, log)
 		}
-		if time.Now().After(end) {
-			for _, s := range y.all {
-				log, _ := command(context.Background(), "", nil, "docker", "exec", s.id, "journalctl", "-u", "cairn", "-n", "15", "--no-pager", "-o", "cat")
-				y.t.Logf("%s:\n%s", s.name, log)
-			}
-			y.t.Fatalf("%s: not after %s: %s", what, limit, last)
-		}
+		y.t.Fatalf("%s: not after %s: %s", what, limit, last)
 	}
 }
 

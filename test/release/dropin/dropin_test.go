@@ -21,6 +21,8 @@ import (
 	"time"
 
 	"github.com/goccy/go-yaml"
+
+	"cairn/test/testkit/wait"
 )
 
 const (
@@ -59,14 +61,9 @@ func docker(t *testing.T, args ...string) string {
 
 func eventually(t *testing.T, what string, check func() error) {
 	t.Helper()
-	for end := time.Now().Add(patience); ; time.Sleep(300 * time.Millisecond) {
-		err := check()
-		if err == nil {
-			return
-		}
-		if time.Now().After(end) {
-			t.Fatalf("%s: %v", what, err)
-		}
+	var err error
+	if !wait.Poll(patience, 300*time.Millisecond, func() bool { err = check(); return err == nil }) {
+		t.Fatalf("%s: want success within %v: %v", what, patience, err)
 	}
 }
 

@@ -12,8 +12,9 @@ import (
 	"strings"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
-	"github.com/aws/aws-sdk-go-v2/credentials"
 	"github.com/aws/aws-sdk-go-v2/service/s3"
+
+	"cairn/test/testkit/sdktest"
 )
 
 // expectation is the section x-expect.
@@ -95,8 +96,9 @@ type application struct {
 
 func (a application) client(keys string) *s3.Client {
 	access, secret, _ := strings.Cut(keys, " ")
-	return s3.New(s3.Options{BaseEndpoint: &a.url, Region: cmp.Or(a.want.Region, "us-east-1"), UsePathStyle: true, HTTPClient: a.http,
-		RetryMaxAttempts: 1, Credentials: credentials.NewStaticCredentialsProvider(access, secret, "")})
+	return sdktest.NewClient(a.url, access, secret, func(o *s3.Options) {
+		o.Region, o.HTTPClient = cmp.Or(a.want.Region, o.Region), a.http
+	})
 }
 
 func (a application) send(method, url string, header http.Header) (int, string, http.Header) {

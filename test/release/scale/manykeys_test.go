@@ -4,7 +4,6 @@ package scale
 
 import (
 	"bytes"
-	"context"
 	"encoding/binary"
 	"encoding/xml"
 	"flag"
@@ -34,6 +33,7 @@ import (
 	"cairn/server"
 	"cairn/server/config"
 	"cairn/storage/vfsx"
+	"cairn/test/testkit/servertest"
 )
 
 var (
@@ -245,24 +245,13 @@ func visit(t *testing.T, dir string) *visitor {
 	cfg.Listen, cfg.AdminListen, cfg.ConsoleListen = "127.0.0.1:0", "127.0.0.1:0", l.Addr().String()
 	cfg.RootAccessKey, cfg.RootSecretKey = rootKey, rootSecret
 	l.Close()
-	s, err := server.New(cfg, server.Env{Logger: slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelWarn}))})
-	if err != nil {
-		t.Fatal(err)
-	}
-	ctx, cancel := context.WithCancel(t.Context())
-	ended := make(chan error, 1)
-	go func() { ended <- s.Run(ctx) }()
+	s := servertest.Start(t, cfg, server.Env{Logger: slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelWarn}))})
 	jar, err := cookiejar.New(nil)
 	if err != nil {
 		t.Fatal(err)
 	}
 	v := &visitor{T: t, console: "http://" + cfg.ConsoleListen + "/api/", http: http.Client{Jar: jar}}
-	v.leave = func() {
-		cancel()
-		if err := <-ended; err != nil {
-			t.Error(err)
-		}
-	}
+	v.leave = s.Stop
 	for end := time.Now().Add(time.Minute); ; time.Sleep(20 * time.Millisecond) {
 		status, text := v.ask(http.MethodPost, "session", fmt.Sprintf(`{"name":%q,"secret":%q}`, rootKey, rootSecret))
 		if status == http.StatusOK {

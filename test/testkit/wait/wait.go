@@ -1,8 +1,8 @@
 // Package wait lets tests wait for a condition instead of a fixed time. Even in simulated time, the order of goroutines
 // varies, so a state that is usually reached within a minute is sometimes reached later.
 //
-// All functions work in real and in simulated time. They check less often the longer they wait, because a check of a
-// whole store is expensive. The condition must therefore last: they can miss a state that passes.
+// All functions work in real and in simulated time. Except for Poll, they check less often the longer they wait,
+// because a check of a whole store is expensive. The condition must therefore last: they can miss a state that passes.
 package wait
 
 import (
@@ -30,6 +30,17 @@ func Met(limit time.Duration, condition func() bool) bool {
 		}
 		time.Sleep(min(max(waited/pauseShare, pauseMin), pauseMax, limit-waited))
 	}
+}
+
+// Poll is Met with a fixed pause between checks. Use it to measure how long something takes, or if a check starts a
+// process.
+func Poll(limit, pause time.Duration, condition func() bool) bool {
+	for end := time.Now().Add(limit); !condition(); time.Sleep(pause) {
+		if time.Now().After(end) {
+			return false
+		}
+	}
+	return true
 }
 
 // Until ends the test unless a condition is met within the limit. The message of that failure includes want.

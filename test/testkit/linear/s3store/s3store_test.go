@@ -1,17 +1,15 @@
 package s3store
 
 import (
-	"context"
 	"errors"
-	"io"
 	"log/slog"
-	"net"
 	"testing"
 	"time"
 
 	"cairn/server"
 	"cairn/server/config"
 	"cairn/test/testkit/linear"
+	"cairn/test/testkit/servertest"
 )
 
 // TestServer is the whole server with its HTTP face, on a real port.
@@ -21,22 +19,7 @@ func TestServer(t *testing.T) {
 	cfg.Listen, cfg.AdminListen = "127.0.0.1:0", "127.0.0.1:0"
 	cfg.RootAccessKey, cfg.RootSecretKey = "ROOTKEY", "root-secret-key"
 	cfg.Reserve = 1
-	s, err := server.New(cfg, server.Env{Logger: slog.New(slog.NewTextHandler(io.Discard, nil))})
-	if err != nil {
-		t.Fatal(err)
-	}
-	ctx, stop := context.WithCancel(t.Context())
-	done := make(chan error, 1)
-	go func() { done <- s.Run(ctx) }()
-	var addr net.Addr
-	for addr == nil {
-		select {
-		case err := <-done:
-			t.Fatal(err)
-		case <-time.After(5 * time.Millisecond):
-			addr, _ = s.Addrs()
-		}
-	}
+	addr, _ := servertest.Start(t, cfg, server.Env{Logger: slog.New(slog.DiscardHandler)}).WaitForAddrs()
 	var stores []linear.Store
 	for range 2 {
 		store := New("http://"+addr.String(), cfg.Region, "ROOTKEY", "root-secret-key", "bucket")
@@ -54,10 +37,6 @@ func TestServer(t *testing.T) {
 	if err := r.Check(time.Minute); errors.Is(err, linear.ErrUndecided) {
 		t.Log(err)
 	} else if err != nil {
-		t.Error(err)
-	}
-	stop()
-	if err := <-done; err != nil {
 		t.Error(err)
 	}
 }

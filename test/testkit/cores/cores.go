@@ -96,7 +96,7 @@ func open(ctx context.Context, o *Options, c *netcluster.Cluster, n *netcluster.
 			}
 		},
 		Env: func(env *core.Env) {
-			env.Listen = listenOn(host)
+			env.Listen = ListenOn(host)
 			env.Dial = host.Dial
 			if o.Ahead != nil {
 				env.Now = func() time.Time { return time.Now().Add(o.Ahead(string(n.Name))) }
@@ -126,6 +126,7 @@ func tokenFor(ctx context.Context, c *netcluster.Cluster, n *netcluster.Node) (s
 	return c.Nodes[0].Process().(Node).Core.NewToken(ctx, time.Hour)
 }
 
-func listenOn(host *netsim.Host) func(context.Context, string) (net.Listener, error) {
+// ListenOn returns the core.Env.Listen of a simulated host.
+func ListenOn(host *netsim.Host) func(context.Context, string) (net.Listener, error) {
 	return func(_ context.Context, addr string) (net.Listener, error) { return host.Listen(addr) }
 }
