@@ -171,7 +171,7 @@ const secretsMax = 32
 func (c *Controller) recordFirst(ctx context.Context, node *metapb.SysNode, sealed []byte, reseal func([]*metapb.SysTarget) ([]*metapb.SysTarget, error)) error {
 	var t *cluster.Topology
 	var targets []*metapb.SysTarget
-	err := c.meta.SysRead(ctx, func(r pebble.Reader) (err error) {
+	err := c.clusterView.meta.SysRead(ctx, func(r pebble.Reader) (err error) {
 		if t, err = sysstate.Topology(r); err == nil {
 			targets, err = sysstate.Targets(r)
 		}
@@ -189,12 +189,12 @@ func (c *Controller) recordFirst(ctx context.Context, node *metapb.SysNode, seal
 		for _, t := range targets[:n] {
 			op.Targets = append(op.Targets, &metapb.SysTarget{Name: t.Name, Kind: t.Kind, Generation: t.Generation, Secrets: t.Secrets})
 		}
-		if _, err := c.sys(ctx, &metapb.SysCommand{Version: uint32(t.Format), Op: &metapb.SysCommand_FirstNode{FirstNode: op}}); err != nil {
+		if _, err := c.clusterView.sys(ctx, &metapb.SysCommand{Version: uint32(t.Format), Op: &metapb.SysCommand_FirstNode{FirstNode: op}}); err != nil {
 			return errs.Wrap(errs.KindOf(err), "start", c.cfg.DataDir, err)
 		}
 		targets = targets[n:]
 	}
-	c.log.Info("converted single-node store to cluster", "node", node.Id, "zone", node.Zone, "drives", len(c.slots))
+	c.log.Info("converted single-node store to cluster", "node", node.Id, "zone", node.Zone, "drives", len(c.localDrives.slots))
 	zones := map[cluster.Zone]bool{}
 	for _, d := range t.SortedDrives() {
 		zones[d.Zone] = true

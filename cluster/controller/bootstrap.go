@@ -1,8 +1,8 @@
 package controller
 
 import (
-	"errors"
-	"io/fs"
+	"encoding/binary"
+	"encoding/hex"
 	"path/filepath"
 
 	"github.com/cockroachdb/pebble/v2"
@@ -17,7 +17,6 @@ import (
 	"cairn/storage/drive"
 	"cairn/storage/errs"
 	"cairn/storage/placement"
-	"cairn/storage/vfsx"
 )
 
 // What state machines may leave out, these have.
@@ -46,8 +45,8 @@ func (c *Controller) makeDrives(sit *Situation) error {
 		if in, err = c.draw(); err != nil {
 			return err
 		}
-		for _, s := range c.slots { // before the first byte of a store is written
-			if err := c.prepareFolder(s.Slot); err != nil {
+		for _, s := range c.localDrives.slots { // before the first byte of a store is written
+			if err := c.localDrives.prepareFolder(s.Slot); err != nil {
 				return err
 			}
 		}
@@ -56,7 +55,7 @@ func (c *Controller) makeDrives(sit *Situation) error {
 		}
 		sit.intent, sit.StoreID = in, in.StoreID
 	}
-	for i, s := range c.slots {
+	for i, s := range c.localDrives.slots {
 		f := &sit.Slots[i]
 		d, err := in.drive(s.name)
 		if err != nil {
@@ -66,7 +65,7 @@ func (c *Controller) makeDrives(sit *Situation) error {
 			continue
 		}
 		f.Identity = drive.Identity{Format: in.Format, StoreID: in.StoreID, DriveID: d, Node: string(c.cfg.Node), Zone: string(s.Zone), Path: s.name}
-		if err := c.prepareFolder(s.Slot); err != nil {
+		if err := c.localDrives.prepareFolder(s.Slot); err != nil {
 			return err
 		}
 		if err := drive.Format(c.cfg.FS, s.Path, f.Identity); err != nil {
@@ -81,22 +80,6 @@ func (c *Controller) makeDrives(sit *Situation) error {
 	return errs.Wrap(errs.DriveFailed, "start", c.intentPath(), writeJSON(c.cfg.FS, c.intentPath(), in))
 }
 
-// prepareFolder creates a drive's directory if it is missing and may be created, and checks that it is writable.
-func (c *Controller) prepareFolder(s Slot) error {
-	dir := s.Path
-	if _, err := c.cfg.FS.Stat(dir); s.Named && errors.Is(err, fs.ErrNotExist) {
-		return errs.New(errs.InvalidArgument, "start", dir, missingFolder(dir))
-	}
-	err := vfsx.MakeDir(c.cfg.FS, dir)
-	if err == nil {
-		err = probe(c.cfg.FS, dir)
-	}
-	if isPermission(err) {
-		return errs.Newf(errs.AccessDenied, "start", dir, "no permission to write there: check owner and mode, and the user that cairn runs as (%v)", err)
-	}
-	return errs.Wrap(errs.DriveFailed, "start", dir, err)
-}
-
 // drive returns the ID that was generated for a slot.
 func (in *intent) drive(name string) (storage.DriveID, error) {
 	for _, d := range in.Drives {
@@ -109,7 +92,7 @@ func (in *intent) drive(name string) (storage.DriveID, error) {
 
 // draw generates all IDs of a new store.
 func (c *Controller) draw() (*intent, error) {
-	if err := c.checkFirstLabels(); err != nil {
+	if err := c.localDrives.checkFirstLabels(); err != nil {
 		return nil, err
 	}
 	store, err := c.newID()
@@ -121,13 +104,13 @@ func (c *Controller) draw() (*intent, error) {
 		in.StoreID = cl.StoreID
 	}
 	var drives []cluster.Drive
-	for _, s := range c.slots {
+	for _, s := range c.localDrives.slots {
 		id, err := c.newID()
 		if err != nil {
 			return nil, err
 		}
-		c.detectMedium(s)
-		drives = append(drives, c.newDrive(s, id))
+		c.localDrives.detectMedium(s)
+		drives = append(drives, c.localDrives.newDrive(s, id))
 		in.Drives = append(in.Drives, intentDrive{ID: hex16(id), Path: s.name, Zone: s.Zone, Label: s.Label})
 	}
 	if c.cfg.Format >= cluster.Format4 {
@@ -152,7 +135,7 @@ func (c *Controller) firstSizes(drives []cluster.Drive) map[storage.DriveID]int6
 	sizes, equal := map[storage.DriveID]int64{}, map[storage.DriveID]int64{}
 	for i, d := range drives {
 		equal[d.ID] = 1 << 40
-		if usage, err := c.cfg.FS.GetDiskUsage(c.slots[i].Path); err == nil && usage.TotalBytes > 0 {
+		if usage, err := c.cfg.FS.GetDiskUsage(c.localDrives.slots[i].Path); err == nil && usage.TotalBytes > 0 {
 			sizes[d.ID] = int64(usage.TotalBytes)
 		}
 	}
@@ -160,19 +143,6 @@ func (c *Controller) firstSizes(drives []cluster.Drive) map[storage.DriveID]int6
 		return equal
 	}
 	return sizes
-}
-
-// newDrive is a slot's drive as it is recorded first.
-func (c *Controller) newDrive(s *slot, id storage.DriveID) cluster.Drive {
-	return cluster.Drive{ID: id, Node: c.cfg.Node, Zone: s.Zone, Path: s.name, State: cluster.DriveActive, Label: s.Label}
-}
-
-func (c *Controller) newReplicaID(g cluster.GroupID) (cluster.ReplicaID, error) {
-	var b [8]byte
-	if err := c.cfg.random(b[:]); err != nil {
-		return "", err
-	}
-	return cluster.MakeReplicaID(g, be64(b[:])), nil
 }
 
 // birth gives birth to the first groups on the drives, which are open. It may
@@ -231,25 +201,11 @@ func (c *Controller) birthOp(in *intent) (*metapb.InitStoreOp, []cluster.Group, 
 		groups = append(groups, group)
 		op.Groups = append(op.Groups, sysstate.GroupToRow(&group))
 	}
-	pgs, err := c.planPGs(protection, drives)
+	pgs, err := c.placer.planPGs(protection, drives)
 	op.Pgs = pgs
 	return op, groups, err
 }
 
-// planPGs are the placement groups worth having for the classes in use on these drives.
-func (c *Controller) planPGs(protection cluster.Protection, drives []cluster.Drive) ([]*metapb.SysPG, error) {
-	var rows []*metapb.SysPG
-	for _, class := range c.cfg.Classes {
-		for _, small := range []bool{false, true} {
-			on := c.withRoom(protection, class, small, drives)
-			plan, err := placement.PlanFor(protection, class, on, small)
-			if err != nil {
-				return nil, err
-			}
-			for _, pg := range c.groupsFor(plan, on) {
-				rows = append(rows, sysstate.PGToRow(&pg))
-			}
-		}
-	}
-	return rows, nil
-}
+func be64(b []byte) uint64 { return binary.BigEndian.Uint64(b) }
+
+func hex16(b [16]byte) string { return hex.EncodeToString(b[:]) }

@@ -538,7 +538,7 @@ func (m *mesh) noStrays() string {
 	for _, p := range m.alive() {
 		for _, st := range p.host.Status() {
 			for _, r := range st.Replicas {
-				if _, ok := p.ctl.recordedReplica(p.ctl.Topology(), st.Group, r.ID); !ok && !r.Drive.IsZero() {
+				if _, ok := recordedReplica(p.ctl.Topology(), st.Group, r.ID); !ok && !r.Drive.IsZero() {
 					return fmt.Sprintf("%s still has %s", p.n.id, r.ID)
 				}
 			}
@@ -883,7 +883,7 @@ func TestNodeRefusals(t *testing.T) {
 // A session call that took long does not shorten the lease that a later one was granted (design rule 9).
 func TestLateSessionCall(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
-		var s sessions
+		var s sessionTable
 		s.lead(1)
 		grant := func(asked time.Time) {
 			s.mu.Lock()
@@ -1179,7 +1179,7 @@ func TestJoinService(t *testing.T) {
 		if err := through.ctl.NewToken(t.Context(), []byte(token.ID()), time.Minute); err != nil {
 			t.Fatal(err)
 		}
-		s := joinServer{c: through.ctl, identity: func() *pki.Identity { return self }}
+		s := joinServer{membership: through.ctl.membership, identity: func() *pki.Identity { return self }}
 		key, csr, err := pki.NewRequest("c1")
 		if err != nil {
 			t.Fatal(err)

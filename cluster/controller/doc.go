@@ -3,6 +3,30 @@
 // replaces lost drives and voters, and publishes the topology to the rest of the process. Package
 // plan decides where data and metadata go. This package carries that out.
 //
+// # Parts
+//
+// Controller only assembles, starts and stops the parts. Each part refers only to those above it.
+//
+//	Shared
+//	  env             env.go               configuration, log and the common mutex
+//	  clusterView     view*.go             topology, peers, drive usage; commands to the system group
+//	  lease           lease*.go            what this node's session allows, and until when
+//	Drives of this node
+//	  speedMonitor    drives_speed.go      finds slow drives
+//	  localDrives     drives*.go           opens and closes drives, keeps drives.json, publishes topologies
+//	  slotWatcher     drives_watch.go      decides what to do with the contents of each slot
+//	  reconciler      drives_reconcile.go  follows the system group, and records the drives in it
+//	Sessions
+//	  sessions        sessions*.go         renews and grants sessions, rejects clones, raises the format
+//	  witnesses       witnesses.go         sends checkpoints to other nodes
+//	Cluster decisions
+//	  placer          placer*.go           placement groups: growth, balancing, reencoding and removals
+//	  replicaManager  replicas*.go         replicas and leaders of the metadata groups
+//	  membership      membership*.go       requests to join, leave or replace; the certificate authority
+//
+// There is one call in the other direction: Start passes placer.growPGs to the reconciler, so that
+// new drives get placement groups as soon as they are recorded.
+//
 // # Slots
 //
 // A slot is a configured directory in a zone. The drive in it is identified by its identity file.
@@ -19,11 +43,11 @@
 //     majority, and records the drive as down.
 //   - An empty directory in place of a recorded drive: it creates a new drive there and rebuilds
 //     its data. This requires that no disk can be missing there (mounts.go) and that the others
-//     have all of its data. Otherwise, an operator must replace the drive (replace.go).
-//   - A drive that was replaced: it takes its slot and its positions again (replace.go).
+//     have all of its data. Otherwise, an operator must replace the drive (drives_replace.go).
+//   - A drive that was replaced: it takes its slot and its positions again (drives_replace.go).
 //   - A directory with other files, or a drive of another store: the store starts without it and
 //     reports that.
-//   - An outdated image of a drive: the store starts without it, then lets it catch up (rollback.go).
+//   - An outdated image of a drive: the store starts without it, then lets it catch up (drives_rollback.go).
 //   - More slots than drives: new drives join. Fewer: the others stay in use until they are retired
 //     (unlisted.go).
 //   - Anything else is rejected before anything is written, and the error names the directory, the
@@ -37,7 +61,7 @@
 //	                        (design rule 1). Written again if it is lost.
 //	bootstrap.json          exists only while a new store is being created: all IDs that were
 //	                        generated, so that a start after a crash continues and creates no second store.
-//	rejected.txt            why this machine must never act as its node again (clones.go).
+//	rejected.txt            why this machine must never act as its node again (sessions_clones.go).
 //
 // # While running
 //
@@ -59,7 +83,7 @@
 //     in memory. A node that is silent for SessionTimeout is recorded as down together with its
 //     drives. A node that stops reports that. A new leader gives all nodes LeaderGrace to appear.
 //     The name of a node belongs to the process with the live session: a second process gets none,
-//     and stays out if it proves to be a clone (clones.go).
+//     and stays out if it proves to be a clone (sessions_clones.go).
 //   - The topology comes from the node's own copy of the system group, as a voter or a follower.
 //     Without a copy, or if it lags, the node asks the leader.
 //   - Each node records the states of its own drives, and which of its replicas are lost. The

@@ -34,11 +34,11 @@ import (
 //
 // The groups are created with new replicas and the rows of the backup. IDs that were issued after the backup are not
 // issued again, even after several restores: a restore begins an era after all that the drives remember (cluster.Era,
-// memory.go). Data that no row names stays on the drives (Topology.KeepMS).
+// drives_era.go). Data that no row names stays on the drives (Topology.KeepMS).
 //
 // In a cluster, one node does this while the others run and confirm that they have no majority of any group
 // (RestoreOptions.Others). It begins with the only replicas, and the leaders of the groups create more on the other
-// nodes, as for every group. Old replicas there are removed, as after a recovery (recover.go).
+// nodes, as for every group. Old replicas there are removed, as after a recovery (replicas.go).
 
 const (
 	restoreName   = "restore.json"

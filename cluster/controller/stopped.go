@@ -247,9 +247,6 @@ func (s *Stopped) lock(dir string) error {
 // Folder returns the directory of a drive, even if the drive is lost.
 func (s *Stopped) Folder(d cluster.Drive) string { return s.cfg.slotPath(d.Path) }
 
-// Folder returns the directory of a drive of this process, even if the drive is lost.
-func (c *Controller) Folder(d cluster.Drive) string { return c.cfg.slotPath(d.Path) }
-
 // Recovered notes, for the next start, on which drive a group has its only voter.
 func (s *Stopped) Recovered(g cluster.GroupID, sole storage.DriveID) error {
 	if s.reg == nil {

@@ -2,16 +2,13 @@ package controller
 
 import (
 	"cmp"
-	"context"
 	"path/filepath"
 	"slices"
 	"strings"
 
 	"cairn/cluster"
-	"cairn/proto/metapb"
 	"cairn/storage"
 	"cairn/storage/drive"
-	"cairn/storage/errs"
 	"cairn/storage/vfsx"
 )
 
@@ -19,56 +16,27 @@ import (
 // node.json and drives.json follow it when the topology is published, and drive.json when the drive is next opened. A
 // start accepts any of them out of date, so a crash between these steps is harmless.
 
-// SetZone changes the zone of a node, or of a drive of a single-node store, if the topology still has the given
-// version. Errors: Conflict (it has not, or the store's format is older than 4), NotFound, Unavailable.
-func (c *Controller) SetZone(ctx context.Context, node cluster.NodeID, id storage.DriveID, zone cluster.Zone, version uint64) error {
-	if c.Topology().Format < cluster.Format4 { // an older replica would not know the command
-		return errs.New(errs.Conflict, "set-zone", "", "a zone cannot be changed until the upgrade is finalized: 'cairn status' shows what it waits for")
-	}
-	op := &metapb.SetZoneOp{Node: string(node), Zone: string(zone), IfVersion: version}
-	if !id.IsZero() {
-		op.Drive = id[:]
-	}
-	if _, err := c.sys(ctx, &metapb.SysCommand{Op: &metapb.SysCommand_SetZone{SetZone: op}}); err != nil {
-		return err
-	}
-	c.refresh(ctx)
-	poke(c.poked)
-	return nil
-}
-
-// Zone returns the zone of this node of a cluster.
-func (c *Controller) Zone() cluster.Zone {
-	if n, ok := c.Topology().Nodes[c.cfg.Node]; ok && n.State != cluster.NodeRemoved {
-		return n.Zone
-	}
-	if zone := c.cl.startZone.Load(); zone != nil {
-		return *zone
-	}
-	return c.cfg.Cluster.Zone
-}
-
 // zoneOfDrive returns the zone that a drive in a slot has, or gets if it is new. It returns "" if the
 // operator must choose one.
-func (c *Controller) zoneOfDrive(s *slot, id storage.DriveID) cluster.Zone {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return c.zoneOfDriveLocked(s, id)
+func (ld *localDrives) zoneOfDrive(s *slot, id storage.DriveID) cluster.Zone {
+	ld.mu.Lock()
+	defer ld.mu.Unlock()
+	return ld.zoneOfDriveLocked(s, id)
 }
 
-func (c *Controller) zoneOfDriveLocked(s *slot, id storage.DriveID) cluster.Zone {
-	if c.cfg.Cluster != nil {
-		return c.Zone()
+func (ld *localDrives) zoneOfDriveLocked(s *slot, id storage.DriveID) cluster.Zone {
+	if ld.cfg.Cluster != nil {
+		return ld.view.Zone()
 	}
-	if c.mu.reg.has(id) {
-		return c.mu.reg.find(id).Zone
+	if ld.reg.has(id) {
+		return ld.reg.find(id).Zone
 	}
-	recs := c.mu.reg.Drives
+	recs := ld.reg.Drives
 	// An older release would reject a drive without a configured zone that is not in the default one.
-	if !s.DefaultZone || max(cluster.Format(c.mu.reg.Format), c.Topology().Format) < cluster.Format4 {
-		return slotZone(&c.cfg, s.Slot, recs)
+	if !s.DefaultZone || max(cluster.Format(ld.reg.Format), ld.view.Topology().Format) < cluster.Format4 {
+		return slotZone(&ld.cfg, s.Slot, recs)
 	}
-	return cmp.Or(recordedZone(&c.cfg, s.Slot, recs), impliedZone(&c.cfg, s.Zone, recs))
+	return cmp.Or(recordedZone(&ld.cfg, s.Slot, recs), impliedZone(&ld.cfg, s.Zone, recs))
 }
 
 // impliedZone returns the zone of an additional drive for which none is configured, or "" if several are possible. A
@@ -129,49 +97,16 @@ func movedToOtherZone(cfg *Config, s Slot, path string, zone cluster.Zone, recs 
 }
 
 // warnOfConfiguredZones logs the drives of a single-node store whose configured zone has no effect.
-func (c *Controller) warnOfConfiguredZones() {
-	recs := c.recordsOf(c.Topology())
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	for _, s := range c.slots {
-		if zone := slotZone(&c.cfg, s.Slot, recs); s.Named && !s.DefaultZone && zone != s.Zone {
-			c.log.Warn("configured zone ignored, because the drive is recorded in another one: update or remove zone= of --drive, or run 'cairn drive set-zone DRIVE ZONE'",
+func (ld *localDrives) warnOfConfiguredZones() {
+	recs := ld.recordsOf(ld.view.Topology())
+	ld.mu.Lock()
+	defer ld.mu.Unlock()
+	for _, s := range ld.slots {
+		if zone := slotZone(&ld.cfg, s.Slot, recs); s.Named && !s.DefaultZone && zone != s.Zone {
+			ld.log.Warn("configured zone ignored, because the drive is recorded in another one: update or remove zone= of --drive, or run 'cairn drive set-zone DRIVE ZONE'",
 				"path", s.Path, "configured", s.Zone, "zone", zone)
 		}
 	}
-}
-
-// namesOldZone reports whether a command that records the drive in a slot was made before its zone changed.
-func (c *Controller) namesOldZone(ctx context.Context, s *slot, cmd *metapb.SysCommand) bool {
-	row := cmp.Or(cmd.GetPutDrive().GetDrive(), cmd.GetReplaceDrive().GetNew())
-	if row == nil || c.Renew(ctx) != nil {
-		return false
-	}
-	c.saveRegistry()
-	return cluster.Zone(row.Zone) != c.zoneOfDrive(s, storage.DriveID(row.Id))
-}
-
-// zoneOfJoining returns the zone that a node joins.
-func (c *Controller) zoneOfJoining(ctx context.Context, j Joining) (cluster.Zone, error) {
-	if j.Zone != "" {
-		return j.Zone, nil
-	}
-	t, err := c.readTopology(ctx)
-	if err != nil {
-		return "", err
-	}
-	var zones []cluster.Zone
-	for _, n := range t.SortedNodes() {
-		if n.ID == j.Node { // a repetition, or a name that the system group rejects
-			return n.Zone, nil
-		}
-		zones = append(zones, n.Zone)
-	}
-	if zones = slices.Compact(zones); len(zones) == 1 {
-		return zones[0], nil
-	}
-	// The token is not checked yet, so the error does not name the zones.
-	return "", errs.Newf(errs.InvalidArgument, "join", string(j.Node), "the cluster has several zones, so node %s needs one: add --zone NAME. 'cairn status --all' on a member lists the zones", j.Node)
 }
 
 // LocalZone returns the zone that the files in a data directory name: that of its node, or the only one of its

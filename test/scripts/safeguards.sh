@@ -45,9 +45,9 @@ without 'S6 a drive returns when it has space again' test/integration/background
 without 'S6 a drive returns after I/O errors' $c TestDrivesReturnWhenTheCauseEnds $c/causes.go \
   '{ return true }, 10, 600,' '{ return true }, 1e6, 1e6,'
 
-without 'S7 an upgrade does not wait for a lost node' test/integration/cores TestNodeIsLostDuringAnUpgrade $c/format.go \
-  'if c.awayForGood(&n) {' 'if false {'
-without 'S7 a rejected finalize has no later effect' $c TestRejectedFinalizeHasNoEffect $c/format.go \
+without 'S7 an upgrade does not wait for a lost node' test/integration/cores TestNodeIsLostDuringAnUpgrade $c/sessions_format.go \
+  'if ss.awayForGood(&n) {' 'if false {'
+without 'S7 a rejected finalize has no later effect' $c TestRejectedFinalizeHasNoEffect $c/sessions_format.go \
   'r.asked = time.Time{}' 'r.asked = time.Now().Add(24 * time.Hour)'
 without 'S7 rows have the format of the store' s3api/rows TestFormats s3api/rows/codec.go \
   'if hasLater(reflect.TypeOf(v), store) {' 'if false {'
@@ -67,7 +67,7 @@ without 'S10 verify names a damaged row' test/integration/background TestDamaged
 without 'S10 a store without its keys is not healthy' test/integration/secrets TestNotHealthyWithoutKeys server/monitoring/overview/damage.go \
   'len(r.Faults) == 0 && ' ''
 
-without 'S11 two drives have two copies of the metadata' test/integration/background TestTwoDrivesLoseOne $c/pair.go \
+without 'S11 two drives have two copies of the metadata' test/integration/background TestTwoDrivesLoseOne $c/replicas_pair.go \
   'return c.Cluster == nil && f >= cluster.Format3' 'return false'
 
 without 'S12 an object gets the encryption of the new bucket' test/store TestRequestBelongsToOneBucket s3api/objects/put.go \
@@ -77,6 +77,6 @@ without 'S12 events of a new bucket wait for those of the old one' server/events
 without 'S12 a new bucket learns which events to wait for' cluster/sysstate TestForgottenNames cluster/sysstate/gone.go \
   'bk.EventsAfter = row.EventsAfter' ''
 
-without 'S13 a lease ends while its machine sleeps' $c TestLeasesEndWhileAMachineSleeps $c/session.go \
+without 'S13 a lease ends while its machine sleeps' $c TestLeasesEndWhileAMachineSleeps $c/lease.go \
   ' && now.Round(0).Before(end.Round(0))' ''
 exit $status

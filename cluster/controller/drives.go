@@ -1,0 +1,242 @@
+package controller
+
+import (
+	"cmp"
+	"fmt"
+	"io"
+	"log/slog"
+	"maps"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"cairn/cluster"
+	"cairn/cluster/sysstate"
+	"cairn/proto/metapb"
+	"cairn/storage"
+	"cairn/storage/drive"
+)
+
+// localDrives opens and closes the drives of this node, and keeps drives.json. It also publishes each topology, because
+// the drives must get its epochs first.
+type localDrives struct {
+	*env
+	view  *clusterView
+	lease *lease
+	speed *speedMonitor
+
+	slots  []*slot
+	stores atomic.Pointer[map[storage.DriveID]*drive.Drive] // open drives; replaced, never changed
+	opened atomic.Bool                                      // Start has opened the drives
+	closes sync.WaitGroup                                   // openings and closings of drives, which may hang
+	fences sync.Map                                         // storage.DriveID -> *vfsx.Fence of its latest opening
+	// publishing is full while epochs are pushed and a topology is published, or a drive is added to stores. It is not a
+	// mutex, because its holder waits for drives.
+	publishing chan struct{}
+
+	regMu       sync.Mutex    // held over writing the registry
+	regPoke     chan struct{} // wakes registryLoop
+	triedBefore time.Duration // see triedLocked; set before the loops start
+
+	// Guarded by mu.
+	reg      registry
+	regDirty bool
+	making   bool           // a new store, not complete yet
+	sealed   cluster.Format // that drives.json names on disk
+	era      uint64         // the latest that a drive here names; see enterEra
+}
+
+func newLocalDrives(e *env, view *clusterView, l *lease) *localDrives {
+	ld := &localDrives{env: e, view: view, lease: l, publishing: make(chan struct{}, 1), regPoke: make(chan struct{}, 1)}
+	ld.stores.Store(&map[storage.DriveID]*drive.Drive{})
+	for i, s := range e.cfg.Slots {
+		ld.slots = append(ld.slots, &slot{
+			Slot: s, configured: s.Label, index: i, name: e.cfg.slotName(s.Path),
+			poke: make(chan struct{}, 1), asked: make(chan replaceRequest),
+		})
+	}
+	ld.speed = &speedMonitor{env: e, view: view, slots: ld.slots}
+	return ld
+}
+
+// slot is a configured drive directory and its state. The fields below the line are guarded by env.mu, except
+// for drv and trouble before the loops start.
+type slot struct {
+	Slot
+	index int
+	name  string        // as recorded
+	poke  chan struct{} // wakes the slot's loop
+	asked chan replaceRequest
+
+	configured cluster.Label // the label that the operator has given
+
+	empty   int          // consecutive checks that found the directory empty; slot loop only
+	retries retries      // slot loop only
+	since   atomic.Int64 // unix ns of the start of a check that has not ended; 0 is none
+
+	rolledBack atomic.Pointer[rollback] // see recordRollback
+
+	drv     *drive.Drive    // open; nil if not
+	id      storage.DriveID // of drv, or of the drive that was open here last
+	ident   drive.Identity
+	medium  cluster.Label // detected below drv
+	disk    string        // see placement.Space.Disk
+	lock    io.Closer
+	raft    bool                           // drv was handed to the metadata plane
+	start   *metapb.SysCommand             // DriveStarted that is not recorded yet
+	late    bool                           // a start got TooLate, so it is unknown whether it was recorded
+	pending *metapb.SysCommand             // PutDrive or ReplaceDrive that is not recorded yet
+	epochs  map[storage.PGID]storage.Epoch // that drv has persisted
+	pace    pace                           // of drv; it has a lock of its own
+	against compared                       // see outdo
+	closing chan struct{}                  // closed when the drive that was open here last is closed
+	fail    error                          // why that one failed
+	gone    bool                           // since then the directory was seen without it
+	fails   int                            // how many drives have failed here since the start of the process
+	trouble string                         // why there is no drive, for people; empty if all is well
+	last    storage.DriveID                // recorded in the slot last
+	left    bool                           // that one was retired: the directory is left alone
+	given   bool                           // the start continued without the drive while it was being opened
+
+	rowsRead time.Time // see emptyByNow; only the slot's loop uses it
+}
+
+// Store is a drive of this node as the data plane sees it, or nil if it is failed,
+// missing or another node's.
+func (ld *localDrives) Store(id storage.DriveID) storage.ShardStore {
+	if d := (*ld.stores.Load())[id]; d != nil {
+		return d
+	}
+	return nil
+}
+
+// Drives are the drives of this node that are open now.
+func (ld *localDrives) Drives() []*drive.Drive {
+	return slices.Collect(maps.Values(*ld.stores.Load()))
+}
+
+// StoreID is the store's id.
+func (ld *localDrives) StoreID() string {
+	if id := ld.view.Topology().StoreID; id != "" {
+		return id
+	}
+	ld.mu.Lock()
+	defer ld.mu.Unlock()
+	return ld.reg.StoreID // of a node that has not heard of the others yet
+}
+
+// Folder returns the directory of a drive of this process, even if the drive is lost.
+func (ld *localDrives) Folder(d cluster.Drive) string { return ld.cfg.slotPath(d.Path) }
+
+// slotOf is the slot in which a drive is open.
+func (ld *localDrives) slotOf(id storage.DriveID) (*slot, bool) {
+	ld.mu.Lock()
+	defer ld.mu.Unlock()
+	for _, s := range ld.slots {
+		if s.drv != nil && s.id == id {
+			return s, true
+		}
+	}
+	return nil, false
+}
+
+// recordedStart reports whether the system group knows all about the drive in the slot.
+func (ld *localDrives) recordedStart(s *slot) bool {
+	ld.mu.Lock()
+	defer ld.mu.Unlock()
+	return s.drv != nil && s.start == nil && s.pending == nil
+}
+
+// recorded is the drive that the topology has in the slot, and that is not open in another one.
+func (ld *localDrives) recorded(t *cluster.Topology, s *slot) (cluster.Drive, bool) {
+	for _, d := range t.SortedDrives() {
+		if d.Node == ld.cfg.Node && d.Path == s.name && !ld.openElsewhere(d.ID, s) {
+			return d, true
+		}
+	}
+	return cluster.Drive{}, false
+}
+
+func (ld *localDrives) openElsewhere(id storage.DriveID, s *slot) bool {
+	ld.mu.Lock()
+	defer ld.mu.Unlock()
+	for _, o := range ld.slots {
+		if o != s && o.drv != nil && o.id == id {
+			return true
+		}
+	}
+	return false
+}
+
+// stillThere checks whether an open drive is still in its directory; if not, it fails.
+func (ld *localDrives) stillThere(id storage.DriveID) bool {
+	d := (*ld.stores.Load())[id]
+	return d == nil || d.Check() == nil
+}
+
+// reachable reports whether a copy on the drive can catch up.
+func (ld *localDrives) reachable(id storage.DriveID) bool {
+	t := ld.view.Topology()
+	if d := t.Drives[id]; d.Node != ld.cfg.Node {
+		return d.State == cluster.DriveActive
+	}
+	_, open := ld.slotOf(id)
+	return open
+}
+
+// anyStore is a drive of the store, here or on another node; nil if there is no way to it.
+func (ld *localDrives) anyStore(id storage.DriveID) storage.ShardStore {
+	if ld.cfg.Cluster == nil {
+		return ld.Store(id)
+	}
+	if ld.cfg.Cluster.Store == nil {
+		return nil
+	}
+	return ld.cfg.Cluster.Store(id)
+}
+
+// anyJoining reports whether a drive of this node is about to be recorded.
+func (ld *localDrives) anyJoining(t *cluster.Topology) bool {
+	for _, s := range ld.slots {
+		_, known := ld.recorded(t, s)
+		ld.mu.Lock()
+		waits := s.pending != nil || !known && s.trouble == ""
+		ld.mu.Unlock()
+		if waits {
+			return true
+		}
+	}
+	return false
+}
+
+func (ld *localDrives) setPending(s *slot, cmd *metapb.SysCommand) {
+	ld.mu.Lock()
+	defer ld.mu.Unlock()
+	s.pending = cmd
+}
+
+// driveRow returns the row of an open drive as of its previous start. The current start is recorded separately
+// (startCommand). The caller holds mu.
+func (ld *localDrives) driveRow(s *slot, ident drive.Identity) *metapb.SysDrive {
+	d := ld.newDrive(s, ident.DriveID)
+	d.Zone = cmp.Or(ld.zoneOfDriveLocked(s, d.ID), cluster.Zone(ident.Zone))
+	d.Label = ld.labelOfDriveLocked(s, d.ID)
+	return sysstate.DriveToRow(&d, max(ident.Starts, 1)-1)
+}
+
+// newDrive is a slot's drive as it is recorded first.
+func (ld *localDrives) newDrive(s *slot, id storage.DriveID) cluster.Drive {
+	return cluster.Drive{ID: id, Node: ld.cfg.Node, Zone: s.Zone, Path: s.name, State: cluster.DriveActive, Label: s.Label}
+}
+
+func (ld *localDrives) setTrouble(s *slot, err error, format string, args ...any) {
+	line := fmt.Sprintf(format, args...)
+	ld.mu.Lock()
+	s.trouble = line
+	if err != nil {
+		s.fail = err
+	}
+	ld.mu.Unlock()
+	ld.note("slot "+s.name, slog.LevelError, line)
+}

@@ -1,0 +1,158 @@
+package controller
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+
+	"cairn/cluster"
+	"cairn/proto/metapb"
+	"cairn/storage"
+	"cairn/storage/aside"
+	"cairn/storage/drive"
+	"cairn/storage/errs"
+	"cairn/storage/vfsx"
+)
+
+// After a restore or a recovery, the metadata is older than the epochs that the drives have received. So the node that
+// begins an era asks the drives of all reachable nodes for their epochs. Drives that could not be asked may remember
+// later epochs and would reject writes. Therefore each drive that is opened is compared with the table once per era,
+// and the placement groups advance beyond its epochs (outdo).
+
+// Memory returns the state of the store that this node's drives remember, and the era of this node's topology.
+func (ld *localDrives) Memory() cluster.Memory {
+	m := cluster.Memory{Era: cluster.EraOf(ld.view.Topology().Version)}
+	for _, d := range ld.Drives() {
+		if epochs, bornMS, err := d.Memory(); err == nil {
+			m = m.Join(cluster.MemoryOf(epochs, bornMS))
+		}
+	}
+	return m
+}
+
+// recall opens drives whose server does not run, and returns what they remember. The caller holds their locks. A drive
+// that does not open remembers nothing; it is an error if none does.
+func recall(cfg *Config, found []Found) (m cluster.Memory, err error) {
+	opened := false
+	for _, f := range found {
+		epochs, bornMS, derr := recallOne(cfg, &f)
+		if derr != nil {
+			cfg.Logger.Warn("cannot read the epochs of the drive", "path", f.Path, "err", derr)
+			err = derr
+			continue
+		}
+		m, opened = m.Join(cluster.MemoryOf(epochs, bornMS)), true
+	}
+	if opened {
+		err = nil
+	}
+	return m, err
+}
+
+func recallOne(cfg *Config, f *Found) (map[storage.PGID]storage.Epoch, int64, error) {
+	fsys, err := vfsx.Hold(cfg.FS, f.Path)
+	if err != nil {
+		return nil, 0, err
+	}
+	dc := drive.Config{FS: fsys, Dir: f.Path, Identity: f.Identity, Logger: cfg.Logger}
+	if cfg.Drive != nil {
+		cfg.Drive(&dc)
+	}
+	d, err := drive.Open(dc)
+	if err != nil {
+		return nil, 0, err
+	}
+	defer d.Close()
+	return d.Memory()
+}
+
+// eraOf is the latest era that began with a restore, as far as drives know.
+func eraOf(found []Found) (era uint64) {
+	for _, f := range found {
+		era = max(era, f.Identity.Era)
+	}
+	return era
+}
+
+// enterEra sets aside the metadata of a drive that was down when the store's metadata was restored from a backup,
+// because such drives could form a majority of the replaced groups. The drive's data stays, and its groups create new
+// replicas there.
+func (ld *localDrives) enterEra(fsys vfsx.FS, s *slot, ident *drive.Identity) error {
+	ld.mu.Lock()
+	ld.era = max(ld.era, ident.Era)
+	era := ld.era
+	ld.mu.Unlock()
+	if ident.Era == era {
+		return nil
+	}
+	entry := aside.Name(aside.Restore, ld.cfg.Now())
+	moved, err := aside.Move(fsys, s.Path, entry, stores()...)
+	if err != nil {
+		return err
+	}
+	if moved {
+		ld.log.Warn("metadata set aside: a backup was restored while this drive was down", "drive", ident.DriveID.Short(), "path", s.Path, "directory", entry)
+	}
+	ident.Era = era
+	return nil
+}
+
+// compared is a drive whose memory was compared with the table, and the era of then.
+type compared struct {
+	drv *drive.Drive
+	era cluster.Era
+}
+
+// outdo advances placement groups beyond the epochs that this node's drives remember. It returns false if not
+// everything could be recorded.
+func (rc *reconciler) outdo(ctx context.Context) bool {
+	era := cluster.EraOf(rc.view.Topology().Version)
+	var table *cluster.Topology // read linearizably: this node's topology may be older than the drives' epochs
+	for _, s := range rc.drives.slots {
+		rc.mu.Lock()
+		d, done := s.drv, s.against
+		rc.mu.Unlock()
+		if d == nil || done == (compared{d, era}) || !rc.drives.recordedStart(s) {
+			continue
+		}
+		if table == nil {
+			var err error
+			if table, err = rc.view.readTopology(ctx); err != nil {
+				return false
+			}
+		}
+		if err := rc.outdoDrive(ctx, table, d); err != nil {
+			rc.noteRecord(ctx, s, err)
+			return false
+		}
+		rc.mu.Lock()
+		s.against = compared{d, era}
+		rc.mu.Unlock()
+	}
+	return true
+}
+
+func (rc *reconciler) outdoDrive(ctx context.Context, t *cluster.Topology, d *drive.Drive) error {
+	epochs, _, err := d.Memory()
+	if err != nil {
+		return err
+	}
+	op := &metapb.OutdoEpochsOp{}
+	for id, pg := range t.PGs {
+		if known := epochs[id]; known > pg.Epoch {
+			op.Pgs = append(op.Pgs, &metapb.PGAt{Id: uint32(id), Epoch: uint64(known)})
+		}
+	}
+	if len(op.Pgs) == 0 {
+		return nil
+	}
+	if t.Format < cluster.Format3 {
+		return errs.Newf(errs.Unavailable, "record", d.Dir(), "the drive remembers later epochs of %d placement groups than the metadata, and takes no writes there until the upgrade is final ('cairn cluster finalize')", len(op.Pgs))
+	}
+	if _, err := rc.view.sys(ctx, &metapb.SysCommand{Op: &metapb.SysCommand_OutdoEpochs{OutdoEpochs: op}}); err != nil {
+		return err
+	}
+	rc.note("outdo "+d.Dir(), slog.LevelWarn, fmt.Sprintf("%d placement groups were advanced beyond the epochs that the drive at %s remembers from before the restore", len(op.Pgs), d.Dir()))
+	rc.drives.refresh(ctx)
+	return nil
+}

@@ -1,0 +1,439 @@
+package controller
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io/fs"
+	"log/slog"
+	"maps"
+	"sync"
+	"time"
+
+	"cairn/cluster"
+	"cairn/cluster/multiraft"
+	"cairn/proto/metapb"
+	"cairn/storage"
+	"cairn/storage/drive"
+	"cairn/storage/errs"
+	"cairn/storage/vfsx"
+)
+
+// fence returns the file system with which a drive is opened, and ends all changes through the one that it had before.
+// The stores of a failed drive are abandoned, not closed, so their calls may still run. The caller holds the drive's
+// lock. Error: Timeout (such a call has not returned yet).
+func (ld *localDrives) fence(fsys vfsx.FS, dir string, id storage.DriveID) (vfsx.FS, error) {
+	if old, ok := ld.fences.Load(id); ok && !old.(*vfsx.Fence).Close() {
+		return nil, errs.New(errs.Timeout, "open", dir, "the drive has not completed a change from before its failure")
+	}
+	f := &vfsx.Fence{}
+	ld.fences.Store(id, f)
+	return f.Wrap(fsys), nil
+}
+
+// openFound opens the formatted drives, side by side. One that fails to open is
+// left to its loop, if the metadata plane can do without.
+func (ld *localDrives) openFound(sit *Situation) error {
+	ld.mu.Lock() // other nodes may ask already
+	ld.reg.Format, ld.reg.StoreID, ld.making = int(cluster.Format1), sit.StoreID, sit.intent != nil
+	if sit.registry != nil {
+		ld.reg = *sit.registry
+		ld.sealed = cluster.Format(sit.registry.Format)
+		if sit.registry.Tried == int(cluster.FormatNewest) {
+			ld.triedBefore = time.Duration(sit.registry.TriedS) * time.Second
+		}
+	}
+	for _, f := range sit.Slots { // drives.json may be lost
+		ld.reg.Format = max(ld.reg.Format, f.Identity.Format)
+		ld.era = max(ld.era, f.Identity.Era)
+	}
+	ld.mu.Unlock()
+	var wg sync.WaitGroup
+	failed := make([]error, len(ld.slots))
+	for i, s := range ld.slots {
+		f := sit.Slots[i]
+		if !ld.mayOpen(s) {
+			continue
+		}
+		if f.Err != nil {
+			s.fail = f.Err
+			s.trouble = troubleText(&ld.cfg, s.Path, "cannot be read", f.Err)
+			continue
+		}
+		if f.Hold != "" {
+			ld.setTrouble(s, nil, "%s", f.Hold)
+			continue
+		}
+		if f.State != drive.Formatted {
+			continue
+		}
+		wg.Go(func() {
+			if failed[i] = ld.openSlot(s, f.Identity); failed[i] != nil {
+				s.retries.failed(failed[i], false, ld.cfg.Tick)
+				ld.setTrouble(s, failed[i], "%s", troubleText(&ld.cfg, s.Path, "does not open", failed[i]))
+			}
+		})
+	}
+	wg.Wait()
+	for i, s := range ld.slots {
+		if err := failed[i]; err != nil {
+			if errs.Is(err, errs.Busy) && !vfsx.IsShortage(err) || errs.Is(err, errs.AccessDenied) || sit.intent != nil {
+				return err // another store's, or no store yet
+			}
+			ld.note("slot "+s.name, slog.LevelError, s.trouble)
+		}
+	}
+	return nil
+}
+
+// mayOpen reports whether the drive in a slot is to be opened now: it is not open, nor being opened, and did not fail
+// just now.
+func (ld *localDrives) mayOpen(s *slot) bool {
+	ld.mu.Lock()
+	defer ld.mu.Unlock()
+	if s.closing != nil {
+		select {
+		case <-s.closing:
+		default:
+			return false
+		}
+	}
+	return s.drv == nil && !s.retries.rest()
+}
+
+// findsNoLeader finds out whether the drives that are open now are too few.
+func (ld *localDrives) findsNoLeader(sit *Situation) {
+	open := map[string]bool{}
+	ld.mu.Lock()
+	for i, s := range ld.slots {
+		switch {
+		case s.drv == nil:
+		case ld.cfg.Groups.Rejected(s.id) != nil:
+			sit.Slots[i].Hold = "holds an old image, which lacks changes that another drive has seen"
+		default:
+			open[s.id.String()] = true
+		}
+	}
+	ld.mu.Unlock()
+	sit.checkQuorum(&ld.cfg, open)
+}
+
+// prepareFolder creates a drive's directory if it is missing and may be created, and checks that it is writable.
+func (ld *localDrives) prepareFolder(s Slot) error {
+	dir := s.Path
+	if _, err := ld.cfg.FS.Stat(dir); s.Named && errors.Is(err, fs.ErrNotExist) {
+		return errs.New(errs.InvalidArgument, "start", dir, missingFolder(dir))
+	}
+	err := vfsx.MakeDir(ld.cfg.FS, dir)
+	if err == nil {
+		err = probe(ld.cfg.FS, dir)
+	}
+	if isPermission(err) {
+		return errs.Newf(errs.AccessDenied, "start", dir, "no permission to write there: check owner and mode, and the user that cairn runs as (%v)", err)
+	}
+	return errs.Wrap(errs.DriveFailed, "start", dir, err)
+}
+
+// openNow opens the formatted drive in the slot and passes it to the planes. The data plane sees it once the topology
+// names it. Errors: Busy and AccessDenied (the lock), and the errors of drive.Open and AddDrive.
+func (ld *localDrives) openNow(s *slot, ident drive.Identity) (err error) {
+	fsys, err := vfsx.Hold(ld.cfg.FS, s.Path)
+	if err != nil {
+		return errs.Wrap(errs.DriveFailed, "open", s.Path, err)
+	}
+	lock, err := lockDir(fsys, s.Path)
+	if err != nil {
+		return err
+	}
+	defer func() {
+		if err != nil {
+			lock.Close()
+		}
+	}()
+	if err := checkSameDrive(fsys, s.Path, ident); err != nil {
+		return err
+	}
+	if fsys, err = ld.fence(fsys, s.Path, ident.DriveID); err != nil {
+		return err
+	}
+	ld.detectMedium(s)
+	cfg := drive.Config{FS: fsys, Dir: s.Path, Rotating: s.Label.Rotating(), Logger: ld.log}
+	if ld.cfg.Drive != nil {
+		ld.cfg.Drive(&cfg)
+	}
+	if err := ld.tryFailed(fsys, s, cfg.ReserveBytes); err != nil {
+		return err
+	}
+	if err := ld.enterEra(fsys, s, &ident); err != nil {
+		return err
+	}
+	ident.Starts++
+	ident.Zone = cmp.Or(string(ld.zoneOfDrive(s, ident.DriveID)), ident.Zone) // drive.json cannot change while the drive is open
+	ident.Format = max(ident.Format, int(ld.ability().sealed))
+	if err := drive.WriteIdentity(fsys, s.Path, ident); err != nil {
+		return err
+	}
+	ld.recordLocally(s, ident)
+	cfg.Identity, cfg.OnFail = ident, func(error) { poke(s.poke) }
+	d, err := drive.Open(cfg)
+	if err != nil {
+		return err
+	}
+	if err := ld.addToGroups(s, ident, d); err != nil {
+		d.Close()
+		return err
+	}
+	ld.mu.Lock()
+	if ld.closed || s.given { // Close, or the start, did not wait any longer
+		ld.mu.Unlock()
+		<-ld.cfg.Groups.DropDrive(ident.DriveID)
+		d.Close()
+		return errs.New(errs.Closed, "open", s.Path, "")
+	}
+	s.drv, s.id, s.ident, s.lock, s.raft = d, ident.DriveID, ident, lock, true
+	s.epochs = map[storage.PGID]storage.Epoch{}
+	s.fail, s.gone, s.trouble, s.left = nil, false, "", false
+	s.start, s.late, s.pending = startCommand(ident), false, nil
+	if s.since.Load() != 0 {
+		s.since.Store(time.Now().UnixNano()) // that it took long to open says nothing of the drive now
+	}
+	ld.mu.Unlock()
+	ld.note("slot "+s.name, slog.LevelInfo, "")
+	// A drive accepts appends only for groups whose epoch it has received since its start. No client writes to it yet, so
+	// there is time; later changes follow under the lock.
+	ld.pushEpochs(ld.view.Topology(), []*slot{s}, epochsFirst)
+	ld.publishing <- struct{}{}
+	defer func() { <-ld.publishing }()
+	ld.pushEpochs(ld.view.Topology(), []*slot{s}, ld.cfg.EpochWait)
+	ld.mu.Lock()
+	defer ld.mu.Unlock()
+	if s.drv != d {
+		return nil // failed already
+	}
+	ld.changeStores(func(open map[storage.DriveID]*drive.Drive) { open[ident.DriveID] = d })
+	s.retries.opened = time.Now()
+	return nil
+}
+
+// checkSameDrive returns an error unless a directory has the drive that was found there.
+func checkSameDrive(fsys vfsx.FS, path string, found drive.Identity) error {
+	now, err := drive.ReadIdentity(fsys, path)
+	if err == nil && (now.DriveID != found.DriveID || now.Starts != found.Starts) {
+		return errs.New(errs.Gone, "open", path, "another drive has taken its place")
+	}
+	return err
+}
+
+// openSlot is openNow, but does not wait for a drive that hangs: it returns Timeout, and the slot's loop opens the
+// drive when it responds. It waits for a drive that is recovering from a crash, but not longer than StartTimeout.
+func (ld *localDrives) openSlot(s *slot, ident drive.Identity) error {
+	began, opened, ended := time.Now(), make(chan error, 1), make(chan struct{})
+	ld.closes.Go(func() {
+		opened <- ld.openNow(s, ident)
+		ld.mu.Lock()
+		s.given = false
+		ld.mu.Unlock()
+		close(ended)
+		poke(s.poke)
+	})
+	for {
+		select {
+		case err := <-opened:
+			return err
+		case <-time.After(ld.cfg.HangAfter / 2):
+		}
+		why := "the drive does not respond"
+		if ld.responds(s) {
+			if time.Since(began) < ld.cfg.StartTimeout {
+				continue
+			}
+			why = "it still does not respond, or is being checked after a crash"
+		}
+		ld.mu.Lock()
+		open := s.drv != nil
+		if !open {
+			s.given, s.closing = true, ended
+		}
+		ld.mu.Unlock()
+		if !open {
+			ld.cfg.Groups.DropDrive(ident.DriveID)
+			return errs.New(errs.Timeout, "open", s.Path, why)
+		}
+	}
+}
+
+// responds reports whether the drive in a slot carries out what its opening needs.
+func (ld *localDrives) responds(s *slot) bool {
+	answer := make(chan error, 1)
+	go func() { // it ends when the drive responds
+		if _, _, err := drive.Inspect(ld.cfg.FS, s.Path); hasKind(err, errs.Timeout) {
+			answer <- err
+			return
+		}
+		answer <- drive.Try(ld.cfg.FS, s.Path, 0)
+	}()
+	select {
+	case err := <-answer:
+		return !hasKind(err, errs.Timeout) // any other error is a response
+	case <-time.After(ld.cfg.HangAfter / 2):
+		return false
+	}
+}
+
+// tryFailed checks, before the drive of a slot is opened again after a failure, whether it can be written and read. A
+// drive that failed for want of space needs an eighth of its reserve: with less, its metadata would take nothing.
+func (ld *localDrives) tryFailed(fsys vfsx.FS, s *slot, reserve int64) error {
+	ld.mu.Lock()
+	err := s.fail
+	ld.mu.Unlock()
+	if err == nil {
+		return nil
+	}
+	if !vfsx.IsNoSpace(err) {
+		reserve = 0
+	}
+	return drive.Try(fsys, s.Path, reserve/8)
+}
+
+// startCommand is what records a drive's start.
+func startCommand(ident drive.Identity) *metapb.SysCommand {
+	return &metapb.SysCommand{Op: &metapb.SysCommand_DriveStarted{DriveStarted: &metapb.DriveStartedOp{Drive: ident.DriveID[:], Starts: ident.Starts}}}
+}
+
+// changeStores replaces the map of open drives by a changed copy. The caller holds mu.
+func (ld *localDrives) changeStores(change func(map[storage.DriveID]*drive.Drive)) {
+	open := maps.Clone(*ld.stores.Load())
+	change(open)
+	ld.stores.Store(&open)
+}
+
+// epochsFirst is how long a drive that was just opened has to persist epochs.
+const epochsFirst = 5 * time.Second
+
+// addToGroups passes the drive to the metadata plane, which sets damaged stores aside automatically. The group loop
+// replaces their replicas.
+func (ld *localDrives) addToGroups(s *slot, ident drive.Identity, d *drive.Drive) error {
+	s.rolledBack.Store(nil)
+	return ld.cfg.Groups.AddDrive(multiraft.Drive{
+		ID: ident.DriveID, FS: d.FS(), Dir: s.Path, Rotating: s.Label.Rotating(),
+		Space: d.Space, Pair: ld.cfg.isPair(),
+		Check: func() error {
+			if err := d.Check(); !hasKind(err, errs.Foreign) {
+				return err
+			}
+			return nil // an old image still works, so its stores can be closed instead of abandoned
+		},
+		RolledBack: func(why error, lost bool) {
+			s.rolledBack.Store(&rollback{why, lost})
+			poke(ld.poked)
+		},
+		Writes: func() uint64 { return uint64(d.AppendedBytes()) },
+		Fail: func(err error) {
+			d.Fail(err)
+			poke(s.poke)
+		},
+		SetBack: func(err error) {
+			d.Fail(err) // its shards are as old as its metadata
+			poke(s.poke)
+		},
+	})
+}
+
+// failSlot drops the slot's drive because of err. It does not block.
+func (ld *localDrives) failSlot(s *slot, d *drive.Drive, err error) {
+	trouble := troubleText(&ld.cfg, s.Path, "failed", err)
+	if ld.closeSlot(s, d, err, trouble) {
+		ld.note("slot "+s.name, slog.LevelError, trouble)
+		poke(ld.poked)
+	}
+}
+
+// closeSlot ends the use of the slot's drive, which failed with err unless that is nil. It returns false if the drive
+// is no longer open there. It does not block.
+func (ld *localDrives) closeSlot(s *slot, d *drive.Drive, err error, trouble string) bool {
+	ld.mu.Lock()
+	if s.drv != d || d == nil {
+		ld.mu.Unlock()
+		return false
+	}
+	id, lock, done := s.id, s.lock, make(chan struct{})
+	s.drv, s.lock, s.raft, s.start, s.pending, s.epochs = nil, nil, false, nil, nil, nil
+	s.fail, s.gone, s.closing, s.trouble = err, false, done, trouble
+	if err != nil {
+		s.fails++
+	}
+	ld.changeStores(func(open map[storage.DriveID]*drive.Drive) {
+		if open[id] == d {
+			delete(open, id)
+		}
+	})
+	ld.mu.Unlock()
+	if err != nil {
+		d.Fail(err)
+	}
+	dropped := ld.cfg.Groups.DropDrive(id)
+	ld.closes.Go(func() {
+		<-dropped // otherwise the next start of the drive would look to its metadata as if another drive had taken its place
+		d.Close()
+		lock.Close()
+		close(done)
+		poke(s.poke)
+	})
+	return true
+}
+
+// release ends the use of a slot whose drive has left.
+func (ld *localDrives) release(s *slot, id storage.DriveID) {
+	ld.mu.Lock()
+	d := s.drv
+	s.left, s.trouble = true, retiredText(id)
+	ld.mu.Unlock()
+	if d != nil {
+		ld.closeSlot(s, d, nil, retiredText(id))
+	}
+	ld.note("slot "+s.name, slog.LevelWarn, retiredText(id))
+}
+
+// closeAll closes the open drives. The metadata plane is closed already.
+func (ld *localDrives) closeAll() {
+	ld.mu.Lock()
+	ld.stores.Store(&map[storage.DriveID]*drive.Drive{})
+	for _, s := range ld.slots {
+		if d := s.drv; d != nil {
+			s.drv = nil
+			lock := s.lock
+			ld.closes.Go(func() {
+				if cerr := d.Close(); cerr != nil && d.Failed() == nil {
+					ld.log.Error("closing a drive", "drive", s.Path, "err", cerr)
+				}
+				lock.Close()
+			})
+		}
+	}
+	ld.mu.Unlock()
+	done := make(chan struct{})
+	go func() { ld.closes.Wait(); close(done) }() // a hung drive may keep it
+	ld.waitBounded(done, "drives")
+}
+
+// abandonAll closes all drives for good, and gives text as the reason why the node is not ready.
+func (ld *localDrives) abandonAll(text string) {
+	ld.mu.Lock()
+	ld.lease.refusal = text
+	for _, s := range ld.slots {
+		s.left = true
+	}
+	ld.mu.Unlock()
+	ld.noteErr("session", text)
+	for _, s := range ld.slots {
+		ld.mu.Lock()
+		d := s.drv
+		ld.mu.Unlock()
+		ld.closeSlot(s, d, nil, text)
+	}
+}
+
+// retiredText is for people who have a retired drive configured.
+func retiredText(id storage.DriveID) string {
+	return fmt.Sprintf("drive %s was retired, and nothing that is stored needs it: take it out of the configuration. Its directory may be emptied; if it is configured and empty at a start, it becomes a new drive", id.Short())
+}

@@ -1,0 +1,306 @@
+package controller
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"log/slog"
+	"sync/atomic"
+	"time"
+
+	"cairn/cluster"
+	"cairn/proto/metapb"
+	"cairn/storage"
+	"cairn/storage/errs"
+	"cairn/storage/pulse"
+)
+
+// reconciler keeps the drives of this node and the system group's records of them consistent, in both directions.
+type reconciler struct {
+	*env
+	view   *clusterView
+	lease  *lease
+	drives *localDrives
+
+	looked chan struct{} // wakes recordLoop after a round of mainLoop
+	retry  atomic.Bool   // recordLoop tries again what failed
+}
+
+// lookEvery is the minimum time between two reads of the topology. During a removal or a rebuild, hundreds of its rows
+// change one after the other, and each read covers them all. A single change is seen immediately.
+const lookEvery = 20 * time.Millisecond
+
+// mainLoop publishes the topology. It waits for no leader of the system group: others may have one, and store what
+// names placement groups that are new here.
+func (rc *reconciler) mainLoop(ctx context.Context) {
+	changed, stop := rc.cfg.Groups.Subscribe(cluster.SystemGroup)
+	defer stop()
+	ticker := pulse.NewTicker(rc.cfg.Tick)
+	defer ticker.Stop()
+	var looked time.Time
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-ticker.C:
+			rc.retry.Store(true)
+		case <-rc.poked:
+			rc.retry.Store(true)
+		case <-changed:
+		}
+		if rest := lookEvery - time.Since(looked); rest > 0 {
+			select {
+			case <-ctx.Done():
+				return
+			case <-time.After(rest):
+			}
+		}
+		rc.dropHung()
+		rc.drives.refresh(ctx)
+		looked = time.Now()
+		rc.letGo()
+		if rc.cfg.Cluster != nil {
+			rc.view.saveNode()
+		}
+		poke(rc.looked)
+	}
+}
+
+// recordLoop records the state of the slots after each round of mainLoop. While the system group has no leader, each
+// command waits for one. grow follows each attempt, to put new drives to use, and reports whether it succeeded.
+func (rc *reconciler) recordLoop(ctx context.Context, grow func(context.Context) bool) {
+	// A command that is refused changes the group, too: what failed is tried again at the next tick, not because of
+	// itself.
+	failed := false
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-rc.looked:
+		}
+		if rc.retry.Swap(false) {
+			failed = false
+		}
+		if !failed && (rc.cfg.Cluster == nil || rc.lease.connected()) {
+			recorded := rc.reconcile(ctx)
+			failed = !grow(ctx) || !recorded
+		}
+	}
+}
+
+// dropHung fails drives that do not respond to a check.
+func (rc *reconciler) dropHung() {
+	now := time.Now().UnixNano()
+	for _, s := range rc.drives.slots {
+		since := s.since.Load()
+		if since == 0 || now-since < int64(rc.cfg.HangAfter) {
+			continue
+		}
+		rc.mu.Lock()
+		d := s.drv
+		rc.mu.Unlock()
+		if d != nil {
+			rc.drives.failSlot(s, d, errs.Newf(errs.Timeout, "watch", s.Path, "the drive has not responded for %s", rc.cfg.HangAfter))
+		} else {
+			rc.drives.setTrouble(s, nil, "does not respond, or is still being opened: cairn uses the drive as soon as it can")
+		}
+	}
+}
+
+// reconcile records the states of slots that the system group does not know yet. It returns false if some remain.
+func (rc *reconciler) reconcile(ctx context.Context) (all bool) {
+	all = true
+	for _, s := range rc.drives.slots {
+		if err := rc.recordSlot(ctx, s); err != nil {
+			all = false
+			rc.noteRecord(ctx, s, err)
+		}
+	}
+	t := rc.view.Topology()
+	self, known := t.Nodes[rc.cfg.Node]
+	down := known && self.State != cluster.NodeActive // then its drives are down as well, until its next session begins
+	for _, d := range t.SortedDrives() {
+		if d.Node != rc.cfg.Node || ctx.Err() != nil {
+			continue
+		}
+		s, open := rc.drives.slotOf(d.ID)
+		var to cluster.DriveState
+		switch {
+		case !open && d.State == cluster.DriveActive:
+			to = cluster.DriveDown
+		case open && d.State == cluster.DriveDown && !down && rc.drives.recordedStart(s):
+			to = cluster.DriveActive
+		default:
+			continue
+		}
+		_, err := rc.view.sys(ctx, &metapb.SysCommand{Op: &metapb.SysCommand_SetDriveState{SetDriveState: &metapb.SetDriveStateOp{Drive: d.ID[:], State: uint32(to)}}})
+		subject := "drive " + d.ID.Short()
+		if err != nil {
+			all = false
+			if ctx.Err() == nil {
+				rc.note(subject, slog.LevelWarn, fmt.Sprintf("cannot record the drive at %s as %s: %v", rc.cfg.slotPath(d.Path), to, err))
+			}
+			continue
+		}
+		rc.note(subject, slog.LevelWarn, fmt.Sprintf("the drive at %s is recorded as %s", rc.cfg.slotPath(d.Path), to))
+		rc.drives.refresh(ctx)
+	}
+	return rc.outdo(ctx) && all
+}
+
+func (rc *reconciler) noteRecord(ctx context.Context, s *slot, err error) {
+	if ctx.Err() == nil {
+		rc.note("record "+s.name, slog.LevelWarn, fmt.Sprintf("cannot record the drive at %s yet: %v", s.Path, err))
+	}
+}
+
+// recordSlot proposes the unrecorded state of the drive in a slot. A drive that the system group rejects must not be
+// used, so it is dropped.
+func (rc *reconciler) recordSlot(ctx context.Context, s *slot) error {
+	rc.noteMoved(s)
+	rc.mu.Lock()
+	d, pending := s.drv, s.pending
+	rc.mu.Unlock()
+	if d == nil {
+		return nil
+	}
+	if pending != nil {
+		err := rc.drives.checkSlotLabel(s)
+		if err == nil {
+			_, err = rc.view.sys(ctx, pending)
+		}
+		if err != nil {
+			if refused(err) && rc.namesOldZone(ctx, s, pending) {
+				rc.drives.setPending(s, nil) // the next round makes the command again
+			} else if refused(err) {
+				rc.drives.failSlot(s, d, err)
+			}
+			if errs.Is(err, errs.TooLate) { // done or not: it may be done twice
+				rc.mu.Lock()
+				if s.pending == pending {
+					s.pending = &metapb.SysCommand{Op: pending.Op}
+				}
+				rc.mu.Unlock()
+			}
+			return err
+		}
+		rc.mu.Lock()
+		if s.pending == pending {
+			s.pending = nil
+		}
+		rc.mu.Unlock()
+		rc.log.Info("recorded the drive", "drive", s.id.Short(), "path", s.Path)
+		rc.drives.refresh(ctx)
+	}
+	return rc.recordStart(ctx, s)
+}
+
+// noteMoved has the slot of an open drive recorded if another one is: the drive was moved while it was not in use.
+func (rc *reconciler) noteMoved(s *slot) {
+	t := rc.view.Topology()
+	rc.mu.Lock()
+	defer rc.mu.Unlock()
+	if rec, ok := t.Drives[s.id]; ok && s.drv != nil && s.pending == nil && (rec.Path != s.name || rec.Label != rc.drives.labelOfDriveLocked(s, s.id)) {
+		s.pending = &metapb.SysCommand{Op: &metapb.SysCommand_PutDrive{PutDrive: &metapb.PutDriveOp{Drive: rc.drives.driveRow(s, s.ident)}}}
+	}
+}
+
+// recordStart proposes DriveStarted for the drive in a slot, unless that was done.
+func (rc *reconciler) recordStart(ctx context.Context, s *slot) error {
+	rc.mu.Lock()
+	d, start := s.drv, s.start
+	rc.mu.Unlock()
+	if d == nil {
+		return nil
+	}
+	if err := rc.recordRollback(ctx, s, d); err != nil || start == nil {
+		return err
+	}
+	if _, err := rc.view.sys(ctx, start); err != nil {
+		rc.mu.Lock()
+		if s.start == start && (errs.Is(err, errs.NotFound) || errs.Is(err, errs.TooLate)) {
+			s.start = startCommand(s.ident) // this ID always gets the same response, whatever is recorded meanwhile
+			s.late = s.late || errs.Is(err, errs.TooLate)
+		}
+		late := s.late
+		rc.mu.Unlock()
+		switch {
+		case errs.Is(err, errs.NotFound):
+			return rc.unknownDrive(s)
+		case errs.Is(err, errs.Foreign) && late:
+			// The recorded start may be this one: the next start will show that.
+			rc.drives.failSlot(s, d, errs.Newf(errs.Timeout, "record", s.Path, "its start was not recorded in time: it is opened again (%v)", err))
+		case errs.Is(err, errs.Foreign):
+			err = errs.New(errs.Foreign, "record", s.Path, "the store has rejected the drive's start, because it is an old image or a copy, or was removed")
+			rc.drives.failSlot(s, d, err)
+		case refused(err):
+			rc.drives.failSlot(s, d, err)
+		}
+		return err
+	}
+	rc.mu.Lock()
+	defer rc.mu.Unlock()
+	if s.start == start {
+		s.start = nil
+	}
+	return nil
+}
+
+// unknownDrive has a drive recorded that was formatted before a crash and never recorded.
+func (rc *reconciler) unknownDrive(s *slot) error {
+	t := rc.view.Topology()
+	if t.Version == 0 {
+		return nil // at start: the loops come to it
+	}
+	old, ok := rc.drives.recorded(t, s)
+	rc.mu.Lock()
+	defer rc.mu.Unlock()
+	if s.drv == nil || s.pending != nil {
+		return nil
+	}
+	poke(rc.poked)
+	if _, known := t.Drives[s.id]; known {
+		return nil // recorded just now: its start comes next
+	}
+	if ok && old.State != cluster.DriveDown {
+		return nil // to be recorded as down first
+	}
+	row := rc.drives.driveRow(s, s.ident)
+	s.pending = &metapb.SysCommand{Op: &metapb.SysCommand_PutDrive{PutDrive: &metapb.PutDriveOp{Drive: row}}}
+	if ok {
+		s.pending.Op = &metapb.SysCommand_ReplaceDrive{ReplaceDrive: &metapb.ReplaceDriveOp{Old: old.ID[:], New: row}}
+	}
+	return nil
+}
+
+// letGo closes the removed drives of this node, and no longer touches their directories.
+func (rc *reconciler) letGo() {
+	t := rc.view.Topology()
+	for _, s := range rc.drives.slots {
+		if now, ok := rc.drives.recorded(t, s); ok {
+			rc.mu.Lock()
+			s.last = now.ID
+			rc.mu.Unlock()
+			continue
+		}
+		rc.mu.Lock()
+		d, id, left := s.drv, s.last, s.left
+		if d != nil {
+			id = s.id
+		}
+		rc.mu.Unlock()
+		if !left && retired(t, id) {
+			rc.drives.release(s, id)
+		}
+	}
+}
+
+// namesOldZone reports whether a command that records the drive in a slot was made before its zone changed.
+func (rc *reconciler) namesOldZone(ctx context.Context, s *slot, cmd *metapb.SysCommand) bool {
+	row := cmp.Or(cmd.GetPutDrive().GetDrive(), cmd.GetReplaceDrive().GetNew())
+	if row == nil || rc.drives.Renew(ctx) != nil {
+		return false
+	}
+	rc.drives.saveRegistry()
+	return cluster.Zone(row.Zone) != rc.drives.zoneOfDrive(s, storage.DriveID(row.Id))
+}

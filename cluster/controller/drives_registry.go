@@ -1,0 +1,182 @@
+package controller
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"maps"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"cairn/cluster"
+	"cairn/storage/drive"
+)
+
+// recordLocally writes a drive's start counter into the registry, before the
+// drive acts. While a new store is made there is no registry: its existence means that the store is complete.
+func (ld *localDrives) recordLocally(s *slot, ident drive.Identity) {
+	var stands record
+	stands.stand(&ld.cfg, s.Path)
+	ld.mu.Lock()
+	reg := registry{Drives: slices.Clone(ld.reg.Drives)}
+	r := reg.find(ident.DriveID)
+	if r == nil {
+		reg.Drives = append(reg.Drives, record{ID: ident.DriveID, IDText: ident.DriveID.String(), Zone: cluster.Zone(ident.Zone), State: cluster.DriveActive, Unrecorded: true})
+		r = &reg.Drives[len(reg.Drives)-1]
+	}
+	r.Starts, r.Path = max(r.Starts, ident.Starts), s.name
+	r.Mount, r.MountedAt, r.Apart = stands.Mount, stands.MountedAt, stands.Apart
+	ld.reg.Drives = reg.Drives
+	making := ld.making
+	ld.mu.Unlock()
+	if !making {
+		ld.writeRegistry()
+	}
+}
+
+// recordsOf are a topology's drives of this node.
+func (ld *localDrives) recordsOf(t *cluster.Topology) []record {
+	var recs []record
+	for _, d := range t.Drives {
+		if d.Node == ld.cfg.Node {
+			recs = append(recs, record{ID: d.ID, IDText: d.ID.String(), Zone: d.Zone, Path: d.Path, Label: d.Label, State: d.State, Retired: retired(t, d.ID)})
+		}
+	}
+	slices.SortFunc(recs, func(a, b record) int { return strings.Compare(a.IDText, b.IDText) })
+	return recs
+}
+
+// saveRegistry updates the registry from the topology, and has drives.json written if anything changed. It does not
+// wait for a disk.
+func (ld *localDrives) saveRegistry() {
+	ld.mu.Lock()
+	defer ld.mu.Unlock()
+	t := ld.view.Topology() // under the lock: several look at it, and the newest stays
+	recs := ld.recordsOf(t)
+	var groups []groupRecord
+	for _, id := range slices.Sorted(maps.Keys(t.Groups)) {
+		g := groupRecord{ID: id}
+		for _, r := range t.Groups[id].Replicas {
+			if r.Voter && !ld.lostItsVote(id, r.ID) {
+				g.Voters = append(g.Voters, r.Drive.String())
+			}
+		}
+		groups = append(groups, g)
+	}
+	old := ld.reg
+	for i := range recs {
+		if r := old.find(recs[i].ID); r != nil {
+			recs[i].Starts, recs[i].Mount, recs[i].MountedAt, recs[i].Apart = r.Starts, r.Mount, r.MountedAt, r.Apart
+		}
+	}
+	taken := map[string]bool{}
+	for _, r := range recs {
+		taken[r.Path] = taken[r.Path] || r.State == cluster.DriveActive
+	}
+	for _, r := range old.Drives { // opened, and not recorded yet
+		_, known := t.Drives[r.ID]
+		open := slices.ContainsFunc(ld.slots, func(s *slot) bool { return s.drv != nil && s.id == r.ID })
+		if !known && (open || !taken[r.Path]) { // or never: another drive has its slot
+			r.Unrecorded = true
+			recs = append(recs, r)
+		}
+	}
+	next := registry{Format: max(old.Format, int(t.Format)), StoreID: t.StoreID, Drives: recs, Groups: groups}
+	if t.Format < cluster.FormatNewest {
+		next.Tried, next.TriedS = int(cluster.FormatNewest), int64(ld.triedLocked().Truncate(ld.cfg.triedStep()).Seconds())
+	}
+	ld.regDirty = ld.regDirty || !next.equal(&old)
+	ld.reg = next
+	if ld.regDirty {
+		poke(ld.regPoke)
+	}
+}
+
+// registryLoop writes drives.json, the newest state only: a data directory that hangs holds up nothing else.
+func (ld *localDrives) registryLoop(ctx context.Context) {
+	for {
+		select {
+		case <-ld.regPoke:
+			ld.flushRegistry()
+		case <-ctx.Done():
+			ld.flushRegistry()
+			return
+		}
+	}
+}
+
+// flushRegistry writes drives.json if it is not as it should be.
+func (ld *localDrives) flushRegistry() {
+	ld.mu.Lock()
+	dirty := ld.regDirty
+	ld.mu.Unlock()
+	if dirty {
+		ld.writeRegistry()
+	}
+}
+
+// writeRegistry writes drives.json. If the data directory is not writable, it logs that, but does not stop a store
+// whose drives are fine.
+func (ld *localDrives) writeRegistry() {
+	ld.regMu.Lock()
+	defer ld.regMu.Unlock()
+	ld.mu.Lock()
+	reg := ld.reg
+	reg.Drives = slices.Clone(reg.Drives)
+	ld.regDirty = false
+	ld.mu.Unlock()
+	if err := writeJSON(ld.cfg.FS, filepath.Join(ld.cfg.DataDir, registryName), &reg); err != nil {
+		ld.mu.Lock()
+		ld.regDirty = true
+		ld.mu.Unlock()
+		ld.note("registry", slog.LevelError, fmt.Sprintf("%s in the data directory cannot be written: %v", registryName, err))
+		return
+	}
+	ld.mu.Lock()
+	ld.sealed = max(ld.sealed, cluster.Format(reg.Format))
+	ld.mu.Unlock()
+	ld.note("registry", slog.LevelInfo, "")
+}
+
+func (r *registry) equal(o *registry) bool {
+	return r.Format == o.Format && r.Tried == o.Tried && r.TriedS == o.TriedS && r.StoreID == o.StoreID && slices.Equal(r.Drives, o.Drives) &&
+		slices.EqualFunc(r.Groups, o.Groups, func(a, b groupRecord) bool { return a.ID == b.ID && slices.Equal(a.Voters, b.Voters) })
+}
+
+// lostItsVote reports whether a group of a single-node store has taken the vote from a replica. The topology records
+// that later, and a start must not wait for such a replica.
+func (ld *localDrives) lostItsVote(g cluster.GroupID, id cluster.ReplicaID) bool {
+	if _, led := ld.cfg.Groups.LeaderOf(g); ld.cfg.Cluster != nil || !led {
+		return false
+	}
+	members, _ := ld.cfg.Groups.Members(g) // none after an error
+	return len(members) > 0 && !slices.ContainsFunc(members, func(m cluster.Replica) bool { return m.ID == id && m.Voter })
+}
+
+// ability is this node's own.
+func (ld *localDrives) ability() ability {
+	a := ability{newest: cluster.FormatNewest}
+	ld.mu.Lock()
+	defer ld.mu.Unlock()
+	a.sealed, a.tried = ld.sealed, ld.triedLocked()
+	return a
+}
+
+// triedLocked is for how long this node has run releases that know the newest format of this one, as far as was written
+// down before this start. No clock is asked, which may be wrong. The caller holds mu.
+func (ld *localDrives) triedLocked() time.Duration {
+	return ld.triedBefore + time.Since(ld.began)
+}
+
+// seal has this node's files name a format. It waits for no disk: once they do, ability says so.
+func (ld *localDrives) seal(f cluster.Format) {
+	ld.mu.Lock()
+	defer ld.mu.Unlock()
+	if ld.sealed >= f || f > cluster.FormatNewest {
+		return
+	}
+	ld.reg.Format, ld.regDirty = max(ld.reg.Format, int(f)), true
+	poke(ld.regPoke)
+}

@@ -1,0 +1,226 @@
+package controller
+
+import (
+	"context"
+	"fmt"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"cairn/cluster"
+	"cairn/cluster/plan"
+	"cairn/proto/metapb"
+	"cairn/storage"
+	"cairn/storage/drive"
+	"cairn/storage/errs"
+)
+
+// takeBack readmits a replaced drive, because it may have the last copies of some data. The drive takes back its slot
+// and its positions, and resync compares it with the others. The drive that had them meanwhile may return in the same
+// way. Its metadata replicas are no longer members of their groups, and are removed like all such replicas.
+func (w *slotWatcher) takeBack(ctx context.Context, s *slot, t *cluster.Topology, ident drive.Identity) {
+	if t.Format < cluster.Format2 {
+		w.drives.setTrouble(s, nil, "holds drive %s, which was replaced by another one: leave it there, it is readmitted once the upgrade is finalized ('cairn status')", ident.DriveID.Short())
+		return
+	}
+	if was := t.Drives[ident.DriveID].Path; was != s.name {
+		w.drives.setTrouble(s, nil, "holds drive %s, which was replaced by another one: put it back in its place, %s, so that cairn can compare its data with the other drives", ident.DriveID.Short(), w.cfg.slotPath(was))
+		return
+	}
+	op := &metapb.ReturnDriveOp{Drive: ident.DriveID[:], Path: s.name}
+	if other, ok := w.drives.recorded(t, s); ok {
+		if other.State != cluster.DriveDown {
+			poke(w.poked) // recorded as down first
+			return
+		}
+		op.Instead = other.ID[:]
+	}
+	if _, err := w.view.sys(ctx, &metapb.SysCommand{Op: &metapb.SysCommand_ReturnDrive{ReturnDrive: op}}); err != nil {
+		w.failOpen(s, fmt.Sprintf("holds drive %s, which was replaced, and it cannot be readmitted yet", ident.DriveID.Short()), err)
+		return
+	}
+	w.log.Warn("replaced drive is back, comparing its data with other drives", "drive", ident.DriveID.Short(), "path", s.Path)
+	w.mu.Lock()
+	s.fail = nil
+	w.mu.Unlock()
+	w.drives.refresh(ctx)
+	poke(s.poke)
+}
+
+// replaceRequest is an operator's request to replace the contents of a slot's directory with a new drive.
+type replaceRequest struct {
+	force  bool
+	plan   bool // only describe the effect
+	answer chan<- replaceAnswer
+}
+
+type replaceAnswer struct {
+	told string
+	err  error
+}
+
+// replaceWait is how long ReplaceDrive waits for a slot that is busy: with a look at a slow disk, or until its drive is
+// recorded as down.
+const replaceWait = 20 * time.Second
+
+// askSlot passes the operator's request to the slot's loop, and repeats it while the loop returns Busy.
+func (ld *localDrives) askSlot(ctx context.Context, s *slot, r replaceRequest) (string, error) {
+	err := error(errs.Newf(errs.Unavailable, "replace", s.Path, "the disk does not respond: try again"))
+	for {
+		answer := make(chan replaceAnswer, 1)
+		r.answer = answer
+		select {
+		case s.asked <- r:
+		case <-ctx.Done():
+			return "", err
+		}
+		select {
+		case a := <-answer:
+			if !errs.Is(a.err, errs.Busy) {
+				return a.told, a.err
+			}
+			err = errs.Newf(errs.Unavailable, "replace", s.Path, "%v", a.err)
+		case <-ctx.Done():
+			return "", err
+		}
+		select {
+		case <-time.After(ld.cfg.Tick):
+		case <-ctx.Done():
+			return "", err
+		}
+	}
+}
+
+// replaceHere does in the slot's loop what ReplaceDrive says. Busy: ask again.
+func (w *slotWatcher) replaceHere(ctx context.Context, s *slot, r replaceRequest) (string, error) {
+	bad := func(kind errs.Kind, format string, args ...any) (string, error) {
+		return "", errs.Newf(kind, "replace", s.Path, format, args...)
+	}
+	w.mu.Lock()
+	open, closing := s.drv != nil, s.closing
+	w.mu.Unlock()
+	if open {
+		return bad(errs.Conflict, "the drive there works: there is nothing to replace")
+	}
+	if closing != nil {
+		select {
+		case <-closing:
+		default:
+			return bad(errs.Busy, "the drive that failed there is still being closed")
+		}
+	}
+	t, err := w.view.readTopology(ctx)
+	if err != nil {
+		return "", err
+	}
+	old, replaces := w.drives.recorded(t, s)
+	if replaces && old.State != cluster.DriveDown {
+		poke(w.poked)
+		return bad(errs.Busy, "the previous drive is not recorded as down yet")
+	}
+	if replaces && !r.force && !w.lease.knowsOthers() {
+		return bad(errs.Busy, "the node has only just found the cluster, and others that failed together with it may not be recorded as down yet")
+	}
+	found, _, err := drive.Inspect(w.cfg.FS, s.Path)
+	switch {
+	case err != nil && !errs.Is(err, errs.Corrupt) && !errs.Is(err, errs.InvalidArgument):
+		return bad(errs.DriveFailed, "the directory cannot be read, so no drive can be created there: put another disk there first (%v)", err)
+	case found == drive.Missing && err == nil:
+		return bad(errs.NotFound, "directory does not exist: mount a disk there, or create the directory")
+	}
+	if w.drives.zoneOfDrive(s, old.ID) == "" {
+		return bad(errs.Conflict, needsZone)
+	}
+	why := w.loss(ctx, t, s, old, found)
+	if r.plan {
+		return planText(t, s, old, why), nil
+	}
+	if why != "" && !r.force {
+		return bad(errs.Conflict, "%s; --force does it anyway", why)
+	}
+	aside, err := drive.PutAside(w.cfg.FS, s.Path, w.cfg.Now())
+	if err != nil {
+		return "", err
+	}
+	w.makeDrive(s, t)
+	w.mu.Lock()
+	made, trouble := s.drv != nil, s.trouble
+	id := s.id
+	w.mu.Unlock()
+	if !made {
+		return bad(errs.DriveFailed, "%s", trouble)
+	}
+	told := fmt.Sprintf("a new drive, %s, is being rebuilt at %s: 'cairn status' shows the progress", id.Short(), s.Path)
+	if aside != "" {
+		told += fmt.Sprintf(". The previous files are in %s: 'cairn status' shows how to free them", filepath.Join(s.Path, aside))
+	}
+	return told, nil
+}
+
+// planText describes the effect of replacing a drive.
+func planText(t *cluster.Topology, s *slot, old cluster.Drive, inTheWay string) string {
+	places := 0
+	for _, pg := range t.PGs {
+		for _, id := range pg.Drives {
+			if id == old.ID && !old.ID.IsZero() {
+				places++
+			}
+		}
+	}
+	text := fmt.Sprintf("cairn creates a new, empty drive at %s and moves the existing files to a subdirectory", s.Path)
+	if places > 0 {
+		text += fmt.Sprintf("\nit takes the %d positions in placement groups that drive %s had, and is rebuilt from the other drives; until then, their data is degraded", places, old.ID.Short())
+	}
+	if inTheWay != "" {
+		text += "\nIN THE WAY: " + inTheWay
+	}
+	return text
+}
+
+// loss says what may be lost if a new drive takes the place of old, the one recorded in the slot.
+func (w *slotWatcher) loss(ctx context.Context, t *cluster.Topology, s *slot, old cluster.Drive, found drive.State) string {
+	pgs, groups := plan.LastCopies(t, old.ID)
+	if found != drive.Empty {
+		pgs += plan.AloneOn(t, old.ID)
+	}
+	if groups > 0 || pgs > 0 && !w.onlyEmptyGroups(ctx, t, old.ID) {
+		then := "bring back the drives that are down, and wait until all rebuilds have finished"
+		if plan.Awaited(t, old.ID) {
+			then = "other drives are being rebuilt and need this one: bring it back in its latest state"
+		}
+		return fmt.Sprintf("the previous drive %s may have the last copies of some data (placement groups: %d, metadata groups: %d): %s", old.ID.Short(), pgs, groups, then)
+	}
+	w.mu.Lock()
+	reg := registry{Drives: append([]record(nil), w.drives.reg.Drives...)}
+	w.mu.Unlock()
+	if why, known := reg.unmounted(&w.cfg, s.name, s.Path); known {
+		return why + ": mount the new disk first, or the drive fills the file system that contains the directory"
+	}
+	return ""
+}
+
+// onlyEmptyGroups reports whether all placement groups that depend on a drive are proven to be empty.
+func (w *slotWatcher) onlyEmptyGroups(ctx context.Context, t *cluster.Topology, id storage.DriveID) bool {
+	ctx, cancel := context.WithTimeout(ctx, replaceWait/2)
+	defer cancel()
+	var pgs []storage.PGID
+	for _, pg := range t.PGs {
+		one := *t
+		one.PGs, one.Groups = map[storage.PGID]cluster.PG{pg.ID: pg}, nil
+		if last, _ := plan.LastCopies(&one, id); last+plan.AloneOn(&one, id) > 0 {
+			pgs = append(pgs, pg.ID)
+		}
+	}
+	return w.cfg.Unreferred != nil && w.cfg.Unreferred(ctx, pgs)
+}
+
+// replaceAt passes a request to the slot with the given directory or recorded path.
+func (ld *localDrives) replaceAt(ctx context.Context, path string, r replaceRequest) (string, error) {
+	var paths []string
+	for _, s := range ld.slots {
+		if paths = append(paths, s.Path); path == s.name || filepath.Clean(path) == s.Path {
+			return ld.askSlot(ctx, s, r)
+		}
+	}
+	return "", errs.Newf(errs.NotFound, "replace", "", "node %s has no drive at %s: there are %s", ld.cfg.Node, path, strings.Join(paths, ", "))
+}

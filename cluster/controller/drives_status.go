@@ -1,0 +1,140 @@
+package controller
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"cairn/cluster"
+	"cairn/cluster/plan"
+	"cairn/storage"
+	"cairn/storage/drive"
+	"cairn/storage/placement"
+)
+
+// DriveStatus is one drive of this node for people.
+type DriveStatus struct {
+	Drive   cluster.Drive // as recorded; zero ID if nothing is recorded in the slot
+	Path    string        // the directory
+	Open    bool
+	Trouble string // the problem and advice; empty if there is none
+	Fault   string // Trouble, unless the drive works and is only slow
+	Retired bool   // that is why there is none
+	Zone    cluster.Zone
+	Starts  uint64      // start counter
+	Stats   drive.Stats // if Open
+	Speed   placement.Speed
+	Slow    time.Time // since when it is much slower than its peers; zero: it is as quick now
+
+	Detected   cluster.Label // the medium that the system reports, whatever the label is
+	RolledBack time.Time     // when it was readmitted as an old image; zero: never, or long ago
+	CatchingUp bool          // since then, it lacks shards, or the metadata lacks replicas
+}
+
+// DriveStatus returns the state of every slot, in the configured order.
+func (ld *localDrives) DriveStatus() []DriveStatus {
+	t := ld.view.Topology()
+	out := make([]DriveStatus, len(ld.slots))
+	for i, s := range ld.slots {
+		ld.mu.Lock()
+		d, id, trouble, starts, left, medium := s.drv, s.id, s.trouble, s.ident.Starts, s.left, s.medium
+		ld.mu.Unlock()
+		st := DriveStatus{Path: s.Path, Open: d != nil, Trouble: trouble, Fault: trouble, Retired: left, Zone: ld.zoneOfDrive(s, id), Starts: starts, Detected: medium}
+		if d != nil {
+			st.Drive, st.Stats = t.Drives[id], d.Stats()
+			st.Speed = s.speedOf(id)
+			var slow string
+			st.Slow, slow = ld.speed.slowText(s, id)
+			st.Trouble = cmp.Or(trouble, slow)
+		} else if rec, ok := ld.recorded(t, s); ok {
+			st.Drive = rec
+		}
+		st.RolledBack, st.CatchingUp = ld.recentRollback(t, st.Drive.ID)
+		out[i] = st
+	}
+	return out
+}
+
+// DirtySlot is a shard position of a placement group whose drive lacks shards.
+type DirtySlot struct {
+	PG    storage.PGID
+	Index int
+	Drive storage.DriveID
+	Since storage.Epoch // shards written at this epoch or later may be missing
+	Epoch storage.Epoch // of the placement group now; to be handed to ClearDirty
+}
+
+// Dirty are the slots that can be worked on: their drive is active, and every
+// active drive of the placement group that is on this node has persisted its epoch, so what they list is complete.
+// In order of placement group and index.
+func (ld *localDrives) Dirty() []DirtySlot {
+	t := ld.view.Topology()
+	epochs := map[storage.DriveID]map[storage.PGID]storage.Epoch{}
+	ld.mu.Lock()
+	for _, s := range ld.slots {
+		if s.drv != nil {
+			epochs[s.id] = s.epochs
+		}
+	}
+	ld.mu.Unlock()
+	var out []DirtySlot
+	for _, pg := range t.PGs {
+		known := true
+		for _, id := range pg.Drives {
+			if d := t.Drives[id]; d.State == cluster.DriveActive && d.Node == ld.cfg.Node && epochs[id][pg.ID] < pg.Epoch {
+				known = false
+			}
+		}
+		for i, since := range pg.DirtySince {
+			if since != 0 && known && t.Drives[pg.Drives[i]].State == cluster.DriveActive {
+				out = append(out, DirtySlot{PG: pg.ID, Index: i, Drive: pg.Drives[i], Since: since, Epoch: pg.Epoch})
+			}
+		}
+	}
+	slices.SortFunc(out, func(a, b DirtySlot) int {
+		if a.PG != b.PG {
+			return int(int64(a.PG) - int64(b.PG))
+		}
+		return a.Index - b.Index
+	})
+	return out
+}
+
+// rollbackShown is how long DriveStatus mentions a rollback of a drive that has caught up.
+const rollbackShown = 24 * time.Hour
+
+// recentRollback returns when a drive was readmitted as an old image, or zero if that was long ago, and whether it
+// still lacks shards, or its zone lacks replicas.
+func (ld *localDrives) recentRollback(t *cluster.Topology, id storage.DriveID) (at time.Time, catchingUp bool) {
+	ms := t.Drives[id].RolledBackMS
+	if ms == 0 {
+		return time.Time{}, false
+	}
+	at = time.UnixMilli(ms)
+	recent := ld.cfg.Groups.Now().Sub(at) <= rollbackShown
+	for _, pg := range t.PGs {
+		for i, since := range pg.DirtySince { // as the command ReadmitImage has set it
+			moves := !pg.Previous[i].IsZero()
+			if !moves && since == 1 && pg.Drives[i] == id || recent && moves && since == 2 && (pg.Drives[i] == id || pg.Previous[i] == id) {
+				return at, true
+			}
+		}
+	}
+	if !recent {
+		return time.Time{}, false
+	}
+	v := ld.view.replicaView(t, func(id storage.DriveID) bool { return plan.IsUp(t, id) })
+	for _, g := range t.Groups {
+		v.Members = nil
+		for _, r := range g.Replicas {
+			if r.Drive == id && r.Lost {
+				return at, true
+			}
+			v.Members = append(v.Members, plan.Member{Replica: r, Lost: r.Lost})
+		}
+		if next := v.Next(g.ID == cluster.SystemGroup && ld.cfg.Cluster != nil); t.Drives[next.Add].Zone == t.Drives[id].Zone {
+			return at, true
+		}
+	}
+	return at, false
+}

@@ -1,0 +1,75 @@
+package controller
+
+import (
+	"fmt"
+
+	"cairn/cluster"
+)
+
+// readyOnce opens the store for requests. A node's copy of the topology may date from two starts ago, so the node is
+// not ready until it has the topology that the system group's leader had when it granted the first session.
+func (l *lease) readyOnce() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if v := l.view.Topology().Version; l.cfg.Cluster != nil && (l.first == 0 || v < l.first) {
+		return // it comes
+	}
+	if !l.isReady() {
+		close(l.ready)
+	}
+}
+
+// Ready is closed once the store is ready.
+func (l *lease) Ready() <-chan struct{} { return l.ready }
+
+func (l *lease) isReady() bool {
+	select {
+	case <-l.ready:
+		return true
+	default:
+		return false
+	}
+}
+
+// NotReady says for people why the store does not serve reads and writes now; empty if it does.
+func (l *lease) NotReady() string {
+	if l.cfg.Cluster != nil {
+		return l.notReadyNode()
+	}
+	if !l.isReady() {
+		return "the store is starting"
+	}
+	leads := map[cluster.GroupID]bool{}
+	for _, g := range l.cfg.Groups.Status() {
+		leads[g.Group] = g.Leader != ""
+	}
+	for id := range l.view.Topology().Groups {
+		if !leads[id] {
+			return fmt.Sprintf("group %d of the metadata has no leader: too few of its copies can be reached", id)
+		}
+	}
+	return ""
+}
+
+// notReadyNode implements NotReady for a node of a cluster.
+func (l *lease) notReadyNode() string {
+	l.mu.Lock()
+	refusal := l.refusal
+	l.mu.Unlock()
+	switch {
+	case refusal != "":
+		return refusal
+	case !l.connected():
+		return "no contact with the leader of the system group: it has no quorum, or is unreachable"
+	case !l.isReady():
+		return "the topology is not known yet"
+	}
+	for _, g := range l.cfg.Groups.Status() {
+		if g.Leader == "" {
+			if _, ok := l.view.Topology().Groups[g.Group]; ok && l.view.votesHere(g.Group) {
+				return fmt.Sprintf("group %d of the metadata has no leader: too few of its copies can be reached", g.Group)
+			}
+		}
+	}
+	return ""
+}

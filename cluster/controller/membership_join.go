@@ -1,0 +1,149 @@
+package controller
+
+import (
+	"context"
+	"crypto/sha256"
+	"time"
+
+	"google.golang.org/grpc"
+
+	"cairn/cluster"
+	"cairn/cluster/pki"
+	"cairn/cluster/rpc"
+	"cairn/proto/nodepb"
+	"cairn/storage/errs"
+)
+
+// joinSkewMax is the maximum clock skew of a joining node. With more, its certificate and its commands would be
+// rejected with confusing errors.
+const joinSkewMax = 30 * time.Second
+
+// joinServer serves the Join service.
+type joinServer struct {
+	nodepb.UnimplementedJoinServer
+	*membership
+	identity func() *pki.Identity
+	root     *nodepb.RootKeys
+}
+
+// RegisterJoin offers to let nodes join and to renew their certificates. identity is
+// this node's own; nil means a cluster without TLS. root are the credentials that a new node gets, unless there is no
+// TLS.
+func RegisterJoin(s grpc.ServiceRegistrar, c *Controller, identity func() *pki.Identity, root *nodepb.RootKeys) {
+	nodepb.RegisterJoinServer(s, joinServer{membership: c.membership, identity: identity, root: root})
+}
+
+// authority is the cluster's certificate authority, which every node with a copy of
+// the system group can open. nil in a cluster without TLS. Unavailable: ask another node.
+func (s joinServer) authority() (*pki.Signer, error) {
+	if s.identity == nil {
+		return nil, nil
+	}
+	id := s.identity()
+	if id == nil {
+		return nil, errs.New(errs.Unavailable, "join", "", "this node has no certificate yet")
+	}
+	row, err := s.Authority()
+	if err != nil {
+		row = nil // the node's file may have it
+	}
+	ca, oerr := id.Open(RecordOf(row))
+	if oerr != nil && err != nil {
+		oerr = &errs.Error{Kind: errs.Unavailable, Op: "join", Detail: "this node has no copy of the certificate authority: ask another one", Err: err}
+	}
+	return ca, oerr
+}
+
+func (s joinServer) Join(ctx context.Context, req *nodepb.JoinRequest) (*nodepb.JoinResponse, error) {
+	n, now := req.Node, s.cfg.Now()
+	node := cluster.NodeID(n.GetNode())
+	if err := pki.CheckNodeName(node); err != nil {
+		return nil, err
+	}
+	if off := time.UnixMilli(req.TimeMs).Sub(now).Abs(); off > joinSkewMax {
+		return nil, errs.Newf(errs.InvalidArgument, "join", string(node), "the clocks of node %s and of this one are %s apart, at most %s is allowed: correct the time, preferably with NTP", node, off.Round(time.Second), joinSkewMax)
+	}
+	// All that may fail comes before the token is spent.
+	ca, err := s.authority()
+	if err != nil {
+		return nil, err
+	}
+	resp := &nodepb.JoinResponse{StoreId: s.drives.StoreID()}
+	key := sha256.Sum256(append([]byte(node+"\x00"), req.Csr...))
+	if ca != nil {
+		is, err := ca.Sign(req.Csr, node, s.cfg.Groups.Now(), s.cfg.Groups.Time())
+		if err != nil {
+			return nil, err
+		}
+		resp.Certificate, resp.Ca, resp.SealKey, resp.Authority = is.Certificate, is.CA, is.Seal[:], rpc.AuthorityRecord(is.Record)
+		resp.Root = s.root
+	}
+	nodes, err := s.Admit(ctx, Joining{
+		Token: []byte(pki.TokenID(req.Secret)), Key: key[:], Node: node, Zone: cluster.Zone(n.GetZone()),
+		Addresses: n.GetAddresses(), Version: n.GetSoftware(),
+	})
+	if err != nil {
+		return nil, s.nameTaken(ctx, node, err)
+	}
+	for _, o := range nodes {
+		resp.Nodes = append(resp.Nodes, &nodepb.NodeInfo{Node: string(o.ID), Zone: string(o.Zone), Addresses: o.Addresses, Software: o.Version})
+	}
+	return resp, nil
+}
+
+// nameTaken returns the error for a node whose name belongs to another node that is not running. Usually that is the
+// same machine, reinstalled. The kind is Unavailable, so the node retries, and joins when the old node has been
+// removed.
+func (ms *membership) nameTaken(ctx context.Context, id cluster.NodeID, err error) error {
+	if !errs.Is(err, errs.Conflict) {
+		return err
+	}
+	t, terr := ms.view.readTopology(ctx)
+	if terr != nil {
+		return err
+	}
+	switch n := t.Nodes[id]; {
+	case n.Leaving:
+		return errs.Newf(errs.Unavailable, "join", string(id), "the former node %s is still being removed: this one joins when that is done", id)
+	case n.State == cluster.NodeDown:
+		return errs.Newf(errs.Unavailable, "join", string(id),
+			"node %s exists and is down. If this is the same machine without its former data directory, run 'cairn cluster leave %s' on another node: this one joins when the former one has been removed. Otherwise, choose another name", id, id)
+	}
+	return err
+}
+
+func (s joinServer) Renew(ctx context.Context, req *nodepb.RenewRequest) (*nodepb.RenewResponse, error) {
+	who, err := s.cfg.Cluster.Caller(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if err := s.Member(who); err != nil {
+		return nil, err
+	}
+	ca, err := s.authority()
+	if err != nil {
+		return nil, err
+	}
+	if ca == nil {
+		return nil, errs.New(errs.InvalidArgument, "renew", string(who), "this cluster has no certificates")
+	}
+	is, err := ca.Sign(req.Csr, who, s.cfg.Groups.Now(), s.cfg.Groups.Time())
+	if err != nil {
+		return nil, err
+	}
+	return &nodepb.RenewResponse{Certificate: is.Certificate, Ca: is.CA, SealKey: is.Seal[:], Authority: rpc.AuthorityRecord(is.Record)}, nil
+}
+
+// Member returns Foreign if a node is not, or no longer, a member of this cluster. A node that does not know the others
+// yet accepts every node with a valid certificate.
+func (ms *membership) Member(id cluster.NodeID) error {
+	t := ms.view.Topology()
+	if t.Version == 0 {
+		return nil
+	}
+	// One that this node does not know yet may have joined a moment ago.
+	if n, ok := t.Nodes[id]; ok && n.State == cluster.NodeRemoved {
+		return errs.Newf(errs.Foreign, "member", string(id), "node %s was removed from this cluster: empty its data directory and its drives and let it join again", id)
+	}
+	return nil
+}

@@ -1,0 +1,171 @@
+package controller
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"cairn/cluster"
+	"cairn/cluster/plan"
+	"cairn/cluster/sysstate"
+	"cairn/proto/metapb"
+	"cairn/storage"
+	"cairn/storage/placement"
+)
+
+// placer creates, moves, closes and removes placement groups. In a cluster, its loops act only on the node that leads
+// the system group.
+type placer struct {
+	*env
+	view   *clusterView
+	drives *localDrives
+
+	evening       atomic.Bool // the plan to balance the drives has moves that have not begun
+	leavers       departures  // guarded by mu
+	emptySearched time.Time   // when giveUpEmpty last read the metadata; only leaveLoop uses it
+
+	// Only growPGs uses these.
+	planned    string    // the drives that placement groups were planned for last
+	seenDrives string    // the drives at its last call
+	grown      time.Time // when they changed last
+}
+
+// groupsOf returns the existing placement groups that a plan could have created.
+func groupsOf(t *cluster.Topology, p placement.Plan) (have []cluster.PG) {
+	for _, pg := range t.PGs {
+		if pg.Class == p.Class && pg.Scheme == p.Scheme && !pg.Closed && !pg.Temporary && p.Fits(t, &pg) {
+			have = append(have, pg)
+		}
+	}
+	slices.SortFunc(have, func(a, b cluster.PG) int { return int(int64(a.ID) - int64(b.ID)) })
+	return have
+}
+
+// groupsFor returns the placement groups that a plan should have. For a small store, some of them may exist already.
+func (pl *placer) groupsFor(p placement.Plan, on []cluster.Drive) []cluster.PG {
+	if want, large := placement.GroupsFor(p, len(p.OnMedium(on))); large {
+		return placement.MorePGs(p, on, groupsOf(pl.view.Topology(), p), want)
+	}
+	return placement.BuildPGs(p, on, pl.cfg.PGsMax)
+}
+
+// fewGroups reports whether a class has fewer placement groups than it should have on this number of drives.
+func (pl *placer) fewGroups(t *cluster.Topology, drives []cluster.Drive) bool {
+	for _, class := range pl.cfg.Classes {
+		for _, small := range []bool{false, true} {
+			on := pl.withRoom(t.Protection, class, small, drives)
+			p, err := placement.PlanFor(t.Protection, class, on, small)
+			if err != nil {
+				continue
+			}
+			want, large := placement.GroupsFor(p, len(p.OnMedium(on)))
+			if have := len(groupsOf(t, p)); large && have < want || have == 0 && placement.HasLevel(t, class) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// pgsAtOnce is how many placement groups one command makes.
+const pgsAtOnce = 1000
+
+// growPGs makes placement groups that use drives that joined, and those of classes that have none: the
+// store was made by a release that did not know them.
+func (pl *placer) growPGs(ctx context.Context) (ok bool) {
+	t := pl.view.Topology()
+	drives := plan.Homes(t)
+	if pl.cfg.Cluster != nil && !pl.mayGrow(drives) {
+		return true
+	}
+	has := map[storage.StorageClass]bool{}
+	for _, pg := range t.PGs {
+		has[pg.Class] = true
+	}
+	var set strings.Builder // everything on which the plans depend
+	fmt.Fprint(&set, sysstate.ProtectionToRows(t.Protection))
+	fresh := slices.ContainsFunc(pl.cfg.Classes, func(class storage.StorageClass) bool { return !has[class] })
+	for _, d := range drives {
+		fmt.Fprintf(&set, "%s %s %s,", d.ID, d.Zone, d.Label)
+	}
+	if set.String() == pl.planned || ctx.Err() != nil {
+		return true
+	}
+	if !fresh && !plan.HasUnusedDrives(t, pl.cfg.Classes) && !pl.fewGroups(t, drives) && plan.AllServed(t, pl.cfg.Classes, drives) { // otherwise drives were removed, and the existing groups are too wide
+		pl.planned = set.String()
+		return true
+	}
+	if pl.drives.anyJoining(t) { // they are planned together
+		return true
+	}
+	pgs, err := pl.planPGs(t.Protection, drives)
+	for len(pgs) > 0 && err == nil {
+		n := min(len(pgs), pgsAtOnce)
+		_, err = pl.view.sys(ctx, &metapb.SysCommand{Op: &metapb.SysCommand_PutPgs{PutPgs: &metapb.PutPGsOp{Pgs: pgs[:n]}}})
+		pgs = pgs[n:]
+	}
+	if err != nil {
+		if ctx.Err() == nil {
+			pl.note("placement", slog.LevelWarn, fmt.Sprintf("cannot create placement groups for new drives or classes: %v", err))
+		}
+		return false
+	}
+	pl.planned = set.String()
+	pl.log.Info("placement groups for new drives or classes", "drives", len(drives), "classes", pl.cfg.Classes)
+	pl.drives.refresh(ctx)
+	return true
+}
+
+// mayGrow reports whether this node should create placement groups for drives that joined. It must lead the system
+// group, and no further drives may have joined for some time, so that they are planned together.
+func (pl *placer) mayGrow(drives []cluster.Drive) bool {
+	var set strings.Builder
+	for _, d := range drives {
+		set.WriteString(d.ID.String())
+	}
+	if set.String() != pl.seenDrives {
+		pl.seenDrives, pl.grown = set.String(), time.Now()
+	}
+	_, leads := pl.view.leadsSystem()
+	return leads && time.Since(pl.grown) >= pl.cfg.Cluster.GrowAfter
+}
+
+// planPGs are the placement groups worth having for the classes in use on these drives.
+func (pl *placer) planPGs(protection cluster.Protection, drives []cluster.Drive) ([]*metapb.SysPG, error) {
+	var rows []*metapb.SysPG
+	for _, class := range pl.cfg.Classes {
+		for _, small := range []bool{false, true} {
+			on := pl.withRoom(protection, class, small, drives)
+			plan, err := placement.PlanFor(protection, class, on, small)
+			if err != nil {
+				return nil, err
+			}
+			for _, pg := range pl.groupsFor(plan, on) {
+				rows = append(rows, sysstate.PGToRow(&pg))
+			}
+		}
+	}
+	return rows, nil
+}
+
+// withRoom returns the drives for planning new placement groups of a class. Drives that are full or nearly full are
+// omitted, unless the class would be less safe without them, or would have to leave its medium.
+func (pl *placer) withRoom(protection cluster.Protection, class storage.StorageClass, small bool, drives []cluster.Drive) []cluster.Drive {
+	spaces := pl.view.Spaces()
+	if spaces == nil {
+		return drives
+	}
+	roomy := slices.DeleteFunc(slices.Clone(drives), func(d cluster.Drive) bool { return (*spaces)[d.ID].NearlyFull() })
+	if len(roomy) < len(drives) {
+		all, err := placement.PlanFor(protection, class, drives, small)
+		some, err2 := placement.PlanFor(protection, class, roomy, small)
+		if err != nil || err2 != nil || !some.CanExtend(all) {
+			return drives
+		}
+	}
+	return roomy
+}

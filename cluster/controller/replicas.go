@@ -1,0 +1,386 @@
+package controller
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"maps"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2"
+
+	"cairn/cluster"
+	"cairn/cluster/multiraft"
+	"cairn/cluster/plan"
+	"cairn/cluster/rangestate"
+	"cairn/cluster/sysstate"
+	"cairn/proto/metapb"
+	"cairn/storage"
+	"cairn/storage/errs"
+	"cairn/storage/pulse"
+)
+
+// replicaManager places the replicas and leaders of the metadata groups that are led here, and reports or removes the
+// replicas here that are lost or replaced.
+type replicaManager struct {
+	*env
+	view   *clusterView
+	lease  *lease
+	drives *localDrives
+
+	swaps map[cluster.GroupID]wantedSwap // see MoveVoter; guarded by mu
+	moved chan moved                     // the results of moves
+
+	// Only groupLoop uses these.
+	moving  map[cluster.GroupID]plan.Move   // moves in progress
+	aside   map[asideKey]time.Time          // drives on which no replica could be created, and when
+	stopped map[cluster.ReplicaID]time.Time // replicas that stopped on working drives, and when
+	missing map[cluster.ReplicaID]time.Time // replicas that are recorded on drives here but do not exist, and since when
+	strays  map[cluster.ReplicaID]int       // how many times in a row a replica here was not recorded
+	leading map[cluster.GroupID]leading     // groups whose leader is here
+	handed  map[cluster.GroupID]time.Time   // see leaveSlowDrive
+	paired  bool                            // see allowPairs
+}
+
+func newReplicaManager(e *env, view *clusterView, l *lease, drives *localDrives) *replicaManager {
+	return &replicaManager{
+		env: e, view: view, lease: l, drives: drives, swaps: map[cluster.GroupID]wantedSwap{},
+		moving: map[cluster.GroupID]plan.Move{}, moved: make(chan moved, movesMax), aside: map[asideKey]time.Time{},
+		stopped: map[cluster.ReplicaID]time.Time{}, missing: map[cluster.ReplicaID]time.Time{}, strays: map[cluster.ReplicaID]int{},
+		leading: map[cluster.GroupID]leading{}, handed: map[cluster.GroupID]time.Time{},
+	}
+}
+
+const (
+	replicaTimeout = 30 * time.Minute // bounds the making of one replica, which copies the whole group
+	removeTimeout  = time.Minute      // bounds the removal of one
+	asideFor       = 30 * time.Second // no replica of a group is made on a drive so long after one could not be made there
+
+	movesMax  = 64 // groups that change at the same time
+	copiesMax = 4  // of these, groups that get a new replica
+)
+
+// moved is the end of a group's move.
+type moved struct {
+	group  cluster.GroupID
+	add    storage.DriveID // where a replica was to be made, or zero
+	failed bool
+	aside  bool // it could not be made, and is better tried on another drive
+}
+
+// asideKey is a drive as a place for a group's replica.
+type asideKey struct {
+	group cluster.GroupID
+	drive storage.DriveID
+}
+
+// groupLoop keeps every group's replicas where they belong, with one move at a time in each group. Each move runs
+// independently, so a slow one delays no other group.
+func (rm *replicaManager) groupLoop(ctx context.Context) {
+	ticker := pulse.NewTicker(rm.cfg.Tick)
+	defer ticker.Stop()
+	burst := 0 // moves that followed each other since the last tick
+	for {
+		only := cluster.GroupID(0) // the group to look at; 0: all
+		select {
+		case <-ctx.Done():
+			return
+		case m := <-rm.moved:
+			delete(rm.moving, m.group)
+			if m.aside {
+				rm.aside[asideKey{m.group, m.add}] = time.Now()
+			}
+			if burst++; m.failed || burst > movesMax {
+				continue
+			}
+			only = m.group
+		case <-ticker.C:
+			burst = 0
+			rm.allowPairs(rm.drives.ability().sealed)
+		}
+		groups := rm.cfg.Groups.Status()
+		if rm.cfg.Cluster != nil && only == 0 {
+			rm.reportMissing(ctx, groups)
+		}
+		for _, st := range groups {
+			switch {
+			case ctx.Err() != nil, only != 0 && st.Group != only:
+			case rm.cfg.Cluster != nil:
+				rm.tendNode(ctx, st)
+			default:
+				rm.tendGroup(ctx, st)
+			}
+			if only == 0 && st.Local {
+				rm.leaveSlowDrive(ctx, st)
+			}
+		}
+		maps.DeleteFunc(rm.aside, func(_ asideKey, since time.Time) bool { return time.Since(since) >= asideFor })
+	}
+}
+
+// resolve are the members of a group with their drives: Raft knows ids only, the topology the drives.
+func resolve(recorded, members []cluster.Replica) []cluster.Replica {
+	out := slices.Clone(members)
+	for i := range out {
+		if !out[i].Drive.IsZero() {
+			continue
+		}
+		for _, r := range recorded {
+			if r.ID == out[i].ID {
+				out[i].Drive = r.Drive
+			}
+		}
+	}
+	for i := range out {
+		for _, r := range recorded {
+			out[i].Lost = out[i].Lost || r.ID == out[i].ID && r.Lost
+		}
+	}
+	return out
+}
+
+// tendGroup begins at most one move in a group, unless one is under way, and has its replicas recorded.
+func (rm *replicaManager) tendGroup(ctx context.Context, st multiraft.GroupStatus) {
+	if _, ok := rm.moving[st.Group]; ok || len(rm.moving) >= movesMax {
+		return
+	}
+	t, g := rm.view.Topology(), st.Group
+	rec, ok := t.Groups[g]
+	if !ok {
+		return
+	}
+	subject := fmt.Sprintf("group %d", g)
+	members, err := rm.cfg.Groups.Members(g)
+	if err != nil || len(members) == 0 {
+		return // no leader now
+	}
+	members = resolve(rec.Replicas, members)
+	v := rm.view.replicaView(t, func(id storage.DriveID) bool {
+		if d := t.Drives[id]; d.Node != rm.cfg.Node {
+			return d.State == cluster.DriveActive && t.Nodes[d.Node].State == cluster.NodeActive
+		}
+		s, open := rm.drives.slotOf(id)
+		return open && t.Drives[id].State == cluster.DriveActive && rm.drives.recordedStart(s)
+	})
+	v.Swap = rm.swap(g)
+	for k := range rm.aside {
+		if k.group == g {
+			v.Aside[k.drive] = true
+		}
+	}
+	state := map[cluster.ReplicaID]multiraft.ReplicaState{}
+	for _, r := range st.Replicas {
+		state[r.ID] = rm.fares(&r)
+		if r.State != multiraft.ReplicaAway && !slices.ContainsFunc(members, func(m cluster.Replica) bool { return m.ID == r.ID }) {
+			v.Strays = append(v.Strays, cluster.Replica{ID: r.ID, Drive: r.Drive})
+		}
+	}
+	if len(v.Strays) > 0 && rm.cfg.Cluster == nil {
+		// A leader's word of now, not that of who knew most while there was none.
+		if err := rm.cfg.Groups.Read(ctx, g, func(pebble.Reader) error { return nil }); err != nil {
+			return
+		}
+		now, err := rm.cfg.Groups.Members(g)
+		if err != nil || !slices.EqualFunc(now, members, func(a, b cluster.Replica) bool { return a.ID == b.ID }) {
+			return
+		}
+	}
+	for _, m := range members {
+		if s := state[m.ID]; v.Pairs && !m.Voter && s != multiraft.ReplicaRunning && s != multiraft.ReplicaEmpty {
+			v.Aside[m.Drive] = true // it cannot catch up now
+		}
+		here := rm.cfg.Cluster == nil || t.Drives[m.Drive].Node == rm.cfg.Node
+		v.Members = append(v.Members, plan.Member{Replica: m, Lost: m.Lost || here && rm.isLost(m, state[m.ID], v.Usable(m.Drive))})
+	}
+	next := rm.nextMove(v, g)
+	if next == (plan.Move{}) {
+		rm.record(ctx, rec, members, subject)
+		return
+	}
+	if !next.Add.IsZero() && rm.copies() >= copiesMax {
+		return
+	}
+	rm.moving[g] = next
+	rm.loops.Go(func() { rm.runMove(ctx, rec, members, next) })
+}
+
+// nextMove returns the next move of a group. It measures the group only if that is about to be copied.
+func (rm *replicaManager) nextMove(v *plan.View, g cluster.GroupID) plan.Move {
+	next := v.Next(g == cluster.SystemGroup && rm.cfg.Cluster != nil)
+	if !v.ByMedium || next.Add.IsZero() || g == cluster.SystemGroup {
+		return next
+	}
+	_ = rm.cfg.Groups.ReadLocal(g, func(r pebble.Reader) error { // without a size, the drive itself rejects a copy that does not fit
+		view, err := rangestate.NewView(r, g)
+		if err != nil {
+			return err
+		}
+		bytes, err := view.DiskBytes()
+		v.CopyBytes = (copiesMax + 1) * int64(bytes) // other groups may be copied to the drive at the same time
+		return err
+	})
+	return v.Next(false)
+}
+
+// copies are the moves under way that make a replica.
+func (rm *replicaManager) copies() (n int) {
+	for _, m := range rm.moving {
+		if !m.Add.IsZero() {
+			n++
+		}
+	}
+	return n
+}
+
+// runMove makes a move of a group and has its replicas recorded, in a goroutine of its own.
+func (rm *replicaManager) runMove(ctx context.Context, rec cluster.Group, members []cluster.Replica, next plan.Move) {
+	subject := fmt.Sprintf("group %d", rec.ID)
+	aside, err := rm.doMove(ctx, rec, members, next)
+	if err == nil {
+		rm.note(subject, slog.LevelInfo, "")
+		if members, err := rm.cfg.Groups.Members(rec.ID); err == nil && len(members) > 0 {
+			rec = rm.view.Topology().Groups[rec.ID]
+			rm.record(ctx, rec, resolve(rec.Replicas, members), subject)
+		}
+	} else if ctx.Err() == nil && !errs.Is(err, errs.NotLeader) { // the next leader continues
+		rm.note(subject, slog.LevelWarn, fmt.Sprintf("cannot replace a metadata replica of group %d: %v", rec.ID, err))
+	}
+	rm.moved <- moved{rec.ID, next.Add, err != nil, aside} // has room for all moves
+}
+
+// isLost reports whether a member will not work again under its id: it says so;
+// or its drive is in use here, but for a while it is not there, or stopped (its rows are damaged).
+func (rm *replicaManager) isLost(m cluster.Replica, state multiraft.ReplicaState, usable bool) bool {
+	off := state == multiraft.ReplicaFailed || state == multiraft.ReplicaAway || state == ""
+	if !off || !usable {
+		delete(rm.stopped, m.ID)
+	}
+	switch {
+	case state == multiraft.ReplicaLost:
+		return true
+	case off:
+		// One that is not there may be still to come: a split's, while its parent's replica here lags.
+		if !usable {
+			return false
+		}
+		since, ok := rm.stopped[m.ID]
+		if !ok {
+			since = time.Now()
+			rm.stopped[m.ID] = since
+		}
+		return time.Since(since) >= rm.cfg.HangAfter
+	}
+	return false
+}
+
+// doMove makes a move; aside says that a replica could not be made, and that it is better tried on another drive.
+func (rm *replicaManager) doMove(ctx context.Context, rec cluster.Group, members []cluster.Replica, m plan.Move) (aside bool, err error) {
+	if m.Remove != "" {
+		ctx, cancel := context.WithTimeout(ctx, removeTimeout)
+		defer cancel()
+		rm.log.Info("removing metadata replica", "group", rec.ID, "replica", m.Remove, "why", m.Why)
+		return false, rm.cfg.Groups.RemoveReplica(ctx, rec.ID, m.Remove)
+	}
+	ctx, cancel := context.WithTimeout(ctx, replicaTimeout)
+	defer cancel()
+	replica := cluster.Replica{ID: m.As, Drive: m.Add, Voter: !m.Follow}
+	if m.As == "" {
+		if replica.ID, err = rm.newReplicaID(rec.ID); err != nil {
+			return false, err
+		}
+		rm.log.Info("creating metadata replica", "group", rec.ID, "replica", replica.ID, "drive", m.Add.Short(), "why", m.Why)
+		// Record it first: only the topology says which drive a replica is on.
+		if err := rm.putReplicas(ctx, rec, append(slices.Clone(members), cluster.Replica{ID: replica.ID, Drive: m.Add})); err != nil {
+			return false, err
+		}
+		if err := rm.createAway(ctx, rec.ID, replica); err != nil {
+			return true, err
+		}
+	}
+	var gone atomic.Bool
+	var wg sync.WaitGroup
+	wg.Go(func() { // a copy on a drive that goes away never catches up
+		ticker := pulse.NewTicker(rm.cfg.Tick)
+		defer ticker.Stop()
+		for {
+			select {
+			case <-ctx.Done():
+				return
+			case <-ticker.C:
+			}
+			if !rm.drives.reachable(m.Add) {
+				gone.Store(true)
+				cancel()
+			}
+		}
+	})
+	err = rm.cfg.Groups.AddReplica(ctx, rec.ID, replica)
+	cancel()
+	wg.Wait()
+	switch errs.KindOf(err) {
+	case errs.Timeout, errs.Conflict, errs.DriveFailed:
+		aside = true
+	}
+	return err != nil && (aside || gone.Load()), err
+}
+
+// record has a group's replicas recorded if the topology says otherwise.
+func (rm *replicaManager) record(ctx context.Context, rec cluster.Group, members []cluster.Replica, subject string) {
+	if sameReplicas(rec.Replicas, members) && len(rm.outNews(rec)) == 0 || slices.ContainsFunc(members, func(r cluster.Replica) bool { return r.Drive.IsZero() }) {
+		return
+	}
+	if err := rm.putReplicas(ctx, rec, members); err != nil && ctx.Err() == nil && !errs.Is(err, errs.Conflict) {
+		rm.note(subject, slog.LevelWarn, fmt.Sprintf("cannot record the metadata replicas of group %d: %v", rec.ID, err))
+	}
+}
+
+// putReplicas records replicas of a group if they are still recorded as in rec.
+func (rm *replicaManager) putReplicas(ctx context.Context, rec cluster.Group, replicas []cluster.Replica) error {
+	_, err := rm.view.sys(ctx, &metapb.SysCommand{Op: &metapb.SysCommand_SetReplicas{SetReplicas: &metapb.SetReplicasOp{
+		Group: uint64(rec.ID), IfMembers: rec.Members, Replicas: sysstate.ReplicasToRow(replicas), Out: rm.outNews(rec),
+	}}})
+	if err == nil || errs.Is(err, errs.Conflict) {
+		rm.drives.refresh(ctx)
+	}
+	return err
+}
+
+func sameReplicas(a, b []cluster.Replica) bool {
+	if len(a) != len(b) {
+		return false
+	}
+	for _, r := range a {
+		if !slices.Contains(b, r) {
+			return false
+		}
+	}
+	return true
+}
+
+// A group that was recovered (multiraft.Host.Recover) continues without some replicas that may return. At first, these
+// are known only on the node on which the group was recovered. The group's leader has them recorded together with the
+// group's replicas. Every node learns them from the topology and stops its own. It also informs returning nodes as soon
+// as they report their replicas.
+
+// outNews returns the replicas that are known to be banned and are not recorded as such.
+func (rm *replicaManager) outNews(rec cluster.Group) (news []string) {
+	for _, id := range rm.cfg.Groups.Out(rec.ID) {
+		if !slices.Contains(rec.Out, id) {
+			news = append(news, string(id))
+		}
+	}
+	return news
+}
+
+// fares returns the state of a replica for the planner. A replica that met a command of a newer version has lost
+// nothing, and continues after the upgrade.
+func (rm *replicaManager) fares(r *multiraft.ReplicaStatus) multiraft.ReplicaState {
+	if r.State == multiraft.ReplicaFailed && errs.Is(r.Err, errs.NotImplemented) {
+		rm.noteErr("replica "+string(r.ID), fmt.Sprintf("a metadata replica stopped, but is intact: %v", r.Err))
+		return multiraft.ReplicaWaiting
+	}
+	return r.State
+}

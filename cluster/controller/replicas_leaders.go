@@ -1,0 +1,128 @@
+package controller
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"log/slog"
+	"maps"
+	"slices"
+	"time"
+
+	"cairn/cluster"
+	"cairn/cluster/multiraft"
+	"cairn/cluster/plan"
+	"cairn/storage"
+	"cairn/storage/errs"
+)
+
+// swapWithin is how long a requested swap of voters may wait for its start. Later, the load may be different.
+const swapWithin = 20 * time.Second
+
+// wantedSwap is a requested swap of voters.
+type wantedSwap struct {
+	plan.Swap
+	since time.Time
+}
+
+// MoveVoter asks to replace a voter of a group that is led here, or is about to be. It returns immediately. The request
+// is dropped if the group needs other changes, or if its voters would be less spread out afterwards. If the leader
+// changes in between, the next one removes any surplus voter.
+func (rm *replicaManager) MoveVoter(g cluster.GroupID, s plan.Swap) {
+	rm.mu.Lock()
+	defer rm.mu.Unlock()
+	maps.DeleteFunc(rm.swaps, func(_ cluster.GroupID, w wantedSwap) bool { return time.Since(w.since) > replicaTimeout })
+	rm.swaps[g] = wantedSwap{s, time.Now()}
+}
+
+// swap returns the swap that is requested for a group. If it is too late to start it, only From is set, which still
+// selects the voter to remove.
+func (rm *replicaManager) swap(g cluster.GroupID) plan.Swap {
+	rm.mu.Lock()
+	defer rm.mu.Unlock()
+	w := rm.swaps[g]
+	if time.Since(w.since) > swapWithin {
+		return plan.Swap{From: w.From}
+	}
+	return w.Swap
+}
+
+// MayLead reports whether a drive of any node is fit to get the leader or a voter of a busy group.
+func (rm *replicaManager) MayLead(id storage.DriveID) bool {
+	t := rm.view.Topology()
+	_, known := t.Drives[id]
+	return known && rm.mayLead(t, cluster.Replica{Drive: id, Voter: true})
+}
+
+// handOverRest is how long a group is left alone after a try to hand it over.
+const handOverRest = 20 * time.Second
+
+// leaveSlowDrive hands a group that is led from a slow drive or medium to a voter on another one: each commit waits for
+// the leader's drive, and for no other that is slow.
+func (rm *replicaManager) leaveSlowDrive(ctx context.Context, st multiraft.GroupStatus) {
+	t := rm.view.Topology()
+	voters := rm.leaders(t, st.Group)
+	from, _ := recordedReplica(t, st.Group, st.Leader)
+	slow := rm.view.slowDrive(from.Drive) || rm.mayLead(t, from) && !slices.Contains(voters, from)
+	if _, moving := rm.moving[st.Group]; moving {
+		return
+	}
+	if !slow || len(voters) == 0 || time.Since(rm.handed[st.Group]) < handOverRest {
+		return
+	}
+	slices.SortFunc(voters, func(a, b cluster.Replica) int { return bytes.Compare(a.Drive[:], b.Drive[:]) })
+	ctx, cancel := context.WithTimeout(ctx, proposeTimeout)
+	defer cancel()
+	rm.handed[st.Group] = time.Now()
+	to := voters[int(st.Group)%len(voters)]
+	if err := rm.cfg.Groups.TransferLeader(ctx, st.Group, to.ID); err != nil {
+		rm.log.Info("a group is still led from a slow drive", "group", st.Group, "err", err)
+	}
+}
+
+// leaders returns the voters to which a group may be handed.
+func (rm *replicaManager) leaders(t *cluster.Topology, g cluster.GroupID) []cluster.Replica {
+	voters := slices.DeleteFunc(slices.Clone(t.Groups[g].Replicas), func(r cluster.Replica) bool { return !rm.mayLead(t, r) })
+	if t.Format < cluster.Format4 {
+		return voters // an older node would hand the group back
+	}
+	return plan.FastLeaders(t.Drives, voters)
+}
+
+// mayLead reports whether a group may be handed to a replica: not on a drive that is slow or leaves, nor to a witness
+// or a node that comes and goes.
+func (rm *replicaManager) mayLead(t *cluster.Topology, r cluster.Replica) bool {
+	d := t.Drives[r.Drive]
+	return r.Voter && !r.Lost && d.State == cluster.DriveActive && !plan.Leaves(t, d.ID) && !rm.view.slowDrive(d.ID) && rm.view.steady(d.Node) &&
+		(d.HoldsShards() || !plan.IsWitness(t, d.Node))
+}
+
+// moveLeader hands the group to the node whose turn it is, so that the groups'
+// leaders are spread over the nodes: voters in order of their drives take turns by the group's number.
+// Busy ranges are an exception: package balancer places their leaders.
+func (rm *replicaManager) moveLeader(ctx context.Context, st multiraft.GroupStatus) {
+	l := rm.leading[st.Group]
+	if time.Since(l.since) < rm.cfg.Cluster.LeadersRest {
+		return
+	}
+	t := rm.view.Topology()
+	voters := rm.leaders(t, st.Group)
+	fit := slices.ContainsFunc(voters, func(r cluster.Replica) bool { return r.ID == st.Leader })
+	if placed := rm.cfg.Cluster.PlacedByLoad; len(voters) == 0 || fit && placed != nil && placed(st.Group) {
+		return
+	}
+	slices.SortFunc(voters, func(a, b cluster.Replica) int { return bytes.Compare(a.Drive[:], b.Drive[:]) })
+	to := voters[int(st.Group)%len(voters)]
+	if to.ID == st.Leader || t.Drives[to.Drive].Node == rm.cfg.Node {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, proposeTimeout)
+	defer cancel()
+	err := rm.cfg.Groups.TransferLeader(ctx, st.Group, to.ID)
+	rm.leading[st.Group] = leading{st.Term, time.Now()} // not again immediately
+	if err != nil && !errs.Is(err, errs.NotLeader) {
+		rm.note("leader", slog.LevelInfo, fmt.Sprintf("group %d was not handed to node %s: %v", st.Group, t.Drives[to.Drive].Node, err))
+		return
+	}
+	rm.log.Debug("handed a group over", "group", st.Group, "node", t.Drives[to.Drive].Node)
+}

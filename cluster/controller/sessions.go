@@ -1,0 +1,283 @@
+package controller
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"slices"
+	"time"
+
+	"cairn/cluster"
+	"cairn/proto/nodepb"
+	"cairn/storage/errs"
+	"cairn/storage/pulse"
+)
+
+// sessions renews this node's session, and grants those of all nodes while it leads the system group. The nodes also
+// agree on the store's format in their sessions.
+type sessions struct {
+	*env
+	view   *clusterView
+	lease  *lease
+	drives *localDrives
+
+	table       sessionTable
+	incarnation []byte        // 16 random bytes that identify this process
+	foundDrives [][]byte      // IDs of the drives that the start has found
+	rejected    chan error    // see Rejected
+	call        chan struct{} // full during a call for a session (not a mutex, because fake time stops while one is awaited)
+	gone        bool          // a goodbye was said; guarded by call
+
+	clones map[cluster.NodeID]clone // guarded by mu
+}
+
+func newSessions(e *env, view *clusterView, l *lease, drives *localDrives, incarnation []byte) *sessions {
+	return &sessions{
+		env: e, view: view, lease: l, drives: drives, incarnation: incarnation,
+		rejected: make(chan error, 1), call: make(chan struct{}, 1), clones: map[cluster.NodeID]clone{},
+	}
+}
+
+// Readers returns the nodes that may be reading objects that were found before the call: nodes that are up, and nodes
+// whose session may not have expired although they are recorded as down or removed. Errors: Unavailable, ctx's.
+func (ss *sessions) Readers(ctx context.Context) ([]cluster.NodeID, error) {
+	t, err := ss.view.readTopology(ctx)
+	if err != nil {
+		return nil, err
+	}
+	ss.drives.publish(t)
+	var out []cluster.NodeID
+	ss.mu.Lock()
+	defer ss.mu.Unlock()
+	for _, n := range t.Nodes {
+		since, ok := ss.view.downs[n.ID]
+		if n.State == cluster.NodeActive || !ok || time.Since(since) < ss.cfg.Cluster.SessionTimeout {
+			out = append(out, n.ID)
+		}
+	}
+	slices.Sort(out)
+	return out, nil
+}
+
+// sessionLoop keeps this node's session with the system group's leader, wherever that is.
+func (ss *sessions) sessionLoop(ctx context.Context) {
+	retry := min(ss.cfg.Cluster.SessionEvery, 250*time.Millisecond)
+	timer := time.NewTimer(0)
+	defer timer.Stop()
+	announced := time.Time{}
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-timer.C:
+		}
+		ok := ss.renew(ctx)
+		if ok {
+			timer.Reset(pulse.Within(ss.cfg.Cluster.SessionEvery))
+			continue
+		}
+		if !ss.lease.connected() && time.Since(announced) >= ss.cfg.Cluster.SessionEvery {
+			ss.announce(ctx)
+			announced = time.Now()
+		}
+		timer.Reset(retry)
+	}
+}
+
+// renew asks for one more session, at up to two nodes: the leader as known, and the one that this one names.
+func (ss *sessions) renew(ctx context.Context) bool {
+	ss.call <- struct{}{}
+	defer func() { <-ss.call }()
+	if ss.gone {
+		return true // a goodbye is not taken back
+	}
+	to := ss.view.systemLeader()
+	for range 2 {
+		if to == "" || ctx.Err() != nil {
+			return false
+		}
+		sent := time.Now()
+		req := ss.tellSpaces(&nodepb.SessionRequest{Hello: ss.hello(), Topology: ss.view.Topology().Version, Config: ss.lease.configTold(), JoinedMs: ss.view.joinedMS.Load()})
+		if req.JoinedMs == 0 {
+			req.DriveIds = ss.foundDrives
+		}
+		resp, err := ss.askSession(ctx, to, req)
+		if err != nil {
+			ss.sessionFailed(ctx, to, err)
+			return false
+		}
+		if resp.Granted {
+			ss.sessionGranted(sent, resp)
+			return true
+		}
+		if resp.Rejected != "" {
+			ss.stayOut(resp.Rejected)
+			return true
+		}
+		next := cluster.NodeID(resp.SystemLeader)
+		ss.view.peers.hint(next)
+		if next == to {
+			return false
+		}
+		to = next
+	}
+	return false
+}
+
+func (ss *sessions) askSession(ctx context.Context, to cluster.NodeID, req *nodepb.SessionRequest) (*nodepb.SessionResponse, error) {
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+	if to == ss.cfg.Node {
+		return ss.session(ctx, req)
+	}
+	conn, err := ss.cfg.Cluster.Conn(to)
+	if err != nil {
+		return nil, err
+	}
+	sent, wall := time.Now(), ss.cfg.Now()
+	resp, err := nodepb.NewMemberClient(conn).Session(ctx, req)
+	if err == nil {
+		ss.compareClocks(wall, time.Since(sent), resp.ClocksMs)
+	}
+	return resp, err
+}
+
+// compareMax is the longest call whose response is precise enough to compare clocks.
+const compareMax = 2 * time.Second
+
+// compareClocks passes on the clock readings that the system group's leader reports, its own and other nodes'. A node
+// that leads nothing has no other source for them.
+func (ss *sessions) compareClocks(asked time.Time, took time.Duration, clocks map[string]int64) {
+	if took > compareMax {
+		return
+	}
+	for id, ms := range clocks {
+		if id != string(ss.cfg.Node) {
+			ss.cfg.Groups.NoteClock(cluster.NodeID(id), time.UnixMilli(ms).Sub(asked.Round(0).Add(took/2)))
+		}
+	}
+}
+
+// clocksHere returns the clock readings that this node has received.
+func (ss *sessions) clocksHere() map[string]int64 {
+	clocks := map[string]int64{}
+	for id, t := range ss.cfg.Groups.Clocks() {
+		clocks[string(id)] = t.UnixMilli()
+	}
+	clocks[string(ss.cfg.Node)] = ss.cfg.Now().UnixMilli()
+	return clocks
+}
+
+func (ss *sessions) sessionGranted(sent time.Time, resp *nodepb.SessionResponse) {
+	ss.lease.extend(sent, resp)
+	ss.view.joinedMS.CompareAndSwap(0, resp.JoinedMs)
+	ss.drives.seal(cluster.Format(resp.Seal))
+	ss.note("session", slog.LevelInfo, "")
+	ss.view.heardOf(resp.Topology)
+	ss.hearSpaces(resp)
+	ss.lease.readyOnce()
+}
+
+func (ss *sessions) sessionFailed(ctx context.Context, to cluster.NodeID, err error) {
+	if ctx.Err() != nil {
+		return
+	}
+	ss.view.peers.mu.Lock()
+	if ss.view.peers.leader == to {
+		ss.view.peers.leader = ""
+	}
+	ss.view.peers.mu.Unlock()
+	if refused(err) || errs.Is(err, errs.AccessDenied) {
+		ss.mu.Lock()
+		ss.lease.refusal = err.Error()
+		ss.mu.Unlock()
+		ss.noteErr("session", "the cluster does not take this node: "+err.Error())
+		return
+	}
+	if !ss.lease.connected() {
+		ss.note("session", slog.LevelWarn, fmt.Sprintf("no session with the system group's leader (node %s)", to))
+	}
+}
+
+// goodbye records this node as down before it stops, so that other nodes do not call it in vain.
+func (ss *sessions) goodbye() {
+	ss.call <- struct{}{} // no renewal is in progress now, which could arrive after the goodbye
+	defer func() { <-ss.call }()
+	ss.gone = true
+	if !ss.lease.connected() || len(ss.view.OtherNodes()) == 0 {
+		return
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), callTimeout)
+	defer cancel()
+	_, err := ss.askSession(ctx, ss.view.systemLeader(), &nodepb.SessionRequest{Hello: ss.hello(), Goodbye: true})
+	if err != nil {
+		ss.log.Info("stopping without a goodbye", "err", err)
+	}
+}
+
+// AwaitConfig returns once no gateway uses a configuration before config. Only then may a change be acknowledged. It
+// may be repeated. Errors: Unavailable, Timeout, ctx's.
+func (ss *sessions) AwaitConfig(ctx context.Context, config uint64) error {
+	if ss.cfg.Cluster == nil || config == 0 {
+		return nil
+	}
+	for {
+		err := ss.awaitAt(ctx, ss.view.systemLeader(), config)
+		if err == nil {
+			return nil
+		}
+		select {
+		case <-ctx.Done():
+			return errs.Wrap(errs.Unavailable, "configuration", "", err)
+		case <-time.After(100 * time.Millisecond):
+		}
+	}
+}
+
+func (ss *sessions) awaitAt(ctx context.Context, to cluster.NodeID, config uint64) error {
+	if to == ss.cfg.Node {
+		return ss.awaitConfig(ctx, config)
+	}
+	if to == "" {
+		return errs.New(errs.Unavailable, "configuration", "", "the system group has no leader now")
+	}
+	conn, err := ss.cfg.Cluster.Conn(to)
+	if err != nil {
+		return err
+	}
+	// More than the longest wait there, less than for ever.
+	ctx, cancel := context.WithTimeout(ctx, ss.cfg.Cluster.SessionTimeout+2*callTimeout)
+	defer cancel()
+	_, err = nodepb.NewMemberClient(conn).AwaitConfig(ctx, &nodepb.AwaitConfigRequest{Config: config})
+	return err
+}
+
+// tellSpaces adds the usage of the local drives to a session request.
+func (ss *sessions) tellSpaces(req *nodepb.SessionRequest) *nodepb.SessionRequest {
+	if shown := ss.view.Spaces(); shown != nil {
+		for id := range *ss.drives.stores.Load() {
+			if s, ok := (*shown)[id]; ok {
+				req.Drives = append(req.Drives, spaceRow(id, s))
+			}
+		}
+	}
+	ss.view.spaces.mu.Lock()
+	req.Spaces = ss.view.spaces.seen
+	ss.view.spaces.mu.Unlock()
+	return req
+}
+
+// hearSpaces stores the usage of other nodes' drives from the leader's response.
+func (ss *sessions) hearSpaces(resp *nodepb.SessionResponse) {
+	if len(resp.Drives) == 0 {
+		return
+	}
+	news := spacesOf(resp.Drives)
+	for id := range *ss.drives.stores.Load() {
+		delete(news, id) // this node has more recent values for its own drives
+	}
+	ss.view.spaces.note(news)
+	ss.view.spaces.mu.Lock()
+	ss.view.spaces.seen = resp.Spaces
+	ss.view.spaces.mu.Unlock()
+}

@@ -1,0 +1,84 @@
+package controller
+
+import (
+	"context"
+	"log/slog"
+	"slices"
+	"sync"
+
+	"google.golang.org/grpc"
+
+	"cairn/cluster"
+	"cairn/proto/nodepb"
+)
+
+func (ss *sessions) hello() *nodepb.Hello {
+	return ss.tellAbility(&nodepb.Hello{
+		StoreId: ss.drives.StoreID(), Node: string(ss.cfg.Node), Zone: string(ss.view.Zone()),
+		Incarnation: ss.incarnation, Addresses: ss.cfg.Cluster.Advertise, Version: ss.cfg.Cluster.Version,
+	})
+}
+
+// replicasHere returns the replicas on the drives of this node.
+func (ss *sessions) replicasHere() (out []*nodepb.HelloReplica) {
+	for _, st := range ss.cfg.Groups.Status() {
+		for _, r := range st.Replicas {
+			if !r.Drive.IsZero() {
+				out = append(out, &nodepb.HelloReplica{Group: uint64(st.Group), Id: string(r.ID)})
+			}
+		}
+	}
+	return out
+}
+
+// announce sends the addresses and replicas of this node to all reachable nodes, and receives theirs.
+func (ss *sessions) announce(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+	req := &nodepb.AnnounceRequest{Hello: ss.hello(), Replicas: ss.replicasHere()}
+	var wg sync.WaitGroup
+	for _, id := range ss.view.OtherNodes() {
+		wg.Go(func() {
+			if conn, err := ss.cfg.Cluster.Conn(id); err == nil {
+				ss.announceTo(ctx, conn, req, id)
+			}
+		})
+	}
+	wg.Wait() // every call ends with ctx
+}
+
+func (ss *sessions) announceTo(ctx context.Context, conn grpc.ClientConnInterface, req *nodepb.AnnounceRequest, to cluster.NodeID) {
+	resp, err := nodepb.NewMemberClient(conn).Announce(ctx, req)
+	if err != nil {
+		if ctx.Err() == nil && refused(err) {
+			ss.noteErr("announce "+string(to), "another node refuses this one: "+err.Error())
+		}
+		return
+	}
+	h := resp.Hello
+	if h.GetStoreId() != ss.drives.StoreID() || h.GetNode() != string(to) {
+		return
+	}
+	if resp.Rejected != "" {
+		ss.call <- struct{}{}
+		defer func() { <-ss.call }()
+		ss.stayOut(resp.Rejected)
+		return
+	}
+	ss.note("announce "+string(to), slog.LevelInfo, "")
+	for _, r := range resp.Out {
+		ss.cfg.Groups.PutOut(cluster.GroupID(r.Group), []cluster.ReplicaID{cluster.ReplicaID(r.Id)})
+	}
+	ss.view.peers.heard(h, resp.Replicas)
+	ss.view.peers.hearsay(resp.Known, resp.SystemLeader)
+}
+
+// outOf returns the banned replicas among those of another node.
+func (ss *sessions) outOf(replicas []*nodepb.HelloReplica) (out []*nodepb.HelloReplica) {
+	for i, r := range replicas {
+		if i < replicasMax && slices.Contains(ss.cfg.Groups.Out(cluster.GroupID(r.Group)), cluster.ReplicaID(r.Id)) {
+			out = append(out, r)
+		}
+	}
+	return out
+}

@@ -1,0 +1,143 @@
+package controller
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"maps"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2"
+
+	"cairn/cluster"
+	"cairn/cluster/sysstate"
+	"cairn/proto/metapb"
+	"cairn/proto/nodepb"
+	"cairn/storage"
+	"cairn/storage/errs"
+	"cairn/storage/vfsx"
+)
+
+// A process that must not act as its node would get the name as soon as the rightful one restarts. So it records its
+// rejection in the data directory, closes its drives, stops, and does not start again.
+
+const (
+	rejectedName     = "rejected.txt"
+	rejectedBytesMax = 4096
+	cloneShown       = time.Hour // how long Clones mentions a clone
+)
+
+// clone is a process that this node has rejected as a clone.
+type clone struct {
+	addresses []string
+	at        time.Time
+}
+
+// cloneRejection returns why a process that announces itself must stay out, or "". It is a clone if the process that is
+// recorded for its node still responds. Every node checks this, because a clone of the system
+// group's leader cannot reach that leader.
+func (ss *sessions) cloneRejection(ctx context.Context, h *nodepb.Hello) string {
+	id := cluster.NodeID(h.Node)
+	if ss.view.Topology().Nodes[id].State != cluster.NodeActive || !ss.lease.connected() {
+		return ""
+	}
+	var row *metapb.SysNode
+	err := ss.cfg.Groups.ReadLocal(cluster.SystemGroup, func(r pebble.Reader) (err error) {
+		row, err = sysstate.Node(r, id)
+		return err
+	})
+	if err != nil || bytes.Equal(row.Incarnation, h.Incarnation) {
+		return ""
+	}
+	if running := ss.incarnationAt(ctx, id); running == nil || !bytes.Equal(running, row.Incarnation) {
+		return ""
+	}
+	ss.log.Error("clone of a running node rejected", "node", id, "addresses", h.Addresses)
+	ss.mu.Lock()
+	defer ss.mu.Unlock()
+	ss.clones[id] = clone{h.Addresses, time.Now()}
+	return fmt.Sprintf("This machine counts as a clone, because the cluster was using another one as node %s", id)
+}
+
+// incarnationAt returns the incarnation of the process that responds at a node's addresses, or nil if none does.
+func (ss *sessions) incarnationAt(ctx context.Context, id cluster.NodeID) []byte {
+	ctx, cancel := context.WithTimeout(ctx, callTimeout/2)
+	defer cancel()
+	conn, err := ss.cfg.Cluster.Conn(id)
+	if err != nil {
+		return nil
+	}
+	resp, _ := nodepb.NewMemberClient(conn).Announce(ctx, &nodepb.AnnounceRequest{Hello: ss.hello(), Replicas: ss.replicasHere()})
+	return resp.GetHello().GetIncarnation()
+}
+
+// formerMachineRejection returns why a machine that joined before the present one of its name must stay out, or "".
+func formerMachineRejection(t *cluster.Topology, req *nodepb.SessionRequest, row *metapb.SysNode) string {
+	former := req.JoinedMs < row.JoinedMs // the row may be from a backup
+	if req.JoinedMs == 0 {
+		former = hasOnlyRemovedDrives(t, req)
+	}
+	if !former {
+		return ""
+	}
+	return fmt.Sprintf("This machine was removed from the cluster, and another one has joined as node %s", row.Id)
+}
+
+// hasOnlyRemovedDrives reports whether all drives of a machine were removed, and its node has others now. That
+// identifies a machine that an earlier release has removed.
+func hasOnlyRemovedDrives(t *cluster.Topology, req *nodepb.SessionRequest) bool {
+	for _, id := range req.DriveIds {
+		if len(id) != len(storage.DriveID{}) || t.Drives[storage.DriveID(id)].State != cluster.DriveRemoved {
+			return false
+		}
+	}
+	return len(req.DriveIds) > 0 && slices.ContainsFunc(t.SortedDrives(), func(d cluster.Drive) bool { return string(d.Node) == req.Hello.Node })
+}
+
+// Rejected delivers the reason if the cluster rejects this machine. The process must then stop: its certificate still
+// lets it act in the name of the rightful one.
+func (ss *sessions) Rejected() <-chan error { return ss.rejected }
+
+// Clones returns the addresses of the clones that this node has recently rejected, by the name that they used.
+func (ss *sessions) Clones() map[cluster.NodeID][]string {
+	ss.mu.Lock()
+	defer ss.mu.Unlock()
+	maps.DeleteFunc(ss.clones, func(_ cluster.NodeID, c clone) bool { return time.Since(c.at) > cloneShown })
+	all := map[cluster.NodeID][]string{}
+	for id, clone := range ss.clones {
+		all[id] = clone.addresses
+	}
+	return all
+}
+
+// stayOut ends this process's part in the cluster. The caller holds ss.call.
+func (ss *sessions) stayOut(why string) {
+	if ss.gone {
+		return
+	}
+	ss.gone = true
+	text := rejectedText(&ss.cfg, why)
+	ss.drives.abandonAll(text)
+	if err := vfsx.ReplaceFile(ss.cfg.FS, filepath.Join(ss.cfg.DataDir, rejectedName), []byte(why+"\n")); err != nil {
+		ss.log.Error("failed to record the rejection: do not start this machine again", "err", err)
+	}
+	ss.rejected <- errs.New(errs.InvalidArgument, "start", "", text) // once, because of ss.gone
+}
+
+// checkNotRejected returns an error if the cluster has rejected this data directory.
+func checkNotRejected(cfg *Config) error {
+	path := filepath.Join(cfg.DataDir, rejectedName)
+	why, _, err := vfsx.ReadSeen(cfg.FS, path, rejectedBytesMax)
+	if err != nil || why == nil {
+		return errs.Wrap(errs.DriveFailed, "start", path, err)
+	}
+	return errs.New(errs.InvalidArgument, "start", "", rejectedText(cfg, strings.TrimSpace(string(why))))
+}
+
+func rejectedText(cfg *Config, why string) string {
+	return fmt.Sprintf("%s. If this is the original, or a clone that should replace the other machine, shut that one down permanently, delete %s, and restart this one. Otherwise, keep its drives until 'cairn status' says that the data is healthy. You can then empty them and the data directory, and let it join under another name",
+		why, filepath.Join(cfg.DataDir, rejectedName))
+}

@@ -1,0 +1,289 @@
+package controller
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"slices"
+	"strings"
+	"time"
+
+	"cairn/cluster"
+	"cairn/proto/metapb"
+	"cairn/proto/nodepb"
+	"cairn/storage/errs"
+	"cairn/storage/pulse"
+)
+
+// triedStep is how often the trial time of a version is saved. A restart loses at most this much of it.
+func (c *Config) triedStep() time.Duration { return max(c.FinalizeAfter/144, time.Second) }
+
+// ability is which formats a node can read and write, from the first one on, as it says itself.
+type ability struct {
+	newest  cluster.Format
+	sealed  cluster.Format // that its files name: no release that does not know it starts on them
+	tried   time.Duration  // for how long it has run releases that know newest
+	release string
+}
+
+// raising is the state of the upgrade to the next format, on the node that leads the system group. Guarded by
+// sessionTable.mu.
+type raising struct {
+	seal  cluster.Format // what all nodes' files have to name before it becomes final
+	asked time.Time      // when an operator last asked to finalize the upgrade now; see ask
+	waits string         // why the newest format is not final yet, for people; empty: nothing is in the way
+}
+
+// askedFor is how long the request of an operator counts. Finalize repeats it until it is done or rejected.
+const askedFor = 5 * time.Second
+
+// now reports whether an operator waits for the upgrade to be finalized.
+func (r *raising) now() bool { return time.Since(r.asked) < askedFor }
+
+// ask accepts an operator's request to finalize the upgrade now, and returns the obstacle, or "" if that is not known
+// yet. A rejection ends the request. Otherwise, the upgrade would be finalized unexpectedly, long after the request,
+// when the obstacle is gone.
+func (r *raising) ask() (waits string) {
+	if !r.now() {
+		r.waits = "" // to be found out again, without the time to roll back
+	}
+	r.asked = time.Now()
+	if r.waits != "" {
+		r.asked = time.Time{}
+	}
+	return r.waits
+}
+
+// Format is how far the store and this node are with formats, for people.
+type Format struct {
+	Newest cluster.Format // that this node can read and write
+	Waits  string         // why it is not the store's yet; empty if it is, or becomes it now
+}
+
+// Format returns the state of an upgrade. The store's own format is in the topology.
+func (ss *sessions) Format() Format {
+	f := Format{Newest: cluster.FormatNewest}
+	t := ss.view.Topology()
+	if t.Version == 0 || t.Format >= f.Newest {
+		return f
+	}
+	if ss.cfg.Cluster != nil && ss.view.systemLeader() != ss.cfg.Node {
+		ss.mu.Lock()
+		defer ss.mu.Unlock()
+		f.Waits = ss.lease.formatWaits
+		return f
+	}
+	_, f.Waits = ss.nextFormat(t, false)
+	return f
+}
+
+// Finalize finalizes the newest format that all nodes support, without waiting for the end of the rollback period. It
+// returns when that is done. Conflict names the obstacle.
+func (ss *sessions) Finalize(ctx context.Context) (cluster.Format, error) {
+	for {
+		t := ss.view.Topology()
+		if t.Version != 0 && t.Format >= cluster.FormatNewest {
+			return t.Format, nil
+		}
+		waits, err := ss.askFinal(ctx)
+		if err == nil && waits != "" {
+			return t.Format, errs.New(errs.Conflict, "finalize", "", waits)
+		}
+		select {
+		case <-ctx.Done():
+			return t.Format, errs.Wrap(errs.Unavailable, "finalize", "", firstOf(err, ctx.Err()))
+		case <-time.After(ss.cfg.Tick / 4):
+		}
+	}
+}
+
+func firstOf(a, b error) error {
+	if a != nil {
+		return a
+	}
+	return b
+}
+
+// askFinal passes an operator's request to finalize to the leader of the system group, and returns the obstacle.
+func (ss *sessions) askFinal(ctx context.Context) (waits string, err error) {
+	if ss.cfg.Cluster == nil {
+		ask := func() string {
+			ss.table.mu.Lock()
+			defer ss.table.mu.Unlock()
+			return ss.table.format.ask()
+		}
+		ask()
+		ss.raiseFormat(ctx)
+		return ask(), nil
+	}
+	ss.call <- struct{}{} // as for every session: none is asked for after a goodbye
+	defer func() { <-ss.call }()
+	to := ss.view.systemLeader()
+	if to == "" || ss.gone {
+		return "", errs.New(errs.Unavailable, "finalize", "", "the system group has no leader now")
+	}
+	resp, err := ss.askSession(ctx, to, &nodepb.SessionRequest{Hello: ss.hello(), Topology: ss.view.Topology().Version, Config: ss.lease.configTold(), Finalize: true})
+	switch {
+	case err != nil:
+		return "", err
+	case !resp.Granted:
+		return "", errs.New(errs.Unavailable, "finalize", string(to), "another node leads the system group now")
+	case resp.Newest == 0:
+		return fmt.Sprintf("node %s leads the system group and runs a version that supports only format 1: upgrade that node", to), nil
+	}
+	return resp.FormatWaits, nil
+}
+
+// formatLoop raises the store's format while the system group is led here.
+func (ss *sessions) formatLoop(ctx context.Context) {
+	ticker := pulse.NewTicker(ss.cfg.Tick)
+	defer ticker.Stop()
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-ticker.C:
+		}
+		if ss.cfg.Cluster != nil {
+			if _, leads := ss.view.leadsSystem(); !leads {
+				continue
+			}
+		}
+		ss.raiseFormat(ctx)
+	}
+}
+
+// raiseFormat does the next step towards the newest format that all nodes support. There are three steps, and each
+// waits for all nodes. First, all nodes run a version that supports the format, for the whole rollback period. Then the
+// files of all nodes name the format, so that no older version starts. Finally, the system group records the format,
+// and all nodes begin to write it. So no node can misread data in the new format.
+func (ss *sessions) raiseFormat(ctx context.Context) {
+	t := ss.view.Topology()
+	if t.Version == 0 || t.Format >= cluster.FormatNewest {
+		return
+	}
+	ss.table.mu.Lock()
+	now := ss.table.format.now()
+	ss.table.mu.Unlock()
+	to, waits := ss.nextFormat(t, now)
+	ss.table.mu.Lock()
+	if now != ss.table.format.now() { // this result is too old for an operator who asked meanwhile
+		ss.table.mu.Unlock()
+		return
+	}
+	ss.table.format.waits = waits
+	if waits == "" {
+		ss.table.format.seal = to
+	}
+	ss.table.mu.Unlock()
+	if waits != "" {
+		return
+	}
+	ss.drives.seal(to)
+	if slow := ss.unsealed(t, to); len(slow) > 0 {
+		return // they were notified, or will be with their next session
+	}
+	_, err := ss.view.sys(ctx, &metapb.SysCommand{Version: uint32(to), Op: &metapb.SysCommand_RaiseFormat{RaiseFormat: &metapb.RaiseFormatOp{Format: uint32(to), IfVersion: t.Version}}})
+	if err != nil {
+		if ctx.Err() == nil && !errs.Is(err, errs.Conflict) { // a node may have joined meanwhile
+			ss.note("format", slog.LevelWarn, fmt.Sprintf("cannot finalize format %d: %v", to, err))
+		}
+		return
+	}
+	ss.log.Info("store format raised: older versions can no longer start", "format", to)
+	ss.drives.refresh(ctx)
+}
+
+// abilities are those of all members; nil for one that is not there.
+func (ss *sessions) abilities(t *cluster.Topology) map[cluster.NodeID]*ability {
+	out := map[cluster.NodeID]*ability{}
+	if ss.cfg.Cluster == nil {
+		a := ss.drives.ability()
+		out[ss.cfg.Node] = &a
+		return out
+	}
+	ss.table.mu.Lock()
+	defer ss.table.mu.Unlock()
+	for _, n := range t.SortedNodes() {
+		if ss.awayForGood(&n) {
+			continue
+		}
+		out[n.ID] = nil
+		if s := ss.table.nodes[n.ID]; s != nil && n.State == cluster.NodeActive && time.Since(s.seen) < ss.cfg.Cluster.SessionTimeout {
+			a := s.ability
+			out[n.ID] = &a
+		}
+	}
+	return out
+}
+
+// awayForGood reports whether a node that is being removed has been down for so long that it is probably lost. No
+// format waits for it: its removal may need the newer one. Should it return with an older release, it gets no session
+// (see session).
+func (ss *sessions) awayForGood(n *cluster.Node) bool {
+	return n.Leaving && n.State == cluster.NodeDown && ss.cfg.Groups.Time().ReachedMS(n.DownSinceMS+ss.cfg.VoterGrace.Milliseconds())
+}
+
+// nextFormat is the newest format that all nodes know, and why it cannot be made final now, for people. now: an
+// operator does not want to wait until the time to roll back is over.
+func (ss *sessions) nextFormat(t *cluster.Topology, now bool) (to cluster.Format, waits string) {
+	to = cluster.FormatNewest
+	tried, sealed := time.Duration(1<<62), cluster.Format1
+	var away, old []string
+	for id, a := range ss.abilities(t) {
+		if a == nil {
+			away = append(away, string(id))
+			continue
+		}
+		if a.newest <= t.Format {
+			old = append(old, strings.TrimSpace(fmt.Sprintf("%s %s", id, a.release)))
+		}
+		to, tried, sealed = min(to, a.newest), min(tried, a.tried), max(sealed, a.sealed)
+	}
+	slices.Sort(away)
+	slices.Sort(old)
+	switch left := (ss.cfg.FinalizeAfter - tried).Round(time.Minute); {
+	case len(old) > 0:
+		return to, fmt.Sprintf("these nodes support only format %d: %s. Upgrade them", t.Format, strings.Join(old, ", "))
+	case len(away) > 0:
+		return to, fmt.Sprintf("these nodes are down, and their versions are unknown: %s. Start them, or remove them", strings.Join(away, ", "))
+	case !now && tried < ss.cfg.FinalizeAfter && sealed < to: // a node whose files name it already cannot go back
+		return to, fmt.Sprintf("every node can roll back to the previous version for another %s; 'cairn cluster finalize' ends that now", max(left, time.Minute))
+	}
+	return to, ""
+}
+
+// unsealed are the nodes whose files do not name the format yet.
+func (ss *sessions) unsealed(t *cluster.Topology, to cluster.Format) (out []cluster.NodeID) {
+	for id, a := range ss.abilities(t) {
+		if a == nil || a.sealed < to {
+			out = append(out, id)
+		}
+	}
+	return out
+}
+
+// tellAbility has a hello say which formats this node knows.
+func (ss *sessions) tellAbility(h *nodepb.Hello) *nodepb.Hello {
+	a := ss.drives.ability()
+	h.Format, h.Sealed, h.TriedMs = uint32(a.newest), uint32(a.sealed), a.tried.Milliseconds()
+	return h
+}
+
+// abilityOf returns the formats that a hello announces. The first release announces none.
+func abilityOf(h *nodepb.Hello) ability {
+	return ability{
+		newest: max(cluster.Format1, cluster.Format(h.Format)), sealed: max(cluster.Format1, cluster.Format(h.Sealed)),
+		tried: time.Duration(h.TriedMs) * time.Millisecond, release: h.Version,
+	}
+}
+
+// grantFormat completes the response to a granted session. The caller holds table.mu.
+func (s *sessionTable) grantFormat(req *nodepb.SessionRequest, resp *nodepb.SessionResponse) *nodepb.SessionResponse {
+	s.nodes[cluster.NodeID(req.Hello.Node)].ability = abilityOf(req.Hello)
+	resp.Newest, resp.Seal, resp.FormatWaits = uint32(cluster.FormatNewest), uint32(s.format.seal), s.format.waits
+	if req.Finalize {
+		resp.FormatWaits = s.format.ask()
+	}
+	return resp
+}

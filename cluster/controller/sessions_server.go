@@ -1,0 +1,104 @@
+package controller
+
+import (
+	"context"
+
+	"github.com/cockroachdb/pebble/v2"
+	"google.golang.org/grpc"
+
+	"cairn/cluster"
+	"cairn/cluster/sysstate"
+	"cairn/proto/nodepb"
+	"cairn/storage/errs"
+)
+
+// memberServer serves the Member service.
+type memberServer struct {
+	nodepb.UnimplementedMemberServer
+	*env
+	view     *clusterView
+	lease    *lease
+	drives   *localDrives
+	sessions *sessions
+}
+
+// Register offers the controller to the other nodes.
+func Register(s grpc.ServiceRegistrar, c *Controller) {
+	nodepb.RegisterMemberServer(s, memberServer{env: c.env, view: c.clusterView, lease: c.lease, drives: c.localDrives, sessions: c.sessions})
+}
+
+// from checks that a hello is the caller's, and of this store.
+func (s memberServer) from(ctx context.Context, h *nodepb.Hello) error {
+	who, err := s.cfg.Cluster.Caller(ctx)
+	switch {
+	case err != nil:
+		return err
+	case h.GetNode() == "" || string(who) != h.Node:
+		return errs.Newf(errs.AccessDenied, "member", h.GetNode(), "the certificate belongs to node %q", who)
+	case h.StoreId != s.drives.StoreID():
+		return errs.Newf(errs.Foreign, "member", h.Node, "it belongs to store %s, this is store %s: the address of another cluster is configured", h.StoreId, s.drives.StoreID())
+	case s.drives.StoreID() == "":
+		return errs.New(errs.Unavailable, "member", "", "this node is starting")
+	}
+	return nil
+}
+
+func (s memberServer) Announce(ctx context.Context, req *nodepb.AnnounceRequest) (*nodepb.AnnounceResponse, error) {
+	if err := s.from(ctx, req.Hello); err != nil {
+		return nil, err
+	}
+	if req.Hello.Node == string(s.cfg.Node) {
+		// It asks itself, or whether its name is in use.
+		return &nodepb.AnnounceResponse{Hello: s.sessions.hello()}, nil
+	}
+	if why := s.sessions.cloneRejection(ctx, req.Hello); why != "" {
+		return &nodepb.AnnounceResponse{Hello: s.sessions.hello(), Rejected: why}, nil
+	}
+	s.view.peers.heard(req.Hello, req.Replicas)
+	resp := &nodepb.AnnounceResponse{Hello: s.sessions.hello(), Replicas: s.sessions.replicasHere(), SystemLeader: string(s.view.systemLeader())}
+	resp.Out = s.sessions.outOf(req.Replicas)
+	for _, id := range s.view.OtherNodes() {
+		resp.Known = append(resp.Known, &nodepb.Hello{Node: string(id), Addresses: s.view.Addresses(id)})
+	}
+	return resp, nil
+}
+
+func (s memberServer) Session(ctx context.Context, req *nodepb.SessionRequest) (*nodepb.SessionResponse, error) {
+	if err := s.from(ctx, req.Hello); err != nil {
+		return nil, err
+	}
+	return s.sessions.session(ctx, req)
+}
+
+func (s memberServer) Topology(ctx context.Context, req *nodepb.TopologyRequest) (resp *nodepb.TopologyResponse, err error) {
+	resp = &nodepb.TopologyResponse{}
+	encode := func(r pebble.Reader) (err error) {
+		resp.Topology, err = sysstate.EncodeTopology(r)
+		return err
+	}
+	if req.Local {
+		err = s.cfg.Groups.ReadLocal(cluster.SystemGroup, encode)
+	} else {
+		err = s.view.atSystemLeader(ctx, encode)
+	}
+	return resp, err
+}
+
+func (s memberServer) AwaitConfig(ctx context.Context, req *nodepb.AwaitConfigRequest) (*nodepb.AwaitConfigResponse, error) {
+	return &nodepb.AwaitConfigResponse{}, s.sessions.awaitConfig(ctx, req.Config)
+}
+
+func (s memberServer) Notify(_ context.Context, req *nodepb.NotifyRequest) (*nodepb.NotifyResponse, error) {
+	s.lease.notified(req)
+	return &nodepb.NotifyResponse{}, nil
+}
+
+func (s memberServer) ReplaceDrive(ctx context.Context, req *nodepb.ReplaceDriveRequest) (*nodepb.ReplaceDriveResponse, error) {
+	if err := s.from(ctx, req.Hello); err != nil {
+		return nil, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, replaceWait)
+	defer cancel()
+	told, err := s.drives.replaceAt(ctx, req.Path, replaceRequest{force: req.Force, plan: req.Plan})
+	return &nodepb.ReplaceDriveResponse{Told: told}, err
+}

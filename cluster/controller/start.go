@@ -1,0 +1,276 @@
+package controller
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"log/slog"
+	"strings"
+	"time"
+
+	"cairn/cluster"
+	"cairn/storage/drive"
+	"cairn/storage/errs"
+	"cairn/storage/vfsx"
+)
+
+// start brings the store up without any loop running.
+func (c *Controller) start(ctx context.Context) error {
+	if err := vfsx.MakeDir(c.cfg.FS, c.cfg.DataDir); err != nil {
+		return errs.Wrap(errs.AccessDenied, "start", c.cfg.DataDir, err)
+	}
+	var err error
+	if c.lock, err = lockDir(c.cfg.FS, c.cfg.DataDir); err != nil {
+		return err
+	}
+	era, err := checkRestored(&c.cfg)
+	if err != nil {
+		return err
+	}
+	c.mu.Lock()
+	c.localDrives.era = era
+	c.mu.Unlock()
+	if err := c.localDrives.checkLabelsAtStart(); err != nil {
+		return err
+	}
+	if c.cfg.Cluster != nil {
+		return c.startNode(ctx)
+	}
+	if _, err := inspectNode(&c.cfg); err != nil {
+		return err
+	}
+	return c.startStore(ctx)
+}
+
+// startStore makes or opens a store all of which is in this process.
+func (c *Controller) startStore(ctx context.Context) error {
+	sit, err := c.openEnough(ctx)
+	if err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, c.cfg.StartTimeout)
+	defer cancel()
+	if sit.intent != nil {
+		if err := c.birth(sit.intent); err != nil {
+			return err
+		}
+	}
+	c.mu.Lock()
+	onDisk := cluster.Format(c.localDrives.reg.Format) // by drives.json or a drive
+	c.mu.Unlock()
+	c.replicaManager.allowPairs(onDisk)
+	if err := c.waitLeaders(ctx); err != nil {
+		return err
+	}
+	if err := c.soundCopies(ctx); err != nil {
+		return err
+	}
+	t, err := c.clusterView.readTopology(ctx)
+	if err != nil {
+		return err
+	}
+	if c.cfg.Cluster == nil {
+		if err := checkStillSole(t); err != nil {
+			return err
+		}
+	}
+	if sit.Kind == ExistingStore {
+		// The registry may have been lost or be older than the last changes.
+		sit.checkRecords(&c.cfg, c.localDrives.recordsOf(t))
+		if err := sit.Err(); err != nil {
+			return err
+		}
+		for i, s := range c.localDrives.slots {
+			if why := sit.Slots[i].Hold; why != "" && s.drv != nil {
+				c.localDrives.failSlot(s, s.drv, errs.New(errs.Foreign, "start", s.Path, why))
+			}
+		}
+	}
+	c.mu.Lock()
+	c.localDrives.making = false
+	c.mu.Unlock()
+	for _, s := range c.localDrives.slots {
+		if err := c.reconciler.recordStart(ctx, s); err != nil && !refused(err) { // a rejected drive is dropped, and the others continue
+			c.reconciler.noteRecord(ctx, s, err) // the main loop retries it
+		}
+	}
+	c.localDrives.refresh(ctx)
+	c.localDrives.flushRegistry() // before the intent goes
+	c.localDrives.warnOfConfiguredZones()
+	if c.clusterView.Topology().Version == 0 {
+		return errs.New(errs.Unavailable, "start", "", "the topology cannot be read")
+	}
+	if c.cfg.Cluster != nil {
+		if err := c.putCA(ctx); err != nil {
+			return err
+		}
+		if err := c.clusterView.nodeMade(t.StoreID); err != nil {
+			return err
+		}
+	}
+	if sit.intent != nil {
+		c.log.Info("new store", "store", sit.intent.StoreID, "drives", len(sit.intent.Drives))
+		return errs.Wrap(errs.DriveFailed, "start", c.cfg.DataDir, removeFile(c.cfg.FS, c.intentPath()))
+	}
+	c.dropIntent(sit)
+	return nil
+}
+
+// startNode starts a node of a cluster from its own disks, without waiting for other nodes. Steps that need the others
+// follow when they are up.
+func (c *Controller) startNode(ctx context.Context) error {
+	id, err := inspectNode(&c.cfg)
+	if err != nil {
+		return err
+	}
+	if id == nil {
+		if !c.cfg.Cluster.Init {
+			return errs.Newf(errs.InvalidArgument, "start", c.cfg.DataDir, "node %s belongs to no cluster yet: join one with a join token (--join with --join-token), or create a new one (--cluster-init)", c.cfg.Node)
+		}
+		return c.startStore(ctx)
+	}
+	if err := checkNotRejected(&c.cfg); err != nil {
+		return err
+	}
+	sit, err := inspect(&c.cfg)
+	if err != nil {
+		return err
+	}
+	if err := sit.canStart(); err != nil {
+		return err
+	}
+	if sit.intent != nil { // the store was complete
+		if err := removeFile(c.cfg.FS, c.intentPath()); err != nil {
+			return errs.Wrap(errs.DriveFailed, "start", c.intentPath(), err)
+		}
+		sit.intent = nil
+	}
+	c.dropIntent(sit)
+	c.clusterView.peers.known(id.Peers)
+	c.clusterView.identity = *id
+	c.clusterView.startZone.Store(&id.Zone)
+	c.clusterView.joinedMS.Store(id.JoinedMS)
+	for _, f := range sit.Slots {
+		if f.Err == nil && f.State == drive.Formatted {
+			c.sessions.foundDrives = append(c.sessions.foundDrives, f.Identity.DriveID[:])
+		}
+	}
+	if id.Zone != c.cfg.Cluster.Zone {
+		c.log.Warn("configured zone ignored, because the node is recorded in another one: update or remove --zone, or run 'cairn cluster set-zone NODE ZONE'",
+			"configured", c.cfg.Cluster.Zone, "zone", id.Zone)
+	}
+	if err := c.localDrives.openFound(sit); err != nil {
+		return err
+	}
+	c.localDrives.refresh(ctx)
+	c.localDrives.flushRegistry()
+	return nil
+}
+
+// openEnough opens the drives of a store. An existing store waits until a majority of its metadata is available,
+// because disks may be mounted late or respond late.
+func (c *Controller) openEnough(ctx context.Context) (*Situation, error) {
+	for waits := ""; ; {
+		sit, err := c.inspectPatiently(ctx)
+		if err != nil && ctx.Err() != nil && waits != "" {
+			return nil, errs.New(errs.Unavailable, "start", "", waits)
+		}
+		if err != nil {
+			return nil, err
+		}
+		if err := sit.Err(); err != nil {
+			return nil, err
+		}
+		if sit.Kind != ExistingStore {
+			if err := c.makeDrives(sit); err != nil {
+				return nil, err
+			}
+			return sit, c.localDrives.openFound(sit)
+		}
+		if sit.Waits == "" {
+			if err := c.localDrives.openFound(sit); err != nil {
+				return nil, err
+			}
+			if c.localDrives.findsNoLeader(sit); sit.Waits == "" {
+				return sit, nil
+			}
+		}
+		waits = sit.Waits
+		c.note("start", slog.LevelWarn, sit.Waits)
+		if c.cfg.Waiting != nil {
+			c.cfg.Waiting(sit.Waits)
+		}
+		select {
+		case <-time.After(c.cfg.Tick):
+		case <-ctx.Done():
+			return nil, errs.New(errs.Unavailable, "start", "", sit.Waits)
+		}
+	}
+}
+
+// dropIntent removes an intent that outlived the creation of its store. Otherwise, if drives.json were lost, a later
+// start would recreate replicas that a drive has lost (design rule 1).
+func (c *Controller) dropIntent(sit *Situation) {
+	if !sit.stale {
+		return
+	}
+	if err := removeFile(c.cfg.FS, c.intentPath()); err != nil {
+		c.noteErr("intent", fmt.Sprintf("%s in the data directory is left over and cannot be removed: remove it (%v)", intentName, err))
+	}
+}
+
+// inspectPatiently is inspect, but gives a disk that is mounted late some time. It may be newer than one that was put
+// back from a snapshot, and a group does not change its history once it serves.
+func (c *Controller) inspectPatiently(ctx context.Context) (*Situation, error) {
+	for end := time.Now().Add(c.cfg.PairWait); ; {
+		sit, err := inspect(&c.cfg)
+		if err != nil || !sit.mayLackNewerDrive() || !time.Now().Before(end) {
+			return sit, err
+		}
+		select {
+		case <-time.After(c.cfg.Tick):
+		case <-ctx.Done():
+			return nil, errs.Wrap(errs.Unavailable, "start", "", ctx.Err())
+		}
+	}
+}
+
+// waitLeaders waits until the first two groups have leaders.
+func (c *Controller) waitLeaders(ctx context.Context) error {
+	for _, g := range []cluster.GroupID{cluster.SystemGroup, cluster.FirstRange} {
+		var err error
+		waits := c.cfg.Groups.Waiting(g)
+		if !waits.Drive {
+			if err = c.cfg.Groups.WaitLeader(ctx, g); err == nil {
+				continue
+			}
+			waits = c.cfg.Groups.Waiting(g)
+		}
+		return c.leaderless(g, waits.Why, err)
+	}
+	return nil
+}
+
+// leaderless says why a group has no leader at the start, and what to do.
+func (c *Controller) leaderless(g cluster.GroupID, why string, err error) error {
+	var bad []string
+	for _, s := range c.localDrives.slots {
+		if s.drv == nil {
+			bad = append(bad, s.Path)
+		}
+	}
+	why = cmp.Or(why, "too few of its copies can be reached")
+	text := fmt.Sprintf("metadata group %d cannot start: %s. All configured drives are present. If the store has another one, configure it. Otherwise, 'cairn recover' shows how to continue with the newest copy", g, why)
+	if len(bad) > 0 {
+		text = fmt.Sprintf("metadata group %d cannot start: %s. Bring back the drive at %s. If it is permanently lost, 'cairn recover' shows how to continue without it", g, why, strings.Join(bad, ", "))
+	}
+	return &errs.Error{Kind: errs.Unavailable, Op: "start", Err: err, Detail: text}
+}
+
+// putCA records the certificate authority of a new store.
+func (c *Controller) putCA(ctx context.Context) error {
+	if len(c.cfg.Cluster.SealedCA) == 0 {
+		return nil
+	}
+	return c.membership.ReplaceCA(ctx, c.cfg.Cluster.SealedCA, nil)
+}

@@ -1,0 +1,274 @@
+package controller
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"cairn/cluster"
+	"cairn/cluster/metaclient"
+	"cairn/cluster/plan"
+	"cairn/proto/metapb"
+	"cairn/storage"
+	"cairn/storage/errs"
+)
+
+// clusterView is what this node knows about the store, and its client of the system group.
+type clusterView struct {
+	*env
+	meta     *metaclient.Client
+	topology atomic.Pointer[cluster.Topology]
+	peers    peerTable
+	spaces   knownSpaces
+	clearing chan struct{} // full during a read of sharedTopology; not a mutex, because its holder waits for a leader
+
+	identity  NodeIdentity                 // changed by the start and mainLoop only
+	startZone atomic.Pointer[cluster.Zone] // that node.json named at the start; nil if there was none
+	joinedMS  atomic.Int64                 // see NodeIdentity.JoinedMS
+
+	// Guarded by mu.
+	want     uint64    // newest topology version heard of
+	wantAt   time.Time // since when
+	subs     map[int]chan struct{}
+	nextSub  int
+	downs    map[cluster.NodeID]time.Time  // nodes that are down, and when that was first seen here
+	backs    map[cluster.NodeID]time.Time  // nodes that were down, and when they were seen to be back
+	lost     map[storage.DriveID]time.Time // drives that are not active, and when that was first seen here
+	nextRead *sharedRead                   // that has not begun; nil: no caller waits for one
+}
+
+func newClusterView(e *env) *clusterView {
+	cv := &clusterView{
+		env: e, clearing: make(chan struct{}, 1), subs: map[int]chan struct{}{},
+		downs: map[cluster.NodeID]time.Time{}, backs: map[cluster.NodeID]time.Time{}, lost: map[storage.DriveID]time.Time{},
+	}
+	cv.peers.nodes, cv.peers.replicas = map[cluster.NodeID]*peer{}, map[cluster.ReplicaID]cluster.NodeID{}
+	cv.topology.Store(&cluster.Topology{})
+	var groups metaclient.Groups = e.cfg.Groups
+	if e.cfg.Cluster != nil {
+		groups = proposals{e.cfg.Groups, e.cfg.Cluster.Proposer}
+	}
+	cv.meta = metaclient.New(metaclient.Config{
+		Groups: groups, Topology: cv.Topology, Now: e.cfg.Now, Rand: e.cfg.Rand, Timeout: proposeTimeout,
+	})
+	return cv
+}
+
+// proposeTimeout bounds one command of the loops, so that one without a leader holds up the others only so long.
+const proposeTimeout = 5 * time.Second
+
+// proposals goes to the group's leader wherever it is; reads are those of this process.
+type proposals struct {
+	Groups
+	to Proposer
+}
+
+func (p proposals) Propose(ctx context.Context, g cluster.GroupID, data []byte) ([]byte, error) {
+	return p.to.Propose(ctx, g, data)
+}
+
+// Topology is the newest topology published; never nil. It is immutable.
+func (cv *clusterView) Topology() *cluster.Topology { return cv.topology.Load() }
+
+// Local reports whether a drive is recorded as this node's.
+func (cv *clusterView) Local(id storage.DriveID) bool {
+	return cv.Topology().Drives[id].Node == cv.cfg.Node
+}
+
+// Subscribe returns a channel that is signaled after every publication of a topology, and a function that ends the
+// subscription. The channel holds one signal; read Topology after each.
+func (cv *clusterView) Subscribe() (<-chan struct{}, func()) {
+	ch := make(chan struct{}, 1)
+	cv.mu.Lock()
+	defer cv.mu.Unlock()
+	id := cv.nextSub
+	cv.nextSub++
+	cv.subs[id] = ch
+	return ch, func() {
+		cv.mu.Lock()
+		defer cv.mu.Unlock()
+		delete(cv.subs, id)
+	}
+}
+
+// sys proposes a command of the system group. cmd keeps its id, so that it may be handed in again after OutcomeUnknown.
+func (cv *clusterView) sys(ctx context.Context, cmd *metapb.SysCommand) (*metapb.SysResult, error) {
+	res, err := cv.meta.Sys(ctx, cmd)
+	if err == nil {
+		cv.heardOf(res.Version)
+	}
+	return res, err
+}
+
+// refused reports whether an error is the system group's definite no.
+func refused(err error) bool {
+	switch errs.KindOf(err) {
+	case errs.Foreign, errs.Conflict, errs.InvalidArgument, errs.InvalidRequest, errs.NotFound:
+		return true
+	}
+	return false
+}
+
+// heardOf notes that there is a topology of this version.
+func (cv *clusterView) heardOf(version uint64) {
+	if cv.cfg.Cluster == nil {
+		return
+	}
+	cv.mu.Lock()
+	if version <= cv.want {
+		cv.mu.Unlock()
+		return
+	}
+	cv.want, cv.wantAt = version, time.Now()
+	cv.mu.Unlock()
+	poke(cv.poked)
+}
+
+// current reports whether the topology here is as new as any that was heard of.
+func (cv *clusterView) current() bool {
+	cv.mu.Lock()
+	defer cv.mu.Unlock()
+	return cv.Topology().Version >= cv.want
+}
+
+// setTopology makes t the current topology, if it is newer. Only localDrives.publish may call it.
+func (cv *clusterView) setTopology(t *cluster.Topology) {
+	if t.Version <= cv.Topology().Version {
+		return
+	}
+	cv.topology.Store(t)
+	cv.putOut(t)
+	cv.mu.Lock()
+	cv.noteDowns(t)
+	subs := slices.Collect(maps.Values(cv.subs))
+	cv.mu.Unlock()
+	for _, ch := range subs {
+		poke(ch)
+	}
+}
+
+// putOut passes the replicas that are recorded as banned to the metadata plane.
+func (cv *clusterView) putOut(t *cluster.Topology) {
+	for id, g := range t.Groups {
+		cv.cfg.Groups.PutOut(id, g.Out)
+	}
+}
+
+// noteDowns keeps since when this process has seen nodes and drives that are not there. The caller holds mu.
+func (cv *clusterView) noteDowns(t *cluster.Topology) {
+	for id, d := range t.Drives {
+		if d.State == cluster.DriveActive {
+			delete(cv.lost, id)
+		} else if _, ok := cv.lost[id]; !ok {
+			cv.lost[id] = time.Now()
+		}
+	}
+	for id, n := range t.Nodes {
+		if n.State == cluster.NodeActive {
+			if _, was := cv.downs[id]; was {
+				cv.backs[id] = time.Now()
+			}
+			delete(cv.downs, id)
+		} else if _, ok := cv.downs[id]; !ok {
+			cv.downs[id] = time.Now()
+		}
+	}
+}
+
+// isGone reports whether this process has seen for goneFor that a drive is not there. No wall clock decides it.
+func (cv *clusterView) isGone(id storage.DriveID) bool {
+	cv.mu.Lock()
+	defer cv.mu.Unlock()
+	since, ok := cv.lost[id]
+	return ok && time.Since(since) >= goneFor
+}
+
+// steadyFor is how often LeadersRest a node has to be there without a break before groups are handed to it.
+const steadyFor = 6
+
+func (cv *clusterView) steady(id cluster.NodeID) bool {
+	if cv.cfg.Cluster == nil || id == cv.cfg.Node {
+		return true
+	}
+	cv.mu.Lock()
+	defer cv.mu.Unlock()
+	back, ok := cv.backs[id]
+	return !ok || time.Since(back) >= steadyFor*cv.cfg.Cluster.LeadersRest
+}
+
+// up reports whether a node is recorded as being there.
+func (cv *clusterView) up(node cluster.NodeID) bool {
+	return cv.Topology().Nodes[node].State == cluster.NodeActive
+}
+
+// votesHere reports whether a drive of this node contains a recorded replica of the group.
+func (cv *clusterView) votesHere(g cluster.GroupID) bool {
+	t := cv.Topology()
+	for _, r := range t.Groups[g].Replicas {
+		if t.Drives[r.Drive].Node == cv.cfg.Node {
+			return true
+		}
+	}
+	return false
+}
+
+// replicaView returns the part of a view that all groups have in common.
+func (cv *clusterView) replicaView(t *cluster.Topology, usable func(storage.DriveID) bool) *plan.View {
+	v := &plan.View{
+		Aside: map[storage.DriveID]bool{}, Drives: plan.Staying(t), Want: cv.cfg.Voters, Pairs: cv.cfg.pairs(t.Format),
+		Now: cv.cfg.Groups.Time(), GraceMS: cv.cfg.VoterGrace.Milliseconds(), Usable: usable,
+	}
+	v.ByNode, v.Primary = cv.cfg.Cluster != nil && plan.VotersByNode(t, v.Drives), plan.Primary(t, v.Drives)
+	if spaces := cv.Spaces(); spaces != nil {
+		v.ByMedium, v.Spaces = plan.VotersByMedium(t, v.Drives), *spaces
+	}
+	return v
+}
+
+// Zone returns the zone of this node of a cluster.
+func (cv *clusterView) Zone() cluster.Zone {
+	if n, ok := cv.Topology().Nodes[cv.cfg.Node]; ok && n.State != cluster.NodeRemoved {
+		return n.Zone
+	}
+	if zone := cv.startZone.Load(); zone != nil {
+		return *zone
+	}
+	return cv.cfg.Cluster.Zone
+}
+
+// nodeMade records in the data directory that it belongs to a store's first node.
+func (cv *clusterView) nodeMade(store string) error {
+	cv.identity = NodeIdentity{Format: 1, StoreID: store, Node: cv.cfg.Node, Zone: cv.cfg.Cluster.Zone}
+	return WriteNode(cv.cfg.FS, cv.cfg.DataDir, cv.identity)
+}
+
+// saveNode writes this node's zone and the other nodes' addresses down when they have changed.
+func (cv *clusterView) saveNode() {
+	peers := map[cluster.NodeID][]string{}
+	for _, n := range cv.Topology().SortedNodes() {
+		if n.ID != cv.cfg.Node {
+			peers[n.ID] = cv.Addresses(n.ID)
+		}
+	}
+	if len(peers) == 0 {
+		peers = cv.identity.Peers
+	}
+	zone, joined := cv.Zone(), cv.joinedMS.Load()
+	same := zone == cv.identity.Zone && joined == cv.identity.JoinedMS && len(peers) == len(cv.identity.Peers)
+	for id, a := range peers {
+		same = same && slices.Equal(a, cv.identity.Peers[id])
+	}
+	if same {
+		return
+	}
+	next := cv.identity
+	next.Zone, next.Peers, next.JoinedMS = zone, peers, joined
+	if err := WriteNode(cv.cfg.FS, cv.cfg.DataDir, next); err != nil {
+		cv.noteErr("node", fmt.Sprintf("%s in the data directory cannot be written: %v", nodeName, err))
+		return
+	}
+	cv.identity = next
+}

@@ -1,0 +1,159 @@
+package controller
+
+import (
+	"context"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2"
+
+	"cairn/cluster"
+	"cairn/cluster/multiraft"
+	"cairn/cluster/sysstate"
+	"cairn/proto/nodepb"
+	"cairn/storage/errs"
+)
+
+// Table returns the data recorded by the system group, with a linearizable read. It is for callers that give something
+// up on the basis of this data. All others use Topology.
+func (cv *clusterView) Table(ctx context.Context) (*cluster.Topology, error) {
+	return cv.readTopology(ctx)
+}
+
+// readTopology reads the topology from the system group, linearizably.
+func (cv *clusterView) readTopology(ctx context.Context) (t *cluster.Topology, err error) {
+	if cv.cfg.Cluster != nil {
+		return cv.fetchTopology(ctx)
+	}
+	ctx, cancel := context.WithTimeout(ctx, proposeTimeout)
+	defer cancel()
+	err = cv.meta.SysRead(ctx, func(r pebble.Reader) error {
+		t, err = sysstate.Topology(r)
+		return err
+	})
+	return t, err
+}
+
+// sharedRead is one read of the topology for all who asked before it began.
+type sharedRead struct {
+	done chan struct{} // closed when t and err are set
+	t    *cluster.Topology
+	err  error
+	left bool // who read for all was no longer waiting: that says nothing to the others
+}
+
+// sharedTopology is readTopology for many concurrent callers. A topology is large compared with the data that a rebuilt
+// drive gets of a small group.
+func (cv *clusterView) sharedTopology(ctx context.Context) (*cluster.Topology, error) {
+	cv.mu.Lock()
+	r := cv.nextRead
+	first := r == nil
+	if first {
+		r = &sharedRead{done: make(chan struct{})}
+		cv.nextRead = r
+	}
+	cv.mu.Unlock()
+	if first {
+		select {
+		case cv.clearing <- struct{}{}: // the read before is over
+			cv.mu.Lock()
+			cv.nextRead = nil // who comes from now on needs a later one
+			cv.mu.Unlock()
+			r.t, r.err = cv.readTopology(ctx)
+			<-cv.clearing
+		case <-ctx.Done():
+			cv.mu.Lock()
+			cv.nextRead = nil
+			cv.mu.Unlock()
+			r.err = errs.Wrap(errs.Unavailable, "topology", "", ctx.Err())
+		}
+		r.left = r.err != nil && ctx.Err() != nil
+		close(r.done)
+	}
+	select {
+	case <-r.done:
+		if r.left && ctx.Err() == nil {
+			return cv.sharedTopology(ctx)
+		}
+		return r.t, r.err
+	case <-ctx.Done():
+		return nil, errs.Wrap(errs.Unavailable, "topology", "", ctx.Err())
+	}
+}
+
+// catchUp completes t and err, the result of reading this node's own copy of the system group. The copy may not exist
+// or may be outdated. If it remains outdated for more than a moment, or the node is not ready, the leader is asked.
+func (cv *clusterView) catchUp(ctx context.Context, t *cluster.Topology, err error, ready bool) (*cluster.Topology, error) {
+	cv.mu.Lock()
+	want, wantAt := cv.want, cv.wantAt
+	cv.mu.Unlock()
+	if err != nil {
+		t = cv.Topology()
+	}
+	if want <= t.Version {
+		return t, nil
+	}
+	if err == nil && ready && time.Since(wantAt) < 300*time.Millisecond {
+		// The local copy will have it in a moment.
+		time.AfterFunc(300*time.Millisecond, func() { poke(cv.poked) })
+		return t, nil
+	}
+	next, err := cv.askTopology(ctx, cv.systemLeader())
+	if err != nil {
+		return t, nil // the next call asks again
+	}
+	if next.Version > t.Version {
+		t = next
+	}
+	return t, nil
+}
+
+// atSystemLeader reads the system group linearizably if its leader is on this node. Otherwise, it returns NotLeader.
+func (cv *clusterView) atSystemLeader(ctx context.Context, fn func(r pebble.Reader) error) error {
+	return cv.cfg.Groups.Read(ctx, cluster.SystemGroup, func(r pebble.Reader) error {
+		view := multiraft.Snapshot(r)
+		defer view.Close()
+		return fn(view)
+	})
+}
+
+// fetchTopology asks the system group's leader for the topology as it is now. Errors: Unavailable, Timeout.
+func (cv *clusterView) fetchTopology(ctx context.Context) (t *cluster.Topology, err error) {
+	ctx, cancel := context.WithTimeout(ctx, proposeTimeout)
+	defer cancel()
+	for {
+		to := cv.systemLeader()
+		if to == cv.cfg.Node {
+			err = cv.atSystemLeader(ctx, func(r pebble.Reader) (err error) {
+				t, err = sysstate.Topology(r)
+				return err
+			})
+		} else {
+			t, err = cv.askTopology(ctx, to)
+		}
+		if err == nil {
+			return t, nil
+		}
+		select {
+		case <-ctx.Done():
+			return nil, errs.Wrap(errs.Unavailable, "topology", "", err)
+		case <-time.After(100 * time.Millisecond):
+		}
+	}
+}
+
+func (cv *clusterView) askTopology(ctx context.Context, to cluster.NodeID) (*cluster.Topology, error) {
+	if to == "" {
+		return nil, errs.New(errs.Unavailable, "topology", "", "the system group has no leader now")
+	}
+	conn, err := cv.cfg.Cluster.Conn(to)
+	if err != nil {
+		return nil, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+	resp, err := nodepb.NewMemberClient(conn).Topology(ctx, &nodepb.TopologyRequest{})
+	if err != nil {
+		return nil, err
+	}
+	return sysstate.DecodeTopology(resp.Topology)
+}
