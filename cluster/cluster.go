@@ -264,3 +264,8 @@ type Replica struct {
 	Voter bool
 	Lost  bool // its node reports that it never acts again under its ID (design rule 1)
 }
+
+// AllDrivesUp reports whether no drive is recorded as down.
+func (t *Topology) AllDrivesUp() bool {
+	return !slices.ContainsFunc(t.SortedDrives(), func(d Drive) bool { return d.State == DriveDown })
+}

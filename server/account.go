@@ -7,18 +7,18 @@ import (
 	"cairn/proto/metapb"
 	"cairn/s3api"
 	"cairn/server/admin"
-	"cairn/server/core"
+	"cairn/server/lifecycle/reports"
 	"cairn/server/status"
 )
 
 // Usage implements admin.Backend.
 func (s *Server) Usage(ctx context.Context, bucket string, fn func(*status.BucketUsage) error) (status.UsageTotal, error) {
-	return s.core.Usage(ctx, bucket, fn)
+	return s.core.Reports.Usage(ctx, bucket, fn)
 }
 
 // Inventory implements admin.Backend.
 func (s *Server) Inventory(ctx context.Context, q admin.InventoryQuery, w io.Writer, ready func()) (int64, error) {
-	return s.core.Inventory(ctx, core.InventoryQuery(q), w, ready)
+	return s.core.Reports.Inventory(ctx, reports.InventoryQuery(q), w, ready)
 }
 
 // Simulate implements admin.Backend.
@@ -30,5 +30,5 @@ func (s *Server) Simulate(ctx context.Context, q admin.SimulateQuery, progress f
 			return status.Simulation{}, &admin.RulesError{Err: err}
 		}
 	}
-	return s.core.Simulate(ctx, q.Bucket, others, q.At, q.Examples, progress)
+	return s.core.Reports.Simulate(ctx, q.Bucket, others, q.At, q.Examples, progress)
 }

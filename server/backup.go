@@ -21,12 +21,16 @@ func RestoreMetadata(ctx context.Context, cfg config.Config, env Env, from *back
 }
 
 // ReleaseUnnamed implements admin.Backend.
-func (s *Server) ReleaseUnnamed(ctx context.Context) (bool, error) { return s.core.ReleaseUnnamed(ctx) }
+func (s *Server) ReleaseUnnamed(ctx context.Context) (bool, error) {
+	return s.core.Relinker.ReleaseUnnamed(ctx)
+}
 
 // ForceReleaseUnnamed implements admin.Backend.
 func (s *Server) ForceReleaseUnnamed(ctx context.Context) (bool, error) {
-	return s.core.ForceReleaseUnnamed(ctx)
+	return s.core.Relinker.ForceReleaseUnnamed(ctx)
 }
 
 // Relink implements admin.Backend.
-func (s *Server) Relink(ctx context.Context) (status.RelinkResult, error) { return s.core.Relink(ctx) }
+func (s *Server) Relink(ctx context.Context) (status.RelinkResult, error) {
+	return s.core.Relinker.Relink(ctx)
+}

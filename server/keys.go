@@ -71,7 +71,7 @@ func (s *Server) Keys(ctx context.Context) (*admin.KeyList, error) {
 		return nil, err
 	}
 	out := &admin.KeyList{Seal: admin.SealState{Made: seal.Made, Opens: seal.Opens, Operators: seal.Operators, Current: seal.Current, Fingerprint: seal.Fingerprint}, Keys: []admin.KeyState{}}
-	safety, err := s.core.KeysSafety(ctx)
+	safety, err := s.core.Escrow.Safety(ctx)
 	if err != nil {
 		return nil, err
 	}

@@ -10,12 +10,12 @@ import (
 
 // PlanRecover implements admin.Backend.
 func (s *Server) PlanRecover(ctx context.Context) (status.RecoverPlan, error) {
-	return s.core.PlanRecover(ctx)
+	return s.core.Recovery.Plan(ctx)
 }
 
 // Recover implements admin.Backend.
 func (s *Server) Recover(ctx context.Context, lost []string) (status.RecoverPlan, error) {
-	return s.core.Recover(ctx, lost)
+	return s.core.Recovery.Recover(ctx, lost)
 }
 
 // RecoverOffline is PlanRecover or Recover for a stopped single-node store; see core.RecoverStopped.

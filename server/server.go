@@ -198,7 +198,9 @@ func (s *Server) serve(ctx context.Context, at listeners, adminAddr net.Addr, fa
 	s.history.Store(history)
 	s.alarms = s.makeAlarms()
 	if n := s.cfg.BucketGauges; n > 0 {
-		s.metrics.WatchBuckets(func(ctx context.Context) ([]status.BucketUsage, bool, error) { return s.core.BucketUsage(ctx, n) }, time.Now)
+		s.metrics.WatchBuckets(func(ctx context.Context) ([]status.BucketUsage, bool, error) {
+			return s.core.Reports.BucketUsage(ctx, n)
+		}, time.Now)
 	}
 	s.metrics.WatchReplicatedBuckets(s.cfg.BucketGauges)
 	s.metrics.WatchEvents(func(ctx context.Context) ([]status.EventLoad, []status.BucketLoad, error) {
@@ -376,12 +378,12 @@ func (s *Server) Ready() error {
 
 // Verify checks everything, see package verify, and changes nothing.
 func (s *Server) Verify(ctx context.Context, progress func(status.Progress)) (status.Report, error) {
-	return s.core.Verify(ctx, false, progress)
+	return s.core.Checker.Verify(ctx, false, progress)
 }
 
 // VerifyAndMend is like Verify, but also repairs missing and corrupt shards.
 func (s *Server) VerifyAndMend(ctx context.Context, progress func(status.Progress)) (status.Report, error) {
-	return s.core.Verify(ctx, true, progress)
+	return s.core.Checker.Verify(ctx, true, progress)
 }
 
 // NewToken creates a token that lets one node join the cluster.
@@ -424,5 +426,5 @@ func VerifyOffline(ctx context.Context, cfg config.Config, progress func(status.
 		return report, err
 	}
 	defer func() { err = errors.Join(err, c.Close()) }()
-	return c.Verify(ctx, false, progress)
+	return c.Checker.Verify(ctx, false, progress)
 }

@@ -34,7 +34,7 @@ func TestLastCopyIsNoStray(t *testing.T) {
 		m.n("b1").kill()
 		time.Sleep(10 * time.Second)
 
-		// As in server/core/recover.go, the system group comes first.
+		// As in server/recovery/recover.go, the system group comes first.
 		op := &metapb.SetReplicasOp{Group: uint64(cluster.SystemGroup), Recovered: true, Replicas: []*metapb.SysReplica{{Id: string(sys[0].ID), Drive: sys[0].Drive[:], Voter: true}}}
 		for _, id := range out {
 			op.Out = append(op.Out, string(id))

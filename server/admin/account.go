@@ -17,7 +17,7 @@ import (
 	"cairn/storage/errs"
 )
 
-// InventoryQuery selects the contents of an inventory, see core.InventoryQuery.
+// InventoryQuery selects the contents of an inventory, see reports.InventoryQuery.
 type InventoryQuery struct {
 	Bucket string
 	Prefix string

@@ -17,6 +17,7 @@ import (
 	"cairn/s3api/objects"
 	"cairn/server/config"
 	"cairn/server/events/target/catalog"
+	"cairn/server/keys/escrow"
 	"cairn/storage/drive"
 	"cairn/storage/vfsx"
 	"cairn/test/testkit/bubble"
@@ -196,14 +197,14 @@ func TestNewClusterOverwritesNoCertificate(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		file, err := readSmall(old, "/data/"+identityName)
-		if err = errors.Join(err, c.Close(), putKeyFile(fs, "/data", identityName, file)); err != nil {
+		file, err := escrow.ReadKeyFile(old, "/data/"+escrow.IdentityFile)
+		if err = errors.Join(err, c.Close(), escrow.CreateKeyFile(fs, "/data", escrow.IdentityFile, file)); err != nil {
 			t.Fatal(err)
 		}
 		if c, err = openAs(t, fs, "a1"); err == nil {
 			err = c.Close()
 		}
-		if now, _ := readSmall(fs, "/data/"+identityName); string(now) != string(file) || !strings.Contains(fmt.Sprint(err), "cairn restore keys") {
+		if now, _ := escrow.ReadKeyFile(fs, "/data/"+escrow.IdentityFile); string(now) != string(file) || !strings.Contains(fmt.Sprint(err), "cairn restore keys") {
 			t.Errorf("the file must stay, and the start must give advice: %v", err)
 		}
 	})

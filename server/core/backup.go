@@ -143,14 +143,3 @@ func (c *Core) eachRow(ctx context.Context, g cluster.GroupID, fn func(key, valu
 	}
 	return err
 }
-
-// restoredWarnings returns what is left to do after a restore.
-func (c *Core) restoredWarnings(t *cluster.Topology) []string {
-	if t.KeepMS == 0 {
-		return nil
-	}
-	if text := c.relinking(t); text != "" {
-		return []string{text}
-	}
-	return []string{"the metadata was restored from a backup or recovered, or a newer copy of it was given up, so recent writes may be missing. Data that no object names is kept on the drives. 'cairn salvage list DRIVE...' shows it, 'cairn salvage get --to DIRECTORY DRIVE...' copies it, and 'cairn salvage release' deletes it"}
-}

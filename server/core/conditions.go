@@ -12,6 +12,7 @@ import (
 	"cairn/cluster"
 	"cairn/s3api/kms"
 	"cairn/server/config"
+	"cairn/server/keys/escrow"
 	"cairn/server/monitoring/conditions"
 	"cairn/server/monitoring/overview"
 	"cairn/server/status"
@@ -26,7 +27,7 @@ func (c *Core) troublesHere(keysMissing string) (all []status.Trouble) {
 		}
 	}
 	add("keys-missing", "", keysMissing)
-	add("old-key-shares", "", c.shares.state.Load().oldSharesTrouble(c.Controller.Topology()))
+	add("old-key-shares", "", c.Escrow.OldSharesWarning(c.Controller.Topology()))
 	add("data-directory-full", "", c.dataDir.text())
 	add("crypto-fault", "", assemblyTrouble(c.WideGCM.Fault()))
 	add("audit", "", auditTrouble(c.Audit.Here()))
@@ -107,19 +108,19 @@ func (c *Core) addConditions(looks map[cluster.NodeID]*overview.NodeReport, s *s
 	s.Warnings = append(conditions.Warnings(s.Conditions), s.Warnings...)
 }
 
-// keysStatus returns KeysSafety for status, or nil if there are no keys or their state cannot be determined now.
+// keysStatus returns escrow.Safety for status, or nil if there are no keys or their state cannot be determined now.
 // onOneDisk reports whether the loss of one disk may lose the keys.
 func (c *Core) keysStatus(ctx context.Context) (out *status.Keys, onOneDisk bool) {
 	ctx, cancel := context.WithTimeout(ctx, keysWait)
 	defer cancel()
-	k, err := c.KeysSafety(ctx)
+	k, err := c.Escrow.Safety(ctx)
 	if err != nil || !k.Made {
-		return nil, err != nil && c.keysOnDrives()
+		return nil, err != nil && c.Escrow.DependsOnDataDisk()
 	}
 	out = &status.Keys{Missing: k.Missing, Exposed: k.Exposed, Exported: overview.TimeOf(k.Exported), Unsaved: k.Unsaved, SharesNeeded: k.SharesNeeded}
 	for _, r := range k.Risks {
 		out.Risks = append(out.Risks, status.KeyRisk(r))
-		onOneDisk = onOneDisk || r.ID == riskSystemDisk
+		onOneDisk = onOneDisk || r.ID == escrow.RiskSystemDisk
 	}
 	return out, onOneDisk
 }

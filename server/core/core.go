@@ -33,10 +33,14 @@ import (
 	"cairn/server/events/target"
 	"cairn/server/events/target/catalog"
 	"cairn/server/keys/encrypt"
+	"cairn/server/keys/escrow"
 	"cairn/server/lifecycle"
+	"cairn/server/lifecycle/reports"
 	"cairn/server/migration/importer"
 	"cairn/server/monitoring/overview"
 	"cairn/server/monitoring/smart"
+	"cairn/server/recovery"
+	"cairn/server/recovery/checker"
 	"cairn/server/replication/failover"
 	"cairn/server/replication/replicate"
 	"cairn/server/replication/site"
@@ -166,6 +170,12 @@ type Core struct {
 	Replication *replicate.Service
 	Failover    *failover.Service
 	Imports     *importer.Service
+	Escrow      *escrow.Keeper
+	Checker     *checker.Checker
+	Recovery    *recovery.Coordinator
+	Relinker    *recovery.Relinker
+	Aside       *recovery.Aside
+	Reports     *reports.Reporter
 
 	meter          balancer.Meter
 	balancer       *balancer.Balancer
@@ -173,7 +183,6 @@ type Core struct {
 	room           *overview.CapacityForecaster
 	dataDir        dirWatch
 	disks          overview.DiskHealth
-	aside          asideList
 	rangeSpace     atomic.Pointer[rangeSpace]
 	found          overview.Findings
 	homes          atomic.Pointer[status.Homes]         // as last read for the status
@@ -194,9 +203,7 @@ type Core struct {
 	clock          *clockKeeper
 	foreignKeys    objects.Keys                                    // see Tuning.Keys
 	openKeyService func(*kms.ExternalService) (kms.Wrapper, error) // see Tuning.OpenKeyService
-	soleKeys       sync.Mutex                                      // held while a key that seals secrets is read or created, see soleKey
-	shares         *shareKeeper
-	exports        exports
+	keyFilesMu     sync.Mutex                                      // held while a key that seals secrets is read or created, see localSealKey
 }
 
 // RepairWorkers are the parts of package repair.
@@ -220,7 +227,6 @@ func Open(ctx context.Context, cfg config.Config, env Env) (*Core, error) {
 	if err := c.chooseCryptography(); err != nil {
 		return nil, err
 	}
-	c.shares = newShareKeeper(c)
 	if !env.MustExist { // before anything reads the directories
 		if err := c.setUnusedAside(ctx, cfg.InCluster() && cfg.JoinToken != "" && !cfg.ClusterInit); err != nil {
 			return nil, err
@@ -237,7 +243,6 @@ func Open(ctx context.Context, cfg config.Config, env Env) (*Core, error) {
 		}
 	}
 	c.disks.Read = env.Disks
-	c.aside.c = c
 	c.cache = pebble.NewCache(cacheBytes(&cfg, os.DirFS("/")) + int64(len(tune.Controller.Slots))*writeBuffers)
 	tune.Raft.Cache = c.cache
 	if env.Tune != nil {
@@ -347,6 +352,7 @@ func (c *Core) openPlanes(ctx context.Context, tune *Tuning) (err error) {
 	}
 	c.Meta, c.Chunks = metaclient.New(meta), chunkio.New(tune.Chunks)
 	c.makeRangeWorkers(tune)
+	c.makeReports()
 	c.Events = c.makeEvents(tune.OpenTarget)
 	if err := c.makeIdentities(); err != nil {
 		return err
@@ -397,7 +403,7 @@ func (c *Core) tuning() (Tuning, error) {
 	if err != nil {
 		return Tuning{}, err
 	}
-	drives, err := driveList(c.env.FS, c.cfg)
+	drives, err := config.ResolveDrives(c.env.FS, c.cfg)
 	if err != nil {
 		return Tuning{}, err
 	}
@@ -417,7 +423,7 @@ func (c *Core) tuning() (Tuning, error) {
 		drives, dirs = append(drives, config.DriveSpec{Path: s.Path, Zone: string(s.Zone), Label: string(s.Label)}), append(dirs, s.Path)
 		c.cfg.Drives = drives
 	}
-	if err := c.restoreKeyFiles(); err != nil {
+	if err := escrow.RestoreAtStart(c.env.FS, &c.cfg, c.env.Logger); err != nil {
 		return Tuning{}, err
 	}
 	if err := c.encryptMetadata(dir, drives); err != nil {
@@ -499,18 +505,19 @@ func (c *Core) makeWorkers(tune *Tuning) error {
 	rangeTime := func() time.Time { return time.UnixMilli(c.Meta.NowMS()) } // chunks record their birth in this time, which may be ahead of the clock
 	c.Garbage = garbage.New(garbage.Config{Meta: m, Plane: c.Chunks, Pins: readers, Logger: log})
 	c.makeKnown(m)
+	c.makeRecovery(m)
 	known := c.Repair.Known
-	plane, complete := known.ObserveRebuilds(c.Chunks), newCompleteRows(c)
+	plane, complete := known.ObserveRebuilds(c.Chunks), c.Checker.CompleteRows()
 	c.Repair = RepairWorkers{
-		Known: known, Census: c.Repair.Census, Lift: c.makeLift(m, complete.check), Relink: c.makeRelink(m, tune.RelinkHeld),
+		Known: known, Census: c.Repair.Census, Lift: c.makeLift(m, complete), Relink: c.makeRelink(tune.RelinkHeld),
 		Rows:   repair.NewRows(repair.RowsConfig{Meta: m, Plane: plane, Topology: c.Controller.Topology, Logger: log}),
 		Resync: repair.NewResync(repair.ResyncConfig{Slots: &urgent{Controller: c.Controller}, Stores: stores, Local: c.Controller.Local, Plane: plane, Refers: m, Damage: known, Logger: log, Now: rangeTime}),
 		Scrub: repair.NewScrub(repair.ScrubConfig{
-			Topology: c.Controller.Topology, Stores: stores, Local: c.Controller.Local, Plane: plane, Refers: m, Complete: complete.check, Damage: known,
+			Topology: c.Controller.Topology, Stores: stores, Local: c.Controller.Local, Plane: plane, Refers: m, Complete: complete, Damage: known,
 			Progress: progressFile{c.env.FS, filepath.Join(c.cfg.DataDir, scrubName), 64 << 10}, Logger: log, Now: rangeTime,
 		}),
 		Sweep: repair.NewSweep(repair.SweepConfig{
-			Table: c.Controller.Table, Topology: c.Controller.Topology, Stores: stores, Local: c.Controller.Local, Refers: m, Complete: complete.check, Logger: log, Scarce: c.scarce,
+			Table: c.Controller.Table, Topology: c.Controller.Topology, Stores: stores, Local: c.Controller.Local, Refers: m, Complete: complete, Logger: log, Scarce: c.scarce,
 		}),
 	}
 	c.Repair.Healer = repair.NewHealer(repair.HealerConfig{Plane: plane, Damage: known, Logger: log, Wake: func() {
@@ -529,7 +536,7 @@ func (c *Core) makeWorkers(tune *Tuning) error {
 	if !tune.Workers {
 		return nil
 	}
-	scrubAfter := cmp.Or(tune.ScrubMetadataAfter, metadataScrubFirst)
+	scrubAfter := cmp.Or(tune.ScrubMetadataAfter, checker.FirstScrubDelay)
 	for _, w := range []struct {
 		worker  worker.Worker
 		options worker.Options
@@ -547,9 +554,9 @@ func (c *Core) makeWorkers(tune *Tuning) error {
 		{c.clock, worker.Options{Interval: clockEvery}},
 		{&c.dataDir, worker.Options{Interval: 4 * time.Second}},
 		{&c.disks, worker.Options{Interval: overview.DiskHealthInterval}},
-		{&metadataScrub{c: c, first: scrubAfter}, worker.Options{Interval: scrubAfter / 3, BackoffMax: time.Hour}},
-		{&c.aside, worker.Options{Interval: asideEvery}},
-		{&metadataCheck{c: c}, worker.Options{Interval: 5 * time.Minute, BackoffMax: time.Hour}},
+		{&checker.MetadataScrub{Node: &c.Checker.Node, First: scrubAfter}, worker.Options{Interval: scrubAfter / 3, BackoffMax: time.Hour}},
+		{c.Aside, worker.Options{Interval: recovery.AsideInterval}},
+		{c.makeMetadataCheck(), worker.Options{Interval: 5 * time.Minute, BackoffMax: time.Hour}},
 		{c.Repair.Known, worker.Options{Interval: 10 * time.Second}},
 		{c.Repair.Census, worker.Options{Interval: 5 * time.Second, BackoffMax: time.Minute, Rate: censusRate}},
 		{trimmer{c.Chunks}, worker.Options{Interval: 30 * time.Second}},
@@ -561,8 +568,8 @@ func (c *Core) makeWorkers(tune *Tuning) error {
 		{metadataEncrypter{c}, worker.Options{Interval: time.Minute, BackoffMax: time.Hour, Rate: rewriteRate}},
 		{keyTender{c}, worker.Options{Interval: 10 * time.Minute, BackoffMax: time.Hour}},
 		{keyServiceWatcher{c}, worker.Options{Interval: time.Minute, BackoffMax: time.Minute}},
-		{newSpareKeeper(c), worker.Options{Interval: 5 * time.Second, BackoffMax: time.Minute}},
-		{c.shares, worker.Options{Interval: 10 * time.Second, BackoffMax: time.Minute}},
+		{c.Escrow.RecoveryKeyWorker(), worker.Options{Interval: 5 * time.Second, BackoffMax: time.Minute}},
+		{c.Escrow, worker.Options{Interval: 10 * time.Second, BackoffMax: time.Minute}},
 		{bucketFinisher{c}, worker.Options{Interval: 30 * time.Second, BackoffMax: time.Minute}},
 	} {
 		if _, err := c.Workers.Add(w.worker, w.options); err != nil {

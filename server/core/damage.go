@@ -85,7 +85,7 @@ func (n *named) Named(ctx context.Context, after repair.Cursor) (chunks []repair
 		}
 		id = n.buckets[i]
 	}
-	rows, pos, err := n.c.survey(ctx, rangestate.SurveyQuery{Bucket: id, After: from, Uploads: true})
+	rows, pos, err := n.c.Reports.Survey(ctx, rangestate.SurveyQuery{Bucket: id, After: from, Uploads: true})
 	next = repair.Cursor{Bucket: id}
 	if errs.Is(err, errs.NoSuchBucket) {
 		return nil, next, nil // deleted meanwhile
@@ -228,7 +228,7 @@ const keysWait = 500 * time.Millisecond
 func (c *Core) keysMissing() string {
 	ctx, cancel := context.WithTimeout(context.Background(), keysWait)
 	defer cancel()
-	keys, err := c.KeysSafety(ctx)
+	keys, err := c.Escrow.Safety(ctx)
 	if err != nil {
 		return ""
 	}

@@ -60,10 +60,3 @@ func (w *dirWatch) text() string {
 	}
 	return ""
 }
-
-// keysOnDrives reports whether a failure of the disk with the data directory leaves too few drives to restore the keys,
-// although other drives survive. Drives that do not work now cannot help.
-func (c *Core) keysOnDrives() (lost bool) {
-	s, beside := c.shares.state.Load(), int(c.dataDir.beside.Load())
-	return c.node == nil && beside > 0 && min(s.drives, len(c.Controller.Drives()))-beside < s.need
-}

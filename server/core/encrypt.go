@@ -91,7 +91,7 @@ func (c *Core) EncryptAll(ctx context.Context, name string, off bool) (buckets i
 }
 
 func (c *Core) encryptBucket(ctx context.Context, name string, off bool) error {
-	row, err := c.bucketNamed(ctx, name)
+	row, err := c.Meta.BucketNamed(ctx, name)
 	if err != nil {
 		return err
 	}

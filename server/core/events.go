@@ -2,16 +2,13 @@ package core
 
 import (
 	"context"
-	"crypto/rand"
-	"errors"
-	iofs "io/fs"
-	"path/filepath"
 
 	"cairn/cluster/seal"
 	"cairn/proto/metapb"
 	"cairn/server/events"
 	"cairn/server/events/target"
 	"cairn/server/events/target/catalog"
+	"cairn/server/keys/escrow"
 	"cairn/server/status"
 	"cairn/storage/errs"
 )
@@ -22,7 +19,7 @@ func (c *Core) makeEvents(open func(*metapb.SysTarget) (target.Target, error)) *
 		open = c.openTarget
 	}
 	return events.New(events.Config{
-		Meta: c.Meta, Led: ranges{c.Meta, c.Groups}.Ranges, System: lifecycleMeta{c: c}.system, Bucket: c.bucketNamed, Workers: c.eventWorkers, Open: open, Kinds: c.env.Kinds, Key: c.eventKey,
+		Meta: c.Meta, Led: ranges{c.Meta, c.Groups}.Ranges, System: lifecycleMeta{c: c}.system, Bucket: c.Meta.BucketNamed, Workers: c.eventWorkers, Open: open, Kinds: c.env.Kinds, Key: c.eventKey,
 		Node: string(c.nodeID()), Now: c.env.Now, Time: c.Groups.Time, Logger: c.env.Logger, Retention: c.cfg.EventsRetention, RetainBytes: int64(c.cfg.EventsRetainBytes),
 	})
 }
@@ -38,9 +35,6 @@ func (c *Core) eventWorkers(ctx context.Context) (out []status.EventWorker) {
 	return out
 }
 
-// eventKeyName is the file in the data directory of a single-node store that contains the key of its targets' secrets.
-const eventKeyName = "events.key"
-
 // eventKeyLabel distinguishes the key from others that are derived from the same secret.
 const eventKeyLabel = "cairn: secrets of event targets, 1"
 
@@ -52,7 +46,7 @@ func (c *Core) eventKey(make bool) (seal.Key, error) {
 	if c.node != nil {
 		return c.node.eventKeys()[0], nil
 	}
-	return c.soleEventKey(make)
+	return c.localSealKey(escrow.EventsKey(), make)
 }
 
 // eventKeys returns keysOf for the targets' secrets.
@@ -66,70 +60,18 @@ func (n *node) keysOf(label string) (keys []seal.Key) {
 		secrets = n.sealKeys()
 	}
 	for _, secret := range secrets {
-		keys = append(keys, labelled(secret, label))
+		keys = append(keys, escrow.DeriveKey(secret, label))
 	}
 	return keys
-}
-
-// soleEventKey is eventKey of a single-node store.
-func (c *Core) soleEventKey(make bool) (seal.Key, error) {
-	return c.soleKey(soleKey{
-		name:    eventKeyName,
-		damaged: "the key of the targets' secrets is damaged: restore the file in the data directory, or remove it and configure the targets again with --replace",
-		missing: "the key of the targets' secrets is not in the data directory: restore the file, or configure the targets again with --replace",
-	}, make)
-}
-
-// soleKey is a file with a key in the data directory of a single-node store, and what to do if the file is damaged or
-// missing.
-type soleKey struct{ name, damaged, missing string }
-
-// soleKey reads a key. If make is set and there is none, it comes from the copies on the drives, or is generated if
-// these prove that there never was one.
-func (c *Core) soleKey(of soleKey, make bool) (seal.Key, error) {
-	c.soleKeys.Lock()
-	defer c.soleKeys.Unlock()
-	k, err := c.readSoleKey(of)
-	if !make || !errs.Is(err, errs.NotFound) {
-		return k, err
-	}
-	if err := c.restoreKeyFiles(); err != nil {
-		return k, err
-	}
-	if k, err = c.readSoleKey(of); !errs.Is(err, errs.NotFound) {
-		return k, err
-	}
-	if err := c.neverMade(of.name); err != nil {
-		return k, err
-	}
-	rand.Read(k[:]) // never fails
-	if err := putKeyFile(c.env.FS, c.cfg.DataDir, of.name, k[:]); err != nil {
-		return k, err
-	}
-	return c.readSoleKey(of)
-}
-
-// readSoleKey reads a key. Errors: NotFound, Corrupt.
-func (c *Core) readSoleKey(of soleKey) (k seal.Key, err error) {
-	b, err := readSmall(c.env.FS, filepath.Join(c.cfg.DataDir, of.name))
-	switch {
-	case err == nil && len(b) == len(k):
-		return seal.Key(b), nil
-	case err == nil:
-		return k, errs.New(errs.Corrupt, "seal key", of.name, of.damaged)
-	case errors.Is(err, iofs.ErrNotExist):
-		return k, errs.New(errs.NotFound, "seal key", of.name, of.missing)
-	}
-	return k, errs.Wrap(errs.Other, "seal key", of.name, err)
 }
 
 // unsealFormer opens the secrets of a target that were sealed with a former key, because the CA is being replaced or
 // the metadata was restored from an old backup.
 func (c *Core) unsealFormer(t *metapb.SysTarget) (secrets map[string]string, err error) {
-	keys := c.formerKeys(eventKeyName, eventKeyLabel)
+	keys := c.Escrow.FormerKeys(escrow.EventsKey().Name, eventKeyLabel)
 	if c.node != nil {
 		keys = append(c.node.eventKeys()[1:], keys...)
-		if k, err := c.soleEventKey(false); err == nil { // this node was a single-node store
+		if k, err := c.localSealKey(escrow.EventsKey(), false); err == nil { // this node was a single-node store
 			keys = append(keys, k)
 		}
 	}

@@ -23,6 +23,7 @@ import (
 	"cairn/server/config"
 	"cairn/server/events"
 	"cairn/server/events/target"
+	"cairn/server/keys/escrow"
 	"cairn/server/status"
 	"cairn/storage"
 	"cairn/storage/drive"
@@ -592,7 +593,7 @@ func TestTargetSecrets(t *testing.T) {
 		to, err := s.openTarget(row())
 		s.must(err)
 		s.must(to.Close())
-		s.must(fs.Remove("/data/" + eventKeyName))
+		s.must(fs.Remove("/data/" + escrow.EventsKey().Name))
 		if _, err := s.openTarget(row()); !errs.Is(err, errs.NotFound) || !strings.Contains(err.Error(), "--replace") {
 			t.Error("without the key:", err)
 		}
@@ -626,7 +627,7 @@ func TestSealKeyOfCluster(t *testing.T) {
 		if keys[0] != keys[1] || keys[0] == (seal.Key{}) {
 			t.Error("another key after a restart, plaintext", plaintext)
 		}
-		if _, err := fs.Stat("/data/" + eventKeyName); err == nil {
+		if _, err := fs.Stat("/data/" + escrow.EventsKey().Name); err == nil {
 			t.Error("a file was made")
 		}
 	}

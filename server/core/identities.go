@@ -1,7 +1,6 @@
 package core
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"slices"
@@ -13,6 +12,7 @@ import (
 	"cairn/s3api/iam"
 	"cairn/server/config"
 	"cairn/server/events/target/catalog"
+	"cairn/server/keys/escrow"
 	"cairn/storage/errs"
 	"cairn/storage/retry"
 	"cairn/storage/vfsx"
@@ -40,47 +40,22 @@ func (c *Core) isAccountKey(accessKey string) bool {
 	return accessKey == c.Root().AccessKey || slices.ContainsFunc(c.cfg.Accounts, func(a config.Account) bool { return a.AccessKey == accessKey })
 }
 
-// usersKey is the key of the users' secrets in a single-node store. In a cluster, it is derived from the key that seals
-// the CA, see (*node).keysOf.
-func usersKey() soleKey {
-	return soleKey{
-		name:    "identities.key",
-		damaged: "the key of the users' secrets is damaged: restore the file in the data directory",
-		missing: "the key of the users' secrets is not in the data directory: restore the file",
-	}
-}
-
-const usersKeyLabel = "cairn: secrets of identities, 1"
-
 // identityKeys returns the keys that seal the key of the users' secrets and the session tokens: first the current one,
 // then those that may have sealed it before.
 func (c *Core) identityKeys() (keys []seal.Key, err error) {
 	if c.node == nil {
-		k, err := c.soleKey(usersKey(), true)
+		k, err := c.localSealKey(escrow.UsersKey(), true)
 		if err != nil {
 			return nil, err
 		}
 		keys = []seal.Key{k}
 	} else {
-		keys = c.node.keysOf(usersKeyLabel)
-		if k, err := c.soleKey(usersKey(), false); err == nil { // this node was a single-node store
+		keys = c.node.keysOf(escrow.UsersKeyLabel)
+		if k, err := c.localSealKey(escrow.UsersKey(), false); err == nil { // this node was a single-node store
 			keys = append(keys, k)
 		}
 	}
-	return append(keys, c.formerKeys(usersKey().name, usersKeyLabel)...), nil
-}
-
-// formerKeys returns all keys that were ever used for a purpose, as far as the drives remember them: an old backup may
-// need them. A single-node store has its keys in a file. Those of a cluster are derived from the keys that seal its CA.
-func (c *Core) formerKeys(file, label string) (keys []seal.Key) {
-	known := c.shares.state.Load().keys
-	for _, k := range known[file] {
-		keys = append(keys, seal.Key(k))
-	}
-	for _, secret := range known[sealsName] {
-		keys = append(keys, labelled(secret, label))
-	}
-	return keys
+	return append(keys, c.Escrow.FormerKeys(escrow.UsersKey().Name, escrow.UsersKeyLabel)...), nil
 }
 
 // takeOverIdentities seals the key of the users' secrets and the store's encryption keys with the cluster's key, if
@@ -98,7 +73,7 @@ func (n *node) takeOverIdentities(ctx context.Context) {
 			err = n.takeOverTargets(ctx)
 		}
 		if err == nil {
-			err = errors.Join(n.removeSoleKey(usersKey().name), n.removeSoleKey(eventKeyName))
+			err = errors.Join(n.removeSoleKey(escrow.UsersKey().Name), n.removeSoleKey(escrow.EventsKey().Name))
 		}
 		if err == nil {
 			return
@@ -111,14 +86,14 @@ func (n *node) takeOverIdentities(ctx context.Context) {
 // removeSoleKey removes a key file of the single-node store that this node was, if all its drives have that very key:
 // a backup from that time needs it. Error: Busy (they do not have it yet).
 func (n *node) removeSoleKey(name string) error {
-	k, err := n.c.readSoleKey(soleKey{name: name})
+	k, err := escrow.ReadKey(n.c.env.FS, &n.c.cfg, escrow.KeyFile{Name: name})
 	if errs.Is(err, errs.NotFound) || errs.Is(err, errs.Corrupt) { // an operator may still repair a damaged file
 		return nil
 	}
 	if err != nil {
 		return err
 	}
-	if s := n.c.shares.state.Load(); s.split == "" || !slices.ContainsFunc(s.keys[name], func(b []byte) bool { return bytes.Equal(b, k[:]) }) {
+	if !n.c.Escrow.Holds(name, k) {
 		return errs.New(errs.Busy, "seal key", name, "the drives have no copy of the key yet")
 	}
 	return errors.Join(n.c.env.FS.Remove(n.path(name)), vfsx.SyncDir(n.c.env.FS, n.c.cfg.DataDir))
@@ -150,3 +125,15 @@ func (n *node) takeOverTargets(ctx context.Context) error {
 
 // takeOverMost is the longest pause between two attempts.
 const takeOverMost = time.Minute
+
+// presentKeys is identityKeys for a check: it generates no key.
+func (c *Core) presentKeys() ([]seal.Key, error) {
+	if c.node != nil {
+		return c.identityKeys()
+	}
+	k, err := c.localSealKey(escrow.UsersKey(), false)
+	if errs.Is(err, errs.NotFound) {
+		return c.Escrow.FormerKeys(escrow.UsersKey().Name, escrow.UsersKeyLabel), nil
+	}
+	return append([]seal.Key{k}, c.Escrow.FormerKeys(escrow.UsersKey().Name, escrow.UsersKeyLabel)...), err
+}

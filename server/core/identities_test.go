@@ -8,6 +8,7 @@ import (
 
 	"cairn/s3api/iam"
 	"cairn/server/config"
+	"cairn/server/keys/escrow"
 	"cairn/storage/vfsx"
 	"cairn/test/testkit/bubble"
 )
@@ -45,7 +46,7 @@ func TestUsersOfAnAdoptedStore(t *testing.T) {
 		}
 		wantFiles := func(what string, there bool) {
 			t.Helper()
-			for _, name := range []string{usersKey().name, eventKeyName} {
+			for _, name := range []string{escrow.UsersKey().Name, escrow.EventsKey().Name} {
 				if _, err := fs.Stat("/data/" + name); errors.Is(err, iofs.ErrNotExist) == there {
 					t.Errorf("%s: %s should exist: %v; the result is %v", what, name, there, err)
 				}
@@ -58,10 +59,13 @@ func TestUsersOfAnAdoptedStore(t *testing.T) {
 			if what != "one process" { // a store of an earlier release has no shares
 				time.Sleep(time.Minute)
 				wantFiles(what, what == "adopted")
-				if _, _, err := c.shares.Step(t.Context()); err != nil {
+				if _, _, err := c.Escrow.Step(t.Context()); err != nil {
 					t.Fatal(err)
 				}
-				if len(c.shares.state.Load().keys[usersKey().name]) != 1 || len(c.shares.state.Load().keys[eventKeyName]) != 1 {
+				copies := func(of escrow.KeyFile) int {
+					return len(c.Escrow.FormerKeys(of.Name, "")) - len(c.Escrow.FormerKeys("", "")) // without those of the cluster
+				}
+				if copies(escrow.UsersKey()) != 1 || copies(escrow.EventsKey()) != 1 {
 					t.Errorf("%s: the drives lack keys that an old backup needs", what)
 				}
 			}

@@ -3,7 +3,9 @@ package core
 import (
 	"context"
 
+	"cairn/cluster/seal"
 	"cairn/s3api/kms"
+	"cairn/server/keys/escrow"
 	"cairn/server/keys/keyservice"
 )
 
@@ -12,12 +14,25 @@ func (c *Core) makeKeys(open func(*kms.ExternalService) (kms.Wrapper, error)) {
 		open = keyservice.Open
 	}
 	c.openKeyService = open
-	c.Keys = kms.New(kms.Config{Meta: c.Meta, Root: c.cfg.SealKeys, Seal: c.identityKeys, Open: open, Region: c.cfg.Region, Now: c.env.Now, Time: c.Groups.Time, Logger: c.env.Logger, Made: c.sayWhereKeysLie, Kept: c.keptSpares})
+	kept := func() [][]byte { return c.Escrow.RecoveryKeyFiles() }
+	c.Keys = kms.New(kms.Config{Meta: c.Meta, Root: c.cfg.SealKeys, Seal: c.identityKeys, Open: open, Region: c.cfg.Region, Now: c.env.Now, Time: c.Groups.Time, Logger: c.env.Logger, Made: c.sayWhereKeysLie, Kept: kept})
+	c.Escrow = escrow.NewKeeper(escrow.Config{
+		FS: c.env.FS, Settings: &c.cfg, Self: c.nodeID(), Controller: c.Controller, Meta: c.Meta, Keys: c.Keys,
+		LocalKey: c.localSealKey, IdentityKeys: c.identityKeys, ClusterKeys: c.node.sealKeys, Authority: c.node.authorityHere,
+		DrivesOnDataDisk: c.dataDir.beside.Load, NodeReports: c.looks,
+	})
+}
+
+// localSealKey is escrow.LoadKey for this node's data directory.
+func (c *Core) localSealKey(of escrow.KeyFile, create bool) (seal.Key, error) {
+	c.keyFilesMu.Lock()
+	defer c.keyFilesMu.Unlock()
+	return escrow.LoadKey(c.env.FS, &c.cfg, c.env.Logger, of, create)
 }
 
 // sayWhereKeysLie logs, once in the life of a store, what protects the keys and what must not be lost.
 func (c *Core) sayWhereKeysLie() {
-	if h := c.Workers.Handle(sparesName); h != nil {
+	if h := c.Workers.Handle(escrow.RecoveryKeyWorkerName); h != nil {
 		h.Wake()
 	}
 	log := c.env.Logger.With("read", "docs/keys.md")

@@ -44,14 +44,14 @@ func (c *Core) lookHere() *overview.NodeReport {
 		lc := c.lifecycleHere()
 		l.Lifecycle = &lc
 		l.Events = c.Events.WorkersHere()
-		l.Damage, l.DamagedMetadata = c.damageHere(), c.damagedMetadataHere()
+		l.Damage, l.DamagedMetadata = c.damageHere(), c.Checker.DamagedMetadata()
 		l.Found, l.Keys = c.found.Latest(), c.keysMissing()
 		l.Problems = c.troublesHere(l.Keys)
 		l.Reencode = c.liftHere()
 		l.Encrypting = c.encryptingHere()
 		l.Audit = c.Audit.Here()
-		l.SetAside = c.aside.here()
-		l.Shares = c.shares.state.Load().split
+		l.SetAside = c.Aside.List()
+		l.Shares = c.Escrow.CurrentSplit()
 	}
 	return l
 }

@@ -10,6 +10,7 @@ import (
 	"cairn/cluster/controller"
 	"cairn/cluster/seal"
 	"cairn/server/config"
+	"cairn/server/keys/escrow"
 	"cairn/storage/aside"
 	"cairn/storage/drive"
 	"cairn/storage/errs"
@@ -55,16 +56,6 @@ func (c *Core) encryptMetadata(dataDir string, drives []config.DriveSpec) error 
 	return nil
 }
 
-// metadataKey is the key that seals the keys of metadata files if the operator provides no seal key. Each node has its
-// own: there is no metadata yet that could contain it.
-func metadataKey() soleKey {
-	return soleKey{
-		name:    "metadata.key",
-		damaged: "the key of the encrypted metadata is damaged: restore the file in the data directory",
-		missing: "the key of the encrypted metadata is not in the data directory: restore the file, or give the seal key",
-	}
-}
-
 // metadataSeals returns the operator's seal keys, followed by the node's own key, if it has one. That is generated only
 // if nothing is sealed yet, because a new key could not open anything.
 func (c *Core) metadataSeals() ([]seal.Key, error) {
@@ -73,7 +64,7 @@ func (c *Core) metadataSeals() ([]seal.Key, error) {
 		return nil, err
 	}
 	first := c.encrypted != nil && !c.encrypted.Begun()
-	own, err := c.soleKey(metadataKey(), first && len(keys) == 0)
+	own, err := c.localSealKey(escrow.MetadataKey(), first && len(keys) == 0)
 	if len(keys) > 0 && errs.Is(err, errs.NotFound) {
 		return keys, nil
 	}

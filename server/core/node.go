@@ -27,6 +27,7 @@ import (
 	"cairn/proto/metapb"
 	"cairn/proto/nodepb"
 	"cairn/server/events/target/catalog"
+	"cairn/server/keys/escrow"
 	"cairn/storage"
 	"cairn/storage/errs"
 	"cairn/storage/pinrpc"
@@ -34,11 +35,8 @@ import (
 	"cairn/storage/vfsx"
 )
 
-// Files in the data directory that belong to a node's membership in a cluster, in addition to the controller's.
-const (
-	identityName = "node.pem"  // certificate and keys: secret
-	sealedName   = "ca.sealed" // CA of the store that this node is creating, until the store exists
-)
+// sealedName is the file in the data directory with the CA of the store that this node is creating, until that exists.
+const sealedName = "ca.sealed"
 
 // joinTimeout limits how long a start waits to be admitted to a cluster.
 const joinTimeout = 10 * time.Minute
@@ -176,17 +174,17 @@ func (n *node) loadIdentity() error {
 	if n.c.cfg.ClusterPlaintext {
 		return nil
 	}
-	b, err := readSmall(n.c.env.FS, n.path(identityName))
+	b, err := escrow.ReadKeyFile(n.c.env.FS, n.path(escrow.IdentityFile))
 	if err != nil {
-		return errs.Newf(errs.InvalidArgument, "start", n.path(identityName),
+		return errs.Newf(errs.InvalidArgument, "start", n.path(escrow.IdentityFile),
 			"this node's certificate can't be read (%v): restore the file with 'cairn restore keys' (docs/keys.md), or, if the cluster runs without TLS, set --cluster-plaintext", err)
 	}
 	id, err := pki.Decode(b)
 	if err != nil {
-		return errs.Newf(errs.InvalidArgument, "start", n.path(identityName), "this node's certificate is damaged (%v): restore the file", err)
+		return errs.Newf(errs.InvalidArgument, "start", n.path(escrow.IdentityFile), "this node's certificate is damaged (%v): restore the file", err)
 	}
 	if id.StoreID != n.storeID || id.Node != n.self {
-		return errs.Newf(errs.InvalidArgument, "start", n.path(identityName), "the certificate belongs to node %s of store %s; this is node %s of store %s: restore the right file", id.Node, id.StoreID, n.self, n.storeID)
+		return errs.Newf(errs.InvalidArgument, "start", n.path(escrow.IdentityFile), "the certificate belongs to node %s of store %s; this is node %s of store %s: restore the right file", id.Node, id.StoreID, n.self, n.storeID)
 	}
 	n.setIdentity(id)
 	return nil
@@ -205,7 +203,7 @@ func (n *node) writeIdentity(id *pki.Identity) error {
 	if err != nil {
 		return err
 	}
-	if err := vfsx.ReplacePrivateFile(n.c.env.FS, n.path(identityName), b); err != nil {
+	if err := vfsx.ReplacePrivateFile(n.c.env.FS, n.path(escrow.IdentityFile), b); err != nil {
 		return err
 	}
 	n.setIdentity(id)
@@ -261,7 +259,7 @@ func (n *node) reseal(targets []*metapb.SysTarget) (changed []*metapb.SysTarget,
 			continue
 		}
 		var secrets map[string]string
-		old, err := n.c.soleEventKey(false)
+		old, err := n.c.localSealKey(escrow.EventsKey(), false)
 		if err == nil {
 			secrets, err = catalog.Unseal(old, t)
 		}
@@ -347,8 +345,8 @@ func (n *node) makeAuthority() error {
 // with its key already. It returns false without an error only if there is no certificate, or if that is of a store
 // that was never completed.
 func (n *node) resumeAuthority() (resumed bool, err error) {
-	fs, path := n.c.env.FS, n.path(identityName)
-	b, err := readSmall(fs, path)
+	fs, path := n.c.env.FS, n.path(escrow.IdentityFile)
+	b, err := escrow.ReadKeyFile(fs, path)
 	if errors.Is(err, iofs.ErrNotExist) {
 		return false, nil
 	}
@@ -358,7 +356,7 @@ func (n *node) resumeAuthority() (resumed bool, err error) {
 		id, err = pki.Decode(b)
 	}
 	if err == nil {
-		sealed, err = readSmall(fs, n.path(sealedName))
+		sealed, err = escrow.ReadKeyFile(fs, n.path(sealedName))
 	}
 	if err != nil {
 		return false, errs.Newf(errs.InvalidArgument, "start", path, "a new cluster would overwrite this file, which may contain the key of another one (%v). If the node belongs to a cluster, mount its drives and run 'cairn restore keys' (docs/keys.md). Otherwise, move the file away", err)
@@ -686,19 +684,4 @@ func (n *node) close() {
 	if n.sim != nil {
 		n.sim.Close()
 	}
-}
-
-// smallMax limits the size of files that are read completely.
-const smallMax = 64 << 10
-
-func readSmall(fs vfsx.FS, path string) ([]byte, error) { return readWhole(fs, path, smallMax) }
-
-// readWhole reads a file, but not more than the given number of bytes.
-func readWhole(fs vfsx.FS, path string, most int64) ([]byte, error) {
-	f, err := fs.Open(path)
-	if err != nil {
-		return nil, err
-	}
-	defer f.Close()
-	return io.ReadAll(io.LimitReader(f, most))
 }

@@ -7,9 +7,6 @@ import (
 	"time"
 
 	"cairn/cluster"
-	"cairn/cluster/rangestate"
-	"cairn/cluster/sysstate"
-	"cairn/proto/metapb"
 	"cairn/server/monitoring/overview"
 	"cairn/server/status"
 	"cairn/storage"
@@ -80,9 +77,9 @@ func (c *Core) statusWithEvidence(ctx context.Context) (status.Status, overview.
 	overview.AddReencoding(t, evidence.Unrewritten, looks, &s)
 	within(func(ctx context.Context) { s.Removals = c.leaving(ctx, t, s.Moves) })
 	within(func(ctx context.Context) { s.Events = c.Events.WaitingHere(ctx) })
-	within(func(ctx context.Context) { s.Usage = c.usage(ctx) })
-	within(func(ctx context.Context) { overview.AddDamage(t, looks, c.bucketNames(ctx), &s) })
-	within(func(ctx context.Context) { overview.AddStuck(looks, c.bucketNames(ctx), &s) })
+	within(func(ctx context.Context) { s.Usage = c.Reports.Totals(ctx) })
+	within(func(ctx context.Context) { overview.AddDamage(t, looks, c.Meta.BucketNames(ctx), &s) })
+	within(func(ctx context.Context) { overview.AddStuck(looks, c.Meta.BucketNames(ctx), &s) })
 	within(func(ctx context.Context) { s.Import = c.importStatus(ctx) })
 	lc := c.lifecycleHere()
 	s.Lifecycle, s.Audit = &lc, c.Audit.Here()
@@ -93,7 +90,7 @@ func (c *Core) statusWithEvidence(ctx context.Context) (status.Status, overview.
 	s.Assembly = c.assemblyHere()
 	s.Forecast = c.room.TimeToFull()
 	s.Clocks = overview.ClockWarnings(looks)
-	s.Warnings = c.restoredWarnings(c.Controller.Topology())
+	s.Warnings = c.Relinker.Warnings(c.Controller.Topology())
 	overview.AddCertificates(t, looks, &s)
 	s.NotReady = looks[c.nodeID()].NotReady
 	s.Ready = s.NotReady == ""
@@ -157,43 +154,6 @@ func (c *Core) store(id storage.DriveID) storage.ShardStore {
 		return c.node.store(id)
 	}
 	return c.Controller.Store(id)
-}
-
-// usage sums the counters of all ranges.
-func (c *Core) usage(ctx context.Context) (u status.Usage) {
-	sums, read := map[storage.StorageClass]*metapb.CounterRow{}, 0
-	for _, g := range c.Meta.AllRanges() {
-		var counters []rangestate.Counter
-		err := c.Meta.ReadGroup(ctx, g.ID, func(v rangestate.Reader) (err error) {
-			counters, err = v.Counters()
-			return err
-		})
-		if err != nil {
-			u.Partial = true
-			continue
-		}
-		read++
-		for _, k := range counters {
-			u.Objects += k.Row.Objects
-			u.Bytes += k.Row.Bytes
-			add(sums, k.Class, k.Row)
-		}
-	}
-	drives := c.onDrives()
-	for class, row := range sums {
-		u.Classes = append(u.Classes, c.classUsage(class, row, drives))
-	}
-	slices.SortFunc(u.Classes, byClass)
-	if err := c.Meta.System(ctx, func(r sysstate.Reader) (err error) {
-		u.Buckets, err = r.CountBuckets()
-		return err
-	}); err != nil {
-		u.Unknown = append(u.Unknown, "buckets")
-	}
-	if read == 0 {
-		u.Unknown = append(u.Unknown, "objects")
-	}
-	return u
 }
 
 // makeMovesWatch creates the worker that follows data movement. In a cluster, the leader of the system group does that.

@@ -1,12 +1,10 @@
 package core
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
 	"path/filepath"
-	"slices"
 	"strings"
 
 	"github.com/cockroachdb/pebble/v2"
@@ -14,7 +12,7 @@ import (
 	"cairn/cluster/controller"
 	"cairn/cluster/sysstate"
 	"cairn/server/config"
-	"cairn/storage/aside"
+	"cairn/server/keys/escrow"
 	"cairn/storage/drive"
 	"cairn/storage/errs"
 	"cairn/storage/vfsx"
@@ -47,12 +45,12 @@ func (c *Core) setUnusedAside(ctx context.Context, joins bool) error {
 		return nil
 	}
 	// The store's drives come first, see controller.IsSetAside.
-	names := []string{"zone-a", usersKey().name, eventKeyName, metadataKey().name, clockName, damageName, foundName, scrubName, roomName, vfsx.FileKeysName}
+	names := []string{"zone-a", escrow.UsersKey().Name, escrow.EventsKey().Name, escrow.MetadataKey().Name, clockName, damageName, foundName, scrubName, roomName, vfsx.FileKeysName}
 	if credentials { // otherwise they stay: they may have been copied from another node
 		names = append(names, config.CredentialsFile)
 	}
 	if owner != "" {
-		names = c.withoutRestoredKeys(id, names)
+		names = escrow.WithoutRestoredKeys(c.env.FS, &c.cfg, id, names)
 	}
 	begun, err := controller.IsSetAside(c.env.FS, c.cfg.DataDir, id, names[0])
 	if err != nil {
@@ -71,37 +69,6 @@ func (c *Core) setUnusedAside(ctx context.Context, joins bool) error {
 		c.env.Logger.Warn("moved the unused single-node store in the data directory aside", "directory", dir)
 	}
 	return err
-}
-
-// withoutRestoredKeys removes the secret files from names that an operator has put back for the configured drives. Such
-// a file is the one that these drives have a copy of, or it has replaced the one that the unused store has a copy of.
-func (c *Core) withoutRestoredKeys(unusedID string, names []string) []string {
-	drives, _ := c.cfg.DriveList() // otherStore has read them, and the start reports any error
-	own, _ := c.cfg.SealKeys()
-	var dirs []string
-	for _, d := range drives {
-		dirs = append(dirs, d.Path)
-	}
-	fs, data := vfsx.WithTimeouts(c.env.FS, dirs), c.cfg.DataDir
-	theirs := slices.DeleteFunc(readShares(fs, dirs), func(f *shareFile) bool { return f.Store == unusedID })
-	wanted := openCopies(theirs, nil, secretsIn(fs, data), own)
-	drive := filepath.Join(names[0], "drive-1")
-	unused := openCopies(readShares(fs, []string{filepath.Join(data, drive), filepath.Join(data, aside.UnusedName(unusedID), drive)}), nil, nil, own)
-	return slices.DeleteFunc(names, func(name string) bool {
-		if !slices.Contains(soleSecrets(), name) {
-			return false
-		}
-		content, err := readSmall(fs, filepath.Join(data, name))
-		if err != nil {
-			return false
-		}
-		same := func(o openedCopy) bool { return bytes.Equal(o.saved.Files[name], content) }
-		has := func(o openedCopy) bool { return o.saved.Files[name] != nil }
-		if slices.ContainsFunc(wanted, has) {
-			return slices.ContainsFunc(wanted, same)
-		}
-		return slices.ContainsFunc(unused, has) && !slices.ContainsFunc(unused, same)
-	})
 }
 
 // otherStore returns the store that all configured drives with data belong to, and whether they have a copy of its root
@@ -130,10 +97,7 @@ func (c *Core) otherStore(here string) (store string, credentials bool) {
 		}
 		store, dirs = id.StoreID, append(dirs, dir)
 	}
-	for _, f := range readShares(fs, dirs) {
-		credentials = credentials || len(f.Copies) > 0 && slices.Contains(f.Copies[0].Files, config.CredentialsFile)
-	}
-	return store, credentials
+	return store, escrow.HasCopy(fs, dirs, config.CredentialsFile)
 }
 
 // storeUse returns what the single-node store in the data directory has in addition to what its first start created, or

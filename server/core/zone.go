@@ -3,7 +3,6 @@ package core
 import (
 	"cmp"
 	"context"
-	"slices"
 
 	"cairn/cluster"
 	"cairn/cluster/controller"
@@ -11,23 +10,11 @@ import (
 	"cairn/server/monitoring/overview"
 	"cairn/server/status"
 	"cairn/storage/errs"
-	"cairn/storage/vfsx"
 )
 
 // startZone returns the zone with which a node of a cluster starts. The cluster's record of the node replaces it.
 func (c *Core) startZone() cluster.Zone {
 	return cmp.Or(c.zone, controller.LocalZone(c.env.FS, c.cfg.DataDir), config.DefaultZone)
-}
-
-// driveList is cfg.DriveList, except that a node keeps the drives in its data directory when its zone changes. Their
-// paths contain the name of a zone.
-func driveList(fs vfsx.FS, cfg config.Config) ([]config.DriveSpec, error) {
-	if cfg.InCluster() && len(cfg.Drives) == 0 {
-		if have := controller.DirectoryZones(fs, cfg.DataDir, cluster.NodeID(cfg.Node)); len(have) > 0 && !slices.Contains(have, cfg.Zone) {
-			cfg.Zone = have[0]
-		}
-	}
-	return cfg.DriveList()
 }
 
 // SetZone changes the zone of a node, or of a drive of a single-node store, or only plans that. It returns when the

@@ -131,7 +131,7 @@ func clockDecisions() map[string]string {
 		"storage/drive.set":                   inMemory,
 		"storage/drive.take":                  inMemory,
 		"storage/drive.work":                  inMemory,
-		"server/core.knows":                   "only tells checks apart by their start",
+		"server/recovery/checker.knows":       "only tells checks apart by their start",
 		"storage/repair.failed":               "only decides when status shows a problem",
 		"storage/repair.Step":                 early,
 		"storage/repair.Verified":             early,

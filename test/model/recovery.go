@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"cairn/server/config"
-	"cairn/server/core"
+	"cairn/server/keys/escrow"
 	"cairn/server/status"
 	"cairn/storage"
 	"cairn/storage/aside"
@@ -313,7 +313,7 @@ func loseDataDir(c *call) error {
 		cfg.Drives = append(cfg.Drives, config.DriveSpec{Path: d.mountPoint, Zone: m.zone})
 	}
 	p := m.boot()
-	_, err := core.RestoreKeyFiles(p.mounts, &cfg, shares)
+	_, err := escrow.RestoreKeyFiles(p.mounts, &cfg, shares)
 	if err == nil {
 		c.report(Event{Command: "restore keys"})
 	}

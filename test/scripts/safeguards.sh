@@ -9,7 +9,7 @@ c=cluster/controller k=s3api/kms m=cluster/multiraft j=server/audit/journal
 
 without 'S1 a key file is replaced only if it was read' storage/vfsx TestReplaceSeen storage/vfsx/seen.go \
   'seen.check(fs, name); err != nil {' 'seen.check(fs, name); err != nil && false {'
-without 'S1 a restore keeps newer keys' test/integration/backup TestKeysSinceTheBackup server/core/spares.go \
+without 'S1 a restore keeps newer keys' test/integration/backup TestKeysSinceTheBackup server/keys/escrow/recoverykeys.go \
   'file, err := next(old)' 'file, err := next(nil)'
 
 without 'S2 lifecycle counts versions when it deletes' test/integration/background TestVersionsThatARuleKeeps cluster/rangestate/expire.go \
@@ -28,9 +28,9 @@ without 'S3 the server does not confirm its own clock' s3api TestOnlyClientsConf
 without 'S3 a presigned URL does not confirm the clock' s3api TestOnlyClientsConfirmTheTime s3api/authenticate.go \
   'q.h.cfg.Proven != nil && !a.Presigned' 'q.h.cfg.Proven != nil'
 
-without 'S4 the drives restore lost key files' test/integration/secrets TestDataDirectoryIsLost server/core/sharesrestore.go \
+without 'S4 the drives restore lost key files' test/integration/secrets TestDataDirectoryIsLost server/keys/escrow/restore.go \
   'found := openCopies(files, more,' 'found := openCopies(nil, more,'
-without 'S4 one drive reveals nothing' test/integration/secrets TestStolenDrive server/core/shares.go \
+without 'S4 one drive reveals nothing' test/integration/secrets TestStolenDrive server/keys/escrow/shares.go \
   'return n/2 + 1' 'return 1'
 
 without 'S5 restored rows are linked to rewritten data' test/integration/background TestBackupBeforeGrowing server/core/core.go \

@@ -188,7 +188,7 @@ func TestEncryptInPlace(t *testing.T) {
 	if s := a.Encrypt.Status(); len(s) != 1 || s[0].Walking || s[0].Failed != 0 {
 		t.Errorf("%+v", s)
 	}
-	if rep, err := a.Verify(t.Context(), false, nil); err != nil || rep.Found != 0 {
+	if rep, err := a.Checker.Verify(t.Context(), false, nil); err != nil || rep.Found != 0 {
 		t.Errorf("%v %v", err, rep.Problems)
 	}
 }

@@ -274,7 +274,7 @@ func TestEncryptedObjects(t *testing.T) {
 	for key, o := range all {
 		e.check(rnd, key, o)
 	}
-	if rep, err := e.Verify(t.Context(), false, nil); err != nil || rep.Found != 0 {
+	if rep, err := e.Checker.Verify(t.Context(), false, nil); err != nil || rep.Found != 0 {
 		t.Errorf("%v %v", err, rep.Problems)
 	}
 	if found := findText(t, e.fs, "/data", "nobody may read"); len(found) > 0 {

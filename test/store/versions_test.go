@@ -839,7 +839,7 @@ func (w *world) checkAll() {
 
 func (w *world) wantClean() []string {
 	w.Helper()
-	rep, err := w.core.Verify(w.Context(), false, nil)
+	rep, err := w.core.Checker.Verify(w.Context(), false, nil)
 	w.ok("verify", err)
 	if rep.Found != 0 {
 		w.Fatalf("%d problems: %v", rep.Found, rep.Problems)

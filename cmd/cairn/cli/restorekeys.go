@@ -11,6 +11,7 @@ import (
 
 	"cairn/server/config"
 	"cairn/server/core"
+	"cairn/server/keys/escrow"
 	"cairn/storage/errs"
 	"cairn/storage/terminal"
 	"cairn/storage/vfsx"
@@ -59,7 +60,7 @@ func (r *restoreKeysCmd) Run(ctx context.Context, d Deps) error {
 	if err := core.MakeWayForDrives(ctx, &cfg, core.Env{Logger: newLogger(d.Stderr, &cfg)}); err != nil {
 		return err
 	}
-	done, err := core.RestoreKeyFiles(vfsx.OS(), &cfg, shares)
+	done, err := escrow.RestoreKeyFiles(vfsx.OS(), &cfg, shares)
 	if errs.Is(err, errs.InvalidArgument) {
 		return usage(err)
 	}
@@ -117,7 +118,7 @@ func bringBackKeys(ctx context.Context, cfg *config.Config, logger *slog.Logger)
 	if err := core.MakeWayForDrives(ctx, cfg, core.Env{Logger: logger}); err != nil {
 		return nil, err
 	}
-	done, err := core.RestoreKeyFiles(vfsx.OS(), cfg, nil)
+	done, err := escrow.RestoreKeyFiles(vfsx.OS(), cfg, nil)
 	if err == nil && cfg.RootAccessKey == "" && slices.Contains(done.Lost, config.CredentialsFile) {
 		do := "Mount all drives and restart"
 		if cfg.InCluster() {

@@ -21,7 +21,7 @@ import (
 	"cairn/s3api/kms"
 	"cairn/server/admin"
 	"cairn/server/config"
-	"cairn/server/core"
+	"cairn/server/keys/escrow"
 	"cairn/server/status"
 	"cairn/storage"
 	"cairn/storage/crypt"
@@ -82,11 +82,11 @@ func (g *salvageGetCmd) objectKeys(d Deps) (kms.SalvageKeys, error) {
 		if err != nil {
 			return nil, err
 		}
-		own, err := core.OwnSealKeys(vfsx.OS(), g.From.DataDir, storeID)
+		own, err := escrow.OwnSealKeys(vfsx.OS(), g.From.DataDir, storeID)
 		return append(keys, own...), err
 	}
 	for _, dir := range g.What.Drives {
-		keys, err := core.SpareKeysOf(vfsx.OS(), dir, seals)
+		keys, err := escrow.RecoveryKeysOf(vfsx.OS(), dir, seals)
 		if errors.Is(err, fs.ErrNotExist) {
 			continue // nothing was encrypted yet
 		}
@@ -123,7 +123,7 @@ func (f *salvageFlags) seals() ([]seal.Key, error) {
 	if err != nil {
 		return nil, err
 	}
-	keys = append(keys[:len(keys):len(keys)], core.SealKeysOfDrives(vfsx.OS(), f.Drives, keys)...)
+	keys = append(keys[:len(keys):len(keys)], escrow.SealKeysOfDrives(vfsx.OS(), f.Drives, keys)...)
 	if f.MetadataKey == "" {
 		return keys, nil
 	}

@@ -13,7 +13,7 @@ import (
 	"cairn/cluster"
 	"cairn/proto/metapb"
 	"cairn/s3api/objects"
-	"cairn/server/core"
+	"cairn/server/lifecycle/reports"
 	"cairn/server/status"
 	"cairn/storage"
 	"cairn/test/testkit/harness"
@@ -33,11 +33,11 @@ func (s *store) putNoise(key string, class storage.StorageClass, n int) {
 }
 
 // inventory returns the rows of an inventory, by column name.
-func (s *store) inventory(q core.InventoryQuery) (out []map[string]string) {
+func (s *store) inventory(q reports.InventoryQuery) (out []map[string]string) {
 	s.Helper()
 	var buf bytes.Buffer
 	q.Bucket, q.Header = "bucket", true
-	rows, err := s.Core.Inventory(s.Context(), q, &buf, func() {})
+	rows, err := s.Core.Reports.Inventory(s.Context(), q, &buf, func() {})
 	if err != nil {
 		s.Fatal(err)
 	}
@@ -59,7 +59,7 @@ func (s *store) inventory(q core.InventoryQuery) (out []map[string]string) {
 func (s *store) usage(name string) (classes map[string]status.ClassUsage, deleted bool, total status.UsageTotal) {
 	s.Helper()
 	classes = map[string]status.ClassUsage{}
-	total, err := s.Core.Usage(s.Context(), name, func(b *status.BucketUsage) error {
+	total, err := s.Core.Reports.Usage(s.Context(), name, func(b *status.BucketUsage) error {
 		if deleted = b.Deleted; b.Bucket == "bucket" {
 			for _, c := range b.Classes {
 				classes[c.Class] = c
@@ -94,7 +94,7 @@ func TestInventoryAndUsageAgree(t *testing.T) {
 		want := s.versions()
 		var got []string
 		sums := map[string]status.ClassUsage{}
-		for _, r := range s.inventory(core.InventoryQuery{All: true}) {
+		for _, r := range s.inventory(reports.InventoryQuery{All: true}) {
 			text, err := url.PathUnescape(r["Key"])
 			if err != nil || text == r["Key"] {
 				s.Fatal(r["Key"], err)
@@ -134,15 +134,15 @@ func TestInventoryAndUsageAgree(t *testing.T) {
 				s.Errorf("%+v", c)
 			}
 		}
-		if _, err := s.Core.Usage(s.Context(), "none", nil); err == nil {
+		if _, err := s.Core.Reports.Usage(s.Context(), "none", nil); err == nil {
 			s.Error("a bucket that is not there")
 		}
 		// Current versions, below a prefix, of some columns.
-		current := s.inventory(core.InventoryQuery{Prefix: "d0/k 3", Fields: []string{"ETag"}})
+		current := s.inventory(reports.InventoryQuery{Prefix: "d0/k 3", Fields: []string{"ETag"}})
 		if len(current) != 5 || len(current[0]) != 3 || current[0]["Bucket"] != "bucket" || len(current[0]["ETag"]) != 32 {
 			s.Errorf("%d rows, the first %v", len(current), current)
 		}
-		if rows := s.inventory(core.InventoryQuery{Prefix: "e"}); len(rows) != 0 {
+		if rows := s.inventory(reports.InventoryQuery{Prefix: "e"}); len(rows) != 0 {
 			s.Error(rows)
 		}
 	})
@@ -168,13 +168,13 @@ func TestSimulationsHoldTrue(t *testing.T) {
 			if others != nil {
 				cfg = &metapb.LifecycleConfig{Rules: others}
 			}
-			out, err := s.Core.Simulate(s.Context(), "bucket", cfg, at, 100, func(status.SimulationProgress) {})
+			out, err := s.Core.Reports.Simulate(s.Context(), "bucket", cfg, at, 100, func(status.SimulationProgress) {})
 			if err != nil {
 				s.Fatal(err)
 			}
 			return out
 		}
-		if _, err := s.Core.Simulate(s.Context(), "bucket", nil, time.Now(), 1, func(status.SimulationProgress) {}); err == nil {
+		if _, err := s.Core.Reports.Simulate(s.Context(), "bucket", nil, time.Now(), 1, func(status.SimulationProgress) {}); err == nil {
 			s.Fatal("a bucket without rules")
 		}
 		if out := simulate(all, time.Now()); len(out.Total) != 0 || len(out.Rules) != 3 || out.Rows != 36 {

@@ -153,7 +153,7 @@ func (s *store) wantAll() {
 
 func (s *store) verify(heal bool) status.Report {
 	s.Helper()
-	rep, err := s.Core.Verify(s.Context(), heal, nil)
+	rep, err := s.Core.Checker.Verify(s.Context(), heal, nil)
 	if err != nil {
 		s.Fatal(err)
 	}
@@ -224,7 +224,7 @@ func waitDrives(t *testing.T, c *core.Core, limit time.Duration, n int) {
 func waitClean(t *testing.T, c *core.Core, limit time.Duration) {
 	t.Helper()
 	wait.NoError(t, limit, func() error {
-		rep, err := c.Verify(t.Context(), false, nil)
+		rep, err := c.Checker.Verify(t.Context(), false, nil)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -80,7 +80,7 @@ func exchange(t *testing.T, encrypt bool, after int) {
 	for range 2 {
 		waitDrives(t, c, time.Minute, 3)
 		wait.NoError(t, time.Minute, func() error { // until what the drives missed is repaired
-			if rep, err := c.Verify(t.Context(), false, nil); err != nil || rep.Found > 0 {
+			if rep, err := c.Checker.Verify(t.Context(), false, nil); err != nil || rep.Found > 0 {
 				return fmt.Errorf("%+v %v", rep.Problems, err)
 			}
 			return nil

@@ -76,7 +76,7 @@ func TestFullDataDirectory(t *testing.T) {
 		time.Sleep(10 * time.Minute) // background work resumes
 		waitDrives(t, c, 30*time.Minute, 3)
 		check("after")
-		if rep, err := c.Verify(t.Context(), false, nil); err != nil || rep.Found > 0 || len(c.Controller.Drives()) != 3 {
+		if rep, err := c.Checker.Verify(t.Context(), false, nil); err != nil || rep.Found > 0 || len(c.Controller.Drives()) != 3 {
 			t.Error(err, rep.Found, rep.Problems, len(c.Controller.Drives()))
 		}
 		if err := c.Close(); err != nil {

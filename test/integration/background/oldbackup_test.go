@@ -401,7 +401,7 @@ func TestReleaseAfterARestore(t *testing.T) {
 		s.loseAndRestore(from)
 		s.open(true)
 		wait.Until(s.T, 30*time.Second, "the data can be released", func() bool {
-			released, err := s.ReleaseUnnamed(t.Context())
+			released, err := s.Relinker.ReleaseUnnamed(t.Context())
 			return err == nil && released
 		})
 		s.wantAll()

@@ -54,7 +54,7 @@ func TestOrphansOfLostRows(t *testing.T) {
 					d.state(zone, func(db *pebble.DB) { d.must(db.Set([]byte(rows[kind][i].key), []byte(rows[kind][i].value), nil)) })
 				}
 				d.must(d.open())
-				if rep, err := d.c.Verify(t.Context(), false, nil); err != nil || rep.Found > 0 {
+				if rep, err := d.c.Checker.Verify(t.Context(), false, nil); err != nil || rep.Found > 0 {
 					t.Errorf("with the row: %v, %v", err, rep.Problems)
 				}
 			})

@@ -68,7 +68,7 @@ func otherRows(t *testing.T, key string, drive int) {
 	c = begin()
 	time.Sleep(time.Minute)
 	caughtUp(t, c)
-	rep, err := c.Verify(t.Context(), false, nil)
+	rep, err := c.Checker.Verify(t.Context(), false, nil)
 	if err != nil || rep.Found != 1 || rep.Problems[0].Kind != verify.KindReplica {
 		t.Errorf("%v, %d problems: %v %v", err, rep.Found, rep.Problems, rep.Notes)
 	}

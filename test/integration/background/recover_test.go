@@ -162,11 +162,11 @@ func TestRecoverForgets(t *testing.T) {
 		if rep := s.verify(false); slices.ContainsFunc(rep.Problems, func(p status.Problem) bool { return p.Kind == verify.KindUnreferenced }) {
 			t.Errorf("what the forgotten write left is not kept: %+v", rep.Problems)
 		}
-		if released, err := s.ReleaseUnnamed(t.Context()); err == nil || released {
+		if released, err := s.Relinker.ReleaseUnnamed(t.Context()); err == nil || released {
 			t.Fatal("released although an object lacks data")
 		}
 		s.del("removed")
-		if released, err := s.ReleaseUnnamed(t.Context()); err != nil || !released {
+		if released, err := s.Relinker.ReleaseUnnamed(t.Context()); err != nil || !released {
 			t.Fatal(released, err)
 		}
 		if rep := s.verify(false); !slices.ContainsFunc(rep.Problems, func(p status.Problem) bool { return p.Kind == verify.KindUnreferenced && p.Key == "late" }) {

@@ -140,7 +140,7 @@ func TestBackupWithADriveThatComesLate(t *testing.T) {
 		time.Sleep(5 * time.Minute)
 		ok, _ := s.readable()
 		t.Logf("without the new drives: %d of %d can be read, search since %d", ok, len(s.want), s.Controller.Topology().Relink)
-		if _, err := s.ReleaseUnnamed(t.Context()); !errs.Is(err, errs.InvalidState) {
+		if _, err := s.Relinker.ReleaseUnnamed(t.Context()); !errs.Is(err, errs.InvalidState) {
 			t.Errorf("the release without the new drives returns %v", err)
 		}
 		s.close()
@@ -201,13 +201,13 @@ func TestReleaseRefusesWhileAnUploadLacksData(t *testing.T) {
 		time.Sleep(2 * time.Minute) // the chunks are removed
 		s.waitCollected()
 		s.restoreOf(from)
-		if _, err := s.ReleaseUnnamed(t.Context()); !errs.Is(err, errs.InvalidState) {
+		if _, err := s.Relinker.ReleaseUnnamed(t.Context()); !errs.Is(err, errs.InvalidState) {
 			t.Errorf("the release returns %v", err)
 		}
-		if found, err := s.Relink(t.Context()); err != nil || found.Lacking != 1 || !strings.Contains(found.Problems[0].Detail, up.ID) {
+		if found, err := s.Relinker.Relink(t.Context()); err != nil || found.Lacking != 1 || !strings.Contains(found.Problems[0].Detail, up.ID) {
 			t.Errorf("the search returns %+v, %v", found, err)
 		}
-		if released, err := s.ForceReleaseUnnamed(t.Context()); err != nil || !released {
+		if released, err := s.Relinker.ForceReleaseUnnamed(t.Context()); err != nil || !released {
 			t.Errorf("the forced release returns %v, %v", released, err)
 		}
 	})

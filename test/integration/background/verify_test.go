@@ -357,7 +357,7 @@ func tryBase(t *testing.T) (fs *vfsx.Mem, rows map[string][]stateRow) {
 		d.must(d.open())
 		d.fill()
 		time.Sleep(time.Minute)
-		if rep, err := d.c.Verify(t.Context(), false, nil); err != nil || rep.Found > 0 {
+		if rep, err := d.c.Checker.Verify(t.Context(), false, nil); err != nil || rep.Found > 0 {
 			t.Fatalf("a sound store: %v, %v", err, rep.Problems)
 		}
 		d.last()
@@ -437,7 +437,7 @@ func TestDamagedRows(t *testing.T) {
 						return
 					}
 					time.Sleep(time.Minute) // background work meets the damage
-					rep, err := d.c.Verify(t.Context(), false, nil)
+					rep, err := d.c.Checker.Verify(t.Context(), false, nil)
 					// A replica that has read a damaged row has stopped, and reports which row.
 					text, row := fmt.Sprint(rep.Problems), fmt.Sprintf("row %q", rows[kind][i].key)
 					garbled := func(zone string) bool {
@@ -488,10 +488,10 @@ func TestDamagedReplica(t *testing.T) {
 					d.damage(r, garble, zone)
 					d.must(d.open())
 					time.Sleep(time.Minute)
-					if _, err := d.c.Verify(t.Context(), true, nil); err != nil {
+					if _, err := d.c.Checker.Verify(t.Context(), true, nil); err != nil {
 						t.Error(err)
 					}
-					if rep, err := d.c.Verify(t.Context(), false, nil); err != nil || rep.Found > 0 {
+					if rep, err := d.c.Checker.Verify(t.Context(), false, nil); err != nil || rep.Found > 0 {
 						t.Errorf("after the repair: %v, %v", err, rep.Problems)
 					}
 					if r := d.c.Status(t.Context()).Redundancy; len(r.Faults) > 0 {

@@ -24,6 +24,7 @@ import (
 	"cairn/s3api/objects"
 	"cairn/server/config"
 	"cairn/server/core"
+	"cairn/server/keys/escrow"
 	"cairn/server/recovery/backup"
 	"cairn/storage"
 	"cairn/storage/chunkio"
@@ -248,7 +249,7 @@ func (w *world) salvaged(key string) (bodies [][]byte) {
 // opener decrypts what the drives have of an object, if it is encrypted, by the keys that they have.
 func (w *world) opener(o *salvage.Object) *crypt.Salvage {
 	w.t.Helper()
-	keys, err := core.SpareKeysOf(w.fs, w.drives()[0], func(storeID string) ([]seal.Key, error) { return core.OwnSealKeys(w.fs, "/data", storeID) })
+	keys, err := escrow.RecoveryKeysOf(w.fs, w.drives()[0], func(storeID string) ([]seal.Key, error) { return escrow.OwnSealKeys(w.fs, "/data", storeID) })
 	if err != nil && !errors.Is(err, fs.ErrNotExist) { // none was made: nothing is encrypted
 		w.t.Fatal(err)
 	}
@@ -342,17 +343,17 @@ func TestWhatNobodyNamesIsKept(t *testing.T) {
 		if n := w.scrub(); n != 0 {
 			t.Errorf("%d orphans were removed", n)
 		}
-		if r, err := w.c.Verify(t.Context(), false, nil); err != nil || r.Found != 0 {
+		if r, err := w.c.Checker.Verify(t.Context(), false, nil); err != nil || r.Found != 0 {
 			t.Errorf("verify: %v, %v", r.Problems, err)
 		}
 		if got := w.salvaged("later"); len(got) != 1 || !bytes.Equal(got[0], later) {
 			t.Errorf("%d writes were found", len(got))
 		}
-		if _, err := w.c.ReleaseUnnamed(t.Context()); !errs.Is(err, errs.Conflict) {
+		if _, err := w.c.Relinker.ReleaseUnnamed(t.Context()); !errs.Is(err, errs.Conflict) {
 			t.Errorf("released while restored objects may lack it: %v", err)
 		}
 		w.relinked()
-		if released, err := w.c.ReleaseUnnamed(t.Context()); !released || err != nil {
+		if released, err := w.c.Relinker.ReleaseUnnamed(t.Context()); !released || err != nil {
 			t.Fatalf("%v, %v", released, err)
 		}
 		if n := w.scrub(); n != 1 {

@@ -72,7 +72,7 @@ func TestBackupOverAMerge(t *testing.T) {
 				for _, key := range keys {
 					w.want(key, []byte(key))
 				}
-				usage, _, err := w.c.BucketUsage(t.Context(), 1)
+				usage, _, err := w.c.Reports.BucketUsage(t.Context(), 1)
 				if err != nil || len(usage) != 1 || usage[0].Classes[0].Objects != int64(len(keys)) {
 					t.Error(usage, err)
 				}

@@ -59,11 +59,11 @@ func TestBackupOverAMergeAndASplit(t *testing.T) {
 		for _, key := range keys {
 			w.want(key, []byte(key))
 		}
-		usage, _, err := w.c.BucketUsage(t.Context(), 1)
+		usage, _, err := w.c.Reports.BucketUsage(t.Context(), 1)
 		if err != nil || len(usage) != 1 || usage[0].Classes[0].Objects != int64(len(keys)) {
 			t.Errorf("%d objects are counted as %+v: %v", len(keys), usage, err)
 		}
-		if report, err := w.c.Verify(t.Context(), true, nil); err != nil || report.Found > 0 {
+		if report, err := w.c.Checker.Verify(t.Context(), true, nil); err != nil || report.Found > 0 {
 			t.Errorf("verify: %+v, %v", report.Problems, err)
 		}
 	})

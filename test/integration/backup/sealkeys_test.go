@@ -12,7 +12,7 @@ import (
 	"cairn/proto/metapb"
 	"cairn/s3api/objects"
 	"cairn/server/config"
-	"cairn/server/core"
+	"cairn/server/keys/escrow"
 	"cairn/storage/vfsx"
 	"cairn/test/testkit"
 	"cairn/test/testkit/bubble"
@@ -50,7 +50,7 @@ func TestBackupBeforeAnotherSealKey(t *testing.T) {
 		w.want("k", want)
 		w.close()
 		w.lose(w.fs)
-		if keys, err := core.SpareKeysOf(w.fs, w.drives()[0], seals); err != nil || len(keys) == 0 {
+		if keys, err := escrow.RecoveryKeysOf(w.fs, w.drives()[0], seals); err != nil || len(keys) == 0 {
 			t.Fatalf("the drives do not have the keys: %v", err)
 		}
 		if err := w.restore(w.fs, "/backup", false); err != nil {
@@ -63,7 +63,7 @@ func TestBackupBeforeAnotherSealKey(t *testing.T) {
 		}
 		time.Sleep(time.Minute)
 		w.close()
-		if keys, err := core.SpareKeysOf(w.fs, w.drives()[0], seals); err != nil || len(keys) == 0 {
+		if keys, err := escrow.RecoveryKeysOf(w.fs, w.drives()[0], seals); err != nil || len(keys) == 0 {
 			t.Errorf("and the drives do not have the keys any more: %v", err)
 		}
 	})

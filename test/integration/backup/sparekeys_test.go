@@ -9,7 +9,7 @@ import (
 	"cairn/cluster/seal"
 	"cairn/proto/metapb"
 	"cairn/s3api/objects"
-	"cairn/server/core"
+	"cairn/server/keys/escrow"
 	"cairn/storage"
 	"cairn/storage/crypt"
 	"cairn/storage/salvage"
@@ -25,7 +25,7 @@ import (
 // salvagedKey returns an encrypted object from the drives alone, as 'cairn salvage get' does.
 func (w *world) salvagedKey(key string) ([]byte, error) {
 	w.t.Helper()
-	keys, err := core.SpareKeysOf(w.fs, w.drives()[0], func(storeID string) ([]seal.Key, error) { return core.OwnSealKeys(w.fs, "/data", storeID) })
+	keys, err := escrow.RecoveryKeysOf(w.fs, w.drives()[0], func(storeID string) ([]seal.Key, error) { return escrow.OwnSealKeys(w.fs, "/data", storeID) })
 	if err != nil {
 		return nil, err
 	}
@@ -90,7 +90,7 @@ func TestKeysSinceTheBackup(t *testing.T) {
 					t.Errorf("after the restore: %v", err)
 				}
 				wait.Until(t, time.Hour, "the drives were searched", func() bool { return w.c.Controller.Topology().Relink == 0 })
-				if released, err := w.c.ReleaseUnnamed(t.Context()); err != nil || !released {
+				if released, err := w.c.Relinker.ReleaseUnnamed(t.Context()); err != nil || !released {
 					t.Fatal(released, err)
 				}
 				wait.Until(t, 5*time.Minute, "the drives drop the keys after 'cairn salvage release'", func() bool {

@@ -151,7 +151,7 @@ func (m *machine) deps(stdout, stderr io.Writer) cli.Deps {
 			if err != nil {
 				return status.Report{}, err
 			}
-			report, err := c.Verify(ctx, false, progress)
+			report, err := c.Checker.Verify(ctx, false, progress)
 			return report, errors.Join(err, c.Close())
 		},
 		RecoverOffline: func(ctx context.Context, cfg config.Config, lost []string, planned bool) (status.RecoverPlan, error) {

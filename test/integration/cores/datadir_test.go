@@ -13,6 +13,7 @@ import (
 	"cairn/s3api/objects"
 	"cairn/server/config"
 	"cairn/server/core"
+	"cairn/server/keys/escrow"
 	"cairn/storage"
 	"cairn/storage/vfsx"
 	"cairn/test/testkit/bubble"
@@ -75,7 +76,7 @@ func share(t *testing.T, n *netcluster.Node) []byte {
 }
 
 // restoreKeys is 'cairn restore keys' at a node that is stopped.
-func restoreKeys(t *testing.T, n *netcluster.Node, plaintext bool, shares ...[]byte) core.KeyFiles {
+func restoreKeys(t *testing.T, n *netcluster.Node, plaintext bool, shares ...[]byte) escrow.RestoreResult {
 	t.Helper()
 	cfg := config.Default()
 	cfg.DataDir, cfg.Zones, cfg.DrivesPerZone = n.Dir, 1, 1
@@ -84,7 +85,7 @@ func restoreKeys(t *testing.T, n *netcluster.Node, plaintext bool, shares ...[]b
 	if err := core.MakeWayForDrives(t.Context(), &cfg, core.Env{FS: n.FS()}); err != nil {
 		t.Fatal(err)
 	}
-	out, err := core.RestoreKeyFiles(n.FS(), &cfg, shares)
+	out, err := escrow.RestoreKeyFiles(n.FS(), &cfg, shares)
 	if err != nil {
 		t.Fatal(err)
 	}

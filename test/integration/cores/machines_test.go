@@ -168,7 +168,7 @@ func TestTwoMachines(t *testing.T) {
 
 				primary.Kill()
 				time.Sleep(10 * time.Second)
-				if plan, err := coreAt(second).Recover(t.Context(), []string{string(primary.Name)}); err != nil || len(plan.Groups) != 3 {
+				if plan, err := coreAt(second).Recovery.Recover(t.Context(), []string{string(primary.Name)}); err != nil || len(plan.Groups) != 3 {
 					t.Fatalf("the recovery of %+v: %v", plan, err)
 				}
 				w.check(t, second)

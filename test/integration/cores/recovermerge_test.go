@@ -97,7 +97,7 @@ func TestRecoverAfterAMerge(t *testing.T) {
 				}
 				time.Sleep(time.Minute)
 				n, lost := left.Process().(cores.Node).Core, []string{string(c.Nodes[0].Name), string(c.Nodes[1].Name)}
-				plan, err := n.PlanRecover(ctx)
+				plan, err := n.Recovery.Plan(ctx)
 				if err != nil || !slices.Equal(plan.Lost, lost) {
 					t.Errorf("the plan lists %q as lost: %v", plan.Lost, err)
 				}
@@ -107,7 +107,7 @@ func TestRecoverAfterAMerge(t *testing.T) {
 					}
 				}
 				for try, names := range [][]string{lost, plan.Lost, lost} {
-					if _, err = n.Recover(ctx, names); err == nil {
+					if _, err = n.Recovery.Recover(ctx, names); err == nil {
 						break
 					}
 					t.Errorf("attempt %d, --lost %q: %v", try+1, names, err)

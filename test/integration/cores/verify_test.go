@@ -25,7 +25,7 @@ func TestVerifyDoesNotReportMovingReplicasAsDamaged(t *testing.T) {
 		for _, n := range c.Nodes {
 			nodes.Go(func() {
 				for began := time.Now(); time.Since(began) < 20*time.Second; time.Sleep(300 * time.Millisecond) {
-					report, err := n.Process().(cores.Node).Core.Verify(t.Context(), false, nil)
+					report, err := n.Process().(cores.Node).Core.Checker.Verify(t.Context(), false, nil)
 					if err != nil {
 						t.Errorf("want %s to verify the store, got %v", n.Name, err)
 					}

@@ -440,7 +440,7 @@ func TestLostAlias(t *testing.T) {
 		}
 		testkit.Must(t, errors.Join(it.Close(), db.Flush(), db.Close()))
 		testkit.Must(t, n.Start(t.Context()))
-		report, err := w.new.core().Verify(t.Context(), false, nil)
+		report, err := w.new.core().Checker.Verify(t.Context(), false, nil)
 		testkit.Must(t, err)
 		for _, want := range []string{`"lost": an imported version is not found by its ID`, `"garbled": a row of kind 'a'`, `"null": a row of kind 'i'`} {
 			if !strings.Contains(fmt.Sprint(report.Problems), want) {

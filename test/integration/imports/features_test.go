@@ -100,7 +100,7 @@ func TestVerifyKnowsUncopiedVersions(t *testing.T) {
 		w.start()
 		w.until("indexed", indexed)
 		verify := func() status.Report {
-			report, err := w.new.core().Verify(t.Context(), false, nil)
+			report, err := w.new.core().Checker.Verify(t.Context(), false, nil)
 			testkit.Must(t, err)
 			return report
 		}

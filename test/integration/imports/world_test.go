@@ -237,7 +237,7 @@ func (w *world) sound() {
 	var report status.Report
 	wait.Met(10*time.Minute, func() bool { // a node that was down still lacks shards
 		var err error
-		report, err = w.new.core().Verify(w.Context(), false, nil)
+		report, err = w.new.core().Checker.Verify(w.Context(), false, nil)
 		testkit.Must(w.T, err)
 		return !slices.ContainsFunc(report.Problems, func(p status.Problem) bool { return p.Kind == verify.KindRepairing })
 	})

@@ -18,6 +18,7 @@ import (
 	"cairn/s3api/objects"
 	"cairn/server/config"
 	"cairn/server/core"
+	"cairn/server/keys/escrow"
 	"cairn/storage/vfsx"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/harness"
@@ -327,7 +328,7 @@ func TestNoNewKeyWithoutProof(t *testing.T) {
 			if _, err := (harness.Bucket{Core: c, Name: "bucket"}).Get(t.Context(), "k"); err == nil {
 				t.Error("an object can be read without the key")
 			}
-			if s, err := c.KeysSafety(t.Context()); err != nil || !strings.Contains(s.Missing, "2 of the store's 3 drives are needed") {
+			if s, err := c.Escrow.Safety(t.Context()); err != nil || !strings.Contains(s.Missing, "2 of the store's 3 drives are needed") {
 				t.Errorf("without the key: %+v, %v", s, err)
 			}
 			time.Sleep(time.Minute)
@@ -383,7 +384,7 @@ func TestStolenDrive(t *testing.T) {
 			d.remove(d.drive(2))
 			cfg := config.Default()
 			cfg.DataDir, cfg.Drives = dataDir, []config.DriveSpec{{Path: d.drive(0), Zone: "a"}}
-			if got, err := core.RestoreKeyFiles(d.fs, &cfg, nil); err != nil || len(got.Restored) > 0 || len(got.Lost) == 0 {
+			if got, err := escrow.RestoreKeyFiles(d.fs, &cfg, nil); err != nil || len(got.Restored) > 0 || len(got.Lost) == 0 {
 				t.Errorf("one drive of three: %+v, %v", got, err)
 			}
 		})
@@ -405,7 +406,7 @@ func TestSalvageWithoutDataDirectory(t *testing.T) {
 			for i := range n {
 				dirs = append(dirs, d.drive(i))
 			}
-			keys, err := core.SpareKeysOf(d.fs, d.drive(0), func(string) ([]seal.Key, error) { return core.SealKeysOfDrives(d.fs, dirs, nil), nil })
+			keys, err := escrow.RecoveryKeysOf(d.fs, d.drive(0), func(string) ([]seal.Key, error) { return escrow.SealKeysOfDrives(d.fs, dirs, nil), nil })
 			if (err == nil && len(keys) > 0) != (n > 1) {
 				t.Errorf("with %d of 3 drives: %d keys, %v", n, len(keys), err)
 			}

@@ -10,6 +10,7 @@ import (
 
 	"cairn/server/config"
 	"cairn/server/core"
+	"cairn/server/keys/escrow"
 	"cairn/storage/vfsx"
 	"cairn/test/testkit"
 	"cairn/test/testkit/bubble"
@@ -92,7 +93,7 @@ func hangs(t *testing.T, h hang) {
 	if h.after == 0 { // as 'cairn server' does before it opens the store
 		cfg := config.Default()
 		cfg.DataDir, cfg.DrivesPerZone = "/data", 5
-		if _, err := core.RestoreKeyFiles(fs, &cfg, nil); err != nil {
+		if _, err := escrow.RestoreKeyFiles(fs, &cfg, nil); err != nil {
 			t.Error(err)
 		}
 	}

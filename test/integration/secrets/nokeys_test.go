@@ -36,7 +36,7 @@ func TestNotHealthyWithoutKeys(t *testing.T) {
 			if r := c.Status(t.Context()).Redundancy; r.Whole != healthy {
 				t.Errorf("status before verify: healthy %v, faults %v, not known: %q", r.Whole, r.Faults, r.NotKnown)
 			}
-			rep, err := c.Verify(t.Context(), false, nil)
+			rep, err := c.Checker.Verify(t.Context(), false, nil)
 			if err != nil || rep.Found == 0 != healthy {
 				t.Errorf("verify: %v, %d problems: %v", err, rep.Found, rep.Problems)
 			}
@@ -60,7 +60,7 @@ func TestNotHealthyWithoutKeys(t *testing.T) {
 		t.Setenv("CAIRN_SEAL_KEY", hex.EncodeToString(a[:]))
 		c = start()
 		read(t, c, "new")
-		if rep, err := c.Verify(t.Context(), false, nil); err != nil || rep.Found > 0 {
+		if rep, err := c.Checker.Verify(t.Context(), false, nil); err != nil || rep.Found > 0 {
 			t.Errorf("with the key: %v, %v", err, rep.Problems)
 		}
 		check(c, true)

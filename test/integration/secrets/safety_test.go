@@ -25,20 +25,20 @@ func TestKeysSafety(t *testing.T) {
 		t.Setenv("CAIRN_SEAL_KEY", hex.EncodeToString(own[:]))
 		fs := vfsx.NewMem()
 		c := open(t, fs, false)
-		if s, err := c.KeysSafety(t.Context()); err != nil || s.Made {
+		if s, err := c.Escrow.Safety(t.Context()); err != nil || s.Made {
 			t.Errorf("before the first key: %+v, %v", s, err)
 		}
 		if _, err := c.Keys.Create(t.Context(), kms.Spec{}); err != nil {
 			t.Fatal(err)
 		}
-		if s, err := c.KeysSafety(t.Context()); err != nil || !s.Made || s.Missing != "" {
+		if s, err := c.Escrow.Safety(t.Context()); err != nil || !s.Made || s.Missing != "" {
 			t.Errorf("with its seal key: %+v, %v", s, err)
 		}
 		safe := func(what string, want bool) {
 			t.Helper()
 			time.Sleep(time.Minute) // the state must last
-			wait.Met(5*time.Minute, func() bool { s, err := c.KeysSafety(t.Context()); return err != nil || (len(s.Risks) == 0) == want })
-			if s, err := c.KeysSafety(t.Context()); err != nil || (len(s.Risks) == 0) != want || s.Exposed != "" {
+			wait.Met(5*time.Minute, func() bool { s, err := c.Escrow.Safety(t.Context()); return err != nil || (len(s.Risks) == 0) == want })
+			if s, err := c.Escrow.Safety(t.Context()); err != nil || (len(s.Risks) == 0) != want || s.Exposed != "" {
 				t.Errorf("%s: %+v, %v", what, s, err)
 			}
 		}
@@ -54,7 +54,7 @@ func TestKeysSafety(t *testing.T) {
 		closed(t, c)
 		t.Setenv("CAIRN_SEAL_KEY", hex.EncodeToString(other[:]))
 		c = open(t, fs, false)
-		if s, err := c.KeysSafety(t.Context()); err != nil || s.Missing == "" {
+		if s, err := c.Escrow.Safety(t.Context()); err != nil || s.Missing == "" {
 			t.Errorf("with another seal key: %+v, %v", s, err)
 		}
 		closed(t, c)
@@ -70,7 +70,7 @@ func TestOneDriveHasTheKey(t *testing.T) {
 			d := newDisks(t, drives, false)
 			c := d.open()
 			d.fill(c)
-			if s, err := c.KeysSafety(t.Context()); err != nil || (s.Exposed != "") != (drives == 1) || len(s.Risks) > 0 {
+			if s, err := c.Escrow.Safety(t.Context()); err != nil || (s.Exposed != "") != (drives == 1) || len(s.Risks) > 0 {
 				t.Errorf("%d drives: %+v, %v", drives, s, err)
 			}
 			closed(t, c)

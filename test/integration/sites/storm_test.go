@@ -225,7 +225,7 @@ func storm(t *testing.T, seed, rounds uint64) {
 		t.Errorf("%+v", report)
 	}
 	for _, p := range []*place{w.east, w.west} {
-		report, err := p.core().Verify(t.Context(), false, nil)
+		report, err := p.core().Checker.Verify(t.Context(), false, nil)
 		if p.must(err); len(report.Problems) > 0 {
 			t.Errorf("%s: %+v", p.name, report.Problems)
 		}

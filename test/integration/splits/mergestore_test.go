@@ -26,7 +26,7 @@ import (
 
 // objectCount is the number of objects that a store's counters give.
 func objectCount(ctx context.Context, c *core.Core) (n int64, err error) {
-	_, err = c.Usage(ctx, "bucket", func(b *status.BucketUsage) error {
+	_, err = c.Reports.Usage(ctx, "bucket", func(b *status.BucketUsage) error {
 		for _, class := range b.Classes {
 			n += class.Objects
 		}

@@ -358,7 +358,7 @@ func verifyWhileSplitting(t *testing.T) {
 		}
 	})
 	for range 2 {
-		report, err := c.Verify(ctx, false, func(status.Progress) {})
+		report, err := c.Checker.Verify(ctx, false, func(status.Progress) {})
 		if err != nil {
 			t.Fatal(err)
 		}

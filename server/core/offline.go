@@ -1,0 +1,67 @@
+package core
+
+import (
+	"context"
+
+	"cairn/cluster"
+	"cairn/cluster/pki"
+	"cairn/cluster/rpc"
+	"cairn/server/config"
+	"cairn/server/recovery"
+	"cairn/server/recovery/backup"
+	"cairn/server/status"
+	"cairn/storage/errs"
+)
+
+// RecoverStopped runs recovery.RecoverStopped on the store of a configuration.
+func RecoverStopped(ctx context.Context, cfg config.Config, env Env, lost []string, planned bool) (first status.RecoverPlan, err error) {
+	if cfg.InCluster() {
+		return first, errs.New(errs.InvalidRequest, "recover", "", "a node of a cluster is recovered while it runs: start all nodes that are left, and ask one of them")
+	}
+	env.SetDefaults()
+	c := &Core{cfg: cfg, env: env}
+	tune, err := c.tuning()
+	if err != nil {
+		return first, err
+	}
+	tune.Controller.Drive = c.openDrives(&tune)
+	return recovery.RecoverStopped(ctx, tune.Controller, tune.Raft, lost, planned)
+}
+
+// RestoreMetadata runs recovery.Restorer.Restore on the store of a configuration.
+func RestoreMetadata(ctx context.Context, cfg config.Config, env Env, from *backup.Backup, wish backup.Wish, progress func(backup.Progress)) (out backup.Restored, err error) {
+	env.SetDefaults()
+	c := &Core{cfg: cfg, env: env}
+	tune, err := c.tuning()
+	if err != nil {
+		return backup.Restored{}, err
+	}
+	if env.Tune != nil {
+		env.Tune(&tune)
+	}
+	tune.Controller.Drive = c.openDrives(&tune)
+	r := recovery.Restorer{
+		FS: c.env.FS, Settings: &c.cfg, Controller: tune.Controller, Raft: tune.Raft,
+		Zone: c.startZone, Connect: c.offlineClient, Version: env.Version, Now: env.Now,
+	}
+	return r.Restore(ctx, from, wish, progress)
+}
+
+// offlineClient returns a client for the other nodes, for a process that has the identity of a node of the cluster but does
+// not run as one.
+func (c *Core) offlineClient(t *cluster.Topology) (*rpc.Client, *pki.Identity, error) {
+	n := &node{c: c, self: cluster.NodeID(c.cfg.Node), storeID: t.StoreID}
+	if err := n.loadIdentity(); err != nil {
+		return nil, nil, err
+	}
+	var identity func() *pki.Identity
+	if !c.cfg.ClusterPlaintext {
+		identity = n.identity.Load
+	}
+	client := rpc.NewClient(rpc.ClientConfig{
+		Self: n.self, StoreID: func() string { return t.StoreID }, Format: func() cluster.Format { return t.Format }, Identity: identity,
+		Dial: c.env.Dial, Software: c.env.Version, Logger: c.env.Logger, Now: c.env.Now,
+		Addresses: func(id cluster.NodeID) []string { return mergeAddresses(t.Nodes[id].Addresses, c.cfg.Join) },
+	})
+	return client, n.identity.Load(), nil
+}

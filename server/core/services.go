@@ -1,0 +1,78 @@
+package core
+
+import (
+	"context"
+	"log/slog"
+
+	"cairn/cluster"
+	"cairn/s3api/iam"
+	"cairn/s3api/kms"
+	"cairn/s3api/objects"
+	"cairn/server/lifecycle/reports"
+	"cairn/server/recovery"
+	"cairn/server/recovery/checker"
+	"cairn/server/status"
+	"cairn/storage"
+	"cairn/storage/repair"
+)
+
+// makeReports creates the service for usage, inventories and simulations.
+func (c *Core) makeReports() {
+	c.Reports = &reports.Reporter{
+		Meta: c.Meta, Topology: c.Controller.Topology, ReadSystem: lifecycleMeta{c: c}.system, Day: c.LifecycleDay(), Now: c.env.Now,
+		Drives: func(ctx context.Context) []status.Drive {
+			t := c.Controller.Topology()
+			return c.driveStatus(t, c.looks(ctx, t), false)
+		},
+	}
+}
+
+// makeRecovery creates the services that check the store and recover its metadata.
+func (c *Core) makeRecovery(m ranges) {
+	n := checker.Node{Self: c.nodeID(), Controller: c.Controller, Groups: c.Groups, Logger: c.env.Logger}
+	if c.node != nil {
+		n.Peers, n.Router = c.node.client, c.node.router
+	}
+	region, now, quiet := c.cfg.Region, c.env.Now, slog.New(slog.DiscardHandler)
+	c.Checker = &checker.Checker{
+		Node: n, Meta: c.Meta, Chunks: c.Chunks, Objects: c.Objects, Damage: c.Repair.Known, Findings: &c.found, Now: now,
+		Refers: m, Store: c.store, ReadSystem: lifecycleMeta{c: c}.system, RangeFrom: c.rangeFrom, EachRow: c.eachRow,
+		IsEmpty: c.holdsNothing, VerifyImport: c.Imports.Verify,
+		Secrets: checker.Secrets{
+			IAM:    iam.Config{Region: region, Accounts: Accounts(&c.cfg), Seal: c.presentKeys, Now: now, Logger: quiet},
+			KMS:    kms.Config{Region: region, Root: c.cfg.SealKeys, Seal: c.presentKeys, Open: c.openKeyService, Now: now, Logger: quiet},
+			Bodies: c.Bodies, ForeignKeys: c.foreignKeys, Plaintext: c.cfg.ClusterPlaintext,
+			ObjectKeys: func(s *kms.Service) objects.Keys { return objectKeys{s} },
+		},
+	}
+	c.Recovery = &recovery.Coordinator{Node: n, Drives: func(ctx context.Context, t *cluster.Topology) []status.Drive {
+		return c.driveStatus(t, c.looks(ctx, t), true)
+	}}
+	c.Aside = &recovery.Aside{
+		Node: n, FS: c.encrypted.FS, DataDir: c.cfg.DataDir, Voters: c.cfg.MetaVoters, Status: c.Status, Replicas: c.Checker.Replicas,
+	}
+	c.Relinker = &recovery.Relinker{
+		Controller: c.Controller, Meta: c.Meta, Objects: c.Objects, Keys: c.Keys, Rows: m, Store: c.store, NodeReports: c.looks,
+		Chunks: func() repair.Named { return &named{c: c} },
+	}
+}
+
+// makeRelink creates the worker that links restored objects to their data on the drives.
+func (c *Core) makeRelink(heldMax int) *repair.Relink {
+	cfg := repair.RelinkConfig{Bodies: c.Bodies, Crypt: c.Crypt, Logger: c.env.Logger, HeldMax: heldMax}
+	if c.node != nil {
+		cfg.Here = c.leadsSystem
+	}
+	return c.Relinker.NewWorker(cfg)
+}
+
+func (c *Core) makeMetadataCheck() *checker.MetadataCheck {
+	return &checker.MetadataCheck{
+		Checker: c.Checker, Keys: c.Keys, KeysMissing: c.keysMissing, LeadsSystem: c.leadsSystem, NodeReports: c.looks,
+	}
+}
+
+// unreferred is Checker.Unreferenced for the controller, which starts before the checker exists.
+func (c *Core) unreferred(ctx context.Context, pgs []storage.PGID) bool {
+	return c.made.Load() && c.Checker.Unreferenced(ctx, pgs)
+}

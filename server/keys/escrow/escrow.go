@@ -1,0 +1,34 @@
+// Package escrow keeps copies of a store's keys on its drives, so that the drives alone open the store. It also
+// restores the key files of a data directory from these copies, and reports which failures would lose keys.
+package escrow
+
+import (
+	"context"
+
+	"cairn/cluster"
+	"cairn/cluster/controller"
+	"cairn/cluster/metaclient"
+	"cairn/cluster/pki"
+	"cairn/cluster/seal"
+	"cairn/s3api/kms"
+	"cairn/server/config"
+	"cairn/server/monitoring/overview"
+	"cairn/storage/vfsx"
+)
+
+// Config contains the dependencies of a Keeper.
+type Config struct {
+	FS         vfsx.FS
+	Settings   *config.Config
+	Self       cluster.NodeID
+	Controller *controller.Controller
+	Meta       *metaclient.Client
+	Keys       *kms.Service
+
+	LocalKey         func(of KeyFile, create bool) (seal.Key, error) // LoadKey, one call at a time
+	IdentityKeys     func() ([]seal.Key, error)                      // the keys that seal the store's keys
+	ClusterKeys      func() [][]byte                                 // the keys that seal the cluster CA; called only in a cluster
+	Authority        func() pki.Record                               // the cluster CA; called only in a cluster
+	DrivesOnDataDisk func() int64                                    // 0 if all drives are on the disk of the data directory
+	NodeReports      func(context.Context, *cluster.Topology) map[cluster.NodeID]*overview.NodeReport
+}

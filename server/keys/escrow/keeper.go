@@ -1,0 +1,411 @@
+package escrow
+
+import (
+	"bytes"
+	"context"
+	"crypto/sha256"
+	"encoding/json"
+	"errors"
+	iofs "io/fs"
+	"path/filepath"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"cairn/cluster"
+	"cairn/cluster/pki"
+	"cairn/cluster/seal"
+	"cairn/s3api/kms"
+	"cairn/server/config"
+	"cairn/storage"
+	"cairn/storage/errs"
+	"cairn/storage/vfsx"
+)
+
+// sharePlan is what the drives of this process should have in their files sharesName.
+type sharePlan struct {
+	store, node string
+	secrets     [][]byte          // from which copy keys are derived, the current one first
+	own         []seal.Key        // the operator's seal keys, the current one first
+	drives      []storage.DriveID // that get a share, by ID: the position is the share's number
+	here        int               // how many of them belong to this process
+	names       []string          // of the secret files
+	saved       savedFiles        // as they are in the data directory
+}
+
+// sharesMax is how many shares a key can have.
+const sharesMax = 1<<16 - 1
+
+// sealsName is the name in savedFiles.Keys of the keys that seal the cluster CA: node.pem contains more than these.
+const sealsName = "seal"
+
+// authorityName is the name there of the certificate authorities of a cluster, each sealed with its key. Otherwise,
+// they are only in the metadata, and a backup from before the store became a cluster does not have them.
+const authorityName = "authority"
+
+// sharePlan returns the current plan, or nil if there is nothing to share or the topology is not known yet.
+func (k *Keeper) sharePlan() (*sharePlan, error) {
+	t := k.cfg.Controller.Topology()
+	p := &sharePlan{store: t.StoreID, saved: savedFiles{Files: map[string][]byte{}, Keys: map[string][][]byte{}}}
+	own := !k.cfg.Settings.InCluster() || k.cfg.Settings.ClusterPlaintext // such a node has no secret in common with the others, and shares with its own drives only
+	for _, d := range t.SortedDrives() {
+		if here := !k.cfg.Settings.InCluster() || d.Node == k.cfg.Self; here || !own {
+			p.drives = append(p.drives, d.ID)
+			if here {
+				p.here++
+			}
+		}
+	}
+	if p.here == 0 {
+		return nil, nil
+	}
+	slices.SortFunc(p.drives, func(a, b storage.DriveID) int { return bytes.Compare(a[:], b[:]) })
+	p.drives = p.drives[:min(len(p.drives), sharesMax)]
+	var err error
+	if p.own, err = k.cfg.Settings.SealKeys(); err != nil {
+		return nil, err
+	}
+	switch {
+	case !k.cfg.Settings.InCluster():
+		key, err := k.cfg.LocalKey(UsersKey(), true)
+		if err != nil {
+			return nil, err
+		}
+		p.secrets, p.names = [][]byte{key[:]}, soleSecrets()
+	case own:
+		key, err := k.cfg.LocalKey(MetadataKey(), false)
+		if errs.Is(err, errs.NotFound) {
+			return nil, nil
+		}
+		if err != nil {
+			return nil, err
+		}
+		p.node, p.secrets, p.names = string(k.cfg.Self), [][]byte{key[:]}, nodeSecrets()
+	default:
+		p.node, p.secrets, p.names = string(k.cfg.Self), k.cfg.ClusterKeys(), nodeSecrets()
+		p.saved.Keys[sealsName] = slices.Clone(p.secrets)
+		if r := k.cfg.Authority(); len(r.Sealed) > 0 {
+			p.saved.Keys[authorityName] = [][]byte{r.Sealed}
+		}
+	}
+	return p, p.read(k.cfg.FS, k.cfg.Settings.DataDir)
+}
+
+// nodeFileName is the file of package controller that says which node a data directory belongs to.
+const nodeFileName = "node.json"
+
+// soleSecrets returns the names of the secret files of a single-node store.
+func soleSecrets() []string {
+	return []string{config.CredentialsFile, UsersKey().Name, EventsKey().Name, MetadataKey().Name}
+}
+
+// nodeSecrets returns the names of the secret files of a cluster node, and of the file that says which node it is.
+func nodeSecrets() []string {
+	return []string{config.CredentialsFile, nodeFileName, IdentityFile, MetadataKey().Name}
+}
+
+// savedBytesMax limits the size of a secret file. node.json contains the addresses of all nodes.
+const savedBytesMax = 1 << 20
+
+// read reads the files.
+func (p *sharePlan) read(fs vfsx.FS, dataDir string) error {
+	for _, name := range slices.Concat(soleSecrets(), nodeSecrets()) {
+		b, err := readWhole(fs, filepath.Join(dataDir, name), savedBytesMax+1) // it may be mounted read-only
+		if errors.Is(err, iofs.ErrNotExist) {
+			continue
+		}
+		if err == nil && len(b) > savedBytesMax {
+			err = errors.New("has more than 1 MiB")
+		}
+		if err != nil {
+			return errs.Wrap(errs.Other, "key shares", filepath.Join(dataDir, name), err)
+		}
+		if slices.Contains(p.names, name) {
+			p.saved.Files[name] = b
+		}
+		if len(b) == len(seal.Key{}) {
+			p.saved.Keys[name] = [][]byte{b}
+		}
+	}
+	return nil
+}
+
+// sum returns a checksum that changes whenever the drives should have something else.
+func (p *sharePlan) sum() (out [sha256.Size]byte, err error) {
+	b, err := json.Marshal([]any{p.store, p.node, p.secrets, p.own, p.drives, p.here, p.saved})
+	return sha256.Sum256(b), err
+}
+
+// current returns the copy that all drives of this process should have, without shares. found are the copies that they
+// have: files that the data directory lacks are taken from there.
+func (p *sharePlan) current(files []*shareFile, found []openedCopy) (shareCopy, savedFiles, error) {
+	k := copyKey(p.secrets[0])
+	c := shareCopy{Key: kms.Fingerprint(k), Drives: p.here}
+	if len(p.own) > 0 {
+		c.SealKey, k = kms.Fingerprint(p.own[0]), withSealKey(&k, &p.own[0])
+	}
+	for _, f := range files {
+		for _, o := range f.Copies {
+			c.Version = max(c.Version, o.Version+1)
+		}
+	}
+	saved := savedFiles{map[string][]byte{}, map[string][][]byte{}}
+	for _, name := range p.names {
+		if b, ok := p.saved.Files[name]; ok {
+			saved.Files[name] = b
+		} else if i := slices.IndexFunc(found, func(o openedCopy) bool { return o.saved.Files[name] != nil }); i >= 0 {
+			saved.Files[name] = found[i].saved.Files[name]
+		}
+		if saved.Files[name] != nil {
+			c.Files = append(c.Files, name)
+		}
+	}
+	if id, err := pki.Decode(saved.Files[IdentityFile]); err == nil {
+		c.Retired = id.Retired()
+	}
+	for _, o := range found {
+		saved.addKeys(o.saved.Keys)
+	}
+	saved.addKeys(p.saved.Keys)
+	plain, err := json.Marshal(&saved)
+	if err != nil {
+		return c, saved, err
+	}
+	for _, o := range found {
+		same, err := json.Marshal(&o.saved)
+		if err == nil && bytes.Equal(same, plain) && o.copy.Key == c.Key && o.copy.SealKey == c.SealKey && o.copy.Drives == c.Drives && o.copy.Retired == c.Retired {
+			return o.copy, saved, nil
+		}
+	}
+	c.Sealed = k.Seal(plain, copyPurpose(p.store))
+	return c, saved, nil
+}
+
+// next returns the file that a drive should have. have is the number of drives that have a share of the current split,
+// and known are the copy keys whose copies were taken over. Older shares and copies are removed when all drives have
+// the new ones. If drives are replaced while another one is down, an older share is also removed before it could leave
+// the store as the last one that its split needs, provided that the current split can spare a drive.
+func (p *sharePlan) next(old *shareFile, id storage.DriveID, c shareCopy, have int, known map[string]bool) *shareFile {
+	at, _ := slices.BinarySearchFunc(p.drives, id, func(a, b storage.DriveID) int { return bytes.Compare(a[:], b[:]) })
+	need, split := majority(len(p.drives)), splitName(c.Key, p.drives)
+	c.Shares = []driveShare{{split, len(p.drives), need, copyKey(p.secrets[0]).Share(DeriveKey(p.secrets[0], "cairn: shares, 1 "+split), need, uint16(at+1))}}
+	out := &shareFile{Store: p.store, Node: p.node, Copies: []shareCopy{c}}
+	if old == nil {
+		return out
+	}
+	all := have >= len(p.drives)
+	needed := func(s driveShare) bool {
+		// The only drive of a store has the whole key: that must not stay there until a drive that is down is back.
+		return s.Split != split && !all && (s.Need > 1 || have < need)
+	}
+	for _, o := range old.Copies {
+		switch {
+		case o.Key == c.Key:
+			newer, left := len(p.drives), 0 // at least so many drives have left since the split
+			for _, s := range o.Shares {    // the newest first
+				if s.Split != split && s.Drives >= newer {
+					left += max(1, s.Drives-newer)
+				}
+				newer = s.Drives
+				if addsUp := left > 0 && left >= s.Need-1 && s.Drives == len(p.drives); needed(s) && (!addsUp || have <= need) {
+					out.Copies[0].Shares = append(out.Copies[0].Shares, s)
+				}
+			}
+		case !all || !known[o.Key]:
+			out.Copies = append(out.Copies, o)
+		}
+	}
+	return out
+}
+
+// former reports whether the file has more than the current copy with its share.
+func (f *shareFile) former() bool { return len(f.Copies) > 1 || len(f.Copies[0].Shares) > 1 }
+
+// Drive is a *drive.Drive.
+type Drive interface {
+	ID() storage.DriveID
+	Dir() string
+	FS() vfsx.FS // leads to this drive
+	Check() error
+}
+
+// written is the result of write.
+type written struct {
+	drives []storage.DriveID // that have the current share and copy
+	former bool              // some have older ones as well
+	saved  savedFiles
+	count  int64 // files that were changed
+}
+
+// write updates the drives to the plan. have: see next.
+func (p *sharePlan) write(fs vfsx.FS, drives []Drive, have int) (out written, err error) {
+	var dirs []string
+	for _, d := range drives {
+		dirs = append(dirs, d.Dir())
+	}
+	files := readShares(fs, dirs)
+	files = slices.DeleteFunc(files, func(f *shareFile) bool { return f.Store != p.store })
+	found := openCopies(files, nil, p.secrets, p.own)
+	known := map[string]bool{}
+	for _, o := range found {
+		known[o.copy.Key] = true
+	}
+	c, saved, err := p.current(files, found)
+	if err != nil {
+		return out, err
+	}
+	out.saved = saved
+	for _, d := range drives {
+		if !slices.Contains(p.drives, d.ID()) {
+			continue
+		}
+		werr := UpdateDriveFile(d, sharesName, sharesBytesMax, func(old []byte) ([]byte, error) {
+			f, err := decodeShares(old)
+			if errs.Is(err, errs.NotImplemented) {
+				return nil, err
+			}
+			if err != nil || f.Store != p.store {
+				f = nil
+			}
+			next := p.next(f, d.ID(), c, have, known)
+			out.former = out.former || next.former()
+			b, err := next.encode()
+			if !bytes.Equal(b, old) {
+				out.count++
+			}
+			return b, err
+		})
+		if err = errors.Join(err, werr); werr == nil {
+			out.drives = append(out.drives, d.ID())
+		}
+	}
+	return out, err
+}
+
+// Keeper is the worker that stores, on every drive of this node, its share and a copy of the data directory's
+// secret files.
+type Keeper struct {
+	cfg    Config
+	export atomic.Pointer[exportState]
+	sum    [sha256.Size]byte // of the plan that was carried out last
+	drives []Drive           // on which
+	asked  time.Time         // when the other nodes were asked last
+	state  atomic.Pointer[shareState]
+}
+
+// shareState is the progress of the shares.
+type shareState struct {
+	split  string              // the current one; "": not all drives of this node have their shares
+	need   int                 // number of shares that restore the copy key
+	drives int                 // that get a share
+	here   int                 // drives of this node that have it
+	have   int                 // drives of all nodes that had it when the files were written last
+	former bool                // drives of this node have older shares or copies as well
+	keys   map[string][][]byte // see savedFiles
+}
+
+// NewKeeper returns a Keeper that knows nothing about the drives until its first step.
+func NewKeeper(cfg Config) *Keeper {
+	k := &Keeper{cfg: cfg}
+	k.state.Store(&shareState{})
+	return k
+}
+
+// Name implements worker.Worker.
+func (*Keeper) Name() string { return "key shares" }
+
+// Step implements worker.Worker.
+func (k *Keeper) Step(ctx context.Context) (done int64, more bool, err error) {
+	p, err := k.sharePlan()
+	if err != nil || p == nil {
+		return 0, false, err
+	}
+	var drives []Drive
+	for _, d := range k.cfg.Controller.Drives() {
+		if d.Failed() == nil {
+			drives = append(drives, d)
+		}
+	}
+	slices.SortFunc(drives, func(a, b Drive) int { x, y := a.ID(), b.ID(); return bytes.Compare(x[:], y[:]) })
+	return k.carryOut(k.cfg.FS, p, drives, func(split string) int { return k.others(ctx, split) })
+}
+
+// carryOut updates the drives to the plan, if the plan or the drives have changed. Older shares are removed in a later
+// call, when enough drives have the new ones: others returns how many drives of other nodes do.
+func (k *Keeper) carryOut(fs vfsx.FS, p *sharePlan, drives []Drive, others func(split string) int) (done int64, more bool, err error) {
+	sum, err := p.sum()
+	if err != nil {
+		return 0, false, err
+	}
+	was, have := k.state.Load(), 0
+	same := sum == k.sum && slices.Equal(drives, k.drives)
+	if same && was.former {
+		have = was.here
+		if was.split != "" && p.here < len(p.drives) {
+			have += others(was.split)
+		}
+	}
+	if same && have <= was.have {
+		return 0, false, nil
+	}
+	out, err := p.write(fs, drives, have)
+	if k.sum, k.drives = sum, drives; err != nil {
+		k.drives = nil // the next step tries again
+	}
+	now := &shareState{need: majority(len(p.drives)), drives: len(p.drives), here: len(out.drives), have: have, former: out.former, keys: out.saved.Keys}
+	if now.here == p.here {
+		now.split = splitName(kms.Fingerprint(copyKey(p.secrets[0])), p.drives)
+	}
+	k.state.Store(now)
+	return out.count, !same && now.former, err
+}
+
+// sharesAskEvery is how often the other nodes are asked for their progress, while older shares wait for them.
+const sharesAskEvery = time.Minute
+
+// others returns how many drives of other nodes have their share of a split. It asks them only now and then, and
+// returns 0 in between.
+func (k *Keeper) others(ctx context.Context, split string) (have int) {
+	if time.Since(k.asked) < sharesAskEvery {
+		return 0
+	}
+	k.asked = time.Now()
+	t := k.cfg.Controller.Topology()
+	all := k.cfg.NodeReports(ctx, t)
+	for _, d := range t.SortedDrives() {
+		if l := all[d.Node]; l != nil && d.Node != k.cfg.Self && l.Shares == split {
+			have++
+		}
+	}
+	return have
+}
+
+// OldSharesWarning returns a warning if drives of this node must keep older shares until a drive that is down returns.
+func (k *Keeper) OldSharesWarning(t *cluster.Topology) string {
+	if !k.state.Load().former || t.AllDrivesUp() {
+		return ""
+	}
+	return "They stay until the drives that are down have returned or were replaced. Until then, drives that you remove can add up to the store's key: erase them before you give them away"
+}
+
+// FormerKeys returns all keys that were ever used for a purpose, as far as the drives remember them: an old backup may
+// need them. A single-node store has its keys in a file. Those of a cluster are derived from the keys that seal its CA.
+func (k *Keeper) FormerKeys(file, label string) (keys []seal.Key) {
+	known := k.state.Load().keys
+	for _, key := range known[file] {
+		keys = append(keys, seal.Key(key))
+	}
+	for _, secret := range known[sealsName] {
+		keys = append(keys, DeriveKey(secret, label))
+	}
+	return keys
+}
+
+// CurrentSplit returns the name of the current split, or "" unless all drives of this node have their shares of it.
+func (k *Keeper) CurrentSplit() string { return k.state.Load().split }
+
+// Holds reports whether all drives of this node have a copy of a key from the named file.
+func (k *Keeper) Holds(file string, key seal.Key) bool {
+	s := k.state.Load()
+	return s.split != "" && slices.ContainsFunc(s.keys[file], func(b []byte) bool { return bytes.Equal(b, key[:]) })
+}

@@ -1,0 +1,116 @@
+package escrow
+
+import (
+	"crypto/hmac"
+	"crypto/rand"
+	"crypto/sha256"
+	"errors"
+	"io"
+	iofs "io/fs"
+	"log/slog"
+	"path/filepath"
+
+	"cairn/cluster/seal"
+	"cairn/server/config"
+	"cairn/storage/errs"
+	"cairn/storage/vfsx"
+)
+
+// IdentityFile is the secret file in the data directory with a node's certificate and keys.
+const IdentityFile = "node.pem"
+
+// KeyFile is a file with a key in the data directory of a single-node store, and what to do if the file is damaged or
+// missing.
+type KeyFile struct{ Name, damaged, missing string }
+
+// UsersKey is the key of the users' secrets in a single-node store. In a cluster, it is derived from the key that seals
+// the CA.
+func UsersKey() KeyFile {
+	return KeyFile{
+		Name:    "identities.key",
+		damaged: "the key of the users' secrets is damaged: restore the file in the data directory",
+		missing: "the key of the users' secrets is not in the data directory: restore the file",
+	}
+}
+
+// UsersKeyLabel distinguishes that key from others that are derived from the same secret.
+const UsersKeyLabel = "cairn: secrets of identities, 1"
+
+// MetadataKey is the key that seals the keys of metadata files if the operator provides no seal key. Each node has its
+// own: there is no metadata yet that could contain it.
+func MetadataKey() KeyFile {
+	return KeyFile{
+		Name:    "metadata.key",
+		damaged: "the key of the encrypted metadata is damaged: restore the file in the data directory",
+		missing: "the key of the encrypted metadata is not in the data directory: restore the file, or give the seal key",
+	}
+}
+
+// EventsKey is the key of the event targets' secrets in a single-node store.
+func EventsKey() KeyFile {
+	return KeyFile{
+		Name:    "events.key",
+		damaged: "the key of the targets' secrets is damaged: restore the file in the data directory, or remove it and configure the targets again with --replace",
+		missing: "the key of the targets' secrets is not in the data directory: restore the file, or configure the targets again with --replace",
+	}
+}
+
+// LoadKey reads a key. If create is set and there is none, it comes from the copies on the drives, or is generated if
+// these prove that there never was one. Calls for one data directory must not overlap.
+func LoadKey(fs vfsx.FS, cfg *config.Config, log *slog.Logger, of KeyFile, create bool) (seal.Key, error) {
+	k, err := ReadKey(fs, cfg, of)
+	if !create || !errs.Is(err, errs.NotFound) {
+		return k, err
+	}
+	if err := RestoreAtStart(fs, cfg, log); err != nil {
+		return k, err
+	}
+	if k, err = ReadKey(fs, cfg, of); !errs.Is(err, errs.NotFound) {
+		return k, err
+	}
+	if err := neverMade(fs, cfg, of.Name); err != nil {
+		return k, err
+	}
+	rand.Read(k[:]) // never fails
+	if err := CreateKeyFile(fs, cfg.DataDir, of.Name, k[:]); err != nil {
+		return k, err
+	}
+	return ReadKey(fs, cfg, of)
+}
+
+// ReadKey reads a key. Errors: NotFound, Corrupt.
+func ReadKey(fs vfsx.FS, cfg *config.Config, of KeyFile) (k seal.Key, err error) {
+	b, err := ReadKeyFile(fs, filepath.Join(cfg.DataDir, of.Name))
+	switch {
+	case err == nil && len(b) == len(k):
+		return seal.Key(b), nil
+	case err == nil:
+		return k, errs.New(errs.Corrupt, "seal key", of.Name, of.damaged)
+	case errors.Is(err, iofs.ErrNotExist):
+		return k, errs.New(errs.NotFound, "seal key", of.Name, of.missing)
+	}
+	return k, errs.Wrap(errs.Other, "seal key", of.Name, err)
+}
+
+// DeriveKey returns the key for the purpose label that is derived from secret.
+func DeriveKey(secret []byte, label string) seal.Key {
+	h := hmac.New(sha256.New, secret)
+	h.Write([]byte(label))
+	return seal.Key(h.Sum(nil))
+}
+
+// smallMax limits the size of files that are read completely.
+const smallMax = 64 << 10
+
+// ReadKeyFile reads a key or certificate file.
+func ReadKeyFile(fs vfsx.FS, path string) ([]byte, error) { return readWhole(fs, path, smallMax) }
+
+// readWhole reads a file, but not more than the given number of bytes.
+func readWhole(fs vfsx.FS, path string, most int64) ([]byte, error) {
+	f, err := fs.Open(path)
+	if err != nil {
+		return nil, err
+	}
+	defer f.Close()
+	return io.ReadAll(io.LimitReader(f, most))
+}

@@ -1,0 +1,275 @@
+package reports
+
+import (
+	"cmp"
+	"context"
+	"math"
+	"slices"
+
+	"github.com/cockroachdb/pebble/v2"
+
+	"cairn/cluster/rangestate"
+	"cairn/cluster/sysstate"
+	"cairn/proto/metapb"
+	"cairn/server/monitoring/overview"
+	"cairn/server/status"
+	"cairn/storage"
+)
+
+// usagePage is how many buckets' counters are added up in one step.
+const usagePage = 500
+
+// Usage calls fn with the usage of each bucket, in the order of their creation, and then with the usage of all deleted
+// buckets, if any. With a name, it calls fn with that bucket only. It returns the totals of all calls. An error from fn
+// ends it. Errors: NoSuchBucket; Unavailable if a range cannot be read.
+func (rep *Reporter) Usage(ctx context.Context, name string, fn func(*status.BucketUsage) error) (total status.UsageTotal, err error) {
+	if total, err = rep.sumUsage(ctx, name, fn); err == nil && name == "" {
+		total.Drives = rep.driveUse(ctx)
+	}
+	return total, err
+}
+
+// sumUsage is Usage without the numbers of the drives.
+func (rep *Reporter) sumUsage(ctx context.Context, name string, fn func(*status.BucketUsage) error) (total status.UsageTotal, err error) {
+	u := usage{rep: rep, drives: rep.onDrives(), total: map[storage.StorageClass]*status.ClassUsage{}, fn: fn}
+	if name != "" {
+		row, err := rep.Meta.BucketNamed(ctx, name)
+		if err != nil {
+			return total, err
+		}
+		if err := u.window(ctx, storage.BucketID(row.Id), storage.BucketID(row.Id), []*metapb.SysBucket{row}); err != nil {
+			return total, err
+		}
+	} else if err := u.all(ctx); err != nil {
+		return total, err
+	}
+	return status.UsageTotal{Buckets: u.buckets, Day: rep.Day.String(), Classes: sortedUsage(u.total)}, nil
+}
+
+// usage is one calculation of the usage. Its memory does not grow with the number of buckets.
+type usage struct {
+	rep     *Reporter
+	drives  func(storage.StorageClass, uint64) int64
+	fn      func(*status.BucketUsage) error
+	buckets int64
+	total   map[storage.StorageClass]*status.ClassUsage
+	deleted map[storage.StorageClass]*metapb.CounterRow
+}
+
+func (u *usage) all(ctx context.Context) error {
+	for first := storage.BucketID(0); ; {
+		var page []*metapb.SysBucket
+		err := u.rep.ReadSystem(ctx, func(r pebble.Reader) (err error) {
+			page, err = sysstate.AllBuckets(r, max(first, 1)-1, usagePage)
+			return err
+		})
+		if err != nil {
+			return err
+		}
+		last := storage.BucketID(math.MaxUint64)
+		if len(page) == usagePage {
+			last = storage.BucketID(page[len(page)-1].Id)
+		}
+		if err := u.window(ctx, first, last, page); err != nil {
+			return err
+		}
+		if last == math.MaxUint64 {
+			break
+		}
+		first = last + 1
+	}
+	if len(u.deleted) == 0 {
+		return nil
+	}
+	return u.tell(&status.BucketUsage{Deleted: true}, u.deleted)
+}
+
+// window adds up the counters of the buckets with IDs from first to last. Buckets that are not listed were deleted.
+func (u *usage) window(ctx context.Context, first, last storage.BucketID, listed []*metapb.SysBucket) error {
+	sums := map[storage.BucketID]map[storage.StorageClass]*metapb.CounterRow{}
+	err := u.rep.Meta.Pass(ctx, func() error {
+		clear(sums)
+		return u.sum(ctx, first, last, sums)
+	})
+	if err != nil {
+		return err
+	}
+	for id, classes := range sums {
+		if _, ok := slices.BinarySearchFunc(listed, id, func(b *metapb.SysBucket, id storage.BucketID) int { return cmp.Compare(b.Id, uint64(id)) }); ok {
+			continue
+		}
+		for class, row := range classes {
+			u.gone(class, row)
+		}
+	}
+	for _, b := range listed {
+		if b.State == metapb.BucketState_BUCKET_CREATING {
+			continue
+		}
+		u.buckets++
+		if err := u.tell(&status.BucketUsage{Bucket: b.Name}, sums[storage.BucketID(b.Id)]); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// sum adds the counters of all ranges for the buckets with IDs from first to last to sums.
+func (u *usage) sum(ctx context.Context, first, last storage.BucketID, sums map[storage.BucketID]map[storage.StorageClass]*metapb.CounterRow) error {
+	for _, g := range u.rep.Meta.AllRanges() {
+		var counters []rangestate.Counter
+		err := u.rep.Meta.ReadGroup(ctx, g.ID, func(v rangestate.Reader) (err error) {
+			counters, err = v.CountersOf(first, last)
+			return err
+		})
+		if err != nil {
+			return err
+		}
+		for _, k := range counters {
+			if sums[k.Bucket] == nil {
+				sums[k.Bucket] = map[storage.StorageClass]*metapb.CounterRow{}
+			}
+			add(sums[k.Bucket], k.Class, k.Row)
+		}
+	}
+	return nil
+}
+
+// gone adds up the counters of buckets that are not listed. If such a bucket contains anything, it was not deleted, but
+// is newer than the list. After a split, both sides may have counters of a deleted bucket. These cancel each other out
+// when all ranges have been added.
+func (u *usage) gone(class storage.StorageClass, row *metapb.CounterRow) {
+	if row.Objects != 0 || row.Versions != 0 || row.Markers != 0 || row.Uploads != 0 || row.SizeVT() == 0 {
+		return
+	}
+	if u.deleted == nil {
+		u.deleted = map[storage.StorageClass]*metapb.CounterRow{}
+	}
+	add(u.deleted, class, row)
+}
+
+func add(sums map[storage.StorageClass]*metapb.CounterRow, class storage.StorageClass, row *metapb.CounterRow) {
+	if sums[class] == nil {
+		sums[class] = &metapb.CounterRow{}
+	}
+	rangestate.AddCounters(sums[class], row)
+}
+
+// tell calls fn and adds the usage to the total.
+func (u *usage) tell(b *status.BucketUsage, sums map[storage.StorageClass]*metapb.CounterRow) error {
+	b.Classes = []status.ClassUsage{}
+	for class, row := range sums {
+		if row.SizeVT() == 0 {
+			continue
+		}
+		k := u.rep.classUsage(class, row, u.drives)
+		if u.total[class] == nil {
+			u.total[class] = &status.ClassUsage{Class: string(class)}
+		}
+		u.total[class].Add(&k)
+		b.Classes = append(b.Classes, k)
+	}
+	slices.SortFunc(b.Classes, byClass)
+	return u.fn(b)
+}
+
+// classUsage converts counters to the usage of a class. It estimates the bytes on drives as for large data.
+func (rep *Reporter) classUsage(class storage.StorageClass, row *metapb.CounterRow, drives func(storage.StorageClass, uint64) int64) status.ClassUsage {
+	const sample = 1 << 30
+	factor := float64(drives(class, sample)) / sample
+	return status.ClassUsage{
+		Class: string(class), Objects: row.Objects, Versions: row.Versions, Markers: row.Markers, Bytes: row.Bytes, Uploads: row.Uploads,
+		UploadBytes: row.UploadBytes, DriveBytes: int64(factor * float64(row.Bytes+row.UploadBytes)),
+		EarlyByteDays: rep.byteDays(row), RestoredBytes: row.RestoredBytes,
+	}
+}
+
+func byClass(a, b status.ClassUsage) int {
+	rank := func(c string) int {
+		if i := slices.Index(overview.Classes(), storage.StorageClass(c)); i >= 0 {
+			return i
+		}
+		return len(overview.Classes())
+	}
+	return cmp.Or(cmp.Compare(rank(a.Class), rank(b.Class)), cmp.Compare(a.Class, b.Class))
+}
+
+func sortedUsage(sums map[storage.StorageClass]*status.ClassUsage) []status.ClassUsage {
+	out := make([]status.ClassUsage, 0, len(sums))
+	for _, k := range sums {
+		out = append(out, *k)
+	}
+	slices.SortFunc(out, byClass)
+	return out
+}
+
+// driveUse returns the space that is used on the drives, as reported by all nodes.
+func (rep *Reporter) driveUse(ctx context.Context) *status.DriveUse {
+	out := &status.DriveUse{}
+	for _, d := range rep.Drives(ctx) {
+		if d.BytesTotal == 0 {
+			out.Silent++
+		}
+		out.Live += d.BytesLive
+		out.Dead += d.BytesDead
+	}
+	return out
+}
+
+// BucketUsage returns the usage of every bucket if there are at most max. If there are more, ok is false.
+func (rep *Reporter) BucketUsage(ctx context.Context, max int) (out []status.BucketUsage, ok bool, err error) {
+	var n int64
+	err = rep.Meta.System(ctx, func(r sysstate.Reader) (err error) {
+		n, err = r.CountBuckets()
+		return err
+	})
+	if err != nil || n > int64(max) {
+		return nil, false, err
+	}
+	seen := map[string]bool{} // a bucket that was deleted and recreated in the meantime may appear twice
+	_, err = rep.sumUsage(ctx, "", func(b *status.BucketUsage) error {
+		if !b.Deleted && !seen[b.Bucket] {
+			seen[b.Bucket] = true
+			out = append(out, *b)
+		}
+		return nil
+	})
+	return out, err == nil, err
+}
+
+// Totals sums the counters of all ranges.
+func (rep *Reporter) Totals(ctx context.Context) (u status.Usage) {
+	sums, read := map[storage.StorageClass]*metapb.CounterRow{}, 0
+	for _, g := range rep.Meta.AllRanges() {
+		var counters []rangestate.Counter
+		err := rep.Meta.ReadGroup(ctx, g.ID, func(v rangestate.Reader) (err error) {
+			counters, err = v.Counters()
+			return err
+		})
+		if err != nil {
+			u.Partial = true
+			continue
+		}
+		read++
+		for _, k := range counters {
+			u.Objects += k.Row.Objects
+			u.Bytes += k.Row.Bytes
+			add(sums, k.Class, k.Row)
+		}
+	}
+	drives := rep.onDrives()
+	for class, row := range sums {
+		u.Classes = append(u.Classes, rep.classUsage(class, row, drives))
+	}
+	slices.SortFunc(u.Classes, byClass)
+	if err := rep.Meta.System(ctx, func(r sysstate.Reader) (err error) {
+		u.Buckets, err = r.CountBuckets()
+		return err
+	}); err != nil {
+		u.Unknown = append(u.Unknown, "buckets")
+	}
+	if read == 0 {
+		u.Unknown = append(u.Unknown, "objects")
+	}
+	return u
+}

@@ -1,0 +1,127 @@
+package recovery
+
+import (
+	"context"
+	"crypto/rand"
+	"fmt"
+	"time"
+
+	"cairn/cluster"
+	"cairn/cluster/rangestate"
+	"cairn/proto/metapb"
+	"cairn/storage"
+	"cairn/storage/errs"
+	"cairn/storage/retry"
+)
+
+// A recovery must leave every key in exactly one range. This file compares the bounds that the remaining copies will
+// have at the ends of their logs with those that the system group has recorded. Either may be ahead of the other.
+
+// catchUp gives r the current topology if a range is the next group to continue. A system group that has just continued
+// must first replay its log, which may contain splits and merges.
+func (s *survivors) catchUp(ctx context.Context, r *assessment) error {
+	if groups := r.plan().Groups; len(groups) == 0 || groups[0].ID == uint64(cluster.SystemGroup) {
+		return nil
+	}
+	for s.renew(ctx) != nil {
+		if !retry.Sleep(ctx, 200*time.Millisecond) {
+			return errs.Newf(errs.Unavailable, "recover", "", "group %d of the metadata finds no leader yet: repeat the command to continue", cluster.SystemGroup)
+		}
+	}
+	r.t = s.topology()
+	r.remember()
+	return nil
+}
+
+// absorbed returns the ranges that the newest copy of another range has taken over, although the topology does not show
+// that yet.
+func (r *assessment) absorbed() map[cluster.GroupID]bool {
+	unpublished := func(d *metapb.RangeDescriptor) bool {
+		return d.GetAbsorbed() != 0 && !r.t.Merged(cluster.GroupID(d.Absorbed))
+	}
+	gone := map[cluster.GroupID]bool{}
+	for _, n := range r.nodes {
+		for id, o := range n.Outlooks {
+			d := o.GetRange()
+			if !unpublished(d) {
+				continue
+			}
+			if left, _, _, _ := r.of(cluster.GroupID(d.Group)); len(left) == 0 || left[0].ID != id {
+				continue
+			}
+			gone[cluster.GroupID(d.Absorbed)] = true
+			for _, g := range r.within(d) { // the topology may lack several merges
+				gone[g] = true
+			}
+		}
+	}
+	return gone
+}
+
+// within returns the recorded ranges that begin inside the bounds of a descriptor, after its start.
+func (r *assessment) within(d *metapb.RangeDescriptor) (all []cluster.GroupID) {
+	b := rangestate.Bounds(d.Start, d.End)
+	for id, g := range r.t.Groups {
+		if id != cluster.SystemGroup && g.Bounds.Start != b.Start && b.Contains(g.Bounds.Start) {
+			all = append(all, id)
+		}
+	}
+	return all
+}
+
+// outdatedBounds returns why a range cannot continue with a copy, or "" if it can.
+func (r *assessment) outdatedBounds(id cluster.GroupID, s standing) string {
+	rec, d, next := r.t.Groups[id], s.outlook.GetRange(), s.outlook.GetFrozen()
+	split := d == nil && s.gen < rec.Generation // without its bounds, any later generation may be a split
+	if d != nil {
+		absorbed := r.absorbed()
+		for _, g := range r.within(d) {
+			split = split || !absorbed[g]
+		}
+	}
+	switch {
+	case split:
+		return fmt.Sprintf("the newest copy of group %d is from before the range was last split, so it would serve keys that now belong to another range: bring back one of the others, or restore its data from a backup", id)
+	case s.gen >= rec.Generation || r.lacksOnlyMerge(id, s):
+		return ""
+	// A range that continues without a recorded merge would release the frozen rows, which may be the last copy.
+	case rangestate.Bounds(d.Start, d.End) != rec.Bounds || next != nil && r.t.Merged(cluster.GroupID(next.Group)):
+		return fmt.Sprintf("the newest copy of group %d is from before the range took over the next one, so it lacks some of its keys: bring back one of the others, or restore its data from a backup", id)
+	}
+	return ""
+}
+
+// lacksOnlyMerge reports whether a copy gets the recorded bounds by taking over a frozen range on its drive.
+func (r *assessment) lacksOnlyMerge(id cluster.GroupID, s standing) bool {
+	rec, op := r.t.Groups[id], s.outlook.GetMerge()
+	return op != nil && r.t.Merged(cluster.GroupID(op.Right)) && s.gen+1 == rec.Generation &&
+		rangestate.Bounds(s.outlook.Range.Start, s.outlook.Frozen.End) == rec.Bounds
+}
+
+// toRecordedBounds returns the commands that bring a copy to the recorded generation of its range, if it lacks steps of
+// merges. Below that generation, its later splits and merges would not be published.
+func (r *assessment) toRecordedBounds(id cluster.GroupID, s standing) (commands [][]byte, err error) {
+	var missing []*metapb.RangeCommand
+	switch recorded := r.t.Groups[id].Generation; {
+	case s.outlook == nil || s.gen >= recorded:
+	case r.lacksOnlyMerge(id, s):
+		op := s.outlook.Merge.CloneVT()
+		op.ConfigIndex = s.end.Index + 1 // see multiraft.Host.Recover
+		missing = append(missing, &metapb.RangeCommand{Op: &metapb.RangeCommand_Merge{Merge: op}})
+	default:
+		if f := s.outlook.Range.Frozen; f != nil { // only a thaw leads to a later generation
+			missing = append(missing, &metapb.RangeCommand{Op: &metapb.RangeCommand_Thaw{Thaw: &metapb.ThawOp{Into: f.Into, IntoGeneration: f.IntoGeneration}}})
+		}
+		missing = append(missing, &metapb.RangeCommand{Op: &metapb.RangeCommand_SettleMerge{SettleMerge: &metapb.SettleMergeOp{Generation: recorded - 1}}})
+	}
+	for _, cmd := range missing {
+		cmd.Version, cmd.Id = uint32(r.t.Format), make([]byte, len(storage.CommandID{}))
+		_, _ = rand.Read(cmd.Id) // never fails
+		b, err := cmd.MarshalVT()
+		if err != nil {
+			return nil, err
+		}
+		commands = append(commands, b)
+	}
+	return commands, nil
+}

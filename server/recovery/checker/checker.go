@@ -1,0 +1,136 @@
+// Package checker runs the checks of package verify on a running store: on request, and periodically for the metadata.
+// It adds the checks that need the store's services: of buckets, identities and keys.
+package checker
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"slices"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2"
+
+	"cairn/cluster"
+	"cairn/cluster/controller"
+	"cairn/cluster/metaclient"
+	"cairn/cluster/metarpc"
+	"cairn/cluster/multiraft"
+	"cairn/cluster/plan"
+	"cairn/cluster/rpc"
+	"cairn/proto/metapb"
+	"cairn/proto/nodepb"
+	"cairn/s3api/objects"
+	"cairn/server/monitoring/overview"
+	"cairn/server/recovery/backup"
+	"cairn/server/recovery/verify"
+	"cairn/server/status"
+	"cairn/storage"
+	"cairn/storage/chunkio"
+	"cairn/storage/drive"
+	"cairn/storage/errs"
+	"cairn/storage/repair"
+)
+
+// Checker checks one store.
+type Checker struct {
+	Node
+	Meta     *metaclient.Client
+	Chunks   *chunkio.Plane
+	Objects  *objects.Store
+	Damage   *repair.DamageRegistry
+	Findings *overview.Findings
+	Secrets  Secrets
+	Now      func() time.Time
+
+	Refers       repair.Referrer
+	Store        func(storage.DriveID) storage.ShardStore
+	ReadSystem   func(context.Context, func(pebble.Reader) error) error // reads the system group on any node
+	RangeFrom    func(context.Context, *backup.Pos) (cluster.GroupID, error)
+	EachRow      func(context.Context, cluster.GroupID, func(key, value []byte) error) error
+	IsEmpty      func(context.Context, *cluster.PG) bool
+	VerifyImport func(context.Context, *status.Report)
+}
+
+// Node is this node's access to the drives and metadata replicas of all nodes.
+type Node struct {
+	Self       cluster.NodeID
+	Controller *controller.Controller
+	Groups     *multiraft.Host
+	Peers      *rpc.Client     // nil in a single-node store
+	Router     *metarpc.Router // nil in a single-node store
+	Logger     *slog.Logger
+}
+
+// Verify runs the checker over the whole store, see package verify. Its findings are remembered until they are
+// repaired. With mend, missing and corrupt shards are rebuilt immediately; without it, nothing else is changed.
+func (c *Checker) Verify(ctx context.Context, mend bool, progress func(status.Progress)) (status.Report, error) {
+	ctx = chunkio.Background(ctx)
+	meta := c.newVerifier(mend)
+	cfg := verify.Config{
+		Topology: c.Controller.Topology, Renew: c.Controller.Renew, Meta: meta, Others: meta.others,
+		Now: c.Now, Progress: progress, BucketName: c.Meta.BucketNames(ctx), Lead: meta.lead,
+		Empty: func(pg *cluster.PG) bool { return c.IsEmpty(ctx, pg) }, Outgrown: plan.Outgrown, Keeps: c.Meta.Keeps,
+	}
+	for _, d := range c.Controller.Drives() {
+		cfg.Drives = append(cfg.Drives, verify.Drive{ID: d.ID(), Path: d.Dir(), Store: d, Scan: scanner(d)})
+	}
+	if c.Peers != nil {
+		cfg.Drives = append(cfg.Drives, c.drivesElsewhere()...)
+	}
+	known, drives := c.Damage, repair.DrivesOf(c.Controller.Topology())
+	cfg.OnBad = func(owner storage.Owner, ref *metapb.ChunkRef, _, index int, drive storage.DriveID, err error) {
+		known.Found(repair.Damage{Owner: owner, Chunk: storage.ChunkID(ref.Id), Shards: 1 << index, Why: err.Error()})
+		if errs.Is(err, errs.Corrupt) {
+			known.RecordCorruption(drive, storage.ChunkID(ref.Id), index)
+		}
+	}
+	cfg.OnLost = func(owner storage.Owner, ref *metapb.ChunkRef, why string) {
+		known.Found(repair.Damage{Owner: owner, Chunk: storage.ChunkID(ref.Id), Lost: true, Why: why})
+	}
+	if mend {
+		plane := known.ObserveRebuilds(c.Chunks)
+		cfg.Mend = func(ctx context.Context, owner storage.Owner, ref *metapb.ChunkRef, index int) error {
+			return plane.Rebuild(ctx, owner, ref, []int{index})
+		}
+		cfg.Replace = meta.replace
+	}
+	began := c.Now()
+	report, err := verify.Run(ctx, cfg)
+	if report == nil {
+		report = &status.Report{}
+	}
+	if err == nil && !slices.ContainsFunc(report.Problems, func(p status.Problem) bool { return p.Kind == verify.KindDrive }) {
+		known.Verified(began, drives)
+	}
+	known.Save(true)
+	if err == nil {
+		c.Findings.Set(began, report.Problems)
+		c.VerifyImport(ctx, report) // an import has its own alarms
+	}
+	return *report, err
+}
+
+// setReplicaAside has the node of a replica set a copy of it aside.
+func (c *Checker) setReplicaAside(ctx context.Context, r verify.Replica) error {
+	node := c.Controller.Topology().Drives[r.Drive].Node
+	if c.Peers == nil || node == c.Self {
+		return c.Groups.SetAside(r.ID)
+	}
+	conn, err := c.Peers.Conn(node, rpc.Meta)
+	if err == nil {
+		_, err = nodepb.NewStatusClient(conn).SetAside(ctx, &nodepb.SetAsideRequest{Replica: string(r.ID)})
+	}
+	return err
+}
+
+// scanner returns a function that reads a drive's frames as the checker needs them.
+func scanner(d *drive.Drive) func(context.Context, func(verify.Frame) error) error {
+	return func(ctx context.Context, fn func(verify.Frame) error) error {
+		return d.Scan(ctx, func(f drive.FrameInfo) error {
+			return fn(verify.Frame{
+				Header: f.Header, Bytes: f.Payload, Where: fmt.Sprintf("extent %d offset %d", f.Extent, f.Off), Err: f.Err,
+			})
+		})
+	}
+}

@@ -1,0 +1,44 @@
+package recovery
+
+import (
+	"slices"
+	"testing"
+
+	"cairn/cluster"
+	"cairn/cluster/metarpc"
+	"cairn/cluster/multiraft"
+	"cairn/storage"
+	"cairn/storage/errs"
+)
+
+// Without a name in the plan, 'cairn recover' could only repeat the plan.
+func TestPlanNamesAVoterThatTheTopologyLacks(t *testing.T) {
+	replicas := []multiraft.ReplicaStatus{
+		{ID: "g1-here", Drive: storage.DriveID{1}, Member: true, Voter: true, State: multiraft.ReplicaRunning},
+		{ID: "g1-new", Member: true, Voter: true, State: multiraft.ReplicaAway},
+	}
+	r := &assessment{t: &cluster.Topology{}, nodes: map[cluster.NodeID]metarpc.Standing{"a1": {
+		Groups: []multiraft.GroupStatus{{Group: cluster.SystemGroup, Replicas: replicas}},
+		Ends:   map[cluster.ReplicaID]multiraft.End{"g1-here": {Term: 1, Index: 1}},
+	}}}
+	plan := r.plan()
+	if _, err := r.next(plan, plan.Lost, true); err != nil || !slices.Equal(plan.Lost, []string{"g1-new"}) {
+		t.Errorf("the plan names %q: %v", plan.Lost, err)
+	}
+	// While other groups were in the plan, it named only their drives.
+	if _, err := r.next(plan, []string{"/disk1"}, false); err != nil {
+		t.Errorf("want a recovery that has begun to continue, got %v", err)
+	}
+	if _, err := r.next(plan, []string{"/disk1"}, true); err == nil {
+		t.Error("want no recovery to begin with other names than the plan has")
+	}
+}
+
+func TestANodeThatDeniesAccessCannotBeNamedAsLost(t *testing.T) {
+	for _, denies := range []bool{false, true} {
+		r := &assessment{nodes: map[cluster.NodeID]metarpc.Standing{"b1": {Err: errs.New(errs.Unavailable, "status", "b1", ""), Denies: denies}}}
+		if why := r.agree([]string{"b1"}, []string{"b1"}, true); (len(why) > 0) != denies {
+			t.Errorf("with Denies=%v, the objections are %q, want one only if the node runs", denies, why)
+		}
+	}
+}

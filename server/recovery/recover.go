@@ -1,0 +1,449 @@
+// Package recovery brings a store back after it has lost metadata. It continues groups that have no majority, restores
+// backups, links restored objects to their data, and deletes what was kept for these cases when an operator asks.
+package recovery
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"cairn/cluster"
+	"cairn/cluster/controller"
+	"cairn/cluster/metarpc"
+	"cairn/cluster/multiraft"
+	"cairn/proto/metapb"
+	"cairn/proto/nodepb"
+	"cairn/server/recovery/checker"
+	"cairn/server/status"
+	"cairn/storage"
+	"cairn/storage/errs"
+	"cairn/storage/retry"
+)
+
+const (
+	standingWait = 3 * time.Second // for nodes to report the state of their replicas
+	recoverWait  = 2 * time.Minute // for groups to elect their leaders afterwards
+)
+
+// Coordinator recovers the metadata groups of a running store.
+type Coordinator struct {
+	checker.Node
+	Drives func(context.Context, *cluster.Topology) []status.Drive // as their nodes report them
+}
+
+// survivors are the processes that a recovery can ask: the nodes of a cluster, or the only process of a single-node
+// store, running or stopped.
+type survivors struct {
+	self      cluster.NodeID // "" in a single-node store
+	topology  func() *cluster.Topology
+	renew     func(ctx context.Context) error // makes topology return everything that the system group has recorded
+	standings func(ctx context.Context) map[cluster.NodeID]metarpc.Standing
+	// recover makes a replica its group's only voter; see multiraft.Host.Recover. With an empty ID, the node only learns
+	// which replicas never act again.
+	recover func(ctx context.Context, node cluster.NodeID, g cluster.GroupID, id cluster.ReplicaID, out []cluster.ReplicaID, commands ...[]byte) error
+	folder  func(cluster.Drive) string // names a drive of a single-node store; nil in a cluster
+}
+
+func (c *Coordinator) survivors() *survivors {
+	if c.Peers == nil {
+		s := sole(c.Groups, c.Controller.Topology, c.Controller.Folder)
+		s.renew = c.Controller.Renew
+		return s
+	}
+	return &survivors{
+		self:     c.Self,
+		topology: c.Controller.Topology,
+		renew:    c.Controller.Renew,
+		standings: func(ctx context.Context) map[cluster.NodeID]metarpc.Standing {
+			return c.Router.Standings(ctx, c.Controller.OtherNodes(), standingWait)
+		},
+		recover: c.Router.Recover,
+	}
+}
+
+// sole returns the only process of a single-node store.
+func sole(host *multiraft.Host, topology func() *cluster.Topology, folder func(cluster.Drive) string) *survivors {
+	return &survivors{
+		topology: topology,
+		standings: func(context.Context) map[cluster.NodeID]metarpc.Standing {
+			return map[cluster.NodeID]metarpc.Standing{soleNode(topology()): metarpc.StandingHere(host)}
+		},
+		recover: func(ctx context.Context, _ cluster.NodeID, g cluster.GroupID, id cluster.ReplicaID, out []cluster.ReplicaID, commands ...[]byte) error {
+			return host.Recover(ctx, g, id, out, commands...)
+		},
+		folder: folder,
+	}
+}
+
+// ask returns what the survivors know now.
+func (s *survivors) ask(ctx context.Context, memory *cluster.Memory) *assessment {
+	r := &assessment{t: s.topology(), self: s.self, nodes: s.standings(ctx), folder: s.folder, memory: memory}
+	r.remember()
+	return r
+}
+
+// Plan returns the metadata groups that have no quorum, and what is left of them.
+func (c *Coordinator) Plan(ctx context.Context) (status.RecoverPlan, error) {
+	r := c.survivors().ask(ctx, &cluster.Memory{})
+	return c.withRejected(ctx, r, r.plan()), nil
+}
+
+// withRejected adds the drives that are present, but rejected as old images. They are closed, so only the status of
+// their nodes tells them from missing ones.
+func (c *Coordinator) withRejected(ctx context.Context, r *assessment, plan status.RecoverPlan) status.RecoverPlan {
+	if len(plan.Groups) == 0 {
+		return plan
+	}
+	ctx, cancel := context.WithTimeout(ctx, standingWait)
+	defer cancel()
+	for _, d := range c.Drives(ctx, r.t) {
+		if id, err := storage.ParseDriveID(d.ID); err == nil && controller.SaysOldImage(d.Fault) {
+			plan.Rejected = append(plan.Rejected, r.place(id))
+		}
+	}
+	slices.Sort(plan.Rejected)
+	return plan
+}
+
+// Recover makes every group that has lost its majority continue with the newest remaining replica. lost names
+// everything that the plan lists as gone: with it, the operator vouches that this never returns. Recover may be
+// repeated, after an error and when everything is done. Errors: Conflict (the plan has changed, with the reason;
+// nothing is changed), Unavailable (a group has no leader yet: the same command continues).
+func (c *Coordinator) Recover(ctx context.Context, lost []string) (first status.RecoverPlan, err error) {
+	ctx, cancel := context.WithTimeout(ctx, recoverWait)
+	defer cancel()
+	from, memory := c.survivors(), c.Controller.Memory()
+	for round := 0; ; round++ {
+		r := from.ask(ctx, &memory)
+		if err := from.catchUp(ctx, r); err != nil {
+			return first, err
+		}
+		plan := r.plan()
+		if round == 0 {
+			first = c.withRejected(ctx, r, plan)
+		}
+		if len(plan.Groups) == 0 {
+			if waits := r.leaderless(); waits != 0 && round > 0 {
+				if !retry.Sleep(ctx, 200*time.Millisecond) {
+					return first, errs.Newf(errs.Unavailable, "recover", "", "group %d of the metadata finds no leader yet: repeat the command to continue", waits)
+				}
+				continue
+			}
+			return first, nil
+		}
+		g, err := r.next(plan, lost, round == 0) // the system group comes first, and a range before those that were split off it
+		if err != nil {
+			return first, err
+		}
+		if err := r.carryOut(ctx, from, cluster.GroupID(g.ID)); err != nil {
+			return first, err
+		}
+		c.Logger.Warn("metadata group continues with one replica", "group", g.ID, "drive", g.Left[0].Drive, "replica", g.Left[0].Replica, "lost", strings.Join(lost, ","))
+	}
+}
+
+// assessment is what is known about the groups at one moment.
+type assessment struct {
+	t      *cluster.Topology
+	self   cluster.NodeID // that asks; "" in a single-node store
+	nodes  map[cluster.NodeID]metarpc.Standing
+	folder func(cluster.Drive) string // names a drive of a single-node store
+	memory *cluster.Memory            // of all drives that were asked, and of what was recovered already
+	// blocked are groups of a stopped store that seem to have a majority and still prevent its start, each with the drives
+	// that the operator must give up.
+	blocked map[cluster.GroupID][]string
+	// unplaced means that the last plan names replicas as lost, because it knows none of their drives.
+	unplaced bool
+}
+
+// remember adds what the drives of all nodes remember, so that nothing is counted or assigned twice.
+func (r *assessment) remember() {
+	*r.memory = r.memory.Join(cluster.Memory{Era: cluster.EraOf(r.t.Version)})
+	for _, n := range r.nodes {
+		*r.memory = r.memory.Join(n.Memory)
+	}
+}
+
+// standing is a replica as its node reports it.
+type standing struct {
+	multiraft.ReplicaStatus
+	end     multiraft.End
+	gen     uint64               // of its range's bounds
+	outlook *nodepb.RangeOutlook // nil: the node does not report it
+}
+
+// groups returns the groups that are recorded or that any node has, except ranges that were merged into others.
+func (r *assessment) groups() []cluster.GroupID {
+	all := map[cluster.GroupID]bool{}
+	for id := range r.t.Groups {
+		all[id] = true
+	}
+	for _, n := range r.nodes {
+		for _, g := range n.Groups {
+			all[g.Group] = true
+		}
+	}
+	absorbed := r.absorbed()
+	maps.DeleteFunc(all, func(id cluster.GroupID, _ bool) bool { return r.t.Merged(id) || absorbed[id] })
+	return slices.Sorted(maps.Keys(all))
+}
+
+// of examines a group. It returns the replicas that are left, the newest first, the voters according to the newest one,
+// how many of these are available, and whether the group has a leader.
+func (r *assessment) of(id cluster.GroupID) (left []standing, voters []cluster.ReplicaID, there int, led bool) {
+	state := map[cluster.ReplicaID]multiraft.ReplicaState{}
+	config := map[cluster.ReplicaID][]cluster.ReplicaID{} // voters, as the node of a replica has them
+	for _, n := range r.nodes {
+		for _, g := range n.Groups {
+			if g.Group != id {
+				continue
+			}
+			led = led || g.Local
+			var vs []cluster.ReplicaID
+			for _, rep := range g.Replicas {
+				if rep.Member && rep.Voter {
+					vs = append(vs, rep.ID)
+				}
+			}
+			for _, rep := range g.Replicas {
+				if rep.Drive.IsZero() {
+					continue
+				}
+				state[rep.ID], config[rep.ID] = rep.State, vs
+				if end, ok := n.Ends[rep.ID]; ok && rep.State == multiraft.ReplicaRunning {
+					left = append(left, standing{rep, end, n.Generations[rep.ID], n.Outlooks[rep.ID]})
+				}
+			}
+		}
+	}
+	slices.SortFunc(left, func(a, b standing) int {
+		return cmp.Or(cmp.Compare(b.end.Term, a.end.Term), cmp.Compare(b.end.Index, a.end.Index), cmp.Compare(a.ID, b.ID))
+	})
+	if len(left) > 0 {
+		voters = config[left[0].ID]
+	} else {
+		for _, rep := range r.t.Groups[id].Replicas {
+			if rep.Voter {
+				voters = append(voters, rep.ID)
+			}
+		}
+	}
+	for _, v := range voters {
+		switch state[v] {
+		case multiraft.ReplicaRunning, multiraft.ReplicaEmpty, multiraft.ReplicaWaiting:
+			there++
+		}
+	}
+	return left, voters, there, led
+}
+
+// leaderless returns a group that has a majority and no leader yet, or 0.
+func (r *assessment) leaderless() cluster.GroupID {
+	for _, id := range r.groups() {
+		if _, _, _, led := r.of(id); !led {
+			return id
+		}
+	}
+	return 0
+}
+
+func (r *assessment) plan() (p status.RecoverPlan) {
+	gone, missing := map[string]bool{}, []string(nil)
+	for id, n := range r.nodes {
+		if n.Err != nil {
+			gone[string(id)] = true
+		}
+	}
+	for _, id := range r.groups() {
+		left, voters, there, led := r.of(id)
+		if (led || there > len(voters)/2) && r.blocked[id] == nil {
+			continue
+		}
+		for _, name := range r.blocked[id] {
+			gone[name] = true
+		}
+		g := status.RecoverGroup{ID: uint64(id), Voters: len(voters), Holds: "objects"}
+		if id == cluster.SystemGroup {
+			g.Holds = "buckets, nodes and drives"
+		}
+		for _, s := range left {
+			copied := status.RecoverCopy{Drive: r.place(s.Drive), Replica: string(s.ID), Term: s.end.Term, Index: s.end.Index}
+			if s.end.TimeMS > 0 {
+				at := time.UnixMilli(s.end.TimeMS).UTC()
+				copied.Until = &at
+			}
+			g.Left = append(g.Left, copied)
+		}
+		g.VotersLeft = there
+		g.Refused = r.obstacle(id, left)
+		for _, rep := range r.t.Groups[id].Replicas {
+			node := r.t.Drives[rep.Drive].Node
+			if s, known := r.nodes[node]; known && s.Err == nil && slices.Contains(voters, rep.ID) && !slices.ContainsFunc(left, func(l standing) bool { return l.ID == rep.ID }) {
+				gone[r.place(rep.Drive)] = true // a drive of a node that responds
+			}
+		}
+		for _, v := range voters {
+			if !slices.ContainsFunc(left, func(l standing) bool { return l.ID == v }) {
+				missing = append(missing, string(v))
+			}
+		}
+		p.Groups = append(p.Groups, g)
+	}
+	if len(p.Groups) > 0 {
+		p.Lost = slices.Sorted(maps.Keys(gone))
+	}
+	if r.unplaced = len(p.Lost) == 0; r.unplaced { // an outdated topology does not know their drives, and a recovery needs a name
+		p.Lost = missing
+	}
+	return p
+}
+
+// obstacle returns why a group cannot continue with the newest of the replicas that are left, or "" if it can.
+func (r *assessment) obstacle(id cluster.GroupID, left []standing) string {
+	if len(left) == 0 {
+		if silent := r.silent(nil); len(silent) > 0 {
+			return fmt.Sprintf("no node that responds has a copy of group %d. Bring back %s if you can. Otherwise, only a backup has its data", id, strings.Join(silent, ", "))
+		}
+		return fmt.Sprintf("nothing is left of group %d: only a backup has its data", id)
+	}
+	// Without the drives and the format of the store, this node can neither name what is lost nor make the commands.
+	node := r.nodeOf(left[0].ID)
+	if _, known := r.t.Nodes[node]; !known && r.self != "" && node != r.self {
+		return fmt.Sprintf("node %s has a copy of the metadata that this node lacks: run 'cairn recover' there", node)
+	}
+	if id != cluster.SystemGroup {
+		return r.outdatedBounds(id, left[0])
+	}
+	return ""
+}
+
+// place returns the name of a drive for operators.
+func (r *assessment) place(id storage.DriveID) string {
+	d, ok := r.t.Drives[id]
+	if !ok {
+		return "drive " + id.Short()
+	}
+	if r.folder != nil {
+		return r.folder(d)
+	}
+	return string(d.Node) + ":" + d.Path
+}
+
+// agree returns what is missing in the names that the operator gave, or, as long as nothing was done, which names are
+// superfluous. Later, names may concern a group that has already continued.
+func (r *assessment) agree(gone, named []string, first bool) (why []string) {
+	for _, name := range gone {
+		if !slices.Contains(named, name) {
+			why = append(why, fmt.Sprintf("%s is unreachable and is not named as lost: bring it back or, if it is permanently lost, name it too (--lost %s)", name, strings.Join(gone, ",")))
+		}
+	}
+	for _, name := range named {
+		if n := r.nodes[cluster.NodeID(name)]; n.Denies {
+			why = append(why, fmt.Sprintf("%s is running, but has no connection to this node (%v). Correct that, or shut %s down permanently", name, n.Err, name))
+		}
+		if slices.Contains(gone, name) || !first {
+			continue
+		}
+		if n, ok := r.nodes[cluster.NodeID(name)]; ok && n.Err == nil {
+			why = append(why, fmt.Sprintf("%s responds, so it is not lost: leave it out", name))
+		} else if !ok {
+			why = append(why, fmt.Sprintf("no missing node or drive is called %q: name %s", name, strings.Join(gone, ",")))
+		}
+	}
+	return why
+}
+
+// next returns the group to continue with. Conflict: the operator's names differ from the plan, or no remaining replica
+// can continue.
+func (r *assessment) next(plan status.RecoverPlan, lost []string, first bool) (*status.RecoverGroup, error) {
+	if r.unplaced && !first { // such as the child of an unrecorded split: the first plan named the drive of its parent instead
+		plan.Lost = nil
+	}
+	why := r.agree(plan.Lost, lost, first)
+	g := plan.Next()
+	if g == nil {
+		for _, g := range plan.Groups {
+			why = append(why, g.Refused)
+		}
+	}
+	if len(why) > 0 {
+		return nil, errs.New(errs.Conflict, "recover", "", strings.Join(why, "; "))
+	}
+	return g, nil
+}
+
+// carryOut makes a replica the only voter of its group, and informs all nodes which replicas are banned.
+func (r *assessment) carryOut(ctx context.Context, to *survivors, id cluster.GroupID) error {
+	sole, out := r.choose(id)
+	node := r.nodeOf(sole.ID)
+	commands, err := r.toRecordedBounds(id, sole)
+	if err != nil {
+		return err
+	}
+	command, err := r.command(id, sole, out)
+	if err != nil {
+		return err
+	}
+	if err := to.recover(ctx, node, id, sole.ID, out, append(commands, command)...); err != nil {
+		return errs.Newf(errs.KindOf(err), "recover", "", "group %d, on node %s: %v; repeat the command to continue", id, node, err)
+	}
+	var wg sync.WaitGroup
+	for other, n := range r.nodes {
+		if n.Err == nil && other != node {
+			wg.Go(func() { _ = to.recover(ctx, other, id, "", out) }) // it learns of it from the topology, too
+		}
+	}
+	wg.Wait()
+	return nil
+}
+
+// choose returns the replica with which a group continues, which is the newest, and all other known replicas.
+func (r *assessment) choose(id cluster.GroupID) (sole standing, out []cluster.ReplicaID) {
+	left, voters, _, _ := r.of(id)
+	out = slices.Clone(voters)
+	for _, s := range left {
+		out = append(out, s.ID)
+	}
+	for _, rep := range r.t.Groups[id].Replicas {
+		out = append(out, rep.ID)
+	}
+	slices.Sort(out)
+	return left[0], slices.DeleteFunc(slices.Compact(out), func(o cluster.ReplicaID) bool { return o == left[0].ID })
+}
+
+// nodeOf returns the node that has a replica.
+func (r *assessment) nodeOf(id cluster.ReplicaID) cluster.NodeID {
+	for node, n := range r.nodes {
+		if _, ok := n.Ends[id]; ok {
+			return node
+		}
+	}
+	return ""
+}
+
+// command returns the command that a group applies when it continues with one replica, or nil if there is none.
+// The system group begins an era with it, and ranges leap within that era.
+func (r *assessment) command(id cluster.GroupID, sole standing, out []cluster.ReplicaID) ([]byte, error) {
+	format, command := uint32(max(cluster.Format1, r.t.Format)), make([]byte, len(storage.CommandID{}))
+	_, _ = rand.Read(command) // never fails
+	if id != cluster.SystemGroup {
+		if r.t.Format < cluster.Format3 {
+			return nil, nil
+		}
+		op := &metapb.RecoveredOp{Era: uint64(r.memory.Era)}
+		return (&metapb.RangeCommand{Version: format, Id: command, Op: &metapb.RangeCommand_Recovered{Recovered: op}}).MarshalVT()
+	}
+	r.memory.Era++
+	op := &metapb.SetReplicasOp{Group: uint64(cluster.SystemGroup), Recovered: true, Era: uint64(r.memory.Era)}
+	op.Replicas = []*metapb.SysReplica{{Id: string(sole.ID), Drive: sole.Drive[:], Voter: true}}
+	for _, o := range out {
+		op.Out = append(op.Out, string(o))
+	}
+	return (&metapb.SysCommand{Version: format, Id: command, Op: &metapb.SysCommand_SetReplicas{SetReplicas: op}}).MarshalVT()
+}

@@ -1,0 +1,170 @@
+package recovery
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2"
+
+	"cairn/cluster"
+	"cairn/cluster/controller"
+	"cairn/cluster/multiraft"
+	"cairn/cluster/sysstate"
+	"cairn/server/status"
+	"cairn/storage/errs"
+)
+
+// RecoverStopped is Plan, if planned is set, or Recover for a single-node store, which does not start without a
+// majority. Errors, in addition to theirs: those of controller.OpenStopped.
+func RecoverStopped(
+	ctx context.Context, ctl controller.Config, raft multiraft.Config, lost []string, planned bool,
+) (first status.RecoverPlan, err error) {
+	host, err := multiraft.New(raft)
+	if err != nil {
+		return first, err
+	}
+	s, err := controller.OpenStopped(ctl, host)
+	if err != nil {
+		return first, err
+	}
+	defer func() { err = errors.Join(err, s.Close()) }()
+	ctx, cancel := context.WithTimeout(ctx, recoverWait)
+	defer cancel()
+	from := sole(host, func() *cluster.Topology { return s.Topology }, s.Folder)
+	from.recover = func(ctx context.Context, _ cluster.NodeID, g cluster.GroupID, id cluster.ReplicaID, out []cluster.ReplicaID, commands ...[]byte) error {
+		return host.Overrule(ctx, g, id, out, commands...)
+	}
+	from.renew = func(ctx context.Context) error {
+		if err := host.WaitLeader(ctx, cluster.SystemGroup); err != nil {
+			return err
+		}
+		return host.Read(ctx, cluster.SystemGroup, func(r pebble.Reader) error {
+			t, err := sysstate.Topology(r)
+			if err == nil {
+				s.Topology = t
+			}
+			return err
+		})
+	}
+	blocked := blockedGroups(ctx, s, from)
+	for round := 0; ; round++ {
+		r := from.ask(ctx, &s.Memory)
+		r.blocked = blocked
+		if err := from.catchUp(ctx, r); err != nil {
+			return first, err
+		}
+		plan := withImages(withAwaited(r.plan(), s), s)
+		if round == 0 {
+			first = plan
+		}
+		if planned {
+			return first, nil
+		}
+		if len(plan.Groups) == 0 {
+			if why := r.agree(plan.Lost, lost, false); round == 0 && len(plan.Images) > 0 && len(why) > 0 {
+				return first, errs.Newf(errs.Conflict, "recover", "", "only old images are left: to continue with them, run %s", plan.Command())
+			}
+			if err := s.AcceptImages(); err != nil {
+				return first, err
+			}
+			return first, r.note(s) // again, if an earlier run was interrupted
+		}
+		next, err := r.next(plan, lost, round == 0)
+		if err != nil {
+			return first, err
+		}
+		g := cluster.GroupID(next.ID)
+		if err := r.carryOut(ctx, from, g); err != nil {
+			return first, err
+		}
+		if err := host.WaitLeader(ctx, g); err != nil {
+			return first, err
+		}
+		delete(blocked, g)
+	}
+}
+
+// withAwaited adds the drives for which a start waits although all groups have a majority. drives.json is outdated
+// then, and only a recovery corrects it.
+func withAwaited(plan status.RecoverPlan, s *controller.Stopped) status.RecoverPlan {
+	if len(plan.Groups) > 0 {
+		return plan
+	}
+	for _, drives := range s.Awaited() {
+		for _, d := range drives {
+			plan.Lost, plan.Outdated = append(plan.Lost, s.Folder(d)), true
+		}
+	}
+	slices.Sort(plan.Lost)
+	plan.Lost = slices.Compact(plan.Lost)
+	return plan
+}
+
+// withImages adds the old images. The operator must name those that the store continues with, too: their latest state
+// is lost.
+func withImages(plan status.RecoverPlan, s *controller.Stopped) status.RecoverPlan {
+	if plan.Images = s.Images(); len(plan.Images) > 0 {
+		plan.Lost, plan.Outdated = slices.Compact(slices.Sorted(slices.Values(append(plan.Lost, plan.Images...)))), false
+	}
+	if len(plan.Groups) > 0 || len(plan.Images) > 0 {
+		plan.Rejected = s.Rejected()
+	}
+	return plan
+}
+
+// electionWait is how long a group with a majority gets to elect a leader. It covers several election timeouts.
+const electionWait = 30 * time.Second
+
+// blockedGroups returns assessment.blocked. A majority by a replica's own configuration is not enough for a start in two
+// cases: drives.json knows of another voter, so the only one here may be from a snapshot; or the voters disagree about
+// their group, and elect no leader.
+func blockedGroups(ctx context.Context, s *controller.Stopped, from *survivors) map[cluster.GroupID][]string {
+	electing, cancel := context.WithTimeout(ctx, electionWait)
+	defer cancel()
+	r, awaited, blocked := from.ask(ctx, &s.Memory), s.Awaited(), map[cluster.GroupID][]string{}
+	for _, id := range r.groups() {
+		left, voters, there, _ := r.of(id)
+		switch {
+		case len(voters) == 1 || there <= len(voters)/2:
+			for _, d := range awaited[id] {
+				blocked[id] = append(blocked[id], s.Folder(d))
+			}
+		case len(left) == there && s.Host.WaitLeader(electing, id) != nil:
+			for _, older := range left[1:] {
+				blocked[id] = append(blocked[id], r.place(older.Drive))
+			}
+		}
+	}
+	return blocked
+}
+
+// note records which groups have a single voter now. Otherwise, the next start would look for a majority of the
+// previous voters.
+func (r *assessment) note(s *controller.Stopped) error {
+	for _, id := range r.groups() {
+		left, voters, _, _ := r.of(id)
+		for _, l := range left {
+			if len(voters) == 1 && voters[0] == l.ID {
+				if err := s.Recovered(id, l.Drive); err != nil {
+					return err
+				}
+			}
+		}
+	}
+	for id := range s.Awaited() { // it has a leader with other voters, or was merged into another group
+		if err := s.Forget(id); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// soleNode returns the node of all drives of a single-node store.
+func soleNode(t *cluster.Topology) cluster.NodeID {
+	for _, d := range t.Drives {
+		return d.Node
+	}
+	return ""
+}
