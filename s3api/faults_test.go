@@ -246,7 +246,7 @@ func (f *faults) refused(fault, method, target, doc string, headers ...string) {
 	got := a.element("Message")
 	switch {
 	case (a.StatusCode < 400 || a.StatusCode >= 500) && a.StatusCode != 501:
-		f.t.Errorf("%s, %s: %d %s", f.op.name, fault, a.StatusCode, a.body)
+		f.t.Errorf("%s, %s: got %d %s, want a 4xx status or 501", f.op.name, fault, a.StatusCode, a.body)
 	case f.state() != before:
 		f.t.Errorf("%s, %s: %d %s, and something has changed", f.op.name, fault, a.StatusCode, a.code())
 	case method == "HEAD": // whose answers have no body

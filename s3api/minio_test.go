@@ -67,7 +67,7 @@ func TestMinIOHealth(t *testing.T) {
 			h.want(h.unsigned(method, healthPath+check), 200, "")
 			down.Store(true)
 			if a := h.want(h.unsigned(method, healthPath+check), 503, ""); strings.Contains(a.body, "private") {
-				t.Error(a.body)
+				t.Errorf("got %s, want the health check to hide the private cause", a.body)
 			}
 		}
 		h.want(h.unsigned(method, healthPath+"live"), 200, "")
@@ -110,7 +110,7 @@ func TestMinIOCORS(t *testing.T) {
 				t.Errorf("%s, preflight of %s: %d %v", origins, target, a.StatusCode, a.Header)
 			}
 			if a := h.do("GET", target, nil, "Origin", app); allowed(a) != want {
-				t.Errorf("%s, %s: %d %v", origins, target, a.StatusCode, a.Header)
+				t.Errorf("%s, %s: got %d %v, want CORS to allow %q", origins, target, a.StatusCode, a.Header, want)
 			}
 		}
 	}
@@ -132,12 +132,12 @@ func TestMinIOCORS(t *testing.T) {
 	h.want(h.do("PUT", "/bucket?cors", []byte(corsDoc)), 200, "")
 	h.want(h.unsigned("OPTIONS", "/bucket/key", "Origin", "https://elsewhere.example", "Access-Control-Request-Method", "PUT"), 403, "AccessForbidden")
 	if a := h.do("PUT", "/bucket/key", nil, "Origin", "https://elsewhere.example"); allowed(a) != " " {
-		t.Error(a.Header)
+		t.Errorf("got the headers %v, want no CORS permission for this origin", a.Header)
 	}
 	// So do rules that cannot be read.
 	h.fake.err = errors.New("no leader")
 	if a := h.do("PUT", "/bucket/key", nil, "Origin", "https://elsewhere.example"); allowed(a) != " " {
-		t.Error(a.Header)
+		t.Errorf("got the headers %v, want no CORS permission for this origin", a.Header)
 	}
 }
 
@@ -145,7 +145,7 @@ func TestMinIORedirectsBrowsers(t *testing.T) {
 	const html = "text/html,*/*"
 	h, plain := newHarness(t, asMinIO()), newHarness(t)
 	if a := h.want(h.unsigned("GET", "http://store:9000/", "Accept", html), 307, ""); a.Header.Get("Location") != "http://console.of/store:9000" {
-		t.Error(a.Header)
+		t.Errorf("got the headers %v, want a redirect to the console", a.Header)
 	}
 	h.want(h.unsigned("GET", "/", "Accept", "*/*"), 403, "AccessDenied")
 	h.want(h.do("GET", "/", nil, "Accept", html), 200, "")
@@ -172,7 +172,7 @@ func TestMinIOExtensionsRejected(t *testing.T) {
 			"DelMarkerExpiration":      rule("<DelMarkerExpiration><Days>1</Days></DelMarkerExpiration>"),
 		} {
 			if h.want(a, 501, "NotImplemented"); !strings.Contains(a.element("Message"), name) {
-				t.Errorf("%s: %s", name, a.body)
+				t.Errorf("want a message that names %s, got %s", name, a.body)
 			}
 		}
 	}
@@ -213,20 +213,20 @@ func TestMinIOTargets(t *testing.T) {
 	h, plain := newHarness(t, asMinIO(), func(c *Config) { c.Destinations = targets }), newHarness(t)
 	h.bucket("bucket")
 	if a := h.want(h.do("PUT", notificationTarget, doc), 400, "InvalidArgument"); !strings.Contains(a.element("Message"), "cairn events target") {
-		t.Error(a.body)
+		t.Errorf("got %s, want a message that recommends cairn events target", a.body)
 	}
 	h.fake.targets = []string{"PRIMARY"}
 	plain.bucket("bucket")
 	plain.want(plain.do("PUT", notificationTarget, doc), 400, "InvalidArgument")
 	if a := h.do("PUT", notificationTarget, bytes.Replace(doc, []byte("Created"), []byte("Accessed"), 1)); !strings.Contains(a.element("Message"), "--event put,delete") {
-		t.Error(a.body)
+		t.Errorf("got %s, want a message that recommends --event put,delete", a.body)
 	}
 	h.want(h.do("PUT", notificationTarget, doc), 200, "")
 	if a := h.do("GET", notificationTarget, nil); a.element("Queue") != arn {
-		t.Error(a.body)
+		t.Errorf("got %s, want the queue %s", a.body, arn)
 	}
 	if stored := h.fake.buckets["bucket"].Notification.Rules[0].Arn; stored != "arn:aws:sqs::minio-webhook:PRIMARY" || !strings.Contains(targets.told[0], "PRIMARY") {
-		t.Error(stored, targets.told)
+		t.Errorf("stored %s and tested %v, want an SQS ARN and a test event for PRIMARY", stored, targets.told)
 	}
 }
 
@@ -238,7 +238,7 @@ func TestAttributesOmitPartCountInBothModes(t *testing.T) {
 		h.want(h.do("POST", upload, []byte("<CompleteMultipartUpload><Part><PartNumber>1</PartNumber><ETag>"+part.Header.Get("ETag")+
 			"</ETag><ChecksumCRC32>AAAAAA==</ChecksumCRC32></Part></CompleteMultipartUpload>")), 200, "")
 		if a := h.do("GET", "/bucket/k?attributes", nil, "X-Amz-Object-Attributes", "Checksum"); !strings.HasSuffix(a.element("ChecksumCRC32"), "=") {
-			t.Error(a.body)
+			t.Errorf("got %s, want a checksum without a part count", a.body)
 		}
 	}
 }
@@ -247,7 +247,7 @@ func TestAttributesOmitPartCountInBothModes(t *testing.T) {
 func TestQuotesInMessages(t *testing.T) {
 	a := newHarness(t).unsigned("GET", "/", "Authorization", "AWS4-HMAC-SHA256 <a=b")
 	if !strings.HasSuffix(a.element("Message"), `unknown field "&lt;a".`) {
-		t.Error(a.body)
+		t.Errorf("got %s, want literal quotes around the escaped field name", a.body)
 	}
 }
 
@@ -260,16 +260,16 @@ func TestMinIOAdvice(t *testing.T) {
 			"kms/v1/key/status": "cairn keys", "admin/v3/new": "cairn help",
 		} {
 			if a := h.want(h.inRegion("", "PUT", "/minio/"+path, ""), 501, "NotImplemented"); !strings.Contains(a.element("Message"), want) {
-				t.Errorf("%s: %s", path, a.body)
+				t.Errorf("%s: got %s, want a message with %q", path, a.body, want)
 			}
 		}
 		a := h.want(h.unsigned("GET", "/minio/v2/metrics/cluster", "Authorization", "Bearer token", "Origin", "https://example.com"), 404, "")
 		if !strings.Contains(a.element("Message"), "--admin-listen") || a.Header.Get("Access-Control-Allow-Origin") != "" {
-			t.Error(a.Header, a.body)
+			t.Errorf("got %v %s, want no CORS header and a message that names --admin-listen", a.Header, a.body)
 		}
 	}
 	if a := plain.want(plain.unsigned("GET", healthPath+"live"), 404, "NoSuchBucket"); !strings.Contains(a.element("Detail"), "--compat minio") {
-		t.Error(a.body)
+		t.Errorf("got %s, want a detail that recommends --compat minio", a.body)
 	}
 	plain.bucket("minio")
 	plain.want(plain.do("PUT", "/minio/admin/v3/info", nil), 200, "")

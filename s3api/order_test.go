@@ -65,7 +65,7 @@ func TestFailedCondition(t *testing.T) {
 			headers = append(headers, "X-Amz-Copy-Source", "bucket/k")
 		}
 		if a := h.want(h.do(c.method, c.target, nil, headers...), 412, "PreconditionFailed"); a.element("Condition") != c.name {
-			t.Errorf("%s: %s", c.name, a.body)
+			t.Errorf("want the condition %s, got %s", c.name, a.body)
 		}
 	}
 }

@@ -194,7 +194,7 @@ func TestReplicationWithoutSiteInARN(t *testing.T) {
 	first, second := replicationOf(toBucket(1, "arn:aws:s3:::copy", "")), replicationOf(toBucket(1, "arn:aws:s3:::other", ""))
 	sites.names = nil
 	if a := h.want(h.putReplication(first), 400, "InvalidRequest"); !strings.Contains(a.body, "cairn site add") {
-		t.Error(a.body)
+		t.Errorf("got %s, want a message that recommends cairn site add", a.body)
 	}
 	for _, sites.names = range [][]string{{"west"}, {"east", "west"}} {
 		h.want(h.putReplication(first), 200, "")
@@ -203,7 +203,7 @@ func TestReplicationWithoutSiteInARN(t *testing.T) {
 		}
 	}
 	if a := h.want(h.putReplication(second), 400, "InvalidRequest"); !strings.Contains(a.body, "arn:aws:s3:SITE::other") {
-		t.Error(a.body)
+		t.Errorf("got %s, want a message that shows the ARN with a site", a.body)
 	}
 }
 

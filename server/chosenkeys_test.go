@@ -20,7 +20,7 @@ func TestChosenKeys(t *testing.T) {
 	for i, key := range []string{"abc", "ABC", "ann@example.com", "a/b+c", "jörg", "ASIAPACIFIC"} {
 		secret := "secret +/=" + key
 		if _, err := l.admin.AddUser(t.Context(), &admin.UserSpec{Name: fmt.Sprint("user", i), Bucket: "team", Write: true, AccessKey: key, SecretKey: secret}); err != nil {
-			t.Fatal(key, err)
+			t.Fatalf("cannot add a user with the key %q: %v", key, err)
 		}
 		for _, presigned := range []bool{false, true} {
 			if status, text := l.request(key, secret, "PUT", "/team/k", presigned, nil); status != 200 {

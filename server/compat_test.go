@@ -34,7 +34,7 @@ func (r *running) visit(url string) *http.Response {
 func TestCompatAddresses(t *testing.T) {
 	r := run(t, compat)
 	if resp := r.visit(r.s3 + "/minio/health/live"); resp.StatusCode != 200 {
-		t.Error(resp.Status)
+		t.Errorf("the liveness check returned %s, want 200", resp.Status)
 	}
 	resp := r.visit(r.s3)
 	if resp.StatusCode != 200 || !strings.HasPrefix(resp.Header.Get("Content-Type"), "text/html") || resp.Header.Get("Access-Control-Allow-Origin") != "" {

@@ -175,7 +175,7 @@ func TestMinIOAdminPermissions(t *testing.T) {
 	deny := func(statement string) {
 		if got := m.ask("iam", m.key, m.secret, "", "Version", "2010-05-08", "Action", "PutUserPolicy", "UserName", "admin", "PolicyName", "deny",
 			"PolicyDocument", `{"Version":"2012-10-17","Statement":{"Effect":"Deny",`+statement+`}}`); strings.Contains(got, "<Error>") {
-			t.Fatal(got)
+			t.Fatalf("got %s, want the Deny policy to be accepted", got)
 		}
 	}
 	admin, app := m.mc("admin", "admin-secret"), m.mc("app", "app-secret")
@@ -259,6 +259,6 @@ func TestMinIOAdminRecords(t *testing.T) {
 		}
 	}
 	if all := strings.Join(m.records(""), "\n"); strings.Contains(all, "hush") {
-		t.Error(all)
+		t.Errorf("want no secret in the audit records, got:\n%s", all)
 	}
 }

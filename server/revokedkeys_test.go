@@ -102,7 +102,7 @@ func TestWhoeverTurnsOnDeletesIsTheAuthor(t *testing.T) {
 	l.user("bob", `{"Effect":"Allow","Action":"*","Resource":"*"}`)
 	l.must(nil, l.putRules("zoe", "team", ruleTo("team", "")))
 	if status, text := l.browserOf("bob").do("POST", "/api/admin/v1/replication/deletes?bucket=team&on=true", "", ""); status >= 300 {
-		t.Fatal(status, text)
+		t.Fatalf("turning on deletes returned %d %s, want success", status, text)
 	}
 	l.must(nil, l.admin.SetUserKeys(t.Context(), "bob", "", false))
 	if got := l.sends("a"); got != "FAILED" {

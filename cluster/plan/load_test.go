@@ -172,7 +172,7 @@ func TestLoadThatChangesNothing(t *testing.T) {
 		m := newLoadModel(t, 6, 1e5, 0)
 		change(m)
 		if steps := m.Steps(); len(steps) > 0 {
-			t.Errorf("%s: %+v", name, steps)
+			t.Errorf("%s: got the steps %+v, want none", name, steps)
 		}
 	}
 }
@@ -207,7 +207,7 @@ func TestLeaderMovesToTheQuietZone(t *testing.T) {
 		m.Ranges = append(m.Ranges, r)
 	}
 	if steps := m.Steps(); len(steps) != 1 || m.Drives[steps[0].Lead.Drive].Zone != "2" {
-		t.Errorf("%+v", steps)
+		t.Errorf("got the steps %+v, want one that moves the leader to zone 2", steps)
 	}
 	m.Ranges[0].Resting, m.Ranges[1].Resting = true, true
 	if steps := m.Steps(); len(steps) != 0 {
@@ -222,6 +222,6 @@ func TestSwapKeepsVotersSpread(t *testing.T) {
 		v.Members = append(v.Members, Member{Replica: voterOn(d.ID)})
 	}
 	if move := v.Next(false); move != (Move{}) {
-		t.Errorf("%+v", move)
+		t.Errorf("got the move %+v, want none", move)
 	}
 }

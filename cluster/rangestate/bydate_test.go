@@ -32,7 +32,7 @@ func offer(from, to *mSite, rows []*metapb.KeyedRow) {
 			res = to.receive(string(r.Key), r.Row)
 		}
 		if !res.Ok {
-			from.t.Fatal(res)
+			from.t.Fatalf("got %v, want the other site to accept the version", res)
 		}
 		for more := res.ByDate; more; {
 			more = from.on(string(r.Key), &metapb.OrderByDateOp{Bucket: 1, Key: r.Key}).More
@@ -44,7 +44,7 @@ func wantSound(t *testing.T, s *mSite) {
 	t.Helper()
 	over := map[CounterOf]*metapb.CounterRow{}
 	if found, _ := examined(t, s.db, over, testGroup); len(found)+len(off(over)) > 0 {
-		t.Fatal(s.name, found, off(over))
+		t.Fatalf("%s: got the problems %v and the wrong counters %v, want none", s.name, found, off(over))
 	}
 }
 
@@ -77,7 +77,7 @@ func TestOldVersionsAreOrderedByDate(t *testing.T) {
 	a.on("k", a.deleteVersion(1, "k", want[4]))
 	offer(a, b, a.rows())
 	if cur, err := b.viewOf(testGroup).Object(1, "k", nil); err != nil || IDOf(cur).String() != want[3].String() {
-		t.Fatal(cur, err)
+		t.Fatalf("the current version is %v (%v), want %v", cur, err, want[3])
 	}
 }
 
@@ -101,7 +101,7 @@ func TestOldVersionsWithoutConflictKeepTheirNumbers(t *testing.T) {
 	third := a.written()
 	offer(a, b, a.rows())
 	if b.wantVersions(third, second, first); b.rowAt(first) == nil || b.rowAt(second) == nil {
-		t.Fatal(b.rows())
+		t.Fatalf("got the rows %v, want the first two versions under their own numbers", b.rows())
 	}
 }
 

@@ -32,7 +32,7 @@ func deliver(from, to *mSite) int {
 	for i := range page.Entries {
 		e := page.Entries[len(page.Entries)-1-i]
 		if res := to.receive(string(e.Key), from.rowAt(mName{string(e.Key), e.VersionSeq})); !res.Ok {
-			from.t.Fatal(res)
+			from.t.Fatalf("got %v, want the other site to accept the queued change", res)
 		}
 	}
 	from.at(testGroup, &metapb.SettleEntriesOp{Bucket: 1, Destination: to.name + "/b", Done: page.Seqs})
@@ -65,7 +65,7 @@ func (s *mSite) mustExpire(n mName) mName {
 	s.t.Helper()
 	res := s.expire(s.keyed(n))
 	if !res.Ok {
-		s.t.Fatal(res)
+		s.t.Fatalf("got %v, want the expiry to succeed", res)
 	}
 	return mName{n.key, res.VersionSeq}
 }
@@ -200,7 +200,7 @@ func TestExpiryKeepsTheNewerNoncurrentVersionsOfTheOtherSite(t *testing.T) {
 		What: metapb.ExpireEntry_NONCURRENT, Key: []byte("k"), VersionSeq: row.Seq, VersionNonce: row.Nonce,
 		Judged: &metapb.Judged{ModifiedMs: row.ModifiedMs, NoncurrentMs: row.NoncurrentMs, Size: row.Size, NewerNoncurrent: 2},
 	}}}).Entries[0]; !res.Ok {
-		t.Fatal(res)
+		t.Fatalf("got %v, want the noncurrent version to expire", res)
 	}
 	b.erase(third, false)
 	converge(a, b)
@@ -230,6 +230,6 @@ func TestExpiryOfFormat3IsUnchanged(t *testing.T) {
 	}})
 	cmd.Version = uint32(cluster.Format3)
 	if res := a.in(testGroup, cmd).Entries[0]; storage.NumberMS(storage.Seq(res.VersionSeq)) != a.now {
-		t.Fatal(res)
+		t.Fatalf("got %v, want a marker whose number is of the current time", res)
 	}
 }

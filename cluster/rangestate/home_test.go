@@ -27,6 +27,6 @@ func TestRangeChecksTheFenceOfAReplica(t *testing.T) {
 		t.Fatal("a rejected delete has removed the version")
 	}
 	if res := deliver(1); !res.Ok || len(b.live()) != 0 {
-		t.Fatal(res)
+		t.Fatalf("got %v, want the delivery to succeed and leave no version", res)
 	}
 }

@@ -38,7 +38,7 @@ func newImportWorld(t *testing.T, seed uint64, v metapb.Versioning) *importWorld
 func (w *importWorld) must(key string, op any) {
 	w.t.Helper()
 	if res := w.on(key, op); !res.Ok {
-		w.t.Fatalf("%v: %v", op, res)
+		w.t.Fatalf("%v: got %v, want success", op, res)
 	}
 }
 
@@ -106,7 +106,7 @@ func (w *importWorld) deliver() {
 		key = op.Keys[0].Key
 	}
 	if res := w.in(w.route(cluster.Pos{Bucket: 1, Key: storage.Key(key)}), cmd); !res.Ok && cmd.GetImport() != nil {
-		w.t.Fatalf("%v: %v", cmd, res)
+		w.t.Fatalf("%v: got %v, want a command of the import to succeed", cmd, res)
 	}
 }
 

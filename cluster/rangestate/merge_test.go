@@ -154,7 +154,7 @@ func TestMergeIsDecidedOnce(t *testing.T) {
 	wantRejected(t, "a late merge", f.run(testGroup, op), errs.Conflict)
 	wantRejected(t, "a late freeze", f.run(right, freeze), errs.Conflict)
 	if res := f.in(right, put); !res.Ok {
-		t.Fatal(res)
+		t.Fatalf("got %v, want the thawed range to accept the write", res)
 	}
 
 	// Done: a late thaw of the first attempt does not end the second freeze, and the answer stays over later splits.
@@ -188,7 +188,7 @@ func TestMergeWithoutTheFrozenRows(t *testing.T) {
 func (f *family) wantBusy(t *testing.T, what string, left, right cluster.GroupID) {
 	t.Helper()
 	if _, err := f.plan(left, right); !errs.Is(err, errs.Busy) {
-		t.Errorf("%s: %v", what, err)
+		t.Errorf("%s: planning the merge returned %v, want Busy", what, err)
 	}
 }
 
@@ -253,6 +253,6 @@ func TestRestoredRangeIsNotFrozen(t *testing.T) {
 	out, ok, err := Restored(appendGroup(nil, 3, subDescriptor), value, 1, func(storage.BucketID) bool { return true })
 	var d metapb.RangeDescriptor
 	if testkit.Must(t, d.UnmarshalVT(out)); err != nil || !ok || d.Group != 3 || d.Frozen != nil {
-		t.Error(&d, ok, err)
+		t.Errorf("got the descriptor %v (%v, %v), want group 3, not frozen", &d, ok, err)
 	}
 }

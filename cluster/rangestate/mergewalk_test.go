@@ -28,7 +28,7 @@ func TestWalkAfterAMergeQueuesEveryVersion(t *testing.T) {
 	to = c.name + "/b"
 	walk := a.entries(testGroup, to, false).Queue.Walk
 	if res := a.at(testGroup, &metapb.WalkedOp{Bucket: 1, Destination: to, Running: walk.Running, Versions: all}); !res.Ok {
-		t.Fatal(res)
+		t.Fatalf("got %v, want the walk's progress to be accepted", res)
 	}
 	page, sent := a.entries(testGroup, to, false), map[string]bool{}
 	for _, e := range page.Entries {
@@ -55,7 +55,7 @@ func TestWalkKeepsTheStatusForOtherDestinations(t *testing.T) {
 		t.Helper()
 		for w := a.entries(testGroup, to, false).Queue.Walk; w != nil; w = a.entries(testGroup, to, false).Queue.Walk {
 			if res := a.at(testGroup, &metapb.WalkedOp{Bucket: 1, Destination: to, Running: w.Running, Versions: all}); !res.Ok {
-				t.Fatal(res)
+				t.Fatalf("got %v, want the walk's progress to be accepted", res)
 			}
 		}
 	}

@@ -51,7 +51,7 @@ func TestHeldOutcome(t *testing.T) {
 			}
 			s.now += 1000
 			if res := do(s, next(s, first)); !res.Ok {
-				t.Fatal(res)
+				t.Fatalf("got %v, want the command after the first PUT to succeed", res)
 			}
 			s.now = cmd.IssuedMs + retentionMS
 			if again := do(s, cmd.CloneVT()); !again.EqualVT(first) {

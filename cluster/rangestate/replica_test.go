@@ -44,7 +44,7 @@ func TestNumbersOverFormats(t *testing.T) {
 	}
 	s.now = 1 << 50 // a clock that is thousands of years ahead must not wrap the numbers around
 	if far := s.write("k"); far.VersionSeq <= late.VersionSeq || s.write("k").VersionSeq <= far.VersionSeq {
-		t.Fatal(far)
+		t.Fatalf("got %v, want a number above the previous write's and below the next one's", far)
 	}
 }
 
@@ -108,7 +108,7 @@ func TestLifecycleWaitsForReplication(t *testing.T) {
 	wantRejected(t, "still current at the destination", expire(), errs.Busy)
 	a.at(testGroup, &metapb.SettleEntriesOp{Bucket: 1, Destination: to, Done: a.entries(testGroup, to, false).Seqs})
 	if res := expire(); !res.Ok {
-		t.Fatal(res)
+		t.Fatalf("got %v, want the version to expire once the queue is settled", res)
 	}
 }
 
@@ -140,10 +140,10 @@ func TestRemovedRuleDropsItsQueue(t *testing.T) {
 	row, err := a.view().Object(1, "k", nil)
 	testkit.Must(t, err)
 	if q := a.queues(testGroup); len(q) != 1 || q[0].OldestMs != 0 || row.Sync.Status != metapb.ReplicationStatus_NOT_REPLICATED {
-		t.Fatal(q, row)
+		t.Fatalf("got the queues %v and the row %v, want one empty queue and NOT_REPLICATED", q, row)
 	}
 	if found, _ := examined(t, a.db, map[CounterOf]*metapb.CounterRow{}, testGroup); len(found) > 0 {
-		t.Fatal(found)
+		t.Fatalf("got the problems %v, want consistent rows", found)
 	}
 }
 
@@ -153,7 +153,7 @@ func TestQueueFollowsItsBucket(t *testing.T) {
 	a.write("k")
 	child := a.split(testGroup, 1, "")
 	if left, its := a.queues(testGroup), a.queues(child); len(left) != 0 || len(its) != 1 || its[0].Row.Walk.GetFrom() == 0 || its[0].OldestMs != a.now {
-		t.Fatal(left, its)
+		t.Fatalf("the parent has the queues %v and the child %v, want only the child's, with its walk and age", left, its)
 	}
 }
 
@@ -163,7 +163,7 @@ func TestClosedHome(t *testing.T) {
 	up := b.on("k", &metapb.CreateUploadOp{Bucket: 1, Key: []byte("k"), Row: &metapb.UploadRow{WriteId: b.id16(), Nonce: 1}})
 	b.configure(func(row *metapb.BucketRow) { row.Home = &metapb.BucketHome{Number: 1, Store: "a", Closed: true} })
 	if res := b.receive("k", version); !res.Ok {
-		t.Fatal(res)
+		t.Fatalf("got %v, want a closed home to accept a replica", res)
 	}
 	wantRejected(t, "put", b.write("k"), errs.InvalidState)
 	wantRejected(t, "delete", b.on("k", b.delete(1, "k")).Entries[0], errs.InvalidState)
@@ -190,7 +190,7 @@ func TestOnlyTheHomeExpires(t *testing.T) {
 	}
 	wantRejected(t, "the delete would replicate", expire(true), errs.ObjectLocked)
 	if res := expire(false); !res.Ok {
-		t.Fatal(res)
+		t.Fatalf("got %v, want success for an expiry that does not replicate", res)
 	}
 }
 
@@ -229,12 +229,12 @@ func TestDefaultRetentionOfReplicas(t *testing.T) {
 	name := mName{"k", res.VersionSeq}
 	b.receive("k", a.row(name))
 	if digestText(nil, a.row(name)) != digestText(nil, b.row(name)) {
-		t.Fatal(a.row(name), b.row(name))
+		t.Fatalf("the source has %v and the replica %v, want equal digests", a.row(name), b.row(name))
 	}
 	a.on("k", a.deleteVersion(1, "k", storage.VersionID{Seq: storage.Seq(res.VersionSeq), Nonce: res.VersionNonce}))
 	wantRejected(t, "delete", b.receive("k", a.row(name)), errs.ObjectLocked)
 	b.now += dayMS + 1
 	if res := b.receive("k", a.row(name)); !res.Ok || len(b.live()) != 0 {
-		t.Fatal(res)
+		t.Fatalf("got %v, want the delete to remove the version after its retention", res)
 	}
 }

@@ -13,7 +13,7 @@ func (s *mSite) retainFor(n mName, mode string, ms int64, bypass bool) {
 	s.now += 10
 	r := &metapb.Retention{Mode: mode, UntilMs: s.now + ms, BypassGovernance: bypass}
 	if res := s.update(s.keyed(n), &metapb.UpdateVersionOp{Change: &metapb.UpdateVersionOp_Retention{Retention: r}}); !res.Ok {
-		s.t.Fatal(res)
+		s.t.Fatalf("got %v, want the retention to be set", res)
 	}
 }
 
@@ -47,11 +47,11 @@ func TestWeakerLockNeedsItsRight(t *testing.T) {
 			c.weaken(a, n)
 			res := b.receive("k", a.row(n))
 			if wantRejected(t, "without the right", res, errs.ObjectLocked); !strings.Contains(res.Detail, c.names) || digestText(nil, b.row(n)) != locked {
-				t.Fatal(res, b.row(n))
+				t.Fatalf("got %v and the row %v, want a rejection that names %q and an unchanged lock", res, b.row(n), c.names)
 			}
 			b.rights = c.right
 			if deliver(a, b); digestText(nil, b.row(n)) != digestText(nil, a.row(n)) {
-				t.Fatal(a.row(n), b.row(n))
+				t.Fatalf("the source has %v and the replica %v, want them equal after the delivery", a.row(n), b.row(n))
 			}
 		})
 	}
@@ -67,7 +67,7 @@ func TestLaterRetentionWithoutBypassShortensNothing(t *testing.T) {
 	a.retainFor(n, governance, 5000, false)
 	converge(a, b)
 	if mine, theirs := a.row(n), b.row(n); mine.Attributes.LockUntilMs != want || digestText(nil, mine) != digestText(nil, theirs) {
-		t.Fatal(mine, theirs)
+		t.Fatalf("the sites have %v and %v, want equal rows that are locked until %d", mine, theirs, want)
 	}
 }
 
@@ -120,7 +120,7 @@ func TestTombstoneAbortsTheUploadOfItsReplica(t *testing.T) {
 	a.erase(n, false)
 	deliver(a, b)
 	if page, err := b.view().ListUploads(1, "", "", "", 0, 10); err != nil || len(page.Uploads) != 0 {
-		t.Fatal(page, err)
+		t.Fatalf("got the uploads %v (%v), want none after the tombstone", page, err)
 	}
 }
 
@@ -133,6 +133,6 @@ func TestComplianceOutranksALaterGovernance(t *testing.T) {
 	b.retainFor(n, governance, minuteMS, true)
 	converge(a, b)
 	if mine, theirs := a.row(n), b.row(n); mine.Attributes.LockMode != compliance || digestText(nil, mine) != digestText(nil, theirs) {
-		t.Fatal(mine, theirs)
+		t.Fatalf("the sites have %v and %v, want equal rows in COMPLIANCE mode", mine, theirs)
 	}
 }

@@ -94,7 +94,7 @@ func (s *mSite) configure(change func(*metapb.BucketRow), to ...*mSite) {
 	}
 	for _, g := range s.groups() {
 		if res := s.at(g, &metapb.PutBucketOp{Row: row.CloneVT()}); !res.Ok {
-			s.t.Fatal(res)
+			s.t.Fatalf("got %v, want the range to accept the bucket", res)
 		}
 	}
 }
@@ -538,7 +538,7 @@ func (w *mesh) compare() {
 		over, chunks := map[CounterOf]*metapb.CounterRow{}, 0
 		for _, g := range s.groups() {
 			if found, _ := examined(w.t, s.db, over, g); len(found) > 0 {
-				w.t.Fatal(s.name, found)
+				w.t.Fatalf("%s: got the problems %v, want consistent rows", s.name, found)
 			}
 			testkit.Must(w.t, s.viewOf(g).Walk(func(it *Item) error {
 				chunks += len(it.Object.GetData().GetChunks()) + len(it.Garbage.GetChunks())

@@ -30,7 +30,7 @@ func newContainer(t *testing.T) *container {
 	c := &container{t: t, dir: t.TempDir()}
 	bin := filepath.Join(c.dir, "bin") + "/"
 	if out, err := exec.Command("go", "build", "-o", bin, ".", "../cairn").CombinedOutput(); err != nil {
-		t.Fatalf("%v\n%s", err, out)
+		t.Fatalf("cannot build the image's programs: %v\n%s", err, out)
 	}
 	for _, name := range []string{"minio", "mc", "curl", "docker-entrypoint.sh"} {
 		if err := os.Symlink("cairn-minio", bin+name); err != nil {
@@ -130,7 +130,7 @@ func TestImage(t *testing.T) {
 	c.run(ownSteps()...)
 	c.run(adminSteps()...)
 	if log, err := stop(); err != nil || !strings.Contains(log, "with-files") || strings.Contains(log, "p@ss") {
-		t.Errorf("%v\n%s", err, log)
+		t.Errorf("got %v, want a clean stop and a log with the user but not the password:\n%s", err, log)
 	}
 	c.start(`export MINIO_DEFAULT_BUCKETS=open:download,later; ` + server)
 	c.run(

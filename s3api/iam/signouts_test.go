@@ -69,7 +69,7 @@ func TestIsLogin(t *testing.T) {
 	is := func(what, id, proof string, want bool) {
 		t.Helper()
 		if got, err := other.IsLogin(ctx, id, proof); got != want || err != nil {
-			t.Errorf("%s: %t, %v", what, got, err)
+			t.Errorf("%s: IsLogin = %t, %v, want %t", what, got, err, want)
 		}
 	}
 	id, first := signIn(iam.Login{Password: password})

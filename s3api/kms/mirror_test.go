@@ -66,7 +66,7 @@ func TestSecondaryFollowsThePolicyButNoOlderState(t *testing.T) {
 
 	for _, text := range []string{"", "{}", `{"row":{"account":"a"},"aliases":["aws/s3"]}`} {
 		if err := east.gateway().Adopt(t.Context(), id, []byte(text), true); !errs.Is(err, errs.InvalidArgument) {
-			t.Errorf("%s: %v", text, err)
+			t.Errorf("adopting %s returned %v, want InvalidArgument", text, err)
 		}
 	}
 }

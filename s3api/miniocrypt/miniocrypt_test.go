@@ -13,7 +13,7 @@ func TestMessageOfClient(t *testing.T) {
 		t.Fatal(err)
 	}
 	if text, err := Decrypt("root-secret-key", message); err != nil || string(text) != `{"secretKey":"alice-secret","status":"enabled"}` {
-		t.Errorf("%s %v", text, err)
+		t.Errorf("decrypted %s (%v), want alice's secret key and status", text, err)
 	}
 }
 
@@ -52,7 +52,7 @@ func TestRejected(t *testing.T) {
 		"salt": changed(0), "algorithm": changed(saltBytes), "nonce": changed(saltBytes + 1), "text": changed(headBytes),
 	} {
 		if _, err := Decrypt("secret", bad); err == nil {
-			t.Error(name, "is accepted")
+			t.Errorf("%s is accepted, want an error", name)
 		}
 	}
 	if _, err := Decrypt("another", message); err == nil {

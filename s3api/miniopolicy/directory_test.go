@@ -35,7 +35,7 @@ func newBench(t *testing.T) *bench {
 	b.must(err)
 	b.Directory = miniopolicy.NewDirectory(b.d)
 	t.Cleanup(func() {
-		b.must(b.s.Check(t.Context(), func(row, why string) { t.Error(row, why) }))
+		b.must(b.s.Check(t.Context(), func(row, why string) { t.Errorf("want consistent rows, but %s: %s", row, why) }))
 	})
 	return b
 }
@@ -54,7 +54,7 @@ func (b *bench) expect(key, allowed, denied string) {
 func (b *bench) refused(key string) {
 	b.Helper()
 	if _, err := b.s.Credential(b.Context(), key); !errs.Is(err, errs.NotFound) {
-		b.Errorf("%s: %v", key, err)
+		b.Errorf("looking up %s returned %v, want NotFound", key, err)
 	}
 }
 
@@ -69,12 +69,12 @@ func TestNames(t *testing.T) {
 	for _, name := range names {
 		b.expect(name, "GetObject home/"+name+"/k", "GetObject home/other/k")
 		if c, _ := b.s.Credential(ctx, name); c.Secret != "secret of "+name {
-			t.Error(name, c.Secret)
+			t.Errorf("%s has the secret %q, want its own", name, c.Secret)
 		}
 	}
 	b.must(b.RemoveUser(ctx, "ann"))
 	if u, err := b.User(ctx, "Ann"); err != nil || !slices.Equal(u.Policies, []string{"my home"}) {
-		t.Error(u, err)
+		t.Errorf("got the user %v (%v), want only the policy 'my home'", u, err)
 	}
 	for _, bad := range [][2]string{{"ab", "12345678"}, {"abc", "1234567"}, {"a b", "12345678"}, {"a:b", "12345678"}, {"rootkey", "12345678"}, {"ASIA" + strings.Repeat("A", 16), "12345678"}} {
 		if b.PutUser(ctx, bad[0], bad[1], false) == nil {
@@ -82,7 +82,7 @@ func TestNames(t *testing.T) {
 		}
 	}
 	if all, err := b.Users(ctx); err != nil || len(all) != len(names)-1 {
-		t.Error(all, err)
+		t.Errorf("got the users %v (%v), want %d", all, err, len(names)-1)
 	}
 }
 
@@ -113,7 +113,7 @@ func TestServiceAccounts(t *testing.T) {
 	b.refused("app")
 	s, err := b.ServiceAccount(ctx, "app")
 	if err != nil || s.Parent != "ann" || s.Policy != limit || s.Secret != "" {
-		t.Fatal(s, err)
+		t.Fatalf("got %v (%v), want a service account of ann with its limit and without its secret", s, err)
 	}
 	s.Expires = time.Time{}
 	b.done(b.UpdateServiceAccount(ctx, s))

@@ -45,11 +45,11 @@ func TestNoGain(t *testing.T) {
 	} {
 		got, err := miniopolicy.Translate(document(c.statements))
 		if err != nil {
-			t.Fatal(c.statements, err)
+			t.Fatalf("cannot translate %s: %v", c.statements, err)
 		}
 		p, err := policy.ParseIdentity([]byte(got.Text))
 		if err != nil {
-			t.Fatal(got.Text, err)
+			t.Fatalf("want a valid policy, got %s: %v", got.Text, err)
 		}
 		action, on, _ := strings.Cut(c.request, " ")
 		r := policy.Request{Action: "s3:" + action, Keys: c.keys}

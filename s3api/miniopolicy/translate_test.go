@@ -66,11 +66,11 @@ func TestTranslate(t *testing.T) {
 	} {
 		got, err := miniopolicy.Translate(document(c.statements))
 		if err != nil {
-			t.Fatal(c.name, err)
+			t.Fatalf("%s: cannot translate the policy: %v", c.name, err)
 		}
 		p, err := policy.ParseIdentity([]byte(got.Text))
 		if err != nil {
-			t.Fatal(c.name, err)
+			t.Fatalf("%s: want a valid translation, got %v", c.name, err)
 		}
 		if notes := strings.Join(got.Notes, "\n"); !strings.Contains(notes, c.note) || c.note == "" && notes != "" {
 			t.Errorf("%s: notes %q, want %q", c.name, notes, c.note)
@@ -79,7 +79,7 @@ func TestTranslate(t *testing.T) {
 	}
 	for _, doc := range []string{"", "[]", "{", `{"Version":"1"}`, `{"Statment":[]}`, `{"Statement":[{"Effect":"deny"}]}`, `{} x`} {
 		if _, err := miniopolicy.Translate([]byte(doc)); iamtest.Code(err) != iam.MalformedPolicyDocument {
-			t.Errorf("%q: %v", doc, err)
+			t.Errorf("%q: got %v, want MalformedPolicyDocument", doc, err)
 		}
 	}
 }
@@ -90,7 +90,7 @@ func TestBucketPolicyIsForAnonymousCallers(t *testing.T) {
 		{'Effect':'Deny','Principal':'*','Action':'s3:GetObject','Resource':'@pub/secret/*'},
 		{'Effect':'Allow','Principal':{'AWS':'arn:aws:iam:::user/ann'},'Action':'s3:*','Resource':'@pub/*'}`))
 	if err != nil || len(got.Notes) != 1 {
-		t.Fatal(got, err)
+		t.Fatalf("got %v (%v), want a translation with one note", got, err)
 	}
 	p, err := policy.Parse([]byte(got.Text), policy.Bucket{Name: "pub"})
 	if err != nil {

@@ -26,7 +26,7 @@ func readReference(t testing.TB) *reference {
 			continue
 		}
 		if len(part) != 3 {
-			t.Fatalf("%q", line)
+			t.Fatalf("the reference has the line %q, want three parts", line)
 		}
 		names := strings.Fields(part[2])
 		if part[0] == "actions" {
@@ -132,13 +132,13 @@ func TestEveryActionIsKnown(t *testing.T) {
 	aws := readReference(t)
 	p := identity(t, `{"Effect":"Allow","Action":["`+strings.Join(aws.actions, `","`)+`","ec2:Nothing","cairn:GetStatus","s3:Get*","*"],"Resource":"*"}`)
 	if doubts := p.Warnings(); len(doubts) > 0 {
-		t.Error(doubts)
+		t.Errorf("got the warnings %v, want none for known actions", doubts)
 	}
 	p = identity(t, `{"Sid":"Keep","Effect":"Deny","Action":["s3:DeleteObjects","s3:DelteObject*","iam:CreateKey","s3:DeleteObject"],"Resource":"*"}`)
 	if got := strings.Join(p.Named("policy p of user ann").Warnings(), "\n"); got != `statement Keep of policy p of user ann names the unknown action s3:DeleteObjects. The operation DeleteObjects needs s3:DeleteObject
 statement Keep of policy p of user ann names the unknown action s3:DelteObject*
 statement Keep of policy p of user ann names the unknown action iam:CreateKey` {
-		t.Error(got)
+		t.Errorf("want a warning for each of the three unknown actions, got:\n%s", got)
 	}
 }
 

@@ -24,7 +24,7 @@ func TestSignChunks(t *testing.T) {
 			w := encoder(&body)
 			for p := range slices.Chunk(data, piece) {
 				if n, err := w.Write(p); n != len(p) || err != nil {
-					t.Fatal(n, err)
+					t.Fatalf("Write = %d, %v, want %d", n, err, len(p))
 				}
 			}
 			if err := w.Close(); err != nil || int64(body.Len()) != length {
@@ -33,11 +33,11 @@ func TestSignChunks(t *testing.T) {
 			r.ContentLength = length
 			a, _, refused := Parse(r)
 			if refused != nil {
-				t.Fatal(refused)
+				t.Fatalf("cannot parse the signed request: %v", refused)
 			}
 			seed, refused := v.Check(r, &a, keys.SecretKey)
 			if refused != nil {
-				t.Fatal(refused)
+				t.Fatalf("got %v, want a valid signature", refused)
 			}
 			read := func(b []byte) ([]byte, error) { return io.ReadAll(NewChunkReader(bytes.NewReader(b), a.Payload, seed)) }
 			if got, err := read(body.Bytes()); err != nil || !bytes.Equal(got, data) {

@@ -12,9 +12,9 @@ func TestReplicationClientAcceptsAServerWithoutGapsAndPlans(t *testing.T) {
 	defer server.Close()
 	c := &Client{Base: server.URL}
 	if gaps, err := c.ReplicationGaps(t.Context(), ""); err != nil || len(gaps) > 0 {
-		t.Error(gaps, err)
+		t.Errorf("got the gaps %v (%v), want none from an older server", gaps, err)
 	}
 	if plan, err := c.PlanReplication(t.Context(), "docs", "east"); err != nil || len(plan.Unknown) != 1 {
-		t.Error(plan, err)
+		t.Errorf("got the plan %v (%v), want one unknown entry", plan, err)
 	}
 }

@@ -199,7 +199,7 @@ func TestRestoreOneFile(t *testing.T) {
 	s.s3 = b.serve
 	resp, text := s.ask("POST", "api/empty", `{"bucket":"b","prefix":"a","what":"restore","one_file":true}`)
 	if s.wants("restore", 200, resp, text); b.left() != "a:1 ab:2 ab:1" || !strings.Contains(text, `"done":1,`) || !strings.Contains(text, `{"end":true}`) {
-		t.Errorf("%s: %s", b.left(), text)
+		t.Errorf("left %s, want only the file a restored and counted once: %s", b.left(), text)
 	}
 }
 
@@ -353,15 +353,15 @@ func TestWithoutPermissionForVersions(t *testing.T) {
 	}
 	resp, text := s.ask("GET", "api/usage?bucket=b", "")
 	if s.wants("usage", 200, resp, text); !strings.Contains(text, `{"total":{"objects":1,"bytes":3,"previous":0`) || !strings.Contains(text, `{"end":true}`) {
-		t.Error(text)
+		t.Errorf("got %s, want a complete report of one object with 3 bytes", text)
 	}
 	resp, text = s.ask("POST", "api/empty", `{"bucket":"b","prefix":"f/","what":"delete"}`)
 	if s.wants("delete", 200, resp, text); b.left() != "f/a:m2 f/a:2 f/a:1" || !strings.Contains(text, `"done":1`) {
-		t.Errorf("%s: %s", b.left(), text)
+		t.Errorf("left %s, want one delete that adds a marker to f/a: %s", b.left(), text)
 	}
 	resp, text = s.ask("POST", "api/empty", `{"bucket":"b","prefix":"f/","what":"all"}`)
 	if s.wants("all", 200, resp, text); !strings.Contains(text, `{"error":"Access Denied"}`) {
-		t.Error(text)
+		t.Errorf("got %s, want Access Denied", text)
 	}
 }
 
@@ -397,7 +397,7 @@ func TestVisitors(t *testing.T) {
 		h := resp.Header
 		safe := strings.Contains(h.Get("Content-Security-Policy"), "default-src 'none'") && !strings.Contains(h.Get("Content-Security-Policy"), "script-src") || strings.HasPrefix(h.Get("Content-Disposition"), "attachment") || path == "link/"
 		if !strings.Contains(text, want.says) || !safe || h.Get("Referrer-Policy") != "no-referrer" || strings.Contains(text, `="/`) && strings.HasPrefix(h.Get("Content-Type"), "text/html") {
-			t.Errorf("%s: %v\n%s", path, h, text)
+			t.Errorf("%s: want %q with safe headers, no referrer and only relative links, got %v\n%s", path, want.says, h, text)
 		}
 	}
 	if slices.ContainsFunc(b.agents, func(a string) bool { return a != "cairn-link/ONE Browser/1" && a != "cairn-link/TWO Browser/1" }) {
@@ -411,7 +411,7 @@ func TestVisitors(t *testing.T) {
 	until := time.Now().Add(7 * 24 * time.Hour).Format(time.RFC3339)
 	resp, text := s.ask("POST", "api/links", `{"bucket":"b","key":"f/pic.png","until":"`+until+`"}`)
 	if s.wants("a new link", 200, resp, text); !strings.Contains(text, `"path":"link/NEWTOKEN"`) {
-		t.Error(text)
+		t.Errorf("got %s, want the path link/NEWTOKEN", text)
 	}
 	resp, text = s.ask("POST", "api/links", `{"bucket":"b","key":"gone","until":"`+until+`"}`)
 	s.wants("to nothing", 404, resp, text)

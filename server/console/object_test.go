@@ -164,6 +164,6 @@ func TestPolicyForFolder(t *testing.T) {
 	s.wants("half a name", 400, resp, text)
 	resp, text = s.ask("GET", "api/policy?bucket=b&prefix=client-01/", "")
 	if s.wants("a folder", 200, resp, text); !strings.Contains(text, "client-01/*") || strings.Contains(text, "client-01*") {
-		t.Error(text)
+		t.Errorf("got %s, want a policy for client-01/* and not for client-01*", text)
 	}
 }

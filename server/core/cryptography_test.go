@@ -19,7 +19,7 @@ func TestStandardCryptoTurnsOffAllAssembly(t *testing.T) {
 func TestFailedSelfTestIsReported(t *testing.T) {
 	c := &Core{}
 	if err := c.chooseCryptography(); err != nil || assemblyTrouble(c.WideGCM.Fault()) != "" {
-		t.Fatal(err, c.WideGCM.Fault())
+		t.Fatalf("got the error %v and the fault %v, want neither", err, c.WideGCM.Fault())
 	}
 	if !c.WideGCM.On() {
 		t.Skip("this processor does not run the assembly")

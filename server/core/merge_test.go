@@ -57,7 +57,7 @@ func TestGarbageOfAMergedParent(t *testing.T) {
 		s.put("bucket", "z")
 		rows, err := m.Garbage(t.Context(), parent, garbage.ID{}, 1)
 		if err != nil || len(rows) != 1 {
-			t.Fatal(rows, err)
+			t.Fatalf("got the garbage rows %v (%v), want one in the parent", rows, err)
 		}
 		s.splitAt(parent, 1, "t")
 		s.mergeFirst()

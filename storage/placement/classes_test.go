@@ -24,7 +24,7 @@ func TestRewriteClass(t *testing.T) {
 	} {
 		top.Protection = c.protection
 		if got := RewriteClass(top, c.group, c.object); got != c.want {
-			t.Errorf("%+v: %s", c, got)
+			t.Errorf("%+v: got the class %s, want %s", c, got, c.want)
 		}
 	}
 }

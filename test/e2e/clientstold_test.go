@@ -91,7 +91,7 @@ func TestClientCommandsAsTold(t *testing.T) {
 			cmd.Env = append(cmd.Env, env...)
 			cmd.Env = append(cmd.Env, "HOME="+cmd.Dir, "PAGE="+file, "ACCOUNT="+strings.TrimSpace(account))
 			if out, err := cmd.CombinedOutput(); err != nil {
-				t.Errorf("%v\n%s", err, out)
+				t.Errorf("want the manual's commands to succeed, got %v\n%s", err, out)
 			}
 		})
 	}

@@ -45,7 +45,7 @@ func (w *workplace) shows(name, text string) {
 func (w *workplace) api(call string) {
 	w.t.Helper()
 	if err := w.run(`import(performance.getEntriesByType('resource').find((e) => e.name.endsWith('/api.js')).name).then((api) => api.`+call+`).then(() => {})`, nil); err != nil {
-		w.t.Fatalf("%s: %v", call, err)
+		w.t.Fatalf("cannot call api.%s: %v", call, err)
 	}
 }
 

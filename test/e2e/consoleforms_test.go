@@ -156,7 +156,7 @@ func formsInCode(t *testing.T) (names []string) {
 	t.Helper()
 	files, err := filepath.Glob(testkit.RepoPath("server", "console", "app", "*.js"))
 	if err != nil || len(files) < 10 {
-		t.Fatal(files, err)
+		t.Fatalf("found the files %v (%v), want at least 10", files, err)
 	}
 	for _, file := range files {
 		text, err := os.ReadFile(file)
@@ -226,7 +226,7 @@ func (s *formStage) tools() {
 func (s *formStage) must(script string) {
 	s.t.Helper()
 	if err := s.run(script, nil); err != nil {
-		s.t.Fatalf("%.200s: %v", script, err)
+		s.t.Fatalf("cannot run the script %.200s: %v", script, err)
 	}
 }
 

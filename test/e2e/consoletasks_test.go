@@ -288,7 +288,7 @@ func (w *workplace) link() (link string) {
 	w.settles()
 	w.done()
 	if err := w.run(`document.querySelector('#share-link').value`, &link); err != nil || !strings.HasPrefix(link, w.home) {
-		w.t.Fatal(link, err)
+		w.t.Fatalf("got the link %q (%v), want one below %s", link, err, w.home)
 	}
 	return link
 }
@@ -351,7 +351,7 @@ func (w *workplace) sharesFile() {
 	w.checkKeyboard("a share link")
 	const want = "this is notes.txt"
 	if resp, text := visitURL(w.t, link+"?as=save"); resp.StatusCode != http.StatusOK || text != want || !strings.HasPrefix(resp.Header.Get("Content-Disposition"), "attachment") {
-		w.t.Errorf("%s: %s %q", link, resp.Status, text)
+		w.t.Errorf("%s: got %s %q, want 200 with the attachment %q", link, resp.Status, text, want)
 	}
 	v := w.visitor(link, 7)
 	v.see("notes.txt")
@@ -488,7 +488,7 @@ func (w *workplace) deletesAfter() {
 	w.done()
 	rules, err := w.root.GetBucketLifecycleConfiguration(w.t.Context(), &s3.GetBucketLifecycleConfigurationInput{Bucket: &w.bucket})
 	if err != nil || len(rules.Rules) != 1 || aws.ToInt32(rules.Rules[0].Expiration.Days) != 30 {
-		w.t.Errorf("%+v, %v", rules, err)
+		w.t.Errorf("got %+v (%v), want one rule that expires after 30 days", rules, err)
 	}
 }
 
@@ -521,7 +521,7 @@ func (w *workplace) createsLogin() {
 	w.done()
 	var keys []string
 	if err := w.run(`[...document.querySelectorAll('dialog[open] code')].map((e) => e.textContent)`, &keys); err != nil || len(keys) < 2 {
-		w.t.Fatal(keys, err)
+		w.t.Fatalf("the dialog shows %q (%v), want an access key and a secret key", keys, err)
 	}
 	r := arrives(w.chrome, w.home, w.width, keys[0], keys[1])
 	defer r.do("Page.close", nil)

@@ -32,7 +32,7 @@ func TestPageOfAnotherOriginUploads(t *testing.T) {
 				err = json.NewEncoder(w).Encode(v)
 			}
 			if err != nil {
-				t.Errorf("%s: %v", r.URL, err)
+				t.Errorf("cannot serve %s to the page: %v", r.URL, err)
 			}
 		})
 	}
@@ -53,7 +53,7 @@ func TestPageOfAnotherOriginUploads(t *testing.T) {
 	select {
 	case result := <-results:
 		if result != "passed" {
-			t.Fatal(result)
+			t.Fatalf("the page reports %q, want passed", result)
 		}
 	case <-time.After(browserMax):
 		t.Fatal("the page reports nothing")

@@ -44,7 +44,7 @@ func TestMigrationAsTold(t *testing.T) {
 		cmd.Dir, cmd.Env = dir, append(p.env(), "PATH="+filepath.Dir(bin)+":"+os.Getenv("PATH"), "CAIRN_DATA_DIR="+p.data, "CAIRN_ADMIN_LISTEN="+p.admin,
 			"MINIO_ROOT_USER="+old.access, "MINIO_ROOT_PASSWORD="+old.secret)
 		if out, err := cmd.CombinedOutput(); err != nil {
-			t.Fatalf("%v\n%s", err, out)
+			t.Fatalf("want the commands of migration.md to succeed, got %v\n%s", err, out)
 		}
 	}
 	has := func(store *process, key, want string) {

@@ -110,7 +110,7 @@ func TestReplicationAsTold(t *testing.T) {
 		}
 	}
 	if err := cmd.Wait(); err != nil {
-		t.Fatalf("%v\n%s", err, &said)
+		t.Fatalf("want the commands of replication.md to succeed, got %v\n%s", err, &said)
 	}
 	t.Logf("%s", &said)
 }

@@ -62,7 +62,7 @@ func TestReplicationClients(t *testing.T) {
 		t.Fatal(err)
 	}
 	if code, out, errOut := here.admins("site", "add", "eu-backup-1", "--endpoint", there.url(), "--no-tls", "--access-key", there.access, "--secret-key-file", secret); code != 0 {
-		t.Fatal(out, errOut)
+		t.Fatalf("site add exited with %d, want 0: %s%s", code, out, errOut)
 	}
 	t.Run("terraform", func(t *testing.T) { terraformReplicates(t, here.client()) })
 	t.Run("aws-cli", func(t *testing.T) { awsReplicates(t, here, there) })
@@ -95,7 +95,7 @@ func terraformReplicates(t *testing.T, c *s3.Client) {
 		}
 		if got, err := c.GetBucketReplication(t.Context(), &s3.GetBucketReplicationInput{Bucket: bucket}); err != nil || !reflect.DeepEqual(got.ReplicationConfiguration, want) {
 			text, _ := json.Marshal(got)
-			t.Fatalf("%s: %v", text, err)
+			t.Fatalf("got %s (%v), want the configuration that was put", text, err)
 		}
 	}
 	if _, err := c.DeleteBucketReplication(t.Context(), &s3.DeleteBucketReplicationInput{Bucket: bucket}); err != nil {
@@ -117,7 +117,7 @@ func awsReplicates(t *testing.T, here, there *process) {
 		text := api(here, "get-bucket-replication", "--bucket", "source", "--query", "ReplicationConfiguration")
 		var got, want any
 		if err := errors.Join(json.Unmarshal([]byte(text), &got), json.Unmarshal([]byte(doc), &want)); err != nil || !reflect.DeepEqual(got, want) {
-			t.Errorf("%s: %v\n%s", what, err, text)
+			t.Errorf("%s: got %s (%v), want %s", what, text, err, doc)
 		}
 	}
 	for what, rules := range documentedRules() {
@@ -132,11 +132,11 @@ func awsReplicates(t *testing.T, here, there *process) {
 		if s := status(here, "source"); s == `"COMPLETED"` {
 			break
 		} else if s != `"PENDING"` || time.Now().After(end) {
-			t.Fatal(s)
+			t.Fatalf("the source has the status %s, want PENDING and then COMPLETED within a minute", s)
 		}
 	}
 	if s := status(there, "copy"); s != `"REPLICA"` {
-		t.Error(s)
+		t.Errorf("the copy has the status %s, want REPLICA", s)
 	}
 	wantObject(t, there.client(), "copy", "bill.pdf", []byte("paid"))
 }

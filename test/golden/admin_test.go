@@ -170,7 +170,7 @@ func (o *observer) checkJSON(st step, document, text string) []string {
 	o.t.Helper()
 	all, err := documents(text)
 	if err != nil {
-		o.t.Errorf("%s: %v", st.do, err)
+		o.t.Errorf("%s: want valid JSON, got %v", st.do, err)
 	}
 	document, isList := strings.CutSuffix(document, "...")
 	top := facts{}
@@ -184,7 +184,7 @@ func (o *observer) checkJSON(st step, document, text string) []string {
 		}
 		for _, v := range values {
 			for _, problem := range o.declared.mismatches(document, v) {
-				o.t.Errorf("%s: %s", st.do, problem)
+				o.t.Errorf("%s: want JSON of the declared type: %s", st.do, problem)
 			}
 			o.declared.walk(document, v, func(path string, v any) {
 				field := strings.TrimPrefix(strings.TrimPrefix(path, document), ".")

@@ -103,7 +103,7 @@ func check(t *testing.T, file string, now facts) {
 			maps.DeleteFunc(want, func(subject string, _ []string) bool { return strings.HasPrefix(subject, "process_") })
 		}
 		for _, missing := range want.missingFrom(now) {
-			t.Errorf("%s: %s", path, missing)
+			t.Errorf("want everything that %s records: %s", path, missing)
 		}
 	}
 }

@@ -56,7 +56,7 @@ func TestDocFunctions(t *testing.T) {
 			found++
 			source, err := os.ReadFile(filepath.Join(base, m[1]))
 			if err != nil {
-				t.Errorf("%s: %v", filepath.Base(page), err)
+				t.Errorf("%s names a file that cannot be read: %v", filepath.Base(page), err)
 			} else if !regexp.MustCompile(`(?m)^func (\([^)]*\) )?` + m[2] + `\b`).Match(source) {
 				t.Errorf("%s names function %s, which is not in %s", filepath.Base(page), m[2], m[1])
 			}

@@ -22,7 +22,7 @@ func TestRefusalsKeepTheirTexts(t *testing.T) {
 	for _, dir := range []string{"sysstate", "rangestate"} {
 		sources, err := filepath.Glob(filepath.Join("..", "..", "cluster", dir, "*.go"))
 		if err != nil || len(sources) == 0 {
-			t.Fatal(dir, err)
+			t.Fatalf("want Go files in cluster/%s, found none (%v)", dir, err)
 		}
 		for _, name := range sources {
 			source, err := os.ReadFile(name)

@@ -148,7 +148,7 @@ func TestTimesLikeS3(t *testing.T) {
 	c.want("200", "PUT /shared/m?partNumber=1&uploadId="+id, "x")
 	for target, element := range map[string]string{"/shared/m?uploadId=" + id: "LastModified", "/shared?uploads": "Initiated", "/": "CreationDate"} {
 		if at := inside(c.want("200", "GET "+target, ""), element); !strings.HasSuffix(at, ".000Z") {
-			t.Errorf("%s: %s %q", target, element, at)
+			t.Errorf("%s: %s is %q, want whole seconds", target, element, at)
 		}
 	}
 	date := func(after time.Duration) string { return time.Now().Add(after).UTC().Format(http.TimeFormat) }
@@ -175,7 +175,7 @@ func TestStrangersLikeS3(t *testing.T) {
 		c.want("200", "GET /shared/o?response-"+what, "")
 	}
 	if w := c.want("403 AccessDenied", "POST /shared/o?uploads as nobody", ""); !strings.Contains(inside(w, "Message")+inside(w, "Detail"), "Anonymous users cannot initiate multipart uploads") {
-		t.Error(w.Body)
+		t.Errorf("got %s, want AWS's message about anonymous multipart uploads", w.Body)
 	}
 	if strings.Contains(c.want("200", "GET /shared?uploads", "").Body.String(), "<Upload>") {
 		t.Error("an upload was begun without a signature")
@@ -245,7 +245,7 @@ func TestCompleteLikeS3(t *testing.T) {
 		}
 		w := c.want(test.want, "POST "+target, "<CompleteMultipartUpload><Part><PartNumber>1</PartNumber><ETag>"+etag+"</ETag>"+test.part+"</Part></CompleteMultipartUpload>", headers...)
 		if t.Failed() {
-			t.Fatalf("%+v: %s", test, w.Body)
+			t.Fatalf("want %s for %+v, got %s", test.want, test, w.Body)
 		}
 	}
 }

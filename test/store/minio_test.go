@@ -140,10 +140,10 @@ func TestSnowball(t *testing.T) {
 		m.holds("a b dir/ dir/large")
 		w := m.send("ann", "GET", "/data/b", "")
 		if h := w.Header(); w.Body.String() != "second" || h.Get("Content-Type") != "text/csv" || h.Get("X-Amz-Meta-Own") != "1" || h.Get("X-Amz-Meta-All") != name || h.Get("X-Amz-Meta-Snowball-Auto-Extract") != "" {
-			t.Errorf("%s: %q %v", name, w.Body, h)
+			t.Errorf("%s: got %q %v, want the entry's content and type, and its own and the archive's metadata", name, w.Body, h)
 		}
 		if m.want(200, "ann", "GET", "/data/dir/large", "") != large {
-			t.Error(name, "the large entry differs")
+			t.Errorf("%s: the large entry differs, want it as in the archive", name)
 		}
 	}
 	if !slices.Contains(m.audit.lines, "limited PutObject dir/large 200") {
@@ -223,7 +223,7 @@ func TestForceDelete(t *testing.T) {
 			t.Error("a deleted key has no audit record")
 		}
 		if got := m.want(403, "limited", "DELETE", "/data", "", force); !strings.Contains(got, "<Key>secret/a</Key>") {
-			t.Error(got)
+			t.Errorf("got %s, want an error that names the key secret/a", got)
 		}
 		m.holds("secret/a")
 		m.want(204, "ann", "DELETE", "/data", "", force)
@@ -257,7 +257,7 @@ func TestListingWithMetadata(t *testing.T) {
 		want := "<UserMetadata><content-type>text/csv</content-type><X-Amz-Meta-Of-Key>&lt;open</X-Amz-Meta-Of-Key></UserMetadata><UserTags>of=open</UserTags>" +
 			"<UserMetadata><content-type>text/csv</content-type><X-Amz-Meta-Of-Key>&lt;untagged/a</X-Amz-Meta-Of-Key></UserMetadata>"
 		if got != want {
-			t.Errorf("%s: %s", target, got)
+			t.Errorf("%s: got %s, want %s", target, got, want)
 		}
 		if got := m.plain.want(200, "ann", "GET", target, ""); strings.Contains(got, "User") {
 			t.Errorf("%s outside the mode: %s", target, got)

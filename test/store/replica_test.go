@@ -66,7 +66,7 @@ func newReceiving(t *testing.T) *receiving {
 	r := &receiving{door{t: t, h: h}, c, records}
 	r.send("ann", "PUT", "/copy", "")
 	if w := r.send("ann", "PUT", "/copy?versioning", `<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>`); w.Code != 200 {
-		t.Fatal(w.Body)
+		t.Fatalf("enabling versioning returned %s, want 200", w.Body)
 	}
 	return r
 }
@@ -141,7 +141,7 @@ func TestMalformedReplicaCalls(t *testing.T) {
 		"position too long":   {"compare", framed(&sitepb.CompareRequest{After: &metapb.VersionPos{Key: make([]byte, 1025)}}, ""), 400},
 	} {
 		if w := r.call("ann", c.name, c.body); w.Code != c.status {
-			t.Errorf("%s: %d %s", what, w.Code, w.Body)
+			t.Errorf("%s: got %d %s, want %d", what, w.Code, w.Body, c.status)
 		}
 	}
 	for what, change := range map[string]func(*sitepb.Version){
@@ -164,7 +164,7 @@ func TestMalformedReplicaCalls(t *testing.T) {
 		},
 	} {
 		if res := r.put("ann", version("k", change), "abc"); res.Outcome != metapb.ReplicaOutcome_REPLICA_REJECTED && res.Outcome != metapb.ReplicaOutcome_REPLICA_AHEAD || res.Error == "" {
-			t.Errorf("%s: %v", what, res)
+			t.Errorf("%s: got %v, want REJECTED or AHEAD with a reason", what, res)
 		}
 	}
 	if after := r.state(); after != before {
@@ -174,7 +174,7 @@ func TestMalformedReplicaCalls(t *testing.T) {
 		t.Errorf("without a fault: %v", res)
 	}
 	if w := r.send("ann", "GET", "/copy/k", ""); w.Body.String() != "abc" || w.Header().Get("X-Amz-Replication-Status") != "REPLICA" {
-		t.Errorf("%v %s", w.Header(), w.Body)
+		t.Errorf("got %v %s, want abc with the status REPLICA", w.Header(), w.Body)
 	}
 }
 
@@ -238,7 +238,7 @@ func TestReplicaPermissions(t *testing.T) {
 		}
 	}
 	if w := r.send("ann", "GET", "/copy/parts", ""); w.Body.String() != "abc" {
-		t.Errorf("%d %s", w.Code, w.Body)
+		t.Errorf("got %d %s, want abc", w.Code, w.Body)
 	}
 }
 
@@ -301,7 +301,7 @@ func FuzzReplicaCall(f *testing.F) {
 	f.Fuzz(func(t *testing.T, call uint8, body string) {
 		r := newReceiving(t)
 		if w := r.call("ann", calls[int(call)%len(calls)], body); w.Code >= 500 && w.Code != 501 {
-			t.Fatalf("%d %s", w.Code, w.Body)
+			t.Fatalf("got %d %s, want no server error except 501", w.Code, w.Body)
 		}
 		list, err := r.core.Objects.ListVersions(t.Context(), objects.Account{ID: "ann-id"}, &objects.ListVersionsInput{Bucket: "copy", Max: 1000})
 		if err != nil {
@@ -310,7 +310,7 @@ func FuzzReplicaCall(f *testing.F) {
 		for _, v := range list.Versions {
 			w := r.send("ann", "GET", "/copy/"+sigv4.EscapePath(string(v.Key))+"?versionId="+v.VersionID, "")
 			if w.Code >= 500 || w.Code == 200 && int64(w.Body.Len()) != v.Size {
-				t.Fatalf("%+v: %d %q", v, w.Code, w.Body)
+				t.Fatalf("%+v: got %d %q, want no server error, and the listed size on success", v, w.Code, w.Body)
 			}
 		}
 	})

@@ -60,7 +60,7 @@ func TestSettings(t *testing.T) {
 	} {
 		p, root, err := planFor(t, c.args, c.environ, c.files)
 		if err != nil {
-			t.Errorf("%s %s: %v", c.environ, c.args, err)
+			t.Errorf("%s %s: got %v, want the settings to be accepted", c.environ, c.args, err)
 			continue
 		}
 		for want := range strings.FieldsSeq(strings.ReplaceAll(c.want, "ROOT/", root+"/")) {
@@ -115,7 +115,7 @@ func TestVariablesWithoutEffect(t *testing.T) {
 		t.Fatal(err)
 	}
 	if got := p.vars.unread(); !slices.Equal(got, []string{"MINIO_DOMAIN", "MINIO_KMS_SECRET_KEY", "MINIO_UPDATE"}) {
-		t.Errorf("%q", got)
+		t.Errorf("the unread variables are %q, want MINIO_DOMAIN, MINIO_KMS_SECRET_KEY and MINIO_UPDATE", got)
 	}
 }
 

@@ -20,12 +20,12 @@ func secretFile(t *testing.T, text string) string {
 func TestSiteSecret(t *testing.T) {
 	for _, saved := range []string{"s3", "s3\n", "\xef\xbb\xbfs3\r\n", "\xff\xfes\x003\x00\r\x00\n\x00", "\n s3 \n\n"} {
 		if spec, err := (&siteAddCmd{SecretFile: secretFile(t, saved)}).spec(); err != nil || spec.SecretKey != "s3" {
-			t.Errorf("%q: %+v %v", saved, spec, err)
+			t.Errorf("%q: got %+v (%v), want the secret key s3", saved, spec, err)
 		}
 	}
 	for _, file := range []string{"hunter2", secretFile(t, "hunter2\nhunter2\n"), secretFile(t, "\r\n")} {
 		if _, err := (&siteAddCmd{SecretFile: file}).spec(); err == nil || strings.Contains(err.Error(), "hunter2") || !strings.Contains(err.Error(), "--secret-key-file") {
-			t.Errorf("%s: %v", file, err)
+			t.Errorf("%s: got %v, want an error that names --secret-key-file and hides the secret", file, err)
 		}
 	}
 }

@@ -227,7 +227,7 @@ func TestLinksAreLimited(t *testing.T) {
 		lasts time.Duration
 	}{"no file": {links.Link{Bucket: "b"}, time.Hour}, "no bucket": {links.Link{Key: "k"}, time.Hour}, "a path as the bucket": {links.Link{Bucket: "b/in", Key: "k"}, time.Hour}, "no time": {links.Link{Bucket: "b", Key: "k"}, 0}, "for ever": {links.Link{Bucket: "b", Key: "k"}, 2 * links.LastsMax}} {
 		if _, _, err := s.Create(t.Context(), ann, bad.Link, bad.lasts); !errs.Is(err, errs.InvalidArgument) {
-			t.Errorf("%s: %v", what, err)
+			t.Errorf("%s: got %v, want InvalidArgument", what, err)
 		}
 	}
 }

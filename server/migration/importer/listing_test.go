@@ -31,7 +31,7 @@ func versionsPage(key, next string) string {
 // The comparison reports a write in both stores only for a key's latest version.
 func TestListedObjectsAreLatest(t *testing.T) {
 	if p, err := parsePage(objectsPage, true); err != nil || !p.entries[0].latest {
-		t.Errorf("%+v, %v", p, err)
+		t.Errorf("got %+v (%v), want the first entry to be the latest version", p, err)
 	}
 }
 

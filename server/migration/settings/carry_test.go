@@ -144,7 +144,7 @@ func TestUsers(t *testing.T) {
 
 	b.must(d.SetKey(ctx, "app", "app", false))
 	if items, err := b.Users(ctx, old.Link, true); err != nil || !slices.ContainsFunc(items, func(it settings.Item) bool { return it.Name == "app" && it.Outcome == settings.Kept }) {
-		t.Error(items, err)
+		t.Errorf("got %v (%v), want app to be kept", items, err)
 	}
 	b.gets("app", "GET photos", 403)
 
@@ -273,6 +273,6 @@ func TestBucketWithObjects(t *testing.T) {
 		}
 	}
 	if len(want) > 0 {
-		t.Error(want, items)
+		t.Errorf("want the outcomes %v among %v", want, items)
 	}
 }

@@ -35,7 +35,7 @@ func startMinIO(b *bench) (endpoint string, mc func(args ...string)) {
 		if text, status := send(b.link("http://"+addr, oldRoot), "GET ", ""); status == 200 {
 			break
 		} else if time.Now().After(deadline) {
-			b.Fatal(text)
+			b.Fatalf("want MinIO to respond within two minutes, got %s", text)
 		}
 	}
 	return "http://" + addr, func(args ...string) {
@@ -81,7 +81,7 @@ func (b *bench) decisions(endpoint, root, key string) map[string]bool {
 	admin, user := b.link(endpoint, root), b.link(endpoint, key)
 	for _, object := range []string{"photos/k", "photos/dir/k", "photos/Home/k", "photos/pub/k", "photos/pub/secret", "other/k"} {
 		if text, status := send(admin, "PUT "+object, "x", "X-Amz-Tagging", map[bool]string{true: "a=b", false: "a=c"}[object == "photos/dir/k"]); status != 200 {
-			b.Fatal(object, text)
+			b.Fatalf("PUT %s: got %s, want 200", object, text)
 		}
 	}
 	listing, _ := send(admin, "GET photos?max-keys=1&prefix=k&versions=", "")
@@ -105,7 +105,7 @@ func (b *bench) decisions(endpoint, root, key string) map[string]bool {
 		}
 		text, status := send(user, strings.Replace(request, "=V", "="+version, 1), body, header...)
 		if status == 0 || status >= 500 {
-			b.Fatal(key, request, text)
+			b.Fatalf("%v, %v: got %s, want a status below 500", key, request, text)
 		}
 		if out[request] = status != 403; request == "GET " {
 			out[request] = strings.Contains(text, "<Name>photos<")
@@ -157,7 +157,7 @@ func TestMinIO(t *testing.T) {
 	}
 	old := b.link(endpoint, oldRoot)
 	if text, status := send(old, "PUT minio/admin/v3/import-iam", zipped(upload)); status != 200 {
-		t.Fatal(text)
+		t.Fatalf("import-iam: got %s, want 200", text)
 	}
 	run("admin group add m devs member", "admin policy attach m objects --group devs", "admin group add m old former", "admin policy attach m objects --group old", "admin group disable m old")
 	for key, rest := range map[string]string{"ofhome": "Home", "ofmember": "member", "ofoff": "off", "ofroot": oldRoot, "stopped": "readwrite",

@@ -176,7 +176,7 @@ func (s store) do(request, body string, header ...string) string {
 	s.Helper()
 	text, status := send(s.root, request, body, header...)
 	if status != 200 {
-		s.Fatal(request, text)
+		s.Fatalf("%s: got %s, want 200", request, text)
 	}
 	return text
 }
@@ -218,14 +218,14 @@ func (s store) allows(key string, r trial) []string {
 	}
 	switch {
 	case status == 0 || status >= 500:
-		s.Fatal(key, r, text)
+		s.Fatalf("%v, %v: got %s, want a status below 500", key, r, text)
 	// cairn refuses a bucket policy to others with 405, and DeleteObjects has its errors in the body.
 	case status == 403, status == 405, status == 200 && strings.Contains(text, "<Error>"):
 		return nil
 	case r.request == "GET ":
 		return regexp.MustCompile(`<Name>.+?<`).FindAllString(text, -1)
 	case status != 200 && status != 204 && status != 404 && !strings.Contains(text, "ObjectLockConfiguration") && !strings.Contains(text, "AccessControlListNotSupported"):
-		s.Fatalf("%s: %q: %v: %s", s.endpoint, key, r, text)
+		s.Fatalf("%s: %q: %v: got %s, want the request to be allowed or denied", s.endpoint, key, r, text)
 	}
 	return []string{"yes"}
 }
@@ -373,7 +373,7 @@ func TestRandomPolicies(t *testing.T) {
 		b.must(err)
 		for _, it := range items {
 			if named[it.Kind+" "+it.Name] = it.Why; it.Outcome != settings.Imported && it.Outcome != settings.Changed && it.Kind != "bucket policy" {
-				t.Errorf("%v: %s", it, p.docs[it.Kind+" "+it.Name])
+				t.Errorf("got %v, want it imported or changed: %s", it, p.docs[it.Kind+" "+it.Name])
 			}
 		}
 	}

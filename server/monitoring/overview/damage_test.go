@@ -37,7 +37,7 @@ func TestDamageOfAllNodes(t *testing.T) {
 	}
 	for name, b := range map[string]*NodeReport{"no answer": {Lost: "timeout"}, "an older release": {}, "more than it remembers": node("b", DamageReport{More: true})} {
 		if r, _ := see(map[cluster.NodeID]*NodeReport{"a": a, "b": b}); r.Whole || len(r.NotKnown) != 1 {
-			t.Errorf("%s: %+v", name, r)
+			t.Errorf("%s: got %+v, want it not healthy, with one unknown", name, r)
 		}
 	}
 	if r, _ := see(map[cluster.NodeID]*NodeReport{"b": node("b", DamageReport{})}); r.Whole || len(r.NotKnown) != 1 {
@@ -72,7 +72,7 @@ func TestNotHealthyWhileADriveFails(t *testing.T) {
 		look := &NodeReport{Drives: []status.Drive{c.told}, Damage: &DamageReport{Verified: time.Unix(5000, 0), Drives: repair.DrivesOf(top)}}
 		s := status.Status{Redundancy: status.Redundancy{AtRisk: &status.Risk{}}}
 		if AddDamage(top, map[cluster.NodeID]*NodeReport{"a": look}, nil, &s); s.Redundancy.Whole != (name == "works") {
-			t.Errorf("%s: %+v", name, s.Redundancy)
+			t.Errorf("%s: got %+v, want it healthy only if the drive works", name, s.Redundancy)
 		}
 	}
 }

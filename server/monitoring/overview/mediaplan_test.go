@@ -116,7 +116,7 @@ func TestAutoLevelRespectsTheMedium(t *testing.T) {
 	w := newMediaStore("asshhhhhhhhh", "auto", "hdd,STANDARD=ssd", 0)
 	w.t.Protection.Store.Drives = 1 // as FollowDrives keeps it
 	if p, _ := PlanProtect(w.t, w.s, w.l, false, LevelChange{Level: cluster.Level{Mode: cluster.LevelAuto}}); p.Refused != "" {
-		t.Error(p.Refused)
+		t.Errorf("got the refusal %q, want the automatic level to be accepted", p.Refused)
 	}
 }
 
@@ -140,7 +140,7 @@ func TestMediumWithEnoughSpaceCanLoseADrive(t *testing.T) {
 	w := newMediaStore("asssshhhhhh", "drives=2", "hdd,STANDARD=ssd", 0.4)
 	load := func() placement.Load { return w.l }
 	if p := PlanRemoval(w.t, w.s.Drives, load, []plan.Leaver{plan.DriveLeaver(w.t.Drives[storage.DriveID{1}])}); len(p.Refused) > 0 {
-		t.Error(p.Refused)
+		t.Errorf("got the refusals %v, want the drive to be removable", p.Refused)
 	}
 	w.edit(1, func(d *cluster.Drive) { d.Label = "" })
 	if next, ok := plan.FollowMedia(w.t, load); !ok || len(next.Displaced) > 0 {

@@ -11,6 +11,6 @@ import (
 func TestStrangers(t *testing.T) {
 	got := NodesWithOtherRoot(map[cluster.NodeID]*NodeReport{"a": {Root: "x"}, "b": {Root: "y"}, "c": {Root: "x"}, "old": {}})
 	if len(got) != 1 || got[0].Node != "b" {
-		t.Errorf("%+v", got)
+		t.Errorf("got %+v, want only node b", got)
 	}
 }

@@ -52,7 +52,7 @@ func TestTwoMachinesCanFailOnlyWithAllCopies(t *testing.T) {
 		s := newStore(1)
 		cause(s)
 		if text := Protection(s.Evidence, &s.Status).Text; strings.Contains(text, "can fail") {
-			t.Errorf("%s: %q", name, text)
+			t.Errorf("%s: got %q, want no promise that something can fail", name, text)
 		}
 	}
 }

@@ -31,7 +31,7 @@ func TestKMSKeyOfTheRule(t *testing.T) {
 	}
 	h, err := (&bucket{}).objectHeaders(k)
 	if err != nil || h.Get(encryptionHeader) != "aws:kms" || h.Get(kmsKeyHeader) != "theirs" || h.Get(classHeader) != "GLACIER" {
-		t.Errorf("%v, %v", h, err)
+		t.Errorf("got the headers %v (%v), want aws:kms with the rule's key, and GLACIER", h, err)
 	}
 	if h, err := (&bucket{rejects: []string{featureEncryption}}).objectHeaders(k); err == nil {
 		t.Errorf("a store without encryption gets %v", h)
@@ -52,7 +52,7 @@ func TestSameValue(t *testing.T) {
 		{"Expires", "0", "", true},
 	} {
 		if sameValue(c.name, c.want, c.got) != c.same {
-			t.Errorf("%+v", c)
+			t.Errorf("sameValue(%q, %q, %q) = %t, want %t", c.name, c.want, c.got, !c.same, c.same)
 		}
 	}
 }
@@ -83,7 +83,7 @@ func TestRetention(t *testing.T) {
 		}
 		k := &key{now: now, want: row, remote: &remote{header: http.Header{modeHeader: {c.theirMode}, untilHeader: {now.Add(c.theirHours * time.Hour).Format(time.RFC3339)}}}}
 		if differs, bypass := k.retentionDiffers(); differs != c.differs || differs && bypass != c.bypass {
-			t.Errorf("%+v: %v, %v", c, differs, bypass)
+			t.Errorf("got differs %v and bypass %v, want those of %+v", differs, bypass, c)
 		}
 	}
 }

@@ -68,7 +68,7 @@ func TestProxyFromEnvironment(t *testing.T) {
 			got = Explain(err)
 		}
 		if !strings.Contains(got, c.want) || (err == nil) != (c.want == "example.com") || strings.Contains(got, "hunter2") {
-			t.Errorf("%+v: %s", c, got)
+			t.Errorf("%+v: got %s, want %q without the proxy's password", c, got, c.want)
 		}
 	}
 }

@@ -99,7 +99,7 @@ func TestTrial(t *testing.T) {
 			trial, err := r.Test(t.Context(), s, "own", "photos")
 			switch {
 			case c.want == "" && (err != nil || trial.Region != cmp.Or(c.region, DefaultRegion)):
-				t.Errorf("%+v, %v", trial, err)
+				t.Errorf("got %+v (%v), want a usable site in its region", trial, err)
 			case c.want != "" && (err == nil || !strings.Contains(Explain(err), c.want) || strings.Contains(Explain(err), s.SecretKey)):
 				t.Errorf("%v, want %q", err, c.want)
 			}

@@ -33,7 +33,7 @@ func TestDiskQueuesRequests(t *testing.T) {
 func TestVerify(t *testing.T) {
 	for _, body := range []string{"abcde", "", "abcd", "abcdef", "abxde"} {
 		if err := verify(strings.NewReader(body), []byte("abcde"), make([]byte, 2)); (err == nil) != (body == "abcde") {
-			t.Errorf("%q: %v", body, err)
+			t.Errorf("%q: got %v, want only abcde to pass", body, err)
 		}
 	}
 }
@@ -45,6 +45,6 @@ func TestReportShowsMedians(t *testing.T) {
 	}
 	var out strings.Builder
 	if r.print(&out, false); !strings.Contains(out.String(), "| PUT | 4+2 | 20.0 op/s | 8.0 op/s | 2.50 |") {
-		t.Error(out.String())
+		t.Errorf("want the medians 20.0 and 8.0 with the ratio 2.50, got:\n%s", out.String())
 	}
 }

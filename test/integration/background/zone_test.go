@@ -118,7 +118,7 @@ func TestDrivesChangeZones(t *testing.T) {
 		s.close()
 		for _, dir := range []string{"/mnt/3", "/mnt/5"} {
 			if id, err := drive.ReadIdentity(s.fs, dir); err != nil || id.Zone != "c" {
-				t.Errorf("%s: %+v, %v", dir, id, err)
+				t.Errorf("%s: got the identity %+v (%v), want zone c", dir, id, err)
 			}
 			testkit.Must(t, s.fs.RemoveTree(dir))
 		}

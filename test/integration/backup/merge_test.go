@@ -74,7 +74,7 @@ func TestBackupOverAMerge(t *testing.T) {
 				}
 				usage, _, err := w.c.Reports.BucketUsage(t.Context(), 1)
 				if err != nil || len(usage) != 1 || usage[0].Classes[0].Objects != int64(len(keys)) {
-					t.Error(usage, err)
+					t.Errorf("got the usage %v (%v), want one bucket with %d objects", usage, err, len(keys))
 				}
 			})
 		})

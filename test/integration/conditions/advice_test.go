@@ -75,7 +75,7 @@ func (s *advisedStore) export() {
 	out := s.do("cairn keys export keys.json")
 	m := regexp.MustCompile(`passphrase  (\S+)`).FindStringSubmatch(out)
 	if m == nil {
-		s.Fatal(out)
+		s.Fatalf("want a passphrase in the output:\n%s", out)
 	}
 	s.must(os.WriteFile("passphrase.txt", []byte(m[1]), 0o600))
 }
@@ -85,7 +85,7 @@ func (s *advisedStore) goOn() {
 	s.Helper()
 	_, command, found := strings.Cut(s.said, "To start the recovery: ")
 	if !found {
-		s.Fatal(s.said)
+		s.Fatalf("want the command that starts the recovery in:\n%s", s.said)
 	}
 	s.do(strings.TrimSpace(command))
 }
@@ -462,7 +462,7 @@ func advisedStates() []advised {
 			_, _ = s.run("cairn verify")
 		}, text: func(s *advisedStore) string { return lineOf(s.do("cairn status"), "DAMAGED") }, last: func(s *advisedStore) {
 			if line := lineOf(s.do("cairn status"), "DAMAGED"); line != "" {
-				s.Error(line)
+				s.Errorf("status shows %q, want no damage", line)
 			}
 		}},
 		{name: "drive not configured", settings: []string{"zones: 1", "drives-per-zone: 2"}, from: "using a drive that is not configured", cause: func(s *advisedStore) {

@@ -205,7 +205,7 @@ func (m *machine) await(line string) (out string) {
 		return failed == "" || m.hasEnded()
 	})
 	if failed != "" {
-		m.Fatalf("%s: %s\n%s", line, failed, m.log)
+		m.Fatalf("%s: want success within 10 minutes, got %s\n%s", line, failed, m.log)
 	}
 	return out
 }
@@ -272,7 +272,7 @@ func (m *machine) do(line string) string {
 	m.Helper()
 	out, failed := m.run(line)
 	if failed != "" {
-		m.Fatalf("%s: %s\n%s", line, failed, out)
+		m.Fatalf("%s: want success, got %s\n%s", line, failed, out)
 	}
 	return out
 }

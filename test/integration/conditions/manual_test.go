@@ -394,7 +394,7 @@ func read(t *testing.T, commands []string) {
 		case forever && time.Since(begin) < time.Minute:
 			t.Errorf("%s ended after %s: %s\n%s", c, time.Since(begin), failed, out)
 		case !forever && failed != "":
-			t.Errorf("%s: %s\n%s", c, failed, out)
+			t.Errorf("%s: want success, got %s\n%s", c, failed, out)
 		}
 		r.last = out
 	}

@@ -60,7 +60,7 @@ func TestSentences(t *testing.T) {
 				ran = append(ran, line)
 				out, failed := m.run(line)
 				if failed != "" {
-					t.Errorf("%s: %s\n%s", line, failed, out)
+					t.Errorf("%s: want success, got %s\n%s", line, failed, out)
 				}
 			})
 		})

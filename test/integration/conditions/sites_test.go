@@ -202,7 +202,7 @@ func TestSiteCommands(t *testing.T) {
 		s.says(true, "cairn replication verify photos --json", `"equal": true`)
 		s.do("cairn replication deletes photos off")
 		if rules := s.send("GET", "/photos?replication", ""); strings.Count(rules, "<Rule>") != 1 || strings.Contains(rules, "<DeleteReplication>") {
-			t.Error(rules)
+			t.Errorf("got %s, want one rule without DeleteReplication", rules)
 		}
 
 		// During an outage, nothing claims that the sites are equal or complete.
@@ -211,7 +211,7 @@ func TestSiteCommands(t *testing.T) {
 		var all []status.Replication
 		out, failed := s.run("cairn replication status --wait --timeout 30s --json")
 		if s.must(json.Unmarshal([]byte(out), &all)); !strings.Contains(failed, "have not arrived") || all[0].Pending != 1 || all[0].PendingBytes != 5 || all[0].LagSeconds < 30 {
-			t.Errorf("%s%s", out, failed)
+			t.Errorf("want a failure for one pending change of 5 bytes that lags at least 30 seconds, got %s%s", out, failed)
 		}
 		s.says(true, "cairn replication status", "INTERRUPTED")
 		s.says(false, "cairn replication verify", "cannot compare photos with east/photos: the site is unreachable")
@@ -243,6 +243,6 @@ func (s *advisedStore) deleteVersion(key string) {
 	s.Helper()
 	out := s.send("POST", "/photos?delete", "<Delete><Object><Key>"+key+"</Key><VersionId>null</VersionId></Object></Delete>")
 	if !strings.Contains(out, "<Deleted>") {
-		s.Fatal(out)
+		s.Fatalf("got %s, want a Deleted entry", out)
 	}
 }

@@ -193,7 +193,7 @@ func TestBusyMachineHasNoSlowDrive(t *testing.T) {
 				time.Sleep(15 * time.Second)
 				for _, m := range p.all {
 					if line := lineOf(m.log.String(), "slower than its peers"); line != "" {
-						p.Fatalf("%s: %s", what, line)
+						p.Fatalf("%s: want no slow drive, but the log has %s", what, line)
 					}
 				}
 			}

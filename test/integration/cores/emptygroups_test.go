@@ -42,7 +42,7 @@ func TestEmptyGroupsNeedNoForce(t *testing.T) {
 		time.Sleep(time.Minute)
 		for i, n := range gone { // cairn may have replaced the drives already
 			if _, err := ctl.ReplaceDrive(t.Context(), n.Name, dirs[i], false); err != nil && !strings.Contains(err.Error(), "nothing to replace") {
-				t.Errorf("%s: %v", n.Name, err)
+				t.Errorf("%s: got %v, want the drive to be replaced without force", n.Name, err)
 			}
 		}
 	})

@@ -116,7 +116,7 @@ func TestRecoverAfterAMerge(t *testing.T) {
 				time.Sleep(time.Minute)
 				for _, key := range []string{"a", "z"} {
 					if got, err := c.Stores(left)[0].Get(ctx, key); err != nil || string(got) != key {
-						t.Errorf("%s: %q, %v", key, got, err)
+						t.Errorf("%s: got %q (%v), want its key as its content", key, got, err)
 					}
 				}
 			})

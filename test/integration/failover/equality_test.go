@@ -132,7 +132,7 @@ func TestFailoverRefusesAnImport(t *testing.T) {
 		w.west.do("replication resync docs") // finds versions without data, which must not count as failed
 		time.Sleep(3 * time.Second)
 		if out := w.west.do("replication status"); strings.Contains(out, "FAILED") {
-			w.Error(out)
+			w.Errorf("want no FAILED in the replication status:\n%s", out)
 		}
 		w.west.drain()
 		w.west.do("replication verify", "are equal: 5 versions")

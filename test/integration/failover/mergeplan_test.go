@@ -71,7 +71,7 @@ func TestNewRuleDestroysNothingWithoutConsent(t *testing.T) {
 		}
 		w.east.do("replication add docs west --plan", "no version at the destination")
 		if plan := w.west.do("replication add docs east --plan"); listedKeys(plan) != "lost east \"docs/k\"\nreplaced east \"docs/versioned\"" {
-			w.Fatal(plan)
+			w.Fatalf("want a plan that loses docs/k and replaces docs/versioned in the east, got:\n%s", plan)
 		}
 		w.west.fails("replication add docs east", "nothing was changed", "--allow-loss")
 		w.west.root.rejects("GET docs?replication", "", "404")

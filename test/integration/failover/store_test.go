@@ -290,7 +290,7 @@ func (c client) do(request, body string, header ...string) string {
 	c.Helper()
 	out, err := c.try(request, body, header...)
 	if err != nil {
-		c.Fatalf("%s: %s: %v", c.link.Site.Name, request, err)
+		c.Fatalf("%s: %s: got %v, want success", c.link.Site.Name, request, err)
 	}
 	return out
 }

@@ -75,7 +75,7 @@ func (c client) do(method, path, query string, body []byte, headers ...string) (
 	c.Helper()
 	h, out, err := c.try(method, path, query, body, headers...)
 	if err != nil {
-		c.Fatalf("%s %s/%s?%s: %v", method, c.link.Site.Endpoint, path, query, err)
+		c.Fatalf("%s %s/%s?%s: got %v, want success", method, c.link.Site.Endpoint, path, query, err)
 	}
 	return h, out
 }

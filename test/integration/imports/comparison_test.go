@@ -115,14 +115,14 @@ func TestCountsOfMinIO(t *testing.T) {
 		w.switched()
 		w.copied()
 		if limits := fmt.Sprint(w.compare().Limits); !strings.Contains(limits, "plain: 2 more than listed") {
-			t.Error(limits)
+			t.Errorf("got the limits %s, want them to name 2 unlisted objects in plain", limits)
 		}
 		time.Sleep(time.Minute)
 		count(3)
 		w.finish(importer.FinishOptions{}, importer.Blocked, "unlisted plain/")
 		count(1)
 		if limits := fmt.Sprint(w.finish(importer.FinishOptions{}, importer.Finished).Limits); strings.Contains(limits, "do not confirm") {
-			t.Error(limits)
+			t.Errorf("got the limits %s, want no unconfirmed counts", limits)
 		}
 	})
 }

@@ -141,7 +141,7 @@ func TestUncopiedCompositeChecksum(t *testing.T) {
 		w.start()
 		h, _ := w.new.do("GET", "plain/k", "", nil, "X-Amz-Checksum-Mode", "ENABLED")
 		if h.Get("X-Amz-Checksum-Crc32") != checksum || h.Get("X-Amz-Mp-Parts-Count") != "" {
-			t.Errorf("%v", h)
+			t.Errorf("got the headers %v, want the checksum %s and no part count", h, checksum)
 		}
 	})
 }

@@ -251,7 +251,7 @@ func TestBadOptions(t *testing.T) {
 			}
 		}
 		if sites, err := w.new.core().Sites.List(t.Context()); len(sites) > 0 || err != nil {
-			t.Error(sites, err)
+			t.Errorf("got the sites %v (%v), want none", sites, err)
 		}
 		if err := w.new.core().Imports.Finish(t.Context(), importer.FinishOptions{}); err == nil || !strings.Contains(err.Error(), "no import") {
 			t.Error(err)

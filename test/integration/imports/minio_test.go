@@ -88,7 +88,7 @@ func newMigration(t *testing.T, nodes int, tls bool) *migration {
 	}
 	m := &migration{T: t, dir: t.TempDir()}
 	if out, err := exec.Command("go", "build", "-o", filepath.Join(m.dir, "cairn"), "cairn/cmd/cairn").CombinedOutput(); err != nil {
-		t.Fatalf("%v\n%s", err, out)
+		t.Fatalf("cannot build cairn: %v\n%s", err, out)
 	}
 	testkit.Must(t, os.Symlink(mc, filepath.Join(m.dir, "mc")))
 	var addrs, drives []string

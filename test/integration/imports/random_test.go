@@ -62,7 +62,7 @@ func keepWorking(t *testing.T, seed uint64) {
 	ws.stop()
 	report, err := w.new.core().Imports.Report(t.Context())
 	if testkit.Must(t, err); status.Phase != importer.Finished {
-		t.Fatalf("%s: %+v", status.Phase, report.Problems)
+		t.Fatalf("the import is in phase %s, want it finished: %+v", status.Phase, report.Problems)
 	}
 	for _, writer := range ws.all {
 		writer.checkAll(w.new.client)

@@ -47,7 +47,7 @@ func TestVersionsOfOneKey(t *testing.T) {
 		})
 		w.start()
 		if objects := w.new.list("history", false, "", 10); len(objects) > 0 {
-			t.Error(objects)
+			t.Errorf("got the objects %v, want none that is current", objects)
 		}
 		if v := w.finish(importer.FinishOptions{}, importer.Finished).Total; v.Markers != int64(n) || requests.Load() > int64(100+4*n/1000) {
 			t.Errorf("%d requests, report %+v", requests.Load(), v)

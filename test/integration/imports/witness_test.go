@@ -84,7 +84,7 @@ func binary(t *testing.T, variable string) string {
 func witness(t *testing.T, product string, startOld func(addr string) *program, problems ...string) {
 	m, oldAddr, newAddr := &migration{T: t, dir: t.TempDir()}, ports.Reserve(t), ports.Reserve(t)
 	if out, err := exec.Command("go", "build", "-o", filepath.Join(m.dir, "cairn"), "cairn/cmd/cairn").CombinedOutput(); err != nil {
-		t.Fatalf("%v\n%s", err, out)
+		t.Fatalf("cannot build cairn: %v\n%s", err, out)
 	}
 	g, old := startGateway(t, oldAddr), startOld(oldAddr)
 	m.endpoint = "--endpoint " + g.url + " --no-tls"

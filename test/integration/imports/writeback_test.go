@@ -108,7 +108,7 @@ func TestUndeleteGoesBack(t *testing.T) {
 			w.old.want(path, "", "data")
 		}
 		if view := w.new.view("history"); len(view) != 2 {
-			t.Errorf("%q", view)
+			t.Errorf("got the versions %q, want two", view)
 		}
 	})
 }

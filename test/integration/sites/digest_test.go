@@ -44,7 +44,7 @@ func TestVerifyComparesParts(t *testing.T) {
 		w.east.putParts("intact", nil, testkit.Content(3, 9))
 		w.east.drain()
 		if report := w.east.verify(w.west); report.Differing != 1 || report.Differences[0].Key != "k" || report.Differences[0].Kind != status.DiffersContent {
-			t.Errorf("%+v", report)
+			t.Errorf("got %+v, want only the content of k to differ", report)
 		}
 	})
 }
@@ -74,7 +74,7 @@ func TestVerifyWithASiteThatHasNoDetails(t *testing.T) {
 		w.east.putParts("k", nil, testkit.Content(1, 9))
 		w.east.drain()
 		if report := w.east.verify(w.west); !report.Equal || !report.Basic {
-			t.Errorf("%+v", report)
+			t.Errorf("got %+v, want a basic comparison that finds the sites equal", report)
 		}
 	})
 }
@@ -116,13 +116,13 @@ func TestProofEndsWithTheDestinationsBucket(t *testing.T) {
 		w.east.must(err)
 		row := &metapb.SysBucket{Id: uint64(b.ID), Name: bucket, Replication: everything(w.west)}
 		if stable, err := proof.Stable(ctx, row); !stable || err != nil {
-			t.Fatal(stable, err)
+			t.Fatalf("Stable = %t, %v, want true", stable, err)
 		}
 		w.west.must(w.west.core().Objects.DeleteBucket(ctx, harness.Account, bucket))
 		_, err = harness.MakeBucket(ctx, w.west.core(), bucket)
 		w.west.must(err)
 		if stable, err := proof.Stable(ctx, row); stable || err != nil {
-			t.Fatal(stable, err)
+			t.Fatalf("Stable = %t, %v, want false", stable, err)
 		}
 	})
 }
@@ -149,7 +149,7 @@ func TestMergePlanOfSeveralPages(t *testing.T) {
 		w.west.put("only there", nil)
 		plan, err := w.east.core().Replication.PlanRule(t.Context(), harness.Account, bucket, "west/"+bucket)
 		if w.east.must(err); plan.Changed != 2 || plan.Lost != 0 || plan.Keys[0].Key != "k0999" || plan.Keys[1].Key != "k2099" {
-			t.Errorf("%+v", plan)
+			t.Errorf("got %+v, want k0999 and k2099 changed and nothing lost", plan)
 		}
 	})
 }

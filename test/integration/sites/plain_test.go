@@ -425,7 +425,7 @@ func TestPlainLargeVersionBlocksNothing(t *testing.T) {
 		s := m.status()
 		_, err := w.west.head("other", "")
 		if close(release); err != nil || s.Pending != 7 || s.Failed != 0 {
-			t.Errorf("%v, %+v", err, s)
+			t.Errorf("got %v and %+v, want 7 pending changes and no failure", err, s)
 		}
 		m.settle()
 		if m.wantCopy("key", testkit.Content(1, 2<<20)); writes.Load() != 1 {
@@ -516,7 +516,7 @@ func TestPlainDeniedKey(t *testing.T) {
 		m.settle("denied")
 		m.wantCopy("other", nil)
 		if report, err := m.core().Replication.Verify(m.Context(), bucket, "west/"+bucket, nil); err == nil || !strings.Contains(err.Error(), `"denied"`) {
-			t.Errorf("%+v, %v", report, err)
+			t.Errorf("got %+v and %v, want an error that names the denied key", report, err)
 		}
 	})
 }
@@ -532,13 +532,13 @@ func TestPlainLoops(t *testing.T) {
 		m.put("key", []byte("x"))
 		m.settle()
 		if back.settle(); len(w.east.versions()) != 1 || len(w.west.versions()) != 1 {
-			t.Fatalf("%q, %q", w.east.view(), w.west.view())
+			t.Fatalf("the east has %q and the west %q, want one version each", w.east.view(), w.west.view())
 		}
 		m.store.Endpoint, m.store.SecretKey = back.store.Endpoint, back.store.SecretKey
 		m.register()
 		m.put("self", []byte("x"))
 		if s := m.settle("self"); !strings.Contains(s.Failures[0].Error, "same bucket") || len(w.east.versions()) != 2 {
-			t.Errorf("%+v, %q", s, w.east.view())
+			t.Errorf("got %+v and %q, want a failure about the same bucket, and two versions", s, w.east.view())
 		}
 	})
 }

@@ -76,7 +76,7 @@ func (m *mirror) send(r *site.Request) (http.Header, string) {
 	m.Helper()
 	header, body, err := m.try(r)
 	if err != nil {
-		m.Fatalf("%s %s?%s: %v", r.Method, r.Key, r.Query, err)
+		m.Fatalf("%s %s?%s: got %v, want success", r.Method, r.Key, r.Query, err)
 	}
 	return header, string(body)
 }

@@ -294,7 +294,7 @@ func TestDeniedFeature(t *testing.T) {
 		}})
 		for _, feature := range []string{"object-lock", "encryption"} {
 			if _, err := s3dest.Probe(m.Context(), m.link, bucket); err == nil || !strings.Contains(err.Error(), "--without "+feature) {
-				t.Fatal(feature, err)
+				t.Fatalf("want an error that recommends --without %s, got %v", feature, err)
 			}
 			m.store.Rejects = append(m.store.Rejects, feature)
 			m = newMirror(w.east, m.store)

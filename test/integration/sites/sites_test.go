@@ -72,7 +72,7 @@ func TestEveryKindOfVersion(t *testing.T) {
 		w.east.replicate(everything(w.west))
 		fill("new/")
 		if s := w.east.drain(); s.CompleteUntil.IsZero() || s.LagSeconds != 0 || s.PendingBytes != 0 {
-			t.Errorf("%+v", s)
+			t.Errorf("got %+v, want it complete, without lag or pending bytes", s)
 		}
 		w.equal()
 		for _, key := range []string{"old/parts", "new/parts", "new/a b+ü//../3"} {
@@ -104,7 +104,7 @@ func TestOutage(t *testing.T) {
 		time.Sleep(3 * time.Minute)
 		w.east.wantStatus("k", "", metapb.ReplicationStatus_PENDING)
 		if s := w.east.status(); s.Pending != 1 || s.PendingBytes != 5000 || s.LagSeconds < 179 || s.CompleteUntil.After(cut.Add(time.Second)) || s.Error == "" || s.Failed != 0 {
-			t.Errorf("%+v", s)
+			t.Errorf("got %+v, want an error, and one change of 5000 bytes pending since the outage began", s)
 		}
 		w.setLink()
 		w.east.drain()
@@ -145,7 +145,7 @@ func TestFailuresStayAlone(t *testing.T) {
 		}
 		s := w.east.until("failed", func(s status.Replication) bool { return s.Failed == 2 && s.Pending == 0 && s.Sent == 2 })
 		if s.Failures[0].Key != "customer" || !strings.Contains(s.Failures[0].Error, "SSE-C") || s.Failures[1].Key != "poison" || s.LagSeconds == 0 {
-			t.Errorf("%+v", s)
+			t.Errorf("got %+v, want a lag and failures of the keys customer (for SSE-C) and poison", s)
 		}
 		w.east.wantStatus("poison", "", metapb.ReplicationStatus_FAILED)
 		w.west.wantStatus("after", "", metapb.ReplicationStatus_REPLICA)
@@ -170,7 +170,7 @@ func TestVerifyFindsDifferences(t *testing.T) {
 		w.east.split("key-1500")
 		w.west.split("key-0700")
 		if report := w.east.verify(w.west); !report.Equal || report.Compared != 2100 {
-			t.Fatalf("%+v", report)
+			t.Fatalf("got %+v, want 2100 equal versions", report)
 		}
 		w.east.replicate(nil)
 		w.west.put("a", nil)
@@ -227,7 +227,7 @@ func TestDestinationStartsAgain(t *testing.T) {
 		w.west.must(s.PutBucketVersioning(t.Context(), harness.Account, bucket, true))
 		w.east.drain()
 		if w.equal(); len(w.west.versions()) != 2 {
-			t.Fatal(w.west.view())
+			t.Fatalf("the west has %q, want two versions", w.west.view())
 		}
 	})
 }
@@ -386,7 +386,7 @@ func TestFullDestination(t *testing.T) {
 		time.Sleep(2 * time.Minute) // the change must not fail
 		w.east.until("reported", func(s status.Replication) bool { return s.Error != "" })
 		if s := w.east.status(); s.Pending != 1 || s.Failed != 0 || !strings.Contains(s.Error, "507") {
-			t.Errorf("%+v", s)
+			t.Errorf("got %+v, want one pending change, no failed one, and the error 507", s)
 		}
 		w.west.intercept(nil)
 		w.east.drain()

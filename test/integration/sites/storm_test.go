@@ -222,12 +222,12 @@ func storm(t *testing.T, seed, rounds uint64) {
 	l.check(w.west)
 	w.equal()
 	if report := w.west.verify(w.east); !report.Equal {
-		t.Errorf("%+v", report)
+		t.Errorf("got %+v, want equal sites", report)
 	}
 	for _, p := range []*place{w.east, w.west} {
 		report, err := p.core().Checker.Verify(t.Context(), false, nil)
 		if p.must(err); len(report.Problems) > 0 {
-			t.Errorf("%s: %+v", p.name, report.Problems)
+			t.Errorf("%s: verify found %+v, want no problems", p.name, report.Problems)
 		}
 	}
 	s := w.east.status()

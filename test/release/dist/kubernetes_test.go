@@ -116,7 +116,7 @@ func (k *kubeOperator) wantNodes(nodes, zones int) []status.Node {
 func (k *kubeOperator) install() {
 	k.edit(kustomization, "newTag: latest", "newTag: 0.1.0")
 	if out := k.follow(k.block("kubernetes install")); !strings.Contains(out, "works") {
-		k.t.Error(out)
+		k.t.Errorf("want the output to say that the installed store works:\n%s", out)
 	}
 	k.allReady(6)
 	for _, n := range k.wantNodes(6, 3) {
@@ -189,7 +189,7 @@ func (k *kubeOperator) clients() (stop func()) {
 		acked, open, read := k.ledger.Counts()
 		k.t.Logf("%d writes acknowledged, %d not answered, %d reads", acked, open, read)
 		for _, f := range k.ledger.Faults() {
-			k.t.Error(f)
+			k.t.Errorf("want reads to match the acknowledged writes: %v", f)
 		}
 	})
 	k.t.Cleanup(stop)
@@ -204,7 +204,7 @@ func (k *kubeOperator) scale() {
 	k.removing.Store(true)
 	defer k.removing.Store(false)
 	if out := k.follow(k.block("kubernetes leave")); !strings.Contains(out, "cairn-5") {
-		k.t.Error(out)
+		k.t.Errorf("want the output of the removal to name cairn-5:\n%s", out)
 	}
 	k.until(`out=$(kubectl -n cairn exec cairn-first-0 -- /cairn status); echo "$out"; [[ $out != *cairn-5* ]]`)
 	k.edit(nodeStatefulSet, "replicas: 6", "replicas: 5")
@@ -287,7 +287,7 @@ func (k *kubeOperator) withoutZones() {
 	k.until(`test "$(kubectl -n cairn get pods -o json | grep -c 'missing required label')" = 6`)
 	k.follow(inline(k.t, "install.md", "kubectl label"))
 	if out := k.follow(commands[waits:]); !strings.Contains(out, "works") {
-		k.t.Error(out)
+		k.t.Errorf("want the output to say that the store works:\n%s", out)
 	}
 	k.wantNodes(6, 1)
 	k.follow(strings.Replace(inline(k.t, "install.md", "kubectl -n cairn delete -k"), "-k packaging/kubernetes", file, 1))

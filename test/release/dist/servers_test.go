@@ -77,7 +77,7 @@ rpmbuild -bb --define "_rpmdir $PWD" base.spec
 dnf install -y --releasever 1 ./*/base-*.rpm`)
 	install := strings.Replace(inline(t, "install.md", "sudo dnf"), "VERSION", "0.1.0", 1)
 	if out := m.sh(operator + install + " <<<y\n" + inline(t, "install.md", "sudo systemctl enable") + "\ncairn try --wait 1m"); !strings.Contains(out, "works") {
-		t.Error(out)
+		t.Errorf("want cairn try to say that the store works:\n%s", out)
 	}
 }
 
@@ -100,7 +100,7 @@ func sentences(t *testing.T, m *machine, first, next string) {
 	}
 	run(t, "docker", "cp", filepath.Join(first, "SHA256SUMS"), m.id+":/srv/")
 	if out := told("sha256sum"); !strings.Contains(out, ".tar.gz: OK") {
-		t.Error(out)
+		t.Errorf("want sha256sum to accept the archive:\n%s", out)
 	}
 
 	m.sh(operator + "cd cairn-0.1.0-linux-amd64\n" + documented(t, "install.md", "archive service"))
@@ -186,7 +186,7 @@ func imageAsTold(t *testing.T, release string) {
 	script := strings.NewReplacer("VERSION", "0.1.0", "--name cairn", "--name "+id, "-v cairn:", "-v "+id+":", "exec cairn", "exec "+id, "127.0.0.1:9000", free).Replace(documented(t, "install.md", "image"))
 	out, err := command(t.Context(), release, nil, "bash", "-euc", script)
 	if err != nil || !strings.Contains(out, "works") {
-		t.Error(out, err)
+		t.Errorf("want the output to say that the store works, got %s (%v)", out, err)
 	}
 	for _, line := range []string{inline(t, "configuration.md", "docker exec"), inline(t, "install.md", "docker rm"), inline(t, "install.md", "docker volume rm")} {
 		run(t, strings.Fields(strings.NewReplacer("NAME", id, " cairn", " "+id).Replace(line))...)

@@ -68,7 +68,7 @@ func year(t *testing.T, image, first, next string) {
 		return y.troubled()
 	})
 	for _, f := range y.ledger.Faults() {
-		t.Error(f)
+		t.Errorf("want reads to match the acknowledged writes: %v", f)
 	}
 	acked, open, read := y.ledger.Counts()
 	y.note("%d writes acknowledged, %d not answered, %d reads; %d requests failed at servers that were ready", acked, open, read, y.refused)

@@ -177,7 +177,7 @@ func (p *project) up(compose []string) {
 			case stays && (state == "running 0" || state == "running 0 healthy"), !stays && state == "exited 0":
 				return nil
 			case strings.HasPrefix(state, "exited"):
-				t.Fatalf("%s: %s", service, state)
+				t.Fatalf("%s has the state %q, want a service to keep running and a job to exit with 0", service, state)
 				return nil
 			default:
 				return fmt.Errorf("state %s", state)

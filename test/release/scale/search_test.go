@@ -39,7 +39,7 @@ func (v *visitor) searches(t *testing.T, keys int) {
 				Error string
 			}
 			if err := json.Unmarshal(lines.Bytes(), &line); err != nil || line.Error != "" {
-				t.Fatalf("%s: %s, %v", what, lines.Text(), err)
+				t.Fatalf("%s: got %s (%v), want a line of JSON without an error", what, lines.Text(), err)
 			}
 			seen, found = max(seen, line.Seen), found+len(line.Found)
 			if found > 0 && first == 0 {
