@@ -70,7 +70,7 @@ func (c *admission) party(kind byte, name string) uint32 {
 // addressParty returns the party of a request's RemoteAddr.
 func (c *admission) addressParty(remote string) uint32 { return c.party('@', iam.Network(remote)) }
 
-// ticket is a request's place in the crowd. It belongs to the request's goroutine.
+// ticket is a request's entry in the admission counts. It belongs to the request's goroutine.
 type ticket struct {
 	admission *admission
 	state     uint64    // atWork, waiting, or 0: no place

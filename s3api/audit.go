@@ -30,7 +30,7 @@ type Audit interface {
 	// record.
 	BeforeResponse(c *Call) error
 	// End is called after the response. This happens for all requests if Wanted returned AtEnd, for those whose response
-	// was cut off after the call of Answer (Call.Cut), and for those to buckets with access logs.
+	// was cut off after the call of BeforeResponse (Call.Cut), and for those to buckets with access logs.
 	End(c *Call)
 }
 
@@ -121,8 +121,8 @@ type KeyResult struct {
 // auditInfo is the information about a request that is kept for Audit.
 type auditInfo struct {
 	moment       Moment
-	before       bool  // Answer was called
-	length       int64 // of the response, as passed to Answer
+	before       bool  // BeforeResponse was called
+	length       int64 // of the response, as passed to BeforeResponse
 	accessKey    string
 	auth         Auth
 	sigV2        bool
@@ -362,8 +362,8 @@ func (q *request) auditDeletion(key, version string, res *objects.DeleteResult, 
 	q.auditInfo.keys = append(q.auditInfo.keys, d)
 }
 
-// auditReplica records the result for a version from another site, unless that site has to send it again. A version that
-// was already here is recorded too, because the request that stored it may have ended without a record.
+// auditReplica records the result for a version from another site, unless that site has to send it again. A version
+// that was already here is recorded too, because the request that stored it may have ended without a record.
 func (q *request) auditReplica(v *sitepb.Version, res *sitepb.Result, err error) {
 	if outcome := res.GetOutcome(); !q.isAudited() || outcome == metapb.ReplicaOutcome_REPLICA_NEEDS_DATA || outcome == metapb.ReplicaOutcome_REPLICA_AHEAD {
 		return

@@ -18,7 +18,7 @@ type auditor struct {
 	mu     sync.Mutex
 	moment Moment
 	full   error // returned by Admit
-	broken error // returned by Answer
+	broken error // returned by BeforeResponse
 	got    []string
 }
 

@@ -120,7 +120,7 @@ func decodeToken(token string) (after string, err error) {
 }
 
 func createBucket(q *request) (*response, error) {
-	if q.h.reserves(q.bucket) {
+	if q.h.isReservedBucket(q.bucket) {
 		return nil, s3err.New(s3err.InvalidBucketName, "The bucket name is reserved.", s3err.Field{Name: "BucketName", Value: q.bucket})
 	}
 	tags, err := q.newBucket()
@@ -222,7 +222,7 @@ func headBucket(q *request) (*response, error) {
 }
 
 func deleteBucket(q *request) (*response, error) {
-	if force, err := q.forces(); err != nil {
+	if force, err := q.isForceDelete(); err != nil {
 		return nil, err
 	} else if force {
 		return q.noContent(q.forceDeleteBucket())

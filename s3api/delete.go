@@ -28,7 +28,7 @@ func deleteObject(q *request) (*response, error) {
 	if len(item.Conditions.IfNoneMatch) > 0 {
 		return nil, notImplementedHeader("If-None-Match")
 	}
-	if force, err := q.forces(); err != nil {
+	if force, err := q.isForceDelete(); err != nil {
 		return nil, err
 	} else if force {
 		return q.noContent(q.forceDeleteKey(item))

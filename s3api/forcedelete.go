@@ -16,7 +16,7 @@ import (
 // it. cairn lists and deletes as the caller, so the header allows nothing that the caller could not do without it.
 const forceHeader = "X-Minio-Force-Delete"
 
-func (q *request) forces() (bool, error) {
+func (q *request) isForceDelete() (bool, error) {
 	return flag(strings.ToLower(forceHeader), q.hdr(forceHeader))
 }
 
@@ -113,12 +113,12 @@ func (q *request) deleteAll(items []objects.DeleteItem) (first error) {
 	if len(items) == 0 {
 		return nil
 	}
-	if err := q.inner(q.h.routes.find(http.MethodPost, bucket, "delete", ""), "", q.innerRequest(q.r.Context(), http.MethodPost), func(p *request) error {
+	if err := q.runSubrequest(q.h.routes.find(http.MethodPost, bucket, "delete", ""), "", q.newSubrequest(q.r.Context(), http.MethodPost), func(p *request) error {
 		results, err := p.h.backend.DeleteObjects(p.r.Context(), p.acct, p.bucket, items)
 		for i := range results {
 			p.auditDeletion(string(items[i].Key), items[i].VersionID, &results[i], nil)
 			if first == nil && results[i].Err != nil {
-				first = about(results[i].Err, items[i].Key, "This key was not deleted, but others may have been.")
+				first = errorForKey(results[i].Err, items[i].Key, "This key was not deleted, but others may have been.")
 			}
 		}
 		return err
@@ -128,8 +128,8 @@ func (q *request) deleteAll(items []objects.DeleteItem) (first error) {
 	return first
 }
 
-// about returns the error of one key in a request for many.
-func about(err error, key storage.Key, consequence string) error {
+// errorForKey returns the error of one key in a request for many.
+func errorForKey(err error, key storage.Key, consequence string) error {
 	e := *s3err.From(err)
 	e.Detail = strings.TrimSpace(e.Explanation() + " " + consequence)
 	e.Fields = append([]s3err.Field{{Name: "Key", Value: errs.Clip(string(key))}}, e.Fields...)

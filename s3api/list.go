@@ -129,7 +129,7 @@ func listObjectsV2(q *request) (*response, error) {
 	if err != nil {
 		return nil, err
 	}
-	var metadata []described
+	var metadata []entryDetails
 	if q.listsMetadata() {
 		if metadata, err = q.describeAll(len(out.Objects), func(i int) *objects.Object { return out.Objects[i] }); err != nil {
 			return nil, err

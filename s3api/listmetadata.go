@@ -19,15 +19,15 @@ func (q *request) listsMetadata() bool {
 	return v == "true"
 }
 
-// described is what the caller may know about an entry of a listing, beyond what listings contain.
-type described struct {
+// entryDetails is what the caller may know about an entry of a listing, beyond what listings contain.
+type entryDetails struct {
 	object *objects.Object // nil: nothing
 	tags   bool
 }
 
 // describeAll reads each of n entries as the caller, because the permission to list is not one to read.
-func (q *request) describeAll(n int, entry func(i int) *objects.Object) ([]described, error) {
-	all, reads := make([]described, n), newSteps()
+func (q *request) describeAll(n int, entry func(i int) *objects.Object) ([]entryDetails, error) {
+	all, reads := make([]entryDetails, n), newSubrequestGroup()
 	for i := range all {
 		o := entry(i)
 		if !o.DeleteMarker && !reads.start(func() (err error) {
@@ -42,7 +42,7 @@ func (q *request) describeAll(n int, entry func(i int) *objects.Object) ([]descr
 	return all, reads.wait()
 }
 
-func (q *request) describeOne(listed *objects.Object) (d described, err error) {
+func (q *request) describeOne(listed *objects.Object) (d entryDetails, err error) {
 	as := func(sub string) objects.Account {
 		acct := q.acct
 		acct.Request.Action = q.h.routes.find(http.MethodGet, object, sub, "").actionOf(listed.VersionID)
@@ -78,7 +78,7 @@ func (k readKeys) Condition(name string) []string {
 }
 
 // entryMetadata writes MinIO's elements for entry i of a listing, if it has a description.
-func (q *request) entryMetadata(all []described, i int) {
+func (q *request) entryMetadata(all []entryDetails, i int) {
 	if all == nil || all[i].object == nil {
 		return
 	}

@@ -66,7 +66,8 @@ func (w *localResponse) Header() http.Header { return w.header }
 // WriteHeader implements http.ResponseWriter.
 func (w *localResponse) WriteHeader(status int) { w.status = status }
 
-// dryRunBackend accepts the creation and the settings of buckets, and stores nothing. It has no other methods of Backend.
+// dryRunBackend accepts the creation and the settings of buckets, and stores nothing. It has no other methods of
+// Backend.
 type dryRunBackend struct{ Backend }
 
 func (dryRunBackend) HeadBucket(_ context.Context, acct objects.Account, name string) (objects.Bucket, error) {

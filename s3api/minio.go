@@ -68,8 +68,8 @@ func (h *handler) regionFor(claimed string) string {
 	return h.cfg.Region
 }
 
-// reserves reports whether a bucket with this name cannot be created.
-func (h *handler) reserves(name string) bool {
+// isReservedBucket reports whether a bucket with this name cannot be created.
+func (h *handler) isReservedBucket(name string) bool {
 	if h.cfg.MinIO != nil {
 		return name == minioBucket
 	}
@@ -81,8 +81,9 @@ func (q *request) openedInBrowser() bool {
 	return q.op.name == "ListBuckets" && q.query == "" && q.hdr("Authorization") == "" && strings.Contains(q.hdr("Accept"), "text/html")
 }
 
-// toConsole redirects a person who has opened the S3 address in a browser. It returns nil for all other requests.
-func (q *request) toConsole() *response {
+// redirectToConsole redirects a person who has opened the S3 address in a browser. It returns nil for all other
+// requests.
+func (q *request) redirectToConsole() *response {
 	m := q.h.cfg.MinIO
 	if m == nil || m.Console == nil || !q.openedInBrowser() {
 		return nil
@@ -113,9 +114,9 @@ func (q *request) dropACL() error {
 	return nil
 }
 
-// exposed lists the response headers that a page may read in a bucket without CORS rules. Browsers ignore the * in
-// requests with credentials.
-const exposed = "ETag, Accept-Ranges, Content-Range, Content-Encoding, Content-Disposition, Date, Location, x-amz-request-id, x-amz-version-id, x-amz-delete-marker, *"
+// defaultExposedHeaders lists the response headers that a page may read in a bucket without CORS rules. Browsers ignore
+// the * in requests with credentials.
+const defaultExposedHeaders = "ETag, Accept-Ranges, Content-Range, Content-Encoding, Content-Disposition, Date, Location, x-amz-request-id, x-amz-version-id, x-amz-delete-marker, *"
 
 // allowByDefault sets the CORS headers for a request to which no bucket's rules apply, and reports whether its origin
 // is allowed. Only an origin that the operator has named in full may send cookies: cairn ignores them, but a proxy in
@@ -142,7 +143,7 @@ func (q *request) allowByDefault(origin string) bool {
 
 func (q *request) allowOrigin(origin string) bool {
 	q.set("Access-Control-Allow-Origin", origin)
-	q.set("Access-Control-Expose-Headers", exposed)
+	q.set("Access-Control-Expose-Headers", defaultExposedHeaders)
 	q.set("Vary", corsVary)
 	return true
 }

@@ -200,7 +200,7 @@ func TestStepsRepeatPanics(t *testing.T) {
 			t.Errorf("recovered %v", v)
 		}
 	}()
-	s := newSteps()
+	s := newSubrequestGroup()
 	s.start(func() error { panic(http.ErrAbortHandler) })
 	s.wait()
 }

@@ -15,9 +15,10 @@ import (
 	"cairn/storage/errs"
 )
 
-// asksMinIO reports whether a request is for MinIO's admin API or metrics. Without the mode, such a path may be a key
-// in the bucket minio, so it counts only with credentials that no client of S3 sends: for no region, or a bearer token.
-func (q *request) asksMinIO() bool {
+// isMinIORequest reports whether a request is for MinIO's admin API or metrics. Without the mode, such a path may be a
+// key in the bucket minio, so it counts only with credentials that no client of S3 sends: for no region, or a bearer
+// token.
+func (q *request) isMinIORequest() bool {
 	if q.bucket != minioBucket || q.h.bucketOfHost(q.r.Host) != "" || !adminPath(string(q.key)) && !metricsPath(string(q.key)) {
 		return false
 	}
@@ -49,8 +50,8 @@ func (q *request) serveMinIO() (*response, error) {
 		return nil, s3err.New(s3err.NoSuchKey, "This server is cairn. Its metrics have other names, and are at /metrics of the admin address (--admin-listen).")
 	}
 	if m != nil && strings.HasPrefix(path, "admin/v4/") { // clients repeat a call with v3 only after this status
-		answer, err := json.Marshal(minioapi.Error{Code: "XMinioAdminVersionMismatch", Message: "This server supports only version 3 of the admin API: use /minio/admin/v3/."})
-		q.resp.xml, q.resp.json, q.out.B = true, true, answer
+		reply, err := json.Marshal(minioapi.Error{Code: "XMinioAdminVersionMismatch", Message: "This server supports only version 3 of the admin API: use /minio/admin/v3/."})
+		q.resp.xml, q.resp.json, q.out.B = true, true, reply
 		return q.withStatus(http.StatusUpgradeRequired), err
 	}
 	var call *minioapi.Call
@@ -64,7 +65,7 @@ func (q *request) serveMinIO() (*response, error) {
 	if err := q.readCall(call); err != nil {
 		return nil, err
 	}
-	status, answer, err := call.Respond(q.r.Context())
+	status, reply, err := call.Respond(q.r.Context())
 	params := paramList{}
 	for name, value := range call.Params() {
 		params = append(params, param{name, value})
@@ -76,9 +77,9 @@ func (q *request) serveMinIO() (*response, error) {
 			q.noteRefusal(call.Action(), refused)
 		}
 		status = refused.Status
-		answer, err = json.Marshal(refused)
+		reply, err = json.Marshal(refused)
 	}
-	q.resp.xml, q.resp.json, q.out.B = len(answer) > 0, true, answer
+	q.resp.xml, q.resp.json, q.out.B = len(reply) > 0, true, reply
 	return q.withStatus(status), err
 }
 

@@ -21,7 +21,7 @@ func putObject(q *request) (*response, error) {
 	if err := q.wholeObject(); err != nil {
 		return nil, err
 	}
-	if q.asksSnowball() {
+	if q.isSnowball() {
 		return putSnowball(q)
 	}
 	attrs, err := q.attributes()

@@ -54,7 +54,7 @@ func (q *request) finish() {
 		q.bytesIn = q.body.size - q.body.left
 		q.body.close()
 	}
-	if m := h.cfg.Metrics; m != nil && !q.step {
+	if m := h.cfg.Metrics; m != nil && !q.isSubrequest {
 		m.Request(q.op.name, q.status, q.bytesIn, q.bytesOut, time.Since(q.started))
 	}
 	if h.cfg.Audit != nil {
@@ -80,7 +80,7 @@ func (q *request) serve() (*response, error) {
 	case q.h.routes.json:
 		return q.serveJSON()
 	}
-	if resp := q.toConsole(); resp != nil {
+	if resp := q.redirectToConsole(); resp != nil {
 		return resp, nil
 	}
 	if err := q.refuseExtension(); err != nil {

@@ -40,8 +40,8 @@ func (q *request) refuseOwnRequest() error {
 	return s3err.New(s3err.ServiceUnavailable, "Its address now leads to this same cairn store. Start the old store at another address, and repeat the start of the import with it.")
 }
 
-// replicasAtOnce is how many versions of one call are stored at the same time, so that they share syncs.
-const replicasAtOnce = 32
+// replicaConcurrency is how many versions of one call are stored at the same time, so that they share syncs.
+const replicaConcurrency = 32
 
 // siteCall is the body of a call from another site: a message, and the data that it announces.
 type siteCall struct {
@@ -135,7 +135,7 @@ func replicate(q *request) (*response, error) {
 	call.acct.Request.Keys, call.acct.Request.VersionID, call.acct.Request.UploadID = siteKeys{q}, "", ""
 	out, err := route.handle(q, call)
 	if err != nil {
-		return nil, withLacking(err)
+		return nil, withMissingPermission(err)
 	}
 	encoded, err := q.acknowledge(name, call, out)
 	q.out.B, q.resp.xml, q.resp.other = append(q.out.B[:0], encoded...), true, sitepb.ContentType
@@ -167,15 +167,15 @@ func (q *request) readSiteCall(route *siteRoute) (*siteCall, error) {
 	}
 	if len(call.message) > unauthorizedBytesMax && route.scope == bucket {
 		if err := q.h.cfg.Replicas.MayReplicate(q.r.Context(), q.acct, q.bucket); err != nil {
-			return nil, withLacking(err)
+			return nil, withMissingPermission(err)
 		}
 	}
 	return call, q.holdDecoded(&route.body, call.message)
 }
 
-// withLacking adds the missing permission to the response for an error.
-func withLacking(err error) error {
-	if message := lacking(err); message != "" {
+// withMissingPermission adds the missing permission to the response for an error.
+func withMissingPermission(err error) error {
+	if message := missingPermission(err); message != "" {
 		return &s3err.Error{Code: s3err.AccessDenied, Message: message, Err: err}
 	}
 	return err
@@ -216,8 +216,8 @@ func (q *request) readFrames(bytesMax int64) (*siteCall, error) {
 	return call, nil
 }
 
-// only decodes the message of a call that has no data.
-func (c *siteCall) only(in interface{ UnmarshalVT([]byte) error }) error {
+// decodeWithoutData decodes the message of a call that has no data.
+func (c *siteCall) decodeWithoutData(in interface{ UnmarshalVT([]byte) error }) error {
 	if c.stream != nil || len(c.data) > 0 || in.UnmarshalVT(c.message) != nil {
 		return malformedCall()
 	}
@@ -234,7 +234,7 @@ func (c *siteCall) body() io.Reader {
 
 func replicaState(q *request, call *siteCall) (siteMessage, error) {
 	var in sitepb.StateRequest
-	if err := call.only(&in); err != nil {
+	if err := call.decodeWithoutData(&in); err != nil {
 		return nil, err
 	}
 	return q.h.cfg.Replicas.ReplicaState(q.r.Context(), call.acct, q.bucket, in.Needs)
@@ -258,7 +258,7 @@ func putReplicas(q *request, call *siteCall) (siteMessage, error) {
 	acct := call.acct
 	acct.Request.Seen = nil // the goroutines must not share it
 	var all errgroup.Group
-	all.SetLimit(replicasAtOnce)
+	all.SetLimit(replicaConcurrency)
 	failures := make([]error, len(in.Versions))
 	for i, v := range in.Versions {
 		all.Go(func() (err error) {
@@ -308,12 +308,12 @@ func resultOf(res *sitepb.Result, err error) (*sitepb.Result, error) {
 	case status >= 500, e.Code == s3err.NoSuchBucket, errs.Is(err, errs.InvalidState), errs.Is(err, errs.BucketBusy), errs.Is(err, errs.IncompleteBody):
 		return nil, err
 	}
-	return &sitepb.Result{Outcome: metapb.ReplicaOutcome_REPLICA_REJECTED, Error: cmp.Or(lacking(err), err.Error())}, nil
+	return &sitepb.Result{Outcome: metapb.ReplicaOutcome_REPLICA_REJECTED, Error: cmp.Or(missingPermission(err), err.Error())}, nil
 }
 
-// lacking returns which permission the caller lacks, or "" for another error. As for all clients, what the policies say
-// is only for the operator of this store.
-func lacking(err error) string {
+// missingPermission returns which permission the caller lacks, or "" for another error. As for all clients, what the
+// policies say is only for the operator of this store.
+func missingPermission(err error) string {
 	var e *errs.Error
 	switch {
 	case !errs.Is(err, errs.AccessDenied) || !errors.As(err, &e):
@@ -336,7 +336,7 @@ func putReplicaPart(q *request, call *siteCall) (siteMessage, error) {
 
 func completeReplica(q *request, call *siteCall) (siteMessage, error) {
 	var in sitepb.CompleteRequest
-	if err := call.only(&in); err != nil {
+	if err := call.decodeWithoutData(&in); err != nil {
 		return nil, err
 	}
 	res, err := q.h.cfg.Replicas.CompleteReplica(q.r.Context(), call.acct, q.bucket, &in)
@@ -346,7 +346,7 @@ func completeReplica(q *request, call *siteCall) (siteMessage, error) {
 
 func compareReplicas(q *request, call *siteCall) (siteMessage, error) {
 	var in sitepb.CompareRequest
-	if err := call.only(&in); err != nil {
+	if err := call.decodeWithoutData(&in); err != nil {
 		return nil, err
 	}
 	return q.h.cfg.Replicas.CompareReplicas(q.r.Context(), call.acct, q.bucket, &in)

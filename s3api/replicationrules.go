@@ -20,8 +20,8 @@ const (
 	replicationTextBytesMax = 2048          // of the role, an account and a KMS key
 )
 
-// thisSchema ends S3's messages about elements that belong to the other version of the format.
-const thisSchema = "for this version of Cross Region Replication configuration schema."
+// schemaMessageSuffix ends S3's messages about elements that belong to the other version of the format.
+const schemaMessageSuffix = "for this version of Cross Region Replication configuration schema."
 
 // replicationConfig reads a ReplicationConfiguration. Its rules have the content and order that the client specified.
 // Rules without an ID get one. A rule whose ARN names no site has none yet: see completeRules.
@@ -46,7 +46,7 @@ func replicationConfig(doc []byte) (*metapb.ReplicationConfig, error) {
 			return nil, err
 		}
 		for _, earlier := range cfg.Rules {
-			if err := rulesFit(earlier, rule); err != nil {
+			if err := checkRulesCompatible(earlier, rule); err != nil {
 				return nil, err
 			}
 		}
@@ -68,18 +68,18 @@ func replicationRule(sent *s3xml.ReplicationRule) (rule *metapb.ReplicationRule,
 	}
 	switch first := rule.Filter.InRule; {
 	case first && sent.Priority != nil:
-		return nil, badRule("Priority cannot be used %s Add a Filter to the rule, and move its Prefix there.", thisSchema)
+		return nil, badRule("Priority cannot be used %s Add a Filter to the rule, and move its Prefix there.", schemaMessageSuffix)
 	case first && rule.DeleteMarkers != nil:
-		return nil, badRule("DeleteMarkerReplication cannot be used %s Add a Filter to the rule, and move its Prefix there.", thisSchema)
+		return nil, badRule("DeleteMarkerReplication cannot be used %s Add a Filter to the rule, and move its Prefix there.", schemaMessageSuffix)
 	case first:
 		always := true
 		rule.DeleteMarkers, rule.Filter.HasPrefix = &always, true
 	case sent.Priority == nil:
-		return nil, badRule("Priority must be specified %s", thisSchema)
+		return nil, badRule("Priority must be specified %s", schemaMessageSuffix)
 	case *sent.Priority < 0:
 		return nil, badRule("Priority must not be negative.")
 	case rule.DeleteMarkers == nil:
-		return nil, badRule("DeleteMarkerReplication must be specified %s", thisSchema)
+		return nil, badRule("DeleteMarkerReplication must be specified %s", schemaMessageSuffix)
 	default:
 		rule.Priority = uint32(*sent.Priority)
 	}
@@ -132,8 +132,8 @@ func replicationDestination(rule *metapb.ReplicationRule) error {
 	return nil
 }
 
-// rulesFit checks that two rules can be in one configuration: no version must depend on their order.
-func rulesFit(a, b *metapb.ReplicationRule) error {
+// checkRulesCompatible checks that two rules can be in one configuration: no version must depend on their order.
+func checkRulesCompatible(a, b *metapb.ReplicationRule) error {
 	switch {
 	case a.Id == b.Id:
 		return badRuleArgument("Rule Id must be unique")

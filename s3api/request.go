@@ -52,7 +52,7 @@ type request struct {
 	signedHeaders string // of Signature Version 4: lower case, separated by ';'
 	secret        string // of the caller, only for MinIO's admin API
 	aclDropped    bool   // the ACL in the headers is ignored, see dropACL
-	step          bool   // it is part of another request, see inner
+	isSubrequest  bool   // it is part of another request, see runSubrequest
 	verified      bool   // it is a step, and a digest of the other request has covered its body
 
 	resp      response
@@ -162,7 +162,7 @@ func (q *request) parse() error {
 		q.op = q.h.routes.query
 		return nil
 	}
-	if q.asksMinIO() {
+	if q.isMinIORequest() {
 		q.op = q.h.routes.minio
 		return nil
 	}

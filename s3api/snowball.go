@@ -36,9 +36,9 @@ const (
 	snowballSmallMax   = 128 << 10 // entries up to this size are stored concurrently, from buffers
 )
 
-// asksSnowball reports whether a PutObject is an archive to unpack. At AWS, the header is ordinary metadata, so without
+// isSnowball reports whether a PutObject is an archive to unpack. At AWS, the header is ordinary metadata, so without
 // the mode it counts only in the requests that MinIO's SDKs create for this purpose.
-func (q *request) asksSnowball() bool {
+func (q *request) isSnowball() bool {
 	return strings.EqualFold(q.hdr(snowballHeader), "true") &&
 		(q.h.cfg.MinIO != nil || strings.HasPrefix(q.hdr("User-Agent"), "MinIO") && strings.HasPrefix(path.Base(string(q.key)), "snowball"))
 }
@@ -97,7 +97,7 @@ func (q *request) checkArchive(archive []byte) (repeats bool, err error) {
 			err = q.h.backend.Authorize(r.Context(), p.acct, q.bucket, key)
 		}
 		if err != nil {
-			return about(err, key, "Nothing of the archive was stored.")
+			return errorForKey(err, key, "Nothing of the archive was stored.")
 		}
 		return nil
 	})
@@ -106,10 +106,10 @@ func (q *request) checkArchive(archive []byte) (repeats bool, err error) {
 
 // storeArchive stores the entries of a checked archive. If keys repeat, it keeps their order.
 func (q *request) storeArchive(archive []byte, repeats bool) error {
-	writes := newSteps()
+	writes := newSubrequestGroup()
 	defer writes.running.Wait() // they use q, which must not end with a panic before
 	store := func(key storage.Key, r *http.Request) error {
-		err := q.inner(q.op, key, r, func(p *request) error {
+		err := q.runSubrequest(q.op, key, r, func(p *request) error {
 			p.verified = q.body.promised()
 			err := p.checkHeaders()
 			if err == nil {
@@ -118,7 +118,7 @@ func (q *request) storeArchive(archive []byte, repeats bool) error {
 			return err
 		})
 		if err != nil {
-			return about(err, key, "This entry of the archive was not stored, but others may have been.")
+			return errorForKey(err, key, "This entry of the archive was not stored, but others may have been.")
 		}
 		return nil
 	}
@@ -178,7 +178,7 @@ func (q *request) eachEntry(archive []byte, fn func(key storage.Key, r *http.Req
 		}
 		r, err := q.entryRequest(h)
 		if err != nil {
-			return about(err, key, "Nothing of the archive was stored.")
+			return errorForKey(err, key, "Nothing of the archive was stored.")
 		}
 		r.Body = io.NopCloser(entries)
 		if err := fn(key, r); err != nil {
@@ -253,7 +253,7 @@ func (q *request) entryRequest(h *tar.Header) (*http.Request, error) {
 	if h.PAXRecords["minio.versionId"] != "" {
 		return nil, s3err.New(s3err.NotImplemented, "Version IDs in snowball archives are not implemented: to copy objects with their IDs, see 'cairn import --help'.")
 	}
-	r := q.innerRequest(q.r.Context(), http.MethodPut)
+	r := q.newSubrequest(q.r.Context(), http.MethodPut)
 	r.ContentLength = h.Size
 	for name, values := range q.r.Header {
 		for _, prefix := range [...]string{"X-Amz-Meta-", "X-Amz-Storage-Class", "X-Amz-Tagging", "X-Amz-Object-Lock-", "X-Amz-Acl", "X-Amz-Grant-", encryptionHeader} {

@@ -162,7 +162,7 @@ func listVersions(q *request) (*response, error) {
 	if err != nil {
 		return nil, err
 	}
-	var metadata []described
+	var metadata []entryDetails
 	if q.listsMetadata() {
 		if metadata, err = q.describeAll(len(out.Versions), func(i int) *objects.Object { return &out.Versions[i].Object }); err != nil {
 			return nil, err
@@ -190,7 +190,7 @@ func listVersions(q *request) (*response, error) {
 }
 
 // versionEntry writes one version or delete marker, which is entry i of a listing.
-func (q *request) versionEntry(v *objects.Version, restore bool, metadata []described, i int) {
+func (q *request) versionEntry(v *objects.Version, restore bool, metadata []entryDetails, i int) {
 	tag := "Version"
 	if v.DeleteMarker {
 		tag = "DeleteMarker"

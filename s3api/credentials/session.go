@@ -351,11 +351,11 @@ func (s *Session) identity(of *policy.Identity) *policy.Identity {
 		"aws:multifactorauthpresent": {"false"},
 	}
 	for name, values := range s.Context {
-		if !hidden(name) {
+		if !isHiddenKey(name) {
 			id.Context[name] = values
 		}
 	}
-	id.Source, id.Linked, id.Parent = s.source(), s.linked(), withContext(of.Parent, id.Context)
+	id.Source, id.Linked, id.Parent = s.source(), s.linkTime(), withContext(of.Parent, id.Context)
 	switch {
 	case s.Role != "":
 		_, role, _ := strings.Cut(s.Role, ":role/")

@@ -19,10 +19,10 @@ const (
 	linkedAt   = "cairn:linked-at"    // policy.Identity.Linked, in RFC 3339
 )
 
-func hidden(key string) bool { return key == signedInBy || key == sourceUser || key == linkedAt }
+func isHiddenKey(key string) bool { return key == signedInBy || key == sourceUser || key == linkedAt }
 
-// set adds a key to a copy of the context, which other sessions may share.
-func (s *Session) set(key string, values ...string) {
+// setContextKey adds a key to a copy of the context, which other sessions may share.
+func (s *Session) setContextKey(key string, values ...string) {
 	all := map[string][]string{}
 	maps.Copy(all, s.Context)
 	all[key], s.Context = values, all
@@ -33,16 +33,18 @@ func (s *Session) DeriveFrom(who *policy.Identity) {
 	if who == nil || who.Source.UserID == "" {
 		return
 	}
-	s.set(sourceUser, who.Source.Account, who.Source.UserID, strconv.Itoa(who.Source.Epoch))
+	s.setContextKey(sourceUser, who.Source.Account, who.Source.UserID, strconv.Itoa(who.Source.Epoch))
 	if !who.Expires.IsZero() {
 		s.Until = min(s.Until, who.Expires.Unix())
 	}
 }
 
 // MarkLink makes the session that of the visitors of a share link.
-func (s *Session) MarkLink(created time.Time) { s.set(linkedAt, created.UTC().Format(time.RFC3339)) }
+func (s *Session) MarkLink(created time.Time) {
+	s.setContextKey(linkedAt, created.UTC().Format(time.RFC3339))
+}
 
-func (s *Session) linked() (at time.Time) {
+func (s *Session) linkTime() (at time.Time) {
 	if v := s.Context[linkedAt]; len(v) == 1 {
 		at, _ = time.Parse(time.RFC3339, v[0]) // MarkLink has written it
 	}
@@ -76,7 +78,7 @@ func (f *Finder) checkSource(ctx context.Context, o *opened, of *policy.Identity
 	case user.Source.Epoch != source.Epoch && !o.resumes:
 		return errs.New(errs.NotFound, "session", user.Name, "the user was disabled")
 	// Earlier versions disabled a user by its keys alone, and links can be older than the upgrade.
-	case user.Disabled, user.Locked && !o.linked().IsZero():
+	case user.Disabled, user.Locked && !o.linkTime().IsZero():
 		return errs.New(errs.AccessDenied, "session", user.Name, "the user is disabled")
 	case !user.Expires.IsZero() && !f.Latest(f.cfg.Now()).Before(user.Expires):
 		return errs.New(errs.AccessDenied, "session", user.Name, "the service account has expired")
@@ -92,8 +94,8 @@ func EncodeIdentity(who *policy.Identity) (json.RawMessage, error) {
 	return json.Marshal(&Session{Account: who.Account, From: who.UserID})
 }
 
-// ResolveIdentity returns the present identity for a result of Record, even after its session has expired. NotFound: its user or
-// role was deleted. AccessDenied: the user is disabled or has expired.
+// ResolveIdentity returns the present identity for a result of EncodeIdentity, even after its session has expired.
+// NotFound: its user or role was deleted. AccessDenied: the user is disabled or has expired.
 func (f *Finder) ResolveIdentity(ctx context.Context, record json.RawMessage) (*policy.Identity, error) {
 	o := &opened{resumes: true}
 	err := json.Unmarshal(record, &o.Session)

@@ -53,7 +53,7 @@ func (d *Directory) Adopt(ctx context.Context, a Adoption) (err error) {
 		}
 	}
 	id := draw(a.Kind.id(), idBytes)
-	return d.s.change3(ctx, func(t *rows.Tx) error {
+	return d.s.changeFormat3(ctx, func(t *rows.Tx) error {
 		e := &Entity{Kind: a.Kind, Account: d.number, ID: id, Name: a.Name, Path: a.Path, Created: d.s.Now(), Original: a.Original, Disabled: a.Disabled, Service: a.Service}
 		if err := d.enter(t, e); err != nil {
 			return err
@@ -87,7 +87,7 @@ func (d *Directory) attachAll(t *rows.Tx, e *Entity, arns []string) error {
 // ChangeAttached detaches and attaches managed policies in one step, with the quota of adopted entities. It ignores
 // policies that are already in the requested state.
 func (d *Directory) ChangeAttached(ctx context.Context, kind Kind, name string, detach, attach []string) error {
-	return d.update3(ctx, kind, name, func(t *rows.Tx, e *Entity) error {
+	return d.updateFormat3(ctx, kind, name, func(t *rows.Tx, e *Entity) error {
 		for _, arn := range detach {
 			if slices.Contains(e.Attached, arn) && !slices.Contains(attach, arn) {
 				if err := d.detach(t, e, arn); err != nil {
@@ -106,7 +106,7 @@ func (d *Directory) AddToAdoptedGroup(ctx context.Context, group, user string) e
 
 // SetGroupDisabled sets whether the policies of a group apply to its members.
 func (d *Directory) SetGroupDisabled(ctx context.Context, group string, disabled bool) error {
-	return d.update3(ctx, KindGroup, group, func(_ *rows.Tx, g *Entity) error {
+	return d.updateFormat3(ctx, KindGroup, group, func(_ *rows.Tx, g *Entity) error {
 		g.Disabled = disabled
 		return nil
 	})
@@ -132,7 +132,7 @@ func (d *Directory) AdoptPolicy(ctx context.Context, name, original, text, sourc
 	}
 	now := d.s.Now()
 	fresh := Managed{Owner: d.number, ID: draw(idPolicy, idBytes), Name: name, Path: "/", Created: now, Original: original}
-	err = d.s.change3(ctx, func(t *rows.Tx) (err error) {
+	err = d.s.changeFormat3(ctx, func(t *rows.Tx) (err error) {
 		switch m, err = rows.Get[Managed](t, fresh.ref().key()); {
 		case err != nil:
 			return err

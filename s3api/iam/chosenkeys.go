@@ -57,7 +57,7 @@ func (d *Directory) PutKey(ctx context.Context, user string, k ChosenKey) error 
 	if err != nil {
 		return err
 	}
-	return d.update3(ctx, KindUser, user, func(t *rows.Tx, u *Entity) error { return d.putKey(t, u, k, &seals) })
+	return d.updateFormat3(ctx, KindUser, user, func(t *rows.Tx, u *Entity) error { return d.putKey(t, u, k, &seals) })
 }
 
 func (d *Directory) sealsFor(ctx context.Context, k ChosenKey) (seal.Key, error) {
@@ -126,9 +126,9 @@ func (d *Directory) KeyOwner(ctx context.Context, id string) (u *Entity, k Chose
 	return u, k, err
 }
 
-// change3 is change for rows that only format 3 has. In an older format, their new fields would be omitted, and these
-// fields limit permissions.
-func (s *Service) change3(ctx context.Context, fn func(*rows.Tx) error) error {
+// changeFormat3 is change for rows that only format 3 has. In an older format, their new fields would be omitted, and
+// these fields limit permissions.
+func (s *Service) changeFormat3(ctx context.Context, fn func(*rows.Tx) error) error {
 	return s.change(ctx, func(t *rows.Tx) error {
 		store, err := t.Reader.Store()
 		if err != nil {
@@ -141,7 +141,7 @@ func (s *Service) change3(ctx context.Context, fn func(*rows.Tx) error) error {
 	})
 }
 
-// update3 is update with change3.
-func (d *Directory) update3(ctx context.Context, kind Kind, name string, fn func(*rows.Tx, *Entity) error) error {
-	return d.s.change3(ctx, d.updating(kind, name, fn))
+// updateFormat3 is update with changeFormat3.
+func (d *Directory) updateFormat3(ctx context.Context, kind Kind, name string, fn func(*rows.Tx, *Entity) error) error {
+	return d.s.changeFormat3(ctx, d.updating(kind, name, fn))
 }

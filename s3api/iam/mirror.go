@@ -35,7 +35,7 @@ func readOnly(t *rows.Tx) (string, error) {
 	return row.Why, nil
 }
 
-func (s *Service) closed(ctx context.Context) (why string, err error) {
+func (s *Service) closedReason(ctx context.Context) (why string, err error) {
 	if s.cfg.Closed == nil {
 		return "", nil
 	}
@@ -44,7 +44,7 @@ func (s *Service) closed(ctx context.Context) (why string, err error) {
 
 // ReadOnly returns the message of Config.Closed or SetReadOnly, or "".
 func (s *Service) ReadOnly(ctx context.Context) (why string, err error) {
-	if why, err = s.closed(ctx); why != "" || err != nil {
+	if why, err = s.closedReason(ctx); why != "" || err != nil {
 		return why, err
 	}
 	err = s.view(ctx, func(t *rows.Tx) error {
@@ -63,7 +63,7 @@ func IsCredentialRow(key string) bool {
 	return strings.HasPrefix(key, "k/") || strings.HasPrefix(key, "w/")
 }
 
-// secretOf returns the sealed field of a row that Grants reports, and its purpose.
+// secretOf returns the sealed field of a row that IsCredentialRow reports, and its purpose.
 func secretOf(key string, row any) (secret *[]byte, purpose string) {
 	if k, is := row.(*keyRow); is {
 		return &k.Secret, secretPurpose(key[2:])
@@ -89,7 +89,7 @@ func (s *Service) Export(r sysstate.Reader) (map[string][]byte, error) {
 					if err != nil {
 						return nil, err
 					}
-					if value, err = unsealed(&key, id.Key, value); err != nil {
+					if value, err = unsealRow(&key, id.Key, value); err != nil {
 						s.damaged(id.Key, err)
 						continue
 					}
@@ -101,7 +101,7 @@ func (s *Service) Export(r sysstate.Reader) (map[string][]byte, error) {
 	return all, nil
 }
 
-func unsealed(with *seal.Key, key string, value []byte) (_ []byte, err error) {
+func unsealRow(with *seal.Key, key string, value []byte) (_ []byte, err error) {
 	row := rowOf(key)
 	if err := decode(key, value, row); err != nil {
 		return nil, err
@@ -144,7 +144,8 @@ func importWith(t *rows.Tx, with *seal.Key, key string, value []byte) error {
 	return t.Put(key, row)
 }
 
-// DescribeRow returns what an exported row is to an operator, such as "user ann", or "" if it is only a part of something.
+// DescribeRow returns what an exported row is to an operator, such as "user ann", or "" if it is only a part of
+// something.
 func DescribeRow(key string, value []byte) string {
 	row := rowOf(key)
 	if row == nil || decode(key, value, row) != nil {

@@ -40,7 +40,7 @@ func (d *Directory) UpdateService(ctx context.Context, user string, s ServiceAcc
 	if err != nil {
 		return err
 	}
-	return d.update3(ctx, KindUser, user, func(t *rows.Tx, u *Entity) error {
+	return d.updateFormat3(ctx, KindUser, user, func(t *rows.Tx, u *Entity) error {
 		if u.Service == nil {
 			return refuse(InvalidInput, "The user %s is not a service account", u.Name)
 		}

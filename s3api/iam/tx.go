@@ -22,7 +22,7 @@ func (s *Service) view(ctx context.Context, fn func(*rows.Tx) error) error {
 
 // change is changeLocal for users and permissions, about which another store may decide.
 func (s *Service) change(ctx context.Context, fn func(*rows.Tx) error) error {
-	if why, err := s.closed(ctx); err != nil {
+	if why, err := s.closedReason(ctx); err != nil {
 		return err
 	} else if why != "" {
 		return refuse(UnmodifiableEntity, "%s", why)

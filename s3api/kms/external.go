@@ -16,7 +16,8 @@ import (
 	"cairn/storage/errs"
 )
 
-// ExternalService is an external key service: a transit engine of Vault or OpenBao, or a service with the KMS API of AWS.
+// ExternalService is a transit engine of Vault or OpenBao, or a service with the KMS API of
+// AWS.
 type ExternalService struct {
 	Name      string `json:"name"`
 	Kind      string `json:"kind"` // vault or aws
@@ -46,9 +47,9 @@ const (
 	awayMax   = 1000            // failures that are remembered
 )
 
-// externalClients sends requests to key services. A service that is slow or down delays a request by at most askMax, and most
-// requests not at all. It does not delay requests for keys in other services. A key that its service cannot use does
-// not affect other keys there.
+// externalClients sends requests to key services. A service that is slow or down delays a request by at most askMax,
+// and most requests not at all. It does not delay requests for keys in other services. A key that its service cannot
+// use does not affect other keys there.
 type externalClients struct {
 	open   func(*ExternalService) (Wrapper, error)
 	flight singleflight.Group

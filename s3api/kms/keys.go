@@ -331,7 +331,7 @@ func (s *Service) edit(ctx context.Context, id string, fn func(*masterRow) error
 		if err := fn(row); err != nil {
 			return err
 		}
-		s.touch(row)
+		s.markChanged(row)
 		return t.put(masterKey(id), row)
 	})
 }
@@ -396,7 +396,7 @@ func (s *Service) SetPolicy(ctx context.Context, id, text string, who Caller) er
 		if err != nil {
 			return err
 		}
-		s.touch(row)
+		s.markChanged(row)
 		return t.put(masterKey(id), row)
 	})
 }

@@ -77,8 +77,8 @@ type Config struct {
 	// Made is called after the ring key, the first key of the store, has been generated: the operator should save it. It
 	// may be nil.
 	Made func()
-	// Kept returns the files named RecoveryFileName of this node's drives, which contain keys that restored metadata lacks. nil:
-	// there are none.
+	// Kept returns the files named RecoveryFileName of this node's drives, which contain keys that restored metadata
+	// lacks. nil: there are none.
 	Kept func() [][]byte
 }
 
@@ -122,7 +122,7 @@ func New(cfg Config) *Service {
 // now returns the current time, truncated to seconds as in KMS responses.
 func (s *Service) now() time.Time { return s.cfg.Now().UTC().Truncate(time.Second) }
 
-// Caller describes a caller that wants to use a master key, and the action.
+// Caller contains the principal and the action of a request to use a master key.
 type Caller struct {
 	Account  string           // canonical user ID
 	Identity *policy.Identity // nil: the account itself

@@ -14,20 +14,20 @@ import (
 // Two stores that replicate as a whole have the same keys, so that the same users can read an object on both. They
 // share everything that decides about access, and no key material: each store seals with its own.
 
-// description is what another store learns of a master key.
-type description struct {
+// keyDescription is what another store learns of a master key.
+type keyDescription struct {
 	Row     masterRow `json:"row"` // without versions
 	Aliases []string  `json:"aliases,omitempty"`
 }
 
-// touch records a change of what other stores learn of a key.
-func (s *Service) touch(row *masterRow) {
+// markChanged records a change of what other stores learn of a key.
+func (s *Service) markChanged(row *masterRow) {
 	row.Changed = latest(s.cfg.Now().UTC(), row.Changed.Add(time.Millisecond))
 }
 
 // replaces reports whether the primary's state of a key replaces the one here. A change that the primary has made does
 // so once, even if the key was changed here later. A state that it has only taken from here is no such change.
-func (d *description) replaces(row *masterRow) bool {
+func (d *keyDescription) replaces(row *masterRow) bool {
 	unseen := d.Row.Changed.After(d.Row.Followed) && d.Row.Changed.After(row.Followed)
 	return unseen || !d.Row.Changed.Before(row.Changed)
 }
@@ -66,7 +66,7 @@ func (s *Service) Descriptions(ctx context.Context) (map[string][]byte, error) {
 		if id != storeID {
 			row.Disabled = row.Disabled || !row.DeleteAt.IsZero()
 			row.Versions, row.DeleteAt, row.Rotated = nil, time.Time{}, time.Time{}
-			all[id], err = json.Marshal(description{*row, aliases[id]})
+			all[id], err = json.Marshal(keyDescription{*row, aliases[id]})
 		}
 		return err
 	})
@@ -75,7 +75,7 @@ func (s *Service) Descriptions(ctx context.Context) (map[string][]byte, error) {
 // Adopt creates a key from the description of another store, unless it exists or was deleted here. If that store is the
 // primary, the key also gets its aliases, and its state if that replaces the one here.
 func (s *Service) Adopt(ctx context.Context, id string, text []byte, fromPrimary bool) error {
-	var d description
+	var d keyDescription
 	if json.Unmarshal(text, &d) != nil || !isID(id) || d.Row.Account == "" || slices.ContainsFunc(d.Aliases, func(name string) bool {
 		_, err := checkAlias(aliasPrefix + name)
 		return err != nil
@@ -170,7 +170,7 @@ func (s *Service) adoptAlias(ctx context.Context, at, id string, now time.Time) 
 func (s *Service) DropAliases(ctx context.Context, all map[string][]byte) error {
 	stale := map[string]string{} // the key of each row
 	err := s.each(ctx, aliasesRoot, "", func(key string, value []byte) (bool, error) {
-		row, d := &aliasRow{}, &description{}
+		row, d := &aliasRow{}, &keyDescription{}
 		_, name, _ := strings.Cut(strings.TrimPrefix(key, aliasesRoot), "/")
 		if decode(key, value, row) == nil && row.Adopted && json.Unmarshal(all[row.Key], d) == nil && !slices.Contains(d.Aliases, name) {
 			stale[key] = row.Key

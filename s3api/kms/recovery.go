@@ -47,9 +47,9 @@ const (
 	RecoveryFileBytesMax = 256 << 20 // far more than the keys of an account need
 )
 
-// deriveRecoveryKey returns the key that seals the recovery copies of data keys, and its name. For the store's own master key,
-// it derives from the ring key, because older versions of that master key are dropped. For other master keys, it
-// derives from a version and becomes unavailable when the master key is deleted.
+// deriveRecoveryKey returns the key that seals the recovery copies of data keys, and its name. For the store's own
+// master key, it derives from the ring key, because older versions of that master key are dropped. For other master
+// keys, it derives from a version and becomes unavailable when the master key is deleted.
 func deriveRecoveryKey(ring *seal.Key, id string, v uint32, key []byte) (crypt.RecoveryKeyName, *[32]byte) {
 	var name crypt.RecoveryKeyName
 	if id == storeID {
@@ -78,8 +78,8 @@ func newRecoveryKey(ring *seal.Key, m *master) *crypt.RecoveryKey {
 	return s
 }
 
-// RecoveryKey returns the key that seals the recovery copies of data keys under a master key. name is an ID or ARN. "" means
-// the store's own key.
+// RecoveryKey returns the key that seals the recovery copies of data keys under a master key. name is an ID or ARN. ""
+// means the store's own key.
 func (s *Service) RecoveryKey(ctx context.Context, name string) (*crypt.RecoveryKey, error) {
 	id := storeID
 	if name != "" {

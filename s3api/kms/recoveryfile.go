@@ -12,10 +12,10 @@ import (
 	"cairn/storage/errs"
 )
 
-// Every drive keeps a copy of the store's keys in the file RecoveryFileName. It may be the last copy: when the metadata was
-// restored from a backup, the drives have keys that the backup lacks, and objects that need these keys. So a file is
-// never simply replaced with the current keys of the metadata. Keys that the metadata lacks stay in the file as former
-// keys, until
+// Every drive keeps a copy of the store's keys in the file RecoveryFileName. It may be the last copy: when the metadata
+// was restored from a backup, the drives have keys that the backup lacks, and objects that need these keys. So a file
+// is never simply replaced with the current keys of the metadata. Keys that the metadata lacks stay in the file as
+// former keys, until
 //
 //   - the metadata records that the scheduled deletion of the master key was completed (goneRow), or
 //   - the metadata was restored, and the operator has confirmed with 'cairn salvage release' that data on the drives
@@ -85,8 +85,8 @@ func (s *Service) RecoveryKeys(ctx context.Context) (*RecoveryKeys, error) {
 	return out, err
 }
 
-// File returns the new content of the file RecoveryFileName for a drive whose file has the content old; nil: it has no file.
-// NotImplemented means that a later cairn version wrote old, which must stay.
+// File returns the new content of the file RecoveryFileName for a drive whose file has the content old; nil: it has no
+// file. NotImplemented means that a later cairn version wrote old, which must stay.
 func (n *RecoveryKeys) File(old []byte) ([]byte, error) {
 	out := n.file
 	f, err := parseRecoveryFile(old)
@@ -207,8 +207,8 @@ func openAny(seals []seal.Key, sealed []byte) (ring *seal.Key, by int) {
 	return nil, 0
 }
 
-// SalvageKeys returns the keys with which objects on this node's drives can be read without metadata. It skips files that
-// no seal key opens.
+// SalvageKeys returns the keys with which objects on this node's drives can be read without metadata. It skips files
+// that no seal key opens.
 func (s *Service) SalvageKeys() (SalvageKeys, error) {
 	out := SalvageKeys{}
 	if s.cfg.Kept == nil {
@@ -230,8 +230,8 @@ func (s *Service) SalvageKeys() (SalvageKeys, error) {
 	return out, nil
 }
 
-// keptRings returns the ring keys from the files named RecoveryFileName on this node's drives, as far as a seal key opens
-// them.
+// keptRings returns the ring keys from the files named RecoveryFileName on this node's drives, as far as a seal key
+// opens them.
 func (s *Service) keptRings() (rings []seal.Key) {
 	if s.cfg.Kept == nil {
 		return nil

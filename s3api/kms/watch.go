@@ -13,7 +13,7 @@ import (
 // ServiceHealth is the availability of a key service.
 type ServiceHealth string
 
-// Values of Reach.
+// Values of ServiceHealth.
 const (
 	Reachable   ServiceHealth = "reachable"
 	Refused     ServiceHealth = "refused"     // it responds, but rejects the credentials or the use of a key

@@ -74,7 +74,7 @@ func (r *request) keyFor(action, name string) (*kms.Key, error) {
 	if err != nil {
 		return nil, err
 	}
-	who := r.asker(action)
+	who := r.kmsCaller(action)
 	who.Named = name
 	if err := r.keys.MayBy(r.Context, who, k); err != nil {
 		return nil, awsjson.Denied(r.Who, action, k.ARN, err.Error())
@@ -82,7 +82,7 @@ func (r *request) keyFor(action, name string) (*kms.Key, error) {
 	return k, nil
 }
 
-func (r *request) asker(action string) kms.Caller {
+func (r *request) kmsCaller(action string) kms.Caller {
 	return kms.Caller{Account: r.Who.Account, Identity: r.Who, Action: action, Keys: r}
 }
 

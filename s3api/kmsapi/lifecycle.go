@@ -133,7 +133,7 @@ func createKey(r *request) (any, error) {
 // lockout returns the caller that must still be allowed to change a key's policy after the request.
 func (r *request) lockout(bypass bool) (who kms.Caller) {
 	if !bypass {
-		who = r.asker("kms:PutKeyPolicy")
+		who = r.kmsCaller("kms:PutKeyPolicy")
 	}
 	return who
 }

@@ -38,17 +38,17 @@ func resourceOf(e *iam.Entity) resource {
 	return resource{arn: e.ARN(), tags: e.Tags, boundary: e.Boundary}
 }
 
-// own returns a resource of the caller's account.
-func (c *Call) own(rest string) resource {
+// ownResource returns a resource of the caller's account.
+func (c *Call) ownResource(rest string) resource {
 	return resource{arn: "arn:aws:iam::" + c.iam.Number() + ":" + rest}
 }
 
-// may returns an error unless the caller is allowed all of the actions on a resource of its account.
-func (c *Call) may(r resource, actions ...string) error {
-	return c.mayOf(c.Caller.Account, r, actions...)
+// authorize returns an error unless the caller is allowed all of the actions on a resource of its account.
+func (c *Call) authorize(r resource, actions ...string) error {
+	return c.authorizeForOwner(c.Caller.Account, r, actions...)
 }
 
-func (c *Call) mayOf(owner string, r resource, actions ...string) error {
+func (c *Call) authorizeForOwner(owner string, r resource, actions ...string) error {
 	r.Keys = c.Keys
 	for _, action := range actions {
 		if v := policy.Decide(c.Caller, owner, nil, &policy.Request{Principal: c.Caller.Account, Action: action, Resource: r.arn, Keys: r}); !v.Allowed {
@@ -58,8 +58,8 @@ func (c *Call) mayOf(owner string, r resource, actions ...string) error {
 	return nil
 }
 
-// mayAtAll returns an error unless a policy of the caller allows one of the actions on some resource.
-func (c *Call) mayAtAll(actions []string) error {
+// authorizeAny returns an error unless a policy of the caller allows one of the actions on some resource.
+func (c *Call) authorizeAny(actions []string) error {
 	if c.Caller.Root || slices.ContainsFunc(actions, c.Caller.Names) {
 		return nil
 	}
@@ -77,7 +77,7 @@ func (c *Call) entity(kind iam.Kind, name string, actions ...string) (e *iam.Ent
 	if err != nil && !errs.Is(err, errs.NotFound) {
 		return nil, false, err
 	}
-	return e, err == nil, c.may(resourceOf(e), actions...)
+	return e, err == nil, c.authorize(resourceOf(e), actions...)
 }
 
 func missing(kind iam.Kind, name string) error {

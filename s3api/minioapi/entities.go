@@ -35,7 +35,7 @@ type policyMapping struct {
 
 // policyEntities returns the mappings of the users, groups and policies in the query, or of all policies.
 func policyEntities(c *Call) (any, error) {
-	users, groups, err := c.everyone()
+	users, groups, err := c.allEntities()
 	if err != nil {
 		return nil, err
 	}
@@ -77,12 +77,12 @@ func policyEntities(c *Call) (any, error) {
 	return encrypted{out}, nil
 }
 
-// everyone returns all users, and the groups that have policies.
-func (c *Call) everyone() (users []miniopolicy.User, groups []groupMapping, err error) {
-	if err := c.may(c.own("user/"), "iam:ListUsers"); err != nil {
+// allEntities returns all users, and the groups that have policies.
+func (c *Call) allEntities() (users []miniopolicy.User, groups []groupMapping, err error) {
+	if err := c.authorize(c.ownResource("user/"), "iam:ListUsers"); err != nil {
 		return nil, nil, err
 	}
-	if err := c.may(c.own("group/"), "iam:ListGroups"); err != nil {
+	if err := c.authorize(c.ownResource("group/"), "iam:ListGroups"); err != nil {
 		return nil, nil, err
 	}
 	names, err := c.dir.Groups(c.ctx)

@@ -20,22 +20,22 @@ func updateGroup(c *Call) (any, error) {
 	if err := decode(c.Body, &in); err != nil {
 		return nil, err
 	}
-	c.note("members", strings.Join(in.Members, ","))
-	c.note("isRemove", strconv.FormatBool(in.IsRemove))
+	c.auditParam("members", strings.Join(in.Members, ","))
+	c.auditParam("isRemove", strconv.FormatBool(in.IsRemove))
 	action := "iam:AddUserToGroup"
 	if in.IsRemove && len(in.Members) > 0 {
 		action = "iam:RemoveUserFromGroup"
 	} else if in.IsRemove {
 		action = "iam:DeleteGroup"
 	}
-	g, exists, err := c.entity(iam.KindGroup, c.note("group", in.Group), action)
+	g, exists, err := c.entity(iam.KindGroup, c.auditParam("group", in.Group), action)
 	switch {
 	case err != nil:
 		return nil, err
 	case !exists && in.IsRemove:
 		return nil, missing(iam.KindGroup, in.Group)
 	case !exists:
-		if err := c.may(resourceOf(g), "iam:CreateGroup"); err != nil {
+		if err := c.authorize(resourceOf(g), "iam:CreateGroup"); err != nil {
 			return nil, err
 		}
 	}
@@ -58,12 +58,12 @@ func setGroupStatus(c *Call) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	off, err := disabled(status, enabledWord, disabledWord)
+	off, err := parseDisabled(status, enabledWord, disabledWord)
 	if err == nil {
-		err = c.mayChangePolicies(g, word(off, "Attach", "Detach"), g.Attached)
+		err = c.authorizePolicyChange(g, formatStatus(off, "Attach", "Detach"), g.Attached)
 	}
 	if err == nil && len(g.Inline) > 0 {
-		err = c.may(resourceOf(g), word(off, "iam:PutGroupPolicy", "iam:DeleteGroupPolicy"))
+		err = c.authorize(resourceOf(g), formatStatus(off, "iam:PutGroupPolicy", "iam:DeleteGroupPolicy"))
 	}
 	if err != nil {
 		return nil, err
@@ -83,11 +83,11 @@ func groupInfo(c *Call) (any, error) {
 		Members  []string  `json:"members"`
 		Policies string    `json:"policy"`
 		Updated  time.Time `json:"updatedAt"`
-	}{g.Name, word(g.Disabled, enabledWord, disabledWord), g.Members, strings.Join(g.Policies, ","), g.Created}, err
+	}{g.Name, formatStatus(g.Disabled, enabledWord, disabledWord), g.Members, strings.Join(g.Policies, ","), g.Created}, err
 }
 
 func listGroups(c *Call) (any, error) {
-	if err := c.may(c.own("group/"), "iam:ListGroups"); err != nil {
+	if err := c.authorize(c.ownResource("group/"), "iam:ListGroups"); err != nil {
 		return nil, err
 	}
 	names, err := c.dir.Groups(c.ctx)

@@ -1,6 +1,7 @@
 // Package minioapi serves the part of MinIO's admin API that scripts use to prepare a store: users, groups, policies,
-// service accounts and the server's state. For all other calls, Instead names the command of cairn to use. Package
-// s3api receives the requests on the S3 port and authenticates them, and package miniopolicy gives them their meaning.
+// service accounts and the server's state. For all other calls, UnsupportedHint names the command of cairn to use.
+// Package s3api receives the requests on the S3 port and authenticates them, and package miniopolicy gives them their
+// meaning.
 //
 // A call needs the IAM permissions of the changes that it makes, in the caller's own account. So it allows nothing that
 // the caller could not do with IAM. Unlike at MinIO, users need permissions even for their own keys.
@@ -116,7 +117,7 @@ func (h *Handler) Routes() (routes []routing.Route) {
 	return routes
 }
 
-// Call is a request. Find creates it, and the caller of Answer sets the exported fields after authentication.
+// Call is a request. Find creates it, and the caller of Respond sets the exported fields after authentication.
 type Call struct {
 	Query  url.Values
 	Body   []byte
@@ -145,7 +146,7 @@ func (h *Handler) Find(method, path string) *Call {
 // Action returns the name of the call for audit records.
 func (c *Call) Action() string { return "minio:" + c.action.name }
 
-// Params returns the parameters that Answer has read, for audit records. They contain no secrets.
+// Params returns the parameters that Respond has read, for audit records. They contain no secrets.
 func (c *Call) Params() map[string]string { return c.params }
 
 // Error is an error response. Its JSON is the body.
@@ -212,10 +213,10 @@ func refusal(err error, missing string) error {
 }
 
 // param returns a query parameter and notes it for the audit record.
-func (c *Call) param(name string) string { return c.note(name, c.Query.Get(name)) }
+func (c *Call) param(name string) string { return c.auditParam(name, c.Query.Get(name)) }
 
-// note adds a parameter to the audit record, and returns its value.
-func (c *Call) note(name, value string) string {
+// auditParam adds a parameter to the audit record, and returns its value.
+func (c *Call) auditParam(name, value string) string {
 	if value != "" {
 		c.params[name] = value
 	}
@@ -225,7 +226,7 @@ func (c *Call) note(name, value string) string {
 // decrypt reads an encrypted body. That is expensive, so it first rejects callers whose policies allow none of the
 // actions on any resource.
 func (c *Call) decrypt(into any, actions ...string) error {
-	if err := c.mayAtAll(actions); err != nil {
+	if err := c.authorizeAny(actions); err != nil {
 		return err
 	}
 	select {
@@ -252,25 +253,26 @@ func decode(text []byte, into any) error {
 	return nil
 }
 
-// disabled reads a status that is one of two words.
-func disabled(status, on, off string) (bool, error) {
+// parseDisabled reads a status that is one of two words.
+func parseDisabled(status, on, off string) (bool, error) {
 	if status != on && status != off {
 		return false, badRequest("The status must be " + on + " or " + off)
 	}
 	return status == off, nil
 }
 
-// word is the reverse of disabled.
-func word(disabled bool, on, off string) string {
+// formatStatus is the reverse of parseDisabled.
+func formatStatus(disabled bool, on, off string) string {
 	if disabled {
 		return off
 	}
 	return on
 }
 
-// report tells the operator where a policy has lost something in its translation. MinIO's protocol has no warnings.
-func (c *Call) report(name string, notes []string) {
-	if text := c.note("notes", strings.Join(notes, "; ")); text != "" {
+// logTranslationNotes tells the operator where a policy has lost something in its translation. MinIO's protocol has no
+// warnings.
+func (c *Call) logTranslationNotes(name string, notes []string) {
+	if text := c.auditParam("notes", strings.Join(notes, "; ")); text != "" {
 		c.h.cfg.Logger.Warn("policy allows less than at MinIO", "name", name, "differences", text)
 	}
 }

@@ -19,20 +19,20 @@ func (c *Call) policy(name string, actions ...string) (p miniopolicy.Policy, err
 	if p, err = c.dir.Policy(c.ctx, name); err != nil && !errs.Is(err, errs.NotFound) {
 		return p, err
 	}
-	r := c.own("policy/" + name)
+	r := c.ownResource("policy/" + name)
 	if p.ARN != "" {
 		r.arn = p.ARN
 		if r.tags, err = c.iam.Tags(c.ctx, p.ARN); err != nil {
 			return p, err
 		}
 	}
-	return p, c.may(r, actions...)
+	return p, c.authorize(r, actions...)
 }
 
 // addPolicy creates or replaces a policy.
 func addPolicy(c *Call) (any, error) {
 	name := c.param("name")
-	c.note("policy", string(c.Body))
+	c.auditParam("policy", string(c.Body))
 	if _, err := c.policy(name, "iam:CreatePolicy", "iam:CreatePolicyVersion"); err != nil {
 		return nil, err
 	}
@@ -41,7 +41,7 @@ func addPolicy(c *Call) (any, error) {
 	}
 	notes, err := c.dir.PutPolicy(c.ctx, name, c.Body)
 	if err == nil {
-		c.report(name, notes)
+		c.logTranslationNotes(name, notes)
 	}
 	return nil, err
 }
@@ -79,7 +79,7 @@ func policyInfo(c *Call) (any, error) {
 
 // listPolicies returns all names, but only the documents that the caller may read.
 func listPolicies(c *Call) (any, error) {
-	if err := c.may(c.own("policy/"), "iam:ListPolicies"); err != nil {
+	if err := c.authorize(c.ownResource("policy/"), "iam:ListPolicies"); err != nil {
 		return nil, err
 	}
 	policies, err := c.dir.Policies(c.ctx)
@@ -106,16 +106,16 @@ func (c *Call) policyARNs(names []string) (arns []string, err error) {
 		if err != nil && !errs.Is(err, errs.NotFound) && !errs.Is(err, errs.InvalidArgument) { // the change itself reports these
 			return nil, err
 		}
-		arns = append(arns, cmp.Or(p.ARN, c.own("policy/"+name).arn))
+		arns = append(arns, cmp.Or(p.ARN, c.ownResource("policy/"+name).arn))
 	}
 	return arns, nil
 }
 
-// mayChangePolicies checks the permission for each policy of a user or group. verb is Attach or Detach.
-func (c *Call) mayChangePolicies(e *iam.Entity, verb string, arns []string) error {
+// authorizePolicyChange checks the permission for each policy of a user or group. verb is Attach or Detach.
+func (c *Call) authorizePolicyChange(e *iam.Entity, verb string, arns []string) error {
 	r := resourceOf(e)
 	for _, r.policy = range arns {
-		if err := c.may(r, "iam:"+verb+e.Kind.Title()+"Policy"); err != nil {
+		if err := c.authorize(r, "iam:"+verb+e.Kind.Title()+"Policy"); err != nil {
 			return err
 		}
 	}
@@ -125,19 +125,19 @@ func (c *Call) mayChangePolicies(e *iam.Entity, verb string, arns []string) erro
 // policiesMax limits the policies that one call names, each of which costs a read.
 const policiesMax = 1000
 
-// holder returns a user or group after it has checked that the caller may attach or detach these policies.
-func (c *Call) holder(kind iam.Kind, name, verb string, policies []string) (*iam.Entity, error) {
-	c.note("policies", strings.Join(policies, ","))
+// policyHolder returns a user or group after it has checked that the caller may attach or detach these policies.
+func (c *Call) policyHolder(kind iam.Kind, name, verb string, policies []string) (*iam.Entity, error) {
+	c.auditParam("policies", strings.Join(policies, ","))
 	if len(policies) > policiesMax {
 		return nil, badRequest("The request names too many policies: the limit is " + strconv.Itoa(policiesMax))
 	}
-	e, exists, err := c.entity(kind, c.note(string(kind), name))
+	e, exists, err := c.entity(kind, c.auditParam(string(kind), name))
 	if err != nil {
 		return nil, err
 	}
 	arns, err := c.policyARNs(policies)
 	if err == nil {
-		err = c.mayChangePolicies(e, verb, arns)
+		err = c.authorizePolicyChange(e, verb, arns)
 	}
 	if err == nil && !exists {
 		err = missing(kind, name)
@@ -167,7 +167,7 @@ func (c *Call) changePolicies(verb, field string) (any, error) {
 	if verb == "Detach" {
 		change = c.dir.Detach
 	}
-	if _, err := c.holder(kind, name, verb, in.Policies); err != nil {
+	if _, err := c.policyHolder(kind, name, verb, in.Policies); err != nil {
 		return nil, err
 	}
 	changed, err := change(c.ctx, kind, name, in.Policies)
@@ -184,12 +184,12 @@ func setPolicies(c *Call) (any, error) {
 		kind = iam.KindGroup
 	}
 	policies := strings.FieldsFunc(c.Query.Get("policyName"), func(r rune) bool { return r == ',' })
-	if err := c.mayAtAll([]string{"iam:Attach" + kind.Title() + "Policy", "iam:Detach" + kind.Title() + "Policy"}); err != nil {
+	if err := c.authorizeAny([]string{"iam:Attach" + kind.Title() + "Policy", "iam:Detach" + kind.Title() + "Policy"}); err != nil {
 		return nil, err
 	}
-	e, err := c.holder(kind, name, "Attach", policies)
+	e, err := c.policyHolder(kind, name, "Attach", policies)
 	if err == nil {
-		err = c.mayChangePolicies(e, "Detach", e.Attached)
+		err = c.authorizePolicyChange(e, "Detach", e.Attached)
 	}
 	if err != nil {
 		return nil, err

@@ -40,9 +40,9 @@ func (c *Call) parent(name string) (string, error) {
 
 func (c *Call) rootName() string { return c.h.cfg.AccessKey(c.Caller.Account) }
 
-// mayForParent checks actions on the access keys of a parent. As in IAM, only the account itself can obtain keys with
-// its permissions.
-func (c *Call) mayForParent(parent string, actions ...string) error {
+// authorizeForParent checks actions on the access keys of a parent. As in IAM, only the account itself can obtain keys
+// with its permissions.
+func (c *Call) authorizeForParent(parent string, actions ...string) error {
 	switch {
 	case parent != "":
 		_, _, err := c.entity(iam.KindUser, parent, actions...)
@@ -50,7 +50,7 @@ func (c *Call) mayForParent(parent string, actions ...string) error {
 	case !c.Caller.Root && slices.Contains(actions, "iam:CreateAccessKey"):
 		return c.denied("to create or change service accounts of root: name a user")
 	}
-	return c.may(c.own("root"), actions...)
+	return c.authorize(c.ownResource("root"), actions...)
 }
 
 // service returns the service account in the query, after it has checked that the caller is allowed the actions.
@@ -62,34 +62,34 @@ func (c *Call) service(actions ...string) (s miniopolicy.ServiceAccount, err err
 	if s, err = c.dir.ServiceAccount(c.ctx, key); err != nil {
 		return s, err
 	}
-	return s, c.mayForParent(s.Parent, actions...)
+	return s, c.authorizeForParent(s.Parent, actions...)
 }
 
-// expiry reads the end of a service account. Clients write "never" as the zero time or as the start of 1970.
-func (c *Call) expiry(t time.Time) (time.Time, error) {
+// parseExpiry reads the end of a service account. Clients write "never" as the zero time or as the start of 1970.
+func (c *Call) parseExpiry(t time.Time) (time.Time, error) {
 	if t.Unix() <= 0 {
 		return time.Time{}, nil
 	}
-	if c.note("expiration", t.Format(time.RFC3339)); !t.After(c.h.cfg.Identities.Now()) {
+	if c.auditParam("expiration", t.Format(time.RFC3339)); !t.After(c.h.cfg.Identities.Now()) {
 		return t, badRequest("The expiration must be in the future")
 	}
 	return t, nil
 }
 
-// shownExpiry is the reverse of expiry.
-func shownExpiry(t time.Time) time.Time {
+// formatExpiry is the reverse of parseExpiry.
+func formatExpiry(t time.Time) time.Time {
 	if t.IsZero() {
 		return time.Unix(0, 0).UTC()
 	}
 	return t
 }
 
-// limit returns the policy in a request; "" if there is none.
-func (c *Call) limit(doc json.RawMessage) string {
+// sessionPolicy returns the policy in a request; "" if there is none.
+func (c *Call) sessionPolicy(doc json.RawMessage) string {
 	if string(doc) == "null" {
 		return ""
 	}
-	return c.note("policy", string(doc))
+	return c.auditParam("policy", string(doc))
 }
 
 func addService(c *Call) (any, error) {
@@ -103,28 +103,29 @@ func addService(c *Call) (any, error) {
 		return nil, err
 	}
 	s := miniopolicy.ServiceAccount{
-		AccessKey: c.note("accessKey", cmp.Or(in.AccessKey, rand.Text()[:20])), Secret: cmp.Or(in.SecretKey, (rand.Text() + rand.Text())[:40]),
-		Policy: c.limit(in.Policy), Name: in.Name, Description: in.Description,
+		AccessKey: c.auditParam("accessKey", cmp.Or(in.AccessKey, rand.Text()[:20])),
+		Secret:    cmp.Or(in.SecretKey, (rand.Text() + rand.Text())[:40]),
+		Policy:    c.sessionPolicy(in.Policy), Name: in.Name, Description: in.Description,
 	}
 	if s.Parent, err = c.parent(in.TargetUser); err != nil {
 		return nil, err
 	}
-	c.note("targetUser", cmp.Or(s.Parent, c.rootName()))
-	if err := c.mayForParent(s.Parent, "iam:CreateAccessKey"); err != nil {
+	c.auditParam("targetUser", cmp.Or(s.Parent, c.rootName()))
+	if err := c.authorizeForParent(s.Parent, "iam:CreateAccessKey"); err != nil {
 		return nil, err
 	}
 	if _, _, err := c.entity(iam.KindUser, s.AccessKey, "iam:CreateUser", "iam:CreateAccessKey"); err != nil {
 		return nil, err
 	}
-	if s.Expires, err = c.expiry(in.Expiration); err != nil {
+	if s.Expires, err = c.parseExpiry(in.Expiration); err != nil {
 		return nil, err
 	}
 	notes, err := c.dir.CreateServiceAccount(c.ctx, s)
 	if err != nil {
 		return nil, err
 	}
-	c.report(s.AccessKey, notes)
-	return encrypted{map[string]any{"credentials": map[string]any{"accessKey": s.AccessKey, "secretKey": s.Secret, "expiration": shownExpiry(s.Expires)}}}, nil
+	c.logTranslationNotes(s.AccessKey, notes)
+	return encrypted{map[string]any{"credentials": map[string]any{"accessKey": s.AccessKey, "secretKey": s.Secret, "expiration": formatExpiry(s.Expires)}}}, nil
 }
 
 // updateService changes the fields that the request contains.
@@ -141,24 +142,24 @@ func updateService(c *Call) (any, error) {
 	if err := c.decrypt(&in, "iam:UpdateAccessKey"); err != nil {
 		return nil, err
 	}
-	s.Policy, s.Secret, s.Name, s.Description = cmp.Or(c.limit(in.NewPolicy), s.Policy), in.NewSecretKey, cmp.Or(in.NewName, s.Name), cmp.Or(in.NewDescription, s.Description)
-	switch c.note("status", in.NewStatus) {
+	s.Policy, s.Secret, s.Name, s.Description = cmp.Or(c.sessionPolicy(in.NewPolicy), s.Policy), in.NewSecretKey, cmp.Or(in.NewName, s.Name), cmp.Or(in.NewDescription, s.Description)
+	switch c.auditParam("status", in.NewStatus) {
 	case "":
 		s.KeepStatus = true
 	case enabledWord, disabledWord:
 		s.Disabled = in.NewStatus == disabledWord
 	default:
-		s.Disabled, err = disabled(in.NewStatus, "on", "off")
+		s.Disabled, err = parseDisabled(in.NewStatus, "on", "off")
 	}
 	if err == nil && in.NewExpiration != nil {
-		s.Expires, err = c.expiry(*in.NewExpiration)
+		s.Expires, err = c.parseExpiry(*in.NewExpiration)
 	}
 	if err != nil {
 		return nil, err
 	}
 	notes, err := c.dir.UpdateServiceAccount(c.ctx, s)
 	if err == nil && in.NewPolicy != nil {
-		c.report(s.AccessKey, notes)
+		c.logTranslationNotes(s.AccessKey, notes)
 	}
 	return noContent{}, err
 }
@@ -184,27 +185,27 @@ type serviceAccount struct {
 	Provider    string    `json:"userProvider"`
 }
 
-func (c *Call) shown(s miniopolicy.ServiceAccount) serviceAccount {
-	return serviceAccount{s.AccessKey, cmp.Or(s.Parent, c.rootName()), word(s.Disabled, "on", "off"), s.Policy == "", s.Policy, s.Name, s.Description, shownExpiry(s.Expires), "Service Account", "builtin"}
+func (c *Call) serviceAccountResponse(s miniopolicy.ServiceAccount) serviceAccount {
+	return serviceAccount{s.AccessKey, cmp.Or(s.Parent, c.rootName()), formatStatus(s.Disabled, "on", "off"), s.Policy == "", s.Policy, s.Name, s.Description, formatExpiry(s.Expires), "Service Account", "builtin"}
 }
 
 func serviceInfo(c *Call) (any, error) {
 	s, err := c.service("iam:ListAccessKeys")
-	return encrypted{c.shown(s)}, err
+	return encrypted{c.serviceAccountResponse(s)}, err
 }
 
 // servicesOf returns the service accounts of a user that a call names, and that user's name.
 func (c *Call) servicesOf(name string) (all []serviceAccount, user string, err error) {
 	parent, err := c.parent(name)
 	if err == nil {
-		err = c.mayForParent(parent, "iam:ListAccessKeys")
+		err = c.authorizeForParent(parent, "iam:ListAccessKeys")
 	}
 	if err != nil {
 		return nil, "", err
 	}
 	list, err := c.dir.ServiceAccounts(c.ctx, parent)
 	for _, s := range list {
-		all = append(all, c.shown(s))
+		all = append(all, c.serviceAccountResponse(s))
 	}
 	return all, cmp.Or(parent, c.rootName()), err
 }
@@ -218,7 +219,7 @@ func listServices(c *Call) (any, error) {
 func listAccessKeys(c *Call) (any, error) {
 	kind, names, all := c.param("listType"), c.Query["users"], c.param("all") == "true"
 	if all {
-		if c.may(c.own("user/"), "iam:ListUsers") != nil { // after exactly this message, mc requests the caller's own keys
+		if c.authorize(c.ownResource("user/"), "iam:ListUsers") != nil { // after exactly this message, mc requests the caller's own keys
 			return nil, &Error{http.StatusForbidden, "AccessDenied", "Access Denied."}
 		}
 		users, err := c.dir.Users(c.ctx)

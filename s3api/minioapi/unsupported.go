@@ -2,8 +2,8 @@ package minioapi
 
 import "strings"
 
-// UnsupportedHint returns the sentence for a call that cairn does not serve, with the equivalent command. path follows /minio/.
-// enabled is whether the server runs with --compat minio.
+// UnsupportedHint returns the sentence for a call that cairn does not serve, with the equivalent command. path follows
+// /minio/. enabled is whether the server runs with --compat minio.
 func UnsupportedHint(path string, enabled bool) string {
 	kind, rest, _ := strings.Cut(path, "/")
 	_, call, _ := strings.Cut(rest, "/") // after the version
@@ -16,7 +16,7 @@ func UnsupportedHint(path string, enabled bool) string {
 	}
 	advice := "'cairn help' lists the commands that manage cairn"
 search:
-	for _, a := range advices() {
+	for _, a := range hints() {
 		for part := range strings.FieldsSeq(a.parts) {
 			if strings.Contains(call, part) {
 				if advice = a.text; a.served && !enabled {
@@ -29,15 +29,15 @@ search:
 	return "This server is cairn, which does not implement MinIO's admin call " + call + ": " + advice
 }
 
-// advice applies to the calls whose path contains one of its parts.
-type advice struct {
+// hint applies to the calls whose path contains one of its parts.
+type hint struct {
 	parts, text string
 	served      bool // the handler has the usual calls of this kind
 }
 
-// advices returns all advice. The first that applies is used.
-func advices() []advice {
-	return []advice{
+// hints returns all advice. The first that applies is used.
+func hints() []hint {
+	return []hint{
 		{"kms/", "see 'cairn keys --help' to manage encryption keys", false},
 		{"import-", "see 'cairn import --help' to copy buckets, users and policies from another store", false},
 		{"export-", "use 'cairn backup metadata --to DIR' to save users and the settings of buckets", false},

@@ -16,7 +16,7 @@ func addUser(c *Call) (any, error) {
 	name := c.param("accessKey")
 	e, exists, err := c.entity(iam.KindUser, name, "iam:CreateAccessKey", "iam:UpdateAccessKey")
 	if err == nil && !exists {
-		err = c.may(resourceOf(e), "iam:CreateUser")
+		err = c.authorize(resourceOf(e), "iam:CreateUser")
 	}
 	if err != nil {
 		return nil, err
@@ -28,7 +28,7 @@ func addUser(c *Call) (any, error) {
 	if in.Policy != "" {
 		return nil, badRequest("A new user cannot have a policy: attach it afterwards")
 	}
-	off, err := disabled(c.note("status", in.Status), enabledWord, disabledWord)
+	off, err := parseDisabled(c.auditParam("status", in.Status), enabledWord, disabledWord)
 	if err != nil {
 		return nil, err
 	}
@@ -48,7 +48,7 @@ func setUserStatus(c *Call) (any, error) {
 	if _, _, err := c.entity(iam.KindUser, name, "iam:UpdateAccessKey"); err != nil {
 		return nil, err
 	}
-	off, err := disabled(status, enabledWord, disabledWord)
+	off, err := parseDisabled(status, enabledWord, disabledWord)
 	if err != nil {
 		return nil, err
 	}
@@ -63,7 +63,7 @@ type user struct {
 }
 
 func userOf(u miniopolicy.User) user {
-	return user{strings.Join(u.Policies, ","), word(u.Disabled, enabledWord, disabledWord), u.Groups, u.Created}
+	return user{strings.Join(u.Policies, ","), formatStatus(u.Disabled, enabledWord, disabledWord), u.Groups, u.Created}
 }
 
 func userInfo(c *Call) (any, error) {
@@ -76,7 +76,7 @@ func userInfo(c *Call) (any, error) {
 }
 
 func listUsers(c *Call) (any, error) {
-	if err := c.may(c.own("user/"), "iam:ListUsers"); err != nil {
+	if err := c.authorize(c.ownResource("user/"), "iam:ListUsers"); err != nil {
 		return nil, err
 	}
 	users, err := c.dir.Users(c.ctx)

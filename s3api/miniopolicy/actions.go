@@ -73,8 +73,8 @@ const (
 		GetObjectVersionTagging HeadBucket ListAllMyBuckets ListBucketVersions PutBucketCors PutObjectVersionTagging`
 )
 
-// prefixed returns the actions in a list of a rule.
-func prefixed(names string) (list []string) {
+// prefixActions returns the actions in a list of a rule.
+func prefixActions(names string) (list []string) {
 	for name := range strings.FieldsSeq(names) {
 		list = append(list, "s3:"+name)
 	}
@@ -82,7 +82,7 @@ func prefixed(names string) (list []string) {
 }
 
 // covers reports whether MinIO applies the statement to one of its S3 actions.
-func (s *original) covers(name string) bool {
+func (s *minioStatement) covers(name string) bool {
 	in := func(patterns []string) bool {
 		return slices.ContainsFunc(patterns, func(p string) bool {
 			return matches(p, "s3:"+name) || name == "GetObject" && p == "s3:GetObjectVersion"
@@ -92,11 +92,13 @@ func (s *original) covers(name string) bool {
 }
 
 // coversOnly reports whether MinIO applies the statement to one action, but not to the other.
-func (s *original) coversOnly(name, other string) bool { return s.covers(name) && !s.covers(other) }
+func (s *minioStatement) coversOnly(name, other string) bool {
+	return s.covers(name) && !s.covers(other)
+}
 
-// administration returns the actions of cairn for MinIO's admin: and kms: actions. Only admin:* changes users: the
+// adminActions returns the actions of cairn for MinIO's admin: and kms: actions. Only admin:* changes users: the
 // actions of IAM would also reach the keys of the account itself.
-func administration() map[string]string {
+func adminActions() map[string]string {
 	return map[string]string{
 		"admin:*":             "cairn:* iam:* kms:*",
 		"admin:ServerInfo":    "cairn:GetStatus",
@@ -123,7 +125,7 @@ func matches(pattern, action string) bool {
 }
 
 // otherActions returns the actions of a statement that do not belong to S3.
-func (t *translator) otherActions(s *original) (list []string) {
+func (t *translator) otherActions(s *minioStatement) (list []string) {
 	if t.bucket != "" {
 		return nil
 	}
@@ -149,15 +151,15 @@ func serviceOf(pattern string) string {
 }
 
 // isEverything reports whether a statement applies to all S3 actions. It notes the actions that cairn does not have.
-func (t *translator) isEverything(s *original) (all bool) {
+func (t *translator) isEverything(s *minioStatement) (all bool) {
 	for _, pattern := range sorted(s.Action) {
 		switch {
 		case pattern == "*" || pattern == "s3:*":
 			all = true
 		case t.bucket == "" && serviceOf(pattern) != "s3":
-		case slices.Contains(prefixed(foreignActions), pattern):
+		case slices.Contains(prefixActions(foreignActions), pattern):
 			t.note("cairn has no action %s", pattern)
-		case slices.ContainsFunc(prefixed(knownActions), func(known string) bool { return matches(pattern, known) }):
+		case slices.ContainsFunc(prefixActions(knownActions), func(known string) bool { return matches(pattern, known) }):
 		case t.deny:
 			t.note("the action %s is unknown, so the statement denies all S3 actions", pattern)
 			all = true
@@ -169,10 +171,10 @@ func (t *translator) isEverything(s *original) (all bool) {
 }
 
 // s3Actions returns the actions of cairn that the rules give for a statement.
-func (t *translator) s3Actions(s *original) (list []string) {
+func (t *translator) s3Actions(s *minioStatement) (list []string) {
 	for _, r := range t.rules() {
 		if t.deny && t.denies(s, r) || !t.deny && t.allows(s, r) {
-			list = append(list, prefixed(r.own)...)
+			list = append(list, prefixActions(r.own)...)
 		}
 	}
 	switch {
@@ -184,7 +186,7 @@ func (t *translator) s3Actions(s *original) (list []string) {
 	return sorted(list)
 }
 
-func (t *translator) allows(s *original, r rule) bool {
+func (t *translator) allows(s *minioStatement, r rule) bool {
 	switch {
 	case !slices.ContainsFunc(strings.Fields(r.by), s.covers):
 		return false
@@ -202,7 +204,7 @@ func (t *translator) allows(s *original, r rule) bool {
 	return true
 }
 
-func (t *translator) denies(s *original, r rule) bool {
+func (t *translator) denies(s *minioStatement, r rule) bool {
 	by := strings.Fields(r.by)
 	some := slices.ContainsFunc(by, s.covers)
 	switch {
@@ -218,7 +220,7 @@ func (t *translator) denies(s *original, r rule) bool {
 }
 
 func (t *translator) otherAction(service, pattern string) []string {
-	table := administration()
+	table := adminActions()
 	own, known := table[pattern]
 	switch {
 	case service == "sts":

@@ -24,9 +24,9 @@ func (c conditions) with(operator, key string, values []string) conditions {
 	return out
 }
 
-// meaning is what a condition key of MinIO contains in the requests for some actions. If key and values are empty,
+// keyMapping is what a condition key of MinIO contains in the requests for some actions. If key and values are empty,
 // the requests do not have it.
-type meaning struct {
+type keyMapping struct {
 	actions []string // of cairn; nil: all others
 	key     string   // of cairn, with the same values
 	blank   bool     // where cairn has no value, MinIO has an empty one
@@ -37,70 +37,73 @@ type meaning struct {
 
 // Actions of cairn whose requests have the same condition keys.
 const (
-	reading     = "GetObject GetObjectVersion"
-	listing     = "ListBucket ListBucketVersions"
-	readingTags = reading + " GetObjectTagging GetObjectVersionTagging DeleteObjectTagging DeleteObjectVersionTagging"
-	writingTags = "PutObject PutObjectTagging PutObjectVersionTagging"
-	locking     = "PutObjectRetention PutObjectLegalHold BypassGovernanceRetention"
-	onVersions  = "GetObjectVersion GetObjectVersionAcl GetObjectVersionAttributes GetObjectVersionTagging PutObjectVersionAcl PutObjectVersionTagging " +
+	readActions     = "GetObject GetObjectVersion"
+	listActions     = "ListBucket ListBucketVersions"
+	readTagActions  = readActions + " GetObjectTagging GetObjectVersionTagging DeleteObjectTagging DeleteObjectVersionTagging"
+	writeTagActions = "PutObject PutObjectTagging PutObjectVersionTagging"
+	lockActions     = "PutObjectRetention PutObjectLegalHold BypassGovernanceRetention"
+	versionActions  = "GetObjectVersion GetObjectVersionAcl GetObjectVersionAttributes GetObjectVersionTagging PutObjectVersionAcl PutObjectVersionTagging " +
 		"DeleteObjectVersion DeleteObjectVersionTagging"
 )
 
-// meanings returns the meanings of a key. The last one is for all other actions. caveat is a difference that remains.
-// It assumes that a request has no headers or parameters without an effect, with which a client of MinIO can meet
-// conditions.
-func (t *translator) meanings(operator, key string) (list []meaning, caveat string) {
-	same := func(actions string) meaning { return meaning{actions: prefixed(actions), key: key} }
-	unknown := func(actions string) meaning { return meaning{actions: prefixed(actions), unknown: true} }
-	absent, empty := meaning{}, meaning{values: []string{""}}
+// keyMappings returns the meanings of a key. The last one is for all other actions. caveat is a difference that
+// remains. It assumes that a request has no headers or parameters without an effect, with which a client of MinIO can
+// meet conditions.
+func (t *translator) keyMappings(operator, key string) (list []keyMapping, caveat string) {
+	same := func(actions string) keyMapping { return keyMapping{actions: prefixActions(actions), key: key} }
+	unknown := func(actions string) keyMapping { return keyMapping{actions: prefixActions(actions), unknown: true} }
+	absent, empty := keyMapping{}, keyMapping{values: []string{""}}
 	switch name, tag, _ := strings.Cut(key, "/"); name {
 	case "aws:userid", "aws:username", "s3:authType", "s3:signatureversion":
 		if t.bucket != "" {
-			return []meaning{empty}, ""
+			return []keyMapping{empty}, ""
 		}
-		return []meaning{{key: strings.Replace(key, "userid", "username", 1)}}, ""
+		return []keyMapping{{key: strings.Replace(key, "userid", "username", 1)}}, ""
 	case "aws:SourceIp":
-		return []meaning{{key: key}}, "aws:SourceIp is the address of the connection in cairn, not X-Forwarded-For: set --trusted-proxies if clients use a proxy"
+		return []keyMapping{{key: key}}, "aws:SourceIp is the address of the connection in cairn, not X-Forwarded-For: set --trusted-proxies if clients use a proxy"
 	case "aws:SecureTransport", "aws:CurrentTime", "aws:EpochTime", "s3:signatureAge":
-		return []meaning{{key: key}}, ""
+		return []keyMapping{{key: key}}, ""
 	case "aws:UserAgent", "aws:Referer":
-		return []meaning{{key: key, blank: true}}, ""
+		return []keyMapping{{key: key, blank: true}}, ""
 	case "s3:x-amz-content-sha256":
-		return []meaning{unknown("GetBucketObjectLockConfiguration PutBucketObjectLockConfiguration"), {key: key, preset: "UNSIGNED-PAYLOAD"}}, ""
+		return []keyMapping{
+			unknown("GetBucketObjectLockConfiguration PutBucketObjectLockConfiguration"),
+			{key: key, preset: "UNSIGNED-PAYLOAD"},
+		}, ""
 	case "s3:prefix", "s3:delimiter":
-		ofBuckets := meaning{actions: []string{listBuckets}, values: []string{map[string]string{"s3:delimiter": "/"}[key]}}
-		return []meaning{same(listing), unknown("ListBucketMultipartUploads"), ofBuckets, absent}, ""
+		ofBuckets := keyMapping{actions: []string{listBuckets}, values: []string{map[string]string{"s3:delimiter": "/"}[key]}}
+		return []keyMapping{same(listActions), unknown("ListBucketMultipartUploads"), ofBuckets, absent}, ""
 	case "s3:max-keys":
-		return []meaning{{actions: prefixed(listing), key: key, preset: "1000"}, absent}, ""
+		return []keyMapping{{actions: prefixActions(listActions), key: key, preset: "1000"}, absent}, ""
 	case "s3:versionid":
-		return []meaning{{actions: prefixed(onVersions), key: key, blank: true}, unknown(locking + " GetObjectRetention GetObjectLegalHold RestoreObject PutObject"), empty},
+		return []keyMapping{{actions: prefixActions(versionActions), key: key, blank: true}, unknown(lockActions + " GetObjectRetention GetObjectLegalHold RestoreObject PutObject"), empty},
 			"cairn also checks s3:versionid for each object of DeleteObjects"
 	case "s3:ExistingObjectTag", "s3:RequestObjectTag": // MinIO has one set of tags for both
-		return []meaning{{actions: prefixed(readingTags), key: "s3:ExistingObjectTag/" + tag}, {actions: prefixed(writingTags), key: "s3:RequestObjectTag/" + tag}, unknown(locking), absent},
+		return []keyMapping{{actions: prefixActions(readTagActions), key: "s3:ExistingObjectTag/" + tag}, {actions: prefixActions(writeTagActions), key: "s3:RequestObjectTag/" + tag}, unknown(lockActions), absent},
 			"cairn ignores the case of tag names, and also checks the tags of an object to copy it or to read its attributes"
 	case "s3:RequestObjectTagKeys":
-		return []meaning{same(writingTags), unknown(readingTags + " " + locking), absent}, ""
+		return []keyMapping{same(writeTagActions), unknown(readTagActions + " " + lockActions), absent}, ""
 	case "s3:x-amz-copy-source":
 		if operator != "Null" { // MinIO has the header as the client has encoded it
-			return []meaning{unknown(reading + " PutObject"), absent}, ""
+			return []keyMapping{unknown(readActions + " PutObject"), absent}, ""
 		}
-		return []meaning{same("PutObject"), unknown(reading), absent}, ""
+		return []keyMapping{same("PutObject"), unknown(readActions), absent}, ""
 	case "s3:x-amz-metadata-directive", "s3:x-amz-server-side-encryption-customer-algorithm":
-		return []meaning{same("PutObject"), unknown(reading), absent}, ""
+		return []keyMapping{same("PutObject"), unknown(readActions), absent}, ""
 	case "s3:x-amz-storage-class", "s3:x-amz-server-side-encryption", "s3:x-amz-server-side-encryption-aws-kms-key-id":
-		return []meaning{same("PutObject"), unknown(locking), absent}, ""
+		return []keyMapping{same("PutObject"), unknown(lockActions), absent}, ""
 	case "s3:object-lock-mode", "s3:object-lock-retain-until-date":
-		return []meaning{same("PutObject PutObjectRetention"), unknown("PutObjectLegalHold BypassGovernanceRetention"), absent}, ""
+		return []keyMapping{same("PutObject PutObjectRetention"), unknown("PutObjectLegalHold BypassGovernanceRetention"), absent}, ""
 	case "s3:object-lock-remaining-retention-days":
-		return []meaning{same("PutObjectRetention"), unknown("BypassGovernanceRetention"), absent}, "cairn also checks " + key + " for the retention of an upload"
+		return []keyMapping{same("PutObjectRetention"), unknown("BypassGovernanceRetention"), absent}, "cairn also checks " + key + " for the retention of an upload"
 	case "s3:object-lock-legal-hold":
-		return []meaning{same("PutObject"), unknown(locking), absent}, ""
+		return []keyMapping{same("PutObject"), unknown(lockActions), absent}, ""
 	}
-	return []meaning{unknown("")}, ""
+	return []keyMapping{unknown("")}, ""
 }
 
-// ownOperator returns the operator of cairn that has the same results as one of MinIO.
-func ownOperator(operator string) string {
+// translateOperator returns the operator of cairn that has the same results as one of MinIO.
+func translateOperator(operator string) string {
 	qualifier, name, qualified := strings.Cut(operator, ":")
 	if !qualified {
 		qualifier, name = "", operator
@@ -120,11 +123,11 @@ func ownOperator(operator string) string {
 	return name
 }
 
-// given is the value of every condition key.
-type given []string
+// constantKeys is the value of every condition key.
+type constantKeys []string
 
 // Condition implements policy.Keys.
-func (g given) Condition(string) []string { return g }
+func (g constantKeys) Condition(string) []string { return g }
 
 // condition is a condition of MinIO with the operator of cairn.
 type condition struct {
@@ -140,20 +143,20 @@ func (c condition) isMet(got ...string) (met, valid bool) {
 		return false, false
 	}
 	id := &policy.Identity{Account: "account", ARN: "user", Name: "user", Policies: []*policy.Policy{p}}
-	return policy.Decide(id, id.Account, nil, &policy.Request{Action: "s3:GetObject", Bucket: "bucket", Keys: given(got)}).Allowed, true
+	return policy.Decide(id, id.Account, nil, &policy.Request{Action: "s3:GetObject", Bucket: "bucket", Keys: constantKeys(got)}).Allowed, true
 }
 
 // conditions returns a statement with the conditions of the original. It is split where its actions need different
 // ones.
-func (t *translator) conditions(whole statement, s *original) []statement {
+func (t *translator) conditions(whole statement, s *minioStatement) []statement {
 	list := []statement{whole}
 	for _, operator := range keysOf(s.Condition) {
 		for _, key := range keysOf(s.Condition[operator]) {
 			values, understood := conditionValues(s.Condition[operator][key])
-			c := condition{ownOperator(operator), values}
-			meanings, caveat := t.meanings(operator, key)
+			c := condition{translateOperator(operator), values}
+			meanings, caveat := t.keyMappings(operator, key)
 			if _, valid := c.isMet(); !understood || !valid {
-				meanings = []meaning{{unknown: true}}
+				meanings = []keyMapping{{unknown: true}}
 			} else if caveat != "" {
 				t.note("%s", caveat)
 			}
@@ -162,7 +165,8 @@ func (t *translator) conditions(whole statement, s *original) []statement {
 				for _, m := range meanings {
 					var part statement
 					part, rest = rest.split(m.actions)
-					if part = t.fitting(part); part.hasActions() && t.restrict(&part, c, m, fmt.Sprintf("the condition %s on %s", operator, key)) {
+					part = t.dropInapplicableActions(part)
+					if part.hasActions() && t.restrict(&part, c, m, fmt.Sprintf("the condition %s on %s", operator, key)) {
 						next = append(next, part)
 					}
 				}
@@ -174,7 +178,7 @@ func (t *translator) conditions(whole statement, s *original) []statement {
 }
 
 // restrict adds a condition to a statement. It reports whether the statement remains.
-func (t *translator) restrict(to *statement, c condition, m meaning, what string) bool {
+func (t *translator) restrict(to *statement, c condition, m keyMapping, what string) bool {
 	add := func(operator string, values ...string) {
 		old := to.Condition[operator][m.key]
 		m.unknown = m.unknown || old != nil && !slices.Equal(old, values)
@@ -240,7 +244,7 @@ func conditionValues(text json.RawMessage) (values []string, understood bool) {
 		default:
 			return nil, false
 		}
-		value, ok := variables(fmt.Sprint(v))
+		value, ok := translateVariables(fmt.Sprint(v))
 		if !ok {
 			return nil, false
 		}

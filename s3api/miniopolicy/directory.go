@@ -29,8 +29,8 @@ func NewDirectory(d *iam.Directory) Directory { return Directory{d} }
 // nameMax is the length of the longest name that all kinds of IAM allow.
 const nameMax = 64
 
-// names returns the names that something can have in IAM, the preferred one first.
-func names(name string) []string {
+// candidateNames returns the names that something can have in IAM, the preferred one first.
+func candidateNames(name string) []string {
 	plain := strings.Map(func(c rune) rune {
 		if 'a' <= c && c <= 'z' || 'A' <= c && c <= 'Z' || '0' <= c && c <= '9' || strings.ContainsRune("+=,.@_-", c) {
 			return c
@@ -46,13 +46,13 @@ func names(name string) []string {
 	return []string{name, hashed}
 }
 
-// lookUp finds something by its name in MinIO. get reads it by a name in IAM, and returns its name in MinIO. If it does
+// lookup finds something by its name in MinIO. get reads it by a name in IAM, and returns its name in MinIO. If it does
 // not exist, the error is NotFound, and free is the name for creating it.
-func lookUp[T any](what, name string, get func(string) (*T, string, error)) (found *T, free string, err error) {
+func lookup[T any](what, name string, get func(string) (*T, string, error)) (found *T, free string, err error) {
 	if name == "" {
 		return nil, "", errs.Newf(errs.InvalidArgument, "", "", "the name of the %s is empty", what)
 	}
-	for _, own := range names(name) {
+	for _, own := range candidateNames(name) {
 		switch v, called, err := get(own); {
 		case errs.Is(err, errs.NotFound):
 			if free == "" {
@@ -79,7 +79,7 @@ func NameOf(e *iam.Entity) string {
 }
 
 func (m Directory) entity(ctx context.Context, kind iam.Kind, name string) (e *iam.Entity, free string, err error) {
-	return lookUp(string(kind), name, func(own string) (*iam.Entity, string, error) {
+	return lookup(string(kind), name, func(own string) (*iam.Entity, string, error) {
 		e, err := m.d.Get(ctx, kind, own)
 		if err != nil {
 			return nil, "", err
@@ -98,12 +98,12 @@ func (m Directory) Entity(ctx context.Context, kind iam.Kind, name string) (*iam
 	return e, err
 }
 
-// page is the number of entities that are read in one step.
-const page = 1000
+// pageSize is the number of entities that are read in one step.
+const pageSize = 1000
 
 // each calls fn for all entities of a kind.
 func (m Directory) each(ctx context.Context, kind iam.Kind, fn func(*iam.Entity) error) error {
-	for p := (iam.Page{Max: page}); ; {
+	for p := (iam.Page{Max: pageSize}); ; {
 		list, next, err := m.d.List(ctx, kind, p)
 		if err != nil {
 			return err

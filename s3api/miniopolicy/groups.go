@@ -33,8 +33,8 @@ func (m Directory) CreateGroup(ctx context.Context, g Group) error {
 	return m.d.Adopt(ctx, iam.Adoption{Kind: iam.KindGroup, Name: free, Original: g.Name, Attached: arns, Disabled: g.Disabled})
 }
 
-// ownNames returns the names in IAM of users, which must all exist.
-func (m Directory) ownNames(ctx context.Context, users []string) (own []string, err error) {
+// iamNames returns the names in IAM of users, which must all exist.
+func (m Directory) iamNames(ctx context.Context, users []string) (own []string, err error) {
 	for _, name := range users {
 		u, err := m.user(ctx, name)
 		if err != nil {
@@ -47,7 +47,7 @@ func (m Directory) ownNames(ctx context.Context, users []string) (own []string, 
 
 // AddMembers adds users to a group, and creates the group if necessary.
 func (m Directory) AddMembers(ctx context.Context, group string, users []string) error {
-	own, err := m.ownNames(ctx, users)
+	own, err := m.iamNames(ctx, users)
 	if err != nil {
 		return err
 	}
@@ -67,7 +67,7 @@ func (m Directory) RemoveMembers(ctx context.Context, group string, users []stri
 	if err != nil {
 		return err
 	}
-	own, err := m.ownNames(ctx, users)
+	own, err := m.iamNames(ctx, users)
 	for _, user := range own {
 		if err := m.d.RemoveFromGroup(ctx, g.Name, user); err != nil && !errs.Is(err, errs.NotFound) {
 			return err
@@ -92,7 +92,7 @@ func (m Directory) Group(ctx context.Context, name string) (Group, error) {
 		return Group{}, err
 	}
 	g := Group{Name: name, Disabled: e.Disabled, Created: e.Created}
-	for p := (iam.Page{Max: page}); ; {
+	for p := (iam.Page{Max: pageSize}); ; {
 		_, users, next, err := m.d.Members(ctx, e.Name, p)
 		if err != nil {
 			return g, err

@@ -36,7 +36,7 @@ func cannedPolicy(name string) (Policy, error) {
 }
 
 func (m Directory) managed(ctx context.Context, name string) (p *iam.Managed, free string, err error) {
-	return lookUp("policy", name, func(own string) (*iam.Managed, string, error) {
+	return lookup("policy", name, func(own string) (*iam.Managed, string, error) {
 		p, err := m.d.PolicyNamed(ctx, own)
 		if err != nil {
 			return nil, "", err
@@ -60,7 +60,7 @@ func (m Directory) Policy(ctx context.Context, name string) (Policy, error) {
 // Policies returns the account's own policies and the canned ones, sorted by name.
 func (m Directory) Policies(ctx context.Context) (all []Policy, err error) {
 	missing := canned()
-	for f := (iam.PolicyFilter{Page: iam.Page{Max: page}, Local: true}); ; {
+	for f := (iam.PolicyFilter{Page: iam.Page{Max: pageSize}, Local: true}); ; {
 		list, next, err := m.d.Policies(ctx, f)
 		if err != nil {
 			return nil, err
@@ -148,33 +148,34 @@ func (m Directory) attached(ctx context.Context, e *iam.Entity) (list []string, 
 
 // Attach attaches policies to a user or group, all or none. It returns those that were not attached before.
 func (m Directory) Attach(ctx context.Context, kind iam.Kind, name string, policies []string) (changed []string, err error) {
-	e, arns, err := m.holder(ctx, kind, name, policies)
+	e, arns, err := m.policyHolder(ctx, kind, name, policies)
 	if err != nil {
 		return nil, err
 	}
-	return those(policies, arns, e, false), m.d.ChangeAttached(ctx, kind, e.Name, nil, arns)
+	return filterAttached(policies, arns, e, false), m.d.ChangeAttached(ctx, kind, e.Name, nil, arns)
 }
 
 // Detach detaches policies from a user or group, all or none. It returns those that were attached before.
 func (m Directory) Detach(ctx context.Context, kind iam.Kind, name string, policies []string) (changed []string, err error) {
-	e, arns, err := m.holder(ctx, kind, name, policies)
+	e, arns, err := m.policyHolder(ctx, kind, name, policies)
 	if err != nil {
 		return nil, err
 	}
-	return those(policies, arns, e, true), m.d.ChangeAttached(ctx, kind, e.Name, arns, nil)
+	return filterAttached(policies, arns, e, true), m.d.ChangeAttached(ctx, kind, e.Name, arns, nil)
 }
 
 // SetPolicies replaces the managed policies of a user or group in one step.
 func (m Directory) SetPolicies(ctx context.Context, kind iam.Kind, name string, policies []string) error {
-	e, arns, err := m.holder(ctx, kind, name, policies)
+	e, arns, err := m.policyHolder(ctx, kind, name, policies)
 	if err != nil {
 		return err
 	}
 	return m.d.ChangeAttached(ctx, kind, e.Name, e.Attached, arns)
 }
 
-// holder returns a user or group, and the ARNs of policies for it.
-func (m Directory) holder(ctx context.Context, kind iam.Kind, name string, policies []string) (e *iam.Entity, arns []string, err error) {
+// policyHolder returns a user or group, and the ARNs of policies for it.
+func (m Directory) policyHolder(ctx context.Context, kind iam.Kind, name string,
+	policies []string) (e *iam.Entity, arns []string, err error) {
 	if kind == iam.KindUser {
 		e, err = m.user(ctx, name)
 	} else {
@@ -186,8 +187,8 @@ func (m Directory) holder(ctx context.Context, kind iam.Kind, name string, polic
 	return e, arns, err
 }
 
-// those returns the policies that are attached to an entity, or those that are not.
-func those(policies, arns []string, e *iam.Entity, attached bool) (list []string) {
+// filterAttached returns the policies that are attached to an entity, or those that are not.
+func filterAttached(policies, arns []string, e *iam.Entity, attached bool) (list []string) {
 	for i, arn := range arns {
 		if slices.Contains(e.Attached, arn) == attached {
 			list = append(list, policies[i])

@@ -17,7 +17,7 @@ type scope struct {
 }
 
 // scopeOf translates the resources of a statement.
-func (t *translator) scopeOf(s *original) scope {
+func (t *translator) scopeOf(s *minioStatement) scope {
 	sc := scope{not: len(s.NotResource) > 0 || len(s.Resource) == 0 && t.deny}
 	wide := t.deny != sc.not // in case of doubt, a pattern must match more
 	for _, name := range sorted(append(s.Resource, s.NotResource...)) {
@@ -25,7 +25,7 @@ func (t *translator) scopeOf(s *original) scope {
 		for _, p := range patterns {
 			literal, _, wild := strings.Cut(strings.ReplaceAll(p, "?", "*"), "*")
 			switch {
-			case t.check(t.on(scope{patterns: []string{p}}, statement{Action: []string{"s3:*"}})) == nil:
+			case t.check(t.statementFor(scope{patterns: []string{p}}, statement{Action: []string{"s3:*"}})) == nil:
 				sc.patterns = append(sc.patterns, p)
 			case t.bucket != "" && !(wild && strings.HasPrefix(t.bucket, literal)): // it names another bucket
 			case wide:
@@ -45,13 +45,14 @@ func (t *translator) scopeOf(s *original) scope {
 	return sc
 }
 
-// on returns a statement with the current effect and these resources. It has none if it applies to no request.
-func (t *translator) on(sc scope, s statement) statement {
+// statementFor returns a statement with the current effect and these resources. It has none if it applies to no
+// request.
+func (t *translator) statementFor(sc scope, s statement) statement {
 	if s.Effect = "Allow"; t.deny {
 		s.Effect = "Deny"
 	}
 	if t.bucket != "" {
-		s.Principal = everybody()
+		s.Principal = wildcardPrincipal()
 	}
 	if sc.not && len(sc.patterns) == 0 {
 		sc = scope{patterns: []string{"*"}}
@@ -72,8 +73,8 @@ func (t *translator) on(sc scope, s statement) statement {
 	return s
 }
 
-// isWhole reports whether the scope has all objects of its buckets, and no others.
-func (sc scope) isWhole() bool {
+// hasAllObjects reports whether the scope has all objects of its buckets, and no others.
+func (sc scope) hasAllObjects() bool {
 	for _, p := range sc.patterns {
 		bucket, rest, ofObjects := strings.Cut(p, "/")
 		has := func(other string) bool { return slices.Contains(sc.patterns, other) }
@@ -126,7 +127,7 @@ func (t *translator) resource(name string, wide bool) (patterns []string, exact 
 		return []string{"*"}, true
 	}
 	pattern, ofS3 := strings.CutPrefix(name, arnPrefix)
-	pattern, exact = variables(pattern)
+	pattern, exact = translateVariables(pattern)
 	stem := strings.TrimRight(pattern, "*")
 	open, wild, ofObjects := stem != pattern, strings.ContainsAny(pattern, "*?"), strings.Contains(pattern, "/")
 	switch {
@@ -159,8 +160,8 @@ func (t *translator) resource(name string, wide bool) (patterns []string, exact 
 	return patterns, false
 }
 
-// variables translates the variables in a text. It replaces those that it does not understand with *.
-func variables(text string) (out string, understood bool) {
+// translateVariables translates the variables in a text. It replaces those that it does not understand with *.
+func translateVariables(text string) (out string, understood bool) {
 	understood = true
 	for {
 		before, rest, found := strings.Cut(text, "${")

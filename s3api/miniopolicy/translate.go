@@ -69,37 +69,37 @@ func (s statement) split(actions []string) (part, rest statement) {
 	case actions == nil:
 		rest.Action, rest.NotAction = nil, nil
 	case len(s.NotAction) > 0 || slices.Contains(s.Action, "s3:*"):
-		part.Action, part.NotAction = except(actions, s.NotAction), nil
+		part.Action, part.NotAction = difference(actions, s.NotAction), nil
 		rest.Action, rest.NotAction = nil, sorted(slices.Concat(s.NotAction, actions))
 	default:
-		rest.Action = except(s.Action, actions)
-		part.Action = except(s.Action, rest.Action)
+		rest.Action = difference(s.Action, actions)
+		part.Action = difference(s.Action, rest.Action)
 	}
 	return part, rest
 }
 
-// except returns the texts of a list that the other one does not have, sorted.
-func except(list, other []string) []string {
+// difference returns the texts of a list that the other one does not have, sorted.
+func difference(list, other []string) []string {
 	return slices.DeleteFunc(sorted(list), func(s string) bool { return slices.Contains(other, s) })
 }
 
-// original is a statement of MinIO.
-type original struct {
+// minioStatement is a statement before its translation.
+type minioStatement struct {
 	Sid, Effect                              string
 	Principal                                json.RawMessage
-	Action, NotAction, Resource, NotResource texts
+	Action, NotAction, Resource, NotResource stringList
 	Condition                                map[string]map[string]json.RawMessage
 }
 
-// texts is one JSON string or a list of them.
-type texts []string
+// stringList is one JSON string or a list of them.
+type stringList []string
 
 // UnmarshalJSON implements json.Unmarshaler.
-func (l *texts) UnmarshalJSON(text []byte) error {
+func (l *stringList) UnmarshalJSON(text []byte) error {
 	if text[0] != '"' {
 		return json.Unmarshal(text, (*[]string)(l))
 	}
-	*l = make(texts, 1)
+	*l = make(stringList, 1)
 	return json.Unmarshal(text, &(*l)[0])
 }
 
@@ -107,7 +107,7 @@ func (l *texts) UnmarshalJSON(text []byte) error {
 type translator struct {
 	bucket string // "": a policy of users
 	limit  bool   // it is the policy of a service account
-	read   []*original
+	read   []*minioStatement
 	out    []statement
 	notes  []string
 	number int  // of the current statement
@@ -129,7 +129,7 @@ func (t *translator) identity(doc []byte, ofParent [][]byte) (Translation, error
 	if err := t.document(doc); err != nil {
 		return Translation{}, err
 	}
-	t.alternatives(ofParent)
+	t.denyAlternatives(ofParent)
 	if len(t.out) == 0 { // a policy needs a statement, and this action needs no permission
 		t.out = []statement{{Effect: "Allow", Action: []string{"sts:GetCallerIdentity"}, Resource: []string{"*"}}}
 	}
@@ -150,12 +150,12 @@ func TranslateBucket(bucket string, doc []byte) (Translation, error) {
 
 // has reports whether the original has a statement with this effect for one action, but not for the other.
 func (t *translator) has(effect, name, other string) bool {
-	return slices.ContainsFunc(t.read, func(s *original) bool { return s.Effect == effect && s.coversOnly(name, other) })
+	return slices.ContainsFunc(t.read, func(s *minioStatement) bool { return s.Effect == effect && s.coversOnly(name, other) })
 }
 
-// alternatives denies the requests for which MinIO accepts either of two actions, if the policy of a service account
-// allows one and its parent's the other. MinIO wants both to allow the same one.
-func (t *translator) alternatives(ofParent [][]byte) {
+// denyAlternatives denies the requests for which MinIO accepts either of two actions, if the policy of a service
+// account allows one and its parent's the other. MinIO wants both to allow the same one.
+func (t *translator) denyAlternatives(ofParent [][]byte) {
 	parent := &translator{}
 	for _, doc := range ofParent {
 		_ = parent.document(doc) // a user with a malformed policy is disabled
@@ -163,7 +163,7 @@ func (t *translator) alternatives(ofParent [][]byte) {
 	t.deny = true
 	for _, r := range []struct{ other, own, what string }{{"ListBucketVersions", "s3:ListBucketVersions", "versions"}, {"GetBucketLocation", listBuckets, "single buckets"}} {
 		if t.has("Allow", "ListBucket", r.other) && parent.has("Allow", r.other, "ListBucket") || t.has("Allow", r.other, "ListBucket") && parent.has("Allow", "ListBucket", r.other) {
-			t.out = append(t.out, t.on(scope{patterns: []string{anyBucket}}, statement{Action: []string{r.own}}))
+			t.out = append(t.out, t.statementFor(scope{patterns: []string{anyBucket}}, statement{Action: []string{r.own}}))
 			t.notes = append(t.notes, fmt.Sprintf("it cannot list %s, because its policy and its user's differ in s3:ListBucket and s3:%s", r.what, r.other))
 		}
 	}
@@ -205,7 +205,7 @@ func (t *translator) check(list ...statement) (err error) {
 	return p.Unsupported()
 }
 
-func strictly(text []byte, into any) error {
+func decodeStrict(text []byte, into any) error {
 	d := json.NewDecoder(bytes.NewReader(text))
 	d.DisallowUnknownFields()
 	if err := d.Decode(into); err != nil {
@@ -226,7 +226,7 @@ func statements(doc []byte) (list []json.RawMessage, versioned bool, err error) 
 		Version, ID string
 		Statement   json.RawMessage
 	}
-	err = strictly(withoutBOM(doc), &root)
+	err = decodeStrict(withoutBOM(doc), &root)
 	switch {
 	case err != nil:
 	case root.Version != "" && root.Version != "2012-10-17":
@@ -256,13 +256,13 @@ func (t *translator) document(doc []byte) error {
 		return err
 	}
 	for i, text := range list {
-		var s original
+		var s minioStatement
 		_ = json.Unmarshal(text, &s) // for the effect; strictly reports the errors
 		if s.Effect != "Allow" && s.Effect != "Deny" {
 			return iam.Malformed(fmt.Errorf("statement %d: Effect must be Allow or Deny", i+1))
 		}
 		t.number, t.deny = i+1, s.Effect == "Deny"
-		err := strictly(text, new(original))
+		err := decodeStrict(text, new(minioStatement))
 		switch {
 		case err != nil:
 		case (len(s.Action) == 0) == (len(s.NotAction) == 0):
@@ -273,7 +273,7 @@ func (t *translator) document(doc []byte) error {
 			err = fmt.Errorf("a policy of users has no Principal")
 		}
 		if err != nil {
-			t.notUnderstood(err)
+			t.replaceUnsupported(err)
 		} else {
 			t.read = append(t.read, &s)
 			t.statement(&s)
@@ -282,8 +282,8 @@ func (t *translator) document(doc []byte) error {
 	return nil
 }
 
-// notUnderstood replaces a whole statement.
-func (t *translator) notUnderstood(why error) {
+// replaceUnsupported replaces a whole statement.
+func (t *translator) replaceUnsupported(why error) {
 	if !t.deny {
 		t.note("it is not understood and allows nothing (%v)", why)
 		return
@@ -292,15 +292,15 @@ func (t *translator) notUnderstood(why error) {
 	if t.bucket == "" {
 		t.out = append(t.out, statement{Effect: "Deny", Action: []string{"*"}, Resource: []string{"*"}})
 	} else {
-		t.out = append(t.out, statement{Effect: "Deny", Principal: everybody(), Action: []string{"s3:*"}, Resource: []string{arnPrefix + t.bucket, arnPrefix + t.bucket + "/*"}})
+		t.out = append(t.out, statement{Effect: "Deny", Principal: wildcardPrincipal(), Action: []string{"s3:*"}, Resource: []string{arnPrefix + t.bucket, arnPrefix + t.bucket + "/*"}})
 	}
 }
 
-func everybody() map[string][]string { return map[string][]string{"AWS": {"*"}} }
+func wildcardPrincipal() map[string][]string { return map[string][]string{"AWS": {"*"}} }
 
-func (t *translator) statement(s *original) {
+func (t *translator) statement(s *minioStatement) {
 	if t.bucket != "" {
-		var named struct{ AWS texts }
+		var named struct{ AWS stringList }
 		if json.Unmarshal(s.Principal, &named) != nil {
 			_ = json.Unmarshal(s.Principal, &named.AWS) // anything else names no caller
 		}
@@ -326,34 +326,34 @@ func (t *translator) statement(s *original) {
 		t.addBucketList(sc, s)
 	}
 	// MinIO decides about the ACLs of objects by their bucket.
-	if !all || !sc.isWhole() {
+	if !all || !sc.hasAllObjects() {
 		var acls []string
 		if all || s.covers("GetBucketPolicy") {
-			acls = prefixed(readObjectACL)
+			acls = prefixActions(readObjectACL)
 		}
-		if _, main = main.split(prefixed(readObjectACL)); !t.deny {
-			_, main = main.split(prefixed(writeObjectACL))
+		if _, main = main.split(prefixActions(readObjectACL)); !t.deny {
+			_, main = main.split(prefixActions(writeObjectACL))
 		} else if all || s.covers("PutBucketPolicy") {
-			acls = append(acls, prefixed(writeObjectACL)...)
+			acls = append(acls, prefixActions(writeObjectACL)...)
 		}
 		if len(acls) > 0 && len(sc.objects(true).patterns) != len(sc.objects(false).patterns) {
 			t.note("cairn cannot match its buckets exactly for the ACLs of objects, so it allows less of those")
 		}
-		t.add(t.on(sc.objects(t.deny), statement{Action: acls}), s)
+		t.add(t.statementFor(sc.objects(t.deny), statement{Action: acls}), s)
 	}
 	if t.bucket != "" && !t.deny {
 		main = t.forAnonymous(sc, main)
 	}
-	t.add(t.on(sc, main), s)
+	t.add(t.statementFor(sc, main), s)
 }
 
 // forAnonymous returns an Allow of a bucket policy without the actions that one of the stores refuses to anonymous
 // callers.
 func (t *translator) forAnonymous(sc scope, s statement) statement {
-	if part, _ := s.split(prefixed("GetBucketPolicy PutBucketPolicy DeleteBucketPolicy")); part.hasActions() && (sc.not || len(sc.objects(true).patterns) > 0) {
+	if part, _ := s.split(prefixActions("GetBucketPolicy PutBucketPolicy DeleteBucketPolicy")); part.hasActions() && (sc.not || len(sc.objects(true).patterns) > 0) {
 		t.note("cairn does not let anonymous callers read or change the bucket policy")
 	}
-	part, rest := s.split(prefixed("PutObjectRetention"))
+	part, rest := s.split(prefixActions("PutObjectRetention"))
 	if part.hasActions() {
 		t.note("anonymous callers cannot upload objects with a retention, because that permission would also let them change it")
 	}
@@ -362,13 +362,13 @@ func (t *translator) forAnonymous(sc scope, s statement) statement {
 
 // addBucketList adds the statements for ListBuckets. Without s3:ListAllMyBuckets, MinIO lists the buckets for which a
 // user has s3:ListBucket or s3:GetBucketLocation.
-func (t *translator) addBucketList(sc scope, s *original) {
+func (t *translator) addBucketList(sc scope, s *minioStatement) {
 	if t.bucket != "" {
 		return
 	}
 	whole := s.covers("ListAllMyBuckets") && sc.hasList()
 	if whole {
-		t.add(t.on(scope{patterns: []string{anyBucket}, not: true}, statement{Action: []string{listBuckets}, ofList: true}), s)
+		t.add(t.statementFor(scope{patterns: []string{anyBucket}, not: true}, statement{Action: []string{listBuckets}, ofList: true}), s)
 	}
 	lists, locates := s.covers("ListBucket"), s.covers("GetBucketLocation")
 	if !lists && !locates {
@@ -379,24 +379,25 @@ func (t *translator) addBucketList(sc scope, s *original) {
 		t.note("ListBuckets can show fewer buckets in cairn")
 	}
 	if exact || t.deny {
-		t.add(t.on(each, statement{Action: []string{listBuckets}, ofEachBucket: !each.hasList()}), s)
+		t.add(t.statementFor(each, statement{Action: []string{listBuckets}, ofEachBucket: !each.hasList()}), s)
 	}
 }
 
 // add appends a statement with the conditions of the original, unless it applies to no request.
-func (t *translator) add(whole statement, s *original) {
+func (t *translator) add(whole statement, s *minioStatement) {
 	if !whole.hasActions() || len(whole.Resource)+len(whole.NotResource) == 0 {
 		return
 	}
-	if whole = t.fitting(whole); whole.hasActions() {
+	if whole = t.dropInapplicableActions(whole); whole.hasActions() {
 		for _, next := range t.conditions(whole, s) {
 			t.join(next)
 		}
 	}
 }
 
-// fitting returns a statement without the actions that do not fit its resources. A bucket policy must not have them.
-func (t *translator) fitting(s statement) statement {
+// dropInapplicableActions returns a statement without the actions that do not fit its resources. A bucket policy must
+// not have them.
+func (t *translator) dropInapplicableActions(s statement) statement {
 	if t.bucket != "" {
 		s.Action = slices.DeleteFunc(slices.Clone(s.Action), func(action string) bool {
 			return t.check(statement{Effect: s.Effect, Principal: s.Principal, Action: []string{action}, Resource: s.Resource, NotResource: s.NotResource}) != nil

@@ -218,7 +218,7 @@ func (b *Bucket) grants(acl *metapb.ACL, acct *Account, p metapb.Grant_Permissio
 
 // rowOf returns the current row of a version; nil if it does not exist.
 func (s *Store) rowOf(ctx context.Context, b Bucket, key storage.Key, version string) (row *metapb.ObjectRow, err error) {
-	if err := s.look(ctx, &b, key, version, RefreshNeed{}); err != nil {
+	if err := s.refreshKey(ctx, &b, key, version, RefreshNeed{}); err != nil {
 		return nil, err
 	}
 	err = s.viewOf(ctx, b, key, func(v rangestate.Reader) error {
@@ -252,7 +252,7 @@ func (s *Store) PutBucketACL(ctx context.Context, acct Account, name string, in 
 // PutObjectACL replaces a version's ACL and returns the version ID. Errors: as NewObject.
 func (s *Store) PutObjectACL(ctx context.Context, acct Account, v VersionRef, in *ACLInput) (id string, err error) {
 	err = s.withBucket(ctx, acct, v.Bucket, v.Key, func(b Bucket) error {
-		if err := s.look(ctx, &b, v.Key, v.VersionID, RefreshNeed{}); err != nil {
+		if err := s.refreshKey(ctx, &b, v.Key, v.VersionID, RefreshNeed{}); err != nil {
 			return err
 		}
 		var o *Object

@@ -107,7 +107,7 @@ func refusal(acct *Account, b *Bucket, owner string, r *policy.Request) string {
 	switch {
 	case v.Decided == policy.Deny:
 		return r.Action + " is denied by " + v.By
-	case !v.Allowed && acct.began(r.Action):
+	case !v.Allowed && acct.isInitiator(r.Action):
 		return ""
 	case !v.Allowed && r.Named != "":
 		return v.By + " (a policy must name " + r.Action + " or s3:Replicate*: wider patterns do not grant it)"
@@ -143,8 +143,8 @@ func aboutPolicy(action string) bool {
 	return action == "s3:GetBucketPolicy" || action == "s3:PutBucketPolicy" || action == "s3:DeleteBucketPolicy"
 }
 
-// maskNotFound returns err. But as at S3, a caller that is not allowed to list the bucket must not learn whether an object
-// exists. Then hide returns AccessDenied instead.
+// maskNotFound returns err. But as at S3, a caller that is not allowed to list the bucket must not learn whether an
+// object exists. Then hide returns AccessDenied instead.
 func (s *Store) maskNotFound(ctx context.Context, acct Account, b *Bucket, key storage.Key, err error) error {
 	if key == "" || acct.itself(b.Owner) || !errs.Is(err, errs.NoSuchKey) && !errs.Is(err, errs.IsDeleteMarker) {
 		return err
@@ -258,7 +258,7 @@ func TagOf(t *metapb.KV) (name, value string) { return t.Name, t.Value }
 
 // tagsOf returns the tags of a version; none if the version does not exist.
 func (s *Store) tagsOf(ctx context.Context, b Bucket, key storage.Key, version string) (tags []*metapb.KV, err error) {
-	if err := s.look(ctx, &b, key, version, RefreshNeed{Attributes: true}); err != nil {
+	if err := s.refreshKey(ctx, &b, key, version, RefreshNeed{Attributes: true}); err != nil {
 		return nil, err
 	}
 	err = s.viewOf(ctx, b, key, func(v rangestate.Reader) error {

@@ -156,7 +156,7 @@ func (s *Store) CopyObject(ctx context.Context, acct Account, in *CopyInput) (ou
 			return err
 		}
 		owner := storage.Owner{Bucket: b.ID, Key: in.Key, Write: s.cfg.Meta.NewWriteID()}
-		attrs := encrypted(with(b.classed(s.storable(&b, copyAttributes(in, src.Attributes)), in.DefaultClass), acl), enc)
+		attrs := encrypted(with(b.classed(s.storableAttributes(&b, copyAttributes(in, src.Attributes)), in.DefaultClass), acl), enc)
 		alg := copyAlgorithm(in.ChecksumAlgorithm, src)
 		st, sums, err := s.copyBytes(ctx, target{owner: owner, class: putClass(attrs), seal: seal}, src, []metapb.ChecksumAlgorithm{alg})
 		if err != nil {

@@ -27,7 +27,7 @@ func (s *Store) DeleteObjects(ctx context.Context, acct Account, bucket string, 
 		for i := 0; i < len(items) && b.perKey(&acct); i++ {
 			out[i].Err = s.authorize(ctx, acct.toDelete(&items[i]), &b, items[i].Key)
 		}
-		s.lookAtAll(ctx, &b, items, out)
+		s.refreshKeys(ctx, &b, items, out)
 		for i := range items {
 			if out[i].Err != nil {
 				continue

@@ -20,8 +20,8 @@ const (
 	// comparedMax is how many rows a comparison reads. It is twice a sender's page, so that tombstones rarely matter.
 	comparedMax = 2000
 	// comparedPartsMax limits the parts that one call of another site reads, so that it gets its response in time.
-	comparedPartsMax = 200_000
-	partListsAtOnce  = 8
+	comparedPartsMax    = 200_000
+	partListConcurrency = 8
 )
 
 // comparePage compares a page of another site's versions with those of a bucket.
@@ -62,7 +62,7 @@ func (s *Store) Digests(ctx context.Context, id storage.BucketID, name string, r
 func (s *Store) digests(ctx context.Context, b *Bucket, rows []*metapb.KeyedRow, detail sitepb.Detail) ([]*sitepb.Digest, error) {
 	all := make([]*sitepb.Digest, len(rows))
 	reads, ctx := errgroup.WithContext(ctx)
-	reads.SetLimit(partListsAtOnce)
+	reads.SetLimit(partListConcurrency)
 	for i, r := range rows {
 		d := replication.DigestOf(r.Key, r.Row)
 		if all[i] = d; d.Removed || detail < sitepb.Detail_DETAIL_FULL {

@@ -33,8 +33,8 @@ type Keys interface {
 	// DataKey creates a key for one object. A master key seals it and binds it to an encryption context.
 	DataKey(ctx context.Context, master string, enc map[string]string) (key *[32]byte, sealed []byte, arn string, err error)
 	OpenDataKey(ctx context.Context, arn string, sealed []byte, enc map[string]string) (*[32]byte, error)
-	// RecoveryKey returns what seals the recovery copies of data keys. They are needed if all metadata is lost. master is "" for
-	// the store's own key, otherwise an ARN.
+	// RecoveryKey returns what seals the recovery copies of data keys. They are needed if all metadata is lost. master is
+	// "" for the store's own key, otherwise an ARN.
 	RecoveryKey(ctx context.Context, master string) (*crypt.RecoveryKey, error)
 }
 

@@ -13,8 +13,8 @@ import (
 	"cairn/storage/errs"
 )
 
-// ImportWriter copies the data of an imported version into cairn: as a whole with Write, or with Parts and WritePart. Until
-// Commit, the version stays as it is. An Arrival is not safe for concurrent use.
+// ImportWriter copies the data of an imported version into cairn: as a whole with Write, or with Parts and WritePart.
+// Until Commit, the version stays as it is. An ImportWriter is not safe for concurrent use.
 type ImportWriter struct {
 	s        *Store
 	bucket   Bucket
@@ -26,10 +26,11 @@ type ImportWriter struct {
 	upload *metapb.UploadRow // nil: the data is written as a whole
 }
 
-// NewImportWriter begins to copy a version. said contains its attributes in the old store. customer is the key of a version with
-// SSE-C.
-func (s *Store) NewImportWriter(b *Bucket, key storage.Key, row *metapb.ObjectRow, said *metapb.Attributes, customer *CustomerKey) *ImportWriter {
-	return &ImportWriter{s: s, bucket: *b, key: key, row: row, customer: customer, fill: &metapb.ObjectRow{Size: row.Size, Attributes: said.CloneVT()}}
+// NewImportWriter begins to copy a version. said contains its attributes in the old store. customer is the key of a
+// version with SSE-C.
+func (s *Store) NewImportWriter(b *Bucket, key storage.Key, row *metapb.ObjectRow, reported *metapb.Attributes,
+	customer *CustomerKey) *ImportWriter {
+	return &ImportWriter{s: s, bucket: *b, key: key, row: row, customer: customer, fill: &metapb.ObjectRow{Size: row.Size, Attributes: reported.CloneVT()}}
 }
 
 // encrypt decides how the copy is encrypted. What was encrypted stays so, and so does everything in a bucket that

@@ -42,24 +42,24 @@ func (a Account) toReplicate(row *metapb.ObjectRow) Account {
 // IsInternal reports whether the account is one of Internal.
 func (a Account) IsInternal() bool { return a.internal }
 
-// replicaRights returns what the caller may do to a version that exists here. A change that weakens a lock needs the
-// permissions of the request with the same effect. Only the range knows whether it does.
-func (s *Store) replicaRights(ctx context.Context, acct Account, b *Bucket, key storage.Key, row *metapb.ObjectRow) (*metapb.ReplicaRights, error) {
+// replicaPermissions returns what the caller may do to a version that exists here. A change that weakens a lock needs
+// the permissions of the request with the same effect. Only the range knows whether it does.
+func (s *Store) replicaPermissions(ctx context.Context, acct Account, b *Bucket, key storage.Key, row *metapb.ObjectRow) (*metapb.ReplicaRights, error) {
 	if acct.internal { // only the other store of a pair sends replicas with such an account
 		return &metapb.ReplicaRights{ReleaseHold: true, ShortenRetention: true, BypassGovernance: true, Exact: true, Owner: row.Owner != b.Owner}, nil
 	}
 	const bypass = "s3:BypassGovernanceRetention"
 	rights, sync := &metapb.ReplicaRights{}, row.GetSync()
 	for _, r := range []struct {
-		right   *bool
-		asked   bool
-		actions []string
+		right     *bool
+		requested bool
+		actions   []string
 	}{
 		{&rights.ReleaseHold, sync.GetHoldAt() != 0, []string{"s3:PutObjectLegalHold"}},
 		{&rights.ShortenRetention, sync.GetRetentionAt() != 0, []string{"s3:PutObjectRetention", bypass}},
 		{&rights.BypassGovernance, sync.GetBypassAt() != 0 && row.RemovedMs != 0, []string{bypass}},
 	} {
-		if !r.asked || !b.Lock.Enabled {
+		if !r.requested || !b.Lock.Enabled {
 			continue
 		}
 		acct.Request.Action, acct.Request.Also = r.actions[0], r.actions[1:]
@@ -113,7 +113,7 @@ func (k replicaKeys) Condition(name string) []string {
 // withReplica checks a version from another site and the permission to store it. Then it calls fn with the row that the
 // version is to have here, still without data and encryption, and with the caller's rights.
 func (s *Store) withReplica(ctx context.Context, acct Account, bucket string, v *sitepb.Version, fn func(Bucket, *metapb.ObjectRow, *metapb.ReplicaRights) error) error {
-	if err := s.takesReplicas(bucket); err != nil {
+	if err := s.checkReplicaFormat(bucket); err != nil {
 		return err
 	}
 	if detail := replication.CheckVersion(v); detail != "" {
@@ -137,14 +137,14 @@ func (s *Store) withReplica(ctx context.Context, acct Account, bucket string, v 
 		if row.Owner = b.Owner; acct.internal { // only a whole store has the same accounts
 			row.Owner = cmp.Or(v.Row.Owner, b.Owner)
 		}
-		rights, err := s.replicaRights(ctx, acct, &b, key, row)
+		rights, err := s.replicaPermissions(ctx, acct, &b, key, row)
 		if err != nil {
 			return err
 		}
 		if row.DeleteMarker || row.RemovedMs != 0 {
 			return fn(b, row, rights)
 		}
-		row.Attributes = cmp.Or(s.storable(&b, row.Attributes), &metapb.Attributes{})
+		row.Attributes = cmp.Or(s.storableAttributes(&b, row.Attributes), &metapb.Attributes{})
 		if rights.Exact && s.cfg.Meta.CommandVersion() >= uint32(cluster.Format4) {
 			replication.CopyDefaultRetention(row, v.Row)
 		}

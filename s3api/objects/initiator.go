@@ -14,12 +14,12 @@ import (
 // uploadNonce returns the nonce of a new upload. Uploads of anonymous clients have no initiator.
 func uploadNonce(acct *Account, random uint64) uint64 {
 	if who := acct.initiator(); who != "" {
-		return random>>32<<32 | uint64(mark(who, random))
+		return random>>32<<32 | uint64(initiatorMark(who, random))
 	}
 	return random
 }
 
-func mark(who string, nonce uint64) uint32 {
+func initiatorMark(who string, nonce uint64) uint32 {
 	sum := sha256.Sum256(binary.BigEndian.AppendUint32([]byte("upload of "+who+" "), uint32(nonce>>32)))
 	return binary.BigEndian.Uint32(sum[:])
 }
@@ -36,12 +36,12 @@ func aboutUpload(action string) bool {
 	return action == "s3:AbortMultipartUpload" || action == "s3:ListMultipartUploadParts"
 }
 
-// began reports whether the account is the initiator of the request's upload, and the action is one that initiators can
-// do.
-func (a *Account) began(action string) bool {
+// isInitiator reports whether the account is the initiator of the request's upload, and the action is one that
+// initiators can do.
+func (a *Account) isInitiator(action string) bool {
 	if !aboutUpload(action) || a.initiator() == "" {
 		return false
 	}
 	id, err := storage.ParseUploadID(a.Request.UploadID)
-	return err == nil && mark(a.initiator(), id.Nonce) == uint32(id.Nonce)
+	return err == nil && initiatorMark(a.initiator(), id.Nonce) == uint32(id.Nonce)
 }

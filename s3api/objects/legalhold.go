@@ -16,9 +16,9 @@ func (o *Object) LegalHoldStatus() string {
 	return ""
 }
 
-// storable returns the attributes of a new version, without a legal hold of OFF that the bucket or the store's format
-// cannot have. It does not change a.
-func (s *Store) storable(b *Bucket, a *metapb.Attributes) *metapb.Attributes {
+// storableAttributes returns the attributes of a new version, without a legal hold of OFF that the bucket or the
+// store's format cannot have. It does not change a.
+func (s *Store) storableAttributes(b *Bucket, a *metapb.Attributes) *metapb.Attributes {
 	if a.GetLegalHoldOff() && (!b.Lock.Enabled || s.cfg.Meta.CommandVersion() < uint32(cluster.Format4)) {
 		a = a.CloneVT()
 		a.LegalHoldOff = false

@@ -12,7 +12,7 @@ import (
 // ListObjects returns one page of the bucket's current objects. It reads each range linearizably, one after another.
 func (s *Store) ListObjects(ctx context.Context, acct Account, in *ListInput) (out *ListOutput, err error) {
 	err = s.withBucket(ctx, acct, in.Bucket, "", func(b Bucket) error {
-		return s.covered(ctx, &b, Listing{Prefix: in.Prefix, Delimiter: in.Delimiter, After: in.After, Max: in.Max}, func() (string, bool, error) {
+		return s.listRefreshed(ctx, &b, Listing{Prefix: in.Prefix, Delimiter: in.Delimiter, After: in.After, Max: in.Max}, func() (string, bool, error) {
 			out = &ListOutput{}
 			err := s.listObjects(ctx, b, in, out)
 			return out.Next, out.Truncated, err

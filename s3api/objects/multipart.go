@@ -36,7 +36,7 @@ func (s *Store) CreateUpload(ctx context.Context, acct Account, in *CreateUpload
 		if err != nil {
 			return err
 		}
-		attrs := encrypted(with(b.classed(s.storable(&b, in.Attributes), in.DefaultClass), acl), enc)
+		attrs := encrypted(with(b.classed(s.storableAttributes(&b, in.Attributes), in.DefaultClass), acl), enc)
 		w := s.cfg.Meta.NewWriteID()
 		nonce := uploadNonce(&acct, s.cfg.Meta.Random64())
 		res, err := s.cfg.Meta.Do(ctx, b.ID, in.Key, &metapb.RangeCommand{Op: &metapb.RangeCommand_CreateUpload{CreateUpload: &metapb.CreateUploadOp{
@@ -248,7 +248,7 @@ func (s *Store) CompleteUpload(ctx context.Context, acct Account, in *CompleteIn
 		return nil, err
 	}
 	err = s.withBucket(ctx, acct, in.Bucket, in.Key, func(b Bucket) error {
-		if err := s.look(ctx, &b, in.Key, "", RefreshNeed{Certain: conditionsPB(in.Conditions) != nil}); err != nil {
+		if err := s.refreshKey(ctx, &b, in.Key, "", RefreshNeed{Certain: conditionsPB(in.Conditions) != nil}); err != nil {
 			return err
 		}
 		for try := 0; ; try++ {

@@ -16,17 +16,17 @@ import (
 
 // OldStore is what requests need from the store that a bucket is imported from. Its errors are responses of S3.
 type OldStore interface {
-	// RefreshKey brings the rows of a key up to date with the old store, as far as a request for this version needs them; "" is
-	// the current one.
+	// RefreshKey brings the rows of a key up to date with the old store, as far as a request for this version needs them;
+	// "" is the current one.
 	RefreshKey(ctx context.Context, b *Bucket, key storage.Key, version string, need RefreshNeed) error
-	// RefreshListing does the same for a listing, page by page. After each page it asks whether that is enough: the rows are then
-	// up to date through that key or common prefix.
+	// RefreshListing does the same for a listing, page by page. After each page it asks whether that is enough: the rows
+	// are then up to date through that key or common prefix.
 	RefreshListing(ctx context.Context, b *Bucket, l Listing, enough func(through string) (bool, error)) error
 	// Fetch opens a version that has not been copied yet. Conflict: the old store no longer has it, or not as requested.
 	Fetch(ctx context.Context, b *Bucket, key storage.Key, row *metapb.ObjectRow, f FetchRequest) (*FetchResult, error)
 }
 
-// RefreshNeed says what a request needs from Look.
+// RefreshNeed says what a request needs from RefreshKey.
 type RefreshNeed struct {
 	Attributes bool // the version's row must have its attributes
 	// Certain means that the request must fail if the old store cannot be asked. Others continue with the rows as they
@@ -51,25 +51,25 @@ type FetchRequest struct {
 	Customer       *CustomerKey
 }
 
-// FetchResult is the response to a Fetch.
+// FetchResult is the response to a FetchRequest.
 type FetchResult struct {
 	Attributes     *metapb.Attributes // without the storage class
 	Checksums      []*metapb.Checksum
 	Offset, Length int64
 	Parts          int           // 0: it is not a multipart object
-	Body           io.ReadCloser // nil without Fetch.Data. It ends with an error if it is not complete
+	Body           io.ReadCloser // nil without FetchRequest.Data. It ends with an error if it is not complete
 }
 
 // ForeignIDsSetting marks a bucket that may have versions with IDs of another store.
 const ForeignIDsSetting = "foreign-ids"
 
 const (
-	looksAtOnce = 16 // of one DeleteObjects
-	fetchTries  = 3  // of a version that keeps being replaced
+	refreshConcurrency = 16 // of one DeleteObjects
+	fetchTries         = 3  // of a version that keeps being replaced
 )
 
-// shared reports whether clients may still write to the bucket's old store.
-func (b *Bucket) shared() bool {
+// oldStoreWritable reports whether clients may still write to the bucket's old store.
+func (b *Bucket) oldStoreWritable() bool {
 	return b.Import != nil && b.Import.State == metapb.BucketImport_SHARED
 }
 
@@ -98,37 +98,37 @@ func (s *Store) PutBucketImport(ctx context.Context, b *Bucket, to *metapb.Bucke
 	return s.configure(ctx, Internal(b.Owner), b.Name, op)
 }
 
-// look is OldStore.Look for buckets and requests that need it.
-func (s *Store) look(ctx context.Context, b *Bucket, key storage.Key, version string, need RefreshNeed) error {
-	if b.Import == nil || !b.shared() && !need.Attributes {
+// refreshKey is OldStore.RefreshKey for buckets and requests that need it.
+func (s *Store) refreshKey(ctx context.Context, b *Bucket, key storage.Key, version string, need RefreshNeed) error {
+	if b.Import == nil || !b.oldStoreWritable() && !need.Attributes {
 		return nil
 	}
 	return s.cfg.OldStore().RefreshKey(ctx, b, key, version, need)
 }
 
-// lookAtAll calls look for the items of a DeleteObjects that have no error yet, and stores its errors in out.
-func (s *Store) lookAtAll(ctx context.Context, b *Bucket, items []DeleteItem, out []DeleteResult) {
+// refreshKeys calls refreshKey for the items of a DeleteObjects that have no error yet, and stores its errors in out.
+func (s *Store) refreshKeys(ctx context.Context, b *Bucket, items []DeleteItem, out []DeleteResult) {
 	if b.Import == nil {
 		return
 	}
-	var looks errgroup.Group
-	looks.SetLimit(looksAtOnce)
+	var refreshes errgroup.Group
+	refreshes.SetLimit(refreshConcurrency)
 	for i := range items {
 		if it := &items[i]; out[i].Err == nil {
-			looks.Go(func() error {
+			refreshes.Go(func() error {
 				need := RefreshNeed{Attributes: b.Lock.Enabled && it.VersionID != "", Certain: conditionsPB(it.Conditions) != nil}
-				out[i].Err = s.look(ctx, b, it.Key, it.VersionID, need)
+				out[i].Err = s.refreshKey(ctx, b, it.Key, it.VersionID, need)
 				return nil
 			})
 		}
 	}
-	_ = looks.Wait() // none fails
+	_ = refreshes.Wait() // none fails
 }
 
-// covered runs list until its page is complete according to the old store. list returns the position after which the
-// next page begins, and whether there is one.
-func (s *Store) covered(ctx context.Context, b *Bucket, l Listing, list func() (next string, truncated bool, err error)) error {
-	if b.shared() && l.Max > 0 {
+// listRefreshed runs list until its page is complete according to the old store. list returns the position after which
+// the next page begins, and whether there is one.
+func (s *Store) listRefreshed(ctx context.Context, b *Bucket, l Listing, list func() (next string, truncated bool, err error)) error {
+	if b.oldStoreWritable() && l.Max > 0 {
 		complete := false
 		err := s.cfg.OldStore().RefreshListing(ctx, b, l, func(through string) (bool, error) {
 			next, truncated, err := list()
@@ -146,30 +146,30 @@ func (s *Store) covered(ctx context.Context, b *Bucket, l Listing, list func() (
 // fromOldStore serves a GET or HEAD in a bucket that is imported. It returns nil if the rows have all that the request
 // needs.
 func (s *Store) fromOldStore(ctx context.Context, b Bucket, in *GetInput, data bool) (*Object, error) {
-	looked := !b.shared()
+	refreshed := !b.oldStoreWritable()
 	for try := 1; ; try++ {
 		o, row, err := s.remoteObject(ctx, b, in)
 		fetches := o != nil && !o.NotModified && (data || in.PartNumber > 0 || rangestate.Undescribed(row))
 		if fetches { // the response also shows whether the version is still the current one, which saves the look
-			if err = s.fetch(ctx, b, in, row, o, FetchRequest{Data: data, Current: !looked && in.VersionID == ""}); err == nil {
+			if err = s.fetch(ctx, b, in, row, o, FetchRequest{Data: data, Current: !refreshed && in.VersionID == ""}); err == nil {
 				return o, nil
 			}
 		}
 		switch {
-		case looked && !fetches && err == nil && o != nil:
+		case refreshed && !fetches && err == nil && o != nil:
 			return o, nil
-		case looked && !fetches && row == nil:
+		case refreshed && !fetches && row == nil:
 			return nil, nil
 		case errs.Is(err, errs.Conflict) && try >= fetchTries:
 			return nil, errs.Wrap(errs.Unavailable, "get", string(in.Key), err)
 		case errs.Is(err, errs.Conflict):
-		case looked || fetches:
+		case refreshed || fetches:
 			return nil, err
 		}
-		if err := s.look(ctx, &b, in.Key, in.VersionID, RefreshNeed{}); err != nil {
+		if err := s.refreshKey(ctx, &b, in.Key, in.VersionID, RefreshNeed{}); err != nil {
 			return nil, err
 		}
-		looked = true
+		refreshed = true
 	}
 }
 

@@ -246,7 +246,7 @@ func (s *Store) PutObject(ctx context.Context, acct Account, in *PutInput) (out 
 			return err
 		}
 		owner := storage.Owner{Bucket: b.ID, Key: in.Key, Write: s.cfg.Meta.NewWriteID()}
-		attrs := encrypted(with(b.classed(s.storable(&b, in.Attributes), in.DefaultClass), acl), enc)
+		attrs := encrypted(with(b.classed(s.storableAttributes(&b, in.Attributes), in.DefaultClass), acl), enc)
 		var keep func([]byte)
 		if in.Body.Size() <= storage.InlineBytesMax {
 			keep = func(p []byte) { small = p }
@@ -277,7 +277,7 @@ func (s *Store) precheck(ctx context.Context, b Bucket, key storage.Key, c Condi
 	if err := s.mayWrite(ctx, &b); err != nil {
 		return err
 	}
-	if err := s.look(ctx, &b, key, "", RefreshNeed{Certain: true}); err != nil {
+	if err := s.refreshKey(ctx, &b, key, "", RefreshNeed{Certain: true}); err != nil {
 		return err
 	}
 	return s.viewOf(ctx, b, key, func(v rangestate.Reader) error {
@@ -323,7 +323,7 @@ func (s *Store) commitPut(ctx context.Context, b Bucket, owner storage.Owner, ow
 		}
 	}
 	// What the old store has now comes before this write, whatever the two clocks say.
-	if err := s.look(ctx, &b, owner.Key, "", RefreshNeed{}); err != nil {
+	if err := s.refreshKey(ctx, &b, owner.Key, "", RefreshNeed{}); err != nil {
 		return nil, err
 	}
 	var id []byte

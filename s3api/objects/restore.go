@@ -69,7 +69,7 @@ func (s *Store) RestoreObject(ctx context.Context, acct Account, v VersionRef, r
 // range. If the version is replaced before the range receives the request, the range checks only that the new one is
 // archived, too.
 func (s *Store) planRestore(ctx context.Context, b Bucket, v VersionRef, r RestoreRequest) (*metapb.Restore, error) {
-	if err := s.look(ctx, &b, v.Key, v.VersionID, RefreshNeed{}); err != nil {
+	if err := s.refreshKey(ctx, &b, v.Key, v.VersionID, RefreshNeed{}); err != nil {
 		return nil, err
 	}
 	var row *metapb.ObjectRow

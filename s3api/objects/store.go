@@ -38,8 +38,8 @@ type Config struct {
 	// 24 h.
 	RestoreTimes func(class storage.StorageClass, tier string) time.Duration
 	Day          time.Duration
-	// CheckCapacity returns DriveFull while the store accepts no more data of a class. It is called before a body is read, even
-	// one that needs no shards. Nil: there is always room.
+	// CheckCapacity returns DriveFull while the store accepts no more data of a class. It is called before a body is read,
+	// even one that needs no shards. Nil: there is always room.
 	CheckCapacity func(storage.StorageClass) error
 	// Blocks stores the public access blocks of accounts; nil: no account has one.
 	Blocks Blocks

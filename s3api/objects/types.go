@@ -273,7 +273,7 @@ type LateBody interface {
 	Body
 	// MinSize returns how many bytes will certainly arrive; 0 if Size is exact.
 	MinSize() int64
-	// Rest returns how many bytes remain after the first Sure bytes, which must have been read. io.EOF follows after
+	// Rest returns how many bytes remain after the first MinSize bytes, which must have been read. io.EOF follows after
 	// exactly that many.
 	Rest() (int64, error)
 }

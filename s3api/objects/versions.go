@@ -24,7 +24,7 @@ func (s *Store) ListVersions(ctx context.Context, acct Account, in *ListVersions
 			marker = &id
 		}
 		l := Listing{Prefix: in.Prefix, Delimiter: in.Delimiter, After: in.KeyMarker, Versions: true, VersionAfter: in.VersionMarker, Max: in.Max}
-		return s.covered(ctx, &b, l, func() (string, bool, error) {
+		return s.listRefreshed(ctx, &b, l, func() (string, bool, error) {
 			out = &ListVersionsOutput{}
 			err := s.listVersions(ctx, b, in, marker, out)
 			return out.NextKey, out.Truncated, err
@@ -72,7 +72,7 @@ func (s *Store) listVersions(ctx context.Context, b Bucket, in *ListVersionsInpu
 // ObjectParts returns the result of HeadObject and one page of the object's parts.
 func (s *Store) ObjectParts(ctx context.Context, acct Account, in *GetInput, after, max int) (o *Object, parts []Part, more bool, err error) {
 	err = s.withBucket(ctx, acct, in.Bucket, in.Key, func(b Bucket) error {
-		if err := s.look(ctx, &b, in.Key, in.VersionID, RefreshNeed{Attributes: true}); err != nil {
+		if err := s.refreshKey(ctx, &b, in.Key, in.VersionID, RefreshNeed{Attributes: true}); err != nil {
 			return err
 		}
 		var rows []*metapb.PartRow
@@ -154,7 +154,7 @@ func (s *Store) updateIn(ctx context.Context, acct Account, b Bucket, v VersionR
 		}
 		op.HasVersion, op.VersionSeq, op.VersionNonce, op.ForeignId = true, uint64(id.Seq), id.Nonce, id.Foreign
 	}
-	if err := s.look(ctx, &b, v.Key, v.VersionID, RefreshNeed{Attributes: true}); err != nil {
+	if err := s.refreshKey(ctx, &b, v.Key, v.VersionID, RefreshNeed{Attributes: true}); err != nil {
 		return nil, err
 	}
 	if r := op.GetRetention(); r != nil {

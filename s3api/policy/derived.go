@@ -43,8 +43,8 @@ func sharingDenied(id *Identity, owner string, r *Request) (by string, denied bo
 	bucket := share
 	bucket.Resource, bucket.sharesBucket = arnPrefix+r.Bucket, true
 	for ; id != nil; id = id.Parent {
-		for _, ask := range [...]*Request{&share, &bucket} {
-			if v, _ := decide(id, owner, nil, ask); v.Decided == Deny {
+		for _, request := range [...]*Request{&share, &bucket} {
+			if v, _ := decide(id, owner, nil, request); v.Decided == Deny {
 				return v.By, true
 			}
 		}

@@ -14,7 +14,7 @@ const (
 // evaluation is the state of a decision. The caller provides the memory for action, resource and value, so that a
 // decision allocates nothing.
 type evaluation struct {
-	work
+	stepCounter
 	r        *Request
 	id       *Identity // nil: the account itself, or an anonymous caller
 	owner    string    // of the resource: a canonical user ID

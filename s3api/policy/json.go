@@ -28,7 +28,7 @@ func decode(doc []byte) ([]member, error) {
 		}
 	}
 	if err != nil {
-		at, why := fault(doc)
+		at, why := findSyntaxError(doc)
 		switch {
 		case why != "":
 		case err == io.EOF || errors.Is(err, io.ErrUnexpectedEOF):
@@ -36,7 +36,7 @@ func decode(doc []byte) ([]member, error) {
 		default:
 			at, why = int(d.InputOffset()), err.Error()
 		}
-		return nil, bad("This policy contains invalid Json: %s: %s", place(doc, at), why)
+		return nil, bad("This policy contains invalid Json: %s: %s", describePosition(doc, at), why)
 	}
 	root, _ := v.([]member)
 	return root, nil

@@ -2,9 +2,9 @@ package policy
 
 import "strings"
 
-// others returns the actions of a service that bucket policies cannot contain, from AWS's Service Authorization
-// Reference. known is false for other services.
-func others(service string) (names string, known bool) {
+// identityOnlyActions returns the actions of a service that bucket policies cannot contain, from AWS's Service
+// Authorization Reference. known is false for other services.
+func identityOnlyActions(service string) (names string, known bool) {
 	switch service {
 	case "s3":
 		return `AllowVendedLogDeliveryForResource AssociateAccessGrantsIdentityCenter CreateAccessGrant CreateAccessGrantsInstance CreateAccessGrantsLocation CreateAccessPoint
@@ -65,11 +65,11 @@ func others(service string) (names string, known bool) {
 	return "", false
 }
 
-// isAnAction reports whether a pattern, in lower case, matches at least one existing action. Patterns for services that
-// others does not list always match.
-func isAnAction(pattern string, ofBuckets map[string]bool) bool {
+// isKnownAction reports whether a pattern, in lower case, matches at least one existing action. Patterns for services
+// that others does not list always match.
+func isKnownAction(pattern string, ofBuckets map[string]bool) bool {
 	service, name, _ := strings.Cut(pattern, ":")
-	list, known := others(service)
+	list, known := identityOnlyActions(service)
 	if !known || isWild(service) {
 		return true
 	}
@@ -88,8 +88,8 @@ func isAnAction(pattern string, ofBuckets map[string]bool) bool {
 	return false
 }
 
-// meant returns a hint if a name is an S3 operation whose action has another name, or "" otherwise.
-func meant(name string) string {
+// suggestAction returns a hint if a name is an S3 operation whose action has another name, or "" otherwise.
+func suggestAction(name string) string {
 	const needs = `DeleteObjects:DeleteObject HeadObject:GetObject SelectObjectContent:GetObject HeadBucket:ListBucket ListObjects:ListBucket ListObjectsV2:ListBucket
 		ListObjectVersions:ListBucketVersions ListBuckets:ListAllMyBuckets ListMultipartUploads:ListBucketMultipartUploads ListParts:ListMultipartUploadParts CopyObject:PutObject
 		CreateMultipartUpload:PutObject UploadPart:PutObject UploadPartCopy:PutObject CompleteMultipartUpload:PutObject DeleteBucketCors:PutBucketCORS DeleteBucketTagging:PutBucketTagging
@@ -107,15 +107,15 @@ func meant(name string) string {
 	return ""
 }
 
-// Warnings describes the actions in the policy that do not exist, such as misspelled ones. They have no effect. AWS also
-// accepts them in identity policies.
+// Warnings describes the actions in the policy that do not exist, such as misspelled ones. They have no effect. AWS
+// also accepts them in identity policies.
 func (p *Policy) Warnings() (list []string) {
 	ofBuckets := actions()
 	for i := range p.statements {
 		s := &p.statements[i]
 		for j, pattern := range s.actions {
-			if name := s.text.actions[j]; !isAnAction(pattern, ofBuckets) {
-				list = append(list, s.by+" names the unknown action "+name+meant(name))
+			if name := s.text.actions[j]; !isKnownAction(pattern, ofBuckets) {
+				list = append(list, s.by+" names the unknown action "+name+suggestAction(name))
 			}
 		}
 	}

@@ -276,7 +276,7 @@ func (p *parser) actions(v any) (patterns []string, err error) {
 		p.looked = name
 		pattern := wildcards(strings.ToLower(name))
 		if !p.isAction(pattern) {
-			return nil, bad("Policy has invalid action: %s%s", name, meant(name))
+			return nil, bad("Policy has invalid action: %s%s", name, suggestAction(name))
 		}
 		patterns = append(patterns, pattern)
 	}

@@ -108,11 +108,11 @@ func hasControl(s string) bool {
 	return false
 }
 
-// match is work.match outside of a decision, for short texts such as the names of actions.
-func match(pattern, text []byte) bool { return new(work).match(pattern, text) }
+// match is stepCounter.match outside of a decision, for short texts such as the names of actions.
+func match(pattern, text []byte) bool { return new(stepCounter).match(pattern, text) }
 
 // match reports whether a text matches a pattern.
-func (w *work) match(pattern, text []byte) bool {
+func (w *stepCounter) match(pattern, text []byte) bool {
 	same := 0 // most patterns begin with plain text, and most texts differ there
 	for same < len(pattern) && same < len(text) && pattern[same] == text[same] && text[same] > one {
 		same++
@@ -154,7 +154,7 @@ func (w *work) match(pattern, text []byte) bool {
 }
 
 // matchARN compares ARNs part by part: a star does not match a colon, except in the last part.
-func (w *work) matchARN(pattern, text []byte) bool {
+func (w *stepCounter) matchARN(pattern, text []byte) bool {
 	for range 5 {
 		p, t := bytes.IndexByte(pattern, ':'), bytes.IndexByte(text, ':')
 		if p < 0 || t < 0 {

@@ -146,7 +146,7 @@ func (s *statement) hasResource(e *evaluation) bool {
 // colons of an ARN unless it ends a part. So with wide, a star matches anything, so that no Deny is missed.
 func (e *evaluation) is(r *resource, wide bool) bool {
 	if e.r.AllBelow {
-		return e.isBelow(r, wide)
+		return e.coversPrefix(r, wide)
 	}
 	text := e.resource
 	if !r.whole {
@@ -179,7 +179,7 @@ func (e *evaluation) isFilled(r *resource, text []byte, wide bool) bool {
 func (s *statement) holds(e *evaluation) bool {
 	for i := range s.conditions {
 		switch c := &s.conditions[i]; {
-		case e.r.AllBelow && c.varies(e):
+		case e.r.AllBelow && c.variesByVersion(e):
 			if !s.deny {
 				return false
 			}

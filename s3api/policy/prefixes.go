@@ -26,7 +26,7 @@ func (id *Identity) ListedPrefixes(owner string) (list []string) {
 					continue
 				}
 				for _, v := range c.values {
-					if prefix, ok := e.beginning(v.text); ok && prefix != "" && !slices.Contains(list, prefix) && len(list) < listedPrefixesMax {
+					if prefix, ok := e.literalPrefix(v.text); ok && prefix != "" && !slices.Contains(list, prefix) && len(list) < listedPrefixesMax {
 						list = append(list, prefix)
 					}
 				}
@@ -36,8 +36,8 @@ func (id *Identity) ListedPrefixes(owner string) (list []string) {
 	return list
 }
 
-// beginning returns the part of a pattern before its first wildcard, with the values of variables.
-func (e *evaluation) beginning(pattern string) (string, bool) {
+// literalPrefix returns the part of a pattern before its first wildcard, with the values of variables.
+func (e *evaluation) literalPrefix(pattern string) (string, bool) {
 	filled, ok := e.fill(nil, pattern, resourceBytes)
 	if i := slices.IndexFunc(filled, func(c byte) bool { return c == many || c == one }); i >= 0 {
 		filled = filled[:i]

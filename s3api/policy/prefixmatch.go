@@ -8,8 +8,8 @@ import (
 
 // This file decides requests with AllBelow. In doubt, a Deny matches and an Allow does not.
 
-// isBelow reports whether a pattern matches all keys with the request's prefix or, with some, at least one.
-func (e *evaluation) isBelow(r *resource, some bool) bool {
+// coversPrefix reports whether a pattern matches all keys with the request's prefix or, with some, at least one.
+func (e *evaluation) coversPrefix(r *resource, some bool) bool {
 	if usesVersion(r.pattern) {
 		return some
 	}
@@ -23,7 +23,7 @@ func (e *evaluation) isBelow(r *resource, some bool) bool {
 	}
 	switch {
 	case some:
-		return canBegin(pattern, prefix)
+		return canMatchPrefix(pattern, prefix)
 	case !bytes.HasSuffix(pattern, []byte{many}):
 		return false
 	case r.whole:
@@ -32,8 +32,8 @@ func (e *evaluation) isBelow(r *resource, some bool) bool {
 	return e.match(pattern, prefix)
 }
 
-// canBegin reports whether a pattern matches any text with a prefix.
-func canBegin(pattern, prefix []byte) bool {
+// canMatchPrefix reports whether a pattern matches any text with a prefix.
+func canMatchPrefix(pattern, prefix []byte) bool {
 	for _, c := range pattern {
 		switch {
 		case len(prefix) == 0, c == many:
@@ -48,17 +48,17 @@ func canBegin(pattern, prefix []byte) bool {
 	return len(prefix) == 0
 }
 
-// varies reports whether a condition can hold for some versions and not for others.
-func (c *condition) varies(e *evaluation) bool {
-	return ofVersion(c.key) && len(e.given(c.key)) == 0 || slices.ContainsFunc(c.values, func(v value) bool { return usesVersion(v.text) })
+// variesByVersion reports whether a condition can hold for some versions and not for others.
+func (c *condition) variesByVersion(e *evaluation) bool {
+	return isVersionKey(c.key) && len(e.given(c.key)) == 0 || slices.ContainsFunc(c.values, func(v value) bool { return usesVersion(v.text) })
 }
 
-// ofVersion reports whether a text begins with a condition key that describes a single version.
-func ofVersion(key string) bool {
+// isVersionKey reports whether a text begins with a condition key that describes a single version.
+func isVersionKey(key string) bool {
 	return strings.HasPrefix(key, "s3:existingobjecttag/") || strings.HasPrefix(key, "s3:versionid")
 }
 
 // usesVersion reports whether a pattern has a variable that describes a single version.
 func usesVersion(pattern string) bool {
-	return slices.ContainsFunc(strings.Split(pattern, string(open))[1:], ofVersion)
+	return slices.ContainsFunc(strings.Split(pattern, string(open))[1:], isVersionKey)
 }

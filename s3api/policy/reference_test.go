@@ -127,7 +127,7 @@ func TestWhoMayDoWhat(t *testing.T) {
 	}
 }
 
-// TestEveryActionIsKnown: Doubts returns nothing for the actions of AWS's reference, and reports a misspelled one.
+// TestEveryActionIsKnown: Warnings returns nothing for the actions of AWS's reference, and reports a misspelled one.
 func TestEveryActionIsKnown(t *testing.T) {
 	aws := readReference(t)
 	p := identity(t, `{"Effect":"Allow","Action":["`+strings.Join(aws.actions, `","`)+`","ec2:Nothing","cairn:GetStatus","s3:Get*","*"],"Resource":"*"}`)

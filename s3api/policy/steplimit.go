@@ -7,14 +7,14 @@ const stepsMax = 4_000_000
 // tooMuchWork takes the place of a statement's name in the verdict.
 const tooMuchWork = "the limit of 4000000 steps for evaluating policies (shorten the headers, or use fewer wildcards and variables)"
 
-// work counts the steps of a decision: about one for each byte that is compared. Once it is exhausted, nothing matches,
-// not even a Deny, so the request must be denied.
-type work struct{ steps int }
+// stepCounter counts the steps of a decision: about one for each byte that is compared. Once it is exhausted, nothing
+// matches, not even a Deny, so the request must be denied.
+type stepCounter struct{ steps int }
 
 // spend counts n steps, and reports whether they are within the limit.
-func (w *work) spend(n int) bool {
+func (w *stepCounter) spend(n int) bool {
 	w.steps += n
 	return !w.exhausted()
 }
 
-func (w *work) exhausted() bool { return w.steps > stepsMax }
+func (w *stepCounter) exhausted() bool { return w.steps > stepsMax }

@@ -15,17 +15,17 @@ func lineAt(doc []byte, at int) int {
 	return 1 + bytes.Count(doc[:min(max(at, 0), len(doc))], []byte("\n"))
 }
 
-// place describes the position of an offset in a document.
-func place(doc []byte, at int) string {
+// describePosition describes the position of an offset in a document.
+func describePosition(doc []byte, at int) string {
 	if line := lineAt(doc, at); line > 0 {
 		return fmt.Sprintf("line %d", line)
 	}
 	return fmt.Sprintf("character %d", 1+utf8.RuneCount(doc[:min(max(at, 0), len(doc))]))
 }
 
-// fault finds common mistakes in JSON, such as comments and typographic quotes, which a decoder reports only as invalid
-// characters. It returns "" if there are none.
-func fault(doc []byte) (at int, why string) {
+// findSyntaxError finds common mistakes in JSON, such as comments and typographic quotes, which a decoder reports only
+// as invalid characters. It returns "" if there are none.
+func findSyntaxError(doc []byte) (at int, why string) {
 	before := byte(0) // the last character that is not a space; a quote represents a whole text
 	comma, open := 0, 0
 	for i := 0; i < len(doc); {
@@ -40,7 +40,7 @@ func fault(doc []byte) (at int, why string) {
 		case c == '\'':
 			return i, `texts are in double quotes ("), not in single ones`
 		case c >= utf8.RuneSelf:
-			return i, foreign(r)
+			return i, describeNonASCII(r)
 		case open == 0 && before == '}':
 			return i, "something follows the document"
 		case (c == '}' || c == ']') && before == ',':
@@ -78,8 +78,8 @@ func textBytes(doc []byte) int {
 	return 0
 }
 
-// foreign describes the error that a non-ASCII character outside of texts causes.
-func foreign(r rune) string {
+// describeNonASCII describes the error that a non-ASCII character outside of texts causes.
+func describeNonASCII(r rune) string {
 	switch r {
 	case '“', '”', '„', '‟', '«', '»', '‘', '’', '‚', '″':
 		return fmt.Sprintf(`replace the typographic quotes (%c) by straight ones (")`, r)

@@ -58,12 +58,12 @@ func OmitsKMS(cfg *metapb.ReplicationConfig, destination string, key []byte, row
 	if row.GetAttributes().GetEncryption().GetMode() != metapb.Encryption_SSE_KMS {
 		return false
 	}
-	rule := matching(cfg, destination, key, row, false)
+	rule := matchingRule(cfg, destination, key, row, false)
 	return rule != nil && !rule.GetKmsObjects()
 }
 
-// matching returns the rule with the highest priority among those whose filter matches, or nil.
-func matching(cfg *metapb.ReplicationConfig, destination string, key []byte, row *metapb.ObjectRow, disabledToo bool) (best *metapb.ReplicationRule) {
+// matchingRule returns the rule with the highest priority among those whose filter matches, or nil.
+func matchingRule(cfg *metapb.ReplicationConfig, destination string, key []byte, row *metapb.ObjectRow, disabledToo bool) (best *metapb.ReplicationRule) {
 	site, bucket := Split(destination)
 	for _, r := range cfg.GetRules() {
 		if r.GetSite() == site && r.GetBucket() == bucket && (disabledToo || !r.GetDisabled()) &&
@@ -75,7 +75,7 @@ func matching(cfg *metapb.ReplicationConfig, destination string, key []byte, row
 }
 
 func ruleFor(cfg *metapb.ReplicationConfig, destination string, key []byte, row *metapb.ObjectRow, disabledToo bool) *metapb.ReplicationRule {
-	best := matching(cfg, destination, key, row, disabledToo)
+	best := matchingRule(cfg, destination, key, row, disabledToo)
 	switch {
 	case row.GetRemovedMs() != 0:
 		if !best.GetVersionDeletes() {

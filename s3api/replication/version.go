@@ -79,7 +79,7 @@ func CheckVersion(v *sitepb.Version) string {
 		return "a version has at most 10 tags and 100 grants"
 	case slices.ContainsFunc(a.GetHeaders(), func(h *metapb.KV) bool { return !storedHeader(h.GetName()) }):
 		return "the version has a header that S3 does not store"
-	case slices.ContainsFunc(a.GetUser(), func(h *metapb.KV) bool { return !token(h.GetName()) }):
+	case slices.ContainsFunc(a.GetUser(), func(h *metapb.KV) bool { return !isHeaderToken(h.GetName()) }):
 		return "malformed name of user metadata"
 	}
 	return ""
@@ -106,8 +106,8 @@ func storedHeader(name string) bool {
 	return false
 }
 
-// token reports whether a name can be part of the name of an HTTP header.
-func token(name string) bool {
+// isHeaderToken reports whether a name can be part of the name of an HTTP header.
+func isHeaderToken(name string) bool {
 	return !strings.ContainsFunc(name, func(r rune) bool { return r <= ' ' || r >= 0x7f || strings.ContainsRune(`"(),/:;<=>?@[\]{}`, r) })
 }
 
@@ -121,7 +121,7 @@ func DigestOf(key []byte, row *metapb.ObjectRow) *sitepb.Digest {
 		return d
 	}
 	a, s := row.GetAttributes(), row.GetSync()
-	var f fields
+	var f fieldEncoder
 	f.numbers(uint64(row.ModifiedMs), row.Size, flag(row.DeleteMarker), uint64(row.GetData().GetParts()), uint64(len(row.Checksums)))
 	for _, c := range row.Checksums {
 		f.numbers(uint64(c.Algorithm))
@@ -150,7 +150,7 @@ func ACLHash(acl *metapb.ACL) []byte {
 	if acl == nil {
 		return nil
 	}
-	var f fields
+	var f fieldEncoder
 	for _, g := range acl.Grants {
 		f.numbers(uint64(g.GetGrantee()), uint64(g.GetPermission()))
 		f.texts(g.GetAccount())
@@ -161,7 +161,7 @@ func ACLHash(acl *metapb.ACL) []byte {
 // PartsHash returns the hash of the parts of a multipart object for a digest. The version's own ETag and checksum do
 // not cover them, because a replica gets these from its source.
 func PartsHash(parts []*metapb.PartRow) []byte {
-	var f fields
+	var f fieldEncoder
 	for _, p := range parts {
 		f.numbers(uint64(p.Number), p.Size, uint64(len(p.Checksums)))
 		f.texts(p.Etag)
@@ -188,7 +188,7 @@ func DefaultRetentionHash(row *metapb.ObjectRow) []byte {
 	if !row.GetSync().GetDefaultRetention() || a.GetLockMode() == "" {
 		return nil
 	}
-	var f fields
+	var f fieldEncoder
 	f.texts(a.LockMode)
 	f.numbers(uint64(a.LockUntilMs))
 	return f.sum()
@@ -198,7 +198,7 @@ func DefaultRetentionHash(row *metapb.ObjectRow) []byte {
 // Details count only if a version has any, so most pages have the same hash at every level of detail.
 func PageHash(digests []*sitepb.Digest) []byte {
 	h := sha256.New()
-	var f fields
+	var f fieldEncoder
 	for _, d := range digests {
 		if !d.Removed {
 			f = f[:0]
@@ -214,23 +214,23 @@ func PageHash(digests []*sitepb.Digest) []byte {
 	return h.Sum(nil)
 }
 
-// fields is an unambiguous encoding of values.
-type fields []byte
+// fieldEncoder is an unambiguous encoding of values.
+type fieldEncoder []byte
 
-func (f *fields) numbers(all ...uint64) {
+func (f *fieldEncoder) numbers(all ...uint64) {
 	for _, n := range all {
 		*f = binary.AppendUvarint(*f, n)
 	}
 }
 
-func (f *fields) texts(all ...string) {
+func (f *fieldEncoder) texts(all ...string) {
 	for _, s := range all {
 		f.numbers(uint64(len(s)))
 		*f = append(*f, s...)
 	}
 }
 
-func (f *fields) pairs(all []*metapb.KV) {
+func (f *fieldEncoder) pairs(all []*metapb.KV) {
 	f.numbers(uint64(len(all)))
 	for _, kv := range all {
 		f.texts(kv.GetName(), kv.GetValue())
@@ -238,7 +238,7 @@ func (f *fields) pairs(all []*metapb.KV) {
 }
 
 // sum returns the hash of the values, and starts again.
-func (f *fields) sum() []byte {
+func (f *fieldEncoder) sum() []byte {
 	sum := sha256.Sum256(*f)
 	*f = (*f)[:0]
 	return sum[:digestBytes]

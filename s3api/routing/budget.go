@@ -2,13 +2,13 @@ package routing
 
 import "sync"
 
-// Caller is the caller for which a resource is counted.
+// Caller identifies the account and user to which a budget charges a request.
 type Caller struct {
 	Account string // "": all anonymous callers
 	User    string // in the account, or the address of an anonymous caller; "": the account itself
 }
 
-// Shares: a party can use at most this many times what is still free.
+// Shares: a caller can use at most this many times what is still free.
 const (
 	AccountShare   = 8
 	AnonymousShare = 1
@@ -17,37 +17,37 @@ const (
 // SmallBytes is the size up to which memory also comes from a reserve, see NewMemoryBudget.
 const SmallBytes = 16 << 10
 
-// Budget is an amount of memory or a number of places that callers share. An account can use only a multiple of what is
+// Budget is an amount of memory or a number of slots that callers share. An account can use only a multiple of what is
 // still free, so it always leaves something for other accounts. What the asking user already has counts twice, so a
 // user also leaves something for the other users of the account.
 type Budget struct {
 	max, reserve, share int64
 
-	mu   sync.Mutex
-	used int64
-	of   map[Caller]int64 // only parties that have something; without User: the total of an account
+	mu       sync.Mutex
+	used     int64
+	byCaller map[Caller]int64 // only callers that have something; without User: the total of an account
 }
 
 // NewMemoryBudget returns a budget of bytes. An additional eighth is for small documents, so that large ones
 // cannot keep them out.
 func NewMemoryBudget(bytes int64) *Budget {
-	return &Budget{max: bytes, reserve: bytes / 8, share: AccountShare, of: map[Caller]int64{}}
+	return &Budget{max: bytes, reserve: bytes / 8, share: AccountShare, byCaller: map[Caller]int64{}}
 }
 
-// NewSlotBudget returns a budget of places, of which an account gets at most half.
-func NewSlotBudget(n int64) *Budget { return &Budget{max: n, share: 1, of: map[Caller]int64{}} }
+// NewSlotBudget returns a budget of slots, of which an account gets at most half.
+func NewSlotBudget(n int64) *Budget { return &Budget{max: n, share: 1, byCaller: map[Caller]int64{}} }
 
-// Used returns how much all parties have.
+// Used returns how much all callers have.
 func (b *Budget) Used() int64 {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return b.used
 }
 
-// add changes what a party has. The caller holds mu.
+// add changes what a caller has. The caller holds mu.
 func (b *Budget) add(p Caller, n int64) {
-	if b.of[p] += n; b.of[p] == 0 {
-		delete(b.of, p)
+	if b.byCaller[p] += n; b.byCaller[p] == 0 {
+		delete(b.byCaller, p)
 	}
 	if p.User != "" {
 		b.add(Caller{Account: p.Account}, n)
@@ -59,21 +59,21 @@ func (b *Budget) add(p Caller, n int64) {
 // Lease is the part of one budget that a request has. The zero value has nothing.
 type Lease struct {
 	budget *Budget
-	party  Caller
+	caller Caller
 	n      int64
 }
 
-// Take adds n to the lease, and reports whether the party can have that. It never waits. If the party has changed,
+// Take adds n to the lease, and reports whether the caller can have that. It never waits. If the caller has changed,
 // because the caller is now known, the entire lease counts for the new one.
 func (l *Lease) Take(b *Budget, p Caller, n int64) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if l.n > 0 && l.party != p {
-		b.add(l.party, -l.n)
+	if l.n > 0 && l.caller != p {
+		b.add(l.caller, -l.n)
 		b.add(p, l.n)
 	}
-	l.budget, l.party = b, p
-	free, share, mine := b.max-b.used, b.share, b.of[Caller{Account: p.Account}]+n
+	l.budget, l.caller = b, p
+	free, share, mine := b.max-b.used, b.share, b.byCaller[Caller{Account: p.Account}]+n
 	if p.Account == "" {
 		share = AnonymousShare
 	}
@@ -85,7 +85,7 @@ func (l *Lease) Take(b *Budget, p Caller, n int64) bool {
 		free -= n // or one large step could take all that is left; a single request of an account may
 	}
 	if p.User != "" {
-		mine += b.of[p]
+		mine += b.byCaller[p]
 	}
 	if n > 0 && (!fits || mine > share*free) {
 		return false
@@ -105,6 +105,6 @@ func (l *Lease) Release() {
 	}
 	l.budget.mu.Lock()
 	defer l.budget.mu.Unlock()
-	l.budget.add(l.party, -l.n)
+	l.budget.add(l.caller, -l.n)
 	l.n = 0
 }

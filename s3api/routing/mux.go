@@ -34,7 +34,7 @@ type MuxConfig struct {
 }
 
 // Mux is an http.ServeMux that accepts only routes with a row. A handler runs after its request is authorized, has a
-// place, and has delivered a body within the limits.
+// slot, and has delivered a body within the limits.
 type Mux struct {
 	cfg    MuxConfig
 	mux    http.ServeMux
@@ -60,22 +60,22 @@ func (m *Mux) HandleFunc(pattern string, next http.HandlerFunc) {
 	if m.pools[route.Pool] == nil {
 		m.pools[route.Pool] = NewSlotBudget(route.Pool.Max)
 	}
-	places := m.pools[route.Pool]
+	slots := m.pools[route.Pool]
 	m.mux.HandleFunc(pattern, func(w http.ResponseWriter, sent *http.Request) {
-		r, party := m.cfg.Authorize(w, sent, route)
+		r, caller := m.cfg.Authorize(w, sent, route)
 		if r == nil {
 			Abandon(w, sent)
 			return
 		}
-		var place, memory Lease
-		defer place.Release()
+		var slot, memory Lease
+		defer slot.Release()
 		defer memory.Release()
-		if !place.Take(places, party, 1) {
+		if !slot.Take(slots, caller, 1) {
 			m.refuse(w, r, http.StatusTooManyRequests, route.Pool.Full())
 			return
 		}
 		if route.Body.Format != Stream && r.ContentLength != 0 {
-			doc, status, err := read(w, r, &route.Body, func(n int64) bool { return memory.Take(m.memory, party, min(n, MuxBytesMax/2-memory.n)) })
+			doc, status, err := read(w, r, &route.Body, func(n int64) bool { return memory.Take(m.memory, caller, min(n, MuxBytesMax/2-memory.n)) })
 			if err != nil {
 				m.refuse(w, r, status, err)
 				return
@@ -105,7 +105,7 @@ func (m *Mux) recheck(r *http.Request, route *Route, cancel context.CancelCauseF
 	}
 }
 
-// Full returns the error for a request that gets no place.
+// Full returns the error for a request that gets no slot.
 func (p Pool) Full() error {
 	return fmt.Errorf("too many %s are already running on this server, whose users share the limit of %d: try again when one has ended", p.Of, p.Max)
 }

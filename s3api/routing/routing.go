@@ -59,7 +59,7 @@ type Route struct {
 	Pool Pool // only for a Mux
 }
 
-// Pool limits the requests that a node serves at the same time. Routes with equal pools share the places. An account
+// Pool limits the requests that a node serves at the same time. Routes with equal pools share the slots. An account
 // gets at most half of them, and a user about a third.
 type Pool struct {
 	Of  string // for messages: "searches"

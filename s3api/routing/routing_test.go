@@ -41,8 +41,8 @@ func TestPartiesLeaveMemoryForOthers(t *testing.T) {
 		for i := range leases {
 			leases[i].Release()
 		}
-		if b.Used() != 0 || len(b.of) != 0 {
-			t.Errorf("got %d bytes of %v, want nothing after all are released", b.Used(), b.of)
+		if b.Used() != 0 || len(b.byCaller) != 0 {
+			t.Errorf("got %d bytes of %v, want nothing after all are released", b.Used(), b.byCaller)
 		}
 	}
 }

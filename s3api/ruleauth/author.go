@@ -15,7 +15,7 @@ import (
 // author is the content of metapb.ReplicationRule.Author.
 type author struct {
 	ARN  string            `json:"arn"`
-	Who  json.RawMessage   `json:"who"`            // see credentials.Record
+	Who  json.RawMessage   `json:"who"`            // see credentials.EncodeIdentity
 	Keys map[string]string `json:"keys,omitempty"` // the requestKeys of the request that stored the rule
 
 	now time.Time

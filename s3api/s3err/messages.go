@@ -11,10 +11,10 @@ const versionsLeft = "The bucket you tried to delete is not empty. You must dele
 // changesLeft is cairn's own, because AWS does not wait for replication. Most clients show nothing but this sentence.
 const changesLeft = "The bucket you tried to delete has changes that have not been replicated yet. Wait until they have arrived, or remove its replication rules."
 
-// sentences returns AWS's sentences for a code, in addition to the default message. A sentence that ends with a space
+// messages returns AWS's sentences for a code, in addition to the default message. A sentence that ends with a space
 // is the beginning of one that contains values. open means that AWS uses many sentences with the code, so that cairn's
 // own message can replace an unknown one.
-func (c Code) sentences() (list []string, open bool) {
+func (c Code) messages() (list []string, open bool) {
 	switch c {
 	case AccessForbidden:
 		return []string{"CORSResponse: "}, false
@@ -31,9 +31,9 @@ func (c Code) sentences() (list []string, open bool) {
 	return nil, true
 }
 
-// says reports whether AWS uses a message with the code, or could use it.
-func (c Code) says(message string) bool {
-	list, open := c.sentences()
+// hasMessage reports whether AWS uses a message with the code, or could use it.
+func (c Code) hasMessage(message string) bool {
+	list, open := c.messages()
 	if open || message == c.Message() {
 		return true
 	}
@@ -45,9 +45,9 @@ func (c Code) says(message string) bool {
 	return false
 }
 
-// sentenceOf returns AWS's sentence for an error of package errs if it depends on more than the code, or "" otherwise.
-// The metadata stores the details of its rejections in replicated state, so they cannot be replaced there.
-func sentenceOf(e *errs.Error) string {
+// awsMessageOf returns AWS's sentence for an error of package errs if it depends on more than the code, or ""
+// otherwise. The metadata stores the details of its rejections in replicated state, so they cannot be replaced there.
+func awsMessageOf(e *errs.Error) string {
 	switch {
 	case e.Kind == errs.ObjectLocked:
 		return "Access Denied because object protected by object lock."

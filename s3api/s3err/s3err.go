@@ -285,7 +285,7 @@ func Explain(c Code, sentence, detail string, fields ...Field) *Error {
 // precedence over cairn's: see Explanation.
 func (e *Error) Text() string {
 	text := e.Message
-	if text == "" || !e.Code.says(text) {
+	if text == "" || !e.Code.hasMessage(text) {
 		text = e.Code.Message()
 	}
 	if e.limit != "" {
@@ -296,7 +296,7 @@ func (e *Error) Text() string {
 
 // Explanation returns cairn's text in addition to Text, or "".
 func (e *Error) Explanation() string {
-	if e.Detail == "" && e.Message != "" && !e.Code.says(e.Message) {
+	if e.Detail == "" && e.Message != "" && !e.Code.hasMessage(e.Message) {
 		return e.Message
 	}
 	return e.Detail
@@ -321,7 +321,7 @@ type use uint8
 const (
 	toLog     use = iota // to the log: it describes internals for the operator
 	toDetail             // it explains AWS's sentence
-	toMessage            // AWS has no sentence for the kind, or several: see sentenceOf
+	toMessage            // AWS has no sentence for the kind, or several: see awsMessageOf
 	toLimit              // it names the limit, and follows AWS's sentence
 )
 
@@ -405,7 +405,7 @@ func From(err error) *Error {
 	var e *errs.Error
 	if errors.As(err, &e) {
 		c, use := kindCode(e.Kind)
-		out := &Error{Code: c, Message: sentenceOf(e), Err: err}
+		out := &Error{Code: c, Message: awsMessageOf(e), Err: err}
 		switch {
 		case use == toLimit:
 			out.limit = e.Detail

@@ -160,12 +160,12 @@ func (sent *ReplicationRule) parseDestination(r *Reader) error {
 			rule.StorageClass, err = word(r)
 		case "AccessControlTranslation":
 			var owner string
-			if owner, err = onlyWord(r, "Owner"); err == nil && owner != "Destination" {
+			if owner, err = parseSingleValue(r, "Owner"); err == nil && owner != "Destination" {
 				err = r.fail("Owner is %q", owner)
 			}
 			rule.OwnerOverride = true
 		case "EncryptionConfiguration":
-			rule.KmsKey, err = onlyWord(r, "ReplicaKmsKeyID")
+			rule.KmsKey, err = parseSingleValue(r, "ReplicaKmsKeyID")
 		case "Metrics":
 			rule.Metrics, sent.MetricsMinutes, err = parseOption(r, "EventThreshold")
 		case "ReplicationTime":
@@ -239,8 +239,8 @@ func enabledOrDisabled(r *Reader) (*bool, error) {
 	return &enabled, err
 }
 
-// onlyWord reads an element that can have only one child, and returns that child's text; "" if it is absent.
-func onlyWord(r *Reader, child string) (s string, err error) {
+// parseSingleValue reads an element that can have only one child, and returns that child's text; "" if it is absent.
+func parseSingleValue(r *Reader, child string) (s string, err error) {
 	err = eachChild(r, func(r *Reader, name string) (err error) {
 		if name != child {
 			return r.fail("unknown element %q", name)

@@ -26,13 +26,13 @@ func FreeCommand(node, path string) string {
 	return "cairn aside free " + path
 }
 
-// asidePrinted is the maximum number of directories that the summary lists.
-const asidePrinted = 5
+// asidePrintedMax is the maximum number of directories that the summary lists.
+const asidePrintedMax = 5
 
-// setAside writes the first directories that were set aside, or all of them.
-func (s *Status) setAside(line func(what, format string, args ...any), all bool) {
+// printSetAside writes the first directories that were set aside, or all of them.
+func (s *Status) printSetAside(line func(what, format string, args ...any), all bool) {
 	for i, a := range s.SetAside {
-		if i == asidePrinted && !all {
+		if i == asidePrintedMax && !all {
 			line("set aside", "and %d more; 'cairn status --all' lists them", len(s.SetAside)-i)
 			return
 		}

@@ -21,7 +21,7 @@ type Import struct {
 	Outdated    bool      `json:"outdated,omitempty"` // this is the last known state
 }
 
-func (s *Status) importing(line func(what, format string, args ...any)) {
+func (s *Status) printImport(line func(what, format string, args ...any)) {
 	i := s.Import
 	if i == nil {
 		return

@@ -76,9 +76,9 @@ func (s *Status) printSummary(w io.Writer, now time.Time, all bool) {
 	s.redundancy(line)
 	s.moving(line)
 	s.encrypting(line)
-	s.replicating(line)
-	s.importing(line)
-	s.setAside(line, all)
+	s.printReplication(line)
+	s.printImport(line)
+	s.printSetAside(line, all)
 	if s.Format.Store < s.Format.Newest {
 		line("format", "%d; the upgrade to format %d is not finalized: %s", s.Format.Store, s.Format.Newest, cmp.Or(s.Format.Waits, "finalizing now"))
 	}
@@ -280,7 +280,7 @@ func (s *Status) moving(line func(what, format string, args ...any)) {
 		}
 	}
 	if s.Redundancy.ReencodeObjects > 0 && !slices.ContainsFunc(s.Moves, func(m Move) bool { return m.Kind == MoveReencode }) {
-		line("moving", "%s", lifted(s.Redundancy.ReencodeObjects, s.Redundancy.ReencodeBytes))
+		line("moving", "%s", reencoded(s.Redundancy.ReencodeObjects, s.Redundancy.ReencodeBytes))
 	}
 }
 
@@ -313,12 +313,12 @@ func (p *Plan) mark() string {
 	case p.Why != "":
 		return fmt.Sprintf("these drives cannot give its target, %s", p.Target)
 	case p.ReencodeObjects > 0:
-		return "BELOW TARGET: " + lifted(p.ReencodeObjects, p.ReencodeBytes)
+		return "BELOW TARGET: " + reencoded(p.ReencodeObjects, p.ReencodeBytes)
 	}
 	return "BELOW TARGET: counting the data that must be rewritten for the current drives"
 }
 
-// lifted describes the data that is not rewritten yet.
-func lifted(objects, bytes int64) string {
+// reencoded describes the data that is not rewritten yet.
+func reencoded(objects, bytes int64) string {
 	return fmt.Sprintf("%s or parts of them (%s) still to be rewritten for the current drives", count(int(objects), "object"), Bytes(bytes))
 }

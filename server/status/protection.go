@@ -28,7 +28,7 @@ type Space struct {
 
 // Sentence describes the tolerance of a store with some number of nodes.
 func (t Tolerance) Sentence(nodes int) string {
-	switch drives := spelled(t.Drives); {
+	switch drives := spellCount(t.Drives); {
 	case t.Drives == 0:
 		return "No drive may fail."
 	case t.Zone && t.Drives == 1:
@@ -50,8 +50,8 @@ func (t Tolerance) Sentence(nodes int) string {
 	}
 }
 
-// spelled returns a number of drives for a sentence. Five voters limit it to two.
-func spelled(n int) string {
+// spellCount returns a number of drives for a sentence. Five voters limit it to two.
+func spellCount(n int) string {
 	if n == 2 {
 		return "two"
 	}

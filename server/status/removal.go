@@ -16,8 +16,8 @@ type RemovalTarget struct {
 	Zone  string `json:"zone,omitempty"`  // all its nodes
 }
 
-// RemovalPlan describes the consequences of a removal at this moment. It is calculated again when the removal is carried
-// out.
+// RemovalPlan describes the consequences of a removal at this moment. It is calculated again when the removal is
+// carried out.
 type RemovalPlan struct {
 	Who       []string `json:"who"`               // "drive b1:/mnt/disk1"
 	Bytes     int64    `json:"bytes"`             // approximate number of bytes to be written on other drives
@@ -66,7 +66,7 @@ func lines(w io.Writer, head string, all []string, none string) {
 	}
 }
 
-// RemovalProgress is the progress of a removal.
+// RemovalProgress describes what a drive or node still holds while it is being removed.
 type RemovalProgress struct {
 	Who     string  `json:"who"`               // "drive b1:/mnt/disk1"
 	Places  int     `json:"places"`            // positions in placement groups that have not moved yet

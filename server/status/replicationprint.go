@@ -207,8 +207,8 @@ func (r *ReplicationReport) Print(w io.Writer) {
 	}
 }
 
-// replicating writes the line about replication, if the store has rules.
-func (s *Status) replicating(line func(what, format string, args ...any)) {
+// printReplication writes the line about replication, if the store has rules.
+func (s *Status) printReplication(line func(what, format string, args ...any)) {
 	if len(s.Replication) == 0 {
 		return
 	}

@@ -23,7 +23,7 @@ type Progress struct {
 }
 
 // Report contains the findings of a verification. The store was healthy if Found is 0, and is healthy now if all of
-// them are Mended.
+// them are Repaired.
 type Report struct {
 	Started  time.Time `json:"started"`
 	Finished time.Time `json:"finished"`

@@ -27,7 +27,7 @@ type Status struct {
 	Zones      []Zone            `json:"zones"`                // by name
 	Drives     []Drive           `json:"drives"`               // by zone, node and path
 	Removals   []RemovalProgress `json:"leaving,omitempty"`    // drives and nodes that are being removed
-	Moves      []Move            `json:"moves,omitempty"`      // data that is being moved, the most urgent first; includes Leaving
+	Moves      []Move            `json:"moves,omitempty"`      // data that is being moved, the most urgent first; includes Removals
 	Paused     bool              `json:"paused,omitempty"`     // only data that lacks redundancy is moved, until an operator resumes the rest
 	Forecast   *CapacityForecast `json:"room,omitempty"`       // until when the free space lasts; absent if unknown
 	Groups     []Group           `json:"groups"`               // by ID

@@ -171,11 +171,11 @@ func (s *Status) cryptography() string {
 
 // printScrub sums up the scrubs of the nodes.
 func (s *Status) printScrub(w io.Writer) {
-	var shards, bad, mended int64
+	var shards, bad, repaired int64
 	var oldest *time.Time
 	ended := 0
 	for _, p := range s.Redundancy.Scrub {
-		shards, bad, mended = shards+p.Shards, bad+p.Bad+p.BadNow, mended+p.Repaired+p.RepairedNow
+		shards, bad, repaired = shards+p.Shards, bad+p.Bad+p.BadNow, repaired+p.Repaired+p.RepairedNow
 		if p.Ended != nil {
 			if ended++; oldest == nil || p.Ended.Before(*oldest) {
 				oldest = p.Ended
@@ -183,8 +183,9 @@ func (s *Status) printScrub(w io.Writer) {
 		}
 	}
 	if n := len(s.Redundancy.Scrub); n > 0 && ended < n {
-		terminal.Fprintf(w, "  scrub: first pass in progress on %s; found %d damaged shards, repaired %d\n", count(n-ended, "node"), bad, mended)
+		terminal.Fprintf(w, "  scrub: first pass in progress on %s; found %d damaged shards, repaired %d\n",
+			count(n-ended, "node"), bad, repaired)
 	} else if n > 0 {
-		terminal.Fprintf(w, "  scrub: last pass ended %s, read %s; found %d damaged, repaired %d since it began\n", moment(*oldest), count(int(shards), "shard"), bad, mended)
+		terminal.Fprintf(w, "  scrub: last pass ended %s, read %s; found %d damaged, repaired %d since it began\n", moment(*oldest), count(int(shards), "shard"), bad, repaired)
 	}
 }

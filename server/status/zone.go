@@ -11,7 +11,7 @@ import (
 // ZoneChange is a request to change the zone of a node, or of a drive of a single-node store.
 type ZoneChange struct {
 	Node  string // either this
-	Drive string // or this, as in Party
+	Drive string // or this, as in RemovalTarget
 	Zone  string
 	Plan  bool // change nothing
 	Lower bool // the operator accepts less protection

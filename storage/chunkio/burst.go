@@ -12,15 +12,15 @@ const (
 	burstLagDivisor   = 16          // see lagOf
 )
 
-// bursts reports whether the stripes of a chunk are sent in bursts.
-func (c *chunk) bursts() bool {
+// usesBursts reports whether the stripes of a chunk are sent in bursts.
+func (c *chunk) usesBursts() bool {
 	return c.group.rotating != 0 && c.layout.StripeBytes == storage.StripeBytes && c.layout.Stripes() > 1
 }
 
 // burstShare returns how many stripes of a chunk this write may keep in the memory for bursts: an equal share with the
 // other writes, and at most one run that is being received and two on their way.
 func (w *writer) burstShare(c *chunk) int {
-	if !c.bursts() {
+	if !c.usesBursts() {
 		return 0
 	}
 	if !w.bursting {
@@ -41,10 +41,11 @@ func (w *writer) burstStripes() (n int) {
 	return n
 }
 
-// holds reports whether the newest stripe should wait for the following ones, so that they lie together on the disks.
-func (w *writer) holds(s *stripe) bool {
+// shouldHold reports whether the newest stripe should wait for the following ones, so that they lie together on the
+// disks.
+func (w *writer) shouldHold(s *stripe) bool {
 	c := s.chunk
-	if !c.bursts() || s.index+1 == c.layout.Stripes() || (s.index+1)%storage.RunStripes(c.layout.ShardLen(0)) == 0 {
+	if !c.usesBursts() || s.index+1 == c.layout.Stripes() || (s.index+1)%storage.RunStripes(c.layout.ShardLen(0)) == 0 {
 		return false
 	}
 	if n := len(w.window); n == 1 || w.window[n-2].ship != nil {
@@ -53,8 +54,8 @@ func (w *writer) holds(s *stripe) bool {
 	return time.Since(w.heldSince) < holdMax
 }
 
-// shipHeld sends the stripes of the window that were not sent yet.
-func (w *writer) shipHeld() error {
+// sendHeld sends the stripes of the window that were not sent yet.
+func (w *writer) sendHeld() error {
 	for _, s := range w.window {
 		if s.ship == nil {
 			if err := w.ship(s); err != nil {
@@ -65,8 +66,8 @@ func (w *writer) shipHeld() error {
 	return nil
 }
 
-// firstAnswered reports whether all drives have responded for the oldest stripe.
-func (w *writer) firstAnswered() bool {
+// oldestResponded reports whether all drives have responded for the oldest stripe.
+func (w *writer) oldestResponded() bool {
 	if len(w.window) == 0 || w.window[0].ship == nil {
 		return false
 	}
@@ -79,14 +80,14 @@ func (w *writer) firstAnswered() bool {
 // have stored quickly, and shrinks by twice that of each other one. So slow disks or a slow network do not get more
 // data than they can store within ShardTimeout.
 func (p *Plane) adaptLane(d direction, b *buffer, took time.Duration) {
-	bytes, most := int64(cap(b.b)), min(p.cfg.HardDiskBytesMax, p.view().hardDisks*burstBytesPerDisk)
+	bytes, maxBytes := int64(cap(b.b)), min(p.cfg.HardDiskBytesMax, p.view().hardDisks*burstBytesPerDisk)
 	if d == rebuildLane {
-		most = p.cfg.HardDiskBytesMax / 6
+		maxBytes = p.cfg.HardDiskBytesMax / 6
 	}
 	if took > p.cfg.ShardTimeout/5 {
 		bytes *= -2
 	}
-	p.buffers.resize(d, bytes, most)
+	p.buffers.resize(d, bytes, maxBytes)
 }
 
 // lagOf returns how much a buffer adds to the lag of a drive that holds it. Buffers for bursts count less, because no
@@ -107,13 +108,13 @@ func (p *buffers) burstLimit() int64 {
 
 // resize adds to the limit of a lane, up to most bytes. It grows only while it is used, because a quick
 // response to little data says nothing about more.
-func (p *buffers) resize(d direction, bytes, most int64) {
+func (p *buffers) resize(d direction, bytes, maxBytes int64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if l := &p.mu.lanes[d]; bytes < 0 {
-		l.max = max(0, min(l.max+bytes, l.used+bytes, most)) // what is in use now was too much
+		l.max = max(0, min(l.max+bytes, l.used+bytes, maxBytes)) // what is in use now was too much
 	} else if l.max < 3*(l.used+bytes) {
-		l.max = min(l.max+bytes, most)
+		l.max = min(l.max+bytes, maxBytes)
 	}
 }
 

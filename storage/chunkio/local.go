@@ -1,8 +1,8 @@
 package chunkio
 
-// standInReadsMax is the number of reads in progress from which a local drive no longer replaces remote ones. If most
-// clients use one node, its drives would otherwise limit all reads.
-const standInReadsMax = 8
+// substituteReadsMax is the number of reads in progress from which a local drive no longer replaces remote ones. If
+// most clients use one node, its drives would otherwise limit all reads.
+const substituteReadsMax = 8
 
 // preferLocal decides which data shards of a chunk a client's read computes instead of fetching them: for each parity
 // shard in this process, the data shard that is farthest away. Decoding a shard costs about a tenth of the CPU time
@@ -16,7 +16,7 @@ func (r *reader) preferLocal(c *readChunk) {
 	k := int(l.Scheme.K)
 	for parity := k; parity < l.Scheme.Shards(); parity++ {
 		d := c.group.drives[parity]
-		if p.cfg.Distance(d.id) > 0 || d.reading.Load() >= standInReadsMax || p.preference(c, parity) != good {
+		if p.cfg.Distance(d.id) > 0 || d.reading.Load() >= substituteReadsMax || p.preference(c, parity) != good {
 			continue
 		}
 		far, distance := -1, 0

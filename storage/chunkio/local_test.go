@@ -101,7 +101,7 @@ func TestLocalParityInTrouble(t *testing.T) {
 func TestBusyLocalDriveIsSpared(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c, refs, data := withLocal(t, [6]int{1, 2, 2, 2, 0, 2})
-		c.plane.view().groups[storage.PGID(refs[0].Pg)].drives[4].reading.Store(standInReadsMax)
+		c.plane.view().groups[storage.PGID(refs[0].Pg)].drives[4].reading.Store(substituteReadsMax)
 		c.mustRead(refs, data, 0, int64(len(data)))
 		if got := c.shardsRead(refs[0]); got != "012" {
 			t.Errorf("the shards %s were read", got)

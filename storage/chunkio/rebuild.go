@@ -17,8 +17,8 @@ import (
 )
 
 const (
-	runsAtOnce = 2                // per chunk: while one run is written and read back, the next one is being read
-	runWait    = 10 * time.Minute // for the memory of a run, which other runs hold while they yield to clients
+	runConcurrency = 2                // per chunk: while one run is written and read back, the next one is being read
+	runWait        = 10 * time.Minute // for the memory of a run, which other runs hold while they yield to clients
 )
 
 // Rebuild computes shards of every stripe of a chunk from the others, appends them to the current drives of the
@@ -67,7 +67,7 @@ func (p *Plane) rebuild(ctx context.Context, owner storage.Owner, ref *metapb.Ch
 	runs := (stripes + length - 1) / length
 	var next atomic.Int32
 	var wg sync.WaitGroup
-	for range min(runsAtOnce, runs) {
+	for range min(runConcurrency, runs) {
 		own := *c // it stores what a read has learned
 		wg.Go(func() {
 			for n := int(next.Add(1)) - 1; n < runs && more.Err() == nil; n = int(next.Add(1)) - 1 {
@@ -171,7 +171,7 @@ func (r *runRebuild) read(ctx context.Context, store storage.ShardStore, id stor
 	defer buf.release()
 	ctx, cancel := context.WithTimeout(storage.WithReadAhead(ctx, r.ahead(int(id.Stripe))), r.plane.cfg.ShardTimeout)
 	defer cancel()
-	err = r.plane.readInTime(ctx, store, id, buf.b, buf)
+	err = r.plane.readWithTimeout(ctx, store, id, buf.b, buf)
 	if err == nil {
 		use(buf.b)
 	}
@@ -202,7 +202,7 @@ func (r *runRebuild) present(ctx context.Context, stripe, i int) bool {
 // matters if the network is slow. If it fails for any reason, the shard is computed from the others.
 func (r *runRebuild) copyFromPrevious(ctx context.Context, stripe, i int) bool {
 	p, c := r.plane, r.chunk
-	if c.moving()&^r.latePrevious&(1<<i) == 0 {
+	if c.movingShards()&^r.latePrevious&(1<<i) == 0 {
 		return false
 	}
 	_, before := placement.DriveAt(&c.group.pg, i)
@@ -227,7 +227,7 @@ func (r *runRebuild) compute(ctx context.Context, stripe int, lost uint64) error
 	defer s.close()
 	s.lo, s.hi, s.skip = 0, c.layout.ShardLen(stripe), lost
 	if scheme := c.layout.Scheme; scheme.Shards()-bits.OnesCount64(lost) < int(scheme.K) {
-		s.skip = lost &^ c.moving()
+		s.skip = lost &^ c.movingShards()
 	}
 	s.takeTurns(r.number)
 	if err := s.gatherAny(); err != nil {
@@ -307,8 +307,9 @@ func (r *runRebuild) readBack(ctx context.Context) error {
 	return nil
 }
 
-// moving returns the shards whose positions have moved and are being filled. Their previous drives still have them.
-func (c *readChunk) moving() (bits uint64) {
+// movingShards returns the shards whose positions have moved and are being filled. Their previous drives still have
+// them.
+func (c *readChunk) movingShards() (bits uint64) {
 	for i := range c.layout.Scheme.Shards() {
 		if now, before := placement.DriveAt(&c.group.pg, i); !before.IsZero() && before != now {
 			bits |= 1 << i
@@ -332,8 +333,8 @@ func (p *Plane) target(c *readChunk, i int) (storage.ShardStore, storage.Epoch, 
 	return store, g.pg.Epoch, nil
 }
 
-// readInTime is like ReadAt, but returns when ctx ends. The buffer is retained until the drive no longer uses it.
-func (p *Plane) readInTime(ctx context.Context, store storage.ShardStore, id storage.ShardID, mem []byte, buf *buffer) error {
+// readWithTimeout is like ReadAt, but returns when ctx ends. The buffer is retained until the drive no longer uses it.
+func (p *Plane) readWithTimeout(ctx context.Context, store storage.ShardStore, id storage.ShardID, mem []byte, buf *buffer) error {
 	result := make(chan error, 1)
 	buf.retain()
 	go func() {

@@ -23,25 +23,25 @@ func (p *Plane) Remove(ctx context.Context, refs []*metapb.ChunkRef) (done bool,
 	}
 	ctx, cancel := context.WithTimeout(ctx, p.cfg.ShardTimeout)
 	defer cancel()
-	type answer struct {
+	type response struct {
 		drive storage.DriveID
 		err   error
 	}
-	answers := make(chan answer, len(byDrive))
+	responses := make(chan response, len(byDrive))
 	for d, chunks := range byDrive {
 		go func() {
 			store := p.cfg.Store(d)
 			if store == nil {
-				answers <- answer{d, errs.New(errs.DriveFailed, "chunkio.remove", d.Short(), "the drive is not reachable")}
+				responses <- response{d, errs.New(errs.DriveFailed, "chunkio.remove", d.Short(), "the drive is not reachable")}
 				return
 			}
-			answers <- answer{d, store.Remove(ctx, chunks)}
+			responses <- response{d, store.Remove(ctx, chunks)}
 		}()
 	}
 	done = true
 	for range byDrive {
 		select {
-		case a := <-answers:
+		case a := <-responses:
 			if a.err == nil {
 				continue
 			}
@@ -53,7 +53,7 @@ func (p *Plane) Remove(ctx context.Context, refs []*metapb.ChunkRef) (done bool,
 			return false, errs.Wrap(errs.Timeout, "chunkio.remove", "", ctx.Err())
 		}
 	}
-	return done && p.samePlaces(v, refs), err
+	return done && p.samePlacement(v, refs), err
 }
 
 // removals returns the chunks that each drive must remove.
@@ -80,9 +80,9 @@ func removals(v *view, refs []*metapb.ChunkRef) (map[storage.DriveID][]storage.C
 	return byDrive, nil
 }
 
-// samePlaces reports whether the chunks' groups still have the same drives. If not, a new drive may have copied a shard
-// in the meantime.
-func (p *Plane) samePlaces(v *view, refs []*metapb.ChunkRef) bool {
+// samePlacement reports whether the chunks' groups still have the same drives. If not, a new drive may have copied a
+// shard in the meantime.
+func (p *Plane) samePlacement(v *view, refs []*metapb.ChunkRef) bool {
 	now := p.view()
 	if now == v {
 		return true

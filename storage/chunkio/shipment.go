@@ -96,7 +96,7 @@ func (l *slot) readyLocked() bool {
 		s.slow |= bit
 	}
 	// After one drive was full, others may be, too. Their lag is then usually this write's own earlier attempt.
-	if (lag > 0 && !s.w.plane.working(s.chunk.group, l.index) || s.slow&bit != 0) && !errs.Is(s.w.why, errs.DriveFull) {
+	if (lag > 0 && !s.w.plane.isProgressing(s.chunk.group, l.index) || s.slow&bit != 0) && !errs.Is(s.w.why, errs.DriveFull) {
 		s.lagging |= bit
 	}
 	s.buf.retain()

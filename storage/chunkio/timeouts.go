@@ -14,7 +14,7 @@ func (p *Plane) untilLate(g *group, i int, d direction, since time.Time, after t
 	if g.rotating&(1<<i) == 0 {
 		return after - waited
 	}
-	silent := min(waited, p.silence(g.drives[i], d))
+	silent := min(waited, p.sinceProgress(g.drives[i], d))
 	return min(2*after-silent, max(after, p.cfg.ShardTimeout/2)-waited)
 }
 
@@ -35,7 +35,7 @@ func (p *Plane) timeLeft(g *group, pending uint64, sent time.Time) time.Duration
 	waited := time.Since(sent)
 	silent := waited
 	for pending &= g.rotating; pending != 0; pending &= pending - 1 {
-		silent = min(silent, p.silence(g.drives[bits.TrailingZeros64(pending)], inbound))
+		silent = min(silent, p.sinceProgress(g.drives[bits.TrailingZeros64(pending)], inbound))
 	}
 	return min(p.cfg.ShardTimeout-silent, queueTimeouts*p.cfg.ShardTimeout-waited)
 }
@@ -49,13 +49,13 @@ func (p *Plane) noteProgress(g *group, i int, d direction) {
 	}
 }
 
-// silence returns the time since a hard disk has completed a request.
-func (p *Plane) silence(disk *drive, d direction) time.Duration {
+// sinceProgress returns the time since a hard disk has completed a request.
+func (p *Plane) sinceProgress(disk *drive, d direction) time.Duration {
 	return time.Since(p.began) - time.Duration(disk.progress[d].Load())
 }
 
-// working reports whether shard i is on a hard disk that has just completed a write. Writes wait for such a disk
+// isProgressing reports whether shard i is on a hard disk that has just completed a write. Writes wait for such a disk
 // although it has lag. Otherwise, it would never catch up under load, and every chunk would need a repair.
-func (p *Plane) working(g *group, i int) bool {
-	return g.rotating&(1<<i) != 0 && p.silence(g.drives[i], inbound) < p.cfg.QuorumGrace
+func (p *Plane) isProgressing(g *group, i int) bool {
+	return g.rotating&(1<<i) != 0 && p.sinceProgress(g.drives[i], inbound) < p.cfg.QuorumGrace
 }

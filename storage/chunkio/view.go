@@ -344,8 +344,8 @@ func withGroups(ranks ...[]*group) [][]*group {
 	return slices.DeleteFunc(ranks, func(groups []*group) bool { return len(groups) == 0 })
 }
 
-// CheckCapacity returns DriveFull while the drives have no space for client data of a class. Callers that store data elsewhere
-// use it, so that small objects are rejected when large ones are. It is fast.
+// CheckCapacity returns DriveFull while the drives have no space for client data of a class. Callers that store data
+// elsewhere use it, so that small objects are rejected when large ones are. It is fast.
 func (p *Plane) CheckCapacity(class storage.StorageClass) error {
 	v := p.view()
 	p.weigh(v)

@@ -94,10 +94,10 @@ func (w *writer) run() error {
 		if err != nil {
 			return err
 		}
-		if w.holds(s) {
+		if w.shouldHold(s) {
 			err = s.encode() // while the data is in the processor's cache
 		} else {
-			err = w.shipHeld()
+			err = w.sendHeld()
 		}
 		if err != nil {
 			return err
@@ -105,7 +105,7 @@ func (w *writer) run() error {
 		if w.req.Digest != nil { // while the drives write
 			s.hashed = w.req.Digest.Add(s.buf.b[:s.length])
 		}
-		for w.bursting && w.firstAnswered() || !w.bursting && len(w.window) >= windowStripes {
+		for w.bursting && w.oldestResponded() || !w.bursting && len(w.window) >= windowStripes {
 			if err := w.settleFirst(); err != nil {
 				return err
 			}
@@ -343,7 +343,7 @@ func (w *writer) ship(s *stripe) error {
 // become durable in its placement group, it moves the stripe.
 func (w *writer) settleFirst() error {
 	if w.window[0].ship == nil {
-		if err := w.shipHeld(); err != nil {
+		if err := w.sendHeld(); err != nil {
 			return err
 		}
 	}
@@ -393,13 +393,13 @@ func (w *writer) judge(s *stripe) (v verdict, again time.Duration) {
 		// eventually have all of them.
 		s.chunk.try &= s.chunk.durable | s.ship.late&s.ship.slow
 		w.avoid, w.moves = nil, 0
-		if s.chunk.bursts() {
+		if s.chunk.usesBursts() {
 			w.plane.adaptLane(burstLane, s.buf, s.ship.tookLocked())
 		}
 	} else {
 		s.ship.giveUpLocked(time.Since(s.ship.sent) >= w.plane.cfg.ShardTimeout)
 		w.why = s.ship.why
-		if s.chunk.bursts() && errs.Is(w.why, errs.Timeout) {
+		if s.chunk.usesBursts() && errs.Is(w.why, errs.Timeout) {
 			w.plane.buffers.resize(burstLane, -1, 0) // start again with the ordinary window
 		}
 	}

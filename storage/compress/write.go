@@ -102,7 +102,8 @@ func (w *writer) done() ([]*metapb.ChunkRef, error) {
 // Topology returns the newest topology.
 func (p *Plane) Topology() *cluster.Topology { return p.topology() }
 
-// EnsureDurable calls chunkio.KeepDurable for chunks that may have been written long ago. since is a topology from before that.
+// EnsureDurable calls chunkio.KeepDurable for chunks that may have been written long ago. since is a topology from
+// before that.
 func (p *Plane) EnsureDurable(ctx context.Context, owner storage.Owner, refs []*metapb.ChunkRef, since *cluster.Topology) error {
 	now := p.topology()
 	if since == now {

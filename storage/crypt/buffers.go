@@ -46,11 +46,11 @@ func (p *buffers) getOut() *[]byte    { return take(&p.out, outBytes) }
 // getWide returns a wide buffer, or nil if there are too many. A write that has one gets another one only from the
 // first half, so that a few writes cannot take all.
 func (p *buffers) getWide(another bool) *[]byte {
-	most := p.widesMax
+	limit := p.widesMax
 	if another {
-		most /= 2
+		limit /= 2
 	}
-	if p.wides.Add(1) > most {
+	if p.wides.Add(1) > limit {
 		p.wides.Add(-1)
 		return nil
 	}

@@ -5,7 +5,7 @@
 //
 // Each object, and each part of a multipart object, has its own data key (Key). The object's row
 // contains it, encrypted with another key (Seal, Open): that of the bucket, of a key service or of
-// the customer. The sealing key is derived from that key, 16 random bytes and the Place of the
+// the customer. The sealing key is derived from that key, 16 random bytes and the KeyBinding of the
 // data, which consists of bucket, key, write, part and size. So an envelope opens only in its
 // place, no key is ever used twice with the same nonce, however many objects a bucket has, and
 // truncated data does not open either.
@@ -31,7 +31,7 @@
 // # Recovery copies
 //
 // If all rows are lost, the drives are left. So a stream can begin with a recovery copy of its data
-// key (Spare), encrypted with a key that outlives the metadata. It comes before the data of the
+// key (RecoveryKey), encrypted with a key that outlives the metadata. It comes before the data of the
 // first segment and is not encrypted with the data key. ChunkRef says whether a stream has one, and
 // reads skip it. Salvage finds it, and decrypts the data of a write on the drives.
 //

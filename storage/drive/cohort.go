@@ -21,7 +21,7 @@ func (s *share) enterAppend(ctx context.Context, d *Drive, bytes int) (leave fun
 		return s.enter(ctx, d)
 	}
 	for {
-		c, first := s.join(bytes)
+		c, first := s.joinCohort(bytes)
 		if first {
 			c.leave, err = s.enter(ctx, d)
 			close(c.ready)
@@ -29,19 +29,19 @@ func (s *share) enterAppend(ctx context.Context, d *Drive, bytes int) (leave fun
 		select {
 		case <-c.ready:
 			if c.leave != nil {
-				return func() { s.quit(c) }, nil
+				return func() { s.leaveCohort(c) }, nil
 			}
 		case <-ctx.Done():
 			err = d.ctxError(ctx)
 		}
-		if s.quit(c); err != nil {
+		if s.leaveCohort(c); err != nil {
 			return nil, err
 		}
 	}
 }
 
-// join adds an append to the open cohort, or to a new one if that contains a whole run.
-func (s *share) join(bytes int) (c *cohort, first bool) {
+// joinCohort adds an append to the open cohort, or to a new one if that contains a whole run.
+func (s *share) joinCohort(bytes int) (c *cohort, first bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if first = s.open == nil || s.open.bytes >= storage.RunBytes; first {
@@ -52,8 +52,8 @@ func (s *share) join(bytes int) (c *cohort, first bool) {
 	return s.open, first
 }
 
-// quit closes the cohort to new members. The last member ends the turn.
-func (s *share) quit(c *cohort) {
+// leaveCohort closes the cohort to new members. The last member ends the turn.
+func (s *share) leaveCohort(c *cohort) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.open == c {

@@ -219,12 +219,12 @@ func (d *Drive) open() (err error) {
 // it from the extents.
 func (d *Drive) openStore() error {
 	err := d.tryOpenStore()
-	if !isRotten(err) {
+	if !isIndexCorrupt(err) {
 		return err
 	}
 	d.log.Warn("the index is rotten", "err", err)
 	// Write the marker first, because a crash may leave half of the old index.
-	if err := d.noteRotten(); err != nil {
+	if err := d.noteIndexCorrupt(); err != nil {
 		return err
 	}
 	d.keeper.cancel()
@@ -243,8 +243,8 @@ func (d *Drive) tryOpenStore() error {
 	return d.recover()
 }
 
-// isRotten reports whether an error of the index means that its contents are corrupt.
-func isRotten(err error) bool {
+// isIndexCorrupt reports whether an error of the index means that its contents are corrupt.
+func isIndexCorrupt(err error) bool {
 	return err != nil && (pebble.IsCorruptionError(err) || errors.Is(err, errRow))
 }
 
@@ -376,19 +376,19 @@ func (d *Drive) indexError(err error) {
 		return // Pebble repeats compactions, too
 	}
 	if pebble.IsCorruptionError(err) {
-		d.indexRotten(err)
+		d.indexCorrupt(err)
 		return
 	}
 	d.Fail(errs.Wrap(errs.DriveFailed, "drive.index", d.dir, err))
 }
 
-// indexRotten fails the drive and makes the next Open rebuild the index.
-func (d *Drive) indexRotten(err error) {
+// indexCorrupt fails the drive and makes the next Open rebuild the index.
+func (d *Drive) indexCorrupt(err error) {
 	if !d.running.Load() {
 		return // Open detects this itself
 	}
 	go func() {
-		if err := d.noteRotten(); err != nil {
+		if err := d.noteIndexCorrupt(); err != nil {
 			d.log.Error("failed to mark the index for rebuilding", "err", err)
 		}
 		d.Fail(&errs.Error{Kind: errs.DriveFailed, Op: "drive.index", Subject: d.dir,
@@ -396,8 +396,8 @@ func (d *Drive) indexRotten(err error) {
 	}()
 }
 
-// noteRotten writes the marker that makes every Open rebuild the index until one succeeds.
-func (d *Drive) noteRotten() error {
+// noteIndexCorrupt writes the marker that makes every Open rebuild the index until one succeeds.
+func (d *Drive) noteIndexCorrupt() error {
 	return vfsx.ReplaceFile(d.fs, d.fs.PathJoin(d.dir, rebuildName), nil)
 }
 
@@ -410,8 +410,8 @@ func (d *Drive) readFailed(op string, err error) error {
 	if vfsx.IsShortage(err) {
 		return d.short(op, err)
 	}
-	if isRotten(err) {
-		d.indexRotten(err)
+	if isIndexCorrupt(err) {
+		d.indexCorrupt(err)
 	} else {
 		d.Fail(errs.Wrap(errs.DriveFailed, op, d.dir, err))
 	}

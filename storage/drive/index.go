@@ -243,7 +243,7 @@ func openIndex(d *Drive) (*index, error) {
 		EventListener: &pebble.EventListener{
 			// Pebble calls these functions while holding its lock, so they must not block.
 			BackgroundError: func(err error) { d.indexError(err) },
-			DataCorruption:  func(i pebble.DataCorruptionInfo) { d.indexRotten(i.Details) },
+			DataCorruption:  func(i pebble.DataCorruptionInfo) { d.indexCorrupt(i.Details) },
 		},
 	}
 	// If Open fails, it frees its caches without waiting for compactions, which then end the process. So it takes their

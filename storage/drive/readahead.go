@@ -152,9 +152,9 @@ func (d *Drive) enqueueLoad(l *load) {
 // reads and writes get equal time.
 func (d *Drive) runLoads(l *load) {
 	for l != nil {
-		asked := time.Now()
+		requested := time.Now()
 		release := d.acquireHead()
-		for until := time.Now().Add(time.Since(asked)); ; {
+		for until := time.Now().Add(time.Since(requested)); ; {
 			if l.ctx.Err() == nil && d.enter() == nil {
 				d.loadSpans(l.spans)
 				d.gate.Leave()

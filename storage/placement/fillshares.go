@@ -36,10 +36,10 @@ func FillOf(p cluster.Protection, drives []cluster.Drive, space map[storage.Driv
 		if err != nil || smallErr != nil || d.Bytes == 0 {
 			continue
 		}
-		room := usable(class, space)
-		shares[large.Medium] += (float64(d.Bytes-d.Small) + float64(d.Small)*overhead(small.Scheme)/overhead(large.Scheme)) / room
+		capacity := usable(class, space)
+		shares[large.Medium] += (float64(d.Bytes-d.Small) + float64(d.Small)*overhead(small.Scheme)/overhead(large.Scheme)) / capacity
 		if large.Medium == "" {
-			anywhere[class] = room
+			anywhere[class] = capacity
 		}
 	}
 	left := map[storage.DriveID]int64{}
@@ -50,8 +50,8 @@ func FillOf(p cluster.Protection, drives []cluster.Drive, space map[storage.Driv
 		}
 	}
 	var taken float64
-	for class, room := range anywhere {
-		taken = max(taken, 1-usable(class, left)/room)
+	for class, capacity := range anywhere {
+		taken = max(taken, 1-usable(class, left)/capacity)
 	}
 	shares[""] += taken
 	return shares

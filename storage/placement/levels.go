@@ -47,40 +47,40 @@ func levels(p cluster.Protection, class storage.StorageClass) []level {
 	l := p.Of(SameTarget(class))
 	switch l.Mode {
 	case cluster.LevelNone:
-		return overAnyDrives(0)
+		return driveLevels(0)
 	case cluster.LevelRedundant:
 		if !l.Nodes {
 			return []level{{domain: ZoneDomain, any: 1}, {}}
 		}
 		return []level{{domain: ZoneDomain, any: 1}, {domain: NodeDomain, any: 1}, {}}
 	case cluster.LevelDrives:
-		return overAnyDrives(l.Drives)
+		return driveLevels(l.Drives)
 	case cluster.LevelNode:
-		return append(overDomain(NodeDomain, l.ExtraDrive, 1), overAnyDrives(1)...)
+		return append(domainLevels(NodeDomain, l.ExtraDrive, 1), driveLevels(1)...)
 	case cluster.LevelZone:
-		return append(overDomain(ZoneDomain, l.ExtraDrive, 1), append(overDomain(NodeDomain, l.ExtraDrive, 1), overAnyDrives(1)...)...)
+		return append(domainLevels(ZoneDomain, l.ExtraDrive, 1), append(domainLevels(NodeDomain, l.ExtraDrive, 1), driveLevels(1)...)...)
 	}
 	var all []level
 	drives := 1
 	if !t.InZone {
-		all, drives = overDomain(ZoneDomain, t.Drives > 0, 1), 1+t.Drives
+		all, drives = domainLevels(ZoneDomain, t.Drives > 0, 1), 1+t.Drives
 	}
 	if l.Mode == cluster.LevelAuto {
 		drives = min(drives, max(1, l.Drives))
 	}
 	if l.Nodes {
-		nodes := overDomain(NodeDomain, l.ExtraDrive && drives > 1, drives)
+		nodes := domainLevels(NodeDomain, l.ExtraDrive && drives > 1, drives)
 		nodes[0].inZone = t.InZone
 		all = append(all, nodes...)
 	}
 	if t.InZone {
 		all = append(all, level{any: 1, inZone: true})
 	}
-	return append(all, overAnyDrives(drives)...)
+	return append(all, driveLevels(drives)...)
 }
 
-// overDomain returns the levels that survive the loss of a domain, best first.
-func overDomain(d Domain, extraDrive bool, drives int) (all []level) {
+// domainLevels returns the levels that survive the loss of a domain, best first.
+func domainLevels(d Domain, extraDrive bool, drives int) (all []level) {
 	if extraDrive {
 		all, drives = []level{{domain: d, extra: 1, any: 2}}, 2
 	}
@@ -90,8 +90,8 @@ func overDomain(d Domain, extraDrive bool, drives int) (all []level) {
 	return all
 }
 
-// overAnyDrives returns the levels from some number of drives down to none.
-func overAnyDrives(drives int) (all []level) {
+// driveLevels returns the levels from some number of drives down to none.
+func driveLevels(drives int) (all []level) {
 	for ; drives >= 0; drives-- {
 		all = append(all, level{any: drives})
 	}

@@ -51,7 +51,7 @@ func OutagePGs(t *cluster.Topology, p Plan, drives []cluster.Drive) []cluster.PG
 	if !InOutage(t, p) {
 		return nil
 	}
-	narrower, active, ok := detour(t, p, drives)
+	narrower, active, ok := outagePlan(t, p, drives)
 	if !ok || hasWorkingGroup(t, narrower, true) {
 		return nil
 	}
@@ -62,8 +62,8 @@ func OutagePGs(t *cluster.Topology, p Plan, drives []cluster.Drive) []cluster.PG
 	return pgs
 }
 
-// detour returns the active ones of some drives, and their plan. ok is false if it is not as safe as p.
-func detour(t *cluster.Topology, p Plan, drives []cluster.Drive) (narrower Plan, active []cluster.Drive, ok bool) {
+// outagePlan returns the active ones of some drives, and their plan. ok is false if it is not as safe as p.
+func outagePlan(t *cluster.Topology, p Plan, drives []cluster.Drive) (narrower Plan, active []cluster.Drive, ok bool) {
 	active = slices.DeleteFunc(slices.Clone(drives), func(d cluster.Drive) bool { return !settled(t, &d) })
 	narrower, err := PlanFor(t.Protection, p.Class, active, p.Small)
 	return narrower, active, err == nil && narrower.AsSafeAs(p)
@@ -78,6 +78,6 @@ func NeedsRedundancy(t *cluster.Topology, class storage.StorageClass, s storage.
 	if err != nil || p.Medium == "" && (s != storage.Scheme{K: 1, M: 1} || !AvoidsOutages(t, class, p.Scheme)) {
 		return false
 	}
-	_, _, ok := detour(t, p, drives)
+	_, _, ok := outagePlan(t, p, drives)
 	return ok
 }

@@ -21,23 +21,23 @@ func NoTolerance() Survival { return nothing }
 // they really are, and its Drives counts disks. Each of them is lost with any of its locations: a shard that is being
 // moved has two, because the old drive has the old data and the new one the rest.
 func ToleranceOf(members [][]Location, need int) Survival {
-	spare := len(members) - need
-	if spare <= 0 {
+	redundant := len(members) - need
+	if redundant <= 0 {
 		return NoTolerance()
 	}
 	disks := lossesBy(members, func(l Location) string { return l.Disk })
-	disksWithin := func(spare int) (n int) {
-		for ; n < len(disks) && disks[n] <= spare; n++ {
-			spare -= disks[n]
+	disksWithin := func(redundant int) (n int) {
+		for ; n < len(disks) && disks[n] <= redundant; n++ {
+			redundant -= disks[n]
 		}
 		return n
 	}
 	t := NoTolerance()
-	if t.Drives = disksWithin(spare); t.Drives == 0 {
+	if t.Drives = disksWithin(redundant); t.Drives == 0 {
 		return t
 	}
-	t.Node = lossesBy(members, func(l Location) cluster.NodeID { return l.Node })[0] <= spare
-	if left := spare - lossesBy(members, func(l Location) cluster.Zone { return l.Zone })[0]; left >= 0 {
+	t.Node = lossesBy(members, func(l Location) cluster.NodeID { return l.Node })[0] <= redundant
+	if left := redundant - lossesBy(members, func(l Location) cluster.Zone { return l.Zone })[0]; left >= 0 {
 		t.Zone = disksWithin(left)
 	}
 	return t

@@ -44,11 +44,11 @@ func Weights(groups []*cluster.PG, free map[storage.DriveID]int64) []int64 {
 		total += bytes
 	}
 	for len(sets) > 0 {
-		best, least := roomiest(sets, left)
+		best, minFree := emptiestSet(sets, left)
 		if best == nil {
 			break
 		}
-		step := min(least, total/int64(weightSteps*len(best.drives))+1)
+		step := min(minFree, total/int64(weightSteps*len(best.drives))+1)
 		for _, d := range best.drives {
 			left[d] -= step
 		}
@@ -95,24 +95,24 @@ func driveSets(groups []*cluster.PG, free map[storage.DriveID]int64) (sets []dri
 	return sets, left
 }
 
-// roomiest returns the set with the most free bytes in the first scheme that has any, and the free bytes of its fullest
-// drive.
-func roomiest(sets []driveSet, left []int64) (best *driveSet, bestLeast int64) {
+// emptiestSet returns the set with the most free bytes in the first scheme that has any, and the free bytes of its
+// fullest drive.
+func emptiestSet(sets []driveSet, left []int64) (best *driveSet, bestMinFree int64) {
 	var bestSum int64
 	for i := range sets {
 		s := &sets[i]
 		if best != nil && s.scheme != best.scheme {
 			break
 		}
-		sum, least := int64(0), left[s.drives[0]]
+		sum, minFree := int64(0), left[s.drives[0]]
 		for _, d := range s.drives {
-			sum, least = sum+left[d], min(least, left[d])
+			sum, minFree = sum+left[d], min(minFree, left[d])
 		}
-		if least > 0 && sum > bestSum {
-			best, bestSum, bestLeast = s, sum, least
+		if minFree > 0 && sum > bestSum {
+			best, bestSum, bestMinFree = s, sum, minFree
 		}
 	}
-	return best, bestLeast
+	return best, bestMinFree
 }
 
 // PGs returns placement groups that can fill a layer. IDs are 0, epochs 1.
@@ -124,7 +124,7 @@ func (l Layer) PGs() (out []cluster.PG) {
 	steps := max(layerSteps, 2*l.on.total)
 	var sets [][]cluster.Drive
 	for range steps {
-		set := l.roomiestDrives(left)
+		set := l.emptiestDrives(left)
 		if len(set) < n {
 			break
 		}
@@ -141,13 +141,13 @@ func (l Layer) PGs() (out []cluster.PG) {
 	return out
 }
 
-// roomiestDrives returns the drives with the most free bytes that one group may have.
-func (l Layer) roomiestDrives(left map[storage.DriveID]int64) (set []cluster.Drive) {
-	byRoom := func(a, b cluster.Drive) int { return cmp.Compare(left[b.ID], left[a.ID]) }
+// emptiestDrives returns the drives with the most free bytes that one group may have.
+func (l Layer) emptiestDrives(left map[storage.DriveID]int64) (set []cluster.Drive) {
+	byFreeSpace := func(a, b cluster.Drive) int { return cmp.Compare(left[b.ID], left[a.ID]) }
 	for _, z := range l.on.zones {
-		drives := slices.SortedStableFunc(slices.Values(z.drives), byRoom)
+		drives := slices.SortedStableFunc(slices.Values(z.drives), byFreeSpace)
 		set = append(set, drives[:min(len(drives), l.plan.PerZoneMax)]...)
 	}
-	slices.SortStableFunc(set, byRoom)
+	slices.SortStableFunc(set, byFreeSpace)
 	return set[:min(len(set), l.Scheme.Shards())]
 }

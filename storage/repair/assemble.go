@@ -57,7 +57,7 @@ const (
 
 // assemble finds the chunks that make up the data of a write. It uses the chunks in found, and those in left, which the
 // row contains and which are not lost. It returns nil if these chunks are incomplete or do not prove the result.
-func assemble(ctx context.Context, cfg *RelinkConfig, spares func(crypt.RecoveryKeyName) [][32]byte, owner storage.Owner, w *WrittenRow, left, found []*metapb.ChunkRef) (*metapb.Data, error) {
+func assemble(ctx context.Context, cfg *RelinkConfig, salvageKeys func(crypt.RecoveryKeyName) [][32]byte, owner storage.Owner, w *WrittenRow, left, found []*metapb.ChunkRef) (*metapb.Data, error) {
 	a := &assembly{cfg: cfg, owner: owner, w: w}
 	if w.Data.GetSeal() != nil {
 		a.keys = []*crypt.Key{nil}
@@ -69,7 +69,7 @@ func assemble(ctx context.Context, cfg *RelinkConfig, spares func(crypt.Recovery
 		}
 		at += int64(ref.ObjectBytes())
 	}
-	if err := a.look(ctx, spares, found); err != nil {
+	if err := a.look(ctx, salvageKeys, found); err != nil {
 		return nil, err
 	}
 	slices.SortStableFunc(a.pieces, func(x, y piece) int { return bytes.Compare(x.ref.Id, y.ref.Id) })
@@ -118,8 +118,8 @@ func (a *assembly) groupOf(key *crypt.Key) int {
 }
 
 // look determines the possible interpretations of the chunks.
-func (a *assembly) look(ctx context.Context, spares func(crypt.RecoveryKeyName) [][32]byte, found []*metapb.ChunkRef) (err error) {
-	open := crypt.NewSalvage(a.owner, spares)
+func (a *assembly) look(ctx context.Context, salvageKeys func(crypt.RecoveryKeyName) [][32]byte, found []*metapb.ChunkRef) (err error) {
+	open := crypt.NewSalvage(a.owner, salvageKeys)
 	if a.w.Data.GetSeal() != nil {
 		if key, err := a.cfg.Keys.Open(ctx, a.w, a.place()); err == nil {
 			a.keys[0] = key

@@ -45,7 +45,7 @@ const (
 	damageBackoffMax = time.Hour
 )
 
-// DamageRegistryConfig is the configuration of a Known. Topology, Stores, Plane and Refers are required.
+// DamageRegistryConfig is the configuration of a DamageRegistry. Topology, Stores, Plane and Refers are required.
 type DamageRegistryConfig struct {
 	Topology func() *cluster.Topology
 	Stores   Stores
@@ -58,13 +58,13 @@ type DamageRegistryConfig struct {
 	Max      int                 // maximum number of recorded chunks; default damageMax
 }
 
-// DamageRegistry records the damage that reads, Scrub, Census and verifications find, until it is repaired or its object is
-// deleted. The records survive restarts. Known is also a worker: it repairs the damage that it may repair, and checks
-// the rest again, because other components may have repaired it. The number of records is limited. Beyond the limit,
-// Known only reports that there is more damage.
+// DamageRegistry records the damage that reads, Scrub, Census and verifications find, until it is repaired or its
+// object is deleted. The records survive restarts. DamageRegistry is also a worker: it repairs the damage that it may
+// repair, and checks the rest again, because other components may have repaired it. The number of records is limited.
+// Beyond the limit, DamageRegistry only reports that there is more damage.
 //
-// Findings can be reported from anywhere at any time: all methods are safe for concurrent use, and a nil Known ignores
-// them.
+// Findings can be reported from anywhere at any time: all methods are safe for concurrent use, and a nil DamageRegistry
+// ignores them.
 type DamageRegistry struct {
 	cfg    DamageRegistryConfig
 	warner warner
@@ -101,7 +101,7 @@ type looked struct {
 	Drives   uint64    // DrivesOf at the later of both
 }
 
-// NewDamageRegistry returns a Known with the records from the file.
+// NewDamageRegistry returns a DamageRegistry with the records from the file.
 func NewDamageRegistry(cfg DamageRegistryConfig) *DamageRegistry {
 	cfg.Logger, cfg.Max = defLog(cfg.Logger), defInt(cfg.Max, damageMax)
 	if cfg.Now == nil {
@@ -557,7 +557,7 @@ func (k *DamageRegistry) ObserveRebuilds(plane Plane) Plane { return observedPla
 
 type observedPlane struct {
 	Plane
-	known *DamageRegistry
+	damage *DamageRegistry
 }
 
 func (t observedPlane) Rebuild(ctx context.Context, owner storage.Owner, ref *metapb.ChunkRef, indexes []int) error {
@@ -565,9 +565,9 @@ func (t observedPlane) Rebuild(ctx context.Context, owner storage.Owner, ref *me
 	if len(ref.GetId()) == len(storage.ChunkID{}) {
 		switch {
 		case err == nil:
-			t.known.RecordRepair(storage.ChunkID(ref.Id), indexes)
+			t.damage.RecordRepair(storage.ChunkID(ref.Id), indexes)
 		case errs.Is(err, errs.Gone):
-			t.known.Gone(storage.ChunkID(ref.Id))
+			t.damage.Gone(storage.ChunkID(ref.Id))
 		}
 	}
 	return err

@@ -111,8 +111,8 @@ func TestKnownOnlyLooks(t *testing.T) {
 	})
 }
 
-// TestKnownIsBounded checks the limit: beyond it, Known reports that there is more damage, keeps the records of lost
-// chunks, and accepts the result of the next complete check.
+// TestKnownIsBounded checks the limit: beyond it, DamageRegistry reports that there is more damage, keeps the records
+// of lost chunks, and accepts the result of the next complete check.
 func TestKnownIsBounded(t *testing.T) {
 	w := newWorld(3, 1)
 	k := w.known(nil)

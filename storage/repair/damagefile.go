@@ -8,11 +8,12 @@ import (
 	"cairn/storage"
 )
 
-// DamageFileBytesMax is the maximum size of the file of a Known, which results from its limits and the longest possible keys.
+// DamageFileBytesMax is the maximum size of the file of a DamageRegistry, which results from its limits and the longest
+// possible keys.
 const DamageFileBytesMax = 16 << 20
 
-// damageFileFormat is the version of the file, which contains a registryJSON as JSON. If the file is lost, the next checks find
-// everything again.
+// damageFileFormat is the version of the file, which contains a registryJSON as JSON. If the file is lost, the next
+// checks find everything again.
 const damageFileFormat = 1
 
 type registryJSON struct {
@@ -51,7 +52,8 @@ func unixMS(t time.Time) int64 {
 	return t.UnixMilli()
 }
 
-// damageSaveInterval is the minimum time between two writes of the file. A crash loses at most the records of this time.
+// damageSaveInterval is the minimum time between two writes of the file. A crash loses at most the records of this
+// time.
 const damageSaveInterval = 10 * time.Second
 
 // Save writes the file if there are changes. If now is false, it writes only if the last write was long enough ago.

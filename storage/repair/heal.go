@@ -31,7 +31,7 @@ type HealerConfig struct {
 	Logger   *slog.Logger
 	Wake     func() // called when there is work, for example worker.Handle.Wake; may be nil
 	QueueMax int    // maximum number of queued shards; others are dropped and left to scrub; default 4096
-	TriesMax int    // attempts per shard; after that, it is left to Known and scrub; default 6
+	TriesMax int    // attempts per shard; after that, it is left to DamageRegistry and scrub; default 6
 }
 
 // Backoff of a shard that could not be repaired.

@@ -13,12 +13,12 @@ import (
 	"cairn/storage/errs"
 )
 
-// lackingAtOnce is the number of chunks that Lacking checks at the same time.
-const lackingAtOnce = 16
+// incompleteConcurrency is the number of chunks that FindIncomplete checks at the same time.
+const incompleteConcurrency = 16
 
-// FindIncomplete asks the drives for the shards of every chunk that a row names. It calls found, never concurrently, for each
-// chunk that cannot be read now or cannot be repaired. It reads only headers, unless deep returns true for the owner.
-// The chunks of one version or upload are reported one after the other.
+// FindIncomplete asks the drives for the shards of every chunk that a row names. It calls found, never concurrently,
+// for each chunk that cannot be read now or cannot be repaired. It reads only headers, unless deep returns true for the
+// owner. The chunks of one version or upload are reported one after the other.
 func FindIncomplete(ctx context.Context, named Named, topology func() *cluster.Topology, stores Stores, refers Referrer, deep func(storage.Owner) bool, found func(c *NamedChunk, why string)) error {
 	for at := (Cursor{}); ; {
 		chunks, next, err := named.Named(ctx, at)
@@ -28,11 +28,11 @@ func FindIncomplete(ctx context.Context, named Named, topology func() *cluster.T
 		var mu sync.Mutex
 		lacks := map[int]string{}
 		var checks errgroup.Group
-		checks.SetLimit(lackingAtOnce)
+		checks.SetLimit(incompleteConcurrency)
 		for i, c := range chunks {
 			checks.Go(func() error {
 				x := examiner{topology: topology(), stores: stores, deep: deep(c.Owner)}
-				why, err := x.lack(ctx, c.Owner, c.Ref)
+				why, err := x.whyIncomplete(ctx, c.Owner, c.Ref)
 				if err != nil || why == "" {
 					return err
 				}
@@ -59,9 +59,9 @@ func FindIncomplete(ctx context.Context, named Named, topology func() *cluster.T
 	}
 }
 
-// lack returns why a chunk cannot be read now or cannot be repaired, or "" if it can. Shards on drives that are down do
-// not count. An error means that the result depends on an active drive that did not respond.
-func (x *examiner) lack(ctx context.Context, owner storage.Owner, ref *metapb.ChunkRef) (why string, err error) {
+// whyIncomplete returns why a chunk cannot be read now or cannot be repaired, or "" if it can. Shards on drives that
+// are down do not count. An error means that the result depends on an active drive that did not respond.
+func (x *examiner) whyIncomplete(ctx context.Context, owner storage.Owner, ref *metapb.ChunkRef) (why string, err error) {
 	pg, ok := x.topology.PGs[storage.PGID(ref.Pg)]
 	n := int(ref.K + ref.M)
 	if !ok || n > len(pg.Drives) {

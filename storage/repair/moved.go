@@ -9,8 +9,8 @@ import (
 	"cairn/storage"
 )
 
-// placed returns the shards of a chunk that are where the group's readers look for them.
-func (c *chunk) placed(pg *cluster.PG) *chunk {
+// shardsInPlace returns the shards of a chunk that are where the group's readers look for them.
+func (c *chunk) shardsInPlace(pg *cluster.PG) *chunk {
 	return &chunk{id: c.id, shards: slices.DeleteFunc(slices.Clone(c.shards), func(sh shard) bool {
 		i := int(sh.index)
 		return i >= len(pg.Drives) || sh.src.drive != pg.Drives[i] && sh.src.drive != pg.Previous[i]
@@ -23,7 +23,7 @@ func (r *Relink) gather(ctx context.Context, c *chunk, ref *metapb.ChunkRef) err
 	stripes, k := stripesOf(ref), int(ref.K)
 	x := examiner{topology: r.cfg.Topology(), stores: r.cfg.Stores}
 	pg, ok := x.topology.PGs[storage.PGID(ref.Pg)]
-	if !ok || c.placed(&pg).enough(stripes, k) || !c.enough(stripes, k) {
+	if !ok || c.shardsInPlace(&pg).enough(stripes, k) || !c.enough(stripes, k) {
 		return nil
 	}
 	// Resync skips a chunk with a tombstone. So its position would be taken from it again, in every round.
@@ -33,7 +33,7 @@ func (r *Relink) gather(ctx context.Context, c *chunk, ref *metapb.ChunkRef) err
 	for _, sh := range c.shards {
 		t := r.cfg.Topology()
 		pg, i := t.PGs[pg.ID], int(sh.index)
-		if i >= len(pg.Drives) || int(sh.stripe) >= stripes || c.placed(&pg).found(stripes, nil)[sh.stripe]&(1<<i) != 0 {
+		if i >= len(pg.Drives) || int(sh.stripe) >= stripes || c.shardsInPlace(&pg).found(stripes, nil)[sh.stripe]&(1<<i) != 0 {
 			continue
 		}
 		if drive, previous, ok := positionOn(t, &pg, i, sh.src.drive); ok {

@@ -19,7 +19,7 @@ import (
 	"cairn/storage/syncx"
 )
 
-// ReencoderMeta is the metadata plane as used by Lift. Reads are linearizable. All calls may be repeated.
+// ReencoderMeta is the metadata plane as used by Reencoder. Reads are linearizable. All calls may be repeated.
 type ReencoderMeta interface {
 	// Holder returns the version or part that refers to the chunk, in the form of a repair row, or nil if there is none.
 	Holder(ctx context.Context, owner storage.Owner, chunk storage.ChunkID) (*metapb.RepairRow, error)
@@ -31,14 +31,15 @@ type ReencoderMeta interface {
 	Refers(ctx context.Context, owner storage.Owner, chunk storage.ChunkID) (refers bool, timeMS int64, err error)
 }
 
-// ReencoderConfig is the configuration of a Lift. Meta, Rewriter, Plane, Topology, Outgrown and Stores are required. Zero
-// values are replaced by the defaults given here.
+// ReencoderConfig is the configuration of a Reencoder. Meta, Rewriter, Plane, Topology, NeedReencoding and Stores are
+// required. Zero values are replaced by the defaults given here.
 type ReencoderConfig struct {
 	Meta     ReencoderMeta
 	Rewriter *rewrite.Rewriter
 	Plane    Plane
 	Topology func() *cluster.Topology
-	// NeedReencoding returns the placement groups whose data must be rewritten. Lift rewrites the data of those that are closed.
+	// NeedReencoding returns the placement groups whose data must be rewritten. Reencoder rewrites the data of those that
+	// are closed.
 	NeedReencoding func(*cluster.Topology) []storage.PGID
 	Stores         Stores
 	Complete       Complete                   // called before an orphan is removed
@@ -49,17 +50,17 @@ type ReencoderConfig struct {
 	StepTime       time.Duration // duration after which a step ends; default 500 ms
 }
 
-// Reencoder is the worker that rewrites the data in placement groups that no longer fit the store, because they were created
-// when the store had fewer or more drives or zones. It uses the lists of the groups' drives. So it finds every version
-// and part, independently of the bucket's rules, locks and classes, and does not have to read the metadata of all other
-// objects. It starts with the least redundant groups.
+// Reencoder is the worker that rewrites the data in placement groups that no longer fit the store, because they were
+// created when the store had fewer or more drives or zones. It uses the lists of the groups' drives. So it finds every
+// version and part, independently of the bucket's rules, locks and classes, and does not have to read the metadata of
+// all other objects. It starts with the least redundant groups.
 //
 // A chunk to which no version or part refers is garbage, which the collector removes, or belongs to a write in
-// progress, or is an orphan. Lift removes orphans by the rules of Scrub, because waiting for Scrub would take weeks.
-// Lift repeats its pass over the group, with increasing intervals, until the group is empty and is removed.
+// progress, or is an orphan. Reencoder removes orphans by the rules of Scrub, because waiting for Scrub would take
+// weeks. Reencoder repeats its pass over the group, with increasing intervals, until the group is empty and is removed.
 //
-// Like all reads for repair, the reads of Lift are not registered with the pins of the gateway. If a chunk is removed
-// in the meantime, the read returns Gone, and there is nothing to rewrite.
+// Like all reads for repair, the reads of Reencoder are not registered with the pins of the gateway. If a chunk is
+// removed in the meantime, the read returns Gone, and there is nothing to rewrite.
 type Reencoder struct {
 	cfg    ReencoderConfig
 	groups map[storage.PGID]*reencodeState
@@ -103,11 +104,11 @@ type reencodePass struct {
 	err       error
 }
 
-// reencodeFailuresMax is the number of consecutive failures after which a pass is interrupted for a while, because there is
-// no space or no quorum.
+// reencodeFailuresMax is the number of consecutive failures after which a pass is interrupted for a while, because
+// there is no space or no quorum.
 const reencodeFailuresMax = 16
 
-// NewReencoder returns a Lift.
+// NewReencoder returns a Reencoder.
 func NewReencoder(cfg ReencoderConfig) *Reencoder {
 	cfg.Parallel, cfg.PageMax = defInt(cfg.Parallel, 16), defInt(cfg.PageMax, 4096)
 	cfg.StepTime, cfg.Logger = defDur(cfg.StepTime, 500*time.Millisecond), defLog(cfg.Logger)
@@ -314,14 +315,14 @@ func (l *Reencoder) publish() {
 // batch rewrites some chunks at the same time, but only one per key, because each rewrite changes the version.
 func (l *Reencoder) batch(ctx context.Context, run *reencodePass, batch []chunk) (done int64) {
 	type result struct {
-		lifted bool
-		err    error
+		reencoded bool
+		err       error
 	}
 	results := make([]result, len(batch))
 	var keys syncx.KeyedMutex[storage.Owner]
 	var wg sync.WaitGroup
 	for i := range batch {
-		wg.Go(func() { results[i].lifted, results[i].err = l.reencode(ctx, run, &batch[i], &keys) })
+		wg.Go(func() { results[i].reencoded, results[i].err = l.reencode(ctx, run, &batch[i], &keys) })
 	}
 	wg.Wait()
 	if ctx.Err() != nil {
@@ -335,7 +336,7 @@ func (l *Reencoder) batch(ctx context.Context, run *reencodePass, batch []chunk)
 			l.warner.warn("failed to rewrite chunk, will retry", "chunk", batch[i].id, "pg", run.pg.ID, "err", r.err)
 			continue
 		}
-		if run.inRow = 0; r.lifted {
+		if run.inRow = 0; r.reencoded {
 			run.reencoded++
 		}
 		if !run.passed {
@@ -347,7 +348,8 @@ func (l *Reencoder) batch(ctx context.Context, run *reencodePass, batch []chunk)
 }
 
 // reencode rewrites one chunk. If it returns no error, the chunk needs no more work.
-func (l *Reencoder) reencode(ctx context.Context, run *reencodePass, c *chunk, keys *syncx.KeyedMutex[storage.Owner]) (lifted bool, err error) {
+func (l *Reencoder) reencode(ctx context.Context, run *reencodePass, c *chunk,
+	keys *syncx.KeyedMutex[storage.Owner]) (reencoded bool, err error) {
 	h, err := c.header(ctx, run.pg.ID, nil)
 	if errs.Is(err, errs.Gone) {
 		return false, nil

@@ -78,7 +78,8 @@ type RelinkConfig struct {
 //
 // Relink changes a row only if its data cannot be read or repaired, and the replacement is complete and certainly
 // belongs to the row (see assembly). While the store keeps chunks without references, Relink searches again whenever
-// the drives change and after each start. The end of a search proves nothing about the objects: Lacking checks them.
+// the drives change and after each start. The end of a search proves nothing about the objects: FindIncomplete checks
+// them.
 //
 // Most writes have one chunk, and are linked when it is found. The chunks of larger writes are collected until the end
 // of a pass. If there are too many, the pass keeps those with the lowest write IDs, and the next pass continues with
@@ -137,13 +138,13 @@ type RelinkStats struct {
 
 // relinkRun is a pass over all data on the drives.
 type relinkRun struct {
-	since   int64
-	drives  []storage.DriveID // drives that were queried
-	holders map[storage.PGID][]storage.DriveID
-	pgs     []storage.PGID
-	srcs    []*source // for pgs[0]; nil if it has not begun
-	from    storage.ChunkID
-	spares  func(crypt.RecoveryKeyName) [][32]byte
+	since       int64
+	drives      []storage.DriveID // drives that were queried
+	holders     map[storage.PGID][]storage.DriveID
+	pgs         []storage.PGID
+	srcs        []*source // for pgs[0]; nil if it has not begun
+	from        storage.ChunkID
+	salvageKeys func(crypt.RecoveryKeyName) [][32]byte
 
 	pending map[storage.Owner][]*metapb.ChunkRef // chunks of writes that are not complete yet
 	held    int                                  // number of chunks in pending
@@ -293,7 +294,7 @@ func (r *Relink) begin(ctx context.Context, t *cluster.Topology) (*relinkRun, er
 	}
 	run.writes[0] = r.round.from
 	var err error
-	if run.spares, err = r.cfg.Keys.SalvageKeys(); err != nil {
+	if run.salvageKeys, err = r.cfg.Keys.SalvageKeys(); err != nil {
 		return nil, err
 	}
 	run.pgs = slices.Sorted(maps.Keys(run.holders))
@@ -437,7 +438,7 @@ func (r *Relink) page(ctx context.Context) (done int64, err error) {
 // has no other chunk. Otherwise, it keeps the chunk until the end of the pass.
 func (r *Relink) look(ctx context.Context, pg storage.PGID, all []chunk, c *chunk) error {
 	group, known := r.cfg.Topology().PGs[pg]
-	if first := storage.NewChunkID(r.run.since, 0); known && bytes.Compare(c.id[:], first[:]) < 0 && c.placed(&group).enough(c.stripes(), int(group.Scheme.K)) {
+	if first := storage.NewChunkID(r.run.since, 0); known && bytes.Compare(c.id[:], first[:]) < 0 && c.shardsInPlace(&group).enough(c.stripes(), int(group.Scheme.K)) {
 		return nil // it is older than the backup, and has not moved
 	}
 	h, err := c.header(ctx, pg, nil)
@@ -465,7 +466,7 @@ func (r *Relink) look(ctx context.Context, pg storage.PGID, all []chunk, c *chun
 		return err
 	}
 	if group, known = r.cfg.Topology().PGs[pg]; known { // otherwise, its drives are not recorded again yet, or are lost
-		if !c.placed(&group).enough(stripesOf(ref), int(ref.K)) {
+		if !c.shardsInPlace(&group).enough(stripesOf(ref), int(ref.K)) {
 			return nil
 		}
 		ref.Missing = missingOf(&group, c, stripesOf(ref))
@@ -502,7 +503,7 @@ func (r *Relink) locate(ctx context.Context, all []chunk, c *chunk, h *storage.S
 func (r *Relink) lost(ctx context.Context, owner storage.Owner, data *metapb.Data) (lost, doubtful []*metapb.ChunkRef, err error) {
 	x := examiner{topology: r.cfg.Topology(), stores: r.cfg.Stores, refers: r.cfg.Meta}
 	for _, ref := range data.GetChunks() {
-		why, err := x.lack(ctx, owner, ref)
+		why, err := x.whyIncomplete(ctx, owner, ref)
 		if err != nil {
 			return nil, nil, err
 		}
@@ -537,7 +538,7 @@ func (r *Relink) replace(ctx context.Context, owner storage.Owner, w *WrittenRow
 		if free = append(free, ref); len(doubtful) == 0 || id.BirthMS() > restoredMS {
 			continue
 		}
-		if why, err := x.lack(ctx, owner, ref); err != nil {
+		if why, err := x.whyIncomplete(ctx, owner, ref); err != nil {
 			return false, err
 		} else if why == "" {
 			proven = append(proven, ref)
@@ -556,7 +557,7 @@ func (r *Relink) replace(ctx context.Context, owner storage.Owner, w *WrittenRow
 
 // missingOf returns a bit mask of the shards that the drives of a group do not list for all stripes.
 func missingOf(pg *cluster.PG, c *chunk, stripes int) (missing uint64) {
-	for _, have := range c.placed(pg).found(stripes, nil) {
+	for _, have := range c.shardsInPlace(pg).found(stripes, nil) {
 		missing |= (1<<len(pg.Drives) - 1) &^ have
 	}
 	return missing
@@ -593,7 +594,7 @@ func (r *Relink) forgotten(t *cluster.Topology, pg storage.PGID, all []chunk, h 
 func (r *Relink) link(ctx context.Context, owner storage.Owner, w *WrittenRow, lost, found []*metapb.ChunkRef) (bool, error) {
 	left := slices.DeleteFunc(slices.Clone(w.Data.Chunks), func(ref *metapb.ChunkRef) bool { return slices.Contains(lost, ref) })
 	ctx = chunkio.Background(ctx)
-	data, err := assemble(ctx, &r.cfg, r.run.spares, owner, w, left, found)
+	data, err := assemble(ctx, &r.cfg, r.run.salvageKeys, owner, w, left, found)
 	if err != nil || data == nil {
 		return false, err
 	}

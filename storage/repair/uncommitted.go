@@ -14,10 +14,10 @@ const (
 	uncommittedMax   = 256         // maximum number of chunks to check
 )
 
-// HoldsOnlyUncommitted reports whether a placement group contains only data of interrupted writes: no row refers to any of its
-// chunks, and all are older than a minute. Such a chunk stays until it is an orphan by the rule of Scrub. Its write may
-// merely be slow and still be committed, and the data must then be as safe as any other. Forsaken returns false if an
-// active drive of the group cannot be queried.
+// HoldsOnlyUncommitted reports whether a placement group contains only data of interrupted writes: no row refers to any
+// of its chunks, and all are older than a minute. Such a chunk stays until it is an orphan by the rule of Scrub. Its
+// write may merely be slow and still be committed, and the data must then be as safe as any other. HoldsOnlyUncommitted
+// returns false if an active drive of the group cannot be queried.
 func HoldsOnlyUncommitted(ctx context.Context, t *cluster.Topology, pg *cluster.PG, stores Stores, refers Referrer) bool {
 	srcs := sources(t, pg, stores)
 	for from, asked, last := (storage.ChunkID{}), 0, false; !last; {

@@ -19,7 +19,7 @@ type pinner interface {
 // Hold returns fs for use with the drive in dir while the drive is open. All paths in dir refer to the directory that
 // is there now, even if another disk is mounted there later or directories are exchanged. So an open drive never
 // accesses the files of another one. The result keeps dir open as long as it is referenced. Calls have no time limit
-// (see Answering).
+// (see WithTimeouts).
 //
 // If the operating system does not support this, paths refer to whatever is there at the time of the call.
 func Hold(fs FS, dir string) (FS, error) {

@@ -44,8 +44,8 @@ func Outlast(fs vfs.FS, log *slog.Logger, over func() bool, fn func() error) err
 	}
 }
 
-// LogResourceShortage logs what is missing and how to fix it, at most once per minute for all users of the file system below
-// fs.
+// LogResourceShortage logs what is missing and how to fix it, at most once per minute for all users of the file system
+// below fs.
 func LogResourceShortage(fs vfs.FS, log *slog.Logger, err error) {
 	if told := toldOf(fs); told != nil {
 		last, now := told.Load(), time.Now().UnixNano()

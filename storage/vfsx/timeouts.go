@@ -115,8 +115,8 @@ func (d *timeoutDir) run(name string, changes bool, fn func()) error {
 	return errs.New(errs.Timeout, "", name, "the drive does not respond")
 }
 
-// timeoutFile is a file that was opened through Answering. It copies buffers, because a call that does not return may
-// continue to use them.
+// timeoutFile is a file that was opened through WithTimeouts. It copies buffers, because a call that does not return
+// may continue to use them.
 type timeoutFile struct {
 	vfs.File
 	name string
@@ -172,7 +172,7 @@ func (f *timeoutFile) Preallocate(_, _ int64) error { return nil }
 func (f *timeoutFile) Prefetch(_, _ int64) error    { return nil }
 func (f *timeoutFile) Close() error                 { return f.change(f.File.Close) }
 
-// timeoutDataFile is a File that was opened through Answering.
+// timeoutDataFile is a File that was opened through WithTimeouts.
 type timeoutDataFile struct {
 	timeoutFile
 	data File

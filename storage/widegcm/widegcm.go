@@ -51,7 +51,7 @@ func Widen(std cipher.AEAD, key []byte) cipher.AEAD {
 	if !usable() || len(key) != 16 && len(key) != 32 {
 		return std
 	}
-	if a := newAEAD(std, key); a.agrees() {
+	if a := newAEAD(std, key); a.matchesStandard() {
 		return a
 	}
 	return std
@@ -68,9 +68,9 @@ func newAEAD(std cipher.AEAD, key []byte) *aead {
 	return a
 }
 
-// agrees reports whether a and the standard library give the same result for a message that uses every loop and every
-// lane. The results are only compared, so the nonce may also be used for a real message.
-func (a *aead) agrees() bool {
+// matchesStandard reports whether a and the standard library give the same result for a message that uses every loop
+// and every lane. The results are only compared, so the nonce may also be used for a real message.
+func (a *aead) matchesStandard() bool {
 	const length = 2*groupBytes + 1
 	mem := make([]byte, nonceBytes+length+2*(length+tagBytes))
 	nonce, plain, out := mem[:nonceBytes], mem[nonceBytes:][:length], mem[nonceBytes+length:]

@@ -27,7 +27,7 @@ func destroyers() map[string]proof {
 		"storage/drive.unknown":           {"an extent without a whole header", "no frame is written before the header is durable", "storage/drive TestTornBatch"},
 		"storage/drive.Try":               {"the file by which a drive is tried", scratch, ""},
 		"storage/drive.open":              {"the file of the speed probe", scratch, ""},
-		"storage/drive.noteRotten":        {"a marker that the index is to be rebuilt", scratch, ""},
+		"storage/drive.noteIndexCorrupt":  {"a marker that the index is to be rebuilt", scratch, ""},
 		"storage/drive.openIndex":         {"the index of a drive", "extents have all of it: " + derived, "storage/drive TestIndexRottenAnywhere"},
 		"cluster/controller.writeJSON":    {"drives.json, and the files that name the node or say what is under way", "they contain no keys and no rows, and the new one is durable beside the old one", "storage/vfsx TestReplaceFile"},
 		"cluster/controller.removeFile":   {"files that say what is under way, copies.json, and drives.json after a restore", "it is done; only earlier releases read copies.json; the next start derives drives.json from the restored metadata", "server/core TestInterruptedInit"},

@@ -14,7 +14,7 @@ import (
 func holdsKey(t types.Type) bool {
 	switch types.Unalias(t).String() {
 	case module + "/cluster/seal.Key", module + "/s3api/kms.secret", module + "/s3api/objects.CustomerKey", module + "/storage/crypt.Key",
-		module + "/storage/crypt.Spare", module + "/storage/widegcm.schedule":
+		module + "/storage/crypt.RecoveryKey", module + "/storage/widegcm.schedule":
 		return true
 	}
 	switch u := t.Underlying().(type) {

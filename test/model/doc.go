@@ -16,10 +16,11 @@
 //
 // A seed defines the script, but not the order in which goroutines run, so a failure may need more than one run.
 //
-// Steps run one after the other, while background work runs concurrently. test/testkit/linear checks concurrent clients.
+// Steps run one after the other, while background work runs concurrently. test/testkit/linear checks concurrent
+// clients.
 //
-// The old store of an import is another cairn, and an older format is written by the present code. test/integration/imports uses
-// MinIO, and test/e2e the released binaries.
+// The old store of an import is another cairn, and an older format is written by the present code.
+// test/integration/imports uses MinIO, and test/e2e the released binaries.
 //
 // A drive that is plugged in again is reached by its path, as on systems other than Linux (see vfsx.Hold).
 //

@@ -54,7 +54,7 @@ without 'S7 rows have the format of the store' s3api/rows TestFormats s3api/rows
 
 without 'S8 a key policy means users, not names' $k TestKeyPolicyMeansTheUser s3api/iam/principals.go \
   'if now != arn {' 'if false {'
-without 'S8 a key service that hangs delays no other' $k TestHungServiceCostsNoOthers $k/outside.go \
+without 'S8 a key service that hangs delays no other' $k TestHungServiceCostsNoOthers $k/external.go \
   'turns(service string) chan struct{} {' 'turns(service string) chan struct{} { service = ""'
 
 without 'S9 every deletion has its record' $j TestManyRecordsAtOnce $j/journal.go \

@@ -62,9 +62,9 @@ func (c *Config) setDefaults() {
 
 // Limits for concurrent work.
 const (
-	sendsMax    = 24      // lanes that send to working targets
+	sendsMax    = 24      // target queues that send to working targets
 	targetSends = 8       // of them to one target
-	probesMax   = 8       // lanes that retry failed targets
+	probesMax   = 8       // target queues that retry failed targets
 	choresMax   = 4       // pages that are read for purposes other than sending
 	pageEvents  = 500     // sent together
 	pageBytes   = 1 << 20 // of their rows
@@ -80,7 +80,7 @@ const (
 	sendEvery    = 100 * time.Millisecond // minimum interval between incomplete pages
 	pokeLinger   = 10 * time.Millisecond  // one round of pokes serves all that arrive within this time
 	activeFor    = 5 * time.Second        // a range counts as active for this long after a change
-	slice        = time.Second            // after this time, a lane lets other lanes send
+	slice        = time.Second            // after this time, a target queue lets other target queues send
 	sendTimeout  = time.Minute            // for one call of a target, which has its own, shorter timeouts
 	catalogAge   = time.Second            // how long the targets that were last read are used
 	refreshEvery = 10 * time.Second       // of the targets, when idle

@@ -155,7 +155,7 @@ func TestDownForAnHour(t *testing.T) {
 	})
 }
 
-// TestProbesAlone: of all ranges, only one lane retries a target that hangs.
+// TestProbesAlone: of all ranges, only one target queue retries a target that hangs.
 func TestProbesAlone(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		var groups []cluster.GroupID
@@ -629,7 +629,7 @@ func TestChildWaits(t *testing.T) {
 			t.Errorf("%d messages", n)
 		}
 		w.look(1, func(*outboxRows) { w.leader[1] = 9 }) // so that the parent's events are not delivered
-		time.Sleep(time.Minute)                          // until no lane is about to deliver them
+		time.Sleep(time.Minute)                          // until no target queue is about to deliver them
 		a.set(func(p *place) { p.down = false })
 		time.Sleep(5 * time.Minute)
 		if n := len(a.messages()); n != 0 {

@@ -25,14 +25,14 @@ const (
 	lossesMax  = 1000 // targets for which the time of the last logged loss is remembered
 )
 
-// destinations contains the targets that lanes send to. It opens a target when that is first needed. It is safe for
-// concurrent use.
+// destinations contains the targets that target queues send to. It opens a target when that is first needed. It is safe
+// for concurrent use.
 type destinations struct {
 	meta   Meta
 	open   func(t *metapb.SysTarget) (target.Target, error)
 	log    *slog.Logger
-	sends  chan struct{} // has an element for each lane that sends
-	probes chan struct{} // and for each lane that retries
+	sends  chan struct{} // has an element for each target queue that sends
+	probes chan struct{} // and for each target queue that retries
 	stale  chan struct{} // makes keep read the targets
 	turn   *target.Lock  // for reading the targets
 
@@ -50,11 +50,11 @@ type destination struct {
 	gone      bool              // the target was removed or replaced
 	cur       *opened           // nil: not open
 	used      time.Time
-	slots     chan struct{} // has an element for each lane that sends to it
-	changed   chan struct{} // closed when lanes that wait for failures to end should check again
+	slots     chan struct{} // has an element for each target queue that sends to it
+	changed   chan struct{} // closed when target queues that wait for failures to end should check again
 	failures  int           // in a row
 	retry     time.Time     // with failures: time of the next attempt
-	probing   bool          // a lane is retrying the target
+	probing   bool          // a target queue is retrying the target
 	page      int           // events that are sent together; fewer than pageEvents if the target is slow
 	delivered int64
 	failed    int64
@@ -186,7 +186,7 @@ func newDestination(t *metapb.SysTarget) *destination {
 	return &destination{cfg: t, slots: make(chan struct{}, targetSends), changed: make(chan struct{}), page: pageEvents}
 }
 
-// wake makes all lanes that wait for a change check again. The caller holds ds.mu.
+// wake makes all target queues that wait for a change check again. The caller holds ds.mu.
 func (d *destination) wake() {
 	close(d.changed)
 	d.changed = make(chan struct{})
@@ -258,7 +258,7 @@ func (ds *destinations) idle() (over []*opened) {
 	return over
 }
 
-// closeAll closes all targets. No lane may be sending any longer.
+// closeAll closes all targets. No target queue may be sending any longer.
 func (ds *destinations) closeAll() {
 	ds.mu.Lock()
 	var over []*opened
@@ -343,7 +343,7 @@ func (ds *destinations) tellLoss(name string, l *loss) {
 
 // ---- permission to send ----
 
-// pass is permission to send to a target. It belongs to one lane until leave is called.
+// pass is permission to send to a target. It belongs to one target queue until leave is called.
 type pass struct {
 	ds    *destinations
 	d     *destination
@@ -352,8 +352,9 @@ type pass struct {
 	slots []chan struct{}
 }
 
-// enter waits until a lane is allowed to send to a target. If the target fails, it waits for its turn to retry it. Then
-// it waits for capacity. news ends the wait for a failing target: then both results are nil. Errors: ctx's, errGone.
+// enter waits until a target queue is allowed to send to a target. If the target fails, it waits for its turn to retry
+// it. Then it waits for capacity. news ends the wait for a failing target: then both results are nil. Errors: ctx's,
+// errGone.
 func (ds *destinations) enter(ctx context.Context, d *destination, news <-chan struct{}) (*pass, error) {
 	for {
 		probe, wait, err := ds.gate(d)
@@ -471,7 +472,7 @@ func (p *pass) leave() {
 	ds, d := p.ds, p.d
 	ds.mu.Lock()
 	if p.probe && d.probing {
-		d.probing = false // the target was not tried after all, so another lane can
+		d.probing = false // the target was not tried after all, so another target queue can
 		d.wake()
 	}
 	d.used = time.Now()
@@ -490,7 +491,7 @@ func (p *pass) leave() {
 }
 
 // result records the result of a call of the target: how many events it accepted, and the error for the next one.
-// Errors of other lanes that were admitted before the target failed do not count as further failures.
+// Errors of other target queues that were admitted before the target failed do not count as further failures.
 func (p *pass) result(events int, err error) {
 	p.ds.mu.Lock()
 	defer p.ds.mu.Unlock()
@@ -554,7 +555,7 @@ func (p *pass) send(ctx context.Context, batch []target.Message) (acked int, lat
 }
 
 // took adapts the number of events that are sent together. It reduces the number for a slow target, so that
-// acknowledged events are recorded in time and other lanes get their turn, and raises it for a fast one.
+// acknowledged events are recorded in time and other target queues get their turn, and raises it for a fast one.
 func (p *pass) took(events int, d time.Duration) {
 	p.ds.mu.Lock()
 	defer p.ds.mu.Unlock()

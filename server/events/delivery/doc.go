@@ -12,12 +12,12 @@
 // too old, according to the target's settings. The range counts all of these, and dropped events
 // are logged.
 //
-// # Loops and lanes
+// # Loops and target queues
 //
 // Each range that is led here has one loop (outbox), which checks the progress of each target: ten
 // times a second while something happens, once a second otherwise, and immediately when it is
-// poked. For each target with queued events, it has a lane. Only that lane moves this target's
-// cursor in this range. A lane reads a page of events after the cursor, sends them, and moves the
+// poked. For each target with queued events, it has a target queue. Only that target queue moves this target's
+// cursor in this range. A target queue reads a page of events after the cursor, sends them, and moves the
 // cursor through Raft past those that were acknowledged. Meanwhile, it prepares the next page, and
 // sends it once the cursor has moved.
 //
@@ -29,8 +29,8 @@
 // # Targets that fail
 //
 // After a failure, a target gets a pause: a random time between 100 ms and a limit that doubles
-// with every failure up to 60 s, or as long as the target asks for, up to 10 minutes. Then one lane
-// of all ranges here tries it, and after the first success, all continue. Lanes that retry have
+// with every failure up to 60 s, or as long as the target asks for, up to 10 minutes. Then one target queue
+// of all ranges here tries it, and after the first success, all continue. Target queues that retry have
 // their own capacity, so that failed targets take none from others. Each target can use at most
 // targetSends of it at the same time.
 //
@@ -46,7 +46,7 @@
 // # Buckets that are created again
 //
 // A bucket can be deleted and created again under its name while events of the old one are queued
-// in another range. The new bucket's events wait for these (EventLogRow.waits): a lane sends
+// in another range. The new bucket's events wait for these (EventLogRow.waits): a target queue sends
 // nothing beyond the sequence at which a wait began until the other range has delivered everything
 // that it had when the old bucket was deleted. Every wait leads to events that were written
 // earlier, so ranges never wait for each other in a circle.

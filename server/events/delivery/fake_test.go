@@ -481,7 +481,7 @@ func (b *box) begin(n int) {
 	p.most, p.batch = max(p.most, p.busy), max(p.batch, n)
 }
 
-// SendTimeout implements target.Patient.
+// SendTimeout implements target.SlowTarget.
 func (b *box) SendTimeout() time.Duration {
 	b.p.mu.Lock()
 	defer b.p.mu.Unlock()

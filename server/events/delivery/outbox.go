@@ -40,7 +40,7 @@ type outbox struct {
 	ctx    context.Context
 	cancel context.CancelFunc
 	poked  chan struct{}
-	done   chan struct{} // closed when the loop and its lanes have ended
+	done   chan struct{} // closed when the loop and its target queues have ended
 	wg     sync.WaitGroup
 
 	queues map[string]*targetQueue
@@ -123,7 +123,7 @@ func (o *outbox) look() error {
 	}
 	for _, t := range st.Targets {
 		if t.Row.Queued > 0 {
-			o.tell(t, o.line.until(st.Log, t.Name))
+			o.notify(t, o.line.until(st.Log, t.Name))
 		}
 	}
 	return errors.Join(o.hold(&st), o.trim(&st), o.timers(&st), o.ready(&st))
@@ -145,15 +145,16 @@ func (o *outbox) note(st *rangestate.EventState) {
 	}
 }
 
-// tell informs the lane of a target of its progress. It creates the lane if events are queued and there is none.
-func (o *outbox) tell(t rangestate.EventTarget, until uint64) {
+// notify informs the queue of a target of its progress. It creates the target queue if events are queued and there is
+// none.
+func (o *outbox) notify(t rangestate.EventTarget, until uint64) {
 	l := o.queues[t.Name]
 	if l != nil && !l.ended() {
 		l.notify(t.Row, until)
 		return
 	}
 	if l != nil && t.Row.Cursor < l.row.Cursor {
-		return // the state was read before the lane ended
+		return // the state was read before the target queue ended
 	}
 	l = newTargetQueue(o, t.Name, l)
 	o.queues[t.Name] = l

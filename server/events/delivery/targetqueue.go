@@ -28,10 +28,10 @@ type targetQueue struct {
 	name     string
 	ctx      context.Context
 	notified chan struct{} // has an element if tell was called after the last check
-	done     chan struct{} // closed when the lane ends
+	done     chan struct{} // closed when the target queue ends
 
 	mu     sync.Mutex
-	newest *metapb.EventTargetRow // from the last call of tell
+	newest *metapb.EventTargetRow // from the last call of notify
 	until  uint64                 // events with a higher sequence wait for those of other ranges
 
 	// The remaining fields are used only by run.
@@ -41,7 +41,7 @@ type targetQueue struct {
 	trouble int       // consecutive failures of the range
 }
 
-// newTargetQueue returns a lane that follows one that has ended, or nil.
+// newTargetQueue returns a target queue that follows one that has ended, or nil.
 func newTargetQueue(o *outbox, name string, before *targetQueue) *targetQueue {
 	l := &targetQueue{o: o, w: o.w, name: name, ctx: o.ctx, notified: make(chan struct{}, 1), done: make(chan struct{})}
 	if before != nil {
@@ -50,7 +50,7 @@ func newTargetQueue(o *outbox, name string, before *targetQueue) *targetQueue {
 	return l
 }
 
-// notify informs the lane of the target's current progress.
+// notify informs the target queue of the target's current progress.
 func (l *targetQueue) notify(row *metapb.EventTargetRow, until uint64) {
 	l.mu.Lock()
 	l.newest, l.until = row, until
@@ -85,12 +85,12 @@ func (l *targetQueue) run() {
 	}
 	select {
 	case <-l.notified:
-		l.o.poke() // events may have been added after the lane found the queue empty
+		l.o.poke() // events may have been added after the queue was found empty
 	default:
 	}
 }
 
-// take adopts the progress from the last call of tell, unless the lane has newer information.
+// take adopts the progress from the last call of notify, unless the target queue has newer information.
 func (l *targetQueue) take() {
 	select {
 	case <-l.notified:
@@ -110,7 +110,8 @@ func (l *targetQueue) limit() uint64 {
 	return l.until
 }
 
-// recoverFromFailure waits after a failure and then reads the target's progress again. It returns false if the lane must end.
+// recoverFromFailure waits after a failure and then reads the target's progress again. It returns false if the target
+// queue must end.
 func (l *targetQueue) recoverFromFailure(err error) bool {
 	for err != nil {
 		if l.ctx.Err() != nil {
@@ -123,7 +124,7 @@ func (l *targetQueue) recoverFromFailure(err error) bool {
 		if l.trouble == troubleLog {
 			l.w.cfg.Logger.Warn("cannot process queued events", "target", l.name, "range", l.o.g, "err", err)
 		}
-		// A first conflict is expected: another lane has moved the cursor.
+		// A first conflict is expected: another target queue has moved the cursor.
 		if (!errs.Is(err, errs.Conflict) || l.trouble > 1) && !retry.Sleep(l.ctx, retry.Delay(busyPoll, troubleMax, l.trouble)) {
 			return false
 		}
@@ -183,7 +184,7 @@ func (l *targetQueue) step() error {
 }
 
 // gather waits for more events if there are fewer than a page, because each page costs a request to the target and a
-// command in the range. An event after a pause is sent immediately. gather returns false if the lane must end.
+// command in the range. An event after a pause is sent immediately. gather returns false if the target queue must end.
 func (l *targetQueue) gather() bool {
 	rest := sendEvery - time.Since(l.sentAt)
 	if rest <= 0 || l.row.Queued >= pageEvents {
@@ -241,8 +242,8 @@ type sent struct {
 	whole bool // all events have been handled
 }
 
-// deliver sends pages until there are no more, the target fails, or other lanes should get their turn. A failing target
-// is not an error.
+// deliver sends pages until there are no more, the target fails, or other target queues should get their turn. A
+// failing target is not an error.
 func (l *targetQueue) deliver(p *pass) error {
 	until, cursor := time.Now().Add(slice), l.row.Cursor
 	b, err := l.fetch(p, cursor)

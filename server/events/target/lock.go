@@ -11,14 +11,14 @@ var ErrClosed = errors.New("the target is closed")
 // Lock gives one caller at a time access to the state of a target, until it is closed. Unlike with a mutex, waiting
 // ends with ctx.
 type Lock struct {
-	held   chan struct{} // has an element while a caller has the turn
-	closed bool          // protected by the turn
+	held   chan struct{} // has an element while a caller has the lock
+	closed bool          // protected by the lock
 }
 
-// NewLock returns a Turn that is free.
+// NewLock returns a Lock that is free.
 func NewLock() *Lock { return &Lock{held: make(chan struct{}, 1)} }
 
-// Acquire waits for the turn. The caller must release it with Give. Errors: ctx's, ErrClosed.
+// Acquire waits for the lock. The caller must release it with Release. Errors: ctx's, ErrClosed.
 func (t *Lock) Acquire(ctx context.Context) error {
 	select {
 	case t.held <- struct{}{}:
@@ -32,10 +32,10 @@ func (t *Lock) Acquire(ctx context.Context) error {
 	return nil
 }
 
-// Release releases the turn.
+// Release releases the lock.
 func (t *Lock) Release() { <-t.held }
 
-// Close waits for the turn, which the caller must release with Give. Afterwards, Take always fails.
+// Close waits for the lock, which the caller must release with Release. Afterwards, Acquire always fails.
 func (t *Lock) Close() {
 	t.held <- struct{}{}
 	t.closed = true

@@ -17,9 +17,9 @@ func (r *Rejected) Error() string { return fmt.Sprintf("rejected permanently: %v
 // Unwrap returns the cause.
 func (r *Rejected) Unwrap() error { return r.Err }
 
-// AmbiguousError reports that the destination rejected a message with an ambiguous error. Some destinations use this error
-// for problems of the message itself, and others for problems that are temporary or can be fixed, such as status 400
-// from web servers. Deliver finds out which one applies.
+// AmbiguousError reports that the destination rejected a message with an ambiguous error. Some destinations use this
+// error for problems of the message itself, and others for problems that are temporary or can be fixed, such as status
+// 400 from web servers. Deliver finds out which one applies.
 type AmbiguousError struct{ Err error }
 
 func (d *AmbiguousError) Error() string { return d.Err.Error() }

@@ -17,7 +17,7 @@ import (
 // Message is an event for a target. It is read-only.
 type Message struct {
 	// ID is the same whenever the same event is sent again, and unique to it, so that receivers can recognize repetitions.
-	// Brokers that drop repetitions get Once instead.
+	// Brokers that drop repetitions get DeduplicationID instead.
 	ID     string
 	Bucket string
 	Key    string // of the object, unchanged: any bytes. Brokers with partitions choose them by bucket and key
@@ -42,8 +42,8 @@ func (m *Message) ContentType() string {
 	return m.Type + "; charset=utf-8"
 }
 
-// DeduplicationID returns the ID of this delivery for brokers that drop duplicates. Repetitions of a message have the same ID, but
-// a replay has a different one. Otherwise, the broker would acknowledge a replay and then drop it.
+// DeduplicationID returns the ID of this delivery for brokers that drop duplicates. Repetitions of a message have the
+// same ID, but a replay has a different one. Otherwise, the broker would acknowledge a replay and then drop it.
 func (m *Message) DeduplicationID() string {
 	if m.Replay == "" {
 		return m.ID
@@ -57,8 +57,8 @@ type Target interface {
 	// Send delivers messages in order. It returns how many of them, starting with the first, the destination has
 	// acknowledged, which means that it has stored them as permanently as it stores anything. If these are not all
 	// messages, the error is the reason for the next one. It is a *Rejected if the destination will never accept that
-	// message, a *Doubtful if the response leaves that open, and a *Later if the destination names the time for the next
-	// attempt.
+	// message, an *AmbiguousError if the response leaves that open, and a *Later if the destination names the time for the
+	// next attempt.
 	//
 	// Send returns soon after ctx ends. It uses no memory that grows while the destination is unavailable. After a
 	// rejection that is not permanent, it does not keep the connection, because a new one may lead to a server that can

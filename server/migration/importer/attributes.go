@@ -52,7 +52,7 @@ func attributesOf(h http.Header) *metapb.Attributes {
 	switch {
 	case h.Get(customerHeader+"Algorithm") != "":
 		a.Encryption = &metapb.Encryption{Mode: metapb.Encryption_SSE_C}
-	case h.Get(encryptionHeader) != "": // see objects.Arrival
+	case h.Get(encryptionHeader) != "": // see objects.ImportWriter
 		a.Encryption = &metapb.Encryption{Mode: metapb.Encryption_SSE_S3}
 	}
 	return a

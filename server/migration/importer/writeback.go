@@ -35,8 +35,8 @@ func writeBackRule(bucket string, there metapb.Versioning, removals bool) *metap
 	return rule
 }
 
-// GuardWrite implements s3dest.Guard. It allows only writes that destroy nothing in the old store, except a null version
-// that cairn has copied or that a client has replaced.
+// GuardWrite implements s3dest.Guard. It allows only writes that destroy nothing in the old store, except a null
+// version that cairn has copied or that a client has replaced.
 func (s *Service) GuardWrite(ctx context.Context, w *s3dest.Write) error {
 	w.Describe = s.hasFormat4()
 	return forSender(s.guard(ctx, w))

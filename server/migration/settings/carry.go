@@ -1,5 +1,5 @@
-// Package settings brings the users and bucket settings of another store into cairn, and says what cannot come. It sends
-// only GET requests to that store.
+// Package settings brings the users and bucket settings of another store into cairn, and says what cannot come. It
+// sends only GET requests to that store.
 //
 // It keeps no state. Each user, group, policy and setting is created in one step, and only if cairn does not have it.
 // So a call can be repeated after a crash. It overwrites nothing, but creates again what an operator has deleted only

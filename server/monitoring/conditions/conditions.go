@@ -3,8 +3,8 @@
 // 'cairn status', alarms, the metric cairn_condition, the Prometheus rules in packaging/monitoring and the table in
 // docs/monitoring.md. The last two are generated: go test ./server/monitoring/conditions -update.
 //
-// A new condition needs a row here, and a state in test/integration/conditions that follows its advice. If only the node itself can
-// detect it, it also needs a status.Trouble of the same name (see troublesHere in package core).
+// A new condition needs a row here, and a state in test/integration/conditions that follows its advice. If only the
+// node itself can detect it, it also needs a status.Trouble of the same name (see troublesHere in package core).
 package conditions
 
 import (
@@ -51,11 +51,11 @@ type found struct {
 type View struct {
 	Status       *status.Status
 	Events       *status.Events // of the whole store; nil: only the part in Status
-	CapacityDays int            // there is a condition if the free space lasts for fewer days; 0: RoomDays
+	CapacityDays int            // there is a condition if the free space lasts for fewer days; 0: CapacityDays
 	Now          time.Time
 }
 
-// CapacityDays is the default of View.RoomDays.
+// CapacityDays is the default of View.CapacityDays.
 const CapacityDays = 14
 
 // Of returns the current conditions, the most severe first.

@@ -187,7 +187,7 @@ func drivesFailing(v *View) []found {
 	})(v)
 }
 
-func drivesRotten(v *View) []found {
+func drivesCorrupt(v *View) []found {
 	used := 0
 	for i := range v.Status.Drives {
 		if v.Status.Drives[i].State == "active" {

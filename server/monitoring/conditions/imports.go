@@ -7,8 +7,8 @@ import (
 	"cairn/server/status"
 )
 
-// ofImport returns the conditions of an import from another store.
-func ofImport() []Row {
+// importConditions returns the conditions of an import from another store.
+func importConditions() []Row {
 	return []Row{{
 		Name: "import-waiting", Severity: status.Warning, After: 5 * time.Minute,
 		When:  "the old store is unreachable or rejects the requests of an import",

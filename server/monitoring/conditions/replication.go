@@ -7,34 +7,34 @@ import (
 	"cairn/server/status"
 )
 
-// ofReplication returns the conditions of sites. Each exists once for a site, however many buckets it affects.
-func ofReplication() []Row {
+// replicationConditions returns the conditions of sites. Each exists once for a site, however many buckets it affects.
+func replicationConditions() []Row {
 	return []Row{{
 		Name: "replication-interrupted", Severity: status.Warning, After: 5 * time.Minute,
 		When:  "a site is unreachable or rejects replication, because of its credentials, permissions, clock or versioning",
 		Title: "Replication to site %s is interrupted",
-		find: ofSites(func(r *status.Replication) bool { return r.Error != "" }, func(r *status.Replication, f *found) {
+		find: findSites(func(r *status.Replication) bool { return r.Error != "" }, func(r *status.Replication, f *found) {
 			f.text, f.since = fmt.Sprintf("Changes of the bucket %s stay queued: %s", r.Bucket, r.Error), &r.ErrorSince
 		}),
 	}, {
 		Name: "replication-lag", Severity: status.Warning, After: time.Minute,
 		When:  "a change has not reached a site after 15 minutes, or after the threshold of its rule",
 		Title: "Replication to site %s is late",
-		find: ofSites(func(r *status.Replication) bool { return r.Late() && r.Error == "" }, func(r *status.Replication, f *found) {
+		find: findSites(func(r *status.Replication) bool { return r.Late() && r.Error == "" }, func(r *status.Replication, f *found) {
 			f.text = fmt.Sprintf("Changes of the bucket %s have waited longer than the threshold (%.0f min). Check the network and the site's bandwidth limit. 'cairn replication status %[1]s' shows what is left", r.Bucket, r.Threshold().Minutes())
 		}),
 	}, {
 		Name: "replication-failed", Severity: status.Warning, After: 10 * time.Minute,
 		When:  "a site has rejected some versions, or they cannot be read",
 		Title: "Some versions cannot be replicated to site %s",
-		find: ofSites(func(r *status.Replication) bool { return r.Failed > 0 }, func(r *status.Replication, f *found) {
+		find: findSites(func(r *status.Replication) bool { return r.Failed > 0 }, func(r *status.Replication, f *found) {
 			f.text = fmt.Sprintf("'cairn replication status %s' lists them with the reasons. cairn retries them: remove the cause. This store may have their only copy", r.Bucket)
 		}),
 	}, {
 		Name: "replication-differs", Severity: status.Warning,
 		When:  "a comparison found versions that a site lacks, or has in a different state",
 		Title: "Site %s differs from this store",
-		find: ofSites((*status.Replication).Differs, func(r *status.Replication, f *found) {
+		find: findSites((*status.Replication).Differs, func(r *status.Replication, f *found) {
 			f.text, f.since = fmt.Sprintf("'cairn replication verify %s' lists the differences and what to do. The alarm ends when a comparison no longer finds them", r.Bucket), &r.Comparison.At
 		}),
 	}, {
@@ -74,9 +74,9 @@ func mirrorProblem(v *View) []found {
 	return nil
 }
 
-// ofSites returns a function that finds the sites with a destination for which is returns true. The first one describes
-// the condition.
-func ofSites(is func(*status.Replication) bool, describe func(*status.Replication, *found)) func(*View) []found {
+// findSites returns a function that finds the sites with a destination for which is returns true. The first one
+// describes the condition.
+func findSites(is func(*status.Replication) bool, describe func(*status.Replication, *found)) func(*View) []found {
 	return func(v *View) (all []found) {
 		affected := map[string]int{}
 		for i := range v.Status.Replication {

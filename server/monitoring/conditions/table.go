@@ -9,7 +9,7 @@ import (
 
 // Table returns all conditions, in the order of the manual.
 func Table() []Row {
-	return slices.Concat(ofData(), ofKeys(), ofNodes(), ofDisks(), ofReplication(), ofImport())
+	return slices.Concat(ofData(), ofKeys(), ofNodes(), ofDisks(), replicationConditions(), importConditions())
 }
 
 // ofData returns the conditions of objects and metadata.
@@ -207,7 +207,7 @@ func ofDisks() []Row {
 		Title: "Drive %s damages data",
 		Do:    "cairn rebuilds the damaged shards. 'cairn drive retire %s' moves its data to other drives. Then replace the disk",
 		Rules: []Rule{{Alert: "CairnDriveFails"}},
-		find:  drivesRotten,
+		find:  drivesCorrupt,
 	}, {
 		Name: "disk-failing", Severity: status.Warning,
 		When:  "a disk reports that it is failing (SMART)",

@@ -25,7 +25,7 @@ type statusCollector struct {
 	pgs                                     *prometheus.Desc
 	proof, dirty, repair, repaired, garbage *prometheus.Desc
 	garbageAge, leftover                    *prometheus.Desc
-	liftObjects, liftBytes                  *prometheus.Desc
+	reencodeObjects, reencodeBytes          *prometheus.Desc
 	damage                                  damageDescs
 	protection                              protectionDescs
 	moves                                   moveDescs
@@ -45,37 +45,37 @@ func newStatusCollector(look func(context.Context) (status.Status, error)) *stat
 		return prometheus.NewDesc("cairn_"+name, help, labels, nil)
 	}
 	return &statusCollector{
-		look:        look,
-		up:          d("status_up", "1 if this scrape could read the status that the other gauges come from."),
-		ready:       d("ready", "1 if reads and writes are served."),
-		info:        d("info", "Always 1; the labels identify the software.", "version", "store", "node"),
-		buckets:     d("buckets", "Buckets in the store."),
-		objects:     d("objects", "Current objects in the store."),
-		objectBytes: d("object_bytes", "Bytes of the current objects, as users count them."),
-		driveUp:     d("drive_up", "1 if the drive is active.", "drive", "node", "zone", "path"),
-		driveBytes:  d("drive_bytes", "Bytes of the drive: total and free of its file system, live and dead of its shards.", "drive", "node", "zone", "path", "kind"),
-		driveShards: d("drive_shards", "Shards on the drive.", "drive", "node", "zone", "path"),
-		full:        d("drive_below_reserve", "1 if the drive is so full that it takes only removals.", "drive", "node", "zone", "path"),
-		driveSlow:   d("drive_slow", "1 if the drive is much slower than its peers, and is therefore used last.", "drive", "node", "zone", "path"),
-		driveTakes:  d("drive_probe_seconds", "Time that a small read or write takes now on a drive that is used.", "drive", "node", "zone", "path", "kind"),
-		zoneUp:      d("zone_drives", "Drives of the zone by state.", "zone", "state"),
-		leader:      d("raft_has_leader", "1 if the group has a leader.", "group", "role"),
-		term:        d("raft_term", "Term of the group.", "group", "role"),
-		voters:      d("raft_voters", "Voters of the group.", "group", "role"),
-		applied:     d("raft_applied_index", "Last entry that a replica applied.", "group", "replica", "zone"),
-		pgs:         d("placement_groups", "Placement groups by state.", "class", "scheme", "state"),
-		proof:       d("zone_rule_ok", "1 if the audit of all placement groups proved that no zone holds more shards than the code can lose."),
-		dirty:       d("dirty_slots", "Drives in placement groups that lack shards and are being filled."),
-		repair:      d("repair_queue", "Chunks known to lack a shard."),
-		repaired:    d("repaired_shards_total", "Shards rebuilt since the start."),
-		garbage:     d("garbage_queue", "Removed writes whose chunks still take space."),
-		garbageAge:  d("garbage_oldest_seconds", "Age of the oldest of them."),
-		leftover:    d("leftover_bytes", "Bytes of moved data that their previous drives have not reclaimed yet."),
-		liftObjects: d("lift_objects", "Objects, or parts of them, that are in the layout of an earlier set of drives and have not been rewritten yet."),
-		liftBytes:   d("lift_bytes", "Bytes of them."),
-		condition:   d("condition", "1 for each thing that is wrong now, as docs/monitoring.md lists them; 0 without a subject if there is none of the kind.", "condition", "subject"),
-		damage:      newDamageDescs(d),
-		protection:  newProtectionDescs(d),
+		look:            look,
+		up:              d("status_up", "1 if this scrape could read the status that the other gauges come from."),
+		ready:           d("ready", "1 if reads and writes are served."),
+		info:            d("info", "Always 1; the labels identify the software.", "version", "store", "node"),
+		buckets:         d("buckets", "Buckets in the store."),
+		objects:         d("objects", "Current objects in the store."),
+		objectBytes:     d("object_bytes", "Bytes of the current objects, as users count them."),
+		driveUp:         d("drive_up", "1 if the drive is active.", "drive", "node", "zone", "path"),
+		driveBytes:      d("drive_bytes", "Bytes of the drive: total and free of its file system, live and dead of its shards.", "drive", "node", "zone", "path", "kind"),
+		driveShards:     d("drive_shards", "Shards on the drive.", "drive", "node", "zone", "path"),
+		full:            d("drive_below_reserve", "1 if the drive is so full that it takes only removals.", "drive", "node", "zone", "path"),
+		driveSlow:       d("drive_slow", "1 if the drive is much slower than its peers, and is therefore used last.", "drive", "node", "zone", "path"),
+		driveTakes:      d("drive_probe_seconds", "Time that a small read or write takes now on a drive that is used.", "drive", "node", "zone", "path", "kind"),
+		zoneUp:          d("zone_drives", "Drives of the zone by state.", "zone", "state"),
+		leader:          d("raft_has_leader", "1 if the group has a leader.", "group", "role"),
+		term:            d("raft_term", "Term of the group.", "group", "role"),
+		voters:          d("raft_voters", "Voters of the group.", "group", "role"),
+		applied:         d("raft_applied_index", "Last entry that a replica applied.", "group", "replica", "zone"),
+		pgs:             d("placement_groups", "Placement groups by state.", "class", "scheme", "state"),
+		proof:           d("zone_rule_ok", "1 if the audit of all placement groups proved that no zone holds more shards than the code can lose."),
+		dirty:           d("dirty_slots", "Drives in placement groups that lack shards and are being filled."),
+		repair:          d("repair_queue", "Chunks known to lack a shard."),
+		repaired:        d("repaired_shards_total", "Shards rebuilt since the start."),
+		garbage:         d("garbage_queue", "Removed writes whose chunks still take space."),
+		garbageAge:      d("garbage_oldest_seconds", "Age of the oldest of them."),
+		leftover:        d("leftover_bytes", "Bytes of moved data that their previous drives have not reclaimed yet."),
+		reencodeObjects: d("lift_objects", "Objects, or parts of them, that are in the layout of an earlier set of drives and have not been rewritten yet."),
+		reencodeBytes:   d("lift_bytes", "Bytes of them."),
+		condition:       d("condition", "1 for each thing that is wrong now, as docs/monitoring.md lists them; 0 without a subject if there is none of the kind.", "condition", "subject"),
+		damage:          newDamageDescs(d),
+		protection:      newProtectionDescs(d),
 
 		certificates: newCertificateDesc(d),
 		lifecycle:    newLifecycleDescs(d),
@@ -158,8 +158,8 @@ func (c *statusCollector) Collect(ch chan<- prometheus.Metric) {
 	gauge(c.proof, yes(s.Proof.OK))
 	gauge(c.dirty, float64(s.Redundancy.DirtySlots))
 	gauge(c.repair, float64(s.Redundancy.RepairQueue))
-	gauge(c.liftObjects, float64(s.Redundancy.ReencodeObjects))
-	gauge(c.liftBytes, float64(s.Redundancy.ReencodeBytes))
+	gauge(c.reencodeObjects, float64(s.Redundancy.ReencodeObjects))
+	gauge(c.reencodeBytes, float64(s.Redundancy.ReencodeBytes))
 	ch <- prometheus.MustNewConstMetric(c.repaired, prometheus.CounterValue, float64(s.Redundancy.Repaired))
 	gauge(c.garbage, float64(s.Redundancy.GarbageQueue))
 	gauge(c.leftover, float64(s.Redundancy.LeftoverBytes))

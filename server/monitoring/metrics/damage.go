@@ -8,8 +8,8 @@ import (
 
 // damageDescs describes the metrics of lost and damaged data, and of scrub.
 type damageDescs struct {
-	whole, lost, damaged, unreadable, rotten *prometheus.Desc
-	scrubEnded, scrubShards                  *prometheus.Desc
+	whole, lost, damaged, unreadable, corrupt *prometheus.Desc
+	scrubEnded, scrubShards                   *prometheus.Desc
 }
 
 func newDamageDescs(d func(name, help string, labels ...string) *prometheus.Desc) damageDescs {
@@ -18,7 +18,7 @@ func newDamageDescs(d func(name, help string, labels ...string) *prometheus.Desc
 		lost:        d("lost_objects", "Objects known to have lost so many shards that they cannot be read completely."),
 		damaged:     d("damaged_shards", "Shards found missing or corrupt and not repaired yet, excluding the repair queue and drives being rebuilt."),
 		unreadable:  d("unreadable_placement_groups", "Placement groups in use with fewer drives up than reading needs: requests for some objects return 503."),
-		rotten:      d("drive_rotten_shards", "Different shards found damaged on the drive, repaired or not; it stops at 64.", "drive", "node", "zone", "path"),
+		corrupt:     d("drive_rotten_shards", "Different shards found damaged on the drive, repaired or not; it stops at 64.", "drive", "node", "zone", "path"),
 		scrubEnded:  d("scrub_last_pass_timestamp_seconds", "When the node's latest pass of scrub ended; 0 if none did.", "node"),
 		scrubShards: d("scrub_last_pass_shards", "Shards that the node's latest pass of scrub read, found bad, and repaired.", "node", "result"),
 	}
@@ -34,7 +34,7 @@ func (m *damageDescs) collect(ch chan<- prometheus.Metric, s *status.Status) {
 	gauge(m.damaged, float64(r.DamagedShards))
 	gauge(m.unreadable, float64(r.Unreadable))
 	for _, d := range s.Drives {
-		gauge(m.rotten, float64(d.CorruptShards), d.ID, nodeLabel(&d), d.Zone, d.Path)
+		gauge(m.corrupt, float64(d.CorruptShards), d.ID, nodeLabel(&d), d.Zone, d.Path)
 	}
 	for _, p := range r.Scrub {
 		ended := 0.0

@@ -9,9 +9,9 @@ import (
 )
 
 // SetAside returns what all nodes have set aside, by node. Only the nodes of a cluster are named.
-func SetAside(looks map[cluster.NodeID]*NodeReport, inCluster bool) (all []status.SetAside) {
-	for _, node := range slices.Sorted(maps.Keys(looks)) {
-		for _, a := range looks[node].SetAside {
+func SetAside(reports map[cluster.NodeID]*NodeReport, inCluster bool) (all []status.SetAside) {
+	for _, node := range slices.Sorted(maps.Keys(reports)) {
+		for _, a := range reports[node].SetAside {
 			if inCluster {
 				a.Node = string(node)
 			}

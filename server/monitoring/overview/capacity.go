@@ -16,9 +16,9 @@ import (
 	"cairn/storage/repair"
 )
 
-// CapacityForecaster is the worker that records for a week how much space of the drives was used, to estimate when they will be
-// full. Every node does this with what it learns about all drives, so that any of them can report it, no matter which
-// one leads.
+// CapacityForecaster is the worker that records for a week how much space of the drives was used, to estimate when they
+// will be full. Every node does this with what it learns about all drives, so that any of them can report it, no matter
+// which one leads.
 type CapacityForecaster struct {
 	Topology func() *cluster.Topology
 	Spaces   func() *placement.Spaces
@@ -27,12 +27,12 @@ type CapacityForecaster struct {
 	mu       struct {
 		sync.Mutex
 		loaded bool
-		taken  []taken // oldest first
+		taken  []usageSample // oldest first
 	}
 }
 
-// taken is the used space at one time.
-type taken struct {
+// usageSample is the used space at one time.
+type usageSample struct {
 	At     int64            `json:"at"` // Unix, seconds
 	Drives uint64           `json:"drives"`
 	Moving bool             `json:"moving,omitempty"` // data was being moved, and was on two drives meanwhile
@@ -60,9 +60,9 @@ const (
 )
 
 const (
-	takenDay   = 24 * time.Hour // of older records, one an hour is kept
-	takenFor   = 7 * takenDay
-	takenLeast = time.Hour // no estimate before that
+	day             = 24 * time.Hour // of older records, one an hour is kept
+	sampleRetention = 7 * day
+	sampleSpanMin   = time.Hour // no estimate before that
 )
 
 // Name implements worker.Worker.
@@ -81,7 +81,7 @@ func (w *CapacityForecaster) Step(context.Context) (int64, bool, error) {
 	if n := len(w.mu.taken); n > 0 && cluster.Ago(time.Unix(w.mu.taken[n-1].At, 0), now) < CapacityInterval/2 {
 		return 0, false, nil
 	}
-	w.mu.taken = thin(append(w.mu.taken, takenNow(t, *spaces, now)), now)
+	w.mu.taken = downsample(append(w.mu.taken, sampleUsage(t, *spaces, now)), now)
 	b, err := json.Marshal(w.mu.taken)
 	if err == nil {
 		err = w.File.Save(b)
@@ -97,11 +97,11 @@ func (w *CapacityForecaster) load() {
 	if b, err := w.File.Load(); err != nil || json.Unmarshal(b, &w.mu.taken) != nil {
 		w.mu.taken = nil // start over
 	}
-	w.mu.taken = slices.DeleteFunc(w.mu.taken, func(s taken) bool { return s.At > w.Now().Unix() })
+	w.mu.taken = slices.DeleteFunc(w.mu.taken, func(s usageSample) bool { return s.At > w.Now().Unix() })
 }
 
-func takenNow(t *cluster.Topology, spaces placement.Spaces, now time.Time) taken {
-	s := taken{At: now.Unix(), Used: map[string]int64{}, Moving: len(plan.Outgrown(t)) > 0}
+func sampleUsage(t *cluster.Topology, spaces placement.Spaces, now time.Time) usageSample {
+	s := usageSample{At: now.Unix(), Used: map[string]int64{}, Moving: len(plan.Outgrown(t)) > 0}
 	drives := fnv.New64a()
 	for _, d := range t.SortedDrives() {
 		if space := spaces[d.ID]; space.Total > 0 && d.State == cluster.DriveActive && d.HoldsShards() {
@@ -117,12 +117,12 @@ func takenNow(t *cluster.Topology, spaces placement.Spaces, now time.Time) taken
 	return s
 }
 
-// thin removes records that are too old, or too close together.
-func thin(all []taken, now time.Time) []taken {
+// downsample removes records that are too old, or too close together.
+func downsample(all []usageSample, now time.Time) []usageSample {
 	last := int64(0)
-	return slices.DeleteFunc(all, func(s taken) bool {
+	return slices.DeleteFunc(all, func(s usageSample) bool {
 		age := now.Sub(time.Unix(s.At, 0))
-		if age > takenFor || age > takenDay && s.At-last < int64((time.Hour-CapacityInterval/2).Seconds()) {
+		if age > sampleRetention || age > day && s.At-last < int64((time.Hour-CapacityInterval/2).Seconds()) {
 			return true
 		}
 		last = s.At
@@ -150,25 +150,25 @@ func (w *CapacityForecaster) TimeToFull() *status.CapacityForecast {
 	now := w.Now()
 	var first *status.CapacityForecast
 	for a, bytes := range free {
-		for _, window := range []time.Duration{takenDay, takenFor} {
-			grown, over := grew(w.mu.taken, a.key(), now.Add(-window))
-			if over < takenLeast || grown <= 2*coarse[a] {
+		for _, window := range []time.Duration{day, sampleRetention} {
+			grown, over := usageGrowth(w.mu.taken, a.key(), now.Add(-window))
+			if over < sampleSpanMin || grown <= 2*coarse[a] {
 				continue
 			}
 			rate := float64(grown) / over.Seconds()
-			left := min(float64(bytes)/rate, forecastMost.Seconds())
+			left := min(float64(bytes)/rate, forecastMax.Seconds())
 			until := now.Add(time.Duration(left * float64(time.Second))).UTC().Truncate(time.Minute)
 			if first == nil || until.Before(first.Until) {
-				first = &status.CapacityForecast{Until: until, Zone: a.zone, Medium: a.medium, Free: bytes, PerDay: int64(rate * takenDay.Seconds())}
+				first = &status.CapacityForecast{Until: until, Zone: a.zone, Medium: a.medium, Free: bytes, PerDay: int64(rate * day.Seconds())}
 			}
 		}
 	}
 	return first
 }
 
-// grew returns how much the used space of an area has grown since a given time, and how long that took. It counts only
-// intervals in which the drives stayed the same and no data was moved.
-func grew(all []taken, key string, since time.Time) (bytes int64, over time.Duration) {
+// usageGrowth returns how much the used space of an area has grown since a given time, and how long that took. It
+// counts only intervals in which the drives stayed the same and no data was moved.
+func usageGrowth(all []usageSample, key string, since time.Time) (bytes int64, over time.Duration) {
 	for i := 1; i < len(all); i++ {
 		a, b := &all[i-1], &all[i]
 		if a.At >= since.Unix() && a.Drives == b.Drives && !a.Moving && !b.Moving {

@@ -103,7 +103,7 @@ func layoutSurvives(t *cluster.Topology, pg *cluster.PG) placement.Survival {
 // metadataSurvives returns which failures all groups survive while all their voters are up. Like the plan of a class,
 // that does not change during an outage.
 func metadataSurvives(t *cluster.Topology) placement.Survival {
-	var least *placement.Survival
+	var weakest *placement.Survival
 	for _, g := range t.Groups {
 		var voters []cluster.Drive
 		for _, r := range g.Replicas {
@@ -114,19 +114,19 @@ func metadataSurvives(t *cluster.Topology) placement.Survival {
 			}
 		}
 		s := placement.VotersSurvive(voters, placement.HasPairs(t))
-		if least != nil {
-			s = least.And(s)
+		if weakest != nil {
+			s = weakest.And(s)
 		}
-		least = &s
+		weakest = &s
 	}
-	if least == nil {
+	if weakest == nil {
 		return placement.VotersSurvive(nil, false)
 	}
-	return *least
+	return *weakest
 }
 
-// IsClassRelevant reports whether a class is the default one or contains something. Of the classes that share their placement
-// groups, only one matters.
+// IsClassRelevant reports whether a class is the default one or contains something. Of the classes that share their
+// placement groups, only one matters.
 func IsClassRelevant(p *status.Plan, u *status.Usage) bool {
 	class := storage.StorageClass(p.Class)
 	if class == storage.Standard {
@@ -134,14 +134,15 @@ func IsClassRelevant(p *status.Plan, u *status.Usage) bool {
 	}
 	for _, k := range u.Classes {
 		if k.Class == p.Class && k.Objects+k.Versions+k.Uploads > 0 {
-			return class == placement.SameTarget(class) || !shares(placement.SameTarget(class), u)
+			return class == placement.SameTarget(class) || !representsSharedGroups(placement.SameTarget(class), u)
 		}
 	}
 	return false
 }
 
-// shares reports whether a class contains something, so that it stands for the classes with the same target.
-func shares(class storage.StorageClass, u *status.Usage) bool {
+// representsSharedGroups reports whether a class contains something, so that it stands for the classes with the same
+// target.
+func representsSharedGroups(class storage.StorageClass, u *status.Usage) bool {
 	for _, k := range u.Classes {
 		if k.Class == string(class) && k.Objects+k.Versions+k.Uploads > 0 {
 			return true

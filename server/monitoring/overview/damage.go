@@ -37,13 +37,13 @@ type LostChunk struct {
 
 // AddDamage adds the damage that the nodes know of to the status, and what is not known. It decides whether the data
 // is healthy, so AddMoves comes first.
-func AddDamage(t *cluster.Topology, looks map[cluster.NodeID]*NodeReport, names func(storage.BucketID) string, s *status.Status) {
+func AddDamage(t *cluster.Topology, reports map[cluster.NodeID]*NodeReport, names func(storage.BucketID) string, s *status.Status) {
 	r := &s.Redundancy
 	shards, rot, lost := map[uint64]bool{}, map[string]map[uint32]bool{}, map[string]LostChunk{}
 	var verified, counted time.Time // by checks that covered the current drives
 	scrubbed := true
 	drives := repair.DrivesOf(t)
-	for id, l := range looks {
+	for id, l := range reports {
 		d := l.Damage
 		if l.Lost != "" {
 			r.NotKnown = append(r.NotKnown, fmt.Sprintf("whether the drives of node %s are intact: the node does not respond", id))
@@ -86,7 +86,7 @@ func AddDamage(t *cluster.Topology, looks map[cluster.NodeID]*NodeReport, names 
 		}
 	}
 	r.DamagedShards, r.LostObjects = max(int64(len(shards)), withoutFile), int64(len(lost))
-	nameLost(lost, names, r)
+	listLostObjects(lost, names, r)
 	for i := range s.Drives {
 		if d := &s.Drives[i]; len(rot[d.ID]) > 0 {
 			if d.CorruptShards = int64(len(rot[d.ID])); d.CorruptShards >= conditions.ManyCorruptShards && d.Trouble == "" {
@@ -94,9 +94,9 @@ func AddDamage(t *cluster.Topology, looks map[cluster.NodeID]*NodeReport, names 
 			}
 		}
 	}
-	r.Unreadable = unreadable(t, &s.Usage)
-	addFaults(looks, r)
-	working := addFailing(t, looks, s)
+	r.Unreadable = countUnavailableGroups(t, &s.Usage)
+	addFaults(reports, r)
+	working := addFailing(t, reports, s)
 	switch {
 	case !verified.IsZero():
 		r.Checked = TimeOf(verified)
@@ -118,7 +118,7 @@ func AddDamage(t *cluster.Topology, looks map[cluster.NodeID]*NodeReport, names 
 
 // addFailing reports whether all drives with positions work. All other figures follow the topology, which records a
 // failure only later, so it adds those that the topology takes for active to what is not known.
-func addFailing(t *cluster.Topology, looks map[cluster.NodeID]*NodeReport, s *status.Status) (working bool) {
+func addFailing(t *cluster.Topology, reports map[cluster.NodeID]*NodeReport, s *status.Status) (working bool) {
 	placed := map[storage.DriveID]bool{}
 	for _, pg := range t.PGs {
 		for _, id := range pg.Drives {
@@ -130,7 +130,7 @@ func addFailing(t *cluster.Topology, looks map[cluster.NodeID]*NodeReport, s *st
 		if !placed[d.ID] {
 			continue
 		}
-		l, id := looks[d.Node], d.ID.String()
+		l, id := reports[d.Node], d.ID.String()
 		switch {
 		case d.State != cluster.DriveActive:
 			working = false
@@ -144,16 +144,16 @@ func addFailing(t *cluster.Topology, looks map[cluster.NodeID]*NodeReport, s *st
 }
 
 // addFaults adds problems that do not concern shards.
-func addFaults(looks map[cluster.NodeID]*NodeReport, r *status.Redundancy) {
+func addFaults(reports map[cluster.NodeID]*NodeReport, r *status.Redundancy) {
 	var found []*FindingsReport
-	for _, id := range slices.Sorted(maps.Keys(looks)) {
-		l := looks[id]
+	for _, id := range slices.Sorted(maps.Keys(reports)) {
+		l := reports[id]
 		r.Faults = append(r.Faults, l.DamagedMetadata...)
 		if found = append(found, l.Found); l.Keys != "" {
 			r.Faults = append(r.Faults, status.Problem{Kind: verify.KindKeys, Node: string(id), Detail: fmt.Sprintf("node %s cannot read encrypted data: %s", id, l.Keys)})
 		}
 	}
-	addFound(found, r)
+	addFindings(found, r)
 }
 
 func latest(a, b time.Time) time.Time {
@@ -163,10 +163,10 @@ func latest(a, b time.Time) time.Time {
 	return a
 }
 
-// lostNamed is the maximum number of lost objects that a status names.
-const lostNamed = 100
+// lostListedMax is the maximum number of lost objects that a status names.
+const lostListedMax = 100
 
-func nameLost(lost map[string]LostChunk, names func(storage.BucketID) string, r *status.Redundancy) {
+func listLostObjects(lost map[string]LostChunk, names func(storage.BucketID) string, r *status.Redundancy) {
 	if len(lost) == 0 {
 		return
 	}
@@ -180,13 +180,13 @@ func nameLost(lost map[string]LostChunk, names func(storage.BucketID) string, r 
 	slices.SortFunc(r.Lost, func(a, b status.LostObject) int {
 		return cmp.Or(cmp.Compare(a.Bucket, b.Bucket), cmp.Compare(a.Key, b.Key))
 	})
-	r.Lost = r.Lost[:min(len(r.Lost), lostNamed)]
+	r.Lost = r.Lost[:min(len(r.Lost), lostListedMax)]
 }
 
-// unreadable returns the number of placement groups that have fewer drives up than a read needs, but would have enough
-// if all drives returned that still can. It counts only classes in which something is stored. Data that permanently
-// lacks drives is lost, and is counted object by object.
-func unreadable(t *cluster.Topology, u *status.Usage) (n int) {
+// countUnavailableGroups returns the number of placement groups that have fewer drives up than a read needs, but would
+// have enough if all drives returned that still can. It counts only classes in which something is stored. Data that
+// permanently lacks drives is lost, and is counted object by object.
+func countUnavailableGroups(t *cluster.Topology, u *status.Usage) (n int) {
 	used := classesInUse(u)
 	for _, pg := range t.PGs {
 		up, away := 0, 0

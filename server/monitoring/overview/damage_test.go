@@ -25,10 +25,10 @@ func TestDamageOfAllNodes(t *testing.T) {
 		d.Drives, d.Scrub.Node, d.Scrub.Ended = repair.DrivesOf(top), name, &now
 		return &NodeReport{Damage: &d}
 	}
-	see := func(looks map[cluster.NodeID]*NodeReport) (status.Redundancy, status.Drive) {
+	see := func(reports map[cluster.NodeID]*NodeReport) (status.Redundancy, status.Drive) {
 		s := status.Status{Drives: []status.Drive{{ID: drive.String()}}}
 		s.Redundancy.AtRisk = &status.Risk{}
-		AddDamage(top, looks, nil, &s)
+		AddDamage(top, reports, nil, &s)
 		return s.Redundancy, s.Drives[0]
 	}
 	a := node("a", DamageReport{Counted: earlier})

@@ -16,8 +16,8 @@ import (
 // DiskHealthInterval is how soon disks of new drives are queried for their health.
 const DiskHealthInterval = 30 * time.Second
 
-// disksAgain is how soon all disks are queried again.
-const disksAgain = 10 * time.Minute
+// diskRefreshInterval is how soon all disks are queried again.
+const diskRefreshInterval = 10 * time.Minute
 
 // DiskHealth is the worker that remembers what the disks of this node's drives report about themselves. A disk may
 // respond late, so status never waits for one. The zero value is ready to use.
@@ -25,8 +25,8 @@ type DiskHealth struct {
 	// Read returns the disks below the file system of a device number; nil: those of this machine.
 	Read func(ctx context.Context, dev uint64) []status.Disk
 
-	asked time.Time                                // when all disks were queried
-	known atomic.Pointer[map[string][]status.Disk] // by the file systems of drives that status has shown; nil: not queried yet
+	queriedAt time.Time                                // when all disks were queried
+	known     atomic.Pointer[map[string][]status.Disk] // by the file systems of drives that status has shown; nil: not queried yet
 }
 
 // Name implements worker.Worker.
@@ -41,7 +41,7 @@ func (h *DiskHealth) Step(ctx context.Context) (int64, bool, error) {
 	if known == nil {
 		return 0, false, nil
 	}
-	all, asked := time.Since(h.asked) > disksAgain, int64(0)
+	all, asked := time.Since(h.queriedAt) > diskRefreshInterval, int64(0)
 	next := map[string][]status.Disk{}
 	for on, disks := range *known {
 		dev, err := strconv.ParseUint(on, 16, 64)
@@ -55,7 +55,7 @@ func (h *DiskHealth) Step(ctx context.Context) (int64, bool, error) {
 		next[on] = disks
 	}
 	if all {
-		h.asked = time.Now()
+		h.queriedAt = time.Now()
 	}
 	h.known.Store(&next)
 	return asked, false, nil

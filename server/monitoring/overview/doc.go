@@ -1,4 +1,4 @@
-// Package overview computes what the store reports about itself. Each node describes its own state in a Look. The
+// Package overview computes what the store reports about itself. Each node describes its own state in a NodeReport. The
 // functions here combine the topology and the looks of all nodes into the rows of package status, and the workers
 // remember what one look cannot show, such as rates and findings. Nothing here changes the store. Package core
 // collects the looks.

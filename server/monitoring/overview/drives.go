@@ -12,9 +12,9 @@ import (
 
 // Drives combines what all nodes report about their drives with what is recorded and remembered about the others.
 // unsure: recorded states may be outdated.
-func (f *Figures) Drives(t *cluster.Topology, looks map[cluster.NodeID]*NodeReport, unsure bool, now time.Time) (out []status.Drive) {
-	told := map[string]bool{}
-	for id, l := range looks {
+func (f *Figures) Drives(t *cluster.Topology, reports map[cluster.NodeID]*NodeReport, unsure bool, now time.Time) (out []status.Drive) {
+	seen := map[string]bool{}
+	for id, l := range reports {
 		for _, d := range l.Drives {
 			if d.ID != "" && t.Drives[DriveID(t, d.ID)].Node != id && len(t.Nodes) > 1 {
 				continue // it is recorded as another node's
@@ -25,14 +25,14 @@ func (f *Figures) Drives(t *cluster.Topology, looks map[cluster.NodeID]*NodeRepo
 			if l.Format < cluster.Format3 && !d.Slow {
 				d.Fault = d.Trouble // older releases don't tell them apart
 			}
-			told[d.ID] = true
+			seen[d.ID] = true
 			out = append(out, d)
 		}
 	}
 	for _, d := range t.SortedDrives() {
-		if !told[d.ID.String()] {
+		if !seen[d.ID.String()] {
 			row := status.Drive{ID: d.ID.String(), Node: string(d.Node), Zone: string(d.Zone), Path: d.Path, Label: string(d.Label), State: d.State.String()}
-			if l := looks[d.Node]; unsure && d.State != cluster.DriveRemoved || l != nil && l.Lost != "" && d.State == cluster.DriveActive {
+			if l := reports[d.Node]; unsure && d.State != cluster.DriveRemoved || l != nil && l.Lost != "" && d.State == cluster.DriveActive {
 				row.State = status.Unknown
 			}
 			if d.DownSinceMS != 0 && row.State != status.Unknown {

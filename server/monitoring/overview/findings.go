@@ -34,9 +34,9 @@ const FindingsBytes = 1 << 20
 
 const findingsMax = 50
 
-// tracked reports whether status knows about a kind of problem without the checks: package repair remembers damaged
+// isTracked reports whether status knows about a kind of problem without the checks: package repair remembers damaged
 // shards, and the state of drives and placement groups is in the topology.
-func tracked(kind string) bool {
+func isTracked(kind string) bool {
 	switch kind {
 	case verify.KindLost, verify.KindMissing, verify.KindCorrupt, verify.KindRepairing, verify.KindDrive, verify.KindZone, verify.KindUnreferenced, verify.KindWrongDrive:
 		return true
@@ -48,7 +48,7 @@ func tracked(kind string) bool {
 func (f *Findings) Set(began time.Time, problems []status.Problem) {
 	now := FindingsReport{At: began}
 	for _, p := range problems {
-		if p.Repaired || tracked(p.Kind) {
+		if p.Repaired || isTracked(p.Kind) {
 			continue
 		}
 		if len(now.Problems) == findingsMax {
@@ -80,10 +80,10 @@ func (f *Findings) Latest() *FindingsReport {
 	return &out
 }
 
-// addFound adds the problems of the latest check of all nodes. Each check covers the whole store.
-func addFound(looks []*FindingsReport, r *status.Redundancy) {
+// addFindings adds the problems of the latest check of all nodes. Each check covers the whole store.
+func addFindings(reports []*FindingsReport, r *status.Redundancy) {
 	var last *FindingsReport
-	for _, l := range looks {
+	for _, l := range reports {
 		if l != nil && (last == nil || l.At.After(last.At)) {
 			last = l
 		}

@@ -40,7 +40,7 @@ func TestForecast(t *testing.T) {
 				}
 				for done < all {
 					at := time.Since(began)
-					f.note(time.Now(), all-done)
+					f.record(time.Now(), all-done)
 					if done >= all/4 {
 						said = append(said, told{at, f.eta()})
 					}
@@ -53,8 +53,8 @@ func TestForecast(t *testing.T) {
 						t.Fatalf("after %v of %v: %v left", s.at, total, s.eta)
 					}
 				}
-				if len(said) < 10 || len(f.seen) > readingsMax {
-					t.Errorf("looked %d times, keeps %d", len(said), len(f.seen))
+				if len(said) < 10 || len(f.samples) > samplesMax {
+					t.Errorf("looked %d times, keeps %d", len(said), len(f.samples))
 				}
 			})
 		})
@@ -74,13 +74,13 @@ func TestForecastOfMoreWork(t *testing.T) {
 		if i >= 30 {
 			left += 500
 		}
-		f.note(now.Add(time.Duration(i)*time.Second), left)
+		f.record(now.Add(time.Duration(i)*time.Second), left)
 	}
 	if got := f.eta(); got < 85*time.Second || got > 100*time.Second {
 		t.Errorf("910 left at 10 a second: %v", got)
 	}
 	for i := range 60 {
-		f.note(now.Add(time.Duration(60+i)*time.Second), 910)
+		f.record(now.Add(time.Duration(60+i)*time.Second), 910)
 	}
 	if got := f.eta(); got != 0 {
 		t.Errorf("nothing has moved for a minute: %v", got)
@@ -92,7 +92,7 @@ func TestForecastIgnoresTheStart(t *testing.T) {
 	for _, lefts := range [][]float64{{100, 80, 72}, {100, 100, 100, 96, 88, 80, 72}} {
 		f, start := &forecast{}, time.Now()
 		for i, left := range lefts {
-			f.note(start.Add(time.Duration(i)*5*time.Second), left)
+			f.record(start.Add(time.Duration(i)*5*time.Second), left)
 		}
 		if got := f.eta().Round(time.Second); got != 45*time.Second {
 			t.Errorf("%v: %v", lefts, got)

@@ -11,18 +11,19 @@ import (
 	"cairn/storage/placement"
 )
 
-// groupLooks combines what all nodes report about the groups: each replica as its own node reports it, and leader and
-// term from the newest term.
-func groupLooks(t *cluster.Topology, looks map[cluster.NodeID]*NodeReport) []GroupReport {
+// mergeGroupReports combines what all nodes report about the groups: each replica as its own node reports it, and
+// leader and term from the newest term.
+func mergeGroupReports(t *cluster.Topology, reports map[cluster.NodeID]*NodeReport) []GroupReport {
 	all := map[cluster.GroupID]*GroupReport{}
 	for id, g := range t.Groups {
 		row := &GroupReport{ID: id}
 		for _, r := range g.Replicas {
-			row.Replicas = append(row.Replicas, ReplicaReport{ID: r.ID, Drive: r.Drive.String(), Voter: r.Voter, State: string(multiraft.ReplicaAway)})
+			row.Replicas = append(row.Replicas,
+				ReplicaReport{ID: r.ID, Drive: r.Drive.String(), Voter: r.Voter, State: string(multiraft.ReplicaAway)})
 		}
 		all[id] = row
 	}
-	for _, l := range looks {
+	for _, l := range reports {
 		for _, g := range l.Groups {
 			row := all[g.ID]
 			if row == nil {
@@ -61,12 +62,12 @@ func (g *GroupReport) add(seen *GroupReport) {
 }
 
 // Groups returns the status of all Raft groups.
-func Groups(t *cluster.Topology, looks map[cluster.NodeID]*NodeReport) (out []status.Group) {
+func Groups(t *cluster.Topology, reports map[cluster.NodeID]*NodeReport) (out []status.Group) {
 	byID := map[string]cluster.Drive{}
 	for id, d := range t.Drives {
 		byID[id.String()] = d
 	}
-	for _, g := range groupLooks(t, looks) {
+	for _, g := range mergeGroupReports(t, reports) {
 		row := status.Group{ID: uint64(g.ID), Role: "range", Leader: string(g.Leader), Term: g.Term}
 		if g.ID == cluster.SystemGroup {
 			row.Role = "system"
@@ -80,11 +81,11 @@ func Groups(t *cluster.Topology, looks map[cluster.NodeID]*NodeReport) (out []st
 				drives = append(drives, d)
 			}
 			if r.Err != "" {
-				row.Trouble = fmt.Sprintf("Its replica on %s has stopped: %s", place(string(d.Node), r.Drive), r.Err)
+				row.Trouble = fmt.Sprintf("Its replica on %s has stopped: %s", replicaLocation(string(d.Node), r.Drive), r.Err)
 			}
 		}
 		if g.Leader == "" {
-			row.Trouble = leaderless(&row)
+			row.Trouble = explainNoLeader(&row)
 		}
 		row.Survives = placement.VotersText(drives, placement.HasPairs(t))
 		out = append(out, row)
@@ -92,12 +93,12 @@ func Groups(t *cluster.Topology, looks map[cluster.NodeID]*NodeReport) (out []st
 	return out
 }
 
-// leaderless returns why a group may have no leader, and what to do.
-func leaderless(g *status.Group) string {
+// explainNoLeader returns why a group may have no leader, and what to do.
+func explainNoLeader(g *status.Group) string {
 	var away []string
 	for _, r := range g.Replicas {
 		if r.Voter && r.State == "not reached" {
-			away = append(away, place(r.Node, r.Drive))
+			away = append(away, replicaLocation(r.Node, r.Drive))
 		}
 	}
 	unreachable := len(away)
@@ -112,8 +113,8 @@ func leaderless(g *status.Group) string {
 	return fmt.Sprintf("It has no leader, because only %d of its %d voters can be reached. Bring back %s. After a permanent loss, 'cairn recover' shows how to continue", g.Voters-unreachable, g.Voters, places)
 }
 
-// place returns where a replica is, for operators.
-func place(node, drive string) string {
+// replicaLocation returns where a replica is, for operators.
+func replicaLocation(node, drive string) string {
 	if node == "" || node == "node-1" {
 		return "drive " + drive[:min(len(drive), 8)]
 	}

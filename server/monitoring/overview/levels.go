@@ -67,8 +67,8 @@ func hardwareOf(t *cluster.Topology, s *status.Status, spaces placement.Spaces, 
 	return h, nil
 }
 
-// with returns the levels after an operator has chosen one for a class, or for the store if class is "".
-func (h *hardware) with(class storage.StorageClass, l cluster.Level) cluster.Protection {
+// withLevel returns the levels after an operator has chosen one for a class, or for the store if class is "".
+func (h *hardware) withLevel(class storage.StorageClass, l cluster.Level) cluster.Protection {
 	if class == "" && l.Mode == cluster.LevelAuto {
 		l = plan.LimitToMedium(h.topology.Protection, placement.AutoLevel(h.homes, h.sizes), h.homes)
 	}
@@ -161,11 +161,11 @@ func (h *hardware) alternatives(class storage.StorageClass) (all []status.Outcom
 	}
 	shown := cmp.Or(class, storage.Standard)
 	for _, l := range levels {
-		p := h.with(class, l)
+		p := h.withLevel(class, l)
 		if class == "" {
 			p.Classes = nil
 		}
-		if h.obstacle(p, shown) == nil && h.displacement(h.with(class, l)) == "" {
+		if h.obstacle(p, shown) == nil && h.displacement(h.withLevel(class, l)) == "" {
 			o := h.outcome(p, shown)
 			o.Level = l.String()
 			all = append(all, o)
@@ -177,11 +177,11 @@ func (h *hardware) alternatives(class storage.StorageClass) (all []status.Outcom
 // shardsSurvive returns what the shards of a class survive. Unlike an outcome, it ignores voters, keys and shared
 // disks.
 func (h *hardware) shardsSurvive(p cluster.Protection, class storage.StorageClass) placement.Survival {
-	least := placement.Survival{Drives: math.MaxInt, Zone: math.MaxInt, Node: true}
+	weakest := placement.Survival{Drives: math.MaxInt, Zone: math.MaxInt, Node: true}
 	for _, pg := range h.groups(p, class) {
-		least = least.And(layoutSurvives(&h.topology, &pg))
+		weakest = weakest.And(layoutSurvives(&h.topology, &pg))
 	}
-	return least
+	return weakest
 }
 
 // LevelChange is a request to 'cairn protect' that ParseLevelChange has checked.
@@ -200,7 +200,7 @@ func ParseLevelChange(q status.ProtectRequest) (c LevelChange, err error) {
 	if q.Class != "" {
 		class := storage.StorageClass(strings.ToUpper(q.Class))
 		if _, ok := placement.TargetOf(class); !ok {
-			return c, errs.Newf(errs.InvalidArgument, "protect", "", "%.40q is not a storage class: use one of %s", q.Class, strings.Join(sharing(levelKeys()...), ", "))
+			return c, errs.Newf(errs.InvalidArgument, "protect", "", "%.40q is not a storage class: use one of %s", q.Class, strings.Join(classesSharingGroups(levelKeys()...), ", "))
 		}
 		if c.Class = placement.SameTarget(class); c.Class != class && q.Level != "" {
 			return c, errs.Newf(errs.InvalidArgument, "protect", "", "%s has no level of its own, but shares that of %s: to change both, use --class %[2]s", class, c.Class)
@@ -214,8 +214,8 @@ func levelKeys() []storage.StorageClass {
 	return slices.DeleteFunc(Classes(), func(c storage.StorageClass) bool { return placement.SameTarget(c) != c })
 }
 
-// sharing returns the names of all classes that use the placement groups of some classes.
-func sharing(keys ...storage.StorageClass) (names []string) {
+// classesSharingGroups returns the names of all classes that use the placement groups of some classes.
+func classesSharingGroups(keys ...storage.StorageClass) (names []string) {
 	for _, class := range append(Classes(), storage.IntelligentTiering, storage.ReducedRedundancy) {
 		if slices.ContainsFunc(keys, func(key storage.StorageClass) bool { return usesGroupsOf(class, key) }) {
 			names = append(names, string(class))
@@ -228,7 +228,7 @@ func levelsOf(p cluster.Protection) status.Levels {
 	out := status.Levels{Store: p.Store.String()}
 	for _, class := range levelKeys() {
 		if l, ok := p.Classes[class]; ok {
-			out.Exceptions = append(out.Exceptions, status.ClassLevel{Classes: sharing(class), Level: l.String()})
+			out.Exceptions = append(out.Exceptions, status.ClassLevel{Classes: classesSharingGroups(class), Level: l.String()})
 		}
 	}
 	return out
@@ -304,7 +304,7 @@ const hintGainMin = 1.2
 // hint returns what the automatic level would improve in a store without a level, or in one whose level has not risen
 // because its data would not fit easily. Otherwise, it returns "".
 func (h *hardware) hint() string {
-	now, auto := h.topology.Protection, h.with("", cluster.Level{Mode: cluster.LevelAuto})
+	now, auto := h.topology.Protection, h.withLevel("", cluster.Level{Mode: cluster.LevelAuto})
 	switch mode := now.Of(storage.Standard).Mode; {
 	case mode != cluster.LevelUnset && mode != cluster.LevelAuto:
 	case len(h.status.Nodes) > 1 && h.shardsSurvive(auto, storage.Standard).Node && !h.shardsSurvive(now, storage.Standard).Node:
@@ -321,7 +321,7 @@ func (h *hardware) hint() string {
 // PlanProtect returns the consequences of a change, and the levels that would have to be recorded.
 func PlanProtect(t *cluster.Topology, s *status.Status, load placement.Load, keysOnOneDisk bool, c LevelChange) (out status.ProtectPlan, next cluster.Protection) {
 	shown := cmp.Or(c.Class, storage.Standard)
-	out = status.ProtectPlan{Levels: levelsOf(t.Protection), Classes: sharing(shown), StoredBytes: load.ObjectBytes(t)}
+	out = status.ProtectPlan{Levels: levelsOf(t.Protection), Classes: classesSharingGroups(shown), StoredBytes: load.ObjectBytes(t)}
 	h, err := hardwareOf(t, s, load.Spaces, keysOnOneDisk)
 	if err != nil {
 		out.Refused = err.Error()
@@ -336,7 +336,7 @@ func PlanProtect(t *cluster.Topology, s *status.Status, load placement.Load, key
 		out.Alternatives = h.alternatives(c.Class)
 		return out, next
 	}
-	next = h.with(c.Class, c.Level)
+	next = h.withLevel(c.Class, c.Level)
 	chosen := next // an exception for STANDARD must not hide that the store's level is impossible
 	if c.Class == "" {
 		chosen.Classes = nil
@@ -351,7 +351,7 @@ func PlanProtect(t *cluster.Topology, s *status.Status, load placement.Load, key
 	}
 	after := h.outcome(next, shown)
 	out.After, out.RewriteBytes = &after, h.rewriteBytes(next, load)
-	out.Lowered = sharing(slices.DeleteFunc(levelKeys(), func(class storage.StorageClass) bool {
+	out.Lowered = classesSharingGroups(slices.DeleteFunc(levelKeys(), func(class storage.StorageClass) bool {
 		if class == shown && lostTolerance(before.Protection.Tolerance, after.Protection.Tolerance) {
 			return false // spreading the voters over nodes can reduce their number
 		}

@@ -9,13 +9,13 @@ import (
 )
 
 // Load returns the load of the ranges as their leaders report it, and the sums for the given nodes.
-func Load(t *cluster.Topology, looks map[cluster.NodeID]*NodeReport, nodes []status.Node) status.Load {
+func Load(t *cluster.Topology, reports map[cluster.NodeID]*NodeReport, nodes []status.Node) status.Load {
 	type led struct {
 		*GroupReport
 		node cluster.NodeID
 	}
 	leaders := map[cluster.GroupID]led{}
-	for id, l := range looks {
+	for id, l := range reports {
 		for i := range l.Groups {
 			g := &l.Groups[i]
 			_, recorded := t.Groups[g.ID]

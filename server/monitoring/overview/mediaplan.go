@@ -98,7 +98,7 @@ func PlanMedia(t *cluster.Topology, s *status.Status, load placement.Load, a Ass
 
 // loweredBy returns the classes that survive fewer failures with other media.
 func (h *hardware) loweredBy(next cluster.Protection) []string {
-	return sharing(slices.DeleteFunc(levelKeys(), func(class storage.StorageClass) bool {
+	return classesSharingGroups(slices.DeleteFunc(levelKeys(), func(class storage.StorageClass) bool {
 		was := h.shardsSurvive(h.topology.Protection, class)
 		return was.And(h.shardsSurvive(next, class)) == was &&
 			!lostTolerance(h.outcome(h.topology.Protection, class).Protection.Tolerance, h.outcome(next, class).Protection.Tolerance)
@@ -152,7 +152,7 @@ func mediumOverflows(t *cluster.Topology, gone map[storage.DriveID]bool, stay []
 			case row.BytesTotal == 0:
 				bound = false // its space is unknown
 			case firstOn(counted, "", &row):
-				free += max(0, row.BytesFree-row.BytesTotal/spare)
+				free += max(0, row.BytesFree-row.BytesTotal/reserveDivisor)
 			}
 		}
 		if bound && need > free {

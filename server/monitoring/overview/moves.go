@@ -14,22 +14,22 @@ import (
 	"cairn/storage"
 )
 
-// MoveTracker is the worker that determines which data is moved, why and for how long, and what is at risk meanwhile. It
-// changes nothing. In a cluster, only the node that leads the system group does this, so that there is one result. It
-// uses the sizes of placement groups that drives report. It counts their objects or, in large groups, estimates the
+// MoveTracker is the worker that determines which data is moved, why and for how long, and what is at risk meanwhile.
+// It changes nothing. In a cluster, only the node that leads the system group does this, so that there is one result.
+// It uses the sizes of placement groups that drives report. It counts their objects or, in large groups, estimates the
 // number from the first ones.
 type MoveTracker struct {
-	cfg    MovesConfig
-	grains map[storage.PGID]grain
-	by     map[string]*forecast // by status.Move's Kind and Who
-	even   struct {             // the last result of BytesToEven
+	cfg     MovesConfig
+	samples map[storage.PGID]chunkSample
+	by      map[string]*forecast // by status.Move's Kind and Who
+	balance struct {             // the last result of BytesToBalance
 		bytes int64
 		next  time.Time // when to call it again
 	}
 	mu struct {
 		sync.Mutex
-		told *MovesReport
-		at   time.Time // when told was determined
+		report *MovesReport
+		at     time.Time // when told was determined
 	}
 }
 
@@ -39,19 +39,19 @@ type MovesReport struct {
 	Risk  status.Risk   `json:"risk"`
 }
 
-// grain is the granularity of a placement group's data.
-type grain struct {
+// chunkSample estimates the chunk size of a placement group.
+type chunkSample struct {
 	chunks, bytes int64 // that were counted, on one drive
 	whole         int64 // size of the group on that drive at that time
 }
 
 const (
-	grainLook   = 2000      // shards that are read to determine a group's grain
-	grainsMost  = 32        // groups in one step
-	chunkCost   = 192 << 10 // bytes that could be moved in the time that a chunk takes regardless of its size
-	movesAtOnce = 64        // drives that are asked in parallel
-	movesWait   = 4 * time.Second
-	evenShare   = 20 // planning how to balance drives takes one part in this many of the time
+	sampleShards     = 2000      // shards that are read to determine a group's chunk size
+	sampledGroupsMax = 32        // groups in one step
+	chunkCost        = 192 << 10 // bytes that could be moved in the time that a chunk takes regardless of its size
+	movesConcurrency = 64        // drives that are asked in parallel
+	movesWait        = 4 * time.Second
+	balanceShare     = 20 // planning how to balance drives takes one part in this many of the time
 )
 
 // MovesConfig is what a MoveTracker reads from the store.
@@ -65,7 +65,7 @@ type MovesConfig struct {
 
 // NewMoveTracker returns the worker.
 func NewMoveTracker(cfg MovesConfig) *MoveTracker {
-	return &MoveTracker{cfg: cfg, grains: map[storage.PGID]grain{}, by: map[string]*forecast{}}
+	return &MoveTracker{cfg: cfg, samples: map[storage.PGID]chunkSample{}, by: map[string]*forecast{}}
 }
 
 // Name implements worker.Worker.
@@ -75,32 +75,32 @@ func (*MoveTracker) Name() string { return "moves" }
 func (w *MoveTracker) Step(ctx context.Context) (int64, bool, error) {
 	if !w.cfg.Here() {
 		clear(w.by)
-		clear(w.grains)
-		w.tell(nil)
+		clear(w.samples)
+		w.publish(nil)
 		return 0, false, nil
 	}
 	l := &MovesReport{}
-	n := w.see(ctx, w.cfg.Topology(), l)
+	n := w.scan(ctx, w.cfg.Topology(), l)
 	if ctx.Err() == nil {
-		w.tell(l)
+		w.publish(l)
 	}
 	return n, false, nil
 }
 
-func (w *MoveTracker) tell(l *MovesReport) {
+func (w *MoveTracker) publish(l *MovesReport) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.mu.told, w.mu.at = l, time.Now()
+	w.mu.report, w.mu.at = l, time.Now()
 }
 
 // Report returns what this node reports, or nil if another node does. The remaining times count from now.
 func (w *MoveTracker) Report() *MovesReport {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if w.mu.told == nil {
+	if w.mu.report == nil {
 		return nil
 	}
-	l := *w.mu.told
+	l := *w.mu.report
 	l.Moves = slices.Clone(l.Moves)
 	for i := range l.Moves {
 		m := &l.Moves[i]
@@ -109,32 +109,32 @@ func (w *MoveTracker) Report() *MovesReport {
 	return &l
 }
 
-// work sums up one move.
-type work struct {
+// moveTotal sums up one move.
+type moveTotal struct {
 	status.Move
 	cost float64 // of the remaining data, in bytes that could be moved in that time
 }
 
-// add adds data with a grain to the remaining work.
+// add adds data with a chunk size to the remaining work.
 //
-// Balancing is measured in bytes alone. Most of its data is only planned, with the mean grain of the groups that were
-// counted so far. That mean changes with every further group, and a change of the cost of all remaining data would look
-// like a leap or a halt of the work.
-func (m *work) add(bytes int64, g grain) {
-	m.Left, m.Objects, m.cost = m.Left+bytes, m.Objects+g.of(bytes), m.cost+float64(bytes)
+// Balancing is measured in bytes alone. Most of its data is only planned, with the mean chunk size of the groups that
+// were counted so far. That mean changes with every further group, and a change of the cost of all remaining data would
+// look like a leap or a halt of the work.
+func (m *moveTotal) add(bytes int64, g chunkSample) {
+	m.Left, m.Objects, m.cost = m.Left+bytes, m.Objects+g.chunksIn(bytes), m.cost+float64(bytes)
 	if m.Kind != status.MoveEven {
-		m.cost += chunkCost * float64(g.of(bytes))
+		m.cost += chunkCost * float64(g.chunksIn(bytes))
 	}
 }
 
-// see examines all placement groups whose data is to be moved, repaired or rewritten. It returns their number.
-func (w *MoveTracker) see(ctx context.Context, t *cluster.Topology, l *MovesReport) int64 {
+// scan examines all placement groups whose data is to be moved, repaired or rewritten. It returns their number.
+func (w *MoveTracker) scan(ctx context.Context, t *cluster.Topology, l *MovesReport) int64 {
 	old := plan.Outgrown(t)
-	done := w.lifted(ctx, t, old)
+	done := w.reencodedGroups(ctx, t, old)
 	var busy []cluster.PG
 	drives := map[storage.DriveID]bool{}
 	for _, pg := range t.PGs {
-		if done[pg.ID] || !slices.Contains(old, pg.ID) && !stirs(t, &pg) {
+		if done[pg.ID] || !slices.Contains(old, pg.ID) && !needsMovement(t, &pg) {
 			continue
 		}
 		busy = append(busy, pg)
@@ -143,17 +143,17 @@ func (w *MoveTracker) see(ctx context.Context, t *cluster.Topology, l *MovesRepo
 		}
 	}
 	sizes := w.sizes(ctx, t, drives)
-	all, sure := map[string]*work{}, true
-	add := func(kind, who string, bytes int64, g grain) {
+	all, certain := map[string]*moveTotal{}, true
+	add := func(kind, who string, bytes int64, g chunkSample) {
 		m := all[kind+who]
 		if m == nil {
-			m = &work{Move: status.Move{Kind: kind, Who: who}}
+			m = &moveTotal{Move: status.Move{Kind: kind, Who: who}}
 			all[kind+who] = m
 		}
 		m.add(bytes, g)
 	}
 	slices.SortFunc(busy, func(a, b cluster.PG) int { return cmp.Compare(a.ID, b.ID) })
-	leavers, fresh := plan.Leavers(t), 0
+	removals, fresh := plan.Leavers(t), 0
 	for i := range busy {
 		pg := &busy[i]
 		whole := int64(0)
@@ -163,31 +163,31 @@ func (w *MoveTracker) see(ctx context.Context, t *cluster.Topology, l *MovesRepo
 		if whole == 0 {
 			continue
 		}
-		g, known := w.grains[pg.ID]
+		g, known := w.samples[pg.ID]
 		if !known || whole > 2*g.whole || 2*whole < g.whole {
-			if fresh++; fresh > grainsMost || !w.count(ctx, pg, sizes, whole) {
-				sure = false
+			if fresh++; fresh > sampledGroupsMax || !w.sampleGroup(ctx, pg, sizes, whole) {
+				certain = false
 			}
-			g = w.grains[pg.ID]
+			g = w.samples[pg.ID]
 		}
-		onLeaver := w.addPlaces(t, pg, leavers, sizes, whole, func(kind, who string, bytes int64) { add(kind, who, bytes, g) })
-		if !onLeaver && slices.Contains(old, pg.ID) {
+		onRemovedDrive := w.addPositions(t, pg, removals, sizes, whole, func(kind, who string, bytes int64) { add(kind, who, bytes, g) })
+		if !onRemovedDrive && slices.Contains(old, pg.ID) {
 			k := int64(pg.Scheme.K)
-			add(status.MoveReencode, "", whole*k, grain{g.chunks, g.bytes * k, 0})
+			add(status.MoveReencode, "", whole*k, chunkSample{g.chunks, g.bytes * k, 0})
 		}
 		addRisk(&l.Risk, t, pg, sizes, whole, g)
 	}
-	if bytes, known := w.toEven(ctx); bytes > 0 {
-		add(status.MoveEven, "", bytes, w.mean())
-		sure = sure && known
+	if bytes, known := w.bytesToBalance(ctx); bytes > 0 {
+		add(status.MoveEven, "", bytes, w.meanSample())
+		certain = certain && known
 	}
-	w.judge(all, sure, l)
+	w.estimateDurations(all, certain, l)
 	return int64(len(busy))
 }
 
-// lifted returns the outgrown placement groups whose data has all been rewritten. Shards that are left there belong to
-// nothing, and scrub removes them: they are neither degraded nor being moved.
-func (w *MoveTracker) lifted(ctx context.Context, t *cluster.Topology, old []storage.PGID) map[storage.PGID]bool {
+// reencodedGroups returns the outgrown placement groups whose data has all been rewritten. Shards that are left there
+// belong to nothing, and scrub removes them: they are neither degraded nor being moved.
+func (w *MoveTracker) reencodedGroups(ctx context.Context, t *cluster.Topology, old []storage.PGID) map[storage.PGID]bool {
 	if len(old) == 0 {
 		return nil
 	}
@@ -203,8 +203,8 @@ func (w *MoveTracker) lifted(ctx context.Context, t *cluster.Topology, old []sto
 	return done
 }
 
-// stirs reports whether a position of a group is on a drive that is not up, lacks data or is being removed.
-func stirs(t *cluster.Topology, pg *cluster.PG) bool {
+// needsMovement reports whether a position of a group is on a drive that is not up, lacks data or is being removed.
+func needsMovement(t *cluster.Topology, pg *cluster.PG) bool {
 	for i, id := range pg.Drives {
 		if pg.DirtySince[i] != 0 || t.Drives[id].State != cluster.DriveActive || plan.Leaves(t, id) {
 			return true
@@ -220,7 +220,7 @@ func (w *MoveTracker) sizes(ctx context.Context, t *cluster.Topology, drives map
 	var (
 		mu    sync.Mutex
 		wg    sync.WaitGroup
-		slots = make(chan struct{}, movesAtOnce)
+		slots = make(chan struct{}, movesConcurrency)
 		out   = make(map[storage.DriveID]map[storage.PGID]int64, len(drives))
 	)
 	for id := range drives {
@@ -245,8 +245,8 @@ func (w *MoveTracker) sizes(ctx context.Context, t *cluster.Topology, drives map
 	return out
 }
 
-// count determines the grain of a group, and reports whether it could.
-func (w *MoveTracker) count(ctx context.Context, pg *cluster.PG, sizes map[storage.DriveID]map[storage.PGID]int64, whole int64) bool {
+// sampleGroup determines the chunk size of a group, and reports whether it could.
+func (w *MoveTracker) sampleGroup(ctx context.Context, pg *cluster.PG, sizes map[storage.DriveID]map[storage.PGID]int64, whole int64) bool {
 	ctx, cancel := context.WithTimeout(ctx, ReportTimeout)
 	defer cancel()
 	for i, id := range pg.Drives {
@@ -257,10 +257,10 @@ func (w *MoveTracker) count(ctx context.Context, pg *cluster.PG, sizes map[stora
 		if sizes[id][pg.ID] < whole || store == nil {
 			continue
 		}
-		g, n, last := grain{whole: whole}, 0, storage.ChunkID{}
+		g, n, last := chunkSample{whole: whole}, 0, storage.ChunkID{}
 		err := store.List(ctx, pg.ID, storage.ChunkID{}, func(s storage.ShardInfo) bool {
 			if n++; s.ID.Chunk != last {
-				if n > grainLook {
+				if n > sampleShards {
 					return false
 				}
 				last = s.ID.Chunk
@@ -272,41 +272,42 @@ func (w *MoveTracker) count(ctx context.Context, pg *cluster.PG, sizes map[stora
 		if err != nil || g.chunks == 0 {
 			return false
 		}
-		if n <= grainLook {
+		if n <= sampleShards {
 			g.bytes = whole // these were all, and the headers of their frames count, too
 		}
-		w.grains[pg.ID] = g
+		w.samples[pg.ID] = g
 		return true
 	}
 	return false
 }
 
-// mean returns the average grain of the groups that were counted so far, for groups that have not been counted yet.
-func (w *MoveTracker) mean() (all grain) {
-	for _, g := range w.grains {
+// meanSample returns the average chunk size of the groups that were counted so far, for groups that have not been
+// counted yet.
+func (w *MoveTracker) meanSample() (all chunkSample) {
+	for _, g := range w.samples {
 		all.chunks, all.bytes = all.chunks+g.chunks, all.bytes+g.bytes
 	}
 	return all
 }
 
-// of returns the number of chunks in so many bytes.
-func (g grain) of(bytes int64) int64 {
+// chunksIn returns the number of chunks in so many bytes.
+func (g chunkSample) chunksIn(bytes int64) int64 {
 	if g.bytes == 0 {
 		return 0
 	}
 	return int64(float64(bytes)*float64(g.chunks)/float64(g.bytes) + 0.5)
 }
 
-// addPlaces adds the data that the positions of a group lack, or have to give to other drives. It reports whether a
+// addPositions adds the data that the positions of a group lack, or have to give to other drives. It reports whether a
 // position is on a drive that is being removed.
-func (w *MoveTracker) addPlaces(t *cluster.Topology, pg *cluster.PG, leavers []plan.Leaver, sizes map[storage.DriveID]map[storage.PGID]int64, whole int64,
-	add func(kind, who string, bytes int64)) (onLeaver bool) {
+func (w *MoveTracker) addPositions(t *cluster.Topology, pg *cluster.PG, removals []plan.Leaver, sizes map[storage.DriveID]map[storage.PGID]int64, whole int64,
+	add func(kind, who string, bytes int64)) (onRemovedDrive bool) {
 	who := func(id storage.DriveID) string {
-		i := slices.IndexFunc(leavers, func(l plan.Leaver) bool { return slices.Contains(l.Drives, id) })
+		i := slices.IndexFunc(removals, func(l plan.Leaver) bool { return slices.Contains(l.Drives, id) })
 		if i < 0 {
 			return ""
 		}
-		return leavers[i].Name
+		return removals[i].Name
 	}
 	for i, id := range pg.Drives {
 		lacks := max(0, whole-sizes[id][pg.ID])
@@ -320,15 +321,16 @@ func (w *MoveTracker) addPlaces(t *cluster.Topology, pg *cluster.PG, leavers []p
 		}
 		if plan.Leaves(t, id) && t.Drives[id].State != cluster.DriveRemoved { // else it has left, and its place is vacant
 			add(status.MoveRemove, who(id), whole)
-			onLeaver = true
+			onRemovedDrive = true
 		}
 	}
-	return onLeaver
+	return onRemovedDrive
 }
 
 // addRisk adds the data that a group lacks. It skips groups whose scheme has no redundancy: their data is not at a
 // higher risk than before.
-func addRisk(r *status.Risk, t *cluster.Topology, pg *cluster.PG, sizes map[storage.DriveID]map[storage.PGID]int64, whole int64, g grain) {
+func addRisk(r *status.Risk, t *cluster.Topology, pg *cluster.PG, sizes map[storage.DriveID]map[storage.PGID]int64,
+	whole int64, g chunkSample) {
 	m := int(pg.Scheme.M)
 	if m == 0 {
 		return
@@ -347,24 +349,24 @@ func addRisk(r *status.Risk, t *cluster.Topology, pg *cluster.PG, sizes map[stor
 	slices.SortFunc(lacks, func(a, b float64) int { return cmp.Compare(b, a) })
 	bytes := whole * int64(pg.Scheme.K)
 	part := func(of int64, i int) int64 { return int64(float64(of)*lacks[i] + 0.5) }
-	r.Objects, r.Bytes = r.Objects+part(g.of(whole), 0), r.Bytes+part(bytes, 0)
-	r.BareObjects, r.BareBytes = r.BareObjects+part(g.of(whole), m-1), r.BareBytes+part(bytes, m-1)
+	r.Objects, r.Bytes = r.Objects+part(g.chunksIn(whole), 0), r.Bytes+part(bytes, 0)
+	r.BareObjects, r.BareBytes = r.BareObjects+part(g.chunksIn(whole), m-1), r.BareBytes+part(bytes, m-1)
 }
 
-// toEven returns how much data has to be moved until drives are evenly full, in addition to what is being moved. known
-// reports whether that is the current state.
-func (w *MoveTracker) toEven(ctx context.Context) (bytes int64, known bool) {
+// bytesToBalance returns how much data has to be moved until drives are evenly full, in addition to what is being
+// moved. known reports whether that is the current state.
+func (w *MoveTracker) bytesToBalance(ctx context.Context) (bytes int64, known bool) {
 	start := time.Now()
-	if start.Before(w.even.next) {
-		return w.even.bytes, false
+	if start.Before(w.balance.next) {
+		return w.balance.bytes, false
 	}
-	w.even.bytes = w.cfg.BytesToBalance(ctx)
-	w.even.next = time.Now().Add(evenShare * time.Since(start))
-	return w.even.bytes, true
+	w.balance.bytes = w.cfg.BytesToBalance(ctx)
+	w.balance.next = time.Now().Add(balanceShare * time.Since(start))
+	return w.balance.bytes, true
 }
 
-// judge estimates how long each move will take. sure: the remaining data is known as of now.
-func (w *MoveTracker) judge(all map[string]*work, sure bool, l *MovesReport) {
+// estimateDurations estimates how long each move will take. sure: the remaining data is known as of now.
+func (w *MoveTracker) estimateDurations(all map[string]*moveTotal, certain bool, l *MovesReport) {
 	for key := range w.by {
 		if all[key] == nil {
 			delete(w.by, key)
@@ -376,8 +378,8 @@ func (w *MoveTracker) judge(all map[string]*work, sure bool, l *MovesReport) {
 			f = &forecast{}
 			w.by[key] = f
 		}
-		if sure {
-			f.note(time.Now(), m.cost)
+		if certain {
+			f.record(time.Now(), m.cost)
 		}
 		if m.cost > 0 {
 			share := float64(m.Left) / m.cost // bytes per unit of cost
@@ -404,12 +406,12 @@ func (w *MoveTracker) judge(all map[string]*work, sure bool, l *MovesReport) {
 //
 // For a few seconds after the leader has changed, two nodes or none may report. Of two, the later leader counts. If
 // none does, the topology can still show that nothing is at risk, so that a healthy store stays healthy.
-func AddMoves(t *cluster.Topology, looks map[cluster.NodeID]*NodeReport, s *status.Status) {
+func AddMoves(t *cluster.Topology, reports map[cluster.NodeID]*NodeReport, s *status.Status) {
 	r := &s.Redundancy
 	var leader *NodeReport
 	current := s.Unsure == "" // whether t can be trusted
-	for _, id := range slices.Sorted(maps.Keys(looks)) {
-		l := looks[id]
+	for _, id := range slices.Sorted(maps.Keys(reports)) {
+		l := reports[id]
 		r.Repaired += l.Repaired
 		r.LeftoverBytes += l.Leftover
 		current = current && l.Lost == ""
@@ -421,7 +423,7 @@ func AddMoves(t *cluster.Topology, looks map[cluster.NodeID]*NodeReport, s *stat
 	switch {
 	case leader != nil:
 		s.Moves, r.AtRisk = leader.Moves.Moves, &leader.Moves.Risk
-	case current && quiet(t):
+	case current && isSettled(t):
 		r.AtRisk = &status.Risk{}
 	default:
 		r.NotKnown = append(r.NotKnown, "how much data lacks shards or copies: the node that leads the metadata has not reported it yet")
@@ -438,10 +440,10 @@ func (l *NodeReport) systemTerm() uint64 {
 	return 0
 }
 
-// quiet reports whether every position of every placement group is complete, on a drive that is up and stays.
-func quiet(t *cluster.Topology) bool {
+// isSettled reports whether every position of every placement group is complete, on a drive that is up and stays.
+func isSettled(t *cluster.Topology) bool {
 	for _, pg := range t.PGs {
-		if stirs(t, &pg) {
+		if needsMovement(t, &pg) {
 			return false
 		}
 	}

@@ -13,7 +13,7 @@ import (
 	"cairn/test/testkit/bubble"
 )
 
-// TestBalancingAtASteadyRate: the forecast is exact, although the mean grain changes as more groups are counted.
+// TestBalancingAtASteadyRate: the forecast is exact, although the mean chunk size changes as more groups are counted.
 func TestBalancingAtASteadyRate(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		const rate, seconds, step = 1 << 20, 100, 5
@@ -24,7 +24,7 @@ func TestBalancingAtASteadyRate(t *testing.T) {
 			BytesToBalance: func(context.Context) int64 { return left },
 		})
 		for i := int64(0); left > 0; i, left = i+1, left-rate*step {
-			w.grains[storage.PGID(i)] = grain{chunks: 1 + 20*(i%2), bytes: 1 << 20}
+			w.samples[storage.PGID(i)] = chunkSample{chunks: 1 + 20*(i%2), bytes: 1 << 20}
 			if _, _, err := w.Step(t.Context()); err != nil {
 				t.Fatal(err)
 			}
@@ -64,17 +64,17 @@ func TestRiskWhileTheLeaderChanges(t *testing.T) {
 			Drives: map[storage.DriveID]cluster.Drive{drive: {ID: drive, State: c.state}},
 			PGs:    map[storage.PGID]cluster.PG{1: {ID: 1, Scheme: storage.Scheme{K: 1}, Drives: []storage.DriveID{drive}, DirtySince: []storage.Epoch{0}}},
 		}
-		looks := map[cluster.NodeID]*NodeReport{}
+		reports := map[cluster.NodeID]*NodeReport{}
 		for _, id := range []cluster.NodeID{"a", "b"} {
-			looks[id] = &NodeReport{Damage: &DamageReport{Verified: now, Drives: repair.DrivesOf(top)}}
+			reports[id] = &NodeReport{Damage: &DamageReport{Verified: now, Drives: repair.DrivesOf(top)}}
 			if r, ok := c.reports[id]; ok {
-				looks[id].Groups = []GroupReport{{ID: cluster.SystemGroup, Leads: r.leads, Term: r.term}}
-				looks[id].Moves = &MovesReport{Risk: status.Risk{Objects: r.objects}}
+				reports[id].Groups = []GroupReport{{ID: cluster.SystemGroup, Leads: r.leads, Term: r.term}}
+				reports[id].Moves = &MovesReport{Risk: status.Risk{Objects: r.objects}}
 			}
 		}
 		s := status.Status{Unsure: c.unsure}
-		AddMoves(top, looks, &s)
-		AddDamage(top, looks, nil, &s)
+		AddMoves(top, reports, &s)
+		AddDamage(top, reports, nil, &s)
 		r, got := &s.Redundancy, int64(unknown)
 		if r.AtRisk != nil {
 			got = r.AtRisk.Objects

@@ -14,13 +14,13 @@ import (
 )
 
 // Nodes returns the status of all nodes of a cluster. unsure: recorded states may be outdated.
-func Nodes(t *cluster.Topology, looks map[cluster.NodeID]*NodeReport, unsure bool) (out []status.Node) {
+func Nodes(t *cluster.Topology, reports map[cluster.NodeID]*NodeReport, unsure bool) (out []status.Node) {
 	for id, n := range t.Nodes {
 		if n.State == cluster.NodeRemoved {
 			continue
 		}
 		row := status.Node{Name: string(id), Zone: string(n.Zone), State: n.State.String(), Addresses: n.Addresses, Version: n.Version}
-		if l := looks[id]; l != nil {
+		if l := reports[id]; l != nil {
 			row.Trouble, row.NotReady, row.Format = l.NotReady, l.NotReady, uint32(max(cluster.Format1, l.Format))
 			row.Assembly = l.Assembly
 			if l.Lost != "" {
@@ -45,9 +45,9 @@ func Nodes(t *cluster.Topology, looks map[cluster.NodeID]*NodeReport, unsure boo
 }
 
 // ClockWarnings returns a warning for each node whose clock is wrong.
-func ClockWarnings(looks map[cluster.NodeID]*NodeReport) (out []string) {
-	for _, id := range slices.Sorted(maps.Keys(looks)) {
-		if text := looks[id].Clock; text != "" {
+func ClockWarnings(reports map[cluster.NodeID]*NodeReport) (out []string) {
+	for _, id := range slices.Sorted(maps.Keys(reports)) {
+		if text := reports[id].Clock; text != "" {
 			out = append(out, fmt.Sprintf("node %s: %s", id, text))
 		}
 	}
@@ -55,17 +55,17 @@ func ClockWarnings(looks map[cluster.NodeID]*NodeReport) (out []string) {
 }
 
 // NodesWithOtherRoot returns the nodes whose root credentials differ from those of most nodes.
-func NodesWithOtherRoot(looks map[cluster.NodeID]*NodeReport) (all []status.Trouble) {
+func NodesWithOtherRoot(reports map[cluster.NodeID]*NodeReport) (all []status.Trouble) {
 	count, usual := map[string]int{}, ""
-	for _, id := range slices.Sorted(maps.Keys(looks)) {
-		if root := looks[id].Root; root != "" {
+	for _, id := range slices.Sorted(maps.Keys(reports)) {
+		if root := reports[id].Root; root != "" {
 			if count[root]++; count[root] > count[usual] {
 				usual = root
 			}
 		}
 	}
-	for _, id := range slices.Sorted(maps.Keys(looks)) {
-		if root := looks[id].Root; root != "" && root != usual {
+	for _, id := range slices.Sorted(maps.Keys(reports)) {
+		if root := reports[id].Root; root != "" && root != usual {
 			all = append(all, status.Trouble{Name: "credentials", Node: string(id)})
 		}
 	}
@@ -73,9 +73,9 @@ func NodesWithOtherRoot(looks map[cluster.NodeID]*NodeReport) (all []status.Trou
 }
 
 // Encrypting sums up what the nodes report.
-func Encrypting(looks map[cluster.NodeID]*NodeReport) []status.Encrypting {
+func Encrypting(reports map[cluster.NodeID]*NodeReport) []status.Encrypting {
 	var all []status.Encrypting
-	for _, l := range looks {
+	for _, l := range reports {
 		all = append(all, l.Encrypting...)
 	}
 	return status.SumEncrypting(all)
@@ -83,8 +83,8 @@ func Encrypting(looks map[cluster.NodeID]*NodeReport) []status.Encrypting {
 
 // AddCertificates adds the certificates of all nodes, the progress of a CA replacement, and what to do about nodes that
 // it waits for.
-func AddCertificates(t *cluster.Topology, looks map[cluster.NodeID]*NodeReport, s *status.Status) {
-	for _, l := range looks {
+func AddCertificates(t *cluster.Topology, reports map[cluster.NodeID]*NodeReport, s *status.Status) {
+	for _, l := range reports {
 		s.Certificates = append(s.Certificates, l.Certificates...)
 	}
 	slices.SortFunc(s.Certificates, func(a, b status.Certificate) int {

@@ -55,7 +55,7 @@ func Predict(machines []Machine, level cluster.Level, media Assignment) (out sta
 		group.Replicas = append(group.Replicas, status.Replica{Drive: r.Drive.String(), Voter: r.Voter, State: "follower"})
 	}
 	h.status.Groups = []status.Group{group}
-	p := media.applyTo(h.with("", level))
+	p := media.applyTo(h.withLevel("", level))
 	if err := h.obstacle(p, storage.Standard); err != nil {
 		return out, err
 	}

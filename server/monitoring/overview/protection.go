@@ -19,7 +19,7 @@ type Evidence struct {
 	Topology      *cluster.Topology             // without the placement groups that are empty and can get no data
 	Unrewritten   []storage.PGID                // outgrown groups that still have data, in order
 	Outdated      []storage.PGID                // including those without known data, in order
-	Occupied      map[storage.StorageClass]bool // see Occupied
+	Occupied      map[storage.StorageClass]bool // see OccupiedClasses
 	MissedShards  int                           // the most shards that a chunk in the repair queue lacks
 	KeysOnOneDisk bool                          // the encryption keys would be lost with the disk of the data directory
 }
@@ -46,7 +46,7 @@ func Protection(e Evidence, s *status.Status) *status.Protection {
 	if only := v.onlyCopy(); only != "" {
 		first = only
 	}
-	if two := twoMachines(e, s, reported(now)); two != "" {
+	if two := describeTwoMachines(e, s, reported(now)); two != "" {
 		first = two
 	}
 	return &status.Protection{Tolerance: reported(now), Planned: reported(planned), Text: strings.Join(append([]string{first}, reasons...), " ")}
@@ -120,17 +120,17 @@ func (v *protectionView) tolerance() placement.Survival {
 	if v.hopeless || len(v.status.Groups) == 0 {
 		return placement.NoTolerance()
 	}
-	least := placement.Survival{Drives: math.MaxInt, Zone: math.MaxInt, Node: true}
+	weakest := placement.Survival{Drives: math.MaxInt, Zone: math.MaxInt, Node: true}
 	for i := range v.status.Groups {
-		least = least.And(v.ofVoters(&v.status.Groups[i]))
+		weakest = weakest.And(v.voterTolerance(&v.status.Groups[i]))
 	}
 	if v.keyShares {
-		least = least.And(v.ofKeyShares())
+		weakest = weakest.And(v.keyShareTolerance())
 	}
 	for _, pg := range v.placementGroups() {
-		least = least.And(placement.ToleranceOf(v.shardsOf(&pg)))
+		weakest = weakest.And(placement.ToleranceOf(v.shardsOf(&pg)))
 	}
-	return least
+	return weakest
 }
 
 // placementGroups returns the groups that are taken into account so far.
@@ -150,7 +150,7 @@ func (v *protectionView) placementGroups() (all []cluster.PG) {
 	return all
 }
 
-func (v *protectionView) ofVoters(g *status.Group) placement.Survival {
+func (v *protectionView) voterTolerance(g *status.Group) placement.Survival {
 	var voters []cluster.Drive
 	var working [][]placement.Location
 	for _, r := range g.Replicas {
@@ -164,9 +164,9 @@ func (v *protectionView) ofVoters(g *status.Group) placement.Survival {
 	return placement.ToleranceOf(working, placement.VotersNeeded(voters, placement.HasPairs(v.Topology)))
 }
 
-// ofKeyShares returns what the shares of the keys survive. Any loss may include the data directory, which has the keys
-// themselves.
-func (v *protectionView) ofKeyShares() placement.Survival {
+// keyShareTolerance returns what the shares of the keys survive. Any loss may include the data directory, which has the
+// keys themselves.
+func (v *protectionView) keyShareTolerance() placement.Survival {
 	var shares [][]placement.Location
 	for id := range v.drives {
 		if !v.failures || v.works(id) {

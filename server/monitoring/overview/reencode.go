@@ -19,8 +19,8 @@ type ReencodeReport struct {
 	Seconds float64                `json:"seconds,omitempty"` // estimated time that is left; 0: not known
 }
 
-// WithoutOutdatedGroups returns the topology without the placement groups that the store has outgrown, and the IDs of these groups.
-// Their data is stored in another way than new data, but that is not an error.
+// WithoutOutdatedGroups returns the topology without the placement groups that the store has outgrown, and the IDs of
+// these groups. Their data is stored in another way than new data, but that is not an error.
 func WithoutOutdatedGroups(t *cluster.Topology) (fit *cluster.Topology, old []storage.PGID) {
 	old = plan.Outgrown(t)
 	if len(old) == 0 {
@@ -32,10 +32,10 @@ func WithoutOutdatedGroups(t *cluster.Topology) (fit *cluster.Topology, old []st
 	return &rest, old
 }
 
-// liftGroups returns what the nodes have counted in outgrown groups.
-func liftGroups(looks map[cluster.NodeID]*NodeReport) map[storage.PGID]repair.ReencodeGroup {
+// reencodeGroups returns what the nodes have counted in outgrown groups.
+func reencodeGroups(reports map[cluster.NodeID]*NodeReport) map[storage.PGID]repair.ReencodeGroup {
 	known := map[storage.PGID]repair.ReencodeGroup{}
-	for _, l := range looks {
+	for _, l := range reports {
 		if l.Reencode != nil {
 			for _, g := range l.Reencode.Groups {
 				known[g.PG] = g
@@ -47,8 +47,9 @@ func liftGroups(looks map[cluster.NodeID]*NodeReport) map[storage.PGID]repair.Re
 
 // Unrewritten returns those of the outgrown groups that may still have data. empty reports whether a group holds no
 // shard.
-func Unrewritten(t *cluster.Topology, old []storage.PGID, looks map[cluster.NodeID]*NodeReport, empty func(*cluster.PG) bool) []storage.PGID {
-	known := liftGroups(looks)
+func Unrewritten(t *cluster.Topology, old []storage.PGID, reports map[cluster.NodeID]*NodeReport,
+	empty func(*cluster.PG) bool) []storage.PGID {
+	known := reencodeGroups(reports)
 	return slices.DeleteFunc(slices.Clone(old), func(id storage.PGID) bool {
 		pg := t.PGs[id]
 		left, counted := known[id]
@@ -69,8 +70,8 @@ func Abandoned(t *cluster.Topology, pg *cluster.PG) bool {
 	})
 }
 
-// OccupiedClasses returns the classes, as placement.SameTarget names them, whose groups have shards. Unlike the counters of
-// objects, it includes uploads in progress and objects that are being moved to another class.
+// OccupiedClasses returns the classes, as placement.SameTarget names them, whose groups have shards. Unlike the
+// counters of objects, it includes uploads in progress and objects that are being moved to another class.
 func OccupiedClasses(t *cluster.Topology, load placement.Load) map[storage.StorageClass]bool {
 	classes := map[storage.StorageClass]bool{}
 	for _, sizes := range load.Sizes {
@@ -85,13 +86,13 @@ func OccupiedClasses(t *cluster.Topology, load placement.Load) map[storage.Stora
 
 // AddReencoding adds the data of the unrewritten groups. A class with such data does not meet its target, unless the
 // groups are temporary: those are as safe as the others.
-func AddReencoding(t *cluster.Topology, unrewritten []storage.PGID, looks map[cluster.NodeID]*NodeReport, s *status.Status) {
-	for _, l := range looks {
+func AddReencoding(t *cluster.Topology, unrewritten []storage.PGID, reports map[cluster.NodeID]*NodeReport, s *status.Status) {
+	for _, l := range reports {
 		if l.Reencode != nil {
 			s.Redundancy.ReencodeSeconds = max(s.Redundancy.ReencodeSeconds, l.Reencode.Seconds)
 		}
 	}
-	known, older := liftGroups(looks), 0
+	known, older := reencodeGroups(reports), 0
 	for _, id := range unrewritten {
 		left, temporary := known[id], t.PGs[id].Temporary
 		if !temporary {

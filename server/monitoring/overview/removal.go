@@ -32,7 +32,7 @@ func ResolveRemovals(t *cluster.Topology, self cluster.NodeID, inCluster bool, d
 			}
 		}
 		if len(all) == 0 {
-			return bad(errs.NotFound, "no node is in zone %q%s", who.Zone, others(who.Zone, zones))
+			return bad(errs.NotFound, "no node is in zone %q%s", who.Zone, suggestNames(who.Zone, zones))
 		}
 		return all, nil
 	}
@@ -45,7 +45,7 @@ func ResolveRemovals(t *cluster.Topology, self cluster.NodeID, inCluster bool, d
 		for _, n := range t.SortedNodes() {
 			names = append(names, string(n.ID))
 		}
-		return bad(errs.NotFound, "node %q is not in this cluster%s", node, others(string(node), names))
+		return bad(errs.NotFound, "node %q is not in this cluster%s", node, suggestNames(string(node), names))
 	}
 	if !inCluster && node != self {
 		return bad(errs.NotFound, "this server is not a node of a cluster and knows no node %q: specify only the drive's directory", node)
@@ -60,35 +60,35 @@ func ResolveRemovals(t *cluster.Topology, self cluster.NodeID, inCluster bool, d
 		case row.ID == "" && row.Path == who.Drive && node == self:
 			return bad(errs.NotFound, "no drive of this store is at %s: %s", who.Drive, row.Trouble)
 		case row.ID == "" || d.Node != node:
-		case row.Path == who.Drive, strings.HasSuffix(who.Drive, "/"+row.Path), strings.HasSuffix(row.Path, "/"+who.Drive) && alone(drives, &row, who.Drive), len(who.Drive) >= 8 && strings.HasPrefix(row.ID, who.Drive):
+		case row.Path == who.Drive, strings.HasSuffix(who.Drive, "/"+row.Path), strings.HasSuffix(row.Path, "/"+who.Drive) && isUniqueSuffix(drives, &row, who.Drive), len(who.Drive) >= 8 && strings.HasPrefix(row.ID, who.Drive):
 			d.Path = row.Path
 			return []plan.Leaver{plan.DriveLeaver(d)}, nil
 		default:
 			paths = append(paths, row.Path)
 		}
 	}
-	return bad(errs.NotFound, "node %s has no drive at %q%s", node, who.Drive, others(who.Drive, paths))
+	return bad(errs.NotFound, "node %s has no drive at %q%s", node, who.Drive, suggestNames(who.Drive, paths))
 }
 
-// alone reports whether no other drive of the node has a path with this end.
-func alone(drives []status.Drive, row *status.Drive, end string) bool {
+// isUniqueSuffix reports whether no other drive of the node has a path with this end.
+func isUniqueSuffix(drives []status.Drive, row *status.Drive, end string) bool {
 	return !slices.ContainsFunc(drives, func(o status.Drive) bool {
 		return o.Node == row.Node && o.ID != row.ID && strings.HasSuffix(o.Path, "/"+end)
 	})
 }
 
-// othersMax is the maximum number of existing names that an error lists if a name is unknown.
-const othersMax = 12
+// suggestionsMax is the maximum number of existing names that an error lists if a name is unknown.
+const suggestionsMax = 12
 
-// others suggests the name that was probably meant, or lists the existing names.
-func others(name string, known []string) string {
+// suggestNames suggests the name that was probably meant, or lists the existing names.
+func suggestNames(name string, known []string) string {
 	if s := config.Suggest(name, known); s != "" {
 		return s
 	}
 	slices.Sort(known)
 	known = slices.Compact(known)
-	if len(known) > othersMax {
-		known = append(known[:othersMax], "...")
+	if len(known) > suggestionsMax {
+		known = append(known[:suggestionsMax], "...")
 	}
 	if len(known) == 0 {
 		return ""
@@ -112,7 +112,7 @@ func PlanRemoval(t *cluster.Topology, drives []status.Drive, load func() placeme
 			after.Drives[id] = d
 		}
 	}
-	stay := staying(&after)
+	stay := remainingDrives(&after)
 	if len(stay) == 0 {
 		p.Refused, p.Final = []string{"no drive would be left to hold anything: add another one first"}, true
 		return p
@@ -121,7 +121,7 @@ func PlanRemoval(t *cluster.Topology, drives []status.Drive, load func() placeme
 		p.Refused, p.Final = []string{"only drives with the label meta would be left, and they hold no object data: add another drive first"}, true
 		return p
 	}
-	weigh(&after, gone, plan.Homes(&after), drives, &p)
+	estimateDataMovement(&after, gone, plan.Homes(&after), drives, &p)
 	if len(p.Refused) == 0 {
 		p.Refused = mediumOverflows(&after, gone, plan.Homes(&after), drives)
 	}
@@ -129,9 +129,9 @@ func PlanRemoval(t *cluster.Topology, drives []status.Drive, load func() placeme
 		p.Refused = classesOverflow(&after, gone, load())
 	}
 	p.Seconds = float64(p.Bytes) / status.RepairRate
-	was, is := staying(t), metadataOn(t, stay)
+	was, is := remainingDrives(t), metadataToleranceOn(t, stay)
 	for _, class := range Classes() {
-		before, err1 := placement.PromiseOf(t.Protection, class, was, metadataOn(t, was))
+		before, err1 := placement.PromiseOf(t.Protection, class, was, metadataToleranceOn(t, was))
 		next, err2 := placement.PromiseOf(t.Protection, class, stay, is)
 		if err1 == nil && err2 == nil && placement.SameTarget(class) == class && before.All != next.All && before.All.Drives > 0 {
 			p.Weaker = append(p.Weaker, weakerText(class, before.All, next.All))
@@ -155,13 +155,13 @@ func weakerText(class storage.StorageClass, now, afterwards placement.Survival) 
 	return fmt.Sprintf("%s will survive the loss of %s. Now it survives the loss of %s.", class, afterwards, now)
 }
 
-// staying returns the drives that are not being removed.
-func staying(t *cluster.Topology) []cluster.Drive {
+// remainingDrives returns the drives that are not being removed.
+func remainingDrives(t *cluster.Topology) []cluster.Drive {
 	return slices.DeleteFunc(t.SortedDrives(), func(d cluster.Drive) bool { return plan.Leaves(t, d.ID) })
 }
 
-// metadataOn returns which failures the metadata survives with its voters on these drives.
-func metadataOn(t *cluster.Topology, drives []cluster.Drive) placement.Survival {
+// metadataToleranceOn returns which failures the metadata survives with its voters on these drives.
+func metadataToleranceOn(t *cluster.Topology, drives []cluster.Drive) placement.Survival {
 	var voters []cluster.Drive
 	for _, r := range plan.IdealReplicas(t, drives) {
 		if d := t.Drives[r.Drive]; r.Voter {
@@ -172,11 +172,12 @@ func metadataOn(t *cluster.Topology, drives []cluster.Drive) placement.Survival 
 	return placement.VotersSurvive(voters, placement.HasPairs(t))
 }
 
-// spare determines the part of a drive that plans keep free: one part in this many.
-const spare = 20
+// reserveDivisor determines the part of a drive that plans keep free: one part in this many.
+const reserveDivisor = 20
 
-// weigh adds how much data has to be written, and whether the remaining drives have the free space for it.
-func weigh(t *cluster.Topology, gone map[storage.DriveID]bool, stay []cluster.Drive, drives []status.Drive, p *status.RemovalPlan) {
+// estimateDataMovement adds how much data has to be written, and whether the remaining drives have the free space for
+// it.
+func estimateDataMovement(t *cluster.Topology, gone map[storage.DriveID]bool, stay []cluster.Drive, drives []status.Drive, p *status.RemovalPlan) {
 	free, blind := map[cluster.Zone]int64{}, map[cluster.Zone]bool{}
 	held, places := map[storage.DriveID]int64{}, map[storage.DriveID]int64{}
 	counted := map[string]bool{}
@@ -192,12 +193,12 @@ func weigh(t *cluster.Topology, gone map[storage.DriveID]bool, stay []cluster.Dr
 		case !known || row.Seen != nil:
 			blind[d.Zone] = true
 		case !row.BelowReserve:
-			room := max(0, row.BytesFree-row.BytesTotal/spare)
+			available := max(0, row.BytesFree-row.BytesTotal/reserveDivisor)
 			if firstOn(counted, row.Zone, &row) {
-				free[d.Zone] += room
+				free[d.Zone] += available
 			}
 			if firstOn(counted, "", &row) {
-				p.Free += room
+				p.Free += available
 			}
 		}
 	}
@@ -206,7 +207,7 @@ func weigh(t *cluster.Topology, gone map[storage.DriveID]bool, stay []cluster.Dr
 			places[id]++
 		}
 	}
-	need, anew := map[cluster.Zone]int64{}, int64(0)
+	need, rewritten := map[cluster.Zone]int64{}, int64(0)
 	overheads := map[string]float64{}
 	for _, pg := range t.PGs {
 		shard, n := int64(0), 0
@@ -221,7 +222,7 @@ func weigh(t *cluster.Topology, gone map[storage.DriveID]bool, stay []cluster.Dr
 			p.Rewritten++
 			whole := int64(float64(shard) * float64(pg.Scheme.K) * overhead(overheads, t.Protection, &pg, stay))
 			p.Bytes += whole
-			anew += whole - shard*int64(len(pg.Drives)-n) // the other drives reclaim what they have of it now
+			rewritten += whole - shard*int64(len(pg.Drives)-n) // the other drives reclaim what they have of it now
 		default:
 			p.Moved += n
 			for _, id := range pg.Drives {
@@ -232,7 +233,7 @@ func weigh(t *cluster.Topology, gone map[storage.DriveID]bool, stay []cluster.Dr
 			}
 		}
 	}
-	all, unseen := anew, len(blind) > 0
+	all, unseen := rewritten, len(blind) > 0
 	for zone, n := range need {
 		all += n
 		if n > free[zone] && !blind[zone] {

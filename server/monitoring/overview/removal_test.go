@@ -24,7 +24,7 @@ func yard(t *testing.T, free int64, perZone ...int) (*cluster.Topology, []status
 			d := cluster.Drive{ID: storage.DriveID{byte(z + 1), byte(i + 1)}, Node: node, Zone: zone, Path: "/mnt/" + string(node), State: cluster.DriveActive}
 			top.Nodes[node] = cluster.Node{ID: node, Zone: zone, State: cluster.NodeActive}
 			top.Drives[d.ID] = d
-			rows = append(rows, status.Drive{ID: d.ID.String(), Node: string(node), Zone: string(zone), Path: d.Path, BytesTotal: 1 << 30, BytesFree: free + 1<<30/spare, BytesLive: 60 << 20})
+			rows = append(rows, status.Drive{ID: d.ID.String(), Node: string(node), Zone: string(zone), Path: d.Path, BytesTotal: 1 << 30, BytesFree: free + 1<<30/reserveDivisor, BytesLive: 60 << 20})
 		}
 	}
 	for _, small := range []bool{false, true} {

@@ -10,8 +10,8 @@ import (
 // ReportTimeout is how long another node may take to report its state.
 const ReportTimeout = time.Second
 
-// NodeReport is what one node knows about itself. It is sent to other nodes as JSON: fields may be added, but none may change
-// its meaning.
+// NodeReport is what one node knows about itself. It is sent to other nodes as JSON: fields may be added, but none may
+// change its meaning.
 type NodeReport struct {
 	Drives    []status.Drive    `json:"drives"`
 	Groups    []GroupReport     `json:"groups"`

@@ -69,14 +69,14 @@ func adviceForSpace(p cluster.Protection, homes []cluster.Drive, free map[storag
 		return map[placement.Domain]string{placement.NodeDomain: string(d.Node), placement.ZoneDomain: string(d.Zone)}[whole.Domain]
 	}
 	var domains []cluster.Drive // one drive of each
-	room := map[string]int64{}
+	available := map[string]int64{}
 	for _, d := range homes {
-		if _, seen := room[domainOf(d)]; !seen {
+		if _, seen := available[domainOf(d)]; !seen {
 			domains = append(domains, d)
 		}
-		room[domainOf(d)] += free[d.ID]
+		available[domainOf(d)] += free[d.ID]
 	}
-	slices.SortStableFunc(domains, func(a, b cluster.Drive) int { return cmp.Compare(room[domainOf(a)], room[domainOf(b)]) })
+	slices.SortStableFunc(domains, func(a, b cluster.Drive) int { return cmp.Compare(available[domainOf(a)], available[domainOf(b)]) })
 	drives, free := slices.Clone(homes), maps.Clone(free)
 	var names []string
 	for n := 1; n <= adviceDrivesMax; n++ {

@@ -127,7 +127,7 @@ type exampleStore struct {
 	top          *cluster.Topology
 	nodes        []cluster.NodeID
 	ids          []storage.DriveID
-	looks        map[cluster.NodeID]*NodeReport
+	reports      map[cluster.NodeID]*NodeReport
 	unsure       string
 	missedWrites int64
 	shardsFull   bool
@@ -135,7 +135,7 @@ type exampleStore struct {
 
 // newExampleStore returns a healthy store with drives of 4 TiB.
 func newExampleStore(t *testing.T, drivesEach int, nodes string) *exampleStore {
-	s := &exampleStore{now: time.Date(2026, 3, 4, 12, 0, 0, 0, time.UTC), looks: map[cluster.NodeID]*NodeReport{}, top: &cluster.Topology{
+	s := &exampleStore{now: time.Date(2026, 3, 4, 12, 0, 0, 0, time.UTC), reports: map[cluster.NodeID]*NodeReport{}, top: &cluster.Topology{
 		Format: cluster.FormatNewest, Nodes: map[cluster.NodeID]cluster.Node{}, Drives: map[storage.DriveID]cluster.Drive{},
 		PGs: map[storage.PGID]cluster.PG{}, Groups: map[cluster.GroupID]cluster.Group{},
 	}}
@@ -175,7 +175,7 @@ func newExampleStore(t *testing.T, drivesEach int, nodes string) *exampleStore {
 
 func (s *exampleStore) addNode(node cluster.NodeID, zone cluster.Zone, drives int) {
 	look := &NodeReport{Format: cluster.FormatNewest, Damage: &DamageReport{Verified: s.now.Add(-9 * time.Hour)}}
-	s.nodes, s.looks[node] = append(s.nodes, node), look
+	s.nodes, s.reports[node] = append(s.nodes, node), look
 	for n := range drives {
 		d := cluster.Drive{ID: storage.DriveID{byte(len(s.ids) + 1)}, Node: node, Zone: zone, Path: fmt.Sprint("/mnt/", n+1), State: cluster.DriveActive}
 		s.ids, s.top.Drives[d.ID] = append(s.ids, d.ID), d
@@ -191,11 +191,11 @@ func (s *exampleStore) addPG(pg cluster.PG) storage.PGID {
 	return pg.ID
 }
 
-func (s *exampleStore) first() *NodeReport { return s.looks[s.nodes[0]] }
+func (s *exampleStore) first() *NodeReport { return s.reports[s.nodes[0]] }
 
 // drive returns what its node reports about the n-th drive of the store.
 func (s *exampleStore) drive(n int) *status.Drive {
-	rows := s.looks[s.top.Drives[s.ids[n]].Node].Drives
+	rows := s.reports[s.top.Drives[s.ids[n]].Node].Drives
 	return &rows[slices.IndexFunc(rows, func(d status.Drive) bool { return d.ID == s.ids[n].String() })]
 }
 
@@ -220,7 +220,7 @@ func (s *exampleStore) fillDrives(drives ...int) {
 	}
 }
 
-func (s *exampleStore) silenceNode(id cluster.NodeID) { s.looks[id] = &NodeReport{Lost: "timeout"} }
+func (s *exampleStore) silenceNode(id cluster.NodeID) { s.reports[id] = &NodeReport{Lost: "timeout"} }
 
 // stopNode silences a node for so long that it is recorded as down.
 func (s *exampleStore) stopNode(id cluster.NodeID, risk status.Risk) {
@@ -254,7 +254,7 @@ func (s *exampleStore) electLeaders() {
 	for id, g := range s.top.Groups {
 		seen := GroupReport{ID: id, Term: 1}
 		for _, r := range g.Replicas {
-			if d := s.top.Drives[r.Drive]; d.State == cluster.DriveActive && s.looks[d.Node].Lost == "" {
+			if d := s.top.Drives[r.Drive]; d.State == cluster.DriveActive && s.reports[d.Node].Lost == "" {
 				seen.Replicas = append(seen.Replicas, ReplicaReport{ID: r.ID, Drive: r.Drive.String(), Voter: r.Voter, State: string(multiraft.ReplicaRunning)})
 			}
 		}
@@ -270,8 +270,8 @@ func (s *exampleStore) electLeaders() {
 // status takes the same steps as Core.Status.
 func (s *exampleStore) status() *status.Status {
 	s.electLeaders()
-	top, looks := s.top, s.looks
-	for _, l := range looks {
+	top, reports := s.top, s.reports
+	for _, l := range reports {
 		if l.Damage != nil {
 			l.Damage.Drives = repair.DrivesOf(top)
 		}
@@ -286,19 +286,19 @@ func (s *exampleStore) status() *status.Status {
 		out.Usage = status.Usage{Partial: true, Unknown: []string{"buckets", "objects"}}
 	}
 	if len(top.Nodes) > 0 {
-		out.Nodes = Nodes(top, looks, s.unsure != "")
+		out.Nodes = Nodes(top, reports, s.unsure != "")
 	}
-	out.Drives = new(Figures).Drives(top, looks, s.unsure != "", s.now)
-	out.Zones, out.Groups, out.PGs = Zones(top, out.Drives), Groups(top, looks), PGs(top)
+	out.Drives = new(Figures).Drives(top, reports, s.unsure != "", s.now)
+	out.Zones, out.Groups, out.PGs = Zones(top, out.Drives), Groups(top, reports), PGs(top)
 	out.Redundancy.RepairQueue = s.missedWrites
-	AddMoves(top, looks, out)
+	AddMoves(top, reports, out)
 	_, old := WithoutOutdatedGroups(top)
-	evidence := Evidence{Topology: top, MissedShards: int(min(1, s.missedWrites)), Unrewritten: Unrewritten(top, old, looks, func(*cluster.PG) bool { return false })}
+	evidence := Evidence{Topology: top, MissedShards: int(min(1, s.missedWrites)), Unrewritten: Unrewritten(top, old, reports, func(*cluster.PG) bool { return false })}
 	out.Plans = Plans(evidence)
-	AddReencoding(top, evidence.Unrewritten, looks, out)
+	AddReencoding(top, evidence.Unrewritten, reports, out)
 	bucket := func(storage.BucketID) string { return "photos" }
-	AddDamage(top, looks, bucket, out)
-	AddStuck(looks, bucket, out)
+	AddDamage(top, reports, bucket, out)
+	AddStuck(reports, bucket, out)
 	out.Protection = Protection(evidence, out)
 	spaces := placement.Spaces{}
 	for _, d := range out.Drives {

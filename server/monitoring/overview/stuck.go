@@ -52,9 +52,9 @@ func (s *StuckReport) text(names func(storage.BucketID) string) string {
 }
 
 // AddStuck adds what could not be repaired yet.
-func AddStuck(looks map[cluster.NodeID]*NodeReport, names func(storage.BucketID) string, s *status.Status) {
+func AddStuck(reports map[cluster.NodeID]*NodeReport, names func(storage.BucketID) string, s *status.Status) {
 	var all StuckReport
-	for _, l := range looks {
+	for _, l := range reports {
 		all.Add(l.Stuck)
 	}
 	s.Redundancy.Repairing = all.text(names)

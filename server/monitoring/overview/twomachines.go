@@ -9,11 +9,11 @@ import (
 	"cairn/storage/placement"
 )
 
-// twoMachines returns which of exactly two machines can fail, and what to do if the other one does. It returns "" if
-// neither can fail, or if the store could not be recovered on that one. now is the store's tolerance.
+// describeTwoMachines returns which of exactly two machines can fail, and what to do if the other one does. It returns
+// "" if neither can fail, or if the store could not be recovered on that one. now is the store's tolerance.
 //
 // The keys need no majority: every node has them in its data directory.
-func twoMachines(e Evidence, s *status.Status, now status.Tolerance) string {
+func describeTwoMachines(e Evidence, s *status.Status, now status.Tolerance) string {
 	if len(s.Nodes) != 2 || len(s.Groups) == 0 || s.Keys != nil && s.Keys.Missing != "" {
 		return ""
 	}

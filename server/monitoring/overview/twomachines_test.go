@@ -71,7 +71,7 @@ func TestWitnessIsNoSpaceForObjects(t *testing.T) {
 	if zone := Zones(top, s.Drives)[0]; zone.BytesFree != 400 {
 		t.Errorf("the zone has %d bytes free, want 400", zone.BytesFree)
 	}
-	if used := takenNow(top, spaces, time.Now()).Used["a"]; used != 600 {
+	if used := sampleUsage(top, spaces, time.Now()).Used["a"]; used != 600 {
 		t.Errorf("the forecast counts %d used bytes, want 600", used)
 	}
 	if p := PlanRemoval(top, s.Drives, nil, []plan.Leaver{plan.NodeLeaver(top, "a1")}); !p.Final {

@@ -19,8 +19,8 @@ func ZoneChangeObstacle(t *cluster.Topology, s *status.Status) string {
 	if t.Format < cluster.Format4 {
 		return "a zone cannot be changed until the upgrade is finalized: 'cairn status' shows what it waits for"
 	}
-	if leavers := plan.Leavers(t); len(leavers) > 0 {
-		return fmt.Sprintf("a zone cannot be changed while %s is being removed: wait until 'cairn status' no longer lists it", leavers[0].Name)
+	if removals := plan.Leavers(t); len(removals) > 0 {
+		return fmt.Sprintf("a zone cannot be changed while %s is being removed: wait until 'cairn status' no longer lists it", removals[0].Name)
 	}
 	for _, n := range s.Nodes {
 		if n.Silent || n.State != cluster.NodeActive.String() {
@@ -45,7 +45,7 @@ func PlanZone(e Evidence, s *status.Status, load placement.Load, who plan.Leaver
 	if who.Zone == zone {
 		return p, nil
 	}
-	t := inZone(e.Topology, who, zone)
+	t := withZone(e.Topology, who, zone)
 	before, beforeErr := hardwareOf(e.Topology, s, load.Spaces, e.KeysOnOneDisk)
 	after, err := hardwareOf(t, s, load.Spaces, e.KeysOnOneDisk)
 	if err = cmp.Or(beforeErr, err); err != nil {
@@ -86,7 +86,7 @@ func PlanZone(e Evidence, s *status.Status, load placement.Load, who plan.Leaver
 	settled := *s
 	settled.Groups = []status.Group{settledVoters(t, s, voters)}
 	p.Finally = predict(&settled)
-	p.Lowers, p.Lowered = len(lowered) > 0, sharing(lowered...)
+	p.Lowers, p.Lowered = len(lowered) > 0, classesSharingGroups(lowered...)
 	return p, nil
 }
 
@@ -116,8 +116,8 @@ func lostTolerance(before, after status.Tolerance) bool {
 	return after.Drives < before.Drives || before.Node && !after.Node || before.Zone && !after.Zone
 }
 
-// inZone returns a copy of a topology in which a node or a drive has another zone.
-func inZone(t *cluster.Topology, who plan.Leaver, zone cluster.Zone) *cluster.Topology {
+// withZone returns a copy of a topology in which a node or a drive has another zone.
+func withZone(t *cluster.Topology, who plan.Leaver, zone cluster.Zone) *cluster.Topology {
 	next := *t
 	next.Nodes, next.Drives = maps.Clone(t.Nodes), maps.Clone(t.Drives)
 	for _, id := range who.Drives {

@@ -8,9 +8,9 @@ import (
 	"cairn/storage/placement"
 )
 
-// proofSettles is how long placement groups may survive fewer failures than the drives permit before this violates the
-// zone rule. When a zone or drive joins, this is the case until better groups are created.
-const proofSettles = 2 * time.Minute
+// zoneRuleGracePeriod is how long placement groups may survive fewer failures than the drives permit before this
+// violates the zone rule. When a zone or drive joins, this is the case until better groups are created.
+const zoneRuleGracePeriod = 2 * time.Minute
 
 // ZoneRuleTracker remembers since when the zone rule has been violated. The zero value is ready to use.
 type ZoneRuleTracker struct {
@@ -30,7 +30,7 @@ func (p *ZoneRuleTracker) Status(r *placement.Report, now time.Time) status.Proo
 	case p.since.IsZero():
 		p.since = now
 	}
-	if now.Sub(p.since) < proofSettles {
+	if now.Sub(p.since) < zoneRuleGracePeriod {
 		out.Violations, out.Line = nil, "better placement groups are being created for the current drives"
 	}
 	return out

@@ -17,7 +17,7 @@ func TestZoneRuleWhileAZoneJoins(t *testing.T) {
 		after    time.Duration
 		report   *placement.Report
 		violated bool
-	}{{0, bad, false}, {time.Minute, bad, false}, {10 * time.Second, &placement.Report{OK: true}, false}, {time.Hour, bad, false}, {proofSettles, bad, true}, {time.Second, bad, true}} {
+	}{{0, bad, false}, {time.Minute, bad, false}, {10 * time.Second, &placement.Report{OK: true}, false}, {time.Hour, bad, false}, {zoneRuleGracePeriod, bad, true}, {time.Second, bad, true}} {
 		now = now.Add(x.after)
 		if got := p.Status(x.report, now); (len(got.Violations) > 0) != x.violated || got.OK != x.report.OK {
 			t.Errorf("after %v: %+v", x.after, got)

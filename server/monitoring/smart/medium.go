@@ -10,7 +10,7 @@ import (
 // Medium returns the label ssd or hdd if all disks below the file system of a device number are of that kind.
 // Otherwise, it returns "". It reads only sysfs, so it waits for no disk.
 func (r *Reader) Medium(dev uint64) (label cluster.Label) {
-	for i, name := range r.below(deviceDir(dev), 0) {
+	for i, name := range r.underlyingDisks(deviceDir(dev), 0) {
 		medium := r.medium(name)
 		if i > 0 && medium != label {
 			return "" // for example, a hard disk behind a cache
@@ -24,20 +24,20 @@ func (r *Reader) Medium(dev uint64) (label cluster.Label) {
 // rarely do. Loop devices and virtio, Xen and network disks have no model, and say nothing about their storage.
 func (r *Reader) medium(name string) cluster.Label {
 	dir := "block/" + name
-	model := r.text(dir + "/device/model")
-	switch rotational := r.text(dir + "/queue/rotational"); {
+	model := r.readSysfs(dir + "/device/model")
+	switch rotational := r.readSysfs(dir + "/queue/rotational"); {
 	case model == "":
 	case rotational == "0":
 		return cluster.SSDLabel
-	case rotational == "1" && !doubtful(r.text(dir+"/device/vendor")+" "+model):
+	case rotational == "1" && !misreportsRotation(r.readSysfs(dir+"/device/vendor")+" "+model):
 		return cluster.HDDLabel
 	}
 	return ""
 }
 
-// doubtful reports whether the vendor and model belong to a disk that claims to rotate whatever it is: that of a
-// hypervisor, a cloud or an iSCSI target, or an SSD behind a USB bridge.
-func doubtful(product string) bool {
+// misreportsRotation reports whether the vendor and model belong to a disk that claims to rotate whatever it is: that
+// of a hypervisor, a cloud or an iSCSI target, or an SSD behind a USB bridge.
+func misreportsRotation(product string) bool {
 	product = strings.ToLower(product)
 	words := []string{"qemu", "vmware", "vbox", "bhyve", "virtual", "vdisk", "volume", "persistentdisk", "iscsi", "lio-org", "ssd", "nvme"}
 	return slices.ContainsFunc(words, func(word string) bool { return strings.Contains(product, word) })

@@ -47,7 +47,7 @@ func Smartctl(ctx context.Context, args ...string) ([]byte, error) {
 // Disks returns the disks below the file system of a device number (st_dev). There are none for file systems without a
 // device of their own, such as network ones.
 func (r *Reader) Disks(ctx context.Context, dev uint64) (out []status.Disk) {
-	for _, name := range r.below(deviceDir(dev), 0) {
+	for _, name := range r.underlyingDisks(deviceDir(dev), 0) {
 		if len(out) == disksMax {
 			break
 		}
@@ -61,7 +61,7 @@ func (r *Reader) Disks(ctx context.Context, dev uint64) (out []status.Disk) {
 // DiskName returns the same name for all partitions and volumes on the same disks. A file system whose disks are
 // unknown gets a name of its own. It reads only sysfs.
 func (r *Reader) DiskName(dev uint64) string {
-	names := r.below(deviceDir(dev), 0)
+	names := r.underlyingDisks(deviceDir(dev), 0)
 	if len(names) == 0 {
 		return deviceDir(dev)
 	}
@@ -75,10 +75,10 @@ func deviceDir(dev uint64) string {
 	return fmt.Sprintf("dev/block/%d:%d", major, minor)
 }
 
-// below returns the names of the disks that a block device consists of: for a partition its disk, for a volume the
-// disks of all its members.
-func (r *Reader) below(dir string, depth int) (names []string) {
-	text := r.text(dir + "/uevent")
+// underlyingDisks returns the names of the disks that a block device consists of: for a partition its disk, for a
+// volume the disks of all its members.
+func (r *Reader) underlyingDisks(dir string, depth int) (names []string) {
+	text := r.readSysfs(dir + "/uevent")
 	name := field(text, "DEVNAME=")
 	if name == "" || depth > depthMax || strings.ContainsAny(name, "/.") {
 		return nil
@@ -90,7 +90,7 @@ func (r *Reader) below(dir string, depth int) (names []string) {
 	}
 	members, _ := fs.ReadDir(r.Sys, "block/"+name+"/slaves") // plain disks have none
 	for _, m := range members {
-		names = append(names, r.member(m.Name(), depth+1)...)
+		names = append(names, r.memberDisks(m.Name(), depth+1)...)
 	}
 	if len(members) == 0 {
 		names = []string{name}
@@ -98,10 +98,10 @@ func (r *Reader) below(dir string, depth int) (names []string) {
 	return names
 }
 
-// member is below for a device name.
-func (r *Reader) member(name string, depth int) []string {
-	if dev := r.text("class/block/" + name + "/dev"); dev != "" {
-		return r.below("dev/block/"+dev, depth)
+// memberDisks is underlyingDisks for a device name.
+func (r *Reader) memberDisks(name string, depth int) []string {
+	if dev := r.readSysfs("class/block/" + name + "/dev"); dev != "" {
+		return r.underlyingDisks("dev/block/"+dev, depth)
 	}
 	return nil
 }
@@ -110,15 +110,15 @@ func (r *Reader) member(name string, depth int) []string {
 func (r *Reader) diskOf(partition string) string {
 	disks, _ := fs.ReadDir(r.Sys, "block")
 	for _, d := range disks {
-		if strings.HasPrefix(partition, d.Name()) && r.text("block/"+d.Name()+"/"+partition+"/partition") != "" {
+		if strings.HasPrefix(partition, d.Name()) && r.readSysfs("block/"+d.Name()+"/"+partition+"/partition") != "" {
 			return d.Name()
 		}
 	}
 	return ""
 }
 
-// text reads a small file of sysfs, or returns "" if there is none.
-func (r *Reader) text(name string) string {
+// readSysfs reads a small file of sysfs, or returns "" if there is none.
+func (r *Reader) readSysfs(name string) string {
 	b, err := fs.ReadFile(r.Sys, name)
 	if err != nil {
 		return ""
@@ -138,11 +138,11 @@ func field(text, name string) string {
 // disk reads one disk, first from sysfs.
 func (r *Reader) disk(ctx context.Context, name string) status.Disk {
 	dir := "block/" + name + "/device/"
-	d := status.Disk{Device: name, Model: r.text(dir + "model"), Serial: r.text(dir + "serial")}
+	d := status.Disk{Device: name, Model: r.readSysfs(dir + "model"), Serial: r.readSysfs(dir + "serial")}
 	for _, pattern := range []string{"hwmon/hwmon*/temp1_input", "hwmon*/temp1_input"} {
 		found, _ := fs.Glob(r.Sys, dir+pattern) // the pattern is valid
 		for _, f := range found {
-			if n, err := strconv.Atoi(r.text(f)); err == nil {
+			if n, err := strconv.Atoi(r.readSysfs(f)); err == nil {
 				d.Celsius = n / 1000
 			}
 		}

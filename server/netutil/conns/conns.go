@@ -34,7 +34,7 @@ type Listener struct {
 	logger *slog.Logger
 	n      atomic.Int64
 	bufs   sync.Pool // *[]byte of heldMax, for held data
-	end    ending
+	end    drainState
 
 	mu struct {
 		sync.Mutex
@@ -140,7 +140,7 @@ func (c *conn) CloseWrite() error {
 
 func (c *conn) Close() error {
 	c.once.Do(func() {
-		c.asked()
+		c.markUsed()
 		c.l.drop(c)
 	})
 	return c.Conn.Close()
@@ -196,7 +196,7 @@ func (l *Listener) Busy(c net.Conn, busy bool) {
 	if !ok {
 		return
 	}
-	mine.asked()
+	mine.markUsed()
 	if busy {
 		mine.idle.Store(0)
 	} else {

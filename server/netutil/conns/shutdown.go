@@ -10,15 +10,16 @@ import (
 )
 
 const (
-	drainQuiet = 10 * time.Millisecond  // without a new connection: then all that clients have opened are accepted
-	drainMax   = 100 * time.Millisecond // of accepting connections while new ones keep coming
-	backlogMax = 2 * time.Second        // after drainMax, while the system still has connections that were not accepted
-	askMax     = 5 * time.Second        // from the start of a connection to its first request; after that, net/http counts it as idle, too
-	lookEvery  = 5 * time.Millisecond
+	drainQuiet          = 10 * time.Millisecond  // without a new connection: then all that clients have opened are accepted
+	drainMax            = 100 * time.Millisecond // of accepting connections while new ones keep coming
+	backlogMax          = 2 * time.Second        // after drainMax, while the system still has connections that were not accepted
+	firstRequestTimeout = 5 * time.Second        // from the start of a connection; after that, net/http counts it as idle, too
+	pollInterval        = 5 * time.Millisecond
 )
 
-// ending is the end of a Listener: it accepts the connections that clients have already opened, and closes.
-type ending struct {
+// drainState is the state of a Listener during Shutdown: it accepts the connections that clients have already opened,
+// and closes.
+type drainState struct {
 	until  atomic.Int64 // when to stop accepting, unix ns; 0: the end has not begun
 	closed atomic.Bool
 	silent atomic.Int64 // connections without any request yet
@@ -34,32 +35,32 @@ func (l *Listener) Shutdown(ctx context.Context, end func(context.Context) error
 	if d, ok := l.Listener.(interface{ SetDeadline(time.Time) error }); !ok || d.SetDeadline(now) != nil {
 		l.Close()
 	}
-	look := time.NewTicker(lookEvery)
-	defer look.Stop()
+	poll := time.NewTicker(pollInterval)
+	defer poll.Stop()
 	// Twice, because net/http reports a request a moment before it decides whether to serve it.
 	for none := 0; none < 2 && ctx.Err() == nil; {
 		select {
 		case <-ctx.Done():
-		case <-look.C:
+		case <-poll.C:
 		}
-		if time.Since(now) > 2*drainMax && !l.owesAccept() {
+		if time.Since(now) > 2*drainMax && !l.mustKeepAccepting() {
 			l.Close() // nothing accepts connections any longer
 		}
-		if none++; !l.end.closed.Load() || l.asking() {
+		if none++; !l.end.closed.Load() || l.awaitsFirstRequest() {
 			none = 0
 		}
 	}
 	return end(ctx)
 }
 
-// asking reports whether a client has connected recently and not sent a request yet.
-func (l *Listener) asking() bool {
+// awaitsFirstRequest reports whether a client has connected recently and not sent a request yet.
+func (l *Listener) awaitsFirstRequest() bool {
 	if l.end.silent.Load() == 0 {
 		return false
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	since := time.Now().Add(-askMax).UnixNano()
+	since := time.Now().Add(-firstRequestTimeout).UnixNano()
 	for c := range l.mu.open {
 		if c.silent.Load() && c.idle.Load() > since {
 			return true
@@ -76,16 +77,16 @@ func (l *Listener) acceptLast(err error, waited bool) error {
 		return err
 	}
 	now := time.Now()
-	if (waited || now.UnixNano() > until) && !l.owesAccept() {
+	if (waited || now.UnixNano() > until) && !l.mustKeepAccepting() {
 		l.Close()
 		return net.ErrClosed
 	}
 	return l.Listener.(interface{ SetDeadline(time.Time) error }).SetDeadline(now.Add(drainQuiet))
 }
 
-// owesAccept reports whether the listener must stay open for connections that clients have already opened. Deadlines
-// do not show that: on a busy machine, they can pass before Accept has asked the system.
-func (l *Listener) owesAccept() bool {
+// mustKeepAccepting reports whether the listener must stay open for connections that clients have already opened.
+// Deadlines do not show that: on a busy machine, they can pass before Accept has asked the system.
+func (l *Listener) mustKeepAccepting() bool {
 	return time.Now().UnixNano() < l.end.until.Load()+int64(backlogMax) && hasBacklog(l.Listener)
 }
 
@@ -97,8 +98,8 @@ func (l *Listener) Close() error {
 	return l.Listener.Close()
 }
 
-// asked records that a client has used its connection.
-func (c *conn) asked() {
+// markUsed records that a client has used its connection.
+func (c *conn) markUsed() {
 	if c.silent.Load() && c.silent.Swap(false) {
 		c.l.end.silent.Add(-1)
 	}

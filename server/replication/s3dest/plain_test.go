@@ -10,7 +10,8 @@ import (
 	"cairn/storage"
 )
 
-// Package test/integration/sites tests replication as a whole. These are the cases that are too large or too rare for it.
+// Package test/integration/sites tests replication as a whole. These are the cases that are too large or too rare for
+// it.
 
 func TestEvenParts(t *testing.T) {
 	for _, size := range []int64{singleBytesMax + 1, storage.PutBytesMax, partBytes * (labelPart - 1), partBytes*(labelPart-1) + 1, storage.ObjectBytesMax} {

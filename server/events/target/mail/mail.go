@@ -129,7 +129,7 @@ func (s *sender) Close() error {
 	return nil
 }
 
-// SendTimeout implements target.Patient.
+// SendTimeout implements target.SlowTarget.
 func (s *sender) SendTimeout() time.Duration { return textTimeout + 4*s.conf.Timeout }
 
 // Check logs in and sends the sender and the recipients, but no mail. If the server rejects any of these addresses,
@@ -156,7 +156,7 @@ func (s *sender) envelope(c *smtp.Client) (refused []error, err error) {
 			continue
 		}
 		err = fmt.Errorf("mail: the server refuses the address %s: %w", to, err)
-		if !isAnswer(err) {
+		if !isServerResponse(err) {
 			return nil, err
 		}
 		refused = append(refused, err)
@@ -178,14 +178,14 @@ func (s *sender) Send(ctx context.Context, batch []target.Message) (acked int, e
 			n++
 		}
 		err := s.send(ctx, batch[acked:acked+n])
-		var text *textError
+		var text *contentError
 		switch {
 		case err == nil:
 			acked += n
 		case errors.As(err, &text) && n > 1:
 			most = n / 2
 		case text != nil:
-			return acked, text.ofOne()
+			return acked, text.forSingleMessage()
 		default:
 			return acked, err
 		}
@@ -202,12 +202,12 @@ func (s *sender) send(ctx context.Context, some []target.Message) error {
 		text := s.compose(some, refused)
 		if _, most := c.Extension("SIZE"); most != "" {
 			if n, err := strconv.Atoi(most); err == nil && n > 0 && len(text) > n {
-				return &textError{tooLarge: true, err: fmt.Errorf("mail: the server takes %d bytes, and this has %d", n, len(text))}
+				return &contentError{tooLarge: true, err: fmt.Errorf("mail: the server takes %d bytes, and this has %d", n, len(text))}
 			}
 		}
 		w, err := c.Data()
 		if err != nil {
-			return refusedText(err)
+			return asContentError(err)
 		}
 		if _, err := w.Write(text); err != nil {
 			return err
@@ -215,7 +215,7 @@ func (s *sender) send(ctx context.Context, some []target.Message) error {
 		conn.wait = textTimeout
 		err = w.Close()
 		conn.wait = s.conf.Timeout
-		return refusedText(err)
+		return asContentError(err)
 	})
 }
 
